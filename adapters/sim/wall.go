@@ -11,7 +11,8 @@ import (
 // Wall runs a world in real time: one goroutine lets each event happen when its instant has come. On Linux that is some
 // ten microseconds late, elsewhere as late as Go's timers are. Safe for concurrent use.
 //
-// Sinks are called by that goroutine, with no lock held.
+// Sinks of a [WallClient] are called by that goroutine, with no lock held. Tasks and each [Client] of the world itself
+// go on as part of its steps.
 type Wall struct {
 	start  time.Time
 	origin ports.Instant
@@ -103,7 +104,7 @@ func (l *Wall) Close() {
 // Client adds a client process whose ports are safe for concurrent use.
 func (l *Wall) Client(name string) *WallClient {
 	c := &WallClient{wall: l}
-	l.Do(func(w *World) { c.client = w.Client(name) })
+	l.Do(func(w *World) { c.client = w.network.ConcurrentClient(name) })
 	return c
 }
 

@@ -64,3 +64,17 @@ type answers chan ports.Event
 
 // Post implements [ports.Sink].
 func (a answers) Post(ev ports.Event) { a <- ev }
+
+// A client of the world itself uses the world without a lock, so that its sink must not run beside Do.
+func TestWallStepsOwnClientsAlone(t *testing.T) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	c, posted := w.Client("past"), make(answers, 1)
+	at := w.Now().Add(time.Millisecond)
+	c.Arm(at, ports.Tok{}, posted)
+	seen := make(chan int, 1)
+	w.After(at+1, func() { seen <- len(posted) })
+	wall := sim.NewWall(w)
+	defer wall.Close()
+	require.Equal(t, 1, <-seen, "the event is posted before the next step")
+}

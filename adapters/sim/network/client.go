@@ -20,6 +20,8 @@ type Client struct {
 	// pdThere and pdBack are the instants at which the last messages to and from PD arrive.
 	pdThere, pdBack ports.Instant
 	closed, crashed bool
+	// concurrent: the process has goroutines of its own, and gets its events through the outbox.
+	concurrent bool
 	// keyspace is that of the client, nil if it has none.
 	keyspace *ports.Keyspace
 	// unlocated has, for each store, the instant of PD's last answer that did not contain its address.

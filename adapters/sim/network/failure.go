@@ -22,14 +22,14 @@ func (n *Network) onGiveUp(c *Call, event ports.EventKind, cause ports.CauseKind
 		n.CallNote(kernel.NoteLost, c, uint64(cause))
 		n.Doubt(c)
 	}
-	sink, tok := c.sink, c.tok
+	client, sink, tok := c.Client, c.sink, c.tok
 	dead := c.Client.crashed
 	if !dead {
 		n.Monitor.Unanswered(n.attempt(c), cause)
 	}
 	n.settle(c)
 	if !dead {
-		n.post(sink, ports.Event{Kind: event, Tok: tok, Now: n.Now(), Cause: causeOf(cause)})
+		n.post(client, sink, ports.Event{Kind: event, Tok: tok, Now: n.Now(), Cause: causeOf(cause)})
 	}
 }
 

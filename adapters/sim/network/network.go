@@ -28,8 +28,9 @@ type Network struct {
 	// Clients are the processes that live, or await something.
 	Clients []*Client
 
-	// shared: others than the world's goroutine see replies, so that none is used twice, and events wait in the outbox.
+	// shared: others than the world's goroutine see replies, so that none is used twice.
 	shared bool
+	// outbox has the events for concurrent clients.
 	outbox []Posting
 	// These are used again when they have happened, or have been answered.
 	steps         kernel.Spare[step]
@@ -73,9 +74,16 @@ func (n *Network) stranger(address string) bool {
 	return len(n.Strangers) > 0 && n.Stores.Listener(address) == nil && slices.Contains(n.Strangers, address)
 }
 
-// Share lets others than the goroutine of the world see replies. From now on events are not posted, but returned by
-// [Network.Outbox].
+// Share lets others than the goroutine of the world see replies.
 func (n *Network) Share() { n.shared = true }
+
+// ConcurrentClient adds a client process that runs beside the world. Its events are not posted, but returned by
+// [Network.Outbox].
+func (n *Network) ConcurrentClient(name string) *Client {
+	c := n.Client(name)
+	c.concurrent = true
+	return c
+}
 
 // Outbox returns the events that have waited since its last call, and takes over a list to be used again.
 func (n *Network) Outbox(next []Posting) []Posting {
@@ -84,9 +92,10 @@ func (n *Network) Outbox(next []Posting) []Posting {
 	return list
 }
 
-// post brings an event to its sink.
-func (n *Network) post(sink ports.Sink, ev ports.Event) {
-	if n.shared {
+// post brings an event to a sink of a client. Sinks of clients that are not concurrent use the world directly, so
+// they are called within the step.
+func (n *Network) post(to *Client, sink ports.Sink, ev ports.Event) {
+	if to.concurrent {
 		n.outbox = append(n.outbox, Posting{sink, ev})
 		return
 	}

@@ -156,7 +156,7 @@ func (n *Network) onTold(q *question, cause ports.CauseKind) {
 	q.place = -1
 	q.uses--
 	if !q.client.crashed {
-		n.post(q.sink, ev)
+		n.post(q.client, q.sink, ev)
 	}
 }
 

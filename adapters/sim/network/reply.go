@@ -72,7 +72,7 @@ func (n *Network) onAnswer(c *Call, b *message.Reply) {
 	}
 	n.replyNote(c, b)
 	n.Monitor.Answered(n.attempt(c), b.Reply)
-	sink, tok := c.sink, c.tok
+	client, sink, tok := c.Client, c.sink, c.tok
 	n.settle(c)
 	ev := ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.Now(), Reply: b.Reply}
 	switch {
@@ -81,5 +81,5 @@ func (n *Network) onAnswer(c *Call, b *message.Reply) {
 	case b.Locked > 0:
 		ev.Lease = message.LockWaited(b.Locked)
 	}
-	n.post(sink, ev)
+	n.post(client, sink, ev)
 }
