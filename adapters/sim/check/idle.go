@@ -18,6 +18,9 @@ type stall struct {
 // stalls notes how an attempt has ended; f is nil if there was no answer.
 func (e *errand) stalls(t *sim.Attempt, f *ports.RegionFault) {
 	e.stall = stall{}
+	if t.Client.Locating() {
+		return // the call may wait for the answer to that question
+	}
 	if f == nil || f.Kind == ports.FaultNotLeader && f.Leader == (ports.Peer{}) {
 		e.stall = stall{t.Client.Now(), t.Header.Region}
 	}
