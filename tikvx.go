@@ -478,6 +478,21 @@ func WithResourceGroup(name string) ClientOption { return app.WithResourceGroup(
 // no traffic counts as that of another zone.
 func WithZone(name string) ClientOption { return app.WithZone(name) }
 
+// WithForwarding lets requests go through another store to one that the client cannot
+// reach, as when the network between two zones fails in part. Such a store keeps its
+// leaders, since the other stores still reach it, so that without this option calls for
+// their regions fail until the network is repaired.
+//
+// Forwarding begins about three seconds after a store fell silent, and only if the store
+// answers a probe through the other one. It ends within about a second when the store
+// answers directly again. [app.Client.Health] shows it. Requests to PD are not forwarded,
+// nor are those for a whole store: [app.Admin.DestroyRange], [app.Admin.LockWaits],
+// [app.Client.Ping] and [app.Client.StaleTimestamp].
+//
+// The default is no forwarding, because the other store carries the traffic of both. A
+// network that is no [ports.Forwarder] makes the option [ErrMisuse].
+func WithForwarding() ClientOption { return app.WithForwarding() }
+
 // ReportCost adds to what each call of a transaction, view or job has cost, when the call
 // returns, with the calls inside it that were made with its context. Calls that run at the
 // same time need a Cost each. What [app.Client.Update] itself costs, to begin and to

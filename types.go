@@ -827,6 +827,8 @@ type (
 	//		Suspect, Unreachable bool
 	//		// Busy: the store has estimated that requests have to wait. Slow: it reports that its disk is slow.
 	//		Busy, Slow bool
+	//		// Via is the store through which requests go while this one is unreachable, 0 if none; see WithForwarding.
+	//		Via ports.StoreID
 	//	}
 	StoreHealth = app.StoreHealth
 	// CachedRegion is a region as a client knows it, without its keys.

@@ -110,6 +110,9 @@ func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	if p.Network == nil || p.Oracle == nil || p.Placement == nil || p.Timers == nil {
 		return nil, misuse("open", "ports", "a port is missing")
 	}
+	if _, ok := p.Network.(ports.Forwarder); s.knobs.Forwarding && !ok {
+		return nil, misuse("open", "WithForwarding", "the network is no ports.Forwarder")
+	}
 	keyspace, err := enterKeyspace(ctx, &p, &s)
 	if err != nil {
 		return nil, err

@@ -26,6 +26,8 @@ type StoreHealth struct {
 	Suspect, Unreachable bool
 	// Busy: the store has estimated that requests have to wait. Slow: it reports that its disk is slow.
 	Busy, Slow bool
+	// Via is the store through which requests go while this one is unreachable, 0 if none; see [WithForwarding].
+	Via ports.StoreID
 }
 
 // Health returns what the client thinks of its cluster now. Safe for concurrent use.
@@ -49,7 +51,7 @@ func (c *Client) Health() Health {
 		}
 		h.Stores = append(h.Stores, StoreHealth{
 			ID: s.ID, Address: s.Address, Suspect: s.Liveness == sm.Suspect, Unreachable: s.Liveness == sm.Unreachable,
-			Busy: s.BusyUntil > now, Slow: s.SlowUntil > now,
+			Busy: s.BusyUntil > now, Slow: s.SlowUntil > now, Via: s.Via.Store,
 		})
 	}
 	return h

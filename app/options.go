@@ -91,6 +91,8 @@ type clientSettings struct {
 	record   recordOption
 	// zone is where the client runs, empty if that is unknown.
 	zone string
+	// forwarding lets requests go through other stores.
+	forwarding bool
 	// fastCommits allows commits with fewer requests than two phases need; txnDefaults are the first options of every
 	// transaction.
 	fastCommits bool
@@ -114,6 +116,7 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 			o.applyClient(&s)
 		}
 	}
+	s.knobs.Forwarding = s.knobs.Forwarding || s.forwarding
 	longest := key.DefaultLongest
 	if s.confined {
 		longest -= key.PrefixLen

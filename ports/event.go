@@ -197,6 +197,8 @@ type Fact struct {
 	Peer    Peer
 	Regions []Region
 	Store   StoreID
+	// Via is the store that passed the request on to Store, 0 if it was sent directly.
+	Via StoreID
 	// FailEpoch is the one under which the request that taught the fact was sent;
 	// a store's failure counts once.
 	FailEpoch uint32

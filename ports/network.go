@@ -44,3 +44,12 @@ type Network interface {
 	// requests in flight on them are Lost.
 	Forget(to Endpoint)
 }
+
+// Forwarder is a [Network] that can reach a store through another one, the proxy (tikv: src/server/proxy.rs). Its
+// Submit heeds Via of the header. Each pair of store and proxy has a connection of its own, to which all rules of
+// Network apply; Forget closes those to an endpoint and those through it. A request that was handed to the wire is Lost
+// if it has no answer, whichever hop has failed. TiKV does not forward all commands that are [Verb.StoreLevel].
+type Forwarder interface {
+	// ProbeVia asks whether a store answers through a proxy. It is answered by one [EventProbed].
+	ProbeVia(to, via Endpoint, deadline Instant, tok Tok, sink Sink)
+}

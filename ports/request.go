@@ -53,6 +53,8 @@ type Header struct {
 	// is asked.
 	Region RegionVersion
 	Peer   Peer
+	// Via is the store that passes the request on; zero if it is sent directly. Only a [Forwarder] gets one.
+	Via Endpoint
 	// Priority is the scheduling class, normal by default.
 	Priority Priority
 	// Isolation is the level of a read.

@@ -14,7 +14,7 @@ import (
 //	   any ──close──▶ closed
 type conn struct {
 	network *Network
-	to      ports.Endpoint
+	path
 
 	mu sync.Mutex
 	// work is signalled when something is queued, when queued calls may have got slots, and when the link has ended.

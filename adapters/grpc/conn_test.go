@@ -108,7 +108,7 @@ func TestLinkFailures(t *testing.T) {
 		n := New(Config{ClusterID: 1, Clock: stoppedClock{}})
 		defer n.Close()
 		m := &connModel{
-			conn: n.conn(ports.Endpoint{Store: 1, Address: "nowhere"}), box: &inbox{},
+			conn: n.conn(path{to: ports.Endpoint{Store: 1, Address: "nowhere"}}), box: &inbox{},
 			sending: map[*link][]uint32{}, sent: map[*link][]uint32{}, answers: map[uint32]ports.EventKind{},
 		}
 		t.Repeat(map[string]func(*rapid.T){

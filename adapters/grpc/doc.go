@@ -11,5 +11,7 @@
 // stream is stuck (see liveness.go), by Forget and by Close. The next request makes a new connection. After failures
 // there is a pause before that, which grows with their number.
 //
+// Requests that another store passes on have a connection of their own for each pair of stores (forward.go).
+//
 // One timer for each connection checks deadlines, silence and idleness.
 package grpc

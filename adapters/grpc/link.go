@@ -57,7 +57,7 @@ const (
 // newLink returns a link that run has to open.
 func newLink(c *conn, now ports.Instant) *link {
 	l := &link{conn: c, createdAt: now, unbatched: c.unbatched}
-	l.ctx, l.cancel = context.WithCancel(c.network.ctx)
+	l.ctx, l.cancel = context.WithCancel(c.context(c.network.ctx))
 	return l
 }
 
@@ -65,23 +65,27 @@ func newLink(c *conn, now ports.Instant) *link {
 func (l *link) run() {
 	defer l.cancel()
 	c := l.conn
-	client, err := c.network.dial(c.to.Address, &l.progress)
+	client, err := c.network.dial(c.address(), &l.progress)
 	if err != nil {
 		c.fail(l, malformedAddress)
 		return
 	}
 	defer client.Close()
 	l.client = client
-	both := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
-	l.stream, err = client.NewStream(l.ctx, both, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
+	l.stream, err = openBatchStream(l.ctx, client)
 	if err != nil {
-		c.fail(l, dialCause(c.to.Address, err))
+		c.fail(l, dialCause(c.address(), err))
 		return
 	}
 	var reading sync.WaitGroup
 	reading.Go(l.read)
 	l.write()
 	reading.Wait()
+}
+
+func openBatchStream(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStream, error) {
+	both := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
+	return cc.NewStream(ctx, both, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
 }
 
 // write sends frames until the link has ended. It yields before each frame, so that calls of goroutines that are about

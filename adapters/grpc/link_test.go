@@ -65,7 +65,7 @@ func (s *scriptedStream) RecvMsg(any) error {
 func newLinkedConn(t *testing.T, send func(frame []byte) error) (*conn, *link) {
 	n := New(Config{ClusterID: 1, Clock: stoppedClock{}})
 	t.Cleanup(n.Close)
-	c := n.conn(ports.Endpoint{Store: 1, Address: "nowhere"})
+	c := n.conn(path{to: ports.Endpoint{Store: 1, Address: "nowhere"}})
 	l := newLink(c, 1000)
 	l.stream = &scriptedStream{ctx: l.ctx, send: send}
 	c.link = l

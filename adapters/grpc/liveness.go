@@ -79,7 +79,7 @@ func (l *link) uploadTime() time.Duration {
 func (c *conn) probe(l *link) {
 	n := c.network
 	began := n.clock.Now()
-	result := n.probe(c.to, began.Add(ports.SilenceLimit))
+	result := n.probe(c.path, began.Add(ports.SilenceLimit))
 	now := n.clock.Now()
 	cause := storeHung
 	switch {

@@ -44,7 +44,7 @@ type Network struct {
 	goroutines sync.WaitGroup
 
 	mu    sync.RWMutex
-	conns map[ports.Endpoint]*conn
+	conns map[path]*conn
 	// facts is the sink that Watch has set.
 	facts  ports.Sink
 	closed bool
@@ -61,7 +61,7 @@ func New(cfg Config) *Network {
 	n := &Network{
 		cluster: cfg.ClusterID, clock: cfg.Clock, idle: cfg.IdleTimeout, options: dialOptions(),
 		security: dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}.Credentials(),
-		conns:    map[ports.Endpoint]*conn{},
+		conns:    map[path]*conn{},
 	}
 	if n.idle <= 0 {
 		n.idle = time.Minute
@@ -89,7 +89,7 @@ func (n *Network) Submit(
 	c.body = encoder.Append(c.body[:0], n.cluster, hdr, req)
 	n.encoders.Put(encoder)
 	for {
-		conn := n.conn(to)
+		conn := n.conn(path{to: to, via: hdr.Via})
 		if conn == nil {
 			c.fail(ports.EventUnsent, now, networkClosed)
 			return
@@ -100,10 +100,10 @@ func (n *Network) Submit(
 	}
 }
 
-// conn returns the connection to an endpoint, nil after Close.
-func (n *Network) conn(to ports.Endpoint) *conn {
+// conn returns the connection of a path, nil after Close.
+func (n *Network) conn(p path) *conn {
 	n.mu.RLock()
-	c, closed := n.conns[to], n.closed
+	c, closed := n.conns[p], n.closed
 	n.mu.RUnlock()
 	if c != nil || closed {
 		return c
@@ -113,10 +113,10 @@ func (n *Network) conn(to ports.Endpoint) *conn {
 	if n.closed {
 		return nil
 	}
-	if c = n.conns[to]; c == nil {
-		c = &conn{network: n, to: to}
+	if c = n.conns[p]; c == nil {
+		c = &conn{network: n, path: p}
 		c.work.L = &c.mu
-		n.conns[to] = c
+		n.conns[p] = c
 	}
 	return c
 }
@@ -140,11 +140,16 @@ func (n *Network) learn(fact *ports.Fact) {
 
 // Forget implements [ports.Network].
 func (n *Network) Forget(to ports.Endpoint) {
+	var forgotten []*conn
 	n.mu.Lock()
-	c := n.conns[to]
-	delete(n.conns, to)
+	for p, c := range n.conns {
+		if p.to == to || p.forwarded() && p.via == to {
+			forgotten = append(forgotten, c)
+			delete(n.conns, p)
+		}
+	}
 	n.mu.Unlock()
-	if c != nil {
+	for _, c := range forgotten {
 		c.close(storeMoved)
 	}
 }

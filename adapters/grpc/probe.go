@@ -13,10 +13,15 @@ import (
 
 // Probe implements [ports.Network] by gRPC's health check, over a connection of its own.
 func (n *Network) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	n.startProbe(path{to: to}, deadline, tok, sink)
+}
+
+// startProbe probes a path on a goroutine of its own, and posts the result.
+func (n *Network) startProbe(p path, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	started := n.start(func() {
-		cause := n.probe(to, deadline)
+		cause := n.probe(p, deadline)
 		if cause.Kind == ports.CauseNone {
-			n.resetRetry(to)
+			n.resetRetry(p)
 		}
 		sink.Post(ports.Event{Kind: ports.EventProbed, Tok: tok, Now: n.clock.Now(), Cause: cause})
 	})
@@ -26,9 +31,9 @@ func (n *Network) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok
 }
 
 // resetRetry ends the pause before the next link to a store that has answered a probe.
-func (n *Network) resetRetry(to ports.Endpoint) {
+func (n *Network) resetRetry(p path) {
 	n.mu.RLock()
-	c := n.conns[to]
+	c := n.conns[p]
 	n.mu.RUnlock()
 	if c != nil {
 		c.mu.Lock()
@@ -40,15 +45,20 @@ func (n *Network) resetRetry(to ports.Endpoint) {
 // probe returns the zero cause if the store is serving. The cause is CauseRejected if the store reports that it is
 // not, or that its status is unknown, as TiKV does while one of its modules is stuck (components/health_controller). A
 // store without a health service has answered, and counts as serving.
-func (n *Network) probe(to ports.Endpoint, deadline ports.Instant) ports.Cause {
-	ctx, cancel := n.contextUntil(n.ctx, deadline)
+func (n *Network) probe(p path, deadline ports.Instant) ports.Cause {
+	ctx, cancel := n.contextUntil(p.context(n.ctx), deadline)
 	defer cancel()
-	cc, err := n.dial(to.Address, new(readProgress))
+	cc, err := n.dial(p.address(), new(readProgress))
 	if err != nil {
 		return malformedAddress
 	}
 	defer cc.Close()
-	answer, err := healthpb.NewHealthClient(cc).Check(ctx, &healthpb.HealthCheckRequest{})
+	var answer *healthpb.HealthCheckResponse
+	if p.forwarded() {
+		err = n.ping(ctx, cc)
+	} else {
+		answer, err = healthpb.NewHealthClient(cc).Check(ctx, &healthpb.HealthCheckRequest{})
+	}
 	switch {
 	case n.ctx.Err() != nil:
 		return networkClosed
@@ -56,10 +66,10 @@ func (n *Network) probe(to ports.Endpoint, deadline ports.Instant) ports.Cause {
 		return ports.Cause{Kind: ports.CauseRejected, Text: "the store reports that it is not serving"}
 	case err == nil && answer.GetStatus() == healthpb.HealthCheckResponse_SERVICE_UNKNOWN:
 		return ports.Cause{Kind: ports.CauseRejected, Text: "the store reports that it is not healthy"}
-	case err == nil, status.Code(err) == codes.Unimplemented, status.Code(err) == codes.NotFound:
+	case err == nil, !p.forwarded() && (status.Code(err) == codes.Unimplemented || status.Code(err) == codes.NotFound):
 		return ports.Cause{}
 	}
-	return dialCause(to.Address, err)
+	return dialCause(p.address(), err)
 }
 
 // answered reports whether the store has answered a probe, even if with an error.

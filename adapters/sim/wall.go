@@ -137,6 +137,11 @@ func (c *WallClient) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.
 	c.wall.Do(func(*World) { c.client.Probe(to, deadline, tok, sink) })
 }
 
+// ProbeVia implements [ports.Forwarder].
+func (c *WallClient) ProbeVia(to, via ports.Endpoint, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	c.wall.Do(func(*World) { c.client.ProbeVia(to, via, deadline, tok, sink) })
+}
+
 // Watch implements [ports.Network].
 func (c *WallClient) Watch(sink ports.Sink) {
 	c.wall.Do(func(*World) { c.client.Watch(sink) })

@@ -237,6 +237,7 @@ func TestRequestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		req, hdr := drawRequest(t), ports.Header{}
 		fill(t, reflect.ValueOf(&hdr).Elem(), 0)
+		hdr.Via = ports.Endpoint{} // it belongs to the stream, not to the message
 		if hdr.API != ports.API2 {
 			hdr.Keyspace = 0 // the null keyspace is sent
 		}

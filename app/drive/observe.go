@@ -82,7 +82,7 @@ func (o *operation) observe(ctx context.Context) {
 func (o *operation) sent(e *sm.Effect) {
 	l := flight{
 		gen: e.Tok.Gen, verb: e.Request.Verb(), store: e.To.Store, region: e.Header.Region.ID, at: o.now, until: e.At,
-		ctx: o.ctx, otherZone: o.otherZone(e.To.Store),
+		ctx: o.ctx, otherZone: o.otherZone(e.To.Store) || o.otherZone(e.Header.Via.Store),
 	}
 	if h := o.driver.cfg.Hooks; h != nil {
 		l.txn = ports.TxnOf(e.Request)

@@ -82,7 +82,11 @@ func (o *operation) perform() {
 		case sm.EffectAdminister:
 			d.admin.Administer(e.Admin, e.At, e.Tok, o)
 		case sm.EffectProbe:
-			d.cfg.Network.Probe(e.To, e.At, e.Tok, o)
+			if f, ok := d.cfg.Network.(ports.Forwarder); ok && e.Header != nil {
+				f.ProbeVia(e.To, e.Header.Via, e.At, e.Tok, o)
+			} else {
+				d.cfg.Network.Probe(e.To, e.At, e.Tok, o)
+			}
 		case sm.EffectAsk:
 			if o.watched && e.Pause != "" {
 				o.open = append(o.open, flight{gen: e.Tok.Gen, kind: pauseFlight, at: o.now, reason: e.Pause})

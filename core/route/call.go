@@ -334,9 +334,9 @@ func (c *Call) onServed(env *sm.Env, reply ports.Reply, out *sm.Effects) {
 	case hasBeenSilent(c.region, c.target, s):
 		learn(ports.Fact{
 			Kind: ports.FactStoreAlive, Region: c.region.RegionVersion, Key: c.region.Range.Start,
-			Peer: c.region.Peers[c.target], Store: c.to.Store,
+			Peer: c.region.Peers[c.target], Store: c.to.Store, Via: c.header.Via.Store,
 		}, out)
-	case s != nil && s.Liveness != sm.Reachable:
+	case s != nil && s.Liveness != sm.Reachable && c.header.Via.Store == 0:
 		learn(ports.Fact{Kind: ports.FactStoreAlive, Store: c.to.Store}, out)
 	}
 	c.tries, c.round = c.tries[:0], round{}

@@ -369,5 +369,5 @@ func (c *Call) learnMismatch(out *sm.Effects) {
 }
 
 func (c *Call) learnFailed(out *sm.Effects) {
-	learn(ports.Fact{Kind: ports.FactStoreFailed, Store: c.to.Store, FailEpoch: c.failEpoch}, out)
+	learn(ports.Fact{Kind: ports.FactStoreFailed, Store: c.to.Store, Via: c.header.Via.Store, FailEpoch: c.failEpoch}, out)
 }

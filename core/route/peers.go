@@ -89,6 +89,8 @@ func standingOf(s *sm.Store) standing {
 		return unresolved
 	case s.State == ports.StoreTombstone || s.Address == "":
 		return removed
+	case forwarded(s):
+		return reachable
 	}
 	switch s.Liveness {
 	case sm.Reachable:
@@ -127,6 +129,7 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	c.target, c.failEpoch = i, s.FailEpoch
 	c.to = ports.Endpoint{Store: s.ID, Address: s.Address}
+	c.header.Via = s.Via
 	if c.pays(env) {
 		c.pay(env, out)
 		return
@@ -231,9 +234,9 @@ func (c *Call) another(env *sm.Env, now ports.Instant) int {
 	return best
 }
 
-// hindered reports whether a store has said that it is slow, or busy for a while.
+// hindered reports whether a store has said that it is slow, or busy for a while, or is reached through another one.
 func hindered(s *sm.Store, now ports.Instant) bool {
-	return s != nil && (s.SlowUntil > now || s.BusyUntil > now)
+	return s != nil && (s.SlowUntil > now || s.BusyUntil > now || forwarded(s))
 }
 
 // unreachablePeer returns a peer on a store that is not known to be well, -1 if none is

@@ -29,6 +29,7 @@ type store struct {
 	// failures counts the probes that failed in a row.
 	failures uint32
 	silence  silence
+	proxy    proxySearch
 }
 
 // usable reports whether PD's answer says where a store is, or that it is gone.
@@ -78,6 +79,7 @@ func (s *store) onMeta(env *sm.Env, now ports.Instant, meta *ports.Store, out *s
 	s.entry = &e
 	if e.Liveness != sm.Reachable && (moved || s.probe == 0 && s.rest == 0) {
 		s.setLiveness(sm.Suspect)
+		s.dropProxy()
 		s.sendProbe(env, now, out)
 	}
 }
@@ -205,8 +207,11 @@ func (s *store) sendProbe(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	out.Probe(tok, s.endpoint(), now.Add(env.Knobs.ProbeTimeout))
 }
 
-// calm ends the probing.
-func (s *store) calm() { s.probe, s.rest, s.failures = 0, 0, 0 }
+// calm ends the probing, and the use of a proxy.
+func (s *store) calm() {
+	s.probe, s.rest, s.failures, s.proxy.searches = 0, 0, 0, 0
+	s.dropProxy()
+}
 
 func (s *store) setLiveness(l sm.Liveness) {
 	e := *s.entry
@@ -225,4 +230,5 @@ func (s *store) fingerprint(h *sm.Hash) {
 	h.Gen(s.rest)
 	h.Uint(uint64(s.failures))
 	s.silence.fingerprint(h)
+	s.proxy.fingerprint(h)
 }

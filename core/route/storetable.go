@@ -24,7 +24,8 @@ import (
 // and PD is asked for its address anew. If the probe answers, nothing has happened. If
 // it fails, the store's fail epoch moves, so that every region entry with a peer there
 // learns of it without being touched; from then on the store is probed every
-// Knobs.ProbeInterval until it answers. Requests never wait for a probe.
+// Knobs.ProbeInterval until it answers. Requests never wait for a probe. With Knobs.Forwarding they
+// go through another store meanwhile; see proxy.go.
 //
 // Calls ask for the address of a store when they need it. Soon after that the table asks
 // PD for all stores, so that calls find those to which leaders move also when PD is silent.
@@ -107,15 +108,17 @@ func (t *StoreTable) View() sm.StoreView {
 func (t *StoreTable) Changed() bool { return t.view == nil || t.changed }
 
 // Learns implements [sm.Table].
-func (t *StoreTable) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool {
+func (t *StoreTable) Learns(env *sm.Env, _ ports.Instant, fact *ports.Fact) bool {
 	switch fact.Kind {
 	case ports.FactStoreFailed, ports.FactStoreAlive, ports.FactStoreMismatch, ports.FactStoreBusy,
 		ports.FactStoreScore:
 		return true
 	case ports.FactSilent:
 		return fact.Store != 0
+	case ports.FactUnserved:
+		return env.Knobs.Forwarding
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,
-		ports.FactUnserved, ports.FactLocksLeft, ports.FactValue:
+		ports.FactLocksLeft, ports.FactValue:
 	}
 	return false
 }
@@ -161,7 +164,7 @@ func (t *StoreTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // wake tells the calls that pause for a store, if it answers.
 func (t *StoreTable) wake(now ports.Instant, s *store, out *sm.Effects) {
-	if s.entry.Liveness == sm.Reachable {
+	if s.entry.Liveness == sm.Reachable || forwarded(s.entry) {
 		t.sleepers.wake(s.entry.ID, now, out)
 	}
 }
@@ -186,7 +189,7 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if f == nil {
 		return
 	}
-	i, ok := t.find(f.Store)
+	i, ok := t.find(cmp.Or(f.Store, f.Peer.Store))
 	if !ok || !t.stores[i].resolved || t.stores[i].entry.State == ports.StoreTombstone {
 		return
 	}
@@ -194,9 +197,15 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	before := s.entry
 	switch f.Kind {
 	case ports.FactStoreFailed:
+		if f.Via != 0 {
+			t.onProxyFailed(env, ev.Now, s, f.Via, out)
+			break
+		}
 		s.onFailed(env, ev.Now, f.FailEpoch, out)
 	case ports.FactStoreAlive:
-		s.onAlive()
+		if f.Via == 0 {
+			s.onAlive()
+		}
 		s.onServed()
 	case ports.FactStoreMismatch:
 		t.changed = s.onMismatch(env, ev.Now, f.FailEpoch, out) || t.changed
@@ -206,8 +215,10 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		s.onScore(ev.Now, f.Score)
 	case ports.FactSilent:
 		s.onSilent(ev.Now, f.Region.ID)
+	case ports.FactUnserved:
+		s.onUnserved(env, ev.Now, out)
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,
-		ports.FactUnserved, ports.FactLocksLeft, ports.FactValue:
+		ports.FactLocksLeft, ports.FactValue:
 	}
 	t.wake(ev.Now, s, out)
 	t.changed = t.changed || s.entry != before
@@ -273,6 +284,7 @@ func (t *StoreTable) retry(env *sm.Env, now ports.Instant, s *store, out *sm.Eff
 func (t *StoreTable) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	i := t.awaited(ev, func(s *store) uint32 { return s.probe })
 	if i < 0 {
+		t.onProbedVia(env, ev, out)
 		return
 	}
 	s := &t.stores[i]
@@ -281,6 +293,7 @@ func (t *StoreTable) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		s.onAlive()
 	} else {
 		s.onUnreachable(env, ev.Now, ev.Cause.Kind, out)
+		t.checkProxy(env, ev.Now, s, ev.Cause.Kind, out)
 	}
 	t.wake(ev.Now, s, out)
 	t.changed = t.changed || s.entry != before

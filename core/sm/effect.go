@@ -120,7 +120,13 @@ func (o *Effects) Administer(tok ports.Tok, req *ports.AdminRequest, deadline po
 // Probe asks whether a store serves.
 func (o *Effects) Probe(tok ports.Tok, to ports.Endpoint, deadline ports.Instant) {
 	e := o.add()
-	e.Kind, e.Tok, e.To, e.At = EffectProbe, tok, to, deadline
+	e.Kind, e.Tok, e.To, e.Header, e.At = EffectProbe, tok, to, nil, deadline
+}
+
+// ProbeVia asks whether a store answers through another one. The effect is a probe whose header names the proxy.
+func (o *Effects) ProbeVia(tok ports.Tok, to, via ports.Endpoint, deadline ports.Instant) {
+	e := o.add()
+	e.Kind, e.Tok, e.To, e.Header, e.At = EffectProbe, tok, to, &ports.Header{Via: via}, deadline
 }
 
 // Ask puts a question to a table; the pump fills in ask.Waiter's operation.

@@ -22,6 +22,9 @@ type Knobs struct {
 	// ProbeTimeout bounds a liveness probe, ProbeInterval lies between the
 	// beginnings of two.
 	ProbeTimeout, ProbeInterval time.Duration
+	// Forwarding lets requests go through another store to one that probes do not reach. The network must be a
+	// [ports.Forwarder].
+	Forwarding bool
 	// ClockInterval is the age at which the low-resolution timestamp is refreshed.
 	ClockInterval time.Duration
 	// Workers bounds the requests that one operation has in flight (at most 128).

@@ -74,6 +74,8 @@ type Store struct {
 	// FailEpoch counts the failures of the store; regions compare it.
 	FailEpoch uint32
 	Liveness  Liveness
+	// Via is the store through which this one answers while it is Unreachable; zero if there is none.
+	Via ports.Endpoint
 	// BusyUntil is the instant until which the store is taken to be busy.
 	BusyUntil ports.Instant
 	// SlowUntil is the instant until which the store's own report that it is slow counts.

@@ -30,6 +30,12 @@ func (h *Hash) Peer(p ports.Peer) {
 	h.Bool(p.Witness)
 }
 
+// Endpoint writes a store with its address.
+func (h *Hash) Endpoint(e ports.Endpoint) {
+	h.Uint(uint64(e.Store))
+	h.Text(e.Address)
+}
+
 // Cause writes a cause.
 func (h *Hash) Cause(c ports.Cause) {
 	h.Uint(uint64(c.Kind))
@@ -70,6 +76,7 @@ func (h *Hash) Attributes(a *ports.Attributes) {
 func (h *Hash) Header(hdr *ports.Header) {
 	h.Version(hdr.Region)
 	h.Peer(hdr.Peer)
+	h.Endpoint(hdr.Via)
 	h.Uint(uint64(hdr.Priority))
 	h.Uint(uint64(hdr.Isolation))
 	h.Uint(uint64(hdr.MaxExecution))
@@ -208,6 +215,7 @@ func (s *Store) Fingerprint(h *Hash) {
 	}
 	h.Uint(uint64(s.FailEpoch))
 	h.Uint(uint64(s.Liveness))
+	h.Endpoint(s.Via)
 	h.Instant(s.BusyUntil)
 	h.Instant(s.SlowUntil)
 	h.Uint(uint64(s.Silent))

@@ -112,6 +112,8 @@ type filling struct {
 
 func (f *filling) fill(v reflect.Value, name string) {
 	switch {
+	case name == "Header.Via":
+		return // it selects the connection, and does not reach the store
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
 			f.fill(v.Field(i), name+"."+v.Type().Field(i).Name)

@@ -29,6 +29,8 @@ type Stores struct {
 	clients []*clientState // few
 	// regionLife is how long clients remember a region that they do not use, 0 if they always do.
 	regionLife time.Duration
+	// forwarding: clients look for proxies.
+	forwarding bool
 	wrong      []string
 }
 
@@ -129,6 +131,9 @@ func NewStores(region func(ports.RegionID) (ports.Region, bool)) *Stores {
 // RegionsLive says how long clients remember a region that they do not use. Without it they always do.
 func (m *Stores) RegionsLive(d time.Duration) { m.regionLife = d }
 
+// ClientsForward says that clients forward requests. They also probe a store after a call that it has not served.
+func (m *Stores) ClientsForward() { m.forwarding = true }
+
 // Wrong returns what was wrong, at most a few dozen things.
 func (m *Stores) Wrong() []string { return m.wrong }
 
@@ -186,7 +191,7 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 	if e != nil && t.Header.IsRetry {
 		m.idles(a, e, t)
 	}
-	if s := a.store(t.To.Store); s.dead && t.Sent.Sub(s.since) > settled {
+	if s := a.store(t.To.Store); s.dead && !forwarded(t) && t.Sent.Sub(s.since) > settled {
 		m.desperate(a, e, t)
 	}
 	s, ok := a.served[t.Header.Region.ID]
@@ -283,6 +288,10 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 			delete(a.errands, t.Caller)
 		}
 	}
+	if forwarded(t) {
+		delete(a.served, region.ID)
+		return
+	}
 	if !s.well {
 		*s = repute{well: true, since: now, trouble: s.trouble, failed: s.failed}
 	}
@@ -295,6 +304,9 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	}
 	a.served[region.ID] = service{region, t.Header.Peer, now}
 }
+
+// forwarded reports whether an attempt goes through another store, so that it says nothing about the direct way.
+func forwarded(t *sim.Attempt) bool { return t.Header.Via.Store != 0 }
 
 // byReplica reports whether any replica may serve an attempt, so that it says nothing about the leader.
 func byReplica(t *sim.Attempt) bool { return t.Header.ReplicaRead || t.Header.StaleRead }
@@ -362,7 +374,7 @@ func (m *Stores) Asked(c *sim.Client, q *ports.Query) {
 func (m *Stores) Probing(c *sim.Client, to ports.Endpoint) {
 	a, now := m.of(c), c.Now()
 	s := a.store(to.Store)
-	if s.probed == "" && !s.suspected && (s.failed == 0 || now.Sub(s.failed) > settled) {
+	if !m.forwarding && s.probed == "" && !s.suspected && (s.failed == 0 || now.Sub(s.failed) > settled) {
 		m.report(c, "asks whether store %d serves, though nothing has failed there", to.Store)
 	}
 	s.probed, s.asked, s.trouble, s.well = to.Address, now, now, false

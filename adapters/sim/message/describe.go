@@ -11,6 +11,9 @@ import (
 // Describe prints a request to a store for the trace, with its keys.
 func Describe(to ports.StoreID, hdr *ports.Header, req ports.Request) string {
 	head := fmt.Sprintf("s%d %s r%d.%d", to, req.Verb().Command().Name, hdr.Region.ID, hdr.Region.Epoch.Version)
+	if hdr.Via.Store != 0 {
+		head += fmt.Sprintf(" via s%d", hdr.Via.Store)
+	}
 	switch r := req.(type) {
 	case *ports.GetRequest:
 		return fmt.Sprintf("%s %q at %s", head, r.Key, FormatTS(r.TS))

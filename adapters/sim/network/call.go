@@ -74,7 +74,7 @@ func (n *Network) submit(
 	c.id, c.Client, c.To, c.deadline, c.tok, c.sink = n.lastCall, client, to, deadline, tok, sink
 	c.Request = c.copy.Set(req)
 	c.Header = c.copy.Header(hdr)
-	c.link = client.link(to.Address)
+	c.link = client.linkVia(to.Address, hdr.Via.Address)
 	c.place = len(c.link.calls)
 	c.link.calls = append(c.link.calls, c)
 	c.uses, c.incarnation, c.sent, c.limited, c.silenced = 1, 0, false, false, false
@@ -96,7 +96,7 @@ func (n *Network) submit(
 
 // dial opens the connection for a call, or says that it stays unsent.
 func (n *Network) dial(c *Call) bool {
-	s := n.Stores.Listener(c.To.Address)
+	s := n.Stores.Listener(c.link.dialed())
 	switch {
 	case n.stranger(c.To.Address):
 		// src/server/service/kv.rs: reject_if_cluster_id_mismatch
@@ -126,7 +126,7 @@ func (n *Network) send(c *Call) {
 			n.reset(l, broken == 2, ports.CauseConnection)
 		})
 	}
-	delay := n.Travel()
+	delay := n.travel(l)
 	if n.Fault(choose.SiteSlow, choose.FaultSlow) {
 		delay += kernel.SlowTime + kernel.SlowTime/4*ports.Instant(n.Choose(choose.SiteOutage, 8))
 	}
@@ -202,6 +202,10 @@ func (n *Network) settle(c *Call) {
 // onArrive hands a request to its store.
 func (n *Network) onArrive(arrival *step) {
 	c, duplicate := arrival.call, arrival.kind == stepDuplicate
+	if n.interrupted(c.link) {
+		n.onInterrupted(arrival)
+		return
+	}
 	s := n.Stores.Listener(c.To.Address)
 	if s == nil || !duplicate && s.Incarnation != c.incarnation {
 		c.Underway = c.Underway && duplicate
@@ -218,6 +222,11 @@ func (n *Network) onArrive(arrival *step) {
 // PileUp leaves what is to happen to a request to the time when its store hangs no more.
 func (n *Network) PileUp(c *Call, s *store.Store, e store.Request) {
 	s.Backlog = append(s.Backlog, e)
+	n.expectSilence(c)
+}
+
+// expectSilence plans the end of a call whose answer may not come.
+func (n *Network) expectSilence(c *Call) {
 	if !c.Answered() {
 		n.Limit(c)
 		n.Silence(c)

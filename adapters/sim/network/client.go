@@ -113,7 +113,11 @@ func (c *Client) Watch(ports.Sink) {}
 
 // Forget implements [ports.Network].
 func (c *Client) Forget(to ports.Endpoint) {
-	c.network.reset(c.link(to.Address), true, ports.CauseConnection)
+	for _, l := range c.links {
+		if l.uses(to.Address) {
+			c.network.reset(l, true, ports.CauseConnection)
+		}
+	}
 }
 
 // Timestamp implements [ports.Oracle].

@@ -36,8 +36,7 @@ func (n *Network) onGiveUp(c *Call, event ports.EventKind, cause ports.CauseKind
 // onSilence gives a hung store up: everything in flight there is Lost. That the caller has given up changes nothing,
 // unless something has come on the connection since the call began.
 func (n *Network) onSilence(c *Call) {
-	s, l := n.Stores.Listener(c.To.Address), c.link
-	if (s != nil && s.Hung || n.Now() < l.blocked) && l.open && (!c.Answered() || l.back <= c.began) {
+	if l := c.link; n.silent(l) && l.open && (!c.Answered() || l.back <= c.began) {
 		l.back = max(l.back, n.Now())
 		n.reset(l, true, ports.CauseHung)
 	}
@@ -63,7 +62,7 @@ func (n *Network) reset(l *link, arrives bool, cause ports.CauseKind) {
 func (n *Network) Break(address string) {
 	for _, c := range n.Clients {
 		for _, l := range c.links {
-			if l.address == address {
+			if l.uses(address) {
 				n.reset(l, false, ports.CauseConnection)
 			}
 		}

@@ -1,6 +1,7 @@
 package network
 
 import (
+	"cmp"
 	"slices"
 
 	"github.com/tikvx/tikvx/ports"
@@ -11,8 +12,10 @@ import (
 type link struct {
 	client  *Client
 	address string
-	open    bool
-	calls   []*Call
+	// via is the address of the store that passes the messages on, empty if there is none.
+	via   string
+	open  bool
+	calls []*Call
 	// there and back are the instants at which the last message in each direction arrives.
 	there, back ports.Instant
 	// blocked is until when nothing gets through between the two machines.
@@ -20,15 +23,33 @@ type link struct {
 }
 
 // link returns the connection to an address.
-func (c *Client) link(address string) *link {
+func (c *Client) link(address string) *link { return c.linkVia(address, "") }
+
+// linkVia returns the connection to an address through another one, or the direct one if via is empty.
+func (c *Client) linkVia(address, via string) *link {
 	for _, l := range c.links {
-		if l.address == address {
+		if l.address == address && l.via == via {
 			return l
 		}
 	}
-	l := &link{client: c, address: address}
+	l := &link{client: c, address: address, via: via}
+	if via != "" {
+		l.blocked = c.link(via).blocked
+	}
 	c.links = append(c.links, l)
 	return l
+}
+
+// dialed returns the address to which the client connects.
+func (l *link) dialed() string { return cmp.Or(l.via, l.address) }
+
+// uses reports whether messages go to an address, or through it.
+func (l *link) uses(address string) bool { return l.address == address || l.dialed() == address }
+
+// silent reports whether nothing is answered on a link, although it does not break.
+func (n *Network) silent(l *link) bool {
+	s := n.Stores.Listener(l.address)
+	return s != nil && s.Hung || n.Now() < l.blocked || n.interrupted(l)
 }
 
 func (l *link) freeze(way Way, until ports.Instant) {
@@ -61,7 +82,16 @@ func (n *Network) Freeze(c *Client, address string, way Way, until ports.Instant
 
 // Disconnect is Freeze for all connections to an address, including new ones.
 func (n *Network) Disconnect(c *Client, address string, way Way, until ports.Instant) {
-	l := c.link(address)
+	n.block(c.link(address), way, until)
+	for _, l := range c.links {
+		if l.via == address {
+			n.block(l, way, until)
+		}
+	}
+}
+
+// block freezes a link, and keeps it from being opened.
+func (n *Network) block(l *link, way Way, until ports.Instant) {
 	l.freeze(way, until)
 	l.blocked = max(l.blocked, until)
 	for _, waiting := range slices.Clone(l.calls) {

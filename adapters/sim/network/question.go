@@ -12,11 +12,12 @@ type question struct {
 	// placement: query is what PD is asked. admin, when set, is. safePoint: how far garbage is collected. probe: a
 	// store is asked.
 	placement, safePoint, probe bool
-	// to is the store that is probed.
-	to       ports.Endpoint
-	admin    *ports.AdminRequest
-	deadline ports.Instant
-	client   *Client
+	// to is the store that is probed; forwarded: through another one.
+	forwarded bool
+	to        ports.Endpoint
+	admin     *ports.AdminRequest
+	deadline  ports.Instant
+	client    *Client
 	// place is its index in the client's list, -1 once it is answered; uses counts what still points to it.
 	place, uses int
 	tok         ports.Tok
@@ -126,7 +127,7 @@ func (n *Network) onTold(q *question, cause ports.CauseKind) {
 	switch {
 	case q.probe:
 		ev.Kind = ports.EventProbed
-		if !q.client.crashed {
+		if !q.client.crashed && !q.forwarded {
 			n.Monitor.Probed(q.client, q.to, cause)
 		}
 		n.Note(kernel.NoteProbed, client, uint64(cause), 0)

@@ -46,12 +46,17 @@ func (n *Network) answer(c *Call, b *message.Reply) {
 		n.Drop(b)
 		return
 	}
+	if n.interrupted(c.link) {
+		n.Drop(b)
+		n.expectSilence(c)
+		return
+	}
 	if n.Scripted(c, script.LoseReply) || n.Fault(choose.SiteReplyLost, choose.FaultReplyLost) {
 		n.Drop(b)
 		n.Limit(c)
 		return
 	}
-	at := max(c.link.back, n.Now()+n.Travel())
+	at := max(c.link.back, n.Now()+n.travel(c.link))
 	c.link.back = at
 	if at > c.deadline {
 		n.Limit(c)

@@ -57,6 +57,8 @@ type Cluster struct {
 	servers []*grpc.Server
 	// addresses are those of the stores' servers, by store.
 	addresses map[ports.StoreID]string
+	// disconnected has the ids of the stores whose servers refuse clients.
+	disconnected sync.Map
 	// caller makes the calls that belong to no stream.
 	caller     *sim.WallClient
 	goroutines sync.WaitGroup

@@ -31,6 +31,9 @@ const serving = "\x08\x01"
 var errBroken = status.Error(codes.Unavailable, "the store cannot be reached")
 
 func (s *station) handle(_ any, stream grpc.ServerStream) error {
+	if s.disconnected() {
+		return errBroken
+	}
 	method, _ := grpc.MethodFromServerStream(stream)
 	if method == wire.BatchCommands {
 		return s.batch(stream)
@@ -107,7 +110,11 @@ func (s *station) alone(stream grpc.ServerStream, verb ports.Verb, body []byte) 
 	var got ports.Event
 	for again := true; again; {
 		ev := make(answer, 1)
-		c.caller.Submit(c.endpoint(s.id), &r.Header, r.Request, c.deadline(ctx), ports.Tok{}, ev)
+		var to ports.Endpoint
+		if to, r.Header.Via, err = s.destination(ctx); err != nil {
+			return err
+		}
+		c.caller.Submit(to, &r.Header, r.Request, c.deadline(ctx), ports.Tok{}, ev)
 		got, err = ev.wait(ctx)
 		// The request has reached the store, whether or not the world's client has a connection to it by now.
 		again = err == nil && got.Kind == ports.EventUnsent && !breaks(got.Cause.Kind)
@@ -164,11 +171,17 @@ func (s *station) batch(stream grpc.ServerStream) error {
 // receive submits what comes on a stream, until the stream ends.
 func (s *station) receive(stream grpc.ServerStream, client *sim.WallClient, out *outbox) error {
 	var frame wire.Frame
-	to := s.cluster.endpoint(s.id)
+	to, via, err := s.destination(stream.Context())
+	if err != nil {
+		return err
+	}
 	for {
 		var body []byte
 		if err := stream.RecvMsg(&body); err != nil {
 			return err
+		}
+		if s.disconnected() {
+			return errBroken
 		}
 		if err := frame.Parse(body); err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
@@ -178,13 +191,18 @@ func (s *station) receive(stream grpc.ServerStream, client *sim.WallClient, out 
 			tok := ports.Tok{Addr: ports.Addr(command.ID)}
 			if !command.Known {
 				// The answer is empty, and does not come while the store hangs.
-				client.Probe(to, client.Now().Add(patience), tok, out)
+				if deadline := client.Now().Add(patience); via.Store != 0 {
+					client.ProbeVia(to, via, deadline, tok, out)
+				} else {
+					client.Probe(to, deadline, tok, out)
+				}
 				continue
 			}
 			r, err := decode(command.Verb, command.Body)
 			if err != nil {
 				return err
 			}
+			r.Header.Via = via
 			(&accepted{client: client, to: to, request: r, tok: tok, out: out}).submit()
 		}
 	}

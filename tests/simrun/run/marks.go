@@ -114,6 +114,8 @@ const (
 	// What replicas serve that do not lead.
 	MarkReplicaRead
 	MarkStaleRead
+	// MarkForwarded: a request was served through another store.
+	MarkForwarded
 	// MarkIllness and those behind it: calls were served while an illness lasted, a mark for each.
 	MarkIllness
 	// MarkAdmin and those behind it: an administrator has done a job beside a workload, a mark for each.
@@ -158,7 +160,7 @@ var markNames = [MarkIllness]string{
 	"garbage collected by a client", "snapshot held while garbage was collected", "call awaited tokens",
 	"committed in two keyspaces", "region split while its locks were resolved",
 	"safe point moved past a lock",
-	"replica read served", "stale read served",
+	"replica read served", "stale read served", "served through another store",
 }
 
 // String returns the mark's name.
@@ -347,6 +349,7 @@ func (o *observer) Answered(a *sim.Attempt, reply ports.Reply) {
 		return
 	}
 	o.met(MarkReplicaRead, a.Header.ReplicaRead)
+	o.met(MarkForwarded, a.Header.Via.Store != 0)
 	o.met(MarkStaleRead, a.Header.StaleRead)
 	switch r := reply.(type) {
 	case *ports.PrewriteReply:

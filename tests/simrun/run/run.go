@@ -314,6 +314,9 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 		// A transaction that lasts for longer than its locks live never ends.
 		r.knobs.LockTTL, r.knobs.MaxLockTTL = shortLife*5, shortLife*5
 	}
+	if r.forwards() {
+		r.allowForwarding()
+	}
 	r.observer.invariants.LocksLive(r.knobs.LockTTL)
 	r.observer.stores.RegionsLive(r.knobs.RegionTTL)
 	return nil
@@ -346,6 +349,9 @@ func (r *simulation) turmoil() {
 	end := w.Now().Add(r.weather.lasts) // much happens where little goes wrong
 	for c := range clients {
 		db, process := r.open(fmt.Sprintf("c%d", c+1), r.report.Seed+uint64(c))
+		if r.forwards() {
+			r.cutOff(process)
+		}
 		var own []*sim.Task
 		for i := range tasks {
 			name := fmt.Sprintf("c%d.t%d", c+1, i+1)

@@ -1,0 +1,37 @@
+package serve_test
+
+import (
+	"context"
+	"slices"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Over gRPC, a leader whose server refuses the client serves it through another store, until it accepts it again.
+func TestForwarding(t *testing.T) {
+	c, _ := start(t, sim.Config{RawKeys: true})
+	var leader ports.Peer
+	c.Do(func(w *sim.World) { r := w.Regions()[0]; leader, _ = r.Peer(r.Leader) })
+	c.Disconnect(leader.Store)
+	db, err := tikvx.Open(t.Context(), []string{c.PD()}, tikvx.WithForwarding())
+	require.NoError(t, err)
+	defer db.Close(context.Background())
+	forwards := func() bool {
+		return slices.ContainsFunc(db.Health().Stores, func(s tikvx.StoreHealth) bool { return s.Via != 0 })
+	}
+	require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v")))
+	sum, err := db.Raw().Checksum(t.Context(), tikvx.KeyRange{}) // a call outside the stream
+	require.NoError(t, err)
+	require.EqualValues(t, 1, sum.Pairs)
+	require.True(t, forwards())
+
+	for c.Reconnect(leader.Store); forwards(); {
+		_, err := db.Raw().Get(t.Context(), []byte("k"))
+		require.NoError(t, err)
+	}
+}
