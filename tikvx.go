@@ -557,6 +557,16 @@ func StaleRead() SnapshotOption { return app.StaleRead() }
 // for [Closest]. The default is no label.
 func PreferStores(labels map[string]string) ReadOption { return app.PreferStores(labels) }
 
+// BusyThreshold moves Get, BatchGet and Scan to another replica when a store estimates
+// that they would wait in its queue for longer than d. If all replicas are that busy, the
+// one with the shortest estimate serves them. Later reads of the client remember the
+// estimates. Reads return the same as without the option.
+//
+// The replicas are those that [ReplicaRead] names; [Leader], the default, becomes
+// [PreferLeader]. d is rounded up to milliseconds. The default is 0, no threshold; a
+// negative one is [ErrMisuse].
+func BusyThreshold(d time.Duration) ReadOption { return app.BusyThreshold(d) }
+
 // RequestSource labels requests in TiKV's accounting of resources. The default is no
 // label.
 func RequestSource(label string) ReadOption { return app.RequestSource(label) }

@@ -3,6 +3,7 @@ package app
 import (
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -85,6 +86,23 @@ func (o preferStores) applySnapshot(s *readSettings) {
 	s.chooseReplicas(r)
 }
 
+// BusyThreshold moves Get, BatchGet and Scan to another replica when a store estimates that they would wait in its
+// queue for longer than d. If all replicas are that busy, the one with the shortest estimate serves them. Later reads
+// of the client remember the estimates. Reads return the same as without the option.
+//
+// The replicas are those that [ReplicaRead] names; [Leader], the default, becomes [PreferLeader]. d is rounded up to
+// milliseconds. The default is 0, no threshold; a negative one is [ErrMisuse].
+func BusyThreshold(d time.Duration) ReadOption { return busyThreshold(d) }
+
+type busyThreshold time.Duration
+
+func (o busyThreshold) applyTxn(t *Txn) { o.applySnapshot(&t.snapshot.options) }
+func (o busyThreshold) applySnapshot(s *readSettings) {
+	r := s.chosenReplicas()
+	r.BusyThreshold = time.Duration(o)
+	s.chooseReplicas(r)
+}
+
 // chosenReplicas returns what options have chosen until now.
 func (s *readSettings) chosenReplicas() ports.Replicas {
 	if s.replicas == nil {
@@ -98,6 +116,9 @@ func (s *readSettings) chooseReplicas(chosen ports.Replicas) {
 	r := chosen
 	if r.Stale && !s.replicaRead {
 		r.Policy = Closest
+	}
+	if r.Policy == Leader && r.BusyThreshold > 0 {
+		r.Policy = PreferLeader
 	}
 	if r.Policy == Closest && len(r.Labels) == 0 && s.zone != "" {
 		r.Labels = []ports.Label{zoneLabel(s.zone)}

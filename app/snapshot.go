@@ -253,6 +253,8 @@ func (s *Snapshot) checkTS(op string, many bool) error {
 		return misuse(op, "timestamp", "only Get reads at ports.MaxTimestamp; db.Snapshot returns a snapshot of the present")
 	case s.ts == ports.MaxTimestamp && s.options.chosenReplicas().Stale:
 		return misuse(op, "timestamp", "StaleRead cannot read the newest version")
+	case s.options.chosenReplicas().BusyThreshold < 0:
+		return misuse(op, "BusyThreshold", "negative")
 	case !s.ts.Readable():
 		return misuse(op, "timestamp", "nothing can be read at it")
 	case s.excluded() != "":

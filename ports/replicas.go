@@ -1,5 +1,7 @@
 package ports
 
+import "time"
+
 // ReplicaPolicy says which replicas of a region serve reads.
 type ReplicaPolicy uint8
 
@@ -28,4 +30,6 @@ type Replicas struct {
 	StaleOn []Label
 	// Labels are those of the stores that are asked before others; none if all stores are alike.
 	Labels []Label
+	// BusyThreshold is how long a read may wait in the queue of a store while another one can serve it; 0 is no limit.
+	BusyThreshold time.Duration
 }

@@ -71,6 +71,9 @@ type Header struct {
 	// StaleRead lets any peer answer from what it has applied, without asking its leader, if nothing can be committed
 	// at the read's timestamp any more; else it answers DataIsNotReady. It wins over ReplicaRead.
 	StaleRead bool
+	// BusyThreshold lets the store refuse a read that it expects to wait for longer, with ServerIsBusy and its estimate;
+	// 0 does not.
+	BusyThreshold time.Duration
 	// ResolvedLocks are transactions whose locks the read may ignore;
 	// CommittedLocks are those whose locked value it may return.
 	ResolvedLocks, CommittedLocks []Timestamp

@@ -25,7 +25,7 @@ func (w *World) Crash(id ports.StoreID) {
 	}
 	s.Up, s.Hung, s.Overloaded = false, false, false
 	s.Incarnation++
-	s.MaxTS, s.Memory = 0, nil
+	s.MaxTS, s.Memory, s.ReadQueue = 0, nil, 0
 	s.Statuses = store.StatusCache{}
 	for _, e := range s.Backlog {
 		if r, ok := e.(store.Request); ok {
@@ -121,6 +121,7 @@ func (w *World) Heal() {
 			w.Resume(s.ID)
 		}
 		w.Relieve(s.ID)
+		s.ReadQueue = 0
 		if !s.Up {
 			w.Restart(s.ID, "")
 		}

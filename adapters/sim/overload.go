@@ -1,6 +1,8 @@
 package sim
 
 import (
+	"time"
+
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -30,4 +32,12 @@ func (w *World) Relieve(id ports.StoreID) {
 		s.Overloaded = false
 		w.note(kernel.NoteRelief, uint64(id), 0, 0)
 	}
+}
+
+// QueueReads lets each read wait in a store for a time, an hour at most, as when its read pool has much to do. Reads
+// with a shorter busy threshold are refused at once, with that time as the estimate. It lasts until the store crashes,
+// the world is healed, or the time is set to 0.
+func (w *World) QueueReads(id ports.StoreID, wait time.Duration) {
+	w.store(id).ReadQueue = min(max(wait, 0), time.Hour)
+	w.kernel.Printf("-- reads wait for %v in store %d", wait, id)
 }

@@ -89,6 +89,7 @@ func (e *Encoder) header(cluster uint64, hdr *ports.Header) *kvrpcpb.Context {
 		c.DiskFullOpt = kvrpcpb.DiskFullOpt_AllowedOnAlmostFull
 	}
 	c.MaxExecutionDurationMs = milliseconds(hdr.MaxExecution)
+	c.BusyThresholdMs = uint32(min(milliseconds(hdr.BusyThreshold), 1<<32-1))
 	e.resolved = appendTimestamps(e.resolved[:0], hdr.ResolvedLocks)
 	e.committed = appendTimestamps(e.committed[:0], hdr.CommittedLocks)
 	c.ResolvedLocks, c.CommittedLocks = e.resolved, e.committed

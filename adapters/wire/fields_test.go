@@ -102,7 +102,6 @@ var unused = map[string]string{
 	"Context.AppliedIndex":      "for TiFlash",
 	"Context.TaskId":            "for coprocessor tasks",
 	"Context.TraceContext":      "the client has no tracing on the wire",
-	"Context.BusyThresholdMs":   "the client does not limit the load of replicas",
 	"Context.RequestOrigin":     "set by TiDB only; see docs/decisions",
 	"Context.KeyspaceName":      "TiKV knows keyspaces by their numbers",
 	"Context.Keyspace":          "the null keyspace, unless ApiVersion is V2",

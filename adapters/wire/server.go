@@ -39,6 +39,7 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 		MaxExecution: time.Duration(min(c.GetMaxExecutionDurationMs(), 1<<40)) * time.Millisecond,
 		IsRetry:      c.GetIsRetryRequest(), NotFillCache: c.GetNotFillCache(),
 		ReplicaRead: c.GetReplicaRead(), StaleRead: c.GetStaleRead(),
+		BusyThreshold:       time.Duration(c.GetBusyThresholdMs()) * time.Millisecond,
 		AllowedOnAlmostFull: c.GetDiskFullOpt() >= kvrpcpb.DiskFullOpt_AllowedOnAlmostFull,
 		TxnSource:           c.GetTxnSource(),
 		RequestSource:       c.GetRequestSource(), Isolation: ports.Isolation(c.GetIsolationLevel()),

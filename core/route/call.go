@@ -190,6 +190,7 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 	at := now.Add(c.Allowance(now))
 	c.header.Region, c.header.Peer = c.region.RegionVersion, c.region.Peers[c.target]
 	c.header.ReplicaRead, c.header.StaleRead = c.way == asReplica, c.way == asStale
+	c.header.BusyThreshold = c.threshold()
 	c.header.IsRetry = c.header.IsRetry || c.reached > 0
 	c.header.MaxExecution = max(at.Sub(now), time.Millisecond)
 	if c.spec.Verb.Proposes() {

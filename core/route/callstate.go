@@ -129,6 +129,7 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 func (t *try) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(t.attempts))
 	h.Uint(uint64(t.spent))
+	h.Uint(uint64(t.queued))
 	h.Bool(t.notLeader)
 	h.Bool(t.failed)
 	h.Bool(t.read)

@@ -85,6 +85,10 @@ const invalidMaxTS = "invalid max_ts update"
 
 // onFault handles a region error.
 func (c *Call) onFault(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
+	if overThreshold(f) && !c.spec.Verb.Proposes() {
+		c.onOverThreshold(env, now, f, out)
+		return
+	}
 	c.ended(now, f.Kind, ports.Cause{Text: f.Text})
 	c.maybe = c.maybe || f.MayBeApplied()
 	if c.spec.Verb.Command().Several {
@@ -114,10 +118,15 @@ func (c *Call) onFault(env *sm.Env, now ports.Instant, f *ports.RegionFault, out
 	}
 }
 
-// ended records an attempt that was not served.
-func (c *Call) ended(now ports.Instant, fault ports.FaultKind, cause ports.Cause) {
+// record keeps an attempt that was not served for the error of the call.
+func (c *Call) record(fault ports.FaultKind, cause ports.Cause) {
 	c.fault, c.cause = fault, cause
 	c.history.Add(sm.Attempt{Store: c.to.Store, Fault: fault, Cause: cause.Kind})
+}
+
+// ended records an attempt that was not served, and counts it against its peer.
+func (c *Call) ended(now ports.Instant, fault ports.FaultKind, cause ports.Cause) {
+	c.record(fault, cause)
 	t := c.try(c.target)
 	if c.way != asLeader {
 		t.read = true

@@ -28,6 +28,8 @@ type try struct {
 	attempts uint8
 	// spent is the time that its attempts have taken.
 	spent time.Duration
+	// queued is the wait that its store has estimated when it refused a read for its busy threshold.
+	queued time.Duration
 	// notLeader: it said so. failed: it gave no answer that counts. suspect: its
 	// store is busy all the time; the others are asked whether it leads.
 	notLeader, failed, suspect bool
@@ -123,7 +125,7 @@ func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.pause(env, now, backoff.TiKVRPC, settleTime, out)
 		return
 	}
-	c.round.limit = c.replicaLimit()
+	c.round.limit = c.replicaLimit(i)
 	if unreached {
 		c.round.limit = c.unreachableTimeout()
 	}
@@ -236,7 +238,12 @@ func (c *Call) another(env *sm.Env, now ports.Instant) int {
 
 // hindered reports whether a store has said that it is slow, or busy for a while, or is reached through another one.
 func hindered(s *sm.Store, now ports.Instant) bool {
-	return s != nil && (s.SlowUntil > now || s.BusyUntil > now || forwarded(s))
+	return slow(s, now) || s != nil && s.BusyUntil > now
+}
+
+// slow reports whether a store is hindered by something other than its load.
+func slow(s *sm.Store, now ports.Instant) bool {
+	return s != nil && (s.SlowUntil > now || forwarded(s))
 }
 
 // unreachablePeer returns a peer on a store that is not known to be well, -1 if none is

@@ -85,8 +85,8 @@ func (c *Call) replica(env *sm.Env, now ports.Instant) (int, way) {
 // replaceable reports whether another peer can serve the read if the target does not.
 func (c *Call) replaceable() bool { return c.way != asLeader || c.spare }
 
-// replicaLimit is how long the next attempt may take, 0 if only the leader can serve the request.
-func (c *Call) replicaLimit() time.Duration {
+// replicaLimit is how long an attempt at a peer may take, 0 if only the leader can serve the request.
+func (c *Call) replicaLimit(i int) time.Duration {
 	if !c.replaceable() {
 		return 0
 	}
@@ -94,14 +94,16 @@ func (c *Call) replicaLimit() time.Duration {
 	if c.spec.Verb.Long() {
 		limit *= 2
 	}
-	return limit
+	return limit + max(c.at(i).queued, min(c.spec.Attributes.Replicas.BusyThreshold, maxQueued))
 }
 
 // The parts of a rank, the most important last. A store that is not well serves no region well, wherever it is.
 const (
 	rankOther = 1 << iota
 	rankFar
-	rankIll
+	// rankQueued counts once for each millisecond that a read with a busy threshold is expected to wait.
+	rankQueued
+	rankIll = rankQueued << 16
 )
 
 // rank returns how suitable a peer is for a read, 0 being best, and -1 if it is not to be asked in this round.
@@ -119,7 +121,10 @@ func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) in
 		return -1
 	}
 	rank := 0
-	if hindered(s, now) || silent(c.region, i, now) {
+	if r.BusyThreshold > 0 {
+		rank = rankQueued * int(c.queued(s, now, r.BusyThreshold, i).Milliseconds())
+	}
+	if r.BusyThreshold == 0 && hindered(s, now) || slow(s, now) || silent(c.region, i, now) {
 		rank |= rankIll
 	}
 	if !near(s, r.Labels) && !(leads && c.leaderFirst) {

@@ -62,6 +62,7 @@ func (h *Hash) Attributes(a *ports.Attributes) {
 	if r := a.Replicas; r != nil {
 		h.Uint(1 + uint64(r.Policy))
 		h.Bool(r.Stale)
+		h.Uint(uint64(r.BusyThreshold))
 		for _, labels := range [...][]ports.Label{r.Labels, r.StaleOn} {
 			h.Int(len(labels))
 			for _, l := range labels {
@@ -84,6 +85,7 @@ func (h *Hash) Header(hdr *ports.Header) {
 	h.Bool(hdr.NotFillCache)
 	h.Bool(hdr.ReplicaRead)
 	h.Bool(hdr.StaleRead)
+	h.Uint(uint64(hdr.BusyThreshold))
 	h.Bool(hdr.AllowedOnAlmostFull)
 	h.Timestamps(hdr.ResolvedLocks)
 	h.Timestamps(hdr.CommittedLocks)

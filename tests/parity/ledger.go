@@ -26,8 +26,7 @@ import (
 
 // capabilities are what a row may wait for. The row of a capability that exists names a test instead, or is wrong.
 var capabilities = []string{
-	"concurrency limits", "forwarding", "health feedback", "load-based replica reads",
-	"PD followers",
+	"concurrency limits", "health feedback", "PD followers",
 }
 
 // Headers of the two tables.

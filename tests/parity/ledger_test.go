@@ -105,9 +105,9 @@ func TestAudit(t *testing.T) {
 	}{
 		"tested":       {[]row{of("a", "Get", "tested", ""), good}, ""},
 		"two tests":    {[]row{of("a", "Get; Open", "tested", ""), good}, ""},
-		"waits":        {[]row{of("a", "", "waits", "load-based replica reads"), good}, ""},
+		"waits":        {[]row{of("a", "", "waits", "PD followers"), good}, ""},
 		"differs":      {[]row{of("a", "Get", "tested", "differs: later"), good}, ""},
-		"rest waits":   {[]row{of("a", "Get", "tested", "rest waits: load-based replica reads"), good}, ""},
+		"rest waits":   {[]row{of("a", "Get", "tested", "rest waits: PD followers"), good}, ""},
 		"rest n/a":     {[]row{of("a", "Get", "tested", "rest n/a: no handles"), good}, ""},
 		"row missing":  {[]row{good}, "a_test.go TestA raw: 0 rows, not 1"},
 		"row twice":    {[]row{good, good, of("a", "", "n/a", "x")}, "b_test.go TestB raw: 2 rows, not 1"},
@@ -138,10 +138,10 @@ func TestAudit(t *testing.T) {
 func TestSummary(t *testing.T) {
 	ledger := []row{
 		of("a", "Get; Open", "tested", ""), of("b", "Get", "tested", "differs: later"), of("c", "", "n/a", "x"),
-		of("d", "", "waits", "load-based replica reads"), of("e", "Put", "tested", "rest waits: load-based replica reads"),
+		of("d", "", "waits", "PD followers"), of("e", "Put", "tested", "rest waits: PD followers"),
 	}
 	require.Equal(t, "parity: rows=5 tested=3 (differs=1 partly=1 ours=3) n/a=1 waits=1 (capabilities=1)", summary(ledger))
-	require.NotContains(t, idle(ledger), "load-based replica reads")
+	require.NotContains(t, idle(ledger), "PD followers")
 	require.Len(t, idle(ledger), len(capabilities)-1)
 }
 

@@ -1,6 +1,8 @@
 package execute
 
 import (
+	"time"
+
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/network"
 	"github.com/tikvx/tikvx/adapters/sim/store"
@@ -22,6 +24,8 @@ type accepted struct {
 	// incarnation is that of the store; term is that of the region if the store led it when the request arrived.
 	incarnation, term uint64
 	arrived           ports.Instant
+	// refused is the estimated wait of a read that exceeds its busy threshold, 0 for all other requests.
+	refused time.Duration
 }
 
 // kept returns a copy of a request that is executed now, to be planned again.

@@ -28,7 +28,8 @@ func (srv *Server) onExecute(h *accepted) {
 		srv.Add(max(srv.Now(), c.Arrival())+8*kernel.ExecuteTime, h.kept())
 		return
 	}
-	if h.duplicate && c.Decided || c.Header.ReplicaRead && srv.waits(h) || srv.Regions.Cut > 0 && srv.stalls(h) {
+	if h.duplicate && c.Decided ||
+		h.refused == 0 && (c.Header.ReplicaRead && srv.waits(h) || srv.Regions.Cut > 0 && srv.stalls(h)) {
 		return
 	}
 	if until := s.Memory.Latched(c, c.Request); until != 0 {
@@ -59,6 +60,8 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		s.Release(c)
 	}
 	switch {
+	case h.refused > 0:
+		*f = overThreshold(h.refused)
 	case h.deposed:
 		if srv.onDeposed(h, f) {
 			return true
@@ -66,10 +69,7 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 	case srv.Config.API.refuses(c.Header.API, c.Request, b):
 		srv.Seal(b)
 		return false
-	case !s.Applying && (srv.Scripted(c, script.Busy) || srv.Fault(choose.SiteBusy, choose.FaultBusy)):
-		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "scheduler is busy"}
-	case s.Overloaded && !s.Applying:
-		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "raftstore is busy"}
+	case !s.Applying && srv.busy(c, s, f):
 	case c.Header.MaxExecution > 0 && srv.Now().Sub(h.arrived) > c.Header.MaxExecution:
 		// src/storage/errors.rs: an exceeded deadline is answered as ServerIsBusy.
 		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true, Text: "deadline is exceeded"}
@@ -118,6 +118,19 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		srv.Doubt(c)
 	}
 	return false
+}
+
+// busy reports whether a store refuses a request because of its load, and sets the error.
+func (srv *Server) busy(c *network.Call, s *store.Store, f *ports.RegionFault) bool {
+	switch {
+	case srv.Scripted(c, script.Busy) || srv.Fault(choose.SiteBusy, choose.FaultBusy):
+		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "scheduler is busy"}
+	case s.Overloaded:
+		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "raftstore is busy"}
+	default:
+		return false
+	}
+	return true
 }
 
 // executedOn ends the execution of a request that has a reply of its own.

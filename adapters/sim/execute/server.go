@@ -59,7 +59,11 @@ func (srv *Server) Accept(c *network.Call, s *store.Store, duplicate bool, fault
 	*h = accepted{
 		server: srv, call: c, store: s, incarnation: s.Incarnation, arrived: srv.Now(), duplicate: duplicate, fault: fault,
 	}
-	srv.Add(srv.Now()+kernel.ExecuteTime*ports.Instant(1+srv.Choose(choose.SiteExecute, 8)), h)
+	wait, refused := enqueue(s, c)
+	if h.refused = refused; wait > 0 {
+		srv.Limit(c)
+	}
+	srv.Add(srv.Now().Add(wait)+kernel.ExecuteTime*ports.Instant(1+srv.Choose(choose.SiteExecute, 8)), h)
 	if r := srv.Regions.ByID[c.Header.Region.ID]; r != nil {
 		if leader, ok := r.Leading(); ok && leader.Store == s.ID {
 			h.term = r.Term

@@ -13,6 +13,7 @@ import (
 
 // ReplicaLoad is a [RegisterLoad] whose transactions and snapshots read from any replica, by every policy. Such calls
 // are as linearizable as those of leaders. It also reads the past, which any replica may serve that has reached it.
+// Reads wait in the queues of stores at times, and some leave those stores.
 type ReplicaLoad struct{ *RegisterLoad }
 
 // NewReplicas returns the workload on the given number of keys, at least 2.
@@ -30,6 +31,10 @@ func (p *ReplicaLoad) Step(t *Task) error {
 	ctx, cancel := t.context()
 	defer cancel()
 	policy := app.ReplicaRead(app.Follower + app.ReplicaPolicy(t.choose(int(app.Closest))))
+	if t.choose(3) == 0 {
+		policy = app.BusyThreshold(time.Millisecond)
+		t.World.QueueReads(ports.StoreID(1+t.choose(len(t.World.Stores()))), time.Duration(t.choose(4))*time.Millisecond)
+	}
 	switch t.choose(4) {
 	case 0:
 		return p.past(ctx, t, policy)

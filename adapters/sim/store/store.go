@@ -2,6 +2,7 @@ package store
 
 import (
 	"fmt"
+	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/ports"
@@ -18,6 +19,8 @@ type Store struct {
 	Silent ports.Instant
 	// Overloaded: it answers everything with ServerIsBusy.
 	Overloaded bool
+	// ReadQueue is how long reads wait until they are executed.
+	ReadQueue time.Duration
 	// severed are the stores to which it has no connection, a bit for each.
 	severed uint64
 	Disk    DiskUsage
