@@ -209,9 +209,10 @@ func WaitUpTo(d time.Duration) LockOption { return app.WaitUpTo(d) }
 func ReturnValues() LockOption { return app.ReturnValues() }
 
 // OnlyIfExists leaves absent keys unlocked, so that others can create them, and returns
-// the keys that exist with their newest values, as [ReturnValues] does. That a key is
-// absent holds for the moment of the call only. A transaction without locks asks for the
-// keys one by one until it has locked one, which stays locked when the call fails later.
+// the keys that exist with their newest values, as [ReturnValues] does. To find a key
+// absent counts as a read: if another transaction creates it, this one cannot overwrite it
+// unseen. A transaction without locks asks for the keys one by one until it has locked
+// one, which stays locked when the call fails later.
 func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 
 // Shared lets other transactions lock the keys in the same way, while none can change
@@ -230,7 +231,8 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 // of TiKV the call is [ErrUnsupported].
 func Shared() LockOption { return app.Shared() }
 
-// CheckExistence returns the keys that exist, without values.
+// CheckExistence returns the keys that exist, without values. A changed key is a conflict
+// as without the option.
 func CheckExistence() LockOption { return app.CheckExistence() }
 
 // CausalConsistency saves a fast commit the question to PD for the present timestamp. The

@@ -52,6 +52,7 @@ func (t *Txn) acquireFair(
 	if err := st.use(ctx, op, keys, s); err != nil {
 		return Locked{}, err
 	}
+	t.noteMissing(&p)
 	switch {
 	case at <= moment:
 	case t.reads.Load():

@@ -65,7 +65,7 @@ type returnValues struct{}
 
 func (returnValues) applyLock(s *lockSettings) { s.values = true }
 
-// CheckExistence returns the keys that exist, without values.
+// CheckExistence returns the keys that exist, without values. A changed key is a conflict as without the option.
 func CheckExistence() LockOption { return checkExistence{} }
 
 type checkExistence struct{}
@@ -73,8 +73,9 @@ type checkExistence struct{}
 func (checkExistence) applyLock(s *lockSettings) { s.existence = true }
 
 // OnlyIfExists leaves absent keys unlocked, so that others can create them, and returns the keys that exist with their
-// newest values, as [ReturnValues] does. That a key is absent holds for the moment of the call only. A transaction
-// without locks asks for the keys one by one until it has locked one, which stays locked when the call fails later.
+// newest values, as [ReturnValues] does. To find a key absent counts as a read: if another transaction creates it,
+// this one cannot overwrite it unseen. A transaction without locks asks for the keys one by one until it has locked
+// one, which stays locked when the call fails later.
 func OnlyIfExists() LockOption { return onlyIfExists{} }
 
 type onlyIfExists struct{}
@@ -281,10 +282,26 @@ func (t *Txn) acquire(
 	if err != nil {
 		return Locked{}, err
 	}
-	if !t.reads.Load() {
+	// One of several keys may have been found absent before the timestamp of the last lock.
+	read := t.reads.Load()
+	if missed := t.noteMissing(&p); !read && (!missed || len(p.Keys) == 1) {
 		t.readAt(max(t.snapshot.ts, at))
 	}
 	return Locked{TS: at, Pairs: l.pairs(keys, s)}, nil
+}
+
+// noteMissing counts the keys that [OnlyIfExists] has left unlocked as read, and reports whether there is one.
+func (t *Txn) noteMissing(p *txn.AcquireParams) (missed bool) {
+	for _, k := range p.Keys {
+		if p.OnlyIfExists && !t.locks.has(k) {
+			if t.locks.missing == nil {
+				t.locks.missing = map[string]bool{}
+			}
+			t.locks.missing[string(k)], missed = true, true
+			t.reads.Store(true)
+		}
+	}
+	return missed
 }
 
 // obtain waits for keys that are not locked yet, and returns the timestamp of the locks.
@@ -462,7 +479,7 @@ func (t *Txn) acquireParams(keys [][]byte, s *lockSettings, deadline ports.Insta
 		p.Keys = append(p.Keys, k)
 	}
 	// What the transaction has written may rest on the version that it has read.
-	newest := versions && !written
+	newest := s.values && !written
 	p.Move = newest || !read
 	if p.First && len(p.Keys) > 0 {
 		p.Primary = p.Keys[0]

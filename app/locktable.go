@@ -31,6 +31,8 @@ type lockTable struct {
 	held, seen buffer.Buffer
 	// shared are the keys that others can lock, too.
 	shared map[string]struct{}
+	// missing are the keys that were found absent and left unlocked.
+	missing map[string]bool
 	// claims has the keys that were asserted to exist, and tombstones of those that were asserted to be absent.
 	claims buffer.Buffer
 	// primary is the key that all locks refer to, forUpdate the greatest timestamp at which one was taken.

@@ -77,6 +77,11 @@ func (t *Txn) unchanged(
 // have read the key at the moment at which the transaction reads, and in each statement at a later one. A value that
 // returns is therefore no proof unless the key has it at all of these moments.
 func (t *Txn) changedKey(ctx context.Context, op string, keys [][]byte, locked []txn.Held) ([]byte, error) {
+	for i, k := range keys {
+		if locked[i].Exists && t.locks.missing[string(k)] {
+			return k, nil
+		}
+	}
 	moment := t.snapshot.ts
 	if st := t.statement.Load(); st != nil {
 		moment = st.base
