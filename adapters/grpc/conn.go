@@ -30,8 +30,9 @@ type conn struct {
 	reason   ports.Cause
 	// unbatched are the verbs that the next link sends as unary calls.
 	unbatched [ports.Verbs]bool
-	// score is the health score of the store that was reported last, 0 if none was.
-	score uint8
+	// score is the health score of the store that was reported last, 0 if none was; scoredAt is when.
+	score    uint8
+	scoredAt ports.Instant
 	// used is the instant of the last request or answer.
 	used ports.Instant
 	// alarm is the instant of the earliest timer that is set, 0 if none is.

@@ -1,6 +1,8 @@
 package grpc
 
 import (
+	"time"
+
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 
 	"github.com/tikvx/tikvx/ports"
@@ -13,20 +15,22 @@ const (
 	maxScore = 100
 	// scoreStep is the least change that is reported, except for the return to minScore.
 	scoreStep = 10
+	// scoreRepeat is the time after which a score above minScore is reported again, since reports expire.
+	scoreRepeat = 10 * time.Second
 )
 
 // onFeedback handles the health feedback that a store sends about once a second while it answers requests. It reports
 // a score that has changed, and a store that is not the one that was expected at the address.
-func (c *conn) onFeedback(f *kvrpcpb.HealthFeedback) {
+func (c *conn) onFeedback(f *kvrpcpb.HealthFeedback, now ports.Instant) {
 	if f.StoreId != 0 && f.StoreId != uint64(c.to.Store) {
 		c.network.learn(&ports.Fact{Kind: ports.FactStoreMismatch, Store: c.to.Store})
 		return
 	}
 	score := uint8(min(max(f.SlowScore, minScore), maxScore))
 	c.mu.Lock()
-	changed := scoreChanged(c.score, score)
+	changed := scoreChanged(c.score, score) || score > minScore && now >= c.scoredAt.Add(scoreRepeat)
 	if changed {
-		c.score = score
+		c.score, c.scoredAt = score, now
 	}
 	c.mu.Unlock()
 	if changed {

@@ -303,7 +303,7 @@ func (l *link) deliver(frame *wire.Frame, in *incoming, calls []*call) []*call {
 	}
 	clear(calls)
 	if frame.Feedback != nil {
-		c.onFeedback(frame.Feedback)
+		c.onFeedback(frame.Feedback, now)
 	}
 	return calls
 }
