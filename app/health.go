@@ -76,7 +76,7 @@ func (c *Client) CachedRegions(n int) []CachedRegion {
 	}
 	var list []CachedRegion
 	for _, r := range view.First(n) {
-		known := CachedRegion{ID: r.ID, Doubted: r.Doubt != nil}
+		known := CachedRegion{ID: r.ID, Doubted: r.Doubt != nil && r.Doubt.Since != 0}
 		for _, p := range r.Peers {
 			known.Stores = append(known.Stores, p.Store)
 		}

@@ -308,7 +308,7 @@ func (c *Call) onSending(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			c.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseMalformed}, out)
 			return
 		}
-		c.onServed(env, ev.Reply, out)
+		c.onServed(env, ev.Now, ev.Reply, out)
 	case ports.EventLost:
 		c.reached++
 		c.maybe = c.maybe || ev.Cause.MayBeApplied()
@@ -321,7 +321,7 @@ func (c *Call) onSending(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 // onServed ends the call with a reply and reports to the tables what it proves.
-func (c *Call) onServed(env *sm.Env, reply ports.Reply, out *sm.Effects) {
+func (c *Call) onServed(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
 	if c.way == asLeader {
 		if c.target != c.region.Leading || c.failEpoch != c.region.FailEpoch || c.region == c.learnt ||
 			unserved(c.region, c.target) {
@@ -331,7 +331,9 @@ func (c *Call) onServed(env *sm.Env, reply ports.Reply, out *sm.Effects) {
 	} else if len(c.tries) > 0 {
 		c.reportLeader(out)
 	}
-	switch s := env.Stores.Store(c.to.Store); {
+	s := env.Stores.Store(c.to.Store)
+	c.review(env, now, s, out)
+	switch {
 	case hasBeenSilent(c.region, c.target, s):
 		learn(ports.Fact{
 			Kind: ports.FactStoreAlive, Region: c.region.RegionVersion, Key: c.region.Range.Start,

@@ -93,7 +93,10 @@ func (t *RegionTable) Learns(_ *sm.Env, _ ports.Instant, fact *ports.Fact) bool 
 	case ports.FactStoreAlive:
 		return fact.Peer.ID != 0
 	case ports.FactStoreFailed, ports.FactStoreMismatch, ports.FactStoreBusy,
-		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft, ports.FactValue:
+		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft:
+	case ports.FactValue:
+		_, ok := fact.Value.(*replicaMissed)
+		return ok
 	}
 	return false
 }
@@ -180,7 +183,9 @@ func (t *RegionTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactStoreAlive:
 		t.onServed(f)
 	case ports.FactStoreFailed, ports.FactStoreMismatch, ports.FactStoreBusy,
-		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft, ports.FactValue:
+		ports.FactTxn, ports.FactTimestamp, ports.FactStoreScore, ports.FactLocksLeft:
+	case ports.FactValue:
+		t.onReplicaMissed(env, ev.Now, f, out)
 	}
 }
 

@@ -118,7 +118,10 @@ func (t *StoreTable) Learns(env *sm.Env, _ ports.Instant, fact *ports.Fact) bool
 	case ports.FactUnserved:
 		return env.Knobs.Forwarding
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,
-		ports.FactLocksLeft, ports.FactValue:
+		ports.FactLocksLeft:
+	case ports.FactValue:
+		_, ok := fact.Value.(*labelsUsed)
+		return ok
 	}
 	return false
 }
@@ -218,7 +221,9 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactUnserved:
 		s.onUnserved(env, ev.Now, out)
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,
-		ports.FactLocksLeft, ports.FactValue:
+		ports.FactLocksLeft:
+	case ports.FactValue:
+		t.onLabelsUsed(ev.Now, s)
 	}
 	t.wake(ev.Now, s, out)
 	t.changed = t.changed || s.entry != before

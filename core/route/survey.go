@@ -1,6 +1,8 @@
 package route
 
 import (
+	"slices"
+
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -45,7 +47,7 @@ func (v *survey) fingerprint(h *sm.Hash) {
 }
 
 // onSurvey adds the stores that the table does not have yet. Entries that it has come from queries for the single
-// store, and are kept.
+// store, and only get new labels.
 func (t *StoreTable) onSurvey(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	t.survey.gen = 0
 	for i := range ev.Stores {
@@ -57,6 +59,10 @@ func (t *StoreTable) onSurvey(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			s.onMeta(env, ev.Now, meta, out)
 			t.changed = true
 			t.tell(meta.ID, ports.Cause{}, out)
+		} else if !slices.Equal(s.entry.Labels, meta.Labels) {
+			e := *s.entry
+			e.Labels = meta.Labels
+			s.entry, t.changed = &e, true
 		}
 	}
 }

@@ -33,6 +33,8 @@ type Doubt struct {
 	Silent      uint64
 	SilentUntil ports.Instant
 	Silences    uint8
+	// Review is when PD is asked whether the region has got a replica that reads have missed, 0 if none has.
+	Review ports.Instant
 }
 
 // RegionView is an immutable snapshot of the region table. Keys are in PD's key
@@ -82,6 +84,8 @@ type Store struct {
 	SlowUntil ports.Instant
 	// Silent is the number of regions of which the store has left reads unanswered since it has served a request.
 	Silent uint8
+	// Reviewed is when reads last had the labels of all stores loaded anew.
+	Reviewed ports.Instant
 }
 
 // StoreView is an immutable snapshot of the store table.

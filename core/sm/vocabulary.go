@@ -189,6 +189,7 @@ func (r *Region) Fingerprint(h *Hash) {
 		h.Uint(d.Unserved)
 		h.Instant(d.Since)
 		h.Instant(d.Reload)
+		h.Instant(d.Review)
 		h.Uint(d.Silent)
 		h.Instant(d.SilentUntil)
 		h.Uint(uint64(d.Silences))
@@ -220,6 +221,7 @@ func (s *Store) Fingerprint(h *Hash) {
 	h.Endpoint(s.Via)
 	h.Instant(s.BusyUntil)
 	h.Instant(s.SlowUntil)
+	h.Instant(s.Reviewed)
 	h.Uint(uint64(s.Silent))
 }
 

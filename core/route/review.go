@@ -1,0 +1,67 @@
+package route
+
+import (
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// No request fails when a region gets another replica, or a store other labels, and entries that are in use do not
+// expire. So reads that choose replicas by label or role let the tables ask PD once in reviewInterval: for all stores,
+// and for each region that has no such replica. Clients without such reads ask nothing.
+const reviewInterval = time.Minute
+
+// labelsUsed and replicaMissed are the values of these facts.
+type (
+	labelsUsed    struct{}
+	replicaMissed struct{}
+)
+
+// review reports what is due for a question to PD, after the store s has served a read.
+func (c *Call) review(env *sm.Env, now ports.Instant, s *sm.Store, out *sm.Effects) {
+	r := c.replicas()
+	if r == nil {
+		return
+	}
+	if len(r.Labels) > 0 && s != nil && now >= s.Reviewed.Add(reviewInterval) {
+		learn(ports.Fact{Kind: ports.FactValue, Store: s.ID, Value: &labelsUsed{}}, out)
+	}
+	wanted := func(p ports.Peer) bool {
+		return near(env.Stores.Store(p.Store), r.Labels) && (r.Policy != ports.ReplicaLearner || !canLead(&p))
+	}
+	if now >= doubtOf(c.region).Review && !slices.ContainsFunc(c.region.Peers, wanted) {
+		learn(ports.Fact{
+			Kind: ports.FactValue, Region: c.region.RegionVersion, Key: c.region.Range.Start, Value: &replicaMissed{},
+		}, out)
+	}
+}
+
+// onReplicaMissed asks PD about a region that has lacked a wanted replica for reviewInterval.
+func (t *RegionTable) onReplicaMissed(env *sm.Env, now ports.Instant, f *ports.Fact, out *sm.Effects) {
+	at, old := t.entry(f)
+	if old == nil || now < doubtOf(old).Review {
+		return
+	}
+	r, d := *old, doubtOf(old)
+	if d.Review != 0 {
+		t.reload(env, now, old, out)
+	}
+	d.Review, r.Doubt = now.Add(reviewInterval), &d
+	t.index.replace(at, &r)
+	t.changed = true
+}
+
+// onLabelsUsed lets the next sweep ask PD for all stores.
+func (t *StoreTable) onLabelsUsed(now ports.Instant, s *store) {
+	if now < s.entry.Reviewed.Add(reviewInterval) {
+		return
+	}
+	t.survey.due = true
+	for i := range t.stores {
+		e := *t.stores[i].entry
+		e.Reviewed = now
+		t.stores[i].entry = &e
+	}
+}
