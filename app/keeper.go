@@ -1,7 +1,6 @@
 package app
 
 import (
-	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -20,16 +19,19 @@ type keeper struct {
 	hold *Hold
 	// due is when the hold begins.
 	due ports.Instant
-	// lost is where the transaction finds out that it cannot be committed any more.
-	lost *atomic.Pointer[sm.Failure]
+	// locks is where the transaction finds out that it has lost a lock.
+	locks *lockTable
 }
 
 // Step implements [sm.Machine].
 func (k *keeper) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	k.KeepAlive.Step(env, ev, out)
+	if k.Relocking() {
+		k.locks.doubted.Store(true)
+	}
 	if f := k.Lost(); f != nil {
 		failure := *f // the machine is used again
-		k.lost.Store(&failure)
+		k.locks.lost.Store(&failure)
 	}
 	switch {
 	case ev.Kind == ports.EventCancel: // the transaction ends, and its hold with it when the commit is decided

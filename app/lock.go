@@ -212,6 +212,9 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 		return t.guard(ctx, op, sorted, &s)
 	}
 	deadline := c.deadline(ctx)
+	if err := t.verifyLocks(ctx, op); err != nil {
+		return Locked{}, err
+	}
 	if s.shared {
 		if err := t.prepareShared(ctx, op, &s, deadline); err != nil {
 			return Locked{}, err
@@ -499,7 +502,7 @@ func (t *Txn) acquireParams(keys [][]byte, s *lockSettings, deadline ports.Insta
 // keepAlive renews the locks of a transaction, which were taken at an instant, until it ends.
 func (t *Txn) keepAlive(ctx context.Context, locked ports.Instant, primary []byte) drive.Kept {
 	o := poolsOf(t.snapshot.client).keepers.Op()
-	o.Machine.hold, o.Machine.due, o.Machine.lost = &t.hold, t.began.Add(holdAge), &t.locks.lost
+	o.Machine.hold, o.Machine.due, o.Machine.locks = &t.hold, t.began.Add(holdAge), &t.locks
 	if t.holds {
 		o.Machine.due = ports.Never // it has begun
 	}

@@ -64,8 +64,10 @@ type lockTable struct {
 	turn *turn
 	// primaryTS is the timestamp at which the primary was locked.
 	primaryTS ports.Timestamp
-	// lost is why the transaction cannot be committed any more: a store has lost the lock on its primary.
+	// lost is why the transaction cannot be committed any more: it is too old, or a key was written whose lock was lost.
 	lost atomic.Pointer[sm.Failure]
+	// doubted: the lock on the primary was lost since the other locks were last verified.
+	doubted atomic.Bool
 }
 
 func (l *lockTable) has(key []byte) bool {

@@ -136,6 +136,9 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 		return nil, err
 	}
 	defer t.gate.leaveRead()
+	if err := t.verifyLocks(ctx, op); err != nil {
+		return nil, err
+	}
 	value, state := t.own(key)
 	switch state {
 	case buffer.Present:
@@ -168,6 +171,9 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 		return nil, err
 	}
 	defer t.gate.leaveRead()
+	if err := t.verifyLocks(ctx, op); err != nil {
+		return nil, err
+	}
 	var own Pairs
 	if t.buffer.Len()+t.locks.seen.Len() > 0 {
 		sorted, own = t.takeOwn(sorted)
@@ -232,6 +238,9 @@ func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer
 		return buffer.View{}, err
 	}
 	defer t.gate.leaveRead()
+	if err := t.verifyLocks(ctx, s.op); err != nil {
+		return buffer.View{}, err
+	}
 	t.reads.Store(true)
 	if t.locks.pessimistic {
 		s.txn = t
@@ -535,7 +544,7 @@ func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instan
 		if ctx.Err() != nil || left <= 0 {
 			return false
 		}
-		commit, err := c.inquire(ctx, inquiry{"commit", TxnID{StartTS: t.start, Primary: primary}, left, false})
+		commit, err := c.inquire(ctx, inquiry{"commit", c.idOf(t.start, primary), left, false})
 		switch {
 		case err == nil:
 			*o = txn.Outcome{Kind: txn.Committed, CommitTS: commit.TS}

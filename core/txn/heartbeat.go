@@ -155,7 +155,7 @@ func (b *heartbeat) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects)
 
 // onError ends the beating unless the lock may still be there.
 func (b *heartbeat) onError(env *sm.Env, now ports.Instant, e *ports.KeyError, out *sm.Effects) {
-	if e.MayBeApplied() {
+	if e.MayBeApplied() || e.Kind == ports.KeyAbort || e.Kind == ports.KeyRetryable {
 		b.again(env, now, out)
 		return
 	}

@@ -49,6 +49,9 @@ func (k *KeepAlive) Lost() *sm.Failure {
 	return nil
 }
 
+// Relocking reports whether the lock on the primary is lost, and not yet taken again.
+func (k *KeepAlive) Relocking() bool { return k.relock.state != relockIdle }
+
 // Step implements [sm.Machine].
 func (k *KeepAlive) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	hop := env.Hop(ev)
@@ -69,7 +72,7 @@ func (k *KeepAlive) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		k.heartbeat.Step(env, ev, out)
 		env.Leave()
 		switch {
-		case !k.heartbeat.Done():
+		case !k.heartbeat.Done(), k.expire(env, ev.Now):
 		case k.heartbeat.gone && k.params.ForUpdateTS != 0:
 			k.again(env, ev.Now, out)
 		default:
@@ -96,13 +99,18 @@ func (k *KeepAlive) beat(env *sm.Env, now, locked ports.Instant, out *sm.Effects
 
 // again locks the primary again, unless the transaction is too old to be kept alive.
 func (k *KeepAlive) again(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	t := &k.heartbeat.terms
-	if t.age(env, now) > env.Knobs.MaxTxnLife {
-		k.ended = true
-		return
+	if !k.expire(env, now) {
+		k.relock.begin(env, now, &k.params, k.heartbeat.terms.life(env), out)
+		k.afterLocking(env, now, out)
 	}
-	k.relock.begin(env, now, &k.params, t.life(env), out)
-	k.afterLocking(env, now, out)
+}
+
+// expire ends the machine with a failure if the transaction is too old to be kept alive, and reports whether it is.
+func (k *KeepAlive) expire(env *sm.Env, now ports.Instant) bool {
+	if k.heartbeat.terms.age(env, now) > env.Knobs.MaxTxnLife {
+		k.ended, k.relock.failure = true, sm.Failure{Code: sm.FailTxnTooOld}
+	}
+	return k.ended
 }
 
 func (k *KeepAlive) afterLocking(env *sm.Env, now ports.Instant, out *sm.Effects) {

@@ -76,6 +76,24 @@ func TestLostPrimaryRunsAgain(t *testing.T) {
 	})
 }
 
+// TestLostSecondaryIsReported: all locks are lost. The next read says if any of their keys was written meanwhile.
+func TestLostSecondaryIsReported(t *testing.T) {
+	for written, want := range map[string]error{"z": app.ErrConflict, "unlocked": app.ErrNotFound} {
+		calm(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(w, err)
+			_, err = tx.BatchGetForUpdate(ctx, [][]byte{[]byte("a"), []byte("z")})
+			require.NoError(w, err)
+			loseLocks(w)
+			require.NoError(w, write(ctx, w.Client("other"), written, "2"))
+			time.Sleep(5 * time.Second)
+			_, err = tx.GetForUpdate(ctx, []byte("z"))
+			require.ErrorIs(w, err, want)
+			require.NoError(w, tx.Rollback(ctx))
+		})
+	}
+}
+
 // loseLocks removes all locks from the stores.
 func loseLocks(w *simtest.World) {
 	w.Do(func(world *sim.World) {
