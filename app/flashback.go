@@ -154,8 +154,8 @@ type flashback struct {
 	save     func(FlashbackJob) error
 	settings rangeSettings
 	report   RangeReport
-	// resumed: another call has begun the job.
-	resumed bool
+	// resumed: another call has begun the job. cancels: this call gives it up.
+	resumed, cancels bool
 	// barrier is the name of the barrier that this call has; see flashbackbarrier.go.
 	barrier string
 }

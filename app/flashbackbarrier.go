@@ -20,9 +20,16 @@ import (
 // job is done: without the old versions it could not be finished.
 const flashbackStart = time.Hour
 
+// The names of barriers begin with flashbackPrefix. They end with cancelledSuffix from the time at which a job begins
+// to be cancelled: its open regions are not all finished then, so that it must not be resumed.
+const (
+	flashbackPrefix = "flashback-"
+	cancelledSuffix = "-cancelled"
+)
+
 // barrierOf returns the name of a job's first barrier, with which the names of the others begin.
 func barrierOf(job *FlashbackJob) string {
-	return "flashback-" + strconv.FormatUint(uint64(job.StartTS), 10)
+	return flashbackPrefix + strconv.FormatUint(uint64(job.StartTS), 10)
 }
 
 // barriers returns the names of the job's barriers.
@@ -66,6 +73,8 @@ func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
 		return true, nil
 	case len(names) == 0:
 		return false, f.lost()
+	case slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, cancelledSuffix) }):
+		return false, refused(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
 	case f.job.Phase == FlashbackBegun:
 		return false, f.replace(ctx, names, flashbackStart)
 	}
@@ -79,6 +88,9 @@ func (f *flashback) replace(ctx context.Context, names []string, life time.Durat
 		return err
 	}
 	own := barrierOf(&f.job) + "-" + strconv.FormatUint(uint64(ts), 10)
+	if f.cancels {
+		own += cancelledSuffix
+	}
 	if err := f.hold(ctx, own, life); err != nil {
 		return err
 	}

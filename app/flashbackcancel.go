@@ -14,13 +14,16 @@ import (
 // [Admin.GCState] lists as "flashback-" and the number.
 //
 // Keys keep their present values: the old ones where the flashback was finished, the newer ones elsewhere. Afterwards
-// [Admin.Flashback] can bring the old ones back. The range must be that of the flashback, since its barrier is deleted.
+// [Admin.Flashback] can bring the old ones back. The range must contain all regions that the flashback has closed, or
+// the call is [ErrMisuse] and changes nothing; it reads each region of the keyspace to find out. A wider range does no
+// harm: regions that other flashbacks have closed stay closed.
+//
 // The call has no time limit but that of ctx. When it fails, the same call can be made again.
 func (a *Admin) CancelFlashback(
 	ctx context.Context, r KeyRange, start ports.Timestamp, opts ...RangeOption,
 ) (err error) {
 	const op = "cancel flashback"
-	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts)}
+	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts), cancels: true}
 	f.job = FlashbackJob{Range: r, StartTS: start}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	if err := a.client.ready(ctx, op, txnKeys); err != nil {
@@ -29,14 +32,15 @@ func (a *Admin) CancelFlashback(
 	if err := f.settings.check(op, r); err != nil {
 		return err
 	}
+	if err := f.checkCovered(ctx, r); err != nil {
+		return err
+	}
 	names, err := f.barriers(ctx)
 	switch {
 	case err != nil:
 		return err
 	case len(names) == 0:
-		return misuse(op, "start", "PD has no barrier of such a flashback")
-	case r.Empty():
-		return misuse(op, "range", "empty")
+		return f.cancelWithoutBarrier(ctx, r)
 	}
 	// A process that still works on the job finds its barrier missing, and ends.
 	if err := f.replace(ctx, names, ports.Forever); err != nil {
@@ -46,6 +50,39 @@ func (a *Admin) CancelFlashback(
 		return undecided(err)
 	}
 	return f.finish(ctx)
+}
+
+// checkCovered refuses a range if the job has closed regions outside it.
+func (f *flashback) checkCovered(ctx context.Context, r KeyRange) error {
+	if r.Empty() {
+		return misuse(f.op, "range", "empty")
+	}
+	for _, outside := range []KeyRange{{End: r.Start}, {Start: r.End}} {
+		if len(outside.Start)+len(outside.End) == 0 {
+			continue
+		}
+		switch found, err := f.closes(ctx, outside); {
+		case err != nil:
+			return err
+		case found:
+			return misuse(f.op, "range", "the flashback has closed keys outside it; that of all keys is safe")
+		}
+	}
+	return nil
+}
+
+// cancelWithoutBarrier opens the regions of a job whose barrier was deleted before its end.
+func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error {
+	switch found, err := f.closes(ctx, r); {
+	case err != nil:
+		return err
+	case !found:
+		return misuse(f.op, "start", "no such flashback has a barrier, or has closed a region")
+	}
+	if err := f.reopen(ctx, r); err != nil {
+		return undecided(err)
+	}
+	return nil
 }
 
 // settle removes the locks of the flashback in a range whose regions are open. A lock on a key that the flashback has

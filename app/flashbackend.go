@@ -56,9 +56,9 @@ func (f *flashback) unfinished(r KeyRange) bool {
 	return slices.ContainsFunc(f.job.Rest, r.Overlaps)
 }
 
-// reopen ends the flashback of finished regions that were prepared once more, and commits what that has locked. Nothing
+// open ends the flashback of finished regions that were prepared once more, and commits what that has locked. Nothing
 // has changed since the version that TiKV is told to go back to, so that it writes nothing.
-func (f *flashback) reopen(ctx context.Context, r KeyRange) error {
+func (f *flashback) open(ctx context.Context, r KeyRange) error {
 	c := f.admin.client
 	open := admin.RangeSpec{Verb: ports.VerbFlashbackToVersion}
 	for _, ts := range []*ports.Timestamp{&open.StartTS, &open.Version} { // a commit can be just above PD's timestamps

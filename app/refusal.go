@@ -54,7 +54,7 @@ func (e *Error) explain(reason string) {
 	case e.Fault == ports.FaultFlashbackInProgress:
 		e.Text = "a flashback"
 		if start := part(reason, "start_ts "); start != "unknown" {
-			e.Text = "flashback-" + start // its barrier
+			e.Text = flashbackPrefix + start // its barrier
 		}
 		e.Text += " has closed the range: see ResumeFlashback, or CancelFlashback if its job is lost"
 	case unreadableData(reason):

@@ -79,7 +79,8 @@ func (g *Groups) Admit(s *store.Store, hdr *ports.Header, req ports.Request, f *
 		return false
 	}
 	if r.barred(req) {
-		*f = ports.RegionFault{Kind: ports.FaultFlashbackInProgress}
+		*f = ports.RegionFault{Kind: ports.FaultFlashbackInProgress, Text: fmt.Sprintf( // raftstore: errors.rs
+			"region %d is in the flashback progress with start_ts %d", r.ID, uint64(r.FlashbackStart))}
 		return false
 	}
 	if !g.accepts(r.extentFor(hdr), req) {
