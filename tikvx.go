@@ -408,7 +408,7 @@ func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }
 
 // WithFlightRecorder keeps the last events of a client in memory: calls, requests, pauses,
 // locks that were met, commits and background work, without keys and values. dump receives
-// them as text, one line each and the oldest first, after a commit whose outcome is
+// them as text, one line each and the oldest first, after a write whose outcome is
 // [Unknown] and after an internal error; it may be nil. It is called on the goroutine of
 // the call, which returns after it. [app.Client.FlightRecord] returns the events at any
 // other time. An event takes about 100 bytes. The default is to keep none; 1,000,000 are

@@ -14,7 +14,7 @@ import (
 
 // WithFlightRecorder keeps the last events of a client in memory: calls, requests, pauses, locks that were met, commits
 // and background work, without keys and values. dump receives them as text, one line each and the oldest first, after a
-// commit whose outcome is [Unknown] and after an internal error; it may be nil. It is called on the goroutine of the
+// write whose outcome is [Unknown] and after an internal error; it may be nil. It is called on the goroutine of the
 // call, which returns after it. [Client.FlightRecord] returns the events at any other time. An event takes about 100
 // bytes. The default is to keep none; 1,000,000 are the most.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
@@ -159,6 +159,9 @@ func (*recorder) OnCallStart(context.Context, CallStart) context.Context { retur
 // OnCallEnd implements [CallHook].
 func (r *recorder) OnCallEnd(_ context.Context, c CallEnd) {
 	r.add(moment{kind: momentCall, name: c.Op, detail: textOf(c.Err), elapsed: c.Cost.Elapsed})
+	if e, ok := c.Err.(*Error); ok && e.Outcome == Unknown && e.StartTS == 0 { // OnCommitEnd reports transactions
+		r.report()
+	}
 }
 
 // OnRequestStart implements [ports.RequestHook].

@@ -38,15 +38,19 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 	}
 	c := a.client
 	random, pause, last := sm.NewRand(c.driver.Draw()), minGCPause, ports.Instant(0)
-	for {
+	for unfinished := false; ; {
 		r.report = GCReport{}
-		err := r.await(ctx, interval, last, &random)
+		var err error
+		if !unfinished { // a round that has failed has moved the safe point, by which the next one would not be due
+			err = r.await(ctx, interval, last, &random)
+		}
 		if err == nil {
 			last = c.driver.Now()
 			err = r.check(ctx)
 		}
 		if err == nil {
 			err = r.run(ctx)
+			unfinished = err != nil
 			c.worked(ctx, ports.Background{
 				Job: "collect garbage", Items: r.report.Locks, Elapsed: c.driver.Now().Sub(last), Err: err,
 			})

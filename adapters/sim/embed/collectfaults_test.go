@@ -303,6 +303,22 @@ func TestServeGCGoesOn(t *testing.T) {
 	}
 }
 
+// TestFailedRoundIsRepeatedSoon: the service does not wait for the next interval.
+func TestFailedRoundIsRepeatedSoon(t *testing.T) {
+	refused := false
+	beside(t, func(r ports.AdminRequest, ev *ports.Event) {
+		if r.Kind == ports.AdminAdvanceTxnSafePoint && !refused {
+			ev.Admin, refused = &ports.AdminReply{Refusal: ports.AdminRefusedOther}, true
+		}
+	}, func(db *app.Client, _ *sim.Task, w *sim.World, _ *changedPD) {
+		ctx, cancel := embed.Context(w, 3*time.Minute)
+		defer cancel()
+		require.ErrorIs(t, db.Admin().ServeGC(ctx, 10*time.Minute), context.DeadlineExceeded)
+		require.True(t, refused)
+		require.Less(t, behind(w), 15*time.Minute)
+	})
+}
+
 // behind returns how old the GC safe point is.
 func behind(w *sim.World) time.Duration {
 	return time.Duration(w.Allocated().Physical()-w.GCStates()[0].GCSafePoint.Physical()) * time.Millisecond
