@@ -3,6 +3,8 @@ package wire
 import (
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -28,6 +30,15 @@ func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 	e.Locked = duration(submessage(details, fieldWrite), fieldLockWait)
 	e.Served = max(duration(times, fieldTotal)-e.Queued-e.Locked, 0)
 	e.Read = int(number(submessage(details, fieldScan), fieldRead))
+}
+
+// AppendLockWait adds to an encoded reply how long its request has waited for a lock, if such replies can say so.
+func AppendLockWait(reply []byte, verb ports.Verb, wait time.Duration) []byte {
+	if int(verb) >= len(timeFields) || timeFields[verb] == 0 || wait <= 0 {
+		return reply
+	}
+	details := &kvrpcpb.ExecDetailsV2{WriteDetail: &kvrpcpb.WriteDetail{PessimisticLockWaitNanos: uint64(wait)}}
+	return appendBytes(reply, timeFields[verb], appendMessage(nil, details))
 }
 
 // duration returns the nanoseconds in a field, 0 if the message does not have it, or nothing that a request can take.

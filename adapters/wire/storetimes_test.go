@@ -29,6 +29,8 @@ func TestStoreTimes(t *testing.T) {
 		var e ports.Expense
 		StoreTimes(x.verb, body, &e)
 		require.Equal(t, ports.Expense{Queued: 200, Served: 600, Locked: 100, Read: 50}, e, x.verb.Command().Name)
+		StoreTimes(x.verb, AppendLockWait(nil, x.verb, 700), &e)
+		require.Equal(t, ports.Expense{Locked: 700}, e)
 		for cut := range body {
 			StoreTimes(x.verb, body[:cut], &e) // does not panic
 		}

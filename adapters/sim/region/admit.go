@@ -21,6 +21,11 @@ func (r *Region) barred(req ports.Request) bool {
 	return read == 0 || read >= r.FlashbackStart
 }
 
+// flashbackText is the reason for which a request is barred (raftstore: errors.rs).
+func (r *Region) flashbackText() string {
+	return fmt.Sprintf("region %d is in the flashback progress with start_ts %d", r.ID, uint64(r.FlashbackStart))
+}
+
 // Admit checks a request before its execution, and sets the error. The order of the checks is TiKV's (raftstore:
 // store/fsm/peer.rs: pre_propose_raft_command; store/util.rs).
 func (g *Groups) Admit(s *store.Store, hdr *ports.Header, req ports.Request, f *ports.RegionFault) bool {
@@ -79,8 +84,7 @@ func (g *Groups) Admit(s *store.Store, hdr *ports.Header, req ports.Request, f *
 		return false
 	}
 	if r.barred(req) {
-		*f = ports.RegionFault{Kind: ports.FaultFlashbackInProgress, Text: fmt.Sprintf( // raftstore: errors.rs
-			"region %d is in the flashback progress with start_ts %d", r.ID, uint64(r.FlashbackStart))}
+		*f = ports.RegionFault{Kind: ports.FaultFlashbackInProgress, Text: r.flashbackText()}
 		return false
 	}
 	if !g.accepts(r.extentFor(hdr), req) {

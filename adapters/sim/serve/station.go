@@ -100,6 +100,15 @@ func decode(verb ports.Verb, body []byte) (wire.Request, error) {
 	return r, nil
 }
 
+// encode returns the reply of an event, with the time that its request has waited for a lock.
+func encode(ev *ports.Event) []byte {
+	reply := wire.AppendReply(nil, ev.Reply)
+	if m, ok := ev.Lease.(ports.Metered); ok {
+		return wire.AppendLockWait(reply, ev.Reply.Verb(), m.Expense().Locked)
+	}
+	return reply
+}
+
 // alone answers a call outside the stream.
 func (s *station) alone(stream grpc.ServerStream, verb ports.Verb, body []byte) error {
 	r, err := decode(verb, body)
@@ -123,7 +132,7 @@ func (s *station) alone(stream grpc.ServerStream, verb ports.Verb, body []byte) 
 	case err != nil:
 		return err
 	case got.Kind == ports.EventReply:
-		reply := wire.AppendReply(nil, got.Reply)
+		reply := encode(&got)
 		return stream.SendMsg(&reply)
 	case breaks(got.Cause.Kind):
 		return errBroken
@@ -255,7 +264,7 @@ func (o *outbox) Post(ev ports.Event) {
 	case ev.Kind == ports.EventProbed && ev.Cause.Kind == ports.CauseNone:
 		o.add(uint64(ev.Tok.Addr), ports.VerbNone, nil)
 	case ev.Kind == ports.EventReply:
-		o.add(uint64(ev.Tok.Addr), ev.Reply.Verb(), wire.AppendReply(nil, ev.Reply))
+		o.add(uint64(ev.Tok.Addr), ev.Reply.Verb(), encode(&ev))
 	case breaks(ev.Cause.Kind):
 		o.end(errBroken)
 	default:
