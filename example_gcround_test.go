@@ -74,3 +74,21 @@ func ExampleAdmin_SetBarrier() {
 	// backup keeps what is needed at true
 	// <nil>
 }
+
+// Before a collection, find out what it is worth.
+func ExampleAdmin_EstimateGarbage() {
+	soon(func(ctx context.Context, db *tikvx.Client) {
+		for _, price := range []string{"3", "4", "5"} {
+			err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+				return tx.Put([]byte("price/tea"), []byte(price))
+			})
+			if err != nil {
+				fmt.Println(err)
+				return
+			}
+		}
+		garbage, err := db.Admin().EstimateGarbage(ctx, tikvx.PrefixRange([]byte("price/")), 0)
+		fmt.Println(garbage.Versions, "old versions,", garbage.Bytes, "bytes", err)
+	})
+	// Output: 2 old versions, 20 bytes <nil>
+}

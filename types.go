@@ -267,6 +267,9 @@ type (
 	//     without Raft.
 	//   - [app.Admin.EndFlashback] opens regions of a finished flashback that are closed all
 	//     the same: reads and writes there fail because of a flashback in progress.
+	//   - [app.Admin.EstimateGarbage] estimates how many old versions the stores have in a
+	//     range that no snapshot of the last keep needs, whether a collection has passed them
+	//     already or not.
 	//   - [app.Admin.ExternalTimestamp] returns the cluster's external timestamp, 0 if it was
 	//     never set.
 	//   - [app.Admin.Flashback] gives the keys of a range back the values that they had at a
@@ -428,6 +431,17 @@ type (
 	//		Locks int
 	//	}
 	GCReport = app.GCReport
+	// Garbage is an estimate of what garbage collection can reclaim; see
+	// [app.Admin.EstimateGarbage].
+	//
+	//	type Garbage struct {
+	//		// Keys is the number of keys that exist, Sampled that of those whose versions were read.
+	//		Keys, Sampled int64
+	//		// Versions is the number of old versions that no snapshot needs. Bytes is the size of their keys and values, for
+	//		// one replica and without compression.
+	//		Versions, Bytes int64
+	//	}
+	Garbage = app.Garbage
 	// GCState says how far the garbage of a cluster is collected.
 	//
 	//	type GCState struct {
