@@ -50,7 +50,7 @@ func (e *Error) explain(reason string) {
 	case strings.Contains(reason, "InvalidKeyMode {"), strings.Contains(reason, "InvalidKeyRangeMode {"),
 		strings.HasPrefix(reason, "Key mode mismatched"):
 		e.Text = "the request is for " + modeOf(part(reason, "cmd: ")) +
-			" keys, and its key is none in a cluster of API version " + version
+			" keys, and its key is none in a cluster of API version " + version + "; open the client with WithKeyspace"
 	case e.Fault == ports.FaultFlashbackInProgress:
 		e.Text = "a flashback"
 		if start := part(reason, "start_ts "); start != "unknown" {

@@ -100,7 +100,7 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 			"of that time cannot be read any more. The command asks before it does so.",
 		Example: "  tikvx barriers delete backup",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{real: true, long: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
 				state, err := db.Admin().GCState(ctx)
 				if err != nil {
 					return err

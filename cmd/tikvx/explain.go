@@ -50,6 +50,8 @@ func explain(err error, command string, simulated bool) string {
 		text = flagOf[refused.Argument] + ": " + refused.Text
 	}
 	text = strings.NewReplacer("tikvx: ", "", "BesideTiDB", "--beside-tidb",
+		"ResumeFlashback", "flashback --job", "CancelFlashback", "flashback --cancel",
+		"open the client with WithKeyspace", "name a keyspace with --keyspace", "WithKeyspace", "--keyspace",
 		"UnusedSince(", "--unused-since ", ") when", " when").Replace(text)
 	if hint := hintFor(err, command, simulated); hint != "" {
 		text += " (" + hint + ")"
@@ -67,6 +69,8 @@ func hintFor(err error, command string, simulated bool) string {
 		}
 	case isUnknown(err) && errors.As(err, &refused) && refused.Op == "GC":
 		return "a collection can be repeated at any time"
+	case isUnknown(err) && strings.HasSuffix(command, " flashback"):
+		return "the range may be closed: go on with --job alone, or repeat --cancel or --end"
 	case isUnknown(err):
 		return "the write may have happened: read before you try again"
 	case errors.Is(err, context.Canceled):

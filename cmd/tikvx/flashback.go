@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -42,7 +43,7 @@ func flashbackCommand(t *target) *cobra.Command {
 		Example: "  tikvx flashback --prefix user/ --at 2026-05-04T12:00:00Z --job flashback.json\n" +
 			"  tikvx flashback --job flashback.json   # go on\n" +
 			"  tikvx flashback --job flashback.json --end   # open regions that are still closed after the end\n" +
-			"  tikvx flashback --cancel 456789012345678901 --prefix user/",
+			"  tikvx flashback --cancel 456789012345678901 --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			do, err := f.plan(t)
 			if err != nil {
@@ -106,6 +107,10 @@ func (f *flashback) begin(t *target) (flashbackRun, error) {
 	at, err := parseMoment("--at", f.at)
 	if err != nil {
 		return nil, err
+	}
+	// A job that cannot be stored would leave its barrier for an hour.
+	if err := cmp.Or(os.WriteFile(f.path+".new", nil, 0o600), os.Remove(f.path+".new")); err != nil {
+		return nil, usageError("--job: " + err.Error())
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 		where, err := f.bounds.scope(ctx, db, t)

@@ -49,7 +49,7 @@ func gcCommand(t *target) *cobra.Command {
 	flags.BoolVar(&c.besideTiDB, "beside-tidb", false, "collect although a TiDB uses the cluster, or although PD does\n"+
 		"not say whether one does")
 	flags.BoolVar(&c.json, "json", false, "print a JSON object for each round")
-	cmd.AddCommand(gcStatusCommand(t))
+	cmd.AddCommand(gcStatusCommand(t), gcEstimateCommand(t))
 	return cmd
 }
 

@@ -75,7 +75,7 @@ func TestGCBesideTiDB(t *testing.T) {
 // The status names the barrier at which the collection has stopped, and says since when.
 func TestGCStatus(t *testing.T) {
 	u := user{t: t, pd: cluster(t, sim.Config{})}
-	u.sees("snapshots can be read since  never\n"+
+	u.sees("snapshots can be read since  the beginning\n"+
 		"garbage is collected until   never\n"+
 		"held back by                 nothing  does a collector run? see tikvx gc --help\n", "gc", "status")
 	u.sees(`{"txn_safe_point":{"ts":"0"},"gc_safe_point":{"ts":"0"},"barriers":[]}`+"\n", "gc", "status", "--json")

@@ -67,11 +67,14 @@ const idle = 24 * time.Hour
 func (s *gcStatus) print(w io.Writer) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	for _, point := range []struct {
-		name string
-		ts   tikvx.Timestamp
-	}{{"snapshots can be read since", s.state.TxnSafePoint}, {"garbage is collected until", s.state.SafePoint}} {
+		name, unset string
+		ts          tikvx.Timestamp
+	}{
+		{"snapshots can be read since", "the beginning", s.state.TxnSafePoint},
+		{"garbage is collected until", "never", s.state.SafePoint},
+	} {
 		if point.ts == 0 {
-			fmt.Fprintf(out, "%s\tnever\n", point.name)
+			fmt.Fprintf(out, "%s\t%s\n", point.name, point.unset)
 		} else {
 			fmt.Fprintf(out, "%s\t%s\t%s ago\n", point.name, moment(point.ts), span(s.age(point.ts)))
 		}

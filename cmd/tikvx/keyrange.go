@@ -16,11 +16,14 @@ type rangeFlags struct {
 	all, explicit bool
 	// unconfined: without a keyspace stores execute the command in all of them, which a flag has to allow.
 	unconfined, allKeyspaces bool
+	// given reports whether a flag is on the command line.
+	given func(name string) bool
 }
 
 func (r *rangeFlags) add(cmd *cobra.Command) {
 	r.keys.addFormat(cmd)
 	flags := cmd.Flags()
+	r.given = flags.Changed
 	flags.StringVar(&r.prefix, "prefix", "", "keys that begin with `KEY`")
 	flags.StringVar(&r.from, "from", "", "first `KEY`")
 	flags.StringVar(&r.to, "to", "", "end before `KEY`")
@@ -44,6 +47,10 @@ func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 		return none, usageError("--prefix and --from or --to exclude each other")
 	case r.explicit && !named && !r.all:
 		return none, usageError("no range is named: --prefix, --from and --to, or --all")
+	case r.explicit && (r.given("from") && r.from == "" || r.given("to") && r.to == "" ||
+		r.given("prefix") && r.prefix == ""):
+		// An unset variable of a shell must not widen what is destroyed.
+		return none, usageError("--prefix, --from or --to is empty; leave the flag out for no bound")
 	case r.all && named:
 		return none, usageError("--all and --prefix, --from or --to exclude each other")
 	}

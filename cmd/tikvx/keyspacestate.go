@@ -31,7 +31,7 @@ func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{real: true, long: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
 				if !yes && (state == ports.KeyspaceArchived || state == ports.KeyspaceTombstone) {
 					if err := t.confirm(ctx, "take the keyspace "+args[0]+" out of service for ever"); err != nil {
 						return err

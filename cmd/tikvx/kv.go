@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"time"
 
@@ -12,6 +13,7 @@ import (
 func getCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	var out printer
+	var at pastFlag
 	cmd := &cobra.Command{
 		Use: "get KEY", Short: "Print the value of a key", Args: words(1),
 		Long: "Print the value of a key. A terminal shows it with escapes and a newline at the end; a pipe or a file gets\n" +
@@ -25,11 +27,11 @@ func getCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if err := out.check(); err != nil {
+			if err := cmp.Or(out.check(), at.parse(cmd, keys.raw)); err != nil {
 				return err
 			}
 			return t.run(cmd, job{raw: keys.raw, do: func(ctx context.Context, db *tikvx.Client) error {
-				value, err := get(ctx, db, keys.raw, key)
+				value, err := get(ctx, db, keys.raw, &at, key)
 				if err != nil {
 					return err
 				}
@@ -42,14 +44,15 @@ func getCommand(t *target) *cobra.Command {
 	}
 	keys.add(cmd)
 	out.add(cmd)
+	at.add(cmd)
 	return cmd
 }
 
-func get(ctx context.Context, db *tikvx.Client, raw bool, key []byte) ([]byte, error) {
+func get(ctx context.Context, db *tikvx.Client, raw bool, at *pastFlag, key []byte) ([]byte, error) {
 	if raw {
 		return db.Raw().Get(ctx, key)
 	}
-	snap, err := db.Snapshot(ctx)
+	snap, err := at.snapshot(ctx, db)
 	if err != nil {
 		return nil, err
 	}

@@ -68,6 +68,7 @@ func locksCommand(t *target) *cobra.Command {
 		"are rolled back")
 	flags.BoolVar(&l.waits, "waits", false, "print which transactions wait for locks of which others")
 	flags.BoolVar(&l.asJSON, "json", false, "print a JSON object for each lock")
+	cmd.AddCommand(abortCommand(t))
 	return cmd
 }
 

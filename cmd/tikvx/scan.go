@@ -2,6 +2,7 @@ package main
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -19,6 +20,7 @@ import (
 type scanner struct {
 	keys              keyFlags
 	out               printer
+	at                pastFlag
 	reverse, keysOnly bool
 	all               bool
 	limit             int
@@ -44,6 +46,7 @@ func scanCommand(t *target) *cobra.Command {
 	}
 	s.keys.add(cmd)
 	s.out.add(cmd)
+	s.at.add(cmd)
 	flags := cmd.Flags()
 	flags.StringVar(&s.prefix, "prefix", "", "only keys that begin with `KEY`")
 	flags.StringVar(&s.from, "from", "", "first `KEY`")
@@ -76,7 +79,7 @@ func (s *scanner) scan(cmd *cobra.Command, t *target) error {
 	if err != nil {
 		return err
 	}
-	if err := s.out.check(); err != nil {
+	if err := cmp.Or(s.out.check(), s.at.parse(cmd, s.keys.raw)); err != nil {
 		return err
 	}
 	if s.limit <= 0 {
@@ -89,7 +92,7 @@ func (s *scanner) scan(cmd *cobra.Command, t *target) error {
 		opts = append(opts, tikvx.Limit(min(s.limit, math.MaxInt-1)+1)) // one more shows whether there are more
 	}
 	return t.run(cmd, job{raw: s.keys.raw, long: s.all, do: func(ctx context.Context, db *tikvx.Client) error {
-		pairs, err := scan(ctx, db, s.keys.raw, opts)
+		pairs, err := scan(ctx, db, s.keys.raw, &s.at, opts)
 		if err != nil {
 			return err
 		}
@@ -143,12 +146,12 @@ func first(a, b []byte) []byte {
 }
 
 func scan(
-	ctx context.Context, db *tikvx.Client, raw bool, opts []tikvx.ScanOption,
+	ctx context.Context, db *tikvx.Client, raw bool, at *pastFlag, opts []tikvx.ScanOption,
 ) (iter.Seq2[tikvx.KV, error], error) {
 	if raw {
 		return db.Raw().Scan(ctx, opts...), nil
 	}
-	snap, err := db.Snapshot(ctx)
+	snap, err := at.snapshot(ctx, db)
 	if err != nil {
 		return nil, err
 	}

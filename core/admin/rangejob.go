@@ -256,7 +256,9 @@ func (m *RangeJob) onResult(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 // checkedFirst reports whether TiKV has refused a request before it did anything, because the API version of the
 // cluster is another one (src/storage/mod.rs: check_api_version_ranges).
 func checkedFirst(text string) bool {
-	return strings.HasPrefix(text, "Key mode mismatched") || strings.HasPrefix(text, "Api version in request")
+	return strings.HasPrefix(text, "Key mode mismatched") || strings.HasPrefix(text, "Api version in request") ||
+		strings.Contains(text, "InvalidKeyRangeMode {") || strings.Contains(text, "InvalidKeyMode {") ||
+		strings.Contains(text, "ApiVersionNotMatched {")
 }
 
 // doubt notes the region of a worker if an attempt to prepare it may be executed later.

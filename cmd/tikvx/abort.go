@@ -1,0 +1,74 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+)
+
+func abortCommand(t *target) *cobra.Command {
+	var keys keyFlags
+	var yes, asJSON bool
+	cmd := &cobra.Command{
+		Use: "abort TRANSACTION KEY", Short: "Roll back a transaction whose client hangs", Args: words(2),
+		Long: "Roll back the transaction that has locked a key, also if its client is alive. \"tikvx locks\" shows both.\n" +
+			"The command asks first, and prints the outcome: a transaction that is committed already stays so.",
+		Example: "  tikvx locks abort 456789012345678901 user/7",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			start, err := strconv.ParseUint(args[0], 10, 64)
+			if err != nil {
+				return usageError("TRANSACTION is no number")
+			}
+			key, err := keys.parse("KEY", args[1])
+			if err != nil {
+				return err
+			}
+			return t.run(cmd, job{real: true, long: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
+				id := tikvx.TxnID{StartTS: tikvx.Timestamp(start), Keyspace: t.keyspace}
+				if id.Primary, err = primaryOf(ctx, db, id.StartTS, key); err != nil {
+					return err
+				}
+				if !yes {
+					if err := t.confirm(ctx, "roll back the transaction that began at "+moment(id.StartTS)); err != nil {
+						return err
+					}
+				}
+				outcome := "committed"
+				if _, err := db.AbortTxn(ctx, id); errors.Is(err, tikvx.ErrTxnAborted) {
+					outcome = "aborted"
+				} else if err != nil {
+					return err
+				}
+				if asJSON {
+					return printJSON(t.out, map[string]string{"outcome": outcome})
+				}
+				_, err = fmt.Fprintln(t.out, outcome)
+				return err
+			}})
+		},
+	}
+	keys.addFormat(cmd)
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
+	return cmd
+}
+
+// primaryOf returns the primary key that the lock of a transaction names.
+func primaryOf(ctx context.Context, db *tikvx.Client, start tikvx.Timestamp, key []byte) ([]byte, error) {
+	for found, err := range db.Admin().Locks(ctx, tikvx.KeyRange{Start: key, End: append(key, 0)}, start) {
+		if err != nil {
+			return nil, err
+		}
+		for _, l := range holders(&found) {
+			if l.StartTS == start {
+				return l.Primary, nil
+			}
+		}
+	}
+	return nil, usageError("the transaction has no lock on the key")
+}

@@ -1,0 +1,51 @@
+package main
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+)
+
+func gcEstimateCommand(t *target) *cobra.Command {
+	var bounds rangeFlags
+	var keep time.Duration
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "estimate", Short: "Estimate how much garbage the stores have", Args: words(0),
+		Long: "Estimate the old versions in a range that no snapshot of the last --keep needs. The command scans all keys\n" +
+			"of the range, and reads the versions of 1,000 of them. Keys that are deleted now are not counted. Bytes are\n" +
+			"those of one replica, without compression. --timeout limits the whole only if it is given.",
+		Example: "  tikvx gc estimate --keep 10m --prefix user/",
+		RunE: func(cmd *cobra.Command, _ []string) error {
+			r, err := bounds.parse()
+			if err != nil {
+				return err
+			}
+			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+				g, err := db.Admin().EstimateGarbage(ctx, r, keep)
+				if err != nil {
+					return err
+				}
+				if asJSON {
+					return printJSON(t.out, struct {
+						Keys     int64 `json:"keys"`
+						Sampled  int64 `json:"sampled"`
+						Versions int64 `json:"versions"`
+						Bytes    int64 `json:"bytes"`
+					}(g))
+				}
+				_, err = fmt.Fprintf(t.out, "about %d old versions with %d bytes, estimated from %d of %d keys\n",
+					g.Versions, g.Bytes, g.Sampled, g.Keys)
+				return err
+			}})
+		},
+	}
+	bounds.add(cmd)
+	cmd.Flags().DurationVar(&keep, "keep", 10*time.Minute, "`TIME` for which snapshots are to be readable")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
+	return cmd
+}
