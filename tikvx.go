@@ -564,9 +564,9 @@ func PreferStores(labels map[string]string) ReadOption { return app.PreferStores
 // one with the shortest estimate serves them. Later reads of the client remember the
 // estimates. Reads return the same as without the option.
 //
-// The replicas are those that [ReplicaRead] names; [Leader], the default, becomes
-// [PreferLeader]. d is rounded up to milliseconds. The default is 0, no threshold; a
-// negative one is [ErrMisuse].
+// The replicas are those that [ReplicaRead] names, and then the leader; [Leader], the
+// default, becomes [PreferLeader]. d is rounded up to milliseconds. The default is 0, no
+// threshold; a negative one is [ErrMisuse].
 func BusyThreshold(d time.Duration) ReadOption { return app.BusyThreshold(d) }
 
 // RequestSource labels requests in TiKV's accounting of resources. The default is no

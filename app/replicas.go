@@ -90,8 +90,8 @@ func (o preferStores) applySnapshot(s *readSettings) {
 // queue for longer than d. If all replicas are that busy, the one with the shortest estimate serves them. Later reads
 // of the client remember the estimates. Reads return the same as without the option.
 //
-// The replicas are those that [ReplicaRead] names; [Leader], the default, becomes [PreferLeader]. d is rounded up to
-// milliseconds. The default is 0, no threshold; a negative one is [ErrMisuse].
+// The replicas are those that [ReplicaRead] names, and then the leader; [Leader], the default, becomes [PreferLeader].
+// d is rounded up to milliseconds. The default is 0, no threshold; a negative one is [ErrMisuse].
 func BusyThreshold(d time.Duration) ReadOption { return busyThreshold(d) }
 
 type busyThreshold time.Duration

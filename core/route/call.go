@@ -275,7 +275,7 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 // onGivenUp counts an attempt to which the caller did not wait for an answer, unless it had hardly any time.
 func (c *Call) onGivenUp(now ports.Instant, out *sm.Effects) {
-	if now < c.spec.Deadline && now.Sub(c.sentAt) < promptTime {
+	if now < c.spec.Deadline && now.Sub(c.sentAt) < promptTime || !c.overdue(now) {
 		return
 	}
 	if c.replaceable() {

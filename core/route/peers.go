@@ -167,7 +167,7 @@ func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
 
 // leads reports whether the presumed leader can be asked right away. It cannot when its store has failed since it was
 // found to lead: a peer on another store reports whether leadership has moved, and answers sooner than a store that may
-// be hung.
+// be hung, unless it has a long queue.
 func (c *Call) leads(env *sm.Env) bool {
 	t := c.at(c.leading)
 	if t.attempts >= leaderAttempts || t.spent >= leaderTime || t.notLeader || t.failed || t.suspect {
@@ -178,7 +178,8 @@ func (c *Call) leads(env *sm.Env) bool {
 	case unresolved:
 		return true
 	case reachable:
-		return t.confirmed || c.leading != c.region.Leading || s.FailEpoch == c.region.FailEpoch
+		return t.confirmed || c.leading != c.region.Leading || s.FailEpoch == c.region.FailEpoch ||
+			slices.ContainsFunc(c.tries, func(t try) bool { return t.queued > 0 })
 	case doubtful, unreachable, removed:
 		return false
 	}
@@ -187,13 +188,13 @@ func (c *Call) leads(env *sm.Env) bool {
 
 // detour returns a peer to ask before the leader, since the last call that asked the
 // leader was not served; -1 when there is no reason for it, or no peer on a store with a
-// known address: PD may be silent, and the leader well.
+// known address: PD may be silent, and the leader well. A detour does not wait in a long queue either.
 func (c *Call) detour(env *sm.Env, now ports.Instant) int {
 	if t := c.at(c.leading); t.attempts > 0 || t.confirmed || !unserved(c.region, c.leading) {
 		return -1
 	}
 	i := c.another(env, now)
-	if i >= 0 && standingOf(env.Stores.Store(c.region.Peers[i].Store)) == unresolved {
+	if i >= 0 && (c.at(i).queued > 0 || standingOf(env.Stores.Store(c.region.Peers[i].Store)) == unresolved) {
 		return -1
 	}
 	return i
@@ -238,12 +239,7 @@ func (c *Call) another(env *sm.Env, now ports.Instant) int {
 
 // hindered reports whether a store has said that it is slow, or busy for a while, or is reached through another one.
 func hindered(s *sm.Store, now ports.Instant) bool {
-	return slow(s, now) || s != nil && s.BusyUntil > now
-}
-
-// slow reports whether a store is hindered by something other than its load.
-func slow(s *sm.Store, now ports.Instant) bool {
-	return s != nil && (s.SlowUntil > now || forwarded(s))
+	return s != nil && (s.SlowUntil > now || s.BusyUntil > now || forwarded(s))
 }
 
 // unreachablePeer returns a peer on a store that is not known to be well, -1 if none is

@@ -101,9 +101,8 @@ func (c *Call) replicaLimit(i int) time.Duration {
 const (
 	rankOther = 1 << iota
 	rankFar
-	// rankQueued counts once for each millisecond that a read with a busy threshold is expected to wait.
-	rankQueued
-	rankIll = rankQueued << 16
+	// rankIll counts once, or, for a read with a busy threshold, once for each millisecond of its expected delay.
+	rankIll
 )
 
 // rank returns how suitable a peer is for a read, 0 being best, and -1 if it is not to be asked in this round.
@@ -111,20 +110,18 @@ func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) in
 	p, t := &c.region.Peers[i], c.at(i)
 	s := env.Stores.Store(p.Store)
 	at, leads := standingOf(s), i == c.leading
+	named := c.leaderFirst || names(r.Policy, p, leads)
 	switch {
-	case t.read || t.failed || t.retryAt > now || p.Witness || c.isDown(i) || at != reachable && at != unresolved,
-		s != nil && slices.ContainsFunc(s.Labels, Columnar),
+	case t.read || t.failed || t.retryAt > now || !holdsRows(p, s) || c.isDown(i) || at != reachable && at != unresolved,
 		leads && (t.attempts > 0 || !c.leads(env)),
-		!c.leaderFirst && r.Policy == ports.ReplicaFollower && leads,
-		!c.leaderFirst && r.Policy == ports.ReplicaLeader && !leads,
-		!c.leaderFirst && r.Policy == ports.ReplicaLearner && p.Role != ports.RoleLearner:
+		!named && !(leads && r.BusyThreshold > 0):
 		return -1
 	}
 	rank := 0
-	if r.BusyThreshold > 0 {
-		rank = rankQueued * int(c.queued(s, now, r.BusyThreshold, i).Milliseconds())
-	}
-	if r.BusyThreshold == 0 && hindered(s, now) || slow(s, now) || silent(c.region, i, now) {
+	switch {
+	case r.BusyThreshold > 0:
+		rank = rankIll * int(c.delay(s, now, i, named).Milliseconds())
+	case hindered(s, now) || silent(c.region, i, now):
 		rank |= rankIll
 	}
 	if !near(s, r.Labels) && !(leads && c.leaderFirst) {
@@ -135,6 +132,25 @@ func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) in
 		rank |= rankOther
 	}
 	return rank
+}
+
+// holdsRows reports whether a peer has the data that reads need.
+func holdsRows(p *ports.Peer, s *sm.Store) bool {
+	return !p.Witness && (s == nil || !slices.ContainsFunc(s.Labels, Columnar))
+}
+
+// names reports whether a peer is one of the replicas of a policy.
+func names(policy ports.ReplicaPolicy, p *ports.Peer, leads bool) bool {
+	switch policy {
+	case ports.ReplicaLeader:
+		return leads
+	case ports.ReplicaFollower:
+		return !leads
+	case ports.ReplicaLearner:
+		return p.Role == ports.RoleLearner
+	case ports.ReplicaMixed, ports.ReplicaPreferLeader, ports.ReplicaClosest:
+	}
+	return true
 }
 
 // near reports whether a store has all labels.
@@ -150,6 +166,9 @@ func near(s *sm.Store, labels []ports.Label) bool {
 // onReplicaFault handles the region error of a peer that was not asked as the leader. It returns false for those that
 // mean the same from every replica.
 func (c *Call) onReplicaFault(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
+	if c.at(c.target).queued > 0 {
+		c.learnSilent(c.target, 0, out) // the read has waited there in vain
+	}
 	switch f.Kind {
 	case ports.FaultDataIsNotReady:
 		c.askLeaderFirst()

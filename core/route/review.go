@@ -29,7 +29,8 @@ func (c *Call) review(env *sm.Env, now ports.Instant, s *sm.Store, out *sm.Effec
 		learn(ports.Fact{Kind: ports.FactValue, Store: s.ID, Value: &labelsUsed{}}, out)
 	}
 	wanted := func(p ports.Peer) bool {
-		return near(env.Stores.Store(p.Store), r.Labels) && (r.Policy != ports.ReplicaLearner || !canLead(&p))
+		on := env.Stores.Store(p.Store)
+		return holdsRows(&p, on) && near(on, r.Labels) && names(r.Policy, &p, p == c.region.Peers[c.leading])
 	}
 	if now >= doubtOf(c.region).Review && !slices.ContainsFunc(c.region.Peers, wanted) {
 		learn(ports.Fact{
@@ -45,8 +46,8 @@ func (t *RegionTable) onReplicaMissed(env *sm.Env, now ports.Instant, f *ports.F
 		return
 	}
 	r, d := *old, doubtOf(old)
-	if d.Review != 0 {
-		t.reload(env, now, old, out)
+	if d.Review != 0 && !t.reload(env, now, old, out) {
+		return // too many questions are under way: the next read reports it again
 	}
 	d.Review, r.Doubt = now.Add(reviewInterval), &d
 	t.index.replace(at, &r)

@@ -195,7 +195,7 @@ func (s *store) onUnreachable(env *sm.Env, now ports.Instant, cause ports.CauseK
 func (s *store) again(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	s.rest = 0
 	s.sendProbe(env, now, out)
-	if s.failures%probesPerResolve == 0 && s.query == 0 {
+	if s.failures%probesPerResolve == 0 && s.query == 0 && !forwarded(s.entry) {
 		s.resolve(env, now, out)
 	}
 }

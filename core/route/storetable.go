@@ -218,6 +218,7 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		s.onScore(ev.Now, f.Score)
 	case ports.FactSilent:
 		s.onSilent(ev.Now, f.Region.ID)
+		s.onUnserved(env, ev.Now, out)
 	case ports.FactUnserved:
 		s.onUnserved(env, ev.Now, out)
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,

@@ -84,7 +84,7 @@ func renewable(env *sm.Env, r *sm.Region) bool {
 	}
 	for i := range r.Peers {
 		s := env.Stores.Store(r.Peers[i].Store)
-		if s != nil && (s.Liveness != sm.Reachable || i == r.Leading && s.FailEpoch != r.FailEpoch) {
+		if s != nil && (s.Liveness != sm.Reachable && !forwarded(s) || i == r.Leading && s.FailEpoch != r.FailEpoch) {
 			return false
 		}
 	}

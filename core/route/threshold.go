@@ -27,17 +27,25 @@ func (c *Call) threshold() time.Duration {
 	return 0
 }
 
-// queued returns how long a read is expected to wait at a peer, 0 if that is within the threshold. Estimates that other
-// calls got fall with the time that has passed since.
-func (c *Call) queued(s *sm.Store, now ports.Instant, threshold time.Duration, i int) time.Duration {
-	if own := c.at(i).queued; own > 0 || s == nil {
-		return own
+// delay returns how long a read is expected to wait at a peer; a queue within the threshold does not count. Estimates
+// that other calls got fall with the time that has passed since. A peer that may not answer costs the time of an
+// attempt. One behind a proxy, and a leader that the policy does not name, come just after those without a delay.
+func (c *Call) delay(s *sm.Store, now ports.Instant, i int, named bool) time.Duration {
+	wait := c.at(i).queued
+	if wait == 0 && s != nil && s.BusyUntil.Sub(now) > c.spec.Attributes.Replicas.BusyThreshold {
+		wait = min(s.BusyUntil.Sub(now), maxQueued)
 	}
-	if wait := s.BusyUntil.Sub(now); wait > threshold {
-		return min(wait, maxQueued)
+	switch {
+	case silent(c.region, i, now) || s != nil && s.SlowUntil > now:
+		return max(wait, replicaTime)
+	case !named || s != nil && forwarded(s):
+		return max(wait, time.Millisecond)
 	}
-	return 0
+	return wait
 }
+
+// overdue reports whether the attempt has had the time that its store has estimated, if there is an estimate.
+func (c *Call) overdue(now ports.Instant) bool { return now.Sub(c.sentAt) >= c.at(c.target).queued }
 
 // overThreshold reports whether a store has refused a read because of a busy threshold.
 func overThreshold(f *ports.RegionFault) bool {

@@ -36,12 +36,12 @@ func TestForwarding(t *testing.T) {
 	took := c.must(func(ctx context.Context) error { return update(ctx, db, "b=2") })
 	require.Less(t, took, 3100*time.Millisecond)
 	require.NotZero(t, proxyOf(db, leader))
-	p := c.readFor(db, 20*time.Second, 20*time.Millisecond, nil)
+	p := c.readFor(db, 20*time.Second, 20*time.Millisecond)
 	require.Zero(t, p.failed)
 	require.Equal(t, map[ports.StoreID]int{leader: p.reads}, p.asked)
 	p = c.readFor(db, time.Second, patience, app.ReplicaRead(app.Mixed))
 	require.Zero(t, p.asked[leader], "replicas that are reached directly come first")
-	p = c.readFor(c.db, 20*time.Second, 5*time.Second, nil)
+	p = c.readFor(c.db, 20*time.Second, 5*time.Second)
 	require.Equal(t, p.reads, p.failed, "without the option")
 
 	c.w.Run(repaired.Add(1100*time.Millisecond), nil)
@@ -57,12 +57,12 @@ func TestForwardingUnderFaults(t *testing.T) {
 		db, process := c.client("forwarding", app.WithForwarding())
 		limit := 20 * time.Millisecond << rapid.IntRange(0, 10).Draw(r, "patience")
 		servedAfter := func(d time.Duration) {
-			c.readFor(db, d, limit, nil)
-			p := c.readFor(db, 2*time.Second, limit, nil)
+			c.readFor(db, d, limit)
+			p := c.readFor(db, 2*time.Second, limit)
 			require.Zero(r, p.failed)
 			require.Less(r, p.longest, 20*time.Millisecond)
 		}
-		c.readFor(db, time.Duration(rapid.IntRange(0, 3).Draw(r, "warm"))*time.Second, limit, nil)
+		c.readFor(db, time.Duration(rapid.IntRange(0, 3).Draw(r, "warm"))*time.Second, limit)
 		way := rapid.SampledFrom([]sim.Way{sim.BothWays, sim.ToStore, sim.ToClient}).Draw(r, "way")
 		c.w.Disconnect(process, leader, way, time.Hour)
 		servedAfter(5 * time.Second)
@@ -85,6 +85,18 @@ func TestForwardingUnderFaults(t *testing.T) {
 		}
 		servedAfter(4 * time.Second)
 	})
+}
+
+// Reads from followers begin the search for a proxy too, however soon their callers leave.
+func TestForwardingToFollowers(t *testing.T) {
+	c, followers := zoned(t), app.ReplicaRead(app.Follower)
+	db, process := c.client("forwarding", app.WithForwarding())
+	c.readFor(db, time.Second, patience, followers)
+	for _, id := range []ports.StoreID{2, 3} {
+		c.w.Disconnect(process, id, sim.BothWays, time.Hour)
+	}
+	c.readFor(db, 3*time.Second, 20*time.Millisecond, followers)
+	require.Zero(t, c.readFor(db, time.Minute, 20*time.Millisecond, followers).failed)
 }
 
 // No request is forwarded to a store that is down: an atomic write would have an unknown outcome.

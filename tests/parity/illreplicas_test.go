@@ -23,7 +23,7 @@ type pace struct {
 }
 
 // readFor reads a key again and again, each time with so much patience.
-func (c *cluster) readFor(db *app.Client, d, patience time.Duration, opt app.SnapshotOption) pace {
+func (c *cluster) readFor(db *app.Client, d, patience time.Duration, opts ...app.SnapshotOption) pace {
 	p := pace{asked: map[ports.StoreID]int{}}
 	for began := c.w.Now(); c.w.Now().Sub(began) < d; p.reads++ {
 		at := len(c.seen)
@@ -33,7 +33,7 @@ func (c *cluster) readFor(db *app.Client, d, patience time.Duration, opt app.Sna
 			err := db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
 				_, err := s.Get(ctx, []byte("b"))
 				return err
-			}, opt)
+			}, opts...)
 			if err != nil {
 				p.failed++
 			}

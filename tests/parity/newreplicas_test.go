@@ -22,17 +22,23 @@ func TestReadsFindNewReplicas(t *testing.T) {
 		c.w.SetStoreRecord(id, sim.StoreRecord{Labels: []ports.Label{{Key: "zone", Value: "z4"}}})
 		return id
 	}
+	besideTiFlash := func(c *cluster) ports.StoreID {
+		labels := []ports.Label{{Key: "zone", Value: "z4"}, {Key: "engine", Value: "tiflash"}}
+		c.w.SetStoreRecord(c.leader(0)%3+1, sim.StoreRecord{Labels: labels})
+		c.readFor(c.db, 2*time.Minute, patience, app.ReplicaRead(app.Closest))
+		return join(c)
+	}
 	for i, x := range []struct {
 		policy app.ReplicaPolicy
 		change func(*cluster) ports.StoreID
-	}{{app.Closest, join}, {app.Learner, join}, {app.Closest, relabel}} {
+	}{{app.Closest, join}, {app.Learner, join}, {app.Closest, relabel}, {app.Closest, besideTiFlash}} {
 		c, policy := zoned(t), app.ReplicaRead(x.policy)
-		db, _ := c.client("reader", app.WithZone("z4"))
-		c.readFor(db, 70*time.Second, patience, policy)
+		c.db, _ = c.client("reader", app.WithZone("z4"))
+		c.readFor(c.db, 70*time.Second, patience, policy)
 		want := x.change(c)
-		require.False(t, db.CachedRegions(1)[0].Doubted)
-		c.readFor(db, time.Minute, patience, policy)
-		p := c.readFor(db, time.Second, patience, policy)
+		require.False(t, c.db.CachedRegions(1)[0].Doubted)
+		c.readFor(c.db, time.Minute, patience, policy)
+		p := c.readFor(c.db, time.Second, patience, policy)
 		require.Equal(t, map[ports.StoreID]int{want: p.reads}, p.asked, "case %d", i)
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -33,6 +34,36 @@ func TestBusyThreshold(t *testing.T) {
 	})
 }
 
+// A cluster that serves all reads without a threshold serves them with one, whatever is wrong with single stores.
+func TestBusyThresholdBesideFaults(t *testing.T) {
+	const ms, long = time.Millisecond, 5 * time.Second
+	for name, x := range map[string]struct {
+		queues [3]time.Duration
+		policy app.ReplicaPolicy
+		fault  func(*cluster, *sim.Client)
+	}{
+		"isolated leader": {[3]time.Duration{100 * ms, 200 * ms, long}, app.Leader, func(c *cluster, _ *sim.Client) {
+			c.w.Isolate(1)
+		}},
+		"leader behind a proxy": {[3]time.Duration{0, long, long}, app.Leader, func(c *cluster, p *sim.Client) {
+			c.w.Disconnect(p, 1, sim.BothWays, time.Hour)
+		}},
+		"busy followers": {[3]time.Duration{0, long, long}, app.Follower, func(*cluster, *sim.Client) {}},
+	} {
+		c := zoned(t)
+		db, process := c.client("reader", app.WithForwarding())
+		opts := []app.SnapshotOption{app.BusyThreshold(10 * ms), app.ReplicaRead(x.policy)}
+		c.readFor(db, time.Second, patience, opts...)
+		for i, wait := range x.queues {
+			c.w.QueueReads(ports.StoreID(i+1), wait)
+		}
+		x.fault(c, process)
+		c.readFor(db, time.Minute, 250*ms, opts...)
+		p := c.readFor(db, 2*time.Minute, 250*ms, opts...)
+		require.Less(t, p.failed, p.reads/20, name) // a silent replica is tried now and then
+	}
+}
+
 // Reads remember that the leader is busy, and return to it when it is not.
 func TestBusyThresholdRemembersEstimates(t *testing.T) {
 	c := zoned(t)
@@ -41,7 +72,7 @@ func TestBusyThresholdRemembersEstimates(t *testing.T) {
 	asked := c.readAll(c.db, c.now(), threshold)
 	require.Len(t, asked, 5)
 	require.NotContains(t, asked[1:], leader)
-	require.GreaterOrEqual(t, c.readFor(c.db, 1, patience, nil).longest, time.Second, "without the option")
+	require.GreaterOrEqual(t, c.readFor(c.db, 1, patience).longest, time.Second, "without the option")
 	c.w.QueueReads(leader, 0)
 	require.Equal(t, []ports.StoreID{leader}, slices.Compact(c.readAll(c.db, c.now(), threshold)))
 }
