@@ -25,10 +25,11 @@ func (t *RegionTable) insert(env *sm.Env, now ports.Instant, r *ports.Region, le
 	default:
 		return false
 	}
+	doubt := t.silenceOf(r)
 	t.evict(r.Range)
 	e := &sm.Region{
 		Region: *r, Leading: leading, FailEpoch: storeEpoch(env, r.Peers[leading].Store),
-		Slot: t.slot(), Expiry: t.expiry(env, now),
+		Slot: t.slot(), Expiry: t.expiry(env, now), Doubt: doubt,
 	}
 	t.shareBounds(e)
 	t.index.insert(e)

@@ -1,6 +1,7 @@
 package route
 
 import (
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -49,6 +50,16 @@ func (t *RegionTable) onSilent(now ports.Instant, f *ports.Fact) {
 	r.Doubt = &d
 	t.index.replace(at, &r)
 	t.changed = true
+}
+
+// silenceOf returns the marks that the next entry of a region takes over, nil if there are none: PD knows nothing of
+// them.
+func (t *RegionTable) silenceOf(r *ports.Region) *sm.Doubt {
+	_, old := t.entry(&ports.Fact{Region: r.RegionVersion, Key: r.Range.Start})
+	if old == nil || doubtOf(old).Silent == 0 || !slices.Equal(old.Peers, r.Peers) {
+		return nil
+	}
+	return &sm.Doubt{Silent: old.Doubt.Silent, SilentUntil: old.Doubt.SilentUntil, Silences: old.Doubt.Silences}
 }
 
 // markSilent lets a peer come after others, and reports whether it did not do so yet.

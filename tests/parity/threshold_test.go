@@ -48,6 +48,7 @@ func TestBusyThresholdBesideFaults(t *testing.T) {
 		"leader behind a proxy": {[3]time.Duration{0, long, long}, app.Leader, func(c *cluster, p *sim.Client) {
 			c.w.Disconnect(p, 1, sim.BothWays, time.Hour)
 		}},
+		"stuck leader":   {[3]time.Duration{0, 200 * ms, long}, app.Leader, func(c *cluster, _ *sim.Client) { c.stick(1) }},
 		"busy followers": {[3]time.Duration{0, long, long}, app.Follower, func(*cluster, *sim.Client) {}},
 	} {
 		c := zoned(t)
@@ -60,7 +61,7 @@ func TestBusyThresholdBesideFaults(t *testing.T) {
 		x.fault(c, process)
 		c.readFor(db, time.Minute, 250*ms, opts...)
 		p := c.readFor(db, 2*time.Minute, 250*ms, opts...)
-		require.Less(t, p.failed, p.reads/20, name) // a silent replica is tried now and then
+		require.Less(t, p.failed, p.reads/50, name) // a silent replica is tried now and then
 	}
 }
 
