@@ -392,6 +392,8 @@ type (
 	//		Rest []KeyRange
 	//		// Late are regions that may have to be protected from requests of the job that stores execute late.
 	//		Late []KeyRange `json:",omitempty"`
+	//		// Unsure are regions that were open when they were to be finished, and whose data is still to be verified.
+	//		Unsure []KeyRange `json:",omitempty"`
 	//		// Keyspace is the name of the keyspace that the range is in, empty if there is none.
 	//		Keyspace string `json:",omitempty"`
 	//		// Cluster is the number of the cluster, see Admin.ClusterID, 0 if it is not known.

@@ -38,7 +38,8 @@ const Forever = ports.Forever
 
 // SetBarrier makes a barrier, or replaces the one that has its name. Names are shared by all users of the cluster.
 // Garbage that other barriers keep, and what snapshots at TS and later can see, is not collected while the barrier
-// lives. It fails with [ErrTooOld] if the collector has passed TS already.
+// lives. It fails with [ErrTooOld] if the collector has passed TS already. A client of a keyspace with a collector of
+// its own sets the barrier for that one, too, and only such a client deletes it there.
 //
 // Each barrier costs the collector work, and very many of them stop it: a service needs one, at the oldest timestamp
 // that any of its parts reads.
@@ -140,12 +141,31 @@ var refusalTexts = [...]string{
 func (a *Admin) request(
 	ctx context.Context, op string, r ports.AdminRequest,
 ) (reply *ports.AdminReply, unanswered bool, err error) {
+	if r.Kind != ports.AdminSetKeyspaceState {
+		r.Keyspace = ports.NullKeyspace
+	}
+	reply, unanswered, err = a.send(ctx, op, r)
+	k, barrier := a.client.keyspace, r.Kind == ports.AdminSetBarrier || r.Kind == ports.AdminDeleteBarrier
+	if err != nil || reply.Refusal != ports.AdminAccepted || !barrier || k == nil || !k.OwnGC {
+		return reply, unanswered, err
+	}
+	// Stores drop data by the cluster's safe point, while reads also heed that of a keyspace with its own collector.
+	first := *reply
+	r.Keyspace = k.ID
+	if reply, _, err = a.send(ctx, op, r); err != nil {
+		return nil, true, undecided(err)
+	}
+	first.Refusal = reply.Refusal
+	return &first, unanswered || reply.Refusal != ports.AdminAccepted, nil
+}
+
+// send is request for the one keyspace that the request names.
+func (a *Admin) send(
+	ctx context.Context, op string, r ports.AdminRequest,
+) (reply *ports.AdminReply, unanswered bool, err error) {
 	c := a.client
 	if err := c.ready(ctx, op, anyKeys); err != nil {
 		return nil, false, err
-	}
-	if r.Kind != ports.AdminSetKeyspaceState {
-		r.Keyspace = ports.NullKeyspace
 	}
 	o := poolsOf(c).requests.Op()
 	o.Machine.Init(r, a.within(c.deadline(ctx)))

@@ -34,6 +34,8 @@ type FlashbackJob struct {
 	Rest []KeyRange
 	// Late are regions that may have to be protected from requests of the job that stores execute late.
 	Late []KeyRange `json:",omitempty"`
+	// Unsure are regions that were open when they were to be finished, and whose data is still to be verified.
+	Unsure []KeyRange `json:",omitempty"`
 	// Keyspace is the name of the keyspace that the range is in, empty if there is none.
 	Keyspace string `json:",omitempty"`
 	// Cluster is the number of the cluster, see [Admin.ClusterID], 0 if it is not known.
@@ -42,6 +44,9 @@ type FlashbackJob struct {
 
 // Flashback gives the keys of a range back the values that they had at a timestamp, however many there are: as after a
 // program has overwritten them by mistake. What was written since can still be read at older timestamps.
+//
+// Stop the writers of the range first. TiKV rolls back all locks when it closes a region, also those of a transaction
+// that was committed a moment before, which can then lose its writes outside the range, too.
 //
 // While it works, nothing can be read or written in the range, except at timestamps before its beginning, and
 // transactions that have locks there are rolled back. If the call ends early, this stays so until
@@ -179,6 +184,11 @@ func (f *flashback) run(ctx context.Context) error {
 	if err := f.each(ctx, admin.RangeSpec{Verb: ports.VerbFlashbackToVersion, CommitTS: f.job.CommitTS}); err != nil {
 		return undecided(err)
 	}
+	if len(f.job.Unsure) > 0 {
+		if err := f.verify(ctx); err != nil {
+			return undecided(err)
+		}
+	}
 	if err := f.finish(ctx); err != nil {
 		return undecided(err)
 	}
@@ -262,6 +272,7 @@ func (f *flashback) each(ctx context.Context, spec admin.RangeSpec) error {
 				outside = &region
 			}
 			f.job.Late = append(f.job.Late, m.Late()...)
+			f.job.Unsure = append(f.job.Unsure, m.Unprepared()...)
 		})
 		if lost, err := f.withdraw(ctx, first); lost {
 			return err

@@ -27,6 +27,29 @@ const (
 	cancelledSuffix = "-cancelled"
 )
 
+// spaceMark stands before the keyspace in the names of all barriers of a job but the first: PD shows them to clients of
+// all keyspaces.
+const spaceMark = "-in-"
+
+// cancelled reports whether the barriers of a job say that it is given up.
+func cancelled(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, cancelledSuffix) })
+}
+
+// spaceTag is what follows spaceMark for the jobs of this client.
+func (f *flashback) spaceTag() string {
+	if k := f.admin.client.keyspace; k != nil {
+		return "keyspace-" + strconv.FormatUint(uint64(k.ID), 10)
+	}
+	return "no-keyspace"
+}
+
+// elsewhere reports whether a barrier is that of a job in another keyspace.
+func (f *flashback) elsewhere(name string) bool {
+	_, tag, tagged := strings.Cut(strings.TrimSuffix(name, cancelledSuffix), spaceMark)
+	return tagged && tag != f.spaceTag()
+}
+
 // barrierOf returns the name of a job's first barrier, with which the names of the others begin.
 func barrierOf(job *FlashbackJob) string {
 	return flashbackPrefix + strconv.FormatUint(uint64(job.StartTS), 10)
@@ -69,11 +92,11 @@ func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
 	switch {
 	case err != nil:
 		return false, err
-	case len(names) == 0 && f.job.Phase == FlashbackFinishing && len(f.job.Rest) == 0:
+	case len(names) == 0 && f.job.Phase == FlashbackFinishing && len(f.job.Rest)+len(f.job.Unsure) == 0:
 		return true, nil
 	case len(names) == 0:
 		return false, f.lost()
-	case slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, cancelledSuffix) }):
+	case cancelled(names):
 		return false, refused(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
 	case f.job.Phase == FlashbackBegun:
 		return false, f.replace(ctx, names, flashbackStart)
@@ -87,7 +110,7 @@ func (f *flashback) replace(ctx context.Context, names []string, life time.Durat
 	if err != nil {
 		return err
 	}
-	own := barrierOf(&f.job) + "-" + strconv.FormatUint(uint64(ts), 10)
+	own := barrierOf(&f.job) + "-" + strconv.FormatUint(uint64(ts), 10) + spaceMark + f.spaceTag()
 	if f.cancels {
 		own += cancelledSuffix
 	}
@@ -150,7 +173,7 @@ func (f *flashback) withdraw(ctx context.Context, r KeyRange) (lost bool, err er
 	if err != nil || slices.Contains(names, f.barrier) {
 		return false, nil // the next step needs PD, too
 	}
-	if len(names) == 0 && f.job.Phase == FlashbackPreparing {
+	if (len(names) == 0 || cancelled(names)) && f.job.Phase == FlashbackPreparing {
 		if err := f.reopen(ctx, r); err != nil {
 			return true, err
 		}

@@ -41,6 +41,8 @@ func (a *Admin) CancelFlashback(
 		return err
 	case len(names) == 0:
 		return f.cancelWithoutBarrier(ctx, r)
+	case slices.ContainsFunc(names, f.elsewhere):
+		return misuse(op, "start", "the flashback is in another keyspace, which the name of its barrier shows")
 	}
 	// A process that still works on the job finds its barrier missing, and ends.
 	if err := f.replace(ctx, names, ports.Forever); err != nil {

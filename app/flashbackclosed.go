@@ -17,7 +17,6 @@ import (
 type closure uint8
 
 const (
-	// closedByNone: the region is open, or its store does not name the flashback.
 	closedByNone closure = iota
 	closedByOwn
 	closedByOther
@@ -45,21 +44,19 @@ func (f *flashback) closures(ctx context.Context, r KeyRange, visit func(KeyRang
 	return nil
 }
 
+// closedBy scans a range for locks at a timestamp at which there are none. Stores take that in any keyspace, and a
+// closed region refuses it. One whose store does not name the flashback counts as the job's.
 func (f *flashback) closedBy(ctx context.Context, part KeyRange) (closure, error) {
-	present, err := f.admin.client.Snapshot(ctx, ReadCommitted(), NotFillCache())
-	if err != nil {
-		return closedByNone, err
-	}
-	for _, err := range present.Scan(ctx, Range(part.Start, part.End), KeysOnly(), Limit(1)) {
+	for _, err := range f.admin.Locks(ctx, part, 1) {
 		var e *Error
 		switch {
-		case !errors.As(err, &e) || e.Code != ErrRejected:
+		case err == nil:
+		case !errors.As(err, &e) || e.Fault != ports.FaultFlashbackInProgress:
 			return closedByNone, err
-		case e.Fault != ports.FaultFlashbackInProgress:
-		case strings.HasPrefix(e.Text, barrierOf(&f.job)+" "):
-			return closedByOwn, nil
-		case strings.HasPrefix(e.Text, flashbackPrefix):
+		case strings.HasPrefix(e.Text, flashbackPrefix) && !strings.HasPrefix(e.Text, barrierOf(&f.job)+" "):
 			return closedByOther, nil
+		default:
+			return closedByOwn, nil
 		}
 	}
 	return closedByNone, nil
@@ -71,22 +68,28 @@ func (f *flashback) closes(ctx context.Context, r KeyRange) (found bool, err err
 	return found, err
 }
 
-// reopen opens the regions of a range with their present data, except those that another flashback has closed.
+// reopen opens the regions of a range that the job has closed, with their present data, and removes its locks.
 func (f *flashback) reopen(ctx context.Context, r KeyRange) error {
-	var parts []KeyRange
-	last := closedByOther
+	type stretch struct {
+		KeyRange
+		by closure
+	}
+	var list []stretch
 	err := f.closures(ctx, r, func(part KeyRange, by closure) {
-		switch {
-		case by == closedByOther:
-		case last == closedByOther:
-			parts = append(parts, part)
-		default:
-			parts[len(parts)-1].End = part.End
+		if last := len(list) - 1; last >= 0 && list[last].by == by {
+			list[last].End = part.End
+		} else {
+			list = append(list, stretch{part, by})
 		}
-		last = by
 	})
-	for i := 0; i < len(parts) && err == nil; i++ {
-		err = f.open(ctx, parts[i])
+	for i := 0; i < len(list) && err == nil; i++ {
+		switch list[i].by {
+		case closedByOwn:
+			err = f.open(ctx, list[i].KeyRange)
+		case closedByNone: // an earlier call may have ended after it had opened them
+			err = f.settle(ctx, list[i].KeyRange)
+		case closedByOther:
+		}
 	}
 	return err
 }

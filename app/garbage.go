@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -32,45 +33,64 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 	if keep < 0 {
 		return g, misuse(op, "keep", "negative")
 	}
-	present, err := a.client.Snapshot(ctx, ReadCommitted(), NotFillCache(), LowPriority())
+	now, err := a.client.Timestamp(ctx)
 	if err != nil {
 		return g, err
 	}
-	sample, keys, err := sampleKeys(ctx, present, r)
-	if err != nil || keys == 0 {
+	s := keySample{random: sm.NewRand(a.client.driver.Draw()), rest: cloneRange(r)}
+	err = s.scan(ctx, a.client)
+	for seen := int64(-1); errors.Is(err, ErrTooOld) && s.seen > seen; { // a collection has overtaken a long scan
+		seen = s.seen
+		err = s.scan(ctx, a.client)
+	}
+	if err != nil || s.seen == 0 {
 		return g, err
 	}
-	for _, k := range sample {
+	for _, k := range s.keys {
 		versions, err := a.Versions(ctx, k)
 		if err != nil {
 			return Garbage{}, err
 		}
-		for _, v := range unneeded(versions, present.ts, keep) {
+		for _, v := range unneeded(versions, now, keep) {
 			g.Versions, g.Bytes = g.Versions+1, g.Bytes+int64(len(v.Key)+len(v.Value))
 		}
 	}
-	scaled := func(n int64) int64 { return int64(float64(n) * float64(keys) / float64(len(sample))) }
-	return Garbage{Keys: keys, Sampled: int64(len(sample)), Versions: scaled(g.Versions), Bytes: scaled(g.Bytes)}, nil
+	scaled := func(n int64) int64 { return int64(float64(n) * float64(s.seen) / float64(len(s.keys))) }
+	return Garbage{Keys: s.seen, Sampled: int64(len(s.keys)), Versions: scaled(g.Versions), Bytes: scaled(g.Bytes)}, nil
 }
 
-// sampleKeys counts the keys of a range, and returns garbageSample of them at most, each with the same probability.
-func sampleKeys(ctx context.Context, s *Snapshot, r KeyRange) (sample [][]byte, keys int64, err error) {
-	random := sm.NewRand(s.client.driver.Draw())
-	for kv, err := range s.Scan(ctx, Range(r.Start, r.End), KeysOnly()) {
+// keySample has garbageSample of the keys that were seen at most, each with the same probability.
+type keySample struct {
+	random sm.Rand
+	keys   [][]byte
+	seen   int64
+	// rest is what is still to be scanned.
+	rest KeyRange
+}
+
+// scan goes on with the keys that exist now.
+func (s *keySample) scan(ctx context.Context, c *Client) error {
+	present, err := c.Snapshot(ctx, ReadCommitted(), NotFillCache(), LowPriority())
+	if err != nil {
+		return err
+	}
+	r := cloneRange(s.rest)
+	for kv, err := range present.Scan(ctx, Range(r.Start, r.End), KeysOnly()) {
 		if err != nil {
-			return nil, 0, err
+			return err
 		}
-		place := uint64(keys)
-		if keys++; place < garbageSample {
-			sample = append(sample, nil)
+		place := uint64(s.seen)
+		if s.seen++; place < garbageSample {
+			s.keys = append(s.keys, nil)
 		} else {
-			place = random.Below(uint64(keys))
+			place = s.random.Below(uint64(s.seen))
 		}
 		if place < garbageSample {
-			sample[place] = append(sample[place][:0], kv.Key...)
+			s.keys[place] = append(s.keys[place][:0], kv.Key...)
 		}
+		s.rest.Start = append(append(s.rest.Start[:0], kv.Key...), 0)
 	}
-	return sample, keys, nil
+	return nil
 }
 
 // unneeded returns those of a key's versions, which begin with the newest, that no snapshot since keep before now sees

@@ -36,7 +36,8 @@ func flashbackCommand(t *target) *cobra.Command {
 		Long: "Give the keys of a range back the values that they had at a time, as after a mistake. Until the end\n" +
 			"nothing can be read or written in the range. The job is stored in a file before anything happens: if the\n" +
 			"command ends early, the same command with only --job goes on. No garbage is collected in the cluster until\n" +
-			"the flashback has ended.\n\n" +
+			"the flashback has ended. Stop the writers of the range first: a transaction that commits while the\n" +
+			"flashback begins can lose writes, also outside the range.\n\n" +
 			"Keep the file for an hour after the end. Should regions still refuse requests because of a flashback then,\n" +
 			"--end opens them. If the file is lost before the end, --cancel opens the range with its present data; the\n" +
 			"number is in the name of the barrier that 'tikvx barriers' shows as flashback-NUMBER.",

@@ -52,9 +52,11 @@ type RangeJob struct {
 	// maybe: a region has done it, or may have.
 	maybe bool
 	// late are the regions that a store may yet prepare for a flashback, because an attempt was not answered.
-	late    []ports.KeyRange `fp:"shared"`
-	sum     Checksum
-	failure sm.Failure
+	late []ports.KeyRange `fp:"shared"`
+	// unprepared are the regions that were in no flashback when it was to be finished.
+	unprepared []ports.KeyRange `fp:"shared"`
+	sum        Checksum
+	failure    sm.Failure
 }
 
 // Checksum is what TiKV's RawChecksum answers, of one region or of several.
@@ -97,6 +99,9 @@ func (m *RangeJob) Outside() (ports.KeyRange, bool) { return m.outside, m.crosse
 // Late returns the regions that a store may prepare for a flashback at any later time: an attempt was not answered. The
 // list belongs to the caller.
 func (m *RangeJob) Late() []ports.KeyRange { return slices.Clone(m.late) }
+
+// Unprepared returns the regions that count as done because they were in no flashback. The list belongs to the caller.
+func (m *RangeJob) Unprepared() []ports.KeyRange { return slices.Clone(m.unprepared) }
 
 // Changed reports whether a region has done it, or may have.
 func (m *RangeJob) Changed() bool { return m.maybe }
@@ -240,7 +245,8 @@ func (m *RangeJob) onResult(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 		m.fail(sm.Failure{Code: sm.FailProtocol, Text: "the reply does not belong to the request"}, out)
 		return
 	case m.spec.Verb == ports.VerbFlashbackToVersion && r.Failure.Fault == ports.FaultFlashbackNotPrepared:
-		// All regions were prepared before: it has finished, and an answer was lost.
+		// All regions were prepared before: it has finished and an answer was lost, or another request has opened it.
+		m.unprepared = append(m.unprepared, w.flashback.Range)
 	default:
 		m.fail(r.Failure, out)
 		return
@@ -310,6 +316,7 @@ func (m *RangeJob) CloneInto(dst *RangeJob) {
 	}
 	*dst = *m
 	dst.parts, dst.workers, dst.late = parts, workers, slices.Clone(m.late)
+	dst.unprepared = slices.Clone(m.unprepared)
 }
 
 // Fingerprint implements [sm.Machine].
@@ -338,9 +345,11 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 	h.Range(m.outside)
 	h.Bool(m.crossed)
 	h.Bool(m.maybe)
-	h.Int(len(m.late))
-	for _, r := range m.late {
-		h.Range(r)
+	for _, list := range [...][]ports.KeyRange{m.late, m.unprepared} {
+		h.Int(len(list))
+		for _, r := range list {
+			h.Range(r)
+		}
 	}
 	h.Uint(m.sum.XOR)
 	h.Uint(m.sum.Pairs)
