@@ -105,17 +105,20 @@ func (m *mapped) transact(ctx context.Context) error {
 		return errors.Join(unless(short, err), tx.Rollback(ctx))
 	}
 	_, err = tx.Commit(short)
-	outcome := app.OutcomeOf(err)
-	if outcome == app.Aborted {
+	if id, unknown := app.TxnIDOf(err); unknown { // a read would not tell: the commit can come after it
+		_, err = m.db.ResolveOutcome(ctx, id)
+	}
+	switch {
+	case app.OutcomeOf(err) == app.Aborted:
 		return nil
+	case err != nil:
+		return err
 	}
 	s, failed := m.db.Snapshot(ctx)
 	if failed != nil {
 		return failed
 	}
-	if outcome == app.Committed || m.compare(ctx, s, m.now) != nil {
-		m.now = next
-	}
+	m.now = next
 	m.past = append(m.past, moment{s.TS(), m.now})
 	return m.compare(ctx, s, m.now)
 }
