@@ -17,12 +17,14 @@ import (
 //
 // TiKV applies a raw write twice if it arrives twice, and the second time may be after another's write. Where that
 // cannot have happened, the calls on each key must fit into one order. In every case, a key must not show a value that
-// was never written to it, that was not applied, or that has outlived its TTL.
+// was never written to it, that was not applied, that was replaced for good, or that has outlived its TTL.
 type BatchLoad struct {
 	book
 	values  rawValues
 	clients map[string]int
 	ops     []RegisterOp
+	// retried has the indexes of the writes of which an attempt has failed.
+	retried map[int]bool
 }
 
 // The families of keys: those that are also swapped; those of which ranges are removed; and those that have a life, of
@@ -39,7 +41,9 @@ const perFamily = 12
 
 // NewBatch returns the workload.
 func NewBatch() *BatchLoad {
-	return &BatchLoad{clients: map[string]int{}, values: rawValues{known: map[string]*rawValue{}}}
+	return &BatchLoad{
+		clients: map[string]int{}, retried: map[int]bool{}, values: rawValues{known: map[string]*rawValue{}},
+	}
 }
 
 // Calls implements [Registers].
@@ -72,7 +76,8 @@ func (b *BatchLoad) Step(t *Task) error {
 	b.values.world = t.World
 	ctx, cancel := t.context()
 	defer cancel()
-	c := rawCall{load: b, t: t, raw: t.DB.Raw(), began: t.World.Now()}
+	c := rawCall{load: b, t: t, began: t.World.Now()}
+	c.raw = t.DB.Raw(app.ReportCost(&c.cost))
 	switch t.choose(8) {
 	case 0:
 		return c.batchGet(ctx)
@@ -106,13 +111,16 @@ func (b *BatchLoad) Settle(ctx context.Context, db *app.Client) error {
 }
 
 // Check implements [Workload].
-func (b *BatchLoad) Check(check.Store) []string { return b.values.wrong() }
+func (b *BatchLoad) Check(check.Store) []string {
+	return slices.Concat(b.values.wrong(), staleReads(b.ops, b.retried))
+}
 
 // rawCall is one call of a task.
 type rawCall struct {
 	load  *BatchLoad
 	t     *Task
 	raw   *app.Raw
+	cost  app.Cost
 	began ports.Instant
 }
 
@@ -254,6 +262,7 @@ func (c *rawCall) write(keys []int, values []string, call func() error) error {
 	for i, k := range keys {
 		op, outcome := &c.load.ops[at+i], keyOutcome(err, rawKey(k))
 		op.Ended, op.Unknown, op.NotApplied = c.t.World.Now(), outcome == app.Unknown, outcome == app.NotApplied
+		c.load.retried[at+i] = c.cost.Retries > 0
 		c.load.values.end(values[i], outcome, op.Ended)
 	}
 	if app.OutcomeOf(err) == app.Unknown {
