@@ -104,6 +104,9 @@ func (c *Config) complete() error {
 	if c.API >= execute.APIs {
 		return fmt.Errorf("%w: API %d does not exist", ErrConfig, c.API)
 	}
+	if c.RaftEntryMaxSize < 0 {
+		return fmt.Errorf("%w: RaftEntryMaxSize is below zero", ErrConfig)
+	}
 	if c.BucketKeys < 0 {
 		return fmt.Errorf("%w: %d keys in a bucket", ErrConfig, c.BucketKeys)
 	}

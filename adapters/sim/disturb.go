@@ -74,12 +74,13 @@ const outageTime = 250 * time.Millisecond
 
 func (w *World) outage() time.Duration { return outageTime * time.Duration(1+w.choose(SiteOutage, 8)) }
 
-// maxRegions bounds how far a run is split.
+// maxRegions bounds how far a run is split, unless it begins with so many regions: then their number may double.
 const maxRegions = 64
 
 // splitSomewhere cuts a region at a key that it holds.
 func (w *World) splitSomewhere() {
-	if len(w.regions.Ordered) >= maxRegions {
+	n, first := len(w.regions.Ordered), len(w.config.Splits)+1
+	if n >= maxRegions && (first < maxRegions || n >= 2*first) {
 		return
 	}
 	if n, key := w.regions.Stored(); n > 0 {

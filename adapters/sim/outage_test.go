@@ -2,6 +2,7 @@ package sim
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -144,4 +145,22 @@ func TestLeftDerive(t *testing.T) {
 			require.Equal(t, above.Range.Start, below.Range.End, "one follows the other")
 		}
 	}
+}
+
+// A leader that hangs splits nothing: the new region would never elect another one.
+func TestHungLeaderDoesNotSplit(t *testing.T) {
+	s := newStation(t, Config{})
+	s.w.Hang(1)
+	require.False(t, s.w.Split([]byte("m")))
+	s.w.Resume(1)
+	require.True(t, s.w.Split([]byte("m")))
+}
+
+// The lag of PD's followers does not prolong an outage.
+func TestOutageEndsBeforeLag(t *testing.T) {
+	s := newStation(t, Config{})
+	s.w.RestartPD(time.Second)
+	s.w.LagPD(time.Hour)
+	s.w.Run(s.w.Now().Add(2*time.Second), nil)
+	require.True(t, s.w.pd.Serves())
 }

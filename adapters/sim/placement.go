@@ -75,3 +75,12 @@ var ErrKeyspace = pd.ErrKeyspace
 func (w *World) SetKeyspaceState(id ports.KeyspaceID, state ports.KeyspaceState) error {
 	return w.pd.SetKeyspaceState(id, state)
 }
+
+// ReportedRange returns the bounds that PD knows of a region, false if it does not know the region. They must not be
+// changed.
+func (w *World) ReportedRange(id ports.RegionID) (ports.KeyRange, bool) {
+	if r := w.pd.Record(id); r != nil {
+		return r.Range, true
+	}
+	return ports.KeyRange{}, false
+}

@@ -56,18 +56,23 @@ func TestViolations(t *testing.T) {
 
 // TestViolationOfSharedLock: no shared lock is its own primary, as the rollback of one would end a real store.
 func TestViolationOfSharedLock(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
-	var seen []Violation
-	s.w.OnViolation(func(v Violation) { seen = append(seen, v) })
 	k := []byte("k")
-	s.await(s.send(&ports.PessimisticLockRequest{
-		Mutations: []ports.Mutation{{Kind: ports.KindSharedPessimisticLock, Key: k}}, Primary: k, StartTS: 5, ForUpdateTS: 5,
-		TTL: 1000, WaitTimeout: -1,
-	}))
-	require.Empty(t, seen)
-	s.await(s.send(&ports.BatchRollbackRequest{Keys: [][]byte{k}, StartTS: 5}))
-	require.Len(t, seen, 1)
-	require.Equal(t, "a shared lock is its own primary", seen[0].Reason)
+	for _, rollback := range []ports.Request{
+		&ports.BatchRollbackRequest{Keys: [][]byte{k}, StartTS: 5}, &ports.ResolveLockRequest{Keys: [][]byte{k}, StartTS: 5},
+		&ports.ResolveLockRequest{StartTS: 5}, &ports.ResolveLockRequest{Txns: []ports.TxnInfo{{StartTS: 5}}},
+	} {
+		s := newStation(t, Config{Chooser: Boring{}})
+		var seen []Violation
+		s.w.OnViolation(func(v Violation) { seen = append(seen, v) })
+		s.await(s.send(&ports.PessimisticLockRequest{
+			Mutations: []ports.Mutation{{Kind: ports.KindSharedPessimisticLock, Key: k}}, Primary: k, StartTS: 5,
+			ForUpdateTS: 5, TTL: 1000, WaitTimeout: -1,
+		}))
+		require.Empty(t, seen)
+		s.await(s.send(rollback))
+		require.Len(t, seen, 1)
+		require.Equal(t, "a shared lock is its own primary", seen[0].Reason)
+	}
 }
 
 // TestViolationsPassInRealTime: programs that a world serves in real time go on, whatever they send.

@@ -97,7 +97,7 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		if srv.hold(h) {
 			return true
 		}
-		if reason := srv.forbiddenHere(c.Request); reason != "" {
+		if reason := srv.forbiddenHere(&c.Header, c.Request); reason != "" {
 			srv.violation(c, reason)
 		}
 		if srv.failRaw(s, c, b) {

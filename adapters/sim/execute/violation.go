@@ -79,7 +79,7 @@ func keyTwice(req ports.Request) string {
 }
 
 // forbiddenHere returns what is wrong with a request that a store does not survive because of a lock that it has.
-func (srv *Server) forbiddenHere(req ports.Request) string {
+func (srv *Server) forbiddenHere(hdr *ports.Header, req ports.Request) string {
 	switch q := req.(type) {
 	case *ports.BufferBatchGetRequest:
 		// src/storage/mod.rs: buffer_batch_get
@@ -90,14 +90,43 @@ func (srv *Server) forbiddenHere(req ports.Request) string {
 			}
 		}
 	case *ports.BatchRollbackRequest:
-		// src/storage/txn/actions/check_txn_status.rs: rollback_shared_lock
-		for _, key := range q.Keys {
-			for _, l := range srv.Engine.Lock(key).Shared() {
-				if l.StartTS == q.StartTS && bytes.Equal(l.Primary, key) {
-					return "a shared lock is its own primary"
-				}
+		return srv.sharedPrimary(q.Keys, q.StartTS)
+	case *ports.ResolveLockRequest:
+		return srv.resolvesSharedPrimary(hdr, q)
+	}
+	return ""
+}
+
+// sharedPrimary says that a transaction that is rolled back has a shared lock that is its own primary
+// (src/storage/txn/actions/check_txn_status.rs: rollback_shared_lock).
+func (srv *Server) sharedPrimary(keys [][]byte, start ports.Timestamp) string {
+	for _, key := range keys {
+		for _, l := range srv.Engine.Lock(key).Shared() {
+			if l.StartTS == start && bytes.Equal(l.Primary, key) {
+				return "a shared lock is its own primary"
 			}
 		}
 	}
 	return ""
+}
+
+// resolvesSharedPrimary is sharedPrimary for a request that may name no keys, and several transactions.
+func (srv *Server) resolvesSharedPrimary(hdr *ports.Header, q *ports.ResolveLockRequest) (reason string) {
+	keys := q.Keys
+	if len(keys) == 0 && q.CommitTS == 0 {
+		var found ports.ScanLockReply
+		all := &ports.ScanLockRequest{MaxTS: ports.MaxTimestamp}
+		srv.Engine.ScanLock(all, srv.Regions.ByID[hdr.Region.ID].Extent(), &found)
+		for i := range found.Locks {
+			if len(found.Locks[i].Shared) > 0 {
+				keys = append(keys, found.Locks[i].Key)
+			}
+		}
+	}
+	for _, t := range append([]ports.TxnInfo{{StartTS: q.StartTS, CommitTS: q.CommitTS}}, q.Txns...) {
+		if t.CommitTS == 0 && reason == "" {
+			reason = srv.sharedPrimary(keys, t.StartTS)
+		}
+	}
+	return reason
 }

@@ -170,6 +170,9 @@ func (x *Explorer) execute(e *engine, r *request, l *layout, maxTS ports.Timesta
 	region, fault := l.admit(r)
 	if fault != nil {
 		done.refused, done.reply = true, x.reply(commandOf(r.body.Verb()).refuse(fault))
+		if fault.Kind == ports.FaultKeyNotInRegion {
+			done.wrong = "a request has keys that its region does not hold"
+		}
 	} else {
 		x.perform(done, e, r, mvcc.Extent{Start: region.Range.Start, End: region.Range.End}, maxTS)
 	}

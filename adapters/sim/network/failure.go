@@ -36,7 +36,7 @@ func (n *Network) onGiveUp(c *Call, event ports.EventKind, cause ports.CauseKind
 // onSilence gives a hung store up: everything in flight there is Lost. That the caller has given up changes nothing,
 // unless something has come on the connection since the call began.
 func (n *Network) onSilence(c *Call) {
-	if l := c.link; n.silent(l) && l.open && (!c.Answered() || l.back <= c.began) {
+	if l := c.link; n.silent(l) && l.open && (!c.Answered() || l.back <= c.began || n.Now() < l.blocked) {
 		l.back = max(l.back, n.Now())
 		n.reset(l, true, ports.CauseHung)
 	}

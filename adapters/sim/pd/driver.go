@@ -31,8 +31,8 @@ type Driver struct {
 	silent, refusing bool
 	// lagging is the state of PD's followers, nil when they are up to date.
 	lagging *knowledge
-	// outage counts outages, so that the end of an earlier one does not end a later one.
-	outage uint64
+	// outage and lag count outages and lags, so that the end of an earlier one does not end a later one.
+	outage, lag uint64
 	// reporting: a heartbeat is on its way.
 	reporting bool
 	// states are the GC states of keyspaces, global the barriers of all of them.

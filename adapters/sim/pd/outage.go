@@ -25,38 +25,44 @@ func (d *Driver) Serves() bool { return !d.silent && !d.refusing }
 func (d *Driver) Silence(length time.Duration) {
 	d.Count(choose.FaultSilentPD)
 	d.silent = true
-	d.endOutage(length)
+	d.endAfter(length, &d.outage, d.serve)
 }
 
 // Restart lets PD refuse everything for a time, or, when it is [ports.Forever], until [Driver.Resume].
 func (d *Driver) Restart(length time.Duration) {
 	d.Count(choose.FaultRestartPD)
 	d.refusing = true
-	d.endOutage(length)
+	d.endAfter(length, &d.outage, d.serve)
 }
 
-func (d *Driver) endOutage(length time.Duration) {
-	d.outage++
-	outage := d.outage
+// endAfter ends a condition after a time, unless it has begun anew by then.
+func (d *Driver) endAfter(length time.Duration, count *uint64, end func()) {
+	*count++
+	own := *count
 	if length == ports.Forever {
 		return
 	}
 	d.After(d.Now().Add(length), func() {
-		if d.outage == outage {
-			d.Resume()
+		if *count == own {
+			end()
 		}
 	})
 }
 
-// Resume ends an outage of PD.
+// Resume ends an outage of PD, and the lag of its followers.
 func (d *Driver) Resume() {
+	d.serve()
+	d.lagging = nil
+}
+
+func (d *Driver) serve() {
 	if d.refusing {
 		d.succeed()
 	}
 	if d.silent || d.refusing {
 		d.Hear()
 	}
-	d.silent, d.refusing, d.lagging = false, false, nil
+	d.silent, d.refusing = false, false
 }
 
 // Lag stops the updates of PD's followers for a time, or, when it is [ports.Forever], until [Driver.Resume]. They
@@ -67,5 +73,5 @@ func (d *Driver) Lag(length time.Duration) {
 		known := d.known[len(d.known)-1]
 		d.lagging = &known
 	}
-	d.endOutage(length)
+	d.endAfter(length, &d.lag, func() { d.lagging = nil })
 }

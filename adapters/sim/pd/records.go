@@ -98,3 +98,13 @@ func (d *Driver) Begin(records []ports.Region) {
 		}
 	}
 }
+
+// Record returns what PD knows of a region, nil if nothing. The record is mostly where the region is now.
+func (d *Driver) Record(id ports.RegionID) *ports.Region {
+	if r := d.Regions.ByID[id]; r != nil {
+		if found := d.Known().Find(r.Range.Start); len(found) > 0 && found[0].ID == id {
+			return &found[0]
+		}
+	}
+	return d.Known().ByID(id)
+}

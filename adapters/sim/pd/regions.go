@@ -23,8 +23,13 @@ func (s Regions) Report(reported []ports.Region) (next Regions, gone []ports.Reg
 		return s, nil
 	}
 	left := reported
-	for i, chunk := range s.chunks {
-		n := len(left)
+	first, last := max(s.chunkBehind(reported[0].Range.Start)-1, 0), len(s.chunks)
+	if end := reported[len(reported)-1].Range.End; len(end) > 0 {
+		last = min(s.chunkBehind(end)+1, last)
+	}
+	next.chunks = append(make([][]ports.Region, 0, len(s.chunks)+1), s.chunks[:first]...)
+	for i := first; i < last; i++ {
+		chunk, n := s.chunks[i], len(left)
 		if i+1 < len(s.chunks) {
 			bound := s.chunks[i+1][0].Range.Start
 			n = sort.Search(len(left), func(i int) bool { return bytes.Compare(left[i].Range.Start, bound) >= 0 })
@@ -41,6 +46,7 @@ func (s Regions) Report(reported []ports.Region) (next Regions, gone []ports.Reg
 		gone = append(gone, covered...)
 	}
 	next.add(left) // without chunks, nothing was taken
+	next.chunks = append(next.chunks, s.chunks[last:]...)
 	return next, slices.DeleteFunc(gone, func(id ports.RegionID) bool {
 		return slices.ContainsFunc(reported, func(r ports.Region) bool { return r.ID == id })
 	})

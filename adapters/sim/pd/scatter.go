@@ -22,13 +22,13 @@ type operator struct {
 // several are reported as failed, as is one without a leader, or with an operator for another purpose (PD:
 // pkg/schedule/scatter/region_scatterer.go: ScatterRegionsByID, scatterWithOptions).
 func (d *Driver) scatter(req *ports.AdminRequest, a *ports.AdminReply) {
-	if len(req.Regions) == 0 || len(req.Regions) == 1 && d.Known().ByID(req.Regions[0]) == nil {
+	if len(req.Regions) == 0 || len(req.Regions) == 1 && d.Record(req.Regions[0]) == nil {
 		refused(a, ports.AdminRefusedNoRegion)
 		return
 	}
 	known := false
 	for _, id := range req.Regions {
-		r := d.Known().ByID(id)
+		r := d.Record(id)
 		known = known || r != nil
 		if r == nil || !d.scatterRegion(r, req.Group) {
 			a.Failed = append(a.Failed, id)

@@ -135,14 +135,23 @@ func cuts(data [][]byte, size int) [][]byte {
 func (g *Groups) keysIn(r ports.KeyRange) [][]byte {
 	var list [][]byte
 	n, key := g.Stored()
-	for i := range n {
-		if k := key(i); r.Contains(k) {
+	add := func(from, to int) { // of keys that ascend
+		from += sort.Search(to-from, func(i int) bool { return bytes.Compare(key(from+i), r.Start) >= 0 })
+		for ; from < to; from++ {
+			k := key(from)
+			if !r.Contains(k) {
+				return
+			}
 			list = append(list, k)
 		}
 	}
-	if g.Config.Mixed {
-		slices.SortFunc(list, bytes.Compare) // raw keys lie between others
+	if !g.Config.Mixed {
+		add(0, n)
+		return list
 	}
+	add(0, g.Engine.Len())
+	add(g.Engine.Len(), n)
+	slices.SortFunc(list, bytes.Compare) // raw keys lie between others
 	return list
 }
 

@@ -133,7 +133,7 @@ func (g *Groups) Split(key []byte) bool {
 	i := g.At(key)
 	old := g.Ordered[i]
 	if bytes.Equal(old.Range.Start, key) || len(key) == 0 || old.Leader == 0 || old.Merging != nil || old.Cut != 0 ||
-		old.InFlashback {
+		old.InFlashback || g.leaderHangs(old) {
 		return false
 	}
 	half := &Region{Term: old.Term, Region: old.Region}
@@ -167,6 +167,11 @@ func (g *Groups) Split(key []byte) bool {
 	g.Change(half)
 	g.Report(old)
 	return true
+}
+
+func (g *Groups) leaderHangs(r *Region) bool {
+	leader, ok := r.Leading()
+	return ok && g.Stores.Get(leader.Store).Hung
 }
 
 // Lead makes a peer the leader of its region.

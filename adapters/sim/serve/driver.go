@@ -141,9 +141,9 @@ func (d *driver) GetPrevRegion(ctx context.Context, req *pdpb.GetRegionRequest) 
 func (d *driver) GetRegionByID(
 	ctx context.Context, req *pdpb.GetRegionByIDRequest,
 ) (*pdpb.GetRegionResponse, error) {
-	ev, err := d.ask(ctx, ports.Query{
-		Kind: ports.QueryRegions, Limit: math.MaxInt32, Buckets: req.GetNeedBuckets(),
-	})
+	var at ports.KeyRange
+	d.cluster.Do(func(w *sim.World) { at, _ = w.ReportedRange(ports.RegionID(req.GetRegionId())) })
+	ev, err := d.ask(ctx, ports.Query{Kind: ports.QueryRegion, Key: at.Start, Buckets: req.GetNeedBuckets()})
 	list := slices.DeleteFunc(regionsOf(&ev), func(r *pdpb.Region) bool {
 		return r.Region.Id != req.GetRegionId()
 	})
