@@ -48,7 +48,7 @@ func (b burden) String() string { return burdenNames[b] }
 const (
 	burdenTime  = 50 * time.Second
 	burdenTasks = 3
-	// burdenCalls is how many calls are served at most.
+	// burdenCalls is how many calls are served at most for each burdenTime.
 	burdenCalls = 100
 	// burdenSeeds is the distance of the seeds that have such a run beside their own.
 	burdenSeeds = 4
@@ -66,6 +66,9 @@ const (
 // carriage is what such a run came to.
 type carriage struct {
 	burden burden
+	lasts  time.Duration
+	// called, if set, runs after each call.
+	called func()
 	wrong  []string
 	// served and failed count the calls while the burden lasted.
 	served, failed int
@@ -79,7 +82,11 @@ func (r *carriage) report(format string, args ...any) {
 
 // carry runs a world in which the seed's burden lasts, and then takes it away: every call must be served then.
 func carry(seed uint64, trace io.Writer, opts ...app.ClientOption) *carriage {
-	r := &carriage{burden: burden(seed / burdenSeeds % uint64(numBurdens))}
+	r := &carriage{burden: burden(seed / burdenSeeds % uint64(numBurdens)), lasts: burdenTime}
+	return r.run(seed, trace, opts...)
+}
+
+func (r *carriage) run(seed uint64, trace io.Writer, opts ...app.ClientOption) *carriage {
 	cfg := sim.Config{Chooser: sim.NewSeeded(seed, 0), Trace: trace}
 	if r.burden == unknownRegion {
 		seeded := cfg.Chooser
@@ -112,11 +119,13 @@ func carry(seed uint64, trace io.Writer, opts ...app.ClientOption) *carriage {
 	done := 0
 	w.Go("burden", func(t *sim.Task) {
 		r.begin(w, t, db)
-		end := w.Now().Add(burdenTime)
+		end := w.Now().Add(r.lasts)
 		for i := range burdenTasks {
 			w.Go(fmt.Sprint("caller", i), func(t *sim.Task) {
-				for w.Now() < end && r.served < burdenCalls {
-					r.call(w, db, i)
+				for w.Now() < end && r.served < burdenCalls*int(r.lasts/burdenTime) {
+					if r.call(w, db, i); r.called != nil {
+						r.called()
+					}
 					r.remembers(db.Usage())
 					r.live = max(r.live, db.Usage().Operations+db.Usage().Cleaning+process.Pending())
 					t.Sleep(time.Duration(w.Choose(sim.SiteWorkload, 400)) * time.Millisecond)
@@ -125,7 +134,7 @@ func carry(seed uint64, trace io.Writer, opts ...app.ClientOption) *carriage {
 			})
 		}
 	})
-	if w.Run(w.Now().Add(3*burdenTime), func() bool { return done == burdenTasks }); done < burdenTasks {
+	if w.Run(w.Now().Add(3*r.lasts), func() bool { return done == burdenTasks }); done < burdenTasks {
 		r.report("a call has not come back")
 		return r
 	}

@@ -99,6 +99,9 @@ func mix(seed uint64, trace io.Writer, opts ...app.ClientOption) *mixture {
 	}
 	defer w.Close()
 	o := observe(w)
+	if seed/foreignSeeds%2 == 1 {
+		opts = append(opts, app.FastCommits())
+	}
 	db, _, err := embed.Tasks(w, "own", seed, opts...)
 	if err != nil {
 		r.report("%v", err)
@@ -121,7 +124,7 @@ func mix(seed uint64, trace io.Writer, opts ...app.ClientOption) *mixture {
 		})
 	}
 	client := w.Client("foreign")
-	during("foreign", func(t *sim.Task) {
+	foreign := func(t *sim.Task) {
 		f := &foreigner{
 			world: w, client: client, task: t, keys: slices.Clone(groups[w.Choose(sim.SiteWorkload, len(groups))]),
 			ttl: uint64([]int{1, 300, 1000}[w.Choose(sim.SiteWorkload, 3)]),
@@ -130,12 +133,15 @@ func mix(seed uint64, trace io.Writer, opts ...app.ClientOption) *mixture {
 			r.left[kind]++
 		}
 		t.Sleep(time.Duration(w.Choose(sim.SiteWorkload, 20)) * 200 * time.Millisecond)
-	})
+	}
+	during("foreign", foreign)
 	if w.Run(end.Add(2*load.CallTimeout), func() bool { return running == 0 }); running > 0 {
 		r.report("a call has not come back")
 		return r
 	}
-	w.Heal()
+	if w.Heal(); seed/foreignSeeds%3 == 0 {
+		r.collect(w, db, foreign)
+	}
 	r.settle(w, db)
 	for _, wrong := range slices.Concat(o.violations, o.invariants.Wrong(), o.invariants.AtRest()) {
 		r.report("%s", wrong)
@@ -213,6 +219,33 @@ func (r *mixture) same(ctx context.Context, snap *app.Snapshot, group [][]byte, 
 	}
 	if len(found) > 1 || n != 0 && n != len(group) {
 		r.report("at %d a transaction is there in part: %v", snap.TS(), found)
+	}
+}
+
+// collect lets the client collect garbage while dead foreign transactions have locks, and while it goes on reading and
+// writing one group.
+func (r *mixture) collect(w *sim.World, db *app.Client, foreign func(*sim.Task)) {
+	collector := w.Go("collector", func(t *sim.Task) {
+		for range 3 {
+			foreign(t)
+		}
+		t.Sleep(time.Minute + time.Second)
+		report, err := db.Admin().GC(context.Background(), time.Minute)
+		if err != nil {
+			r.report("no garbage was collected: %v", err)
+		}
+		if slices.ContainsFunc(w.Locks(), func(l ports.Lock) bool { return l.StartTS < report.SafePoint }) {
+			r.report("a lock is older than the safe point")
+		}
+		w.Compact()
+	})
+	user := w.Go("user", func(t *sim.Task) {
+		for ; !collector.Done(); t.Sleep(5 * time.Second) {
+			r.use(w, db, groups[0])
+		}
+	})
+	if !w.Run(w.Now().Add(time.Hour), user.Done) {
+		r.report("a collection has not come back")
 	}
 }
 
@@ -328,7 +361,14 @@ func (f *foreigner) send(at []byte, req ports.Request) ports.Reply {
 			}
 			break
 		}
-		f.task.Sleep(10 * time.Millisecond)
+		const pause = 10 // milliseconds, which the life of a lock gains
+		f.task.Sleep(pause * time.Millisecond)
+		switch q := req.(type) {
+		case *ports.PrewriteRequest:
+			q.TTL += pause
+		case *ports.FlushRequest:
+			q.TTL += pause
+		}
 	}
 	return nil
 }
@@ -394,6 +434,9 @@ func (f *foreigner) prewritten(kind foreignKind, forUpdate ports.Timestamp) (lef
 			q.Secondaries = f.keys[1:]
 		}
 		r, ok := f.send(k, q).(*ports.PrewriteReply)
+		if async && f.world.Choose(sim.SiteWorkload, 3) == 1 {
+			f.repeat(k, q)
+		}
 		if !ok || len(r.Errors) > 0 {
 			return true
 		}
@@ -405,6 +448,20 @@ func (f *foreigner) prewritten(kind foreignKind, forUpdate ports.Timestamp) (lef
 		least = f.timestamp()
 	}
 	return f.commit(least, f.keys)
+}
+
+// lateSender is the name of the clients that deliver what another one has sent earlier.
+const lateSender = "late"
+
+// repeat lets a request arrive once more, up to five seconds later, as an attempt does that its client has given up.
+// The network doubles no prewrite that can commit.
+func (f *foreigner) repeat(at []byte, req ports.Request) {
+	f.world.Go("late", func(t *sim.Task) {
+		t.Sleep(10 * time.Millisecond << f.world.Choose(sim.SiteWorkload, 10))
+		late := foreigner{world: f.world, client: f.world.Client(lateSender), task: t}
+		late.send(at, req)
+		late.client.Close()
+	})
 }
 
 // mutation is what a transaction does to a key.

@@ -57,11 +57,36 @@ var register = linear.Model{
 	Equal: func(a, b any) bool { return a.(string) == b.(string) },
 }
 
+// settled decides the calls without an answer that write a value of their own, each of which would make the rest of the
+// search slower. If the value was never found, the call need not have happened; otherwise it had happened by then.
+func settled(ops []load.RegisterOp) []load.RegisterOp {
+	writers, found, expected := map[string]int{}, map[string]ports.Instant{}, map[string]bool{}
+	for _, op := range ops {
+		writers[op.New]++
+		expected[op.Old] = true
+		if first, ok := found[op.Found]; !op.Unknown && !op.NotApplied && (!ok || op.Ended < first) {
+			found[op.Found] = op.Ended
+		}
+	}
+	ops = slices.Clone(ops)
+	for i := range ops {
+		op := &ops[i]
+		switch at, seen := found[op.New]; {
+		case !op.Unknown || op.New == "" || writers[op.New] > 1:
+		case seen:
+			op.Unknown, op.Ended, op.Swapped, op.Found = false, max(at, op.Began), true, op.Old
+		case !expected[op.New]:
+			op.NotApplied = true
+		}
+	}
+	return ops
+}
+
 // linearizable reports calls that cannot be put into one order. What has no answer may have happened at any time after
 // it was called.
 func linearizable(ops []load.RegisterOp) []string {
 	var history []linear.Operation
-	for _, op := range ops {
+	for _, op := range settled(ops) {
 		if op.NotApplied {
 			continue
 		}

@@ -246,6 +246,9 @@ func (o *observer) met(m Mark, so bool) {
 
 // Submitted implements [sim.Monitor].
 func (o *observer) Submitted(a *sim.Attempt) {
+	if a.Client.Name() == lateSender {
+		return // it was judged when it was sent
+	}
 	o.invariants.Submitted(a.Request)
 	o.stores.Submitted(a)
 	o.rounds.Submitted(a)
