@@ -13,6 +13,7 @@
 //	duty         the same without write skew, since what is read is locked [DutyLoad]
 //	stock        counts that are locked, or not                        [StockLoad]
 //	index        rows with unique names                                [IndexLoad]
+//	queue        jobs that workers of all kinds take once              [QueueLoad]
 //	bulk         loads that are larger than their buffers              [BulkLoad]
 //	raw-batch    raw keys, many at a time, some with a life           [BatchLoad]
 //	admin        ranges that are split, deleted, destroyed and flashed back [AdminLoad]

@@ -256,6 +256,8 @@ func workloadOf(seed uint64) load.Workload {
 		return load.NewDuty(6)
 	case seed%41 == 40:
 		return load.NewReplicas(4)
+	case seed%47 == 46:
+		return load.NewQueue()
 	}
 	return workloads[seed%uint64(len(workloads))]()
 }
@@ -263,7 +265,7 @@ func workloadOf(seed uint64) load.Workload {
 // locks reports whether the transactions of a workload lock keys before they commit.
 func locks(w load.Workload) bool {
 	switch w.(type) {
-	case *load.StockLoad, *load.StatementsLoad, *load.FamilyLoad, *load.IndexLoad, *load.DutyLoad:
+	case *load.StockLoad, *load.StatementsLoad, *load.FamilyLoad, *load.IndexLoad, *load.DutyLoad, *load.QueueLoad:
 		return true
 	}
 	return false
