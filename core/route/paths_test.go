@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
@@ -115,6 +116,19 @@ func TestReplicaPaths(t *testing.T) {
 	walk(t, paths)
 }
 
+// TestAnyPath: with any policy and any answers a read goes on, and never asks its leader as a replica.
+func TestAnyPath(t *testing.T) {
+	answers := rapid.SliceOfN(rapid.SampledFrom([]string{
+		"Silent", "NotLeader", "NotLeader:2", "Busy", "BusyFor", "NotReady", "StaleCommand", "RegionNotFound",
+	}), 0, 8)
+	rapid.Check(t, func(r *rapid.T) {
+		p := path{spec: readSpec(), peers: "21@1* 22@2 23@3 24@4/learner", answers: strings.Join(answers.Draw(r, ""), " ")}
+		policy := ports.ReplicaPolicy(rapid.IntRange(0, int(ports.ReplicaClosest)).Draw(r, "policy"))
+		p.spec.Attributes.Replicas = &ports.Replicas{Policy: policy, Stale: rapid.Bool().Draw(r, "stale")}
+		require.NotContains(r, p.walk(t, rapid.Uint64().Draw(r, "seed")), "!")
+	})
+}
+
 func readSpec() Spec {
 	return Spec{Verb: ports.VerbGet, Key: []byte("k"), Deadline: ports.Instant(time.Hour), Timeout: 30 * time.Second}
 }
@@ -151,6 +165,9 @@ func (c *path) walk(t *testing.T, seed uint64) string {
 		sent, _ := r.Sent(r.Pending())
 		switch sent.Kind {
 		case sm.EffectSend:
+			if p.call.target == p.call.leading {
+				require.Empty(t, mark(&p.call.header), "the leader is asked as such")
+			}
 			path = append(path, strconv.Itoa(int(p.call.to.Store))+mark(&p.call.header))
 			if len(answers) == 0 {
 				return strings.Join(path, " ")
