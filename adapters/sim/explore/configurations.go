@@ -138,7 +138,7 @@ func fastLockingCasts() []cast {
 		{name: "locks of two keys, one-phase", clients: []Program{lockBoth, lockBoth}, pairs: long, bounds: []string{}},
 		{name: "locks of one key of two, one-phase", clients: []Program{lockOne, lockOne}, pairs: never, bounds: []string{}},
 		{name: "locks, one-phase, and reader", clients: []Program{lockOne, readBoth}, pairs: never, bounds: []string{}},
-		{name: "locks of two keys, async", clients: []Program{lockBoth, lockBoth}, single: long, pairs: never},
+		{name: "locks of two keys, async", clients: []Program{lockBoth, lockBoth}, single: long, pairs: long},
 		{name: "locks, async, and reader", clients: []Program{lockOne, readBoth}, pairs: never},
 	}
 }
