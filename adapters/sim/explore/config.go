@@ -17,7 +17,7 @@ const (
 	// Lose: a client gets no reply to a request. The store may have executed the request, or execute it later.
 	Lose Fault = iota
 	// Duplicate: a request is executed a second time, at any time after the first. The client gets the first reply
-	// only.
+	// only. Not after a region error, nor after any error of a prewrite that can commit.
 	Duplicate
 	// Crash: a client ends without releasing its locks. Requests that it has sent may still be executed.
 	Crash

@@ -10,8 +10,6 @@ type cast struct {
 	single, pairs form
 	// bounds are the keys at which regions begin, but for the first region; nil is "b".
 	bounds []string
-	// without are pairs of faults that are left out.
-	without [][2]Fault
 }
 
 // form is a form of the search: the long one has the configurations of the short one, too.
@@ -51,13 +49,7 @@ func fastCasts() []cast {
 	return []cast{
 		{name: "one-phase writers", clients: []Program{fastBoth, fastBoth}, bounds: []string{}},
 		{name: "one-phase writer and reader", clients: []Program{fastBoth, readBoth}, bounds: []string{}},
-		{
-			name: "async and one-phase writer", clients: []Program{fastBoth, fastTail}, pairs: long,
-			// A one-phase commit that a store has refused because of a lock returns Aborted when its context or its
-			// time ends. The client relies on gRPC here, which delivers a request once: a duplicate could still commit
-			// it.
-			without: [][2]Fault{{Duplicate, Cancel}, {Duplicate, Late}},
-		},
+		{name: "async and one-phase writer", clients: []Program{fastBoth, fastTail}, pairs: long},
 		{name: "async writer and reader", clients: []Program{fastBoth, readBoth}, pairs: long},
 		{name: "async writers", clients: []Program{fastBoth, fastBoth}, single: long, pairs: never},
 		{name: "async and two-phase writer", clients: []Program{fastBoth, writeBoth}, single: long, pairs: never},
@@ -208,9 +200,7 @@ func (c *cast) pairwise() []Config {
 	}
 	for i, f := range faults {
 		for _, g := range faults[i:] {
-			if !slices.Contains(c.without, [2]Fault{f, g}) {
-				list = append(list, c.config(0, f, g))
-			}
+			list = append(list, c.config(0, f, g))
 		}
 	}
 	return list

@@ -440,7 +440,7 @@ func (x *Explorer) serve(s *state, st step, r *request, kind edgeKind) string {
 	if done.said != 0 {
 		s.note(done.start, done.said)
 	}
-	if done.refused && kind == edgeDuplicated {
+	if (done.refused || done.once) && kind == edgeDuplicated {
 		kind = edgeExecuted // what was refused is not delivered again
 	}
 	return x.take(s, st, kind, uint64(done.reply.id))

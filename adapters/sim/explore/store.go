@@ -147,6 +147,9 @@ type execution struct {
 	start ports.Timestamp
 	said  said
 	wrong string
+	// once: a prewrite that can commit has met an error, and is not delivered again, as in the simulated cluster. The
+	// client relies on gRPC here, which delivers a request once. Lost attempts that arrive late are [Lose].
+	once bool
 }
 
 // said is the set of outcomes that stores have reported for a transaction.
@@ -198,6 +201,9 @@ func (x *Explorer) perform(done *execution, e *engine, r *request, extent mvcc.E
 	}
 	done.reply, done.to = x.reply(body), x.engine(at.data)
 	done.start, done.said = verdict(r.body, body)
+	if q, ok := r.body.(*ports.PrewriteRequest); ok && (q.TryOnePC || q.UseAsyncCommit) {
+		done.once = len(body.(*ports.PrewriteReply).Errors) > 0
+	}
 	done.wrong = compare(e, done.to)
 }
 
