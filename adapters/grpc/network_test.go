@@ -100,7 +100,10 @@ func requireEnded(t *testing.T) {
 	stacks := make([]byte, 1<<20)
 	stacks = stacks[:runtime.Stack(stacks, true)]
 	for stack := range strings.SplitSeq(string(stacks), "\n\n") {
-		running, _, _ := strings.Cut(stack, "\ncreated by ")
+		running, creator, _ := strings.Cut(stack, "\ncreated by ")
+		if strings.HasPrefix(creator, "google.golang.org/grpc") {
+			continue // gRPC's reader of a closed connection ends a moment later, which goleak checks
+		}
 		require.NotContains(t, running, "tikvx/adapters/grpc.(*")
 	}
 }

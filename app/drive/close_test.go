@@ -1,7 +1,6 @@
 package drive
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
 	"math"
@@ -163,8 +162,8 @@ func (s *saboteur) Visit(machine, _ string, kind ports.EventKind) {
 }
 
 // sabotaged opens a driver whose machines' panics are caught.
-func sabotaged(s *saboteur) (*Driver, *fake, *bytes.Buffer) {
-	var log bytes.Buffer
+func sabotaged(s *saboteur) (*Driver, *fake, *sharedLog) {
+	var log sharedLog
 	d, f := start(func(cfg *Config) {
 		cfg.LetPanic, cfg.Visitor = false, s
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))

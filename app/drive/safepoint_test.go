@@ -1,9 +1,9 @@
 package drive
 
 import (
-	"bytes"
 	"context"
 	"log/slog"
+	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -86,14 +86,14 @@ func TestNoSourceIsLoggedOnce(t *testing.T) {
 					Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseUnimplemented},
 				}}
 			}
-			var text bytes.Buffer
+			var text sharedLog
 			cfg.Logger = slog.New(slog.NewTextHandler(&text, nil))
 			d := New(cfg)
 			for range 3 {
 				require.Equal(t, map[sm.FailureCode]int{sm.FailNone: 4}, readAll(t, d, 4))
 			}
 			finish(t, d)
-			require.Equal(t, 1, bytes.Count(text.Bytes(), []byte("safe point")), text.String())
+			require.Equal(t, 1, strings.Count(text.String(), "safe point"), text.String())
 		})
 	}
 }

@@ -29,6 +29,10 @@ func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == program {
 		main()
 	}
+	// With the race detector, each process that the tests start would sleep for a second when it ends.
+	if err := os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0"); err != nil {
+		panic(err)
+	}
 	if err := os.Unsetenv(endpointsVariable); err != nil {
 		panic(err)
 	}

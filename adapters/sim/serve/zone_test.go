@@ -44,9 +44,12 @@ func TestTrafficWithOtherZones(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v"))) // finds the leader
 		var cost tikvx.Cost
-		hook.other.Store(0)
-		_, err = db.Raw(tikvx.ReportCost(&cost)).Get(t.Context(), []byte("k"))
-		require.NoError(t, err)
+		for cost.Requests != 1 { // the region table learns the leader a moment after the call
+			cost = tikvx.Cost{}
+			hook.other.Store(0)
+			_, err = db.Raw(tikvx.ReportCost(&cost)).Get(t.Context(), []byte("k"))
+			require.NoError(t, err)
+		}
 		want := int64(0)
 		if x.other {
 			want = cost.Sent + cost.Received
