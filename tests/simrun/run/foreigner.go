@@ -139,6 +139,8 @@ func (f *foreigner) send(at []byte, req ports.Request) ports.Reply {
 			q.TTL += pause
 		case *ports.FlushRequest:
 			q.TTL += pause
+		case *ports.PessimisticLockRequest:
+			q.TTL += pause
 		}
 	}
 	return nil
