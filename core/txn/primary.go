@@ -15,13 +15,16 @@ import (
 // request, the keys that follow it in its region.
 //
 //	idle ──begin──▶ calling ──committed, gone, expired, or no more doubt──▶ decided
-//	                │     ▲ └──the deadline, or a refusal for good────────▶ decided
+//	                │     ▲ └──the deadline, or a lasting refusal─────────▶ decided
 //	       in doubt └─────┘
 //	                └──gone, and an earlier attempt is in doubt──▶ verifying ──safe point──▶ decided
 //
 // While an attempt is in doubt the same commit is sent again: its answer gives the outcome. That there is neither lock
 // nor commit record proves nothing once garbage collection has passed the transaction's start: it removes the records
 // of commits, too. Verifying therefore asks PD for the safe point after such an answer.
+//
+// A refusal that every repetition would get, and that says nothing of earlier attempts, leaves the outcome unknown at
+// once, so that the caller has time to ask for the status of the transaction.
 type primary struct {
 	primaryFields
 	call route.Call
@@ -206,6 +209,11 @@ func (p *primary) onReply(env *sm.Env, now ports.Instant, reply ports.Reply, out
 			return
 		}
 		p.fate = p.fate.fold(e)
+		if e == refused && p.fate.kind == maybe && lasting(r.Err) {
+			failure.Code, failure.Text = sm.FailRejected, "the repeated commit was refused"
+			p.decide(failure)
+			return
+		}
 	}
 	if p.fate.kind == maybe {
 		env.Enter(hopCall)
@@ -239,6 +247,13 @@ func (p *primary) proves(e *ports.KeyError) evidence {
 		return lost
 	}
 	return refused
+}
+
+// lasting reports whether the same commit would be refused again: a lock is missing, and cannot come back. Stores
+// without the field txn_lock_not_found say so in the text for retryable errors alone, which does not name the key in a
+// stable form (tikv: src/storage/errors.rs, extract_key_error).
+func lasting(e *ports.KeyError) bool {
+	return e.Kind == ports.KeyRetryable || e.Kind == ports.KeyTxnLockNotFound
 }
 
 func (p *primary) decide(f sm.Failure) { p.state, p.failure = primaryDecided, f }
