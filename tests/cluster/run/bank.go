@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"slices"
@@ -152,7 +153,8 @@ func onRaftCluster(
 		return err
 	}
 	defer record.Close() //nolint:errcheck // what is missing there is found
-	client, err := tikvx.Open(ctx, []string{cluster.PD.Address}, tikvx.WithRecord(record, 1))
+	client, err := tikvx.Open(ctx, []string{cluster.PD.Address}, tikvx.WithRecord(record, 1),
+		tikvx.WithFlightRecorder(lastEvents, nil))
 	if err != nil {
 		return err
 	}
@@ -165,7 +167,12 @@ func onRaftCluster(
 	go func() { lists <- runLists(listed, client, listUsers, own) }()
 	counted := db{Client: client, modes: new(modes)}
 	err = runBank(ctx, counted, sum, func(b *bank.Bank) error {
-		return events(faults{cluster: cluster, bank: b, sum: sum})
+		err := events(faults{cluster: cluster, bank: b, sum: sum})
+		if err != nil {
+			say("  the last events of the client:")
+			_, _ = io.Copy(os.Stderr, client.FlightRecord()) // the failure itself is returned
+		}
+		return err
 	})
 	sum.committed("tikvx", counted.modes)
 	enough()
@@ -176,6 +183,9 @@ func onRaftCluster(
 	}
 	return auditRecord(record.Name(), sum)
 }
+
+// lastEvents is how many events of the client are printed when the bank does not recover.
+const lastEvents = 200
 
 // listUsers append to lists beside the bank while stores break: few, as the bank's rate is measured.
 const listUsers = 2
