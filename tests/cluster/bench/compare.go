@@ -32,7 +32,7 @@ var operations = []struct {
 }
 
 // limitOf are the operations that the hand-written loop knows.
-var limitOf = []string{"snapshot-get", "txn-get"}
+var limitOf = []string{"snapshot-get", "txn-get", "txn-put-fast"}
 
 func compare(ctx context.Context, o options) error {
 	root, err := rig.Root()

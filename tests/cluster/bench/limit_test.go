@@ -48,6 +48,7 @@ func TestLimitFollowsRegions(t *testing.T) {
 	moves := 0
 	cluster.Do(func(w *sim.World) { move(w, &moves) })
 	run("limit", "peer", "./limit", "run snapshot-get 4 0.5")
+	run("limit", "peer", "./limit", "run txn-put-fast 4 0.2")
 	cluster.Do(func(*sim.World) {
 		if moves < 10 {
 			t.Errorf("only %d splits", moves)

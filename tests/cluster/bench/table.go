@@ -73,6 +73,10 @@ func verdict(r row) string {
 	case r.operation == "scan-10000":
 		return within(r.ours.Allocs <= 0.1*measure.Keys && cpu <= 0.4)
 	case r.operation == "txn-put-fast":
+		if limit := r.limit.Throughput / r.peer.Throughput; throughput < 1.5 && limit > 0 && limit < 1.5 {
+			return fmt.Sprintf("(budget missed, and by the limit, too: throughput ×%.2f, cpu ×%.2f)",
+				limit, r.limit.CPU/r.peer.CPU)
+		}
 		return within(throughput >= 1.5 && cpu <= 0.5 && r.ours.Allocs <= 0.5*r.peer.Allocs)
 	case r.concurrency == 1:
 		if r.limit.CPU == 0 {

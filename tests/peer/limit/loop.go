@@ -4,7 +4,6 @@ import (
 	"context"
 	"sync"
 
-	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/pingcap/kvproto/pkg/tikvpb"
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
@@ -26,7 +25,7 @@ type loop struct {
 
 type call struct {
 	request tikvpb.BatchCommandsRequest_Request
-	done    chan *kvrpcpb.GetResponse
+	done    chan *tikvpb.BatchCommandsResponse_Response
 }
 
 func dial(ctx context.Context, address string) (*loop, error) {
@@ -40,16 +39,16 @@ func dial(ctx context.Context, address string) (*loop, error) {
 		return nil, err
 	}
 	l := &loop{stream: stream, queue: make(chan *call, 1024), pending: map[uint64]*call{}}
-	l.calls.New = func() any { return &call{done: make(chan *kvrpcpb.GetResponse, 1)} }
+	l.calls.New = func() any { return &call{done: make(chan *tikvpb.BatchCommandsResponse_Response, 1)} }
 	go l.send()
 	go l.receive()
 	return l, nil
 }
 
-// get sends one request; a stream that breaks ends the measurement.
-func (l *loop) get(request *kvrpcpb.GetRequest) (*kvrpcpb.GetResponse, error) {
+// do sends one request; a stream that breaks ends the measurement.
+func (l *loop) do(request tikvpb.BatchCommandsRequest_Request) (*tikvpb.BatchCommandsResponse_Response, error) {
 	c := l.calls.Get().(*call)
-	c.request.Cmd = &tikvpb.BatchCommandsRequest_Request_Get{Get: request}
+	c.request.Cmd = request.Cmd
 	l.queue <- c
 	reply := <-c.done
 	l.calls.Put(c)
@@ -102,7 +101,7 @@ func (l *loop) receive() {
 			return
 		}
 		for i, id := range batch.RequestIds {
-			l.pending[id].done <- batch.Responses[i].GetGet()
+			l.pending[id].done <- batch.Responses[i]
 			delete(l.pending, id)
 		}
 		l.mu.Unlock()

@@ -45,7 +45,7 @@ func serve(ctx context.Context, endpoint string) error {
 }
 
 func prepare(ctx context.Context, client pd.Client, name string) (measure.Operation, error) {
-	at := &regions{client: client, keys: measure.LoadedKeys(), loops: map[string]*loop{}}
+	at := &regions{client: client, loops: map[string]*loop{}}
 	if err := at.reload(ctx, nil); err != nil {
 		return nil, err
 	}
@@ -53,13 +53,19 @@ func prepare(ctx context.Context, client pd.Client, name string) (measure.Operat
 	if err != nil {
 		return nil, err
 	}
+	keys, value := measure.LoadedKeys(), measure.Value()
 	switch name {
 	case "snapshot-get":
 		ts := oracle.next()
-		return func(ctx context.Context, random *rand.Rand, _ int) error { return at.read(ctx, random, ts) }, nil
+		return func(ctx context.Context, random *rand.Rand, _ int) error { return at.read(ctx, keys.One(random), ts) }, nil
 	case "txn-get":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
-			return at.read(ctx, random, oracle.next())
+			return at.read(ctx, keys.One(random), oracle.next())
+		}, nil
+	case "txn-put-fast":
+		return func(ctx context.Context, random *rand.Rand, worker int) error {
+			start := oracle.next()
+			return at.commit(ctx, measure.OwnKey(random, worker), value, start, oracle.next())
 		}, nil
 	}
 	return nil, fmt.Errorf("unknown operation %q", name)

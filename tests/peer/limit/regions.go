@@ -4,16 +4,14 @@ import (
 	"bytes"
 	"context"
 	"fmt"
-	"math/rand/v2"
 	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/errorpb"
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	pd "github.com/tikv/pd/client"
-
-	"github.com/tikvx/tikvx/tests/workload/measure"
 )
 
 // patience is how long an operation waits for a region that its store refuses, pause the time between two attempts.
@@ -22,7 +20,7 @@ const (
 	pause    = 10 * time.Millisecond
 )
 
-// region is one that holds measured keys, with the connection to its leader.
+// region is a region with the connection to its leader.
 type region struct {
 	// end is the first key behind the region, nil when it is the last.
 	end    []byte
@@ -30,32 +28,27 @@ type region struct {
 	leader *loop
 }
 
-// regions knows where the measured keys are. The table is replaced as a whole when a store refuses a region, because it
+// regions knows where all keys are. The table is replaced as a whole when a store refuses a region, because it
 // was split or its leader has moved.
 type regions struct {
 	client pd.Client
-	keys   measure.Loaded
 	table  atomic.Pointer[[]region]
 
 	mu    sync.Mutex
 	loops map[string]*loop
 }
 
-// read gets one of the measured keys at a timestamp.
-func (r *regions) read(ctx context.Context, random *rand.Rand, ts uint64) error {
-	key := r.keys.One(random)
+// try calls attempt with the region of a key until a store does not refuse the region.
+func (r *regions) try(ctx context.Context, key []byte, attempt func(*region) (*errorpb.Error, error)) error {
 	var end time.Time
 	for {
 		table := r.table.Load()
-		at := find(*table, key)
-		reply, err := at.leader.get(&kvrpcpb.GetRequest{Context: at.header, Key: key, Version: ts})
+		refusal, err := attempt(find(*table, key))
 		switch {
-		case err != nil:
+		case err != nil || refusal == nil:
 			return err
-		case reply.RegionError == nil && reply.Error == nil && !reply.NotFound:
-			return nil
-		case reply.RegionError == nil || !end.IsZero() && time.Now().After(end):
-			return fmt.Errorf("bad reply: %v", reply)
+		case !end.IsZero() && time.Now().After(end):
+			return fmt.Errorf("refused: %v", refusal)
 		}
 		if end.IsZero() {
 			end = time.Now().Add(patience)
@@ -90,8 +83,7 @@ func (r *regions) reload(ctx context.Context, old *[]region) error {
 		return nil
 	}
 	var table []region
-	last := encode(measure.Key(measure.Keys - 1))
-	for next := encode(measure.Key(0)); next != nil && bytes.Compare(next, last) <= 0; {
+	for next := encode(nil); next != nil; {
 		found, err := r.client.GetRegion(ctx, next)
 		if err != nil {
 			return err

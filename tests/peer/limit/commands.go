@@ -1,0 +1,45 @@
+package main
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/pingcap/kvproto/pkg/errorpb"
+	"github.com/pingcap/kvproto/pkg/kvrpcpb"
+	"github.com/pingcap/kvproto/pkg/tikvpb"
+)
+
+// read gets a key that exists.
+func (r *regions) read(ctx context.Context, key []byte, ts uint64) error {
+	return r.try(ctx, key, func(at *region) (*errorpb.Error, error) {
+		answer, err := at.leader.do(tikvpb.BatchCommandsRequest_Request{Cmd: &tikvpb.BatchCommandsRequest_Request_Get{
+			Get: &kvrpcpb.GetRequest{Context: at.header, Key: key, Version: ts},
+		}})
+		reply := answer.GetGet()
+		if err == nil && (reply == nil || reply.Error != nil || reply.NotFound) {
+			err = fmt.Errorf("bad reply: %v", answer)
+		}
+		return reply.GetRegionError(), err
+	})
+}
+
+// lockTTL is the life of a lock in milliseconds, as both clients give it.
+const lockTTL = 3000
+
+// commit writes a key in one phase, for a transaction that began at start, at a timestamp after present.
+func (r *regions) commit(ctx context.Context, key, value []byte, start, present uint64) error {
+	return r.try(ctx, key, func(at *region) (*errorpb.Error, error) {
+		answer, err := at.leader.do(tikvpb.BatchCommandsRequest_Request{Cmd: &tikvpb.BatchCommandsRequest_Request_Prewrite{
+			Prewrite: &kvrpcpb.PrewriteRequest{
+				Context: at.header, Mutations: []*kvrpcpb.Mutation{{Key: key, Value: value}}, PrimaryLock: key,
+				StartVersion: start, LockTtl: lockTTL, TxnSize: 1, MinCommitTs: present + 1,
+				UseAsyncCommit: true, TryOnePc: true,
+			},
+		}})
+		reply := answer.GetPrewrite()
+		if err == nil && reply.GetRegionError() == nil && reply.GetOnePcCommitTs() == 0 {
+			err = fmt.Errorf("bad reply: %v", answer)
+		}
+		return reply.GetRegionError(), err
+	})
+}
