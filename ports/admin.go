@@ -74,7 +74,8 @@ type Barrier struct {
 
 // GCState is how far the garbage of a keyspace is collected (PD: pkg/gc). Snapshots
 // at TxnSafePoint and later may be read; versions that no snapshot at GCSafePoint or
-// later sees may be dropped. Both only grow, and GCSafePoint <= TxnSafePoint.
+// later sees may be dropped. Both only grow, and GCSafePoint <= TxnSafePoint, except
+// between an upgrade from a PD without GC states and the next collection.
 type GCState struct {
 	// Keyspace is whose state it is: [NullKeyspace] for one without a GC of its own.
 	Keyspace                  KeyspaceID
@@ -163,7 +164,7 @@ const (
 	AdminRefusedDecreasing
 	// AdminRefusedBeyondTxn: the GC safe point would pass the txn safe point.
 	AdminRefusedBeyondTxn
-	// AdminRefusedBehindTxn: the txn safe point has passed the barrier already.
+	// AdminRefusedBehindTxn: a safe point has passed the barrier already.
 	AdminRefusedBehindTxn
 	// AdminRefusedSharedGC: the keyspace has no GC of its own to be managed.
 	AdminRefusedSharedGC

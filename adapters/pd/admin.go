@@ -106,6 +106,8 @@ func (a *admin) send(ctx context.Context, reply *ports.AdminReply) error {
 		}
 		reply.Heartbeat = ports.TimestampAt(time.Unix(0, r.GetStore().GetLastHeartbeat()))
 		return responseError(err, r)
+	case ports.AdminSetBarrier, ports.AdminSetGlobalBarrier:
+		return a.setBarrier(ctx, reply)
 	default:
 		return a.askGC(ctx, reply)
 	}

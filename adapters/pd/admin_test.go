@@ -17,6 +17,16 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
+// administer sends a request and expects an answer, which can be a refusal.
+func (r *rig) administer(req ports.AdminRequest) *ports.AdminReply {
+	r.t.Helper()
+	box := make(porttest.Mailbox, 1)
+	r.client.Administer(&req, r.clock.Now().Add(time.Minute), ports.Tok{}, box)
+	ev := box.Next(r.t)
+	require.Equal(r.t, ports.EventPlaced, ev.Kind, ev.Cause.Text)
+	return ev.Admin
+}
+
 func TestAdminContract(t *testing.T) {
 	own, shared := ports.Keyspace{ID: 7, Name: "own", OwnGC: true}, ports.Keyspace{ID: 3, Name: "shared"}
 	porttest.Admin(t, func(t *testing.T) *porttest.AdminRig {

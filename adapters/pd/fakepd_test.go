@@ -39,6 +39,9 @@ type fakePD struct {
 	refuse error
 	// upgraded: only the GC safe point is set, as after an upgrade from a PD without GC states.
 	upgraded bool
+	// barriers are the timestamps of the barriers that were set; stateReads counts the answers to GetGCState.
+	barriers   []uint64
+	stateReads int
 	// gcError is the error in the header of GetGCState's answers.
 	gcError *pdpb.Error
 	// batchScans: BatchScanRegions is implemented.

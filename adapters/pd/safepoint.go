@@ -40,3 +40,25 @@ func (q *unaryCalls) safePoint(ctx context.Context, conn *grpc.ClientConn, ev *p
 	ev.TS, ev.Collected = ports.Timestamp(r.GetSafePoint()), true
 	return responseError(err, r)
 }
+
+// setBarrier refuses a barrier below the cluster's GC safe point. PD compares barriers with the txn safe point only
+// (pkg/gc/gc_state_manager.go: setGCBarrierImpl), which is the smaller one from an upgrade until the next collection.
+// The GC safe point does not move during that time, so that it can be read first.
+func (a *admin) setBarrier(ctx context.Context, reply *ports.AdminReply) error {
+	if ordered := &a.client.calls.orderedSafePoints; !ordered.Load() {
+		r, err := a.pd.GetGCState(ctx, &pdpb.GetGCStateRequest{
+			Header: a.header, KeyspaceScope: scopeOf(ports.NullKeyspace), ExcludeGcBarriers: true,
+		})
+		if err = responseError(err, r); err != nil {
+			return err
+		}
+		switch state := gcState(r.GetGcState()); {
+		case state.GCSafePoint <= state.TxnSafePoint:
+			ordered.Store(true)
+		case a.req.TS < state.GCSafePoint:
+			reply.Refusal = ports.AdminRefusedBehindTxn
+			return nil
+		}
+	}
+	return a.askGC(ctx, reply)
+}

@@ -3,8 +3,10 @@ package pd_test
 import (
 	"context"
 	"testing"
+	"time"
 
 	"github.com/pingcap/kvproto/pkg/pdpb"
+	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
@@ -22,6 +24,7 @@ func (p *fakePD) GetGCState(context.Context, *pdpb.GetGCStateRequest) (*pdpb.Get
 	if err := p.enter(); err != nil {
 		return nil, err
 	}
+	p.stateReads++
 	h := p.header()
 	h.Error = p.gcError
 	state := &pdpb.GCState{TxnSafePoint: p.safePoint}
@@ -45,6 +48,41 @@ func (p *fakePD) GetGCSafePoint(
 		r.SafePoint = p.safePoint
 	}
 	return r, nil
+}
+
+// SetGCBarrier compares the barrier with the txn safe point only, as PD does.
+func (p *fakePD) SetGCBarrier(_ context.Context, req *pdpb.SetGCBarrierRequest) (*pdpb.SetGCBarrierResponse, error) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	r := &pdpb.SetGCBarrierResponse{Header: p.header()}
+	if !p.upgraded && req.GetBarrierTs() < p.safePoint {
+		r.Header.Error = &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: "[PD:gc:ErrGCBarrierTSBehindTxnSafePoint]"}
+		return r, nil
+	}
+	p.barriers = append(p.barriers, req.GetBarrierTs())
+	return r, nil
+}
+
+// TestBarrierAfterUpgrade: no barrier is set at a timestamp whose garbage was collected before PD had GC states.
+func TestBarrierAfterUpgrade(t *testing.T) {
+	r := newRig(t)
+	set := func(kind ports.AdminKind, ts ports.Timestamp) ports.AdminRefusal {
+		return r.administer(ports.AdminRequest{
+			Kind: kind, Keyspace: ports.NullKeyspace, Name: "b", TS: ts, TTL: time.Hour,
+		}).Refusal
+	}
+	r.pd.do(func() { r.pd.upgraded, r.pd.safePoint = true, 100 })
+	require.Equal(t, ports.AdminAccepted, set(ports.AdminSetBarrier, 100))
+	require.Equal(t, ports.AdminRefusedBehindTxn, set(ports.AdminSetBarrier, 99))
+	require.Equal(t, ports.AdminRefusedBehindTxn, set(ports.AdminSetGlobalBarrier, 99))
+
+	r.pd.do(func() { r.pd.upgraded, r.pd.safePoint, r.pd.stateReads = false, 200, 0 })
+	require.Equal(t, ports.AdminRefusedBehindTxn, set(ports.AdminSetBarrier, 199))
+	require.Equal(t, ports.AdminAccepted, set(ports.AdminSetBarrier, 200))
+	r.pd.do(func() {
+		require.Equal(t, []uint64{100, 200}, r.pd.barriers)
+		require.Equal(t, 1, r.pd.stateReads, "PD's own comparison suffices once it has a txn safe point")
+	})
 }
 
 func TestSafePointContract(t *testing.T) {

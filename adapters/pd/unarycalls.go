@@ -32,6 +32,8 @@ type unaryCalls struct {
 
 	// noBatchScans and noGCStates are set for a PD without batch scans or GC states.
 	noBatchScans, noGCStates unsupported
+	// orderedSafePoints: the GC safe point was seen at or below the txn safe point, where PD keeps it from then on.
+	orderedSafePoints atomic.Bool
 }
 
 // unaryCall is one call. It is the sink of the timer for its deadline.
