@@ -158,7 +158,7 @@ const (
 	// AdminRefusedArgument: the request makes no sense: a life of a barrier that is not
 	// above 0, a barrier without a name.
 	AdminRefusedArgument
-	// AdminRefusedReserved: the name of the barrier is PD's own.
+	// AdminRefusedReserved: the name of the barrier, or the keyspace, is PD's own.
 	AdminRefusedReserved
 	// AdminRefusedDecreasing: a safe point or the external timestamp would go back.
 	AdminRefusedDecreasing

@@ -299,7 +299,8 @@ func ownGC(config map[string]string) bool {
 }
 
 // refusals maps the codes of PD's errors (PD: pkg/errs/errno.go) to reasons. The code is at the beginning of an
-// error's text; PD's messages have no field for it.
+// error's text; PD's messages have no field for it. Errors that have no code in some release are known by their texts.
+// The first match counts.
 var refusals = []struct {
 	code string
 	why  ports.AdminRefusal
@@ -312,13 +313,19 @@ var refusals = []struct {
 	{"PD:gc:ErrGCBarrierTSBehindTxnSafePoint", ports.AdminRefusedBehindTxn},
 	{"PD:gc:ErrGlobalGCBarrierTSBehindTxnSafePoint", ports.AdminRefusedBehindTxn},
 	{"PD:gc:ErrGCOnInvalidKeyspace", ports.AdminRefusedSharedGC},
+	// The resource manager knows only keyspaces that have a group (manager.go: accessKeyspaceResourceGroupManager).
+	{"PD:resourcemanager:ErrKeyspaceNotExists", ports.AdminRefusedNoGroup},
 	{"PD:keyspace:ErrKeyspaceNotFound", ports.AdminRefusedNoKeyspace},
+	{"keyspace does not exist", ports.AdminRefusedNoKeyspace},
+	{"cannot modify default keyspace", ports.AdminRefusedReserved},
+	{"PD:keyspace:ErrModifyReservedKeyspace", ports.AdminRefusedReserved},
 	{"PD:keyspace:ErrKeyspaceExists", ports.AdminRefusedKeyspaceExists},
 	{"keyspace already exists", ports.AdminRefusedKeyspaceExists},
 	{"illegal keyspace name", ports.AdminRefusedArgument},
 	{"cannot change", ports.AdminRefusedKeyspaceState},
 	{"PD:region:ErrRegionNotFound", ports.AdminRefusedNoRegion},
 	{"PD:resourcemanager:ErrGroupNotExists", ports.AdminRefusedNoGroup},
+	{"resource group not found", ports.AdminRefusedNoGroup},
 	{"external timestamp should be larger", ports.AdminRefusedDecreasing},
 	{"external timestamp should not be larger", ports.AdminRefusedFuture},
 }
@@ -332,7 +339,7 @@ func refusalOf(err error) ports.AdminRefusal {
 		text = header.pb.GetMessage()
 	}
 	// Some errors of PD are the status of the call.
-	if !inHeader && (status.Code(err) != codes.Unknown || !strings.HasPrefix(text, "[PD:")) {
+	if !inHeader && status.Code(err) != codes.Unknown {
 		return ports.AdminAccepted
 	}
 	for _, r := range refusals {
@@ -340,8 +347,11 @@ func refusalOf(err error) ports.AdminRefusal {
 			return r.why
 		}
 	}
-	if header.pb.GetType() == pdpb.ErrorType_REGION_NOT_FOUND {
+	switch {
+	case header.pb.GetType() == pdpb.ErrorType_REGION_NOT_FOUND:
 		return ports.AdminRefusedNoRegion
+	case inHeader || strings.HasPrefix(text, "[PD:"):
+		return ports.AdminRefusedOther
 	}
-	return ports.AdminRefusedOther
+	return ports.AdminAccepted
 }

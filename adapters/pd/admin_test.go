@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/pdpb"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -90,6 +91,32 @@ func TestRefusedByPD(t *testing.T) {
 		if code != codes.DeadlineExceeded {
 			require.Contains(t, ev.Cause.Text, "region not found, key: ?")
 		}
+	}
+}
+
+// TestRefusalsWithoutCodes: releases of PD up to 8.5 have no codes for some errors, and later ones have several codes
+// for one reason.
+func TestRefusalsWithoutCodes(t *testing.T) {
+	r := newRig(t)
+	ask := func() ports.AdminRefusal { return r.administer(ports.AdminRequest{Kind: ports.AdminGCState}).Refusal }
+	for _, c := range []struct {
+		text string
+		want ports.AdminRefusal
+	}{
+		{"keyspace does not exist", ports.AdminRefusedNoKeyspace},
+		{"[PD:keyspace:ErrKeyspaceNotFound]keyspace does not exist", ports.AdminRefusedNoKeyspace},
+		{"cannot modify default keyspace's state", ports.AdminRefusedReserved},
+		{"[PD:keyspace:ErrModifyDefaultKeyspace]cannot modify default keyspace's state", ports.AdminRefusedReserved},
+		{"[PD:keyspace:ErrModifyReservedKeyspace]cannot modify reserved keyspace's state", ports.AdminRefusedReserved},
+	} {
+		r.pd.do(func() { r.pd.gcError = &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: c.text} })
+		assert.Equal(t, c.want, ask(), c.text)
+	}
+	for _, text := range []string{
+		"[PD:resourcemanager:ErrKeyspaceNotExists]the keyspace does not exist with id 7", "resource group not found",
+	} {
+		r.pd.do(func() { r.pd.refuse = status.Error(codes.Unknown, text) })
+		assert.Equal(t, ports.AdminRefusedNoGroup, ask(), text)
 	}
 }
 

@@ -76,6 +76,9 @@ func (k *keyspaces) UpdateKeyspaceState(
 		Kind: ports.AdminSetKeyspaceState, Keyspace: ports.KeyspaceID(req.GetId()),
 		State: ports.KeyspaceState(req.GetState()),
 	})
+	if err == nil && a.Refusal == ports.AdminRefusedReserved {
+		h.Error.Message = "[PD:keyspace:ErrModifyDefaultKeyspace]cannot modify default keyspace's state"
+	}
 	if err != nil || a.Refusal != ports.AdminAccepted {
 		return &keyspacepb.UpdateKeyspaceStateResponse{Header: h}, err
 	}
