@@ -16,8 +16,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// keyspacePage is the number of keyspaces that PD is asked for at a time.
-const keyspacePage = 1000
+// keyspacePage is the number of keyspaces that PD is asked for at a time. PD reads them in one transaction of etcd,
+// which fails with more than 128 (pkg/keyspace/keyspace.go: LoadRangeKeyspace).
+const keyspacePage = 100
 
 func (a *admin) listKeyspaces(ctx context.Context, reply *ports.AdminReply) error {
 	for next := uint32(0); ; {

@@ -6,6 +6,7 @@ import (
 	"net/http"
 
 	"github.com/pingcap/kvproto/pkg/keyspacepb"
+	"github.com/pingcap/kvproto/pkg/pdpb"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -50,6 +51,10 @@ func metaOf(k *ports.Keyspace) *keyspacepb.KeyspaceMeta {
 	return meta
 }
 
+// maxListed is the number of keyspaces that PD lists at once. It compares each of them in one transaction of etcd (PD:
+// pkg/keyspace/keyspace.go: LoadRangeKeyspace; etcd: max-txn-ops).
+const maxListed = 128
+
 // GetAllKeyspaces lists keyspaces by their numbers, from one on, and no more than the limit if there is one.
 func (k *keyspaces) GetAllKeyspaces(
 	ctx context.Context, req *keyspacepb.GetAllKeyspacesRequest,
@@ -64,6 +69,10 @@ func (k *keyspaces) GetAllKeyspaces(
 		if uint32(a.Keyspaces[i].ID) >= req.GetStartId() && !full {
 			r.Keyspaces = append(r.Keyspaces, metaOf(&a.Keyspaces[i]))
 		}
+	}
+	if len(r.Keyspaces) > maxListed {
+		r.Keyspaces = nil
+		h.Error = &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: "etcdserver: too many operations in txn request"}
 	}
 	return r, nil
 }
