@@ -151,7 +151,27 @@ func (a *admin) scatter(ctx context.Context, reply *ports.AdminReply) error {
 	for _, id := range r.GetFailedRegionsId() {
 		reply.Failed = append(reply.Failed, ports.RegionID(id))
 	}
-	return responseError(err, r)
+	if err = responseError(err, r); err != nil || len(reply.Failed) > 0 || r.GetFinishedPercentage() == 100 {
+		return err
+	}
+	return a.findUnscattered(ctx, reply)
+}
+
+// findUnscattered reports the regions that no operator scatters or has scattered. Before 8.5.5 PD says only which share
+// has failed. Regions that need no move have no operator either; they count as failed while others do.
+func (a *admin) findUnscattered(ctx context.Context, reply *ports.AdminReply) error {
+	for _, id := range a.req.Regions {
+		r, err := a.pd.GetOperator(ctx, &pdpb.GetOperatorRequest{Header: a.header, RegionId: uint64(id)})
+		if err != nil {
+			return err
+		}
+		state := r.GetStatus()
+		if string(r.GetDesc()) != scatterRegion ||
+			state != pdpb.OperatorStatus_RUNNING && state != pdpb.OperatorStatus_SUCCESS {
+			reply.Failed = append(reply.Failed, id)
+		}
+	}
+	return nil
 }
 
 // askGC sends requests that read or change GC states.
