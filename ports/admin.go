@@ -131,6 +131,15 @@ const (
 	AdminStoreSpace
 )
 
+// Wait returns how long PD may wait for the stores before it answers a request of the kind. It creates a keyspace only
+// when its regions are split (PD: keyspace.wait-region-split-timeout).
+func (k AdminKind) Wait() time.Duration {
+	if k == AdminCreateKeyspace {
+		return 30 * time.Second
+	}
+	return 0
+}
+
 // AdminRequest is what PD is asked.
 type AdminRequest struct {
 	Kind     AdminKind

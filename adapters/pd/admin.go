@@ -24,7 +24,7 @@ func (c *Client) Administer(req *ports.AdminRequest, deadline ports.Instant, tok
 	kept := *req
 	kept.Regions = slices.Clone(req.Regions)
 	c.calls.add(&unaryCall{
-		deadline: deadline, tok: tok, sink: sink,
+		deadline: deadline, wait: req.Kind.Wait(), tok: tok, sink: sink,
 		invoke: func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error {
 			a := admin{header: c.calls.header, pd: pdpb.NewPDClient(conn), conn: conn, req: &kept, client: c}
 			var err error

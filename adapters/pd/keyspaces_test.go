@@ -2,7 +2,9 @@ package pd_test
 
 import (
 	"fmt"
+	"net/http"
 	"testing"
+	"time"
 
 	"github.com/pingcap/kvproto/pkg/apipb"
 	"github.com/pingcap/kvproto/pkg/keyspacepb"
@@ -13,6 +15,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/porttest"
 )
 
 // TestKeyspaceWithoutNumber: what has no number is not taken for the default keyspace.
@@ -54,4 +57,31 @@ func TestManyKeyspaces(t *testing.T) {
 	reply := r.administer(ports.AdminRequest{Kind: ports.AdminKeyspaces})
 	require.Equal(t, ports.AdminAccepted, reply.Refusal)
 	require.Equal(t, all, reply.Keyspaces)
+}
+
+// TestSlowCreation: PD answers the creation of a keyspace when its regions are split, for which it waits up to 30 s.
+func TestSlowCreation(t *testing.T) {
+	virtual(t, func(t *testing.T, n *network) {
+		r := n.open(t, n.pd(t))
+		// The connection for gRPC exists. New ones reach the HTTP server.
+		listener, address := n.listen()
+		n.mu.Lock()
+		n.listeners[r.pd.address] = n.listeners[address]
+		n.mu.Unlock()
+		web := &http.Server{Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+			select {
+			case <-time.After(29 * time.Second):
+				_, _ = fmt.Fprint(w, `{"id": 7, "name": "app", "state": "ENABLED"}`)
+			case <-t.Context().Done():
+			}
+		})}
+		go web.Serve(listener)
+		t.Cleanup(func() { _ = web.Close() })
+		box := make(porttest.Mailbox, 1)
+		create := ports.AdminRequest{Kind: ports.AdminCreateKeyspace, Name: "app"}
+		r.client.Administer(&create, r.clock.Now().Add(time.Minute), ports.Tok{}, box)
+		ev := <-box
+		require.Equal(t, ports.EventPlaced, ev.Kind, ev.Cause.Text)
+		require.Equal(t, ports.Keyspace{ID: 7, Name: "app"}, ev.Admin.Keyspace)
+	})
 }

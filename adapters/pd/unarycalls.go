@@ -4,6 +4,7 @@ import (
 	"context"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
@@ -41,6 +42,8 @@ type unaryCall struct {
 	queue    *unaryCalls
 	deadline ports.Instant
 	tok      ports.Tok
+	// wait is how much longer than for other requests PD may take.
+	wait time.Duration
 	// invoke sends the request and puts the answer into ev.
 	invoke func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error
 
@@ -111,7 +114,7 @@ func (q *unaryCalls) execute(c *unaryCall) {
 		conn, sent := m.leader(), q.clock.Now()
 		err := errNoLeader
 		if conn != nil {
-			ctx, cancel := context.WithTimeout(m.ctx, m.limit)
+			ctx, cancel := context.WithTimeout(m.ctx, m.limit+c.wait)
 			err = c.invoke(ctx, conn, &ev)
 			cancel()
 		}

@@ -30,7 +30,7 @@ func keyspacesCommand(t *target) *cobra.Command {
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "create NAME", Short: "Create a keyspace", Args: words(1),
-		Long: "Create a keyspace, which can be used some seconds later. A keyspace cannot be removed.",
+		Long: "Create a keyspace. PD can take 30 seconds to cut its regions. A keyspace cannot be removed.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				made, err := db.Admin().CreateKeyspace(ctx, args[0])

@@ -110,7 +110,7 @@ func (m *Request) ask(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	m.state = requestAsked
 	tok := env.Token()
 	m.gen = tok.Gen
-	until := min(m.deadline, now.Add(env.Knobs.PDTimeout))
+	until := min(m.deadline, now.Add(env.Knobs.PDTimeout+m.request.Kind.Wait()))
 	if m.queries {
 		out.Query(tok, &m.query, until)
 		return

@@ -60,6 +60,19 @@ func TestRequest(t *testing.T) {
 	}
 }
 
+// TestCreationHasTime: a request to create a keyspace is not repeated while PD may still wait for its regions.
+func TestCreationHasTime(t *testing.T) {
+	for kind, want := range map[ports.AdminKind]time.Duration{
+		ports.AdminKeyspace: 3 * time.Second, ports.AdminCreateKeyspace: 33 * time.Second,
+	} {
+		m := &admin.Request{}
+		m.Init(ports.AdminRequest{Kind: kind, Name: "app"}, ports.Instant(time.Minute))
+		r := smtest.NewRunner(m)
+		r.Play("start")
+		require.Equal(t, want, r.Effects[0].At.Sub(r.Now))
+	}
+}
+
 func refusal(kind ports.CauseKind) ports.Event {
 	return ports.Event{Kind: ports.EventRefused, Cause: ports.Cause{Kind: kind}}
 }
