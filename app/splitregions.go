@@ -4,13 +4,9 @@ import (
 	"bytes"
 	"context"
 	"slices"
-	"strconv"
-	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/admin"
-	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/ports"
 )
 
 // SplitOption shapes [Admin.SplitRegions].
@@ -98,69 +94,4 @@ func splitBy(
 		outcome = Unknown
 	}
 	return regions, failed(ctx, op, outcome, run, &failure)
-}
-
-const (
-	// scatterRegions is the number of regions that PD is asked to scatter at a time.
-	scatterRegions = 64
-	// scatterPause is the time between two questions whether PD has moved a region. It grows up to scatterPauseMost.
-	scatterPause     = 50 * time.Millisecond
-	scatterPauseMost = time.Second
-)
-
-// scatter spreads regions over the stores, evenly among themselves.
-func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait bool) error {
-	ids := make([]ports.RegionID, len(regions))
-	for i := range regions {
-		ids[i] = regions[i].ID
-	}
-	group := "tikvx-" + strconv.FormatUint(uint64(ids[0]), 10)
-	for some := range slices.Chunk(ids, scatterRegions) {
-		if err := a.scatterSome(ctx, op, some, group); err != nil {
-			return undecided(err)
-		}
-	}
-	for _, id := range ids {
-		for pause := scatterPause; wait; pause = min(2*pause, scatterPauseMost) {
-			reply, err := a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminScattering, Region: id})
-			if err != nil {
-				return undecided(err)
-			}
-			if !reply.Scattering {
-				break
-			}
-			if err := a.client.driver.Await(ctx, pause); err != nil {
-				return broken(ctx, op, Unknown, err)
-			}
-		}
-	}
-	return nil
-}
-
-// scatterSome has PD begin to scatter regions. New ones are refused until their leaders have reported them, and others
-// as long as PD does something else with them.
-func (a *Admin) scatterSome(ctx context.Context, op string, ids []ports.RegionID, group string) error {
-	until := a.within(a.client.driver.Now().Add(jobPatience))
-	for pause := scatterPause; ; pause = min(2*pause, scatterPauseMost) {
-		request := ports.AdminRequest{Kind: ports.AdminScatter, Regions: ids, Group: group}
-		reply, _, err := a.request(ctx, op, request)
-		switch {
-		case err != nil:
-			return err
-		case reply.Refusal == ports.AdminAccepted:
-			ids = reply.Failed
-		case reply.Refusal != ports.AdminRefusedNoRegion && reply.Refusal != ports.AdminRefusedOther:
-			return refusalError(op, &request, reply.Refusal)
-		}
-		if len(ids) == 0 {
-			return nil
-		}
-		if a.client.driver.Now() >= until {
-			f := sm.Failure{Code: sm.FailRejected, Text: "the regions are split, but PD does not scatter all of them"}
-			return failed(ctx, op, Unknown, nil, &f)
-		}
-		if err := a.client.driver.Await(ctx, pause); err != nil {
-			return broken(ctx, op, Unknown, err)
-		}
-	}
 }

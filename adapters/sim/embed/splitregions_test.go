@@ -1,16 +1,19 @@
 package embed_test
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
@@ -154,4 +157,47 @@ func TestSplitsUnderFaults(t *testing.T) {
 			}
 			w.WaitFor(20*time.Second, 30*time.Minute)
 		})
+}
+
+// hotRegion is a PD that never scatters the first region for which it is asked.
+type hotRegion struct {
+	*sim.Client
+	hot   ports.RegionID
+	asked map[ports.RegionID]bool
+}
+
+// Administer implements [ports.Admin].
+func (h *hotRegion) Administer(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	for _, id := range req.Regions {
+		h.hot, h.asked[id] = cmp.Or(h.hot, id), true
+	}
+	refused := slices.Contains(req.Regions, h.hot)
+	h.Client.Administer(req, deadline, tok, sinkFunc(func(ev ports.Event) {
+		if refused && ev.Admin != nil && !slices.Contains(ev.Admin.Failed, h.hot) {
+			ev.Admin.Failed = append(ev.Admin.Failed, h.hot)
+		}
+		sink.Post(ev)
+	}))
+}
+
+// TestScatterBesideHotRegion: a region that PD does not scatter is reported, and keeps no other one in place.
+func TestScatterBesideHotRegion(t *testing.T) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	pd := &hotRegion{Client: w.Client("client"), asked: map[ports.RegionID]bool{}}
+	db, err := embed.TasksPlaced(w, pd.Client, pd, 1)
+	require.NoError(t, err)
+	var keys [][]byte
+	for i := range 200 {
+		keys = append(keys, fmt.Appendf(nil, "k%03d", i))
+	}
+	done := false
+	w.Go("admin", func(*sim.Task) {
+		_, err = db.Admin().SplitRegions(context.Background(), keys, app.Scatter())
+		done = true
+	})
+	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
+	require.ErrorIs(t, err, app.ErrRejected)
+	require.Len(t, pd.asked, len(keys))
 }
