@@ -32,7 +32,12 @@ func keyspacesCommand(t *target) *cobra.Command {
 		Use: "create NAME", Short: "Create a keyspace", Args: words(1),
 		Long: "Create a keyspace. PD can take 30 seconds to cut its regions. A keyspace cannot be removed.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+				if !cmd.Flags().Changed("timeout") {
+					var cancel context.CancelFunc
+					ctx, cancel = context.WithTimeout(ctx, t.timeout+ports.AdminCreateKeyspace.Wait())
+					defer cancel()
+				}
 				made, err := db.Admin().CreateKeyspace(ctx, args[0])
 				if err != nil {
 					return err
