@@ -646,6 +646,19 @@ func Reverse() ScanOption { return app.Reverse() }
 // KeysOnly leaves values nil, and on the stores.
 func KeysOnly() ScanOption { return app.KeysOnly() }
 
+// PageSize lets each request of a scan ask for at most n pairs; n must be positive, and
+// more than 1,024 count as 1,024. By default pages begin with 256 pairs and grow while the
+// pairs are short. A page is in memory as a whole, so that scans of large values need
+// smaller ones.
+func PageSize(n int) ScanOption { return app.PageSize(n) }
+
+// Sample returns the first pair and every n-th after it, for instance to choose keys for
+// [app.Admin.SplitRegions]; n must be positive. The stores read all pairs and send only
+// these. They count anew in each region, and from a key whose lock the scan had to
+// resolve, so that two pairs can be closer there. Scans of transactions and of raw keys
+// with this option are [ErrMisuse].
+func Sample(n int) ScanOption { return app.Sample(n) }
+
 // ColumnFamily selects the column family: "default", "lock" or "write". The default is the
 // first. With [WithKeyspace] there are none, and the option is [ErrMisuse].
 func ColumnFamily(name string) RawOption { return app.ColumnFamily(name) }

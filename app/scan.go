@@ -9,57 +9,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ScanOption shapes a scan; see [Snapshot.Scan], [Txn.Scan] and [Raw.Scan].
-type ScanOption interface{ applyScan(*scanSettings) }
-
-type scanSettings struct {
-	rng               ports.KeyRange
-	limit             int
-	limited           bool
-	reverse, keysOnly bool
-}
-
-// Range bounds a scan to the keys from start on and before end. An empty start is
-// the first key, an empty end means no upper bound; that is also the default. An end
-// before the start is [ErrMisuse].
-//
-// A scan has one range: of several [Range] and [Prefix] options the last one counts. To go on
-// within a prefix, give the rest of it: Range(next, PrefixRange(p).End).
-func Range(start, end []byte) ScanOption {
-	return rangeOption{bytes.Clone(start), bytes.Clone(end)}
-}
-
-// Prefix bounds a scan to the keys that begin with prefix. It takes the place of an earlier
-// [Range].
-func Prefix(prefix []byte) ScanOption {
-	return rangeOption{bytes.Clone(prefix), key.PrefixEnd(prefix)}
-}
-
-type rangeOption ports.KeyRange
-
-func (o rangeOption) applyScan(s *scanSettings) { s.rng = ports.KeyRange(o) }
-
-// Limit ends a scan after n pairs. The default is no limit; n must be positive.
-func Limit(n int) ScanOption { return limitOption(n) }
-
-type limitOption int
-
-func (o limitOption) applyScan(s *scanSettings) { s.limit, s.limited = int(o), true }
-
-// Reverse scans from the end of the range to its start.
-func Reverse() ScanOption { return reverseOption{} }
-
-type reverseOption struct{}
-
-func (reverseOption) applyScan(s *scanSettings) { s.reverse = true }
-
-// KeysOnly leaves values nil, and on the stores.
-func KeysOnly() ScanOption { return keysOnlyOption{} }
-
-type keysOnlyOption struct{}
-
-func (keysOnlyOption) applyScan(s *scanSettings) { s.keysOnly = true }
-
 // pager reads pages for a scan.
 type pager interface {
 	// page reads the next at most limit pairs of s.rest, and moves on with s.left.
@@ -101,14 +50,25 @@ func (s *scan) begin(c *Client, opts []ScanOption) error {
 		}
 	}
 	rng := s.settings.rng
+	_, ofSnapshot := s.pages.(*Snapshot)
 	switch {
 	case s.settings.limited && s.settings.limit <= 0:
 		return misuse(s.op, "limit", "not positive")
+	case s.settings.paged && s.settings.pageSize <= 0:
+		return misuse(s.op, "PageSize", "not positive")
+	case s.settings.sampled && s.settings.step <= 0:
+		return misuse(s.op, "Sample", "not positive")
+	case s.settings.sampled && !ofSnapshot:
+		return misuse(s.op, "Sample", "only scans of snapshots take samples")
 	case len(rng.End) > 0 && bytes.Compare(rng.Start, rng.End) > 0:
 		return misuse(s.op, "range", "end before start")
 	}
 	k := &c.settings.knobs
 	s.pageLimit, s.shortPage, s.longPage = k.ScanPage, k.ScanPage, k.LongPage()
+	if s.settings.paged {
+		n := min(s.settings.pageSize, s.longPage)
+		s.pageLimit, s.shortPage, s.longPage = n, n, n
+	}
 	s.rest, s.more = rng, !rng.Empty()
 	return nil
 }
@@ -267,6 +227,14 @@ func (s *scan) left(rest ports.KeyRange, more bool) {
 	} else {
 		s.rest.Start = bytes.Clone(rest.Start)
 	}
+}
+
+// holdBack leaves the last pair of a full page of a sample to the next page, which begins with it. A store counts from
+// the beginning of each request, and would otherwise return the neighbour of that pair.
+func (s *scan) holdBack(page []ports.KV) []ports.KV {
+	last := page[len(page)-1].Key
+	s.left(ports.KeyRange{Start: last, End: key.Next(last)}, true)
+	return page[:len(page)-1]
 }
 
 // pair makes a pair the caller's own: what comes from the buffer is copied.

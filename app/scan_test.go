@@ -76,6 +76,10 @@ func TestScan(t *testing.T) {
 			{"misuse (range)", []ScanOption{Range(b("d"), b("c"))}},
 			{"misuse (limit)", []ScanOption{Limit(0)}},
 			{"misuse (limit)", []ScanOption{Limit(-1)}},
+			{"d2=2 d4=4 d45=own", []ScanOption{Range(b("d2"), b("d5")), PageSize(1)}},
+			{"misuse (PageSize)", []ScanOption{PageSize(0)}},
+			{"misuse (Sample)", []ScanOption{Sample(0)}},
+			{"misuse (Sample)", []ScanOption{Sample(2)}},
 		} {
 			require.Equal(t, tt.want, collect(tx.Scan(t.Context(), tt.opts...)))
 		}

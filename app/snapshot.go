@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"iter"
+	"math"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
@@ -218,9 +219,16 @@ func (s *Snapshot) page(ctx context.Context, run *scan, limit int) ([]ports.KV, 
 	if err := s.client.reached(ctx, run.op, s.ts, deadline); err != nil {
 		return nil, err
 	}
+	sampled := run.settings.step > 1
+	if sampled {
+		limit = min(limit+1, s.client.settings.knobs.LongPage()) // the last pair is held back
+	}
 	o := poolsOf(s.client).pages.Op()
 	o.Machine.Init(run.rest, s.ts, limit, run.settings.reverse, run.settings.keysOnly, s.read(false), deadline)
 	o.Machine.Reuse(run.list)
+	if sampled {
+		o.Machine.Sample(uint32(min(run.settings.step, math.MaxInt32)))
+	}
 	ran := o.Run(ctx)
 	var pairs []ports.KV
 	var err error
@@ -231,6 +239,9 @@ func (s *Snapshot) page(ctx context.Context, run *scan, limit int) ([]ports.KV, 
 		run.list = pairs
 		s.recordPage(pairs, run.settings.keysOnly)
 		run.left(o.Machine.Next())
+		if sampled && len(pairs) == limit {
+			pairs = run.holdBack(pairs)
+		}
 	}
 	o.Release()
 	return pairs, err

@@ -60,7 +60,7 @@ func (s *Snapshot) ScanVersions(ctx context.Context, opts ...ScanOption) iter.Se
 				return false
 			}
 			page.keys = append(page.keys, kv.Key)
-			return len(page.keys) < s.client.settings.knobs.ScanPage || page.flush(op)
+			return len(page.keys) < run.shortPage || page.flush(op)
 		})
 		if !page.left && page.flush(op) && failure != nil {
 			yield(Version{}, failure)

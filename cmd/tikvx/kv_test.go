@@ -32,6 +32,9 @@ func TestKeys(t *testing.T) {
 			u.sees("b2\t3\nb1\t2\n", "scan", "--prefix", "b", "--reverse")
 			u.sees("b1\nb2\n", "scan", "--from", "b", "--keys-only")
 			u.sees("a\t1\n", "scan", "--to", "b", "--limit", "1")
+			if !raw {
+				u.sees("a\t1\nb2\t3\n", "scan", "--sample", "2")
+			}
 			u.sees("", "del", "a")
 			u.sees("", "scan", "--to", "b")
 

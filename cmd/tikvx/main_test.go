@@ -104,6 +104,8 @@ func TestProblems(t *testing.T) {
 		"get k --limit 1":                    `2 ^unknown flag: --limit \(see`,
 		"put k -5":                           `2 ^unknown shorthand flag.*words that begin with - follow --, as in `,
 		"scan --limit many":                  `2 ^invalid argument "many".*\(see`,
+		"scan --sample 0":                    `2 ^--sample must be positive`,
+		"scan --sample 2 --raw":              `2 ^--sample and --raw exclude each other`,
 		"scan --limit 0":                     `2 ^--limit must be positive; --all`,
 		"scan --limit 5 --all":               `2 ^--limit and --all exclude each other \(see`,
 		"scan --from b --to a":               `2 ^--from and --to: end before start \(see`,

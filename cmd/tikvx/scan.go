@@ -23,7 +23,7 @@ type scanner struct {
 	at                pastFlag
 	reverse, keysOnly bool
 	all               bool
-	limit             int
+	limit, sample     int
 	// The keys of the flags as they are written.
 	prefix, from, to, after string
 }
@@ -54,6 +54,7 @@ func scanCommand(t *target) *cobra.Command {
 	flags.StringVar(&s.after, "after", "", "go on after `KEY`, with --reverse before it")
 	flags.IntVar(&s.limit, "limit", 100, "print at most `N` keys")
 	flags.BoolVar(&s.all, "all", false, "print all keys; --timeout then limits each part of the answer, not the whole")
+	flags.IntVar(&s.sample, "sample", 1, "print one of `N` keys, and the first one of each region; not for raw keys")
 	s.addOrder(cmd)
 	return cmd
 }
@@ -86,6 +87,14 @@ func (s *scanner) scan(cmd *cobra.Command, t *target) error {
 		return usageError("--limit must be positive; --all prints everything")
 	}
 	opts := append(s.order(), bounds)
+	switch {
+	case s.sample <= 0:
+		return usageError("--sample must be positive")
+	case s.sample > 1 && s.keys.raw:
+		return usageError("--sample and --raw exclude each other")
+	case s.sample > 1:
+		opts = append(opts, tikvx.Sample(s.sample))
+	}
 	if s.all {
 		s.limit = math.MaxInt
 	} else {

@@ -35,7 +35,9 @@ type ScanPage struct {
 	moved             bool
 	limit             int
 	reverse, keysOnly bool
-	request           ports.ScanRequest `fp:"-"`
+	// step is that of a sample, 0 for all pairs.
+	step    uint32
+	request ports.ScanRequest `fp:"-"`
 	// single asks for a key that no range can name; see below.
 	single ports.BatchGetRequest `fp:"-"`
 	pairs  []ports.KV
@@ -59,6 +61,9 @@ func (m *ScanPage) Reuse(list []ports.KV) {
 	clear(list)
 	m.pairs = list[:0]
 }
+
+// Sample lets each request return its first pair, and one of step pairs after it. Called after Init.
+func (m *ScanPage) Sample(step uint32) { m.step = step }
 
 // Pairs returns the pairs in the order of the scan. The caller owns them. They share
 // pieces of memory: one that is kept keeps others.
@@ -122,6 +127,7 @@ func (m *ScanPage) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case !m.clip.Empty():
 		m.request = ports.ScanRequest{
 			Range: m.clip, Limit: uint32(m.limit - len(m.pairs)), TS: m.ts, KeyOnly: m.keysOnly, Reverse: m.reverse,
+			SampleStep: m.step,
 		}
 		if beyond(env, m.clip.End, region.End) {
 			if env.Codec.Keyspace != nil {
@@ -355,6 +361,7 @@ func (m *ScanPage) Fingerprint(h *sm.Hash) {
 	h.Int(m.limit)
 	h.Bool(m.reverse)
 	h.Bool(m.keysOnly)
+	h.Uint(uint64(m.step))
 	hashPairs(h, m.pairs)
 	h.Bool(m.more)
 }
