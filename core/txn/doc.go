@@ -67,7 +67,8 @@
 // transaction is aborted if a key was surely never locked, or if an answer shows that no earlier
 // attempt can have succeeded. TiKV looks for the transaction's own commit before it refuses a key
 // because of a newer version, so that this refusal is such a proof, unless garbage was collected
-// since: the state verifying asks for the safe point.
+// since: the state verifying asks for the safe point. After a refusal that proves nothing the request
+// is repeated for a second. Then the outcome is unknown, and the caller has time left to ask for it.
 //
 // Locks that were taken before the commit change little. The commit timestamp exceeds theirs. That such a lock was lost
 // proves nothing of an earlier request if another transaction holds one there: it may give the key up unchanged. A

@@ -14,7 +14,7 @@ import (
 // prewriteBatch is what is known of a batch while its keys are locked.
 type prewriteBatch struct {
 	// barred is the instant since which locks were in the way that were taken before a prewrite, 0 if none are; bar is
-	// the conflict that one of them becomes.
+	// the conflict that one of them becomes. Refusals that leave a doubt bar the batch, too, without a conflict.
 	barred ports.Instant
 	bar    *ports.KeyError `fp:"shared"`
 	// request is filled in for each attempt anew.
@@ -207,13 +207,13 @@ func (b *prewriteBatch) bars(now ports.Instant, t *terms, locks []ports.Lock, do
 
 // onRefusal fails with an error, unless the transaction may be committed in spite of it: what the error says is about
 // one request, and an earlier one with the same keys may have been applied. Then the request is repeated until an
-// answer gives the outcome.
+// answer gives the outcome, or the refusals have lasted for too long.
 func (p *prewrite) onRefusal(env *sm.Env, now ports.Instant, i int, e *ports.KeyError, f sm.Failure, out *sm.Effects) {
 	w := p.fan.Worker(i)
 	w.Batch.Doubt = w.Batch.Doubt || e.MayBeApplied()
 	p.held = p.held || e.MayBeApplied()
 	if p.fast && w.Doubtful() {
-		if p.disproof = disproofBy(e); p.disproof == noDisproof && !p.givesUp(now, &w.Data.own, e) {
+		if p.disproof = disproofBy(e); p.disproof == noDisproof && !p.givesUp(now, &w.Data.own) {
 			pause := backoff.StaleCommand
 			if takenOver(e) {
 				pause = backoff.TxnLock
@@ -226,12 +226,9 @@ func (p *prewrite) onRefusal(env *sm.Env, now ports.Instant, i int, e *ports.Key
 	p.failure = f
 }
 
-// givesUp reports whether another transaction has had a key for so long that this one had locked: it may wait for keys
-// that this one holds.
-func (p *prewrite) givesUp(now ports.Instant, b *prewriteBatch, e *ports.KeyError) bool {
-	if !takenOver(e) {
-		return false
-	}
+// givesUp reports whether a batch in doubt has been refused for so long that the outcome is left unknown. The reason
+// may never pass, and another transaction that has taken over a key may wait for keys that this one holds.
+func (p *prewrite) givesUp(now ports.Instant, b *prewriteBatch) bool {
 	if b.barred == 0 {
 		b.barred = now
 	}
