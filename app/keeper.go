@@ -28,6 +28,7 @@ func (k *keeper) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	k.KeepAlive.Step(env, ev, out)
 	if k.Relocking() {
 		k.locks.doubted.Store(true)
+		k.locks.late.Store(true) // the commit does not wait for the answer
 	}
 	if f := k.Lost(); f != nil {
 		failure := *f // the machine is used again

@@ -417,6 +417,9 @@ func (t *Txn) run(
 	run := o.Run(ctx)
 	failure, at, found := *o.Machine.Failure(), o.Machine.ForUpdateTS(), o.Machine.Found()
 	t.locks.met = o.Machine.Ended()
+	if run != nil || o.Machine.Unanswered() {
+		t.locks.late.Store(true)
+	}
 	if p.First {
 		t.locks.primaryTS = o.Machine.FirstTS()
 	}

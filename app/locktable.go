@@ -68,6 +68,8 @@ type lockTable struct {
 	lost atomic.Pointer[sm.Failure]
 	// doubted: the lock on the primary was lost since the other locks were last verified.
 	doubted atomic.Bool
+	// late: a request for a lock may still arrive at a store.
+	late atomic.Bool
 }
 
 func (l *lockTable) has(key []byte) bool {
@@ -182,7 +184,7 @@ func (l *lockTable) keys() [][]byte {
 func (l *lockTable) locks() txn.Locks {
 	return txn.Locks{
 		Keys: l.keys(), Primary: l.primary, ForUpdateTS: max(l.forUpdate, l.disputed), Expected: l.expected, Shared: l.shared,
-		Seen: l.seen.View(), Claims: l.claims.View(),
+		Seen: l.seen.View(), Claims: l.claims.View(), Late: l.late.Load(),
 	}
 }
 

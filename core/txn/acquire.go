@@ -84,6 +84,8 @@ type acquiring struct {
 	newer bool
 	// taken: a batch that is no worker's any more has locked its keys, or may have.
 	taken bool
+	// unanswered: a request may be executed later than it was given up.
+	unanswered bool
 	// firstLocked: the first key is locked at firstTS, since before firstLockedAt.
 	firstLocked   bool
 	firstLockedAt ports.Instant
@@ -153,6 +155,9 @@ func (a *Acquire) FirstTS() ports.Timestamp { return a.firstTS }
 
 // Ended returns a transaction that has ended and left locks; 0 if none was met.
 func (a *Acquire) Ended() ports.Timestamp { return a.ended }
+
+// Unanswered reports whether a request of the call may still lock keys, also if the call has succeeded.
+func (a *Acquire) Unanswered() bool { return a.unanswered }
 
 // Found returns what was asked for about the keys, one for one. The values are the caller's.
 func (a *Acquire) Found() []Held { return a.found }
@@ -300,6 +305,7 @@ func (a *Acquire) abandon() {
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		w := a.fan.Worker(i)
 		a.taken = a.taken || w.Call.MayBeApplied()
+		a.unanswered = a.unanswered || w.Call.MayBeApplied() || w.Call.Sending()
 		if w.Data.own.stray = w.Call.Sending(); w.Data.own.stray {
 			a.strays++
 		}
@@ -386,6 +392,7 @@ func (a *Acquire) Fingerprint(h *sm.Hash) {
 	h.TS(a.forUpdate)
 	h.Bool(a.newer)
 	h.Bool(a.taken)
+	h.Bool(a.unanswered)
 	h.Bool(a.firstLocked)
 	h.Instant(a.firstLockedAt)
 	h.TS(a.firstTS)

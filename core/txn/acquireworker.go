@@ -65,6 +65,7 @@ func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effect
 	case route.Ready:
 		a.send(env, now, i, out)
 	case route.Finished:
+		a.unanswered = a.unanswered || w.Call.MayBeApplied()
 		switch r := w.Call.Result(); r.Kind {
 		case route.Replied:
 			a.onReply(env, now, i, r.Reply, out)

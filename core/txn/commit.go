@@ -139,7 +139,7 @@ func (c *Commit) Init(p Params) {
 	c.terms = terms{
 		start: p.StartTS, began: p.Began, deadline: p.Deadline, leaves: p.Leaves, size: c.writes.size,
 		attributes: p.Attributes,
-		floor:      max(p.StartTS, p.Locks.ForUpdateTS), forUpdate: p.Locks.ForUpdateTS,
+		floor:      max(p.StartTS, p.Locks.ForUpdateTS), forUpdate: p.Locks.ForUpdateTS, lateLocks: p.Locks.Late,
 		failOnLock: p.FailOnLock, pace: p.Pace,
 	}
 	c.check = p.Check

@@ -72,7 +72,8 @@
 //
 // Locks that were taken before the commit change little. The commit timestamp exceeds theirs. That such a lock was lost
 // proves nothing of an earlier request if another transaction holds one there: it may give the key up unchanged. A
-// newer version is proof, as it is without locks.
+// newer version is proof, as it is without locks, unless a request for a lock may still arrive ([Locks].Late): stores
+// compare the version with the start of the transaction, and that request can lock it again for a late prewrite.
 //
 // # Locks before the commit
 //

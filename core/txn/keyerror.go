@@ -48,9 +48,9 @@ func failureOf(e *ports.KeyError) sm.Failure {
 	return f
 }
 
-// overwritten reports whether an error says that a lock taken before the prewrite was lost and its key has a newer
-// version, which is there for good. Other reasons for which such a lock is not found can pass: another transaction has
-// locked the key, and may give it up without a change (tikv: src/storage/txn/actions/prewrite.rs: check_lock,
+// overwritten reports whether an error says that a lock taken before the prewrite was lost and its key has a version
+// above the start of the transaction. Other reasons for which such a lock is not found can pass: another transaction
+// has locked the key, and may give it up without a change (tikv: src/storage/txn/actions/prewrite.rs: check_lock,
 // amend_pessimistic_lock).
 func overwritten(e *ports.KeyError) bool {
 	return e.Kind == ports.KeyAbort && strings.Contains(e.Text, "reason: LockMissingAmendFail")

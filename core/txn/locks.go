@@ -18,6 +18,8 @@ type Locks struct {
 	// later versions.
 	Primary     []byte
 	ForUpdateTS ports.Timestamp
+	// Late: a request for a lock may still arrive at a store.
+	Late bool
 	// Shared are those of the keys whose locks other transactions may have, too. Nothing was written under them.
 	Shared map[string]struct{}
 	// Expected are the timestamps at which keys were locked whose locks were forced once (see [AcquireParams.Force]).

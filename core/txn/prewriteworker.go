@@ -213,7 +213,7 @@ func (p *prewrite) onRefusal(env *sm.Env, now ports.Instant, i int, e *ports.Key
 	w.Batch.Doubt = w.Batch.Doubt || e.MayBeApplied()
 	p.held = p.held || e.MayBeApplied()
 	if p.fast && w.Doubtful() {
-		if p.disproof = disproofBy(e); p.disproof == noDisproof && !p.givesUp(now, &w.Data.own) {
+		if p.disproof = p.terms.disproofBy(e); p.disproof == noDisproof && !p.givesUp(now, &w.Data.own) {
 			pause := backoff.StaleCommand
 			if takenOver(e) {
 				pause = backoff.TxnLock
@@ -236,9 +236,12 @@ func (p *prewrite) givesUp(now ports.Instant, b *prewriteBatch) bool {
 }
 
 // disproofBy says what an error proves about earlier requests. TiKV looks for the transaction's own commit before it
-// refuses a key for a newer version, which is there for good.
-func disproofBy(e *ports.KeyError) disproof {
+// refuses a key for a newer version, which is there for good. But the version for which it does not replace a lost lock
+// can be one that the transaction had locked. A late request takes that lock again, and a late prewrite then succeeds.
+func (t *terms) disproofBy(e *ports.KeyError) disproof {
 	switch {
+	case overwritten(e) && t.lateLocks && t.forUpdate > t.start:
+		return noDisproof
 	case e.Kind == ports.KeyWriteConflict && e.Reason == ports.ConflictSelfRolledBack:
 		return disproved
 	case e.Kind == ports.KeyWriteConflict, e.Kind == ports.KeyAlreadyExists, overwritten(e):

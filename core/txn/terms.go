@@ -30,6 +30,8 @@ type terms struct {
 	// forUpdate is the greatest timestamp at which a key was locked before the commit, 0 if the transaction is
 	// optimistic.
 	forUpdate ports.Timestamp
+	// lateLocks: a request for such a lock may still arrive.
+	lateLocks bool
 	// failOnLock: the lock of a transaction that is alive is a conflict.
 	failOnLock bool
 	// fastUntil is until when requests are sent that can commit the transaction with its prewrites.
@@ -106,6 +108,7 @@ func (t *terms) fingerprint(h *sm.Hash) {
 	h.TS(t.floor)
 	h.TS(t.ceiling)
 	h.TS(t.forUpdate)
+	h.Bool(t.lateLocks)
 	h.Bool(t.failOnLock)
 	h.Instant(t.fastUntil)
 	h.Int(t.pace)
