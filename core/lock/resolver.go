@@ -67,6 +67,11 @@ func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []port
 		return
 	}
 	for _, j := range jobs {
+		if spec.Purpose == Write && j.pessimistic && j.startTS == spec.CallerTS {
+			// A call of the writer that has failed has left it. Its primary would say that it is alive.
+			r.onVerdict(env, j, verdict{kind: ownerless}, out)
+			continue
+		}
 		if status, known := env.Txns.Status(j.startTS); known {
 			r.onVerdict(env, j, final(status), out)
 			continue

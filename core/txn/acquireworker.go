@@ -185,7 +185,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 		b.met, b.since = locks[0].StartTS, now
 	}
 	a.fan.resolve(env, now, i, lock.Spec{
-		Purpose: lock.Write, Attributes: a.terms.attributes, Deadline: a.terms.deadline,
+		Purpose: lock.Write, CallerTS: a.terms.start, Attributes: a.terms.attributes, Deadline: a.terms.deadline,
 	}, locks, out)
 	a.onResolving(env, now, i, out)
 }
