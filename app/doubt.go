@@ -15,13 +15,11 @@ const doubtTime = 30 * time.Second
 // resolveLater removes the locks of a transaction in the background whose commit has ended with an unknown outcome, as
 // soon as it is decided. Else they would stay until another transaction, or the garbage collector, meets them. Tests of
 // users rest on what commits in two phases leave behind, so that only clients with [FastCommits] do it.
-func (c *Client) resolveLater(t *Txn, primary []byte) {
+func (c *Client) resolveLater(t *Txn, primary []byte, locked [][]byte) {
 	if !c.settings.fastCommits {
 		return
 	}
-	keys := slices.Concat(t.writtenKeys(), t.locks.locks().Keys)
-	slices.SortFunc(keys, bytes.Compare)
-	keys = slices.CompactFunc(keys, bytes.Equal)
+	keys := slices.Clone(locked)
 	for i := range keys {
 		keys[i] = bytes.Clone(keys[i])
 	}

@@ -514,10 +514,10 @@ func (t *Txn) decide(
 	if o.Kind == txn.Unknown {
 		primary = bytes.Clone(operation.Machine.Primary())
 	}
-	operation.Release()
 	if o.Kind == txn.Unknown && flushed == nil {
-		c.resolveLater(t, primary)
+		c.resolveLater(t, primary, operation.Machine.Locked())
 	}
+	operation.Release()
 	mode := commitModes[o.Mode]
 	if o.Kind == txn.Unknown && c.settings.fastCommits && t.inquire(ctx, primary, deadline, o) {
 		mode = ModeUnknown

@@ -31,7 +31,8 @@ type TxnResolver struct {
 type TxnResolverParams struct {
 	StartTS ports.Timestamp
 	Primary []byte `fp:"shared"`
-	// Keys are sorted and distinct. Those that are not locked do no harm.
+	// Keys are sorted and distinct. Each is locked if the transaction is committed: a store refuses a whole request
+	// that commits a key without a lock or a commit record.
 	Keys       [][]byte `fp:"shared"`
 	Attributes ports.Attributes
 	// Deadline is when the rest is left to those that meet the locks.

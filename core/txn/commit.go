@@ -179,6 +179,10 @@ func (c *Commit) Outcome() Outcome { return c.outcome }
 // Primary returns the key that decides about the transaction, which is borrowed from the write buffer.
 func (c *Commit) Primary() []byte { return c.terms.primary }
 
+// Locked returns the keys that the commit locks, in order, which are borrowed like the primary. Keys that are only
+// checked are not among them.
+func (c *Commit) Locked() [][]byte { return c.writes.locked }
+
 // Asks returns the timestamp at which the transaction is to be committed, and true when the machine has answered only
 // to ask whether that may be. The caller calls Allow and runs it on. A machine asks once for each timestamp.
 func (c *Commit) Asks() (ports.Timestamp, bool) { return c.fetch.TS(), c.state == commitAsking }

@@ -48,3 +48,23 @@ func leaveInDoubt(t *testing.T, script string, opts ...app.ClientOption) {
 		return nil
 	})
 }
+
+// TestLocksBesideCheckedKey: a key that was inserted and deleted is only checked. That it has no lock does not keep the
+// locks of the other keys from being removed after an unknown outcome.
+func TestLocksBesideCheckedKey(t *testing.T) {
+	holding(t, []app.ClientOption{app.FastCommits()}, func(_ context.Context, h *holdingTest) error {
+		if err := h.w.Script("lose-reply verb=Commit client=holder times=1000"); err != nil {
+			return err
+		}
+		limited, cancel := embed.Context(h.w, 300*time.Millisecond)
+		defer cancel()
+		err := h.holder.Update(limited, func(_ context.Context, tx *app.Txn) error {
+			return errors.Join(tx.Put([]byte("a"), []byte("1")), tx.Put([]byte("z"), []byte("1")),
+				tx.Insert([]byte("y"), []byte("1")), tx.Delete([]byte("y")))
+		})
+		if h.task.Sleep(3 * time.Second); app.OutcomeOf(err) != app.Unknown || len(h.w.Locks()) > 0 {
+			return fmt.Errorf("the update has returned %w, and %d locks are left", err, len(h.w.Locks()))
+		}
+		return nil
+	})
+}
