@@ -1,6 +1,7 @@
 package main
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -33,4 +34,24 @@ func TestDeleteRangeCommand(t *testing.T) {
 	raw.sees("", "put", "k", "v")
 	raw.sees(`{"done":true}`+"\n", "delete-range", "--all", "--yes", "--json")
 	raw.sees("", "scan")
+}
+
+// TestEmptyBoundInAnyNotation: "0x$KEY" with an unset variable, or a line without a key, is not the range of all keys.
+func TestEmptyBoundInAnyNotation(t *testing.T) {
+	u := user{t: t, pd: cluster(t, sim.Config{})}
+	u.sees("", "put", "k", "v")
+	for _, command := range [][]string{{"delete-range"}, {"destroy-range"}, {"flashback", "--cancel", "7"}} {
+		for _, bounds := range [][]string{
+			{"--key-format", "hex", "--prefix", "0x"},
+			{"--key-format", "hex", "--from", " ", "--to", "6c"},
+			{"--key-format", "hex", "--from", "61", "--to", "0x"},
+			{"--key-format", "escaped", "--prefix", "\r\n"},
+			{"--from", "a", "--to", ""},
+		} {
+			status, _, problems := call(t, slices.Concat(command, bounds, []string{"--yes", "--pd", u.pd})...)
+			require.Equal(t, statusUsage, status, "%q %q", command, bounds)
+			require.Contains(t, problems, "is empty; leave the flag out for no bound")
+		}
+	}
+	u.sees("k\tv\n", "scan")
 }

@@ -47,28 +47,34 @@ func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 		return none, usageError("--prefix and --from or --to exclude each other")
 	case r.explicit && !named && !r.all:
 		return none, usageError("no range is named: --prefix, --from and --to, or --all")
-	case r.explicit && (r.given("from") && r.from == "" || r.given("to") && r.to == "" ||
-		r.given("prefix") && r.prefix == ""):
-		// An unset variable of a shell must not widen what is destroyed.
-		return none, usageError("--prefix, --from or --to is empty; leave the flag out for no bound")
 	case r.all && named:
 		return none, usageError("--all and --prefix, --from or --to exclude each other")
 	}
-	prefix, err := r.keys.parse("--prefix", r.prefix)
+	prefix, err := r.bound("prefix", r.prefix)
 	if err != nil {
+		return none, err
+	}
+	if bounds.Start, err = r.bound("from", r.from); err != nil {
+		return none, err
+	}
+	if bounds.End, err = r.bound("to", r.to); err != nil {
 		return none, err
 	}
 	if len(prefix) > 0 {
 		return tikvx.PrefixRange(prefix), nil
 	}
-	if bounds.Start, err = r.keys.parse("--from", r.from); err != nil {
-		return none, err
-	}
-	if bounds.End, err = r.keys.parse("--to", r.to); err != nil {
-		return none, err
-	}
 	if len(bounds.End) > 0 && bytes.Compare(bounds.Start, bounds.End) > 0 {
 		return none, usageError("--from and --to: end before start")
 	}
 	return bounds, nil
+}
+
+// bound returns the key that a flag gives.
+func (r *rangeFlags) bound(flag, written string) ([]byte, error) {
+	key, err := r.keys.parse("--"+flag, written)
+	if err == nil && len(key) == 0 && r.explicit && r.given(flag) {
+		// An unset variable of a shell must not widen what is destroyed, also not in "0x$KEY".
+		return nil, usageError("--prefix, --from or --to is empty; leave the flag out for no bound")
+	}
+	return key, err
 }
