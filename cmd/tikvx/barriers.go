@@ -52,6 +52,9 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 		Example: "  tikvx barriers set backup --ttl 24h\n" +
 			"  tikvx barriers set backup --ttl 24h --at 2026-05-04T12:00:00Z",
 		RunE: func(cmd *cobra.Command, args []string) error {
+			if err := refuseEmpty(cmd, "at"); err != nil {
+				return err
+			}
 			b := tikvx.Barrier{Name: args[0], TTL: ttl}
 			switch {
 			case !cmd.Flags().Changed("ttl"):

@@ -25,6 +25,9 @@ func destroyRangeCommand(t *target) *cobra.Command {
 		Example: "  tikvx destroy-range --prefix log/2024/\n" +
 			"  tikvx destroy-range --prefix log/2024/ --unused-since 456789012345678901",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := refuseEmpty(cmd, "unused-since"); err != nil {
+				return err
+			}
 			r, err := bounds.parse()
 			if err != nil {
 				return err

@@ -46,6 +46,9 @@ func flashbackCommand(t *target) *cobra.Command {
 			"  tikvx flashback --job flashback.json --end   # open regions that are still closed after the end\n" +
 			"  tikvx flashback --cancel 456789012345678901 --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if err := refuseEmpty(cmd, "at"); err != nil {
+				return err
+			}
 			do, err := f.plan(t)
 			if err != nil {
 				return err

@@ -43,3 +43,25 @@ func TestForgottenKeyspace(t *testing.T) {
 	require.Contains(t, problems, "from the first one to the last one in all keyspaces of the cluster at "+u.pd)
 	u.sees("a\tkept\n", "scan", "--keyspace", "shop")
 }
+
+// TestEmptyFlags: an unset variable of a shell does not stand for another keyspace, time or quota, or for no record.
+func TestEmptyFlags(t *testing.T) {
+	u := user{t: t, pd: cluster(t, sim.Config{})}
+	u.sees("", "put", "k", "v")
+	for flag, args := range map[string][]string{
+		"--keyspace":       {"delete-range", "--all", "--yes"},
+		"--resource-group": {"del", "k"},
+		"--record":         {"del", "k"},
+		"--at":             {"barriers", "set", "backup", "--ttl", "1h"},
+		"--unused-since":   {"destroy-range", "--all", "--yes"},
+	} {
+		status, _, problems := call(t, append(args, flag, "", "--pd", u.pd)...)
+		require.Equal(t, statusUsage, status, flag)
+		require.Contains(t, problems, flag+" is empty")
+	}
+	status, _, problems := call(t, "flashback", "--job", "job.json", "--at", "", "--pd", u.pd)
+	require.Equal(t, statusUsage, status)
+	require.Contains(t, problems, "--at is empty")
+	u.sees("k\tv\n", "scan")
+	u.sees("", "barriers")
+}

@@ -71,6 +71,17 @@ func (t *target) ignores(cmd *cobra.Command, why string, flags ...string) {
 	}
 }
 
+// refuseEmpty fails for a flag that is given without a value, as by an unset variable of a shell: without the flag the
+// command would do something else.
+func refuseEmpty(cmd *cobra.Command, flags ...string) error {
+	for _, name := range flags {
+		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
+			return usageError("--" + name + " is empty")
+		}
+	}
+	return nil
+}
+
 // resolve finds out which cluster is meant and checks the flags that say so.
 func (t *target) resolve(cmd *cobra.Command) error {
 	if t.timeout < 0 {
@@ -115,6 +126,9 @@ type job struct {
 
 // run opens a client for a job and closes it in the end.
 func (t *target) run(cmd *cobra.Command, j job) error {
+	if err := refuseEmpty(cmd, "keyspace", "resource-group", "record"); err != nil {
+		return err
+	}
 	if err := t.resolve(cmd); err != nil {
 		return err
 	}
