@@ -1,6 +1,7 @@
 package main
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"encoding/json"
@@ -140,6 +141,9 @@ func (f *flashback) resume(t *target, stored []byte) (flashbackRun, error) {
 	if err := json.Unmarshal(stored, &j); err != nil {
 		return nil, usageError(fmt.Sprintf("--job: %q is no job: %v", f.path, err))
 	}
+	if err := f.sameRange(j.Range); err != nil {
+		return nil, err
+	}
 	switch {
 	case f.end && !j.Ended:
 		return nil, usageError("--end: the flashback has not ended; without --end the command goes on with it")
@@ -157,6 +161,19 @@ func (f *flashback) resume(t *target, stored []byte) (flashbackRun, error) {
 		report, err := db.Admin().ResumeFlashback(ctx, last, tikvx.SaveFlashback(storeJob(f.path, &last)), watch)
 		return report, f.ended(last, err)
 	}, nil
+}
+
+// sameRange fails if the command line names another range than that of the stored job.
+func (f *flashback) sameRange(stored tikvx.KeyRange) error {
+	if !f.bounds.all && !f.bounds.named() {
+		return nil
+	}
+	r, err := f.bounds.parse()
+	if err != nil || bytes.Equal(r.Start, stored.Start) && bytes.Equal(r.End, stored.End) {
+		return err
+	}
+	return usageError("--job: the file has the flashback of the keys " + described(stored) +
+		"; another range needs another file")
 }
 
 // giveUp cancels a flashback whose file is lost.

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"fmt"
 	"path/filepath"
 	"testing"
@@ -43,4 +44,44 @@ func TestFlashbackCommand(t *testing.T) {
 		require.Equal(t, 2, status)
 		require.Contains(t, problems, want)
 	}
+}
+
+// unfinished leaves a flashback of the keys with the prefix "a" that has closed its range. The key a was "old" then.
+func unfinished(u user) (file string, job tikvx.FlashbackJob) {
+	t := u.t
+	t.Helper()
+	u.sees("", "put", "a", "old")
+	db, err := tikvx.Open(t.Context(), []string{u.pd})
+	require.NoError(t, err)
+	to, err := db.Timestamp(t.Context())
+	require.NoError(t, err)
+	u.sees("", "put", "a", "new")
+	file = filepath.Join(t.TempDir(), "job.json")
+	died := errors.New("the process has died")
+	_, err = db.Admin().Flashback(t.Context(), tikvx.PrefixRange([]byte("a")), to, func(j tikvx.FlashbackJob) error {
+		if j.CommitTS != 0 {
+			return died
+		}
+		return storeJob(file, &job)(j)
+	})
+	require.ErrorIs(t, err, died)
+	require.NoError(t, db.Close(t.Context()))
+	return file, job
+}
+
+// TestFlashbackOfAnotherRange: the job in a file is not run for a command line that names other keys.
+func TestFlashbackOfAnotherRange(t *testing.T) {
+	u := user{t: t, pd: cluster(t, sim.Config{})}
+	file, _ := unfinished(u)
+	refused := func(args ...string) {
+		status, _, problems := call(t, append(args, "--job", file, "--pd", u.pd)...)
+		require.Equal(t, statusUsage, status, "%q", args)
+		require.Contains(t, problems, "--job: the file has the flashback of the keys from a to before b")
+	}
+	refused("flashback", "--prefix", "b")
+	refused("flashback", "--prefix", "a1")
+	refused("flashback", "--all")
+	u.sees("", "flashback", "--job", file, "--prefix", "a")
+	u.sees("a\told\n", "scan")
+	refused("flashback", "--end", "--prefix", "b")
 }
