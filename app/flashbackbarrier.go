@@ -95,7 +95,8 @@ func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
 	case len(names) == 0 && f.job.Phase == FlashbackFinishing && len(f.job.Rest)+len(f.job.Unsure) == 0:
 		return true, nil
 	case len(names) == 0:
-		return false, f.lost()
+		return false, refused(f.op, ErrRejected, "", "another process has finished the flashback; "+
+			"if its barrier was deleted or has expired, see CancelFlashback")
 	case cancelled(names):
 		return false, refused(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
 	case f.job.Phase == FlashbackBegun:

@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"text/tabwriter"
 	"time"
 
@@ -111,6 +112,10 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 				for _, b := range state.Barriers {
 					if b.Name != args[0] {
 						continue
+					}
+					if strings.HasPrefix(b.Name, "flashback-") {
+						t.note("warning: a flashback has set this barrier and cannot be finished without it, so that its " +
+							"range may stay closed; flashback --job or --cancel ends it and deletes the barrier")
 					}
 					if !yes {
 						what := "let the versions be collected that " + b.Name + " protects since " + moment(b.TS)

@@ -41,7 +41,7 @@ func flashbackCommand(t *target) *cobra.Command {
 			"flashback begins can lose writes, also outside the range.\n\n" +
 			"Keep the file for an hour after the end. Should regions still refuse requests because of a flashback then,\n" +
 			"--end opens them. If the file is lost before the end, --cancel opens the range with its present data; the\n" +
-			"number is in the name of the barrier that 'tikvx barriers' shows as flashback-NUMBER.",
+			"number is the first one in the name of the barrier that 'tikvx barriers' shows as flashback-NUMBER-...",
 		Example: "  tikvx flashback --prefix user/ --at 2026-05-04T12:00:00Z --job flashback.json\n" +
 			"  tikvx flashback --job flashback.json   # go on\n" +
 			"  tikvx flashback --job flashback.json --end   # open regions that are still closed after the end\n" +

@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -84,4 +85,22 @@ func TestFlashbackOfAnotherRange(t *testing.T) {
 	u.sees("", "flashback", "--job", file, "--prefix", "a")
 	u.sees("a\told\n", "scan")
 	refused("flashback", "--end", "--prefix", "b")
+}
+
+// TestBarrierOfFlashback: the question says what is lost with the barrier, and afterwards the error says what is left.
+func TestBarrierOfFlashback(t *testing.T) {
+	u := user{t: t, pd: cluster(t, sim.Config{})}
+	file, job := unfinished(u)
+	_, out, _ := call(t, "barriers", "--pd", u.pd)
+	name := regexp.MustCompile(`flashback-(\d+)\S*`).FindStringSubmatch(out)
+	require.Equal(t, fmt.Sprint(uint64(job.StartTS)), name[1], "the first number is that of the flashback")
+
+	status, _, problems := callWith(t, "yes\n", "barriers", "delete", name[0], "--pd", u.pd)
+	require.Zero(t, status, problems)
+	require.Regexp(t, `cannot be finished without it.*flashback --job.*\n.*type yes`, problems)
+	status, _, problems = call(t, "flashback", "--job", file, "--pd", u.pd)
+	require.Equal(t, statusFailed, status)
+	require.Contains(t, problems, "if its barrier was deleted or has expired, see flashback --cancel")
+	u.sees("", "flashback", "--cancel", name[1], "--all", "--yes")
+	u.sees("a\tnew\n", "scan")
 }
