@@ -269,6 +269,7 @@ func (k *key) explain(i int, s sight) Anomaly {
 
 // finish judges what needed all reads.
 func (a *audit) finish() {
+	a.report.Keys = len(a.keys)
 	hashes := make([]uint64, 0, len(a.keys))
 	for hash, k := range a.keys {
 		a.settle(hash, k)

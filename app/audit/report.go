@@ -32,6 +32,8 @@ type Anomaly struct {
 type Report struct {
 	// Calls is the number of reads, locks and commits in the records.
 	Calls int
+	// Keys is the number of keys of the share that were read or written.
+	Keys int
 	// Anomalies is how many there are, Found the first of each key.
 	Anomalies int
 	Found     []Anomaly

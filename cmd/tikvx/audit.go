@@ -104,6 +104,10 @@ func printAudit(t *target, r *audit.Report, asJSON bool) error {
 	if r.Calls == 0 {
 		return usageError("the records have no calls to check")
 	}
+	if r.Keys == 0 && r.Anomalies == 0 {
+		return usageError("no key of the records is in the share that is checked, the least of --share and those of " +
+			"the records")
+	}
 	write := printAuditText
 	if asJSON {
 		write = printAuditJSON

@@ -88,6 +88,7 @@ func TestAuditProblems(t *testing.T) {
 		{"is no file; records are read twice", []string{t.TempDir()}},
 		{"no record of a client", []string{other}},
 		{"the records have no calls to check", []string{empty}},
+		{"no key of the records is in the share", []string{file, "--share", "0.001"}},
 		{"--share must be above 0", []string{file, "--share", "0"}},
 		{"--share must be above 0", []string{file, "--share", "NaN"}},
 	} {
