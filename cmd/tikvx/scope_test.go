@@ -65,3 +65,13 @@ func TestEmptyFlags(t *testing.T) {
 	u.sees("k\tv\n", "scan")
 	u.sees("", "barriers")
 }
+
+// TestRawKeysWithoutKeyspace: the simulated stores name both versions of the API, as TiKV does, so that the error says
+// what to do.
+func TestRawKeysWithoutKeyspace(t *testing.T) {
+	pd := cluster(t, sim.Config{API: sim.APIV2})
+	status, _, problems := call(t, "get", "k", "--raw", "--pd", pd)
+	require.Equal(t, statusFailed, status)
+	require.Contains(t, problems,
+		"the cluster has API version V2, the request is of version V1; name a keyspace with --keyspace")
+}

@@ -35,10 +35,12 @@ func (a API) refuses(version ports.APIVersion, req ports.Request, b *message.Rep
 	switch {
 	case a == APIAny:
 	case !a.speaks(version, verb.Raw()):
+		name, asked := verb.Command().Name, versionNames[min(version, ports.API2)]
 		return b.Refuse(
 			fmt.Sprintf("Error(ApiVersionNotMatched { cmd: %s, storage_api_version: %s, req_api_version: %s })",
-				verb.Command().Name, apiNames[a], versionNames[min(version, ports.API2)]),
-			"Api version in request does not match with TiKV storage")
+				name, apiNames[a], asked),
+			fmt.Sprintf("Api version in request does not match with TiKV storage, cmd: %s, storage: %s, request: %s",
+				name, apiNames[a], asked))
 	case a == APIV2 && !ofMode(version, req):
 		return b.Refuse(fmt.Sprintf("Error(InvalidKeyMode { cmd: %s, storage_api_version: V2 })", verb.Command().Name),
 			fmt.Sprintf("Key mode mismatched with the request mode, cmd: %s, storage: V2", verb.Command().Name))
