@@ -1,11 +1,16 @@
 package main
 
 import (
+	"context"
+	"io"
 	"slices"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
@@ -54,4 +59,31 @@ func TestEmptyBoundInAnyNotation(t *testing.T) {
 		}
 	}
 	u.sees("k\tv\n", "scan")
+}
+
+// TestUnansweredQuestion: a question that --timeout or a signal ends says that nothing was done.
+func TestUnansweredQuestion(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		in, keyboard := io.Pipe()
+		defer keyboard.Close()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		asking := target{streams: streams{in: in, problems: io.Discard}}
+		err := asking.confirm(ctx, "delete")
+		require.Equal(t, "nothing was changed: no answer within --timeout (see tikvx delete-range --help)",
+			explain(err, "tikvx delete-range", false))
+
+		ctx, interrupt := context.WithCancel(t.Context())
+		interrupt()
+		err = asking.confirm(ctx, "delete")
+		require.Equal(t, "nothing was changed: context canceled (interrupted)", explain(err, "tikvx delete-range", false))
+	})
+}
+
+// TestUnfinishedJobs: there is nothing to read before a job over a range is repeated.
+func TestUnfinishedJobs(t *testing.T) {
+	err := &tikvx.Error{Op: "job", Code: tikvx.ErrUnavailable, Outcome: tikvx.Unknown}
+	for _, command := range []string{"delete-range", "destroy-range", "locks", "split"} {
+		require.Contains(t, explain(err, "tikvx "+command, false), "(a part may be done: the same command does the rest)")
+	}
 }

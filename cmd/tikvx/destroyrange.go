@@ -93,7 +93,10 @@ func (t *target) confirm(ctx context.Context, what string) error {
 	}()
 	select {
 	case <-ctx.Done():
-		return ctx.Err()
+		if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+			return usageError("nothing was changed: no answer within --timeout")
+		}
+		return fmt.Errorf("nothing was changed: %w", ctx.Err())
 	case word := <-answer:
 		if word == "yes" {
 			return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,6 +60,9 @@ func explain(err error, command string, simulated bool) string {
 	return text
 }
 
+// repeatable are the commands that can be run again when they have ended early.
+var repeatable = []string{"tikvx delete-range", "tikvx destroy-range", "tikvx locks", "tikvx split"}
+
 func hintFor(err error, command string, simulated bool) string {
 	var endpoint *pd.EndpointError
 	var refused *tikvx.Error
@@ -71,6 +75,8 @@ func hintFor(err error, command string, simulated bool) string {
 		return "a collection can be repeated at any time"
 	case isUnknown(err) && strings.HasSuffix(command, " flashback"):
 		return "the range may be closed: go on with --job alone, or repeat --cancel or --end"
+	case isUnknown(err) && slices.Contains(repeatable, command):
+		return "a part may be done: the same command does the rest"
 	case isUnknown(err):
 		return "the write may have happened: read before you try again"
 	case errors.Is(err, context.Canceled):
