@@ -17,7 +17,8 @@ func abortCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "abort TRANSACTION KEY", Short: "Roll back a transaction whose client hangs", Args: words(2),
 		Long: "Roll back the transaction that has locked a key, also if its client is alive. \"tikvx locks\" shows both.\n" +
-			"The command asks first, and prints the outcome: a transaction that is committed already stays so.",
+			"The command asks first, and prints the outcome: a transaction that is committed already stays so. It removes\n" +
+			"the lock on KEY; the transaction's other locks go when they are met, or with \"tikvx locks --resolve\".",
 		Example: "  tikvx locks abort 456789012345678901 user/7",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			start, err := strconv.ParseUint(args[0], 10, 64)
@@ -44,6 +45,9 @@ func abortCommand(t *target) *cobra.Command {
 				} else if err != nil {
 					return err
 				}
+				if _, err := db.Admin().ResolveLocks(ctx, only(key), id.StartTS); err != nil {
+					t.note("the lock may still be there: %s", explain(err, "tikvx locks", false))
+				}
 				if asJSON {
 					return printJSON(t.out, map[string]string{"outcome": outcome})
 				}
@@ -58,9 +62,14 @@ func abortCommand(t *target) *cobra.Command {
 	return cmd
 }
 
+// only returns the range that has one key.
+func only(key []byte) tikvx.KeyRange {
+	return tikvx.KeyRange{Start: key, End: append(key[:len(key):len(key)], 0)}
+}
+
 // primaryOf returns the primary key that the lock of a transaction names.
 func primaryOf(ctx context.Context, db *tikvx.Client, start tikvx.Timestamp, key []byte) ([]byte, error) {
-	for found, err := range db.Admin().Locks(ctx, tikvx.KeyRange{Start: key, End: append(key, 0)}, start) {
+	for found, err := range db.Admin().Locks(ctx, only(key), start) {
 		if err != nil {
 			return nil, err
 		}

@@ -27,6 +27,7 @@ func TestAbortCommand(t *testing.T) {
 		require.Equal(t, statusUsage, status, problems)
 	}
 	u.sees("aborted\n", "locks", "abort", start, "b", "--yes")
+	u.sees("", "locks") // the primary key is a; the lock that was named is gone, too
 	_, err = tx.Commit(t.Context())
 	require.Equal(t, tikvx.Aborted, tikvx.OutcomeOf(err))
 }

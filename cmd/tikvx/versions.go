@@ -38,8 +38,7 @@ func printVersions(ctx context.Context, db *tikvx.Client, t *target, key []byte,
 	if err != nil {
 		return err
 	}
-	one := tikvx.KeyRange{Start: key, End: append(key[:len(key):len(key)], 0)}
-	for l, err := range db.Admin().Locks(ctx, one, tikvx.MaxTimestamp) {
+	for l, err := range db.Admin().Locks(ctx, only(key), tikvx.MaxTimestamp) {
 		if err != nil {
 			return err
 		}
