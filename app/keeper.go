@@ -25,6 +25,13 @@ type keeper struct {
 
 // Step implements [sm.Machine].
 func (k *keeper) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	// The cancel arrives some time after the transaction has ended. A commit that has begun by then must either know
+	// that the primary may be locked again, or be sure that it will not.
+	k.locks.stepping.Store(true)
+	defer k.locks.stepping.Store(false)
+	if k.locks.unkept.Load() && !k.Relocking() && ev.Kind != ports.EventStart && ev.Kind != ports.EventCancel {
+		return
+	}
 	k.KeepAlive.Step(env, ev, out)
 	if k.Relocking() {
 		k.locks.doubted.Store(true)

@@ -70,6 +70,8 @@ type lockTable struct {
 	doubted atomic.Bool
 	// late: a request for a lock may still arrive at a store.
 	late atomic.Bool
+	// unkept: the keeper is told to end. stepping: it is in a step, in which it may send such a request.
+	unkept, stepping atomic.Bool
 }
 
 func (l *lockTable) has(key []byte) bool {
@@ -122,6 +124,7 @@ func (l *lockTable) end() ([][]byte, ports.Timestamp) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.ended = true
+	l.unkept.Store(true)
 	l.keeper.End()
 	return l.keys(), l.forUpdate
 }
@@ -184,7 +187,7 @@ func (l *lockTable) keys() [][]byte {
 func (l *lockTable) locks() txn.Locks {
 	return txn.Locks{
 		Keys: l.keys(), Primary: l.primary, ForUpdateTS: max(l.forUpdate, l.disputed), Expected: l.expected, Shared: l.shared,
-		Seen: l.seen.View(), Claims: l.claims.View(), Late: l.late.Load(),
+		Seen: l.seen.View(), Claims: l.claims.View(), Late: l.stepping.Load() || l.late.Load(),
 	}
 }
 
