@@ -1,6 +1,7 @@
 package mvcc
 
 import (
+	"maps"
 	"slices"
 	"time"
 
@@ -14,7 +15,8 @@ const WaitLimit = time.Second
 // Detector records which transactions wait for which, and finds cycles (src/server/lock_manager/deadlock.rs:
 // DetectTable). A cluster has one that counts. The zero Detector is empty.
 type Detector struct {
-	edges []edge
+	// edges are the waits of each transaction, the oldest first.
+	edges map[ports.Timestamp][]edge
 }
 
 // edge is a transaction that waits for locks of another (deadlock.rs: Locks). keys has at least one.
@@ -54,7 +56,10 @@ func (d *Detector) Detect(now ports.Instant, wait ports.WaitFor) []ports.WaitFor
 	}
 	e := edge{waiter: wait.Txn, holder: wait.WaitForTxn, reported: now}
 	e.add(wait)
-	d.edges = append(d.edges, e)
+	if d.edges == nil {
+		d.edges = map[ports.Timestamp][]edge{}
+	}
+	d.edges[e.waiter] = append(d.edges[e.waiter], e)
 	return nil
 }
 
@@ -79,12 +84,8 @@ func (d *Detector) path(now ports.Instant, from, to ports.Timestamp) []ports.Wai
 		at := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
 		txn := reached[at].txn
-		d.edges = slices.DeleteFunc(d.edges, func(e edge) bool { return e.waiter == txn && e.expired(now) })
-		for i := range d.edges {
-			e := &d.edges[i]
-			if e.waiter != txn {
-				continue
-			}
+		d.drop(txn, func(e edge) bool { return e.expired(now) })
+		for _, e := range d.edges[txn] {
 			if e.holder == to {
 				chain := []ports.WaitFor{e.report()}
 				for ; reached[at].after >= 0; at = reached[at].after {
@@ -110,9 +111,16 @@ func (d *Detector) Forget(wait ports.WaitFor) {
 	}
 	e.keys = slices.DeleteFunc(e.keys, func(k lockedKey) bool { return k.hash == wait.KeyHash })
 	if len(e.keys) == 0 {
-		d.edges = slices.DeleteFunc(d.edges, func(o edge) bool {
-			return o.waiter == wait.Txn && o.holder == wait.WaitForTxn
-		})
+		d.drop(wait.Txn, func(o edge) bool { return o.holder == wait.WaitForTxn })
+	}
+}
+
+// drop removes some waits of a transaction.
+func (d *Detector) drop(waiter ports.Timestamp, which func(edge) bool) {
+	if left := slices.DeleteFunc(d.edges[waiter], which); len(left) > 0 {
+		d.edges[waiter] = left
+	} else {
+		delete(d.edges, waiter)
 	}
 }
 
@@ -120,21 +128,24 @@ func (d *Detector) Forget(wait ports.WaitFor) {
 // (Detector::reset).
 func (d *Detector) Clear() { d.edges = nil }
 
-// Waits returns every recorded wait, with one of its keys.
+// Waits returns every recorded wait, with one of its keys, in the order of the waiting transactions.
 func (d *Detector) Waits() []ports.WaitFor {
 	var list []ports.WaitFor
-	for i := range d.edges {
-		list = append(list, d.edges[i].report())
+	for _, waiter := range slices.Sorted(maps.Keys(d.edges)) {
+		for _, e := range d.edges[waiter] {
+			list = append(list, e.report())
+		}
 	}
 	return list
 }
 
 func (d *Detector) find(waiter, holder ports.Timestamp) *edge {
-	i := slices.IndexFunc(d.edges, func(e edge) bool { return e.waiter == waiter && e.holder == holder })
+	edges := d.edges[waiter]
+	i := slices.IndexFunc(edges, func(e edge) bool { return e.holder == holder })
 	if i < 0 {
 		return nil
 	}
-	return &d.edges[i]
+	return &edges[i]
 }
 
 // Deadlock is the error of a request whose wait would close a cycle. Its hash is that of the key for which the wait
