@@ -314,11 +314,12 @@ func (t *Txn) obtain(ctx context.Context, op string, p *txn.AcquireParams) (port
 	if err := t.settle(ctx, op, p); err != nil {
 		return 0, err
 	}
-	if l.turn = c.enterTurn(ctx, p); l.turn != nil {
+	statement := t.statement.Load() != nil
+	if l.turn = c.enterTurn(ctx, p, statement); l.turn != nil {
 		defer c.leaveTurn(l.turn)
 	}
 	request := t.request
-	if t.statement.Load() != nil {
+	if statement {
 		request = t.requestFair
 	}
 	found, at, err := request(ctx, op, p)

@@ -11,23 +11,34 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// turns let the transactions of a client that hold no lock ask for the same key one after the other. A store wakes all
-// requests that wait for a lock when it is released; all but one would begin to wait again, so that the requests grow
-// with the square of the waiters. It also serves them in the order in which their transactions began, not in that in
-// which they asked. The queues close no circle, since no other transaction waits for one without locks.
+// turns let the transactions of a client ask for the same key one after the other. A store wakes all requests that wait
+// for a lock when it is released; all but one would begin to wait again, so that the requests grow with the square of
+// the waiters. It also serves them in the order in which their transactions began, not in that in which they asked.
+//
+// Transactions without locks close no circle, since no other one waits for them. Those that hold locks have a queue of
+// their own for each key, so that they do not keep these locks behind all the others. A wait in that queue may be part
+// of a deadlock, which only the stores can find: if it stands still for stillTime, its calls leave it and ask the store.
+// Statements that hold locks, and calls for shared locks, wait at the store, which grants the lock without waking all.
+//
 // Calls that lock several keys have no turn: they may wait for one key while another one is free. Nor have those that
 // must find what the transaction has read before: the longer they wait, the likelier they fail. Calls that wait for
 // less than a second ask the store at once, since their time would pass in the queue.
 type turns struct {
 	mu     sync.Mutex
-	queues map[string]*queue
+	queues map[queueID]*queue
+}
+
+// queueID names a queue: its key, and whether its transactions hold other locks.
+type queueID struct {
+	key     string
+	holders bool
 }
 
 // queue has the transactions that are to lock a key.
 type queue struct {
-	// asking has its turn. heard is when it began, or when a request of it was last answered.
-	asking *turn
-	heard  ports.Instant
+	// asking has its turn since began. heard is that instant, or when a request of it was last answered.
+	asking       *turn
+	began, heard ports.Instant
 	// waiting are the others, in the order in which they came.
 	waiting []*turn
 }
@@ -35,7 +46,7 @@ type queue struct {
 // turn is that of one transaction, which naps until it has come.
 type turn struct {
 	all  *turns
-	key  string
+	id   queueID
 	nap  *drive.Nap
 	come bool
 }
@@ -44,21 +55,23 @@ const (
 	// turnTime is how long one transaction keeps the others waiting without an answer, since its request may be lost.
 	// Stores answer sooner while the key is held ([txn.LockWait]).
 	turnTime = time.Second
+	// stillTime is how much later a deadlock is found in which a transaction waits for its turn.
+	stillTime = 100 * time.Millisecond
 	// early is the part of the time to wait that is left for a request of the transaction itself, which finds out whose
 	// lock is in the way.
 	early = 10
 )
 
-// enterTurn waits for the turn of a transaction that is about to lock its first key. It returns nil if the transaction
-// has no turn, or has waited for too long and asks the store nevertheless.
-func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams) *turn {
+// enterTurn waits for the turn of a transaction that is about to lock a key, as a statement or not. It returns nil if
+// the transaction has no turn, or has waited for too long and asks the store nevertheless.
+func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams, statement bool) *turn {
 	now := c.driver.Now()
-	if !p.First || !p.Move || len(p.Keys) > 1 || p.Patience < now.Add(turnTime) {
+	if !p.First && (statement || p.Shared) || !p.Move || len(p.Keys) > 1 || p.Patience < now.Add(turnTime) {
 		return nil
 	}
 	end := p.Patience.Add(-max(p.Patience.Sub(now)/early, time.Millisecond))
 	all := &c.turns
-	t := &turn{all: all, key: string(p.Primary), nap: &drive.Nap{}}
+	t := &turn{all: all, id: queueID{string(p.Keys[0]), !p.First}, nap: &drive.Nap{}}
 	all.join(t, now)
 	stays := false
 	defer c.rested(ctx, "txnTurn", now)
@@ -73,6 +86,9 @@ func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams) *turn {
 			stays = true
 			return t
 		}
+		if until <= now {
+			return nil
+		}
 		woken := c.driver.Nap(ctx, nap, until)
 		now = c.driver.Now()
 		if now >= end || !woken && now < until { // the context or the client has ended
@@ -85,15 +101,15 @@ func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams) *turn {
 func (all *turns) join(t *turn, now ports.Instant) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if q := all.queues[t.key]; q != nil {
+	if q := all.queues[t.id]; q != nil {
 		q.waiting = append(q.waiting, t)
 		return
 	}
 	if all.queues == nil {
-		all.queues = map[string]*queue{}
+		all.queues = map[queueID]*queue{}
 	}
 	t.come = true
-	all.queues[t.key] = &queue{asking: t, heard: now}
+	all.queues[t.id] = &queue{asking: t, began: now, heard: now}
 }
 
 // next returns how, and until when, a transaction waits; no nap if its turn has come.
@@ -103,12 +119,15 @@ func (all *turns) next(t *turn, now, end ports.Instant) (*drive.Nap, ports.Insta
 	if t.come {
 		return nil, 0
 	}
-	q := all.queues[t.key]
+	q := all.queues[t.id]
 	until := now.Add(turnTime)
 	if q.waiting[0] == t {
 		if until = q.heard.Add(turnTime); until <= now {
 			q.begin(now)
 			return nil, 0
+		}
+		if t.id.holders {
+			until = min(until, q.began.Add(stillTime))
 		}
 	}
 	t.nap = &drive.Nap{}
@@ -117,9 +136,18 @@ func (all *turns) next(t *turn, now, end ports.Instant) (*drive.Nap, ports.Insta
 
 // begin gives the first one that waits its turn.
 func (q *queue) begin(now ports.Instant) *turn {
-	q.asking, q.waiting, q.heard = q.waiting[0], q.waiting[1:], now
+	q.asking, q.waiting, q.began, q.heard = q.waiting[0], q.waiting[1:], now, now
 	q.asking.come = true
+	q.wakeFirst()
 	return q.asking
+}
+
+// wakeFirst lets a transaction that holds locks notice that it has become the first one that waits. The first one alone
+// looks whether the queue stands still, and wakes the next one when it leaves.
+func (q *queue) wakeFirst() {
+	if len(q.waiting) > 0 && q.waiting[0].id.holders {
+		q.waiting[0].nap.Wake()
+	}
 }
 
 // leaveTurn takes a transaction out of the queue. If it has its turn, that goes to the next one, unless it was passed
@@ -128,15 +156,18 @@ func (c *Client) leaveTurn(t *turn) {
 	all := t.all
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	switch q := all.queues[t.key]; {
+	switch q := all.queues[t.id]; {
 	case q == nil:
+	case !t.come && q.waiting[0] == t:
+		q.waiting = q.waiting[1:]
+		q.wakeFirst()
 	case !t.come:
 		q.waiting = slices.DeleteFunc(q.waiting, func(other *turn) bool { return other == t })
 	case q.asking != t:
 	case len(q.waiting) > 0:
 		q.begin(c.driver.Now()).nap.Wake()
 	default:
-		delete(all.queues, t.key)
+		delete(all.queues, t.id)
 	}
 }
 
@@ -144,7 +175,7 @@ func (c *Client) leaveTurn(t *turn) {
 func (t *turn) answered(now ports.Instant) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
-	if q := t.all.queues[t.key]; q != nil && q.asking == t {
+	if q := t.all.queues[t.id]; q != nil && q.asking == t {
 		q.heard = max(q.heard, now)
 	}
 }

@@ -36,41 +36,80 @@ func (c *lockCounter) Submit(
 // and a few kilobytes of memory each.
 func TestManyWaitForOneLock(t *testing.T) {
 	for _, waiters := range []int{10, 300, 3000} {
-		w, err := sim.New(sim.Config{})
-		require.NoError(t, err)
-		defer w.Close()
-		network := &lockCounter{Client: w.Client("client")}
-		db, err := embed.TasksThrough(w, network.Client, network, 1, nil)
-		require.NoError(t, err)
-		var order, want []int
-		var failure error
-		left, before, waiting := waiters, heap(), uint64(0)
-		w.After(w.Now().Add(time.Second+time.Duration(waiters)*time.Millisecond), func() { waiting = heap() })
-		for i := range waiters {
-			want = append(want, i)
-			w.Go(fmt.Sprint(i), func(task *sim.Task) {
-				defer func() { left-- }()
-				task.Sleep(time.Second + time.Duration(i)*time.Millisecond)
-				ctx, cancel := embed.Context(w, 10*time.Minute)
-				defer cancel()
-				failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-					if _, err := tx.Lock(ctx, [][]byte{[]byte("k")}); err != nil {
-						return err
-					}
-					order = append(order, i)
-					task.Sleep(20 * time.Millisecond)
-					return tx.Put([]byte("k"), []byte("v"))
-				}, app.Pessimistic()))
-			})
-		}
-		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
-		require.NoError(t, failure)
-		require.Equal(t, want, order)
-		require.LessOrEqual(t, network.requests, 4*waiters)
-		if waiters > 1000 { // the client itself needs some memory, too
-			require.Less(t, waiting, before+uint64(waiters)*waiterBytes)
-		}
+		t.Run(fmt.Sprint(waiters), func(t *testing.T) { manyWait(t, waiters, false) })
+		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { manyWait(t, waiters, true) })
 	}
+}
+
+func manyWait(t *testing.T, waiters int, holders bool) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	network := &lockCounter{Client: w.Client("client")}
+	db, err := embed.TasksThrough(w, network.Client, network, 1, nil)
+	require.NoError(t, err)
+	var order, want []int
+	var failure error
+	left, before, waiting := waiters, heap(), uint64(0)
+	w.After(w.Now().Add(time.Second+time.Duration(waiters)*time.Millisecond), func() { waiting = heap() })
+	for i := range waiters {
+		want = append(want, i)
+		w.Go(fmt.Sprint(i), func(task *sim.Task) {
+			defer func() { left-- }()
+			task.Sleep(time.Second + time.Duration(i)*time.Millisecond)
+			begin := w.Now()
+			ctx, cancel := embed.Context(w, 10*time.Minute)
+			defer cancel()
+			failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				if holders {
+					require.NoError(t, lock(ctx, tx, fmt.Sprint("own", i)))
+					task.Sleep(begin.Add(time.Second).Sub(w.Now())) // whatever that lock has taken
+				}
+				if _, err := tx.Lock(ctx, [][]byte{[]byte("k")}); err != nil {
+					return err
+				}
+				order = append(order, i)
+				task.Sleep(20 * time.Millisecond)
+				return tx.Put([]byte("k"), []byte("v"))
+			}, app.Pessimistic()))
+		})
+	}
+	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+	require.NoError(t, failure)
+	require.Equal(t, want, order)
+	require.LessOrEqual(t, network.requests, 4*waiters) // also those for other keys
+	if waiters > 1000 {                                 // the client itself needs some memory, too
+		require.Less(t, waiting, before+uint64(waiters)*waiterBytes)
+	}
+}
+
+// TestDeadlockInQueue: a deadlock is found soon, also if the transactions in it wait in their clients behind others.
+func TestDeadlockInQueue(t *testing.T) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	db, _, err := embed.Tasks(w, "client", 1)
+	require.NoError(t, err)
+	ctx, cancel := embed.Context(w, time.Minute)
+	defer cancel()
+	begin, deadlocks, left := w.Now().Add(time.Second), 0, 4
+	// The first two wait for "a" and "z", and the holders of these keys wait behind them for each other.
+	for i, keys := range [][2]string{{"1", "a"}, {"2", "z"}, {"z", "a"}, {"a", "z"}} {
+		w.Go(fmt.Sprint(i), func(task *sim.Task) {
+			defer func() { left-- }()
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(t, err)
+			require.NoError(t, lock(ctx, tx, keys[0]))
+			task.Sleep(begin.Sub(w.Now()) + time.Duration(i)*10*time.Millisecond)
+			if err := lock(ctx, tx, keys[1]); err != nil {
+				require.ErrorIs(t, err, app.ErrDeadlock)
+				deadlocks++
+			}
+			require.NoError(t, tx.Rollback(ctx))
+		})
+	}
+	require.True(t, w.Run(begin.Add(400*time.Millisecond), func() bool { return left == 0 }))
+	require.Equal(t, 1, deadlocks)
 }
 
 // waiterBytes is more than a waiting transaction may have in memory, its task in the simulator included.

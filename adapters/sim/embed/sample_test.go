@@ -84,4 +84,3 @@ func (p *pageLimits) Submitted(a *sim.Attempt) {
 		p.greatest = max(p.greatest, int(r.Limit))
 	}
 }
-
