@@ -8,7 +8,8 @@ import "github.com/tikvx/tikvx/core/buffer"
 //
 // The key is kept as it is until the commit: one that has changed since the transaction began is [ErrConflict], and the
 // transaction commits in two phases. In a [Pessimistic] transaction other ones can change a key that is only asserted
-// until this one commits; lock it to exclude that. Savepoints leave assertions alone.
+// until this one commits; lock it to exclude that. Savepoints leave assertions alone. Before version 5.4 of TiKV the
+// commit is [ErrUnsupported].
 func (t *Txn) AssertExists(key []byte) error { return t.assert("assert exists", key, true) }
 
 // AssertAbsent states that a key has no value before the transaction takes effect; see [Txn.AssertExists]. For a key

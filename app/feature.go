@@ -35,6 +35,15 @@ func (c *Client) supports(ctx context.Context, op string, f ports.Features) erro
 	return e
 }
 
+// readyCommit refuses a commit that the client cannot make, or whose assertions some store would skip.
+func (t *Txn) readyCommit(ctx context.Context, op string) error {
+	c := t.snapshot.client
+	if err := c.ready(ctx, op, txnKeys); err != nil || t.locks.claims.Len() == 0 {
+		return err
+	}
+	return c.supports(ctx, op, ports.FeatureAssertions)
+}
+
 // versionTime is how long the first commit, and the first lock of a statement, wait for the versions of the stores.
 const versionTime = time.Second
 

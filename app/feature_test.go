@@ -176,6 +176,41 @@ func TestSharedLocksOfOldStores(t *testing.T) {
 	})
 }
 
+// TestChecksOfOldStores: a transaction whose checks some store would skip fails before it has sent anything.
+func TestChecksOfOldStores(t *testing.T) {
+	lock := func(ctx context.Context, tx *Txn) error {
+		_, err := tx.Lock(ctx, keys("a"))
+		return err
+	}
+	for name, c := range map[string]struct {
+		needs ports.Features
+		opts  []TxnOption
+		fn    func(context.Context, *Txn) error
+	}{
+		"lock": {ports.FeaturePessimisticLocks, []TxnOption{Pessimistic()}, lock},
+		"statement": {ports.FeaturePessimisticLocks, []TxnOption{Pessimistic()}, func(ctx context.Context, tx *Txn) error {
+			return tx.Statement(ctx, func(ctx context.Context) error { return lock(ctx, tx) })
+		}},
+		"assertion": {ports.FeatureAssertions, nil, func(_ context.Context, tx *Txn) error {
+			return errors.Join(tx.Put(b("a"), b("1")), tx.AssertAbsent(b("a")))
+		}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			old := &oldCluster{cluster: newCluster(), lacks: c.needs}
+			p := old.ports()
+			p.Placement = old
+			db, err := New(p)
+			require.NoError(t, err)
+			defer db.Close(context.Background())
+			sent := old.count()
+			require.ErrorIs(t, db.Update(t.Context(), c.fn, c.opts...), ErrUnsupported, name)
+			require.Equal(t, sent, old.count(), name)
+			old.lacks = ^c.needs
+			require.NoError(t, db.Update(t.Context(), c.fn, c.opts...), "%s: nothing else is refused", name)
+		})
+	}
+}
+
 // TestLocksOfOldStores: a statement forces no lock while some store is too old for that, or may be, and works all the
 // same.
 func TestLocksOfOldStores(t *testing.T) {
@@ -195,6 +230,7 @@ func TestLocksOfOldStores(t *testing.T) {
 			db, err := New(p)
 			require.NoError(t, err)
 			defer db.Close(context.Background())
+			db.known.Store(uint32(ports.FeaturePessimisticLocks))
 			var forced []bool
 			old.fates = func(r ports.Request) fate {
 				if p, ok := r.(*ports.PessimisticLockRequest); ok {

@@ -23,6 +23,8 @@ import (
 // The locks are kept alive until the transaction ends. A transaction that was begun without
 // [Client.Update] and is never ended keeps its locks for an hour. After a minute the client's
 // log names the line that has locked the first key: see [WithLogger].
+//
+// Before version 6.3 of TiKV a call that locks keys is [ErrUnsupported].
 func Pessimistic() TxnOption { return pessimistic{} }
 
 type pessimistic struct{}
@@ -251,6 +253,9 @@ func (t *Txn) acquire(
 	ctx context.Context, op string, keys [][]byte, s *lockSettings, deadline ports.Instant,
 ) (Locked, error) {
 	l, c := &t.locks, t.snapshot.client
+	if err := c.supports(ctx, op, ports.FeaturePessimisticLocks); err != nil {
+		return Locked{}, err
+	}
 	if s.onlyIfExists && l.primary == nil && len(keys) > 1 {
 		return t.acquireSingly(ctx, op, keys, s, deadline)
 	}

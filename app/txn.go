@@ -440,7 +440,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 
 // carryOut commits a transaction that has something to commit.
 func (t *Txn) carryOut(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) (Commit, error) {
-	if err := t.snapshot.client.ready(ctx, op, txnKeys); err != nil {
+	if err := t.readyCommit(ctx, op); err != nil {
 		o.Kind = txn.Aborted
 		t.gate.end(Aborted)
 		t.unlock(ctx)

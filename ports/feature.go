@@ -4,7 +4,7 @@ import "context"
 
 // Features is a set of things that stores which are too old for them ignore instead of refusing them: they know nothing
 // of the fields of requests that ask for them, and would do something else.
-type Features uint8
+type Features uint16
 
 // Features of commands on raw keys, of commits, and of locks.
 const (
@@ -26,6 +26,11 @@ const (
 	// late or twice. Stores without the feature may write over newer versions then, or take a transaction that has
 	// committed for one that was rolled back.
 	FeatureForcedLocks
+	// FeaturePessimisticLocks: a pessimistic transaction can write keys that it has not locked, and lock only keys that
+	// exist. Stores without the feature let an insertion overwrite a value, and lock absent keys.
+	FeaturePessimisticLocks
+	// FeatureAssertions: a prewrite checks whether keys exist. Stores without the feature commit in either case.
+	FeatureAssertions
 )
 
 // FeatureSource reports features for which stores are too old. A [Placement] may implement it, too; where it does not,

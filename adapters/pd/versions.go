@@ -46,9 +46,14 @@ func features() []feature {
 			flag: ports.FeatureFastCommits,
 		},
 		{since: version{5, 3, 0}, text: "times to live in batches of raw keys", flag: ports.FeatureRawLives},
+		{since: version{5, 4, 0}, text: "assertions", flag: ports.FeatureAssertions},
+		{ // src/storage/txn/actions/prewrite.rs: a key without a lock can be checked as in an optimistic transaction
+			since: version{6, 3, 0}, text: "pessimistic transactions", flag: ports.FeaturePessimisticLocks,
+		},
 		{ // src/storage/txn/commands/check_txn_status.rs: a late lock does not hide the commit of its transaction
 			since: version{7, 2, 0}, text: "fair locks", flag: ports.FeatureForcedLocks,
 		},
+		{since: version{8, 0, 0}, text: "pipelined transactions"},
 		{
 			since: version{9, 0, 0, prerelease("beta.2")}, text: "compare-and-delete of raw keys",
 			flag: ports.FeatureRawCompareAndDelete,

@@ -92,6 +92,12 @@ func TestLacking(t *testing.T) {
 		for version, has := range map[string]bool{"6.5.0": false, "7.1.6": false, "7.2.0": true, "8.5.7": true} {
 			require.Equal(t, has, lacking(version, ports.FeatureForcedLocks) == "", version)
 		}
+		for version, has := range map[string]bool{"6.1.7": false, "6.2.0": false, "6.3.0": true, "6.5.0": true} {
+			require.Equal(t, has, lacking(version, ports.FeaturePessimisticLocks) == "", version)
+		}
+		for version, has := range map[string]bool{"5.3.4": false, "5.4.0": true} {
+			require.Equal(t, has, lacking(version, ports.FeatureAssertions) == "", version)
+		}
 		p.do(func() { p.stores[0].Labels = []*metapb.StoreLabel{{Key: "engine", Value: "tiflash_compute"}} })
 		require.Empty(t, lacking("4.0.16", all))
 
