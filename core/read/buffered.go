@@ -109,6 +109,9 @@ func (m *Buffered) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	switch w.Call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
+		// At other levels a store refuses the request for the lock of a prewrite that is under way (tikv:
+		// src/storage/mod.rs, prepare_snap_ctx).
+		w.Call.Header().Isolation = ports.IsolationRC
 		w.Data.BufferBatchGetRequest = ports.BufferBatchGetRequest{Keys: w.Batch.Keys, StartTS: m.start}
 		m.fan.Send(env, now, i, &w.Data.BufferBatchGetRequest, out)
 	case route.Finished:

@@ -110,3 +110,31 @@ func TestReadsOutlastLocksInMemory(t *testing.T) {
 		w.Close()
 	}
 }
+
+// A pipelined transaction that reads a key asks for its own writes first. A lock that the store keeps in memory for
+// another transaction does not make that fail.
+func TestLoadsOutlastLocksInMemory(t *testing.T) {
+	longest := sim.ChooserFunc(func(site sim.Site, n int) int {
+		if site == sim.SiteMemoryLock {
+			return n - 1
+		}
+		return 0
+	})
+	alone(t, sim.Config{Chooser: longest}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		other := &neighbour{world: w, Client: w.Client("neighbour"), start: w.Reserve(1)}
+		tx, err := db.Begin(ctx, app.Pipelined())
+		require.NoError(t, err)
+		defer func() { _ = tx.Rollback(ctx) }()
+		require.NoError(t, tx.Put([]byte("a"), []byte("a")))
+		require.NoError(t, tx.Put([]byte("z"), []byte("z")))
+		require.NoError(t, tx.Flush(ctx))
+		other.send(&ports.PrewriteRequest{
+			Mutations: []ports.Mutation{{Key: []byte("m"), Value: []byte("m")}, {Key: []byte("n"), Value: []byte("new")}},
+			Primary:   []byte("m"), StartTS: other.start, TTL: 3000, UseAsyncCommit: true, Secondaries: [][]byte{[]byte("n")},
+		})
+		task.Sleep(time.Millisecond)
+		value, err := tx.Get(ctx, []byte("n"))
+		require.NoError(t, err)
+		require.Equal(t, "new", string(value))
+	})
+}
