@@ -159,6 +159,14 @@ func (c *Call) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
+// leaves returns the instant at which the caller gives up.
+func (c *Call) leaves() ports.Instant {
+	if c.spec.Leaves > 0 {
+		return min(c.spec.Deadline, c.spec.Leaves)
+	}
+	return c.spec.Deadline
+}
+
 // minAttempt is the time that an attempt gets at least, if the deadline permits. Ordinary requests need much less.
 const minAttempt = 2 * time.Second
 
@@ -266,7 +274,7 @@ func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.onGivenUp(now, out)
 	}
 	c.report(out)
-	if c.state == callPaying && now >= c.payUntil() {
+	if c.state == callPaying && now >= c.leaves() {
 		c.fail(sm.FailThrottled)
 		return
 	}

@@ -328,7 +328,7 @@ func (c *Call) onBusy(env *sm.Env, now ports.Instant, f *ports.RegionFault, out 
 			c.round.busyPeer, c.round.busies = id, 0
 		}
 		c.round.busies = min(c.round.busies+1, busyDoubts)
-		t.suspect = c.round.busies == busyDoubts || !t.confirmed && (t.retryAt >= c.spec.Deadline ||
+		t.suspect = c.round.busies == busyDoubts || !t.confirmed && (t.retryAt >= c.leaves() ||
 			c.round.busies == 1 && hindered(env.Stores.Store(c.to.Store), now))
 	}
 	c.route(env, now, out)

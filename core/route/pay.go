@@ -15,21 +15,13 @@ func (c *Call) pays(env *sm.Env) bool {
 		c.spec.Verb != ports.VerbCommit && limit.Limits(env, a.ResourceGroup)
 }
 
-// payUntil returns the instant at which the caller gives up.
-func (c *Call) payUntil() ports.Instant {
-	if c.spec.Leaves > 0 {
-		return min(c.spec.Deadline, c.spec.Leaves)
-	}
-	return c.spec.Deadline
-}
-
 // pay claims the tokens for the first attempt.
 func (c *Call) pay(env *sm.Env, out *sm.Effects) {
 	c.state = callPaying
 	known := limit.Known(c.spec.Verb, c.spec.Bytes, len(c.region.Peers))
 	tok := c.token(env)
 	out.Await(tok, &ports.Ask{
-		Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: c.payUntil(),
+		Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: c.leaves(),
 		Value: &limit.Claim{Group: c.spec.Attributes.ResourceGroup, Units: known.Units()},
 	}, "tokens")
 }
