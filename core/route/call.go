@@ -289,6 +289,7 @@ func (c *Call) onGivenUp(now ports.Instant, out *sm.Effects) {
 	if c.replaceable() {
 		c.learnSilent(c.target, c.to.Store, out)
 	}
+	c.learnStalled(out)
 	if c.way == asLeader {
 		t := c.try(c.target)
 		t.attempts, t.failed = t.attempts+1, true

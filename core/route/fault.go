@@ -324,6 +324,7 @@ func (c *Call) onBusy(env *sm.Env, now ports.Instant, f *ports.RegionFault, out 
 		learn(ports.Fact{Kind: ports.FactStoreBusy, Store: c.to.Store, Wait: busyTime}, out)
 	}
 	if f.Wait == 0 && c.target == c.leading {
+		c.learnStalled(out)
 		if id := c.region.Peers[c.target].ID; c.round.busyPeer != id {
 			c.round.busyPeer, c.round.busies = id, 0
 		}
@@ -368,6 +369,7 @@ func (c *Call) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, o
 		if c.replaceable() {
 			c.learnSilent(c.target, c.to.Store, out)
 		}
+		c.learnStalled(out)
 		// An attempt that had little time proves nothing about the store.
 		if now.Sub(c.sentAt) >= env.Knobs.ProbeTimeout {
 			c.learnFailed(out)

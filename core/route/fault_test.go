@@ -60,7 +60,7 @@ func faultCases() []faultCase {
 			parse("2:0.1 [a,z) 21@1 22@2")}}, "regionMiss", again, false},
 		{"epoch ahead in one part only", ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{
 			parse("2:2.0 [a,z) 21@1 22@2")}}, "regionMiss", again, false},
-		{"busy", ports.RegionFault{Kind: ports.FaultServerIsBusy}, "tikvServerBusy", again, false},
+		{"busy", ports.RegionFault{Kind: ports.FaultServerIsBusy}, "value, tikvServerBusy", again, false},
 		{"busy for a while", ports.RegionFault{Kind: ports.FaultServerIsBusy, Wait: time.Second},
 			"store busy, tikvServerBusy", again, false},
 		{"busy, out of time", ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true}, "staleCommand", again, false},

@@ -85,7 +85,7 @@ func unmarkSilent(d *sm.Doubt, i int) {
 // hasBeenSilent reports whether the table has to learn that a peer serves, though it does not doubt the leader or the
 // store.
 func hasBeenSilent(r *sm.Region, i int, s *sm.Store) bool {
-	return r.Doubt != nil && i < unservedPeers && r.Doubt.Silent>>i&1 != 0 || s != nil && s.Silent > 0
+	return r.Doubt != nil && i < unservedPeers && r.Doubt.Silent>>i&1 != 0 || s != nil && s.Silent+s.Stalled > 0
 }
 
 // onServed ends the silence of a peer.
@@ -130,13 +130,13 @@ func (s *store) onSilent(now ports.Instant, region ports.RegionID) {
 	s.entry = &e
 }
 
-// onServed ends the silence of the store.
+// onServed ends the silence of the store, and its stall.
 func (s *store) onServed() {
-	if s.entry.Silent == 0 {
+	if s.entry.Silent+s.entry.Stalled == 0 {
 		return
 	}
 	e := *s.entry
-	e.Silent = 0
+	e.Silent, e.Stalled = 0, 0
 	if e.BusyUntil == s.silence.until {
 		e.BusyUntil = 0
 	}

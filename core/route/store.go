@@ -29,6 +29,7 @@ type store struct {
 	// failures counts the probes that failed in a row.
 	failures uint32
 	silence  silence
+	stall    stall
 	proxy    proxySearch
 }
 
@@ -100,7 +101,7 @@ func (s *store) onUnknown(out *sm.Effects) bool {
 // the one under which the request was sent that failed: what was sent before the
 // store was last found unreachable says nothing new.
 func (s *store) onFailed(env *sm.Env, now ports.Instant, epoch uint32, out *sm.Effects) {
-	if epoch != s.entry.FailEpoch || s.entry.Liveness != sm.Reachable {
+	if !s.current(epoch) || s.entry.Liveness != sm.Reachable {
 		return
 	}
 	s.setLiveness(sm.Suspect)
@@ -122,14 +123,14 @@ func (s *store) onAlive() {
 // onMismatch drops an address at which another store answers. It reports whether
 // views change.
 func (s *store) onMismatch(env *sm.Env, now ports.Instant, epoch uint32, out *sm.Effects) bool {
-	if epoch != s.entry.FailEpoch {
+	if !s.current(epoch) {
 		return false
 	}
 	out.Forget(s.endpoint())
 	e := *s.entry
 	e.FailEpoch++
 	e.Liveness = sm.Reachable
-	s.entry = &e
+	s.entry, s.stall = &e, stall{}
 	s.calm()
 	s.resolved, s.asked = false, true
 	if s.query == 0 {
@@ -179,7 +180,7 @@ func (s *store) onUnreachable(env *sm.Env, now ports.Instant, cause ports.CauseK
 		e := *s.entry
 		e.FailEpoch++
 		e.Liveness = sm.Unreachable
-		s.entry = &e
+		s.entry, s.stall = &e, stall{}
 	}
 	s.probe = 0
 	s.failures++
@@ -230,5 +231,6 @@ func (s *store) fingerprint(h *sm.Hash) {
 	h.Gen(s.rest)
 	h.Uint(uint64(s.failures))
 	s.silence.fingerprint(h)
+	s.stall.fingerprint(h)
 	s.proxy.fingerprint(h)
 }

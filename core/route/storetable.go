@@ -25,7 +25,8 @@ import (
 // it fails, the store's fail epoch moves, so that every region entry with a peer there
 // learns of it without being touched; from then on the store is probed every
 // Knobs.ProbeInterval until it answers. Requests never wait for a probe. With Knobs.Forwarding they
-// go through another store meanwhile; see proxy.go.
+// go through another store meanwhile; see proxy.go. The epoch also moves if the store answers probes and serves
+// nothing; see stall.go.
 //
 // Calls ask for the address of a store when they need it. Soon after that the table asks
 // PD for all stores, so that calls find those to which leaders move also when PD is silent.
@@ -120,8 +121,10 @@ func (t *StoreTable) Learns(env *sm.Env, _ ports.Instant, fact *ports.Fact) bool
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,
 		ports.FactLocksLeft:
 	case ports.FactValue:
-		_, ok := fact.Value.(*labelsUsed)
-		return ok
+		switch fact.Value.(type) {
+		case *labelsUsed, *leaderStalled:
+			return true
+		}
 	}
 	return false
 }
@@ -224,6 +227,10 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,
 		ports.FactLocksLeft:
 	case ports.FactValue:
+		if _, stalled := f.Value.(*leaderStalled); stalled {
+			s.onStalled(ev.Now, f.Region.ID)
+			break
+		}
 		t.onLabelsUsed(ev.Now, s)
 	}
 	t.wake(ev.Now, s, out)

@@ -84,6 +84,8 @@ type Store struct {
 	SlowUntil ports.Instant
 	// Silent is the number of regions of which the store has left reads unanswered since it has served a request.
 	Silent uint8
+	// Stalled is the number of regions whose leaders there have not served since the store has served a request.
+	Stalled uint8
 	// Reviewed is when reads last had the labels of all stores loaded anew.
 	Reviewed ports.Instant
 }

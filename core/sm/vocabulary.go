@@ -223,6 +223,7 @@ func (s *Store) Fingerprint(h *Hash) {
 	h.Instant(s.SlowUntil)
 	h.Instant(s.Reviewed)
 	h.Uint(uint64(s.Silent))
+	h.Uint(uint64(s.Stalled))
 }
 
 // Consumption adds what requests have consumed.

@@ -1,0 +1,33 @@
+package route
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// TestStallOfAStore: the fail epoch moves when a store has served nothing for a while in several regions, at most once
+// a second. Failures of requests that were sent before still count.
+func TestStallOfAStore(t *testing.T) {
+	now := ports.Instant(time.Hour)
+	s := store{entry: &sm.Store{}}
+	stalls := func(after time.Duration, regions ...ports.RegionID) uint32 {
+		now = now.Add(after)
+		for _, id := range regions {
+			s.onStalled(now, id)
+		}
+		return s.entry.FailEpoch
+	}
+	require.Zero(t, stalls(0, 1, 2, 3, 4), "requests that are cancelled together")
+	s.onServed()
+	require.Zero(t, stalls(time.Second, 1), "it has served")
+	require.Zero(t, stalls(time.Second, 1, 1, 2, 2), "two regions")
+	require.EqualValues(t, 1, stalls(0, 3))
+	require.EqualValues(t, 1, stalls(stallInterval-1, 4, 5, 6))
+	require.EqualValues(t, 2, stalls(1, 7))
+	require.True(t, s.current(0))
+}
