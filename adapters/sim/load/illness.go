@@ -62,6 +62,11 @@ func (i Illness) String() string {
 	return "no illness"
 }
 
+// SilencesPD reports whether PD answers nothing during the illness, so that no transaction can begin.
+func (i Illness) SilencesPD() bool {
+	return i == StuckSilentPD || i == BusySilentPD || i == PeerMovedSilentPD || i == AnswerLostSilentPD
+}
+
 // IllnessStores is the number of stores that a world needs for every illness.
 const IllnessStores = 2 * replicas
 

@@ -8,15 +8,18 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/check"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/app"
 )
 
-// PatienceLoad reads and writes a raw key, one call after the other, with deadlines between 20 ms and 40 s, while the
+// PatienceLoad reads and writes a key, one call after the other, with deadlines between 20 ms and 40 s, while the
 // store that led the region of the key is ill. It needs a world of [IllnessStores] stores, one task, and
 // [PatienceLoad.Recovery] as the world's monitor.
 type PatienceLoad struct {
 	// Recovery holds the calls against what they may cost.
 	Recovery check.Recovery
+	// Transactions is set before the first call for snapshots and transactions in place of raw keys.
+	Transactions bool
 	// Served is the number of calls that were served since the illness began.
 	Served  int
 	illness Illness
@@ -31,8 +34,11 @@ func NewPatience(i Illness) *PatienceLoad {
 	return p
 }
 
-// patienceKeys lie in a region each; the last is that of the calls.
-var patienceKeys = []string{"a", "b", "c", "k"}
+// patientKey is the key of the calls.
+const patientKey = "k"
+
+// patienceKeys lie in a region each.
+var patienceKeys = []string{"a", "b", "c", patientKey}
 
 // The shortest patience is leastPatience, the longest 2¹¹ times as long, up to mostPatience.
 const (
@@ -46,7 +52,7 @@ const (
 func (p *PatienceLoad) Name() string { return "patience" }
 
 // RawKeys implements [Workload].
-func (p *PatienceLoad) RawKeys() bool { return true }
+func (p *PatienceLoad) RawKeys() bool { return !p.Transactions }
 
 // Splits implements [Workload].
 func (p *PatienceLoad) Splits() [][]byte { return [][]byte{[]byte("b"), []byte("c"), []byte("d")} }
@@ -54,7 +60,7 @@ func (p *PatienceLoad) Splits() [][]byte { return [][]byte{[]byte("b"), []byte("
 // Setup implements [Workload]: the client loads the regions.
 func (p *PatienceLoad) Setup(ctx context.Context, db *app.Client) error {
 	for _, key := range patienceKeys {
-		if err := db.Raw().Put(ctx, []byte(key), []byte("v")); err != nil {
+		if err := p.put(ctx, db, key); err != nil {
 			return err
 		}
 	}
@@ -66,7 +72,10 @@ func (p *PatienceLoad) Step(t *Task) error {
 	w := t.World
 	if p.patient == nil {
 		w.Current().Sleep(acquainted)
-		p.patient = &patient{world: w, key: []byte(patienceKeys[len(patienceKeys)-1])}
+		p.patient = &patient{world: w, key: []byte(patientKey)}
+		if p.Transactions {
+			p.patient.key = mvcc.AppendEncoded(nil, p.patient.key)
+		}
 		w.Current().Sleep(p.patient.fall(p.illness))
 	}
 	p.Recovery.Led(p.patient.healthy())
@@ -86,15 +95,33 @@ func (p *PatienceLoad) Step(t *Task) error {
 // call reads or writes the key.
 func (p *PatienceLoad) call(ctx context.Context, t *Task) error {
 	if t.choose(2) == 0 {
-		err := t.DB.Raw().Put(ctx, p.patient.key, []byte("v"))
+		err := p.put(ctx, t.DB, patientKey)
 		p.tally.count(app.OutcomeOf(err))
 		return err
 	}
-	value, err := t.DB.Raw().Get(ctx, p.patient.key)
+	value, err := p.get(ctx, t.DB)
 	if err == nil && string(value) != "v" {
 		return fmt.Errorf("read %q", value)
 	}
 	return err
+}
+
+func (p *PatienceLoad) put(ctx context.Context, db *app.Client, key string) error {
+	if !p.Transactions {
+		return db.Raw().Put(ctx, []byte(key), []byte("v"))
+	}
+	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte(key), []byte("v")) })
+}
+
+func (p *PatienceLoad) get(ctx context.Context, db *app.Client) ([]byte, error) {
+	if !p.Transactions {
+		return db.Raw().Get(ctx, []byte(patientKey))
+	}
+	snap, err := db.Snapshot(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return snap.Get(ctx, []byte(patientKey))
 }
 
 // patience draws how long a call may take; each power of two is as likely as the others.
@@ -105,7 +132,7 @@ func patience(t *Task) time.Duration {
 
 // Settle implements [Workload].
 func (p *PatienceLoad) Settle(ctx context.Context, db *app.Client) error {
-	_, err := db.Raw().Get(ctx, p.patient.key)
+	_, err := p.get(ctx, db)
 	return errors.Join(err, p.Setup(ctx, db))
 }
 

@@ -38,10 +38,11 @@ func (r *endurance) report(format string, args ...any) {
 func endure(seed uint64, trace io.Writer, opts ...app.ClientOption) *endurance {
 	r := &endurance{illness: load.Illness(seed % uint64(load.NumIllnesses))}
 	p := load.NewPatience(r.illness)
+	p.Transactions = seed/uint64(load.NumIllnesses)%3 == 2 && !r.illness.SilencesPD()
 	chooser := sim.NewSwarm(seed, illFaults)
 	w, err := sim.New(sim.Config{
-		Chooser: chooser, Faults: chooser.Faults(), Stores: load.IllnessStores, Splits: p.Splits(), RawKeys: true,
-		Trace: trace,
+		Chooser: chooser, Faults: chooser.Faults(), Stores: load.IllnessStores, Splits: p.Splits(),
+		RawKeys: p.RawKeys(), Trace: trace,
 	})
 	if err != nil {
 		r.report("%v", err)
