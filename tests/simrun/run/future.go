@@ -1,6 +1,7 @@
 package run
 
 import (
+	"context"
 	"errors"
 	"time"
 
@@ -27,7 +28,7 @@ func (r *simulation) foresee() {
 		ctx, cancel := embed.Context(w, load.CallTimeout)
 		defer cancel()
 		at := ports.ComposeTimestamp(w.Allocated().Physical()+farAhead.Milliseconds(), 0)
-		_, err := db.SnapshotAt(at).Get(ctx, []byte("future"))
+		err := readAny(ctx, db.SnapshotAt(at), r.report.Seed)
 		switch took := w.Now().Sub(began); {
 		case !errors.Is(err, app.ErrMisuse):
 			r.wrong("a read in the future was not refused by the client: %v", err)
@@ -39,4 +40,23 @@ func (r *simulation) foresee() {
 	if !r.until(w.Now().Add(calm), func() bool { return done }) {
 		r.wrong("a read in the future hangs")
 	}
+}
+
+// readAny makes one of the reads of a snapshot.
+func readAny(ctx context.Context, snap *app.Snapshot, choice uint64) (err error) {
+	key := []byte("future")
+	switch choice % 5 {
+	case 0:
+		_, err = snap.Get(ctx, key)
+	case 1:
+		_, err = snap.BatchGet(ctx, [][]byte{key})
+	case 2:
+		_, err = snap.GetVersion(ctx, key)
+	case 3:
+		_, err = snap.BatchGetVersions(ctx, [][]byte{key})
+	default:
+		for _, err = range snap.Scan(ctx, app.Prefix(key)) {
+		}
+	}
+	return err
 }

@@ -17,9 +17,10 @@ import (
 // The shape of a run beside that of a seed, in which garbage is collected before clients know what became of their
 // commits. Its checks look at no old version, unlike those of the workloads.
 const (
-	garbageLife  = 300 * time.Millisecond
-	garbageTime  = 30 * time.Second
-	garbageTasks = 3
+	// Fast commits rest on collectors that keep minutes. Their runs last for fewer lives, and pause between commits.
+	garbageLife, fastGarbageLife = 300 * time.Millisecond, 10 * time.Minute
+	garbageTime, fastGarbageTime = 30 * time.Second, 20 * fastGarbageLife
+	garbageTasks                 = 3
 	// forgetfulSeeds is the distance of the seeds that have such a run beside their own.
 	forgetfulSeeds = 8
 )
@@ -40,6 +41,11 @@ type forgetful struct {
 	wrong []string
 	// forgotten is how many outcomes were unknown because the record of the commit was gone.
 	forgotten uint64
+	// life is how long garbage lives. fast: commits are made by their prewrites.
+	life time.Duration
+	fast bool
+	// cut keeps the client from the stores for one or more lives.
+	cut func()
 }
 
 func (r *forgetful) report(format string, args ...any) {
@@ -48,10 +54,15 @@ func (r *forgetful) report(format string, args ...any) {
 
 // forget runs a world whose clients are cut off from the stores, time and again, for longer than garbage lives.
 func forget(seed uint64, trace io.Writer, opts ...app.ClientOption) *forgetful {
-	r := &forgetful{}
+	r, lasts := &forgetful{life: garbageLife, fast: seed/forgetfulSeeds%2 == 1}, garbageTime
+	var splits [][]byte
+	if r.fast {
+		r.life, lasts, opts = fastGarbageLife, fastGarbageTime, append(opts, app.FastCommits())
+		splits = [][]byte{[]byte("a1")} // the keys of counter 0 lie in two regions, those of the others in one
+	}
 	faults := sim.FaultsOf(sim.FaultReplyLost, sim.FaultRequestLost, sim.FaultTransfer)
 	w, err := sim.New(sim.Config{
-		Chooser: sim.NewSeeded(seed, faults), Faults: faults, GCLife: garbageLife, Trace: trace,
+		Chooser: sim.NewSeeded(seed, faults), Faults: faults, GCLife: r.life, Splits: splits, Trace: trace,
 	})
 	if err != nil {
 		r.report("%v", err)
@@ -63,7 +74,7 @@ func forget(seed uint64, trace io.Writer, opts ...app.ClientOption) *forgetful {
 		r.report("%v", err)
 		return r
 	}
-	end := w.Now().Add(garbageTime)
+	end := w.Now().Add(lasts)
 	running := 0
 	during := func(name string, step func(*sim.Task)) {
 		running++
@@ -76,17 +87,25 @@ func forget(seed uint64, trace io.Writer, opts ...app.ClientOption) *forgetful {
 	}
 	for i := range garbageTasks {
 		c := &counter{world: w, db: db, name: strconv.Itoa(i), run: r}
-		during("count "+c.name, func(*sim.Task) { c.add() })
+		during("count "+c.name, c.add)
 		during("read "+c.name, c.look)
 	}
-	during("cut", func(t *sim.Task) {
-		t.Sleep(time.Duration(1+w.Choose(sim.SiteWorkload, 20)) * 100 * time.Millisecond)
-		way, lasts := sim.Way(w.Choose(sim.SiteWorkload, 3)), time.Duration(1+w.Choose(sim.SiteWorkload, 8))
-		for _, s := range w.Stores() {
-			w.Disconnect(process, s.ID, way, lasts*garbageLife)
+	r.cut = func() {
+		way, lives := sim.Way(w.Choose(sim.SiteWorkload, 3)), time.Duration(1+w.Choose(sim.SiteWorkload, 8))
+		if r.fast {
+			lives = 1 + lives%2
 		}
-	})
-	if w.Run(end.Add(3*load.CallTimeout), func() bool { return running == 0 }); running > 0 {
+		for _, s := range w.Stores() {
+			w.Disconnect(process, s.ID, way, lives*r.life)
+		}
+	}
+	if !r.fast {
+		during("cut", func(t *sim.Task) {
+			t.Sleep(time.Duration(1+w.Choose(sim.SiteWorkload, 20)) * 100 * time.Millisecond)
+			r.cut()
+		})
+	}
+	if w.Run(end.Add(4*(load.CallTimeout+r.life)), func() bool { return running == 0 }); running > 0 {
 		r.report("a call has not come back")
 	}
 	return r
@@ -102,18 +121,21 @@ func (c *counter) look(t *sim.Task) {
 	}
 	first, err := snap.Get(ctx, []byte("n"+c.name))
 	for err == nil {
-		t.Sleep(garbageLife / 4)
+		t.Sleep(c.run.life / 4)
 		var again []byte
 		again, err = snap.Get(ctx, []byte("n"+c.name))
 		if errors.Is(err, app.ErrNotFound) || err == nil && string(again) != string(first) {
 			c.run.report("counter %s was %q and is %q (%v) at the same snapshot", c.name, first, again, err)
 		}
 	}
-	t.Sleep(garbageLife / 4)
+	t.Sleep(c.run.life / 4)
 }
 
 // add runs one transaction, and holds what it reads against what was told of those before.
-func (c *counter) add() {
+func (c *counter) add(t *sim.Task) {
+	if c.run.fast {
+		t.Sleep(c.run.life / 4)
+	}
 	ctx, cancel := embed.Context(c.world, load.CallTimeout)
 	defer cancel()
 	read, n := false, 0
@@ -132,11 +154,20 @@ func (c *counter) add() {
 			c.run.report("counter %s is %d, but was told to be %d to %d", c.name, n, c.least, c.most)
 		}
 		c.least, read = n, true // an earlier commit may still take effect, until a later one has
+		if c.run.fast && c.world.Choose(sim.SiteWorkload, 8) == 1 {
+			c.run.cut() // commits are too rare to be met by chance
+		}
 		if err := tx.Delete([]byte("a" + c.name)); err != nil {
 			return err
 		}
 		return tx.Put([]byte("n"+c.name), []byte(strconv.Itoa(n+1)))
 	})
+	if id, unknown := app.TxnIDOf(err); unknown {
+		t.Sleep(time.Duration(c.world.Choose(sim.SiteWorkload, 4)) * c.run.life)
+		later, cancel := embed.Context(c.world, load.CallTimeout)
+		defer cancel()
+		_, err = c.db.ResolveOutcome(later, id)
+	}
 	switch outcome := app.OutcomeOf(err); {
 	case outcome == app.Committed:
 		c.least, c.most = n+1, n+1

@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -70,8 +71,8 @@ func (r *administration) hold(db *app.Client) {
 			return // PD was out of reach for longer than a barrier lives
 		default:
 		}
-		if err == nil && string(value) != "old" {
-			r.report("a snapshot that is held has the value %q", value)
+		if err == nil && string(value) != "old" || errors.Is(err, app.ErrTooOld) || errors.Is(err, app.ErrNotFound) {
+			r.report("a snapshot that is held has the value %q: %v", value, err)
 		}
 		if err == nil && r.rounds > before {
 			r.held++

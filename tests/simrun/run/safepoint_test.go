@@ -80,11 +80,12 @@ func TestBankWhileGarbageIsCollected(t *testing.T) {
 
 // TestOutcomesWhileGarbageIsCollected: an outcome is true, also when nothing is left of the commit that it is about.
 func TestOutcomesWhileGarbageIsCollected(t *testing.T) {
-	forgotten := uint64(0)
+	forgotten := map[bool]uint64{}
 	for seed := range uint64(20) {
 		r := forget(seed, nil)
 		require.Empty(t, r.wrong, "seed %d", seed)
-		forgotten += r.forgotten
+		forgotten[r.fast] += r.forgotten
 	}
-	require.NotZero(t, forgotten, "no record was gone before its client asked for it")
+	require.NotZero(t, forgotten[false], "no record was gone before its client asked for it")
+	require.NotZero(t, forgotten[true], "nor one of a fast commit")
 }
