@@ -1,11 +1,14 @@
 package app
 
 import (
+	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
@@ -37,4 +40,23 @@ func TestBucketsOfChangedRegions(t *testing.T) {
 		}
 		require.Equal(t, x.want, strings.Join(parts, " "), "%+v", x)
 	}
+}
+
+// TestBucketsCoverTheirRegion: whatever bounds were reported, each key of a region is in one bucket, and no other key
+// in any.
+func TestBucketsCoverTheirRegion(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		bound := rapid.SliceOfN(rapid.ByteRange('a', 'f'), 0, 1)
+		region := KeyRange{Start: bound.Draw(t, "start"), End: bound.Draw(t, "end")}
+		if region.Empty() {
+			region.End = nil
+		}
+		b := &ports.Buckets{Keys: rapid.SliceOf(bound).Draw(t, "bounds")}
+		slices.SortFunc(b.Keys, bytes.Compare)
+		parts := divide(region, b, key.Codec{Mode: key.Raw})
+		for _, k := range []byte("0abcdefg") {
+			holders := slices.DeleteFunc(slices.Clone(parts), func(p KeyRange) bool { return !p.Contains([]byte{k}) })
+			require.Len(t, holders, map[bool]int{true: 1}[region.Contains([]byte{k})], "key %c in %q", k, parts)
+		}
+	})
 }
