@@ -26,7 +26,7 @@ import (
 
 // capabilities are what a row may wait for. The row of a capability that exists names a test instead, or is wrong.
 var capabilities = []string{
-	"concurrency limits", "health feedback", "PD followers",
+	"concurrency limits", "PD followers",
 }
 
 // Headers of the two tables.
