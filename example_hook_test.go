@@ -4,7 +4,9 @@ import (
 	"context"
 	"fmt"
 	"io"
-	"os"
+	"regexp"
+	"slices"
+	"strings"
 	"time"
 
 	"github.com/tikvx/tikvx"
@@ -47,12 +49,38 @@ func ExampleWithHooks() {
 
 // The last events of a client explain an unknown outcome.
 func ExampleWithFlightRecorder() {
-	_ = func(ctx context.Context, pd []string) (*tikvx.Client, error) {
-		db, err := tikvx.Open(ctx, pd, tikvx.WithFlightRecorder(10_000, func(events io.Reader) {
-			io.Copy(os.Stderr, events)
-		}))
-		return db, err
+	servers := served()
+	defer servers.Close()
+	ctx, pd := context.Background(), []string{servers.PD()}
+
+	var report strings.Builder
+	db, err := tikvx.Open(ctx, pd, tikvx.WithFlightRecorder(10_000, func(events io.Reader) {
+		io.Copy(&report, events) // or to a file, or a log
+	}))
+	if err != nil {
+		panic(err)
 	}
+	defer db.Close(ctx)
+
+	// The answers to a commit are lost until its deadline.
+	servers.Do(func(w *sim.World) { err = w.Script("lose-reply verb=Commit times=100") })
+	if err != nil {
+		panic(err)
+	}
+	short, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	put := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }
+	fmt.Println(tikvx.OutcomeOf(db.Update(short, put, tikvx.TwoPhaseOnly())))
+	servers.Do(func(w *sim.World) { w.Heal() })
+
+	// The lines also have times, stores, regions and transactions.
+	events := regexp.MustCompile(`request \w+|commit unknown`).FindAllString(report.String(), -1)
+	fmt.Println(strings.Join(slices.Compact(events), "\n"))
+	// Output:
+	// unknown
+	// request Prewrite
+	// request Commit
+	// commit unknown
 }
 
 // ReportCost says what the calls of one transaction, snapshot or raw view have cost.

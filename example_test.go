@@ -13,6 +13,7 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
 // cluster opens a client on a simulated cluster in this process; tikvx.Open is for
@@ -23,6 +24,19 @@ func cluster() *tikvx.Client {
 		panic(err)
 	}
 	return db
+}
+
+// served starts a simulated cluster on loopback, for examples that call tikvx.Open.
+func served() *serve.Cluster {
+	world, err := sim.New(sim.Config{})
+	if err != nil {
+		panic(err)
+	}
+	servers, err := serve.Start(world, serve.Config{})
+	if err != nil {
+		panic(err)
+	}
+	return servers
 }
 
 // The first lines of a program that uses transactions.
@@ -41,8 +55,10 @@ func Example_transactions() {
 			return tx.Put([]byte("visits"), append(v, '+'))
 		})
 	}
-	fmt.Println(count(context.Background(), nil))
-	// Output: tikvx: open: misuse (endpoints): no PD endpoint given
+	servers := served()
+	defer servers.Close()
+	fmt.Println(count(context.Background(), []string{servers.PD()}))
+	// Output: <nil>
 }
 
 // The first lines of a program that uses raw keys.
@@ -61,8 +77,12 @@ func Example_raw() {
 		fmt.Printf("%s\n", v)
 		return err
 	}
-	fmt.Println(store(context.Background(), nil))
-	// Output: tikvx: open: misuse (endpoints): no PD endpoint given
+	servers := served()
+	defer servers.Close()
+	fmt.Println(store(context.Background(), []string{servers.PD()}))
+	// Output:
+	// ada
+	// <nil>
 }
 
 // Open a client by way of the cluster's PD, use it, and close it.
