@@ -16,29 +16,6 @@ var pages = []string{
 	"docs/migration.md", "docs/observability.md", "docs/operations.md", "docs/simulation.md",
 }
 
-// The Go code that the pages show is compiled and run: it stands in examples and tests, line by line.
-func TestPagesAreCompiled(t *testing.T) {
-	var compiled string
-	for _, sources := range []string{
-		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example_test.go",
-		"examples/*/*.go", "tests/guarantees/*.go",
-	} {
-		files, err := filepath.Glob(sources)
-		require.NoError(t, err)
-		for _, file := range files {
-			compiled += squeeze(read(t, file))
-		}
-	}
-	found := 0
-	for _, page := range pages {
-		for _, block := range regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(read(t, page), -1) {
-			require.True(t, strings.Contains(compiled, squeeze(block[1])), "%s: in no example or test:\n%s", page, block[1])
-			found++
-		}
-	}
-	require.Greater(t, found, 7)
-}
-
 // squeeze takes the indentation away.
 func squeeze(text string) string {
 	var lines []string

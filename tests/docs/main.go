@@ -25,7 +25,13 @@ import (
 var clientGo string
 
 func main() {
-	test := exec.Command("go", "test", "-run", "^(Example|TestPages|TestExamples)", ".")
+	packages, err := blocks(".")
+	if err != nil {
+		fmt.Fprintln(os.Stderr, "docs:", err)
+		os.Exit(1)
+	}
+	args := []string{"test", "-run", "^(Example|TestPages|TestExamples)", "."}
+	test := exec.Command("go", append(args, packages...)...)
 	if out, err := test.CombinedOutput(); err != nil {
 		fmt.Fprintf(os.Stderr, "docs: %s\n", out)
 		os.Exit(1)
