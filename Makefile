@@ -31,7 +31,7 @@ SIMULATED = $(filter-out %/serve,$(call below,adapters/sim))
 below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
 PLAIN     = $(call below,ports core tests/arch tests/parity tests/cover tests/rootpage)
-SERIAL    = $(SIMULATED) $(call below,examples/counter examples/jobqueue examples/transfer proptest \
+SERIAL    = $(SIMULATED) $(call below,examples/counter examples/jobqueue examples/receipt examples/transfer proptest \
             tests/guarantees tests/simrun)
 RACED     = $(filter-out $(PLAIN) $(SERIAL) $(ROOT)/tests/allocs,$(PACKAGES))
 

@@ -13,7 +13,7 @@ import (
 // pages are the documents of the project.
 var pages = []string{
 	"README.md", "docs/DESIGN.md", "docs/compatibility.md", "docs/decisions/README.md", "docs/guarantees.md",
-	"docs/migration.md", "docs/observability.md", "docs/operations.md", "docs/simulation.md",
+	"docs/migration.md", "docs/modelchecking.md", "docs/observability.md", "docs/operations.md", "docs/simulation.md",
 }
 
 // squeeze takes the indentation away.

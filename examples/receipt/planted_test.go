@@ -1,0 +1,28 @@
+package receipt
+
+import (
+	"os"
+	"os/exec"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// The search finds the planted mistake, with the transcript that the page shows. It runs in a process of its own, since
+// it fails its test.
+func TestPlantedMistakeIsFound(t *testing.T) {
+	self, err := os.Executable()
+	require.NoError(t, err)
+	search := exec.CommandContext(t.Context(), self, "-test.run=^TestDepositedOnce$", "-planted")
+	search.Dir = t.TempDir()
+	out, err := search.CombinedOutput()
+	require.Error(t, err, "%s", out)
+	require.Contains(t, string(out), "coins after one deposit")
+
+	transcript, err := os.ReadFile(filepath.Join(search.Dir, "testdata", "sim", "TestDepositedOnce.log"))
+	require.NoError(t, err)
+	page, err := os.ReadFile("../../docs/modelchecking.md")
+	require.NoError(t, err)
+	require.Contains(t, string(page), "```\n"+string(transcript)+"```", "the page shows another transcript")
+}
