@@ -78,7 +78,7 @@ func hintFor(err error, command string, simulated bool) string {
 	case isUnknown(err) && slices.Contains(repeatable, command):
 		return "a part may be done: the same command does the rest"
 	case isUnknown(err):
-		return "the write may have happened: read before you try again"
+		return unknownHint(err, command)
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse):

@@ -266,6 +266,6 @@ func TestUnknownOutcome(t *testing.T) {
 	t.Cleanup(c.Close)
 	status, _, problems := call(t, "put", "k", "v", "--timeout", "1s", "--pd", c.PD())
 	require.Equal(t, 4, status, problems)
-	require.Contains(t, problems, "outcome unknown (the write may have happened: read before you try again)")
+	require.Contains(t, problems, `outcome unknown (the write may have happened: ask with "tikvx outcome `)
 	user{t: t, pd: c.PD()}.sees("v", "get", "k")
 }

@@ -61,6 +61,9 @@ func run(ctx context.Context, args []string, s streams) int {
 	if errors.Is(err, errAnomalies) { // which were printed
 		return statusAnomalies
 	}
+	if errors.Is(err, errAborted) { // likewise
+		return statusAborted
+	}
 	s.note("%s", explain(err, cmd.CommandPath(), t.simulated))
 	if cause := (interruption{}); errors.As(context.Cause(ctx), &cause) {
 		return statusOfSignal(cause.signal)
@@ -79,7 +82,8 @@ values are shown with escapes (\x00, \n, \\); in a pipe or a file they are as st
 
 Exit status:
   0    done
-  1    the key was not found; the audit has found anomalies
+  1    the key was not found; the audit has found anomalies;
+       the transaction that "outcome" asks about is aborted
   2    wrong command line or input
   3    the cluster was not reached, or did not answer in time
   4    outcome unknown: the write may have happened
@@ -113,7 +117,8 @@ func command(t *target) *cobra.Command {
 	root.AddCommand(getCommand(t), putCommand(t), delCommand(t), scanCommand(t), pingCommand(t), gcCommand(t),
 		barriersCommand(t), regionsCommand(t), storesCommand(t), keyspacesCommand(t), splitCommand(t), locksCommand(t),
 		versionsCommand(t), deleteRangeCommand(t), destroyRangeCommand(t), flashbackCommand(t),
-		externalTimestampCommand(t), rawCommand(t), auditCommand(t), serveCommand(t), demoCommand(t))
+		externalTimestampCommand(t), outcomeCommand(t), rawCommand(t), auditCommand(t), serveCommand(t),
+		demoCommand(t))
 	refuseUnknown(root)
 	return root
 }

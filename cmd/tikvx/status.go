@@ -18,6 +18,7 @@ const (
 	statusFailed
 
 	statusAnomalies = 1
+	statusAborted   = 1
 )
 
 // statusOf returns the exit status for an error.

@@ -1,0 +1,85 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/tikvx/tikvx"
+)
+
+// errAborted ends the command "outcome" after it has printed that a transaction is aborted.
+var errAborted = errors.New("the transaction is aborted")
+
+// outcomeReport is the JSON form of what became of a transaction.
+type outcomeReport struct {
+	Outcome string `json:"outcome"`
+	// CommitTS is set if it is committed.
+	CommitTS tikvx.Timestamp `json:"commit_ts,omitempty,string"`
+}
+
+func outcomeCommand(t *target) *cobra.Command {
+	var asJSON bool
+	cmd := &cobra.Command{
+		Use: "outcome ID", Short: "Ask what became of a transaction whose outcome was unknown", Args: words(1),
+		Long: "Print what became of a transaction: committed (exit status 0), aborted (1) or unknown (4). The ID is\n" +
+			"in the message of the write that ended with an unknown outcome; programs get it from TxnIDOf or\n" +
+			"Txn.ID. It includes the keyspace. Ask the cluster that was written to: in any other one the\n" +
+			"transaction is aborted.\n\n" +
+			"The command waits while the transaction may still be committed, mostly for less than three seconds,\n" +
+			"and up to twenty if it had held locks for long. The outcome stays unknown if --timeout ends before,\n" +
+			"or if garbage was collected beyond the start of the transaction.",
+		Example: "  tikvx outcome 456789012345678901-757365722f37",
+		RunE: func(cmd *cobra.Command, args []string) error {
+			id, err := tikvx.ParseTxnID(args[0])
+			if err != nil {
+				return usageError("ID is not a timestamp, a hyphen and a key in hex")
+			}
+			if cmd.Flags().Changed("keyspace") && t.keyspace != id.Keyspace {
+				return usageError("--keyspace is not the keyspace of the transaction; leave it out")
+			}
+			t.keyspace = id.Keyspace
+			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+				commit, err := db.ResolveOutcome(ctx, id)
+				if errors.Is(err, tikvx.ErrMisuse) || errors.Is(err, tikvx.ErrTooLarge) {
+					return usageError("ID: " + err.Error())
+				}
+				report := outcomeReport{Outcome: tikvx.OutcomeOf(err).String(), CommitTS: commit.TS}
+				if errors.Is(err, tikvx.ErrTxnAborted) {
+					err = errAborted
+				}
+				if failure := report.print(t, asJSON); failure != nil {
+					return failure
+				}
+				return err
+			}})
+		},
+	}
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, with the timestamp of the commit")
+	return cmd
+}
+
+func (r outcomeReport) print(t *target, asJSON bool) error {
+	if asJSON {
+		return printJSON(t.out, r)
+	}
+	_, err := fmt.Fprintln(t.out, r.Outcome)
+	return err
+}
+
+// unknownHint says how to find out whether a write has happened. A read does not tell that of a transaction, whose
+// commit can still come after it.
+func unknownHint(err error, command string) string {
+	id, named := tikvx.TxnIDOf(err)
+	switch {
+	case !named:
+		return "the write may have happened: read before you try again"
+	case command != "tikvx outcome":
+		return fmt.Sprintf(`the write may have happened: ask with "tikvx outcome %s" before you try again`, id)
+	case errors.Is(err, tikvx.ErrTooOld):
+		return "the trace of a commit may be collected as garbage: only the data can tell"
+	}
+	return "ask again, with a longer --timeout"
+}
