@@ -13,6 +13,7 @@ import (
 type deletion struct {
 	bounds                     rangeFlags
 	raw, versions, yes, asJSON bool
+	parallel                   parallelFlag
 }
 
 func deleteRangeCommand(t *target) *cobra.Command {
@@ -34,6 +35,9 @@ func deleteRangeCommand(t *target) *cobra.Command {
 			if d.raw && d.versions {
 				return usageError("--raw and --all-versions exclude each other: raw keys have one version")
 			}
+			if d.parallel != 0 && !d.versions {
+				return usageError("--parallel needs --all-versions")
+			}
 			return t.run(cmd, job{
 				raw: d.raw, real: true, write: true, lasting: true,
 				do: func(ctx context.Context, db *tikvx.Client) error { return d.run(ctx, db, t, r) },
@@ -41,6 +45,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 		},
 	}
 	d.bounds.add(cmd)
+	d.parallel.add(cmd, "with --all-versions, ")
 	flags := cmd.Flags()
 	flags.BoolVar(&d.raw, "raw", false, "the keys are raw keys")
 	flags.BoolVar(&d.versions, "all-versions", false, "delete what snapshots can see, too")
@@ -75,7 +80,7 @@ func (d *deletion) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx
 		remove, done = db.Admin().DeleteRange, "all versions deleted in %[1]d regions\n"
 	}
 	watch, end := t.follow(ctx, db.Admin(), r, "deleting keys")
-	report, err := remove(ctx, r, watch)
+	report, err := remove(ctx, r, watch, d.parallel.option())
 	end()
 	if err != nil {
 		if report.Items > 0 {

@@ -21,6 +21,7 @@ type flashback struct {
 	at, path         string
 	cancel           uint64
 	end, yes, asJSON bool
+	parallel         parallelFlag
 }
 
 // storedFlashback is what the file of a flashback has.
@@ -64,6 +65,7 @@ func flashbackCommand(t *target) *cobra.Command {
 		},
 	}
 	f.bounds.add(cmd)
+	f.parallel.add(cmd, "")
 	flags := cmd.Flags()
 	flags.StringVar(&f.at, "at", "", "`TIME` as 2026-05-04T12:00:00Z, or a timestamp")
 	flags.StringVar(&f.path, "job", "", "`FILE` that stores how far the flashback has come")
@@ -131,7 +133,7 @@ func (f *flashback) begin(t *target) (flashbackRun, error) {
 		watch, end := t.follow(ctx, db.Admin(), r, "flashback")
 		defer end()
 		var last tikvx.FlashbackJob
-		report, err := db.Admin().Flashback(ctx, r, at, storeJob(f.path, &last), watch)
+		report, err := db.Admin().Flashback(ctx, r, at, storeJob(f.path, &last), watch, f.parallel.option())
 		return report, f.ended(last, err)
 	}, nil
 }
@@ -149,7 +151,7 @@ func (f *flashback) resume(t *target, stored []byte) (flashbackRun, error) {
 		return nil, usageError("--end: the flashback has not ended; without --end the command goes on with it")
 	case f.end:
 		return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
-			return tikvx.RangeReport{}, db.Admin().EndFlashback(ctx, j.FlashbackJob)
+			return tikvx.RangeReport{}, db.Admin().EndFlashback(ctx, j.FlashbackJob, f.parallel.option())
 		}, nil
 	case j.Ended:
 		return nil, usageError("--job: the flashback has ended; --end opens regions that are still closed")
@@ -158,7 +160,8 @@ func (f *flashback) resume(t *target, stored []byte) (flashbackRun, error) {
 		watch, end := t.follow(ctx, db.Admin(), j.Range, "flashback")
 		defer end()
 		last := j.FlashbackJob
-		report, err := db.Admin().ResumeFlashback(ctx, last, tikvx.SaveFlashback(storeJob(f.path, &last)), watch)
+		report, err := db.Admin().ResumeFlashback(ctx, last, tikvx.SaveFlashback(storeJob(f.path, &last)), watch,
+			f.parallel.option())
 		return report, f.ended(last, err)
 	}, nil
 }
@@ -191,7 +194,7 @@ func (f *flashback) giveUp(t *target) (flashbackRun, error) {
 				return tikvx.RangeReport{}, err
 			}
 		}
-		return tikvx.RangeReport{}, db.Admin().CancelFlashback(ctx, r, tikvx.Timestamp(f.cancel))
+		return tikvx.RangeReport{}, db.Admin().CancelFlashback(ctx, r, tikvx.Timestamp(f.cancel), f.parallel.option())
 	}, nil
 }
 

@@ -18,6 +18,7 @@ type locker struct {
 	bounds                 rangeFlags
 	older                  time.Duration
 	resolve, waits, asJSON bool
+	parallel               parallelFlag
 }
 
 func locksCommand(t *target) *cobra.Command {
@@ -35,6 +36,8 @@ func locksCommand(t *target) *cobra.Command {
 			switch {
 			case l.older < 0:
 				return usageError("--older is negative")
+			case l.parallel != 0 && !l.resolve:
+				return usageError("--parallel needs --resolve")
 			case l.waits && (l.resolve || l.older > 0 || l.bounds.named()):
 				return usageError("--waits is about the whole cluster, and has no other flags than --json")
 			}
@@ -62,6 +65,7 @@ func locksCommand(t *target) *cobra.Command {
 		},
 	}
 	l.bounds.add(cmd)
+	l.parallel.add(cmd, "with --resolve, ")
 	flags := cmd.Flags()
 	flags.DurationVar(&l.older, "older", 0, "only locks of transactions that began longer than `TIME` ago")
 	flags.BoolVar(&l.resolve, "resolve", false, "remove the locks of dead clients: committed ones take effect, others\n"+
@@ -129,7 +133,7 @@ func (l *locker) remove(
 	ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange, before tikvx.Timestamp,
 ) error {
 	watch, end := t.follow(ctx, db.Admin(), r, "removing locks")
-	report, err := db.Admin().ResolveLocks(ctx, r, before, watch)
+	report, err := db.Admin().ResolveLocks(ctx, r, before, watch, l.parallel.option())
 	end()
 	if err != nil {
 		if report.Items > 0 {

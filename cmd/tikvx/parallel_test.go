@@ -1,0 +1,56 @@
+package main
+
+import (
+	"fmt"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+)
+
+// While no region answers, a job has asked as many as --parallel says.
+func TestParallelFlag(t *testing.T) {
+	for verb, args := range map[string][]string{
+		"DeleteRange":               {"delete-range", "--all-versions", "--yes"},
+		"ScanLock":                  {"locks", "--resolve"},
+		"PrepareFlashbackToVersion": {"flashback", "--yes", "--job", filepath.Join(t.TempDir(), "job.json")},
+	} {
+		t.Run(args[0], func(t *testing.T) {
+			t.Parallel()
+			var trace strings.Builder
+			cfg := sim.Config{Splits: [][]byte{[]byte("k1"), []byte("k2"), []byte("k3"), []byte("k4")}, Trace: &trace}
+			c := scripted(t, cfg, "lose-request times=1000 verb="+verb)
+			if args[0] == "flashback" {
+				c.Do(func(w *sim.World) { args = append(args, "--at", fmt.Sprint(uint64(w.Reserve(1)))) })
+			}
+			args = append(args, "--prefix", "k", "--parallel", "2", "--timeout", "2s", "--pd", c.PD())
+			status, _, problems := call(t, args...)
+			require.Contains(t, []int{statusUnreachable, statusUnknown}, status, problems)
+			regions := map[string]bool{}
+			c.Do(func(*sim.World) {
+				for _, region := range regexp.MustCompile(verb+` r\d+`).FindAllString(trace.String(), -1) {
+					regions[region] = true
+				}
+			})
+			require.Len(t, regions, 2)
+		})
+	}
+}
+
+func TestParallelMistakes(t *testing.T) {
+	for line, want := range map[string]string{
+		"delete-range --all --parallel 2":                "--parallel needs --all-versions",
+		"delete-range --all --all-versions --parallel 0": "not a number from 1 to 64",
+		"locks --parallel 2":                             "--parallel needs --resolve",
+		"locks --resolve --parallel 65":                  "not a number from 1 to 64",
+		"flashback --parallel many":                      "not a number from 1 to 64",
+	} {
+		status, _, problems := call(t, strings.Fields(line)...)
+		require.Equal(t, statusUsage, status, line)
+		require.Contains(t, problems, want, line)
+	}
+}
