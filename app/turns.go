@@ -17,8 +17,8 @@ import (
 //
 // Transactions without locks close no circle, since no other one waits for them. Those that hold locks have a queue of
 // their own for each key, so that they do not keep these locks behind all the others. A wait in that queue may be part
-// of a deadlock, which only the stores can find: if it stands still for stillTime, its calls leave it and ask the store.
-// Statements that hold locks, and calls for shared locks, wait at the store, which grants the lock without waking all.
+// of a deadlock, which only the stores can find: if it stands still for stillTime, its calls leave it and ask the
+// store. Statements that hold locks, and calls for shared locks, wait at the store, which grants the lock to them.
 //
 // Calls that lock several keys have no turn: they may wait for one key while another one is free. Nor have those that
 // must find what the transaction has read before: the longer they wait, the likelier they fail. Calls that wait for
