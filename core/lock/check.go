@@ -73,6 +73,10 @@ var checkStates = [...]string{
 // which a primary that is on its way arrives.
 const maxAbsences = 6
 
+// obstructedTime is for how long a transaction counts as alive while shared locks are on its primary. They can stay for
+// minutes, so that the pauses of its caller have to grow.
+const obstructedTime = time.Second
+
 // hopCall is the address of a routed call below its parent.
 const hopCall = 1
 
@@ -171,7 +175,7 @@ func (c *check) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyError, ou
 	case ports.KeyPrimaryMismatch:
 		if obstacles, ok := collect([]ports.Lock{e.Lock}); ok && len(e.Lock.Shared) > 0 {
 			c.obstacles = obstacles
-			c.finish(verdict{kind: obstructed, left: time.Millisecond})
+			c.finish(verdict{kind: obstructed, left: obstructedTime})
 			return
 		}
 		// A pessimistic lock can be left over from a primary that was given up. A

@@ -90,6 +90,22 @@ func keepers() map[string]func(ctx context.Context, h *holdingTest) error {
 			}
 			return nil
 		},
+		"dead, its primary shared by another": func(ctx context.Context, h *holdingTest) error {
+			err := h.w.Script("lose-request client=holder verb=Commit nth=2 times=1000000")
+			tx, locked := lockFor(ctx, h.holder, "p")
+			if err := errors.Join(err, locked); err != nil {
+				return err
+			}
+			err = errors.Join(tx.Put([]byte("p"), []byte("1")), tx.Put([]byte("k"), []byte("1")))
+			_, committed := tx.Commit(ctx)
+			h.process.Crash()
+			sharer, locked := lockFor(ctx, h.other, "o")
+			if err := errors.Join(err, committed, locked); err != nil {
+				return err
+			}
+			_, err = sharer.Lock(ctx, [][]byte{[]byte("p")}, app.Shared())
+			return err
+		},
 		"dead, its status unknown": func(ctx context.Context, h *holdingTest) error {
 			err := alive(ctx, h)
 			h.process.Crash()
