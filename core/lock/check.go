@@ -173,14 +173,18 @@ func (c *check) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyError, ou
 		c.onAbsent(env, now, out)
 		return
 	case ports.KeyPrimaryMismatch:
-		if obstacles, ok := collect([]ports.Lock{e.Lock}); ok && len(e.Lock.Shared) > 0 {
+		// An expired pessimistic lock whose primary is not locked by its transaction needs no status. To wait for one
+		// would never end where transactions have shared locks on each other's primaries.
+		q := &c.question
+		expired := q.pessimistic && ts.Expired(q.startTS, c.life(env), q.currentTS)
+		if obstacles, ok := collect([]ports.Lock{e.Lock}); ok && len(e.Lock.Shared) > 0 && !expired {
 			c.obstacles = obstacles
 			c.finish(verdict{kind: obstructed, left: obstructedTime})
 			return
 		}
 		// A pessimistic lock can be left over from a primary that was given up. A
 		// prewrite lock cannot, so that nothing is known of its transaction.
-		if c.question.pessimistic {
+		if q.pessimistic {
 			c.finish(verdict{kind: ownerless})
 			return
 		}

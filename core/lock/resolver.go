@@ -61,6 +61,7 @@ func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []port
 	if r.work == nil {
 		r.work = &work{}
 	}
+	r.work.followed = nil
 	jobs, ok := collect(locks)
 	if !ok {
 		r.fail(protocol("a lock names no transaction"), out)
@@ -247,9 +248,7 @@ func (r *Resolver) followWorker(env *sm.Env, now ports.Instant, i int, out *sm.E
 		if locked := w.check.secondaries.locked; len(locked) > 0 {
 			j.surveyed, j.keys = true, union(locked, j.keys, len(j.keys))
 		}
-		for _, obstacle := range w.check.obstacles {
-			r.work.add(obstacle)
-		}
+		r.work.follow(j.primary, w.check.obstacles)
 		r.onVerdict(env, j, w.check.verdict, out)
 	}
 }

@@ -2,13 +2,18 @@ package embed_test
 
 import (
 	"context"
+	"errors"
+	"fmt"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // TestSharedLockClosesNoCircle: a commit that meets a lock whose owner waits for the commit gives way soon, whether the
@@ -35,4 +40,49 @@ func TestSharedLockClosesNoCircle(t *testing.T) {
 			})
 		})
 	}
+}
+
+// shareLostPrimaries begins a transaction for each key, which loses its lock there and takes shared locks on the
+// others.
+func shareLostPrimaries(ctx context.Context, h *holdingTest, keys ...string) error {
+	txns := make([]*app.Txn, len(keys))
+	for i, k := range keys {
+		var err error
+		if txns[i], err = lockFor(ctx, h.holder, k); err != nil {
+			return err
+		}
+		h.w.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
+			Keys: [][]byte{[]byte(k)}, StartTS: txns[i].StartTS(), ForUpdateTS: ports.MaxTimestamp,
+		}, mvcc.Extent{}, &ports.PessimisticRollbackReply{})
+	}
+	for i, tx := range txns {
+		for j, k := range keys {
+			if i == j {
+				continue
+			}
+			if _, err := tx.Lock(ctx, [][]byte{[]byte(k)}, app.Shared()); err != nil {
+				return err
+			}
+		}
+	}
+	return nil
+}
+
+// TestSharedLocksOnLostPrimaries: dead transactions that have shared locks on each other's primaries keep TiKV from
+// telling the status of any of them. A writer gets the key when the locks have expired, and pauses until then.
+func TestSharedLocksOnLostPrimaries(t *testing.T) {
+	holding(t, nil, func(ctx context.Context, h *holdingTest) error {
+		network := &requestCounter{Client: h.w.Client("waiter")}
+		db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
+		if err := errors.Join(err, shareLostPrimaries(ctx, h, "a", "z")); err != nil {
+			return err
+		}
+		h.process.Crash()
+		limited, cancel := embed.Context(h.w, time.Minute)
+		defer cancel()
+		if err := write(limited, db, "a", "1"); err != nil || network.requests > 600 {
+			return errors.Join(err, fmt.Errorf("the writer has sent %d requests", network.requests))
+		}
+		return nil
+	})
 }
