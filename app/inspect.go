@@ -34,8 +34,12 @@ func (a *Admin) Locks(ctx context.Context, r KeyRange, maxTS ports.Timestamp) it
 		for more := !r.Empty(); more; {
 			var locks []Lock
 			err := a.inspect(ctx, op, spec, func(m *admin.Inspect) {
-				locks = m.Locks()
+				if locks = m.Locks(); len(locks) == 1 && len(locks[0].Shared) >= spec.Limit {
+					locks, spec.Limit = nil, 2*spec.Limit // no page can begin among the transactions that share a lock
+					return
+				}
 				spec.Range, more = m.Rest()
+				spec.Limit = lockPage
 			})
 			if err != nil {
 				yield(Lock{}, err)

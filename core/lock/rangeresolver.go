@@ -60,6 +60,8 @@ type rangeWorker struct {
 	found int
 	next  []byte `fp:"shared"`
 	tries int
+	// doubled counts how often the present page was too short for the transactions that share one lock.
+	doubled uint8
 }
 
 type rangeState uint8
@@ -200,7 +202,7 @@ func (m *RangeResolver) follow(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 func (m *RangeResolver) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	share := m.parts.Enter(env, i, w.call.Region().Range)
-	w.request = ports.ScanLockRequest{Range: share, MaxTS: m.spec.MaxTS, Limit: lockPage}
+	w.request = ports.ScanLockRequest{Range: share, MaxTS: m.spec.MaxTS, Limit: uint32(w.limit())}
 	env.Enter(uint8(1 + i))
 	env.Enter(hopCall)
 	w.call.Send(env, now, &w.request, out)
@@ -227,6 +229,10 @@ func (m *RangeResolver) onReply(env *sm.Env, now ports.Instant, i int, out *sm.E
 		m.follow(env, now, i, out)
 	case reply.Err != nil:
 		m.fail(refused(reply.Err), out)
+	case len(reply.Locks) == 1 && len(reply.Locks[0].Shared) >= w.limit():
+		// No page can begin among the transactions that share a lock.
+		w.doubled++
+		m.read(env, now, i, out)
 	default:
 		locks := w.take(reply.Locks)
 		if w.found > 0 && !m.spec.Count {
@@ -238,20 +244,23 @@ func (m *RangeResolver) onReply(env *sm.Env, now ports.Instant, i int, out *sm.E
 	}
 }
 
+// limit returns the number of locks that the present page may have.
+func (w *rangeWorker) limit() int { return lockPage << w.doubled }
+
 // take counts the locks of a page, and returns those that are dealt with now. TiKV counts each transaction that shares
 // a lock, and may end a page in the middle of them (src/storage/mvcc/reader: scan_locks): such a lock is read again
-// with the next page, unless it fills one alone.
+// with the next page.
 func (w *rangeWorker) take(locks []ports.Lock) []ports.Lock {
 	w.found, w.next = 0, nil
 	for i := range locks {
 		w.found += max(len(locks[i].Shared), 1)
 	}
-	if w.found < lockPage {
+	if w.found < w.limit() {
 		return locks
 	}
 	last := &locks[len(locks)-1]
 	w.next = bytes.Clone(last.Key)
-	if len(last.Shared) == 0 || len(locks) == 1 {
+	if len(last.Shared) == 0 {
 		w.next = append(w.next, 0)
 		return locks
 	}
@@ -308,6 +317,7 @@ func (m *RangeResolver) onResolved(env *sm.Env, now ports.Instant, i int, out *s
 // pass leaves behind what a worker has done, and goes on with the rest of its part.
 func (m *RangeResolver) pass(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
+	w.doubled = 0
 	if w.next != nil {
 		m.parts.Skip(i, w.next)
 		m.read(env, now, i, out)

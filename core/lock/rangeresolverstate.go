@@ -59,6 +59,7 @@ func (w *rangeWorker) fingerprint(h *sm.Hash) {
 	h.Int(w.found)
 	h.Bytes(w.next)
 	h.Int(w.tries)
+	h.Uint(uint64(w.doubled))
 }
 
 // String implements [sm.Machine].

@@ -385,3 +385,33 @@ func TestSharedLocksAreListedAndResolved(t *testing.T) {
 		require.NoError(w, err)
 	})
 }
+
+// TestMoreSharersThanAPage: all locks on a key are listed and removed, also if a page of locks is too short for them.
+func TestMoreSharersThanAPage(t *testing.T) {
+	const n = 1100
+	var listed, removed int
+	holding(t, nil, func(ctx context.Context, h *holdingTest) error {
+		for i := range n {
+			tx, err := lockFor(ctx, h.holder, fmt.Sprint("child", i))
+			if err == nil {
+				_, err = tx.Lock(ctx, parent, app.Shared())
+			}
+			if err != nil {
+				return err
+			}
+		}
+		h.process.Crash()
+		h.task.Sleep(time.Minute)
+		rest := app.KeyRange{Start: parent[0]}
+		for l, err := range h.other.Admin().Locks(ctx, rest, ports.MaxTimestamp) {
+			if err != nil {
+				return err
+			}
+			listed += len(l.Shared)
+		}
+		report, err := h.other.Admin().ResolveLocks(ctx, rest, ports.MaxTimestamp)
+		removed = report.Items
+		return err
+	})
+	require.Equal(t, []int{n, n}, []int{listed, removed})
+}
