@@ -41,7 +41,7 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 		return err
 	}
 	defer t.gate.leaveWrite()
-	t.reads.Store(true)
+	t.readsRange()
 	before, view := t.buffer.Savepoint(), t.buffer.View()
 	err = nil // without a key in the range nothing else sets it
 	s.run(ctx, &view, func(kv KV, failure error) bool {

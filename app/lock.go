@@ -306,7 +306,7 @@ func (t *Txn) noteMissing(p *txn.AcquireParams) (missed bool) {
 				t.locks.missing = map[string]bool{}
 			}
 			t.locks.missing[string(k)], missed = true, true
-			t.reads.Store(true)
+			t.readsKeys(k)
 		}
 	}
 	return missed

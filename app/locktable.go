@@ -42,9 +42,8 @@ type lockTable struct {
 	// spare: the primary is locked for the sake of the other locks alone. Nothing has compared the locked version with
 	// what the program knows of the key.
 	spare bool
-	// moments are those at which statements have read, beside the one at which the transaction reads. What the program
-	// writes may rest on each of them.
-	moments   []ports.Timestamp
+	// moments are those at which statements have read.
+	moments   moments
 	forUpdate ports.Timestamp
 	// disputed is the greatest timestamp at which a call that failed may have locked a key. Such locks are released
 	// in the background; a later call locks at a greater timestamp, so that its locks stay and it reads the newest

@@ -155,7 +155,7 @@ func (s *scan) advance(ctx context.Context, n int, union *buffer.Overlay) (KV, b
 				return s.pair(pair, union.FromView()), true, nil
 			}
 			s.passed = append(s.passed[:0], pair.Key...)
-			s.txn.reads.Store(true) // also if the page was read before a statement
+			s.txn.readsRange() // also if the page was read before a statement
 			if union.FromView() {
 				return s.pair(pair, true), true, nil
 			}

@@ -3,7 +3,7 @@ package app
 import (
 	"context"
 	"errors"
-	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
@@ -76,6 +76,10 @@ type statement struct {
 	spare bool
 	// taken are the locks of the statement.
 	taken map[string]use
+	// asked are the keys that its runs have read, if the transaction had read something; the mutex of the lock table
+	// guards them. scanned: a run has read a range.
+	asked   map[string]struct{}
+	scanned atomic.Bool
 	// recalled are the locked versions that earlier runs have seen. The present run sees them when it asks for the
 	// locks: one that it does not need is perhaps lost.
 	recalled buffer.Buffer
@@ -107,10 +111,8 @@ func (t *Txn) beginStatement(ctx context.Context, op string, deadline ports.Inst
 	if t.statement.Load() != nil {
 		return nil, misuse(op, "transaction", "it is running another Statement")
 	}
-	l, moment := &t.locks, t.snapshot.ts
-	if n := len(l.moments); n > 0 { // one more of them would be one more to compare with
-		moment = max(moment, l.moments[n-1])
-	}
+	l := &t.locks
+	moment := max(t.snapshot.ts, l.moments.last) // one more of them would be one more to compare with
 	if l.forUpdate > moment || l.disputed >= moment {
 		var err error
 		if moment, err = t.snapshot.client.timestamp(ctx, op, deadline); err != nil {
@@ -239,8 +241,8 @@ func (s *statement) remember(good bool) {
 		return
 	}
 	t.reads.Store(true)
-	if l := &t.locks; s.read && t.snapshot.ts > s.base && !slices.Contains(l.moments, t.snapshot.ts) {
-		l.moments = append(l.moments, t.snapshot.ts)
+	if s.read && t.snapshot.ts > s.base {
+		t.locks.moments.add(t.snapshot.ts, s)
 	}
 }
 

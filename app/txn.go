@@ -150,7 +150,7 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	if t.pipe != nil {
 		return t.pipe.get(ctx, op, key)
 	}
-	t.reads.Store(true)
+	t.readsKeys(key)
 	return t.snapshot.get(ctx, op, key)
 }
 
@@ -185,7 +185,7 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 		}
 		own, sorted = mergePairs(own, flushed), rest
 	}
-	t.reads.Store(true)
+	t.readsKeys(sorted...)
 	read, err := t.snapshot.batchGet(ctx, op, sorted)
 	if err != nil {
 		return nil, err
@@ -241,7 +241,7 @@ func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer
 	if err := t.verifyLocks(ctx, s.op); err != nil {
 		return buffer.View{}, err
 	}
-	t.reads.Store(true)
+	t.readsRange()
 	if t.locks.pessimistic {
 		s.txn = t
 	}
@@ -258,7 +258,7 @@ func (p *txnPages) page(ctx context.Context, s *scan, limit int) ([]ports.KV, er
 		return nil, err
 	}
 	defer p.txn.gate.leaveRead()
-	p.txn.reads.Store(true) // also in a statement that goes on with an earlier loop
+	p.txn.readsRange() // also in a statement that goes on with an earlier loop
 	s.moves, s.paged = p.txn.moves.Load(), true
 	return p.txn.page(ctx, s, limit)
 }

@@ -74,7 +74,7 @@ func (t *Txn) unchanged(
 }
 
 // changedKey returns the first key whose locked version is not what the program has read, nil if there is none. It may
-// have read the key at the moment at which the transaction reads, and in each statement at a later one. A value that
+// have read the key at the moment at which the transaction reads, and in some statements at later ones. A value that
 // returns is therefore no proof unless the key has it at all of these moments.
 func (t *Txn) changedKey(ctx context.Context, op string, keys [][]byte, locked []txn.Held) ([]byte, error) {
 	for i, k := range keys {
@@ -86,7 +86,7 @@ func (t *Txn) changedKey(ctx context.Context, op string, keys [][]byte, locked [
 	if st := t.statement.Load(); st != nil {
 		moment = st.base
 	}
-	for _, ts := range append([]ports.Timestamp{moment}, t.locks.moments...) {
+	for _, ts := range append([]ports.Timestamp{moment}, t.locks.moments.of(keys)...) {
 		read, err := t.at(ts).batchGet(ctx, op, slices.Clone(keys))
 		if err != nil {
 			return nil, err
