@@ -46,6 +46,8 @@ type audit struct {
 type key struct {
 	// committed are the versions in order, unsure the writes that may be committed, aborted those that are not.
 	committed, unsure, aborted []write
+	// longest is the longest time that a transaction of the unsure writes has taken.
+	longest ports.Timestamp
 	// ended are the committed transactions that have written the key, or had locked it.
 	ended []write
 	// before is what the key had before its first version, odd a read that would be wrong if it had something else
@@ -104,7 +106,7 @@ func (a *audit) index() {
 		aborted := sort.Search(n, func(i int) bool { return order(&list[i]) > 1 })
 		a.keys[list[0].key] = &key{
 			ended: list[:unsure], committed: a.versions(list[:unsure]),
-			unsure: list[unsure:aborted:aborted], aborted: list[aborted:],
+			unsure: list[unsure:aborted:aborted], aborted: list[aborted:], longest: longest(list[unsure:aborted]),
 		}
 	}
 }

@@ -3,8 +3,10 @@ package audit
 import (
 	"cmp"
 	"fmt"
+	"iter"
 	"maps"
 	"slices"
+	"sort"
 
 	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/ports"
@@ -28,13 +30,41 @@ func (w *write) visible(after ports.Timestamp, s sight) bool {
 	return w.start < s.ts && (w.outcome == 0 || after < w.at+slack)
 }
 
+// near returns the writes of unknown outcome that are near enough in time to be visible to a read after a version. A
+// long record has many others.
+func (k *key) near(after ports.Timestamp, s sight) iter.Seq[*write] {
+	return func(yield func(*write) bool) {
+		list := k.unsure
+		for ; len(list) > 0 && list[0].at == 0; list = list[1:] { // the record has no end of their transactions
+			if !yield(&list[0]) {
+				return
+			}
+		}
+		from := sort.Search(len(list), func(i int) bool { return after < list[i].at+slack })
+		for i := from; i < len(list) && list[i].at-min(list[i].at, k.longest) < s.ts; i++ {
+			if !yield(&list[i]) {
+				return
+			}
+		}
+	}
+}
+
+// longest returns the longest time from the start of a transaction until its outcome was reported as unknown.
+func longest(unsure []write) (d ports.Timestamp) {
+	for i := range unsure {
+		w := &unsure[i]
+		d = max(d, w.at-min(w.at, w.start))
+	}
+	return d
+}
+
 // shown reports whether a read may have returned a write of unknown outcome. It is evidence for the commit unless the
 // value may have another origin.
 func (a *audit) shown(k *key, after ports.Timestamp, s sight, ambiguous bool) bool {
 	var by *write
 	n := 0
-	for i := range k.unsure {
-		if w := &k.unsure[i]; w.visible(after, s) && same(w.value, s.value) {
+	for w := range k.near(after, s) {
+		if w.visible(after, s) && same(w.value, s.value) {
 			by = w
 			n++
 		}
@@ -51,13 +81,12 @@ func (a *audit) shown(k *key, after ports.Timestamp, s sight, ambiguous bool) bo
 
 // hidden notes that a read has returned an older version than writes of unknown outcome.
 func (a *audit) hidden(k *key, after ports.Timestamp, s sight) {
-	for i := range k.unsure {
-		if w := &k.unsure[i]; w.visible(after, s) && same(w.value, s.value) {
+	for w := range k.near(after, s) {
+		if w.visible(after, s) && same(w.value, s.value) {
 			return // which may be what was read
 		}
 	}
-	for i := range k.unsure {
-		w := &k.unsure[i]
+	for w := range k.near(after, s) {
 		if !w.visible(after, s) || w.outcome != record.Unknown {
 			continue
 		}
