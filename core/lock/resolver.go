@@ -312,7 +312,9 @@ func (r *Resolver) listFor(v *verdict) *passes {
 
 // wait notes that the transaction of a job is alive.
 func (r *Resolver) wait(j *job, left time.Duration) {
-	r.result.Living += len(j.keys)
+	if !j.obstacle {
+		r.result.Living += len(j.keys)
+	}
 	if r.result.Wait == 0 || left < r.result.Wait {
 		r.result.Wait = left
 	}

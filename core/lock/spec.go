@@ -47,7 +47,7 @@ type Result struct {
 	Wait time.Duration
 	// By is whose lock there is when Wait is not 0; of several the one that began first.
 	By sm.Wait
-	// Living is the number of locks whose transactions are alive.
+	// Living is the number of the caller's locks whose transactions are alive.
 	Living int
 }
 

@@ -61,6 +61,7 @@ func (w *work) follow(primary []byte, obstacles []job) {
 	}
 	w.followed = slices.Insert(w.followed, at, primary)
 	for _, j := range obstacles {
+		j.obstacle = true
 		w.add(j)
 	}
 }

@@ -86,3 +86,15 @@ func TestSharedLocksOnLostPrimaries(t *testing.T) {
 		return nil
 	})
 }
+
+// TestSharersOfAPrimaryAreNotCounted: the report of a range counts no locks that were only met on the way to a status.
+func TestSharersOfAPrimaryAreNotCounted(t *testing.T) {
+	var report app.RangeReport
+	holding(t, nil, func(ctx context.Context, h *holdingTest) (err error) {
+		if err = keepers()["dead, its primary shared by another"](ctx, h); err == nil {
+			report, err = h.other.Admin().ResolveLocks(ctx, app.PrefixRange([]byte("k")), ports.MaxTimestamp)
+		}
+		return err
+	})
+	require.Zero(t, report.Items)
+}
