@@ -401,7 +401,8 @@ func WithObserver(o Observer) ClientOption { return app.WithObserver(o) }
 // end of a call or a request. They are called on the goroutines of calls and on the
 // client's own, from many at once. They must not block, and must not call back into the
 // client. A panic in a hook is reported in the client's log and does no other harm. The
-// default is none. A value that implements no hook is [ErrMisuse].
+// default is none. A value that implements no hook, or has only one of the two methods of
+// a hook, is [ErrMisuse].
 //
 // The context is that of the call, which may have ended.
 func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }

@@ -85,7 +85,7 @@ type (
 // WithHooks lets hooks watch the client, in their order, and in the reverse order at the end of a call or a request.
 // They are called on the goroutines of calls and on the client's own, from many at once. They must not block, and must
 // not call back into the client. A panic in a hook is reported in the client's log and does no other harm. The default
-// is none. A value that implements no hook is [ErrMisuse].
+// is none. A value that implements no hook, or has only one of the two methods of a hook, is [ErrMisuse].
 //
 // The context is that of the call, which may have ended.
 func WithHooks(list ...Hook) ClientOption { return hooksOption(list) }
@@ -111,12 +111,15 @@ type hooked[H any] struct {
 	panics *panics
 }
 
-// hooksOf sorts hooks by what they implement. It returns nil if there are none, and the one that implements nothing.
-func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, wrong Hook) {
+// hooksOf sorts hooks by what they implement. It returns nil if there are none, and what is wrong with one of them.
+func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, wrong string) {
 	h = &hooks{logger: logger}
 	for _, v := range list {
 		if v == nil {
 			continue
+		}
+		if method := lacking(v); method != "" {
+			return nil, fmt.Sprintf("%T lacks %s", v, method)
 		}
 		p, known := new(panics), false
 		known = addHook(&h.calls, v, p) || known
@@ -126,13 +129,40 @@ func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, wrong Hook) {
 		known = addHook(&h.pauses, v, p) || known
 		known = addHook(&h.background, v, p) || known
 		if !known {
-			return nil, v
+			return nil, fmt.Sprintf("%T implements no hook", v)
 		}
 	}
 	if len(h.calls)+len(h.commits)+len(h.requests)+len(h.locks)+len(h.pauses)+len(h.background) == 0 {
-		return nil, nil
+		return nil, ""
 	}
-	return h, nil
+	return h, ""
+}
+
+// lacking returns the other method of a hook of which a value has only one, "" if there is no such hook.
+func lacking(v Hook) string {
+	_, callStart := v.(interface {
+		OnCallStart(context.Context, CallStart) context.Context
+	})
+	_, callEnd := v.(interface {
+		OnCallEnd(context.Context, CallEnd)
+	})
+	_, requestStart := v.(interface {
+		OnRequestStart(context.Context, RequestStart) context.Context
+	})
+	_, requestEnd := v.(interface {
+		OnRequestEnd(context.Context, RequestEnd)
+	})
+	switch {
+	case callEnd && !callStart:
+		return "OnCallStart(context.Context, CallStart) context.Context of CallHook"
+	case callStart && !callEnd:
+		return "OnCallEnd(context.Context, CallEnd) of CallHook"
+	case requestEnd && !requestStart:
+		return "OnRequestStart(context.Context, RequestStart) context.Context of RequestHook"
+	case requestStart && !requestEnd:
+		return "OnRequestEnd(context.Context, RequestEnd) of RequestHook"
+	}
+	return ""
 }
 
 func addHook[H any](to *[]hooked[H], v Hook, p *panics) bool {

@@ -17,6 +17,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/ports"
@@ -208,6 +209,44 @@ func TestWhatIsNoHook(t *testing.T) {
 	_, err := New(newCluster().ports(), WithHooks(&hookLog{}, 7))
 	require.ErrorIs(t, err, ErrMisuse)
 	require.ErrorContains(t, err, "int")
+}
+
+type (
+	callStarts    struct{}
+	callEnds      struct{}
+	requestStarts struct{}
+	requestEnds   struct{}
+	pauseEnds     struct{}
+)
+
+func (callStarts) OnCallStart(context.Context, CallStart) context.Context          { return nil }
+func (callEnds) OnCallEnd(context.Context, CallEnd)                                {}
+func (requestStarts) OnRequestStart(context.Context, RequestStart) context.Context { return nil }
+func (requestEnds) OnRequestEnd(context.Context, RequestEnd)                       {}
+func (pauseEnds) OnPause(context.Context, Pause)                                   {}
+
+// A value with one method of a pair is refused, whatever else it implements.
+func TestHalfOfAHook(t *testing.T) {
+	for _, c := range []struct {
+		hook  Hook
+		lacks string
+	}{
+		{callStarts{}, "OnCallEnd(context.Context, CallEnd)"},
+		{callEnds{}, "OnCallStart(context.Context, CallStart) context.Context"},
+		{requestStarts{}, "OnRequestEnd(context.Context, RequestEnd)"},
+		{requestEnds{}, "OnRequestStart(context.Context, RequestStart) context.Context"},
+		{struct {
+			callEnds
+			pauseEnds
+		}{}, "OnCallStart("},
+	} {
+		db, err := New(newCluster().ports(), WithHooks(c.hook))
+		if err == nil {
+			assert.NoError(t, db.Close(t.Context()))
+		}
+		assert.ErrorIs(t, err, ErrMisuse)
+		assert.ErrorContains(t, err, "lacks "+c.lacks)
+	}
 }
 
 // Hooks see every call that can send a request.

@@ -2,7 +2,6 @@ package app
 
 import (
 	"cmp"
-	"fmt"
 	"log/slog"
 	"math/rand/v2"
 	"time"
@@ -124,12 +123,12 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	s.writtenKey = cmp.Or(s.limits.Key, longest)
 	s.limits.setDefaults()
 	s.logger = safeLogger(s.logger)
-	_, unknown := hooksOf(s.hooks, nil)
+	_, wrongHook := hooksOf(s.hooks, nil)
 	switch {
 	case s.recorder != nil && (s.recorder.events < 1 || s.recorder.events > maxRecorded):
 		return s, misuse(op, "WithFlightRecorder", "events not between 1 and 1,000,000")
-	case unknown != nil:
-		return s, misuse(op, "WithHooks", fmt.Sprintf("%T implements no hook", unknown))
+	case wrongHook != "":
+		return s, misuse(op, "WithHooks", wrongHook)
 	case s.record.wrong() != "":
 		return s, misuse(op, "WithRecord", s.record.wrong())
 	case s.confined && checkKeyspaceName(s.keyspace) != "":
