@@ -39,7 +39,7 @@ type CallStart struct {
 // CallEnd is a call that returns.
 type CallEnd struct {
 	Op string
-	// Err is what it returns. [ErrNotFound] is among the errors.
+	// Err is what it returns, or a copy if that is an [*Error]. [ErrNotFound] is among the errors.
 	Err error
 	// Cost includes that of the calls inside it that were made with its context.
 	Cost Cost
@@ -236,7 +236,18 @@ func (h *hooks) callStart(ctx context.Context, c CallStart) context.Context {
 }
 
 func (h *hooks) callEnd(ctx context.Context, c CallEnd) {
+	c.Err = detached(c.Err)
 	finishEach(h, h.calls, ctx, func(k CallHook, ctx context.Context) { k.OnCallEnd(ctx, c) })
+}
+
+// detached returns a copy of an error of the client. A hook may read it later, on any goroutine, while an enclosing
+// call such as [Client.Update] still adds to the original.
+func detached(err error) error {
+	if e, ok := err.(*Error); ok && e != nil {
+		own := *e
+		return &own
+	}
+	return err
 }
 
 // OnRequestStart implements [ports.RequestHook].
@@ -287,7 +298,7 @@ func (h *hooks) OnBroken(_ context.Context, err *drive.BrokenError) {
 // ended reports a commit.
 func (c *Client) ended(ctx context.Context, e CommitEnd) {
 	if c.hooks != nil {
-		e.Cost = callOf(ctx).cost()
+		e.Cost, e.Err = callOf(ctx).cost(), detached(e.Err)
 		each(c.hooks, c.hooks.commits, func(k CommitHook) { k.OnCommitEnd(ctx, e) })
 	}
 }

@@ -249,6 +249,43 @@ func TestHalfOfAHook(t *testing.T) {
 	}
 }
 
+// errorKeeper keeps the errors of events, each with its text at that time.
+type errorKeeper struct {
+	callStarts
+	texts map[error]string
+}
+
+func (k errorKeeper) keep(err error) {
+	if err != nil && k.texts[err] == "" {
+		k.texts[err] = err.Error()
+	}
+}
+
+func (k errorKeeper) OnCallEnd(_ context.Context, c CallEnd)     { k.keep(c.Err) }
+func (k errorKeeper) OnCommitEnd(_ context.Context, c CommitEnd) { k.keep(c.Err) }
+
+// A hook must not block, so it may pass errors on to another goroutine. The client must not write to them afterwards.
+func TestErrorsOfHooksDoNotChange(t *testing.T) {
+	kept := errorKeeper{texts: map[error]string{}}
+	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		runs := 0
+		err := db.Update(t.Context(), func(_ context.Context, tx *Txn) error {
+			if runs++; runs == 1 {
+				put(t, db, "k=first")
+			} else {
+				c.on(ports.VerbCommit, requestLost)
+			}
+			return tx.Put(b("k"), b("second"))
+		})
+		require.ErrorContains(t, err, "ran 2 times")
+		c.all(served)
+	}, WithHooks(kept), WithDefaultTimeout(time.Second))
+	require.NotEmpty(t, kept.texts)
+	for err, text := range kept.texts {
+		require.EqualError(t, err, text)
+	}
+}
+
 // Hooks see every call that can send a request.
 func TestEveryCallIsObserved(t *testing.T) {
 	unobserved := map[string]string{
