@@ -42,14 +42,32 @@ func (k *call) Value(key any) any {
 	return k.Context.Value(key)
 }
 
-// withValues is a context with the values of another one.
+// withValues is the context of a call with the values of the one that hooks have returned. That need not derive from
+// it, so the call, its meter and the cause of its cancellation are not looked up there.
 type withValues struct {
 	context.Context
 	values context.Context
 }
 
 // Value implements [context.Context].
-func (c withValues) Value(key any) any { return c.values.Value(key) }
+func (c withValues) Value(key any) any {
+	switch key.(type) {
+	case callKey, drive.MeterKey:
+		return c.Context.Value(key)
+	case *int:
+		if isCauseKey(key) {
+			return c.Context.Value(key)
+		}
+	}
+	return c.values.Value(key)
+}
+
+// isCauseKey reports whether [context.Cause] looks for a key: it is the only one that a context without values has.
+func isCauseKey(key any) bool {
+	empty, cancel := context.WithCancel(context.Background())
+	defer cancel()
+	return empty.Value(key) != nil
+}
 
 // errUnwound is what a call has returned that was left by a panic or by runtime.Goexit.
 var errUnwound = errors.New("left by a panic or by runtime.Goexit")

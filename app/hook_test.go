@@ -286,6 +286,38 @@ func TestErrorsOfHooksDoNotChange(t *testing.T) {
 	}
 }
 
+// contextMaker is a hook that returns what a function makes of the context.
+type contextMaker struct {
+	callEnds
+	derive func(context.Context) context.Context
+}
+
+func (m contextMaker) OnCallStart(ctx context.Context, _ CallStart) context.Context {
+	return m.derive(ctx)
+}
+
+// The context that a hook returns changes neither the cost of a call nor the cause of its cancellation.
+func TestContextsOfHooksChangeNothing(t *testing.T) {
+	for name, derive := range map[string]func(context.Context) context.Context{
+		"unrelated":      func(context.Context) context.Context { return context.Background() },
+		"without cancel": context.WithoutCancel,
+	} {
+		t.Run(name, func(t *testing.T) {
+			bubble(t, func(t *testing.T, c *cluster, db *Client) {
+				var spent Cost
+				_, err := db.SnapshotAt(1, ReportCost(&spent)).Get(t.Context(), b("k"))
+				require.ErrorIs(t, err, ErrNotFound)
+				assert.Equal(t, 1, spent.Requests)
+
+				ctx, cancel := context.WithCancelCause(t.Context())
+				cancel(assert.AnError)
+				_, err = db.Timestamp(ctx)
+				assert.ErrorIs(t, err, assert.AnError)
+			}, WithHooks(contextMaker{derive: derive}))
+		})
+	}
+}
+
 // Hooks see every call that can send a request.
 func TestEveryCallIsObserved(t *testing.T) {
 	unobserved := map[string]string{
