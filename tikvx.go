@@ -411,9 +411,10 @@ func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }
 // locks that were met, commits and background work, without keys and values. dump receives
 // them as text, one line each and the oldest first, after a write whose outcome is
 // [Unknown] and after an internal error; it may be nil. It is called on the goroutine of
-// the call, which returns after it. [app.Client.FlightRecord] returns the events at any
-// other time. An event takes about 100 bytes. The default is to keep none; 1,000,000 are
-// the most.
+// the call, which returns after it, and must not send requests with the client. Calls that
+// fail while it runs wait for it and share the next dump. [app.Client.FlightRecord] returns
+// the events at any other time. An event takes about 100 bytes. The default is to keep
+// none; 1,000,000 are the most.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 	return app.WithFlightRecorder(events, dump)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"io"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx/app/drive"
@@ -15,8 +16,9 @@ import (
 // WithFlightRecorder keeps the last events of a client in memory: calls, requests, pauses, locks that were met, commits
 // and background work, without keys and values. dump receives them as text, one line each and the oldest first, after a
 // write whose outcome is [Unknown] and after an internal error; it may be nil. It is called on the goroutine of the
-// call, which returns after it. [Client.FlightRecord] returns the events at any other time. An event takes about 100
-// bytes. The default is to keep none; 1,000,000 are the most.
+// call, which returns after it, and must not send requests with the client. Calls that fail while it runs wait for it
+// and share the next dump. [Client.FlightRecord] returns the events at any other time. An event takes about 100 bytes.
+// The default is to keep none; 1,000,000 are the most.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 	return flightRecorder{events, dump}
 }
@@ -43,6 +45,11 @@ func (c *Client) FlightRecord() io.Reader {
 type recorder struct {
 	now  func() ports.Instant
 	dump func(io.Reader)
+	// added counts the events.
+	added atomic.Uint64
+	// dumping is full during a dump, and guards dumped: how many events had been added when the last one began.
+	dumping chan struct{}
+	dumped  uint64
 
 	mu   sync.Mutex
 	ring []moment
@@ -78,13 +85,14 @@ const (
 )
 
 func newRecorder(o *flightRecorder, now func() ports.Instant) *recorder {
-	return &recorder{now: now, dump: o.dump, ring: make([]moment, 0, o.events)}
+	return &recorder{now: now, dump: o.dump, dumping: make(chan struct{}, 1), ring: make([]moment, 0, o.events)}
 }
 
 func (r *recorder) add(m moment) {
 	m.at = r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
+	r.added.Add(1)
 	if len(r.ring) < cap(r.ring) {
 		r.ring = append(r.ring, m)
 		return
@@ -133,9 +141,16 @@ func (m *moment) write(b *bytes.Buffer) {
 	}
 }
 
-// report passes the events on.
+// report passes the events on, unless a dump that began after the caller's event has done that.
 func (r *recorder) report() {
-	if r.dump != nil {
+	if r.dump == nil {
+		return
+	}
+	needed := r.added.Load()
+	r.dumping <- struct{}{}
+	defer func() { <-r.dumping }()
+	if r.dumped < needed {
+		r.dumped = r.added.Load()
 		r.dump(r.text())
 	}
 }

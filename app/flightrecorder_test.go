@@ -4,7 +4,9 @@ import (
 	"context"
 	"io"
 	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -50,4 +52,32 @@ func TestFlightRecorder(t *testing.T) {
 	require.NoError(t, err)
 	require.Empty(t, text)
 	require.NoError(t, db.Close(context.Background()))
+}
+
+// A store that fails leaves many outcomes unknown at once. The cost of their dumps must not grow with their number.
+func TestFlightRecorderSharesDumps(t *testing.T) {
+	const commits = 50
+	synctest.Test(t, func(t *testing.T) {
+		dumps, free := make(chan string, commits), make(chan struct{})
+		c := newCluster()
+		db := c.open(t, WithDefaultTimeout(time.Second), WithFlightRecorder(10_000, func(r io.Reader) {
+			text, _ := io.ReadAll(r)
+			dumps <- string(text)
+			<-free
+		}))
+		c.on(ports.VerbCommit, requestLost)
+		var calls sync.WaitGroup
+		for i := range commits {
+			tx := begin(t, db)
+			require.NoError(t, tx.Put([]byte{'k', byte(i)}, b("v")))
+			calls.Go(func() { _, _ = tx.Commit(t.Context()) })
+		}
+		pass(2 * time.Second)
+		c.all(served)
+		close(free)
+		calls.Wait()
+		require.Equal(t, 2, len(dumps), "one for the first commit, one for those that have ended during it")
+		<-dumps
+		require.Equal(t, commits, strings.Count(<-dumps, "commit unknown"))
+	})
 }
