@@ -179,12 +179,11 @@ func (l *Log) stop() {
 // Close ends the record and waits until everything is written, for some seconds at most. A writer that takes longer is
 // left alone with its goroutine.
 func (l *Log) Close(ctx context.Context) {
+	skipped := l.skipped.Load()
 	l.mu.Lock()
-	begun := l.begun
+	l.over = l.over || !l.begun && skipped == 0 // an empty record stays empty
 	l.mu.Unlock()
-	if skipped := l.skipped.Load(); begun || skipped > 0 {
-		l.Add(Ended, nil, ports.Timestamp(skipped))
-	}
+	l.Add(Ended, nil, ports.Timestamp(skipped))
 	l.mu.Lock()
 	idle := l.idle
 	l.mu.Unlock()

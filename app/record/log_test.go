@@ -121,6 +121,18 @@ func TestLogOfNothing(t *testing.T) {
 	require.Zero(t, to.Len())
 }
 
+// A call can still be on its way out when Close returns and the program closes the file.
+func TestNothingIsWrittenAfterClose(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var to bytes.Buffer
+		l := open(&to, nil)
+		l.Close(t.Context())
+		l.Add(record.Read, []record.Pair{{Key: 1, Value: 2}}, 5)
+		synctest.Wait()
+		require.Empty(t, to.String())
+	})
+}
+
 // A writer that hangs holds no call up. What it misses is dropped, and the record says so.
 func TestSlowWriter(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
