@@ -1,6 +1,7 @@
 package wire
 
 import (
+	"math"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -29,7 +30,7 @@ func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 	e.Queued = duration(times, fieldWait)
 	e.Locked = duration(submessage(details, fieldWrite), fieldLockWait)
 	e.Served = max(duration(times, fieldTotal)-e.Queued-e.Locked, 0)
-	e.Read = int(number(submessage(details, fieldScan), fieldRead))
+	e.Read = byteCount(submessage(details, fieldScan), fieldRead)
 }
 
 // AppendLockWait adds to an encoded reply how long its request has waited for a lock, if such replies can say so.
@@ -45,6 +46,14 @@ func AppendLockWait(reply []byte, verb ports.Verb, wait time.Duration) []byte {
 func duration(message []byte, field uint32) time.Duration {
 	if n := number(message, field); n < uint64(time.Hour) {
 		return time.Duration(n)
+	}
+	return 0
+}
+
+// byteCount returns the bytes in a field, 0 if the message does not have it, or more than a reply can have.
+func byteCount(message []byte, field uint32) int {
+	if n := number(message, field); n <= math.MaxInt32 {
+		return int(n)
 	}
 	return 0
 }

@@ -40,3 +40,16 @@ func TestStoreTimes(t *testing.T) {
 	StoreTimes(ports.VerbScan, []byte{0xff}, &e)
 	require.Zero(t, e)
 }
+
+// Resource groups pay for what a store says it has read. One absurd number would use up their tokens for years.
+func TestAbsurdExpensesAreIgnored(t *testing.T) {
+	for _, n := range []uint64{1 << 50, 1 << 63, 1<<64 - 1} {
+		var e ports.Expense
+		StoreTimes(ports.VerbGet, marshal(t, &kvrpcpb.GetResponse{ExecDetailsV2: &kvrpcpb.ExecDetailsV2{
+			ScanDetailV2: &kvrpcpb.ScanDetailV2{ProcessedVersionsSize: n},
+			WriteDetail:  &kvrpcpb.WriteDetail{PessimisticLockWaitNanos: n},
+			TimeDetailV2: &kvrpcpb.TimeDetailV2{WaitWallTimeNs: n, TotalRpcWallTimeNs: n},
+		}}), &e)
+		require.Zero(t, e)
+	}
+}
