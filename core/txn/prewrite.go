@@ -36,6 +36,10 @@ type prewriting struct {
 	// its lock lives from then on.
 	primarySent   ports.Instant
 	primaryLocked bool
+	// shared: there are shared locks, so that no other batch is sent until the primary is locked. TiKV tells no status
+	// while a primary has shared locks of others. If transactions had lost their primaries and prewritten shared locks
+	// on each other's, none of these locks could be resolved.
+	shared bool
 	// held: a batch that is no worker's any more has locked its keys, or may have.
 	held bool
 	// paid: a request was sent, for which the resource group has had tokens for all keys. The others wait for it, so that
@@ -99,7 +103,7 @@ func (p *prewrite) begin(env *sm.Env, now ports.Instant, t terms, w *writes, mod
 	if mode != TwoPhase {
 		p.secondaries, p.async = without(w.locked, w.lead), w.async()
 	}
-	p.actions, p.expected, p.asserted = w.actions, w.expected, w.asserted
+	p.actions, p.expected, p.asserted, p.shared = w.actions, w.expected, w.asserted, w.shared
 	p.fan.Start(w.keys, hopWorkers)
 	p.fan.SetPace(t.pace)
 	p.advance(env, now, out)
@@ -216,8 +220,13 @@ func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		} else {
 			rules.Pays, rules.Call.Paid = 0, limited
 		}
-		if rules.Leads = fanout.NoLead; !p.primaryTaken {
+		switch {
+		case p.shared && !p.primaryLocked:
+			rules.Leads = fanout.Alone
+		case !p.primaryTaken:
 			rules.Leads = fanout.Early
+		default:
+			rules.Leads = fanout.NoLead
 		}
 		i := p.fan.Next(env, now, &rules, out)
 		if i < 0 {
@@ -258,6 +267,7 @@ func (p *prewrite) Fingerprint(h *sm.Hash) {
 	h.Bool(p.primaryTaken)
 	h.Instant(p.primarySent)
 	h.Bool(p.primaryLocked)
+	h.Bool(p.shared)
 	h.Bool(p.held)
 	h.Bool(p.paid)
 	p.failure.Fingerprint(h)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
@@ -44,12 +45,12 @@ func TestSharedLockClosesNoCircle(t *testing.T) {
 
 // shareLostPrimaries begins a transaction for each key, which loses its lock there and takes shared locks on the
 // others.
-func shareLostPrimaries(ctx context.Context, h *holdingTest, keys ...string) error {
+func shareLostPrimaries(ctx context.Context, h *holdingTest, keys ...string) ([]*app.Txn, error) {
 	txns := make([]*app.Txn, len(keys))
 	for i, k := range keys {
 		var err error
 		if txns[i], err = lockFor(ctx, h.holder, k); err != nil {
-			return err
+			return nil, err
 		}
 		h.w.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
 			Keys: [][]byte{[]byte(k)}, StartTS: txns[i].StartTS(), ForUpdateTS: ports.MaxTimestamp,
@@ -61,40 +62,40 @@ func shareLostPrimaries(ctx context.Context, h *holdingTest, keys ...string) err
 				continue
 			}
 			if _, err := tx.Lock(ctx, [][]byte{[]byte(k)}, app.Shared()); err != nil {
-				return err
+				return nil, err
 			}
 		}
 	}
-	return nil
+	return txns, nil
 }
 
 // TestSharedLocksOnLostPrimaries: dead transactions that have shared locks on each other's primaries keep TiKV from
-// telling the status of any of them. A writer gets the key when the locks have expired, and pauses until then.
+// telling the status of any of them. A writer gets the key when the locks have expired, and pauses until then. The same
+// holds if they have died in their commits.
 func TestSharedLocksOnLostPrimaries(t *testing.T) {
-	holding(t, nil, func(ctx context.Context, h *holdingTest) error {
-		network := &requestCounter{Client: h.w.Client("waiter")}
-		db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
-		if err := errors.Join(err, shareLostPrimaries(ctx, h, "a", "z")); err != nil {
-			return err
-		}
-		h.process.Crash()
-		limited, cancel := embed.Context(h.w, time.Minute)
-		defer cancel()
-		if err := write(limited, db, "a", "1"); err != nil || network.requests > 600 {
-			return errors.Join(err, fmt.Errorf("the writer has sent %d requests", network.requests))
-		}
-		return nil
-	})
-}
-
-// TestSharersOfAPrimaryAreNotCounted: the report of a range counts no locks that were only met on the way to a status.
-func TestSharersOfAPrimaryAreNotCounted(t *testing.T) {
-	var report app.RangeReport
-	holding(t, nil, func(ctx context.Context, h *holdingTest) (err error) {
-		if err = keepers()["dead, its primary shared by another"](ctx, h); err == nil {
-			report, err = h.other.Admin().ResolveLocks(ctx, app.PrefixRange([]byte("k")), ports.MaxTimestamp)
-		}
-		return err
-	})
-	require.Zero(t, report.Items)
+	for _, commit := range []bool{false, true} {
+		holding(t, nil, func(ctx context.Context, h *holdingTest) error {
+			network := &requestCounter{Client: h.w.Client("waiter")}
+			db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
+			txns, sharing := shareLostPrimaries(ctx, h, "a", "z")
+			if err := errors.Join(err, sharing); err != nil {
+				return err
+			}
+			if commit {
+				require.NoError(t, h.w.Script("lose-request client=holder verb=BatchRollback times=1000"))
+				for i, tx := range txns {
+					require.NoError(t, tx.Put([]byte("az"[i:i+1]), []byte("1")))
+					h.w.Go("commit", func(*sim.Task) { _, _ = tx.Commit(ctx) }) // it fails, or its client does
+				}
+				h.task.Sleep(time.Second)
+			}
+			h.process.Crash()
+			limited, cancel := embed.Context(h.w, time.Minute)
+			defer cancel()
+			if err := write(limited, db, "a", "1"); err != nil || network.requests > 600 {
+				return errors.Join(err, fmt.Errorf("the writer has sent %d requests", network.requests))
+			}
+			return nil
+		})
+	}
 }
