@@ -118,6 +118,7 @@ type errand struct {
 	// busies counts the answers in a row, in one version of a region, that say only that the store is busy.
 	busies  int
 	busy    ports.StoreID
+	busyAt  ports.Instant
 	version ports.RegionVersion
 	// stall is how the last attempt ended, zero if it says nothing about other peers.
 	stall stall
@@ -241,14 +242,15 @@ func (m *Stores) desperate(a *clientState, e *errand, t *sim.Attempt) {
 	}
 }
 
-// stubborn holds an attempt at a store that is busy all the time against what else could be done.
+// stubborn holds an attempt at a store that is busy all the time against what else could be done when its last answer
+// came. A call that had no other store to ask then begins its next round with the leader.
 func (m *Stores) stubborn(a *clientState, e *errand, t *sim.Attempt) {
 	r, ok := m.region(t.Header.Region.ID)
 	if !ok || r.RegionVersion != t.Header.Region {
 		return
 	}
 	for _, p := range r.Peers {
-		if p.Store != t.To.Store && a.store(p.Store).offers(p, t) {
+		if s := a.store(p.Store); p.Store != t.To.Store && s.offers(p, t) && s.since <= e.busyAt {
 			m.report(t.Client, "asks store %d, which was busy %d times, before store %d", t.To.Store, e.busies, p.Store)
 			return
 		}
@@ -430,7 +432,7 @@ func (e *errand) answer(t *sim.Attempt, f *ports.RegionFault) {
 		e.busy, e.version, e.busies = id, t.Header.Region, 0
 	}
 	if f.Kind == ports.FaultServerIsBusy && !f.Deadline && f.Wait == 0 && f.Backoff == 0 {
-		e.busies++
+		e.busies, e.busyAt = e.busies+1, t.Client.Now()
 	} else {
 		e.busies = 0
 	}
