@@ -195,6 +195,8 @@ func TwoPhaseOnly() TxnOption { return app.TwoPhaseOnly() }
 // The locks are kept alive until the transaction ends. A transaction that was begun
 // without [app.Client.Update] and is never ended keeps its locks for an hour. After a
 // minute the client's log names the line that has locked the first key: see [WithLogger].
+//
+// Before version 6.3 of TiKV a call that locks keys is [ErrUnsupported].
 func Pessimistic() TxnOption { return app.Pessimistic() }
 
 // NoWait fails with [ErrLocked] at once when another transaction holds one of the keys.
@@ -412,9 +414,9 @@ func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }
 // them as text, one line each and the oldest first, after a write whose outcome is
 // [Unknown] and after an internal error; it may be nil. It is called on the goroutine of
 // the call, which returns after it, and must not send requests with the client. Calls that
-// fail while it runs wait for it and share the next dump. [app.Client.FlightRecord] returns
-// the events at any other time. An event takes about 100 bytes. The default is to keep
-// none; 1,000,000 are the most.
+// fail while it runs wait for it and share the next dump. [app.Client.FlightRecord]
+// returns the events at any other time. An event takes about 100 bytes. The default is to
+// keep none; 1,000,000 are the most.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 	return app.WithFlightRecorder(events, dump)
 }

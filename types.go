@@ -807,7 +807,7 @@ type (
 	//
 	//	type CallEnd struct {
 	//		Op string
-	//		// Err is what it returns. ErrNotFound is among the errors.
+	//		// Err is what it returns, or a copy if that is an *Error. ErrNotFound is among the errors.
 	//		Err error
 	//		// Cost includes that of the calls inside it that were made with its context.
 	//		Cost Cost
