@@ -30,9 +30,9 @@ PURE      = $(filter-out %/smtest %/porttest,$(call below,ports core))
 SIMULATED = $(filter-out %/serve,$(call below,adapters/sim))
 below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
-PLAIN     = $(call below,ports core tests/arch tests/parity tests/cover tests/rootpage)
+PLAIN     = $(call below,ports core tests/arch tests/parity tests/cover tests/rootpage tests/mutants tests/platforms)
 SERIAL    = $(SIMULATED) $(call below,examples/counter examples/jobqueue examples/receipt examples/transfer proptest \
-            tests/guarantees tests/simrun)
+            examples/receipt tests/conform tests/guarantees tests/linear tests/simrun)
 RACED     = $(filter-out $(PLAIN) $(SERIAL) $(ROOT)/tests/allocs,$(PACKAGES))
 
 comma    := ,
