@@ -39,6 +39,16 @@ func Build(ctx context.Context, root string) (Binaries, error) {
 	return b, nil
 }
 
+// BuildWithGCStates is [Build] with a PD that has GC states, as today's have. Garbage must not be collected on it.
+func BuildWithGCStates(ctx context.Context, root string) (Binaries, error) {
+	b, err := Build(ctx, root)
+	if err != nil {
+		return b, err
+	}
+	b.PD += "-gc-states"
+	return b, BuildProgram(ctx, filepath.Join(root, "tests", "cluster", "pd"), b.PD, ".", "-tags=without_dashboard")
+}
+
 // BuildProgram builds one program of the module in dir.
 func BuildProgram(ctx context.Context, dir, binary, pkg string, flags ...string) error {
 	args := append([]string{"build", "-o", binary}, flags...)

@@ -20,7 +20,6 @@ type Cluster struct {
 	Proxy *Proxy
 	// Endpoint is where clients find PD: its own address, or that of what stands before it.
 	Endpoint string
-	states   *gcStates
 	dir      string
 }
 
@@ -30,7 +29,6 @@ type before uint8
 const (
 	nothing before = iota
 	aProxy
-	theStates
 )
 
 // unistoreRegions is how many regions unistore makes of an empty cluster.
@@ -47,13 +45,6 @@ func StartUnistore(ctx context.Context, b Binaries, dir string) (*Cluster, error
 func StartProxied(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
 	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
 		return startUnistore(ctx, b, dir, aProxy)
-	})
-}
-
-// StartWithGCStates is [StartUnistore] with a PD that has GC states, as today's have.
-func StartWithGCStates(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-		return startUnistore(ctx, b, dir, theStates)
 	})
 }
 
@@ -225,9 +216,6 @@ func (c *Cluster) Close() {
 	if c.Proxy != nil {
 		c.Proxy.Close()
 	}
-	if c.states != nil {
-		c.states.Close()
-	}
 }
 
 // AwaitPD waits until PD gives out timestamps, also after a restart: it has a leader
@@ -269,18 +257,11 @@ func startPD(ctx context.Context, b Binaries, dir string, before before) (*Clust
 	}
 	c := &Cluster{dir: dir, PD: &Process{Name: "pd", Address: client, logs: filepath.Join(dir, "pd.out")}}
 	c.Endpoint = client
-	switch before {
-	case aProxy:
+	if before == aProxy {
 		if c.Proxy, err = startProxy(client); err != nil {
 			return nil, err
 		}
 		c.Endpoint = c.Proxy.Address
-	case theStates:
-		if c.states, err = startGCStates(client); err != nil {
-			return nil, err
-		}
-		c.Endpoint = c.states.Address
-	case nothing:
 	}
 	c.PD.command = func() *exec.Cmd {
 		return exec.Command(b.PD, "--name", "pd1", "--data-dir", data, "--client-urls", "http://"+client,
