@@ -1,5 +1,5 @@
-// Package dial contains what connections to PD and to TiKV have in common: transport security, and the reasons of
-// failed connections.
+// Package dial contains what connections to PD and to TiKV have in common: transport security, cheap reads and
+// writes, and the reasons of failed connections.
 package dial
 
 import (

@@ -36,8 +36,6 @@ func dialOptions() []grpc.DialOption {
 // dial creates a client connection. gRPC connects when it is first used; the operating system resolves the address at
 // each attempt. What is received on the connection's first stream counts as progress.
 func (n *Network) dial(address string, progress *readProgress) (*grpc.ClientConn, error) {
-	security := grpc.WithTransportCredentials(trackedCredentials{
-		dial.DelayPingReplies(dial.RewordGoAway(n.security)), progress,
-	})
+	security := grpc.WithTransportCredentials(trackedCredentials{dial.Credentials(n.security), progress})
 	return grpc.NewClient("passthrough:///"+address, append(slices.Clip(n.options), security)...)
 }

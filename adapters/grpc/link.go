@@ -88,11 +88,10 @@ func openBatchStream(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStrea
 	return cc.NewStream(ctx, both, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
 }
 
-// write sends frames until the link has ended. It yields before each frame, so that calls of goroutines that are about
-// to submit are part of the frame.
+// write sends frames until the link has ended.
 func (l *link) write() {
 	for l.awaitWork() {
-		runtime.Gosched()
+		l.gather()
 		frame, unary := l.nextFrame()
 		for _, cl := range unary {
 			l.callUnary(cl)
@@ -106,6 +105,25 @@ func (l *link) write() {
 			continue
 		}
 		l.sent()
+	}
+}
+
+// maxYields limits how often the writer yields before a frame.
+const maxYields = 4
+
+// gather yields as long as that brings more calls, so that those of goroutines that are about to submit are part of the
+// next frame. It does not wait for anything else.
+func (l *link) gather() {
+	c := l.conn
+	for yields, before := 0, 1; yields < maxYields; yields++ {
+		runtime.Gosched()
+		c.mu.Lock()
+		queued, urgent := len(c.queue), len(c.urgent) > 0
+		c.mu.Unlock()
+		if urgent || queued <= before || queued >= maxBatch/4 {
+			return
+		}
+		before = queued
 	}
 }
 

@@ -58,7 +58,7 @@ func newConnections(cfg *Config, list *sync.Map, watch grpc.UnaryClientIntercept
 		c.scheme = "https://"
 	}
 	c.options = []grpc.DialOption{
-		grpc.WithTransportCredentials(dial.DelayPingReplies(dial.RewordGoAway(cfg.security().Credentials()))),
+		grpc.WithTransportCredentials(dial.Credentials(cfg.security().Credentials())),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connectTimeout}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),

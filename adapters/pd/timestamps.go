@@ -442,10 +442,13 @@ func (t *timestamps) receive(s *stream) (answered bool, err error) {
 		t.reuse(done)
 		t.avgLatency += (now.Sub(r.sent) - t.avgLatency) / 8
 		t.stream, t.failure, t.newest = s, ports.Cause{}, max(t.newest, last)
-		t.send(s)
 		t.mu.Unlock()
 		answered = true
 		t.postTimestamps(r, last, now)
+		t.mu.Lock()
+		t.gather()
+		t.send(s)
+		t.mu.Unlock()
 		done = r.calls
 		if s.fromService != t.members.hasTSOService.Load() {
 			return answered, errMoved

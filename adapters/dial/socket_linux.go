@@ -1,0 +1,124 @@
+package dial
+
+import (
+	"io"
+	"net"
+	"os"
+	"sync"
+	"syscall"
+	"unsafe"
+)
+
+// maxRaw limits the bytes of a raw system call, during which the garbage collector cannot stop the program.
+const maxRaw = 64 << 10
+
+// socket is a TCP connection that reads and writes with raw system calls; see [rawCalls]. Its results and errors are
+// those of a [net.TCPConn].
+type socket struct {
+	net.Conn
+	poller  syscall.RawConn
+	monitor monitorTimer
+	in, out transfer
+}
+
+// transfer is the state of a socket's reads, or of its writes.
+type transfer struct {
+	mu sync.Mutex
+	// attempt makes one system call with data, and reports whether the transfer is over. It is allocated once.
+	attempt func(fd uintptr) bool
+	data    []byte
+	n       int
+	errno   syscall.Errno
+}
+
+func newSocket(conn *net.TCPConn) net.Conn {
+	poller, err := conn.SyscallConn()
+	if err != nil {
+		return conn
+	}
+	s := &socket{Conn: conn, poller: poller}
+	s.monitor.init()
+	s.in.attempt = func(fd uintptr) bool {
+		s.call(syscall.SYS_READ, fd, &s.in)
+		return s.in.errno != syscall.EAGAIN
+	}
+	s.out.attempt = func(fd uintptr) bool {
+		s.call(syscall.SYS_WRITE, fd, &s.out)
+		return true
+	}
+	return s
+}
+
+// call makes a system call, and repeats it if a signal has interrupted it.
+func (s *socket) call(number, fd uintptr, t *transfer) {
+	var n uintptr
+	for t.errno = syscall.EINTR; t.errno == syscall.EINTR; {
+		if s.monitor.allowsRaw() {
+			n, _, t.errno = syscall.RawSyscall(number, fd, uintptr(unsafe.Pointer(&t.data[0])), uintptr(len(t.data)))
+		} else {
+			n, _, t.errno = syscall.Syscall(number, fd, uintptr(unsafe.Pointer(&t.data[0])), uintptr(len(t.data)))
+		}
+	}
+	t.n = max(0, int(n))
+}
+
+// Read implements net.Conn.
+func (s *socket) Read(b []byte) (int, error) {
+	if len(b) == 0 || len(b) > maxRaw {
+		return s.Conn.Read(b)
+	}
+	t := &s.in
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.data = b
+	err := s.poller.Read(t.attempt)
+	t.data = nil
+	switch {
+	case err != nil:
+		return 0, rename(err, "read")
+	case t.errno != 0:
+		return 0, s.failure("read", t.errno)
+	case t.n == 0:
+		return 0, io.EOF
+	}
+	return t.n, nil
+}
+
+// Write implements net.Conn. What the kernel does not take at once is written in the ordinary way.
+func (s *socket) Write(b []byte) (int, error) {
+	t := &s.out
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if len(b) == 0 || len(b) > maxRaw {
+		return s.Conn.Write(b)
+	}
+	t.data = b
+	err := s.poller.Write(t.attempt)
+	t.data = nil
+	switch {
+	case err != nil:
+		return 0, rename(err, "write")
+	case t.errno != 0 && t.errno != syscall.EAGAIN:
+		return 0, s.failure("write", t.errno)
+	case t.n == len(b):
+		return t.n, nil
+	}
+	n, err := s.Conn.Write(b[t.n:])
+	return t.n + n, err
+}
+
+// failure returns the error of a system call.
+func (s *socket) failure(op string, errno syscall.Errno) error {
+	local := s.LocalAddr()
+	return &net.OpError{
+		Op: op, Net: local.Network(), Source: local, Addr: s.RemoteAddr(), Err: os.NewSyscallError(op, errno),
+	}
+}
+
+// rename replaces the operation in an error of the poller, such as "raw-read".
+func rename(err error, op string) error {
+	if e, ok := err.(*net.OpError); ok {
+		e.Op = op
+	}
+	return err
+}

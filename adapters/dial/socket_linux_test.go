@@ -1,0 +1,137 @@
+package dial
+
+import (
+	"bytes"
+	"io"
+	"math/rand/v2"
+	"net"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// connected returns both ends of a TCP connection.
+func connected(t *testing.T) (near, far *net.TCPConn) {
+	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(t, err)
+	defer listener.Close()
+	near, err = net.DialTCP("tcp", nil, listener.Addr().(*net.TCPAddr))
+	require.NoError(t, err)
+	far, err = listener.AcceptTCP()
+	require.NoError(t, err)
+	t.Cleanup(func() { _, _ = near.Close(), far.Close() })
+	return near, far
+}
+
+// TestSocketsTransferAllBytes writes and reads pieces of all sizes through a kernel buffer that is smaller than many of
+// them.
+func TestSocketsTransferAllBytes(t *testing.T) {
+	near, far := connected(t)
+	require.NoError(t, near.SetWriteBuffer(16<<10))
+	writer, reader := newSocket(near), newSocket(far)
+	sent := make([]byte, 2<<20)
+	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
+	sizes := []int{0, 1, 100, 5000, maxRaw, maxRaw + 1}
+	written := make(chan error, 1)
+	go func() {
+		defer writer.Close()
+		var err error
+		for i, rest := 0, sent; len(rest) > 0 && err == nil; i++ {
+			size, n := min(len(rest), sizes[i%len(sizes)]), 0
+			if n, err = writer.Write(rest[:size]); err == nil && n != size {
+				err = io.ErrShortWrite
+			}
+			rest = rest[n:]
+		}
+		written <- err
+	}()
+	var received []byte
+	buffer := make([]byte, maxRaw+1)
+	for i := 0; ; i++ {
+		n, err := reader.Read(buffer[:sizes[i%len(sizes)]])
+		received = append(received, buffer[:n]...)
+		if err != nil {
+			require.Equal(t, io.EOF, err)
+			break
+		}
+	}
+	require.NoError(t, <-written)
+	require.True(t, bytes.Equal(sent, received))
+}
+
+// TestSocketsFailAsTCPConnections compares errors with those of package net.
+func TestSocketsFailAsTCPConnections(t *testing.T) {
+	read := func(c net.Conn) error {
+		_, err := c.Read(make([]byte, 10))
+		return err
+	}
+	// write fills the kernel's buffers, unless it fails before.
+	write := func(c net.Conn) (err error) {
+		for data := make([]byte, maxRaw); err == nil; {
+			_, err = c.Write(data)
+		}
+		return err
+	}
+	reset := func(_ net.Conn, far *net.TCPConn) { _, _ = far.SetLinger(0), far.Close() }
+	closed := func(near net.Conn, _ *net.TCPConn) { _ = near.Close() }
+	closing := func(near net.Conn, _ *net.TCPConn) { time.AfterFunc(time.Millisecond, func() { _ = near.Close() }) }
+	expiring := func(near net.Conn, _ *net.TCPConn) { _ = near.SetDeadline(time.Now().Add(time.Millisecond)) }
+	for name, c := range map[string]struct {
+		fault func(near net.Conn, far *net.TCPConn)
+		use   func(net.Conn) error
+	}{
+		"read after the end":   {func(_ net.Conn, far *net.TCPConn) { _ = far.Close() }, read},
+		"read after a reset":   {reset, read},
+		"write after a reset":  {reset, func(c net.Conn) error { _ = read(c); return write(c) }},
+		"read after Close":     {closed, read},
+		"write after Close":    {closed, write},
+		"Close during a read":  {closing, read},
+		"Close during a write": {closing, write},
+		"deadline of a read":   {expiring, read},
+		"deadline of a write":  {expiring, write},
+	} {
+		outcome := func(wrap func(*net.TCPConn) net.Conn) (string, error) {
+			near, far := connected(t)
+			conn := wrap(near)
+			c.fault(conn, far)
+			err := c.use(conn)
+			ends := strings.NewReplacer(near.LocalAddr().String(), "near", near.RemoteAddr().String(), "far")
+			if op, ok := err.(*net.OpError); ok {
+				return ends.Replace(err.Error()), op.Err
+			}
+			return err.Error(), err
+		}
+		wantText, wantCause := outcome(func(c *net.TCPConn) net.Conn { return c })
+		text, cause := outcome(newSocket)
+		require.Equal(t, wantText, text, name)
+		require.Equal(t, wantCause, cause, name)
+	}
+}
+
+// TestRawCallsNeedATimer shows that the first call after a pause is an ordinary one, that a busy connection makes no
+// further ones, and that an idle one has no timer.
+func TestRawCallsNeedATimer(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var m monitorTimer
+		m.init()
+		pass := func(periods time.Duration) {
+			time.Sleep(periods * monitorPeriod)
+			synctest.Wait()
+		}
+		for range 3 {
+			require.False(t, m.allowsRaw())
+			for range 5 {
+				for range busyCalls {
+					require.True(t, m.allowsRaw())
+				}
+				pass(1)
+			}
+			require.True(t, m.allowsRaw())
+			pass(1)
+			require.False(t, m.timer.Stop(), "a timer is set after a period with one call")
+		}
+	})
+}
