@@ -166,11 +166,10 @@ func (d *deletion) advance(ctx context.Context) error {
 	random := sm.NewRand(c.driver.Draw())
 	var policy txn.Retry
 	for contested := false; ; contested = true {
-		t, err := c.begin(ctx, deletionOp, c.deadline(ctx), nil, 1)
+		t, err := c.begin(ctx, deletionOp, c.deadline(ctx), []TxnOption{deleting{contested}}, 1)
 		if err != nil {
 			return err
 		}
-		t.locks.pessimistic, t.locks.all = contested, contested
 		t.snapshot.options = readSettings{attributes: d.settings.attributes, notFillCache: true}
 		b := batch{scan: scan{op: deletionOp, pages: &t.snapshot}}
 		if err := t.snapshot.begin(ctx, &b.scan, []ScanOption{rangeOption(d.rest), KeysOnly()}); err != nil {
@@ -192,6 +191,13 @@ func (d *deletion) advance(ctx context.Context) error {
 			return broken(ctx, deletionOp, Aborted, interrupted)
 		}
 	}
+}
+
+// deleting is the option of a deletion's transactions. It replaces the kind that the client's defaults have chosen.
+type deleting struct{ contested bool }
+
+func (o deleting) applyTxn(t *Txn) {
+	t.locks.pessimistic, t.locks.all, t.pipe = o.contested, o.contested, nil
 }
 
 // pass notes that a batch is committed.

@@ -2,8 +2,11 @@ package embed_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"log/slog"
 	"math/rand/v2"
+	"strings"
 	"testing"
 	"time"
 
@@ -100,4 +103,40 @@ func TestDeleteRangeWithHotKey(t *testing.T) {
 	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
 	require.NoError(t, failure)
 	require.Less(t, took, time.Second)
+}
+
+// TestDeleteRangeWaitsLong: a deletion that has met a conflict, waits for a lock until it is old enough to hold
+// garbage collection back, as every pessimistic transaction does then.
+func TestDeleteRangeWaitsLong(t *testing.T) {
+	alone(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		for _, key := range []string{"a", "b", "c", "d"} { // after a conflict a batch has half of the keys
+			require.NoError(t, put(ctx, db, key, "1"))
+		}
+		lock := func(key string) *app.Txn {
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(t, err)
+			_, err = tx.Lock(ctx, [][]byte{[]byte(key)})
+			require.NoError(t, err)
+			require.NoError(t, tx.Put([]byte(key), []byte("2")))
+			return tx
+		}
+		var log strings.Builder
+		other, _, err := embed.Tasks(w, "deleter", 2, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		require.NoError(t, err)
+		first, second, failure := lock("a"), lock("b"), errors.New("not ended")
+		w.Go("deletion", func(*sim.Task) {
+			ctx, cancel := embed.Context(w, time.Hour)
+			defer cancel()
+			_, failure = other.DeleteRange(ctx, app.KeyRange{})
+		})
+		task.Sleep(time.Second)
+		_, err = first.Commit(ctx)
+		require.NoError(t, err)
+		task.Sleep(3 * time.Minute)
+		require.NoError(t, second.Rollback(ctx))
+		task.Sleep(time.Minute)
+		require.NoError(t, failure)
+		require.Empty(t, log.String())
+		require.Empty(t, barriersOf(ctx, t, db))
+	})
 }
