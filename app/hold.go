@@ -149,9 +149,9 @@ func unheld(ctx context.Context, op string, v *gc.Verdict) error {
 	return e
 }
 
-// leave ends a hold without waiting for the barrier to move.
+// leave ends a hold without waiting for the barrier to move. It does nothing if h is nil.
 func (h *Hold) leave() {
-	if h.client != nil {
+	if h != nil {
 		h.late.End()
 		h.letGo()
 	}

@@ -511,7 +511,7 @@ func (t *Txn) acquireParams(keys [][]byte, s *lockSettings, deadline ports.Insta
 // keepAlive renews the locks of a transaction, which were taken at an instant, until it ends.
 func (t *Txn) keepAlive(ctx context.Context, locked ports.Instant, primary []byte) drive.Kept {
 	o := poolsOf(t.snapshot.client).keepers.Op()
-	o.Machine.hold, o.Machine.due, o.Machine.locks = &t.hold, t.began.Add(holdAge), &t.locks
+	o.Machine.hold, o.Machine.due, o.Machine.locks = t.hold, t.began.Add(holdAge), &t.locks
 	if t.holds {
 		o.Machine.due = ports.Never // it has begun
 	}

@@ -26,6 +26,11 @@ type lockTable struct {
 	all bool
 	// deferred: whether inserted keys are absent is checked by the commit alone.
 	deferred bool
+	// named: the program knows the primary.
+	named bool
+	// spare: the primary is locked for the sake of the other locks alone. Nothing has compared the locked version with
+	// what the program knows of the key.
+	spare bool
 	// held has all keys, as tombstones. seen has the locked versions that are known: values, and tombstones of absent
 	// keys.
 	held, seen buffer.Buffer
@@ -37,13 +42,8 @@ type lockTable struct {
 	claims buffer.Buffer
 	// primary is the key that all locks refer to, forUpdate the greatest timestamp at which one was taken.
 	primary []byte
-	// named: the program knows the primary.
-	named bool
-	// spare: the primary is locked for the sake of the other locks alone. Nothing has compared the locked version with
-	// what the program knows of the key.
-	spare bool
-	// moments are those at which statements have read.
-	moments   moments
+	// moments are those at which statements have read, nil before the first one.
+	moments   *moments
 	forUpdate ports.Timestamp
 	// disputed is the greatest timestamp at which a call that failed may have locked a key. Such locks are released
 	// in the background; a later call locks at a greater timestamp, so that its locks stay and it reads the newest

@@ -42,6 +42,9 @@ func (m *moments) add(ts ports.Timestamp, s *statement) {
 
 // of returns the moments at which one of some keys may have been read.
 func (m *moments) of(keys [][]byte) []ports.Timestamp {
+	if m == nil {
+		return nil
+	}
 	all := map[ports.Timestamp]bool{}
 	for _, ts := range m.scans {
 		all[ts] = true

@@ -231,13 +231,13 @@ type readSettings struct {
 	attributes   ports.Attributes
 	notFillCache bool
 	isolation    ports.Isolation
-	// replicas are what options have chosen, nil for nothing; replicaRead says that the policy was among it. A pointer,
-	// since programs compare snapshots. zone is the client's.
-	replicas    *ports.Replicas
-	replicaRead bool
-	zone        string
 	// cached: each key is read once.
 	cached bool
+	// replicas are what options have chosen, nil for nothing; replicaRead says that the policy was among it. A pointer,
+	// since programs compare snapshots. zone is the client's.
+	replicaRead bool
+	replicas    *ports.Replicas
+	zone        string
 	// cost is where calls report their cost; nil if they do not.
 	cost *costs
 }

@@ -112,6 +112,9 @@ func (t *Txn) beginStatement(ctx context.Context, op string, deadline ports.Inst
 		return nil, misuse(op, "transaction", "it is running another Statement")
 	}
 	l := &t.locks
+	if l.moments == nil {
+		l.moments = new(moments)
+	}
 	moment := max(t.snapshot.ts, l.moments.last) // one more of them would be one more to compare with
 	if l.forUpdate > moment || l.disputed >= moment {
 		var err error

@@ -25,11 +25,9 @@ type Txn struct {
 	// snapshot is read from; its timestamp is start, until a lock moves it.
 	snapshot Snapshot
 	start    ports.Timestamp
-	// chosen: start is that of [StartAt].
-	chosen bool
-	began  ports.Instant
-	gate   gate
-	locks  lockTable
+	began    ports.Instant
+	gate     gate
+	locks    lockTable
 	// reads: something was read from the snapshot.
 	reads atomic.Bool
 	// moves is how often the moment has changed at which the transaction reads.
@@ -38,21 +36,24 @@ type Txn struct {
 	again *rerun
 	// statement is the one that runs, nil for none.
 	statement atomic.Pointer[statement]
-	// managed: Update ends the transaction.
-	managed bool
 	// commits are the options of the commit.
 	commits commitSettings
 	buffer  buffer.Buffer
 	// viewing is held to take a view of the buffer, which reads may do beside each
 	// other.
 	viewing sync.Mutex
-	// closed: Close of the client has ended the transaction.
-	closed atomic.Bool
 	// pipe carries the writes of a pipelined transaction to the stores, nil for others.
 	pipe *pipeline
 	// hold keeps the garbage collector away: with holds from the beginning, else when a pessimistic transaction lasts.
-	hold  Hold
+	// It is nil in transactions that never need one.
+	hold  *Hold
 	holds bool
+	// chosen: start is that of [StartAt].
+	chosen bool
+	// managed: Update ends the transaction.
+	managed bool
+	// closed: Close of the client has ended the transaction.
+	closed atomic.Bool
 	// recorded: the client's record has keys of the transaction.
 	recorded atomic.Bool
 }
@@ -87,7 +88,7 @@ func (c *Client) begin(
 	l := &c.settings.limits
 	t.buffer.Reset(buffer.Limits{Key: c.settings.writtenKey, Entry: l.Entry, Total: l.Txn})
 	if t.holds || t.locks.pessimistic || t.pipe != nil {
-		t.hold.client, t.hold.ts = c, t.start
+		t.hold = &Hold{client: c, ts: t.start}
 	}
 	if t.holds {
 		if err := t.hold.begin(ctx, op, deadline); err != nil {

@@ -88,9 +88,6 @@ func (s State) String() string {
 // safe. The zero Buffer is empty and without limits.
 type Buffer struct {
 	limits Limits
-	// slack is how many bytes of overwritten entries are kept however little is in use; 0
-	// means defaultSlack.
-	slack int
 	// data is nil until something is written: most transactions only read, and have four buffers.
 	*data
 }
@@ -101,9 +98,11 @@ type data struct {
 	// tree is what the buffer holds now; count and size describe it.
 	tree        tree
 	count, size int
+	// slack is how many bytes of overwritten entries are kept however little is in use; 0 means defaultSlack.
+	slack int
 	// moved is the savepoint whose entries a rollback moved to the present arena, as it is
-	// there; the zero Savepoint if none did.
-	moved Savepoint
+	// there; nil if none did.
+	moved *Savepoint
 
 	// serial numbers the savepoints; gone lists those that a rollback undid, as
 	// disjoint ascending intervals.
@@ -122,7 +121,7 @@ func (b *Buffer) fill() {
 func (b *Buffer) Take() Buffer {
 	full := *b
 	if b.data != nil {
-		b.data = &data{serial: b.serial}
+		b.data = &data{serial: b.serial, slack: b.slack}
 		b.Reset(b.limits)
 	}
 	return full
@@ -135,7 +134,7 @@ func (b *Buffer) Reset(limits Limits) {
 	if b.data == nil {
 		return
 	}
-	*b.data = data{serial: b.serial, gone: b.gone[:0]}
+	*b.data = data{serial: b.serial, gone: b.gone[:0], slack: b.slack}
 	if b.serial > 0 {
 		b.gone = append(b.gone, interval{0, b.serial})
 	}
@@ -208,7 +207,7 @@ func (b *Buffer) unused() (bytes, most int) {
 func (b *Buffer) compact() {
 	old := b.View()
 	b.tree = tree{epoch: b.tree.epoch}
-	b.arena, b.moved = arena{number: b.arena.number + 1}, Savepoint{}
+	b.arena, b.moved = arena{number: b.arena.number + 1}, nil
 	for c := old.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
 		e := c.arena.read(c.leaf.refs[c.at])
 		var spot spot

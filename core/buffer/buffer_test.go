@@ -370,7 +370,7 @@ func TestRollbacksMoveFewEntries(t *testing.T) {
 	for name, once := range map[string]bool{"a savepoint for each try": false, "one savepoint": true} {
 		for _, overwritten := range []int{0, rows / 2, rows * 9 / 10} {
 			t.Run(fmt.Sprint(name, ", overwritten ", overwritten), func(t *testing.T) {
-				b := Buffer{slack: 1}
+				b := Buffer{data: &data{slack: 1}}
 				for i := range rows + overwritten {
 					require.Equal(t, Accepted, b.Put(fmt.Appendf(nil, "row %04d", i%rows), value))
 				}

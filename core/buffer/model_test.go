@@ -194,6 +194,7 @@ func TestBufferAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := Limits{Key: 18, Entry: 24, Total: rapid.SampledFrom([]int{300, 1 << 20}).Draw(t, "total")}
 		p := &pair{Buffer: new(Buffer), model: model{limits: limits, now: map[string]modelEntry{}}}
+		p.fill()
 		p.slack = rapid.SampledFrom([]int{0, 1, 500}).Draw(t, "slack")
 		p.Reset(limits)
 		t.Repeat(map[string]func(*rapid.T){

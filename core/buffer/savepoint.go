@@ -46,8 +46,8 @@ func (b *Buffer) RollbackTo(s Savepoint) Refusal {
 	if s.serial < b.serial {
 		b.gone = append(b.gone, interval{s.serial, b.serial})
 	}
-	if s.serial == b.moved.serial {
-		s = b.moved
+	if b.moved != nil && s.serial == b.moved.serial {
+		s = *b.moved
 	}
 	b.tree.root, b.tree.common = s.root, s.common
 	b.count, b.size = s.count, s.size
@@ -62,10 +62,11 @@ func (b *Buffer) RollbackTo(s Savepoint) Refusal {
 // once, and only once for the savepoint: else each write that follows, and is rolled
 // back, would move them all.
 func (b *Buffer) goBack(s Savepoint) {
-	b.arena, b.moved = s.arena.sealed(), Savepoint{}
+	b.arena, b.moved = s.arena.sealed(), nil
 	if unused, most := b.unused(); unused > most/2 {
 		b.compact()
-		b.moved = b.present(s.serial)
+		moved := b.present(s.serial)
+		b.moved = &moved
 	}
 }
 
