@@ -3,7 +3,7 @@ SHELL       := /bin/bash
 .SHELLFLAGS := -eu -o pipefail -c
 MAKEFLAGS   += --no-print-directory
 .DEFAULT_GOAL := help
-.PHONY: help demo test props compat sim explore replay mutants conform cluster bench allocs cover dashboard docs lint fuzz ci
+.PHONY: help demo test test-serial test-raced props compat sim explore replay mutants conform cluster bench allocs cover dashboard docs lint fuzz ci
 
 SEEDS    ?= 200
 CHECKS   ?= 20000
@@ -20,40 +20,39 @@ demo:        ## transfers money on a simulated cluster under faults, and checks 
 	@echo "demo: 16 clients transfer money for 5 seconds while faults happen; then every answer is checked"
 	@out/tikvx demo
 
-# PLAIN and SERIAL packages run one goroutine at a time: the race detector would find nothing there, and with the counters
-# of coverage it makes simulated runs up to forty times slower. The walls of adapters/sim and simtest, which makes
-# goroutines take turns, are tested in both ways. Allocation gates mean nothing under either: they have their own target.
+# SERIAL packages run one goroutine at a time: the race detector would find nothing there, and makes simulated runs many
+# times slower. The walls of adapters/sim and simtest, which makes goroutines take turns, are tested in both ways.
+# Allocation gates mean nothing under the race detector or with coverage: they have their own target.
 ROOT     := github.com/tikvx/tikvx
-PACKAGES  = $(eval PACKAGES := $(shell go list ./...))$(PACKAGES)
+PACKAGES  = $(eval PACKAGES := $(filter-out $(ROOT)/tests/allocs,$(shell go list ./...)))$(PACKAGES)
 LIBRARY   = $(filter-out %/smtest %/porttest,$(call below,ports core app adapters) $(filter $(ROOT),$(PACKAGES)))
-PURE      = $(filter-out %/smtest %/porttest,$(call below,ports core))
-SIMULATED = $(filter-out %/serve,$(call below,adapters/sim))
 below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
-PLAIN     = $(call below,ports core tests/arch tests/parity tests/cover tests/rootpage tests/mutants tests/platforms)
-SERIAL    = $(SIMULATED) $(call below,examples/counter examples/jobqueue examples/receipt examples/transfer proptest \
-            examples/receipt tests/conform tests/guarantees tests/linear tests/simrun)
-RACED     = $(filter-out $(PLAIN) $(SERIAL) $(ROOT)/tests/allocs,$(PACKAGES))
+SERIAL    = $(filter-out %/serve,$(call below,ports core adapters/sim proptest \
+            $(addprefix examples/,counter jobqueue receipt transfer) \
+            $(addprefix tests/,arch conform cover guarantees linear mutants parity platforms rootpage simrun)))
+RACED     = $(filter-out $(SERIAL),$(PACKAGES))
 
 comma    := ,
 space    := $(subst ,, )
-COVER     = -coverpkg=$(subst $(space),$(comma),$(strip $1)) -coverprofile
-SHORT     = sed -uE -e '/^coverage: |^\t.*coverage: 0\.0%/d' -e 's/[[:space:]]+coverage: .*//'
+# Compiler, linker and tests allocate much and keep little.
+GOTEST   := GOGC=$${GOGC:-300} go test -vet=off
 
-test:        ## vet, unit, architecture, property and conformance tests; leaves out/cover.out
-	@mkdir -p out
+test:        ## vet, unit, architecture, property and conformance tests
 	@echo "test: compiling and go vet, which take several minutes the first time"
 	@go vet ./...
-	@echo "test: $(words $(PLAIN)) packages of the core, checks of the architecture"
-	@go test $(call COVER,$(PURE))=out/cover-plain.out $(PLAIN) | $(SHORT)
-	@echo "test: $(words $(SERIAL)) packages on simulated clusters"
-	@go test $(call COVER,$(PURE) $(SIMULATED) $(call below,app))=out/cover-serial.out $(SERIAL) | $(SHORT)
-	@echo "test: $(words $(RACED)) packages with the race detector, which are compiled for it first"
-	@go test -race -run '^TestWall' ./adapters/sim
-	@go test -race ./adapters/sim/simtest
-	@go test -race $(call COVER,$(filter-out %/simtest,$(LIBRARY)))=out/cover-raced.out $(RACED) | $(SHORT)
-	@cat out/cover-{plain,serial,raced}.out > out/cover.out
-	@echo "test: ok packages=$(words $(PLAIN) $(SERIAL) $(RACED))"
+	@echo "test: $(words $(SERIAL)) packages, and beside them $(words $(RACED)) with the race detector"
+	@$(MAKE) -j 2 test-serial test-raced
+	@echo "test: ok packages=$(words $(PACKAGES))"
+
+test-serial:
+	@$(GOTEST) $(SERIAL)
+	@go -C tests/workload test ./...
+
+# These tests mostly wait for sockets and timers.
+test-raced:
+	@$(GOTEST) -race $(RACED) ./adapters/sim/simtest
+	@$(GOTEST) -race -run '^TestWall' ./adapters/sim
 
 props:       ## random sequences of public calls, compared with a model: make props CHECKS=20000; SEED=7 repeats a run
 	@go test -count=1 -timeout 0 -run '^Test(Transactions|Locks|Raw)$$' ./proptest \
@@ -91,7 +90,10 @@ bench:       ## this client, client-go and the hand-written limit on the same re
 allocs:      ## allocation gates above the wire
 	@go test -count=1 -run '^TestAllocs' ./tests/allocs/... && echo "allocs: ok"
 
-cover:       ## coverage of the library from the profile that `make test` left
+cover:       ## runs the tests without the race detector, and judges the coverage of the library; leaves out/cover.out
+	@mkdir -p out
+	@$(GOTEST) -p 3 -coverpkg=$(subst $(space),$(comma),$(strip $(LIBRARY))) -coverprofile=out/cover.out $(PACKAGES) \
+	  | sed -uE -e '/^coverage: |^\t.*coverage: 0\.0%/d' -e 's/[[:space:]]+coverage: .*//'
 	@go run ./tests/cover -total 85 -core 95 out/cover.out
 
 dashboard:   ## queries of the Grafana dashboard, compared with the metrics of a running client

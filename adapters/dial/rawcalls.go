@@ -12,8 +12,8 @@ import (
 // follows a write.
 //
 // The sockets never block, so that Go's scheduler need not know of these calls. An ordinary call that follows an idle
-// moment wakes the runtime's monitor thread, which then polls every 20 µs. A client that mostly waits for answers spends
-// a fifth of its CPU time on that.
+// moment wakes the runtime's monitor thread, which then polls every 20 µs. A client that mostly waits for answers
+// spends a fifth of its CPU time on that.
 func rawCalls(c credentials.TransportCredentials) credentials.TransportCredentials {
 	return rawCredentials{c}
 }
