@@ -15,11 +15,12 @@ import (
 // moment wakes the runtime's monitor thread, which then polls every 20 µs. A client that mostly waits for answers
 // spends a fifth of its CPU time on that.
 func rawCalls(c credentials.TransportCredentials) credentials.TransportCredentials {
-	return rawCredentials{c}
+	return rawCredentials{c, newMonitorTimer()}
 }
 
 type rawCredentials struct {
 	credentials.TransportCredentials
+	monitor *monitorTimer
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
@@ -27,12 +28,12 @@ func (r rawCredentials) ClientHandshake(
 	ctx context.Context, authority string, conn net.Conn,
 ) (net.Conn, credentials.AuthInfo, error) {
 	if tcp, ok := conn.(*net.TCPConn); ok && !raceDetector {
-		conn = newSocket(tcp)
+		conn = newSocket(tcp, r.monitor)
 	}
 	return r.TransportCredentials.ClientHandshake(ctx, authority, conn)
 }
 
 // Clone implements credentials.TransportCredentials.
 func (r rawCredentials) Clone() credentials.TransportCredentials {
-	return rawCredentials{r.TransportCredentials.Clone()}
+	return rawCredentials{r.TransportCredentials.Clone(), r.monitor}
 }

@@ -17,7 +17,7 @@ const maxRaw = 64 << 10
 type socket struct {
 	net.Conn
 	poller  syscall.RawConn
-	monitor monitorTimer
+	monitor *monitorTimer
 	in, out transfer
 }
 
@@ -31,13 +31,12 @@ type transfer struct {
 	errno   syscall.Errno
 }
 
-func newSocket(conn *net.TCPConn) net.Conn {
+func newSocket(conn *net.TCPConn, monitor *monitorTimer) net.Conn {
 	poller, err := conn.SyscallConn()
 	if err != nil {
 		return conn
 	}
-	s := &socket{Conn: conn, poller: poller}
-	s.monitor.init()
+	s := &socket{Conn: conn, poller: poller, monitor: monitor}
 	s.in.attempt = func(fd uintptr) bool {
 		s.call(syscall.SYS_READ, fd, &s.in)
 		return s.in.errno != syscall.EAGAIN

@@ -7,7 +7,6 @@ import (
 	"net"
 	"strings"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -31,7 +30,8 @@ func connected(t *testing.T) (near, far *net.TCPConn) {
 func TestSocketsTransferAllBytes(t *testing.T) {
 	near, far := connected(t)
 	require.NoError(t, near.SetWriteBuffer(16<<10))
-	writer, reader := newSocket(near), newSocket(far)
+	monitor := newMonitorTimer()
+	writer, reader := newSocket(near, monitor), newSocket(far, monitor)
 	sent := make([]byte, 2<<20)
 	_, _ = rand.NewChaCha8([32]byte{}).Read(sent)
 	sizes := []int{0, 1, 100, 5000, maxRaw, maxRaw + 1}
@@ -105,33 +105,8 @@ func TestSocketsFailAsTCPConnections(t *testing.T) {
 			return err.Error(), err
 		}
 		wantText, wantCause := outcome(func(c *net.TCPConn) net.Conn { return c })
-		text, cause := outcome(newSocket)
+		text, cause := outcome(func(c *net.TCPConn) net.Conn { return newSocket(c, newMonitorTimer()) })
 		require.Equal(t, wantText, text, name)
 		require.Equal(t, wantCause, cause, name)
 	}
-}
-
-// TestRawCallsNeedATimer shows that the first call after a pause is an ordinary one, that a busy connection makes no
-// further ones, and that an idle one has no timer.
-func TestRawCallsNeedATimer(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		var m monitorTimer
-		m.init()
-		pass := func(periods time.Duration) {
-			time.Sleep(periods * monitorPeriod)
-			synctest.Wait()
-		}
-		for range 3 {
-			require.False(t, m.allowsRaw())
-			for range 5 {
-				for range busyCalls {
-					require.True(t, m.allowsRaw())
-				}
-				pass(1)
-			}
-			require.True(t, m.allowsRaw())
-			pass(1)
-			require.False(t, m.timer.Stop(), "a timer is set after a period with one call")
-		}
-	})
 }

@@ -4,4 +4,4 @@ package dial
 
 import "net"
 
-func newSocket(conn *net.TCPConn) net.Conn { return conn }
+func newSocket(conn *net.TCPConn, _ *monitorTimer) net.Conn { return conn }

@@ -9,7 +9,6 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/keepalive"
 
-	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -36,6 +35,6 @@ func dialOptions() []grpc.DialOption {
 // dial creates a client connection. gRPC connects when it is first used; the operating system resolves the address at
 // each attempt. What is received on the connection's first stream counts as progress.
 func (n *Network) dial(address string, progress *readProgress) (*grpc.ClientConn, error) {
-	security := grpc.WithTransportCredentials(trackedCredentials{dial.Credentials(n.security), progress})
+	security := grpc.WithTransportCredentials(trackedCredentials{n.security, progress})
 	return grpc.NewClient("passthrough:///"+address, append(slices.Clip(n.options), security)...)
 }

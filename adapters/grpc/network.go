@@ -60,7 +60,7 @@ var _ ports.Network = (*Network)(nil)
 func New(cfg Config) *Network {
 	n := &Network{
 		cluster: cfg.ClusterID, clock: cfg.Clock, idle: cfg.IdleTimeout, options: dialOptions(),
-		security: dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}.Credentials(),
+		security: dial.Credentials(dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}.Credentials()),
 		conns:    map[path]*conn{},
 	}
 	if n.idle <= 0 {

@@ -6,17 +6,17 @@ import (
 )
 
 const (
-	// monitorPeriod is the longest pause of the runtime's monitor thread in a program that runs.
-	monitorPeriod = 10 * time.Millisecond
+	// monitorPeriod is twice the time after which the runtime preempts a goroutine.
+	monitorPeriod = 20 * time.Millisecond
 	// busyCalls is the least number of calls in a period for which the timer is set again.
-	busyCalls = 8
+	busyCalls = 16
 )
 
 // monitorTimer limits how long the runtime's monitor thread sleeps while raw system calls are made.
 //
 // That thread preempts goroutines that run for long. When the program is idle, it sleeps until the next ordinary system
 // call or the next timer. Without both, goroutines that an answer has woken could compute for a minute while others
-// wait for their turn.
+// wait for their turn. All connections of an adapter share one timer.
 type monitorTimer struct {
 	timer *time.Timer
 	// set: the timer fires within monitorPeriod. calls counts the system calls since it was set.
@@ -24,9 +24,11 @@ type monitorTimer struct {
 	calls atomic.Int32
 }
 
-func (m *monitorTimer) init() {
+func newMonitorTimer() *monitorTimer {
+	m := new(monitorTimer)
 	m.timer = time.AfterFunc(time.Hour, m.fire)
 	m.timer.Stop()
+	return m
 }
 
 // allowsRaw reports whether the next system call may be a raw one. If not, the timer has just been set, and an ordinary
