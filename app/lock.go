@@ -104,6 +104,12 @@ type Locked struct {
 // Otherwise the call is [ErrConflict], and Update runs the transaction again. After an error
 // the call releases what it has locked, within some milliseconds.
 //
+// Calls of one client that wait for the same single key get it in their order. Of first calls
+// with up to 64 keys, 32 wait for a key at the store, and the others in their order. Calls also
+// wait at the store, in the order that it chooses, if the transaction has read before and
+// does not ask for values, if they wait for less than a second, or if the transaction has other
+// locks and the key is kept for longer than 100 ms.
+//
 // In a transaction without [Pessimistic] the call sends nothing and does not wait. The
 // commit is then [ErrConflict] if one of the keys was written since the transaction began.
 func (t *Txn) Lock(ctx context.Context, keys [][]byte, opts ...LockOption) (_ Locked, err error) {
@@ -320,7 +326,14 @@ func (t *Txn) obtain(ctx context.Context, op string, p *txn.AcquireParams) (port
 		return 0, err
 	}
 	statement := t.statement.Load() != nil
-	if l.turn = c.enterTurn(ctx, p, statement); l.turn != nil {
+	var key []byte
+	if len(p.Keys) == 1 {
+		key = p.Keys[0]
+	} else if p.First {
+		key = c.turns.demand.add(p.Keys)
+		defer c.turns.demand.remove(p.Keys)
+	}
+	if l.turn = c.enterTurn(ctx, p, key, statement); l.turn != nil {
 		defer c.leaveTurn(l.turn)
 	}
 	request := t.request

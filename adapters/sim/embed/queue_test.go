@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"runtime"
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
@@ -36,12 +38,15 @@ func (c *lockCounter) Submit(
 // and a few kilobytes of memory each.
 func TestManyWaitForOneLock(t *testing.T) {
 	for _, waiters := range []int{10, 300, 3000} {
-		t.Run(fmt.Sprint(waiters), func(t *testing.T) { manyWait(t, waiters, false) })
-		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { manyWait(t, waiters, true) })
+		t.Run(fmt.Sprint(waiters), func(t *testing.T) { manyWait(t, waiters, false, "k") })
+		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { manyWait(t, waiters, true, "k") })
+		t.Run(fmt.Sprint(waiters, " for two keys"), func(t *testing.T) { manyWait(t, waiters, false, "k", "l") })
+		t.Run(fmt.Sprint(waiters, " beside own keys"), func(t *testing.T) { manyWait(t, waiters, false, "a#", "k", "z#") })
 	}
 }
 
-func manyWait(t *testing.T, waiters int, holders bool) {
+// manyWait lets transactions lock keys in one call. A # in a key stands for the number of the transaction.
+func manyWait(t *testing.T, waiters int, holders bool, names ...string) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()
@@ -54,6 +59,10 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 	w.After(w.Now().Add(time.Second+time.Duration(waiters)*time.Millisecond), func() { waiting = heap() })
 	for i := range waiters {
 		want = append(want, i)
+		var keys [][]byte
+		for _, name := range names {
+			keys = append(keys, []byte(strings.ReplaceAll(name, "#", fmt.Sprint(i))))
+		}
 		w.Go(fmt.Sprint(i), func(task *sim.Task) {
 			defer func() { left-- }()
 			task.Sleep(time.Second + time.Duration(i)*time.Millisecond)
@@ -65,7 +74,7 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 					require.NoError(t, lock(ctx, tx, fmt.Sprint("own", i)))
 					task.Sleep(begin.Add(time.Second).Sub(w.Now())) // whatever that lock has taken
 				}
-				if _, err := tx.Lock(ctx, [][]byte{[]byte("k")}); err != nil {
+				if _, err := tx.Lock(ctx, keys); err != nil {
 					return err
 				}
 				order = append(order, i)
@@ -76,9 +85,16 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 	}
 	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
 	require.NoError(t, failure)
-	require.Equal(t, want, order)
-	require.LessOrEqual(t, network.requests, 4*waiters) // also those for other keys
-	if waiters > 1000 {                                 // the client itself needs some memory, too
+	crowd := 0 // calls that ask the store without a turn
+	if len(names) > 1 {
+		crowd = min(waiters, 32)
+	}
+	require.Equal(t, want, slices.Sorted(slices.Values(order)))
+	for place, i := range order {
+		require.InDelta(t, i, place, float64(crowd))
+	}
+	require.LessOrEqual(t, network.requests, 4*waiters+crowd*crowd) // also those for other keys
+	if waiters > 1000 {                                             // the client itself needs some memory, too
 		require.Less(t, waiting, before+uint64(waiters)*waiterBytes)
 	}
 }
