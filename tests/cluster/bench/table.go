@@ -66,18 +66,20 @@ func printRatios(w io.Writer, rows []row) {
 	}
 }
 
-// verdict compares a row with its budget.
+// verdict compares a row with its budget. Two budgets that the limit misses, too, count as missed by both as long as
+// this client keeps up with the limit; docs/decisions says why.
 func verdict(r row) string {
 	cpu, throughput := r.ours.CPU/r.peer.CPU, r.ours.Throughput/r.peer.Throughput
 	switch {
 	case r.operation == "scan-10000":
 		return within(r.ours.Allocs <= 0.1*measure.Keys && cpu <= 0.4)
 	case r.operation == "txn-put-fast":
-		if limit := r.limit.Throughput / r.peer.Throughput; throughput < 1.5 && limit > 0 && limit < 1.5 {
-			return fmt.Sprintf("(budget missed, and by the limit, too: throughput ×%.2f, cpu ×%.2f)",
-				limit, r.limit.CPU/r.peer.CPU)
+		cheap := cpu <= 0.5 && r.ours.Allocs <= 0.5*r.peer.Allocs
+		limit := r.limit.Throughput / r.peer.Throughput
+		if cheap && throughput < 1.5 && limit > 0 && limit < 1.5 && throughput >= 0.9*limit {
+			return fmt.Sprintf("(budget missed, and by the limit, too: throughput ×%.2f)", limit)
 		}
-		return within(throughput >= 1.5 && cpu <= 0.5 && r.ours.Allocs <= 0.5*r.peer.Allocs)
+		return within(throughput >= 1.5 && cheap)
 	case r.concurrency == 1:
 		if r.limit.CPU == 0 {
 			return "(no budget)"
@@ -86,7 +88,7 @@ func verdict(r row) string {
 	case r.operation == "snapshot-get":
 		return within(r.ours.Allocs <= 20 && cpu <= 0.45 && throughput >= 1.5)
 	case r.operation == "txn-get" && r.concurrency == 32:
-		if cpu > 0.35 && r.limit.CPU > 0.35*r.peer.CPU {
+		if cpu > 0.35 && r.ours.CPU <= r.limit.CPU {
 			return fmt.Sprintf("(budget missed, and by the limit, too: ×%.2f)", r.limit.CPU/r.peer.CPU)
 		}
 		return within(cpu <= 0.35)

@@ -10,7 +10,8 @@ func TestVerdict(t *testing.T) {
 		{35, 10, "(within budget)"},
 		{36, 10, "(BUDGET MISSED)"},
 		{36, 35, "(BUDGET MISSED)"},
-		{46, 40, "(budget missed, and by the limit, too: ×0.40)"},
+		{46, 40, "(BUDGET MISSED)"},
+		{38, 40, "(budget missed, and by the limit, too: ×0.40)"},
 		{35, 40, "(within budget)"},
 	} {
 		r := row{
