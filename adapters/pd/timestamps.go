@@ -13,8 +13,8 @@ import (
 )
 
 // timestamps gets timestamps over one stream. Calls that wait while a request is in flight share the next request. It
-// is sent when the answer arrives, or earlier if the answer is late. When a stream ends, the timestamps of unanswered
-// requests are requested again on the next one.
+// is sent when the answer has been posted, or earlier if the answer is late. When a stream ends, the timestamps of
+// unanswered requests are requested again on the next one.
 //
 // A request is sent by the goroutine of the first call that waits, if no other request is in flight. One goroutine
 // opens streams and receives answers. One timer serves all deadlines.
@@ -445,14 +445,28 @@ func (t *timestamps) receive(s *stream) (answered bool, err error) {
 		t.mu.Unlock()
 		answered = true
 		t.postTimestamps(r, last, now)
-		t.mu.Lock()
-		t.gather()
-		t.send(s)
-		t.mu.Unlock()
+		t.sendNext(s)
 		done = r.calls
 		if s.fromService != t.members.hasTSOService.Load() {
 			return answered, errMoved
 		}
+	}
+}
+
+// sendNext sends the request that follows an answer, if calls wait. It sets the timer that detects a late answer: one
+// that has fired while no request was in flight was set again only for the deadlines.
+func (t *timestamps) sendNext(s *stream) {
+	t.mu.Lock()
+	t.gather()
+	t.send(s)
+	check := ports.Never
+	if n := len(t.requests); n > 0 {
+		check = t.requests[n-1].sent.Add(t.lateAfter())
+	}
+	arm := check < ports.Never && t.setAlarm(check)
+	t.mu.Unlock()
+	if arm {
+		t.clock.Arm(check, ports.Tok{}, t)
 	}
 }
 

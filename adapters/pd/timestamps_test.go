@@ -2,6 +2,7 @@ package pd_test
 
 import (
 	"context"
+	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -340,5 +341,56 @@ func TestDeadServerOfTimestampService(t *testing.T) {
 		asked := r.clock.Now()
 		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 		require.Less(t, r.clock.Now().Sub(asked), 4*time.Second)
+	})
+}
+
+// lateClock holds its timers back until released is closed, as a busy scheduler does.
+type lateClock struct {
+	*clock.Clock
+	released chan struct{}
+}
+
+// Arm implements [ports.Timers].
+func (c lateClock) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
+	c.Clock.Arm(at, tok, sinkFunc(func(ev ports.Event) {
+		<-c.released
+		sink.Post(ev)
+	}))
+}
+
+type sinkFunc func(ports.Event)
+
+// Post implements [ports.Sink].
+func (f sinkFunc) Post(ev ports.Event) { f(ev) }
+
+// TestTimerBetweenRequests: the timer fires after an answer and before the next request, which the leader does not
+// answer. The call gets its timestamp from the next leader, long before its deadline.
+func TestTimerBetweenRequests(t *testing.T) {
+	// With one processor, the timer's goroutine runs when the one that receives yields.
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	virtual(t, func(t *testing.T, n *network) {
+		first, second := n.pair(t)
+		ticks := lateClock{clock.New(), make(chan struct{})}
+		defer ticks.Close()
+		cfg := pd.Config{Endpoints: []string{first.address}, Clock: ticks, Timeout: time.Second}
+		client, err := pd.Open(t.Context(), cfg.WithDial(n.dial))
+		require.NoError(t, err)
+		defer client.Close()
+		first.do(func() { first.delay = 20 * time.Millisecond })
+		second.do(func() { second.physical++ })
+		start := ticks.Now()
+		client.Timestamp(start.Add(time.Minute), ports.Tok{}, sinkFunc(func(ports.Event) {
+			first.silence()
+			for _, p := range []*fakePD{first, second} {
+				p.do(func() { p.leader = second.address })
+			}
+			close(ticks.released)
+		}))
+		synctest.Wait()
+		box := make(porttest.Mailbox, 1)
+		client.Timestamp(start.Add(time.Minute), ports.Tok{}, box)
+		ev := <-box
+		require.Less(t, ev.Now.Sub(start), 2*time.Second)
+		require.Equal(t, ports.EventTimestamp, ev.Kind)
 	})
 }
