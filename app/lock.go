@@ -104,11 +104,16 @@ type Locked struct {
 // Otherwise the call is [ErrConflict], and Update runs the transaction again. After an error
 // the call releases what it has locked, within some milliseconds.
 //
-// Calls of one client that wait for the same single key get it in their order. Of first calls
-// with up to 64 keys, 32 wait for a key at the store, and the others in their order. Calls also
-// wait at the store, in the order that it chooses, if the transaction has read before and
-// does not ask for values, if they wait for less than a second, or if the transaction has other
-// locks and the key is kept for longer than 100 ms.
+// Calls of one client that wait for the same key queue in the client, and ask the store in the
+// order in which they came. Transactions that have other locks have a queue of their own. A call
+// waits at the store instead, in the order that the store chooses, if
+//   - it has several keys, or may wait for less than a second;
+//   - the transaction has read before, unless the call returns values and its key is not written;
+//   - the transaction has other locks, and the call is [Shared], is part of a [Txn.Statement], or
+//     finds that its queue has not moved for 100 ms.
+//
+// Each of those calls sends a request whenever the key is released. Lock a key that hundreds
+// of transactions want with a call of its own, and before the others.
 //
 // In a transaction without [Pessimistic] the call sends nothing and does not wait. The
 // commit is then [ErrConflict] if one of the keys was written since the transaction began.
@@ -326,14 +331,7 @@ func (t *Txn) obtain(ctx context.Context, op string, p *txn.AcquireParams) (port
 		return 0, err
 	}
 	statement := t.statement.Load() != nil
-	var key []byte
-	if len(p.Keys) == 1 {
-		key = p.Keys[0]
-	} else if p.First {
-		key = c.turns.demand.add(p.Keys)
-		defer c.turns.demand.remove(p.Keys)
-	}
-	if l.turn = c.enterTurn(ctx, p, key, statement); l.turn != nil {
+	if l.turn = c.enterTurn(ctx, p, statement); l.turn != nil {
 		defer c.leaveTurn(l.turn)
 	}
 	request := t.request

@@ -20,21 +20,18 @@ import (
 // of a deadlock, which only the stores can find: if it stands still for stillTime, its calls leave it and ask the
 // store. Statements that hold locks, and calls for shared locks, wait at the store, which grants the lock to them.
 //
-// A call that locks several keys may wait for one of them while another one is free. These calls therefore have queues
-// of their own. They take a turn only for a key that many of them want ([demand]), and only as the first call of their
-// transaction. Calls that must find what the transaction has read before have no turn: the longer they wait, the
-// likelier they fail. Calls that wait for less than a second ask the store at once, since their time would pass in the
-// queue.
+// Calls that lock several keys have no turn: they may wait for one key while another one is free. Nor have those that
+// must find what the transaction has read before: the longer they wait, the likelier they fail. Calls that wait for
+// less than a second ask the store at once, since their time would pass in the queue.
 type turns struct {
 	mu     sync.Mutex
 	queues map[queueID]*queue
-	demand demand
 }
 
-// queueID names a queue: its key, whether its transactions hold other locks, and whether its calls lock several keys.
+// queueID names a queue: its key, and whether its transactions hold other locks.
 type queueID struct {
-	key              string
-	holders, several bool
+	key     string
+	holders bool
 }
 
 // queue has the transactions that are to lock a key.
@@ -65,17 +62,16 @@ const (
 	early = 10
 )
 
-// enterTurn waits for the turn of a transaction that is about to lock keys, as a statement or not. key is the one that
-// it queues for, nil for none. It returns nil if the transaction has no turn, or has waited for too long and asks the
-// store nevertheless.
-func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams, key []byte, statement bool) *turn {
+// enterTurn waits for the turn of a transaction that is about to lock a key, as a statement or not. It returns nil if
+// the transaction has no turn, or has waited for too long and asks the store nevertheless.
+func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams, statement bool) *turn {
 	now := c.driver.Now()
-	if !p.First && (statement || p.Shared) || !p.Move || key == nil || p.Patience < now.Add(turnTime) {
+	if !p.First && (statement || p.Shared) || !p.Move || len(p.Keys) > 1 || p.Patience < now.Add(turnTime) {
 		return nil
 	}
 	end := p.Patience.Add(-max(p.Patience.Sub(now)/early, time.Millisecond))
 	all := &c.turns
-	t := &turn{all: all, id: queueID{string(key), !p.First, len(p.Keys) > 1}, nap: &drive.Nap{}}
+	t := &turn{all: all, id: queueID{string(p.Keys[0]), !p.First}, nap: &drive.Nap{}}
 	all.join(t, now)
 	stays := false
 	defer c.rested(ctx, "txnTurn", now)

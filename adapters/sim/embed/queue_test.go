@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"runtime"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
@@ -38,15 +37,12 @@ func (c *lockCounter) Submit(
 // and a few kilobytes of memory each.
 func TestManyWaitForOneLock(t *testing.T) {
 	for _, waiters := range []int{10, 300, 3000} {
-		t.Run(fmt.Sprint(waiters), func(t *testing.T) { manyWait(t, waiters, false, "k") })
-		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { manyWait(t, waiters, true, "k") })
-		t.Run(fmt.Sprint(waiters, " for two keys"), func(t *testing.T) { manyWait(t, waiters, false, "k", "l") })
-		t.Run(fmt.Sprint(waiters, " beside own keys"), func(t *testing.T) { manyWait(t, waiters, false, "a#", "k", "z#") })
+		t.Run(fmt.Sprint(waiters), func(t *testing.T) { manyWait(t, waiters, false) })
+		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { manyWait(t, waiters, true) })
 	}
 }
 
-// manyWait lets transactions lock keys in one call. A # in a key stands for the number of the transaction.
-func manyWait(t *testing.T, waiters int, holders bool, names ...string) {
+func manyWait(t *testing.T, waiters int, holders bool) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()
@@ -59,10 +55,6 @@ func manyWait(t *testing.T, waiters int, holders bool, names ...string) {
 	w.After(w.Now().Add(time.Second+time.Duration(waiters)*time.Millisecond), func() { waiting = heap() })
 	for i := range waiters {
 		want = append(want, i)
-		var keys [][]byte
-		for _, name := range names {
-			keys = append(keys, []byte(strings.ReplaceAll(name, "#", fmt.Sprint(i))))
-		}
 		w.Go(fmt.Sprint(i), func(task *sim.Task) {
 			defer func() { left-- }()
 			task.Sleep(time.Second + time.Duration(i)*time.Millisecond)
@@ -74,7 +66,7 @@ func manyWait(t *testing.T, waiters int, holders bool, names ...string) {
 					require.NoError(t, lock(ctx, tx, fmt.Sprint("own", i)))
 					task.Sleep(begin.Add(time.Second).Sub(w.Now())) // whatever that lock has taken
 				}
-				if _, err := tx.Lock(ctx, keys); err != nil {
+				if _, err := tx.Lock(ctx, [][]byte{[]byte("k")}); err != nil {
 					return err
 				}
 				order = append(order, i)
@@ -85,16 +77,9 @@ func manyWait(t *testing.T, waiters int, holders bool, names ...string) {
 	}
 	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
 	require.NoError(t, failure)
-	crowd := 0 // calls that ask the store without a turn
-	if len(names) > 1 {
-		crowd = min(waiters, 32)
-	}
-	require.Equal(t, want, slices.Sorted(slices.Values(order)))
-	for place, i := range order {
-		require.InDelta(t, i, place, float64(crowd))
-	}
-	require.LessOrEqual(t, network.requests, 4*waiters+crowd*crowd) // also those for other keys
-	if waiters > 1000 {                                             // the client itself needs some memory, too
+	require.Equal(t, want, order)
+	require.LessOrEqual(t, network.requests, 4*waiters) // also those for other keys
+	if waiters > 1000 {                                 // the client itself needs some memory, too
 		require.Less(t, waiting, before+uint64(waiters)*waiterBytes)
 	}
 }
@@ -256,4 +241,52 @@ func TestWaitersOfACrashedClient(t *testing.T) {
 		h.task.Sleep(10 * time.Second)
 		return errors.Join(awaited.Rollback(ctx), h.free(ctx, "k"))
 	})
+}
+
+// TestFreeHotKeyIsNotAwaited: a call that wants a hot key and waits for another one does not hold up the others that
+// want the hot key, whether the other key is kept by one transaction or passes through many.
+func TestFreeHotKeyIsNotAwaited(t *testing.T) {
+	for _, holders := range []int{1, 100} {
+		t.Run(fmt.Sprint(holders), func(t *testing.T) {
+			w, err := sim.New(sim.Config{})
+			require.NoError(t, err)
+			defer w.Close()
+			db, _, err := embed.Tasks(w, "client", 1)
+			require.NoError(t, err)
+			ctx, cancel := embed.Context(w, time.Minute)
+			defer cancel()
+			var failure error
+			var longest time.Duration
+			left := 0
+			call := func(after, keep time.Duration, keys ...string) {
+				left++
+				w.Go(fmt.Sprint(left), func(task *sim.Task) {
+					defer func() { left-- }()
+					task.Sleep(after)
+					begin := w.Now()
+					err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+						_, err := tx.Lock(ctx, keyList(keys...))
+						task.Sleep(keep)
+						return err
+					}, app.Pessimistic())
+					if failure = errors.Join(failure, err); !slices.Contains(keys, "z") {
+						longest = max(longest, w.Now().Sub(begin))
+					}
+				})
+			}
+			for range holders {
+				call(0, 30*time.Second/time.Duration(holders), "z")
+			}
+			for i := range 100 {
+				other := fmt.Sprint("own", i)
+				if i == 50 {
+					other = "z"
+				}
+				call(time.Second+time.Duration(i)*100*time.Microsecond, 10*time.Millisecond, "k", other)
+			}
+			require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+			require.NoError(t, failure)
+			require.Less(t, longest, 3*time.Second)
+		})
+	}
 }
