@@ -66,8 +66,8 @@ func printRatios(w io.Writer, rows []row) {
 	}
 }
 
-// verdict compares a row with its budget. Two budgets that the limit misses, too, count as missed by both as long as
-// this client keeps up with the limit; docs/decisions says why.
+// verdict compares a row with its budget. Where the limit misses the throughput of one-phase commits, too, this client
+// has to keep up with it; docs/decisions says why.
 func verdict(r row) string {
 	cpu, throughput := r.ours.CPU/r.peer.CPU, r.ours.Throughput/r.peer.Throughput
 	switch {
@@ -88,9 +88,6 @@ func verdict(r row) string {
 	case r.operation == "snapshot-get":
 		return within(r.ours.Allocs <= 20 && cpu <= 0.45 && throughput >= 1.5)
 	case r.operation == "txn-get" && r.concurrency == 32:
-		if cpu > 0.35 && r.ours.CPU <= r.limit.CPU {
-			return fmt.Sprintf("(budget missed, and by the limit, too: ×%.2f)", r.limit.CPU/r.peer.CPU)
-		}
 		return within(cpu <= 0.35)
 	case r.operation == "txn-put":
 		return within(cpu <= 0.5 && r.ours.Allocs <= 0.5*r.peer.Allocs)
