@@ -17,16 +17,12 @@ type StatusCache struct {
 	known map[ports.Timestamp]knownStatus
 	// order are the transactions by the time at which they were added, the first being the next to be dropped.
 	Order []ports.Timestamp
-	// added are the entries since the cache was last read, which is seldom: they are taken over then. They lie in
-	// pieces of heardPiece, so that growing copies none.
-	added [][]knownStatus
+	// added are the entries since the cache was last read, which is seldom: they are taken over then.
+	added []knownStatus
 }
 
-const (
-	heardPiece = 256
-	// maxPieces bounds what waits to be taken over.
-	maxPieces = 1 << 12
-)
+// maxHeard bounds what waits to be taken over.
+const maxHeard = 1 << 20
 
 type knownStatus struct {
 	ports.TxnStatus
@@ -38,17 +34,10 @@ const StatusKept = 30 * time.Second
 
 // Hear adds a status.
 func (c *StatusCache) Hear(status ports.TxnStatus, now ports.Instant) {
-	if len(c.added) == maxPieces {
+	c.added = append(c.added, knownStatus{status, now})
+	if len(c.added) == maxHeard {
 		c.settle()
 	}
-	switch n := len(c.added); {
-	case n == 0:
-		c.added = append(c.added, nil)
-	case len(c.added[n-1]) == heardPiece:
-		c.added = append(c.added, make([]knownStatus, 0, heardPiece))
-	}
-	last := &c.added[len(c.added)-1]
-	*last = append(*last, knownStatus{status, now})
 }
 
 // Of returns what is known of a transaction, the zero status if nothing is.
@@ -58,12 +47,10 @@ func (c *StatusCache) Of(start ports.Timestamp) ports.TxnStatus {
 }
 
 func (c *StatusCache) settle() {
-	for _, piece := range c.added {
-		for _, s := range piece {
-			c.upsert(s.TxnStatus, s.since)
-		}
+	for _, s := range c.added {
+		c.upsert(s.TxnStatus, s.since)
 	}
-	c.added = nil
+	c.added = c.added[:0]
 }
 
 // Least returns the timestamp from which on a transaction may be committed, false when it has ended
