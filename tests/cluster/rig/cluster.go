@@ -23,43 +23,35 @@ type Cluster struct {
 	dir      string
 }
 
-// before is what stands before a PD, whose address PD names to clients as its own.
-type before uint8
-
-const (
-	nothing before = iota
-	aProxy
-)
-
 // unistoreRegions is how many regions unistore makes of an empty cluster.
 const unistoreRegions = 5
 
 // StartUnistore starts a PD with one unistore. Data and logs live in dir.
 func StartUnistore(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
 	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-		return startUnistore(ctx, b, dir, nothing)
+		return startUnistore(ctx, b, dir, false)
 	})
 }
 
 // StartProxied is [StartUnistore] with a proxy before PD.
 func StartProxied(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
 	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-		return startUnistore(ctx, b, dir, aProxy)
+		return startUnistore(ctx, b, dir, true)
 	})
 }
 
-func startUnistore(ctx context.Context, b Binaries, dir string, before before) (*Cluster, error) {
-	return startStore(ctx, b, dir, before, unistoreRegions, "unistore", func(pd, address, data string) *exec.Cmd {
+func startUnistore(ctx context.Context, b Binaries, dir string, proxied bool) (*Cluster, error) {
+	return startStore(ctx, b, dir, proxied, unistoreRegions, "unistore", func(pd, address, data string) *exec.Cmd {
 		return exec.Command(b.Unistore, "-pd", pd, "-addr", address, "-data-dir", data)
 	})
 }
 
 // startStore starts a PD with one store, and waits until PD knows so many regions of it.
 func startStore(
-	ctx context.Context, b Binaries, dir string, before before, regions int, name string,
+	ctx context.Context, b Binaries, dir string, proxied bool, regions int, name string,
 	command func(pd, address, data string) *exec.Cmd,
 ) (*Cluster, error) {
-	c, err := startPD(ctx, b, dir, before)
+	c, err := startPD(ctx, b, dir, proxied)
 	if err != nil {
 		return nil, err
 	}
@@ -128,7 +120,7 @@ func start(
 }
 
 func startRaft(ctx context.Context, b Binaries, dir string, tick time.Duration) (*Cluster, error) {
-	c, err := startPD(ctx, b, dir, nothing)
+	c, err := startPD(ctx, b, dir, false)
 	if err != nil {
 		return nil, err
 	}
@@ -242,7 +234,7 @@ func (c *Cluster) AwaitPD(ctx context.Context) error {
 	})
 }
 
-func startPD(ctx context.Context, b Binaries, dir string, before before) (*Cluster, error) {
+func startPD(ctx context.Context, b Binaries, dir string, proxied bool) (*Cluster, error) {
 	client, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -257,7 +249,7 @@ func startPD(ctx context.Context, b Binaries, dir string, before before) (*Clust
 	}
 	c := &Cluster{dir: dir, PD: &Process{Name: "pd", Address: client, logs: filepath.Join(dir, "pd.out")}}
 	c.Endpoint = client
-	if before == aProxy {
+	if proxied {
 		if c.Proxy, err = startProxy(client); err != nil {
 			return nil, err
 		}

@@ -40,7 +40,7 @@ func StartTiKV(ctx context.Context, b Binaries, dir string, raw bool) (*Cluster,
 		if err != nil {
 			return nil, err
 		}
-		return startStore(ctx, b, dir, nothing, 1, "tikv", func(pd, address, data string) *exec.Cmd {
+		return startStore(ctx, b, dir, false, 1, "tikv", func(pd, address, data string) *exec.Cmd {
 			return exec.Command(b.TiKV, "--pd-endpoints", pd, "--addr", address, "--status-addr", status, "--data-dir", data,
 				"--config", config)
 		})
