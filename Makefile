@@ -21,7 +21,8 @@ demo:        ## transfers money on a simulated cluster under faults, and checks 
 	@out/tikvx demo
 
 # SERIAL packages run one goroutine at a time: the race detector would find nothing there, and makes simulated runs many
-# times slower. The walls of adapters/sim and simtest, which makes goroutines take turns, are tested in both ways.
+# times slower. The walls of adapters/sim and simtest, which makes goroutines take turns, are tested in both ways, and
+# so is adapters/dial, which makes raw system calls only without the race detector.
 # Allocation gates mean nothing under the race detector or with coverage: they have their own target.
 ROOT     := github.com/tikvx/tikvx
 PACKAGES  = $(eval PACKAGES := $(filter-out $(ROOT)/tests/allocs,$(shell go list ./...)))$(PACKAGES)
@@ -46,7 +47,7 @@ test:        ## vet, unit, architecture, property and conformance tests
 	@echo "test: ok packages=$(words $(PACKAGES))"
 
 test-serial:
-	@$(GOTEST) $(SERIAL)
+	@$(GOTEST) $(SERIAL) ./adapters/dial
 	@go -C tests/workload test ./...
 
 # These tests mostly wait for sockets and timers.

@@ -1,7 +1,6 @@
 package dial
 
 import (
-	"context"
 	"net"
 
 	"google.golang.org/grpc/credentials"
@@ -15,27 +14,7 @@ import (
 // change it for its own connections nor put it back. The text also makes gRPC ping half as often from then on, which
 // few of the servers that complain would accept either. Calls fail with the server's reason in both cases.
 func RewordGoAway(c credentials.TransportCredentials) credentials.TransportCredentials {
-	return rewordingCredentials{c}
-}
-
-type rewordingCredentials struct {
-	credentials.TransportCredentials
-}
-
-// ClientHandshake implements credentials.TransportCredentials.
-func (r rewordingCredentials) ClientHandshake(
-	ctx context.Context, authority string, conn net.Conn,
-) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := r.TransportCredentials.ClientHandshake(ctx, authority, conn)
-	if err != nil {
-		return nil, nil, err
-	}
-	return &rewordingConn{Conn: conn}, info, nil
-}
-
-// Clone implements credentials.TransportCredentials.
-func (r rewordingCredentials) Clone() credentials.TransportCredentials {
-	return rewordingCredentials{r.TransportCredentials.Clone()}
+	return WrapConns(c, func(conn net.Conn) net.Conn { return &rewordingConn{Conn: conn} })
 }
 
 // rewordingConn changes underscores in the texts of GOAWAY frames to spaces. One goroutine reads it.

@@ -1,7 +1,6 @@
 package dial
 
 import (
-	"context"
 	"net"
 	"sync"
 	"time"
@@ -15,30 +14,10 @@ import (
 // an earlier ping is still unanswered. If each of them were answered at once, short requests would cost twice the
 // system calls. A server waits for seconds before it takes a missing answer for a broken connection.
 func DelayPingReplies(c credentials.TransportCredentials) credentials.TransportCredentials {
-	return delayingCredentials{c}
+	return WrapConns(c, func(conn net.Conn) net.Conn { return newDelayingConn(conn) })
 }
 
 const pingReplyDelay = 50 * time.Millisecond
-
-type delayingCredentials struct {
-	credentials.TransportCredentials
-}
-
-// ClientHandshake implements credentials.TransportCredentials.
-func (d delayingCredentials) ClientHandshake(
-	ctx context.Context, authority string, conn net.Conn,
-) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := d.TransportCredentials.ClientHandshake(ctx, authority, conn)
-	if err != nil {
-		return nil, nil, err
-	}
-	return newDelayingConn(conn), info, nil
-}
-
-// Clone implements credentials.TransportCredentials.
-func (d delayingCredentials) Clone() credentials.TransportCredentials {
-	return delayingCredentials{d.TransportCredentials.Clone()}
-}
 
 // delayingConn is the client's side of an HTTP/2 connection that sends replies to pings late.
 type delayingConn struct {

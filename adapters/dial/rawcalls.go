@@ -1,7 +1,6 @@
 package dial
 
 import (
-	"context"
 	"net"
 
 	"google.golang.org/grpc/credentials"
@@ -15,25 +14,11 @@ import (
 // moment wakes the runtime's monitor thread, which then polls every 20 µs. A client that mostly waits for answers
 // spends a fifth of its CPU time on that.
 func rawCalls(c credentials.TransportCredentials) credentials.TransportCredentials {
-	return rawCredentials{c, newMonitorTimer()}
-}
-
-type rawCredentials struct {
-	credentials.TransportCredentials
-	monitor *monitorTimer
-}
-
-// ClientHandshake implements credentials.TransportCredentials.
-func (r rawCredentials) ClientHandshake(
-	ctx context.Context, authority string, conn net.Conn,
-) (net.Conn, credentials.AuthInfo, error) {
-	if tcp, ok := conn.(*net.TCPConn); ok && !raceDetector {
-		conn = newSocket(tcp, r.monitor)
-	}
-	return r.TransportCredentials.ClientHandshake(ctx, authority, conn)
-}
-
-// Clone implements credentials.TransportCredentials.
-func (r rawCredentials) Clone() credentials.TransportCredentials {
-	return rawCredentials{r.TransportCredentials.Clone(), r.monitor}
+	monitor := newMonitorTimer()
+	return wrapping{TransportCredentials: c, plain: func(conn net.Conn) net.Conn {
+		if tcp, ok := conn.(*net.TCPConn); ok && !raceDetector {
+			return newSocket(tcp, monitor)
+		}
+		return conn
+	}}
 }

@@ -110,3 +110,17 @@ func TestSocketsFailAsTCPConnections(t *testing.T) {
 		require.Equal(t, wantCause, cause, name)
 	}
 }
+
+// TestClientsUseSockets: the connections of a client make raw calls, unless the race detector runs.
+func TestClientsUseSockets(t *testing.T) {
+	near, _ := connected(t)
+	var handshaken net.Conn
+	security := WrapConns(Security{}.Credentials(), func(conn net.Conn) net.Conn {
+		handshaken = conn
+		return conn
+	})
+	_, _, err := Credentials(security).Clone().ClientHandshake(t.Context(), "", near)
+	require.NoError(t, err)
+	_, raw := handshaken.(*socket)
+	require.Equal(t, !raceDetector, raw)
+}

@@ -2,6 +2,7 @@ package grpc
 
 import (
 	"math"
+	"net"
 	"slices"
 	"time"
 
@@ -9,6 +10,7 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/keepalive"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -35,6 +37,7 @@ func dialOptions() []grpc.DialOption {
 // dial creates a client connection. gRPC connects when it is first used; the operating system resolves the address at
 // each attempt. What is received on the connection's first stream counts as progress.
 func (n *Network) dial(address string, progress *readProgress) (*grpc.ClientConn, error) {
-	security := grpc.WithTransportCredentials(trackedCredentials{n.security, progress})
+	track := func(conn net.Conn) net.Conn { return &trackedConn{Conn: conn, progress: progress} }
+	security := grpc.WithTransportCredentials(dial.WrapConns(n.security, track))
 	return grpc.NewClient("passthrough:///"+address, append(slices.Clip(n.options), security)...)
 }

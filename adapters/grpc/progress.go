@@ -1,11 +1,8 @@
 package grpc
 
 import (
-	"context"
 	"net"
 	"sync/atomic"
-
-	"google.golang.org/grpc/credentials"
 
 	"github.com/tikvx/tikvx/adapters/dial"
 )
@@ -16,28 +13,6 @@ type readProgress struct{ atomic.Uint64 }
 
 // batchStream is BatchCommands, the first stream of its connection.
 const batchStream = 1
-
-// trackedCredentials are transport credentials whose connections count into a readProgress.
-type trackedCredentials struct {
-	credentials.TransportCredentials
-	progress *readProgress
-}
-
-// ClientHandshake implements credentials.TransportCredentials.
-func (w trackedCredentials) ClientHandshake(
-	ctx context.Context, authority string, conn net.Conn,
-) (net.Conn, credentials.AuthInfo, error) {
-	conn, info, err := w.TransportCredentials.ClientHandshake(ctx, authority, conn)
-	if err != nil {
-		return nil, nil, err
-	}
-	return &trackedConn{Conn: conn, progress: w.progress}, info, nil
-}
-
-// Clone implements credentials.TransportCredentials.
-func (w trackedCredentials) Clone() credentials.TransportCredentials {
-	return trackedCredentials{w.TransportCredentials.Clone(), w.progress}
-}
 
 // trackedConn follows the HTTP/2 frames that are read from a connection. One goroutine reads it.
 type trackedConn struct {
