@@ -129,12 +129,19 @@ func (t *timestamps) request(deadline ports.Instant, tok ports.Tok, sink ports.S
 	check := c.next(0)
 	t.waiting = append(t.waiting, c)
 	t.earliest = min(t.earliest, check)
+	t.sendAndUnlock(check)
+}
+
+// sendAndUnlock sends a request if one is due, and releases the lock. It makes sure that the timer fires by check, and
+// when the answer to the last request is late: a timer that has fired while none was in flight was set again only for
+// the deadlines.
+func (t *timestamps) sendAndUnlock(check ports.Instant) {
 	t.gather()
 	t.send(t.stream)
 	if n := len(t.requests); n > 0 {
 		check = min(check, t.requests[n-1].sent.Add(t.lateAfter()))
 	}
-	arm := t.setAlarm(check)
+	arm := check < ports.Never && t.setAlarm(check)
 	t.mu.Unlock()
 	if arm {
 		t.clock.Arm(check, ports.Tok{}, t)
@@ -445,28 +452,12 @@ func (t *timestamps) receive(s *stream) (answered bool, err error) {
 		t.mu.Unlock()
 		answered = true
 		t.postTimestamps(r, last, now)
-		t.sendNext(s)
+		t.mu.Lock()
+		t.sendAndUnlock(ports.Never)
 		done = r.calls
 		if s.fromService != t.members.hasTSOService.Load() {
 			return answered, errMoved
 		}
-	}
-}
-
-// sendNext sends the request that follows an answer, if calls wait. It sets the timer that detects a late answer: one
-// that has fired while no request was in flight was set again only for the deadlines.
-func (t *timestamps) sendNext(s *stream) {
-	t.mu.Lock()
-	t.gather()
-	t.send(s)
-	check := ports.Never
-	if n := len(t.requests); n > 0 {
-		check = t.requests[n-1].sent.Add(t.lateAfter())
-	}
-	arm := check < ports.Never && t.setAlarm(check)
-	t.mu.Unlock()
-	if arm {
-		t.clock.Arm(check, ports.Tok{}, t)
 	}
 }
 
