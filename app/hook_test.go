@@ -74,6 +74,8 @@ func (h *hookLog) OnBackground(ctx context.Context, b ports.Background) {
 	h.add(ctx, "work %s items=%d failed=%t", b.Job, b.Items, b.Err != nil)
 }
 
+// TestHooks has a fixed seed: with other pauses, the reader can meet the store while it is probed after a failure of
+// the commit, and wait for that, too.
 func TestHooks(t *testing.T) {
 	seen := &hookLog{costs: map[string]Cost{}}
 	var spent Cost
@@ -137,7 +139,7 @@ func TestHooks(t *testing.T) {
 		}
 		require.Equal(t, "/scan ends: <nil>", seen.lines[1])
 		require.Contains(t, seen.lines[2], "/scan ends: tikvx: scan: ")
-	}, WithHooks(nil, seen))
+	}, WithSeed(2), WithHooks(nil, seen))
 }
 
 // nested notes in which order hooks begin and end, with contexts of their own.

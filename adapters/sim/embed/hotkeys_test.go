@@ -105,8 +105,8 @@ func TestDeleteRangeWithHotKey(t *testing.T) {
 	require.Less(t, took, time.Second)
 }
 
-// TestDeleteRangeWaitsLong: a deletion that has met a conflict, waits for a lock until it is old enough to hold
-// garbage collection back, as every pessimistic transaction does then.
+// TestDeleteRangeWaitsLong: after a conflict a deletion locks its keys. If that takes so long that it has to hold
+// garbage collection back, it succeeds without an internal error and leaves no barrier.
 func TestDeleteRangeWaitsLong(t *testing.T) {
 	alone(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		for _, key := range []string{"a", "b", "c", "d"} { // after a conflict a batch has half of the keys
