@@ -5,7 +5,6 @@ import (
 	"runtime"
 	"slices"
 	"sync"
-	"time"
 
 	"google.golang.org/grpc"
 
@@ -89,10 +88,11 @@ func openBatchStream(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStrea
 	return cc.NewStream(ctx, both, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
 }
 
-// write sends frames until the link has ended.
+// write sends frames until the link has ended. It yields before each frame, so that calls of goroutines that are about
+// to submit are part of the frame.
 func (l *link) write() {
 	for l.awaitWork() {
-		l.gather()
+		runtime.Gosched()
 		frame, unary := l.nextFrame()
 		for _, cl := range unary {
 			l.callUnary(cl)
@@ -106,31 +106,6 @@ func (l *link) write() {
 			continue
 		}
 		l.sent()
-	}
-}
-
-const (
-	// maxYields limits how often the writer yields before a frame.
-	maxYields = 4
-	// maxGatherTime is the time after which the writer does not yield again. If goroutines compute on all processors,
-	// a yield lasts a time slice for each of them.
-	maxGatherTime = 2 * time.Millisecond
-)
-
-// gather yields as long as that brings more calls, so that those of goroutines that are about to submit are part of the
-// next frame. It does not wait for anything else.
-func (l *link) gather() {
-	c := l.conn
-	end := c.network.clock.Now().Add(maxGatherTime)
-	for yields, before := 0, 1; yields < maxYields; yields++ {
-		runtime.Gosched()
-		c.mu.Lock()
-		queued, urgent := len(c.queue), len(c.urgent) > 0
-		c.mu.Unlock()
-		if urgent || queued <= before || queued >= maxBatch/4 || c.network.clock.Now() >= end {
-			return
-		}
-		before = queued
 	}
 }
 

@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
-	"runtime"
 	"sync"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -261,43 +259,4 @@ func TestFramePoolDropsLargeFrames(t *testing.T) {
 	require.Len(t, *large, 4*maxFrame)
 	n.frames.Put(large)
 	require.LessOrEqual(t, cap(*n.frames.Get(1)), 2*maxFrame)
-}
-
-// movedClock is a clock that the test moves, and that never posts.
-type movedClock struct {
-	stoppedClock
-	now atomic.Int64
-}
-
-func (c *movedClock) Now() ports.Instant { return ports.Instant(c.now.Load()) }
-
-// TestSlowYieldsAreNotRepeated: a goroutine computes for a time slice before each call. The writer does not wait for
-// several of them.
-func TestSlowYieldsAreNotRepeated(t *testing.T) {
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
-	ticks := new(movedClock)
-	n := New(Config{ClusterID: 1, Clock: ticks})
-	defer n.Close()
-	c := n.conn(path{to: ports.Endpoint{Store: 1, Address: "nowhere"}})
-	l := newLink(c, 0)
-	defer l.cancel()
-	submit := func() {
-		c.mu.Lock()
-		defer c.mu.Unlock()
-		c.queue = append(c.queue, n.testCall(1, &inbox{}, 1))
-	}
-	submit()
-	var computing sync.WaitGroup
-	computing.Go(func() {
-		for range maxYields {
-			ticks.now.Add(int64(10 * time.Millisecond))
-			submit()
-			runtime.Gosched()
-		}
-	})
-	l.gather()
-	waited := time.Duration(ticks.Now())
-	computing.Wait()
-	// Now and then the scheduler gives a goroutine two turns in a row.
-	require.LessOrEqual(t, waited, 20*time.Millisecond)
 }
