@@ -31,13 +31,12 @@ func (v *View) Len() int { return v.count }
 func (v *View) Size() int { return v.size }
 
 // Ascend returns a cursor at the first entry of the range, for ascending keys.
-func (v *View) Ascend(rng ports.KeyRange) Cursor {
-	c := Cursor{arena: v.arena}
+func (v *View) Ascend(rng ports.KeyRange) (c Cursor) {
+	c.arena = v.arena
 	if v.root == nil || rng.Empty() {
 		return c
 	}
-	var end [maxDepth]step
-	c.last = end[v.seek(rng.End, true, &end)]
+	c.last = c.path[v.seek(rng.End, true, &c.path)]
 	c.last.at--
 	c.leafDepth = v.seek(rng.Start, false, &c.path)
 	c.enter()

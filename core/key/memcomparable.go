@@ -1,7 +1,10 @@
 // Package key holds key ranges and the codec between user keys and PD's key space.
 package key
 
-import "bytes"
+import (
+	"bytes"
+	"encoding/binary"
+)
 
 // group is the number of key bytes that one marker byte covers.
 const group = 8
@@ -12,15 +15,14 @@ const group = 8
 // components/codec/src/byte.rs). A key whose length is a multiple of eight is
 // closed by a group of padding, so the empty key takes nine bytes.
 func AppendMemcomparable(dst, key []byte) []byte {
-	for len(key) >= group {
-		dst = append(dst, key[:group]...)
-		dst = append(dst, 0xFF)
-		key = key[group:]
+	for ; len(key) >= group; key = key[group:] {
+		dst = append(binary.LittleEndian.AppendUint64(dst, binary.LittleEndian.Uint64(key)), 0xFF)
 	}
-	var last [group + 1]byte
-	n := copy(last[:group], key)
-	last[group] = 0xFF - byte(group-n)
-	return append(dst, last[:]...)
+	var last uint64
+	for i, b := range key {
+		last |= uint64(b) << (8 * i & 63)
+	}
+	return append(binary.LittleEndian.AppendUint64(dst, last), 0xFF-byte(group-len(key)))
 }
 
 // AppendDecoded appends the key that was encoded as enc.
