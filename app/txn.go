@@ -507,7 +507,7 @@ func (t *Txn) decide(
 		Pace: pace,
 	})
 	run := runCommit(ctx, t, operation)
-	*o = commitResult(&operation.Machine, run)
+	commitResult(&operation.Machine, run, o)
 	if o.Pace != pace && o.Pace > 0 {
 		c.pace.Store(int32(o.Pace))
 	}
@@ -562,16 +562,17 @@ func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instan
 // inquiryPause is the first pause after an answer that does not say what became of a transaction.
 const inquiryPause = 100 * time.Millisecond
 
-// commitResult returns what a commit came to, also when it did not run to its answer:
+// commitResult sets o to what a commit came to, also when it did not run to its answer:
 // nothing is known then, unless what decides it had not been sent.
-func commitResult(m *txn.Commit, run error) txn.Outcome {
+func commitResult(m *txn.Commit, run error, o *txn.Outcome) {
 	switch {
 	case run == nil:
-		return m.Outcome()
+		*o = m.Outcome()
 	case m.Committing():
-		return txn.Outcome{Kind: txn.Unknown}
+		*o = txn.Outcome{Kind: txn.Unknown}
+	default:
+		*o = txn.Outcome{Kind: txn.Aborted}
 	}
-	return txn.Outcome{Kind: txn.Aborted}
 }
 
 // Rollback ends the transaction without committing it. Nothing was written, so that

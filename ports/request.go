@@ -31,18 +31,18 @@ const (
 type Attributes struct {
 	// Priority is the scheduling class, normal by default.
 	Priority Priority
+	// Unlimited requests wait for no tokens of the resource group.
+	Unlimited bool
+	// AllowedOnAlmostFull lets stores write that have hardly any space left.
+	AllowedOnAlmostFull bool
 	// RequestSource is the label under which TiKV accounts the requests.
 	RequestSource string
 	// ResourceGroupTag labels requests in the stores' statistics of statements, and waits for locks in their reports.
 	ResourceGroupTag string
 	// ResourceGroup is the resource group to which the requests belong; "" is none.
 	ResourceGroup string
-	// Unlimited requests wait for no tokens of the resource group.
-	Unlimited bool
 	// TxnSource is written into the change log beside what a transaction writes.
 	TxnSource uint64
-	// AllowedOnAlmostFull lets stores write that have hardly any space left.
-	AllowedOnAlmostFull bool
 	// Replicas say which replicas serve gets, batch gets and scans; nil is the leader.
 	Replicas *Replicas
 }

@@ -3,6 +3,7 @@ package drive
 import (
 	"context"
 	"math"
+	"slices"
 	"sync"
 
 	"github.com/tikvx/tikvx/core/key"
@@ -221,7 +222,8 @@ func (o *operation) advance(ctx context.Context) error {
 // has ended the others before.
 func (o *operation) begin(by runner) {
 	o.env.Rand = sm.NewRand(o.driver.Draw())
-	o.batch = append(o.batch[:0], ports.Event{Kind: ports.EventStart, Now: o.driver.cfg.Timers.Now()})
+	o.batch = slices.Grow(o.batch[:0], 1)[:1] // events are cleared after their step
+	o.batch[0].Kind, o.batch[0].Now = ports.EventStart, o.driver.cfg.Timers.Now()
 	o.next = 0
 	o.mu.Lock()
 	o.runner, o.past = by, o.env.Gen()
@@ -262,10 +264,12 @@ func (o *operation) await(ctx context.Context) error {
 // returns false when there is nothing: from then on a post wakes the caller.
 func (o *operation) take() bool {
 	o.mu.Lock()
-	defer o.mu.Unlock()
-	o.batch, o.events = o.events, o.batch[:0]
-	o.next = 0
+	if o.batch = o.batch[:0]; len(o.events) > 0 {
+		o.batch, o.events = o.events, o.batch
+	}
 	o.waiting = len(o.batch) == 0 && o.runner == caller
+	o.mu.Unlock()
+	o.next = 0
 	return len(o.batch) > 0
 }
 
@@ -287,6 +291,7 @@ func (o *operation) handOver() {
 	o.part()
 	o.loop, o.since = o.driver.loopFor(o.id), o.now
 	if last := len(o.batch) - 1; o.next <= last && o.batch[last].Kind == ports.EventCancel {
+		o.batch[last] = ports.Event{}
 		o.batch = o.batch[:last] // the caller has its answer: nothing is left to cancel
 	}
 	o.mu.Lock()

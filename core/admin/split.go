@@ -82,7 +82,7 @@ func (m *Split) Init(spec SplitSpec) {
 func (m *Split) Regions() []ports.Region { return m.regions }
 
 // Failure returns why some regions were not divided; no failure if all were.
-func (m *Split) Failure() *sm.Failure { return m.fan.Failure() }
+func (m *Split) Failure() *sm.Failure { return m.fan.Failure().OrZero() }
 
 // Changed reports whether some region was divided, or may have been.
 func (m *Split) Changed() bool { return m.maybe }

@@ -36,7 +36,7 @@ type Engine[D any] struct {
 	pace Pace
 	// hopWorkers is the address of the first worker's call below the parent.
 	hopWorkers uint8
-	failure    sm.Failure
+	failure    sm.FailureRef
 }
 
 // Worker carries one batch to its region.
@@ -84,13 +84,16 @@ func (e *Engine[D]) Shrink() {
 
 // Forget drops everything but memory, which the next Start uses again.
 func (e *Engine[D]) Forget() {
+	e.failure, e.pace = sm.FailureRef{}, Pace{}
+	if e.hopWorkers == 0 { // not started: a reset of its parent has come before
+		return
+	}
 	e.groups.Forget()
 	clear(e.stale)
 	clear(e.queue)
 	clear(e.workers)
 	e.stale, e.queue, e.workers = e.stale[:0], e.queue[:0], e.workers[:0]
-	e.grouping, e.grouped, e.busy, e.hopWorkers, e.failure = Batch{}, false, Set{}, 0, sm.Failure{}
-	e.pace = Pace{}
+	e.grouping, e.grouped, e.busy, e.hopWorkers = Batch{}, false, Set{}, 0
 }
 
 // Pace returns the limit that the [Pace] has learnt, or was set to; 0 if neither.
@@ -101,19 +104,22 @@ func (e *Engine[D]) SetPace(limit int) { e.pace = Pace{limit: limit} }
 
 // Done reports that no worker is busy and none will be.
 func (e *Engine[D]) Done() bool {
-	return e.busy.Empty() && (e.failure.Failed() || !e.grouped && len(e.stale)+len(e.queue) == 0)
+	return e.busy.Empty() && (e.failure.Failed() || e.Distributed())
 }
+
+// Distributed reports that every key is with a worker or done, so that [Engine.Next] has nothing to do.
+func (e *Engine[D]) Distributed() bool { return !e.grouped && len(e.stale)+len(e.queue) == 0 }
 
 // Idle reports that nothing is awaited: no worker is busy, and the table is not asked for regions.
 func (e *Engine[D]) Idle() bool { return e.busy.Empty() && (!e.grouped || e.groups.Done()) }
 
 // Failure returns the first failure: why keys could not be grouped, or the argument of [Engine.Fail].
-func (e *Engine[D]) Failure() *sm.Failure { return &e.failure }
+func (e *Engine[D]) Failure() sm.FailureRef { return e.failure }
 
 // Fail ends the distribution of batches. Only the first failure counts.
 func (e *Engine[D]) Fail(f sm.Failure) {
 	if !e.failure.Failed() {
-		e.failure = f
+		e.failure = sm.Refer(f)
 	}
 }
 
@@ -189,7 +195,7 @@ func (e *Engine[D]) Cancel(env *sm.Env, cancel *ports.Event, f *sm.Failure, out 
 		env.Enter(hopGroups)
 		e.groups.Step(env, cancel, out)
 		env.Leave()
-		f.Join(e.groups.Failure())
+		f.Join(e.groups.Failure().OrZero())
 		e.ungroup()
 	}
 	for i := e.busy.Next(0); i >= 0; i = e.busy.Next(i + 1) {
@@ -208,6 +214,9 @@ func (e *Engine[D]) Enter(env *sm.Env, i int) { env.Enter(e.hopWorkers + uint8(i
 // Next groups keys and gives a batch to a free worker. It returns the worker, whose call
 // is started, or -1: nothing can be done before the next event, or the engine has failed.
 func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effects) int {
+	if e.Distributed() {
+		return -1
+	}
 	e.group(env, now, r, out)
 	i := e.busy.Free(env.Knobs)
 	if e.failure.Failed() || len(e.queue) == 0 || i < 0 || r.Workers > 0 && i >= r.Workers ||
@@ -218,7 +227,8 @@ func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effec
 		e.grow(Limit(env.Knobs))
 	}
 	w := &e.workers[i]
-	w.Batch, w.Data = e.take(r), *new(D)
+	w.Batch = e.take(r)
+	w.Data = *new(D) // on its own, so that it is cleared in place
 	e.busy.Add(i)
 	spec := r.Call
 	spec.By, spec.Key, spec.Region = route.ByRegion, w.Batch.Keys[0], w.Batch.Region
@@ -285,7 +295,7 @@ func (e *Engine[D]) group(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effe
 			return
 		}
 		if f := e.groups.Failure(); f.Failed() {
-			e.failure = *f
+			e.failure = f
 			e.ungroup()
 			return
 		}

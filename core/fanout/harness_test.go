@@ -117,7 +117,7 @@ func (m *command) String() string { return m.state + m.engine.String() }
 func (m *command) status() string {
 	s := fmt.Sprintf("= %s %s", m.state, m.served)
 	if f := m.engine.Failure(); f.Failed() {
-		s += fmt.Sprintf(", failure %d", f.Code)
+		s += fmt.Sprintf(", failure %d", f.Get().Code)
 	}
 	return s
 }

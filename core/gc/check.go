@@ -63,6 +63,9 @@ func (c *Check) StartAnew(env *sm.Env, ts ports.Timestamp, deadline ports.Instan
 // Done reports that there is a result.
 func (c *Check) Done() bool { return c.state != checkAsking }
 
+// Passed reports that the timestamp may be used.
+func (c *Check) Passed() bool { return c.state == checkPassed }
+
 // Failure returns why the timestamp must not be used; the zero failure if it may be.
 func (c *Check) Failure() sm.Failure {
 	f := sm.Failure{Cause: c.cause, Wait: sm.Wait{PD: sm.WaitSafePoint}}

@@ -150,7 +150,7 @@ func (q *Inquiry) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch f := q.fetch.Failure(); {
 	case !q.fetch.Done():
 	case f.Failed():
-		q.end(*f, out)
+		q.end(f.Get(), out)
 	case q.startTS >= q.fetch.TS():
 		q.end(sm.Failure{Code: sm.FailMisuse, Text: "the transaction has not begun"}, out)
 	default:

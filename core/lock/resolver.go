@@ -26,9 +26,7 @@ import (
 //
 //	hdr.ResolvedLocks, hdr.CommittedLocks = r.ResolvedLocks(), r.CommittedLocks()
 type Resolver struct {
-	state  resolverState
-	spec   Spec
-	result Result
+	state resolverState
 	// passable and readable are the transactions that a read may ignore or read
 	// through.
 	passable, readable passes
@@ -53,14 +51,14 @@ var resolverStates = [...]string{
 // Start begins a round. locks are copied; sets of shared locks are expanded. The
 // resolver must be Resolved or new.
 func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []ports.Lock, out *sm.Effects) {
-	if spec.CallerTS != r.spec.CallerTS {
-		// Which locks may be passed is a function of both timestamps (tikv#10570).
-		r.passable, r.readable = passes{}, passes{}
-	}
-	r.spec, r.result, r.state = spec, Result{}, resolverSettling
 	if r.work == nil {
 		r.work = &work{}
 	}
+	if spec.CallerTS != r.work.spec.CallerTS {
+		// Which locks may be passed is a function of both timestamps (tikv#10570).
+		r.passable, r.readable = passes{}, passes{}
+	}
+	r.work.spec, r.work.result, r.state = spec, Result{}, resolverSettling
 	r.work.followed = nil
 	jobs, ok := collect(locks)
 	if !ok {
@@ -84,7 +82,7 @@ func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []port
 		env.Enter(hopFetch)
 		r.work.fetch.Start(env, now, spec.Deadline, out)
 		env.Leave()
-		r.followFetch(out)
+		r.followFetch(env, out)
 	}
 	r.advance(env, now, out)
 }
@@ -116,7 +114,7 @@ func (r *Resolver) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		env.Enter(hopFetch)
 		r.work.fetch.Step(env, ev, out)
 		env.Leave()
-		r.failFor(&r.work.checks[0], *r.work.fetch.Failure(), out)
+		r.failFor(env, &r.work.checks[0], r.work.fetch.Failure().Get(), out)
 	case resolverSettling:
 		i := r.work.checking()
 		if i < 0 {
@@ -129,7 +127,7 @@ func (r *Resolver) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.check.Step(env, ev, out)
 		env.Leave()
 		env.Leave()
-		r.failFor(&w.job, w.check.failure, out)
+		r.failFor(env, &w.job, w.check.failure, out)
 	}
 }
 
@@ -140,15 +138,15 @@ func (r *Resolver) onFetch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Enter(hopFetch)
 	r.work.fetch.Step(env, ev, out)
 	env.Leave()
-	r.followFetch(out)
+	r.followFetch(env, out)
 }
 
-func (r *Resolver) followFetch(out *sm.Effects) {
+func (r *Resolver) followFetch(env *sm.Env, out *sm.Effects) {
 	if !r.work.fetch.Done() {
 		return
 	}
 	if f := r.work.fetch.Failure(); f.Failed() {
-		r.failFor(&r.work.checks[0], *f, out)
+		r.failFor(env, &r.work.checks[0], f.Get(), out)
 		return
 	}
 	r.state = resolverSettling
@@ -205,11 +203,11 @@ func (r *Resolver) launch(env *sm.Env, now ports.Instant, j job, i int, out *sm.
 func (r *Resolver) question(j *job) question {
 	q := question{
 		startTS: j.startTS, primary: j.primary, pessimistic: j.pessimistic, txnFile: j.txnFile, ttl: j.ttl,
-		currentTS: r.work.fetch.TS(), attributes: r.spec.Attributes, deadline: r.spec.Deadline,
+		currentTS: r.work.fetch.TS(), attributes: r.work.spec.Attributes, deadline: r.work.spec.Deadline,
 	}
-	switch r.spec.Purpose {
+	switch r.work.spec.Purpose {
 	case Read:
-		q.callerTS = r.spec.CallerTS
+		q.callerTS = r.work.spec.CallerTS
 	case Write:
 		// Writers do not push the other's commit timestamp: they have to wait for its end in any case.
 	case Collect:
@@ -221,14 +219,14 @@ func (r *Resolver) question(j *job) question {
 func (r *Resolver) plan(j *job) plan {
 	return plan{
 		startTS: j.startTS, commitTS: j.verdict.commitTS, pessimistic: j.pessimistic, forUpdateTS: j.forUpdateTS,
-		byRegion: j.byRegion, txnFile: j.txnFile, attributes: r.spec.Attributes, deadline: r.spec.Deadline,
+		byRegion: j.byRegion, txnFile: j.txnFile, attributes: r.work.spec.Attributes, deadline: r.work.spec.Deadline,
 	}
 }
 
 // byRegion reports whether all that a transaction left in a region is removed with
 // one of its locks.
 func (r *Resolver) byRegion(env *sm.Env, j *job) bool {
-	return !r.spec.Lite && j.size >= env.Knobs.ResolveLiteKeys
+	return !r.work.spec.Lite && j.size >= env.Knobs.ResolveLiteKeys
 }
 
 // followWorker takes the result of a worker that is done.
@@ -241,7 +239,7 @@ func (r *Resolver) followWorker(env *sm.Env, now ports.Instant, i int, out *sm.E
 	r.work.busy.Remove(i)
 	switch f := w.failure(); {
 	case f.Failed():
-		r.failFor(&w.job, *f, out)
+		r.failFor(env, &w.job, *f, out)
 	case w.job.stage == needsCheck:
 		j := w.job
 		j.asked = true
@@ -275,7 +273,7 @@ func (r *Resolver) onVerdict(env *sm.Env, j job, v verdict, out *sm.Effects) {
 	case committed, rolledBack, ownerless:
 	}
 	// A lock that a read meets although it may pass it is removed first.
-	passed := v.ended() && r.spec.Purpose == Read && !j.pessimistic && r.passes(&v, j.startTS)
+	passed := v.ended() && r.work.spec.Purpose == Read && !j.pessimistic && r.passes(&v, j.startTS)
 	j.stage, j.verdict, j.byRegion = needsClean, v, r.byRegion(env, &j)
 	switch {
 	case j.asked && !j.surveyed && !j.pessimistic && j.onlyPrimary() && !j.byRegion:
@@ -290,21 +288,21 @@ func (r *Resolver) onVerdict(env *sm.Env, j job, v verdict, out *sm.Effects) {
 // passes notes that a read may pass the locks of a transaction that has ended, and returns false if it cannot.
 func (r *Resolver) passes(v *verdict, start ports.Timestamp) bool {
 	list := r.listFor(v)
-	return !(r.spec.Records && list == &r.readable) && list.add(start)
+	return !(r.work.spec.Records && list == &r.readable) && list.add(start)
 }
 
 // leave lets the client's [Cleaner] remove the locks of a job.
 func (r *Resolver) leave(j *job, out *sm.Effects) {
 	out.Learn(&ports.Fact{
 		Kind: ports.FactLocksLeft, StartTS: j.startTS, CommitTS: j.verdict.commitTS, Left: &ports.LeftLocks{
-			Keys: j.keys, ByRegion: j.byRegion, IsTxnFile: j.txnFile, Attributes: r.spec.Attributes,
+			Keys: j.keys, ByRegion: j.byRegion, IsTxnFile: j.txnFile, Attributes: r.work.spec.Attributes,
 		},
 	})
 }
 
 // listFor returns the list to which a final verdict puts a transaction.
 func (r *Resolver) listFor(v *verdict) *passes {
-	if v.kind == committed && v.commitTS <= r.spec.CallerTS {
+	if v.kind == committed && v.commitTS <= r.work.spec.CallerTS {
 		return &r.readable
 	}
 	return &r.passable
@@ -313,13 +311,13 @@ func (r *Resolver) listFor(v *verdict) *passes {
 // wait notes that the transaction of a job is alive.
 func (r *Resolver) wait(j *job, left time.Duration) {
 	if !j.obstacle {
-		r.result.Living += len(j.keys)
+		r.work.result.Living += len(j.keys)
 	}
-	if r.result.Wait == 0 || left < r.result.Wait {
-		r.result.Wait = left
+	if r.work.result.Wait == 0 || left < r.work.result.Wait {
+		r.work.result.Wait = left
 	}
-	if r.result.By.Holder == 0 || j.startTS < r.result.By.Holder {
-		r.result.By = r.holder(j)
+	if r.work.result.By.Holder == 0 || j.startTS < r.work.result.By.Holder {
+		r.work.result.By = r.holder(j)
 	}
 }
 
@@ -327,8 +325,11 @@ func (r *Resolver) wait(j *job, left time.Duration) {
 func (r *Resolver) holder(j *job) sm.Wait { return sm.Wait{Holder: j.startTS, Seen: r.work.fetch.TS()} }
 
 // failFor ends the round with a failure that it met while it dealt with a job.
-func (r *Resolver) failFor(j *job, f sm.Failure, out *sm.Effects) {
+func (r *Resolver) failFor(env *sm.Env, j *job, f sm.Failure, out *sm.Effects) {
 	by := r.holder(j)
+	if by.Seen == 0 { // PD has not answered in this round: the client's newest timestamp shows the age at least
+		by.Seen = env.Clock.TS
+	}
 	f.Wait.Holder, f.Wait.Seen = by.Holder, by.Seen
 	r.fail(f, out)
 }
@@ -336,13 +337,13 @@ func (r *Resolver) failFor(j *job, f sm.Failure, out *sm.Effects) {
 // fail ends the round with a failure.
 func (r *Resolver) fail(f sm.Failure, out *sm.Effects) {
 	r.Cancel(out)
-	r.result = Result{Failure: f}
+	r.work.result = Result{Failure: f}
 }
 
 // Postpone ends the round of a writer if all that it waits for are stores that have too much to do to tell the status
 // of a transaction. That counts as alive for a second: a store can let the writer wait for the lock meanwhile.
 func (r *Resolver) Postpone(out *sm.Effects) {
-	if r.state != resolverSettling || r.spec.Purpose != Write {
+	if r.state != resolverSettling || r.work.spec.Purpose != Write {
 		return
 	}
 	first := r.work.checking()
@@ -354,7 +355,7 @@ func (r *Resolver) Postpone(out *sm.Effects) {
 	if first >= 0 {
 		j := r.work.workers[first].job
 		r.Cancel(out)
-		r.result = Result{}
+		r.work.result = Result{}
 		r.wait(&j, time.Second)
 	}
 }
@@ -366,9 +367,9 @@ func (r *Resolver) Cancel(out *sm.Effects) {
 		return
 	}
 	r.state = resolverResolved
-	r.result = Result{Failure: sm.Failure{Code: sm.FailCancelled}}
+	r.work.result = Result{Failure: sm.Failure{Code: sm.FailCancelled}}
 	r.work.abandon(func(j *job) {
-		if r.spec.Purpose == Read && !j.pessimistic {
+		if r.work.spec.Purpose == Read && !j.pessimistic {
 			r.leave(j, out)
 		}
 	})

@@ -15,7 +15,12 @@ func (r *Resolver) Resolved() bool { return r.state == resolverResolved }
 func (r *Resolver) Done() bool { return r.Resolved() }
 
 // Result returns what the last round brought.
-func (r *Resolver) Result() *Result { return &r.result }
+func (r *Resolver) Result() *Result {
+	if r.work == nil {
+		return &Result{}
+	}
+	return &r.work.result
+}
 
 // ResolvedLocks returns the transactions, by their start, whose locks a read at
 // Spec.CallerTS may ignore: rolled back, committed after it, or alive and bound to
@@ -40,11 +45,6 @@ func (r *Resolver) CloneInto(dst *Resolver) {
 // Fingerprint implements [sm.Machine].
 func (r *Resolver) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(r.state))
-	r.spec.fingerprint(h)
-	r.result.Failure.Fingerprint(h)
-	h.Uint(uint64(r.result.Wait))
-	h.Int(r.result.Living)
-	r.result.By.Fingerprint(h)
 	r.passable.fingerprint(h)
 	r.readable.fingerprint(h)
 	h.Bool(r.work != nil)

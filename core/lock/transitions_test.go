@@ -136,6 +136,21 @@ func TestEveryFailureOfAChildEndsTheRound(t *testing.T) {
 	}
 }
 
+// A round that ends before PD has told the present still tells the age of the lock, by the client's newest timestamp.
+func TestRoundsWithoutThePresentTellTheAge(t *testing.T) {
+	for name, end := range map[string]func(*play){
+		"cancel":  func(p *play) { p.Feed(ports.Event{Kind: ports.EventCancel}) },
+		"refusal": func(p *play) { p.script(t, "refused #1 rejected") },
+	} {
+		p := newPlay(Write)
+		p.Env.Clock.TS = ms(40)
+		p.script(t, "meet k<p@T10")
+		end(p)
+		want := sm.Wait{PD: sm.WaitTimestamp, Holder: ms(10), Seen: ms(40)}
+		require.Equal(t, want, p.caller.resolver.Result().Failure.Wait, name)
+	}
+}
+
 // The failure of a round that an event cancels says what was tried.
 func TestCancelledRoundsCarryTheirHistory(t *testing.T) {
 	for text, attempts := range map[string]int{

@@ -13,6 +13,9 @@ import (
 // work is the part of a resolver that exists only once a lock was met: the jobs
 // that wait for a worker, and the workers.
 type work struct {
+	// spec and result are those of the newest round.
+	spec   Spec
+	result Result
 	// fetch obtains the present for the statuses of one round.
 	fetch ts.Fetch
 	// checks and cleans are the jobs that wait for a worker in that stage, oldest first.
@@ -158,6 +161,7 @@ func (w *worker) failure() *sm.Failure {
 }
 
 func (w *work) cloneInto(dst *work) {
+	dst.spec, dst.result = w.spec, w.result
 	dst.fetch, dst.busy, dst.pace = w.fetch, w.busy, w.pace
 	dst.checks, dst.cleans = slices.Clone(w.checks), slices.Clone(w.cleans)
 	dst.followed = slices.Clone(w.followed)
@@ -171,6 +175,11 @@ func (w *work) cloneInto(dst *work) {
 }
 
 func (w *work) fingerprint(h *sm.Hash) {
+	w.spec.fingerprint(h)
+	w.result.Failure.Fingerprint(h)
+	h.Uint(uint64(w.result.Wait))
+	h.Int(w.result.Living)
+	w.result.By.Fingerprint(h)
 	w.fetch.Fingerprint(h)
 	hashJobs(h, w.checks)
 	hashJobs(h, w.cleans)

@@ -104,7 +104,7 @@ func (b *Batch) Outcome() Outcome {
 }
 
 // Failure returns why the command failed; the zero failure if it did not.
-func (b *Batch) Failure() *sm.Failure { return b.fan.Failure() }
+func (b *Batch) Failure() *sm.Failure { return b.fan.Failure().OrZero() }
 
 // Done implements [sm.Machine].
 func (b *Batch) Done() bool { return b.state == batchFinished }

@@ -157,7 +157,7 @@ func (m *BatchGet) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		if i := m.fan.Next(env, now, &rules, out); i >= 0 {
 			m.onCallState(env, now, i, out)
 		} else if f := m.fan.Failure(); f.Failed() {
-			m.answer(*f, out)
+			m.answer(f.Get(), out)
 		} else if !m.resolve(env, now, out) {
 			break
 		}

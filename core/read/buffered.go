@@ -97,7 +97,7 @@ func (m *Buffered) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch f := m.fan.Failure(); {
 	case m.state != bufferedWorking:
 	case f.Failed():
-		m.answer(*f, out)
+		m.answer(f.Get(), out)
 	case m.fan.Done():
 		slices.SortFunc(m.pairs, func(a, b ports.KV) int { return bytes.Compare(a.Key, b.Key) })
 		m.answer(sm.Failure{}, out)

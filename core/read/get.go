@@ -33,7 +33,9 @@ type Get struct {
 
 // Init prepares a read of key, which is borrowed until the answer.
 func (m *Get) Init(key []byte, ts ports.Timestamp, opt Options, deadline ports.Instant) {
-	*m = Get{} // in place, without a copy
+	if m.state != readerIdle { // nothing else was touched before it began
+		*m = Get{}
+	}
 	m.ts, m.options, m.deadline = ts, opt, deadline
 	if ts == ports.MaxTimestamp {
 		// What is committed already can be ignored by the leader only (tikv: txn_types/src/lock.rs, check_ts_conflict_si).

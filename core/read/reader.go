@@ -113,13 +113,13 @@ func (r *reader) onCallState(a readVerb, env *sm.Env, now ports.Instant, out *sm
 		case route.Ready:
 			a.onReady(env, now, out)
 		case route.Finished:
-			switch result := r.call.Result(); result.Kind {
+			switch r.call.ResultKind() {
 			case route.Replied:
-				a.onAnswer(env, now, result.Reply, out)
+				a.onAnswer(env, now, r.call.Reply(), out)
 			case route.Regroup:
 				r.answer(malformed("a read by key lost its region"), out)
 			case route.Failed:
-				r.answer(result.Failure, out)
+				r.answer(r.call.Result().Failure, out)
 			}
 		}
 	}
@@ -216,7 +216,10 @@ func (r *reader) succeed(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopSafePoint)
 	r.safePoint.Start(env, now, r.ts, r.deadline, out)
 	env.Leave()
-	if r.safePoint.Done() {
+	switch {
+	case r.safePoint.Passed():
+		r.finish(out)
+	case r.safePoint.Done():
 		r.answer(r.safePoint.Failure(), out)
 	}
 }
@@ -224,6 +227,11 @@ func (r *reader) succeed(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // answer releases the caller, which ends the read.
 func (r *reader) answer(f sm.Failure, out *sm.Effects) {
 	r.failure = f
+	r.finish(out)
+}
+
+// finish is answer with the failure that is recorded, if any.
+func (r *reader) finish(out *sm.Effects) {
 	if !r.locks.Resolved() {
 		r.locks.Cancel(out)
 	}

@@ -14,7 +14,6 @@ type Timestamp struct {
 	deadline ports.Instant
 	state    timestampState
 	fetch    ts.Fetch
-	failure  sm.Failure
 }
 
 type timestampState uint8
@@ -29,15 +28,14 @@ var timestampStates = [...]string{"idle", "fetching", "finished"}
 
 // Init prepares a question to the oracle.
 func (m *Timestamp) Init(deadline ports.Instant) {
-	*m = Timestamp{} // in place, without a copy
-	m.deadline = deadline
+	*m = Timestamp{deadline: deadline}
 }
 
 // TS returns the timestamp; 0 after a failure.
 func (m *Timestamp) TS() ports.Timestamp { return m.fetch.TS() }
 
 // Failure returns why it failed; the zero failure if it did not.
-func (m *Timestamp) Failure() *sm.Failure { return &m.failure }
+func (m *Timestamp) Failure() *sm.Failure { return m.fetch.Failure().OrZero() }
 
 // Done implements [sm.Machine].
 func (m *Timestamp) Done() bool { return m.state == timestampFinished }
@@ -72,29 +70,19 @@ func (m *Timestamp) onFetching(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (m *Timestamp) onFetchState(out *sm.Effects) {
 	if m.fetch.Done() {
-		m.finish(*m.fetch.Failure(), out)
+		m.state = timestampFinished
+		out.Answer()
 	}
 }
 
-func (m *Timestamp) finish(f sm.Failure, out *sm.Effects) {
-	m.state, m.failure = timestampFinished, f
-	out.Answer()
-}
-
 // CloneInto implements [sm.Cloneable].
-func (m *Timestamp) CloneInto(dst *Timestamp) {
-	fetch := dst.fetch
-	m.fetch.CloneInto(&fetch)
-	*dst = *m
-	dst.fetch = fetch
-}
+func (m *Timestamp) CloneInto(dst *Timestamp) { *dst = *m }
 
 // Fingerprint implements [sm.Machine].
 func (m *Timestamp) Fingerprint(h *sm.Hash) {
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	m.fetch.Fingerprint(h)
-	m.failure.Fingerprint(h)
 }
 
 // String implements [sm.Machine].

@@ -42,7 +42,7 @@ type Call struct {
 	state  callState
 	wait   uint32 // the generation that is awaited, 0 if none
 	header ports.Header
-	result Result
+	result ending
 
 	// region is the entry in use, leading the index of the peer that this call takes for the leader, target that of the
 	// peer that was picked.
@@ -92,6 +92,13 @@ type Call struct {
 	paid float64
 }
 
+// ending is the compact form of a [Result].
+type ending struct {
+	kind    ResultKind
+	reply   ports.Reply `fp:"-"`
+	failure sm.FailureRef
+}
+
 type callState uint8
 
 const (
@@ -107,9 +114,8 @@ const (
 
 // Start begins to route. Afterwards the call is Waiting, Ready or Finished.
 func (c *Call) Start(env *sm.Env, now ports.Instant, spec Spec, out *sm.Effects) {
-	tries := c.tries[:0]
-	*c = Call{} // in place, without a copy
-	c.spec, c.tries = spec, tries
+	c.Forget()
+	c.spec = spec
 	c.spec.Timeout = env.Knobs.AttemptTimeout(spec.Verb)
 	if spec.Timeout > 0 {
 		c.spec.Timeout = min(c.spec.Timeout, spec.Timeout)
@@ -127,6 +133,15 @@ func (c *Call) Start(env *sm.Env, now ports.Instant, spec Spec, out *sm.Effects)
 		c.header.API, c.header.Keyspace = ports.API2, k.ID
 	}
 	c.route(env, now, out)
+}
+
+// Forget makes the call idle, and keeps memory for the next Start. An idle call is not written to.
+func (c *Call) Forget() {
+	if c.state != callIdle {
+		tries := c.tries[:0]
+		*c = Call{} // in place, without a copy
+		c.tries = tries
+	}
 }
 
 // background reports whether other transactions wait until the request is done, and no caller does. The resource group
@@ -216,8 +231,8 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 // Again routes the same spec once more after a reply, keeping history and
 // backoffs.
 func (c *Call) Again(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.state == callFinished && c.result.Kind == Replied {
-		c.result = Result{}
+	if c.state == callFinished && c.result.kind == Replied {
+		c.result = ending{}
 		c.askLeaderFirst()
 		c.route(env, now, out)
 	}
@@ -226,8 +241,8 @@ func (c *Call) Again(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // Undetermined goes on after a reply that says no more than a lost answer: the attempt may be applied. It does what the
 // region error of this name does.
 func (c *Call) Undetermined(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.state == callFinished && c.result.Kind == Replied {
-		c.result = Result{}
+	if c.state == callFinished && c.result.kind == Replied {
+		c.result = ending{}
 		c.onFault(env, now, &ports.RegionFault{Kind: ports.FaultUndeterminedResult}, out)
 	}
 }
@@ -238,8 +253,8 @@ func (c *Call) Blocked(by sm.Wait) { c.blocked = by }
 // Pause waits by the curve of the kind, at most ceiling when that is not 0, and
 // then goes on as Again.
 func (c *Call) Pause(env *sm.Env, now ports.Instant, kind backoff.Kind, ceiling time.Duration, out *sm.Effects) {
-	if c.state == callFinished && c.result.Kind == Replied {
-		c.result = Result{}
+	if c.state == callFinished && c.result.kind == Replied {
+		c.result = ending{}
 		c.askLeaderFirst()
 		c.pause(env, now, kind, ceiling, out)
 	}
@@ -354,7 +369,7 @@ func (c *Call) onServed(env *sm.Env, now ports.Instant, reply ports.Reply, out *
 	c.tries, c.round = c.tries[:0], round{}
 	c.blocked = sm.Wait{}
 	c.state, c.wait = callFinished, 0
-	c.result = Result{Kind: Replied, Reply: reply}
+	c.result = ending{kind: Replied, reply: reply}
 }
 
 func (c *Call) onPausing(env *sm.Env, ev *ports.Event, out *sm.Effects) {
@@ -385,9 +400,9 @@ func (c *Call) pauseUntil(env *sm.Env, now, at ports.Instant, kind backoff.Kind,
 func (c *Call) fail(code sm.FailureCode) {
 	wait := c.awaited()
 	c.state, c.wait = callFinished, 0
-	c.result = Result{Kind: Failed, Failure: sm.Failure{
+	c.result = ending{kind: Failed, failure: sm.Refer(sm.Failure{
 		Code: code, Fault: c.fault, Cause: c.cause, History: c.history, Wait: wait,
-	}}
+	})}
 }
 
 // awaited returns for what the call waits, apart from the answers of stores.

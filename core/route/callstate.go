@@ -41,7 +41,18 @@ func (c *Call) Region() *sm.Region { return c.region }
 func (c *Call) Header() *ports.Header { return &c.header }
 
 // Result returns how the call finished.
-func (c *Call) Result() Result { return c.result }
+func (c *Call) Result() Result {
+	if c.result.kind == Regroup {
+		return Result{Kind: Regroup, Failure: sm.Failure{Fault: c.fault, Cause: c.cause, History: c.history}}
+	}
+	return Result{Kind: c.result.kind, Reply: c.result.reply, Failure: c.result.failure.Get()}
+}
+
+// ResultKind returns the kind of [Call.Result], without a copy of the failure.
+func (c *Call) ResultKind() ResultKind { return c.result.kind }
+
+// Reply returns the reply of a call that has finished with [Replied].
+func (c *Call) Reply() ports.Reply { return c.result.reply }
 
 // MayBeApplied reports whether an attempt since Start ended, or was given up, in a
 // way that may have been applied. Later attempts do not change that; whether a
@@ -69,7 +80,7 @@ func (c *Call) Retried() bool { return c.attempts > 1 }
 func (c *Call) CloneInto(dst *Call) {
 	tries := append(dst.tries[:0], c.tries...)
 	*dst = *c
-	dst.tries, dst.result.Reply = tries, nil
+	dst.tries, dst.result.reply = tries, nil
 	dst.header.ResolvedLocks = slices.Clone(c.header.ResolvedLocks)
 	dst.header.CommittedLocks = slices.Clone(c.header.CommittedLocks)
 }
@@ -91,8 +102,8 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.state))
 	h.Gen(c.wait)
 	h.Header(&c.header)
-	h.Uint(uint64(c.result.Kind))
-	c.result.Failure.Fingerprint(h)
+	h.Uint(uint64(c.result.kind))
+	c.result.failure.Fingerprint(h)
 	c.region.Fingerprint(h)
 	h.Int(c.leading)
 	h.Int(c.target)

@@ -31,7 +31,7 @@ type Groups struct {
 	stale    ports.RegionVersion
 	deadline ports.Instant
 	list     []Group
-	failure  sm.Failure
+	failure  sm.FailureRef
 }
 
 type groupsState uint8
@@ -56,9 +56,8 @@ func (g *Groups) Start(env *sm.Env, now ports.Instant, keys [][]byte, stale port
 
 // Forget drops the keys, and keeps memory for the next Start.
 func (g *Groups) Forget() {
-	list := g.list[:0]
-	*g = Groups{} // in place, without a copy
-	g.list = list
+	g.state, g.wait, g.deadline, g.failure = groupsIdle, 0, 0, sm.FailureRef{}
+	g.keys, g.stale, g.list = nil, ports.RegionVersion{}, g.list[:0]
 }
 
 // Step moves the machine by one event.
@@ -113,7 +112,7 @@ func (g *Groups) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		g.list = append(g.list, Group{Region: r.RegionVersion, From: from, To: to})
 		from = to
 	}
-	g.finish(sm.Failure{})
+	g.state, g.wait = groupsDone, 0
 }
 
 // failed reports whether an entry is the stale version or one before it. Of other
@@ -164,14 +163,14 @@ func (g *Groups) ask(env *sm.Env, now ports.Instant, from int, r *sm.Region, out
 }
 
 func (g *Groups) finish(f sm.Failure) {
-	g.state, g.wait, g.failure = groupsDone, 0, f
+	g.state, g.wait, g.failure = groupsDone, 0, sm.Refer(f)
 }
 
 // Done reports that the keys are split, or that Failure says why not.
 func (g *Groups) Done() bool { return g.state == groupsDone }
 
 // Failure returns why the keys could not be split; its zero value if they were.
-func (g *Groups) Failure() *sm.Failure { return &g.failure }
+func (g *Groups) Failure() sm.FailureRef { return g.failure }
 
 // List returns the groups in key order, valid until the next Start.
 func (g *Groups) List() []Group { return g.list }

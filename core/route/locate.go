@@ -158,7 +158,7 @@ func (c *Call) refused(cause ports.Cause) {
 // regroup ends a call whose region version no longer serves.
 func (c *Call) regroup() {
 	c.state, c.wait = callFinished, 0
-	c.result = Result{Kind: Regroup, Failure: sm.Failure{Fault: c.fault, Cause: c.cause, History: c.history}}
+	c.result = ending{kind: Regroup}
 }
 
 // adopt makes r the region in use. What happened to its peers in this round is kept; the leader in the table's entry is

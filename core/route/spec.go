@@ -27,7 +27,6 @@ const (
 
 // Spec says what is to be routed.
 type Spec struct {
-	By By
 	// Key is a user key (or a bound, see [ByBound]), borrowed until the call is
 	// finished.
 	Key []byte `fp:"shared"`
@@ -38,20 +37,21 @@ type Spec struct {
 	// Leaves is when the caller leaves, if that is before the deadline; 0 if it stays. Until then the attempts share
 	// the time that the caller has.
 	Leaves ports.Instant
+	// Timeout bounds an attempt further; 0 does not.
+	Timeout time.Duration
 	// Verb is the command that is sent. Its description says how long an attempt may take, and whether it writes: a
 	// store gives up the execution of a write before the client stops to wait for it, so that its answer still
 	// arrives.
 	Verb ports.Verb
-	// Timeout bounds an attempt further; 0 does not.
-	Timeout time.Duration
+	By   By
 	// Once marks requests that the parent does not repeat after a lost answer. One attempt may last until the deadline.
 	Once bool
 	// Background: no caller waits for the request, but other transactions may. [ports.Verb.Upkeep] implies it.
 	Background bool
-	// Bytes is the size of what the request writes, as far as a resource group has to have tokens before it is sent.
-	Bytes int
 	// Paid: the tokens for the request were got together with those for another one.
 	Paid bool
+	// Bytes is the size of what the request writes, as far as a resource group has to have tokens before it is sent.
+	Bytes int
 	// Attributes go into the header of each request.
 	Attributes ports.Attributes
 }

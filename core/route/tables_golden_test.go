@@ -306,7 +306,7 @@ func describeGroups(g *Groups) string {
 		fmt.Fprintf(&b, ", %s in %s", string(joined(g.keys[group.From:group.To])), smtest.Version(group.Region))
 	}
 	if f := g.Failure(); f.Failed() {
-		fmt.Fprintf(&b, ": failed, code %d", f.Code)
+		fmt.Fprintf(&b, ": failed, code %d", f.Get().Code)
 	}
 	return b.String()
 }

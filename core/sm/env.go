@@ -11,6 +11,12 @@ import (
 //
 // An Env belongs to one operation and is cloned with it by value.
 type Env struct {
+	// gen is the generation of the newest token. addr is the path to the machine that is being stepped, and depth the
+	// number of its hops.
+	gen   uint32
+	depth uint8
+	addr  ports.Addr
+
 	// Rand is the operation's generator; the host seeds it.
 	Rand Rand
 	// Codec translates between user keys and PD's key space.
@@ -40,9 +46,6 @@ type Env struct {
 	Scratch []byte
 
 	others []any
-	gen    uint32
-	addr   ports.Addr
-	depth  int
 }
 
 // Clock is a timestamp with the instant of its arrival.
@@ -109,18 +112,18 @@ func (e *Env) SetGen(gen uint32) { e.gen = gen }
 
 // Hop returns the child for which the event is meant, 0 when it is meant for the
 // machine that is being stepped. Children are therefore numbered from 1.
-func (e *Env) Hop(ev *ports.Event) uint8 { return ev.Tok.Addr.Hop(e.depth) }
+func (e *Env) Hop(ev *ports.Event) uint8 { return ev.Tok.Addr.Hop(int(e.depth)) }
 
 // Enter makes the child with the given hop (1 to 255) the machine being stepped.
 func (e *Env) Enter(hop uint8) {
-	e.addr = e.addr.With(e.depth, hop)
+	e.addr = e.addr.With(int(e.depth), hop)
 	e.depth++
 }
 
 // Leave makes the parent the machine being stepped again.
 func (e *Env) Leave() {
 	e.depth--
-	e.addr &= 1<<(8*e.depth) - 1
+	e.addr &= 1<<(8*uint(e.depth)) - 1
 }
 
 // RegionKey encodes a user key into Scratch, in PD's key space.

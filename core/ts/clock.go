@@ -45,9 +45,13 @@ const grain = 16
 
 // Learns implements [sm.Table].
 func (c *Clock) Learns(env *sm.Env, now ports.Instant, fact *ports.Fact) bool {
+	return fact.Kind == ports.FactTimestamp && advancesClock(env, now, fact.CommitTS)
+}
+
+// advancesClock reports whether a timestamp that has just arrived is worth a step of the clock.
+func advancesClock(env *sm.Env, now ports.Instant, ts ports.Timestamp) bool {
 	v := &env.Clock
-	return fact.Kind == ports.FactTimestamp && fact.CommitTS > v.TS &&
-		(v.TS == 0 || now.Sub(v.At) >= env.Knobs.ClockInterval/grain)
+	return ts > v.TS && (v.TS == 0 || now.Sub(v.At) >= env.Knobs.ClockInterval/grain)
 }
 
 // Answers implements [sm.Table].

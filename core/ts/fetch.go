@@ -7,8 +7,8 @@ import (
 )
 
 // Fetch is a child machine that obtains one timestamp from the oracle and asks
-// again, by the curve of PD's pauses, until the deadline. Every timestamp is
-// learnt by the shared clock. Not safe for concurrent use.
+// again, by the curve of PD's pauses, until the deadline. The shared clock
+// is told the timestamp if its own is old enough. Not safe for concurrent use.
 //
 //	idle ──Start──▶ asked ──Timestamp──▶ finished
 //	                │  ▲  └─refused for good, deadline, or cancel──▶ finished
@@ -23,8 +23,7 @@ type Fetch struct {
 	// cause is that of the last refusal.
 	cause   ports.Cause
 	ts      ports.Timestamp
-	failure sm.Failure
-	fact    ports.Fact `fp:"-"`
+	failure sm.FailureRef
 }
 
 type fetchState uint8
@@ -52,8 +51,8 @@ func (f *Fetch) Done() bool { return f.state == fetchFinished }
 // TS returns the timestamp; 0 after a failure.
 func (f *Fetch) TS() ports.Timestamp { return f.ts }
 
-// Failure returns why there is no timestamp; the zero failure if there is one.
-func (f *Fetch) Failure() *sm.Failure { return &f.failure }
+// Failure returns why there is no timestamp.
+func (f *Fetch) Failure() sm.FailureRef { return f.failure }
 
 // Step moves the machine by one event. A parent hands on the events with the machine's hop, and a cancel, after which
 // the failure says what was tried.
@@ -94,7 +93,7 @@ func (f *Fetch) fetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 func (f *Fetch) onAsked(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventTimestamp {
-		f.onTimestamp(ev.TS, out)
+		f.onTimestamp(env, ev.Now, ev.TS, out)
 		return
 	}
 	if ev.Kind != ports.EventRefused {
@@ -119,21 +118,25 @@ func (f *Fetch) onAsked(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	out.Arm(tok, backoff.Until(ev.Now, pause, f.deadline), backoff.PDRPC.String())
 }
 
-func (f *Fetch) onTimestamp(ts ports.Timestamp, out *sm.Effects) {
+func (f *Fetch) onTimestamp(env *sm.Env, now ports.Instant, ts ports.Timestamp, out *sm.Effects) {
 	if !ts.Readable() || ts == ports.MaxTimestamp {
-		f.fail(sm.FailProtocol, ports.Cause{})
-		f.failure.Text = "PD allocated a timestamp that cannot be one"
+		f.failWith(sm.Failure{Code: sm.FailProtocol, Text: "PD allocated a timestamp that cannot be one"})
 		return
 	}
 	f.ts = ts
 	f.state, f.gen = fetchFinished, 0
-	f.fact = ports.Fact{Kind: ports.FactTimestamp, CommitTS: ts}
-	out.Learn(&f.fact)
+	if advancesClock(env, now, ts) {
+		out.Learn(&ports.Fact{Kind: ports.FactTimestamp, CommitTS: ts})
+	}
 }
 
 func (f *Fetch) fail(code sm.FailureCode, cause ports.Cause) {
-	f.state, f.gen = fetchFinished, 0
-	f.failure = sm.Failure{Code: code, Cause: cause, Wait: sm.Wait{PD: sm.WaitTimestamp}}
+	f.failWith(sm.Failure{Code: code, Cause: cause})
+}
+
+func (f *Fetch) failWith(failure sm.Failure) {
+	failure.Wait.PD = sm.WaitTimestamp
+	f.state, f.gen, f.failure = fetchFinished, 0, sm.Refer(failure)
 }
 
 // CloneInto implements [sm.Cloneable].

@@ -33,7 +33,7 @@ func (r *fetchRoot) status() string {
 		return r.String()
 	}
 	if f := r.Failure(); f.Failed() {
-		return fmt.Sprintf("failed code=%d cause=%d %s", f.Code, f.Cause.Kind, f.Text)
+		return fmt.Sprintf("failed code=%d cause=%d %s", f.Get().Code, f.Get().Cause.Kind, f.Get().Text)
 	}
 	return fmt.Sprintf("got %d", r.TS())
 }
@@ -121,8 +121,8 @@ func TestFetchCauses(t *testing.T) {
 		r.Feed(ports.Event{Kind: ports.EventRefused, Tok: sent.Tok, Cause: ports.Cause{Kind: cause}})
 		require.Equal(t, lasting[cause], root.Done(), "cause %d", cause)
 		if root.Done() {
-			require.Equal(t, sm.FailRejected, root.Failure().Code)
-			require.Equal(t, cause, root.Failure().Cause.Kind)
+			require.Equal(t, sm.FailRejected, root.Failure().Get().Code)
+			require.Equal(t, cause, root.Failure().Get().Cause.Kind)
 		}
 	}
 }
@@ -131,10 +131,10 @@ func TestFetchCauses(t *testing.T) {
 func TestFetchCancelled(t *testing.T) {
 	root, r := reach("start\nrefused #1 connection\ncancel")
 	require.Empty(t, r.Effects)
-	require.Equal(t, sm.FailCancelled, root.Failure().Code)
-	require.Equal(t, ports.CauseConnection, root.Failure().Cause.Kind)
-	require.Equal(t, sm.Wait{PD: sm.WaitTimestamp}, root.Failure().Wait)
-	require.Zero(t, root.Failure().History.Count, "no store was asked")
+	require.Equal(t, sm.FailCancelled, root.Failure().Get().Code)
+	require.Equal(t, ports.CauseConnection, root.Failure().Get().Cause.Kind)
+	require.Equal(t, sm.Wait{PD: sm.WaitTimestamp}, root.Failure().Get().Wait)
+	require.Zero(t, root.Failure().Get().History.Count, "no store was asked")
 }
 
 func TestFetchRefusesNonsense(t *testing.T) {
@@ -142,7 +142,7 @@ func TestFetchRefusesNonsense(t *testing.T) {
 		root, r := reach("start")
 		sent, _ := r.Sent(1)
 		r.Feed(ports.Event{Kind: ports.EventTimestamp, Tok: sent.Tok, TS: nonsense})
-		require.Equal(t, sm.FailProtocol, root.Failure().Code, "%d", nonsense)
+		require.Equal(t, sm.FailProtocol, root.Failure().Get().Code, "%d", nonsense)
 		require.Zero(t, root.TS())
 		require.Empty(t, r.Effects, "nonsense is no fact")
 	}

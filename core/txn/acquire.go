@@ -231,7 +231,7 @@ func (a *Acquire) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		return
 	}
 	if f := a.fetch.Failure(); f.Failed() {
-		a.fail(env, now, *f, out)
+		a.fail(env, now, f.Get(), out)
 		return
 	}
 	a.state, a.forUpdate = acquireLocking, a.fetch.TS()
@@ -255,7 +255,7 @@ func (a *Acquire) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		i := a.fan.Next(env, now, &rules, out)
 		if i < 0 {
-			a.failure = *a.fan.Failure()
+			a.failure = a.fan.Failure().Get()
 			break
 		}
 		a.fan.Worker(i).Data.own.noWait = a.ended != 0
@@ -283,7 +283,7 @@ func (a *Acquire) keepAlive(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	t := a.terms
 	t.deadline = ports.Never
 	env.Enter(hopBeat)
-	a.beat.begin(env, now, t, a.firstLockedAt, out)
+	a.beat.begin(env, now, &t, a.firstLockedAt, out)
 	env.Leave()
 }
 
@@ -361,17 +361,14 @@ func (a *Acquire) unlock(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		a.late = false
 		env.Enter(hopRelease)
-		a.release.release(env, now, a.terms, a.params.Keys, a.releaseTS(), out)
+		a.release.release(env, now, &a.terms, a.params.Keys, a.releaseTS(), out)
 		env.Leave()
 	}
 }
 
 // Trouble returns why keys of a failed call may still be locked; nil if none are.
 func (a *Acquire) Trouble() *sm.Failure {
-	if a.release.failure.Failed() {
-		return &a.release.failure
-	}
-	return nil
+	return a.release.failure.OrNil()
 }
 
 // CloneInto implements [sm.Cloneable].

@@ -79,7 +79,7 @@ type commit struct {
 	// answered: outcome is final.
 	answered bool
 	outcome  Outcome
-	trouble  sm.Failure
+	trouble  sm.FailureRef
 
 	// least is the commit timestamp that TiKV demands at least, 0 if it has not;
 	// wait and pauses belong to the time until the oracle has passed it.
@@ -163,14 +163,16 @@ func (c *Commit) Forget() {
 
 // reset forgets an earlier commit but for its memory, in place: the machine is large, and copying it costs.
 func (c *Commit) reset() {
+	if c.terms.pipelined { // no other commit uses it
+		c.area = rangeSweep{}
+	}
 	c.commit = commit{}
 	c.prewrite.reset()
 	c.fetch = ts.Fetch{}
 	c.safePoint = gc.Check{}
-	c.primary = primary{}
+	c.primary.reset()
 	c.sweep.reset()
-	c.heartbeat = heartbeat{}
-	c.area = rangeSweep{}
+	c.heartbeat.reset()
 }
 
 // Outcome returns what became of the transaction; final once answered.
@@ -205,12 +207,7 @@ func (c *Commit) Committing() bool {
 
 // Trouble returns the first failure after the answer, for logs: secondaries that could not be committed or rolled back
 // are left to the reads and writes that meet their locks. Nil if there was none.
-func (c *Commit) Trouble() *sm.Failure {
-	if c.trouble.Failed() {
-		return &c.trouble
-	}
-	return nil
-}
+func (c *Commit) Trouble() *sm.Failure { return c.trouble.OrNil() }
 
 // Done implements [sm.Machine].
 func (c *Commit) Done() bool { return c.state == commitFinished }
@@ -280,14 +277,14 @@ func (c *Commit) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			return
 		}
 		c.prewrite.cancel(env, ev, out)
-		c.abort(env, ev.Now, c.prewrite.failure, out)
+		c.abort(env, ev.Now, c.prewrite.failure.Get(), out)
 	case commitVerifying:
 		c.leave(c.safePoint.Failure(), out)
 	case commitPreparing, commitFetching:
 		failure := c.safePoint.Failure()
 		if asked := c.state == commitFetching || !c.causal; asked && !c.fetch.Done() {
 			c.fetch.Step(env, ev, out)
-			failure = *c.fetch.Failure()
+			failure = c.fetch.Failure().Get()
 		}
 		c.abort(env, ev.Now, failure, out)
 	case commitLagging:
@@ -329,7 +326,7 @@ func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if c.terms.pessimistic() {
 		// Its locks are there already. Their life was renewed not longer than half of it ago.
 		env.Enter(hopHeartbeat)
-		c.heartbeat.begin(env, now, c.terms, now.Add(-c.terms.life(env)/4), out)
+		c.heartbeat.begin(env, now, &c.terms, now.Add(-c.terms.life(env)/4), out)
 		env.Leave()
 	}
 	if c.mayBeFast(env) || c.after > c.terms.start {
@@ -361,7 +358,7 @@ func (c *Commit) prepare(env *sm.Env, now ports.Instant, out *sm.Effects) {
 func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	floor := c.terms.floor
 	if !c.causal {
-		failure := *c.fetch.Failure()
+		failure := c.fetch.Failure().Get()
 		switch {
 		case failure.Failed():
 			c.abort(env, now, failure, out)
@@ -397,7 +394,7 @@ func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects)
 func (c *Commit) lock(env *sm.Env, now ports.Instant, mode Mode, out *sm.Effects) {
 	c.state = commitPrewriting
 	env.Enter(hopPrewrite)
-	c.prewrite.begin(env, now, c.terms, &c.writes, mode, out)
+	c.prewrite.begin(env, now, &c.terms, &c.writes, mode, out)
 	env.Leave()
 	c.afterPrewrite(env, now, out)
 }
@@ -430,7 +427,7 @@ func (c *Commit) afterPrewrite(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	}
 	if !c.answered && p.primaryLocked && c.heartbeat.state == heartbeatIdle && len(c.writes.locked) > 0 {
 		env.Enter(hopHeartbeat)
-		c.heartbeat.begin(env, now, c.terms, p.primarySent, out)
+		c.heartbeat.begin(env, now, &c.terms, p.primarySent, out)
 		env.Leave()
 	}
 	if p.Done() {
@@ -451,7 +448,7 @@ func (c *Commit) afterRefusal(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.afterVerifying(env, now, out)
 		return
 	}
-	c.conclude(env, now, p.fate(), p.failure, out)
+	c.conclude(env, now, p.fate(), p.failure.Get(), out)
 }
 
 func (c *Commit) afterVerifying(env *sm.Env, now ports.Instant, out *sm.Effects) {
@@ -461,7 +458,7 @@ func (c *Commit) afterVerifying(env *sm.Env, now ports.Instant, out *sm.Effects)
 		f.Text = collected
 		c.conclude(env, now, maybe, f, out)
 	default:
-		c.conclude(env, now, aborted, c.prewrite.failure, out)
+		c.conclude(env, now, aborted, c.prewrite.failure.Get(), out)
 	}
 }
 
@@ -507,11 +504,11 @@ func (c *Commit) onFetching(env *sm.Env, ev *ports.Event, hop uint8, out *sm.Eff
 }
 
 func (c *Commit) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	failure := *c.fetch.Failure()
+	if !c.fetch.Failure().Failed() && (!c.fetch.Done() || !c.safePoint.Done()) {
+		return
+	}
+	failure := c.fetch.Failure().Get()
 	if !failure.Failed() {
-		if !c.fetch.Done() || !c.safePoint.Done() {
-			return
-		}
 		if failure = c.safePoint.Failure(); !failure.Failed() {
 			failure = admitTS(env, &c.terms, c.fetch.TS())
 		}
@@ -545,7 +542,7 @@ func (c *Commit) onAsked(env *sm.Env, now ports.Instant, out *sm.Effects) {
 func (c *Commit) decide(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.state = commitDeciding
 	env.Enter(hopPrimary)
-	c.primary.begin(env, now, c.terms, &c.writes, c.fetch.TS(), out)
+	c.primary.begin(env, now, &c.terms, &c.writes, c.fetch.TS(), out)
 	env.Leave()
 	c.afterPrimary(env, now, out)
 }

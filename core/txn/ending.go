@@ -17,7 +17,7 @@ func (c *Commit) afterPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case p.fate.kind == impossible && p.push != nil:
 		c.renew(env, now, out)
 	default:
-		c.conclude(env, now, p.fate.kind, p.failure, out)
+		c.conclude(env, now, p.fate.kind, p.failure.Get(), out)
 	}
 }
 
@@ -56,7 +56,7 @@ func (c *Commit) committed(env *sm.Env, now ports.Instant, o Outcome, rest [][]b
 	}
 	c.state = commitSweeping
 	env.Enter(hopSweep)
-	c.sweep.commit(env, now, c.terms, rest, o.CommitTS, out)
+	c.sweep.commit(env, now, &c.terms, rest, o.CommitTS, out)
 	env.Leave()
 	c.afterSweep()
 }
@@ -76,7 +76,7 @@ func (c *Commit) abort(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Eff
 	}
 	c.state = commitRollingBack
 	env.Enter(hopSweep)
-	c.sweep.rollback(env, now, c.terms, c.writes.locked, c.writes.lead, out)
+	c.sweep.rollback(env, now, &c.terms, c.writes.locked, c.writes.lead, out)
 	env.Leave()
 	c.afterSweep()
 }

@@ -134,7 +134,7 @@ func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		i := f.fan.Next(env, now, &rules, out)
 		if i < 0 {
 			if e := f.fan.Failure(); e.Failed() {
-				f.fail(*e)
+				f.fail(e.Get())
 			}
 			break
 		}

@@ -19,7 +19,7 @@ func (c *Commit) takeOver(f *Flushed, after ports.Timestamp) {
 // goOn keeps the primary alive, as the Load did until now, and begins to commit.
 func (c *Commit) goOn(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopHeartbeat)
-	c.heartbeat.begin(env, now, c.terms, c.flushed.Alive.Add(-c.terms.life(env)), out)
+	c.heartbeat.begin(env, now, &c.terms, c.flushed.Alive.Add(-c.terms.life(env)), out)
 	env.Leave()
 	c.fetchTS(env, now, out)
 }

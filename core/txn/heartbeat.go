@@ -20,6 +20,12 @@ import (
 // fails is not the end: the next one may be in time (tikv:
 // src/storage/txn/commands/txn_heart_beat.rs).
 type heartbeat struct {
+	beating
+	call route.Call
+}
+
+// beating is what a heartbeat is about: all but the call, which most transactions are too short to use.
+type beating struct {
 	terms terms
 	state heartbeatState
 	// wait is the timer of the next beat, due when it fires.
@@ -39,7 +45,6 @@ type heartbeat struct {
 	alive ports.Instant
 	// asked is that of the newest beat.
 	asked ports.Timestamp
-	call  route.Call
 	// request is filled in for each attempt anew.
 	request ports.TxnHeartBeatRequest `fp:"-"`
 }
@@ -61,9 +66,16 @@ var heartbeatStates = [...]string{
 	heartbeatIdle: "idle", heartbeatResting: "resting", heartbeatBeating: "beating", heartbeatStopped: "stopped",
 }
 
+// reset forgets an earlier lock.
+func (b *heartbeat) reset() {
+	b.beating = beating{}
+	b.call.Forget()
+}
+
 // begin arms the first beat of a lock that was written at an instant.
-func (b *heartbeat) begin(env *sm.Env, now ports.Instant, t terms, written ports.Instant, out *sm.Effects) {
-	b.terms, b.gone = t, false
+func (b *heartbeat) begin(env *sm.Env, now ports.Instant, t *terms, written ports.Instant, out *sm.Effects) {
+	b.terms = *t
+	b.gone = false
 	b.life = t.life(env)
 	b.next = b.life
 	b.rest(env, max(now, written.Add(b.life/2)), out)

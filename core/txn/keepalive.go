@@ -93,7 +93,7 @@ func (k *KeepAlive) beat(env *sm.Env, now, locked ports.Instant, out *sm.Effects
 		start: p.StartTS, began: p.Began, deadline: ports.Never, primary: p.Primary, attributes: p.Attributes,
 	}
 	env.Enter(hopHeartbeat)
-	k.heartbeat.begin(env, now, t, locked, out)
+	k.heartbeat.begin(env, now, &t, locked, out)
 	env.Leave()
 }
 

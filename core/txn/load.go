@@ -133,10 +133,7 @@ func (l *Load) Extent() Flushed {
 
 // Trouble returns why locks of a transaction that was rolled back may be left; nil if none are.
 func (l *Load) Trouble() *sm.Failure {
-	if l.area.failure.Failed() {
-		return &l.area.failure
-	}
-	return nil
+	return l.area.failure.OrNil()
 }
 
 // Done implements [sm.Machine].
@@ -275,7 +272,7 @@ func (l *Load) keepAlive(env *sm.Env, now, written ports.Instant, out *sm.Effect
 	t := l.terms()
 	l.alive, l.beat.alive = written.Add(t.life(env)), 0
 	env.Enter(hopLoadBeat)
-	l.beat.begin(env, now, t, written, out)
+	l.beat.begin(env, now, &t, written, out)
 	env.Leave()
 }
 

@@ -45,7 +45,7 @@ type prewriting struct {
 	// paid: a request was sent, for which the resource group has had tokens for all keys. The others wait for it, so that
 	// a transaction of which something was sent does not fail for a quota. Only set if there is one.
 	paid    bool
-	failure sm.Failure
+	failure sm.FailureRef
 
 	// mode is the mode of the next request. fast: a request was sent that can commit the transaction together with
 	// others, and nothing has ruled that out since.
@@ -89,17 +89,20 @@ var prewriteStates = [...]string{
 
 // reset forgets an earlier prewrite but for its memory.
 func (p *prewrite) reset() {
-	p.fan.Forget()
-	p.prewriting = prewriting{}
+	if p.state != prewriteIdle {
+		p.fan.Forget()
+		p.prewriting = prewriting{}
+	}
 }
 
 // forget lets go of all that the memory refers to once the machine was reset.
 func (p *prewrite) forget() { p.fan.Shrink() }
 
 // begin starts to lock. mode is the fastest that is allowed.
-func (p *prewrite) begin(env *sm.Env, now ports.Instant, t terms, w *writes, mode Mode, out *sm.Effects) {
+func (p *prewrite) begin(env *sm.Env, now ports.Instant, t *terms, w *writes, mode Mode, out *sm.Effects) {
 	p.reset()
-	p.terms, p.state, p.mutations, p.primary, p.mode = t, prewriteWorking, w.mutations, w.primary, mode
+	p.terms = *t
+	p.state, p.mutations, p.primary, p.mode = prewriteWorking, w.mutations, w.primary, mode
 	if mode != TwoPhase {
 		p.secondaries, p.async = without(w.locked, w.lead), w.async()
 	}
@@ -159,7 +162,7 @@ func (p *prewrite) mayHold() bool {
 
 // cancel ends the prewrite; its failure says what was tried.
 func (p *prewrite) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	p.state, p.failure = prewriteFinished, p.fan.cancel(env, ev, out)
+	p.state, p.failure = prewriteFinished, sm.Refer(p.fan.cancel(env, ev, out))
 }
 
 // soFar returns a failure with which a request would end at this cancel. The requests themselves go on.
@@ -209,6 +212,16 @@ func (p *prewrite) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // advance gives batches to free workers and finishes when nothing is left.
 func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !p.fan.Distributed() {
+		p.distribute(env, now, out)
+	}
+	if p.failure.Failed() || p.fan.Done() {
+		p.state = prewriteFinished
+	}
+}
+
+// distribute gives batches to free workers.
+func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := p.terms.rules(env, ports.VerbPrewrite)
 	rules.Mutations, rules.Lead = p.mutations, p.primary
 	for !p.failure.Failed() {
@@ -230,7 +243,7 @@ func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		i := p.fan.Next(env, now, &rules, out)
 		if i < 0 {
-			p.failure = *p.fan.Failure()
+			p.failure = p.fan.Failure()
 			break
 		}
 		b := &p.fan.Worker(i).Batch
@@ -239,9 +252,6 @@ func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		p.primaryTaken = p.primaryTaken || b.Holds(p.primary)
 		p.onWorker(env, now, i, out)
-	}
-	if p.failure.Failed() || p.fan.Done() {
-		p.state = prewriteFinished
 	}
 }
 

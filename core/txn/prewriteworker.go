@@ -53,14 +53,14 @@ func (p *prewrite) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	case route.Ready:
 		p.send(env, now, i, out)
 	case route.Finished:
-		switch r := w.Call.Result(); r.Kind {
+		switch w.Call.ResultKind() {
 		case route.Replied:
-			p.onReply(env, now, i, r.Reply, out)
+			p.onReply(env, now, i, w.Call.Reply(), out)
 		case route.Regroup:
 			p.held = p.held || w.Call.MayBeApplied()
 			p.fan.Regroup(i)
 		case route.Failed:
-			p.failure = r.Failure
+			p.failure = sm.Refer(w.Call.Result().Failure)
 		}
 	}
 }
@@ -106,8 +106,9 @@ func (p *prewrite) fallBack(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 		p.fan.Enter(env, i)
 		w.Call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
 		env.Leave()
-		p.failure = w.Call.Result().Failure
-		p.failure.Code = sm.FailLost
+		f := w.Call.Result().Failure
+		f.Code = sm.FailLost
+		p.failure = sm.Refer(f)
 	}
 }
 
@@ -134,7 +135,7 @@ func (p *prewrite) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Re
 	switch {
 	case !ok:
 		w.Batch.Doubt = true // it says nothing of what was done
-		p.failure, p.held = malformed(), true
+		p.failure, p.held = sm.Refer(malformed()), true
 	case len(r.Errors) > 0:
 		p.onErrors(env, now, i, r.Errors, out)
 	default:
@@ -158,7 +159,7 @@ func (p *prewrite) onLocked(r *ports.PrewriteReply) {
 	case chosen == 0:
 		p.inTwoPhases()
 	case chosen <= p.terms.floor:
-		p.failure = sm.Failure{Code: sm.FailProtocol, Text: "a commit timestamp that is too small was chosen"}
+		p.failure = sm.Refer(sm.Failure{Code: sm.FailProtocol, Text: "a commit timestamp that is too small was chosen"})
 	}
 }
 
@@ -223,7 +224,7 @@ func (p *prewrite) onRefusal(env *sm.Env, now ports.Instant, i int, e *ports.Key
 			return
 		}
 	}
-	p.failure = f
+	p.failure = sm.Refer(f)
 }
 
 // givesUp reports whether a batch in doubt has been refused for so long that the outcome is left unknown. The reason
@@ -294,10 +295,10 @@ func (p *prewrite) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	b := &w.Data.own
 	switch {
 	case r.Failure.Failed():
-		p.failure = r.Failure
+		p.failure = sm.Refer(r.Failure)
 		return
 	case r.Wait > 0 && b.barred > 0 && now >= b.barred.Add(p.patience(w.Doubtful())):
-		p.failure = sm.Failure{Code: sm.FailConflict, KeyError: b.bar, Wait: r.By}
+		p.failure = sm.Refer(sm.Failure{Code: sm.FailConflict, KeyError: b.bar, Wait: r.By})
 		return
 	}
 	if r.Wait > 0 {

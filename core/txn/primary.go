@@ -26,13 +26,6 @@ import (
 // A refusal that every repetition would get, and that says nothing of earlier attempts, leaves the outcome unknown at
 // once, so that the caller has time to ask for the status of the transaction.
 type primary struct {
-	primaryFields
-	call route.Call
-}
-
-// primaryFields are what a commit of the primary is about: all but the call, which has memory that the next one uses
-// again.
-type primaryFields struct {
 	terms terms
 	state primaryState
 	// locked are the locked keys from the primary on, before those in front of it.
@@ -49,8 +42,9 @@ type primaryFields struct {
 	// fate is impossible then, and another timestamp may be tried.
 	push *ports.KeyError `fp:"shared"`
 	// failure is final once decided.
-	failure   sm.Failure
+	failure   sm.FailureRef
 	safePoint gc.Check
+	call      route.Call
 }
 
 // hopCall is the address of the call below a machine that has one.
@@ -69,12 +63,20 @@ var primaryStates = [...]string{
 	primaryIdle: "idle", primaryCalling: "calling", primaryVerifying: "verifying", primaryDecided: "decided",
 }
 
-// begin starts to commit at a timestamp; no attempt at another may be in doubt.
-func (p *primary) begin(env *sm.Env, now ports.Instant, t terms, w *writes, commitTS ports.Timestamp,
-	out *sm.Effects) {
-	p.primaryFields = primaryFields{
-		terms: t, state: primaryCalling, locked: w.locked[w.lead:], before: w.locked[:w.lead], commitTS: commitTS,
+// reset forgets an earlier commit.
+func (p *primary) reset() {
+	if p.state != primaryIdle {
+		*p = primary{}
 	}
+}
+
+// begin starts to commit at a timestamp; no attempt at another may be in doubt.
+func (p *primary) begin(env *sm.Env, now ports.Instant, t *terms, w *writes, commitTS ports.Timestamp,
+	out *sm.Effects) {
+	p.reset()
+	p.terms = *t
+	p.state, p.commitTS = primaryCalling, commitTS
+	p.locked, p.before = w.locked[w.lead:], w.locked[:w.lead]
 	env.Enter(hopCall)
 	p.call.Start(env, now, route.Spec{
 		Verb: ports.VerbCommit, By: route.ByKey, Key: t.primary, Deadline: t.deadline, Leaves: t.leaves,
@@ -132,13 +134,13 @@ func (p *primary) verified() {
 		p.decide(f)
 	default:
 		p.fate = p.fate.fold(gone)
-		p.decide(p.failure)
+		p.state = primaryDecided
 	}
 }
 
 // onCallState acts on the state of the call and folds the evidence that it gives.
 func (p *primary) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	replied := p.call.State() == route.Finished && p.call.Result().Kind == route.Replied
+	replied := p.call.State() == route.Finished && p.call.ResultKind() == route.Replied
 	if p.flying && !p.call.Sending() {
 		p.flying = false
 		switch {
@@ -155,7 +157,7 @@ func (p *primary) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		p.send(env, now, out)
 	case route.Finished:
 		if replied {
-			p.onReply(env, now, p.call.Result().Reply, out)
+			p.onReply(env, now, p.call.Reply(), out)
 			return
 		}
 		p.decide(p.call.Result().Failure)
@@ -201,7 +203,7 @@ func (p *primary) onReply(env *sm.Env, now ports.Instant, reply ports.Reply, out
 		failure = failureOf(r.Err)
 		e := p.proves(r.Err)
 		if e == gone && p.fate.doubt {
-			p.state, p.failure = primaryVerifying, failure
+			p.state, p.failure = primaryVerifying, sm.Refer(failure)
 			env.Enter(hopSafePoint)
 			p.safePoint.StartAnew(env, p.terms.start, p.terms.deadline, out)
 			env.Leave()
@@ -256,7 +258,7 @@ func lasting(e *ports.KeyError) bool {
 	return e.Kind == ports.KeyRetryable || e.Kind == ports.KeyTxnLockNotFound
 }
 
-func (p *primary) decide(f sm.Failure) { p.state, p.failure = primaryDecided, f }
+func (p *primary) decide(f sm.Failure) { p.state, p.failure = primaryDecided, sm.Refer(f) }
 
 // soFar returns the failure with which the call would end at this cancel. The call
 // itself goes on: what is in doubt must be found out.

@@ -55,7 +55,7 @@ type rangeSweeping struct {
 	state rangeSweepState
 	// commitTS is 0 for a rollback.
 	commitTS ports.Timestamp
-	failure  sm.Failure
+	failure  sm.FailureRef
 	lead     ports.BatchRollbackRequest `fp:"-"`
 }
 
@@ -208,7 +208,7 @@ func (s *rangeSweep) onResult(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		failure = judge(result.Reply)
 	}
 	if failure.Failed() && !s.failure.Failed() {
-		s.failure = failure
+		s.failure = sm.Refer(failure)
 	}
 	switch {
 	case s.state == rangeSweepLeading:

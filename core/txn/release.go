@@ -34,10 +34,7 @@ func (r *Release) Done() bool { return r.sweep.Done() }
 
 // Trouble returns why keys may still be locked; nil if none are. Their locks expire.
 func (r *Release) Trouble() *sm.Failure {
-	if r.sweep.failure.Failed() {
-		return &r.sweep.failure
-	}
-	return nil
+	return r.sweep.failure.OrNil()
 }
 
 // Step implements [sm.Machine].
@@ -52,7 +49,7 @@ func (r *Release) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		p := &r.params
 		t := terms{start: p.StartTS, began: p.Began, attributes: p.Attributes}
 		env.Enter(hopSweep)
-		r.sweep.release(env, ev.Now, t, p.Keys, p.ForUpdateTS, out)
+		r.sweep.release(env, ev.Now, &t, p.Keys, p.ForUpdateTS, out)
 		env.Leave()
 		if !r.Done() {
 			out.Arm(env.Token(), p.Deadline, "release")

@@ -48,7 +48,7 @@ type sweeping struct {
 	// timeout is what one attempt may take.
 	timeout time.Duration
 	// failure is the first failure, also one that ends nothing.
-	failure sm.Failure
+	failure sm.FailureRef
 }
 
 type sweepState uint8
@@ -73,15 +73,17 @@ type sweepRequest struct {
 
 // reset forgets an earlier sweep but for its memory.
 func (s *sweep) reset() {
-	s.fan.Forget()
-	s.sweeping = sweeping{}
+	if s.state != sweepIdle {
+		s.fan.Forget()
+		s.sweeping = sweeping{}
+	}
 }
 
 // forget lets go of all that the memory refers to once the machine was reset.
 func (s *sweep) forget() { s.fan.Shrink() }
 
 // commit starts to commit keys of a transaction whose primary is committed.
-func (s *sweep) commit(env *sm.Env, now ports.Instant, t terms, keys [][]byte, commitTS ports.Timestamp,
+func (s *sweep) commit(env *sm.Env, now ports.Instant, t *terms, keys [][]byte, commitTS ports.Timestamp,
 	out *sm.Effects) {
 	s.start(now, t, ports.VerbCommit, commitTime, keys)
 	s.state, s.commitTS = sweepWorking, commitTS
@@ -89,24 +91,25 @@ func (s *sweep) commit(env *sm.Env, now ports.Instant, t terms, keys [][]byte, c
 }
 
 // rollback starts to roll back keys; primary is the index of the primary.
-func (s *sweep) rollback(env *sm.Env, now ports.Instant, t terms, keys [][]byte, primary int, out *sm.Effects) {
+func (s *sweep) rollback(env *sm.Env, now ports.Instant, t *terms, keys [][]byte, primary int, out *sm.Effects) {
 	s.start(now, t, ports.VerbBatchRollback, rollbackTime, keys)
 	s.state, s.lead = sweepLeading, primary
 	s.advance(env, now, out)
 }
 
 // release starts to remove the pessimistic locks of keys that were not prewritten.
-func (s *sweep) release(env *sm.Env, now ports.Instant, t terms, keys [][]byte, forUpdate ports.Timestamp,
+func (s *sweep) release(env *sm.Env, now ports.Instant, t *terms, keys [][]byte, forUpdate ports.Timestamp,
 	out *sm.Effects) {
 	s.start(now, t, ports.VerbPessimisticRollback, rollbackTime, keys)
 	s.state, s.forUpdate = sweepWorking, forUpdate
 	s.advance(env, now, out)
 }
 
-func (s *sweep) start(now ports.Instant, t terms, verb ports.Verb, budget time.Duration, keys [][]byte) {
+func (s *sweep) start(now ports.Instant, t *terms, verb ports.Verb, budget time.Duration, keys [][]byte) {
 	s.reset()
-	t.deadline, t.leaves = now.Add(budget), 0
-	s.terms, s.verb, s.keys, s.timeout = t, verb, len(keys), budget/attempts
+	s.terms = *t
+	s.terms.deadline, s.terms.leaves = now.Add(budget), 0
+	s.verb, s.keys, s.timeout = verb, len(keys), budget/attempts
 	s.fan.Start(keys, hopWorkers)
 	s.fan.SetPace(t.pace)
 }
@@ -133,9 +136,9 @@ func (s *sweep) onSweeping(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // advance gives batches to free workers and finishes when nothing is left.
 func (s *sweep) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	rules := s.terms.rules(env, s.verb)
-	rules.Call.Timeout, rules.Call.Background, rules.Lead = s.timeout, true, s.lead
-	for {
+	for !s.fan.Distributed() {
+		rules := s.terms.rules(env, s.verb)
+		rules.Call.Timeout, rules.Call.Background, rules.Lead = s.timeout, true, s.lead
 		if rules.Leads = fanout.NoLead; s.state == sweepLeading {
 			rules.Leads = fanout.Alone
 		}
@@ -146,7 +149,7 @@ func (s *sweep) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		s.onCallState(env, now, i, out)
 	}
 	if f := s.fan.Failure(); f.Failed() {
-		s.note(*f)
+		s.note(f)
 	}
 	if s.fan.Done() {
 		s.state = sweepFinished
@@ -161,15 +164,15 @@ func (s *sweep) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	case route.Ready:
 		s.fan.Send(env, now, i, s.request(w), out)
 	case route.Finished:
-		switch r := w.Call.Result(); r.Kind {
+		switch w.Call.ResultKind() {
 		case route.Replied:
 			s.fan.Release(i)
-			s.onReply(&w.Batch, r.Reply)
+			s.onReply(&w.Batch, w.Call.Reply())
 		case route.Regroup:
 			s.fan.Regroup(i)
 		case route.Failed:
 			s.fan.Release(i)
-			s.fan.Fail(r.Failure)
+			s.fan.Fail(w.Call.Result().Failure)
 		}
 	}
 }
@@ -209,13 +212,13 @@ func (s *sweep) onReply(b *fanout.Batch, reply ports.Reply) {
 	case err != nil:
 		// One key's trouble is no reason to leave the others locked. Above all it is
 		// none to commit them at another timestamp.
-		s.note(failureOf(err))
+		s.note(sm.Refer(failureOf(err)))
 	case b.Holds(s.lead):
 		s.state = sweepWorking
 	}
 }
 
-func (s *sweep) note(f sm.Failure) {
+func (s *sweep) note(f sm.FailureRef) {
 	if !s.failure.Failed() {
 		s.failure = f
 	}

@@ -72,8 +72,8 @@ func TestTransitions(t *testing.T) {
 func TestIdleAndDone(t *testing.T) {
 	for _, m := range []sm.Machine{
 		&prewrite{}, &primary{}, &sweep{}, &heartbeat{}, &prewrite{prewriting: prewriting{state: prewriteFinished}},
-		&primary{primaryFields: primaryFields{state: primaryDecided}}, &sweep{sweeping: sweeping{state: sweepFinished}},
-		&heartbeat{state: heartbeatStopped},
+		&primary{state: primaryDecided}, &sweep{sweeping: sweeping{state: sweepFinished}},
+		&heartbeat{beating: beating{state: heartbeatStopped}},
 		&Commit{commit: commit{state: commitFinished}},
 	} {
 		r := newRunner(m)

@@ -112,7 +112,7 @@ func timeOut(
 	patience time.Duration,
 ) (e *app.Error, seen *attempts) {
 	seen = &attempts{stores: map[ports.StoreID]int{}}
-	// With other pauses, a deadline can pass while a call behind a lock asks PD, and the error names that instead.
+	// With other pauses, a deadline can pass while a call behind a lock asks PD, and the error names PD, too.
 	db, err := embed.Client(wall, "caller", app.WithObserver(seen), app.WithSeed(1))
 	require.NoError(t, err)
 	defer db.Close(context.Background())
