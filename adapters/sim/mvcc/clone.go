@@ -41,12 +41,13 @@ func (o *ordered[T]) divide() {
 	}
 }
 
-// take returns a chunk that may be changed.
-func (o *ordered[T]) take(i int) []*entry[T] {
+// take returns the slots of a chunk, which may be changed.
+func (o *ordered[T]) take(i int) []slot[T] {
+	c := &o.chunks[i]
 	if o.lent != nil && o.lent[i] {
-		o.chunks[i], o.lent[i] = slices.Clone(o.chunks[i]), false
+		c.slots, o.lent[i] = slices.Clone(c.slots), false
 	}
-	return o.chunks[i]
+	return c.slots
 }
 
 // own returns an entry that may be changed, in the place of one that is in the map.
@@ -60,10 +61,10 @@ func (o *ordered[T]) own(e *entry[T], value func(T) T) *entry[T] {
 		return now
 	}
 	mine := &entry[T]{key: e.key, value: value(e.value), kept: true, owner: o.owner}
-	o.take(at.chunk)[at.index] = mine
-	if o.recent != nil {
-		*o.recently(e.key) = mine
-	}
+	slots := o.take(at.chunk)
+	slots[at.index].entry = mine
+	o.chunks[at.chunk] = chunkOf(slots)
+	o.remember(slots[at.index], e.key)
 	return mine
 }
 

@@ -1,6 +1,9 @@
 package mvcc
 
-import "bytes"
+import (
+	"cmp"
+	"encoding/binary"
+)
 
 const (
 	groupSize = 8
@@ -27,24 +30,22 @@ func AppendEncoded(dst, key []byte) []byte {
 // compareEncoded compares the memcomparable form of a key with a bound, without writing it down. A bound may end
 // anywhere, also inside a group.
 func compareEncoded(key, bound []byte) int {
-	for {
-		var group [groupSize + 1]byte
-		n := copy(group[:groupSize], key)
-		group[groupSize] = byte(marker - groupSize + n)
-		m := min(len(group), len(bound))
-		if c := bytes.Compare(group[:m], bound[:m]); c != 0 {
-			return c
+	for len(bound) > groupSize {
+		if a, b := word(key), binary.BigEndian.Uint64(bound); a != b {
+			return cmp.Compare(a, b)
 		}
-		if m < len(group) {
-			return 1
+		n := min(groupSize, len(key))
+		if mark := byte(marker - groupSize + n); mark != bound[groupSize] {
+			return cmp.Compare(mark, bound[groupSize])
 		}
-		bound = bound[m:]
+		key, bound = key[n:], bound[groupSize+1:]
 		if n < groupSize {
-			if len(bound) > 0 {
-				return -1
-			}
-			return 0
+			return cmp.Compare(0, len(bound))
 		}
-		key = key[groupSize:]
 	}
+	// The rest of the bound is shorter than a group, so that the two are not equal.
+	if len(bound) > 0 && word(key) < word(bound) {
+		return -1
+	}
+	return 1
 }
