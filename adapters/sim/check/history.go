@@ -65,13 +65,20 @@ type History struct {
 
 // Wrong holds a history against a store in every way. keys are all that were written, receipts left out.
 func (h *History) Wrong(keys []string, store Store) []string {
-	all := append(make([]string, 0, len(keys)+len(h.Txns)), keys...)
-	for _, t := range h.Txns {
-		all = append(all, t.Receipt)
+	versions, whole := remember(store, len(keys)), newAtomicity(len(h.Txns))
+	for _, k := range keys {
+		whole.add(k, versions.Versions(k))
 	}
-	store = remember(store, len(all))
-	return slices.Concat(Snapshots(h.Reads, store), Newest(h.Latest, h.Txns, store), Writers(keys, store),
-		Atomic(all, store), Outcomes(h.Txns, store), External(h.Txns, store))
+	// Each receipt is read once, for all checks: there are too many to remember them by name.
+	commits := make([]ports.Timestamp, len(h.Txns))
+	for i := range h.Txns {
+		receipt := h.Txns[i].Receipt
+		list := oldestFirst(store.Versions(receipt))
+		whole.add(receipt, list)
+		commits[i] = commitIn(list)
+	}
+	return slices.Concat(Snapshots(h.Reads, versions), Newest(h.Latest, h.Txns, versions), Writers(keys, versions),
+		whole.wrong, outcomes(h.Txns, commits, store), external(h.Txns, commits))
 }
 
 // Store answers what the cluster really kept.

@@ -10,11 +10,13 @@ import (
 
 // Outcomes reports every lie about a transaction: committed without its receipt,
 // aborted with it, and unknown although nothing that decides was in doubt.
-func Outcomes(txns []Txn, store Store) []string {
+func Outcomes(txns []Txn, store Store) []string { return outcomes(txns, commitsOf(txns, store), store) }
+
+func outcomes(txns []Txn, commits []ports.Timestamp, store Store) []string {
 	var wrong []string
 	for i := range txns {
 		t := &txns[i]
-		written := commitOf(t, store) != 0
+		written := commits[i] != 0
 		switch t.Outcome {
 		case Committed:
 			if !written {
@@ -35,21 +37,20 @@ func Outcomes(txns []Txn, store Store) []string {
 
 // External reports every transaction that did not see one that had been answered before it began, and every one that
 // was committed below one that had been answered before its own commit was asked for (external consistency).
-func External(txns []Txn, store Store) []string {
-	answered := make([]event, 0, len(txns))
+func External(txns []Txn, store Store) []string { return external(txns, commitsOf(txns, store)) }
+
+func external(txns []Txn, commits []ports.Timestamp) []string {
+	answered, begun := make([]event, 0, len(txns)), make([]event, 0, len(txns))
+	var closed []event
 	for i := range txns {
-		t := &txns[i]
-		if c := commitOf(t, store); t.Outcome == Committed && c != 0 {
+		t, c := &txns[i], commits[i]
+		if t.Outcome == Committed && c != 0 {
 			answered = append(answered, event{t, t.Ended, c})
 		}
-	}
-	begun, closed := make([]event, 0, len(txns)), make([]event, 0, len(txns))
-	for i := range txns {
-		t := &txns[i]
 		if t.Start != 0 {
 			begun = append(begun, event{t, t.Began, t.Start})
 		}
-		if c := commitOf(t, store); t.Closed != 0 && c != 0 {
+		if t.Closed != 0 && c != 0 {
 			closed = append(closed, event{t, t.Closed, c})
 		}
 	}
@@ -86,9 +87,18 @@ func late(answered, events []event, what string) []string {
 	return wrong
 }
 
-// commitOf returns the timestamp at which the receipt was committed, 0 if it was not.
-func commitOf(t *Txn, store Store) ports.Timestamp {
-	for _, v := range store.Versions(t.Receipt) {
+// commitsOf returns for each transaction the timestamp at which its receipt was committed, 0 if it was not.
+func commitsOf(txns []Txn, store Store) []ports.Timestamp {
+	commits := make([]ports.Timestamp, len(txns))
+	for i := range txns {
+		commits[i] = commitIn(store.Versions(txns[i].Receipt))
+	}
+	return commits
+}
+
+// commitIn returns the commit timestamp of the first version that is no deletion, 0 when there is none.
+func commitIn(versions []Version) ports.Timestamp {
+	for _, v := range versions {
 		if !v.Deleted {
 			return v.Commit
 		}

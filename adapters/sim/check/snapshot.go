@@ -78,17 +78,35 @@ func Newest(reads []Latest, txns []Txn, store Store) []string {
 
 // Atomic reports every transaction that is committed at more than one timestamp.
 func Atomic(keys []string, store Store) []string {
-	var wrong []string
-	commits := make(map[ports.Timestamp]ports.Timestamp, len(keys))
+	a := newAtomicity(len(keys))
 	for _, k := range keys {
-		for _, v := range store.Versions(k) {
-			if at, ok := commits[v.Start]; ok && at != v.Commit {
-				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, and on %q at %d", v.Start, at, k, v.Commit))
-			}
-			commits[v.Start] = v.Commit
-		}
+		a.add(k, store.Versions(k))
 	}
-	return wrong
+	return a.wrong
+}
+
+// atomicity is [Atomic] key by key.
+type atomicity struct {
+	commits map[ports.Timestamp]ports.Timestamp
+	wrong   []string
+}
+
+func newAtomicity(txns int) *atomicity {
+	return &atomicity{commits: make(map[ports.Timestamp]ports.Timestamp, txns)}
+}
+
+func (a *atomicity) add(key string, versions []Version) {
+	for i := range versions {
+		v := &versions[i]
+		at, ok := a.commits[v.Start]
+		if ok && at == v.Commit {
+			continue
+		}
+		if ok {
+			a.wrong = append(a.wrong, fmt.Sprintf("%d is committed at %d, and on %q at %d", v.Start, at, key, v.Commit))
+		}
+		a.commits[v.Start] = v.Commit
+	}
 }
 
 // at returns the version that a snapshot shows, false when it shows none.
@@ -119,12 +137,17 @@ func remember(store Store, keys int) *known {
 func (k *known) Versions(key string) []Version {
 	list, ok := k.versions[key]
 	if !ok {
-		list = k.Store.Versions(key)
-		oldest := func(a, b Version) int { return cmp.Compare(a.Commit, b.Commit) }
-		if !slices.IsSortedFunc(list, oldest) {
-			list = slices.SortedFunc(slices.Values(list), oldest)
-		}
+		list = oldestFirst(k.Store.Versions(key))
 		k.versions[key] = list
 	}
 	return list
+}
+
+// oldestFirst returns versions in the order of their commits, and leaves the given list as it is.
+func oldestFirst(list []Version) []Version {
+	oldest := func(a, b Version) int { return cmp.Compare(a.Commit, b.Commit) }
+	if slices.IsSortedFunc(list, oldest) {
+		return list
+	}
+	return slices.SortedFunc(slices.Values(list), oldest)
 }
