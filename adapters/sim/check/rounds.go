@@ -16,8 +16,8 @@ import (
 type Rounds struct {
 	data Columns
 	// sent is when the newest attempt of each call was submitted, as long as it has no answer.
-	sent  map[sim.Caller]ports.Instant
-	met   map[sim.Caller]*encounter
+	sent  byCaller[ports.Instant]
+	met   byCaller[*encounter]
 	wrong []string
 }
 
@@ -37,7 +37,7 @@ type obstacle struct {
 
 // NewRounds returns a monitor of the given data.
 func NewRounds(data Columns) *Rounds {
-	return &Rounds{data: data, sent: map[sim.Caller]ports.Instant{}, met: map[sim.Caller]*encounter{}}
+	return &Rounds{data: data}
 }
 
 // Wrong returns what was wrong, at most a few dozen things.
@@ -45,12 +45,18 @@ func (m *Rounds) Wrong() []string { return m.wrong }
 
 // Submitted holds an attempt against the locks that the one before has met.
 func (m *Rounds) Submitted(a *sim.Attempt) {
-	m.sent[a.Caller] = a.Sent
-	e := m.met[a.Caller]
-	if e == nil {
+	m.sent.set(a.Caller, a.Sent)
+	if m.met.empty() {
 		return
 	}
-	delete(m.met, a.Caller)
+	if e, ok := m.met.get(a.Caller); ok {
+		m.met.remove(a.Caller)
+		m.again(a, e)
+	}
+}
+
+// again reports the locks of an encounter that should be gone when its call makes the next attempt.
+func (m *Rounds) again(a *sim.Attempt, e *encounter) {
 	if !a.Header.IsRetry {
 		return // another call, with the same address as one that has ended
 	}
@@ -71,11 +77,8 @@ func (m *Rounds) Submitted(a *sim.Attempt) {
 // Answered takes the locks in a reply, and what stores say of their transactions. The answer to an attempt that was
 // given up may come when the call has ended and another one has its address: that call has met no lock by it.
 func (m *Rounds) Answered(a *sim.Attempt, reply ports.Reply) {
-	sent, awaited := m.sent[a.Caller]
-	if awaited = awaited && sent == a.Sent; awaited {
-		delete(m.sent, a.Caller)
-	}
-	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && len(m.met) > 0 {
+	awaited := m.sent.removeIf(a.Caller, a.Sent)
+	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && !m.met.empty() {
 		m.told(a.Client, q.LockTS, reply)
 	}
 	if awaited && reply.Region() == nil {
@@ -120,7 +123,7 @@ func (m *Rounds) told(c *sim.Client, start ports.Timestamp, reply ports.Reply) {
 	if !alive && !untold {
 		return
 	}
-	for _, e := range m.met {
+	for e := range m.met.values() {
 		for i := range e.locks {
 			if o := &e.locks[i]; e.client == c && o.start == start {
 				o.alive, o.untold = o.alive || alive, o.untold || untold
@@ -140,10 +143,10 @@ func (m *Rounds) meet(a *sim.Attempt, err *ports.KeyError) {
 	if err == nil || err.Kind != ports.KeyLocked || len(err.Lock.Shared) > 0 || err.Lock.Pessimistic() {
 		return
 	}
-	e := m.met[a.Caller]
+	e, _ := m.met.get(a.Caller)
 	if e == nil {
 		e = &encounter{client: a.Client}
-		m.met[a.Caller] = e
+		m.met.set(a.Caller, e)
 	}
 	e.locks = append(e.locks, obstacle{key: string(err.Lock.Key), start: err.Lock.StartTS})
 }

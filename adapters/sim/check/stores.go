@@ -73,8 +73,8 @@ type clientState struct {
 	refused map[ports.RegionVersion]refusal
 	// sent is when the routed calls that are under way have sent their last attempts. errands are those that were not
 	// served at once.
-	sent    map[sim.Caller]ports.Instant
-	errands map[sim.Caller]*errand
+	sent    byCaller[ports.Instant]
+	errands byCaller[*errand]
 }
 
 // repute is the state of a store according to the answers that a client got.
@@ -150,11 +150,15 @@ func (m *Stores) of(c *sim.Client) *clientState {
 			return a
 		}
 	}
+	return m.meet(c)
+}
+
+// meet begins to watch a client.
+func (m *Stores) meet(c *sim.Client) *clientState {
 	a := &clientState{
 		client: c,
 		served: map[ports.RegionID]service{}, doubts: map[ports.RegionID]ports.Instant{},
-		strays: map[ports.RegionID]int{}, fresh: map[question]referral{}, errands: map[sim.Caller]*errand{},
-		sent: map[sim.Caller]ports.Instant{}, refused: map[ports.RegionVersion]refusal{},
+		strays: map[ports.RegionID]int{}, fresh: map[question]referral{}, refused: map[ports.RegionVersion]refusal{},
 	}
 	m.clients = append(m.clients, a)
 	return a
@@ -178,33 +182,45 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 	if len(a.refused) > 0 {
 		m.insists(a, t)
 	}
-	e := a.errands[t.Caller]
-	a.sent[t.Caller] = t.Sent
+	e, _ := a.errands.get(t.Caller)
+	a.sent.set(t.Caller, t.Sent)
 	if t.To.Address == "" {
 		m.report(t.Client, "asks store %d nowhere", t.To.Store)
 	}
-	if e != nil && !t.Header.IsRetry {
-		e.busies = 0 // another call, with the same address as one that has ended
-	}
-	if e != nil && e.busies >= tooBusy && len(e.asked) == 1 && e.asked[0] == t.To.Store {
-		m.stubborn(a, e, t)
-	}
-	if e != nil && t.Header.IsRetry {
-		m.idles(a, e, t)
+	if e != nil {
+		m.goesOn(a, e, t)
 	}
 	if s := a.store(t.To.Store); s.dead && !forwarded(t) && t.Sent.Sub(s.since) > settled {
 		m.desperate(a, e, t)
 	}
-	s, ok := a.served[t.Header.Region.ID]
-	if e == nil && ok && s.version == t.Header.Region && s.peer != t.Header.Peer && t.Sent.Sub(s.at) > settled &&
-		found(t, s.peer.Store) && !byReplica(t) {
-		if t.Sent > a.strayed {
-			a.strays[t.Header.Region.ID]++
-		}
-		if a.strayed = t.Sent; a.strays[t.Header.Region.ID] > maxStrays {
-			m.report(t.Client, "asks store %d for region %d, which store %d has just served, again and again", t.To.Store,
-				t.Header.Region.ID, s.peer.Store)
-		}
+	if s, ok := a.served[t.Header.Region.ID]; e == nil && ok && s.peer != t.Header.Peer {
+		m.strays(a, s, t)
+	}
+}
+
+// goesOn holds an attempt against those of its call that were not served.
+func (m *Stores) goesOn(a *clientState, e *errand, t *sim.Attempt) {
+	if !t.Header.IsRetry {
+		e.busies = 0 // another call, with the same address as one that has ended
+		return
+	}
+	if e.busies >= tooBusy && len(e.asked) == 1 && e.asked[0] == t.To.Store {
+		m.stubborn(a, e, t)
+	}
+	m.idles(a, e, t)
+}
+
+// strays counts a first attempt that goes to another peer than the one that served its region last.
+func (m *Stores) strays(a *clientState, s service, t *sim.Attempt) {
+	if s.version != t.Header.Region || t.Sent.Sub(s.at) <= settled || !found(t, s.peer.Store) || byReplica(t) {
+		return
+	}
+	if t.Sent > a.strayed {
+		a.strays[t.Header.Region.ID]++
+	}
+	if a.strayed = t.Sent; a.strays[t.Header.Region.ID] > maxStrays {
+		m.report(t.Client, "asks store %d for region %d, which store %d has just served, again and again", t.To.Store,
+			t.Header.Region.ID, s.peer.Store)
 	}
 }
 
@@ -263,37 +279,19 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 		return
 	}
 	a, now, region := m.of(t.Client), t.Client.Now(), t.Header.Region
-	s := a.store(t.To.Store)
 	if f := reply.Region(); f != nil {
-		a.doubt(region.ID, now)
-		for i := range f.Regions {
-			a.doubt(f.Regions[i].ID, now)
-		}
-		if a.last(t) {
-			a.errand(t).answer(t, f)
-			a.errand(t).stalls(t, f)
-		}
-		a.refuse(t, f)
-		s.dead = false
-		if f.Kind == ports.FaultKeyNotInRegion {
-			// Stores compare versions first, and of one version there is one range.
-			m.report(t.Client, "asks version %v of region %d for keys that it does not hold", region.Epoch, region.ID)
-		}
-		if f.Kind == ports.FaultStoreNotMatch {
-			*s = repute{trouble: now, since: now}
-		}
+		m.faulted(a, t, f)
 		return
 	}
-	if a.last(t) {
-		delete(a.sent, t.Caller)
-		if len(a.errands) > 0 {
-			delete(a.errands, t.Caller)
-		}
+	if !a.errands.empty() && a.last(t) {
+		a.errands.remove(t.Caller)
 	}
+	a.sent.removeIf(t.Caller, t.Sent)
 	if forwarded(t) {
 		delete(a.served, region.ID)
 		return
 	}
+	s := a.store(t.To.Store)
 	if !s.well {
 		*s = repute{well: true, since: now, trouble: s.trouble, failed: s.failed}
 	}
@@ -305,6 +303,28 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 		return
 	}
 	a.served[region.ID] = service{region, t.Header.Peer, now}
+}
+
+// faulted takes a reply that is a region error.
+func (m *Stores) faulted(a *clientState, t *sim.Attempt, f *ports.RegionFault) {
+	s, now, region := a.store(t.To.Store), t.Client.Now(), t.Header.Region
+	a.doubt(region.ID, now)
+	for i := range f.Regions {
+		a.doubt(f.Regions[i].ID, now)
+	}
+	if a.last(t) {
+		a.errand(t).answer(t, f)
+		a.errand(t).stalls(t, f)
+	}
+	a.refuse(t, f)
+	s.dead = false
+	if f.Kind == ports.FaultKeyNotInRegion {
+		// Stores compare versions first, and of one version there is one range.
+		m.report(t.Client, "asks version %v of region %d for keys that it does not hold", region.Epoch, region.ID)
+	}
+	if f.Kind == ports.FaultStoreNotMatch {
+		*s = repute{trouble: now, since: now}
+	}
 }
 
 // forwarded reports whether an attempt goes through another store, so that it says nothing about the direct way.
@@ -413,14 +433,17 @@ func (a *clientState) doubt(id ports.RegionID, now ports.Instant) {
 
 // last reports whether an attempt is the last one of its routed call. One that was given up may be answered when the
 // call has ended, and another one has its place.
-func (a *clientState) last(t *sim.Attempt) bool { return a.sent[t.Caller] == t.Sent }
+func (a *clientState) last(t *sim.Attempt) bool {
+	sent, _ := a.sent.get(t.Caller)
+	return sent == t.Sent
+}
 
 // errand returns the routed call of an attempt that was not served.
 func (a *clientState) errand(t *sim.Attempt) *errand {
-	e := a.errands[t.Caller]
+	e, _ := a.errands.get(t.Caller)
 	if e == nil {
 		e = &errand{}
-		a.errands[t.Caller] = e
+		a.errands.set(t.Caller, e)
 	}
 	return e
 }
