@@ -49,7 +49,8 @@ func (a *Amplification) Exceeds(most float64) []string {
 // Amplification returns what the committed transactions needed.
 func (m *Invariants) Amplification() Amplification {
 	var a Amplification
-	for _, t := range m.txns {
+	for _, s := range m.txns {
+		t := s.txn
 		if t.commit == 0 || t.sent == 0 {
 			continue
 		}

@@ -10,7 +10,10 @@ import (
 // some of them ([sim.Violation]).
 func (m *Invariants) deadly(req ports.Request) {
 	m.known("request", sim.RaisesMaxTS(req))
-	if keys := ports.KeysOf(req); req.Verb().Proposes() && keys.Repeat() {
+	if !req.Verb().Proposes() {
+		return
+	}
+	if keys := ports.KeysOf(req); keys.Repeat() {
 		m.report("a write request has a key twice: %T", req)
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"sort"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
@@ -23,9 +24,8 @@ type Invariants struct {
 	data Columns
 	// allocated returns the greatest timestamp of PD.
 	allocated func() ports.Timestamp
-	// recent are some of the transactions of which something was seen lately.
-	txns   map[ports.Timestamp]*watched
-	recent [64]*watched
+	// txns are the transactions of which something was seen, in the order of their starts.
+	txns   []started
 	memory memory
 	// reads are the greatest timestamps at which the keys were read.
 	reads map[string]*ports.Timestamp
@@ -44,6 +44,12 @@ type Invariants struct {
 	moves      []move
 	collectors *Collectors
 	wrong      []string
+}
+
+// started is a transaction with its start, so that a search reads nothing but the list.
+type started struct {
+	start ports.Timestamp
+	txn   *watched
 }
 
 // watched is a transaction of which something was seen.
@@ -90,7 +96,7 @@ type watchedKey struct {
 // NewInvariants returns a monitor of the given data. allocated returns the greatest timestamp of the oracle.
 func NewInvariants(data Columns, allocated func() ports.Timestamp) *Invariants {
 	return &Invariants{
-		data: data, allocated: allocated, txns: map[ports.Timestamp]*watched{}, reads: map[string]*ports.Timestamp{},
+		data: data, allocated: allocated, reads: map[string]*ports.Timestamp{},
 		pushed: map[push]bool{}, stops: map[ports.Timestamp][]stop{}, lives: map[ports.Timestamp]lifeEnd{},
 		safePoints: map[ports.KeyspaceID]ports.GCState{}, life: shortestLife,
 	}
@@ -105,20 +111,33 @@ func (m *Invariants) report(format string, args ...any) {
 	}
 }
 
-// txn returns what is known of a transaction.
+// youngest is how many transactions are looked at one by one before the list is searched by halves.
+const youngest = 32
+
+// txn returns what is known of a transaction. Nearly all requests are of the youngest, so the search begins at the end.
 func (m *Invariants) txn(start ports.Timestamp) *watched {
-	recent := &m.recent[uint(start^start>>ports.LogicalBits)%uint(len(m.recent))]
-	if t := *recent; t != nil && t.start == start {
-		return t
+	list := m.txns[max(0, len(m.txns)-youngest):]
+	for i := len(list) - 1; i >= 0 && list[i].start >= start; i-- {
+		if list[i].start == start {
+			return list[i].txn
+		}
 	}
-	t := m.txns[start]
-	if t == nil {
-		t = m.memory.watched()
+	return m.otherTxn(start)
+}
+
+// otherTxn is txn for a transaction that is old, or not known yet.
+func (m *Invariants) otherTxn(start ports.Timestamp) *watched {
+	from := len(m.txns) - youngest
+	if from < 0 || m.txns[from].start > start {
+		from = 0
+	}
+	i := from + sort.Search(len(m.txns)-from, func(i int) bool { return m.txns[from+i].start >= start })
+	if i == len(m.txns) || m.txns[i].start != start {
+		t := m.memory.watched()
 		t.start, t.keys = start, t.few[:0]
-		m.txns[start] = t
+		m.txns = slices.Insert(m.txns, i, started{start, t})
 	}
-	*recent = t
-	return t
+	return m.txns[i].txn
 }
 
 // Executed looks at the data after a request.
@@ -383,17 +402,23 @@ func (m *Invariants) onCommitted(t *watched, k *watchedKey, writes []mvcc.Write,
 	if last := m.reads[string(k.key)]; last != nil && *last >= c && record.Kind != ports.KindLock { // 8
 		m.report("%d is committed on %q at %d, which was read at %d", t.start, k.key, c, *last)
 	}
-	if at := m.livesBelow(k.key, c); k.inserted && at != 0 { // 7
-		m.report("%d is committed on %q, which it inserted, and which was there since %d", t.start, k.key, at)
+	if k.inserted { // 7
+		if at := m.livesBelow(k.key, c); at != 0 {
+			m.report("%d is committed on %q, which it inserted, and which was there since %d", t.start, k.key, at)
+		}
 	}
 	if t.aborted { // 3
 		m.report("%d is rolled back, and committed on %q", t.start, k.key)
 	}
 	// 5 and 6: no other transaction wrote since this one read, or took the lock.
 	since := max(t.start, t.forUpdate)
-	for i := range writes {
+	first := len(writes)
+	for first > 0 && writes[first-1].CommitTS > since {
+		first--
+	}
+	for i := first; i < len(writes); i++ {
 		w := &writes[i]
-		if w.CommitTS > since && w.CommitTS < c && (w.Kind == ports.KindPut || w.Kind == ports.KindDelete) {
+		if w.CommitTS < c && (w.Kind == ports.KindPut || w.Kind == ports.KindDelete) {
 			m.report("%d is committed on %q at %d over a version of %d", t.start, k.key, c, w.CommitTS)
 		}
 	}
@@ -417,14 +442,19 @@ func (m *Invariants) decided(t *watched, k *watchedKey, prewrite bool) {
 	}
 	for i := range t.keys {
 		o := &t.keys[i]
-		if l := m.data.Lock(o.key); o != k && o.locked && (l == nil || l.StartTS != t.start) &&
-			own(m.data.Writes(o.key), t.start) == nil {
+		if o != k && o.locked && !m.locks(t, o.key) && own(m.data.Writes(o.key), t.start) == nil {
 			m.report("%d is committed, and %q is not locked", t.start, o.key)
 		}
 		if o.aborted {
 			m.report("%d is committed, and rolled back on %q", t.start, o.key)
 		}
 	}
+}
+
+// locks reports whether a transaction has a lock of any kind on a key.
+func (m *Invariants) locks(t *watched, key []byte) bool {
+	l := m.data.Lock(key)
+	return l != nil && l.StartTS == t.start
 }
 
 // onAborted holds a new record of a rollback against the transaction's fate (3, 11).
@@ -503,7 +533,8 @@ func (m *Invariants) tell(start ports.Timestamp, fate Outcome) {
 // keys only (1).
 func (m *Invariants) AtRest() []string {
 	var wrong []string
-	for _, t := range m.txns {
+	for _, s := range m.txns {
+		t := s.txn
 		for i := range t.keys {
 			if k := &t.keys[i]; t.commit != 0 && k.locked && own(m.data.Writes(k.key), t.start) == nil {
 				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, but not on %q", t.start, t.commit, k.key))
