@@ -49,6 +49,9 @@ func (a *archive) Lock(key []byte) *mvcc.Lock { return a.world.Lock(key) }
 // Writes implements [check.Columns].
 func (a *archive) Writes(key []byte) []mvcc.Write {
 	live := a.world.Engine().Writes(key)
+	if len(a.kept) == 0 {
+		return live
+	}
 	kept := a.kept[string(key)]
 	if kept == nil {
 		return live

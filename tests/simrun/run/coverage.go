@@ -29,50 +29,39 @@ func (t Triple) String() string { return t.Machine + "/" + t.State + " " + kindN
 // Coverage is how often each triple was met.
 type Coverage map[Triple]uint64
 
-// visits counts, as an [sm.Visitor], what is met. A triple is counted in its cell, where comparing names that are the
-// same string costs next to nothing, until another needs that cell.
+// visits counts, as an [sm.Visitor], what is met. Triples are found by the lengths of their names: names that are the
+// same string are equal without a look at their bytes, so that most visits read none.
 type visits struct {
-	cells  [1024]visited
-	before Coverage
+	lists [256]*visited
 }
 
 type visited struct {
 	triple Triple
 	times  uint64
+	next   *visited
 }
 
 // Visit implements [sm.Visitor].
 func (v *visits) Visit(machine, state string, kind ports.EventKind) {
-	at := uint(kind) + 16*uint(len(state)) + 64*uint(len(machine))
-	if len(machine) > 0 && len(state) > 0 {
-		at += 37*uint(machine[len(machine)-1]) + 101*uint(state[0]) + 13*uint(state[len(state)-1])
+	at := &v.lists[(uint(kind)+13*uint(len(state))+83*uint(len(machine)))%uint(len(v.lists))]
+	for ; *at != nil; at = &(*at).next {
+		if c := *at; c.triple.Kind == kind && c.triple.State == state && c.triple.Machine == machine {
+			c.times++
+			return
+		}
 	}
-	cell, t := &v.cells[at%uint(len(v.cells))], Triple{machine, state, kind}
-	if cell.triple != t {
-		v.clear(cell)
-		cell.triple = t
-	}
-	cell.times++
-}
-
-// clear makes room in a cell.
-func (v *visits) clear(cell *visited) {
-	if cell.times == 0 {
-		return
-	}
-	if v.before == nil {
-		v.before = Coverage{}
-	}
-	v.before[cell.triple] += cell.times
-	*cell = visited{}
+	*at = &visited{triple: Triple{machine, state, kind}, times: 1}
 }
 
 // coverage returns what was counted so far.
 func (v *visits) coverage() Coverage {
-	for i := range v.cells {
-		v.clear(&v.cells[i])
+	all := Coverage{}
+	for _, c := range v.lists {
+		for ; c != nil; c = c.next {
+			all[c.triple] = c.times
+		}
 	}
-	return v.before
+	return all
 }
 
 // Add adds what another run covered.

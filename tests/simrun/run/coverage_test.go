@@ -9,12 +9,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Triples that share a cell are counted all the same.
-func TestVisitsShareCells(t *testing.T) {
+// Triples that share a list are counted all the same.
+func TestVisitsShareLists(t *testing.T) {
 	var v visits
 	want := Coverage{}
 	for i := range 20_000 {
-		triple := Triple{strings.Repeat("m", i%5), strings.Repeat("s", i*i%40), ports.EventKind(i % 14)}
+		triple := Triple{
+			strings.Repeat("mn"[i/7%2:][:1], i%5), strings.Repeat("st"[i/3%2:][:1], i*i%40), ports.EventKind(i % 14),
+		}
 		want[triple]++
 		v.Visit(triple.Machine, triple.State, triple.Kind)
 	}

@@ -265,7 +265,7 @@ func (o *observer) Submitted(a *sim.Attempt) {
 		}
 		o.met(MarkPrewriteFewer, len(q.Mutations) < first.keys)
 		o.met(MarkShared, o.shared(q))
-		o.met(MarkLockLost, !o.world.Ambiguous(q.StartTS) && o.misses(q))
+		o.met(MarkLockLost, o.misses(q) && !o.world.Ambiguous(q.StartTS))
 	case *ports.FlushRequest:
 		o.invariants.Locking(lockingOf(q), a.Sent)
 		o.working(q.StartTS, a.Sent)
