@@ -79,7 +79,9 @@ func (e *Engine) entry(key []byte) *entry[columns] {
 			return at
 		}
 	}
-	return &entry[columns]{key: e.archive.keep(key)}
+	at := &e.archive.entries.one()[0]
+	at.key = e.archive.keep(key)
+	return at
 }
 
 // apply lets the command take effect.
@@ -99,7 +101,10 @@ func (e *Engine) apply(b *batch) {
 		case deleteLock:
 			e.unlock(c)
 		case putWrite:
-			columns.put(c.write)
+			if columns.writes == nil {
+				columns.writes = e.archive.writes.one()[:0]
+			}
+			columns.put(&c.write)
 		case deleteWrite:
 			columns.drop(c.ts)
 		}
@@ -113,17 +118,22 @@ func (e *Engine) lock(c *change) {
 		columns.lock = e.newLock()
 		e.acquired = append(e.acquired, c.at.key)
 	}
-	switch c.kind {
-	case putShared:
-		c.lock = columns.lock.shared.with(c.lock).set()
-	case closeShared:
-		closed := *columns.lock.shared
-		closed.shrinkOnly = true
-		c.lock = closed.set()
-	default:
+	if c.kind != putLock {
+		c.share(columns.lock.shared)
 	}
 	*columns.lock = c.lock
 	e.memory = e.memory || c.lock.memory
+}
+
+// share replaces the lock of a change to shared locks by the set that results.
+func (c *change) share(before *sharedLocks) {
+	if c.kind == putShared {
+		c.lock = before.with(c.lock).set()
+		return
+	}
+	closed := *before
+	closed.shrinkOnly = true
+	c.lock = closed.set()
 }
 
 // newLock returns memory for a lock, of one that was released if there is any.
@@ -182,15 +192,15 @@ func (b *batch) add() *change {
 	return &b.changes[len(b.changes)-1]
 }
 
-func (b *batch) putLock(at *entry[columns], l Lock) {
+func (b *batch) putLock(at *entry[columns], l *Lock) {
 	c := b.add()
-	c.kind, c.at, c.lock = putLock, at, l
+	c.kind, c.at, c.lock = putLock, at, *l
 }
 
 // putShared adds a lock to the shared locks of a key, in the place of the transaction's own if there is one.
-func (b *batch) putShared(at *entry[columns], l Lock) {
+func (b *batch) putShared(at *entry[columns], l *Lock) {
 	c := b.add()
-	c.kind, c.at, c.lock = putShared, at, l
+	c.kind, c.at, c.lock = putShared, at, *l
 }
 
 // closeShared keeps other transactions from joining the shared locks of a key.
@@ -231,7 +241,7 @@ func own(at *entry[columns], start ports.Timestamp) *Lock {
 // PutLock plants a lock on a key, as another kind of client could have left it.
 func (e *Engine) PutLock(key []byte, l Lock) {
 	b := e.begin()
-	b.putLock(e.entry(key), l)
+	b.putLock(e.entry(key), &l)
 	e.apply(b)
 }
 

@@ -35,7 +35,7 @@ func (e *Engine) PrepareFlashback(q *ports.PrepareFlashbackToVersionRequest, x E
 		l.Kind, l.Value = ports.KindPut, w.Value
 	}
 	b = e.begin()
-	b.putLock(first, l)
+	b.putLock(first, &l)
 	e.apply(b)
 }
 

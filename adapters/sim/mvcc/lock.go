@@ -237,13 +237,13 @@ func (k *keyLock) put(withConflict bool) {
 		ForUpdateTS: k.forUpdate, MinCommitTS: k.req.MinCommitTS, WithConflict: withConflict,
 	}
 	if k.shared {
-		k.batch.putShared(k.at, l)
+		k.batch.putShared(k.at, &l)
 		return
 	}
 	if held := own(k.at, l.StartTS); k.keep == KeepInMemory && (held == nil || held.memory) {
 		l.memory = true
 	}
-	k.batch.putLock(k.at, l)
+	k.batch.putLock(k.at, &l)
 }
 
 func (k *keyLock) writeConflict(w *Write) *ports.KeyError {

@@ -421,7 +421,7 @@ func (k *keyPrewrite) write() (ports.Timestamp, *ports.KeyError) {
 			l.Secondaries = k.archive.keepAll(k.req.Secondaries)
 		}
 	}
-	if refused := k.keep(l, err == nil); refused != nil {
+	if refused := k.keep(&l, err == nil); refused != nil {
 		return 0, refused
 	}
 	return ts, err

@@ -113,13 +113,15 @@ func (c *columns) after(ts ports.Timestamp) ports.Timestamp {
 	return 0
 }
 
-func (c *columns) put(w Write) {
-	i := c.newest(w.CommitTS)
-	if i >= 0 && c.writes[i].CommitTS == w.CommitTS {
-		c.writes[i] = w
-		return
+func (c *columns) put(w *Write) {
+	switch i := c.newest(w.CommitTS); {
+	case i >= 0 && c.writes[i].CommitTS == w.CommitTS:
+		c.writes[i] = *w
+	case i == len(c.writes)-1:
+		c.writes = append(c.writes, *w)
+	default:
+		c.writes = slices.Insert(c.writes, i+1, *w)
 	}
-	c.writes = slices.Insert(c.writes, i+1, w)
 }
 
 func (c *columns) drop(ts ports.Timestamp) {

@@ -101,7 +101,7 @@ func markRollback(b *batch, at *entry[columns], start ports.Timestamp) {
 		return
 	}
 	l.rollbacks = append(l.rollbacks[:len(l.rollbacks):len(l.rollbacks)], start)
-	b.putLock(at, l)
+	b.putLock(at, &l)
 }
 
 // PessimisticRollback releases pessimistic locks of a transaction that are not newer than ForUpdateTS: those of the

@@ -104,7 +104,7 @@ func (k *keyPrewrite) concerned(l *Lock) (*Lock, *ports.KeyError) {
 // keep adds a mutation's lock to the batch: to a set that has a lock of the transaction already, else as the key's own.
 // Shared locks are neither committed at once nor asynchronously, unless the batch has just given that up
 // (prewrite.rs: write_lock).
-func (k *keyPrewrite) keep(l Lock, asWished bool) *ports.KeyError {
+func (k *keyPrewrite) keep(l *Lock, asWished bool) *ports.KeyError {
 	switch {
 	case !k.at.value.lock.isShared():
 		k.batch.putLock(k.at, l)

@@ -107,7 +107,7 @@ func (s *status) push(l *Lock) {
 	if l.MinCommitTS != 0 && caller != ports.MaxTimestamp && caller >= l.MinCommitTS {
 		pushed.memory = false // whatever is written is replicated
 		pushed.MinCommitTS = max(caller+1, s.req.CurrentTS)
-		s.batch.putLock(s.at, pushed)
+		s.batch.putLock(s.at, &pushed)
 	}
 	beyond := caller != 0 && pushed.MinCommitTS > caller || caller == ports.MaxTimestamp
 	s.alive(&pushed, beyond)
@@ -175,7 +175,7 @@ func (e *Engine) TxnHeartBeat(req *ports.TxnHeartBeatRequest, reply *ports.TxnHe
 	if !l.AsyncCommit && l.generation > 0 {
 		prolonged.MinCommitTS = max(l.MinCommitTS, req.MinCommitTS)
 	}
-	b.putLock(at, prolonged)
+	b.putLock(at, &prolonged)
 	e.apply(b)
 	reply.TTL = prolonged.TTL
 }
