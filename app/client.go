@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/app/record"
+	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -37,9 +38,11 @@ type Ports struct {
 // on. A client with [WithKeyspace] serves both.
 type Client struct {
 	settings clientSettings
-	release  func()
-	driver   *drive.Driver
-	observer ports.Observer
+	// bufferLimits are those of the write buffers of all transactions that are not pipelined.
+	bufferLimits buffer.Limits
+	release      func()
+	driver       *drive.Driver
+	observer     ports.Observer
 	// hooks are nil if there are none.
 	hooks *hooks
 	// recorder is nil without [WithFlightRecorder].
@@ -157,6 +160,8 @@ func (c *Client) codec(mode key.Mode) key.Codec {
 func (c *Client) open() {
 	transactional, plain := c.codec(key.Txn), c.codec(key.Raw)
 	c.codecs = [...]key.Codec{anyKeys: transactional, txnKeys: transactional, rawKeys: plain}
+	s := &c.settings
+	c.bufferLimits = buffer.Limits{Key: s.writtenKey, Entry: s.limits.Entry, Total: s.limits.Txn}
 	c.pools = newPools(c.driver, transactional, plain)
 }
 

@@ -111,7 +111,7 @@ func (p *pipeline) end() {
 // reset empties the buffer of the transaction. Its limit is the size of the pipeline.
 func (p *pipeline) reset() {
 	s := &p.txn.snapshot.client.settings
-	p.txn.buffer.Reset(buffer.Limits{Key: s.writtenKey, Entry: s.limits.Entry})
+	p.txn.buffer.Reset(&buffer.Limits{Key: s.writtenKey, Entry: s.limits.Entry})
 }
 
 // begun reports whether something was given to the machine.

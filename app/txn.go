@@ -85,8 +85,7 @@ func (c *Client) begin(
 		return nil, err
 	}
 	t.snapshot.ts = t.start
-	l := &c.settings.limits
-	t.buffer.Reset(buffer.Limits{Key: c.settings.writtenKey, Entry: l.Entry, Total: l.Txn})
+	t.buffer.Reset(&c.bufferLimits)
 	if t.holds || t.locks.pessimistic || t.pipe != nil {
 		t.hold = &Hold{client: c, ts: t.start}
 	}

@@ -87,7 +87,8 @@ func (s State) String() string {
 // use, except that calls which do not write may run beside each other; views are
 // safe. The zero Buffer is empty and without limits.
 type Buffer struct {
-	limits Limits
+	// limits are nil for none. A transaction has four buffers, and refers to the limits of its client.
+	limits *Limits
 	// data is nil until something is written: most transactions only read, and have four buffers.
 	*data
 }
@@ -127,9 +128,9 @@ func (b *Buffer) Take() Buffer {
 	return full
 }
 
-// Reset empties the buffer and sets its limits. Savepoints are gone; views and
+// Reset empties the buffer and sets its limits, which must not change afterwards. Savepoints are gone; views and
 // borrowed slices stay what they were.
-func (b *Buffer) Reset(limits Limits) {
+func (b *Buffer) Reset(limits *Limits) {
 	b.limits = limits
 	if b.data == nil {
 		return
@@ -164,7 +165,11 @@ func (b *Buffer) Insert(key, value []byte) Refusal {
 func (b *Buffer) Delete(key []byte) Refusal { return b.write(key, nil, flagDeleted) }
 
 func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
-	if r := b.limits.check(key, value); r != Accepted {
+	var limits Limits
+	if b.limits != nil {
+		limits = *b.limits
+	}
+	if r := limits.check(key, value); r != Accepted {
 		return r
 	}
 	b.fill()
@@ -179,7 +184,7 @@ func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
 		flags = flags&flagDeleted | old.flags&flagInserted
 		size -= len(old.key) + len(old.value)
 	}
-	if b.limits.Total > 0 && size > b.limits.Total && size > b.size {
+	if limits.Total > 0 && size > limits.Total && size > b.size {
 		return TxnTooLarge
 	}
 	b.size = size

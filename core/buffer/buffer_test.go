@@ -33,7 +33,7 @@ func contents(v View) string {
 
 func TestRefusals(t *testing.T) {
 	b := new(Buffer)
-	b.Reset(Limits{Key: 4, Entry: 8, Total: 20})
+	b.Reset(&Limits{Key: 4, Entry: 8, Total: 20})
 	for name, refusal := range map[string]struct {
 		got, want Refusal
 	}{
@@ -67,7 +67,7 @@ func TestKeysHaveALimitOfTheirOwn(t *testing.T) {
 	var b Buffer
 	require.Equal(t, Accepted, b.Put(make([]byte, MaxKeySize), key("v")))
 	require.Equal(t, KeyTooLarge, b.Put(make([]byte, MaxKeySize+1), key("v")))
-	b.Reset(Limits{Key: 1 << 20})
+	b.Reset(&Limits{Key: 1 << 20})
 	require.Equal(t, KeyTooLarge, b.Put(make([]byte, MaxKeySize+1), key("v")))
 }
 
@@ -104,7 +104,7 @@ func TestBorrowedSlicesNeverChange(t *testing.T) {
 	copy(v, "xxx")
 	copy(k, "x")
 	b.Put(key("k"), key("new"))
-	b.Reset(Limits{})
+	b.Reset(&Limits{})
 	b.Put(key("k"), key("wen"))
 	require.Equal(t, "old", string(got))
 }
@@ -132,7 +132,7 @@ func TestSavepoints(t *testing.T) {
 	require.Equal(t, Accepted, b.RollbackTo(first), "any number of times")
 	require.Equal(t, SavepointGone, b.RollbackTo(third))
 
-	b.Reset(Limits{})
+	b.Reset(&Limits{})
 	require.Equal(t, SavepointGone, b.RollbackTo(first), "of another transaction")
 	require.Equal(t, Accepted, b.RollbackTo(b.Savepoint()))
 }
@@ -273,7 +273,7 @@ func TestAllocations(t *testing.T) {
 	value := make([]byte, 100)
 	var b Buffer
 	require.LessOrEqual(t, testing.AllocsPerRun(100, func() {
-		b.Reset(Limits{})
+		b.Reset(&Limits{})
 		for _, k := range keys {
 			b.Put(k, value)
 		}
@@ -294,7 +294,7 @@ func FuzzBuffer(f *testing.F) {
 	f.Fuzz(func(t *testing.T, script []byte) {
 		limits := Limits{Key: 300, Entry: 400, Total: 100_000}
 		p := &pair{Buffer: new(Buffer), model: model{limits: limits, now: map[string]modelEntry{}}}
-		p.Reset(limits)
+		p.Reset(&limits)
 		next := func() byte {
 			if len(script) == 0 {
 				return 0
@@ -343,7 +343,7 @@ func FuzzBuffer(f *testing.F) {
 func TestOverwrittenValuesAreGivenBack(t *testing.T) {
 	const total, value = 1 << 20, 64 << 10
 	var b Buffer
-	b.Reset(Limits{Total: total})
+	b.Reset(&Limits{Total: total})
 	held := func() (n int) {
 		for _, c := range b.arena.chunks {
 			n += len(c)
@@ -409,7 +409,7 @@ func TestTake(t *testing.T) {
 	full := b.Take()
 	require.Zero(t, b.Len())
 	require.Equal(t, SavepointGone, b.RollbackTo(old))
-	b.Reset(Limits{})
+	b.Reset(&Limits{})
 	require.Equal(t, Accepted, b.Put(key("b"), key("2")))
 	require.Equal(t, "[a=1]", contents(full.View()))
 	require.Equal(t, "[b=2]", contents(b.View()))

@@ -196,7 +196,7 @@ func TestBufferAgainstMap(t *testing.T) {
 		p := &pair{Buffer: new(Buffer), model: model{limits: limits, now: map[string]modelEntry{}}}
 		p.fill()
 		p.slack = rapid.SampledFrom([]int{0, 1, 500}).Draw(t, "slack")
-		p.Reset(limits)
+		p.Reset(&limits)
 		t.Repeat(map[string]func(*rapid.T){
 			"put": p.doPut, "run": p.doRun, "insert": p.doInsert, "delete": p.doDelete, "get": p.doGet,
 			"savepoint": p.doSavepoint, "rollback": p.doRollback, "reset": p.doReset,
@@ -264,7 +264,7 @@ func (p *pair) doReset(t *rapid.T) {
 	if rapid.IntRange(0, 9).Draw(t, "really") > 0 {
 		return
 	}
-	p.Reset(p.model.limits)
+	p.Reset(&p.model.limits)
 	p.now = map[string]modelEntry{}
 	for i := range p.marks {
 		p.marks[i].gone = true
