@@ -9,82 +9,89 @@ type Event interface {
 }
 
 // agenda is a wheel for what happens soon, as most does, and a 4-ary heap for the rest: timers, and what was due
-// already. The events lie beside them, so that little is moved.
+// already. Events of one instant happen in the order in which they were added. Those in the heap come first: they were
+// added while the instant was too far for the wheel, or else after the wheel had passed it.
 type agenda struct {
-	wheel    wheel
 	slots    []slot
-	items    []Event
-	free     []uint32
 	sequence uint64
+	// soonest is the instant of the first slot, if there is one. It is read for each event, the slots seldom.
+	soonest ports.Instant
+	wheel   wheel
 }
 
 type slot struct {
 	at ports.Instant
 	// order keeps things of one instant in the order in which they were added.
 	order uint64
-	item  uint32
+	event Event
 }
 
 func (s *slot) before(o *slot) bool { return s.at < o.at || s.at == o.at && s.order < o.order }
 
 // add plans an event.
 func (a *agenda) add(at ports.Instant, e Event) {
-	var item uint32
-	if n := len(a.free); n > 0 {
-		item = a.free[n-1]
-		a.free = a.free[:n-1]
-		a.items[item] = e
-	} else {
-		item = uint32(len(a.items))
-		a.items = append(a.items, e)
+	if a.wheel.near(at) {
+		a.wheel.add(at, e)
+		return
 	}
+	a.addFar(at, e)
+}
+
+func (a *agenda) addFar(at ports.Instant, e Event) {
 	a.sequence++
-	if s := (slot{at: at, order: a.sequence, item: item}); !a.wheel.add(s) {
-		a.slots = append(a.slots, s)
-		a.up(len(a.slots) - 1)
+	a.slots = append(a.slots, slot{at: at, order: a.sequence, event: e})
+	a.up(len(a.slots) - 1)
+	a.soonest = a.slots[0].at
+}
+
+// next returns the instant of the first event, [ports.Never] when there is none.
+func (a *agenda) next() ports.Instant {
+	at := ports.Never
+	if len(a.slots) > 0 {
+		at = a.soonest
 	}
-}
-
-func (a *agenda) empty() bool {
-	return len(a.slots) == 0 && a.wheel.taken == [len(a.wheel.taken)]uint64{}
-}
-
-// first returns the first slot, nil when there is none, and whether it is on the wheel.
-func (a *agenda) first() (s *slot, near bool) {
-	s = a.wheel.first()
-	if len(a.slots) > 0 && (s == nil || a.slots[0].before(s)) {
-		return &a.slots[0], false
+	if near := a.wheel.first(); near != nil {
+		at = min(at, near.at)
 	}
-	return s, s != nil
+	return at
 }
 
-// next returns the instant of the first event.
-func (a *agenda) next() (ports.Instant, bool) {
-	if s, _ := a.first(); s != nil {
-		return s.at, true
-	}
-	return ports.Never, false
-}
-
-// pop removes the first event, which there must be, and returns it with its instant.
-func (a *agenda) pop() (Event, ports.Instant) {
-	s, near := a.first()
-	first := *s
-	if near {
-		a.wheel.pop(first.at)
-	} else {
-		last := len(a.slots) - 1
-		a.slots[0] = a.slots[last]
-		a.slots = a.slots[:last]
-		if last > 0 {
-			a.down(0)
+// pop removes the first event and returns it with its instant; nil when there is none until an instant.
+func (a *agenda) pop(until ports.Instant) (Event, ports.Instant) {
+	switch near := a.wheel.first(); {
+	case len(a.slots) > 0 && (near == nil || a.soonest <= near.at):
+		if a.soonest <= until {
+			return a.popFar()
 		}
+	case near != nil && near.at <= until:
+		return a.wheel.pop(near), near.at
+	}
+	return nil, 0
+}
+
+func (a *agenda) popFar() (Event, ports.Instant) {
+	first, last := a.slots[0], len(a.slots)-1
+	a.slots[0] = a.slots[last]
+	a.slots[last].event = nil
+	a.slots = a.slots[:last]
+	if last > 0 {
+		a.down(0)
+		a.soonest = a.slots[0].at
 	}
 	a.wheel.turn(first.at)
-	e := a.items[first.item]
-	a.items[first.item] = nil
-	a.free = append(a.free, first.item)
-	return e, first.at
+	return first.event, first.at
+}
+
+// each calls f with each event, in no order.
+func (a *agenda) each(f func(Event)) {
+	for i := range a.slots {
+		f(a.slots[i].event)
+	}
+	for i := range a.wheel.entries {
+		if e := a.wheel.entries[i].event; e != nil {
+			f(e)
+		}
+	}
 }
 
 func (a *agenda) up(i int) {

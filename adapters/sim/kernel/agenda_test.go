@@ -21,37 +21,63 @@ func TestAgendaAgainstList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var a agenda
 		var list []slot
-		now := ports.Instant(1e6)
+		now, added := ports.Instant(1e6), uint64(0)
 		at := rapid.OneOf(rapid.Int64Range(-1000, 1000), rapid.Int64Range(0, 3e6), rapid.Int64Range(0, 2e9),
 			rapid.Just(int64(ports.Never)))
+		add := func(when ports.Instant) {
+			added++
+			a.add(when, numbered(added))
+			list = append(list, slot{at: when, order: added, event: numbered(added)})
+		}
 		t.Repeat(map[string]func(*rapid.T){
-			"add": func(t *rapid.T) {
-				when := now.Add(time.Duration(at.Draw(t, "at")))
-				a.add(when, numbered(a.sequence+1))
-				list = append(list, slot{at: when, order: a.sequence})
+			"add": func(t *rapid.T) { add(now.Add(time.Duration(at.Draw(t, "at")))) },
+			// One instant can have events in the heap and on the wheel.
+			"add to an instant": func(t *rapid.T) {
+				if len(list) > 0 {
+					add(rapid.SampledFrom(list).Draw(t, "slot").at)
+				}
 			},
 			"pop": func(t *rapid.T) {
-				next, ok := a.next()
-				require.Equal(t, len(list) > 0, ok)
-				require.Equal(t, ok, !a.empty())
-				if !ok {
-					require.Equal(t, ports.Never, next)
-					return
-				}
-				first := 0
+				until := now.Add(time.Duration(at.Draw(t, "until")))
+				first, next := -1, ports.Never
 				for i := range list {
-					if list[i].before(&list[first]) {
-						first = i
+					if first < 0 || list[i].before(&list[first]) {
+						first, next = i, list[i].at
 					}
 				}
-				e, at := a.pop()
-				require.Equal(t, list[first].at, next)
-				require.Equal(t, list[first].at, at)
-				require.Equal(t, numbered(list[first].order), e)
+				require.Equal(t, next, a.next())
+				e, at := a.pop(until)
+				if first < 0 || next > until {
+					require.Nil(t, e)
+					return
+				}
+				require.Equal(t, next, at)
+				require.Equal(t, list[first].event, e)
 				now, list = max(now, next), slices.Delete(list, first, first+1)
+			},
+			"": func(t *rapid.T) {
+				var want, got []Event
+				for _, s := range list {
+					want = append(want, s.event)
+				}
+				a.each(func(e Event) { got = append(got, e) })
+				require.ElementsMatch(t, want, got)
 			},
 		})
 	})
+}
+
+// An event that was planned from afar comes before one that is added to its instant when that is near.
+func TestAgendaKeepsOrderOfAnInstant(t *testing.T) {
+	var a agenda
+	far := ports.Instant(time.Second)
+	a.add(far, numbered(1))
+	a.add(far-1, numbered(0))
+	for i := range numbered(3) {
+		e, _ := a.pop(far)
+		require.Equal(t, i, e)
+		a.add(far, i+2)
+	}
 }
 
 // BenchmarkAgenda adds a message and a timer that is far away for each message that happens.
@@ -63,7 +89,7 @@ func BenchmarkAgenda(b *testing.B) {
 	}
 	b.ReportAllocs()
 	for i := range b.N {
-		_, now = a.pop()
+		_, now = a.pop(ports.Never)
 		a.add(now.Add(time.Duration(i%16+1)*time.Microsecond*50), e)
 		if i%16 == 0 {
 			a.add(now.Add(3*time.Second), e)

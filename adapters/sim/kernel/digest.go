@@ -11,9 +11,11 @@ const Start Digest = 0xcbf29ce484222325
 const prime = 0x9e3779b97f4a7c15
 
 // Add adds a number.
-func (d *Digest) Add(v uint64) {
-	x := (uint64(*d) ^ v) * prime
-	*d = Digest(x ^ x>>29)
+func (d *Digest) Add(v uint64) { *d = d.with(v) }
+
+func (d Digest) with(v uint64) Digest {
+	x := (uint64(d) ^ v) * prime
+	return Digest(x ^ x>>29)
 }
 
 // Bytes adds a byte string, and its length.

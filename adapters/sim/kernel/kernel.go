@@ -22,12 +22,12 @@ type Kernel struct {
 	Describe func(n Note, a, b, c uint64) string
 
 	now     ports.Instant
-	agenda  agenda
 	events  uint64
 	hash    Digest
+	running *Task
+	agenda  agenda
 	counts  choose.Counts
 	tasks   []*Task
-	running *Task
 }
 
 // New returns a kernel. Its time begins above 0.
@@ -42,10 +42,7 @@ func (k *Kernel) Now() ports.Instant { return k.now }
 func (k *Kernel) Advance(to ports.Instant) { k.now = max(k.now, to) }
 
 // Next returns the instant of the next event, [ports.Never] when there is none.
-func (k *Kernel) Next() ports.Instant {
-	at, _ := k.agenda.next()
-	return at
-}
+func (k *Kernel) Next() ports.Instant { return k.agenda.next() }
 
 // Add plans an event. One whose instant has passed happens next.
 func (k *Kernel) Add(at ports.Instant, e Event) { k.agenda.add(at, e) }
@@ -60,20 +57,17 @@ type call func()
 func (f call) Happen() { f() }
 
 // Planned calls f with each event that has not happened yet, in no order.
-func (k *Kernel) Planned(f func(Event)) {
-	for _, e := range k.agenda.items {
-		if e != nil {
-			f(e)
-		}
-	}
-}
+func (k *Kernel) Planned(f func(Event)) { k.agenda.each(f) }
 
 // Step lets the next event happen and reports whether there was one.
-func (k *Kernel) Step() bool {
-	if k.agenda.empty() {
+func (k *Kernel) Step() bool { return k.step(ports.Never) }
+
+// step lets the next event happen, if there is one until an instant.
+func (k *Kernel) step(until ports.Instant) bool {
+	e, at := k.agenda.pop(until)
+	if e == nil {
 		return false
 	}
-	e, at := k.agenda.pop()
 	k.now = max(k.now, at)
 	k.events++
 	e.Happen()
@@ -87,12 +81,10 @@ func (k *Kernel) Run(until ports.Instant, done func() bool) bool {
 		if done != nil && done() {
 			return true
 		}
-		at, ok := k.agenda.next()
-		if !ok || at > until {
-			k.now = max(k.now, min(until, at))
+		if !k.step(until) {
+			k.now = max(k.now, until)
 			return false
 		}
-		k.Step()
 	}
 }
 
@@ -107,6 +99,9 @@ func (k *Kernel) Choose(site choose.Site, n int) int {
 	}
 	return value
 }
+
+// Faultless reports whether no fault can begin, so that no site of faults needs to be asked.
+func (k *Kernel) Faultless() bool { return k.Healed || k.Faults == 0 }
 
 // Choice asks a site of faults: 0 when faults are over, or not allowed.
 func (k *Kernel) Choice(site choose.Site, n int) int {

@@ -10,13 +10,16 @@ func (k *Kernel) Hash() *Digest { return &k.hash }
 
 // Note adds to the hash, and to the trace, what happens now.
 func (k *Kernel) Note(n Note, a, b, c uint64) {
-	k.hash.Add(uint64(n)<<56 ^ uint64(k.now))
-	k.hash.Add(a ^ b<<20 ^ b>>44)
-	k.hash.Add(c)
+	hash := k.hash.with(uint64(n)<<56 ^ uint64(k.now))
+	k.hash = hash.with(a ^ b<<20 ^ b>>44).with(c)
 	if k.Trace != nil {
-		if text := k.Describe(n, a, b, c); text != "" {
-			k.Printf("%s", text)
-		}
+		k.traceNote(n, a, b, c)
+	}
+}
+
+func (k *Kernel) traceNote(n Note, a, b, c uint64) {
+	if text := k.Describe(n, a, b, c); text != "" {
+		k.Printf("%s", text)
 	}
 }
 

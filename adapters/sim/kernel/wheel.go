@@ -7,13 +7,23 @@ import (
 )
 
 // wheel holds what happens within two milliseconds, by the time at which it happens: each spoke is for 8 µs, and most
-// have nothing or one thing.
+// have nothing or one thing. The spokes are lists through one array, in which the place that was freed last is used
+// next, so that the few events under way stay in the same few lines of the cache.
 type wheel struct {
 	// now is the latest instant from which on nothing was missed: what is added lies behind it.
 	now ports.Instant
-	// spokes are ordered backwards, the first slot last. taken has a bit for each that is not empty.
-	spokes [spokes][]slot
+	// entries are numbered from 1; 0 ends a list. free begins the list of those without an event.
+	entries []entry
+	free    uint32
+	// taken has a bit for each spoke that is not empty. spokes begin the lists, each in the order in which it happens.
 	taken  [spokes / 64]uint64
+	spokes [spokes]uint32
+}
+
+type entry struct {
+	at    ports.Instant
+	event Event
+	next  uint32
 }
 
 const (
@@ -23,48 +33,54 @@ const (
 
 func spokeOf(at ports.Instant) uint { return uint(at>>spokeShift) % spokes }
 
-// add returns false for what is not near.
-func (w *wheel) add(s slot) bool {
-	if s.at < w.now || s.at>>spokeShift-w.now>>spokeShift >= spokes {
-		return false
-	}
-	i := spokeOf(s.at)
-	spoke := append(w.spokes[i], s)
-	for at := len(spoke) - 1; at > 0 && spoke[at-1].before(&spoke[at]); at-- {
-		spoke[at-1], spoke[at] = spoke[at], spoke[at-1]
-	}
-	w.spokes[i] = spoke
-	w.taken[i/64] |= 1 << (i % 64)
-	return true
+// near reports whether the wheel has a spoke for an instant.
+func (w *wheel) near(at ports.Instant) bool {
+	return at >= w.now && at>>spokeShift-w.now>>spokeShift < spokes
 }
 
-// first returns the first slot, nil when there is none.
-func (w *wheel) first() *slot {
+// add plans an event that is near, behind the others of its instant.
+func (w *wheel) add(at ports.Instant, e Event) {
+	if w.free == 0 {
+		w.entries = append(w.entries, entry{})
+		w.free = uint32(len(w.entries))
+	}
+	number, i := w.free, spokeOf(at)
+	link := &w.spokes[i]
+	for *link != 0 && w.entries[*link-1].at <= at {
+		link = &w.entries[*link-1].next
+	}
+	added := &w.entries[number-1]
+	w.free = added.next
+	added.at, added.event, added.next = at, e, *link
+	*link = number
+	w.taken[i/64] |= 1 << (i % 64)
+}
+
+// first returns the first entry, nil when there is none.
+func (w *wheel) first() *entry {
 	from := spokeOf(w.now)
-	ahead := w.taken[from/64] >> (from % 64) << (from % 64)
-	for word := from / 64; ; {
-		if ahead != 0 {
-			spoke := w.spokes[word*64+uint(bits.TrailingZeros64(ahead))]
-			return &spoke[len(spoke)-1]
+	word := from / 64
+	ahead := w.taken[word] >> (from % 64) << (from % 64)
+	// The word with which the search begins comes again at its end, for the spokes before from.
+	for left := len(w.taken); ahead == 0; left-- {
+		if left == 0 {
+			return nil
 		}
 		word = (word + 1) % uint(len(w.taken))
 		ahead = w.taken[word]
-		if word == from/64 {
-			// All around: what is left lies before the place at which the search began.
-			if ahead &= 1<<(from%64) - 1; ahead == 0 {
-				return nil
-			}
-		}
 	}
+	return &w.entries[w.spokes[(word*64+uint(bits.TrailingZeros64(ahead)))%spokes]-1]
 }
 
-// pop removes the first slot, which happens at an instant.
-func (w *wheel) pop(at ports.Instant) {
-	i := spokeOf(at)
-	w.spokes[i] = w.spokes[i][:len(w.spokes[i])-1]
-	if len(w.spokes[i]) == 0 {
+// pop removes the first entry, and lets the wheel begin at its instant.
+func (w *wheel) pop(first *entry) Event {
+	i, e := spokeOf(first.at), first.event
+	if first.next == 0 {
 		w.taken[i/64] &^= 1 << (i % 64)
 	}
+	w.spokes[i], first.next, w.free = first.next, w.free, w.spokes[i]
+	first.event, w.now = nil, first.at
+	return e
 }
 
 // turn lets the wheel begin at an instant before which there is nothing on it.
