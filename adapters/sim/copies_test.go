@@ -323,3 +323,61 @@ func TestRepliesAreInTheHash(t *testing.T) {
 		}
 	}
 }
+
+// A header's lists are copied, whichever of them it has.
+func TestCopiesOfHeadersAreComplete(t *testing.T) {
+	var c message.Request
+	var copied ports.Header
+	for i := range reflect.TypeFor[ports.Header]().NumField() {
+		var hdr ports.Header
+		n := 0
+		fill(reflect.ValueOf(&hdr).Elem().Field(i), &n)
+		c.SetHeader(&copied, &hdr)
+		require.Equal(t, fmt.Sprint(hdr), fmt.Sprint(copied))
+		require.Empty(t, shared(&hdr, &copied))
+	}
+}
+
+// Frequent requests skip the lists that they seldom have. Any one field is copied all the same.
+func TestCopiesOfSparseRequestsAreComplete(t *testing.T) {
+	var c message.Request
+	for _, req := range requests() {
+		v := reflect.ValueOf(req).Elem()
+		for i := range v.NumField() {
+			n := 0
+			v.SetZero()
+			fill(v.Field(i), &n)
+			copied := c.Set(req)
+			require.Equal(t, req, copied)
+			require.Empty(t, shared(req, copied), "%T shares %s with its copy", req, v.Type().Field(i).Name)
+		}
+	}
+}
+
+// Release clears only what a frequent reply has used. Whatever that was, nothing of it is left for the next one.
+func TestReleasedRepliesAreEmpty(t *testing.T) {
+	pool := message.NewPool(execute.RareReply)
+	for verb := ports.VerbNone + 1; verb < ports.Verb(ports.Verbs); verb++ {
+		for _, state := range []string{"filled", "filled", "empty", "fault"} { // the first may outgrow its memory
+			b, n := pool.New(), 0
+			header := b.Header(verb)
+			switch state {
+			case "filled":
+				fill(reflect.ValueOf(b.Reply).Elem(), &n)
+				header.Fault = nil
+			case "fault":
+				fill(reflect.ValueOf(&b.Fault).Elem(), &n)
+				header.Fault = &b.Fault
+			}
+			b.Locked = 1
+			b.Seal()
+			b.Release()
+			v := reflect.ValueOf(b).Elem()
+			for i := range v.NumField() {
+				f, name := v.Field(i), v.Type().Field(i).Name
+				require.True(t, name == "pool" || f.IsZero() || f.Kind() == reflect.Slice && f.Len() == 0,
+					"verb %s, %s: %s is left", verb.Command().Name, state, name)
+			}
+		}
+	}
+}

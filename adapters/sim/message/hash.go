@@ -19,12 +19,6 @@ func Hash(d *kernel.Digest, reply ports.Reply) {
 		d.Bytes(r.Value)
 		hashCommitTS(d, r.CommitTS)
 		hashError(d, r.Err)
-	case *ports.BatchGetReply:
-		hashPairs(d, r.Pairs)
-		hashError(d, r.Err)
-	case *ports.ScanReply:
-		hashPairs(d, r.Pairs)
-		hashError(d, r.Err)
 	case *ports.PrewriteReply:
 		for i := range r.Errors {
 			hashError(d, &r.Errors[i])
@@ -35,6 +29,20 @@ func Hash(d *kernel.Digest, reply ports.Reply) {
 		}
 	case *ports.CommitReply:
 		d.Add(uint64(r.CommitTS))
+		hashError(d, r.Err)
+	default:
+		hashOther(d, reply)
+	}
+}
+
+// hashOther adds what the reply to a less frequent command says.
+func hashOther(d *kernel.Digest, reply ports.Reply) {
+	switch r := reply.(type) {
+	case *ports.BatchGetReply:
+		hashPairs(d, r.Pairs)
+		hashError(d, r.Err)
+	case *ports.ScanReply:
+		hashPairs(d, r.Pairs)
 		hashError(d, r.Err)
 	case *ports.BatchRollbackReply:
 		hashError(d, r.Err)

@@ -11,14 +11,26 @@ import (
 // Reply holds one reply from its making until its receiver has released it. Everything that the reply points to
 // lies in the buffer, and is spoilt when the buffer is released: a machine that keeps a part of a reply is found out.
 type Reply struct {
+	// What each reply needs comes first, so that most replies touch a few lines of the cache only.
 	pool  *Pool
 	Reply ports.Reply
+	// memory holds the bytes of the reply, full what did not fit any more.
+	memory []byte
+	// Locked is for how long the request has waited for a lock.
+	Locked time.Duration
+	// sealed: nothing of the reply belongs to the engine or to the cluster any more.
+	sealed bool
+	full   [][]byte
+	errors []ports.KeyError
 
+	Commit   ports.CommitReply
+	Prewrite ports.PrewriteReply
 	Get      ports.GetReply
+	Fault    ports.RegionFault
+
+	pairs    []ports.Pair
 	BatchGet ports.BatchGetReply
 	Scan     ports.ScanReply
-	Prewrite ports.PrewriteReply
-	Commit   ports.CommitReply
 	Rollback ports.BatchRollbackReply
 	Status   ports.CheckTxnStatusReply
 	Resolve  ports.ResolveLockReply
@@ -29,17 +41,6 @@ type Reply struct {
 	RawSwap  ports.RawCompareAndSwapReply
 	// Rare is the reply to a verb that has no place above.
 	Rare ports.Reply
-
-	Fault ports.RegionFault
-	// memory holds the bytes of the reply, full what did not fit any more.
-	memory []byte
-	full   [][]byte
-	pairs  []ports.Pair
-	errors []ports.KeyError
-	// Locked is for how long the request has waited for a lock.
-	Locked time.Duration
-	// sealed: nothing of the reply belongs to the engine or to the cluster any more.
-	sealed bool
 }
 
 // Expense implements [ports.Metered].
@@ -57,6 +58,34 @@ func (d LockWaited) Expense() ports.Expense { return ports.Expense{Locked: time.
 // Release implements [ports.Lease].
 func (b *Reply) Release() {
 	spoil(b.memory)
+	if !b.clearPlain() {
+		b.clearAll()
+	}
+	b.pool.free = append(b.pool.free, b)
+}
+
+// clearPlain empties a buffer that holds one of the most frequent replies and little else, and reports whether it is
+// one. Most of a buffer is for other replies, and is left alone.
+func (b *Reply) clearPlain() bool {
+	if b.Fault.Kind != ports.FaultNone || len(b.full) > 0 || len(b.errors) > 0 {
+		return false
+	}
+	switch r := b.Reply.(type) {
+	case *ports.GetReply:
+		*r = ports.GetReply{}
+	case *ports.PrewriteReply:
+		*r = ports.PrewriteReply{}
+	case *ports.CommitReply:
+		*r = ports.CommitReply{}
+	default:
+		return false
+	}
+	b.Reply, b.memory, b.Locked, b.sealed = nil, b.memory[:0], 0, false
+	return true
+}
+
+// clearAll empties any buffer.
+func (b *Reply) clearAll() {
 	for _, m := range b.full {
 		spoil(m)
 	}
@@ -71,7 +100,6 @@ func (b *Reply) Release() {
 	pool, memory, pairs, errors := b.pool, b.memory[:0], b.pairs[:0], b.errors[:0]
 	*b = Reply{} // in place, without a copy
 	b.pool, b.memory, b.pairs, b.errors = pool, memory, pairs, errors
-	pool.free = append(pool.free, b)
 }
 
 func spoil(memory []byte) {
@@ -137,16 +165,24 @@ func (b *Reply) Seal() {
 	case *ports.GetReply:
 		r.Owned = b.pool.alternate()
 		r.Value, r.Err = b.value(r.Value, r.Owned), b.keyError(r.Err)
+	case *ports.PrewriteReply:
+		b.sealErrors(r.Errors)
+	case *ports.CommitReply:
+		r.Err = b.keyError(r.Err)
+	default:
+		b.sealOther()
+	}
+}
+
+// sealOther is Seal for the less frequent commands.
+func (b *Reply) sealOther() {
+	switch r := b.Reply.(type) {
 	case *ports.BatchGetReply:
 		r.Owned, r.Err = b.pool.alternate(), b.keyError(r.Err)
 		b.sealPairs(r.Pairs, r.Owned)
 	case *ports.ScanReply:
 		r.Owned, r.Err = b.pool.alternate(), b.keyError(r.Err)
 		b.sealPairs(r.Pairs, r.Owned)
-	case *ports.PrewriteReply:
-		b.sealErrors(r.Errors)
-	case *ports.CommitReply:
-		r.Err = b.keyError(r.Err)
 	case *ports.BatchRollbackReply:
 		r.Err = b.keyError(r.Err)
 	case *ports.CheckTxnStatusReply:
@@ -215,6 +251,11 @@ func (b *Reply) keyError(e *ports.KeyError) *ports.KeyError {
 	if e == nil {
 		return nil
 	}
+	return b.copyError(e)
+}
+
+// copyError is apart from keyError so that the test for nil, which is all that most replies need, is inlined.
+func (b *Reply) copyError(e *ports.KeyError) *ports.KeyError {
 	c := *e
 	c.Key, c.Primary, c.Lock = b.bytes(e.Key), b.bytes(e.Primary), b.lock(&e.Lock)
 	c.WaitChain = nil

@@ -9,19 +9,20 @@ import (
 // Request holds a request while it travels: requests are borrowed, so whatever is sent is copied. One copy has room
 // for each hot kind, so that its memory can be used again.
 type Request struct {
-	get      ports.GetRequest
-	batchGet ports.BatchGetRequest
-	scan     ports.ScanRequest
-	prewrite ports.PrewriteRequest
-	commit   ports.CommitRequest
-	rollback ports.BatchRollbackRequest
-	status   ports.CheckTxnStatusRequest
-	resolve  ports.ResolveLockRequest
-	raw      rawRequests
-
+	// What the most frequent requests need comes first, so that they touch few lines of the cache.
 	memory    []byte
 	keys      [][]byte
 	mutations []ports.Mutation
+	get       ports.GetRequest
+	commit    ports.CommitRequest
+	prewrite  ports.PrewriteRequest
+
+	batchGet  ports.BatchGetRequest
+	scan      ports.ScanRequest
+	rollback  ports.BatchRollbackRequest
+	status    ports.CheckTxnStatusRequest
+	resolve   ports.ResolveLockRequest
+	raw       rawRequests
 	pairs     []ports.KV
 	resolved  []ports.Timestamp
 	committed []ports.Timestamp
@@ -62,12 +63,10 @@ func (c *Request) mutationList(list []ports.Mutation) []ports.Mutation {
 	if list == nil {
 		return nil
 	}
-	c.mutations = c.mutations[:0]
-	for i := range list {
-		m := &list[i]
-		c.mutations = append(c.mutations, ports.Mutation{
-			Kind: m.Kind, Key: c.bytes(m.Key), Value: c.bytes(m.Value), Assertion: m.Assertion,
-		})
+	c.mutations = append(c.mutations[:0], list...)
+	for i := range c.mutations {
+		m := &c.mutations[i]
+		m.Key, m.Value = c.bytes(m.Key), c.bytes(m.Value)
 	}
 	return c.mutations
 }
@@ -96,25 +95,52 @@ func (c *Request) Header(hdr *ports.Header) ports.Header {
 	return h
 }
 
+// SetHeader copies a header into a place. Most headers have no lists, and are copied once only.
+func (c *Request) SetHeader(place, hdr *ports.Header) {
+	if len(hdr.ResolvedLocks) > 0 || len(hdr.CommittedLocks) > 0 || hdr.ResourceGroupTag != nil {
+		*place = c.Header(hdr)
+		return
+	}
+	*place = *hdr
+	place.ResolvedLocks, place.CommittedLocks = nil, nil
+}
+
 // Set copies a request and returns the copy, nil for one that is none of ports.
 func (c *Request) Set(req ports.Request) ports.Request {
 	c.memory = c.memory[:0]
 	switch r := req.(type) {
 	case *ports.GetRequest:
-		return put(c, &c.get, r, &c.get.Key)
+		c.get = *r
+		c.get.Key = c.bytes(r.Key)
+		return &c.get
+	case *ports.PrewriteRequest:
+		return c.setPrewrite(r)
+	case *ports.CommitRequest:
+		c.commit = *r
+		c.commit.Primary, c.commit.Keys = c.bytes(r.Primary), c.list(r.Keys)
+		return &c.commit
+	}
+	return c.setOther(req)
+}
+
+func (c *Request) setPrewrite(r *ports.PrewriteRequest) *ports.PrewriteRequest {
+	q := &c.prewrite
+	*q = *r
+	q.Primary, q.Mutations = c.bytes(r.Primary), c.mutationList(r.Mutations)
+	if r.Secondaries != nil || r.Actions != nil || r.Constraints != nil {
+		q.Secondaries = c.list(r.Secondaries)
+		q.Actions, q.Constraints = slices.Clone(r.Actions), slices.Clone(r.Constraints)
+	}
+	return q
+}
+
+func (c *Request) setOther(req ports.Request) ports.Request {
+	switch r := req.(type) {
 	case *ports.BatchGetRequest:
 		put(c, &c.batchGet, r).Keys = c.list(r.Keys)
 		return &c.batchGet
 	case *ports.ScanRequest:
 		return put(c, &c.scan, r, &c.scan.Range.Start, &c.scan.Range.End)
-	case *ports.PrewriteRequest:
-		q := put(c, &c.prewrite, r, &c.prewrite.Primary)
-		q.Mutations, q.Secondaries = c.mutationList(r.Mutations), c.list(r.Secondaries)
-		q.Actions, q.Constraints = slices.Clone(r.Actions), slices.Clone(r.Constraints)
-		return q
-	case *ports.CommitRequest:
-		put(c, &c.commit, r, &c.commit.Primary).Keys = c.list(r.Keys)
-		return &c.commit
 	case *ports.BatchRollbackRequest:
 		put(c, &c.rollback, r).Keys = c.list(r.Keys)
 		return &c.rollback
