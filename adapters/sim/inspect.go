@@ -28,7 +28,7 @@ func (w *World) Regions() []ports.Region {
 
 // Region returns a region as it is; false when there is none. Its slices must not be changed.
 func (w *World) Region(id ports.RegionID) (ports.Region, bool) {
-	r := w.regions.ByID[id]
+	r := w.regions.Find(id)
 	if r == nil {
 		return ports.Region{}, false
 	}

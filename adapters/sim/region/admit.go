@@ -29,6 +29,21 @@ func (r *Region) flashbackText() string {
 // Admit checks a request before its execution, and sets the error. The order of the checks is TiKV's (raftstore:
 // store/fsm/peer.rs: pre_propose_raft_command; store/util.rs).
 func (g *Groups) Admit(s *store.Store, hdr *ports.Header, req ports.Request, f *ports.RegionFault) bool {
+	r := g.Find(hdr.Region.ID)
+	return r != nil && g.ordinary(r, s, hdr) && InRegion(r.extentFor(hdr), req) || g.examine(r, s, hdr, req, f)
+}
+
+// ordinary reports whether a request has reached the leader of a region as it is, and nothing is going on there. Only
+// its keys can be a reason to refuse it then. Each other reason in examine needs a condition here.
+func (g *Groups) ordinary(r *Region, s *store.Store, hdr *ports.Header) bool {
+	own, _ := r.PeerOn(s.ID)
+	return own.ID != 0 && own.ID == r.Leader && own.ID == hdr.Peer.ID && hdr.Peer.Store == s.ID && !hdr.StaleRead &&
+		hdr.Region.Epoch.Version == r.Epoch.Version &&
+		len(r.Late) == 0 && !r.Recovering && r.Merging == nil && !r.InFlashback && g.Full == 0 && g.Now() >= r.Synced
+}
+
+// examine is Admit with all its checks. r is nil if there is no such region.
+func (g *Groups) examine(r *Region, s *store.Store, hdr *ports.Header, req ports.Request, f *ports.RegionFault) bool {
 	if req.Verb().StoreLevel() {
 		return true
 	}
@@ -36,7 +51,6 @@ func (g *Groups) Admit(s *store.Store, hdr *ports.Header, req ports.Request, f *
 		*f = ports.RegionFault{Kind: ports.FaultStoreNotMatch, Store: s.ID}
 		return false
 	}
-	r := g.ByID[hdr.Region.ID]
 	var own ports.Peer
 	if r != nil {
 		own, _ = r.PeerOn(s.ID)

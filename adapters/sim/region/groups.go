@@ -30,6 +30,31 @@ type Groups struct {
 	Outside bool
 	// lastID is the greatest id of a store, a region or a peer.
 	lastID uint64
+	// newest has, for each remainder of ids, the region of ByID that was added last, if it is still there.
+	newest [remainders]*Region
+}
+
+// remainders is a prime, because the ids of regions have even distances.
+const remainders = 61
+
+// Find returns the region with an id, nil if there is none. Each request needs its region several times, and in a small
+// cluster this costs less than ByID.
+func (g *Groups) Find(id ports.RegionID) *Region {
+	if r := g.newest[id%remainders]; r != nil && r.ID == id {
+		return r
+	}
+	return g.ByID[id]
+}
+
+// index lets a new region be found by its id.
+func (g *Groups) index(r *Region) { g.ByID[r.ID], g.newest[r.ID%remainders] = r, r }
+
+// unindex undoes index.
+func (g *Groups) unindex(r *Region) {
+	delete(g.ByID, r.ID)
+	if g.newest[r.ID%remainders] == r {
+		g.newest[r.ID%remainders] = nil
+	}
 }
 
 // Config is what regions need of the configuration of a cluster, whose fields have the same meaning.

@@ -23,6 +23,8 @@ type Region struct {
 	Synced ports.Instant
 	// electing: an election is on its way.
 	electing bool
+	// Recovering: the leader was made one by force, and does nothing yet.
+	Recovering bool
 	// InFlashback: only flashbacks and reads below FlashbackStart are served.
 	InFlashback    bool
 	FlashbackStart ports.Timestamp
@@ -36,8 +38,6 @@ type Region struct {
 	Cut     ports.Instant
 	Stalled []kernel.Event
 	buckets bucketing
-	// Recovering: the leader was made one by force, and does nothing yet.
-	Recovering bool
 	// changed: its leader has yet to report it to PD.
 	changed bool
 }
@@ -85,7 +85,7 @@ func (g *Groups) At(key []byte) int {
 
 // Remove takes out the region at an index.
 func (g *Groups) Remove(i int) {
-	delete(g.ByID, g.Ordered[i].ID)
+	g.unindex(g.Ordered[i])
 	g.Ordered = slices.Delete(g.Ordered, i, i+1)
 }
 
@@ -108,7 +108,7 @@ func (g *Groups) Populate(bounds [][]byte) {
 		}
 		r.Leader = r.Peers[0].ID
 		g.Ordered = append(g.Ordered, r)
-		g.ByID[r.ID] = r
+		g.index(r)
 		g.Change(r)
 	}
 }
@@ -117,7 +117,8 @@ func (g *Groups) Populate(bounds [][]byte) {
 func (g *Groups) Adopt(regions []ports.Region) {
 	for i := range regions {
 		r := &Region{Region: regions[i], Term: 1}
-		g.Ordered, g.ByID[r.ID] = append(g.Ordered, r), r
+		g.Ordered = append(g.Ordered, r)
+		g.index(r)
 	}
 }
 
@@ -158,7 +159,7 @@ func (g *Groups) Split(key []byte) bool {
 		half.Range.End, old.Range.Start = at, at
 	}
 	g.Ordered = slices.Insert(g.Ordered, i, half)
-	g.ByID[half.ID] = half
+	g.index(half)
 	g.Count(choose.FaultSplit)
 	g.Note(kernel.NoteSplit, uint64(old.ID), uint64(half.ID), 0)
 	if half.Leader == 0 {

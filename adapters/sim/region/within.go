@@ -26,6 +26,30 @@ func (g *Groups) accepts(x mvcc.Extent, req ports.Request) bool {
 
 // InRegion reports whether a region has what a request is about: its keys, or, of a range, what the command demands.
 func InRegion(x mvcc.Extent, req ports.Request) bool {
+	// The most frequent commands do not take the way through ports.KeysOf.
+	switch q := req.(type) {
+	case *ports.GetRequest:
+		return x.Contains(q.Key)
+	case *ports.PrewriteRequest:
+		for i := range q.Mutations {
+			if !x.Contains(q.Mutations[i].Key) {
+				return false
+			}
+		}
+		return true
+	case *ports.CommitRequest:
+		for _, key := range q.Keys {
+			if !x.Contains(key) {
+				return false
+			}
+		}
+		return true
+	}
+	return holdsOther(x, req)
+}
+
+// holdsOther is InRegion for the other commands.
+func holdsOther(x mvcc.Extent, req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.ScanRequest:
 		// What is out of bounds is refused before anything is sought.
@@ -36,13 +60,6 @@ func InRegion(x mvcc.Extent, req ports.Request) bool {
 	case *ports.RawDeleteRangeRequest:
 		// apply.rs: handle_delete_range
 		return q.Range.Empty() || x.ContainsRaw(q.Range.Start) && x.TouchesRaw(q.Range.End, true)
-	}
-	return holdsRare(x, req)
-}
-
-// holdsRare is inRegion for commands that are seldom sent.
-func holdsRare(x mvcc.Extent, req ports.Request) bool {
-	switch q := req.(type) {
 	case *ports.ScanLockRequest:
 		return x.Touches(q.Range.Start, false)
 	case *ports.PrepareFlashbackToVersionRequest:
