@@ -25,6 +25,7 @@ func (w *World) Crash(id ports.StoreID) {
 	}
 	s.Up, s.Hung, s.Overloaded = false, false, false
 	s.Incarnation++
+	w.network.Turnover()
 	s.MaxTS, s.Memory, s.ReadQueue = 0, nil, 0
 	s.Statuses = store.StatusCache{}
 	for _, e := range s.Backlog {
@@ -59,6 +60,7 @@ func (w *World) Restart(id ports.StoreID, address string) {
 		s.Address = address
 	}
 	s.Up = true
+	w.network.Turnover()
 	w.note(kernel.NoteRestart, uint64(id), 0, 0)
 	// A store registers with PD before it serves (components/server: init and run node).
 	w.pd.Learn()

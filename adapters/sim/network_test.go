@@ -311,3 +311,23 @@ func TestLateRepliesAreDropped(t *testing.T) {
 	require.Len(t, s.events[tok.Gen], 1)
 	require.Equal(t, "1", s.value("k"))
 }
+
+// A link remembers the store at its address only until one stops or starts.
+func TestLinksFollowTheirAddress(t *testing.T) {
+	var trace strings.Builder
+	config := raw(chosen{SiteDuplicate: {0, 0, 2}}, AllFaults&^choose.Disturbances)
+	config.Trace = &trace
+	s := newStation(t, config)
+	to, hdr := s.address(s.w.regions.Ordered[0], 2)
+	get := func() ports.FaultKind { return s.fault(s.sendTo(to, &hdr, &ports.RawGetRequest{})).Kind }
+	s.w.Crash(1)
+	require.Equal(t, ports.FaultNotLeader, get())
+	s.w.Restart(1, to.Address)
+	require.Equal(t, ports.FaultStoreNotMatch, get(), "the first store at an address answers")
+
+	get() // its duplicate arrives late
+	s.w.Crash(1)
+	s.w.Crash(2)
+	s.rest()
+	require.Equal(t, 3, strings.Count(trace.String(), " takes "), "no store is there for the duplicate")
+}

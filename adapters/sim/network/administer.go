@@ -8,7 +8,7 @@ import (
 
 // Administer implements [ports.Admin].
 func (c *Client) Administer(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	q := c.question(deadline, tok, sink)
+	q := c.detailedQuestion(deadline, tok, sink)
 	kept := *req
 	kept.Regions = slices.Clone(req.Regions)
 	q.admin = &kept
@@ -20,7 +20,7 @@ func (c *Client) UseKeyspace(k ports.Keyspace) { c.keyspace = &k }
 
 // SafePoint implements [ports.SafePointSource].
 func (c *Client) SafePoint(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	q := c.question(deadline, tok, sink)
+	q := c.detailedQuestion(deadline, tok, sink)
 	q.safePoint = true
 	c.network.ask(q, placementAsked)
 }

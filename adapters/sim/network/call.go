@@ -19,17 +19,14 @@ type Call struct {
 	Client *Client
 	link   *link
 	// place is the call's index in the link's list, -1 once it is answered.
-	place    int
-	To       ports.Endpoint
-	began    ports.Instant
-	Header   ports.Header
-	Request  ports.Request
-	copy     message.Request
-	deadline ports.Instant
-	tok      ports.Tok
-	sink     ports.Sink
+	place int
+	// uses counts what still points here: the list, and things on the agenda.
+	uses int
 	// incarnation is that of the store to which the request was sent.
 	incarnation uint64
+	deadline    ports.Instant
+	// Verb is that of the request.
+	Verb ports.Verb
 	// sent: bytes were handed to the wire.
 	sent bool
 	// Underway: the request itself, not a duplicate, is yet to be executed. Duplicates come after it, because only the
@@ -39,8 +36,16 @@ type Call struct {
 	Decided bool
 	// limited: the deadline is on the agenda, or the silence limit of a hung store.
 	limited, silenced bool
-	// uses counts what still points here: the list, and things on the agenda.
-	uses int
+	// step is the room for one step of the call: most have one at a time.
+	step    step
+	Request ports.Request
+	To      ports.Endpoint
+	began   ports.Instant
+	tok     ports.Tok
+	sink    ports.Sink
+	Header  ports.Header
+	// copy comes last: it is large, and little of it is used.
+	copy message.Request
 }
 
 // Answered reports whether the client has an answer.
@@ -72,14 +77,14 @@ func (n *Network) submit(
 	c := n.calls.Take()
 	n.lastCall++
 	c.id, c.Client, c.To, c.deadline, c.tok, c.sink = n.lastCall, client, to, deadline, tok, sink
-	c.Request = c.copy.Set(req)
-	c.Header = c.copy.Header(hdr)
+	c.Request, c.Verb = c.copy.Set(req), req.Verb()
+	c.copy.SetHeader(&c.Header, hdr)
 	c.link = client.linkVia(to.Address, hdr.Via.Address)
 	c.place = len(c.link.calls)
 	c.link.calls = append(c.link.calls, c)
 	c.uses, c.incarnation, c.sent, c.limited, c.silenced = 1, 0, false, false, false
 	c.Underway, c.Decided = false, false
-	n.CallNote(kernel.NoteSubmit, c, uint64(req.Verb()))
+	n.CallNote(kernel.NoteSubmit, c, uint64(c.Verb))
 	c.began = n.Now()
 	n.Monitor.Submitted(n.attempt(c))
 	n.Server.Check(c)
@@ -119,19 +124,10 @@ func (n *Network) dial(c *Call) bool {
 func (n *Network) send(c *Call) {
 	l := c.link
 	c.sent = true
-	if broken := n.Choice(choose.SiteReset, 3); broken > 0 {
-		// What is on its way arrives all the same, or is lost with the connection.
-		n.After(n.Now()+n.Travel(), func() {
-			n.Count(choose.FaultReset)
-			n.reset(l, broken == 2, ports.CauseConnection)
-		})
-	}
-	delay := n.travel(l)
-	if n.Fault(choose.SiteSlow, choose.FaultSlow) {
-		delay += kernel.SlowTime + kernel.SlowTime/4*ports.Instant(n.Choose(choose.SiteOutage, 8))
-	}
-	n.duplicate(c, n.Now()+delay)
-	if n.Scripted(c, script.LoseRequest) || n.Fault(choose.SiteRequestLost, choose.FaultRequestLost) {
+	var delay ports.Instant
+	if n.Calm() {
+		delay = n.travel(l)
+	} else if delay = n.endanger(c); delay == ports.Never {
 		n.Limit(c)
 		return
 	}
@@ -145,12 +141,34 @@ func (n *Network) send(c *Call) {
 	}
 	n.schedule(c, at, stepArrive)
 	c.Underway = true
-	if s := n.Stores.Listener(c.To.Address); s != nil {
+	if s := n.listener(c.link); s != nil {
 		c.incarnation = s.Incarnation
 		if s.Hung {
 			n.Silence(c)
 		}
 	}
+}
+
+// endanger lets faults and scripts meet a request that is sent. It returns how long the request travels, [ports.Never]
+// if it is lost.
+func (n *Network) endanger(c *Call) ports.Instant {
+	l := c.link
+	if broken := n.Choice(choose.SiteReset, 3); broken > 0 {
+		// What is on its way arrives all the same, or is lost with the connection.
+		n.After(n.Now()+n.Travel(), func() {
+			n.Count(choose.FaultReset)
+			n.reset(l, broken == 2, ports.CauseConnection)
+		})
+	}
+	delay := n.travel(l)
+	if n.Fault(choose.SiteSlow, choose.FaultSlow) {
+		delay += kernel.SlowTime + kernel.SlowTime/4*ports.Instant(n.Choose(choose.SiteOutage, 8))
+	}
+	n.duplicate(c, n.Now()+delay)
+	if n.Scripted(c, script.LoseRequest) || n.Fault(choose.SiteRequestLost, choose.FaultRequestLost) {
+		return ports.Never
+	}
+	return delay
 }
 
 // duplicate lets a request arrive once more: soon, or long after its client has given up. Prewrites that can commit
@@ -206,7 +224,7 @@ func (n *Network) onArrive(arrival *step) {
 		n.onInterrupted(arrival)
 		return
 	}
-	s := n.Stores.Listener(c.To.Address)
+	s := n.listener(c.link)
 	if s == nil || !duplicate && s.Incarnation != c.incarnation {
 		c.Underway = c.Underway && duplicate
 		return // lost with its connection, whose end answers the call
@@ -232,6 +250,9 @@ func (n *Network) expectSilence(c *Call) {
 		n.Silence(c)
 	}
 }
+
+// Calm reports whether neither a fault nor a script can meet a call.
+func (n *Network) Calm() bool { return n.Faultless() && n.Rules.Empty() }
 
 // Scripted reports whether a rule of a script applies an action to a call now, and counts the call.
 func (n *Network) Scripted(c *Call, a script.Action) bool {

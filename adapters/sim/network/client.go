@@ -84,7 +84,7 @@ func (c *Client) Submit(
 func (c *Client) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	n := c.network
 	n.Monitor.Probing(c, to)
-	q := c.question(deadline, tok, sink)
+	q := c.detailedQuestion(deadline, tok, sink)
 	q.probe, q.to = true, to
 	switch s := n.Stores.Listener(to.Address); {
 	case c.closed:
@@ -108,6 +108,13 @@ func (c *Client) question(deadline ports.Instant, tok ports.Tok, sink ports.Sink
 	return q
 }
 
+// detailedQuestion begins a question for something else than a timestamp.
+func (c *Client) detailedQuestion(deadline ports.Instant, tok ports.Tok, sink ports.Sink) *question {
+	q := c.question(deadline, tok, sink)
+	q.details = &details{}
+	return q
+}
+
 // Watch implements [ports.Network]. The simulated network has no facts of its own to report.
 func (c *Client) Watch(ports.Sink) {}
 
@@ -128,7 +135,7 @@ func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sin
 // Ask implements [ports.Placement].
 func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.network.Monitor.Asked(c, query)
-	q := c.question(deadline, tok, sink)
+	q := c.detailedQuestion(deadline, tok, sink)
 	q.placement, q.query = true, *query
 	q.query.Key, q.query.End = slices.Clone(query.Key), slices.Clone(query.End)
 	c.network.ask(q, placementAsked)

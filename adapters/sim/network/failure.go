@@ -29,7 +29,7 @@ func (n *Network) onGiveUp(c *Call, event ports.EventKind, cause ports.CauseKind
 	}
 	n.settle(c)
 	if !dead {
-		n.post(client, sink, ports.Event{Kind: event, Tok: tok, Now: n.Now(), Cause: causeOf(cause)})
+		n.post(client, sink, &ports.Event{Kind: event, Tok: tok, Now: n.Now(), Cause: causeOf(cause)})
 	}
 }
 

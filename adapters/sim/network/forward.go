@@ -12,7 +12,7 @@ var _ ports.Forwarder = (*Client)(nil)
 // ProbeVia implements [ports.Forwarder]. Monitors are not shown such probes.
 func (c *Client) ProbeVia(to, via ports.Endpoint, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	n, l := c.network, c.linkVia(to.Address, via.Address)
-	q := c.question(deadline, tok, sink)
+	q := c.detailedQuestion(deadline, tok, sink)
 	q.probe, q.forwarded, q.to = true, true, to
 	switch {
 	case c.closed:
@@ -28,17 +28,17 @@ func (c *Client) ProbeVia(to, via ports.Endpoint, deadline ports.Instant, tok po
 
 // travel returns how long a message takes on a link.
 func (n *Network) travel(l *link) ports.Instant {
+	t := n.Travel()
 	if l.via != "" {
-		return 2 * n.Travel()
+		t *= 2
 	}
-	return n.Travel()
+	return t
 }
 
 // interrupted reports whether a link has a proxy that passes nothing on.
-func (n *Network) interrupted(l *link) bool {
-	if l.via == "" {
-		return false
-	}
+func (n *Network) interrupted(l *link) bool { return l.via != "" && n.proxyFails(l) }
+
+func (n *Network) proxyFails(l *link) bool {
 	proxy, s := n.Stores.Listener(l.via), n.Stores.Listener(l.address)
 	return proxy == nil || s == nil || proxy.Hung || !n.Stores.Reach(proxy.ID, s.ID)
 }

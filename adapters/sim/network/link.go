@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"github.com/tikvx/tikvx/adapters/sim/store"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -20,6 +21,9 @@ type link struct {
 	there, back ports.Instant
 	// blocked is until when nothing gets through between the two machines.
 	blocked ports.Instant
+	// listener is the store that ran at the address when the network had counted so many turnovers; nil if none did.
+	listener  *store.Store
+	turnovers uint64
 }
 
 // link returns the connection to an address.
@@ -45,6 +49,14 @@ func (l *link) dialed() string { return cmp.Or(l.via, l.address) }
 
 // uses reports whether messages go to an address, or through it.
 func (l *link) uses(address string) bool { return l.address == address || l.dialed() == address }
+
+// listener returns the running store at the address of a link, nil if there is none.
+func (n *Network) listener(l *link) *store.Store {
+	if l.listener == nil || l.turnovers != n.turnovers {
+		l.listener, l.turnovers = n.Stores.Listener(l.address), n.turnovers
+	}
+	return l.listener
+}
 
 // silent reports whether nothing is answered on a link, although it does not break.
 func (n *Network) silent(l *link) bool {

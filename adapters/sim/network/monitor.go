@@ -43,11 +43,10 @@ type Caller struct {
 
 // attempt shows a call to the monitor.
 func (n *Network) attempt(c *Call) *Attempt {
-	n.shown = Attempt{
-		Client: c.Client, To: c.To, Header: &c.Header, Request: c.Request, Sent: c.began, Deadline: c.deadline,
-		Caller: Caller{c.sink, c.tok.Addr},
-	}
-	return &n.shown
+	a := &n.shown // field by field: a literal is built elsewhere first, and then copied
+	a.Client, a.To, a.Header, a.Request = c.Client, c.To, &c.Header, c.Request
+	a.Sent, a.Deadline, a.Caller = c.began, c.deadline, Caller{c.sink, c.tok.Addr}
+	return a
 }
 
 // Unwatched is the monitor of a world that has none.

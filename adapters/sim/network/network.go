@@ -30,6 +30,8 @@ type Network struct {
 
 	// shared: others than the world's goroutine see replies, so that none is used twice.
 	shared bool
+	// turnovers counts how often a store has stopped or started.
+	turnovers uint64
 	// outbox has the events for concurrent clients.
 	outbox []Posting
 	// These are used again when they have happened, or have been answered.
@@ -74,6 +76,9 @@ func (n *Network) stranger(address string) bool {
 	return len(n.Strangers) > 0 && n.Stores.Listener(address) == nil && slices.Contains(n.Strangers, address)
 }
 
+// Turnover says that a store has stopped or started, so that another one than before, or none, may be at an address.
+func (n *Network) Turnover() { n.turnovers++ }
+
 // Share lets others than the goroutine of the world see replies.
 func (n *Network) Share() { n.shared = true }
 
@@ -94,10 +99,10 @@ func (n *Network) Outbox(next []Posting) []Posting {
 
 // post brings an event to a sink of a client. Sinks of clients that are not concurrent use the world directly, so
 // they are called within the step.
-func (n *Network) post(to *Client, sink ports.Sink, ev ports.Event) {
+func (n *Network) post(to *Client, sink ports.Sink, ev *ports.Event) {
 	if to.concurrent {
-		n.outbox = append(n.outbox, Posting{sink, ev})
+		n.outbox = append(n.outbox, Posting{sink, *ev})
 		return
 	}
-	sink.Post(ev)
+	sink.Post(*ev)
 }

@@ -8,9 +8,12 @@ import (
 // CallNote adds what happened to a call.
 func (n *Network) CallNote(note kernel.Note, c *Call, detail uint64) {
 	n.Note(note, c.id, uint64(c.Client.id), detail)
-	if n.Trace == nil {
-		return
+	if n.Trace != nil {
+		n.traceCall(note, c, detail)
 	}
+}
+
+func (n *Network) traceCall(note kernel.Note, c *Call, detail uint64) {
 	switch note {
 	case kernel.NoteSubmit:
 		n.Printf("%s → %d %s", c.Client.name, c.id, message.Describe(c.To.Store, &c.Header, c.Request))

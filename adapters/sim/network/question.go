@@ -8,25 +8,32 @@ import (
 
 // question is something that PD is asked, or a probe, until it is answered.
 type question struct {
-	query ports.Query
-	// placement: query is what PD is asked. admin, when set, is. safePoint: how far garbage is collected. probe: a
-	// store is asked.
-	placement, safePoint, probe bool
-	// to is the store that is probed; forwarded: through another one.
-	forwarded bool
-	to        ports.Endpoint
-	admin     *ports.AdminRequest
-	deadline  ports.Instant
-	client    *Client
+	client   *Client
+	deadline ports.Instant
 	// place is its index in the client's list, -1 once it is answered; uses counts what still points to it.
 	place, uses int
 	tok         ports.Tok
 	sink        ports.Sink
+	// ts is the timestamp, or the safe point, that is answered.
+	ts ports.Timestamp
+	// placement: query is what PD is asked. admin, when set, is. safePoint: how far garbage is collected. probe: a
+	// store is asked.
+	placement, safePoint, probe bool
+	// details is nil in a question for a timestamp, as most are.
+	*details
+}
+
+// details are what only other questions than those for timestamps have.
+type details struct {
+	query ports.Query
+	// to is the store that is probed; forwarded: through another one.
+	forwarded bool
+	to        ports.Endpoint
+	admin     *ports.AdminRequest
 	// What is answered.
 	regions []ports.Region
 	buckets []*ports.Buckets
 	stores  []ports.Store
-	ts      ports.Timestamp
 	// collected belongs to a safe point; see [ports.SafePointSource].
 	collected bool
 	answer    *ports.AdminReply
@@ -90,7 +97,7 @@ func (n *Network) onTimestampAsked(q *question) {
 	}
 	q.ts = n.PD.Allocate()
 	delay := n.pdTravel()
-	if n.Fault(choose.SiteOracleSlow, choose.FaultOracleSlow) {
+	if !n.Faultless() && n.Fault(choose.SiteOracleSlow, choose.FaultOracleSlow) {
 		delay += kernel.SlowTime / 4 * ports.Instant(1+n.Choose(choose.SiteOutage, 8))
 	}
 	// Timestamps come back in the order in which they were asked for.
@@ -122,7 +129,30 @@ func (n *Network) onAsked(q *question) {
 
 // onTold brings an answer to its client, a refusal if it has a cause.
 func (n *Network) onTold(q *question, cause ports.CauseKind) {
-	ev := ports.Event{Tok: q.tok, Now: n.Now(), Cause: causeOf(cause)}
+	var ev ports.Event
+	ev.Tok, ev.Now = q.tok, n.Now()
+	if q.details == nil && cause == ports.CauseNone {
+		ev.Kind, ev.TS = ports.EventTimestamp, q.ts
+		n.Note(kernel.NoteTimestamp, uint64(q.client.id), 0, uint64(q.ts))
+	} else {
+		n.fillTold(&ev, q, cause)
+	}
+	asked := q.client.asked
+	last := len(asked) - 1
+	asked[q.place] = asked[last]
+	asked[q.place].place = q.place
+	asked[last] = nil
+	q.client.asked = asked[:last]
+	q.place = -1
+	q.uses--
+	if !q.client.crashed {
+		n.post(q.client, q.sink, &ev)
+	}
+}
+
+// fillTold fills in an event that brings something else than a timestamp.
+func (n *Network) fillTold(ev *ports.Event, q *question, cause ports.CauseKind) {
+	ev.Cause = causeOf(cause)
 	client := uint64(q.client.id)
 	switch {
 	case q.probe:
@@ -137,9 +167,6 @@ func (n *Network) onTold(q *question, cause ports.CauseKind) {
 	case q.safePoint:
 		ev.Kind, ev.TS, ev.Collected = ports.EventPlaced, q.ts, q.collected
 		n.Note(kernel.NotePlaced, client, 0, uint64(q.ts))
-	case q.ts != 0:
-		ev.Kind, ev.TS = ports.EventTimestamp, q.ts
-		n.Note(kernel.NoteTimestamp, client, 0, uint64(q.ts))
 	default:
 		ev.Kind, ev.Regions, ev.Stores, ev.Admin = ports.EventPlaced, q.regions, q.stores, q.answer
 		ev.Buckets = q.buckets
@@ -147,17 +174,6 @@ func (n *Network) onTold(q *question, cause ports.CauseKind) {
 	}
 	if q.placement && q.query.Kind == ports.QueryStore && (len(ev.Stores) == 0 || ev.Stores[0].Address == "") {
 		q.client.unlocated[q.query.Store] = n.Now()
-	}
-	asked := q.client.asked
-	last := len(asked) - 1
-	asked[q.place] = asked[last]
-	asked[q.place].place = q.place
-	asked[last] = nil
-	q.client.asked = asked[:last]
-	q.place = -1
-	q.uses--
-	if !q.client.crashed {
-		n.post(q.client, q.sink, ev)
 	}
 }
 

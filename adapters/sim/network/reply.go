@@ -13,7 +13,7 @@ func (n *Network) Conclude(c *Call, b *message.Reply, duplicate bool) {
 	// lets a store execute a request twice: TiKV's transactional commands bear that all the same. Raw writes have no
 	// such protection, nor has the refusal of a prewrite that can commit its transaction.
 	f := b.Reply.Region()
-	once := c.Request.Verb().Raw()
+	once := c.Verb.Raw()
 	if q, ok := c.Request.(*ports.PrewriteRequest); ok && (q.UseAsyncCommit || q.TryOnePC) {
 		once = len(b.Prewrite.Errors) > 0
 	}
@@ -51,7 +51,7 @@ func (n *Network) answer(c *Call, b *message.Reply) {
 		n.expectSilence(c)
 		return
 	}
-	if n.Scripted(c, script.LoseReply) || n.Fault(choose.SiteReplyLost, choose.FaultReplyLost) {
+	if !n.Calm() && (n.Scripted(c, script.LoseReply) || n.Fault(choose.SiteReplyLost, choose.FaultReplyLost)) {
 		n.Drop(b)
 		n.Limit(c)
 		return
@@ -79,12 +79,13 @@ func (n *Network) onAnswer(c *Call, b *message.Reply) {
 	n.Monitor.Answered(n.attempt(c), b.Reply)
 	client, sink, tok := c.Client, c.sink, c.tok
 	n.settle(c)
-	ev := ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.Now(), Reply: b.Reply}
+	var ev ports.Event // a literal would be built elsewhere, and copied
+	ev.Kind, ev.Tok, ev.Now, ev.Reply = ports.EventReply, tok, n.Now(), b.Reply
 	switch {
 	case !n.shared:
 		ev.Lease = b
 	case b.Locked > 0:
 		ev.Lease = message.LockWaited(b.Locked)
 	}
-	n.post(client, sink, ev)
+	n.post(client, sink, &ev)
 }

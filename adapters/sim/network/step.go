@@ -34,7 +34,10 @@ const (
 // schedule plans a step of a call. It is filled in before the next call of schedule.
 func (n *Network) schedule(c *Call, at ports.Instant, kind stepKind) *step {
 	c.uses++
-	h := n.steps.Take()
+	h := &c.step
+	if h.call != nil {
+		h = n.steps.Take()
+	}
 	h.network, h.call, h.kind = n, c, kind
 	n.Add(at, h)
 	return h
@@ -65,7 +68,9 @@ func (h *step) Happen() {
 	}
 	n.Leave(c)
 	*h = step{}
-	n.steps.Give(h)
+	if h != &c.step {
+		n.steps.Give(h)
+	}
 }
 
 // Drop implements [store.Request].

@@ -24,7 +24,7 @@ func (t *timer) Happen() {
 	n := t.client.network
 	n.Note(kernel.NoteTimer, uint64(t.client.id), uint64(t.tok.Addr), uint64(t.tok.Gen))
 	if !t.client.crashed {
-		n.post(t.client, t.sink, ports.Event{Kind: ports.EventTimer, Tok: t.tok, Now: n.Now()})
+		n.post(t.client, t.sink, &ports.Event{Kind: ports.EventTimer, Tok: t.tok, Now: n.Now()})
 	}
 	*t = timer{}
 	n.timers.Give(t)
