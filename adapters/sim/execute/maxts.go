@@ -24,12 +24,23 @@ func RaisesMaxTS(req ports.Request) ports.Timestamp {
 // all, unless TiDB has sent it (components/concurrency_manager: require_request_origin_check).
 func raises(req ports.Request) (ts ports.Timestamp, exact bool) {
 	switch q := req.(type) {
+	case *ports.GetRequest:
+		return q.TS, false
+	case *ports.PrewriteRequest:
+		return insertsAt(q.Mutations, q.StartTS), false
+	case *ports.CommitRequest:
+		return 0, false
+	}
+	return otherRaises(req)
+}
+
+// otherRaises is raises for the commands that are less frequent.
+func otherRaises(req ports.Request) (ts ports.Timestamp, exact bool) {
+	switch q := req.(type) {
 	case *ports.BufferBatchGetRequest:
 		return q.StartTS, false
 	case *ports.ScanLockRequest:
 		return q.MaxTS, true
-	case *ports.PrewriteRequest:
-		return insertsAt(q.Mutations, q.StartTS), false
 	case *ports.FlushRequest:
 		return insertsAt(q.Mutations, q.StartTS), false
 	case *ports.PessimisticLockRequest:

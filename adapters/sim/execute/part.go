@@ -41,7 +41,7 @@ func (srv *Server) breakOff(h *accepted, f *ports.RegionFault) bool {
 		first := r.Extent()
 		first.End = bound
 		unseen := srv.Replies.New()
-		unseen.Header(c.Request.Verb())
+		unseen.Header(c.Verb)
 		known := srv.Engine.ResolveLock(q, first, &unseen.Resolve)
 		srv.Drop(unseen)
 		for _, t := range known {

@@ -10,12 +10,46 @@ import (
 
 // perform executes a request that was admitted.
 func (srv *Server) perform(s *store.Store, hdr *ports.Header, req ports.Request, b *message.Reply) {
+	r := srv.Regions.Find(hdr.Region.ID)
+	plain := r != nil && len(r.Late) == 0 && !srv.Regions.Outside && !hdr.ReplicaRead
+	if !plain || !srv.performFrequent(srv.Engine, s, hdr, req, b) {
+		srv.performAny(r, s, hdr, req, b)
+	}
+}
+
+// performFrequent executes the commands that most requests have, which need nothing of their region, and reports
+// whether a request is one of them.
+func (srv *Server) performFrequent(
+	e *mvcc.Engine, s *store.Store, hdr *ports.Header, req ports.Request, b *message.Reply,
+) bool {
+	switch q := req.(type) {
+	case *ports.GetRequest:
+		view := store.Snapshot(hdr, q.TS)
+		view.CommitTS = q.NeedCommitTS
+		e.Get(q.Key, view, &b.Get)
+	case *ports.PrewriteRequest:
+		e.PrewriteOn(srv.stateFor(s, hdr, q), q, &b.Prewrite)
+		srv.knows(s, q.StartTS, b.Prewrite.OnePCCommitTS)
+	case *ports.CommitRequest:
+		e.Commit(q, &b.Commit)
+		if b.Commit.Err == nil {
+			srv.knows(s, q.StartTS, q.CommitTS)
+		}
+	default:
+		return false
+	}
+	return true
+}
+
+// performAny is perform for all commands, and for all states of a region.
+func (srv *Server) performAny(
+	r *region.Region, s *store.Store, hdr *ports.Header, req ports.Request, b *message.Reply,
+) {
 	if req.Verb().StoreLevel() {
 		at := execution{Server: srv, store: s, hdr: hdr, data: srv.Engine}
 		rareCommands[req.Verb()].perform(at, req, b.Rare)
 		return
 	}
-	r := srv.Regions.ByID[hdr.Region.ID]
 	x, e := r.Sees(srv.Regions, hdr)
 	x.EncodedRaw = hdr.API == ports.API2
 	if srv.Regions.Outside {
@@ -29,25 +63,16 @@ func (srv *Server) perform(s *store.Store, hdr *ports.Header, req ports.Request,
 	if len(r.Late) > 0 && req.Verb().Proposes() {
 		r.Miss()
 	}
+	if srv.performFrequent(e, s, hdr, req, b) {
+		return
+	}
 	switch q := req.(type) {
-	case *ports.GetRequest:
-		view := store.Snapshot(hdr, q.TS)
-		view.CommitTS = q.NeedCommitTS
-		e.Get(q.Key, view, &b.Get)
 	case *ports.BatchGetRequest:
 		view := store.Snapshot(hdr, q.TS)
 		view.CommitTS = q.NeedCommitTS
 		e.BatchGet(q.Keys, view, &b.BatchGet)
 	case *ports.ScanRequest:
 		e.Scan(q, x, store.Snapshot(hdr, q.TS), &b.Scan)
-	case *ports.PrewriteRequest:
-		e.PrewriteOn(srv.stateFor(s, hdr, q), q, &b.Prewrite)
-		srv.knows(s, q.StartTS, b.Prewrite.OnePCCommitTS)
-	case *ports.CommitRequest:
-		e.Commit(q, &b.Commit)
-		if b.Commit.Err == nil {
-			srv.knows(s, q.StartTS, q.CommitTS)
-		}
 	case *ports.BatchRollbackRequest:
 		e.BatchRollback(q, &b.Rollback)
 	case *ports.CheckTxnStatusRequest:

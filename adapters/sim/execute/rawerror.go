@@ -29,8 +29,8 @@ func RawText(i int) string { return rawTexts[i] }
 // failRaw answers a raw command, or DeleteRange, with an error text, as the chooser decides, and reports whether it
 // has. A write may be applied all the same, unless the text says that it was never begun.
 func (srv *Server) failRaw(s *store.Store, c *network.Call, b *message.Reply) bool {
-	removal := c.Request.Verb() == ports.VerbDeleteRange
-	if !c.Request.Verb().Raw() && !removal {
+	removal := c.Verb == ports.VerbDeleteRange
+	if !c.Verb.Raw() && !removal {
 		return false
 	}
 	choice := srv.Choice(choose.SiteRawError, 2*len(rawTexts))
@@ -39,9 +39,9 @@ func (srv *Server) failRaw(s *store.Store, c *network.Call, b *message.Reply) bo
 		return false
 	}
 	text := rawTexts[choice/2]
-	if choice%2 == 1 && choice > 1 && c.Request.Verb().Proposes() {
+	if choice%2 == 1 && choice > 1 && c.Verb.Proposes() {
 		unseen := srv.Replies.New()
-		unseen.Header(c.Request.Verb())
+		unseen.Header(c.Verb)
 		srv.perform(s, &c.Header, c.Request, unseen)
 		srv.Monitor.Executed(&c.Header, c.Request, unseen.Reply)
 		srv.Drop(unseen)

@@ -12,7 +12,7 @@ import (
 // (src/read_pool.rs: check_busy_threshold).
 func enqueue(s *store.Store, c *network.Call) (wait, refused time.Duration) {
 	switch threshold := c.Header.BusyThreshold; {
-	case s.ReadQueue == 0 || c.Request.Verb().Proposes() || c.Request.Verb().StoreLevel():
+	case s.ReadQueue == 0 || c.Verb.Proposes() || c.Verb.StoreLevel():
 		return 0, 0
 	case threshold > 0 && s.ReadQueue > threshold:
 		return 0, s.ReadQueue

@@ -32,8 +32,7 @@ func (srv *Server) onExecute(h *accepted) {
 		h.refused == 0 && (c.Header.ReplicaRead && srv.waits(h) || srv.Regions.Cut > 0 && srv.stalls(h)) {
 		return
 	}
-	if until := s.Memory.Latched(c, c.Request); until != 0 {
-		srv.Add(max(srv.Now(), until)+kernel.ExecuteTime, h.kept())
+	if len(s.Memory) > 0 && srv.latched(h) {
 		return
 	}
 	c.Underway = c.Underway && h.duplicate
@@ -49,12 +48,21 @@ func (srv *Server) onExecute(h *accepted) {
 	srv.Conclude(c, b, h.duplicate)
 }
 
+// latched lets a request wait for keys whose locks are in the store's memory, and reports whether it does.
+func (srv *Server) latched(h *accepted) bool {
+	until := h.store.Memory.Latched(h.call, h.call.Request)
+	if until != 0 {
+		srv.Add(max(srv.Now(), until)+kernel.ExecuteTime, h.kept())
+	}
+	return until != 0
+}
+
 // serve executes a request, or finds out why not, and reports whether it waits, for a lock or to be applied: there is
 // no reply then.
 func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 	c, s := h.call, h.store
-	header := b.Header(c.Request.Verb())
-	f := &b.Fault
+	header := b.Header(c.Verb)
+	f, proposes := &b.Fault, c.Verb.Proposes()
 	srv.Regions.Outside = false
 	if !h.duplicate {
 		s.Release(c)
@@ -66,10 +74,10 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		if srv.onDeposed(h, f) {
 			return true
 		}
-	case srv.Config.API.refuses(c.Header.API, c.Request, b):
+	case srv.Config.API != APIAny && srv.Config.API.refuses(c.Header.API, c.Request, b):
 		srv.Seal(b)
 		return false
-	case !s.Applying && srv.busy(c, s, f):
+	case !s.Applying && (s.Overloaded || !srv.Calm()) && srv.busy(c, s, f):
 	case c.Header.MaxExecution > 0 && srv.Now().Sub(h.arrived) > c.Header.MaxExecution:
 		// src/storage/errors.rs: an exceeded deadline is answered as ServerIsBusy.
 		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true, Text: "deadline is exceeded"}
@@ -78,21 +86,23 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		if srv.destroyed(&c.Header) {
 			region.NotFound(&c.Header, f)
 		}
-	case !c.Request.Verb().Proposes() && srv.ahead(s, c, f):
-	case s.Memory.Meets(&c.Header, c.Request, b.Reply):
+	case !proposes && srv.ahead(s, c, f):
+	case len(s.Memory) > 0 && s.Memory.Meets(&c.Header, c.Request, b.Reply):
 		srv.executedOn(s, c, b)
 		return false
 	case !srv.Regions.Admit(s, &c.Header, c.Request, f):
-	case c.Request.Verb().Proposes() && srv.ahead(s, c, f):
-	case c.Size() > srv.Config.RaftEntryMaxSize && c.Request.Verb().Proposes():
+	case proposes && srv.ahead(s, c, f):
+	case c.Size() > srv.Config.RaftEntryMaxSize && proposes:
 		// store/peer.rs: propose_normal.
 		*f = ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge, Text: fmt.Sprintf(
 			"raft entry is too large, region %d, entry size %d", c.Header.Region.ID, c.Size())}
 	default:
-		if lost, parked := srv.loseTrack(h, f); parked {
-			return true
-		} else if lost {
-			break
+		if !srv.Calm() {
+			if lost, parked := srv.loseTrack(h, f); parked {
+				return true
+			} else if lost {
+				break
+			}
 		}
 		if srv.hold(h) {
 			return true
@@ -100,7 +110,7 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		if reason := srv.forbiddenHere(&c.Header, c.Request); reason != "" {
 			srv.violation(c, reason)
 		}
-		if srv.failRaw(s, c, b) {
+		if !srv.Faultless() && srv.failRaw(s, c, b) {
 			return false
 		}
 		srv.perform(s, &c.Header, c.Request, b)
@@ -144,8 +154,11 @@ func (srv *Server) executedOn(s *store.Store, c *network.Call, b *message.Reply)
 
 // deposed reports whether the store has lost the leadership under which it has accepted a write.
 func (srv *Server) deposed(h *accepted) bool {
-	r := srv.Regions.ByID[h.call.Header.Region.ID]
-	return (h.stalled || h.call.Request.Verb().Proposes()) && h.term != 0 && (r == nil || h.term != r.Term)
+	if h.term == 0 || !h.stalled && !h.call.Verb.Proposes() {
+		return false
+	}
+	r := srv.Regions.Find(h.call.Header.Region.ID)
+	return r == nil || h.term != r.Term
 }
 
 // loseTrack lets a store lose track of a write, as the chooser or a script decides: the store answers StaleCommand or
@@ -153,7 +166,7 @@ func (srv *Server) deposed(h *accepted) bool {
 // UndeterminedResult yet: when a write's callback is dropped, it ends its process (src/storage/txn/scheduler.rs:
 // is_undetermined_error).
 func (srv *Server) loseTrack(h *accepted, f *ports.RegionFault) (lost, parked bool) {
-	if h.call.Request.Verb().Proposes() && srv.Scripted(h.call, script.Destroy) {
+	if h.call.Verb.Proposes() && srv.Scripted(h.call, script.Destroy) {
 		return srv.destroyProposer(h, f, true, false)
 	}
 	allowed, choices := srv.Faults, 5
@@ -170,7 +183,7 @@ func (srv *Server) loseTrack(h *accepted, f *ports.RegionFault) (lost, parked bo
 	}
 	applied, second := choice%2 == 0, (choice-1)/2%2 == 1
 	switch {
-	case choice == 0 || !h.call.Request.Verb().Proposes():
+	case choice == 0 || !h.call.Verb.Proposes():
 		return false, false
 	case choice > 4 || !allowed.Has(choose.FaultStaleCommand) && !allowed.Has(choose.FaultUndetermined):
 		merges := allowed.Has(choose.FaultMerge) && (second || !allowed.Has(choose.FaultMovePeer))
@@ -197,10 +210,10 @@ func (srv *Server) stale(h *accepted, f *ports.RegionFault, applied bool) {
 		return
 	}
 	unseen := srv.Replies.New()
-	unseen.Header(c.Request.Verb())
+	unseen.Header(c.Verb)
 	hdr := c.Header
 	if r := srv.Regions.ByID[hdr.Region.ID]; r != nil && r.Leader != 0 && r.Epoch.Version == hdr.Region.Epoch.Version {
-		c.Decided = c.Decided || c.Request.Verb().Raw()
+		c.Decided = c.Decided || c.Verb.Raw()
 		on := h.store
 		if leader, ok := r.Peer(r.Leader); ok {
 			on = srv.Stores.Get(leader.Store) // its reads may have raised the least commit timestamp

@@ -26,7 +26,7 @@ type Server struct {
 	// Plugins are those of the stores' coprocessor.
 	Plugins map[string]Plugin
 
-	// accepted are events that have happened, to be used again.
+	// accepted are events that have happened and were emptied, to be used again.
 	accepted kernel.Spare[accepted]
 }
 
@@ -56,15 +56,14 @@ func (srv *Server) Check(c *network.Call) {
 func (srv *Server) Accept(c *network.Call, s *store.Store, duplicate bool, fault choose.Fault) {
 	c.Keep()
 	h := srv.accepted.Take()
-	*h = accepted{
-		server: srv, call: c, store: s, incarnation: s.Incarnation, arrived: srv.Now(), duplicate: duplicate, fault: fault,
-	}
+	h.server, h.call, h.store, h.incarnation = srv, c, s, s.Incarnation
+	h.arrived, h.duplicate, h.fault = srv.Now(), duplicate, fault
 	wait, refused := enqueue(s, c)
 	if h.refused = refused; wait > 0 {
 		srv.Limit(c)
 	}
 	srv.Add(srv.Now().Add(wait)+kernel.ExecuteTime*ports.Instant(1+srv.Choose(choose.SiteExecute, 8)), h)
-	if r := srv.Regions.ByID[c.Header.Region.ID]; r != nil {
+	if r := srv.Regions.Find(c.Header.Region.ID); r != nil {
 		if leader, ok := r.Leading(); ok && leader.Store == s.ID {
 			h.term = r.Term
 		}

@@ -36,8 +36,11 @@ func (srv *Server) violation(c *network.Call, reason string) {
 // forbidden returns what is wrong with a request that no store survives, whatever it keeps; "" if nothing is.
 func (srv *Server) forbidden(req ports.Request) string {
 	switch q := req.(type) {
-	case *ports.PrewriteRequest, *ports.PessimisticLockRequest, *ports.FlushRequest, *ports.BatchRollbackRequest,
-		*ports.ResolveLockRequest:
+	case *ports.PrewriteRequest:
+		if len(q.Mutations) > 1 {
+			return keyTwice(req)
+		}
+	case *ports.PessimisticLockRequest, *ports.FlushRequest, *ports.BatchRollbackRequest, *ports.ResolveLockRequest:
 		return keyTwice(req)
 	case *ports.RawBatchPutRequest:
 		if q.CF == "lock" {

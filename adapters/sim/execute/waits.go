@@ -42,7 +42,7 @@ func (srv *Server) stalls(h *accepted) bool {
 		hdr.Region.Epoch.Version != r.Epoch.Version {
 		return false
 	}
-	if reads := !h.call.Request.Verb().Proposes(); reads && (hdr.StaleRead || srv.Regions.Leased(r)) {
+	if reads := !h.call.Verb.Proposes(); reads && (hdr.StaleRead || srv.Regions.Leased(r)) {
 		return false
 	}
 	later := h.kept()
