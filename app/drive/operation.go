@@ -136,7 +136,7 @@ func (o *operation) run(ctx context.Context) error {
 	}
 	o.entered = true
 	o.observe(ctx)
-	return o.guard(ctx, (*operation).pump)
+	return o.guard(ctx, true)
 }
 
 // resume steps a machine that has answered in the middle of its work until it answers again. The machine gets another
@@ -151,18 +151,22 @@ func (o *operation) resume(ctx context.Context) error {
 	} else {
 		o.batch = append(o.batch, ports.Event{Kind: ports.EventStart, Now: now})
 	}
-	return o.guard(ctx, (*operation).advance)
+	return o.guard(ctx, false)
 }
 
-// guard ends the operation if its caller leaves by a panic or by runtime.Goexit.
-func (o *operation) guard(ctx context.Context, run func(*operation, context.Context) error) error {
+// guard steps the machine until it has answered, after beginning it if it is new. It ends the operation if its caller
+// leaves by a panic or by runtime.Goexit.
+func (o *operation) guard(ctx context.Context, begin bool) error {
 	returned := false
 	defer func() {
 		if !returned {
 			o.unwind()
 		}
 	}()
-	err := run(o, ctx)
+	if begin {
+		o.begin(caller)
+	}
+	err := o.advance(ctx)
 	returned = true
 	return err
 }
@@ -191,12 +195,6 @@ func (o *operation) hostKept(ctx context.Context) uint32 {
 func (o *operation) unwind() {
 	o.closed = true
 	o.finish()
-}
-
-// pump begins the machine and steps it until it has answered.
-func (o *operation) pump(ctx context.Context) error {
-	o.begin(caller)
-	return o.advance(ctx)
 }
 
 // advance steps the machine until it has answered.
@@ -264,9 +262,7 @@ func (o *operation) await(ctx context.Context) error {
 // returns false when there is nothing: from then on a post wakes the caller.
 func (o *operation) take() bool {
 	o.mu.Lock()
-	if o.batch = o.batch[:0]; len(o.events) > 0 {
-		o.batch, o.events = o.events, o.batch
-	}
+	o.batch, o.events = o.events, o.batch[:0] // also if nothing came: the next event goes to memory that is in the cache
 	o.waiting = len(o.batch) == 0 && o.runner == caller
 	o.mu.Unlock()
 	o.next = 0
