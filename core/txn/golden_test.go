@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/cockroachdb/datadriven"
+	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/ports"
@@ -23,7 +24,13 @@ func TestConversations(t *testing.T) {
 				p = newPlay(parseTxn(t, d))
 				return writesText(p.c)
 			case "play":
-				return p.script(t, d.Input)
+				transcript := p.script(t, d.Input)
+				// A reset skips the children that have not run. Wherever a commit ends, nothing of it may stay.
+				var used Commit
+				p.c.CloneInto(&used)
+				used.Forget()
+				require.Equal(t, fingerprint(&Commit{}), fingerprint(&used), d.Pos)
+				return transcript
 			default:
 				d.Fatalf(t, "unknown command")
 			}
