@@ -18,11 +18,17 @@ type StatusCache struct {
 	// order are the transactions by the time at which they were added, the first being the next to be dropped.
 	Order []ports.Timestamp
 	// added are the entries since the cache was last read, which is seldom: they are taken over then.
+	// They lie in pieces, of which full are the earlier ones, so that none is copied as more come.
 	added []knownStatus
+	full  [][]knownStatus
 }
 
-// maxHeard bounds what waits to be taken over.
-const maxHeard = 1 << 20
+const (
+	// maxHeard bounds what waits to be taken over.
+	maxHeard = 1 << 20
+	// heardPiece is how many entries a full piece has.
+	heardPiece = 1 << 8
+)
 
 type knownStatus struct {
 	ports.TxnStatus
@@ -35,7 +41,11 @@ const StatusKept = 30 * time.Second
 // Hear adds a status.
 func (c *StatusCache) Hear(status ports.TxnStatus, now ports.Instant) {
 	c.added = append(c.added, knownStatus{status, now})
-	if len(c.added) == maxHeard {
+	if len(c.added) < heardPiece {
+		return
+	}
+	c.full, c.added = append(c.full, c.added), make([]knownStatus, 0, heardPiece)
+	if len(c.full) == maxHeard/heardPiece {
 		c.settle()
 	}
 }
@@ -47,10 +57,17 @@ func (c *StatusCache) Of(start ports.Timestamp) ports.TxnStatus {
 }
 
 func (c *StatusCache) settle() {
-	for _, s := range c.added {
+	for _, piece := range c.full {
+		c.takeOver(piece)
+	}
+	c.takeOver(c.added)
+	c.full, c.added = nil, c.added[:0]
+}
+
+func (c *StatusCache) takeOver(piece []knownStatus) {
+	for _, s := range piece {
 		c.upsert(s.TxnStatus, s.since)
 	}
-	c.added = c.added[:0]
 }
 
 // Least returns the timestamp from which on a transaction may be committed, false when it has ended

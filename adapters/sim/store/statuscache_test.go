@@ -1,0 +1,25 @@
+package store
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Statuses are taken over once each and in their order, however many pieces they fill between two reads.
+func TestStatusesAreTakenOverInOrder(t *testing.T) {
+	var c StatusCache
+	var want []ports.Timestamp
+	for _, n := range []int{1, heardPiece - 1, heardPiece, 3*heardPiece + 1} {
+		for range n {
+			start := ports.Timestamp(len(want) + 1)
+			c.Hear(ports.TxnStatus{StartTS: start, CommitTS: start + 1}, 1)
+			want = append(want, start)
+		}
+		require.EqualValues(t, 2, c.Of(1).CommitTS)
+		require.Equal(t, want, c.Order)
+		require.Empty(t, c.full)
+	}
+}
