@@ -2,6 +2,7 @@ package embed
 
 import (
 	"context"
+	"math"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -27,7 +28,7 @@ func tasks(
 	host := drive.Host{
 		NewWaiter: func() drive.Waiter { return &waiter{world: w} },
 		Direct:    true,
-		Until:     func(deadline time.Time) time.Duration { return deadline.Sub(clockTime(w.Now())) },
+		Until:     func(deadline time.Time) time.Duration { return until(deadline, w.Now()) },
 		AfterFunc: afterEnd,
 	}
 	own := []app.ClientOption{app.WithHost(host), app.WithSeed(seed), app.WithPanics()}
@@ -64,3 +65,12 @@ func (w *waiter) Wake() {
 
 // clockTime is what a world's instant is in contexts; only differences matter.
 func clockTime(at ports.Instant) time.Time { return time.Unix(0, int64(at)).UTC() }
+
+// until returns the time from an instant to a deadline. Each call of a client asks for it, and a difference of
+// nanoseconds costs less than one of times.
+func until(deadline time.Time, now ports.Instant) time.Duration {
+	if s := deadline.Unix(); s < 0 || s > math.MaxUint32 { // nanoseconds may overflow
+		return deadline.Sub(clockTime(now))
+	}
+	return time.Duration(deadline.UnixNano() - int64(now))
+}
