@@ -79,7 +79,7 @@ func (n *Network) submit(
 	c.id, c.Client, c.To, c.deadline, c.tok, c.sink = n.lastCall, client, to, deadline, tok, sink
 	c.Request, c.Verb = c.copy.Set(req), req.Verb()
 	c.copy.SetHeader(&c.Header, hdr)
-	c.link = client.linkVia(to.Address, hdr.Via.Address)
+	c.link = client.linkTo(to, hdr.Via.Address)
 	c.place = len(c.link.calls)
 	c.link.calls = append(c.link.calls, c)
 	c.uses, c.incarnation, c.sent, c.limited, c.silenced = 1, 0, false, false, false

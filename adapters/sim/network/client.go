@@ -15,6 +15,8 @@ type Client struct {
 	id      int
 	name    string
 	links   []*link
+	// recent has, for each remainder of the ids of stores, the link that a request took last.
+	recent [4]*link
 	// asked are the questions to PD, and the probes, that have no answer yet.
 	asked []*question
 	// pdThere and pdBack are the instants at which the last messages to and from PD arrive.

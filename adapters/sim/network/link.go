@@ -29,6 +29,16 @@ type link struct {
 // link returns the connection to an address.
 func (c *Client) link(address string) *link { return c.linkVia(address, "") }
 
+// linkTo is linkVia for a request. The id of its store says which link to try first, which saves comparing addresses
+// that differ.
+func (c *Client) linkTo(to ports.Endpoint, via string) *link {
+	recent := &c.recent[uint(to.Store)%uint(len(c.recent))]
+	if l := *recent; l == nil || l.address != to.Address || l.via != via {
+		*recent = c.linkVia(to.Address, via)
+	}
+	return *recent
+}
+
 // linkVia returns the connection to an address through another one, or the direct one if via is empty.
 func (c *Client) linkVia(address, via string) *link {
 	for _, l := range c.links {

@@ -35,11 +35,10 @@ type Network struct {
 	// outbox has the events for concurrent clients.
 	outbox []Posting
 	// These are used again when they have happened, or have been answered.
-	steps         kernel.Spare[step]
-	questionSteps kernel.Spare[questionStep]
-	timers        kernel.Spare[timer]
-	calls         kernel.Spare[Call]
-	questions     kernel.Spare[question]
+	steps     kernel.Spare[step]
+	timers    kernel.Spare[timer]
+	calls     kernel.Spare[Call]
+	questions kernel.Spare[question]
 	// shown is what the monitor is shown.
 	shown Attempt
 	// doubts are the transactions whose decisive request has no certain answer.

@@ -21,6 +21,8 @@ type question struct {
 	placement, safePoint, probe bool
 	// details is nil in a question for a timestamp, as most are.
 	*details
+	// step is the room for one step of the question: most have one at a time.
+	step questionStep
 }
 
 // details are what only other questions than those for timestamps have.
@@ -55,7 +57,10 @@ func (n *Network) ask(q *question, kind questionKind) {
 
 func (n *Network) planQuestion(q *question, at ports.Instant, kind questionKind) *questionStep {
 	q.uses++
-	h := n.questionSteps.Take()
+	h := &q.step
+	if h.question != nil {
+		h = &questionStep{}
+	}
 	h.question, h.kind, h.cause = q, kind, ports.CauseNone
 	n.Add(max(at, n.Now()), h)
 	return h
@@ -195,16 +200,17 @@ const (
 
 // Happen implements [kernel.Event].
 func (h *questionStep) Happen() {
-	q := h.question
+	q, kind, cause := h.question, h.kind, h.cause
+	h.question = nil // the next step can have its room
 	n := q.client.network
 	if q.place >= 0 {
-		switch h.kind {
+		switch kind {
 		case timestampAsked:
 			n.onTimestampAsked(q)
 		case placementAsked:
 			n.onAsked(q)
 		default:
-			n.onTold(q, h.cause)
+			n.onTold(q, cause)
 		}
 	}
 	q.uses--
@@ -212,8 +218,6 @@ func (h *questionStep) Happen() {
 		*q = question{}
 		n.questions.Give(q)
 	}
-	h.question = nil
-	n.questionSteps.Give(h)
 }
 
 // onAdministered lets PD do what it is asked to; its answer may still be lost.
