@@ -15,7 +15,10 @@ type Extent struct {
 
 // Contains reports whether the extent holds a transactional key.
 func (x Extent) Contains(key []byte) bool {
-	return compareEncoded(key, x.Start) >= 0 && (len(x.End) == 0 || compareEncoded(key, x.End) < 0)
+	// The first group of a key decides most comparisons.
+	first := word(key)
+	return (len(x.Start) == 0 || first > word(x.Start) || compareEncoded(key, x.Start) >= 0) &&
+		(len(x.End) == 0 || first < word(x.End) || compareEncoded(key, x.End) < 0)
 }
 
 // ContainsRaw reports whether the extent holds a raw key.

@@ -96,5 +96,8 @@ func TestCompareEncoded(t *testing.T) {
 			bound = other
 		}
 		require.Equal(t, bytes.Compare(AppendEncoded(nil, key), bound), compareEncoded(key, bound))
+		below := bytes.Compare(AppendEncoded(nil, key), bound) < 0
+		require.Equal(t, !below, Extent{Start: bound}.Contains(key))
+		require.Equal(t, below || len(bound) == 0, Extent{End: bound}.Contains(key))
 	})
 }
