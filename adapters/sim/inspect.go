@@ -35,6 +35,14 @@ func (w *World) Region(id ports.RegionID) (ports.Region, bool) {
 	return r.Region, true
 }
 
+// RegionInPlace is [World.Region] without a copy: nil when there is none. The region must not be kept or changed.
+func (w *World) RegionInPlace(id ports.RegionID) *ports.Region {
+	if r := w.regions.Find(id); r != nil {
+		return &r.Region
+	}
+	return nil
+}
+
 // MaxTS returns the greatest timestamp that was read on a store since it started.
 func (w *World) MaxTS(id ports.StoreID) ports.Timestamp { return w.store(id).MaxTS }
 

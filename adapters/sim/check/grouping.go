@@ -10,8 +10,8 @@ import (
 // groups holds the keys of a request against the region to which it goes. Stores refuse no batch with keys of other
 // regions, but answer as if there were no such keys.
 func (m *Stores) groups(t *sim.Attempt) {
-	r, ok := m.region(t.Header.Region.ID)
-	if !ok || r.RegionVersion != t.Header.Region {
+	r := m.region(t.Header.Region.ID)
+	if r == nil || r.RegionVersion != t.Header.Region {
 		return
 	}
 	x := mvcc.Extent{Start: r.Range.Start, End: r.Range.End, EncodedRaw: t.Header.API == ports.API2}

@@ -37,8 +37,8 @@ func (m *Stores) idles(a *clientState, e *errand, t *sim.Attempt) {
 		t.Client.Locating() {
 		return
 	}
-	r, ok := m.region(t.Header.Region.ID)
-	if !ok || r.RegionVersion != t.Header.Region {
+	r := m.region(t.Header.Region.ID)
+	if r == nil || r.RegionVersion != t.Header.Region {
 		return
 	}
 	for _, p := range r.Peers {

@@ -44,6 +44,25 @@ type Invariants struct {
 	moves      []move
 	collectors *Collectors
 	wrong      []string
+	// recent are transactions that were looked up, each until another one takes its place.
+	recent [1 << recentBits]*watched
+	// readUntil has, for each class of keys, the greatest of their reads. Most commits lie above it, and need no look at
+	// reads.
+	readUntil [keyClasses]ports.Timestamp
+}
+
+const (
+	recentBits = 6
+	keyClasses = 64
+)
+
+// classOf returns the class of a key. Keys differ most at their ends.
+func classOf(key []byte) uint {
+	class := uint(len(key))
+	for _, c := range key[max(0, len(key)-3):] {
+		class = 11*class + uint(c)
+	}
+	return class % keyClasses
 }
 
 // started is a transaction with its start, so that a search reads nothing but the list.
@@ -71,18 +90,19 @@ type watched struct {
 	// aborted: a record says that it was rolled back. answered is the outcome in the replies to clients.
 	aborted  bool
 	answered Outcome
+	// beaten: it has asked for a longer life, and has no answer. gone: its client was told that the primary is not
+	// locked.
+	beaten, gone bool
 	// began is when its first prewrite was sent.
 	began ports.Instant
-	// life is what its primary's lock had at the instant locked; beaten: it has asked for more, and has no answer.
+	// life is what its primary's lock had at the instant locked.
 	locked ports.Instant
 	life   time.Duration
-	beaten bool
 	// newLife is the longest life with which it has locked keys.
 	newLife time.Duration
 	sent    int
-	// generation is that of its newest flush. gone: its client was told that the primary is not locked.
+	// generation is that of its newest flush.
 	generation uint64
-	gone       bool
 }
 
 // watchedKey is what became of a key of a transaction.
@@ -111,21 +131,20 @@ func (m *Invariants) report(format string, args ...any) {
 	}
 }
 
-// youngest is how many transactions are looked at one by one before the list is searched by halves.
+// youngest is how many transactions at the end of the list are searched without the others: a new one belongs there.
 const youngest = 32
 
-// txn returns what is known of a transaction. Nearly all requests are of the youngest, so the search begins at the end.
+// txn returns what is known of a transaction. Nearly all requests are of a few that run.
 func (m *Invariants) txn(start ports.Timestamp) *watched {
-	list := m.txns[max(0, len(m.txns)-youngest):]
-	for i := len(list) - 1; i >= 0 && list[i].start >= start; i-- {
-		if list[i].start == start {
-			return list[i].txn
-		}
+	const spread = 0x9e3779b97f4a7c15
+	recent := &m.recent[uint64(start)*spread>>(64-recentBits)]
+	if *recent == nil || (*recent).start != start {
+		*recent = m.otherTxn(start)
 	}
-	return m.otherTxn(start)
+	return *recent
 }
 
-// otherTxn is txn for a transaction that is old, or not known yet.
+// otherTxn is txn for a transaction that is not among the recent ones.
 func (m *Invariants) otherTxn(start ports.Timestamp) *watched {
 	from := len(m.txns) - youngest
 	if from < 0 || m.txns[from].start > start {
@@ -135,7 +154,12 @@ func (m *Invariants) otherTxn(start ports.Timestamp) *watched {
 	if i == len(m.txns) || m.txns[i].start != start {
 		t := m.memory.watched()
 		t.start, t.keys = start, t.few[:0]
-		m.txns = slices.Insert(m.txns, i, started{start, t})
+		if len(m.txns) == cap(m.txns) {
+			m.txns = slices.Grow(m.txns, len(m.txns)+1) // append would copy a long list much more often
+		}
+		m.txns = append(m.txns, started{})
+		copy(m.txns[i+1:], m.txns[i:])
+		m.txns[i] = started{start, t}
 	}
 	return m.txns[i].txn
 }
@@ -238,6 +262,18 @@ func (m *Invariants) read(hdr *ports.Header, key []byte, ts ports.Timestamp) {
 		m.reads[string(key)] = last
 	}
 	*last = max(*last, ts)
+	class := &m.readUntil[classOf(key)]
+	*class = max(*class, ts)
+}
+
+// readSince reports whether a key was read at ts or later, and then returns the greatest timestamp of its reads.
+func (m *Invariants) readSince(key []byte, ts ports.Timestamp) (ports.Timestamp, bool) {
+	if m.readUntil[classOf(key)] >= ts {
+		if last := m.reads[string(key)]; last != nil {
+			return *last, *last >= ts
+		}
+	}
+	return 0, false
 }
 
 func (m *Invariants) onPrewrite(q *ports.PrewriteRequest, reply ports.Reply) {
@@ -309,6 +345,10 @@ func (m *Invariants) holdsPrimary(t *watched) bool {
 }
 
 func (m *Invariants) look(t *watched, keys [][]byte, prewrite bool) {
+	if len(keys) == 1 {
+		m.lookAt(t, keys[0], prewrite)
+		return
+	}
 	// The primary first: what follows of the others follows from it.
 	for _, k := range keys {
 		if bytes.Equal(k, t.primary) {
@@ -325,7 +365,7 @@ func (m *Invariants) look(t *watched, keys [][]byte, prewrite bool) {
 // lookAt finds out what has become of a key of a transaction.
 func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
 	k := m.key(t, key)
-	before := *k
+	wasLocked, wasCommitted, wasAborted := k.locked, k.committed, k.aborted
 	k.locked = false
 	if l := m.data.Lock(key); l != nil && l.StartTS == t.start {
 		k.locked = l.Kind != ports.KindPessimisticLock
@@ -346,14 +386,14 @@ func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
 	k.committed = record != nil && record.Kind != ports.KindRollback
 	k.aborted = record != nil && record.Kind == ports.KindRollback || record == nil && rolledBackBeside(writes, t.start)
 	switch {
-	case k.committed && !before.committed:
+	case k.committed && !wasCommitted:
 		m.onCommitted(t, k, writes, record, prewrite)
-	case before.committed && !k.committed:
+	case wasCommitted && !k.committed:
 		m.report("the commit of %d on %q is gone", t.start, key)
-	case k.aborted && !before.aborted:
+	case k.aborted && !wasAborted:
 		m.onAborted(t, k)
 	}
-	if t.commit != 0 && before.locked && !k.locked && !k.committed {
+	if t.commit != 0 && wasLocked && !k.locked && !k.committed {
 		m.report("%d is committed, and its lock on %q is gone", t.start, key)
 	}
 	if k.locked && k.committed {
@@ -399,8 +439,8 @@ func (m *Invariants) onCommitted(t *watched, k *watchedKey, writes []mvcc.Write,
 		m.report("%d is committed at %d: its locks were taken until %d and forbid less than %d", t.start, c, t.forUpdate,
 			t.least)
 	}
-	if last := m.reads[string(k.key)]; last != nil && *last >= c && record.Kind != ports.KindLock { // 8
-		m.report("%d is committed on %q at %d, which was read at %d", t.start, k.key, c, *last)
+	if last, ok := m.readSince(k.key, c); ok && record.Kind != ports.KindLock { // 8
+		m.report("%d is committed on %q at %d, which was read at %d", t.start, k.key, c, last)
 	}
 	if k.inserted { // 7
 		if at := m.livesBelow(k.key, c); at != 0 {

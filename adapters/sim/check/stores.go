@@ -24,8 +24,8 @@ import (
 //
 // A client knows only the answers that it got: nothing here depends on the true state of the cluster.
 type Stores struct {
-	// region returns a region as it is; false when there is none.
-	region  func(ports.RegionID) (ports.Region, bool)
+	// region returns a region as it is, good until the next call; nil when there is none.
+	region  func(ports.RegionID) *ports.Region
 	clients []*clientState // few
 	// regionLife is how long clients remember a region that they do not use, 0 if they always do.
 	regionLife time.Duration
@@ -58,8 +58,17 @@ const (
 type clientState struct {
 	client *sim.Client
 	stores []repute
-	// served are the peers that served regions last, doubts the instants of the last other messages about regions.
-	served map[ports.RegionID]service
+	// served are the peers that served regions last.
+	served services
+	// doubted is the latest of the doubts, so that an attempt that was sent since needs no look at them.
+	doubted ports.Instant
+	// refused are the versions of regions that stores have refused.
+	refused map[ports.RegionVersion]refusal
+	// sent is when the routed calls that are under way have sent their last attempts. errands are those that were not
+	// served at once.
+	sent    byCaller[ports.Instant]
+	errands byCaller[*errand]
+	// doubts are the instants of the last messages about regions that were no service.
 	doubts map[ports.RegionID]ports.Instant
 	// strays counts the requests that went to another peer than the one that served last, since a store was in trouble.
 	strays map[ports.RegionID]int
@@ -69,12 +78,6 @@ type clientState struct {
 	located ports.Instant
 	// fresh are the questions about regions that PD's leader was asked.
 	fresh map[question]referral
-	// refused are the versions of regions that stores have refused.
-	refused map[ports.RegionVersion]refusal
-	// sent is when the routed calls that are under way have sent their last attempts. errands are those that were not
-	// served at once.
-	sent    byCaller[ports.Instant]
-	errands byCaller[*errand]
 }
 
 // repute is the state of a store according to the answers that a client got.
@@ -104,13 +107,6 @@ type referral struct {
 	followers int
 }
 
-// service is the peer that served a region, and when.
-type service struct {
-	version ports.RegionVersion
-	peer    ports.Peer
-	at      ports.Instant
-}
-
 // errand is a routed call with the stores that it has asked; answered are those of them whose last word was one.
 type errand struct {
 	asked, answered []ports.StoreID
@@ -126,6 +122,19 @@ type errand struct {
 
 // NewStores returns a monitor. region returns a region as it is now.
 func NewStores(region func(ports.RegionID) (ports.Region, bool)) *Stores {
+	var last ports.Region
+	return NewStoresInPlace(func(id ports.RegionID) *ports.Region {
+		var ok bool
+		if last, ok = region(id); !ok {
+			return nil
+		}
+		return &last
+	})
+}
+
+// NewStoresInPlace is [NewStores] without a copy of a region for each request. region returns nil when there is none;
+// the monitor neither keeps nor changes what it returns.
+func NewStoresInPlace(region func(ports.RegionID) *ports.Region) *Stores {
 	return &Stores{region: region}
 }
 
@@ -156,8 +165,7 @@ func (m *Stores) of(c *sim.Client) *clientState {
 // meet begins to watch a client.
 func (m *Stores) meet(c *sim.Client) *clientState {
 	a := &clientState{
-		client: c,
-		served: map[ports.RegionID]service{}, doubts: map[ports.RegionID]ports.Instant{},
+		client: c, doubts: map[ports.RegionID]ports.Instant{},
 		strays: map[ports.RegionID]int{}, fresh: map[question]referral{}, refused: map[ports.RegionVersion]refusal{},
 	}
 	m.clients = append(m.clients, a)
@@ -182,7 +190,10 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 	if len(a.refused) > 0 {
 		m.insists(a, t)
 	}
-	e, _ := a.errands.get(t.Caller)
+	var e *errand
+	if !a.errands.empty() {
+		e, _ = a.errands.get(t.Caller)
+	}
 	a.sent.set(t.Caller, t.Sent)
 	if t.To.Address == "" {
 		m.report(t.Client, "asks store %d nowhere", t.To.Store)
@@ -193,7 +204,7 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 	if s := a.store(t.To.Store); s.dead && !forwarded(t) && t.Sent.Sub(s.since) > settled {
 		m.desperate(a, e, t)
 	}
-	if s, ok := a.served[t.Header.Region.ID]; e == nil && ok && s.peer != t.Header.Peer {
+	if s := a.served.find(t.Header.Region.ID); e == nil && s != nil && s.peer != t.Header.Peer {
 		m.strays(a, s, t)
 	}
 }
@@ -211,7 +222,7 @@ func (m *Stores) goesOn(a *clientState, e *errand, t *sim.Attempt) {
 }
 
 // strays counts a first attempt that goes to another peer than the one that served its region last.
-func (m *Stores) strays(a *clientState, s service, t *sim.Attempt) {
+func (m *Stores) strays(a *clientState, s *service, t *sim.Attempt) {
 	if s.version != t.Header.Region || t.Sent.Sub(s.at) <= settled || !found(t, s.peer.Store) || byReplica(t) {
 		return
 	}
@@ -237,8 +248,8 @@ func (s *repute) offers(p ports.Peer, t *sim.Attempt) bool {
 
 // desperate holds an attempt at a dead store against what else could be done.
 func (m *Stores) desperate(a *clientState, e *errand, t *sim.Attempt) {
-	r, ok := m.region(t.Header.Region.ID)
-	if !ok || r.RegionVersion != t.Header.Region {
+	r := m.region(t.Header.Region.ID)
+	if r == nil || r.RegionVersion != t.Header.Region {
 		return
 	}
 	for _, p := range r.Peers {
@@ -261,8 +272,8 @@ func (m *Stores) desperate(a *clientState, e *errand, t *sim.Attempt) {
 // stubborn holds an attempt at a store that is busy all the time against what else could be done when its last answer
 // came. A call that had no other store to ask then begins its next round with the leader.
 func (m *Stores) stubborn(a *clientState, e *errand, t *sim.Attempt) {
-	r, ok := m.region(t.Header.Region.ID)
-	if !ok || r.RegionVersion != t.Header.Region {
+	r := m.region(t.Header.Region.ID)
+	if r == nil || r.RegionVersion != t.Header.Region {
 		return
 	}
 	for _, p := range r.Peers {
@@ -278,7 +289,7 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	if t.Request.Verb().StoreLevel() {
 		return
 	}
-	a, now, region := m.of(t.Client), t.Client.Now(), t.Header.Region
+	a, now, region := m.of(t.Client), t.Client.Now(), &t.Header.Region
 	if f := reply.Region(); f != nil {
 		m.faulted(a, t, f)
 		return
@@ -288,7 +299,7 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	}
 	a.sent.removeIf(t.Caller, t.Sent)
 	if forwarded(t) {
-		delete(a.served, region.ID)
+		a.served.remove(region.ID)
 		return
 	}
 	s := a.store(t.To.Store)
@@ -298,11 +309,15 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	if byReplica(t) {
 		return
 	}
-	if d := a.doubts[region.ID]; d >= t.Sent || s.trouble >= t.Sent || t.Client.Locating() {
-		delete(a.served, region.ID)
+	if a.doubted >= t.Sent && a.doubts[region.ID] >= t.Sent || s.trouble >= t.Sent || t.Client.Locating() {
+		a.served.remove(region.ID)
 		return
 	}
-	a.served[region.ID] = service{region, t.Header.Peer, now}
+	last := a.served.find(region.ID)
+	if last == nil {
+		last = a.served.add(region.ID)
+	}
+	last.version, last.peer, last.at = *region, t.Header.Peer, now
 }
 
 // faulted takes a reply that is a region error.
@@ -368,7 +383,7 @@ func (m *Stores) Asked(c *sim.Client, q *ports.Query) {
 	if q.Kind == ports.QueryStore || q.Kind == ports.QueryStores {
 		return
 	}
-	clear(a.served)
+	a.served.clear()
 	clear(a.strays)
 	for version, r := range a.refused {
 		r.asked = true
@@ -418,17 +433,13 @@ func (m *Stores) Probed(c *sim.Client, to ports.Endpoint, cause ports.CauseKind)
 // forget drops what a store in trouble has served.
 func (a *clientState) forget(id ports.StoreID) {
 	clear(a.strays)
-	for region, s := range a.served {
-		if s.peer.Store == id {
-			delete(a.served, region)
-		}
-	}
+	a.served.removeAt(id)
 }
 
 // doubt notes that a region may not be what it was.
 func (a *clientState) doubt(id ports.RegionID, now ports.Instant) {
-	a.doubts[id] = now
-	delete(a.served, id)
+	a.doubts[id], a.doubted = now, max(a.doubted, now)
+	a.served.remove(id)
 }
 
 // last reports whether an attempt is the last one of its routed call. One that was given up may be answered when the

@@ -229,7 +229,7 @@ type observer struct {
 
 func observe(w *sim.World) *observer {
 	o := &observer{
-		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStores(w.Region),
+		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStoresInPlace(w.RegionInPlace),
 	}
 	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRounds(o.archive)
 	w.Watch(o)
