@@ -56,7 +56,7 @@ func (m *Invariants) Amplification() Amplification {
 		}
 		a.Txns++
 		a.Requests += t.sent
-		a.Most = max(a.Most, float64(t.sent)/float64(max(1, len(t.keys))))
+		a.Most = max(a.Most, float64(t.sent)/float64(max(1, t.keys)))
 	}
 	return a
 }

@@ -27,10 +27,10 @@ func (m *Invariants) flushing(q *ports.FlushRequest) {
 func (m *Invariants) promised(q *ports.BroadcastTxnStatusRequest) {
 	for _, s := range q.Statuses {
 		t := m.txn(s.StartTS)
-		if s.CommitTS != 0 || s.RolledBack || len(t.primary) == 0 {
+		if s.CommitTS != 0 || s.RolledBack || t.primary.empty() {
 			continue
 		}
-		if l := m.data.Lock(t.primary); l != nil && l.StartTS == s.StartTS && l.MinCommitTS < s.MinCommitTS {
+		if l := m.data.Lock(m.primary(t)); l != nil && l.StartTS == s.StartTS && l.MinCommitTS < s.MinCommitTS {
 			m.report("stores are told that %d is not committed below %d, its primary allows %d", s.StartTS, s.MinCommitTS,
 				l.MinCommitTS)
 		}
@@ -57,7 +57,7 @@ func (m *Invariants) onFlush(q *ports.FlushRequest, reply ports.Reply) {
 		if accepted && q.Generation == 1 && mutation.Kind == ports.KindInsert {
 			m.key(t, mutation.Key).inserted = true
 		}
-		if bytes.Equal(mutation.Key, t.primary) {
+		if bytes.Equal(mutation.Key, m.primary(t)) {
 			t.end = 0 // a flush gives the lock another life, which may be shorter than that of the one before
 		}
 		m.lookAt(t, mutation.Key, true)

@@ -71,12 +71,13 @@ type started struct {
 	txn   *watched
 }
 
-// watched is a transaction of which something was seen.
+// watched is a transaction of which something was seen. It has no pointers: see [memory].
 type watched struct {
 	start   ports.Timestamp
-	primary []byte
-	// keys begin in few: most transactions have no more.
-	keys []watchedKey
+	primary keptKey
+	// keys counts its keys. Most transactions have a few only; those of the others are in a list of the memory.
+	list uint32
+	keys int
 	few  [2]watchedKey
 	// commit is when it was committed, 0 before.
 	commit ports.Timestamp
@@ -107,7 +108,7 @@ type watched struct {
 
 // watchedKey is what became of a key of a transaction.
 type watchedKey struct {
-	key                        []byte
+	kept                       keptKey
 	locked, committed, aborted bool
 	// inserted: the key must be absent when it is committed.
 	inserted bool
@@ -153,7 +154,7 @@ func (m *Invariants) otherTxn(start ports.Timestamp) *watched {
 	i := from + sort.Search(len(m.txns)-from, func(i int) bool { return m.txns[from+i].start >= start })
 	if i == len(m.txns) || m.txns[i].start != start {
 		t := m.memory.watched()
-		t.start, t.keys = start, t.few[:0]
+		t.start = start
 		if len(m.txns) == cap(m.txns) {
 			m.txns = slices.Grow(m.txns, len(m.txns)+1) // append would copy a long list much more often
 		}
@@ -186,7 +187,7 @@ func (m *Invariants) Executed(hdr *ports.Header, req ports.Request, reply ports.
 		m.onStatus(q, reply)
 	case *ports.TxnHeartBeatRequest:
 		t := m.txn(q.StartTS)
-		if len(t.primary) > 0 && t.forUpdate == 0 {
+		if !t.primary.empty() && t.forUpdate == 0 {
 			// A pessimistic transaction that has given up all of its locks may choose another primary.
 			m.primaryOf(t, q.Primary, "heartbeat")
 		}
@@ -199,7 +200,10 @@ func (m *Invariants) Executed(hdr *ports.Header, req ports.Request, reply ports.
 
 // known reports a timestamp that PD never allocated (23).
 func (m *Invariants) known(what string, ts ports.Timestamp) {
-	if s := m.allocated(); ts > s && ts != ports.MaxTimestamp {
+	if ts == 0 || ts == ports.MaxTimestamp {
+		return
+	}
+	if s := m.allocated(); ts > s {
 		m.report("%s at %d, which is in the future of %d", what, ts, s)
 	}
 }
@@ -292,10 +296,10 @@ func (m *Invariants) onPrewrite(q *ports.PrewriteRequest, reply ports.Reply) {
 // primaryOf reports a request that names another primary than the one before (12).
 func (m *Invariants) primaryOf(t *watched, primary []byte, what string) {
 	switch {
-	case len(t.primary) == 0:
-		t.primary = m.memory.key(primary)
-	case !bytes.Equal(t.primary, primary):
-		m.report("%s of %d names %q as its primary, another %q", what, t.start, primary, t.primary)
+	case t.primary.empty():
+		t.primary = m.memory.keep(primary)
+	case !bytes.Equal(m.primary(t), primary):
+		m.report("%s of %d names %q as its primary, another %q", what, t.start, primary, m.primary(t))
 	}
 }
 
@@ -308,8 +312,8 @@ func (m *Invariants) onStatus(q *ports.CheckTxnStatusRequest, reply ports.Reply)
 		return
 	}
 	m.killed(t, q, r)
-	if len(t.primary) > 0 && !bytes.Equal(t.primary, q.Primary) && len(t.keys) > 0 && !q.ResolvingPessimisticLock {
-		m.report("status of %d asked at %q, its primary is %q", t.start, q.Primary, t.primary)
+	if !t.primary.empty() && !bytes.Equal(m.primary(t), q.Primary) && t.keys > 0 && !q.ResolvingPessimisticLock {
+		m.report("status of %d asked at %q, its primary is %q", t.start, q.Primary, m.primary(t))
 	}
 	m.lookAt(t, q.Primary, false)
 }
@@ -318,14 +322,14 @@ func (m *Invariants) onStatus(q *ports.CheckTxnStatusRequest, reply ports.Reply)
 func (m *Invariants) onResolve(q *ports.ResolveLockRequest) {
 	t := m.txn(q.StartTS)
 	switch {
-	case t.async || len(t.primary) == 0:
+	case t.async || t.primary.empty():
 	case q.CommitTS != 0 && q.CommitTS != t.commit:
 		m.report("locks of %d are resolved as committed at %d, it is at %d", t.start, q.CommitTS, t.commit)
 	case q.CommitTS == 0 && t.commit != 0 && m.forgotten(t.start): // no lock can be left
 	case q.CommitTS == 0 && t.commit != 0:
 		m.report("locks of %d are resolved as rolled back, it is committed at %d", t.start, t.commit)
 	case q.CommitTS == 0 && m.holdsPrimary(t) && !slices.ContainsFunc(q.Keys, func(k []byte) bool {
-		return bytes.Equal(k, t.primary)
+		return bytes.Equal(k, m.primary(t))
 	}):
 		m.report("locks of %d are resolved as rolled back while its primary is locked", t.start)
 	}
@@ -333,14 +337,14 @@ func (m *Invariants) onResolve(q *ports.ResolveLockRequest) {
 		m.look(t, q.Keys, false)
 		return
 	}
-	for i := range t.keys {
-		m.lookAt(t, t.keys[i].key, false)
+	for _, k := range m.memory.keysOf(t) {
+		m.lookAt(t, m.name(&k), false)
 	}
 }
 
 // holdsPrimary reports whether the primary is locked by a prewrite.
 func (m *Invariants) holdsPrimary(t *watched) bool {
-	l := m.data.Lock(t.primary)
+	l := m.data.Lock(m.primary(t))
 	return l != nil && l.StartTS == t.start && l.Kind != ports.KindPessimisticLock
 }
 
@@ -351,12 +355,12 @@ func (m *Invariants) look(t *watched, keys [][]byte, prewrite bool) {
 	}
 	// The primary first: what follows of the others follows from it.
 	for _, k := range keys {
-		if bytes.Equal(k, t.primary) {
+		if bytes.Equal(k, m.primary(t)) {
 			m.lookAt(t, k, prewrite)
 		}
 	}
 	for _, k := range keys {
-		if !bytes.Equal(k, t.primary) {
+		if !bytes.Equal(k, m.primary(t)) {
 			m.lookAt(t, k, prewrite)
 		}
 	}
@@ -376,8 +380,8 @@ func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
 		}
 		if k.locked {
 			t.least = max(t.least, l.MinCommitTS)
-			if len(t.primary) > 0 && !bytes.Equal(l.Primary, t.primary) {
-				m.report("%q is locked for %d with the primary %q instead of %q", key, t.start, l.Primary, t.primary)
+			if !t.primary.empty() && !bytes.Equal(l.Primary, m.primary(t)) {
+				m.report("%q is locked for %d with the primary %q instead of %q", key, t.start, l.Primary, m.primary(t))
 			}
 		}
 	}
@@ -403,14 +407,20 @@ func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
 
 // key returns what is known of a key of a transaction.
 func (m *Invariants) key(t *watched, key []byte) *watchedKey {
-	for i := range t.keys {
-		if k := &t.keys[i]; bytes.Equal(k.key, key) {
+	keys := m.memory.keysOf(t)
+	for i := range keys {
+		if k := &keys[i]; bytes.Equal(m.name(k), key) {
 			return k
 		}
 	}
-	t.keys = append(t.keys, watchedKey{key: m.memory.key(key)})
-	return &t.keys[len(t.keys)-1]
+	return m.memory.addKey(t, key)
 }
+
+// name returns the bytes of a key of a transaction.
+func (m *Invariants) name(k *watchedKey) []byte { return m.memory.bytes(k.kept) }
+
+// primary returns the primary of a transaction, nil if it is not known.
+func (m *Invariants) primary(t *watched) []byte { return m.memory.bytes(t.primary) }
 
 // own returns the record of a transaction, nil when there is none.
 func own(writes []mvcc.Write, start ports.Timestamp) *mvcc.Write {
@@ -434,21 +444,21 @@ func rolledBackBeside(writes []mvcc.Write, start ports.Timestamp) bool {
 
 // onCommitted holds a new version against everything that was there before it.
 func (m *Invariants) onCommitted(t *watched, k *watchedKey, writes []mvcc.Write, record *mvcc.Write, prewrite bool) {
-	c := record.CommitTS
+	c, key := record.CommitTS, m.name(k)
 	if c <= t.start || c < t.least || c <= t.forUpdate { // 4
 		m.report("%d is committed at %d: its locks were taken until %d and forbid less than %d", t.start, c, t.forUpdate,
 			t.least)
 	}
-	if last, ok := m.readSince(k.key, c); ok && record.Kind != ports.KindLock { // 8
-		m.report("%d is committed on %q at %d, which was read at %d", t.start, k.key, c, last)
+	if last, ok := m.readSince(key, c); ok && record.Kind != ports.KindLock { // 8
+		m.report("%d is committed on %q at %d, which was read at %d", t.start, key, c, last)
 	}
 	if k.inserted { // 7
-		if at := m.livesBelow(k.key, c); at != 0 {
-			m.report("%d is committed on %q, which it inserted, and which was there since %d", t.start, k.key, at)
+		if at := m.livesBelow(key, c); at != 0 {
+			m.report("%d is committed on %q, which it inserted, and which was there since %d", t.start, key, at)
 		}
 	}
 	if t.aborted { // 3
-		m.report("%d is rolled back, and committed on %q", t.start, k.key)
+		m.report("%d is rolled back, and committed on %q", t.start, key)
 	}
 	// 5 and 6: no other transaction wrote since this one read, or took the lock.
 	since := max(t.start, t.forUpdate)
@@ -459,7 +469,7 @@ func (m *Invariants) onCommitted(t *watched, k *watchedKey, writes []mvcc.Write,
 	for i := first; i < len(writes); i++ {
 		w := &writes[i]
 		if w.CommitTS < c && (w.Kind == ports.KindPut || w.Kind == ports.KindDelete) {
-			m.report("%d is committed on %q at %d over a version of %d", t.start, k.key, c, w.CommitTS)
+			m.report("%d is committed on %q at %d over a version of %d", t.start, key, c, w.CommitTS)
 		}
 	}
 	switch {
@@ -467,26 +477,27 @@ func (m *Invariants) onCommitted(t *watched, k *watchedKey, writes []mvcc.Write,
 		t.commit = c
 		m.decided(t, k, prewrite)
 	case t.commit != c: // 2
-		m.report("%d is committed at %d, and on %q at %d", t.start, t.commit, k.key, c)
+		m.report("%d is committed at %d, and on %q at %d", t.start, t.commit, key, c)
 	}
 }
 
 // decided is called when the first key of a transaction is committed: it is the primary, unless there is no single one
 // that decides, and all others are locked (1).
 func (m *Invariants) decided(t *watched, k *watchedKey, prewrite bool) {
-	if len(t.primary) == 0 || t.async || prewrite {
+	if t.primary.empty() || t.async || prewrite {
 		return
 	}
-	if !bytes.Equal(k.key, t.primary) {
-		m.report("%d is committed on %q before its primary", t.start, k.key)
+	if !bytes.Equal(m.name(k), m.primary(t)) {
+		m.report("%d is committed on %q before its primary", t.start, m.name(k))
 	}
-	for i := range t.keys {
-		o := &t.keys[i]
-		if o != k && o.locked && !m.locks(t, o.key) && own(m.data.Writes(o.key), t.start) == nil {
-			m.report("%d is committed, and %q is not locked", t.start, o.key)
+	keys := m.memory.keysOf(t)
+	for i := range keys {
+		o := &keys[i]
+		if o != k && o.locked && !m.locks(t, m.name(o)) && own(m.data.Writes(m.name(o)), t.start) == nil {
+			m.report("%d is committed, and %q is not locked", t.start, m.name(o))
 		}
 		if o.aborted {
-			m.report("%d is committed, and rolled back on %q", t.start, o.key)
+			m.report("%d is committed, and rolled back on %q", t.start, m.name(o))
 		}
 	}
 }
@@ -502,9 +513,9 @@ func (m *Invariants) onAborted(t *watched, k *watchedKey) {
 	t.aborted = true
 	switch {
 	case t.commit != 0:
-		m.report("%d is committed at %d, and rolled back on %q", t.start, t.commit, k.key)
-	case len(t.primary) > 0 && !bytes.Equal(k.key, t.primary) && !t.async && m.holdsPrimary(t):
-		m.report("%d is rolled back on %q while its primary is locked", t.start, k.key)
+		m.report("%d is committed at %d, and rolled back on %q", t.start, t.commit, m.name(k))
+	case !t.primary.empty() && !bytes.Equal(m.name(k), m.primary(t)) && !t.async && m.holdsPrimary(t):
+		m.report("%d is rolled back on %q while its primary is locked", t.start, m.name(k))
 	}
 }
 
@@ -575,9 +586,9 @@ func (m *Invariants) AtRest() []string {
 	var wrong []string
 	for _, s := range m.txns {
 		t := s.txn
-		for i := range t.keys {
-			if k := &t.keys[i]; t.commit != 0 && k.locked && own(m.data.Writes(k.key), t.start) == nil {
-				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, but not on %q", t.start, t.commit, k.key))
+		for _, k := range m.memory.keysOf(t) {
+			if t.commit != 0 && k.locked && own(m.data.Writes(m.name(&k)), t.start) == nil {
+				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, but not on %q", t.start, t.commit, m.name(&k)))
 			}
 		}
 	}

@@ -1,9 +1,13 @@
 package check
 
-// memory is where what is kept until the end of a run lies, many things in one piece, since a run keeps a lot.
+// memory is where what is kept until the end of a run lies, many things in one piece, since a run keeps a lot. The
+// pieces have no pointers, so that the garbage collector does not read them.
 type memory struct {
-	keys []byte
+	// keys are the pieces with the bytes of keys; only the last has room.
+	keys [][]byte
 	txns []watched
+	// lists have the keys of the transactions that have more than a few.
+	lists [][]watchedKey
 }
 
 const (
@@ -11,14 +15,28 @@ const (
 	txnPiece = 64
 )
 
-// key keeps a copy of a key.
-func (m *memory) key(key []byte) []byte {
-	if len(m.keys)+len(key) > cap(m.keys) {
-		m.keys = make([]byte, 0, max(len(key), keyPiece))
+// keptKey is the place of a key in a memory. The zero value is the empty key.
+type keptKey struct{ piece, start, end uint32 }
+
+func (k keptKey) empty() bool { return k.start == k.end }
+
+// keep keeps a copy of a key.
+func (m *memory) keep(key []byte) keptKey {
+	last := len(m.keys) - 1
+	if last < 0 || len(m.keys[last])+len(key) > cap(m.keys[last]) {
+		m.keys, last = append(m.keys, make([]byte, 0, max(len(key), keyPiece))), last+1
 	}
-	start := len(m.keys)
-	m.keys = append(m.keys, key...)
-	return m.keys[start:len(m.keys):len(m.keys)]
+	start := len(m.keys[last])
+	m.keys[last] = append(m.keys[last], key...)
+	return keptKey{uint32(last), uint32(start), uint32(start + len(key))}
+}
+
+// bytes returns a key that was kept. It must not be changed.
+func (m *memory) bytes(k keptKey) []byte {
+	if k.empty() {
+		return nil
+	}
+	return m.keys[k.piece][k.start:k.end]
 }
 
 func (m *memory) watched() *watched {
@@ -28,4 +46,27 @@ func (m *memory) watched() *watched {
 	t := &m.txns[0]
 	m.txns = m.txns[1:]
 	return t
+}
+
+// keysOf returns the keys of a transaction. They are good until it gets another one.
+func (m *memory) keysOf(t *watched) []watchedKey {
+	if t.keys > len(t.few) {
+		return m.lists[t.list]
+	}
+	return t.few[:t.keys]
+}
+
+// addKey gives a transaction another key.
+func (m *memory) addKey(t *watched, key []byte) *watchedKey {
+	k := watchedKey{kept: m.keep(key)}
+	switch {
+	case t.keys < len(t.few):
+		t.few[t.keys] = k
+	case t.keys == len(t.few):
+		t.list, m.lists = uint32(len(m.lists)), append(m.lists, append(t.few[:], k))
+	default:
+		m.lists[t.list] = append(m.lists[t.list], k)
+	}
+	t.keys++
+	return &m.keysOf(t)[t.keys-1]
 }
