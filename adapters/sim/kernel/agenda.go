@@ -12,8 +12,8 @@ type Event interface {
 // already. Events of one instant happen in the order in which they were added. Those in the heap come first: they were
 // added while the instant was too far for the wheel, or else after the wheel had passed it.
 type agenda struct {
-	slots    []slot
 	sequence uint64
+	slots    []slot
 	// soonest is the instant of the first slot, if there is one. It is read for each event, the slots seldom.
 	soonest ports.Instant
 	wheel   wheel
@@ -30,11 +30,15 @@ func (s *slot) before(o *slot) bool { return s.at < o.at || s.at == o.at && s.or
 
 // add plans an event.
 func (a *agenda) add(at ports.Instant, e Event) {
-	if a.wheel.near(at) {
-		a.wheel.add(at, e)
+	w := &a.wheel // its methods are small enough to be inlined, which saves calls for each event
+	if !w.near(at) {
+		a.addFar(at, e)
 		return
 	}
-	a.addFar(at, e)
+	if w.free == 0 {
+		w.grow()
+	}
+	w.insert(w.place(at), at, e)
 }
 
 func (a *agenda) addFar(at ports.Instant, e Event) {
@@ -50,21 +54,21 @@ func (a *agenda) next() ports.Instant {
 	if len(a.slots) > 0 {
 		at = a.soonest
 	}
-	if near := a.wheel.first(); near != nil {
-		at = min(at, near.at)
+	if spoke := a.wheel.first(); spoke < spokes {
+		at = min(at, a.wheel.head(spoke).at)
 	}
 	return at
 }
 
 // pop removes the first event and returns it with its instant; nil when there is none until an instant.
 func (a *agenda) pop(until ports.Instant) (Event, ports.Instant) {
-	switch near := a.wheel.first(); {
-	case len(a.slots) > 0 && (near == nil || a.soonest <= near.at):
-		if a.soonest <= until {
-			return a.popFar()
+	if spoke := a.wheel.first(); spoke < spokes {
+		if near := a.wheel.head(spoke); near.at <= until && (near.at < a.soonest || len(a.slots) == 0) {
+			return a.wheel.pop(spoke, near), near.at
 		}
-	case near != nil && near.at <= until:
-		return a.wheel.pop(near), near.at
+	}
+	if len(a.slots) > 0 && a.soonest <= until {
+		return a.popFar()
 	}
 	return nil, 0
 }

@@ -60,18 +60,19 @@ func (f call) Happen() { f() }
 func (k *Kernel) Planned(f func(Event)) { k.agenda.each(f) }
 
 // Step lets the next event happen and reports whether there was one.
-func (k *Kernel) Step() bool { return k.step(ports.Never) }
-
-// step lets the next event happen, if there is one until an instant.
-func (k *Kernel) step(until ports.Instant) bool {
-	e, at := k.agenda.pop(until)
-	if e == nil {
-		return false
+func (k *Kernel) Step() bool {
+	e, at := k.agenda.pop(ports.Never)
+	if e != nil {
+		k.happen(e, at)
 	}
+	return e != nil
+}
+
+// happen lets an event happen that was taken from the agenda.
+func (k *Kernel) happen(e Event, at ports.Instant) {
 	k.now = max(k.now, at)
 	k.events++
 	e.Happen()
-	return true
 }
 
 // Run steps until done reports true, at most until the given instant, and returns what done said last. A nil done never
@@ -81,10 +82,12 @@ func (k *Kernel) Run(until ports.Instant, done func() bool) bool {
 		if done != nil && done() {
 			return true
 		}
-		if !k.step(until) {
+		e, at := k.agenda.pop(until)
+		if e == nil {
 			k.now = max(k.now, until)
 			return false
 		}
+		k.happen(e, at)
 	}
 }
 

@@ -38,47 +38,51 @@ func (w *wheel) near(at ports.Instant) bool {
 	return at >= w.now && at>>spokeShift-w.now>>spokeShift < spokes
 }
 
-// add plans an event that is near, behind the others of its instant.
-func (w *wheel) add(at ports.Instant, e Event) {
-	if w.free == 0 {
-		w.entries = append(w.entries, entry{})
-		w.free = uint32(len(w.entries))
-	}
-	number, i := w.free, spokeOf(at)
-	link := &w.spokes[i]
+// place returns the link at which an event that is near belongs, behind the others of its instant.
+func (w *wheel) place(at ports.Instant) *uint32 {
+	link := &w.spokes[spokeOf(at)]
 	for *link != 0 && w.entries[*link-1].at <= at {
 		link = &w.entries[*link-1].next
 	}
-	added := &w.entries[number-1]
-	w.free = added.next
-	added.at, added.event, added.next = at, e, *link
-	*link = number
+	return link
+}
+
+// grow adds a free entry when there is none.
+func (w *wheel) grow() {
+	w.entries = append(w.entries, entry{})
+	w.free = uint32(len(w.entries))
+}
+
+// insert puts an event into a free entry, at its place.
+func (w *wheel) insert(link *uint32, at ports.Instant, e Event) {
+	added, i := &w.entries[w.free-1], spokeOf(at)
+	added.at, added.event = at, e
+	w.free, added.next, *link = added.next, *link, w.free
 	w.taken[i/64] |= 1 << (i % 64)
 }
 
-// first returns the first entry, nil when there is none.
-func (w *wheel) first() *entry {
+// first returns the first spoke that has an entry, spokes when there is none.
+func (w *wheel) first() uint {
 	from := spokeOf(w.now)
-	word := from / 64
-	ahead := w.taken[word] >> (from % 64) << (from % 64)
 	// The word with which the search begins comes again at its end, for the spokes before from.
-	for left := len(w.taken); ahead == 0; left-- {
-		if left == 0 {
-			return nil
+	for i := from; i < from+spokes; i = i&^63 + 64 {
+		if ahead := w.taken[i%spokes/64] >> (i % 64); ahead != 0 {
+			return (i + uint(bits.TrailingZeros64(ahead))) % spokes
 		}
-		word = (word + 1) % uint(len(w.taken))
-		ahead = w.taken[word]
 	}
-	return &w.entries[w.spokes[(word*64+uint(bits.TrailingZeros64(ahead)))%spokes]-1]
+	return spokes
 }
 
-// pop removes the first entry, and lets the wheel begin at its instant.
-func (w *wheel) pop(first *entry) Event {
-	i, e := spokeOf(first.at), first.event
+// head returns the first entry of a spoke that has one.
+func (w *wheel) head(spoke uint) *entry { return &w.entries[w.spokes[spoke]-1] }
+
+// pop removes the first entry, which is the head of a spoke, and lets the wheel begin at its instant.
+func (w *wheel) pop(spoke uint, first *entry) Event {
+	e := first.event
 	if first.next == 0 {
-		w.taken[i/64] &^= 1 << (i % 64)
+		w.taken[spoke/64] &^= 1 << (spoke % 64)
 	}
-	w.spokes[i], first.next, w.free = first.next, w.free, w.spokes[i]
+	w.spokes[spoke], first.next, w.free = first.next, w.free, w.spokes[spoke]
 	first.event, w.now = nil, first.at
 	return e
 }
