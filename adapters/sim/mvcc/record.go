@@ -8,17 +8,19 @@ import (
 
 // Lock is the lock of one key (components/txn_types/src/lock.rs).
 type Lock struct {
-	Kind                              ports.LockKind
-	Primary                           []byte
-	StartTS, ForUpdateTS, MinCommitTS ports.Timestamp
-	TTL, TxnSize                      uint64
-	Value                             []byte
-	AsyncCommit                       bool
-	Secondaries                       [][]byte
+	// The small fields lie together: a lock is copied several times on its way to its key.
+	Kind        ports.LockKind
+	AsyncCommit bool
 	// WithConflict: a pessimistic lock that was taken in spite of a newer version.
 	WithConflict bool
 	// memory: the lock is nowhere but in the leader's memory.
 	memory bool
+
+	Primary                           []byte
+	StartTS, ForUpdateTS, MinCommitTS ports.Timestamp
+	TTL, TxnSize                      uint64
+	Value                             []byte
+	Secondaries                       [][]byte
 	// generation counts the flushes of a pipelined transaction; 0: the lock is no flushed one.
 	generation uint64
 	// shared are the locks of a key that is shared.
