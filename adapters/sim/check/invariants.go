@@ -46,8 +46,8 @@ type Invariants struct {
 	wrong      []string
 	// recent are transactions that were looked up, each until another one takes its place.
 	recent [1 << recentBits]*watched
-	// readUntil has, for each class of keys, the greatest of their reads. Most commits lie above it, and need no look at
-	// reads.
+	// readUntil has, for each class of keys, the greatest of their reads. Most commits lie above it, and need no look
+	// at reads.
 	readUntil [keyClasses]ports.Timestamp
 }
 
@@ -587,8 +587,8 @@ func (m *Invariants) AtRest() []string {
 	for _, s := range m.txns {
 		t := s.txn
 		for _, k := range m.memory.keysOf(t) {
-			if t.commit != 0 && k.locked && own(m.data.Writes(m.name(&k)), t.start) == nil {
-				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, but not on %q", t.start, t.commit, m.name(&k)))
+			if key := m.name(&k); t.commit != 0 && k.locked && own(m.data.Writes(key), t.start) == nil {
+				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, but not on %q", t.start, t.commit, key))
 			}
 		}
 	}
