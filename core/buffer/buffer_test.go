@@ -273,7 +273,7 @@ func TestAllocations(t *testing.T) {
 	value := make([]byte, 100)
 	var b Buffer
 	require.LessOrEqual(t, testing.AllocsPerRun(100, func() {
-		b.Reset(&Limits{})
+		b.Reset(nil)
 		for _, k := range keys {
 			b.Put(k, value)
 		}

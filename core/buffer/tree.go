@@ -22,9 +22,12 @@ import (
 // Nodes are copied before they are changed when they belong to an older epoch:
 // a view or a savepoint is the root of its time. Nothing is ever removed.
 
-// fan is the number of keys in a full node; a power of two, so that an index can
-// be masked instead of checked.
-const fan = 32
+// fan is the number of keys in a full node. The first node of a tree has room for firstFan, which is enough for most
+// transactions, and is replaced when it is full.
+const (
+	fan      = 32
+	firstFan = 4
+)
 
 // distinctBits is the number of leading bits that the heads of a new node must not all have in common: with more, they
 // distinguish too few keys and are computed anew, which reads every key.
@@ -40,10 +43,46 @@ type node struct {
 	// epoch is the tree's when the node was made.
 	epoch uint64
 	// skip is the length of the prefix that all keys in the node's range share.
-	skip  int
-	n     int
-	heads [fan]uint64
-	refs  [fan]ref
+	skip int
+	n    int
+	// heads and refs lie behind the node, in the same allocation. Their length is the room for keys.
+	heads []uint64
+	refs  []ref
+}
+
+// newNode returns an empty node with room for fan or firstFan keys.
+func newNode(room int, epoch uint64, skip int) *node {
+	var n *node
+	if room == firstFan {
+		m := new(struct {
+			node
+			heads [firstFan]uint64
+			refs  [firstFan]ref
+		})
+		n, m.node.heads, m.node.refs = &m.node, m.heads[:], m.refs[:]
+	} else {
+		m := new(struct {
+			node
+			heads [fan]uint64
+			refs  [fan]ref
+		})
+		n, m.node.heads, m.node.refs = &m.node, m.heads[:], m.refs[:]
+	}
+	n.epoch, n.skip = epoch, skip
+	return n
+}
+
+// clone returns a copy of the node for an epoch.
+func (n *node) clone(room int, epoch uint64) *node {
+	c := newNode(room, epoch, n.skip)
+	c.n = n.n
+	copy(c.heads, n.heads[:n.n])
+	copy(c.refs, n.refs[:n.n])
+	if n.kids != nil {
+		kids := *n.kids
+		c.kids = &kids
+	}
+	return c
 }
 
 type tree struct {
@@ -81,20 +120,20 @@ func head(key []byte, skip int) uint64 {
 // is equal.
 func (n *node) search(a *arena, key []byte) (int, bool) {
 	h := head(key, n.skip)
-	lo, rest := 0, n.n
+	heads, lo, rest := n.heads, 0, n.n
 	for rest > 0 {
 		half := rest >> 1
-		if n.heads[(lo+half)&(fan-1)] < h {
+		if heads[lo+half] < h {
 			lo += half + 1
 			rest -= half + 1
 		} else {
 			rest = half
 		}
 	}
-	if lo == n.n || n.heads[lo&(fan-1)] != h {
+	if lo == n.n || heads[lo] != h {
 		return lo, false
 	}
-	switch order := bytes.Compare(a.key(n.refs[lo&(fan-1)])[n.skip:], key[n.skip:]); {
+	switch order := bytes.Compare(a.key(n.refs[lo])[n.skip:], key[n.skip:]); {
 	case order == 0:
 		return lo, true
 	case order > 0:
@@ -212,13 +251,7 @@ func (t *tree) own(n *node) *node {
 	if n.epoch == t.epoch {
 		return n
 	}
-	c := *n
-	c.epoch = t.epoch
-	if n.kids != nil {
-		kids := *n.kids
-		c.kids = &kids
-	}
-	return &c
+	return n.clone(len(n.refs), t.epoch)
 }
 
 // freeze makes the present nodes immutable.
@@ -228,8 +261,8 @@ func (t *tree) freeze() { t.epoch++ }
 func (t *tree) put(a *arena, key []byte, r ref, s *spot) {
 	if t.root == nil {
 		t.common = a.key(r)
-		t.root = &node{epoch: t.epoch, skip: len(t.common), n: 1}
-		t.root.refs[0] = r
+		t.root = newNode(firstFan, t.epoch, len(t.common))
+		t.root.n, t.root.refs[0] = 1, r
 		return
 	}
 	t.claim(s)
@@ -238,9 +271,13 @@ func (t *tree) put(a *arena, key []byte, r ref, s *spot) {
 		leaf.node.refs[leaf.at] = r
 		return
 	}
-	if leaf.node.n == fan {
+	switch leaf.node.n {
+	case fan:
 		t.makeRoom(a, s, r)
 		leaf = &s.path[s.depth-1]
+	case len(leaf.node.refs): // the first node, which is the root
+		t.root = leaf.node.clone(fan, t.epoch)
+		leaf.node = t.root
 	}
 	leaf.node.insert(leaf.at, head(key, leaf.node.skip), r)
 }
@@ -275,7 +312,8 @@ func (t *tree) makeRoom(a *arena, s *spot, r ref) {
 	}
 	if top == 0 {
 		old := t.root
-		t.root = &node{kids: &[fan + 1]*node{old}, epoch: t.epoch, skip: len(t.common)}
+		t.root = newNode(fan, t.epoch, len(t.common))
+		t.root.kids = &[fan + 1]*node{old}
 		copy(s.path[1:], s.path[:s.depth])
 		s.path[0] = step{t.root, 0}
 		s.depth++
@@ -291,7 +329,7 @@ func (t *tree) makeRoom(a *arena, s *spot, r ref) {
 // the edge of the tree, the node is left full instead.
 func (t *tree) split(a *arena, s *spot, d int, r ref) {
 	n, at := s.path[d].node, s.path[d].at
-	right := &node{epoch: t.epoch, skip: n.skip}
+	right := newNode(fan, t.epoch, n.skip)
 	low, high, lowest, highest := s.fences(d)
 	m := fan / 2
 	var sep ref
@@ -305,8 +343,8 @@ func (t *tree) split(a *arena, s *spot, d int, r ref) {
 		if m < fan {
 			sep = n.refs[m]
 		}
-		right.n = copy(right.refs[:], n.refs[m:])
-		copy(right.heads[:], n.heads[m:])
+		right.n = copy(right.refs, n.refs[m:])
+		copy(right.heads, n.heads[m:])
 	} else {
 		switch {
 		case highest && at == fan:
@@ -315,8 +353,8 @@ func (t *tree) split(a *arena, s *spot, d int, r ref) {
 			m = 0
 		}
 		sep = n.refs[m]
-		right.n = copy(right.refs[:], n.refs[m+1:])
-		copy(right.heads[:], n.heads[m+1:])
+		right.n = copy(right.refs, n.refs[m+1:])
+		copy(right.heads, n.heads[m+1:])
 		right.kids = new([fan + 1]*node)
 		copy(right.kids[:], n.kids[m+1:])
 		clear(n.kids[m+1:])
