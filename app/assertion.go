@@ -24,6 +24,7 @@ func (t *Txn) assert(op string, key []byte, exists bool) error {
 		return err
 	}
 	defer t.gate.leaveWrite()
+	t.locks.open()
 	claims := &t.locks.claims
 	_, state := claims.Get(key)
 	switch {

@@ -16,7 +16,7 @@ import (
 // request that locks the primary again would be unknown to the commit.
 func TestKeeperOfEndedTransaction(t *testing.T) {
 	for _, ended := range []bool{false, true} {
-		k := &keeper{locks: &lockTable{}, due: ports.Never}
+		k := &keeper{locks: &lockTable{lockedKeys: &lockedKeys{}}, due: ports.Never}
 		k.Init(txn.KeepAliveParams{StartTS: 10, Primary: b("k"), ForUpdateTS: 10})
 		env := &smtest.NewRunner(k).Env
 		var out sm.Effects

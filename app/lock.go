@@ -215,6 +215,7 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 			t.releaseIdle(ctx)
 		}
 	}()
+	t.locks.open()
 	if err := t.checkShared(op, sorted, &s); err != nil {
 		return Locked{}, err
 	}

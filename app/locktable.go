@@ -31,6 +31,21 @@ type lockTable struct {
 	// spare: the primary is locked for the sake of the other locks alone. Nothing has compared the locked version with
 	// what the program knows of the key.
 	spare bool
+	// lockedKeys is nil until open is called: most transactions lock and assert nothing, and are smaller without it. A
+	// pessimistic or pipelined transaction has it from its beginning.
+	*lockedKeys
+	// lost is why the transaction cannot be committed any more: it is too old, or a key was written whose lock was lost.
+	lost atomic.Pointer[sm.Failure]
+	// doubted: the lock on the primary was lost since the other locks were last verified.
+	doubted atomic.Bool
+	// late: a request for a lock may still arrive at a store.
+	late atomic.Bool
+	// unkept: the keeper is told to end. stepping: it is in a step, in which it may send such a request.
+	unkept, stepping atomic.Bool
+}
+
+// lockedKeys are the keys of a lockTable, and what is known of them.
+type lockedKeys struct {
 	// held has all keys, as tombstones. seen has the locked versions that are known: values, and tombstones of absent
 	// keys.
 	held, seen buffer.Buffer
@@ -63,15 +78,23 @@ type lockTable struct {
 	turn *turn
 	// primaryTS is the timestamp at which the primary was locked.
 	primaryTS ports.Timestamp
-	// lost is why the transaction cannot be committed any more: it is too old, or a key was written whose lock was lost.
-	lost atomic.Pointer[sm.Failure]
-	// doubted: the lock on the primary was lost since the other locks were last verified.
-	doubted atomic.Bool
-	// late: a request for a lock may still arrive at a store.
-	late atomic.Bool
-	// unkept: the keeper is told to end. stepping: it is in a step, in which it may send such a request.
-	unkept, stepping atomic.Bool
 }
+
+// open makes the table ready for keys. The caller is the transaction's only user.
+func (l *lockTable) open() {
+	if l.lockedKeys == nil {
+		l.lockedKeys = &lockedKeys{}
+	}
+}
+
+// unused reports that the table was never opened.
+func (l *lockTable) unused() bool { return l.lockedKeys == nil }
+
+// empty reports that no key is locked or asserted.
+func (l *lockTable) empty() bool { return l.unused() || l.held.Len()+l.claims.Len() == 0 }
+
+// knowsVersions reports whether the locked version of some key is known.
+func (l *lockTable) knowsVersions() bool { return !l.unused() && l.seen.Len() > 0 }
 
 func (l *lockTable) has(key []byte) bool {
 	_, state := l.held.Get(key)
@@ -171,7 +194,7 @@ func (l *lockTable) pairs(keys [][]byte, s *lockSettings) Pairs {
 
 // keys returns all locked keys in order.
 func (l *lockTable) keys() [][]byte {
-	if l.held.Len() == 0 {
+	if l.unused() || l.held.Len() == 0 {
 		return nil
 	}
 	v := l.held.View()
@@ -184,6 +207,9 @@ func (l *lockTable) keys() [][]byte {
 
 // locks are what the commit has to know.
 func (l *lockTable) locks() txn.Locks {
+	if l.unused() {
+		return txn.Locks{}
+	}
 	return txn.Locks{
 		Keys: l.keys(), Primary: l.primary, ForUpdateTS: max(l.forUpdate, l.disputed), Expected: l.expected, Shared: l.shared,
 		Seen: l.seen.View(), Claims: l.claims.View(), Late: l.stepping.Load() || l.late.Load(),
@@ -194,7 +220,7 @@ func (l *lockTable) locks() txn.Locks {
 // locked.
 func (t *Txn) own(key []byte) ([]byte, buffer.State) {
 	value, state := t.buffer.Get(key)
-	if state == buffer.Absent && t.locks.seen.Len() > 0 {
+	if state == buffer.Absent && t.locks.knowsVersions() {
 		return t.locks.seen.Get(key)
 	}
 	return value, state
@@ -202,7 +228,7 @@ func (t *Txn) own(key []byte) ([]byte, buffer.State) {
 
 // amend puts the locked versions into a page of a scan, which covers a range.
 func (l *lockTable) amend(page []ports.KV, covered ports.KeyRange, s *scan) []ports.KV {
-	if l.seen.Len() == 0 || covered.Empty() {
+	if !l.knowsVersions() || covered.Empty() {
 		return page
 	}
 	v := l.seen.View()

@@ -43,7 +43,7 @@ func (l *lockTable) share(key []byte) {
 
 // unshared refuses to write a key whose lock is shared.
 func (t *Txn) unshared(op string, key []byte) error {
-	if t.locks.shares(key) {
+	if !t.locks.unused() && t.locks.shares(key) {
 		return misuse(op, "key", "both locked with Shared and written")
 	}
 	return nil

@@ -87,6 +87,7 @@ func (c *Client) begin(
 	t.snapshot.ts = t.start
 	t.buffer.Reset(&c.bufferLimits)
 	if t.holds || t.locks.pessimistic || t.pipe != nil {
+		t.locks.open()
 		t.hold = &Hold{client: c, ts: t.start}
 	}
 	if t.holds {
@@ -175,7 +176,7 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 		return nil, err
 	}
 	var own Pairs
-	if t.buffer.Len()+t.locks.seen.Len() > 0 {
+	if t.buffer.Len() > 0 || t.locks.knowsVersions() {
 		sorted, own = t.takeOwn(sorted)
 	}
 	if t.pipe != nil {
@@ -423,7 +424,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	}
 	defer t.hold.leave()
 	t.pipe.end()
-	empty := t.buffer.Len()+t.locks.held.Len()+t.locks.claims.Len() == 0 && !t.pipe.begun()
+	empty := t.buffer.Len() == 0 && t.locks.empty() && !t.pipe.begun()
 	if empty && t.pipe.doomed(op) == nil && t.doomed(op) == nil { // otherwise writes may have been refused
 		o.Kind = txn.Committed
 		t.gate.end(Committed)

@@ -86,6 +86,7 @@ func (t *Txn) ID() (TxnID, error) {
 	}
 	defer t.gate.leaveWrite()
 	l := &t.locks
+	l.open()
 	switch {
 	case t.pipe != nil:
 		return t.pipe.id(op)

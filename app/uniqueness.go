@@ -27,7 +27,7 @@ func (t *Txn) mustBeAbsent(key []byte) bool { return !t.locks.deferred && t.buff
 // insertable returns an error if a key cannot be inserted: the transaction has asserted that it exists, or has locked
 // it and knows its value, and has not written it since.
 func (t *Txn) insertable(op string, key []byte) error {
-	if _, state := t.buffer.Get(key); state != buffer.Absent {
+	if _, state := t.buffer.Get(key); state != buffer.Absent || t.locks.unused() {
 		return nil
 	}
 	if _, claim := t.locks.claims.Get(key); claim == buffer.Present {
