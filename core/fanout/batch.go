@@ -33,14 +33,12 @@ func (b *Batch) To() int { return b.From + len(b.Keys) }
 // Holds reports whether a key is in a batch that is not scattered, given its index among all.
 func (b *Batch) Holds(key int) bool { return b.From <= key && key < b.To() }
 
-// part returns some of the keys as a batch of their own.
-func (b *Batch) part(from, to int) Batch {
-	p := *b
-	p.Keys = b.Keys[from:to]
+// narrow leaves only some of the keys in the batch.
+func (b *Batch) narrow(from, to int) {
+	b.Keys = b.Keys[from:to]
 	if b.From != Scattered {
-		p.From += from
+		b.From += from
 	}
-	return p
 }
 
 func (b *Batch) fingerprint(h *sm.Hash) {

@@ -23,20 +23,20 @@ import (
 // D is what the parent keeps for one worker. A child machine; the zero Engine has no keys.
 // Not safe for concurrent use.
 type Engine[D any] struct {
-	// groups splits grouping while grouped is set.
-	groups   route.Groups
-	grouping Batch
-	grouped  bool
-	// stale are the batches that are to be grouped, queue those that wait for a worker.
-	// Both are stacks.
-	stale, queue []Batch
-	workers      []Worker[D]
-	busy         Set
-	// pace bounds the requests under way if the rules say so.
-	pace Pace
+	// fresh: grouping is the keys of Start, which wait to be grouped. grouped: groups splits grouping.
+	fresh, grouped bool
 	// hopWorkers is the address of the first worker's call below the parent.
 	hopWorkers uint8
 	failure    sm.FailureRef
+	busy       Set
+	workers    []Worker[D]
+	// stale are the batches that are to be grouped again, queue those that wait for a worker.
+	// Both are stacks.
+	stale, queue []Batch
+	// pace bounds the requests under way if the rules say so.
+	pace     Pace
+	grouping Batch
+	groups   route.Groups
 }
 
 // Worker carries one batch to its region.
@@ -58,7 +58,7 @@ const hopGroups = 1
 func (e *Engine[D]) Start(keys [][]byte, hopWorkers uint8) {
 	e.Forget()
 	e.hopWorkers = hopWorkers
-	e.stale = append(e.stale, Batch{Keys: keys})
+	e.grouping.Keys, e.fresh = keys, true
 }
 
 // keepWorkers and keepBatches are what Shrink keeps.
@@ -93,7 +93,8 @@ func (e *Engine[D]) Forget() {
 	clear(e.queue)
 	clear(e.workers)
 	e.stale, e.queue, e.workers = e.stale[:0], e.queue[:0], e.workers[:0]
-	e.grouping, e.grouped, e.busy, e.hopWorkers = Batch{}, false, Set{}, 0
+	e.grouping = Batch{}
+	e.fresh, e.grouped, e.busy, e.hopWorkers = false, false, Set{}, 0
 }
 
 // Pace returns the limit that the [Pace] has learnt, or was set to; 0 if neither.
@@ -108,7 +109,9 @@ func (e *Engine[D]) Done() bool {
 }
 
 // Distributed reports that every key is with a worker or done, so that [Engine.Next] has nothing to do.
-func (e *Engine[D]) Distributed() bool { return !e.grouped && len(e.stale)+len(e.queue) == 0 }
+func (e *Engine[D]) Distributed() bool {
+	return !e.fresh && !e.grouped && len(e.stale)+len(e.queue) == 0
+}
 
 // Idle reports that nothing is awaited: no worker is busy, and the table is not asked for regions.
 func (e *Engine[D]) Idle() bool { return e.busy.Empty() && (!e.grouped || e.groups.Done()) }
@@ -136,7 +139,8 @@ func (e *Engine[D]) Worker(i int) *Worker[D] { return &e.workers[i] }
 // can have written.
 func (e *Engine[D]) Untried() bool {
 	clean := func(b Batch) bool { return !b.Doubt }
-	return e.grouped && clean(e.grouping) || slices.ContainsFunc(e.stale, clean) || slices.ContainsFunc(e.queue, clean)
+	return (e.fresh || e.grouped) && clean(e.grouping) ||
+		slices.ContainsFunc(e.stale, clean) || slices.ContainsFunc(e.queue, clean)
 }
 
 // Addressee returns the busy worker for which an event is meant, -1 if there is none. The hop is 0
@@ -227,7 +231,7 @@ func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effec
 		e.grow(Limit(env.Knobs))
 	}
 	w := &e.workers[i]
-	w.Batch = e.take(r)
+	e.take(r, &w.Batch)
 	w.Data = *new(D) // on its own, so that it is cleared in place
 	e.busy.Add(i)
 	spec := r.Call
@@ -283,10 +287,13 @@ func (w *Worker[D]) Doubtful() bool { return w.Batch.Doubt || w.Call.MayBeApplie
 func (e *Engine[D]) group(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effects) {
 	for !e.failure.Failed() {
 		if !e.grouped {
-			if len(e.stale) == 0 {
-				return
+			if !e.fresh {
+				if len(e.stale) == 0 {
+					return
+				}
+				pop(&e.stale, &e.grouping)
 			}
-			e.grouping, e.grouped = pop(&e.stale), true
+			e.fresh, e.grouped = false, true
 			env.Enter(hopGroups)
 			e.groups.Start(env, now, e.grouping.Keys, e.grouping.Region, r.Call.Deadline, out)
 			env.Leave()
@@ -313,10 +320,13 @@ func (e *Engine[D]) ungroup() {
 // enqueue queues the groups such that they are taken in the order that the rules demand.
 func (e *Engine[D]) enqueue(r *Rules) {
 	n := len(e.queue)
-	for _, g := range e.groups.List() {
-		b := e.grouping.part(g.From, g.To)
+	groups := e.groups.List()
+	for i := range groups {
+		g := &groups[i]
+		e.queue = append(e.queue, e.grouping)
+		b := &e.queue[n+i]
+		b.narrow(g.From, g.To)
 		b.Region, b.Share = g.Region, max(b.Share, uint64(len(b.Keys)))
-		e.queue = append(e.queue, b)
 	}
 	if !r.Backwards {
 		slices.Reverse(e.queue[n:])
@@ -337,23 +347,30 @@ func (e *Engine[D]) lead(r *Rules) bool {
 	if i < 0 {
 		return r.Leads == Early
 	}
-	e.queue[i], e.queue[last] = e.queue[last], e.queue[i]
-	b := e.queue[last]
-	if n := r.Lead - b.From; n > 0 && (r.Leads == Alone || r.fitting(&b) <= n) {
-		e.queue[last] = b.part(0, n)
-		e.queue = append(e.queue, b.part(n, len(b.Keys)))
+	if i != last {
+		e.queue[i], e.queue[last] = e.queue[last], e.queue[i]
+	}
+	b := &e.queue[last]
+	if n := r.Lead - b.From; n > 0 && (r.Leads == Alone || r.fitting(b) <= n) {
+		e.split(b, n)
 	}
 	return true
 }
 
-// take removes from the queue as many keys of one region as a request carries.
-func (e *Engine[D]) take(r *Rules) Batch {
-	b := pop(&e.queue)
-	if n := r.fitting(&b); n < len(b.Keys) {
-		e.queue = append(e.queue, b.part(n, len(b.Keys)))
-		b = b.part(0, n)
+// take moves from the queue to b as many keys of one region as a request carries.
+func (e *Engine[D]) take(r *Rules, b *Batch) {
+	pop(&e.queue, b)
+	if n := r.fitting(b); n < len(b.Keys) {
+		e.split(b, n)
 	}
-	return b
+}
+
+// split leaves n keys in a batch, which may be in the queue, and puts the others on top of the queue.
+func (e *Engine[D]) split(b *Batch, n int) {
+	rest := *b
+	rest.narrow(n, len(b.Keys))
+	b.narrow(0, n)
+	e.queue = append(e.queue, rest)
 }
 
 // grow adds a worker, and makes room for all that are needed for what is queued, at most
@@ -366,11 +383,10 @@ func (e *Engine[D]) grow(limit int) {
 	e.workers = e.workers[:n+1]
 }
 
-// pop takes the last batch of a stack and leaves nothing of it behind.
-func pop(stack *[]Batch) Batch {
+// pop moves the last batch of a stack to b and leaves nothing of it behind.
+func pop(stack *[]Batch, b *Batch) {
 	last := len(*stack) - 1
-	b := (*stack)[last]
+	*b = (*stack)[last]
 	(*stack)[last] = Batch{}
 	*stack = (*stack)[:last]
-	return b
 }

@@ -24,6 +24,7 @@ func (e *Engine[D]) CloneInto(dst *Engine[D]) {
 func (e *Engine[D]) Fingerprint(h *sm.Hash) {
 	e.groups.Fingerprint(h)
 	e.grouping.fingerprint(h)
+	h.Bool(e.fresh)
 	h.Bool(e.grouped)
 	hashBatches(h, e.stale)
 	hashBatches(h, e.queue)
