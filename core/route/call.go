@@ -4,7 +4,6 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
-	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -38,11 +37,29 @@ import (
 // A call is a child machine: its parent starts it, steps it, and attaches the
 // request whenever the call is [Ready]. Not safe for concurrent use.
 type Call struct {
-	spec   Spec
-	state  callState
-	wait   uint32 // the generation that is awaited, 0 if none
-	header ports.Header
-	result ending
+	state callState
+	// way is how the target is asked. leaderFirst: a read that others may serve is for the leader first.
+	way         way
+	leaderFirst bool
+	// spare: the target was one of several peers that can serve the read.
+	spare bool
+	wait  uint32 // the generation that is awaited, 0 if none
+
+	// attempts counts submitted requests, reached those that may have reached a store; maybe: one of them may have been
+	// applied.
+	attempts, reached uint32
+	maybe             bool
+	fault             ports.FaultKind
+	// asks counts the questions to tables since the last attempt.
+	asks uint8
+	// pausedSinceSend: a pause has ended since the last attempt. woken: the last one ended early.
+	pausedSinceSend, woken bool
+	// confirming: PD is asked whether a store is where the call asked it. refusals is the number of rounds in which all
+	// stores refused to be asked, refuser the store that did so last.
+	confirming bool
+	refusals   uint8
+	refuser    ports.StoreID
+	result     ending
 
 	// region is the entry in use, leading the index of the peer that this call takes for the leader, target that of the
 	// peer that was picked.
@@ -51,45 +68,28 @@ type Call struct {
 	// to and failEpoch are the target's store as it was when it was picked.
 	to        ports.Endpoint
 	failEpoch uint32
+	sentAt    ports.Instant
 	// learnt is an entry that answers to this call have made newer than the view's. newer is the region version that
 	// failed: only something newer takes its place.
 	learnt *sm.Region `fp:"shared"`
 	newer  ports.RegionVersion
 
-	// way is how the target is asked. leaderFirst: a read that others may serve is for the leader first.
-	way         way
-	leaderFirst bool
-	// spare: the target was one of several peers that can serve the read.
-	spare bool
-
 	// tries are what happened to the peers of region in this round; empty while
 	// nothing did.
 	tries []try
 	round round
-	// asks counts the questions to tables since the last attempt.
-	asks uint8
-	// pausedSinceSend: a pause has ended since the last attempt. woken: the last one ended early.
-	pausedSinceSend, woken bool
-
-	// refuser is the store that refused to be asked last, refusals the number of rounds in
-	// which all did. confirming: PD is asked whether a store is where the call asked it.
-	refuser    ports.StoreID
-	refusals   uint8
-	confirming bool
-
-	sentAt ports.Instant
-	// attempts counts submitted requests, reached those that may have reached a store; maybe: one of them may have been
-	// applied.
-	attempts, reached uint32
-	maybe             bool
-	history           sm.History
-	fault             ports.FaultKind
-	cause             ports.Cause
-	backoff           backoff.Backoff
 	// blocked is whose lock the call has paused for since the region's last answer.
 	blocked sm.Wait
 	// paid is how many tokens of the resource group were got for the next attempt.
 	paid float64
+
+	spec   Spec
+	header ports.Header
+
+	// The rest is used only after an attempt has failed.
+	history sm.History
+	cause   ports.Cause
+	backoff backoff.Backoff
 }
 
 // ending is the compact form of a [Result].
@@ -114,8 +114,12 @@ const (
 
 // Start begins to route. Afterwards the call is Waiting, Ready or Finished.
 func (c *Call) Start(env *sm.Env, now ports.Instant, spec Spec, out *sm.Effects) {
+	c.start(env, now, &spec, out) // Start is inlined, so that the spec is not copied for the call
+}
+
+func (c *Call) start(env *sm.Env, now ports.Instant, spec *Spec, out *sm.Effects) {
 	c.Forget()
-	c.spec = spec
+	c.spec = *spec
 	c.spec.Timeout = env.Knobs.AttemptTimeout(spec.Verb)
 	if spec.Timeout > 0 {
 		c.spec.Timeout = min(c.spec.Timeout, spec.Timeout)
@@ -220,7 +224,7 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 		c.header.MaxExecution = max(at.Sub(now)*2/3, time.Millisecond)
 	}
 	if c.spec.Attributes.ResourceGroup != "" {
-		c.spend(env, limit.Known(c.spec.Verb, limit.SizeOf(req), len(c.region.Peers)), out)
+		c.spendOnRequest(env, req, out)
 	}
 	c.attempts++
 	c.asks, c.pausedSinceSend, c.sentAt = 0, false, now
@@ -316,7 +320,7 @@ func (c *Call) onSending(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.EventReply:
 		c.reached++
 		if c.spec.Attributes.ResourceGroup != "" && ev.Reply != nil {
-			c.spend(env, limit.Answered(c.spec.Verb, ev.Reply, expense(ev.Lease)), out)
+			c.spendOnReply(env, ev, out)
 		}
 		if ev.Reply == nil {
 			c.maybe = true
@@ -356,15 +360,14 @@ func (c *Call) onServed(env *sm.Env, now ports.Instant, reply ports.Reply, out *
 		c.reportLeader(out)
 	}
 	s := env.Stores.Store(c.to.Store)
-	c.review(env, now, s, out)
+	if c.replicas() != nil {
+		c.review(env, now, s, out)
+	}
 	switch {
 	case hasBeenSilent(c.region, c.target, s):
-		learn(ports.Fact{
-			Kind: ports.FactStoreAlive, Region: c.region.RegionVersion, Key: c.region.Range.Start,
-			Peer: c.region.Peers[c.target], Store: c.to.Store, Via: c.header.Via.Store,
-		}, out)
+		c.learnPeerAlive(out)
 	case s != nil && s.Liveness != sm.Reachable && c.header.Via.Store == 0:
-		learn(ports.Fact{Kind: ports.FactStoreAlive, Store: c.to.Store}, out)
+		c.learnStoreAlive(out)
 	}
 	c.tries, c.round = c.tries[:0], round{}
 	c.blocked = sm.Wait{}
@@ -428,6 +431,19 @@ func (c *Call) token(env *sm.Env) ports.Tok {
 
 // learn reports a fact to the tables. Facts outlive the step, so each has memory of its own.
 func learn(f ports.Fact, out *sm.Effects) { out.Learn(&f) }
+
+// learnPeerAlive reports that the target, which has been silent, has answered.
+func (c *Call) learnPeerAlive(out *sm.Effects) {
+	learn(ports.Fact{
+		Kind: ports.FactStoreAlive, Region: c.region.RegionVersion, Key: c.region.Range.Start,
+		Peer: c.region.Peers[c.target], Store: c.to.Store, Via: c.header.Via.Store,
+	}, out)
+}
+
+// learnStoreAlive reports that the target's store has answered.
+func (c *Call) learnStoreAlive(out *sm.Effects) {
+	learn(ports.Fact{Kind: ports.FactStoreAlive, Store: c.to.Store}, out)
+}
 
 // learnLeader reports the region's leader to the region table.
 func (c *Call) learnLeader(i int, out *sm.Effects) {

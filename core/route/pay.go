@@ -52,6 +52,16 @@ func (c *Call) spend(env *sm.Env, used ports.Consumption, out *sm.Effects) {
 	c.paid = 0
 }
 
+// spendOnRequest reports what is known of the cost of a request before it is sent.
+func (c *Call) spendOnRequest(env *sm.Env, req ports.Request, out *sm.Effects) {
+	c.spend(env, limit.Known(c.spec.Verb, limit.SizeOf(req), len(c.region.Peers)), out)
+}
+
+// spendOnReply reports the cost that a reply shows.
+func (c *Call) spendOnReply(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	c.spend(env, limit.Answered(c.spec.Verb, ev.Reply, expense(ev.Lease)), out)
+}
+
 // expense returns what the network knows of the cost of a reply.
 func expense(l ports.Lease) ports.Expense {
 	if m, ok := l.(ports.Metered); ok {

@@ -50,12 +50,12 @@ type round struct {
 	count uint8
 	// answered: some peer gave an answer.
 	answered bool
-	// limit bounds the next attempt when it goes to a store that is probably unreachable.
-	limit time.Duration
 	// busies counts plain busy answers of busyPeer while it was the presumed leader, up to busyDoubts; later rounds
 	// go on counting.
 	busies   uint8
 	busyPeer ports.PeerID
+	// limit bounds the next attempt when it goes to a store that is probably unreachable.
+	limit time.Duration
 }
 
 // at returns what happened to a peer; the zero try if nothing did.
@@ -146,8 +146,10 @@ func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
 		return i, false
 	}
 	if c.leads(env) {
-		if i := c.detour(env, now); i >= 0 {
-			return i, false
+		if unserved(c.region, c.leading) {
+			if i := c.detour(env, now); i >= 0 {
+				return i, false
+			}
 		}
 		return c.leading, false
 	}
@@ -186,11 +188,11 @@ func (c *Call) leads(env *sm.Env) bool {
 	return false
 }
 
-// detour returns a peer to ask before the leader, since the last call that asked the
+// detour returns a peer to ask before the leader, when the last call that asked the
 // leader was not served; -1 when there is no reason for it, or no peer on a store with a
 // known address: PD may be silent, and the leader well. A detour does not wait in a long queue either.
 func (c *Call) detour(env *sm.Env, now ports.Instant) int {
-	if t := c.at(c.leading); t.attempts > 0 || t.confirmed || !unserved(c.region, c.leading) {
+	if t := c.at(c.leading); t.attempts > 0 || t.confirmed {
 		return -1
 	}
 	i := c.another(env, now)

@@ -19,12 +19,10 @@ type (
 	replicaMissed struct{}
 )
 
-// review reports what is due for a question to PD, after the store s has served a read.
+// review reports what is due for a question to PD, after the store s has served a read that replicas
+// may serve.
 func (c *Call) review(env *sm.Env, now ports.Instant, s *sm.Store, out *sm.Effects) {
 	r := c.replicas()
-	if r == nil {
-		return
-	}
 	if len(r.Labels) > 0 && s != nil && now >= s.Reviewed.Add(reviewInterval) {
 		learn(ports.Fact{Kind: ports.FactValue, Store: s.ID, Value: &labelsUsed{}}, out)
 	}
