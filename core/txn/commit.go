@@ -69,6 +69,8 @@ type Commit struct {
 	heartbeat heartbeat
 	// area commits or rolls back what a Load has locked.
 	area rangeSweep
+	// flushed is that of [Params], with a zero value for nil.
+	flushed Flushed `fp:"shared"`
 }
 
 // commit is what a Commit is about, apart from its children.
@@ -93,8 +95,6 @@ type commit struct {
 	after        ports.Timestamp
 	// check is that of [Params]; allowed is the caller's answer.
 	check, allowed bool
-	// flushed is that of [Params], with a zero value for nil.
-	flushed Flushed `fp:"shared"`
 }
 
 type commitState uint8
@@ -163,8 +163,8 @@ func (c *Commit) Forget() {
 
 // reset forgets an earlier commit but for its memory, in place: the machine is large, and copying it costs.
 func (c *Commit) reset() {
-	if c.terms.pipelined { // no other commit uses it
-		c.area = rangeSweep{}
+	if c.terms.pipelined { // no other commit uses them
+		c.area, c.flushed = rangeSweep{}, Flushed{}
 	}
 	c.commit = commit{}
 	c.prewrite.reset()
@@ -311,7 +311,7 @@ func (c *Commit) leave(f sm.Failure, out *sm.Effects) {
 
 func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if len(c.writes.keys) == 0 {
-		c.answer(Outcome{Kind: Committed}, out)
+		c.answerCommitted(0, TwoPhase, out)
 		c.finish()
 		return
 	}
@@ -415,14 +415,14 @@ func (c *Commit) afterPrewrite(env *sm.Env, now ports.Instant, out *sm.Effects) 
 		return
 	case p.Done() && len(c.writes.locked) == 0:
 		// Only checks, and all of them hold.
-		c.answer(Outcome{Kind: Committed}, out)
+		c.answerCommitted(0, TwoPhase, out)
 		c.finish()
 		return
 	case p.Done() && p.mode == OnePhase:
-		c.committed(env, now, Outcome{CommitTS: p.least, Mode: OnePhase}, nil, out)
+		c.committed(env, now, p.least, OnePhase, nil, out)
 		return
 	case p.Done() && p.mode == AsyncCommit:
-		c.committed(env, now, Outcome{CommitTS: p.least, Mode: AsyncCommit}, c.writes.locked, out)
+		c.committed(env, now, p.least, AsyncCommit, c.writes.locked, out)
 		return
 	}
 	if !c.answered && p.primaryLocked && c.heartbeat.state == heartbeatIdle && len(c.writes.locked) > 0 {

@@ -13,7 +13,7 @@ func (c *Commit) afterPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	switch p := &c.primary; {
 	case p.fate.kind == committed:
-		c.committed(env, now, Outcome{CommitTS: p.commitTS}, p.rest(), out)
+		c.committed(env, now, p.commitTS, TwoPhase, p.rest(), out)
 	case p.fate.kind == impossible && p.push != nil:
 		c.renew(env, now, out)
 	default:
@@ -42,12 +42,12 @@ func (c *Commit) renew(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 // committed answers and goes on to commit the rest.
-func (c *Commit) committed(env *sm.Env, now ports.Instant, o Outcome, rest [][]byte, out *sm.Effects) {
-	o.Kind = Committed
-	c.answer(o, out)
+func (c *Commit) committed(env *sm.Env, now ports.Instant, commitTS ports.Timestamp, mode Mode, rest [][]byte,
+	out *sm.Effects) {
+	c.answerCommitted(commitTS, mode, out)
 	c.heartbeat.stop()
 	if c.terms.pipelined {
-		c.commitFlushed(env, now, o.CommitTS, out)
+		c.commitFlushed(env, now, commitTS, out)
 		return
 	}
 	if len(rest) == 0 {
@@ -56,7 +56,7 @@ func (c *Commit) committed(env *sm.Env, now ports.Instant, o Outcome, rest [][]b
 	}
 	c.state = commitSweeping
 	env.Enter(hopSweep)
-	c.sweep.commit(env, now, &c.terms, rest, o.CommitTS, out)
+	c.sweep.commit(env, now, &c.terms, rest, commitTS, out)
 	env.Leave()
 	c.afterSweep()
 }
@@ -98,10 +98,23 @@ func (c *Commit) afterSweep() {
 // answer releases the caller, unless it has gone already.
 func (c *Commit) answer(o Outcome, out *sm.Effects) {
 	if !c.answered {
-		c.answered, c.outcome = true, o
-		c.outcome.Pace = min(c.terms.pace, fanout.FirstPace)
-		out.Answer()
+		c.outcome = o
+		c.release(out)
 	}
+}
+
+// answerCommitted is answer for an outcome without a failure, which need not be copied.
+func (c *Commit) answerCommitted(commitTS ports.Timestamp, mode Mode, out *sm.Effects) {
+	if !c.answered {
+		c.outcome.Kind, c.outcome.CommitTS, c.outcome.Mode = Committed, commitTS, mode
+		c.release(out)
+	}
+}
+
+// release makes the outcome final.
+func (c *Commit) release(out *sm.Effects) {
+	c.answered, c.outcome.Pace = true, min(c.terms.pace, fanout.FirstPace)
+	out.Answer()
 }
 
 func (c *Commit) finish() {

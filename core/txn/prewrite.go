@@ -25,16 +25,26 @@ type prewrite struct {
 // prewriting is what a prewrite is about: all but what has memory that the next one uses again.
 type prewriting struct {
 	terms terms
-	state prewriteState
 	// mutations are those of all keys, primary is the index of the primary's.
 	mutations []ports.Mutation `fp:"shared"`
 	primary   int
-	// primaryTaken: the batch with the primary has been given to a worker. It goes before the others, so that a client
-	// that meets one of their locks finds the primary's.
-	primaryTaken bool
+	// secondaries are the locked keys but for the primary.
+	secondaries [][]byte `fp:"shared"`
+	// actions and expected are those of the writes.
+	actions  []ports.PessimisticAction `fp:"shared"`
+	expected []ports.Timestamp         `fp:"shared"`
 	// primarySent is the instant at which a request with the primary was first sent;
 	// its lock lives from then on.
-	primarySent   ports.Instant
+	primarySent ports.Instant
+	// least is the greatest of the least commit timestamps that the locks demand, or the one that a store has committed
+	// the transaction at.
+	least   ports.Timestamp
+	failure sm.FailureRef
+
+	state prewriteState
+	// primaryTaken: the batch with the primary has been given to a worker. It goes before the others, so that a client
+	// that meets one of their locks finds the primary's.
+	primaryTaken  bool
 	primaryLocked bool
 	// shared: there are shared locks, so that no other batch is sent until the primary is locked. TiKV tells no status
 	// while a primary has shared locks of others. If transactions had lost their primaries and prewritten shared locks
@@ -44,23 +54,13 @@ type prewriting struct {
 	held bool
 	// paid: a request was sent, for which the resource group has had tokens for all keys. The others wait for it, so that
 	// a transaction of which something was sent does not fail for a quota. Only set if there is one.
-	paid    bool
-	failure sm.FailureRef
-
+	paid bool
 	// mode is the mode of the next request. fast: a request was sent that can commit the transaction together with
 	// others, and nothing has ruled that out since.
 	mode Mode
 	fast bool
-	// secondaries are the locked keys but for the primary, async whether they are few enough for an async commit.
-	secondaries [][]byte `fp:"shared"`
-	// actions, expected and asserted are those of the writes.
-	actions  []ports.PessimisticAction `fp:"shared"`
-	expected []ports.Timestamp         `fp:"shared"`
-	asserted bool
-	async    bool
-	// least is the greatest of the least commit timestamps that the locks demand, or the one that a store has committed
-	// the transaction at.
-	least ports.Timestamp
+	// asserted is that of the writes. async: the secondaries are few enough for an async commit.
+	asserted, async bool
 	// disproof is what the failure proves although an earlier request may have locked the keys.
 	disproof disproof
 }

@@ -34,12 +34,12 @@ type terms struct {
 	lateLocks bool
 	// failOnLock: the lock of a transaction that is alive is a conflict.
 	failOnLock bool
+	// pipelined: the keys were locked by flushes, while the transaction grew.
+	pipelined bool
 	// fastUntil is until when requests are sent that can commit the transaction with its prewrites.
 	fastUntil ports.Instant
 	// pace is the number of requests under way with which the next machine begins; see [fanout.Engine.SetPace].
 	pace int
-	// pipelined: the keys were locked by flushes, while the transaction grew.
-	pipelined bool
 }
 
 // pessimistic reports whether the transaction has locks on the stores from before its commit.
