@@ -130,7 +130,7 @@ func (c *Call) start(env *sm.Env, now ports.Instant, spec *Spec, out *sm.Effects
 	if a.ResourceGroupTag != "" {
 		c.header.ResourceGroupTag = []byte(a.ResourceGroupTag)
 	}
-	if !c.background() {
+	if a.ResourceGroup != "" && !c.background() {
 		c.header.ResourceGroup = a.ResourceGroup
 	}
 	if k := env.Codec.Keyspace; k != nil {

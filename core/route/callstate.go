@@ -51,6 +51,9 @@ func (c *Call) Result() Result {
 // ResultKind returns the kind of [Call.Result], without a copy of the failure.
 func (c *Call) ResultKind() ResultKind { return c.result.kind }
 
+// Failure returns why a call has finished with [Failed], without a copy.
+func (c *Call) Failure() sm.FailureRef { return c.result.failure }
+
 // Reply returns the reply of a call that has finished with [Replied].
 func (c *Call) Reply() ports.Reply { return c.result.reply }
 

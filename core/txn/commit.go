@@ -504,14 +504,21 @@ func (c *Commit) onFetching(env *sm.Env, ev *ports.Event, hop uint8, out *sm.Eff
 }
 
 func (c *Commit) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !c.fetch.Failure().Failed() && (!c.fetch.Done() || !c.safePoint.Done()) {
-		return
+	if c.fetch.Failure().Failed() || c.fetch.Done() && c.safePoint.Done() {
+		c.onFetched(env, now, out)
 	}
-	failure := c.fetch.Failure().Get()
-	if !failure.Failed() {
-		if failure = c.safePoint.Failure(); !failure.Failed() {
-			failure = admitTS(env, &c.terms, c.fetch.TS())
-		}
+}
+
+// onFetched goes on when both the commit timestamp and the safe point are known, or one of them will not be.
+func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	var failure sm.Failure
+	switch {
+	case c.fetch.Failure().Failed():
+		failure = c.fetch.Failure().Get()
+	case !c.safePoint.Passed():
+		failure = c.safePoint.Failure()
+	default:
+		failure = admitTS(env, &c.terms, c.fetch.TS())
 	}
 	switch {
 	case failure.Failed():

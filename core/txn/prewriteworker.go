@@ -60,7 +60,7 @@ func (p *prewrite) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 			p.held = p.held || w.Call.MayBeApplied()
 			p.fan.Regroup(i)
 		case route.Failed:
-			p.failure = sm.Refer(w.Call.Result().Failure)
+			p.failure = w.Call.Failure()
 		}
 	}
 }
@@ -103,13 +103,19 @@ func (p *prewrite) fallBack(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	case !w.Doubtful():
 		p.inTwoPhases()
 	case late:
-		p.fan.Enter(env, i)
-		w.Call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
-		env.Leave()
-		f := w.Call.Result().Failure
-		f.Code = sm.FailLost
-		p.failure = sm.Refer(f)
+		p.giveUp(env, now, i, out)
 	}
+}
+
+// giveUp fails with what the call of a worker has tried, whose keys may be locked.
+func (p *prewrite) giveUp(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+	call := &p.fan.Worker(i).Call
+	p.fan.Enter(env, i)
+	call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
+	env.Leave()
+	f := call.Result().Failure
+	f.Code = sm.FailLost
+	p.failure = sm.Refer(f)
 }
 
 // setFast sets the fields of a request whose mode commits with the prewrites.

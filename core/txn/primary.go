@@ -160,7 +160,7 @@ func (p *primary) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			p.onReply(env, now, p.call.Reply(), out)
 			return
 		}
-		p.decide(p.call.Result().Failure)
+		p.state, p.failure = primaryDecided, p.call.Failure()
 	}
 }
 
@@ -191,15 +191,22 @@ func (p *primary) reach(env *sm.Env) int {
 }
 
 func (p *primary) onReply(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
-	r, ok := reply.(*ports.CommitReply)
-	failure := sm.Failure{}
-	switch {
-	case !ok:
+	r, _ := reply.(*ports.CommitReply)
+	if r == nil || r.Err != nil {
+		p.onError(env, now, r, out)
+		return
+	}
+	p.fate = p.fate.fold(applied)
+	p.state, p.failure = primaryDecided, sm.FailureRef{}
+}
+
+// onError acts on a reply with an error; r is nil if it was the reply of another verb.
+func (p *primary) onError(env *sm.Env, now ports.Instant, r *ports.CommitReply, out *sm.Effects) {
+	var failure sm.Failure
+	if r == nil {
 		// The attempt reached a server, and its effect is unknown.
 		p.fate, failure = p.fate.fold(lost), malformed()
-	case r.Err == nil:
-		p.fate = p.fate.fold(applied)
-	default:
+	} else {
 		failure = failureOf(r.Err)
 		e := p.proves(r.Err)
 		if e == gone && p.fate.doubt {
