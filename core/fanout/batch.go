@@ -59,7 +59,7 @@ func hashBatches(h *sm.Hash, batches []Batch) {
 
 // Rules are what the requests of a command have in common.
 type Rules struct {
-	// Call is what their calls are started with; the engine fills in By, Key and Region.
+	// Call is what their calls are started with; the engine fills in By, Key, Region and Bytes, in place.
 	Call route.Spec
 	// Pays is the size of what the resource group has to have tokens for before the next request, if that is more than
 	// its own.

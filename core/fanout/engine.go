@@ -234,13 +234,13 @@ func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effec
 	e.take(r, &w.Batch)
 	w.Data = *new(D) // on its own, so that it is cleared in place
 	e.busy.Add(i)
-	spec := r.Call
+	spec := &r.Call
 	spec.By, spec.Key, spec.Region = route.ByRegion, w.Batch.Keys[0], w.Batch.Region
 	if spec.Attributes.ResourceGroup != "" {
 		spec.Bytes = max(r.size(&w.Batch), r.Pays)
 	}
 	e.Enter(env, i)
-	w.Call.Start(env, now, spec, out)
+	w.Call.Start(env, now, *spec, out)
 	env.Leave()
 	return i
 }
@@ -328,7 +328,7 @@ func (e *Engine[D]) enqueue(r *Rules) {
 		b.narrow(g.From, g.To)
 		b.Region, b.Share = g.Region, max(b.Share, uint64(len(b.Keys)))
 	}
-	if !r.Backwards {
+	if !r.Backwards && len(groups) > 1 {
 		slices.Reverse(e.queue[n:])
 	}
 }
