@@ -14,10 +14,9 @@ import (
 // are alive may stay, and so may pessimistic ones, which a late request can take again. A request that locks keys does
 // not wait for a store that is too busy to tell whether a transaction is alive.
 type Rounds struct {
-	data Columns
-	// sent is when the newest attempt of each call was submitted, as long as it has no answer.
-	sent  byCaller[ports.Instant]
-	met   byCaller[*encounter]
+	data  Columns
+	sent  attempts
+	met   map[sim.Caller]*encounter
 	wrong []string
 }
 
@@ -37,7 +36,7 @@ type obstacle struct {
 
 // NewRounds returns a monitor of the given data.
 func NewRounds(data Columns) *Rounds {
-	return &Rounds{data: data}
+	return &Rounds{data: data, met: map[sim.Caller]*encounter{}}
 }
 
 // Wrong returns what was wrong, at most a few dozen things.
@@ -45,12 +44,12 @@ func (m *Rounds) Wrong() []string { return m.wrong }
 
 // Submitted holds an attempt against the locks that the one before has met.
 func (m *Rounds) Submitted(a *sim.Attempt) {
-	m.sent.set(a.Caller, a.Sent)
-	if m.met.empty() {
+	m.sent.begin(a)
+	if len(m.met) == 0 {
 		return
 	}
-	if e, ok := m.met.get(a.Caller); ok {
-		m.met.remove(a.Caller)
+	if e, ok := m.met[a.Caller]; ok {
+		delete(m.met, a.Caller)
 		m.again(a, e)
 	}
 }
@@ -74,14 +73,15 @@ func (m *Rounds) again(a *sim.Attempt, e *encounter) {
 	}
 }
 
-// Answered takes the locks in a reply, and what stores say of their transactions. The answer to an attempt that was
-// given up may come when the call has ended and another one has its address: that call has met no lock by it.
+// Answered takes the locks in the reply to an attempt that Submitted has seen, and what stores say of their
+// transactions. The answer to an attempt that was given up may come when the call has ended and another one has its
+// address: that call has met no lock by it.
 func (m *Rounds) Answered(a *sim.Attempt, reply ports.Reply) {
-	awaited := m.sent.removeIf(a.Caller, a.Sent)
-	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && !m.met.empty() {
+	m.sent.end(a)
+	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && len(m.met) > 0 {
 		m.told(a.Client, q.LockTS, reply)
 	}
-	if awaited && reply.Region() == nil {
+	if reply.Region() == nil {
 		m.meetAny(a, reply)
 	}
 }
@@ -123,7 +123,7 @@ func (m *Rounds) told(c *sim.Client, start ports.Timestamp, reply ports.Reply) {
 	if !alive && !untold {
 		return
 	}
-	for e := range m.met.values() {
+	for _, e := range m.met {
 		for i := range e.locks {
 			if o := &e.locks[i]; e.client == c && o.start == start {
 				o.alive, o.untold = o.alive || alive, o.untold || untold
@@ -143,10 +143,13 @@ func (m *Rounds) meet(a *sim.Attempt, err *ports.KeyError) {
 	if err == nil || err.Kind != ports.KeyLocked || len(err.Lock.Shared) > 0 || err.Lock.Pessimistic() {
 		return
 	}
-	e, _ := m.met.get(a.Caller)
+	if !m.sent.last(a) {
+		return
+	}
+	e := m.met[a.Caller]
 	if e == nil {
 		e = &encounter{client: a.Client}
-		m.met.set(a.Caller, e)
+		m.met[a.Caller] = e
 	}
 	e.locks = append(e.locks, obstacle{key: string(err.Lock.Key), start: err.Lock.StartTS})
 }

@@ -64,10 +64,9 @@ type clientState struct {
 	doubted ports.Instant
 	// refused are the versions of regions that stores have refused.
 	refused map[ports.RegionVersion]refusal
-	// sent is when the routed calls that are under way have sent their last attempts. errands are those that were not
-	// served at once.
-	sent    byCaller[ports.Instant]
-	errands byCaller[*errand]
+	// sent are the attempts of routed calls. errands are the calls that were not served at once.
+	sent    attempts
+	errands map[sim.Caller]*errand
 	// doubts are the instants of the last messages about regions that were no service.
 	doubts map[ports.RegionID]ports.Instant
 	// strays counts the requests that went to another peer than the one that served last, since a store was in trouble.
@@ -165,7 +164,8 @@ func (m *Stores) of(c *sim.Client) *clientState {
 // meet begins to watch a client.
 func (m *Stores) meet(c *sim.Client) *clientState {
 	a := &clientState{
-		client: c, doubts: map[ports.RegionID]ports.Instant{},
+		errands: map[sim.Caller]*errand{},
+		client:  c, doubts: map[ports.RegionID]ports.Instant{},
 		strays: map[ports.RegionID]int{}, fresh: map[question]referral{}, refused: map[ports.RegionVersion]refusal{},
 	}
 	m.clients = append(m.clients, a)
@@ -191,10 +191,10 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 		m.insists(a, t)
 	}
 	var e *errand
-	if !a.errands.empty() {
-		e, _ = a.errands.get(t.Caller)
+	if len(a.errands) > 0 { // even an empty map examines the type of the key
+		e = a.errands[t.Caller]
 	}
-	a.sent.set(t.Caller, t.Sent)
+	a.sent.begin(t)
 	if t.To.Address == "" {
 		m.report(t.Client, "asks store %d nowhere", t.To.Store)
 	}
@@ -290,14 +290,14 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 		return
 	}
 	a, now, region := m.of(t.Client), t.Client.Now(), &t.Header.Region
+	a.sent.end(t)
 	if f := reply.Region(); f != nil {
 		m.faulted(a, t, f)
 		return
 	}
-	if !a.errands.empty() && a.last(t) {
-		a.errands.remove(t.Caller)
+	if len(a.errands) > 0 && a.sent.last(t) {
+		delete(a.errands, t.Caller)
 	}
-	a.sent.removeIf(t.Caller, t.Sent)
 	if forwarded(t) {
 		a.served.remove(region.ID)
 		return
@@ -327,7 +327,7 @@ func (m *Stores) faulted(a *clientState, t *sim.Attempt, f *ports.RegionFault) {
 	for i := range f.Regions {
 		a.doubt(f.Regions[i].ID, now)
 	}
-	if a.last(t) {
+	if a.sent.last(t) {
 		a.errand(t).answer(t, f)
 		a.errand(t).stalls(t, f)
 	}
@@ -354,6 +354,7 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 		return
 	}
 	a, now := m.of(t.Client), t.Client.Now()
+	a.sent.end(t)
 	s := a.store(t.To.Store)
 	s.well, s.trouble = false, now
 	switch cause {
@@ -368,7 +369,7 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 	}
 	a.forget(t.To.Store)
 	a.doubt(t.Header.Region.ID, now)
-	if a.last(t) {
+	if a.sent.last(t) {
 		e := a.errand(t)
 		e.lost = true
 		e.ask(t.To.Store)
@@ -442,19 +443,12 @@ func (a *clientState) doubt(id ports.RegionID, now ports.Instant) {
 	a.served.remove(id)
 }
 
-// last reports whether an attempt is the last one of its routed call. One that was given up may be answered when the
-// call has ended, and another one has its place.
-func (a *clientState) last(t *sim.Attempt) bool {
-	sent, _ := a.sent.get(t.Caller)
-	return sent == t.Sent
-}
-
 // errand returns the routed call of an attempt that was not served.
 func (a *clientState) errand(t *sim.Attempt) *errand {
-	e, _ := a.errands.get(t.Caller)
+	e := a.errands[t.Caller]
 	if e == nil {
 		e = &errand{}
-		a.errands.set(t.Caller, e)
+		a.errands[t.Caller] = e
 	}
 	return e
 }
