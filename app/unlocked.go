@@ -45,8 +45,12 @@ func (t *Txn) doomed(op string) error {
 
 // rerunDoomed returns whether the transaction is to be run again, if its function returns an error of doomed.
 func (t *Txn) rerunDoomed(err error, other *rerun) *rerun {
-	f, e := t.locks.lost.Load(), (*Error)(nil)
-	if f == nil || !errors.As(err, &e) || e.StartTS != t.start || e.Code != codes[f.Code] {
+	f := t.locks.lost.Load()
+	if f == nil {
+		return other
+	}
+	var e *Error
+	if !errors.As(err, &e) || e.StartTS != t.start || e.Code != codes[f.Code] {
 		return other
 	}
 	return &rerun{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}

@@ -24,7 +24,9 @@ const (
 	// bits) in front of each entry.
 	entryHeader = 8
 	firstChunk  = 256
-	lastChunk   = 1 << 20
+	// smallChunk is the first chunk for small entries: together with the list of chunks it is one allocation.
+	smallChunk = firstChunk - 24
+	lastChunk  = 1 << 20
 )
 
 // arena is append-only memory for entries. Nothing in it ever changes or moves:
@@ -74,7 +76,15 @@ func (a *arena) append(key, value []byte, flags uint8) ref {
 func (a *arena) grow(need int) {
 	size := firstChunk
 	if n := len(a.chunks); n > 0 {
-		size = min(2*len(a.chunks[n-1]), lastChunk)
+		size = min(2*max(len(a.chunks[n-1]), firstChunk), lastChunk)
+	} else if need <= smallChunk {
+		first := new(struct {
+			list  [1][]byte
+			bytes [smallChunk]byte
+		})
+		first.list[0] = first.bytes[:]
+		a.chunks, a.free = first.list[:], smallChunk
+		return
 	}
 	size = max(size, need)
 	a.chunks = append(a.chunks, make([]byte, size))

@@ -41,9 +41,8 @@ func collect(v *buffer.View, l *Locks) writes {
 	if n == 0 {
 		return writes{}
 	}
-	w := writes{
-		mutations: make([]ports.Mutation, 0, n), keys: make([][]byte, 0, n), primary: -1, size: v.Size(),
-	}
+	w := writes{primary: -1, size: v.Size()}
+	w.mutations, w.keys = lists(n)
 	checks := 0
 	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
 		m := ports.Mutation{Kind: kindOf(&c), Key: c.Key(), Value: c.Value()}
@@ -68,6 +67,19 @@ func collect(v *buffer.View, l *Locks) writes {
 		}
 	}
 	return w
+}
+
+// lists returns empty lists for n mutations and their keys. Those of small transactions are one allocation.
+func lists(n int) ([]ports.Mutation, [][]byte) {
+	const few = 2
+	if n > few {
+		return make([]ports.Mutation, 0, n), make([][]byte, 0, n)
+	}
+	both := new(struct {
+		mutations [few]ports.Mutation
+		keys      [few][]byte
+	})
+	return both.mutations[:0:n], both.keys[:0:n]
 }
 
 // kindOf returns what has to be prewritten for an entry. The tombstone of a key
