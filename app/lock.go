@@ -120,7 +120,7 @@ type Locked struct {
 func (t *Txn) Lock(ctx context.Context, keys [][]byte, opts ...LockOption) (_ Locked, err error) {
 	const op = "lock"
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
-	return t.lock(ctx, op, keys, opts)
+	return t.lock(ctx, op, keys, opts, false)
 }
 
 // GetForUpdate locks a key and returns its newest value, [ErrNotFound] if it is absent, or
@@ -144,9 +144,14 @@ func (t *Txn) BatchGetForUpdate(ctx context.Context, keys [][]byte, opts ...Lock
 }
 
 func (t *Txn) getForUpdate(ctx context.Context, op string, keys [][]byte, opts []LockOption) (Pairs, error) {
-	locked, err := t.lock(ctx, op, keys, append(slices.Clip(opts), ReturnValues()))
-	if err != nil || t.buffer.Len() == 0 {
-		return locked.Pairs, err
+	locked, err := t.lock(ctx, op, keys, append(slices.Clip(opts), ReturnValues()), true)
+	return locked.Pairs, err
+}
+
+// withOwnWrites returns the pairs of locked keys as the transaction sees them. The caller has entered the gate.
+func (t *Txn) withOwnWrites(op string, keys [][]byte, locked Pairs) (Pairs, error) {
+	if t.buffer.Len() == 0 {
+		return locked, nil
 	}
 	sorted, err := t.snapshot.client.sortKeys(op, keys)
 	if err != nil {
@@ -159,7 +164,7 @@ func (t *Txn) getForUpdate(ctx context.Context, op string, keys [][]byte, opts [
 		case buffer.Present:
 			pairs = append(pairs, KV{Key: k, Value: bytes.Clone(value)})
 		case buffer.Absent:
-			if value, err := locked.Pairs.Get(k); err == nil {
+			if value, err := locked.Get(k); err == nil {
 				pairs = append(pairs, KV{Key: k, Value: value})
 			}
 		case buffer.Deleted:
@@ -186,7 +191,8 @@ func (s *lockSettings) apply(op string, opts []LockOption) error {
 	return nil
 }
 
-func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOption) (Locked, error) {
+// lock locks keys. With own, the pairs show what the transaction has written itself.
+func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOption, own bool) (Locked, error) {
 	c := t.snapshot.client
 	if err := c.ready(ctx, op, txnKeys); err != nil {
 		return Locked{}, err
@@ -215,26 +221,35 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 			t.releaseIdle(ctx)
 		}
 	}()
+	locked, err := t.lockSorted(ctx, op, sorted, &s)
+	if own && err == nil {
+		locked.Pairs, err = t.withOwnWrites(op, keys, locked.Pairs)
+	}
+	return locked, err
+}
+
+// lockSorted locks distinct keys. The caller has entered the gate.
+func (t *Txn) lockSorted(ctx context.Context, op string, sorted [][]byte, s *lockSettings) (Locked, error) {
 	t.locks.open()
-	if err := t.checkShared(op, sorted, &s); err != nil {
+	if err := t.checkShared(op, sorted, s); err != nil {
 		return Locked{}, err
 	}
 	if len(sorted) == 0 {
 		return Locked{TS: t.snapshot.ts}, nil
 	}
 	if !t.locks.pessimistic {
-		return t.guard(ctx, op, sorted, &s)
+		return t.guard(ctx, op, sorted, s)
 	}
-	deadline := c.deadline(ctx)
+	deadline := t.snapshot.client.deadline(ctx)
 	if err := t.verifyLocks(ctx, op); err != nil {
 		return Locked{}, err
 	}
 	if s.shared {
-		if err := t.prepareShared(ctx, op, &s, deadline); err != nil {
+		if err := t.prepareShared(ctx, op, s, deadline); err != nil {
 			return Locked{}, err
 		}
 	}
-	return t.acquire(ctx, op, sorted, &s, deadline)
+	return t.acquire(ctx, op, sorted, s, deadline)
 }
 
 // guard notes keys that an optimistic transaction is to find unchanged when it commits.

@@ -24,7 +24,7 @@ const heldLong = time.Minute
 // sighting says when a transaction has locked its first key, and where.
 type sighting struct {
 	at       ports.Instant
-	callers  [8]uintptr
+	callers  [12]uintptr
 	reported bool
 }
 

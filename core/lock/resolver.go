@@ -327,7 +327,7 @@ func (r *Resolver) holder(j *job) sm.Wait { return sm.Wait{Holder: j.startTS, Se
 // failFor ends the round with a failure that it met while it dealt with a job.
 func (r *Resolver) failFor(env *sm.Env, j *job, f sm.Failure, out *sm.Effects) {
 	by := r.holder(j)
-	if by.Seen == 0 { // PD has not answered in this round: the client's newest timestamp shows the age at least
+	if by.Seen == 0 { // the round has no timestamp of its own: the client's newest timestamp shows the age at least
 		by.Seen = env.Clock.TS
 	}
 	f.Wait.Holder, f.Wait.Seen = by.Holder, by.Seen
