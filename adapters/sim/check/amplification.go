@@ -49,8 +49,7 @@ func (a *Amplification) Exceeds(most float64) []string {
 // Amplification returns what the committed transactions needed.
 func (m *Invariants) Amplification() Amplification {
 	var a Amplification
-	for _, s := range m.txns {
-		t := s.txn
+	for t := range m.each {
 		if t.commit == 0 || t.sent == 0 {
 			continue
 		}

@@ -1,78 +1,79 @@
 package check
 
 import (
-	"slices"
-
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// attempts finds out whether an attempt that is under way is the last one of its routed call. That is seldom asked, so
-// submissions are only listed. They go to a map if an earlier attempt is still under way after two lists, and are
-// dropped otherwise. The zero value is ready.
+// attempts finds out whether an attempt that is under way is the last one of its routed call. Most attempts end soon
+// and are never asked about, so that only those go to a map which outlast a short ring. The zero value is ready.
 type attempts struct {
-	// newer and older are submissions in the order of time. All of older were sent before all of newer.
-	newer, older []submission
-	// oldest is when each call has last sent before that; it is complete since the first attempt that is under way.
-	oldest map[sim.Caller]ports.Instant
-	// open counts the attempts under way that are in newer, openBefore the others.
-	open, openBefore int
+	// ring has the newest submissions, the last one before next.
+	ring [ringSize]submission
+	next uint
+	// slow is when calls have sent their last attempt before those of the ring, if that is still under way.
+	slow map[sim.Caller]ports.Instant
 }
 
 type submission struct {
-	caller sim.Caller
 	sent   ports.Instant
+	open   bool
+	caller sim.Caller
 }
 
-// listed is the number of submissions after which a list is closed.
-const listed = 32
+const ringSize = 32
 
 // begin notes a submission.
 func (a *attempts) begin(t *sim.Attempt) {
-	if n := len(a.newer); n >= listed && a.newer[n-1].sent < t.Sent {
-		a.rotate()
+	s := &a.ring[a.next%ringSize]
+	switch {
+	case s.open && a.slow == nil:
+		a.slow = map[sim.Caller]ports.Instant{s.caller: s.sent}
+	case s.open:
+		a.slow[s.caller] = s.sent
+	case len(a.slow) > 0:
+		delete(a.slow, s.caller)
 	}
-	a.newer = append(a.newer, submission{t.Caller, t.Sent})
-	a.open++
+	s.sent, s.open, s.caller = t.Sent, true, t.Caller
+	a.next++
 }
 
-func (a *attempts) rotate() {
-	if a.openBefore == 0 {
-		a.oldest = nil
-	} else {
-		if a.oldest == nil {
-			a.oldest = map[sim.Caller]ports.Instant{}
-		}
-		for _, s := range a.older {
-			a.oldest[s.caller] = s.sent
-		}
+// newest returns the i-th submission from the end of the ring, nil if there is none or it was before an attempt.
+func (a *attempts) newest(i uint, t *sim.Attempt) *submission {
+	if s := &a.ring[(a.next-1-i)%ringSize]; i < min(a.next, ringSize) && s.sent >= t.Sent {
+		return s
 	}
-	a.newer, a.older = a.older[:0], a.newer
-	a.open, a.openBefore = 0, a.openBefore+a.open
+	return nil
 }
 
-// end notes that an attempt is over, and will not be asked about after the next submission. To leave it out costs time
-// only.
+// end notes that an attempt is over.
 func (a *attempts) end(t *sim.Attempt) {
-	if len(a.newer) > 0 && t.Sent >= a.newer[0].sent {
-		a.open--
-	} else {
-		a.openBefore--
+	for i := uint(0); ; i++ {
+		s := a.newest(i, t)
+		if s == nil {
+			break
+		}
+		if s.sent == t.Sent && s.open && s.caller == t.Caller {
+			s.open = false
+			return
+		}
+	}
+	if sent, ok := a.slow[t.Caller]; ok && sent == t.Sent {
+		delete(a.slow, t.Caller)
 	}
 }
 
-// last reports whether an attempt is the last one of its routed call. One that was given up may be answered when the
-// call has ended, and another one has its place.
+// last reports whether an attempt that is not over is the last one of its routed call. One that was given up may be
+// answered when the call has ended, and another one has its place.
 func (a *attempts) last(t *sim.Attempt) bool {
-	for _, list := range [...][]submission{a.newer, a.older} {
-		for _, s := range slices.Backward(list) {
-			switch {
-			case s.sent <= t.Sent:
-				return true
-			case s.caller == t.Caller:
-				return false
-			}
+	for i := uint(0); ; i++ {
+		s := a.newest(i, t)
+		if s == nil {
+			sent, ok := a.slow[t.Caller]
+			return ok && sent == t.Sent
+		}
+		if s.caller == t.Caller {
+			return s.sent == t.Sent
 		}
 	}
-	return a.oldest[t.Caller] <= t.Sent
 }

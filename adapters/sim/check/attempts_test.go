@@ -18,9 +18,10 @@ func TestAttemptsAgainstMap(t *testing.T) {
 		var open []*sim.Attempt
 		want, now := map[sim.Caller]ports.Instant{}, ports.Instant(1)
 		for range 30 {
+			now++
 			first := rapid.IntRange(0, 200).Draw(t, "first caller")
 			pause := rapid.IntRange(0, 1).Draw(t, "pause")
-			for i := range rapid.IntRange(0, 2*listed).Draw(t, "submissions") {
+			for i := range rapid.IntRange(0, 2*ringSize).Draw(t, "submissions") {
 				now += ports.Instant(pause)
 				next := &sim.Attempt{Caller: sim.Caller{Addr: ports.Addr(first + i)}, Sent: now}
 				a.begin(next)
@@ -29,10 +30,11 @@ func TestAttemptsAgainstMap(t *testing.T) {
 			from := rapid.IntRange(0, min(len(open), 2)).Draw(t, "slow attempts")
 			to := len(open) - rapid.IntRange(0, len(open)-from).Draw(t, "young attempts")
 			for _, ended := range open[from:to] {
-				a.end(ended)
 				require.Equal(t, want[ended.Caller] == ended.Sent, a.last(ended))
+				a.end(ended)
 			}
 			open = slices.Delete(open, from, to)
+			require.LessOrEqual(t, len(a.slow), len(open), "attempts that are over are not kept")
 		}
 	})
 }

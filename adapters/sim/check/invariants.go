@@ -24,8 +24,10 @@ type Invariants struct {
 	data Columns
 	// allocated returns the greatest timestamp of PD.
 	allocated func() ports.Timestamp
-	// txns are the transactions of which something was seen, in the order of their starts.
+	// txns are the transactions of which something was seen, in the order of their starts. late are those that were
+	// first seen after many younger ones, and would be costly to insert.
 	txns   []started
+	late   map[ports.Timestamp]*watched
 	memory memory
 	// reads are the greatest timestamps at which the keys were read.
 	reads map[string]*ports.Timestamp
@@ -117,7 +119,7 @@ type watchedKey struct {
 // NewInvariants returns a monitor of the given data. allocated returns the greatest timestamp of the oracle.
 func NewInvariants(data Columns, allocated func() ports.Timestamp) *Invariants {
 	return &Invariants{
-		data: data, allocated: allocated, reads: map[string]*ports.Timestamp{},
+		data: data, allocated: allocated, late: map[ports.Timestamp]*watched{}, reads: map[string]*ports.Timestamp{},
 		pushed: map[push]bool{}, stops: map[ports.Timestamp][]stop{}, lives: map[ports.Timestamp]lifeEnd{},
 		safePoints: map[ports.KeyspaceID]ports.GCState{}, life: shortestLife,
 	}
@@ -152,17 +154,39 @@ func (m *Invariants) otherTxn(start ports.Timestamp) *watched {
 		from = 0
 	}
 	i := from + sort.Search(len(m.txns)-from, func(i int) bool { return m.txns[from+i].start >= start })
-	if i == len(m.txns) || m.txns[i].start != start {
-		t := m.memory.watched()
-		t.start = start
-		if len(m.txns) == cap(m.txns) {
-			m.txns = slices.Grow(m.txns, len(m.txns)+1) // append would copy a long list much more often
-		}
-		m.txns = append(m.txns, started{})
-		copy(m.txns[i+1:], m.txns[i:])
-		m.txns[i] = started{start, t}
+	if i < len(m.txns) && m.txns[i].start == start {
+		return m.txns[i].txn
 	}
-	return m.txns[i].txn
+	if t := m.late[start]; t != nil {
+		return t
+	}
+	t := m.memory.watched()
+	t.start = start
+	if len(m.txns)-i > youngest {
+		m.late[start] = t
+		return t
+	}
+	if len(m.txns) == cap(m.txns) {
+		m.txns = slices.Grow(m.txns, len(m.txns)+1) // append would copy a long list much more often
+	}
+	m.txns = append(m.txns, started{})
+	copy(m.txns[i+1:], m.txns[i:])
+	m.txns[i] = started{start, t}
+	return t
+}
+
+// each yields every transaction of which something was seen, in no order.
+func (m *Invariants) each(yield func(*watched) bool) {
+	for _, s := range m.txns {
+		if !yield(s.txn) {
+			return
+		}
+	}
+	for _, t := range m.late {
+		if !yield(t) {
+			return
+		}
+	}
 }
 
 // Executed looks at the data after a request.
@@ -584,8 +608,7 @@ func (m *Invariants) tell(start ports.Timestamp, fate Outcome) {
 // keys only (1).
 func (m *Invariants) AtRest() []string {
 	var wrong []string
-	for _, s := range m.txns {
-		t := s.txn
+	for t := range m.each {
 		for _, k := range m.memory.keysOf(t) {
 			if key := m.name(&k); t.commit != 0 && k.locked && own(m.data.Writes(key), t.start) == nil {
 				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, but not on %q", t.start, t.commit, key))

@@ -28,8 +28,8 @@ func TestKeysOfTransactionsAreKept(t *testing.T) {
 			want[start] = append(want[start], kept{string(key), locked})
 		}
 		got := map[ports.Timestamp][]kept{}
-		for _, s := range m.txns {
-			for _, k := range m.memory.keysOf(s.txn) {
+		for s := range m.each {
+			for _, k := range m.memory.keysOf(s) {
 				got[s.start] = append(got[s.start], kept{string(m.name(&k)), k.locked})
 			}
 		}

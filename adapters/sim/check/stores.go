@@ -290,7 +290,7 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 		return
 	}
 	a, now, region := m.of(t.Client), t.Client.Now(), &t.Header.Region
-	a.sent.end(t)
+	defer a.sent.end(t)
 	if f := reply.Region(); f != nil {
 		m.faulted(a, t, f)
 		return
@@ -354,7 +354,7 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 		return
 	}
 	a, now := m.of(t.Client), t.Client.Now()
-	a.sent.end(t)
+	defer a.sent.end(t)
 	s := a.store(t.To.Store)
 	s.well, s.trouble = false, now
 	switch cause {

@@ -1,6 +1,7 @@
 package check
 
 import (
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -24,6 +25,6 @@ func TestTransactionsAreFoundAgain(t *testing.T) {
 				require.Equal(t, start, got.start)
 			}
 		}
-		require.Len(t, m.txns, len(want))
+		require.Len(t, slices.Collect(m.each), len(want))
 	})
 }

@@ -6,8 +6,8 @@ import (
 	"sort"
 )
 
-// chunkSize bounds what an insertion moves.
-const chunkSize = 64
+// chunkSize bounds what an insertion moves. With smaller chunks, their list is slow to change from a million keys on.
+const chunkSize = 256
 
 // ordered is a map from keys to values of type T, in key order: an array of chunks, each an array of entries. It keeps
 // the keys that it is given.

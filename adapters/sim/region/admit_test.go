@@ -48,6 +48,17 @@ func TestAdmitSkipsNoReason(t *testing.T) {
 	}
 }
 
+// A stale read is examined at the leader, too: its timestamp may not be safe yet.
+func TestAdmitExaminesStaleReads(t *testing.T) {
+	g := twoStores()
+	g.Populate(nil)
+	r := g.Ordered[0]
+	hdr := ports.Header{Region: r.RegionVersion, Peer: r.Peers[0]}
+	require.True(t, g.ordinary(r, g.Stores[0], &hdr))
+	hdr.StaleRead = true
+	require.False(t, g.ordinary(r, g.Stores[0], &hdr))
+}
+
 // Find agrees with ByID while regions with the same remainder come and go.
 func TestFindAgreesWithByID(t *testing.T) {
 	ids := []ports.RegionID{5, 5 + remainders, 6, 5 + 2*remainders}

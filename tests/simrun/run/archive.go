@@ -25,12 +25,9 @@ var (
 
 // keep copies the records up to a safe point. Stores drop nothing of them before some time has passed.
 func (a *archive) keep(safePoint ports.Timestamp) {
-	e := a.world.Engine()
-	for i := range e.Len() {
-		key := e.KeyAt(i)
-		writes := e.Writes(key)
+	a.world.Engine().Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
 		if len(writes) == 1 && writes[0].Kind == ports.KindPut && a.kept[string(key)] == nil {
-			continue // the newest version stays
+			return true // the newest version stays
 		}
 		all := a.Writes(key)
 		n := len(all)
@@ -40,7 +37,8 @@ func (a *archive) keep(safePoint ports.Timestamp) {
 		if n > 0 {
 			a.kept[string(key)] = slices.Clone(all[:n])
 		}
-	}
+		return true
+	})
 }
 
 // Lock implements [check.Columns].

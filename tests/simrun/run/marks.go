@@ -346,9 +346,7 @@ func (o *observer) Answered(a *sim.Attempt, reply ports.Reply) {
 	req := a.Request
 	o.invariants.Answered(req, reply)
 	o.stores.Answered(a, reply)
-	if a.Client.Name() != lateSender {
-		o.rounds.Answered(a, reply)
-	}
+	o.rounds.Answered(a, reply)
 	if f := reply.Region(); f != nil {
 		o.fault(req, f)
 		return
