@@ -97,9 +97,7 @@ func newRig(t *testing.T, cfg grpc.Config) *rig {
 
 // requireEnded expects that no goroutine runs code of a network. Its Close and that of its clock have waited for them.
 func requireEnded(t *testing.T) {
-	stacks := make([]byte, 1<<20)
-	stacks = stacks[:runtime.Stack(stacks, true)]
-	for stack := range strings.SplitSeq(string(stacks), "\n\n") {
+	for stack := range strings.SplitSeq(stacks(), "\n\n") {
 		running, creator, _ := strings.Cut(stack, "\ncreated by ")
 		if strings.HasPrefix(creator, "google.golang.org/grpc") {
 			continue // gRPC's reader of a closed connection ends a moment later, which goleak checks
@@ -488,30 +486,35 @@ func TestIdleConnections(t *testing.T) {
 	r := newRig(t, grpc.Config{IdleTimeout: 20 * time.Millisecond})
 	requireServed(t, r.ask(s.address, get("k"), time.Minute))
 	s.do(func() {})
-	for end := time.Now().Add(20 * time.Second); ; runtime.Gosched() {
-		// The clock, the server's listener, and the server's end of the connection may remain.
-		if runtime.NumGoroutine() <= before+3 {
-			break
-		}
-		require.True(t, time.Now().Before(end), stacks())
-	}
+	// The clock, the server's listener, and the server's end of the connection may remain.
+	requireGoroutines(t, before+3)
 	requireServed(t, r.ask(s.address, get("k"), time.Minute))
 }
 
-func stacks() string {
-	buf := make([]byte, 1<<20)
-	return string(buf[:runtime.Stack(buf, true)])
-}
-
-// TestGoroutinesOfAConnection limits the number of goroutines of one connection.
+// TestGoroutinesOfAConnection limits the number of goroutines that a connection keeps. The goroutine on which gRPC has
+// connected may still be ending when the first reply arrives.
 func TestGoroutinesOfAConnection(t *testing.T) {
 	address, _ := startStoreProcess(t)
 	r := newRig(t, grpc.Config{})
 	before := runtime.NumGoroutine()
 	requireServed(t, r.ask(address, get("x"), time.Minute))
-	own := strings.Count(stacks(), "adapters/grpc.(*link)")
-	t.Logf("%d goroutines; %d stack frames belong to this package", runtime.NumGoroutine()-before, own)
-	require.LessOrEqual(t, runtime.NumGoroutine()-before, 9)
+	requireGoroutines(t, before+9)
+	require.Contains(t, stacks(), "adapters/grpc.(*link).read", "the connection is still open")
+}
+
+// requireGoroutines waits until the process has no more than limit goroutines.
+func requireGoroutines(t *testing.T, limit int) {
+	t.Helper()
+	for end := time.Now().Add(20 * time.Second); runtime.NumGoroutine() > limit; runtime.Gosched() {
+		if time.Now().After(end) {
+			require.LessOrEqual(t, runtime.NumGoroutine(), limit, stacks())
+		}
+	}
+}
+
+func stacks() string {
+	buf := make([]byte, 1<<20)
+	return string(buf[:runtime.Stack(buf, true)])
 }
 
 func TestProbes(t *testing.T) {
