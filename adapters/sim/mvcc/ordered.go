@@ -6,8 +6,14 @@ import (
 	"sort"
 )
 
-// chunkSize bounds what an insertion moves. With smaller chunks, their list is slow to change from a million keys on.
-const chunkSize = 256
+// An insertion moves a part of its chunk, and a split a part of the list of chunks. Chunks therefore grow with the list.
+const (
+	smallChunk = 48
+	largeChunk = 256
+)
+
+// chunkSize returns the length at which a chunk is split.
+func (o *ordered[T]) chunkSize() int { return min(max(len(o.chunks)/16, smallChunk), largeChunk) }
 
 // ordered is a map from keys to values of type T, in key order: an array of chunks, each an array of entries. It keeps
 // the keys that it is given.
@@ -189,7 +195,7 @@ func (o *ordered[T]) insert(e *entry[T]) {
 	}
 	slots := slices.Insert(o.take(at.chunk), at.index, s)
 	o.chunks[at.chunk] = chunkOf(slots)
-	if len(slots) == chunkSize {
+	if len(slots) >= o.chunkSize() {
 		o.split(at)
 	}
 }
@@ -197,8 +203,9 @@ func (o *ordered[T]) insert(e *entry[T]) {
 // split cuts a full chunk near the place of its newest entry, so that keys that ascend or descend leave chunks three
 // quarters full.
 func (o *ordered[T]) split(at place) {
-	slots, cut := o.chunks[at.chunk].slots, min(max(at.index, chunkSize/4), chunkSize*3/4)
-	upper := append(make([]slot[T], 0, chunkSize), slots[cut:]...)
+	slots := o.chunks[at.chunk].slots
+	cut := min(max(at.index, len(slots)/4), len(slots)*3/4)
+	upper := append(make([]slot[T], 0, len(slots)), slots[cut:]...)
 	clear(slots[cut:])
 	o.chunks[at.chunk].slots = slots[:cut]
 	o.chunks = slices.Insert(o.chunks, at.chunk+1, chunkOf(upper))
