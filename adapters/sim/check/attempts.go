@@ -11,6 +11,8 @@ type attempts struct {
 	// ring has the newest submissions, the last one before next.
 	ring [ringSize]submission
 	next uint
+	// places are where submissions lie in the ring, each until another one has its hash. They save most searches.
+	places [1 << placeBits]uint8
 	// slow is when calls have sent their last attempt before those of the ring, if that is still under way.
 	slow map[sim.Caller]ports.Instant
 }
@@ -21,7 +23,19 @@ type submission struct {
 	caller sim.Caller
 }
 
-const ringSize = 32
+const (
+	ringSize  = 32
+	placeBits = 8
+)
+
+// place returns the entry of places for an attempt.
+func (a *attempts) place(t *sim.Attempt) *uint8 {
+	const spread = 0x9e3779b97f4a7c15
+	return &a.places[(uint64(t.Sent)+uint64(t.Caller.Addr))*spread>>(64-placeBits)]
+}
+
+// underWay reports whether the submission is that of an attempt, and not over.
+func (s *submission) underWay(t *sim.Attempt) bool { return s.sent == t.Sent && s.open && s.caller == t.Caller }
 
 // begin notes a submission.
 func (a *attempts) begin(t *sim.Attempt) {
@@ -35,6 +49,7 @@ func (a *attempts) begin(t *sim.Attempt) {
 		delete(a.slow, s.caller)
 	}
 	s.sent, s.open, s.caller = t.Sent, true, t.Caller
+	*a.place(t) = uint8(a.next % ringSize)
 	a.next++
 }
 
@@ -48,12 +63,16 @@ func (a *attempts) newest(i uint, t *sim.Attempt) *submission {
 
 // end notes that an attempt is over.
 func (a *attempts) end(t *sim.Attempt) {
+	if s := &a.ring[*a.place(t)%ringSize]; s.underWay(t) {
+		s.open = false
+		return
+	}
 	for i := uint(0); ; i++ {
 		s := a.newest(i, t)
 		if s == nil {
 			break
 		}
-		if s.sent == t.Sent && s.open && s.caller == t.Caller {
+		if s.underWay(t) {
 			s.open = false
 			return
 		}

@@ -76,13 +76,13 @@ func (m *Rounds) again(a *sim.Attempt, e *encounter) {
 // Answered takes the locks in a reply, and what stores say of their transactions. The answer to an attempt that was
 // given up may come when the call has ended and another one has its address: that call has met no lock by it.
 func (m *Rounds) Answered(a *sim.Attempt, reply ports.Reply) {
-	defer m.sent.end(a)
 	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && len(m.met) > 0 {
 		m.told(a.Client, q.LockTS, reply)
 	}
 	if reply.Region() == nil {
 		m.meetAny(a, reply)
 	}
+	m.sent.end(a)
 }
 
 // meetAny notes the locks in a reply.

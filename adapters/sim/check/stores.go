@@ -289,12 +289,18 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	if t.Request.Verb().StoreLevel() {
 		return
 	}
-	a, now, region := m.of(t.Client), t.Client.Now(), &t.Header.Region
-	defer a.sent.end(t)
+	a := m.of(t.Client)
 	if f := reply.Region(); f != nil {
 		m.faulted(a, t, f)
-		return
+	} else {
+		a.serve(t)
 	}
+	a.sent.end(t)
+}
+
+// serve takes a reply that is no region error.
+func (a *clientState) serve(t *sim.Attempt) {
+	now, region := t.Client.Now(), &t.Header.Region
 	if len(a.errands) > 0 && a.sent.last(t) {
 		delete(a.errands, t.Caller)
 	}
