@@ -8,9 +8,9 @@ type Event interface {
 	Happen()
 }
 
-// agenda is a wheel for what happens soon, as most does, and a 4-ary heap for the rest: timers, and what was due
-// already. Events of one instant happen in the order in which they were added. Those in the heap come first: they were
-// added while the instant was too far for the wheel, or else after the wheel had passed it.
+// agenda is a wheel for what happens soon, as most does, and a 4-ary heap for the rest: timers, what was due
+// already, and what would make a list of the wheel long. Events of one instant happen in the order in which they were
+// added.
 type agenda struct {
 	sequence uint64
 	slots    []slot
@@ -31,18 +31,20 @@ func (s *slot) before(o *slot) bool { return s.at < o.at || s.at == o.at && s.or
 // add plans an event.
 func (a *agenda) add(at ports.Instant, e Event) {
 	w := &a.wheel // its methods are small enough to be inlined, which saves calls for each event
-	if !w.near(at) {
-		a.addFar(at, e)
-		return
-	}
+	a.sequence++
 	if w.free == 0 {
 		w.grow()
 	}
-	w.insert(w.place(at), at, e)
+	if w.near(at) {
+		if link := w.place(at); link != nil {
+			w.insert(link, at, a.sequence, e)
+			return
+		}
+	}
+	a.addFar(at, e)
 }
 
 func (a *agenda) addFar(at ports.Instant, e Event) {
-	a.sequence++
 	a.slots = append(a.slots, slot{at: at, order: a.sequence, event: e})
 	a.up(len(a.slots) - 1)
 	a.soonest = a.slots[0].at
@@ -63,7 +65,8 @@ func (a *agenda) next() ports.Instant {
 // pop removes the first event and returns it with its instant; nil when there is none until an instant.
 func (a *agenda) pop(until ports.Instant) (Event, ports.Instant) {
 	if spoke := a.wheel.first(); spoke < spokes {
-		if near := a.wheel.head(spoke); near.at <= until && (near.at < a.soonest || len(a.slots) == 0) {
+		near := a.wheel.head(spoke)
+		if near.at <= until && (near.at < a.soonest || len(a.slots) == 0 || near.before(&a.slots[0])) {
 			return a.wheel.pop(spoke, near), near.at
 		}
 	}

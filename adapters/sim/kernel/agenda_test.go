@@ -37,6 +37,11 @@ func TestAgendaAgainstList(t *testing.T) {
 					add(rapid.SampledFrom(list).Draw(t, "slot").at)
 				}
 			},
+			"add a crowd": func(t *rapid.T) {
+				for _, d := range rapid.SliceOfN(rapid.Int64Range(0, 2), maxWalk, 2*maxWalk).Draw(t, "crowd") {
+					add(now.Add(time.Duration(d)))
+				}
+			},
 			"pop": func(t *rapid.T) {
 				until := now.Add(time.Duration(at.Draw(t, "until")))
 				first, next := -1, ports.Never
@@ -77,6 +82,22 @@ func TestAgendaKeepsOrderOfAnInstant(t *testing.T) {
 		e, _ := a.pop(far)
 		require.Equal(t, i, e)
 		a.add(far, i+2)
+	}
+}
+
+// Events of one instant do not make a list of the wheel long, which each of them would have to pass, and keep their
+// order when the list has room again.
+func TestAgendaWithCrowd(t *testing.T) {
+	const crowd = 1000
+	var a agenda
+	for i := range numbered(crowd) {
+		a.add(1, i)
+	}
+	require.Len(t, a.slots, crowd-maxWalk)
+	for i := range numbered(3 * crowd) {
+		e, _ := a.pop(1)
+		require.Equal(t, i, e)
+		a.add(1, crowd+i)
 	}
 }
 

@@ -21,14 +21,15 @@ type wheel struct {
 }
 
 type entry struct {
-	at    ports.Instant
-	event Event
-	next  uint32
+	slot
+	next uint32
 }
 
 const (
 	spokes     = 256
 	spokeShift = 13
+	// maxWalk is how many entries of a spoke a new one may pass, so that the time for a crowd of events is not quadratic.
+	maxWalk = 16
 )
 
 func spokeOf(at ports.Instant) uint { return uint(at>>spokeShift) % spokes }
@@ -38,13 +39,17 @@ func (w *wheel) near(at ports.Instant) bool {
 	return at >= w.now && at>>spokeShift-w.now>>spokeShift < spokes
 }
 
-// place returns the link at which an event that is near belongs, behind the others of its instant.
+// place returns the link at which an event that is near belongs, behind the others of its instant; nil if the way there
+// is too long.
 func (w *wheel) place(at ports.Instant) *uint32 {
 	link := &w.spokes[spokeOf(at)]
-	for *link != 0 && w.entries[*link-1].at <= at {
+	for range maxWalk {
+		if *link == 0 || w.entries[*link-1].at > at {
+			return link
+		}
 		link = &w.entries[*link-1].next
 	}
-	return link
+	return nil
 }
 
 // grow adds a free entry when there is none.
@@ -54,9 +59,9 @@ func (w *wheel) grow() {
 }
 
 // insert puts an event into a free entry, at its place.
-func (w *wheel) insert(link *uint32, at ports.Instant, e Event) {
+func (w *wheel) insert(link *uint32, at ports.Instant, order uint64, e Event) {
 	added, i := &w.entries[w.free-1], spokeOf(at)
-	added.at, added.event = at, e
+	added.at, added.order, added.event = at, order, e
 	w.free, added.next, *link = added.next, *link, w.free
 	w.taken[i/64] |= 1 << (i % 64)
 }
