@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -92,15 +93,19 @@ func (c *collection) collect(ctx context.Context, db *tikvx.Client, t *target) e
 	return c.print(t, report)
 }
 
-// serve collects until ctx ends, which is no failure.
+// serve collects until ctx ends. That is no failure, unless its deadline comes before the end of the first round.
 func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) error {
 	t.note("collecting garbage that is older than %s, until this process is interrupted (Ctrl-C)", span(c.keep))
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
+	collected := false
 	each := tikvx.OnRound(func(report tikvx.GCReport, err error) {
 		if err != nil {
 			t.note("the round failed and will be repeated: %s", explain(err, "tikvx gc", false))
-		} else if err = c.print(t, report); err != nil {
+			return
+		}
+		collected = true
+		if err = c.print(t, report); err != nil {
 			stop(unwritten{err})
 		}
 	})
@@ -111,8 +116,16 @@ func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) err
 	if lost, is := context.Cause(ctx).(unwritten); is {
 		return lost.error
 	}
+	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
+		if !collected {
+			return errNoRound
+		}
+		t.note("--timeout has passed: garbage is not collected any more")
+	}
 	return nil
 }
+
+var errNoRound = errors.New("--timeout has passed before a round was done, which takes 100 seconds or more")
 
 // unwritten is why results could not be printed.
 type unwritten struct{ error }

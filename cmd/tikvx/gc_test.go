@@ -117,21 +117,47 @@ report   2026-05-04T11:40:00Z    20m     1h30m
 	require.NotContains(t, back.Barriers[0], "ttl_seconds")
 }
 
+// serveGC runs a service on a simulated cluster in a bubble, until ctx ends.
+func serveGC(ctx context.Context, t *testing.T) (out, problems string, err error) {
+	db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
+	require.NoError(t, err)
+	var results, notes bytes.Buffer
+	c := collection{keep: 10 * time.Minute, every: 5 * time.Minute}
+	err = c.serve(ctx, db, &target{streams: streams{out: &results, problems: &notes}})
+	require.NoError(t, db.Close(t.Context()))
+	return results.String(), notes.String(), err
+}
+
+const collecting = "tikvx: collecting garbage that is older than 10m, until this process is interrupted (Ctrl-C)\n"
+
 // A service prints a line for each round, and ends without an error when it is interrupted.
 func TestGCServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
+		ctx, interrupt := context.WithCancel(t.Context())
+		time.AfterFunc(time.Hour, interrupt)
+		out, problems, err := serveGC(ctx, t)
 		require.NoError(t, err)
+		require.Equal(t, collecting, problems)
+		round := regexp.MustCompile(`(?m)^garbage is collected until \S+Z, 0 locks resolved$`)
+		require.InDelta(t, 11, len(round.FindAllString(out, -1)), 2, out)
+	})
+}
+
+// A service says when its timeout ends it, and fails if it has collected nothing until then.
+func TestGCServesUntilTimeout(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		var out, problems bytes.Buffer
-		c := collection{keep: 10 * time.Minute, every: 5 * time.Minute}
-		require.NoError(t, c.serve(ctx, db, &target{streams: streams{out: &out, problems: &problems}}))
-		require.Equal(t, "tikvx: collecting garbage that is older than 10m, until this process is interrupted (Ctrl-C)\n",
-			problems.String())
-		round := regexp.MustCompile(`(?m)^garbage is collected until \S+Z, 0 locks resolved$`)
-		require.InDelta(t, 11, len(round.FindAllString(out.String(), -1)), 2, out.String())
-		require.NoError(t, db.Close(t.Context()))
+		_, problems, err := serveGC(ctx, t)
+		require.NoError(t, err)
+		require.Equal(t, collecting+"tikvx: --timeout has passed: garbage is not collected any more\n", problems)
+
+		ctx, cancel = context.WithTimeout(t.Context(), 10*time.Second)
+		defer cancel()
+		out, problems, err := serveGC(ctx, t)
+		require.ErrorIs(t, err, errNoRound)
+		require.Empty(t, out)
+		require.Equal(t, collecting, problems)
 	})
 }
 
