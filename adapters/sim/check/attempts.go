@@ -35,7 +35,9 @@ func (a *attempts) place(t *sim.Attempt) *uint8 {
 }
 
 // underWay reports whether the submission is that of an attempt, and not over.
-func (s *submission) underWay(t *sim.Attempt) bool { return s.sent == t.Sent && s.open && s.caller == t.Caller }
+func (s *submission) underWay(t *sim.Attempt) bool {
+	return s.sent == t.Sent && s.open && s.caller == t.Caller
+}
 
 // begin notes a submission.
 func (a *attempts) begin(t *sim.Attempt) {

@@ -14,10 +14,12 @@ import (
 // are alive may stay, and so may pessimistic ones, which a late request can take again. A request that locks keys does
 // not wait for a store that is too busy to tell whether a transaction is alive.
 type Rounds struct {
-	data  Columns
-	sent  attempts
-	met   map[sim.Caller]*encounter
-	wrong []string
+	data Columns
+	// sent are the attempts of routed calls. shared: a [Stores] notes them.
+	sent   *attempts
+	shared bool
+	met    map[sim.Caller]*encounter
+	wrong  []string
 }
 
 // encounter is what the last attempt of a routed call has met.
@@ -36,7 +38,15 @@ type obstacle struct {
 
 // NewRounds returns a monitor of the given data.
 func NewRounds(data Columns) *Rounds {
-	return &Rounds{data: data, met: map[sim.Caller]*encounter{}}
+	return &Rounds{data: data, sent: &attempts{}, met: map[sim.Caller]*encounter{}}
+}
+
+// NewRoundsBeside is [NewRounds] for a run that stores watches, too, and uses its list of attempts. Each answer must be
+// shown to the new monitor before stores.
+func NewRoundsBeside(stores *Stores, data Columns) *Rounds {
+	m := NewRounds(data)
+	m.sent, m.shared = &stores.sent, true
+	return m
 }
 
 // Wrong returns what was wrong, at most a few dozen things.
@@ -44,7 +54,9 @@ func (m *Rounds) Wrong() []string { return m.wrong }
 
 // Submitted holds an attempt against the locks that the one before has met.
 func (m *Rounds) Submitted(a *sim.Attempt) {
-	m.sent.begin(a)
+	if !m.shared {
+		m.sent.begin(a)
+	}
 	if len(m.met) == 0 {
 		return
 	}
@@ -82,7 +94,9 @@ func (m *Rounds) Answered(a *sim.Attempt, reply ports.Reply) {
 	if reply.Region() == nil {
 		m.meetAny(a, reply)
 	}
-	m.sent.end(a)
+	if !m.shared {
+		m.sent.end(a)
+	}
 }
 
 // meetAny notes the locks in a reply.

@@ -32,6 +32,8 @@ type Stores struct {
 	// forwarding: clients look for proxies.
 	forwarding bool
 	wrong      []string
+	// sent are the attempts of the routed calls of all clients.
+	sent attempts
 }
 
 const (
@@ -64,8 +66,7 @@ type clientState struct {
 	doubted ports.Instant
 	// refused are the versions of regions that stores have refused.
 	refused map[ports.RegionVersion]refusal
-	// sent are the attempts of routed calls. errands are the calls that were not served at once.
-	sent    attempts
+	// errands are the calls that were not served at once.
 	errands map[sim.Caller]*errand
 	// doubts are the instants of the last messages about regions that were no service.
 	doubts map[ports.RegionID]ports.Instant
@@ -194,7 +195,7 @@ func (m *Stores) Submitted(t *sim.Attempt) {
 	if len(a.errands) > 0 { // even an empty map examines the type of the key
 		e = a.errands[t.Caller]
 	}
-	a.sent.begin(t)
+	m.sent.begin(t)
 	if t.To.Address == "" {
 		m.report(t.Client, "asks store %d nowhere", t.To.Store)
 	}
@@ -293,15 +294,15 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	if f := reply.Region(); f != nil {
 		m.faulted(a, t, f)
 	} else {
-		a.serve(t)
+		m.served(a, t)
 	}
-	a.sent.end(t)
+	m.sent.end(t)
 }
 
-// serve takes a reply that is no region error.
-func (a *clientState) serve(t *sim.Attempt) {
+// served takes a reply that is no region error.
+func (m *Stores) served(a *clientState, t *sim.Attempt) {
 	now, region := t.Client.Now(), &t.Header.Region
-	if len(a.errands) > 0 && a.sent.last(t) {
+	if len(a.errands) > 0 && m.sent.last(t) {
 		delete(a.errands, t.Caller)
 	}
 	if forwarded(t) {
@@ -333,7 +334,7 @@ func (m *Stores) faulted(a *clientState, t *sim.Attempt, f *ports.RegionFault) {
 	for i := range f.Regions {
 		a.doubt(f.Regions[i].ID, now)
 	}
-	if a.sent.last(t) {
+	if m.sent.last(t) {
 		a.errand(t).answer(t, f)
 		a.errand(t).stalls(t, f)
 	}
@@ -360,7 +361,7 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 		return
 	}
 	a, now := m.of(t.Client), t.Client.Now()
-	defer a.sent.end(t)
+	defer m.sent.end(t)
 	s := a.store(t.To.Store)
 	s.well, s.trouble = false, now
 	switch cause {
@@ -375,7 +376,7 @@ func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 	}
 	a.forget(t.To.Store)
 	a.doubt(t.Header.Region.ID, now)
-	if a.sent.last(t) {
+	if m.sent.last(t) {
 		e := a.errand(t)
 		e.lost = true
 		e.ask(t.To.Store)

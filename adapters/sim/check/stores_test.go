@@ -189,7 +189,9 @@ func changes() map[string]func(*conversation) {
 			c.send(3, 3)
 			c.answer(3, ports.FaultNotLeader)
 			c.answer(2, ports.FaultNone)
-			c.send(4, 3)
+			for call := range ports.Addr(10) {
+				c.send(4+call, 3)
+			}
 		},
 	}
 }

@@ -231,7 +231,7 @@ func observe(w *sim.World) *observer {
 	o := &observer{
 		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStoresInPlace(w.RegionInPlace),
 	}
-	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRounds(o.archive)
+	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRoundsBeside(o.stores, o.archive)
 	w.Watch(o)
 	w.OnViolation(func(v sim.Violation) { o.violations = append(o.violations, v.String()) })
 	return o
@@ -345,8 +345,8 @@ func (o *observer) read(hdr *ports.Header, key []byte, err *ports.KeyError) {
 func (o *observer) Answered(a *sim.Attempt, reply ports.Reply) {
 	req := a.Request
 	o.invariants.Answered(req, reply)
-	o.stores.Answered(a, reply)
 	o.rounds.Answered(a, reply)
+	o.stores.Answered(a, reply)
 	if f := reply.Region(); f != nil {
 		o.fault(req, f)
 		return
