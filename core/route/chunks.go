@@ -44,7 +44,10 @@ type place struct{ chunk, entry int }
 // floor returns the last entry that starts at or below key; false when there is
 // none.
 func (cs chunks) floor(key []byte) (place, bool) {
-	lo, hi := 0, len(cs)
+	if len(cs) == 0 {
+		return place{}, false
+	}
+	lo, hi := 1, len(cs) // most tables have one chunk, which needs no comparison then
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)
 		if bytes.Compare(cs[mid].start(), key) <= 0 {
@@ -53,12 +56,9 @@ func (cs chunks) floor(key []byte) (place, bool) {
 			hi = mid
 		}
 	}
-	if lo == 0 {
-		return place{}, false
-	}
 	at := place{chunk: lo - 1}
 	regions := cs[at.chunk].regions
-	lo, hi = 1, len(regions)
+	lo, hi = 0, len(regions)
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)
 		if bytes.Compare(regions[mid].Range.Start, key) <= 0 {
@@ -66,6 +66,9 @@ func (cs chunks) floor(key []byte) (place, bool) {
 		} else {
 			hi = mid
 		}
+	}
+	if lo == 0 {
+		return place{}, false
 	}
 	at.entry = lo - 1
 	return at, true
