@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
@@ -150,4 +151,42 @@ func TestNotesAreInTheHash(t *testing.T) {
 	b.Note(2)
 	require.NotEqual(t, a.Hash(), b.Hash())
 	b.Logf("nothing listens")
+}
+
+// ParkWhile does what a loop around Park does, at the same events, however the task is unparked.
+func TestParkWhile(t *testing.T) {
+	rapid.Check(t, func(rt *rapid.T) {
+		// Each turn says whether the task is unparked before it parks, and whether it waits for another turn.
+		early := rapid.SliceOfN(rapid.Bool(), 1, 20).Draw(rt, "unparked early")
+		again := rapid.SliceOfN(rapid.Bool(), len(early), len(early)).Draw(rt, "again")
+		play := func(park func(*sim.Task, func() bool)) (log []string) {
+			w := newWorld(t)
+			turn := 0
+			task := w.Go("t", func(tk *sim.Task) {
+				for turn < len(early) {
+					park(tk, func() bool {
+						require.Same(rt, tk, w.Current())
+						log = append(log, fmt.Sprint("turn at event ", w.Events()))
+						if early[turn] {
+							tk.Unpark()
+						}
+						turn++
+						return turn < len(early) && again[turn-1]
+					})
+					log = append(log, fmt.Sprint("resumed at event ", w.Events()))
+				}
+			})
+			for !task.Done() {
+				w.Run(ports.Never, nil)
+				require.Nil(rt, w.Current())
+				task.Unpark()
+			}
+			return log
+		}
+		require.Equal(rt, play(func(tk *sim.Task, f func() bool) {
+			for tk.Park(); f(); {
+				tk.Park()
+			}
+		}), play((*sim.Task).ParkWhile))
+	})
 }

@@ -16,6 +16,14 @@ type Waiter interface {
 	Wake()
 }
 
+// InlineWaiter is a [Waiter] that lets the machine go on without resuming its caller, which costs a simulated host more
+// than most steps. Operations that call hooks do not use it: a hook may panic, and its caller recover.
+type InlineWaiter interface {
+	Waiter
+	// Await calls proceed whenever Wait would return, until it reports true, and returns its error.
+	Await(ctx context.Context, proceed func(context.Context) (bool, error)) error
+}
+
 // Host says how callers wait and where hosted machines are stepped. The zero Host is production's, also for tests in a
 // synctest bubble and for a simulated cluster that runs in real time: callers block their goroutines, and hosted
 // machines have a few goroutines of their own.

@@ -48,7 +48,10 @@ type operation struct {
 
 	broken *BrokenError
 	waiter Waiter
-	loop   *loop
+	// inline is waiter if that is an InlineWaiter; proceedFunc is the method proceed for it.
+	inline      InlineWaiter
+	proceedFunc func(context.Context) (bool, error)
+	loop        *loop
 	observation
 	// after, when set, runs between a step and its effects (tables publish there).
 	after func()
@@ -197,21 +200,45 @@ func (o *operation) unwind() {
 	o.finish()
 }
 
-// advance steps the machine until it has answered.
+// advance steps the machine until it has answered, and waits for its events. After EventCancel, ctx is of no interest.
 func (o *operation) advance(ctx context.Context) error {
+	for {
+		switch over, err := o.proceed(ctx); {
+		case over:
+			return err
+		case o.inline != nil && !o.watched:
+			return o.inline.Await(ctx, o.proceedFunc)
+		case o.cancelled:
+			o.waiter.Wait(context.Background())
+		default:
+			o.waiter.Wait(ctx)
+		}
+	}
+}
+
+// proceed steps the machine with what was posted. It returns false if the caller has to wait for more. When ctx has
+// ended, EventCancel comes behind what had been posted before.
+func (o *operation) proceed(ctx context.Context) (over bool, err error) {
 	for {
 		for o.next < len(o.batch) {
 			o.step()
 			switch {
 			case o.broken != nil:
-				return o.broken
+				return true, o.broken
 			case o.answered || o.machine.Done():
-				return nil
+				return true, nil
 			}
 		}
-		if err := o.await(ctx); err != nil {
+		if o.driver.aborted.Load() {
 			o.closed = true
-			return err
+			return true, o.driver.refusal()
+		}
+		switch posted := o.take(); {
+		case !o.cancelled && ctx.Err() != nil:
+			o.cancelled = true
+			o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: o.driver.cfg.Timers.Now()})
+		case !posted && !o.driver.aborted.Load(): // set before the waiting callers are woken
+			return false, nil
 		}
 	}
 }
@@ -229,32 +256,6 @@ func (o *operation) begin(by runner) {
 	o.mu.Unlock()
 	if kept && o.driver.draining.Load() {
 		o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: o.batch[0].Now})
-	}
-}
-
-// await takes the next events, waiting for them if need be. When ctx has ended,
-// EventCancel comes behind what had been posted before; after that ctx is of no
-// interest.
-func (o *operation) await(ctx context.Context) error {
-	if o.cancelled {
-		ctx = context.Background()
-	}
-	for {
-		if o.driver.aborted.Load() {
-			return o.driver.refusal()
-		}
-		posted := o.take()
-		if ctx.Err() != nil {
-			o.cancelled = true
-			o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: o.driver.cfg.Timers.Now()})
-			return nil
-		}
-		if posted {
-			return nil
-		}
-		if !o.driver.aborted.Load() { // set before the waiting callers are woken
-			o.waiter.Wait(ctx)
-		}
 	}
 }
 

@@ -15,6 +15,8 @@ type Task struct {
 	next   func() (struct{}, bool)
 	stop   func()
 	yield  func(struct{}) bool
+	// while is what [Task.ParkWhile] was given, nil if the task is not in that call.
+	while func() bool
 	// due: a resumption is on the agenda, or the task was unparked while it ran.
 	due, parked, abandoned, done bool
 }
@@ -54,7 +56,10 @@ func (k *Kernel) resume(t *Task) {
 	t.due, t.parked = false, false
 	before := k.running
 	k.running = t
-	_, alive := t.next()
+	alive := t.while != nil && t.staysParked()
+	if !alive {
+		_, alive = t.next()
+	}
 	k.running = before
 	if !alive {
 		t.end()
@@ -82,10 +87,44 @@ func (t *Task) Park() {
 		t.due = false
 		return
 	}
+	t.suspend()
+}
+
+func (t *Task) suspend() {
 	t.parked = true
 	if !t.yield(struct{}{}) {
 		panic(errStopped)
 	}
+}
+
+// ParkWhile has the effect of
+//
+//	for t.Park(); f(); t.Park() {
+//	}
+//
+// but calls f on the goroutine that runs the world, which saves two switches of goroutines each time. The task is the
+// current one then, but f must not park it, and a panic of f does not unwind it.
+func (t *Task) ParkWhile(f func() bool) {
+	t.while = f
+	if t.due {
+		if t.due = false; !t.staysParked() {
+			return
+		}
+	}
+	t.suspend()
+}
+
+// staysParked calls the function of ParkWhile, again as long as the task is unparked meanwhile.
+func (t *Task) staysParked() bool {
+	for t.while() {
+		if !t.due {
+			t.parked = true
+			return true
+		}
+		t.due = false
+	}
+	t.while = nil
+	return false
 }
 
 // Unpark lets a parked task go on, as an event of its own at the present instant. Unparking a task that runs makes its
