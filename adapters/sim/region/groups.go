@@ -24,8 +24,9 @@ type Groups struct {
 	// Severed counts pairs of stores without a connection, Cut regions whose leader has no majority, and Full stores
 	// whose disk is not as it should be.
 	Severed, Cut, Full int
-	// following counts the late peers that wait for the log of another one.
-	following int
+	// following has, for a peer that is behind, the regions that were split off meanwhile: a peer of each waits for
+	// its log.
+	following map[ports.PeerID][]*Region
 	// Outside: the request that was admitted last has keys of other regions.
 	Outside bool
 	// lastID is the greatest id of a store, a region or a peer.
@@ -83,6 +84,6 @@ type PD interface {
 func New(k *kernel.Kernel, data *mvcc.Engine, stores store.Set, pd PD, config Config) *Groups {
 	return &Groups{
 		Kernel: k, Engine: data, Stores: stores, PD: pd, Config: config,
-		ByID: map[ports.RegionID]*Region{}, lastID: uint64(len(stores)),
+		ByID: map[ports.RegionID]*Region{}, following: map[ports.PeerID][]*Region{}, lastID: uint64(len(stores)),
 	}
 }

@@ -1,6 +1,7 @@
 package region
 
 import (
+	"bytes"
 	"slices"
 	"time"
 
@@ -104,13 +105,13 @@ func (g *Groups) release(l *Late) {
 	for _, e := range l.Waiting {
 		g.Kernel.Add(g.Now()+kernel.ExecuteTime*ports.Instant(1+g.Choose(choose.SiteExecute, 8)), e)
 	}
-	if l.after != 0 {
-		g.following--
-	}
-	if l.Stage != LateBehind || g.following == 0 {
+	if l.Stage != LateBehind {
 		return
 	}
-	for _, r := range g.Ordered {
+	following := g.following[l.Peer]
+	delete(g.following, l.Peer)
+	slices.SortFunc(following, func(a, b *Region) int { return bytes.Compare(a.Range.Start, b.Range.Start) })
+	for _, r := range following {
 		for i := len(r.Late) - 1; i >= 0; i-- {
 			if r.Late[i].after == l.Peer {
 				g.OnTime(r, r.Late[i].Peer)
@@ -169,14 +170,18 @@ func (g *Groups) inherit(lower, old *Region, i int) {
 	switch l := old.Lateness(was); {
 	case l == nil:
 	case l.Stage == LateBehind:
-		lower.Late = append(lower.Late, Late{Peer: is, Stage: lateAbsent, after: was})
-		g.following++
+		g.follow(lower, is, was)
 	case l.after != 0:
-		lower.Late = append(lower.Late, Late{Peer: is, Stage: lateAbsent, after: l.after})
-		g.following++
+		g.follow(lower, is, l.after)
 	default:
 		g.awaken(lower, is, l.Stage)
 	}
+}
+
+// follow lets a peer of a new region be absent until another peer is on time.
+func (g *Groups) follow(r *Region, peer, after ports.PeerID) {
+	r.Late = append(r.Late, Late{Peer: peer, Stage: lateAbsent, after: after})
+	g.following[after] = append(g.following[after], r)
 }
 
 // Lag lets the peer on a store apply nothing for a time: it gets the commit index of its leader, and serves stale reads

@@ -1,0 +1,53 @@
+package region
+
+import (
+	"io"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// deaf is a PD that hears no reports.
+type deaf struct{ PD }
+
+func (deaf) Hear() {}
+
+// A peer that catches up brings the peers that were split from it, in key order, and looks at no other region.
+func TestSplitPeersCatchUp(t *testing.T) {
+	g := twoStores()
+	g.PD = deaf{}
+	g.Populate([][]byte{[]byte("m")})
+	lower, upper := g.Ordered[0], g.Ordered[1]
+	for _, r := range g.Ordered {
+		require.True(t, g.Lag(r.ID, r.Peers[1].Store, time.Hour))
+	}
+	for _, key := range []string{"f", "c", "h", "a", "t"} {
+		require.True(t, g.Split([]byte(key)))
+	}
+	require.Len(t, g.following[lower.Peers[1].ID], 4)
+	require.Len(t, g.following[upper.Peers[1].ID], 1)
+
+	var ready []ports.RegionID
+	g.Trace, g.Describe = io.Discard, func(n kernel.Note, region, _, _ uint64) string {
+		if n == kernel.NoteReady {
+			ready = append(ready, ports.RegionID(region))
+		}
+		return ""
+	}
+	g.OnTime(lower, lower.Peers[1].ID)
+	want := []ports.RegionID{lower.ID}
+	for _, r := range g.Ordered[:4] {
+		want = append(want, r.ID)
+	}
+	require.Equal(t, want, ready)
+
+	g.OnTime(upper, upper.Peers[1].ID)
+	require.Empty(t, g.following)
+	for _, r := range g.Ordered {
+		require.Empty(t, r.Late, "region %d", r.ID)
+	}
+}
