@@ -47,9 +47,19 @@ func (s Regions) Report(reported []ports.Region) (next Regions, gone []ports.Reg
 	}
 	next.add(left) // without chunks, nothing was taken
 	next.chunks = append(next.chunks, s.chunks[last:]...)
-	return next, slices.DeleteFunc(gone, func(id ports.RegionID) bool {
-		return slices.ContainsFunc(reported, func(r ports.Region) bool { return r.ID == id })
-	})
+	return next, unreported(gone, reported)
+}
+
+// unreported removes the regions that are reported from a list of ids.
+func unreported(ids []ports.RegionID, reported []ports.Region) []ports.RegionID {
+	if len(ids) == 0 {
+		return nil
+	}
+	there := make(map[ports.RegionID]bool, len(reported))
+	for i := range reported {
+		there[reported[i].ID] = true
+	}
+	return slices.DeleteFunc(ids, func(id ports.RegionID) bool { return there[id] })
 }
 
 // merge returns the records of a chunk that no reported region covers, together with the fresh ones, and the regions

@@ -101,3 +101,25 @@ func TestRegionsAgainstList(t *testing.T) {
 }
 
 func same(a, b ports.Region) bool { return a.ID == b.ID }
+
+// Of many regions that are reported at once, those that were split stay, and those that were merged are gone.
+func TestManyRegionsChange(t *testing.T) {
+	const regions = 30_000
+	region := func(id, start, end int) (r ports.Region) {
+		r.ID = ports.RegionID(id)
+		r.Range = ports.KeyRange{Start: fmt.Appendf(nil, "%06d", start), End: fmt.Appendf(nil, "%06d", end)}
+		return r
+	}
+	var whole, halves []ports.Region
+	var lower []ports.RegionID
+	for i := range regions {
+		whole = append(whole, region(1+i, 2*i, 2*i+2))
+		halves = append(halves, region(1+regions+i, 2*i, 2*i+1), region(1+i, 2*i+1, 2*i+2))
+		lower = append(lower, ports.RegionID(1+regions+i))
+	}
+	known, _ := pd.Regions{}.Report(whole)
+	known, gone := known.Report(halves)
+	require.Empty(t, gone)
+	_, gone = known.Report(whole)
+	require.Equal(t, lower, gone)
+}
