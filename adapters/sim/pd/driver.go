@@ -48,7 +48,7 @@ type Driver struct {
 	present map[ports.RegionID]bool
 	buckets map[ports.RegionID]*ports.Buckets
 	// operators are what is being done to regions.
-	operators []operator
+	operators map[ports.RegionID]*operator
 }
 
 // Config is what PD needs of the configuration of a cluster, whose fields have the same meaning.
@@ -64,5 +64,6 @@ func New(k *kernel.Kernel, stores store.Set, config Config) *Driver {
 	return &Driver{
 		Kernel: k, config: config, records: make([]StoreRecord, len(stores)),
 		present: map[ports.RegionID]bool{}, buckets: map[ports.RegionID]*ports.Buckets{},
+		operators: map[ports.RegionID]*operator{},
 	}
 }

@@ -11,9 +11,8 @@ import (
 // operator is a scatter of one region that runs (PD: pkg/schedule/scatter): another peer shall lead, or a peer moves to
 // a store that has none.
 type operator struct {
-	region ports.RegionID
-	epoch  ports.Epoch
-	group  string
+	epoch ports.Epoch
+	group string
 	// moves: it runs as long as the region's peers move.
 	moves bool
 }
@@ -59,7 +58,7 @@ func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	vacant := d.Regions.Vacant(r, next)
 	vacant = vacant[:len(vacant)-1]
 	choice := d.Choose(choose.SiteScatter, len(r.Peers)+len(vacant))
-	op := operator{region: r.ID, epoch: record.Epoch, group: group, moves: choice >= len(r.Peers)}
+	op := &operator{epoch: record.Epoch, group: group, moves: choice >= len(r.Peers)}
 	switch {
 	case choice == 0:
 		return true
@@ -70,29 +69,22 @@ func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	default:
 		to := r.Peers[(at+choice)%len(r.Peers)].Store
 		d.After(d.Now()+kernel.OperatorTime*ports.Instant(1+d.Choose(choose.SiteDelay, 16)), func() {
-			d.endOperator(r.ID)
+			delete(d.operators, r.ID)
 			d.Regions.Transfer(r.ID, to)
 		})
 	}
-	d.operators = append(d.operators, op)
+	d.operators[r.ID] = op
 	return true
 }
 
 // scattering returns the operator that scatters a region, nil when there is none, or no more.
 func (d *Driver) scattering(id ports.RegionID) *operator {
-	i := slices.IndexFunc(d.operators, func(op operator) bool { return op.region == id })
-	if i < 0 {
+	op := d.operators[id]
+	if r := d.Regions.ByID[id]; op != nil && op.moves && (r == nil || r.Moving == nil) {
+		delete(d.operators, id)
 		return nil
 	}
-	if r := d.Regions.ByID[id]; d.operators[i].moves && (r == nil || r.Moving == nil) {
-		d.endOperator(id)
-		return nil
-	}
-	return &d.operators[i]
-}
-
-func (d *Driver) endOperator(id ports.RegionID) {
-	d.operators = slices.DeleteFunc(d.operators, func(op operator) bool { return op.region == id })
+	return op
 }
 
 // tellScattering says whether the operator of a region is a scatter that runs; for one without an operator PD says that
