@@ -431,7 +431,10 @@ func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
 
 // key returns what is known of a key of a transaction.
 func (m *Invariants) key(t *watched, key []byte) *watchedKey {
-	keys := m.memory.keysOf(t)
+	if t.keys > len(t.few) {
+		return m.memory.listed(t, key)
+	}
+	keys := t.few[:t.keys]
 	for i := range keys {
 		if k := &keys[i]; bytes.Equal(m.name(k), key) {
 			return k

@@ -1,5 +1,7 @@
 package check
 
+import "bytes"
+
 // memory is where what is kept until the end of a run lies, many things in one piece, since a run keeps a lot. The
 // pieces have no pointers, so that the garbage collector does not read them.
 type memory struct {
@@ -8,9 +10,20 @@ type memory struct {
 	txns []watched
 	// lists have the keys of the transactions that have more than a few.
 	lists [][]watchedKey
+	// places are the indexes of the keys behind searchedKeys in their lists.
+	places map[listedKey]int
+}
+
+// listedKey is a key in one of the lists.
+type listedKey struct {
+	list uint32
+	key  string
 }
 
 const (
+	// searchedKeys is how many keys of a transaction are found by comparing each.
+	searchedKeys = 32
+
 	keyPiece = 1 << 14
 	txnPiece = 64
 )
@@ -54,6 +67,27 @@ func (m *memory) keysOf(t *watched) []watchedKey {
 		return m.lists[t.list]
 	}
 	return t.few[:t.keys]
+}
+
+// listed returns a key of a transaction that has a list. The transaction gets the key if it is new.
+func (m *memory) listed(t *watched, key []byte) *watchedKey {
+	keys := m.lists[t.list]
+	for i := range keys[:min(len(keys), searchedKeys)] {
+		if k := &keys[i]; bytes.Equal(m.bytes(k.kept), key) {
+			return k
+		}
+	}
+	if len(keys) < searchedKeys {
+		return m.addKey(t, key)
+	}
+	if i, ok := m.places[listedKey{t.list, string(key)}]; ok {
+		return &keys[i]
+	}
+	if m.places == nil {
+		m.places = map[listedKey]int{}
+	}
+	m.places[listedKey{t.list, string(key)}] = t.keys
+	return m.addKey(t, key)
 }
 
 // addKey gives a transaction another key.
