@@ -10,9 +10,8 @@ import (
 // refusal is what a client does with the version of a region that a store has refused as outdated.
 type refusal struct {
 	at ports.Instant
-	// asked: PD was asked for regions since. sent counts the requests with that version since.
-	asked bool
-	sent  int
+	// lookups is how often PD had been asked for regions by then. sent counts the requests with that version since.
+	lookups, sent int
 }
 
 // maxRefused is how often a client may send a version of a region after a store has refused it, until PD has answered:
@@ -33,7 +32,7 @@ func outdated(version ports.RegionVersion, f *ports.RegionFault) bool {
 // refuse notes that a store has refused the version of an attempt.
 func (a *clientState) refuse(t *sim.Attempt, f *ports.RegionFault) {
 	if _, known := a.refused[t.Header.Region]; !known && outdated(t.Header.Region, f) {
-		a.refused[t.Header.Region] = refusal{at: t.Client.Now()}
+		a.refused[t.Header.Region] = refusal{at: t.Client.Now(), lookups: a.lookups}
 	}
 }
 
@@ -42,7 +41,7 @@ func (m *Stores) insists(a *clientState, t *sim.Attempt) {
 	r, refused := a.refused[t.Header.Region]
 	switch {
 	case !refused || t.Sent.Sub(r.at) <= settled:
-	case r.asked && !t.Client.Locating(), m.regionLife > 0 && t.Sent.Sub(r.at) >= m.regionLife:
+	case a.lookups > r.lookups && !t.Client.Locating(), m.regionLife > 0 && t.Sent.Sub(r.at) >= m.regionLife:
 		// PD has returned what it knows, or the client has forgotten the newer region, and a call that was on its way
 		// for all that time has only the old one.
 		delete(a.refused, t.Header.Region)

@@ -13,6 +13,7 @@ import (
 func TestRefusedVersions(t *testing.T) {
 	for times := range 5 {
 		c := converse(t)
+		c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion}) // a question before the refusal excuses nothing
 		c.send(1, 1)
 		c.answer(1, ports.FaultEpochNotMatch)
 		for range times {

@@ -66,6 +66,8 @@ type clientState struct {
 	doubted ports.Instant
 	// refused are the versions of regions that stores have refused.
 	refused map[ports.RegionVersion]refusal
+	// lookups counts the questions to PD about regions.
+	lookups int
 	// errands are the calls that were not served at once.
 	errands map[sim.Caller]*errand
 	// doubts are the instants of the last messages about regions that were no service.
@@ -393,10 +395,7 @@ func (m *Stores) Asked(c *sim.Client, q *ports.Query) {
 	}
 	a.served.clear()
 	clear(a.strays)
-	for version, r := range a.refused {
-		r.asked = true
-		a.refused[version] = r
-	}
+	a.lookups++
 	about := question{q.Kind, string(q.Key)}
 	if q.Fresh {
 		a.fresh[about] = referral{at: now}
