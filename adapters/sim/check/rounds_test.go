@@ -83,6 +83,48 @@ func TestLateRounds(t *testing.T) {
 	require.Len(t, m.Wrong(), 1)
 }
 
+// TestRoundsBesideStores: with the attempts that a monitor of stores notes, the answer to the last attempt of a call
+// counts and that to an earlier one does not, however much other clients send meanwhile.
+func TestRoundsBesideStores(t *testing.T) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	locked := &ports.GetReply{Err: &ports.KeyError{
+		Kind: ports.KeyLocked, Lock: ports.Lock{Key: []byte("a"), StartTS: 10},
+	}}
+	d := newDisk()
+	d.locks["a"] = &mvcc.Lock{StartTS: 10}
+	for _, others := range []int{0, 1000} {
+		stores := check.NewStoresInPlace(w.RegionInPlace)
+		m, now := check.NewRoundsBeside(stores, d), ports.Instant(0)
+		send := func(c *sim.Client, sink ports.Sink, retried bool) *sim.Attempt {
+			now++
+			a := &sim.Attempt{
+				Client: c, Header: &ports.Header{IsRetry: retried}, Request: &ports.GetRequest{}, Sent: now,
+				Caller: sim.Caller{Sink: sink},
+			}
+			stores.Submitted(a)
+			m.Submitted(a)
+			return a
+		}
+		client, other, call := w.Client("c"), w.Client("other"), &mailbox{}
+		answer := func(a *sim.Attempt) {
+			for range others {
+				send(other, &mailbox{}, false)
+			}
+			m.Answered(a, locked)
+			stores.Answered(a, locked)
+		}
+		givenUp := send(client, call, false)
+		send(client, call, false)
+		answer(givenUp)
+		last := send(client, call, true)
+		require.Empty(t, m.Wrong())
+		answer(last)
+		send(client, call, true)
+		require.Len(t, m.Wrong(), 1)
+	}
+}
+
 // TestBusyRounds: a request that locks keys is sent again when a store is too busy to tell whether the holder is alive;
 // any other request waits for that.
 func TestBusyRounds(t *testing.T) {
