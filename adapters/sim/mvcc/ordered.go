@@ -6,7 +6,7 @@ import (
 	"sort"
 )
 
-// An insertion moves a part of its chunk, and a split a part of the list of chunks. Chunks therefore grow with the list.
+// An insertion moves a part of its chunk, and a split a part of the list of chunks. So chunks grow with the list.
 const (
 	smallChunk = 48
 	largeChunk = 256

@@ -81,6 +81,36 @@ func TestOrderedAgainstSortedList(t *testing.T) {
 	})
 }
 
+// Chunks grow with their list, and are split again when it has become short. A copy keeps what it had.
+func TestChunksFollowTheirList(t *testing.T) {
+	const keys, left = 200_050, 200
+	var o ordered[int]
+	insert := func(from, to int) {
+		for i := from; i < to; i++ {
+			o.insert(&entry[int]{key: fmt.Appendf(nil, "%06d", i), value: i})
+		}
+	}
+	holds := func(o *ordered[int], from, to int) {
+		for at := (place{}); o.at(at) != nil && o.at(at).value == from; at = o.next(at) {
+			from++
+		}
+		require.Equal(t, to, from)
+	}
+	insert(0, keys)
+	require.Less(t, len(o.chunks), keys/smallChunk)
+	copied := o.clone()
+	for o.size > left {
+		o.remove(place{})
+	}
+	require.Greater(t, len(o.chunks[len(o.chunks)-1].slots), o.chunkSize())
+	insert(keys, keys+4*largeChunk)
+	for _, c := range o.chunks {
+		require.Less(t, len(c.slots), largeChunk)
+	}
+	holds(&o, keys-left, keys+4*largeChunk)
+	holds(&copied, 0, keys)
+}
+
 func TestCompareEncoded(t *testing.T) {
 	require.Equal(t, "a\x00\x00\x00\x00\x00\x00\x00\xf8", string(AppendEncoded(nil, []byte("a"))))
 	require.Equal(t, "\x00\x00\x00\x00\x00\x00\x00\x00\xf7", string(AppendEncoded(nil, nil)))
