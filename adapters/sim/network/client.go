@@ -19,6 +19,8 @@ type Client struct {
 	recent [4]*link
 	// asked are the questions to PD, and the probes, that have no answer yet.
 	asked []*question
+	// lookups counts those of them that are about regions.
+	lookups int
 	// pdThere and pdBack are the instants at which the last messages to and from PD arrive.
 	pdThere, pdBack ports.Instant
 	closed, crashed bool
@@ -139,6 +141,9 @@ func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, 
 	c.network.Monitor.Asked(c, query)
 	q := c.detailedQuestion(deadline, tok, sink)
 	q.placement, q.query = true, *query
+	if q.lookup() {
+		c.lookups++
+	}
 	q.query.Key, q.query.End = slices.Clone(query.Key), slices.Clone(query.End)
 	c.network.ask(q, placementAsked)
 }

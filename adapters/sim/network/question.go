@@ -148,6 +148,9 @@ func (n *Network) onTold(q *question, cause ports.CauseKind) {
 	asked[q.place].place = q.place
 	asked[last] = nil
 	q.client.asked = asked[:last]
+	if q.lookup() {
+		q.client.lookups--
+	}
 	q.place = -1
 	q.uses--
 	if !q.client.crashed {

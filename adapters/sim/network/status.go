@@ -26,10 +26,11 @@ func (c *Client) Waits(query *ports.Query) bool {
 func (c *Client) Vain(id ports.StoreID) ports.Instant { return c.unlocated[id] }
 
 // Locating reports whether the process has asked PD for regions, and has no answer yet.
-func (c *Client) Locating() bool {
-	return slices.ContainsFunc(c.asked, func(q *question) bool {
-		return q.placement && q.query.Kind != ports.QueryStore && q.query.Kind != ports.QueryStores
-	})
+func (c *Client) Locating() bool { return c.lookups > 0 }
+
+// lookup reports whether a question is about regions.
+func (q *question) lookup() bool {
+	return q.placement && q.query.Kind != ports.QueryStore && q.query.Kind != ports.QueryStores
 }
 
 // Pending returns how many calls and questions of the process have no answer yet.
