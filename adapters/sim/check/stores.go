@@ -25,8 +25,10 @@ import (
 // A client knows only the answers that it got: nothing here depends on the true state of the cluster.
 type Stores struct {
 	// region returns a region as it is, good until the next call; nil when there is none.
-	region  func(ports.RegionID) *ports.Region
-	clients []*clientState // few
+	region func(ports.RegionID) *ports.Region
+	// clients are the first few that were met, which are found faster than the others in a map.
+	clients []*clientState
+	others  map[*sim.Client]*clientState
 	// regionLife is how long clients remember a region that they do not use, 0 if they always do.
 	regionLife time.Duration
 	// forwarding: clients look for proxies.
@@ -54,6 +56,8 @@ const (
 	maxFollowers = 3
 	// bound is how long an attempt at a dead store may take when others answer.
 	bound = time.Second
+	// fewClients is how many clients are found in a list.
+	fewClients = 8
 )
 
 // clientState is the state of the cluster according to the answers that one client got.
@@ -164,14 +168,24 @@ func (m *Stores) of(c *sim.Client) *clientState {
 	return m.meet(c)
 }
 
-// meet begins to watch a client.
+// meet returns a client that is not among the first few, and begins to watch it if it is new.
 func (m *Stores) meet(c *sim.Client) *clientState {
+	if a := m.others[c]; a != nil {
+		return a
+	}
 	a := &clientState{
 		errands: map[sim.Caller]*errand{},
 		client:  c, doubts: map[ports.RegionID]ports.Instant{},
 		strays: map[ports.RegionID]int{}, fresh: map[question]referral{}, refused: map[ports.RegionVersion]refusal{},
 	}
-	m.clients = append(m.clients, a)
+	switch {
+	case len(m.clients) < fewClients:
+		m.clients = append(m.clients, a)
+	case m.others == nil:
+		m.others = map[*sim.Client]*clientState{c: a}
+	default:
+		m.others[c] = a
+	}
 	return a
 }
 
@@ -313,7 +327,8 @@ func (m *Stores) served(a *clientState, t *sim.Attempt) {
 	}
 	s := a.store(t.To.Store)
 	if !s.well {
-		*s = repute{well: true, since: now, trouble: s.trouble, failed: s.failed}
+		// The answer may be that to a call which has ended, and then the client goes on probing.
+		*s = repute{well: true, since: now, trouble: s.trouble, failed: s.failed, suspected: s.suspected || s.probed != ""}
 	}
 	if byReplica(t) {
 		return

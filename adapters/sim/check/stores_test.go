@@ -107,6 +107,12 @@ func deaths() map[string]func(*conversation) {
 			c.answer(2, ports.FaultNotLeader)
 			c.send(2, 1)
 		},
+		"another probe, after an answer that no call has waited for": func(c *conversation) {
+			c.send(2, 1)
+			c.kill()
+			c.answer(2, ports.FaultNone)
+			c.probe(1, ports.CauseNone)
+		},
 		"no store answers, so that the dead store may be slow": func(c *conversation) {
 			c.meet(2, 3)
 			c.kill()
@@ -343,6 +349,25 @@ func mistakes() map[string]func(*conversation) {
 				c.answer(2, ports.FaultNone)
 			}
 		},
+	}
+}
+
+// Each of many clients is held against what it alone has heard.
+func TestStoresOfManyClients(t *testing.T) {
+	c := converse(t)
+	clients := make([]*sim.Client, 20)
+	for i := range clients {
+		clients[i] = c.world.Client("c")
+		c.client = clients[i]
+		c.meet(2)
+		if i%2 == 0 {
+			c.kill()
+		}
+	}
+	for i := range clients {
+		c.client = clients[i]
+		c.probe(1, ports.CauseNone)
+		require.Len(t, c.Wrong(), (i+1)/2)
 	}
 }
 
