@@ -153,27 +153,34 @@ func TestNotesAreInTheHash(t *testing.T) {
 	b.Logf("nothing listens")
 }
 
-// ParkWhile does what a loop around Park does, at the same events, however the task is unparked.
+// ParkWhile does what a loop around Park does, at the same events, however the task is unparked, and also if its
+// function panics.
 func TestParkWhile(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		// Each turn says whether the task is unparked before it parks, and whether it waits for another turn.
 		early := rapid.SliceOfN(rapid.Bool(), 1, 20).Draw(rt, "unparked early")
 		again := rapid.SliceOfN(rapid.Bool(), len(early), len(early)).Draw(rt, "again")
+		panics := rapid.SliceOfN(rapid.Bool(), len(early), len(early)).Draw(rt, "panics")
 		play := func(park func(*sim.Task, func() bool)) (log []string) {
 			w := newWorld(t)
 			turn := 0
 			task := w.Go("t", func(tk *sim.Task) {
-				for turn < len(early) {
+				wait := func() {
+					defer func() { log = append(log, fmt.Sprint("resumed at event ", w.Events(), " with ", recover())) }()
 					park(tk, func() bool {
 						require.Same(rt, tk, w.Current())
 						log = append(log, fmt.Sprint("turn at event ", w.Events()))
 						if early[turn] {
 							tk.Unpark()
 						}
-						turn++
+						if turn++; panics[turn-1] {
+							panic(turn)
+						}
 						return turn < len(early) && again[turn-1]
 					})
-					log = append(log, fmt.Sprint("resumed at event ", w.Events()))
+				}
+				for turn < len(early) {
+					wait()
 				}
 			})
 			for !task.Done() {

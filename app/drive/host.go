@@ -17,10 +17,11 @@ type Waiter interface {
 }
 
 // InlineWaiter is a [Waiter] that lets the machine go on without resuming its caller, which costs a simulated host more
-// than most steps. Operations that call hooks do not use it: a hook may panic, and its caller recover.
+// than most steps. Operations that call hooks do not use it: a hook may wait, or end its goroutine.
 type InlineWaiter interface {
 	Waiter
-	// Await calls proceed whenever Wait would return, until it reports true, and returns its error.
+	// Await calls proceed whenever Wait would return, until it reports true, and returns its error. A panic of
+	// proceed goes on in the caller.
 	Await(ctx context.Context, proceed func(context.Context) (bool, error)) error
 }
 

@@ -17,6 +17,8 @@ type Task struct {
 	yield  func(struct{}) bool
 	// while is what [Task.ParkWhile] was given, nil if the task is not in that call.
 	while func() bool
+	// panicked is what while has panicked with, until the task goes on with that panic.
+	panicked any
 	// due: a resumption is on the agenda, or the task was unparked while it ran.
 	due, parked, abandoned, done bool
 }
@@ -103,19 +105,30 @@ func (t *Task) suspend() {
 //	}
 //
 // but calls f on the goroutine that runs the world, which saves two switches of goroutines each time. The task is the
-// current one then, but f must not park it, and a panic of f does not unwind it.
+// current one then, but f must not park it. A panic of f goes on in the task.
 func (t *Task) ParkWhile(f func() bool) {
 	t.while = f
+	stays := true
 	if t.due {
-		if t.due = false; !t.staysParked() {
-			return
-		}
+		t.due = false
+		stays = t.staysParked()
 	}
-	t.suspend()
+	if stays {
+		t.suspend()
+	}
+	if what := t.panicked; what != nil {
+		t.panicked = nil
+		panic(what)
+	}
 }
 
 // staysParked calls the function of ParkWhile, again as long as the task is unparked meanwhile.
-func (t *Task) staysParked() bool {
+func (t *Task) staysParked() (stays bool) {
+	defer func() {
+		if !stays {
+			t.while, t.panicked = nil, recover()
+		}
+	}()
 	for t.while() {
 		if !t.due {
 			t.parked = true
@@ -123,7 +136,6 @@ func (t *Task) staysParked() bool {
 		}
 		t.due = false
 	}
-	t.while = nil
 	return false
 }
 
