@@ -27,8 +27,8 @@ type link struct {
 	slots slots
 	// sending are the request ids of the frame that is being passed to gRPC.
 	sending []uint64
-	// unary counts the unary calls without an answer.
-	unary int
+	// unary counts the unary calls without an answer, unaryBytes the bytes of their requests.
+	unary, unaryBytes int
 	// unbatched are the verbs that are sent as unary calls, because the server has no batch form of them.
 	// answeredVerbs are those that the server has answered on the stream, sentVerbs those that were sent on it;
 	// VerbNone is a ping.
@@ -145,6 +145,7 @@ func (l *link) nextFrame() (frame outgoing, unary []*call) {
 		for _, cl := range *queue {
 			if !l.batchable(cl.verb) {
 				unary, l.unary, n = append(unary, cl), l.unary+1, n+1
+				l.unaryBytes += len(cl.body)
 				continue
 			}
 			if len(l.sending) == maxBatch || len(l.sending) > 0 && len(*data)+len(cl.body) > maxFrame {

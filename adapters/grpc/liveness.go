@@ -68,9 +68,10 @@ func (l *link) onFrame(now ports.Instant) {
 	}
 }
 
-// uploadTime returns how long the requests in flight may take to reach the store. The lock is held.
+// uploadTime returns how long the requests in flight may take to reach the store. Those of unary calls count, too:
+// a ping waits behind them in the buffers of the connection. The lock is held.
 func (l *link) uploadTime() time.Duration {
-	bytes := 0
+	bytes := l.unaryBytes
 	l.slots.each(func(cl *call) { bytes += len(cl.body) })
 	return time.Duration(bytes) * time.Second / minUploadRate
 }

@@ -78,6 +78,16 @@ func TestSilentStream(t *testing.T) {
 		l.nextFrame()
 		require.Equal(t, 3*time.Second, l.uploadTime())
 	})
+	t.Run("a large request in a unary call", func(t *testing.T) {
+		c, l := newLinkedConn(t, nil)
+		cl := c.network.testCall(1, &inbox{}, 3*minUploadRate)
+		l.unbatched[cl.verb] = true
+		c.submit(cl, second(0))
+		l.nextFrame()
+		require.Equal(t, 3*time.Second, l.uploadTime())
+		l.endUnary(cl, second(1), true)
+		require.Zero(t, l.uploadTime())
+	})
 }
 
 // TestPing sends a ping with a request, and without one.

@@ -64,7 +64,7 @@ type store struct {
 	// stalled, when set, is a command that is executed outside the stream, but not answered until the store resumes or
 	// stops.
 	stalled ports.Verb
-	// clogged: requests on the streams are not read until the store resumes or stops.
+	// clogged: requests other than health checks are not read until the store resumes or stops.
 	clogged bool
 	// received is the last request.
 	received string
@@ -141,6 +141,9 @@ func (s *store) handle(_ any, stream grpc.ServerStream) error {
 	}
 	answer := []byte(s.health)
 	if method != healthCheck {
+		for s.clogged && !s.quit {
+			s.free.Wait()
+		}
 		s.unary++
 		if s.refuse != nil {
 			return s.refuse

@@ -15,7 +15,7 @@ func (l *link) callUnary(cl *call) {
 		return
 	}
 	now := l.conn.network.clock.Now()
-	l.endUnary(now, false)
+	l.endUnary(cl, now, false)
 	cl.fail(ports.EventUnsent, now, networkClosed)
 }
 
@@ -24,7 +24,7 @@ func (l *link) finishUnary(cl *call) {
 	in := incoming{alone: true}
 	kind, err := l.exchange(cl, &in)
 	now := l.conn.network.clock.Now()
-	cause := l.endUnary(now, answeredByStore(err))
+	cause := l.endUnary(cl, now, answeredByStore(err))
 	switch {
 	case err == nil:
 		cl.reply(in.buffer.ReadOnlyData(), &in, now)
@@ -66,11 +66,12 @@ func answeredByStore(err error) bool {
 
 // endUnary records the end of a unary call, and returns the cause if the link has ended. A server that ended the
 // stream with CauseUnimplemented may have executed unary calls, so that their cause is unknownCommand.
-func (l *link) endUnary(now ports.Instant, answered bool) ports.Cause {
+func (l *link) endUnary(cl *call, now ports.Instant, answered bool) ports.Cause {
 	c := l.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l.unary--
+	l.unaryBytes -= len(cl.body)
 	c.used = now
 	if answered {
 		l.served = true
