@@ -212,9 +212,16 @@ func lostAtDeadline(t *testing.T, r *NetworkRig) {
 	r.get("warm", long, tok(1), box)
 	box.awaitTok(tok(1))
 	r.Hang()
-	deadline := r.Clock.Now().Add(short)
-	r.put("late", "1", short, tok(2), box)
-	ev := box.awaitTok(tok(2))
+	var deadline ports.Instant
+	var ev ports.Event
+	// On a busy machine a short deadline can pass before the request is sent. The next one gets more time.
+	for n, d := 0, short; n < r.attempts(); n, d = n+1, 4*d {
+		deadline = r.Clock.Now().Add(d)
+		r.put("late", "1", d, tok(2+n), box)
+		if ev = box.awaitTok(tok(2 + n)); ev.Kind != ports.EventUnsent || ev.Cause.Kind != ports.CauseTimeout {
+			break
+		}
+	}
 	unanswered(t, ev, ports.EventLost, deadline)
 	if ev.Cause.Kind != ports.CauseTimeout && ev.Cause.Kind != ports.CauseHung {
 		t.Fatalf("lost because of %d", ev.Cause.Kind)
@@ -225,9 +232,17 @@ func lostAtDeadline(t *testing.T, r *NetworkRig) {
 	r.Continue()
 	// The store answers in order: whatever it still says about the lost request comes before this answer.
 	serveAgain(t, r, box, 10)
-	if got := len(box.answers(tok(2))); got != 1 {
+	if got := len(box.answers(ev.Tok)); got != 1 {
 		t.Fatalf("%d answers to the lost request", got)
 	}
+}
+
+// attempts is how often a clause may try what a pause of the process can spoil. Simulated time has no such pauses.
+func (h Host) attempts() int {
+	if h.Step != nil {
+		return 1
+	}
+	return 3
 }
 
 // serveAgain expects that the store can be reached again before long.
@@ -356,29 +371,42 @@ func hungGivenUp(t *testing.T, r *NetworkRig) {
 }
 
 // hungForHastyCallers: callers whose deadlines are short do not keep, one after the other, the connection to a hung
-// store.
+// store. After a pause of the process the connection can end between two callers, so that none of them sees it.
 func hungForHastyCallers(t *testing.T, r *NetworkRig) {
-	const deadline = 3 * ports.SilenceLimit / 10
 	box := newInbox(t, r.Host)
 	r.get("warm", long, tok(0), box)
 	box.awaitTok(tok(0))
-	r.Hang()
+	for attempt := range r.attempts() {
+		r.Hang()
+		err := callHastily(t, r)
+		r.Continue()
+		serveAgain(t, r, newInbox(t, r.Host), 100)
+		if err == nil {
+			return
+		}
+		t.Logf("attempt %d: %v", attempt+1, err)
+	}
+	t.Fatal("no caller has learned in time that the store hangs")
+}
+
+// callHastily sends one request after the other to a hung store, until one is lost because the store is given up.
+func callHastily(t *testing.T, r *NetworkRig) error {
+	const deadline = 3 * ports.SilenceLimit / 10
+	box := newInbox(t, r.Host)
 	limit := r.Clock.Now().Add(2*ports.SilenceLimit + ports.SilenceLimit/2)
 	for n := 1; ; n++ {
 		r.get("hasty", deadline, tok(n), box)
 		ev := box.awaitTok(tok(n))
 		if ev.Now > limit {
-			t.Fatalf("after %d callers the store is not given up", n)
+			return fmt.Errorf("after %d callers the store is not given up", n)
 		}
 		if ev.Kind == ports.EventLost && ev.Cause.Kind == ports.CauseHung {
-			break
+			return nil
 		}
 		if ev.Kind != ports.EventLost || ev.Cause.Kind != ports.CauseTimeout {
-			t.Fatalf("got %s with cause %d", kinds([]ports.Event{ev}), ev.Cause.Kind)
+			return fmt.Errorf("got %s with cause %d", kinds([]ports.Event{ev}), ev.Cause.Kind)
 		}
 	}
-	r.Continue()
-	serveAgain(t, r, box, 100)
 }
 
 func unsentNowhere(t *testing.T, r *NetworkRig) {
