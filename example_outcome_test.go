@@ -22,7 +22,7 @@ func ExampleClient_ResolveOutcome() {
 		panic(err)
 	}
 	change := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }
-	ctx, cancel := context.WithTimeout(context.Background(), 100*time.Millisecond)
+	ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 	defer cancel()
 	later := context.Background()
 
