@@ -125,7 +125,8 @@ func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) err
 	return nil
 }
 
-var errNoRound = errors.New("--timeout has passed before a round was done, which takes 100 seconds or more")
+var errNoRound = errors.New("--timeout has passed before a round was done: a round begins when it is due " +
+	"(--once begins at once), and takes 100 seconds or more")
 
 // unwritten is why results could not be printed.
 type unwritten struct{ error }

@@ -161,6 +161,23 @@ func TestGCServesUntilTimeout(t *testing.T) {
 	})
 }
 
+// A service has nothing to do soon after the round of another one. Its error does not only blame the length of a round.
+func TestGCTimesOutBeforeARoundIsDue(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
+		require.NoError(t, err)
+		serve := func() error {
+			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
+			defer cancel()
+			c := collection{keep: 10 * time.Minute}
+			return c.serve(ctx, db, &target{streams: streams{out: new(bytes.Buffer), problems: new(bytes.Buffer)}})
+		}
+		require.NoError(t, serve())
+		require.ErrorContains(t, serve(), "a round begins when it is due")
+		require.NoError(t, db.Close(t.Context()))
+	})
+}
+
 func TestSpan(t *testing.T) {
 	for want, d := range map[string]time.Duration{
 		"0s": 0, "59s": 59*time.Second + 1, "10m": 10 * time.Minute, "1h": time.Hour, "1h0m1s": time.Hour + time.Second,
