@@ -93,7 +93,7 @@ func (c *collection) collect(ctx context.Context, db *tikvx.Client, t *target) e
 	return c.print(t, report)
 }
 
-// serve collects until ctx ends. That is no failure, unless its deadline comes before the end of the first round.
+// serve collects until ctx ends. That is no failure, even without a round: another process may have had the turn.
 func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) error {
 	t.note("collecting garbage that is older than %s, until this process is interrupted (Ctrl-C)", span(c.keep))
 	ctx, stop := context.WithCancelCause(ctx)
@@ -116,17 +116,15 @@ func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) err
 	if lost, is := context.Cause(ctx).(unwritten); is {
 		return lost.error
 	}
-	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
-		if !collected {
-			return errNoRound
-		}
+	switch timeout := errors.Is(ctx.Err(), context.DeadlineExceeded); {
+	case timeout && collected:
 		t.note("--timeout has passed: garbage is not collected any more")
+	case timeout:
+		t.note("--timeout has passed before a round was done: a round begins when it is due (--once begins at once), " +
+			"and takes 100 seconds or more")
 	}
 	return nil
 }
-
-var errNoRound = errors.New("--timeout has passed before a round was done: a round begins when it is due " +
-	"(--once begins at once), and takes 100 seconds or more")
 
 // unwritten is why results could not be printed.
 type unwritten struct{ error }

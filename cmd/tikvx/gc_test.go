@@ -143,7 +143,7 @@ func TestGCServes(t *testing.T) {
 	})
 }
 
-// A service says when its timeout ends it, and fails if it has collected nothing until then.
+// A service says when its timeout ends it, and whether it has collected anything until then.
 func TestGCServesUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
@@ -155,25 +155,27 @@ func TestGCServesUntilTimeout(t *testing.T) {
 		ctx, cancel = context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
 		out, problems, err := serveGC(ctx, t)
-		require.ErrorIs(t, err, errNoRound)
+		require.NoError(t, err)
 		require.Empty(t, out)
-		require.Equal(t, collecting, problems)
+		require.Contains(t, problems, "--timeout has passed before a round was done")
 	})
 }
 
-// A service has nothing to do soon after the round of another one. Its error does not only blame the length of a round.
+// A service has nothing to do soon after the round of another one. That is no failure.
 func TestGCTimesOutBeforeARoundIsDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
 		require.NoError(t, err)
-		serve := func() error {
+		serve := func() string {
 			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 			defer cancel()
 			c := collection{keep: 10 * time.Minute}
-			return c.serve(ctx, db, &target{streams: streams{out: new(bytes.Buffer), problems: new(bytes.Buffer)}})
+			var out, problems bytes.Buffer
+			require.NoError(t, c.serve(ctx, db, &target{streams: streams{out: &out, problems: &problems}}))
+			return problems.String()
 		}
-		require.NoError(t, serve())
-		require.ErrorContains(t, serve(), "a round begins when it is due")
+		require.Contains(t, serve(), "not collected any more")
+		require.Contains(t, serve(), "a round begins when it is due")
 		require.NoError(t, db.Close(t.Context()))
 	})
 }
