@@ -123,9 +123,9 @@ func (t *Task) ParkWhile(f func() bool) {
 }
 
 // staysParked calls the function of ParkWhile, again as long as the task is unparked meanwhile.
-func (t *Task) staysParked() (stays bool) {
+func (t *Task) staysParked() bool {
 	defer func() {
-		if !stays {
+		if !t.parked && t.while != nil { // neither of the two returns was reached
 			t.while, t.panicked = nil, recover()
 		}
 	}()
@@ -136,6 +136,7 @@ func (t *Task) staysParked() (stays bool) {
 		}
 		t.due = false
 	}
+	t.while = nil
 	return false
 }
 
