@@ -2,7 +2,6 @@ package grpc
 
 import (
 	"context"
-	"runtime"
 	"slices"
 	"sync"
 
@@ -92,7 +91,7 @@ func openBatchStream(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStrea
 // to submit are part of the frame.
 func (l *link) write() {
 	for l.awaitWork() {
-		runtime.Gosched()
+		(*l.conn.network.yield.Load())()
 		frame, unary := l.nextFrame()
 		for _, cl := range unary {
 			l.callUnary(cl)

@@ -260,3 +260,26 @@ func TestFramePoolDropsLargeFrames(t *testing.T) {
 	n.frames.Put(large)
 	require.LessOrEqual(t, cap(*n.frames.Get(1)), 2*maxFrame)
 }
+
+// TestCallsDuringAYieldShareTheFrame submits two calls while the writer yields for a first one.
+func TestCallsDuringAYieldShareTheFrame(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var frames []int
+		var l *link
+		c, l := newLinkedConn(t, func([]byte) error {
+			frames = append(frames, len(l.sending))
+			return nil
+		})
+		box := &inbox{}
+		resume := make(chan struct{})
+		c.network.UseYield(func() { <-resume })
+		go l.write()
+		for gen := range uint32(3) {
+			c.submit(c.network.testCall(1+gen, box, 1), 1000)
+			synctest.Wait()
+		}
+		close(resume)
+		synctest.Wait()
+		require.Equal(t, []int{3}, frames)
+	})
+}

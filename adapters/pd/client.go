@@ -75,6 +75,7 @@ var (
 	_ ports.Admin           = (*Client)(nil)
 	_ ports.SafePointSource = (*Client)(nil)
 	_ ports.FeatureSource   = (*Client)(nil)
+	_ ports.Batcher         = (*Client)(nil)
 	_ ports.KeyspaceUser    = (*Client)(nil)
 )
 
@@ -119,6 +120,9 @@ func (c *Client) UseKeyspace(k ports.Keyspace) {
 	}
 	c.calls.scopes.Store(&scopes)
 }
+
+// UseYield implements [ports.Batcher].
+func (c *Client) UseYield(yield func()) { c.tso.useYield(yield) }
 
 // Timestamp implements [ports.Oracle].
 func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {

@@ -37,8 +37,9 @@ type timestamps struct {
 	// stop ends the current stream, or the attempt to open it.
 	stop   context.CancelCauseFunc
 	closed bool
-	// gathering: a goroutine yields and sends the next request after that.
+	// gathering: a goroutine is in yield, and sends the next request after that.
 	gathering bool
+	yield     func()
 	// alarm is the instant of the earliest timer that is set, 0 if none is. No call has a deadline before earliest.
 	alarm, earliest ports.Instant
 	// newest is the greatest timestamp that was received.
@@ -103,7 +104,7 @@ const (
 )
 
 func (t *timestamps) start(m *members, cfg Config) {
-	t.members, t.clock, t.earliest = m, cfg.Clock, ports.Never
+	t.members, t.clock, t.earliest, t.yield = m, cfg.Clock, ports.Never, runtime.Gosched
 	t.service.pd, t.service.cfg = m, cfg
 	t.service.keyspace.Store(uint32(keyspaceOf(&cfg)))
 	t.wake = make(chan struct{}, 1)
@@ -220,6 +221,12 @@ func (t *timestamps) expire(now ports.Instant) []call {
 	return expired
 }
 
+func (t *timestamps) useYield(yield func()) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	t.yield = yield
+}
+
 // gather yields before a request is sent, so that calls of goroutines that are about to ask are part of it. Several
 // goroutines often begin transactions at the same moment, because one frame of a store has answered all of them. The
 // lock is held, except while it yields.
@@ -228,8 +235,9 @@ func (t *timestamps) gather() {
 		return
 	}
 	t.gathering = true
+	yield := t.yield
 	t.mu.Unlock()
-	runtime.Gosched()
+	yield()
 	t.mu.Lock()
 	t.gathering = false
 }

@@ -89,6 +89,31 @@ func TestSharedRequests(t *testing.T) {
 	})
 }
 
+// TestCallsDuringAYieldShareTheRequest: the first call yields, and the others do not wait for it.
+func TestCallsDuringAYieldShareTheRequest(t *testing.T) {
+	virtual(t, func(t *testing.T, n *network) {
+		p := n.pd(t)
+		r := n.open(t, p)
+		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
+		synctest.Wait()
+		resume := make(chan struct{})
+		r.client.UseYield(func() { <-resume })
+		const calls = 3
+		box := make(porttest.Mailbox, calls)
+		ask := func() { r.client.Timestamp(r.clock.Now().Add(time.Minute), ports.Tok{}, box) }
+		go ask()
+		for range calls - 1 {
+			synctest.Wait()
+			ask()
+		}
+		close(resume)
+		for range calls {
+			require.Equal(t, ports.EventTimestamp, box.Next(t).Kind)
+		}
+		require.Equal(t, []uint32{1, calls}, p.sizes())
+	})
+}
+
 // TestSlowNetwork: an answer that takes as long as most others is not late.
 func TestSlowNetwork(t *testing.T) {
 	virtual(t, func(t *testing.T, n *network) {

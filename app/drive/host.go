@@ -49,29 +49,3 @@ type Host struct {
 	// simulated host whose callers are coroutines, f must not run on another goroutine.
 	AfterFunc func(ctx context.Context, f func()) (stop func() bool)
 }
-
-// blocking is production's waiter.
-type blocking struct{ signal chan struct{} }
-
-func newBlocking() Waiter { return blocking{make(chan struct{}, 1)} }
-
-// Wait implements [Waiter].
-func (b blocking) Wait(ctx context.Context) {
-	done := ctx.Done()
-	if done == nil { // cheaper than a select, and two of them are made in a transaction that reads one key
-		<-b.signal
-		return
-	}
-	select {
-	case <-b.signal:
-	case <-done:
-	}
-}
-
-// Wake implements [Waiter].
-func (b blocking) Wake() {
-	select {
-	case b.signal <- struct{}{}:
-	default:
-	}
-}

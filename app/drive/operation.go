@@ -118,9 +118,18 @@ func (o *operation) Post(ev ports.Event) {
 	o.mu.Unlock()
 	switch {
 	case wake:
-		o.waiter.Wake()
+		o.wake(ev.Kind)
 	case queue:
 		o.loop.add(o)
+	}
+}
+
+// wake wakes the caller for an event.
+func (o *operation) wake(kind ports.EventKind) {
+	if b, ok := o.waiter.(*blocking); ok {
+		b.wakeFor(kind)
+	} else {
+		o.waiter.Wake()
 	}
 }
 

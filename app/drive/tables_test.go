@@ -64,7 +64,7 @@ func TestTables(t *testing.T) {
 // What a machine asks with is its own again as soon as the pump is done.
 func TestQuestionsAreCopied(t *testing.T) {
 	f := &fake{Timers: &clock{time.Now()}}
-	d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f, Host: Host{NewWaiter: newBlocking}}, tables.New())
+	d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f}, tables.New())
 	ask := ports.Ask{Kind: ports.AskRegion, Key: []byte("k"), Until: []byte("u")}
 	for _, until := range [][]byte{[]byte("u"), {}, nil} {
 		ask.Until = until
@@ -83,7 +83,7 @@ func TestQuestionsAreCopied(t *testing.T) {
 // What a read proves about a peer and its store reaches the tables of both.
 func TestFactsReachAllTablesThatLearnThem(t *testing.T) {
 	f := &fake{Timers: &clock{time.Now()}}
-	d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f, Host: Host{NewWaiter: newBlocking}}, tables.New())
+	d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f}, tables.New())
 	for _, kind := range []ports.FactKind{ports.FactStoreAlive, ports.FactSilent} {
 		fact := ports.Fact{Kind: kind, Peer: ports.Peer{ID: 3, Store: 1}, Store: 1}
 		d.learn(&sm.Env{}, &fact, 9)

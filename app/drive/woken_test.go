@@ -1,0 +1,171 @@
+package drive
+
+import (
+	"context"
+	"runtime"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// startYield yields on a goroutine of its own. The result reports whether that has returned.
+func startYield(yield func()) (returned func() bool) {
+	var done atomic.Bool
+	go func() {
+		yield()
+		done.Store(true)
+	}()
+	synctest.Wait()
+	return func() bool {
+		synctest.Wait()
+		return done.Load()
+	}
+}
+
+func TestYieldWaitsForWokenCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &newWoken(nil, nil).byStore
+		require.True(t, startYield(w.yield)(), "no caller is woken")
+		for range 2 * maxYielded { // each round has the whole limit
+			w.add()
+			w.add()
+			first := startYield(w.yield)
+			w.remove()
+			second := startYield(w.yield)
+			require.False(t, first())
+			require.False(t, second())
+			w.remove()
+			require.True(t, first())
+			require.True(t, second())
+		}
+	})
+}
+
+// In a busy client some caller is woken at every moment. Goroutines that yield later do not prolong the wait.
+func TestYieldIsBounded(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &newWoken(nil, nil).byStore
+		w.add()
+		for range 3 {
+			first := startYield(w.yield)
+			for range maxYielded {
+				startYield(w.yield)
+				require.False(t, first())
+				w.add()
+				w.remove()
+			}
+			require.True(t, first())
+		}
+	})
+}
+
+// counts returns how many callers the oracle has woken, and how many a store.
+func (w *woken) counts() [2]int32 { return [2]int32{w.byOracle.count.Load(), w.byStore.count.Load()} }
+
+// A caller that is not in Wait may be in a hook, or in the code of the program, for any time.
+func TestCallersOutsideOfWaitAreNotCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWoken(nil, nil)
+		waiter := w.newWaiter().(*blocking)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		waiter.wakeFor(ports.EventReply)
+		require.Zero(t, w.counts(), "before Wait")
+		waiter.Wait(ctx)
+		require.NoError(t, ctx.Err(), "the earlier reply ends Wait")
+		waiter.Wait(ctx)
+		require.Error(t, ctx.Err())
+		waiter.wakeFor(ports.EventTimestamp)
+		require.Zero(t, w.counts(), "after the context has ended")
+	})
+}
+
+// A caller counts once, for the first answer that wakes it.
+func TestWokenCallerIsCounted(t *testing.T) {
+	for kind, want := range map[ports.EventKind][2]int32{
+		ports.EventTimestamp: {1, 0}, ports.EventReply: {0, 1}, ports.EventTimer: {0, 0},
+	} {
+		w := newWoken(nil, nil)
+		waiter := w.newWaiter().(*blocking)
+		waiter.state.Store(inWait) // as with a goroutine that gets no processor
+		o := &operation{waiter: waiter}
+		for range 2 {
+			o.runner, o.waiting = caller, true
+			o.Post(ports.Event{Kind: kind, Now: 1})
+			require.Equal(t, want, w.counts(), "%s", kind)
+		}
+		require.Len(t, waiter.signal, 1)
+	}
+}
+
+// Answers, ended contexts and yields race. If a count were left or a release were lost, the bubble would deadlock.
+func TestYieldAlwaysReturns(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newWoken(nil, nil)
+		yield := func() {
+			w.byOracle.yield()
+			w.byStore.yield()
+		}
+		kinds := []ports.EventKind{ports.EventTimestamp, ports.EventReply}
+		for round := range 500 {
+			var all sync.WaitGroup
+			for i := range 1 + round%8 {
+				waiter := w.newWaiter().(*blocking)
+				ctx, cancel := context.WithCancel(t.Context())
+				all.Go(func() {
+					waiter.Wait(ctx)
+					yield()
+				})
+				if (round+i)%3 == 0 {
+					all.Go(cancel)
+				}
+				all.Go(func() {
+					defer cancel()
+					runtime.Gosched()
+					waiter.wakeFor(kinds[i%2])
+					yield()
+				})
+			}
+			all.Wait()
+			require.Zero(t, w.counts())
+		}
+	})
+}
+
+// batcher is a port that keeps the function to yield with.
+type batcher struct {
+	*fake
+	yield func()
+}
+
+func (b *batcher) UseYield(yield func()) { b.yield = yield }
+
+// Each port yields to the callers that the other one has answered.
+func TestBatchersYieldToTheCallersOfTheDriver(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var network, oracle batcher
+		d, _ := start(func(cfg *Config) {
+			network.fake, oracle.fake = cfg.Network.(*fake), cfg.Oracle.(*fake)
+			cfg.Network, cfg.Oracle = &network, &oracle
+		})
+		w := d.cfg.Host.NewWaiter().(*blocking).woken
+		for _, c := range []struct {
+			callers      *wokenCallers
+			waits, other *batcher
+		}{{&w.byOracle, &network, &oracle}, {&w.byStore, &oracle, &network}} {
+			c.callers.add()
+			require.True(t, startYield(c.other.yield)())
+			returned := startYield(c.waits.yield)
+			require.False(t, returned())
+			c.callers.remove()
+			require.True(t, returned())
+		}
+		finish(t, d)
+	})
+}
