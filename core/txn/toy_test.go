@@ -91,6 +91,13 @@ func newToy(p Params, batch int) *toy {
 	return w
 }
 
+// lockBefore gives the transaction the locks that it has taken before its commit.
+func (w *toy) lockBefore(p *Params) {
+	for _, k := range p.Locks.Keys {
+		w.locks[string(k)] = toyLock{start: p.StartTS, ttl: 3000, primary: string(p.Locks.Primary), before: true}
+	}
+}
+
 // refresh shows the machine the regions as they are.
 func (w *toy) refresh() {
 	var v smtest.Regions
@@ -398,7 +405,8 @@ func (w *toy) decided() ports.Timestamp {
 	at := l.least
 	for _, k := range l.secondaries {
 		other, locked := w.locks[string(k)]
-		switch own := locked && other.start == start; {
+		// TiKV's CheckSecondaryLocks rolls back a lock that was taken before the prewrite, like a key without one.
+		switch own := locked && other.start == start && !other.before; {
 		case w.commits[string(k)][start] != 0:
 			return w.commits[string(k)][start]
 		case own && !other.async:

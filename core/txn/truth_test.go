@@ -2,9 +2,11 @@ package txn
 
 import (
 	"fmt"
+	"slices"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/buffer"
@@ -43,12 +45,34 @@ func TestOutcomeIsTrue(t *testing.T) {
 	}
 }
 
+// TestResolverPrecedesLastPrewrite: the primary of an async commit expires while another key has only its pessimistic
+// lock. The prewrite of that key comes afterwards, and must not commit the transaction.
+func TestResolverPrecedesLastPrewrite(t *testing.T) {
+	var b buffer.Buffer
+	first, last := []byte("a"), []byte("d")
+	b.Put(first, []byte("v"))
+	b.Put(last, []byte("v"))
+	p := params(b.View())
+	p.Fast, p.Causal, p.Deadline = true, true, began.Add(time.Minute)
+	p.Locks = Locks{Keys: [][]byte{first, last}, Primary: first, ForUpdateTS: ms(1000)}
+	w := newToy(p, 100)
+	w.lockBefore(&p)
+	w.feed(ports.Event{Kind: ports.EventStart})
+	for !w.locks["a"].async {
+		w.answer(slices.IndexFunc(w.pending, func(p toyPending) bool { return p.kind != sm.EffectArm }))
+	}
+	require.True(t, w.locks["d"].before)
+	w.now = w.now.Add(4 * time.Second)
+	w.kill()
+	require.True(t, w.settle())
+	require.Equal(t, Aborted, w.c.Outcome().Kind)
+	require.Empty(t, w.commits)
+}
+
 func oneCommit(t *rapid.T) *Commit {
 	p := drawParams(t)
 	w := newToy(p, rapid.SampledFrom([]int{3, 100}).Draw(t, "batch"))
-	for _, k := range p.Locks.Keys {
-		w.locks[string(k)] = toyLock{start: p.StartTS, ttl: 3000, primary: string(p.Locks.Primary), before: true}
-	}
+	w.lockBefore(&p)
 	w.env.Knobs.MaxCommitAge = rapid.SampledFrom([]time.Duration{24 * time.Hour, 3 * time.Second}).Draw(t, "greatest age")
 	drawForeign(t, w)
 	w.deaf = rapid.IntRange(0, 7).Draw(t, "deaf") == 0
