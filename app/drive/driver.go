@@ -124,7 +124,7 @@ func (d *Driver) launch() {
 // build makes a driver whose loops do not run yet.
 func build(cfg Config, list []sm.Table) *Driver {
 	if cfg.Host.NewWaiter == nil {
-		cfg.Host.NewWaiter = newWoken(cfg.Network, cfg.Oracle).newWaiter
+		cfg.Host.NewWaiter = newWoken(&cfg).newWaiter
 	}
 	if cfg.Host.Until == nil {
 		cfg.Host.Until = time.Until

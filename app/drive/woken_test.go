@@ -28,9 +28,12 @@ func startYield(yield func()) (returned func() bool) {
 	}
 }
 
+// newTestWoken returns counts without ports. In a bubble their clock moves only when all goroutines wait.
+func newTestWoken() *woken { return newWoken(&Config{Timers: &clock{time.Now()}}) }
+
 func TestYieldWaitsForWokenCallers(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &newWoken(nil, nil).byStore
+		w := &newTestWoken().byStore
 		require.True(t, startYield(w.yield)(), "no caller is woken")
 		for range 2 * maxYielded { // each round has the whole limit
 			w.add()
@@ -50,7 +53,7 @@ func TestYieldWaitsForWokenCallers(t *testing.T) {
 // In a busy client some caller is woken at every moment. Goroutines that yield later do not prolong the wait.
 func TestYieldIsBounded(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := &newWoken(nil, nil).byStore
+		w := &newTestWoken().byStore
 		w.add()
 		for range 3 {
 			first := startYield(w.yield)
@@ -65,13 +68,121 @@ func TestYieldIsBounded(t *testing.T) {
 	})
 }
 
+// computingCallers keeps one caller woken, and lets another one run after each period. It returns how long a yield
+// waits then.
+func computingCallers(w *wokenCallers, period time.Duration) time.Duration {
+	began := time.Now()
+	w.add()
+	defer w.remove()
+	for returned := startYield(w.yield); !returned(); {
+		w.add()
+		pass(period)
+		w.remove()
+	}
+	return time.Since(began)
+}
+
+func TestYieldEndsWithTheFirstCallerAfterItsTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for period, want := range map[time.Duration]time.Duration{
+			100 * time.Microsecond: 600 * time.Microsecond, 5 * time.Millisecond: 5 * time.Millisecond,
+		} {
+			require.Equal(t, want, computingCallers(&newTestWoken().byStore, period))
+		}
+	})
+}
+
+// Beside callers that compute, hardly any time is spent in waits. Waits are as before once the callers are quick again.
+func TestSlowCallersAreRarelyWaitedFor(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slow, quick = 5 * time.Millisecond, time.Microsecond
+		w := &newTestWoken().byStore
+		began, waited := time.Now(), time.Duration(0)
+		for range 10_000 {
+			waited += computingCallers(w, slow)
+			pass(time.Millisecond)
+		}
+		require.Less(t, waited, time.Since(began)/80)
+
+		pass(maxYieldPause)
+		for range maxSlow {
+			require.Equal(t, maxYielded*quick, computingCallers(w, quick))
+		}
+		require.Equal(t, slow, computingCallers(w, slow))
+		require.Zero(t, computingCallers(w, quick))
+		pass(slow)
+		require.Positive(t, computingCallers(w, quick), "one long wait causes a pause of its own length")
+
+		require.Equal(t, time.Hour, computingCallers(w, time.Hour))
+		pass(maxYieldPause)
+		require.Positive(t, computingCallers(w, quick), "after the process was suspended")
+	})
+}
+
+// A caller that is in Wait is counted, with either kind of context. The count is read before the signal is given.
+func TestCallerInWaitIsCounted(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		for _, ctx := range []context.Context{context.Background(), t.Context()} {
+			w := newTestWoken()
+			waiter := w.newWaiter().(*blocking)
+			go waiter.Wait(ctx)
+			synctest.Wait()
+			waiter.count(&w.byStore, wokenByStore)
+			before := w.counts()
+			waiter.Wake()
+			synctest.Wait()
+			require.Equal(t, [2]int32{0, 1}, before)
+			require.Zero(t, w.counts())
+		}
+	})
+}
+
+// The last caller goes on after a yield has seen it, and before that yield has the lock.
+func TestYieldLooksAgainUnderTheLock(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := &newTestWoken().byStore
+		w.wait() // the bubble would deadlock
+		w.add()
+		returned := startYield(w.yield)
+		w.remove()
+		require.True(t, returned())
+		require.Zero(t, w.left.Load())
+	})
+}
+
+// Counts that are taken back race with yields, and no later answer makes up for a lost release.
+func TestCountThatIsTakenBackReleasesTheYield(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		w := newTestWoken()
+		waiter := w.newWaiter().(*blocking)
+		for range 300 {
+			var started, over atomic.Bool
+			var yielding sync.WaitGroup
+			yielding.Go(func() {
+				for started.Store(true); !over.Load(); {
+					w.byStore.yield()
+				}
+			})
+			for !started.Load() {
+				runtime.Gosched()
+			}
+			for range 200 {
+				waiter.wakeFor(ports.EventReply)
+			}
+			over.Store(true)
+			yielding.Wait() // the bubble would deadlock
+		}
+		require.Zero(t, w.counts())
+	})
+}
+
 // counts returns how many callers the oracle has woken, and how many a store.
 func (w *woken) counts() [2]int32 { return [2]int32{w.byOracle.count.Load(), w.byStore.count.Load()} }
 
 // A caller that is not in Wait may be in a hook, or in the code of the program, for any time.
 func TestCallersOutsideOfWaitAreNotCounted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWoken(nil, nil)
+		w := newTestWoken()
 		waiter := w.newWaiter().(*blocking)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -91,7 +202,7 @@ func TestWokenCallerIsCounted(t *testing.T) {
 	for kind, want := range map[ports.EventKind][2]int32{
 		ports.EventTimestamp: {1, 0}, ports.EventReply: {0, 1}, ports.EventTimer: {0, 0},
 	} {
-		w := newWoken(nil, nil)
+		w := newTestWoken()
 		waiter := w.newWaiter().(*blocking)
 		waiter.state.Store(inWait) // as with a goroutine that gets no processor
 		o := &operation{waiter: waiter}
@@ -107,7 +218,7 @@ func TestWokenCallerIsCounted(t *testing.T) {
 // Answers, ended contexts and yields race. If a count were left or a release were lost, the bubble would deadlock.
 func TestYieldAlwaysReturns(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		w := newWoken(nil, nil)
+		w := newTestWoken()
 		yield := func() {
 			w.byOracle.yield()
 			w.byStore.yield()
