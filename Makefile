@@ -31,7 +31,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
 SERIAL    = $(filter-out %/serve,$(call below,ports core adapters/sim proptest \
             $(addprefix examples/,counter jobqueue receipt transfer) \
-            $(addprefix tests/,arch conform cover guarantees linear mutants parity platforms rootpage simrun)))
+            $(addprefix tests/,arch client conform cover guarantees linear mutants parity platforms rootpage simrun)))
 RACED     = $(filter-out $(SERIAL),$(PACKAGES))
 
 comma    := ,
