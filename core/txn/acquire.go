@@ -306,7 +306,7 @@ func (a *Acquire) abandon() {
 		w := a.fan.Worker(i)
 		a.taken = a.taken || w.Call.MayBeApplied()
 		a.unanswered = a.unanswered || w.Call.MayBeApplied() || w.Call.Sending()
-		if w.Data.own.stray = w.Call.Sending(); w.Data.own.stray {
+		if w.Data.own.stray = w.Call.Attempt(); w.Data.own.stray.InFlight() {
 			a.strays++
 		}
 	}
@@ -343,11 +343,7 @@ func (a *Acquire) onReleasing(env *sm.Env, ev *ports.Event, hop uint8, out *sm.E
 // it is answered.
 func (a *Acquire) strayed(env *sm.Env, ev *ports.Event) bool {
 	i, hop := a.fan.Addressee(env, ev)
-	if i < 0 || hop != 0 || !a.fan.Worker(i).Data.own.stray {
-		return false
-	}
-	a.fan.Worker(i).Data.own.stray = false
-	return true
+	return i >= 0 && hop == 0 && a.fan.Worker(i).Data.own.stray.Settle(ev)
 }
 
 // unlock releases the keys of this call if one may be locked, and finishes when nothing is left to wait for.

@@ -23,8 +23,8 @@ type acquireBatch struct {
 	// met is the transaction whose lock was met last, 0 if it was a shared one; since is when it was met first.
 	met   ports.Timestamp
 	since ports.Instant
-	// stray: the call of the machine has failed while the last request was under way.
-	stray bool
+	// stray is the request that was in flight when the call of the machine failed, until it is answered.
+	stray route.Attempt
 	// sent is the instant of the last request.
 	sent ports.Instant
 	// request is filled in for each attempt anew.
@@ -35,7 +35,7 @@ func (b acquireBatch) fingerprint(h *sm.Hash) {
 	h.Bool(b.noWait)
 	h.TS(b.met)
 	h.Instant(b.since)
-	h.Bool(b.stray)
+	b.stray.Fingerprint(h)
 	h.Instant(b.sent)
 }
 

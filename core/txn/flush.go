@@ -69,8 +69,8 @@ type flushBatch struct {
 	present sm.Failure
 	// mended are the mutations without checks of such keys.
 	mended []ports.Mutation `fp:"shared"`
-	// stray: the request is under way although the flush has failed.
-	stray bool
+	// stray is the request that was in flight when the flush failed, until it is answered.
+	stray route.Attempt
 	flush ports.FlushRequest          `fp:"-"`
 	read  ports.BufferBatchGetRequest `fp:"-"`
 }
@@ -79,7 +79,7 @@ func (b flushBatch) fingerprint(h *sm.Hash) {
 	b.prewriteBatch.fingerprint(h)
 	b.present.Fingerprint(h)
 	hashMutations(h, b.mended)
-	h.Bool(b.stray)
+	b.stray.Fingerprint(h)
 }
 
 // flushBarTime is how long a flush waits for a lock that was taken before a prewrite. Its owner may wait for a key that
@@ -168,7 +168,7 @@ func (f *flush) abandon() {
 		w := f.fan.Worker(i)
 		f.held = f.held || w.Doubtful()
 		if w.Call.Sending() {
-			w.Data.own.stray, f.held = true, true
+			w.Data.own.stray, f.held = w.Call.Attempt(), true
 			f.strays++
 		}
 	}
@@ -177,10 +177,9 @@ func (f *flush) abandon() {
 
 func (f *flush) onStray(env *sm.Env, ev *ports.Event) {
 	i, hop := f.fan.Addressee(env, ev)
-	if i < 0 || hop != 0 || !f.fan.Worker(i).Data.own.stray {
+	if i < 0 || hop != 0 || !f.fan.Worker(i).Data.own.stray.Settle(ev) {
 		return
 	}
-	f.fan.Worker(i).Data.own.stray = false
 	f.strays--
 	f.settle()
 }
