@@ -2,10 +2,15 @@ package app
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // doubtTime is how long a client tries to remove the locks of a transaction whose outcome is unknown. They live for
@@ -30,3 +35,30 @@ func (c *Client) resolveLater(t *Txn, primary []byte, locked [][]byte) {
 	// A client that is being closed leaves the locks to others.
 	_, _ = poolsOf(c).doubts.Host(func(m *lock.TxnResolver) { m.Init(p) })
 }
+
+// inquire asks the cluster what became of a commit whose outcome is unknown, if its caller has time left. Tests of
+// users rest on the answers of commits in two phases, so that only clients with [FastCommits] ask. It reports whether
+// there is an answer.
+func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instant, o *txn.Outcome) bool {
+	c := t.snapshot.client
+	for pause := inquiryPause; ; pause *= 2 {
+		left := deadline.Sub(c.driver.Now())
+		if ctx.Err() != nil || left <= 0 {
+			return false
+		}
+		commit, err := c.inquire(ctx, inquiry{"commit", c.idOf(t.start, primary), left, false})
+		switch {
+		case err == nil:
+			*o = txn.Outcome{Kind: txn.Committed, CommitTS: commit.TS}
+			return true
+		case errors.Is(err, ErrTxnAborted):
+			o.Kind, o.Failure.Code = txn.Aborted, sm.FailTxnAborted
+			return true
+		case errors.Is(err, ErrTooOld) || c.sleep(ctx, "outcomeUnknown", min(pause, left)) != nil:
+			return false
+		}
+	}
+}
+
+// inquiryPause is the first pause after an answer that does not say what became of a transaction.
+const inquiryPause = 100 * time.Millisecond

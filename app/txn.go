@@ -3,14 +3,11 @@ package app
 import (
 	"bytes"
 	"context"
-	"errors"
 	"iter"
 	"sync"
 	"sync/atomic"
-	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -534,33 +531,6 @@ func (t *Txn) decide(
 	e.StartTS, e.primary, e.keyspace = t.start, primary, t.snapshot.client.space()
 	return 0, e
 }
-
-// inquire asks the cluster what became of a commit whose outcome is unknown, if its caller has time left. Tests of
-// users rest on the answers of commits in two phases, so that only clients with [FastCommits] ask. It reports whether
-// there is an answer.
-func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instant, o *txn.Outcome) bool {
-	c := t.snapshot.client
-	for pause := inquiryPause; ; pause *= 2 {
-		left := deadline.Sub(c.driver.Now())
-		if ctx.Err() != nil || left <= 0 {
-			return false
-		}
-		commit, err := c.inquire(ctx, inquiry{"commit", c.idOf(t.start, primary), left, false})
-		switch {
-		case err == nil:
-			*o = txn.Outcome{Kind: txn.Committed, CommitTS: commit.TS}
-			return true
-		case errors.Is(err, ErrTxnAborted):
-			o.Kind, o.Failure.Code = txn.Aborted, sm.FailTxnAborted
-			return true
-		case errors.Is(err, ErrTooOld) || c.sleep(ctx, "outcomeUnknown", min(pause, left)) != nil:
-			return false
-		}
-	}
-}
-
-// inquiryPause is the first pause after an answer that does not say what became of a transaction.
-const inquiryPause = 100 * time.Millisecond
 
 // commitResult sets o to what a commit came to, also when it did not run to its answer:
 // nothing is known then, unless what decides it had not been sent.
