@@ -581,13 +581,27 @@ func RequestSource(label string) ReadOption { return app.RequestSource(label) }
 // first key, an empty end means no upper bound; that is also the default. An end before
 // the start is [ErrMisuse].
 //
-// A scan has one range: of several [Range] and [Prefix] options the last one counts. To go
-// on within a prefix, give the rest of it: Range(next, PrefixRange(p).End).
+// A scan has one range: of several [Range] and [Prefix] options the last one counts.
+// [From], [After] and [Before] narrow it.
 func Range(start, end []byte) ScanOption { return app.Range(start, end) }
 
 // Prefix bounds a scan to the keys that begin with prefix. It takes the place of an
-// earlier [Range].
+// earlier [Range]. To page through a prefix, add [After].
 func Prefix(prefix []byte) ScanOption { return app.Prefix(prefix) }
+
+// From leaves out the keys that are less than start. Like [After] and [Before] it only
+// narrows the range of a scan: all of these options apply, in any order and together with
+// [Range] or [Prefix], and if they leave no key, the scan is empty. They compare keys in
+// the same way with [Reverse]. An empty key leaves out nothing.
+func From(start []byte) ScanOption { return app.From(start) }
+
+// After leaves out last and the keys that are less; see [From]. With the last key of a
+// page it gives the next page, and with an empty key the first one.
+func After(last []byte) ScanOption { return app.After(last) }
+
+// Before leaves out end and the keys that are greater; see [From]. In a scan with
+// [Reverse], the last key of a page gives the next page, and an empty key the first one.
+func Before(end []byte) ScanOption { return app.Before(end) }
 
 // PrefixRange returns the range of the keys that begin with prefix.
 func PrefixRange(prefix []byte) KeyRange { return app.PrefixRange(prefix) }

@@ -20,7 +20,8 @@ const (
 )
 
 // ScanRanges reads several ranges in the given order, each as [Raw.Scan] does. The options are those of each range:
-// [Limit] bounds the pairs of one range, not of all. [Range] and [Prefix] are [ErrMisuse].
+// [Limit] bounds the pairs of one range, not of all, and [From], [After] and [Before] narrow each one. [Range] and
+// [Prefix] are [ErrMisuse].
 //
 // The beginnings of up to 16 ranges are read at the same time, so that short ranges do not cost a wait each. What the
 // body of the loop writes into a later one of them is therefore not seen.
@@ -64,7 +65,7 @@ func (r *Raw) beginRanges(ctx context.Context, op string, ranges []KeyRange, opt
 	if err := r.begin(ctx, &all, opts); err != nil {
 		return nil, err
 	}
-	if rng := all.settings.rng; rng.Start != nil || rng.End != nil {
+	if rng := all.settings.chosen; rng.Start != nil || rng.End != nil {
 		return nil, misuse(op, "Range", "the ranges are an argument of the call")
 	}
 	scans := make([]rangeScan, 0, len(ranges))

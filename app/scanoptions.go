@@ -11,7 +11,10 @@ import (
 type ScanOption interface{ applyScan(*scanSettings) }
 
 type scanSettings struct {
-	rng               ports.KeyRange
+	// rng is the range to scan: the part of chosen, which Range or Prefix has set, that lies within the bounds of From,
+	// After and Before.
+	rng, chosen, bounds ports.KeyRange
+
 	limit             int
 	limited           bool
 	reverse, keysOnly bool
@@ -24,21 +27,71 @@ type scanSettings struct {
 // the first key, an empty end means no upper bound; that is also the default. An end
 // before the start is [ErrMisuse].
 //
-// A scan has one range: of several [Range] and [Prefix] options the last one counts. To go on
-// within a prefix, give the rest of it: Range(next, PrefixRange(p).End).
+// A scan has one range: of several [Range] and [Prefix] options the last one counts. [From], [After] and [Before]
+// narrow it.
 func Range(start, end []byte) ScanOption {
 	return rangeOption{bytes.Clone(start), bytes.Clone(end)}
 }
 
 // Prefix bounds a scan to the keys that begin with prefix. It takes the place of an earlier
-// [Range].
+// [Range]. To page through a prefix, add [After].
 func Prefix(prefix []byte) ScanOption {
 	return rangeOption{bytes.Clone(prefix), key.PrefixEnd(prefix)}
 }
 
 type rangeOption ports.KeyRange
 
-func (o rangeOption) applyScan(s *scanSettings) { s.rng = ports.KeyRange(o) }
+func (o rangeOption) applyScan(s *scanSettings) {
+	s.chosen = ports.KeyRange(o)
+	s.narrow()
+}
+
+// From leaves out the keys that are less than start. Like [After] and [Before] it only narrows the range of a scan: all
+// of these options apply, in any order and together with [Range] or [Prefix], and if they leave no key, the scan is
+// empty. They compare keys in the same way with [Reverse]. An empty key leaves out nothing.
+func From(start []byte) ScanOption { return boundsOption{Start: bytes.Clone(start)} }
+
+// After leaves out last and the keys that are less; see [From]. With the last key of a page it gives the next page, and
+// with an empty key the first one.
+func After(last []byte) ScanOption {
+	if len(last) == 0 {
+		return boundsOption{}
+	}
+	return boundsOption{Start: key.Next(last)}
+}
+
+// Before leaves out end and the keys that are greater; see [From]. In a scan with [Reverse], the last key of a page
+// gives the next page, and an empty key the first one.
+func Before(end []byte) ScanOption { return boundsOption{End: bytes.Clone(end)} }
+
+type boundsOption ports.KeyRange
+
+func (o boundsOption) applyScan(s *scanSettings) {
+	s.bounds = intersection(s.bounds, ports.KeyRange(o))
+	s.narrow()
+}
+
+// narrow computes the range to scan. A chosen range that is empty stays as it is, so that an end before its start is
+// still reported.
+func (s *scanSettings) narrow() {
+	if s.rng = s.chosen; !s.chosen.Empty() {
+		s.rng = intersection(s.chosen, s.bounds)
+	}
+}
+
+// intersection returns the keys that lie in both ranges. If there are none, its end equals its start.
+func intersection(a, b ports.KeyRange) ports.KeyRange {
+	if bytes.Compare(b.Start, a.Start) > 0 {
+		a.Start = b.Start
+	}
+	if before(b.End, a.End) {
+		a.End = b.End
+	}
+	if a.Empty() {
+		a.End = a.Start
+	}
+	return a
+}
 
 // Limit ends a scan after n pairs. The default is no limit; n must be positive.
 func Limit(n int) ScanOption { return limitOption(n) }
