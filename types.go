@@ -286,8 +286,8 @@ type (
 	//     over the cluster.
 	//   - [app.Admin.Locks] returns the locks in a range of transactions that began at maxTS
 	//     or before, in the order of their keys, for a range loop.
-	//   - [app.Admin.Raw] returns the administration with raw keys: what its calls take and
-	//     return as keys are raw keys.
+	//   - [app.Admin.Raw] returns the administration with raw keys: the keys and ranges that
+	//     its calls take, and the bounds of the regions that they return, are raw keys.
 	//   - [app.Admin.Regions] returns the regions that have keys of a range, in the order of
 	//     their keys, for a range loop.
 	//   - [app.Admin.ResolveLocks] removes the locks that dead clients have left in a range,

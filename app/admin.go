@@ -30,6 +30,32 @@ func (a *Admin) within(at ports.Instant) ports.Instant {
 // Admin returns the administration of the client's cluster.
 func (c *Client) Admin() *Admin { return &Admin{client: c} }
 
+// Raw returns the administration with raw keys: the keys and ranges that its calls take, and the bounds of the regions
+// that they return, are raw keys. Without it they are keys of the kind that the client serves, and transactional ones
+// as long as it has served none.
+//
+// Raw keys have no versions and no locks. Calls that work on those of a key or a range, such as [Admin.DeleteRange],
+// [Admin.Flashback] and [Admin.Locks], are [ErrMisuse] and change nothing. Calls that take no keys, such as [Admin.GC]
+// and [Admin.LockWaits], are the same for both kinds.
+func (a *Admin) Raw() *Admin { return &Admin{client: a.client, keys: rawKeys} }
+
+// kind returns the kind of the keys in calls.
+func (a *Admin) kind() keyKind {
+	if a.keys != anyKeys {
+		return a.keys
+	}
+	return keyKind(a.client.keys.Load())
+}
+
+// readyForTxnKeys is [Client.ready] for calls that exist for transactional keys only. The client's own check is not
+// enough: in a keyspace it serves both kinds, and the call would hit the transactional keys with the same bytes.
+func (a *Admin) readyForTxnKeys(ctx context.Context, op string) error {
+	if a.keys == rawKeys {
+		return misuse(op, "client", "the call is for transactional keys only, and Admin.Raw has chosen raw keys")
+	}
+	return a.client.ready(ctx, op, txnKeys)
+}
+
 // Barrier keeps the garbage collector from passing TS until TTL is over.
 type Barrier = ports.Barrier
 

@@ -15,7 +15,7 @@ import (
 // DeleteRange deletes all versions of the keys of a range, and their locks, region by region. It is faster than
 // [Client.DeleteRange] and frees the space soon, but it is no transaction: snapshots lose the keys, too, whatever is
 // written into the range meanwhile may be deleted or stay, and transactions that write there can fail in odd ways. It
-// is for ranges that nothing uses.
+// is for ranges that nothing uses. Raw keys are deleted by [Raw.DeleteRange].
 //
 // It has no time limit but that of ctx. When it fails, the same call on each range of Rest goes on.
 func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (report RangeReport, err error) {
@@ -23,7 +23,7 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 	settings := a.client.rangeSettingsOf(opts)
 	defer a.client.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
-	if err := a.client.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return report, err
 	}
 	if err := settings.check(op, r); err != nil {
@@ -110,10 +110,7 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	const op = "destroy range"
 	c := a.client
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	if a.kind() == rawKeys {
-		return misuse(op, "client", "TiKV destroys ranges of transactional keys only")
-	}
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return err
 	}
 	settings := rangeSettings{}

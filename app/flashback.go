@@ -62,7 +62,7 @@ func (a *Admin) Flashback(
 	f := flashback{admin: a, op: op, save: save, settings: a.client.rangeSettingsOf(opts)}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
-	if err := a.client.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return report, err
 	}
 	if err := f.settings.check(op, r); err != nil {
@@ -124,7 +124,7 @@ func (a *Admin) ResumeFlashback(
 	}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	report = RangeReport{Rest: job.Rest}
-	if err := a.client.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return report, err
 	}
 	if err := cmp.Or(a.checkJob(op, &job), f.settings.check(op, job.Range)); err != nil {

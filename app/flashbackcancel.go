@@ -26,7 +26,7 @@ func (a *Admin) CancelFlashback(
 	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts), cancels: true}
 	f.job = FlashbackJob{Range: r, StartTS: start}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
-	if err := a.client.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return err
 	}
 	if err := f.settings.check(op, r); err != nil {

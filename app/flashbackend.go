@@ -109,7 +109,7 @@ func (a *Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...Rang
 	const op = "end flashback"
 	f := flashback{admin: a, op: op, job: job, settings: a.client.rangeSettingsOf(opts)}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
-	if err := a.client.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return err
 	}
 	if err := a.checkJob(op, &job); err != nil {

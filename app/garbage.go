@@ -30,6 +30,9 @@ const garbageSample = 1000
 func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Duration) (g Garbage, err error) {
 	const op = "estimate garbage"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
+		return g, err
+	}
 	if keep < 0 {
 		return g, misuse(op, "keep", "negative")
 	}

@@ -30,32 +30,39 @@ func (a *Admin) Locks(ctx context.Context, r KeyRange, maxTS ports.Timestamp) it
 			yield(Lock{}, err)
 			return
 		}
-		spec := admin.InspectSpec{Verb: ports.VerbScanLock, Range: r, MaxTS: maxTS, Limit: lockPage}
-		for more := !r.Empty(); more; {
-			var locks []Lock
-			err := a.inspect(ctx, op, spec, func(m *admin.Inspect) {
-				if locks = m.Locks(); len(locks) == 1 && len(locks[0].Shared) >= spec.Limit {
-					locks, spec.Limit = nil, 2*spec.Limit // no page can begin among the transactions that share a lock
-					return
-				}
-				spec.Range, more = m.Rest()
-				spec.Limit = lockPage
-			})
-			if err != nil {
-				yield(Lock{}, err)
-				return
-			}
-			for i := range locks {
-				if !yield(locks[i], nil) {
-					return
-				}
-			}
-		}
+		a.scanLocks(ctx, op, r, maxTS, yield)
 	})
 }
 
+// scanLocks yields the locks of a range page by page, and at most one error as its last element.
+func (a *Admin) scanLocks(
+	ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp, yield func(Lock, error) bool,
+) {
+	spec := admin.InspectSpec{Verb: ports.VerbScanLock, Range: r, MaxTS: maxTS, Limit: lockPage}
+	for more := !r.Empty(); more; {
+		var locks []Lock
+		err := a.inspect(ctx, op, spec, func(m *admin.Inspect) {
+			if locks = m.Locks(); len(locks) == 1 && len(locks[0].Shared) >= spec.Limit {
+				locks, spec.Limit = nil, 2*spec.Limit // no page can begin among the transactions that share a lock
+				return
+			}
+			spec.Range, more = m.Rest()
+			spec.Limit = lockPage
+		})
+		if err != nil {
+			yield(Lock{}, err)
+			return
+		}
+		for i := range locks {
+			if !yield(locks[i], nil) {
+				return
+			}
+		}
+	}
+}
+
 func (a *Admin) checkLocks(ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp) error {
-	if err := a.client.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return err
 	}
 	switch {
@@ -70,7 +77,7 @@ func (a *Admin) checkLocks(ctx context.Context, op string, r KeyRange, maxTS por
 // inspect reads something in one region, and lets a function take it.
 func (a *Admin) inspect(ctx context.Context, op string, spec admin.InspectSpec, take func(*admin.Inspect)) error {
 	c := a.client
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return err
 	}
 	spec.Deadline = c.deadline(ctx)

@@ -19,18 +19,6 @@ type Region = ports.Region
 // Store is a TiKV server, as PD knows it.
 type Store = ports.Store
 
-// Raw returns the administration with raw keys: what its calls take and return as keys are raw keys. Without it they
-// are keys of the kind that the client serves, and transactional ones as long as it has served none.
-func (a *Admin) Raw() *Admin { return &Admin{client: a.client, keys: rawKeys} }
-
-// kind returns what keys are in calls.
-func (a *Admin) kind() keyKind {
-	if a.keys != anyKeys {
-		return a.keys
-	}
-	return keyKind(a.client.keys.Load())
-}
-
 // decoded returns a region of PD with the bounds that users know.
 func (a *Admin) decoded(r ports.Region) Region {
 	codec := a.client.codecs[a.kind()]
