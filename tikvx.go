@@ -317,7 +317,8 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 // transaction still runs. It is for loads of any size: no more than [BufferSize] is in
 // memory, and [Limits].Txn does not apply. The writes take effect together when the
 // transaction commits, as always, and it reads its own writes. A transaction that fits
-// into the buffer is committed like any other.
+// into the buffer is committed like any other. [app.Txn.Len] and [app.Txn.Size] count only
+// what is in memory.
 //
 // Put, Insert and Delete wait when the stores are slower than the program. They do so
 // under the context of [app.Client.Begin] or [app.Client.Update], and when that ends, the
@@ -330,7 +331,8 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 // others do not write at the same time. It can run for 24 hours. The client keeps the
 // garbage collector away from it meanwhile, with a PD since version 9.0.
 //
-// Scans, savepoints, locks and assertions are [ErrMisuse], and so is [Pessimistic].
+// Scans, iterators, savepoints, statements, locks and assertions are [ErrMisuse], and so
+// is [Pessimistic].
 func Pipelined() TxnOption { return app.Pipelined() }
 
 // MaxFlushes sets how many requests a [Pipelined] transaction has under way at most: at

@@ -30,6 +30,9 @@ const (
 // has more, DeleteRange fails with [ErrTooLarge], and [Client.DeleteRange] is what
 // can delete it. On any error the transaction is as it was before the call, and can be
 // used further.
+//
+// A [Pipelined] transaction also deletes the keys that it has flushed. It keeps all keys that the call deletes in
+// memory until its next flush, even if they exceed [BufferSize].
 func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	const op = "delete range"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
@@ -50,6 +53,9 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 		}
 		return err == nil
 	})
+	if err == nil && t.pipe != nil {
+		err = t.pipe.eachFlushed(ctx, op, r, func(key []byte) error { return t.deleteFound(op, key) })
+	}
 	if err != nil {
 		t.buffer.RollbackTo(before)
 	}

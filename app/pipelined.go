@@ -9,7 +9,7 @@ import (
 // Pipelined sends what a transaction writes to the stores in the background, while the transaction still runs. It is
 // for loads of any size: no more than [BufferSize] is in memory, and [Limits].Txn does not apply. The writes take
 // effect together when the transaction commits, as always, and it reads its own writes. A transaction that fits into
-// the buffer is committed like any other.
+// the buffer is committed like any other. [Txn.Len] and [Txn.Size] count only what is in memory.
 //
 // Put, Insert and Delete wait when the stores are slower than the program. They do so under the context of
 // [Client.Begin] or [Client.Update], and when that ends, the transaction is rolled back. A conflict is found when the
@@ -20,7 +20,7 @@ import (
 // do not wait for long. So a load should have keys that others do not write at the same time. It can run for 24 hours.
 // The client keeps the garbage collector away from it meanwhile, with a PD since version 9.0.
 //
-// Scans, savepoints, locks and assertions are [ErrMisuse], and so is [Pessimistic].
+// Scans, iterators, savepoints, statements, locks and assertions are [ErrMisuse], and so is [Pessimistic].
 func Pipelined() TxnOption { return pipelined{} }
 
 type pipelined struct{}

@@ -97,6 +97,30 @@ func (p *pipeline) ask(ctx context.Context, op string, keys [][]byte) ([]ports.K
 	return pairs, nil
 }
 
+// eachFlushed calls fn for each key of a range to which a flush has given a value. The client does not remember these
+// keys, and a scan skips them, so they are found by their locks. The caller has entered the gate as a writer.
+func (p *pipeline) eachFlushed(ctx context.Context, op string, r KeyRange, fn func(key []byte) error) error {
+	t, c := p.txn, p.txn.snapshot.client
+	if !p.begun() {
+		return nil
+	}
+	err := p.awaitFlush(ctx, op, c.deadline(ctx))
+	p.mu.Lock()
+	extent := p.extent
+	p.mu.Unlock()
+	if err != nil || !extent.Range.Overlaps(r) {
+		return err
+	}
+	c.Admin().scanLocks(ctx, op, r, t.start, func(l Lock, failure error) bool {
+		err = failure
+		if err == nil && l.StartTS == t.start && l.Kind == ports.KindPut {
+			err = fn(l.Key)
+		}
+		return err == nil
+	})
+	return err
+}
+
 // alive returns an error if others have rolled the transaction back, as they may when its primary was not renewed in
 // time, or with [Client.AbortTxn]. They remove its other locks after that: a key that was not found before may have
 // been written all the same.

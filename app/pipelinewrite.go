@@ -97,15 +97,18 @@ func (p *pipeline) seal(deadline ports.Instant) {
 func (p *pipeline) flush(ctx context.Context, op string) error {
 	deadline := p.txn.snapshot.client.deadline(ctx)
 	for {
-		if !p.await(ctx, deadline, p.idle) {
-			if err := p.doomed(op); err != nil {
-				return err
-			}
-			return p.late(ctx, op)
-		}
-		if err := p.doomed(op); err != nil || p.txn.buffer.Len() == 0 {
+		if err := p.awaitFlush(ctx, op, deadline); err != nil || p.txn.buffer.Len() == 0 {
 			return err
 		}
 		p.seal(p.txn.snapshot.client.deadline(p.ctx))
 	}
+}
+
+// awaitFlush returns when no flush is in flight. It starts none.
+func (p *pipeline) awaitFlush(ctx context.Context, op string, deadline ports.Instant) error {
+	idle := p.await(ctx, deadline, p.idle)
+	if err := p.doomed(op); err != nil || idle {
+		return err
+	}
+	return p.late(ctx, op)
 }
