@@ -85,7 +85,7 @@ func (m *Stores) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		}
 		m.failure.Code = sm.FailCancelled
 		m.finish(out)
-	default:
+	case ev.Kind == ports.EventReply, ev.Kind == ports.EventLost, ev.Kind == ports.EventUnsent:
 		if i := slices.Index(m.awaited, ev.Tok.Gen); i >= 0 && ev.Tok.Gen != 0 {
 			m.awaited[i] = 0
 			if ev.Kind == ports.EventReply && ev.Reply != nil && !env.Codec.Reply(ev.Reply) {

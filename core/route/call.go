@@ -54,6 +54,8 @@ type Call struct {
 	asks uint8
 	// pausedSinceSend: a pause has ended since the last attempt. woken: the last one ended early.
 	pausedSinceSend, woken bool
+	// listening: the store table may end this pause.
+	listening bool
 	// confirming: PD is asked whether a store is where the call asked it. refusals is the number of rounds in which all
 	// stores refused to be asked, refuser the store that did so last.
 	confirming bool
@@ -380,7 +382,7 @@ func (c *Call) onPausing(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case x == ports.EventTimer:
 		c.pausedSinceSend = true
 		c.route(env, ev.Now, out)
-	case x == ports.EventTell:
+	case x == ports.EventTell && c.listening:
 		c.onWoken(env, ev.Now, out)
 	}
 }

@@ -125,6 +125,7 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.asks))
 	h.Bool(c.pausedSinceSend)
 	h.Bool(c.woken)
+	h.Bool(c.listening)
 	h.Uint(uint64(c.refuser))
 	h.Uint(uint64(c.refusals))
 	h.Bool(c.confirming)

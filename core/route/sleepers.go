@@ -72,6 +72,7 @@ func (s *sleepers) fingerprint(h *sm.Hash) {
 // worth the question. A call that was woken and not served makes its next pause in full: a store may answer probes and
 // nothing else.
 func (c *Call) listen(env *sm.Env, now ports.Instant, tok ports.Tok, until ports.Instant, out *sm.Effects) {
+	c.listening = false
 	if c.woken || c.region == nil || until.Sub(now) <= betweenPeers {
 		c.woken = false
 		return
@@ -79,6 +80,7 @@ func (c *Call) listen(env *sm.Env, now ports.Instant, tok ports.Tok, until ports
 	id := c.region.Peers[c.leading].Store
 	switch standingOf(env.Stores.Store(id)) {
 	case doubtful, unreachable:
+		c.listening = true
 		out.Ask(tok, &ports.Ask{
 			Kind: ports.AskStoreBack, Store: id, Waiter: ports.Waiter{Tok: tok}, Deadline: until,
 		})

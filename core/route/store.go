@@ -55,6 +55,22 @@ func (s *store) pause(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	out.Arm(tok, now.Add(s.retries.Next(backoff.PDRPC, &env.Rand, 0)), backoff.PDRPC.String())
 }
 
+// queryGen returns the generation of the query to PD that is in flight, 0 if there is none.
+func (s *store) queryGen() uint32 {
+	if s.pausing {
+		return 0
+	}
+	return s.query
+}
+
+// backoffGen returns the generation of the timer before the next query, 0 if there is none.
+func (s *store) backoffGen() uint32 {
+	if !s.pausing {
+		return 0
+	}
+	return s.query
+}
+
 // onMeta takes over what PD says. A store that was not well when it was last known, at
 // this address or another, is probed before it is trusted.
 func (s *store) onMeta(env *sm.Env, now ports.Instant, meta *ports.Store, out *sm.Effects) {

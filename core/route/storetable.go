@@ -242,7 +242,7 @@ func (t *StoreTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.onSurvey(env, ev, out)
 		return
 	}
-	i := t.awaited(ev, func(s *store) uint32 { return s.query })
+	i := t.awaited(ev, (*store).queryGen)
 	if i < 0 {
 		return
 	}
@@ -266,7 +266,7 @@ func (t *StoreTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.survey.onRefused(ev.Cause.Kind)
 		return
 	}
-	i := t.awaited(ev, func(s *store) uint32 { return s.query })
+	i := t.awaited(ev, (*store).queryGen)
 	if i < 0 {
 		return
 	}
@@ -320,7 +320,7 @@ func (t *StoreTable) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.stores[i].again(env, ev.Now, out)
 		return
 	}
-	i := t.awaited(ev, func(s *store) uint32 { return s.query })
+	i := t.awaited(ev, (*store).backoffGen)
 	if i < 0 {
 		return
 	}

@@ -67,7 +67,7 @@ func (k *KeepAlive) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Kind == ports.EventStart:
 		out.Answer()
 		k.beat(env, ev.Now, k.params.Locked, out)
-	case hop == hopHeartbeat:
+	case hop == hopHeartbeat && !k.heartbeat.Done():
 		env.Enter(hopHeartbeat)
 		k.heartbeat.Step(env, ev, out)
 		env.Leave()
@@ -78,7 +78,7 @@ func (k *KeepAlive) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		default:
 			k.ended = true
 		}
-	case hop == hopRelock:
+	case hop == hopRelock && k.relock.state == relockLocking:
 		k.relock.step(env, ev, out)
 		k.afterLocking(env, ev.Now, out)
 	case ev.Kind == ports.EventTimer && k.relock.state == relockResting && ev.Tok.Gen == k.relock.wait:

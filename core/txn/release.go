@@ -11,6 +11,8 @@ type Release struct {
 	sweep    sweep
 	params   ReleaseParams
 	answered bool
+	// alarm is the generation of the timer for the deadline.
+	alarm uint32
 }
 
 // ReleaseParams say which keys are unlocked.
@@ -52,10 +54,12 @@ func (r *Release) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		r.sweep.release(env, ev.Now, &t, p.Keys, p.ForUpdateTS, out)
 		env.Leave()
 		if !r.Done() {
-			out.Arm(env.Token(), p.Deadline, "release")
+			tok := env.Token()
+			r.alarm = tok.Gen
+			out.Arm(tok, p.Deadline, "release")
 		}
-	case env.Hop(ev) == 0:
-		r.answer(out) // the deadline
+	case ev.Kind == ports.EventTimer && ev.Tok.Gen == r.alarm:
+		r.answer(out)
 	case env.Hop(ev) == hopSweep:
 		env.Enter(hopSweep)
 		r.sweep.Step(env, ev, out)
@@ -92,6 +96,7 @@ func (r *Release) Fingerprint(h *sm.Hash) {
 	h.Instant(p.Deadline)
 	h.Attributes(&p.Attributes)
 	h.Bool(r.answered)
+	h.Gen(r.alarm)
 }
 
 // String implements [sm.Machine].
