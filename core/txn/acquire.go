@@ -52,6 +52,8 @@ type AcquireParams struct {
 type Held struct {
 	Value  []byte
 	Exists bool
+	// TS is the for_update_ts of the lock. The key has no newer record.
+	TS ports.Timestamp
 }
 
 // Acquire is the root machine that locks keys for a pessimistic transaction.
@@ -82,7 +84,7 @@ type acquiring struct {
 	forUpdate ports.Timestamp
 	// newer: a key has a version above forUpdate.
 	newer bool
-	// taken: a batch that is no worker's any more has locked its keys, or may have.
+	// taken: a request that is not in flight any more has locked its keys, or may have.
 	taken bool
 	// unanswered: a request may be executed later than it was given up.
 	unanswered bool
@@ -157,7 +159,11 @@ func (a *Acquire) FirstTS() ports.Timestamp { return a.firstTS }
 func (a *Acquire) Ended() ports.Timestamp { return a.ended }
 
 // Unanswered reports whether a request of the call may still lock keys, also if the call has succeeded.
-func (a *Acquire) Unanswered() bool { return a.unanswered }
+func (a *Acquire) Unanswered() bool { return a.unanswered || a.strays > 0 }
+
+// MayHaveLocked reports whether a store may have had a lock of the call, or may still get one. Once the machine is
+// Done, that does not change.
+func (a *Acquire) MayHaveLocked() bool { return a.taken || a.strays > 0 }
 
 // Found returns what was asked for about the keys, one for one. The values are the caller's.
 func (a *Acquire) Found() []Held { return a.found }
@@ -305,7 +311,7 @@ func (a *Acquire) abandon() {
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		w := a.fan.Worker(i)
 		a.taken = a.taken || w.Call.MayBeApplied()
-		a.unanswered = a.unanswered || w.Call.MayBeApplied() || w.Call.Sending()
+		a.unanswered = a.unanswered || w.Call.MayBeApplied()
 		if w.Data.own.stray = w.Call.Attempt(); w.Data.own.stray.InFlight() {
 			a.strays++
 		}
@@ -335,7 +341,9 @@ func (a *Acquire) onReleasing(env *sm.Env, ev *ports.Event, hop uint8, out *sm.E
 		a.strays, a.late = a.strays-1, a.late || !ok || len(reply.Errors) == 0
 	case ev.Kind == ports.EventLost, ev.Kind == ports.EventUnsent:
 		a.strays, a.late = a.strays-1, a.late || ev.Kind == ports.EventLost
+		a.unanswered = a.unanswered || ev.Kind == ports.EventLost
 	}
+	a.taken = a.taken || a.late
 	a.unlock(env, ev.Now, out)
 }
 
@@ -395,6 +403,7 @@ func (a *Acquire) Fingerprint(h *sm.Hash) {
 	for i := range a.found {
 		h.Bytes(a.found[i].Value)
 		h.Bool(a.found[i].Exists)
+		h.TS(a.found[i].TS)
 	}
 	a.failure.Fingerprint(h)
 	a.fetch.Fingerprint(h)

@@ -131,6 +131,9 @@ func (a *Acquire) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Rep
 func (a *Acquire) locked(i int) {
 	w := a.fan.Worker(i)
 	a.taken = true
+	for k := w.Batch.From; k < w.Batch.To(); k++ {
+		a.found[k].TS = a.forUpdate
+	}
 	if a.fan.Release(i); w.Batch.From == 0 {
 		a.firstLocked, a.firstLockedAt, a.firstTS = true, w.Data.own.sent, a.forUpdate
 	}

@@ -21,9 +21,9 @@ type writes struct {
 	// asserted: a mutation has an assertion. doubted: one of them may fail, since the locked version of its key is not
 	// known. claimed are the keys of those that the transaction has asked for.
 	asserted, doubted bool
-	// shared: a key is locked by other transactions, too.
-	shared  bool
-	claimed [][]byte `fp:"shared"`
+	// shared: a key is locked by other transactions, too. holding: the primary has a pessimistic lock.
+	shared, holding bool
+	claimed         [][]byte `fp:"shared"`
 	// locked are the keys that prewrite locks: all but those that are only checked.
 	locked [][]byte `fp:"shared"`
 	// primary is the index of the primary in keys, lead the one in locked.
@@ -111,6 +111,7 @@ func (w *writes) fingerprint(h *sm.Hash) {
 	h.Bool(w.asserted)
 	h.Bool(w.doubted)
 	h.Bool(w.shared)
+	h.Bool(w.holding)
 	h.Keys(w.claimed)
 	h.Int(w.size)
 }

@@ -32,6 +32,8 @@ type Params struct {
 	Check bool
 	// FailOnLock makes the lock of a transaction that is alive a conflict. Otherwise it is waited for.
 	FailOnLock bool
+	// Abort rolls the transaction back instead of committing it. It ends one that a [Contention] has left prewritten.
+	Abort bool
 	// Pace is that of the [Outcome] of an earlier transaction of the client, 0 if there was none.
 	Pace int
 	// Flushed is what a [Load] has locked: everything, so that View must be empty. Nil if there was none.
@@ -50,6 +52,8 @@ type Params struct {
 //	                   └─in doubt──▶ verifying ──▶ rolling back, or unknown
 //
 // With Params.Check, fetching leads to asking, where the caller allows or refuses the commit timestamp.
+//
+// With [Locks].Blind, prewriting may lead to finished with a [Contention].
 //
 // A pipelined transaction, whose keys are all locked, begins with fetching.
 //
@@ -95,6 +99,8 @@ type commit struct {
 	after        ports.Timestamp
 	// check is that of [Params]; allowed is the caller's answer.
 	check, allowed bool
+	// aborts is Abort of [Params]. contended: the commit has ended with a [Contention].
+	aborts, contended bool
 }
 
 type commitState uint8
@@ -139,15 +145,15 @@ func (c *Commit) Init(p Params) {
 	c.terms = terms{
 		start: p.StartTS, began: p.Began, deadline: p.Deadline, leaves: p.Leaves, size: c.writes.size,
 		attributes: p.Attributes,
-		floor:      max(p.StartTS, p.Locks.ForUpdateTS), forUpdate: p.Locks.ForUpdateTS, lateLocks: p.Locks.Late,
-		failOnLock: p.FailOnLock, pace: p.Pace,
+		floor:      max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdate: p.Locks.ForUpdateTS,
+		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, pace: p.Pace,
 	}
-	c.check = p.Check
+	c.check, c.aborts = p.Check, p.Abort
 	if p.Flushed != nil {
 		c.takeOver(p.Flushed, p.CommitAfter)
 		return
 	}
-	c.fast, c.causal, c.after = p.Fast, p.Causal && p.CommitAfter <= p.StartTS, p.CommitAfter
+	c.fast, c.causal, c.after = p.Fast && !p.Locks.Prewritten, p.Causal && p.CommitAfter <= p.StartTS, p.CommitAfter
 	if len(c.writes.keys) > 0 {
 		c.terms.primary = c.writes.keys[c.writes.primary]
 	}
@@ -315,6 +321,10 @@ func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.finish()
 		return
 	}
+	if c.aborts {
+		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
+		return
+	}
 	if f := admit(env, now, &c.terms); f.Failed() {
 		c.abort(env, now, f, out)
 		return
@@ -412,6 +422,9 @@ func (c *Commit) afterPrewrite(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	switch {
 	case p.failure.Failed():
 		c.afterRefusal(env, now, out)
+		return
+	case p.Done() && len(p.setAside) > 0:
+		c.afterContention(env, now, out)
 		return
 	case p.Done() && len(c.writes.locked) == 0:
 		// Only checks, and all of them hold.

@@ -29,6 +29,8 @@ func (c *Commit) Fingerprint(h *sm.Hash) {
 	h.TS(c.after)
 	h.Bool(c.check)
 	h.Bool(c.allowed)
+	h.Bool(c.aborts)
+	h.Bool(c.contended)
 	c.pauses.Fingerprint(h)
 	c.prewrite.Fingerprint(h)
 	c.fetch.Fingerprint(h)

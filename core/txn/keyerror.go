@@ -31,6 +31,9 @@ func failureOf(e *ports.KeyError) sm.Failure {
 			// Only the text shows that a lock was lost, and its key written since, or that the transaction was ended.
 			f.Code, f.Text = sm.FailTxnAborted, "a lock was lost"
 		}
+		if strings.Contains(e.Text, "LockTypeNotMatch") {
+			f.Code, f.Text = sm.FailTxnAborted, "a late request of the transaction has left another kind of lock"
+		}
 		if strings.Contains(e.Text, "use Op::SharedLock to prewrite on a shared lock") {
 			f.Code, f.Text = sm.FailTxnAborted, "a call that has failed has left a shared lock on a key that was written"
 		}

@@ -18,13 +18,20 @@ type Locks struct {
 	// later versions.
 	Primary     []byte
 	ForUpdateTS ports.Timestamp
+	// ReadTS is the greatest timestamp at which the transaction has read. The commit timestamp exceeds it.
+	ReadTS ports.Timestamp
 	// Late: a request for a lock may still arrive at a store.
 	Late bool
+	// Blind: the transaction has read nothing without a lock. If another transaction is in the way of a key that is
+	// written without a lock, the commit ends with a [Contention] instead of a write conflict.
+	Blind bool
+	// Prewritten: a commit that has ended with a Contention has prewritten some keys. This one has two phases.
+	Prewritten bool
 	// Shared are those of the keys whose locks other transactions may have, too. Nothing was written under them.
 	Shared map[string]struct{}
-	// Expected are the timestamps at which keys were locked whose locks were forced once (see [AcquireParams.Force]).
-	// Such a request may arrive a second time when its lock is lost, and force one on a newer version. The commit
-	// therefore demands the lock that the transaction knows.
+	// Expected are the for_update_ts of locks that another request of the transaction may have replaced by a lock on a
+	// newer version: a forced one that arrives twice (see [AcquireParams.Force]), or one of an earlier call. The commit
+	// demands the lock that the transaction knows.
 	Expected map[string]ports.Timestamp
 	// Seen are the locked versions that are known: values, and tombstones of absent keys.
 	Seen buffer.View
@@ -63,6 +70,7 @@ func collectLocked(v *buffer.View, l *Locks) writes {
 		w.expect(l, &k)
 	}
 	w.choose(l.Primary)
+	w.holding = l.pessimistic() && l.Primary != nil
 	return w
 }
 

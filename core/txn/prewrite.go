@@ -2,6 +2,7 @@ package txn
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/limit"
@@ -46,10 +47,14 @@ type prewriting struct {
 	// that meets one of their locks finds the primary's.
 	primaryTaken  bool
 	primaryLocked bool
-	// shared: there are shared locks, so that no other batch is sent until the primary is locked. TiKV tells no status
-	// while a primary has shared locks of others. If transactions had lost their primaries and prewritten shared locks
-	// on each other's, none of these locks could be resolved.
-	shared bool
+	// primaryFirst: no other batch is sent until the primary is locked. There are two reasons:
+	//   - Shared locks. TiKV returns no status while a primary has shared locks of others. If transactions had lost their
+	//     primaries and prewritten shared locks on each other's, none of these locks could be resolved.
+	//   - A blind transaction without locks, which may have to wait for a key (see [Contention]). Writers of the same
+	//     keys then queue for the first one instead of running into a deadlock, and heartbeats find the primary.
+	primaryFirst bool
+	// setAside are the batches that are left to a second commit; see [Contention].
+	setAside []span
 	// held: a batch that is no worker's any more has locked its keys, or may have.
 	held bool
 	// paid: a request was sent, for which the resource group has had tokens for all keys. The others wait for it, so that
@@ -106,7 +111,8 @@ func (p *prewrite) begin(env *sm.Env, now ports.Instant, t *terms, w *writes, mo
 	if mode != TwoPhase {
 		p.secondaries, p.async = without(w.locked, w.lead), w.async()
 	}
-	p.actions, p.expected, p.asserted, p.shared = w.actions, w.expected, w.asserted, w.shared
+	p.actions, p.expected, p.asserted = w.actions, w.expected, w.asserted
+	p.primaryFirst = w.shared || t.blind && !w.holding
 	p.fan.Start(w.keys, hopWorkers)
 	p.fan.SetPace(t.pace)
 	p.advance(env, now, out)
@@ -212,7 +218,7 @@ func (p *prewrite) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // advance gives batches to free workers and finishes when nothing is left.
 func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !p.fan.Distributed() {
+	if !p.Done() && !p.fan.Distributed() {
 		p.distribute(env, now, out)
 	}
 	if p.failure.Failed() || p.fan.Done() {
@@ -224,7 +230,7 @@ func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := p.terms.rules(env, ports.VerbPrewrite)
 	rules.Mutations, rules.Lead = p.mutations, p.primary
-	for !p.failure.Failed() {
+	for !p.failure.Failed() && !p.Done() {
 		if limited := limits(env, &p.terms); limited && !p.paid {
 			if busy := p.fan.Busy(); !busy.Empty() {
 				break
@@ -234,7 +240,7 @@ func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			rules.Pays, rules.Call.Paid = 0, limited
 		}
 		switch {
-		case p.shared && !p.primaryLocked:
+		case p.primaryFirst && !p.primaryLocked:
 			rules.Leads = fanout.Alone
 		case !p.primaryTaken:
 			rules.Leads = fanout.Early
@@ -265,6 +271,7 @@ func limits(env *sm.Env, t *terms) bool {
 func (p *prewrite) CloneInto(dst *prewrite) {
 	p.fan.CloneInto(&dst.fan)
 	dst.prewriting = p.prewriting
+	dst.setAside = slices.Clone(p.setAside)
 }
 
 // Fingerprint implements [sm.Machine].
@@ -277,7 +284,12 @@ func (p *prewrite) Fingerprint(h *sm.Hash) {
 	h.Bool(p.primaryTaken)
 	h.Instant(p.primarySent)
 	h.Bool(p.primaryLocked)
-	h.Bool(p.shared)
+	h.Bool(p.primaryFirst)
+	h.Int(len(p.setAside))
+	for _, s := range p.setAside {
+		h.Int(s.from)
+		h.Int(s.to)
+	}
 	h.Bool(p.held)
 	h.Bool(p.paid)
 	p.failure.Fingerprint(h)

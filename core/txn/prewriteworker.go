@@ -219,6 +219,9 @@ func (p *prewrite) onRefusal(env *sm.Env, now ports.Instant, i int, e *ports.Key
 	w := p.fan.Worker(i)
 	w.Batch.Doubt = w.Batch.Doubt || e.MayBeApplied()
 	p.held = p.held || e.MayBeApplied()
+	if f.Code == sm.FailConflict && p.putAside(i) {
+		return
+	}
 	if p.fast && w.Doubtful() {
 		if p.disproof = p.terms.disproofBy(e); p.disproof == noDisproof && !p.givesUp(now, &w.Data.own) {
 			pause := backoff.StaleCommand
@@ -302,6 +305,8 @@ func (p *prewrite) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	switch {
 	case r.Failure.Failed():
 		p.failure = sm.Refer(r.Failure)
+		return
+	case r.Wait > 0 && p.putAside(i):
 		return
 	case r.Wait > 0 && b.barred > 0 && now >= b.barred.Add(p.patience(w.Doubtful())):
 		p.failure = sm.Refer(sm.Failure{Code: sm.FailConflict, KeyError: b.bar, Wait: r.By})

@@ -34,6 +34,8 @@ type terms struct {
 	lateLocks bool
 	// failOnLock: the lock of a transaction that is alive is a conflict.
 	failOnLock bool
+	// blind is that of [Locks].
+	blind bool
 	// pipelined: the keys were locked by flushes, while the transaction grew.
 	pipelined bool
 	// fastUntil is until when requests are sent that can commit the transaction with its prewrites.
@@ -110,6 +112,7 @@ func (t *terms) fingerprint(h *sm.Hash) {
 	h.TS(t.forUpdate)
 	h.Bool(t.lateLocks)
 	h.Bool(t.failOnLock)
+	h.Bool(t.blind)
 	h.Instant(t.fastUntil)
 	h.Int(t.pace)
 	h.Bool(t.pipelined)
