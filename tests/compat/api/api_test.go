@@ -7,6 +7,7 @@ import (
 	"go/token"
 	"go/types"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
@@ -19,14 +20,16 @@ func TestReleasedNamesStay(t *testing.T) {
 	text, err := os.ReadFile("api.txt")
 	require.NoError(t, err)
 	released := strings.Split(strings.TrimSpace(string(text)), "\n")
-	packages, err := load("../../..", promised)
+	packages, err := load("../../..", slices.Concat(promised, lenders))
 	require.NoError(t, err)
 	now := exports(packages, released)
 	for _, line := range missing(released, now) {
 		t.Error(line)
 	}
 	if *write && !t.Failed() {
-		require.NoError(t, os.WriteFile("api.txt", []byte(strings.Join(now, "\n")+"\n"), 0o644))
+		lines := append(released, exports(packages[:len(promised)], released)...)
+		slices.Sort(lines)
+		require.NoError(t, os.WriteFile("api.txt", []byte(strings.Join(slices.Compact(lines), "\n")+"\n"), 0o644))
 	}
 }
 

@@ -1,4 +1,4 @@
-// Package api compares what the packages of tikvx export with the list of a released version.
+// Package api compares what the packages of tikvx export with the list of the released versions.
 //
 // The list, api.txt, has a line for each constant, variable, function, type, field and method, in the form of Go's own
 // api/*.txt files.
@@ -26,8 +26,11 @@ const module = "github.com/tikvx/tikvx"
 var promised = []string{
 	module,
 	module + "/adapters/clock",
+	module + "/adapters/debug",
 	module + "/adapters/grpc",
+	module + "/adapters/otel",
 	module + "/adapters/pd",
+	module + "/adapters/prometheus",
 	module + "/adapters/sim",
 	module + "/adapters/sim/check",
 	module + "/adapters/sim/embed",
@@ -42,12 +45,18 @@ var promised = []string{
 	module + "/ports/porttest",
 }
 
+// lenders are building blocks with a type that a promised package exports as an alias. Of their exports only those that
+// the list has already stay.
+var lenders = []string{module + "/app/drive"}
+
 // growing are constants that count, or are the set of, things to which later versions add. They are listed without
-// their value, and arrays of that length without their length.
+// their value, and arrays of that length, also as fields, without their length.
 var growing = map[string]bool{
 	"adapters/sim.NumFaults": true, "adapters/sim.Sites": true, "adapters/sim.AllFaults": true,
 	"adapters/sim.OptimisticFaults": true, "adapters/sim.Counts": true, "adapters/sim/explore.Budget": true,
-	"ports.EventKinds": true, "ports.FactKinds": true, "ports.FaultKinds": true, "ports.Verbs": true,
+	"adapters/sim/load.NumAdminJobs": true, "adapters/sim/load.NumIllnesses": true,
+	"adapters/sim/load.AdminLoad.Jobs": true,
+	"ports.EventKinds":                 true, "ports.FactKinds": true, "ports.FaultKinds": true, "ports.Verbs": true,
 }
 
 // load reads the types of packages from the compiler's export data; dir is a folder of the module.
@@ -214,7 +223,10 @@ func (l *lister) declared(p *types.Package, o *types.TypeName, grows bool) {
 func (l *lister) fields(p *types.Package, name string, s *types.Struct) {
 	for i := range s.NumFields() {
 		f := s.Field(i)
+		array, isArray := f.Type().(*types.Array)
 		switch {
+		case isArray && growing[short(p.Path())+"."+name+"."+f.Name()]:
+			l.emit(p, "type %s struct, %s [...]%s", name, f.Name(), l.typ(array.Elem()))
 		case f.Exported() && f.Embedded():
 			l.emit(p, "type %s struct, embedded %s", name, l.typ(f.Type()))
 		case f.Exported():

@@ -6,36 +6,23 @@ import (
 	"errors"
 	"os"
 	"os/exec"
-	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/tests/compat/tool"
 )
 
-var tool string
+// command is the path of the command tikvx.
+var command string
 
-func TestMain(m *testing.M) {
-	os.Exit(func() int {
-		dir, err := os.MkdirTemp("", "tikvx")
-		if err != nil {
-			panic(err)
-		}
-		defer os.RemoveAll(dir)
-		tool = filepath.Join(dir, "tikvx")
-		build := exec.Command("go", "build", "-o", tool, "./cmd/tikvx")
-		build.Dir = "../../.."
-		if out, err := build.CombinedOutput(); err != nil {
-			panic(string(out))
-		}
-		return m.Run()
-	}())
-}
+func TestMain(m *testing.M) { os.Exit(tool.Main(m, &command)) }
 
 // run returns the status, the output and the messages of a command line.
 func run(t *testing.T, args ...string) (status int, out, problems string) {
 	t.Helper()
-	cmd := exec.Command(tool, args...)
+	cmd := exec.Command(command, args...)
 	var o, p bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &o, &p
 	err := cmd.Run()

@@ -1,4 +1,4 @@
-// Package stored reads files that the first released version has written, and repeats the runs that they describe.
+// Package stored reads files that released versions have written, and repeats the runs that they describe.
 //
 // A transcript can always be read. It repeats its run for as long as the client sends the same requests
 // (docs/simulation.md). Therefore the results that are checked here follow from decisions that do not depend on the
