@@ -96,7 +96,11 @@ func TestFirstHour(t *testing.T) {
 	version := regexp.MustCompile(`(?m)^go (\S+)$`).FindStringSubmatch(read(t, "go.mod"))
 	require.NotNil(t, version)
 	require.Contains(t, readme, "It needs Go "+version[1]+" or newer")
-	require.Contains(t, readme, "go get github.com/tikvx/tikvx\n")
+	intro, _, _ := strings.Cut(readme, "\n## ")
+	require.Regexp(t, `\nmake demo .*\nmake test `, intro, "the first screen has the commands for a fresh clone")
+	require.Contains(t, readme, "\ngo install ./cmd/tikvx ")
+	require.Contains(t, readme, "\ngo mod edit -replace github.com/tikvx/tikvx=")
+	require.Contains(t, readme, "`go get github.com/tikvx/tikvx`")
 	rows := regexp.MustCompile("(?m)^\\| `make (\\w+)[^`]*` \\| [^|]+ \\| ([^|]*)\\|$").FindAllStringSubmatch(readme, -1)
 	require.Greater(t, len(rows), 4)
 	for _, row := range rows {
