@@ -51,7 +51,7 @@ const (
 	// ErrTooOld: the timestamp of a read, or the start of a transaction, lies below the
 	// garbage collector's safe point, so that data may be missing there. The cluster's GC
 	// life time bounds how long a snapshot can be read. Begin again at the present
-	// timestamp; Update does when its commit fails so. After a commit whose answer was
+	// timestamp; Update does for its transaction. After a commit whose answer was
 	// lost the outcome may be Unknown: its record may be among what was removed.
 	ErrTooOld
 	// ErrLocked: another transaction holds the lock, and [NoWait] was given.

@@ -41,7 +41,7 @@ func (c *Client) resolveLater(t *Txn, primary []byte, locked [][]byte) {
 // there is an answer.
 func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instant, o *txn.Outcome) bool {
 	c := t.snapshot.client
-	for pause := inquiryPause; ; pause *= 2 {
+	for attempt, pause := 1, inquiryPause; ; attempt, pause = attempt+1, 2*pause {
 		left := deadline.Sub(c.driver.Now())
 		if ctx.Err() != nil || left <= 0 {
 			return false
@@ -54,11 +54,18 @@ func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instan
 		case errors.Is(err, ErrTxnAborted):
 			o.Kind, o.Failure.Code = txn.Aborted, sm.FailTxnAborted
 			return true
-		case errors.Is(err, ErrTooOld) || c.sleep(ctx, "outcomeUnknown", min(pause, left)) != nil:
+		case errors.Is(err, ErrTooOld), attempt == maxInquiries:
+			return false
+		case c.sleep(ctx, "outcomeUnknown", min(pause, left)) != nil:
 			return false
 		}
 	}
 }
 
-// inquiryPause is the first pause after an answer that does not say what became of a transaction.
-const inquiryPause = 100 * time.Millisecond
+// An inquiry waits out outages by itself. It fails before the deadline only if a server rejects it or answers against
+// the protocol, which may happen once, but mostly lasts. It is therefore made maxInquiries times at most, with a
+// backoff that begins at inquiryPause.
+const (
+	maxInquiries = 5
+	inquiryPause = 100 * time.Millisecond
+)

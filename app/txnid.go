@@ -45,7 +45,7 @@ func ParseTxnID(text string) (TxnID, error) {
 // [Client.ResolveOutcome]; false for other errors.
 func TxnIDOf(err error) (TxnID, bool) {
 	var e *Error
-	if !errors.As(err, &e) || e.primary == nil {
+	if !errors.As(err, &e) || e.primary == nil || e.Outcome != Unknown {
 		return TxnID{}, false
 	}
 	return TxnID{StartTS: e.StartTS, Primary: bytes.Clone(e.primary), Keyspace: e.keyspace}, true

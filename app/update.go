@@ -6,6 +6,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // Update runs fn in a transaction and commits it. When the commit meets a conflict, or another operation has rolled the
@@ -13,10 +14,9 @@ import (
 // deadline there, for as long as [WithDefaultTimeout] says; the time that runs of a [Pipelined] transaction take does
 // not count there. fn may therefore be called several times and should have no effects but those of the transaction.
 //
-// An error of fn rolls the transaction back and is returned as it is, except that a lock
-// which met a conflict or a deadlock lets the transaction run again. A panic in fn
-// rolls the transaction back, too, and goes on. After an outcome of [Unknown] nothing
-// is run again.
+// An error of fn rolls the transaction back and is returned as it is, except that the transaction runs again after a
+// lock that met a conflict or a deadlock, and after [ErrTooOld] if garbage collection has passed its start. A panic in
+// fn rolls the transaction back, too, and goes on. After an outcome of [Unknown] nothing is run again.
 //
 // The transaction is Update's to end: Commit and Rollback are [ErrMisuse] inside fn,
 // and everything is [ErrFinished] once Update has returned.
@@ -48,6 +48,8 @@ func (c *Client) Update(
 			}
 		case t.again != nil && errors.Is(err, t.again.err):
 			last, o = err, t.again.outcome
+		case c.collected(t.start, err):
+			last, o = err, txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
 		default:
 			return err
 		}
@@ -62,6 +64,12 @@ func (c *Client) Update(
 			return after(broken(ctx, op, Aborted, interrupted), runs, last)
 		}
 	}
+}
+
+// collected reports whether the function of an Update has failed because garbage collection has passed the start of its
+// transaction. The ErrTooOld of an older snapshot that the function reads would come again in every run.
+func (c *Client) collected(start ports.Timestamp, err error) bool {
+	return errors.Is(err, ErrTooOld) && OutcomeOf(err) == Aborted && start < c.driver.SafePoint()
 }
 
 // after notes in the error that ends an Update how often the transaction was run, and

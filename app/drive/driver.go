@@ -304,6 +304,9 @@ func (d *Driver) Deadline(ctx context.Context, fallback time.Duration) ports.Ins
 // arrival; zero before the first.
 func (d *Driver) Clock() sm.Clock { return d.views.Load().Clock }
 
+// SafePoint returns the newest GC safe point that the client has learnt, 0 before the first.
+func (d *Driver) SafePoint() ports.Timestamp { return d.views.Load().SafePoint.TS }
+
 // Reached returns the greatest timestamp that the oracle has given to the client, 0
 // before the first. The oracle is past it, wherever it came from.
 func (d *Driver) Reached() ports.Timestamp { return ports.Timestamp(d.reached.Load()) }
