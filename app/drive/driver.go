@@ -61,7 +61,7 @@ type Config struct {
 	// and must not panic.
 	Trouble func(*sm.Failure)
 	// Visitor counts visited transitions; nil in production. It is called from
-	// every goroutine that runs machines.
+	// every goroutine that runs machines. It may be an [sm.Inspector].
 	Visitor sm.Visitor
 	Host    Host
 	// LetPanic lets a machine's panic through, for tests and simulated runs.
@@ -77,6 +77,7 @@ type Driver struct {
 	cfg        Config
 	safePoints ports.SafePointSource
 	admin      ports.Admin
+	inspector  sm.Inspector
 	registry   registry
 	tables     shared
 	views      atomic.Pointer[views]
@@ -134,6 +135,7 @@ func build(cfg Config, list []sm.Table) *Driver {
 	if source, ok := cfg.Placement.(ports.SafePointSource); ok {
 		d.safePoints = source
 	}
+	d.inspector, _ = cfg.Visitor.(sm.Inspector)
 	d.admin = noAdmin{}
 	if admin, ok := cfg.Placement.(ports.Admin); ok {
 		d.admin = admin

@@ -44,6 +44,9 @@ func (o *operation) handle(ev *ports.Event) {
 	if o.after != nil {
 		o.after()
 	}
+	if inspector := o.driver.inspector; inspector != nil {
+		inspector.Inspect(o.machine, &o.env, ev, &o.out)
+	}
 	o.perform()
 	if len(o.env.Locks) > 0 {
 		o.metLocks()

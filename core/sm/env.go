@@ -59,6 +59,13 @@ type Visitor interface {
 	Visit(machine, state string, kind ports.EventKind)
 }
 
+// Inspector is a [Visitor] that a runner also shows each step of a root machine, before it performs the effects. Tests
+// check the machine contract with it.
+type Inspector interface {
+	Visitor
+	Inspect(m Machine, env *Env, ev *ports.Event, out *Effects)
+}
+
 // Visit reports a transition. Each Step begins with it.
 func (e *Env) Visit(machine, state string, kind ports.EventKind) {
 	if e.Visitor != nil {

@@ -19,10 +19,12 @@
 // Waiting: [Env.Token] returns a fresh token; the machine keeps its Gen and
 // compares it with the event's. Generations are numbered for the whole operation, are
 // never 0, and come again only after 2^32-1 others, so late and duplicate answers are
-// ignored.
+// ignored. An address alone proves nothing: timers cannot be disarmed, and fire
+// when the child at their address awaits something else.
 //
 // Answering is not finishing: [Effects.Answer] releases the caller; Done frees
-// the machine.
+// the machine. A machine is done when all its effects have been answered, unless it
+// waits for its caller.
 //
 // Deadlines: each wait is bounded by the effect's own deadline, so an event
 // always comes; a machine compares event.Now with its deadline when it does.

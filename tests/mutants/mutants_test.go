@@ -141,7 +141,7 @@ func TestKillersAreGeneral(t *testing.T) {
 }
 
 // drawsCases reports whether a folder has a test, and whether that draws its cases, plays every schedule of an
-// operation (app/drive), is the contract of a port or goes through all messages (core/key).
+// operation (app/drive), is the contract of a port or of all machines, or goes through all messages (core/key).
 func drawsCases(t *testing.T, folder, test string) (found, draws bool) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(folder, "*_test.go"))
@@ -161,7 +161,8 @@ func drawsCases(t *testing.T, folder, test string) (found, draws bool) {
 					}
 					if s, ok := n.(*ast.SelectorExpr); ok {
 						of := fmt.Sprint(s.X)
-						draws = draws || of == "rapid" && s.Sel.Name == "Check" || of == "porttest"
+						draws = draws || of == "rapid" && s.Sel.Name == "Check" || of == "porttest" ||
+							of == "smtest" && s.Sel.Name == "NewMonitor"
 					}
 					return true
 				})

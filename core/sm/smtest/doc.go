@@ -1,7 +1,7 @@
 // Package smtest helps to test state machines: [Contract] holds a machine to the
-// rules of cloning and fingerprints, [Runner] plays a script of events and writes
-// down the conversation, and [Regions] and [Stores] are views for machines that
-// are tested without tables.
+// rules of cloning and fingerprints, [Monitor] holds running machines to those of
+// waiting, [Runner] plays a script of events and writes down the conversation, and
+// [Regions] and [Stores] are views for machines that are tested without tables.
 //
 // # Tags
 //
