@@ -3,6 +3,7 @@ package app
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"sync/atomic"
 	"time"
@@ -135,6 +136,7 @@ func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 		Network: p.Network, Oracle: p.Oracle, Placement: p.Placement, Timers: p.Timers,
 		Observer: c.observer, Hooks: watching, Knobs: s.knobs, TxnCodec: c.codec(key.Txn), Seed: s.seed, Zone: s.zone,
 		Logger: s.logger, Trouble: s.troubled(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
+		StallTimeout: s.timeout,
 	})
 	c.record = c.openRecord(s.record)
 	c.open()
@@ -171,6 +173,10 @@ func (c *Client) open() {
 // first, all of that is given up where it is: other clients finish it when they meet
 // the locks. No goroutine of the client outlives Close. A later Close returns nil
 // at once.
+//
+// If ctx has no deadline, Close waits for calls within their own limits, and for cleanup
+// as long as the cluster serves its requests. After the time of [WithDefaultTimeout]
+// without either, it gives up in the same way, with [ErrUnavailable].
 func (c *Client) Close(ctx context.Context) error {
 	const op = "close"
 	if ctx == nil {
@@ -194,7 +200,11 @@ func (c *Client) Close(ctx context.Context) error {
 	if c.record != nil {
 		defer c.record.Close(ctx)
 	}
-	if err := c.driver.Close(ctx); err != nil {
+	var stalled *drive.StalledError
+	switch err := c.driver.Close(ctx); {
+	case errors.As(err, &stalled):
+		return stalledClose(op, stalled, c.driver.Unfinished())
+	case err != nil:
 		return broken(ctx, op, NotApplied, err)
 	}
 	return nil

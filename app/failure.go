@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"strconv"
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/raw"
@@ -83,6 +84,18 @@ func broken(ctx context.Context, op string, outcome Outcome, run error) *Error {
 		e.ended(ctx)
 	default:
 		e.Err = run
+	}
+	return e
+}
+
+// stalledClose describes a Close that has given up, with one of the operations that had not ended.
+func stalledClose(op string, stalled *drive.StalledError, unfinished []string) *Error {
+	e := &Error{Code: ErrUnavailable, Op: op, Outcome: NotApplied, Text: stalled.Error(), timedOut: true}
+	if len(unfinished) > 0 {
+		e.Text += "; gave up " + unfinished[0]
+	}
+	if len(unfinished) > 1 {
+		e.Text += " and " + strconv.Itoa(len(unfinished)-1) + " more"
 	}
 	return e
 }

@@ -64,6 +64,9 @@ type Config struct {
 	// every goroutine that runs machines. It may be an [sm.Inspector].
 	Visitor sm.Visitor
 	Host    Host
+	// StallTimeout is how long Drain and Close wait without progress if their context has no deadline: see
+	// [StalledError]. 0 is for ever.
+	StallTimeout time.Duration
 	// LetPanic lets a machine's panic through, for tests and simulated runs.
 	LetPanic bool
 }
@@ -100,6 +103,10 @@ type Driver struct {
 	draining, closing, aborted atomic.Bool
 	// closer is where Close waits for live to fall to 0.
 	closer Waiter
+	// progressed is the instant of the last progress since Drain or Close began to watch for it; 0 before that.
+	progressed atomic.Int64
+	// givenUp describes the operations that Close has not waited for; nil until then.
+	givenUp atomic.Pointer[[]string]
 	// failure is why everything was aborted, when a table broke.
 	failure atomic.Pointer[BrokenError]
 }
@@ -108,6 +115,9 @@ type Driver struct {
 func New(cfg Config) *Driver {
 	d := build(cfg, tables.New())
 	d.launch()
+	if started := cfg.Host.Started; started != nil {
+		started(d)
+	}
 	return d
 }
 
@@ -166,8 +176,8 @@ func (noAdmin) Administer(_ *ports.AdminRequest, _ ports.Instant, tok ports.Tok,
 	noSafePoints{}.SafePoint(0, tok, sink)
 }
 
-// Drain ends kept operations and waits until no operation runs, or until ctx is done. It refuses none: its caller sees
-// to it that few begin from now on, such as those that release what others have locked.
+// Drain ends kept operations and waits until no operation runs, ctx is done, or it returns a [StalledError]. It refuses
+// none: its caller sees to it that few begin from now on, such as those that release what others have locked.
 func (d *Driver) Drain(ctx context.Context) error {
 	d.draining.Store(true)
 	return d.settle(ctx)
@@ -183,21 +193,15 @@ func (d *Driver) settle(ctx context.Context) error {
 			Kept{o, life}.End()
 		}
 	}
-	for d.live.Load() > 0 && !d.aborted.Load() {
-		if err := ctx.Err(); err != nil {
-			return err
-		}
-		d.closer.Wait(ctx)
-	}
-	return nil
+	return d.awaitIdle(ctx)
 }
 
 // Close refuses new operations with [ErrClosed] and waits for those that run, also
 // those that were handed over. When ctx is done first, callers that still wait get
 // ErrClosed and hosted operations are dropped where they are; then Close returns
-// the context's error. No goroutine of the driver outlives Close. What the ports
-// post afterwards is ignored. The ports are not closed. A second Close returns
-// ErrClosed at once.
+// the context's error. The same happens with a [StalledError]. No goroutine of the
+// driver outlives Close. What the ports post afterwards is ignored. The ports are not
+// closed. A second Close returns ErrClosed at once.
 func (d *Driver) Close(ctx context.Context) error {
 	if !d.closing.CompareAndSwap(false, true) {
 		return ErrClosed
@@ -208,6 +212,10 @@ func (d *Driver) Close(ctx context.Context) error {
 		l.signal()
 	}
 	d.ended.Wait()
+	if err != nil {
+		unfinished := d.Unfinished()
+		d.givenUp.Store(&unfinished)
+	}
 	d.abandon(true)
 	for d.live.Load() > 0 {
 		d.closer.Wait(context.Background())

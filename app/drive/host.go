@@ -48,4 +48,6 @@ type Host struct {
 	// AfterFunc calls f when ctx has ended, unless stop was called before; nil means [context.AfterFunc]. On a
 	// simulated host whose callers are coroutines, f must not run on another goroutine.
 	AfterFunc func(ctx context.Context, f func()) (stop func() bool)
+	// Started, when set, is given the new driver. A simulated host asks it for [Driver.Unfinished] when a run is stuck.
+	Started func(*Driver)
 }

@@ -39,6 +39,8 @@ type operation struct {
 	seen *views
 	// now is the newest instant that the machine has seen.
 	now ports.Instant
+	// due is the latest deadline of the effects since the operation was last idle.
+	due ports.Instant
 	// batch holds the events that were taken from the mailbox; those before next
 	// were stepped.
 	batch []ports.Event
@@ -71,6 +73,8 @@ type mailbox struct {
 	events []ports.Event
 	// waiting: the caller has found the mailbox empty and has to be woken by the next event.
 	waiting bool
+	// waitsUntil is what due was when the caller began to wait.
+	waitsUntil ports.Instant
 	// queued: the operation is in the loop's queue, or is being stepped.
 	queued bool
 	// past is the newest generation of the operation's previous uses.
@@ -274,6 +278,7 @@ func (o *operation) take() bool {
 	o.mu.Lock()
 	o.batch, o.events = o.events, o.batch[:0] // also if nothing came: the next event goes to memory that is in the cache
 	o.waiting = len(o.batch) == 0 && o.runner == caller
+	o.waitsUntil = o.due
 	o.mu.Unlock()
 	o.next = 0
 	return len(o.batch) > 0
@@ -295,6 +300,7 @@ func (o *operation) release() {
 // handOver makes a loop the runner, with whatever was posted meanwhile.
 func (o *operation) handOver() {
 	o.part()
+	o.driver.progress()
 	o.loop, o.since = o.driver.loopFor(o.id), o.now
 	if last := len(o.batch) - 1; o.next <= last && o.batch[last].Kind == ports.EventCancel {
 		o.batch[last] = ports.Event{}
@@ -368,7 +374,7 @@ func (o *operation) retire() {
 		o.forget()
 	}
 	o.entered, o.answered, o.cancelled = false, false, false
-	o.seen = nil
+	o.seen, o.due = nil, 0
 	o.env.SetViews(&sm.Views{})
 	if reusable {
 		o.owner.recycle()

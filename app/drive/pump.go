@@ -20,6 +20,9 @@ func (o *operation) step() {
 	// Events are posted from many goroutines; the machine's clock never goes back.
 	o.now = max(o.now, ev.Now)
 	ev.Now = o.now
+	if o.driver.progressed.Load() != 0 {
+		o.noteProgress(ev)
+	}
 	o.handle(ev)
 	if ev.Lease != nil {
 		ev.Lease.Release()
@@ -62,6 +65,7 @@ func (o *operation) perform() {
 	d := o.driver
 	for i := range o.out.List {
 		e := &o.out.List[i]
+		o.due = max(o.due, e.At)
 		switch e.Kind {
 		case sm.EffectSend:
 			if o.watched {

@@ -195,7 +195,7 @@ func (r *Result) direct(w *World, test Test) {
 			}
 		}()
 		if !w.stage.direct(func() bool { return over || w.aborted }, limit) {
-			w.fail("stuck", "the test has not ended after %v", limit)
+			w.fail("stuck", "the test has not ended after %v%s", limit, w.unfinished())
 		}
 	}()
 	for _, a := range w.stage.clear(w.cancel) {

@@ -42,7 +42,7 @@ type World struct {
 	// main runs the test; it waits for the tasks when parked.
 	main     *actor
 	parked   bool
-	clients  []*app.Client
+	clients  []*client
 	failures []Failure
 	// aborted: what follows in the run does not count.
 	aborted bool
@@ -55,6 +55,34 @@ type World struct {
 	late   string
 	// scripts are the traces of the calls that gave the world its script, one for each of its lines.
 	scripts []string
+}
+
+// client is a client of a run.
+type client struct {
+	*app.Client
+	name   string
+	driver *drive.Driver
+}
+
+// unfinished returns a line for each operation that runs, or that Close has given up.
+func (c *client) unfinished() string {
+	var b strings.Builder
+	if c.driver == nil { // the test has given the client another host
+		return ""
+	}
+	for _, op := range c.driver.Unfinished() {
+		fmt.Fprintf(&b, "\n%s has not finished: %s", c.name, op)
+	}
+	return b.String()
+}
+
+// unfinished returns these lines for all clients. Called with the stage, or by the director.
+func (w *World) unfinished() string {
+	var b strings.Builder
+	for _, c := range w.clients {
+		b.WriteString(c.unfinished())
+	}
+	return b.String()
 }
 
 func newWorld(w *sim.World, stage *stage, script *script, p plan) *World {
@@ -75,10 +103,12 @@ func newWorld(w *sim.World, stage *stage, script *script, p plan) *World {
 func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 	w.stage.enter()
 	process := w.sim.Client(name)
+	c := &client{name: name}
 	host := drive.Host{
 		NewWaiter: func() drive.Waiter { return &waiter{stage: w.stage} },
 		Direct:    true,
 		Enter:     w.stage.enter,
+		Started:   func(d *drive.Driver) { c.driver = d },
 	}
 	own := []app.ClientOption{
 		app.WithHost(host), app.WithSeed(w.seed + uint64(len(w.clients))), app.WithPanics(),
@@ -93,7 +123,7 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 		w.fail("check", "client %s: %v", name, err)
 		w.FailNow()
 	}
-	w.clients = append(w.clients, db)
+	c.Client, w.clients = db, append(w.clients, c)
 	return db
 }
 
@@ -151,9 +181,11 @@ func (w *World) WaitFor(turmoil, calm time.Duration) {
 		}
 		return
 	}
+	operations := w.unfinished()
 	for _, a := range w.stage.all() {
 		if w.tasks[a] {
-			w.failAt(a.started, "stuck", "%s has not ended %v after the cluster was healed", a.name, calm)
+			w.failAt(a.started, "stuck", "%s has not ended %v after the cluster was healed%s", a.name, calm, operations)
+			operations = "" // once is enough
 		}
 	}
 	w.FailNow()
@@ -260,7 +292,7 @@ func (w *World) conclude() {
 	defer cancel()
 	for i, db := range w.clients {
 		if err := db.Close(ctx); err != nil {
-			w.fail("stuck", "client %d was not closed %v after the cluster was healed: %v", i+1, Calm, err)
+			w.fail("stuck", "client %d was not closed %v after the cluster was healed: %v%s", i+1, Calm, err, db.unfinished())
 		}
 	}
 }
