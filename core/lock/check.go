@@ -14,12 +14,13 @@ import (
 // it (TiKV: CheckTxnStatus).
 //
 //	idle ──Start──▶ asking ──final, alive, ownerless, or failed──▶ finished
-//	                 │  ▲ └─async commit, expired──▶ surveying ──decided, or failed──▶ finished
+//	                 │  ▲ ├─async commit, expired──▶ surveying ──decided, or failed──▶ finished
+//	                 │  │ └─shared locks, expired──▶ probing ──answered, or failed──▶ finished
 //	                 └──┘ not found: again after a pause while the lock that was met
 //	                      is alive, else again with the order to roll back
 //
 // A primary that is not found may still be written: prewrites of one transaction arrive in any order. Only when the
-// lock that was met has expired is TiKV asked to make its absence final.
+// lock that was met has expired is TiKV asked to make its absence final. The same holds for a primary with shared locks.
 type check struct {
 	state    checkState
 	question question
@@ -31,10 +32,8 @@ type check struct {
 	absences    uint8
 	secondaries secondaries
 	verdict     verdict
-	// obstacles are the shared locks of an obstructed verdict.
-	obstacles []job `fp:"shared"`
-	failure   sm.Failure
-	// walk has the call of both states; it goes over the secondaries while surveying.
+	failure     sm.Failure
+	// walk has the call of all states; it goes over the secondaries while surveying.
 	walk    walk
 	request ports.CheckTxnStatusRequest      `fp:"-"`
 	inquiry ports.CheckSecondaryLocksRequest `fp:"-"`
@@ -61,11 +60,13 @@ const (
 	checkIdle checkState = iota
 	checkAsking
 	checkSurveying
+	checkProbing
 	checkFinished
 )
 
 var checkStates = [...]string{
-	checkIdle: "idle", checkAsking: "asking", checkSurveying: "surveying", checkFinished: "finished",
+	checkIdle: "idle", checkAsking: "asking", checkSurveying: "surveying", checkProbing: "probing",
+	checkFinished: "finished",
 }
 
 // maxAbsences is how often a transaction that is not found is asked for before its
@@ -73,17 +74,13 @@ var checkStates = [...]string{
 // which a primary that is on its way arrives.
 const maxAbsences = 6
 
-// obstructedTime is for how long a transaction counts as alive while shared locks are on its primary. They can stay for
-// minutes, so that the pauses of its caller have to grow.
-const obstructedTime = time.Second
-
 // hopCall is the address of a routed call below its parent.
 const hopCall = 1
 
 // Start begins to ask. Afterwards the machine may be Done at once, when the
 // deadline has passed.
 func (c *check) Start(env *sm.Env, now ports.Instant, q question, out *sm.Effects) {
-	c.question, c.force, c.secondaries, c.obstacles = q, false, secondaries{}, nil
+	c.question, c.force, c.secondaries = q, false, secondaries{}
 	c.begin(env, now, out)
 	c.onCallState(env, now, out)
 }
@@ -104,7 +101,7 @@ func (c *check) Done() bool { return c.state == checkFinished }
 func (c *check) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("lock.check", checkStates[c.state], ev.Kind)
 	switch c.state {
-	case checkAsking, checkSurveying:
+	case checkAsking, checkSurveying, checkProbing:
 		if ev.Kind == ports.EventCancel || env.Hop(ev) == hopCall {
 			c.walk.step(env, ev, out)
 			c.onCallState(env, ev.Now, out)
@@ -116,7 +113,7 @@ func (c *check) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // onCallState acts on the state of the call. An answer can lead to another question, which can fail or be ready at
 // once.
 func (c *check) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for c.state == checkAsking || c.state == checkSurveying {
+	for c.state != checkIdle && c.state != checkFinished {
 		switch c.walk.call.State() {
 		case route.Idle, route.Waiting:
 			return
@@ -131,7 +128,7 @@ func (c *check) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 func (c *check) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	q := &c.question
-	if c.state == checkSurveying {
+	if c.state != checkAsking {
 		c.inquiry = ports.CheckSecondaryLocksRequest{Keys: c.walk.within(env, 0), StartTS: q.startTS}
 		c.walk.send(env, now, &c.inquiry, out)
 		return
@@ -147,7 +144,7 @@ func (c *check) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 func (c *check) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.state == checkSurveying {
+	if c.state != checkAsking {
 		c.onSecondaries(env, now, c.walk.call.Result(), out)
 		return
 	}
@@ -173,13 +170,9 @@ func (c *check) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyError, ou
 		c.onAbsent(env, now, out)
 		return
 	case ports.KeyPrimaryMismatch:
-		// An expired pessimistic lock whose primary is not locked by its transaction needs no status. To wait for one
-		// would never end where transactions have shared locks on each other's primaries.
 		q := &c.question
-		expired := q.pessimistic && ts.Expired(q.startTS, c.life(env), q.currentTS)
-		if obstacles, ok := collect([]ports.Lock{e.Lock}); ok && len(e.Lock.Shared) > 0 && !expired {
-			c.obstacles = obstacles
-			c.finish(verdict{kind: obstructed, left: obstructedTime})
+		if sharedByOthers(&e.Lock, q.startTS) {
+			c.onShared(env, now, out)
 			return
 		}
 		// A pessimistic lock can be left over from a primary that was given up. A
@@ -314,10 +307,6 @@ func (c *check) Fingerprint(h *sm.Hash) {
 	h.Keys(c.secondaries.locked)
 	h.TS(c.secondaries.least)
 	c.verdict.fingerprint(h)
-	h.Int(len(c.obstacles))
-	for i := range c.obstacles {
-		c.obstacles[i].fingerprint(h)
-	}
 	c.failure.Fingerprint(h)
 	c.walk.fingerprint(h)
 }

@@ -172,8 +172,8 @@ var actionNames = map[string]ports.TxnAction{
 }
 
 // parseStatus reads the answers of CheckTxnStatus: "committed T20", "rolledback
-// expired", "alive 3000 [pushed] [async]", "absent", "mismatch", "error"; "async=T20/k/m" is a primary that has k and m
-// as secondaries and is committed at T20 at the earliest.
+// expired", "alive 3000 [pushed] [async]", "absent", "mismatch [lock]", "error"; "async=T20/k/m" is a primary that has k
+// and m as secondaries and is committed at T20 at the earliest.
 func parseStatus(args []string) (ports.Event, error) {
 	r := &ports.CheckTxnStatusReply{}
 	ev := ports.Event{Kind: ports.EventReply, Reply: r}
@@ -210,6 +210,9 @@ func parseStatus(args []string) (ports.Event, error) {
 		r.Err = &ports.KeyError{Kind: ports.KeyTxnNotFound}
 	case "mismatch":
 		r.Err = &ports.KeyError{Kind: ports.KeyPrimaryMismatch}
+		if len(args) > 1 {
+			r.Err.Lock, err = parseLock(args[1])
+		}
 	case "error":
 		r.Err = &ports.KeyError{Kind: ports.KeyErrorOther, Text: "no"}
 	default:

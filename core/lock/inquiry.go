@@ -14,13 +14,10 @@ import (
 //	idle ──Start──▶ fetching ──timestamp──▶ asking ──committed───▶ finished
 //	                   ▲                    │ └────rolled back──▶ verifying ──▶ finished
 //	                   └───────waiting ◀────┘ may still be committed
-//	                              ▲         ▼ shared locks on the primary
-//	                              └──────clearing
 //
 // A commit record is proof. A transaction that has none was rolled back, or its record was collected as garbage; the
 // safe point decides which, if it is read after the answer. While the transaction may still be committed it is asked
-// for again. Shared locks on the primary keep TiKV from answering: those of dead clients are removed, and others waited
-// for. One whose primary is neither locked nor committed when a lock would have expired is rolled back for good.
+// for again. One whose primary is neither locked nor committed when a lock would have expired is rolled back for good.
 // Not safe for concurrent use.
 type Inquiry struct {
 	state    inquiryState
@@ -32,8 +29,6 @@ type Inquiry struct {
 	fetch     ts.Fetch
 	check     check
 	safePoint gc.Check
-	// locks removes what keeps the primary from answering.
-	locks Resolver
 	// gen is the timer that is awaited.
 	gen      uint32
 	commitTS ports.Timestamp
@@ -47,14 +42,13 @@ const (
 	inquiryFetching
 	inquiryAsking
 	inquiryWaiting
-	inquiryClearing
 	inquiryVerifying
 	inquiryFinished
 )
 
 var inquiryStates = [...]string{
 	inquiryIdle: "idle", inquiryFetching: "fetching", inquiryAsking: "asking", inquiryWaiting: "waiting",
-	inquiryClearing: "clearing", inquiryVerifying: "verifying", inquiryFinished: "finished",
+	inquiryVerifying: "verifying", inquiryFinished: "finished",
 }
 
 // inquiryPause is the longest time between two questions.
@@ -64,7 +58,6 @@ const inquiryPause = 200 * time.Millisecond
 const (
 	hopAsking    = 2
 	hopSafePoint = 3
-	hopClearing  = 4
 )
 
 // Init prepares the machine; EventStart begins it. The memory of the primary is borrowed until it is Done.
@@ -118,13 +111,6 @@ func (q *Inquiry) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			q.end(q.undecided(sm.FailDeadline), out)
 		case ev.Kind == ports.EventTimer && ev.Tok.Gen == q.gen:
 			q.date(env, ev.Now, out)
-		}
-	case inquiryClearing:
-		if cancelled || hop == hopClearing {
-			env.Enter(hopClearing)
-			q.locks.Step(env, ev, out)
-			env.Leave()
-			q.afterClearing(env, ev.Now, out)
 		}
 	case inquiryVerifying:
 		if cancelled || hop == hopSafePoint {
@@ -185,32 +171,8 @@ func (q *Inquiry) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		q.safePoint.StartAnew(env, q.startTS, q.deadline, out)
 		env.Leave()
 		q.afterSafePoint(false, out)
-	case v.kind == obstructed:
-		q.clear(env, now, out)
 	default:
 		q.wait(env, now, v.left, out)
-	}
-}
-
-// clear resolves the locks that are met when the transaction is looked for as if its own lock were in the way.
-func (q *Inquiry) clear(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	q.state = inquiryClearing
-	own := []ports.Lock{{
-		Key: q.primary, Primary: q.primary, StartTS: q.startTS, TTL: uint64(env.Knobs.LockTTL / time.Millisecond),
-	}}
-	env.Enter(hopClearing)
-	q.locks.Start(env, now, Spec{Purpose: Write, CallerTS: q.startTS, Lite: true, Deadline: q.deadline}, own, out)
-	env.Leave()
-	q.afterClearing(env, now, out)
-}
-
-func (q *Inquiry) afterClearing(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	switch r := q.locks.Result(); {
-	case !q.locks.Resolved():
-	case r.Failure.Failed():
-		q.end(r.Failure, out)
-	default:
-		q.wait(env, now, r.Wait, out)
 	}
 }
 
@@ -240,11 +202,10 @@ func (q *Inquiry) end(f sm.Failure, out *sm.Effects) {
 
 // CloneInto implements [sm.Cloneable].
 func (q *Inquiry) CloneInto(dst *Inquiry) {
-	check, locks := dst.check, dst.locks
+	check := dst.check
 	q.check.CloneInto(&check)
-	q.locks.CloneInto(&locks)
 	*dst = *q
-	dst.check, dst.locks = check, locks
+	dst.check = check
 }
 
 // Fingerprint implements [sm.Machine].
@@ -257,7 +218,6 @@ func (q *Inquiry) Fingerprint(h *sm.Hash) {
 	q.fetch.Fingerprint(h)
 	q.check.Fingerprint(h)
 	q.safePoint.Fingerprint(h)
-	q.locks.Fingerprint(h)
 	h.Uint(uint64(q.gen))
 	h.TS(q.commitTS)
 	q.failure.Fingerprint(h)
@@ -269,8 +229,6 @@ func (q *Inquiry) String() string {
 	switch q.state {
 	case inquiryAsking:
 		text += ": " + q.check.String()
-	case inquiryClearing:
-		text += ": " + q.locks.String()
 	case inquiryVerifying:
 		text += ": " + q.safePoint.String()
 	case inquiryIdle, inquiryFetching, inquiryWaiting, inquiryFinished:

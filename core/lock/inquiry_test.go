@@ -55,7 +55,7 @@ func TestInquiry(t *testing.T) {
 					}},
 				}}), {Kind: ports.EventCancel},
 			},
-			[]string{"asking", "clearing", "finished"}, 0, sm.FailCancelled,
+			[]string{"asking", "waiting", "finished"}, 0, sm.FailCancelled,
 		},
 		"not begun": {[]ports.Event{present(5)}, []string{"finished"}, 0, sm.FailMisuse},
 	} {

@@ -24,8 +24,6 @@ type job struct {
 	ttl, size uint64
 	// keys are those of the locks, sorted and distinct.
 	keys [][]byte `fp:"shared"`
-	// obstacle: the locks were met on the primary of another job, not by the caller.
-	obstacle bool
 
 	stage   stage
 	verdict verdict
@@ -132,7 +130,6 @@ func (j *job) fingerprint(h *sm.Hash) {
 	h.Uint(j.ttl)
 	h.Uint(j.size)
 	h.Keys(j.keys)
-	h.Bool(j.obstacle)
 	h.Uint(uint64(j.stage))
 	j.verdict.fingerprint(h)
 	h.Bool(j.asked)

@@ -59,7 +59,6 @@ func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []port
 		r.passable, r.readable = passes{}, passes{}
 	}
 	r.work.spec, r.work.result, r.state = spec, Result{}, resolverSettling
-	r.work.followed = nil
 	jobs, ok := collect(locks)
 	if !ok {
 		r.fail(protocol("a lock names no transaction"), out)
@@ -246,7 +245,6 @@ func (r *Resolver) followWorker(env *sm.Env, now ports.Instant, i int, out *sm.E
 		if locked := w.check.secondaries.locked; len(locked) > 0 {
 			j.surveyed, j.keys = true, union(locked, j.keys, len(j.keys))
 		}
-		r.work.follow(j.primary, w.check.obstacles)
 		r.onVerdict(env, j, w.check.verdict, out)
 	}
 }
@@ -261,7 +259,7 @@ func (r *Resolver) onVerdict(env *sm.Env, j job, v verdict, out *sm.Effects) {
 	}
 	env.MetLock(j.startTS, v.ended() || v.kind == ownerless)
 	switch v.kind {
-	case alive, unknown, obstructed:
+	case alive, unknown:
 		r.wait(&j, v.left)
 		return
 	case pushed:
@@ -310,9 +308,7 @@ func (r *Resolver) listFor(v *verdict) *passes {
 
 // wait notes that the transaction of a job is alive.
 func (r *Resolver) wait(j *job, left time.Duration) {
-	if !j.obstacle {
-		r.work.result.Living += len(j.keys)
-	}
+	r.work.result.Living += len(j.keys)
 	if r.work.result.Wait == 0 || left < r.work.result.Wait {
 		r.work.result.Wait = left
 	}

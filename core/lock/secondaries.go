@@ -66,6 +66,9 @@ func (c *check) onSecondaries(env *sm.Env, now ports.Instant, result route.Resul
 		c.decided(reply.CommitTS)
 	case len(reply.Locks) < c.walk.batch:
 		c.finish(verdict{kind: rolledBack})
+	case c.state == checkProbing:
+		// The shared locks are gone, and the transaction has prewritten its primary since.
+		c.finish(verdict{kind: alive, left: c.left(c.life(env))})
 	default:
 		c.onLocked(env, now, reply.Locks, out)
 	}

@@ -31,8 +31,6 @@ const (
 	// ownerless: a pessimistic lock that protects nothing any more. It says nothing
 	// about its transaction, which can be alive and commit.
 	ownerless
-	// obstructed: shared locks on the primary keep TiKV from saying what became of the transaction.
-	obstructed
 )
 
 // final is the verdict of the cache of final statuses.

@@ -1,7 +1,6 @@
 package lock
 
 import (
-	"bytes"
 	"slices"
 
 	"github.com/tikvx/tikvx/core/fanout"
@@ -22,8 +21,6 @@ type work struct {
 	// No event looks at more than the first of each.
 	checks, cleans []job
 	workers        []worker
-	// followed are the primaries whose shared locks have become jobs in this round, sorted.
-	followed [][]byte
 	// busy are the workers that have a job, pace bounds their number.
 	busy fanout.Set
 	pace fanout.Pace
@@ -52,20 +49,6 @@ func (w *work) add(j job) {
 		w.checks = append(w.checks, j)
 	} else {
 		w.cleans = append(w.cleans, j)
-	}
-}
-
-// follow adds the jobs for the shared locks on a primary, once in a round: the primaries of these can have shared locks
-// that lead back to it.
-func (w *work) follow(primary []byte, obstacles []job) {
-	at, found := slices.BinarySearchFunc(w.followed, primary, bytes.Compare)
-	if found || len(obstacles) == 0 {
-		return
-	}
-	w.followed = slices.Insert(w.followed, at, primary)
-	for _, j := range obstacles {
-		j.obstacle = true
-		w.add(j)
 	}
 }
 
@@ -164,7 +147,6 @@ func (w *work) cloneInto(dst *work) {
 	dst.spec, dst.result = w.spec, w.result
 	dst.fetch, dst.busy, dst.pace = w.fetch, w.busy, w.pace
 	dst.checks, dst.cleans = slices.Clone(w.checks), slices.Clone(w.cleans)
-	dst.followed = slices.Clone(w.followed)
 	dst.workers = make([]worker, len(w.workers))
 	for i := range w.workers {
 		from, to := &w.workers[i], &dst.workers[i]
@@ -183,7 +165,6 @@ func (w *work) fingerprint(h *sm.Hash) {
 	w.fetch.Fingerprint(h)
 	hashJobs(h, w.checks)
 	hashJobs(h, w.cleans)
-	h.Keys(w.followed)
 	w.busy.Fingerprint(h)
 	w.pace.Fingerprint(h)
 	h.Int(len(w.workers))

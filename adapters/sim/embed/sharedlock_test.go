@@ -256,7 +256,7 @@ func TestOutcomeBehindSharedLocks(t *testing.T) {
 		commit, err := w.Client("other").ResolveOutcome(asking, id)
 		require.NoError(w, err)
 		require.Equal(w, want.TS, commit.TS)
-		require.Empty(w, sharers(w))
+		require.Len(w, sharers(w), 1, "the lookup does not wait for the shared lock to go")
 	})
 }
 
