@@ -174,7 +174,7 @@ const (
 	// answer in the call's time, or the store was busy, or the peer does not lead.
 	FactUnserved
 	// FactLocksLeft: reads have met the locks Left of the transaction StartTS, which has
-	// ended as FactTxn says.
+	// ended as FactTxn says, unless Left.ExpiredAt is set.
 	FactLocksLeft
 	// FactValue: what Value says. It goes to the table that learns values of this type.
 	FactValue
@@ -220,4 +220,7 @@ type LeftLocks struct {
 	ByRegion   bool
 	IsTxnFile  bool
 	Attributes Attributes
+	// ExpiredAt is not 0 if the outcome of the transaction has to be found first. It is an async commit whose primary
+	// lock, on the only key in Keys, had expired at this timestamp.
+	ExpiredAt Timestamp
 }

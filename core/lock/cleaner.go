@@ -13,9 +13,13 @@ import (
 
 // Cleaner is the hosted machine that removes the locks of ended transactions which reads
 // have met. All reads of a client share it, so that a lock that cannot be removed at the
-// moment costs the same however often it is read.
+// moment costs the same however often it is read. It also finds the outcome of an expired
+// async commit if a caller has left before all its regions had answered, reports it to the
+// [Cache], and removes the locks. Each worker goes through these states:
 //
 //	idle ──locks left──▶ removing ──all removed, or given up──▶ idle
+//	  │                     ▲
+//	  └──survey left──▶ checking ──nothing to remove, or given up──▶ idle
 //
 // What waits is bounded by maxLeft, and what takes longer than cleanBudget is given up:
 // the next read that meets such a lock reports it again. The zero value is ready. Not safe
@@ -33,11 +37,14 @@ type Cleaner struct {
 type leftover struct {
 	plan plan
 	keys [][]byte `fp:"shared"`
+	// expiredAt is not 0 while the outcome is unknown; see [ports.LeftLocks].
+	expiredAt ports.Timestamp
 }
 
 // cleaning is a worker of a cleaner.
 type cleaning struct {
 	leftover leftover
+	check    check
 	clean    clean
 }
 
@@ -47,7 +54,8 @@ const (
 	// maxLeft bounds the keys that wait for a worker.
 	maxLeft = 16 << 10
 	// cleanBudget is the time in which the locks of one transaction are removed. It is
-	// short, so that a region that refuses writes does not keep the workers from others.
+	// short, so that a region that refuses writes does not keep the workers from others. A
+	// survey has it for each region: unlike a removal, it loses its progress when it is given up.
 	cleanBudget = 5 * time.Second
 )
 
@@ -63,7 +71,7 @@ func (c *Cleaner) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case hop >= 1 && hop <= len(c.workers):
 		w := &c.workers[hop-1]
 		env.Enter(uint8(hop))
-		w.clean.Step(env, ev, out)
+		w.step(env, ev, out)
 		env.Leave()
 		if !w.busy() {
 			w.leftover = leftover{}
@@ -114,9 +122,17 @@ func (c *Cleaner) add(f *ports.Fact) {
 		return
 	}
 	known, found := c.waiting[f.StartTS]
+	if found && left.ExpiredAt != 0 {
+		return
+	}
 	if !found {
-		known.plan = plan{startTS: f.StartTS, commitTS: f.CommitTS, attributes: left.Attributes}
 		c.order = append(c.order, f.StartTS)
+	}
+	if !found || known.expiredAt != 0 { // a known outcome replaces the survey
+		c.keys -= len(known.keys)
+		known = leftover{
+			plan: plan{startTS: f.StartTS, commitTS: f.CommitTS, attributes: left.Attributes}, expiredAt: left.ExpiredAt,
+		}
 	}
 	before := len(known.keys)
 	known.plan.byRegion = known.plan.byRegion || left.ByRegion
@@ -131,7 +147,12 @@ func (c *Cleaner) add(f *ports.Fact) {
 
 // covers reports whether everything that a fact names is removed already.
 func (l *leftover) covers(f *ports.Fact) bool {
-	if l.plan.startTS != f.StartTS || f.Left.ByRegion && !l.plan.byRegion {
+	switch {
+	case l.plan.startTS != f.StartTS:
+		return false
+	case f.Left.ExpiredAt != 0:
+		return true
+	case l.expiredAt != 0, f.Left.ByRegion && !l.plan.byRegion:
 		return false
 	}
 	for _, k := range f.Left.Keys {
@@ -160,7 +181,7 @@ func union(keys, more [][]byte, room int) [][]byte {
 // launch gives what waits to free workers.
 func (c *Cleaner) launch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for len(c.order) > 0 {
-		i := slices.IndexFunc(c.workers, func(w cleaning) bool { return !w.busy() })
+		i := c.free()
 		if i < 0 {
 			if len(c.workers) >= min(maxCleaning, fanout.Limit(env.Knobs)) {
 				return
@@ -174,14 +195,63 @@ func (c *Cleaner) launch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		w.leftover = c.waiting[start]
 		delete(c.waiting, start)
 		c.keys -= len(w.leftover.keys)
-		w.leftover.plan.deadline = now.Add(cleanBudget)
 		env.Enter(uint8(i + 1))
-		w.clean.Start(env, now, w.leftover.plan, w.leftover.keys, out)
+		w.start(env, now, out)
 		env.Leave()
 	}
 }
 
-func (w *cleaning) busy() bool { return w.clean.state == cleanRemoving }
+// free returns a worker that has nothing to do, -1 if there is none.
+func (c *Cleaner) free() int {
+	for i := range c.workers {
+		if !c.workers[i].busy() {
+			return i
+		}
+	}
+	return -1
+}
+
+// start begins with the survey if the outcome is unknown, and else with the removal.
+func (w *cleaning) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	l := &w.leftover
+	l.plan.deadline = now.Add(cleanBudget)
+	if l.expiredAt == 0 {
+		w.clean.Start(env, now, l.plan, l.keys, out)
+		return
+	}
+	w.check.Start(env, now, question{
+		startTS: l.plan.startTS, primary: l.keys[0], txnFile: l.plan.txnFile, currentTS: l.expiredAt,
+		attributes: l.plan.attributes, deadline: l.plan.deadline,
+	}, out)
+	w.afterCheck(env, now, out)
+}
+
+// step passes an event to the check or the removal. They share an address, since only one runs at a time.
+func (w *cleaning) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if w.leftover.expiredAt == 0 {
+		w.clean.Step(env, ev, out)
+		return
+	}
+	w.check.question.deadline = ev.Now.Add(cleanBudget) // of the next region's request
+	w.check.Step(env, ev, out)
+	w.afterCheck(env, ev.Now, out)
+}
+
+// afterCheck reports the outcome that the check has found, and removes the locks that the survey has listed.
+func (w *cleaning) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !w.check.Done() {
+		return
+	}
+	l, v := &w.leftover, &w.check.verdict
+	l.expiredAt = 0
+	if v.ended() {
+		out.Learn(&ports.Fact{Kind: ports.FactTxn, StartTS: l.plan.startTS, CommitTS: v.commitTS})
+		l.plan.commitTS, l.keys = v.commitTS, w.check.secondaries.locked
+		w.start(env, now, out)
+	}
+}
+
+func (w *cleaning) busy() bool { return w.leftover.expiredAt != 0 || w.clean.state == cleanRemoving }
 
 // Done implements [sm.Machine]: the cleaner never ends.
 func (c *Cleaner) Done() bool { return false }
@@ -208,6 +278,7 @@ func (c *Cleaner) CloneInto(dst *Cleaner) {
 	}
 	for i := range c.workers {
 		dst.workers[i].leftover = c.workers[i].leftover
+		c.workers[i].check.CloneInto(&dst.workers[i].check)
 		c.workers[i].clean.CloneInto(&dst.workers[i].clean)
 	}
 }
@@ -224,6 +295,7 @@ func (c *Cleaner) Fingerprint(h *sm.Hash) {
 	h.Int(len(c.workers))
 	for i := range c.workers {
 		c.workers[i].leftover.fingerprint(h)
+		c.workers[i].check.Fingerprint(h)
 		c.workers[i].clean.Fingerprint(h)
 	}
 }
@@ -231,6 +303,7 @@ func (c *Cleaner) Fingerprint(h *sm.Hash) {
 func (l *leftover) fingerprint(h *sm.Hash) {
 	l.plan.fingerprint(h)
 	h.Keys(l.keys)
+	h.TS(l.expiredAt)
 }
 
 // String implements [sm.Machine].

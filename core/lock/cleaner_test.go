@@ -206,3 +206,85 @@ func TestCleanerContract(t *testing.T) {
 	require.Equal(t, 5, c.keys)
 	smtest.Contract(t, &c)
 }
+
+// surveyLeft is the fact that a caller has left the survey of the transaction that began at T10, with primary p.
+func surveyLeft() ports.Event {
+	ev := left(10, false, "p")
+	ev.Fact.CommitTS, ev.Fact.Left.ExpiredAt = 0, ms(3011)
+	return ev
+}
+
+// respond answers the only request of the last event, and returns it.
+func respond(t *testing.T, r *smtest.Runner, parse func([]string) (ports.Event, error), args ...string) ports.Request {
+	t.Helper()
+	sent := sends(r)
+	require.Len(t, sent, 1)
+	ev, err := parse(args)
+	require.NoError(t, err)
+	ev.Tok = sent[0].Tok
+	r.Feed(ev)
+	return sent[0].Request
+}
+
+// The survey runs once however many callers leave it, and may take longer than the budget if each region responds.
+func TestCleanerFinishesSurvey(t *testing.T) {
+	var c Cleaner
+	r := newRunner(&c)
+	r.Feed(surveyLeft())
+	asked := respond(t, r, parseStatus, "alive", "3000", "async=T20/a/z")
+	require.Equal(t, ms(3011), asked.(*ports.CheckTxnStatusRequest).CurrentTS)
+	smtest.Contract(t, &c)
+	r.Now = r.Now.Add(cleanBudget + time.Second)
+	respond(t, r, parseSecondaries, "locked", "T30")
+	r.Now = r.Now.Add(cleanBudget - time.Second)
+	respond(t, r, parseSecondaries, "locked", "T25")
+	require.Equal(t, &ports.Fact{Kind: ports.FactTxn, StartTS: ms(10), CommitTS: ms(30)}, r.Effects[0].Fact)
+	require.Equal(t, &ports.ResolveLockRequest{StartTS: ms(10), CommitTS: ms(30), Keys: [][]byte{[]byte("a")}},
+		respond(t, r, removed))
+	last := sends(r)[0]
+	require.Equal(t, [][]byte{[]byte("p"), []byte("z")}, last.Request.(*ports.ResolveLockRequest).Keys)
+	r.Feed(surveyLeft())
+	require.Empty(t, r.Effects)
+	r.Feed(done(last))
+	require.Zero(t, c.Len())
+}
+
+// A survey without an outcome removes nothing and reports nothing.
+func TestCleanerDropsUndecidedSurvey(t *testing.T) {
+	for _, status := range [][]string{{"error"}, {"alive", "9000", "async=T20/a"}} {
+		var c Cleaner
+		r := newRunner(&c)
+		r.Feed(surveyLeft())
+		respond(t, r, parseStatus, status...)
+		require.Empty(t, r.Effects)
+		require.Zero(t, c.Len())
+	}
+}
+
+// A survey's fact has no commit timestamp. Merged with a known outcome in either order, it rolls nothing back.
+func TestKnownOutcomeReplacesWaitingSurvey(t *testing.T) {
+	for _, facts := range [][]ports.Event{{surveyLeft(), left(10, false, "a")}, {left(10, false, "a"), surveyLeft()}} {
+		var c Cleaner
+		r := newRunner(&c)
+		knobs := *r.Env.Knobs
+		knobs.Workers = 1
+		r.Env.Knobs = &knobs
+		r.Feed(left(5, false, "b"))
+		other := sends(r)[0]
+		r.Feed(facts[0])
+		r.Feed(facts[1])
+		r.Feed(done(other))
+		require.Equal(t, &ports.ResolveLockRequest{StartTS: ms(10), CommitTS: ms(15), Keys: [][]byte{[]byte("a")}},
+			respond(t, r, removed))
+		require.Zero(t, c.Len())
+		require.Zero(t, c.keys)
+	}
+}
+
+// The garbage collector's keys are not those of the client's keyspace, so that the cleaner must not get them.
+func TestCollectorKeepsItsSurvey(t *testing.T) {
+	transcript := newPlay(Collect).script(t,
+		"meet k<p@T10,async\npresent #1 T50\nstatus #2 alive 3000 async=T20/k/y\ncancel")
+	require.Contains(t, transcript, "CheckSecondaryLocksRequest")
+	require.NotContains(t, transcript, "locks left")
+}

@@ -161,6 +161,7 @@ func (q *Inquiry) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	switch v := &q.check.verdict; {
 	case q.check.failure.Failed():
+		q.check.handOver(out)
 		q.end(q.check.failure, out)
 	case v.kind == committed:
 		q.commitTS = v.commitTS

@@ -238,6 +238,7 @@ func (r *Resolver) followWorker(env *sm.Env, now ports.Instant, i int, out *sm.E
 	r.work.busy.Remove(i)
 	switch f := w.failure(); {
 	case f.Failed():
+		r.handOver(w, out)
 		r.failFor(env, &w.job, *f, out)
 	case w.job.stage == needsCheck:
 		j := w.job
@@ -296,6 +297,14 @@ func (r *Resolver) leave(j *job, out *sm.Effects) {
 			Keys: j.keys, ByRegion: j.byRegion, IsTxnFile: j.txnFile, Attributes: r.work.spec.Attributes,
 		},
 	})
+}
+
+// handOver leaves a worker's survey to the client's [Cleaner]. The garbage collector keeps its own: its keys include
+// the keyspace prefix, which the cleaner would add again, and its next round has time for them.
+func (r *Resolver) handOver(w *worker, out *sm.Effects) {
+	if w.job.stage == needsCheck && r.work.spec.Purpose != Collect {
+		w.check.handOver(out)
+	}
 }
 
 // listFor returns the list to which a final verdict puts a transaction.
@@ -357,14 +366,15 @@ func (r *Resolver) Postpone(out *sm.Effects) {
 }
 
 // Cancel ends the round without a result, because its caller has gone. A reader leaves the
-// locks of transactions that are known to have ended to the client's [Cleaner].
+// locks of transactions that are known to have ended to the client's [Cleaner]; readers and writers leave it the
+// surveys of async commits that they have begun.
 func (r *Resolver) Cancel(out *sm.Effects) {
 	if r.state == resolverResolved {
 		return
 	}
 	r.state = resolverResolved
 	r.work.result = Result{Failure: sm.Failure{Code: sm.FailCancelled}}
-	r.work.abandon(func(j *job) {
+	r.work.abandon(func(w *worker) { r.handOver(w, out) }, func(j *job) {
 		if r.work.spec.Purpose == Read && !j.pessimistic {
 			r.leave(j, out)
 		}

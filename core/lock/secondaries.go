@@ -42,6 +42,18 @@ func (c *check) survey(env *sm.Env, now ports.Instant, primary *ports.Lock, out 
 	c.surveyNext(env, now, out)
 }
 
+// handOver leaves an unfinished survey to the client's [Cleaner], because its caller has gone. A survey stores nothing
+// before its last response, so that callers with short deadlines would otherwise start it again for ever.
+func (c *check) handOver(out *sm.Effects) {
+	if len(c.secondaries.locked) == 0 && !c.force {
+		return
+	}
+	q := &c.question
+	out.Learn(&ports.Fact{Kind: ports.FactLocksLeft, StartTS: q.startTS, Left: &ports.LeftLocks{
+		Keys: [][]byte{bytes.Clone(q.primary)}, IsTxnFile: q.txnFile, Attributes: q.attributes, ExpiredAt: q.currentTS,
+	}})
+}
+
 // surveyNext goes on with the next region, or ends because every key is locked.
 func (c *check) surveyNext(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !c.walk.next(env, now, route.Spec{

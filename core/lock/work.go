@@ -98,12 +98,14 @@ func (w *work) begin(i int, now ports.Instant, j job) *worker {
 	return &w.workers[i]
 }
 
-// abandon drops all jobs, and calls left for each whose locks were to be removed.
-// Answers that come for them are ignored.
-func (w *work) abandon(left func(*job)) {
+// abandon drops all jobs. It calls unfinished for each check in flight, and left for each job whose locks were to be
+// removed. Responses that come for them are ignored.
+func (w *work) abandon(unfinished func(*worker), left func(*job)) {
 	for i := w.busy.Next(0); i >= 0; i = w.busy.Next(i + 1) {
-		if j := &w.workers[i].job; j.stage == needsClean {
-			left(j)
+		if x := &w.workers[i]; x.job.stage == needsClean {
+			left(&x.job)
+		} else {
+			unfinished(x)
 		}
 	}
 	for i := range w.cleans {
