@@ -20,7 +20,8 @@ import (
 //	                      is alive, else again with the order to roll back
 //
 // A primary that is not found may still be written: prewrites of one transaction arrive in any order. Only when the
-// lock that was met has expired is TiKV asked to make its absence final. The same holds for a primary with shared locks.
+// lock that was met has expired is TiKV asked to make its absence final. The same holds for a primary with shared
+// locks.
 type check struct {
 	state    checkState
 	question question

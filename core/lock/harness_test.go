@@ -171,9 +171,9 @@ var actionNames = map[string]ports.TxnAction{
 	"nothing": ports.ActionLockNotExistDoNothing,
 }
 
-// parseStatus reads the answers of CheckTxnStatus: "committed T20", "rolledback
-// expired", "alive 3000 [pushed] [async]", "absent", "mismatch [lock]", "error"; "async=T20/k/m" is a primary that has k
-// and m as secondaries and is committed at T20 at the earliest.
+// parseStatus reads the answers of CheckTxnStatus: "committed T20", "rolledback expired", "alive 3000 [pushed]
+// [async]", "absent", "mismatch [lock]", "error"; "async=T20/k/m" is a primary that has k and m as secondaries and is
+// committed at T20 at the earliest.
 func parseStatus(args []string) (ports.Event, error) {
 	r := &ports.CheckTxnStatusReply{}
 	ev := ports.Event{Kind: ports.EventReply, Reply: r}
