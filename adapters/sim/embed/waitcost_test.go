@@ -90,22 +90,6 @@ func keepers() map[string]func(ctx context.Context, h *holdingTest) error {
 			}
 			return nil
 		},
-		"dead, its primary shared by another": func(ctx context.Context, h *holdingTest) error {
-			err := h.w.Script("lose-request client=holder verb=Commit nth=2 times=1000000")
-			tx, locked := lockFor(ctx, h.holder, "p")
-			if err := errors.Join(err, locked); err != nil {
-				return err
-			}
-			err = errors.Join(tx.Put([]byte("p"), []byte("1")), tx.Put([]byte("k"), []byte("1")))
-			_, committed := tx.Commit(ctx)
-			h.process.Crash()
-			sharer, locked := lockFor(ctx, h.other, "o")
-			if err := errors.Join(err, committed, locked); err != nil {
-				return err
-			}
-			_, err = sharer.Lock(ctx, [][]byte{[]byte("p")}, app.Shared())
-			return err
-		},
 		"dead, its status unknown": func(ctx context.Context, h *holdingTest) error {
 			err := alive(ctx, h)
 			h.process.Crash()
@@ -155,6 +139,45 @@ func TestWaitsSendFewRequests(t *testing.T) {
 				return nil
 			})
 		}
+	}
+}
+
+// dieWithSharedPrimary leaves a committed transaction's lock on k, and a live shared lock on its primary.
+func dieWithSharedPrimary(ctx context.Context, h *holdingTest) error {
+	err := h.w.Script("lose-request client=holder verb=Commit nth=2 times=1000000")
+	tx, locked := lockFor(ctx, h.holder, "p")
+	if err := errors.Join(err, locked); err != nil {
+		return err
+	}
+	err = errors.Join(tx.Put([]byte("p"), []byte("1")), tx.Put([]byte("k"), []byte("1")))
+	_, committed := tx.Commit(ctx)
+	h.process.Crash()
+	sharer, locked := lockFor(ctx, h.other, "o")
+	if err := errors.Join(err, committed, locked); err != nil {
+		return err
+	}
+	_, err = sharer.Lock(ctx, [][]byte{[]byte("p")}, app.Shared())
+	return err
+}
+
+// TestSharedPrimaryEndsWaitAtTTL: every kind of call gets the key of a dead transaction with few requests, although
+// another transaction keeps a shared lock on its primary.
+func TestSharedPrimaryEndsWaitAtTTL(t *testing.T) {
+	const wait, most = 30 * time.Second, 15
+	for name, call := range waitingCalls() {
+		holding(t, nil, func(ctx context.Context, h *holdingTest) error {
+			network := &requestCounter{Client: h.w.Client("waiter")}
+			db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
+			if err := errors.Join(err, dieWithSharedPrimary(ctx, h)); err != nil {
+				return err
+			}
+			limited, cancel := embed.Context(h.w, wait)
+			defer cancel()
+			if err := call(limited, db); err != nil || network.requests > most*int(wait/time.Second) {
+				return errors.Join(err, fmt.Errorf("%s has sent %d requests", name, network.requests))
+			}
+			return nil
+		})
 	}
 }
 
