@@ -118,8 +118,8 @@ func (s *Snapshot) recordBatch(keys [][]byte, found []ports.KV) {
 	s.recordRead(pairs)
 }
 
-// recordPage records the pairs of a page. Keys that it lacks are not recorded as absent.
-func (s *Snapshot) recordPage(found []ports.KV, keysOnly bool) {
+// recordPage records the pairs of a page, and the known keys that it lacks. The page has read run.rest up to left.
+func (s *Snapshot) recordPage(found []ports.KV, run *scan, left ports.KeyRange, more bool) {
 	if !s.records() {
 		return
 	}
@@ -128,11 +128,14 @@ func (s *Snapshot) recordPage(found []ports.KV, keysOnly bool) {
 		h, ok := s.client.record.Selects(found[i].Key)
 		switch {
 		case !ok:
-		case keysOnly:
+		case run.settings.keysOnly:
 			pairs = append(pairs, record.Pair{Key: h, Value: record.Present})
 		default:
 			pairs = append(pairs, record.Pair{Key: h, Value: record.ValueOf(found[i].Value)})
 		}
+	}
+	if run.settings.step <= 1 { // a sample leaves keys out
+		pairs = s.client.record.Missing(pairs, covered(run.rest, left, more, run.settings.reverse), s.ts)
 	}
 	s.recordRead(pairs)
 }

@@ -237,8 +237,9 @@ func (s *Snapshot) page(ctx context.Context, run *scan, limit int) ([]ports.KV, 
 	} else {
 		pairs = o.Machine.Pairs()
 		run.list = pairs
-		s.recordPage(pairs, run.settings.keysOnly)
-		run.left(o.Machine.Next())
+		left, more := o.Machine.Next()
+		s.recordPage(pairs, run, left, more)
+		run.left(left, more)
 		if sampled && len(pairs) == limit {
 			pairs = run.holdBack(pairs)
 		}

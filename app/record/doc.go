@@ -4,7 +4,7 @@
 // A record is text. Each line has a letter for its kind, and numbers of 16 hexadecimal digits:
 //
 //	o VERSION CLUSTER SHARE TS     a client has begun; the oracle has given TS, and keys below SHARE are recorded
-//	r TS KEY VALUE …               a read at TS has returned
+//	r TS KEY VALUE …               a read at TS has returned; a scan also lists known keys that it did not find
 //	g START TS KEY VALUE …         a transaction has locked keys at TS, and read them
 //	w START KEY VALUE …            a transaction is about to commit what it has written, and the locks that it still has
 //	c START TS                     it is committed at TS

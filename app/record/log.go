@@ -45,6 +45,7 @@ type Config struct {
 type Log struct {
 	config  Config
 	skipped atomic.Uint64
+	known   knownKeys
 
 	mu sync.Mutex
 	// pending waits for the writer; spare is the memory of what was written before.
@@ -60,7 +61,7 @@ func NewLog(c Config) *Log { return &Log{config: c} }
 // Skip counts a call that no rule covers.
 func (l *Log) Skip() { l.skipped.Add(1) }
 
-// Selects returns the hash of a key, and whether the sample has the key.
+// Selects returns the hash of a key, and whether the sample has the key. If so, the key is remembered for [Log.Missing].
 func (l *Log) Selects(key []byte) (hash uint64, selected bool) {
 	if len(l.config.Prefix) == 0 {
 		hash = Hash(key)
@@ -68,7 +69,17 @@ func (l *Log) Selects(key []byte) (hash uint64, selected bool) {
 		var short [256]byte
 		hash = Hash(append(append(short[:0], l.config.Prefix...), key...))
 	}
-	return hash, l.config.Share.Has(hash)
+	if selected = l.config.Share.Has(hash); selected {
+		l.known.use(key, hash, l.config.Newest())
+	}
+	return hash, selected
+}
+
+// Missing appends to the pairs of a scan's page, which has read a range at a timestamp, the keys that it lacks, as
+// absent. It knows the keys that [Log.Selects] has selected lately: at least the last MiB, counting 128 bytes more
+// for each.
+func (l *Log) Missing(pairs []Pair, covered ports.KeyRange, ts ports.Timestamp) []Pair {
+	return l.known.missing(pairs, covered, ts)
 }
 
 // Add writes a line, or several if it has many pairs.
@@ -76,6 +87,9 @@ func (l *Log) Add(kind Kind, pairs []Pair, numbers ...ports.Timestamp) {
 	line := Line{Kind: kind}
 	for i, n := range numbers {
 		line.Numbers[i] = uint64(n)
+	}
+	if kind == Written || kind == Committed || kind == Aborted || kind == Unknown {
+		l.known.follow(&line, pairs)
 	}
 	idle, slow := l.add(&line, pairs)
 	switch {
