@@ -18,16 +18,23 @@ const explained = 3
 func Check(sources []Source, share record.Share) (Report, error) {
 	var r Report
 	h := history{share: share, report: &r}
-	for _, s := range sources {
-		if err := h.load(s); err != nil {
+	sizes := make([]int64, len(sources))
+	for i, s := range sources {
+		var err error
+		if sizes[i], err = h.load(s); err != nil {
 			return r, err
 		}
 	}
 	h.join()
 	a := audit{history: h, keys: map[uint64]*key{}, doubts: map[ports.Timestamp]*doubt{}}
 	a.index()
-	for _, s := range sources {
-		if err := s.lines(a.read); err != nil {
+	for i, s := range sources {
+		second := pass{Source: s, take: a.read, report: &Report{}} // the first pass has counted the unreadable lines
+		size, err := second.run(sizes[i])
+		if err == nil && size < sizes[i] {
+			err = fmt.Errorf("%s was truncated or replaced during the audit", s.Name)
+		}
+		if err != nil {
 			return r, err
 		}
 	}

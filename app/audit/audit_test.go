@@ -19,7 +19,7 @@ const second = 1000_000 << ports.LogicalBits
 
 // script turns words into a record: "open 1", "read 5 a=x b=", "write 5 a=x", "lock 5 7 a=x", "commit 5 8", "abort 5",
 // "unknown 5 9", "lost 9", "end". a=? is a locked key that was not read, a=! a value that was not read.
-func script(t *testing.T, lines string) audit.Source {
+func script(t testing.TB, lines string) audit.Source {
 	var text []byte
 	for line := range strings.SplitSeq(lines, ";") {
 		words := strings.Fields(line)
@@ -189,7 +189,7 @@ func TestCutRecords(t *testing.T) {
 		for _, after := range []string{"", "\n" + string(next.Append(nil))} {
 			report, err := audit.Check([]audit.Source{source("cut", text.String()[:n]+after), other}, record.All)
 			require.NoError(t, err)
-			require.Empty(t, report.Found, "%d bytes", n)
+			require.True(t, report.OK(), "%d bytes: %+v", n, report)
 		}
 	}
 }

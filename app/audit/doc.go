@@ -12,5 +12,8 @@
 // client without a record wrote the key, and the key is left out. Where a record ends early, a read is only judged if
 // the missing part cannot explain it.
 //
+// Records are read in UTF-8 and UTF-16, with LF or CRLF, and with any white space between words. A line that cannot be
+// read is counted and named in the [Report], which is then not OK. The last line of a record may be cut off.
+//
 // Memory grows with the sampled keys and what was written there, not with the reads.
 package audit

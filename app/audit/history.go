@@ -41,20 +41,21 @@ type history struct {
 	report  *Report
 }
 
-// load reads a source for the first time.
-func (h *history) load(s Source) error {
+// load reads a source for the first time, and returns its length.
+func (h *history) load(s Source) (int64, error) {
 	var part section
-	err := s.lines(func(l *record.Line, _ Place) error {
+	first := pass{Source: s, report: h.report, take: func(l *record.Line, _ Place) error {
 		if g, found := part.follow(l); found {
 			h.gaps = append(h.gaps, g)
 		}
 		return h.add(s.Name, l)
-	})
+	}}
+	size, err := first.run(math.MaxInt64)
 	if part.open {
 		h.gaps = append(h.gaps, gap{max(part.newest, slack) - slack, math.MaxUint64})
 		h.report.Open = append(h.report.Open, s.Name)
 	}
-	return err
+	return size, err
 }
 
 func (h *history) add(source string, l *record.Line) error {

@@ -45,6 +45,30 @@ type Report struct {
 	Skipped uint64
 	// Open are the sources that end before their client was closed.
 	Open []string
+	// Unreadable is the number of lines that could not be read, and FirstUnreadable has the first hundred. The last
+	// line of a process that was killed does not count.
+	Unreadable      int
+	FirstUnreadable []UnreadableLine
+	// OtherLines is the number of lines of logs that are not part of a record.
+	OtherLines int
+}
+
+// UnreadableLine is a line that may hide an anomaly, or explain one that is reported.
+type UnreadableLine struct {
+	Place
+	Reason string
+}
+
+// OK reports that every line was read, and that none shows an anomaly.
+func (r *Report) OK() bool { return r.Anomalies == 0 && r.Unreadable == 0 }
+
+// maxUnreadable bounds FirstUnreadable.
+const maxUnreadable = 100
+
+func (r *Report) addUnreadable(l UnreadableLine) {
+	if r.Unreadable++; r.Unreadable <= maxUnreadable {
+		r.FirstUnreadable = append(r.FirstUnreadable, l)
+	}
 }
 
 func (r *Report) add(a Anomaly) {

@@ -2,20 +2,21 @@ package audit
 
 import (
 	"bufio"
-	"bytes"
 	"errors"
 	"fmt"
 	"io"
 
 	"github.com/tikvx/tikvx/app/record"
-	"github.com/tikvx/tikvx/ports"
 )
 
-// Source is a file with records. It is read twice.
+// Source is a file with records. It is read twice; what is appended after the first time is left out.
 type Source struct {
 	// Name stands for it in reports.
 	Name string
 	Open func() (io.ReadCloser, error)
+	// Log says that the records are part of a log: their lines may have prefixes, and lines without a number of 16
+	// hexadecimal digits belong to other programs.
+	Log bool
 }
 
 // Place is a line of a source.
@@ -33,81 +34,153 @@ type FormatError struct{ Source, Text string }
 // Error implements error.
 func (e *FormatError) Error() string { return e.Source + ": " + e.Text }
 
-// maxLine bounds a line.
+// maxLine bounds a line. Clients write at most 34 KB, which is twice as much in UTF-16.
 const maxLine = 1 << 18
 
-// lines calls a function with each line of a source. Those that are cut off, or damaged, have no kind.
-func (s Source) lines(take func(l *record.Line, at Place) error) (err error) {
-	file, err := s.Open()
+// pass is one reading of a source.
+type pass struct {
+	Source
+	// take gets each line of a record. A line that was cut off by the end of its process has no kind.
+	take func(l *record.Line, at Place) error
+	// report gets the lines that take does not.
+	report *Report
+
+	line record.Line
+	// begun: take has got a line. open: the last record has not ended. damaged: a line was unreadable.
+	begun, open, damaged bool
+	// other: a line of a log was not one of a record.
+	other bool
+	// bareCR: a line had several of a record, with CR between them.
+	bareCR bool
+	// cut is the number of an incomplete line, or 0. It is no fault if it is the last one of its record.
+	cut int
+}
+
+// run reads the source up to a number of bytes, and returns how many it has read.
+func (p *pass) run(limit int64) (size int64, err error) {
+	file, err := p.Open()
 	if err != nil {
-		return err
+		return 0, err
 	}
 	defer func() { err = errors.Join(err, file.Close()) }()
-	from := bufio.NewReaderSize(file, maxLine)
-	var line record.Line
-	for at, begun := (Place{s.Name, 1}), false; ; at.Line++ {
+	rest := &io.LimitedReader{R: file, N: limit}
+	from := bufio.NewReaderSize(rest, maxLine)
+	for n := 1; ; n++ {
 		text, failure := from.ReadSlice('\n')
-		if failure != nil && failure != io.EOF && failure != bufio.ErrBufferFull {
-			return fmt.Errorf("%s: %w", s.Name, failure)
-		}
-		if len(text) == 0 || failure == nil && len(text) == 1 {
-			if failure == io.EOF {
-				return nil
+		if failure == bufio.ErrBufferFull {
+			p.onLong(text, n)
+			for failure == bufio.ErrBufferFull {
+				_, failure = from.ReadSlice('\n')
 			}
-			continue
+			text = nil
 		}
-		if !line.Parse(bytes.TrimSuffix(text, []byte("\n"))) || failure != nil {
-			line = record.Line{Pairs: line.Pairs[:0]}
+		if failure != nil && failure != io.EOF {
+			return 0, fmt.Errorf("%s: %w", p.Name, failure)
 		}
-		switch {
-		case line.Kind == record.Opened && line.Numbers[0] != record.Version:
-			return &FormatError{s.Name, fmt.Sprintf("a record of format %d, which this version does not know",
-				line.Numbers[0])}
-		case line.Kind != record.Opened && !begun:
-			return &FormatError{s.Name, "no record of a client"}
+		if err := p.onText(text, n); err != nil {
+			return 0, err
 		}
-		begun = true
-		if err := take(&line, at); err != nil || failure == io.EOF {
+		if failure == io.EOF {
+			return limit - rest.N, p.onEnd()
+		}
+	}
+}
+
+// onLong handles the beginning of a line that is longer than maxLine.
+func (p *pass) onLong(text []byte, n int) {
+	p.bareCR = p.bareCR || startAfterCR.Match(text)
+	if p.Log && withoutPrefix(normalize(text)) == nil {
+		p.skip()
+		return
+	}
+	p.unreadable(n, "it is longer than any line of a record")
+}
+
+// onText handles line n.
+func (p *pass) onText(text []byte, n int) error {
+	if text = trimEnd(text); p.line.Parse(text) {
+		return p.onLine(n)
+	}
+	p.bareCR = p.bareCR || !p.begun && startAfterCR.Match(text)
+	if text = normalize(text); len(text) == 0 {
+		return nil
+	}
+	if p.Log {
+		if text = withoutPrefix(text); text == nil {
+			p.skip()
+			return nil
+		}
+	}
+	switch first := record.Kind(text[0]) == record.Opened; {
+	case p.line.Parse(text):
+		return p.onLine(n)
+	case !record.Truncated(text):
+		p.unreadable(n, defect(text))
+	case first || p.open:
+		if err := p.settleCut(first); err != nil {
 			return err
 		}
+		p.cut = n
+	default:
+		p.unreadable(n, incomplete)
 	}
+	return nil
 }
 
-// gap is a time in which data may have changed in a way that no record has.
-type gap struct{ from, to ports.Timestamp }
-
-// slack widens gaps. A causally consistent commit can have a timestamp that is older than some that were given before,
-// and requests of a process may be executed after its end.
-const slack = ports.Timestamp(10_000 << ports.LogicalBits)
-
-// section is what one client has written into a source.
-type section struct {
-	open   bool
-	newest ports.Timestamp
+// onLine handles line n, which has been parsed.
+func (p *pass) onLine(n int) error {
+	l := &p.line
+	if err := p.settleCut(l.Kind == record.Opened); err != nil {
+		return err
+	}
+	switch {
+	case l.Kind == record.Opened && l.Numbers[0] != record.Version:
+		return &FormatError{p.Name, fmt.Sprintf("a record of format %d, which this version does not know", l.Numbers[0])}
+	case l.Kind != record.Opened && !p.begun && !p.damaged:
+		return &FormatError{p.Name, fmt.Sprintf("no record of a client begins before line %d", n)}
+	}
+	p.begun, p.open = true, l.Kind != record.Ended
+	return p.take(l, Place{p.Name, n})
 }
 
-// follow notes what a line says about the end of the section. It returns the gap that it closes, or opens for good.
-func (s *section) follow(l *record.Line) (g gap, found bool) {
-	from := max(s.newest, slack) - slack
-	switch l.Kind {
-	case record.Opened:
-		g, found = gap{from, l.TS(3) + slack}, s.open
-		if l.TS(3) == 0 { // the client had asked for none
-			g.to = ports.MaxTimestamp
-		}
-		*s = section{open: true, newest: l.TS(3)}
-	case record.Ended:
-		s.open = false
-	case record.Changed:
-		return gap{0, l.TS(0) + slack}, true
-	case record.Lost:
-		s.newest, s.open = l.TS(0), true
-	case record.Read, record.Locked, record.Written, record.Committed, record.Aborted, record.Unknown:
-		for _, n := range l.Numbers[:2] {
-			s.newest = max(s.newest, ports.Timestamp(n))
-		}
-	default: // damaged
-		s.open = true
+func (p *pass) onEnd() error {
+	if err := p.settleCut(true); err != nil || p.begun || !p.damaged && !p.other {
+		return err
 	}
-	return g, found
+	if p.bareCR {
+		return &FormatError{p.Name, "its lines end with CR alone; save it with LF or CRLF"}
+	}
+	return &FormatError{p.Name, "no record of a client"}
+}
+
+const incomplete = "it is incomplete, and not the last line of a record"
+
+// settleCut decides what an incomplete line was, now that it is known whether its record ends after it.
+func (p *pass) settleCut(last bool) error {
+	n := p.cut
+	if n == 0 {
+		return nil
+	}
+	p.cut = 0
+	if !last {
+		p.unreadable(n, incomplete)
+		return nil
+	}
+	p.begun = true
+	return p.take(&record.Line{}, Place{p.Name, n})
+}
+
+// skip counts a line that another program has written to the log.
+func (p *pass) skip() {
+	p.other = true
+	p.report.OtherLines++
+}
+
+func (p *pass) unreadable(n int, reason string) {
+	if cut := p.cut; cut != 0 {
+		p.cut = 0
+		p.unreadable(cut, incomplete)
+	}
+	p.damaged = true
+	p.report.addUnreadable(UnreadableLine{Place{p.Name, n}, reason})
 }

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"encoding/binary"
 	"math"
+	"slices"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -159,6 +160,22 @@ func (l *Line) Parse(text []byte) bool {
 		l.Pairs = append(l.Pairs, Pair{key, Value(value)})
 	}
 	return len(text) == 0
+}
+
+// Truncated reports whether a text is the beginning of a line, as a process leaves it that is killed while it writes.
+func Truncated(text []byte) bool {
+	var l Line
+	if len(text) == 0 || l.Parse(text) {
+		return false
+	}
+	const zero = " 0000000000000000"
+	text = slices.Clone(text)
+	for range len(l.Numbers) {
+		if text = append(text, zero[(len(text)-1)%width:]...); l.Parse(text) {
+			return true
+		}
+	}
+	return false
 }
 
 // width is the length of a number and the space before it.

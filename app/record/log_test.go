@@ -61,6 +61,12 @@ func FuzzParse(f *testing.F) {
 		var l record.Line
 		if l.Parse(text) {
 			require.Equal(t, string(text)+"\n", string(l.Append(nil)))
+			for n := 1; n <= min(len(text), 200); n++ {
+				require.NotEqual(t, l.Parse(text[:n]), record.Truncated(text[:n]), "a beginning is a line, or truncated")
+			}
+		}
+		if record.Truncated(text) {
+			require.Regexp(t, `^[a-z]( [0-9a-f]{16})*( [0-9a-f]{0,15})?$`, string(text))
 		}
 	})
 }

@@ -4,8 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"io"
-	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -18,7 +17,7 @@ var errAnomalies = errors.New("isolation did not hold")
 
 func auditCommand(t *target) *cobra.Command {
 	var part float64
-	var asJSON bool
+	var asJSON, inLog bool
 	cmd := &cobra.Command{
 		Use: "audit FILE...", Short: "Check from the records of clients whether isolation held", Args: cobra.ArbitraryArgs,
 		Long: "Read the records of all clients of a cluster (the option WithRecord, or --record of this program), and\n" +
@@ -26,28 +25,29 @@ func auditCommand(t *target) *cobra.Command {
 			"of aborted transactions. No cluster is asked. Keys that a client without a record has written are left out. A\n" +
 			"key is shown as the first 16 digits of its SHA-256, one in a keyspace with the prefix that it has in the\n" +
 			"stores.\n\n" +
-			"The last line has the result. The exit status is 1 if there are anomalies.",
+			"FILE may be a pipe. Standard input is read for -, and if there is no FILE.\n\n" +
+			"The last line has the result. The exit status is 1 if there are anomalies. Lines that cannot be read are\n" +
+			"named; without anomalies the result is then \"inconclusive\", and the exit status 2.",
 		Example: "  tikvx --record calls.txt put greeting hello\n" +
 			"  tikvx audit calls.txt",
 		RunE: func(cmd *cobra.Command, files []string) error {
 			t.ignores(cmd, "an audit asks no cluster", "pd", "timeout", "ca", "cert", "key", "record")
 			share, ok := record.ShareOf(part)
-			switch {
-			case !ok || share == 0:
+			if !ok || share == 0 {
 				return usageError("--share must be above 0, and 1 at most")
-			case len(files) == 0:
-				return usageError("usage: " + cmd.UseLine())
 			}
-			sources, err := sourcesOf(cmd.Context(), files)
-			if err != nil {
-				return err
-			}
-			report, err := audit.Check(sources, share)
-			if err != nil {
-				if errors.As(err, new(*audit.FormatError)) {
-					err = usageError(err.Error())
+			usage, implied := usageError("usage: "+cmd.UseLine()), len(files) == 0
+			if implied {
+				if files = []string{"-"}; isTerminal(t.in) {
+					return usage
 				}
+			}
+			report, err := checkRecords(cmd.Context(), t, files, share, inLog)
+			switch {
+			case err != nil:
 				return err
+			case implied && report.Calls == 0 && report.Unreadable == 0:
+				return usageError("standard input has no calls to check; " + usage.Error())
 			}
 			return printAudit(t, &report, asJSON)
 		},
@@ -57,56 +57,43 @@ func auditCommand(t *target) *cobra.Command {
 	}
 	cmd.Flags().Float64Var(&part, "share", 1, "look at this `SHARE` of all keys, to need less memory")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object for each anomaly, and one with the result")
+	cmd.Flags().BoolVar(&inLog, "log", false,
+		"the records are part of a log: skip prefixes, and lines without a\nnumber of 16 hexadecimal digits")
 	return cmd
 }
 
-// sourcesOf checks that there are files which can be read twice, each named once.
-func sourcesOf(ctx context.Context, files []string) ([]audit.Source, error) {
-	var sources []audit.Source
-	var infos []os.FileInfo
-	for _, name := range files {
-		info, err := os.Stat(name)
-		if err != nil {
-			return nil, usageError(err.Error())
-		}
-		if !info.Mode().IsRegular() {
-			return nil, usageError(name + " is no file; records are read twice")
-		}
-		for i, other := range infos {
-			if os.SameFile(info, other) {
-				return nil, usageError(name + " and " + files[i] + " are the same file")
-			}
-		}
-		infos = append(infos, info)
-		sources = append(sources, audit.Source{Name: name, Open: func() (io.ReadCloser, error) {
-			file, err := os.Open(name)
-			return recordFile{ctx, file}, err
-		}})
+// checkRecords audits the named inputs.
+func checkRecords(ctx context.Context, t *target, names []string, share record.Share, inLog bool) (audit.Report, error) {
+	var sources auditSources
+	defer sources.close()
+	if err := sources.open(ctx, &t.streams, names); err != nil {
+		return audit.Report{}, err
 	}
-	return sources, nil
+	for i := range sources.list {
+		sources.list[i].Log = inLog
+	}
+	report, err := audit.Check(sources.list, share)
+	if errors.As(err, new(*audit.FormatError)) {
+		err = usageError(err.Error())
+	}
+	if !inLog && slices.ContainsFunc(report.FirstUnreadable, prefixed) {
+		t.note("some lines have a prefix; --log reads records that are part of a log")
+	}
+	return report, err
 }
 
-// recordFile is read until the command is interrupted.
-type recordFile struct {
-	ctx context.Context
-	*os.File
-}
-
-// Read implements [io.Reader].
-func (f recordFile) Read(p []byte) (int, error) {
-	if err := f.ctx.Err(); err != nil {
-		return 0, err
-	}
-	return f.File.Read(p)
-}
+func prefixed(l audit.UnreadableLine) bool { return l.Reason == audit.Prefixed }
 
 func printAudit(t *target, r *audit.Report, asJSON bool) error {
-	if r.Calls == 0 {
+	if r.Calls == 0 && r.OK() {
 		return usageError("the records have no calls to check")
 	}
-	if r.Keys == 0 && r.Anomalies == 0 {
+	if r.Keys == 0 && r.OK() {
 		return usageError("no key of the records is in the share that is checked, the least of --share and those of " +
 			"the records")
+	}
+	for _, l := range r.FirstUnreadable {
+		t.note("%v cannot be read: %s", l.Place, l.Reason)
 	}
 	write := printAuditText
 	if asJSON {
@@ -115,8 +102,14 @@ func printAudit(t *target, r *audit.Report, asJSON bool) error {
 	if err := write(t, r); err != nil {
 		return err
 	}
-	if r.Anomalies > 0 {
+	switch {
+	case r.Anomalies > 0 && r.Unreadable > 0:
+		t.note("unreadable lines: %d; they may explain anomalies", r.Unreadable)
 		return errAnomalies
+	case r.Anomalies > 0:
+		return errAnomalies
+	case r.Unreadable > 0:
+		return usageError(fmt.Sprintf("unreadable lines: %d; they may hide anomalies", r.Unreadable))
 	}
 	return nil
 }
@@ -144,16 +137,20 @@ func printAuditText(t *target, r *audit.Report) error {
 		{r.Foreign, "keys are left out: a client without a record has written them"},
 		{r.Undecided, "reads are not judged: a missing part of a record may explain them"},
 		{int(r.Skipped), "calls are not judged: they used raw keys, or read without snapshot isolation"},
+		{r.OtherLines, "lines of the log are skipped: they are not part of a record"},
 	} {
 		if left.n > 0 {
 			t.note("%d %s", left.n, left.what)
 		}
 	}
-	result := "ok"
-	if r.Anomalies > 0 {
+	result, unreadable := "ok", ""
+	switch {
+	case r.Anomalies > 0:
 		result = "failed"
+	case r.Unreadable > 0:
+		result, unreadable = "inconclusive", fmt.Sprintf(" unreadable=%d", r.Unreadable)
 	}
-	_, err := fmt.Fprintf(t.out, "audit: %s calls=%d anomalies=%d\n", result, r.Calls, r.Anomalies)
+	_, err := fmt.Fprintf(t.out, "audit: %s calls=%d anomalies=%d%s\n", result, r.Calls, r.Anomalies, unreadable)
 	return err
 }
 
@@ -172,12 +169,14 @@ func printAuditJSON(t *target, r *audit.Report) error {
 		}
 	}
 	return printJSON(t.out, struct {
-		OK        bool     `json:"ok"`
-		Calls     int      `json:"calls"`
-		Anomalies int      `json:"anomalies"`
-		Foreign   int      `json:"keys_left_out"`
-		Undecided int      `json:"reads_not_judged"`
-		Skipped   uint64   `json:"calls_not_judged"`
-		Open      []string `json:"incomplete,omitempty"`
-	}{r.Anomalies == 0, r.Calls, r.Anomalies, r.Foreign, r.Undecided, r.Skipped, r.Open})
+		OK         bool     `json:"ok"`
+		Calls      int      `json:"calls"`
+		Anomalies  int      `json:"anomalies"`
+		Foreign    int      `json:"keys_left_out"`
+		Undecided  int      `json:"reads_not_judged"`
+		Skipped    uint64   `json:"calls_not_judged"`
+		Open       []string `json:"incomplete,omitempty"`
+		Unreadable int      `json:"unreadable_lines,omitempty"`
+		OtherLines int      `json:"other_lines,omitempty"`
+	}{r.OK(), r.Calls, r.Anomalies, r.Foreign, r.Undecided, r.Skipped, r.Open, r.Unreadable, r.OtherLines})
 }

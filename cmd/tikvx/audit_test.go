@@ -9,8 +9,10 @@ import (
 	"regexp"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -83,9 +85,10 @@ func TestAuditProblems(t *testing.T) {
 		args []string
 	}{
 		{"usage: tikvx audit FILE...", nil},
+		{"are the same file", []string{"-", "-"}},
 		{"no such file", []string{"missing"}},
 		{"are the same file", []string{file, file}},
-		{"is no file; records are read twice", []string{t.TempDir()}},
+		{"is no file or pipe", []string{t.TempDir()}},
 		{"no record of a client", []string{other}},
 		{"the records have no calls to check", []string{empty}},
 		{"no key of the records is in the share", []string{file, "--share", "0.001"}},
@@ -118,4 +121,56 @@ func TestAuditOfIncompleteRecords(t *testing.T) {
 	_, out, problems = call(t, "audit", file)
 	require.Equal(t, "audit: ok calls=1 anomalies=0\n", out)
 	require.Contains(t, problems, " calls are not judged: they used raw keys")
+}
+
+// recordedText returns a record with three calls.
+func recordedText(t *testing.T) string {
+	text, err := os.ReadFile(recorded(t, "put k 1", "put k 2", "get k"))
+	require.NoError(t, err)
+	return string(text)
+}
+
+func TestAuditReadsStandardInputAndPipes(t *testing.T) {
+	text, temporary := recordedText(t), t.TempDir()
+	pipe := filepath.Join(t.TempDir(), "pipe")
+	require.NoError(t, syscall.Mkfifo(pipe, 0o600))
+	t.Setenv("TMPDIR", temporary)
+	var writer sync.WaitGroup
+	writer.Go(func() { assert.NoError(t, os.WriteFile(pipe, []byte(text), 0o600)) })
+	for _, args := range [][]string{{"audit", pipe}, {"audit", "-"}, {"audit"}} {
+		status, out, problems := callWith(t, "\ufeff"+strings.ReplaceAll(text, "\n", " \r\n"), args...)
+		require.Zero(t, status, problems)
+		require.Equal(t, "audit: ok calls=3 anomalies=0\n", out)
+	}
+	writer.Wait()
+	left, err := os.ReadDir(temporary)
+	require.NoError(t, err)
+	require.Empty(t, left)
+}
+
+func TestAuditWithUnreadableLineIsNotOK(t *testing.T) {
+	text := strings.Replace(recordedText(t), "\nr 0", "\nr 0 ", 1)
+	status, out, problems := callWith(t, text, "audit")
+	require.Equal(t, 2, status)
+	require.Equal(t, "audit: inconclusive calls=2 anomalies=0 unreadable=1\n", out)
+	require.Equal(t, "tikvx: standard input, line 13 cannot be read: its kind or its numbers are damaged\n"+
+		"tikvx: unreadable lines: 1; they may hide anomalies (see tikvx audit --help)\n", problems)
+
+	status, out, problems = callWith(t, text, "audit", "--json")
+	require.Equal(t, 2, status)
+	require.Regexp(t, `^{"ok":false,"calls":2,"anomalies":0,.*"unreadable_lines":1}\n$`, out)
+	require.Contains(t, problems, "line 13")
+}
+
+func TestAuditOfRecordInLog(t *testing.T) {
+	log := "starting" + strings.ReplaceAll(recordedText(t), "\n", "\n12:00:01 app: ")
+	status, out, problems := callWith(t, log, "audit")
+	require.Equal(t, 2, status)
+	require.Empty(t, out)
+	require.Contains(t, problems, "--log reads")
+
+	status, out, problems = callWith(t, log, "audit", "--log")
+	require.Zero(t, status, problems)
+	require.Equal(t, "audit: ok calls=3 anomalies=0\n", out)
+	require.Contains(t, problems, "lines of the log are skipped")
 }

@@ -24,7 +24,7 @@ func auditRecord(name string, sum *result) error {
 	for _, a := range report.Found {
 		sum.wrong = append(sum.wrong, fmt.Sprintf("%s: %s", a.Kind, a.Text))
 	}
-	if report.Calls == 0 || report.Foreign+report.Undecided+len(report.Open) > 0 {
+	if report.Calls == 0 || report.Foreign+report.Undecided+len(report.Open)+report.Unreadable > 0 {
 		return fmt.Errorf("the record does not explain what was read: %+v", report)
 	}
 	if report.Anomalies > 0 {

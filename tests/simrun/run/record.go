@@ -27,8 +27,8 @@ func (r *simulation) checkRecords() {
 	for _, a := range report.Found {
 		r.wrong("audit: %s: %s", a.Kind, a.Text)
 	}
-	if report.Foreign+report.Undecided+len(report.Open) > 0 {
-		r.wrong("audit: %d keys have values that no record explains, %d reads are undecided, %d records are incomplete",
-			report.Foreign, report.Undecided, len(report.Open))
+	if report.Foreign+report.Undecided+len(report.Open)+report.Unreadable > 0 {
+		r.wrong("audit: %d keys have values that no record explains, %d reads are undecided, %d records are incomplete, "+
+			"%d lines are unreadable", report.Foreign, report.Undecided, len(report.Open), report.Unreadable)
 	}
 }

@@ -1,0 +1,221 @@
+package audit_test
+
+import (
+	"encoding/binary"
+	"io"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app/audit"
+	"github.com/tikvx/tikvx/app/record"
+)
+
+// anomalous has one anomaly, in line 6.
+const anomalous = written + "read 21 a=1; end"
+
+func textOf(t testing.TB, lines string) string {
+	file, err := script(t, lines).Open()
+	require.NoError(t, err)
+	text, err := io.ReadAll(file)
+	require.NoError(t, err)
+	return string(text)
+}
+
+func checkText(text string, inLog bool) (audit.Report, error) {
+	s := source("x", text)
+	s.Log = inLog
+	return audit.Check([]audit.Source{s}, record.All)
+}
+
+func reportOf(t *testing.T, text string, inLog bool) audit.Report {
+	t.Helper()
+	report, err := checkText(text, inLog)
+	require.NoError(t, err)
+	return report
+}
+
+func unreadableLines(r audit.Report) (lines []int) {
+	for _, l := range r.FirstUnreadable {
+		lines = append(lines, l.Line)
+	}
+	return lines
+}
+
+func utf16(order binary.AppendByteOrder, text string) string {
+	var encoded []byte
+	for _, r := range text {
+		encoded = order.AppendUint16(encoded, uint16(r))
+	}
+	return string(encoded)
+}
+
+func TestResavedRecordsGiveTheSameReport(t *testing.T) {
+	text := textOf(t, anomalous)
+	want := reportOf(t, text, false)
+	require.Equal(t, 1, want.Anomalies)
+	crlf := strings.ReplaceAll(text, "\n", "\r\n")
+	head, tail, _ := strings.Cut(text, "\n")
+	for name, saved := range map[string]string{
+		"CRLF":             crlf,
+		"CRLF twice":       strings.ReplaceAll(text, "\n", "\r\r\n"),
+		"BOM":              "\ufeff" + crlf,
+		"BOM of a part":    head + "\n\ufeff" + tail,
+		"UTF-16LE":         utf16(binary.LittleEndian, "\ufeff"+crlf),
+		"UTF-16BE":         utf16(binary.BigEndian, "\ufeff"+text),
+		"UTF-16, no BOM":   utf16(binary.LittleEndian, text),
+		"UTF-16 appended":  head + "\n" + utf16(binary.LittleEndian, tail),
+		"blanks":           " " + strings.ReplaceAll(text, "\n", " \t\n  "),
+		"tabs":             strings.ReplaceAll(text, " ", "\t"),
+		"no-break spaces":  strings.ReplaceAll(text, " ", " \u00a0"),
+		"upper case":       strings.ToUpper(text),
+		"no final newline": strings.TrimSuffix(text, "\n"),
+		"end-of-file mark": crlf + "\x1a",
+	} {
+		require.Equal(t, want, reportOf(t, saved, false), name)
+		require.Equal(t, want, reportOf(t, saved, true), name)
+	}
+}
+
+// Whatever happens to one byte of the line with the anomaly, the result is not OK, unless the line is still one of a
+// record and says something else. An unreadable line is named.
+func TestDamagedLineIsNeverOK(t *testing.T) {
+	lines := strings.SplitAfter(textOf(t, anomalous), "\n")
+	good := lines[5]
+	for i := range len(good) - 1 {
+		damaged := []string{good[:i] + good[i+1:]}
+		for _, c := range []string{" ", "\r", "\t", "\x00", "\x00\x00", "z", "\xff"} {
+			damaged = append(damaged, good[:i]+c+good[i:], good[:i]+c+good[i+1:])
+		}
+		for _, line := range damaged {
+			text := strings.Join(slices.Concat(lines[:5], []string{line}, lines[6:]), "")
+			for _, inLog := range []bool{false, true} {
+				r := reportOf(t, text, inLog)
+				require.False(t, r.OK(), "%q", line)
+				if r.Anomalies == 0 {
+					require.Equal(t, []int{6}, unreadableLines(r), "%q", line)
+				}
+			}
+		}
+	}
+}
+
+func TestUnreadableLinesAreNamed(t *testing.T) {
+	text := textOf(t, written+"end")
+	head, tail, _ := strings.Cut(text, "\n")
+	for _, c := range []struct {
+		text, reason string
+		lines        []int
+	}{
+		{"title\n" + text + "footer", "not a line of a record", []int{1, 8}},
+		{head + "\n" + strings.Repeat("long", 1<<18) + "\n" + tail + "?\n", "longer than", []int{2, 8}},
+		{head + "\nr 00\nr 00\n" + tail, "incomplete", []int{2, 3}},
+		{head[:30] + "\n" + tail, "incomplete", []int{1}},
+		{text + "r 00", "incomplete", []int{7}},
+		{head + "\n12:00 " + tail, audit.Prefixed, []int{2}},
+		{head + tail, "damaged", []int{1}},
+		{head + "\n" + strings.Repeat("\x00", 512) + "\n" + tail, "not a line of a record", []int{2}},
+	} {
+		r := reportOf(t, c.text, false)
+		require.False(t, r.OK())
+		require.Equal(t, c.lines, unreadableLines(r))
+		require.Equal(t, len(c.lines), r.Unreadable)
+		require.Contains(t, r.FirstUnreadable[0].Reason, c.reason)
+	}
+	r := reportOf(t, text+strings.Repeat("?\n", 500), false)
+	require.Equal(t, 500, r.Unreadable)
+	require.Len(t, r.FirstUnreadable, 100)
+	require.Equal(t, 1, reportOf(t, "title\n"+textOf(t, anomalous), false).Anomalies, "it hides no other line")
+}
+
+// A process is killed at any byte, and so is the next one that appends to its file. No line is unreadable, also after
+// an editor has saved the file.
+func TestLastLineOfKilledProcessIsNoFault(t *testing.T) {
+	first, next := "\n"+textOf(t, written+"read 21 a=2 b=1; end"), "\n"+textOf(t, "open 60; read 61 a=2; end")
+	for n := range len(first) {
+		for _, after := range []string{"", "\n", next, next[:9], next[:9] + next, next[:90] + next} {
+			text := first[:n] + after
+			for _, saved := range []string{text, utf16(binary.LittleEndian, strings.ReplaceAll(text, "\n", "\r\n"))} {
+				r := reportOf(t, saved, false)
+				require.True(t, r.OK(), "%q: %+v", text, r)
+			}
+		}
+	}
+	require.Equal(t, []string{"x"}, reportOf(t, next[:9], false).Open)
+}
+
+func TestRecordInLog(t *testing.T) {
+	var log strings.Builder
+	for line := range strings.Lines(textOf(t, anomalous)) {
+		log.WriteString("2026-01-02T03:04:05Z host app[7]: served a request, span=4bf92f3577b34da6\n")
+		log.WriteString("2026-01-02T03:04:05Z host app[7]: " + line)
+	}
+	log.WriteString(strings.Repeat("long", 1<<18))
+	r := reportOf(t, log.String(), true)
+	require.Equal(t, 1, r.Anomalies)
+	require.Contains(t, r.Found[0].Text, "x, line 12")
+	require.Equal(t, 8, r.OtherLines)
+	require.Zero(t, r.Unreadable)
+
+	wrapped := reportOf(t, log.String()+"\napp[7]: 0000000000000001 0000000000000002\n", true)
+	require.Equal(t, []int{16}, unreadableLines(wrapped), "the rest of a line that the log has split")
+	for text, inLog := range map[string]bool{log.String(): false, "served a request\n": true} {
+		_, err := checkText(text, inLog)
+		require.EqualError(t, err, "x: no record of a client")
+	}
+}
+
+func TestRecordWithoutItsBeginningIsRejected(t *testing.T) {
+	_, tail, _ := strings.Cut(textOf(t, anomalous), "\n")
+	_, err := checkText("\n"+tail, false)
+	require.EqualError(t, err, "x: no record of a client begins before line 2")
+}
+
+func TestLinesThatEndWithCRAreRejected(t *testing.T) {
+	for _, copies := range []int{1, 1000} {
+		_, err := checkText(strings.Repeat(strings.ReplaceAll(textOf(t, anomalous), "\n", "\r"), copies), false)
+		require.EqualError(t, err, "x: its lines end with CR alone; save it with LF or CRLF")
+	}
+}
+
+// Both passes judge the same lines, although clients go on writing.
+func TestFileThatChangesDuringTheAudit(t *testing.T) {
+	text := textOf(t, written+"end")
+	changing := func(later string) (audit.Report, error) {
+		versions := []string{text, later}
+		return audit.Check([]audit.Source{{Name: "x", Open: func() (io.ReadCloser, error) {
+			file := io.NopCloser(strings.NewReader(versions[0]))
+			versions = versions[1:]
+			return file, nil
+		}}}, record.All)
+	}
+	r, err := changing(text + textOf(t, "open 30; write 40 a=; commit 40 41; read 50 a=; end"))
+	require.NoError(t, err)
+	require.True(t, r.OK(), r.Found)
+	_, err = changing("")
+	require.EqualError(t, err, "x was truncated or replaced during the audit")
+}
+
+// Any input is judged or rejected, with the same result for CRLF. A damaged line is noticed after any of them.
+func FuzzCheck(f *testing.F) {
+	text := textOf(f, "open 1; write 2 a=1; unknown 2 3; read 4 a=")
+	f.Add(text, false)
+	f.Add(text[:90]+"\n"+text[:70], false)
+	f.Add(utf16(binary.LittleEndian, "\ufeff"+text[:70]), false)
+	f.Add("app: "+text[:70], true)
+	f.Fuzz(func(t *testing.T, text string, inLog bool) {
+		r, err := checkText(text, inLog)
+		crlf, crlfErr := checkText(strings.ReplaceAll(text, "\n", "\r\n"), inLog)
+		require.Equal(t, err, crlfErr)
+		require.Equal(t, r.Unreadable, crlf.Unreadable)
+		require.Equal(t, r.Calls, crlf.Calls)
+		if err != nil {
+			require.ErrorAs(t, err, new(*audit.FormatError))
+			return
+		}
+		damaged, err := checkText(text+"\nr 0000000000000001 00000000?\n", inLog)
+		require.True(t, err != nil || damaged.Unreadable > r.Unreadable)
+	})
+}
