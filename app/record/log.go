@@ -61,7 +61,8 @@ func NewLog(c Config) *Log { return &Log{config: c} }
 // Skip counts a call that no rule covers.
 func (l *Log) Skip() { l.skipped.Add(1) }
 
-// Selects returns the hash of a key, and whether the sample has the key. If so, the key is remembered for [Log.Missing].
+// Selects returns the hash of a key, and whether the sample has the key. If so, the key is remembered for
+// [Log.Missing].
 func (l *Log) Selects(key []byte) (hash uint64, selected bool) {
 	if len(l.config.Prefix) == 0 {
 		hash = Hash(key)

@@ -63,7 +63,9 @@ func auditCommand(t *target) *cobra.Command {
 }
 
 // checkRecords audits the named inputs.
-func checkRecords(ctx context.Context, t *target, names []string, share record.Share, inLog bool) (audit.Report, error) {
+func checkRecords(
+	ctx context.Context, t *target, names []string, share record.Share, inLog bool,
+) (audit.Report, error) {
 	var sources auditSources
 	defer sources.close()
 	if err := sources.open(ctx, &t.streams, names); err != nil {
