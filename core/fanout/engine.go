@@ -169,7 +169,8 @@ func (e *Engine[D]) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) int {
 	if i < 0 || hop != 0 || e.workers[i].Call.State() != route.Waiting {
 		return -1
 	}
-	if call := &e.workers[i].Call; call.Sending() {
+	call := &e.workers[i].Call
+	if attempt := call.Attempt(); attempt.Settle(ev) {
 		e.pace.Answered(call.SentAt(), ev.Now, ev.Kind != ports.EventReply || busy(ev.Reply), e.busy.Len())
 	}
 	e.stepWorker(env, ev, i, out)

@@ -154,7 +154,7 @@ func (l *Load) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		}
 	case ev.Kind == ports.EventLearn && ev.Fact != nil:
 		l.onFact(env, ev, out)
-	case hop == hopFlush:
+	case hop == hopFlush && !l.flush.Done():
 		env.Enter(hopFlush)
 		l.flush.Step(env, ev, out)
 		env.Leave()

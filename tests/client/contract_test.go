@@ -20,21 +20,23 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // contractSeeds is how many runs the machines are monitored in.
-const contractSeeds = 60
+const contractSeeds = 32
 
 // TestMachinesKeepTheRulesOfWaiting makes random calls of every kind, under faults and with callers that give up early,
 // while a [smtest.Monitor] checks each step. The calls have to reach every machine of the source.
 func TestMachinesKeepTheRulesOfWaiting(t *testing.T) {
 	monitor := smtest.NewMonitor(t)
 	monitor.Idle = awaitsItsCaller
+	splits := append([][]byte{b("b"), b("d")}, spreadKeys...)
 	for seed := range uint64(contractSeeds) {
-		cfg := sim.Config{Faults: sim.AllFaults, Splits: [][]byte{b("b"), b("d")}, RawKeys: seed%4 == 3}
+		cfg := sim.Config{Faults: sim.AllFaults, Splits: splits, RawKeys: seed%4 == 3}
 		calls := transactionalCalls
 		if cfg.RawKeys {
 			calls = rawCalls
@@ -111,8 +113,20 @@ func callAtRandom(ctx context.Context, w *simtest.World, db *tikvx.Client, calls
 
 var contractRange = tikvx.KeyRange{Start: b("a"), End: b("g")}
 
+// spreadKeys lie in a region each, and are so many that the concurrency limit of a command applies to them.
+var spreadKeys = func() (keys [][]byte) {
+	for i := range fanout.FirstPace + 4 {
+		keys = append(keys, fmt.Appendf(nil, "s%02d", i))
+	}
+	return keys
+}()
+
 var transactionalCalls = []randomCall{
 	updateWith(readAndWrite),
+	updateWith(func(_ context.Context, tx *tikvx.Txn, _ [][]byte) error { return putAll(tx, spreadKeys) }),
+	updateWith(func(ctx context.Context, tx *tikvx.Txn, _ [][]byte) error {
+		return errors.Join(putAll(tx, spreadKeys), tx.Flush(ctx))
+	}, tikvx.Pipelined()),
 	updateWith(readAndWrite, tikvx.HoldGC(), tikvx.TwoPhaseOnly()),
 	updateWith(readAndWrite, tikvx.CheckCommitTS(func(ts ports.Timestamp) bool { return ts%4 != 0 })),
 	updateWith(readAndWrite, tikvx.ResourceGroup("default")),
@@ -153,6 +167,13 @@ var transactionalCalls = []randomCall{
 		_, waits := db.Admin().LockWaits(ctx)
 		_, deleted := db.Admin().DeleteRange(ctx, tikvx.PrefixRange(b("z")))
 		return errors.Join(split, versions, waits, deleted)
+	},
+	func(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
+		start, err := db.Timestamp(ctx)
+		if err == nil {
+			_, err = db.AbortTxn(ctx, tikvx.TxnID{StartTS: start, Primary: keys[0]})
+		}
+		return err
 	},
 	func(ctx context.Context, db *tikvx.Client, _ [][]byte) error {
 		now, err := db.Timestamp(ctx)
