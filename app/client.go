@@ -136,7 +136,7 @@ func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 		Network: p.Network, Oracle: p.Oracle, Placement: p.Placement, Timers: p.Timers,
 		Observer: c.observer, Hooks: watching, Knobs: s.knobs, TxnCodec: c.codec(key.Txn), Seed: s.seed, Zone: s.zone,
 		Logger: s.logger, Trouble: s.troubled(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
-		StallTimeout: s.timeout,
+		StallTimeout: max(s.timeout, DefaultTimeout), // a short limit for calls does not cut cleanup short
 	})
 	c.record = c.openRecord(s.record)
 	c.open()
@@ -175,8 +175,9 @@ func (c *Client) open() {
 // at once.
 //
 // If ctx has no deadline, Close waits for calls within their own limits, and for cleanup
-// as long as the cluster serves its requests. After the time of [WithDefaultTimeout]
-// without either, it gives up in the same way, with [ErrUnavailable].
+// as long as the cluster serves its requests. After [DefaultTimeout] without either, or
+// the time of [WithDefaultTimeout] if that is longer, it gives up in the same way, with
+// [ErrUnavailable].
 func (c *Client) Close(ctx context.Context) error {
 	const op = "close"
 	if ctx == nil {

@@ -2,8 +2,9 @@ package client_test
 
 import (
 	"context"
-	"fmt"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -12,88 +13,100 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
 )
 
-// closeTimeout is the default timeout of the clients that these tests close.
-const closeTimeout = time.Second
+// commitNetwork delays the requests that commit secondary keys, beyond their deadlines if it has to.
+type commitNetwork struct {
+	ports.Network
+	// delay returns how long the nth such request waits, counted from 1.
+	delay   func(nth int64) time.Duration
+	commits atomic.Int64
+}
 
-// timedClose closes a client under a context without a deadline.
-func timedClose(w *simtest.World, db *tikvx.Client) (time.Duration, error) {
-	begin := time.Now()
-	err := db.Close(w.Context())
-	return time.Since(begin), err
+func (n *commitNetwork) Submit(
+	to ports.Endpoint, h *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
+) {
+	if commit, ok := req.(*ports.CommitRequest); !ok || string(commit.Keys[0]) == "a" {
+		n.Network.Submit(to, h, req, deadline, tok, sink)
+		return
+	}
+	time.AfterFunc(n.delay(n.commits.Add(1)), func() {
+		sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Reply: &ports.CommitReply{}})
+	})
+}
+
+// closeAfterCommit commits a primary and three secondary keys in a region each, and closes the client under a context
+// without a deadline, in virtual time.
+func closeAfterCommit(t *testing.T, network *commitNetwork, timeout time.Duration) (took time.Duration, err error) {
+	t.Helper()
+	synctest.Test(t, func(t *testing.T) {
+		keys := [][]byte{b("a"), b("secret1"), b("secret2"), b("secret3")}
+		world, failed := sim.New(sim.Config{Splits: keys[1:]})
+		require.NoError(t, failed)
+		wall := sim.NewWall(world)
+		defer wall.Close()
+		p := wall.Client("client")
+		network.Network = p
+		db, failed := app.New(app.Ports{Network: network, Oracle: p, Placement: p, Timers: p},
+			tikvx.WithDefaultTimeout(timeout))
+		require.NoError(t, failed)
+		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *tikvx.Txn) error { return putAll(tx, keys) }))
+		begin := time.Now()
+		err = db.Close(t.Context())
+		took = time.Since(begin)
+	})
+	return took, err
 }
 
 func TestCloseGivesUpCleanupWithoutProgress(t *testing.T) {
-	for _, fault := range []string{"lose-request", "busy"} {
-		t.Run(fault, func(t *testing.T) {
-			run(t, sim.Config{Splits: [][]byte{b("m")}}, func(w *simtest.World, _ *tikvx.Client) {
-				db := w.Client("closed", tikvx.WithDefaultTimeout(closeTimeout))
-				w.Script(fault + " verb=Commit nth=2 times=1000")
-				w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
-					return putAll(tx, [][]byte{b("a"), b("secret")})
-				}))
-				took, err := timedClose(w, db)
-				require.Equal(w, closeTimeout, took)
-				require.ErrorIs(w, err, tikvx.ErrUnavailable)
-				require.ErrorContains(w, err, "no progress for 1s; gave up txn.Commit")
-				require.NotContains(w, err.Error(), "secret")
-			})
-		})
+	for timeout, want := range map[time.Duration]time.Duration{
+		time.Second: tikvx.DefaultTimeout, tikvx.DefaultTimeout: tikvx.DefaultTimeout, time.Hour: time.Hour,
+	} {
+		took, err := closeAfterCommit(t, &commitNetwork{delay: func(int64) time.Duration { return 24 * time.Hour }}, timeout)
+		require.Equal(t, want, took)
+		require.ErrorIs(t, err, tikvx.ErrUnavailable)
+		require.ErrorContains(t, err, "no progress for "+want.String()+"; gave up txn.Commit")
+		require.NotContains(t, err.Error(), "secret")
 	}
 }
 
 func TestCloseWaitsForCleanupThatMakesProgress(t *testing.T) {
-	keys := make([][]byte, 200)
-	for i := range keys {
-		keys[i] = fmt.Appendf(nil, "k%03d", i)
-	}
-	run(t, sim.Config{Splits: keys[1:]}, func(w *simtest.World, _ *tikvx.Client) {
-		const timeout = 8 * time.Millisecond
-		knobs := sm.DefaultKnobs()
-		knobs.Workers = 1
-		db := w.Client("closed", tikvx.WithDefaultTimeout(timeout), app.WithKnobs(knobs))
-		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
-		defer cancel()
-		w.NoErr(db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return putAll(tx, keys) }))
-		took, err := timedClose(w, db)
-		w.NoErr(err)
-		require.Greater(w, took, 2*timeout)
-		var locks int
-		w.Do(func(world *sim.World) { locks = len(world.Locks()) })
-		require.Zero(w, locks)
-	})
+	const gap = tikvx.DefaultTimeout - time.Second
+	network := &commitNetwork{delay: func(nth int64) time.Duration { return time.Duration(nth) * gap }}
+	took, err := closeAfterCommit(t, network, tikvx.DefaultTimeout)
+	require.NoError(t, err)
+	require.Equal(t, 3*gap, took)
 }
 
 func TestCloseWaitsForCallsWithinTheirLimits(t *testing.T) {
-	const limit = 30 * closeTimeout
+	const limit = 10 * tikvx.DefaultTimeout
+	slowCheck := tikvx.CheckCommitTS(func(tikvx.Timestamp) bool {
+		time.Sleep(limit / 2)
+		return false
+	})
 	for name, c := range map[string]struct {
 		script string
 		opts   []tikvx.TxnOption
-		want   tikvx.Outcome
+		want   error
 	}{
-		"without answers": {script: "lose-request verb=Commit times=1000", want: tikvx.Unknown},
-		"in a callback": {want: tikvx.Committed, opts: []tikvx.TxnOption{tikvx.CheckCommitTS(func(tikvx.Timestamp) bool {
-			time.Sleep(limit / 2)
-			return true
-		})}},
+		"without answers": {script: "lose-request verb=Prewrite times=1000", want: context.DeadlineExceeded},
+		"in a callback":   {opts: []tikvx.TxnOption{slowCheck}, want: tikvx.ErrAssertion},
 	} {
 		t.Run(name, func(t *testing.T) {
-			run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
-				db := w.Client("closed", tikvx.WithDefaultTimeout(closeTimeout))
+			run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 				w.Script(c.script)
 				w.Go("writer", func(ctx context.Context) error {
 					ctx, cancel := context.WithTimeout(ctx, limit)
 					defer cancel()
-					err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(b("k"), b("v")) }, c.opts...)
-					require.NotErrorIs(w, err, tikvx.ErrClosed)
-					require.Equal(w, c.want, tikvx.OutcomeOf(err))
+					put := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(b("k"), b("v")) }
+					require.ErrorIs(w, db.Update(ctx, put, c.opts...), c.want)
 					return nil
 				})
-				time.Sleep(closeTimeout)
-				took, _ := timedClose(w, db) // what the call leaves behind may be given up
-				require.Greater(w, took, limit/3)
+				time.Sleep(time.Second)
+				begin := time.Now()
+				w.NoErr(db.Close(w.Context()))
+				require.Greater(w, time.Since(begin), limit/3)
 			})
 		})
 	}

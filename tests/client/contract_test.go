@@ -132,6 +132,16 @@ var transactionalCalls = []randomCall{
 	updateWith(readAndWrite, tikvx.ResourceGroup("default")),
 	updateWith(readAndWrite, tikvx.Pessimistic()),
 	updateWith(lockAndWrite(), tikvx.Pessimistic()),
+	func(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
+		// The lock is held for so long that faults make its store lose it, and heartbeats notice it.
+		return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			_, err := tx.Lock(ctx, keys[:1])
+			if err == nil {
+				time.Sleep(4 * time.Second)
+			}
+			return err
+		}, tikvx.Pessimistic())
+	},
 	updateWith(lockAndWrite(tikvx.NoWait()), tikvx.Pessimistic()),
 	updateWith(lockAndWrite(tikvx.ReturnValues()), tikvx.Pessimistic()),
 	updateWith(func(ctx context.Context, tx *tikvx.Txn, keys [][]byte) error {
