@@ -63,7 +63,8 @@ func TestCloseGivesUpCleanupWithoutProgress(t *testing.T) {
 	for timeout, want := range map[time.Duration]time.Duration{
 		time.Second: tikvx.DefaultTimeout, tikvx.DefaultTimeout: tikvx.DefaultTimeout, time.Hour: time.Hour,
 	} {
-		took, err := closeAfterCommit(t, &commitNetwork{delay: func(int64) time.Duration { return 24 * time.Hour }}, timeout)
+		mute := &commitNetwork{delay: func(int64) time.Duration { return 24 * time.Hour }}
+		took, err := closeAfterCommit(t, mute, timeout)
 		require.Equal(t, want, took)
 		require.ErrorIs(t, err, tikvx.ErrUnavailable)
 		require.ErrorContains(t, err, "no progress for "+want.String()+"; gave up txn.Commit")
