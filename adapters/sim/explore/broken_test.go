@@ -41,7 +41,7 @@ var bugs = map[string]broken{
 	},
 	"store locks what has changed": {config: named("locks of two keys"), store: lockAnyway, wrong: "was committed after"},
 	"store lets locks replace shared ones": {
-		config: named("shared lock and lock"), store: replaceShared, wrong: "a secondary is lost",
+		config: named("shared lock and lock"), store: replaceShared, wrong: "c1: a write conflict",
 	},
 	"reads pass every lock": {config: config(3, 0), store: readThrough, wrong: "read"},
 	"store pushes in vain":  {config: config(3, 0), store: pushInVain, wrong: "read"},

@@ -1,13 +1,12 @@
 package explore
 
 import (
-	"fmt"
 	"math"
 	"slices"
 
 	"github.com/tikvx/tikvx/core/backoff"
-	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/read"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
@@ -25,8 +24,8 @@ type client struct {
 	op, part int
 	start    ports.Timestamp
 	env      sm.Env
-	// machine is shared by all clients that differ in nothing but what is under way; base is the hash after its
-	// fingerprint.
+	// machine is shared by all clients that differ in nothing but what is under way; base is the hash of the
+	// machines and the session.
 	machine sm.Machine
 	base    sm.Hash
 	items   []item
@@ -41,15 +40,20 @@ type client struct {
 	answered bool
 	outcome  txn.OutcomeKind
 	commitTS ports.Timestamp
-	reads    []observation
-	// forUpdate is the greatest timestamp at which a key was locked before the commit, 0 if none is; held is what was
-	// read of these keys. releases: they are given up next.
-	forUpdate ports.Timestamp
-	held      []observation
-	releases  bool
-	// sharedAt is the timestamp at which keys were locked that other transactions can lock, too.
-	sharedAt  ports.Timestamp
+	// history is what the program has done and seen, statement where it is in one.
+	history   history
 	statement statement
+	// session is that of a pessimistic transaction until it is closed; it is shared like machine. action is the one that
+	// is performed for it, Done if none is.
+	session *pessimistic.Session
+	action  pessimistic.Kind
+	// jobs go on in the background. awaited is the one for which the current call waits, 0 if none.
+	jobs    []job
+	awaited int
+	// generation is the one that a pipelined transaction flushes, 0 if none.
+	generation uint64
+	// target is the transaction that an operator aborts. outcome and commitTS are then about that one.
+	target target
 }
 
 type phase uint8
@@ -61,22 +65,12 @@ const (
 	crashed
 )
 
-// observation is what a read has found.
-type observation struct {
-	key, value string
-	found      bool
-}
-
-func (o *observation) fingerprint(h *sm.Hash) {
-	h.Text(o.key)
-	h.Text(o.value)
-	h.Bool(o.found)
-}
-
 // item is something of a client that is under way.
 type item struct {
 	kind itemKind
 	tok  ports.Tok
+	// job is the one that awaits it.
+	job int
 	// request is what is on its way, or what reply answers.
 	request *request
 	reply   *reply
@@ -117,33 +111,38 @@ func pauseOf(name string) pauseKind {
 	return retryPause
 }
 
-// clone returns a copy that may be changed, but for its machine.
+// clone returns a copy that may be changed, but for its machines and its session.
 func (c *client) clone() *client {
 	n := *c
-	n.items, n.reads, n.held = slices.Clone(c.items), slices.Clone(c.reads), slices.Clone(c.held)
+	n.items, n.jobs = slices.Clone(c.items), slices.Clone(c.jobs)
 	return &n
 }
 
-// own gives the client a machine of its own, which may be stepped.
-func (c *client) own() {
-	switch m := c.machine.(type) {
+// cloneMachine returns a copy of a machine that may be stepped.
+func cloneMachine(m sm.Machine) sm.Machine {
+	switch m := m.(type) {
 	case *txn.Commit:
-		c.machine = cloned[txn.Commit](m)
+		return cloned[txn.Commit](m)
 	case *txn.Acquire:
-		c.machine = cloned[txn.Acquire](m)
+		return cloned[txn.Acquire](m)
 	case *txn.Release:
-		c.machine = cloned[txn.Release](m)
+		return cloned[txn.Release](m)
 	case *txn.KeepAlive:
-		c.machine = cloned[txn.KeepAlive](m)
+		return cloned[txn.KeepAlive](m)
+	case *txn.Load:
+		return cloned[txn.Load](m)
 	case *read.Timestamp:
-		c.machine = cloned[read.Timestamp](m)
+		return cloned[read.Timestamp](m)
 	case *read.Get:
-		c.machine = cloned[read.Get](m)
+		return cloned[read.Get](m)
 	case *read.BatchGet:
-		c.machine = cloned[read.BatchGet](m)
+		return cloned[read.BatchGet](m)
 	case *lock.Cleaner:
-		c.machine = cloned[lock.Cleaner](m)
+		return cloned[lock.Cleaner](m)
+	case *lock.Inquiry:
+		return cloned[lock.Inquiry](m)
 	}
+	return m
 }
 
 func cloned[T any, P sm.Cloneable[T]](m P) P {
@@ -152,142 +151,12 @@ func cloned[T any, P sm.Cloneable[T]](m P) P {
 	return c
 }
 
-// launch makes the machine of the next operation, or ends the program.
-func (c *client) launch() {
-	c.machine = nil
-	if c.releases {
-		c.release()
-		return
-	}
-	if c.op == len(c.program.Ops) {
-		c.phase = finished
-		return
-	}
-	op := &c.program.Ops[c.op]
-	switch op.Kind {
-	case Write:
-		m := &txn.Commit{}
-		m.Init(txn.Params{
-			StartTS: c.start, View: written(op.Keys, c.start), Locks: c.locks(), Deadline: deadline, Fast: c.program.Fast,
-		})
-		c.machine = m
-	case Lock, Share:
-		c.acquire(op)
-	case Statement, Attempt:
-		c.perform(op)
-	case Get:
-		m := &read.Get{}
-		m.Init([]byte(op.Keys[c.part]), c.start, read.Options{}, deadline)
-		c.machine = m
-	case BatchGet:
-		m := &read.BatchGet{}
-		m.Init(keyBytes(op.Keys), c.start, read.Options{}, deadline)
-		c.machine = m
-	}
-}
-
-// written is the buffer of a transaction that puts its start to each key.
-func written(keys []string, start ports.Timestamp) buffer.View {
-	var b buffer.Buffer
-	for _, k := range keys {
-		b.Put([]byte(k), []byte(when(start)))
-	}
-	return b.View()
-}
-
-func keyBytes(keys []string) [][]byte {
-	var list [][]byte
-	for _, k := range keys {
-		list = append(list, []byte(k))
-	}
-	return list
-}
-
-// collect takes the result of an operation whose machine is done, and returns the violation in it, if any.
-func (c *client) collect() string {
-	if c.op == len(c.program.Ops) {
-		return "" // it has released its locks
-	}
-	op := &c.program.Ops[c.op]
-	if op.Kind.fair() {
-		return c.performed(op)
-	}
-	var failure sm.Failure
-	switch m := c.machine.(type) {
-	case *read.Get:
-		failure = *m.Failure()
-		if !failure.Failed() {
-			value, found := m.Value()
-			c.reads = append(c.reads, observation{op.Keys[c.part], string(value), found})
-		}
-	case *read.BatchGet:
-		failure = *m.Failure()
-		if !failure.Failed() {
-			c.reads = append(c.reads, observations(op.Keys, m.Pairs())...)
-		}
-	case *txn.Acquire:
-		return c.acquired(op, m)
-	}
-	c.op, c.part = c.next()
-	if failure.Failed() || c.left {
-		c.op, c.part = len(c.program.Ops), 0
-	}
-	if failure.Failed() && !c.left && !c.late {
-		return fmt.Sprintf("a read failed: %d %s", failure.Code, failure.Text)
-	}
-	return ""
-}
-
-// next returns what comes after the present operation, or part of one.
-func (c *client) next() (op, part int) {
-	if now := &c.program.Ops[c.op]; now.Kind == Get && c.part+1 < len(now.Keys) {
-		return c.op, c.part + 1
-	}
-	return c.op + 1, 0
-}
-
-func observations(keys []string, pairs []ports.KV) []observation {
-	var list []observation
-	for _, k := range keys {
-		o := observation{key: k}
-		for i := range pairs {
-			if string(pairs[i].Key) == k {
-				o.value, o.found = string(pairs[i].Value), true
-			}
-		}
-		list = append(list, o)
-	}
-	return list
-}
-
-// answer notes the result of a commit when it returns, and returns the violation in it, if any.
-func (c *client) answer(e *edge) string {
-	m, ok := c.machine.(*txn.Commit)
-	if !ok || c.answered || !m.Answered() {
-		return ""
-	}
-	o := m.Outcome()
-	c.answered, c.outcome, c.commitTS = true, o.Kind, o.CommitTS
-	if o.Kind != txn.Aborted || c.left || c.late {
-		return ""
-	}
-	switch o.Failure.Code {
-	case sm.FailConflict:
-		return ""
-	case sm.FailTxnAborted:
-		e.died = true
-		return ""
-	default:
-		return fmt.Sprintf("aborted for no good reason: %d %s", o.Failure.Code, o.Failure.Text)
-	}
-}
-
 // abandon removes what is not awaited any more; its requests may still reach their stores.
-func (c *client) abandon(waits func(gen uint32) bool) {
+func (c *client) abandon(waits func(*item) bool) {
 	kept := c.items[:0]
-	for _, it := range c.items {
+	for i, it := range c.items {
 		switch {
-		case it.kind == lateItem || waits(it.tok.Gen):
+		case it.kind == lateItem || waits(&c.items[i]):
 		case it.kind == requestItem:
 			it = item{kind: lateItem, request: it.request}
 		default:
@@ -302,20 +171,12 @@ func (c *client) abandon(waits func(gen uint32) bool) {
 // settle completes a new state of a client: it removes items that are not awaited, and returns the equal client that
 // was kept before, if any. stepped: the machine has changed since the client was copied.
 func (x *Explorer) settle(c *client, stepped bool) *client {
-	if stepped || c.machine == nil {
-		c.base = *sm.NewHash()
-	}
-	if c.machine == nil {
-		c.abandon(func(uint32) bool { return false })
-		c.env, c.layout = sm.Env{}, nil
+	if c.phase != running {
+		c.abandon(func(*item) bool { return false })
+		c.base, c.env, c.layout = *sm.NewHash(), sm.Env{}, nil
 	} else if stepped {
-		c.machine.Fingerprint(&c.base)
-		// After a failure they await the replies to all of their requests.
-		_, counts := c.machine.(*txn.Acquire)
-		if _, keeps := c.machine.(*txn.KeepAlive); keeps {
-			counts = true
-		}
-		c.abandon(func(gen uint32) bool { return counts || known(c.base, gen) })
+		c.hashMachines()
+		c.abandon(c.awaits)
 	}
 	h := c.base
 	if c.layout != nil {
@@ -333,16 +194,13 @@ func (x *Explorer) settle(c *client, stepped bool) *client {
 	}
 	h.Uint(uint64(c.outcome))
 	h.TS(c.commitTS)
-	h.TS(c.forUpdate)
-	h.TS(c.sharedAt)
+	c.history.fingerprint(&h)
 	c.statement.fingerprint(&h)
-	h.Bool(c.releases)
-	for _, list := range [][]observation{c.reads, c.held} {
-		h.Int(len(list))
-		for i := range list {
-			list[i].fingerprint(&h)
-		}
-	}
+	h.Uint(uint64(c.action))
+	h.Int(c.awaited)
+	h.Uint(c.generation)
+	h.TS(c.target.start)
+	h.Text(c.target.primary)
 	c.fingerprint = mix(h.Sum())
 	sum := uint64(0)
 	for i := range c.items {
@@ -362,6 +220,29 @@ func (x *Explorer) settle(c *client, stepped bool) *client {
 	return c
 }
 
+// hashMachines computes base.
+func (c *client) hashMachines() {
+	c.base = *sm.NewHash()
+	if c.machine != nil {
+		c.machine.Fingerprint(&c.base)
+	}
+	for i := range c.jobs {
+		c.jobs[i].fingerprint(&c.base)
+	}
+	if c.session != nil {
+		c.session.Fingerprint(&c.base)
+	}
+}
+
+// awaits reports whether the machine that an item belongs to still waits for it.
+func (c *client) awaits(it *item) bool {
+	switch c.machineOf(it.job).(type) {
+	case *txn.Acquire, *txn.KeepAlive: // after a failure they await the replies to all of their requests
+		return true
+	}
+	return known(c.base, it.tok.Gen)
+}
+
 // known reports whether a generation was met by a hash: the machine waits for it.
 func known(h sm.Hash, gen uint32) bool {
 	unknown := h
@@ -374,6 +255,7 @@ func known(h sm.Hash, gen uint32) bool {
 func (it *item) print(h sm.Hash) uint64 {
 	h.Uint(uint64(it.kind))
 	h.Uint(uint64(it.pause))
+	h.Int(it.job)
 	h.Gen(it.tok.Gen)
 	switch it.kind {
 	case requestItem, lateItem:

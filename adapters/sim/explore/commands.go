@@ -93,6 +93,15 @@ func commandOf(verb ports.Verb) command {
 				at.data.PrewriteOn(mvcc.StoreState{MaxTS: at.maxTS, Retry: at.header.IsRetry}, q, r)
 			},
 		}
+	case ports.VerbFlush:
+		return rules[ports.FlushRequest, ports.FlushReply]{
+			copyLists: func(q *ports.FlushRequest) { q.Mutations = append([]ports.Mutation(nil), q.Mutations...) },
+			requestText: func(q *ports.FlushRequest) string {
+				return fmt.Sprintf("flush %s of %s, generation %d", mutated(q.Mutations), when(q.StartTS), q.Generation)
+			},
+			replyText: func(r *ports.FlushReply) string { return firstError(r.Errors) },
+			run:       func(at place, q *ports.FlushRequest, r *ports.FlushReply) { at.data.Flush(q, r) },
+		}
 	case ports.VerbCommit:
 		return rules[ports.CommitRequest, ports.CommitReply]{
 			copyLists: func(q *ports.CommitRequest) { q.Keys = cloneKeys(q.Keys) },

@@ -2,7 +2,6 @@ package explore
 
 import (
 	"fmt"
-	"slices"
 	"strings"
 
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
@@ -62,80 +61,8 @@ func (b Budget) String() string {
 	return strings.Join(names, "+")
 }
 
-// OpKind is what an operation does.
-type OpKind uint8
-
-// The operations.
-const (
-	// Write puts to every key a value made of the transaction's start, and commits.
-	Write OpKind = iota
-	// Get reads each of the keys, one after the other.
-	Get
-	// BatchGet reads the keys at once.
-	BatchGet
-	// Lock locks the keys of a pessimistic transaction, in their order, and reads the versions that it has locked.
-	Lock
-	// Share locks the keys as Lock does, but other transactions can lock them in the same way. Nothing is read, and the
-	// transaction holds another lock already.
-	Share
-	// Statement reads a key and locks it with fair locking; see statement.go.
-	Statement
-	// Attempt is a Statement that does without the key if it has changed.
-	Attempt
-)
-
-// fair reports whether an operation locks its key whatever version it has.
-func (k OpKind) fair() bool { return k == Statement || k == Attempt }
-
-// Op is one operation of a program.
-type Op struct {
-	Kind OpKind
-	Keys []string
-}
-
-// Program is what a client does: it begins a transaction, then performs the operations one after the other, all at
-// the transaction's start. At most one operation writes, and it is the last one if any locks.
-type Program struct {
-	Name string
-	Ops  []Op
-	// Fast lets the prewrites commit the transaction where they can (core/txn.Params).
-	Fast bool
-	// Kept: the locks that are taken before the commit are kept alive meanwhile.
-	Kept bool
-}
-
-// written returns the keys that the transaction locks or writes, beginning with its primary. Nil if it writes nothing.
-func (p *Program) written() []string {
-	var keys []string
-	for _, op := range p.Ops {
-		switch {
-		case op.Kind == Write && keys == nil:
-			return op.Keys
-		case op.Kind == Write, op.Kind == Lock, op.Kind == Share, op.Kind == Statement:
-			for _, k := range op.Keys {
-				if !slices.Contains(keys, k) {
-					keys = append(keys, k)
-				}
-			}
-		}
-	}
-	return keys
-}
-
-// primary returns the key that all locks of the transaction refer to.
-func (p *Program) primary() string { return p.written()[0] }
-
-// locks reports whether keys are locked before the commit.
-func (p *Program) locks() bool {
-	return slices.ContainsFunc(p.Ops, func(op Op) bool {
-		return op.Kind == Lock || op.Kind == Share || op.Kind.fair()
-	})
-}
-
-// shares reports whether other transactions can lock a key, too, that the transaction has locked.
-func (p *Program) shares(key string) bool {
-	return slices.ContainsFunc(p.Ops, func(op Op) bool { return op.Kind == Share && slices.Contains(op.Keys, key) })
-}
+// StoredValue is the value of the keys in [Config].Stored.
+const StoredValue = "T0"
 
 // Config is one configuration to be searched. Clients whose programs have the same name can be exchanged.
 type Config struct {
@@ -154,6 +81,8 @@ type Config struct {
 	Beats uint8
 	// Limit is the number of distinct states at which the search gives up; 0 is none.
 	Limit int
+	// Stored are the keys that exist before the first transaction begins.
+	Stored []string
 
 	// plain disables all reductions, forgetful the reuse of earlier results.
 	plain, forgetful bool

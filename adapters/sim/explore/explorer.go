@@ -3,7 +3,6 @@ package explore
 import (
 	"time"
 
-	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
@@ -33,8 +32,9 @@ const rememberedClients = 1 << 18
 type Explorer struct {
 	config Config
 	knobs  sm.Knobs
-	// fast: a program lets stores choose commit timestamps. locking: one locks keys before its commit.
-	fast, locking bool
+	// fast: a program lets stores choose commit timestamps. locking: one is pessimistic. aborting: one is an
+	// operator.
+	fast, locking, aborting bool
 	// cleaning is the program of cleaners, which remove the locks of one transaction at a time, keeping that of
 	// keepers.
 	cleaning     *Program
@@ -51,6 +51,7 @@ type Explorer struct {
 	replyList  []*reply
 	leftLocks  map[uint64]*ports.Fact
 	keptLocks  map[uint64]*txn.KeepAliveParams
+	targets    map[uint64]target
 	edges      map[edgeKey]*edge
 	executions map[executionKey]*execution
 	scratch    []byte
@@ -68,9 +69,11 @@ func New(config Config) *Explorer {
 		config: config, knobs: sm.DefaultKnobs(), stores: newStoreView(), cleaning: &Program{Name: "cleaner"},
 		keeping: &Program{Name: "keeper"},
 	}
+	x.config.Clients = nil
 	for i := range config.Clients {
-		p := &config.Clients[i]
-		x.fast, x.locking = x.fast || p.Fast, x.locking || p.locks()
+		p := config.Clients[i].expand()
+		x.config.Clients = append(x.config.Clients, p)
+		x.fast, x.locking, x.aborting = x.fast || p.Fast, x.locking || p.Pessimistic, x.aborting || p.aborts()
 	}
 	x.cleanerKnobs = x.knobs
 	x.cleanerKnobs.Workers = 1
@@ -83,12 +86,13 @@ func (x *Explorer) reset() {
 	x.layouts, x.requests, x.replies = map[uint64]*layout{}, map[uint64]*request{}, map[uint64]*reply{}
 	x.edges, x.executions, x.replyList = map[edgeKey]*edge{}, map[executionKey]*execution{}, nil
 	x.leftLocks, x.keptLocks = map[uint64]*ports.Fact{}, map[uint64]*txn.KeepAliveParams{}
+	x.targets = map[uint64]target{}
 	x.seen, x.ends, x.result = prints{}, prints{}, Result{}
 }
 
 // first is the state in which every search begins.
 func (x *Explorer) first() state {
-	s := state{engine: x.engine(&mvcc.Engine{}), layout: x.firstLayout()}
+	s := state{engine: x.firstEngine(), layout: x.firstLayout()}
 	for i := range x.config.Clients {
 		s.clients[i].client = x.settle(&client{program: &x.config.Clients[i]}, false)
 		s.clients[cleanerOf(i)].client = x.idle(x.cleaning)

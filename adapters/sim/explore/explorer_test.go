@@ -278,7 +278,7 @@ func TestDeadline(t *testing.T) {
 	s := x.first()
 	play(t, x, &s, "c2 begins", "c2's deadline passes", "c2 gives up waiting: get a at T1")
 	require.Equal(t, finished, s.clients[1].client.phase)
-	require.Empty(t, s.clients[1].client.reads)
+	require.Empty(t, s.clients[1].client.history.reads)
 }
 
 func TestReplayRefusesWhatCannotHappen(t *testing.T) {

@@ -118,7 +118,7 @@ func (x *Explorer) inspect(s *state) string {
 		if slot.client == nil {
 			break
 		}
-		if keys := slot.client.program.written(); slot.client.start != 0 && keys != nil {
+		if keys := slot.client.history.keys; len(keys) > 0 {
 			if wrong := slot.inspect(s.engine, x.decided(s.engine, slot.client.program), keys); wrong != "" {
 				return fmt.Sprintf("%s (c%d): %s", when(slot.client.start), i+1, wrong)
 			}
@@ -170,10 +170,10 @@ func (x *Explorer) believe(s *state, facts []ports.Fact) string {
 		f := &facts[i]
 		for j := range s.clients {
 			c := s.clients[j].client
-			if c == nil || c.start != f.StartTS || c.program.written() == nil {
+			if c == nil || c.start != f.StartTS {
 				continue
 			}
-			if got := x.decided(s.engine, c.program).committed(c.program.written()[0], c.start); got != f.CommitTS {
+			if got := x.decided(s.engine, c.program).commitOf(c.start); got != f.CommitTS {
 				return fmt.Sprintf("%s (c%d): a client believes that it was committed at %s, it was at %s", when(c.start), j+1,
 					when(f.CommitTS), when(got))
 			}
@@ -200,23 +200,48 @@ func (x *Explorer) end(s *state) string {
 		if c == nil {
 			break
 		}
-		if keys := c.program.written(); keys != nil && c.start != 0 {
-			for _, k := range keys[1:] {
-				if e.committed(k, c.start) != e.committed(keys[0], c.start) {
-					return fmt.Sprintf("%s (c%d) is committed in part", when(c.start), i+1)
-				}
-			}
-			if wrong := c.replaced(e); wrong != "" {
-				return fmt.Sprintf("%s (c%d) %s", when(c.start), i+1, wrong)
-			}
-		}
-		for _, o := range c.reads {
-			if value, found := e.visible(o.key, c.start); found != o.found || value != o.value {
-				return fmt.Sprintf("%s (c%d) read %q of %s, which was %q", when(c.start), i+1, o.value, o.key, value)
-			}
+		if wrong := c.end(e); wrong != "" {
+			return fmt.Sprintf("%s (c%d) %s", when(max(c.start, c.target.start)), i+1, wrong)
 		}
 	}
 	return ""
+}
+
+// end checks a client against data in which all locks are resolved.
+func (c *client) end(e *engine) string {
+	if c.program.aborts() {
+		if got := e.commitOf(c.target.start); c.answered && got != c.commitTS {
+			return fmt.Sprintf("was reported to an operator as committed at %s, and it was at %s", when(c.commitTS), when(got))
+		}
+		return ""
+	}
+	for _, k := range c.history.keys {
+		if e.committed(k, c.start) != e.commitOf(c.start) {
+			return "is committed in part"
+		}
+	}
+	return c.history.check(e, c.start)
+}
+
+// unprovoked checks a call that has failed although there was no fault, no operator, and no lock has expired. Its
+// transaction cannot have lost its locks then, and a write conflict needs another transaction that was not committed when
+// this one read.
+func (x *Explorer) unprovoked(s *state, member int, e *edge) string {
+	switch {
+	case s.leaps != 0 || s.spent != Budget{} || x.aborting:
+		return ""
+	case e.died:
+		return "aborted as if it had ended, and no lock has expired"
+	case e.conflict == ports.MaxTimestamp:
+		return "a write conflict, although it has read nothing without a lock"
+	}
+	for i := range x.config.Clients {
+		c := s.clients[i].client
+		if i != member && c.phase != waiting && (c.outcome != txn.Committed || c.commitTS > e.conflict) {
+			return ""
+		}
+	}
+	return fmt.Sprintf("a write conflict, although all other transactions were committed by %s", when(e.conflict))
 }
 
 // settled returns the data with every lock resolved.

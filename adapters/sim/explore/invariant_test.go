@@ -130,6 +130,7 @@ func TestTransactionsAreInspected(t *testing.T) {
 		"said dead, yet not":  {whole, slot{&client{}, saidRolledBack}, "has said that it is rolled back"},
 	} {
 		c.slot.client.start, c.slot.client.program = 1, &x.config.Clients[0]
+		c.slot.client.history.keys = []string{"a", "b"}
 		s := state{engine: c.engine, clients: [maxMembers]slot{c.slot}}
 		got := x.inspect(&s)
 		if c.wrong == "" {
@@ -159,7 +160,9 @@ func TestBeliefs(t *testing.T) {
 func TestEndsAreInspected(t *testing.T) {
 	x := New(config(3, 0))
 	reader := func(a, b string) *client {
-		return &client{start: 3, program: &x.config.Clients[1], reads: []observation{{"a", a, a != ""}, {"b", b, b != ""}}}
+		return &client{start: 3, program: &x.config.Clients[1], history: history{
+			reads: []observation{{"a", a, a != "", 3}, {"b", b, b != "", 3}},
+		}}
 	}
 	versions := []version{{key: "a", start: 1, commit: 2, value: "v"}, {key: "b", start: 1, commit: 2, value: "v"}}
 	lock := []held{{key: "b", start: 1}}
@@ -178,7 +181,7 @@ func TestEndsAreInspected(t *testing.T) {
 			data(x, lock, versions[:1]), reader("v", "v"), `T3 (c2) read "v" of b, which was ""`,
 		},
 	} {
-		writer := &client{start: 1, program: &x.config.Clients[0]}
+		writer := &client{start: 1, program: &x.config.Clients[0], history: history{keys: []string{"a", "b"}}}
 		s := state{engine: c.engine, clients: [maxMembers]slot{{client: writer}, {client: c.reader}}, spent: Budget{Crash: 1}}
 		require.Equal(t, c.wrong, x.end(&s), name)
 	}

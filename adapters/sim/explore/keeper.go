@@ -1,57 +1,54 @@
 package explore
 
 import (
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/txn"
-	"github.com/tikvx/tikvx/ports"
 )
 
-// The keeper of a client (core/txn.KeepAlive) renews the lock on the primary of a pessimistic transaction beside the
-// client's operations, from the first lock until the commit or the release of the locks begins. When a store has lost
-// the lock, the keeper takes it again. In a state it is one more member, like the cleaner.
+// The keeper of a client (core/txn.KeepAlive) sends the heartbeats of a pessimistic transaction concurrently with the
+// client's calls, and locks a primary again that a store has lost. The session starts and stops it. In a state it is one
+// more member, like the cleaner.
 
 // keeperOf returns the place of a client's keeper among the members of a state.
 func keeperOf(client int) int { return client + 2*maxClients }
 
-// keep lets the keeper begin once the first keys of a transaction are locked.
-func (t *turn) keep() {
-	m, ok := t.c.machine.(*txn.Acquire)
-	if !ok || !t.c.program.Kept || t.c.forUpdate != 0 || m.Failure().Failed() {
+func (t *turn) startKeeper(a *pessimistic.Action) {
+	if !t.c.program.Kept {
 		return
 	}
-	p := &txn.KeepAliveParams{
-		StartTS: t.c.start, Locked: present, Primary: []byte(t.c.program.primary()), ForUpdateTS: m.FirstTS(),
-	}
-	t.edge.kept = digestText(identity(p))
-	t.x.keptLocks[t.edge.kept] = p
-	t.edge.table = t.c.layout
+	p := &txn.KeepAliveParams{StartTS: t.c.start, Locked: present, Primary: a.Keys[0], ForUpdateTS: a.TS}
+	fingerprint := digestText(identity(p))
+	t.x.keptLocks[fingerprint] = p
+	t.edge.heartbeats, t.edge.table = append(t.edge.heartbeats, fingerprint), t.c.layout
 }
 
-// leaveLocks ends the keeper: the operation that begins commits the locks, or releases them.
-func (t *turn) leaveLocks() {
-	switch t.c.machine.(type) {
-	case *txn.Commit, *txn.Release:
-		t.edge.leaves = t.c.program.Kept && t.c.forUpdate != 0
+func (t *turn) stopKeeper() {
+	if t.c.program.Kept {
+		t.edge.heartbeats = append(t.edge.heartbeats, 0)
 	}
 }
 
-// watch begins the work of a keeper.
+// watch begins the work of a keeper. If it is still ending that for an earlier primary, that is given up.
 func (t *turn) watch(p *txn.KeepAliveParams) {
 	m := &txn.KeepAlive{}
 	m.Init(*p)
-	t.c.phase, t.c.layout, t.c.env = running, t.world, t.x.env(&t.x.knobs)
-	t.c.machine, t.stepped = m, true
-	t.post(ports.Event{Kind: ports.EventStart})
+	t.retire(0)
+	t.c.phase, t.c.layout, t.c.env, t.stepped = running, t.world, t.x.env(&t.x.knobs), true
+	t.start(m)
 }
 
-// tend tells the keeper of a client what a step of the client means for it.
+// tend starts and stops the keeper of a client, as a step of the client demands.
 func (x *Explorer) tend(s *state, client int, e *edge) string {
-	if e.kept != 0 {
-		if wrong := x.move(s, keeperOf(client), e.table, edgeKeep, 0, e.kept); wrong != "" {
+	for _, fingerprint := range e.heartbeats {
+		wrong := ""
+		if fingerprint != 0 {
+			wrong = x.move(s, keeperOf(client), e.table, edgeKeep, 0, fingerprint)
+		} else if s.working(keeperOf(client)) {
+			wrong = x.move(s, keeperOf(client), s.layout, edgeLeave, 0, 0)
+		}
+		if wrong != "" {
 			return wrong
 		}
-	}
-	if e.leaves && s.clients[keeperOf(client)].client.phase == running {
-		return x.move(s, keeperOf(client), s.layout, edgeLeave, 0, 0)
 	}
 	return ""
 }

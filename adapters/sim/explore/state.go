@@ -221,6 +221,8 @@ func (x *Explorer) dependent(s *state, list []step) bool {
 			kind = edgeLose
 		case stepCancel:
 			kind = edgeCancel
+		case stepDeadline:
+			kind = edgeLate
 		default:
 			continue // no machine is stepped
 		}
@@ -276,7 +278,7 @@ func (x *Explorer) faultsOf(s *state, i int, list []step) []step {
 	if x.left(s, Crash) {
 		list = append(list, step{stepCrash, n, 0})
 	}
-	if x.left(s, Cancel) && !c.left {
+	if x.left(s, Cancel) && !c.left && c.op < len(c.program.Ops) {
 		list = append(list, step{stepCancel, n, 0})
 	}
 	return list
@@ -338,6 +340,9 @@ func (x *Explorer) apply(s *state, st step) string {
 	item := int(st.item)
 	switch st.kind {
 	case stepBegin:
+		if c.program.aborts() {
+			return x.take(s, st, edgeSight, x.sight(s.engine, c.program.Ops[0].Keys[0]))
+		}
 		return x.take(s, st, edgeBegin, s.tick())
 	case stepTick:
 		return x.take(s, st, edgeTick, s.tick())
@@ -408,8 +413,10 @@ func (x *Explorer) move(s *state, member int, world *layout, kind edgeKind, item
 	if e.wrong != "" {
 		return memberName(member) + ": " + e.wrong
 	}
-	if e.died && s.leaps == 0 && s.spent == (Budget{}) {
-		return memberName(member) + ": aborted as if it had ended, and no lock has expired"
+	if e.died || e.conflict != 0 {
+		if wrong := x.unprovoked(s, member, e); wrong != "" {
+			return memberName(member) + ": " + wrong
+		}
 	}
 	if len(e.learnt) > 0 {
 		if wrong := x.believe(s, e.learnt); wrong != "" {
@@ -421,10 +428,7 @@ func (x *Explorer) move(s *state, member int, world *layout, kind edgeKind, item
 			return wrong
 		}
 	}
-	if e.kept != 0 || e.leaves {
-		return x.tend(s, member, e)
-	}
-	return ""
+	return x.tend(s, member, e)
 }
 
 // serve lets a store execute a request.
@@ -466,7 +470,11 @@ func (s *state) note(start ports.Timestamp, what said) {
 func (s *state) stuck() string {
 	for i := range s.clients {
 		if c := s.clients[i].client; c != nil && c.phase == running {
-			return fmt.Sprintf("%s waits for ever: %s", memberName(i), c.machine)
+			m := c.machine
+			for j := 0; m == nil && j < len(c.jobs); j++ {
+				m = c.jobs[j].machine
+			}
+			return fmt.Sprintf("%s waits for ever: %s", memberName(i), m)
 		}
 	}
 	return ""

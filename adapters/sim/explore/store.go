@@ -26,8 +26,11 @@ type version struct {
 	key           string
 	start, commit ports.Timestamp
 	value         string
-	data          bool
+	kind          ports.LockKind
 }
+
+// exists reports whether the key has a value in this version. The zero value stands for no version.
+func (v version) exists() bool { return v.commit != 0 && v.kind == ports.KindPut }
 
 // held is a lock.
 type held struct {
@@ -36,6 +39,19 @@ type held struct {
 	ttl          uint64
 	// pessimistic: it was taken before the commit. forced: whatever version its key had.
 	pessimistic, forced bool
+}
+
+// firstEngine returns the data before the first transaction.
+func (x *Explorer) firstEngine() *engine {
+	data := &mvcc.Engine{}
+	start, commit := ports.ComposeTimestamp(epoch-2, 0), ports.ComposeTimestamp(epoch-1, 0)
+	for _, key := range keyBytes(x.config.Stored) {
+		data.Prewrite(&ports.PrewriteRequest{
+			Mutations: []ports.Mutation{{Key: key, Value: []byte(StoredValue)}}, Primary: key, StartTS: start,
+		}, &ports.PrewriteReply{})
+		data.Commit(&ports.CommitRequest{Keys: [][]byte{key}, StartTS: start, CommitTS: commit}, &ports.CommitReply{})
+	}
+	return x.engine(data)
 }
 
 // engine returns the one engine with this data.
@@ -50,9 +66,7 @@ func (x *Explorer) engine(data *mvcc.Engine) *engine {
 		e.addLocks(string(key), lock)
 		for i := range writes {
 			if w := &writes[i]; w.Kind != ports.KindRollback {
-				e.versions = append(e.versions, version{
-					string(key), w.StartTS, w.CommitTS, string(w.Value), w.Kind != ports.KindLock,
-				})
+				e.versions = append(e.versions, version{string(key), w.StartTS, w.CommitTS, string(w.Value), w.Kind})
 			}
 		}
 		return true
@@ -97,26 +111,23 @@ func (e *engine) locked(key string, start ports.Timestamp) bool {
 	return slices.ContainsFunc(e.locks, func(l held) bool { return l.start == start && l.key == key && !l.pessimistic })
 }
 
-// before returns the newest version of a key below a commit timestamp.
-func (e *engine) before(key string, commit ports.Timestamp) version {
+// commitOf returns the timestamp at which a transaction is committed on any key, 0 when it is on none.
+func (e *engine) commitOf(start ports.Timestamp) ports.Timestamp {
+	if i := slices.IndexFunc(e.versions, func(v version) bool { return v.start == start }); i >= 0 {
+		return e.versions[i].commit
+	}
+	return 0
+}
+
+// visible returns the newest put or deletion of a key at a timestamp.
+func (e *engine) visible(key string, at ports.Timestamp) version {
 	var newest version
 	for i := range e.versions { // versions of a key ascend
-		if v := &e.versions[i]; v.key == key && v.commit < commit && v.data {
+		if v := &e.versions[i]; v.key == key && v.commit <= at && v.kind != ports.KindLock {
 			newest = *v
 		}
 	}
 	return newest
-}
-
-// visible returns the newest value of a key at a timestamp.
-func (e *engine) visible(key string, at ports.Timestamp) (string, bool) {
-	value, found := "", false
-	for i := range e.versions { // versions of a key ascend
-		if v := &e.versions[i]; v.key == key && v.commit <= at && v.data {
-			value, found = v.value, true
-		}
-	}
-	return value, found
 }
 
 // mortal reports whether a lock that has not expired at a timestamp expires with the next advance of the oracle.

@@ -5,6 +5,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
@@ -30,11 +31,12 @@ type edge struct {
 	// left are the fingerprints of the facts that it has for its cleaner, table the regions in its table.
 	left  []uint64
 	table *layout
-	// kept is the fingerprint of what the client's keeper begins to do, 0 if nothing; leaves: the keeper ends.
-	kept   uint64
-	leaves bool
-	// died: a commit was aborted because the transaction has ended, or because it has lost a lock.
+	// heartbeats are the fingerprints of what the client's keeper begins to do, in order; 0 stops it.
+	heartbeats []uint64
+	// died: a call has failed because the transaction has ended, or because it has lost a lock.
 	died bool
+	// conflict is not 0 if a call has ended with a write conflict: see [view.horizon].
+	conflict ports.Timestamp
 	// wrong says what must not be.
 	wrong string
 }
@@ -53,6 +55,8 @@ type edgeKind uint8
 
 const (
 	edgeBegin edgeKind = iota
+	// edgeSight: an operator begins.
+	edgeSight
 	edgeTick
 	edgeExecuted
 	edgeDuplicated
@@ -90,10 +94,16 @@ type turn struct {
 	c     *client
 	world *layout
 	edge  *edge
-	queue []ports.Event
+	queue []posted
 	out   sm.Effects
-	// stepped: the client has a machine of its own.
-	stepped bool
+	// stepped: the client has machines of its own. ownsSession: and a session.
+	stepped, ownsSession bool
+}
+
+// posted is an event for the machine of a job, or of the current call.
+type posted struct {
+	event ports.Event
+	job   int
 }
 
 func (t *turn) guarded(kind edgeKind, item int, arg uint64) {
@@ -111,11 +121,12 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 	c := t.c
 	switch kind {
 	case edgeBegin:
-		c.phase, c.start, c.layout = running, ports.Timestamp(arg), t.world
-		c.env = t.x.env(&t.x.knobs)
-		t.launch()
+		t.begin(ports.Timestamp(arg))
+	case edgeSight:
+		c.target = t.x.targets[arg]
+		t.begin(0)
 	case edgeTick:
-		t.post(ports.Event{Kind: ports.EventTimestamp, Tok: c.take(i).tok, TS: ports.Timestamp(arg)})
+		t.deliver(c.take(i), ports.Event{Kind: ports.EventTimestamp, TS: ports.Timestamp(arg)})
 	case edgeExecuted:
 		c.items[i].kind, c.items[i].reply = replyItem, t.x.replyList[arg]
 	case edgeDuplicated:
@@ -125,7 +136,7 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 		c.take(i)
 	case edgeArrive:
 		it := c.take(i)
-		t.post(ports.Event{Kind: ports.EventReply, Tok: it.tok, Reply: it.reply.body})
+		t.deliver(it, ports.Event{Kind: ports.EventReply, Reply: it.reply.body})
 	case edgeFire:
 		it := c.take(i)
 		switch {
@@ -134,23 +145,35 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 		case it.pause == beatPause:
 			c.beats++
 		}
-		t.post(ports.Event{Kind: ports.EventTimer, Tok: it.tok})
+		t.deliver(it, ports.Event{Kind: ports.EventTimer})
 	case edgeLose:
 		it := c.take(i)
 		if it.kind == requestItem {
 			c.items = append(c.items, item{kind: lateItem, request: it.request})
 		}
 		c.doubted = true
-		t.post(ports.Event{Kind: ports.EventLost, Tok: it.tok, Cause: ports.Cause{Kind: ports.CauseHung}})
+		t.deliver(it, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseHung}})
 	case edgeCrash:
-		c.phase, c.machine = crashed, nil
+		c.phase, c.machine, c.jobs, c.awaited = crashed, nil, nil, 0
+		c.session, c.action, c.statement = nil, pessimistic.Done, statement{}
+		if c.program.Pessimistic {
+			c.history.close()
+		}
 	case edgeStop:
 		c.rest()
 	case edgeCancel:
 		c.left, c.doubted = true, true
-		t.post(ports.Event{Kind: ports.EventCancel})
+		if c.machine != nil {
+			t.post(ports.Event{Kind: ports.EventCancel})
+		}
+		t.wake()
 	case edgeLate:
 		c.late = true
+		for j := range c.jobs {
+			t.own()
+			c.jobs[j].late = c.jobs[j].machine != nil
+		}
+		t.wake()
 	case edgeClean:
 		t.clean(t.x.leftLocks[arg])
 	case edgeKeep:
@@ -165,38 +188,48 @@ func (x *Explorer) env(knobs *sm.Knobs) sm.Env {
 	return sm.Env{Codec: key.Codec{Mode: key.Txn}, Knobs: knobs, Stores: x.stores, Txns: noStatuses{}}
 }
 
-func (t *turn) post(ev ports.Event) { t.queue = append(t.queue, ev) }
+// post queues an event for the machine of the current call.
+func (t *turn) post(ev ports.Event) { t.queue = append(t.queue, posted{event: ev}) }
 
-func (t *turn) launch() {
-	t.c.launch()
-	t.leaveLocks()
-	t.stepped = true
-	if t.c.machine != nil {
-		t.post(ports.Event{Kind: ports.EventStart})
-	}
+// deliver queues the event that ends an item.
+func (t *turn) deliver(it item, ev ports.Event) {
+	ev.Tok = it.tok
+	t.queue = append(t.queue, posted{ev, it.job})
 }
 
-// run steps the machine until it waits, and begins the operations that follow.
-func (t *turn) run() {
-	for n := 0; n < len(t.queue); n++ {
-		if n == maxEvents {
-			t.wrong("a machine spins: " + t.c.machine.String())
-			return
-		}
-		if t.c.machine != nil {
-			t.step(&t.queue[n])
-		}
+// own gives the client machines of its own, which may be stepped.
+func (t *turn) own() {
+	if t.stepped {
+		return
 	}
-}
-
-func (t *turn) step(ev *ports.Event) {
 	c := t.c
-	if !t.stepped {
-		t.stepped = true
-		c.own()
+	t.stepped, c.machine = true, cloneMachine(c.machine)
+	for i := range c.jobs {
+		c.jobs[i].machine = cloneMachine(c.jobs[i].machine)
 	}
+}
+
+// run steps the machines until they wait, and makes the calls that follow.
+func (t *turn) run() {
+	for n := 0; len(t.queue) > 0; n++ {
+		p := t.queue[0]
+		t.queue = t.queue[1:]
+		switch m := t.c.machineOf(p.job); {
+		case m == nil:
+		case n >= maxEvents:
+			t.wrong("a machine spins: " + m.String())
+			return
+		default:
+			t.step(p.job, &p.event)
+		}
+	}
+}
+
+func (t *turn) step(job int, ev *ports.Event) {
+	c := t.c
+	t.own()
 	ev.Now = present
-	if c.late {
+	if job == 0 && c.late || job != 0 && c.jobs[job-1].late {
 		ev.Now = tooLate
 	}
 	if t.x.config.event != nil {
@@ -204,21 +237,51 @@ func (t *turn) step(ev *ports.Event) {
 	}
 	c.env.Regions, c.env.Rand = c.layout, sm.NewRand(0)
 	t.out.Reset()
-	c.machine.Step(&c.env, ev, &t.out)
+	m := c.machineOf(job)
+	m.Step(&c.env, ev, &t.out)
 	for i := range t.out.List {
-		t.perform(&t.out.List[i])
+		t.perform(job, &t.out.List[i])
 	}
-	t.wrong(c.answer(t.edge))
-	if m, ok := c.machine.(*lock.Cleaner); ok && m.Len() == 0 {
-		c.rest() // a cleaner is never done
+	switch {
+	case job == 0:
+		t.follow(m)
+	case m.Done():
+		t.retire(job)
+		t.wake()
+		t.resume()
 	}
-	if m, ok := c.machine.(*txn.KeepAlive); ok && m.Done() {
-		c.rest()
+}
+
+// follow acts on what the machine of the current call has come to.
+func (t *turn) follow(m sm.Machine) {
+	c := t.c
+	switch m := m.(type) {
+	case *lock.Cleaner:
+		if m.Len() == 0 {
+			c.rest() // a cleaner is never done
+		}
+		return
+	case *txn.KeepAlive:
+		if m.Done() {
+			c.rest()
+		}
+		return
+	case *txn.Commit:
+		t.answer(m)
+	case *txn.Load:
+		t.followLoad(m)
+	case *txn.Acquire:
+		if c.program.GoesOn && m.Failure().Failed() && !m.Done() {
+			r := t.result(m)
+			r.Cleanup.ID = t.detach()
+			t.drive(t.session().Next(&r))
+			t.resume()
+		}
 	}
-	if c.machine != nil && c.machine.Done() {
-		t.keep()
-		t.wrong(c.collect())
-		t.launch()
+	if m.Done() {
+		t.retire(0)
+		t.collect(m)
+		t.resume()
 	}
 }
 
@@ -229,17 +292,25 @@ func (t *turn) wrong(text string) {
 }
 
 // perform does what a machine wants.
-func (t *turn) perform(e *sm.Effect) {
+func (t *turn) perform(job int, e *sm.Effect) {
 	c := t.c
+	it := item{tok: e.Tok, job: job}
 	switch e.Kind {
 	case sm.EffectSend:
-		c.items = append(c.items, item{kind: requestItem, tok: e.Tok, request: t.x.request(e.To, e.Header, e.Request)})
+		if e.Request.Verb() != ports.VerbBroadcastTxnStatus { // only the stores' resolved timestamps depend on it
+			it.kind, it.request = requestItem, t.x.request(e.To, e.Header, e.Request)
+			c.items = append(c.items, it)
+		}
 	case sm.EffectTimestamp:
-		c.items = append(c.items, item{kind: oracleItem, tok: e.Tok})
+		it.kind = oracleItem
+		c.items = append(c.items, it)
 	case sm.EffectArm:
-		c.items = append(c.items, item{kind: timerItem, tok: e.Tok, pause: pauseOf(e.Pause)})
+		if e.Pause != "release" { // that timer only answers the caller of a Release, which goes on
+			it.kind, it.pause = timerItem, pauseOf(e.Pause)
+			c.items = append(c.items, it)
+		}
 	case sm.EffectAsk:
-		t.tell(e.Tok, e.Ask)
+		t.deliver(it, t.tell(e.Ask))
 	case sm.EffectLearn:
 		t.learn(e.Fact)
 	case sm.EffectAnswer, sm.EffectForget:
@@ -250,18 +321,17 @@ func (t *turn) perform(e *sm.Effect) {
 
 // tell answers a question to the region table at once, from the regions as they are. Tables with questions of their own
 // are missing.
-func (t *turn) tell(tok ports.Tok, ask *ports.Ask) {
-	ev := ports.Event{Kind: ports.EventTell, Tok: tok}
+func (t *turn) tell(ask *ports.Ask) ports.Event {
+	ev := ports.Event{Kind: ports.EventTell}
 	if ask.Kind == ports.AskValue {
 		ev.Cause = ports.Cause{Kind: ports.CauseUnimplemented}
-		t.post(ev)
-		return
+		return ev
 	}
 	t.edge.asked, t.c.layout = true, t.world
 	if ask.Kind == ports.AskRegion && ask.Newer != (ports.RegionVersion{}) && !t.world.newer(ask.Key, ask.Newer) {
 		ev.Cause = ports.Cause{Kind: ports.CauseTimeout}
 	}
-	t.post(ev)
+	return ev
 }
 
 func (t *turn) learn(f *ports.Fact) {

@@ -1,0 +1,265 @@
+package explore
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/core/pessimistic"
+	"github.com/tikvx/tikvx/core/read"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Each operation of a program is a call, as an application makes it on a transaction. A call starts a machine, or
+// drives the session of a pessimistic transaction (session.go), and ends with [turn.complete].
+
+// begin starts the transaction of a client.
+func (t *turn) begin(start ports.Timestamp) {
+	c := t.c
+	c.phase, c.start, c.layout, c.env = running, start, t.world, t.x.env(&t.x.knobs)
+	t.own()
+	if c.program.Pessimistic {
+		c.session, t.ownsSession = &pessimistic.Session{}, true
+		c.session.Init(pessimistic.Config{StartTS: start})
+	} else {
+		c.history.snapshot = start
+	}
+	t.resume()
+}
+
+// resume makes calls until one has to wait. After the last one the transaction is closed.
+func (t *turn) resume() {
+	c := t.c
+	for c.machine == nil && c.awaited == 0 {
+		switch {
+		case c.op < len(c.program.Ops):
+			t.call(&c.program.Ops[c.op])
+		case c.session != nil:
+			t.closeSession()
+		default:
+			if !slices.ContainsFunc(c.jobs, func(j job) bool { return j.machine != nil }) {
+				c.phase, c.jobs = finished, nil
+			}
+			return
+		}
+	}
+}
+
+// call begins an operation.
+func (t *turn) call(op *Op) {
+	c := t.c
+	switch op.Kind {
+	case Get, BatchGet:
+		t.get(op)
+	case Put, Delete:
+		c.history.write(op.Keys, c.value(), op.Kind == Put)
+		t.complete(false)
+	case Write:
+		c.history.write(op.Keys, c.value(), true)
+		c.history.seal()
+		if c.session == nil {
+			t.commit(txn.Params{View: c.history.buffer().View()})
+			return
+		}
+		t.drive(t.session().Commit(c.history.buffer(), &buffer.Buffer{}))
+	case Lock, Guard, TryLock, LockIfExists, CheckExistence, Share, ShareValues:
+		options, _ := op.Kind.lockOptions()
+		t.drive(t.session().Lock(keyBytes(op.Keys), options, c.history.buffer()))
+	case BeginStatement:
+		t.drive(t.session().BeginStatement())
+	case EndStatement, FailStatement:
+		t.drive(t.session().EndStatement(op.Kind == EndStatement && !c.statement.failed))
+	case FirstRun:
+		if c.statement.repeated {
+			c.op++
+		}
+		t.complete(false)
+	case PinPrimary:
+		t.session().PinPrimary()
+		t.complete(false)
+	case Flush:
+		t.startLoad()
+	case Abort:
+		t.startInquiry()
+	case Statement, Attempt: // expanded by New
+		t.complete(false)
+	}
+}
+
+// complete ends the current call, and selects the next one.
+func (t *turn) complete(failed bool) {
+	c := t.c
+	ops := c.program.Ops
+	if c.program.GoesOn {
+		failed, c.left, c.late = false, false, false
+	}
+	switch op, part := &ops[c.op], c.part+1; {
+	case (failed && op.Kind != TryLock || c.left) && c.statement.running:
+		c.op, c.part, c.statement.failed = c.endOfStatement(), 0, true
+	case failed && op.Kind != TryLock || c.left:
+		c.op, c.part = len(ops), 0
+	case op.Kind == Get && part < len(op.Keys):
+		c.part = part
+	default:
+		c.op, c.part = c.op+1, 0
+	}
+}
+
+// start makes a machine that of the current call.
+func (t *turn) start(m sm.Machine) {
+	t.c.machine = m
+	t.post(ports.Event{Kind: ports.EventStart})
+	if t.c.left {
+		t.post(ports.Event{Kind: ports.EventCancel})
+	}
+}
+
+// collect takes the result of the machine of the current call, which is done.
+func (t *turn) collect(m sm.Machine) {
+	c := t.c
+	if c.action != pessimistic.Done {
+		r := t.result(m)
+		t.drive(t.session().Next(&r))
+		return
+	}
+	switch m := m.(type) {
+	case *read.Get:
+		var pairs []ports.KV
+		if value, found := m.Value(); found {
+			pairs = []ports.KV{{Key: []byte(c.program.Ops[c.op].Keys[c.part]), Value: value}}
+		}
+		t.got(pairs, m.Failure())
+	case *read.BatchGet:
+		t.got(m.Pairs(), m.Failure())
+	case *txn.Commit:
+		t.complete(false)
+	case *txn.Load:
+		t.loaded(m)
+	case *lock.Inquiry:
+		t.inquired(m)
+	}
+}
+
+// value returns what the client writes.
+func (c *client) value() string {
+	if c.program.Value != "" {
+		return c.program.Value
+	}
+	return when(c.start)
+}
+
+// readTS returns the timestamp at which the client reads from the stores.
+func (c *client) readTS() ports.Timestamp {
+	if c.session != nil {
+		return c.session.ReadTS()
+	}
+	return c.start
+}
+
+// unread serves the current read from the write buffer and from the locked versions, and returns the keys that are left
+// for the stores. Calling it twice changes nothing.
+func (t *turn) unread() []string {
+	c := t.c
+	op := &c.program.Ops[c.op]
+	keys := op.Keys
+	if op.Kind == Get {
+		keys = keys[c.part : c.part+1]
+	}
+	return slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
+		if c.history.sealed || c.session == nil && !c.history.wrote(k) {
+			return false
+		}
+		if c.history.wrote(k) {
+			return true
+		}
+		value, state := t.session().Get([]byte(k))
+		if state != buffer.Absent {
+			c.history.assume(premise{observation{key: k, value: string(value), found: state == buffer.Present}, sameValue})
+		}
+		return state != buffer.Absent
+	})
+}
+
+func (t *turn) get(op *Op) {
+	switch keys := keyBytes(t.unread()); {
+	case len(keys) == 0:
+		t.complete(false)
+	case op.Kind == Get:
+		m := &read.Get{}
+		m.Init(keys[0], t.c.readTS(), read.Options{}, deadline)
+		t.start(m)
+	default:
+		m := &read.BatchGet{}
+		m.Init(keys, t.c.readTS(), read.Options{}, deadline)
+		t.start(m)
+	}
+}
+
+// got ends a read from the stores.
+func (t *turn) got(pairs []ports.KV, f *sm.Failure) {
+	if t.judge("a read", f); !f.Failed() {
+		for _, k := range t.unread() {
+			t.c.history.read(observe(k, pairs), t.c.readTS())
+		}
+	}
+	t.complete(f.Failed())
+}
+
+// commit starts the machine that ends the transaction.
+func (t *turn) commit(p txn.Params) {
+	c := t.c
+	p.StartTS, p.Deadline, p.Fast, p.Causal = c.start, deadline, c.program.Fast, c.program.Causal
+	m := &txn.Commit{}
+	m.Init(p)
+	c.history.commits(m.Primary(), m.Locked())
+	t.start(m)
+}
+
+// answer notes the outcome of a commit when it returns. A contention is none: the session goes on.
+func (t *turn) answer(m *txn.Commit) {
+	c := t.c
+	if c.answered || !m.Answered() || len(m.Contention().Keys) > 0 {
+		return
+	}
+	o := m.Outcome()
+	c.answered, c.outcome, c.commitTS = true, o.Kind, o.CommitTS
+	if o.Kind == txn.Aborted && c.action != pessimistic.Rollback {
+		t.judge("the commit", &o.Failure)
+	}
+}
+
+// judge checks that the configuration has a reason for a failure. Where that depends on other clients, the edge has the
+// question.
+func (t *turn) judge(what string, f *sm.Failure) {
+	c := t.c
+	switch {
+	case !f.Failed(), c.left, c.late:
+	case f.Code == sm.FailConflict:
+		t.conflict()
+	case f.Code == sm.FailTxnAborted:
+		t.edge.died = true
+	case f.Code != sm.FailLocked || c.program.Ops[c.op].Kind != TryLock:
+		t.wrong(fmt.Sprintf("%s failed for no good reason: %d %s", what, f.Code, f.Text))
+	}
+}
+
+// conflict notes that a call has ended with a write conflict.
+func (t *turn) conflict() {
+	c := t.c
+	before := &c.history.view
+	if c.statement.running {
+		before = &c.statement.outer
+	}
+	t.edge.conflict = before.horizon(c.start)
+}
+
+func keyBytes(keys []string) [][]byte {
+	var list [][]byte
+	for _, k := range keys {
+		list = append(list, []byte(k))
+	}
+	return list
+}

@@ -1,0 +1,181 @@
+package explore
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/tikvx/tikvx/core/pessimistic"
+	"github.com/tikvx/tikvx/core/read"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
+)
+
+// The session of a pessimistic transaction (core/pessimistic) decides which keys are locked, how, and what is committed.
+// This file performs its actions, as the client does, and decides nothing.
+
+// lockOptions returns the options of an operation that locks keys; false for any other.
+func (k OpKind) lockOptions() (pessimistic.LockOptions, bool) {
+	o := pessimistic.LockOptions{
+		Values:    k == Lock || k == TryLock || k == LockIfExists || k == ShareValues,
+		Existence: k == CheckExistence, OnlyIfExists: k == LockIfExists, Shared: k == Share || k == ShareValues,
+	}
+	return o, k == Guard || o != pessimistic.LockOptions{}
+}
+
+// session returns the client's session, which may be changed: earlier states keep theirs.
+func (t *turn) session() *pessimistic.Session {
+	if !t.ownsSession {
+		s := &pessimistic.Session{}
+		t.c.session.CloneInto(s)
+		t.c.session, t.ownsSession = s, true
+	}
+	return t.c.session
+}
+
+// drive performs the actions of the session until one has to wait, or the call has ended.
+func (t *turn) drive(a pessimistic.Action) {
+	c := t.c
+	for {
+		var r pessimistic.Result
+		switch c.action = a.Kind; a.Kind {
+		case pessimistic.Done:
+			t.returned(&a)
+			return
+		case pessimistic.GetTS:
+			m := &read.Timestamp{}
+			m.Init(deadline)
+			t.start(m)
+		case pessimistic.Read, pessimistic.ReadCommitTS:
+			m := &read.BatchGet{}
+			m.Init(a.Keys, a.TS, read.Options{CommitTS: a.Kind == pessimistic.ReadCommitTS}, deadline)
+			t.start(m)
+		case pessimistic.Acquire:
+			if a.Acquire.Leaves, a.Acquire.Deadline = deadline, deadline; c.program.Ops[c.op].Kind != TryLock {
+				a.Acquire.Patience = deadline
+			}
+			m := &txn.Acquire{}
+			m.Init(a.Acquire)
+			t.start(m)
+		case pessimistic.Release:
+			if t.release(&a); c.program.GoesOn {
+				r.Cleanup.ID = t.detach()
+			}
+		case pessimistic.AwaitCleanup:
+			c.awaited = a.Cleanup
+			r = c.endWait()
+		case pessimistic.StartHeartbeat:
+			t.startKeeper(&a)
+		case pessimistic.StopHeartbeat:
+			t.stopKeeper()
+		case pessimistic.Commit, pessimistic.Rollback:
+			t.commit(txn.Params{View: c.history.buffer().View(), Locks: a.Locks, Abort: a.Kind == pessimistic.Rollback})
+		}
+		if c.machine != nil || c.awaited != 0 {
+			return
+		}
+		a = t.session().Next(&r)
+	}
+}
+
+// result returns what the machine of an action has come to.
+func (t *turn) result(m sm.Machine) pessimistic.Result {
+	var r pessimistic.Result
+	switch m := m.(type) {
+	case *read.Timestamp:
+		t.judge("the request for a timestamp", m.Failure())
+		r.Failed, r.TS = m.Failure().Failed(), m.TS()
+	case *read.BatchGet:
+		t.judge("a read", m.Failure())
+		if r.Failed = m.Failure().Failed(); r.Failed {
+			break
+		}
+		for i, kv := range m.Pairs() {
+			v := pessimistic.Version{Key: kv.Key, Value: kv.Value}
+			if t.c.action == pessimistic.ReadCommitTS {
+				v.CommitTS = m.CommitTS()[i]
+			}
+			r.Versions = append(r.Versions, v)
+		}
+	case *txn.Acquire:
+		t.judge("a lock", m.Failure())
+		r = pessimistic.AcquireResult(m)
+	case *txn.Release:
+		r.Cleanup = cleanupOf(m)
+	case *txn.Commit:
+		r.Contention = m.Contention()
+	}
+	return r
+}
+
+func (t *turn) release(a *pessimistic.Action) {
+	m := &txn.Release{}
+	m.Init(txn.ReleaseParams{StartTS: t.c.start, Keys: a.Keys, ForUpdateTS: a.TS, Deadline: deadline})
+	t.start(m)
+}
+
+// closeSession rolls the transaction back, unless a commit has ended it.
+func (t *turn) closeSession() {
+	var a pessimistic.Action
+	a.Keys, a.TS = t.session().Close()
+	t.c.session = nil
+	t.c.history.close()
+	if t.stopKeeper(); len(a.Keys) > 0 {
+		t.release(&a)
+	}
+}
+
+// returned tells the program how a call of the session has ended.
+func (t *turn) returned(a *pessimistic.Action) {
+	c := t.c
+	op, ok := &c.program.Ops[c.op], a.Verdict == pessimistic.OK
+	switch v := a.Verdict; {
+	case v == pessimistic.Conflict:
+		t.conflict()
+	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
+		t.wrong(fmt.Sprintf("a call was rejected: %d %s", v, a.Text))
+	}
+	switch options, locks := op.Kind.lockOptions(); {
+	case locks && ok:
+		for _, k := range op.Keys {
+			c.history.granted(observe(k, a.Pairs), options, a.TS, &c.statement)
+		}
+	case op.Kind == Write && !ok:
+		c.answered, c.outcome = true, txn.Aborted
+	case op.Kind == BeginStatement && ok:
+		c.statement = statement{running: true, first: c.op + 1, outer: c.history.view}
+		c.history.beginRun(&c.statement.outer)
+	case op.Kind == BeginStatement:
+		c.op = c.endOfStatement()
+	case op.endsStatement() && a.Verdict == pessimistic.Rerun:
+		c.op, c.statement.failed, c.statement.repeated = c.statement.first, false, true
+		c.history.beginRun(&c.statement.outer)
+		return
+	case op.endsStatement():
+		c.history.endStatement(&c.statement.outer, ok)
+		ok, c.statement = ok || op.Kind == FailStatement && !c.statement.failed, statement{}
+	}
+	t.complete(!ok)
+}
+
+// statement is where a program is in a statement.
+type statement struct {
+	// failed: a call of the current run has failed. repeated: the run is not the first one.
+	running, failed, repeated bool
+	// first is the index of its first operation.
+	first int
+	// outer is the program's view before the statement.
+	outer view
+}
+
+func (s *statement) fingerprint(h *sm.Hash) {
+	if h.Bool(s.running); s.running {
+		h.Bool(s.failed)
+		h.Bool(s.repeated)
+		s.outer.fingerprint(h)
+	}
+}
+
+// endOfStatement returns the index of the operation that ends the current statement.
+func (c *client) endOfStatement() int {
+	return c.op + slices.IndexFunc(c.program.Ops[c.op:], Op.endsStatement)
+}
