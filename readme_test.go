@@ -62,7 +62,7 @@ func TestPagesLeadSomewhere(t *testing.T) {
 func TestGuaranteesAreTested(t *testing.T) {
 	var tests string
 	for _, folder := range []string{
-		"tests/guarantees", "tests/parity", "app", "app/audit", "examples/transfer", "adapters/sim/embed",
+		"tests/client", "tests/guarantees", "tests/parity", "app", "app/audit", "examples/transfer", "adapters/sim/embed",
 	} {
 		files, err := filepath.Glob(folder + "/*_test.go")
 		require.NoError(t, err)

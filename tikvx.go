@@ -187,12 +187,15 @@ func TwoPhaseOnly() TxnOption { return app.TwoPhaseOnly() }
 
 // Pessimistic lets a transaction lock keys on the stores as soon as [app.Txn.Lock] or
 // [app.Txn.GetForUpdate] asks for it, and wait until other transactions have released
-// them. It suits keys that many transactions change at the same time: they take turns
-// instead of meeting conflicts. Lock keys in the same order everywhere, to avoid
-// deadlocks. A key that is written without a lock is checked, or locked, when the
-// transaction commits, and may then meet conflicts again and again.
+// them. It suits keys that many transactions change at the same time: they wait for each
+// other instead of meeting write conflicts. Lock keys in the same order everywhere, to
+// avoid deadlocks.
 //
-// The locks are kept alive until the transaction ends. A transaction that was begun
+// [app.Txn.Put] and [app.Txn.Delete] take no lock. If the transaction has read nothing
+// without a lock, its commit waits for these keys. Otherwise the commit is [ErrConflict]
+// if one of them has changed since the read timestamp.
+//
+// Heartbeats keep the locks alive until the transaction ends. A transaction that was begun
 // without [app.Client.Update] and is never ended keeps its locks for an hour. After a
 // minute the client's log names the line that has locked the first key: see [WithLogger].
 //
@@ -214,7 +217,7 @@ func ReturnValues() LockOption { return app.ReturnValues() }
 // the keys that exist with their newest values, as [ReturnValues] does. To find a key
 // absent counts as a read: if another transaction creates it, this one cannot overwrite it
 // unseen. A transaction without locks asks for the keys one by one until it has locked
-// one, which stays locked when the call fails later.
+// one.
 func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 
 // Shared lets other transactions lock the keys in the same way, while none can change
@@ -222,10 +225,14 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 // transaction that wants a key for itself waits until the last holder has ended, and new
 // ones wait behind it.
 //
-// The transaction cannot write such a key, nor lock it without Shared later: that is
-// [ErrMisuse]. So is Shared for keys that it has written, with [OnlyIfExists], in
-// [app.Txn.Statement], and without [Pessimistic], where a lock is a check at the commit
-// that others cannot share. A key that is locked without Shared stays so.
+// Transactions that share a key do not conflict with each other. After a read, a call
+// without values is [ErrConflict] if the key has been written, created or deleted since
+// the read timestamp.
+//
+// A key that the transaction has written, or has locked without Shared, gets an exclusive
+// lock. It cannot write a key whose lock is shared, nor lock it without Shared later: that
+// is [ErrMisuse]. So is Shared with [OnlyIfExists], in [app.Txn.Statement], and without
+// [Pessimistic], where a lock is a check at the commit that others cannot share.
 //
 // The stores need another lock of the transaction that is not shared. If there is none
 // yet, the call locks the first key that the transaction has written; if there is none
@@ -296,9 +303,9 @@ func FailOnLock() TxnOption { return app.FailOnLock() }
 // the key and knows its value. So a program can go on with another key.
 //
 // With it, the stores check the insertions together with the other writes. That saves the
-// requests for locks which a transaction otherwise needs before its commit if its reads
-// have moved on, as they do when it begins with [app.Txn.GetForUpdate]. A key that was
-// written by others since the transaction began is then [ErrConflict], and
+// requests for locks which a transaction otherwise needs before its commit if its read
+// timestamp has moved, as it may when it begins with [app.Txn.GetForUpdate]. A key that
+// was written by others since the transaction began is then [ErrConflict], and
 // [app.Client.Update] runs the transaction again. It suits keys that are hardly ever
 // there. Transactions without Pessimistic always check insertions in this way.
 func DeferUniqueness() TxnOption { return app.DeferUniqueness() }

@@ -1,6 +1,63 @@
 package app
 
-import "github.com/tikvx/tikvx/core/buffer"
+import (
+	"bytes"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// commitChecks are the keys that a commit checks beside those that it writes. Savepoints leave them alone.
+type commitChecks struct {
+	// assertions has the keys that were asserted to exist, and tombstones of those that were asserted to be absent.
+	assertions buffer.Buffer
+	// guarded has the keys that an optimistic transaction has locked, as tombstones. primary is that of its ID.
+	guarded buffer.Buffer
+	primary []byte
+}
+
+// commitChecks returns those of the transaction. Most have none, and are smaller without them. The caller has entered
+// the gate to write.
+func (t *Txn) commitChecks() *commitChecks {
+	if t.checks == nil {
+		t.checks = new(commitChecks)
+	}
+	return t.checks
+}
+
+// empty reports that no key is checked.
+func (c *commitChecks) empty() bool { return c == nil || c.assertions.Len()+c.guarded.Len() == 0 }
+
+// asserted returns Present for a key that was asserted to exist, and Deleted for one that was asserted to be absent.
+func (c *commitChecks) asserted(key []byte) buffer.State {
+	if c == nil {
+		return buffer.Absent
+	}
+	_, state := c.assertions.Get(key)
+	return state
+}
+
+// guard makes the commit of an optimistic transaction lock a key, and fail if it has a newer version.
+func (c *commitChecks) guard(key []byte) { c.guarded.Delete(key) }
+
+// pin makes a key the primary of an optimistic transaction, whatever is written or undone until the commit.
+func (c *commitChecks) pin(key []byte) {
+	c.primary = bytes.Clone(key)
+	c.guard(key)
+}
+
+// locks returns what the commit of an optimistic transaction has to know.
+func (c *commitChecks) locks() txn.Locks {
+	if c == nil {
+		return txn.Locks{}
+	}
+	locks, guarded := txn.Locks{Primary: c.primary, Claims: c.assertions.View()}, c.guarded.View()
+	for at := guarded.Ascend(ports.KeyRange{}); at.Valid(); at.Next() {
+		locks.Keys = append(locks.Keys, at.Key())
+	}
+	return locks
+}
 
 // AssertExists states that a key has a value before the transaction takes effect, whether the transaction writes the
 // key or not. The commit fails with [ErrAssertion] if that is wrong. It is meant for what a program takes for
@@ -24,8 +81,7 @@ func (t *Txn) assert(op string, key []byte, exists bool) error {
 		return err
 	}
 	defer t.gate.leaveWrite()
-	t.locks.open()
-	claims := &t.locks.claims
+	claims := &t.commitChecks().assertions
 	_, state := claims.Get(key)
 	switch {
 	case state != buffer.Absent && exists != (state == buffer.Present):

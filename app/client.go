@@ -54,8 +54,8 @@ type Client struct {
 	// keys is the keyKind that the first use settled on.
 	keys atomic.Uint32
 	// holders are released by Close.
-	holders holders
-	turns   turns
+	holders    holders
+	lockQueues lockQueues
 	// holds keep the garbage collector away.
 	holds  holds
 	starts starts

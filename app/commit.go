@@ -54,6 +54,8 @@ func (m CommitMode) String() string {
 // commitSettings are the options of a commit.
 type commitSettings struct {
 	twoPhaseOnly, causal, failOnLock bool
+	// pessimistic makes the transaction so. The other two are those of its session.
+	pessimistic, lockWrites, deferUniqueness bool
 	// split: regions that get much data are split before.
 	split bool
 	// after is what the commit timestamp exceeds, 0 if it need not.

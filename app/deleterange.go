@@ -44,7 +44,7 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 		return err
 	}
 	defer t.gate.leaveWrite()
-	t.readsRange()
+	t.locks.scanTS()
 	before, view := t.buffer.Savepoint(), t.buffer.View()
 	err = nil // without a key in the range nothing else sets it
 	s.run(ctx, &view, func(kv KV, failure error) bool {
@@ -70,7 +70,7 @@ func (enteredPages) check(string) error { return nil }
 
 // deleteFound writes a tombstone for a key of a range.
 func (t *Txn) deleteFound(op string, key []byte) error {
-	if err := t.unshared(op, key); err != nil {
+	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
 	refusal := t.buffer.Delete(key)
@@ -203,7 +203,7 @@ func (d *deletion) advance(ctx context.Context) error {
 type deleting struct{ contested bool }
 
 func (o deleting) applyTxn(t *Txn) {
-	t.locks.pessimistic, t.locks.all, t.pipe = o.contested, o.contested, nil
+	t.commits.pessimistic, t.commits.lockWrites, t.pipe = o.contested, o.contested, nil
 }
 
 // pass notes that a batch is committed.

@@ -38,7 +38,7 @@ func (c *Client) supports(ctx context.Context, op string, f ports.Features) erro
 // readyCommit refuses a commit that the client cannot make, or whose assertions some store would skip.
 func (t *Txn) readyCommit(ctx context.Context, op string) error {
 	c := t.snapshot.client
-	if err := c.ready(ctx, op, txnKeys); err != nil || t.locks.unused() || t.locks.claims.Len() == 0 {
+	if err := c.ready(ctx, op, txnKeys); err != nil || t.checks == nil || t.checks.assertions.Len() == 0 {
 		return err
 	}
 	return c.supports(ctx, op, ports.FeatureAssertions)

@@ -61,11 +61,12 @@ func (c *Client) startBarrier() error {
 	return err
 }
 
-// enter registers a hold, and returns with what its call waits. It is nil when the client is being closed.
+// enter registers a hold, and returns with what its call waits. It is nil when the client is being closed, and for a
+// hold that was registered or left before.
 func (all *holds) enter(h *Hold) *drive.Nap {
 	all.mu.Lock()
 	defer all.mu.Unlock()
-	if all.closed || h.leaving {
+	if all.closed || h.leaving || h.id != 0 {
 		return nil
 	}
 	if all.all == nil {

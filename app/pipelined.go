@@ -68,7 +68,7 @@ func (t *Txn) checkPipelined(op string) error {
 		t.pipe = nil
 		return nil
 	}
-	if t.locks.pessimistic {
+	if t.commits.pessimistic {
 		return t.unpipelined(op, "Pessimistic")
 	}
 	return nil

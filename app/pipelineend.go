@@ -23,7 +23,7 @@ func (p *pipeline) commit(ctx context.Context, op string, o *txn.Outcome) (Commi
 	case flushed.Primary == nil: // only checks, and all of them hold
 		o.Kind = txn.Committed
 	default:
-		mode, err = t.decide(ctx, op, deadline, o, flushed)
+		mode, err = t.decide(ctx, op, deadline, o, &commitRun{locks: t.checks.locks(), flushed: flushed})
 	}
 	t.gate.end(OutcomeOf(err))
 	if err != nil {

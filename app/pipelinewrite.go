@@ -83,7 +83,7 @@ func (p *pipeline) seal(deadline ports.Instant) {
 		}
 	}
 	full := t.buffer.Take()
-	t.recordWrites(&full)
+	t.recordWrites(&full, nil)
 	p.reset()
 	p.mu.Lock()
 	p.sealed++

@@ -19,9 +19,9 @@ type pools struct {
 	batchGets  *drive.Pool[read.BatchGet]
 	pages      *drive.Pool[read.ScanPage]
 	commits    *drive.Pool[txn.Commit]
-	locks      *drive.Pool[forcer]
-	keepers    *drive.Pool[keeper]
-	releases   *drive.Pool[txn.Release]
+	locks      *drive.Pool[acquirer]
+	heartbeats *drive.Pool[heartbeater]
+	releases   *drive.Pool[releaser]
 	loads      *drive.Pool[loader]
 	lateHolds  *drive.Pool[lateHold]
 	flushed    *drive.Pool[read.Buffered]
@@ -59,9 +59,9 @@ func newPools(driver *drive.Driver, transactional, plain key.Codec) *pools {
 		batchGets:  drive.NewPool[read.BatchGet](driver, transactional),
 		pages:      drive.NewPool[read.ScanPage](driver, transactional),
 		commits:    drive.NewPool[txn.Commit](driver, transactional).As("finish commit"),
-		locks:      drive.NewPool[forcer](driver, transactional).As("give up locking"),
-		keepers:    drive.NewPool[keeper](driver, transactional).As("keep locks alive"),
-		releases:   drive.NewPool[txn.Release](driver, transactional).As("release locks"),
+		locks:      drive.NewPool[acquirer](driver, transactional).As("give up locking"),
+		heartbeats: drive.NewPool[heartbeater](driver, transactional).As("keep locks alive"),
+		releases:   drive.NewPool[releaser](driver, transactional).As("release locks"),
 		lateHolds:  drive.NewPool[lateHold](driver, key.Codec{}),
 		loads:      drive.NewPool[loader](driver, transactional).As("run load"),
 		flushed:    drive.NewPool[read.Buffered](driver, transactional),

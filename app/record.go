@@ -172,7 +172,7 @@ func (t *Txn) recordLocks(p *txn.AcquireParams, found []txn.Held, at ports.Times
 }
 
 // recordWrites records what a transaction is about to commit, and the keys that it has locked.
-func (t *Txn) recordWrites(b *buffer.Buffer) {
+func (t *Txn) recordWrites(b *buffer.Buffer, locked [][]byte) {
 	l := t.snapshot.client.record
 	if l == nil {
 		return
@@ -189,7 +189,7 @@ func (t *Txn) recordWrites(b *buffer.Buffer) {
 			pairs = append(pairs, record.Pair{Key: h, Value: record.ValueOf(c.Value())})
 		}
 	}
-	for _, k := range t.locks.keys() {
+	for _, k := range locked {
 		_, written := b.Get(k)
 		if h, ok := l.Selects(k); ok && written == buffer.Absent {
 			pairs = append(pairs, record.Pair{Key: h, Value: record.Unseen})

@@ -25,7 +25,7 @@ func (a *Admin) ResolveLocks(
 	c, settings := a.client, a.client.rangeSettingsOf(opts)
 	defer c.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := a.readyForTxnKeys(ctx, op); err != nil {
 		return report, err
 	}
 	if err := settings.check(op, r); err != nil {

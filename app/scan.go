@@ -29,12 +29,11 @@ type scan struct {
 	more bool
 	// list is the memory of the last page's list, for the next one.
 	list []ports.KV
-	// txn, if not nil, is a pessimistic transaction. It may have locked versions since their page was read, or moved to
-	// another moment: then moves is not what it was when the page was read.
-	txn   *Txn
-	moves uint32
-	// paged: a page was read. view is what the pages are united with, and passed the key that came last, both for txn.
-	paged  bool
+	// locks, if not nil, are those of a pessimistic transaction. It may have locked versions since their page was read,
+	// or have another read timestamp than pageTS, which is that of the page, and 0 without one.
+	locks  *txnLocks
+	pageTS ports.Timestamp
+	// view is what the pages are united with, and passed the key that came last, both for such a transaction.
 	view   buffer.View
 	passed []byte
 	// client, if not nil, observes each page as a call, as no loop does, and cost is where that is reported.
@@ -89,7 +88,7 @@ func (s *scan) run(ctx context.Context, view *buffer.View, yield func(KV, error)
 			return
 		}
 		n++
-		if s.txn == nil {
+		if s.locks == nil {
 			n, more = s.runPage(n, union.Rest(), yield)
 		}
 	}
@@ -116,7 +115,7 @@ func (s *scan) runPage(n int, pairs []ports.KV, yield func(KV, error) bool) (int
 
 // unite prepares the union of the view and the pages. It stays empty when the range is.
 func (s *scan) unite(union *buffer.Overlay, view *buffer.View) {
-	if s.txn != nil {
+	if s.locks != nil {
 		s.view = *view
 	}
 	switch {
@@ -134,7 +133,7 @@ func (s *scan) advance(ctx context.Context, n int, union *buffer.Overlay) (KV, b
 		return KV{}, false, nil
 	}
 	for {
-		if s.paged && s.txn != nil && s.moves != s.txn.moves.Load() {
+		if s.locks != nil && s.pageTS != 0 && s.pageTS != s.locks.scanTS() {
 			s.reread(union)
 		}
 		pair, want := union.Next()
@@ -151,25 +150,24 @@ func (s *scan) advance(ctx context.Context, n int, union *buffer.Overlay) (KV, b
 			if err := s.pages.check(s.op); err != nil {
 				return KV{}, false, err
 			}
-			if s.txn == nil {
+			if s.locks == nil {
 				return s.pair(pair, union.FromView()), true, nil
 			}
 			s.passed = append(s.passed[:0], pair.Key...)
-			s.txn.readsRange() // also if the page was read before a statement
 			if union.FromView() {
 				return s.pair(pair, true), true, nil
 			}
-			if found, there := s.txn.locks.newest(pair); there {
+			if found, there := s.locks.current(pair); there {
 				return s.pair(found, false), true, nil
 			}
 		}
 	}
 }
 
-// reread gives up what is left of the page, which is of another moment than the next pair, and goes on behind the last
-// one.
+// reread gives up what is left of the page, which has another read timestamp than the next pair, and goes on behind
+// the last one.
 func (s *scan) reread(union *buffer.Overlay) {
-	s.rest, s.paged = s.settings.rng, false
+	s.rest, s.pageTS = s.settings.rng, 0
 	switch {
 	case len(s.passed) == 0:
 	case s.settings.reverse:

@@ -8,6 +8,7 @@ import (
 	"sync/atomic"
 
 	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -24,11 +25,9 @@ type Txn struct {
 	start    ports.Timestamp
 	began    ports.Instant
 	gate     gate
-	locks    lockTable
-	// reads: something was read from the snapshot.
-	reads atomic.Bool
-	// moves is how often the moment has changed at which the transaction reads.
-	moves atomic.Uint32
+	// locks is nil unless the transaction is pessimistic, checks until it has a key to check.
+	locks  *txnLocks
+	checks *commitChecks
 	// again is set when a lock has failed in a way that another run may be spared.
 	again *rerun
 	// statement is the one that runs, nil for none.
@@ -41,8 +40,8 @@ type Txn struct {
 	viewing sync.Mutex
 	// pipe carries the writes of a pipelined transaction to the stores, nil for others.
 	pipe *pipeline
-	// hold keeps the garbage collector away: with holds from the beginning, else when a pessimistic transaction lasts.
-	// It is nil in transactions that never need one.
+	// hold is a GC barrier: with holds from the beginning, else when a pipelined transaction lasts. It is nil in other
+	// transactions.
 	hold  *Hold
 	holds bool
 	// chosen: start is that of [StartAt].
@@ -83,8 +82,10 @@ func (c *Client) begin(
 	}
 	t.snapshot.ts = t.start
 	t.buffer.Reset(&c.bufferLimits)
-	if t.holds || t.locks.pessimistic || t.pipe != nil {
-		t.locks.open()
+	if t.commits.pessimistic {
+		t.locks = newTxnLocks(t.start, &t.commits)
+	}
+	if t.holds || t.pipe != nil {
 		t.hold = &Hold{client: c, ts: t.start}
 	}
 	if t.holds {
@@ -98,12 +99,12 @@ func (c *Client) begin(
 	return t, nil
 }
 
-// StartTS returns the timestamp at which the transaction began. It reads at that moment,
-// unless [Txn.Lock] has moved it on.
+// StartTS returns the timestamp at which the transaction began. It is also the read timestamp,
+// unless [Txn.Lock] has moved that.
 func (t *Txn) StartTS() ports.Timestamp { return t.start }
 
 // Len returns the number of keys that the transaction has written or deleted. It stays after the end of the
-// transaction. Beside a write in another goroutine it is 0.
+// transaction. During a write in another goroutine it is 0. A [Pipelined] transaction counts only the keys in memory.
 func (t *Txn) Len() int { return t.measure((*buffer.Buffer).Len) }
 
 // Size returns the bytes of these keys and their values, which [Limits] bounds; see [Txn.Len].
@@ -134,7 +135,7 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 		return nil, err
 	}
 	defer t.gate.leaveRead()
-	if err := t.verifyLocks(ctx, op); err != nil {
+	if err := t.checkLostLocks(ctx, op); err != nil {
 		return nil, err
 	}
 	value, state := t.own(key)
@@ -148,7 +149,6 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	if t.pipe != nil {
 		return t.pipe.get(ctx, op, key)
 	}
-	t.readsKeys(key)
 	return t.snapshot.get(ctx, op, key)
 }
 
@@ -169,11 +169,11 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 		return nil, err
 	}
 	defer t.gate.leaveRead()
-	if err := t.verifyLocks(ctx, op); err != nil {
+	if err := t.checkLostLocks(ctx, op); err != nil {
 		return nil, err
 	}
 	var own Pairs
-	if t.buffer.Len() > 0 || t.locks.knowsVersions() {
+	if t.buffer.Len() > 0 || t.locks != nil {
 		sorted, own = t.takeOwn(sorted)
 	}
 	if t.pipe != nil {
@@ -183,12 +183,20 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 		}
 		own, sorted = mergePairs(own, flushed), rest
 	}
-	t.readsKeys(sorted...)
 	read, err := t.snapshot.batchGet(ctx, op, sorted)
 	if err != nil {
 		return nil, err
 	}
 	return mergePairs(own, read), nil
+}
+
+// own returns what the transaction sees of a key without a request: what it has written, or the version that it has
+// locked. A key for which it has neither counts as read.
+func (t *Txn) own(key []byte) ([]byte, buffer.State) {
+	if value, state := t.buffer.Get(key); state != buffer.Absent {
+		return value, state
+	}
+	return t.locks.get(key)
 }
 
 // takeOwn splits sorted keys into those that must be read and the pairs of those
@@ -236,13 +244,11 @@ func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer
 		return buffer.View{}, err
 	}
 	defer t.gate.leaveRead()
-	if err := t.verifyLocks(ctx, s.op); err != nil {
+	if err := t.checkLostLocks(ctx, s.op); err != nil {
 		return buffer.View{}, err
 	}
-	t.readsRange()
-	if t.locks.pessimistic {
-		s.txn = t
-	}
+	s.locks = t.locks
+	s.locks.scanTS()
 	t.viewing.Lock()
 	defer t.viewing.Unlock()
 	return t.buffer.View(), nil
@@ -256,8 +262,7 @@ func (p *txnPages) page(ctx context.Context, s *scan, limit int) ([]ports.KV, er
 		return nil, err
 	}
 	defer p.txn.gate.leaveRead()
-	p.txn.readsRange() // also in a statement that goes on with an earlier loop
-	s.moves, s.paged = p.txn.moves.Load(), true
+	s.pageTS = p.txn.locks.scanTS()
 	return p.txn.page(ctx, s, limit)
 }
 
@@ -272,10 +277,11 @@ func (p *txnPages) check(op string) error {
 func (t *Txn) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) {
 	before := s.rest
 	page, err := t.snapshot.page(ctx, s, limit)
-	if err != nil {
-		return nil, err
+	if err != nil || t.locks == nil {
+		return page, err
 	}
-	return t.locks.amend(page, covered(before, s.rest, s.more, s.settings.reverse), s), nil
+	locked := query(t.locks, (*pessimistic.Session).Versions)
+	return s.withLocked(page, covered(before, s.rest, s.more, s.settings.reverse), &locked), nil
 }
 
 // Put sets a key when the transaction commits. An empty value is refused: TiKV's
@@ -286,7 +292,7 @@ func (t *Txn) Put(key, value []byte) error {
 		return err
 	}
 	defer t.leaveWrite()
-	if err := t.unshared(op, key); err != nil {
+	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
 	return t.accept(op, key, value, t.buffer.Put(key, value))
@@ -303,10 +309,10 @@ func (t *Txn) Insert(key, value []byte) error {
 		return err
 	}
 	defer t.leaveWrite()
-	if err := t.unshared(op, key); err != nil {
+	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
-	if err := t.insertable(op, key); err != nil {
+	if err := t.checkInsert(op, key); err != nil {
 		return err
 	}
 	return t.accept(op, key, value, t.buffer.Insert(key, value))
@@ -319,7 +325,7 @@ func (t *Txn) Delete(key []byte) error {
 		return err
 	}
 	defer t.leaveWrite()
-	if err := t.unshared(op, key); err != nil {
+	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
 	return t.accept(op, key, nil, t.buffer.Delete(key))
@@ -421,7 +427,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	}
 	defer t.hold.leave()
 	t.pipe.end()
-	empty := t.buffer.Len() == 0 && t.locks.empty() && !t.pipe.begun()
+	empty := t.buffer.Len() == 0 && t.checks.empty() && query(t.locks, (*pessimistic.Session).Len) == 0 && !t.pipe.begun()
 	if empty && t.pipe.doomed(op) == nil && t.doomed(op) == nil { // otherwise writes may have been refused
 		o.Kind = txn.Committed
 		t.gate.end(Committed)
@@ -454,9 +460,11 @@ func (t *Txn) carryOut(ctx context.Context, op string, deadline ports.Instant, o
 	}
 	t.splitRegions(ctx, op, deadline)
 	var mode CommitMode
-	err := t.lockWritten(ctx, op, deadline, o)
-	if err == nil {
-		mode, err = t.decide(ctx, op, deadline, o, nil)
+	var err error
+	if t.locks != nil {
+		mode, err = t.commitPessimistic(ctx, op, deadline, o)
+	} else {
+		mode, err = t.decide(ctx, op, deadline, o, &commitRun{locks: t.checks.locks()})
 	}
 	t.gate.end(OutcomeOf(err))
 	if err != nil {
@@ -479,34 +487,40 @@ func (t *Txn) uncommitted(ctx context.Context, op string, e entry) error {
 	return err
 }
 
-// decide runs the commit's machine.
+// commitRun is what one run of the commit machine needs beside the write buffer.
+type commitRun struct {
+	locks txn.Locks
+	// flushed is what a pipelined transaction has locked.
+	flushed *txn.Flushed
+	// abort rolls back what an earlier run has prewritten.
+	abort bool
+	// contention is set to the keys that a pessimistic transaction has to lock before another run.
+	contention txn.Contention
+}
+
+// decide runs the commit's machine. After a contention nothing is decided, and there is no error.
 func (t *Txn) decide(
-	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome, flushed *txn.Flushed,
+	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome, r *commitRun,
 ) (CommitMode, error) {
-	c := t.snapshot.client
+	c, flushed := t.snapshot.client, r.flushed
 	begin, pace := c.driver.Now(), int(c.pace.Load())
-	if t.locks.pessimistic {
-		if err := c.hold(op); err != nil {
-			o.Kind = txn.Aborted
-			return 0, err
-		}
-		defer c.driver.Leave()
-		t.locks.end()
-		c.holders.take(t)
-	}
-	t.recordWrites(&t.buffer)
+	t.recordWrites(&t.buffer, r.locks.Keys)
 	operation := poolsOf(c).commits.Op()
 	operation.Machine.Init(txn.Params{
-		StartTS: t.start, Began: t.began, View: t.buffer.View(), Locks: t.locks.locks(), Deadline: c.beyond(ctx, deadline),
+		StartTS: t.start, Began: t.began, View: t.buffer.View(), Locks: r.locks, Deadline: c.beyond(ctx, deadline),
 		Leaves: deadline, Attributes: t.snapshot.options.attributes,
 		Fast: !t.commits.twoPhaseOnly && c.fast(ctx), Causal: t.commits.causal,
 		CommitAfter: t.commits.after, FailOnLock: t.commits.failOnLock, Check: t.commits.check != nil, Flushed: flushed,
-		Pace: pace,
+		Pace: pace, Abort: r.abort,
 	})
 	run := runCommit(ctx, t, operation)
 	commitResult(&operation.Machine, run, o)
 	if o.Pace != pace && o.Pace > 0 {
 		c.pace.Store(int32(o.Pace))
+	}
+	if r.contention = operation.Machine.Contention(); len(r.contention.Keys) > 0 {
+		operation.Release()
+		return 0, nil
 	}
 	var primary []byte
 	if o.Kind == txn.Unknown {

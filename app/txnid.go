@@ -7,6 +7,7 @@ import (
 	"strconv"
 	"strings"
 
+	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -85,34 +86,20 @@ func (t *Txn) ID() (TxnID, error) {
 		return TxnID{}, err
 	}
 	defer t.gate.leaveWrite()
-	l := &t.locks
-	l.open()
+	primary := query(t.locks, (*pessimistic.Session).PinPrimary)
 	switch {
 	case t.pipe != nil:
 		return t.pipe.id(op)
-	case l.primary != nil:
-		l.named = true
-	case l.pessimistic:
+	case primary != nil:
+	case t.locks != nil:
 		return TxnID{}, misuse(op, "transaction", "nothing is locked yet")
+	case t.commitChecks().primary != nil:
+		primary = t.checks.primary
 	default:
-		key := t.firstWritten()
-		if key == nil {
+		if primary = pessimistic.FirstWritten(&t.buffer); primary == nil {
 			return TxnID{}, misuse(op, "transaction", "nothing is written yet")
 		}
-		// The commit has the key, whatever is written or undone until then.
-		l.primary = bytes.Clone(key)
-		l.held.Delete(l.primary)
+		t.checks.pin(primary)
 	}
-	return t.snapshot.client.idOf(t.start, l.primary), nil
-}
-
-// firstWritten returns the first key that the transaction has changed, nil if there is none.
-func (t *Txn) firstWritten() []byte {
-	view := t.buffer.View()
-	for c := view.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
-		if !c.Deleted() || !c.Inserted() {
-			return c.Key()
-		}
-	}
-	return nil
+	return t.snapshot.client.idOf(t.start, primary), nil
 }

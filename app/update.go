@@ -101,3 +101,9 @@ func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) er
 	good = err == nil
 	return err
 }
+
+// rerun is why a transaction is to be run again although it has not come to its commit.
+type rerun struct {
+	err     *Error
+	outcome txn.Outcome
+}

@@ -83,8 +83,7 @@ var adminMethods = map[string]struct {
 	"Locks": {takesTxnKeys, false, func(s *adminScene) error {
 		return errorOfLoop(s.admin.Locks(s.ctx, adminRange, tikvx.MaxTimestamp))
 	}},
-	// It changes no value in either kind of keys.
-	"ResolveLocks": {takesNoKeys, false, func(s *adminScene) error {
+	"ResolveLocks": {takesTxnKeys, false, func(s *adminScene) error {
 		return errorOnly(s.admin.ResolveLocks(s.ctx, adminRange, s.past))
 	}},
 

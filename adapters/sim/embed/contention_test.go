@@ -59,12 +59,19 @@ func contentions() map[string]contention {
 		"lock one key, change another": {change: func(ctx context.Context, tx *app.Txn, _ string) error {
 			return errors.Join(lock(ctx, tx, "a"), increase(tx, "z", 1, read(ctx, tx, "z")))
 		}},
-		"read, lock another key, change a third": {change: func(ctx context.Context, tx *app.Txn, own string) error {
-			if _, err := tx.Get(ctx, []byte("settings")); !errors.Is(err, app.ErrNotFound) {
-				return err
-			}
-			return errors.Join(lock(ctx, tx, "a"), increase(tx, own, 1, read(ctx, tx, own)))
-		}},
+		// The lock record that each commit leaves on "a" is a conflict for a lock without values.
+		"read, lock another key, change a third":             {again: true, change: readLockChange()},
+		"read, lock another key with values, change a third": {change: readLockChange(app.ReturnValues())},
+	}
+}
+
+func readLockChange(opts ...app.LockOption) func(context.Context, *app.Txn, string) error {
+	return func(ctx context.Context, tx *app.Txn, own string) error {
+		if _, err := tx.Get(ctx, []byte("settings")); !errors.Is(err, app.ErrNotFound) {
+			return err
+		}
+		_, err := tx.Lock(ctx, [][]byte{[]byte("a")}, opts...)
+		return errors.Join(err, increase(tx, own, 1, read(ctx, tx, own)))
 	}
 }
 

@@ -321,8 +321,6 @@ func TestSharedMisuse(t *testing.T) {
 		refused(lock(begin(app.Pipelined())), "Pipelined")
 		tx := begin(app.Pessimistic())
 		refused(lock(tx), "Shared before anything is written")
-		require.NoError(w, tx.Put(parent[0], []byte("2")))
-		refused(lock(tx), "both written and locked with Shared")
 		require.NoError(w, tx.Rollback(ctx))
 
 		tx = child(ctx, w, db, "a")

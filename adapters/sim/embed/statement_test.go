@@ -208,7 +208,7 @@ func TestStatementGivesUpWaiting(t *testing.T) {
 		require.NoError(w, err)
 		require.NoError(w, blind.Put([]byte("a"), []byte("9")))
 		_, err = blind.Commit(ctx)
-		require.ErrorIs(w, err, app.ErrConflict, "it meets its own lock, perhaps, and a newer version")
+		require.NoError(w, err, "it meets its own lock, perhaps, and a newer version, but has read nothing")
 		require.NoError(w, tx.Statement(ctx, statement))
 		time.Sleep(3 * time.Second)
 		require.False(w, free(ctx, w, db, "a"), "the release of the first call leaves the second lock alone")
@@ -217,7 +217,7 @@ func TestStatementGivesUpWaiting(t *testing.T) {
 		require.True(w, free(ctx, w, db, "a"))
 		s, err := db.Snapshot(ctx)
 		require.NoError(w, err)
-		require.Equal(w, "a=6", scanned(w, s.Scan(ctx)))
+		require.Equal(w, "a=10", scanned(w, s.Scan(ctx)))
 	})
 }
 

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"encoding/binary"
 	"slices"
 	"sync"
 	"time"
@@ -11,41 +12,57 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// turns let the transactions of a client ask for the same key one after the other. A store wakes all requests that wait
-// for a lock when it is released; all but one would begin to wait again, so that the requests grow with the square of
-// the waiters. It also serves them in the order in which their transactions began, not in that in which they asked.
+// lockQueues let the transactions of a client request the same keys one after the other. A store wakes all requests
+// that wait for a lock when it is released; all but one would begin to wait again, so that the requests grow with the
+// square of the waiters. It also serves them in the order in which their transactions began, not in that of the calls.
 //
-// Transactions without locks close no circle, since no other one waits for them. Those that hold locks have a queue of
-// their own for each key, so that they do not keep these locks behind all the others. A wait in that queue may be part
-// of a deadlock, which only the stores can find: if it stands still for stillTime, its calls leave it and ask the
-// store. Statements that hold locks, and calls for shared locks, wait at the store, which grants the lock to them.
+// A transaction that holds no locks cannot be part of a deadlock. Those that hold locks have a queue of their own, so
+// that they do not keep these locks behind all the others. A wait in that queue may be part of a deadlock, which only
+// the stores can find: if it stands still for stillTime, its calls leave it and ask the store. Statements that hold
+// locks, and calls for shared locks, wait at the store, which grants the lock to them.
 //
-// Calls that lock several keys have no turn: they may wait for one key while another one is free. Nor have those that
-// must find what the transaction has read before: the longer they wait, the likelier they fail. Calls that wait for
-// less than a second ask the store at once, since their time would pass in the queue.
-type turns struct {
+// A call queues only behind calls that need exactly its keys and its resource group, so that it waits for nothing that
+// it would not wait for itself. A call that must find the version that the transaction reads does not queue: the longer
+// it waits, the likelier it fails. Nor does one that waits for less than a second, whose time would pass in the queue.
+type lockQueues struct {
 	mu     sync.Mutex
 	queues map[queueID]*queue
 }
 
-// queueID names a queue: its key, and whether its transactions hold other locks.
+// queueID names a queue.
 type queueID struct {
-	key     string
+	// keys has each key behind its length.
+	keys string
+	// group is the resource group whose quota limits the calls, "" for none.
+	group string
+	// holders: the transactions hold other locks.
 	holders bool
 }
 
-// queue has the transactions that are to lock a key.
-type queue struct {
-	// asking has its turn since began. heard is that instant, or when a request of it was last answered.
-	asking       *turn
-	began, heard ports.Instant
-	// waiting are the others, in the order in which they came.
-	waiting []*turn
+func queueOf(p *txn.AcquireParams) queueID {
+	var keys []byte
+	for _, k := range p.Keys {
+		keys = append(binary.AppendUvarint(keys, uint64(len(k))), k...)
+	}
+	id := queueID{keys: string(keys), holders: !p.First}
+	if !p.Attributes.Unlimited {
+		id.group = p.Attributes.ResourceGroup
+	}
+	return id
 }
 
-// turn is that of one transaction, which naps until it has come.
-type turn struct {
-	all  *turns
+// queue has the transactions that are to lock the same keys.
+type queue struct {
+	// asking has its turn since began. heard is that instant, or when a request of it was last answered.
+	asking       *queuePlace
+	began, heard ports.Instant
+	// waiting are the others, in the order in which they came.
+	waiting []*queuePlace
+}
+
+// queuePlace is the place of one call, which waits until its turn has come.
+type queuePlace struct {
+	all  *lockQueues
 	id   queueID
 	nap  *drive.Nap
 	come bool
@@ -62,22 +79,22 @@ const (
 	early = 10
 )
 
-// enterTurn waits for the turn of a transaction that is about to lock a key, as a statement or not. It returns nil if
+// enterQueue waits for the turn of a transaction that is about to lock keys, as a statement or not. It returns nil if
 // the transaction has no turn, or has waited for too long and asks the store nevertheless.
-func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams, statement bool) *turn {
+func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, statement bool) *queuePlace {
 	now := c.driver.Now()
-	if !p.First && (statement || p.Shared) || !p.Move || len(p.Keys) > 1 || p.Patience < now.Add(turnTime) {
+	if !p.First && (statement || p.Shared) || !p.Move || p.Patience < now.Add(turnTime) {
 		return nil
 	}
 	end := p.Patience.Add(-max(p.Patience.Sub(now)/early, time.Millisecond))
-	all := &c.turns
-	t := &turn{all: all, id: queueID{string(p.Keys[0]), !p.First}, nap: &drive.Nap{}}
+	all := &c.lockQueues
+	t := &queuePlace{all: all, id: queueOf(p), nap: &drive.Nap{}}
 	all.join(t, now)
 	stays := false
 	defer c.rested(ctx, "txnTurn", now)
 	defer func() {
 		if !stays { // also when the context panics
-			c.leaveTurn(t)
+			c.leaveQueue(t)
 		}
 	}()
 	for {
@@ -97,8 +114,8 @@ func (c *Client) enterTurn(ctx context.Context, p *txn.AcquireParams, statement 
 	}
 }
 
-// join puts a transaction into the queue for a key; if there is none, its turn has come.
-func (all *turns) join(t *turn, now ports.Instant) {
+// join puts a transaction into the queue for its keys; if there is none, its turn has come.
+func (all *lockQueues) join(t *queuePlace, now ports.Instant) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if q := all.queues[t.id]; q != nil {
@@ -113,7 +130,7 @@ func (all *turns) join(t *turn, now ports.Instant) {
 }
 
 // next returns how, and until when, a transaction waits; no nap if its turn has come.
-func (all *turns) next(t *turn, now, end ports.Instant) (*drive.Nap, ports.Instant) {
+func (all *lockQueues) next(t *queuePlace, now, end ports.Instant) (*drive.Nap, ports.Instant) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	if t.come {
@@ -135,7 +152,7 @@ func (all *turns) next(t *turn, now, end ports.Instant) (*drive.Nap, ports.Insta
 }
 
 // begin gives the first one that waits its turn.
-func (q *queue) begin(now ports.Instant) *turn {
+func (q *queue) begin(now ports.Instant) *queuePlace {
 	q.asking, q.waiting, q.began, q.heard = q.waiting[0], q.waiting[1:], now, now
 	q.asking.come = true
 	q.wakeFirst()
@@ -150,9 +167,9 @@ func (q *queue) wakeFirst() {
 	}
 }
 
-// leaveTurn takes a transaction out of the queue. If it has its turn, that goes to the next one, unless it was passed
+// leaveQueue takes a transaction out of the queue. If it has its turn, that goes to the next one, unless it was passed
 // on before.
-func (c *Client) leaveTurn(t *turn) {
+func (c *Client) leaveQueue(t *queuePlace) {
 	all := t.all
 	all.mu.Lock()
 	defer all.mu.Unlock()
@@ -162,7 +179,7 @@ func (c *Client) leaveTurn(t *turn) {
 		q.waiting = q.waiting[1:]
 		q.wakeFirst()
 	case !t.come:
-		q.waiting = slices.DeleteFunc(q.waiting, func(other *turn) bool { return other == t })
+		q.waiting = slices.DeleteFunc(q.waiting, func(other *queuePlace) bool { return other == t })
 	case q.asking != t:
 	case len(q.waiting) > 0:
 		q.begin(c.driver.Now()).nap.Wake()
@@ -172,7 +189,7 @@ func (c *Client) leaveTurn(t *turn) {
 }
 
 // answered notes that a request of the transaction that has its turn was answered: it is not lost.
-func (t *turn) answered(now ports.Instant) {
+func (t *queuePlace) answered(now ports.Instant) {
 	t.all.mu.Lock()
 	defer t.all.mu.Unlock()
 	if q := t.all.queues[t.id]; q != nil && q.asking == t {

@@ -1,0 +1,61 @@
+package app
+
+import (
+	"bytes"
+	"slices"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// withLocked puts the versions that a pessimistic transaction has locked into a page, which covers a range.
+func (s *scan) withLocked(page []ports.KV, covered ports.KeyRange, locked *buffer.View) []ports.KV {
+	c := locked.Ascend(covered)
+	if !c.Valid() {
+		return page
+	}
+	if s.settings.reverse {
+		slices.Reverse(page)
+	}
+	merged := make([]ports.KV, 0, len(page)+1)
+	for _, kv := range page {
+		for ; c.Valid() && bytes.Compare(c.Key(), kv.Key) < 0; c.Next() {
+			merged = appendLocked(merged, &c, s)
+		}
+		if c.Valid() && bytes.Equal(c.Key(), kv.Key) {
+			merged = appendLocked(merged, &c, s)
+			c.Next()
+			continue
+		}
+		merged = append(merged, kv)
+	}
+	for ; c.Valid(); c.Next() {
+		merged = appendLocked(merged, &c, s)
+	}
+	if s.settings.reverse {
+		slices.Reverse(merged)
+	}
+	return merged
+}
+
+func appendLocked(list []ports.KV, c *buffer.Cursor, s *scan) []ports.KV {
+	if c.Deleted() {
+		return list
+	}
+	kv := ports.KV{Key: bytes.Clone(c.Key())}
+	if !s.settings.keysOnly {
+		kv.Value = bytes.Clone(c.Value())
+	}
+	return append(list, kv)
+}
+
+// covered returns the part of a range that a page has read: all but what is left.
+func covered(before, left ports.KeyRange, more, reverse bool) ports.KeyRange {
+	switch {
+	case !more:
+		return before
+	case reverse:
+		return ports.KeyRange{Start: left.End, End: before.End}
+	}
+	return ports.KeyRange{Start: before.Start, End: left.Start}
+}

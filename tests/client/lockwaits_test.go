@@ -1,0 +1,192 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Twenty transactions put the same keys without a read. Each commits at its first try.
+func TestBlindWritesWait(t *testing.T) {
+	for _, keys := range [][]string{{"a"}, {"a", "z"}} {
+		for _, c := range []struct{ fast, locked bool }{{false, false}, {true, false}, {false, true}, {true, true}} {
+			if c.locked && len(keys) > 1 {
+				continue // writers that hold locks prewrite their keys in parallel, and may deadlock
+			}
+			t.Run(fmt.Sprintf("%v %+v", keys, c), func(t *testing.T) {
+				run(t, sim.Config{Splits: keyList("m", "x")}, func(w *simtest.World, db *tikvx.Client) {
+					if c.fast {
+						db = w.Client("fast", app.FastCommits())
+					}
+					for i := range 20 {
+						w.Go(fmt.Sprint(i), func(ctx context.Context) error {
+							tx := beginLocking(w, db)
+							if c.locked {
+								w.NoErr(lockKeys(ctx, tx, fmt.Sprint("own/", i)))
+							}
+							for _, k := range keys {
+								w.NoErr(tx.Put(b(k), fmt.Append(nil, i)))
+							}
+							return commitUnless(w, tx, nil)
+						})
+					}
+					w.Wait()
+					require.Equal(w, newestValue(w, db, "a"), newestValue(w, db, keys[len(keys)-1]))
+				})
+			})
+		}
+	}
+}
+
+// The first key is prewritten when the commit meets the holder of the second one, for longer than a TTL.
+func TestBlindCommitWaitsWithPrewrites(t *testing.T) {
+	for _, patience := range []time.Duration{time.Minute, 2 * time.Second} {
+		run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {
+			holder, tx := beginLocking(w, db, "z"), beginLocking(w, w.Client("fast", app.FastCommits()))
+			w.NoErr(errors.Join(tx.Put(b("a"), b("blind")), tx.Put(b("z"), b("blind"))))
+			w.Go("holder", func(context.Context) error {
+				time.Sleep(10 * time.Second)
+				_, err := beginLocking(w, db).Lock(w.Context(), keyList("a"), tikvx.NoWait(), tikvx.OnlyIfExists())
+				require.Equal(w, patience == time.Minute, errors.Is(err, tikvx.ErrLocked), "%v", err)
+				return commitUnless(w, holder, holder.Put(b("z"), b("holder")))
+			})
+			ctx, cancel := context.WithTimeout(w.Context(), patience)
+			defer cancel()
+			_, err := tx.Commit(ctx)
+			time.Sleep(time.Second)
+			if patience == time.Minute {
+				w.NoErr(err)
+				require.Equal(w, "blind blind", newestValue(w, db, "a")+" "+newestValue(w, db, "z"))
+				return
+			}
+			require.Equal(w, tikvx.Aborted, tikvx.OutcomeOf(err), "%v", err)
+			require.Equal(w, 1, storedLocks(w), "the prewrite is rolled back")
+		})
+	}
+}
+
+func TestBlindCommitFailsWhereAskedTo(t *testing.T) {
+	put := func(tx *tikvx.Txn) error { return tx.Put(b("k"), b("v")) }
+	for name, c := range map[string]struct {
+		option tikvx.TxnOption
+		write  func(*tikvx.Txn) error
+	}{
+		"FailOnLock": {tikvx.FailOnLock(), put},
+		"insertion":  {nil, func(tx *tikvx.Txn) error { return tx.Insert(b("k"), b("v")) }},
+		"assertion":  {nil, func(tx *tikvx.Txn) error { return errors.Join(put(tx), tx.AssertExists(b("k"))) }},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+				tx, err := db.Begin(w.Context(), tikvx.Pessimistic(), c.option)
+				w.NoErr(err)
+				commitPairs(w, db, "k", "newer")
+				w.NoErr(errors.Join(c.write(tx), tx.Put(b("plain"), b("v"))))
+				require.ErrorIs(w, commitUnless(w, tx, nil), tikvx.ErrConflict)
+			})
+		})
+	}
+}
+
+func TestUncontendedBlindCommitSendsNoLockRequest(t *testing.T) {
+	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {
+		requests := func(opts ...tikvx.TxnOption) int {
+			var cost tikvx.Cost
+			w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
+				return errors.Join(tx.Put(b("a"), b("v")), tx.Put(b("z"), b("v")))
+			}, append(opts, tikvx.ReportCost(&cost))...))
+			time.Sleep(time.Second)
+			return cost.Requests
+		}
+		requests() // fills the region cache
+		require.Equal(w, requests(), requests(tikvx.Pessimistic()))
+	})
+}
+
+func TestWaitersForTheSameKeysSendFewRequests(t *testing.T) {
+	requests := func(n int) (sum int) {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			for i := range n {
+				w.Go(fmt.Sprint(i), func(ctx context.Context) error {
+					var cost tikvx.Cost
+					defer func() { sum += cost.Requests }()
+					return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+						err := lockKeys(ctx, tx, "a", "b")
+						time.Sleep(20 * time.Millisecond)
+						return errors.Join(err, tx.Put(b("a"), b("v")))
+					}, tikvx.Pessimistic(), tikvx.ReportCost(&cost))
+				})
+			}
+		})
+		return sum
+	}
+	require.LessOrEqual(t, requests(200), 12*requests(20))
+}
+
+// The transactions call in the reverse order of their start timestamps, while another client holds the key.
+func TestStatementsOfOneClientWaitInTheOrderOfCalls(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		holder := beginLocking(w, w.Client("holder"), "k")
+		txns := []*tikvx.Txn{beginLocking(w, db), beginLocking(w, db), beginLocking(w, db), beginLocking(w, db)}
+		var order []int
+		for i := len(txns) - 1; i >= 0; i-- {
+			w.Go(fmt.Sprint(i), func(ctx context.Context) error {
+				err := txns[i].Statement(ctx, func(ctx context.Context) error { return lockKeys(ctx, txns[i], "k") })
+				order = append(order, i)
+				return errors.Join(err, txns[i].Rollback(ctx))
+			})
+			time.Sleep(10 * time.Millisecond)
+		}
+		w.NoErr(holder.Rollback(w.Context()))
+		w.Wait()
+		require.Equal(w, []int{3, 2, 1, 0}, order)
+	})
+}
+
+func TestUnlimitedLockDoesNotQueueBehindThrottledOnes(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		w.Do(func(s *sim.World) {
+			s.SetResourceGroup(ports.ResourceGroup{Name: "reports", FillRate: 5, BurstLimit: 5})
+		})
+		reports := tikvx.ResourceGroup("reports")
+		lock := func(ctx context.Context, opts ...tikvx.TxnOption) error {
+			return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error { return lockKeys(ctx, tx, "counter") },
+				append(opts, tikvx.Pessimistic())...)
+		}
+		write := func(ctx context.Context) error {
+			return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+				return tx.Put(fmt.Append(nil, "report", tx.StartTS()), b("r"))
+			}, reports)
+		}
+		w.NoErr(write(w.Context()))
+		for i := range 50 { // 30 writes put the group into debt, and 20 locks wait for its tokens
+			w.Go(fmt.Sprint(i), func(ctx context.Context) error {
+				ctx, cancel := context.WithTimeout(ctx, 5*time.Minute)
+				defer cancel()
+				call := write
+				if i >= 30 {
+					time.Sleep(100 * time.Millisecond)
+					call = func(ctx context.Context) error { return lock(ctx, reports) }
+				}
+				if err := call(ctx); !errors.Is(err, tikvx.ErrThrottled) {
+					return err
+				}
+				return nil
+			})
+		}
+		time.Sleep(200 * time.Millisecond)
+		begin := time.Now()
+		w.NoErr(lock(w.Context(), reports, tikvx.Unlimited()))
+		require.Less(w, time.Since(begin), 500*time.Millisecond)
+		w.WaitFor(time.Second, 10*time.Minute)
+	})
+}
