@@ -192,8 +192,9 @@ func TwoPhaseOnly() TxnOption { return app.TwoPhaseOnly() }
 // avoid deadlocks.
 //
 // [app.Txn.Put] and [app.Txn.Delete] take no lock. If the transaction has read nothing
-// without a lock, its commit waits for these keys. Otherwise the commit is [ErrConflict]
-// if one of them has changed since the read timestamp.
+// without a lock, its commit waits for these keys; for three seconds at most once it has
+// prewritten keys in other regions, since readers may wait for those. Otherwise the commit
+// is [ErrConflict] if one of them has changed since the read timestamp.
 //
 // Heartbeats keep the locks alive until the transaction ends. A transaction that was begun
 // without [app.Client.Update] and is never ended keeps its locks for an hour. After a

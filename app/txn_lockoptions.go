@@ -11,7 +11,8 @@ import (
 // wait for each other instead of meeting write conflicts. Lock keys in the same order everywhere, to avoid deadlocks.
 //
 // [Txn.Put] and [Txn.Delete] take no lock. If the transaction has read nothing without a lock, its commit waits for
-// these keys. Otherwise the commit is [ErrConflict] if one of them has changed since the read timestamp.
+// these keys; for three seconds at most once it has prewritten keys in other regions, since readers may wait for those.
+// Otherwise the commit is [ErrConflict] if one of them has changed since the read timestamp.
 //
 // Heartbeats keep the locks alive until the transaction ends. A transaction that was begun without [Client.Update] and
 // is never ended keeps its locks for an hour. After a minute the client's log names the line that has locked the first

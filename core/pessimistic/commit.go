@@ -31,13 +31,16 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		}
 	}
 	// A prewrite compares no versions of a locked key. So a reserved primary is checked here, and so is a former one.
-	for _, k := range l.sorted(func(k *lockedKey) bool {
-		return k.state == reserved || k.state == unlocked && k.former != neverPrimary
-	}) {
+	// Nor may it meet a shared lock that a failed call is still releasing.
+	for _, k := range l.all {
+		if k.state >= granted {
+			continue
+		}
 		_, written := writes.Get(k.key)
 		_, asserted := assertions.Get(k.key)
 		touched := written != buffer.Absent || asserted != buffer.Absent
-		if w := s.want(k.key, !touched, writes); !touched || !needsLock(k.key) {
+		if touched && !needsLock(k.key) || !touched && k.former != neverPrimary {
+			w := s.want(k.key, !touched, writes)
 			w.ifFormer = k.state == unlocked
 			c.wants = append(c.wants, w)
 		}

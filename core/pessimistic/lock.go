@@ -2,6 +2,7 @@ package pessimistic
 
 import (
 	"bytes"
+	"cmp"
 	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
@@ -270,6 +271,7 @@ func (s *Session) acquire() (Action, bool) {
 	p := txn.AcquireParams{
 		StartTS: s.config.StartTS, Primary: l.primary, Keys: keys, First: l.primary == nil, Ended: l.ended,
 		ForUpdateTS: m.ts, Move: force || !m.checked, Force: force, Absent: absent, Shared: m.shared,
+		Prewritten: s.phase == prewritten,
 		// A store that gets the request for a shared lock twice returns no value.
 		Values: (c.options.Values || c.options.Existence) && !m.shared, OnlyIfExists: c.options.OnlyIfExists,
 	}
@@ -467,6 +469,10 @@ func (s *Session) grant() {
 	}
 	for i := range c.wants {
 		k := l.keys[string(c.wants[i].key)]
+		if k.state == reserved && c.options.OnlyIfExists && !k.exists {
+			s.read, k.seenTS = true, cmp.Or(k.seenTS, k.ts) // the lock of an earlier call is not granted
+			continue
+		}
 		if k.state == unlocked {
 			s.read = true // it was found absent
 			continue

@@ -40,6 +40,10 @@ type AcquireParams struct {
 	// shared one is a primary. A store that gets such a request twice knows no values, so that it is not asked for
 	// them.
 	Shared bool
+	// Prewritten: the transaction has prewritten other keys (see [Contention]). Reads and prewrites may wait for those,
+	// and no store detects a deadlock through such a wait. The call therefore waits for one lock TTL at most, and only
+	// briefly for a later transaction that is committing. Then it fails with a write conflict.
+	Prewritten bool
 	// Patience is until when to wait for the locks of others; 0 does not wait.
 	Patience ports.Instant
 	// Leaves is when the caller leaves at the latest. Requests that are under way then may be answered until Deadline.
@@ -206,6 +210,9 @@ func (a *Acquire) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if f := admit(env, now, &a.terms); f.Failed() {
 		a.fail(env, now, f, out)
 		return
+	}
+	if a.params.Prewritten {
+		a.params.Patience = min(a.params.Patience, now.Add(env.Knobs.LockTTL))
 	}
 	a.fan.Start(a.params.Keys, hopWorkers)
 	if a.forUpdate == 0 {
@@ -429,6 +436,7 @@ func (p *AcquireParams) fingerprint(h *sm.Hash) {
 	}
 	h.Bool(p.OnlyIfExists)
 	h.Bool(p.Shared)
+	h.Bool(p.Prewritten)
 	h.Instant(p.Patience)
 	h.Instant(p.Leaves)
 	h.Instant(p.Deadline)

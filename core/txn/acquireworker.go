@@ -23,6 +23,8 @@ type acquireBatch struct {
 	// met is the transaction whose lock was met last, 0 if it was a shared one; since is when it was met first.
 	met   ports.Timestamp
 	since ports.Instant
+	// committing: with Prewritten, met began later and has prewritten the key. Its other prewrites may wait for ours.
+	committing bool
 	// stray is the request that was in flight when the call of the machine failed, until it is answered.
 	stray route.Attempt
 	// sent is the instant of the last request.
@@ -35,6 +37,7 @@ func (b acquireBatch) fingerprint(h *sm.Hash) {
 	h.Bool(b.noWait)
 	h.TS(b.met)
 	h.Instant(b.since)
+	h.Bool(b.committing)
 	b.stray.Fingerprint(h)
 	h.Instant(b.sent)
 }
@@ -187,6 +190,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 	if b := &w.Data.own; b.since == 0 || b.met != locks[0].StartTS {
 		b.met, b.since = locks[0].StartTS, now
 	}
+	w.Data.own.committing = a.params.Prewritten && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
 	a.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: a.terms.start, Attributes: a.terms.attributes, Deadline: a.terms.deadline,
 	}, locks, out)
@@ -217,9 +221,14 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 	if r == nil {
 		return
 	}
+	w := a.fan.Worker(i)
+	b := &w.Data.own
 	switch {
 	case r.Failure.Failed():
 		a.failure = r.Failure
+		return
+	case r.Wait > 0 && a.params.Prewritten && (now >= a.params.Patience || b.committing && now >= b.since.Add(barTime)):
+		a.failure = sm.Failure{Code: sm.FailConflict, Text: "a key that was written without a lock is held", Wait: r.By}
 		return
 	case r.Wait > 0 && a.params.Patience == 0:
 		a.failure = sm.Failure{Code: sm.FailLocked, Wait: r.By}
@@ -228,8 +237,6 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		a.failure = sm.Failure{Code: sm.FailLockTimeout, Wait: r.By}
 		return
 	}
-	w := a.fan.Worker(i)
-	b := &w.Data.own
 	a.ended = 0
 	if r.Wait == 0 {
 		a.ended, b.noWait = b.met, true

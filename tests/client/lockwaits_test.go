@@ -48,31 +48,48 @@ func TestBlindWritesWait(t *testing.T) {
 	}
 }
 
-// The first key is prewritten when the commit meets the holder of the second one, for longer than a TTL.
+// The first key is prewritten when the commit meets the holder of the second one.
 func TestBlindCommitWaitsWithPrewrites(t *testing.T) {
-	for _, patience := range []time.Duration{time.Minute, 2 * time.Second} {
+	for _, held := range []time.Duration{2500 * time.Millisecond, time.Minute} {
 		run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {
 			holder, tx := beginLocking(w, db, "z"), beginLocking(w, w.Client("fast", app.FastCommits()))
 			w.NoErr(errors.Join(tx.Put(b("a"), b("blind")), tx.Put(b("z"), b("blind"))))
 			w.Go("holder", func(context.Context) error {
-				time.Sleep(10 * time.Second)
-				_, err := beginLocking(w, db).Lock(w.Context(), keyList("a"), tikvx.NoWait(), tikvx.OnlyIfExists())
-				require.Equal(w, patience == time.Minute, errors.Is(err, tikvx.ErrLocked), "%v", err)
+				time.Sleep(held)
 				return commitUnless(w, holder, holder.Put(b("z"), b("holder")))
 			})
-			ctx, cancel := context.WithTimeout(w.Context(), patience)
-			defer cancel()
-			_, err := tx.Commit(ctx)
+			begin := time.Now()
+			_, err := tx.Commit(w.Context())
+			require.Less(w, time.Since(begin), 3500*time.Millisecond)
 			time.Sleep(time.Second)
-			if patience == time.Minute {
-				w.NoErr(err)
-				require.Equal(w, "blind blind", newestValue(w, db, "a")+" "+newestValue(w, db, "z"))
+			if held == time.Minute {
+				require.ErrorIs(w, err, tikvx.ErrConflict)
+				require.Equal(w, 1, storedLocks(w), "the prewrite is rolled back")
 				return
 			}
-			require.Equal(w, tikvx.Aborted, tikvx.OutcomeOf(err), "%v", err)
-			require.Equal(w, 1, storedLocks(w), "the prewrite is rolled back")
+			w.NoErr(err)
+			require.Equal(w, "blind blind", newestValue(w, db, "a")+" "+newestValue(w, db, "z"))
 		})
 	}
+}
+
+// The blind commit has prewritten "a" and waits for "z". Its holder has prewritten "z" and waits for "a".
+func TestBlindCommitEndsDeadlockOfPrewrites(t *testing.T) {
+	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {
+		blind, holder := beginLocking(w, db), beginReading(w, db)
+		w.NoErr(lockKeys(w.Context(), holder, "z"))
+		for _, tx := range []*tikvx.Txn{blind, holder} {
+			w.NoErr(errors.Join(tx.Put(b("a"), b("v")), tx.Put(b("z"), b("v"))))
+		}
+		begin := time.Now()
+		w.Go("holder", func(context.Context) error {
+			time.Sleep(50 * time.Millisecond)
+			return commitUnless(w, holder, nil)
+		})
+		require.ErrorIs(w, commitUnless(w, blind, nil), tikvx.ErrConflict)
+		w.Wait()
+		require.Less(w, time.Since(begin), time.Second)
+	})
 }
 
 func TestBlindCommitFailsWhereAskedTo(t *testing.T) {
