@@ -74,13 +74,13 @@ func (j *judge) decided(r *result, tx *txnModel) string {
 
 // overtaken looks for commits that a transaction excludes up to its own: of keys that it has locked since the lock, and
 // of others that it has written since the moment at which it reads. If it has read nothing but what it has locked, the
-// others may be of any version.
+// others may be of any version: the commit locks them if the reads have moved on, or if they are plain writes.
 func (j *judge) overtaken(tx *txnModel, ts ports.Timestamp) string {
 	for _, k := range tx.keys() {
 		since := max(tx.start, tx.reads)
 		if v, locked := tx.locks[k]; locked {
 			since = v.at
-		} else if !tx.read && tx.reads > tx.start {
+		} else if !tx.read && (tx.reads > tx.start || tx.waitsFor(k)) {
 			continue
 		}
 		for _, c := range j.history {
@@ -90,6 +90,12 @@ func (j *judge) overtaken(tx *txnModel, ts ports.Timestamp) string {
 		}
 	}
 	return ""
+}
+
+// waitsFor reports whether a key is a plain write of a pessimistic transaction.
+func (tx *txnModel) waitsFor(k string) bool {
+	_, asserted := tx.claims[k]
+	return tx.begin != nil && tx.begin.pessimistic() && !asserted && !tx.writes[k].inserted
 }
 
 // leavesRecords: a key that was inserted and deleted is only checked.

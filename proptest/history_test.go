@@ -27,10 +27,10 @@ type commit struct {
 // history is a map with versions: all committed transactions in the order of their commits.
 type history []commit
 
-// historyOf reads the history of the keys that a script can have written.
-func historyOf(p *player) history {
+// historyOf reads the history of some keys from the stores.
+func historyOf(p *player, keys []string) history {
 	byStart := map[ports.Timestamp]*commit{}
-	for _, k := range keysOf(p) {
+	for _, k := range keys {
 		for _, v := range p.w.Versions(p.setup.stored(k)) {
 			c := byStart[v.StartTS]
 			if c == nil {
@@ -85,6 +85,25 @@ func (h history) last(k string, ts ports.Timestamp) *commit {
 		}
 	}
 	return nil
+}
+
+// version returns the commit timestamp and the value that a key has at a timestamp: 0 if it was never written, and no
+// value if it is absent.
+func (h history) version(k string, ts ports.Timestamp) (ports.Timestamp, string) {
+	if c := h.last(k, ts); c != nil {
+		return c.ts, c.writes[k].value
+	}
+	return 0, ""
+}
+
+// next returns the commit timestamp of the first version of a key after a timestamp, the greatest one if there is none.
+func (h history) next(k string, ts ports.Timestamp) ports.Timestamp {
+	for _, c := range h {
+		if c.ts > ts && c.has(k) {
+			return c.ts
+		}
+	}
+	return ports.MaxTimestamp
 }
 
 func apply(data map[string]string, writes map[string]write) {

@@ -13,25 +13,31 @@ import (
 
 func (s *step) pessimistic() bool { return strings.HasPrefix(s.who, "p") }
 
-// lock makes a call that locks keys, and asks at which timestamp the transaction reads after it.
-func (tx *openTxn) lock(ctx context.Context, r *result) {
-	s := &r.step
+func (s *step) lockOptions() []app.LockOption {
 	var opts []app.LockOption
-	if s.has("no-wait") {
-		opts = append(opts, app.NoWait())
-	}
 	if s.wait > 0 {
 		opts = append(opts, app.WaitUpTo(s.wait))
 	}
-	if s.has("values") {
-		opts = append(opts, app.ReturnValues())
+	return append(opts, flagged(s, map[string]app.LockOption{
+		"no-wait": app.NoWait(), "values": app.ReturnValues(), "existence": app.CheckExistence(),
+		"if-exists": app.OnlyIfExists(), "shared": app.Shared(),
+	})...)
+}
+
+// flagged returns the options that the flags of a step name.
+func flagged[Option any](s *step, all map[string]Option) []Option {
+	var opts []Option
+	for _, f := range s.flags {
+		if o, found := all[f]; found {
+			opts = append(opts, o)
+		}
 	}
-	if s.has("existence") {
-		opts = append(opts, app.CheckExistence())
-	}
-	if s.has("if-exists") {
-		opts = append(opts, app.OnlyIfExists())
-	}
+	return opts
+}
+
+// lock makes a call that locks keys, and asks at which timestamp the transaction reads after it.
+func (tx *openTxn) lock(ctx context.Context, r *result) {
+	s, opts := &r.step, r.step.lockOptions()
 	switch s.verb {
 	case "lock":
 		var locked app.Locked
@@ -104,7 +110,7 @@ func (j *judge) locked(r *result, tx *txnModel) string {
 	}
 	for _, k := range s.args {
 		if tx.outdated(k, before, r, j) {
-			return fmt.Sprintf("%q was locked, and has changed since the transaction read it and wrote it", k)
+			return fmt.Sprintf("%q was locked, and has changed since the transaction read it", k)
 		}
 		tx.take(k, before, r, j)
 	}
@@ -157,16 +163,15 @@ func (tx *txnModel) take(k string, reads ports.Timestamp, r *result, j *judge) {
 // wantsValues reports whether a call that locks keys returns their values.
 func (s *step) wantsValues() bool { return s.verb != "lock" || s.has("values") || s.has("if-exists") }
 
-// outdated reports whether a key that is locked now was changed between the reads of the transaction and the lock,
-// although the transaction has written it: a commit would undo the change.
+// outdated reports whether a key that is locked now has got a version between the reads of the transaction and the
+// lock, whatever its value, although the call does not return it or the transaction has written the key.
 func (tx *txnModel) outdated(k string, reads ports.Timestamp, r *result, j *judge) bool {
 	_, written := tx.writes[k]
-	if _, held := tx.locks[k]; held || !written || !tx.read || !r.step.pessimistic() {
+	if _, held := tx.locks[k]; held || !written && r.step.wantsValues() || !tx.read || !r.step.pessimistic() {
 		return false
 	}
-	value, found := j.history.at(reads)[k]
-	now, still := j.history.at(r.after)[k]
-	return found != still || value != now
+	newest, value := j.before(r).version(k, r.after)
+	return newest > reads && (value != "" || !r.step.has("if-exists"))
 }
 
 // names reports whether a key is one of the operands.
@@ -201,6 +206,8 @@ func (j *judge) notLocked(r *result, tx *txnModel) string {
 		errors.Is(r.err, app.ErrKeyExists) && r.step.pessimistic() && written && j.exists(tx),
 		errors.Is(r.err, app.ErrTxnAborted) && j.faults:
 		return ""
+	case r.lost():
+		return j.judgeLost(r, tx)
 	}
 	return r.failed()
 }

@@ -81,41 +81,52 @@ type openTxn struct {
 	saves  []app.Savepoint
 }
 
-// play makes the calls of a script on a new cluster, reads everything at the end, and closes the clients.
-func play(s *script, trace io.Writer) (*player, error) {
+// newPlayer starts a cluster and its clients. The caller closes the world.
+func newPlayer(s *setup, trace io.Writer) (*player, error) {
 	cfg := sim.Config{
-		Chooser: sim.Boring{}, Trace: trace, Disturbance: 20 * time.Millisecond, Faults: s.setup.faults,
-		RawKeys: s.setup.raw,
+		Chooser: sim.Boring{}, Trace: trace, Disturbance: 20 * time.Millisecond, Faults: s.faults,
+		RawKeys: s.raw,
 	}
-	if s.setup.seed != 0 {
-		cfg.Chooser = sim.NewSeeded(s.setup.seed, s.setup.faults)
+	if s.seed != 0 {
+		cfg.Chooser = sim.NewSeeded(s.seed, s.faults)
 	}
-	if s.setup.space {
+	if s.space {
 		cfg.API, cfg.RawKeys, cfg.Keyspaces = sim.APIV2, false, []ports.Keyspace{{ID: space, Name: "app"}}
 	}
-	for _, k := range s.setup.splits {
-		cfg.Splits = append(cfg.Splits, s.setup.stored(k))
+	for _, k := range s.splits {
+		cfg.Splits = append(cfg.Splits, s.stored(k))
 	}
 	w, err := sim.New(cfg)
 	if err != nil {
 		return nil, err
 	}
-	defer w.Close()
 	p := &player{
-		w: w, setup: &s.setup, txns: map[string]*openTxn{}, cached: map[ports.Timestamp]*app.Snapshot{},
+		w: w, setup: s, txns: map[string]*openTxn{}, cached: map[ports.Timestamp]*app.Snapshot{},
 	}
 	for i := range p.dbs {
-		opts := []app.ClientOption{app.WithDefaultTimeout(patience), app.WithKnobs(s.setup.knobs()), app.WithHooks(&p.costs)}
-		if s.setup.fast {
+		opts := []app.ClientOption{app.WithDefaultTimeout(patience), app.WithKnobs(s.knobs()), app.WithHooks(&p.costs)}
+		if s.fast {
 			opts = append(opts, app.FastCommits())
 		}
-		if s.setup.space {
+		if s.space {
 			opts = append(opts, app.WithKeyspace("app"))
 		}
-		if p.dbs[i], p.processes[i], err = embed.Tasks(w, fmt.Sprintf("c%d", i+1), s.setup.seed, opts...); err != nil {
+		if p.dbs[i], p.processes[i], err = embed.Tasks(w, fmt.Sprintf("c%d", i+1), s.seed, opts...); err != nil {
+			w.Close()
 			return nil, err
 		}
 	}
+	return p, nil
+}
+
+// play makes the calls of a script on a new cluster, reads everything at the end, and closes the clients.
+func play(s *script, trace io.Writer) (*player, error) {
+	p, err := newPlayer(&s.setup, trace)
+	if err != nil {
+		return nil, err
+	}
+	w := p.w
+	defer w.Close()
 	w.Watch(&p.traffic)
 	w.After(w.Now().Add(turmoil), w.Heal)
 	w.Go("script", func(task *sim.Task) {
@@ -129,7 +140,7 @@ func play(s *script, trace io.Writer) (*player, error) {
 		return nil, fmt.Errorf("call %d does not return", len(p.results)+1)
 	}
 	if !s.setup.raw {
-		p.history = historyOf(p)
+		p.history = historyOf(p, keysOf(p))
 	}
 	return p, err
 }
@@ -154,6 +165,10 @@ func (p *player) finish(task *sim.Task, reader string) error {
 	p.w.Heal()
 	p.step(task, &step{who: reader, verb: "scan"})
 	task.Sleep(cleanup)
+	return p.closeClients()
+}
+
+func (p *player) closeClients() error {
 	var errs []error
 	for _, db := range p.dbs {
 		ctx, cancel := embed.Context(p.w, patience)
@@ -191,10 +206,7 @@ func (s *setup) knobs() sm.Knobs {
 func (p *player) step(task *sim.Task, s *step) {
 	r := result{step: *s, began: p.w.Now(), before: p.w.Allocated()}
 	p.traffic = traffic{since: p.w.Now()}
-	ctx, cancel := embed.Context(p.w, s.allowed())
-	if s.cancel > 0 {
-		p.w.After(p.w.Now().Add(s.cancel), cancel)
-	}
+	ctx, cancel := p.context(s)
 	switch s.who {
 	case "cluster":
 		p.change(task, s)
@@ -210,6 +222,15 @@ func (p *player) step(task *sim.Task, s *step) {
 	cancel()
 	r.ended, r.after, r.received = p.w.Now(), p.w.Allocated(), p.traffic.scanned
 	p.results = append(p.results, r)
+}
+
+// context returns the context of a call.
+func (p *player) context(s *step) (context.Context, context.CancelFunc) {
+	ctx, cancel := embed.Context(p.w, s.allowed())
+	if s.cancel > 0 {
+		p.w.After(p.w.Now().Add(s.cancel), cancel)
+	}
+	return ctx, cancel
 }
 
 // allowed is the time until the deadline of a call.
