@@ -122,6 +122,7 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 		}
 	case 's':
 		s.limit = rapid.IntRange(0, 5).Draw(t, "limit")
+		s.drawBounds(t, keys)
 		flag("reverse")
 		flag("keys-only")
 		flag("iterator")
@@ -157,6 +158,14 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 		case 7:
 			s.cancel = short
 		}
+	}
+}
+
+// drawBounds draws options that narrow a scan.
+func (s *step) drawBounds(t *rapid.T, keys *rapid.Generator[string]) {
+	for range rapid.SampledFrom([]int{0, 0, 1, 2}).Draw(t, "bounds") {
+		name := rapid.SampledFrom([]string{"from", "after", "before"}).Draw(t, "bound")
+		s.narrow = append(s.narrow, bound{name, rapid.OneOf(keys, keys, rapid.Just("")).Draw(t, "key")})
 	}
 }
 

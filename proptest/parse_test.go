@@ -1,6 +1,7 @@
 package proptest
 
 import (
+	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
@@ -134,6 +135,10 @@ func (s *step) operand(w word) (err error) {
 	switch name {
 	case "limit":
 		s.limit, err = strconv.Atoi(value)
+	case "from", "after", "before":
+		var k []byte
+		k, err = hex.DecodeString(value)
+		s.narrow = append(s.narrow, bound{name, string(k)})
 	case "at":
 		s.at, err = strconv.Atoi(value)
 	case "within":

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"iter"
+	"slices"
 
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/core/key"
@@ -86,6 +87,10 @@ func (s *step) scanOptions() []app.ScanOption {
 	case len(s.args) == 2:
 		opts = append(opts, app.Range([]byte(s.args[0]), []byte(s.args[1])))
 	}
+	for i, b := range s.narrow { // before the range and after it
+		option := map[string]func([]byte) app.ScanOption{"from": app.From, "after": app.After, "before": app.Before}[b.name]
+		opts = slices.Insert(opts, min(i, 1)*len(opts), option([]byte(b.key)))
+	}
 	if s.limit > 0 {
 		opts = append(opts, app.Limit(s.limit))
 	}
@@ -120,8 +125,25 @@ func (s *step) misused() bool {
 	return end != "" && start > end
 }
 
+// narrowed returns what the options from, after and before leave of the range.
+func (s *step) narrowed() (start, end string) {
+	start, end = s.bounds()
+	for _, b := range s.narrow {
+		switch {
+		case b.key == "":
+		case b.name == "from":
+			start = max(start, b.key)
+		case b.name == "after":
+			start = max(start, b.key+"\x00")
+		case end == "" || b.key < end:
+			end = b.key
+		}
+	}
+	return start, end
+}
+
 func (s *step) covers(k string) bool {
-	start, end := s.bounds()
+	start, end := s.narrowed()
 	return k >= start && (k < end || end == "")
 }
 

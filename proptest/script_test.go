@@ -45,6 +45,8 @@ type step struct {
 	args []string
 	// flags are options without a value.
 	flags []string
+	// narrow are options that narrow the range of a scan.
+	narrow []bound
 	// limit bounds a scan, at selects a savepoint, an earlier timestamp (0 is the last one), a peer, a store or a
 	// client.
 	limit, at int
@@ -54,6 +56,9 @@ type step struct {
 	// wait bounds the time that a call waits for locks; life is that of a raw key.
 	wait, life time.Duration
 }
+
+// bound is the option from, after or before. A line has its key in hex.
+type bound struct{ name, key string }
 
 // flagNames are all flags that a line can have.
 var flagNames = []string{
@@ -73,6 +78,9 @@ func (s step) String() string {
 		words = append(words, quoted(a))
 	}
 	words = append(words, s.flags...)
+	for _, b := range s.narrow {
+		words = append(words, fmt.Sprintf("%s=%x", b.name, b.key))
+	}
 	for _, o := range []struct {
 		name string
 		n    int

@@ -174,7 +174,7 @@ func (tx *txnModel) asks(r *result) bool {
 	if r.step.verb == "get" || r.step.verb == "batch-get" {
 		return slices.ContainsFunc(r.step.args, func(k string) bool { return !slices.Contains(tx.keys(), k) })
 	}
-	start, end := r.step.bounds()
+	start, end := r.step.narrowed()
 	return end == "" || start < end
 }
 
