@@ -8,6 +8,13 @@
 // A script that fails is made smaller and printed as text. It can be kept as a file of testdata/scripts, which each run
 // plays again.
 //
+// TestConcurrent draws workloads instead: transactions of every kind that run at the same time on four keys, and
+// operators who abort them. Their callers go on after failed calls, give up early, write equal bytes, and overwrite all
+// memory that they pass and receive. The judges compare versions in the stores, not values: no update is lost, reads
+// are repeatable, the manual's recipes hold, outcomes are true and final, a commit comes after all that it has read,
+// and no lock, GC barrier or operation is left. A failure is printed as a history. Each line has the time at which a
+// call began and its duration in milliseconds; names of pessimistic transactions begin with p.
+//
 // The tests draw the same 1000 scripts for each property in every run. For others, and to play a script with a trace of
 // the cluster:
 //
