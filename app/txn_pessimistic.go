@@ -3,7 +3,6 @@ package app
 import (
 	"bytes"
 	"context"
-	"errors"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -11,7 +10,6 @@ import (
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -126,54 +124,4 @@ func (t *Txn) versionsAt(
 		versions[i] = pessimistic.Version{Key: v.Key, Value: v.Value, CommitTS: v.TS}
 	}
 	return versions, err
-}
-
-// commitPessimistic locks what the commit needs and commits, as [pessimistic.Session.Commit] decides.
-func (t *Txn) commitPessimistic(
-	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome,
-) (CommitMode, error) {
-	defer t.unlock(ctx) // what no commit machine has taken over
-	c := t.snapshot.client
-	if f := t.locks.lost.Load(); f != nil {
-		return 0, t.notLocked(t.lockError(ctx, op, nil, f), o)
-	}
-	if err := c.hold(op); err != nil {
-		return 0, t.notLocked(err, o)
-	}
-	defer c.driver.Leave()
-	call := t.newLockCall(ctx, op, deadline, &lockSettings{noWait: t.commits.failOnLock})
-	call.outcome = o
-	done := call.run(func(s *pessimistic.Session) pessimistic.Action {
-		return s.Commit(&t.buffer, &t.commitChecks().assertions)
-	})
-	if done.Verdict == pessimistic.OK {
-		return call.mode, call.err
-	}
-	return 0, t.notLocked(call.errorOf(&done.End), o)
-}
-
-// commit runs the commit machine for an action.
-func (c *lockCall) commit(a *pessimistic.Action) (_ pessimistic.Result, err error) {
-	t := c.txn
-	a.Locks.Late, a.Locks.Claims = a.Locks.Late || t.locks.late.Load(), t.checks.assertions.View()
-	c.sent = t.began // a heartbeat that starts again does not know when the last one was sent
-	run := commitRun{locks: a.Locks, abort: a.Kind == pessimistic.Rollback}
-	c.mode, err = t.decide(c.ctx, c.op, c.deadline, c.outcome, &run)
-	return pessimistic.Result{Contention: run.contention}, err
-}
-
-// notLocked turns the error of a lock that the commit needs into that of the commit.
-func (t *Txn) notLocked(err error, o *txn.Outcome) error {
-	*o = txn.Outcome{Kind: txn.Aborted}
-	if t.again != nil && errors.Is(err, t.again.err) {
-		*o = t.again.outcome
-	}
-	var e *Error
-	if errors.As(err, &e) {
-		e.Outcome = Aborted
-		if e.Code == ErrLocked { // by FailOnLock
-			e.Code, o.Failure.Code = ErrConflict, sm.FailConflict
-		}
-	}
-	return err
 }
