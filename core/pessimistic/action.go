@@ -101,9 +101,9 @@ func AcquireResult(m *txn.Acquire) Result {
 type End struct {
 	Verdict Verdict
 	// Key is the key of Conflict, Rerun and KeyExists.
-	Key []byte
+	Key []byte `fp:"shared"`
 	// Argument and Text describe Misuse.
-	Argument, Text string
+	Argument, Text string `fp:"-"`
 	// EndsRun: the run of the statement cannot succeed any more, and its further calls of Lock end in the same way.
 	EndsRun bool
 }

@@ -51,7 +51,8 @@ func (s *Session) Fingerprint(h *sm.Hash) {
 }
 
 func (l *lockSet) fingerprint(h *sm.Hash) {
-	h.Int(len(l.keys))
+	h.Int(len(l.all))
+	h.Int(l.count)
 	for _, k := range l.sorted(func(*lockedKey) bool { return true }) {
 		h.Bytes(k.key)
 		h.Uint(uint64(k.state))

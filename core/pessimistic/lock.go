@@ -31,12 +31,12 @@ type call struct {
 	wants []want
 	next  int
 	// request are the keys of the Acquire or the read in flight.
-	request [][]byte
+	request [][]byte `fp:"shared"`
 	// first and shared describe that Acquire, values says that it returns versions and absent which keys it checks.
 	first, shared, values bool
-	absent                []bool
+	absent                []bool `fp:"shared"`
 	// taken are the keys that the call has reserved.
-	taken [][]byte
+	taken [][]byte `fp:"shared"`
 	// ts is a timestamp that PD has issued, at or above the call's locks. readTS is the read timestamp after the call.
 	ts, readTS ports.Timestamp
 	end        End
@@ -67,7 +67,7 @@ const (
 
 // want is a key of a call.
 type want struct {
-	key    []byte
+	key    []byte `fp:"shared"`
 	shared bool
 	// checked: a version above the one that the transaction reads is a conflict.
 	checked bool

@@ -11,22 +11,22 @@ import (
 // lockSet has the keys for which the transaction has requested a lock.
 type lockSet struct {
 	// keys has them by name, all in the order of their first requests.
-	keys map[string]*lockedKey
+	keys map[string]*lockedKey `fp:"-"`
 	all  []*lockedKey
 	// count is the number of keys that are not unlocked.
 	count int
 	// versions has those of the visible keys, in order, for reads and scans. Absent keys are tombstones.
-	versions buffer.Buffer
+	versions buffer.Buffer `fp:"-"`
 	// primary is the key to which all locks refer. pinned: it is not given up.
-	primary []byte
+	primary []byte `fp:"shared"`
 	pinned  bool
 	// forUpdate is the greatest timestamp at which a key was, or may have been locked. released is the greatest one at
 	// which keys were released.
 	forUpdate, released ports.Timestamp
 	// releasing are the keys of the next or the current Release.
-	releasing [][]byte
+	releasing [][]byte `fp:"shared"`
 	// cleanups are the keys of machines that go on in the background, by ID.
-	cleanups map[int][][]byte
+	cleanups map[int][][]byte `fp:"-"`
 	// late: a request for a lock may still arrive at a store.
 	late bool
 	// ended is a finished transaction whose locks the last Acquire has met.
@@ -35,7 +35,7 @@ type lockSet struct {
 
 // lockedKey is a key for which a lock was requested.
 type lockedKey struct {
-	key []byte
+	key []byte `fp:"shared"`
 	lock
 	// seenTS is the for_update_ts of a released lock under which the program has seen the version; 0 if there was none.
 	// The transaction reads the key at seenTS, if that is below the read timestamp.
@@ -58,7 +58,7 @@ type lock struct {
 	shared bool
 	// known: exists and value describe the locked version.
 	known, exists bool
-	value         []byte
+	value         []byte `fp:"shared"`
 	// seen: a call has returned the locked version to the program.
 	seen bool
 	// before is the state before the current run of a statement has granted the lock; unlocked if it has not.

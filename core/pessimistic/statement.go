@@ -20,10 +20,10 @@ type statement struct {
 	read   bool
 	readTS ports.Timestamp
 	// taken are the keys that its runs have reserved.
-	taken [][]byte
+	taken [][]byte `fp:"shared"`
 	// granted are the keys that the current run was granted. versions are those that were visible before.
-	granted  [][]byte
-	versions buffer.Savepoint
+	granted  [][]byte         `fp:"shared"`
+	versions buffer.Savepoint `fp:"-"`
 	// end is why the current run cannot succeed.
 	end End
 }
