@@ -156,8 +156,10 @@ func (t *Txn) lockOptimistic(ctx context.Context, op string, keys [][]byte, s *l
 // lockPessimistic locks keys on the stores, as [pessimistic.Session.Lock] decides.
 func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *lockSettings) (Locked, error) {
 	c := t.snapshot.client
-	if err := cmp.Or(t.checkLostLocks(ctx, op), t.doomed(op)); err != nil && len(keys) > 0 {
-		return Locked{}, err
+	if len(keys) > 0 {
+		if err := cmp.Or(t.checkLostLocks(ctx, op), t.doomed(op)); err != nil {
+			return Locked{}, err
+		}
 	}
 	if err := c.hold(op); err != nil {
 		return Locked{}, err

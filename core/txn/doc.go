@@ -77,9 +77,9 @@
 //
 // # Locks before the commit
 //
-// [Acquire] locks the keys of one call of a pessimistic transaction. The store lets a request
-// wait for other transactions; when it gives up, the client looks whether their clients still
-// live, and asks again. [KeepAlive] renews the life of the locks until the commit, which then
+// Package core/pessimistic decides which keys a pessimistic transaction locks, and how. [Acquire] locks them. The store
+// lets a request wait for other transactions; when it gives up, the client checks their status
+// and asks again. [KeepAlive] extends the TTL of the primary until the commit, which then
 // does it itself; it also locks the primary again if its store has lost that lock. [Release] gives
 // the locks up if there is no commit. All of them refer to the first key that was locked, which is
 // the primary of the commit ([Locks]).
@@ -87,7 +87,10 @@
 // The commit demands of the stores that the locks are still there, and that other keys have no
 // newer version. A lock that was lost is replaced by the prewrite if its key was not written since
 // the transaction began. Prewrites wait only a moment for a pessimistic lock: its owner may wait
-// for a key that was just prewritten, and no store detects that circle.
+// for a key that was just prewritten, and no store detects that deadlock.
+//
+// The commit of a transaction that has read nothing does not fail for another transaction's version or lock. It ends
+// with a [Contention] (contention.go), without a rollback, and is run again when these keys are locked.
 //
 // # What proves the outcome
 //
