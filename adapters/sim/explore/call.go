@@ -169,15 +169,12 @@ func (t *turn) unread() []string {
 		keys = keys[c.part : c.part+1]
 	}
 	return slices.DeleteFunc(slices.Clone(keys), func(k string) bool {
-		if c.history.sealed || c.session == nil && !c.history.wrote(k) {
-			return false
-		}
-		if c.history.wrote(k) {
-			return true
+		if buffered := c.history.wrote(k) && !c.history.sealed; buffered || c.session == nil {
+			return buffered
 		}
 		value, state := t.session().Get([]byte(k))
 		if state != buffer.Absent {
-			c.history.assume(premise{observation{key: k, value: string(value), found: state == buffer.Present}, sameValue})
+			c.history.readLocked(observation{key: k, value: string(value), found: state == buffer.Present}, c.readTS())
 		}
 		return state != buffer.Absent
 	})
@@ -240,7 +237,9 @@ func (t *turn) judge(what string, f *sm.Failure) {
 	case f.Code == sm.FailConflict:
 		t.conflict()
 	case f.Code == sm.FailTxnAborted:
-		t.edge.died = true
+		// A client that has met a lock under a former primary takes it for stale, and its release also removes a later
+		// lock of that key at the same for_update_ts.
+		t.edge.died = c.primaries < 2
 	case f.Code != sm.FailLocked || c.program.Ops[c.op].Kind != TryLock:
 		t.wrong(fmt.Sprintf("%s failed for no good reason: %d %s", what, f.Code, f.Text))
 	}

@@ -47,6 +47,8 @@ type client struct {
 	// is performed for it, Done if none is.
 	session *pessimistic.Session
 	action  pessimistic.Kind
+	// primaries counts the requests for a first lock, up to 2: then the transaction has given up a primary.
+	primaries uint8
 	// jobs go on in the background. awaited is the one for which the current call waits, 0 if none.
 	jobs    []job
 	awaited int
@@ -198,6 +200,7 @@ func (x *Explorer) settle(c *client, stepped bool) *client {
 	c.statement.fingerprint(&h)
 	h.Uint(uint64(c.action))
 	h.Int(c.awaited)
+	h.Uint(uint64(c.primaries))
 	h.Uint(c.generation)
 	h.TS(c.target.start)
 	h.Text(c.target.primary)

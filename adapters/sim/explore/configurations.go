@@ -10,6 +10,8 @@ type cast struct {
 	single, pairs form
 	// bounds are the keys at which regions begin, but for the first region; nil is "b".
 	bounds []string
+	// stored are the keys that exist at first.
+	stored []string
 }
 
 // form is a form of the search: the long one has the configurations of the short one, too.
@@ -148,7 +150,7 @@ const limit = 30_000_000
 // Configurations returns the committed configurations: each cast undisturbed, with each fault alone, and most with each
 // pair of faults. quick leaves out what takes more than a moment.
 func Configurations(quick bool) []Config {
-	list := slices.Concat(ofForm(short), heartbeats(), forgetful(short))
+	list := slices.Concat(ofForm(short), heartbeats(), forgetful(short), ofRules(short))
 	if quick {
 		return list
 	}
@@ -157,8 +159,7 @@ func Configurations(quick bool) []Config {
 			list = append(list, c.config(1, f))
 		}
 	}
-	list = append(list, ofForm(long)...)
-	list = append(list, forgetful(long)...)
+	list = slices.Concat(list, ofForm(long), forgetful(long), ofRules(long))
 	three := crowd()
 	return append(list, three.alone()...)
 }
@@ -208,7 +209,7 @@ func (c *cast) pairwise() []Config {
 
 // config is one configuration of a cast, in which a client may look again at a lock so many times.
 func (c *cast) config(polls uint8, budget ...Fault) Config {
-	config := Config{Clients: c.clients, Bounds: []string{"b"}, Peers: 1, Polls: polls, Limit: limit}
+	config := Config{Clients: c.clients, Bounds: []string{"b"}, Peers: 1, Polls: polls, Limit: limit, Stored: c.stored}
 	for _, f := range budget {
 		config.Budget[f]++
 	}

@@ -4,12 +4,13 @@
 //
 // # The states
 //
-// A state consists of the clients, the stored data, the regions and the oracle. A client has a program of operations
-// (core/txn.Commit, core/txn.Acquire, core/read.Get, core/read.BatchGet), the machine of the present operation, and
-// everything that is in flight: requests, replies, timers, questions to the oracle. It also has a cleaner
-// (core/lock.Cleaner), which removes the locks that reads have met, with requests of its own. The cleaner continues
-// after the end of the program, and ends when the client crashes. A client whose transaction has locks before its
-// commit can have a keeper (core/txn.KeepAlive), which renews them until then. A step is one of these:
+// A state consists of the clients, the stored data, the regions and the oracle. A client has a [Program], the machine
+// of its current call (of core/txn, core/read or core/lock), and everything that is in flight: requests, replies,
+// timers, requests to the oracle. In a pessimistic transaction it has the core/pessimistic.Session that the real client
+// has, and only performs its actions. It also has a cleaner (core/lock.Cleaner), which removes the locks that reads
+// have met, with requests of its own. The cleaner continues after the end of the program, and ends when the client
+// crashes. With [Program].Kept a keeper (core/txn.KeepAlive) sends the heartbeats that the session asks for. A step is
+// one of these:
 //
 //   - the oracle returns a timestamp (a client begins, or gets another one),
 //   - the leader of a region executes a request,
@@ -39,16 +40,25 @@
 //
 // # What is checked
 //
-// Of two optimistic transactions that have written a key, one began after the commit of the other. A key that a
-// transaction has locked, for itself or together with others, does not change before its commit. A transaction that no
-// lock and no newer version is in the way of does not lose its locks before any lock has expired. Nothing is committed
+// Of two optimistic transactions that have written a key, one began after the commit of the other. Nothing is committed
 // twice or below the min_commit_ts of its lock, and versions do not vanish. The primary decides for the secondaries.
-// The outcome of a transaction that a store reports is final, and so is one that a client puts into its cache. A commit
-// returns Committed or Aborted only if that is final, and Unknown only after a message was lost or the context or the
-// time of the call has ended. No machine waits for ever, spins or panics. At every end, with the remaining locks
-// resolved, each transaction is committed on all of its keys or on none, and reads have returned what was committed
-// before them. After commits in two phases no locks remain, unless a message was lost or doubled, a client has crashed
-// or a deadline has passed. See invariant.go.
+// The outcome of a transaction that a store reports is final, and so is one that a client puts into its cache or that
+// an operator is told. A commit returns Committed or Aborted only if that is final, and Unknown only after a message
+// was lost or the context or the time of the call has ended. No machine waits for ever, spins or panics. At every end,
+// with the remaining locks resolved, each transaction is committed on all of its keys or on none. After commits in two
+// phases no locks remain, unless a message was lost or doubled, a client has crashed or a deadline has passed. See
+// invariant.go.
+//
+// Isolation is judged by the versions in the engine and by what the calls of a program have returned, never by the
+// state of its session (history.go):
+//
+//   - Reads of keys that are not locked return the versions of one timestamp; each run of a statement has its own.
+//   - A committed write or lock follows the version that the program last saw of the key, or that it has locked.
+//   - After a read, no record of another transaction lies between the read timestamp and the commit of a key that was
+//     written, or locked exclusively without its value. Under a shared lock no other version does.
+//   - The commit timestamp is above every timestamp at which the transaction has read.
+//   - Without faults, operators and expired locks, a transaction loses no lock unless it has given up a primary. A
+//     write conflict then needs a read, and another transaction that was not committed before it.
 //
 // # The search
 //
@@ -72,6 +82,9 @@
 // After a violation the search is made once more, breadth first, so that its transcript is as short as possible. `make
 // explore` prints it: one step a line, and the violation. Committed to testdata with the name of its configuration it
 // is a test, see [Explorer.Replay]. The transcripts there are those of stores and clients that tests break.
+//
+// TestDrawnPrograms searches programs that are drawn at random, which combine the calls in more ways than the committed
+// configurations do.
 //
 // The numbers of states are committed, too (testdata/states.tsv): a change needs an explanation there. `go run
 // ./tests/explore -update` writes new numbers and leaves the explanation empty.

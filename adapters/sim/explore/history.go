@@ -33,6 +33,8 @@ type view struct {
 	snapshot ports.Timestamp
 	// unprotected: a call other than a read has shown a version that is not locked.
 	unprotected bool
+	// shown: a lock of the current run of a statement has returned a version.
+	shown bool
 }
 
 // observation is a value of a key, or its absence. at is the timestamp at which it was read, 0 if that is not known.
@@ -70,7 +72,7 @@ func observe(key string, pairs []ports.KV) observation {
 }
 
 // with returns a list that has an element, without those that are dropped. The given list stays as it is.
-func with[T comparable](list []T, element T, drop func(T) bool) []T {
+func with[T any](list []T, element T, drop func(T) bool) []T {
 	return append(slices.DeleteFunc(slices.Clone(list), func(e T) bool { return drop != nil && drop(e) }), element)
 }
 
@@ -122,8 +124,21 @@ func (h *history) read(o observation, ts ports.Timestamp) {
 		}
 		o.at = h.snapshot
 	}
-	if h.reads = with(h.reads, o, nil); !h.sealed {
+	if !slices.Contains(h.reads, o) {
+		h.reads = with(h.reads, o, nil)
+	}
+	if !h.sealed {
 		h.assume(premise{o, sameValue})
+	}
+}
+
+// readLocked notes a read that the session has served from a locked version. If no call has returned that lock, it is
+// judged as any other read.
+func (h *history) readLocked(o observation, ts ports.Timestamp) {
+	if slices.Contains(h.locked, o.key) {
+		h.assume(premise{o, sameValue})
+	} else {
+		h.read(o, ts)
 	}
 }
 
@@ -133,6 +148,7 @@ func (v *view) granted(o observation, options pessimistic.LockOptions, ts ports.
 	absent := options.OnlyIfExists && !o.found
 	// What the program has written rests on what it saw before, whatever the call returns.
 	shown := options.Values && !written
+	v.shown = v.shown || st.running && (options.Values || options.Existence)
 	switch {
 	case shown && !held && !absent:
 		v.premises = with(v.premises, premise{o, sameValue}, func(p premise) bool { return p.key == o.key })
@@ -174,7 +190,7 @@ func (v *view) endStatement(outer *view, succeeded bool) {
 	if outer.snapshot != 0 || outer.unprotected {
 		v.snapshot, v.unprotected = outer.snapshot, outer.unprotected
 	}
-	if succeeded {
+	if v.unprotected, v.shown = v.unprotected || v.shown && !succeeded, false; succeeded {
 		return
 	}
 	seen := v.premises
@@ -298,6 +314,7 @@ func (v *view) fingerprint(h *sm.Hash) {
 	}
 	h.TS(v.snapshot)
 	h.Bool(v.unprotected)
+	h.Bool(v.shown)
 }
 
 func (o *observation) fingerprint(h *sm.Hash) {

@@ -224,8 +224,8 @@ func (c *client) end(e *engine) string {
 }
 
 // unprovoked checks a call that has failed although there was no fault, no operator, and no lock has expired. Its
-// transaction cannot have lost its locks then, and a write conflict needs another transaction that was not committed when
-// this one read.
+// transaction cannot have lost its locks then, and a write conflict needs another transaction that was not committed
+// when this one read.
 func (x *Explorer) unprovoked(s *state, member int, e *edge) string {
 	switch {
 	case s.leaps != 0 || s.spent != Budget{} || x.aborting:

@@ -6,8 +6,8 @@ import (
 )
 
 // The keeper of a client (core/txn.KeepAlive) sends the heartbeats of a pessimistic transaction concurrently with the
-// client's calls, and locks a primary again that a store has lost. The session starts and stops it. In a state it is one
-// more member, like the cleaner.
+// client's calls, and locks a primary again that a store has lost. The session starts and stops it. In a state it is
+// one more member, like the cleaner.
 
 // keeperOf returns the place of a client's keeper among the members of a state.
 func keeperOf(client int) int { return client + 2*maxClients }

@@ -4,12 +4,13 @@ import (
 	"slices"
 
 	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// An operator has no transaction. It lists the lock on a key in its first step, and at any time later aborts that lock's
-// transaction (core/lock.Inquiry) through the primary that it has seen, which may have been given up by then.
+// An operator has no transaction. It lists the lock on a key in its first step, and at any time later aborts that
+// lock's transaction (core/lock.Inquiry) through the primary that it has seen, which may have been given up by then.
 
 // target names a transaction as its lock does. The zero value is none.
 type target struct {
@@ -41,7 +42,11 @@ func (t *turn) startInquiry() {
 // inquired notes the outcome that the operator is told.
 func (t *turn) inquired(m *lock.Inquiry) {
 	c := t.c
-	if t.judge("the abort", m.Failure()); !m.Failure().Failed() {
+	switch f := m.Failure(); {
+	case f.Code == sm.FailRejected: // the key has a lock that names another primary: no outcome is reported
+	case f.Failed():
+		t.judge("the abort", f)
+	default:
 		c.answered, c.outcome, c.commitTS = true, txn.Aborted, m.CommitTS()
 		if c.commitTS != 0 {
 			c.outcome = txn.Committed

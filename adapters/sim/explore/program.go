@@ -58,7 +58,8 @@ type Op struct {
 }
 
 // Program is what a client does: it begins a transaction, then performs the operations one after the other. At most one
-// operation is a Write, and it is the last one of a pessimistic transaction. Without one the transaction is rolled back.
+// operation is a Write, and it is the last one of a pessimistic transaction. Without one the transaction is rolled
+// back.
 type Program struct {
 	Name string
 	Ops  []Op

@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/core/txn"
 )
 
-// The session of a pessimistic transaction (core/pessimistic) decides which keys are locked, how, and what is committed.
-// This file performs its actions, as the client does, and decides nothing.
+// The session of a pessimistic transaction (core/pessimistic) decides which keys are locked, how, and what is
+// committed. This file performs its actions, as the client does, and decides nothing.
 
 // lockOptions returns the options of an operation that locks keys; false for any other.
 func (k OpKind) lockOptions() (pessimistic.LockOptions, bool) {
@@ -52,6 +52,9 @@ func (t *turn) drive(a pessimistic.Action) {
 		case pessimistic.Acquire:
 			if a.Acquire.Leaves, a.Acquire.Deadline = deadline, deadline; c.program.Ops[c.op].Kind != TryLock {
 				a.Acquire.Patience = deadline
+			}
+			if a.Acquire.First {
+				c.primaries = min(c.primaries+1, 2)
 			}
 			m := &txn.Acquire{}
 			m.Init(a.Acquire)
@@ -117,7 +120,7 @@ func (t *turn) release(a *pessimistic.Action) {
 func (t *turn) closeSession() {
 	var a pessimistic.Action
 	a.Keys, a.TS = t.session().Close()
-	t.c.session = nil
+	t.c.session, t.c.primaries = nil, 0
 	t.c.history.close()
 	if t.stopKeeper(); len(a.Keys) > 0 {
 		t.release(&a)

@@ -155,7 +155,7 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 		t.deliver(it, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseHung}})
 	case edgeCrash:
 		c.phase, c.machine, c.jobs, c.awaited = crashed, nil, nil, 0
-		c.session, c.action, c.statement = nil, pessimistic.Done, statement{}
+		c.session, c.action, c.primaries, c.statement = nil, pessimistic.Done, 0, statement{}
 		if c.program.Pessimistic {
 			c.history.close()
 		}

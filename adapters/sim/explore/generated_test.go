@@ -1,0 +1,76 @@
+package explore
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"pgregory.net/rapid"
+)
+
+// drawCall draws a read, a write or an exclusive lock. Key c is left to reads and shared locks.
+func drawCall(t *rapid.T) Op {
+	kind := rapid.SampledFrom([]OpKind{
+		Get, Lock, Guard, Put, LockIfExists, CheckExistence, TryLock, Delete, BatchGet, PinPrimary,
+	}).Draw(t, "kind")
+	keys := []string{"a", "b", "ab"}
+	if kind == Get {
+		keys[2] = "c"
+	}
+	return kind.on(rapid.SampledFrom(keys).Draw(t, "keys"))
+}
+
+// drawStep draws a call, a statement, or a shared lock with the write that it needs.
+func drawStep(t *rapid.T) []Op {
+	switch rapid.IntRange(0, 6).Draw(t, "step") {
+	case 4, 5:
+		ops := []Op{{Kind: BeginStatement}}
+		for range rapid.IntRange(1, 3).Draw(t, "calls") {
+			if rapid.IntRange(0, 3).Draw(t, "first run") == 3 {
+				ops = append(ops, Op{Kind: FirstRun})
+			}
+			ops = append(ops, drawCall(t))
+		}
+		return append(ops, Op{Kind: rapid.SampledFrom([]OpKind{EndStatement, FailStatement}).Draw(t, "end")})
+	case 6:
+		return []Op{Put.on("b"), rapid.SampledFrom([]OpKind{Share, ShareValues}).Draw(t, "share").on("c")}
+	}
+	return []Op{drawCall(t)}
+}
+
+// drawConfig draws a pessimistic transaction, another client, and at most one fault.
+func drawConfig(t *rapid.T) Config {
+	p := Program{
+		Name: "drawn", Pessimistic: true, GoesOn: rapid.Bool().Draw(t, "goes on"), Fast: rapid.Bool().Draw(t, "fast"),
+		Causal: rapid.Bool().Draw(t, "causal"),
+	}
+	for range rapid.IntRange(1, 4).Draw(t, "steps") {
+		p.Ops = append(p.Ops, drawStep(t)...)
+	}
+	p.Ops = append(p.Ops, Write.on(rapid.SampledFrom([]string{"a", "b", "ab", ""}).Draw(t, "written")))
+	other := rapid.SampledFrom([]Program{
+		writer("a"), writer("b"), writer("abc"), deleter("a"), deleter("bc"), locker("a"), locker("b"),
+		program("holder", Lock.on("b")), program("operator", Abort.on("a")),
+	}).Draw(t, "other")
+	c := inOneRegion("drawn", rapid.SampledFrom([]string{"", "a", "b", "abc"}).Draw(t, "stored"), p, other)
+	if rapid.IntRange(0, 3).Draw(t, "regions") == 3 {
+		c.bounds = nil
+	}
+	faults := rapid.SliceOfN(rapid.SampledFrom([]Fault{Lose, Duplicate, Cancel, Late, Forget, Expire}), 0, 1)
+	return c.config(0, faults.Draw(t, "faults")...)
+}
+
+// Programs that are drawn at random break no invariant in the states that a short search reaches.
+func TestDrawnPrograms(t *testing.T) {
+	rapid.Check(t, func(t *rapid.T) {
+		c := drawConfig(t)
+		c.Limit = 2_000
+		if violation := New(c).Run().Violation; violation != "" {
+			var text strings.Builder
+			for _, p := range c.Clients {
+				fmt.Fprintf(&text, "%+v\n", p)
+			}
+			t.Fatalf("%s\nstored: %v\n%s%s", violation, c.Stored, &text, New(c).Shortest(100_000))
+		}
+	})
+}

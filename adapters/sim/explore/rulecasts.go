@@ -1,0 +1,226 @@
+package explore
+
+import (
+	"slices"
+	"strings"
+)
+
+// The casts of this file aim at the rules of core/pessimistic, and at pipelined transactions. They are small: most have
+// one region, and a second client that commits with one request.
+
+// ruleCast is a cast with the budgets under which it is searched. The short form has it without faults and with each of
+// quick. The long form adds the other single faults, unless the cast is large, and the pairs.
+type ruleCast struct {
+	cast
+	quick []Fault
+	pairs [][2]Fault
+	large bool
+}
+
+// with returns the cast with faults that the short form has, too.
+func (c ruleCast) with(faults ...Fault) ruleCast {
+	c.quick = faults
+	return c
+}
+
+// lossy returns the cast with pairs of faults after which a late request may take a lock that was released or lost.
+func (c ruleCast) lossy() ruleCast {
+	c.pairs = [][2]Fault{{Lose, Cancel}, {Lose, Forget}, {Duplicate, Cancel}}
+	return c
+}
+
+// on returns an operation on keys of one letter each.
+func (k OpKind) on(keys string) Op { return Op{k, strings.Split(keys, "")} }
+
+// program returns a program for which name is unique in its cast.
+func program(name string, ops ...Op) Program { return Program{Name: name, Ops: ops} }
+
+// inTwoRegions returns a cast with a in one region, and all other keys in another. stored are the keys that exist.
+func inTwoRegions(name, stored string, clients ...Program) ruleCast {
+	return ruleCast{cast: cast{name: name, clients: clients, stored: strings.Split(stored, "")}, large: len(clients) > 2}
+}
+
+// inOneRegion returns a cast whose keys are all in one region.
+func inOneRegion(name, stored string, clients ...Program) ruleCast {
+	c := inTwoRegions(name, stored, clients...)
+	c.bounds = []string{}
+	return c
+}
+
+func (p Program) fast() Program {
+	p.Fast = true
+	return p
+}
+
+func (p Program) goingOn() Program {
+	p.GoesOn = true
+	return p
+}
+
+func (p Program) blind() Program {
+	p.Pessimistic = true
+	return p
+}
+
+// writer commits keys in one request if they are in one region, which keeps the number of states down.
+func writer(keys string) Program { return program("write "+keys, Write.on(keys)).fast() }
+
+// locker commits a lock record, which changes no value.
+func locker(keys string) Program { return program("guard "+keys, Guard.on(keys), Write.on("")).fast() }
+
+func deleter(keys string) Program {
+	return program("delete "+keys, Delete.on(keys), Write.on("")).fast()
+}
+
+// readCasts read before they lock.
+func readCasts() []ruleCast {
+	guard := program("guard", Get.on("a"), Guard.on("b"), Get.on("b"), Write.on("a"))
+	doctor := func(other, own string) Program {
+		return program("doctor "+own, Get.on(other), Guard.on("c"), Write.on(own)).fast()
+	}
+	written := program("written", Get.on("a"), Put.on("a"), Lock.on("ab"), Write.on(""))
+	moved := program("moved", Lock.on("b"), Get.on("a"), Write.on("a"))
+	byShare := program("by a share", Put.on("b"), Share.on("c"), Get.on("a"), Write.on("a"))
+	again := program("again", Get.on("a"), Lock.on("b"), BatchGet.on("ab"), Lock.on("a"), Get.on("a"), Write.on("ab"))
+	exists := program("exists", Get.on("a"), CheckExistence.on("a"), Write.on("a"))
+	existsFirst := program("exists first", CheckExistence.on("ab"), Get.on("a"), Write.on("ab"))
+	absent := program("absent", LockIfExists.on("a"), Lock.on("b"), Write.on("ab"))
+	some := program("some", LockIfExists.on("abc"), Write.on("ab"))
+	return []ruleCast{
+		inOneRegion("read, then guard, and writer", "", guard, writer("b")).with(Lose, Forget).lossy(),
+		inOneRegion("read, then guard, and lock record", "b", guard, locker("b")),
+		inOneRegion("read, then guard, two doctors", "ab", doctor("a", "b"), doctor("b", "a")),
+		inOneRegion("read, write, then lock", "", written, writer("a")).with(Lose),
+		inOneRegion("read after a moved timestamp", "", moved, writer("ab")),
+		inOneRegion("read after a moved timestamp, two writers", "", moved, writer("b"), writer("a")),
+		inOneRegion("read after a moved timestamp, by a share", "", byShare, writer("a")),
+		inOneRegion("read again after a lock", "", again, writer("ab")),
+		inOneRegion("existence after a read", "a", exists, writer("a")),
+		inOneRegion("existence before a read", "a", existsFirst, writer("ab")),
+		inOneRegion("only if exists, absent", "", absent, writer("ab")),
+		inOneRegion("only if exists, deleted", "ab", some, deleter("a")).lossy(),
+		inOneRegion("only if exists, created", "b", some, writer("ab")),
+	}
+}
+
+// failureCasts go on after a call has failed.
+func failureCasts() []ruleCast {
+	holder := program("holder", Lock.on("b")) // it rolls back
+	afterRead := program("after a read", Get.on("a"), TryLock.on("ab"), Write.on("a")).goingOn()
+	twice := program("twice", TryLock.on("ab"), Lock.on("a"), Write.on("a")).goingOn()
+	mixed := program("mixed", Get.on("a"), Put.on("b"), Lock.on("ba"), Get.on("a"), Write.on("a")).goingOn()
+	singly := program("singly", Get.on("a"), LockIfExists.on("ab"), Write.on("a")).goingOn()
+	retry := program("retry", Get.on("a"), Lock.on("a"), Guard.on("a"), Write.on("a")).goingOn()
+	later := program("later", Lock.on("a"), Lock.on("a"), Write.on("a")).goingOn()
+	givesUp := program("gives up", TryLock.on("ab"), Lock.on("c"), Write.on("c")).goingOn()
+	undone := program("undone", BeginStatement.on(""), Lock.on("a"), FailStatement.on(""), Lock.on("b"), Write.on("b"))
+	operator := program("operator", Abort.on("a"))
+	return []ruleCast{
+		inOneRegion("failed lock after a read", "", afterRead, writer("a"), holder),
+		inTwoRegions("failed lock, then the same key", "", twice, holder).with(Lose, Cancel).lossy(),
+		inOneRegion("failed lock of a written key", "", mixed, writer("ab")),
+		inOneRegion("failed lock of the second key", "ab", singly, writer("a")).with(Cancel),
+		inOneRegion("failed lock, then a guard", "", retry, writer("a")).with(Cancel, Late).lossy(),
+		inOneRegion("failed lock, then a lock", "", later, writer("a")).with(Cancel).lossy(),
+		inTwoRegions("primary given up by a call, and operator", "", givesUp, holder, operator),
+		inOneRegion("primary given up by a statement, and operator", "", undone, operator).with(Lose).lossy(),
+		inOneRegion("primary given up by a cancel, and operator", "", givesUp, operator).with(Cancel).lossy(),
+	}
+}
+
+// sharedCasts take shared locks after a read.
+func sharedCasts() []ruleCast {
+	child := func(own string) Program {
+		return program("child "+own, Get.on("c"), Put.on(own), Share.on("c"), Get.on("c"), Write.on(""))
+	}
+	values := program("values", Get.on("c"), Lock.on("a"), ShareValues.on("c"), Get.on("c"), Write.on("a"))
+	written := program("written", Get.on("c"), Put.on("ac"), Share.on("c"), Write.on(""))
+	rewriter := writer("c")
+	rewriter.Value = StoredValue
+	return []ruleCast{
+		inOneRegion("share after a read, equal bytes", "c", child("a"), rewriter).lossy(),
+		inOneRegion("share after a read, deleted", "c", child("a"), deleter("c")),
+		inOneRegion("share after a read, created", "", child("a"), writer("c")),
+		inOneRegion("share after a read, two children", "c", child("a"), child("b")),
+		inOneRegion("share with values after a read", "c", values, writer("c")).with(Lose),
+		inOneRegion("share of a written key", "c", written, writer("c")),
+	}
+}
+
+// runCasts have statements.
+func runCasts() []ruleCast {
+	begin, end, fail, first := BeginStatement.on(""), EndStatement.on(""), FailStatement.on(""), FirstRun.on("")
+	rerun := program("rerun", begin, Get.on("a"), Put.on("a"), Lock.on("ab"), end, Write.on("b"))
+	failed := program("failed", begin, Lock.on("a"), Put.on("b"), fail, Write.on("a"))
+	lost := program("lost", begin, Lock.on("a"), Lock.on("b"), fail, Write.on("a"))
+	reuse := program("reuse", begin, Lock.on("a"), fail, Lock.on("a"), Write.on("a")).goingOn()
+	afterRead := program("after a read", Get.on("a"), begin, Lock.on("b"), end, Get.on("a"), Write.on("a"))
+	guard := program("guard", Get.on("a"), Statement.on("b"), Write.on("c"))
+	later := program("later", Get.on("a"), begin, Get.on("c"), Lock.on("b"), Guard.on("a"), end, Write.on("a"))
+	two := program("two", begin, Get.on("a"), end, Statement.on("b"), Write.on("a"))
+	stays := program("stays", Get.on("a"), begin, Get.on("c"), first, Lock.on("a"), Lock.on("b"), end, Write.on("a"))
+	pinned := program("pinned", begin, Lock.on("a"), PinPrimary.on(""), fail, Write.on("ab"))
+	causal := program("causal", begin, Get.on("b"), Guard.on("a"), end, Write.on("a")).fast()
+	causal.Causal = true
+	spare := program("spare", Get.on("a"), begin, Lock.on("a"), PinPrimary.on(""), fail, Guard.on("a"), Write.on("a"))
+	return []ruleCast{
+		inOneRegion("statement run again", "", rerun, writer("ab")).lossy(),
+		inOneRegion("statement that fails", "", failed, writer("a")).with(Lose, Forget).lossy(),
+		inOneRegion("statement that fails after two locks", "", lost, writer("ab")).with(Forget),
+		inOneRegion("statement that fails, then a lock", "", reuse, writer("a")).with(Duplicate).lossy(),
+		inOneRegion("statement after a read", "", afterRead, writer("ab")).lossy(),
+		inOneRegion("statement that guards after a read", "", guard, locker("b")),
+		inOneRegion("statement that guards in its second run", "", later, writer("ab")),
+		inOneRegion("statement after a statement", "", two, writer("ab")),
+		inOneRegion("primary that stays for other locks", "", stays, writer("ab")).lossy(),
+		inOneRegion("primary that stays for the ID", "", pinned, writer("a")),
+		inOneRegion("primary that stays, then a guard", "", spare, writer("a")),
+		inTwoRegions("causal commit after a statement", "", causal, program("two phases", Write.on("a"))),
+	}
+}
+
+// blindCasts have pessimistic transactions that write without reading or locking.
+func blindCasts() []ruleCast {
+	both := program("blind a b", Write.on("ab")).blind()
+	tail := program("blind b", Write.on("b")).blind()
+	locked := program("lock a, blind b", Lock.on("a"), Write.on("ab"))
+	return []ruleCast{
+		inOneRegion("blind writers, one region", "", both, both).lossy(),
+		inOneRegion("blind writers, one-phase", "", both.fast(), both.fast()),
+		inTwoRegions("blind writers, two regions", "", both, tail),
+		inTwoRegions("blind writers, async", "", both.fast(), tail.fast()).with(Lose).lossy(),
+		inTwoRegions("blind writer with a lock", "", locked, tail.fast()),
+	}
+}
+
+// pipelinedCasts have a pipelined transaction whose second generation rewrites a key of the first one.
+func pipelinedCasts() []ruleCast {
+	load := program("load", Flush.on("a"), Write.on("ab"))
+	reader := program("reader", Get.on("ba"))
+	return []ruleCast{
+		inTwoRegions("pipelined and reader", "", load, reader).with(Lose, Crash, Cancel),
+		inTwoRegions("pipelined and writer", "", load, writer("b")),
+	}
+}
+
+// ofRules returns the configurations of these casts that a form of the search adds.
+func ofRules(f form) []Config {
+	var list []Config
+	all := slices.Concat(readCasts(), failureCasts(), sharedCasts(), runCasts(), blindCasts(), pipelinedCasts())
+	for _, c := range all {
+		if f == short {
+			list = append(list, c.config(0))
+		}
+		for _, fault := range []Fault{Lose, Duplicate, Crash, Transfer, Expire, Cancel, Late, Forget} {
+			if quick := slices.Contains(c.quick, fault); quick && f == short || !quick && f == long && !c.large {
+				list = append(list, c.config(0, fault))
+			}
+		}
+		for _, pair := range c.pairs {
+			if f == long {
+				list = append(list, c.config(0, pair[:]...))
+			}
+		}
+	}
+	return list
+}
