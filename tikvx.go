@@ -194,7 +194,8 @@ func TwoPhaseOnly() TxnOption { return app.TwoPhaseOnly() }
 // [app.Txn.Put] and [app.Txn.Delete] take no lock. If the transaction has read nothing
 // without a lock, its commit waits for these keys; for three seconds at most once it has
 // prewritten keys in other regions, since readers may wait for those. Otherwise the commit
-// is [ErrConflict] if one of them has changed since the read timestamp.
+// is [ErrConflict] if another transaction has written or locked one of them, and has
+// committed, since the read timestamp.
 //
 // Heartbeats keep the locks alive until the transaction ends. A transaction that was begun
 // without [app.Client.Update] and is never ended keeps its locks for an hour. After a
@@ -227,8 +228,8 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 // ones wait behind it.
 //
 // Transactions that share a key do not conflict with each other. After a read, a call
-// without values is [ErrConflict] if the key has been written, created or deleted since
-// the read timestamp.
+// without values is [ErrConflict] if the key's existence, or the commit timestamp of its
+// value, differs from what the transaction reads.
 //
 // A key that the transaction has written, or has locked without Shared, gets an exclusive
 // lock. It cannot write a key whose lock is shared, nor lock it without Shared later: that

@@ -29,8 +29,9 @@ type Locked struct {
 // and its read timestamp moves up to it. After such a read the call is [ErrConflict] if another transaction has
 // committed or rolled back a write or a lock of the key since the read timestamp, whatever the value is now, and Update
 // runs the transaction again. With [ReturnValues] a key that the transaction has not written is no conflict: its newest
-// version is locked and returned, which says nothing of other keys. A call that fails changes nothing that the
-// transaction reads, and releases what it has locked within some milliseconds.
+// version is locked and returned, which says nothing of other keys. Keys that the transaction holds already are not
+// checked again. A call that fails changes nothing that the transaction reads, and releases what it has locked within
+// some milliseconds.
 //
 // Calls of one client that wait for the same keys queue in the client, and ask the store in the order in which they
 // came. Each resource group has its own queues, and so have transactions that hold other locks. A call waits at the
@@ -44,7 +45,7 @@ type Locked struct {
 // transactions want with a call of its own, and before the others.
 //
 // In a transaction without [Pessimistic] the call sends nothing and does not wait. The
-// commit is then [ErrConflict] if one of the keys was written since the transaction began.
+// commit is then [ErrConflict] if another commit has written or locked one of the keys since the transaction began.
 func (t *Txn) Lock(ctx context.Context, keys [][]byte, opts ...LockOption) (_ Locked, err error) {
 	const op = "lock"
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)

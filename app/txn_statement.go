@@ -18,7 +18,7 @@ import (
 // and fails with [ErrConflict]. Then fn's writes are undone and it runs again, whatever it has returned. It reads newer
 // data, and has the locks that it took before, so that it is not overtaken again. This goes on until ctx ends, or
 // without a deadline there, for as long as [WithDefaultTimeout] says. fn may therefore be called several times and
-// should have no effects but those of the transaction.
+// should have no effects but those of the transaction. For reads before the statement, see below.
 //
 // When Statement returns, locks that the last run did not ask for are released. The first lock of the transaction stays
 // if it has others, since those refer to it. After an error or a panic of fn its writes and assertions are undone, and
