@@ -133,13 +133,17 @@ func drawRivals(t *rapid.T) []action {
 	second, third := later(20*ms, attempt(t)), later(pick(t, 0, 25*ms), attempt(t))
 	callers := []action{{}, txn("o", 8*ms, p.write(t))}
 	if oneIn(t, 3) { // the first value returns, perhaps after a statement has read the other one
-		callers = append(callers, txn("o", 35*ms, []action{act("put", []string{p.key}, same)}))
+		callers = append(callers, txn("o", 35*ms, []action{act(pick(t, "put", "put", "delete"), []string{p.key}, same)}))
 		if oneIn(t, 2) {
 			second = []action{act("get-for-update", []string{p.busy}), act("statement", nil)} // which reads later
 			second[0].pause, second[1].body, third = 20*ms, p.read(t), later(25*ms, p.lock(t))
 		}
 	}
-	callers[0] = txn("p", 0, first, second, third, several(t, 1, attempt), p.write(t))
+	last := p
+	if oneIn(t, 5) { // what it writes only depends on the key
+		last.key = p.busy
+	}
+	callers[0] = txn("p", 0, first, second, third, several(t, 1, attempt), last.write(t))
 	if oneIn(t, 2) {
 		holder := txn("p", 8*ms, []action{act("lock", []string{p.busy})})
 		holder.body[1].pause = 100 * ms

@@ -26,7 +26,7 @@ func (r *run) judgeTxn(begin *event) []string {
 			writes: map[string]intent{}, locks: map[string]heldLock{}, told: map[string]ports.Timestamp{},
 			outdated: ports.MaxTimestamp,
 		},
-		history: r.history, begin: begin, reads: begin.txn, perhapsLocked: map[string]bool{},
+		history: r.history, begin: begin, reads: begin.txn, perhapsLocked: map[string]bool{}, named: map[string]bool{},
 		disturbed: r.setup.faults != 0 ||
 			slices.ContainsFunc(r.events, func(e event) bool { return e.txn == begin.txn && e.verb == "abort-txn" }),
 	}

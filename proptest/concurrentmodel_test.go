@@ -59,12 +59,13 @@ type observer struct {
 	reads ports.Timestamp
 	// perhapsLocked are written keys that a call may have locked without saying so.
 	perhapsLocked map[string]bool
-	inserts       bool
+	// named are the keys that calls have written or tried to lock.
+	named   map[string]bool
+	inserts bool
 	// disturbed: faults or an operator can have removed locks.
-	// abandoned: the caller has given up a shared lock whose request may still be executed.
-	disturbed, abandoned bool
-	errs                 []error
-	wrong                []string
+	disturbed bool
+	errs      []error
+	wrong     []string
 }
 
 func (o *observer) fail(format string, args ...any) {
@@ -82,13 +83,17 @@ func (o *observer) observe(e *event) {
 			o.fail("unexpected error: %s: %v", e.verb, e.err)
 		}
 		o.errs = append(o.errs, e.err)
-		o.abandoned = o.abandoned || e.has("shared") && isAny(e.err, app.ErrCancelled, app.ErrUnavailable)
 	}
 	moves := e.verb == "run" || o.pinned == 0 && (e.verb == "statement" || e.locks() && e.err == nil)
 	if want := cmp.Or(o.pinned, o.reads); e.reads != want && !moves || e.reads < e.txn {
 		o.fail("unrepeatable read: %s moves the read timestamp from %s to %s", e.verb, short(want), short(e.reads))
 	}
 	o.reads = e.reads
+	for _, k := range e.args {
+		if e.locks() {
+			o.named[k] = true
+		}
+	}
 	switch {
 	case e.verb == "run":
 		if o.outer == nil {
@@ -140,7 +145,7 @@ func (o *observer) endStatement(e *event) {
 
 func (o *observer) write(k string, w write) {
 	before, written := o.writes[k]
-	o.inserts = o.inserts || w.inserted
+	o.inserts, o.named[k] = o.inserts || w.inserted, true
 	w.inserted = before.inserted || w.inserted && !written
 	basis, told := o.told[k]
 	o.writes[k] = intent{write: w, basis: basis, blind: !told}
@@ -256,13 +261,16 @@ func (o *observer) lock(e *event) {
 	}
 }
 
-func isAny(err error, codes ...error) bool {
-	return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(err, code) })
+// outwaited reports whether a commit may have prewritten one key and waited for another one as long as it does then.
+func (o *observer) outwaited(e *event) bool {
+	return len(o.named) > 1 && e.ended.Sub(e.began) >= 100*ms
 }
 
 // explains reports whether a call may fail as it has.
 func (o *observer) explains(e *event) bool {
-	is := func(codes ...error) bool { return isAny(e.err, codes...) }
+	is := func(codes ...error) bool {
+		return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(e.err, code) })
+	}
 	switch {
 	case is(errGivenUp, app.ErrUnavailable), is(app.ErrCancelled) && e.cancel > 0:
 		return true
@@ -270,7 +278,7 @@ func (o *observer) explains(e *event) bool {
 		return documented(e.err)
 	case is(app.ErrConflict): // a pessimistic transaction that has read nothing waits for its keys
 		return !e.pessimistic() || o.mayHaveRead || e.has("if-exists") || o.inserts || o.disturbed ||
-			o.begin.has("fail-on-lock") && e.verb == "commit"
+			e.verb == "commit" && (o.begin.has("fail-on-lock") || o.outwaited(e))
 	case is(app.ErrKeyExists):
 		return o.inserts || e.verb == "insert"
 	case is(app.ErrLocked):
@@ -280,7 +288,7 @@ func (o *observer) explains(e *event) bool {
 	case is(app.ErrDeadlock):
 		return e.pessimistic()
 	case is(app.ErrTxnAborted):
-		return o.disturbed || o.abandoned
+		return o.disturbed
 	case is(app.ErrMisuse):
 		return o.misused(e)
 	}
