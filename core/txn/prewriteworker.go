@@ -247,10 +247,11 @@ func (p *prewrite) givesUp(now ports.Instant, b *prewriteBatch) bool {
 
 // disproofBy says what an error proves about earlier requests. TiKV looks for the transaction's own commit before it
 // refuses a key for a newer version, which is there for good. But the version for which it does not replace a lost lock
-// can be one that the transaction had locked. A late request takes that lock again, and a late prewrite then succeeds.
+// can be one that the transaction had locked, also at start_ts: a store may have chosen that very commit timestamp. A
+// late request takes that lock again, and a late prewrite then succeeds.
 func (t *terms) disproofBy(e *ports.KeyError) disproof {
 	switch {
-	case overwritten(e) && t.lateLocks && t.forUpdate > t.start:
+	case overwritten(e) && t.lateLocks:
 		return noDisproof
 	case e.Kind == ports.KeyWriteConflict && e.Reason == ports.ConflictSelfRolledBack:
 		return disproved
