@@ -33,6 +33,8 @@ type client struct {
 	layout *layout
 	// polls and beats were made, of those that are free to come at any time.
 	polls, beats uint8
+	// repeated: a doubtPause has ended. Only time ends such repetitions, so that the deadline passes during the next one.
+	repeated bool
 	// late: the deadline has passed. left: the context of the call has ended. doubted: one of the two, or a lost
 	// message, allows an unknown outcome.
 	late, left, doubted bool
@@ -49,6 +51,8 @@ type client struct {
 	action  pessimistic.Kind
 	// primaries counts the requests for a first lock, up to 2: then the transaction has given up a primary.
 	primaries uint8
+	// relocked: its keeper has requested the lock on the primary again.
+	relocked bool
 	// jobs go on in the background. awaited is the one for which the current call waits, 0 if none.
 	jobs    []job
 	awaited int
@@ -101,6 +105,8 @@ const (
 	pollPause
 	// beatPause comes before a heartbeat.
 	beatPause
+	// doubtPause comes before a prewrite is repeated whose refusal has left its outcome in doubt.
+	doubtPause
 )
 
 func pauseOf(name string) pauseKind {
@@ -109,6 +115,8 @@ func pauseOf(name string) pauseKind {
 		return beatPause
 	case backoff.TxnLock.String(), backoff.TxnLockFast.String(), backoff.TxnNotFound.String():
 		return pollPause
+	case backoff.StaleCommand.String():
+		return doubtPause
 	}
 	return retryPause
 }
@@ -191,7 +199,7 @@ func (x *Explorer) settle(c *client, stepped bool) *client {
 	h.TS(c.start)
 	h.Uint(uint64(c.polls))
 	h.Uint(uint64(c.beats))
-	for _, flag := range []bool{c.late, c.left, c.doubted, c.answered} {
+	for _, flag := range []bool{c.late, c.left, c.doubted, c.answered, c.relocked, c.repeated} {
 		h.Bool(flag)
 	}
 	h.Uint(uint64(c.outcome))

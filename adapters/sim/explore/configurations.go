@@ -254,12 +254,15 @@ func forgetful(f form) []Config {
 	both := lockingCasts()[0]
 	writer := cast{name: "lost primary and two-phase writer", clients: []Program{goesOn, writeOne}, bounds: []string{}}
 	locker := cast{name: "lost primary and lock", clients: []Program{goesOn, lockOne}, bounds: []string{}}
+	onePhase := program("lock a, get b, write a fast", Lock.on("a"), Get.on("b"), Write.on("a")).fast()
+	onePhase.Kept = true
+	late := inOneRegion("lost primary and late prewrite", "", onePhase, writeOne.fast())
 	statement := statementCasts()[0]
 	var list []Config
 	if f == short {
 		list = []Config{
 			both.config(0, Forget), statement.config(0, Forget), statement.config(0, Forget, Lose), writer.config(0, Forget),
-			locker.config(0, Forget),
+			locker.config(0, Forget), late.config(0, Forget, Lose),
 		}
 	} else {
 		for _, other := range append(singles(), Forget) {

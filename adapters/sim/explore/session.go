@@ -71,6 +71,7 @@ func (t *turn) drive(a pessimistic.Action) {
 		case pessimistic.StopHeartbeat:
 			t.stopKeeper()
 		case pessimistic.Commit, pessimistic.Rollback:
+			a.Locks.Late = a.Locks.Late || c.relocked // the session does not see the requests of the heartbeat
 			t.commit(txn.Params{View: c.history.buffer().View(), Locks: a.Locks, Abort: a.Kind == pessimistic.Rollback})
 		}
 		if c.machine != nil || c.awaited != 0 {
@@ -120,7 +121,7 @@ func (t *turn) release(a *pessimistic.Action) {
 func (t *turn) closeSession() {
 	var a pessimistic.Action
 	a.Keys, a.TS = t.session().Close()
-	t.c.session, t.c.primaries = nil, 0
+	t.c.session, t.c.primaries, t.c.relocked = nil, 0, false
 	t.c.history.close()
 	if t.stopKeeper(); len(a.Keys) > 0 {
 		t.release(&a)

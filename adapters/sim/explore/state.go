@@ -428,6 +428,9 @@ func (x *Explorer) move(s *state, member int, world *layout, kind edgeKind, item
 			return wrong
 		}
 	}
+	if e.relocks {
+		return x.move(s, clientOf(member), s.layout, edgeRelock, 0, 0)
+	}
 	return x.tend(s, member, e)
 }
 

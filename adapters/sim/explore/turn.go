@@ -33,6 +33,8 @@ type edge struct {
 	table *layout
 	// heartbeats are the fingerprints of what the client's keeper begins to do, in order; 0 stops it.
 	heartbeats []uint64
+	// relocks: a keeper is locking the primary again.
+	relocks bool
 	// died: a call has failed because the transaction has ended, or because it has lost a lock.
 	died bool
 	// conflict is not 0 if a call has ended with a write conflict: see [view.horizon].
@@ -73,6 +75,8 @@ const (
 	edgeKeep
 	edgeLeave
 	edgeStop
+	// edgeRelock: the keeper of a client is locking the primary again.
+	edgeRelock
 )
 
 // edge returns what a step makes of a client in a world with the given regions.
@@ -144,6 +148,8 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 			c.polls++
 		case it.pause == beatPause:
 			c.beats++
+		case it.pause == doubtPause:
+			c.late, c.repeated = c.late || c.repeated, true
 		}
 		t.deliver(it, ports.Event{Kind: ports.EventTimer})
 	case edgeLose:
@@ -178,6 +184,8 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 		t.clean(t.x.leftLocks[arg])
 	case edgeKeep:
 		t.watch(t.x.keptLocks[arg])
+	case edgeRelock:
+		c.relocked = c.session != nil
 	case edgeLeave:
 		t.post(ports.Event{Kind: ports.EventCancel})
 	}
@@ -262,7 +270,7 @@ func (t *turn) follow(m sm.Machine) {
 		}
 		return
 	case *txn.KeepAlive:
-		if m.Done() {
+		if t.edge.relocks = t.edge.relocks || m.Relocking(); m.Done() {
 			c.rest()
 		}
 		return
