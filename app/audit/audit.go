@@ -21,7 +21,7 @@ func Check(sources []Source, share record.Share) (Report, error) {
 	sizes := make([]int64, len(sources))
 	for i, s := range sources {
 		var err error
-		if sizes[i], err = h.load(s); err != nil {
+		if sizes[i], err = h.load(s, i); err != nil {
 			return r, err
 		}
 	}
@@ -29,6 +29,8 @@ func Check(sources []Source, share record.Share) (Report, error) {
 	a := audit{history: h, keys: map[uint64]*key{}, doubts: map[ports.Timestamp]*doubt{}}
 	a.index()
 	for i, s := range sources {
+		a.changedFrom = a.changesFor(i)
+		a.changed = a.changedFrom[0]
 		second := pass{Source: s, take: a.read, report: &Report{}} // the first pass has counted the unreadable lines
 		size, err := second.run(sizes[i])
 		if err == nil && size < sizes[i] {
@@ -47,6 +49,10 @@ type audit struct {
 	history
 	keys   map[uint64]*key
 	doubts map[ports.Timestamp]*doubt
+	// changed is the timestamp up to which changes explain the reads of the current line, changedFrom the result of
+	// changesFor for its source.
+	changed     ports.Timestamp
+	changedFrom map[int]ports.Timestamp
 }
 
 // key is what is known of a key.
@@ -148,6 +154,9 @@ func (a *audit) read(l *record.Line, at Place) error {
 		if by.outcome != record.Committed {
 			return nil
 		}
+	case record.Changed:
+		a.changed = max(a.changed, a.changedFrom[at.Line])
+		return nil
 	default:
 		return nil
 	}
@@ -183,7 +192,7 @@ func (a *audit) judge(hash uint64, s sight) {
 	if i >= 0 {
 		last = k.committed[i]
 	}
-	missing := a.missing(last.at, s.ts)
+	missing := last.at < a.changed || a.missing(last.at, s.ts)
 	switch {
 	case k.foreign:
 	case i >= 0 && same(last.value, s.value):

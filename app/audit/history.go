@@ -38,22 +38,20 @@ type history struct {
 	txns    []txn
 	writes  []write
 	gaps    []gap
+	changes []change
 	report  *Report
 }
 
 // load reads a source for the first time, and returns its length.
-func (h *history) load(s Source) (int64, error) {
+func (h *history) load(s Source, index int) (int64, error) {
 	var part section
-	first := pass{Source: s, report: h.report, take: func(l *record.Line, _ Place) error {
-		if g, found := part.follow(l); found {
-			h.gaps = append(h.gaps, g)
-		}
+	first := pass{Source: s, report: h.report, take: func(l *record.Line, at Place) error {
+		h.follow(&part, l, index, at)
 		return h.add(s.Name, l)
 	}}
 	size, err := first.run(math.MaxInt64)
 	if part.open {
-		h.gaps = append(h.gaps, gap{max(part.newest, slack) - slack, math.MaxUint64})
-		h.report.Open = append(h.report.Open, s.Name)
+		h.leaveOpen(&part, s.Name)
 	}
 	return size, err
 }
