@@ -13,7 +13,8 @@
 // the missing part cannot explain it.
 //
 // Records are read in UTF-8 and UTF-16, with LF or CRLF, and with any white space between words. A line that cannot be
-// read is counted and named in the [Report], which is then not OK. The last line of a record may be cut off.
+// read is counted and named in the [Report], which is then not OK. The last line of a record may be cut off, or
+// end in zero bytes.
 //
 // Memory grows with the sampled keys and what was written there, not with the reads.
 package audit

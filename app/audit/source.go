@@ -2,9 +2,11 @@ package audit
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 
 	"github.com/tikvx/tikvx/app/record"
 )
@@ -14,8 +16,8 @@ type Source struct {
 	// Name stands for it in reports.
 	Name string
 	Open func() (io.ReadCloser, error)
-	// Log says that the records are part of a log: their lines may have prefixes, and lines without a number of 16
-	// hexadecimal digits belong to other programs.
+	// Log says that the records are part of a log: their lines may have prefixes, and lines that have nothing of a
+	// record belong to other programs.
 	Log bool
 }
 
@@ -48,7 +50,7 @@ type pass struct {
 	line record.Line
 	// begun: take has got a line. open: the last record has not ended. damaged: a line was unreadable.
 	begun, open, damaged bool
-	// other: a line of a log was not one of a record.
+	// other: a line was skipped, since it is not one of a record.
 	other bool
 	// bareCR: a line had several of a record, with CR between them.
 	bareCR bool
@@ -68,11 +70,7 @@ func (p *pass) run(limit int64) (size int64, err error) {
 	for n := 1; ; n++ {
 		text, failure := from.ReadSlice('\n')
 		if failure == bufio.ErrBufferFull {
-			p.onLong(text, n)
-			for failure == bufio.ErrBufferFull {
-				_, failure = from.ReadSlice('\n')
-			}
-			text = nil
+			text, failure = p.onLong(text, from, n)
 		}
 		if failure != nil && failure != io.EOF {
 			return 0, fmt.Errorf("%s: %w", p.Name, failure)
@@ -86,23 +84,43 @@ func (p *pass) run(limit int64) (size int64, err error) {
 	}
 }
 
-// onLong handles the beginning of a line that is longer than maxLine.
-func (p *pass) onLong(text []byte, n int) {
-	p.bareCR = p.bareCR || startAfterCR.Match(text)
-	if p.Log && withoutPrefix(normalize(text)) == nil {
-		p.skip()
-		return
+// onLong reads the rest of line n, which is longer than maxLine, and returns the error of the last read. If only zero
+// bytes make the line so long, it returns the beginning; otherwise it counts the line.
+func (p *pass) onLong(head []byte, from *bufio.Reader, n int) (text []byte, failure error) {
+	const overlap = 128 // of two parts of the line, more than a number in UTF-16
+	head = bytes.Clone(head)
+	p.bareCR = p.bareCR || startAfterCR.Match(head)
+	_, zeros := cutZeros(head)
+	other, window := p.Log && !hasRemains(normalize(head)), head
+	for failure = bufio.ErrBufferFull; failure == bufio.ErrBufferFull; {
+		text, failure = from.ReadSlice('\n')
+		zeros = zeros && onlyZeros(text)
+		window = slices.Concat(window[len(window)-overlap:], text)
+		other = other && withoutPrefix(normalize(window)) == nil
 	}
-	p.unreadable(n, "it is longer than any line of a record")
+	switch {
+	case zeros:
+		return head, failure
+	case other:
+		p.skip()
+	default:
+		p.unreadable(n, "it is longer than any line of a record")
+	}
+	return nil, failure
 }
 
 // onText handles line n.
 func (p *pass) onText(text []byte, n int) error {
 	if text = trimEnd(text); p.line.Parse(text) {
-		return p.onLine(n)
+		return p.onLine(n, false)
 	}
 	p.bareCR = p.bareCR || !p.begun && startAfterCR.Match(text)
+	text, zeros := cutZeros(text)
 	if text = normalize(text); len(text) == 0 {
+		if zeros && p.begun { // they may have been the beginning of the next record
+			return p.onCut(n, true)
+		}
+		p.other = p.other || zeros
 		return nil
 	}
 	if p.Log {
@@ -113,22 +131,27 @@ func (p *pass) onText(text []byte, n int) error {
 	}
 	switch first := record.Kind(text[0]) == record.Opened; {
 	case p.line.Parse(text):
-		return p.onLine(n)
+		return p.onLine(n, zeros)
 	case !record.Truncated(text):
 		p.unreadable(n, defect(text))
 	case first || p.open:
-		if err := p.settleCut(first); err != nil {
-			return err
-		}
-		p.cut = n
+		return p.onCut(n, first)
 	default:
 		p.unreadable(n, incomplete)
 	}
 	return nil
 }
 
-// onLine handles line n, which has been parsed.
-func (p *pass) onLine(n int) error {
+// onCut handles line n, which is incomplete, and may be the first one of a record.
+func (p *pass) onCut(n int, first bool) error {
+	err := p.settleCut(first)
+	p.cut = n
+	return err
+}
+
+// onLine handles line n, which has been parsed. It is incomplete all the same if zero bytes follow, or if it lacks the
+// pairs of its kind.
+func (p *pass) onLine(n int, zeros bool) error {
 	l := &p.line
 	if err := p.settleCut(l.Kind == record.Opened); err != nil {
 		return err
@@ -140,6 +163,9 @@ func (p *pass) onLine(n int) error {
 		return &FormatError{p.Name, fmt.Sprintf("no record of a client begins before line %d", n)}
 	}
 	p.begun, p.open = true, l.Kind != record.Ended
+	if zeros || len(l.Pairs) == 0 && (l.Kind == record.Read || l.Kind == record.Locked || l.Kind == record.Written) {
+		p.cut = n
+	}
 	return p.take(l, Place{p.Name, n})
 }
 

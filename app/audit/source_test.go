@@ -116,7 +116,7 @@ func TestUnreadableLinesAreNamed(t *testing.T) {
 		{text + "r 00", "incomplete", []int{7}},
 		{head + "\n12:00 " + tail, audit.Prefixed, []int{2}},
 		{head + tail, "damaged", []int{1}},
-		{head + "\n" + strings.Repeat("\x00", 512) + "\n" + tail, "not a line of a record", []int{2}},
+		{head + "\n" + strings.Repeat("\x00", 512) + "\n" + tail, "incomplete", []int{2}},
 	} {
 		r := reportOf(t, c.text, false)
 		require.False(t, r.OK())
@@ -163,6 +163,83 @@ func TestRecordInLog(t *testing.T) {
 	require.Equal(t, []int{16}, unreadableLines(wrapped), "the rest of a line that the log has split")
 	for text, inLog := range map[string]bool{log.String(): false, "served a request\n": true} {
 		_, err := checkText(text, inLog)
+		require.EqualError(t, err, "x: no record of a client")
+	}
+}
+
+var logPrefixes = []string{
+	"", "app[7]: ", "2026-12-26T15:30:00Z stdout F ", "I 1766763000123456 ", "E 1766763000123456 ",
+	"W 1766763000123456 ", "node-a 1766763000123456789 ", "node-a 0930 app: ", "span=0bf92f3577b34da6 ",
+}
+
+func TestPrefixesDoNotChangeTheReport(t *testing.T) {
+	text := "\n" + textOf(t, written+"write 30 a=3; abort 30; read 21 a=1; end")
+	want := reportOf(t, text, false)
+	require.Equal(t, 1, want.Anomalies)
+	for _, prefix := range logPrefixes {
+		log := prefix + strings.ReplaceAll(text, "\n", "\n"+prefix) + `served a 404, {"span":"0bf92f3577b34da6"}`
+		r := reportOf(t, log, true)
+		r.OtherLines = 0
+		require.Equal(t, want, r, prefix)
+	}
+}
+
+func TestDamagedLineOfLogIsNotSkipped(t *testing.T) {
+	head, end := textOf(t, written+"read 21 a=2"), textOf(t, "end")
+	good := strings.TrimSpace(textOf(t, "read 21 a=1"))
+	damaged := []string{good + " " + strings.TrimSpace(end), good + " done", good[:12] + " served a request"}
+	for n := len("r 0"); n < len(good); n++ {
+		damaged = append(damaged, good[:n])
+	}
+	for _, blank := range []string{",", "#011", "%20", `\t`, `\u0009`, "&nbsp;", "_", ":", "=", ""} {
+		damaged = append(damaged, strings.ReplaceAll(good, " ", blank))
+	}
+	inconclusive := func(line string) {
+		r := reportOf(t, head+line+"\n"+end, true)
+		require.Equal(t, []int{7}, unreadableLines(r), line[max(len(line)-100, 0):])
+	}
+	for _, line := range damaged {
+		for _, prefix := range logPrefixes {
+			inconclusive(prefix + line)
+		}
+	}
+	for _, n := range []int{1<<18 - 10, 1 << 18, 1<<19 - 10} { // around the ends of the buffer
+		inconclusive(strings.Repeat("z", n) + " " + good[:18])
+	}
+	inconclusive(strings.Repeat("z", 1<<18) + " " + good + " " + strings.Repeat("z", 1<<19))
+}
+
+func TestLineWithoutPairsIsIncomplete(t *testing.T) {
+	for _, line := range []string{"read 30", "write 30", "lock 30 31"} {
+		require.Equal(t, []int{6}, unreadableLines(check(t, written+line+"; end")), line)
+		for _, after := range []string{"", "; open 40; end"} {
+			require.Zero(t, check(t, written+line+after).Unreadable, line)
+		}
+	}
+}
+
+// After a power loss a file can have zero bytes in place of its end, from any byte on.
+func TestZerosAtTheEndOfRecordAreNoFault(t *testing.T) {
+	text, next := textOf(t, written+"read 21 a=2 b=1; end"), "\n"+textOf(t, "open 60; read 61 a=2; end")
+	lost := func(kept, zeros int) {
+		file := text[:kept] + strings.Repeat("\x00", zeros)
+		for _, inLog := range []bool{false, true} {
+			r := reportOf(t, file, inLog)
+			require.True(t, r.OK(), "%d bytes: %+v", kept, r)
+			require.Equal(t, []string{"x"}, r.Open, kept)
+			require.Zero(t, reportOf(t, file+next, inLog).Unreadable, kept)
+		}
+	}
+	for n := strings.Index(text, "\n"); n <= len(text); n++ {
+		lost(n, 512)
+	}
+	lost(100, 1<<19)
+	for _, zeros := range []int{512, 1 << 19} {
+		for _, rest := range []string{text[100:], "\n" + textOf(t, "end")} {
+			r := reportOf(t, text[:100]+strings.Repeat("\x00", zeros)+rest, false)
+			require.Equal(t, []int{2}, unreadableLines(r), "the record goes on")
+		}
+		_, err := checkText(strings.Repeat("\x00", zeros), false)
 		require.EqualError(t, err, "x: no record of a client")
 	}
 }

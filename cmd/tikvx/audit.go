@@ -58,7 +58,7 @@ func auditCommand(t *target) *cobra.Command {
 	cmd.Flags().Float64Var(&part, "share", 1, "look at this `SHARE` of all keys, to need less memory")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object for each anomaly, and one with the result")
 	cmd.Flags().BoolVar(&inLog, "log", false,
-		"the records are part of a log: skip prefixes, and lines without a\nnumber of 16 hexadecimal digits")
+		"the records are part of a log: skip prefixes, and the lines of\nother programs")
 	return cmd
 }
 
