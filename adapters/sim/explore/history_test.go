@@ -10,6 +10,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+func inStatement(h *history, succeeds bool, run func(st *statement)) {
+	st := &statement{running: true, outer: h.view}
+	h.beginRun(&st.outer)
+	run(st)
+	h.endStatement(&st.outer, succeeds)
+}
+
 // A transaction commits a at T9. Another one has put it at T2, and has done something with it at T5.
 func TestHistoriesAreJudged(t *testing.T) {
 	old, newer := observation{key: "a", value: "old", found: true}, observation{key: "a", value: "new", found: true}
@@ -17,12 +24,6 @@ func TestHistoriesAreJudged(t *testing.T) {
 	changed := version{kind: ports.KindPut, value: "new"}
 	rewritten, locked := version{kind: ports.KindPut, value: "old"}, version{kind: ports.KindLock}
 	readOther := func(h *history) { h.read(observation{key: "b"}, 3) }
-	inStatement := func(h *history, succeeds bool, run func(st *statement)) {
-		st := &statement{running: true, outer: h.view}
-		h.beginRun(&st.outer)
-		run(st)
-		h.endStatement(&st.outer, succeeds)
-	}
 	for name, c := range map[string]struct {
 		atT5  version
 		calls func(h *history)
