@@ -133,9 +133,9 @@ func (o *observer) endStatement(e *event) {
 			}
 		}
 		o.writes, o.locks = o.outer.writes, o.outer.locks
-		if o.disturbed { // no commit finds out whether one of these locks was lost
-			o.outdated = o.outer.outdated
-		}
+		// A value that was read under such a lock is that of the lock's timestamp, not of the read timestamp: the lock
+		// may have been lost, and a fast commit that has waited for it can come between the two.
+		o.outdated = o.outer.outdated
 	}
 	if o.outer.mayHaveRead { // the transaction returns to its earlier read timestamp
 		o.pinned = o.outer.pinned
