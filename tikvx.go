@@ -218,8 +218,8 @@ func ReturnValues() LockOption { return app.ReturnValues() }
 // OnlyIfExists leaves absent keys unlocked, so that others can create them, and returns
 // the keys that exist with their newest values, as [ReturnValues] does. To find a key
 // absent counts as a read: if another transaction creates it, this one cannot overwrite it
-// unseen. A transaction without locks asks for the keys one by one until it has locked
-// one.
+// unseen. A later [app.Txn.Get] of it reads at the read timestamp. A transaction without
+// locks asks for the keys one by one until it has locked one.
 func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 
 // Shared lets other transactions lock the keys in the same way, while none can change
@@ -232,9 +232,10 @@ func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 // value, differs from what the transaction reads.
 //
 // A key that the transaction has written, or has locked without Shared, gets an exclusive
-// lock. It cannot write a key whose lock is shared, nor lock it without Shared later: that
-// is [ErrMisuse]. So is Shared with [OnlyIfExists], in [app.Txn.Statement], and without
-// [Pessimistic], where a lock is a check at the commit that others cannot share.
+// lock; so does a first lock that a failed call has released. The transaction cannot write
+// a key whose lock is shared, nor lock it without Shared later: that is [ErrMisuse]. So is
+// Shared with [OnlyIfExists], in [app.Txn.Statement], and without [Pessimistic], where a
+// lock is a check at the commit that others cannot share.
 //
 // The stores need another lock of the transaction that is not shared. If there is none
 // yet, the call locks the first key that the transaction has written; if there is none

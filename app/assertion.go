@@ -63,7 +63,7 @@ func (c *commitChecks) locks() txn.Locks {
 // key or not. The commit fails with [ErrAssertion] if that is wrong. It is meant for what a program takes for
 // granted, such as the row that an entry of an index belongs to. [Client.Update] does not run the transaction again.
 //
-// The key is kept as it is until the commit: one that has changed since the transaction began is [ErrConflict], and the
+// The key is kept as it is until the commit: one that has changed since the read timestamp is [ErrConflict], and the
 // transaction commits in two phases. In a [Pessimistic] transaction other ones can change a key that is only asserted
 // until this one commits; lock it to exclude that. Savepoints leave assertions alone. Before version 5.4 of TiKV the
 // commit is [ErrUnsupported].

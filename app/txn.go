@@ -82,7 +82,7 @@ func (c *Client) begin(
 	t.snapshot.ts = t.start
 	t.buffer.Reset(&c.bufferLimits)
 	if t.commits.pessimistic {
-		t.locks = newTxnLocks(t.start, &t.commits)
+		t.locks = newTxnLocks(t)
 	}
 	if t.holds || t.pipe != nil {
 		t.hold = &Hold{client: c, ts: t.start}

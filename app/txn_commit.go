@@ -150,15 +150,21 @@ func (t *Txn) decide(
 		mode = ModeUnknown
 	}
 	outcome := commitOutcome(o.Kind)
-	t.recordOutcome(outcome, o.CommitTS)
-	keys, _ := t.written()
-	c.committed(outcome, keys, c.driver.Now().Sub(begin))
+	t.noteOutcome(outcome, o.CommitTS, begin)
 	if outcome == Committed {
 		return mode, nil
 	}
 	e := failed(ctx, op, outcome, run, &o.Failure)
 	e.StartTS, e.primary, e.keyspace = t.start, primary, t.snapshot.client.space()
 	return 0, e
+}
+
+// noteOutcome reports the end of a commit that began at an instant to the record and the observer.
+func (t *Txn) noteOutcome(outcome Outcome, commitTS ports.Timestamp, begin ports.Instant) {
+	c := t.snapshot.client
+	t.recordOutcome(outcome, commitTS)
+	keys, _ := t.written()
+	c.committed(outcome, keys, c.driver.Now().Sub(begin))
 }
 
 // commitResult sets o to what a commit came to, also when it did not run to its answer:
@@ -195,6 +201,9 @@ func (t *Txn) commitPessimistic(
 	if done.Verdict == pessimistic.OK {
 		return call.mode, call.err
 	}
+	if call.undecided != 0 {
+		t.noteOutcome(Aborted, 0, call.undecided)
+	}
 	return 0, t.notLocked(call.errorOf(&done.End), o)
 }
 
@@ -204,7 +213,10 @@ func (c *lockCall) commit(a *pessimistic.Action) (_ pessimistic.Result, err erro
 	a.Locks.Late, a.Locks.Claims = a.Locks.Late || t.locks.late.Load(), t.checks.assertions.View()
 	c.sent = t.began // a heartbeat that starts again does not know when the last one was sent
 	run := commitRun{locks: a.Locks, abort: a.Kind == pessimistic.Rollback}
-	c.mode, err = t.decide(c.ctx, c.op, c.deadline, c.outcome, &run)
+	c.undecided = t.snapshot.client.driver.Now()
+	if c.mode, err = t.decide(c.ctx, c.op, c.deadline, c.outcome, &run); run.contention.Keys == nil {
+		c.undecided = 0
+	}
 	return pessimistic.Result{Contention: run.contention}, err
 }
 

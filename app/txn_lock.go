@@ -31,7 +31,8 @@ type Locked struct {
 // runs the transaction again. With [ReturnValues] a key that the transaction has not written is no conflict: its newest
 // version is locked and returned, which says nothing of other keys. Keys that the transaction holds already are not
 // checked again. A call that fails changes nothing that the transaction reads, and releases what it has locked within
-// some milliseconds.
+// some milliseconds. If that was the transaction's first lock, a commit locks the key again, so that
+// [Client.AbortTxn] stays true; it is ErrConflict if another transaction holds the key for three seconds then.
 //
 // Calls of one client that wait for the same keys queue in the client, and ask the store in the order in which they
 // came. Each resource group has its own queues, and so have transactions that hold other locks. A call waits at the
@@ -189,9 +190,10 @@ type lockCall struct {
 	sent ports.Instant
 	// err is the first failure of an action.
 	err error
-	// outcome and mode are those of a commit.
-	outcome *txn.Outcome
-	mode    CommitMode
+	// outcome and mode are those of a commit. undecided is when its machine began, if that has ended with a contention.
+	outcome   *txn.Outcome
+	mode      CommitMode
+	undecided ports.Instant
 }
 
 func (t *Txn) newLockCall(ctx context.Context, op string, deadline ports.Instant, s *lockSettings) lockCall {

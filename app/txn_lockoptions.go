@@ -100,8 +100,8 @@ func (checkExistence) applyLock(s *lockSettings) { s.Existence = true }
 
 // OnlyIfExists leaves absent keys unlocked, so that others can create them, and returns the keys that exist with their
 // newest values, as [ReturnValues] does. To find a key absent counts as a read: if another transaction creates it,
-// this one cannot overwrite it unseen. A transaction without locks asks for the keys one by one until it has locked
-// one.
+// this one cannot overwrite it unseen. A later [Txn.Get] of it reads at the read timestamp. A transaction without locks
+// asks for the keys one by one until it has locked one.
 func OnlyIfExists() LockOption { return onlyIfExists{} }
 
 type onlyIfExists struct{}
@@ -115,9 +115,10 @@ func (onlyIfExists) applyLock(s *lockSettings) { s.Values, s.OnlyIfExists = true
 // Transactions that share a key do not conflict with each other. After a read, a call without values is [ErrConflict]
 // if the key's existence, or the commit timestamp of its value, differs from what the transaction reads.
 //
-// A key that the transaction has written, or has locked without Shared, gets an exclusive lock. It cannot write a key
-// whose lock is shared, nor lock it without Shared later: that is [ErrMisuse]. So is Shared with [OnlyIfExists], in
-// [Txn.Statement], and without [Pessimistic], where a lock is a check at the commit that others cannot share.
+// A key that the transaction has written, or has locked without Shared, gets an exclusive lock; so does a first lock
+// that a failed call has released. The transaction cannot write a key whose lock is shared, nor lock it without Shared
+// later: that is [ErrMisuse]. So is Shared with [OnlyIfExists], in [Txn.Statement], and without [Pessimistic], where a
+// lock is a check at the commit that others cannot share.
 //
 // The stores need another lock of the transaction that is not shared. If there is none yet, the call locks the first
 // key that the transaction has written; if there is none either, it is [ErrMisuse]. The transaction commits in two

@@ -24,7 +24,7 @@ import (
 // A call queues only behind calls that need exactly its keys and its resource group, so that it waits for nothing that
 // it would not wait for itself. A call that must find the version that the transaction reads does not queue: the longer
 // it waits, the likelier it fails. Nor does one that waits for less than a second, whose time would pass in the queue,
-// nor a commit that has prewritten other keys.
+// nor a commit whose wait is brief.
 type lockQueues struct {
 	mu     sync.Mutex
 	queues map[queueID]*queue
@@ -84,7 +84,7 @@ const (
 // the transaction has no turn, or has waited for too long and asks the store nevertheless.
 func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, statement bool) *queuePlace {
 	now := c.driver.Now()
-	if !p.First && (statement || p.Shared) || !p.Move || p.Prewritten || p.Patience < now.Add(turnTime) {
+	if !p.First && (statement || p.Shared) || !p.Move || p.Brief || p.Patience < now.Add(turnTime) {
 		return nil
 	}
 	end := p.Patience.Add(-max(p.Patience.Sub(now)/early, time.Millisecond))

@@ -40,10 +40,11 @@ type txnLocks struct {
 	late atomic.Bool
 }
 
-func newTxnLocks(start ports.Timestamp, s *commitSettings) *txnLocks {
-	l := new(txnLocks)
+func newTxnLocks(t *Txn) *txnLocks {
+	l, s := new(txnLocks), &t.commits
 	l.session.Init(pessimistic.Config{
-		StartTS: start, LockWrites: s.lockWrites, DeferUniqueness: s.deferUniqueness, FailOnLock: s.failOnLock,
+		StartTS: t.start, ChosenStart: t.chosen,
+		LockWrites: s.lockWrites, DeferUniqueness: s.deferUniqueness, FailOnLock: s.failOnLock,
 	})
 	return l
 }

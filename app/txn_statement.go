@@ -22,7 +22,8 @@ import (
 //
 // When Statement returns, locks that the last run did not ask for are released. The first lock of the transaction stays
 // if it has others, since those refer to it. After an error or a panic of fn its writes and assertions are undone, and
-// all locks that only it has taken are released; the transaction can go on. The error is returned as it is.
+// all locks that only it has taken are released; the transaction can go on, and has read what fn has seen. The error
+// is returned as it is. A first lock that was released is taken again by the commit, as [Txn.Lock] describes.
 //
 // If the transaction has read something before the statement, it returns to that read timestamp afterwards. What the
 // program knows from there may be out of date in fn: use GetForUpdate or [ReturnValues] for keys that are to be

@@ -1,6 +1,7 @@
 package lock
 
 import (
+	"bytes"
 	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
@@ -46,6 +47,8 @@ type question struct {
 	primary     []byte `fp:"shared"`
 	pessimistic bool
 	txnFile     bool
+	// follow: primary may be one that the transaction has given up, and has prewritten as a secondary.
+	follow bool
 	// ttl is the life of the lock that was met, 0 if TiKV returned none.
 	ttl uint64
 	// callerTS is above what the transaction's commit is to be pushed; 0 does not
@@ -174,6 +177,11 @@ func (c *check) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyError, ou
 		q := &c.question
 		if sharedByOthers(&e.Lock, q.startTS) {
 			c.onShared(env, now, out)
+			return
+		}
+		if q.follow && e.Lock.StartTS == q.startTS {
+			q.primary, q.follow = bytes.Clone(e.Lock.Primary), false
+			c.begin(env, now, out)
 			return
 		}
 		// A pessimistic lock can be left over from a primary that was given up. A
@@ -317,6 +325,7 @@ func (q *question) fingerprint(h *sm.Hash) {
 	h.Bytes(q.primary)
 	h.Bool(q.pessimistic)
 	h.Bool(q.txnFile)
+	h.Bool(q.follow)
 	h.Uint(q.ttl)
 	h.TS(q.callerTS)
 	h.TS(q.currentTS)

@@ -148,7 +148,7 @@ func (q *Inquiry) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		env.Enter(hopAsking)
 		q.check.Start(env, now, question{
 			startTS: q.startTS, primary: q.primary, currentTS: present, deadline: q.deadline,
-			ttl: uint64(env.Knobs.LockTTL / time.Millisecond),
+			ttl: uint64(env.Knobs.LockTTL / time.Millisecond), follow: true,
 		}, out)
 		env.Leave()
 		q.afterCheck(env, now, out)

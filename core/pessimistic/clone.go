@@ -42,7 +42,8 @@ func (s *Session) Fingerprint(h *sm.Hash) {
 	h.TS(s.readTS)
 	h.TS(s.maxReadTS)
 	h.TS(s.issued)
-	bools(h, s.config.LockWrites, s.config.DeferUniqueness, s.config.FailOnLock, s.read, s.heartbeat)
+	bools(h, s.config.LockWrites, s.config.DeferUniqueness, s.config.FailOnLock, s.config.ChosenStart)
+	bools(h, s.read, s.heartbeat)
 	h.Uint(uint64(s.awaited))
 	h.Uint(uint64(s.phase))
 	s.locks.fingerprint(h)
@@ -87,7 +88,7 @@ func (c *call) fingerprint(h *sm.Hash) {
 	for i := range c.wants {
 		w := &c.wants[i]
 		h.Bytes(w.key)
-		bools(h, w.shared, w.checked, w.inserted, w.returned, w.ifFormer)
+		bools(h, w.shared, w.checked, w.inserted, w.returned, w.ifFormer, w.brief)
 		h.TS(w.absentTS)
 	}
 	h.Int(c.next)

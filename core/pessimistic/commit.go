@@ -41,7 +41,7 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		touched := written != buffer.Absent || asserted != buffer.Absent
 		if touched && !needsLock(k.key) || !touched && k.former != neverPrimary {
 			w := s.want(k.key, !touched, writes)
-			w.ifFormer = k.state == unlocked
+			w.ifFormer, w.brief = k.state == unlocked, !touched
 			c.wants = append(c.wants, w)
 		}
 	}
@@ -62,7 +62,8 @@ func (s *Session) decide() (Action, bool) {
 	}
 	a := Action{Kind: Commit, Locks: txn.Locks{
 		Keys: l.locked(), Primary: l.primary, ForUpdateTS: l.forUpdate, ReadTS: s.maxReadTS, Late: l.late,
-		Seen: l.versions.View(), Prewritten: c.prewritten, Blind: !s.read && !s.config.FailOnLock && !c.contended,
+		Seen: l.versions.View(), Prewritten: c.prewritten,
+		Blind: !s.read && !s.config.FailOnLock && !s.config.ChosenStart && !c.contended,
 	}}
 	for _, key := range a.Locks.Keys {
 		switch k := l.keys[string(key)]; {

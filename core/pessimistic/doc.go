@@ -5,7 +5,8 @@
 // # Rules
 //
 // Invariant: a transaction never commits a write or a lock over a version that is newer than the one it reads of the
-// key. A transaction "has read" once it has read a key that it has neither written nor locked.
+// key. A transaction "has read" once it has seen a key on which it keeps no lock: by a read, as absent by OnlyIfExists,
+// or in a statement that has failed.
 //
 //  1. Until it has read, a lock waits for the key, takes the newest version, and moves the read timestamp up to it. So
 //     does the commit, for a key that was written without a lock.

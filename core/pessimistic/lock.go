@@ -75,6 +75,8 @@ type want struct {
 	inserted bool
 	// returned: the program has asked for the key. ifFormer: the commit needs the key only if it is a former primary.
 	returned, ifFormer bool
+	// brief: the transaction does not write the key, so that a new one is likelier to succeed than a long wait.
+	brief bool
 	// absentTS is the timestamp at which the key was found absent: by OnlyIfExists, or under a shared lock.
 	absentTS ports.Timestamp
 }
@@ -90,7 +92,7 @@ func (s *Session) Lock(keys [][]byte, o LockOptions, writes *buffer.Buffer) Acti
 		w := s.want(key, o.Values, writes)
 		_, state := writes.Get(key)
 		w.returned = true
-		w.shared = o.Shared && state == buffer.Absent && (s.locks.state(key) == unlocked || s.Shares(key))
+		w.shared = o.Shared && state == buffer.Absent && s.locks.sharable(key)
 		c.wants, exclusive = append(c.wants, w), exclusive || !w.shared
 	}
 	if o.Shared && !exclusive && len(keys) > 0 { // a shared lock cannot be the primary
@@ -222,16 +224,16 @@ func (s *Session) conflicts(w *want, ts ports.Timestamp) bool {
 // manner is what the keys of one Acquire have in common.
 type manner struct {
 	// ts is the for_update_ts; 0 is a new timestamp.
-	ts              ports.Timestamp
-	shared, checked bool
-	// orphan: the key gets a forced request of its own, whose response shows a lock with a greater for_update_ts.
-	orphan bool
+	ts                     ports.Timestamp
+	shared, checked, brief bool
+	// force: the key gets a forced request of its own. Its response also shows an orphan with a greater for_update_ts.
+	force bool
 }
 
 // manner returns how a key is locked; false if it needs no request.
 func (s *Session) manner(w *want) (manner, bool) {
 	k := s.locks.keys[string(w.key)]
-	var m manner
+	m := manner{brief: w.brief}
 	switch {
 	case w.absentTS != 0 || k != nil && k.state != unlocked:
 		return m, false
@@ -241,10 +243,13 @@ func (s *Session) manner(w *want) (manner, bool) {
 		m.ts, m.checked = s.baseTS(w.key), true
 	case s.statement.running:
 		m.ts = s.readTS
+	case s.call.contended && len(s.call.wants) == 1:
+		m.ts, m.force = s.readTS, true // on a hot key each new timestamp may be outdated when it arrives
+		return m, true
 	case !s.read && s.locks.released < s.readTS && !s.call.contended:
 		m.ts = s.readTS // saves a request to PD unless the key has changed
 	}
-	m.orphan = m.ts != 0 && k != nil && k.orphan
+	m.force = m.ts != 0 && k != nil && k.orphan
 	return m, true
 }
 
@@ -257,7 +262,7 @@ func (s *Session) acquire() (Action, bool) {
 		return Action{}, false
 	}
 	// The primary must exist, so that OnlyIfExists tries one key after the other for it.
-	alone := m.orphan || c.options.OnlyIfExists && l.primary == nil
+	alone := m.force || c.options.OnlyIfExists && l.primary == nil
 	var keys [][]byte
 	var absent []bool
 	for i := lead; i < len(c.wants) && (i == lead || !alone); i++ {
@@ -267,11 +272,11 @@ func (s *Session) acquire() (Action, bool) {
 			}
 		}
 	}
-	force := len(keys) == 1 && (s.statement.running || m.orphan)
+	force := len(keys) == 1 && (s.statement.running || m.force)
 	p := txn.AcquireParams{
 		StartTS: s.config.StartTS, Primary: l.primary, Keys: keys, First: l.primary == nil, Ended: l.ended,
 		ForUpdateTS: m.ts, Move: force || !m.checked, Force: force, Absent: absent, Shared: m.shared,
-		Prewritten: s.phase == prewritten,
+		Brief: m.brief || s.phase == prewritten,
 		// A store that gets the request for a shared lock twice returns no value.
 		Values: (c.options.Values || c.options.Existence) && !m.shared, OnlyIfExists: c.options.OnlyIfExists,
 	}
@@ -379,18 +384,17 @@ func (s *Session) move() (Action, bool) {
 		return Action{}, false
 	}
 	newest, key, absent := s.newest()
-	newer := newest > s.readTS
 	if c.ts == 0 && newest <= s.issued {
 		c.ts = max(newest, s.readTS)
 	}
-	// An absent key is not locked, and may have changed by c.ts.
-	stays := s.read || absent < c.ts || c.ts == 0 && absent != ports.MaxTimestamp
+	// An absent key is not locked, and may have changed by the time at which the run would read.
+	outdated := absent < c.ts || c.ts == 0 && absent != ports.MaxTimestamp
 	switch {
-	case newer && stays && s.statement.running:
+	case s.statement.running && newest > s.readTS && (s.read || outdated):
 		s.fail(End{Verdict: Rerun, Key: key})
 	case c.ts == 0:
 		return Action{Kind: GetTS}, true
-	case stays:
+	case s.read:
 		c.stage, c.readTS = comparing, s.readTS
 	default:
 		c.stage, c.readTS = comparing, c.ts
@@ -469,12 +473,8 @@ func (s *Session) grant() {
 	}
 	for i := range c.wants {
 		k := l.keys[string(c.wants[i].key)]
-		if k.state == reserved && c.options.OnlyIfExists && !k.exists {
-			s.read, k.seenTS = true, cmp.Or(k.seenTS, k.ts) // the lock of an earlier call is not granted
-			continue
-		}
-		if k.state == unlocked {
-			s.read = true // it was found absent
+		if k.state < granted && c.options.OnlyIfExists && !k.exists { // also if an earlier call has reserved it
+			s.read, k.seenTS = true, cmp.Or(k.seenTS, k.ts, c.wants[i].absentTS)
 			continue
 		}
 		s.statement.remember(k)

@@ -37,7 +37,7 @@ type lockSet struct {
 type lockedKey struct {
 	key []byte `fp:"shared"`
 	lock
-	// seenTS is the for_update_ts of a released lock under which the program has seen the version; 0 if there was none.
+	// seenTS is a timestamp at which the program has seen the key without keeping a lock on it; 0 if there is none.
 	// The transaction reads the key at seenTS, if that is below the read timestamp.
 	seenTS ports.Timestamp
 	// repeated: an earlier request may have left a lock, so that the commit demands the for_update_ts of this one.
@@ -92,6 +92,13 @@ func (l *lockSet) state(key []byte) lockState {
 		return k.state
 	}
 	return unlocked
+}
+
+// sharable reports whether a lock on a key may be a shared one. That on a former primary may not: a rollback there
+// leaves shared locks alone, and the commit would not notice it.
+func (l *lockSet) sharable(key []byte) bool {
+	k := l.keys[string(key)]
+	return k == nil || k.shared || k.state == unlocked && k.former == neverPrimary
 }
 
 // request notes that a lock on a key is requested.
@@ -159,6 +166,10 @@ func (l *lockSet) onRelease(c Cleanup) {
 	l.releasing = nil
 }
 
+// fewKeys is the number of keys up to which orphan locks are looked for, at a request for each. Those of larger calls
+// are found by the commit.
+const fewKeys = 8
+
 // cleanUp notes what a machine leaves behind on keys that are not locked, or that it is not known yet.
 func (l *lockSet) cleanUp(keys [][]byte, c Cleanup) {
 	if c.ID != 0 {
@@ -172,7 +183,7 @@ func (l *lockSet) cleanUp(keys [][]byte, c Cleanup) {
 		if k.cleanup = c.ID; c.ID != 0 {
 			continue
 		}
-		k.orphan = k.orphan || c.Orphans
+		k.orphan = k.orphan || c.Orphans && len(keys) <= fewKeys
 		switch {
 		case k.former != perhapsPrimary:
 		case c.Locked:

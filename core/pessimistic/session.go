@@ -14,6 +14,9 @@ type Config struct {
 	DeferUniqueness bool
 	// FailOnLock: the commit does not wait for keys.
 	FailOnLock bool
+	// ChosenStart: the program may have read at StartTS before the transaction began. A commit without locks therefore
+	// keeps its write conflicts.
+	ChosenStart bool
 }
 
 // Session is the client-side state of a pessimistic transaction. A call begins with [Session.Lock],

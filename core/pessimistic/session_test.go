@@ -104,7 +104,7 @@ func (d *driver) acquire(p *txn.AcquireParams) Result {
 	require.True(d.t, !p.Force || p.Move && len(p.Keys) == 1)
 	require.True(d.t, !p.First || !p.Shared && bytes.Equal(p.Primary, p.Keys[0]))
 	require.True(d.t, !p.First || !p.OnlyIfExists || len(p.Keys) == 1)
-	require.True(d.t, d.ended || p.First == (len(d.held) == 0) || p.Prewritten)
+	require.True(d.t, d.ended || p.First == (len(d.held) == 0) || p.Brief)
 	for _, k := range p.Keys {
 		require.False(d.t, d.held[string(k)], "%s is locked already", k)
 		require.NotContains(d.t, slices.Concat(slices.Collect(maps.Values(d.cleanups))...), k, "it is being released")

@@ -40,10 +40,10 @@ type AcquireParams struct {
 	// shared one is a primary. A store that gets such a request twice knows no values, so that it is not asked for
 	// them.
 	Shared bool
-	// Prewritten: the transaction has prewritten other keys (see [Contention]). Reads and prewrites may wait for those,
-	// and no store detects a deadlock through such a wait. The call therefore waits for one lock TTL at most, and only
-	// briefly for a later transaction that is committing. Then it fails with a write conflict.
-	Prewritten bool
+	// Brief waits for one lock TTL at most, and hardly at all for a later transaction that is committing. Then the call
+	// fails with a write conflict. A commit needs it that has prewritten other keys (see [Contention]): reads and
+	// prewrites may wait for those, and no store detects a deadlock through such a wait.
+	Brief bool
 	// Patience is until when to wait for the locks of others; 0 does not wait.
 	Patience ports.Instant
 	// Leaves is when the caller leaves at the latest. Requests that are under way then may be answered until Deadline.
@@ -211,7 +211,7 @@ func (a *Acquire) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		a.fail(env, now, f, out)
 		return
 	}
-	if a.params.Prewritten {
+	if a.params.Brief {
 		a.params.Patience = min(a.params.Patience, now.Add(env.Knobs.LockTTL))
 	}
 	a.fan.Start(a.params.Keys, hopWorkers)
@@ -436,7 +436,7 @@ func (p *AcquireParams) fingerprint(h *sm.Hash) {
 	}
 	h.Bool(p.OnlyIfExists)
 	h.Bool(p.Shared)
-	h.Bool(p.Prewritten)
+	h.Bool(p.Brief)
 	h.Instant(p.Patience)
 	h.Instant(p.Leaves)
 	h.Instant(p.Deadline)

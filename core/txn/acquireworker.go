@@ -23,7 +23,7 @@ type acquireBatch struct {
 	// met is the transaction whose lock was met last, 0 if it was a shared one; since is when it was met first.
 	met   ports.Timestamp
 	since ports.Instant
-	// committing: with Prewritten, met began later and has prewritten the key. Its other prewrites may wait for ours.
+	// committing: with Brief, met began later and has prewritten the key. Its other prewrites may wait for ours.
 	committing bool
 	// stray is the request that was in flight when the call of the machine failed, until it is answered.
 	stray route.Attempt
@@ -55,6 +55,9 @@ const LockWait = 900 * time.Millisecond
 // has waited, if that is more. Stores look for deadlocks only when a request arrives, and do not notice when the
 // awaited lock has gone to another transaction meanwhile.
 const circleTime = 100 * time.Millisecond
+
+// keyInUse is why a call with Brief has given up.
+const keyInUse = "another transaction holds a key that the commit needs"
 
 // onWorker acts on what has become of a worker's request, or of the locks that it has met.
 func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
@@ -174,6 +177,9 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 			a.fan.Again(env, now, i, out)
 			a.onWorker(env, now, i, out)
 			return
+		case a.params.Brief && now >= a.params.Patience:
+			a.failure = failureOf(err) // also for a newer version: a hot key may have one at each attempt
+			return
 		case a.params.Move && err.Kind == ports.KeyWriteConflict && err.Reason != ports.ConflictSelfRolledBack:
 			a.newer, a.taken = true, a.taken || w.Call.MayBeApplied()
 			w.Batch.Region = ports.RegionVersion{} // nothing is wrong with it
@@ -190,7 +196,7 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 	if b := &w.Data.own; b.since == 0 || b.met != locks[0].StartTS {
 		b.met, b.since = locks[0].StartTS, now
 	}
-	w.Data.own.committing = a.params.Prewritten && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
+	w.Data.own.committing = a.params.Brief && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
 	a.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: a.terms.start, Attributes: a.terms.attributes, Deadline: a.terms.deadline,
 	}, locks, out)
@@ -227,8 +233,8 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 	case r.Failure.Failed():
 		a.failure = r.Failure
 		return
-	case r.Wait > 0 && a.params.Prewritten && (now >= a.params.Patience || b.committing && now >= b.since.Add(barTime)):
-		a.failure = sm.Failure{Code: sm.FailConflict, Text: "a key that was written without a lock is held", Wait: r.By}
+	case r.Wait > 0 && a.params.Brief && (now >= a.params.Patience || b.committing && now >= b.since.Add(barTime)):
+		a.failure = sm.Failure{Code: sm.FailConflict, Text: keyInUse, Wait: r.By}
 		return
 	case r.Wait > 0 && a.params.Patience == 0:
 		a.failure = sm.Failure{Code: sm.FailLocked, Wait: r.By}

@@ -35,7 +35,9 @@ func primaryLosses() map[string]func(context.Context, *tikvx.Txn) error {
 // An operator finds the primary with Admin.Locks. Whenever it aborts the transaction, both are told the same outcome.
 func TestAbortedTransactionNeverCommits(t *testing.T) {
 	for name, giveUp := range primaryLosses() {
-		for _, when := range []string{"at once", "after the release", "after the next lock", "after the commit"} {
+		for _, when := range []string{
+			"at once", "after the release", "after the next lock", "after a shared lock", "after the commit",
+		} {
 			t.Run(fmt.Sprint(name, ", ", when), func(t *testing.T) {
 				run(t, sim.Config{Splits: keyList("b")}, func(w *simtest.World, db *tikvx.Client) {
 					ctx, operator := w.Context(), w.Client("operator")
@@ -62,6 +64,11 @@ func TestAbortedTransactionNeverCommits(t *testing.T) {
 					abort("after the release")
 					w.NoErr(errors.Join(lockKeys(ctx, tx, "c"), tx.Put(b("c"), b("v"))))
 					abort("after the next lock")
+					if when == "after a shared lock" {
+						_, err := tx.Lock(ctx, keyList("a"), tikvx.Shared())
+						w.NoErr(err)
+						abort(when)
+					}
 					err := commitUnless(w, tx, nil)
 					time.Sleep(time.Second)
 					abort("after the commit")
@@ -72,6 +79,45 @@ func TestAbortedTransactionNeverCommits(t *testing.T) {
 			})
 		}
 	}
+}
+
+func TestOutcomeIsFoundByAFormerPrimaryThatIsStillPrewritten(t *testing.T) {
+	run(t, sim.Config{Splits: keyList("b")}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, tx := w.Context(), beginLocking(w, db)
+		require.ErrorIs(w, tx.Statement(ctx, func(ctx context.Context) error {
+			return errors.Join(lockKeys(ctx, tx, "a"), errGivenUp)
+		}), errGivenUp)
+		w.NoErr(errors.Join(lockKeys(ctx, tx, "c"), tx.Put(b("c"), b("v"))))
+		w.Script("lose-request verb=Commit nth=2 times=1000")
+		commit, err := tx.Commit(ctx)
+		w.NoErr(err)
+		require.Equal(w, 1, storedLocks(w))
+		found, err := w.Client("operator").AbortTxn(ctx, tikvx.TxnID{StartTS: tx.StartTS(), Primary: b("a")})
+		w.NoErr(err)
+		require.Equal(w, commit.TS, found.TS)
+		w.Do(func(s *sim.World) { s.Heal() })
+	})
+}
+
+// A worker skips a job after it has locked it, and another worker takes that job for long.
+func TestCommitWaitsBrieflyForFormerPrimary(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		var other *tikvx.Txn
+		runs, begin := 0, time.Now()
+		w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+			require.Error(w, tx.Statement(ctx, func(ctx context.Context) error {
+				_, err := tx.Lock(ctx, keyList("job/1"), tikvx.NoWait())
+				return errors.Join(err, errGivenUp)
+			}))
+			if runs++; runs == 1 {
+				other = beginLocking(w, db, "job/1")
+			}
+			return errors.Join(lockKeys(ctx, tx, "job/2"), tx.Put(b("job/2"), b("done")))
+		}, tikvx.Pessimistic()))
+		require.Equal(w, 2, runs)
+		require.Less(w, time.Since(begin), 4*time.Second)
+		w.NoErr(other.Rollback(w.Context()))
+	})
 }
 
 // A key that the transaction has only waited for was never its primary on a store.

@@ -101,6 +101,18 @@ func TestParentWithNewChildIsNotDeleted(t *testing.T) {
 	}
 }
 
+func TestFirstLockWithAnAbsentKeyMovesTheReadTimestamp(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		tx := beginLocking(w, db)
+		commitPairs(w, db, "parent", "1", "child/1", "1")
+		_, err := tx.BatchGetForUpdate(w.Context(), keyList("absent", "parent"), tikvx.OnlyIfExists())
+		w.NoErr(err)
+		require.Equal(w, 1, countPrefix(w, tx, "child/"))
+		commitPairs(w, db, "absent", "created")
+		require.ErrorIs(w, commitUnless(w, tx, tx.Put(b("absent"), b("mine"))), tikvx.ErrConflict)
+	})
+}
+
 func TestUniqueIndexByLock(t *testing.T) {
 	inBothKinds(t, func(w *simtest.World, _ *tikvx.Client, m lockingMode) {
 		first, second := m.begin(), m.begin()

@@ -114,6 +114,40 @@ func TestBlindCommitFailsWhereAskedTo(t *testing.T) {
 	}
 }
 
+// The program may have read a snapshot at the timestamp that it has chosen.
+func TestCommitAtChosenStartKeepsWriteConflicts(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ts, err := db.Timestamp(w.Context())
+		w.NoErr(err)
+		commitPairs(w, db, "k", "newer")
+		tx, err := db.Begin(w.Context(), tikvx.Pessimistic(), tikvx.StartAt(ts))
+		w.NoErr(err)
+		require.ErrorIs(w, commitUnless(w, tx, tx.Put(b("k"), b("v"))), tikvx.ErrConflict)
+	})
+}
+
+func TestLargeLockIsOneRequestAfterALostReply(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		var keys []string
+		for i := range 200 {
+			keys = append(keys, fmt.Sprint("k", i))
+		}
+		var cost tikvx.Cost
+		tx, err := db.Begin(w.Context(), tikvx.Pessimistic(), tikvx.ReportCost(&cost))
+		w.NoErr(err)
+		require.Zero(w, countPrefix(w, tx, "k"))
+		w.Script("lose-reply verb=PessimisticLock times=100")
+		short, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		require.ErrorIs(w, lockKeys(short, tx, keys...), tikvx.ErrUnavailable)
+		w.Do(func(s *sim.World) { s.Heal() })
+		before := cost.Requests
+		w.NoErr(lockKeys(w.Context(), tx, keys...))
+		require.LessOrEqual(w, cost.Requests-before, 3)
+		w.NoErr(commitUnless(w, tx, nil))
+	})
+}
+
 func TestUncontendedBlindCommitSendsNoLockRequest(t *testing.T) {
 	run(t, sim.Config{Splits: keyList("m")}, func(w *simtest.World, db *tikvx.Client) {
 		requests := func(opts ...tikvx.TxnOption) int {

@@ -193,11 +193,11 @@ func describeValue(v reflect.Value) string {
 	case reflect.Struct:
 		return " (" + strings.TrimPrefix(describeRare(v), " ") + ")"
 	case reflect.Slice:
-		text := ""
+		var text strings.Builder
 		for i := range v.Len() {
-			text += describeValue(v.Index(i))
+			text.WriteString(describeValue(v.Index(i)))
 		}
-		return text
+		return text.String()
 	}
 	return fmt.Sprintf(" %v", v.Interface())
 }
