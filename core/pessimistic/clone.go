@@ -18,7 +18,7 @@ func (s *Session) CloneInto(dst *Session) {
 		l.add(&own)
 	}
 	st.taken, st.granted = slices.Clone(st.taken), slices.Clone(st.granted)
-	c.wants, c.taken = slices.Clone(c.wants), slices.Clone(c.taken)
+	c.wants, c.taken, dst.runReads = slices.Clone(c.wants), slices.Clone(c.taken), slices.Clone(s.runReads)
 
 	// A buffer cannot be copied, so that it is written anew: first what was visible before the statement.
 	l.versions = buffer.Buffer{}
@@ -42,6 +42,10 @@ func (s *Session) Fingerprint(h *sm.Hash) {
 	h.TS(s.readTS)
 	h.TS(s.maxReadTS)
 	h.TS(s.issued)
+	h.Int(len(s.runReads))
+	for _, ts := range s.runReads {
+		h.TS(ts)
+	}
 	bools(h, s.config.LockWrites, s.config.DeferUniqueness, s.config.FailOnLock, s.config.ChosenStart)
 	bools(h, s.read, s.heartbeat)
 	h.Uint(uint64(s.awaited))
@@ -92,6 +96,7 @@ func (c *call) fingerprint(h *sm.Hash) {
 		h.TS(w.absentTS)
 	}
 	h.Int(c.next)
+	h.Int(c.compared)
 	h.Keys(c.request)
 	bools(h, c.first, c.shared, c.values, c.commit, c.contended, c.prewritten)
 	bools(h, c.absent...)

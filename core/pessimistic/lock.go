@@ -35,6 +35,8 @@ type call struct {
 	// first and shared describe that Acquire, values says that it returns versions and absent which keys it checks.
 	first, shared, values bool
 	absent                []bool `fp:"shared"`
+	// compared is the number of reads that comparingAbsent has made.
+	compared int
 	// taken are the keys that the call has reserved.
 	taken [][]byte `fp:"shared"`
 	// ts is a timestamp that PD has issued, at or above the call's locks. readTS is the read timestamp after the call.
@@ -159,7 +161,12 @@ func (s *Session) advance() (Action, bool) {
 	case comparing:
 		return s.readKeys(ReadCommitTS, c.ts, func(w *want) bool { return w.shared && w.checked })
 	case comparingAbsent:
-		return s.readKeys(Read, s.readTS, func(w *want) bool { return w.shared && w.absentTS != 0 })
+		// An absent key has no commit timestamp, so that it is read wherever the program may have seen it.
+		ts := s.readTS
+		if c.compared > 0 {
+			ts = s.runReads[c.compared-1]
+		}
+		return s.readKeys(Read, ts, func(w *want) bool { return w.shared && w.absentTS != 0 })
 	case reading:
 		return s.readKeys(Read, c.ts, s.lacksVersion)
 	case granting:
@@ -443,6 +450,10 @@ func (s *Session) onRead(r *Result) {
 			s.fail(End{Verdict: Conflict, Key: key})
 			return
 		}
+	}
+	if c.stage == comparingAbsent && c.compared < len(s.runReads) {
+		c.compared++
+		return
 	}
 	c.stage++
 }

@@ -26,6 +26,8 @@ type Session struct {
 	config Config
 	// readTS is the timestamp of reads without a lock. maxReadTS is the greatest one that it has had.
 	readTS, maxReadTS ports.Timestamp
+	// runReads are the timestamps above readTS at which statements have read, in ascending order.
+	runReads []ports.Timestamp
 	// issued is the greatest timestamp that PD is known to have issued. A forced lock may have a greater one, at which no
 	// store may read yet.
 	issued ports.Timestamp

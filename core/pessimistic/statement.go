@@ -112,6 +112,9 @@ func (s *Session) leaveStatement(good bool) {
 		s.undoRun()
 	}
 	if st.read {
+		if n := len(s.runReads); s.read && s.readTS > st.readTS && (n == 0 || s.runReads[n-1] < s.readTS) {
+			s.runReads = append(s.runReads, s.readTS)
+		}
 		s.read, s.readTS = true, st.readTS
 	}
 	if s.phase == open {

@@ -149,6 +149,11 @@ func (c *Commit) Init(p Params) {
 		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, pace: p.Pace,
 	}
 	c.check, c.aborts = p.Check, p.Abort
+	if p.Locks.Prewritten {
+		// The primary may have the min_commit_ts of the earlier commit, and a forced lock a timestamp that PD has yet
+		// to issue.
+		c.least = c.terms.floor + 1
+	}
 	if p.Flushed != nil {
 		c.takeOver(p.Flushed, p.CommitAfter)
 		return

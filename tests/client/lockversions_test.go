@@ -186,6 +186,29 @@ func TestSharedLockComparesVersions(t *testing.T) {
 	}
 }
 
+// The key is absent at the read timestamp and under the lock. In between a statement has seen it, or has not.
+func TestSharedLockComparesWithWhatStatementsHaveRead(t *testing.T) {
+	for _, value := range []string{"1", ""} {
+		run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+			ctx, tx := w.Context(), beginReading(w, db)
+			commitPairs(w, db, "parent", value)
+			_, err := tx.BatchGetForUpdate(ctx, keyList("child")) // the statement reads at a later timestamp
+			w.NoErr(errors.Join(err, tx.Statement(ctx, func(ctx context.Context) error {
+				pairs, err := tx.BatchGet(ctx, keyList("parent"))
+				require.Len(w, pairs, len(value))
+				return err
+			})))
+			commitPairs(w, db, "parent", "")
+			_, err = tx.Lock(ctx, keyList("parent"), tikvx.Shared())
+			if err = commitUnless(w, tx, err); value == "" {
+				w.NoErr(err)
+			} else {
+				require.ErrorIs(w, err, tikvx.ErrConflict)
+			}
+		})
+	}
+}
+
 func TestSharedLockOfWrittenKeyIsExclusive(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		ctx, tx, other := w.Context(), beginLocking(w, db), beginLocking(w, db, "order/7/2")
