@@ -215,20 +215,16 @@ func (t *Txn) newLockCall(ctx context.Context, op string, deadline ports.Instant
 
 // run begins a call of the session, and performs its actions until it is done.
 func (c *lockCall) run(begin func(*pessimistic.Session) pessimistic.Action) pessimistic.Action {
-	t, l := c.txn, c.txn.locks
-	l.mu.Lock()
-	a := begin(&l.session)
+	t := c.txn
+	a := query(t.locks, begin)
 	for a.Kind != pessimistic.Done {
-		l.mu.Unlock()
 		r, err := c.perform(&a)
 		r.Failed, c.err = err != nil, cmp.Or(c.err, err)
-		l.mu.Lock()
-		a = l.session.Next(&r)
+		a = query(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
 	}
-	if ts := l.session.ReadTS(); ts != t.snapshot.ts {
+	if ts := query(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
 		t.snapshot.ts = ts
 	}
-	l.mu.Unlock()
 	return a
 }
 

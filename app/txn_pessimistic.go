@@ -49,7 +49,7 @@ func newTxnLocks(t *Txn) *txnLocks {
 	return l
 }
 
-// query returns what a function says of the session; the zero value if l is nil.
+// query calls a function with the session, under the mutex. It returns the zero value if l is nil.
 func query[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) {
 	if l == nil {
 		return result
