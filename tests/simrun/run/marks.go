@@ -216,7 +216,8 @@ type observer struct {
 	// batches are what the first prewrites of transactions had, each until another transaction takes its place.
 	batches [1024]batch
 	// lost are transactions whose primary a heartbeat has not found, each until another one takes its place.
-	lost [1024]ports.Timestamp
+	lost      [1024]ports.Timestamp
+	lateLocks lateLocks
 	// violations are requests that no store survives.
 	violations []string
 	// patient: no call is given up.
@@ -230,6 +231,7 @@ type observer struct {
 func observe(w *sim.World) *observer {
 	o := &observer{
 		world: w, archive: &archive{w, map[string][]mvcc.Write{}}, stores: check.NewStoresInPlace(w.RegionInPlace),
+		lateLocks: lateLocks{},
 	}
 	o.invariants, o.rounds = check.NewInvariants(o.archive, w.Allocated), check.NewRoundsBeside(o.stores, o.archive)
 	w.Watch(o)
@@ -312,6 +314,7 @@ func has(keys [][]byte, key []byte) bool {
 // Executed implements [sim.Monitor].
 func (o *observer) Executed(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	o.invariants.Executed(hdr, req, reply)
+	o.lateLocks.executed(req)
 	switch r := reply.(type) {
 	case *ports.GetReply:
 		if q, ok := req.(*ports.GetRequest); ok {
@@ -469,7 +472,10 @@ func (o *observer) Asked(client *sim.Client, query *ports.Query) {
 }
 
 // Unanswered implements [sim.Monitor].
-func (o *observer) Unanswered(a *sim.Attempt, cause ports.CauseKind) { o.stores.Unanswered(a, cause) }
+func (o *observer) Unanswered(a *sim.Attempt, cause ports.CauseKind) {
+	o.stores.Unanswered(a, cause)
+	o.lateLocks.unanswered(a.Request)
+}
 
 // Probing implements [sim.Monitor].
 func (o *observer) Probing(client *sim.Client, to ports.Endpoint) { o.stores.Probing(client, to) }

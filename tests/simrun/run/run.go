@@ -531,7 +531,10 @@ func holder(l *ports.Lock, of map[ports.Timestamp]bool) ports.Timestamp {
 // swept waits until transactions that have ended hold no locks any more, although no call meets them.
 func (r *simulation) swept(ended map[ports.Timestamp]bool) {
 	held := func() int {
-		return slices.IndexFunc(r.world.Locks(), func(l ports.Lock) bool { return holder(&l, ended) != 0 })
+		return slices.IndexFunc(r.world.Locks(), func(l ports.Lock) bool {
+			start := holder(&l, ended)
+			return start != 0 && !r.observer.lateLocks.excuses(start, l.Key)
+		})
 	}
 	end := r.world.Now().Add(calm)
 	for held() >= 0 {
