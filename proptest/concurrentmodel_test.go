@@ -46,6 +46,8 @@ type heldLock struct {
 	returned, examined bool
 	// guards: it was taken without values or before the first read, so that it protects all reads of the transaction.
 	guards bool
+	// newest is the commit timestamp of the key's newest version when it was locked.
+	newest ports.Timestamp
 }
 
 // observer follows the calls of one transaction, and judges what each has returned.
@@ -172,6 +174,8 @@ func (o *observer) read(e *event) {
 		from, to := e.reads, e.reads
 		if l.returned {
 			from, to = o.told[k], o.told[k]
+		} else if locked {
+			from = min(from, l.newest) // after a rollback, a writer that has waited can commit below the read
 		}
 		switch {
 		case e.verb == "delete-range":
@@ -252,7 +256,7 @@ func (o *observer) lock(e *event) {
 		}
 		l, locked := o.locks[k]
 		if !locked {
-			l.shared = e.has("shared") && !written
+			l.shared, l.newest = e.has("shared") && !written, e.after[k]
 			l.guards = !e.pessimistic() || !e.wantsValues() || !misses && (written || !hadRead)
 		}
 		l.returned = l.returned || e.wantsValues() && !hidden(k)

@@ -108,7 +108,7 @@ func (j *judge) reaches(r *result) []string {
 
 // checked judges a read that fails if there is something newer, and reports whether that was all there is to judge.
 func (j *judge) checked(r *result) (done bool, wrong string) {
-	newer := func(k string) bool { return j.touched(0, r.ts, k) }
+	newer := func(k string) bool { return j.touched(0, min(r.ts, r.before), k) } // a lock counts at any timestamp
 	if errors.Is(r.err, app.ErrConflict) && slices.ContainsFunc(j.reaches(r), newer) {
 		return true, ""
 	}
