@@ -12,7 +12,8 @@ import (
 // deleteAll judges [app.Client.DeleteRange]. Keys that are written while it runs may stay, and when it fails, those of
 // the rest that it reports.
 func (j *judge) deleteAll(r *result) string {
-	defer func() { j.attempts = append(j.attempts, attempt{until: r.busy(), has: r.step.covers}) }()
+	const others = -1 // its transactions are not those of any other call, whose number may be 0
+	defer func() { j.attempts = append(j.attempts, attempt{txn: others, until: r.busy(), has: r.step.covers}) }()
 	if r.err != nil {
 		touched := slices.ContainsFunc(keysOf(j.player), func(k string) bool {
 			return r.step.covers(k) && j.touched(0, 0, k)
