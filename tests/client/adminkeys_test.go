@@ -116,7 +116,7 @@ var adminMethods = map[string]struct {
 		return err
 	}},
 
-	"Raw":       {call: func(s *adminScene) error { return errorOnly(s.admin.Raw().Stores(s.ctx)) }},
+	"Raw":       {takesNoKeys, false, func(s *adminScene) error { return errorOnly(s.admin.Raw().Stores(s.ctx)) }},
 	"Stores":    {call: func(s *adminScene) error { return errorOnly(s.admin.Stores(s.ctx)) }},
 	"LockWaits": {call: func(s *adminScene) error { return errorOnly(s.admin.LockWaits(s.ctx)) }},
 	"ClusterID": {call: func(s *adminScene) error {
