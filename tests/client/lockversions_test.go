@@ -165,6 +165,15 @@ func TestNewerRecordIsConflict(t *testing.T) {
 	}
 }
 
+func TestCommitAfterAReadDoesNotWaitForALaterHolder(t *testing.T) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		tx := beginReading(w, db)
+		holder := beginLocking(w, db, "k")
+		require.ErrorIs(w, commitUnless(w, tx, tx.Put(b("k"), b("v"))), tikvx.ErrConflict)
+		w.NoErr(holder.Rollback(w.Context()))
+	})
+}
+
 func TestSharedLockComparesVersions(t *testing.T) {
 	changes := keyChanges()
 	changes["creation"] = func(w *simtest.World, db *tikvx.Client) { commitPairs(w, db, "absent", "1") }
