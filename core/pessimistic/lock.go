@@ -394,14 +394,14 @@ func (s *Session) move() (Action, bool) {
 	if c.ts == 0 && newest <= s.issued {
 		c.ts = max(newest, s.readTS)
 	}
-	// An absent key is not locked, and may have changed by the time at which the run would read.
-	outdated := absent < c.ts || c.ts == 0 && absent != ports.MaxTimestamp
+	// An absent key is not locked, and may have changed by c.ts: it counts as a read before the other locks.
+	stays := s.read || absent < c.ts || c.ts == 0 && absent != ports.MaxTimestamp
 	switch {
-	case s.statement.running && newest > s.readTS && (s.read || outdated):
+	case s.statement.running && newest > s.readTS && stays:
 		s.fail(End{Verdict: Rerun, Key: key})
 	case c.ts == 0:
 		return Action{Kind: GetTS}, true
-	case s.read:
+	case stays:
 		c.stage, c.readTS = comparing, s.readTS
 	default:
 		c.stage, c.readTS = comparing, c.ts

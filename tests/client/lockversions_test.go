@@ -101,15 +101,19 @@ func TestParentWithNewChildIsNotDeleted(t *testing.T) {
 	}
 }
 
-func TestFirstLockWithAnAbsentKeyMovesTheReadTimestamp(t *testing.T) {
+// The call finds "absent" missing and then waits for "parent", whose holder creates it and writes the guard key.
+func TestAbsentKeyOfAFirstLockIsProtectedByAGuard(t *testing.T) {
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-		tx := beginLocking(w, db)
-		commitPairs(w, db, "parent", "1", "child/1", "1")
-		_, err := tx.BatchGetForUpdate(w.Context(), keyList("absent", "parent"), tikvx.OnlyIfExists())
+		commitPairs(w, db, "parent", "1")
+		holder, tx := beginLocking(w, db, "parent"), beginLocking(w, db)
+		w.Go("holder", func(context.Context) error {
+			time.Sleep(300 * time.Millisecond)
+			return commitUnless(w, holder, errors.Join(holder.Put(b("absent"), b("1")), holder.Put(b("guard"), b("1"))))
+		})
+		pairs, err := tx.BatchGetForUpdate(w.Context(), keyList("absent", "parent"), tikvx.OnlyIfExists())
 		w.NoErr(err)
-		require.Equal(w, 1, countPrefix(w, tx, "child/"))
-		commitPairs(w, db, "absent", "created")
-		require.ErrorIs(w, commitUnless(w, tx, tx.Put(b("absent"), b("mine"))), tikvx.ErrConflict)
+		require.Len(w, pairs, 1)
+		require.ErrorIs(w, commitUnless(w, tx, lockKeys(w.Context(), tx, "guard")), tikvx.ErrConflict)
 	})
 }
 
