@@ -5,6 +5,7 @@ import (
 	"fmt"
 
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
 )
 
 // swaps reports whether a call compares before it writes.
@@ -75,8 +76,9 @@ func (j *rawJudge) written(r *result) string {
 	if batch := r.step.verb == "batch-put" || r.step.verb == "batch-delete"; batch && len(outcomes) != len(writes) {
 		return fmt.Sprintf("%v; it says what became of %d keys, not %d", r.err, len(outcomes), len(writes))
 	}
-	// A write of an atomic view whose answer is lost is not sent again.
-	if j.faults && r.step.who == "atomic" && errors.Is(r.err, app.ErrUnavailable) && app.OutcomeOf(r.err) == app.Unknown {
+	// A write of an atomic view is not sent again if its answer is lost, or its region was destroyed by a merge.
+	doubtful := j.faults || errors.As(r.err, &e) && e.Fault == ports.FaultRegionNotFound
+	if doubtful && r.step.who == "atomic" && errors.Is(r.err, app.ErrUnavailable) && app.OutcomeOf(r.err) == app.Unknown {
 		return ""
 	}
 	return j.failed(r)
