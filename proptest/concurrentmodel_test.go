@@ -292,7 +292,8 @@ func (o *observer) explains(e *event) bool {
 	case is(app.ErrDeadlock):
 		return e.pessimistic()
 	case is(app.ErrTxnAborted):
-		return o.disturbed
+		// A commit that waits a whole TTL for its primary is rolled back by a transaction that meets its other locks.
+		return o.disturbed || e.verb == "commit" && e.ended.Sub(e.began) >= 3000*ms
 	case is(app.ErrMisuse):
 		return o.misused(e)
 	}
