@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// client is a client, or the cleaner or the keeper of one, with everything of it that is under way. Immutable once
+// client is a client, or the cleaner or the keeper of one, with everything of it that is in flight. Immutable once
 // settled, and kept once each.
 type client struct {
 	id          uint32
@@ -24,7 +24,7 @@ type client struct {
 	op, part int
 	start    ports.Timestamp
 	env      sm.Env
-	// machine is shared by all clients that differ in nothing but what is under way; base is the hash of the
+	// machine is shared by all clients that differ in nothing but what is in flight; base is the hash of the
 	// machines and the session.
 	machine sm.Machine
 	base    sm.Hash
@@ -71,7 +71,7 @@ const (
 	crashed
 )
 
-// item is something of a client that is under way.
+// item is something of a client that is in flight.
 type item struct {
 	kind itemKind
 	tok  ports.Tok
@@ -105,7 +105,7 @@ const (
 	pollPause
 	// beatPause comes before a heartbeat.
 	beatPause
-	// doubtPause comes before a prewrite is repeated whose refusal has left its outcome in doubt.
+	// doubtPause comes before a prewrite is repeated whose error has left its outcome in doubt.
 	doubtPause
 )
 

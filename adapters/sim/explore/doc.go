@@ -17,10 +17,10 @@
 //   - a reply arrives, or a timer fires,
 //   - a fault, as long as the configuration allows another one (see [Fault]).
 //
-// There is no time: everything in flight can take any time. Four rules replace clocks. The life of a lock ends when
+// There is no time: everything in flight can take any time. Four rules replace clocks. The TTL of a lock ends when
 // the oracle's time advances beyond the lives of all locks. A client may check a lock again a given number of times;
 // further pauses end only when no other step is possible. And when no other step is possible while a client waits for a
-// lock, the lock expires. A prewrite whose refusal leaves the outcome in doubt is repeated once; then the deadline
+// lock, the lock expires. A prewrite whose error leaves the outcome in doubt is repeated once; then the deadline
 // passes.
 //
 // Stores choose the commit timestamps of one-phase and async commits above their max_ts, which reads raise. A new
