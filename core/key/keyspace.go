@@ -10,8 +10,9 @@ import (
 // for their kind and the keyspace's number in 24 bits (TiKV: components/api_version/src/api_v2.rs). Immutable.
 type Keyspace struct {
 	ID ports.KeyspaceID
-	// OwnGC is that of [ports.Keyspace].
+	// OwnGC and Name are those of [ports.Keyspace].
 	OwnGC bool
+	Name  string
 }
 
 // PrefixLen is the length of the prefix of keys in a keyspace.

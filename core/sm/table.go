@@ -36,6 +36,8 @@ type Views struct {
 	// RegionCount, TxnCount and Cleaning are the entries of the region table and of the cache of final statuses, and
 	// the transactions whose locks are being removed.
 	RegionCount, TxnCount, Cleaning int
+	// KeyspaceState is the state that PD has reported last for the client's keyspace; enabled if there is none.
+	KeyspaceState ports.KeyspaceState
 	// Warning is text for the client's log. The runner clears it.
 	Warning string
 

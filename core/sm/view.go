@@ -76,6 +76,8 @@ type Store struct {
 	// FailEpoch counts the failures of the store; regions compare it.
 	FailEpoch uint32
 	Liveness  Liveness
+	// Dormant: the store is Unreachable and no call has wanted it lately, so that the probe interval grows.
+	Dormant bool
 	// Via is the store through which this one answers while it is Unreachable; zero if there is none.
 	Via ports.Endpoint
 	// BusyUntil is the instant until which the store is taken to be busy.

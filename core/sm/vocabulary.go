@@ -218,6 +218,7 @@ func (s *Store) Fingerprint(h *Hash) {
 	}
 	h.Uint(uint64(s.FailEpoch))
 	h.Uint(uint64(s.Liveness))
+	h.Bool(s.Dormant)
 	h.Endpoint(s.Via)
 	h.Instant(s.BusyUntil)
 	h.Instant(s.SlowUntil)
