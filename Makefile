@@ -9,7 +9,11 @@ SEEDS    ?= 200
 CHECKS   ?= 20000
 FUZZTIME ?= 20s
 QUICK    ?=
-export QUICK
+# cluster and bench: the paths of a real tikv-server and pd-server, in place of the rig's; the steps or operations to run.
+TIKV_SERVER ?=
+PD_SERVER   ?=
+ONLY        ?=
+export QUICK TIKV_SERVER PD_SERVER ONLY
 
 help:        ## this list
 	@grep -hE '^[a-z]+: +##' $(MAKEFILE_LIST) | sed -E 's/: +## /\t/' | expand -t 12
@@ -77,15 +81,15 @@ mutants:     ## mutation tests: bugs of other TiKV clients are found when this o
 	@go run ./tests/mutants
 
 conform:     ## the same scripts on the simulated store and on other implementations; then client-go on the simulated cluster
-	@go -C tests/cluster test -count=1 -run '^Test(Await|Limit|Origin|Refuse)' ./rig ./bench ./conform
+	@go -C tests/cluster test -count=1 -run '^Test(Await|Limit|Origin|Refuse|Servers|Settings|Panics|Report)' ./rig ./bench ./conform
 	@go -C tests/cluster/storeserver test -count=1 ./...
 	@go run ./tests/both
 	@go -C tests/cluster run ./conform
 
-cluster:     ## builds and starts real servers, runs end-to-end tests and a bank on them; QUICK=1 is the short form
+cluster:     ## end-to-end tests and faults on the rig, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1 is the short form, ONLY=STEP one step
 	@go -C tests/cluster run ./run
 
-bench:       ## this client, client-go and the hand-written limit on the same real servers
+bench:       ## this client, client-go and the hand-written limit on the same servers; takes the variables of cluster
 	@go -C tests/cluster run ./bench
 
 allocs:      ## allocation gates above the wire

@@ -54,7 +54,7 @@ func compare(ctx context.Context, o options) error {
 func compareOperations(ctx context.Context, root string, o options) error {
 	if o.pd == "" {
 		fmt.Fprintln(os.Stderr, "bench: building servers …")
-		binaries, err := rig.BuildWithGCStates(ctx, root)
+		binaries, err := rig.FromEnvironment(ctx, root)
 		if err != nil {
 			return err
 		}
@@ -63,7 +63,7 @@ func compareOperations(ctx context.Context, root string, o options) error {
 			return err
 		}
 		defer os.RemoveAll(dir) //nolint:errcheck // a temporary directory
-		cluster, err := rig.StartUnistore(ctx, binaries, dir)
+		cluster, err := rig.Start(ctx, binaries, dir, rig.Config{Stores: 1})
 		if err != nil {
 			return err
 		}

@@ -27,15 +27,14 @@ func main() {
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Minute)
 	defer cancel()
-	var b rig.Binaries
-	flag.StringVar(&b.TiKV, "tikv", "", "`path` of a tikv-server: play random commands on it, and nothing else")
-	flag.StringVar(&b.PD, "pd", "", "`path` of the pd-server for it")
+	tikv := flag.String("tikv", "", "`path` of a tikv-server: play random commands on it, and nothing else")
+	pd := flag.String("pd", "", "`path` of the pd-server for it")
 	first := flag.Uint64("seed", 0, "of the first random commands for -tikv")
 	sequences := flag.Uint64("sequences", 100, "of random commands of each kind for -tikv")
 	flag.Parse()
 	play := run
-	if b != (rig.Binaries{}) {
-		play = func(ctx context.Context) (bool, error) { return onTiKV(ctx, b, *first, *sequences) }
+	if *tikv != "" || *pd != "" {
+		play = func(ctx context.Context) (bool, error) { return onTiKV(ctx, *tikv, *pd, *first, *sequences) }
 	}
 	ok, err := play(ctx)
 	if err != nil {

@@ -57,29 +57,53 @@ func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool)
 	return nil
 }
 
+// futureTimestamps lets timestamps be ahead of PD's, and refuses what is too far ahead, where TiKV panics by default.
+// A store of raw keys has TTLs, and serves no transactions.
+func futureTimestamps(raw bool) rig.Settings {
+	return rig.Settings{
+		"storage.max-ts.max-drift": "3650d", "storage.max-ts.action-on-invalid-update": "error",
+		"storage.enable-ttl": raw,
+	}
+}
+
 // onTiKV compares the simulated cluster with a real TiKV. The timestamps of the commands are a day ahead of PD's, since
 // a store calculates with those that PD gives out otherwise. They would end the stores of a cluster with other settings
-// than those of [rig.StartTiKV], so that no address can be given.
-func onTiKV(ctx context.Context, b rig.Binaries, first, sequences uint64) (bool, error) {
+// than [futureTimestamps], so that no address can be given.
+func onTiKV(ctx context.Context, tikv, pd string, first, sequences uint64) (bool, error) {
+	if tikv == "" || pd == "" {
+		return false, errors.New("-tikv and -pd go together")
+	}
+	here, err := os.Getwd()
+	if err != nil {
+		return false, err
+	}
+	servers, err := rig.Choose(ctx, here, tikv, pd)
+	if err != nil {
+		return false, err
+	}
 	c := &comparison{first: first, sequences: sequences, now: time.Duration(time.Now().Add(24 * time.Hour).UnixNano())}
 	for _, raw := range []bool{false, true} {
-		if err := c.onNewTiKV(ctx, b, raw); err != nil {
+		if err := c.onNewTiKV(ctx, servers, raw); err != nil {
 			return false, err
 		}
 	}
-	c.print("on TiKV")
+	c.print("on " + servers.String())
 	return c.differences == 0, nil
 }
 
-func (c *comparison) onNewTiKV(ctx context.Context, b rig.Binaries, raw bool) error {
+func (c *comparison) onNewTiKV(ctx context.Context, servers rig.Servers, raw bool) error {
 	dir, err := os.MkdirTemp("", "conform")
 	if err != nil {
 		return err
 	}
-	cluster, err := rig.StartTiKV(ctx, b, dir, raw)
+	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: 1, TiKV: futureTimestamps(raw)})
 	if err == nil {
 		err = c.onStore(ctx, cluster.PD.Address, cluster.Stores[0].Address, raw)
 		cluster.Close()
+		panics, failure := cluster.Panics()
+		if err = errors.Join(err, failure); len(panics) > 0 {
+			err = errors.Join(err, errors.New(panics[0]))
+		}
 	}
 	if err != nil && os.Remove(dir) != nil {
 		return fmt.Errorf("%w; the logs are in %s", err, dir)

@@ -16,7 +16,7 @@ import (
 func onUnistore(
 	ctx context.Context, root string, lacking *conform.Script, scripts map[string][]*conform.Script,
 ) (*score, error) {
-	binaries, err := rig.Build(ctx, root)
+	servers, err := rig.Choose(ctx, root, "", "")
 	if err != nil {
 		return nil, err
 	}
@@ -25,7 +25,7 @@ func onUnistore(
 		return nil, err
 	}
 	defer os.RemoveAll(dir) //nolint:errcheck // the system empties it, too
-	cluster, err := rig.StartUnistore(ctx, binaries, dir)
+	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: 1})
 	if err != nil {
 		return nil, err
 	}

@@ -8,45 +8,27 @@ import (
 	"path/filepath"
 )
 
-// Binaries are the paths of the servers' programs.
-type Binaries struct {
-	PD, Unistore, Raft string
-	// TiKV is not built by [Build].
-	TiKV string
+// The rig's servers, as the go.mod files in pd, unistore and raft pin them. All are built from unchanged sources.
+const (
+	rigPD     = "the rig's PD (8.1 line, 7179657d)"
+	rigStores = "the rig's stores (no TiKV: unistore of TiDB a165d9fd; with Raft, ngaut/unistore 65768917)"
+)
+
+// buildPD builds the rig's PD into out/servers; with a warm cache that takes seconds.
+func (s *Servers) buildPD(ctx context.Context, root string) error {
+	s.PD, s.PDName = filepath.Join(root, "out", "servers", "pd-server"), rigPD
+	return BuildProgram(ctx, filepath.Join(root, "tests", "cluster", "pd"), s.PD, "github.com/tikv/pd/cmd/pd-server",
+		"-tags=without_dashboard")
 }
 
-// Build builds every server; with a warm cache it takes seconds. root is the
-// repository's root directory, and the binaries go to its out/servers.
-func Build(ctx context.Context, root string) (Binaries, error) {
-	out, err := makeDir(root, "out", "servers")
-	if err != nil {
-		return Binaries{}, err
+// buildStores builds the rig's stores into out/servers.
+func (s *Servers) buildStores(ctx context.Context, root string) error {
+	modules, out := filepath.Join(root, "tests", "cluster"), filepath.Join(root, "out", "servers")
+	s.Unistore, s.Raft, s.StoreName = filepath.Join(out, "unistore"), filepath.Join(out, "raft-store"), rigStores
+	if err := BuildProgram(ctx, filepath.Join(modules, "unistore"), s.Unistore, "."); err != nil {
+		return err
 	}
-	b := Binaries{
-		PD: filepath.Join(out, "pd-server"), Unistore: filepath.Join(out, "unistore"),
-		Raft: filepath.Join(out, "raft-store"),
-	}
-	builds := []struct{ module, binary, flag, pkg string }{
-		{"pd", b.PD, "-tags=without_dashboard", "github.com/tikv/pd/cmd/pd-server"},
-		{"unistore", b.Unistore, "-v=false", "."},
-		{"raft", b.Raft, "-ldflags=-checklinkname=0", "."},
-	}
-	for _, x := range builds {
-		if err := BuildProgram(ctx, filepath.Join(root, "tests", "cluster", x.module), x.binary, x.pkg, x.flag); err != nil {
-			return b, err
-		}
-	}
-	return b, nil
-}
-
-// BuildWithGCStates is [Build] with a PD that has GC states, as today's have. Garbage must not be collected on it.
-func BuildWithGCStates(ctx context.Context, root string) (Binaries, error) {
-	b, err := Build(ctx, root)
-	if err != nil {
-		return b, err
-	}
-	b.PD += "-gc-states"
-	return b, BuildProgram(ctx, filepath.Join(root, "tests", "cluster", "pd"), b.PD, ".", "-tags=without_dashboard")
+	return BuildProgram(ctx, filepath.Join(modules, "raft"), s.Raft, ".", "-ldflags=-checklinkname=0")
 }
 
 // BuildProgram builds one program of the module in dir.

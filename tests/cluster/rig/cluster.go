@@ -1,10 +1,10 @@
 package rig
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"net/http"
 	"os"
 	"os/exec"
@@ -12,66 +12,16 @@ import (
 	"time"
 )
 
-// Cluster is a PD with its stores.
-type Cluster struct {
-	PD     *Process
-	Stores []*Process
-	// Proxy stands before PD in a cluster of [StartProxied], nil elsewhere.
-	Proxy *Proxy
-	// Endpoint is where clients find PD: its own address, or that of what stands before it.
-	Endpoint string
-	dir      string
-}
-
-// unistoreRegions is how many regions unistore makes of an empty cluster.
-const unistoreRegions = 5
-
-// StartUnistore starts a PD with one unistore. Data and logs live in dir.
-func StartUnistore(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-		return startUnistore(ctx, b, dir, false)
-	})
-}
-
-// StartProxied is [StartUnistore] with a proxy before PD.
-func StartProxied(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-		return startUnistore(ctx, b, dir, true)
-	})
-}
-
-func startUnistore(ctx context.Context, b Binaries, dir string, proxied bool) (*Cluster, error) {
-	return startStore(ctx, b, dir, proxied, unistoreRegions, "unistore", func(pd, address, data string) *exec.Cmd {
-		return exec.Command(b.Unistore, "-pd", pd, "-addr", address, "-data-dir", data)
-	})
-}
-
-// startStore starts a PD with one store, and waits until PD knows so many regions of it.
-func startStore(
-	ctx context.Context, b Binaries, dir string, proxied bool, regions int, name string,
-	command func(pd, address, data string) *exec.Cmd,
-) (*Cluster, error) {
-	c, err := startPD(ctx, b, dir, proxied)
-	if err != nil {
-		return nil, err
-	}
-	store, err := c.addStore(name, func(address, data string) *exec.Cmd { return command(c.PD.Address, address, data) })
-	if err == nil {
-		err = await(ctx, "PD knows the regions of "+store.Address, func() (bool, error) {
-			if err := c.fallen(); err != nil {
-				return false, err
-			}
-			return c.hasRegions(regions, 1)
-		})
-	}
-	if err == nil {
-		err = c.awaitStores(ctx)
-	}
-	if err != nil {
-		c.Close()
-		return nil, err
-	}
-	return c, nil
+// Config describes a cluster.
+type Config struct {
+	// Stores is 1 or 3. Every region has a replica on each. In the rig, one store is unistore, and three have Raft.
+	Stores int
+	// Tick is Raft's base tick; 0 is [SlowTick].
+	Tick time.Duration
+	// Proxied puts a [Proxy] before PD.
+	Proxied bool
+	// PD and TiKV replace or add to the settings of the servers. The rig's stores ignore TiKV.
+	PD, TiKV Settings
 }
 
 // Raft's base ticks: an election takes ten to twenty of them.
@@ -80,11 +30,47 @@ const (
 	FastTick = 300 * time.Millisecond
 )
 
-// StartRaft starts a PD with three stores and waits until every region has three
-// replicas.
-func StartRaft(ctx context.Context, b Binaries, dir string, tick time.Duration) (*Cluster, error) {
-	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-		return startRaft(ctx, b, dir, tick)
+// Cluster is a PD with its stores.
+type Cluster struct {
+	PD     *Process
+	Stores []*Process
+	// Real says that the stores are real TiKV.
+	Real bool
+	// Proxy stands before PD if [Config.Proxied] is set.
+	Proxy *Proxy
+	// Endpoint is where clients find PD: its own address, or that of the proxy.
+	Endpoint string
+	dir      string
+}
+
+// Start starts a cluster on loopback, and waits until its stores serve and its regions have all replicas. Data and logs
+// live in dir. The servers end with this process at the latest.
+func Start(ctx context.Context, s Servers, dir string, config Config) (*Cluster, error) {
+	if config.Stores != 1 && config.Stores != 3 {
+		return nil, fmt.Errorf("a cluster has 1 or 3 stores, not %d", config.Stores)
+	}
+	tries, timeout := startTries, startTimeout
+	if s.Real() {
+		tries, timeout = realStartTries, realStartTimeout
+	}
+	return retryStart(ctx, dir, tries, timeout, func(ctx context.Context, dir string) (*Cluster, error) {
+		c, err := startPD(ctx, s, dir, config)
+		if err != nil {
+			return nil, err
+		}
+		switch {
+		case s.Real():
+			err = c.addTiKVs(ctx, s.TiKV, config)
+		case config.Stores == 1:
+			err = c.addUnistore(ctx, s.Unistore)
+		default:
+			err = c.addRaftStores(ctx, s.Raft, cmp.Or(config.Tick, SlowTick))
+		}
+		if err != nil {
+			c.Close()
+			return nil, err
+		}
+		return c, nil
 	})
 }
 
@@ -94,19 +80,23 @@ func StartRaft(ctx context.Context, b Binaries, dir string, tick time.Duration) 
 const (
 	startTries   = 6
 	startTimeout = 75 * time.Second
+
+	realStartTries   = 2
+	realStartTimeout = 3 * time.Minute
 )
 
-func start(
-	ctx context.Context, b Binaries, dir string, try func(context.Context, Binaries, string) (*Cluster, error),
+func retryStart(
+	ctx context.Context, dir string, tries int, timeout time.Duration,
+	try func(ctx context.Context, dir string) (*Cluster, error),
 ) (*Cluster, error) {
 	var last error
-	for i := range startTries {
+	for i := range tries {
 		home, err := makeDir(dir, fmt.Sprintf("start%d", i+1))
 		if err != nil {
 			return nil, err
 		}
-		bounded, cancel := context.WithTimeout(ctx, startTimeout)
-		c, err := try(bounded, b, home)
+		bounded, cancel := context.WithTimeout(ctx, timeout)
+		c, err := try(bounded, home)
 		cancel()
 		if err == nil {
 			return c, nil
@@ -119,22 +109,23 @@ func start(
 	return nil, last
 }
 
-func startRaft(ctx context.Context, b Binaries, dir string, tick time.Duration) (*Cluster, error) {
-	c, err := startPD(ctx, b, dir, false)
+// unistoreRegions is how many regions unistore makes of an empty cluster.
+const unistoreRegions = 5
+
+func (c *Cluster) addUnistore(ctx context.Context, program string) error {
+	_, err := c.addStore("unistore", func(address, data string) *exec.Cmd {
+		return exec.Command(program, "-pd", c.PD.Address, "-addr", address, "-data-dir", data)
+	})
 	if err != nil {
-		return nil, err
+		return err
 	}
-	if err := c.addRaftStores(ctx, b, tick); err != nil {
-		c.Close()
-		return nil, err
-	}
-	return c, nil
+	return c.awaitRegions(ctx, unistoreRegions, 1)
 }
 
-func (c *Cluster) addRaftStores(ctx context.Context, b Binaries, tick time.Duration) error {
+func (c *Cluster) addRaftStores(ctx context.Context, program string, tick time.Duration) error {
 	for i := range 3 {
 		_, err := c.addStore(fmt.Sprintf("store%d", i+1), func(address, data string) *exec.Cmd {
-			cmd := exec.Command(b.Raft, "-pd", c.PD.Address, "-addr", address, "-data-dir", data, "-tick", tick.String())
+			cmd := exec.Command(program, "-pd", c.PD.Address, "-addr", address, "-data-dir", data, "-tick", tick.String())
 			cmd.Env = append(os.Environ(), "GOLANG_PROTOBUF_REGISTRATION_CONFLICT=ignore")
 			return cmd
 		})
@@ -151,10 +142,7 @@ func (c *Cluster) addRaftStores(ctx context.Context, b Binaries, tick time.Durat
 	if err != nil {
 		return err
 	}
-	if err := c.AwaitReplicas(ctx); err != nil {
-		return err
-	}
-	return c.awaitStores(ctx)
+	return c.AwaitReplicas(ctx)
 }
 
 // awaitStores waits until every store accepts connections: PD hears of its regions
@@ -165,11 +153,8 @@ func (c *Cluster) awaitStores(ctx context.Context) error {
 			if err := c.fallen(); err != nil {
 				return false, err
 			}
-			conn, err := net.Dial("tcp", s.Address)
-			if err != nil {
-				return false, err
-			}
-			return true, conn.Close()
+			err := s.serves(ctx)
+			return err == nil, err
 		})
 		if err != nil {
 			return err
@@ -178,15 +163,23 @@ func (c *Cluster) awaitStores(ctx context.Context) error {
 	return nil
 }
 
-// AwaitReplicas waits until every region has three replicas and a leader, and fails
-// at once when a store has ended.
+// AwaitReplicas waits until every store serves, also after a restart, and every region has a leader and a replica on
+// each store. It fails at once when a store has ended.
 func (c *Cluster) AwaitReplicas(ctx context.Context) error {
-	return await(ctx, "every region has three replicas", func() (bool, error) {
+	return c.awaitRegions(ctx, 1, len(c.Stores))
+}
+
+func (c *Cluster) awaitRegions(ctx context.Context, regions, replicas int) error {
+	err := await(ctx, fmt.Sprintf("every region has a leader and %d replicas", replicas), func() (bool, error) {
 		if err := c.fallen(); err != nil {
 			return false, err
 		}
-		return c.hasRegions(1, 3)
+		return c.hasRegions(regions, replicas)
 	})
+	if err != nil {
+		return err
+	}
+	return c.awaitStores(ctx)
 }
 
 // fallen is a permanent error when one of the stores has ended by itself.
@@ -234,7 +227,21 @@ func (c *Cluster) AwaitPD(ctx context.Context) error {
 	})
 }
 
-func startPD(ctx context.Context, b Binaries, dir string, proxied bool) (*Cluster, error) {
+// pdSettings keep PD on loopback, and in office on a busy machine.
+func pdSettings(s Servers, config Config) Settings {
+	settings := Settings{"lease": 15, "dashboard.enable-telemetry": false, "pd-server.dashboard-address": "none"}
+	if s.Real() {
+		settings["replication.max-replicas"] = config.Stores
+		settings["schedule.patrol-region-interval"] = "100ms"
+	}
+	return settings
+}
+
+func startPD(ctx context.Context, s Servers, dir string, config Config) (*Cluster, error) {
+	file := filepath.Join(dir, "pd.toml")
+	if err := writeSettings(file, pdSettings(s, config), config.PD); err != nil {
+		return nil, err
+	}
 	client, err := freeAddress()
 	if err != nil {
 		return nil, err
@@ -247,18 +254,20 @@ func startPD(ctx context.Context, b Binaries, dir string, proxied bool) (*Cluste
 	if err != nil {
 		return nil, err
 	}
-	c := &Cluster{dir: dir, PD: &Process{Name: "pd", Address: client, logs: filepath.Join(dir, "pd.out")}}
+	c := &Cluster{dir: dir, Real: s.Real(), PD: &Process{Name: "pd", Address: client, logs: filepath.Join(dir, "pd.out")}}
 	c.Endpoint = client
-	if proxied {
+	if config.Proxied {
 		if c.Proxy, err = startProxy(client); err != nil {
 			return nil, err
 		}
 		c.Endpoint = c.Proxy.Address
 	}
 	c.PD.command = func() *exec.Cmd {
-		return exec.Command(b.PD, "--name", "pd1", "--data-dir", data, "--client-urls", "http://"+client,
+		cmd := exec.Command(s.PD, "--name", "pd1", "--data-dir", data, "--client-urls", "http://"+client,
 			"--advertise-client-urls", "http://"+c.Endpoint, "--peer-urls", "http://"+peer,
-			"--log-file", filepath.Join(dir, "pd.log"))
+			"--log-file", filepath.Join(dir, "pd.log"), "--config", file)
+		cmd.Env = serverEnvironment()
+		return cmd
 	}
 	if err := c.PD.start(); err != nil {
 		return nil, err

@@ -1,6 +1,5 @@
-// Package rig starts real servers for tests: PD, unistore, and stores with real
-// Raft, each a process of its own on loopback ports, built from the Go module
-// proxy alone.
+// Package rig starts servers for tests, each a process of its own on loopback ports: a TiKV and a PD whose paths the
+// user gives, or the rig's own PD, unistore and stores with real Raft, which are built from the Go module proxy alone.
 package rig
 
 import (
@@ -11,6 +10,8 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 )
@@ -23,6 +24,10 @@ type Process struct {
 	logs    string
 	running *exec.Cmd
 	exited  chan struct{}
+	// status is the address of a real TiKV's status server.
+	status string
+	// crashed says that Kill has found the server dead.
+	crashed bool
 }
 
 // start runs the server; it dies with this process.
@@ -51,6 +56,7 @@ func (p *Process) Kill() {
 	if p.running == nil {
 		return
 	}
+	p.crashed = p.crashed || p.Exited()
 	_ = p.running.Process.Kill() // already dead is dead
 	<-p.exited
 	p.running = nil
@@ -74,6 +80,27 @@ func (p *Process) Continue() error { return p.running.Process.Signal(syscall.SIG
 
 // Restart starts the server again after Kill, on the same address and data.
 func (p *Process) Restart() error { return p.start() }
+
+// serves returns nil if the store accepts requests.
+func (p *Process) serves(ctx context.Context) error {
+	if p.status != "" {
+		return statusOK(ctx, p.status)
+	}
+	conn, err := net.Dial("tcp", p.Address)
+	if err != nil {
+		return err
+	}
+	return conn.Close()
+}
+
+// serverEnvironment is this process's without the variables that make a server leave loopback: proxies, and the
+// address to which profiles are uploaded.
+func serverEnvironment() []string {
+	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
+		name, _, _ := strings.Cut(strings.ToUpper(variable), "=")
+		return strings.HasSuffix(name, "_PROXY") || name == "PYROSCOPE_SERVER_ADDRESS"
+	})
+}
 
 // freeAddress returns a loopback address on which no process listens.
 func freeAddress() (string, error) {

@@ -43,13 +43,13 @@ func TestAwaitStores(t *testing.T) {
 // TestAwaitAnotherStart: a cluster that does not come up is started again, in a place of its own.
 func TestAwaitAnotherStart(t *testing.T) {
 	tries := 0
-	second := func(_ context.Context, _ Binaries, dir string) (*Cluster, error) {
+	second := func(_ context.Context, dir string) (*Cluster, error) {
 		if tries++; tries == 1 {
 			return nil, errors.New("another process has the port")
 		}
 		return &Cluster{dir: dir}, nil
 	}
-	c, err := start(t.Context(), Binaries{}, t.TempDir(), second)
+	c, err := retryStart(t.Context(), t.TempDir(), startTries, startTimeout, second)
 	if err != nil || tries != 2 || filepath.Base(c.dir) != "start2" {
 		t.Fatalf("%d tries: %v", tries, err)
 	}
@@ -57,24 +57,24 @@ func TestAwaitAnotherStart(t *testing.T) {
 
 // The other tests start real servers.
 
-func binaries(t *testing.T) Binaries {
+func servers(t *testing.T) Servers {
 	t.Helper()
 	root, err := Root()
 	if err != nil {
 		t.Fatal(err)
 	}
-	b, err := Build(t.Context(), root)
+	b, err := FromEnvironment(t.Context(), root)
 	if err != nil {
 		t.Fatal(err)
 	}
 	return b
 }
 
-func TestUnistoreStartsAndComesBackAfterPDWasKilled(t *testing.T) {
-	b := binaries(t)
+func TestClusterComesBackAfterPDWasKilled(t *testing.T) {
+	b := servers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()
-	c, err := StartUnistore(ctx, b, t.TempDir())
+	c, err := Start(ctx, b, t.TempDir(), Config{Stores: 1})
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -89,10 +89,10 @@ func TestUnistoreStartsAndComesBackAfterPDWasKilled(t *testing.T) {
 }
 
 func TestRaftStoresElectWhenTheLeaderDies(t *testing.T) {
-	b := binaries(t)
+	b := servers(t)
 	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 	defer cancel()
-	c, err := StartRaft(ctx, b, t.TempDir(), FastTick)
+	c, err := Start(ctx, b, t.TempDir(), Config{Stores: 3, Tick: FastTick})
 	if err != nil {
 		t.Fatal(err)
 	}

@@ -1,48 +1,139 @@
 package rig
 
 import (
+	"bufio"
 	"context"
 	"fmt"
+	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
+	"time"
 )
 
-// tikvConfig lets timestamps be ahead of PD's, as those of tests are, and refuses what is too far ahead, where TiKV
-// panics by default. The rest lets TiKV start on a small machine.
-const tikvConfig = `[storage]
-api-version = 1
-enable-ttl = %t
-reserve-space = "0MB"
+// smallTiKV lets three stores share a machine with two cores, a few GB of memory and a small disk.
+func smallTiKV() Settings {
+	return Settings{
+		"memory-usage-limit":           "2GB",
+		"memory.enable-heap-profiling": false,
+		"log-backup.enable":            false,
 
-[storage.max-ts]
-max-drift = "3650d"
-action-on-invalid-update = "error"
+		"server.grpc-concurrency":            2,
+		"readpool.unified.max-thread-count":  2,
+		"storage.scheduler-worker-pool-size": 2,
+		"storage.scheduler-concurrency":      16384,
 
-[rocksdb]
-max-open-files = 256
-`
+		"storage.block-cache.capacity":        "128MB",
+		"raft-engine.memory-limit":            "128MB",
+		"rocksdb.defaultcf.write-buffer-size": "32MB",
+		"rocksdb.writecf.write-buffer-size":   "32MB",
+		"rocksdb.lockcf.write-buffer-size":    "32MB",
 
-// StartTiKV starts a PD with one TiKV, from the programs b.PD and b.TiKV. Data and logs live in dir. raw says that the
-// store keeps raw keys with a time to live, and no transactions.
-func StartTiKV(ctx context.Context, b Binaries, dir string, raw bool) (*Cluster, error) {
-	for _, program := range []string{b.PD, b.TiKV} {
-		if _, err := exec.LookPath(program); err != nil {
-			return nil, fmt.Errorf("no program: %w", err)
-		}
+		"storage.reserve-space":        "0MB",
+		"storage.reserve-raft-space":   "0MB",
+		"raftstore.capacity":           "20GB",
+		"raft-engine.target-file-size": "16MB",
+		"raft-engine.purge-threshold":  "512MB",
+		"rocksdb.max-open-files":       1024,
+		"raftdb.max-open-files":        256,
+
+		// PD learns of stores and regions in seconds instead of a minute.
+		"raftstore.pd-heartbeat-tick-interval":       "5s",
+		"raftstore.pd-store-heartbeat-tick-interval": "2s",
 	}
-	return start(ctx, b, dir, func(ctx context.Context, b Binaries, dir string) (*Cluster, error) {
-		config := filepath.Join(dir, "tikv.toml")
-		if err := os.WriteFile(config, fmt.Appendf(nil, tikvConfig, raw), 0o600); err != nil {
-			return nil, err
-		}
+}
+
+// rustStack is the size of TiKV's thread stacks. An unoptimised build overflows the default of 2 MiB.
+const rustStack = "RUST_MIN_STACK=16777216"
+
+// addTiKVs starts the stores of a cluster of real TiKV, and waits until all regions have their replicas.
+func (c *Cluster) addTiKVs(ctx context.Context, program string, config Config) error {
+	file := filepath.Join(c.dir, "tikv.toml")
+	timing := Settings{}
+	if config.Tick != 0 {
+		timing["raftstore.raft-base-tick-interval"] = milliseconds(config.Tick)
+		timing["raftstore.raft-store-max-leader-lease"] = milliseconds(9 * config.Tick)
+	}
+	if err := writeSettings(file, smallTiKV(), timing, config.TiKV); err != nil {
+		return err
+	}
+	for i := range config.Stores {
 		status, err := freeAddress()
 		if err != nil {
-			return nil, err
+			return err
 		}
-		return startStore(ctx, b, dir, false, 1, "tikv", func(pd, address, data string) *exec.Cmd {
-			return exec.Command(b.TiKV, "--pd-endpoints", pd, "--addr", address, "--status-addr", status, "--data-dir", data,
-				"--config", config)
+		store, err := c.addStore(fmt.Sprintf("tikv%d", i+1), func(address, data string) *exec.Cmd {
+			cmd := exec.Command(program, "--pd-endpoints", c.PD.Address, "--addr", address, "--status-addr", status,
+				"--data-dir", data, "--config", file)
+			cmd.Dir, cmd.Env = c.dir, append(serverEnvironment(), rustStack)
+			return cmd
 		})
-	})
+		if err != nil {
+			return err
+		}
+		store.status = status
+	}
+	return c.awaitRegions(ctx, 1, config.Stores)
+}
+
+func milliseconds(d time.Duration) string { return fmt.Sprintf("%dms", d.Milliseconds()) }
+
+// statusOK asks TiKV's status server, which starts after its gRPC server.
+func statusOK(ctx context.Context, address string) error {
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/status", nil)
+	if err != nil {
+		return err
+	}
+	response, err := http.DefaultClient.Do(request)
+	if err != nil {
+		return err
+	}
+	if err := response.Body.Close(); err != nil || response.StatusCode == http.StatusOK {
+		return err
+	}
+	return fmt.Errorf("status of %s: %s", address, response.Status)
+}
+
+// Panics searches the logs of real TiKV stores, and returns the first panic or fatal error of each. A store that has
+// ended without either is reported, too. The cluster may be closed.
+func (c *Cluster) Panics() ([]string, error) {
+	if !c.Real {
+		return nil, nil
+	}
+	var found []string
+	for _, s := range c.Stores {
+		line, err := firstPanic(s.logs)
+		switch {
+		case err != nil:
+			return found, err
+		case line != "":
+			found = append(found, fmt.Sprintf("%s: %.400s", s.logs, line))
+		case s.crashed || s.running != nil && s.Exited():
+			found = append(found, s.logs+": the store has ended by itself")
+		}
+	}
+	return found, nil
+}
+
+// firstPanic returns the first line of a log that reports a panic, or "". TiKV's panic hook logs at the level FATAL;
+// Rust's runtime reports panics before that hook is set, and stack overflows.
+func firstPanic(log string) (string, error) {
+	file, err := os.Open(log)
+	if err != nil {
+		return "", err
+	}
+	defer file.Close() //nolint:errcheck // only read
+	lines := bufio.NewScanner(file)
+	lines.Buffer(nil, 64<<20)
+	for lines.Scan() {
+		for _, mark := range []string{"] [FATAL] [", "panicked at", "fatal runtime error"} {
+			if strings.Contains(lines.Text(), mark) {
+				return lines.Text(), nil
+			}
+		}
+	}
+	return "", lines.Err()
 }

@@ -26,13 +26,19 @@ const (
 	initial  = 100
 )
 
-func onUnistore(ctx context.Context, t *test, sum *result) error {
-	say("PD and unistore")
-	cluster, err := rig.StartUnistore(ctx, t.binaries, filepath.Join(t.dir, "unistore"))
+// onOneStore runs the suite with each kind of transactions, and banks of all kinds beside client-go's.
+func onOneStore(ctx context.Context, t *test, sum *result) error {
+	say("transactions on one store")
+	cluster, err := t.start(ctx, "transactions", rig.Config{Stores: 1})
 	if err != nil {
 		return err
 	}
 	defer cluster.Close()
+	if cluster.Real {
+		if err := splitAlphabet(ctx, cluster.Endpoint); err != nil {
+			return err
+		}
+	}
 	client, err := tikvx.Open(ctx, []string{cluster.PD.Address})
 	if err != nil {
 		return err
@@ -118,8 +124,8 @@ func runBank(ctx context.Context, own db, sum *result, events func(*bank.Bank) e
 // that were killed do not always come back, since these stores lose what they had
 // not synced.
 func onRaft(ctx context.Context, t *test, sum *result) error {
-	say("PD and three Raft stores")
-	err := onRaftCluster(ctx, t.binaries, filepath.Join(t.dir, "killed"), sum, func(f faults) error {
+	say("a bank on three stores")
+	err := onRaftCluster(ctx, t, "killed", sum, func(f faults) error {
 		if err := f.killLeader(ctx); err != nil {
 			return fmt.Errorf("kill the leading store: %w", err)
 		}
@@ -131,8 +137,8 @@ func onRaft(ctx context.Context, t *test, sum *result) error {
 	if err != nil || t.quick {
 		return err
 	}
-	say("PD and three Raft stores, anew")
-	return onRaftCluster(ctx, t.binaries, filepath.Join(t.dir, "frozen"), sum, func(f faults) error {
+	say("a bank on three new stores")
+	return onRaftCluster(ctx, t, "frozen", sum, func(f faults) error {
 		if err := f.freezeLeader(ctx); err != nil {
 			return fmt.Errorf("freeze the leading store: %w", err)
 		}
@@ -140,15 +146,19 @@ func onRaft(ctx context.Context, t *test, sum *result) error {
 	})
 }
 
-func onRaftCluster(
-	ctx context.Context, binaries rig.Binaries, dir string, sum *result, events func(faults) error,
-) error {
-	cluster, err := rig.StartRaft(ctx, binaries, dir, rig.SlowTick)
+// timedElections returns three stores whose elections are timed. TiKV's idle regions would hibernate, and elect a
+// leader long after those in use.
+func timedElections(tick time.Duration) rig.Config {
+	return rig.Config{Stores: 3, Tick: tick, TiKV: rig.Settings{"raftstore.hibernate-regions": false}}
+}
+
+func onRaftCluster(ctx context.Context, t *test, name string, sum *result, events func(faults) error) error {
+	cluster, err := t.start(ctx, name, timedElections(rig.SlowTick))
 	if err != nil {
 		return err
 	}
 	defer cluster.Close()
-	record, err := os.Create(filepath.Join(dir, "record"))
+	record, err := os.Create(filepath.Join(t.dir, name, "record"))
 	if err != nil {
 		return err
 	}
@@ -264,13 +274,20 @@ func (f *faults) recover(ctx context.Context, victim *rig.Process, broken time.T
 	if err != nil {
 		return err
 	}
-	if err := pause(ctx, 4*time.Second); err != nil {
-		return err
+	within := 4 * time.Second
+	if f.cluster.Real {
+		within = 30 * time.Second // it may be slow, and its locks are resolved after their TTL
+	}
+	var full time.Time
+	for back := false; !back && time.Since(elected) < within; {
+		if err := pause(ctx, 4*time.Second); err != nil {
+			return err
+		}
+		full, back = fullRate(f.bank.Committed(), broken, before)
 	}
 	f.timeline(broken, elected)
-	full, ok := fullRate(f.bank.Committed(), broken, before)
-	if !ok {
-		return errors.New("the bank did not come back to half of its rate within 4 s of the election")
+	if full.IsZero() {
+		return fmt.Errorf("the bank did not come back to half of its rate within %v of the election", within)
 	}
 	after := max(full.Sub(elected), 0)
 	say("  elected after %v, full rate %v later",

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"path/filepath"
 	"time"
 
 	"github.com/tikvx/tikvx"
@@ -16,8 +15,8 @@ const reachedWithin = 20 * time.Second
 
 // behindFirewall drops a client's connections to PD without a word, and says when timestamps and regions come again.
 func behindFirewall(ctx context.Context, t *test, sum *result) error {
-	say("PD behind a firewall, and unistore")
-	cluster, err := rig.StartProxied(ctx, t.binaries, filepath.Join(t.dir, "firewall"))
+	say("PD behind a firewall")
+	cluster, err := t.start(ctx, "firewall", rig.Config{Stores: 1, Proxied: true})
 	if err != nil {
 		return err
 	}

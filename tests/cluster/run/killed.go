@@ -36,7 +36,7 @@ func deadKindOf(lock *tikvx.Lock) deadKind {
 }
 
 // killPeer kills client-go while it moves money, until killed processes have left locks of every kind. It returns what
-// is then to be shown beside other parts: this library reads and writes every account, and no money is lost or made.
+// is then to be shown beside other steps: this library reads and writes every account, and no money is lost or made.
 func killPeer(ctx context.Context, client *tikvx.Client, pd string) (survive func(*result) error, _ error) {
 	peer, err := buildPeer(ctx)
 	if err != nil {

@@ -25,8 +25,8 @@ const servedWithin = time.Second
 // onFrozen freezes the store that leads everything, once for each timeout, and says when a lone caller is served after
 // the others have elected new leaders, beside client-go with the same timeout.
 func onFrozen(ctx context.Context, t *test, sum *result) error {
-	say("PD and three Raft stores with fast elections; a lone caller")
-	cluster, err := rig.StartRaft(ctx, t.binaries, filepath.Join(t.dir, "lone"), rig.FastTick)
+	say("a lone caller on three stores with fast elections")
+	cluster, err := t.start(ctx, "lone", timedElections(rig.FastTick))
 	if err != nil {
 		return err
 	}

@@ -58,14 +58,16 @@ func (r *result) modesText() string {
 	return strings.Join(text, " ")
 }
 
-// beside runs a part at the same time as others. end waits for it and adds its result.
-func (r *result) beside(part func(own *result) error) (end func() error) {
+// beside runs a step at the same time as others. end waits for it and adds its result.
+func (r *result) beside(step func(own *result) error) (end func() error) {
 	var own result
 	ended := make(chan error, 1)
-	go func() { ended <- part(&own) }()
+	go func() { ended <- step(&own) }()
 	return func() error {
 		err := <-ended
 		r.wrong = append(r.wrong, own.wrong...)
+		r.transfers += own.transfers
+		r.unknown += own.unknown
 		r.deadLocks += own.deadLocks
 		r.resolved = max(r.resolved, own.resolved)
 		r.collected = max(r.collected, own.collected)

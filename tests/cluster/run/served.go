@@ -38,7 +38,7 @@ func onServed(ctx context.Context, t *test, _ *result) error {
 	return suite.RunNewest(ctx, pd, progress)
 }
 
-// splitAlphabet makes regions such as an empty unistore has.
+// splitAlphabet makes the regions that an empty unistore has, on which the suite and the banks count.
 func splitAlphabet(ctx context.Context, pd string) error {
 	client, err := tikvx.Open(ctx, []string{pd})
 	if err != nil {

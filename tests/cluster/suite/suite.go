@@ -8,6 +8,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"sync/atomic"
 	"time"
 
 	"github.com/tikvx/tikvx"
@@ -27,6 +28,9 @@ var (
 	TwoPhase    = Kind{"two-phase", []tikvx.TxnOption{tikvx.TwoPhaseOnly()}, tikvx.TwoPhase, tikvx.TwoPhase}
 	Pessimistic = Kind{"pessimistic", []tikvx.TxnOption{tikvx.Pessimistic()}, tikvx.OnePhase, tikvx.AsyncCommit}
 )
+
+// checkTimeout bounds one check, also on an unoptimised TiKV on a busy machine.
+const checkTimeout = 3 * time.Minute
 
 // check is one thing that must work.
 type check struct {
@@ -88,7 +92,7 @@ func run(ctx context.Context, pd string, kind Kind, checks []check, progress fun
 	defer db.Close(ctx) //nolint:errcheck // the checks are over
 	for i, c := range checks {
 		progress(c.name)
-		bounded, cancel := context.WithTimeout(ctx, 60*time.Second)
+		bounded, cancel := context.WithTimeout(ctx, checkTimeout)
 		err := c.run(bounded, db, fmt.Sprintf("suite/%s/%02d/", kind.Name, i))
 		cancel()
 		if err != nil {
@@ -349,28 +353,27 @@ func allOrNothing(ctx context.Context, db *tikvx.Client, prefix string, i int, r
 	return nil
 }
 
+// increments lets 8 workers increment one key, each 25 times or, on a slow store, for 3 s.
 func increments(ctx context.Context, db *tikvx.Client, prefix string) error {
 	const workers, each = 8, 25
-	done := make(chan error, workers)
-	for range workers {
-		go func() {
-			var err error
-			for range each {
-				err = errors.Join(err, db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-					v, err := tx.Get(ctx, []byte(prefix+"n"))
-					if err != nil && !errors.Is(err, tikvx.ErrNotFound) {
-						return err
-					}
-					return tx.Put([]byte(prefix+"n"), append(bytes.Clone(v), '+'))
-				}))
+	until := time.Now().Add(3 * time.Second)
+	var committed atomic.Int64
+	err := together(workers, func(int) error {
+		for n := 0; n == 0 || n < each && time.Now().Before(until); n++ {
+			err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+				v, err := tx.Get(ctx, []byte(prefix+"n"))
+				if err != nil && !errors.Is(err, tikvx.ErrNotFound) {
+					return err
+				}
+				return tx.Put([]byte(prefix+"n"), append(bytes.Clone(v), '+'))
+			})
+			if err != nil {
+				return err
 			}
-			done <- err
-		}()
-	}
-	var err error
-	for range workers {
-		err = errors.Join(err, <-done)
-	}
+			committed.Add(1)
+		}
+		return nil
+	})
 	if err != nil {
 		return err
 	}
@@ -379,8 +382,8 @@ func increments(ctx context.Context, db *tikvx.Client, prefix string) error {
 		return err
 	}
 	v, err := snap.Get(ctx, []byte(prefix+"n"))
-	if err == nil && len(v) != workers*each {
-		err = fmt.Errorf("%d increments counted of %d", len(v), workers*each)
+	if err == nil && int64(len(v)) != committed.Load() {
+		err = fmt.Errorf("%d increments counted of %d", len(v), committed.Load())
 	}
 	return err
 }
