@@ -87,11 +87,9 @@ func openBatchStream(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStrea
 	return cc.NewStream(ctx, both, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
 }
 
-// write sends frames until the link has ended. It yields before each frame, so that calls of goroutines that are about
-// to submit are part of the frame.
+// write sends frames until the link has ended. A frame has the calls that were queued while the last one was sent.
 func (l *link) write() {
 	for l.awaitWork() {
-		(*l.conn.network.yield.Load())()
 		frame, unary := l.nextFrame()
 		for _, cl := range unary {
 			l.callUnary(cl)

@@ -261,18 +261,19 @@ func TestFramePoolDropsLargeFrames(t *testing.T) {
 	require.LessOrEqual(t, cap(*n.frames.Get(1)), 2*maxFrame)
 }
 
-// TestCallsDuringAYieldShareTheFrame submits two calls while the writer yields for a first one.
-func TestCallsDuringAYieldShareTheFrame(t *testing.T) {
+// TestQueuedCallsShareAFrame: a lone call is sent at once. Those that are submitted meanwhile share the next frame.
+func TestQueuedCallsShareAFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var frames []int
 		var l *link
+		resume := make(chan struct{})
 		c, l := newLinkedConn(t, func([]byte) error {
 			frames = append(frames, len(l.sending))
+			<-resume
 			return nil
 		})
 		box := &inbox{}
-		resume := make(chan struct{})
-		c.network.UseYield(func() { <-resume })
+		c.network.UseYield(func() { t.Error("the writer has yielded") })
 		go l.write()
 		for gen := range uint32(3) {
 			c.submit(c.network.testCall(1+gen, box, 1), 1000)
@@ -280,6 +281,6 @@ func TestCallsDuringAYieldShareTheFrame(t *testing.T) {
 		}
 		close(resume)
 		synctest.Wait()
-		require.Equal(t, []int{3}, frames)
+		require.Equal(t, []int{1, 2}, frames)
 	})
 }

@@ -3,9 +3,7 @@ package grpc
 import (
 	"context"
 	"crypto/tls"
-	"runtime"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"google.golang.org/grpc"
@@ -40,8 +38,6 @@ type Network struct {
 	// options and security apply to every connection.
 	options  []grpc.DialOption
 	security credentials.TransportCredentials
-	// yield is called before each frame.
-	yield atomic.Pointer[func()]
 	// ctx ends with Close, which waits for all goroutines.
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -58,10 +54,7 @@ type Network struct {
 	frames   framePool
 }
 
-var (
-	_ ports.Network = (*Network)(nil)
-	_ ports.Batcher = (*Network)(nil)
-)
+var _ ports.Network = (*Network)(nil)
 
 // New returns a network without connections.
 func New(cfg Config) *Network {
@@ -77,12 +70,13 @@ func New(cfg Config) *Network {
 	n.encoders.New = func() any { return new(wire.Encoder) }
 	n.calls.New = func() any { return &call{network: n} }
 	n.frames.New = func() any { return new([]byte) }
-	n.UseYield(runtime.Gosched)
 	return n
 }
 
-// UseYield implements [ports.Batcher].
-func (n *Network) UseYield(yield func()) { n.yield.Store(&yield) }
+// UseYield has no effect.
+//
+// Deprecated: the client does not yield to other goroutines.
+func (n *Network) UseYield(func()) {}
 
 // Submit implements [ports.Network].
 func (n *Network) Submit(

@@ -75,7 +75,6 @@ var (
 	_ ports.Admin           = (*Client)(nil)
 	_ ports.SafePointSource = (*Client)(nil)
 	_ ports.FeatureSource   = (*Client)(nil)
-	_ ports.Batcher         = (*Client)(nil)
 	_ ports.KeyspaceUser    = (*Client)(nil)
 )
 
@@ -121,8 +120,10 @@ func (c *Client) UseKeyspace(k ports.Keyspace) {
 	c.calls.scopes.Store(&scopes)
 }
 
-// UseYield implements [ports.Batcher].
-func (c *Client) UseYield(yield func()) { c.tso.useYield(yield) }
+// UseYield has no effect.
+//
+// Deprecated: the client does not yield to other goroutines.
+func (c *Client) UseYield(func()) {}
 
 // Timestamp implements [ports.Oracle].
 func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"runtime"
 	"slices"
 	"sync"
 	"time"
@@ -37,9 +36,6 @@ type timestamps struct {
 	// stop ends the current stream, or the attempt to open it.
 	stop   context.CancelCauseFunc
 	closed bool
-	// gathering: a goroutine is in yield, and sends the next request after that.
-	gathering bool
-	yield     func()
 	// alarm is the instant of the earliest timer that is set, 0 if none is. No call has a deadline before earliest.
 	alarm, earliest ports.Instant
 	// newest is the greatest timestamp that was received.
@@ -104,7 +100,7 @@ const (
 )
 
 func (t *timestamps) start(m *members, cfg Config) {
-	t.members, t.clock, t.earliest, t.yield = m, cfg.Clock, ports.Never, runtime.Gosched
+	t.members, t.clock, t.earliest = m, cfg.Clock, ports.Never
 	t.service.pd, t.service.cfg = m, cfg
 	t.service.keyspace.Store(uint32(keyspaceOf(&cfg)))
 	t.wake = make(chan struct{}, 1)
@@ -137,7 +133,6 @@ func (t *timestamps) request(deadline ports.Instant, tok ports.Tok, sink ports.S
 // when the answer to the last request is late: a timer that has fired while none was in flight was set again only for
 // the deadlines.
 func (t *timestamps) sendAndUnlock(check ports.Instant) {
-	t.gather()
 	t.send(t.stream)
 	if n := len(t.requests); n > 0 {
 		check = min(check, t.requests[n-1].sent.Add(t.lateAfter()))
@@ -221,31 +216,10 @@ func (t *timestamps) expire(now ports.Instant) []call {
 	return expired
 }
 
-func (t *timestamps) useYield(yield func()) {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	t.yield = yield
-}
-
-// gather yields before a request is sent, so that calls of goroutines that are about to ask are part of it. Several
-// goroutines often begin transactions at the same moment, because one frame of a store has answered all of them. The
-// lock is held, except while it yields.
-func (t *timestamps) gather() {
-	if t.stream == nil || t.gathering || !t.mustSend() {
-		return
-	}
-	t.gathering = true
-	yield := t.yield
-	t.mu.Unlock()
-	yield()
-	t.mu.Lock()
-	t.gathering = false
-}
-
 // send sends requests for the waiting calls as long as one must be sent. The lock is held, except while a request is
 // written.
 func (t *timestamps) send(s *stream) {
-	for s != nil && !s.sending && !s.ended && !t.gathering && t.mustSend() {
+	for s != nil && !s.sending && !s.ended && t.mustSend() {
 		calls := t.nextCalls()
 		count := len(calls)
 		t.requests = append(t.requests, request{calls: calls, sent: t.clock.Now(), newestBefore: t.newest})

@@ -2,7 +2,6 @@ package pd_test
 
 import (
 	"context"
-	"runtime"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -86,31 +85,6 @@ func TestSharedRequests(t *testing.T) {
 		}
 		sizes := p.sizes()[3:]
 		require.Equal(t, []uint32{1, calls - 1, 1, calls - 1}, sizes)
-	})
-}
-
-// TestCallsDuringAYieldShareTheRequest: the first call yields, and the others do not wait for it.
-func TestCallsDuringAYieldShareTheRequest(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
-		p := n.pd(t)
-		r := n.open(t, p)
-		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
-		synctest.Wait()
-		resume := make(chan struct{})
-		r.client.UseYield(func() { <-resume })
-		const calls = 3
-		box := make(porttest.Mailbox, calls)
-		ask := func() { r.client.Timestamp(r.clock.Now().Add(time.Minute), ports.Tok{}, box) }
-		go ask()
-		for range calls - 1 {
-			synctest.Wait()
-			ask()
-		}
-		close(resume)
-		for range calls {
-			require.Equal(t, ports.EventTimestamp, box.Next(t).Kind)
-		}
-		require.Equal(t, []uint32{1, calls}, p.sizes())
 	})
 }
 
@@ -391,8 +365,6 @@ func (f sinkFunc) Post(ev ports.Event) { f(ev) }
 // TestTimerBetweenRequests: the timer fires after an answer and before the next request, which the leader does not
 // answer. The call gets its timestamp from the next leader, long before its deadline.
 func TestTimerBetweenRequests(t *testing.T) {
-	// With one processor, the timer's goroutine runs when the one that receives yields.
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	virtual(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)
 		ticks := lateClock{clock.New(), make(chan struct{})}
@@ -410,6 +382,7 @@ func TestTimerBetweenRequests(t *testing.T) {
 				p.do(func() { p.leader = second.address })
 			}
 			close(ticks.released)
+			time.Sleep(time.Millisecond) // the timer fires before the next request is sent
 		}))
 		synctest.Wait()
 		box := make(porttest.Mailbox, 1)

@@ -135,7 +135,7 @@ func (d *Driver) launch() {
 // build makes a driver whose loops do not run yet.
 func build(cfg Config, list []sm.Table) *Driver {
 	if cfg.Host.NewWaiter == nil {
-		cfg.Host.NewWaiter = newWoken(&cfg).newWaiter
+		cfg.Host.NewWaiter = newBlocking
 	}
 	if cfg.Host.Until == nil {
 		cfg.Host.Until = time.Until

@@ -16,8 +16,9 @@ type Waiter interface {
 	Wake()
 }
 
-// InlineWaiter is a [Waiter] that lets the machine go on without resuming its caller, which costs a simulated host more
-// than most steps. Operations that call hooks do not use it: a hook may wait, or end its goroutine.
+// InlineWaiter is a [Waiter] that can step a machine without resuming its caller.
+//
+// Deprecated: the driver never calls Await. Implement [Waiter].
 type InlineWaiter interface {
 	Waiter
 	// Await calls proceed whenever Wait would return, until it reports true, and returns its error. A panic of

@@ -50,10 +50,7 @@ type operation struct {
 
 	broken *BrokenError
 	waiter Waiter
-	// inline is waiter if that is an InlineWaiter; proceedFunc is the method proceed for it.
-	inline      InlineWaiter
-	proceedFunc func(context.Context) (bool, error)
-	loop        *loop
+	loop   *loop
 	observation
 	// after, when set, runs between a step and its effects (tables publish there).
 	after func()
@@ -122,18 +119,9 @@ func (o *operation) Post(ev ports.Event) {
 	o.mu.Unlock()
 	switch {
 	case wake:
-		o.wake(ev.Kind)
+		o.waiter.Wake()
 	case queue:
 		o.loop.add(o)
-	}
-}
-
-// wake wakes the caller for an event.
-func (o *operation) wake(kind ports.EventKind) {
-	if b, ok := o.waiter.(*blocking); ok {
-		b.wakeFor(kind)
-	} else {
-		o.waiter.Wake()
 	}
 }
 
@@ -219,8 +207,6 @@ func (o *operation) advance(ctx context.Context) error {
 		switch over, err := o.proceed(ctx); {
 		case over:
 			return err
-		case o.inline != nil && !o.watched:
-			return o.inline.Await(ctx, o.proceedFunc)
 		case o.cancelled:
 			o.waiter.Wait(context.Background())
 		default:

@@ -61,9 +61,6 @@ func (p *Pool[T]) take() *Op[T] {
 	machine := p.machine(&o.Machine)
 	o.forgetful, _ = machine.(interface{ Forget() })
 	o.op.owner, o.op.waiter, o.op.job = o, p.driver.cfg.Host.NewWaiter(), p.job
-	if inline, ok := o.op.waiter.(InlineWaiter); ok {
-		o.op.inline, o.op.proceedFunc = inline, o.op.proceed
-	}
 	o.op.prepare(p.driver, machine, p.codec)
 	return o
 }

@@ -26,7 +26,7 @@ func tasks(
 	opts []app.ClientOption,
 ) (*app.Client, error) {
 	host := drive.Host{
-		NewWaiter: func() drive.Waiter { return newWaiter(w) },
+		NewWaiter: func() drive.Waiter { return &waiter{world: w} },
 		Direct:    true,
 		Until:     func(deadline time.Time) time.Duration { return until(deadline, w.Now()) },
 		AfterFunc: afterEnd,
@@ -43,36 +43,6 @@ type waiter struct {
 	world *sim.World
 	task  *sim.Task
 	woken bool
-	// ctx and proceed are the arguments of Await, err is its result.
-	ctx     context.Context
-	proceed func(context.Context) (bool, error)
-	err     error
-	// unanswered is the method step.
-	unanswered func() bool
-}
-
-func newWaiter(world *sim.World) drive.InlineWaiter {
-	w := &waiter{world: world}
-	w.unanswered = w.step
-	return w
-}
-
-// Await implements [drive.InlineWaiter].
-func (w *waiter) Await(ctx context.Context, proceed func(context.Context) (bool, error)) error {
-	w.ctx, w.proceed, w.task = ctx, proceed, w.world.Current()
-	w.task.ParkWhile(w.unanswered)
-	err := w.err
-	w.ctx, w.err, w.task, w.woken = nil, nil, nil, false
-	return err
-}
-
-// step lets the machine go on, and reports whether its caller has to wait again.
-func (w *waiter) step() bool {
-	task := w.task
-	w.task = nil // a machine that runs needs no waking
-	answered, err := w.proceed(w.ctx)
-	w.task, w.err = task, err
-	return !answered
 }
 
 // Wait implements [drive.Waiter].

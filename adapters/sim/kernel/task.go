@@ -15,10 +15,6 @@ type Task struct {
 	next   func() (struct{}, bool)
 	stop   func()
 	yield  func(struct{}) bool
-	// while is what [Task.ParkWhile] was given, nil if the task is not in that call.
-	while func() bool
-	// panicked is what while has panicked with, until the task goes on with that panic.
-	panicked any
 	// due: a resumption is on the agenda, or the task was unparked while it ran.
 	due, parked, abandoned, done bool
 }
@@ -58,10 +54,7 @@ func (k *Kernel) resume(t *Task) {
 	t.due, t.parked = false, false
 	before := k.running
 	k.running = t
-	alive := t.while != nil && t.staysParked()
-	if !alive {
-		_, alive = t.next()
-	}
+	_, alive := t.next()
 	k.running = before
 	if !alive {
 		t.end()
@@ -89,55 +82,19 @@ func (t *Task) Park() {
 		t.due = false
 		return
 	}
-	t.suspend()
-}
-
-func (t *Task) suspend() {
 	t.parked = true
 	if !t.yield(struct{}{}) {
 		panic(errStopped)
 	}
 }
 
-// ParkWhile has the effect of
+// ParkWhile parks the task, and does so again as long as f reports true.
 //
-//	for t.Park(); f(); t.Park() {
-//	}
-//
-// but calls f on the goroutine that runs the world, which saves two switches of goroutines each time. The task is the
-// current one then, but f must not park it. A panic of f goes on in the task.
+// Deprecated: call [Task.Park] in a loop.
 func (t *Task) ParkWhile(f func() bool) {
-	t.while = f
-	stays := true
-	if t.due {
-		t.due = false
-		stays = t.staysParked()
+	for t.Park(); f(); {
+		t.Park()
 	}
-	if stays {
-		t.suspend()
-	}
-	if what := t.panicked; what != nil {
-		t.panicked = nil
-		panic(what)
-	}
-}
-
-// staysParked calls the function of ParkWhile, again as long as the task is unparked meanwhile.
-func (t *Task) staysParked() bool {
-	defer func() {
-		if !t.parked && t.while != nil { // neither of the two returns was reached
-			t.while, t.panicked = nil, recover()
-		}
-	}()
-	for t.while() {
-		if !t.due {
-			t.parked = true
-			return true
-		}
-		t.due = false
-	}
-	t.while = nil
-	return false
 }
 
 // Unpark lets a parked task go on, as an event of its own at the present instant. Unparking a task that runs makes its
