@@ -24,7 +24,7 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 	timers := clock.New()
 	placement, err := pd.Open(ctx, pd.Config{
 		Endpoints: endpoints, CA: secure.CA, Cert: secure.Cert, Key: secure.Key, TLS: secure.TLS, Clock: timers,
-		Logger: c.Logger,
+		Logger: c.Logger, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls,
 	})
 	if err != nil {
 		timers.Close()
@@ -32,7 +32,7 @@ func connect(ctx context.Context, endpoints []string, c app.Connection) (app.Por
 	}
 	network := grpc.New(grpc.Config{
 		ClusterID: placement.ClusterID(), CA: secure.CA, Cert: secure.Cert, Key: secure.Key, TLS: secure.TLS,
-		Clock: timers,
+		Clock: timers, Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls,
 	})
 	return app.Ports{
 		Network: network, Oracle: placement, Placement: placement, Timers: timers,

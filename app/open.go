@@ -5,6 +5,7 @@ import (
 	"crypto/tls"
 	"errors"
 	"log/slog"
+	"net"
 )
 
 // Connection is what a client's options say about the connection of its ports.
@@ -16,6 +17,12 @@ type Connection struct {
 	// TLSConfig is what [WithTLSConfig] has given. Without it and TLS connections are in
 	// plain text.
 	TLSConfig *tls.Config
+	// Dialer calls the function of [WithDialer]; nil without that option.
+	Dialer interface {
+		DialContext(ctx context.Context, network, address string) (net.Conn, error)
+	}
+	// NoRawSyscalls is set by [WithoutRawSyscalls].
+	NoRawSyscalls bool
 }
 
 // TLS names PEM files: the authority that signed the servers' certificates, and the

@@ -7,12 +7,6 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// Credentials adds to transport security what all connections of a client have: [DelayPingReplies], [RewordGoAway], and
-// raw system calls on Linux.
-func Credentials(security credentials.TransportCredentials) credentials.TransportCredentials {
-	return DelayPingReplies(RewordGoAway(rawCalls(security)))
-}
-
 // WrapConns returns credentials that pass each connection through wrap after its handshake, where HTTP/2 can be read.
 func WrapConns(c credentials.TransportCredentials, wrap func(net.Conn) net.Conn) credentials.TransportCredentials {
 	return wrapping{TransportCredentials: c, secured: wrap}

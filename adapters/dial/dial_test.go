@@ -175,10 +175,10 @@ func TestReasons(t *testing.T) {
 	}
 	require.True(t, dial.Garbled(call(t, encrypted, dial.Security{})))
 	require.False(t, dial.Garbled(call(t, refusing, dial.Security{})))
-	require.True(t, dial.Encrypted(t.Context(), encrypted))
-	require.True(t, dial.Encrypted(t.Context(), strict))
-	require.False(t, dial.Encrypted(t.Context(), plain))
-	require.False(t, dial.Encrypted(t.Context(), refusing))
+	require.True(t, dial.Transport{}.Encrypted(t.Context(), encrypted))
+	require.True(t, dial.Transport{}.Encrypted(t.Context(), strict))
+	require.False(t, dial.Transport{}.Encrypted(t.Context(), plain))
+	require.False(t, dial.Transport{}.Encrypted(t.Context(), refusing))
 	require.True(t, dial.Silent(status.FromContextError(context.DeadlineExceeded).Err()))
 }
 

@@ -96,11 +96,14 @@ func Garbled(err error) bool {
 // Encrypted reports whether a server speaks TLS. It makes a connection of its own for the handshake and sends nothing
 // over it. It explains why a connection in plain text has failed, and returns false if the connection would go through
 // a proxy.
-func Encrypted(ctx context.Context, address string) bool {
-	if ProxyOf(address) != "" {
-		return false
+func (t Transport) Encrypted(ctx context.Context, address string) bool {
+	if t.Dialer == nil {
+		if ProxyOf(address) != "" {
+			return false
+		}
+		t.Dialer = new(net.Dialer)
 	}
-	conn, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	conn, err := t.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return false
 	}

@@ -111,16 +111,22 @@ func TestSocketsFailAsTCPConnections(t *testing.T) {
 	}
 }
 
-// TestClientsUseSockets: the connections of a client make raw calls, unless the race detector runs.
+// TestClientsUseSockets: the connections of a client make raw calls, unless they are switched off or the race detector
+// runs.
 func TestClientsUseSockets(t *testing.T) {
-	near, _ := connected(t)
-	var handshaken net.Conn
-	security := WrapConns(Security{}.Credentials(), func(conn net.Conn) net.Conn {
-		handshaken = conn
-		return conn
-	})
-	_, _, err := Credentials(security).Clone().ClientHandshake(t.Context(), "", near)
-	require.NoError(t, err)
-	_, raw := handshaken.(*socket)
-	require.Equal(t, !raceDetector, raw)
+	for _, off := range []bool{false, true} {
+		near, _ := connected(t)
+		var handshaken net.Conn
+		security := WrapConns(Security{}.Credentials(), func(conn net.Conn) net.Conn {
+			handshaken = conn
+			return conn
+		})
+		_, _, err := Transport{NoRawSyscalls: off}.Credentials(security).Clone().ClientHandshake(t.Context(), "", near)
+		require.NoError(t, err)
+		if off || raceDetector {
+			require.Same(t, near, handshaken)
+		} else {
+			require.IsType(t, &socket{}, handshaken)
+		}
+	}
 }

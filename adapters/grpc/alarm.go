@@ -31,6 +31,7 @@ func (c *conn) Post(ev ports.Event) {
 		c.mu.Unlock()
 		return
 	}
+	c.listening.Read(now)
 	failed, next := c.expire(now)
 	silent, due := c.checkSilence(now)
 	if c.isIdle(now) {
@@ -48,8 +49,8 @@ func (c *conn) Post(ev ports.Event) {
 	}
 }
 
-// expire removes the calls whose deadlines have passed, and returns the earliest deadline of the others. The lock is
-// held.
+// expire removes the calls whose deadlines have passed, and returns the earliest deadline of the others. After a pause
+// of the process, sent calls stay until their answers could be read. The lock is held.
 func (c *conn) expire(now ports.Instant) (failed []failure, next ports.Instant) {
 	next = ports.Never
 	late := func(cl *call) bool {
@@ -68,8 +69,15 @@ func (c *conn) expire(now ports.Instant) (failed []failure, next ports.Instant) 
 			return true
 		})
 	}
+	unanswered := func(cl *call) bool {
+		left := c.listening.Left(&cl.limit)
+		if left > 0 {
+			next = min(next, now.Add(left))
+		}
+		return left == 0
+	}
 	if c.link != nil {
-		c.link.slots.takeIf(late, func(cl *call) { failed = append(failed, failure{cl, ports.EventLost}) })
+		c.link.slots.takeIf(unanswered, func(cl *call) { failed = append(failed, failure{cl, ports.EventLost}) })
 		c.onSlotsFreed()
 	}
 	return failed, next

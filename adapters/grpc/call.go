@@ -3,6 +3,7 @@ package grpc
 import (
 	"google.golang.org/grpc/mem"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -16,6 +17,8 @@ type call struct {
 	tok      ports.Tok
 	sink     ports.Sink
 	deadline ports.Instant
+	// limit replaces the deadline once the request is sent.
+	limit dial.Limit
 	// body is the encoded request. It is kept until the answer comes: if the server has no batch form of the command,
 	// the request is sent again as a unary call.
 	body []byte

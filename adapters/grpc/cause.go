@@ -62,12 +62,17 @@ func otherCluster(text string) (ports.Cause, bool) {
 }
 
 // dialCause converts the error of a failed attempt to connect. The text names the address, which comes from PD.
-func dialCause(address string, err error) ports.Cause {
+func (n *Network) dialCause(address string, err error) ports.Cause {
 	cause := causeOf(err)
 	if cause.Kind == ports.CauseConnection {
-		cause.Text = "no connection to " + address + ": " + dial.Reason(address, err)
+		cause.Text = "no connection to " + address + ": " + n.transport.Reason(address, err)
 	}
 	return cause
+}
+
+// dialTimedOut returns the cause for a connection that was neither accepted nor refused within dialTimeout.
+func dialTimedOut(address string) ports.Cause {
+	return ports.Cause{Kind: ports.CauseConnection, Text: "no connection to " + address + ": timeout"}
 }
 
 func causeKind(code codes.Code) ports.CauseKind {

@@ -5,6 +5,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -37,6 +38,8 @@ type conn struct {
 	used ports.Instant
 	// alarm is the instant of the earliest timer that is set, 0 if none is.
 	alarm ports.Instant
+	// listening measures silences and the limits of sent calls. The timer reads it while an answer is missing.
+	listening dial.ListeningClock
 }
 
 // Bounds of the pause between two links when the first has failed.
@@ -64,16 +67,16 @@ func (c *conn) submit(cl *call, now ports.Instant) bool {
 			return false
 		}
 	}
-	if c.link.silentSince == 0 {
-		c.link.silentSince = now
+	if listened := c.listening.Read(now); c.link.silentSince == 0 {
+		c.link.silentSince = listened
 	}
-	c.used = now
+	c.used, cl.limit = now, c.listening.Limit(cl.deadline)
 	if cl.urgent {
 		c.urgent = append(c.urgent, cl)
 	} else {
 		c.queue = append(c.queue, cl)
 	}
-	at := min(cl.deadline, now.Add(pingAfter))
+	at := min(cl.deadline, now.Add(dial.ListenInterval))
 	arm := c.setAlarm(at)
 	c.work.Signal()
 	c.mu.Unlock()

@@ -22,14 +22,17 @@ const (
 	keepaliveTimeout = 3 * time.Second
 	// dialTimeout is the time limit for connecting, with the handshakes of TLS and HTTP/2.
 	dialTimeout = 2 * ports.SilenceLimit
+	// maxWait replaces no time limit. gRPC gets it for connecting, since its timer would count pauses of the process.
+	maxWait = 24 * time.Hour
 )
 
-func dialOptions() []grpc.DialOption {
+func dialOptions(transport dial.Transport) []grpc.DialOption {
 	return []grpc.DialOption{
+		transport.Option(),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32), grpc.MaxCallSendMsgSize(math.MaxInt32)),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: dialTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: backoff.DefaultConfig, MinConnectTimeout: maxWait}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 	}
 }

@@ -13,5 +13,5 @@
 //
 // Requests that another store passes on have a connection of their own for each pair of stores (forward.go).
 //
-// One timer for each connection checks deadlines, silence and idleness.
+// One timer for each connection checks deadlines, silence and idleness. Pauses of the process do not count as silence.
 package grpc

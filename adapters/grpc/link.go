@@ -7,6 +7,7 @@ import (
 
 	"google.golang.org/grpc"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -34,9 +35,10 @@ type link struct {
 	unbatched, answeredVerbs, sentVerbs [ports.Verbs]bool
 	createdAt                           ports.Instant
 	// silentSince is the instant since which nothing has been received although requests have no answer, 0 if none is
-	// missing. pingedAt is the instant of the ping during this silence, 0 if there was none.
+	// missing. pingedAt is the instant of the ping during this silence, 0 if there was none. These and probedAt are
+	// instants of the connection's listening clock.
 	silentSince, pingedAt ports.Instant
-	// pingNext: the next frame contains a ping. probing: a probe of the store is under way; the last one ended at
+	// pingNext: the next frame contains a ping. probing: a probe of the store is in flight; the last one ended at
 	// probedAt.
 	pingNext, probing bool
 	probedAt          ports.Instant
@@ -71,9 +73,11 @@ func (l *link) run() {
 	}
 	defer client.Close()
 	l.client = client
+	connected := dial.AfterLimit(c.network.clock, dialTimeout, func() { c.fail(l, dialTimedOut(c.address())) })
 	l.stream, err = openBatchStream(l.ctx, client)
+	connected()
 	if err != nil {
-		c.fail(l, dialCause(c.address(), err))
+		c.fail(l, c.network.dialCause(c.address(), err))
 		return
 	}
 	var reading sync.WaitGroup
@@ -286,7 +290,7 @@ func (l *link) deliver(frame *wire.Frame, in *incoming, calls []*call) []*call {
 		}
 		calls = append(calls, cl)
 	}
-	l.onFrame(now)
+	l.onFrame(c.listening.Read(now))
 	c.onSlotsFreed()
 	c.mu.Unlock()
 	for i, cl := range calls {

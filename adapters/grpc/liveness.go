@@ -3,6 +3,7 @@ package grpc
 import (
 	"time"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -16,6 +17,8 @@ import (
 // its disk is stuck. The probe is a health check over another connection. Its result decides why the link ends: if the
 // store answers the probe, the stream is stuck, otherwise the store hangs. Calls that end at their deadlines do not end
 // the silence, because the stream still has to answer them.
+//
+// All these times are listening time ([dial.ListeningClock]): a pause of the client's process is not a silence.
 
 // pingAfter is how long a stream may be silent before it is pinged, and then how long until the store is probed. The
 // probe thus begins after ports.SilenceLimit.
@@ -33,34 +36,38 @@ const minUploadRate = 256 << 10
 func (c *conn) checkSilence(now ports.Instant) (silent *link, due ports.Instant) {
 	l := c.link
 	switch {
-	case l == nil || l.probing:
+	case l == nil:
 		return nil, ports.Never
-	case l.silentSince == 0:
+	case l.silentSince == 0 && !l.probing:
 		return nil, c.used.Add(c.network.idle)
+	case l.probing:
+		return nil, now.Add(dial.ListenInterval)
 	}
-	l.checkProgress(now)
-	if l.pingedAt == 0 {
-		if due = l.silentSince.Add(pingAfter); now < due {
-			return nil, due
-		}
-		l.pingedAt, l.pingNext = now, true
+	listened := c.listening.Read(now)
+	l.checkProgress(listened)
+	if l.pingedAt == 0 && listened >= l.silentSince.Add(pingAfter) {
+		l.pingedAt, l.pingNext = listened, true
 		c.work.Signal()
 	}
-	if due = max(l.pingedAt.Add(pingAfter), l.probedAt.Add(ports.SilenceLimit)); now < due {
-		return nil, due
+	next := l.silentSince.Add(pingAfter)
+	if l.pingedAt != 0 {
+		next = max(l.pingedAt.Add(pingAfter), l.probedAt.Add(ports.SilenceLimit))
+	}
+	if listened < next {
+		return nil, now.Add(min(next.Sub(listened), dial.ListenInterval))
 	}
 	l.probing = true
-	return l, ports.Never
+	return l, now.Add(dial.ListenInterval)
 }
 
 // checkProgress lets the silence begin anew if a part of an answer has been received. The lock is held.
-func (l *link) checkProgress(now ports.Instant) {
+func (l *link) checkProgress(listened ports.Instant) {
 	if progress := l.progress.Load(); progress != l.seenProgress {
-		l.seenProgress, l.silentSince, l.pingedAt = progress, now, 0
+		l.seenProgress, l.silentSince, l.pingedAt = progress, listened, 0
 	}
 }
 
-// onFrame records that a frame has been received. The lock is held.
+// onFrame records that a frame has been received at now, in listening time. The lock is held.
 func (l *link) onFrame(now ports.Instant) {
 	l.served, l.seenProgress, l.pingedAt, l.silentSince = true, l.progress.Load(), 0, 0
 	if l.conn.inFlight() > 0 {
@@ -79,42 +86,30 @@ func (l *link) uploadTime() time.Duration {
 // probe checks the store of a silent link over another connection.
 func (c *conn) probe(l *link) {
 	n := c.network
-	began := n.clock.Now()
-	result := n.probe(c.path, began.Add(ports.SilenceLimit))
-	now := n.clock.Now()
 	cause := storeHung
-	switch {
-	case answered(result):
+	if answered(n.probe(c.path, n.clock.Now().Add(ports.SilenceLimit))) {
 		cause = streamStuck
-	case now > began.Add(2*ports.SilenceLimit):
-		// This process was suspended, and may not have read answers that have arrived.
-		cause = ports.Cause{}
 	}
-	c.finishProbe(l, cause, now)
+	c.finishProbe(l, cause, n.clock.Now())
 }
 
 // finishProbe ends a link according to the result of the probe, unless something has been received on its stream
-// meanwhile. If the probe has no result, or the store answers and requests may still be on their way to it, the link
-// is checked again later.
+// meanwhile. If the store answers and requests may still be on their way to it, the link is checked again later.
 func (c *conn) finishProbe(l *link, cause ports.Cause, now ports.Instant) {
 	c.mu.Lock()
 	if c.link != l {
 		c.mu.Unlock()
 		return
 	}
-	l.probing, l.probedAt = false, now
-	l.checkProgress(now)
-	gone := cause == storeHung || cause == streamStuck && now >= l.pingedAt.Add(stuckAfter+l.uploadTime())
+	listened := c.listening.Read(now)
+	l.probing, l.probedAt = false, listened
+	l.checkProgress(listened)
+	gone := cause == storeHung || listened >= l.pingedAt.Add(stuckAfter+l.uploadTime())
 	if l.pingedAt != 0 && gone {
 		failed := c.drop(cause)
 		c.mu.Unlock()
 		postFailures(failed, now, cause)
 		return
 	}
-	at := now.Add(pingAfter)
-	arm := c.setAlarm(at)
 	c.mu.Unlock()
-	if arm {
-		c.network.clock.Arm(at, ports.Tok{}, c)
-	}
 }

@@ -6,6 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -15,29 +16,55 @@ func second(s float64) ports.Instant {
 	return ports.Instant(1).Add(time.Duration(s * float64(time.Second)))
 }
 
-// submitAt submits a small request.
-func submitAt(c *conn, at ports.Instant) { c.submit(c.network.testCall(1, &inbox{}, 1), at) }
+// listenUntil reads the listening clock as the timer of a process without pauses does.
+func listenUntil(c *conn, at ports.Instant) {
+	for now := second(0); now < at; now = now.Add(dial.ListenInterval) {
+		c.listening.Read(now)
+	}
+}
 
-// requireCheck checks a link, and expects whether its store must be probed, and the instant of the next check.
-func requireCheck(t *testing.T, c *conn, at ports.Instant, probes bool, due ports.Instant) {
+// submitAt submits a small request.
+func submitAt(c *conn, at ports.Instant) {
+	listenUntil(c, at)
+	c.submit(c.network.testCall(1, &inbox{}, 1), at)
+}
+
+// requireCheck checks a link, and expects whether its store must be probed. It returns the instant of the next check.
+func requireCheck(t *testing.T, c *conn, at ports.Instant, probes bool) ports.Instant {
 	t.Helper()
+	listenUntil(c, at)
 	silent, next := c.checkSilence(at)
 	require.Equal(t, probes, silent != nil)
-	require.Equal(t, due, next)
+	return next
+}
+
+// requirePing expects that a link is pinged at an instant, and not before.
+func requirePing(t *testing.T, c *conn, at ports.Instant) {
+	t.Helper()
+	c.link.pingNext = false
+	require.Equal(t, at, requireCheck(t, c, at-1, false))
+	require.False(t, c.link.pingNext)
+	requireCheck(t, c, at, false)
+	require.True(t, c.link.pingNext)
+}
+
+// requireProbe expects that the store of a link is probed at an instant, and not before.
+func requireProbe(t *testing.T, c *conn, at ports.Instant) {
+	t.Helper()
+	require.Equal(t, at, requireCheck(t, c, at-1, false))
+	requireCheck(t, c, at, true)
 }
 
 // TestSilentStream checks a link whose store is silent, at instants of virtual time.
 func TestSilentStream(t *testing.T) {
 	t.Run("silence", func(t *testing.T) {
-		c, l := newLinkedConn(t, nil)
+		c, _ := newLinkedConn(t, nil)
 		submitAt(c, second(0))
+		require.Equal(t, second(0.1).Add(dial.ListenInterval), requireCheck(t, c, second(0.1), false))
 		submitAt(c, second(0.4))
-		requireCheck(t, c, second(0.4), false, second(0.5))
-		require.False(t, l.pingNext)
-		requireCheck(t, c, second(0.5), false, second(1))
-		require.True(t, l.pingNext)
-		requireCheck(t, c, second(1), true, ports.Never)
-		requireCheck(t, c, second(1.1), false, ports.Never)
+		requirePing(t, c, second(0.5))
+		requireProbe(t, c, second(1))
+		requireCheck(t, c, second(1.1), false)
 	})
 	t.Run("deadlines do not end the silence", func(t *testing.T) {
 		c, _ := newLinkedConn(t, nil)
@@ -47,29 +74,29 @@ func TestSilentStream(t *testing.T) {
 			require.Zero(t, c.inFlight())
 			submitAt(c, at)
 		}
-		requireCheck(t, c, second(0.9), false, second(1.4))
+		requireCheck(t, c, second(0.9), false)
 		c.expire(ports.Never)
-		requireCheck(t, c, second(1.4), true, ports.Never)
+		requireProbe(t, c, second(1.4))
 	})
 	t.Run("a part of an answer", func(t *testing.T) {
 		c, l := newLinkedConn(t, nil)
 		submitAt(c, second(0))
-		requireCheck(t, c, second(0.5), false, second(1))
+		requirePing(t, c, second(0.5))
 		l.progress.Add(1)
-		requireCheck(t, c, second(1), false, second(1.5))
-		requireCheck(t, c, second(1.5), false, second(2))
-		requireCheck(t, c, second(2), true, ports.Never)
+		requireCheck(t, c, second(1), false)
+		requirePing(t, c, second(1.5))
+		requireProbe(t, c, second(2))
 	})
 	t.Run("an answer", func(t *testing.T) {
 		c, l := newLinkedConn(t, nil)
 		submitAt(c, second(0))
-		requireCheck(t, c, second(0.5), false, second(1))
+		requirePing(t, c, second(0.5))
 		l.progress.Add(1)
 		l.onFrame(second(0.7))
-		requireCheck(t, c, second(1), false, second(1.2))
+		requirePing(t, c, second(1.2))
 		c.expire(ports.Never)
-		l.onFrame(second(1.1))
-		requireCheck(t, c, second(1.2), false, c.used.Add(c.network.idle))
+		l.onFrame(second(1.3))
+		require.Equal(t, c.used.Add(c.network.idle), requireCheck(t, c, second(1.4), false))
 	})
 	t.Run("a large request", func(t *testing.T) {
 		c, l := newLinkedConn(t, nil)
@@ -125,7 +152,6 @@ func TestProbeResults(t *testing.T) {
 		{"has a stuck stream", 1, false, streamStuck, 2.1, true},
 		{"may be reading", 3 * minUploadRate, false, streamStuck, 2, false},
 		{"reads nothing", 3 * minUploadRate, false, streamStuck, 5, true},
-		{"gave no result", 1, false, ports.Cause{}, 4, false},
 		{"has answered meanwhile", 1, true, storeHung, 1.2, false},
 	} {
 		t.Run("a store that "+tt.name, func(t *testing.T) {
@@ -134,8 +160,9 @@ func TestProbeResults(t *testing.T) {
 			c.submit(c.network.testCall(1, box, tt.bytes), second(0))
 			l.nextFrame()
 			l.sent()
-			c.checkSilence(second(0.5))
-			requireCheck(t, c, second(1), true, ports.Never)
+			requirePing(t, c, second(0.5))
+			requireProbe(t, c, second(1))
+			listenUntil(c, second(tt.at))
 			if tt.heard {
 				l.onFrame(second(1.1))
 			}
@@ -148,9 +175,7 @@ func TestProbeResults(t *testing.T) {
 			}
 			require.Empty(t, box.events)
 			if !tt.heard {
-				at := second(tt.at)
-				requireCheck(t, c, at, false, at.Add(ports.SilenceLimit))
-				requireCheck(t, c, at.Add(ports.SilenceLimit), true, ports.Never)
+				requireProbe(t, c, second(tt.at).Add(ports.SilenceLimit))
 			}
 		})
 	}

@@ -28,16 +28,25 @@ type Config struct {
 	Clock ports.Timers
 	// IdleTimeout is how long a connection without requests is kept; 0 means a minute.
 	IdleTimeout time.Duration
+	// Dialer, if set, makes all connections, to the addresses that the stores advertise. Certificates are verified for
+	// these addresses, wherever the connections lead. HTTPS_PROXY is then ignored.
+	Dialer Dialer
+	// NoRawSyscalls leaves all reads and writes of sockets to package net.
+	NoRawSyscalls bool
 }
+
+// Dialer makes connections. It has the method DialContext of a net.Dialer, and gets the network "tcp".
+type Dialer = dial.Dialer
 
 // Network implements [ports.Network]. Safe for concurrent use.
 type Network struct {
 	cluster uint64
 	clock   ports.Timers
 	idle    time.Duration
-	// options and security apply to every connection.
-	options  []grpc.DialOption
-	security credentials.TransportCredentials
+	// transport, options and security apply to every connection.
+	transport dial.Transport
+	options   []grpc.DialOption
+	security  credentials.TransportCredentials
 	// ctx ends with Close, which waits for all goroutines.
 	ctx        context.Context
 	cancel     context.CancelFunc
@@ -58,10 +67,11 @@ var _ ports.Network = (*Network)(nil)
 
 // New returns a network without connections.
 func New(cfg Config) *Network {
+	transport := dial.Transport{Dialer: cfg.Dialer, NoRawSyscalls: cfg.NoRawSyscalls}
+	security := dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}
 	n := &Network{
-		cluster: cfg.ClusterID, clock: cfg.Clock, idle: cfg.IdleTimeout, options: dialOptions(),
-		security: dial.Credentials(dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}.Credentials()),
-		conns:    map[path]*conn{},
+		cluster: cfg.ClusterID, clock: cfg.Clock, idle: cfg.IdleTimeout, conns: map[path]*conn{},
+		transport: transport, options: dialOptions(transport), security: transport.Credentials(security.Credentials()),
 	}
 	if n.idle <= 0 {
 		n.idle = time.Minute

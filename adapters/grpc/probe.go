@@ -2,12 +2,12 @@ package grpc
 
 import (
 	"context"
-	"time"
 
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -46,19 +46,19 @@ func (n *Network) resetRetry(p path) {
 // not, or that its status is unknown, as TiKV does while one of its modules is stuck (components/health_controller). A
 // store without a health service has answered, and counts as serving.
 func (n *Network) probe(p path, deadline ports.Instant) ports.Cause {
-	ctx, cancel := n.contextUntil(p.context(n.ctx), deadline)
-	defer cancel()
 	cc, err := n.dial(p.address(), new(readProgress))
 	if err != nil {
 		return malformedAddress
 	}
 	defer cc.Close()
 	var answer *healthpb.HealthCheckResponse
-	if p.forwarded() {
-		err = n.ping(ctx, cc)
-	} else {
+	err = n.callUntil(p.context(n.ctx), deadline, func(ctx context.Context) (err error) {
+		if p.forwarded() {
+			return n.ping(ctx, cc)
+		}
 		answer, err = healthpb.NewHealthClient(cc).Check(ctx, &healthpb.HealthCheckRequest{})
-	}
+		return err
+	})
 	switch {
 	case n.ctx.Err() != nil:
 		return networkClosed
@@ -69,7 +69,7 @@ func (n *Network) probe(p path, deadline ports.Instant) ports.Cause {
 	case err == nil, !p.forwarded() && (status.Code(err) == codes.Unimplemented || status.Code(err) == codes.NotFound):
 		return ports.Cause{}
 	}
-	return dialCause(p.address(), err)
+	return n.dialCause(p.address(), err)
 }
 
 // answered reports whether the store has answered a probe, even if with an error.
@@ -82,8 +82,7 @@ func answered(cause ports.Cause) bool {
 	}
 }
 
-// contextUntil returns a context that ends at an instant of the network's clock, or after a day.
-func (n *Network) contextUntil(parent context.Context, deadline ports.Instant) (context.Context, context.CancelFunc) {
-	left := deadline.Sub(n.clock.Now())
-	return context.WithTimeout(parent, min(left, 24*time.Hour))
+// callUntil makes a call that ends at an instant of the network's clock, or a little later if the process has paused.
+func (n *Network) callUntil(ctx context.Context, deadline ports.Instant, call func(context.Context) error) error {
+	return dial.Within(ctx, n.clock, min(deadline.Sub(n.clock.Now()), maxWait), call)
 }

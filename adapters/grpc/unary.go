@@ -1,6 +1,8 @@
 package grpc
 
 import (
+	"context"
+
 	"google.golang.org/grpc"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
@@ -22,7 +24,11 @@ func (l *link) callUnary(cl *call) {
 // finishUnary sends the request of a unary call and posts the result.
 func (l *link) finishUnary(cl *call) {
 	in := incoming{alone: true}
-	kind, err := l.exchange(cl, &in)
+	kind := ports.EventUnsent
+	err := l.conn.network.callUntil(l.ctx, cl.deadline, func(ctx context.Context) (err error) {
+		kind, err = l.exchange(ctx, cl, &in)
+		return err
+	})
 	now := l.conn.network.clock.Now()
 	cause := l.endUnary(cl, now, answeredByStore(err))
 	switch {
@@ -38,10 +44,8 @@ func (l *link) finishUnary(cl *call) {
 
 // exchange sends a request outside the stream and waits for the reply. Nothing is sent unless NewStream succeeds;
 // after that gRPC does not report whether the request was sent.
-func (l *link) exchange(cl *call, in *incoming) (ports.EventKind, error) {
+func (l *link) exchange(ctx context.Context, cl *call, in *incoming) (ports.EventKind, error) {
 	n := l.conn.network
-	ctx, cancel := n.contextUntil(l.ctx, cl.deadline)
-	defer cancel()
 	stream, err := l.client.NewStream(ctx, &grpc.StreamDesc{}, wire.Method(cl.verb), grpc.ForceCodecV2(codec{}))
 	if err != nil {
 		return ports.EventUnsent, err

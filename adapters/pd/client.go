@@ -14,7 +14,6 @@ import (
 	"context"
 	"crypto/tls"
 	"log/slog"
-	"net"
 	"sync"
 	"time"
 
@@ -47,13 +46,19 @@ type Config struct {
 	// Metrics registers the library's Prometheus metrics, process-wide. It must be set for the first client of a
 	// process, or for none.
 	Metrics bool
-	// dial makes the connections of tests. If it is nil, the operating system's network is used.
-	dial func(ctx context.Context, address string) (net.Conn, error)
+	// Dialer, if set, makes all connections, to the addresses that are configured or advertised. Certificates are verified for
+	// these addresses, wherever the connections lead. HTTPS_PROXY is then ignored.
+	Dialer Dialer
+	// NoRawSyscalls leaves all reads and writes of sockets to package net.
+	NoRawSyscalls bool
 	// RouterClient has no effect: PD's leader answers all requests.
 	//
 	// Deprecated: leave it unset.
 	RouterClient bool
 }
+
+// Dialer makes connections. It has the method DialContext of a net.Dialer, and gets the network "tcp".
+type Dialer = dial.Dialer
 
 // Client implements [ports.Oracle], [ports.Placement], [ports.Admin],
 // [ports.SafePointSource] and [ports.FeatureSource]. Safe for concurrent use.
@@ -63,9 +68,9 @@ type Client struct {
 	tso        timestamps
 	calls      unaryCalls
 	releaseLog func()
-	// secure and dial are for requests over HTTP.
+	// secure and transport are for requests over HTTP.
 	secure    dial.Security
-	dial      func(ctx context.Context, address string) (net.Conn, error)
+	transport dial.Transport
 	closeOnce sync.Once
 }
 
@@ -100,7 +105,7 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		releaseLog()
 		return nil, unreachable(cfg.Endpoints, err)
 	}
-	c := &Client{members: m, cancel: cancel, releaseLog: releaseLog, secure: cfg.security(), dial: cfg.dial}
+	c := &Client{members: m, cancel: cancel, releaseLog: releaseLog, secure: cfg.security(), transport: cfg.transport()}
 	c.tso.start(m, cfg)
 	c.calls.start(m, cfg)
 	c.reportVersions(ctx, cfg.Logger)

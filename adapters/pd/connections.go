@@ -16,8 +16,6 @@ import (
 	"google.golang.org/grpc/backoff"
 	"google.golang.org/grpc/connectivity"
 	"google.golang.org/grpc/keepalive"
-
-	"github.com/tikvx/tikvx/adapters/dial"
 )
 
 // Settings of a connection, equal to client-go's. PD closes a connection on which pings are less than 5 s apart, or
@@ -58,16 +56,14 @@ func newConnections(cfg *Config, list *sync.Map, watch grpc.UnaryClientIntercept
 		c.scheme = "https://"
 	}
 	c.options = []grpc.DialOption{
-		grpc.WithTransportCredentials(dial.Credentials(cfg.security().Credentials())),
+		grpc.WithTransportCredentials(cfg.transport().Credentials(cfg.security().Credentials())),
+		cfg.transport().Option(),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connectTimeout}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
 		grpc.WithChainUnaryInterceptor(watch, c.intercept),
-	}
-	if cfg.dial != nil {
-		c.options = append(c.options, grpc.WithContextDialer(cfg.dial))
 	}
 	return c
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"encoding/json"
 	"io"
-	"net"
 	"net/http"
 	"strings"
 
@@ -48,8 +47,8 @@ func (a *admin) createKeyspace(ctx context.Context, reply *ports.AdminReply) err
 		return err
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, DisableKeepAlives: true}
-	if dial := a.client.dial; dial != nil {
-		transport.DialContext = func(ctx context.Context, _, address string) (net.Conn, error) { return dial(ctx, address) }
+	if own := a.client.transport; own.Dialer != nil {
+		transport.Proxy, transport.DialContext = nil, own.DialContext
 	}
 	body, err := json.Marshal(map[string]any{"name": a.req.Name, "config": map[string]string{}})
 	if err != nil {

@@ -18,7 +18,8 @@ import (
 // leaderSearch finds PD's leader before PD's library is started. It polls all endpoints at once, and the servers that
 // these name as leaders, until a leader answers or all of them have refused for a while.
 type leaderSearch struct {
-	conns *connections
+	conns     *connections
+	transport dial.Transport
 	// endpoints are the URLs that were configured.
 	endpoints []string
 	// detectTLS: if a server does not answer in plain text, check whether it expects TLS.
@@ -189,8 +190,8 @@ func (l *leaderSearch) getMembers(ctx context.Context, at string) answer {
 		a.reason = errorText("PD", code, dial.Text(err))
 	default:
 		address := hostOf(at)
-		a.reason = dial.Reason(address, err)
-		if l.detectTLS && dial.Garbled(err) && dial.Encrypted(ctx, address) {
+		a.reason = l.transport.Reason(address, err)
+		if l.detectTLS && dial.Garbled(err) && l.transport.Encrypted(ctx, address) {
 			a.reason = "the server expects TLS"
 		}
 	}

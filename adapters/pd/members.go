@@ -67,7 +67,7 @@ func openMembers(
 	m := &members{clock: cfg.Clock, ctx: memberCtx, limit: cfg.Timeout, searching: make(chan struct{}, 1)}
 	m.reported.clusters = map[string]uint64{}
 	m.conns = newConnections(&cfg, new(sync.Map), m.reported.intercept)
-	search := leaderSearch{conns: m.conns, detectTLS: secure == nil && cfg.dial == nil}
+	search := leaderSearch{conns: m.conns, transport: cfg.transport(), detectTLS: secure == nil}
 	for _, address := range addresses {
 		search.endpoints = append(search.endpoints, m.conns.url(address))
 	}

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -38,6 +39,8 @@ type timestamps struct {
 	closed bool
 	// alarm is the instant of the earliest timer that is set, 0 if none is. No call has a deadline before earliest.
 	alarm, earliest ports.Instant
+	// listening measures how long requests have been unanswered.
+	listening dial.ListeningClock
 	// newest is the greatest timestamp that was received.
 	newest ports.Timestamp
 	// avgLatency is a moving average of the time until an answer.
@@ -78,6 +81,8 @@ func (c *call) next(now ports.Instant) ports.Instant {
 type request struct {
 	calls []call
 	sent  ports.Instant
+	// limit is the time that PD has to answer.
+	limit dial.Limit
 	// newestBefore is the greatest timestamp that was received before the request was sent.
 	newestBefore ports.Timestamp
 }
@@ -135,7 +140,7 @@ func (t *timestamps) request(deadline ports.Instant, tok ports.Tok, sink ports.S
 func (t *timestamps) sendAndUnlock(check ports.Instant) {
 	t.send(t.stream)
 	if n := len(t.requests); n > 0 {
-		check = min(check, t.requests[n-1].sent.Add(t.lateAfter()))
+		check = min(check, t.requests[n-1].sent.Add(t.checkInterval()))
 	}
 	arm := check < ports.Never && t.setAlarm(check)
 	t.mu.Unlock()
@@ -167,13 +172,14 @@ func (t *timestamps) Post(ev ports.Event) {
 		cause = t.failure
 	}
 	expired := t.expire(ev.Now)
-	if len(t.requests) > 0 && ev.Now.Sub(t.requests[0].sent) >= t.members.limit && t.stop != nil {
+	t.listening.Read(ev.Now)
+	if len(t.requests) > 0 && t.listening.Left(&t.requests[0].limit) == 0 && t.stop != nil {
 		t.stop(errNoAnswer)
 	}
 	t.send(t.stream)
 	check := max(t.earliest, ev.Now.Add(minCheckInterval))
 	if len(t.requests) > 0 {
-		check = min(check, ev.Now.Add(t.lateAfter()))
+		check = min(check, ev.Now.Add(t.checkInterval()))
 	}
 	arm := check < ports.Never && t.setAlarm(check)
 	t.mu.Unlock()
@@ -222,7 +228,10 @@ func (t *timestamps) send(s *stream) {
 	for s != nil && !s.sending && !s.ended && t.mustSend() {
 		calls := t.nextCalls()
 		count := len(calls)
-		t.requests = append(t.requests, request{calls: calls, sent: t.clock.Now(), newestBefore: t.newest})
+		now := t.clock.Now()
+		t.listening.Read(now)
+		limit := t.listening.Limit(now.Add(t.members.limit))
+		t.requests = append(t.requests, request{calls: calls, sent: now, limit: limit, newestBefore: t.newest})
 		s.sending = true
 		t.mu.Unlock()
 		// The goroutine that receives gets the error that has ended the stream.
@@ -249,6 +258,9 @@ func (t *timestamps) mustSend() bool {
 
 // lateAfter returns the time after which an answer is late: twice the average, because the network to PD may be slow.
 func (t *timestamps) lateAfter() time.Duration { return max(minLateAfter, 2*t.avgLatency) }
+
+// checkInterval returns the time between two checks while a request is in flight.
+func (t *timestamps) checkInterval() time.Duration { return min(t.lateAfter(), dial.ListenInterval) }
 
 // nextCalls removes and returns the calls of the next request.
 func (t *timestamps) nextCalls() []call {
@@ -334,9 +346,9 @@ func (t *timestamps) serve() bool {
 	t.mu.Lock()
 	t.stop = stop
 	t.mu.Unlock()
-	limit := time.AfterFunc(t.members.limit, func() { stop(errNoAnswer) })
+	opened := dial.AfterLimit(t.clock, t.members.limit, func() { stop(errNoAnswer) })
 	from, conn, s, err := t.service.open(ctx)
-	limit.Stop()
+	opened()
 	answered := false
 	if err == nil {
 		answered, err = t.receive(s)
@@ -404,7 +416,7 @@ func (t *timestamps) receive(s *stream) (answered bool, err error) {
 	t.send(s)
 	idle := len(t.requests) == 0
 	// So far there may only be a timer for the deadlines. A missing answer must be detected earlier.
-	check := t.clock.Now().Add(t.lateAfter())
+	check := t.clock.Now().Add(t.checkInterval())
 	arm := !idle && t.setAlarm(check)
 	t.mu.Unlock()
 	if idle {

@@ -6,3 +6,8 @@ import "github.com/tikvx/tikvx/adapters/dial"
 func (c *Config) security() dial.Security {
 	return dial.Security{CA: c.CA, Cert: c.Cert, Key: c.Key, TLS: c.TLS}
 }
+
+// transport returns the settings of connections.
+func (c *Config) transport() dial.Transport {
+	return dial.Transport{Dialer: c.Dialer, NoRawSyscalls: c.NoRawSyscalls}
+}

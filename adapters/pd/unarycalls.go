@@ -10,6 +10,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -114,9 +115,9 @@ func (q *unaryCalls) execute(c *unaryCall) {
 		conn, sent := m.leader(), q.clock.Now()
 		err := errNoLeader
 		if conn != nil {
-			ctx, cancel := context.WithTimeout(m.ctx, m.limit+c.wait)
-			err = c.invoke(ctx, conn, &ev)
-			cancel()
+			err = dial.Within(m.ctx, q.clock, m.limit+c.wait, func(ctx context.Context) error {
+				return c.invoke(ctx, conn, &ev)
+			})
 		}
 		if m.ctx.Err() != nil {
 			c.refuse(clientClosed)
