@@ -46,8 +46,8 @@ type Config struct {
 	// Metrics registers the library's Prometheus metrics, process-wide. It must be set for the first client of a
 	// process, or for none.
 	Metrics bool
-	// Dialer, if set, makes all connections, to the addresses that are configured or advertised. Certificates are verified for
-	// these addresses, wherever the connections lead. HTTPS_PROXY is then ignored.
+	// Dialer, if set, makes all connections, to the addresses that are configured or advertised. Certificates are
+	// verified for these addresses, wherever the connections lead. HTTPS_PROXY is then ignored.
 	Dialer Dialer
 	// NoRawSyscalls leaves all reads and writes of sockets to package net.
 	NoRawSyscalls bool

@@ -61,7 +61,8 @@ var layers = []layer{
 	{name: "app", folders: []string{"app"}, ours: []string{"ports", "core"}, library: true, api: true},
 
 	{name: "clock", folders: []string{"adapters/clock"}, ours: []string{"ports"}, library: true, api: true},
-	{name: "dial", folders: []string{"adapters/dial"}, modules: []string{grpc}, library: true},
+	{name: "dial", folders: []string{"adapters/dial"}, ours: []string{"ports"}, modules: []string{grpc},
+		library: true},
 	{name: "wire", folders: []string{"adapters/wire"}, ours: []string{"ports"},
 		modules: []string{kvproto}, library: true},
 	{name: "grpc", folders: []string{"adapters/grpc"}, ours: []string{"ports", "wire", "dial"},
