@@ -56,8 +56,19 @@ type Config struct {
 	// 20 s when zero (resolved-ts.advance-ts-interval).
 	SafeTSInterval time.Duration
 	// RaftEntryMaxSize is how many bytes of keys and values a write may have, TiKV's 8 MiB when zero
-	// (raftstore.raft-entry-max-size).
+	// (raftstore.raft-entry-max-size). The primary key counts once for each lock.
 	RaftEntryMaxSize int
+	// ResolveTime is how long a store takes for each lock when it resolves all that a transaction has left in a region.
+	// It stops at the request's execution limit, and keeps what it has done. Zero takes no time.
+	ResolveTime time.Duration
+	// MaxReplicas, when set, lets PD refuse to scatter regions with fewer peers (PD: replication.max-replicas, 3 by
+	// default). It adds no peers.
+	MaxReplicas int
+	// HotTime, when set, lets PD refuse to scatter a region for so long after it has served a write.
+	HotTime time.Duration
+	// KeyspaceSplitTime is how long after the start PD lists keyspaces, but does not find them by name: its master
+	// branch does so until their regions are split.
+	KeyspaceSplitTime time.Duration
 	// Trace receives one line for each event. Nil: none is formatted; the hash is the same.
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.
@@ -106,6 +117,9 @@ func (c *Config) complete() error {
 	}
 	if c.RaftEntryMaxSize < 0 {
 		return fmt.Errorf("%w: RaftEntryMaxSize is below zero", ErrConfig)
+	}
+	if min(c.ResolveTime, c.HotTime, c.KeyspaceSplitTime) < 0 || c.MaxReplicas < 0 {
+		return fmt.Errorf("%w: ResolveTime, HotTime, KeyspaceSplitTime or MaxReplicas is below zero", ErrConfig)
 	}
 	if c.BucketKeys < 0 {
 		return fmt.Errorf("%w: %d keys in a bucket", ErrConfig, c.BucketKeys)

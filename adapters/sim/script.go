@@ -38,6 +38,9 @@ func (w *World) ScriptLines() []ScriptLine { return w.network.Rules.Lines(len(w.
 
 // executed lets rules strike after a request has taken effect.
 func (w *World) executed(c *network.Call, s *store.Store) {
+	if w.config.HotTime > 0 && c.Verb.Proposes() {
+		w.pd.Written(c.Header.Region.ID)
+	}
 	if w.network.Rules.Empty() {
 		return
 	}

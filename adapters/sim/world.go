@@ -48,6 +48,7 @@ func New(config Config) (*World, error) {
 	}
 	w.pd = pd.New(w.kernel, w.stores, pd.Config{
 		Epoch: config.Epoch, GCLife: config.GCLife, Keyspaces: config.Keyspaces,
+		MaxReplicas: config.MaxReplicas, HotTime: config.HotTime, KeyspaceSplitTime: config.KeyspaceSplitTime,
 	})
 	w.regions = region.New(w.kernel, &w.engine, w.stores, w.pd, region.Config{
 		LeftDerive: config.LeftDerive, RawKeys: config.RawKeys, Mixed: config.API == APIV2,
@@ -55,7 +56,7 @@ func New(config Config) (*World, error) {
 	})
 	w.network = network.New(w.kernel, w.stores, w.pd)
 	w.server = execute.New(w.network, &w.engine, w.regions, execute.Config{
-		API: config.API, RaftEntryMaxSize: config.RaftEntryMaxSize,
+		API: config.API, RaftEntryMaxSize: config.RaftEntryMaxSize, ResolveTime: config.ResolveTime,
 	})
 	w.server.Executed = w.executed
 	w.pd.Regions, w.pd.Moved = w.regions, w.network.SafePointMoved

@@ -26,6 +26,8 @@ type accepted struct {
 	arrived           ports.Instant
 	// refused is the estimated wait of a read that exceeds its busy threshold, 0 for all other requests.
 	refused time.Duration
+	// resume is the region bound at which a ResolveLock without keys goes on, nil before its first step.
+	resume []byte
 }
 
 // kept returns a copy of a request that is executed now, to be planned again.

@@ -33,19 +33,9 @@ func (srv *Server) breakOff(h *accepted, f *ports.RegionFault) bool {
 	}
 	switch q := c.Request.(type) {
 	case *ports.ResolveLockRequest:
-		second := srv.Engine.SecondResolved(q, r.Extent())
-		if second == nil {
+		bound := srv.resolveFirst(h, q, r.Extent())
+		if bound == nil {
 			return false
-		}
-		bound := mvcc.AppendEncoded(nil, second)
-		first := r.Extent()
-		first.End = bound
-		unseen := srv.Replies.New()
-		unseen.Header(c.Verb)
-		known := srv.Engine.ResolveLock(q, first, &unseen.Resolve)
-		srv.Drop(unseen)
-		for _, t := range known {
-			srv.knows(s, t.StartTS, t.CommitTS)
 		}
 		srv.Regions.Split(bound)
 		if srv.Regions.Admit(s, &c.Header, c.Request, f) {
@@ -61,4 +51,54 @@ func (srv *Server) breakOff(h *accepted, f *ports.RegionFault) bool {
 	srv.CallNote(kernel.NoteExecute, c, uint64(s.ID))
 	srv.Waits.Wake(s, true)
 	return true
+}
+
+// resolveStep executes one proposal of a ResolveLock without keys, and reports whether another one follows after
+// [Config].ResolveTime. That one is admitted anew, and refused if the request's execution limit has passed.
+func (srv *Server) resolveStep(h *accepted) bool {
+	c, s := h.call, h.store
+	q, ok := c.Request.(*ports.ResolveLockRequest)
+	if !ok || len(q.Keys) > 0 || h.duplicate {
+		return false
+	}
+	r := srv.Regions.ByID[c.Header.Region.ID]
+	if r == nil {
+		return false
+	}
+	if len(r.Late) > 0 {
+		r.Miss()
+	}
+	rest := r.Extent()
+	if h.resume != nil {
+		rest.Start = h.resume
+	}
+	bound := srv.resolveFirst(h, q, rest)
+	if bound == nil {
+		return false
+	}
+	srv.CallNote(kernel.NoteExecute, c, uint64(s.ID))
+	srv.Waits.Wake(s, true)
+	next := h.kept()
+	next.resume, c.Underway = bound, true
+	srv.Add(srv.Now().Add(srv.Config.ResolveTime), next)
+	if !c.Answered() {
+		srv.Limit(c)
+	}
+	return true
+}
+
+// resolveFirst resolves the first lock of an extent, and returns the region bound of the second. Without a second one
+// it does nothing, and returns nil.
+func (srv *Server) resolveFirst(h *accepted, q *ports.ResolveLockRequest, x mvcc.Extent) (bound []byte) {
+	second := srv.Engine.SecondResolved(q, x)
+	if second == nil {
+		return nil
+	}
+	x.End = mvcc.AppendEncoded(nil, second)
+	var unseen ports.ResolveLockReply
+	for _, t := range srv.Engine.ResolveLock(q, x, &unseen) {
+		srv.knows(h.store, t.StartTS, t.CommitTS)
+	}
+	srv.Monitor.Executed(&h.call.Header, q, &unseen)
+	return x.End
 }

@@ -17,6 +17,10 @@ type Plugin func(pairs []ports.Pair, data []byte) ([]byte, error)
 func (srv *Server) runPlugin(
 	q *ports.RawCoprocessorRequest, data mvcc.Raw, x mvcc.Extent, reply *ports.RawCoprocessorReply,
 ) {
+	if len(srv.Plugins) == 0 {
+		reply.Text = "Coprocessor plugin is disabled!" // as without coprocessor-v2.coprocessor-plugin-directory
+		return
+	}
 	run := srv.Plugins[q.Plugin]
 	if run == nil {
 		reply.Text = fmt.Sprintf("No registered coprocessor with name '%s'", q.Plugin)

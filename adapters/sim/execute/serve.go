@@ -92,10 +92,10 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		return false
 	case !srv.Regions.Admit(s, &c.Header, c.Request, f):
 	case proposes && srv.ahead(s, c, f):
-	case c.Size() > srv.Config.RaftEntryMaxSize && proposes:
+	case proposes && entrySize(c) > srv.Config.RaftEntryMaxSize:
 		// store/peer.rs: propose_normal.
 		*f = ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge, Text: fmt.Sprintf(
-			"raft entry is too large, region %d, entry size %d", c.Header.Region.ID, c.Size())}
+			"raft entry is too large, region %d, entry size %d", c.Header.Region.ID, entrySize(c))}
 	default:
 		if !srv.Calm() {
 			if lost, parked := srv.loseTrack(h, f); parked {
@@ -104,7 +104,7 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 				break
 			}
 		}
-		if srv.hold(h) {
+		if srv.hold(h) || srv.Config.ResolveTime > 0 && srv.resolveStep(h) {
 			return true
 		}
 		if reason := srv.forbiddenHere(&c.Header, c.Request); reason != "" {

@@ -1,6 +1,8 @@
 package execute
 
 import (
+	"time"
+
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 	"github.com/tikvx/tikvx/adapters/sim/kernel"
 	"github.com/tikvx/tikvx/adapters/sim/lockwait"
@@ -34,6 +36,7 @@ type Server struct {
 type Config struct {
 	API              API
 	RaftEntryMaxSize int
+	ResolveTime      time.Duration
 }
 
 // New returns the server of a cluster, and lets the network use it. Its Executed is still to be set.

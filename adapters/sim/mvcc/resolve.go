@@ -54,14 +54,15 @@ func (e *Engine) ResolveLock(
 // none.
 func (e *Engine) SecondResolved(req *ports.ResolveLockRequest, x Extent) (second []byte) {
 	n := 0
-	e.locked(x, func(at *entry[columns]) {
+	e.lockedWhile(x, func(at *entry[columns]) bool {
 		l := at.value.lock
 		if _, concerned := decision(req, l.StartTS); !concerned || l.shared != nil || l.memory {
-			return
+			return true
 		}
 		if n++; n == 2 {
 			second = at.key
 		}
+		return n < 2
 	})
 	return second
 }
@@ -97,14 +98,22 @@ func resolveKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *po
 
 // locked calls f for every locked key of an extent, in key order. f must not change the order of keys.
 func (e *Engine) locked(x Extent, f func(at *entry[columns])) {
+	e.lockedWhile(x, func(at *entry[columns]) bool {
+		f(at)
+		return true
+	})
+}
+
+// lockedWhile is locked until f returns false.
+func (e *Engine) lockedWhile(x Extent, f func(at *entry[columns]) bool) {
 	at := e.keys.seekFunc(func(key []byte) bool { return compareEncoded(key, x.Start) >= 0 })
 	for ; ; at = e.keys.next(at) {
 		entry := e.keys.at(at)
 		if entry == nil || !x.Contains(entry.key) {
 			return
 		}
-		if entry.value.lock != nil {
-			f(entry)
+		if entry.value.lock != nil && !f(entry) {
+			return
 		}
 	}
 }

@@ -49,12 +49,16 @@ type Driver struct {
 	buckets map[ports.RegionID]*ports.Buckets
 	// operators are what is being done to regions.
 	operators map[ports.RegionID]*operator
+	// hotUntil is when each region that has served a write stops being hot.
+	hotUntil map[ports.RegionID]ports.Instant
 }
 
 // Config is what PD needs of the configuration of a cluster, whose fields have the same meaning.
 type Config struct {
-	Epoch  int64
-	GCLife time.Duration
+	Epoch                      int64
+	GCLife                     time.Duration
+	MaxReplicas                int
+	HotTime, KeyspaceSplitTime time.Duration
 	// Keyspaces are all of them, in the order of their ids ([CompleteKeyspaces]).
 	Keyspaces []ports.Keyspace
 }
@@ -64,6 +68,6 @@ func New(k *kernel.Kernel, stores store.Set, config Config) *Driver {
 	return &Driver{
 		Kernel: k, config: config, records: make([]StoreRecord, len(stores)),
 		present: map[ports.RegionID]bool{}, buckets: map[ports.RegionID]*ports.Buckets{},
-		operators: map[ports.RegionID]*operator{},
+		operators: map[ports.RegionID]*operator{}, hotUntil: map[ports.RegionID]ports.Instant{},
 	}
 }

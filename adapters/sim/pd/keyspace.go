@@ -73,8 +73,7 @@ func (d *Driver) keyspaceByID(id ports.KeyspaceID) *ports.Keyspace {
 	return d.keyspace(func(k *ports.Keyspace) bool { return k.ID == id })
 }
 
-// tellKeyspace answers with a keyspace, whatever its state. PD does not find one by its name until its regions are cut
-// (PD: server/keyspace_service.go), as here they always are.
+// tellKeyspace answers with a keyspace, whatever its state.
 func (d *Driver) tellKeyspace(a *ports.AdminReply, is func(*ports.Keyspace) bool) {
 	k := d.keyspace(is)
 	if k == nil {
@@ -82,6 +81,13 @@ func (d *Driver) tellKeyspace(a *ports.AdminReply, is func(*ports.Keyspace) bool
 		return
 	}
 	a.Keyspace = *k
+}
+
+// loadKeyspace answers with the keyspace of a name. PD's master branch does not find it until its regions are split
+// (PD: server/keyspace_service.go: LoadKeyspace).
+func (d *Driver) loadKeyspace(name string, a *ports.AdminReply) {
+	split := d.Now().Sub(0) >= d.config.KeyspaceSplitTime
+	d.tellKeyspace(a, func(k *ports.Keyspace) bool { return split && k.Name == name })
 }
 
 // ErrKeyspace is the error of a change that a keyspace does not allow.

@@ -18,8 +18,8 @@ type operator struct {
 }
 
 // scatter begins to spread regions, as far as PD has records of them. A single region without a record is refused,
-// several are reported as failed, as is one without a leader, or with an operator for another purpose (PD:
-// pkg/schedule/scatter/region_scatterer.go: ScatterRegionsByID, scatterWithOptions).
+// several are reported as failed, as is one without a leader, with too few peers, with an operator for another
+// purpose, or that is hot (PD: pkg/schedule/scatter/region_scatterer.go: ScatterRegionsByID, scatterWithOptions).
 func (d *Driver) scatter(req *ports.AdminRequest, a *ports.AdminReply) {
 	if len(req.Regions) == 0 || len(req.Regions) == 1 && d.Record(req.Regions[0]) == nil {
 		refused(a, ports.AdminRefusedNoRegion)
@@ -44,9 +44,11 @@ func (d *Driver) scatter(req *ports.AdminRequest, a *ports.AdminReply) {
 func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	r := d.Regions.ByID[record.ID]
 	switch running := d.scattering(record.ID); {
+	case len(record.Peers) < d.config.MaxReplicas:
+		return false
 	case running != nil:
 		return running.group == group && running.epoch == record.Epoch
-	case record.Leader == 0:
+	case record.Leader == 0, d.Now() < d.hotUntil[record.ID]:
 		return false
 	case r == nil || r.Leader == 0:
 		return true
@@ -76,6 +78,10 @@ func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	d.operators[r.ID] = op
 	return true
 }
+
+// Written makes a region hot for [Config].HotTime. PD keeps its statistics by region id, so that only one part of a
+// split stays hot (PD: pkg/statistics/hot_peer_cache.go).
+func (d *Driver) Written(id ports.RegionID) { d.hotUntil[id] = d.Now().Add(d.config.HotTime) }
 
 // scattering returns the operator that scatters a region, nil when there is none, or no more.
 func (d *Driver) scattering(id ports.RegionID) *operator {

@@ -206,5 +206,5 @@ func TestAdministrationOfStores(t *testing.T) {
 	require.Len(t, split.Regions, 2)
 	require.Zero(t, do(&ports.RawChecksumRequest{}).(*ports.RawChecksumReply).Pairs)
 	plugin := do(&ports.RawCoprocessorRequest{Plugin: "p", Version: "*"}).(*ports.RawCoprocessorReply)
-	require.Contains(t, plugin.Text, "No registered coprocessor")
+	require.Contains(t, plugin.Text, "plugin is disabled")
 }

@@ -304,6 +304,8 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 		LeftDerive: r.report.Seed%3 == 0,
 		Stores:     3 + int(r.report.Seed%3),
 		RawKeys:    r.workload.RawKeys(), Trace: trace, Epoch: epoch, GCLife: garbage, SafeTSInterval: r.safeTSInterval(),
+		ResolveTime: time.Duration(r.report.Seed/2%2) * time.Millisecond, MaxReplicas: 3,
+		HotTime: time.Duration(r.report.Seed/4%2) * time.Second,
 	})
 	if err != nil {
 		return err
