@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Cleaner is the hosted machine that removes the locks of ended transactions which reads
-// have met. All reads of a client share it, so that a lock that cannot be removed at the
+// Cleaner is the hosted machine that removes the locks of ended transactions which calls
+// have met. All calls of a client share it, so that a lock that cannot be removed at the
 // moment costs the same however often it is read. It also finds the outcome of an expired
 // async commit if a caller has left before all its regions had answered, reports it to the
 // [Cache], and removes the locks. Each worker goes through these states:
@@ -21,9 +21,9 @@ import (
 //	  │                     ▲
 //	  └──survey left──▶ checking ──nothing to remove, or given up──▶ idle
 //
-// What waits is bounded by maxLeft, and what takes longer than cleanBudget is given up:
-// the next read that meets such a lock reports it again. The zero value is ready. Not safe
-// for concurrent use.
+// What waits is bounded by maxLeft, and what takes longer than cleanBudget without [Progress]
+// is given up: the next call that meets such a lock reports it again. The zero value is
+// ready. Not safe for concurrent use.
 type Cleaner struct {
 	// order has the starts of the transactions in waiting, oldest first.
 	order   []ports.Timestamp
@@ -46,6 +46,7 @@ type cleaning struct {
 	leftover leftover
 	check    check
 	clean    clean
+	progress Progress
 }
 
 const (
@@ -57,6 +58,9 @@ const (
 	// short, so that a region that refuses writes does not keep the workers from others. A
 	// survey has it for each region: unlike a removal, it loses its progress when it is given up.
 	cleanBudget = 5 * time.Second
+	// largeCleanBudget follows cleanBudget in a region where the store makes progress. Each attempt scans the region
+	// from its start, so that short ones would get ever less done.
+	largeCleanBudget = time.Minute
 )
 
 // Step moves the cleaner by one event.
@@ -66,7 +70,7 @@ func (c *Cleaner) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch {
 	case ev.Kind == ports.EventLearn:
 		if f := ev.Fact; f != nil && f.Kind == ports.FactLocksLeft && f.Left != nil && len(f.Left.Keys) > 0 {
-			c.add(f)
+			c.add(env, f)
 		}
 	case hop >= 1 && hop <= len(c.workers):
 		w := &c.workers[hop-1]
@@ -110,11 +114,11 @@ func (c *Cleaner) Len() int {
 	return n
 }
 
-// add notes what a read has met, unless it is known.
-func (c *Cleaner) add(f *ports.Fact) {
+// add notes what a call has met, unless it is known.
+func (c *Cleaner) add(env *sm.Env, f *ports.Fact) {
 	left := f.Left
 	for i := range c.workers {
-		if w := &c.workers[i]; w.busy() && w.leftover.covers(f) {
+		if w := &c.workers[i]; w.busy() && (w.leftover.covers(f) || w.coversRegion(env, f)) {
 			return
 		}
 	}
@@ -161,6 +165,16 @@ func (l *leftover) covers(f *ports.Fact) bool {
 		}
 	}
 	return true
+}
+
+// coversRegion reports whether the worker is removing the transaction's locks from the region that has all keys of a
+// fact. Concurrent requests for one region would only contend for the store's latches.
+func (w *cleaning) coversRegion(env *sm.Env, f *ports.Fact) bool {
+	l, region := &w.leftover, w.clean.walk.call.Region()
+	if l.plan.startTS != f.StartTS || !l.plan.byRegion || l.expiredAt != 0 || region == nil {
+		return false
+	}
+	return !slices.ContainsFunc(f.Left.Keys, func(k []byte) bool { return !region.Range.Contains(env.RegionKey(k)) })
 }
 
 // union returns sorted keys with those of more among them, at most room of these. The
@@ -229,12 +243,25 @@ func (w *cleaning) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // step passes an event to the check or the removal. They share an address, since only one runs at a time.
 func (w *cleaning) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if w.leftover.expiredAt == 0 {
-		w.clean.Step(env, ev, out)
+		w.stepClean(env, ev, out)
 		return
 	}
 	w.check.question.deadline = ev.Now.Add(cleanBudget) // of the next region's request
 	w.check.Step(env, ev, out)
 	w.afterCheck(env, ev.Now, out)
+}
+
+// stepClean passes an event to the removal, which goes on after its deadline if the store makes progress.
+func (w *cleaning) stepClean(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	l := &w.leftover
+	if l.plan.byRegion {
+		w.progress.Observe(ev)
+	}
+	w.clean.Step(env, ev, out)
+	if w.clean.Done() && w.progress.Extends(ev.Now, &w.clean.failure) {
+		l.plan.deadline = ev.Now.Add(largeCleanBudget)
+		w.clean.Start(env, ev.Now, l.plan, w.clean.walk.rest, out)
+	}
 }
 
 // afterCheck reports the outcome that the check has found, and removes the locks that the survey has listed.
@@ -277,7 +304,7 @@ func (c *Cleaner) CloneInto(dst *Cleaner) {
 		dst.waiting[start] = l
 	}
 	for i := range c.workers {
-		dst.workers[i].leftover = c.workers[i].leftover
+		dst.workers[i].leftover, dst.workers[i].progress = c.workers[i].leftover, c.workers[i].progress
 		c.workers[i].check.CloneInto(&dst.workers[i].check)
 		c.workers[i].clean.CloneInto(&dst.workers[i].clean)
 	}
@@ -297,6 +324,7 @@ func (c *Cleaner) Fingerprint(h *sm.Hash) {
 		c.workers[i].leftover.fingerprint(h)
 		c.workers[i].check.Fingerprint(h)
 		c.workers[i].clean.Fingerprint(h)
+		c.workers[i].progress.Fingerprint(h)
 	}
 }
 

@@ -25,7 +25,8 @@ type RangeSpec struct {
 	Regions int
 	// Workers is the number of regions that are dealt with at a time.
 	Workers int
-	// Patience is how long one step in a region may take. The job has no other time limit than Deadline.
+	// Patience is how long one step in a region may take without [Progress]. The job has no other time limit than
+	// Deadline.
 	Patience   time.Duration
 	Deadline   ports.Instant
 	Attributes ports.Attributes
@@ -54,6 +55,7 @@ type rangeWorker struct {
 	stage    rangeStage
 	call     route.Call
 	resolver Resolver
+	progress Progress
 	request  ports.ScanLockRequest `fp:"-"`
 	// found is the number of locks of the present page, and next the key at which the next one begins, nil if there is
 	// none. tries counts how often resolving the present page was refused.
@@ -156,6 +158,7 @@ func (m *RangeResolver) stepWorker(env *sm.Env, ev *ports.Event, i int, out *sm.
 		w.call.Step(env, ev, out)
 		env.Leave()
 	case hop == hopResolver && w.stage == rangeResolving:
+		w.progress.Observe(ev)
 		env.Enter(hopResolver)
 		w.resolver.Step(env, ev, out)
 		env.Leave()
@@ -286,6 +289,10 @@ func (m *RangeResolver) resolve(env *sm.Env, now ports.Instant, i int, locks []p
 func (m *RangeResolver) onResolved(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	r := w.resolver.Result()
+	if w.progress.Extends(now, &r.Failure) && now < m.spec.Deadline {
+		m.read(env, now, i, out)
+		return
+	}
 	refused := r.Failure.Code == sm.FailRejected && w.tries < maxTries
 	if r.Failure.Failed() && !refused {
 		m.fail(r.Failure, out)

@@ -56,6 +56,7 @@ func (w *rangeWorker) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(w.stage))
 	w.call.Fingerprint(h)
 	w.resolver.Fingerprint(h)
+	w.progress.Fingerprint(h)
 	h.Int(w.found)
 	h.Bytes(w.next)
 	h.Int(w.tries)

@@ -279,6 +279,11 @@ func (r *Resolver) onVerdict(env *sm.Env, j job, v verdict, out *sm.Effects) {
 		// TiKV removed the primary's lock when it was asked.
 	case passed:
 		r.leave(&j, out)
+	case j.byRegion && !j.pessimistic && (r.work.spec.KeysFirst || r.work.spec.Purpose == Read):
+		// A region can have millions of these locks, which take minutes.
+		r.leave(&j, out)
+		j.byRegion = false
+		r.work.add(j)
 	default:
 		r.work.add(j)
 	}

@@ -30,8 +30,11 @@ type Spec struct {
 	// Records: the read needs the commit records of transactions. It cannot read through the locks of committed ones,
 	// which are removed first.
 	Records bool
-	// Lite removes only the locks that were met, however large their transaction. Point reads set it.
-	Lite       bool
+	// Lite removes only the locks that were met, however large their transaction. Point reads and flushes set it.
+	Lite bool
+	// KeysFirst: of a large transaction, a writer waits only for the locks that it has met, and leaves the rest of their
+	// regions to the client's [Cleaner]. Readers always do.
+	KeysFirst  bool
 	Attributes ports.Attributes
 	// Deadline is the instant at which the caller gives up.
 	Deadline ports.Instant
@@ -56,6 +59,7 @@ func (s *Spec) fingerprint(h *sm.Hash) {
 	h.TS(s.CallerTS)
 	h.Bool(s.Records)
 	h.Bool(s.Lite)
+	h.Bool(s.KeysFirst)
 	h.Attributes(&s.Attributes)
 	h.Instant(s.Deadline)
 }

@@ -285,6 +285,7 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 	b.bars(now, &f.terms, locks, false)
 	f.fan.resolve(env, now, i, lock.Spec{
 		Purpose: lock.Write, CallerTS: f.terms.start, Attributes: f.terms.attributes, Deadline: f.terms.deadline,
+		Lite: true, // a request for the whole region would have to scan the locks of this load, too
 	}, locks, out)
 	f.onResolving(env, now, i, out)
 }

@@ -57,10 +57,10 @@ func (l *locking[D]) stepResolver(env *sm.Env, ev *ports.Event, i int, out *sm.E
 	env.Leave()
 }
 
-// resolve begins to resolve the locks that a worker has met.
+// resolve begins to resolve the locks that a worker has met. The worker waits for no other locks.
 func (l *locking[D]) resolve(env *sm.Env, now ports.Instant, i int, s lock.Spec, met []ports.Lock, out *sm.Effects) {
 	d := &l.Worker(i).Data
-	d.resolving = true
+	d.resolving, s.KeysFirst = true, true
 	l.Enter(env, i)
 	env.Enter(hopResolver)
 	d.resolver.Start(env, now, s, met, out)

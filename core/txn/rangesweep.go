@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/route"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
@@ -61,8 +62,9 @@ type rangeSweeping struct {
 
 // rangeWorker is one request, and the call that sends it.
 type rangeWorker struct {
-	call    route.Call
-	request ports.ResolveLockRequest `fp:"-"`
+	call     route.Call
+	progress lock.Progress
+	request  ports.ResolveLockRequest `fp:"-"`
 }
 
 type rangeSweepState uint8
@@ -83,8 +85,7 @@ var rangeSweepStates = [...]string{
 const (
 	// rangeWorkers is the number of regions that are swept at a time (client-go: 8).
 	rangeWorkers = 8
-	// rangePatience is how long one region may take. A store resolves all locks of the transaction there before it
-	// answers, and goes on with what is left when it is asked again.
+	// rangePatience is how long one region may take without [lock.Progress].
 	rangePatience = 2 * time.Minute
 )
 
@@ -133,6 +134,7 @@ func (s *rangeSweep) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if !(s.state == rangeSweepLeading && i == 0) && !(s.state == rangeSweepWorking && s.parts.Busy(i)) {
 		return
 	}
+	s.workers[i].progress.Observe(ev)
 	env.Enter(uint8(1 + i))
 	s.workers[i].call.Step(env, ev, out)
 	env.Leave()
@@ -207,6 +209,10 @@ func (s *rangeSweep) onResult(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 	if result.Kind == route.Replied {
 		failure = judge(result.Reply)
 	}
+	if w.progress.Extends(now, &failure) {
+		s.seek(env, now, i, out)
+		return
+	}
 	if failure.Failed() && !s.failure.Failed() {
 		s.failure = sm.Refer(failure)
 	}
@@ -251,6 +257,7 @@ func (s *rangeSweep) CloneInto(dst *rangeSweep) {
 	workers := slices.Grow(dst.workers[:0], len(s.workers))[:len(s.workers)]
 	for i := range s.workers {
 		s.workers[i].call.CloneInto(&workers[i].call)
+		workers[i].progress = s.workers[i].progress
 	}
 	s.parts.CloneInto(&dst.parts)
 	dst.rangeSweeping, dst.workers, dst.audience = s.rangeSweeping, workers, s.audience.clone()
@@ -266,6 +273,7 @@ func (s *rangeSweep) Fingerprint(h *sm.Hash) {
 	h.Int(len(s.workers))
 	for i := range s.workers {
 		s.workers[i].call.Fingerprint(h)
+		s.workers[i].progress.Fingerprint(h)
 	}
 	s.audience.fingerprint(h)
 }

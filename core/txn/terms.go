@@ -91,13 +91,21 @@ func (t *terms) ttl(env *sm.Env, now ports.Instant, life time.Duration) uint64 {
 
 // rules are those of requests that write the transaction's keys.
 func (t *terms) rules(env *sm.Env, verb ports.Verb) fanout.Rules {
-	return fanout.Rules{
+	rules := fanout.Rules{
 		Call:  route.Spec{Verb: verb, Deadline: t.deadline, Leaves: t.leaves, Attributes: t.attributes},
 		Bytes: env.Knobs.CommitBatchBytes,
 		// How long a store takes to lock a key says nothing: it may let the request wait.
 		Paced: verb != ports.VerbPessimisticLock,
 	}
+	if verb == ports.VerbPrewrite || verb == ports.VerbPessimisticLock || verb == ports.VerbFlush {
+		rules.Keys = max(primaryBytesFactor*rules.Bytes/max(len(t.primary), 1), 1)
+	}
+	return rules
 }
+
+// primaryBytesFactor bounds the copies of the primary key in the locks of one batch, as a multiple of the batch size:
+// 1 MiB by default. A store writes the primary into each lock, and all locks of a request into one Raft entry.
+const primaryBytesFactor = 64
 
 func (t *terms) fingerprint(h *sm.Hash) {
 	h.TS(t.start)
