@@ -1,7 +1,6 @@
 package pd
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -185,17 +184,7 @@ func isTiFlash(l *metapb.StoreLabel) bool {
 	return l.GetKey() == "engine" && strings.HasPrefix(l.GetValue(), "tiflash")
 }
 
-// versionWithoutGCStates returns PD's version if it has no GC states, "" otherwise.
-func (q *unaryCalls) versionWithoutGCStates(ctx context.Context, conn *grpc.ClientConn) (string, error) {
-	var ev ports.Event
-	if err := q.safePoint(ctx, conn, &ev); err != nil || !ev.Collected {
-		return "", err
-	}
-	r, err := pdpb.NewPDClient(conn).GetMembers(ctx, &pdpb.GetMembersRequest{})
-	return cmp.Or(r.GetLeader().GetBinaryVersion(), "unknown"), responseError(err, r)
-}
-
-// reportVersions logs which servers are too old for some feature. Servers that do not return their version are left
+// reportVersions logs which stores are too old for some feature. Stores that do not return their version are left
 // out.
 func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 	if l == nil || !enabled(l, slog.LevelWarn) {
@@ -203,14 +192,6 @@ func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, gracePeriod)
 	defer cancel()
-	report := func(server, version string, missing ...string) {
-		logTo(l, slog.LevelWarn, server+" is too old for some features", []slog.Attr{
-			slog.String("version", version), slog.Any("missing", missing),
-		})
-	}
-	if version, _ := callAndWait(ctx, c, c.calls.versionWithoutGCStates); version != "" {
-		report("PD", version, "safe points for reads: each read at a timestamp waits for one more answer of PD")
-	}
 	versions, _ := callAndWait(ctx, c, c.calls.versions)
 	for _, v := range versions {
 		var missing []string
@@ -218,7 +199,9 @@ func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 			missing = append(missing, f.text)
 		}
 		if missing != nil {
-			report("TiKV", v, missing...)
+			logTo(l, slog.LevelWarn, "TiKV is too old for some features", []slog.Attr{
+				slog.String("version", v), slog.Any("missing", missing),
+			})
 		}
 	}
 }

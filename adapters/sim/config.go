@@ -35,10 +35,13 @@ type Config struct {
 	// GCLife, when set, lets a collector remove garbage until [World.Heal]: every half of it, the txn safe point of the
 	// null keyspace is moved to where the clock was GCLife ago, and a sixth of it later, at most 100 s, the GC safe
 	// point follows; both less far when a barrier or a lock is in the way. A life of up to nine minutes leaves less
-	// time than clients store safe points for, and PD answers them like one before version 9.0
+	// time than clients store safe points for, and PD answers them like one whose collector publishes none
 	// ([ports.SafePointSource]). It is no class of faults, because a client that does not ask for safe points is
 	// wronged by it. At least [MinInterval].
 	GCLife time.Duration
+	// NoGCStates makes PD one of release 8.5, which has service safe points and keys in its etcd in place of GC states
+	// ([ports.ServiceGC]). [World.SetGCStates] upgrades it.
+	NoGCStates bool
 	// LeftDerive lets the lower half of a region that is split keep its id, not the upper one (TiKV:
 	// raftstore.right-derive-when-split is false).
 	LeftDerive bool

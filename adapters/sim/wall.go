@@ -184,6 +184,13 @@ func (c *WallClient) Administer(req *ports.AdminRequest, deadline ports.Instant,
 	c.wall.Do(func(*World) { c.client.Administer(req, deadline, tok, sink) })
 }
 
+// AdministerServiceGC implements [ports.ServiceGC].
+func (c *WallClient) AdministerServiceGC(
+	req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
+) {
+	c.Administer(req, deadline, tok, sink)
+}
+
 // UseKeyspace implements [ports.KeyspaceUser].
 func (c *WallClient) UseKeyspace(k ports.Keyspace) {
 	c.wall.Do(func(*World) { c.client.UseKeyspace(k) })

@@ -50,6 +50,7 @@ func New(config Config) (*World, error) {
 		Epoch: config.Epoch, GCLife: config.GCLife, Keyspaces: config.Keyspaces,
 		MaxReplicas: config.MaxReplicas, HotTime: config.HotTime, KeyspaceSplitTime: config.KeyspaceSplitTime,
 	})
+	w.pd.SetGCStates(!config.NoGCStates)
 	w.regions = region.New(w.kernel, &w.engine, w.stores, w.pd, region.Config{
 		LeftDerive: config.LeftDerive, RawKeys: config.RawKeys, Mixed: config.API == APIV2,
 		BucketKeys: config.BucketKeys, SafeTSInterval: config.SafeTSInterval,

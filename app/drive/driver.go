@@ -80,6 +80,7 @@ type Driver struct {
 	cfg        Config
 	safePoints ports.SafePointSource
 	admin      ports.Admin
+	serviceGC  ports.ServiceGC
 	inspector  sm.Inspector
 	registry   registry
 	tables     shared
@@ -150,6 +151,10 @@ func build(cfg Config, list []sm.Table) *Driver {
 	if admin, ok := cfg.Placement.(ports.Admin); ok {
 		d.admin = admin
 	}
+	d.serviceGC = noAdmin{}
+	if calls, ok := cfg.Placement.(ports.ServiceGC); ok {
+		d.serviceGC = calls
+	}
 	d.sleeps = NewPool[sleep](d, key.Codec{})
 	d.closer = cfg.Host.NewWaiter()
 	for range 1 + operationLoops {
@@ -168,12 +173,17 @@ func (noSafePoints) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseUnimplemented}})
 }
 
-// noAdmin answers for a placement that is no [ports.Admin].
+// noAdmin answers for a placement that is no [ports.Admin], or no [ports.ServiceGC].
 type noAdmin struct{}
 
 // Administer implements [ports.Admin].
 func (noAdmin) Administer(_ *ports.AdminRequest, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	noSafePoints{}.SafePoint(0, tok, sink)
+}
+
+// AdministerServiceGC implements [ports.ServiceGC].
+func (n noAdmin) AdministerServiceGC(r *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	n.Administer(r, deadline, tok, sink)
 }
 
 // Drain ends kept operations and waits until no operation runs, ctx is done, or it returns a [StalledError]. It refuses

@@ -15,6 +15,11 @@ func (c *Client) Administer(req *ports.AdminRequest, deadline ports.Instant, tok
 	c.network.ask(q, placementAsked)
 }
 
+// AdministerServiceGC implements [ports.ServiceGC].
+func (c *Client) AdministerServiceGC(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	c.Administer(req, deadline, tok, sink)
+}
+
 // UseKeyspace implements [ports.KeyspaceUser].
 func (c *Client) UseKeyspace(k ports.Keyspace) { c.keyspace = &k }
 

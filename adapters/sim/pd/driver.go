@@ -38,6 +38,7 @@ type Driver struct {
 	// states are the GC states of keyspaces, global the barriers of all of them.
 	states []*gcState
 	global barriers
+	old    serviceGC
 	// external is the external timestamp.
 	external ports.Timestamp
 	// groups are the resource groups.
