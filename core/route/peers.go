@@ -108,6 +108,7 @@ func standingOf(s *sm.Store) standing {
 // pick chooses a peer and makes the call Ready, or waits for what that takes.
 func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	i, unreached := c.choose(env, now)
+	c.wakeStores(env, i, out)
 	if i < 0 {
 		c.endRound(env, now, out)
 		return

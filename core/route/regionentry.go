@@ -21,6 +21,7 @@ func (t *RegionTable) insert(env *sm.Env, now ports.Instant, r *ports.Region, le
 		// What calls have learnt about this very version is newer than any list of regions; a live entry is not
 		// disturbed.
 		t.follow(env, r)
+		t.dropDown(r)
 		return true
 	default:
 		return false

@@ -20,13 +20,18 @@ const unservedPeers = 64
 //
 // When another peer has named the leader in this round, the leader is not reported. The
 // next call then asks it at once, and has its whole time for that: the detour may be the
-// reason why there was no time left.
+// reason why there was no time left. PD is asked about the region all the same: a follower
+// names its leader before it compares epochs, so the key may belong to another region by now.
 func (c *Call) report(out *sm.Effects) {
 	if c.region == nil {
 		return
 	}
 	c.reportOthers(out)
 	c.reportLeader(out)
+	if t := c.at(c.leading); t.attempts > 0 && t.confirmed {
+		// Without a peer the fact marks none.
+		learn(ports.Fact{Kind: ports.FactUnserved, Region: c.region.RegionVersion, Key: c.region.Range.Start}, out)
+	}
 }
 
 // reportLeader reports the leader if it has not served the call. A read that a replica has served then reports it too:

@@ -28,6 +28,7 @@ type store struct {
 	probe, rest uint32
 	// failures counts the probes that failed in a row.
 	failures uint32
+	dormancy dormancy
 	silence  silence
 	stall    stall
 	proxy    proxySearch
@@ -96,6 +97,7 @@ func (s *store) onMeta(env *sm.Env, now ports.Instant, meta *ports.Store, out *s
 	s.entry = &e
 	if e.Liveness != sm.Reachable && (moved || s.probe == 0 && s.rest == 0) {
 		s.setLiveness(sm.Suspect)
+		s.endDormancy()
 		s.dropProxy()
 		s.sendProbe(env, now, out)
 	}
@@ -203,9 +205,7 @@ func (s *store) onUnreachable(env *sm.Env, now ports.Instant, cause ports.CauseK
 	if cause == ports.CauseTimeout {
 		now = now.Add(-min(env.Knobs.ProbeTimeout, env.Knobs.ProbeInterval))
 	}
-	tok := env.Token()
-	s.rest = tok.Gen
-	out.Arm(tok, now.Add(env.Knobs.ProbeInterval), "")
+	s.scheduleProbe(env, now, out)
 }
 
 // again probes once more, and now and then asks PD whether the store has moved.
@@ -227,6 +227,7 @@ func (s *store) sendProbe(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // calm ends the probing, and the use of a proxy.
 func (s *store) calm() {
 	s.probe, s.rest, s.failures, s.proxy.searches = 0, 0, 0, 0
+	s.endDormancy()
 	s.dropProxy()
 }
 
@@ -246,6 +247,7 @@ func (s *store) fingerprint(h *sm.Hash) {
 	h.Gen(s.probe)
 	h.Gen(s.rest)
 	h.Uint(uint64(s.failures))
+	s.dormancy.fingerprint(h)
 	s.silence.fingerprint(h)
 	s.stall.fingerprint(h)
 	s.proxy.fingerprint(h)

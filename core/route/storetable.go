@@ -18,18 +18,20 @@ import (
 //	      └──── probe answers, or ─────┴────────────────────────┘  fails ──┘
 //	            the store served a request
 //
-//	unresolved ──placed──▶ resolved ──mismatch──▶ unresolved     placed: tombstone, for ever
+//	unresolved ──placed──▶ resolved ──mismatch──▶ unresolved     placed: tombstone, dropped later
 //
 // A failure makes a store Suspect: calls avoid it at once, a probe finds out about it,
 // and PD is asked for its address anew. If the probe answers, nothing has happened. If
 // it fails, the store's fail epoch moves, so that every region entry with a peer there
 // learns of it without being touched; from then on the store is probed every
-// Knobs.ProbeInterval until it answers. Requests never wait for a probe. With Knobs.Forwarding they
+// Knobs.ProbeInterval until it answers, and less often while no call wants it; see dormant.go.
+// Requests never wait for a probe. With Knobs.Forwarding they
 // go through another store meanwhile; see proxy.go. The epoch also moves if the store answers probes and serves
 // nothing; see stall.go.
 //
 // Calls ask for the address of a store when they need it. Soon after that the table asks
 // PD for all stores, so that calls find those to which leaders move also when PD is silent.
+// It repeats that now and then, to forget the stores that the cluster has removed; see survey.go.
 //
 // The zero value is an empty table. Not safe for concurrent use; its views are.
 type StoreTable struct {
@@ -122,7 +124,7 @@ func (t *StoreTable) Learns(env *sm.Env, _ ports.Instant, fact *ports.Fact) bool
 		ports.FactLocksLeft:
 	case ports.FactValue:
 		switch fact.Value.(type) {
-		case *labelsUsed, *leaderStalled:
+		case *labelsUsed, *leaderStalled, *storeWanted:
 			return true
 		}
 	}
@@ -227,11 +229,14 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactLeader, ports.FactEpoch, ports.FactRegionGone, ports.FactTxn, ports.FactTimestamp,
 		ports.FactLocksLeft:
 	case ports.FactValue:
-		if _, stalled := f.Value.(*leaderStalled); stalled {
+		switch f.Value.(type) {
+		case *leaderStalled:
 			s.onStalled(ev.Now, f.Region.ID)
-			break
+		case *storeWanted:
+			s.onWanted(env, ev.Now, out)
+		case *labelsUsed:
+			t.onLabelsUsed(ev.Now, s)
 		}
-		t.onLabelsUsed(ev.Now, s)
 	}
 	t.wake(ev.Now, s, out)
 	t.changed = t.changed || s.entry != before
