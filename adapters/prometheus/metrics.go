@@ -12,7 +12,6 @@ package prometheus
 import (
 	"context"
 	"errors"
-	"strconv"
 	"strings"
 	"sync"
 	"time"
@@ -26,7 +25,8 @@ import (
 // Metrics is a hook for clients and a collector for a registry. Safe for concurrent use.
 type Metrics struct {
 	calls, requests                        *prometheus.HistogramVec
-	failures, bytes, times, units          *prometheus.CounterVec
+	failures                               *storeFailures
+	bytes, times, units                    *prometheus.CounterVec
 	pauses, pauseTime                      *prometheus.CounterVec
 	locks, commits, jobs, jobErrors        *prometheus.CounterVec
 	lockWait, keysCommitted, bytesWritten  prometheus.Counter
@@ -60,8 +60,8 @@ func New() *Metrics {
 			"call"),
 		requests: histogram("request_duration_seconds",
 			"Duration of requests to stores, from submission to answer.", "command"),
-		failures: counters("request_failures_total",
-			"Requests that a store did not serve, by store and reason.", "store", "reason"),
+		failures: &storeFailures{CounterVec: counters("request_failures_total",
+			"Requests that a store did not serve, by store and reason.", "store", "reason")},
 		bytes: counters("request_bytes_total", "Bytes of requests (sent) and replies (received).", "direction"),
 		times: counters("request_seconds_total",
 			"Time of requests by where it went: network, or in the store queued, locked out and served.", "part"),
@@ -117,10 +117,8 @@ func (m *Metrics) Describe(to chan<- *prometheus.Desc) {
 
 // Collect implements [prometheus.Collector].
 func (m *Metrics) Collect(to chan<- prometheus.Metric) {
-	for _, c := range m.collectors() {
-		c.Collect(to)
-	}
 	var sum app.Usage
+	known := map[ports.StoreID]bool{}
 	m.mu.Lock()
 	for db := range m.clients {
 		u := db.Usage()
@@ -128,8 +126,15 @@ func (m *Metrics) Collect(to chan<- prometheus.Metric) {
 		sum.Regions += u.Regions
 		sum.Txns += u.Txns
 		sum.Cleaning += u.Cleaning
+		for _, s := range db.Health().Stores {
+			known[s.ID] = true
+		}
 	}
 	m.mu.Unlock()
+	m.failures.expire(known)
+	for _, c := range m.collectors() {
+		c.Collect(to)
+	}
 	for desc, value := range map[*prometheus.Desc]int{
 		m.operations: sum.Operations, m.regions: sum.Regions, m.txns: sum.Txns, m.lockCleanup: sum.Cleaning,
 	} {
@@ -170,9 +175,7 @@ func (*Metrics) OnRequestStart(context.Context, ports.RequestStart) context.Cont
 // OnRequestEnd implements [ports.RequestHook].
 func (m *Metrics) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
 	m.requests.WithLabelValues(r.Attempt.Verb.Command().Name).Observe(r.Attempt.Elapsed.Seconds())
-	if why := r.Attempt.Failure(); why != "" {
-		m.failures.WithLabelValues(strconv.FormatUint(uint64(r.Attempt.Store), 10), why).Inc()
-	}
+	m.failures.observe(r.Attempt.Store, r.Attempt.Failure())
 	m.bytes.WithLabelValues("sent").Add(float64(r.Expense.Sent))
 	m.bytes.WithLabelValues("received").Add(float64(r.Expense.Received))
 	m.times.WithLabelValues("queued").Add(r.Expense.Queued.Seconds())
