@@ -153,7 +153,7 @@ func (c *Client) codec(mode key.Mode) key.Codec {
 		codec.Longest = c.settings.writtenKey
 	}
 	if c.keyspace != nil {
-		codec.Keyspace = &key.Keyspace{ID: c.keyspace.ID, OwnGC: c.keyspace.OwnGC}
+		codec.Keyspace = &key.Keyspace{ID: c.keyspace.ID, OwnGC: c.keyspace.OwnGC, Name: c.keyspace.Name}
 		codec.Longest = cmp.Or(codec.Longest, longestRaw) + key.PrefixLen
 	}
 	return codec
@@ -253,7 +253,7 @@ func (c *Client) reached(ctx context.Context, op string, ts ports.Timestamp, dea
 }
 
 // ready checks what every call checks before it does anything: the context, that
-// the client is open, and that it serves the kind of keys.
+// the client is open, that its keyspace is enabled, and that it serves the kind of keys.
 func (c *Client) ready(ctx context.Context, op string, kind keyKind) error {
 	switch {
 	case ctx == nil:
@@ -264,6 +264,11 @@ func (c *Client) ready(ctx context.Context, op string, kind keyKind) error {
 		e := refused(op, ErrCancelled, "", "")
 		e.ended(ctx)
 		return e
+	}
+	if kind != anyKeys && c.keyspace != nil {
+		if err := c.checkKeyspaceState(op); err != nil {
+			return err
+		}
 	}
 	if kind == rawKeys && c.record != nil {
 		c.record.Skip()

@@ -40,8 +40,11 @@ func (a *Admin) CreateKeyspace(ctx context.Context, name string) (_ Keyspace, er
 }
 
 // SetKeyspaceState changes the state of a keyspace. An enabled one can be disabled and enabled again. A disabled one
-// can be archived, and an archived one become a tombstone: from these there is no way back. Clients that are open go
-// on; none can be opened with a keyspace that is not enabled.
+// can be archived, and an archived one become a tombstone: from these there is no way back.
+//
+// No client can be opened with a keyspace that is not enabled. Those that are open notice the change in about a minute,
+// if they reach PD: their reads, writes and commits, and their garbage collection, are [ErrRejected] from then on,
+// until the keyspace is enabled again.
 func (a *Admin) SetKeyspaceState(ctx context.Context, name string, s KeyspaceState) (err error) {
 	const op = "set keyspace state"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)

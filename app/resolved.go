@@ -17,6 +17,10 @@ const resolvedTime = 30 * time.Second
 type resolved struct {
 	// everywhere is that of all stores, near that of those in the client's zone.
 	everywhere, near atomic.Uint64
+	// stores are those that PD has listed last for [Client.StaleTimestamp].
+	stores atomic.Pointer[[]ports.Store]
+	// nextWarning is the instant from which on a store that lags is logged again.
+	nextWarning atomic.Int64
 }
 
 // raise notes what stores have said.

@@ -32,6 +32,8 @@ type Stores struct {
 	waits   []ports.WaitFor                 `fp:"-"`
 	// safe is the least timestamp of StoreSafeTS.
 	safe ports.Timestamp
+	// safeByStore has the timestamps of StoreSafeTS in the order of the stores.
+	safeByStore []ports.Timestamp `fp:"-"`
 	// failed is the number of stores that have not done it, and failure why the last one of them has not. maybe: one of
 	// the stores has done it, or may have.
 	failed  int
@@ -59,6 +61,9 @@ func (m *Stores) Waits() []ports.WaitFor { return m.waits }
 
 // SafeTS returns the least timestamp up to which a peer serves stale reads, 0 if no store has told one.
 func (m *Stores) SafeTS() ports.Timestamp { return m.safe }
+
+// SafeTSByStore returns that timestamp for each store of the spec, 0 for those that have reported none.
+func (m *Stores) SafeTSByStore() []ports.Timestamp { return m.safeByStore }
 
 // Failed returns how many stores have not done what was asked for, and why; Changed reports whether others have done
 // it, or any store may have.
@@ -105,7 +110,7 @@ func (m *Stores) send(env *sm.Env, out *sm.Effects) {
 		m.destroy = ports.UnsafeDestroyRangeRequest{Range: m.spec.Range}
 		request = &m.destroy
 	case verb == ports.VerbStoreSafeTS:
-		request = &m.safeTS
+		request, m.safeByStore = &m.safeTS, make([]ports.Timestamp, len(m.spec.Stores))
 	}
 	request = env.Codec.Request(request, &out.Encoded)
 	for i, to := range m.spec.Stores {
@@ -134,7 +139,10 @@ func (m *Stores) onReply(i int, reply ports.Reply) {
 			m.waits = append(m.waits, w)
 		}
 	case *ports.StoreSafeTSReply:
-		known = true
+		if known = m.spec.Verb == ports.VerbStoreSafeTS; !known {
+			break
+		}
+		m.safeByStore[i] = r.SafeTS
 		if r.SafeTS != 0 && (m.safe == 0 || r.SafeTS < m.safe) {
 			m.safe = r.SafeTS
 		}
@@ -177,6 +185,7 @@ func (m *Stores) finish(out *sm.Effects) {
 func (m *Stores) CloneInto(dst *Stores) {
 	*dst = *m
 	dst.spec.Stores, dst.awaited = slices.Clone(m.spec.Stores), slices.Clone(m.awaited)
+	dst.safeByStore = slices.Clone(m.safeByStore)
 }
 
 // Fingerprint implements [sm.Machine].

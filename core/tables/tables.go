@@ -4,6 +4,7 @@ package tables
 
 import (
 	"github.com/tikvx/tikvx/core/gc"
+	"github.com/tikvx/tikvx/core/keyspace"
 	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/route"
@@ -21,5 +22,6 @@ func New() []sm.Table {
 		new(gc.SafePoint),
 		new(lock.Cleaner),
 		new(limit.Groups),
+		new(keyspace.Watch),
 	}
 }

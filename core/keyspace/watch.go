@@ -1,0 +1,101 @@
+// Package keyspace has the table that keeps the state of a client's keyspace. Stores serve a keyspace whatever its
+// state is, so only the client can stop using one that an operator has disabled.
+package keyspace
+
+import (
+	"strconv"
+	"time"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Interval is the time between two requests for the state.
+const Interval = time.Minute
+
+// Watch is the hosted machine that asks PD for the state of the keyspace of [sm.Env.Codec]. It does nothing for a
+// client without one. The last state stays in force while PD reports none. The zero value is ready. Not safe for
+// concurrent use.
+//
+//	waiting ──Sweep, once in Interval──▶ asking ──Placed, Refused──▶ waiting
+type Watch struct {
+	// gen is the generation of the request in flight, 0 if there is none.
+	gen uint32
+	// next is the instant of the next request, 0 before the first sweep.
+	next  ports.Instant
+	name  string
+	state ports.KeyspaceState
+}
+
+// Step implements [sm.Machine].
+func (w *Watch) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Visit("keyspace.Watch", w.stateName(), ev.Kind)
+	k := env.Codec.Keyspace
+	switch {
+	case k == nil:
+	case w.gen == 0 && ev.Kind == ports.EventSweep:
+		w.onSweep(env, ev.Now, k.Name, out)
+	case w.gen == 0 || ev.Tok.Gen != w.gen:
+	case ev.Kind == ports.EventPlaced:
+		w.gen = 0
+		if r := ev.Admin; r != nil && r.Refusal == ports.AdminAccepted && r.Keyspace.ID == k.ID {
+			w.state = r.Keyspace.State
+		}
+	case ev.Kind == ports.EventRefused:
+		w.gen = 0
+	}
+}
+
+// onSweep asks PD when that is due. The first sweep does not: the client was opened with an enabled keyspace.
+func (w *Watch) onSweep(env *sm.Env, now ports.Instant, name string, out *sm.Effects) {
+	if now < w.next {
+		return
+	}
+	if w.next != 0 {
+		tok := env.Token()
+		w.gen = tok.Gen
+		out.Administer(tok, &ports.AdminRequest{Kind: ports.AdminKeyspace, Name: name}, now.Add(env.Knobs.PDTimeout))
+	}
+	w.name, w.next = name, now.Add(Interval)
+}
+
+// Learns implements [sm.Table].
+func (w *Watch) Learns(*sm.Env, ports.Instant, *ports.Fact) bool { return false }
+
+// Answers implements [sm.Table].
+func (w *Watch) Answers(*ports.Ask) bool { return false }
+
+// Publish implements [sm.Table].
+func (w *Watch) Publish(v *sm.Views) bool {
+	if v.KeyspaceState == w.state {
+		return false
+	}
+	if v.KeyspaceState = w.state; w.state != ports.KeyspaceEnabled {
+		v.Warning = "the keyspace " + strconv.Quote(w.name) + " is " + w.state.String() + ": calls for its keys are rejected"
+	}
+	return true
+}
+
+// Done implements [sm.Machine]: a table never ends.
+func (w *Watch) Done() bool { return false }
+
+// CloneInto implements [sm.Cloneable].
+func (w *Watch) CloneInto(dst *Watch) { *dst = *w }
+
+// Fingerprint implements [sm.Machine].
+func (w *Watch) Fingerprint(h *sm.Hash) {
+	h.Gen(w.gen)
+	h.Instant(w.next)
+	h.Text(w.name)
+	h.Uint(uint64(w.state))
+}
+
+// String implements [sm.Machine].
+func (w *Watch) String() string { return "keyspace.Watch " + w.stateName() }
+
+func (w *Watch) stateName() string {
+	if w.gen != 0 {
+		return "asking"
+	}
+	return "waiting"
+}
