@@ -82,6 +82,8 @@ const (
 type patient struct {
 	world *sim.World
 	key   []byte
+	// split is where the region is split, if the illness does that.
+	split []byte
 	// ill are the stores that serve nothing.
 	ill map[ports.StoreID]bool
 }
@@ -90,7 +92,7 @@ type patient struct {
 func (p *patient) fall(i Illness) time.Duration {
 	w, old := p.world, p.leader()
 	if i == SplitFromBusy || i == SplitFromStuck {
-		w.Split(p.key)
+		w.Split(p.split)
 	}
 	if i != Hung {
 		p.handOver(old)

@@ -1,6 +1,7 @@
 package load
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -20,6 +21,10 @@ type PatienceLoad struct {
 	Recovery check.Recovery
 	// Transactions is set before the first call for snapshots and transactions in place of raw keys.
 	Transactions bool
+	// Deadline, if set before the first call, is that of all calls, as in most programs. Otherwise each call draws one.
+	Deadline time.Duration
+	// SplitAbove is set before the first call for a split above the key, which then belongs to the new region.
+	SplitAbove bool
 	// Served is the number of calls that were served since the illness began.
 	Served  int
 	illness Illness
@@ -76,11 +81,18 @@ func (p *PatienceLoad) Step(t *Task) error {
 		if p.Transactions {
 			p.patient.key = mvcc.AppendEncoded(nil, p.patient.key)
 		}
+		p.patient.split = p.patient.key
+		if p.SplitAbove {
+			p.patient.split = []byte(patientKey + "z")
+			if p.Transactions {
+				p.patient.split = mvcc.AppendEncoded(nil, p.patient.split)
+			}
+		}
 		w.Current().Sleep(p.patient.fall(p.illness))
 	}
 	p.Recovery.Led(p.patient.healthy())
 	began := w.Now()
-	ctx, cancel := embed.Context(w, patience(t))
+	ctx, cancel := embed.Context(w, cmp.Or(p.Deadline, patience(t)))
 	defer cancel()
 	err := p.call(ctx, t)
 	if p.Recovery.Ended(began, w.Now(), err); err == nil {

@@ -23,6 +23,11 @@ const (
 var illFaults = sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate, sim.FaultSplit, sim.FaultTransfer,
 	sim.FaultOracleGap, sim.FaultOracleSlow, sim.FaultStaleCommand)
 
+// steadyDeadlines are those of programs that give all calls the same one. They lie around the backoff for a busy store.
+var steadyDeadlines = [...]time.Duration{
+	3 * time.Second, 100 * time.Millisecond, 5 * time.Second, time.Second, 10 * time.Second,
+}
+
 // endurance is what such a run came to.
 type endurance struct {
 	wrong   []string
@@ -39,6 +44,9 @@ func endure(seed uint64, trace io.Writer, opts ...app.ClientOption) *endurance {
 	r := &endurance{illness: load.Illness(seed % uint64(load.NumIllnesses))}
 	p := load.NewPatience(r.illness)
 	p.Transactions = seed/uint64(load.NumIllnesses)%3 == 2 && !r.illness.SilencesPD()
+	if lap := seed / uint64(load.NumIllnesses); lap%2 == 1 {
+		p.Deadline, p.SplitAbove = steadyDeadlines[lap/4%uint64(len(steadyDeadlines))], lap%4 == 1
+	}
 	chooser := sim.NewSwarm(seed, illFaults)
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Stores: load.IllnessStores, Splits: p.Splits(),
