@@ -583,11 +583,14 @@ func ReplicaRead(policy ReplicaPolicy) ReadOption { return app.ReplicaRead(polic
 // snapshot's timestamp.
 //
 // That needs a timestamp at which nothing is committed any more. The client knows this of
-// those up to the last [app.Client.StaleTimestamp], and of those that are older than 30
-// seconds. Other reads are served as by [ReplicaRead]. A replica that has not reached the
-// timestamp leaves the read to the leader. It is up to 20 seconds behind, if TiKV's
-// resolved-ts.advance-ts-interval is the default, or more while a transaction that began
-// before is being committed.
+// those up to the last [app.Client.StaleTimestamp] for which PD answered and no store was
+// far behind, and of those that are older than 30 seconds. Other reads are served as by
+// [ReplicaRead].
+//
+// A replica that has not reached the timestamp leaves the read to the leader. It is about
+// 30 seconds behind, if TiKV's resolved-ts.advance-ts-interval is the default. It stays
+// behind the oldest lock of its region for as long as that exists, also if its client has
+// died; see [app.Admin.ResolveLocks].
 //
 // The replicas are those that [ReplicaRead] names, by default [Closest]. The newest
 // version, at [MaxTimestamp], cannot be read so: that is [ErrMisuse].
