@@ -33,7 +33,10 @@ const connectTimeout = 10 * time.Second
 // to accept a connection, and would verify all servers with the CA certificates that were read when the client was
 // opened.
 type connections struct {
-	options []grpc.DialOption
+	// options are those of all connections in the list; plain lacks the interceptors.
+	options, plain []grpc.DialOption
+	// relayed, if set, is the answer to the next GetMembers call, which is then not sent.
+	relayed atomic.Pointer[pdpb.GetMembersResponse]
 	// scheme is the beginning of the URLs: "https://" if connections are encrypted.
 	scheme string
 	// tsoService are the connections to the timestamp service, nil if it is not in use.
@@ -55,7 +58,7 @@ func newConnections(cfg *Config, list *sync.Map, watch grpc.UnaryClientIntercept
 	if cfg.security().Encrypted() {
 		c.scheme = "https://"
 	}
-	c.options = []grpc.DialOption{
+	c.plain = []grpc.DialOption{
 		grpc.WithTransportCredentials(cfg.transport().Credentials(cfg.security().Credentials())),
 		cfg.transport().Option(),
 		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connectTimeout}),
@@ -63,8 +66,8 @@ func newConnections(cfg *Config, list *sync.Map, watch grpc.UnaryClientIntercept
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
-		grpc.WithChainUnaryInterceptor(watch, c.intercept),
 	}
+	c.options = append(slices.Clip(c.plain), grpc.WithChainUnaryInterceptor(watch, c.intercept, c.relay))
 	return c
 }
 
@@ -143,6 +146,9 @@ func (c *connections) intercept(
 		if service := c.tsoService.Load(); service != nil {
 			for _, at := range r.GetTsoUrls() {
 				service.get(at)
+			}
+			if len(r.GetTsoUrls()) > 0 {
+				service.closeOthers(r.GetTsoUrls(), true) // a server that PD does not list may still allocate
 			}
 		}
 	case *tsopb.FindGroupByKeyspaceIDResponse:

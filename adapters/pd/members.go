@@ -27,7 +27,7 @@ type members struct {
 	conns *connections
 	clock ports.Timers
 	ctx   context.Context
-	// loops counts the library's goroutines.
+	// loops counts the library's goroutines, and that of askEndpoints.
 	loops   sync.WaitGroup
 	cluster uint64
 	limit   time.Duration
@@ -42,7 +42,12 @@ type members struct {
 	searchesBegun, searchesEnded atomic.Uint64
 	searchErr                    error
 
-	reported clusterIDs
+	reported  clusterIDs
+	bootstrap bootstrap
+	// down has the targets of the followers that could not be reached.
+	down sync.Map
+	// started is set once sd and cluster are.
+	started atomic.Bool
 }
 
 func options(cfg *Config, c *connections) *opt.Option {
@@ -66,7 +71,7 @@ func openMembers(
 	}
 	m := &members{clock: cfg.Clock, ctx: memberCtx, limit: cfg.Timeout, searching: make(chan struct{}, 1)}
 	m.reported.clusters = map[string]uint64{}
-	m.conns = newConnections(&cfg, new(sync.Map), m.reported.intercept)
+	m.conns = newConnections(&cfg, new(sync.Map), m.intercept)
 	search := leaderSearch{conns: m.conns, transport: cfg.transport(), detectTLS: secure == nil}
 	for _, address := range addresses {
 		search.endpoints = append(search.endpoints, m.conns.url(address))
@@ -89,7 +94,8 @@ func openMembers(
 		m.close()
 		return nil, &failures{reasons: []string{"PD has stopped answering"}, ended: context.Cause(ctx)}
 	}
-	m.cluster = m.sd.GetClusterID()
+	m.cluster, m.bootstrap.endpoints = m.sd.GetClusterID(), search.endpoints
+	m.started.Store(true)
 	return m, nil
 }
 
@@ -127,6 +133,7 @@ func (m *members) findLeader(failed *grpc.ClientConn) error {
 		defer m.searchesEnded.Add(1)
 		m.searchErr = m.sd.CheckMemberChanged()
 		if m.searchErr != nil {
+			m.askEndpoints()
 			if other := m.reported.otherCluster(m.sd.GetServiceURLs(), m.cluster); other != 0 {
 				m.searchErr = &otherClusterError{other}
 			}
