@@ -7,7 +7,7 @@ import (
 
 // An unreachable store is probed every Knobs.ProbeInterval only while calls want it. After steadyProbes failed probes
 // it is dormant: each further one doubles the interval, dormantDoublings times at most. A call that could use a dormant
-// store reports that, and the probes begin anew.
+// store reports that, and the probes begin anew. A store that answers through a proxy does not become dormant.
 const (
 	steadyProbes     = 10
 	dormantDoublings = 6
@@ -42,6 +42,9 @@ type dormancy struct {
 // scheduleProbe sets the timer for the probe after a failed one, whose interval began at last.
 func (s *store) scheduleProbe(env *sm.Env, last ports.Instant, out *sm.Effects) {
 	d := &s.dormancy
+	if forwarded(s.entry) {
+		d.probes = 0
+	}
 	d.probes = min(d.probes+1, steadyProbes+dormantDoublings)
 	d.due = last.Add(env.Knobs.ProbeInterval)
 	doublings := max(int(d.probes)-steadyProbes, 0)

@@ -95,9 +95,11 @@ func (s *store) onMeta(env *sm.Env, now ports.Instant, meta *ports.Store, out *s
 		return
 	}
 	s.entry = &e
+	if moved {
+		s.endDormancy()
+	}
 	if e.Liveness != sm.Reachable && (moved || s.probe == 0 && s.rest == 0) {
 		s.setLiveness(sm.Suspect)
-		s.endDormancy()
 		s.dropProxy()
 		s.sendProbe(env, now, out)
 	}

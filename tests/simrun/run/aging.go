@@ -178,7 +178,7 @@ func (r *aging) disableKeyspace() {
 		}
 		r.task.Sleep(noticeTime)
 		err := r.call(r.write)
-		if state == ports.KeyspaceEnabled && err != nil || state != ports.KeyspaceEnabled && !errors.Is(err, app.ErrRejected) {
+		if enabled := state == ports.KeyspaceEnabled; enabled && err != nil || !enabled && !errors.Is(err, app.ErrRejected) {
 			r.report("a write %v after the keyspace was %v has returned %v", noticeTime, state, err)
 		}
 	}
