@@ -184,6 +184,9 @@ func seeded(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) Re
 		r.observer.marks[MarkNeighbours] = uint64(committed)
 	}
 	ill := endure(seed, trace, app.WithVisitor(&r.triples))
+	if seed%agingSeeds == 6 {
+		ill.wrong = append(ill.wrong, age(seed, trace, app.WithVisitor(&r.triples))...)
+	}
 	r.conclude()
 	r.report.Wrong = slices.Concat(r.report.Wrong, beside.wrong, mixed.wrong, burdened.wrong, governed.wrong, cut.wrong,
 		trespasses, ill.wrong)
