@@ -25,6 +25,8 @@ type Knobs struct {
 	// Forwarding lets requests go through another store to one that probes do not reach. The network must be a
 	// [ports.Forwarder].
 	Forwarding bool
+	// CheckEachRead asks PD for the GC safe point after each read, instead of relying on a cached one.
+	CheckEachRead bool
 	// ClockInterval is the age at which the low-resolution timestamp is refreshed.
 	ClockInterval time.Duration
 	// Workers bounds the requests that one operation has in flight (at most 128).
