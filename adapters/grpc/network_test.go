@@ -7,6 +7,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
@@ -16,6 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/clock"
+	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
@@ -24,21 +26,21 @@ import (
 
 var header = ports.Header{Region: ports.RegionVersion{ID: 1}, Peer: ports.Peer{ID: 1, Store: 1}}
 
-func TestContract(t *testing.T) { porttest.Network(t, stores(grpc.Config{})) }
+func TestContract(t *testing.T) { porttest.VirtualNetwork(t, stores(grpc.Config{})) }
 
 // TestContractOfShortIdleTimes: connections that are closed as soon as they are idle change nothing.
 func TestContractOfShortIdleTimes(t *testing.T) {
-	porttest.Network(t, stores(grpc.Config{IdleTimeout: time.Millisecond}))
+	porttest.VirtualNetwork(t, stores(grpc.Config{IdleTimeout: time.Millisecond}))
 }
 
 // stores returns how the contract opens a network and the stores behind it.
 func stores(cfg grpc.Config) func(t *testing.T) *porttest.NetworkRig {
 	return func(t *testing.T) *porttest.NetworkRig {
-		t.Parallel() // clauses mostly wait
-		s := newStore(t)
-		r := newRig(t, cfg)
+		memory := new(dialtest.Network)
+		cfg.Dialer = memory
+		s, r := storeIn(t, memory), newRig(t, cfg)
 		t.Cleanup(s.resume)
-		foreign := newStore(t)
+		foreign := storeIn(t, memory)
 		foreign.do(func() {
 			foreign.rewrite = func(*wire.Frame, []byte) ([]byte, error) {
 				return nil, status.Error(codes.InvalidArgument, "cluster of request=1 does not match TiKV cluster id=2")
@@ -47,7 +49,7 @@ func stores(cfg grpc.Config) func(t *testing.T) *porttest.NetworkRig {
 		return &porttest.NetworkRig{
 			Host: porttest.Host{Clock: r.clock}, Network: r.network,
 			Endpoint: ports.Endpoint{Store: 1, Address: s.address},
-			Nowhere:  ports.Endpoint{Store: 2, Address: porttest.Refusing(t)},
+			Nowhere:  ports.Endpoint{Store: 2, Address: "nowhere:1"},
 			Foreign:  ports.Endpoint{Store: 3, Address: foreign.address},
 			Header:   header,
 			Hang:     s.hang, Continue: s.resume, Stall: func() { s.do(func() { s.stalled = ports.VerbRawGetKeyTTL }) },
@@ -95,6 +97,14 @@ func newRig(t *testing.T, cfg grpc.Config) *rig {
 	return &rig{t: t, clock: c, network: n}
 }
 
+// virtual runs a test with a store in memory, in virtual time.
+func virtual(t *testing.T, test func(t *testing.T, s *store, r *rig)) {
+	synctest.Test(t, func(t *testing.T) {
+		memory := new(dialtest.Network)
+		test(t, storeIn(t, memory), newRig(t, grpc.Config{Dialer: memory}))
+	})
+}
+
 // requireEnded expects that no goroutine runs code of a network. Its Close and that of its clock have waited for them.
 func requireEnded(t *testing.T) {
 	for stack := range strings.SplitSeq(stacks(), "\n\n") {
@@ -132,24 +142,24 @@ func requireFailed(t *testing.T, ev ports.Event, kind ports.EventKind, cause por
 }
 
 func TestVerbsWithoutBatchFormAreUnary(t *testing.T) {
-	t.Parallel()
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	ev := r.ask(s.address, &ports.RawGetKeyTTLRequest{Key: []byte("k")}, time.Minute)
-	require.Equal(t, ports.EventReply, ev.Kind)
-	require.EqualValues(t, 7, ev.Reply.(*ports.RawGetKeyTTLReply).TTL)
-	require.Equal(t, 1, s.unary)
+	virtual(t, func(t *testing.T, s *store, r *rig) {
+		ev := r.ask(s.address, &ports.RawGetKeyTTLRequest{Key: []byte("k")}, time.Minute)
+		require.Equal(t, ports.EventReply, ev.Kind)
+		require.EqualValues(t, 7, ev.Reply.(*ports.RawGetKeyTTLReply).TTL)
+		require.Equal(t, 1, s.unary)
 
-	s.do(func() { s.refuse = status.Error(codes.PermissionDenied, "no") })
-	requireFailed(t, r.ask(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute), ports.EventLost, ports.CauseRejected)
-	s.do(func() { s.refuse = nil })
-	s.hang()
-	ev = r.ask(s.address, &ports.RawGetKeyTTLRequest{}, 50*time.Millisecond)
-	requireFailed(t, ev, ports.EventLost, ports.CauseTimeout)
-	ev = r.ask(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute)
-	requireFailed(t, ev, ports.EventLost, ports.CauseHung)
-	s.resume()
-	ev = r.ask(porttest.Refusing(t), &ports.RawGetKeyTTLRequest{}, time.Minute)
-	requireFailed(t, ev, ports.EventUnsent, ports.CauseConnection)
+		s.do(func() { s.refuse = status.Error(codes.PermissionDenied, "no") })
+		requireFailed(t, r.ask(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute), ports.EventLost, ports.CauseRejected)
+		s.do(func() { s.refuse = nil })
+		s.hang()
+		ev = r.ask(s.address, &ports.RawGetKeyTTLRequest{}, 50*time.Millisecond)
+		requireFailed(t, ev, ports.EventLost, ports.CauseTimeout)
+		ev = r.ask(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute)
+		requireFailed(t, ev, ports.EventLost, ports.CauseHung)
+		s.resume()
+		ev = r.ask("nowhere:1", &ports.RawGetKeyTTLRequest{}, time.Minute)
+		requireFailed(t, ev, ports.EventUnsent, ports.CauseConnection)
+	})
 }
 
 // Replies say how many bytes they and their requests have, on the stream and outside it.
@@ -174,27 +184,28 @@ func TestExpense(t *testing.T) {
 // TestServerWithoutABatchForm: some servers send an empty response to a command that they do not support on the
 // stream. It is sent again as a unary call.
 func TestServerWithoutABatchForm(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	s.rewrite = func(received *wire.Frame, _ []byte) ([]byte, error) {
-		var answer []byte
-		var ids []uint64
-		for _, c := range received.Commands {
-			answer, ids = wire.AppendCommand(answer, ports.VerbNone, nil), append(ids, c.ID)
+	virtual(t, func(t *testing.T, s *store, r *rig) {
+		s.rewrite = func(received *wire.Frame, _ []byte) ([]byte, error) {
+			var answer []byte
+			var ids []uint64
+			for _, c := range received.Commands {
+				answer, ids = wire.AppendCommand(answer, ports.VerbNone, nil), append(ids, c.ID)
+			}
+			return wire.AppendIDs(answer, ids), nil
 		}
-		return wire.AppendIDs(answer, ids), nil
-	}
-	box := make(porttest.Mailbox, 10)
-	for range 10 {
-		to := ports.Endpoint{Store: 1, Address: s.address}
-		r.network.Submit(to, &header, get("k"), r.clock.Now().Add(time.Minute), ports.Tok{}, box)
-	}
-	for range 10 {
-		requireServed(t, box.Next(t))
-	}
-	frames := s.frames
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
-	require.Equal(t, frames, s.frames, "the command is not sent on the stream again")
-	require.Equal(t, 11, s.unary)
+		box := make(porttest.Mailbox, 10)
+		for range 10 {
+			to := ports.Endpoint{Store: 1, Address: s.address}
+			r.network.Submit(to, &header, get("k"), r.clock.Now().Add(time.Minute), ports.Tok{}, box)
+		}
+		for range 10 {
+			requireServed(t, box.Next(t))
+		}
+		frames := s.frames
+		requireServed(t, r.ask(s.address, get("k"), time.Minute))
+		require.Equal(t, frames, s.frames, "the command is not sent on the stream again")
+		require.Equal(t, 11, s.unary)
+	})
 }
 
 // TestInvalidReplies sends malformed answers and errors in place of replies.
@@ -242,60 +253,62 @@ func TestInvalidReplies(t *testing.T) {
 // TestUnknownCommandEndsAStreamOnce: if a server ends the stream because of an unknown command, the command is not sent
 // on the next stream, where it would make other requests fail.
 func TestUnknownCommandEndsAStreamOnce(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
-	unknown := status.Error(codes.Unimplemented, "no such command")
-	s.do(func() {
-		s.refuse = unknown
-		s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
-			if received.Commands[0].Verb == ports.VerbRawPut {
-				return nil, unknown
-			}
-			return answer, nil
-		}
-	})
-	put := &ports.RawPutRequest{Key: []byte("other"), Value: []byte("v")}
-	requireFailed(t, r.ask(s.address, put, time.Minute), ports.EventLost, ports.CauseConnection)
-	for range 3 {
-		requireFailed(t, r.ask(s.address, put, time.Minute), ports.EventLost, ports.CauseUnimplemented)
+	virtual(t, func(t *testing.T, s *store, r *rig) {
 		requireServed(t, r.ask(s.address, get("k"), time.Minute))
-	}
-	s.do(func() {
-		require.Equal(t, 2, s.streams)
-		require.Equal(t, 3, s.unary, "reads are still sent on the stream")
+		unknown := status.Error(codes.Unimplemented, "no such command")
+		s.do(func() {
+			s.refuse = unknown
+			s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
+				if received.Commands[0].Verb == ports.VerbRawPut {
+					return nil, unknown
+				}
+				return answer, nil
+			}
+		})
+		put := &ports.RawPutRequest{Key: []byte("other"), Value: []byte("v")}
+		requireFailed(t, r.ask(s.address, put, time.Minute), ports.EventLost, ports.CauseConnection)
+		for range 3 {
+			requireFailed(t, r.ask(s.address, put, time.Minute), ports.EventLost, ports.CauseUnimplemented)
+			requireServed(t, r.ask(s.address, get("k"), time.Minute))
+		}
+		s.do(func() {
+			require.Equal(t, 2, s.streams)
+			require.Equal(t, 3, s.unary, "reads are still sent on the stream")
+		})
 	})
 }
 
 // TestUnknownCommand: TiKV sends an empty response to an unknown command, and refuses the unary call that follows.
 // Other requests on the stream are not affected.
 func TestUnknownCommand(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	s.do(func() {
-		s.refuse = status.Error(codes.Unimplemented, "no such command")
-		s.rewrite = func(received *wire.Frame, _ []byte) ([]byte, error) {
-			var answer []byte
-			var ids []uint64
-			for _, c := range received.Commands {
-				if ids = append(ids, c.ID); c.Verb == ports.VerbRawPut {
-					answer = wire.AppendCommand(answer, ports.VerbNone, nil)
-				} else {
-					answer = wire.AppendCommand(answer, c.Verb, wire.AppendReply(nil, &ports.RawGetReply{NotFound: true}))
+	virtual(t, func(t *testing.T, s *store, r *rig) {
+		s.do(func() {
+			s.refuse = status.Error(codes.Unimplemented, "no such command")
+			s.rewrite = func(received *wire.Frame, _ []byte) ([]byte, error) {
+				var answer []byte
+				var ids []uint64
+				for _, c := range received.Commands {
+					if ids = append(ids, c.ID); c.Verb == ports.VerbRawPut {
+						answer = wire.AppendCommand(answer, ports.VerbNone, nil)
+					} else {
+						answer = wire.AppendCommand(answer, c.Verb, wire.AppendReply(nil, &ports.RawGetReply{NotFound: true}))
+					}
 				}
+				return wire.AppendIDs(answer, ids), nil
 			}
-			return wire.AppendIDs(answer, ids), nil
+		})
+		to := ports.Endpoint{Store: 1, Address: s.address}
+		puts, gets := make(porttest.Mailbox, 20), make(porttest.Mailbox, 20)
+		for range 20 {
+			r.network.Submit(to, &header, &ports.RawPutRequest{}, r.clock.Now().Add(time.Minute), ports.Tok{}, puts)
+			r.network.Submit(to, &header, get("k"), r.clock.Now().Add(time.Minute), ports.Tok{}, gets)
 		}
+		for range 20 {
+			requireFailed(t, puts.Next(t), ports.EventLost, ports.CauseUnimplemented)
+			requireServed(t, gets.Next(t))
+		}
+		s.do(func() { require.Equal(t, 1, s.streams) })
 	})
-	to := ports.Endpoint{Store: 1, Address: s.address}
-	puts, gets := make(porttest.Mailbox, 20), make(porttest.Mailbox, 20)
-	for range 20 {
-		r.network.Submit(to, &header, &ports.RawPutRequest{}, r.clock.Now().Add(time.Minute), ports.Tok{}, puts)
-		r.network.Submit(to, &header, get("k"), r.clock.Now().Add(time.Minute), ports.Tok{}, gets)
-	}
-	for range 20 {
-		requireFailed(t, puts.Next(t), ports.EventLost, ports.CauseUnimplemented)
-		requireServed(t, gets.Next(t))
-	}
-	s.do(func() { require.Equal(t, 1, s.streams) })
 }
 
 // TestUnknownCommandLeavesOthersInDoubt: a server that ends a new stream because of an unknown command may have
@@ -348,17 +361,18 @@ func (r *rig) untilServed(address string) {
 
 // TestUnusedRequestIDs: answers whose request ids are not in use are ignored.
 func TestUnusedRequestIDs(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
-		id := received.Commands[0].ID
-		body := wire.AppendReply(nil, &ports.RawGetReply{NotFound: true})
-		twice := wire.AppendCommand(wire.AppendCommand(nil, ports.VerbRawGet, body), ports.VerbRawGet, body)
-		twice = wire.AppendCommand(twice, ports.VerbRawGet, body)
-		return wire.AppendIDs(twice, []uint64{id + 1<<40, id, id}), nil
-	}
-	for range 20 {
-		requireServed(t, r.ask(s.address, get("k"), time.Minute))
-	}
+	virtual(t, func(t *testing.T, s *store, r *rig) {
+		s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
+			id := received.Commands[0].ID
+			body := wire.AppendReply(nil, &ports.RawGetReply{NotFound: true})
+			twice := wire.AppendCommand(wire.AppendCommand(nil, ports.VerbRawGet, body), ports.VerbRawGet, body)
+			twice = wire.AppendCommand(twice, ports.VerbRawGet, body)
+			return wire.AppendIDs(twice, []uint64{id + 1<<40, id, id}), nil
+		}
+		for range 20 {
+			requireServed(t, r.ask(s.address, get("k"), time.Minute))
+		}
+	})
 }
 
 // TestAnotherStoreAnswers: the health feedback contains the id of the store, which shows that another one has the
@@ -380,28 +394,29 @@ func TestAnotherStoreAnswers(t *testing.T) {
 
 // TestStoresReportTheirHealth: a store's health score is reported when it has changed by more than a few points.
 func TestStoresReportTheirHealth(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	reports := []int32{1, 1, 2, 9, 11, 20, 21, 40, 101, 95, 90, 12, 1, 0}
-	facts := make(porttest.Mailbox, len(reports))
-	r.network.Watch(facts)
-	for _, score := range reports {
-		s.do(func() {
-			s.rewrite = func(_ *wire.Frame, answer []byte) ([]byte, error) {
-				feedback := tikvpb.BatchCommandsResponse{HealthFeedback: &kvrpcpb.HealthFeedback{StoreId: 1, SlowScore: score}}
-				tail, err := feedback.Marshal()
-				return append(answer, tail...), err
-			}
-		})
-		requireServed(t, r.ask(s.address, get("k"), time.Minute))
-	}
-	r.network.Close()
-	close(facts)
-	var told []uint8
-	for ev := range facts {
-		require.Equal(t, &ports.Fact{Kind: ports.FactStoreScore, Store: 1, Score: ev.Fact.Score}, ev.Fact)
-		told = append(told, ev.Fact.Score)
-	}
-	require.Equal(t, []uint8{1, 11, 21, 40, 100, 90, 12, 1}, told)
+	virtual(t, func(t *testing.T, s *store, r *rig) {
+		reports := []int32{1, 1, 2, 9, 11, 20, 21, 40, 101, 95, 90, 12, 1, 0}
+		facts := make(porttest.Mailbox, len(reports))
+		r.network.Watch(facts)
+		for _, score := range reports {
+			s.do(func() {
+				s.rewrite = func(_ *wire.Frame, answer []byte) ([]byte, error) {
+					feedback := tikvpb.BatchCommandsResponse{HealthFeedback: &kvrpcpb.HealthFeedback{StoreId: 1, SlowScore: score}}
+					tail, err := feedback.Marshal()
+					return append(answer, tail...), err
+				}
+			})
+			requireServed(t, r.ask(s.address, get("k"), time.Minute))
+		}
+		r.network.Close()
+		close(facts)
+		var told []uint8
+		for ev := range facts {
+			require.Equal(t, &ports.Fact{Kind: ports.FactStoreScore, Store: 1, Score: ev.Fact.Score}, ev.Fact)
+			told = append(told, ev.Fact.Score)
+		}
+		require.Equal(t, []uint8{1, 11, 21, 40, 100, 90, 12, 1}, told)
+	})
 }
 
 // TestStoreRestarts: requests that were sent before a restart are lost, and the client connects to the same address
@@ -430,28 +445,28 @@ func TestStoreRestarts(t *testing.T) {
 
 // TestSlowRequestsAreNotGivenUp: a request may take long as long as the store answers pings on the stream.
 func TestSlowRequestsAreNotGivenUp(t *testing.T) {
-	t.Parallel()
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
-	var slow []byte
-	pings := 0
-	s.do(func() {
-		s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
-			if received.Commands[0].Known {
-				slow = answer
-				return nil, nil
+	virtual(t, func(t *testing.T, s *store, r *rig) {
+		requireServed(t, r.ask(s.address, get("k"), time.Minute))
+		var slow []byte
+		pings := 0
+		s.do(func() {
+			s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
+				if received.Commands[0].Known {
+					slow = answer
+					return nil, nil
+				}
+				if pings++; pings == 6 {
+					answer = append(answer, slow...)
+				}
+				return answer, nil
 			}
-			if pings++; pings == 6 {
-				answer = append(answer, slow...)
-			}
-			return answer, nil
-		}
+		})
+		before := r.clock.Now()
+		ev := r.ask(s.address, get("k"), time.Minute)
+		requireServed(t, ev)
+		require.Greater(t, ev.Now.Sub(before), 5*ports.SilenceLimit/2)
+		s.do(func() { require.Equal(t, 1, s.streams) })
 	})
-	before := r.clock.Now()
-	ev := r.ask(s.address, get("k"), time.Minute)
-	requireServed(t, ev)
-	require.Greater(t, ev.Now.Sub(before), 5*ports.SilenceLimit/2)
-	s.do(func() { require.Equal(t, 1, s.streams) })
 }
 
 // TestStuckStreamIsReplaced: a stream without answers is replaced if the store answers probes, for callers with long
@@ -460,21 +475,21 @@ func TestStuckStreamIsReplaced(t *testing.T) {
 	deadlines := map[string]time.Duration{"long deadline": time.Minute, "short deadlines": 300 * time.Millisecond}
 	for name, deadline := range deadlines {
 		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			s, r := newStore(t), newRig(t, grpc.Config{})
-			s.do(func() { s.mute = 1 })
-			limit := r.clock.Now().Add(5 * ports.SilenceLimit)
-			for lost := 0; ; lost++ {
-				ev := r.ask(s.address, get("k"), deadline)
-				if ev.Kind == ports.EventReply {
-					require.Positive(t, lost)
-					break
+			virtual(t, func(t *testing.T, s *store, r *rig) {
+				s.do(func() { s.mute = 1 })
+				limit := r.clock.Now().Add(5 * ports.SilenceLimit)
+				for lost := 0; ; lost++ {
+					ev := r.ask(s.address, get("k"), deadline)
+					if ev.Kind == ports.EventReply {
+						require.Positive(t, lost)
+						break
+					}
+					require.Contains(t, []ports.EventKind{ports.EventLost, ports.EventUnsent}, ev.Kind)
+					require.Contains(t, []ports.CauseKind{ports.CauseTimeout, ports.CauseConnection}, ev.Cause.Kind)
+					require.Less(t, ev.Now, limit)
 				}
-				require.Contains(t, []ports.EventKind{ports.EventLost, ports.EventUnsent}, ev.Kind)
-				require.Contains(t, []ports.CauseKind{ports.CauseTimeout, ports.CauseConnection}, ev.Cause.Kind)
-				require.Less(t, ev.Now, limit)
-			}
-			s.do(func() { require.Equal(t, 2, s.streams) })
+				s.do(func() { require.Equal(t, 2, s.streams) })
+			})
 		})
 	}
 }

@@ -14,6 +14,7 @@ import (
 	"google.golang.org/grpc/mem"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -76,6 +77,13 @@ func newStore(t testing.TB, options ...grpc.ServerOption) *store {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s := serveOn(listener, options...)
+	t.Cleanup(s.stop)
+	return s
+}
+
+// storeIn starts a store in a network in memory.
+func storeIn(t *testing.T, memory *dialtest.Network) *store {
+	s := serveOn(memory.Listen())
 	t.Cleanup(s.stop)
 	return s
 }

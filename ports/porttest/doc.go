@@ -7,6 +7,7 @@ package porttest
 
 import (
 	"testing"
+	"testing/synctest"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -90,6 +91,25 @@ func Network(t *testing.T, open func(t *testing.T) *NetworkRig) {
 				r.way = w
 				return r
 			})
+		})
+	}
+}
+
+// VirtualNetwork is [Network] for a rig without real sockets. Each clause runs, and calls open, in a bubble of
+// [testing/synctest]: it takes no real time, and its time limits hold whatever the load of the machine.
+func VirtualNetwork(t *testing.T, open func(t *testing.T) *NetworkRig) {
+	t.Helper()
+	for _, w := range []way{onStream, alone} {
+		t.Run(w.String(), func(t *testing.T) {
+			for _, c := range networkContract {
+				t.Run(c.name, func(t *testing.T) {
+					synctest.Test(t, func(t *testing.T) {
+						r := open(t)
+						r.way = w
+						c.check(t, r)
+					})
+				})
+			}
 		})
 	}
 }

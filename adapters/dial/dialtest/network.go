@@ -1,0 +1,55 @@
+// Package dialtest lets tests of the adapters run in the virtual time of [testing/synctest], where their results do not
+// depend on the load of the machine: it has a network in memory, and a clock that simulates pauses of the process.
+package dialtest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/netip"
+	"sync"
+
+	"google.golang.org/grpc/test/bufconn"
+)
+
+// Network connects clients and servers in memory. The zero value is ready for use. Safe for concurrent use.
+type Network struct {
+	mu        sync.Mutex
+	listeners map[string]listener
+}
+
+// listener has an address of the form host:port.
+type listener struct {
+	*bufconn.Listener
+	address net.Addr
+}
+
+// Addr implements net.Listener.
+func (l listener) Addr() net.Addr { return l.address }
+
+// socketBuffer is the number of bytes that a connection holds in each direction.
+const socketBuffer = 256 << 10
+
+// Listen returns a listener at a new address.
+func (n *Network) Listen() net.Listener {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if n.listeners == nil {
+		n.listeners = map[string]listener{}
+	}
+	at := netip.AddrPortFrom(netip.IPv6Loopback(), uint16(1+len(n.listeners)))
+	l := listener{bufconn.Listen(socketBuffer), net.TCPAddrFromAddrPort(at)}
+	n.listeners[at.String()] = l
+	return l
+}
+
+// DialContext connects to a listener of the network.
+func (n *Network) DialContext(ctx context.Context, _, address string) (net.Conn, error) {
+	n.mu.Lock()
+	l, ok := n.listeners[address]
+	n.mu.Unlock()
+	if !ok {
+		return nil, fmt.Errorf("no server at %s", address)
+	}
+	return l.DialContext(ctx)
+}
