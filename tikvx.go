@@ -152,6 +152,7 @@ const (
 //
 // Connections to PD and to the stores go through the proxy that the environment variable
 // HTTPS_PROXY names, if any, except to the hosts in NO_PROXY and to this machine.
+// [WithDialer] replaces that. [ParseURL] returns the arguments for a tikv:// URL.
 func Open(ctx context.Context, endpoints []string, opts ...ClientOption) (*Client, error) {
 	return app.Open(ctx, func(ctx context.Context, c app.Connection) (app.Ports, error) {
 		return connect(ctx, endpoints, c)

@@ -82,6 +82,8 @@ func addressOf(endpoint string, encrypted bool) (string, error) {
 	case !found:
 		address = endpoint
 	case strings.EqualFold(scheme, "http"):
+	case IsURL(endpoint):
+		return "", errors.New("a URL with the scheme tikv is no endpoint; pass it to ParseURL")
 	case !strings.EqualFold(scheme, "https"):
 		return "", fmt.Errorf("scheme %q is neither http nor https", scheme)
 	case !encrypted:

@@ -20,7 +20,7 @@ func (t *target) completes(
 		const noFiles = cobra.ShellCompDirectiveNoFileComp
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
-		t.keyspace, t.group = "", "" // a part of the name may be there already
+		t.keyspace, t.ownKeyspace, t.group = "", true, "" // a part of the name may be there already
 		if len(args) >= words || t.resolve(cmd) != nil || t.simulated {
 			return nil, noFiles
 		}

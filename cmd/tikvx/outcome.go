@@ -40,7 +40,7 @@ func outcomeCommand(t *target) *cobra.Command {
 			if cmd.Flags().Changed("keyspace") && t.keyspace != id.Keyspace {
 				return usageError("--keyspace is not the keyspace of the transaction; leave it out")
 			}
-			t.keyspace = id.Keyspace
+			t.keyspace, t.ownKeyspace = id.Keyspace, true
 			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				commit, err := db.ResolveOutcome(ctx, id)
 				if errors.Is(err, tikvx.ErrMisuse) || errors.Is(err, tikvx.ErrTooLarge) {

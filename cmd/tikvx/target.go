@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 )
@@ -34,6 +35,8 @@ type target struct {
 	record string
 	// keyspace is the one to which the command is confined; "" is none.
 	keyspace string
+	// ownKeyspace: the command has set keyspace itself, so that the one in a URL is ignored.
+	ownKeyspace bool
 	// group is the resource group that the command belongs to; "" is PD's default.
 	group string
 	// simulated: the command has a cluster of its own.
@@ -42,8 +45,8 @@ type target struct {
 
 func (t *target) flags(root *cobra.Command) {
 	flags := root.PersistentFlags()
-	flags.StringSliceVar(&t.pd, "pd", nil, "`ENDPOINTS` of PD, as 127.0.0.1:2379, or several with commas\n"+
-		"(default: the environment variable "+endpointsVariable+")")
+	flags.StringSliceVar(&t.pd, "pd", nil, "`ENDPOINTS` of PD, as 127.0.0.1:2379, or several with commas,\n"+
+		"or a URL, as tikv://pd1:2379,pd2:2379?keyspace=app&ca=ca.pem\n(default: the environment variable "+endpointsVariable+")")
 	flags.DurationVar(&t.timeout, "timeout", defaultTimeout, "time to wait for the cluster, 0 for no limit")
 	flags.StringVar(&t.ca, "ca", "", "PEM `FILE` of the authorities that signed the cluster's certificates")
 	flags.StringVar(&t.cert, "cert", "", "PEM `FILE` of the client's certificate")
@@ -99,6 +102,9 @@ func (t *target) resolve(cmd *cobra.Command) error {
 		t.ignores(cmd, "the cluster is simulated", "ca", "cert", "key", "keyspace", "resource-group")
 		return nil
 	}
+	if list := strings.TrimSpace(strings.Join(t.pd, ",")); pd.IsURL(list) {
+		return t.resolveURL(cmd, source, list)
+	}
 	for i := range t.pd {
 		if t.pd[i] = strings.TrimSpace(t.pd[i]); t.pd[i] == "" {
 			return usageError(source + " has an empty endpoint")
@@ -106,6 +112,32 @@ func (t *target) resolve(cmd *cobra.Command) error {
 	}
 	if len(t.pd) == 0 {
 		return usageError(source + " is empty; leave it out for a simulated cluster")
+	}
+	return nil
+}
+
+// resolveURL takes the endpoints from a URL, and the flags that are not given. A flag overrides the URL in the
+// environment, but must agree with the one of --pd.
+func (t *target) resolveURL(cmd *cobra.Command, source, text string) error {
+	u, err := pd.ParseURL(text)
+	if err != nil {
+		return usageError(source + ": " + err.Error())
+	}
+	if t.ownKeyspace {
+		u.Keyspace = ""
+	}
+	t.pd = u.Endpoints
+	for _, p := range []struct {
+		flag, value string
+		field       *string
+	}{{"keyspace", u.Keyspace, &t.keyspace}, {"ca", u.CA, &t.ca}, {"cert", u.Cert, &t.cert}, {"key", u.Key, &t.key}} {
+		switch {
+		case p.value == "" || p.value == *p.field:
+		case *p.field == "":
+			*p.field = p.value
+		case cmd.Flags().Changed("pd"):
+			return usageError("--" + p.flag + " contradicts the URL of --pd")
+		}
 	}
 	return nil
 }

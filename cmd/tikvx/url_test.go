@@ -1,0 +1,35 @@
+package main
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func TestURLNamesTheCluster(t *testing.T) {
+	pd := cluster(t, sim.Config{Keyspaces: []ports.Keyspace{{ID: 1, Name: "app"}, {ID: 2, Name: "other"}}})
+	url := "tikv://" + pd + "," + pd + "?keyspace=app"
+	status, _, problems := call(t, "put", "k", "v", "--pd", url)
+	require.Zero(t, status, problems)
+	for _, flags := range [][]string{{"--pd", pd, "--keyspace", "app"}, {"--pd", url, "--keyspace", "app"}} {
+		_, out, problems := call(t, append([]string{"get", "k"}, flags...)...)
+		require.Equal(t, "v", out, problems)
+	}
+	status, _, problems = call(t, "get", "k", "--pd", url, "--keyspace", "other")
+	require.NotZero(t, status)
+	require.Contains(t, problems, "--keyspace contradicts the URL of --pd")
+	status, _, problems = call(t, "get", "k", "--pd", url+"&tls=on")
+	require.NotZero(t, status)
+	require.Contains(t, problems, `--pd: parameter "tls" is none of`)
+	_, _, problems = call(t, "get", "k", "--pd", url+"&ca=missing.pem")
+	require.Contains(t, problems, "missing.pem")
+
+	t.Setenv(endpointsVariable, url)
+	_, out, problems := call(t, "get", "k")
+	require.Equal(t, "v", out, problems)
+	_, _, problems = call(t, "get", "k", "--keyspace", "other")
+	require.Contains(t, problems, "not found", "a flag overrides the environment")
+}

@@ -1,0 +1,168 @@
+package tikvx_test
+
+import (
+	"bytes"
+	"context"
+	"crypto/tls"
+	"errors"
+	"io"
+	"log"
+	"net"
+	"net/http"
+	"net/http/httputil"
+	"net/url"
+	"path"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/serve"
+	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/tests/certs"
+)
+
+// addressMap is a dialer that reaches the addresses in it, and no others.
+type addressMap struct {
+	routes map[string]string
+	dialed sync.Map
+}
+
+// routesTo returns a dialer that reaches the servers of a cluster at their own addresses.
+func routesTo(c *serve.Cluster) *addressMap {
+	m := &addressMap{routes: map[string]string{c.PD(): c.PD()}}
+	for id := ports.StoreID(1); c.Store(id) != ""; id++ {
+		m.routes[c.Store(id)] = c.Store(id)
+	}
+	return m
+}
+
+func (m *addressMap) dial(ctx context.Context, address string) (net.Conn, error) {
+	m.dialed.Store(address, true)
+	if m.routes[address] == "" {
+		return nil, errors.New("no route")
+	}
+	return new(net.Dialer).DialContext(ctx, "tcp", m.routes[address])
+}
+
+func (m *addressMap) hasDialed(address string) bool {
+	_, ok := m.dialed.Load(address)
+	return ok
+}
+
+// advertising returns the address of a proxy of PD whose members have another address, of the same length.
+func advertising(t *testing.T, pd, advertised string) string {
+	var h2c http.Protocols
+	h2c.SetUnencryptedHTTP2(true)
+	transport := &http.Transport{Protocols: &h2c}
+	proxy := httputil.NewSingleHostReverseProxy(&url.URL{Scheme: "http", Host: pd})
+	proxy.Transport, proxy.FlushInterval, proxy.ErrorLog = transport, -1, log.New(io.Discard, "", 0)
+	proxy.ModifyResponse = func(r *http.Response) error {
+		if path.Base(r.Request.URL.Path) != "GetMembers" {
+			return nil
+		}
+		body, err := io.ReadAll(r.Body)
+		r.Body = io.NopCloser(bytes.NewReader(bytes.ReplaceAll(body, []byte(pd), []byte(advertised))))
+		return err
+	}
+	l, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	server := &http.Server{Protocols: &h2c, Handler: proxy}
+	go server.Serve(l)
+	t.Cleanup(func() {
+		server.Close()
+		transport.CloseIdleConnections()
+	})
+	return l.Addr().String()
+}
+
+// openAndUse opens a client, and expects that it reads a large value that it has written.
+func openAndUse(t *testing.T, endpoints []string, opts ...tikvx.ClientOption) *tikvx.Client {
+	db, err := tikvx.Open(t.Context(), endpoints, opts...)
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, db.Close(context.Background())) })
+	key, value := []byte("k"), bytes.Repeat([]byte("0123456789"), 20_000)
+	require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(key, value) }))
+	require.NoError(t, db.Update(t.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+		got, err := tx.Get(ctx, key)
+		require.Equal(t, value, got)
+		return err
+	}))
+	require.NoError(t, db.Ping(t.Context()))
+	return db
+}
+
+func TestDialerTranslatesAdvertisedAddresses(t *testing.T) {
+	c := serveWorld(t, sim.Config{}, serve.Config{})
+	inner := strings.Repeat("p", len(c.PD())-len(".invalid:1")) + ".invalid:1"
+	outer := advertising(t, c.PD(), inner)
+	m := routesTo(c)
+	delete(m.routes, c.PD())
+	m.routes[outer] = outer
+	_, err := tikvx.Open(t.Context(), []string{outer}, tikvx.WithDialer(m.dial))
+	require.ErrorContains(t, err, "advertises the address "+inner+", which cannot be reached: no route")
+
+	translating := routesTo(c)
+	delete(translating.routes, c.PD())
+	translating.routes[outer], translating.routes[inner] = outer, outer
+	openAndUse(t, []string{outer}, tikvx.WithDialer(translating.dial))
+	require.True(t, translating.hasDialed(inner))
+	require.True(t, slices.ContainsFunc([]string{c.Store(1), c.Store(2), c.Store(3)}, translating.hasDialed))
+}
+
+// The certificates of the test are for 127.0.0.1, where all connections lead.
+func TestTLSVerifiesTheAddressBeforeTranslation(t *testing.T) {
+	authority := certs.New(t)
+	c := serveWorld(t, sim.Config{}, serve.Config{TLS: authority.Server(tls.NoClientCert)})
+	m := routesTo(c)
+	m.routes["pd.invalid:1"] = c.PD()
+	dialer, trust := tikvx.WithDialer(m.dial), tikvx.WithTLSConfig(&tls.Config{RootCAs: authority.Pool()})
+	openAndUse(t, []string{c.PD()}, dialer, trust)
+	_, err := tikvx.Open(t.Context(), []string{"pd.invalid:1"}, dialer, trust)
+	require.ErrorContains(t, err, "wanted to match pd.invalid")
+	named := tikvx.WithTLSConfig(&tls.Config{RootCAs: authority.Pool(), ServerName: "127.0.0.1"})
+	openAndUse(t, []string{"pd.invalid:1"}, dialer, named)
+}
+
+func TestBrokenDialersAreErrors(t *testing.T) {
+	for want, dial := range map[string]func(context.Context, string) (net.Conn, error){
+		"the dialer panicked: bug":          func(context.Context, string) (net.Conn, error) { panic("bug") },
+		"neither a connection nor an error": func(context.Context, string) (net.Conn, error) { return nil, nil },
+	} {
+		_, err := tikvx.Open(t.Context(), []string{untouched(t)}, tikvx.WithDialer(dial))
+		require.ErrorIs(t, err, tikvx.ErrUnavailable)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+func TestNilDialerIsTheDefault(t *testing.T) {
+	c := serveWorld(t, sim.Config{}, serve.Config{})
+	openAndUse(t, []string{c.PD()}, tikvx.WithDialer(new(addressMap).dial), tikvx.WithDialer(nil))
+}
+
+func TestOpenWithURL(t *testing.T) {
+	authority, files := certs.New(t), certs.In(t.TempDir())
+	authority.WriteCA(files)
+	authority.WritePair(files)
+	c := serveWorld(t, sim.Config{Keyspaces: []ports.Keyspace{{ID: 1, Name: "app"}}},
+		serve.Config{TLS: authority.Server(tls.RequireAndVerifyClientCert)})
+	query := url.Values{"keyspace": {"app"}, "ca": {files.CA}, "cert": {files.Cert}, "key": {files.Key}}
+	endpoints, opts, err := tikvx.ParseURL("tikv://" + c.PD() + "?" + query.Encode())
+	require.NoError(t, err)
+	tx, err := openAndUse(t, endpoints, opts...).Begin(t.Context())
+	require.NoError(t, err)
+	require.NoError(t, tx.Put([]byte("k"), []byte("v")))
+	id, err := tx.ID()
+	require.NoError(t, err)
+	require.Equal(t, "app", id.Keyspace)
+	require.NoError(t, tx.Rollback(t.Context()))
+
+	_, _, err = tikvx.ParseURL(c.PD())
+	require.ErrorIs(t, err, tikvx.ErrMisuse)
+	_, err = tikvx.Open(t.Context(), []string{"tikv://" + c.PD()})
+	require.ErrorContains(t, err, "ParseURL")
+}
