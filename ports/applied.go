@@ -65,19 +65,18 @@ func (e *KeyError) MayBeApplied() bool {
 // afterProposal reports whether a text is one that TiKV gives when it has lost sight of a write that it has proposed
 // (src/server/raftkv: drop_on_applied_callback; src/storage/mod.rs).
 func afterProposal(text string) bool {
-	return strings.Contains(text, "undetermined write result") || strings.Contains(text, "stale command")
+	return strings.Contains(text, "undetermined write result") || strings.Contains(text, "stale command") ||
+		strings.HasPrefix(innermost(text), "Undetermined(")
 }
 
 // RawTextMayBeApplied reports whether a raw write or a range deletion that was answered with a text, in place of a
-// result, may nevertheless take effect: only texts that name a refused argument, or a deadline that had passed before
-// the write began, prove that it does not.
+// result, may nevertheless take effect: only texts that name a refused argument, or an outage before the write began
+// (see [FaultOf]), prove that it does not.
 func RawTextMayBeApplied(text string) bool {
-	for _, beginning := range refusals {
-		if strings.HasPrefix(text, beginning) {
-			return false
-		}
+	if f := outage(text); f != nil {
+		return f.MayBeApplied()
 	}
-	return true
+	return !hasAnyPrefix(text, refusals[:]...)
 }
 
 // RawTextIsLost reports whether TiKV answered a raw write or a range deletion with a text that says no more than a lost
@@ -94,7 +93,6 @@ var refusals = [...]string{
 	"The length of ttls does not equal",
 	"Api version in request does not match",
 	"Key mode mismatched",
-	"Deadline is exceeded",
 }
 
 // MayBeApplied reports whether a write that was lost for the cause may take effect. A server that does not know the

@@ -71,9 +71,11 @@ type Event struct {
 	Kind EventKind
 	// Collected belongs to the answer of a [SafePointSource].
 	Collected bool
-	Tok       Tok
-	Now       Instant
-	TS        Timestamp
+	// KeyspaceGroup is the group of PD's timestamp service that has allocated TS; 0 without that service.
+	KeyspaceGroup uint32
+	Tok           Tok
+	Now           Instant
+	TS            Timestamp
 	// Reply is valid during Step only; Lease, when set, is released after it.
 	Reply Reply
 	Lease Lease

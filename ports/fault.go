@@ -51,7 +51,7 @@ type RegionFault struct {
 	Wait time.Duration
 	// Backoff is ServerIsBusy's demanded pause, 0 when the store gave none.
 	Backoff time.Duration
-	// Deadline is set on ServerIsBusy and FaultOther when the store gave up
+	// Deadline is set on ServerIsBusy, ReadIndexNotReady and FaultOther when the store gave up
 	// because the request's own execution deadline had passed.
 	Deadline bool
 	// Store is the store that StoreNotMatch or DiskFull names.

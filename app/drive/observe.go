@@ -165,7 +165,7 @@ func (o *operation) landed(ev *ports.Event) {
 	case requestFlight:
 		r := ports.RequestEnd{Attempt: l.attempt(ev.Now, ev.Cause.Kind), OtherZone: l.otherZone}
 		if ev.Kind == ports.EventReply {
-			if fault := ev.Reply.Region(); fault != nil {
+			if fault := ports.FaultOf(ev.Reply); fault != nil {
 				r.Attempt.Fault = fault.Kind
 			}
 			if m, ok := ev.Lease.(ports.Metered); ok {

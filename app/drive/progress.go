@@ -65,7 +65,8 @@ func (d *Driver) lastActive(now ports.Instant) ports.Instant {
 // noteProgress records a step that counts as progress: any step of a call, and of a hosted operation one for a request
 // that was served. Backoffs and region errors do not count, nor does what tables do.
 func (o *operation) noteProgress(ev *ports.Event) {
-	served := ev.Kind == ports.EventPlaced || ev.Kind == ports.EventReply && ev.Reply != nil && ev.Reply.Region() == nil
+	served := ev.Kind == ports.EventPlaced ||
+		ev.Kind == ports.EventReply && ev.Reply != nil && ports.FaultOf(ev.Reply) == nil
 	if o.owner != nil && (served || o.runner == caller) {
 		o.driver.progress()
 	}

@@ -182,7 +182,7 @@ func busy(reply ports.Reply) bool {
 	if reply == nil {
 		return false
 	}
-	fault := reply.Region()
+	fault := ports.FaultOf(reply)
 	return fault != nil && fault.Kind == ports.FaultServerIsBusy
 }
 

@@ -178,11 +178,6 @@ func (b *Batch) giveUpIdle() {
 // onCallState acts on the state of the worker's call.
 func (b *Batch) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := b.fan.Worker(i)
-	if lostSight(&w.Call) {
-		b.fan.Enter(env, i)
-		w.Call.Undetermined(env, now, out)
-		env.Leave()
-	}
 	if b.options.once(b.verb) && w.Call.MayBeApplied() && w.Call.State() != route.Finished {
 		b.fan.Enter(env, i)
 		b.fan.Fail(giveUp(env, now, &w.Call, out))

@@ -67,11 +67,6 @@ func (d *DeleteRange) onRouted(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (d *DeleteRange) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	call := &d.walk.call
-	if lostSight(call) {
-		env.Enter(hopCall)
-		call.Undetermined(env, now, out)
-		env.Leave()
-	}
 	switch call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:

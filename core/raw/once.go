@@ -12,22 +12,6 @@ import (
 // Other writes are repeated.
 func (o *Options) once(verb ports.Verb) bool { return verb.Once() || o.ForCAS && verb.Proposes() }
 
-// lostSight reports whether a call ended with a text that says no more than a lost answer. Such a write is repeated, or
-// given up, as after one.
-func lostSight(call *route.Call) bool {
-	r := call.Result()
-	if call.State() != route.Finished || r.Kind != route.Replied {
-		return false
-	}
-	switch reply := r.Reply.(type) {
-	case *ports.RawWriteReply:
-		return ports.RawTextIsLost(reply.Text)
-	case *ports.RawCompareAndSwapReply:
-		return ports.RawTextIsLost(reply.Text)
-	}
-	return false
-}
-
 // giveUp ends a call that is about to repeat such a command, and returns why.
 func giveUp(env *sm.Env, now ports.Instant, call *route.Call, out *sm.Effects) sm.Failure {
 	call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)

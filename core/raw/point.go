@@ -170,11 +170,6 @@ func (p *Point) onRouted(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // advance follows the call.
 func (p *Point) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if lostSight(&p.call) {
-		env.Enter(hopCall)
-		p.call.Undetermined(env, now, out)
-		env.Leave()
-	}
 	if p.options.once(p.verb) && p.call.MayBeApplied() && p.call.State() != route.Finished {
 		env.Enter(hopCall)
 		p.failure, p.outcome = giveUp(env, now, &p.call, out), Unknown

@@ -244,15 +244,6 @@ func (c *Call) Again(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// Undetermined goes on after a reply that says no more than a lost answer: the attempt may be applied. It does what the
-// region error of this name does.
-func (c *Call) Undetermined(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.state == callFinished && c.result.kind == Replied {
-		c.result = ending{}
-		c.onFault(env, now, &ports.RegionFault{Kind: ports.FaultUndeterminedResult}, out)
-	}
-}
-
 // Blocked records the lock for which the next pause is made. Failures contain it until the region answers again.
 func (c *Call) Blocked(by sm.Wait) { c.blocked = by }
 
@@ -329,7 +320,7 @@ func (c *Call) onSending(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			c.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseMalformed}, out)
 			return
 		}
-		if fault := ev.Reply.Region(); fault != nil {
+		if fault := ports.FaultOf(ev.Reply); fault != nil {
 			c.onFault(env, ev.Now, fault, out)
 			return
 		}

@@ -95,6 +95,10 @@ func (c *Call) onFault(env *sm.Env, now ports.Instant, f *ports.RegionFault, out
 		c.maybe = true
 	}
 	c.round.answered = c.round.answered || f.Kind != ports.FaultStoreNotMatch
+	if f.Kind == ports.FaultReadIndexNotReady && f.Deadline {
+		c.onSnapshotTimeout(env, now, out)
+		return
+	}
 	if c.way != asLeader && c.onReplicaFault(env, now, f, out) {
 		return
 	}
@@ -116,6 +120,20 @@ func (c *Call) onFault(env *sm.Env, now ports.Instant, f *ports.RegionFault, out
 	case relocate:
 		c.onStoreNotMatch(env, now, out)
 	}
+}
+
+// onSnapshotTimeout handles a peer that has waited for its leader, its quorum or its log until the attempt's time was
+// over. The answer races with the attempt's own timeout and has the same remedy, another peer. Unlike the timeout, it
+// proves that the store is up.
+func (c *Call) onSnapshotTimeout(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.try(c.target).failed = true
+	if now.Sub(c.sentAt) >= promptTime && c.overdue(now) {
+		if c.replaceable() {
+			c.learnSilent(c.target, 0, out)
+		}
+		c.learnStalled(out)
+	}
+	c.route(env, now, out)
 }
 
 // record keeps an attempt that was not served for the error of the call.
