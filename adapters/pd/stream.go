@@ -26,7 +26,17 @@ type stream struct {
 	header []byte
 	// encoded has the requests for small numbers of timestamps. Each is encoded once.
 	encoded [32]mem.BufferSlice
-	answer  pdpb.TsoResponse
+	answer  timestampAnswer
+}
+
+// timestampAnswer is an answer of PD or of the separate service. They differ only in the header.
+type timestampAnswer struct {
+	pdpb.TsoResponse
+	// fromService is that of the stream.
+	fromService bool
+	// group is the keyspace group that has allocated the timestamps. The service answers from the keyspace's current
+	// group, whichever the request names (PD: pkg/tso/keyspace_group_manager.go: getKeyspaceGroupMetaWithCheck).
+	group uint32
 }
 
 // Methods of PD and of the separate timestamp service.
@@ -94,6 +104,7 @@ var errCount = errors.New("PD allocated a wrong number of timestamps")
 
 // receive returns the greatest timestamp of the next answer, and their number. It must not be called concurrently.
 func (s *stream) receive() (last ports.Timestamp, count int, err error) {
+	s.answer.fromService = s.fromService
 	if err := s.grpc.RecvMsg(&s.answer); err != nil {
 		return 0, 0, err
 	}
@@ -124,10 +135,11 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal implements encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	m, ok := v.(*pdpb.TsoResponse)
+	a, ok := v.(*timestampAnswer)
 	if !ok {
 		return errMessageType
 	}
+	m := &a.TsoResponse
 	header, ts := m.Header, m.Timestamp
 	if header == nil {
 		header, ts = &pdpb.ResponseHeader{}, &pdpb.Timestamp{}
@@ -136,6 +148,13 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	*m = pdpb.TsoResponse{Header: header, Timestamp: ts}
 	buffer := data.MaterializeToBuffer(mem.DefaultBufferPool())
 	defer buffer.Free()
+	if a.fromService {
+		var full tsopb.TsoResponse
+		if err := full.Unmarshal(buffer.ReadOnlyData()); err != nil {
+			return err
+		}
+		a.group = full.GetHeader().GetKeyspaceGroupId()
+	}
 	return m.Unmarshal(buffer.ReadOnlyData())
 }
 

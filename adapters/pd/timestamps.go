@@ -445,7 +445,7 @@ func (t *timestamps) receive(s *stream) (answered bool, err error) {
 		t.stream, t.failure, t.newest = s, ports.Cause{}, max(t.newest, last)
 		t.mu.Unlock()
 		answered = true
-		t.postTimestamps(r, last, now)
+		t.postTimestamps(r, last, s.answer.group, now)
 		t.mu.Lock()
 		t.sendAndUnlock(ports.Never)
 		done = r.calls
@@ -456,7 +456,7 @@ func (t *timestamps) receive(s *stream) (answered bool, err error) {
 }
 
 // postTimestamps answers the calls of a request. last is the greatest of its timestamps.
-func (t *timestamps) postTimestamps(r request, last ports.Timestamp, now ports.Instant) {
+func (t *timestamps) postTimestamps(r request, last ports.Timestamp, group uint32, now ports.Instant) {
 	ts := last - ports.Timestamp(len(r.calls)-1)
 	for i := range r.calls {
 		c := &r.calls[i]
@@ -465,7 +465,7 @@ func (t *timestamps) postTimestamps(r request, last ports.Timestamp, now ports.I
 		case ts <= r.newestBefore:
 			postRefused(c.sink, c.tok, t.clock, clockSetBack(r.newestBefore, ts))
 		default:
-			c.sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: c.tok, Now: now, TS: ts})
+			c.sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: c.tok, Now: now, TS: ts, KeyspaceGroup: group})
 		}
 		ts++
 	}

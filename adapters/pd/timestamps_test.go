@@ -286,12 +286,17 @@ func TestTimestampService(t *testing.T) {
 					want = *keyspace
 				}
 				require.EqualValues(t, want, <-s.keyspaces)
+				require.EqualValues(t, group, first.KeyspaceGroup)
+				require.True(t, r.client.HasTimestampService())
 
 				p.do(func() { p.service = nil })
 				time.Sleep(10 * time.Second)
 				require.Greater(t, r.timestamp().TS, first.TS)
 				server.Stop()
-				require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
+				last := r.timestamp()
+				require.Equal(t, ports.EventTimestamp, last.Kind)
+				require.Zero(t, last.KeyspaceGroup)
+				require.False(t, r.client.HasTimestampService())
 			})
 		})
 	}

@@ -39,7 +39,7 @@ func (o *operation) handle(ev *ports.Event) {
 	if len(o.open) > 0 {
 		o.landed(ev)
 	}
-	if ev.Kind == ports.EventTimestamp {
+	if ev.Kind == ports.EventTimestamp && AdmitTimestamp(ev) {
 		o.driver.reach(ev.TS)
 	}
 	o.env.Locks, o.env.Units = o.env.Locks[:0], 0
