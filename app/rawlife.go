@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"encoding/binary"
-	"errors"
 	"time"
 
 	"github.com/tikvx/tikvx/core/raw"
@@ -18,25 +17,31 @@ func (r *Raw) keepsLives(ctx context.Context, op string, key []byte) error {
 	if c.lives.Load() {
 		return nil
 	}
-	deadline := c.deadline(ctx)
+	deadline, options := c.deadline(ctx), r.settings.options
+	options.CF = "" // the setting is that of the store, and a read sends no write to another column family
 	for {
 		none := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, c.driver.Draw()), c.driver.Draw())
 		o := poolsOf(c).rawPoints.Op()
-		o.Machine.InitSwap(key, raw.Swap{Previous: none, Value: none, TTL: 1}, r.settings.options, deadline)
+		o.Machine.InitSwap(key, raw.Swap{Previous: none, Value: none, TTL: 1}, options, deadline)
 		run := o.Run(ctx)
-		lost := run == nil && o.Machine.Failure().Code == sm.FailLost
-		err := pointError(ctx, op, run, &o.Machine)
+		f := *o.Machine.Failure()
 		o.Release()
-		if lost && c.driver.Now() < deadline {
-			if c.driver.Sleep(ctx, 10*time.Millisecond) == nil {
-				continue
+		if run == nil && f.Code == sm.FailLost {
+			// This swap may be repeated, so that only the deadline or the context ends the call.
+			f.Code = sm.FailDeadline
+			if left := deadline.Sub(c.driver.Now()); left > 0 {
+				if run = c.driver.Sleep(ctx, min(left, probePause)); run == nil && left > probePause {
+					continue
+				}
 			}
 		}
-		if e := (*Error)(nil); errors.As(err, &e) {
-			e.Outcome = NotApplied
-			return e
+		if run != nil || f.Failed() {
+			return failed(ctx, op, NotApplied, run, &f)
 		}
 		c.lives.Store(true)
 		return nil
 	}
 }
+
+// probePause is the backoff after a swap of keepsLives that got no answer.
+const probePause = 10 * time.Millisecond
