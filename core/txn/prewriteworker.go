@@ -94,11 +94,15 @@ func (p *prewrite) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 
 // fallBack chooses two phases where a store cannot choose timestamps, because a new leader has not reached PD yet, and
 // where the time is over in which prewrites may commit. If the transaction may be committed by now, the first is waited
-// for; that time is prolonged while it is safe, and then the outcome stays unknown.
+// for; that time is prolonged while it is safe, and then the outcome stays unknown. So it does when stores get no
+// snapshot of the region for too long.
 func (p *prewrite) fallBack(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := p.fan.Worker(i)
 	late := now >= p.terms.fastUntil && !(w.Doubtful() && p.terms.allowFast(env, now, p.terms.floor))
 	switch {
+	case w.Call.Fault() == ports.FaultReadIndexNotReady && p.fate() == maybe && p.givesUp(now, &w.Data.own):
+		// Like a lasting refusal, this says nothing about the earlier request. The caller asks for the outcome.
+		p.giveUp(env, now, i, out)
 	case p.mode == TwoPhase || !late && w.Call.Fault() != ports.FaultMaxTimestampNotSynced:
 	case !w.Doubtful():
 		p.inTwoPhases()
