@@ -256,7 +256,7 @@ func (t *StoreTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	for j := range ev.Stores {
 		if meta := &ev.Stores[j]; meta.ID == s.entry.ID && usable(meta) {
 			s.onMeta(env, ev.Now, meta, out)
-			t.survey.due = t.survey.due || !known
+			t.survey.due = t.survey.due || !known && meta.State != ports.StoreTombstone
 			t.changed = t.changed || !known || s.entry != before
 			t.tell(s.entry.ID, ports.Cause{}, out)
 			return

@@ -1,0 +1,54 @@
+package route
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func TestSurveysDropARemovedStore(t *testing.T) {
+	table := &StoreTable{}
+	b := newBench(table)
+	// answer answers the one query of the last step.
+	answer := func(kind ports.QueryKind, stores ...ports.Store) {
+		for _, e := range b.out.List {
+			if e.Kind == sm.EffectQuery && e.Query.Kind == kind {
+				b.feed(ports.Event{Kind: ports.EventPlaced, Tok: e.Tok, Stores: stores})
+				return
+			}
+		}
+		require.FailNow(t, "no such query", "%v", kind)
+	}
+	ask := func(id ports.StoreID) {
+		b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: id, Deadline: ports.Never}})
+	}
+	survey := func(stores ...ports.Store) {
+		b.now = b.now.Add(surveyInterval)
+		b.feed(ports.Event{Kind: ports.EventSweep})
+		answer(ports.QueryStores, stores...)
+	}
+	tombstone := storeMeta(2)
+	tombstone.State = ports.StoreTombstone
+	ask(1)
+	answer(ports.QueryStore, storeMeta(1))
+	survey(storeMeta(1), storeMeta(2))
+
+	survey(storeMeta(1))
+	answer(ports.QueryStore, storeMeta(2))
+	require.NotNil(t, table.View().Store(2), "the list was incomplete")
+
+	survey(storeMeta(1))
+	answer(ports.QueryStore, tombstone)
+	require.Equal(t, sm.EffectForget, b.out.List[0].Kind)
+	survey(storeMeta(1))
+	require.Len(t, table.stores, 1)
+
+	// A cached region may still have a peer there. Each call for it must not cause another survey.
+	ask(2)
+	answer(ports.QueryStore, tombstone)
+	b.feed(ports.Event{Kind: ports.EventSweep})
+	require.Empty(t, b.out.List)
+}
