@@ -92,6 +92,8 @@ type clientSettings struct {
 	zone string
 	// forwarding lets requests go through other stores.
 	forwarding bool
+	// checkEachRead asks PD for the safe point after each read.
+	checkEachRead bool
 	// fastCommits allows commits with fewer requests than two phases need; txnDefaults are the first options of every
 	// transaction.
 	fastCommits bool
@@ -116,6 +118,7 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 		}
 	}
 	s.knobs.Forwarding = s.knobs.Forwarding || s.forwarding
+	s.knobs.CheckEachRead = s.knobs.CheckEachRead || s.checkEachRead
 	longest := key.DefaultLongest
 	if s.confined {
 		longest -= key.PrefixLen

@@ -87,7 +87,11 @@ func (o *operation) perform() {
 		case sm.EffectSafePoint:
 			d.safePoints.SafePoint(e.At, e.Tok, o)
 		case sm.EffectAdminister:
-			d.admin.Administer(e.Admin, e.At, e.Tok, o)
+			if e.Admin.Kind.ServiceGC() {
+				d.serviceGC.AdministerServiceGC(e.Admin, e.At, e.Tok, o)
+			} else {
+				d.admin.Administer(e.Admin, e.At, e.Tok, o)
+			}
 		case sm.EffectProbe:
 			if f, ok := d.cfg.Network.(ports.Forwarder); ok && e.Header != nil {
 				f.ProbeVia(e.To, e.Header.Via, e.At, e.Tok, o)

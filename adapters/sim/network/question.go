@@ -32,6 +32,8 @@ type details struct {
 	forwarded bool
 	to        ports.Endpoint
 	admin     *ports.AdminRequest
+	// delayed: admin was held back once.
+	delayed bool
 	// What is answered.
 	regions []ports.Region
 	buckets []*ports.Buckets
@@ -225,6 +227,17 @@ func (h *questionStep) Happen() {
 
 // onAdministered lets PD do what it is asked to; its answer may still be lost.
 func (n *Network) onAdministered(q *question) {
+	// The calls without GC states form sequences, between which those of other clients can pass.
+	if q.admin.Kind.ServiceGC() && !q.delayed && n.Fault(choose.SiteOracleSlow, choose.FaultOracleSlow) {
+		q.delayed = true
+		n.planQuestion(q, min(q.deadline, n.Now()+kernel.SlowTime*ports.Instant(1+n.Choose(choose.SiteOutage, 12))),
+			placementAsked)
+		return
+	}
+	if !n.PD.Implements(q.admin.Kind) {
+		n.refuse(q, min(q.deadline, n.Now()+n.pdTravel()), ports.CauseUnimplemented)
+		return
+	}
 	q.answer = n.PD.Administer(q.admin)
 	n.Note(kernel.NoteAdmin, uint64(q.admin.Kind), uint64(q.answer.Refusal), uint64(q.admin.TS))
 	n.tell(q, n.Now()+n.pdTravel())

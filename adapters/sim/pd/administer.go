@@ -50,6 +50,8 @@ func (d *Driver) Administer(req *ports.AdminRequest) *ports.AdminReply {
 		d.acquireTokens(req, a)
 	case ports.AdminStoreSpace:
 		a.Space, a.Heartbeat = d.space(req.Store), d.heartbeat(req.Store)
+	default:
+		d.administerServiceGC(req, a)
 	}
 	return a
 }

@@ -1,9 +1,13 @@
 package pd
 
-import "github.com/tikvx/tikvx/ports"
+import (
+	"fmt"
 
-// The rules of this file are those of PD: pkg/gc/gc_state_manager.go. Left out is what serves versions of TiDB without
-// GC barriers: start timestamps in etcd, and service safe points.
+	"github.com/tikvx/tikvx/ports"
+)
+
+// The rules of this file are those of PD: pkg/gc/gc_state_manager.go. The calls that came before GC states are in
+// servicegc.go.
 
 // gcState is how far the garbage of one keyspace is collected.
 type gcState struct {
@@ -47,11 +51,14 @@ func (s *gcState) info() ports.GCState {
 }
 
 // SafePoint returns the txn safe point that holds for a client with a keyspace, or, where that runs ahead of the GC
-// safe point for less time than clients store it, the GC safe point, like a PD that has no other (before 9.0).
+// safe point for less time than clients cache it, the GC safe point, like a PD without GC states.
 func (d *Driver) SafePoint(k *ports.Keyspace) (ts ports.Timestamp, collected bool) {
 	s := d.gcState(ports.NullKeyspace)
-	ts = s.txn
-	if d.config.GCLife > 0 && d.collectorWait() <= ports.SafePointAge {
+	if d.old.noStates {
+		return s.gc, true
+	}
+	ts = max(d.visible(s).TxnSafePoint, s.gc)
+	if d.hastyCollector() {
 		ts, collected = s.gc, true
 	}
 	if k != nil && k.OwnGC {
@@ -60,13 +67,16 @@ func (d *Driver) SafePoint(k *ports.Keyspace) (ts ports.Timestamp, collected boo
 	return ts, collected
 }
 
+// hastyCollector reports whether the collector of GCLife waits for less time than clients cache a txn safe point.
+func (d *Driver) hastyCollector() bool { return d.config.GCLife > 0 && d.collectorWait() <= ports.SafePointAge }
+
 func (d *Driver) tellGCState(req *ports.AdminRequest, a *ports.AdminReply) {
 	s, refusal := d.stateFor(req.Keyspace, false)
 	if s == nil {
 		refused(a, refusal)
 		return
 	}
-	a.GC = s.info()
+	a.GC = d.visible(s)
 	if !req.Barriers {
 		return
 	}
@@ -89,6 +99,7 @@ func (d *Driver) advanceTxnSafePoint(req *ports.AdminRequest, a *ports.AdminRepl
 		return
 	case req.TS < s.txn:
 		refused(a, ports.AdminRefusedDecreasing)
+		d.reload(s)
 		return
 	}
 	now, target := d.Clock(), req.TS
@@ -99,13 +110,29 @@ func (d *Driver) advanceTxnSafePoint(req *ports.AdminRequest, a *ports.AdminRepl
 	if b := s.barriers.lowest(target, now); b != nil {
 		target, a.Blocker = b.ts, b.describe("GCBarrier")
 	}
+	if start := d.old.minStartTS; start != 0 && start < target && s.keyspace == ports.NullKeyspace {
+		target, a.Blocker = start, fmt.Sprintf(`TiDBMinStartTS { Key: "simulated", MinStartTS: %d }`, start)
+	}
 	if b := d.global.lowest(target, now); b != nil {
 		target, a.Blocker = b.ts, b.describe("GlobalGCBarrier")
 	}
 	a.Old = s.txn
 	s.txn = max(s.txn, target)
 	a.New = s.txn
+	if s.keyspace == ports.NullKeyspace {
+		d.old.worker, d.old.caches = s.txn, false
+	}
+	d.revise()
 	d.safePointMoved(s)
+}
+
+// reload drops the cached state, as every failed change does. Clients then see what was written around the cache.
+func (d *Driver) reload(s *gcState) {
+	if s.keyspace == ports.NullKeyspace && d.old.caches {
+		if d.old.caches = false; d.old.cached != s.txn {
+			d.safePointMoved(s)
+		}
+	}
 }
 
 func (d *Driver) advanceGCSafePoint(req *ports.AdminRequest, a *ports.AdminReply) {
@@ -119,7 +146,8 @@ func (d *Driver) advanceGCSafePoint(req *ports.AdminRequest, a *ports.AdminReply
 		refused(a, ports.AdminRefusedBeyondTxn)
 	default:
 		a.Old, a.New = s.gc, req.TS
-		s.gc = req.TS
+		s.gc, d.old.caches = req.TS, d.old.caches && s.keyspace != ports.NullKeyspace
+		d.revise()
 		d.safePointMoved(s)
 	}
 }
@@ -138,10 +166,11 @@ func (d *Driver) setBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 		refused(a, ports.AdminRefusedReserved)
 	case req.Name == "":
 		refused(a, ports.AdminRefusedArgument)
-	case req.TS < s.txn:
+	case req.TS < max(s.txn, s.gc): // the adapter of a real PD adds the comparison with the GC safe point
 		refused(a, ports.AdminRefusedBehindTxn)
 	default:
 		s.barriers.set(req, d.Clock(), a)
+		d.revise()
 	}
 }
 
@@ -156,6 +185,7 @@ func (d *Driver) deleteBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 		refused(a, ports.AdminRefusedArgument)
 	default:
 		s.barriers.remove(req.Name, d.Clock(), a)
+		d.revise()
 	}
 }
 
@@ -168,6 +198,7 @@ func (d *Driver) setGlobalBarrier(req *ports.AdminRequest, a *ports.AdminReply) 
 		refused(a, ports.AdminRefusedBehindTxn)
 	default:
 		d.global.set(req, d.Clock(), a)
+		d.revise()
 	}
 }
 
