@@ -378,7 +378,8 @@ func AllowDiskFull() TxnOption { return app.AllowDiskFull() }
 // The stores must have API version 2 (TiKV: storage.api-version). The keyspace is looked
 // up in PD when the client is opened, which fails with [ErrRejected] if there is none with
 // the name, or if it is not enabled; see [app.Admin.CreateKeyspace]. "DEFAULT" always
-// exists.
+// exists. Opening waits for a keyspace whose regions PD has not split yet, as in the first
+// seconds of a cluster.
 //
 // Garbage is collected for the whole cluster at once, and so is [app.Admin.GC]. A
 // transactional key may have 7,275 bytes.
@@ -659,10 +660,18 @@ func HoldGC() TxnOption { return app.HoldGC() }
 // most. The calls of [Admin] heed it, [app.Client.DeleteRange] does not.
 func Parallel(n int) RangeOption { return app.Parallel(n) }
 
-// Scatter spreads the new regions over the stores, and waits until they have moved.
+// DeleteOnFullDisk is [AllowDiskFull] for the transactions of [app.Client.DeleteRange].
+// They need space for their tombstones, and free none before garbage is collected.
+func DeleteOnFullDisk() RangeOption { return app.DeleteOnFullDisk() }
+
+// Scatter spreads the new regions over the stores, and waits until they have moved. PD
+// refuses regions that are hot, as after recent traffic, or have fewer replicas than its
+// max-replicas: if it accepts none for 100 seconds, the call is [ErrRejected], and the
+// regions are split all the same. With a single store there is nothing to do.
 func Scatter() SplitOption { return app.Scatter() }
 
 // ScatterWithoutWaiting lets PD spread the new regions over the stores in the background.
+// It gives up the regions that PD refuses after 3 seconds, with the error of [Scatter].
 func ScatterWithoutWaiting() SplitOption { return app.ScatterWithoutWaiting() }
 
 // UnusedSince says that nothing has read or written the range since a timestamp. The

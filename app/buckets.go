@@ -24,7 +24,7 @@ func (a *Admin) Buckets(ctx context.Context, r KeyRange) iter.Seq2[Bucket, error
 	return loop(a.client, ctx, op, nil, func(ctx context.Context, yield func(Bucket, error) bool) {
 		list := a.list(op, r)
 		for list.divided = true; ; {
-			page, err := list.next(ctx)
+			page, err := list.nextOrGap(ctx)
 			if err != nil {
 				yield(Bucket{}, err)
 			}

@@ -89,7 +89,8 @@ func (t *Txn) deleteFound(op string, key []byte) error {
 //
 // A batch that meets a conflict is run again, with fewer keys if need be. It has the
 // time that ctx leaves, or that [WithDefaultTimeout] says when ctx has no deadline; the
-// whole job may take longer than that.
+// whole job may take longer than that. Stores whose disks are almost full refuse it
+// without [DeleteOnFullDisk].
 //
 // When DeleteRange fails, the report says how far it came, and the same call on each
 // range of its Rest goes on; to call it again on the whole range is right, too, and

@@ -17,7 +17,8 @@ import (
 // written into the range meanwhile may be deleted or stay, and transactions that write there can fail in odd ways. It
 // is for ranges that nothing uses. Raw keys are deleted by [Raw.DeleteRange].
 //
-// It has no time limit but that of ctx. When it fails, the same call on each range of Rest goes on.
+// It has no time limit but that of ctx. When it fails, the same call on each range of Rest goes on. Pessimistic locks
+// are released last, so that a call that fails can leave some outside of Rest; they expire as usual.
 func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (report RangeReport, err error) {
 	const op = "delete range with all versions"
 	settings := a.client.rangeSettingsOf(opts)
@@ -34,6 +35,12 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 	for len(report.Rest) > 0 {
 		if err := rangeJob(ctx, a, op, spec, &settings, &report, nil); err != nil {
 			return report, err
+		}
+		if len(report.Rest) == 0 {
+			if err := a.releaseRange(ctx, op, r, settings.attributes); err != nil {
+				report.Rest = []KeyRange{cloneRange(r)}
+				return report, undecided(err)
+			}
 		}
 		if settings.progress != nil {
 			settings.progress(report)

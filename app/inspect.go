@@ -139,7 +139,8 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 const waitsTime = 10 * time.Second
 
 // LockWaits returns which transactions wait for locks of which others, all over the cluster. What stores have answered
-// is returned together with an error if another store has not.
+// is returned together with an error if another store has not. Holder is 0 for a transaction that waits behind shared
+// locks, of which TiKV names none; [Admin.Locks] lists them.
 func (a *Admin) LockWaits(ctx context.Context) (_ []Wait, err error) {
 	const op = "lock waits"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)

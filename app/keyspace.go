@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -16,7 +17,8 @@ import (
 //
 // The stores must have API version 2 (TiKV: storage.api-version). The keyspace is looked up in PD when the client is
 // opened, which fails with [ErrRejected] if there is none with the name, or if it is not enabled; see
-// [Admin.CreateKeyspace]. "DEFAULT" always exists.
+// [Admin.CreateKeyspace]. "DEFAULT" always exists. Opening waits for a keyspace whose regions PD has not split yet,
+// as in the first seconds of a cluster.
 //
 // Garbage is collected for the whole cluster at once, and so is [Admin.GC]. A transactional key may have 7,275 bytes.
 func WithKeyspace(name string) ClientOption { return keyspaceOption(name) }
@@ -89,29 +91,69 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 	if !ok {
 		return nil, refused(op, ErrUnsupported, "WithKeyspace", "the ports know no keyspaces")
 	}
-	request := ports.AdminRequest{Kind: ports.AdminKeyspace, Name: s.keyspace}
-	var last ports.Cause
-	for gen := uint32(1); ; gen += 2 {
-		ev, err := await(ctx, func(sink ports.Sink) {
-			admin.Administer(&request, p.Timers.Now().Add(s.knobs.PDTimeout), ports.Tok{Gen: gen}, sink)
+	gen := uint32(0)
+	ask := func(r ports.AdminRequest) (ports.Event, error) {
+		gen++
+		return await(ctx, func(sink ports.Sink) {
+			admin.Administer(&r, p.Timers.Now().Add(s.knobs.PDTimeout), ports.Tok{Gen: gen}, sink)
 		})
-		switch {
-		case err != nil:
-			return nil, unanswered(ctx, op, last)
-		case ev.Kind == ports.EventPlaced && ev.Admin != nil && ev.Admin.Refusal == ports.AdminAccepted:
+	}
+	var last ports.Cause
+	unsplit := false
+	for ctx.Err() == nil {
+		ev, err := ask(ports.AdminRequest{Kind: ports.AdminKeyspace, Name: s.keyspace})
+		if answered(&ev, ports.AdminAccepted) {
 			return &ev.Admin.Keyspace, nil
-		case ev.Kind == ports.EventPlaced && ev.Admin != nil && ev.Admin.Refusal == ports.AdminRefusedNoKeyspace:
-			return nil, unknown
+		}
+		if answered(&ev, ports.AdminRefusedNoKeyspace) {
+			// PD's master branch also says so of a keyspace whose regions are not split yet, but lists it (PD:
+			// server/keyspace_service.go, LoadKeyspace).
+			ev, err = ask(ports.AdminRequest{Kind: ports.AdminKeyspaces})
+			k := listedKeyspace(&ev, s.keyspace)
+			switch {
+			case k == nil && (ev.Kind == ports.EventPlaced || ev.Cause.Kind == ports.CauseUnimplemented):
+				return nil, unknown
+			case k != nil && k.State != ports.KeyspaceEnabled:
+				return k, nil
+			}
+			unsplit = unsplit || k != nil
+		}
+		if err != nil {
+			break
 		}
 		if last = ev.Cause; last.Kind == ports.CauseUnimplemented {
 			return nil, refused(op, ErrUnsupported, "WithKeyspace", "PD is too old for keyspaces")
 		}
-		if _, err := await(ctx, func(sink ports.Sink) {
-			p.Timers.Arm(p.Timers.Now().Add(keyspacePause), ports.Tok{Gen: gen + 1}, sink)
-		}); err != nil {
-			return nil, unanswered(ctx, op, last)
-		}
+		gen++
+		_, _ = await(ctx, func(sink ports.Sink) { // it fails only with ctx
+			p.Timers.Arm(p.Timers.Now().Add(keyspacePause), ports.Tok{Gen: gen}, sink)
+		})
 	}
+	if unsplit {
+		e := refused(op, ErrUnavailable, "WithKeyspace", "")
+		e.ended(ctx)
+		e.Text = "PD has not split the regions of the keyspace " + strconv.Quote(s.keyspace) + " yet"
+		return nil, e
+	}
+	return nil, unanswered(ctx, op, last)
+}
+
+// answered reports whether an event is an answer of PD with a refusal, or with none.
+func answered(ev *ports.Event, refusal ports.AdminRefusal) bool {
+	return ev.Kind == ports.EventPlaced && ev.Admin != nil && ev.Admin.Refusal == refusal
+}
+
+// listedKeyspace returns the keyspace with a name from PD's list, nil if the event has none.
+func listedKeyspace(ev *ports.Event, name string) *ports.Keyspace {
+	if !answered(ev, ports.AdminAccepted) {
+		return nil
+	}
+	i := slices.IndexFunc(ev.Admin.Keyspaces, func(k ports.Keyspace) bool { return k.Name == name })
+	if i < 0 {
+		return nil
+	}
+	k := ev.Admin.Keyspaces[i]
+	return &k
 }
 
 // await asks for one event, and waits for it.

@@ -57,6 +57,14 @@ type parallelOption int
 
 func (o parallelOption) applyRange(s *rangeSettings) { s.parallel = int(o) }
 
+// DeleteOnFullDisk is [AllowDiskFull] for the transactions of [Client.DeleteRange]. They need space for their
+// tombstones, and free none before garbage is collected.
+func DeleteOnFullDisk() RangeOption { return deleteOnFullDisk{} }
+
+type deleteOnFullDisk struct{}
+
+func (deleteOnFullDisk) applyRange(s *rangeSettings) { s.attributes.AllowedOnAlmostFull = true }
+
 const (
 	defaultParallel = 8
 	maxParallel     = 64

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"iter"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
@@ -59,14 +60,17 @@ func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 	return stores, nil
 }
 
-// Regions returns the regions that have keys of a range, in the order of their keys, for a range loop. PD tells them
-// page by page: one that is split or merged meanwhile can be missing or overlap with another. [Admin.ForEachRegion]
-// misses no key. The loop gets at most one error, as its last element.
+// Regions returns the regions that have keys of a range, in the order of their keys, for a range loop. PD returns
+// them page by page: one that is split or merged meanwhile can overlap with another. The loop gets at most one error, as
+// its last element.
+//
+// Just after a split PD has no region for some keys. The loop waits for those, 10 seconds in all; then it goes on with
+// the others, and ends with [ErrUnavailable]. [Admin.ForEachRegion] covers such keys, too.
 func (a *Admin) Regions(ctx context.Context, r KeyRange) iter.Seq2[Region, error] {
 	const op = "regions"
 	return loop(a.client, ctx, op, nil, func(ctx context.Context, yield func(Region, error) bool) {
 		for list := a.list(op, r); ; {
-			page, err := list.next(ctx)
+			page, err := list.nextOrGap(ctx)
 			if err != nil {
 				yield(Region{}, err)
 			}
@@ -91,6 +95,9 @@ type regionList struct {
 	rest KeyRange
 	at   []byte
 	more bool
+	// waiting is for keys of which PD has no region. gap: some were passed over.
+	waiting reportWait
+	gap     bool
 	// divided: the buckets of the regions are wanted, too; those of the last page are in buckets, nil for a region of
 	// which PD has none.
 	divided bool
@@ -100,7 +107,10 @@ type regionList struct {
 // list begins to read the regions of a range.
 func (a *Admin) list(op string, r KeyRange) *regionList {
 	codec := a.client.codecs[a.kind()]
-	return &regionList{admin: a, op: op, codec: codec, rest: r, at: codec.RegionKey(nil, r.Start), more: !r.Empty()}
+	return &regionList{
+		admin: a, op: op, codec: codec, rest: r, at: codec.RegionKey(nil, r.Start), more: !r.Empty(),
+		waiting: reportWait{left: reportPatience},
+	}
 }
 
 // regionPage is the number of regions that PD is asked for at a time.
@@ -120,8 +130,21 @@ func (l *regionList) next(ctx context.Context) ([]Region, error) {
 		if err != nil {
 			return nil, err
 		}
+		if len(told) == 0 || bytes.Compare(told[0].Range.Start, l.at) > 0 {
+			again, err := l.waiting.pause(ctx, l.admin.client)
+			if err != nil {
+				return nil, broken(ctx, l.op, NotApplied, err)
+			}
+			if again {
+				continue
+			}
+			l.gap = true
+		}
 		l.more = false
 		for i, r := range told {
+			if i > 0 && l.more && bytes.Compare(r.Range.Start, l.at) > 0 {
+				break // the next page begins with this gap
+			}
 			if l.more = before(r.Range.End, end) && bytes.Compare(r.Range.End, l.at) > 0; l.more {
 				l.at = r.Range.End
 			}
@@ -136,6 +159,32 @@ func (l *regionList) next(ctx context.Context) ([]Region, error) {
 		}
 	}
 	return page, nil
+}
+
+// nextOrGap is next, but ends with an error if keys were passed over.
+func (l *regionList) nextOrGap(ctx context.Context) ([]Region, error) {
+	page, err := l.next(ctx)
+	if err == nil && len(page) == 0 && l.gap {
+		return nil, refused(l.op, ErrUnavailable, "", "PD has no region for some keys of the range")
+	}
+	return page, err
+}
+
+// reportPatience is how long a call waits until leaders have reported new regions to PD. That takes milliseconds, or an
+// election timeout (10 s by default) if a new region's first election fails.
+const reportPatience = 10 * time.Second
+
+// reportWait is the backoff between requests for regions that PD does not have yet.
+type reportWait struct{ left, last time.Duration }
+
+// pause waits before the next request. It returns false if no time is left.
+func (w *reportWait) pause(ctx context.Context, c *Client) (again bool, _ error) {
+	if w.left <= 0 {
+		return false, nil
+	}
+	w.last = min(max(2*w.last, 10*time.Millisecond), 500*time.Millisecond)
+	w.left -= w.last
+	return true, c.driver.Await(ctx, w.last)
 }
 
 // regions asks PD for regions, and their buckets if the query wants them.

@@ -16,6 +16,9 @@ const (
 	// scatterPause is the time between two questions whether PD has moved a region. It grows up to scatterPauseMost.
 	scatterPause     = 50 * time.Millisecond
 	scatterPauseMost = time.Second
+	// briefScatterPatience is how long regions that PD refuses are offered again if the caller does not wait. It covers
+	// the first heartbeat of a new region; a hot one is refused for minutes.
+	briefScatterPatience = 3 * time.Second
 )
 
 // scatter spreads regions over the stores, evenly among themselves.
@@ -24,7 +27,11 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait b
 	for i := range regions {
 		ids[i] = regions[i].ID
 	}
-	if err := a.beginScatter(ctx, op, ids); err != nil {
+	patience := briefScatterPatience
+	if wait {
+		patience = jobPatience
+	}
+	if err := a.beginScatter(ctx, op, ids, patience); err != nil {
 		return undecided(err)
 	}
 	for _, id := range ids {
@@ -45,9 +52,9 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait b
 }
 
 // beginScatter has PD begin to scatter regions. New ones are refused until their leaders have reported them, and others
-// as long as they are hot or PD does something else with them. Each round asks for all that are left, so that a region
-// that stays refused does not keep the others in place.
-func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionID) error {
+// as long as they are hot, lack replicas, or have another operator. Each round asks for all that are left, so that a
+// region that stays refused does not keep the others in place. It fails when PD has accepted none for patience.
+func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionID, patience time.Duration) error {
 	group := "tikvx-" + strconv.FormatUint(uint64(ids[0]), 10)
 	progress := a.client.driver.Now()
 	for pause := scatterPause; ; pause = min(2*pause, scatterPauseMost) {
@@ -55,18 +62,29 @@ func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionI
 		if err != nil || len(left) == 0 {
 			return err
 		}
+		if pause == scatterPause && a.singleStore(ctx, op) {
+			return nil // PD's default of three replicas is never reached, and no region could move
+		}
 		now := a.client.driver.Now()
 		if len(left) < len(ids) {
 			progress = now
 		}
-		if ids = left; now >= a.within(progress.Add(jobPatience)) {
-			f := sm.Failure{Code: sm.FailRejected, Text: "the regions are split, but PD does not scatter all of them"}
+		if ids = left; now >= a.within(progress.Add(patience)) {
+			f := sm.Failure{Code: sm.FailRejected, Text: "the regions are split, but PD does not scatter " +
+				strconv.Itoa(len(left)) + " of them: likely they are hot, have fewer replicas than max-replicas, or are " +
+				"being moved"}
 			return failed(ctx, op, Unknown, nil, &f)
 		}
 		if err := a.client.driver.Await(ctx, pause); err != nil {
 			return broken(ctx, op, Unknown, err)
 		}
 	}
+}
+
+// singleStore reports whether PD says that the cluster has only one store for keys.
+func (a *Admin) singleStore(ctx context.Context, op string) bool {
+	stores, err := a.rowStores(ctx, op)
+	return err == nil && len(stores) == 1
 }
 
 // scatterOnce asks PD once for each region, and returns those that it has refused.

@@ -13,6 +13,7 @@ import (
 type deletion struct {
 	bounds                     rangeFlags
 	raw, versions, yes, asJSON bool
+	fullDisk                   bool
 	parallel                   parallelFlag
 }
 
@@ -38,6 +39,9 @@ func deleteRangeCommand(t *target) *cobra.Command {
 			if d.parallel != 0 && !d.versions {
 				return usageError("--parallel needs --all-versions")
 			}
+			if d.fullDisk && (d.raw || d.versions) {
+				return usageError("--allow-disk-full is for transactions: not with --raw or --all-versions")
+			}
 			return t.run(cmd, job{
 				raw: d.raw, real: true, write: true, lasting: true,
 				do: func(ctx context.Context, db *tikvx.Client) error { return d.run(ctx, db, t, r) },
@@ -49,6 +53,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 	flags := cmd.Flags()
 	flags.BoolVar(&d.raw, "raw", false, "the keys are raw keys")
 	flags.BoolVar(&d.versions, "all-versions", false, "delete what snapshots can see, too")
+	flags.BoolVar(&d.fullDisk, "allow-disk-full", false, "also write to stores whose disks are almost full")
 	flags.BoolVar(&d.yes, "yes", false, "do not ask")
 	flags.BoolVar(&d.asJSON, "json", false, "print a JSON object")
 	return cmd
@@ -80,7 +85,11 @@ func (d *deletion) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx
 		remove, done = db.Admin().DeleteRange, "all versions deleted in %[1]d regions\n"
 	}
 	watch, end := t.follow(ctx, db.Admin(), r, "deleting keys")
-	report, err := remove(ctx, r, watch, d.parallel.option())
+	opts := []tikvx.RangeOption{watch, d.parallel.option()}
+	if d.fullDisk {
+		opts = append(opts, tikvx.DeleteOnFullDisk())
+	}
+	report, err := remove(ctx, r, opts...)
 	end()
 	if err != nil {
 		if report.Items > 0 {

@@ -75,6 +75,8 @@ func hintFor(err error, command string, simulated bool) string {
 		return "a collection can be repeated at any time"
 	case isUnknown(err) && strings.HasSuffix(command, " flashback"):
 		return "the range may be closed: go on with --job alone, or repeat --cancel or --end"
+	case isUnknown(err) && errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "does not scatter"):
+		return "PD's log has the reason; repeat the command when the traffic has ceased, or the replicas are complete"
 	case isUnknown(err) && slices.Contains(repeatable, command):
 		return "a part may be done: the same command does the rest"
 	case isUnknown(err):
