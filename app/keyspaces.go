@@ -24,8 +24,10 @@ func (a *Admin) Keyspaces(ctx context.Context) (_ []Keyspace, err error) {
 }
 
 // CreateKeyspace makes a keyspace, which is enabled. The name has at most 20 letters, digits, hyphens and underscores,
-// and no other keyspace has it, or the call is [ErrRejected]. PD answers when it has cut the keyspace's regions,
-// which can take 30 seconds. A keyspace is never removed; see [Admin.SetKeyspaceState].
+// or the call is [ErrMisuse]; PD 8.5 also accepts up to 64. A name that another keyspace has is [ErrRejected].
+//
+// PD answers when it has cut the keyspace's regions, which can take 30 seconds. A keyspace is never removed; see
+// [Admin.SetKeyspaceState].
 func (a *Admin) CreateKeyspace(ctx context.Context, name string) (_ Keyspace, err error) {
 	const op = "create keyspace"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)

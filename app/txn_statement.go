@@ -30,6 +30,9 @@ import (
 // changed. To lock a key without its value, or to write it without a lock, is a conflict of the whole transaction if
 // the key was changed since that timestamp. [Client.Update] runs the transaction again then.
 //
+// A store keeps a waiting request for a second at most. Until the next request arrives, a few round trips later, a
+// transaction of another client can overtake the statement.
+//
 // Calls of Lock with several keys are not fair, nor is any call while a store is older than TiKV 7.2. A statement
 // inside a statement is [ErrMisuse], and so is the end of the transaction in fn, or a rollback to an older savepoint.
 func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (err error) {
