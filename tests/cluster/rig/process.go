@@ -115,8 +115,13 @@ func freeAddress() (string, error) {
 // permanent is an error that waiting does not mend.
 type permanent struct{ error }
 
-// await polls a condition until it holds or ctx ends; what says what is awaited.
+// awaitTimeout bounds every wait for a cluster.
+const awaitTimeout = 3 * time.Minute
+
+// await polls a condition until it holds, ctx ends or awaitTimeout has passed; what says what is awaited.
 func await(ctx context.Context, what string, holds func() (bool, error)) error {
+	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
+	defer cancel()
 	tick := time.NewTicker(50 * time.Millisecond)
 	defer tick.Stop()
 	var last error

@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"syscall"
 	"time"
 )
 
@@ -17,7 +18,7 @@ func main() {
 	only := flag.String("only", os.Getenv("ONLY"), "run only these `STEPS`, with commas between them: "+stepNames())
 	keep := flag.Bool("keep", os.Getenv("KEEP") == "1", "keep data and logs, as after a failure on real TiKV")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	ctx, cancel := context.WithTimeout(ctx, 45*time.Minute)
 	defer cancel()

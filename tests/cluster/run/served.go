@@ -31,11 +31,10 @@ func onServed(ctx context.Context, t *test, _ *result) error {
 	if err := splitAlphabet(ctx, pd); err != nil {
 		return err
 	}
-	progress := func(name string) { say("  %s", name) }
-	if err := suite.Run(ctx, pd, suite.Default, progress); err != nil {
+	if err := suite.Run(ctx, pd, suite.Default, progress("served")); err != nil {
 		return err
 	}
-	return suite.RunNewest(ctx, pd, progress)
+	return suite.RunNewest(ctx, pd, progress("served"))
 }
 
 // splitAlphabet makes the regions that an empty unistore has, on which the suite and the banks count.
@@ -45,6 +44,5 @@ func splitAlphabet(ctx context.Context, pd string) error {
 		return err
 	}
 	defer client.Close(ctx) //nolint:errcheck // the regions are there
-	_, err = client.Admin().SplitRegions(ctx, [][]byte{[]byte("m"), []byte("n"), []byte("t"), []byte("u")})
-	return err
+	return suite.SplitAlphabet(ctx, client)
 }

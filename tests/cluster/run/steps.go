@@ -35,16 +35,20 @@ const (
 	// elections and besideElections run concurrently: stores need time to replicate and to elect leaders.
 	elections
 	besideElections
-	// last runs after them. It is for steps that measure times or rates.
+	// last runs after them. It is for steps that measure times or rates, or need the cores.
 	last
 )
 
 var steps = []step{
 	{name: "garbage", lane: background, run: collectGarbage},
 	{name: "transactions", lane: first, run: onOneStore},
+	{name: "replicas", lane: first, needsTiKV: true, run: onReplicas},
 	{name: "raft", lane: elections, run: onRaft},
 	{name: "served", lane: besideElections, run: onServed},
 	{name: "firewall", lane: besideElections, run: behindFirewall},
+	{name: "raw", lane: besideElections, needsTiKV: true, run: onRawKeys},
+	{name: "keyspaces", lane: besideElections, needsTiKV: true, run: onKeyspaces},
+	{name: "outage", lane: last, needsTiKV: true, run: onOutages},
 	{name: "frozen", lane: last, run: onFrozen},
 }
 

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/tikvx/tikvx"
 )
@@ -43,4 +44,13 @@ func expectScan(ctx context.Context, tx *tikvx.Txn, prefix string, want []string
 		return fmt.Errorf("scanned %v instead of %v", got, want)
 	}
 	return nil
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+		return ctx.Err()
+	case <-time.After(d):
+		return nil
+	}
 }

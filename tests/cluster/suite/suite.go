@@ -1,4 +1,4 @@
-// Package suite is the end-to-end suite: what a user does with transactions, held
+// Package suite is the end-to-end suite: what a user does with transactions and raw keys, held
 // against a running cluster.
 package suite
 
@@ -84,8 +84,16 @@ func RunNewest(ctx context.Context, pd string, progress func(name string)) error
 	return run(ctx, pd, Kind{Name: "newest"}, newest, progress)
 }
 
-func run(ctx context.Context, pd string, kind Kind, checks []check, progress func(name string)) error {
-	db, err := tikvx.Open(ctx, []string{pd}, tikvx.WithTxnDefaults(kind.Options...))
+// SplitAlphabet makes the regions that an empty unistore has, on which the checks count.
+func SplitAlphabet(ctx context.Context, db *tikvx.Client) error {
+	_, err := db.Admin().SplitRegions(ctx, [][]byte{[]byte("m"), []byte("n"), []byte("t"), []byte("u")})
+	return err
+}
+
+func run(
+	ctx context.Context, pd string, kind Kind, checks []check, progress func(name string), opts ...tikvx.ClientOption,
+) error {
+	db, err := tikvx.Open(ctx, []string{pd}, append(slices.Clip(opts), tikvx.WithTxnDefaults(kind.Options...))...)
 	if err != nil {
 		return err
 	}
@@ -96,7 +104,7 @@ func run(ctx context.Context, pd string, kind Kind, checks []check, progress fun
 		err := c.run(bounded, db, fmt.Sprintf("suite/%s/%02d/", kind.Name, i))
 		cancel()
 		if err != nil {
-			return fmt.Errorf("%s transactions: %s: %w", kind.Name, c.name, err)
+			return fmt.Errorf("suite %q: %s: %w", kind.Name, c.name, err)
 		}
 	}
 	return nil

@@ -1,0 +1,215 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"strconv"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/tikvx/tikvx"
+)
+
+const (
+	// callInterval lies between two calls of a caller, so that a slow store is not overloaded.
+	callInterval = 500 * time.Millisecond
+	// servedAgainWithin bounds the time until every kind of call is served by a cluster that has a quorum.
+	servedAgainWithin = 2 * time.Minute
+)
+
+// constantKey is written once, so that its readers meet no lock and stay at the replicas.
+var constantKey = []byte("m/outage/constant")
+
+// callers make calls of every kind with every deadline, again and again, and judge the results.
+type callers struct {
+	client  *tikvx.Client
+	cancel  context.CancelFunc
+	running sync.WaitGroup
+	// counters are those of all writers.
+	counters []*counter
+
+	mu sync.Mutex
+	// served has, by kind, the start of the latest call that succeeded.
+	served map[string]time.Time
+	// counts has the number of calls by result, and wrong the number of wrong ones by their description.
+	counts, wrong map[string]int
+}
+
+// counter is the keys to which one writer commits growing numbers.
+type counter struct {
+	keys [][]byte
+	// committed is the last number whose commit has returned nil.
+	committed atomic.Int64
+}
+
+// call is the n-th call of one caller, from 1 on.
+type call func(ctx context.Context, n int64) error
+
+// errWrongValue is a read that misses a commit.
+var errWrongValue = errors.New("wrong value")
+
+// startCallers starts one caller of each kind for each deadline.
+func startCallers(ctx context.Context, client *tikvx.Client, deadlines ...time.Duration) (*callers, error) {
+	var first tikvx.Commit
+	err := client.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(constantKey, []byte("1")) },
+		tikvx.ReportCommit(&first))
+	if err != nil {
+		return nil, err
+	}
+	c := &callers{client: client, served: map[string]time.Time{}, counts: map[string]int{}, wrong: map[string]int{}}
+	var loops []func()
+	ctx, c.cancel = context.WithCancel(ctx)
+	for _, deadline := range deadlines {
+		for kind, call := range map[string]call{
+			"leader read":        c.reader(),
+			"follower read":      c.reader(tikvx.ReplicaRead(tikvx.Follower)),
+			"mixed read":         c.reader(tikvx.ReplicaRead(tikvx.Mixed)),
+			"prefer-leader read": c.reader(tikvx.ReplicaRead(tikvx.PreferLeader)),
+			"young stale read":   c.reader(tikvx.StaleRead()),
+			"old stale read": func(ctx context.Context, _ int64) error {
+				return readAtLeast(ctx, client.SnapshotAt(first.TS, tikvx.StaleRead()), constantKey, 1)
+			},
+			"one-phase commit": c.writer("a", false),
+			"async commit":     c.writer("az", false),
+			"two-phase commit": c.writer("az", false, tikvx.TwoPhaseOnly()),
+			"lock":             c.writer("a", true, tikvx.Pessimistic()),
+		} {
+			c.served[kind] = time.Time{}
+			loops = append(loops, func() { c.loop(ctx, kind, deadline, call) })
+		}
+	}
+	for _, loop := range loops {
+		c.running.Go(loop)
+	}
+	return c, nil
+}
+
+// reader returns a call that reads at a new snapshot: the constant key, and each fourth time one of the counters.
+func (c *callers) reader(options ...tikvx.SnapshotOption) call {
+	return func(ctx context.Context, n int64) error {
+		key, least := constantKey, int64(1)
+		if n%4 == 0 {
+			counter := c.counters[int(n/4)%len(c.counters)]
+			key, least = counter.keys[len(counter.keys)-1], counter.committed.Load()
+		}
+		snapshot, err := c.client.Snapshot(ctx, options...)
+		if err != nil {
+			return err
+		}
+		return readAtLeast(ctx, snapshot, key, least)
+	}
+}
+
+// readAtLeast expects a number that is not less than least. An absent key is 0.
+func readAtLeast(ctx context.Context, snapshot *tikvx.Snapshot, key []byte, least int64) error {
+	value, err := snapshot.Get(ctx, key)
+	if errors.Is(err, tikvx.ErrNotFound) {
+		value, err = []byte("0"), nil
+	}
+	if err != nil {
+		return err
+	}
+	if n, err := strconv.ParseInt(string(value), 10, 64); err != nil || n < least {
+		return fmt.Errorf("%w: %s is %q after the commit of %d", errWrongValue, key, value, least)
+	}
+	return nil
+}
+
+// writer returns a call that writes a new counter, with one key in the region of each letter. It may lock them first.
+func (c *callers) writer(regions string, lock bool, options ...tikvx.TxnOption) call {
+	own := &counter{}
+	for _, letter := range regions {
+		own.keys = append(own.keys, fmt.Appendf(nil, "%c/outage/%d", letter, len(c.counters)))
+	}
+	c.counters = append(c.counters, own)
+	return func(ctx context.Context, n int64) error {
+		err := c.client.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) (err error) {
+			if lock {
+				_, err = tx.Lock(ctx, own.keys)
+			}
+			for _, key := range own.keys {
+				if err == nil {
+					err = tx.Put(key, strconv.AppendInt(nil, n, 10))
+				}
+			}
+			return err
+		}, options...)
+		if err == nil {
+			own.committed.Store(n)
+		}
+		return err
+	}
+}
+
+// loop is one caller. The end of ctx does not cancel its last call.
+func (c *callers) loop(ctx context.Context, kind string, deadline time.Duration, call call) {
+	for n := int64(1); pause(ctx, callInterval) == nil; n++ {
+		began := time.Now()
+		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline)
+		err := call(bounded, n)
+		cancel()
+		c.judge(kind, deadline, began, err)
+	}
+}
+
+// judge counts the result of a call. An outage excuses no rejection, no wrong value and no defect of the client.
+func (c *callers) judge(kind string, deadline time.Duration, began time.Time, err error) {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	inexcusable := []error{tikvx.ErrRejected, tikvx.ErrProtocol, tikvx.ErrInternal, tikvx.ErrMisuse, errWrongValue}
+	switch {
+	case err == nil:
+		c.counts["served"]++
+		if began.After(c.served[kind]) {
+			c.served[kind] = began
+		}
+	case slices.ContainsFunc(inexcusable, func(target error) bool { return errors.Is(err, target) }):
+		c.counts["wrong"]++
+		c.wrong[fmt.Sprintf("%s with a deadline of %v: %v", kind, deadline, err)]++
+	case tikvx.OutcomeOf(err) == tikvx.Unknown:
+		c.counts["unknown"]++
+	default:
+		c.counts["failed"]++
+	}
+}
+
+// awaitServed waits until a call of each kind that begins from now on has succeeded.
+func (c *callers) awaitServed(ctx context.Context) error {
+	for since := time.Now(); ; {
+		c.mu.Lock()
+		waiting := maps.Clone(c.served)
+		c.mu.Unlock()
+		maps.DeleteFunc(waiting, func(_ string, began time.Time) bool { return began.After(since) })
+		if len(waiting) == 0 {
+			return nil
+		}
+		if time.Since(since) > servedAgainWithin {
+			return fmt.Errorf("not served for %v: %q", servedAgainWithin, slices.Sorted(maps.Keys(waiting)))
+		}
+		if err := pause(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+// takeCounts describes the results of the calls since the last takeCounts.
+func (c *callers) takeCounts() string {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	defer clear(c.counts)
+	return fmt.Sprintf("%d calls served, %d failed, %d unknown, %d rejected or wrong",
+		c.counts["served"], c.counts["failed"], c.counts["unknown"], c.counts["wrong"])
+}
+
+// stop waits for the calls in flight, and adds the wrong ones to sum.
+func (c *callers) stop(sum *result) {
+	c.cancel()
+	c.running.Wait()
+	for _, text := range slices.Sorted(maps.Keys(c.wrong)) {
+		sum.wrong = append(sum.wrong, fmt.Sprintf("outage: %d × %s", c.wrong[text], text))
+	}
+}
