@@ -89,8 +89,8 @@ conform:     ## the same scripts on the simulated store and on other implementat
 cluster:     ## end-to-end tests and faults on the rig, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1 is the short form, ONLY=STEP one step
 	@go -C tests/cluster run ./run
 
-bench:       ## this client, client-go and the hand-written limit on the same servers; takes the variables of cluster
-	@go -C tests/cluster run ./bench
+bench:       ## this client, client-go and the hand-written limit on the same servers; the variables of cluster, and BENCHFLAGS='-rounds 3 -stores 3'
+	@go -C tests/cluster run ./bench $(BENCHFLAGS)
 
 allocs:      ## allocation gates above the wire
 	@go test -count=1 -run '^TestAllocs' ./tests/allocs/... && echo "allocs: ok"

@@ -10,13 +10,6 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-type options struct {
-	rounds  int
-	seconds float64
-	pd      string
-	only    string
-}
-
 // operations are what is compared, and how many calls are in flight.
 var operations = []struct {
 	name          string
@@ -35,61 +28,53 @@ var operations = []struct {
 var limitOf = []string{"snapshot-get", "txn-get", "txn-put-fast"}
 
 func compare(ctx context.Context, o options) error {
+	if err := o.check(); err != nil {
+		return err
+	}
 	root, err := rig.Root()
 	if err != nil {
 		return err
 	}
-	if o.only != pipelined {
-		if err := compareOperations(ctx, root, o); err != nil {
+	fmt.Fprintln(os.Stderr, "bench: building programs")
+	return withTarget(ctx, root, o, func(on target) error {
+		programs, err := buildPrograms(ctx, root)
+		if err != nil {
 			return err
 		}
-	}
-	if o.only != "" && o.only != pipelined {
-		return nil
-	}
-	return comparePipelined(ctx, root, o)
+		if slices.Equal(o.only, []string{pipelined}) {
+			return comparePipelined(ctx, root, programs, on, o)
+		}
+		rows, err := compareOperations(ctx, programs, on, o)
+		if err != nil {
+			return err
+		}
+		printTable(os.Stdout, rows)
+		fmt.Printf("\nOn %s. Medians of %d rounds of %g s; %s.\n\n", on.name, o.rounds, o.seconds, machine())
+		printRatios(os.Stdout, rows)
+		if o.wants(pipelined) {
+			err = comparePipelined(ctx, root, programs, on, o)
+		}
+		printSummary(os.Stdout, rows)
+		return err
+	})
 }
 
 // compareOperations measures the operations of which many are done at the same time.
-func compareOperations(ctx context.Context, root string, o options) error {
-	if o.pd == "" {
-		fmt.Fprintln(os.Stderr, "bench: building servers …")
-		binaries, err := rig.FromEnvironment(ctx, root)
+func compareOperations(ctx context.Context, list []built, on target, o options) ([]row, error) {
+	var programs []*program
+	for _, b := range list {
+		p, err := start(ctx, b.name, b.binary, "-pd", on.pd)
 		if err != nil {
-			return err
+			return nil, err
 		}
-		dir, err := os.MkdirTemp("", "tikvx-bench-")
-		if err != nil {
-			return err
-		}
-		defer os.RemoveAll(dir) //nolint:errcheck // a temporary directory
-		cluster, err := rig.Start(ctx, binaries, dir, rig.Config{Stores: 1})
-		if err != nil {
-			return err
-		}
-		defer cluster.Close()
-		o.pd = cluster.Endpoint
+		defer p.stop()
+		programs = append(programs, p)
 	}
-	programs, err := startPrograms(ctx, root, o.pd)
-	if err != nil {
-		return err
-	}
-	defer func() {
-		for _, p := range programs {
-			p.stop()
-		}
-	}()
 	var loaded map[string]int
 	if err := programs[0].command("load", &loaded); err != nil {
-		return err
+		return nil, err
 	}
-	rows, err := measureAll(programs, o)
-	if err != nil {
-		return err
-	}
-	printTable(os.Stdout, rows)
-	printRatios(os.Stdout, rows)
-	return nil
+	return measureAll(programs, o)
 }
 
 // built is one of the programs.
@@ -114,34 +99,17 @@ func buildPrograms(ctx context.Context, root string) ([]built, error) {
 	return programs, nil
 }
 
-// startPrograms starts the programs.
-func startPrograms(ctx context.Context, root, pd string) ([]*program, error) {
-	list, err := buildPrograms(ctx, root)
-	if err != nil {
-		return nil, err
-	}
-	var programs []*program
-	for _, b := range list {
-		p, err := start(ctx, b.name, b.binary, "-pd", pd)
-		if err != nil {
-			return programs, err
-		}
-		programs = append(programs, p)
-	}
-	return programs, nil
-}
-
 func measureAll(programs []*program, o options) ([]row, error) {
 	var rows []row
 	for _, compared := range operations {
 		operation := compared.name
-		if o.only != "" && o.only != operation {
+		if !o.wants(operation) {
 			continue
 		}
 		for _, concurrency := range compared.concurrencies {
 			measured := make([][]figures, len(programs))
-			for round := range o.rounds {
-				fmt.Fprintf(os.Stderr, "\rbench: %s@%d round %d of %d   ", operation, concurrency, round+1, o.rounds)
+			fmt.Fprintf(os.Stderr, "bench: %s@%d\n", operation, concurrency)
+			for range o.rounds {
 				for i, p := range programs {
 					if p.name == "limit" && !slices.Contains(limitOf, operation) {
 						continue
@@ -159,6 +127,5 @@ func measureAll(programs []*program, o options) ([]row, error) {
 			})
 		}
 	}
-	fmt.Fprintln(os.Stderr)
 	return rows, nil
 }

@@ -1,5 +1,6 @@
 // Command bench compares this library with client-go and with a hand-written loop
-// that has no client logic at all, in one run, on the same servers.
+// that has no client logic at all, in one run, on the same servers: the TiKV and the PD
+// whose paths are in TIKV_SERVER and PD_SERVER, or those of the rig.
 //
 // Each program is a process of its own that reads commands from its standard
 // input; the rounds are interleaved (ours, peer, limit, ours, …), so that a
@@ -13,19 +14,64 @@ import (
 	"fmt"
 	"os"
 	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
 )
 
+type options struct {
+	rounds  int
+	seconds float64
+	// mib is the size of the pipelined transaction.
+	mib    float64
+	stores int
+	pd     string
+	// only names the operations that are measured; all are if it is empty.
+	only []string
+}
+
 func main() {
-	rounds := flag.Int("rounds", 5, "interleaved rounds of which the median counts")
-	seconds := flag.Float64("seconds", 2, "measured seconds of each program in each round")
-	pd := flag.String("pd", "", "PD endpoint of a running cluster; empty starts PD and unistore")
-	only := flag.String("only", "", "measure this operation only")
+	o := options{rounds: 5, seconds: 2, mib: 64}
+	if os.Getenv("QUICK") == "1" {
+		o = options{rounds: 3, seconds: 1, mib: 1}
+	}
+	flag.IntVar(&o.rounds, "rounds", o.rounds, "interleaved rounds of which the median counts")
+	flag.Float64Var(&o.seconds, "seconds", o.seconds, "measured seconds of each program in each round")
+	flag.Float64Var(&o.mib, "mib", o.mib, "size of the pipelined transaction in MiB")
+	flag.IntVar(&o.stores, "stores", 1, "number of stores: 1, or 3 of a real TiKV")
+	flag.StringVar(&o.pd, "pd", "", "PD endpoint of a running cluster; empty starts one")
+	only := flag.String("only", os.Getenv("ONLY"), "measure only these `OPERATIONS`, with commas between them")
 	flag.Parse()
-	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
+	o.only = strings.FieldsFunc(*only, func(r rune) bool { return r == ',' || r == ' ' })
+	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
-	if err := compare(ctx, options{rounds: *rounds, seconds: *seconds, pd: *pd, only: *only}); err != nil {
+	if err := compare(ctx, o); err != nil {
 		fmt.Fprintln(os.Stderr, "bench: failed:", err)
 		stop()
 		os.Exit(1)
 	}
+}
+
+func (o options) wants(operation string) bool {
+	return len(o.only) == 0 || slices.Contains(o.only, operation)
+}
+
+// check refuses options with which nothing can be measured.
+func (o options) check() error {
+	names := []string{pipelined}
+	for _, operation := range operations {
+		names = append(names, operation.name)
+	}
+	for _, name := range o.only {
+		if !slices.Contains(names, name) {
+			return fmt.Errorf("there is no operation %q, only %s", name, strings.Join(names, ", "))
+		}
+	}
+	if o.rounds < 1 || o.seconds <= 0 || o.mib <= 0 {
+		return fmt.Errorf("-rounds %d, -seconds %g and -mib %g must be positive", o.rounds, o.seconds, o.mib)
+	}
+	if o.stores != 1 && (o.stores != 3 || os.Getenv("TIKV_SERVER") == "") {
+		return fmt.Errorf("-stores %d: it is 1, or 3 with TIKV_SERVER", o.stores)
+	}
+	return nil
 }

@@ -1,15 +1,12 @@
 package main
 
 import (
-	"bufio"
 	"context"
 	"fmt"
 	"io"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"slices"
-	"strings"
 
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 	"github.com/tikvx/tikvx/tests/workload/measure"
@@ -19,59 +16,47 @@ import (
 // memory that it needs, and the time.
 const pipelined = "pipelined"
 
-// comparePipelined measures one transaction in each new process of both clients. unistore does not serve the requests
-// of such transactions, so that without a cluster of the user each runs on a simulated one (tikvx serve).
-func comparePipelined(ctx context.Context, root string, o options) error {
-	server, where := "", "the cluster at "+o.pd
-	if o.pd == "" {
-		server, where = filepath.Join(root, "out", "bench-tikvx"), "tikvx serve"
+// comparePipelined measures one transaction in each new process of both clients. On a cluster all write the same keys,
+// so that each meets the locks that the one before has left. unistore does not serve such transactions: in its place
+// each runs on a new simulated cluster (tikvx serve).
+func comparePipelined(ctx context.Context, root string, programs []built, on target, o options) error {
+	server := ""
+	if !on.pipelines {
+		server, on.name = filepath.Join(root, "out", "bench-tikvx"), "the simulator (`tikvx serve`)"
 		if err := rig.BuildProgram(ctx, root, server, "./cmd/tikvx"); err != nil {
 			return err
 		}
 	}
-	programs, err := buildPrograms(ctx, root)
-	if err != nil {
-		return err
-	}
+	keys := max(int(o.mib*(1<<20))/measure.ValueSize, 1)
 	measured := make([][]measure.Single, 2)
 	for round := range o.rounds {
-		fmt.Fprintf(os.Stderr, "\rbench: %s round %d of %d   ", pipelined, round+1, o.rounds)
 		for i, p := range programs[:2] {
-			s, err := writeOnce(ctx, p, server, o.pd)
+			s, err := writeOnce(ctx, p, server, on.pd, keys)
 			if err != nil {
-				return err
+				return fmt.Errorf("%s, round %d: %w", pipelined, round+1, err)
 			}
+			fmt.Fprintf(os.Stderr, "bench: %s round %d of %d: %s %.1f s\n", pipelined, round+1, o.rounds, p.name, s.Seconds)
 			measured[i] = append(measured[i], s)
 		}
 	}
-	fmt.Fprintln(os.Stderr)
-	printPipelined(os.Stdout, where, measured[0], measured[1])
+	fmt.Printf("A pipelined transaction of %g MiB on %s. Medians of %d rounds; %s.\n\n", o.mib, on.name, o.rounds,
+		machine())
+	printPipelined(os.Stdout, measured[0], measured[1])
 	return nil
 }
 
 // writeOnce lets a new process write a large transaction to a new simulated cluster, or to the one at pd.
-func writeOnce(ctx context.Context, b built, server, pd string) (measure.Single, error) {
+func writeOnce(ctx context.Context, b built, server, pd string, keys int) (measure.Single, error) {
 	var s measure.Single
 	if server != "" {
-		ctx, stop := context.WithCancel(ctx)
-		defer stop()
-		cmd := exec.CommandContext(ctx, server, "serve", "--listen", "127.0.0.1:0")
-		out, err := cmd.StdoutPipe()
+		cluster, err := rig.StartProgram(ctx, server, "serve", "--listen", "127.0.0.1:0")
 		if err != nil {
 			return s, err
 		}
-		if err := cmd.Start(); err != nil {
+		defer cluster.Kill()
+		if pd, err = cluster.Line(); err != nil {
 			return s, err
 		}
-		defer func() {
-			stop()
-			_ = cmd.Wait() // it was killed
-		}()
-		line, err := bufio.NewReader(out).ReadString('\n')
-		if err != nil {
-			return s, fmt.Errorf("tikvx serve: %w", err)
-		}
-		pd = strings.TrimSpace(line)
 	}
 	args := []string{"-pd", pd}
 	if server != "" && b.name == "client-go" {
@@ -82,21 +67,21 @@ func writeOnce(ctx context.Context, b built, server, pd string) (measure.Single,
 		return s, err
 	}
 	defer p.stop()
-	return s, p.command("once "+pipelined, &s)
+	err = p.command(fmt.Sprint("large ", keys), &s)
+	return s, err
 }
 
-func printPipelined(w io.Writer, where string, ours, peer []measure.Single) {
-	seconds := func(s measure.Single) float64 { return s.Seconds }
-	cpu := func(s measure.Single) float64 { return s.CPU }
-	peak := func(s measure.Single) float64 { return float64(s.Peak) / (1 << 20) }
-	fmt.Fprintf(w, "bench: %s (%d MiB in values of %d bytes; buffer of %d MiB, client-go's 16 MiB; on %s)", pipelined,
-		measure.LargeKeys*measure.ValueSize>>20+1, measure.ValueSize, measure.LargeBuffer>>20, where)
-	for _, f := range []struct {
-		name string
-		of   func(measure.Single) float64
-	}{{"seconds", seconds}, {"cpu", cpu}, {"peak-MiB", peak}} {
-		fmt.Fprintf(w, " %s=%.1f/%.1f", f.name, middle(ours, f.of), middle(peer, f.of))
+// printPipelined prints a table for docs/performance.md.
+func printPipelined(w io.Writer, ours, peer []measure.Single) {
+	fmt.Fprintln(w, "| | buffer | time | time of the first round | CPU | peak memory |\n|---|---|---|---|---|---|")
+	line := func(name string, buffer int, rounds []measure.Single) {
+		fmt.Fprintf(w, "| %s | %d MiB | %.1f s | %.1f s | %.2f s | %.0f MiB |\n", name, buffer,
+			middle(rounds, func(s measure.Single) float64 { return s.Seconds }), rounds[0].Seconds,
+			middle(rounds, func(s measure.Single) float64 { return s.CPU }),
+			middle(rounds, func(s measure.Single) float64 { return float64(s.Peak) / (1 << 20) }))
 	}
+	line("tikvx", measure.LargeBuffer>>20, ours)
+	line("client-go", 16, peer)
 	fmt.Fprintln(w)
 }
 

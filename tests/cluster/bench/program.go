@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"os/exec"
+	"syscall"
 )
 
 // program is one of the compared processes.
@@ -30,6 +31,7 @@ type figures struct {
 func start(ctx context.Context, name, path string, args ...string) (*program, error) {
 	p := &program{name: name, process: exec.CommandContext(ctx, path, args...)}
 	p.process.Stderr = os.Stderr
+	p.process.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
 	input, err := p.process.StdinPipe()
 	if err != nil {
 		return nil, err

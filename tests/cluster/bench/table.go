@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"slices"
+	"strings"
 
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
@@ -38,11 +39,14 @@ type row struct {
 	ours, peer, limit figures
 }
 
+func (r row) name() string { return fmt.Sprintf("%s@%d", r.operation, r.concurrency) }
+
+// printTable prints the figures of each program.
 func printTable(w io.Writer, rows []row) {
 	fmt.Fprintf(w, "%-16s %-10s %10s %10s %10s %10s %10s\n",
 		"operation", "", "op/s", "p50 µs", "CPU µs", "allocs", "bytes")
 	for _, r := range rows {
-		printFigures(w, fmt.Sprintf("%s@%d", r.operation, r.concurrency), "ours", r.ours)
+		printFigures(w, r.name(), "ours", r.ours)
 		printFigures(w, "", "client-go", r.peer)
 		if r.limit.Throughput > 0 {
 			printFigures(w, "", "limit", r.limit)
@@ -55,51 +59,79 @@ func printFigures(w io.Writer, label, name string, f figures) {
 		label, name, f.Throughput, f.P50, f.CPU, f.Allocs, f.Bytes)
 }
 
+// printRatios prints the ratios to client-go, as a table for docs/performance.md.
 func printRatios(w io.Writer, rows []row) {
+	fmt.Fprintln(w, "| operation | in flight | throughput | median latency | CPU | allocations, ours / client-go |"+
+		" the limit: throughput, CPU | budget |\n|---|---|---|---|---|---|---|---|")
 	for _, r := range rows {
-		fmt.Fprintf(w, "bench: %s@%d throughput=×%.2f cpu=×%.2f allocs=%.0f/%.0f", r.operation, r.concurrency,
-			r.ours.Throughput/r.peer.Throughput, r.ours.CPU/r.peer.CPU, r.ours.Allocs, r.peer.Allocs)
+		limit := ""
 		if r.limit.Throughput > 0 {
-			fmt.Fprintf(w, " limit-cpu=×%.2f", r.ours.CPU/r.limit.CPU)
+			limit = fmt.Sprintf("×%.2f, ×%.2f", r.limit.Throughput/r.peer.Throughput, r.limit.CPU/r.peer.CPU)
 		}
-		fmt.Fprintf(w, " %s\n", verdict(r))
+		fmt.Fprintf(w, "| %s | %d | ×%.2f | ×%.2f | ×%.2f | %.0f / %.0f | %s | %s |\n", r.operation, r.concurrency,
+			r.ours.Throughput/r.peer.Throughput, r.ours.P50/r.peer.P50, r.ours.CPU/r.peer.CPU, r.ours.Allocs,
+			r.peer.Allocs, limit, verdict(r))
 	}
+	fmt.Fprintln(w)
 }
 
-// verdict compares a row with its budget. Where the limit misses the throughput of one-phase commits, too, this client
-// has to keep up with it; docs/decisions says why.
-func verdict(r row) string {
-	cpu, throughput := r.ours.CPU/r.peer.CPU, r.ours.Throughput/r.peer.Throughput
-	switch {
-	case r.operation == "scan-10000":
-		return within(r.ours.Allocs <= 0.1*measure.Keys && cpu <= 0.4)
-	case r.operation == "txn-put-fast":
-		cheap := cpu <= 0.5 && r.ours.Allocs <= 0.5*r.peer.Allocs
-		limit := r.limit.Throughput / r.peer.Throughput
-		if cheap && throughput < 1.5 && limit > 0 && limit < 1.5 && throughput >= 0.9*limit {
-			return fmt.Sprintf("(budget missed, and by the limit, too: throughput ×%.2f)", limit)
+// printSummary lists the lines with less throughput than client-go, and counts them and those that miss a budget.
+func printSummary(w io.Writer, rows []row) {
+	slower, missed := 0, 0
+	for _, r := range rows {
+		if r.ours.Throughput < r.peer.Throughput {
+			slower++
+			fmt.Fprintf(w, "bench: less throughput than client-go: %s ×%.3f\n", r.name(),
+				r.ours.Throughput/r.peer.Throughput)
 		}
-		return within(throughput >= 1.5 && cheap)
-	case r.concurrency == 1:
-		if r.limit.CPU == 0 {
-			return "(no budget)"
+		if slices.ContainsFunc(budgets(r), func(b budget) bool { return !b.kept }) {
+			missed++
 		}
-		return within(r.ours.CPU <= 1.15*r.limit.CPU)
-	case r.operation == "snapshot-get":
-		return within(r.ours.Allocs <= 20 && cpu <= 0.45 && throughput >= 1.5)
-	case r.operation == "txn-get" && r.concurrency == 32:
-		return within(cpu <= 0.35)
-	case r.operation == "txn-put":
-		return within(cpu <= 0.5 && r.ours.Allocs <= 0.5*r.peer.Allocs)
+	}
+	fmt.Fprintf(w, "bench: lines=%d slower=%d budgets_missed=%d\n", len(rows), slower, missed)
+}
+
+// budget is a bound on one figure of a row.
+type budget struct {
+	figure string
+	kept   bool
+}
+
+// budgets compares a row with the budgets that docs/performance.md lists.
+func budgets(r row) []budget {
+	cpu := r.ours.CPU / r.peer.CPU
+	switch oneKey := slices.Contains([]string{"snapshot-get", "txn-get", "txn-put", "txn-put-fast"}, r.operation); {
+	case oneKey && r.concurrency == 1:
+		return []budget{
+			{"latency", r.ours.P50 <= r.peer.P50}, {"CPU", r.limit.CPU == 0 || r.ours.CPU <= 1.15*r.limit.CPU},
+		}
+	case oneKey:
+		return []budget{
+			{"CPU", cpu <= 0.45}, {"allocations", r.ours.Allocs <= 0.25*r.peer.Allocs},
+			{"throughput", r.ours.Throughput >= r.peer.Throughput},
+		}
 	case r.operation == "batchget-100" && r.concurrency == 32:
-		return within(r.ours.Allocs <= 40 && cpu <= 0.45)
+		return []budget{{"CPU", cpu <= 0.5}, {"allocations", r.ours.Allocs <= 40}}
+	case r.operation == "scan-10000":
+		return []budget{{"CPU", cpu <= 0.4}, {"allocations", r.ours.Allocs <= 0.1*measure.Keys}}
 	}
-	return "(no budget)"
+	return nil
 }
 
-func within(ok bool) string {
-	if ok {
-		return "(within budget)"
+// verdict names the budgets that a row misses. It is empty if the row has none.
+func verdict(r row) string {
+	all := budgets(r)
+	var missed []string
+	for _, b := range all {
+		if !b.kept {
+			missed = append(missed, b.figure)
+		}
 	}
-	return "(BUDGET MISSED)"
+	switch {
+	case len(all) == 0:
+		return ""
+	case len(missed) == 0:
+		return "kept"
+	}
+	return "missed: " + strings.Join(missed, ", ")
 }

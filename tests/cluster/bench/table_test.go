@@ -1,45 +1,53 @@
 package main
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
-func TestLimitExcusesOnlyTheThroughputThatItMisses(t *testing.T) {
+func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
+	peer := figures{Throughput: 100, P50: 100, CPU: 100, Allocs: 100}
 	for _, c := range []struct {
-		ours, limit, cpu float64
-		want             string
+		operation   string
+		concurrency int
+		ours        figures
+		want        string
 	}{
-		{150, 140, 50, "(within budget)"},
-		{130, 140, 50, "(budget missed, and by the limit, too: throughput ×1.40)"},
-		{120, 140, 50, "(BUDGET MISSED)"},
-		{149, 150, 50, "(BUDGET MISSED)"},
-		{130, 140, 51, "(BUDGET MISSED)"},
+		{"txn-get", 32, figures{Throughput: 100, CPU: 45, Allocs: 25}, "kept"},
+		{"txn-put", 256, figures{Throughput: 99, CPU: 46, Allocs: 26}, "missed: CPU, allocations, throughput"},
+		{"snapshot-get", 1, figures{P50: 100, CPU: 45}, "kept"},
+		{"txn-put-fast", 1, figures{P50: 101, CPU: 47}, "missed: latency, CPU"},
+		{"batchget-100", 32, figures{CPU: 50, Allocs: 41}, "missed: allocations"},
+		{"scan-10000", 8, figures{CPU: 41, Allocs: 1000}, "missed: CPU"},
+		{"lock", 32, figures{}, ""},
 	} {
-		r := row{
-			operation: "txn-put-fast", concurrency: 32, ours: figures{Throughput: c.ours, CPU: c.cpu},
-			peer: figures{Throughput: 100, CPU: 100}, limit: figures{Throughput: c.limit},
-		}
+		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: figures{CPU: 40}}
 		if got := verdict(r); got != c.want {
-			t.Errorf("ours %v, limit %v, CPU %v: %s, want %s", c.ours, c.limit, c.cpu, got, c.want)
+			t.Errorf("%s, %+v: %q, want %q", r.name(), c.ours, got, c.want)
 		}
 	}
 }
 
-func TestLimitDoesNotExcuseTheCPUOfARead(t *testing.T) {
-	for _, c := range []struct {
-		ours, limit float64
-		want        string
-	}{
-		{35, 10, "(within budget)"},
-		{36, 10, "(BUDGET MISSED)"},
-		{36, 35, "(BUDGET MISSED)"},
-		{46, 40, "(BUDGET MISSED)"},
-		{35, 40, "(within budget)"},
+func TestReportListsEachLineWithLessThroughput(t *testing.T) {
+	var text strings.Builder
+	printSummary(&text, []row{
+		{operation: "lock", concurrency: 32, ours: figures{Throughput: 99}, peer: figures{Throughput: 100}},
+		{operation: "batchget-100", concurrency: 1, ours: figures{Throughput: 100}, peer: figures{Throughput: 100}},
+	})
+	want := "bench: less throughput than client-go: lock@32 ×0.990\nbench: lines=2 slower=1 budgets_missed=0\n"
+	if text.String() != want {
+		t.Fatal(text.String())
+	}
+}
+
+func TestRefuseOptions(t *testing.T) {
+	for want, o := range map[string]options{
+		`no operation "get"`: {rounds: 1, seconds: 1, mib: 1, stores: 1, only: []string{"lock", "get"}},
+		"must be positive":   {seconds: 1, mib: 1, stores: 1},
+		"-stores 2":          {rounds: 1, seconds: 1, mib: 1, stores: 2},
 	} {
-		r := row{
-			operation: "txn-get", concurrency: 32,
-			ours: figures{CPU: c.ours}, peer: figures{CPU: 100}, limit: figures{CPU: c.limit},
-		}
-		if got := verdict(r); got != c.want {
-			t.Errorf("ours %v, limit %v: %s, want %s", c.ours, c.limit, got, c.want)
+		if err := o.check(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("%+v: %v, want %s", o, err, want)
 		}
 	}
 }

@@ -42,5 +42,6 @@ func serve(pd, profile string) error {
 		Prepare: func(ctx context.Context, name string) (measure.Operation, error) {
 			return prepare(ctx, db, name)
 		},
+		Large: func(ctx context.Context, keys int) error { return writeLarge(ctx, db, keys) },
 	}, os.Stdin, os.Stdout)
 }

@@ -64,8 +64,6 @@ func prepare(ctx context.Context, db *tikvx.Client, name string) (measure.Operat
 			}
 			return write(ctx, tx, key, value)
 		}, nil
-	case "pipelined":
-		return func(ctx context.Context, _ *rand.Rand, _ int) error { return writeLarge(ctx, db) }, nil
 	case "batchget-100":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := db.SnapshotAt(ts).BatchGet(ctx, keys.Batch(random))
@@ -101,12 +99,12 @@ func putting(db *tikvx.Client, value []byte, options ...tikvx.TxnOption) measure
 }
 
 // writeLarge commits a transaction that is larger than its buffer.
-func writeLarge(ctx context.Context, db *tikvx.Client) error {
+func writeLarge(ctx context.Context, db *tikvx.Client, keys int) error {
 	tx, err := db.Begin(ctx, tikvx.Pipelined(), tikvx.BufferSize(measure.LargeBuffer))
 	if err != nil {
 		return err
 	}
-	for i := range measure.LargeKeys {
+	for i := range keys {
 		if err := tx.Put(measure.LargeKey(i), measure.Value()); err != nil {
 			return err
 		}

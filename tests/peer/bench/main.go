@@ -35,6 +35,7 @@ func main() {
 			Prepare: func(_ context.Context, name string) (measure.Operation, error) {
 				return prepare(client, name)
 			},
+			Large: func(ctx context.Context, keys int) error { return writeLarge(ctx, client, keys) },
 		}, os.Stdin, os.Stdout)
 	}
 	if err != nil {
@@ -108,8 +109,6 @@ func prepare(client *txnkv.Client, name string) (measure.Operation, error) {
 			tx.SetPessimistic(true)
 			return tx.LockKeysWithWaitTime(context.Background(), kv.LockAlwaysWait, key)
 		}), nil
-	case "pipelined":
-		return func(ctx context.Context, _ *rand.Rand, _ int) error { return writeLarge(ctx, client) }, nil
 	case "batchget-100":
 		return func(ctx context.Context, random *rand.Rand, _ int) error {
 			_, err := client.GetSnapshot(ts).BatchGet(ctx, keys.Batch(random))
@@ -122,12 +121,12 @@ func prepare(client *txnkv.Client, name string) (measure.Operation, error) {
 }
 
 // writeLarge commits a transaction that is larger than its buffer. That has 16 MiB, and no option changes it.
-func writeLarge(ctx context.Context, client *txnkv.Client) error {
+func writeLarge(ctx context.Context, client *txnkv.Client, keys int) error {
 	tx, err := client.Begin(tikv.WithDefaultPipelinedTxn())
 	if err != nil {
 		return err
 	}
-	for i := range measure.LargeKeys {
+	for i := range keys {
 		if err := tx.Set(measure.LargeKey(i), measure.Value()); err != nil {
 			return err
 		}

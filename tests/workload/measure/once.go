@@ -2,19 +2,13 @@ package measure
 
 import (
 	"bytes"
-	"context"
 	"fmt"
-	"math/rand/v2"
 	"os"
 	"time"
 )
 
-// LargeKeys is the number of values, of ValueSize bytes each, that one large transaction writes: 64 MiB. LargeBuffer is
-// how much of it the client should keep in memory.
-const (
-	LargeKeys   = 64 << 20 / ValueSize
-	LargeBuffer = 8 << 20
-)
+// LargeBuffer is how much of a large transaction the client should keep in memory.
+const LargeBuffer = 8 << 20
 
 // LargeKey returns the i-th key of a large transaction.
 func LargeKey(i int) []byte { return fmt.Appendf(nil, "large/%08d", i) }
@@ -28,9 +22,9 @@ type Single struct {
 }
 
 // Once measures an operation that is long, and whose need of memory counts.
-func Once(ctx context.Context, op Operation) (Single, error) {
+func Once(op func() error) (Single, error) {
 	cpuBefore, start := cpu(), time.Now()
-	if err := op(ctx, rand.New(rand.NewPCG(1, 1)), 0); err != nil {
+	if err := op(); err != nil {
 		return Single{}, err
 	}
 	s := Single{Seconds: time.Since(start).Seconds(), CPU: (cpu() - cpuBefore).Seconds()}

@@ -24,10 +24,13 @@ type Program struct {
 	Load func(ctx context.Context) error
 	// Prepare returns the operation of that name.
 	Prepare func(ctx context.Context, name string) (Operation, error)
+	// Large commits a pipelined transaction of so many keys. It is nil if the program has none.
+	Large func(ctx context.Context, keys int) error
 }
 
 // Serve reads commands, one a line, and answers each with one line of JSON:
-// "load" writes the keys, "run OPERATION CONCURRENCY SECONDS" measures, and "once OPERATION" measures a single call.
+// "load" writes the keys, "run OPERATION CONCURRENCY SECONDS" measures, and "large KEYS" measures one large
+// transaction.
 func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	answers := json.NewEncoder(out)
@@ -47,12 +50,9 @@ func execute(ctx context.Context, p Program, line string) (any, error) {
 	if strings.TrimSpace(line) == "load" {
 		return map[string]int{"keys": Keys}, p.Load(ctx)
 	}
-	if name, single := strings.CutPrefix(line, "once "); single {
-		op, err := p.Prepare(ctx, name)
-		if err != nil {
-			return nil, err
-		}
-		return Once(ctx, op)
+	var keys int
+	if _, err := fmt.Sscanf(line, "large %d", &keys); err == nil && p.Large != nil {
+		return Once(func() error { return p.Large(ctx, keys) })
 	}
 	var name string
 	var concurrency int

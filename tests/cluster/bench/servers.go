@@ -1,0 +1,68 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"regexp"
+	"runtime"
+
+	"github.com/tikvx/tikvx/tests/cluster/rig"
+)
+
+// target is the cluster on which the programs are compared.
+type target struct {
+	pd string
+	// name names its servers and their versions.
+	name string
+	// pipelines says that its stores serve pipelined transactions, which unistore does not.
+	pipelines bool
+}
+
+// withTarget calls measure with the cluster that -pd names, or with one that it starts. A panic of a store is an error.
+func withTarget(ctx context.Context, root string, o options, measure func(target) error) error {
+	if o.pd != "" {
+		return measure(target{pd: o.pd, name: "the cluster at " + o.pd, pipelines: true})
+	}
+	servers, err := rig.FromEnvironment(ctx, root)
+	if err != nil {
+		return err
+	}
+	name := fmt.Sprintf("%v, %d store", servers, o.stores)
+	if o.stores > 1 {
+		name += "s"
+	}
+	fmt.Fprintln(os.Stderr, "bench: on", name)
+	if !servers.Real() {
+		fmt.Fprintln(os.Stderr, "bench: set TIKV_SERVER and PD_SERVER to run on a real TiKV")
+	}
+	dir, err := os.MkdirTemp("", "tikvx-bench-")
+	if err != nil {
+		return err
+	}
+	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: o.stores})
+	if err == nil {
+		err = measure(target{pd: cluster.Endpoint, name: name, pipelines: cluster.Real})
+		cluster.Close()
+		panics, failure := cluster.Panics()
+		for _, text := range panics {
+			failure = errors.Join(failure, errors.New(text))
+		}
+		err = errors.Join(err, failure)
+	}
+	if err != nil && ctx.Err() == nil {
+		return fmt.Errorf("%w; data and logs are kept in %s", err, dir)
+	}
+	return errors.Join(err, os.RemoveAll(dir))
+}
+
+// machine describes the machine that clients and servers share.
+func machine() string {
+	model := runtime.GOARCH
+	info, _ := os.ReadFile("/proc/cpuinfo") // without it, the architecture has to do
+	if found := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(info); found != nil {
+		model = string(found[1])
+	}
+	return fmt.Sprintf("%d cores (%s), %s", runtime.NumCPU(), model, runtime.Version())
+}
