@@ -215,6 +215,8 @@ type AdminReply struct {
 	// Resources answers AdminResourceGroup, and Tokens AdminAcquireTokens.
 	Resources ResourceGroup
 	Tokens    TokenGrant
+	// Costs answers AdminResourceGroup, too. It is nil if PD's configuration does not have them or cannot be read.
+	Costs *UnitCosts
 	// Space answers AdminStoreSpace. It is zero if the store has not reported since PD's leader began.
 	Space Space
 	// Heartbeat answers AdminStoreSpace, too: when PD heard of the store last, 0 if it does not know.

@@ -87,6 +87,10 @@ type Header struct {
 	ResourceGroupTag []byte
 	// ResourceGroup is the resource group by whose priority the store schedules the request; "" is the default group.
 	ResourceGroup string
+	// GroupPriority is that priority, 0 if the client does not know it, and Penalty what the group has used on other
+	// stores.
+	GroupPriority uint32
+	Penalty       Penalty
 	// API is the version of the API to which the keys belong, and Keyspace, with API2, the keyspace.
 	API      APIVersion
 	Keyspace KeyspaceID

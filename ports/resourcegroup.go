@@ -10,6 +10,29 @@ type ResourceGroup struct {
 	// BurstLimit is how many request units it saves when it needs less. Below 0 the group has no quota, and is only
 	// accounted.
 	BurstLimit float64
+	// Priority is from 1 to 16, or 0 if the group has none. Stores serve groups with a higher one first.
+	Priority uint32
+}
+
+// UnitCosts say how many request units requests cost. They are part of PD's configuration (controller.request-unit).
+type UnitCosts struct {
+	// Read is the cost of a read request, ReadByte that of a byte that a store reads for any request, and ReadCPU that
+	// of a millisecond in which it works on a read.
+	Read, ReadByte, ReadCPU float64
+	// Write is the cost of a write request and WriteByte that of a byte of its keys and values, both for each replica.
+	Write, WriteByte float64
+}
+
+// DefaultUnitCosts returns PD's defaults (PD: client/resource_group/controller/config.go).
+func DefaultUnitCosts() UnitCosts {
+	return UnitCosts{Read: 0.475, ReadByte: 1. / (64 << 10), ReadCPU: 1. / 3, Write: 1.7, WriteByte: 1. / (1 << 10)}
+}
+
+// Penalty is what a resource group has used on other stores. A store adds it to the group's use when it schedules
+// requests, so that a group gains nothing by spreading its load (TiKV: components/resource_control, consume_penalty).
+type Penalty struct {
+	CPU        time.Duration
+	WriteBytes int64
 }
 
 // Consumption is what requests of a resource group have used.

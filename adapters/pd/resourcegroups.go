@@ -4,10 +4,12 @@ import (
 	"context"
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/meta_storagepb"
 	manager "github.com/pingcap/kvproto/pkg/resource_manager"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -17,7 +19,7 @@ func (a *admin) groupKeyspace() *manager.KeyspaceIDValue {
 	}
 }
 
-// resourceGroup reads a resource group.
+// resourceGroup reads a resource group, and what requests cost.
 func (a *admin) resourceGroup(ctx context.Context, reply *ports.AdminReply) error {
 	r, err := manager.NewResourceManagerClient(a.conn).GetResourceGroup(
 		ctx, &manager.GetResourceGroupRequest{ResourceGroupName: a.req.Name, KeyspaceId: a.groupKeyspace()},
@@ -31,13 +33,30 @@ func (a *admin) resourceGroup(ctx context.Context, reply *ports.AdminReply) erro
 	}
 	reply.Resources = ports.ResourceGroup{
 		Name: r.GetGroup().GetName(), FillRate: float64(settings.GetFillRate()),
-		BurstLimit: float64(settings.GetBurstLimit()),
+		BurstLimit: float64(settings.GetBurstLimit()), Priority: r.GetGroup().GetPriority(),
 	}
 	if settings.GetBurstLimit() == moderate {
 		reply.Resources.BurstLimit = reply.Resources.FillRate + moderateBurst
 	}
+	reply.Costs = a.unitCosts(ctx)
 	return nil
 }
+
+// unitCosts reads the costs from PD's etcd. It returns nil if that fails: the group can be used without them.
+func (a *admin) unitCosts(ctx context.Context) *ports.UnitCosts {
+	ctx, cancel := context.WithTimeout(ctx, costsTimeout)
+	defer cancel()
+	r, err := meta_storagepb.NewMetaStorageClient(a.conn).Get(ctx, &meta_storagepb.GetRequest{
+		Header: &meta_storagepb.RequestHeader{ClusterId: a.header.GetClusterId()}, Key: []byte(wire.UnitCostsKey),
+	})
+	if err != nil || len(r.GetKvs()) == 0 {
+		return nil
+	}
+	return wire.ParseUnitCosts(r.GetKvs()[0].GetValue())
+}
+
+// costsTimeout bounds the read of etcd, which can be slow while the resource manager answers from its memory.
+const costsTimeout = time.Second
 
 // Burst limits below 0 have meanings of their own (PD: pkg/mcs/resourcemanager/server/token_buckets.go).
 const (

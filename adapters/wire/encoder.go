@@ -6,6 +6,7 @@ import (
 
 	"github.com/pingcap/kvproto/pkg/kvrpcpb"
 	"github.com/pingcap/kvproto/pkg/metapb"
+	"github.com/pingcap/kvproto/pkg/resource_manager"
 
 	"github.com/tikvx/tikvx/ports"
 )
@@ -30,6 +31,7 @@ type Encoder struct {
 	committed []uint64
 	keyspace  kvrpcpb.Context_KeyspaceId
 	control   kvrpcpb.ResourceControlContext
+	penalty   resource_manager.Consumption
 
 	get            kvrpcpb.GetRequest
 	batchGet       kvrpcpb.BatchGetRequest
@@ -96,8 +98,12 @@ func (e *Encoder) header(cluster uint64, hdr *ports.Header) *kvrpcpb.Context {
 	c.RequestSource, c.ClusterId, c.Keyspace = hdr.RequestSource, cluster, &e.keyspace
 	c.ResourceGroupTag, c.ApiVersion = hdr.ResourceGroupTag, kvrpcpb.APIVersion(hdr.API)
 	c.ResourceControlContext = nil
-	if hdr.ResourceGroup != "" {
-		e.control.ResourceGroupName = hdr.ResourceGroup
+	if hdr.ResourceGroup != "" || hdr.GroupPriority != 0 || hdr.Penalty != (ports.Penalty{}) {
+		e.control.ResourceGroupName, e.control.OverridePriority = hdr.ResourceGroup, uint64(hdr.GroupPriority)
+		if e.control.Penalty = nil; hdr.Penalty != (ports.Penalty{}) {
+			e.penalty.TotalCpuTimeMs = float64(hdr.Penalty.CPU) / float64(time.Millisecond)
+			e.penalty.WriteBytes, e.control.Penalty = float64(hdr.Penalty.WriteBytes), &e.penalty
+		}
 		c.ResourceControlContext = &e.control
 	}
 	return c

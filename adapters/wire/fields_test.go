@@ -110,8 +110,17 @@ var unused = map[string]string{
 	"Context.TraceId":           "the client has no tracing on the wire",
 	"Context.TraceControlFlags": "the client has no tracing on the wire",
 
-	"ResourceControlContext.Penalty":          "stores schedule a request by its priority and their own load",
-	"ResourceControlContext.OverridePriority": "for runaway queries of TiDB",
+	"Consumption.RRU":                      "TiKV ignores it in a penalty",
+	"Consumption.WRU":                      "TiKV ignores it in a penalty",
+	"Consumption.ReadBytes":                "TiKV ignores it in a penalty",
+	"Consumption.SqlLayerCpuTimeMs":        "TiKV ignores it in a penalty",
+	"Consumption.KvReadRpcCount":           "TiKV ignores it in a penalty",
+	"Consumption.KvWriteRpcCount":          "TiKV ignores it in a penalty",
+	"Consumption.ReadCrossAzTrafficBytes":  "TiKV ignores it in a penalty",
+	"Consumption.WriteCrossAzTrafficBytes": "TiKV ignores it in a penalty",
+	"Consumption.TikvRUV2":                 "TiKV ignores it in a penalty",
+	"Consumption.TidbRUV2":                 "TiKV ignores it in a penalty",
+	"Consumption.TiflashRUV2":              "TiKV ignores it in a penalty",
 
 	"PrewriteRequest.TxnFileChunks":             "for TiDB's file-based transactions",
 	"CommitRequest.UseAsyncCommit":              "the client does not set it",
@@ -321,6 +330,8 @@ func setLeaf(f reflect.Value) {
 		f.SetInt(1)
 	case reflect.Uint32, reflect.Uint64:
 		f.SetUint(7)
+	case reflect.Float64:
+		f.SetFloat(7)
 	case reflect.Interface:
 		f.Set(reflect.ValueOf(&kvrpcpb.Context_KeyspaceId{KeyspaceId: 7}))
 	case reflect.Slice:

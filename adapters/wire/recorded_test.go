@@ -204,6 +204,8 @@ func (s *sampler) set(f reflect.Value) {
 		f.SetInt(int64(s.last))
 	case reflect.Uint32, reflect.Uint64:
 		f.SetUint(s.last)
+	case reflect.Float64:
+		f.SetFloat(float64(s.last))
 	case reflect.Interface:
 		f.Set(reflect.ValueOf(&kvrpcpb.Context_KeyspaceId{KeyspaceId: uint32(s.last)}))
 	case reflect.Slice:

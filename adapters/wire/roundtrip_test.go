@@ -238,6 +238,8 @@ func TestRequestRoundTrip(t *testing.T) {
 		req, hdr := drawRequest(t), ports.Header{}
 		fill(t, reflect.ValueOf(&hdr).Elem(), 0)
 		hdr.Via = ports.Endpoint{} // it belongs to the stream, not to the message
+		// Its amounts are not negative, and are sent as floating-point numbers.
+		hdr.Penalty.CPU, hdr.Penalty.WriteBytes = hdr.Penalty.CPU&(1<<40-1), hdr.Penalty.WriteBytes&(1<<40-1)
 		if hdr.API != ports.API2 {
 			hdr.Keyspace = 0 // the null keyspace is sent
 		}

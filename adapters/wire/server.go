@@ -46,6 +46,13 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 		ResourceGroupTag: c.GetResourceGroupTag(), API: ports.APIVersion(c.GetApiVersion()),
 		ResourceGroup: c.GetResourceControlContext().GetResourceGroupName(),
 	}
+	if control := c.GetResourceControlContext(); control != nil {
+		h.GroupPriority = uint32(control.GetOverridePriority())
+		h.Penalty = ports.Penalty{
+			CPU:        time.Duration(bounded(control.GetPenalty().GetTotalCpuTimeMs() * float64(time.Millisecond))),
+			WriteBytes: bounded(control.GetPenalty().GetWriteBytes()),
+		}
+	}
 	if h.API == ports.API2 {
 		h.Keyspace = ports.KeyspaceID(c.GetKeyspaceId())
 	}
@@ -121,4 +128,12 @@ func pairList(list []ports.Pair) []*kvrpcpb.KvPair {
 		})
 	}
 	return pairs
+}
+
+// bounded rounds an amount from the wire. One that is negative, absurd or not a number is 0.
+func bounded(amount float64) int64 {
+	if amount > 0 && amount < 1<<50 {
+		return int64(amount + 0.5)
+	}
+	return 0
 }

@@ -24,6 +24,13 @@ type Table interface {
 	Publish(views *Views) bool
 }
 
+// Departure is the value of a fact that the runner reports when an operation that has used [Effects.Await] has ended.
+// A table drops the questions of that operation that it has not answered.
+type Departure struct {
+	// Op is that of the operation's [ports.Waiter].
+	Op uint64
+}
+
 // Views are what operations see of the tables. What they refer to is immutable.
 type Views struct {
 	// Regions to Trouble are those of [Env].

@@ -93,8 +93,16 @@ func (h *Hash) Header(hdr *ports.Header) {
 	h.Uint(hdr.TxnSource)
 	h.Bytes(hdr.ResourceGroupTag)
 	h.Text(hdr.ResourceGroup)
+	h.Uint(uint64(hdr.GroupPriority))
+	h.Penalty(hdr.Penalty)
 	h.Uint(uint64(hdr.API))
 	h.Uint(uint64(hdr.Keyspace))
+}
+
+// Penalty writes what a resource group has used on other stores.
+func (h *Hash) Penalty(p ports.Penalty) {
+	h.Uint(uint64(p.CPU))
+	h.Uint(uint64(p.WriteBytes))
 }
 
 // Lock writes a lock with the members of its set.
