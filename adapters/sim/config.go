@@ -72,6 +72,11 @@ type Config struct {
 	// KeyspaceSplitTime is how long after the start PD lists keyspaces, but does not find them by name: its master
 	// branch does so until their regions are split.
 	KeyspaceSplitTime time.Duration
+	// Quotas says how PD divides the tokens of a resource group among its clients, [QuotaEven] when zero.
+	Quotas QuotaRule
+	// StoreTimes lets stores report how long requests have waited and were worked on, and the bytes that they have
+	// read, as TiKV does. Resource groups pay for the work. Without it they report only waits for locks.
+	StoreTimes bool
 	// Trace receives one line for each event. Nil: none is formatted; the hash is the same.
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.
@@ -117,6 +122,9 @@ func (c *Config) complete() error {
 	}
 	if c.API >= execute.APIs {
 		return fmt.Errorf("%w: API %d does not exist", ErrConfig, c.API)
+	}
+	if c.Quotas >= pd.QuotaRules {
+		return fmt.Errorf("%w: quota rule %d does not exist", ErrConfig, c.Quotas)
 	}
 	if c.RaftEntryMaxSize < 0 {
 		return fmt.Errorf("%w: RaftEntryMaxSize is below zero", ErrConfig)

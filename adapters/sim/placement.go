@@ -55,8 +55,8 @@ func (w *World) RegisterTiDB(present bool) { w.pd.TiDB = present }
 // Keyspace returns a keyspace by its name, false when there is none.
 func (w *World) Keyspace(name string) (ports.Keyspace, bool) { return w.pd.Keyspace(name) }
 
-// SetResourceGroup makes a resource group, or changes its settings, as an operator does. The burst limit of one without
-// is its fill rate.
+// SetResourceGroup makes a resource group, or changes its settings, as an operator does. With [QuotaEven] the burst
+// limit of one without is its fill rate.
 func (w *World) SetResourceGroup(g ports.ResourceGroup) { w.pd.SetResourceGroup(g) }
 
 // DeleteResourceGroup deletes a resource group. The default one stays.

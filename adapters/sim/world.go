@@ -47,7 +47,7 @@ func New(config Config) (*World, error) {
 		})
 	}
 	w.pd = pd.New(w.kernel, w.stores, pd.Config{
-		Epoch: config.Epoch, GCLife: config.GCLife, Keyspaces: config.Keyspaces,
+		Epoch: config.Epoch, GCLife: config.GCLife, Keyspaces: config.Keyspaces, Quotas: config.Quotas,
 		MaxReplicas: config.MaxReplicas, HotTime: config.HotTime, KeyspaceSplitTime: config.KeyspaceSplitTime,
 	})
 	w.pd.SetGCStates(!config.NoGCStates)
@@ -58,6 +58,7 @@ func New(config Config) (*World, error) {
 	w.network = network.New(w.kernel, w.stores, w.pd)
 	w.server = execute.New(w.network, &w.engine, w.regions, execute.Config{
 		API: config.API, RaftEntryMaxSize: config.RaftEntryMaxSize, ResolveTime: config.ResolveTime,
+		StoreTimes: config.StoreTimes,
 	})
 	w.server.Executed = w.executed
 	w.pd.Regions, w.pd.Moved = w.regions, w.network.SafePointMoved

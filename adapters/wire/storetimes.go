@@ -21,25 +21,42 @@ var timeFields = [...]uint32{
 // Replies are decoded without that, as only observers and resource groups need it.
 func StoreTimes(verb ports.Verb, reply []byte, e *ports.Expense) {
 	// Fields of ExecDetailsV2, of its TimeDetailV2, its WriteDetail and its ScanDetailV2.
-	const fieldTimes, fieldWrite, fieldScan, fieldWait, fieldTotal, fieldLockWait, fieldRead = 4, 3, 2, 1, 5, 17, 8
+	const fieldTimes, fieldWrite, fieldScan = 4, 3, 2
+	const fieldWait, fieldProcess, fieldTotal, fieldLockWait, fieldRead = 1, 2, 5, 17, 8
 	if int(verb) >= len(timeFields) || timeFields[verb] == 0 {
 		return
 	}
 	details := submessage(reply, timeFields[verb])
 	times := submessage(details, fieldTimes)
-	e.Queued = duration(times, fieldWait)
 	e.Locked = duration(submessage(details, fieldWrite), fieldLockWait)
-	e.Served = max(duration(times, fieldTotal)-e.Queued-e.Locked, 0)
+	total := duration(times, fieldTotal) - e.Locked
+	if verb.Proposes() { // the process time of a write lacks its replication
+		e.Queued = duration(times, fieldWait)
+		e.Served = max(total-e.Queued, 0)
+	} else {
+		// Resource groups pay for the work on a read, so only its process time counts as work. The wait time lacks the
+		// queue of gRPC, and gets that a loaded store executes as a batch have neither time.
+		e.Served = duration(times, fieldProcess)
+		e.Queued = max(total-e.Served, duration(times, fieldWait))
+	}
 	e.Read = byteCount(submessage(details, fieldScan), fieldRead)
 }
 
-// AppendLockWait adds to an encoded reply how long its request has waited for a lock, if such replies can say so.
-func AppendLockWait(reply []byte, verb ports.Verb, wait time.Duration) []byte {
-	if int(verb) >= len(timeFields) || timeFields[verb] == 0 || wait <= 0 {
+// AppendStoreTimes adds the times of an expense and its bytes read to an encoded reply, as TiKV does, if such replies
+// have them. A get that has waited without a time of work is one of a batch: it has only its total time (TiKV:
+// src/server/service/batch.rs, GetCommandResponseConsumer).
+func AppendStoreTimes(reply []byte, verb ports.Verb, e ports.Expense) []byte {
+	if int(verb) >= len(timeFields) || timeFields[verb] == 0 || e.Queued+e.Served+e.Locked == 0 && e.Read == 0 {
 		return reply
 	}
-	details := &kvrpcpb.ExecDetailsV2{WriteDetail: &kvrpcpb.WriteDetail{PessimisticLockWaitNanos: uint64(wait)}}
-	return appendBytes(reply, timeFields[verb], appendMessage(nil, details))
+	times := &kvrpcpb.TimeDetailV2{TotalRpcWallTimeNs: uint64(e.Queued + e.Served + e.Locked)}
+	if verb != ports.VerbGet || e.Served > 0 {
+		times.WaitWallTimeNs, times.ProcessWallTimeNs = uint64(e.Queued), uint64(e.Served)
+	}
+	return appendBytes(reply, timeFields[verb], appendMessage(nil, &kvrpcpb.ExecDetailsV2{
+		TimeDetailV2: times, ScanDetailV2: &kvrpcpb.ScanDetailV2{ProcessedVersionsSize: uint64(e.Read)},
+		WriteDetail: &kvrpcpb.WriteDetail{PessimisticLockWaitNanos: uint64(e.Locked)},
+	}))
 }
 
 // duration returns the nanoseconds in a field, 0 if the message does not have it, or nothing that a request can take.

@@ -28,9 +28,15 @@ func TestStoreTimes(t *testing.T) {
 		body := marshal(t, x.response)
 		var e ports.Expense
 		StoreTimes(x.verb, body, &e)
-		require.Equal(t, ports.Expense{Queued: 200, Served: 600, Locked: 100, Read: 50}, e, x.verb.Command().Name)
-		StoreTimes(x.verb, AppendLockWait(nil, x.verb, 700), &e)
-		require.Equal(t, ports.Expense{Locked: 700}, e)
+		want := ports.Expense{Queued: 500, Served: 300, Locked: 100, Read: 50}
+		if x.verb.Proposes() {
+			want.Queued, want.Served = 200, 600
+		}
+		require.Equal(t, want, e, x.verb.Command().Name)
+		for _, sent := range []ports.Expense{{Locked: 700}, {Queued: 700}, want} {
+			StoreTimes(x.verb, AppendStoreTimes(nil, x.verb, sent), &e)
+			require.Equal(t, sent, e)
+		}
 		for cut := range body {
 			StoreTimes(x.verb, body[:cut], &e) // does not panic
 		}
@@ -41,6 +47,15 @@ func TestStoreTimes(t *testing.T) {
 	require.Zero(t, e)
 }
 
+// A loaded store executes gets as a batch, and reports only their total time, most of which they have waited.
+func TestTimeOfABatchedGetIsNoWork(t *testing.T) {
+	var e ports.Expense
+	StoreTimes(ports.VerbGet, marshal(t, &kvrpcpb.GetResponse{ExecDetailsV2: &kvrpcpb.ExecDetailsV2{
+		TimeDetailV2: &kvrpcpb.TimeDetailV2{TotalRpcWallTimeNs: 64e6},
+	}}), &e)
+	require.Equal(t, ports.Expense{Queued: 64e6}, e)
+}
+
 // Resource groups pay for what a store says it has read. One absurd number would use up their tokens for years.
 func TestAbsurdExpensesAreIgnored(t *testing.T) {
 	for _, n := range []uint64{1 << 50, 1 << 63, 1<<64 - 1} {
@@ -48,7 +63,7 @@ func TestAbsurdExpensesAreIgnored(t *testing.T) {
 		StoreTimes(ports.VerbGet, marshal(t, &kvrpcpb.GetResponse{ExecDetailsV2: &kvrpcpb.ExecDetailsV2{
 			ScanDetailV2: &kvrpcpb.ScanDetailV2{ProcessedVersionsSize: n},
 			WriteDetail:  &kvrpcpb.WriteDetail{PessimisticLockWaitNanos: n},
-			TimeDetailV2: &kvrpcpb.TimeDetailV2{WaitWallTimeNs: n, TotalRpcWallTimeNs: n},
+			TimeDetailV2: &kvrpcpb.TimeDetailV2{WaitWallTimeNs: n, ProcessWallTimeNs: n, TotalRpcWallTimeNs: n},
 		}}), &e)
 		require.Zero(t, e)
 	}

@@ -45,6 +45,9 @@ func (srv *Server) onExecute(h *accepted) {
 		srv.Drop(b)
 		return
 	}
+	if srv.Config.StoreTimes {
+		srv.reportTimes(h, b)
+	}
 	srv.Conclude(c, b, h.duplicate)
 }
 

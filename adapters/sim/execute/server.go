@@ -36,6 +36,7 @@ type Server struct {
 type Config struct {
 	API              API
 	RaftEntryMaxSize int
+	StoreTimes       bool
 	ResolveTime      time.Duration
 }
 

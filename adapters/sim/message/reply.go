@@ -18,6 +18,9 @@ type Reply struct {
 	memory []byte
 	// Locked is for how long the request has waited for a lock.
 	Locked time.Duration
+	// Queued, Served and Read are those of [ports.Expense], if the store reports them.
+	Queued, Served time.Duration
+	Read           int
 	// sealed: nothing of the reply belongs to the engine or to the cluster any more.
 	sealed bool
 	full   [][]byte
@@ -44,16 +47,18 @@ type Reply struct {
 }
 
 // Expense implements [ports.Metered].
-func (b *Reply) Expense() ports.Expense { return ports.Expense{Locked: b.Locked} }
+func (b *Reply) Expense() ports.Expense {
+	return ports.Expense{Queued: b.Queued, Served: b.Served, Locked: b.Locked, Read: b.Read}
+}
 
-// LockWaited is the lease of a reply that stays valid, to a request that has waited for a lock.
-type LockWaited time.Duration
+// Reported is the lease of a reply that stays valid, and with which the store has reported an expense.
+type Reported ports.Expense
 
 // Release implements [ports.Lease].
-func (LockWaited) Release() {}
+func (Reported) Release() {}
 
 // Expense implements [ports.Metered].
-func (d LockWaited) Expense() ports.Expense { return ports.Expense{Locked: time.Duration(d)} }
+func (r Reported) Expense() ports.Expense { return ports.Expense(r) }
 
 // Release implements [ports.Lease].
 func (b *Reply) Release() {
@@ -81,6 +86,7 @@ func (b *Reply) clearPlain() bool {
 		return false
 	}
 	b.Reply, b.memory, b.Locked, b.sealed = nil, b.memory[:0], 0, false
+	b.Queued, b.Served, b.Read = 0, 0, 0
 	return true
 }
 

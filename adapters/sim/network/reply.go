@@ -84,8 +84,8 @@ func (n *Network) onAnswer(c *Call, b *message.Reply) {
 	switch {
 	case !n.shared:
 		ev.Lease = b
-	case b.Locked > 0:
-		ev.Lease = message.LockWaited(b.Locked)
+	case b.Expense() != ports.Expense{}:
+		ev.Lease = message.Reported(b.Expense())
 	}
 	n.post(client, sink, &ev)
 }

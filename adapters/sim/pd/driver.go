@@ -41,8 +41,7 @@ type Driver struct {
 	old    serviceGC
 	// external is the external timestamp.
 	external ports.Timestamp
-	// groups are the resource groups.
-	groups []*resourceGroup
+	resourceManager
 	// compacting: stores are about to drop garbage.
 	compacting bool
 	// present are the regions of which PD has a record now, buckets those that were reported of them.
@@ -60,6 +59,7 @@ type Config struct {
 	GCLife                     time.Duration
 	MaxReplicas                int
 	HotTime, KeyspaceSplitTime time.Duration
+	Quotas                     QuotaRule
 	// Keyspaces are all of them, in the order of their ids ([CompleteKeyspaces]).
 	Keyspaces []ports.Keyspace
 }

@@ -7,8 +7,28 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The rules of this file are those of PD: pkg/mcs/resourcemanager/server/token_buckets.go. Left out are limits of a
-// whole keyspace, and the division of tokens by the demand of each client: here all clients of a group get equal parts.
+// QuotaRule says how PD divides the tokens of a resource group among its clients.
+type QuotaRule uint8
+
+// The rules. All but the first follow PD: pkg/mcs/resourcemanager/server/token_buckets.go.
+const (
+	// QuotaEven is a simplification: the clients share one bucket, and borrow from it in equal parts.
+	QuotaEven QuotaRule = iota
+	// QuotaByRequests is the rule of PD 8.5: a client that has asked for more than others gets a smaller part.
+	QuotaByRequests
+	// QuotaByDemand is the rule of PD's master branch: a client gets what it has asked for lately, up to an equal
+	// part, and clients that ask for more get the rest.
+	QuotaByDemand
+	QuotaRules
+)
+
+// resourceManager is the state of PD's service of that name. Groups belong to the whole cluster here.
+type resourceManager struct {
+	groups []*resourceGroup
+	// costs are nil unless an operator has configured them.
+	costs  *ports.UnitCosts
+	limits []*serviceLimit
+}
 
 // resourceGroup is a quota with its bucket.
 type resourceGroup struct {
@@ -21,6 +41,8 @@ type resourceGroup struct {
 	clients []groupClient
 	// granted is the sum of all tokens that clients were granted.
 	granted float64
+	// divided takes the place of tokens and clients, unless the rule is QuotaEven.
+	divided dividedBucket
 }
 
 type groupClient struct {
@@ -38,14 +60,15 @@ const (
 	clientExpires = 10 * time.Minute
 )
 
-// SetResourceGroup makes a resource group, or changes its settings, as an operator does. The burst limit of one without
-// is its fill rate.
+// SetResourceGroup makes a resource group, or changes its settings, as an operator does. With [QuotaEven] the burst
+// limit of one without is its fill rate.
 func (d *Driver) SetResourceGroup(g ports.ResourceGroup) {
-	if g.BurstLimit == 0 {
+	if g.BurstLimit == 0 && d.config.Quotas == QuotaEven {
 		g.BurstLimit = g.FillRate
 	}
 	if old := d.resourceGroup(g.Name); old != nil {
 		old.ResourceGroup, old.tokens = g, max(old.tokens, 0)
+		old.divided.changed = true
 		return
 	}
 	d.groups = append(d.groups, &resourceGroup{ResourceGroup: g, tokens: initialTokens, at: d.Now()})
@@ -57,6 +80,12 @@ func (d *Driver) DeleteResourceGroup(name string) {
 		return g.Name == name && name != defaultGroup
 	})
 }
+
+// SetUnitCosts configures what requests cost.
+func (d *Driver) SetUnitCosts(c ports.UnitCosts) { d.costs = &c }
+
+// UnitCosts returns the costs that were configured, nil if none were. They must not be changed.
+func (d *Driver) UnitCosts() *ports.UnitCosts { return d.costs }
 
 // Consumed returns what clients have reported of a resource group, and the tokens that they were granted.
 func (d *Driver) Consumed(name string) (used ports.Consumption, granted float64) {
@@ -85,7 +114,7 @@ func (d *Driver) tellResourceGroup(req *ports.AdminRequest, a *ports.AdminReply)
 		refused(a, ports.AdminRefusedNoGroup)
 		return
 	}
-	a.Resources = g.ResourceGroup
+	a.Resources, a.Costs = g.ResourceGroup, d.costs
 }
 
 func (d *Driver) acquireTokens(req *ports.AdminRequest, a *ports.AdminReply) {
@@ -95,18 +124,29 @@ func (d *Driver) acquireTokens(req *ports.AdminRequest, a *ports.AdminReply) {
 		return
 	}
 	g.used.Add(&req.Tokens.Used)
-	a.Tokens = g.grant(d.Now(), &req.Tokens)
+	quota, limit := g.ResourceGroup, d.serviceLimit(req.Keyspace)
+	if limit != nil && quota.BurstLimit < 0 {
+		quota.BurstLimit = limit.rate // keyspace_manager.go: invalidateBurstability
+	}
+	switch {
+	case quota.BurstLimit < 0:
+		a.Tokens = ports.TokenGrant{Units: req.Tokens.Units, Unlimited: true}
+	case d.config.Quotas == QuotaEven:
+		a.Tokens = g.grant(d.Now(), &quota, &req.Tokens)
+	default:
+		a.Tokens = g.divided.grant(d.Now(), d.config.Quotas, &quota, &req.Tokens)
+	}
+	if limit != nil {
+		g.divided.returned += limit.cut(d.Now(), &a.Tokens)
+	}
 	g.granted += a.Tokens.Units
 }
 
 // grant gives a client what is there, and lends it what its part of the fill rate brings within the period (request,
 // assignSlotTokens).
-func (g *resourceGroup) grant(now ports.Instant, req *ports.TokenRequest) ports.TokenGrant {
-	if g.BurstLimit < 0 {
-		return ports.TokenGrant{Units: req.Units, Unlimited: true}
-	}
+func (g *resourceGroup) grant(now ports.Instant, quota *ports.ResourceGroup, req *ports.TokenRequest) ports.TokenGrant {
 	if g.granted > 0 { // the first request meets all initial tokens
-		g.tokens = min(g.tokens+g.FillRate*now.Sub(g.at).Seconds(), g.BurstLimit)
+		g.tokens = min(g.tokens+g.FillRate*now.Sub(g.at).Seconds(), quota.BurstLimit)
 	}
 	g.at = now
 	clients := g.share(now, req)

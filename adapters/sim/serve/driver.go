@@ -51,6 +51,11 @@ func (d *driver) GetClusterInfo(
 // Get finds no service that runs apart from PD.
 func (d *driver) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta_storagepb.GetResponse, error) {
 	r := &meta_storagepb.GetResponse{Header: &meta_storagepb.ResponseHeader{ClusterId: ClusterID}}
+	if string(req.GetKey()) == wire.UnitCostsKey {
+		r.Kvs = d.unitCosts()
+		r.Count = int64(len(r.Kvs))
+		return r, nil
+	}
 	a, _, err := d.administer(ctx, ports.AdminRequest{Kind: ports.AdminFindTiDB})
 	if err != nil {
 		return nil, err

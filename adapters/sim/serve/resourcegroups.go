@@ -4,11 +4,13 @@ import (
 	"context"
 	"time"
 
+	"github.com/pingcap/kvproto/pkg/meta_storagepb"
 	"github.com/pingcap/kvproto/pkg/resource_manager"
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -38,11 +40,21 @@ func (m *resourceManager) GetResourceGroup(
 	}
 	g := &a.Resources
 	return &resource_manager.GetResourceGroupResponse{Group: &resource_manager.ResourceGroup{
-		Name: g.Name, Mode: resource_manager.GroupMode_RUMode,
+		Name: g.Name, Mode: resource_manager.GroupMode_RUMode, Priority: g.Priority,
 		RUSettings: &resource_manager.GroupRequestUnitSettings{RU: &resource_manager.TokenBucket{
 			Settings: &resource_manager.TokenLimitSettings{FillRate: uint64(g.FillRate), BurstLimit: int64(g.BurstLimit)},
 		}},
 	}}, nil
+}
+
+// unitCosts returns the entry of PD's etcd with the configured costs, if there is one.
+func (d *driver) unitCosts() (kvs []*meta_storagepb.KeyValue) {
+	d.cluster.Do(func(w *sim.World) {
+		if c, ok := w.UnitCosts(); ok {
+			kvs = append(kvs, &meta_storagepb.KeyValue{Key: []byte(wire.UnitCostsKey), Value: wire.FormatUnitCosts(c)})
+		}
+	})
+	return kvs
 }
 
 // AddResourceGroup makes a group.
@@ -56,7 +68,7 @@ func (m *resourceManager) AddResourceGroup(
 	m.driver.cluster.Do(func(w *sim.World) {
 		w.SetResourceGroup(ports.ResourceGroup{
 			Name: req.GetGroup().GetName(), FillRate: float64(settings.GetFillRate()),
-			BurstLimit: float64(settings.GetBurstLimit()),
+			BurstLimit: float64(settings.GetBurstLimit()), Priority: req.GetGroup().GetPriority(),
 		})
 	})
 	return &resource_manager.PutResourceGroupResponse{Body: "Success!"}, nil
@@ -123,7 +135,13 @@ func tokenRequest(
 	for _, item := range one.GetRuItems().GetRequestRU() {
 		t.Units += item.GetValue()
 	}
-	return ports.AdminRequest{Kind: ports.AdminAcquireTokens, Name: one.GetResourceGroupName(), Tokens: t}
+	req := ports.AdminRequest{
+		Kind: ports.AdminAcquireTokens, Keyspace: ports.NullKeyspace, Name: one.GetResourceGroupName(), Tokens: t,
+	}
+	if k := one.GetKeyspaceId(); k != nil {
+		req.Keyspace = ports.KeyspaceID(k.GetValue())
+	}
+	return req
 }
 
 func tokenResponse(name string, g *ports.TokenGrant) *resource_manager.TokenBucketResponse {

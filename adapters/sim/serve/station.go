@@ -100,11 +100,11 @@ func decode(verb ports.Verb, body []byte) (wire.Request, error) {
 	return r, nil
 }
 
-// encode returns the reply of an event, with the time that its request has waited for a lock.
+// encode returns the reply of an event, with the times that the store reports.
 func encode(ev *ports.Event) []byte {
 	reply := wire.AppendReply(nil, ev.Reply)
 	if m, ok := ev.Lease.(ports.Metered); ok {
-		return wire.AppendLockWait(reply, ev.Reply.Verb(), m.Expense().Locked)
+		return wire.AppendStoreTimes(reply, ev.Reply.Verb(), m.Expense())
 	}
 	return reply
 }

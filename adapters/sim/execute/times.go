@@ -1,0 +1,36 @@
+package execute
+
+import (
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim/kernel"
+	"github.com/tikvx/tikvx/adapters/sim/message"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// reportTimes puts into a reply how long its request has waited and was worked on, and the bytes that were read. TiKV
+// does so for transactional commands other than scans (src/server/service/kv.rs: set_time_detail, txn_command_future).
+// It executes gets as a batch when they queue up, and then reports no time of work (src/server/service/batch.rs).
+func (srv *Server) reportTimes(h *accepted, b *message.Reply) {
+	verb, total := h.call.Verb, srv.Now().Sub(h.arrived)
+	if verb.Raw() || verb.StoreLevel() || verb == ports.VerbScan || b.Reply.Region() != nil {
+		return
+	}
+	switch {
+	case verb.Proposes():
+		b.Served = total
+	case verb != ports.VerbGet || h.store.ReadQueue == 0:
+		b.Served = min(total, time.Duration(kernel.ExecuteTime))
+	}
+	b.Queued = total - b.Served
+	switch r := b.Reply.(type) {
+	case *ports.GetReply:
+		if q, ok := h.call.Request.(*ports.GetRequest); ok && len(r.Value) > 0 {
+			b.Read = len(q.Key) + len(r.Value)
+		}
+	case *ports.BatchGetReply:
+		for i := range r.Pairs {
+			b.Read += len(r.Pairs[i].Key) + len(r.Pairs[i].Value)
+		}
+	}
+}
