@@ -197,6 +197,7 @@ func (c *Client) Close(ctx context.Context) error {
 	if c.driver.Drain(ctx) == nil {
 		c.holders.release(ended)
 		_ = c.driver.Drain(ctx) // calls that release locks themselves
+		c.releaseShares(ctx)
 	}
 	if c.record != nil {
 		defer c.record.Close(ctx)

@@ -4,6 +4,7 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/raw"
 	"github.com/tikvx/tikvx/core/read"
@@ -38,6 +39,7 @@ type pools struct {
 	rangeJobs *drive.Pool[admin.RangeJob]
 	storeJobs *drive.Pool[admin.Stores]
 	barriers  *drive.Pool[barrier]
+	shares    *drive.Pool[limit.Release]
 
 	rawPoints  *drive.Pool[raw.Point]
 	rawBatches *drive.Pool[raw.Batch]
@@ -76,6 +78,7 @@ func newPools(driver *drive.Driver, transactional, plain key.Codec) *pools {
 		splits:     drive.NewPool[admin.Split](driver, transactional),
 		allSplits:  drive.NewPool[admin.Split](driver, everywhere),
 		barriers:   drive.NewPool[barrier](driver, transactional).As("hold garbage collection"),
+		shares:     drive.NewPool[limit.Release](driver, key.Codec{}),
 		rawPoints:  drive.NewPool[raw.Point](driver, plain),
 		rawBatches: drive.NewPool[raw.Batch](driver, plain),
 		rawRanges:  drive.NewPool[raw.DeleteRange](driver, plain),

@@ -1,5 +1,11 @@
 package app
 
+import (
+	"context"
+
+	"github.com/tikvx/tikvx/core/limit"
+)
+
 // ResourceGroup names the resource group that pays for requests; see [WithResourceGroup]. The name "" is none. The
 // default is that of the client.
 func ResourceGroup(name string) RequestOption { return resourceGroup(name) }
@@ -29,7 +35,8 @@ func (unlimitedOption) applyRange(s *rangeSettings)   { s.attributes.Unlimited =
 // the request units that it needs; what it turns out to cost more, the next ones wait for. If the units will not be
 // there before the deadline, the call is [ErrThrottled] at once; it is [ErrRejected] if PD knows no such group. While
 // PD does not answer, units go on to come at the last known rate. TiKV schedules requests by the priority of their
-// group.
+// group. A client gives its share back when it is closed, or has not used the group for some seconds. It notices
+// changes of the group, and of the costs in PD's configuration, within ten seconds.
 //
 // What ends transactions, and what keeps their locks alive, waits for nothing, since other transactions wait for it.
 // The group pays for it.
@@ -38,3 +45,15 @@ func WithResourceGroup(name string) ClientOption { return withResourceGroup(name
 type withResourceGroup string
 
 func (o withResourceGroup) applyClient(s *clientSettings) { s.attributes.ResourceGroup = string(o) }
+
+// releaseShares tells PD that the client needs no more tokens of its resource groups. If that fails, PD keeps the
+// client's shares for ten minutes.
+func (c *Client) releaseShares(ctx context.Context) {
+	if !c.driver.CanWait() {
+		return
+	}
+	o := poolsOf(c).shares.Op()
+	o.Machine = limit.Release{}
+	_ = o.Run(ctx) // the driver's Close reports why it runs nothing
+	o.Release()
+}

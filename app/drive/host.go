@@ -49,6 +49,12 @@ type Host struct {
 	// AfterFunc calls f when ctx has ended, unless stop was called before; nil means [context.AfterFunc]. On a
 	// simulated host whose callers are coroutines, f must not run on another goroutine.
 	AfterFunc func(ctx context.Context, f func()) (stop func() bool)
+	// CanWait reports whether the present caller can wait; nil means that all can. A simulated host whose callers are
+	// coroutines cannot suspend the goroutine that runs them, which may nevertheless close an idle client.
+	CanWait func() bool
 	// Started, when set, is given the new driver. A simulated host asks it for [Driver.Unfinished] when a run is stuck.
 	Started func(*Driver)
 }
+
+// CanWait reports whether the host can suspend the present caller.
+func (d *Driver) CanWait() bool { return d.cfg.Host.CanWait == nil || d.cfg.Host.CanWait() }

@@ -1,47 +1,46 @@
 // Package limit keeps the quotas of resource groups: [Groups] is the table that acquires their tokens from PD and hands
-// them to requests, and the functions of this file say what a request costs.
+// them to requests, and [Costs] say what a request costs.
 package limit
 
 import (
 	"time"
 
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The costs in request units are PD's defaults (PD: client/resource_group/controller/config.go). A write is done by
-// every replica. PD's configuration can have other costs, which this client does not read.
-const (
-	readCost  = 1./8 + batchShare/2
-	writeCost = 1 + batchShare
-	// batchShare is how much of the additional cost of a batch each request pays (defaultAvgBatchProportion).
-	batchShare = 0.7
+// Costs say what requests cost. A write is done by every replica.
+type Costs ports.UnitCosts
 
-	readBytes  = 64 << 10
-	writeBytes = 1 << 10
-	cpuTime    = 3 * time.Millisecond
-)
+// CostsOf returns the costs of PD's configuration, or its defaults until they are known.
+func CostsOf(env *sm.Env) Costs {
+	if c := sm.ViewOf[View](env).costs; c != nil {
+		return Costs(*c)
+	}
+	return Costs(ports.DefaultUnitCosts())
+}
 
 // Known returns what is known of the cost of a request before it is sent: a read costs more when it has read something.
-func Known(verb ports.Verb, bytes, replicas int) ports.Consumption {
+func (c Costs) Known(verb ports.Verb, bytes, replicas int) ports.Consumption {
 	if !verb.Proposes() {
-		return ports.Consumption{Reads: 1, ReadUnits: readCost}
+		return ports.Consumption{Reads: 1, ReadUnits: c.Read}
 	}
-	units := (writeCost + float64(bytes)/writeBytes) * float64(max(replicas, 1))
+	units := (c.Write + float64(bytes)*c.WriteByte) * float64(max(replicas, 1))
 	return ports.Consumption{Writes: 1, WriteBytes: uint64(bytes), WriteUnits: units}
 }
 
-// Answered returns what a request has cost besides [Known].
-func Answered(verb ports.Verb, reply ports.Reply, e ports.Expense) ports.Consumption {
+// Answered returns what a request has cost besides [Costs.Known].
+func (c Costs) Answered(verb ports.Verb, reply ports.Reply, e ports.Expense) ports.Consumption {
 	read := e.Read
 	if read == 0 {
 		read = sizeOfReply(reply)
 	}
-	c := ports.Consumption{ReadBytes: uint64(read), ReadUnits: float64(read) / readBytes}
+	used := ports.Consumption{ReadBytes: uint64(read), ReadUnits: float64(read) * c.ReadByte}
 	if !verb.Proposes() {
-		c.CPU = e.Served
-		c.ReadUnits += float64(e.Served) / float64(cpuTime)
+		used.CPU = e.Served
+		used.ReadUnits += float64(e.Served) / float64(time.Millisecond) * c.ReadCPU
 	}
-	return c
+	return used
 }
 
 // SizeOf returns the bytes of keys and values that a request writes.

@@ -10,53 +10,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-const (
-	// Period is for how long tokens are asked for at a time, and how often consumption is reported (PD's client:
-	// defaultTargetPeriod).
-	Period = 5 * time.Second
-	// ahead is how early tokens are asked for (trickleReserveDuration).
-	ahead = Period / 4
-	// growth is by how much more is asked for than was used, so that use can grow (needTokensAmplification).
-	growth = 1.1
-	// reserve is the part of the fill rate that a client holds at least when it begins to use a group.
-	reserve = 0.1
-	// silence is how long PD is left alone after it has not answered.
-	silence = time.Second
-)
-
 // group is a resource group with its tokens.
 //
 //	unknown ──settings──▶ limited ◀── quota or none ──▶ free
 //	   ▲  └──────────────no such group──▶ missing
 //	   └───────── a claim, after Period ─────┘
 //
-// PD grants tokens for use at once, or evenly during a time. In the second case the group uses up its quota, and PD has
-// nothing more to give until that time has passed. While PD does not answer, tokens go on to come at the last known
-// rate, as those of PD's own client do in its degraded mode.
+// After the first settings, each grant says whether the group is limited: the service limit of a keyspace also holds
+// for groups without a quota. PD grants tokens for use at once, or evenly during a time. While PD does not answer,
+// tokens go on to come at the last known rate, as those of PD's own client do in its degraded mode.
 type group struct {
 	name  string
 	state groupState
-	quota ports.ResourceGroup
+	// quota are the settings, which were last asked for at the instant read. reading: the question is for them.
+	quota   ports.ResourceGroup
+	read    ports.Instant
+	reading bool
 	// question and timer are the generations that are awaited, 0 if none; wake is the instant of the timer.
 	question, timer uint32
 	wake            ports.Instant
 	// tokens were left at the instant at, and rate more come in a second, until an instant.
 	tokens, rate float64
 	at, until    ports.Instant
-	// trickling: the last grant comes evenly. wants is what was asked for, and scarce that PD has granted less.
-	trickling, scarce bool
-	wants             float64
-	// silent: PD has not answered the last question, which was asked at the instant asked.
+	demand
+	// silent: PD has not answered the last question. asked is when tokens were last requested.
 	silent bool
 	asked  ports.Instant
-	// pace is how many units are used in a second, lately how many since the last measurement.
-	pace, lately float64
 	// queue are the claims that wait, in the order in which they came.
 	queue []claim
 	// used was not reported yet, sent is in the report under way.
 	used, sent ports.Consumption
 	// last is when the group was last used.
-	last ports.Instant
+	last      ports.Instant
+	penalties penalties
 }
 
 type groupState uint8
@@ -80,7 +66,7 @@ func (p *group) idle() bool {
 }
 
 func (p *group) claim(now ports.Instant, c claim) {
-	if p.state == groupMissing && now >= p.asked.Add(Period) {
+	if p.state == groupMissing && now >= p.read.Add(Period) {
 		p.state = groupUnknown
 	}
 	p.queue = append(p.queue, c)
@@ -97,11 +83,12 @@ func (p *group) spend(now ports.Instant, s *Spent) {
 	p.tokens -= s.Used.Units() - s.Paid
 }
 
-// need returns how many units are used in a second.
-func (p *group) need() float64 { return max(p.pace, p.lately) }
-
-// measure is called every second.
-func (p *group) measure() { p.pace, p.lately = (p.pace+p.lately)/2, 0 }
+// withdraw removes the claims of an operation that has ended, and reports whether it had any.
+func (p *group) withdraw(op uint64) bool {
+	n := len(p.queue)
+	p.queue = slices.DeleteFunc(p.queue, func(c claim) bool { return c.waiter.Op == op })
+	return len(p.queue) < n
+}
 
 // refill adds the tokens that have come. Those of a grant end with its time. While PD owes an answer, they go on at the
 // steady rate, up to what a period brings.
@@ -126,6 +113,17 @@ func (p *group) steady() float64 {
 	return min(p.rate, p.quota.FillRate)
 }
 
+// coming returns the tokens of the last grant that have not come yet.
+func (p *group) coming(now ports.Instant) float64 { return p.rate * max(p.until.Sub(now).Seconds(), 0) }
+
+// queued returns what all claims need.
+func (p *group) queued() (units float64) {
+	for i := range p.queue {
+		units += p.queue[i].units
+	}
+	return units
+}
+
 // first returns what the first claim needs.
 func (p *group) first() float64 {
 	if len(p.queue) == 0 {
@@ -143,7 +141,8 @@ func (p *group) serve(now ports.Instant, out *sm.Effects) {
 		served++
 	}
 	p.queue = slices.Delete(p.queue, 0, served)
-	missing, settled := -p.tokens, p.question == 0 && (p.silent && p.state == groupLimited || p.trickling && !p.more())
+	p.starved = p.starved || len(p.queue) > 0
+	missing, settled := -p.tokens, len(p.queue) > 0 && p.settled(now)
 	p.queue = slices.DeleteFunc(p.queue, func(c claim) bool {
 		cause := ports.Cause{Kind: ports.CauseTimeout}
 		switch {
@@ -155,6 +154,7 @@ func (p *group) serve(now ports.Instant, out *sm.Effects) {
 			missing += c.units
 			return false
 		}
+		p.rejected = max(p.rejected, c.units)
 		out.Tell(c.waiter, cause)
 		return true
 	})
@@ -175,8 +175,11 @@ func (p *group) serves(c *claim) bool {
 // after returns in which time so many tokens will come.
 func (p *group) after(now ports.Instant, units float64) time.Duration {
 	seconds, rate := 0.0, p.rate
-	if left := max(p.until.Sub(now).Seconds(), 0); units > rate*left {
-		seconds, units, rate = left, units-rate*left, p.steady()
+	if coming := p.coming(now); units > coming {
+		seconds, units, rate = max(p.until.Sub(now).Seconds(), 0), units-coming, p.steady()
+		if p.scarce() && !p.silent { // such a grant comes after each interval
+			rate = max(rate, min(p.granted/interval.Seconds(), p.quota.FillRate))
+		}
 	}
 	if units > 0 {
 		seconds += units / rate
@@ -187,69 +190,42 @@ func (p *group) after(now ports.Instant, units float64) time.Duration {
 	return time.Duration(seconds*float64(time.Second)) + time.Microsecond
 }
 
-// more reports whether PD may grant more than what comes now: it has given all that was asked for, and now much more is
-// needed.
-func (p *group) more() bool { return !p.scarce && len(p.queue) > 0 && p.wanted() > 2*p.wants }
-
-// due reports whether PD has to be asked now.
-func (p *group) due(now ports.Instant) bool {
-	since := now.Sub(p.asked)
-	unreported := p.used != ports.Consumption{} && since >= Period
-	switch {
-	case p.question != 0 || p.silent && since < silence:
-		return false
-	case p.state == groupUnknown:
-		return true
-	case p.state == groupMissing:
-		return false
-	case p.state == groupFree:
-		return unreported
-	case p.trickling:
-		return now >= p.until.Add(-ahead) && (len(p.queue) > 0 || p.need() > 0) || unreported || p.more()
-	}
-	return len(p.queue) > 0 || p.tokens < p.need()*ahead.Seconds() || unreported
-}
-
-// ask asks PD for the settings of the group, or reports what was used and asks for tokens.
+// ask asks PD for what is due: the settings of the group, or tokens, with a report of what was used.
 func (p *group) ask(env *sm.Env, now ports.Instant, client uint64, out *sm.Effects) {
+	tokens := p.tokensDue(now)
+	if !tokens && !p.settingsDue(now) {
+		return
+	}
 	req := &ports.AdminRequest{Kind: ports.AdminResourceGroup, Keyspace: ports.NullKeyspace, Name: p.name}
 	if k := env.Codec.Keyspace; k != nil {
 		req.Keyspace = k.ID
 	}
-	if p.state != groupUnknown {
+	if tokens {
 		req.Kind = ports.AdminAcquireTokens
 		p.sent, p.used = p.used, ports.Consumption{}
-		p.wants = p.wanted()
+		if p.wants = p.wanted(now); p.resting(now) {
+			// PD may forget the debts of a slot that it deletes, so lent tokens that were not used must not be kept.
+			p.tokens, p.rate = min(p.supply(now), p.reserve()), 0
+		}
+		p.asked, p.slot = now, p.slot || p.wants > 0
 		req.Tokens = ports.TokenRequest{Client: client, Units: p.wants, Period: Period, Used: p.sent}
+	} else {
+		p.read = now
 	}
 	tok := env.Token()
-	p.question, p.asked = tok.Gen, now
+	p.question, p.reading = tok.Gen, !tokens
 	out.Administer(tok, req, now.Add(env.Knobs.PDTimeout))
 }
 
-// wanted returns how many tokens are needed for the next period.
-func (p *group) wanted() float64 {
-	if p.state == groupFree {
-		return 0
-	}
-	need := max(growth*p.need()*Period.Seconds(), reserve*p.quota.FillRate)
-	for i := range p.queue {
-		need += p.queue[i].units
-	}
-	return max(need-p.tokens, 0)
-}
-
-// arm sets the timer for the first claim that can be answered without PD.
+// arm sets the timer for the first claim that can be answered without PD, or for the next request of tokens.
 func (p *group) arm(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if len(p.queue) == 0 {
-		return
-	}
-	at := ports.Never
+	at := p.nextRequest(now)
 	for i := range p.queue {
 		at = min(at, p.queue[i].deadline)
 	}
-	if p.rate > 0 || p.silent {
-		at = min(at, now.Add(p.after(now, p.queue[0].units-p.tokens)))
+	missing := p.first() - p.tokens
+	if len(p.queue) > 0 && (p.silent || p.rate > 0 && (p.question != 0 || missing <= p.coming(now))) {
+		at = min(at, now.Add(p.after(now, missing)))
 	}
 	if at == ports.Never || p.timer != 0 && p.wake <= at {
 		return
@@ -273,11 +249,12 @@ func (p *group) awaits(ev *ports.Event) bool {
 	switch {
 	case ev.Kind == ports.EventRefused && ev.Cause.Kind == ports.CauseUnimplemented:
 		p.state, p.silent = groupFree, false // a PD without resource groups
-		p.used, p.sent = ports.Consumption{}, ports.Consumption{}
+		p.used, p.sent, p.slot = ports.Consumption{}, ports.Consumption{}, false
 	case ev.Kind == ports.EventRefused || ev.Admin == nil || ev.Admin.Refusal == ports.AdminRefusedOther:
-		p.onSilence()
-	case p.state == groupUnknown:
-		p.silent = false
+		if !p.reading || p.state == groupUnknown { // else the last settings do
+			p.onSilence()
+		}
+	case p.reading:
 		p.onSettings(ev.Admin)
 	default:
 		p.silent = false
@@ -293,10 +270,17 @@ func (p *group) onSilence() {
 	p.sent = ports.Consumption{}
 }
 
+// onSettings takes the settings. If they have changed, the last grant says nothing about the next one.
 func (p *group) onSettings(a *ports.AdminReply) {
-	p.quota = a.Resources
-	switch {
-	case a.Refusal != ports.AdminAccepted:
+	found := a.Refusal == ports.AdminAccepted
+	if found && p.quota != a.Resources {
+		p.quota, p.lent, p.granted = a.Resources, false, p.wants
+	}
+	if p.state != groupUnknown {
+		return
+	}
+	switch p.silent = false; {
+	case !found:
 		p.state, p.used = groupMissing, ports.Consumption{}
 	case p.quota.BurstLimit < 0:
 		p.state = groupFree
@@ -308,21 +292,18 @@ func (p *group) onSettings(a *ports.AdminReply) {
 // onTokens takes new tokens, and those of the last grant that have not come yet. A group that was deleted has the quota
 // of the default group, which has none.
 func (p *group) onTokens(now ports.Instant, a *ports.AdminReply) {
-	p.sent = ports.Consumption{}
-	grant, left := &a.Tokens, 0.0
-	if p.until > now {
-		left = p.rate * p.until.Sub(now).Seconds()
-	}
-	p.rate, p.until, p.trickling, p.scarce = 0, now, grant.Over > 0, grant.Units < p.wants
+	grant, coming := &a.Tokens, p.coming(now)
+	p.sent, p.rate, p.until = ports.Consumption{}, 0, now
+	p.onGrant(grant)
 	switch {
 	case a.Refusal != ports.AdminAccepted || grant.Unlimited:
 		p.state, p.tokens = groupFree, 0
-	case p.state == groupFree: // it has a quota now
-		p.state, p.tokens = groupUnknown, 0
+	case p.state == groupFree: // it is limited now, by settings that are read at once
+		p.state, p.tokens, p.read = groupLimited, 0, now.Add(-settingsAge)
 	case grant.Over > 0:
-		p.rate, p.until = (grant.Units+left)/grant.Over.Seconds(), now.Add(grant.Over)
+		p.rate, p.until = (grant.Units+coming)/grant.Over.Seconds(), now.Add(grant.Over)
 	default:
-		p.tokens += grant.Units + left
+		p.tokens += grant.Units + coming
 	}
 }
 
@@ -330,16 +311,18 @@ func (p *group) fingerprint(h *sm.Hash) {
 	h.Text(p.name)
 	h.Uint(uint64(p.state))
 	h.Text(p.quota.Name)
-	for _, f := range [...]float64{p.quota.FillRate, p.quota.BurstLimit, p.tokens, p.rate, p.pace, p.lately, p.wants} {
+	for _, f := range [...]float64{p.quota.FillRate, p.quota.BurstLimit, p.tokens, p.rate} {
 		h.Uint(math.Float64bits(f))
 	}
 	h.Gen(p.question)
 	h.Gen(p.timer)
-	for _, at := range [...]ports.Instant{p.wake, p.at, p.until, p.asked, p.last} {
+	for _, at := range [...]ports.Instant{p.wake, p.at, p.until, p.asked, p.read, p.last} {
 		h.Instant(at)
 	}
-	h.Bool(p.trickling)
-	h.Bool(p.scarce)
+	h.Uint(uint64(p.quota.Priority))
+	p.demand.fingerprint(h)
+	p.penalties.fingerprint(h)
+	h.Bool(p.reading)
 	h.Bool(p.silent)
 	h.Int(len(p.queue))
 	for i := range p.queue {

@@ -23,7 +23,7 @@ type quota struct {
 	missing, silent, old bool
 	tokens               float64
 	at                   ports.Instant
-	granted              float64
+	granted, wanted      float64
 	used                 ports.Consumption
 	asked                int
 }
@@ -38,6 +38,7 @@ func (q *quota) answer(now ports.Instant, req *ports.AdminRequest) *ports.AdminR
 	}
 	t := &req.Tokens
 	q.used.Add(&t.Used)
+	q.wanted = t.Units
 	q.tokens = min(q.tokens+q.FillRate*now.Sub(q.at).Seconds(), q.BurstLimit)
 	q.at = now
 	g := ports.TokenGrant{Units: t.Units}
@@ -152,10 +153,12 @@ func (b *bench) claim(group string, units float64, patience time.Duration) uint6
 	return b.claims
 }
 
+func (b *bench) learn(fact any) {
+	b.step(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: fact}})
+}
+
 func (b *bench) spend(units, paid float64) {
-	b.step(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: &limit.Spent{
-		Group: "g", Used: ports.Consumption{ReadUnits: units, Reads: 1}, Paid: paid,
-	}}})
+	b.learn(&limit.Spent{Group: "g", Used: ports.Consumption{ReadUnits: units, Reads: 1}, Paid: paid})
 }
 
 // Whatever is claimed and spent: each claim is answered once, by its deadline; those that are served are served in
@@ -335,16 +338,18 @@ func TestGroupsContract(t *testing.T) {
 	b.run(limit.Period)
 	b.BurstLimit = 1
 	b.claim("g", 5, time.Minute)
+	b.learn(&limit.Spent{Group: "g", Store: 1})
 	smtest.Contract(t, &b.table)
 }
 
 func TestCost(t *testing.T) {
-	write := limit.Known(ports.VerbPrewrite, 2048, 3)
+	costs := limit.CostsOf(&sm.Env{})
+	write := costs.Known(ports.VerbPrewrite, 2048, 3)
 	require.InDelta(t, 3*(1.7+2), write.WriteUnits, 1e-9)
 	write.WriteUnits = 0
 	require.Equal(t, ports.Consumption{Writes: 1, WriteBytes: 2048}, write)
-	require.InDelta(t, 0.475, limit.Known(ports.VerbGet, 5, 3).ReadUnits, 1e-9)
-	read := limit.Answered(ports.VerbGet, &ports.GetReply{}, ports.Expense{Read: 64 << 10, Served: 6 * time.Millisecond})
+	require.InDelta(t, 0.475, costs.Known(ports.VerbGet, 5, 3).ReadUnits, 1e-9)
+	read := costs.Answered(ports.VerbGet, &ports.GetReply{}, ports.Expense{Read: 64 << 10, Served: 6 * time.Millisecond})
 	require.Equal(t, ports.Consumption{ReadBytes: 64 << 10, CPU: 6 * time.Millisecond, ReadUnits: 3}, read)
 	value := make([]byte, 60)
 	pairs := []ports.Pair{{Key: make([]byte, 4), Value: value}}
@@ -353,7 +358,7 @@ func TestCost(t *testing.T) {
 		&ports.RawBatchGetReply{Pairs: pairs}, &ports.RawGetReply{Value: make([]byte, 64)},
 		&ports.GetReply{Value: make([]byte, 64)},
 	} {
-		require.EqualValues(t, 64, limit.Answered(r.Verb(), r, ports.Expense{}).ReadBytes, "%T", r)
+		require.EqualValues(t, 64, costs.Answered(r.Verb(), r, ports.Expense{}).ReadBytes, "%T", r)
 	}
 	key := make([]byte, 4)
 	mutations := []ports.Mutation{{Key: key, Value: value}}
@@ -367,4 +372,113 @@ func TestCost(t *testing.T) {
 		require.Equal(t, 64, limit.SizeOf(r), "%T", r)
 	}
 	require.Zero(t, limit.SizeOf(&ports.GetRequest{Key: key}))
+}
+
+// The claims of an operation that has ended take no tokens, and delay no others.
+func TestClaimsOfEndedOperationsAreDropped(t *testing.T) {
+	b := newBench(10, 10)
+	gone, next := b.claim("g", 200, time.Minute), b.claim("g", 1, time.Minute)
+	b.run(time.Second)
+	require.Empty(t, b.told)
+	b.learn(&sm.Departure{Op: gone})
+	require.Equal(t, answer{at: b.now}, b.told[next])
+	b.run(time.Minute)
+	require.NotContains(t, b.told, gone)
+}
+
+// Tokens that were claimed for a request that is not sent go to the next claim.
+func TestUnusedTokensAreReturned(t *testing.T) {
+	b := newBench(10, 10)
+	b.claim("g", 100, time.Minute)
+	next := b.claim("g", 100, time.Minute)
+	b.run(15 * time.Second)
+	require.Len(t, b.order, 1)
+	b.learn(&limit.Spent{Group: "g", Paid: 100})
+	require.Equal(t, answer{at: b.now}, b.told[next])
+}
+
+// A client that is short of tokens asks twice in a period, and an idle one not at all.
+func TestRequestsToPDAreFew(t *testing.T) {
+	b := newBench(10, 10)
+	for range 120 {
+		b.claim("g", 5, time.Hour)
+	}
+	b.run(10 * time.Second)
+	before := b.asked
+	b.run(40 * time.Second)
+	require.LessOrEqual(t, b.asked-before, 2*int(40*time.Second/limit.Period))
+	b.run(time.Minute)
+	before = b.asked
+	b.run(time.Hour)
+	require.Equal(t, before, b.asked)
+}
+
+// Requests tell their store the group's priority, and in sum what it has used on the other stores.
+func TestStoresAreToldPriorityAndPenalty(t *testing.T) {
+	b := newBench(10, -1)
+	b.Priority = 16
+	var told [3]ports.Penalty
+	request := func(store ports.StoreID, used ports.Consumption) {
+		_, penalty := limit.Scheduling(&b.env, "g", store)
+		told[store].CPU += penalty.CPU
+		told[store].WriteBytes += penalty.WriteBytes
+		b.learn(&limit.Spent{Group: "g", Used: used, Store: store, Penalty: penalty})
+	}
+	request(2, ports.Consumption{Writes: 1})
+	for i := range 1200 {
+		read, write := ports.Consumption{Reads: 1}, ports.Consumption{Writes: 1}
+		if i < 1000 {
+			read.CPU, write.WriteBytes = time.Millisecond, 100
+		}
+		request(1, read)
+		if i%10 == 0 {
+			request(2, write)
+		}
+		b.run(20 * time.Millisecond)
+	}
+	require.InDelta(t, 100*100, told[1].WriteBytes, 50)
+	require.InEpsilon(t, time.Second, told[2].CPU, 0.02)
+	require.Zero(t, told[1].CPU)
+	require.Zero(t, told[2].WriteBytes)
+	priority, _ := limit.Scheduling(&b.env, "g", 1)
+	require.EqualValues(t, 16, priority)
+}
+
+// release runs a [limit.Release] until it waits, and returns its question to the table.
+func (b *bench) release(r *limit.Release) (ask *ports.Ask, timer ports.Event) {
+	var out sm.Effects
+	r.Step(&b.env, &ports.Event{Kind: ports.EventStart, Now: b.now}, &out)
+	for _, e := range out.List {
+		if e.Kind == sm.EffectAsk {
+			ask = e.Ask
+		} else {
+			timer = ports.Event{Kind: ports.EventTimer, Tok: e.Tok, Now: e.At}
+		}
+	}
+	return ask, timer
+}
+
+func TestRelease(t *testing.T) {
+	b := newBench(10, 10)
+	var unused, r limit.Release
+	ask, _ := b.release(&unused)
+	require.Nil(t, ask)
+	require.True(t, unused.Done(), "a client without groups does not wait")
+
+	b.claim("g", 1, time.Second)
+	b.run(time.Second)
+	b.spend(1, 1)
+	ask, timer := b.release(&r)
+	require.True(t, b.table.Answers(ask))
+	smtest.Contract(t, &r)
+	b.step(ports.Event{Kind: ports.EventAsk, Ask: ask})
+	require.NotContains(t, b.told, uint64(0))
+	b.run(time.Second)
+	require.Contains(t, b.told, uint64(0))
+	require.Zero(t, b.wanted)
+	require.Equal(t, ports.Consumption{ReadUnits: 1, Reads: 1}, b.used)
+
+	require.False(t, r.Done())
+	r.Step(&b.env, &timer, &sm.Effects{})
+	require.True(t, r.Done(), "it does not depend on an answer")
 }

@@ -95,6 +95,7 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Version(c.spec.Region)
 	h.Instant(c.spec.Deadline)
 	h.Instant(c.spec.Leaves)
+	h.Instant(c.spec.Patient)
 	h.Uint(uint64(c.spec.Timeout))
 	h.Uint(uint64(c.spec.Verb))
 	h.Bool(c.spec.Once)

@@ -36,8 +36,8 @@ func TestTokensAreClaimedOnce(t *testing.T) {
 	require.True(t, b.m.(*parent).call.Sending())
 	claims, spent = b.effects()
 	require.Empty(t, claims)
-	known := limit.Known(ports.VerbGet, 0, 3)
-	require.Equal(t, []limit.Spent{{Group: "g", Used: known, Paid: 0.475}}, spent)
+	known := limit.CostsOf(&b.env).Known(ports.VerbGet, 0, 3)
+	require.Equal(t, []limit.Spent{{Group: "g", Used: known, Paid: 0.475, Store: 1}}, spent)
 	require.InDelta(t, 0.475, b.env.Units, 1e-9)
 
 	fault := &ports.RegionFault{Kind: ports.FaultNotLeader, Leader: ports.Peer{ID: 22, Store: 2}}
@@ -47,7 +47,7 @@ func TestTokensAreClaimedOnce(t *testing.T) {
 	require.True(t, b.m.(*parent).call.Sending())
 	claims, spent = b.effects()
 	require.Empty(t, claims)
-	require.Equal(t, []limit.Spent{{Group: "g"}, {Group: "g", Used: known}}, spent)
+	require.Equal(t, []limit.Spent{{Group: "g", Store: 1}, {Group: "g", Used: known, Store: 2}}, spent)
 
 	b.feed(ports.Event{Kind: ports.EventLost, Tok: b.last(), Cause: ports.Cause{Kind: ports.CauseConnection}})
 	claims, spent = b.effects()

@@ -37,6 +37,9 @@ type Spec struct {
 	// Leaves is when the caller leaves, if that is before the deadline; 0 if it stays. Until then the attempts share
 	// the time that the caller has.
 	Leaves ports.Instant
+	// Patient, if not 0, lets the call wait for tokens of its resource group for as long as that takes. The time from
+	// this instant until they are there is added to the deadline.
+	Patient ports.Instant
 	// Timeout bounds an attempt further; 0 does not.
 	Timeout time.Duration
 	// Verb is the command that is sent. Its description says how long an attempt may take, and whether it writes: a

@@ -30,6 +30,7 @@ func tasks(
 		Direct:    true,
 		Until:     func(deadline time.Time) time.Duration { return until(deadline, w.Now()) },
 		AfterFunc: afterEnd,
+		CanWait:   func() bool { return w.Current() != nil },
 	}
 	own := []app.ClientOption{app.WithHost(host), app.WithSeed(seed), app.WithPanics()}
 	return app.New(app.Ports{

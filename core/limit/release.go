@@ -1,0 +1,70 @@
+package limit
+
+import (
+	"time"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// release is the question of a [Release].
+type release struct{}
+
+// ReleaseTime is how long a [Release] waits for PD at most.
+const ReleaseTime = 2 * time.Second
+
+// Release is the root machine with which a client that is being closed gives up its shares of all resource groups, and
+// reports their last use. Otherwise PD would keep the shares for ten minutes. The zero value is ready. Not safe for
+// concurrent use.
+//
+//	idle ──Start──▶ waiting ──Tell, Timer, Cancel──▶ finished
+//	  └──Start, no group was used──────────────────────▲
+type Release struct {
+	state releaseState
+	// gen is the generation of both the question and the timer.
+	gen uint32
+}
+
+type releaseState uint8
+
+const (
+	releaseIdle releaseState = iota
+	releaseWaiting
+	releaseFinished
+)
+
+var releaseStates = [...]string{releaseIdle: "idle", releaseWaiting: "waiting", releaseFinished: "finished"}
+
+// Step implements [sm.Machine].
+func (r *Release) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Visit("limit.Release", releaseStates[r.state], ev.Kind)
+	switch {
+	case r.state == releaseIdle && ev.Kind == ports.EventStart:
+		if r.state = releaseFinished; len(sm.ViewOf[View](env).groups) == 0 {
+			return
+		}
+		tok, deadline := env.Token(), ev.Now.Add(ReleaseTime)
+		r.state, r.gen = releaseWaiting, tok.Gen
+		out.Ask(tok, &ports.Ask{
+			Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: deadline, Value: &release{},
+		})
+		out.Arm(tok, deadline, "")
+	case r.state == releaseWaiting && (ev.Kind == ports.EventCancel || ev.Tok.Gen == r.gen):
+		r.state, r.gen = releaseFinished, 0
+	}
+}
+
+// Done implements [sm.Machine].
+func (r *Release) Done() bool { return r.state == releaseFinished }
+
+// CloneInto implements [sm.Cloneable].
+func (r *Release) CloneInto(dst *Release) { *dst = *r }
+
+// Fingerprint implements [sm.Machine].
+func (r *Release) Fingerprint(h *sm.Hash) {
+	h.Uint(uint64(r.state))
+	h.Gen(r.gen)
+}
+
+// String implements [sm.Machine].
+func (r *Release) String() string { return "limit.Release " + releaseStates[r.state] }
