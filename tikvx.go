@@ -338,6 +338,10 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 // next call returns it, and all calls after that, and Update runs the transaction again.
 // The same goes for a key that was to be inserted and exists.
 //
+// In a resource group a load goes at the pace of the quota. Without a deadline of the
+// context, the time in which it waits for request units does not count against the default
+// timeout.
+//
 // The keys are locked from then on until the transaction ends. Other transactions that
 // write them wait or fail; reads do not wait for long. So a load should have keys that
 // others do not write at the same time. It can run for 24 hours. The client keeps the
@@ -508,7 +512,9 @@ func Unlimited() RequestOption { return app.Unlimited() }
 // more, the next ones wait for. If the units will not be there before the deadline, the
 // call is [ErrThrottled] at once; it is [ErrRejected] if PD knows no such group. While PD
 // does not answer, units go on to come at the last known rate. TiKV schedules requests by
-// the priority of their group.
+// the priority of their group. A client gives its share back when it is closed, or has not
+// used the group for some seconds. It notices changes of the group, and of the costs in
+// PD's configuration, within ten seconds.
 //
 // What ends transactions, and what keeps their locks alive, waits for nothing, since other
 // transactions wait for it. The group pays for it.

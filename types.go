@@ -911,8 +911,9 @@ type (
 	//		// Sent and Received are the bytes of request and reply, without those of the transport.
 	//		Sent, Received int
 	//		// Queued is the time for which the store let the request wait, and Served the time in which
-	//		// it worked on it. Stores report both for most commands. Locked is the time for which the
-	//		// request waited there for the locks of other transactions.
+	//		// it worked on it. Stores report both for most commands. For gets that a loaded store has executed as a
+	//		// batch it reports only the sum, which counts as Queued. Locked is the time for which the request waited there for
+	//		// the locks of other transactions.
 	//		Queued, Served, Locked time.Duration
 	//		// Read is the bytes of the versions that the store has read, which it reports for most commands.
 	//		Read int

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/tikvx/tikvx/core/txn"
-	"github.com/tikvx/tikvx/ports"
 )
 
 // commit flushes what is left and commits.
@@ -16,7 +15,10 @@ func (p *pipeline) commit(ctx context.Context, op string, o *txn.Outcome) (Commi
 	err := c.hold(op)
 	if err == nil {
 		defer c.driver.Leave()
-		flushed, err = p.finish(ctx, op, deadline, o)
+		flushed, err = p.finish(ctx, op, o)
+	}
+	if p.patient(ctx) {
+		deadline = c.deadline(ctx)
 	}
 	switch {
 	case err != nil:
@@ -34,14 +36,13 @@ func (p *pipeline) commit(ctx context.Context, op string, o *txn.Outcome) (Commi
 
 // finish flushes what is left, and takes the transaction over from the machine. On an error the transaction is rolled
 // back.
-func (p *pipeline) finish(
-	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome,
-) (*txn.Flushed, error) {
+func (p *pipeline) finish(ctx context.Context, op string, o *txn.Outcome) (*txn.Flushed, error) {
 	p.load.Learn(&txn.Closing{})
-	flushed := p.await(ctx, deadline, p.idle)
+	until := p.flushDeadline(ctx)
+	flushed := p.await(ctx, until, p.idle)
 	if flushed && p.doomed(op) == nil && p.txn.buffer.Len() > 0 {
-		p.seal(deadline)
-		flushed = p.await(ctx, deadline, p.idle)
+		p.seal(ctx, min(until, p.txn.snapshot.client.deadline(ctx)))
+		flushed = p.await(ctx, until, p.idle)
 	}
 	err := p.doomed(op)
 	if err == nil && !flushed {
@@ -68,6 +69,7 @@ func (p *pipeline) finish(
 // removed in the background. When ctx or the time of a call ends, all of that goes on there.
 func (p *pipeline) abandon(ctx context.Context) {
 	p.end()
+	defer p.charge(ctx)
 	c := p.txn.snapshot.client
 	if !c.holders.take(p.txn) {
 		return // nothing was sent, or the commit decides

@@ -104,7 +104,7 @@ func (p *pipeline) eachFlushed(ctx context.Context, op string, r KeyRange, fn fu
 	if !p.begun() {
 		return nil
 	}
-	err := p.awaitFlush(ctx, op, c.deadline(ctx))
+	err := p.awaitFlush(ctx, op, p.flushDeadline(ctx))
 	p.mu.Lock()
 	extent := p.extent
 	p.mu.Unlock()

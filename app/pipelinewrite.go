@@ -13,8 +13,7 @@ func (p *pipeline) makeRoom(op string) error {
 	if err := p.doomed(op); err != nil || !p.full() {
 		return err
 	}
-	c := p.txn.snapshot.client
-	if !p.await(p.ctx, c.deadline(p.ctx), p.idle) {
+	if !p.await(p.ctx, p.flushDeadline(p.ctx), p.idle) {
 		if err := p.doomed(op); err != nil {
 			return err
 		}
@@ -25,6 +24,21 @@ func (p *pipeline) makeRoom(op string) error {
 	}
 	p.spill()
 	return nil
+}
+
+// patient reports whether the flushes of a call wait for tokens of the resource group for as long as that takes. The
+// default timeout is for stores that fail, and would roll back a load that is only slowed by its quota.
+func (p *pipeline) patient(ctx context.Context) bool {
+	_, limited := ctx.Deadline()
+	return !limited && p.txn.snapshot.options.attributes.ResourceGroup != ""
+}
+
+// flushDeadline returns until when a call waits for flushes. A patient one relies on their own deadlines.
+func (p *pipeline) flushDeadline(ctx context.Context) ports.Instant {
+	if p.patient(ctx) {
+		return ports.Never
+	}
+	return p.txn.snapshot.client.deadline(ctx)
 }
 
 // refuse returns the error of a write that found no room in time. The transaction lacks it, and so cannot be committed.
@@ -50,12 +64,12 @@ func (p *pipeline) spill() {
 	idle := p.idle()
 	p.mu.Unlock()
 	if idle {
-		p.seal(p.txn.snapshot.client.deadline(p.ctx))
+		p.seal(p.ctx, p.txn.snapshot.client.deadline(p.ctx))
 	}
 }
 
 // seal gives what is written to the machine, which must have flushed the buffer before, and begins an empty one.
-func (p *pipeline) seal(deadline ports.Instant) {
+func (p *pipeline) seal(call context.Context, deadline ports.Instant) {
 	t, c := p.txn, p.txn.snapshot.client
 	if p.sealed == 0 {
 		var ctx context.Context = metered{p.ctx, &p.spent}
@@ -90,17 +104,17 @@ func (p *pipeline) seal(deadline ports.Instant) {
 	p.keys, p.bytes = p.keys+full.Len(), p.bytes+full.Size()
 	p.flying, p.since = &full, c.driver.Now()
 	p.mu.Unlock()
-	p.load.Learn(&txn.Generation{View: full.View(), Deadline: deadline})
+	p.load.Learn(&txn.Generation{View: full.View(), Deadline: deadline, Patient: p.patient(call)})
 }
 
 // flush returns when everything that was written is on the stores.
 func (p *pipeline) flush(ctx context.Context, op string) error {
-	deadline := p.txn.snapshot.client.deadline(ctx)
+	deadline := p.flushDeadline(ctx)
 	for {
 		if err := p.awaitFlush(ctx, op, deadline); err != nil || p.txn.buffer.Len() == 0 {
 			return err
 		}
-		p.seal(p.txn.snapshot.client.deadline(p.ctx))
+		p.seal(p.ctx, p.txn.snapshot.client.deadline(p.ctx))
 	}
 }
 

@@ -127,7 +127,10 @@ func (f *flush) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := f.terms.rules(env, ports.VerbFlush)
 	rules.Mutations, rules.Lead, rules.Workers = f.mutations, f.lead, f.workers
-	for f.state == flushWorking {
+	if f.terms.patient {
+		rules.Call.Patient = now
+	}
+	for f.state == flushWorking && !f.paying() {
 		if rules.Leads = fanout.NoLead; f.leads {
 			rules.Leads = fanout.Alone
 		}
@@ -143,6 +146,21 @@ func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if f.state == flushWorking && f.fan.Done() {
 		f.state = flushFinished
 	}
+}
+
+// paying reports whether a request waits for tokens of the resource group. No other one starts meanwhile: tokens are
+// handed out in order, and the client's other calls would wait for all of them.
+func (f *flush) paying() bool {
+	if f.terms.attributes.ResourceGroup == "" {
+		return false
+	}
+	busy := f.fan.Busy()
+	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
+		if f.fan.Worker(i).Call.Paying() {
+			return true
+		}
+	}
+	return false
 }
 
 // cancel ends the flush; its failure says what was tried.
@@ -193,6 +211,7 @@ func (f *flush) settle() {
 // onWorker acts on what has become of a worker's request, or of the locks that it has met.
 func (f *flush) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := f.fan.Worker(i)
+	f.terms.deadline = max(f.terms.deadline, w.Call.Deadline()) // later if the call has waited for tokens
 	if w.Data.resolving {
 		f.onResolving(env, now, i, out)
 		return

@@ -91,6 +91,8 @@ const (
 type Generation struct {
 	View     buffer.View
 	Deadline ports.Instant
+	// Patient: the time in which requests wait for tokens of the resource group is added to the deadline.
+	Patient bool
 }
 
 // Closing tells a [Load] that the transaction is being committed: a cancel of the machine does not abort it any more.
@@ -199,7 +201,7 @@ func (l *Load) onGeneration(env *sm.Env, now ports.Instant, g *Generation, out *
 	}
 	l.extend(&w)
 	t := l.terms()
-	t.deadline = g.Deadline
+	t.deadline, t.patient = g.Deadline, g.Patient
 	if l.leading = l.primary == nil && len(w.locked) > 0; l.leading {
 		l.primary = bytes.Clone(w.keys[w.primary])
 	}

@@ -38,6 +38,8 @@ type terms struct {
 	blind bool
 	// pipelined: the keys were locked by flushes, while the transaction grew.
 	pipelined bool
+	// patient: the time in which flushes wait for tokens of the resource group is added to the deadline.
+	patient bool
 	// fastUntil is until when requests are sent that can commit the transaction with its prewrites.
 	fastUntil ports.Instant
 	// pace is the number of requests under way with which the next machine begins; see [fanout.Engine.SetPace].
@@ -124,4 +126,5 @@ func (t *terms) fingerprint(h *sm.Hash) {
 	h.Instant(t.fastUntil)
 	h.Int(t.pace)
 	h.Bool(t.pipelined)
+	h.Bool(t.patient)
 }
