@@ -38,9 +38,10 @@ func dialOptions(transport dial.Transport) []grpc.DialOption {
 }
 
 // dial creates a client connection. gRPC connects when it is first used; the operating system resolves the address at
-// each attempt. What is received on the connection's first stream counts as progress.
-func (n *Network) dial(address string, progress *readProgress) (*grpc.ClientConn, error) {
-	track := func(conn net.Conn) net.Conn { return &trackedConn{Conn: conn, progress: progress} }
+// each attempt. What is received on the connection's first stream counts as progress. written is called after each
+// write to the socket.
+func (n *Network) dial(address string, progress *readProgress, written func()) (*grpc.ClientConn, error) {
+	track := func(conn net.Conn) net.Conn { return &trackedConn{Conn: conn, progress: progress, written: written} }
 	security := grpc.WithTransportCredentials(dial.WrapConns(n.security, track))
 	return grpc.NewClient("passthrough:///"+address, append(slices.Clip(n.options), security)...)
 }

@@ -2,7 +2,7 @@
 //
 // Each store has one connection with one BatchCommands stream. It is made when it is first needed and closed when it
 // is idle. Submit encodes its request at once and queues it. A writer sends all queued requests as one frame as soon
-// as gRPC has accepted the previous frame; it never waits for more requests. A reader decodes replies and posts them.
+// as gRPC writes the previous frame to the socket; it never waits for more. A reader decodes replies and posts them.
 // Commands that BatchCommands does not support, and those that a server answers there with an empty response, are sent
 // as unary calls. gRPC's own retries are off.
 //

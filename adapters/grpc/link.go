@@ -27,6 +27,8 @@ type link struct {
 	slots slots
 	// sending are the request ids of the frame that is being passed to gRPC.
 	sending []uint64
+	// unwritten: gRPC has not written to the socket since it got the last frame.
+	unwritten bool
 	// unary counts the unary calls without an answer, unaryBytes the bytes of their requests.
 	unary, unaryBytes int
 	// unbatched are the verbs that are sent as unary calls, because the server has no batch form of them.
@@ -66,7 +68,7 @@ func newLink(c *conn, now ports.Instant) *link {
 func (l *link) run() {
 	defer l.cancel()
 	c := l.conn
-	client, err := c.network.dial(c.address(), &l.progress)
+	client, err := c.network.dial(c.address(), &l.progress, l.onWritten)
 	if err != nil {
 		c.fail(l, malformedAddress)
 		return
@@ -91,7 +93,8 @@ func openBatchStream(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStrea
 	return cc.NewStream(ctx, both, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
 }
 
-// write sends frames until the link has ended. A frame has the calls that were queued while the last one was sent.
+// write sends frames until the link has ended. A frame has the calls that were queued until gRPC began to write the
+// last one to the socket: a lone call is sent at once, and the calls of a busy client share frames.
 func (l *link) write() {
 	for l.awaitWork() {
 		frame, unary := l.nextFrame()
@@ -115,10 +118,21 @@ func (l *link) awaitWork() bool {
 	c := l.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !l.ended && !l.pingNext && !l.canSend(c.urgent) && !l.canSend(c.queue) {
+	for !l.ended && !l.pingNext && (l.unwritten || !l.canSend(c.urgent) && !l.canSend(c.queue)) {
 		c.work.Wait()
 	}
 	return !l.ended
+}
+
+// onWritten lets the writer send the next frame, after a write to the socket.
+func (l *link) onWritten() {
+	c := l.conn
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if l.unwritten && len(c.urgent)+len(c.queue) > 0 {
+		c.work.Signal()
+	}
+	l.unwritten = false
 }
 
 // canSend reports whether the first call of a queue can be sent: on the stream it needs a slot. The lock is held.
@@ -174,7 +188,7 @@ func (l *link) nextFrame() (frame outgoing, unary []*call) {
 		pool.Put(data)
 		return outgoing{}, unary
 	}
-	*data = wire.AppendIDs(*data, ids)
+	*data, l.unwritten = wire.AppendIDs(*data, ids), true
 	return outgoing{data: data, pool: pool}, unary
 }
 

@@ -261,15 +261,14 @@ func TestFramePoolDropsLargeFrames(t *testing.T) {
 	require.LessOrEqual(t, cap(*n.frames.Get(1)), 2*maxFrame)
 }
 
-// TestQueuedCallsShareAFrame: a lone call is sent at once. Those that are submitted meanwhile share the next frame.
+// TestQueuedCallsShareAFrame: a lone call is sent at once. Those that are submitted until it is written share the
+// next frame.
 func TestQueuedCallsShareAFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var frames []int
 		var l *link
-		resume := make(chan struct{})
 		c, l := newLinkedConn(t, func([]byte) error {
 			frames = append(frames, len(l.sending))
-			<-resume
 			return nil
 		})
 		box := &inbox{}
@@ -279,7 +278,8 @@ func TestQueuedCallsShareAFrame(t *testing.T) {
 			c.submit(c.network.testCall(1+gen, box, 1), 1000)
 			synctest.Wait()
 		}
-		close(resume)
+		require.Equal(t, []int{1}, frames)
+		l.onWritten()
 		synctest.Wait()
 		require.Equal(t, []int{1, 2}, frames)
 	})

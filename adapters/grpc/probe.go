@@ -46,7 +46,7 @@ func (n *Network) resetRetry(p path) {
 // not, or that its status is unknown, as TiKV does while one of its modules is stuck (components/health_controller). A
 // store without a health service has answered, and counts as serving.
 func (n *Network) probe(p path, deadline ports.Instant) ports.Cause {
-	cc, err := n.dial(p.address(), new(readProgress))
+	cc, err := n.dial(p.address(), new(readProgress), func() {})
 	if err != nil {
 		return malformedAddress
 	}

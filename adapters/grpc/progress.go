@@ -14,11 +14,18 @@ type readProgress struct{ atomic.Uint64 }
 // batchStream is BatchCommands, the first stream of its connection.
 const batchStream = 1
 
-// trackedConn follows the HTTP/2 frames that are read from a connection. One goroutine reads it.
+// trackedConn follows the HTTP/2 frames that are read from a connection, and reports writes. One goroutine reads it.
 type trackedConn struct {
 	net.Conn
 	progress *readProgress
 	frames   dial.Frames
+	written  func()
+}
+
+// Write implements net.Conn.
+func (c *trackedConn) Write(b []byte) (int, error) {
+	defer c.written()
+	return c.Conn.Write(b)
 }
 
 // Read implements net.Conn.

@@ -91,7 +91,7 @@ func TestReadProgressOfGRPC(t *testing.T) {
 	n := New(Config{Clock: stoppedClock{}})
 	defer n.Close()
 	var p readProgress
-	client, err := n.dial(listener.Addr().String(), &p)
+	client, err := n.dial(listener.Addr().String(), &p, func() {})
 	require.NoError(t, err)
 	defer client.Close()
 	exchange := func(stream grpc.ClientStream) {
