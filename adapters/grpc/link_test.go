@@ -184,6 +184,7 @@ func TestFrameThatIsBeingSent(t *testing.T) {
 			}()
 			c.submit(c.network.testCall(1, box, 1), 1000)
 			require.Equal(t, 1, <-sending)
+			l.onWritten()
 			c.submit(c.network.testCall(2, box, 1), 1000)
 			require.Equal(t, 2, <-sending)
 			c.submit(c.network.testCall(3, box, 1), 1000)

@@ -1,5 +1,6 @@
-// Package dialtest lets tests of the adapters run in the virtual time of [testing/synctest], where their results do not
-// depend on the load of the machine: it has a network in memory, and a clock that simulates pauses of the process.
+// Package dialtest makes tests of the adapters independent of the load of the machine. For the virtual time of
+// [testing/synctest] it has a network in memory, and a clock that simulates pauses of the process; for real sockets, a
+// clock that leaves such pauses out.
 package dialtest
 
 import (

@@ -14,7 +14,7 @@ import (
 	grpclib "google.golang.org/grpc"
 	"google.golang.org/grpc/credentials/insecure"
 
-	"github.com/tikvx/tikvx/adapters/clock"
+	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -35,13 +35,13 @@ func start(t *testing.T, config sim.Config) (*serve.Cluster, *sim.World) {
 	return c, w
 }
 
-func newClock(t *testing.T) *clock.Clock {
-	c := clock.New()
+func newClock(t *testing.T) *dialtest.RunningClock {
+	c := dialtest.NewRunningClock()
 	t.Cleanup(c.Close)
 	return c
 }
 
-func newNetwork(t *testing.T, timers *clock.Clock) *grpc.Network {
+func newNetwork(t *testing.T, timers *dialtest.RunningClock) *grpc.Network {
 	n := grpc.New(grpc.Config{ClusterID: serve.ClusterID, Clock: timers})
 	t.Cleanup(n.Close)
 	return n
@@ -98,7 +98,7 @@ func (*lastRequest) Asked(*sim.Client, *ports.Query)                     {}
 func (*lastRequest) Probing(*sim.Client, ports.Endpoint)                 {}
 func (*lastRequest) Probed(*sim.Client, ports.Endpoint, ports.CauseKind) {}
 
-func openPD(t *testing.T, c *serve.Cluster, timers *clock.Clock) *pd.Client {
+func openPD(t *testing.T, c *serve.Cluster, timers *dialtest.RunningClock) *pd.Client {
 	client, err := pd.Open(t.Context(), pd.Config{Endpoints: []string{c.PD()}, Clock: timers})
 	require.NoError(t, err)
 	return client
