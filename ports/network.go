@@ -15,14 +15,14 @@ const SilenceLimit = time.Second
 // [EventReply], [EventLost] or [EventUnsent] for Submit, [EventProbed] for Probe.
 // The answer may be posted before the call returns. Implementations do not retry.
 //
-// A store that has stopped but keeps its connections (a stopped process, a stalled
-// machine, a network that drops packets) must not hold requests until their
-// deadlines, and only the implementation sees that nothing comes. When something
-// was asked of an endpoint and nothing has come from it for [SilenceLimit], the
-// implementation probes it as Probe does; if the probe is not answered within
-// [SilenceLimit] either, everything in flight there is answered at once: Lost with
-// [CauseHung], or Unsent where nothing was handed to the wire. Requests that reach
-// their deadlines, and new ones that follow them, do not prolong this.
+// A store that has stopped but keeps its connections (a stopped process, a stalled machine, a network that drops
+// packets) must not hold requests until their deadlines, and only the implementation sees that nothing comes. When
+// something was asked of an endpoint and nothing has come from it for [SilenceLimit], the implementation probes it as
+// Probe does; if the probe is not answered within [SilenceLimit] either, everything in flight there is answered at
+// once: Lost with [CauseHung], or Unsent where nothing was handed to the wire. Requests that reach their deadlines, and
+// new ones that follow them, do not prolong this. Time during which the client's own process does not run is no
+// silence. After such a pause, Lost and Probed may come up to [SilenceLimit] later than their deadlines are noticed, so
+// that answers that have arrived are read.
 //
 // An endpoint that answers the probe, but nothing on the connection that carries the requests, not even its keepalive
 // pings, gets a new connection: what was in flight is Lost with [CauseConnection]. A store that is busy with a request

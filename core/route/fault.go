@@ -363,7 +363,7 @@ func (c *Call) onStoreNotMatch(env *sm.Env, now ports.Instant, out *sm.Effects) 
 // onUnanswered handles Lost and Unsent: the store is reported, not waited for, and
 // the next peer is asked at once.
 func (c *Call) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
-	if cause.Kind == ports.CauseTimeout && now >= c.spec.Deadline && !c.overdue(now) {
+	if cause.Kind == ports.CauseTimeout && (now >= c.spec.Deadline && !c.overdue(now) || c.processPaused(now)) {
 		c.record(ports.FaultNone, cause) // it says nothing about the peer
 		c.route(env, now, out)
 		return

@@ -44,8 +44,11 @@ func (c *Call) delay(s *sm.Store, now ports.Instant, i int, named bool) time.Dur
 	return wait
 }
 
-// overdue reports whether the attempt has had the time that its store has estimated, if there is an estimate.
-func (c *Call) overdue(now ports.Instant) bool { return now.Sub(c.sentAt) >= c.at(c.target).queued }
+// overdue reports whether the attempt has had the time that its store has estimated, if there is an estimate, and the
+// client could have received the response.
+func (c *Call) overdue(now ports.Instant) bool {
+	return now.Sub(c.sentAt) >= c.at(c.target).queued && !c.processPaused(now)
+}
 
 // overThreshold reports whether a store has refused a read because of a busy threshold.
 func overThreshold(f *ports.RegionFault) bool {

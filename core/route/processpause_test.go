@@ -1,0 +1,42 @@
+package route
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/sm/smtest"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A timeout or a cancel that comes on time is reported to the tables. One that comes late, after a pause of the
+// process, is not; the call goes on if it has time left.
+func TestPauseOfTheProcessIsNoEvidence(t *testing.T) {
+	timeout := ports.Cause{Kind: ports.CauseTimeout}
+	for _, policy := range []ports.ReplicaPolicy{ports.ReplicaLeader, ports.ReplicaFollower} {
+		for _, kind := range []ports.EventKind{ports.EventLost, ports.EventUnsent, ports.EventCancel} {
+			for late, reported := range map[time.Duration]bool{0: true, maxLateness: true, time.Second: false, time.Hour: false} {
+				p := &parent{spec: readSpec()}
+				p.spec.Deadline = ports.Instant(time.Hour)
+				p.spec.Attributes.Replicas = &ports.Replicas{Policy: policy}
+				r := smtest.NewRunner(p)
+				rawEnv(r)
+				r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}, smtest.Up(1, 2)
+				r.Feed(ports.Event{Kind: ports.EventStart})
+				has := func(kind sm.EffectKind) int {
+					return slices.IndexFunc(r.Effects, func(e sm.Effect) bool { return e.Kind == kind })
+				}
+				send := r.Effects[has(sm.EffectSend)]
+				r.Now = send.At.Add(late)
+				effects := r.Feed(ports.Event{Kind: kind, Tok: send.Tok, Cause: timeout})
+				require.Equal(t, reported, has(sm.EffectLearn) >= 0, "%v, %v late: %s", kind, late, effects)
+				if !reported {
+					require.Equal(t, kind != ports.EventCancel && r.Now < p.spec.Deadline, has(sm.EffectSend) >= 0, effects)
+				}
+			}
+		}
+	}
+}
