@@ -47,6 +47,8 @@ type operation struct {
 	next  int
 	// entered: the operation counts as live, begun since it was last idle.
 	entered, answered, cancelled, closed bool
+	// awaited: the machine has waited for a table ([sm.Effects.Await]).
+	awaited bool
 
 	broken *BrokenError
 	waiter Waiter
@@ -345,6 +347,9 @@ func (o *operation) finish() {
 	drop(o.batch[o.next:])
 	drop(left)
 	o.batch, o.events, o.next = o.batch[:0], left[:0], 0
+	if o.awaited {
+		o.depart()
+	}
 	// The functions that late failures are reported to may end the goroutine.
 	defer o.retire()
 	o.reportLateFailure()

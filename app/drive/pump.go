@@ -102,6 +102,7 @@ func (o *operation) perform() {
 			if o.watched && e.Pause != "" {
 				o.open = append(o.open, flight{gen: e.Tok.Gen, kind: pauseFlight, at: o.now, reason: e.Pause})
 			}
+			o.awaited = o.awaited || e.Pause != ""
 			d.ask(e.Ask, ports.Waiter{Op: o.id, Tok: e.Tok}, o.now)
 		case sm.EffectLearn:
 			d.learn(&o.env, e.Fact, o.now)

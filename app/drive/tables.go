@@ -103,6 +103,13 @@ func (d *Driver) ask(ask *ports.Ask, from ports.Waiter, now ports.Instant) {
 	d.tell(from, ports.Cause{Kind: ports.CauseUnimplemented}, now)
 }
 
+// depart tells the tables that an operation which has waited for one of them has ended. Its machine may have given up
+// the wait without a message: on a cancel, or after a failure of another request.
+func (o *operation) depart() {
+	o.awaited = false
+	o.driver.learn(&o.env, &ports.Fact{Kind: ports.FactValue, Value: &sm.Departure{Op: o.id}}, o.now)
+}
+
 // tell posts a table's answer to the operation that asked, if that is still registered.
 func (d *Driver) tell(to ports.Waiter, cause ports.Cause, now ports.Instant) {
 	if o := d.registry.find(to.Op); o != nil {
