@@ -82,3 +82,58 @@ func TestResourceGroupsChange(t *testing.T) {
 	require.Zero(t, used)
 	require.Zero(t, granted)
 }
+
+// tokenAsker asks PD for tokens of the group "g", and then lets some time pass.
+func tokenAsker(t *testing.T, rule sim.QuotaRule, burst float64) func(uint64, float64, time.Duration) ports.TokenGrant {
+	w, err := sim.New(sim.Config{Quotas: rule})
+	require.NoError(t, err)
+	t.Cleanup(w.Close)
+	w.SetResourceGroup(ports.ResourceGroup{Name: "g", FillRate: 100, BurstLimit: burst})
+	c := w.Client("client")
+	return func(client uint64, units float64, pause time.Duration) ports.TokenGrant {
+		box := make(porttest.Mailbox, 1)
+		c.Administer(&ports.AdminRequest{
+			Kind: ports.AdminAcquireTokens, Name: "g",
+			Tokens: ports.TokenRequest{Client: client, Units: units, Period: 5 * time.Second},
+		}, ports.Never, ports.Tok{}, box)
+		for len(box) == 0 {
+			w.Step()
+		}
+		w.After(w.Now().Add(pause), func() {})
+		for until := w.Now().Add(pause); w.Now() < until; {
+			w.Step()
+		}
+		return (<-box).Admin.Tokens
+	}
+}
+
+// A group without a burst limit is never refilled. Its loans end at half of what a period brings, for each client
+// that has a slot.
+func TestLoansOfAGroupWithoutBurstLimit(t *testing.T) {
+	for _, rule := range []sim.QuotaRule{sim.QuotaByRequests, sim.QuotaByDemand} {
+		ask := tokenAsker(t, rule, 0)
+		for _, units := range []float64{1000, 500, 250, 250} {
+			require.Equal(t, ports.TokenGrant{Units: units, Over: 5 * time.Second}, ask(1, 1e6, time.Minute))
+		}
+		require.Equal(t, ports.TokenGrant{Units: 1, Over: 5 * time.Second}, ask(2, 1, 0))
+		require.InDelta(t, 125, ask(1, 1e6, 0).Units, 0)
+		require.Zero(t, ask(2, 0, 0))
+		require.InDelta(t, 250, ask(1, 1e6, 0).Units, 0)
+	}
+}
+
+// Of two clients that want more than they get, PD 8.5 gives a quarter to the one that asks for much more than the
+// other. Its master branch gives half to each.
+func TestPartsOfAQuota(t *testing.T) {
+	for rule, part := range map[sim.QuotaRule]float64{sim.QuotaByRequests: 0.25, sim.QuotaByDemand: 0.5} {
+		ask := tokenAsker(t, rule, 100)
+		var greedy, modest float64
+		for range 20 {
+			greedy, modest = ask(1, 1e6, 2*time.Second).Units, ask(2, 1000, 2*time.Second).Units
+		}
+		require.InDelta(t, 400*part, greedy, 5)
+		require.InDelta(t, 400*(1-part), modest, 5)
+	}
+	_, err := sim.New(sim.Config{Quotas: 9})
+	require.ErrorIs(t, err, sim.ErrConfig)
+}
