@@ -55,7 +55,8 @@ func TestRegionSplitFromABusyStoreIsFoundWithAnyDeadline(t *testing.T) {
 				lower := s.Regions()[0]
 				busy, _ := lower.Peer(lower.Leader)
 				require.True(w, s.Transfer(lower.ID, busy.Store%3+1))
-				s.Overload(busy.Store)
+				// Unlike Overload, this leaves the store its leaders.
+				require.NoError(w, s.Script(fmt.Sprintf("busy store=%d times=1000000", busy.Store)))
 			})
 			require.True(w, served() || served() || served(), "three calls of %d s in a row have failed", seconds)
 		})

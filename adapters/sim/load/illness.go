@@ -1,6 +1,7 @@
 package load
 
 import (
+	"bytes"
 	"fmt"
 	"time"
 
@@ -110,6 +111,10 @@ func (p *patient) fall(i Illness) time.Duration {
 		w.Overload(old)
 		w.SilencePD(ports.Forever)
 	case Busy, SplitFromBusy:
+		if i == SplitFromBusy && !bytes.Equal(p.split, p.key) {
+			p.script("busy store=%d times=%d", old, 1<<30) // unlike Overload, this leaves the store its leaders
+			break
+		}
 		w.Overload(old)
 	case SwitchedOff:
 		w.Crash(old)
@@ -165,7 +170,11 @@ func (p *patient) healthy() bool {
 
 // stick lets a store take requests and not answer them, that many times. It answers probes.
 func (p *patient) stick(id ports.StoreID, times int) {
-	if err := p.world.Script(fmt.Sprintf("lose-request store=%d times=%d", id, times)); err != nil {
+	p.script("lose-request store=%d times=%d", id, times)
+}
+
+func (p *patient) script(format string, args ...any) {
+	if err := p.world.Script(fmt.Sprintf(format, args...)); err != nil {
 		panic(err)
 	}
 }

@@ -23,7 +23,8 @@ type PatienceLoad struct {
 	Transactions bool
 	// Deadline, if set before the first call, is that of all calls, as in most programs. Otherwise each call draws one.
 	Deadline time.Duration
-	// SplitAbove is set before the first call for a split above the key, which then belongs to the new region.
+	// SplitAbove is set before the first call for a split above the key, which then belongs to the new region. The
+	// old region keeps its leader on the ill store.
 	SplitAbove bool
 	// Served is the number of calls that were served since the illness began.
 	Served  int

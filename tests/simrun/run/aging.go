@@ -12,6 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -27,12 +28,15 @@ const (
 	mostIdleProbes = 30
 )
 
-// aging is such a run. The client is in the zone of the stores 3 and 4.
+// aging is such a run. The client is in the zone of the stores near and spare.
 type aging struct {
 	world *sim.World
 	task  *sim.Task
 	db    *app.Client
 	wrong []string
+	// region holds the key. The store leader leads it, near has a follower, and spare has no peer of it.
+	region              ports.RegionID
+	leader, near, spare ports.StoreID
 	// probes counts the client's probes; reader is the store that has served the last Get.
 	probes int
 	reader ports.StoreID
@@ -50,10 +54,8 @@ func age(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
 		return []string{err.Error()}
 	}
 	defer w.Close()
-	for i, zone := range []string{"a", "b", "c", "c"} {
-		w.SetStoreRecord(ports.StoreID(i+1), sim.StoreRecord{Labels: []ports.Label{{Key: "zone", Value: zone}}})
-	}
 	r := &aging{world: w}
+	r.place()
 	w.Watch(r)
 	r.db, _, err = embed.Tasks(w, "caller", seed, append(opts, app.WithZone("c"), app.WithKeyspace("shop"))...)
 	if err != nil {
@@ -73,6 +75,29 @@ func age(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
 		r.report("a call has not come back")
 	}
 	return r.wrong
+}
+
+// place finds the stores of the key's region, and gives two stores the client's zone.
+func (r *aging) place() {
+	codec := key.Codec{Mode: key.Txn, Keyspace: &key.Keyspace{ID: 1}}
+	regions := r.world.Regions()
+	region := regions[slices.IndexFunc(regions, func(region ports.Region) bool {
+		return region.Range.Contains(codec.RegionKey(nil, agingKey))
+	})]
+	r.region = region.ID
+	for _, s := range r.world.Stores() {
+		switch peer, there := region.PeerOn(s.ID); {
+		case !there:
+			r.spare = s.ID
+		case peer.ID == region.Leader:
+			r.leader = s.ID
+		default:
+			r.near = s.ID
+		}
+	}
+	for _, id := range []ports.StoreID{r.near, r.spare} {
+		r.world.SetStoreRecord(id, sim.StoreRecord{Labels: []ports.Label{{Key: "zone", Value: "c"}}})
+	}
 }
 
 func (r *aging) report(format string, args ...any) {
@@ -109,16 +134,14 @@ func (r *aging) readClosest(d time.Duration) {
 	}
 }
 
-// moveReplica lets the store in the zone fail, and moves its replicas to the other one there.
+// moveReplica lets the store in the zone fail, and moves its replica to the other one there.
 func (r *aging) moveReplica() {
 	w := r.world
 	r.readClosest(10 * time.Second)
-	[...]func(ports.StoreID){w.Crash, w.Hang, w.Overload}[w.Choose(sim.SiteWorkload, 3)](3)
+	[...]func(ports.StoreID){w.Crash, w.Hang, w.Overload}[w.Choose(sim.SiteWorkload, 3)](r.near)
 	r.readClosest(20 * time.Second)
-	for _, region := range w.Regions() {
-		w.MovePeer(region.ID, 3, 4)
-	}
-	if r.readClosest(noticeTime); r.reader != 4 {
+	w.MovePeer(r.region, r.near, r.spare)
+	if r.readClosest(noticeTime); r.reader != r.spare {
 		r.report("store %d serves the closest reads %v after the replica has moved within the zone", r.reader, noticeTime)
 	}
 }
@@ -138,7 +161,7 @@ func (r *aging) isolateStore() {
 		return err
 	}
 	r.must("a stale read", staleRead)
-	w.Isolate(ports.StoreID(1 + w.Choose(sim.SiteWorkload, 3)))
+	w.Isolate([...]ports.StoreID{r.near, r.leader}[w.Choose(sim.SiteWorkload, 2)])
 	r.task.Sleep(noticeTime)
 	r.must("a stale read beside an isolated store", staleRead)
 	w.SilencePD(ports.Forever)
@@ -149,20 +172,20 @@ func (r *aging) isolateStore() {
 // retireStore switches the leader's store off, and removes one that the client has never used.
 func (r *aging) retireStore() {
 	w := r.world
-	w.Crash(1)
-	w.Crash(4)
-	w.SetStoreRecord(4, sim.StoreRecord{State: ports.StoreTombstone, Unknown: w.Choose(sim.SiteWorkload, 2) == 1})
+	w.Crash(r.leader)
+	w.Crash(r.spare)
+	w.SetStoreRecord(r.spare, sim.StoreRecord{State: ports.StoreTombstone, Unknown: w.Choose(sim.SiteWorkload, 2) == 1})
 	r.must("a write after a crash", r.write)
-	if r.task.Sleep(forgetTime); r.probes > mostIdleProbes {
+	if r.task.Sleep(forgetTime); r.probes == 0 || r.probes > mostIdleProbes {
 		r.report("%d probes in %v without a call", r.probes, forgetTime)
 	}
-	if slices.ContainsFunc(r.db.Health().Stores, func(s app.StoreHealth) bool { return s.ID == 4 }) {
+	if slices.ContainsFunc(r.db.Health().Stores, func(s app.StoreHealth) bool { return s.ID == r.spare }) {
 		r.report("a store is still known %v after its removal", forgetTime)
 	}
-	w.Restart(1, "")
+	w.Restart(r.leader, "")
 	r.task.Sleep(time.Second)
-	for _, region := range w.Regions() {
-		w.Transfer(region.ID, 1)
+	for !w.Transfer(r.region, r.leader) {
+		r.task.Sleep(time.Second)
 	}
 	began := w.Now()
 	if r.must("a write at a store that is back", r.write); w.Now().Sub(began) > 2*time.Second {
