@@ -383,7 +383,8 @@ func AllowDiskFull() TxnOption { return app.AllowDiskFull() }
 // up in PD when the client is opened, which fails with [ErrRejected] if there is none with
 // the name, or if it is not enabled; see [app.Admin.CreateKeyspace]. "DEFAULT" always
 // exists. Opening waits for a keyspace whose regions PD has not split yet, as in the first
-// seconds of a cluster.
+// seconds of a cluster. An open client asks for the state once a minute; while the
+// keyspace is not enabled, calls for its keys are [ErrRejected].
 //
 // Garbage is collected for the whole cluster at once, and so is [app.Admin.GC]. A
 // transactional key may have 7,275 bytes.
