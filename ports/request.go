@@ -79,6 +79,9 @@ type Header struct {
 	ResolvedLocks, CommittedLocks []Timestamp
 	// AllowedOnAlmostFull lets a write be done by a store that has hardly any space left (kvrpcpb.DiskFullOpt).
 	AllowedOnAlmostFull bool
+	// FromTiDB names TiDB as the origin of the request (kvrpcpb.RequestOrigin). The store then lets the timestamps of
+	// CheckTxnStatus, CheckSecondaryLocks and ScanLock be a minute ahead of PD, instead of asking PD.
+	FromTiDB bool
 	// RequestSource is the label under which TiKV accounts the request.
 	RequestSource string
 	// TxnSource labels what a prewrite writes for readers of the change log (tikv: components/txn_types/src/write.rs).

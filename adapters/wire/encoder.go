@@ -90,6 +90,10 @@ func (e *Encoder) header(cluster uint64, hdr *ports.Header) *kvrpcpb.Context {
 	if hdr.AllowedOnAlmostFull {
 		c.DiskFullOpt = kvrpcpb.DiskFullOpt_AllowedOnAlmostFull
 	}
+	c.RequestOrigin = kvrpcpb.RequestOrigin_RequestOriginUnknown
+	if hdr.FromTiDB {
+		c.RequestOrigin = kvrpcpb.RequestOrigin_RequestOriginTiDB
+	}
 	c.MaxExecutionDurationMs = milliseconds(hdr.MaxExecution)
 	c.BusyThresholdMs = uint32(min(milliseconds(hdr.BusyThreshold), 1<<32-1))
 	e.resolved = appendTimestamps(e.resolved[:0], hdr.ResolvedLocks)

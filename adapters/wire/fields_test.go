@@ -102,7 +102,6 @@ var unused = map[string]string{
 	"Context.AppliedIndex":      "for TiFlash",
 	"Context.TaskId":            "for coprocessor tasks",
 	"Context.TraceContext":      "the client has no tracing on the wire",
-	"Context.RequestOrigin":     "set by TiDB only; see docs/decisions",
 	"Context.KeyspaceName":      "TiKV knows keyspaces by their numbers",
 	"Context.Keyspace":          "the null keyspace, unless ApiVersion is V2",
 	"Context.BucketsVersion":    "TiKV checks it for coprocessor requests only",

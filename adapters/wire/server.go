@@ -41,6 +41,7 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 		ReplicaRead: c.GetReplicaRead(), StaleRead: c.GetStaleRead(),
 		BusyThreshold:       time.Duration(c.GetBusyThresholdMs()) * time.Millisecond,
 		AllowedOnAlmostFull: c.GetDiskFullOpt() >= kvrpcpb.DiskFullOpt_AllowedOnAlmostFull,
+		FromTiDB:            c.GetRequestOrigin() == kvrpcpb.RequestOrigin_RequestOriginTiDB,
 		TxnSource:           c.GetTxnSource(),
 		RequestSource:       c.GetRequestSource(), Isolation: ports.Isolation(c.GetIsolationLevel()),
 		ResourceGroupTag: c.GetResourceGroupTag(), API: ports.APIVersion(c.GetApiVersion()),

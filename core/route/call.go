@@ -129,6 +129,7 @@ func (c *Call) start(env *sm.Env, now ports.Instant, spec *Spec, out *sm.Effects
 	a := &c.spec.Attributes
 	c.header.Priority, c.header.RequestSource = a.Priority, a.RequestSource
 	c.header.TxnSource, c.header.AllowedOnAlmostFull = a.TxnSource, a.AllowedOnAlmostFull
+	c.header.FromTiDB = env.Knobs.FromTiDB
 	if a.ResourceGroupTag != "" {
 		c.header.ResourceGroupTag = []byte(a.ResourceGroupTag)
 	}

@@ -27,6 +27,8 @@ type Knobs struct {
 	Forwarding bool
 	// CheckEachRead asks PD for the GC safe point after each read, instead of relying on a cached one.
 	CheckEachRead bool
+	// FromTiDB lets requests name TiDB as their origin; see [ports.Header].
+	FromTiDB bool
 	// ClockInterval is the age at which the low-resolution timestamp is refreshed.
 	ClockInterval time.Duration
 	// Workers bounds the requests that one operation has in flight (at most 128).

@@ -87,6 +87,7 @@ func (h *Hash) Header(hdr *ports.Header) {
 	h.Bool(hdr.StaleRead)
 	h.Uint(uint64(hdr.BusyThreshold))
 	h.Bool(hdr.AllowedOnAlmostFull)
+	h.Bool(hdr.FromTiDB)
 	h.Timestamps(hdr.ResolvedLocks)
 	h.Timestamps(hdr.CommittedLocks)
 	h.Text(hdr.RequestSource)
