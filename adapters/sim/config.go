@@ -77,6 +77,17 @@ type Config struct {
 	// StoreTimes lets stores report how long requests have waited and were worked on, and the bytes that they have
 	// read, as TiKV does. Resource groups pay for the work. Without it they report only waits for locks.
 	StoreTimes bool
+	// SnapshotTimeouts lets a store bound the wait for a snapshot by the request's own time limit, as TiKV does after
+	// 8.5: a replica that is behind or has no leader, and a leader without a quorum whose lease has ended, answer with
+	// the error text "Timeout". Without it such a request waits until the client gives it up.
+	SnapshotTimeouts bool
+	// StrictColumnFamilies makes each raw write to the column families "write" and "lock" a [Violation]. TiKV panics at
+	// some of them, unless its resolved-ts.enable is false.
+	StrictColumnFamilies bool
+	// TimestampService lets PD's separate timestamp service allocate timestamps (microservice mode). Clients of another
+	// keyspace group, which is 20 ms ahead, read from all stores: the commit timestamps that stores choose are ahead of
+	// those of group 0. See [World.SetKeyspaceGroup].
+	TimestampService bool
 	// Trace receives one line for each event. Nil: none is formatted; the hash is the same.
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.

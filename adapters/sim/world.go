@@ -56,9 +56,11 @@ func New(config Config) (*World, error) {
 		BucketKeys: config.BucketKeys, SafeTSInterval: config.SafeTSInterval,
 	})
 	w.network = network.New(w.kernel, w.stores, w.pd)
+	w.network.Service.On = config.TimestampService
 	w.server = execute.New(w.network, &w.engine, w.regions, execute.Config{
 		API: config.API, RaftEntryMaxSize: config.RaftEntryMaxSize, ResolveTime: config.ResolveTime,
-		StoreTimes: config.StoreTimes,
+		StoreTimes: config.StoreTimes, SnapshotTimeouts: config.SnapshotTimeouts,
+		StrictColumnFamilies: config.StrictColumnFamilies,
 	})
 	w.server.Executed = w.executed
 	w.pd.Regions, w.pd.Moved = w.regions, w.network.SafePointMoved

@@ -91,7 +91,7 @@ func (m *Rounds) Answered(a *sim.Attempt, reply ports.Reply) {
 	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && len(m.met) > 0 {
 		m.told(a.Client, q.LockTS, reply)
 	}
-	if reply.Region() == nil {
+	if ports.FaultOf(reply) == nil {
 		m.meetAny(a, reply)
 	}
 	if !m.shared {
@@ -131,8 +131,8 @@ func ends(r *ports.CheckTxnStatusReply) bool {
 // told notes what a store says of a transaction for all that the client's calls have met.
 func (m *Rounds) told(c *sim.Client, start ports.Timestamp, reply ports.Reply) {
 	r, ok := reply.(*ports.CheckTxnStatusReply)
-	f := reply.Region()
-	alive, untold := f == nil && ok && !ends(r), f != nil && f.Kind == ports.FaultServerIsBusy
+	f := ports.FaultOf(reply)
+	alive, untold := f == nil && ok && !ends(r), f != nil && (f.Kind == ports.FaultServerIsBusy || f.Deadline)
 	if !alive && !untold {
 		return
 	}

@@ -307,7 +307,7 @@ func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 		return
 	}
 	a := m.of(t.Client)
-	if f := reply.Region(); f != nil {
+	if f := ports.FaultOf(reply); f != nil {
 		m.faulted(a, t, f)
 	} else {
 		m.served(a, t)

@@ -71,6 +71,10 @@ func insertsAt(list []ports.Mutation, start ports.Timestamp) ports.Timestamp {
 // TiKV's default is to end its process: the request is a [Violation]. The answer is that of a TiKV with
 // storage.max-ts.action-on-invalid-update = "error". A store that cannot ask PD lets the timestamp pass.
 func (srv *Server) ahead(s *store.Store, c *network.Call, f *ports.RegionFault) bool {
+	if srv.Service.On {
+		// Clients of another keyspace group read from the store all the time.
+		s.MaxTS = max(s.MaxTS, network.InOtherGroup(srv.PD.Last()))
+	}
 	ts, exact := raises(c.Request)
 	if ts == ports.MaxTimestamp || c.Header.StaleRead {
 		return false
@@ -78,7 +82,7 @@ func (srv *Server) ahead(s *store.Store, c *network.Call, f *ports.RegionFault) 
 	if limit := srv.PD.Last(); ts > limit && srv.PD.Serves() {
 		// PD may have allocated every timestamp of the past millisecond.
 		limit = max(limit, ports.ComposeTimestamp(srv.PD.Clock().UnixMilli()+1, 0))
-		if !exact {
+		if !exact || c.Header.FromTiDB {
 			limit = ports.ComposeTimestamp(limit.Physical()+maxDrift.Milliseconds(), limit.Logical())
 		}
 		if ts > limit {

@@ -36,8 +36,10 @@ type Server struct {
 type Config struct {
 	API              API
 	RaftEntryMaxSize int
-	StoreTimes       bool
-	ResolveTime      time.Duration
+
+	SnapshotTimeouts, StrictColumnFamilies bool
+	StoreTimes                             bool
+	ResolveTime                            time.Duration
 }
 
 // New returns the server of a cluster, and lets the network use it. Its Executed is still to be set.

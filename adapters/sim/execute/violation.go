@@ -35,6 +35,9 @@ func (srv *Server) violation(c *network.Call, reason string) {
 
 // forbidden returns what is wrong with a request that no store survives, whatever it keeps; "" if nothing is.
 func (srv *Server) forbidden(req ports.Request) string {
+	if srv.Config.StrictColumnFamilies && WritesTxnFamily(req) {
+		return "a raw write goes to a column family of transactions"
+	}
 	switch q := req.(type) {
 	case *ports.PrewriteRequest:
 		if len(q.Mutations) > 1 {
@@ -70,6 +73,28 @@ func (srv *Server) forbidden(req ports.Request) string {
 		}
 	}
 	return ""
+}
+
+// WritesTxnFamily reports whether a request is a raw write to the column family "write" or "lock". A store's resolved
+// timestamp takes what is written there for records of transactions, and panics at some keys
+// (components/resolved_ts/src/cmd.rs: group_row_changes; endpoint.rs: track_change_log).
+func WritesTxnFamily(req ports.Request) bool {
+	var family string
+	switch q := req.(type) {
+	case *ports.RawPutRequest:
+		family = q.CF
+	case *ports.RawBatchPutRequest:
+		family = q.CF
+	case *ports.RawDeleteRequest:
+		family = q.CF
+	case *ports.RawBatchDeleteRequest:
+		family = q.CF
+	case *ports.RawDeleteRangeRequest:
+		family = q.CF
+	case *ports.RawCompareAndSwapRequest:
+		family = q.CF
+	}
+	return family == "write" || family == "lock"
 }
 
 // keyTwice says that a write has a key twice: its changes cannot be decoded for the resolved timestamp

@@ -20,17 +20,20 @@ func (srv *Server) waits(h *accepted) bool {
 	if !there || r.Absent(own.ID) || !srv.Regions.AdmitReplica(r, own, hdr, h.call.Request, &f) {
 		return false
 	}
-	if l := r.Lateness(own.ID); l != nil {
-		l.Waiting = append(l.Waiting, h.kept())
-		srv.Limit(h.call)
+	late := r.Lateness(own.ID)
+	switch _, led := srv.Regions.Serving(r); {
+	case late == nil && led:
+		return false
+	case srv.boundsWait(h):
+		srv.awaitSnapshot(h)
 		return true
-	}
-	if _, led := srv.Regions.Serving(r); !led {
+	case late != nil:
+		late.Waiting = append(late.Waiting, h.kept())
+	default:
 		srv.Add(srv.Now()+kernel.HeartbeatTime, h.kept())
-		srv.Limit(h.call)
-		return true
 	}
-	return false
+	srv.Limit(h.call)
+	return true
 }
 
 // stalls lets a request wait at a leader that has lost its majority: its proposals are not committed, and it must not
@@ -44,6 +47,10 @@ func (srv *Server) stalls(h *accepted) bool {
 	}
 	if reads := !h.call.Verb.Proposes(); reads && (hdr.StaleRead || srv.Regions.Leased(r)) {
 		return false
+	}
+	if srv.boundsWait(h) && !srv.Regions.Leased(r) && takesSnapshot(h.call.Request) {
+		srv.awaitSnapshot(h)
+		return true
 	}
 	later := h.kept()
 	later.stalled = true

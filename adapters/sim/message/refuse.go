@@ -59,3 +59,35 @@ func (b *Reply) RefuseRaw(abort *ports.KeyError, text string) bool {
 	}
 	return true
 }
+
+// Abort is Refuse for an error that any command with a snapshot can meet.
+func (b *Reply) Abort(abort, text string) bool {
+	err := ports.KeyError{Kind: ports.KeyAbort, Text: abort}
+	switch r := b.Reply.(type) {
+	case *ports.CommitReply:
+		r.Err = &err
+	case *ports.BatchRollbackReply:
+		r.Err = &err
+	case *ports.CheckTxnStatusReply:
+		r.Err = &err
+	case *ports.CheckSecondaryLocksReply:
+		r.Err = &err
+	case *ports.ResolveLockReply:
+		r.Err = &err
+	case *ports.TxnHeartBeatReply:
+		r.Err = &err
+	case *ports.ScanLockReply:
+		r.Err = &err
+	case *ports.PessimisticRollbackReply:
+		r.Errors = append(r.Errors, err)
+	case *ports.MvccGetByKeyReply:
+		r.Text = text
+	case *ports.MvccGetByStartTSReply:
+		r.Text = text
+	case *ports.RangeReply:
+		r.Text = text
+	default:
+		return b.Refuse(abort, text)
+	}
+	return true
+}

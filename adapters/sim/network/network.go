@@ -27,6 +27,8 @@ type Network struct {
 	Strangers []string
 	// Clients are the processes that live, or await something.
 	Clients []*Client
+	// Service is where timestamps come from.
+	Service TimestampService
 
 	// shared: others than the world's goroutine see replies, so that none is used twice.
 	shared bool

@@ -140,6 +140,7 @@ func (n *Network) onTold(q *question, cause ports.CauseKind) {
 	ev.Tok, ev.Now = q.tok, n.Now()
 	if q.details == nil && cause == ports.CauseNone {
 		ev.Kind, ev.TS = ports.EventTimestamp, q.ts
+		q.client.inGroup(&ev)
 		n.Note(kernel.NoteTimestamp, uint64(q.client.id), 0, uint64(q.ts))
 	} else {
 		n.fillTold(&ev, q, cause)

@@ -40,6 +40,16 @@ func (s *Store) Release(request any) {
 	}
 }
 
+// Has reports whether the locks of a request are in memory.
+func (m memoryLocks) Has(request any) bool {
+	for i := range m {
+		if m[i].of == request {
+			return true
+		}
+	}
+	return false
+}
+
 // Latched returns when the keys that a request writes will be free, 0 when they are.
 func (m memoryLocks) Latched(of any, req ports.Request) ports.Instant {
 	var until ports.Instant
