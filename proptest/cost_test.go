@@ -38,7 +38,10 @@ func (c *costs) OnCallEnd(ctx context.Context, e app.CallEnd) {
 }
 
 // OnRequestStart implements [app.RequestHook].
-func (*costs) OnRequestStart(ctx context.Context, _ ports.RequestStart) context.Context {
+func (*costs) OnRequestStart(ctx context.Context, r ports.RequestStart) context.Context {
+	if r.Cleanup {
+		return nil // an outer call may still run, as one that begins its next transaction
+	}
 	for w := watchedOf(ctx); w != nil; w = w.outer {
 		w.requests++
 	}

@@ -30,6 +30,8 @@ type observation struct {
 	// ctx is that of the call.
 	ctx   context.Context
 	meter *Meter
+	// parted: the call does not wait for the operation any more.
+	parted bool
 	// open are the requests, questions and pauses that have not ended.
 	open []flight
 	// since is when the operation has come to a loop.
@@ -72,7 +74,7 @@ func (o *operation) observe(ctx context.Context) {
 		o.meter, _ = ctx.Value(MeterKey{}).(*Meter)
 	}
 	o.watched = o.meter != nil || cfg.Observer != nil || cfg.Hooks != nil
-	o.env.NoteLocks = o.watched
+	o.env.NoteLocks, o.parted = o.watched, false
 	if o.watched {
 		o.ctx = ctx
 	}
@@ -86,7 +88,9 @@ func (o *operation) sent(e *sm.Effect) {
 	}
 	if h := o.driver.cfg.Hooks; h != nil {
 		l.txn = ports.TxnOf(e.Request)
-		l.ctx = h.OnRequestStart(o.ctx, ports.RequestStart{Verb: l.verb, Store: l.store, Region: l.region, Txn: l.txn})
+		l.ctx = h.OnRequestStart(o.ctx, ports.RequestStart{
+			Verb: l.verb, Store: l.store, Region: l.region, Txn: l.txn, Cleanup: o.parted,
+		})
 	}
 	o.open = append(o.open, l)
 }
@@ -237,7 +241,7 @@ func (o *operation) rested(l *flight, now ports.Instant) {
 // part ends what the call of an operation pays for, because it does not wait any longer. What goes on is counted until
 // now.
 func (o *operation) part() {
-	if o.meter == nil {
+	if o.parted = true; o.meter == nil {
 		return
 	}
 	now := o.driver.cfg.Timers.Now()
