@@ -543,6 +543,23 @@ func WithZone(name string) ClientOption { return app.WithZone(name) }
 // network that is no [ports.Forwarder] makes the option [ErrMisuse].
 func WithForwarding() ClientOption { return app.WithForwarding() }
 
+// WithTiDBOrigin lets requests name TiDB as their origin, which is not true. It relaxes
+// one check of the stores.
+//
+// A store makes sure that the timestamps with which a client resolves or scans locks are
+// not ahead of PD. For each such request it asks PD for a timestamp and logs the warning
+// "possible invalid max_ts update"; if it cannot reach PD, a worker of its scheduler waits
+// for seconds, and writes of other keys wait with it. For requests of TiDB it does none of
+// this, and accepts timestamps that are up to a minute ahead (TiKV:
+// storage.max-ts.max-drift).
+//
+// The client sends no timestamp that PD has not reached. With the option, a store would
+// not notice if it did: it could then choose commit timestamps in the future, and reads
+// could miss committed transactions. The default is to name no origin. On a cluster with
+// PD's timestamp service, whose keyspace groups are ahead of each other, the option is
+// [ErrMisuse].
+func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
+
 // ReportCost adds to what each call of a transaction, view or job has cost, when the call
 // returns, with the calls inside it that were made with its context. Calls that run at the
 // same time need a Cost each. What [app.Client.Update] itself costs, to begin and to
@@ -732,8 +749,13 @@ func PageSize(n int) ScanOption { return app.PageSize(n) }
 // with this option are [ErrMisuse].
 func Sample(n int) ScanOption { return app.Sample(n) }
 
-// ColumnFamily selects the column family: "default", "lock" or "write". The default is the
-// first. With [WithKeyspace] there are none, and the option is [ErrMisuse].
+// ColumnFamily can end the process of a TiKV: raw writes to the column families "write"
+// and "lock" make a store panic at some keys, unless it runs with resolved-ts.enable =
+// false. The store takes them for records of transactions. The client sends such writes
+// all the same, and logs a warning at the first. Reads are safe.
+//
+// The option selects the column family of a raw view: "default", which is the default,
+// "lock" or "write". With [WithKeyspace] there are none, and the option is [ErrMisuse].
 func ColumnFamily(name string) RawOption { return app.ColumnFamily(name) }
 
 // Atomic makes the writes of each key linearizable with its swaps; see [Raw]. The price is

@@ -890,6 +890,9 @@ type (
 	//		// Txn is the start timestamp of the transaction that the request is about, or the timestamp
 	//		// at which it reads; 0 for raw keys.
 	//		Txn Timestamp
+	//		// Cleanup says that the request is sent in the background, after its operation has answered
+	//		// the call: to finish a commit or a rollback, for example. It is not part of the call's cost.
+	//		Cleanup bool
 	//	}
 	RequestStart = app.RequestStart
 	// RequestEnd is a request that was answered or given up.

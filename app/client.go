@@ -44,6 +44,8 @@ type Client struct {
 	release      func()
 	driver       *drive.Driver
 	observer     ports.Observer
+	// oracle is only asked for its kind. Timestamps come through the driver.
+	oracle ports.Oracle
 	// hooks are nil if there are none.
 	hooks *hooks
 	// recorder is nil without [WithFlightRecorder].
@@ -68,6 +70,8 @@ type Client struct {
 	known   atomic.Uint32
 	// lives: the stores keep times to live of raw keys.
 	lives atomic.Bool
+	// familyWarned: a raw write to a column family of transactions was logged.
+	familyWarned atomic.Bool
 	// slow: some store is too old for fast commits.
 	slow atomic.Bool
 	// unforced: some store is too old for forced locks.
@@ -121,7 +125,10 @@ func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := &Client{settings: s, release: p.Close, observer: s.watcher(), keyspace: keyspace}
+	if err := checkTimestampService(ctx, &p, &s); err != nil {
+		return nil, err
+	}
+	c := &Client{settings: s, release: p.Close, oracle: p.Oracle, observer: s.watcher(), keyspace: keyspace}
 	if s.recorder != nil {
 		c.recorder = newRecorder(s.recorder, p.Timers.Now)
 		s.hooks = append(slices.Clip(s.hooks), c.recorder)

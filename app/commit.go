@@ -78,7 +78,8 @@ func (t *Txn) report(c Commit) Commit {
 // as the last key is prewritten when there are at most 256 keys of 4 KiB together. All others,
 // old transactions, and those that meet a store that is not ready for it, commit in two
 // phases. The default for a client of a real cluster, and off for [New] and for simulated
-// clusters, whose fault scripts may rest on the phases.
+// clusters, whose fault scripts may rest on the phases. While PD's separate timestamp service
+// allocates the cluster's timestamps (microservice mode), all transactions commit in two phases.
 //
 // With it, a commit whose answer is lost also asks the cluster what became of the
 // transaction, while its context lasts, before it returns [Unknown].

@@ -48,9 +48,11 @@ func (t *Txn) readyCommit(ctx context.Context, op string) error {
 const versionTime = time.Second
 
 // fast reports whether a commit may do with fewer requests than two phases need: if the client is to, and if no store
-// is known or feared to be too old.
+// is known or feared to be too old. With PD's timestamp service it may not: reads of another keyspace group can raise a
+// store's max_ts above this group's timestamps, and the store would choose a commit timestamp that later reads miss.
 func (c *Client) fast(ctx context.Context) bool {
-	return c.settings.fastCommits && c.allows(ctx, ports.FeatureFastCommits, &c.slow)
+	return c.settings.fastCommits && !hasTimestampService(c.oracle) &&
+		c.allows(ctx, ports.FeatureFastCommits, &c.slow)
 }
 
 // forces reports whether a statement may lock the newest version whatever it is. Without that others may overtake it.

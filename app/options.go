@@ -94,6 +94,8 @@ type clientSettings struct {
 	forwarding bool
 	// checkEachRead asks PD for the safe point after each read.
 	checkEachRead bool
+	// tidbOrigin lets requests name TiDB as their origin.
+	tidbOrigin bool
 	// fastCommits allows commits with fewer requests than two phases need; txnDefaults are the first options of every
 	// transaction.
 	fastCommits bool
@@ -119,6 +121,7 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	}
 	s.knobs.Forwarding = s.knobs.Forwarding || s.forwarding
 	s.knobs.CheckEachRead = s.knobs.CheckEachRead || s.checkEachRead
+	s.knobs.FromTiDB = s.knobs.FromTiDB || s.tidbOrigin
 	longest := key.DefaultLongest
 	if s.confined {
 		longest -= key.PrefixLen

@@ -56,14 +56,6 @@ func (r *Raw) With(opts ...RawOption) *Raw {
 	return view
 }
 
-// ColumnFamily selects the column family: "default", "lock" or "write". The default
-// is the first. With [WithKeyspace] there are none, and the option is [ErrMisuse].
-func ColumnFamily(name string) RawOption { return columnFamily(name) }
-
-type columnFamily string
-
-func (o columnFamily) applyRaw(s *rawSettings) { s.options.CF = string(o) }
-
 // Atomic makes the writes of each key linearizable with its swaps; see [Raw]. The
 // price is a latch in TiKV, and that a write whose answer is lost ends as [Unknown]
 // instead of being sent again. Swaps are refused on a view without it, since the
@@ -155,7 +147,7 @@ func (r *Raw) Put(ctx context.Context, key, value []byte, opts ...PutOption) (er
 	if err != nil {
 		return err
 	}
-	if err := r.client.supports(ctx, op, r.features(seconds, ports.FeatureRawLife)); err != nil {
+	if err := r.admitWrite(ctx, op, r.features(seconds, ports.FeatureRawLife)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawPoints.Op()
@@ -170,7 +162,7 @@ func (r *Raw) Delete(ctx context.Context, key []byte) (err error) {
 	if err := r.ready(ctx, op, key); err != nil {
 		return err
 	}
-	if err := r.client.supports(ctx, op, r.features(0, 0)); err != nil {
+	if err := r.admitWrite(ctx, op, r.features(0, 0)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawPoints.Op()

@@ -55,7 +55,7 @@ func (r *Raw) BatchPut(ctx context.Context, pairs []KV) (err error) {
 	for i := range sorted {
 		life = max(life, sorted[i].TTL)
 	}
-	if err := r.client.supports(ctx, op, r.features(life, ports.FeatureRawLives)); err != nil {
+	if err := r.admitWrite(ctx, op, r.features(life, ports.FeatureRawLives)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawBatches.Op()
@@ -72,7 +72,7 @@ func (r *Raw) BatchDelete(ctx context.Context, keys [][]byte) (err error) {
 	if err != nil || len(sorted) == 0 {
 		return err
 	}
-	if err := r.client.supports(ctx, op, r.features(0, 0)); err != nil {
+	if err := r.admitWrite(ctx, op, r.features(0, 0)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawBatches.Op()
@@ -98,6 +98,9 @@ func (r *Raw) DeleteRange(ctx context.Context, start, end []byte) (err error) {
 		return misuse(op, "range", "end before start")
 	case rng.Empty():
 		return nil
+	}
+	if err := r.admitWrite(ctx, op, 0); err != nil {
+		return err
 	}
 	for emptied := false; ; {
 		rest, err := r.deleteRange(ctx, op, rng)

@@ -57,7 +57,7 @@ func (r *Raw) swap(
 	if s.Delete {
 		needs |= ports.FeatureRawCompareAndDelete
 	}
-	if err := r.client.supports(ctx, op, needs); err != nil {
+	if err := r.admitWrite(ctx, op, needs); err != nil {
 		return Swap{}, err
 	}
 	o := poolsOf(r.client).rawPoints.Op()
