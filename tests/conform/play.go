@@ -67,7 +67,7 @@ func (p *player) play() {
 		if mine && at.command == "end" {
 			p.played.Explained++
 		}
-		if mine && (p.lacking[at.command] || at.command == "end") {
+		if mine && (p.lacking[at.command] || at.command == "end" || p.endsStore(at)) {
 			p.played.Lacking = at.command
 			break
 		}
@@ -76,6 +76,16 @@ func (p *player) play() {
 	if p.played.Lacking == "" && len(p.pending) > 0 {
 		p.wrong(&s.steps[len(s.steps)-1], "%d commands were not awaited", len(p.pending))
 	}
+}
+
+// endsStore reports whether a step can end the process of the target. The script ends before it.
+func (p *player) endsStore(s *step) bool {
+	build, ok := command(s.command)
+	if !ok {
+		return false
+	}
+	_, req := build(&args{list: s.args, input: s.input})
+	return !p.target.survives(req)
 }
 
 func (p *player) wrong(s *step, format string, args ...any) {

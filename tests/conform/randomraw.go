@@ -5,9 +5,10 @@ func (d draw) raw() []string {
 	var list []string
 	for range 10 + d.IntN(25) {
 		command, input := d.rawCommand()
-		list = append(list, command+d.maybe(10, "cf=%s", d.of("default", "write", "nowhere"))+input)
+		// A write to the column family "write" or "lock" can end a real store.
+		list = append(list, command+d.maybe(10, "cf=%s", d.of("default", "nowhere"))+input)
 	}
-	return append(list, "raw-scan", "raw-scan cf=write")
+	return append(list, "raw-scan")
 }
 
 // life returns a time to live in seconds. The comparison ignores all but its thousands, since a second may pass.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/tikvx/tikvx/adapters/sim/execute"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -23,6 +24,12 @@ type Target struct {
 	Codec key.Codec
 	// violated says that a request has come that ends the process of a real store. Simulated targets set it.
 	violated bool
+}
+
+// survives reports whether a request may be sent to the target. Raw writes to the column families "write" and "lock"
+// can end the process of a real store, so that only the simulator and client-go's mock get them.
+func (t *Target) survives(req ports.Request) bool {
+	return t.Name == "sim" || t.Name == "mock" || !execute.WritesTxnFamily(req)
 }
 
 // attempts bounds how often a request is sent again after a region error, and pause is
@@ -48,6 +55,10 @@ type pending struct {
 // send sends one request to the region that holds a key.
 func (t *Target) send(first []byte, how sending, req ports.Request) *pending {
 	p := &pending{target: t, first: first, how: how, req: req}
+	if !t.survives(req) {
+		p.err = errors.New("not sent: it can end the process of a store")
+		return p
+	}
 	p.submit()
 	return p
 }

@@ -1,0 +1,42 @@
+package conform
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim/execute"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// familyWatch is a network that counts requests, and the raw writes to column families of transactions among them.
+type familyWatch struct {
+	ports.Network
+	requests, writes int
+}
+
+func (n *familyWatch) Submit(
+	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
+) {
+	if n.requests++; execute.WritesTxnFamily(req) {
+		n.writes++
+	}
+	n.Network.Submit(to, hdr, req, deadline, tok, sink)
+}
+
+func TestRealStoresGetNoRawWritesToFamiliesOfTransactions(t *testing.T) {
+	script, err := Read("testdata/raw/families")
+	require.NoError(t, err)
+	for name, gets := range map[string]bool{"sim": true, "tikv": false} {
+		target, end, err := Simulated(true)
+		require.NoError(t, err)
+		defer end()
+		watch := &familyWatch{Network: target.Network}
+		target.Name, target.Network = name, watch
+		require.Empty(t, script.Play(target, nil).Wrong)
+		_, err = target.send([]byte("k"), sending{}, &ports.RawDeleteRequest{Key: []byte("k"), CF: "lock"}).receive()
+		require.Equal(t, gets, err == nil, err)
+		require.Positive(t, watch.requests)
+		require.Equal(t, gets, watch.writes > 0)
+	}
+}
