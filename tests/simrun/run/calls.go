@@ -2,6 +2,7 @@ package run
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -14,7 +15,8 @@ import (
 // wrong meanwhile:
 //
 //   - it returns soon after its context has ended, or, if that has no deadline, after the client's default timeout;
-//   - the number of its requests grows with its time and its keys, not faster.
+//   - the number of its requests grows with its time and its keys, not faster;
+//   - it is not rejected for a timeout of a store.
 //
 // Calls that go over a range are exempt from the default timeout, which bounds each of their pages.
 type calls struct {
@@ -59,6 +61,9 @@ type callKeys struct{}
 // OnCallEnd implements [app.CallHook].
 func (c *calls) OnCallEnd(ctx context.Context, call app.CallEnd) {
 	now, took, grace, outer := c.now(), call.Cost.Elapsed, soon, runsFunction(call.Op)
+	if errors.Is(call.Err, app.ErrRejected) && timedOut(call.Err) {
+		c.report("%s is rejected for an outage: %v", call.Op, call.Err)
+	}
 	if outer {
 		grace = belated
 	}
@@ -79,6 +84,12 @@ func (c *calls) OnCallEnd(ctx context.Context, call app.CallEnd) {
 	if n := call.Cost.Requests; n > most {
 		c.report("%s has sent %d requests in %v for %d keys", call.Op, n, took, keys)
 	}
+}
+
+// timedOut reports whether the reason that a store has given for an error is a timeout.
+func timedOut(err error) bool {
+	var e *app.Error
+	return errors.As(err, &e) && strings.Contains(strings.ToLower(e.Detail), "timeout")
 }
 
 // runsFunction reports whether a call runs a function of the program, with calls of its own.

@@ -304,6 +304,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 	r.report.Dealt = chooser.String()
 	world, err := sim.New(sim.Config{
 		Seed: r.report.Seed, Chooser: wrap(chooser), Faults: faults, Splits: r.splits(),
+		SnapshotTimeouts: r.report.Seed%5 != 0, StrictColumnFamilies: true, TimestampService: r.report.Seed%7 == 3,
 		LeftDerive: r.report.Seed%3 == 0,
 		Stores:     3 + int(r.report.Seed%3),
 		RawKeys:    r.workload.RawKeys(), Trace: trace, Epoch: epoch, GCLife: garbage, SafeTSInterval: r.safeTSInterval(),
@@ -590,6 +591,9 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 	opts = append(opts, app.WithRecord(record, 1))
 	if r.fast() {
 		opts = append(opts, app.FastCommits())
+	}
+	if r.report.Seed%7 == 5 { // not one with a timestamp service
+		opts = append(opts, app.WithTiDBOrigin())
 	}
 	db, process, err := embed.Tasks(r.world, name, seed, opts...)
 	if err != nil {
