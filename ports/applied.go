@@ -76,7 +76,17 @@ func RawTextMayBeApplied(text string) bool {
 	if f := outage(text); f != nil {
 		return f.MayBeApplied()
 	}
-	return !hasAnyPrefix(text, refusals[:]...)
+	return !isRefusal(text)
+}
+
+// isRefusal reports whether a text is one of the refusals.
+func isRefusal(text string) bool {
+	for _, beginning := range refusals {
+		if strings.HasPrefix(text, beginning) {
+			return true
+		}
+	}
+	return false
 }
 
 // RawTextIsLost reports whether TiKV answered a raw write or a range deletion with a text that says no more than a lost
