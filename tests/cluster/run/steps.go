@@ -50,6 +50,7 @@ var steps = []step{
 	{name: "keyspaces", lane: besideElections, needsTiKV: true, run: onKeyspaces},
 	{name: "outage", lane: last, needsTiKV: true, run: onOutages},
 	{name: "frozen", lane: last, run: onFrozen},
+	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
 }
 
 func stepNames() string {
