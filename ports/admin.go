@@ -189,6 +189,10 @@ const (
 	AdminRefusedFuture
 	// AdminRefusedNoGroup: PD knows no such resource group.
 	AdminRefusedNoGroup
+	// AdminRefusedNoEtcd: PD has no GC states, and its etcd cannot be used in their place.
+	AdminRefusedNoEtcd
+	// AdminRefusedGCStates: a PD with GC states has written some, so the txn safe point in etcd is its own.
+	AdminRefusedGCStates
 )
 
 // AdminReply is PD's answer. Only what the request asked for is set, and with a
@@ -197,6 +201,8 @@ type AdminReply struct {
 	Refusal AdminRefusal
 	// GC answers AdminGCState.
 	GC GCState
+	// NoGCStates: PD has no GC states, and the request was carried out with [ServiceGC].
+	NoGCStates bool
 	// Old and New are a safe point before and after it was to be advanced; Blocker is
 	// PD's description of what kept it from getting to where it should. New is also the external timestamp.
 	Old, New Timestamp

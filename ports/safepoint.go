@@ -13,9 +13,9 @@ const SafePointAge = 90 * time.Second
 // token. The event's TS is the timestamp below which nothing may be read any more.
 //
 // Collected says which kind of safe point PD has. When it is false, TS is PD's txn safe point: stores keep what lies
-// below it for a while longer, so that a stored answer stays valid for [SafePointAge]. When it is true, PD has no such
-// point (before version 9.0), and stores may already have dropped what lies below TS: only an answer to a question that
-// was asked after a read proves that the read was complete.
+// below it for a while longer, so that a stored answer stays valid for [SafePointAge]. When it is true, PD has no GC
+// states (8.5), and stores may already have dropped what lies below TS: only a request that was sent after a read
+// proves that the read was complete. [ServiceGC] then has the txn safe point.
 type SafePointSource interface {
 	SafePoint(deadline Instant, tok Tok, sink Sink)
 }

@@ -16,6 +16,7 @@ import (
 	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/status"
 
+	"github.com/tikvx/tikvx/adapters/wire"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -109,30 +110,24 @@ func (a *admin) send(ctx context.Context, reply *ports.AdminReply) error {
 	case ports.AdminSetBarrier, ports.AdminSetGlobalBarrier:
 		return a.setBarrier(ctx, reply)
 	default:
+		if req.Kind.ServiceGC() {
+			return a.serviceGC(ctx, reply)
+		}
 		return a.askGC(ctx, reply)
 	}
 }
 
 // TiDB servers register in PD's etcd while they run, those of a keyspace below a prefix of their own (tidb:
 // pkg/domain/infosync, ServerInformationPath; pkg/keyspace, MakeKeyspaceEtcdNamespace).
-const (
-	tidbServers   = "/tidb/server/info/"
-	tidbKeyspaces = "/keyspaces/tidb/"
-)
+const tidbServers = "/tidb/server/info/"
 
 func (a *admin) findTiDB(ctx context.Context, reply *ports.AdminReply) error {
-	for _, prefix := range []string{tidbServers, tidbKeyspaces} {
-		r, err := meta_storagepb.NewMetaStorageClient(a.conn).Get(ctx, &meta_storagepb.GetRequest{
-			Header: &meta_storagepb.RequestHeader{ClusterId: a.header.GetClusterId()},
-			Key:    []byte(prefix), RangeEnd: []byte(prefix[:len(prefix)-1] + "0"), // "0" follows "/"
-		})
+	for _, prefix := range []string{tidbServers, wire.TiDBKeyspacesPrefix} {
+		pairs, err := a.etcdPrefix(ctx, prefix)
 		if err != nil {
 			return err
 		}
-		if e := r.GetHeader().GetError(); e.GetType() != meta_storagepb.ErrorType_OK {
-			return status.Error(codes.Unavailable, e.GetMessage())
-		}
-		reply.Found = reply.Found || slices.ContainsFunc(r.GetKvs(), func(kv *meta_storagepb.KeyValue) bool {
+		reply.Found = reply.Found || slices.ContainsFunc(pairs, func(kv *meta_storagepb.KeyValue) bool {
 			return bytes.Contains(kv.GetKey(), []byte(tidbServers))
 		})
 	}

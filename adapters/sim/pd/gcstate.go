@@ -68,7 +68,9 @@ func (d *Driver) SafePoint(k *ports.Keyspace) (ts ports.Timestamp, collected boo
 }
 
 // hastyCollector reports whether the collector of GCLife waits for less time than clients cache a txn safe point.
-func (d *Driver) hastyCollector() bool { return d.config.GCLife > 0 && d.collectorWait() <= ports.SafePointAge }
+func (d *Driver) hastyCollector() bool {
+	return d.config.GCLife > 0 && d.collectorWait() <= ports.SafePointAge
+}
 
 func (d *Driver) tellGCState(req *ports.AdminRequest, a *ports.AdminReply) {
 	s, refusal := d.stateFor(req.Keyspace, false)

@@ -162,7 +162,7 @@ func (d *Driver) publish(s *gcState, ts ports.Timestamp, a *ports.AdminReply) {
 	switch {
 	case ts <= s.txn:
 	case d.old.revised:
-		refused(a, ports.AdminRefusedOther)
+		refused(a, ports.AdminRefusedGCStates)
 		return
 	default:
 		s.txn = ts

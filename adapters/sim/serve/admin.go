@@ -28,6 +28,9 @@ var refusals = [...]string{
 	ports.AdminRefusedKeyspaceState:  "cannot change the state of the keyspace",
 	ports.AdminRefusedNoGroup:        "[PD:resourcemanager:ErrGroupNotExists]the resource group does not exist",
 	ports.AdminRefusedFuture:         "the external timestamp should not be larger than global ts",
+
+	ports.AdminRefusedNoEtcd:   "etcd is not accessible",
+	ports.AdminRefusedGCStates: "GC states have been written",
 }
 
 // administer asks the world's PD. A refusal goes into the header of the answer.
@@ -37,6 +40,9 @@ func (d *driver) administer(
 	ev := make(answer, 1)
 	d.cluster.caller.Administer(&req, d.cluster.deadline(ctx), ports.Tok{}, ev)
 	got, err := settle(ctx, ev)
+	if got.Cause.Kind == ports.CauseUnimplemented {
+		err = status.Error(codes.Unimplemented, "unknown method")
+	}
 	if err != nil {
 		return nil, nil, err
 	}
@@ -160,29 +166,6 @@ func (d *driver) AdvanceGCSafePoint(
 	return &pdpb.AdvanceGCSafePointResponse{
 		Header: h, OldGcSafePoint: uint64(a.Old), NewGcSafePoint: uint64(a.New),
 	}, nil
-}
-
-// UpdateGCSafePoint is AdvanceGCSafePoint of the null keyspace for older clients, client-go's GC among them: a smaller
-// target changes nothing and is answered with what is (PD: server/gc_service.go: UpdateGCSafePoint).
-func (d *driver) UpdateGCSafePoint(
-	ctx context.Context, req *pdpb.UpdateGCSafePointRequest,
-) (*pdpb.UpdateGCSafePointResponse, error) {
-	a, _, err := d.administer(ctx, ports.AdminRequest{
-		Kind: ports.AdminAdvanceGCSafePoint, Keyspace: ports.NullKeyspace, TS: ports.Timestamp(req.GetSafePoint()),
-	})
-	switch {
-	case err != nil:
-		return nil, err
-	case a.Refusal == ports.AdminRefusedDecreasing:
-		a, _, err = d.administer(ctx, ports.AdminRequest{Kind: ports.AdminGCState, Keyspace: ports.NullKeyspace})
-		if err != nil {
-			return nil, err
-		}
-		a.New = a.GC.GCSafePoint
-	case a.Refusal != ports.AdminAccepted:
-		return nil, status.Error(codes.Unknown, refusals[a.Refusal])
-	}
-	return &pdpb.UpdateGCSafePointResponse{Header: header(), NewSafePoint: uint64(a.New)}, nil
 }
 
 // SetGCBarrier makes or replaces a barrier.

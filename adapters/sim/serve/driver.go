@@ -1,7 +1,6 @@
 package serve
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"math"
@@ -46,32 +45,6 @@ func (d *driver) GetClusterInfo(
 	return &pdpb.GetClusterInfoResponse{
 		Header: header(), ServiceModes: []pdpb.ServiceMode{pdpb.ServiceMode_PD_SVC_MODE},
 	}, nil
-}
-
-// Get finds no service that runs apart from PD.
-func (d *driver) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta_storagepb.GetResponse, error) {
-	r := &meta_storagepb.GetResponse{Header: &meta_storagepb.ResponseHeader{ClusterId: ClusterID}}
-	if string(req.GetKey()) == wire.UnitCostsKey {
-		r.Kvs = d.unitCosts()
-		r.Count = int64(len(r.Kvs))
-		return r, nil
-	}
-	a, _, err := d.administer(ctx, ports.AdminRequest{Kind: ports.AdminFindTiDB})
-	if err != nil {
-		return nil, err
-	}
-	if server := []byte("/tidb/server/info/simulated"); a.Found && inRange(req, server) {
-		r.Kvs, r.Count = []*meta_storagepb.KeyValue{{Key: server}}, 1
-	}
-	return r, nil
-}
-
-// inRange reports whether a request asks for a key.
-func inRange(req *meta_storagepb.GetRequest, key []byte) bool {
-	if len(req.GetRangeEnd()) == 0 {
-		return bytes.Equal(req.GetKey(), key)
-	}
-	return ports.KeyRange{Start: req.GetKey(), End: req.GetRangeEnd()}.Contains(key)
 }
 
 // Tso allocates timestamps in batches.

@@ -104,6 +104,7 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	driver := &driver{cluster: c, version: cfg.Version}
 	pdpb.RegisterPDServer(pd, driver)
 	meta_storagepb.RegisterMetaStorageServer(pd, driver)
+	driver.registerEtcd(pd)
 	spaces := &keyspaces{driver: driver}
 	keyspacepb.RegisterKeyspaceServer(pd, spaces)
 	resource_manager.RegisterResourceManagerServer(pd, &resourceManager{driver: driver})

@@ -1,0 +1,175 @@
+package pd
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"strconv"
+	"strings"
+
+	"github.com/pingcap/kvproto/pkg/meta_storagepb"
+	"github.com/pingcap/kvproto/pkg/pdpb"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/ports"
+)
+
+var _ ports.ServiceGC = (*Client)(nil)
+
+// AdministerServiceGC implements [ports.ServiceGC].
+func (c *Client) AdministerServiceGC(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	c.Administer(req, deadline, tok, sink)
+}
+
+// serviceGC sends a request of [ports.ServiceGC].
+func (a *admin) serviceGC(ctx context.Context, reply *ports.AdminReply) (err error) {
+	switch req := a.req; req.Kind {
+	case ports.AdminGetGCSafePoint:
+		r, err := a.pd.GetGCSafePoint(ctx, &pdpb.GetGCSafePointRequest{Header: a.header})
+		reply.New = ports.Timestamp(r.GetSafePoint())
+		return responseError(err, r)
+	case ports.AdminUpdateGCSafePoint:
+		r, err := a.pd.UpdateGCSafePoint(ctx, &pdpb.UpdateGCSafePointRequest{Header: a.header, SafePoint: uint64(req.TS)})
+		reply.New = ports.Timestamp(r.GetNewSafePoint())
+		return responseError(err, r)
+	case ports.AdminUpdateService:
+		r, err := a.pd.UpdateServiceGCSafePoint(ctx, &pdpb.UpdateServiceGCSafePointRequest{
+			Header: a.header, ServiceId: []byte(req.Name), TTL: secondsOf(req.TTL), SafePoint: uint64(req.TS),
+		})
+		reply.Barrier = ports.Barrier{Name: string(r.GetServiceId()), TS: ports.Timestamp(r.GetMinSafePoint())}
+		return responseError(err, r)
+	case ports.AdminDeleteService:
+		// PD's own call does not say whether there was one. PD does not cache these keys.
+		key := wire.ServicePrefix(a.header.GetClusterId()) + req.Name
+		op := &wire.EtcdOp{Delete: &wire.EtcdDelete{Key: []byte(key)}}
+		reply.Found, err = a.etcdTxn(ctx, op, wire.EtcdExists(key, true))
+		return err
+	case ports.AdminServices:
+		return a.listServices(ctx, reply)
+	case ports.AdminSavedSafePoint:
+		key := wire.SavedSafePointKey
+		if req.Keyspace != ports.NullKeyspace {
+			key = wire.TiDBKeyspacesPrefix + strconv.FormatUint(uint64(req.Keyspace), 10) + key
+		}
+		reply.New, _, err = a.savedSafePoint(ctx, key)
+		return err
+	case ports.AdminPublishSafePoint:
+		return a.publish(ctx, reply)
+	case ports.AdminTiDBMinStartTS:
+		return a.minStartTS(ctx, reply)
+	default:
+		return status.Error(codes.Unimplemented, "unknown request")
+	}
+}
+
+func (a *admin) listServices(ctx context.Context, reply *ports.AdminReply) error {
+	pairs, err := a.etcdPrefix(ctx, wire.ServicePrefix(a.header.GetClusterId()))
+	now := a.req.TS.Physical() / 1000
+	for _, pair := range pairs {
+		var s wire.ServiceSafePoint
+		if json.Unmarshal(pair.GetValue(), &s) != nil {
+			return unreadable("a service safe point")
+		}
+		if s.Name != ports.GCWorker {
+			reply.GC.Barriers = append(reply.GC.Barriers, ports.Barrier{
+				Name: s.Name, TS: ports.Timestamp(s.TS), TTL: ttlOf(max(s.Expires, 0) - now),
+			})
+		}
+	}
+	return err
+}
+
+// savedSafePoint reads a txn safe point. It also returns the condition that the key is unchanged.
+func (a *admin) savedSafePoint(ctx context.Context, key string) (ports.Timestamp, *wire.EtcdCompare, error) {
+	pairs, err := a.etcdGet(ctx, key, nil)
+	if err != nil || len(pairs) == 0 {
+		return 0, wire.EtcdExists(key, false), err
+	}
+	ts, err := decimalTimestamp(pairs[0].GetValue())
+	return ts, wire.EtcdEquals(key, pairs[0].GetValue()), err
+}
+
+// publish raises the txn safe point by compare-and-swap: etcd compares values as bytes, not as numbers.
+func (a *admin) publish(ctx context.Context, reply *ports.AdminReply) error {
+	revision := wire.GCRevisionKey(a.header.GetClusterId())
+	put := &wire.EtcdOp{Put: &wire.EtcdPut{
+		Key: []byte(wire.SavedSafePointKey), Value: strconv.AppendUint(nil, uint64(a.req.TS), 10),
+	}}
+	for {
+		saved, unchanged, err := a.savedSafePoint(ctx, wire.SavedSafePointKey)
+		if reply.New = max(saved, a.req.TS); err != nil || saved >= a.req.TS {
+			return err
+		}
+		if done, err := a.etcdTxn(ctx, put, unchanged, wire.EtcdExists(revision, false)); err != nil || done {
+			return err
+		}
+		if pairs, err := a.etcdGet(ctx, revision, nil); err != nil || len(pairs) > 0 {
+			*reply = ports.AdminReply{Refusal: ports.AdminRefusedGCStates}
+			return err
+		}
+	}
+}
+
+// minStartTS includes the TiDB servers of keyspaces, since stores drop their versions by the cluster's safe point.
+func (a *admin) minStartTS(ctx context.Context, reply *ports.AdminReply) error {
+	for _, prefix := range []string{wire.MinStartTSPrefix, wire.TiDBKeyspacesPrefix} {
+		pairs, err := a.etcdPrefix(ctx, prefix)
+		if err != nil {
+			return err
+		}
+		for _, pair := range pairs {
+			_, server, found := strings.Cut(string(pair.GetKey()), wire.MinStartTSPrefix)
+			if !found {
+				continue
+			}
+			ts, err := decimalTimestamp(pair.GetValue())
+			if err != nil {
+				return err
+			}
+			if ts != 0 && (!reply.Found || ts < reply.Barrier.TS) {
+				reply.Found, reply.Barrier = true, ports.Barrier{Name: server, TS: ts}
+			}
+		}
+	}
+	return nil
+}
+
+// decimalTimestamp parses the value of a key. An empty one is 0, as for TiDB.
+func decimalTimestamp(value []byte) (ports.Timestamp, error) {
+	ts, err := strconv.ParseUint(cmp.Or(string(value), "0"), 10, 64)
+	if err != nil {
+		return 0, unreadable("a timestamp")
+	}
+	return ports.Timestamp(ts), nil
+}
+
+// unreadable is the error for a value in etcd that is not what its key promises. A retry would not help.
+func unreadable(what string) error {
+	return status.Error(codes.Unimplemented, what+" in etcd has an unknown format")
+}
+
+// etcdPrefix reads the keys with a prefix that ends in a slash.
+func (a *admin) etcdPrefix(ctx context.Context, prefix string) ([]*meta_storagepb.KeyValue, error) {
+	return a.etcdGet(ctx, prefix, []byte(prefix[:len(prefix)-1]+"0")) // "0" follows "/"
+}
+
+// etcdGet reads a key, or those up to end, through PD's leader. The read is linearizable.
+func (a *admin) etcdGet(ctx context.Context, key string, end []byte) ([]*meta_storagepb.KeyValue, error) {
+	r, err := meta_storagepb.NewMetaStorageClient(a.conn).Get(ctx, &meta_storagepb.GetRequest{
+		Header: &meta_storagepb.RequestHeader{ClusterId: a.header.GetClusterId()}, Key: []byte(key), RangeEnd: end,
+	})
+	if e := r.GetHeader().GetError(); e.GetType() != meta_storagepb.ErrorType_OK {
+		return nil, status.Error(codes.Unavailable, e.GetMessage())
+	}
+	return r.GetKvs(), err
+}
+
+// etcdTxn executes an operation if all conditions hold. PD's own API for etcd has no conditions.
+func (a *admin) etcdTxn(ctx context.Context, op *wire.EtcdOp, conditions ...*wire.EtcdCompare) (done bool, err error) {
+	var r wire.EtcdTxnResponse
+	err = a.conn.Invoke(ctx, "/"+wire.EtcdService+"/"+wire.EtcdTxnMethod,
+		&wire.EtcdTxn{Compare: conditions, Success: []*wire.EtcdOp{op}}, &r)
+	return r.Succeeded != nil && *r.Succeeded, err
+}

@@ -1,0 +1,140 @@
+package serve
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"math"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/pingcap/kvproto/pkg/meta_storagepb"
+	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
+	"google.golang.org/grpc/status"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/wire"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// The simulated PD has no etcd. This file shows its state as the keys that clients look for there.
+
+// Get returns the keys of TiDB servers and of garbage collection. It finds no service that runs apart from PD.
+func (d *driver) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta_storagepb.GetResponse, error) {
+	r := &meta_storagepb.GetResponse{Header: &meta_storagepb.ResponseHeader{ClusterId: ClusterID}}
+	asked := ports.KeyRange{Start: req.GetKey(), End: req.GetRangeEnd()}
+	if len(asked.End) == 0 {
+		asked.End = append(slices.Clip(asked.Start), 0)
+	}
+	add := func(key, value string) {
+		if asked.Contains([]byte(key)) {
+			r.Kvs, r.Count = append(r.Kvs, &meta_storagepb.KeyValue{Key: []byte(key), Value: []byte(value)}), r.Count+1
+		}
+	}
+	var err error
+	switch key := string(req.GetKey()); {
+	case strings.HasPrefix(key, wire.ServicePrefix(ClusterID)):
+		err = d.serviceKeys(ctx, add)
+	case strings.HasSuffix(key, wire.SavedSafePointKey):
+		err = d.savedSafePoint(ctx, key, add)
+	default:
+		err = d.otherKeys(ctx, add)
+	}
+	if err != nil {
+		return nil, err
+	}
+	return r, nil
+}
+
+func (d *driver) serviceKeys(ctx context.Context, add func(key, value string)) error {
+	a, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminServices})
+	if err != nil {
+		return err
+	}
+	var now ports.Timestamp
+	d.cluster.Do(func(w *sim.World) { now = w.Reserve(1) })
+	for _, b := range a.GC.Barriers {
+		s := wire.ServiceSafePoint{Name: b.Name, TS: uint64(b.TS), Expires: math.MaxInt64}
+		if b.TTL != ports.Forever {
+			s.Expires = now.Physical()/1000 + secondsOf(b.TTL)
+		}
+		value, err := json.Marshal(s)
+		if err != nil {
+			return err
+		}
+		add(wire.ServicePrefix(ClusterID)+b.Name, string(value))
+	}
+	return nil
+}
+
+func (d *driver) savedSafePoint(ctx context.Context, key string, add func(key, value string)) error {
+	req := ports.AdminRequest{Kind: ports.AdminSavedSafePoint, Keyspace: ports.NullKeyspace}
+	if key != wire.SavedSafePointKey {
+		text := strings.TrimSuffix(strings.TrimPrefix(key, wire.TiDBKeyspacesPrefix), wire.SavedSafePointKey)
+		if id, err := strconv.ParseUint(text, 10, 24); err == nil {
+			req.Keyspace = ports.KeyspaceID(id)
+		} else {
+			return nil
+		}
+	}
+	a, err := d.serviceGC(ctx, req)
+	if err == nil && a.New != 0 {
+		add(key, strconv.FormatUint(uint64(a.New), 10))
+	}
+	return err
+}
+
+func (d *driver) otherKeys(ctx context.Context, add func(key, value string)) error {
+	written := false
+	if d.cluster.Do(func(w *sim.World) { written = w.GCStatesWritten() }); written {
+		add(wire.GCRevisionKey(ClusterID), "1")
+	}
+	tidb, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminFindTiDB})
+	if err != nil {
+		return err
+	}
+	if tidb.Found {
+		add("/tidb/server/info/simulated", "")
+	}
+	oldest, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminTiDBMinStartTS})
+	if err == nil && oldest.Found {
+		add(wire.MinStartTSPrefix+oldest.Barrier.Name, strconv.FormatUint(uint64(oldest.Barrier.TS), 10))
+	}
+	return err
+}
+
+// registerEtcd serves the two transactions of etcd with which a client collects garbage without GC states.
+func (d *driver) registerEtcd(server *grpc.Server) {
+	handler := func(_ any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
+		var txn wire.EtcdTxn
+		if err := decode(&txn); err != nil {
+			return nil, err
+		}
+		succeeded, err := d.etcdTxn(ctx, &txn)
+		return &wire.EtcdTxnResponse{Succeeded: &succeeded}, err
+	}
+	server.RegisterService(&grpc.ServiceDesc{
+		ServiceName: wire.EtcdService, Methods: []grpc.MethodDesc{{MethodName: wire.EtcdTxnMethod, Handler: handler}},
+	}, nil)
+}
+
+// etcdTxn tells the transactions by their operation, and applies the conditions that [ports.ServiceGC] gives them.
+func (d *driver) etcdTxn(ctx context.Context, txn *wire.EtcdTxn) (succeeded bool, err error) {
+	if len(txn.Success) == 1 && txn.Success[0].Put != nil {
+		put := txn.Success[0].Put
+		ts, err := strconv.ParseUint(string(put.Value), 10, 64)
+		if err == nil && string(put.Key) == wire.SavedSafePointKey {
+			a, _, err := d.administer(ctx, ports.AdminRequest{Kind: ports.AdminPublishSafePoint, TS: ports.Timestamp(ts)})
+			return err == nil && a.Refusal == ports.AdminAccepted && uint64(a.New) == ts, err
+		}
+	}
+	if len(txn.Success) == 1 && txn.Success[0].Delete != nil {
+		if name, ok := bytes.CutPrefix(txn.Success[0].Delete.Key, []byte(wire.ServicePrefix(ClusterID))); ok {
+			a, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminDeleteService, Name: string(name)})
+			return err == nil && a.Found, err
+		}
+	}
+	return false, status.Error(codes.Unimplemented, "the simulated PD has no etcd")
+}

@@ -1,0 +1,33 @@
+package rig
+
+import (
+	"context"
+	"testing"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/clock"
+	"github.com/tikvx/tikvx/adapters/pd"
+	"github.com/tikvx/tikvx/ports"
+	"github.com/tikvx/tikvx/ports/porttest"
+)
+
+// TestServersKeepTheContractOfServiceGC lets the rig's PD, which is of the 8 line, judge what the simulator imitates.
+func TestServersKeepTheContractOfServiceGC(t *testing.T) {
+	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
+	defer cancel()
+	c, err := Start(ctx, servers(t), t.TempDir(), Config{Stores: 1})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer c.Close()
+	timers := clock.New()
+	defer timers.Close()
+	client, err := pd.Open(ctx, pd.Config{Endpoints: []string{c.Endpoint}, Clock: timers})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer client.Close()
+	porttest.ServiceGC(t, &porttest.ServiceGCRig{
+		Host: porttest.Host{Clock: timers}, Calls: client, Now: ports.TimestampAt(time.Now()),
+	})
+}
