@@ -543,6 +543,16 @@ func WithZone(name string) ClientOption { return app.WithZone(name) }
 // network that is no [ports.Forwarder] makes the option [ErrMisuse].
 func WithForwarding() ClientOption { return app.WithForwarding() }
 
+// WithSafePointCheck makes each read at a timestamp, and each commit that depends on it,
+// ask PD afterwards whether garbage collection has passed the timestamp. That costs one
+// more round trip, which concurrent calls share.
+//
+// Use it on a cluster whose garbage client-go collects (KVStore.GC). That collector lets
+// stores drop versions without first publishing its safe point and waiting, as TiDB and
+// [app.Admin.GC] do. By default the client caches the published safe point, and changes to
+// the check by itself only when it has seen such a collection, within 30 seconds.
+func WithSafePointCheck() ClientOption { return app.WithSafePointCheck() }
+
 // WithTiDBOrigin lets requests name TiDB as their origin, which is not true. It relaxes
 // one check of the stores.
 //
@@ -724,7 +734,8 @@ func OnGCProgress(fn func(GCProgress)) GCOption { return app.OnGCProgress(fn) }
 
 // BesideTiDB lets a collection run although a TiDB uses the cluster, or although that
 // cannot be found out. TiDB collects the garbage of its cluster by itself, and its users
-// rely on the time for which it keeps old data.
+// rely on the time for which it keeps old data. The oldest transaction that a TiDB has
+// reported holds the collection back.
 func BesideTiDB() GCOption { return app.BesideTiDB() }
 
 // Limit ends a scan after n pairs. The default is no limit; n must be positive.

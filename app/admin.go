@@ -67,6 +67,10 @@ const Forever = ports.Forever
 // lives. It fails with [ErrTooOld] if the collector has passed TS already. A client of a keyspace with a collector of
 // its own sets the barrier for that one, too, and only such a client deletes it there.
 //
+// On PD 8.5 a barrier is a service safe point, whose name is a path: no part between slashes may be empty, "." or "..".
+// A collector that disregards service safe points, as client-go's, passes it; where one has passed TS, the former
+// barrier of the name is deleted, too.
+//
 // Each barrier costs the collector work, and very many of them stop it: a service needs one, at the oldest timestamp
 // that any of its parts reads.
 func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
@@ -114,10 +118,12 @@ func changes(r *ports.AdminRequest) bool {
 	switch r.Kind {
 	case ports.AdminAdvanceTxnSafePoint, ports.AdminAdvanceGCSafePoint, ports.AdminSetBarrier, ports.AdminDeleteBarrier,
 		ports.AdminSetGlobalBarrier, ports.AdminDeleteGlobalBarrier, ports.AdminScatter,
-		ports.AdminCreateKeyspace, ports.AdminSetKeyspaceState, ports.AdminSetExternalTimestamp, ports.AdminAcquireTokens:
+		ports.AdminCreateKeyspace, ports.AdminSetKeyspaceState, ports.AdminSetExternalTimestamp, ports.AdminAcquireTokens,
+		ports.AdminUpdateGCSafePoint, ports.AdminUpdateService, ports.AdminDeleteService, ports.AdminPublishSafePoint:
 		return true
 	case ports.AdminGCState, ports.AdminKeyspace, ports.AdminKeyspaceByID, ports.AdminScattering, ports.AdminFindTiDB,
-		ports.AdminKeyspaces, ports.AdminExternalTimestamp, ports.AdminResourceGroup, ports.AdminStoreSpace:
+		ports.AdminKeyspaces, ports.AdminExternalTimestamp, ports.AdminResourceGroup, ports.AdminStoreSpace,
+		ports.AdminGetGCSafePoint, ports.AdminServices, ports.AdminSavedSafePoint, ports.AdminTiDBMinStartTS:
 	}
 	return false
 }
@@ -135,6 +141,8 @@ func refusalError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *Err
 		e.Code = ErrMisuse
 	case ports.AdminRefusedBehindTxn:
 		e.Code = ErrTooOld
+	case ports.AdminRefusedNoEtcd, ports.AdminRefusedGCStates:
+		e.Code, e.Cause = ErrUnsupported, ports.CauseUnimplemented
 	case ports.AdminRefusedDecreasing:
 		if r.Kind == ports.AdminSetExternalTimestamp {
 			e.Text = "the external timestamp is already greater"
@@ -160,6 +168,9 @@ var refusalTexts = [...]string{
 	ports.AdminRefusedKeyspaceState:  "the keyspace cannot go from its present state to that one",
 	ports.AdminRefusedNoGroup:        "there is no such resource group",
 	ports.AdminRefusedFuture:         "PD has not reached the timestamp yet",
+
+	ports.AdminRefusedNoEtcd:   noGCStates,
+	ports.AdminRefusedGCStates: "PD's leader has no GC states, but another member has written some; finish the upgrade",
 }
 
 // request sends a request to PD and returns its answer, which can be a refusal. unanswered: PD may have executed an
@@ -171,8 +182,16 @@ func (a *Admin) request(
 		r.Keyspace = ports.NullKeyspace
 	}
 	reply, unanswered, err = a.send(ctx, op, r)
+	if err == nil && reply.Refusal != ports.AdminAccepted && reply.Found {
+		// PD has stored a barrier that protects nothing.
+		r.Kind = ports.AdminDeleteBarrier
+		if _, _, err := a.send(ctx, op, r); err != nil {
+			return nil, true, undecided(err)
+		}
+		return reply, false, nil
+	}
 	k, barrier := a.client.keyspace, r.Kind == ports.AdminSetBarrier || r.Kind == ports.AdminDeleteBarrier
-	if err != nil || reply.Refusal != ports.AdminAccepted || !barrier || k == nil || !k.OwnGC {
+	if err != nil || reply.Refusal != ports.AdminAccepted || reply.NoGCStates || !barrier || k == nil || !k.OwnGC {
 		return reply, unanswered, err
 	}
 	// Stores drop data by the cluster's safe point, while reads also heed that of a keyspace with its own collector.
@@ -224,7 +243,7 @@ func closedInstead(ctx context.Context, run error, f *sm.Failure) error {
 	return run
 }
 
-const noGCStates = "PD has no GC states, which came with version 9.0"
+const noGCStates = "PD has no GC states, and its etcd, which takes their place, is not accessible"
 
 // missing says what a PD lacks that does not know a request.
 func missing(kind ports.AdminKind) string {

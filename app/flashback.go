@@ -54,7 +54,7 @@ type FlashbackJob struct {
 // changes, and whenever the job has come further, and has to store it. An error of save ends the call.
 //
 // A timestamp that the garbage collector has passed is [ErrTooOld]; a barrier keeps it away until the end. The call has
-// no time limit but that of ctx, and needs PD 9.0 or newer.
+// no time limit but that of ctx.
 func (a *Admin) Flashback(
 	ctx context.Context, r KeyRange, to ports.Timestamp, save func(FlashbackJob) error, opts ...RangeOption,
 ) (report RangeReport, err error) {

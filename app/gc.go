@@ -31,7 +31,8 @@ func DryRun() GCOption { return gcOption(func(s *gcSettings) { s.dryRun = true }
 func Every(d time.Duration) GCOption { return gcOption(func(s *gcSettings) { s.every = d }) }
 
 // BesideTiDB lets a collection run although a TiDB uses the cluster, or although that cannot be found out. TiDB
-// collects the garbage of its cluster by itself, and its users rely on the time for which it keeps old data.
+// collects the garbage of its cluster by itself, and its users rely on the time for which it keeps old data. The
+// oldest transaction that a TiDB has reported holds the collection back.
 func BesideTiDB() GCOption { return gcOption(func(s *gcSettings) { s.besideTiDB = true }) }
 
 // OnRound has [Admin.ServeGC] call fn after each round, with what the round has done, or with the error after which
@@ -102,14 +103,21 @@ func (a *Admin) GCState(ctx context.Context) (_ GCState, err error) {
 	return a.gcState(ctx, op)
 }
 
+// askGCState asks PD for the GC state of the cluster with its barriers.
+func (a *Admin) askGCState(ctx context.Context, op string) (*ports.AdminReply, error) {
+	return a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminGCState, Barriers: true})
+}
+
 func (a *Admin) gcState(ctx context.Context, op string) (GCState, error) {
-	r, err := a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminGCState, Barriers: true})
+	r, err := a.askGCState(ctx, op)
 	if err != nil {
 		return GCState{}, err
 	}
-	return GCState{
-		TxnSafePoint: r.GC.TxnSafePoint, SafePoint: r.GC.GCSafePoint, Barriers: slices.Concat(r.GC.Barriers, r.GC.Global),
-	}, nil
+	return gcStateOf(&r.GC), nil
+}
+
+func gcStateOf(s *ports.GCState) GCState {
+	return GCState{TxnSafePoint: s.TxnSafePoint, SafePoint: s.GCSafePoint, Barriers: slices.Concat(s.Barriers, s.Global)}
 }
 
 // GC collects garbage once: it lets stores drop the versions that no snapshot of the last keep sees. In a cluster
@@ -119,6 +127,8 @@ func (a *Admin) gcState(ctx context.Context, op string) (GCState, error) {
 // that began earlier are rolled back. A collection takes 100 seconds at least, since clients may rely on an older safe
 // point for 90, and up to five minutes if keep is less than 200 seconds. It has no time limit but that of ctx. It may
 // run beside another one, and may be ended or repeated at any time.
+//
+// On PD 8.5 it publishes the safe point in PD's etcd, as TiDB does, and is [ErrUnsupported] if it may not write there.
 func (a *Admin) GC(ctx context.Context, keep time.Duration, opts ...GCOption) (_ GCReport, err error) {
 	const op = "GC"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)

@@ -18,6 +18,9 @@ import (
 // The order is what makes it safe: PD moves the txn safe point, from which on clients begin no older reads and commits.
 // When the last client has learnt of it, the locks of all older transactions are resolved. Only then may stores drop
 // what is older, the records by which locks are judged among it.
+//
+// A PD without GC states has the txn safe point in etcd (see [gc.Fallback]). One that has them caches that key, and may
+// hide a value from clients that a collector wrote around it. So a round during which PD was upgraded begins anew.
 type gcRound struct {
 	admin    *Admin
 	op       string
@@ -26,7 +29,12 @@ type gcRound struct {
 	report   GCReport
 	// expired are the barriers of clients that had expired when PD was asked last.
 	expired []string
+	// noGCStates: PD has served some request of this round without GC states.
+	noGCStates bool
 }
+
+// errUpgraded ends a round during which PD has got GC states.
+var errUpgraded = errors.New("PD was upgraded")
 
 // gcWait is how long a collector waits after it has moved the txn safe point. Clients rely on an older one for
 // [ports.SafePointAge] (TiDB waits for 100 s, too).
@@ -56,12 +64,38 @@ func (r *gcRound) check(ctx context.Context) error {
 }
 
 func (r *gcRound) run(ctx context.Context) error {
-	a, c := r.admin, r.admin.client
+	for again := false; ; again = true {
+		r.noGCStates, r.report.BlockedBy = false, ""
+		switch err := r.attempt(ctx); {
+		case errors.Is(err, errUpgraded):
+		case err != nil && again:
+			return undecided(err) // the txn safe point may have moved
+		default:
+			return err
+		}
+	}
+}
+
+// state asks for the GC state.
+func (r *gcRound) state(ctx context.Context) (GCState, error) {
+	reply, err := r.admin.askGCState(ctx, r.op)
+	switch {
+	case err != nil:
+		return GCState{}, err
+	case r.noGCStates && !reply.NoGCStates:
+		return GCState{}, errUpgraded
+	}
+	r.noGCStates = reply.NoGCStates
+	return gcStateOf(&reply.GC), nil
+}
+
+func (r *gcRound) attempt(ctx context.Context) error {
+	c := r.admin.client
 	now, err := c.timestamp(ctx, r.op, c.deadline(ctx))
 	if err != nil {
 		return err
 	}
-	state, err := a.gcState(ctx, r.op)
+	state, err := r.state(ctx)
 	if err != nil {
 		return err
 	}
@@ -89,28 +123,31 @@ func (r *gcRound) run(ctx context.Context) error {
 	if err := c.driver.Await(ctx, wait); err != nil {
 		return broken(ctx, r.op, Unknown, err)
 	}
-	if err := r.collect(ctx, state.TxnSafePoint); err != nil {
-		return undecided(err) // the txn safe point has moved
-	}
-	return nil
+	return undecided(r.collect(ctx, state.TxnSafePoint)) // the txn safe point has moved
 }
 
 // advance moves the txn safe point as far as barriers let it.
 func (r *gcRound) advance(ctx context.Context, target ports.Timestamp, state *GCState) error {
 	request := ports.AdminRequest{Kind: ports.AdminAdvanceTxnSafePoint, TS: target}
 	reply, _, err := r.admin.request(ctx, r.op, request)
-	switch {
-	case err != nil:
+	if err != nil {
 		return err
-	case reply.Refusal == ports.AdminAccepted:
+	}
+	r.noGCStates = r.noGCStates || reply.NoGCStates
+	switch reply.Refusal {
+	case ports.AdminAccepted:
 		state.TxnSafePoint, r.report.BlockedBy = reply.New, reply.Blocker
 		return nil
-	case reply.Refusal != ports.AdminRefusedDecreasing:
-		return refusalError(r.op, &request, reply.Refusal)
+	case ports.AdminRefusedDecreasing: // another collection was faster
+		*state, err = r.state(ctx)
+		return err
+	case ports.AdminRefusedGCStates:
+		if _, err := r.state(ctx); err != nil {
+			return err
+		}
+	default:
 	}
-	// Another collection was faster.
-	*state, err = r.admin.gcState(ctx, r.op)
-	return err
+	return refusalError(r.op, &request, reply.Refusal)
 }
 
 const (
@@ -123,9 +160,9 @@ const (
 // sweep deletes barriers that clients have left behind, one by one. PD deletes expired barriers when the txn safe point
 // moves, but all of them in one transaction of etcd, which takes 128 operations at most: with more, no garbage is
 // collected any more. A barrier that has less than a second to live looks expired, too, and may still be prolonged. So
-// only those are deleted that were expired when PD was asked before.
+// only those are deleted that were expired when PD was asked before. A PD without GC states needs no help.
 func (r *gcRound) sweep(ctx context.Context, state *GCState) error {
-	for {
+	for !r.noGCStates {
 		before, left := r.expired, 0
 		r.expired = nil
 		for _, b := range state.Barriers {
@@ -147,18 +184,24 @@ func (r *gcRound) sweep(ctx context.Context, state *GCState) error {
 		if err := r.admin.client.driver.Await(ctx, sweepPause); err != nil {
 			return broken(ctx, r.op, NotApplied, err)
 		}
-		next, err := r.admin.gcState(ctx, r.op)
+		next, err := r.state(ctx)
 		if err != nil {
 			return err
 		}
 		state = &next
 	}
+	return nil
 }
 
 // collect resolves the locks of transactions that began before a timestamp, and lets stores drop what is older.
 func (r *gcRound) collect(ctx context.Context, safePoint ports.Timestamp) error {
 	if err := r.resolve(ctx, safePoint, false); err != nil {
 		return err
+	}
+	if r.noGCStates {
+		if _, err := r.state(ctx); err != nil {
+			return err
+		}
 	}
 	request := ports.AdminRequest{Kind: ports.AdminAdvanceGCSafePoint, TS: safePoint}
 	reply, _, err := r.admin.request(ctx, r.op, request)

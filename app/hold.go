@@ -29,7 +29,7 @@ type Hold struct {
 // Hold keeps the garbage collector from passing the snapshot until [Hold.Release], or until the client is closed, so
 // that it can be read for as long as that takes. Everything that was written since stays on the disks of the whole
 // cluster meanwhile. It fails with [ErrTooOld] if the collector has passed the snapshot already, and with
-// [ErrUnsupported] on a PD before version 9.0.
+// [ErrUnsupported] on a PD 8.5 whose etcd the client may not read.
 //
 // All holds of a client share one barrier; see [Admin.GCState]. When the program dies, it expires within five minutes.
 func (s *Snapshot) Hold(ctx context.Context) (_ *Hold, err error) {

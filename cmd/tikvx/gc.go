@@ -27,7 +27,7 @@ func gcCommand(t *target) *cobra.Command {
 			"disks fill up. Any number of processes may run for one cluster: they take turns.\n\n" +
 			"Snapshots and transactions that are older than --keep fail. What a barrier protects is kept; \"tikvx gc\n" +
 			"status\" lists the barriers. A round takes 100 seconds or more, up to five minutes if --keep is below 200s, and\n" +
-			"prints a line when it is done. --timeout limits the whole only if it is given. PD 9.0 or newer is needed.",
+			"prints a line when it is done. --timeout limits the whole only if it is given.",
 		Example: "  tikvx gc --keep 10m\n" +
 			"  tikvx gc --keep 10m --dry-run   # what would happen, and what is in the way?",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -5,13 +5,14 @@ import (
 	"math"
 
 	"github.com/tikvx/tikvx/core/backoff"
+	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
 
 // Request is the root machine that sends one request to PD, be it an administrative one or a query for regions or
-// stores, and repeats it until PD has answered or the deadline has passed. PD allows all of them to be repeated. Not
-// safe for concurrent use.
+// stores, and repeats it until PD has answered or the deadline has passed. PD allows all of them to be repeated. On a
+// PD without GC states, an attempt of a request about them continues in [gc.Fallback]. Not safe for concurrent use.
 //
 //	idle ──Start──▶ asked ──Placed──▶ finished
 //	                │  ▲  └─refused for good, deadline, or cancel──▶ finished
@@ -25,9 +26,10 @@ type Request struct {
 	deadline ports.Instant
 	state    requestState
 	// gen is the generation of what is awaited.
-	gen    uint32
-	pauses backoff.Backoff
-	cause  ports.Cause
+	gen      uint32
+	fallback gc.Fallback
+	pauses   backoff.Backoff
+	cause    ports.Cause
 	// unanswered: PD may have executed an earlier attempt.
 	unanswered bool
 	// refusals counts the refusals without a known reason.
@@ -87,6 +89,9 @@ func (m *Request) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		}
 	case ev.Kind == ports.EventCancel:
 		m.fail(sm.FailCancelled, out)
+	case !m.fallback.Done():
+		m.fallback.Step(env, ev, out)
+		m.onFallback(env, out)
 	case ev.Tok.Gen != m.gen:
 	case m.state == requestPaused:
 		if ev.Kind == ports.EventTimer {
@@ -97,8 +102,21 @@ func (m *Request) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		out.Answer()
 	case ev.Kind == ports.EventPlaced && ev.Admin != nil:
 		m.onReply(env, ev, out)
+	case !m.queries && gc.FallsBack(m.request.Kind, ev):
+		m.fallback.Start(env, ev.Now, &m.request, m.deadline, out)
+		m.onFallback(env, out)
 	case ev.Kind == ports.EventRefused:
 		m.onRefused(env, ev, out)
+	}
+}
+
+func (m *Request) onFallback(env *sm.Env, out *sm.Effects) {
+	switch ev := m.fallback.Result(); {
+	case !m.fallback.Done():
+	case ev.Kind == ports.EventRefused:
+		m.onRefused(env, ev, out)
+	default:
+		m.onReply(env, ev, out)
 	}
 }
 
@@ -212,6 +230,7 @@ func (m *Request) Fingerprint(h *sm.Hash) {
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	h.Gen(m.gen)
+	m.fallback.Fingerprint(h)
 	m.pauses.Fingerprint(h)
 	h.Bool(m.unanswered)
 	h.Cause(m.cause)

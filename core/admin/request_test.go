@@ -24,10 +24,13 @@ func TestRequest(t *testing.T) {
 	}{
 		"answered":                  {"start", done, 0, 1},
 		"answered when asked again": {"start\nrefused #1 timeout\ntimer #2", done, 0, 2},
-		"refused for good":          {"start", refusal(ports.CauseUnimplemented), sm.FailRejected, 1},
-		"cancelled":                 {"start\nrefused #1 connection", leave, sm.FailCancelled, 1},
-		"late":                      {"start\nadvance 10s", refusal(ports.CauseTimeout), sm.FailDeadline, 1},
-		"late while it pauses":      {"start\nadvance 9900ms\nrefused #1 timeout\nadvance 10s", timer, sm.FailDeadline, 1},
+		"refused for good":          {"start", refusal(ports.CauseRejected), sm.FailRejected, 1},
+		"unknown in both forms": {
+			"start\nrefused #1 unimplemented", refusal(ports.CauseUnimplemented), sm.FailRejected, 2,
+		},
+		"cancelled":            {"start\nrefused #1 connection", leave, sm.FailCancelled, 1},
+		"late":                 {"start\nadvance 10s", refusal(ports.CauseTimeout), sm.FailDeadline, 1},
+		"late while it pauses": {"start\nadvance 9900ms\nrefused #1 timeout\nadvance 10s", timer, sm.FailDeadline, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
 			m := &admin.Request{}

@@ -81,6 +81,8 @@ type Barrier struct {
 	sent    ports.Instant
 	asked   barrierRequest
 	request ports.AdminRequest `fp:"-"`
+	// fallback carries the request out if PD has no GC states.
+	fallback Fallback
 	// alarm is the timer that is armed for an instant, if that is not 0.
 	alarm   uint32
 	alarmed ports.Instant
@@ -164,18 +166,7 @@ func (b *Barrier) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		b.onCancel(ev.Now)
 	case ev.Kind == ports.EventTimer && b.alarmed != 0 && ev.Tok.Gen == b.alarm:
 		b.alarmed = 0
-	case b.state != barrierAsked || ev.Tok.Gen != b.gen:
-		return
-	case ev.Kind == ports.EventPlaced && ev.Admin != nil:
-		if b.also(env, ev, out) {
-			return
-		}
-		b.state = barrierResting
-		b.onPlaced(env, ev)
-	case ev.Kind == ports.EventRefused:
-		b.state = barrierResting
-		b.onRefused(env, ev)
-	default:
+	case b.state != barrierAsked || !b.onResponse(env, ev, out):
 		return
 	}
 	b.expire(ev.Now)
@@ -183,6 +174,36 @@ func (b *Barrier) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if b.state == barrierResting {
 		b.proceed(env, ev.Now, out)
 	}
+}
+
+// onResponse reports whether an event has ended the request in flight.
+func (b *Barrier) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
+	switch {
+	case !b.fallback.Done():
+		b.fallback.Step(env, ev, out)
+		ev = b.fallback.Result()
+	case ev.Tok.Gen != b.gen:
+		return false
+	case FallsBack(ports.AdminSetBarrier, ev):
+		r := b.asked.request(env)
+		b.fallback.Start(env, ev.Now, &r, b.limit(), out)
+		ev = b.fallback.Result()
+	}
+	switch {
+	case !b.fallback.Done():
+		return false
+	case ev.Kind == ports.EventPlaced && ev.Admin != nil:
+		if b.also(env, ev, out) {
+			return false
+		}
+		b.onPlaced(env, ev)
+	case ev.Kind == ports.EventRefused:
+		b.onRefused(env, ev)
+	default:
+		return false
+	}
+	b.state = barrierResting
+	return true
 }
 
 func (b *Barrier) onLearn(ev *ports.Event) {
@@ -259,7 +280,12 @@ func (b *Barrier) onPlaced(env *sm.Env, ev *ports.Event) {
 		if b.ts != 0 && b.ts <= b.asked.ts { // the collector has passed the barrier, which so does not exist any more
 			b.lose(ev.Now)
 		}
+		if ev.Admin.Found { // PD has moved it down all the same; deleting it would expose the other holders
+			b.renewal = ev.Now
+		}
 		b.drop(ev.Now, func(h holder) bool { return h.ts <= b.asked.ts }, HolderTooOld, ports.Cause{})
+	case why == ports.AdminRefusedNoEtcd:
+		b.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseUnimplemented}, true)
 	default:
 		b.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseRejected}, true)
 	}
@@ -392,31 +418,33 @@ func (b *Barrier) remove(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 func (b *Barrier) ask(env *sm.Env, now ports.Instant, r barrierRequest, out *sm.Effects) {
-	b.request = ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Keyspace: ports.NullKeyspace, Name: r.name}
-	if !r.remove {
-		b.request.Kind, b.request.TS, b.request.TTL = ports.AdminSetBarrier, r.ts, barrierTTL
-	}
-	if r.own {
-		b.request.Keyspace = env.Codec.Keyspace.ID
-	}
-	deadline := now.Add(env.Knobs.PDTimeout)
-	if b.end != 0 {
-		deadline = min(deadline, b.end)
-	}
-	if b.until != 0 {
-		deadline = min(deadline, b.until)
-	}
-	b.state, b.sent, b.asked = barrierAsked, now, r
+	b.state, b.sent, b.asked, b.request = barrierAsked, now, r, r.request(env)
 	tok := env.Token()
 	b.gen = tok.Gen
-	out.Administer(tok, &b.request, deadline)
+	out.Administer(tok, &b.request, min(now.Add(env.Knobs.PDTimeout), b.limit()))
+}
+
+func (r *barrierRequest) request(env *sm.Env) ports.AdminRequest {
+	request := ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Keyspace: ports.NullKeyspace, Name: r.name}
+	if !r.remove {
+		request.Kind, request.TS, request.TTL = ports.AdminSetBarrier, r.ts, barrierTTL
+	}
+	if r.own {
+		request.Keyspace = env.Codec.Keyspace.ID
+	}
+	return request
+}
+
+// limit returns the latest deadline of a request: the machine must be stepped when it ends or its protection does.
+func (b *Barrier) limit() ports.Instant {
+	return min(cmp.Or(b.end, ports.Never), cmp.Or(b.until, ports.Never))
 }
 
 // also does in a keyspace with a garbage collection of its own what PD has done in the cluster, and reports whether it
 // does. Stores drop data by the cluster's safe point, while reads heed both.
 func (b *Barrier) also(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
 	k := env.Codec.Keyspace
-	if k == nil || !k.OwnGC || b.asked.own || ev.Admin.Refusal != ports.AdminAccepted {
+	if k == nil || !k.OwnGC || b.asked.own || ev.Admin.Refusal != ports.AdminAccepted || ev.Admin.NoGCStates {
 		return false
 	}
 	first, r := b.sent, b.asked

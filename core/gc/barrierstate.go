@@ -11,6 +11,7 @@ func (b *Barrier) CloneInto(dst *Barrier) {
 	*dst = *b
 	dst.holders, dst.leaving, dst.verdicts = holders, leaving, nil
 	dst.request = ports.AdminRequest{}
+	b.fallback.CloneInto(&dst.fallback)
 }
 
 // Fingerprint implements [sm.Machine].
@@ -27,6 +28,7 @@ func (b *Barrier) Fingerprint(h *sm.Hash) {
 	h.Bool(b.asked.own)
 	h.Text(b.asked.name)
 	h.TS(b.asked.ts)
+	b.fallback.Fingerprint(h)
 	b.pauses.Fingerprint(h)
 	h.Cause(b.cause)
 	for _, list := range [...][]holder{b.holders, b.leaving} {

@@ -30,7 +30,8 @@ func newTable() (*gc.SafePoint, *smtest.Runner) {
 // In every state, what is not listed changes nothing and has no effects.
 func TestSafePointTransitions(t *testing.T) {
 	states := map[string]string{
-		"idle": "", "asking": "start", "storing": "start\nsafepoint #1 42", "resting": "start\nsafepoint #1 42 collected",
+		"idle": "", "asking": "start", "storing": "start\nsafepoint #1 42", "reading": "start\nsafepoint #1 42 collected",
+		"resting": "start\nsafepoint #1 42 collected\nrefused #2 timeout",
 		"pausing": "start\nrefused #1 timeout",
 	}
 	moves := map[string]map[ports.EventKind]string{
@@ -39,6 +40,7 @@ func TestSafePointTransitions(t *testing.T) {
 		"storing": {ports.EventTimer: "asking", ports.EventAsk: "asking"},
 		"resting": {ports.EventAsk: "asking"},
 		"pausing": {ports.EventTimer: "asking"},
+		"reading": {ports.EventRefused: "resting"},
 	}
 	for state, script := range states {
 		for kind := range ports.EventKind(ports.EventKinds) {
@@ -77,13 +79,18 @@ func TestQuestionsAreShared(t *testing.T) {
 		r.Play("start\nask a\nask bb\nask ccc")
 		require.Equal(t, 1, r.Pending())
 		text := r.Play("safepoint #1 42" + kind)
+		next := 2
+		if kind != "" { // the saved safe point is requested once
+			text += r.Play("refused #2 unimplemented")
+			next++
+		}
 		require.NotContains(t, text, "tell")
-		text = r.Play("ask dddd\nsafepoint #2 43" + kind)
+		text = r.Play(fmt.Sprintf("ask dddd\nsafepoint #%d 43%s", next, kind))
 		for op := range 3 {
 			require.Contains(t, text, fmt.Sprintf("tell %d/0: ok", op+1))
 		}
 		require.NotContains(t, text, "tell 4")
-		require.Contains(t, r.Play("safepoint #3 44"+kind), "tell 4/0: ok")
+		require.Contains(t, r.Play(fmt.Sprintf("safepoint #%d 44%s", next+1, kind)), "tell 4/0: ok")
 	}
 }
 
@@ -120,8 +127,8 @@ type cluster struct {
 	// before.
 	txn, gone ports.Timestamp
 	due       ports.Instant
-	// collected: PD returns gone, and its collector does not wait.
-	collected bool
+	// collected: PD returns gone, and has txn in etcd. hasty: its collector neither waits nor publishes.
+	collected, hasty bool
 	// lag is how long the table's questions and timers take.
 	lag     int
 	table   gc.SafePoint
@@ -186,14 +193,14 @@ func (c *cluster) happen() {
 	if e.reader < 0 && rapid.IntRange(0, c.lag).Draw(c.t, "late") > 0 {
 		return
 	}
-	if e.Kind == sm.EffectSafePoint && e.answer == nil {
-		c.waiting[i].answer = c.answer(e.Tok)
+	if (e.Kind == sm.EffectSafePoint || e.Kind == sm.EffectAdminister) && e.answer == nil {
+		c.waiting[i].answer = c.answer(e.Kind, e.Tok)
 		return
 	}
 	c.waiting = append(c.waiting[:i], c.waiting[i+1:]...)
 	ev := ports.Event{Tok: e.Tok, Now: c.now}
 	switch e.Kind {
-	case sm.EffectSafePoint:
+	case sm.EffectSafePoint, sm.EffectAdminister:
 		ev = *e.answer
 	case sm.EffectArm:
 		c.now = max(c.now, e.At)
@@ -213,20 +220,23 @@ func (c *cluster) happen() {
 	c.stepReader(e.reader, func(r *reader, out *sm.Effects) { r.check.Step(&r.env, &ev, out) })
 }
 
-func (c *cluster) answer(tok ports.Tok) *ports.Event {
+func (c *cluster) answer(kind sm.EffectKind, tok ports.Tok) *ports.Event {
 	switch {
 	case rapid.IntRange(0, 3).Draw(c.t, "refused") == 0:
 		return &ports.Event{Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseTimeout}}
+	case kind == sm.EffectAdminister && c.hasty:
+		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: &ports.AdminReply{}}
+	case kind == sm.EffectAdminister:
+		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: &ports.AdminReply{New: c.txn}}
 	case c.collected:
 		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.gone, Collected: true}
 	}
 	return &ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.txn}
 }
 
-// advance moves the safe points; a collector waits for 100 s between the two, unless
-// PD has but one.
+// advance moves the safe points; a collector waits for 100 s between the two, unless it is hasty.
 func (c *cluster) advance() {
-	if c.now >= c.due || c.collected {
+	if c.now >= c.due || c.hasty {
 		c.gone, c.txn, c.due = c.txn, c.txn+1, c.now.Add(100*time.Second)
 	}
 }
@@ -245,6 +255,11 @@ func TestNoHoleIsTakenForComplete(t *testing.T) {
 	knobs := sm.DefaultKnobs()
 	rapid.Check(t, func(t *rapid.T) {
 		c := &cluster{t: t, txn: 10, collected: rapid.Bool().Draw(t, "collected"), lag: rapid.IntRange(0, 30).Draw(t, "lag")}
+		// A hasty collector is noticed if it has run before, and does no harm to a client that checks each read.
+		knobs.CheckEachRead = rapid.Bool().Draw(t, "check")
+		if c.hasty = c.collected && rapid.Bool().Draw(t, "hasty"); c.hasty && !knobs.CheckEachRead {
+			c.advance()
+		}
 		c.env = sm.Env{Knobs: &knobs, Rand: sm.NewRand(1)}
 		c.stepTable(ports.Event{Kind: ports.EventStart})
 		for range 200 {

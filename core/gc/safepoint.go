@@ -1,6 +1,6 @@
-// Package gc protects reads and commits from the garbage collector, which removes old
-// versions and commit records below its safe point: [SafePoint] is the table that
-// keeps the safe point, [Check] compares the timestamp of one operation with it.
+// Package gc protects reads and commits from the garbage collector, which removes old versions and commit records below
+// its safe point. [SafePoint] caches the safe point, [Check] compares the timestamp of one operation with it, [Barrier]
+// holds the collector back, and [Fallback] serves a PD without GC states.
 package gc
 
 import (
@@ -11,33 +11,52 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// refresh is how old a stored safe point gets before PD is asked again. The rest of
-// [ports.SafePointAge] is for retries.
+// refresh is the age at which a cached safe point is requested again. The rest of [ports.SafePointAge] is for retries.
 const refresh = ports.SafePointAge / 3
 
-// SafePoint is the hosted machine that keeps PD's safe point for all operations. The
-// zero value is ready. Not safe for concurrent use; its views are values.
+// SafePoint is the hosted machine that caches PD's safe point for all operations. The zero value is ready. Not safe for
+// concurrent use; its views are values.
 //
-//	idle ──Start──▶ asking ──an answer to be stored──▶ storing ──Timer, Ask──▶ asking
-//	                 │  └────any other answer────▶ resting ──Ask──▶ asking
+//	idle ──Start──▶ asking ──an answer that may be cached──▶ storing ──Timer, Ask──▶ asking
+//	                 │ │ └────any other answer────▶ resting ──Ask──▶ asking
+//	                 │ └──only a GC safe point──▶ reading ──the saved safe point, or none──▶ storing, resting
 //	                 └──Refused──▶ pausing ──Timer──▶ asking
 //
-// Operations that cannot use a stored safe point ask the table. All that come while PD
-// is being asked share the next question: the safe point may have moved since the
-// present one was put.
+// Operations that cannot use a cached safe point ask the table. All that arrive during a request to PD share the next
+// one, since the safe point may have moved after the present one was sent.
+//
+// Only a txn safe point may be cached: collectors publish it, and wait before stores may drop anything. A PD without GC
+// states returns the GC safe point, and has the txn safe point in a key of its etcd, which is read once in a refresh
+// period. That key counts only while the GC safe point is not above it: otherwise some collector does not publish.
 type SafePoint struct {
 	state safePointState
-	// gen is the question or the timer in progress, asked the instant of the question.
+	// gen is the request or the timer in progress; asked is when PD was last asked for its safe point.
 	gen    uint32
 	asked  ports.Instant
 	pauses backoff.Backoff
-	// served wait for the present question, waiting for the next.
+	// served wait for the request in flight, waiting for the next.
 	served, waiting []ports.Waiter
 	view            sm.SafePoint
+	saved           savedSafePoint
 	// moved is when the safe point was first seen where it is. idle: that was long ago, and is still to be reported if
 	// reported is not set.
 	moved          ports.Instant `fp:"-"`
 	idle, reported bool          `fp:"-"`
+	// warning is logged with the next view; warned: the log has said why each read is checked.
+	warning string `fp:"-"`
+	warned  bool   `fp:"-"`
+}
+
+// savedSafePoint is the state of the key in etcd on a PD without GC states.
+type savedSafePoint struct {
+	// cluster is the key's value, valid up to until. It is read again from due on.
+	cluster    ports.Timestamp
+	until, due ports.Instant
+	// collected is the GC safe point.
+	collected ports.Timestamp
+	// own: the request in flight is for the key of a keyspace with a GC of its own, which is read second.
+	own     bool
+	request ports.AdminRequest `fp:"-"`
 }
 
 // idleAge is how long the safe point may stand still before the client reports that no garbage is collected.
@@ -51,11 +70,12 @@ const (
 	safePointStoring
 	safePointResting
 	safePointPausing
+	safePointReading
 )
 
-var safePointStates = [...]string{"idle", "asking", "storing", "resting", "pausing"}
+var safePointStates = [...]string{"idle", "asking", "storing", "resting", "pausing", "reading"}
 
-// View returns what is known of the safe point. Until the table has begun every use needs a question.
+// View returns what is known of the safe point. Until the table has begun, every use needs a request.
 func (s *SafePoint) View() sm.SafePoint {
 	if s.state == safePointIdle {
 		return sm.SafePoint{Checked: true}
@@ -72,8 +92,11 @@ func (s *SafePoint) Answers(ask *ports.Ask) bool { return ask.Kind == ports.AskS
 // Publish implements [sm.Table].
 func (s *SafePoint) Publish(v *sm.Views) bool {
 	view, idle := s.View(), s.idle && !s.reported
-	if v.SafePoint == view && !idle {
+	if v.SafePoint == view && !idle && s.warning == "" {
 		return false
+	}
+	if s.warning != "" {
+		v.Warning, s.warning = s.warning, ""
 	}
 	if idle {
 		s.reported = true
@@ -115,6 +138,10 @@ func (s *SafePoint) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if ev.Kind == ports.EventRefused {
 			s.onRefused(env, ev, out)
 		}
+	case safePointReading:
+		if ev.Kind == ports.EventPlaced && ev.Admin != nil || ev.Kind == ports.EventRefused {
+			s.onSaved(env, ev, out)
+		}
 	case safePointStoring, safePointPausing:
 		if ev.Kind == ports.EventTimer {
 			s.query(env, ev.Now, out)
@@ -134,23 +161,92 @@ func (s *SafePoint) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 func (s *SafePoint) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	s.pauses = backoff.Backoff{}
-	next := sm.SafePoint{Checked: true, TS: max(s.view.TS, ev.TS)} // it never goes back
-	if s.moved == 0 || next.TS != s.view.TS {
-		s.moved, s.idle, s.reported = ev.Now, false, false
-	}
-	s.idle = ev.Now.Sub(s.moved) >= idleAge
+	s.raise(ev.Now, ev.TS)
 	if !ev.Collected {
-		next.Until = s.asked.Add(ports.SafePointAge)
+		s.answer(env, ev.Now, s.asked.Add(ports.SafePointAge), s.asked.Add(refresh), out)
+		return
 	}
-	s.view = next
+	if s.saved.collected = max(s.saved.collected, ev.TS); s.saved.collected > s.saved.cluster {
+		s.view.Until = 0
+	}
+	if ev.Now < s.saved.due {
+		s.answerSaved(env, ev.Now, out)
+		return
+	}
+	s.saved.due = s.asked.Add(refresh)
+	s.readSaved(env, ev.Now, ports.NullKeyspace, out)
+}
+
+// raise moves the safe point, which never goes back.
+func (s *SafePoint) raise(now ports.Instant, ts ports.Timestamp) {
+	if s.moved == 0 || ts > s.view.TS {
+		s.moved, s.reported = now, false
+	}
+	s.view.Checked, s.view.TS = true, max(s.view.TS, ts)
+	s.idle = now.Sub(s.moved) >= idleAge
+}
+
+func (s *SafePoint) readSaved(env *sm.Env, now ports.Instant, of ports.KeyspaceID, out *sm.Effects) {
+	s.state, s.saved.own = safePointReading, of != ports.NullKeyspace
+	s.saved.request = ports.AdminRequest{Kind: ports.AdminSavedSafePoint, Keyspace: of}
+	tok := env.Token()
+	s.gen = tok.Gen
+	out.Administer(tok, &s.saved.request, now.Add(env.Knobs.PDTimeout))
+}
+
+// onSaved takes a key of etcd. If it cannot be read, the GC safe point still answers the operations that wait.
+func (s *SafePoint) onSaved(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if ev.Kind == ports.EventRefused || ev.Admin.Refusal != ports.AdminAccepted {
+		if ev.Now >= s.saved.until {
+			s.warn(env, "the txn safe point cannot be read in PD's etcd")
+		}
+		s.answerSaved(env, ev.Now, out)
+		return
+	}
+	s.raise(ev.Now, ev.Admin.New)
+	if !s.saved.own {
+		s.saved.cluster = ev.Admin.New
+		if k := env.Codec.Keyspace; k != nil && k.OwnGC {
+			s.readSaved(env, ev.Now, k.ID, out)
+			return
+		}
+	}
+	s.saved.until = s.asked.Add(ports.SafePointAge)
+	if s.saved.collected > s.saved.cluster {
+		s.warn(env, "a garbage collector does not publish its safe point")
+	}
+	s.answerSaved(env, ev.Now, out)
+}
+
+// warn logs once why reads are slower than they could be.
+func (s *SafePoint) warn(env *sm.Env, reason string) {
+	if !s.warned && !env.Knobs.CheckEachRead {
+		s.warned, s.warning = true, reason+": each read at a timestamp waits for one more answer of PD"
+	}
+}
+
+func (s *SafePoint) answerSaved(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	until := s.saved.until
+	if s.saved.collected > s.saved.cluster || until <= now {
+		until = 0
+	}
+	s.answer(env, now, until, s.saved.due, out)
+}
+
+// answer lets operations use the safe point up to an instant, 0 for those that wait only, and refreshes it at another.
+func (s *SafePoint) answer(env *sm.Env, now, until, again ports.Instant, out *sm.Effects) {
+	if env.Knobs.CheckEachRead {
+		until = 0
+	}
+	s.view.Until = until
 	s.tell(ports.Cause{}, out)
 	switch {
 	case len(s.waiting) > 0:
-		s.query(env, ev.Now, out)
-	case ev.Collected:
+		s.query(env, now, out)
+	case until == 0:
 		s.state = safePointResting
 	default:
-		s.sleep(env, safePointStoring, max(ev.Now, s.asked.Add(refresh)), "", out)
+		s.sleep(env, safePointStoring, max(now, again), "", out)
 	}
 }
 
@@ -178,7 +274,7 @@ func (s *SafePoint) sleep(env *sm.Env, state safePointState, until ports.Instant
 	out.Arm(tok, until, pause)
 }
 
-// tell answers all questions that the present query serves.
+// tell answers the operations that the present request serves.
 func (s *SafePoint) tell(cause ports.Cause, out *sm.Effects) {
 	for _, w := range s.served {
 		out.Tell(w, cause)
@@ -208,6 +304,11 @@ func (s *SafePoint) Fingerprint(h *sm.Hash) {
 	h.Bool(s.view.Checked)
 	h.TS(s.view.TS)
 	h.Instant(s.view.Until)
+	h.TS(s.saved.cluster)
+	h.Instant(s.saved.until)
+	h.Instant(s.saved.due)
+	h.TS(s.saved.collected)
+	h.Bool(s.saved.own)
 }
 
 // String implements [sm.Machine].

@@ -36,7 +36,7 @@ func TestMachinesKeepTheRulesOfWaiting(t *testing.T) {
 	monitor.Idle = awaitsItsCaller
 	splits := append([][]byte{b("b"), b("d")}, spreadKeys...)
 	for seed := range uint64(contractSeeds) {
-		cfg := sim.Config{Faults: sim.AllFaults, Splits: splits, RawKeys: seed%4 == 3}
+		cfg := sim.Config{Faults: sim.AllFaults, Splits: splits, RawKeys: seed%4 == 3, NoGCStates: seed%3 == 1}
 		calls := transactionalCalls
 		if cfg.RawKeys {
 			calls = rawCalls
