@@ -17,25 +17,61 @@ import (
 // pastAge is how old the served cluster is, more than is kept.
 const pastAge = 10 * time.Minute
 
-// collectGarbage lets two processes collect garbage, of which one is killed when it has moved the txn safe point, while
-// a snapshot that is older than what is kept is held and read. The other process must do all that is left. In the long
-// form the snapshot is then released, and must go, too. A round takes 100 s.
+// collectGarbage collects garbage on the servers of the run, and concurrently on a served simulator, whose PD has GC
+// states whatever those servers are.
 func collectGarbage(ctx context.Context, t *test, sum *result) error {
-	past, err := newPast(pastAge)
+	served := sum.beside(func(*result) error { return collectServed(ctx, t) })
+	began := time.Now()
+	err := collectOnServers(ctx, t)
+	sum.collected = time.Since(began)
+	return errors.Join(err, served())
+}
+
+func collectServed(ctx context.Context, t *test) error {
+	world, past, err := newPast(pastAge)
 	if err != nil {
 		return err
 	}
-	cluster, err := serve.Start(past.world, serve.Config{})
+	cluster, err := serve.Start(world, serve.Config{})
 	if err != nil {
 		return err
 	}
 	defer cluster.Close()
-	client, err := tikvx.Open(ctx, []string{cluster.PD()})
+	c := &collection{name: "the simulator", past: past, pd: cluster.PD(), keep: "5m", every: "2m", drops: true}
+	c.compact = func() { cluster.Do((*sim.World).Compact) }
+	return c.run(ctx, t)
+}
+
+// collectOnServers takes five minutes for a round, since the versions are new. Without its compaction filter, TiKV
+// drops them as soon as it sees the safe point.
+func collectOnServers(ctx context.Context, t *test) error {
+	cluster, err := t.start(ctx, "garbage", rig.Config{
+		Stores: 1, TiKV: rig.Settings{"gc.enable-compaction-filter": false},
+	})
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	past, err := writePast(ctx, cluster.Endpoint)
+	if err != nil {
+		return err
+	}
+	c := &collection{name: t.servers.PDName, past: past, pd: cluster.Endpoint, keep: "1s", every: "2s"}
+	c.drops, c.compact = cluster.Real, func() {}
+	return c.run(ctx, t)
+}
+
+// run lets two processes collect garbage, of which one is killed when it has moved the txn safe point, while a snapshot
+// that is older than what is kept is held and read. The other process must do all that is left. In the long form the
+// snapshot is then released, and must go, too.
+func (c *collection) run(ctx context.Context, t *test) error {
+	client, err := tikvx.Open(ctx, []string{c.pd})
 	if err != nil {
 		return err
 	}
 	defer client.Close(ctx) //nolint:errcheck // the run is over
-	c := &collection{past: past, cluster: cluster, client: client, command: t.command}
+	past := c.past
+	c.client, c.command = client, t.command
 	snapshot := client.SnapshotAt(past.second)
 	hold, err := snapshot.Hold(ctx)
 	if err != nil {
@@ -55,9 +91,8 @@ func collectGarbage(ctx context.Context, t *test, sum *result) error {
 	if err = errors.Join(err, <-reads); err != nil {
 		return err
 	}
-	sum.collected = time.Since(began)
-	say("  garbage: collected by the rival of a killed process after %v, up to a snapshot that is held",
-		sum.collected.Round(time.Second))
+	say("  garbage on %s: collected by the rival of a killed process after %v, up to a snapshot that is held", c.name,
+		time.Since(began).Round(time.Second))
 	if t.quick {
 		return nil
 	}
@@ -70,21 +105,27 @@ func collectGarbage(ctx context.Context, t *test, sum *result) error {
 	if err := tooOld(snapshot.Get(ctx, past.key)); err != nil {
 		return err
 	}
-	say("  garbage: the snapshot was collected when it was released")
+	say("  garbage on %s: the snapshot was collected when it was released", c.name)
 	return nil
 }
 
 // collection is a cluster in which garbage is collected.
 type collection struct {
-	past    *past
-	cluster *serve.Cluster
+	name string
+	past *past
+	// pd, keep and every are flags of the collectors.
+	pd, keep, every string
+	// drops: the stores drop old versions, some time after compact.
+	drops   bool
+	compact func()
+
 	client  *tikvx.Client
 	command string
 }
 
 // collector starts a process that collects garbage, and waits until it has begun.
 func (c *collection) collector(ctx context.Context) (*rig.Program, error) {
-	p, err := rig.StartProgram(ctx, c.command, "gc", "--pd", c.cluster.PD(), "--keep", "5m", "--every", "2m", "--json")
+	p, err := rig.StartProgram(ctx, c.command, "gc", "--pd", c.pd, "--keep", c.keep, "--every", c.every, "--json")
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +154,7 @@ func (c *collection) rivals(ctx context.Context) (*rig.Program, error) {
 			return nil, err
 		case state.SafePoint != 0:
 			return nil, errors.New("garbage was collected without a pause for old transactions")
-		case state.TxnSafePoint != 0:
+		case state.TxnSafePoint >= c.past.second:
 			return c.collector(ctx)
 		}
 		if err := pause(ctx, 50*time.Millisecond); err != nil {
@@ -137,6 +178,9 @@ func (c *collection) round(ctx context.Context, collector *rig.Program, held tik
 	if err := json.Unmarshal([]byte(line), &report); err != nil {
 		return fmt.Errorf("tikvx gc: %s", line)
 	}
+	if held == 0 && report.SafePoint == c.past.second { // the round has begun before the release
+		return c.round(ctx, collector, held, versions)
+	}
 	state, err := c.client.Admin().GCState(ctx)
 	if err != nil {
 		return err
@@ -153,22 +197,30 @@ func (c *collection) round(ctx context.Context, collector *rig.Program, held tik
 	return c.left(ctx, versions)
 }
 
+// dropTime is how long a store may take to drop old versions. TiKV looks at the safe point every ten seconds.
+const dropTime = 2 * time.Minute
+
 // left lets the stores drop what they may, and looks at what is there.
 func (c *collection) left(ctx context.Context, versions int) error {
-	var locks int
-	c.cluster.Do(func(w *sim.World) {
-		w.Compact()
-		locks = len(w.Locks())
-	})
-	if locks > 0 {
-		return fmt.Errorf("%d locks of the dead are left", locks)
+	c.compact()
+	for lock, err := range c.client.Admin().Locks(ctx, tikvx.KeyRange{}, tikvx.MaxTimestamp) {
+		return errors.Join(err, fmt.Errorf("the lock of a dead client on %q is left", lock.Key))
 	}
-	list, err := c.client.Admin().Versions(ctx, c.past.key)
-	if err != nil {
-		return err
-	}
-	if len(list) != versions {
-		return fmt.Errorf("%d versions of a key are left instead of %d", len(list), versions)
+	for end := time.Now().Add(dropTime); c.drops; {
+		list, err := c.client.Admin().Versions(ctx, c.past.key)
+		if err != nil {
+			return err
+		}
+		if len(list) == versions {
+			say("  garbage on %s: %d of 3 versions are left", c.name, versions)
+			break
+		}
+		if len(list) < versions || time.Now().After(end) {
+			return fmt.Errorf("%d versions of a key are left instead of %d", len(list), versions)
+		}
+		if err := pause(ctx, time.Second); err != nil {
+			return err
+		}
 	}
 	return tooOld(c.client.SnapshotAt(c.past.first).Get(ctx, c.past.key))
 }

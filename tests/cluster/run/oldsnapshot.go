@@ -14,7 +14,13 @@ import (
 
 // runOldSnapshots reads at old snapshots while the safe point of garbage collection advances past them: each read gives
 // what the snapshot sees, or tells that the snapshot is too old, and stays with that.
-func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, client *tikvx.Client, sum *result) error {
+// The safe point moves as under client-go's collector, without a notice.
+func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, _ *tikvx.Client, sum *result) error {
+	client, err := tikvx.Open(ctx, []string{cluster.Endpoint}, tikvx.WithSafePointCheck())
+	if err != nil {
+		return err
+	}
+	defer client.Close(ctx) //nolint:errcheck // the step is over
 	key := []byte("old/snapshot")
 	var snapshots []*tikvx.Snapshot
 	for i := range 8 {

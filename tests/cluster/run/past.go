@@ -6,13 +6,16 @@ import (
 	"time"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/clock"
+	"github.com/tikvx/tikvx/adapters/grpc"
+	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
 )
 
-// past is a simulated cluster that was used some time ago, so that it has garbage from the beginning.
+// past is the garbage in a cluster.
 type past struct {
-	world *sim.World
 	// key was written three times. Snapshots at these timestamps see the first and the second version.
 	key    []byte
 	first  tikvx.Timestamp
@@ -21,34 +24,58 @@ type past struct {
 	orphan []byte
 }
 
-// newPast lets a cluster live until now, in no time.
-func newPast(age time.Duration) (*past, error) {
+// newPast returns a simulated cluster that was used some time ago, and has lived until now in no time.
+func newPast(age time.Duration) (*sim.World, *past, error) {
 	epoch := time.Now().Add(-age)
 	world, err := sim.New(sim.Config{Epoch: epoch.UnixMilli()})
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
-	p := &past{world: world, key: []byte("k"), orphan: []byte("orphan")}
+	p := &past{}
 	err = errors.New("the past has not ended")
 	world.Go("past", func(*sim.Task) {
 		ctx, cancel := embed.Context(world, time.Minute)
 		defer cancel()
-		err = p.write(ctx)
+		db, process, failure := embed.Tasks(world, "past", 1)
+		if err = failure; err == nil {
+			err = p.write(ctx, db)
+			process.Close() // it dies with its lock
+		}
 	})
 	world.Run(world.Now().Add(time.Since(epoch)-time.Second), nil)
 	if err != nil {
 		world.Close()
-		return nil, err
+		return nil, nil, err
 	}
-	return p, nil
+	return world, p, nil
 }
 
-func (p *past) write(ctx context.Context) error {
-	db, process, err := embed.Tasks(p.world, "past", 1)
+// writePast leaves garbage in a cluster, by a client that then loses its connections.
+func writePast(ctx context.Context, endpoint string) (*past, error) {
+	timers := clock.New()
+	defer timers.Close()
+	placement, err := pd.Open(ctx, pd.Config{Endpoints: []string{endpoint}, Clock: timers})
 	if err != nil {
-		return err
+		return nil, err
 	}
-	defer process.Close() // it dies with its lock
+	defer placement.Close()
+	network := grpc.New(grpc.Config{ClusterID: placement.ClusterID(), Clock: timers})
+	db, err := app.New(app.Ports{Network: network, Oracle: placement, Placement: placement, Timers: timers})
+	if err != nil {
+		network.Close()
+		return nil, err
+	}
+	p := &past{}
+	err = p.write(ctx, db)
+	network.Close()
+	brief, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	_ = db.Close(brief) // it cannot release its lock
+	return p, err
+}
+
+func (p *past) write(ctx context.Context, db *tikvx.Client) error {
+	p.key, p.orphan = []byte("k"), []byte("orphan")
 	dead, err := db.Begin(ctx, tikvx.Pessimistic())
 	if err != nil {
 		return err

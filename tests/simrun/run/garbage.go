@@ -63,6 +63,7 @@ func forget(seed uint64, trace io.Writer, opts ...app.ClientOption) *forgetful {
 	faults := sim.FaultsOf(sim.FaultReplyLost, sim.FaultRequestLost, sim.FaultTransfer)
 	w, err := sim.New(sim.Config{
 		Chooser: sim.NewSeeded(seed, faults), Faults: faults, GCLife: r.life, Splits: splits, Trace: trace,
+		NoGCStates: seed/forgetfulSeeds/2%2 == 1,
 	})
 	if err != nil {
 		r.report("%v", err)

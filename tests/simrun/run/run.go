@@ -177,6 +177,10 @@ func seeded(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) Re
 	if seed%splittingSeeds == 4 {
 		cut = split(seed, trace, app.WithVisitor(&r.triples))
 	}
+	rivals := &rivalry{}
+	if seed%rivalSeeds == 6 {
+		rivals = compete(seed, trace, &r.triples)
+	}
 	var trespasses []string
 	if seed%neighbourSeeds == 7 {
 		var committed int
@@ -189,7 +193,7 @@ func seeded(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) Re
 	}
 	r.conclude()
 	r.report.Wrong = slices.Concat(r.report.Wrong, beside.wrong, mixed.wrong, burdened.wrong, governed.wrong, cut.wrong,
-		trespasses, ill.wrong)
+		rivals.wrong, trespasses, ill.wrong)
 	r.report.Marks[MarkForgotten] = beside.forgotten
 	r.report.Marks[MarkResolvedSplit] = uint64(cut.splits)
 	r.report.Marks[MarkIllness+Mark(ill.illness)] = uint64(ill.served)
