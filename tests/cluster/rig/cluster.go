@@ -153,7 +153,7 @@ func (c *Cluster) awaitStores(ctx context.Context) error {
 			if err := c.fallen(); err != nil {
 				return false, err
 			}
-			err := s.serves(ctx)
+			err := s.serves()
 			return err == nil, err
 		})
 		if err != nil {

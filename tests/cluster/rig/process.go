@@ -3,6 +3,7 @@
 package rig
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +13,7 @@ import (
 	"path/filepath"
 	"slices"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 )
@@ -24,8 +26,10 @@ type Process struct {
 	logs    string
 	running *exec.Cmd
 	exited  chan struct{}
-	// status is the address of a real TiKV's status server.
-	status string
+	// ready is what the server logs each time that it begins to serve, if it listens long before. starts counts how
+	// often it was started.
+	ready  string
+	starts int
 	// crashed says that Kill has found the server dead.
 	crashed bool
 }
@@ -43,6 +47,7 @@ func (p *Process) start() error {
 	if err := cmd.Start(); err != nil {
 		return fmt.Errorf("start %s: %w", p.Name, err)
 	}
+	p.starts++
 	p.running, p.exited = cmd, make(chan struct{})
 	go func(done chan struct{}) {
 		_ = cmd.Wait() // how a server ended is in its log
@@ -82,9 +87,13 @@ func (p *Process) Continue() error { return p.running.Process.Signal(syscall.SIG
 func (p *Process) Restart() error { return p.start() }
 
 // serves returns nil if the store accepts requests.
-func (p *Process) serves(ctx context.Context) error {
-	if p.status != "" {
-		return statusOK(ctx, p.status)
+func (p *Process) serves() error {
+	if p.ready != "" {
+		log, err := os.ReadFile(p.logs)
+		if err == nil && bytes.Count(log, []byte(p.ready)) < p.starts {
+			err = fmt.Errorf("%s has not logged %q", p.Name, p.ready)
+		}
+		return err
 	}
 	conn, err := net.Dial("tcp", p.Address)
 	if err != nil {
@@ -102,14 +111,25 @@ func serverEnvironment() []string {
 	})
 }
 
-// freeAddress returns a loopback address on which no process listens.
+// assigned has the addresses that freeAddress has returned. A port is free until its server has started, which takes
+// seconds, and while that server is killed.
+var assigned sync.Map
+
+// freeAddress returns a loopback address on which no process listens, and never the same one twice.
 func freeAddress() (string, error) {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		return "", err
+	for {
+		l, err := net.Listen("tcp", "127.0.0.1:0")
+		if err != nil {
+			return "", err
+		}
+		address := l.Addr().String()
+		if err := l.Close(); err != nil {
+			return "", err
+		}
+		if _, taken := assigned.LoadOrStore(address, true); !taken {
+			return address, nil
+		}
 	}
-	defer l.Close() //nolint:errcheck // only its number was wanted
-	return l.Addr().String(), nil
 }
 
 // permanent is an error that waiting does not mend.

@@ -4,7 +4,6 @@ import (
 	"bufio"
 	"context"
 	"fmt"
-	"net/http"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -72,30 +71,12 @@ func (c *Cluster) addTiKVs(ctx context.Context, program string, config Config) e
 		if err != nil {
 			return err
 		}
-		store.status = status
+		store.ready = "TiKV is ready to serve"
 	}
 	return c.awaitRegions(ctx, 1, config.Stores)
 }
 
 func milliseconds(d time.Duration) string { return fmt.Sprintf("%dms", d.Milliseconds()) }
-
-// statusOK asks TiKV's status server, which starts after its gRPC server.
-func statusOK(ctx context.Context, address string) error {
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
-	request, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+address+"/status", nil)
-	if err != nil {
-		return err
-	}
-	response, err := http.DefaultClient.Do(request)
-	if err != nil {
-		return err
-	}
-	if err := response.Body.Close(); err != nil || response.StatusCode == http.StatusOK {
-		return err
-	}
-	return fmt.Errorf("status of %s: %s", address, response.Status)
-}
 
 // Panics searches the logs of real TiKV stores, and returns the first panic or fatal error of each. A store that has
 // ended without either is reported, too. The cluster may be closed.

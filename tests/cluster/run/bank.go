@@ -269,7 +269,8 @@ func (f *faults) recover(ctx context.Context, victim *rig.Process, broken time.T
 	if err != nil {
 		return err
 	}
-	before := rate(f.bank.Committed(), broken.Add(-2*time.Second), broken)
+	// Half of no commits would be reached at once.
+	before := max(rate(f.bank.Committed(), broken.Add(-2*time.Second), broken), 0.1)
 	elected, err := f.cluster.AwaitLeadersElsewhere(ctx, id)
 	if err != nil {
 		return err
