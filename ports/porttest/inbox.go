@@ -70,7 +70,15 @@ func (b *inbox) all() []ports.Event {
 
 // answers returns what was posted under a token.
 func (b *inbox) answers(tok ports.Tok) []ports.Event {
-	return slices.DeleteFunc(b.all(), func(ev ports.Event) bool { return ev.Tok != tok })
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	var found []ports.Event
+	for i := range b.events {
+		if b.events[i].Tok == tok {
+			found = append(found, b.events[i])
+		}
+	}
+	return found
 }
 
 // await waits until n events were posted.

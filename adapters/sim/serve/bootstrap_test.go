@@ -3,7 +3,9 @@ package serve_test
 import (
 	"context"
 	"net"
+	"sync"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/pingcap/kvproto/pkg/pdpb"
@@ -12,6 +14,7 @@ import (
 	"google.golang.org/grpc/keepalive"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/dial/dialtest"
 )
 
 // emptyPD is PD as it is before the first store has started: it allocates timestamps, and has neither stores nor
@@ -21,9 +24,10 @@ type emptyPD struct {
 	address string
 }
 
-func startEmptyPD(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
+// openEmptyCluster opens a client of an emptyPD in memory, for a test in virtual time.
+func openEmptyCluster(t *testing.T) *tikvx.Client {
+	var memory dialtest.Network
+	l := memory.Listen()
 	server := grpc.NewServer(grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second}))
 	pdpb.RegisterPDServer(server, &emptyPD{address: l.Addr().String()})
 	done := make(chan error)
@@ -32,7 +36,13 @@ func startEmptyPD(t *testing.T) string {
 		server.Stop()
 		require.NoError(t, <-done)
 	})
-	return l.Addr().String()
+	dial := func(ctx context.Context, address string) (net.Conn, error) {
+		return memory.DialContext(ctx, "tcp", address)
+	}
+	db, err := tikvx.Open(t.Context(), []string{l.Addr().String()}, tikvx.WithDialer(dial))
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close(context.Background()) })
+	return db
 }
 
 func (p *emptyPD) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.GetMembersResponse, error) {
@@ -90,9 +100,13 @@ func (*emptyPD) GetAllStores(context.Context, *pdpb.GetAllStoresRequest) (*pdpb.
 
 // A call on a cluster whose stores have never started says so when its time is over.
 func TestClusterThatIsNotBootstrapped(t *testing.T) {
-	db, err := tikvx.Open(t.Context(), []string{startEmptyPD(t)})
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close(context.Background()) })
+	synctest.Test(t, testEmptyCluster)
+}
+
+func testEmptyCluster(t *testing.T) {
+	db := openEmptyCluster(t)
+	var calls sync.WaitGroup
+	defer calls.Wait()
 	require.EqualError(t, db.Ping(t.Context()),
 		"tikvx: ping: unavailable: PD does not name the stores: cluster is not bootstrapped")
 	for name, call := range map[string]func(context.Context) error{
@@ -114,12 +128,11 @@ func TestClusterThatIsNotBootstrapped(t *testing.T) {
 			})
 		},
 	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
+		calls.Go(func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
 			err := call(ctx)
-			require.ErrorIs(t, err, context.DeadlineExceeded)
+			require.ErrorIs(t, err, context.DeadlineExceeded, name)
 			require.ErrorContains(t, err, "; waited for the region of a key from PD: cluster is not bootstrapped")
 			var e *tikvx.Error
 			require.ErrorAs(t, err, &e)
