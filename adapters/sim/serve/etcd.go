@@ -21,7 +21,7 @@ import (
 
 // The simulated PD has no etcd. This file shows its state as the keys that clients look for there.
 
-// Get returns the keys of TiDB servers and of garbage collection. It finds no service that runs apart from PD.
+// Get returns the keys of TiDB servers, garbage collection and unit costs. It finds no service that runs apart from PD.
 func (d *driver) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta_storagepb.GetResponse, error) {
 	r := &meta_storagepb.GetResponse{Header: &meta_storagepb.ResponseHeader{ClusterId: ClusterID}}
 	asked := ports.KeyRange{Start: req.GetKey(), End: req.GetRangeEnd()}
@@ -35,6 +35,9 @@ func (d *driver) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta
 	}
 	var err error
 	switch key := string(req.GetKey()); {
+	case key == wire.UnitCostsKey:
+		r.Kvs = d.unitCosts()
+		r.Count = int64(len(r.Kvs))
 	case strings.HasPrefix(key, wire.ServicePrefix(ClusterID)):
 		err = d.serviceKeys(ctx, add)
 	case strings.HasSuffix(key, wire.SavedSafePointKey):
