@@ -47,6 +47,8 @@ type pipeline struct {
 	// failure is why the transaction cannot be committed, err the error that the calls return for it.
 	failure sm.Failure
 	err     *Error
+	// fault explains calls that give up before the flush does.
+	fault flushFault
 	// ended: the transaction has ended for others.
 	ended bool
 	// naps are those of the calls that wait.
@@ -68,6 +70,7 @@ func (l *loader) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			l.pipe.lose(true)
 		}
 	}()
+	l.pipe.noteFault(ev)
 	l.Load.Step(env, ev, out)
 	l.take()
 	if l.Failure().Failed() {
@@ -236,7 +239,7 @@ func (p *pipeline) doomed(op string) error {
 		return nil
 	}
 	p.err.StartTS = p.txn.start
-	return p.err
+	return p.withFault(p.err)
 }
 
 // rerun returns whether the transaction is to be run again, if its function returns an error of the pipeline.
@@ -261,7 +264,9 @@ func (p *pipeline) late(ctx context.Context, op string) *Error {
 	if p.txn.snapshot.client.closed.Load() {
 		return refused(op, ErrClosed, "", "")
 	}
-	return failed(ctx, op, NotApplied, nil, &f)
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.withFault(failed(ctx, op, NotApplied, nil, &f))
 }
 
 // metered is a context with a meter of its own.

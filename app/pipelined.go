@@ -16,8 +16,9 @@ import (
 // writes reach the stores: the next call returns it, and all calls after that, and Update runs the transaction again.
 // The same goes for a key that was to be inserted and exists.
 //
-// In a resource group a load goes at the pace of the quota. Without a deadline of the context, the time in which it
-// waits for request units does not count against the default timeout.
+// A load goes at the pace of the stores, and in a resource group at that of the quota. Without a deadline of the
+// context, the default timeout counts from the last write that a store has accepted, and not while the load waits for
+// request units.
 //
 // The keys are locked from then on until the transaction ends. Other transactions that write them wait or fail; reads
 // do not wait for long. So a load should have keys that others do not write at the same time. It can run for 24 hours.

@@ -26,11 +26,12 @@ func (p *pipeline) makeRoom(op string) error {
 	return nil
 }
 
-// patient reports whether the flushes of a call wait for tokens of the resource group for as long as that takes. The
-// default timeout is for stores that fail, and would roll back a load that is only slowed by its quota.
+// patient reports whether the flushes of a call go on for as long as they make progress or wait for tokens of the
+// resource group. The default timeout is for stores that fail, and would roll back a load that is only slow.
 func (p *pipeline) patient(ctx context.Context) bool {
 	_, limited := ctx.Deadline()
-	return !limited && p.txn.snapshot.options.attributes.ResourceGroup != ""
+	_, ownDeadline := p.ctx.Deadline() // that of earlier flushes, which can be much later than the default timeout
+	return !limited && (!ownDeadline || p.txn.snapshot.options.attributes.ResourceGroup != "")
 }
 
 // flushDeadline returns until when a call waits for flushes. A patient one relies on their own deadlines.
@@ -104,7 +105,11 @@ func (p *pipeline) seal(call context.Context, deadline ports.Instant) {
 	p.keys, p.bytes = p.keys+full.Len(), p.bytes+full.Size()
 	p.flying, p.since = &full, c.driver.Now()
 	p.mu.Unlock()
-	p.load.Learn(&txn.Generation{View: full.View(), Deadline: deadline, Patient: p.patient(call)})
+	g := &txn.Generation{View: full.View(), Deadline: deadline, Patient: p.patient(call)}
+	if g.Patient {
+		g.Timeout = c.settings.timeout
+	}
+	p.load.Learn(g)
 }
 
 // flush returns when everything that was written is on the stores.

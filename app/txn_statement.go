@@ -11,7 +11,7 @@ import (
 )
 
 // Statement runs fn as one step of a [Pessimistic] transaction, with fair locking: the store gives a key to the
-// transaction that waits for it, and no other transaction can take it in between. Waiters are served in the order that
+// transaction that waits for it there, and no other one can take it in between. Waiters are served in the order that
 // [Txn.Lock] describes.
 //
 // When [Txn.Lock] or [Txn.GetForUpdate] finds in fn that the key has been changed since fn has read, it keeps the lock

@@ -228,9 +228,22 @@ func (f *flush) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects)
 			f.held = f.held || w.Call.MayBeApplied()
 			f.fan.Regroup(i)
 		case route.Failed:
-			f.fail(r.Failure)
+			f.onFailure(now, i, &r.Failure)
 		}
 	}
+}
+
+// onFailure fails the flush, unless a batch has only reached a deadline that other batches have moved since: then it is
+// sent again.
+func (f *flush) onFailure(now ports.Instant, i int, e *sm.Failure) {
+	if e.Code != sm.FailDeadline || f.terms.timeout == 0 || now >= f.terms.deadline {
+		f.fail(*e)
+		return
+	}
+	w := f.fan.Worker(i)
+	f.held = f.held || w.Call.MayBeApplied()
+	w.Batch.Region = ports.RegionVersion{} // nothing is wrong with it
+	f.fan.Regroup(i)
 }
 
 func (f *flush) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
@@ -265,6 +278,7 @@ func (f *flush) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Reply
 			return
 		}
 		f.held = true
+		f.terms.deadline = max(f.terms.deadline, now.Add(f.terms.timeout))
 		f.stores.add(w.Call.Region())
 		f.leads = f.leads && !w.Batch.Holds(f.lead)
 		f.fan.Release(i)
@@ -358,7 +372,7 @@ func (f *flush) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	}
 	switch {
 	case r.Failure.Failed():
-		f.fail(r.Failure)
+		f.onFailure(now, i, &r.Failure)
 		return
 	case r.Wait > 0 && b.barred > 0 && now >= b.barred.Add(patience):
 		f.fail(sm.Failure{Code: sm.FailConflict, KeyError: b.bar})

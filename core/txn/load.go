@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
@@ -93,6 +94,8 @@ type Generation struct {
 	Deadline ports.Instant
 	// Patient: the time in which requests wait for tokens of the resource group is added to the deadline.
 	Patient bool
+	// Timeout, if not 0, moves the deadline to so long after the last batch that was locked.
+	Timeout time.Duration
 }
 
 // Closing tells a [Load] that the transaction is being committed: a cancel of the machine does not abort it any more.
@@ -201,7 +204,7 @@ func (l *Load) onGeneration(env *sm.Env, now ports.Instant, g *Generation, out *
 	}
 	l.extend(&w)
 	t := l.terms()
-	t.deadline, t.patient = g.Deadline, g.Patient
+	t.deadline, t.patient, t.timeout = g.Deadline, g.Patient, g.Timeout
 	if l.leading = l.primary == nil && len(w.locked) > 0; l.leading {
 		l.primary = bytes.Clone(w.keys[w.primary])
 	}

@@ -40,6 +40,8 @@ type terms struct {
 	pipelined bool
 	// patient: the time in which flushes wait for tokens of the resource group is added to the deadline.
 	patient bool
+	// timeout is that of [Generation].
+	timeout time.Duration
 	// fastUntil is until when requests are sent that can commit the transaction with its prewrites.
 	fastUntil ports.Instant
 	// pace is the number of requests under way with which the next machine begins; see [fanout.Engine.SetPace].
@@ -127,4 +129,5 @@ func (t *terms) fingerprint(h *sm.Hash) {
 	h.Int(t.pace)
 	h.Bool(t.pipelined)
 	h.Bool(t.patient)
+	h.Int(int(t.timeout))
 }

@@ -129,3 +129,26 @@ func TestLongPrimaryWithManyShortKeysCommits(t *testing.T) {
 		})
 	}
 }
+
+// One flush over many regions takes longer than the default timeout, but stores accept a batch all the time.
+func TestFlushGoesOnWhileStoresAcceptItsBatches(t *testing.T) {
+	var keys [][]byte
+	for i := range loadedKeys {
+		keys = append(keys, loadedKey(i))
+	}
+	run(t, sim.Config{Splits: keys}, func(w *simtest.World, db *tikvx.Client) {
+		const timeout = 10 * time.Millisecond
+		loader := w.Client("loader", tikvx.WithDefaultTimeout(timeout))
+		tx, err := loader.Begin(w.Context(), tikvx.Pipelined(), tikvx.MaxFlushes(2))
+		w.NoErr(err)
+		for _, k := range keys {
+			w.NoErr(tx.Put(k, b("v")))
+		}
+		began := time.Now()
+		w.NoErr(tx.Flush(w.Context()))
+		require.Greater(w, time.Since(began), 2*timeout)
+		w.NoErr(commitUnless(w, tx, nil))
+		require.Equal(w, "v", newestValue(w, db, string(keys[loadedKeys-1])))
+		time.Sleep(time.Second) // Close would give up the cleanup after the timeout
+	})
+}
