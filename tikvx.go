@@ -338,9 +338,9 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 // next call returns it, and all calls after that, and Update runs the transaction again.
 // The same goes for a key that was to be inserted and exists.
 //
-// In a resource group a load goes at the pace of the quota. Without a deadline of the
-// context, the time in which it waits for request units does not count against the default
-// timeout.
+// A load goes at the pace of the stores, and in a resource group at that of the quota.
+// Without a deadline of the context, the default timeout counts from the last write that a
+// store has accepted, and not while the load waits for request units.
 //
 // The keys are locked from then on until the transaction ends. Other transactions that
 // write them wait or fail; reads do not wait for long. So a load should have keys that
@@ -776,8 +776,10 @@ func ColumnFamily(name string) RawOption { return app.ColumnFamily(name) }
 // is refused on a view with it.
 func Atomic() RawOption { return app.Atomic() }
 
-// TTL lets a pair live for d, rounded up to seconds. The default, 0, is for ever; d must
-// not be negative. TiKV must run with enable-ttl.
+// TTL lets a pair expire after d, rounded up to seconds. TiKV counts from the last whole
+// second of its clock, so that the pair can expire up to a second early: give a lease one
+// second more than it needs. The default, 0, is for ever; d must not be negative. TiKV
+// must run with enable-ttl.
 func TTL(d time.Duration) PutOption { return app.TTL(d) }
 
 // TimestampAt returns the first timestamp of a moment of PD's clock, for instance to read

@@ -94,8 +94,8 @@ type (
 	//     bounds; see Txn.Len.
 	//   - [app.Txn.StartTS] returns the timestamp at which the transaction began.
 	//   - [app.Txn.Statement] runs fn as one step of a Pessimistic transaction, with fair
-	//     locking: the store gives a key to the transaction that waits for it, and no other
-	//     transaction can take it in between.
+	//     locking: the store gives a key to the transaction that waits for it there, and no
+	//     other one can take it in between.
 	Txn = app.Txn
 	// Savepoint is a moment of a transaction to which its writes can be rolled back.
 	//

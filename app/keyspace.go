@@ -108,16 +108,17 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 		}
 		if answered(&ev, ports.AdminRefusedNoKeyspace) {
 			// PD's master branch also says so of a keyspace whose regions are not split yet, but lists it (PD:
-			// server/keyspace_service.go, LoadKeyspace).
+			// server/keyspace_service.go, LoadKeyspace). Until its first store has started, any PD lists none.
 			ev, err = ask(ports.AdminRequest{Kind: ports.AdminKeyspaces})
 			k := listedKeyspace(&ev, s.keyspace)
+			empty := answered(&ev, ports.AdminAccepted) && len(ev.Admin.Keyspaces) == 0
 			switch {
-			case k == nil && (ev.Kind == ports.EventPlaced || ev.Cause.Kind == ports.CauseUnimplemented):
+			case k == nil && !empty && (ev.Kind == ports.EventPlaced || ev.Cause.Kind == ports.CauseUnimplemented):
 				return nil, unknown
 			case k != nil && k.State != ports.KeyspaceEnabled:
 				return k, nil
 			}
-			unsplit = unsplit || k != nil
+			unsplit = unsplit || k != nil || empty
 		}
 		if err != nil {
 			break

@@ -72,8 +72,10 @@ type PutOption interface{ applyPut(*putSettings) }
 
 type putSettings struct{ ttl time.Duration }
 
-// TTL lets a pair live for d, rounded up to seconds. The default, 0, is for ever; d
-// must not be negative. TiKV must run with enable-ttl.
+// TTL lets a pair expire after d, rounded up to seconds. TiKV counts from the last whole
+// second of its clock, so that the pair can expire up to a second early: give a lease one
+// second more than it needs. The default, 0, is for ever; d must not be negative. TiKV must
+// run with enable-ttl.
 func TTL(d time.Duration) PutOption { return ttlOption(d) }
 
 type ttlOption time.Duration

@@ -61,8 +61,8 @@ func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 }
 
 // Regions returns the regions that have keys of a range, in the order of their keys, for a range loop. PD returns
-// them page by page: one that is split or merged meanwhile can overlap with another. The loop gets at most one error, as
-// its last element.
+// them page by page: one that is split or merged meanwhile can overlap with another. The loop gets at most one error,
+// as its last element.
 //
 // Just after a split PD has no region for some keys. The loop waits for those, 10 seconds in all; then it goes on with
 // the others, and ends with [ErrUnavailable]. [Admin.ForEachRegion] covers such keys, too.

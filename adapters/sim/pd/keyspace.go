@@ -73,21 +73,16 @@ func (d *Driver) keyspaceByID(id ports.KeyspaceID) *ports.Keyspace {
 	return d.keyspace(func(k *ports.Keyspace) bool { return k.ID == id })
 }
 
-// tellKeyspace answers with a keyspace, whatever its state.
+// tellKeyspace answers with a keyspace, whatever its state. PD's master branch does not find one by its name until its
+// regions are split (PD: server/keyspace_service.go: LoadKeyspace). Here that also holds for its id, which a client
+// has only from the name.
 func (d *Driver) tellKeyspace(a *ports.AdminReply, is func(*ports.Keyspace) bool) {
 	k := d.keyspace(is)
-	if k == nil {
+	if k == nil || d.Now().Sub(0) < d.config.KeyspaceSplitTime {
 		refused(a, ports.AdminRefusedNoKeyspace)
 		return
 	}
 	a.Keyspace = *k
-}
-
-// loadKeyspace answers with the keyspace of a name. PD's master branch does not find it until its regions are split
-// (PD: server/keyspace_service.go: LoadKeyspace).
-func (d *Driver) loadKeyspace(name string, a *ports.AdminReply) {
-	split := d.Now().Sub(0) >= d.config.KeyspaceSplitTime
-	d.tellKeyspace(a, func(k *ports.Keyspace) bool { return split && k.Name == name })
 }
 
 // ErrKeyspace is the error of a change that a keyspace does not allow.
