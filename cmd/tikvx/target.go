@@ -46,7 +46,8 @@ type target struct {
 func (t *target) flags(root *cobra.Command) {
 	flags := root.PersistentFlags()
 	flags.StringSliceVar(&t.pd, "pd", nil, "`ENDPOINTS` of PD, as 127.0.0.1:2379, or several with commas,\n"+
-		"or a URL, as tikv://pd1:2379,pd2:2379?keyspace=app&ca=ca.pem\n(default: the environment variable "+endpointsVariable+")")
+		"or a URL, as tikv://pd1:2379,pd2:2379?keyspace=app&ca=ca.pem\n"+
+		"(default: the environment variable "+endpointsVariable+")")
 	flags.DurationVar(&t.timeout, "timeout", defaultTimeout, "time to wait for the cluster, 0 for no limit")
 	flags.StringVar(&t.ca, "ca", "", "PEM `FILE` of the authorities that signed the cluster's certificates")
 	flags.StringVar(&t.cert, "cert", "", "PEM `FILE` of the client's certificate")

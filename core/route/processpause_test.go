@@ -18,7 +18,9 @@ func TestPauseOfTheProcessIsNoEvidence(t *testing.T) {
 	timeout := ports.Cause{Kind: ports.CauseTimeout}
 	for _, policy := range []ports.ReplicaPolicy{ports.ReplicaLeader, ports.ReplicaFollower} {
 		for _, kind := range []ports.EventKind{ports.EventLost, ports.EventUnsent, ports.EventCancel} {
-			for late, reported := range map[time.Duration]bool{0: true, maxLateness: true, time.Second: false, time.Hour: false} {
+			for late, reported := range map[time.Duration]bool{
+				0: true, maxLateness: true, time.Second: false, time.Hour: false,
+			} {
 				p := &parent{spec: readSpec()}
 				p.spec.Deadline = ports.Instant(time.Hour)
 				p.spec.Attributes.Replicas = &ports.Replicas{Policy: policy}
