@@ -146,6 +146,9 @@ func (c *Cluster) LeadEverything(ctx context.Context, p *Process) error {
 	if err != nil {
 		return err
 	}
+	// PD takes all leaders away from a store that it finds slow, as one that was stopped is. Removing the scheduler
+	// ends that; the call fails if it is gone already.
+	_ = c.api(ctx, http.MethodDelete, "schedulers/evict-slow-store-scheduler", nil, nil)
 	return await(ctx, "one store leads every region", func() (bool, error) {
 		list, err := c.regions(ctx)
 		if err != nil {
