@@ -100,7 +100,7 @@ func (p *groupPD) Administer(req *ports.AdminRequest, _ ports.Instant, tok ports
 	case req.Name != "web":
 		a.Refusal = ports.AdminRefusedNoGroup
 	case req.Kind == ports.AdminResourceGroup:
-		a.Resources = ports.ResourceGroup{Name: "web", FillRate: p.fill, BurstLimit: p.fill}
+		a.Resources = ports.ResourceGroup{Name: "web", FillRate: p.fill, BurstLimit: p.fill, Priority: 16}
 	default:
 		p.used.Add(&req.Tokens.Used)
 		a.Tokens = ports.TokenGrant{
@@ -144,6 +144,17 @@ func TestThrottled(t *testing.T) {
 		require.ErrorIs(t, err, ErrRejected)
 		require.ErrorContains(t, err, `PD knows no resource group "missing"`)
 		require.Equal(t, 2, c.count())
+	})
+}
+
+// Stores do not know the priority of a keyspace's group, so each request has it.
+func TestRequestsHaveThePriorityOfTheirGroup(t *testing.T) {
+	bubble(t, func(t *testing.T, c *cluster, _ *Client) {
+		db, _ := c.limited(t, 100)
+		require.NoError(t, db.Raw().Put(t.Context(), b("a"), b("1")))
+		c.mu.Lock()
+		defer c.mu.Unlock()
+		require.EqualValues(t, 16, c.headers[0].GroupPriority)
 	})
 }
 
