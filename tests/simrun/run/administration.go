@@ -67,7 +67,8 @@ func administer(seed uint64, trace io.Writer, opts ...app.ClientOption) *adminis
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Disturbance: adminPace, Stores: 3 + int(seed/adminSeeds%3),
 		Splits: slices.Concat(bank.Splits()[:1], ranges.Splits(), bank.Splits()[2:]), Trace: trace,
-		NoGCStates: seed/adminSeeds/2%2 == 1,
+		NoGCStates: seed/adminSeeds/2%2 == 1, StoreTimes: true,
+		Quotas: [...]sim.QuotaRule{sim.QuotaByDemand, sim.QuotaByRequests}[seed/adminSeeds/2%2],
 	})
 	if err != nil {
 		r.report("%v", err)
