@@ -199,8 +199,14 @@ func (r *gcRound) collect(ctx context.Context, safePoint ports.Timestamp) error 
 		return err
 	}
 	if r.noGCStates {
-		if _, err := r.state(ctx); err != nil {
+		state, err := r.state(ctx)
+		if err != nil {
 			return err
+		}
+		// TiDB overwrites the published safe point also with a lower one, and clients may have read only that
+		// (pkg/store/gcworker/gc_worker.go: saveSafePoint). This PD does not compare the GC safe point with it.
+		if state.TxnSafePoint < safePoint {
+			safePoint, r.report.BlockedBy = state.TxnSafePoint, "the safe point that a TiDB has published"
 		}
 	}
 	request := ports.AdminRequest{Kind: ports.AdminAdvanceGCSafePoint, TS: safePoint}

@@ -13,3 +13,7 @@ func (w *World) GCStatesWritten() bool { return w.pd.Revised() }
 // SetTiDBMinStartTS lets a TiDB server report the start timestamp of its oldest transaction, which holds garbage
 // collection back. 0 removes the report.
 func (w *World) SetTiDBMinStartTS(ts ports.Timestamp) { w.pd.SetMinStartTS(ts) }
+
+// SaveTiDBSafePoint lets the collector of a TiDB 8.5 publish its safe point in PD's etcd. It does not look at the
+// former one, which may be greater.
+func (w *World) SaveTiDBSafePoint(ts ports.Timestamp) { w.pd.SaveSafePoint(ts) }

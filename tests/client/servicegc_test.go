@@ -241,6 +241,28 @@ func TestTiDBBlocksACollectionWithoutGCStates(t *testing.T) {
 	})
 }
 
+// A TiDB that keeps garbage for longer overwrites the published safe point before clients have read it.
+func TestRoundStopsAtASafePointThatTiDBHasLowered(t *testing.T) {
+	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+		ctx, old := w.Context(), overwrite(w, db, "old")
+		overwrite(w, db, "new")
+		time.Sleep(time.Hour)
+		lower := tikvx.OnGCProgress(func(p tikvx.GCProgress) {
+			if p.Phase == tikvx.GCWaiting {
+				w.Do(func(w *sim.World) { w.SaveTiDBSafePoint(old.TS()) })
+			}
+		})
+		report, err := db.Admin().GC(ctx, 10*time.Minute, tikvx.BesideTiDB(), lower)
+		w.NoErr(err)
+		w.Do((*sim.World).Compact)
+		value, err := old.Get(ctx, b("k"))
+		w.NoErr(err)
+		require.Equal(w, "old", string(value))
+		require.Equal(w, old.TS(), report.SafePoint)
+		require.Contains(w, report.BlockedBy, "TiDB")
+	})
+}
+
 func TestKeyspaceWithItsOwnGCUsesTheClustersServices(t *testing.T) {
 	cfg := sim.Config{NoGCStates: true, Keyspaces: []ports.Keyspace{{ID: 7, Name: "own", OwnGC: true}}}
 	run(t, cfg, func(w *simtest.World, plain *tikvx.Client) {

@@ -34,6 +34,9 @@ func (d *Driver) Revised() bool { return d.old.revised }
 // SetMinStartTS sets what a TiDB reports of its oldest transaction.
 func (d *Driver) SetMinStartTS(ts ports.Timestamp) { d.old.minStartTS = ts }
 
+// SaveSafePoint overwrites the saved safe point, as TiDB 8.5 does (pkg/store/gcworker/gc_worker.go: saveSafePoint).
+func (d *Driver) SaveSafePoint(ts ports.Timestamp) { d.gcState(ports.NullKeyspace).txn = ts }
+
 // Implements reports whether PD knows a request of a client. With a collector that does not wait for clients, the saved
 // safe point is not readable: they must not rely on it.
 func (d *Driver) Implements(kind ports.AdminKind) bool {
