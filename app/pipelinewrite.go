@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 
 	"github.com/tikvx/tikvx/core/sm"
@@ -8,9 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// makeRoom returns when something can be written.
+// makeRoom returns when something can be written. Writes go on to the stores, and so need an enabled keyspace.
 func (p *pipeline) makeRoom(op string) error {
-	if err := p.doomed(op); err != nil || !p.full() {
+	if err := cmp.Or(p.doomed(op), p.txn.snapshot.client.checkKeyspaceState(op)); err != nil || !p.full() {
 		return err
 	}
 	if !p.await(p.ctx, p.flushDeadline(p.ctx), p.idle) {

@@ -34,6 +34,9 @@ func (r *Raw) begin(ctx context.Context, s *scan, opts []ScanOption) error {
 
 // page implements pager.
 func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) {
+	if err := r.client.checkKeyspaceState(s.op); err != nil {
+		return nil, err
+	}
 	o := poolsOf(r.client).rawPages.Op()
 	o.Machine.Init(s.rest, limit, s.settings.reverse, s.settings.keysOnly, r.settings.options, r.client.deadline(ctx))
 	o.Machine.Reuse(s.list)

@@ -215,6 +215,9 @@ func (s *Snapshot) begin(ctx context.Context, run *scan, opts []ScanOption) erro
 
 // page implements pager.
 func (s *Snapshot) page(ctx context.Context, run *scan, limit int) ([]ports.KV, error) {
+	if err := s.client.checkKeyspaceState(run.op); err != nil {
+		return nil, err
+	}
 	deadline := s.client.deadline(ctx)
 	if err := s.client.reached(ctx, run.op, s.ts, deadline); err != nil {
 		return nil, err
