@@ -64,8 +64,9 @@ func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 // them page by page: one that is split or merged meanwhile can overlap with another. The loop gets at most one error,
 // as its last element.
 //
-// Just after a split PD has no region for some keys. The loop waits for those, 10 seconds in all; then it goes on with
-// the others, and ends with [ErrUnavailable]. [Admin.ForEachRegion] covers such keys, too.
+// Just after a split PD has no region for some keys. The loop waits for those, 10 seconds in all, or half of the time
+// that ctx leaves if that is less; then it goes on with the others, and ends with [ErrUnavailable].
+// [Admin.ForEachRegion] waits likewise, and then covers such keys, too.
 func (a *Admin) Regions(ctx context.Context, r KeyRange) iter.Seq2[Region, error] {
 	const op = "regions"
 	return loop(a.client, ctx, op, nil, func(ctx context.Context, yield func(Region, error) bool) {
@@ -177,12 +178,16 @@ const reportPatience = 10 * time.Second
 // reportWait is the backoff between requests for regions that PD does not have yet.
 type reportWait struct{ left, last time.Duration }
 
-// pause waits before the next request. It returns false if no time is left.
+// pause waits before the next request. It returns false if no time is left. All pauses together take at most half of
+// the time that ctx leaves at the first one, since the caller can go on without the regions.
 func (w *reportWait) pause(ctx context.Context, c *Client) (again bool, _ error) {
+	if _, limited := ctx.Deadline(); limited && w.last == 0 {
+		w.left = min(w.left, c.deadline(ctx).Sub(c.driver.Now())/2)
+	}
 	if w.left <= 0 {
 		return false, nil
 	}
-	w.last = min(max(2*w.last, 10*time.Millisecond), 500*time.Millisecond)
+	w.last = min(max(2*w.last, 10*time.Millisecond), 500*time.Millisecond, w.left)
 	w.left -= w.last
 	return true, c.driver.Await(ctx, w.last)
 }

@@ -33,7 +33,8 @@ func ScatterWithoutWaiting() SplitOption { return splitOption{scatter: true} }
 // at which regions begin already are no error, so that the call can be repeated.
 //
 // It waits until PD knows the new regions and their leaders, so that [Admin.Regions] and [Admin.ForEachRegion] find
-// them. If PD has not after 10 seconds, they are returned as the stores have described them, perhaps with Leader 0.
+// them. If PD has not after 10 seconds, or half of the time that ctx leaves, they are returned as the stores have
+// described them, perhaps with Leader 0.
 //
 // It has no time limit but that of ctx. On an error it returns the regions that are there nevertheless. PD merges small
 // regions again after a while (split-merge-interval, an hour by default).

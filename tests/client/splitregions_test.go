@@ -83,6 +83,21 @@ func TestRegionsReportsAGapThatStays(t *testing.T) {
 	})
 }
 
+func TestForEachRegionCoversAGapBeforeItsDeadline(t *testing.T) {
+	var answers atomic.Int32
+	runOnWall(t, gapsInPD(1, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {
+		answers.Store(1000)
+		for _, limit := range []time.Duration{20 * time.Millisecond, time.Second, 10 * time.Second} {
+			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			report, err := db.Admin().ForEachRegion(ctx, tikvx.KeyRange{},
+				func(ctx context.Context, _ tikvx.KeyRange) error { return ctx.Err() }, tikvx.Parallel(1))
+			cancel()
+			require.NoError(t, err, limit)
+			require.Equal(t, tikvx.RangeReport{Regions: 3}, report)
+		}
+	})
+}
+
 func TestScatterWithoutWaitingGivesUpSoon(t *testing.T) {
 	for name, cfg := range map[string]sim.Config{
 		"hot": {HotTime: time.Hour}, "fewer replicas": {Stores: 2, MaxReplicas: 3},
