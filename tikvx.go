@@ -345,7 +345,8 @@ func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 // The keys are locked from then on until the transaction ends. Other transactions that
 // write them wait or fail; reads do not wait for long. So a load should have keys that
 // others do not write at the same time. It can run for 24 hours. The client keeps the
-// garbage collector away from it meanwhile, with a PD since version 9.0.
+// garbage collector away from it meanwhile; see [app.Snapshot.Hold] for what PD must
+// offer.
 //
 // Scans, iterators, savepoints, statements, locks and assertions are [ErrMisuse], and so
 // is [Pessimistic].
