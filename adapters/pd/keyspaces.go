@@ -47,6 +47,7 @@ func (a *admin) createKeyspace(ctx context.Context, reply *ports.AdminReply) err
 		return err
 	}
 	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, DisableKeepAlives: true}
+	defer transport.CloseIdleConnections() // also cancels a dial or a handshake, which would outlive the request
 	if own := a.client.transport; own.Dialer != nil {
 		transport.Proxy, transport.DialContext = nil, own.DialContext
 	}
