@@ -54,6 +54,9 @@ func (c *Client) releaseShares(ctx context.Context) {
 	}
 	o := poolsOf(c).shares.Op()
 	o.Machine = limit.Release{}
+	if _, ends := ctx.Deadline(); ends {
+		o.Machine.Deadline = c.deadline(ctx)
+	}
 	_ = o.Run(ctx) // the driver's Close reports why it runs nothing
 	o.Release()
 }

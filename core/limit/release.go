@@ -20,6 +20,9 @@ const ReleaseTime = 2 * time.Second
 //	idle ──Start──▶ waiting ──Tell, Timer, Cancel──▶ finished
 //	  └──Start, no group was used──────────────────────▲
 type Release struct {
+	// Deadline is that of the caller, 0 if it has none. The machine leaves it half of the time until then.
+	Deadline ports.Instant
+
 	state releaseState
 	// gen is the generation of both the question and the timer.
 	gen uint32
@@ -44,6 +47,9 @@ func (r *Release) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			return
 		}
 		tok, deadline := env.Token(), ev.Now.Add(ReleaseTime)
+		if r.Deadline != 0 {
+			deadline = min(deadline, ev.Now.Add(r.Deadline.Sub(ev.Now)/2))
+		}
 		r.state, r.gen = releaseWaiting, tok.Gen
 		out.Ask(tok, &ports.Ask{
 			Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: deadline, Value: &release{},
@@ -62,6 +68,7 @@ func (r *Release) CloneInto(dst *Release) { *dst = *r }
 
 // Fingerprint implements [sm.Machine].
 func (r *Release) Fingerprint(h *sm.Hash) {
+	h.Instant(r.Deadline)
 	h.Uint(uint64(r.state))
 	h.Gen(r.gen)
 }

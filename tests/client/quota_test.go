@@ -173,3 +173,16 @@ func TestCloseDoesNotWaitLongForPD(t *testing.T) {
 		require.LessOrEqual(w, time.Since(began), 3*time.Second)
 	})
 }
+
+// What Close does after it has given the shares back, such as ending the record, needs a context that has not ended.
+func TestSilentPDDoesNotUseUpTheDeadlineOfClose(t *testing.T) {
+	runWithQuota(t, 1000, func(w *simtest.World, db *tikvx.Client) {
+		w.NoErr(putBytes(w.Context(), db, "k", 1000))
+		w.Do(func(s *sim.World) { s.SilencePD(time.Minute) })
+		ctx, cancel := context.WithTimeout(w.Context(), time.Second)
+		defer cancel()
+		began := time.Now()
+		w.NoErr(db.Close(ctx))
+		require.Less(w, time.Since(began), 600*time.Millisecond)
+	})
+}
