@@ -280,23 +280,13 @@ func (r *Resolver) onVerdict(env *sm.Env, j job, v verdict, out *sm.Effects) {
 	case passed:
 		r.leave(&j, out)
 	case j.byRegion && !j.pessimistic && (r.work.spec.KeysFirst || r.work.spec.Purpose == Read):
-		r.skipRegion(j, out)
+		// A region can have millions of these locks, which take minutes. The caller removes only those that it has met.
+		r.leave(&j, out)
+		j.byRegion = false
+		r.work.add(j)
 	default:
 		r.work.add(j)
 	}
-}
-
-// skipRegion leaves the regions of a job to the client's [Cleaner]: one can have millions of these locks, which take
-// minutes. The caller removes the locks that it has met, unless it is a read that may pass them. Such a read has met
-// them with a request from before the verdict, and is sent again.
-func (r *Resolver) skipRegion(j job, out *sm.Effects) {
-	r.leave(&j, out)
-	if s := &r.work.spec; s.Purpose == Read && !s.Records {
-		r.wait(&j, shortestWait)
-		return
-	}
-	j.byRegion = false
-	r.work.add(j)
 }
 
 // passes notes that a read may pass the locks of a transaction that has ended, and returns false if it cannot.
