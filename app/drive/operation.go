@@ -49,6 +49,8 @@ type operation struct {
 	entered, answered, cancelled, closed bool
 	// awaited: the machine has waited for a table ([sm.Effects.Await]).
 	awaited bool
+	// unseeded: the machine is a table that uses no random numbers.
+	unseeded bool
 
 	broken *BrokenError
 	waiter Waiter
@@ -247,7 +249,9 @@ func (o *operation) proceed(ctx context.Context) (over bool, err error) {
 // begin opens the mailbox and puts EventStart in front of everything. A kept operation is cancelled at once if Drain
 // has ended the others before.
 func (o *operation) begin(by runner) {
-	o.env.Rand = sm.NewRand(o.driver.Draw())
+	if !o.unseeded {
+		o.env.Rand = sm.NewRand(o.driver.Draw())
+	}
 	o.batch = slices.Grow(o.batch[:0], 1)[:1] // events are cleared after their step
 	o.batch[0].Kind, o.batch[0].Now = ports.EventStart, o.driver.cfg.Timers.Now()
 	o.next = 0

@@ -59,6 +59,10 @@ func (w *Watch) onSweep(env *sm.Env, now ports.Instant, name string, out *sm.Eff
 	w.name, w.next = name, now.Add(Interval)
 }
 
+// Unseeded tells the driver that the table needs no random numbers. Drawing one would shift those of all operations,
+// and so change the runs that users' seeds and transcripts repeat.
+func (*Watch) Unseeded() {}
+
 // Learns implements [sm.Table].
 func (w *Watch) Learns(*sm.Env, ports.Instant, *ports.Fact) bool { return false }
 
