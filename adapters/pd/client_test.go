@@ -207,7 +207,7 @@ func TestOpenRefusesEndpoints(t *testing.T) {
 	for endpoint, reason := range map[string]string{
 		"": "empty", " , ": "empty", "host": "usual port of PD is 2379", "host:": "usual port of PD is 2379",
 		":2379": "host:port", "http://host": "2379", "http://host:1/path": "no path", "host:1/x": "no path",
-		"http://host:1?x": "no path", "ftp://host:1": "neither http nor https", "tikv://host:1": "neither http nor https",
+		"http://host:1?x": "no path", "ftp://host:1": "neither http nor https", "tikv://host:1": "pass it to ParseURL",
 		"unix:///run/pd": "neither http nor https", "https://host:1": "no certificate authority",
 		"HTTPS://host:1": "no certificate authority", "http://%zz:1": "host:port", "a b:1": "host:port",
 		"127.0.0.1:99999": "not a port", "127.0.0.1:0": "not a port", "127.0.0.1:+1": "not a port",

@@ -18,7 +18,6 @@ import (
 
 // TestVersions: each version that is too old for some feature is logged once, and the client works.
 func TestVersions(t *testing.T) {
-	const pdIsOld = `msg="PD is too old for some features" version=v8.5.7 missing="[safe points`
 	for _, c := range []struct {
 		gcStates      bool
 		first, second string
@@ -28,12 +27,12 @@ func TestVersions(t *testing.T) {
 		{true, "9.0.0-beta.2", "9.0.0", nil},
 		{true, "26.3.1", "9.0.0-rc.1", nil},
 		{true, "None", "x.y.z", nil},
-		{false, "", "", []string{pdIsOld}},
+		{false, "", "", nil}, // PD 8.5 lacks nothing
 		{true, "8.5.7", "8.5.7", []string{`version=8.5.7 missing="[compare-and-delete of raw keys]"`}},
 		{true, "9.0.0-beta.1", "v9.0.0-alpha", []string{"version=9.0.0-beta.1", "version=v9.0.0-alpha"}},
 		{true, "5.0.0", "", []string{`missing="[compare-and-swap of raw keys sure outcomes of`}},
 		{false, "3.0.1", "8.5.4-20260812-784eac0", []string{
-			pdIsOld, `version=3.0.1 missing="[transactions time`, "version=8.5.4-20260812-784eac0 missing",
+			`version=3.0.1 missing="[transactions time`, "version=8.5.4-20260812-784eac0 missing",
 		}},
 	} {
 		virtual(t, func(t *testing.T, n *network) {

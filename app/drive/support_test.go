@@ -54,6 +54,8 @@ type fake struct {
 	sink    ports.Sink
 	ts      ports.Timestamp
 	queries int
+	// loads counts the queries for regions.
+	loads int
 	probes  int
 	forgot  []ports.Endpoint
 }
@@ -102,6 +104,9 @@ func (f *fake) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 
 func (f *fake) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	f.count(&f.queries)
+	if q.Kind != ports.QueryStore && q.Kind != ports.QueryStores {
+		f.count(&f.loads)
+	}
 	ev := ports.Event{Kind: ports.EventPlaced, Tok: tok}
 	if q.Kind == ports.QueryStore {
 		ev.Stores = []ports.Store{{ID: q.Store, Address: "store"}}

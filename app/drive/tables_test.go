@@ -126,20 +126,19 @@ func TestSweep(t *testing.T) {
 		f.submit = request.reply
 		pool := points(d)
 		get(t, d, pool, context.Background())
-		pass(2 * sweepInterval) // the first sweep lets the store table ask for all stores
-		loads := f.get(&f.queries)
+		loads := f.get(&f.loads)
 		life := d.cfg.Knobs.RegionTTL + d.cfg.Knobs.RegionTTLJitter
 		for range 10 {
 			pass(life / 2)
 			get(t, d, pool, context.Background())
 		}
-		require.Equal(t, loads, f.get(&f.queries), "access prolongs life")
+		require.Equal(t, loads, f.get(&f.loads), "access prolongs life")
 		require.Equal(t, Usage{Regions: 1}, d.Usage())
 		pass(life + 2*time.Second)
 		synctest.Wait()
 		require.Equal(t, Usage{}, d.Usage(), "unused entries are removed")
 		get(t, d, pool, context.Background())
-		require.Equal(t, loads+1, f.get(&f.queries))
+		require.Equal(t, loads+1, f.get(&f.loads))
 		finish(t, d)
 	})
 }
