@@ -69,8 +69,8 @@ const Forever = ports.Forever
 //
 // On PD 8.5 a barrier is a service safe point, whose name is a path: no part between slashes may be empty, "." or "..".
 // A collector that disregards service safe points, as client-go's, passes it; where one has passed TS, the former
-// barrier of the name is deleted, too. Such a PD also refuses a TS that can still be read, if a collection was held
-// back from passing it by a barrier that is gone: set the next barrier before you delete the last one.
+// barrier of the name is deleted, too. After TiDB's collector was held back by a barrier that is gone, such a PD can
+// refuse a TS that can still be read: set the next barrier before you delete the last one.
 //
 // Each barrier costs the collector work, and very many of them stop it: a service needs one, at the oldest timestamp
 // that any of its parts reads.

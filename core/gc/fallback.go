@@ -14,7 +14,7 @@ import (
 // The zero value is done. Not safe for concurrent use.
 //
 //	GC state        GC safe point ▶ saved safe point ▶ (with barriers) timestamp ▶ services
-//	txn safe point  TiDB's start timestamps ▶ service gc_worker ▶ publish
+//	txn safe point  TiDB's start timestamps ▶ service gc_worker ▶ (behind a barrier) gc_worker back to it ▶ publish
 //	GC safe point   update
 //	set barrier     service ▶ saved safe point ▶ GC safe point
 //	delete barrier  delete in etcd ▶ (without etcd) service with TTL 0
@@ -24,6 +24,9 @@ import (
 // lowest one that PD returned after gc_worker was advanced. So a barrier that PD accepts between the two steps is safe.
 // Collectors that disregard services, as client-go's, are the reason why a barrier is compared with both safe points
 // after it was set.
+//
+// gc_worker does not stay ahead of a barrier that is in its way. Once that one is deleted, PD would refuse barriers for
+// snapshots that can still be read. PD ignores the step back if the lowest service safe point has risen meanwhile.
 //
 // No call is repeated here: one without an answer ends the machine, and the parent may start it again.
 type Fallback struct {
@@ -54,6 +57,7 @@ const (
 	fallbackServices
 	fallbackMinStartTS
 	fallbackWorker
+	fallbackRetreat
 	fallbackPublish
 	fallbackUpdate
 	fallbackService
@@ -62,8 +66,8 @@ const (
 )
 
 var fallbackStates = [...]string{
-	"done", "GC safe point", "saved safe point", "timestamp", "services", "min start_ts", "gc_worker", "publish",
-	"update", "service", "delete", "expire",
+	"done", "GC safe point", "saved safe point", "timestamp", "services", "min start_ts", "gc_worker", "retreat",
+	"publish", "update", "service", "delete", "expire",
 }
 
 // FallsBack reports whether an event says that PD does not know a request that [Fallback] can carry out.
@@ -170,7 +174,13 @@ func (f *Fallback) onAdvance(env *sm.Env, now ports.Instant, reply *ports.AdminR
 		}
 		f.ask(env, now, fallbackWorker, out)
 	case fallbackWorker:
+		next := fallbackPublish
+		if reply.Barrier.TS < f.barrier.TS {
+			next = fallbackRetreat
+		}
 		f.lower(&reply.Barrier, "the barrier ")
+		f.ask(env, now, next, out)
+	case fallbackRetreat:
 		f.ask(env, now, fallbackPublish, out)
 	default:
 		f.finish(now, ports.AdminReply{New: reply.New, Blocker: f.blocker})
@@ -235,7 +245,7 @@ func (f *Fallback) ask(env *sm.Env, now ports.Instant, state fallbackState, out 
 		f.call.Kind = ports.AdminServices
 	case fallbackMinStartTS:
 		f.call.Kind = ports.AdminTiDBMinStartTS
-	case fallbackWorker:
+	case fallbackWorker, fallbackRetreat:
 		f.call.Kind, f.call.Name, f.call.TTL = ports.AdminUpdateService, ports.GCWorker, ports.Forever
 	case fallbackPublish:
 		f.call.Kind = ports.AdminPublishSafePoint
