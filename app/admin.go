@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"time"
+	"unicode/utf8"
 
 	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/sm"
@@ -80,6 +81,8 @@ func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
 	switch {
 	case b.Name == "":
 		return misuse(op, "name", "empty")
+	case !utf8.ValidString(b.Name): // PD stores it in JSON, and would list another name than that of its key
+		return misuse(op, "name", "not UTF-8")
 	case b.TTL <= 0:
 		return misuse(op, "TTL", "not above 0")
 	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:

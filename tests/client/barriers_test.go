@@ -51,3 +51,14 @@ func TestCancelledFlashbackCanBeginAgainAfterACollection(t *testing.T) {
 		require.Equal(w, "good", string(value))
 	})
 }
+
+// PD would list it under another name, by which it cannot be deleted.
+func TestBarrierNameMustBeUTF8(t *testing.T) {
+	underBothPDs(t, func(w *simtest.World, db *tikvx.Client) {
+		barrier := tikvx.Barrier{Name: "backup\xff", TS: overwrite(w, db, "v").TS(), TTL: tikvx.Forever}
+		require.ErrorIs(w, db.Admin().SetBarrier(w.Context(), barrier), tikvx.ErrMisuse)
+		state, err := db.Admin().GCState(w.Context())
+		w.NoErr(err)
+		require.Empty(w, state.Barriers)
+	})
+}
