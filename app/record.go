@@ -119,8 +119,18 @@ func (s *Snapshot) recordBatch(keys [][]byte, found []ports.KV) {
 }
 
 // recordPage records the pairs of a page, and the known keys that it lacks. The page has read run.rest up to left.
+// An empty page that is not the last is recorded with the next one, whose check of the safe point holds for both.
 func (s *Snapshot) recordPage(found []ports.KV, run *scan, left ports.KeyRange, more bool) {
 	if !s.records() {
+		return
+	}
+	before := run.rest
+	if run.unrecorded != nil {
+		before, run.unrecorded = *run.unrecorded, nil
+	}
+	if len(found) == 0 && more {
+		kept := cloneRange(before)
+		run.unrecorded = &kept
 		return
 	}
 	var pairs []record.Pair
@@ -135,7 +145,7 @@ func (s *Snapshot) recordPage(found []ports.KV, run *scan, left ports.KeyRange, 
 		}
 	}
 	if run.settings.step <= 1 { // a sample leaves keys out
-		pairs = s.client.record.Missing(pairs, covered(run.rest, left, more, run.settings.reverse), s.ts)
+		pairs = s.client.record.Missing(pairs, covered(before, left, more, run.settings.reverse), s.ts)
 	}
 	s.recordRead(pairs)
 }

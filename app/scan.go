@@ -27,6 +27,8 @@ type scan struct {
 	// rest is what no page has covered yet, if more says that there is something.
 	rest ports.KeyRange
 	more bool
+	// unrecorded is what rest was before the empty pages that the record for audits still lacks, nil if there are none.
+	unrecorded *ports.KeyRange
 	// list is the memory of the last page's list, for the next one.
 	list []ports.KV
 	// locks, if not nil, are those of a pessimistic transaction. It may have locked versions since their page was read,

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"io"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -34,6 +35,10 @@ func auditAfterLoss(t *testing.T, lose bool, read func(context.Context, *tikvx.S
 		w.NoErr(db.View(ctx, read))
 		w.NoErr(db.Close(ctx))
 	})
+	return auditOf(t, &log)
+}
+
+func auditOf(t *testing.T, log *bytes.Buffer) audit.Report {
 	report, err := audit.Check([]audit.Source{{Open: func() (io.ReadCloser, error) {
 		return io.NopCloser(bytes.NewReader(log.Bytes())), nil
 	}}}, record.All)
@@ -78,4 +83,19 @@ func TestAuditNoticesKeyThatScanMisses(t *testing.T) {
 			require.Equal(t, record.Hash(b("n")), found[0].Key)
 		})
 	}
+}
+
+// A scan checks the safe point only at a page with pairs, or at its last. If that fails, its empty pages prove nothing.
+func TestAuditIgnoresEmptyPagesOfAScanThatIsTooOld(t *testing.T) {
+	var log bytes.Buffer
+	run(t, sim.Config{Splits: [][]byte{b("m")}, GCLife: time.Second}, func(w *simtest.World, _ *tikvx.Client) {
+		db := w.Client("recorded", tikvx.WithRecord(&log, 1))
+		old := overwrite(w, db, "old")
+		overwrite(w, db, "new")
+		time.Sleep(3 * time.Second)
+		w.Do((*sim.World).Compact)
+		require.ErrorIs(w, firstError(old.Scan(w.Context())), tikvx.ErrTooOld)
+		w.NoErr(db.Close(w.Context()))
+	})
+	require.Empty(t, auditOf(t, &log).Anomalies)
 }
