@@ -41,6 +41,9 @@ const (
 	surplus = 1.5
 	// settingsAge is how often the settings of a group in use are read.
 	settingsAge = 2 * Period
+	// restTime is how long a client keeps its share without using it. Calls that come more rarely start from the
+	// reserve, and wait for PD if they need more.
+	restTime = time.Minute
 	// silence is how long PD is left alone after it has not answered.
 	silence = time.Second
 )
@@ -91,9 +94,9 @@ func (p *group) supply(now ports.Instant) float64 { return p.tokens + p.coming(n
 func (p *group) reserve() float64 { return min(reservePart*p.quota.FillRate, maxReserve) }
 
 // resting reports whether the client needs no tokens, so that its share should go to the others: it is closed, or it
-// has not used the group for a Period and has no debts.
+// has not used the group for restTime and has no debts.
 func (p *group) resting(now ports.Instant) bool {
-	return p.closed || p.state == groupFree || len(p.queue) == 0 && now >= p.last.Add(Period) && p.supply(now) >= 0
+	return p.closed || p.state == groupFree || len(p.queue) == 0 && now >= p.last.Add(restTime) && p.supply(now) >= 0
 }
 
 // wanted returns how many tokens to ask for.

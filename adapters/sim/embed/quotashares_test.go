@@ -179,7 +179,7 @@ func TestIdleClientsGiveTheirSharesBack(t *testing.T) {
 			busy, other := w.start(0, busyCallers), w.start(1, busyCallers)
 			w.pass(20 * time.Second)
 			other.stopped = true
-			w.pass(30 * time.Second)
+			w.pass(time.Minute + 30*time.Second)
 			_, rate := w.rates(10*time.Second, busy)
 			require.InEpsilon(t, 100, rate, 0.1, "PD %s, burst %v", name, burst)
 
@@ -270,4 +270,17 @@ func TestClientOfAGroupIsClosedOutsideOfTasks(t *testing.T) {
 	w.pass(2 * time.Second)
 	require.Positive(t, c.cost.RequestUnits)
 	require.NoError(t, c.db.Close(t.Context()))
+}
+
+// A client that makes a large call every half minute keeps its share beside a busy one, and is not throttled.
+func TestRareLargeCallsKeepTheirShare(t *testing.T) {
+	for name, rule := range quotaRules {
+		w := newQuotaWorld(t, 1, rule, 1000, 1000)
+		w.start(0, busyCallers)
+		light := w.start(1, quotaLoad{callers: 1, deadline: time.Second, bytes: 100 << 10, pause: 30 * time.Second})
+		w.pass(time.Minute)
+		before := light.cost.RequestUnits
+		w.pass(4*time.Minute + 15*time.Second)
+		require.GreaterOrEqual(t, light.cost.RequestUnits-before, 8*300.0, "PD %s", name)
+	}
 }
