@@ -72,7 +72,13 @@ func (m *Rounds) again(a *sim.Attempt, e *encounter) {
 		return // another call, with the same address as one that has ended
 	}
 	_, acquires := a.Request.(*ports.PessimisticLockRequest)
+	prewrite, _ := a.Request.(*ports.PrewriteRequest)
 	for _, o := range e.locks {
+		if prewrite != nil && !slices.ContainsFunc(prewrite.Mutations, func(m ports.Mutation) bool {
+			return string(m.Key) == o.key
+		}) {
+			continue // another batch of the commit has taken over the worker, and so its address
+		}
 		l := m.data.Lock([]byte(o.key))
 		if o.alive || o.untold && acquires || l == nil || l.StartTS != o.start || l.Kind == ports.KindPessimisticLock ||
 			slices.Contains(a.Header.ResolvedLocks, o.start) || slices.Contains(a.Header.CommittedLocks, o.start) {

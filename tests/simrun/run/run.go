@@ -517,7 +517,12 @@ func (r *simulation) ended() map[ports.Timestamp]bool {
 		gone[t.Name()] = true
 	}
 	once := counts[sim.FaultDuplicate]+counts[sim.FaultLateDuplicate] == 0
+	// A repeated commit that finds no lock needs PD to tell a rollback from a collected commit record.
+	unverifiable := r.collects() && counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
 	for _, t := range r.workload.Txns() {
+		if unverifiable && t.Outcome == check.Unknown {
+			continue
+		}
 		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.forces()) {
 			clean[t.Start] = true
 		}

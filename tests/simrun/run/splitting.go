@@ -39,6 +39,20 @@ type splitting struct {
 	splits int
 	// about: the client has just sent a request about locks.
 	about bool
+	// reported are the keys whose locks the client's reads have met. A read passes others without learning of them.
+	reported map[string]bool
+}
+
+// Answered implements [sim.Monitor].
+func (r *splitting) Answered(a *sim.Attempt, reply ports.Reply) {
+	r.observer.Answered(a, reply)
+	if read, ok := reply.(*ports.BatchGetReply); ok {
+		for _, p := range read.Pairs {
+			if p.Err != nil && p.Err.Kind == ports.KeyLocked {
+				r.reported[string(p.Err.Lock.Key)] = true
+			}
+		}
+	}
 }
 
 func (r *splitting) report(format string, args ...any) {
@@ -58,7 +72,7 @@ func (r *splitting) Submitted(a *sim.Attempt) {
 
 // split runs a world whose regions split whenever the client resolves locks.
 func split(seed uint64, trace io.Writer, opts ...app.ClientOption) *splitting {
-	r := &splitting{}
+	r := &splitting{reported: map[string]bool{}}
 	faults := sim.FaultsOf(sim.FaultTransfer, sim.FaultStalePD, sim.FaultLagPD)
 	w, err := sim.New(sim.Config{Chooser: sim.NewSeeded(seed, faults), Faults: faults, Trace: trace})
 	if err != nil {
@@ -142,13 +156,17 @@ func (r *splitting) turn(f *foreigner, db *app.Client, n int) {
 	if how == 0 {
 		f.task.Sleep(time.Second) // locks that a reader may pass are removed in the background
 	}
+	due := func(k []byte) bool { return how != 0 || r.reported[string(k)] }
+	if !slices.ContainsFunc(r.keys, due) {
+		r.report("a read has met no lock")
+	}
 	for _, l := range w.Locks() {
-		if l.StartTS == f.start {
+		if l.StartTS == f.start && due(l.Key) {
 			r.report("way %d leaves the lock of %d on %q", how, l.StartTS, l.Key)
 		}
 	}
 	for _, k := range r.keys {
-		if v := w.Versions(k); how < 2 && committed != (len(v) > 0 && !v[0].Deleted) {
+		if v := w.Versions(k); how < 2 && due(k) && committed != (len(v) > 0 && !v[0].Deleted) {
 			r.report("%q has %d versions, committed: %t", k, len(v), committed)
 		}
 	}
