@@ -55,7 +55,8 @@ func (r *Release) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: deadline, Value: &release{},
 		})
 		out.Arm(tok, deadline, "")
-	case r.state == releaseWaiting && (ev.Kind == ports.EventCancel || ev.Tok.Gen == r.gen):
+	case r.state != releaseWaiting:
+	case ev.Kind == ports.EventCancel, ev.Tok.Gen == r.gen && (ev.Kind == ports.EventTell || ev.Kind == ports.EventTimer):
 		r.state, r.gen = releaseFinished, 0
 	}
 }

@@ -122,7 +122,8 @@ func TestGreatLeftoversAreClearedByRegion(t *testing.T) {
 			want := map[bool]int{true: 1}[commit]
 			require.Len(t, read("k03", "k15"), 2*want, "one key of each region")
 			c.unlocked(5 * time.Second)
-			require.Equal(t, 2, c.seen.count(ports.VerbResolveLock), "one for each region")
+			require.Equal(t, 3, c.seen.count(ports.VerbResolveLock),
+				"one for each region, and one for the key whose lock was met after the outcome was known")
 			require.Len(t, read(all...), 20*want)
 			for _, k := range all {
 				for _, v := range c.w.Versions([]byte(k)) {
