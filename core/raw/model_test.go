@@ -209,7 +209,8 @@ func (c *cluster) answer(t *rapid.T, r *smtest.Runner, e *request) ports.Event {
 		c.split(rapid.SampledFrom(alphabet).Draw(t, "split"))
 		ev.Reply = c.serve(&e.header, e.request)
 	case 11:
-		late := &ports.RawWriteReply{Of: e.request.Verb(), Text: "Deadline is exceeded"}
+		text := rapid.SampledFrom([]string{"Deadline is exceeded", "invalid cf name"}).Draw(t, "text") // repeated, or final
+		late := &ports.RawWriteReply{Of: e.request.Verb(), Text: text}
 		if ev.Reply = late; !late.Of.Proposes() || rapid.Bool().Draw(t, "served") {
 			ev.Reply = c.serve(&e.header, e.request)
 		}

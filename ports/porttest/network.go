@@ -311,7 +311,7 @@ func slowCommand(t *testing.T, r *NetworkRig) {
 	r.Stall()
 	req := &ports.RawGetKeyTTLRequest{Key: []byte("porttest/slow")}
 	r.Network.Submit(r.Endpoint, &r.Header, req, r.Clock.Now().Add(long), tok(1), box)
-	for n := range 11 { // longer than a silence may last
+	for n := range 15 { // longer than a silence may last
 		r.get("warm", long, tok(2+n), box)
 		value(t, box.awaitTok(tok(2+n)))
 		pause(t, r.Host, ports.SilenceLimit/4)
@@ -334,7 +334,7 @@ func slowUpload(t *testing.T, r *NetworkRig) {
 	box.awaitTok(tok(0))
 	r.Clog()
 	r.put("large", strings.Repeat("v", 1<<20), long, tok(1), box)
-	pause(t, r.Host, 5*ports.SilenceLimit/2)
+	pause(t, r.Host, 7*ports.SilenceLimit/2)
 	r.Continue()
 	written(t, box.awaitTok(tok(1)))
 }

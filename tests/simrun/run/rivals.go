@@ -43,9 +43,13 @@ type rivalry struct {
 	opts  []app.ClientOption
 	// visitor counts the transitions of all clients.
 	visitor sm.Visitor
-	// upgrade is the number of steps of collectors after which PD is upgraded; never if it is negative.
-	upgrade int
-	end     bool
+	// upgrades: PD is upgraded when collectors have made upgrade more steps.
+	upgrades bool
+	upgrade  int
+	// alone: there is one collector, and the upgrade comes just before it publishes. The next round of a rival would
+	// refresh PD's cache, and hide a mistake.
+	alone bool
+	end   bool
 	// values are the commit timestamps of rivalKey, whose value is its index.
 	values []ports.Timestamp
 }
@@ -57,7 +61,7 @@ func (r *rivalry) report(format string, args ...any) {
 // compete runs the rivals. No barrier that was confirmed may be passed, no read may miss a version, and clients must
 // learn of each txn safe point in time.
 func compete(seed uint64, trace io.Writer, visitor sm.Visitor) *rivalry {
-	r := &rivalry{seed: seed, visitor: visitor, opts: []app.ClientOption{app.WithVisitor(visitor)}, upgrade: -1}
+	r := &rivalry{seed: seed, visitor: visitor, opts: []app.ClientOption{app.WithVisitor(visitor)}}
 	faults := sim.FaultsOf(sim.FaultOracleSlow)
 	seeded := sim.NewSeeded(seed, faults)
 	often := sim.ChooserFunc(func(site sim.Site, n int) int {
@@ -75,14 +79,22 @@ func compete(seed uint64, trace io.Writer, visitor sm.Visitor) *rivalry {
 	r.world = w
 	o := observe(w)
 	o.invariants.Collected(check.Collectors{Wait: ports.SafePointAge, Age: txn.SafeAge - drift})
-	if seed/rivalSeeds%2 == 1 {
+	if r.upgrades = seed/rivalSeeds%2 == 1; r.upgrades {
 		r.upgrade = w.Choose(sim.SiteWorkload, 400)
+	}
+	if r.alone = seed/rivalSeeds%4 == 1; r.alone {
+		r.upgrade %= 4
 	}
 	r.repeat("writer", 20*time.Second, r.write)
 	r.repeat("reader", 10*time.Second, r.read)
 	w.Run(w.Now().Add(rivalKeep), nil)
 	r.collect()
-	r.collect()
+	if !r.alone {
+		r.collect()
+	}
+	if r.alone { // a barrier on the upgraded PD would make it refuse the publication
+		w.Run(w.Now().Add(rivalTime/2), nil)
+	}
 	r.repeat("barrier", 4*time.Second, r.setBarrier)
 	r.repeat("holder", 4*time.Second, r.hold)
 	w.Run(w.Now().Add(rivalTime), nil)
@@ -162,7 +174,10 @@ func (c *rival) Visit(machine, state string, kind ports.EventKind) {
 	if machine != "gc.Fallback" || c.dead || r.end {
 		return
 	}
-	if r.upgrade--; r.upgrade == -1 {
+	if !r.alone || state == "gc_worker" {
+		r.upgrade--
+	}
+	if r.upgrade == -1 && !r.upgraded && r.upgrades {
 		r.upgraded = true
 		r.world.SetGCStates(true)
 		r.awakeReader()
