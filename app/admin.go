@@ -159,7 +159,7 @@ func refusalError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *Err
 // refusalTexts say why PD did not do what it was asked to.
 var refusalTexts = [...]string{
 	ports.AdminRefusedOther:      "PD refused",
-	ports.AdminRefusedArgument:   "PD takes an argument for invalid",
+	ports.AdminRefusedArgument:   "a name or TTL is invalid for PD",
 	ports.AdminRefusedReserved:   "the name belongs to PD",
 	ports.AdminRefusedDecreasing: "the safe point is already greater",
 	ports.AdminRefusedBeyondTxn:  "the GC safe point would pass the txn safe point",
