@@ -55,9 +55,9 @@ type fake struct {
 	ts      ports.Timestamp
 	queries int
 	// loads counts the queries for regions.
-	loads int
-	probes  int
-	forgot  []ports.Endpoint
+	loads  int
+	probes int
+	forgot []ports.Endpoint
 }
 
 func (f *fake) Submit(_ ports.Endpoint, _ *ports.Header, _ ports.Request, _ ports.Instant, tok ports.Tok,

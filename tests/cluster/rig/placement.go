@@ -12,7 +12,9 @@ import (
 
 	"github.com/pingcap/kvproto/pkg/pdpb"
 	"google.golang.org/grpc"
+	"google.golang.org/grpc/codes"
 	"google.golang.org/grpc/credentials/insecure"
+	"google.golang.org/grpc/status"
 )
 
 // region is what PD's HTTP interface tells of a region.
@@ -195,15 +197,19 @@ func (c *Cluster) AdvanceSafePoint(ctx context.Context, ts uint64) error {
 	if err != nil {
 		return err
 	}
-	defer conn.Close() //nolint:errcheck // two calls only
+	defer conn.Close() //nolint:errcheck // a few calls only
 	pd := pdpb.NewPDClient(conn)
 	members, err := pd.GetMembers(ctx, &pdpb.GetMembersRequest{})
 	if err != nil {
 		return err
 	}
-	reply, err := pd.UpdateGCSafePoint(ctx, &pdpb.UpdateGCSafePointRequest{
-		Header: &pdpb.RequestHeader{ClusterId: members.GetHeader().GetClusterId()}, SafePoint: ts,
-	})
+	header := &pdpb.RequestHeader{ClusterId: members.GetHeader().GetClusterId()}
+	// A PD with GC states keeps the GC safe point behind the txn safe point.
+	_, err = pd.AdvanceTxnSafePoint(ctx, &pdpb.AdvanceTxnSafePointRequest{Header: header, Target: ts})
+	if err != nil && status.Code(err) != codes.Unimplemented {
+		return err
+	}
+	reply, err := pd.UpdateGCSafePoint(ctx, &pdpb.UpdateGCSafePointRequest{Header: header, SafePoint: ts})
 	if err == nil && reply.GetNewSafePoint() != ts {
 		err = fmt.Errorf("the safe point stays at %d", reply.GetNewSafePoint())
 	}

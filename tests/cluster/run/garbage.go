@@ -56,6 +56,10 @@ func collectOnServers(ctx context.Context, t *test) error {
 	if err != nil {
 		return err
 	}
+	// The first round must not end before the snapshot that is held, which has to be older than what is kept.
+	if err := pause(ctx, time.Until(past.second.Time().Add(2*time.Second))); err != nil {
+		return err
+	}
 	c := &collection{name: t.servers.PDName, past: past, pd: cluster.Endpoint, keep: "1s", every: "2s"}
 	c.drops, c.compact = cluster.Real, func() {}
 	return c.run(ctx, t)
