@@ -190,10 +190,12 @@ func TestParkWhile(t *testing.T) {
 			}
 			return log
 		}
+		//lint:ignore SA1019 it is released, and has to keep working
+		deprecated := play((*sim.Task).ParkWhile)
 		require.Equal(rt, play(func(tk *sim.Task, f func() bool) {
 			for tk.Park(); f(); {
 				tk.Park()
 			}
-		}), play((*sim.Task).ParkWhile))
+		}), deprecated)
 	})
 }

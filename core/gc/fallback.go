@@ -72,13 +72,11 @@ var fallbackStates = [...]string{
 
 // FallsBack reports whether an event says that PD does not know a request that [Fallback] can carry out.
 func FallsBack(kind ports.AdminKind, ev *ports.Event) bool {
-	switch kind {
-	case ports.AdminGCState, ports.AdminAdvanceTxnSafePoint, ports.AdminAdvanceGCSafePoint, ports.AdminSetBarrier,
-		ports.AdminDeleteBarrier:
-		return ev.Kind == ports.EventRefused && ev.Cause.Kind == ports.CauseUnimplemented
-	default:
-		return false
-	}
+	return ev.Kind == ports.EventRefused && ev.Cause.Kind == ports.CauseUnimplemented &&
+		slices.Contains([]ports.AdminKind{
+			ports.AdminGCState, ports.AdminAdvanceTxnSafePoint, ports.AdminAdvanceGCSafePoint, ports.AdminSetBarrier,
+			ports.AdminDeleteBarrier,
+		}, kind)
 }
 
 // Start begins a request for which [FallsBack] holds. It is made for the cluster whatever keyspace it names: TiKV 8.5
@@ -148,18 +146,16 @@ func (f *Fallback) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (f *Fallback) onState(env *sm.Env, now ports.Instant, reply *ports.AdminReply, out *sm.Effects) {
-	switch f.state {
-	case fallbackGCSafePoint:
+	if f.state == fallbackGCSafePoint {
 		f.collected = reply.New
 		f.ask(env, now, fallbackSaved, out)
 		return
-	case fallbackSaved:
-		f.txn = reply.New
-		if f.list {
+	}
+	if f.state == fallbackSaved {
+		if f.txn = reply.New; f.list {
 			f.ask(env, now, fallbackTimestamp, out)
 			return
 		}
-	default:
 	}
 	f.finish(now, ports.AdminReply{GC: ports.GCState{
 		Keyspace: ports.NullKeyspace, TxnSafePoint: f.txn, GCSafePoint: f.collected, Barriers: reply.GC.Barriers,
@@ -182,8 +178,10 @@ func (f *Fallback) onAdvance(env *sm.Env, now ports.Instant, reply *ports.AdminR
 		f.ask(env, now, next, out)
 	case fallbackRetreat:
 		f.ask(env, now, fallbackPublish, out)
-	default:
+	case fallbackPublish:
 		f.finish(now, ports.AdminReply{New: reply.New, Blocker: f.blocker})
+	case fallbackDone, fallbackGCSafePoint, fallbackSaved, fallbackTimestamp, fallbackServices, fallbackUpdate,
+		fallbackService, fallbackDelete, fallbackExpire: // of other requests
 	}
 }
 
@@ -223,7 +221,8 @@ func (f *Fallback) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			f.finish(ev.Now, ports.AdminReply{Refusal: ports.AdminRefusedNoEtcd, Found: f.kind == ports.AdminSetBarrier})
 			return
 		}
-	default:
+	case fallbackDone, fallbackGCSafePoint, fallbackTimestamp, fallbackWorker, fallbackRetreat, fallbackUpdate,
+		fallbackService, fallbackExpire: // PD's own calls
 	}
 	f.state, f.result = fallbackDone, ports.Event{Kind: ports.EventRefused, Now: ev.Now, Cause: ev.Cause}
 }

@@ -58,7 +58,9 @@ func TestRegionSplitFromABusyStoreIsFoundWithAnyDeadline(t *testing.T) {
 				// Unlike Overload, this leaves the store its leaders.
 				require.NoError(w, s.Script(fmt.Sprintf("busy store=%d times=1000000", busy.Store)))
 			})
-			require.True(w, served() || served() || served(), "three calls of %d s in a row have failed", seconds)
+			for failed := 1; !served(); failed++ {
+				require.Less(w, failed, 3, "three calls of %d s in a row have failed", seconds)
+			}
 		})
 	}
 }
