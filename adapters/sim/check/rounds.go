@@ -74,9 +74,8 @@ func (m *Rounds) again(a *sim.Attempt, e *encounter) {
 	_, acquires := a.Request.(*ports.PessimisticLockRequest)
 	prewrite, _ := a.Request.(*ports.PrewriteRequest)
 	for _, o := range e.locks {
-		if prewrite != nil && !slices.ContainsFunc(prewrite.Mutations, func(m ports.Mutation) bool {
-			return string(m.Key) == o.key
-		}) {
+		locked := func(m ports.Mutation) bool { return string(m.Key) == o.key }
+		if prewrite != nil && len(prewrite.Mutations) > 0 && !slices.ContainsFunc(prewrite.Mutations, locked) {
 			continue // another batch of the commit has taken over the worker, and so its address
 		}
 		l := m.data.Lock([]byte(o.key))
