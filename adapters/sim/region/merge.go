@@ -89,7 +89,9 @@ func (g *Groups) continueMerge(s *Region) {
 		g.prepareMerge(s)
 	case !m.Prepared:
 		g.mergeLater(s)
-	case g.ByID[m.target.ID] != m.target || m.target.Epoch != m.epoch:
+	// TiKV completes no merge into a region in a flashback (store/util.rs: check_flashback_state). It goes on trying,
+	// while this merge is given up: see docs/decisions.
+	case g.ByID[m.target.ID] != m.target || m.target.Epoch != m.epoch || m.target.InFlashback:
 		if !led {
 			g.mergeLater(s)
 			return

@@ -35,3 +35,9 @@ func TestAdministration(t *testing.T) {
 func TestFlashbackOfMergedRegion(t *testing.T) {
 	require.Empty(t, administer(7037, nil).wrong)
 }
+
+// TestFlashbackBesideAPreparedMerge: no region is merged into one that a flashback has closed. In this seed that left
+// the flashback two locks in one region.
+func TestFlashbackBesideAPreparedMerge(t *testing.T) {
+	require.Empty(t, administer(1485, nil).wrong)
+}
