@@ -110,7 +110,7 @@ func (a *Admin) list(op string, r KeyRange) *regionList {
 	codec := a.client.codecs[a.kind()]
 	return &regionList{
 		admin: a, op: op, codec: codec, rest: r, at: codec.RegionKey(nil, r.Start), more: !r.Empty(),
-		waiting: reportWait{left: reportPatience},
+		waiting: reportWait{left: reportTimeout},
 	}
 }
 
@@ -171,9 +171,9 @@ func (l *regionList) nextOrGap(ctx context.Context) ([]Region, error) {
 	return page, err
 }
 
-// reportPatience is how long a call waits until leaders have reported new regions to PD. That takes milliseconds, or an
+// reportTimeout is how long a call waits until leaders have reported new regions to PD. That takes milliseconds, or an
 // election timeout (10 s by default) if a new region's first election fails.
-const reportPatience = 10 * time.Second
+const reportTimeout = 10 * time.Second
 
 // reportWait is the backoff between requests for regions that PD does not have yet.
 type reportWait struct{ left, last time.Duration }

@@ -16,9 +16,9 @@ const (
 	// scatterPause is the time between two questions whether PD has moved a region. It grows up to scatterPauseMost.
 	scatterPause     = 50 * time.Millisecond
 	scatterPauseMost = time.Second
-	// briefScatterPatience is how long regions that PD refuses are offered again if the caller does not wait. It covers
+	// briefScatterTimeout is how long regions that PD refuses are offered again if the caller does not wait. It covers
 	// the first heartbeat of a new region; a hot one is refused for minutes.
-	briefScatterPatience = 3 * time.Second
+	briefScatterTimeout = 3 * time.Second
 )
 
 // scatter spreads regions over the stores, evenly among themselves.
@@ -27,11 +27,11 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait b
 	for i := range regions {
 		ids[i] = regions[i].ID
 	}
-	patience := briefScatterPatience
+	timeout := briefScatterTimeout
 	if wait {
-		patience = jobPatience
+		timeout = jobPatience
 	}
-	if err := a.beginScatter(ctx, op, ids, patience); err != nil {
+	if err := a.beginScatter(ctx, op, ids, timeout); err != nil {
 		return undecided(err)
 	}
 	for _, id := range ids {
@@ -53,8 +53,8 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait b
 
 // beginScatter has PD begin to scatter regions. New ones are refused until their leaders have reported them, and others
 // as long as they are hot, lack replicas, or have another operator. Each round asks for all that are left, so that a
-// region that stays refused does not keep the others in place. It fails when PD has accepted none for patience.
-func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionID, patience time.Duration) error {
+// region that stays refused does not keep the others in place. It fails when PD has accepted none within timeout.
+func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionID, timeout time.Duration) error {
 	group := "tikvx-" + strconv.FormatUint(uint64(ids[0]), 10)
 	progress := a.client.driver.Now()
 	for pause := scatterPause; ; pause = min(2*pause, scatterPauseMost) {
@@ -69,7 +69,7 @@ func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionI
 		if len(left) < len(ids) {
 			progress = now
 		}
-		if ids = left; now >= a.within(progress.Add(patience)) {
+		if ids = left; now >= a.within(progress.Add(timeout)) {
 			f := sm.Failure{Code: sm.FailRejected, Text: "the regions are split, but PD does not scatter " +
 				strconv.Itoa(len(left)) + " of them: likely they are hot, have fewer replicas than max-replicas, or are " +
 				"being moved"}

@@ -72,8 +72,8 @@ func (a *Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOp
 // awaitReported waits until PD has the regions of a split with their leaders, and replaces them with PD's records. The
 // split is done, so that a failure only ends the wait.
 func (a *Admin) awaitReported(ctx context.Context, op string, regions []Region) {
-	brief := &Admin{client: a.client, keys: a.keys, until: a.client.driver.Now().Add(reportPatience)}
-	codec, waiting := a.client.codecs[a.kind()], reportWait{left: reportPatience}
+	brief := &Admin{client: a.client, keys: a.keys, until: a.client.driver.Now().Add(reportTimeout)}
+	codec, waiting := a.client.codecs[a.kind()], reportWait{left: reportTimeout}
 	for len(regions) > 0 {
 		page, _, err := brief.regions(ctx, op, ports.Query{
 			Kind: ports.QueryRegions, Key: codec.RegionKey(nil, regions[0].Range.Start),
