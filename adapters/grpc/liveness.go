@@ -87,7 +87,7 @@ func (l *link) uploadTime() time.Duration {
 func (c *conn) probe(l *link) {
 	n := c.network
 	cause := storeHung
-	if answered(n.probe(c.path, n.clock.Now().Add(ports.SilenceLimit))) {
+	if answered(n.probe(c.path, ports.SilenceLimit)) {
 		cause = streamStuck
 	}
 	c.finishProbe(l, cause, n.clock.Now())

@@ -2,6 +2,7 @@ package grpc
 
 import (
 	"context"
+	"time"
 
 	"google.golang.org/grpc/codes"
 	healthpb "google.golang.org/grpc/health/grpc_health_v1"
@@ -18,8 +19,9 @@ func (n *Network) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok
 
 // startProbe probes a path on a goroutine of its own, and posts the result.
 func (n *Network) startProbe(p path, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	timeout := deadline.Sub(n.clock.Now())
 	started := n.start(func() {
-		cause := n.probe(p, deadline)
+		cause := n.probe(p, timeout)
 		if cause.Kind == ports.CauseNone {
 			n.resetRetry(p)
 		}
@@ -45,14 +47,16 @@ func (n *Network) resetRetry(p path) {
 // probe returns the zero cause if the store is serving. The cause is CauseRejected if the store reports that it is
 // not, or that its status is unknown, as TiKV does while one of its modules is stuck (components/health_controller). A
 // store without a health service has answered, and counts as serving.
-func (n *Network) probe(p path, deadline ports.Instant) ports.Cause {
+//
+// The timeout begins with the health check, so that a pause of the process before it does not fail the probe.
+func (n *Network) probe(p path, timeout time.Duration) ports.Cause {
 	cc, err := n.dial(p.address(), new(readProgress), func() {})
 	if err != nil {
 		return malformedAddress
 	}
 	defer cc.Close()
 	var answer *healthpb.HealthCheckResponse
-	err = n.callUntil(p.context(n.ctx), deadline, func(ctx context.Context) (err error) {
+	err = n.call(p.context(n.ctx), timeout, func(ctx context.Context) (err error) {
 		if p.forwarded() {
 			return n.ping(ctx, cc)
 		}
@@ -82,7 +86,7 @@ func answered(cause ports.Cause) bool {
 	}
 }
 
-// callUntil makes a call that ends at an instant of the network's clock, or a little later if the process has paused.
-func (n *Network) callUntil(ctx context.Context, deadline ports.Instant, call func(context.Context) error) error {
-	return dial.Within(ctx, n.clock, min(deadline.Sub(n.clock.Now()), maxWait), call)
+// call makes a unary call that ends at its timeout, or a little later if the process has paused.
+func (n *Network) call(ctx context.Context, timeout time.Duration, call func(context.Context) error) error {
+	return dial.Within(ctx, n.clock, min(timeout, maxWait), call)
 }

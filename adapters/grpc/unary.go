@@ -25,7 +25,8 @@ func (l *link) callUnary(cl *call) {
 func (l *link) finishUnary(cl *call) {
 	in := incoming{alone: true}
 	kind := ports.EventUnsent
-	err := l.conn.network.callUntil(l.ctx, cl.deadline, func(ctx context.Context) (err error) {
+	n := l.conn.network
+	err := n.call(l.ctx, cl.deadline.Sub(n.clock.Now()), func(ctx context.Context) (err error) {
 		kind, err = l.exchange(ctx, cl, &in)
 		return err
 	})
