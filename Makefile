@@ -35,7 +35,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
 SERIAL    = $(filter-out %/serve,$(call below,ports core adapters/sim proptest \
             $(addprefix examples/,counter jobqueue receipt transfer) \
-            $(addprefix tests/,arch client conform cover guarantees linear mutants parity platforms rootpage simrun)))
+            $(addprefix tests/,arch client conform guarantees mutants parity simrun tools/cover tools/platforms tools/rootpage)))
 RACED     = $(filter-out $(SERIAL),$(PACKAGES))
 
 comma    := ,
@@ -83,7 +83,7 @@ mutants:     ## mutation tests: bugs of other TiKV clients are found when this o
 conform:     ## the same scripts on the simulated store and on other implementations; then client-go on the simulated cluster
 	@go -C tests/cluster test -count=1 -run '^Test(Await|Limit|Origin|Refuse|Servers|Settings|Panics|Report)' ./rig ./bench ./conform
 	@go -C tests/cluster/storeserver test -count=1 ./...
-	@go run ./tests/both
+	@go run ./tests/tools/both
 	@go -C tests/cluster run ./conform
 
 cluster:     ## end-to-end tests and faults on the rig, or on TIKV_SERVER=PATH PD_SERVER=PATH; QUICK=1 is the short form, ONLY=STEP one step
@@ -99,16 +99,16 @@ cover:       ## runs the tests without the race detector, and judges the coverag
 	@mkdir -p out
 	@$(GOTEST) -p 3 -coverpkg=$(subst $(space),$(comma),$(strip $(LIBRARY))) -coverprofile=out/cover.out $(PACKAGES) \
 	  | sed -uE -e '/^coverage: |^\t.*coverage: 0\.0%/d' -e 's/[[:space:]]+coverage: .*//'
-	@go run ./tests/cover -total 85 -core 95 out/cover.out
+	@go run ./tests/tools/cover -total 85 -core 95 out/cover.out
 
 dashboard:   ## queries of the Grafana dashboard, compared with the metrics of a running client
-	@go -C tests/dashboard run .
+	@go -C tests/tools/dashboard run .
 
 docs:        ## code and links of the pages, and whether the page for client-go's users names all of it
-	@go run ./tests/docs
+	@go run ./tests/tools/docs
 
 lint:        ## gofmt, vet, staticcheck, exhaustive switches, other platforms, tidy module files
-	@tests/lint/run
+	@tests/tools/lint/run
 
 fuzz:        ## every fuzz target for FUZZTIME each, twelve targets at most
 	@dirs=$$(go list -f '{{.Dir}}' ./...); n=0; \

@@ -20,7 +20,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 	"github.com/tikvx/tikvx/ports/porttest"
-	"github.com/tikvx/tikvx/tests/certs"
+	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }

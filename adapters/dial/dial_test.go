@@ -22,7 +22,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/dial"
 	"github.com/tikvx/tikvx/ports/porttest"
-	"github.com/tikvx/tikvx/tests/certs"
+	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
 // serve starts a gRPC server and returns its address.

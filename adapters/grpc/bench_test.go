@@ -19,7 +19,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/clock"
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/processor"
+	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
 // asStore is an environment variable. If it is set, the test binary runs a store in place of tests.

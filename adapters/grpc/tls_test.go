@@ -12,7 +12,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/grpc"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/certs"
+	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
 // TestTLSReadsItsFilesAtEachHandshake replaces certificates while the client runs.

@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/clock"
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/certs"
+	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
 // tryOpen opens and closes a client, and returns how long opening took.

@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/pd"
 	"github.com/tikvx/tikvx/ports"
 	"github.com/tikvx/tikvx/ports/porttest"
-	"github.com/tikvx/tikvx/tests/certs"
+	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
 // TestTLS: connections are encrypted if a CA is set. The client presents a certificate if it has one.

@@ -15,7 +15,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/explore"
 	"github.com/tikvx/tikvx/adapters/sim/explore/ledger"
-	"github.com/tikvx/tikvx/tests/processor"
+	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
 // shortest bounds the states among which a transcript is looked for.

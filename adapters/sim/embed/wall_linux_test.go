@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/processor"
+	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
 // A call on a cluster in real time takes at most 0.2 ms longer than in simulated time. Of many calls the fastest fourth

@@ -7,7 +7,7 @@ import (
 
 	"github.com/tikvx/tikvx/adapters/sim/load"
 	"github.com/tikvx/tikvx/ports"
-	"github.com/tikvx/tikvx/tests/linear"
+	"github.com/tikvx/tikvx/tests/simrun/linear"
 )
 
 // register is a register as a sequential specification: it holds a text, empty while

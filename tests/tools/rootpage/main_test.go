@@ -7,9 +7,9 @@ import (
 )
 
 func TestRootPageIsComplete(t *testing.T) {
-	files, err := rendered("../..")
+	files, err := rendered("../../..")
 	require.NoError(t, err)
 	for _, f := range files {
-		require.True(t, f.before == f.after, "%s: run go run ./tests/rootpage", f.name)
+		require.True(t, f.before == f.after, "%s: run go run ./tests/tools/rootpage", f.name)
 	}
 }

@@ -1,7 +1,7 @@
 // Command both builds a program that has client-go and tikvx in one module, and runs it on a simulated cluster.
 //
 // From commit b75f6efa8ddd (7 August 2026) on, client-go needs the same versions of PD's client, kvproto and gRPC as
-// tikvx: "go run ./tests/both -version v2.0.8-0.20260807103401-b75f6efa8ddd" uses it as it is. The default is the
+// tikvx: "go run ./tests/tools/both -version v2.0.8-0.20260807103401-b75f6efa8ddd" uses it as it is. The default is the
 // version that tests/peer has. A copy of it is adapted to the newer packages, as client-go itself was later.
 package main
 

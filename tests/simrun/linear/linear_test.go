@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
-	"github.com/tikvx/tikvx/tests/linear"
+	"github.com/tikvx/tikvx/tests/simrun/linear"
 )
 
 // access is a write, or a read and what it has found.

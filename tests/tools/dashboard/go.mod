@@ -1,4 +1,4 @@
-module github.com/tikvx/tikvx/tests/dashboard
+module github.com/tikvx/tikvx/tests/tools/dashboard
 
 go 1.25.12
 
@@ -23,4 +23,4 @@ require (
 	google.golang.org/protobuf v1.36.11 // indirect
 )
 
-replace github.com/tikvx/tikvx => ../..
+replace github.com/tikvx/tikvx => ../../..

@@ -2,7 +2,7 @@
 // and go doc shows no methods, fields and comments of what an alias stands for. So each name has the whole text of the
 // original, and each type a list of its methods or its fields. Run it after these have changed:
 //
-//	go run ./tests/rootpage
+//	go run ./tests/tools/rootpage
 package main
 
 import (

@@ -25,7 +25,7 @@ import (
 )
 
 func main() {
-	panels, err := check("../../adapters/prometheus/dashboard.json")
+	panels, err := check("../../../adapters/prometheus/dashboard.json")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "dashboard:", err)
 		os.Exit(1)

@@ -10,7 +10,7 @@ import (
 
 // The Go code that the pages show stands in tests, and in examples that are run.
 func TestBlocksOfPages(t *testing.T) {
-	packages, err := blocks("../..")
+	packages, err := blocks("../../..")
 	require.NoError(t, err)
 	require.Subset(t, packages, []string{"./adapters/debug", "./adapters/otel", "./examples/counter"})
 }

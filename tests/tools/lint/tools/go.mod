@@ -1,4 +1,4 @@
-module github.com/tikvx/tikvx/tests/lint/tools
+module github.com/tikvx/tikvx/tests/tools/lint/tools
 
 go 1.26.0
 
