@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestKeyOf: TiKV names the key of a locked pair in its lock, and that of a set of shared locks in its members.
-func TestKeyOf(t *testing.T) {
+// TiKV reports the key of a locked pair in its lock. For shared locks, the key is in the member locks.
+func TestKeyOfFallsBackToLock(t *testing.T) {
 	for _, p := range []ports.Pair{
 		{Key: []byte("k"), Err: &ports.KeyError{}},
 		{Err: &ports.KeyError{Lock: ports.Lock{Key: []byte("k")}}},
@@ -22,8 +22,8 @@ func TestKeyOf(t *testing.T) {
 	require.Empty(t, rows.KeyOf(&ports.Pair{Err: &ports.KeyError{}}))
 }
 
-// TestPlaces finds the pairs of drawn replies in any order, and refuses a key that has two pairs or was not asked for.
-func TestPlaces(t *testing.T) {
+// Places matches the pairs of random replies in any order, and rejects a duplicate or unrequested key.
+func TestPlacesMatchesPairsInAnyOrder(t *testing.T) {
 	rnd := rand.New(rand.NewPCG(1, 2))
 	for range 2000 {
 		keys := make([][]byte, 1+rnd.IntN(6))

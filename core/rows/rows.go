@@ -1,4 +1,4 @@
-// Package rows takes keys and values out of replies.
+// Package rows extracts keys and values from replies.
 package rows
 
 import (
@@ -7,9 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Append appends the pairs of a reply, none of which has an error, to a list. Keys and values that are not
-// [ports.ReplyHeader] Owned are copied, all into one piece of memory. No value is nil, except with keysOnly, which
-// leaves all values out.
+// Append appends the pairs of a reply to list. No pair may have an error. Unless the reply is Owned (see
+// [ports.ReplyHeader]), the keys and values are copied into a single allocation. Values are never nil, except with
+// keysOnly, which omits them all.
 func Append(list []ports.KV, from []ports.Pair, owned, keysOnly bool) []ports.KV {
 	n := len(list)
 	list = slices.Grow(list, len(from))[:n+len(from)]
@@ -23,15 +23,16 @@ func Append(list []ports.KV, from []ports.Pair, owned, keysOnly bool) []ports.KV
 		list[n+i] = kv
 	}
 	if !owned {
-		own(list[n:], keysOnly)
+		copyPairs(list[n:], keysOnly)
 	}
 	return list
 }
 
-// maxRecycled is the length of the longest list whose memory is used again.
+// maxRecycled is the maximum capacity of a list that is reused.
 const maxRecycled = 256
 
-// Recycle clears a list and returns its memory, nil if it is long. Behind the end of the list nothing may be set.
+// Recycle clears list and returns it for reuse, or nil if it is too large. The elements beyond its length must already
+// be zero.
 func Recycle(list []ports.KV) []ports.KV {
 	if cap(list) > maxRecycled {
 		return nil
@@ -40,8 +41,8 @@ func Recycle(list []ports.KV) []ports.KV {
 	return list[:0]
 }
 
-// own replaces keys and values by copies.
-func own(list []ports.KV, keysOnly bool) {
+// copyPairs replaces the keys and values in list with copies that share one allocation.
+func copyPairs(list []ports.KV, keysOnly bool) {
 	size := 0
 	for i := range list {
 		size += len(list[i].Key) + len(list[i].Value)
@@ -56,7 +57,8 @@ func own(list []ports.KV, keysOnly bool) {
 	}
 }
 
-// Carve appends a copy of b to memory that has room for it. It returns the copy, which is never nil, and the memory.
+// Carve appends b to memory, which must have enough capacity. It returns the copy, which is never nil, and the extended
+// memory.
 func Carve(memory, b []byte) (copied, rest []byte) {
 	from := len(memory)
 	memory = append(memory, b...)

@@ -10,9 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestAppend compares lists that own their memory with the replies that they were taken from, before and after the
-// memory of the replies is overwritten.
-func TestAppend(t *testing.T) {
+// The appended pairs must equal those of the reply, also after the reply's memory has been overwritten.
+func TestAppendCopiesBorrowedMemory(t *testing.T) {
 	for _, owned := range []bool{false, true} {
 		for _, keysOnly := range []bool{false, true} {
 			var list, want []ports.KV
@@ -49,15 +48,14 @@ func TestAppend(t *testing.T) {
 	}
 }
 
-// TestNoValueIsNil: an empty value differs from one that was not read.
+// An empty value must be distinguishable from a value that was not read.
 func TestNoValueIsNil(t *testing.T) {
 	reply := []ports.Pair{{Key: []byte("k")}}
 	require.NotNil(t, rows.Append(nil, reply, false, false)[0].Value)
 	require.NotNil(t, rows.Append(nil, reply, true, false)[0].Value)
 }
 
-// TestRecycle: a list that is used again holds nothing, and a long one is not used again.
-func TestRecycle(t *testing.T) {
+func TestRecycleClearsListAndDropsLargeOnes(t *testing.T) {
 	list := rows.Append(nil, []ports.Pair{{Key: []byte("a")}, {Key: []byte("b")}}, true, false)
 	list = rows.Recycle(list)
 	require.Empty(t, list)

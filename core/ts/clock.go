@@ -5,14 +5,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Clock is the hosted machine that keeps the client's low-resolution timestamp:
-// the greatest one that any operation was given. It asks the oracle itself when
-// that is older than [sm.Knobs].ClockInterval. The zero value is ready. Not safe
-// for concurrent use; its views are values.
+// Clock is the shared machine that maintains the client's low-resolution timestamp: the highest timestamp that any
+// operation has received. It requests a new one from PD when that is older than [sm.Knobs].ClockInterval. The zero
+// value is ready to use. A Clock is not safe for concurrent use, but its views are plain values.
 //
 //	idle ──Start──▶ asked ──Timestamp, Refused──▶ asleep
 //	                  ▲                             │
-//	                  └──────── Timer ──────────────┘ (asleep again while the timestamp is young)
+//	                  └──────── Timer ──────────────┘ (asleep again while the timestamp is fresh)
 type Clock struct {
 	state   clockState
 	gen     uint32
@@ -30,28 +29,28 @@ const (
 
 var clockStates = [...]string{"idle", "asked", "asleep"}
 
-// View returns the newest timestamp and the instant of its arrival.
+// View returns the newest timestamp and its arrival time.
 func (c *Clock) View() sm.Clock {
 	c.changed = false
 	return c.view
 }
 
-// Changed reports whether the clock differs from what View returned last.
+// Changed reports whether the timestamp has changed since the last call to View.
 func (c *Clock) Changed() bool { return c.changed }
 
-// grain is the part of [sm.Knobs].ClockInterval that must pass before a newer timestamp is worth a step of the clock:
-// it has a low resolution, and each commit brings two timestamps.
-const grain = 16
+// updatesPerInterval limits how often operations update the clock per [sm.Knobs].ClockInterval. The clock needs only a
+// low resolution, and every commit fetches two timestamps.
+const updatesPerInterval = 16
 
 // Learns implements [sm.Table].
 func (c *Clock) Learns(env *sm.Env, now ports.Instant, fact *ports.Fact) bool {
 	return fact.Kind == ports.FactTimestamp && advancesClock(env, now, fact.CommitTS)
 }
 
-// advancesClock reports whether a timestamp that has just arrived is worth a step of the clock.
+// advancesClock reports whether a timestamp that has just arrived should be reported to the clock.
 func advancesClock(env *sm.Env, now ports.Instant, ts ports.Timestamp) bool {
 	v := &env.Clock
-	return ts > v.TS && (v.TS == 0 || now.Sub(v.At) >= env.Knobs.ClockInterval/grain)
+	return ts > v.TS && (v.TS == 0 || now.Sub(v.At) >= env.Knobs.ClockInterval/updatesPerInterval)
 }
 
 // Answers implements [sm.Table].
@@ -69,13 +68,13 @@ func (c *Clock) Publish(v *sm.Views) bool {
 // Done implements [sm.Machine]: the clock never ends.
 func (c *Clock) Done() bool { return false }
 
-// Step moves the clock by one event: EventStart begins its ticking, EventLearn
-// brings timestamps that operations were given.
+// Step processes one event. EventStart starts the periodic refresh. EventLearn delivers a timestamp that an operation
+// has received.
 func (c *Clock) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("ts.Clock", clockStates[c.state], ev.Kind)
 	if ev.Kind == ports.EventLearn {
 		if ev.Fact != nil && ev.Fact.Kind == ports.FactTimestamp {
-			c.learn(ev.Fact.CommitTS, ev.Now)
+			c.advance(ev.Fact.CommitTS, ev.Now)
 		}
 		return
 	}
@@ -93,7 +92,7 @@ func (c *Clock) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// tick asks the oracle, or sleeps on while operations keep the timestamp young.
+// tick requests a timestamp from PD, or sleeps again if operations have kept the timestamp fresh.
 func (c *Clock) tick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if due := c.view.At.Add(env.Knobs.ClockInterval); c.view.TS != 0 && now < due {
 		c.sleep(env, due, out)
@@ -111,7 +110,7 @@ func (c *Clock) onAsked(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	switch {
 	case ev.Kind == ports.EventTimestamp:
-		c.learn(ev.TS, ev.Now)
+		c.advance(ev.TS, ev.Now)
 	case ev.Kind != ports.EventRefused:
 		return
 	}
@@ -125,9 +124,9 @@ func (c *Clock) sleep(env *sm.Env, until ports.Instant, out *sm.Effects) {
 	out.Arm(tok, until, "")
 }
 
-// learn keeps the greatest timestamp. An older one that arrives later proves
-// nothing about the present and does not make the newer one younger.
-func (c *Clock) learn(ts ports.Timestamp, now ports.Instant) {
+// advance records ts if it is the highest so far. An older timestamp that arrives late says nothing about the current
+// time, so it does not update the arrival time.
+func (c *Clock) advance(ts ports.Timestamp, now ports.Instant) {
 	if ts > c.view.TS {
 		c.view = sm.Clock{TS: ts, At: now}
 		c.changed = true

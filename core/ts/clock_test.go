@@ -34,31 +34,31 @@ func newClock() *smtest.Runner {
 
 func TestClockTransitions(t *testing.T) {
 	states := map[string]string{"idle": "", "asked": "start", "asleep": "start\ntimestamp #1 42"}
-	moves := map[string]map[ports.EventKind]string{
+	transitions := map[string]map[ports.EventKind]string{
 		"idle":   {ports.EventStart: "asked"},
 		"asked":  {ports.EventTimestamp: "asleep", ports.EventRefused: "asleep"},
 		"asleep": {ports.EventTimer: "asked"},
 	}
 	for state, script := range states {
 		for kind := range ports.EventKind(ports.EventKinds) {
-			for _, mine := range []bool{true, false} {
+			for _, ownToken := range []bool{true, false} {
 				r := newClock()
 				r.Play(script)
 				require.Equal(t, "ts.Clock "+state, r.Machine.String())
 				ev := ports.Event{Kind: kind, TS: 42, Fact: &ports.Fact{Kind: ports.FactTxn, CommitTS: 77}}
 				sent, ok := r.Sent(r.Pending())
-				if ok && mine {
+				if ok && ownToken {
 					ev.Tok = sent.Tok
 				}
-				want, moved := moves[state][kind]
-				if !moved || !mine && kind != ports.EventStart {
+				want, moved := transitions[state][kind]
+				if !moved || !ownToken && kind != ports.EventStart {
 					want = state
 				}
-				if kind == ports.EventTimer && mine && state == "asleep" {
+				if kind == ports.EventTimer && ownToken && state == "asleep" {
 					r.Now = sent.At
 				}
 				r.Feed(ev)
-				require.Equal(t, "ts.Clock "+want, r.Machine.String(), "%s on %d, mine %v", state, kind, mine)
+				require.Equal(t, "ts.Clock "+want, r.Machine.String(), "%s on %d, mine %v", state, kind, ownToken)
 				if want == state {
 					require.Empty(t, r.Effects)
 				}
@@ -69,7 +69,7 @@ func TestClockTransitions(t *testing.T) {
 	}
 }
 
-// What the clock shows never goes back, whatever order timestamps arrive in.
+// The clock's timestamp never decreases, regardless of the order in which timestamps arrive.
 func TestClockIsMonotone(t *testing.T) {
 	r := newClock()
 	var last sm.Clock
@@ -78,7 +78,7 @@ func TestClockIsMonotone(t *testing.T) {
 		r.Feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactTimestamp, CommitTS: n}})
 		v := r.Machine.(*ts.Clock).View()
 		require.GreaterOrEqual(t, v.TS, last.TS)
-		require.Equal(t, v.TS == last.TS, v.At == last.At, "an older timestamp makes the newest one no younger")
+		require.Equal(t, v.TS == last.TS, v.At == last.At, "an older timestamp must not update the arrival time")
 		last = v
 	}
 	require.Equal(t, sm.Clock{TS: 12, At: 6}, last)
@@ -90,14 +90,14 @@ func TestClockContract(t *testing.T) {
 	smtest.Contract(t, r.Machine.(*ts.Clock))
 }
 
-func TestClockLearnsNothingFromNoFact(t *testing.T) {
+func TestClockIgnoresNilFact(t *testing.T) {
 	r := newClock()
 	r.Feed(ports.Event{Kind: ports.EventLearn})
 	require.False(t, r.Machine.(*ts.Clock).Changed())
 }
 
-// Newer timestamps are worth a step of the clock, unless that is young.
-func TestClockLearnsNews(t *testing.T) {
+// The clock accepts a newer timestamp, unless it was updated very recently.
+func TestClockSkipsFrequentUpdates(t *testing.T) {
 	knobs := sm.DefaultKnobs()
 	for _, tt := range []struct {
 		view sm.Clock

@@ -6,21 +6,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Fetch is a child machine that obtains one timestamp from the oracle and asks
-// again, by the curve of PD's pauses, until the deadline. The shared clock
-// is told the timestamp if its own is old enough. Not safe for concurrent use.
+// Fetch is a child machine that gets one timestamp from PD. It retries with the PD backoff until the deadline. It
+// reports the timestamp to the shared clock if the clock's value is old enough. It is not safe for concurrent use.
 //
 //	idle ──Start──▶ asked ──Timestamp──▶ finished
-//	                │  ▲  └─refused for good, deadline, or cancel──▶ finished
+//	                │  ▲  └─permanent error, deadline, or cancel──▶ finished
 //	        Refused ▼  │ Timer
 //	                paused
 type Fetch struct {
 	state    fetchState
 	deadline ports.Instant
-	// gen is the wait in progress.
-	gen    uint32
-	pauses backoff.Backoff
-	// cause is that of the last refusal.
+	// gen is the generation of the awaited token.
+	gen     uint32
+	backoff backoff.Backoff
+	// cause is the error of the last failed attempt.
 	cause   ports.Cause
 	ts      ports.Timestamp
 	failure sm.FailureRef
@@ -37,25 +36,24 @@ const (
 
 var fetchStates = [...]string{"idle", "asked", "paused", "finished"}
 
-// Start asks the oracle. Afterwards the machine may be Done at once, when the
-// deadline has passed.
+// Start requests a timestamp. If the deadline has passed, the machine is Done immediately.
 func (f *Fetch) Start(env *sm.Env, now, deadline ports.Instant, out *sm.Effects) {
 	*f = Fetch{} // in place, without a copy
 	f.deadline = deadline
 	f.fetch(env, now, out)
 }
 
-// Done reports that there is a timestamp, or that Failure says why not.
+// Done reports whether the fetch has succeeded or failed.
 func (f *Fetch) Done() bool { return f.state == fetchFinished }
 
 // TS returns the timestamp; 0 after a failure.
 func (f *Fetch) TS() ports.Timestamp { return f.ts }
 
-// Failure returns why there is no timestamp.
+// Failure returns the reason why the fetch failed.
 func (f *Fetch) Failure() sm.FailureRef { return f.failure }
 
-// Step moves the machine by one event. A parent hands on the events with the machine's hop, and a cancel, after which
-// the failure says what was tried.
+// Step processes one event. The parent forwards the events addressed to this machine, and EventCancel. After a cancel,
+// the failure holds the last error.
 func (f *Fetch) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("ts.Fetch", fetchStates[f.state], ev.Kind)
 	switch {
@@ -76,7 +74,7 @@ func (f *Fetch) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// fetch asks the oracle, unless the deadline has passed.
+// fetch sends the timestamp request, unless the deadline has passed.
 func (f *Fetch) fetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if now >= f.deadline {
 		if f.cause.Kind == ports.CauseNone {
@@ -114,8 +112,8 @@ func (f *Fetch) onAsked(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	f.state = fetchPaused
 	tok := env.Token()
 	f.gen = tok.Gen
-	pause := f.pauses.Next(backoff.PDRPC, &env.Rand, 0)
-	out.Arm(tok, backoff.Until(ev.Now, pause, f.deadline), backoff.PDRPC.String())
+	delay := f.backoff.Next(backoff.PDRPC, &env.Rand, 0)
+	out.Arm(tok, backoff.Until(ev.Now, delay, f.deadline), backoff.PDRPC.String())
 }
 
 func (f *Fetch) onTimestamp(env *sm.Env, now ports.Instant, ts ports.Timestamp, out *sm.Effects) {
@@ -147,7 +145,7 @@ func (f *Fetch) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(f.state))
 	h.Instant(f.deadline)
 	h.Gen(f.gen)
-	f.pauses.Fingerprint(h)
+	f.backoff.Fingerprint(h)
 	h.Cause(f.cause)
 	h.TS(f.ts)
 	f.failure.Fingerprint(h)

@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// fetchRoot lets a runner play a child machine: EventStart starts it.
+// fetchRoot wraps Fetch as a root machine, so that a runner can start it with EventStart.
 type fetchRoot struct {
 	ts.Fetch
 	deadline ports.Instant
@@ -65,14 +65,14 @@ func TestTranscripts(t *testing.T) {
 	})
 }
 
-// reach plays a script and returns the machine in the state that it leads to.
-func reach(script string) (*fetchRoot, *smtest.Runner) {
+// fetchAfter returns a fetch and its runner after playing script.
+func fetchAfter(script string) (*fetchRoot, *smtest.Runner) {
 	root, r := newFetch(time.Second)
 	r.Play(script)
 	return root, r
 }
 
-// Every event of every kind in every state; what is not listed leaves the state as it is and has no effects.
+// The test feeds every event kind in every state. Unlisted events must leave the state unchanged and have no effects.
 func TestFetchTransitions(t *testing.T) {
 	states := map[string]string{
 		"idle":     "",
@@ -80,46 +80,46 @@ func TestFetchTransitions(t *testing.T) {
 		"paused":   "start\nrefused #1 timeout",
 		"finished": "start\ntimestamp #1 42",
 	}
-	moves := map[string]map[ports.EventKind]string{
+	transitions := map[string]map[ports.EventKind]string{
 		"asked":  {ports.EventTimestamp: "finished", ports.EventRefused: "paused", ports.EventCancel: "finished"},
 		"paused": {ports.EventTimer: "asked", ports.EventCancel: "finished"},
 	}
 	for state, script := range states {
 		for kind := range ports.EventKind(ports.EventKinds) {
 			if kind == ports.EventStart {
-				continue // the root's, not the child's
+				continue // fetchRoot handles this event
 			}
-			for _, mine := range []bool{true, false} {
-				root, r := reach(script)
+			for _, ownToken := range []bool{true, false} {
+				root, r := fetchAfter(script)
 				require.Equal(t, "ts.Fetch "+state, root.String())
 				ev := ports.Event{Kind: kind, TS: 42, Cause: ports.Cause{Kind: ports.CauseTimeout}}
-				if sent, ok := r.Sent(r.Pending()); ok && mine {
+				if sent, ok := r.Sent(r.Pending()); ok && ownToken {
 					ev.Tok = sent.Tok
 				}
-				if !mine {
+				if !ownToken {
 					ev.Tok.Gen = 99
 				}
-				want, moved := moves[state][kind]
-				if !moved || !mine && kind != ports.EventCancel {
+				want, moved := transitions[state][kind]
+				if !moved || !ownToken && kind != ports.EventCancel {
 					want = state
 				}
 				r.Feed(ev)
-				require.Equal(t, "ts.Fetch "+want, root.String(), "%s on %d, mine %v", state, kind, mine)
+				require.Equal(t, "ts.Fetch "+want, root.String(), "%s on %d, mine %v", state, kind, ownToken)
 				if want == state {
-					require.Empty(t, r.Effects, "%s on %d, mine %v", state, kind, mine)
+					require.Empty(t, r.Effects, "%s on %d, mine %v", state, kind, ownToken)
 				}
 			}
 		}
 	}
 }
 
-func TestFetchCauses(t *testing.T) {
-	lasting := map[ports.CauseKind]bool{ports.CauseClosed: true, ports.CauseRejected: true}
+func TestFetchFailsOnlyOnPermanentErrors(t *testing.T) {
+	permanent := map[ports.CauseKind]bool{ports.CauseClosed: true, ports.CauseRejected: true}
 	for cause := ports.CauseNone; cause <= ports.CauseHung; cause++ {
-		root, r := reach("start")
+		root, r := fetchAfter("start")
 		sent, _ := r.Sent(1)
 		r.Feed(ports.Event{Kind: ports.EventRefused, Tok: sent.Tok, Cause: ports.Cause{Kind: cause}})
-		require.Equal(t, lasting[cause], root.Done(), "cause %d", cause)
+		require.Equal(t, permanent[cause], root.Done(), "cause %d", cause)
 		if root.Done() {
 			require.Equal(t, sm.FailRejected, root.Failure().Get().Code)
 			require.Equal(t, cause, root.Failure().Get().Cause.Kind)
@@ -127,9 +127,9 @@ func TestFetchCauses(t *testing.T) {
 	}
 }
 
-// The failure of a cancelled fetch says what was tried.
-func TestFetchCancelled(t *testing.T) {
-	root, r := reach("start\nrefused #1 connection\ncancel")
+// The failure of a cancelled fetch holds the last error.
+func TestCancelledFetchKeepsLastError(t *testing.T) {
+	root, r := fetchAfter("start\nrefused #1 connection\ncancel")
 	require.Empty(t, r.Effects)
 	require.Equal(t, sm.FailCancelled, root.Failure().Get().Code)
 	require.Equal(t, ports.CauseConnection, root.Failure().Get().Cause.Kind)
@@ -137,20 +137,20 @@ func TestFetchCancelled(t *testing.T) {
 	require.Zero(t, root.Failure().Get().History.Count, "no store was asked")
 }
 
-func TestFetchRefusesNonsense(t *testing.T) {
-	for _, nonsense := range []ports.Timestamp{0, ports.MaxTimestamp, ports.MaxTimestamp - 1, 1 << 63} {
-		root, r := reach("start")
+func TestFetchRejectsInvalidTimestamp(t *testing.T) {
+	for _, invalid := range []ports.Timestamp{0, ports.MaxTimestamp, ports.MaxTimestamp - 1, 1 << 63} {
+		root, r := fetchAfter("start")
 		sent, _ := r.Sent(1)
-		r.Feed(ports.Event{Kind: ports.EventTimestamp, Tok: sent.Tok, TS: nonsense})
-		require.Equal(t, sm.FailProtocol, root.Failure().Get().Code, "%d", nonsense)
+		r.Feed(ports.Event{Kind: ports.EventTimestamp, Tok: sent.Tok, TS: invalid})
+		require.Equal(t, sm.FailProtocol, root.Failure().Get().Code, "%d", invalid)
 		require.Zero(t, root.TS())
-		require.Empty(t, r.Effects, "nonsense is no fact")
+		require.Empty(t, r.Effects, "an invalid timestamp must not be reported")
 	}
 }
 
 func TestFetchContract(t *testing.T) {
 	for _, script := range []string{"start\nrefused #1 timeout", "start\ntimestamp #1 42", "start\nrefused #1 rejected"} {
-		root, _ := reach(script)
+		root, _ := fetchAfter(script)
 		smtest.Contract(t, &root.Fetch)
 	}
 }

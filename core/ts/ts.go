@@ -1,6 +1,5 @@
-// Package ts is arithmetic on the oracle's timestamps, the one rule by which locks
-// expire, and the two machines that obtain timestamps: [Fetch] for one, and
-// [Clock] for the low-resolution timestamp that all operations share.
+// Package ts provides timestamp arithmetic, the lock expiry rule, and two machines that get timestamps from PD: [Fetch]
+// gets one timestamp, and [Clock] maintains the low-resolution timestamp shared by all operations.
 package ts
 
 import (
@@ -10,12 +9,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxPhysical is the greatest number of milliseconds that a timestamp can carry.
+// maxPhysical is the maximum physical part of a timestamp, in milliseconds.
 const maxPhysical = math.MaxUint64 >> ports.LogicalBits
 
-// Expired reports whether the life of a lock is over at now. It is the only such
-// predicate, and strict as TiKV's own, so that client and server never disagree
-// about a lock whose last millisecond it is (tikv:
+// Expired reports whether a lock's TTL has expired at now. It is the client's only expiry check. The comparison is
+// strict, like TiKV's, so client and server agree about a lock in its last millisecond (tikv:
 // src/storage/txn/actions/check_txn_status.rs).
 func Expired(lockStart ports.Timestamp, ttl uint64, now ports.Timestamp) bool {
 	physical := uint64(lockStart.Physical())
@@ -25,9 +23,8 @@ func Expired(lockStart ports.Timestamp, ttl uint64, now ports.Timestamp) bool {
 	return physical+ttl < uint64(now.Physical())
 }
 
-// Until returns how long after now a lock will be [Expired]: 0 if it is, otherwise
-// at least a millisecond. A life that no timestamp outlasts takes the longest
-// duration there is.
+// Until returns the time from now until a lock is [Expired]: 0 if it already is, otherwise at least a millisecond. If
+// the TTL extends beyond the highest timestamp, it returns the maximum duration.
 func Until(lockStart ports.Timestamp, ttl uint64, now ports.Timestamp) time.Duration {
 	if Expired(lockStart, ttl, now) {
 		return 0

@@ -17,7 +17,7 @@ const maxPhysical = math.MaxUint64 >> ports.LogicalBits
 
 func at(ms int64) ports.Timestamp { return ports.ComposeTimestamp(ms, 0) }
 
-// A lock is alive in the very millisecond in which its life ends, as on the server.
+// A lock is still alive in the last millisecond of its TTL, as in TiKV.
 func TestExpiryIsStrict(t *testing.T) {
 	start := ports.ComposeTimestamp(1000, 77)
 	require.False(t, ts.Expired(start, 500, at(1499)))
@@ -27,8 +27,8 @@ func TestExpiryIsStrict(t *testing.T) {
 	require.True(t, ts.Expired(start, 0, at(1001)))
 }
 
-// The wait for a live transaction is never 0: a caller that did not wait would spin until the next millisecond.
-func TestUntilIsNeverZeroForTheLiving(t *testing.T) {
+// The wait for a live lock is never 0. Otherwise the caller would spin until the next millisecond.
+func TestUntilIsNeverZeroForLiveLock(t *testing.T) {
 	require.Equal(t, time.Millisecond, ts.Until(at(1000), 500, at(1500)))
 	require.Equal(t, 501*time.Millisecond, ts.Until(at(1000), 500, at(1000)))
 	require.Zero(t, ts.Until(at(1000), 500, at(1501)))
@@ -41,7 +41,7 @@ func drawTS(t *rapid.T, name string) ports.Timestamp {
 		rapid.Uint64Range(0, 40<<ports.LogicalBits)).Draw(t, name))
 }
 
-// The simple second implementation has numbers without an end.
+// The reference implementation uses arbitrary-precision integers, which cannot overflow.
 func TestExpiredAgainstBigNumbers(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		start, now := drawTS(t, "start"), drawTS(t, "now")
