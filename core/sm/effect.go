@@ -5,63 +5,62 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// EffectKind says what the runner of a machine has to do.
+// EffectKind identifies the action that a machine requests from its runner.
 type EffectKind uint8
 
-// The effects. Those with a token are answered by exactly one event each.
+// The effect kinds. An effect with a token is answered by exactly one event, of a kind listed in parentheses.
 const (
 	// EffectSend submits Request to To (Reply, Lost or Unsent).
 	EffectSend EffectKind = iota
-	// EffectTimestamp asks the oracle (Timestamp or Refused).
+	// EffectTimestamp requests a timestamp from PD (Timestamp or Refused).
 	EffectTimestamp
 	// EffectArm sets a timer for At (Timer).
 	EffectArm
-	// EffectQuery asks PD (Placed or Refused).
+	// EffectQuery queries PD for regions or stores (Placed or Refused).
 	EffectQuery
 	// EffectProbe probes the store at To (Probed).
 	EffectProbe
-	// EffectAsk puts Ask to the table that it belongs to (Tell).
+	// EffectAsk sends the lookup Ask to the shared table that handles it (Tell).
 	EffectAsk
-	// EffectLearn gives Fact to the tables. Not answered.
+	// EffectLearn reports Fact to the shared tables. No event follows.
 	EffectLearn
-	// EffectTell answers Waiter with Tell. Not answered.
+	// EffectTell notifies Waiter with a Tell event. No event follows for the emitting machine.
 	EffectTell
-	// EffectForget closes the connections to To. Not answered.
+	// EffectForget closes the connections to To. No event follows.
 	EffectForget
-	// EffectAnswer releases the caller; the machine's result can be read now.
+	// EffectAnswer unblocks the caller, which may then read the machine's result.
 	EffectAnswer
-	// EffectSafePoint asks the [ports.SafePointSource] (Placed or Refused).
+	// EffectSafePoint requests the GC safe point from the [ports.SafePointSource] (Placed or Refused).
 	EffectSafePoint
 	// EffectAdminister sends Admin to [ports.Admin] (Placed or Refused).
 	EffectAdminister
 )
 
-// Effect is one request of a machine to its runner; only the fields that its kind names are set. Pointers are valid
-// until the pump has performed the effect.
+// Effect is one request from a machine to its runner. Only the fields of its kind are set. Pointers are valid until the
+// runner has performed the effect.
 type Effect struct {
 	Kind    EffectKind
 	Tok     ports.Tok
 	To      ports.Endpoint
 	Header  *ports.Header
 	Request ports.Request
-	// At is the instant of Arm and the deadline of every other answered effect.
+	// At is the firing time of an EffectArm, and the deadline of any other effect that has a token.
 	At    ports.Instant
 	Query *ports.Query
 	Admin *ports.AdminRequest
 	Ask   *ports.Ask
 	Fact  *ports.Fact
 	Cause ports.Cause
-	// Waiter belongs to Tell.
+	// Waiter is the recipient of an EffectTell.
 	Waiter ports.Waiter
-	// Pause names a backoff, or the wait for a table, for observers; empty when the timer is no backoff.
+	// Pause is the name under which observers see a backoff or a wait for a shared table. It is empty for other timers.
 	Pause string
 }
 
-// Effects is the list to which machines append. It belongs to the pump, which
-// reuses it; a machine never reads it.
+// Effects is the list to which machines append their effects. The runner owns and reuses it; a machine never reads it.
 type Effects struct {
 	List []Effect
-	// Encoded has the requests of the list that were put into a keyspace.
+	// Encoded holds the keyspace-encoded copies of the requests in List.
 	Encoded key.Memory
 }
 
@@ -81,74 +80,73 @@ func (o *Effects) add() *Effect {
 	return &o.List[len(o.List)-1]
 }
 
-// Send submits a request; hdr and req must stay in place until the pump is done.
+// Send submits a request. hdr and req must stay valid until the runner has performed the effect.
 func (o *Effects) Send(tok ports.Tok, to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.To, e.Header, e.Request, e.At = EffectSend, tok, to, hdr, req, deadline
 }
 
-// Timestamp asks the oracle.
+// Timestamp requests a timestamp from PD.
 func (o *Effects) Timestamp(tok ports.Tok, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.At = EffectTimestamp, tok, deadline
 }
 
-// Arm sets a timer; pause names the backoff that it serves, "" for none.
+// Arm sets a timer. pause is the name of the backoff, or "" if the timer is not a backoff.
 func (o *Effects) Arm(tok ports.Tok, at ports.Instant, pause string) {
 	e := o.add()
 	e.Kind, e.Tok, e.At, e.Pause = EffectArm, tok, at, pause
 }
 
-// Query asks PD.
+// Query queries PD for regions or stores.
 func (o *Effects) Query(tok ports.Tok, q *ports.Query, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.Query, e.At = EffectQuery, tok, q, deadline
 }
 
-// SafePoint asks PD for the safe point.
+// SafePoint requests the GC safe point from PD.
 func (o *Effects) SafePoint(tok ports.Tok, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.At = EffectSafePoint, tok, deadline
 }
 
-// Administer passes a request of an administrator to PD; req must stay in place until the pump is done.
+// Administer sends an administrative request to PD. req must stay valid until the runner has performed the effect.
 func (o *Effects) Administer(tok ports.Tok, req *ports.AdminRequest, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.Admin, e.At = EffectAdminister, tok, req, deadline
 }
 
-// Probe asks whether a store serves.
+// Probe checks the liveness of a store.
 func (o *Effects) Probe(tok ports.Tok, to ports.Endpoint, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.To, e.Header, e.At = EffectProbe, tok, to, nil, deadline
 }
 
-// ProbeVia asks whether a store answers through another one. The effect is a probe whose header names the proxy.
+// ProbeVia checks whether a store is reachable through a proxy store. It emits a probe whose header names the proxy.
 func (o *Effects) ProbeVia(tok ports.Tok, to, via ports.Endpoint, deadline ports.Instant) {
 	e := o.add()
 	e.Kind, e.Tok, e.To, e.Header, e.At = EffectProbe, tok, to, &ports.Header{Via: via}, deadline
 }
 
-// Ask puts a question to a table; the pump fills in ask.Waiter's operation.
+// Ask sends a lookup to a shared table. The runner fills in the operation of ask.Waiter.
 func (o *Effects) Ask(tok ports.Tok, ask *ports.Ask) {
 	e := o.add()
 	e.Kind, e.Tok, e.Ask, e.At = EffectAsk, tok, ask, ask.Deadline
 }
 
-// Await is Ask for what the asker has to wait for; pause names the wait for observers.
+// Await is like Ask, for a lookup that makes the operation wait. pause is the name under which observers see the wait.
 func (o *Effects) Await(tok ports.Tok, ask *ports.Ask, pause string) {
 	o.Ask(tok, ask)
 	o.List[len(o.List)-1].Pause = pause
 }
 
-// Learn gives a fact to the tables.
+// Learn reports a fact to the shared tables.
 func (o *Effects) Learn(fact *ports.Fact) {
 	e := o.add()
 	e.Kind, e.Fact = EffectLearn, fact
 }
 
-// Tell answers a waiter; a cause other than CauseNone says that the answer could
-// not be had.
+// Tell notifies a waiter that its lookup has finished. A cause other than CauseNone means that the lookup failed.
 func (o *Effects) Tell(w ports.Waiter, cause ports.Cause) {
 	e := o.add()
 	e.Kind, e.Waiter, e.Cause = EffectTell, w, cause
@@ -160,5 +158,5 @@ func (o *Effects) Forget(to ports.Endpoint) {
 	e.Kind, e.To = EffectForget, to
 }
 
-// Answer releases the caller.
+// Answer unblocks the caller.
 func (o *Effects) Answer() { o.add().Kind = EffectAnswer }

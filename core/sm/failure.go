@@ -2,46 +2,45 @@ package sm
 
 import "github.com/tikvx/tikvx/ports"
 
-// FailureCode says why an operation could not do what was asked. Core has codes;
-// errors begin in app.
+// FailureCode classifies the failure of an operation. The core packages use codes; package app converts them to errors.
 type FailureCode uint8
 
-// The ways to fail.
+// The failure codes.
 const (
 	FailNone FailureCode = iota
-	// FailCancelled: the caller stopped waiting.
+	// FailCancelled: the caller cancelled the operation.
 	FailCancelled
-	// FailDeadline: the deadline passed; History says what was tried.
+	// FailDeadline: the deadline passed. History lists the attempts.
 	FailDeadline
-	// FailLost: a request that must not be repeated got no answer.
+	// FailLost: a request that must not be retried got no response.
 	FailLost
-	// FailRejected: TiKV refused in a way that no retry mends (Fault or Text).
+	// FailRejected: the server returned a non-retryable error (see Fault or Text).
 	FailRejected
 	// FailConflict: another transaction wrote a key after this one began.
 	FailConflict
 	// FailKeyExists: a key that was to be inserted exists.
 	FailKeyExists
-	// FailTxnAborted: the transaction was rolled back by another operation.
+	// FailTxnAborted: another operation rolled the transaction back.
 	FailTxnAborted
 	// FailTxnTooOld: the transaction began too long ago to be committed.
 	FailTxnTooOld
-	// FailUnsupported: a lock of a kind was met that this client cannot resolve.
+	// FailUnsupported: the operation met a lock of a type that this client cannot resolve.
 	FailUnsupported
-	// FailMisuse: the request itself is wrong; nothing was sent.
+	// FailMisuse: the request is invalid. Nothing was sent.
 	FailMisuse
-	// FailProtocol: TiKV or PD answered what the protocol does not allow.
+	// FailProtocol: a response from TiKV or PD violates the protocol.
 	FailProtocol
-	// FailTooOld: the timestamp is below the garbage collector's safe point.
+	// FailTooOld: the timestamp is below the GC safe point.
 	FailTooOld
 	// FailLocked: another transaction holds a lock, and the caller does not wait.
 	FailLocked
-	// FailLockTimeout: another transaction held a lock for longer than the caller waits.
+	// FailLockTimeout: the lock wait timeout expired while another transaction held the lock.
 	FailLockTimeout
-	// FailDeadlock: transactions wait for each other's locks in a circle.
+	// FailDeadlock: the transaction is part of a deadlock.
 	FailDeadlock
-	// FailAssertion: a key does not have, or has a value, other than the transaction has asserted.
+	// FailAssertion: the transaction's assertion that a key exists, or does not exist, is false.
 	FailAssertion
-	// FailThrottled: the resource group gets too few tokens before the deadline; nothing was sent.
+	// FailThrottled: the resource group cannot get enough tokens before the deadline. Nothing was sent.
 	FailThrottled
 )
 
@@ -78,7 +77,7 @@ func (h *History) Fingerprint(x *Hash) {
 	}
 }
 
-// What PD can be asked for on the way of an operation.
+// The values of Wait.PD: the things that an operation can wait for from PD.
 const (
 	WaitTimestamp = "a timestamp"
 	WaitLater     = "a timestamp as late as the commit needs"
@@ -91,12 +90,12 @@ const (
 	WaitTokens    = "tokens of the resource group"
 )
 
-// Wait says for what an operation waited when it ended, apart from the answers of stores.
+// Wait describes what an operation was waiting for when it ended, other than responses from stores.
 type Wait struct {
-	// PD is what PD was asked for; empty if nothing.
+	// PD describes the pending request to PD. It is empty if there was none.
 	PD string
-	// Holder is the start of the transaction whose lock was in the way, 0 if none was, and
-	// Seen the oracle's time when that was found out, 0 if it was not yet.
+	// Holder is the start_ts of the transaction whose lock blocked the operation, or 0. Seen is the current timestamp at
+	// the time the lock was checked, or 0 if it was not checked yet.
 	Holder, Seen ports.Timestamp
 }
 
@@ -111,23 +110,24 @@ func (w *Wait) Fingerprint(x *Hash) {
 type Failure struct {
 	Code  FailureCode
 	Fault ports.FaultKind
-	// Cause says why a server gave no answer. Beside Fault it holds the text of the region
-	// error. Texts of servers may contain keys: never show them unredacted.
+	// Cause is the reason why a server did not respond. If Fault is set, it holds the text of the region error. Server
+	// messages may contain keys: never show them unredacted.
 	Cause ports.Cause
-	// History holds the requests to stores, Wait what else was waited for.
+	// History records the requests to stores. Wait records any other wait.
 	History History
 	Wait    Wait
-	// KeyError is set when a key error led here; its byte slices are owned, and
-	// nothing changes it afterwards, so that copies of a failure share it.
+	// KeyError is set if a key error caused the failure. It owns its byte slices and is immutable, so copies of a Failure
+	// share it.
 	KeyError *ports.KeyError `fp:"shared"`
-	// Text is short and free of keys. It is this client's own.
+	// Text is a short message written by this client. It contains no keys.
 	Text string
 }
 
 // Failed reports whether there is a failure.
 func (f *Failure) Failed() bool { return f.Code != FailNone }
 
-// Join takes over what another part of the same operation tried and waited for, where it says more.
+// Join merges in the failure of another part of the same operation. It keeps f's code, takes the details of the failure
+// with more attempts, and prefers f's Wait if that is set.
 func (f *Failure) Join(other *Failure) {
 	code, wait := f.Code, f.Wait
 	if other.History.Count > f.History.Count || f.History.Count == 0 && f.Cause.Kind == ports.CauseNone {

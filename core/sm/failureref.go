@@ -1,8 +1,8 @@
 package sm
 
-// FailureRef holds a [Failure] outside of a machine. A failure is large and rare, and a commit has a dozen children
-// that can fail: with references a commit that succeeds clears and touches much less memory. The failure is never
-// changed, so that copies of a reference and clones of a machine share it. The zero FailureRef is no failure.
+// FailureRef stores a [Failure] out of line. A Failure is large and rare, and a commit has a dozen child machines that
+// can fail, so references let a successful commit clear and touch much less memory. The Failure is immutable, so copies
+// of a reference and clones of a machine share it. The zero FailureRef means no failure.
 type FailureRef struct {
 	failure *Failure `fp:"shared"`
 }
@@ -12,7 +12,7 @@ func Refer(f Failure) FailureRef {
 	if !f.Failed() {
 		return FailureRef{}
 	}
-	kept := f // the parameter stays on the stack
+	kept := f // copying here keeps the parameter from escaping to the heap
 	return FailureRef{&kept}
 }
 

@@ -6,24 +6,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Knobs are the limits that shape what a client does. They are fixed when the
-// client is opened; tests and simulated runs draw them.
+// Knobs are a client's timeouts and limits. They are fixed when the client is opened. Tests and simulations randomize
+// them.
 type Knobs struct {
-	// RequestTimeout bounds one attempt of a request, ScanTimeout one of a command that is long, as batch gets and
-	// scans are (client-go: 30 s and 60 s).
+	// RequestTimeout bounds one attempt of a request. ScanTimeout does so for long commands, such as batch gets and scans
+	// (client-go: 30 s and 60 s).
 	RequestTimeout, ScanTimeout time.Duration
-	// PDTimeout bounds one question to PD.
+	// PDTimeout bounds one request to PD.
 	PDTimeout time.Duration
-	// RegionTTL is the life of an unused region entry, RegionTTLJitter what is
-	// added at random (client-go: 600 s and 60 s).
+	// RegionTTL is the TTL of an unused region cache entry. RegionTTLJitter is the maximum random addition to it
+	// (client-go: 600 s and 60 s).
 	RegionTTL, RegionTTLJitter time.Duration
-	// RegionsPerLoad is the number of regions that one load may bring.
+	// RegionsPerLoad is the maximum number of regions loaded by one PD query.
 	RegionsPerLoad int
-	// ProbeTimeout bounds a liveness probe, ProbeInterval lies between the
-	// beginnings of two.
+	// ProbeTimeout bounds a liveness probe. ProbeInterval is the time between the starts of two probes.
 	ProbeTimeout, ProbeInterval time.Duration
-	// Forwarding lets requests go through another store to one that probes do not reach. The network must be a
-	// [ports.Forwarder].
+	// Forwarding routes requests for an unreachable store through a proxy store. The network must be a [ports.Forwarder].
 	Forwarding bool
 	// CheckEachRead asks PD for the GC safe point after each read, instead of relying on a cached one.
 	CheckEachRead bool
@@ -33,36 +31,34 @@ type Knobs struct {
 	ClockInterval time.Duration
 	// Workers bounds the requests that one operation has in flight (at most 128).
 	Workers int
-	// CommitBatchBytes closes a prewrite or commit batch (client-go: 16 KiB).
+	// CommitBatchBytes is the size at which a prewrite or commit batch is full (client-go: 16 KiB).
 	CommitBatchBytes int
-	// SplitBytes is how much a transaction writes into one region before that is split, if its options say so
-	// (client-go: 32 MiB).
+	// SplitBytes is the size of a transaction's writes to one region at which the region is split, if the transaction's
+	// options ask for that (client-go: 32 MiB).
 	SplitBytes int
 	// BatchGetKeys bounds the keys of one batch get (client-go: 5,120).
 	BatchGetKeys int
-	// BatchKeyBytes closes a batch of keys alone, which are read or deleted. 0 is no limit.
+	// BatchKeyBytes is the size at which a batch of keys without values (a read or a delete) is full. 0 means no limit.
 	BatchKeyBytes int
 	// ScanPage is the number of pairs that the first request of a scan asks for; see LongPage.
 	ScanPage int
-	// RawBatchKeys and RawBatchBytes close a raw batch (512 keys, 16 KiB).
+	// RawBatchKeys and RawBatchBytes are the limits at which a raw batch is full (512 keys, 16 KiB).
 	RawBatchKeys, RawBatchBytes int
 	// ResolveLiteKeys is the transaction size below which locks are resolved one
 	// by one instead of by region (client-go: 512).
 	ResolveLiteKeys uint64
-	// TxnStatusEntries bounds the cache of final statuses (client-go: 2,048).
+	// TxnStatusEntries is the capacity of the transaction status cache (client-go: 2,048).
 	TxnStatusEntries int
-	// LockTTL is the shortest life of a prewrite lock, MaxLockTTL the longest
-	// that its size alone earns (3 s and 20 s). A commit that outlives half of its
-	// lock's life keeps it alive: heartbeats give lives that grow up to HeartbeatTTL
-	// (20 s). MaxTxnLife is the age of a transaction at which it gives up (1 h).
+	// LockTTL is the minimum TTL of a prewrite lock, and MaxLockTTL is the maximum TTL derived from the transaction's size
+	// (3 s and 20 s). A commit that takes longer than half the TTL sends heartbeats, whose TTL grows up to HeartbeatTTL
+	// (20 s). Heartbeats stop when the transaction's age reaches MaxTxnLife (1 h).
 	LockTTL, MaxLockTTL      time.Duration
 	HeartbeatTTL, MaxTxnLife time.Duration
-	// MaxCommitAge is the age of a start timestamp at which a commit is refused
-	// before anything is sent (24 h).
+	// MaxCommitAge is the age of start_ts at which a commit is rejected before anything is sent (24 h).
 	MaxCommitAge time.Duration
 }
 
-// LongPage is the greatest number of pairs that one scan request asks for.
+// LongPage returns the maximum number of pairs that one scan request asks for.
 func (k *Knobs) LongPage() int { return 4 * k.ScanPage }
 
 // AttemptTimeout returns how long one attempt of a command may take.

@@ -2,8 +2,8 @@ package sm
 
 import "math/bits"
 
-// Rand is a small seeded generator (Steele, Lea, Flood: SplitMix64). It is a
-// value: copying it copies its future.
+// Rand is a small seeded random number generator (Steele, Lea, Flood: SplitMix64). A copy produces the same sequence as
+// the original.
 type Rand struct {
 	state uint64
 }

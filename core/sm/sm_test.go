@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// vocabulary holds a value of every type that hashes can write.
-type vocabulary struct {
+// hashedValues is a machine that holds a value of every type that Hash can write.
+type hashedValues struct {
 	version ports.RegionVersion
 	header  ports.Header
 	lock    ports.Lock
@@ -29,11 +29,11 @@ type vocabulary struct {
 	at      ports.Instant
 }
 
-func (v *vocabulary) Step(*sm.Env, *ports.Event, *sm.Effects) {}
-func (v *vocabulary) Done() bool                              { return false }
-func (v *vocabulary) String() string                          { return "vocabulary" }
+func (v *hashedValues) Step(*sm.Env, *ports.Event, *sm.Effects) {}
+func (v *hashedValues) Done() bool                              { return false }
+func (v *hashedValues) String() string                          { return "vocabulary" }
 
-func (v *vocabulary) Fingerprint(h *sm.Hash) {
+func (v *hashedValues) Fingerprint(h *sm.Hash) {
 	h.Version(v.version)
 	h.Header(&v.header)
 	h.Lock(&v.lock)
@@ -48,14 +48,14 @@ func (v *vocabulary) Fingerprint(h *sm.Hash) {
 	h.Instant(v.at)
 }
 
-// CloneInto makes another one like the only one that there is.
-func (v *vocabulary) CloneInto(dst *vocabulary) { *dst = *newVocabulary() }
+// CloneInto builds a new value. That is a valid clone, because the test only uses the value from newHashedValues.
+func (v *hashedValues) CloneInto(dst *hashedValues) { *dst = *newHashedValues() }
 
-func newVocabulary() *vocabulary {
+func newHashedValues() *hashedValues {
 	lock := ports.Lock{
 		Key: []byte("k"), Primary: []byte("p"), Secondaries: [][]byte{[]byte("s")}, Shared: []ports.Lock{{TTL: 3}},
 	}
-	v := &vocabulary{
+	v := &hashedValues{
 		header:  ports.Header{ResolvedLocks: []ports.Timestamp{1}, CommittedLocks: []ports.Timestamp{2}, RequestSource: "x"},
 		lock:    lock,
 		err:     &ports.KeyError{Kind: ports.KeyLocked, Lock: lock, Key: []byte("k"), Primary: []byte("p")},
@@ -70,9 +70,9 @@ func newVocabulary() *vocabulary {
 	return v
 }
 
-// Every field of the vocabulary is in a fingerprint that contains the value.
-func TestHashCoversVocabulary(t *testing.T) {
-	smtest.Contract(t, newVocabulary())
+// Changing any field of a hashed type changes the fingerprint.
+func TestHashCoversAllFields(t *testing.T) {
+	smtest.Contract(t, newHashedValues())
 }
 
 func sum(write func(h *sm.Hash)) uint64 {
@@ -81,7 +81,7 @@ func sum(write func(h *sm.Hash)) uint64 {
 	return h.Sum()
 }
 
-// States that differ in nothing but the numbers of their waits are one state.
+// States that differ only in their generation numbers have the same fingerprint.
 func TestHashRenamesGenerations(t *testing.T) {
 	waits := func(raw bool, gens ...uint32) uint64 {
 		return sum(func(h *sm.Hash) {
@@ -97,7 +97,7 @@ func TestHashRenamesGenerations(t *testing.T) {
 	require.NotEqual(t, waits(true, 1, 2), waits(true, 8, 5))
 }
 
-// Neighbours cannot swap bytes without being noticed, and nothing is not empty.
+// Moving bytes between adjacent values changes the hash, and nil hashes differently from an empty value.
 func TestHashKeepsValuesApart(t *testing.T) {
 	type write = func(h *sm.Hash)
 	for name, pair := range map[string][2]write{
@@ -117,8 +117,8 @@ func TestHashKeepsValuesApart(t *testing.T) {
 	}
 }
 
-// The path of the machine that is stepped is in its tokens; no two are equal.
-func TestEnvPaths(t *testing.T) {
+// A token carries the address of the machine being stepped, and no two tokens are equal.
+func TestTokensCarryAddressAndAreUnique(t *testing.T) {
 	var env sm.Env
 	root := env.Token()
 	env.Enter(3)
@@ -147,7 +147,7 @@ func TestEnvPaths(t *testing.T) {
 	require.Zero(t, env.Hop(ev))
 }
 
-func TestEnvDeepest(t *testing.T) {
+func TestEnvNestsToMaxHops(t *testing.T) {
 	var env sm.Env
 	for range ports.MaxHops {
 		env.Enter(7)
@@ -168,24 +168,23 @@ func TestEnvLocate(t *testing.T) {
 	require.EqualValues(t, 2, env.Locate([]byte("b"), 0).ID)
 }
 
-type visits []string
+type visitLog []string
 
-func (v *visits) Visit(machine, state string, kind ports.EventKind) {
+func (v *visitLog) Visit(machine, state string, kind ports.EventKind) {
 	*v = append(*v, machine+" "+state)
 }
 
 func TestEnvVisit(t *testing.T) {
 	var env sm.Env
 	env.Visit("m", "s", ports.EventStart) // there is no visitor in production
-	var v visits
+	var v visitLog
 	env.Visitor = &v
 	env.Visit("m", "s", ports.EventStart)
-	require.Equal(t, visits{"m s"}, v)
+	require.Equal(t, visitLog{"m s"}, v)
 }
 
-// Each effect holds what it was made of, and nothing of the one that had its place
-// before.
-func TestEffects(t *testing.T) {
+// Each effect holds exactly its arguments, with nothing left over from the previous use of its slot.
+func TestEffectsKeepNoStaleFields(t *testing.T) {
 	var out sm.Effects
 	tok, to := ports.Tok{Gen: 1}, ports.Endpoint{Store: 1}
 	hdr, req, query := &ports.Header{}, &ports.GetRequest{}, &ports.Query{}
@@ -216,7 +215,7 @@ func TestEffects(t *testing.T) {
 			{Kind: sm.EffectForget, To: to},
 			{Kind: sm.EffectAnswer},
 		}, out.List)
-		// The next user of the memory meets other kinds in other places.
+		// Reuse the first slot for an effect of a different kind.
 		out.Reset()
 		out.Answer()
 		require.Equal(t, []sm.Effect{{Kind: sm.EffectAnswer}}, out.List)
@@ -233,7 +232,7 @@ func TestEffectsAllocateNothing(t *testing.T) {
 }
 
 // SplitMix64's published sequence for the seed 1234567 (prng.di.unimi.it/splitmix64.c).
-func TestRandKnown(t *testing.T) {
+func TestRandMatchesSplitMix64(t *testing.T) {
 	r := sm.NewRand(1234567)
 	for _, want := range []uint64{6457827717110365317, 3203168211198807973, 9817491932198370423, 4593380528125082431} {
 		require.Equal(t, want, r.Uint64())
@@ -252,11 +251,11 @@ func TestRandBelow(t *testing.T) {
 	require.Zero(t, r.Below(0))
 	require.Zero(t, r.Below(1))
 	fork := r
-	require.Equal(t, r.Uint64(), fork.Uint64(), "a copy has the same future")
+	require.Equal(t, r.Uint64(), fork.Uint64(), "a copy yields the same sequence")
 }
 
 // A history keeps the newest attempts and counts all of them.
-func TestHistory(t *testing.T) {
+func TestHistoryKeepsNewestAttempts(t *testing.T) {
 	var h sm.History
 	for i := range ports.StoreID(6) {
 		h.Add(sm.Attempt{Store: i})
@@ -266,12 +265,12 @@ func TestHistory(t *testing.T) {
 	require.EqualValues(t, 5, h.Last[(h.Count-1)%sm.HistorySize].Store, "the newest")
 }
 
-func TestFailure(t *testing.T) {
+func TestZeroFailureIsNotFailed(t *testing.T) {
 	require.False(t, (&sm.Failure{}).Failed())
 	require.True(t, (&sm.Failure{Code: sm.FailCancelled}).Failed())
 }
 
-// The limits of a production client are those of client-go where it has them.
+// The default limits match those of client-go, where it has an equivalent.
 func TestDefaultKnobs(t *testing.T) {
 	k := sm.DefaultKnobs()
 	require.Equal(t, 30*time.Second, k.RequestTimeout)
@@ -283,8 +282,8 @@ func TestDefaultKnobs(t *testing.T) {
 	require.LessOrEqual(t, k.Workers, 128)
 }
 
-// Machines keep generation 0 while they await nothing, so no token may have it.
-func TestGenerationsPassTheirEnd(t *testing.T) {
+// Machines use generation 0 to mean that nothing is awaited, so no token may have it.
+func TestGenerationWrapSkipsZero(t *testing.T) {
 	var env sm.Env
 	env.SetGen(math.MaxUint32 - 1)
 	for _, want := range []uint32{math.MaxUint32, 1, 2} {

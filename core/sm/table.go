@@ -6,44 +6,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Table is a machine that all operations of a client share. One loop steps all tables. Operations report facts and ask
-// questions by effects, which the runner brings to the tables that they are for, and read what the tables have
-// published last. A question is for one table, a fact can be for several. The tables of a client are listed in
-// core/tables.
+// Table is a machine shared by all operations of a client, such as the region cache. One loop steps all tables.
+// Operations report facts and send lookups as effects, which the runner routes to the tables. They read the views that
+// the tables last published. A lookup goes to one table; a fact may go to several. core/tables lists the tables of a
+// client.
 //
-// Besides the events that concern it, a table receives an EventSweep every second.
+// A table also receives an EventSweep every second.
 type Table interface {
 	Machine
-	// Learns reports whether a fact is for the table, and is worth a step, given the views and limits of the
-	// operation that reports it. Answers reports whether a question is for the table. Both are called from any
-	// goroutine, and so read nothing of the table itself.
+	// Learns reports whether the table needs to process a fact, given the views and limits of the reporting operation.
+	// Answers reports whether the table handles a lookup. Both may be called from any goroutine, so they must not read the
+	// table's state.
 	Learns(env *Env, now ports.Instant, fact *ports.Fact) bool
 	Answers(ask *ports.Ask) bool
-	// Publish brings the table's own part of the views up to date, and reports whether that has changed. It is called
-	// once before the first step, and after each.
+	// Publish updates the table's part of the views and reports whether it changed. It is called once before the first
+	// step and after every step.
 	Publish(views *Views) bool
 }
 
-// Departure is the value of a fact that the runner reports when an operation that has used [Effects.Await] has ended.
-// A table drops the questions of that operation that it has not answered.
+// Departure is the value of the fact that the runner reports when an operation that has used [Effects.Await] ends. A
+// table then drops the operation's pending lookups.
 type Departure struct {
-	// Op is that of the operation's [ports.Waiter].
+	// Op identifies the operation, as in [ports.Waiter].
 	Op uint64
 }
 
-// Views are what operations see of the tables. What they refer to is immutable.
+// Views holds the snapshots of the tables that operations read. The data that it points to is immutable.
 type Views struct {
-	// Regions to Trouble are those of [Env].
+	// The fields from Regions to Trouble are documented in [Env].
 	Regions   RegionView
 	Stores    StoreView
 	Txns      TxnView
 	Clock     Clock
 	SafePoint SafePoint
 	Trouble   ports.Cause
-	// RegionCount, TxnCount and Cleaning are the entries of the region table and of the cache of final statuses, and
-	// the transactions whose locks are being removed.
+	// RegionCount and TxnCount are the sizes of the region cache and the transaction status cache. Cleaning is the number
+	// of transactions whose locks are being cleaned up.
 	RegionCount, TxnCount, Cleaning int
-	// KeyspaceState is the state that PD has reported last for the client's keyspace; enabled if there is none.
+	// KeyspaceState is the state of the client's keyspace as last reported by PD. It is enabled for a client without a
+	// keyspace.
 	KeyspaceState ports.KeyspaceState
 	// Warning is text for the client's log. The runner clears it.
 	Warning string
@@ -51,8 +52,8 @@ type Views struct {
 	others []any
 }
 
-// SetView puts a table's view into the place of its previous one, which has the same type. It is for tables whose view
-// has no field in [Views]. Operations read it with [ViewOf].
+// SetView publishes a table's view, replacing the previous view of the same type. It is for tables that have no field
+// in [Views]. Operations read the view with [ViewOf].
 func SetView[T any](v *Views, view T) {
 	i := slices.IndexFunc(v.others, func(other any) bool { _, found := other.(T); return found })
 	v.others = slices.Clone(v.others) // earlier views share the list
@@ -63,8 +64,8 @@ func SetView[T any](v *Views, view T) {
 	v.others[i] = view
 }
 
-// ViewOf returns the view of type T that a table has published. Without such a table, as in an exhaustive search, it
-// returns the zero value, and machines go on without what the table does.
+// ViewOf returns the published view of type T. If no table publishes one, as in the model checker, it returns the zero
+// value, and machines run without that table's feature.
 func ViewOf[T any](e *Env) T {
 	for _, other := range e.others {
 		if view, found := other.(T); found {
@@ -75,7 +76,7 @@ func ViewOf[T any](e *Env) T {
 	return none
 }
 
-// SetViews lets the operation see other views of the tables.
+// SetViews replaces the operation's views of the tables.
 func (e *Env) SetViews(v *Views) {
 	e.Regions, e.Stores, e.Txns, e.Clock = v.Regions, v.Stores, v.Txns, v.Clock
 	e.SafePoint, e.Trouble, e.others = v.SafePoint, v.Trouble, v.others

@@ -14,7 +14,7 @@ type (
 	pathView  struct{ open bool }
 )
 
-// Each type of view has a place of its own, and views that were published before stay as they were.
+// Each view type is stored separately, and publishing a view does not change earlier snapshots.
 func TestViewOf(t *testing.T) {
 	var v sm.Views
 	var before, after sm.Env

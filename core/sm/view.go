@@ -2,99 +2,96 @@ package sm
 
 import "github.com/tikvx/tikvx/ports"
 
-// Region is a region table's entry. Immutable: the table replaces entries.
+// Region is an entry of the region cache. It is immutable: the cache replaces entries instead of updating them.
 type Region struct {
 	ports.Region
 	// Leading is the index in Peers of the presumed leader.
 	Leading int
-	// FailEpoch is the fail epoch of that peer's store when the entry was made or the
-	// peer was last found to lead. If the store has a newer one, it has failed since,
-	// and the peer may lead no more.
+	// FailEpoch is the fail epoch of the leader's store when the entry was created or the leader was last confirmed. If
+	// the store's epoch is newer, the store has failed since, and the leader may have changed.
 	FailEpoch uint32
-	// Doubt is the evidence against the leader, nil if there is none.
+	// Doubt records failed requests to the region. It is nil if there are none.
 	Doubt *Doubt
-	// Slot is the entry's bit in the access marks of a sweep.
+	// Slot is the index of the entry's access bit, which the eviction sweep reads.
 	Slot uint32
-	// Expiry is the instant after which the entry must be loaded anew.
+	// Expiry is the time after which the entry must be reloaded.
 	Expiry ports.Instant
 }
 
-// Doubt is what calls have reported that were not served by a region. Immutable.
+// Doubt records the requests that a region's peers failed to serve. It is immutable.
 type Doubt struct {
-	// Unserved has the bit of each peer (of the first 64 in Peers) that did not serve the call that asked it last. No
-	// other peer has named it as the leader since.
+	// Unserved is a bitmap over the first 64 Peers. A bit is set if the peer failed to serve its last request and no other
+	// peer has named it as the leader since.
 	Unserved uint64
-	// Since is the instant since which the leader has not served the calls that asked it, 0 if it serves.
+	// Since is the time at which the leader stopped serving requests, or 0 if it is serving.
 	Since ports.Instant
-	// Reload is the instant from which on PD may be asked again without a question.
+	// Reload is the earliest time of the next background reload of the region from PD.
 	Reload ports.Instant
-	// Silent has the bit of each peer (as above) that has not served a read which another peer can serve as well. It
-	// counts until SilentUntil. Silences is how many there were in a row.
+	// Silent is a bitmap of the peers that did not respond to a read that another peer can also serve. It is valid until
+	// SilentUntil. Silences counts consecutive silent periods, which grow in length.
 	Silent      uint64
 	SilentUntil ports.Instant
 	Silences    uint8
-	// Review is when PD is asked whether the region has got a replica that reads have missed, 0 if none has.
+	// Review is the time at which to ask PD whether the region has gained a replica that reads were looking for. It is 0
+	// if no read has missed a replica.
 	Review ports.Instant
 }
 
-// RegionView is an immutable snapshot of the region table. Keys are in PD's key
-// space.
+// RegionView is an immutable snapshot of the region cache. Keys are in PD's key space.
 type RegionView interface {
-	// Find returns the entry that holds key; nil when it is missing, expired or
-	// to be loaded anew.
+	// Find returns the entry that contains key, or nil if the entry is missing, has expired or needs a reload.
 	Find(key []byte, now ports.Instant) *Region
-	// FindByEnd returns the entry whose keys lie just below end (the last region
-	// when end is empty); nil as above.
+	// FindByEnd returns the entry that contains the keys just below end, or the last region if end is empty. It returns
+	// nil in the same cases as Find.
 	FindByEnd(end []byte, now ports.Instant) *Region
 }
 
-// SafePoint is how far garbage is collected, as far as the client has learnt: what is read
-// at TS or later is complete. The zero value belongs to clients without a source of
-// safe points, which check nothing.
+// SafePoint is the cached GC safe point: a read at TS or later is complete. A client without a safe point source has
+// the zero value and skips the check.
 type SafePoint struct {
-	// Checked: there is a source.
+	// Checked is true if the client has a safe point source.
 	Checked bool
 	TS      ports.Timestamp
-	// Until is the instant up to which the answer is valid; 0 when every use needs a question of its own.
+	// Until is the time until which TS is valid. It is 0 if every check needs its own query.
 	Until ports.Instant
 }
 
-// Liveness is what probes say about a store.
+// Liveness is the health of a store according to probes.
 type Liveness uint8
 
 // The states of liveness. A store is reachable until proven otherwise.
 const (
 	Reachable Liveness = iota
-	// Suspect: a request failed and no probe has answered since.
+	// Suspect: a request failed and no probe has completed since.
 	Suspect
 	Unreachable
 )
 
-// Store is a store table's entry. Immutable: the table replaces entries.
+// Store is an entry of the store cache. It is immutable: the cache replaces entries instead of updating them.
 type Store struct {
 	ports.Store
-	// FailEpoch counts the failures of the store; regions compare it.
+	// FailEpoch counts the store's failures. See [Region].FailEpoch.
 	FailEpoch uint32
 	Liveness  Liveness
-	// Dormant: the store is Unreachable and no call has wanted it lately, so that the probe interval grows.
+	// Dormant is true if the store is Unreachable and no request has needed it recently. The probe interval then grows.
 	Dormant bool
-	// Via is the store through which this one answers while it is Unreachable; zero if there is none.
+	// Via is the proxy store through which this store can be reached while it is Unreachable, or zero if there is none.
 	Via ports.Endpoint
-	// BusyUntil is the instant until which the store is taken to be busy.
+	// BusyUntil is the time until which the store is considered busy.
 	BusyUntil ports.Instant
-	// SlowUntil is the instant until which the store's own report that it is slow counts.
+	// SlowUntil is the time until which the store is considered slow, based on its own report.
 	SlowUntil ports.Instant
-	// Silent is the number of regions of which the store has left reads unanswered since it has served a request.
+	// Silent counts the regions whose reads the store has not responded to since it last served a request.
 	Silent uint8
-	// Stalled is the number of regions whose leaders there have not served since the store has served a request.
+	// Stalled counts the regions whose leaders on this store have failed to serve since the store last served a request.
 	Stalled uint8
-	// Reviewed is when reads last had the labels of all stores loaded anew.
+	// Reviewed is the time at which reads last triggered a reload of all store labels.
 	Reviewed ports.Instant
 }
 
-// StoreView is an immutable snapshot of the store table.
+// StoreView is an immutable snapshot of the store cache.
 type StoreView interface {
-	// Store returns the entry, nil when the table must be asked.
+	// Store returns the cached entry, or nil if a lookup is needed.
 	Store(id ports.StoreID) *Store
 }
 
@@ -104,7 +101,7 @@ type TxnStatus struct {
 	CommitTS ports.Timestamp
 }
 
-// TxnView is an immutable snapshot of the cache of final transaction statuses.
+// TxnView is an immutable snapshot of the transaction status cache, which holds only final statuses.
 type TxnView interface {
 	Status(start ports.Timestamp) (TxnStatus, bool)
 }

@@ -15,42 +15,40 @@ type TB interface {
 	Errorf(format string, args ...any)
 }
 
-// Contract checks that a clone of m shares nothing with it and that m's
-// fingerprint covers every field: whichever field of a clone is changed, the
-// fingerprint of the original stays and that of the clone moves. m should hold
-// something in as many fields as possible; what is behind a nil pointer or an
-// empty slice cannot be checked.
+// Contract checks that a clone of m shares no memory with m, and that m's fingerprint covers every field. It changes
+// each field of a clone in turn: the clone's fingerprint must change and the original's must not. As many fields of m
+// as possible should be set, because nothing behind a nil pointer or an empty slice can be checked.
 func Contract[T any, P sm.Cloneable[T]](t TB, m P) {
 	t.Helper()
-	before := sum(m)
+	before := rawFingerprint(m)
 	var pristine T
 	m.CloneInto(&pristine)
-	if sum(P(&pristine)) != before {
+	if rawFingerprint(P(&pristine)) != before {
 		t.Errorf("%T: the clone's fingerprint differs from the original's", m)
 		return
 	}
-	for _, fault := range aliases(reflect.ValueOf(m).Elem(), reflect.ValueOf(&pristine).Elem(), "") {
-		t.Errorf("%T: %s", m, fault)
+	for _, problem := range findAliases(reflect.ValueOf(m).Elem(), reflect.ValueOf(&pristine).Elem(), "") {
+		t.Errorf("%T: %s", m, problem)
 	}
 	checked := 0
 	for i := 0; ; i++ {
 		var clone T
 		m.CloneInto(&clone)
-		w := walker{target: i}
+		w := mutator{target: i}
 		w.visit(reflect.ValueOf(&clone).Elem(), "")
-		if len(w.faults) > 0 {
-			t.Errorf("%T: %s", m, strings.Join(w.faults, "; "))
+		if len(w.problems) > 0 {
+			t.Errorf("%T: %s", m, strings.Join(w.problems, "; "))
 			return
 		}
 		if w.changed == "" {
 			break
 		}
 		checked++
-		if sum(m) != before {
+		if rawFingerprint(m) != before {
 			t.Errorf("%T: a change of the clone's %s shows in the original", m, w.changed)
 			return
 		}
-		if sum(P(&clone)) == before {
+		if rawFingerprint(P(&clone)) == before {
 			t.Errorf("%T: the fingerprint does not cover %s", m, w.changed)
 		}
 	}
@@ -59,23 +57,22 @@ func Contract[T any, P sm.Cloneable[T]](t TB, m P) {
 	}
 }
 
-func sum(m sm.Machine) uint64 {
+func rawFingerprint(m sm.Machine) uint64 {
 	h := sm.NewHash()
 	h.Raw = true
 	m.Fingerprint(h)
 	return h.Sum()
 }
 
-// walker visits every place in a value that can be changed, in a fixed order, and
-// changes the one that is numbered target.
-type walker struct {
+// mutator visits every mutable location in a value in a fixed order, and changes the location with the index target.
+type mutator struct {
 	target, n int
 	changed   string
-	faults    []string
+	problems  []string
 }
 
-// here counts a place and reports whether it is the target.
-func (w *walker) here(path string) bool {
+// isTarget counts a location and reports whether it is the one to change.
+func (w *mutator) isTarget(path string) bool {
 	hit := w.n == w.target
 	if hit {
 		w.changed = path
@@ -84,27 +81,27 @@ func (w *walker) here(path string) bool {
 	return hit
 }
 
-func (w *walker) visit(v reflect.Value, path string) {
+func (w *mutator) visit(v reflect.Value, path string) {
 	v = writable(v)
 	switch v.Kind() {
 	case reflect.Bool:
-		if w.here(path) {
+		if w.isTarget(path) {
 			v.SetBool(!v.Bool())
 		}
 	case reflect.Int, reflect.Int8, reflect.Int16, reflect.Int32, reflect.Int64:
-		if w.here(path) {
+		if w.isTarget(path) {
 			v.SetInt(v.Int() ^ 1)
 		}
 	case reflect.Uint, reflect.Uint8, reflect.Uint16, reflect.Uint32, reflect.Uint64:
-		if w.here(path) {
+		if w.isTarget(path) {
 			v.SetUint(v.Uint() ^ 1)
 		}
 	case reflect.Float32, reflect.Float64:
-		if w.here(path) {
+		if w.isTarget(path) {
 			v.SetFloat(v.Float() + 1)
 		}
 	case reflect.String:
-		if w.here(path) {
+		if w.isTarget(path) {
 			v.SetString(v.String() + "'")
 		}
 	case reflect.Array:
@@ -120,11 +117,11 @@ func (w *walker) visit(v reflect.Value, path string) {
 	case reflect.Map:
 		w.visitMap(v, path)
 	default:
-		w.faults = append(w.faults, fmt.Sprintf("%s of kind %s: tag it", path, v.Kind()))
+		w.problems = append(w.problems, fmt.Sprintf("%s of kind %s: tag it", path, v.Kind()))
 	}
 }
 
-func (w *walker) visitStruct(v reflect.Value, path string) {
+func (w *mutator) visitStruct(v reflect.Value, path string) {
 	for i := range v.NumField() {
 		f := v.Type().Field(i)
 		if f.Name == "_" {
@@ -141,14 +138,14 @@ func (w *walker) visitStruct(v reflect.Value, path string) {
 	}
 }
 
-func (w *walker) visitSlice(v reflect.Value, path string) {
-	if w.here(path + " (one element more)") {
+func (w *mutator) visitSlice(v reflect.Value, path string) {
+	if w.isTarget(path + " (one element more)") {
 		grown := reflect.MakeSlice(v.Type(), v.Len(), v.Len()+1)
 		reflect.Copy(grown, v)
 		v.Set(grown.Slice(0, v.Len()+1))
 		return
 	}
-	if v.Len() > 0 && w.here(path+" (one element less)") {
+	if v.Len() > 0 && w.isTarget(path+" (one element less)") {
 		v.Set(v.Slice(0, v.Len()-1))
 		return
 	}
@@ -157,22 +154,22 @@ func (w *walker) visitSlice(v reflect.Value, path string) {
 	}
 }
 
-func (w *walker) visitPointer(v reflect.Value, path string) {
+func (w *mutator) visitPointer(v reflect.Value, path string) {
 	if v.IsNil() {
-		if w.here(path + " (set)") {
+		if w.isTarget(path + " (set)") {
 			v.Set(reflect.New(v.Type().Elem()))
 		}
 		return
 	}
-	if w.here(path + " (nil)") {
+	if w.isTarget(path + " (nil)") {
 		v.SetZero()
 		return
 	}
 	w.visit(v.Elem(), path)
 }
 
-func (w *walker) visitMap(v reflect.Value, path string) {
-	if w.here(path + " (one entry more)") {
+func (w *mutator) visitMap(v reflect.Value, path string) {
+	if w.isTarget(path + " (one entry more)") {
 		k := reflect.New(v.Type().Key()).Elem()
 		for n := int64(1); v.MapIndex(k).IsValid(); n++ {
 			switch {
@@ -195,7 +192,7 @@ func (w *walker) visitMap(v reflect.Value, path string) {
 	}
 	iter := v.MapRange()
 	iter.Next()
-	if w.here(path + " (one entry less)") {
+	if w.isTarget(path + " (one entry less)") {
 		v.SetMapIndex(iter.Key(), reflect.Value{})
 		return
 	}
@@ -213,25 +210,25 @@ func writable(v reflect.Value) reflect.Value {
 	return reflect.NewAt(v.Type(), unsafe.Pointer(v.UnsafeAddr())).Elem()
 }
 
-// deepCopy copies everything that v reaches.
+// deepCopy returns a copy of v that shares no memory with it.
 func deepCopy(v reflect.Value) reflect.Value {
 	dst := reflect.New(v.Type()).Elem()
 	dst.Set(v)
-	deepen(dst)
+	unshare(dst)
 	return dst
 }
 
-// deepen replaces what v shares with others by copies.
-func deepen(v reflect.Value) {
+// unshare replaces the slices, pointers and maps in v with deep copies.
+func unshare(v reflect.Value) {
 	v = writable(v)
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			deepen(v.Field(i))
+			unshare(v.Field(i))
 		}
 	case reflect.Array:
 		for i := range v.Len() {
-			deepen(v.Index(i))
+			unshare(v.Index(i))
 		}
 	case reflect.Slice:
 		if v.IsNil() {
@@ -240,7 +237,7 @@ func deepen(v reflect.Value) {
 		fresh := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
 		reflect.Copy(fresh, v)
 		for i := range fresh.Len() {
-			deepen(fresh.Index(i))
+			unshare(fresh.Index(i))
 		}
 		v.Set(fresh)
 	case reflect.Pointer, reflect.Interface:
@@ -256,7 +253,7 @@ func deepen(v reflect.Value) {
 		}
 		fresh := reflect.New(from.Type())
 		fresh.Elem().Set(from)
-		deepen(fresh.Elem())
+		unshare(fresh.Elem())
 		v.Set(fresh)
 	case reflect.Map:
 		if v.IsNil() {
@@ -270,38 +267,37 @@ func deepen(v reflect.Value) {
 	}
 }
 
-// aliases lists the memory that a clone shares with its original. Contract would
-// see most of it by changing things; shared spare capacity and empty slices it
-// would not.
-func aliases(a, b reflect.Value, path string) []string {
+// findAliases lists the memory that a clone shares with its original. Contract's mutations reveal most sharing, but not
+// shared spare capacity or shared empty slices.
+func findAliases(a, b reflect.Value, path string) []string {
 	a, b = writable(a), writable(b)
-	var faults []string
+	var problems []string
 	switch a.Kind() {
 	case reflect.Struct:
 		for i := range a.NumField() {
 			f := a.Type().Field(i)
 			if tag := f.Tag.Get("fp"); tag != "-" && tag != "shared" {
-				faults = append(faults, aliases(a.Field(i), b.Field(i), path+"."+f.Name)...)
+				problems = append(problems, findAliases(a.Field(i), b.Field(i), path+"."+f.Name)...)
 			}
 		}
 	case reflect.Array:
 		for i := range a.Len() {
-			faults = append(faults, aliases(a.Index(i), b.Index(i), fmt.Sprintf("%s[%d]", path, i))...)
+			problems = append(problems, findAliases(a.Index(i), b.Index(i), fmt.Sprintf("%s[%d]", path, i))...)
 		}
 	case reflect.Slice:
 		if a.Cap() > 0 && b.Cap() > 0 && a.Type().Elem().Size() > 0 && a.Pointer() == b.Pointer() {
 			return []string{"the clone shares the memory of " + path}
 		}
 		for i := range min(a.Len(), b.Len()) {
-			faults = append(faults, aliases(a.Index(i), b.Index(i), fmt.Sprintf("%s[%d]", path, i))...)
+			problems = append(problems, findAliases(a.Index(i), b.Index(i), fmt.Sprintf("%s[%d]", path, i))...)
 		}
 	case reflect.Pointer, reflect.Map:
 		if !a.IsNil() && a.Pointer() == b.Pointer() {
 			return []string{"the clone shares the memory of " + path}
 		}
 		if a.Kind() == reflect.Pointer && !a.IsNil() && !b.IsNil() {
-			return aliases(a.Elem(), b.Elem(), path)
+			return findAliases(a.Elem(), b.Elem(), path)
 		}
 	}
-	return faults
+	return problems
 }

@@ -12,11 +12,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// complaints collects what Contract finds.
-type complaints struct{ list []string }
+// errorRecorder collects the errors that Contract reports.
+type errorRecorder struct{ list []string }
 
-func (c *complaints) Helper() {}
-func (c *complaints) Errorf(format string, args ...any) {
+func (c *errorRecorder) Helper() {}
+func (c *errorRecorder) Errorf(format string, args ...any) {
 	c.list = append(c.list, fmt.Sprintf(format, args...))
 }
 
@@ -25,30 +25,30 @@ type inner struct {
 	gen  uint32
 }
 
-// toy has one field of every sort that a machine may have.
-type toy struct {
-	state  uint8
-	name   string
-	ratio  float64
-	at     ports.Instant
-	kids   [2]inner
-	list   []inner
-	keys   [][]byte
-	own    *inner
-	none   *inner
-	index  map[uint64]int
-	labels map[string]bool
-	entry  *sm.Region  `fp:"shared"`
-	lent   ports.Reply `fp:"-"`
+// sampleMachine has one field of every kind that a machine may have.
+type sampleMachine struct {
+	state    uint8
+	name     string
+	ratio    float64
+	at       ports.Instant
+	children [2]inner
+	list     []inner
+	keys     [][]byte
+	own      *inner
+	none     *inner
+	index    map[uint64]int
+	labels   map[string]bool
+	entry    *sm.Region  `fp:"shared"`
+	borrowed ports.Reply `fp:"-"`
 
 	skipName, shareList bool `fp:"-"`
 }
 
-func (m *toy) Step(*sm.Env, *ports.Event, *sm.Effects) {}
-func (m *toy) Done() bool                              { return false }
-func (m *toy) String() string                          { return "toy" }
+func (m *sampleMachine) Step(*sm.Env, *ports.Event, *sm.Effects) {}
+func (m *sampleMachine) Done() bool                              { return false }
+func (m *sampleMachine) String() string                          { return "sampleMachine" }
 
-func (m *toy) CloneInto(dst *toy) {
+func (m *sampleMachine) CloneInto(dst *sampleMachine) {
 	*dst = *m
 	if !m.shareList {
 		dst.list = append([]inner(nil), m.list...)
@@ -69,14 +69,14 @@ func (m *toy) CloneInto(dst *toy) {
 	}
 }
 
-func (m *toy) Fingerprint(h *sm.Hash) {
+func (m *sampleMachine) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(m.state))
 	if !m.skipName {
 		h.Text(m.name)
 	}
 	h.Int(int(m.ratio))
 	h.Instant(m.at)
-	for _, k := range m.kids {
+	for _, k := range m.children {
 		h.Bool(k.flag)
 		h.Gen(k.gen)
 	}
@@ -103,34 +103,34 @@ func (m *toy) Fingerprint(h *sm.Hash) {
 	m.entry.Fingerprint(h)
 }
 
-func newToy() *toy {
-	return &toy{
-		state: 3, name: "n", ratio: 2, at: 7, kids: [2]inner{{gen: 4}, {flag: true}},
+func newSampleMachine() *sampleMachine {
+	return &sampleMachine{
+		state: 3, name: "n", ratio: 2, at: 7, children: [2]inner{{gen: 4}, {flag: true}},
 		list: append(make([]inner, 0, 4), inner{gen: 9}), keys: [][]byte{[]byte("k"), nil},
 		own: &inner{gen: 5}, index: map[uint64]int{0: 3, 2: 1}, labels: map[string]bool{"x": true},
 		entry: &sm.Region{
 			Region:    ports.Region{Peers: []ports.Peer{{ID: 1}}, Down: []ports.PeerID{1}},
 			FailEpoch: 1,
 		},
-		lent: &ports.GetReply{},
+		borrowed: &ports.GetReply{},
 	}
 }
 
 func TestContractAccepts(t *testing.T) {
-	smtest.Contract(t, newToy())
+	smtest.Contract(t, newSampleMachine())
 }
 
 func TestContractFindsForgottenField(t *testing.T) {
-	var c complaints
-	m := newToy()
+	var c errorRecorder
+	m := newSampleMachine()
 	m.skipName = true
 	smtest.Contract(&c, m)
-	require.Equal(t, []string{"*smtest_test.toy: the fingerprint does not cover .name"}, c.list)
+	require.Equal(t, []string{"*smtest_test.sampleMachine: the fingerprint does not cover .name"}, c.list)
 }
 
 func TestContractFindsSharedMemory(t *testing.T) {
-	var c complaints
-	m := newToy()
+	var c errorRecorder
+	m := newSampleMachine()
 	m.shareList = true
 	smtest.Contract(&c, m)
 	require.NotEmpty(t, c.list)
@@ -139,27 +139,27 @@ func TestContractFindsSharedMemory(t *testing.T) {
 }
 
 func TestContractFindsSharedSpareCapacity(t *testing.T) {
-	var c complaints
-	m := newToy()
+	var c errorRecorder
+	m := newSampleMachine()
 	m.shareList, m.list = true, m.list[:0]
 	smtest.Contract(&c, m)
-	require.Equal(t, []string{"*smtest_test.toy: the clone shares the memory of .list"}, c.list)
+	require.Equal(t, []string{"*smtest_test.sampleMachine: the clone shares the memory of .list"}, c.list)
 }
 
-// unfaithful is a machine whose clone loses its state.
-type unfaithful struct{ state uint8 }
+// badClone is a machine whose clone loses its state.
+type badClone struct{ state uint8 }
 
-func (m *unfaithful) Step(*sm.Env, *ports.Event, *sm.Effects) {}
-func (m *unfaithful) Done() bool                              { return false }
-func (m *unfaithful) String() string                          { return "unfaithful" }
-func (m *unfaithful) CloneInto(dst *unfaithful)               { *dst = unfaithful{} }
-func (m *unfaithful) Fingerprint(h *sm.Hash)                  { h.Uint(uint64(m.state)) }
+func (m *badClone) Step(*sm.Env, *ports.Event, *sm.Effects) {}
+func (m *badClone) Done() bool                              { return false }
+func (m *badClone) String() string                          { return "badClone" }
+func (m *badClone) CloneInto(dst *badClone)                 { *dst = badClone{} }
+func (m *badClone) Fingerprint(h *sm.Hash)                  { h.Uint(uint64(m.state)) }
 
-func TestContractFindsUnfaithfulClone(t *testing.T) {
-	var c complaints
-	smtest.Contract(&c, &unfaithful{state: 1})
+func TestContractFindsIncompleteClone(t *testing.T) {
+	var c errorRecorder
+	smtest.Contract(&c, &badClone{state: 1})
 	require.Equal(t, []string{
-		"*smtest_test.unfaithful: the clone's fingerprint differs from the original's"}, c.list)
+		"*smtest_test.badClone: the clone's fingerprint differs from the original's"}, c.list)
 }
 
 // opaque has a field that cannot be inspected.
@@ -171,8 +171,8 @@ func (m *opaque) String() string                          { return "opaque" }
 func (m *opaque) CloneInto(dst *opaque)                   { *dst = *m }
 func (m *opaque) Fingerprint(*sm.Hash)                    {}
 
-func TestContractWantsTags(t *testing.T) {
-	var c complaints
+func TestContractRequiresTagOnInterfaceField(t *testing.T) {
+	var c errorRecorder
 	smtest.Contract(&c, &opaque{})
 	require.Equal(t, []string{"*smtest_test.opaque: .reply of kind interface: tag it"}, c.list)
 }

@@ -1,13 +1,12 @@
-// Package smtest helps to test state machines: [Contract] holds a machine to the
-// rules of cloning and fingerprints, [Monitor] holds running machines to those of
-// waiting, [Runner] plays a script of events and writes down the conversation, and
-// [Regions] and [Stores] are views for machines that are tested without tables.
+// Package smtest provides utilities for testing state machines. [Contract] checks a machine's cloning and fingerprint.
+// [Monitor] checks that running machines follow the rules of waiting. [Runner] plays a script of events and records a
+// transcript. [Regions] and [Stores] are fixed views for testing machines without the caches.
 //
 // # Tags
 //
 // Contract reads the struct tag fp of a machine's fields:
 //
-//	fp:"-"       decides nothing (scratch memory, a lent reply): neither checked nor changed
+//	fp:"-"       does not affect behaviour (scratch memory, a borrowed reply): not checked or changed
 //	fp:"shared"  immutable data that copies share on purpose (an entry of a view, borrowed
-//	             keys): what it holds must be in the fingerprint, but it need not be copied
+//	             keys): its contents must be in the fingerprint, but need not be copied
 package smtest

@@ -11,42 +11,43 @@ import (
 
 // Monitor checks the rules of waiting on running machines, in every state that they reach:
 //
-//   - An event that answers no outstanding effect changes nothing. After each step the machine is given every kind of
-//     answer with each address that it has used, both with a generation that is not outstanding and, where the kind
-//     does not fit the effect, with one that is.
-//   - A machine ends when all its effects have been answered. One that is not done awaits an event that will come.
+//   - An event that matches no outstanding effect changes nothing. After each step the monitor injects every kind of
+//     response event at each address that the machine has used. The events carry either a generation that is not
+//     outstanding, or an outstanding generation whose effect expects another kind.
+//   - A machine is done once none of its effects is outstanding. A machine that is not done must await an event that is
+//     guaranteed to arrive.
 //
-// It is an [sm.Inspector], which a client takes as its visitor. Not safe for concurrent use.
+// Monitor is an [sm.Inspector], so a client accepts it as its visitor. It is not safe for concurrent use.
 type Monitor struct {
 	t TB
-	// Idle reports whether a machine that has not been cancelled may be without outstanding effects, since it waits for
-	// its caller. Tables always may.
+	// Idle reports whether a machine is waiting for its caller. Such a machine may have no outstanding effects, unless it
+	// was cancelled. Tables may always be idle.
 	Idle func(m sm.Machine) bool
 
-	running  map[*sm.Env]*waits
+	running  map[*sm.Env]*effectTracker
 	machines map[string]bool
 	reported map[string]bool
 }
 
-// waits is what one machine has asked for since its start.
-type waits struct {
+// effectTracker tracks the effects that one machine has emitted since it started.
+type effectTracker struct {
 	// addresses are in the order of their first use.
 	addresses   []ports.Addr
-	outstanding []wait
+	outstanding []pendingEffect
 	cancelled   bool
 }
 
-// wait is an effect that has not been answered.
-type wait struct {
+// pendingEffect is an effect whose response event has not arrived.
+type pendingEffect struct {
 	tok  ports.Tok
 	kind sm.EffectKind
-	// certain: the answer will come. A table need not answer [ports.AskStoreBack].
-	certain bool
+	// guaranteed is true if the response must arrive. A table need not respond to [ports.AskStoreBack].
+	guaranteed bool
 }
 
 // NewMonitor returns a monitor that reports each violation once.
 func NewMonitor(t TB) *Monitor {
-	return &Monitor{t: t, running: map[*sm.Env]*waits{}, machines: map[string]bool{}, reported: map[string]bool{}}
+	return &Monitor{t: t, running: map[*sm.Env]*effectTracker{}, machines: map[string]bool{}, reported: map[string]bool{}}
 }
 
 // Visit implements [sm.Visitor].
@@ -59,36 +60,36 @@ func (m *Monitor) Machines() []string { return slices.Sorted(maps.Keys(m.machine
 func (m *Monitor) Inspect(machine sm.Machine, env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	w := m.running[env]
 	if w == nil {
-		w = &waits{}
+		w = &effectTracker{}
 		m.running[env] = w
 	}
-	w.note(ev, out)
-	m.disturb(machine, env, w.foreign(env, ev.Now))
+	w.record(ev, out)
+	m.checkIgnores(machine, env, w.strayEvents(env, ev.Now))
 	_, table := machine.(sm.Table)
 	switch {
 	case machine.Done():
 		delete(m.running, env)
-	case table, slices.ContainsFunc(w.outstanding, func(s wait) bool { return s.certain }):
+	case table, slices.ContainsFunc(w.outstanding, func(s pendingEffect) bool { return s.guaranteed }):
 	case w.cancelled || m.Idle == nil || !m.Idle(machine):
 		m.report("%s: not done, although all its effects have been answered", machine)
 	}
 }
 
-// disturb gives a machine events that it has to ignore.
-func (m *Monitor) disturb(machine sm.Machine, env *sm.Env, events []ports.Event) {
-	// The effects of the real step are not performed yet, and may refer to the scratch memory.
+// checkIgnores steps a machine with events that it must ignore, and reports any effect or state change.
+func (m *Monitor) checkIgnores(machine sm.Machine, env *sm.Env, events []ports.Event) {
+	// The real step's effects have not been performed yet and may point into the scratch memory, so use a copy of env.
 	probe := *env
 	probe.Visitor, probe.Scratch, probe.Locks = nil, nil, nil
-	state, before := machine.String(), sum(machine)
+	state, before := machine.String(), rawFingerprint(machine)
 	var out sm.Effects
 	for i := range events {
 		ev := &events[i]
 		if machine.Step(&probe, ev, &out); len(out.List) > 0 {
-			m.report("%s: emits %s on an event of kind %d that answers nothing", state, format(&out.List[0], ""), ev.Kind)
+			m.report("%s: emits %s on an event of kind %d that answers nothing", state, formatEffect(&out.List[0], ""), ev.Kind)
 			return
 		}
 	}
-	if sum(machine) != before || probe.Rand != env.Rand {
+	if rawFingerprint(machine) != before || probe.Rand != env.Rand {
 		m.report("%s: changed by an event that answers nothing", state)
 	}
 }
@@ -100,37 +101,38 @@ func (m *Monitor) report(format string, args ...any) {
 	}
 }
 
-// note takes the effect that an event answers off the list, and adds those of its step.
-func (w *waits) note(ev *ports.Event, out *sm.Effects) {
+// record removes the effect that ev responds to from the outstanding list, and adds the effects in out.
+func (w *effectTracker) record(ev *ports.Event, out *sm.Effects) {
 	w.cancelled = w.cancelled || ev.Kind == ports.EventCancel
-	if i := w.answered(ev); i >= 0 {
+	if i := w.match(ev); i >= 0 {
 		w.outstanding = slices.Delete(w.outstanding, i, i+1)
 	}
 	for i := range out.List {
 		e := &out.List[i]
-		if len(answers(e.Kind)) == 0 {
+		if len(responseKinds(e.Kind)) == 0 {
 			continue
 		}
 		if !slices.Contains(w.addresses, e.Tok.Addr) {
 			w.addresses = append(w.addresses, e.Tok.Addr)
 		}
-		certain := e.Kind != sm.EffectAsk || e.Ask.Kind != ports.AskStoreBack
-		w.outstanding = append(w.outstanding, wait{tok: e.Tok, kind: e.Kind, certain: certain})
+		guaranteed := e.Kind != sm.EffectAsk || e.Ask.Kind != ports.AskStoreBack
+		w.outstanding = append(w.outstanding, pendingEffect{tok: e.Tok, kind: e.Kind, guaranteed: guaranteed})
 	}
 }
 
-// answered returns the index of the outstanding effect that an event answers, -1 if there is none.
-func (w *waits) answered(ev *ports.Event) int {
-	return slices.IndexFunc(w.outstanding, func(s wait) bool {
-		return s.tok == ev.Tok && slices.Contains(answers(s.kind), ev.Kind)
+// match returns the index of the outstanding effect that ev responds to, or -1.
+func (w *effectTracker) match(ev *ports.Event) int {
+	return slices.IndexFunc(w.outstanding, func(s pendingEffect) bool {
+		return s.tok == ev.Tok && slices.Contains(responseKinds(s.kind), ev.Kind)
 	})
 }
 
-// foreign returns events that answer no outstanding effect.
-func (w *waits) foreign(env *sm.Env, now ports.Instant) []ports.Event {
+// strayEvents returns events that match no outstanding effect.
+func (w *effectTracker) strayEvents(env *sm.Env, now ports.Instant) []ports.Event {
 	var tokens []ports.Tok
 	for _, addr := range w.addresses {
-		tokens = append(tokens, ports.Tok{Addr: addr, Gen: (env.Gen() + 1<<31) | 1}) // far from those in use, and not 0
+		// far from the generations in use, and not 0
+		tokens = append(tokens, ports.Tok{Addr: addr, Gen: (env.Gen() + 1<<31) | 1})
 	}
 	for _, s := range w.outstanding {
 		tokens = append(tokens, s.tok)
@@ -142,7 +144,7 @@ func (w *waits) foreign(env *sm.Env, now ports.Instant) []ports.Event {
 			{Kind: ports.EventTimer}, {Kind: ports.EventTimestamp, TS: 1}, {Kind: ports.EventPlaced},
 			{Kind: ports.EventRefused}, {Kind: ports.EventProbed}, {Kind: ports.EventTell},
 		} {
-			if ev.Tok, ev.Now = tok, now; w.answered(&ev) < 0 {
+			if ev.Tok, ev.Now = tok, now; w.match(&ev) < 0 {
 				events = append(events, ev)
 			}
 		}
@@ -150,8 +152,8 @@ func (w *waits) foreign(env *sm.Env, now ports.Instant) []ports.Event {
 	return events
 }
 
-// answers returns the kinds of events that answer an effect.
-func answers(kind sm.EffectKind) []ports.EventKind {
+// responseKinds returns the event kinds that can respond to an effect of the given kind.
+func responseKinds(kind sm.EffectKind) []ports.EventKind {
 	switch kind {
 	case sm.EffectSend:
 		return []ports.EventKind{ports.EventReply, ports.EventLost, ports.EventUnsent}

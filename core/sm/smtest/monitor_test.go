@@ -14,10 +14,10 @@ import (
 // sleeper arms one timer, and ends with the first event that it accepts.
 type sleeper struct {
 	accepts func(ev *ports.Event, gen uint32) bool
-	// answers: it emits an effect when it ends.
-	answers bool
-	gen     uint32
-	done    bool
+	// emitsAnswer makes the machine emit EffectAnswer when it finishes.
+	emitsAnswer bool
+	gen         uint32
+	done        bool
 }
 
 func (s *sleeper) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
@@ -27,7 +27,7 @@ func (s *sleeper) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		s.gen = tok.Gen
 		out.Arm(tok, 1, "")
 	case !s.done && s.accepts(ev, s.gen):
-		if s.done = true; s.answers {
+		if s.done = true; s.emitsAnswer {
 			out.Answer()
 		}
 	}
@@ -37,7 +37,7 @@ func (s *sleeper) Done() bool             { return s.done }
 func (s *sleeper) Fingerprint(h *sm.Hash) { h.Bool(s.done) }
 func (s *sleeper) String() string         { return "sleeper" }
 
-// violations is a [smtest.TB] that keeps what it is told.
+// violations is a [smtest.TB] that records the reported errors.
 type violations []string
 
 func (*violations) Helper() {}
@@ -46,7 +46,7 @@ func (v *violations) Errorf(format string, args ...any) {
 	*v = append(*v, fmt.Sprintf(format, args...))
 }
 
-func TestMonitor(t *testing.T) {
+func TestMonitorReportsViolations(t *testing.T) {
 	sound := func(ev *ports.Event, gen uint32) bool { return ev.Kind == ports.EventTimer && ev.Tok.Gen == gen }
 	anyKind := func(ev *ports.Event, gen uint32) bool { return ev.Tok.Gen == gen }
 	anyTimer := func(ev *ports.Event, _ uint32) bool { return ev.Kind == ports.EventTimer }
@@ -62,7 +62,7 @@ func TestMonitor(t *testing.T) {
 		"ignores the kind":       {machine: sleeper{accepts: anyKind}, want: changed},
 		"ignores the generation": {machine: sleeper{accepts: anyTimer}, want: changed},
 		"emits": {
-			machine: sleeper{accepts: anyTimer, answers: true},
+			machine: sleeper{accepts: anyTimer, emitsAnswer: true},
 			want:    violations{"sleeper: emits answer on an event of kind 4 that answers nothing"},
 		},
 		"never ends":           {machine: sleeper{accepts: nothing}, want: unfinished},

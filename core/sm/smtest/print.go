@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Value writes any value of the vocabulary in one line: zero fields are left out,
-// byte strings are quoted, nothing is redacted.
+// Value formats a value, typically of a type from package ports, on one line. Zero fields are omitted, byte strings are
+// quoted, and nothing is redacted.
 func Value(x any) string {
 	var b strings.Builder
 	writeValue(&b, reflect.ValueOf(x))
@@ -189,7 +189,7 @@ func ParseRegion(text string) (ports.Region, error) {
 	return r, nil
 }
 
-// ParseVersion reads what Version writes.
+// ParseVersion parses the format that Version produces.
 func ParseVersion(text string) (ports.RegionVersion, error) {
 	var v ports.RegionVersion
 	if _, err := fmt.Sscanf(text, "%d:%d.%d", &v.ID, &v.Epoch.Version, &v.Epoch.ConfVer); err != nil {
@@ -198,8 +198,8 @@ func ParseVersion(text string) (ports.RegionVersion, error) {
 	return v, nil
 }
 
-// instant writes an instant as time since the script began.
-func instant(at ports.Instant) string {
+// formatInstant formats an instant as the time since the script began.
+func formatInstant(at ports.Instant) string {
 	if at == ports.Never {
 		return "never"
 	}
@@ -240,7 +240,7 @@ func Fact(f *ports.Fact) string {
 	return factNames[f.Kind] + " " + strings.TrimPrefix(Value(rest), "Fact")
 }
 
-// formatAsk writes a question without its waiter.
+// formatAsk formats a table lookup, without its waiter.
 func formatAsk(a *ports.Ask) string {
 	var b strings.Builder
 	switch a.Kind {
@@ -288,7 +288,7 @@ func formatQuery(q *ports.Query) string {
 	return b.String()
 }
 
-// formatHeader writes where a request goes and what is special about it.
+// formatHeader formats a request's region and peer, followed by its other non-zero header fields except MaxExecution.
 func formatHeader(h *ports.Header) string {
 	rest := *h
 	rest.Region, rest.Peer, rest.MaxExecution = ports.RegionVersion{}, ports.Peer{}, 0
@@ -299,29 +299,29 @@ func formatHeader(h *ports.Header) string {
 	return s
 }
 
-// format writes one effect; label names its token.
-func format(e *sm.Effect, label string) string {
+// formatEffect formats one effect. label is the name of its token.
+func formatEffect(e *sm.Effect, label string) string {
 	switch e.Kind {
 	case sm.EffectSend:
 		return fmt.Sprintf("send %s to store %d, %s: %s by %s", label, e.To.Store, formatHeader(e.Header),
-			Value(e.Request), instant(e.At))
+			Value(e.Request), formatInstant(e.At))
 	case sm.EffectTimestamp:
-		return fmt.Sprintf("ask %s the oracle by %s", label, instant(e.At))
+		return fmt.Sprintf("ask %s the oracle by %s", label, formatInstant(e.At))
 	case sm.EffectArm:
 		if e.Pause == "" {
-			return fmt.Sprintf("arm %s at %s", label, instant(e.At))
+			return fmt.Sprintf("arm %s at %s", label, formatInstant(e.At))
 		}
-		return fmt.Sprintf("pause %s until %s (%s)", label, instant(e.At), e.Pause)
+		return fmt.Sprintf("pause %s until %s (%s)", label, formatInstant(e.At), e.Pause)
 	case sm.EffectQuery:
-		return fmt.Sprintf("query %s PD for %s by %s", label, formatQuery(e.Query), instant(e.At))
+		return fmt.Sprintf("query %s PD for %s by %s", label, formatQuery(e.Query), formatInstant(e.At))
 	case sm.EffectSafePoint:
-		return fmt.Sprintf("ask %s PD for the safe point by %s", label, instant(e.At))
+		return fmt.Sprintf("ask %s PD for the safe point by %s", label, formatInstant(e.At))
 	case sm.EffectAdminister:
-		return fmt.Sprintf("ask %s PD for %s by %s", label, Value(e.Admin), instant(e.At))
+		return fmt.Sprintf("ask %s PD for %s by %s", label, Value(e.Admin), formatInstant(e.At))
 	case sm.EffectProbe:
-		return fmt.Sprintf("probe %s store %d at %s by %s", label, e.To.Store, e.To.Address, instant(e.At))
+		return fmt.Sprintf("probe %s store %d at %s by %s", label, e.To.Store, e.To.Address, formatInstant(e.At))
 	case sm.EffectAsk:
-		return fmt.Sprintf("ask %s the table for %s by %s", label, formatAsk(e.Ask), instant(e.At))
+		return fmt.Sprintf("ask %s the table for %s by %s", label, formatAsk(e.Ask), formatInstant(e.At))
 	case sm.EffectLearn:
 		return "learn " + Fact(e.Fact)
 	case sm.EffectTell:

@@ -10,30 +10,29 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Runner plays events to a machine and keeps the effects of the machine, so that a
-// script can answer it. Effects with a token are numbered #1, #2, … in the order
-// in which they are emitted. Not safe for concurrent use.
+// Runner feeds events to a machine and records its effects, so that a script can respond to them. Effects with a token
+// are numbered #1, #2, … in the order of emission. A Runner is not safe for concurrent use.
 type Runner struct {
-	// Machine is stepped under Env at Now.
+	// Machine is the machine under test. It is stepped with Env at the time Now.
 	Machine sm.Machine
 	Env     sm.Env
 	Now     ports.Instant
-	// Effects are those of the last event.
+	// Effects holds the effects of the last event.
 	Effects []sm.Effect
 	// Status, when set, is written under the effects of every event.
 	Status func() string
-	// Commands are a script's own commands: each returns the event to feed.
+	// Commands holds custom script commands. Each returns the event to feed.
 	Commands map[string]func(args []string) (ports.Event, error)
 
 	out  sm.Effects
 	sent []Sent
 }
 
-// Sent is an effect with a token, kept after its event.
+// Sent is the record of an emitted effect that has a token.
 type Sent struct {
 	Tok ports.Tok
 	At  ports.Instant
-	// Kind says which events may answer it.
+	// Kind determines which events may respond to the effect.
 	Kind sm.EffectKind
 }
 
@@ -53,7 +52,7 @@ func (r *Runner) Feed(ev ports.Event) string {
 	return r.Collect(&r.out)
 }
 
-// Collect numbers and writes down effects that something other than Feed caused.
+// Collect numbers and formats effects that were emitted outside of Feed.
 func (r *Runner) Collect(out *sm.Effects) string {
 	var b strings.Builder
 	r.Effects = append(r.Effects[:0], out.List...)
@@ -67,7 +66,7 @@ func (r *Runner) Collect(out *sm.Effects) string {
 			label = "#" + strconv.Itoa(len(r.sent))
 		case sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer:
 		}
-		b.WriteString(format(e, label))
+		b.WriteString(formatEffect(e, label))
 		b.WriteByte('\n')
 	}
 	if r.Status != nil {
@@ -85,12 +84,11 @@ func (r *Runner) Sent(n int) (Sent, bool) {
 	return r.sent[n-1], true
 }
 
-// Pending returns the number of effects with a token so far; the newest one has
-// this number.
+// Pending returns the number of effects with a token emitted so far, which is also the number of the newest.
 func (r *Runner) Pending() int { return len(r.sent) }
 
-// Play runs a script, one command a line, and returns the transcript: each
-// command, indented below it the effects of the machine.
+// Play runs a script with one command per line. It returns the transcript: each command, followed by the machine's
+// effects, indented.
 //
 //	start              EventStart
 //	cancel             EventCancel
@@ -100,10 +98,10 @@ func (r *Runner) Pending() int { return len(r.sent) }
 //	told #1 [cause]    EventTell
 //	probed #1 [cause]  EventProbed
 //	timestamp #1 42    EventTimestamp
-//	safepoint #1 42    EventPlaced from a source of safe points; with "collected" behind it
+//	safepoint #1 42    EventPlaced from a safe point source; may be followed by "collected"
 //
-// Every other command comes from Commands; its first argument may be a number as
-// above, whose token the event then carries. Lines that begin with # are comments.
+// Other commands are looked up in Commands. Their first argument may be an effect number, in which case the event
+// carries that effect's token. Lines that begin with # are comments.
 func (r *Runner) Play(script string) string {
 	var b strings.Builder
 	for _, line := range strings.Split(script, "\n") {

@@ -13,10 +13,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// wisher wants one of everything when it starts and tells what it was brought.
-type wisher struct{ log string }
+// effectEmitter emits effects of most kinds when it starts, and logs the last event that it received.
+type effectEmitter struct{ log string }
 
-func (m *wisher) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (m *effectEmitter) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.log = fmt.Sprintf("kind %d gen %d cause %d ts %d at %s",
 		ev.Kind, ev.Tok.Gen, ev.Cause.Kind, ev.TS, time.Duration(ev.Now))
 	if ev.Kind != ports.EventStart {
@@ -43,12 +43,12 @@ func (m *wisher) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	out.Forget(to)
 	out.Answer()
 }
-func (m *wisher) Done() bool           { return false }
-func (m *wisher) Fingerprint(*sm.Hash) {}
-func (m *wisher) String() string       { return "wisher" }
+func (m *effectEmitter) Done() bool           { return false }
+func (m *effectEmitter) Fingerprint(*sm.Hash) {}
+func (m *effectEmitter) String() string       { return "effectEmitter" }
 
-func newWisher() *smtest.Runner {
-	m := &wisher{}
+func newEmitterRunner() *smtest.Runner {
+	m := &effectEmitter{}
 	r := smtest.NewRunner(m)
 	r.Status = func() string { return "= " + m.log }
 	return r
@@ -74,13 +74,12 @@ tell 0/0: ok
 forget store 1 at s1
 answer
 = kind 0 gen 0 cause 0 ts 0 at 0s
-`, newWisher().Feed(ports.Event{Kind: ports.EventStart}))
+`, newEmitterRunner().Feed(ports.Event{Kind: ports.EventStart}))
 }
 
-// A script's answers carry the tokens of the effects that their numbers name; a timer
-// comes at its instant.
-func TestRunnerAnswers(t *testing.T) {
-	r := newWisher()
+// A scripted response carries the token of the effect that it names by number. A timer fires at its armed time.
+func TestRunnerRespondsToNumberedEffects(t *testing.T) {
+	r := newEmitterRunner()
 	r.Commands = map[string]func([]string) (ports.Event, error){
 		"served": func(args []string) (ports.Event, error) {
 			return ports.Event{Kind: ports.EventReply}, nil
@@ -114,7 +113,7 @@ func TestRunnerAnswers(t *testing.T) {
 	require.Contains(t, r.Play("advance 1ms\ntimer #3"), "at 4ms", "late, as its instant has passed")
 }
 
-func TestRegionText(t *testing.T) {
+func TestRegionTextRoundTrips(t *testing.T) {
 	for _, text := range []string{
 		"2:7.3 [a,m)", "2:7.3 [,) 21@1* 22@2/learner 23@3/down", "1:1.1 [a,) 1@1/incoming 2@2/demoting/witness/down*",
 	} {
@@ -130,7 +129,7 @@ func TestRegionText(t *testing.T) {
 	require.Equal(t, 1, smtest.Entry("2:7.3 [a,b) 21@1 22@2*").Leading)
 }
 
-// Values are written without what is zero, whatever they are.
+// Value omits zero fields for all types.
 func TestValueText(t *testing.T) {
 	region, err := smtest.ParseRegion("2:1.1 [a,b) 21@1*")
 	require.NoError(t, err)

@@ -47,8 +47,8 @@ func (v Stores) Store(id ports.StoreID) *sm.Store {
 	return nil
 }
 
-// Entry makes a region table's entry that never expires from the text that
-// [ParseRegion] reads. It panics when the text is wrong: that is the test's fault.
+// Entry builds a region cache entry that never expires from text in the format of [ParseRegion]. It panics if the text
+// is invalid.
 func Entry(text string) *sm.Region {
 	r, err := ParseRegion(text)
 	if err != nil {
@@ -63,7 +63,7 @@ func Entry(text string) *sm.Region {
 	return e
 }
 
-// Up makes entries of reachable stores, at the address that their number gives.
+// Up returns entries for reachable stores. Each address is derived from the store ID.
 func Up(ids ...ports.StoreID) Stores {
 	var v Stores
 	for _, id := range ids {
