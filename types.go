@@ -539,8 +539,8 @@ type (
 	Locked = app.Locked
 	// LockOption says how keys are locked.
 	LockOption = app.LockOption
-	// Wait says that one transaction waits for the lock of another one. Both are named by
-	// their start timestamps.
+	// Wait records that one transaction waits for another transaction's lock on Key. Both are
+	// identified by their start timestamps.
 	//
 	//	type Wait struct {
 	//		Waiter, Holder ports.Timestamp
@@ -574,99 +574,100 @@ type (
 	//		Previous []byte
 	//	}
 	Swap = app.Swap
-	// Outcome says what became of a write.
+	// Outcome says whether a write took effect.
+	//
+	// Methods:
+	//
+	//   - [app.Outcome.String] returns "unknown", "committed" or "aborted", also for raw
+	//     writes.
 	Outcome = app.Outcome
-	// Error is what calls fail with, except that a missing key is [ErrNotFound] itself. Only
-	// the fields that its code names are set. Immutable.
+	// Error is the error type of all calls, except that a missing key is reported as a bare
+	// [ErrNotFound]. Only the fields that apply to its code are set. Immutable.
 	//
 	//	type Error struct {
 	//		Code Code
-	//		// Op names the call that failed, as "commit" or "raw put".
+	//		// Op names the call that failed, such as "commit" or "raw put".
 	//		Op string
-	//		// Outcome is what became of the write: Aborted (NotApplied) for whatever writes
-	//		// nothing. See OutcomeOf.
+	//		// Outcome says whether the write took effect. It is Aborted (NotApplied) for calls that write nothing. See
+	//		// OutcomeOf.
 	//		Outcome Outcome
-	//		// Text says more in a few words, without keys or values.
+	//		// Text is a short description, without keys or values.
 	//		Text string
 	//
-	//		// Argument names what is wrong with a call (ErrMisuse, ErrTooLarge): "context",
-	//		// "key", "value", "range", "limit", "timestamp", …
+	//		// Argument names the offending argument for ErrMisuse and ErrTooLarge: "context", "key", "value", "range", "limit",
+	//		// "timestamp", …
 	//		Argument string
-	//		// Size and Limit, in bytes, belong to ErrTooLarge. A limit of 0 is not known: it is
-	//		// TiKV's.
+	//		// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit without reporting it.
 	//		Size, Limit int
 	//
 	//		// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists),
 	//		// nil when TiKV did not name it. It never appears in the text.
 	//		Key []byte
-	//		// StartTS is the transaction's start, ConflictTS and ConflictCommitTS are start
-	//		// and commit of the transaction that it met (ErrConflict).
+	//		// StartTS is the transaction's start timestamp. For ErrConflict, ConflictTS and ConflictCommitTS are the start and
+	//		// commit timestamps of the conflicting transaction.
 	//		StartTS, ConflictTS, ConflictCommitTS ports.Timestamp
-	//		// WaitChain is the circle in which transactions wait for each other's locks (ErrDeadlock).
+	//		// WaitChain is the deadlock cycle, for ErrDeadlock.
 	//		WaitChain []Wait
-	//		// Keys says for each key of a raw batch what became of it, in key order.
+	//		// Keys has the outcome for each key of a raw batch, in key order.
 	//		Keys []KeyOutcome
 	//
-	//		// Runs is how often Update has run the transaction.
+	//		// Runs is the number of times that Update ran the transaction.
 	//		Runs int
-	//		// Attempts counts the requests that were answered with a region error or not at
-	//		// all; Last are the newest of them, oldest first.
+	//		// Attempts counts the requests that got a region error or no response. Last holds the most recent of them, oldest
+	//		// first.
 	//		Attempts int
 	//		Last     []FailedAttempt
-	//		// Fault and Cause are what the last of them met.
+	//		// Fault and Cause are the region error and the transport error of the last failed attempt.
 	//		Fault ports.FaultKind
 	//		Cause ports.CauseKind
-	//		// Awaited is what the call waited for besides, when it ended.
+	//		// Awaited is the lock or PD request that the call was waiting for when it failed.
 	//		Awaited Awaited
-	//		// Detail is the reason in the words of the store or of PD that refused, or of the
-	//		// connection that failed, in at most about 300 bytes. Keys and values in it are
+	//		// Detail is the error message from the store, PD or the connection, cut to about 300 bytes. Keys and values in it are
 	//		// replaced by "?".
 	//		Detail string
 	//
-	//		// Err is the cause with which the context ended, or an adapter's own error; nil
-	//		// when there is none.
+	//		// Err is the context's cause or an adapter's error, or nil.
 	//		Err error
 	//	}
 	//
 	// Methods:
 	//
-	//   - [app.Error.Is] makes errors.Is match an error with its code, and with the context's
-	//     error when that is what ended the call.
-	//   - [app.Error.Retryable] reports what Retryable reports of this error.
+	//   - [app.Error.Is] lets errors.Is match the error's code, and the context's error if the
+	//     context ended the call.
+	//   - [app.Error.Retryable] returns the result of the function Retryable for e.
 	//   - [app.Error.Unwrap] returns Err.
 	Error = app.Error
-	// Code says what kind of failure an error is. Codes are errors themselves, so that
-	// errors.Is(err, ErrConflict) asks for the kind.
+	// Code classifies an error. Codes are errors themselves, so errors.Is(err, ErrConflict)
+	// tests for a class.
 	//
 	// Methods:
 	//
-	//   - [app.Code.Is] makes the special kinds of misuse match ErrMisuse.
+	//   - [app.Code.Is] makes ErrConcurrentUse and ErrFinished match ErrMisuse.
 	Code = app.Code
 	// FailedAttempt is one request that a store did not serve.
 	//
 	//	type FailedAttempt struct {
 	//		Store ports.StoreID
-	//		// Fault is the region error, or none when Cause says why no answer came.
+	//		// Fault is the region error. If there was no response, it is FaultNone and Cause gives the reason.
 	//		Fault ports.FaultKind
 	//		Cause ports.CauseKind
 	//	}
 	FailedAttempt = app.FailedAttempt
-	// Awaited is what a call waited for when it ended without a result, apart from the answers
-	// of stores. The zero value is nothing.
+	// Awaited describes the lock or PD request that a call was waiting for when it failed. It
+	// is zero if the call was waiting only for stores, or not at all.
 	//
 	//	type Awaited struct {
-	//		// PD is what PD had been asked for and did not return, as "a timestamp" or "the region of a key"; empty if
-	//		// nothing. Error.Detail has PD's reason, if it gave one.
+	//		// PD describes the pending PD request, such as "a timestamp" or "the region of a key", or is empty. Error.Detail has
+	//		// PD's error message, if there was one.
 	//		PD string
-	//		// Holder is the start timestamp of the transaction whose lock was in the way, 0 if
-	//		// none was. Its client is alive, or has been until a short time ago.
+	//		// Holder is the start timestamp of the transaction whose lock blocked the call, or 0. That transaction's client is
+	//		// alive, or was until recently.
 	//		Holder ports.Timestamp
-	//		// Age is the time from the start of that transaction until its lock was looked at
-	//		// last; 0 if it was not yet.
+	//		// Age is that transaction's age when its lock was last checked, or 0 if it was never checked.
 	//		Age time.Duration
 	//	}
 	Awaited = app.Awaited
-	// KeyOutcome says what became of one key of a raw batch.
+	// KeyOutcome is the outcome for one key of a raw batch.
 	//
 	//	type KeyOutcome struct {
 	//		Key     []byte

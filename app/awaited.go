@@ -9,23 +9,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Awaited is what a call waited for when it ended without a result, apart from the
-// answers of stores. The zero value is nothing.
+// Awaited describes the lock or PD request that a call was waiting for when it failed. It is zero if the call was
+// waiting only for stores, or not at all.
 type Awaited struct {
-	// PD is what PD had been asked for and did not return, as "a timestamp" or "the region of a key"; empty if
-	// nothing. [Error.Detail] has PD's reason, if it gave one.
+	// PD describes the pending PD request, such as "a timestamp" or "the region of a key", or is empty. [Error.Detail] has
+	// PD's error message, if there was one.
 	PD string
-	// Holder is the start timestamp of the transaction whose lock was in the way, 0 if
-	// none was. Its client is alive, or has been until a short time ago.
+	// Holder is the start timestamp of the transaction whose lock blocked the call, or 0. That transaction's client is
+	// alive, or was until recently.
 	Holder ports.Timestamp
-	// Age is the time from the start of that transaction until its lock was looked at
-	// last; 0 if it was not yet.
+	// Age is that transaction's age when its lock was last checked, or 0 if it was never checked.
 	Age time.Duration
 }
 
-// awaited translates for what an operation waited. One that was refused for good, or that met a conflict, waited for
-// nothing.
-func awaited(f *sm.Failure) Awaited {
+// awaitedOf extracts the wait from a failure. Failures that do not end a wait, such as rejections and conflicts, yield
+// the zero value.
+func awaitedOf(f *sm.Failure) Awaited {
 	switch f.Code {
 	case sm.FailCancelled, sm.FailDeadline, sm.FailLost, sm.FailLocked, sm.FailLockTimeout:
 	default:
@@ -38,7 +37,7 @@ func awaited(f *sm.Failure) Awaited {
 	return w
 }
 
-// text continues the text of an error.
+// text returns the suffix that describes the wait in an error message.
 func (w *Awaited) text() string {
 	s := ""
 	if w.Holder != 0 {

@@ -212,7 +212,7 @@ func (c *Client) Close(ctx context.Context) error {
 	var stalled *drive.StalledError
 	switch err := c.driver.Close(ctx); {
 	case errors.As(err, &stalled):
-		return stalledClose(op, stalled, c.driver.Unfinished())
+		return stalledCloseError(op, stalled, c.driver.Unfinished())
 	case err != nil:
 		return broken(ctx, op, NotApplied, err)
 	}
@@ -270,7 +270,7 @@ func (c *Client) ready(ctx context.Context, op string, kind keyKind) error {
 		return refused(op, ErrClosed, "", "")
 	case ctx.Err() != nil:
 		e := refused(op, ErrCancelled, "", "")
-		e.ended(ctx)
+		e.setContextError(ctx)
 		return e
 	}
 	if kind != anyKeys && c.keyspace != nil {

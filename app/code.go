@@ -1,74 +1,68 @@
 package app
 
-// Code says what kind of failure an error is. Codes are errors themselves, so that
-// errors.Is(err, ErrConflict) asks for the kind.
+// Code classifies an error. Codes are errors themselves, so errors.Is(err, ErrConflict) tests for a class.
 type Code uint8
 
-// The kinds of failure. The comment says what to do about each.
+// The error codes.
 const (
-	// ErrNotFound: the key is absent. A key with an empty value (raw only) is not.
+	// ErrNotFound means that the key does not exist. A raw key with an empty value does exist.
 	ErrNotFound Code = iota + 1
-	// ErrConflict: another transaction wrote one of the keys after this one began.
-	// Run the transaction again; Update does.
+	// ErrConflict means a write conflict: another transaction wrote one of the keys after this transaction began. Retry
+	// the transaction; [Client.Update] does so.
 	ErrConflict
-	// ErrKeyExists: a key that was to be inserted exists.
+	// ErrKeyExists means that a key to be inserted already exists.
 	ErrKeyExists
-	// ErrTxnAborted: another operation rolled the transaction back, for instance a reader that found its locks expired.
-	// Run the transaction again.
+	// ErrTxnAborted means that another operation rolled the transaction back, such as a reader that found its locks
+	// expired. Retry the transaction.
 	ErrTxnAborted
-	// ErrTxnTooOld: the transaction began too long ago to be committed. Run it
-	// again, faster.
+	// ErrTxnTooOld means that the transaction has run too long to commit, regardless of GC (for which see [ErrTooOld]).
+	// Retry it, and finish sooner.
 	ErrTxnTooOld
-	// ErrTooLarge: a key, an entry or a transaction exceeds its limit.
-	// [Error.Size] and [Error.Limit] say by how much.
+	// ErrTooLarge means that a key, an entry or a transaction exceeds its size limit. See [Error.Size] and [Error.Limit].
 	ErrTooLarge
-	// ErrMisuse: the call is wrong. [Error.Argument] says what is wrong with it.
+	// ErrMisuse means that the call is invalid. [Error.Argument] names the offending argument.
 	ErrMisuse
-	// ErrConcurrentUse: two goroutines used one transaction at the same time and
-	// at least one of them wrote. Also an ErrMisuse.
+	// ErrConcurrentUse means that two goroutines used one transaction at the same time, and at least one of them wrote. It
+	// also matches ErrMisuse.
 	ErrConcurrentUse
-	// ErrFinished: the transaction was committed or rolled back before. Also an
-	// ErrMisuse.
+	// ErrFinished means that the transaction was already committed or rolled back. It also matches ErrMisuse.
 	ErrFinished
-	// ErrClosed: the client is closed.
+	// ErrClosed means that the client is closed.
 	ErrClosed
-	// ErrCancelled: the context was cancelled. Also context.Canceled.
+	// ErrCancelled means that the context was cancelled. The error also matches context.Canceled.
 	ErrCancelled
-	// ErrUnavailable: the cluster did not serve the call before its deadline, or did
-	// not answer a request that must not be repeated. In the first case also
-	// context.DeadlineExceeded. [Error.Attempts] says what was tried.
+	// ErrUnavailable means that the cluster did not serve the call before its deadline, or did not respond to a request
+	// that must not be retried. In the first case the error also matches context.DeadlineExceeded. See [Error.Attempts].
 	ErrUnavailable
-	// ErrUnsupported: a lock was met that this version cannot resolve, or TiKV or PD is too
-	// old for the call. In the second case also an ErrRejected.
+	// ErrUnsupported means that the call encountered a lock that this version cannot resolve, or that TiKV or PD is too
+	// old for the call. In the second case the error also matches ErrRejected.
 	ErrUnsupported
-	// ErrRejected: TiKV or PD refused the request in a way that no retry mends.
+	// ErrRejected means that TiKV or PD rejected the request, and that a retry will not help.
 	ErrRejected
-	// ErrProtocol: a server answered what the protocol does not allow.
+	// ErrProtocol means that a server's response violated the protocol.
 	ErrProtocol
-	// ErrInternal: this library found itself in a state that must not be. Please
-	// report it.
+	// ErrInternal means that an invariant of this library was violated. Please report it.
 	ErrInternal
-	// ErrTooOld: the timestamp of a read, or the start of a transaction, lies below the
-	// garbage collector's safe point, so that data may be missing there. The cluster's GC
-	// life time bounds how long a snapshot can be read. Begin again at the present
-	// timestamp; Update does for its transaction. After a commit whose answer was
-	// lost the outcome may be Unknown: its record may be among what was removed.
+	// ErrTooOld means that GC has passed the read timestamp or the transaction's start timestamp, so data may be missing
+	// (unlike [ErrTxnTooOld], which limits a transaction's duration). The cluster's GC life time limits how long a
+	// snapshot can be read. Retry at a current timestamp; [Client.Update] does so. If a commit's response was lost, the
+	// outcome may be Unknown, because GC may have removed the commit record.
 	ErrTooOld
-	// ErrLocked: another transaction holds the lock, and [NoWait] was given.
-	// [Error.Awaited] names it.
+	// ErrLocked means that another transaction holds the lock, and [NoWait] was given. [Error.Awaited] identifies that
+	// transaction.
 	ErrLocked
-	// ErrLockTimeout: another transaction held the lock for longer than [WaitUpTo] says.
+	// ErrLockTimeout means that another transaction held the lock for longer than the timeout of [WaitUpTo].
 	ErrLockTimeout
-	// ErrDeadlock: transactions wait for each other's locks in a circle, which
-	// [Error.WaitChain] shows. Run the transaction again; Update does.
+	// ErrDeadlock means that transactions wait for each other's locks. [Error.WaitChain] has the cycle. Retry the
+	// transaction; [Client.Update] does so.
 	ErrDeadlock
-	// ErrAssertion: [Txn.AssertExists] or [Txn.AssertAbsent] does not hold, and [Error.Key] is the
-	// key; or [CheckCommitTS] has refused the commit timestamp.
+	// ErrAssertion means that [Txn.AssertExists] or [Txn.AssertAbsent] failed for [Error.Key], or that [CheckCommitTS]
+	// rejected the commit timestamp.
 	ErrAssertion
-	// ErrBlocked: something else forbids an administrative call now; the text says what.
+	// ErrBlocked means that the cluster's current state forbids an administrative call. The text gives the reason.
 	ErrBlocked
-	// ErrThrottled: the resource group gets too few request units for the call before its deadline. The call fails at
-	// once, and its request is not sent.
+	// ErrThrottled means that the resource group will not have enough request units before the call's deadline. The call
+	// fails at once, without sending its request.
 	ErrThrottled
 	numCodes
 )
@@ -102,13 +96,13 @@ var codeTexts = [numCodes]string{
 // Error implements error.
 func (c Code) Error() string { return "tikvx: " + c.text() }
 
-// Is makes the special kinds of misuse match [ErrMisuse].
+// Is makes [ErrConcurrentUse] and [ErrFinished] match [ErrMisuse].
 func (c Code) Is(target error) bool {
 	return target == ErrMisuse && (c == ErrConcurrentUse || c == ErrFinished)
 }
 
-// passing reports whether a failure of this kind can be absent from the next try.
-func (c Code) passing() bool {
+// transient reports whether a retry can succeed after an error with this code.
+func (c Code) transient() bool {
 	switch c {
 	case ErrConflict, ErrTxnAborted, ErrTxnTooOld, ErrTooOld, ErrUnavailable, ErrLocked, ErrLockTimeout, ErrDeadlock,
 		ErrThrottled:

@@ -8,65 +8,62 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Error is what calls fail with, except that a missing key is [ErrNotFound] itself.
-// Only the fields that its code names are set. Immutable.
+// Error is the error type of all calls, except that a missing key is reported as a bare [ErrNotFound]. Only the fields
+// that apply to its code are set. Immutable.
 type Error struct {
 	Code Code
-	// Op names the call that failed, as "commit" or "raw put".
+	// Op names the call that failed, such as "commit" or "raw put".
 	Op string
-	// Outcome is what became of the write: Aborted (NotApplied) for whatever writes
-	// nothing. See [OutcomeOf].
+	// Outcome says whether the write took effect. It is Aborted (NotApplied) for calls that write nothing. See
+	// [OutcomeOf].
 	Outcome Outcome
-	// Text says more in a few words, without keys or values.
+	// Text is a short description, without keys or values.
 	Text string
 
-	// Argument names what is wrong with a call (ErrMisuse, ErrTooLarge): "context",
-	// "key", "value", "range", "limit", "timestamp", …
+	// Argument names the offending argument for ErrMisuse and ErrTooLarge: "context", "key", "value", "range", "limit",
+	// "timestamp", …
 	Argument string
-	// Size and Limit, in bytes, belong to ErrTooLarge. A limit of 0 is not known: it is
-	// TiKV's.
+	// Size and Limit are set for ErrTooLarge, in bytes. Limit is 0 if TiKV enforced the limit without reporting it.
 	Size, Limit int
 
 	// Key is the key on which a transaction failed (ErrConflict, ErrKeyExists),
 	// nil when TiKV did not name it. It never appears in the text.
 	Key []byte
-	// StartTS is the transaction's start, ConflictTS and ConflictCommitTS are start
-	// and commit of the transaction that it met (ErrConflict).
+	// StartTS is the transaction's start timestamp. For ErrConflict, ConflictTS and ConflictCommitTS are the start and
+	// commit timestamps of the conflicting transaction.
 	StartTS, ConflictTS, ConflictCommitTS ports.Timestamp
-	// WaitChain is the circle in which transactions wait for each other's locks (ErrDeadlock).
+	// WaitChain is the deadlock cycle, for ErrDeadlock.
 	WaitChain []Wait
-	// Keys says for each key of a raw batch what became of it, in key order.
+	// Keys has the outcome for each key of a raw batch, in key order.
 	Keys []KeyOutcome
 
-	// Runs is how often Update has run the transaction.
+	// Runs is the number of times that Update ran the transaction.
 	Runs int
-	// Attempts counts the requests that were answered with a region error or not at
-	// all; Last are the newest of them, oldest first.
+	// Attempts counts the requests that got a region error or no response. Last holds the most recent of them, oldest
+	// first.
 	Attempts int
 	Last     []FailedAttempt
-	// Fault and Cause are what the last of them met.
+	// Fault and Cause are the region error and the transport error of the last failed attempt.
 	Fault ports.FaultKind
 	Cause ports.CauseKind
-	// Awaited is what the call waited for besides, when it ended.
+	// Awaited is the lock or PD request that the call was waiting for when it failed.
 	Awaited Awaited
-	// Detail is the reason in the words of the store or of PD that refused, or of the
-	// connection that failed, in at most about 300 bytes. Keys and values in it are
+	// Detail is the error message from the store, PD or the connection, cut to about 300 bytes. Keys and values in it are
 	// replaced by "?".
 	Detail string
 
-	// Err is the cause with which the context ended, or an adapter's own error; nil
-	// when there is none.
+	// Err is the context's cause or an adapter's error, or nil.
 	Err error
 
-	// primary is the key that decides about the transaction StartTS, if its outcome is Unknown, and keyspace the name of
-	// the keyspace that it is in.
+	// primary is the primary key of the transaction StartTS, if its outcome is Unknown. keyspace names its keyspace.
 	primary  []byte
 	keyspace string
-	// timedOut: the deadline has passed, be it the context's or the default one.
+	// timedOut is set if the context's deadline or the default timeout has passed.
 	timedOut bool
 }
 
-// Wait says that one transaction waits for the lock of another one. Both are named by their start timestamps.
+// Wait records that one transaction waits for another transaction's lock on Key. Both are identified by their start
+// timestamps.
 type Wait struct {
 	Waiter, Holder ports.Timestamp
 	Key            []byte
@@ -75,12 +72,12 @@ type Wait struct {
 // FailedAttempt is one request that a store did not serve.
 type FailedAttempt struct {
 	Store ports.StoreID
-	// Fault is the region error, or none when Cause says why no answer came.
+	// Fault is the region error. If there was no response, it is FaultNone and Cause gives the reason.
 	Fault ports.FaultKind
 	Cause ports.CauseKind
 }
 
-// KeyOutcome says what became of one key of a raw batch.
+// KeyOutcome is the outcome for one key of a raw batch.
 type KeyOutcome struct {
 	Key     []byte
 	Outcome Outcome
@@ -112,9 +109,9 @@ func (e *Error) Error() string {
 	}
 	b.WriteString(e.Awaited.text())
 	if e.Code == ErrUnavailable && e.Text != "" && e.Attempts == 0 && e.Detail != "" {
-		b.WriteString(": " + strings.TrimPrefix(e.Detail, "PD: ")) // which the text names
+		b.WriteString(": " + strings.TrimPrefix(e.Detail, "PD: ")) // the text already names PD
 	}
-	if e.Code != ErrTooLarge { // The attempts add nothing to the size.
+	if e.Code != ErrTooLarge { // attempts are irrelevant to a size error
 		e.writeAttempts(&b)
 	}
 	if e.Outcome == Unknown {
@@ -151,12 +148,11 @@ func (a FailedAttempt) String() string {
 	return "store " + strconv.FormatUint(uint64(a.Store), 10) + " " + why
 }
 
-// Is makes errors.Is match an error with its code, and with the context's error
-// when that is what ended the call.
+// Is lets errors.Is match the error's code, and the context's error if the context ended the call.
 func (e *Error) Is(target error) bool {
 	if code, ok := target.(Code); ok {
-		tooOld := e.Code == ErrUnsupported && e.Cause == ports.CauseUnimplemented
-		return e.Code == code || e.Code.Is(code) || tooOld && code == ErrRejected
+		serverTooOld := e.Code == ErrUnsupported && e.Cause == ports.CauseUnimplemented
+		return e.Code == code || e.Code.Is(code) || serverTooOld && code == ErrRejected
 	}
 	switch target {
 	case context.DeadlineExceeded:
@@ -170,10 +166,10 @@ func (e *Error) Is(target error) bool {
 // Unwrap returns Err.
 func (e *Error) Unwrap() error { return e.Err }
 
-// Retryable reports what [Retryable] reports of this error.
+// Retryable returns the result of the function [Retryable] for e.
 func (e *Error) Retryable() bool { return Retryable(e) }
 
-// refused describes a call that was refused before anything was sent.
+// newError returns an error with the outcome NotApplied, for a call that is rejected before it has changed anything.
 func refused(op string, code Code, argument, text string) *Error {
 	return &Error{Code: code, Op: op, Outcome: NotApplied, Argument: argument, Text: text}
 }

@@ -39,7 +39,7 @@ func TestCodes(t *testing.T) {
 // Every failure of core becomes an error with a code, a text and an answer to what
 // is to be done.
 func TestFailures(t *testing.T) {
-	for code := sm.FailNone; int(code) < len(codes); code++ {
+	for code := sm.FailNone; int(code) < len(failureCodes); code++ {
 		e := failed(t.Context(), "get", NotApplied, nil, &sm.Failure{Code: code})
 		require.NotZero(t, e.Code, "failure code %d", code)
 		require.ErrorIs(t, e, e.Code)

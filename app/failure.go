@@ -13,22 +13,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// failed translates what became of an operation that did not succeed: an error of
-// the driver, or else the machine's failure.
-func failed(ctx context.Context, op string, outcome Outcome, run error, f *sm.Failure) *Error {
-	if run != nil {
-		return broken(ctx, op, outcome, run)
+// opError builds the error of a failed operation: from the driver's error runErr if that is not nil, and otherwise from
+// the state machine's failure f.
+func failed(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
+	if runErr != nil {
+		return broken(ctx, op, outcome, runErr)
 	}
 	e := &Error{
-		Code: codes[f.Code], Op: op, Outcome: outcome, Text: f.Text,
+		Code: failureCodes[f.Code], Op: op, Outcome: outcome, Text: f.Text,
 		Attempts: f.History.Count, Last: lastAttempts(&f.History),
-		Fault: f.Fault, Cause: f.Cause.Kind, Awaited: awaited(f),
+		Fault: f.Fault, Cause: f.Cause.Kind, Awaited: awaitedOf(f),
 	}
-	e.byKey(f.KeyError)
-	e.explain(said(f))
+	e.setKeyError(f.KeyError)
+	e.explain(serverMessage(f))
 	switch f.Code {
 	case sm.FailCancelled:
-		e.ended(ctx)
+		e.setContextError(ctx)
 	case sm.FailDeadline:
 		e.Text, e.timedOut = cmp.Or(f.Text, "deadline passed"), true
 	case sm.FailLost:
@@ -48,7 +48,7 @@ func failed(ctx context.Context, op string, outcome Outcome, run error, f *sm.Fa
 	return e
 }
 
-var codes = [...]Code{
+var failureCodes = [...]Code{
 	sm.FailNone:        ErrInternal,
 	sm.FailCancelled:   ErrCancelled,
 	sm.FailDeadline:    ErrUnavailable,
@@ -69,27 +69,27 @@ var codes = [...]Code{
 	sm.FailThrottled:   ErrThrottled,
 }
 
-// broken translates an error of the driver: the client was closed, the host's wait
-// ended, or a machine broke an invariant.
-func broken(ctx context.Context, op string, outcome Outcome, run error) *Error {
+// driverError converts an error from the driver: the client was closed, the context ended, or a state machine violated
+// an invariant.
+func broken(ctx context.Context, op string, outcome Outcome, runErr error) *Error {
 	e := &Error{Code: ErrInternal, Op: op, Outcome: outcome}
 	var invariant *drive.BrokenError
 	switch {
-	case errors.Is(run, drive.ErrClosed):
+	case errors.Is(runErr, drive.ErrClosed):
 		e.Code = ErrClosed
-	case errors.As(run, &invariant):
+	case errors.As(runErr, &invariant):
 		e.Text = "invariant broken in " + invariant.Machine
 		e.Err = invariant
 	case ctx.Err() != nil:
-		e.ended(ctx)
+		e.setContextError(ctx)
 	default:
-		e.Err = run
+		e.Err = runErr
 	}
 	return e
 }
 
-// stalledClose describes a Close that has given up, with one of the operations that had not ended.
-func stalledClose(op string, stalled *drive.StalledError, unfinished []string) *Error {
+// stalledCloseError returns the error of a Close that timed out. It names the first unfinished operation.
+func stalledCloseError(op string, stalled *drive.StalledError, unfinished []string) *Error {
 	e := &Error{Code: ErrUnavailable, Op: op, Outcome: NotApplied, Text: stalled.Error(), timedOut: true}
 	if len(unfinished) > 0 {
 		e.Text += "; gave up " + unfinished[0]
@@ -100,9 +100,9 @@ func stalledClose(op string, stalled *drive.StalledError, unfinished []string) *
 	return e
 }
 
-// ended makes the end of the context the reason: its deadline makes the cluster unavailable, anything else is a
-// cancellation by the caller.
-func (e *Error) ended(ctx context.Context) {
+// setContextError sets the error's code from a context that is done: ErrUnavailable if its deadline passed, and
+// ErrCancelled otherwise.
+func (e *Error) setContextError(ctx context.Context) {
 	e.Err = context.Cause(ctx)
 	e.Code, e.Text = ErrCancelled, "context cancelled"
 	if errors.Is(ctx.Err(), context.DeadlineExceeded) {
@@ -110,8 +110,8 @@ func (e *Error) ended(ctx context.Context) {
 	}
 }
 
-// byKey takes over what TiKV said about a key.
-func (e *Error) byKey(k *ports.KeyError) {
+// setKeyError copies the details of a TiKV key error into e.
+func (e *Error) setKeyError(k *ports.KeyError) {
 	if k == nil {
 		return
 	}

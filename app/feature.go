@@ -30,7 +30,7 @@ func (c *Client) supports(ctx context.Context, op string, f ports.Features) erro
 		return refused(op, ErrClosed, "", "")
 	}
 	e := refused(op, ErrUnavailable, "", "")
-	e.ended(ctx)
+	e.setContextError(ctx)
 	e.Text += ": PD does not tell the versions of the stores"
 	return e
 }

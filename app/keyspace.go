@@ -133,7 +133,7 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 	}
 	if unsplit {
 		e := refused(op, ErrUnavailable, "WithKeyspace", "")
-		e.ended(ctx)
+		e.setContextError(ctx)
 		e.Text = "PD has not split the regions of the keyspace " + strconv.Quote(s.keyspace) + " yet"
 		return nil, e
 	}
@@ -173,7 +173,7 @@ func await(ctx context.Context, ask func(ports.Sink)) (ports.Event, error) {
 // unanswered is the error of a call that PD did not answer before its context ended.
 func unanswered(ctx context.Context, op string, last ports.Cause) error {
 	e := refused(op, ErrUnavailable, "", "PD did not answer")
-	e.ended(ctx)
+	e.setContextError(ctx)
 	if last.Text != "" {
 		e.Text = "PD did not answer: " + last.Text
 	}

@@ -108,7 +108,7 @@ func undialled(ctx context.Context, op string, err error) error {
 	}
 	e := refused(op, ErrUnavailable, "", err.Error())
 	if ctx.Err() != nil {
-		e.ended(ctx)
+		e.setContextError(ctx)
 		e.Text += ": " + err.Error()
 	}
 	e.Err = err

@@ -2,28 +2,28 @@ package app
 
 import "errors"
 
-// Outcome says what became of a write.
+// Outcome says whether a write took effect.
 type Outcome uint8
 
-// The outcomes of a transaction. The zero value claims nothing.
+// The outcomes of a transaction. The zero value is Unknown.
 const (
-	// Unknown: the write may have taken effect, or may still take effect, or not.
+	// Unknown means that the write may have taken effect, may take effect later, or may never take effect.
 	Unknown Outcome = iota
-	// Committed: the transaction is committed.
+	// Committed means that the transaction is committed.
 	Committed
-	// Aborted: the transaction took no effect and never will.
+	// Aborted means that the transaction took no effect and never will.
 	Aborted
 )
 
-// The outcomes of a raw write, beside [Unknown].
+// The outcomes of a raw write, in addition to [Unknown].
 const (
-	// Applied: the write took effect.
+	// Applied means that the write took effect.
 	Applied = Committed
-	// NotApplied: the write took no effect and never will.
+	// NotApplied means that the write took no effect and never will.
 	NotApplied = Aborted
 )
 
-// String implements [fmt.Stringer] in the words of transactions.
+// String returns "unknown", "committed" or "aborted", also for raw writes.
 func (o Outcome) String() string {
 	switch o {
 	case Unknown:
@@ -36,10 +36,10 @@ func (o Outcome) String() string {
 	return "invalid"
 }
 
-// OutcomeOf returns what became of the write that ended with err, [Committed] for nil. The error may be wrapped or
-// joined with others; where they differ, the whole is [Unknown]. An error without an [*Error] inside is not of this
-// library: it was returned by the function given to Update, whose transaction was then rolled back, so it is [Aborted].
-// Wrap errors with %w, or this cannot be detected. A read writes nothing; its errors are Aborted, too.
+// OutcomeOf returns the outcome of the write that returned err, or [Committed] for nil. The error may be wrapped or
+// joined with others; if joined errors have different outcomes, the result is [Unknown]. An error that wraps no
+// [*Error] is assumed to come from the function given to Update, whose transaction was rolled back, so the result is
+// [Aborted]. Therefore always wrap errors with %w. Errors of reads are Aborted, too.
 func OutcomeOf(err error) Outcome {
 	switch e := err.(type) {
 	case nil:
@@ -51,33 +51,31 @@ func OutcomeOf(err error) Outcome {
 			return OutcomeOf(inner)
 		}
 	case interface{ Unwrap() []error }:
-		return joined(e.Unwrap())
+		return joinedOutcome(e.Unwrap())
 	}
 	return Aborted
 }
 
-// joined returns the outcome that several errors agree on, as far as they are there.
-func joined(errs []error) Outcome {
-	all, met := Aborted, false
+// joinedOutcome returns the outcome common to all non-nil errors, or Unknown if they differ.
+func joinedOutcome(errs []error) Outcome {
+	all, seen := Aborted, false
 	for _, err := range errs {
 		if err == nil {
 			continue
 		}
 		one := OutcomeOf(err)
-		if met && one != all {
+		if seen && one != all {
 			return Unknown
 		}
-		all, met = one, true
+		all, seen = one, true
 	}
 	return all
 }
 
-// Retryable reports whether it is worth it, and safe, to try again what ended with
-// err: the transaction from its beginning, the raw call, or the read. That is so
-// after a conflict and after an outage ([ErrUnavailable]), as long as nothing was
-// applied. It is false when the outcome is unknown: the second run could apply the
-// write twice.
+// Retryable reports whether it is useful and safe to retry the transaction (from its start), raw call or read that
+// returned err. This is true after a conflict or an outage ([ErrUnavailable]), provided that nothing was applied. It is
+// false if the outcome is unknown, because a retry could apply the write twice.
 func Retryable(err error) bool {
 	var e *Error
-	return errors.As(err, &e) && e.Code.passing() && OutcomeOf(err) == NotApplied
+	return errors.As(err, &e) && e.Code.transient() && OutcomeOf(err) == NotApplied
 }

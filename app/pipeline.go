@@ -234,7 +234,7 @@ func (p *pipeline) doomed(op string) error {
 		p.err = failed(p.ctx, op, Aborted, nil, &p.failure)
 	case p.ctx.Err() != nil:
 		p.err = refused(op, ErrCancelled, "", "")
-		p.err.ended(p.ctx)
+		p.err.setContextError(p.ctx)
 	default:
 		return nil
 	}

@@ -57,7 +57,7 @@ func (a *Admin) release(ctx context.Context, op string, p txn.ReleaseParams) err
 	case !o.Machine.Done():
 		e := refused(op, ErrUnavailable, "", "pessimistic locks were not released in time")
 		if ctx.Err() != nil {
-			e.ended(ctx)
+			e.setContextError(ctx)
 		}
 		return e
 	}

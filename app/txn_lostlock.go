@@ -29,7 +29,7 @@ func (t *Txn) rerunDoomed(err error, other *rerun) *rerun {
 		return other
 	}
 	var e *Error
-	if f := t.locks.lost.Load(); f != nil && errors.As(err, &e) && e.StartTS == t.start && e.Code == codes[f.Code] {
+	if f := t.locks.lost.Load(); f != nil && errors.As(err, &e) && e.StartTS == t.start && e.Code == failureCodes[f.Code] {
 		return &rerun{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
 	}
 	return other
