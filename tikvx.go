@@ -115,18 +115,21 @@ const (
 
 // The policies of [ReplicaRead].
 const (
-	// Leader is the leader alone, the default.
+	// Leader reads only from the leader. It is the default.
 	Leader = app.Leader
-	// Follower is any replica but the leader, which has more time for writes then.
+	// Follower reads from any replica except the leader, which leaves the leader more capacity
+	// for writes.
 	Follower = app.Follower
-	// Mixed is any replica, the leader among them, so that all stores share the work.
+	// Mixed reads from any replica, including the leader, so that all stores share the load.
 	Mixed = app.Mixed
-	// PreferLeader is the leader, unless its store is slow, busy or does not answer.
+	// PreferLeader reads from the leader, unless its store is slow, busy or unresponsive.
 	PreferLeader = app.PreferLeader
-	// Learner is any learner: a replica that has no vote and serves, for instance, reports.
+	// Learner reads from any learner: a non-voting replica that serves, for instance,
+	// reporting queries.
 	Learner = app.Learner
-	// Closest is any replica, those in the client's zone before others, which saves time and
-	// traffic between zones. The zone is that of WithZone; without it, Closest is Mixed.
+	// Closest reads from any replica, and prefers replicas in the client's zone, which saves
+	// latency and cross-zone traffic. WithZone sets the zone; without it, Closest is the same
+	// as Mixed.
 	Closest = app.Closest
 )
 
@@ -470,19 +473,20 @@ func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 	return app.WithFlightRecorder(events, dump)
 }
 
-// WithRecord lets the client record what transactions read and write, and what became of
-// them, for the command "tikvx audit": it reads the records of all clients of a cluster
-// and reports whether isolation held. Keys and values are stored as hashes, so that one
-// who can guess a value can check the guess.
+// WithRecord makes the client write an audit record of its transactions' reads, writes and
+// outcomes to w. The command "tikvx audit" reads the records of all clients of a cluster
+// and reports whether isolation held. Keys and values are stored as hashes, so a reader of
+// the record who guesses a value can verify the guess.
 //
-// A record has the given share of all keys, from 0 to 1. The clients select the same keys;
-// give all the same share. 0 records nothing. The default is no record.
+// share is the fraction of all keys that is recorded, from 0 to 1. Clients with the same
+// share select the same keys, so give all clients the same share. A share of 0 records
+// nothing. By default there is no record.
 //
-// Write is called with whole lines, by one goroutine at a time, and no call waits for it.
-// If it fails, or falls behind by 16 MiB, the record ends there and the client's log has a
-// warning. Each client needs a writer of its own. It may continue the file of a process
-// that has ended. [app.Client.Close] writes the end of the record; close the file after
-// it.
+// w.Write is called with whole lines, by one goroutine at a time, and never blocks a call
+// of the client. If it fails or falls 16 MiB behind, the record ends there and the client
+// logs a warning. Each client needs its own writer, which may append to the file of a
+// process that has exited. [app.Client.Close] writes the end of the record; close the file
+// afterwards.
 func WithRecord(w io.Writer, share float64) ClientOption { return app.WithRecord(w, share) }
 
 // WithDefaultTimeout bounds calls whose context has no deadline. The default is
@@ -587,101 +591,104 @@ func ReportCost(to *Cost) RequestOption { return app.ReportCost(to) }
 // that no other reader needs. By default reads fill them.
 func NotFillCache() ReadOption { return app.NotFillCache() }
 
-// ReadCommitted lets a snapshot ignore locks. Its reads return the newest version that is
-// committed at or before its timestamp, and wait for no transaction. They can miss what a
-// transaction has committed already, or show it in part, because [app.Txn.Commit] returns
-// when its outcome is certain and then commits the other keys in the background. It suits
-// estimates and monitoring. By default a snapshot shows each transaction completely or not
-// at all.
+// ReadCommitted makes a snapshot ignore locks (TiKV's isolation level RC). Reads return
+// the newest version committed at or before the snapshot's timestamp, and never wait for a
+// transaction. They can miss some or all writes of a transaction that has already
+// committed, because [app.Txn.Commit] returns once the outcome is certain and commits the
+// secondaries in the background. The option suits estimates and monitoring. By default a
+// snapshot sees all writes of a transaction or none.
 func ReadCommitted() SnapshotOption { return app.ReadCommitted() }
 
-// ReadCommittedChecked lets the reads of a snapshot fail with [ErrConflict] when a key has
-// a version that is newer than the snapshot, or is being written. What they return is
-// therefore the newest value. TiKV also counts records that change no value, such as that
-// of a transaction which was rolled back.
+// ReadCommittedChecked makes a snapshot's reads fail with [ErrConflict] if a key has a
+// version newer than the snapshot, or is being written (TiKV's isolation level RCCheckTS).
+// A successful read therefore returns the newest value. TiKV also counts records that
+// change no value, such as rollback records.
 //
-// After [ErrConflict] read a new snapshot without this option. It waits for the
-// transaction, or removes what an ended one has left, which a checked read does not.
+// After [ErrConflict], read from a new snapshot without this option. Unlike a checked
+// read, that read waits for the writing transaction, or resolves the locks that a finished
+// transaction has left.
 func ReadCommittedChecked() SnapshotOption { return app.ReadCommittedChecked() }
 
-// CacheReads lets a snapshot read each key once: Get and BatchGet return later what they
-// have read before, and also that a key was absent. The values stay in memory as long as
-// the snapshot. Scans read anew, and their pairs are not kept. The default is that each
-// call asks the stores. It excludes [ReadCommittedChecked] and [MaxTimestamp], whose reads
-// return the newest value.
+// CacheReads makes a snapshot read each key from the stores only once: Get and BatchGet
+// cache the values that they read, and the absence of keys. The cache stays in memory as
+// long as the snapshot does. Scans neither use nor fill it. By default every call reads
+// from the stores. The option cannot be combined with [ReadCommittedChecked] or
+// [MaxTimestamp], whose reads return the newest value.
 func CacheReads() SnapshotOption { return app.CacheReads() }
 
-// ReplicaRead lets other replicas than the leader serve Get, BatchGet and Scan. They
-// return the same: before a replica reads, it asks its leader how far it has to apply the
-// region's log, which takes a message to the leader's store and back, without the data.
-// What the chosen replicas do not serve, others do, and the leader in the end.
+// ReplicaRead allows replicas other than the leader to serve Get, BatchGet and Scan
+// (follower read). The results are the same as the leader's: a replica first requests the
+// read index from its leader, and applies the region's log up to that index. This costs a
+// round trip to the leader's store, which carries no data. If the selected replicas cannot
+// serve a read, the client tries the others, and finally the leader.
 //
-// Stores that report to be slow or busy, and replicas that did not answer a short time
-// ago, come after others. After a read has met a lock, it goes to the leader, as do reads
-// at [MaxTimestamp], writes, and locks. The default is [Leader].
+// Stores that report being slow or busy, and replicas that were recently unresponsive, are
+// tried last. A read that has met a lock is retried on the leader. Reads at
+// [MaxTimestamp], writes and lock requests always go to the leader. The default policy is
+// [Leader].
 func ReplicaRead(policy ReplicaPolicy) ReadOption { return app.ReplicaRead(policy) }
 
-// StaleRead lets any replica serve Get, BatchGet and Scan from what it has applied,
-// without a question to the leader. It returns the same as any other read of the
-// snapshot's timestamp.
+// StaleRead allows any replica to serve Get, BatchGet and Scan from its local data,
+// without a read index request to the leader. The results are the same as those of any
+// other read at the snapshot's timestamp.
 //
-// That needs a timestamp at which nothing is committed any more. The client knows this of
-// those up to the last [app.Client.StaleTimestamp] for which PD answered and no store was
-// far behind, and of those that are older than 30 seconds. Other reads are served as by
-// [ReplicaRead].
+// A stale read needs a resolved timestamp, at or below which no transaction can commit any
+// more. The client treats a timestamp as resolved if it is older than 30 seconds, or if it
+// is not newer than the last [app.Client.StaleTimestamp] for which PD responded and no
+// store lagged far behind. Reads at other timestamps are served as with [ReplicaRead].
 //
-// A replica that has not reached the timestamp leaves the read to the leader. It is about
-// 30 seconds behind, if TiKV's resolved-ts.advance-ts-interval is the default. It stays
-// behind the oldest lock of its region for as long as that exists, also if its client has
-// died; see [app.Admin.ResolveLocks].
+// If a replica's safe timestamp has not reached the read timestamp, the leader serves the
+// read. A replica lags by about 30 seconds with TiKV's default
+// resolved-ts.advance-ts-interval. It also cannot advance past the oldest lock in its
+// region, even if that lock's client has crashed; see [app.Admin.ResolveLocks].
 //
-// The replicas are those that [ReplicaRead] names, by default [Closest]. The newest
-// version, at [MaxTimestamp], cannot be read so: that is [ErrMisuse].
+// [ReplicaRead] selects the replicas; the default for stale reads is [Closest]. A stale
+// read of the newest version, at [MaxTimestamp], fails with [ErrMisuse].
 func StaleRead() SnapshotOption { return app.StaleRead() }
 
-// PreferStores lets the reads of [ReplicaRead] and [StaleRead] ask stores that have all of
-// some labels before others (TiKV: server.labels). It takes the place of the client's zone
-// for [Closest]. The default is no label.
+// PreferStores makes [ReplicaRead] and [StaleRead] first try the stores that have all the
+// given labels (TiKV: server.labels). For [Closest], the labels replace the client's zone.
+// The default is no labels.
 func PreferStores(labels map[string]string) ReadOption { return app.PreferStores(labels) }
 
-// BusyThreshold moves Get, BatchGet and Scan to another replica when a store estimates
+// BusyThreshold redirects Get, BatchGet and Scan to another replica when a store estimates
 // that they would wait in its queue for longer than d. If all replicas are that busy, the
-// one with the shortest estimate serves them. Later reads of the client remember the
-// estimates. Reads return the same as without the option.
+// replica with the shortest estimate serves them. The client remembers the estimates for
+// later reads. The option does not change the results.
 //
-// The replicas are those that [ReplicaRead] names, and then the leader; [Leader], the
-// default, becomes [PreferLeader]. d is rounded up to milliseconds. The default is 0, no
-// threshold; a negative one is [ErrMisuse].
+// The client tries the replicas that [ReplicaRead] selects, and then the leader; the
+// default policy, [Leader], becomes [PreferLeader]. d is rounded up to milliseconds. The
+// default is 0, no threshold. A negative d causes [ErrMisuse].
 func BusyThreshold(d time.Duration) ReadOption { return app.BusyThreshold(d) }
 
 // RequestSource labels requests in TiKV's accounting of resources. The default is no
 // label.
 func RequestSource(label string) ReadOption { return app.RequestSource(label) }
 
-// Range bounds a scan to the keys from start on and before end. An empty start is the
-// first key, an empty end means no upper bound; that is also the default. An end before
-// the start is [ErrMisuse].
+// Range restricts a scan to the keys in [start, end). An empty start means no lower bound,
+// and an empty end no upper bound; both are the default. An end before the start causes
+// [ErrMisuse].
 //
-// A scan has one range: of several [Range] and [Prefix] options the last one counts.
+// A scan has one range: of several [Range] and [Prefix] options the last one applies.
 // [From], [After] and [Before] narrow it.
 func Range(start, end []byte) ScanOption { return app.Range(start, end) }
 
-// Prefix bounds a scan to the keys that begin with prefix. It takes the place of an
-// earlier [Range]. To page through a prefix, add [After].
+// Prefix restricts a scan to the keys that begin with prefix. It replaces an earlier
+// [Range]. To page through a prefix, add [After].
 func Prefix(prefix []byte) ScanOption { return app.Prefix(prefix) }
 
-// From leaves out the keys that are less than start. Like [After] and [Before] it only
-// narrows the range of a scan: all of these options apply, in any order and together with
-// [Range] or [Prefix], and if they leave no key, the scan is empty. They compare keys in
-// the same way with [Reverse]. An empty key leaves out nothing.
+// From excludes the keys that are less than start. Like [After] and [Before], it only
+// narrows the range of a scan: all these options apply, in any order and together with
+// [Range] or [Prefix]. If they exclude every key, the scan is empty. [Reverse] does not
+// change their meaning. An empty key excludes nothing.
 func From(start []byte) ScanOption { return app.From(start) }
 
-// After leaves out last and the keys that are less; see [From]. With the last key of a
-// page it gives the next page, and with an empty key the first one.
+// After excludes last and all smaller keys; see [From]. For pagination, pass the last key
+// of the previous page, or an empty key for the first page.
 func After(last []byte) ScanOption { return app.After(last) }
 
-// Before leaves out end and the keys that are greater; see [From]. In a scan with
-// [Reverse], the last key of a page gives the next page, and an empty key the first one.
+// Before excludes end and all greater keys; see [From]. For pagination with [Reverse],
+// pass the last key of the previous page, or an empty key for the first page.
 func Before(end []byte) ScanOption { return app.Before(end) }
 
 // PrefixRange returns the range of the keys that begin with prefix.
@@ -745,26 +752,27 @@ func OnGCProgress(fn func(GCProgress)) GCOption { return app.OnGCProgress(fn) }
 // reported holds the collection back.
 func BesideTiDB() GCOption { return app.BesideTiDB() }
 
-// Limit ends a scan after n pairs. The default is no limit; n must be positive.
+// Limit ends a scan after n pairs; it is unrelated to [Limits], which bounds sizes, and to
+// [Unlimited], which concerns resource control. The default is no limit; n must be
+// positive.
 func Limit(n int) ScanOption { return app.Limit(n) }
 
 // Reverse scans from the end of the range to its start.
 func Reverse() ScanOption { return app.Reverse() }
 
-// KeysOnly leaves values nil, and on the stores.
+// KeysOnly makes a scan return nil values. The stores do not send the values.
 func KeysOnly() ScanOption { return app.KeysOnly() }
 
-// PageSize lets each request of a scan ask for at most n pairs; n must be positive, and
-// more than 1,024 count as 1,024. By default pages begin with 256 pairs and grow while the
-// pairs are short. A page is in memory as a whole, so that scans of large values need
-// smaller ones.
+// PageSize limits each request of a scan to n pairs; n must be positive, and is capped at
+// 1,024. By default the first page has 256 pairs, and later pages grow while the pairs are
+// small. A whole page is held in memory, so scans of large values need smaller pages.
 func PageSize(n int) ScanOption { return app.PageSize(n) }
 
-// Sample returns the first pair and every n-th after it, for instance to choose keys for
-// [app.Admin.SplitRegions]; n must be positive. The stores read all pairs and send only
-// these. They count anew in each region, and from a key whose lock the scan had to
-// resolve, so that two pairs can be closer there. Scans of transactions and of raw keys
-// with this option are [ErrMisuse].
+// Sample makes a scan return the first pair and every n-th pair after it, for instance to
+// choose keys for [app.Admin.SplitRegions]; n must be positive. The stores read all pairs
+// and send only the sampled pairs. The count restarts in each region, and at a key whose
+// lock the scan had to resolve, so two pairs can be closer together there. A scan of a
+// transaction or of raw keys fails with [ErrMisuse] if it has this option.
 func Sample(n int) ScanOption { return app.Sample(n) }
 
 // ColumnFamily can end the process of a TiKV: raw writes to the column families "write"

@@ -35,20 +35,20 @@ type (
 	//   - [app.Client.Raw] returns a view of the raw keys.
 	//   - [app.Client.ResolveOutcome] asks the cluster what became of a transaction whose
 	//     commit ended as Unknown.
-	//   - [app.Client.Snapshot] returns a snapshot at the present timestamp.
-	//   - [app.Client.SnapshotAt] returns the snapshot at a timestamp.
-	//   - [app.Client.StaleTimestamp] returns the newest timestamp at which all replicas serve
-	//     a StaleRead now: those in the client's zone if WithZone names one that serves stale
-	//     reads, and otherwise those of the whole cluster.
+	//   - [app.Client.Snapshot] returns a snapshot at the current timestamp, which it requests
+	//     from PD.
+	//   - [app.Client.SnapshotAt] returns the snapshot at ts.
+	//   - [app.Client.StaleTimestamp] returns the newest timestamp at which all replicas can
+	//     currently serve a StaleRead: the minimum of the stores' safe timestamps.
 	//   - [app.Client.Timestamp] returns a timestamp of PD's oracle: not smaller than those of
 	//     all commits that were answered before, and smaller than those of all that begin
 	//     later.
-	//   - [app.Client.TimestampBefore] returns the timestamp of some time ago, for a
+	//   - [app.Client.TimestampBefore] returns a timestamp that is d in the past, for a
 	//     StaleRead.
 	//   - [app.Client.Update] runs fn in a transaction and commits it.
 	//   - [app.Client.Usage] returns what the client holds now.
-	//   - [app.Client.View] calls fn with a snapshot at the present timestamp and returns fn's
-	//     error as it is.
+	//   - [app.Client.View] calls fn with a snapshot at the current timestamp and returns fn's
+	//     error unchanged.
 	Client = app.Client
 	// Txn is a transaction: it reads at its start timestamp, keeps its writes in memory, and
 	// finds conflicts when it commits. It reads its own writes. Keys can be locked before: see
@@ -104,28 +104,29 @@ type (
 	//   - [app.Savepoint.Rollback] undoes every write since the savepoint, and every savepoint
 	//     taken since.
 	Savepoint = app.Savepoint
-	// Snapshot is the transactional data of a cluster as it was at one timestamp. TiKV keeps
-	// it readable until the garbage collector's safe point passes the timestamp. Immutable;
-	// safe for concurrent use.
+	// Snapshot is a read-only view of the cluster's transactional data at one timestamp. It
+	// stays readable until the GC safe point passes that timestamp. A Snapshot is immutable
+	// and safe for concurrent use.
 	//
 	// Methods:
 	//
-	//   - [app.Snapshot.BatchGet] returns the values of many keys.
-	//   - [app.Snapshot.BatchGetVersions] returns the values of many keys and when they were
-	//     committed, in key order and each key once.
-	//   - [app.Snapshot.Get] returns the value of a key, ErrNotFound when it is absent.
-	//   - [app.Snapshot.GetVersion] returns the value of a key and when it was committed,
-	//     ErrNotFound when the key is absent.
+	//   - [app.Snapshot.BatchGet] returns the values of several keys.
+	//   - [app.Snapshot.BatchGetVersions] returns the values of several keys with their commit
+	//     timestamps, in key order and without duplicates.
+	//   - [app.Snapshot.Get] returns the value of a key, or ErrNotFound if the key does not
+	//     exist.
+	//   - [app.Snapshot.GetVersion] returns the value of a key with its commit timestamp, or
+	//     ErrNotFound if the key does not exist.
 	//   - [app.Snapshot.Hold] keeps the garbage collector from passing the snapshot until
 	//     Hold.Release, or until the client is closed, so that it can be read for as long as
 	//     that takes.
 	//   - [app.Snapshot.Iterator] returns an iterator over the pairs that Snapshot.Scan yields
 	//     for the same arguments.
-	//   - [app.Snapshot.Scan] reads a range page by page, in key order, while the loop over it
-	//     goes on; with no option it reads everything.
-	//   - [app.Snapshot.ScanVersions] is Snapshot.Scan with commit timestamps.
+	//   - [app.Snapshot.Scan] returns a sequence of the pairs in a range, in key order.
+	//   - [app.Snapshot.ScanVersions] is like Snapshot.Scan, but also yields commit
+	//     timestamps.
 	//   - [app.Snapshot.TS] returns the snapshot's timestamp.
-	//   - [app.Snapshot.With] returns a view of the same moment that differs in the given
+	//   - [app.Snapshot.With] returns a snapshot at the same timestamp with additional
 	//     options.
 	Snapshot = app.Snapshot
 	// Raw is a view of the raw keys of a cluster: single keys without transactions. A key is
@@ -174,9 +175,9 @@ type (
 	//     ErrNotFound when the key is absent.
 	//   - [app.Raw.With] returns a view that differs in the given options.
 	Raw = app.Raw
-	// Iterator walks over the pairs of a range, for code that cannot use a loop over a Scan:
-	// one that merges several ranges, or that implements an interface of its own. It reads
-	// what the loop reads, page by page, when Next needs a page.
+	// Iterator iterates over the pairs of a range, for code that cannot use a range loop over
+	// Scan, such as code that merges several ranges or implements its own iterator interface.
+	// It returns the same pairs as Scan, and reads a page only when Next needs it.
 	//
 	//	it := snapshot.Iterator(ctx, tikvx.Prefix(prefix))
 	//	defer it.Close()
@@ -185,19 +186,18 @@ type (
 	//	}
 	//	return it.Err()
 	//
-	// Hooks see each page as a call. Between two calls an iterator holds nothing but memory:
-	// no goroutine, no request and no lock. One that is left without Close is garbage like any
-	// other value. Not safe for concurrent use. The zero Iterator is at its end.
+	// Hooks see each page as a separate call. Between calls an iterator holds only memory: no
+	// goroutine, request or lock. An iterator that is dropped without Close is therefore
+	// simply garbage-collected. It is not safe for concurrent use. The zero Iterator is
+	// exhausted.
 	//
 	// Methods:
 	//
 	//   - [app.Iterator.Close] ends the iteration and releases its memory.
-	//   - [app.Iterator.Err] returns the error that ended the iteration, nil when there was
-	//     none.
-	//   - [app.Iterator.Key] returns the key of the present pair, nil where there is none:
-	//     before the first Next and after one that returned false.
-	//   - [app.Iterator.Next] moves to the next pair.
-	//   - [app.Iterator.Value] returns the value of the present pair, nil with KeysOnly.
+	//   - [app.Iterator.Err] returns the error that ended the iteration, or nil.
+	//   - [app.Iterator.Key] returns the key of the current pair.
+	//   - [app.Iterator.Next] advances to the next pair.
+	//   - [app.Iterator.Value] returns the value of the current pair, or nil with KeysOnly.
 	Iterator = app.Iterator
 )
 
@@ -207,14 +207,14 @@ type (
 	//
 	//	type KV struct {
 	//		Key, Value []byte
-	//		// TTL is the life of a pair that Raw.BatchPut writes, rounded up to seconds; 0
-	//		// means for ever. Reads leave it 0: see Raw.TTL.
+	//		// TTL is the time to live of a pair that Raw.BatchPut writes, rounded up to seconds; 0 means that the pair never
+	//		// expires. Reads leave it 0: see Raw.TTL.
 	//		TTL time.Duration
 	//	}
 	KV = app.KV
-	// Version is a value with its commit timestamp. StartTS and Deleted are set by
-	// [app.Admin.Versions] only: the start of the transaction that wrote it, and whether it
-	// has deleted the key.
+	// Version is a value with its commit timestamp, TS. Only [app.Admin.Versions] sets StartTS
+	// and Deleted: StartTS is the start timestamp of the transaction that wrote the version,
+	// and Deleted reports whether it deleted the key.
 	//
 	//	type Version struct {
 	//		Key, Value []byte
@@ -497,14 +497,13 @@ type (
 	//		Pairs, Bytes uint64
 	//	}
 	Checksum = app.Checksum
-	// Pairs is what a batch read has found, in key order and each key once. Keys that are
-	// absent have no pair. The pairs belong to the caller. They share memory, so that a
-	// program which keeps a few values of many does better with copies.
+	// Pairs is the result of a batch read, in key order and without duplicates. Keys that do
+	// not exist have no pair. The caller owns the pairs. They share memory, so an application
+	// that keeps only a few of many values should copy them.
 	//
 	// Methods:
 	//
-	//   - [app.Pairs.Get] returns the value that was found under a key, ErrNotFound if none
-	//     was.
+	//   - [app.Pairs.Get] returns the value of key, or ErrNotFound if p has no pair for it.
 	Pairs = app.Pairs
 	// Timestamp is a timestamp of PD's oracle: milliseconds of wall time shifted left by 18
 	// bits, plus a logical counter in the low 18 bits. 0 means none.
@@ -698,7 +697,7 @@ type (
 	TxnOption = app.TxnOption
 	// SnapshotOption shapes a snapshot; see [app.Client.SnapshotAt].
 	SnapshotOption = app.SnapshotOption
-	// ReplicaPolicy says which replicas of a region serve reads; see [ReplicaRead].
+	// ReplicaPolicy selects the replicas of a region that serve reads; see [ReplicaRead].
 	ReplicaPolicy = app.ReplicaPolicy
 	// ReadOption shapes whatever reads at a timestamp.
 	ReadOption = app.ReadOption
@@ -706,7 +705,8 @@ type (
 	PriorityOption = app.PriorityOption
 	// RequestOption is valid for transactions, snapshots, raw views and jobs over ranges.
 	RequestOption = app.RequestOption
-	// ScanOption shapes a scan; see [app.Snapshot.Scan], [app.Txn.Scan] and [app.Raw.Scan].
+	// ScanOption configures a scan; see [app.Snapshot.Scan], [app.Txn.Scan] and
+	// [app.Raw.Scan].
 	ScanOption = app.ScanOption
 	// RangeOption shapes a job over a range; see [app.Client.DeleteRange]. [HighPriority] and
 	// [LowPriority] are among them.

@@ -62,7 +62,7 @@ type Client struct {
 	holds  holds
 	starts starts
 	// resolved is what stale reads rest on.
-	resolved resolved
+	resolved resolvedTS
 	// features is nil where the stores have all of them; known are the [ports.Features] that they surely have.
 	features ports.FeatureSource
 	// cluster is nil if the ports do not say which cluster it is.

@@ -37,7 +37,7 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	const op = "delete range"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
 	s := scan{op: op, pages: enteredPages{t}}
-	if err := t.snapshot.begin(ctx, &s, []ScanOption{rangeOption(r), KeysOnly()}); err != nil {
+	if err := t.snapshot.beginScan(ctx, &s, []ScanOption{rangeOption(r), KeysOnly()}); err != nil {
 		return err
 	}
 	if err := t.enter(op); err != nil {
@@ -179,7 +179,7 @@ func (d *deletion) advance(ctx context.Context) error {
 		}
 		t.snapshot.options = readSettings{attributes: d.settings.attributes, notFillCache: true}
 		b := batch{scan: scan{op: deletionOp, pages: &t.snapshot}}
-		if err := t.snapshot.begin(ctx, &b.scan, []ScanOption{rangeOption(d.rest), KeysOnly()}); err != nil {
+		if err := t.snapshot.beginScan(ctx, &b.scan, []ScanOption{rangeOption(d.rest), KeysOnly()}); err != nil {
 			return err
 		}
 		// What was found before a failure is deleted all the same.
@@ -237,7 +237,7 @@ func (b *batch) collect(ctx context.Context, t *Txn, n int) error {
 			if refusal == buffer.Accepted {
 				continue
 			}
-			s.left(ports.KeyRange{Start: kv.Key, End: s.settings.rng.End}, true)
+			s.setRest(ports.KeyRange{Start: kv.Key, End: s.settings.keyRange.End}, true)
 			if refusal == buffer.TxnTooLarge && t.buffer.Len() > 0 {
 				return nil
 			}

@@ -2,18 +2,19 @@ package app
 
 import "github.com/tikvx/tikvx/ports"
 
-// ReadCommitted lets a snapshot ignore locks. Its reads return the newest version that is committed at or before its
-// timestamp, and wait for no transaction. They can miss what a transaction has committed already, or show it in part,
-// because [Txn.Commit] returns when its outcome is certain and then commits the other keys in the background. It suits
-// estimates and monitoring. By default a snapshot shows each transaction completely or not at all.
+// ReadCommitted makes a snapshot ignore locks (TiKV's isolation level RC). Reads return the newest version committed at
+// or before the snapshot's timestamp, and never wait for a transaction. They can miss some or all writes of a
+// transaction that has already committed, because [Txn.Commit] returns once the outcome is certain and commits the
+// secondaries in the background. The option suits estimates and monitoring. By default a snapshot sees all writes of a
+// transaction or none.
 func ReadCommitted() SnapshotOption { return isolation(ports.IsolationRC) }
 
-// ReadCommittedChecked lets the reads of a snapshot fail with [ErrConflict] when a key has a version that is newer than
-// the snapshot, or is being written. What they return is therefore the newest value. TiKV also counts records that
-// change no value, such as that of a transaction which was rolled back.
+// ReadCommittedChecked makes a snapshot's reads fail with [ErrConflict] if a key has a version newer than the snapshot,
+// or is being written (TiKV's isolation level RCCheckTS). A successful read therefore returns the newest value. TiKV
+// also counts records that change no value, such as rollback records.
 //
-// After [ErrConflict] read a new snapshot without this option. It waits for the transaction, or removes what an ended
-// one has left, which a checked read does not.
+// After [ErrConflict], read from a new snapshot without this option. Unlike a checked read, that read waits for the
+// writing transaction, or resolves the locks that a finished transaction has left.
 func ReadCommittedChecked() SnapshotOption { return isolation(ports.IsolationRCCheckTS) }
 
 type isolation ports.Isolation

@@ -135,8 +135,8 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 		return s, misuse(op, "WithFlightRecorder", "events not between 1 and 1,000,000")
 	case wrongHook != "":
 		return s, misuse(op, "WithHooks", wrongHook)
-	case s.record.wrong() != "":
-		return s, misuse(op, "WithRecord", s.record.wrong())
+	case s.record.validate() != "":
+		return s, misuse(op, "WithRecord", s.record.validate())
 	case s.confined && checkKeyspaceName(s.keyspace) != "":
 		return s, misuse(op, "WithKeyspace", checkKeyspaceName(s.keyspace))
 	case s.connection.TLS != nil && s.connection.TLS.check() != "":

@@ -11,17 +11,16 @@ import (
 // KV is a key with its value.
 type KV struct {
 	Key, Value []byte
-	// TTL is the life of a pair that [Raw.BatchPut] writes, rounded up to seconds; 0
-	// means for ever. Reads leave it 0: see [Raw.TTL].
+	// TTL is the time to live of a pair that [Raw.BatchPut] writes, rounded up to seconds; 0 means that the pair never
+	// expires. Reads leave it 0: see [Raw.TTL].
 	TTL time.Duration
 }
 
-// Pairs is what a batch read has found, in key order and each key once. Keys that are
-// absent have no pair. The pairs belong to the caller. They share memory, so that a
-// program which keeps a few values of many does better with copies.
+// Pairs is the result of a batch read, in key order and without duplicates. Keys that do not exist have no pair. The
+// caller owns the pairs. They share memory, so an application that keeps only a few of many values should copy them.
 type Pairs []KV
 
-// Get returns the value that was found under a key, [ErrNotFound] if none was.
+// Get returns the value of key, or [ErrNotFound] if p has no pair for it.
 func (p Pairs) Get(key []byte) ([]byte, error) {
 	at, found := slices.BinarySearchFunc(p, key, func(kv KV, key []byte) int { return bytes.Compare(kv.Key, key) })
 	if !found {
@@ -41,7 +40,7 @@ func pairsOf(found []ports.KV) Pairs {
 	return pairs
 }
 
-// mergePairs joins two sorted lists of different keys.
+// mergePairs merges two sorted lists that have no key in common.
 func mergePairs(a, b Pairs) Pairs {
 	if len(a) == 0 {
 		return b

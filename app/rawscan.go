@@ -39,7 +39,7 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	}
 	o := poolsOf(r.client).rawPages.Op()
 	o.Machine.Init(s.rest, limit, s.settings.reverse, s.settings.keysOnly, r.settings.options, r.client.deadline(ctx))
-	o.Machine.Reuse(s.list)
+	o.Machine.Reuse(s.pageBuf)
 	run := o.Run(ctx)
 	var pairs []ports.KV
 	var err error
@@ -47,8 +47,8 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 		err = failed(ctx, s.op, NotApplied, run, f)
 	} else {
 		pairs = o.Machine.Pairs()
-		s.list = pairs
-		s.left(o.Machine.Next())
+		s.pageBuf = pairs
+		s.setRest(o.Machine.Next())
 	}
 	o.Release()
 	return pairs, err

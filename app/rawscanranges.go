@@ -65,7 +65,7 @@ func (r *Raw) beginRanges(ctx context.Context, op string, ranges []KeyRange, opt
 	if err := r.begin(ctx, &all, opts); err != nil {
 		return nil, err
 	}
-	if rng := all.settings.chosen; rng.Start != nil || rng.End != nil {
+	if rng := all.settings.base; rng.Start != nil || rng.End != nil {
 		return nil, misuse(op, "Range", "the ranges are an argument of the call")
 	}
 	scans := make([]rangeScan, 0, len(ranges))
@@ -89,7 +89,7 @@ func (r *Raw) readAhead(ctx context.Context, scans []rangeScan) {
 	}
 	first := &scans[0].scan
 	limit := first.pageLimit
-	if first.settings.limited {
+	if first.settings.hasLimit {
 		limit = min(limit, first.settings.limit)
 	}
 	ranges := make([]ports.KeyRange, len(scans))
@@ -130,7 +130,7 @@ func (s *rangeScan) page(ctx context.Context, of *scan, limit int) ([]ports.KV, 
 		return s.raw.page(ctx, of, limit)
 	}
 	s.read = false
-	of.left(s.rest, s.more)
+	of.setRest(s.rest, s.more)
 	return s.first, nil
 }
 

@@ -9,43 +9,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// CacheReads lets a snapshot read each key once: Get and BatchGet return later what they have read before, and also
-// that a key was absent. The values stay in memory as long as the snapshot. Scans read anew, and their pairs are not
-// kept. The default is that each call asks the stores. It excludes [ReadCommittedChecked] and [ports.MaxTimestamp],
-// whose reads return the newest value.
+// CacheReads makes a snapshot read each key from the stores only once: Get and BatchGet cache the values that they
+// read, and the absence of keys. The cache stays in memory as long as the snapshot does. Scans neither use nor fill it.
+// By default every call reads from the stores. The option cannot be combined with [ReadCommittedChecked] or
+// [ports.MaxTimestamp], whose reads return the newest value.
 func CacheReads() SnapshotOption { return cacheReads{} }
 
 type cacheReads struct{}
 
 func (cacheReads) applySnapshot(s *readSettings) { s.cached = true }
 
-// readCache has the versions that reads of a snapshot have found; an absent key has one without a value. Safe for
-// concurrent use.
+// readCache holds the versions that a snapshot has read. A key that does not exist has a version with a nil value. Safe
+// for concurrent use.
 type readCache struct {
 	mu       sync.Mutex
 	versions map[string]Version
 }
 
-// take returns the versions of keys that are known, and the other keys. With dated the commit timestamps must be, too.
-func (c *readCache) take(keys [][]byte, dated bool) (known []Version, rest [][]byte) {
+// lookup returns the cached versions of keys, and the keys that missed the cache. With withTS, a value that was cached
+// without its commit_ts is a miss.
+func (c *readCache) lookup(keys [][]byte, withTS bool) (hits []Version, misses [][]byte) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for _, k := range keys {
-		if v, found := c.versions[string(k)]; found && v.serves(dated) {
-			known = append(known, v)
+		if v, found := c.versions[string(k)]; found && v.satisfies(withTS) {
+			hits = append(hits, v)
 		} else {
-			rest = append(rest, k)
+			misses = append(misses, k)
 		}
 	}
-	return known, rest
+	return hits, misses
 }
 
-// serves reports whether the version has what a read needs.
-func (v *Version) serves(dated bool) bool { return !dated || v.Value == nil || v.TS != 0 }
+// satisfies reports whether a cached version can serve a read, which needs commit_ts if withTS is set.
+func (v *Version) satisfies(withTS bool) bool { return !withTS || v.Value == nil || v.TS != 0 }
 
-// put keeps what was read of sorted keys, and returns what the read has to return: of two reads at the same time, both
-// return what the first one has found.
-func (c *readCache) put(keys [][]byte, found []Version, dated bool) []Version {
+// put caches the result of reading sorted keys, and returns one version per key. If two reads of a key race, both
+// return the version that was cached first.
+func (c *readCache) put(keys [][]byte, found []Version, withTS bool) []Version {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.versions == nil {
@@ -57,8 +58,8 @@ func (c *readCache) put(keys [][]byte, found []Version, dated bool) []Version {
 		if len(found) > 0 && bytes.Equal(found[0].Key, k) {
 			v, found = found[0], found[1:]
 		}
-		if first, known := c.versions[string(k)]; known && first.serves(dated) {
-			v = first
+		if cached, ok := c.versions[string(k)]; ok && cached.satisfies(withTS) {
+			v = cached
 		} else {
 			c.versions[string(k)] = v
 		}
@@ -67,26 +68,26 @@ func (c *readCache) put(keys [][]byte, found []Version, dated bool) []Version {
 	return versions
 }
 
-// cachedVersions is versions for a snapshot that reads each key once.
-func (s *Snapshot) cachedVersions(ctx context.Context, op string, sorted [][]byte, dated bool) ([]Version, error) {
-	versions, rest := s.cache.take(sorted, dated)
-	if len(rest) > 0 {
-		read, err := s.readVersions(ctx, op, rest, dated)
+// cachedVersions implements getVersions for a snapshot with [CacheReads].
+func (s *Snapshot) cachedVersions(ctx context.Context, op string, sorted [][]byte, withTS bool) ([]Version, error) {
+	versions, misses := s.cache.lookup(sorted, withTS)
+	if len(misses) > 0 {
+		read, err := s.fetchVersions(ctx, op, misses, withTS)
 		if err != nil {
 			return nil, err
 		}
-		versions = append(versions, s.cache.put(rest, read, dated)...)
+		versions = append(versions, s.cache.put(misses, read, withTS)...)
 		slices.SortFunc(versions, func(a, b Version) int { return bytes.Compare(a.Key, b.Key) })
 	}
 	versions = slices.DeleteFunc(versions, func(v Version) bool { return v.Value == nil })
-	for i := range versions { // which belong to the caller
+	for i := range versions { // the caller owns the result
 		versions[i].Key, versions[i].Value = bytes.Clone(versions[i].Key), bytes.Clone(versions[i].Value)
 	}
 	return versions, nil
 }
 
-// excluded returns what does not go together with CacheReads, "" if nothing.
-func (s *Snapshot) excluded() string {
+// cacheConflict returns the name of the setting that is incompatible with [CacheReads], or "" if there is no conflict.
+func (s *Snapshot) cacheConflict() string {
 	switch {
 	case !s.options.cached:
 		return ""

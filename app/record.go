@@ -14,44 +14,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// WithRecord lets the client record what transactions read and write, and what became of them, for the command "tikvx
-// audit": it reads the records of all clients of a cluster and reports whether isolation held. Keys and values are
-// stored as hashes, so that one who can guess a value can check the guess.
+// WithRecord makes the client write an audit record of its transactions' reads, writes and outcomes to w. The command
+// "tikvx audit" reads the records of all clients of a cluster and reports whether isolation held. Keys and values are
+// stored as hashes, so a reader of the record who guesses a value can verify the guess.
 //
-// A record has the given share of all keys, from 0 to 1. The clients select the same keys; give all the same share. 0
-// records nothing. The default is no record.
+// share is the fraction of all keys that is recorded, from 0 to 1. Clients with the same share select the same keys, so
+// give all clients the same share. A share of 0 records nothing. By default there is no record.
 //
-// Write is called with whole lines, by one goroutine at a time, and no call waits for it. If it fails, or falls behind
-// by 16 MiB, the record ends there and the client's log has a warning. Each client needs a writer of its own. It may
-// continue the file of a process that has ended. [Client.Close] writes the end of the record; close the file after it.
+// w.Write is called with whole lines, by one goroutine at a time, and never blocks a call of the client. If it fails or
+// falls 16 MiB behind, the record ends there and the client logs a warning. Each client needs its own writer, which may
+// append to the file of a process that has exited. [Client.Close] writes the end of the record; close the file
+// afterwards.
 func WithRecord(w io.Writer, share float64) ClientOption { return recordOption{w, share} }
 
 type recordOption struct {
-	to    io.Writer
-	share float64
+	writer io.Writer
+	share  float64
 }
 
 func (o recordOption) applyClient(s *clientSettings) { s.record = o }
 
-// wrong says what is wrong with the option, "" if nothing is.
-func (o recordOption) wrong() string {
+// validate returns the reason why the option is invalid, or "" if it is valid.
+func (o recordOption) validate() string {
 	if _, ok := record.ShareOf(o.share); !ok {
 		return "the share is not between 0 and 1"
 	}
-	if o.to == nil && o.share > 0 {
+	if o.writer == nil && o.share > 0 {
 		return "nil"
 	}
 	return ""
 }
 
-// openRecord returns the record of a client, nil if it has none.
+// openRecord creates the client's audit record. It returns nil if recording is disabled.
 func (c *Client) openRecord(o recordOption) *record.Log {
 	share, _ := record.ShareOf(o.share)
 	if share == 0 {
 		return nil
 	}
 	return record.NewLog(record.Config{
-		To: o.to, Share: share, Prefix: c.codec(key.Txn).Prefix(), Newest: c.driver.Reached,
+		To: o.writer, Share: share, Prefix: c.codec(key.Txn).Prefix(), Newest: c.driver.Reached,
 		Direct: c.settings.host.Direct,
 		Cluster: func() uint64 {
 			if c.cluster == nil {
@@ -68,8 +69,9 @@ func (c *Client) openRecord(o recordOption) *record.Log {
 	})
 }
 
-// records reports whether reads of the snapshot are recorded: those that return the newest version at their timestamp.
-func (s *Snapshot) records() bool {
+// recordsReads reports whether the snapshot's reads go into the audit record. Only snapshot isolation reads at a fixed
+// timestamp do; other reads are marked as skipped.
+func (s *Snapshot) recordsReads() bool {
 	l := s.client.record
 	if l == nil {
 		return false
@@ -81,9 +83,9 @@ func (s *Snapshot) records() bool {
 	return true
 }
 
-// recordGet records what a read of one key has returned.
+// recordGet records the result of a Get.
 func (s *Snapshot) recordGet(key, value []byte, err error) {
-	if err != nil && !errors.Is(err, ErrNotFound) || !s.records() {
+	if err != nil && !errors.Is(err, ErrNotFound) || !s.recordsReads() {
 		return
 	}
 	if h, ok := s.client.record.Selects(key); ok {
@@ -95,9 +97,9 @@ func (s *Snapshot) recordGet(key, value []byte, err error) {
 	}
 }
 
-// recordBatch records what a read of sorted keys has found, also in key order.
+// recordBatch records the result of a BatchGet. keys and found are both in key order.
 func (s *Snapshot) recordBatch(keys [][]byte, found []ports.KV) {
-	if !s.records() {
+	if !s.recordsReads() {
 		return
 	}
 	var pairs []record.Pair
@@ -118,19 +120,20 @@ func (s *Snapshot) recordBatch(keys [][]byte, found []ports.KV) {
 	s.recordRead(pairs)
 }
 
-// recordPage records the pairs of a page, and the known keys that it lacks. The page has read run.rest up to left.
-// An empty page that is not the last is recorded with the next one, whose check of the safe point holds for both.
-func (s *Snapshot) recordPage(found []ports.KV, run *scan, left ports.KeyRange, more bool) {
-	if !s.records() {
+// recordPage records the pairs of a scan page, and records known keys of its range that it lacks as absent. sc.rest is
+// the remaining range before the page, and rest the remaining range after it. An empty page, unless it is the last, is
+// recorded with the next page, whose check of the GC safe point covers both.
+func (s *Snapshot) recordPage(found []ports.KV, sc *scan, rest ports.KeyRange, more bool) {
+	if !s.recordsReads() {
 		return
 	}
-	before := run.rest
-	if run.unrecorded != nil {
-		before, run.unrecorded = *run.unrecorded, nil
+	before := sc.rest
+	if sc.unrecorded != nil {
+		before, sc.unrecorded = *sc.unrecorded, nil
 	}
 	if len(found) == 0 && more {
 		kept := cloneRange(before)
-		run.unrecorded = &kept
+		sc.unrecorded = &kept
 		return
 	}
 	var pairs []record.Pair
@@ -138,14 +141,14 @@ func (s *Snapshot) recordPage(found []ports.KV, run *scan, left ports.KeyRange, 
 		h, ok := s.client.record.Selects(found[i].Key)
 		switch {
 		case !ok:
-		case run.settings.keysOnly:
+		case sc.settings.keysOnly:
 			pairs = append(pairs, record.Pair{Key: h, Value: record.Present})
 		default:
 			pairs = append(pairs, record.Pair{Key: h, Value: record.ValueOf(found[i].Value)})
 		}
 	}
-	if run.settings.step <= 1 { // a sample leaves keys out
-		pairs = s.client.record.Missing(pairs, covered(before, left, more, run.settings.reverse), s.ts)
+	if sc.settings.sampleStep <= 1 { // a sampling scan skips keys
+		pairs = s.client.record.Missing(pairs, coveredRange(before, rest, more, sc.settings.reverse), s.ts)
 	}
 	s.recordRead(pairs)
 }
@@ -156,8 +159,8 @@ func (s *Snapshot) recordRead(pairs []record.Pair) {
 	}
 }
 
-// recordLocks records keys that were locked at a timestamp, and what was found there.
-func (t *Txn) recordLocks(p *txn.AcquireParams, found []txn.Held, at ports.Timestamp) {
+// recordLocks records the keys that a lock request has locked at forUpdateTS, with the values that it returned.
+func (t *Txn) recordLocks(p *txn.AcquireParams, found []txn.Held, forUpdateTS ports.Timestamp) {
 	l := t.snapshot.client.record
 	if l == nil {
 		return
@@ -177,11 +180,11 @@ func (t *Txn) recordLocks(p *txn.AcquireParams, found []txn.Held, at ports.Times
 	}
 	if pairs != nil {
 		t.recorded.Store(true)
-		l.Add(record.Locked, pairs, t.start, at)
+		l.Add(record.Locked, pairs, t.start, forUpdateTS)
 	}
 }
 
-// recordWrites records what a transaction is about to commit, and the keys that it has locked.
+// recordWrites records the writes that a transaction is about to commit, and the keys that it has locked.
 func (t *Txn) recordWrites(b *buffer.Buffer, locked [][]byte) {
 	l := t.snapshot.client.record
 	if l == nil {
@@ -192,7 +195,7 @@ func (t *Txn) recordWrites(b *buffer.Buffer, locked [][]byte) {
 	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
 		h, ok := l.Selects(c.Key())
 		switch {
-		case !ok, c.Deleted() && c.Inserted(): // the key is only checked
+		case !ok, c.Deleted() && c.Inserted(): // inserted and deleted again: checked, not written
 		case c.Deleted():
 			pairs = append(pairs, record.Pair{Key: h, Value: record.Absent})
 		default:
@@ -211,7 +214,8 @@ func (t *Txn) recordWrites(b *buffer.Buffer, locked [][]byte) {
 	}
 }
 
-// recordChange records that data changes without a transaction. It returns a function to call at the end.
+// recordChange records the start of an operation that changes data outside transactions. The caller calls the returned
+// function when the operation ends.
 func (c *Client) recordChange() func() {
 	if c.record == nil {
 		return func() {}
@@ -221,21 +225,21 @@ func (c *Client) recordChange() func() {
 	return note
 }
 
-// recordOutcome records what became of the transaction, if the record has anything of it.
-func (t *Txn) recordOutcome(outcome Outcome, commit ports.Timestamp) {
+// recordOutcome records the transaction's outcome, if any of its keys were recorded.
+func (t *Txn) recordOutcome(outcome Outcome, commitTS ports.Timestamp) {
 	if t.recorded.Load() {
-		t.snapshot.client.recordOutcome(t.start, outcome, commit)
+		t.snapshot.client.recordOutcome(t.start, outcome, commitTS)
 	}
 }
 
-func (c *Client) recordOutcome(start ports.Timestamp, outcome Outcome, commit ports.Timestamp) {
+func (c *Client) recordOutcome(startTS ports.Timestamp, outcome Outcome, commitTS ports.Timestamp) {
 	switch {
 	case c.record == nil:
 	case outcome == Committed:
-		c.record.Add(record.Committed, nil, start, commit)
+		c.record.Add(record.Committed, nil, startTS, commitTS)
 	case outcome == Aborted:
-		c.record.Add(record.Aborted, nil, start)
+		c.record.Add(record.Aborted, nil, startTS)
 	default:
-		c.record.Add(record.Unknown, nil, start, c.driver.Reached())
+		c.record.Add(record.Unknown, nil, startTS, c.driver.Reached())
 	}
 }

@@ -8,69 +8,70 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ReplicaPolicy says which replicas of a region serve reads; see [ReplicaRead].
+// ReplicaPolicy selects the replicas of a region that serve reads; see [ReplicaRead].
 type ReplicaPolicy = ports.ReplicaPolicy
 
 // The policies of [ReplicaRead].
 const (
-	// Leader is the leader alone, the default.
+	// Leader reads only from the leader. It is the default.
 	Leader = ports.ReplicaLeader
-	// Follower is any replica but the leader, which has more time for writes then.
+	// Follower reads from any replica except the leader, which leaves the leader more capacity for writes.
 	Follower = ports.ReplicaFollower
-	// Mixed is any replica, the leader among them, so that all stores share the work.
+	// Mixed reads from any replica, including the leader, so that all stores share the load.
 	Mixed = ports.ReplicaMixed
-	// PreferLeader is the leader, unless its store is slow, busy or does not answer.
+	// PreferLeader reads from the leader, unless its store is slow, busy or unresponsive.
 	PreferLeader = ports.ReplicaPreferLeader
-	// Learner is any learner: a replica that has no vote and serves, for instance, reports.
+	// Learner reads from any learner: a non-voting replica that serves, for instance, reporting queries.
 	Learner = ports.ReplicaLearner
-	// Closest is any replica, those in the client's zone before others, which saves time and traffic between zones. The
-	// zone is that of [WithZone]; without it, Closest is Mixed.
+	// Closest reads from any replica, and prefers replicas in the client's zone, which saves latency and cross-zone
+	// traffic. [WithZone] sets the zone; without it, Closest is the same as Mixed.
 	Closest = ports.ReplicaClosest
 )
 
-// ReplicaRead lets other replicas than the leader serve Get, BatchGet and Scan. They return the same: before a replica
-// reads, it asks its leader how far it has to apply the region's log, which takes a message to the leader's store and
-// back, without the data. What the chosen replicas do not serve, others do, and the leader in the end.
+// ReplicaRead allows replicas other than the leader to serve Get, BatchGet and Scan (follower read). The results are
+// the same as the leader's: a replica first requests the read index from its leader, and applies the region's log up to
+// that index. This costs a round trip to the leader's store, which carries no data. If the selected replicas cannot
+// serve a read, the client tries the others, and finally the leader.
 //
-// Stores that report to be slow or busy, and replicas that did not answer a short time ago, come after others. After a
-// read has met a lock, it goes to the leader, as do reads at [ports.MaxTimestamp], writes, and locks. The default is
-// [Leader].
+// Stores that report being slow or busy, and replicas that were recently unresponsive, are tried last. A read that has
+// met a lock is retried on the leader. Reads at [ports.MaxTimestamp], writes and lock requests always go to the leader.
+// The default policy is [Leader].
 func ReplicaRead(policy ReplicaPolicy) ReadOption { return replicaRead(policy) }
 
 type replicaRead ReplicaPolicy
 
 func (o replicaRead) applyTxn(t *Txn) { o.applySnapshot(&t.snapshot.options) }
 func (o replicaRead) applySnapshot(s *readSettings) {
-	r := s.chosenReplicas()
+	r := s.replicaOptions()
 	r.Policy, s.replicaRead = ReplicaPolicy(o), true
-	s.chooseReplicas(r)
+	s.setReplicaOptions(r)
 }
 
-// StaleRead lets any replica serve Get, BatchGet and Scan from what it has applied, without a question to the leader.
-// It returns the same as any other read of the snapshot's timestamp.
+// StaleRead allows any replica to serve Get, BatchGet and Scan from its local data, without a read index request to the
+// leader. The results are the same as those of any other read at the snapshot's timestamp.
 //
-// That needs a timestamp at which nothing is committed any more. The client knows this of those up to the last
-// [Client.StaleTimestamp] for which PD answered and no store was far behind, and of those that are older than 30
-// seconds. Other reads are served as by [ReplicaRead].
+// A stale read needs a resolved timestamp, at or below which no transaction can commit any more. The client treats a
+// timestamp as resolved if it is older than 30 seconds, or if it is not newer than the last [Client.StaleTimestamp] for
+// which PD responded and no store lagged far behind. Reads at other timestamps are served as with [ReplicaRead].
 //
-// A replica that has not reached the timestamp leaves the read to the leader. It is about 30 seconds behind, if TiKV's
-// resolved-ts.advance-ts-interval is the default. It stays behind the oldest lock of its region for as long as that
-// exists, also if its client has died; see [Admin.ResolveLocks].
+// If a replica's safe timestamp has not reached the read timestamp, the leader serves the read. A replica lags by about
+// 30 seconds with TiKV's default resolved-ts.advance-ts-interval. It also cannot advance past the oldest lock in its
+// region, even if that lock's client has crashed; see [Admin.ResolveLocks].
 //
-// The replicas are those that [ReplicaRead] names, by default [Closest]. The newest version, at [ports.MaxTimestamp],
-// cannot be read so: that is [ErrMisuse].
+// [ReplicaRead] selects the replicas; the default for stale reads is [Closest]. A stale read of the newest version, at
+// [ports.MaxTimestamp], fails with [ErrMisuse].
 func StaleRead() SnapshotOption { return staleRead{} }
 
 type staleRead struct{}
 
 func (staleRead) applySnapshot(s *readSettings) {
-	r := s.chosenReplicas()
+	r := s.replicaOptions()
 	r.Stale = true
-	s.chooseReplicas(r)
+	s.setReplicaOptions(r)
 }
 
-// PreferStores lets the reads of [ReplicaRead] and [StaleRead] ask stores that have all of some labels before others
-// (TiKV: server.labels). It takes the place of the client's zone for [Closest]. The default is no label.
+// PreferStores makes [ReplicaRead] and [StaleRead] first try the stores that have all the given labels (TiKV:
+// server.labels). For [Closest], the labels replace the client's zone. The default is no labels.
 func PreferStores(labels map[string]string) ReadOption {
 	var o preferStores
 	for k, v := range labels {
@@ -84,39 +85,40 @@ type preferStores []ports.Label
 
 func (o preferStores) applyTxn(t *Txn) { o.applySnapshot(&t.snapshot.options) }
 func (o preferStores) applySnapshot(s *readSettings) {
-	r := s.chosenReplicas()
+	r := s.replicaOptions()
 	r.Labels = o
-	s.chooseReplicas(r)
+	s.setReplicaOptions(r)
 }
 
-// BusyThreshold moves Get, BatchGet and Scan to another replica when a store estimates that they would wait in its
-// queue for longer than d. If all replicas are that busy, the one with the shortest estimate serves them. Later reads
-// of the client remember the estimates. Reads return the same as without the option.
+// BusyThreshold redirects Get, BatchGet and Scan to another replica when a store estimates that they would wait in its
+// queue for longer than d. If all replicas are that busy, the replica with the shortest estimate serves them. The
+// client remembers the estimates for later reads. The option does not change the results.
 //
-// The replicas are those that [ReplicaRead] names, and then the leader; [Leader], the default, becomes [PreferLeader].
-// d is rounded up to milliseconds. The default is 0, no threshold; a negative one is [ErrMisuse].
+// The client tries the replicas that [ReplicaRead] selects, and then the leader; the default policy, [Leader], becomes
+// [PreferLeader]. d is rounded up to milliseconds. The default is 0, no threshold. A negative d causes [ErrMisuse].
 func BusyThreshold(d time.Duration) ReadOption { return busyThreshold(d) }
 
 type busyThreshold time.Duration
 
 func (o busyThreshold) applyTxn(t *Txn) { o.applySnapshot(&t.snapshot.options) }
 func (o busyThreshold) applySnapshot(s *readSettings) {
-	r := s.chosenReplicas()
+	r := s.replicaOptions()
 	r.BusyThreshold = time.Duration(o)
-	s.chooseReplicas(r)
+	s.setReplicaOptions(r)
 }
 
-// chosenReplicas returns what options have chosen until now.
-func (s *readSettings) chosenReplicas() ports.Replicas {
+// replicaOptions returns the replica selection that the options applied so far have requested.
+func (s *readSettings) replicaOptions() ports.Replicas {
 	if s.replicas == nil {
 		return ports.Replicas{}
 	}
 	return *s.replicas
 }
 
-// chooseReplicas notes what options have chosen, and translates it for requests.
-func (s *readSettings) chooseReplicas(chosen ports.Replicas) {
-	r := chosen
+// setReplicaOptions stores the requested replica selection, and derives the effective selection for requests by filling
+// in defaults.
+func (s *readSettings) setReplicaOptions(requested ports.Replicas) {
+	r := requested
 	if r.Stale && !s.replicaRead {
 		r.Policy = Closest
 	}
@@ -126,5 +128,5 @@ func (s *readSettings) chooseReplicas(chosen ports.Replicas) {
 	if r.Policy == Closest && len(r.Labels) == 0 && s.zone != "" {
 		r.Labels = []ports.Label{zoneLabel(s.zone)}
 	}
-	s.replicas, s.attributes.Replicas = &chosen, &r
+	s.replicas, s.attributes.Replicas = &requested, &r
 }

@@ -8,23 +8,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// resolvedTime is the age from which on a timestamp is resolved for all leaders, whatever stores have said. Each leader
-// raises max_ts to a new timestamp every resolved-ts.advance-ts-interval, by default 20 s (tikv:
-// components/resolved_ts/src/advance.rs).
-const resolvedTime = 30 * time.Second
+// resolvedAge is the age beyond which a timestamp counts as resolved on all leaders, regardless of the safe timestamps
+// that stores report. Each leader raises max_ts to a new timestamp every resolved-ts.advance-ts-interval, by default 20
+// s (tikv: components/resolved_ts/src/advance.rs).
+const resolvedAge = 30 * time.Second
 
-// resolved is the newest timestamp of which stores have said that nothing is committed at or below it any more.
-type resolved struct {
-	// everywhere is that of all stores, near that of those in the client's zone.
-	everywhere, near atomic.Uint64
-	// stores are those that PD has listed last for [Client.StaleTimestamp].
+// resolvedTS tracks the newest timestamps that stores have reported as resolved: no transaction can commit at or below
+// them any more.
+type resolvedTS struct {
+	// cluster is resolved on all stores, and zone on the stores in the client's zone.
+	cluster, zone atomic.Uint64
+	// stores is the last store list that PD returned to [Client.StaleTimestamp].
 	stores atomic.Pointer[[]ports.Store]
-	// nextWarning is the instant from which on a store that lags is logged again.
+	// nextWarning is the earliest instant at which a lagging store is logged again.
 	nextWarning atomic.Int64
 }
 
-// raise notes what stores have said.
-func raise(newest *atomic.Uint64, ts ports.Timestamp) {
+// storeMax atomically raises newest to ts if ts is greater.
+func storeMax(newest *atomic.Uint64, ts ports.Timestamp) {
 	for {
 		old := newest.Load()
 		if uint64(ts) <= old || newest.CompareAndSwap(old, uint64(ts)) {
@@ -33,34 +34,35 @@ func raise(newest *atomic.Uint64, ts ports.Timestamp) {
 	}
 }
 
-// read returns the options of a request, whose answer has commit timestamps if it is to be dated.
+// readOptions returns the options of a read request at the snapshot's timestamp. With withTS the response includes each
+// value's commit_ts.
 //
-// A stale read must not reach a leader before its timestamp is resolved: the leader would serve it, but would not raise
-// max_ts, so that an async commit could still get a timestamp below it (tikv: store/worker/read.rs; src/storage/mod.rs:
-// prepare_snap_ctx). Which peer leads is never certain. Replicas are asked for younger timestamps with a question to
-// their leader, which does raise max_ts.
-func (s *Snapshot) read(dated bool) read.Options {
-	o := s.options.read(dated)
+// A stale read must not reach a leader before its timestamp is resolved: the leader would serve it without raising
+// max_ts, so an async commit could still get a lower commit_ts (tikv: store/worker/read.rs; src/storage/mod.rs:
+// prepare_snap_ctx). The client never knows for certain which peer is the leader. It therefore sends a read at an
+// unresolved timestamp as a replica read, whose read index request does raise max_ts.
+func (s *Snapshot) readOptions(withTS bool) read.Options {
+	o := s.options.readOptions(withTS)
 	r := o.Attributes.Replicas
 	if r == nil || !r.Stale || s.client.resolvedEverywhere(s.ts) {
 		return o
 	}
-	young := *r
-	if uint64(s.ts) <= s.client.resolved.near.Load() {
-		young.StaleOn = []ports.Label{zoneLabel(s.client.settings.zone)}
+	adjusted := *r
+	if uint64(s.ts) <= s.client.resolved.zone.Load() {
+		adjusted.StaleOn = []ports.Label{zoneLabel(s.client.settings.zone)}
 	} else {
-		young.Stale = false
+		adjusted.Stale = false
 	}
-	o.Attributes.Replicas = &young
+	o.Attributes.Replicas = &adjusted
 	return o
 }
 
-// resolvedEverywhere reports whether nothing is committed at or below a timestamp any more.
+// resolvedEverywhere reports whether ts is resolved on all stores, so that no transaction can commit at or below it.
 func (c *Client) resolvedEverywhere(ts ports.Timestamp) bool {
-	if uint64(ts) <= c.resolved.everywhere.Load() {
+	if uint64(ts) <= c.resolved.cluster.Load() {
 		return true
 	}
-	known := c.driver.Views().Clock
-	present := known.TS.Physical() + c.driver.Now().Sub(known.At).Milliseconds()
-	return known.TS != 0 && present-ts.Physical() > resolvedTime.Milliseconds()
+	clock := c.driver.Views().Clock
+	current := clock.TS.Physical() + c.driver.Now().Sub(clock.At).Milliseconds()
+	return clock.TS != 0 && current-ts.Physical() > resolvedAge.Milliseconds()
 }

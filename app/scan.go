@@ -11,77 +11,80 @@ import (
 
 // pager reads pages for a scan.
 type pager interface {
-	// page reads the next at most limit pairs of s.rest, and moves on with s.left.
+	// page reads at most limit pairs from s.rest, and advances s.rest with s.setRest.
 	page(ctx context.Context, s *scan, limit int) ([]ports.KV, error)
-	// check says why the scan cannot go on although its page is not used up.
+	// check returns an error if the scan must stop in the middle of a page, because its transaction has finished.
 	check(op string) error
 }
 
-// scan is one loop over a range.
+// scan is the state of one iteration over a range.
 type scan struct {
 	op       string
 	pages    pager
 	settings scanSettings
-	// pageLimit is the number of pairs that the next page may have. It is between shortPage and longPage.
-	pageLimit, shortPage, longPage int
-	// rest is what no page has covered yet, if more says that there is something.
+	// pageLimit is the maximum number of pairs in the next page. It stays between minPage and maxPage.
+	pageLimit, minPage, maxPage int
+	// rest is the part of the range that has not been read yet. It is valid only if more is set.
 	rest ports.KeyRange
 	more bool
-	// unrecorded is what rest was before the empty pages that the record for audits still lacks, nil if there are none.
+	// unrecorded is the value of rest before the empty pages that the audit record does not cover yet. It is nil if there
+	// are no such pages.
 	unrecorded *ports.KeyRange
-	// list is the memory of the last page's list, for the next one.
-	list []ports.KV
-	// locks, if not nil, are those of a pessimistic transaction. It may have locked versions since their page was read,
-	// or have another read timestamp than pageTS, which is that of the page, and 0 without one.
+	// pageBuf is the previous page's slice, which the next page reuses.
+	pageBuf []ports.KV
+	// locks is the lock state of a pessimistic transaction, and nil in other scans. During the scan the transaction may
+	// lock newer versions of keys or advance its read timestamp. pageTS is the read timestamp of the current page, or 0 if
+	// there is no page.
 	locks  *txnLocks
 	pageTS ports.Timestamp
-	// view is what the pages are united with, and passed the key that came last, both for such a transaction.
-	view   buffer.View
-	passed []byte
-	// client, if not nil, observes each page as a call, as no loop does, and cost is where that is reported.
+	// view holds the transaction's own writes, and lastKey is the last key visited. A pessimistic transaction's scan needs
+	// both to restart when the read timestamp changes.
+	view    buffer.View
+	lastKey []byte
+	// client is set for an [Iterator], which reports each page as a separate call to hooks and to cost. It is nil for a
+	// loop, which is reported as one call.
 	client *Client
 	cost   *costs
 }
 
-// begin applies and checks the options.
+// begin applies and validates the options.
 func (s *scan) begin(c *Client, opts []ScanOption) error {
 	for _, o := range opts {
 		if o != nil {
 			o.applyScan(&s.settings)
 		}
 	}
-	rng := s.settings.rng
-	_, ofSnapshot := s.pages.(*Snapshot)
+	rng := s.settings.keyRange
+	_, isSnapshot := s.pages.(*Snapshot)
 	switch {
-	case s.settings.limited && s.settings.limit <= 0:
+	case s.settings.hasLimit && s.settings.limit <= 0:
 		return misuse(s.op, "limit", "not positive")
-	case s.settings.paged && s.settings.pageSize <= 0:
+	case s.settings.hasPageSize && s.settings.pageSize <= 0:
 		return misuse(s.op, "PageSize", "not positive")
-	case s.settings.sampled && s.settings.step <= 0:
+	case s.settings.sampled && s.settings.sampleStep <= 0:
 		return misuse(s.op, "Sample", "not positive")
-	case s.settings.sampled && !ofSnapshot:
+	case s.settings.sampled && !isSnapshot:
 		return misuse(s.op, "Sample", "only scans of snapshots take samples")
 	case len(rng.End) > 0 && bytes.Compare(rng.Start, rng.End) > 0:
 		return misuse(s.op, "range", "end before start")
 	}
 	k := &c.settings.knobs
-	s.pageLimit, s.shortPage, s.longPage = k.ScanPage, k.ScanPage, k.LongPage()
-	if s.settings.paged {
-		n := min(s.settings.pageSize, s.longPage)
-		s.pageLimit, s.shortPage, s.longPage = n, n, n
+	s.pageLimit, s.minPage, s.maxPage = k.ScanPage, k.ScanPage, k.LongPage()
+	if s.settings.hasPageSize {
+		n := min(s.settings.pageSize, s.maxPage)
+		s.pageLimit, s.minPage, s.maxPage = n, n, n
 	}
 	s.rest, s.more = rng, !rng.Empty()
 	return nil
 }
 
-// run yields the union of the view and the pages until the range, the limit or the
-// loop ends. No page is read before it is needed, so that leaving the loop leaves
-// nothing behind.
+// run yields the stored pairs, overlaid with the writes in view, until the range ends, the limit is reached or the
+// caller breaks out of the loop. Pages are not prefetched, so breaking out leaves no request in flight.
 func (s *scan) run(ctx context.Context, view *buffer.View, yield func(KV, error) bool) {
-	var union buffer.Overlay
-	s.unite(&union, view)
+	var overlay buffer.Overlay
+	s.initOverlay(&overlay, view)
 	for n, more := 0, true; more; {
-		kv, found, err := s.advance(ctx, n, &union)
+		kv, found, err := s.nextPair(ctx, n, &overlay)
 		if err != nil {
 			yield(KV{}, err)
 			return
@@ -91,23 +94,24 @@ func (s *scan) run(ctx context.Context, view *buffer.View, yield func(KV, error)
 		}
 		n++
 		if s.locks == nil {
-			n, more = s.runPage(n, union.Rest(), yield)
+			n, more = s.yieldPage(n, overlay.Rest(), yield)
 		}
 	}
 }
 
-// runPage yields pairs that neither the view nor a lock can change, without asking the union for each of them. n pairs
-// precede them; it returns how many there are now, and false when the scan has ended.
-func (s *scan) runPage(n int, pairs []ports.KV, yield func(KV, error) bool) (int, bool) {
+// yieldPage is the fast path for pairs that neither an own write nor a lock can change: it yields them without
+// consulting the overlay. n is the number of pairs yielded so far. It returns the new count, and false if the scan has
+// ended.
+func (s *scan) yieldPage(n int, pairs []ports.KV, yield func(KV, error) bool) (int, bool) {
 	for i := range pairs {
-		if s.settings.limited && n >= s.settings.limit {
+		if s.settings.hasLimit && n >= s.settings.limit {
 			return n, false
 		}
 		if err := s.pages.check(s.op); err != nil {
 			yield(KV{}, err)
 			return n, false
 		}
-		if !yield(s.pair(pairs[i], false), nil) {
+		if !yield(s.toKV(pairs[i], false), nil) {
 			return n, false
 		}
 		n++
@@ -115,97 +119,98 @@ func (s *scan) runPage(n int, pairs []ports.KV, yield func(KV, error) bool) (int
 	return n, true
 }
 
-// unite prepares the union of the view and the pages. It stays empty when the range is.
-func (s *scan) unite(union *buffer.Overlay, view *buffer.View) {
+// initOverlay prepares overlay to merge the writes in view with the pages. For an empty range the overlay stays empty.
+func (s *scan) initOverlay(overlay *buffer.Overlay, view *buffer.View) {
 	if s.locks != nil {
 		s.view = *view
 	}
 	switch {
 	case !s.more:
 	case s.settings.reverse:
-		union.InitDescending(view, s.rest)
+		overlay.InitDescending(view, s.rest)
 	default:
-		union.InitAscending(view, s.rest)
+		overlay.InitAscending(view, s.rest)
 	}
 }
 
-// advance returns the pair that follows the first n, false when there is none.
-func (s *scan) advance(ctx context.Context, n int, union *buffer.Overlay) (KV, bool, error) {
-	if s.settings.limited && n >= s.settings.limit {
+// nextPair returns the next pair, or false at the end of the scan. n is the number of pairs returned so far.
+func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (KV, bool, error) {
+	if s.settings.hasLimit && n >= s.settings.limit {
 		return KV{}, false, nil
 	}
 	for {
 		if s.locks != nil && s.pageTS != 0 && s.pageTS != s.locks.scanTS() {
-			s.reread(union)
+			s.restart(overlay)
 		}
-		pair, want := union.Next()
+		pair, want := overlay.Next()
 		switch want {
 		case buffer.WantEnd:
 			return KV{}, false, nil
 		case buffer.WantPage:
-			page, err := s.next(ctx, n, union)
+			page, err := s.fetchPage(ctx, n, overlay)
 			if err != nil {
 				return KV{}, false, err
 			}
-			union.Feed(page, s.more)
+			overlay.Feed(page, s.more)
 		case buffer.WantNothing:
 			if err := s.pages.check(s.op); err != nil {
 				return KV{}, false, err
 			}
 			if s.locks == nil {
-				return s.pair(pair, union.FromView()), true, nil
+				return s.toKV(pair, overlay.FromView()), true, nil
 			}
-			s.passed = append(s.passed[:0], pair.Key...)
-			if union.FromView() {
-				return s.pair(pair, true), true, nil
+			s.lastKey = append(s.lastKey[:0], pair.Key...)
+			if overlay.FromView() {
+				return s.toKV(pair, true), true, nil
 			}
-			if found, there := s.locks.current(pair); there {
-				return s.pair(found, false), true, nil
+			if found, exists := s.locks.current(pair); exists {
+				return s.toKV(found, false), true, nil
 			}
 		}
 	}
 }
 
-// reread gives up what is left of the page, which has another read timestamp than the next pair, and goes on behind
-// the last one.
-func (s *scan) reread(union *buffer.Overlay) {
-	s.rest, s.pageTS = s.settings.rng, 0
+// restart discards the rest of the current page, because the transaction's read timestamp has changed since the page
+// was read. The scan resumes after lastKey.
+func (s *scan) restart(overlay *buffer.Overlay) {
+	s.rest, s.pageTS = s.settings.keyRange, 0
 	switch {
-	case len(s.passed) == 0:
+	case len(s.lastKey) == 0:
 	case s.settings.reverse:
-		s.rest.End = bytes.Clone(s.passed)
+		s.rest.End = bytes.Clone(s.lastKey)
 	default:
-		s.rest.Start = append(bytes.Clone(s.passed), 0)
+		s.rest.Start = append(bytes.Clone(s.lastKey), 0)
 	}
 	s.more = !s.rest.Empty()
-	*union = buffer.Overlay{}
-	s.unite(union, &s.view)
+	*overlay = buffer.Overlay{}
+	s.initOverlay(overlay, &s.view)
 }
 
-// next reads a page, no longer than what the limit leaves after n pairs, and what the
-// view may hide of it: a transaction that takes the first pair and deletes it, again
-// and again, needs one request each time.
-func (s *scan) next(ctx context.Context, n int, union *buffer.Overlay) (page []ports.KV, err error) {
+// fetchPage reads the next page; n is the number of pairs returned so far. With a [Limit], it requests only the pairs
+// still needed, plus as many as the transaction's own writes may hide. A transaction that repeatedly reads the first
+// pair and deletes it therefore needs one request each time.
+func (s *scan) fetchPage(ctx context.Context, n int, overlay *buffer.Overlay) (page []ports.KV, err error) {
 	if s.client != nil {
 		defer s.client.observe(&ctx, &err, s.op, 0, s.cost).end(&err)
 	}
 	limit := s.pageLimit
-	if s.settings.limited && s.settings.limit-n < limit {
+	if s.settings.hasLimit && s.settings.limit-n < limit {
 		limit = s.settings.limit - n
-		limit += union.Hidden(limit, s.pageLimit-limit)
+		limit += overlay.Hidden(limit, s.pageLimit-limit)
 	}
 	page, err = s.pages.page(ctx, s, limit)
-	s.resize(page)
+	s.adjustPageLimit(page)
 	return page, err
 }
 
-// pageBytes is the length that pages are meant to have.
-const pageBytes = 128 << 10
+// targetPageBytes is the intended size of a page's keys and values.
+const targetPageBytes = 128 << 10
 
-// resize sets the limit of the page that follows one. It is doubled after each full page, as long as pageBytes are
-// enough for pairs of the same length: most of the cost of a request does not depend on the number of its pairs. If a
-// loop ends early, the stores have read at most twice as many pairs in vain as the loop has used, or a short page.
-func (s *scan) resize(page []ports.KV) {
+// adjustPageLimit computes the limit of the next page from the page just read. The limit doubles after each full page,
+// because most of a request's cost does not depend on the number of pairs. It is capped so that pairs of the same size
+// fit into targetPageBytes. If a loop ends early, the stores have read at most twice as many unused pairs as used
+// pairs, or one page of minPage pairs.
+func (s *scan) adjustPageLimit(page []ports.KV) {
 	size := 0
 	for i := range page {
 		size += len(page[i].Key) + len(page[i].Value)
@@ -216,12 +221,12 @@ func (s *scan) resize(page []ports.KV) {
 	if len(page) >= s.pageLimit {
 		s.pageLimit *= 2
 	}
-	s.pageLimit = min(s.pageLimit, max(len(page)*pageBytes/size, s.shortPage), s.longPage)
+	s.pageLimit = min(s.pageLimit, max(len(page)*targetPageBytes/size, s.minPage), s.maxPage)
 }
 
-// left notes what a page has left of the range, in memory of its own: what the
-// machine says may share memory with the pairs, which become the caller's.
-func (s *scan) left(rest ports.KeyRange, more bool) {
+// setRest stores the part of the range that remains after a page. It copies the boundary key, which may share memory
+// with the pairs that the caller receives.
+func (s *scan) setRest(rest ports.KeyRange, more bool) {
 	if s.more = more; s.settings.reverse {
 		s.rest.End = bytes.Clone(rest.End)
 	} else {
@@ -229,16 +234,16 @@ func (s *scan) left(rest ports.KeyRange, more bool) {
 	}
 }
 
-// holdBack leaves the last pair of a full page of a sample to the next page, which begins with it. A store counts from
-// the beginning of each request, and would otherwise return the neighbour of that pair.
-func (s *scan) holdBack(page []ports.KV) []ports.KV {
+// deferLastPair moves the last pair of a full page of a [Sample] scan to the start of the next page. A store restarts
+// its sample count with each request, and would otherwise return the key right after that pair.
+func (s *scan) deferLastPair(page []ports.KV) []ports.KV {
 	last := page[len(page)-1].Key
-	s.left(ports.KeyRange{Start: last, End: key.Next(last)}, true)
+	s.setRest(ports.KeyRange{Start: last, End: key.Next(last)}, true)
 	return page[:len(page)-1]
 }
 
-// pair makes a pair the caller's own: what comes from the buffer is copied.
-func (s *scan) pair(kv ports.KV, fromView bool) KV {
+// toKV converts a pair into a KV that the caller owns. It copies pairs that come from the write buffer.
+func (s *scan) toKV(kv ports.KV, fromView bool) KV {
 	out := KV{Key: kv.Key}
 	if !s.settings.keysOnly {
 		out.Value = present(kv.Value)

@@ -8,8 +8,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// withLocked puts the versions that a pessimistic transaction has locked into a page, which covers a range.
-func (s *scan) withLocked(page []ports.KV, covered ports.KeyRange, locked *buffer.View) []ports.KV {
+// mergeLocked overlays a page with the versions that a pessimistic transaction has locked. covered is the key range of
+// the page.
+func (s *scan) mergeLocked(page []ports.KV, covered ports.KeyRange, locked *buffer.View) []ports.KV {
 	c := locked.Ascend(covered)
 	if !c.Valid() {
 		return page
@@ -49,13 +50,13 @@ func appendLocked(list []ports.KV, c *buffer.Cursor, s *scan) []ports.KV {
 	return append(list, kv)
 }
 
-// covered returns the part of a range that a page has read: all but what is left.
-func covered(before, left ports.KeyRange, more, reverse bool) ports.KeyRange {
+// coveredRange returns the key range that a page has read, given the remaining range before and after the page.
+func coveredRange(before, after ports.KeyRange, more, reverse bool) ports.KeyRange {
 	switch {
 	case !more:
 		return before
 	case reverse:
-		return ports.KeyRange{Start: left.End, End: before.End}
+		return ports.KeyRange{Start: after.End, End: before.End}
 	}
-	return ports.KeyRange{Start: before.Start, End: left.Start}
+	return ports.KeyRange{Start: before.Start, End: after.Start}
 }

@@ -103,7 +103,7 @@ func TestScanOfNothingSendsNothing(t *testing.T) {
 
 // Pages of short pairs grow to four times their first length. Long pairs, and pages that are not full, change that.
 func TestPagesGrow(t *testing.T) {
-	s := scan{pageLimit: 256, shortPage: 256, longPage: 1024}
+	s := scan{pageLimit: 256, minPage: 256, maxPage: 1024}
 	for _, page := range []struct{ pairs, length, next int }{
 		{256, 100, 512}, {512, 100, 1024}, {1024, 100, 1024}, {10, 100, 1024}, {0, 0, 1024},
 		{1024, 1000, 256}, {256, 1000, 256}, {256, 300, 436}, {436, 1 << 20, 256}, {256, 1, 512},
@@ -112,7 +112,7 @@ func TestPagesGrow(t *testing.T) {
 		for i := range pairs {
 			pairs[i] = ports.KV{Key: make([]byte, page.length/2), Value: make([]byte, page.length-page.length/2)}
 		}
-		s.resize(pairs)
+		s.adjustPageLimit(pairs)
 		require.Equal(t, page.next, s.pageLimit, "%+v", page)
 	}
 

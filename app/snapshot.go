@@ -11,18 +11,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Snapshot is the transactional data of a cluster as it was at one timestamp. TiKV
-// keeps it readable until the garbage collector's safe point passes the timestamp.
-// Immutable; safe for concurrent use.
+// Snapshot is a read-only view of the cluster's transactional data at one timestamp. It stays readable until the GC
+// safe point passes that timestamp. A Snapshot is immutable and safe for concurrent use.
 type Snapshot struct {
 	client  *Client
 	ts      ports.Timestamp
 	options readSettings
-	// cache is nil unless each key is read once.
+	// cache is nil without [CacheReads].
 	cache *readCache
 }
 
-// Snapshot returns a snapshot at the present timestamp.
+// Snapshot returns a snapshot at the current timestamp, which it requests from PD.
 func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snapshot, err error) {
 	const op = "snapshot"
 	defer c.observe(&ctx, &err, op, 0, costOfSnapshot(opts)).end(&err)
@@ -36,19 +35,20 @@ func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snaps
 	return c.SnapshotAt(ts, opts...), nil
 }
 
-// SnapshotAt returns the snapshot at a timestamp. A commit is seen from its own
-// timestamp on. At [ports.MaxTimestamp] only Get is allowed; it reads the newest
-// version, without asking PD for a timestamp first. [Client.Snapshot] serves the others. Timestamps at which nothing
-// can be read are refused by the reads: [ErrMisuse] for what is no timestamp and for one that PD has not reached yet,
-// [ErrTooOld] for one that garbage collection has passed.
+// SnapshotAt returns the snapshot at ts. It sees every commit whose commit timestamp is at most ts.
+//
+// At [ports.MaxTimestamp] only Get is allowed: it reads the newest version without first requesting a timestamp from
+// PD. Use [Client.Snapshot] for other reads of current data.
+//
+// The reads validate ts. They return [ErrMisuse] if it is not a valid timestamp or PD has not reached it yet, and
+// [ErrTooOld] if it is below the GC safe point.
 func (c *Client) SnapshotAt(ts ports.Timestamp, opts ...SnapshotOption) *Snapshot {
 	s := &Snapshot{client: c, ts: ts, options: c.settings.reads()}
-	s.apply(opts)
+	s.applyOptions(opts)
 	return s
 }
 
-// View calls fn with a snapshot at the present timestamp and returns fn's error as it
-// is.
+// View calls fn with a snapshot at the current timestamp and returns fn's error unchanged.
 func (c *Client) View(
 	ctx context.Context, fn func(context.Context, *Snapshot) error, opts ...SnapshotOption,
 ) (err error) {
@@ -67,19 +67,18 @@ func (c *Client) View(
 // TS returns the snapshot's timestamp.
 func (s *Snapshot) TS() ports.Timestamp { return s.ts }
 
-// With returns a view of the same moment that differs in the given options. What one call needs alone is an option of
-// such a view.
+// With returns a snapshot at the same timestamp with additional options. Use it to set options for a single call.
 func (s *Snapshot) With(opts ...SnapshotOption) *Snapshot {
 	view := &Snapshot{client: s.client, ts: s.ts, options: s.options, cache: s.cache}
-	view.apply(opts)
+	view.applyOptions(opts)
 	if view.options.isolation != s.options.isolation {
-		view.cache = view.newCache() // whose values may be others
+		view.cache = view.newCache() // another isolation level may read other values
 	}
 	return view
 }
 
-// apply sets options.
-func (s *Snapshot) apply(opts []SnapshotOption) {
+// applyOptions applies opts, and creates the read cache if they enable it.
+func (s *Snapshot) applyOptions(opts []SnapshotOption) {
 	for _, o := range opts {
 		if o != nil {
 			o.applySnapshot(&s.options)
@@ -97,18 +96,18 @@ func (s *Snapshot) newCache() *readCache {
 	return nil
 }
 
-// Get returns the value of a key, [ErrNotFound] when it is absent.
+// Get returns the value of a key, or [ErrNotFound] if the key does not exist.
 func (s *Snapshot) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	const op = "get"
 	defer s.client.observe(&ctx, &err, op, 1, s.options.cost).end(&err)
-	if err := s.readyGet(ctx, op, key); err != nil {
+	if err := s.checkGet(ctx, op, key); err != nil {
 		return nil, err
 	}
 	return s.get(ctx, op, key)
 }
 
-// readyGet checks a read of one key before anything is sent.
-func (s *Snapshot) readyGet(ctx context.Context, op string, key []byte) error {
+// checkGet validates a read of one key before any request is sent.
+func (s *Snapshot) checkGet(ctx context.Context, op string, key []byte) error {
 	if err := s.client.ready(ctx, op, txnKeys); err != nil {
 		return err
 	}
@@ -119,24 +118,25 @@ func (s *Snapshot) readyGet(ctx context.Context, op string, key []byte) error {
 }
 
 func (s *Snapshot) get(ctx context.Context, op string, key []byte) ([]byte, error) {
-	v, err := s.version(ctx, op, key, false)
+	v, err := s.getVersion(ctx, op, key, false)
 	return v.Value, err
 }
 
-// BatchGet returns the values of many keys. Absent keys have no pair in the result.
-// It fails as a whole or not at all.
+// BatchGet returns the values of several keys. Keys that do not exist have no pair in the result. On an error it
+// returns no partial result.
 func (s *Snapshot) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) {
 	const op = "batch get"
 	defer s.client.observe(&ctx, &err, op, len(keys), s.options.cost).end(&err)
-	sorted, err := s.readyBatchGet(ctx, op, keys)
+	sorted, err := s.checkBatchGet(ctx, op, keys)
 	if err != nil {
 		return nil, err
 	}
 	return s.batchGet(ctx, op, sorted)
 }
 
-// readyBatchGet checks a read of many keys before anything is sent, and returns the distinct keys in order.
-func (s *Snapshot) readyBatchGet(ctx context.Context, op string, keys [][]byte) ([][]byte, error) {
+// checkBatchGet validates a read of several keys before any request is sent. It returns the keys sorted and without
+// duplicates.
+func (s *Snapshot) checkBatchGet(ctx context.Context, op string, keys [][]byte) ([][]byte, error) {
 	if err := s.client.ready(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
@@ -163,122 +163,123 @@ func (s *Snapshot) batchGet(ctx context.Context, op string, sorted [][]byte) (Pa
 	return pairs, err
 }
 
-// readBatch asks the stores for sorted keys, of which there is at least one. take gets the pairs that were found, in a
-// list that is valid until it returns.
+// readBatch reads a non-empty list of sorted keys from the stores, and passes the pairs found to consume. The slices
+// are valid only until consume returns.
 func (s *Snapshot) readBatch(
-	ctx context.Context, op string, sorted [][]byte, dated bool, take func([]ports.KV, []ports.Timestamp),
+	ctx context.Context, op string, sorted [][]byte, withTS bool, consume func([]ports.KV, []ports.Timestamp),
 ) error {
 	deadline := s.client.deadline(ctx)
 	if err := s.client.reached(ctx, op, s.ts, deadline); err != nil {
 		return err
 	}
 	o := poolsOf(s.client).batchGets.Op()
-	o.Machine.Init(sorted, s.ts, s.read(dated), deadline)
-	run := o.Run(ctx)
+	o.Machine.Init(sorted, s.ts, s.readOptions(withTS), deadline)
+	runErr := o.Run(ctx)
 	var err error
-	if f := o.Machine.Failure(); run != nil || f.Failed() {
-		err = failed(ctx, op, NotApplied, run, f)
+	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
+		err = failed(ctx, op, NotApplied, runErr, f)
 	} else {
 		s.recordBatch(sorted, o.Machine.Pairs())
-		take(o.Machine.Pairs(), o.Machine.CommitTS())
+		consume(o.Machine.Pairs(), o.Machine.CommitTS())
 	}
 	o.Release()
 	return err
 }
 
-// Scan reads a range page by page, in key order, while the loop over it goes on; with
-// no option it reads everything. An error is the last thing that it yields. Each loop
-// over the result reads anew.
+// Scan returns a sequence of the pairs in a range, in key order. It reads page by page as the loop advances. Without
+// options it reads all keys. An error is the last item of the sequence. Each loop over the sequence reads the range
+// again.
 func (s *Snapshot) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "scan"
 	return loop(s.client, ctx, op, s.options.cost, func(ctx context.Context, yield pairLoop) {
-		run := scan{op: op, pages: s}
-		if err := s.begin(ctx, &run, opts); err != nil {
+		sc := scan{op: op, pages: s}
+		if err := s.beginScan(ctx, &sc, opts); err != nil {
 			yield(KV{}, err)
 			return
 		}
-		var nothing buffer.View
-		run.run(ctx, &nothing, yield)
+		var noWrites buffer.View
+		sc.run(ctx, &noWrites, yield)
 	})
 }
 
-// begin checks a scan before anything is sent.
-func (s *Snapshot) begin(ctx context.Context, run *scan, opts []ScanOption) error {
-	if err := s.client.ready(ctx, run.op, txnKeys); err != nil {
+// beginScan validates a scan and applies its options before any request is sent.
+func (s *Snapshot) beginScan(ctx context.Context, sc *scan, opts []ScanOption) error {
+	if err := s.client.ready(ctx, sc.op, txnKeys); err != nil {
 		return err
 	}
-	if err := s.checkTS(run.op, true); err != nil {
+	if err := s.checkTS(sc.op, true); err != nil {
 		return err
 	}
-	return run.begin(s.client, opts)
+	return sc.begin(s.client, opts)
 }
 
 // page implements pager.
-func (s *Snapshot) page(ctx context.Context, run *scan, limit int) ([]ports.KV, error) {
-	if err := s.client.checkKeyspaceState(run.op); err != nil {
+func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, error) {
+	if err := s.client.checkKeyspaceState(sc.op); err != nil {
 		return nil, err
 	}
 	deadline := s.client.deadline(ctx)
-	if err := s.client.reached(ctx, run.op, s.ts, deadline); err != nil {
+	if err := s.client.reached(ctx, sc.op, s.ts, deadline); err != nil {
 		return nil, err
 	}
-	sampled := run.settings.step > 1
+	sampled := sc.settings.sampleStep > 1
 	if sampled {
-		limit = min(limit+1, s.client.settings.knobs.LongPage()) // the last pair is held back
+		limit = min(limit+1, s.client.settings.knobs.LongPage()) // the last pair is deferred to the next page
 	}
 	o := poolsOf(s.client).pages.Op()
-	o.Machine.Init(run.rest, s.ts, limit, run.settings.reverse, run.settings.keysOnly, s.read(false), deadline)
-	o.Machine.Reuse(run.list)
+	o.Machine.Init(sc.rest, s.ts, limit, sc.settings.reverse, sc.settings.keysOnly, s.readOptions(false), deadline)
+	o.Machine.Reuse(sc.pageBuf)
 	if sampled {
-		o.Machine.Sample(uint32(min(run.settings.step, math.MaxInt32)))
+		o.Machine.Sample(uint32(min(sc.settings.sampleStep, math.MaxInt32)))
 	}
-	ran := o.Run(ctx)
+	runErr := o.Run(ctx)
 	var pairs []ports.KV
 	var err error
-	if f := o.Machine.Failure(); ran != nil || f.Failed() {
-		err = failed(ctx, run.op, NotApplied, ran, f)
+	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
+		err = failed(ctx, sc.op, NotApplied, runErr, f)
 	} else {
 		pairs = o.Machine.Pairs()
-		run.list = pairs
-		left, more := o.Machine.Next()
-		s.recordPage(pairs, run, left, more)
-		run.left(left, more)
+		sc.pageBuf = pairs
+		rest, more := o.Machine.Next()
+		s.recordPage(pairs, sc, rest, more)
+		sc.setRest(rest, more)
 		if sampled && len(pairs) == limit {
-			pairs = run.holdBack(pairs)
+			pairs = sc.deferLastPair(pairs)
 		}
 	}
 	o.Release()
 	return pairs, err
 }
 
-// check implements pager: a snapshot never ends.
+// check implements pager. A snapshot cannot be closed, so it always returns nil.
 func (s *Snapshot) check(string) error { return nil }
 
-// read are the options of a request, whose answer has commit timestamps if it is to be dated.
-func (s *readSettings) read(dated bool) read.Options {
+// readOptions returns the options of a read request. With withTS the response includes each value's commit_ts.
+func (s *readSettings) readOptions(withTS bool) read.Options {
 	return read.Options{
-		Attributes: s.attributes, NotFillCache: s.notFillCache, Isolation: s.isolation, CommitTS: dated,
+		Attributes: s.attributes, NotFillCache: s.notFillCache, Isolation: s.isolation, CommitTS: withTS,
 	}
 }
 
-// checkTS refuses reads, of one key or of many, that the snapshot's timestamp or its options do not allow.
-func (s *Snapshot) checkTS(op string, many bool) error {
+// checkTS rejects a read that the snapshot's timestamp or options do not allow. multiKey is set for batch gets and
+// scans.
+func (s *Snapshot) checkTS(op string, multiKey bool) error {
 	switch {
-	case many && s.ts == ports.MaxTimestamp:
+	case multiKey && s.ts == ports.MaxTimestamp:
 		return misuse(op, "timestamp", "only Get reads at ports.MaxTimestamp; db.Snapshot returns a snapshot of the present")
-	case s.ts == ports.MaxTimestamp && s.options.chosenReplicas().Stale:
+	case s.ts == ports.MaxTimestamp && s.options.replicaOptions().Stale:
 		return misuse(op, "timestamp", "StaleRead cannot read the newest version")
-	case s.options.chosenReplicas().BusyThreshold < 0:
+	case s.options.replicaOptions().BusyThreshold < 0:
 		return misuse(op, "BusyThreshold", "negative")
 	case !s.ts.Readable():
 		return misuse(op, "timestamp", "nothing can be read at it")
-	case s.excluded() != "":
-		return misuse(op, "options", "both CacheReads and "+s.excluded())
+	case s.cacheConflict() != "":
+		return misuse(op, "options", "both CacheReads and "+s.cacheConflict())
 	}
 	return nil
 }
 
-// sortKeys returns the distinct keys in order, in memory of their own.
+// sortKeys validates keys and returns a sorted copy without duplicates.
 func (c *Client) sortKeys(op string, keys [][]byte) ([][]byte, error) {
 	for _, k := range keys {
 		if err := c.checkKey(op, k); err != nil {

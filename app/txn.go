@@ -236,7 +236,7 @@ func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer
 	if err := t.unpipelined(s.op, "Scan"); err != nil {
 		return buffer.View{}, err
 	}
-	if err := t.snapshot.begin(ctx, s, opts); err != nil {
+	if err := t.snapshot.beginScan(ctx, s, opts); err != nil {
 		return buffer.View{}, err
 	}
 	if err := t.enterRead(s.op); err != nil {
@@ -280,7 +280,7 @@ func (t *Txn) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 		return page, err
 	}
 	locked := query(t.locks, (*pessimistic.Session).Versions)
-	return s.withLocked(page, covered(before, s.rest, s.more, s.settings.reverse), &locked), nil
+	return s.mergeLocked(page, coveredRange(before, s.rest, s.more, s.settings.reverse), &locked), nil
 }
 
 // Put sets a key when the transaction commits. An empty value is refused: TiKV's

@@ -119,7 +119,7 @@ func (t *Txn) versionsAt(
 	ctx context.Context, op string, keys [][]byte, ts ports.Timestamp, commitTS bool,
 ) ([]pessimistic.Version, error) {
 	s := Snapshot{client: t.snapshot.client, ts: ts, options: t.snapshot.options}
-	read, err := s.versions(ctx, op, slices.Clone(keys), commitTS)
+	read, err := s.getVersions(ctx, op, slices.Clone(keys), commitTS)
 	versions := make([]pessimistic.Version, len(read))
 	for i, v := range read {
 		versions[i] = pessimistic.Version{Key: v.Key, Value: v.Value, CommitTS: v.TS}

@@ -62,7 +62,7 @@ func (t *Txn) check(op string) error {
 		return misuse(op, "StartAt", "no transaction can begin at it")
 	case t.commits.after != 0 && !t.commits.after.Readable() || t.commits.after == ports.MaxTimestamp:
 		return misuse(op, "CommitAfter", "no timestamp comes after it")
-	case t.snapshot.options.chosenReplicas().BusyThreshold < 0:
+	case t.snapshot.options.replicaOptions().BusyThreshold < 0:
 		return misuse(op, "BusyThreshold", "negative")
 	}
 	return t.checkPipelined(op)

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Version is a value with its commit timestamp. StartTS and Deleted are set by [Admin.Versions] only: the start of the
-// transaction that wrote it, and whether it has deleted the key.
+// Version is a value with its commit timestamp, TS. Only [Admin.Versions] sets StartTS and Deleted: StartTS is the
+// start timestamp of the transaction that wrote the version, and Deleted reports whether it deleted the key.
 type Version struct {
 	Key, Value []byte
 	TS         ports.Timestamp
@@ -18,68 +18,69 @@ type Version struct {
 	Deleted    bool
 }
 
-// GetVersion returns the value of a key and when it was committed, [ErrNotFound] when the key is absent. It is
-// [ErrUnsupported] when a store is too old to return commit timestamps.
+// GetVersion returns the value of a key with its commit timestamp, or [ErrNotFound] if the key does not exist. It
+// returns [ErrUnsupported] if a store is too old to return commit timestamps.
 func (s *Snapshot) GetVersion(ctx context.Context, key []byte) (_ Version, err error) {
 	const op = "get version"
 	defer s.client.observe(&ctx, &err, op, 1, s.options.cost).end(&err)
-	if err := s.readyGet(ctx, op, key); err != nil {
+	if err := s.checkGet(ctx, op, key); err != nil {
 		return Version{}, err
 	}
-	return s.version(ctx, op, key, true)
+	return s.getVersion(ctx, op, key, true)
 }
 
-// BatchGetVersions returns the values of many keys and when they were committed, in key order and each key once. Absent
-// keys have no version. It fails as a whole or not at all; see [Snapshot.GetVersion].
+// BatchGetVersions returns the values of several keys with their commit timestamps, in key order and without
+// duplicates. Keys that do not exist have no version in the result. On an error it returns no partial result. See
+// [Snapshot.GetVersion].
 func (s *Snapshot) BatchGetVersions(ctx context.Context, keys [][]byte) (_ []Version, err error) {
 	const op = "batch get versions"
 	defer s.client.observe(&ctx, &err, op, len(keys), s.options.cost).end(&err)
-	sorted, err := s.readyBatchGet(ctx, op, keys)
+	sorted, err := s.checkBatchGet(ctx, op, keys)
 	if err != nil {
 		return nil, err
 	}
-	return s.versions(ctx, op, sorted, true)
+	return s.getVersions(ctx, op, sorted, true)
 }
 
-// ScanVersions is [Snapshot.Scan] with commit timestamps. TiKV's scans return none, so that each page costs a second
-// request to its region. See [Snapshot.GetVersion].
+// ScanVersions is like [Snapshot.Scan], but also yields commit timestamps. TiKV's scans do not return them, so each
+// page costs a second request to its region. See [Snapshot.GetVersion].
 func (s *Snapshot) ScanVersions(ctx context.Context, opts ...ScanOption) iter.Seq2[Version, error] {
 	const op = "scan versions"
 	return loop(s.client, ctx, op, s.options.cost, func(ctx context.Context, yield func(Version, error) bool) {
-		run := scan{op: op, pages: s}
-		if err := s.begin(ctx, &run, opts); err != nil {
+		sc := scan{op: op, pages: s}
+		if err := s.beginScan(ctx, &sc, opts); err != nil {
 			yield(Version{}, err)
 			return
 		}
-		page := versionPage{ctx: ctx, snapshot: s, settings: run.settings, yield: yield}
-		run.settings.keysOnly = true
-		var nothing buffer.View
-		var failure error
-		run.run(ctx, &nothing, func(kv KV, err error) bool {
-			if failure = err; err != nil {
+		page := versionPage{ctx: ctx, snapshot: s, settings: sc.settings, yield: yield}
+		sc.settings.keysOnly = true
+		var noWrites buffer.View
+		var scanErr error
+		sc.run(ctx, &noWrites, func(kv KV, err error) bool {
+			if scanErr = err; err != nil {
 				return false
 			}
 			page.keys = append(page.keys, kv.Key)
-			return len(page.keys) < run.shortPage || page.flush(op)
+			return len(page.keys) < sc.minPage || page.flush(op)
 		})
-		if !page.left && page.flush(op) && failure != nil {
-			yield(Version{}, failure)
+		if !page.stopped && page.flush(op) && scanErr != nil {
+			yield(Version{}, scanErr)
 		}
 	})
 }
 
-// versionPage collects the keys of a scan until their versions are read.
+// versionPage buffers the keys that ScanVersions has scanned, so that one batch get can read their versions.
 type versionPage struct {
 	ctx      context.Context
 	snapshot *Snapshot
 	settings scanSettings
 	yield    func(Version, error) bool
 	keys     [][]byte
-	// left: the loop has ended.
-	left bool
+	// stopped is set when the caller has broken out of the loop or an error was yielded.
+	stopped bool
 }
 
-// flush yields the versions of the keys, and reports whether the loop goes on.
+// flush reads and yields the versions of the buffered keys. It reports whether the scan continues.
 func (p *versionPage) flush(op string) bool {
 	if p.settings.reverse {
 		slices.Reverse(p.keys)
@@ -87,12 +88,12 @@ func (p *versionPage) flush(op string) bool {
 	var versions []Version
 	var err error
 	if len(p.keys) > 0 {
-		versions, err = p.snapshot.readVersions(p.ctx, op, p.keys, true)
+		versions, err = p.snapshot.fetchVersions(p.ctx, op, p.keys, true)
 	}
 	p.keys = nil
 	if err != nil {
 		p.yield(Version{}, err)
-		p.left = true
+		p.stopped = true
 		return false
 	}
 	if p.settings.reverse {
@@ -103,19 +104,19 @@ func (p *versionPage) flush(op string) bool {
 			v.Value = nil
 		}
 		if !p.yield(v, nil) {
-			p.left = true
+			p.stopped = true
 			return false
 		}
 	}
 	return true
 }
 
-// version reads one key, with its commit timestamp if it is to be dated.
-func (s *Snapshot) version(ctx context.Context, op string, key []byte, dated bool) (Version, error) {
+// getVersion reads one key. With withTS it also returns the key's commit_ts.
+func (s *Snapshot) getVersion(ctx context.Context, op string, key []byte, withTS bool) (Version, error) {
 	if s.cache != nil {
-		versions, err := s.cachedVersions(ctx, op, [][]byte{slices.Clone(key)}, dated)
+		versions, err := s.cachedVersions(ctx, op, [][]byte{slices.Clone(key)}, withTS)
 		if err != nil || len(versions) > 0 {
-			return first(versions), err
+			return firstVersion(versions), err
 		}
 		return Version{}, ErrNotFound
 	}
@@ -124,13 +125,13 @@ func (s *Snapshot) version(ctx context.Context, op string, key []byte, dated boo
 		return Version{}, err
 	}
 	o := poolsOf(s.client).gets.Op()
-	o.Machine.Init(key, s.ts, s.read(dated), deadline)
-	run := o.Run(ctx)
+	o.Machine.Init(key, s.ts, s.readOptions(withTS), deadline)
+	runErr := o.Run(ctx)
 	value, found := o.Machine.Value()
 	v := Version{Value: value, TS: o.Machine.CommitTS()}
 	var err error
-	if f := o.Machine.Failure(); run != nil || f.Failed() {
-		err = failed(ctx, op, NotApplied, run, f)
+	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
+		err = failed(ctx, op, NotApplied, runErr, f)
 	} else if !found {
 		err = ErrNotFound
 	}
@@ -139,38 +140,38 @@ func (s *Snapshot) version(ctx context.Context, op string, key []byte, dated boo
 	if err != nil {
 		return Version{}, err
 	}
-	if dated {
+	if withTS {
 		v.Key = slices.Clone(key)
 	}
 	return v, nil
 }
 
-func first(versions []Version) Version {
+func firstVersion(versions []Version) Version {
 	if len(versions) == 0 {
 		return Version{}
 	}
 	return versions[0]
 }
 
-// versions reads sorted keys.
-func (s *Snapshot) versions(ctx context.Context, op string, sorted [][]byte, dated bool) ([]Version, error) {
+// getVersions reads sorted keys, through the read cache if the snapshot has one.
+func (s *Snapshot) getVersions(ctx context.Context, op string, sorted [][]byte, withTS bool) ([]Version, error) {
 	switch {
 	case len(sorted) == 0:
 		return nil, nil
 	case s.cache != nil:
-		return s.cachedVersions(ctx, op, sorted, dated)
+		return s.cachedVersions(ctx, op, sorted, withTS)
 	}
-	return s.readVersions(ctx, op, sorted, dated)
+	return s.fetchVersions(ctx, op, sorted, withTS)
 }
 
-func (s *Snapshot) readVersions(ctx context.Context, op string, sorted [][]byte, dated bool) ([]Version, error) {
+func (s *Snapshot) fetchVersions(ctx context.Context, op string, sorted [][]byte, withTS bool) ([]Version, error) {
 	var versions []Version
-	err := s.readBatch(ctx, op, sorted, dated, func(found []ports.KV, committed []ports.Timestamp) {
+	err := s.readBatch(ctx, op, sorted, withTS, func(found []ports.KV, commitTS []ports.Timestamp) {
 		versions = make([]Version, len(found))
 		for i := range found {
 			versions[i] = Version{Key: found[i].Key, Value: found[i].Value}
-			if dated {
-				versions[i].TS = committed[i]
+			if withTS {
+				versions[i].TS = commitTS[i]
 			}
 		}
 	})
