@@ -334,42 +334,42 @@ func DeferUniqueness() TxnOption { return app.DeferUniqueness() }
 // at a time, and ignores it.
 func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 
-// Pipelined sends what a transaction writes to the stores in the background, while the
-// transaction still runs. It is for loads of any size: no more than [BufferSize] is in
-// memory, and [Limits].Txn does not apply. The writes take effect together when the
-// transaction commits, as always, and it reads its own writes. A transaction that fits
-// into the buffer is committed like any other. [app.Txn.Len] and [app.Txn.Size] count only
-// what is in memory.
+// Pipelined makes a transaction flush its writes to the stores in the background while it
+// is still running. It is for bulk writes of any size: at most [BufferSize] bytes are in
+// memory, and [Limits].Txn does not apply. As in any transaction, the writes take effect
+// atomically at the commit, and the transaction reads its own writes. A transaction that
+// fits into the buffer commits like an ordinary transaction. [app.Txn.Len] and
+// [app.Txn.Size] count only the writes in memory.
 //
-// Put, Insert and Delete wait when the stores are slower than the program. They do so
-// under the context of [app.Client.Begin] or [app.Client.Update], and when that ends, the
-// transaction is rolled back. A conflict is found when the writes reach the stores: the
-// next call returns it, and all calls after that, and Update runs the transaction again.
-// The same goes for a key that was to be inserted and exists.
+// Put, Insert and Delete block when the stores are slower than the application. They wait
+// under the context of [app.Client.Begin] or [app.Client.Update]; when that context is
+// done, the transaction is rolled back. A write conflict is detected when the writes reach
+// the stores: the next call and all later calls return it, and Update retries the
+// transaction. An Insert of an existing key is detected and returned in the same way.
 //
-// A load goes at the pace of the stores, and in a resource group at that of the quota.
-// Without a deadline of the context, the default timeout counts from the last write that a
-// store has accepted, and not while the load waits for request units.
+// The stores' throughput, and the quota of the resource group if there is one, limit the
+// flush rate. If the context has no deadline, the default timeout counts from the last
+// write that a store has accepted, and excludes time spent waiting for request units.
 //
-// The keys are locked from then on until the transaction ends. Other transactions that
-// write them wait or fail; reads do not wait for long. So a load should have keys that
-// others do not write at the same time. It can run for 24 hours. The client keeps the
-// garbage collector away from it meanwhile; see [app.Snapshot.Hold] for what PD must
-// offer.
+// Flushed keys stay locked until the transaction finishes. Other transactions that write
+// them wait or fail; reads wait only briefly. A pipelined transaction should therefore
+// write keys that others do not write concurrently. It can run for 24 hours. The client
+// protects it with a GC barrier meanwhile; see [app.Snapshot.Hold] for the requirements on
+// PD.
 //
-// Scans, iterators, savepoints, statements, locks and assertions are [ErrMisuse], and so
-// is [Pessimistic].
+// Scans, iterators, savepoints, statements, locks, assertions and the option [Pessimistic]
+// cause [ErrMisuse].
 func Pipelined() TxnOption { return app.Pipelined() }
 
-// MaxFlushes sets how many requests a [Pipelined] transaction has under way at most: at
-// least 1, and up to 128, which is the default. It has that many only while the stores
-// answer quickly. A lower number leaves more of their capacity to others. Other
-// transactions ignore it.
+// MaxFlushes sets the maximum number of flush requests that a [Pipelined] transaction has
+// in flight, from 1 to 128; the default is 128. The transaction reaches the maximum only
+// while the stores respond quickly. A lower number leaves more of their capacity to other
+// clients. Other transactions ignore the option.
 func MaxFlushes(n int) TxnOption { return app.MaxFlushes(n) }
 
 // BufferSize sets how many bytes of keys and values a [Pipelined] transaction keeps in
-// memory. The default is 8 MiB. Half of it is sent to the stores while the other half is
-// filled. Other transactions ignore it.
+// memory. The default is 8 MiB. One half is flushed to the stores while the other half is
+// filled. Other transactions ignore the option.
 func BufferSize(bytes int) TxnOption { return app.BufferSize(bytes) }
 
 // TxnSource labels what a transaction writes for readers of the change log: TiCDC leaves
@@ -698,10 +698,10 @@ func PrefixRange(prefix []byte) KeyRange { return app.PrefixRange(prefix) }
 // runs the job. What fn is given may be kept. To stop the job, cancel its context.
 func OnProgress(fn func(RangeReport)) RangeOption { return app.OnProgress(fn) }
 
-// HoldGC keeps the garbage collector from passing a transaction until that ends, as
-// [app.Snapshot.Hold] does for a snapshot. Without it a collection rolls the transaction
-// back when it is older than what is kept. Beginning such a transaction can cost a request
-// to PD.
+// HoldGC keeps a GC barrier at a transaction's start timestamp until the transaction
+// finishes, as [app.Snapshot.Hold] does for a snapshot. Without it, garbage collection
+// rolls back a transaction that is older than the GC life time. Beginning such a
+// transaction can cost a request to PD.
 func HoldGC() TxnOption { return app.HoldGC() }
 
 // Parallel sets in how many regions a job works at a time. The default is 8; 64 is the

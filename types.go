@@ -71,8 +71,8 @@ type (
 	//     not.
 	//   - [app.Txn.DeleteRange] removes the keys of a range when the transaction commits:
 	//     those that it sees now, its own writes among them.
-	//   - [app.Txn.Flush] returns when everything that a Pipelined transaction has written so
-	//     far is on the stores.
+	//   - [app.Txn.Flush] blocks until all writes of a Pipelined transaction so far are on the
+	//     stores.
 	//   - [app.Txn.Get] returns the value of a key as the transaction sees it, ErrNotFound
 	//     when it is absent.
 	//   - [app.Txn.GetForUpdate] locks a key and returns its newest value, ErrNotFound if it
@@ -117,9 +117,8 @@ type (
 	//     exist.
 	//   - [app.Snapshot.GetVersion] returns the value of a key with its commit timestamp, or
 	//     ErrNotFound if the key does not exist.
-	//   - [app.Snapshot.Hold] keeps the garbage collector from passing the snapshot until
-	//     Hold.Release, or until the client is closed, so that it can be read for as long as
-	//     that takes.
+	//   - [app.Snapshot.Hold] sets a GC barrier at the snapshot's timestamp, so that the
+	//     snapshot stays readable until Hold.Release is called or the client is closed.
 	//   - [app.Snapshot.Iterator] returns an iterator over the pairs that Snapshot.Scan yields
 	//     for the same arguments.
 	//   - [app.Snapshot.Scan] returns a sequence of the pairs in a range, in key order.
@@ -471,14 +470,15 @@ type (
 	//		Report GCReport
 	//	}
 	GCProgress = app.GCProgress
-	// Hold keeps the garbage collector away from a snapshot. Safe for concurrent use.
+	// Hold is a GC barrier that keeps a snapshot readable: garbage collection cannot pass the
+	// snapshot's timestamp. Safe for concurrent use.
 	//
 	// Methods:
 	//
-	//   - [app.Hold.Lost] returns a channel that is closed when the snapshot is not protected
-	//     any more, although the hold was not released: PD did not answer for minutes, or the
-	//     client was closed.
-	//   - [app.Hold.Release] lets the garbage collector pass the snapshot.
+	//   - [app.Hold.Lost] returns a channel that is closed if the snapshot loses its
+	//     protection before Release: PD was unresponsive for minutes, or the client was
+	//     closed.
+	//   - [app.Hold.Release] allows garbage collection to pass the snapshot.
 	Hold = app.Hold
 	// Barrier keeps the garbage collector from passing TS until TTL is over.
 	//

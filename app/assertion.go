@@ -74,7 +74,7 @@ func (t *Txn) AssertExists(key []byte) error { return t.assert("assert exists", 
 func (t *Txn) AssertAbsent(key []byte) error { return t.assert("assert absent", key, false) }
 
 func (t *Txn) assert(op string, key []byte, exists bool) error {
-	if err := t.unpipelined(op, "assertions"); err != nil {
+	if err := t.checkNotPipelined(op, "assertions"); err != nil {
 		return err
 	}
 	if err := t.enter(op); err != nil {

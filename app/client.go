@@ -59,7 +59,7 @@ type Client struct {
 	holders    holders
 	lockQueues lockQueues
 	// holds keep the garbage collector away.
-	holds  holds
+	holds  gcHolds
 	starts starts
 	// resolved is what stale reads rest on.
 	resolved resolvedTS

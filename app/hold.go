@@ -9,29 +9,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Hold keeps the garbage collector away from a snapshot. Safe for concurrent use.
+// Hold is a GC barrier that keeps a snapshot readable: garbage collection cannot pass the snapshot's timestamp. Safe
+// for concurrent use.
 type Hold struct {
 	client *Client
 	id     uint64
 	ts     ports.Timestamp
-	// lost is nil if the hold was not returned to the program.
+	// lost is the channel that Lost returns. It is nil for a transaction's hold, which the application never sees.
 	lost chan struct{}
-	// nap is that of the call that waits for a verdict, until it is decided.
-	nap     *drive.Nap
-	verdict gc.Verdict
-	decided bool
-	// leaving: the hold ends, or has ended.
-	leaving bool
-	// late begins the hold when its transaction is old.
-	late drive.Kept
+	// waiter wakes the call that waits for the barrier machine's verdict. verdict is valid once hasVerdict is set.
+	waiter     *drive.Nap
+	verdict    gc.Verdict
+	hasVerdict bool
+	// released is set as soon as the release of the hold begins.
+	released bool
+	// delayed is the lateHold machine of a pipelined transaction, which acquires the hold after gcHoldAge.
+	delayed drive.Kept
 }
 
-// Hold keeps the garbage collector from passing the snapshot until [Hold.Release], or until the client is closed, so
-// that it can be read for as long as that takes. Everything that was written since stays on the disks of the whole
-// cluster meanwhile. It fails with [ErrTooOld] if the collector has passed the snapshot already, and with
-// [ErrUnsupported] on a PD 8.5 whose etcd the client may not read.
+// Hold sets a GC barrier at the snapshot's timestamp, so that the snapshot stays readable until [Hold.Release] is
+// called or the client is closed. Meanwhile, all versions written since that timestamp stay on the disks of the whole
+// cluster. Hold fails with [ErrTooOld] if garbage collection has already passed the snapshot, and with [ErrUnsupported]
+// on a PD 8.5 whose etcd the client is not allowed to read.
 //
-// All holds of a client share one barrier; see [Admin.GCState]. When the program dies, it expires within five minutes.
+// All holds of a client share one barrier; see [Admin.GCState]. If the process crashes, the barrier expires within five
+// minutes.
 func (s *Snapshot) Hold(ctx context.Context) (_ *Hold, err error) {
 	const op = "hold"
 	defer s.client.observe(&ctx, &err, op, 0, s.options.cost).end(&err)
@@ -47,15 +49,15 @@ func (s *Snapshot) Hold(ctx context.Context) (_ *Hold, err error) {
 		return nil, err
 	}
 	h := &Hold{client: c, ts: s.ts, lost: make(chan struct{})}
-	if err := h.begin(ctx, op, deadline); err != nil {
+	if err := h.acquire(ctx, op, deadline); err != nil {
 		return nil, err
 	}
 	return h, nil
 }
 
-// Release lets the garbage collector pass the snapshot. It returns when nothing of this hold is in its way any more. On
-// an error the client goes on to see to that, and the barrier expires within five minutes at the latest. Only the first
-// call does something.
+// Release allows garbage collection to pass the snapshot. It returns once this hold no longer blocks garbage
+// collection. After an error the client keeps trying in the background, and the barrier expires within five minutes at
+// the latest. Further calls do nothing.
 func (h *Hold) Release(ctx context.Context) (err error) {
 	const op = "release"
 	defer h.client.observe(&ctx, &err, op, 0, nil).end(&err)
@@ -63,73 +65,74 @@ func (h *Hold) Release(ctx context.Context) (err error) {
 		return misuse(op, "context", "nil")
 	}
 	c := h.client
-	nap := c.holds.leave(h)
-	if nap == nil {
+	waiter := c.holds.beginRelease(h)
+	if waiter == nil {
 		return nil
 	}
 	deadline := c.deadline(ctx)
-	c.holds.kept.Learn(&gc.Leave{ID: h.id, TS: h.ts, Awaited: true})
-	c.driver.Nap(ctx, nap, deadline)
+	c.holds.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts, Awaited: true})
+	c.driver.Nap(ctx, waiter, deadline)
 	if v, decided := c.holds.verdictOf(h); !decided {
-		return unheld(ctx, op, &v)
+		return holdError(ctx, op, &v)
 	}
 	return nil
 }
 
-// Lost returns a channel that is closed when the snapshot is not protected any more, although the hold was not
-// released: PD did not answer for minutes, or the client was closed. Reads go on, and fail with [ErrTooOld] once the
-// garbage collector has passed the snapshot.
+// Lost returns a channel that is closed if the snapshot loses its protection before Release: PD was unresponsive for
+// minutes, or the client was closed. Reads continue to work, and fail with [ErrTooOld] once garbage collection has
+// passed the snapshot.
 func (h *Hold) Lost() <-chan struct{} { return h.lost }
 
-// HoldGC keeps the garbage collector from passing a transaction until that ends, as [Snapshot.Hold] does for a
-// snapshot. Without it a collection rolls the transaction back when it is older than what is kept. Beginning such a
-// transaction can cost a request to PD.
+// HoldGC keeps a GC barrier at a transaction's start timestamp until the transaction finishes, as [Snapshot.Hold] does
+// for a snapshot. Without it, garbage collection rolls back a transaction that is older than the GC life time.
+// Beginning such a transaction can cost a request to PD.
 func HoldGC() TxnOption { return holdGC{} }
 
 type holdGC struct{}
 
 func (holdGC) applyTxn(t *Txn) { t.holds = true }
 
-// begin returns when the garbage collector cannot pass the timestamp any more.
-func (h *Hold) begin(ctx context.Context, op string, deadline ports.Instant) error {
+// acquire registers the hold, and waits until the GC barrier protects its timestamp.
+func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) error {
 	c := h.client
 	if err := c.startBarrier(); err != nil {
 		return broken(ctx, op, NotApplied, err)
 	}
-	nap := c.holds.enter(h)
-	if nap == nil {
+	waiter := c.holds.register(h)
+	if waiter == nil {
 		return refused(op, ErrClosed, "", "")
 	}
-	c.holds.kept.Learn(&gc.Need{ID: h.id, TS: h.ts})
-	c.driver.Nap(ctx, nap, deadline)
+	c.holds.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
+	c.driver.Nap(ctx, waiter, deadline)
 	v, decided := c.holds.verdictOf(h)
 	if decided && v.State == gc.HolderHeld {
 		return nil
 	}
 	if !decided {
-		h.leave()
+		h.releaseAsync()
 	}
-	return unheld(ctx, op, &v)
+	return holdError(ctx, op, &v)
 }
 
-// beginLate begins a hold without waiting for its protection.
-func (h *Hold) beginLate() {
-	if c := h.client; c.startBarrier() == nil && c.holds.enter(h) != nil {
-		h.need()
-	}
-}
-
-// need tells the machine of a registered hold, which can be left meanwhile.
-func (h *Hold) need() {
-	all := &h.client.holds
-	all.kept.Learn(&gc.Need{ID: h.id, TS: h.ts})
-	if all.left(h) { // perhaps before the machine knew of it
-		all.kept.Learn(&gc.Leave{ID: h.id, TS: h.ts})
+// acquireAsync registers the hold without waiting for the GC barrier.
+func (h *Hold) acquireAsync() {
+	if c := h.client; c.startBarrier() == nil && c.holds.register(h) != nil {
+		h.notifyBarrier()
 	}
 }
 
-// unheld is the error of a call whose holder got a verdict, or none in time.
-func unheld(ctx context.Context, op string, v *gc.Verdict) error {
+// notifyBarrier notifies the barrier machine of a registered hold. The hold may be released concurrently.
+func (h *Hold) notifyBarrier() {
+	set := &h.client.holds
+	set.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
+	if set.isReleased(h) { // the release may have reached the machine first
+		set.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts})
+	}
+}
+
+// holdError returns the error of a call that acquires or releases a hold, if its verdict is negative or did not arrive
+// in time.
+func holdError(ctx context.Context, op string, v *gc.Verdict) error {
 	f := sm.Failure{Code: sm.FailRejected, Cause: v.Cause, Wait: sm.Wait{PD: sm.WaitAdmin}}
 	switch {
 	case v.State == gc.HolderTooOld:
@@ -149,18 +152,19 @@ func unheld(ctx context.Context, op string, v *gc.Verdict) error {
 	return e
 }
 
-// leave ends a hold without waiting for the barrier to move. It does nothing if h is nil.
-func (h *Hold) leave() {
+// releaseAsync releases the hold without waiting for the GC barrier to advance. It does nothing if h is nil.
+func (h *Hold) releaseAsync() {
 	if h != nil {
-		h.late.End()
-		h.letGo()
+		h.delayed.End()
+		h.unregister()
 	}
 }
 
-// letGo is leave for the machine that ends with the hold.
-func (h *Hold) letGo() {
-	if all := &h.client.holds; all.leave(h) != nil {
-		all.forget(h)
-		all.kept.Learn(&gc.Leave{ID: h.id, TS: h.ts})
+// unregister removes the hold from the barrier machine. Unlike releaseAsync, it does not cancel the lateHold machine,
+// which can therefore call it.
+func (h *Hold) unregister() {
+	if set := &h.client.holds; set.beginRelease(h) != nil {
+		set.remove(h)
+		set.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts})
 	}
 }

@@ -35,9 +35,9 @@ func TestHoldIsLeftWhileItBegins(t *testing.T) {
 		defer func() { require.NoError(t, db.Close(t.Context())) }()
 		h := &Hold{client: db, ts: 1}
 		require.NoError(t, db.startBarrier())
-		require.NotNil(t, db.holds.enter(h))
-		h.leave()
-		h.need()
+		require.NotNil(t, db.holds.register(h))
+		h.releaseAsync()
+		h.notifyBarrier()
 		time.Sleep(time.Hour)
 		asked := pd.asked.Load()
 		time.Sleep(time.Hour)

@@ -12,136 +12,140 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// holds are those of a client.
-type holds struct {
-	// starting is held while the machine is started. kept is valid after that.
-	starting sync.Mutex
-	started  atomic.Bool
-	kept     drive.Kept
+// gcHolds is the set of a client's holds. They share one GC barrier, which the barrier machine maintains.
+type gcHolds struct {
+	// startMu serializes the start of the barrier machine. machine is valid once started is set.
+	startMu sync.Mutex
+	started atomic.Bool
+	machine drive.Kept
 
-	mu   sync.Mutex
-	last uint64
-	all  map[uint64]*Hold
-	// cause is why PD has not answered last.
+	mu     sync.Mutex
+	lastID uint64
+	byID   map[uint64]*Hold
+	// cause is the cause of the last failed request to PD.
 	cause ports.Cause
-	// closed: the client is being closed, and the machine takes nothing any more.
+	// closed is set when the client is closing, and the barrier machine accepts no more holds.
 	closed bool
 }
 
-// barrier is the machine that all holds share.
-type barrier struct {
+// barrierMachine wraps [gc.Barrier] and delivers its verdicts to the holds.
+type barrierMachine struct {
 	gc.Barrier
-	holds *holds
+	holds *gcHolds
 }
 
 // Step implements [sm.Machine].
-func (b *barrier) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (b *barrierMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	b.Barrier.Step(env, ev, out)
 	if ev.Kind != ports.EventStart {
-		b.holds.take(b.Verdicts(), b.Cause(), ev.Kind == ports.EventCancel)
+		b.holds.deliver(b.Verdicts(), b.Cause(), ev.Kind == ports.EventCancel)
 	}
 }
 
-// startBarrier starts the machine when the first hold of the client needs it.
+// startBarrier starts the barrier machine, unless it is already running.
 func (c *Client) startBarrier() error {
-	all := &c.holds
-	if all.started.Load() {
+	set := &c.holds
+	if set.started.Load() {
 		return nil
 	}
-	all.starting.Lock()
-	defer all.starting.Unlock()
-	if all.started.Load() {
+	set.startMu.Lock()
+	defer set.startMu.Unlock()
+	if set.started.Load() {
 		return nil
 	}
-	kept, err := poolsOf(c).barriers.Host(func(b *barrier) { b.holds = all })
+	machine, err := poolsOf(c).barriers.Host(func(b *barrierMachine) { b.holds = set })
 	if err == nil {
-		all.kept = kept
-		all.started.Store(true)
+		set.machine = machine
+		set.started.Store(true)
 	}
 	return err
 }
 
-// enter registers a hold, and returns with what its call waits. It is nil when the client is being closed, and for a
-// hold that was registered or left before.
-func (all *holds) enter(h *Hold) *drive.Nap {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if all.closed || h.leaving || h.id != 0 {
+// register adds a hold to the set, and returns the waiter that its verdict will wake. It returns nil if the client is
+// closing, or if the hold was already registered or released.
+func (set *gcHolds) register(h *Hold) *drive.Nap {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if set.closed || h.released || h.id != 0 {
 		return nil
 	}
-	if all.all == nil {
-		all.all = map[uint64]*Hold{}
+	if set.byID == nil {
+		set.byID = map[uint64]*Hold{}
 	}
-	all.last++
-	h.id, h.nap = all.last, &drive.Nap{}
-	all.all[h.id] = h
-	return h.nap
+	set.lastID++
+	h.id, h.waiter = set.lastID, &drive.Nap{}
+	set.byID[h.id] = h
+	return h.waiter
 }
 
-// leave prepares the end of a hold. It returns nil if that has ended already, or is ended by another call.
-func (all *holds) leave(h *Hold) *drive.Nap {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	ended := h.leaving || all.all[h.id] != h
-	h.leaving = true
+// beginRelease marks a hold as released, and returns the waiter that its verdict will wake. It returns nil if the hold
+// is not registered, or if another call has already begun to release it.
+func (set *gcHolds) beginRelease(h *Hold) *drive.Nap {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	ended := h.released || set.byID[h.id] != h
+	h.released = true
 	if ended {
 		return nil
 	}
-	h.decided, h.nap = false, &drive.Nap{}
-	return h.nap
+	h.hasVerdict, h.waiter = false, &drive.Nap{}
+	return h.waiter
 }
 
-// left reports whether a hold ends, or has ended.
-func (all *holds) left(h *Hold) bool {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	return h.leaving
+// isReleased reports whether the release of a hold has begun.
+func (set *gcHolds) isReleased(h *Hold) bool {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	return h.released
 }
 
-func (all *holds) forget(h *Hold) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	delete(all.all, h.id)
+func (set *gcHolds) remove(h *Hold) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	delete(set.byID, h.id)
 }
 
-// verdictOf returns what a call has waited for; if that did not come, why PD has not answered last.
-func (all *holds) verdictOf(h *Hold) (v gc.Verdict, decided bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if h.decided {
+// verdictOf returns a hold's verdict. If there is none yet, decided is false and v has the cause of the last failed
+// request to PD.
+func (set *gcHolds) verdictOf(h *Hold) (v gc.Verdict, decided bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	if h.hasVerdict {
 		return h.verdict, true
 	}
-	return gc.Verdict{Cause: all.cause}, false
+	return gc.Verdict{Cause: set.cause}, false
 }
 
-// take brings the machine's verdicts to the holds. When the client is being closed, they are the last ones.
-func (all *holds) take(verdicts []gc.Verdict, cause ports.Cause, closing bool) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	all.cause = cause
+// deliver passes the barrier machine's verdicts to their holds. If the client is closing, it then rejects all remaining
+// holds.
+func (set *gcHolds) deliver(verdicts []gc.Verdict, cause ports.Cause, closing bool) {
+	set.mu.Lock()
+	defer set.mu.Unlock()
+	set.cause = cause
 	for _, v := range verdicts {
-		if h := all.all[v.ID]; h != nil {
-			all.decide(h, v)
+		if h := set.byID[v.ID]; h != nil {
+			set.setVerdict(h, v)
 		}
 	}
 	if !closing {
 		return
 	}
-	all.closed = true
-	for _, id := range slices.Sorted(maps.Keys(all.all)) { // the machine has not heard of them, or of their end
-		all.decide(all.all[id], gc.Verdict{ID: id, State: gc.HolderRefused, Cause: ports.Cause{Kind: ports.CauseClosed}})
+	set.closed = true
+	// The machine has not yet processed the registration or the release of these holds.
+	for _, id := range slices.Sorted(maps.Keys(set.byID)) {
+		set.setVerdict(set.byID[id], gc.Verdict{ID: id, State: gc.HolderRefused, Cause: ports.Cause{Kind: ports.CauseClosed}})
 	}
 }
 
-func (all *holds) decide(h *Hold, v gc.Verdict) {
+func (set *gcHolds) setVerdict(h *Hold, v gc.Verdict) {
 	if v.State != gc.HolderHeld {
-		delete(all.all, h.id)
+		delete(set.byID, h.id)
 	}
 	if v.State == gc.HolderLost && h.lost != nil {
 		close(h.lost)
 	}
-	if !h.decided {
-		h.verdict, h.decided = v, true
-		h.nap.Wake()
+	if !h.hasVerdict {
+		h.verdict, h.hasVerdict = v, true
+		h.waiter.Wake()
 	}
 }

@@ -5,17 +5,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lateHold is the machine that begins the hold of a pipelined transaction when it lasts, whether or not it has written
-// anything by then. The program may never end the transaction, so the hold ends when it is too old to be committed.
+// lateHold is the state machine that acquires a pipelined transaction's GC hold once the transaction is gcHoldAge old,
+// whether or not it has written anything. The application may never finish the transaction, so the machine releases the
+// hold when the transaction is too old to commit.
 //
 //	idle ──Start──▶ young ──Timer──▶ old ──Timer──▶ ended
 //	                  └────Cancel─────┴──────────────▲
 type lateHold struct {
 	hold *Hold
-	// began is when the transaction did.
-	began ports.Instant
-	state lateHoldState
-	alarm uint32
+	// began is the instant at which the transaction began.
+	began    ports.Instant
+	state    lateHoldState
+	timerGen uint32
 }
 
 type lateHoldState uint8
@@ -43,18 +44,18 @@ func (l *lateHold) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	case ev.Kind == ports.EventStart && l.state == lateHoldIdle:
 		l.state, next = lateHoldYoung, l.began.Add(holdAge)
-	case ev.Kind != ports.EventTimer || ev.Tok.Gen != l.alarm:
+	case ev.Kind != ports.EventTimer || ev.Tok.Gen != l.timerGen:
 		return
 	case l.state == lateHoldYoung:
 		l.state, next = lateHoldOld, l.began.Add(env.Knobs.MaxCommitAge)
-		l.hold.beginLate()
+		l.hold.acquireAsync()
 	default:
 		l.state = lateHoldEnded
-		l.hold.letGo()
+		l.hold.unregister()
 		return
 	}
 	tok := env.Token()
-	l.alarm = tok.Gen
+	l.timerGen = tok.Gen
 	out.Arm(tok, next, "")
 }
 
@@ -66,14 +67,14 @@ func (l *lateHold) Fingerprint(h *sm.Hash) {
 	h.TS(l.hold.ts)
 	h.Instant(l.began)
 	h.Uint(uint64(l.state))
-	h.Gen(l.alarm)
+	h.Gen(l.timerGen)
 }
 
 // String implements [sm.Machine].
 func (l *lateHold) String() string { return "app.lateHold " + lateHoldStates[l.state] }
 
-// beginWhenOld lets the hold begin when its transaction is old, if that has not ended by then. A
-// client that is being closed holds nothing more.
-func (h *Hold) beginWhenOld(began ports.Instant) {
-	h.late, _ = poolsOf(h.client).lateHolds.Host(func(l *lateHold) { l.hold, l.began = h, began })
+// acquireWhenOld starts a lateHold machine for a transaction that began at the given instant. It does nothing if the
+// client is closing.
+func (h *Hold) acquireWhenOld(began ports.Instant) {
+	h.delayed, _ = poolsOf(h.client).lateHolds.Host(func(l *lateHold) { l.hold, l.began = h, began })
 }

@@ -11,134 +11,136 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// pipeline carries the writes of a pipelined transaction to the stores, one buffer after the other. The transaction
-// fills one while the machine that it keeps flushes the one before. Its methods may be called on nil, which belongs to
-// all other transactions.
+// flusher sends the writes of a pipelined transaction to the stores, one buffer at a time. The transaction fills one
+// buffer while the flush machine flushes the previous buffer. Other transactions have a nil flusher; the methods that
+// they call accept a nil receiver.
 //
-// Calls that write use it one at a time. Reads may run beside each other, and the machine on a loop of the client: mu
-// guards what they share.
-type pipeline struct {
+// Calls that write use the flusher one at a time. Reads run concurrently with each other, and the flush machine runs on
+// an event loop of the client; mu guards the state that they share.
+type flusher struct {
 	txn *Txn
-	// on, workers and size are options.
-	on      bool
+	// enabled, workers and size are set by [Pipelined], [MaxFlushes] and [BufferSize].
+	enabled bool
 	workers int
 	size    int
-	// ctx is that of Begin or Update.
+	// ctx is the context that was passed to Begin or Update.
 	ctx context.Context
-	// unwatch ends the wait for the end of ctx.
-	unwatch func() bool
-	// spent is what the machine costs.
-	spent drive.Meter
-	// sealed is the number of buffers that were given to it, keys and bytes what they had.
+	// stopWatch unregisters the callback that runs when ctx is done.
+	stopWatch func() bool
+	// meter accumulates the cost of the flush machine's requests.
+	meter drive.Meter
+	// sealed counts the buffers handed to the flush machine. keys and bytes are their totals.
 	sealed      uint64
 	keys, bytes int
 
 	mu sync.Mutex
-	// load is the machine, begun with the first buffer. The goroutine that writes is the one that sets it.
-	load drive.Kept
-	// ending: a call has begun to end the transaction.
-	ending bool
-	// flying is the buffer that is being flushed since an instant, nil if none is.
-	flying *buffer.Buffer
-	since  ports.Instant
-	// flushed is the number of buffers that are on the stores, extent where their keys are.
+	// machine is the flush machine. The writing goroutine starts it with the first buffer.
+	machine drive.Kept
+	// finishing is set once a commit or rollback has begun.
+	finishing bool
+	// inFlight is the buffer that is being flushed, or nil. flushStart is the instant at which its flush began.
+	inFlight   *buffer.Buffer
+	flushStart ports.Instant
+	// flushed counts the buffers whose keys are all locked on the stores. extent has their key range and the primary.
 	flushed uint64
 	extent  txn.Flushed
-	// failure is why the transaction cannot be committed, err the error that the calls return for it.
+	// failure is the reason why the transaction cannot commit, and err is the error that calls return for it.
 	failure sm.Failure
 	err     *Error
-	// fault explains calls that give up before the flush does.
-	fault flushFault
-	// ended: the transaction has ended for others.
-	ended bool
-	// naps are those of the calls that wait.
-	naps []*drive.Nap
+	// regionErr explains the error of a call that times out before the flush does.
+	regionErr flushRegionError
+	// aborted is set once other transactions can no longer see this one as alive; see [txn.Load.Ended].
+	aborted bool
+	// waiters wake the calls that are blocked in await.
+	waiters []*drive.Nap
 }
 
-// loader is the machine of a pipeline.
-type loader struct {
+// flushMachine wraps [txn.Load] and publishes its progress to the flusher.
+type flushMachine struct {
 	txn.Load
-	pipe *pipeline
+	flusher *flusher
 }
 
 // Step implements [sm.Machine].
-func (l *loader) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (l *flushMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	returned := false
 	defer func() {
 		if !returned {
-			l.pipe.broke()
-			l.pipe.lose(true)
+			l.flusher.failOnPanic()
+			l.flusher.releaseResources(true)
 		}
 	}()
-	l.pipe.noteFault(ev)
+	l.flusher.recordRegionError(ev)
 	l.Load.Step(env, ev, out)
-	l.take()
+	l.publish()
 	if l.Failure().Failed() {
-		l.pipe.lose(l.Done())
+		l.flusher.releaseResources(l.Done())
 	}
 	returned = true
 }
 
-// open begins a pipeline.
-func (p *pipeline) open(ctx context.Context, t *Txn) {
+// open attaches the flusher to a new transaction, which is rolled back when ctx is done.
+func (p *flusher) open(ctx context.Context, t *Txn) {
 	p.txn, p.ctx = t, ctx
-	p.reset()
+	p.resetBuffer()
 	if !t.holds {
-		t.hold.beginWhenOld(t.began)
+		t.hold.acquireWhenOld(t.began)
 	}
-	p.unwatch = t.snapshot.client.driver.AfterFunc(ctx, p.cancel)
+	p.stopWatch = t.snapshot.client.driver.AfterFunc(ctx, p.cancel)
 }
 
-// cancel rolls the transaction back, whose context has ended. A commit that has begun looks for that itself.
-func (p *pipeline) cancel() {
+// cancel rolls the transaction back because its context is done. If a commit or rollback has begun, that call handles
+// the cancellation instead.
+func (p *flusher) cancel() {
 	p.mu.Lock()
-	load, ending := p.load, p.ending
+	machine, finishing := p.machine, p.finishing
 	p.mu.Unlock()
-	if !ending {
-		load.End()
-		p.txn.hold.leave()
+	if !finishing {
+		machine.End()
+		p.txn.hold.releaseAsync()
 	}
 }
 
-// end begins the end of the transaction, by a call.
-func (p *pipeline) end() {
+// beginFinish marks the start of a commit or rollback, and stops watching the transaction's context.
+func (p *flusher) beginFinish() {
 	if p == nil {
 		return
 	}
 	p.mu.Lock()
-	p.ending = true
+	p.finishing = true
 	p.mu.Unlock()
-	p.unwatch()
+	p.stopWatch()
 }
 
-// reset empties the buffer of the transaction. Its limit is the size of the pipeline.
-func (p *pipeline) reset() {
+// resetBuffer empties the transaction's write buffer. The buffer has no limit on its total size, since [BufferSize]
+// bounds it.
+func (p *flusher) resetBuffer() {
 	s := &p.txn.snapshot.client.settings
 	p.txn.buffer.Reset(&buffer.Limits{Key: s.writtenKey, Entry: s.limits.Entry})
 }
 
-// begun reports whether something was given to the machine.
-func (p *pipeline) begun() bool { return p != nil && p.sealed > 0 }
+// begun reports whether any buffer was handed to the flush machine.
+func (p *flusher) begun() bool { return p != nil && p.sealed > 0 }
 
-// measure returns what a function says of the buffer that is being flushed.
-func (p *pipeline) measure(by func(*buffer.Buffer) int) int {
+// measure applies stat to the in-flight buffer. It returns 0 if no flush is in flight.
+func (p *flusher) measure(stat func(*buffer.Buffer) int) int {
 	if p == nil {
 		return 0
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.flying == nil {
+	if p.inFlight == nil {
 		return 0
 	}
-	return by(p.flying)
+	return stat(p.inFlight)
 }
 
-// take tells the pipeline how far the machine has come, and wakes the calls that wait for it.
-func (l *loader) take() {
-	p, m := l.pipe, &l.Load
+// publish copies the machine's progress to the flusher, and wakes the waiting calls if anything has changed.
+func (l *flushMachine) publish() {
+	p, m := l.flusher, &l.Load
 	p.mu.Lock()
 	f := m.Failure()
-	if m.Flushed() == p.flushed && m.Ended() == p.ended && (!f.Failed() || p.failure.Failed()) &&
+	if m.Flushed() == p.flushed && m.Ended() == p.aborted && (!f.Failed() || p.failure.Failed()) &&
 		m.Alive() == p.extent.Alive {
 		p.mu.Unlock()
 		return
@@ -146,80 +148,82 @@ func (l *loader) take() {
 	if m.Flushed() != p.flushed {
 		p.extent = m.Extent()
 	}
-	p.flushed, p.ended, p.extent.Alive = m.Flushed(), m.Ended(), m.Alive()
+	p.flushed, p.aborted, p.extent.Alive = m.Flushed(), m.Ended(), m.Alive()
 	if f.Failed() {
 		p.failure = *f
 	}
-	done := p.flying
+	done := p.inFlight
 	if p.flushed < p.sealed {
 		done = nil
 	}
 	if done != nil {
-		p.flying = nil
+		p.inFlight = nil
 	}
-	since := p.since
-	p.wake()
+	flushStart := p.flushStart
+	p.unlockAndWake()
 	if c := p.txn.snapshot.client; done != nil && c.hooks != nil {
-		c.worked(p.ctx, ports.Background{Job: "flush writes", Items: done.Len(), Elapsed: c.driver.Now().Sub(since)})
+		c.worked(p.ctx, ports.Background{Job: "flush writes", Items: done.Len(), Elapsed: c.driver.Now().Sub(flushStart)})
 	}
 }
 
-// broke notes that the machine has panicked.
-func (p *pipeline) broke() {
+// failOnPanic fails the transaction after a panic in the flush machine.
+func (p *flusher) failOnPanic() {
 	p.mu.Lock()
-	p.ended, p.failure = true, sm.Failure{Text: "the pipeline is broken"}
+	p.aborted, p.failure = true, sm.Failure{Text: "the pipelined flush has panicked"}
 	p.failure.Code = sm.FailProtocol
-	p.wake()
+	p.unlockAndWake()
 }
 
-// lose releases what is held for a transaction that cannot be committed any more, because its program may never end it.
-// over: the machine has ended, and no lock is left to be removed.
-func (p *pipeline) lose(over bool) {
+// releaseResources releases the GC hold and the context callback of a transaction that can no longer commit, because
+// the application may never finish it. If machineDone is set, the rollback is over, and the transaction is also
+// unregistered from the client.
+func (p *flusher) releaseResources(machineDone bool) {
 	t := p.txn
-	t.hold.leave()
-	p.unwatch()
-	if over && t.snapshot.client.holders.take(t) {
+	t.hold.releaseAsync()
+	p.stopWatch()
+	if machineDone && t.snapshot.client.holders.take(t) {
 		t.recordOutcome(Aborted, 0)
 	}
 }
 
-// wake wakes the calls that wait, and unlocks mu.
-func (p *pipeline) wake() {
-	naps := p.naps
-	p.naps = nil
+// unlockAndWake unlocks mu and wakes the waiting calls.
+func (p *flusher) unlockAndWake() {
+	waiters := p.waiters
+	p.waiters = nil
 	p.mu.Unlock()
-	for _, n := range naps {
+	for _, n := range waiters {
 		n.Wake()
 	}
 }
 
-// await waits until a condition holds that depends on the machine. It returns false if that did not come about before
-// the deadline, the end of ctx or that of the client.
-func (p *pipeline) await(ctx context.Context, deadline ports.Instant, holds func() bool) bool {
+// await blocks until cond is true; cond is called with mu held. It returns false if the deadline passes, ctx is done or
+// the client is closed first.
+func (p *flusher) await(ctx context.Context, deadline ports.Instant, cond func() bool) bool {
 	c := p.txn.snapshot.client
 	defer c.rested(ctx, "flush", c.driver.Now())
 	for {
 		p.mu.Lock()
-		if holds() {
+		if cond() {
 			p.mu.Unlock()
 			return true
 		}
-		nap := &drive.Nap{}
-		p.naps = append(p.naps, nap)
+		waiter := &drive.Nap{}
+		p.waiters = append(p.waiters, waiter)
 		p.mu.Unlock()
-		if !c.driver.Nap(ctx, nap, deadline) {
+		if !c.driver.Nap(ctx, waiter, deadline) {
 			p.mu.Lock()
 			defer p.mu.Unlock()
-			return holds()
+			return cond()
 		}
 	}
 }
 
-// idle reports whether no buffer is being flushed, or none will be any more.
-func (p *pipeline) idle() bool { return p.flushed == p.sealed || p.failure.Failed() || p.ended }
+// idle reports whether no flush is in flight, or the transaction has failed or was aborted.
+func (p *flusher) idle() bool { return p.flushed == p.sealed || p.failure.Failed() || p.aborted }
 
-// doomed returns the error of a transaction that cannot be committed any more, nil as long as it can.
-func (p *pipeline) doomed(op string) error {
+// checkCommittable returns an error if the transaction can no longer commit, because a flush failed or its context is
+// done.
+func (p *flusher) checkCommittable(op string) error {
 	if p == nil {
 		return nil
 	}
@@ -239,24 +243,26 @@ func (p *pipeline) doomed(op string) error {
 		return nil
 	}
 	p.err.StartTS = p.txn.start
-	return p.withFault(p.err)
+	return p.withRegionError(p.err)
 }
 
-// rerun returns whether the transaction is to be run again, if its function returns an error of the pipeline.
-func (p *pipeline) rerun(other *rerun) *rerun {
+// retryCauseOr returns the flusher's failure as a cause for Update to retry, if the failure is retryable. Otherwise it
+// returns fallback.
+func (p *flusher) retryCauseOr(fallback *rerun) *rerun {
 	if p == nil {
-		return other
+		return fallback
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err == nil || !txn.Retryable(&p.failure) {
-		return other
+		return fallback
 	}
 	return &rerun{err: p.err, outcome: txn.Outcome{Kind: txn.Aborted, Failure: p.failure}}
 }
 
-// late is the error of a call whose context or time ended while it waited for the stores.
-func (p *pipeline) late(ctx context.Context, op string) *Error {
+// waitError returns the error of a call whose wait for a flush was ended by its context, its deadline or the client's
+// Close.
+func (p *flusher) waitError(ctx context.Context, op string) *Error {
 	f := sm.Failure{Code: sm.FailDeadline}
 	if ctx.Err() != nil {
 		f.Code = sm.FailCancelled
@@ -266,35 +272,35 @@ func (p *pipeline) late(ctx context.Context, op string) *Error {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.withFault(failed(ctx, op, NotApplied, nil, &f))
+	return p.withRegionError(failed(ctx, op, NotApplied, nil, &f))
 }
 
-// metered is a context with a meter of its own.
-type metered struct {
+// meteredContext is a context that directs the cost of requests to its own meter.
+type meteredContext struct {
 	context.Context
 	meter *drive.Meter
 }
 
 // Value implements [context.Context].
-func (m metered) Value(key any) any {
+func (m meteredContext) Value(key any) any {
 	if _, ok := key.(drive.MeterKey); ok {
 		return m.meter
 	}
 	return m.Context.Value(key)
 }
 
-// charge adds what the machine has cost to a call of the transaction.
-func (p *pipeline) charge(ctx context.Context) {
+// chargeCall moves the flush machine's accumulated cost to the call that ctx belongs to.
+func (p *flusher) chargeCall(ctx context.Context) {
 	if p == nil {
 		return
 	}
 	if k := callOf(ctx); k != nil {
-		k.spent.Add(p.spent.Take())
+		k.spent.Add(p.meter.Take())
 	}
 }
 
-// id returns the name of the transaction. Its primary is on the stores by then.
-func (p *pipeline) id(op string) (TxnID, error) {
+// txnID flushes the buffer, so that the primary is locked on its store, and returns the transaction's ID.
+func (p *flusher) txnID(op string) (TxnID, error) {
 	if err := p.flush(p.ctx, op); err != nil {
 		return TxnID{}, err
 	}
@@ -306,9 +312,9 @@ func (p *pipeline) id(op string) (TxnID, error) {
 	return p.txn.snapshot.client.idOf(p.txn.start, p.extent.Primary), nil
 }
 
-// written returns how many keys the transaction has written, and their bytes with the values. A key of a pipelined
-// transaction counts each time that it was flushed.
-func (t *Txn) written() (keys, bytes int) {
+// writeTotals returns the number of keys that the transaction has written, and the bytes of those keys and their
+// values. In a pipelined transaction a key counts once for each flush that contains it.
+func (t *Txn) writeTotals() (keys, bytes int) {
 	keys, bytes = t.buffer.Len(), t.buffer.Size()
 	if t.pipe != nil {
 		keys, bytes = keys+t.pipe.keys, bytes+t.pipe.bytes

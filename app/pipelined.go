@@ -6,59 +6,61 @@ import (
 	"github.com/tikvx/tikvx/core/fanout"
 )
 
-// Pipelined sends what a transaction writes to the stores in the background, while the transaction still runs. It is
-// for loads of any size: no more than [BufferSize] is in memory, and [Limits].Txn does not apply. The writes take
-// effect together when the transaction commits, as always, and it reads its own writes. A transaction that fits into
-// the buffer is committed like any other. [Txn.Len] and [Txn.Size] count only what is in memory.
+// Pipelined makes a transaction flush its writes to the stores in the background while it is still running. It is for
+// bulk writes of any size: at most [BufferSize] bytes are in memory, and [Limits].Txn does not apply. As in any
+// transaction, the writes take effect atomically at the commit, and the transaction reads its own writes. A transaction
+// that fits into the buffer commits like an ordinary transaction. [Txn.Len] and [Txn.Size] count only the writes in
+// memory.
 //
-// Put, Insert and Delete wait when the stores are slower than the program. They do so under the context of
-// [Client.Begin] or [Client.Update], and when that ends, the transaction is rolled back. A conflict is found when the
-// writes reach the stores: the next call returns it, and all calls after that, and Update runs the transaction again.
-// The same goes for a key that was to be inserted and exists.
+// Put, Insert and Delete block when the stores are slower than the application. They wait under the context of
+// [Client.Begin] or [Client.Update]; when that context is done, the transaction is rolled back. A write conflict is
+// detected when the writes reach the stores: the next call and all later calls return it, and Update retries the
+// transaction. An Insert of an existing key is detected and returned in the same way.
 //
-// A load goes at the pace of the stores, and in a resource group at that of the quota. Without a deadline of the
-// context, the default timeout counts from the last write that a store has accepted, and not while the load waits for
-// request units.
+// The stores' throughput, and the quota of the resource group if there is one, limit the flush rate. If the context has
+// no deadline, the default timeout counts from the last write that a store has accepted, and excludes time spent
+// waiting for request units.
 //
-// The keys are locked from then on until the transaction ends. Other transactions that write them wait or fail; reads
-// do not wait for long. So a load should have keys that others do not write at the same time. It can run for 24 hours.
-// The client keeps the garbage collector away from it meanwhile; see [Snapshot.Hold] for what PD must offer.
+// Flushed keys stay locked until the transaction finishes. Other transactions that write them wait or fail; reads wait
+// only briefly. A pipelined transaction should therefore write keys that others do not write concurrently. It can run
+// for 24 hours. The client protects it with a GC barrier meanwhile; see [Snapshot.Hold] for the requirements on PD.
 //
-// Scans, iterators, savepoints, statements, locks and assertions are [ErrMisuse], and so is [Pessimistic].
+// Scans, iterators, savepoints, statements, locks, assertions and the option [Pessimistic] cause [ErrMisuse].
 func Pipelined() TxnOption { return pipelined{} }
 
 type pipelined struct{}
 
-func (pipelined) applyTxn(t *Txn) { t.pipelined().on = true }
+func (pipelined) applyTxn(t *Txn) { t.ensureFlusher().enabled = true }
 
-// MaxFlushes sets how many requests a [Pipelined] transaction has under way at most: at least 1, and up to 128, which
-// is the default. It has that many only while the stores answer quickly. A lower number leaves more of their capacity
-// to others. Other transactions ignore it.
+// MaxFlushes sets the maximum number of flush requests that a [Pipelined] transaction has in flight, from 1 to 128; the
+// default is 128. The transaction reaches the maximum only while the stores respond quickly. A lower number leaves more
+// of their capacity to other clients. Other transactions ignore the option.
 func MaxFlushes(n int) TxnOption { return maxFlushes(n) }
 
 type maxFlushes int
 
-func (o maxFlushes) applyTxn(t *Txn) { t.pipelined().workers = int(o) }
+func (o maxFlushes) applyTxn(t *Txn) { t.ensureFlusher().workers = int(o) }
 
 // BufferSize sets how many bytes of keys and values a [Pipelined] transaction keeps in memory. The default is 8 MiB.
-// Half of it is sent to the stores while the other half is filled. Other transactions ignore it.
+// One half is flushed to the stores while the other half is filled. Other transactions ignore the option.
 func BufferSize(bytes int) TxnOption { return bufferSize(bytes) }
 
 type bufferSize int
 
-func (o bufferSize) applyTxn(t *Txn) { t.pipelined().size = int(o) }
+func (o bufferSize) applyTxn(t *Txn) { t.ensureFlusher().size = int(o) }
 
 const defaultBufferSize = 8 << 20
 
-// pipelined returns the options of a pipelined transaction.
-func (t *Txn) pipelined() *pipeline {
+// ensureFlusher returns the transaction's flusher, and creates it with the default options on first use.
+func (t *Txn) ensureFlusher() *flusher {
 	if t.pipe == nil {
-		t.pipe = &pipeline{workers: fanout.MaxWorkers, size: defaultBufferSize}
+		t.pipe = &flusher{workers: fanout.MaxWorkers, size: defaultBufferSize}
 	}
 	return t.pipe
 }
 
-// checkPipelined returns what is wrong with the options of a pipelined transaction, and forgets those of others.
+// checkPipelined validates the options of a pipelined transaction. Without [Pipelined] it drops the flusher that other
+// options have created.
 func (t *Txn) checkPipelined(op string) error {
 	p := t.pipe
 	switch {
@@ -68,27 +70,27 @@ func (t *Txn) checkPipelined(op string) error {
 		return misuse(op, "MaxFlushes", "not between 1 and 128")
 	case p.size < 1:
 		return misuse(op, "BufferSize", "not positive")
-	case !p.on:
+	case !p.enabled:
 		t.pipe = nil
 		return nil
 	}
 	if t.commits.pessimistic {
-		return t.unpipelined(op, "Pessimistic")
+		return t.checkNotPipelined(op, "Pessimistic")
 	}
 	return nil
 }
 
-// unpipelined refuses what a pipelined transaction cannot do.
-func (t *Txn) unpipelined(op, what string) error {
+// checkNotPipelined returns an error in a pipelined transaction, which does not support the named feature.
+func (t *Txn) checkNotPipelined(op, feature string) error {
 	if t.pipe == nil {
 		return nil
 	}
-	return misuse(op, "transaction", "both Pipelined and "+what)
+	return misuse(op, "transaction", "both Pipelined and "+feature)
 }
 
-// Flush returns when everything that a [Pipelined] transaction has written so far is on the stores. It need not be
-// called: the transaction does that by itself whenever half of its buffer is full, and when it commits. An error of ctx
-// leaves the transaction as it is, and the writes go on to the stores.
+// Flush blocks until all writes of a [Pipelined] transaction so far are on the stores. Calling it is optional: the
+// transaction flushes automatically whenever half of its buffer is full, and when it commits. If ctx is done first, the
+// transaction stays usable and the flush continues in the background.
 func (t *Txn) Flush(ctx context.Context) (err error) {
 	const op = "flush"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
@@ -105,21 +107,22 @@ func (t *Txn) Flush(ctx context.Context) (err error) {
 	return t.pipe.flush(ctx, op)
 }
 
-// enterWrite lets a write of a key in, which leaves with leaveWrite. In a pipelined transaction it waits for room.
-func (t *Txn) enterWrite(op string) error {
+// enterKeyWrite enters the guard for a Put, Insert or Delete. In a pipelined transaction it also waits for space in the
+// buffer. After success the caller must call leaveKeyWrite.
+func (t *Txn) enterKeyWrite(op string) error {
 	if err := t.enter(op); err != nil || t.pipe == nil {
 		return err
 	}
-	if err := t.pipe.makeRoom(op); err != nil {
+	if err := t.pipe.waitForSpace(op); err != nil {
 		t.gate.leaveWrite()
 		return err
 	}
 	return nil
 }
 
-func (t *Txn) leaveWrite() {
+func (t *Txn) leaveKeyWrite() {
 	if t.pipe != nil {
-		t.pipe.spill()
+		t.pipe.maybeFlush()
 	}
 	t.gate.leaveWrite()
 }

@@ -6,23 +6,23 @@ import (
 	"github.com/tikvx/tikvx/core/txn"
 )
 
-// commit flushes what is left and commits.
-func (p *pipeline) commit(ctx context.Context, op string, o *txn.Outcome) (Commit, error) {
+// commit flushes the remaining writes and commits the transaction.
+func (p *flusher) commit(ctx context.Context, op string, o *txn.Outcome) (Commit, error) {
 	t, c := p.txn, p.txn.snapshot.client
-	deadline := c.deadline(ctx) // a load may last longer than its caller's first deadline
+	deadline := c.deadline(ctx) // a pipelined transaction may outlast the deadline of Update
 	var mode CommitMode
 	var flushed *txn.Flushed
 	err := c.hold(op)
 	if err == nil {
 		defer c.driver.Leave()
-		flushed, err = p.finish(ctx, op, o)
+		flushed, err = p.finalFlush(ctx, op, o)
 	}
-	if p.patient(ctx) {
+	if p.extendsDeadline(ctx) {
 		deadline = c.deadline(ctx)
 	}
 	switch {
 	case err != nil:
-	case flushed.Primary == nil: // only checks, and all of them hold
+	case flushed.Primary == nil: // the writes were only existence checks, and all passed
 		o.Kind = txn.Committed
 	default:
 		mode, err = t.decide(ctx, op, deadline, o, &commitRun{locks: t.checks.locks(), flushed: flushed})
@@ -34,47 +34,48 @@ func (p *pipeline) commit(ctx context.Context, op string, o *txn.Outcome) (Commi
 	return t.report(Commit{TS: o.CommitTS, Mode: mode}), nil
 }
 
-// finish flushes what is left, and takes the transaction over from the machine. On an error the transaction is rolled
-// back.
-func (p *pipeline) finish(ctx context.Context, op string, o *txn.Outcome) (*txn.Flushed, error) {
-	p.load.Learn(&txn.Closing{})
-	until := p.flushDeadline(ctx)
-	flushed := p.await(ctx, until, p.idle)
-	if flushed && p.doomed(op) == nil && p.txn.buffer.Len() > 0 {
-		p.seal(ctx, min(until, p.txn.snapshot.client.deadline(ctx)))
-		flushed = p.await(ctx, until, p.idle)
+// finalFlush flushes the remaining writes, and takes the transaction over from the flush machine for the commit. On an
+// error it rolls the transaction back.
+func (p *flusher) finalFlush(ctx context.Context, op string, o *txn.Outcome) (*txn.Flushed, error) {
+	p.machine.Learn(&txn.Closing{})
+	deadline := p.flushDeadline(ctx)
+	flushed := p.await(ctx, deadline, p.idle)
+	if flushed && p.checkCommittable(op) == nil && p.txn.buffer.Len() > 0 {
+		p.startFlush(ctx, min(deadline, p.txn.snapshot.client.deadline(ctx)))
+		flushed = p.await(ctx, deadline, p.idle)
 	}
-	err := p.doomed(op)
+	err := p.checkCommittable(op)
 	if err == nil && !flushed {
-		err = p.late(ctx, op)
+		err = p.waitError(ctx, op)
 	}
 	if err == nil && !p.txn.snapshot.client.holders.take(p.txn) {
-		err = p.doomed(op) // the machine has just ended by itself
+		err = p.checkCommittable(op) // the machine has just rolled the transaction back
 	}
 	if err == nil {
 		p.mu.Lock()
 		extent := p.extent
 		p.mu.Unlock()
-		p.load.Learn(&txn.Handover{})
+		p.machine.Learn(&txn.Handover{})
 		return &extent, nil
 	}
 	p.mu.Lock()
 	*o = txn.Outcome{Kind: txn.Aborted, Failure: p.failure}
 	p.mu.Unlock()
-	p.abandon(ctx)
+	p.rollback(ctx)
 	return nil, err
 }
 
-// abandon rolls the transaction back. It returns when others do not meet it as alive any more, and the locks are
-// removed in the background. When ctx or the time of a call ends, all of that goes on there.
-func (p *pipeline) abandon(ctx context.Context) {
-	p.end()
-	defer p.charge(ctx)
+// rollback rolls the transaction back. It returns once other transactions no longer see it as alive; the remaining
+// locks are removed in the background. If ctx is done or the default timeout passes first, the whole rollback continues
+// in the background.
+func (p *flusher) rollback(ctx context.Context) {
+	p.beginFinish()
+	defer p.chargeCall(ctx)
 	c := p.txn.snapshot.client
 	if !c.holders.take(p.txn) {
-		return // nothing was sent, or the commit decides
+		return // nothing was flushed, or the commit has taken over
 	}
 	p.txn.recordOutcome(Aborted, 0)
-	p.load.Learn(&txn.Abandon{})
-	p.await(ctx, min(c.deadline(ctx), c.driver.Now().Add(c.settings.timeout)), func() bool { return p.ended })
+	p.machine.Learn(&txn.Abandon{})
+	p.await(ctx, min(c.deadline(ctx), c.driver.Now().Add(c.settings.timeout)), func() bool { return p.aborted })
 }

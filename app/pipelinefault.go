@@ -2,15 +2,15 @@ package app
 
 import "github.com/tikvx/tikvx/ports"
 
-// flushFault is the last region error of a flush, apart from those that only redirect it.
-type flushFault struct {
+// flushRegionError is the last region error of a flush, not counting errors that only redirect the request.
+type flushRegionError struct {
 	kind ports.FaultKind
-	// flushed is the number of buffers that were on the stores then: the error is of the next one.
+	// flushed is the number of completed flushes when the error arrived. The error belongs to the next flush.
 	flushed uint64
 }
 
-// noteFault records the region error of an event of the machine.
-func (p *pipeline) noteFault(ev *ports.Event) {
+// recordRegionError stores the region error of a Flush response, if ev carries one.
+func (p *flusher) recordRegionError(ev *ports.Event) {
 	reply, ok := ev.Reply.(*ports.FlushReply)
 	if !ok || reply == nil || reply.Region() == nil {
 		return
@@ -21,15 +21,16 @@ func (p *pipeline) noteFault(ev *ports.Event) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.fault = flushFault{kind: kind, flushed: p.flushed}
+	p.regionErr = flushRegionError{kind: kind, flushed: p.flushed}
 }
 
-// withFault adds why stores refuse the flush in flight to the error of a call whose time has ended before that of the
-// flush. mu is locked.
-func (p *pipeline) withFault(e *Error) *Error {
-	if f := p.fault; f.kind != ports.FaultNone && f.flushed == p.flushed && e.Code == ErrUnavailable && e.Attempts == 0 {
+// withRegionError adds the in-flight flush's last region error to e, if e is the error of a call that timed out before
+// the flush did. The caller holds mu.
+func (p *flusher) withRegionError(e *Error) *Error {
+	f := p.regionErr
+	if f.kind != ports.FaultNone && f.flushed == p.flushed && e.Code == ErrUnavailable && e.Attempts == 0 {
 		e.Fault = f.kind
-		e.Text += "; stores refuse a flush: " + f.kind.Text()
+		e.Text += "; stores reject a flush: " + f.kind.Text()
 	}
 	return e
 }

@@ -9,9 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// get returns the value of a key that is not in the buffer.
-func (p *pipeline) get(ctx context.Context, op string, key []byte) ([]byte, error) {
-	own, rest, err := p.read(ctx, op, [][]byte{key})
+// get reads a key that is not in the write buffer: from the flushed writes if they contain it, otherwise from the
+// snapshot.
+func (p *flusher) get(ctx context.Context, op string, key []byte) ([]byte, error) {
+	own, rest, err := p.lookup(ctx, op, [][]byte{key})
 	switch {
 	case err != nil:
 		return nil, err
@@ -21,52 +22,52 @@ func (p *pipeline) get(ctx context.Context, op string, key []byte) ([]byte, erro
 	return p.txn.snapshot.get(ctx, op, key)
 }
 
-// read looks for sorted keys among those that were given to the machine. It returns those that have a value there, and
-// those that are not there.
-func (p *pipeline) read(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {
-	if err := p.doomed(op); err != nil {
+// lookup looks up sorted keys in the in-flight and flushed writes. own has the keys that the transaction has put, and
+// rest the keys that it has not written. Keys that it has deleted are in neither.
+func (p *flusher) lookup(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {
+	if err := p.checkCommittable(op); err != nil {
 		return nil, nil, err
 	}
 	p.mu.Lock()
-	flying, extent, flushed := p.flying, p.extent, p.flushed > 0
+	inFlight, extent, flushed := p.inFlight, p.extent, p.flushed > 0
 	p.mu.Unlock()
-	if flying == nil && !flushed {
+	if inFlight == nil && !flushed {
 		return nil, keys, nil
 	}
-	var asked [][]byte
+	var maybeFlushed [][]byte
 	for _, k := range keys {
 		value, state := []byte(nil), buffer.Absent
-		if flying != nil {
-			value, state = flying.Get(k)
+		if inFlight != nil {
+			value, state = inFlight.Get(k)
 		}
 		switch {
 		case state == buffer.Present:
 			own = append(own, KV{Key: k, Value: bytes.Clone(value)})
 		case state == buffer.Deleted:
 		case flushed && extent.Range.Contains(k):
-			asked = append(asked, k)
+			maybeFlushed = append(maybeFlushed, k)
 		default:
 			rest = append(rest, k)
 		}
 	}
-	if len(asked) == 0 {
+	if len(maybeFlushed) == 0 {
 		return own, rest, nil
 	}
-	found, missing, err := p.readFlushed(ctx, op, asked)
+	found, missing, err := p.readFlushed(ctx, op, maybeFlushed)
 	if err != nil {
 		return nil, nil, err
 	}
 	return mergePairs(own, found), mergeKeys(rest, missing), nil
 }
 
-// readFlushed asks the stores for keys that the transaction may have flushed.
-func (p *pipeline) readFlushed(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {
-	pairs, err := p.ask(ctx, op, keys)
+// readFlushed reads keys that the transaction may have flushed from the stores. Its results are the same as lookup's.
+func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {
+	pairs, err := p.bufferBatchGet(ctx, op, keys)
 	if err != nil {
 		return nil, nil, err
 	}
 	if len(pairs) < len(keys) {
-		if err := p.alive(ctx, op); err != nil {
+		if err := p.checkAlive(ctx, op); err != nil {
 			return nil, nil, err
 		}
 	}
@@ -83,23 +84,24 @@ func (p *pipeline) readFlushed(ctx context.Context, op string, keys [][]byte) (o
 	return own, rest, nil
 }
 
-// ask returns what the stores have of the transaction under sorted keys; the values of deleted ones are empty.
-func (p *pipeline) ask(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
+// bufferBatchGet reads the transaction's flushed writes of sorted keys from the stores. A deleted key has an empty
+// value.
+func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
 	t, c := p.txn, p.txn.snapshot.client
 	o := poolsOf(c).flushed.Op()
 	o.Machine.Init(keys, t.start, t.snapshot.options.attributes, c.deadline(ctx))
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	failure, pairs := *o.Machine.Failure(), o.Machine.Pairs()
 	o.Release()
-	if run != nil || failure.Failed() {
-		return nil, failed(ctx, op, NotApplied, run, &failure)
+	if runErr != nil || failure.Failed() {
+		return nil, failed(ctx, op, NotApplied, runErr, &failure)
 	}
 	return pairs, nil
 }
 
-// eachFlushed calls fn for each key of a range to which a flush has given a value. The client does not remember these
-// keys, and a scan skips them, so they are found by their locks. The caller has entered the gate as a writer.
-func (p *pipeline) eachFlushed(ctx context.Context, op string, r KeyRange, fn func(key []byte) error) error {
+// eachFlushed calls fn for each key of a range that a flush has put. The client does not remember these keys, and a
+// scan skips them, so they are found by their locks. The caller has entered the guard as a writer.
+func (p *flusher) eachFlushed(ctx context.Context, op string, r KeyRange, fn func(key []byte) error) error {
 	t, c := p.txn, p.txn.snapshot.client
 	if !p.begun() {
 		return nil
@@ -111,8 +113,8 @@ func (p *pipeline) eachFlushed(ctx context.Context, op string, r KeyRange, fn fu
 	if err != nil || !extent.Range.Overlaps(r) {
 		return err
 	}
-	c.Admin().scanLocks(ctx, op, r, t.start, func(l Lock, failure error) bool {
-		err = failure
+	c.Admin().scanLocks(ctx, op, r, t.start, func(l Lock, scanErr error) bool {
+		err = scanErr
 		if err == nil && l.StartTS == t.start && l.Kind == ports.KindPut {
 			err = fn(l.Key)
 		}
@@ -121,17 +123,17 @@ func (p *pipeline) eachFlushed(ctx context.Context, op string, r KeyRange, fn fu
 	return err
 }
 
-// alive returns an error if others have rolled the transaction back, as they may when its primary was not renewed in
-// time, or with [Client.AbortTxn]. They remove its other locks after that: a key that was not found before may have
-// been written all the same.
-func (p *pipeline) alive(ctx context.Context, op string) error {
+// checkAlive returns an error if another client has rolled the transaction back, after the primary's TTL expired or
+// with [Client.AbortTxn]. The secondary locks are then removed too, so a key that a read did not find may have been
+// flushed nevertheless.
+func (p *flusher) checkAlive(ctx context.Context, op string) error {
 	p.mu.Lock()
 	primary := p.extent.Primary
 	p.mu.Unlock()
 	if primary == nil {
-		return p.doomed(op)
+		return p.checkCommittable(op)
 	}
-	found, err := p.ask(ctx, op, [][]byte{primary})
+	found, err := p.bufferBatchGet(ctx, op, [][]byte{primary})
 	if err != nil {
 		return err
 	}
@@ -142,10 +144,10 @@ func (p *pipeline) alive(ctx context.Context, op string) error {
 		}
 		p.mu.Unlock()
 	}
-	return p.doomed(op)
+	return p.checkCommittable(op)
 }
 
-// mergeKeys merges sorted lists without common keys.
+// mergeKeys merges two sorted lists that have no key in common.
 func mergeKeys(a, b [][]byte) [][]byte {
 	all := make([][]byte, 0, len(a)+len(b))
 	for len(a) > 0 && len(b) > 0 {

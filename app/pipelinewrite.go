@@ -9,43 +9,48 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// makeRoom returns when something can be written. Writes go on to the stores, and so need an enabled keyspace.
-func (p *pipeline) makeRoom(op string) error {
-	if err := cmp.Or(p.doomed(op), p.txn.snapshot.client.checkKeyspaceState(op)); err != nil || !p.full() {
+// waitForSpace blocks until the write buffer has space. It also checks that the keyspace is enabled, because the write
+// will be flushed to the stores.
+func (p *flusher) waitForSpace(op string) error {
+	if err := cmp.Or(p.checkCommittable(op), p.txn.snapshot.client.checkKeyspaceState(op)); err != nil || !p.full() {
 		return err
 	}
 	if !p.await(p.ctx, p.flushDeadline(p.ctx), p.idle) {
-		if err := p.doomed(op); err != nil {
+		if err := p.checkCommittable(op); err != nil {
 			return err
 		}
-		return p.refuse(op)
+		return p.failWrite(op)
 	}
-	if err := p.doomed(op); err != nil {
+	if err := p.checkCommittable(op); err != nil {
 		return err
 	}
-	p.spill()
+	p.maybeFlush()
 	return nil
 }
 
-// patient reports whether the flushes of a call go on for as long as they make progress or wait for tokens of the
-// resource group. The default timeout is for stores that fail, and would roll back a load that is only slow.
-func (p *pipeline) patient(ctx context.Context) bool {
-	_, limited := ctx.Deadline()
-	_, ownDeadline := p.ctx.Deadline() // that of earlier flushes, which can be much later than the default timeout
-	return !limited && (!ownDeadline || p.txn.snapshot.options.attributes.ResourceGroup != "")
+// extendsDeadline reports whether a call's flushes may continue for as long as they make progress or wait for the
+// resource group's tokens. The default timeout is meant for failing stores, and must not roll back a transaction that
+// is only slow.
+func (p *flusher) extendsDeadline(ctx context.Context) bool {
+	_, hasDeadline := ctx.Deadline()
+	// The transaction's deadline applies to earlier flushes, and can be much later than the default timeout.
+	_, txnHasDeadline := p.ctx.Deadline()
+	return !hasDeadline && (!txnHasDeadline || p.txn.snapshot.options.attributes.ResourceGroup != "")
 }
 
-// flushDeadline returns until when a call waits for flushes. A patient one relies on their own deadlines.
-func (p *pipeline) flushDeadline(ctx context.Context) ports.Instant {
-	if p.patient(ctx) {
+// flushDeadline returns the deadline of a call's wait for flushes. If extendsDeadline is true, the call has no deadline
+// and relies on the deadlines of the flushes.
+func (p *flusher) flushDeadline(ctx context.Context) ports.Instant {
+	if p.extendsDeadline(ctx) {
 		return ports.Never
 	}
 	return p.txn.snapshot.client.deadline(ctx)
 }
 
-// refuse returns the error of a write that found no room in time. The transaction lacks it, and so cannot be committed.
-func (p *pipeline) refuse(op string) error {
-	err := p.late(p.ctx, op)
+// failWrite returns the error of a write whose wait for buffer space timed out. The write is missing from the
+// transaction, so failWrite also prevents the commit.
+func (p *flusher) failWrite(op string) error {
+	err := p.waitError(p.ctx, op)
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.err == nil {
@@ -54,11 +59,11 @@ func (p *pipeline) refuse(op string) error {
 	return p.err
 }
 
-// full reports whether what was written is enough to be flushed.
-func (p *pipeline) full() bool { return p.txn.buffer.Size() > 0 && p.txn.buffer.Size() >= p.size/2 }
+// full reports whether the write buffer has reached the flush threshold, which is half of [BufferSize].
+func (p *flusher) full() bool { return p.txn.buffer.Size() > 0 && p.txn.buffer.Size() >= p.size/2 }
 
-// spill gives the buffer to the machine if it is full and the machine has nothing to do.
-func (p *pipeline) spill() {
+// maybeFlush starts a flush if the write buffer is full and no flush is in flight.
+func (p *flusher) maybeFlush() {
 	if !p.full() {
 		return
 	}
@@ -66,17 +71,18 @@ func (p *pipeline) spill() {
 	idle := p.idle()
 	p.mu.Unlock()
 	if idle {
-		p.seal(p.ctx, p.txn.snapshot.client.deadline(p.ctx))
+		p.startFlush(p.ctx, p.txn.snapshot.client.deadline(p.ctx))
 	}
 }
 
-// seal gives what is written to the machine, which must have flushed the buffer before, and begins an empty one.
-func (p *pipeline) seal(call context.Context, deadline ports.Instant) {
+// startFlush hands the write buffer to the flush machine, and gives the transaction an empty buffer. The previous flush
+// must be complete.
+func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 	t, c := p.txn, p.txn.snapshot.client
 	if p.sealed == 0 {
-		var ctx context.Context = metered{p.ctx, &p.spent}
-		load, err := poolsOf(c).loads.HostFor(ctx, func(l *loader) {
-			l.pipe = p
+		var ctx context.Context = meteredContext{p.ctx, &p.meter}
+		machine, err := poolsOf(c).loads.HostFor(ctx, func(l *flushMachine) {
+			l.flusher = p
 			l.Init(txn.LoadParams{
 				StartTS: t.start, Began: t.began, Attributes: t.snapshot.options.attributes, Workers: p.workers,
 				FailOnLock: t.commits.failOnLock,
@@ -84,51 +90,51 @@ func (p *pipeline) seal(call context.Context, deadline ports.Instant) {
 		})
 		if err != nil {
 			p.mu.Lock()
-			p.ended, p.failure = true, sm.Failure{Code: sm.FailCancelled} // the client is closed
+			p.aborted, p.failure = true, sm.Failure{Code: sm.FailCancelled} // the client is closed
 			p.mu.Unlock()
 			return
 		}
 		p.mu.Lock()
-		p.load = load
-		ending := p.ending
+		p.machine = machine
+		finishing := p.finishing
 		p.mu.Unlock()
 		c.watch(t)
 		c.holders.add(t)
-		if ending || p.ctx.Err() != nil { // perhaps before there was a machine that could be told
-			load.End()
+		if finishing || p.ctx.Err() != nil { // cancel may have run before the machine existed
+			machine.End()
 		}
 	}
 	full := t.buffer.Take()
 	t.recordWrites(&full, nil)
-	p.reset()
+	p.resetBuffer()
 	p.mu.Lock()
 	p.sealed++
 	p.keys, p.bytes = p.keys+full.Len(), p.bytes+full.Size()
-	p.flying, p.since = &full, c.driver.Now()
+	p.inFlight, p.flushStart = &full, c.driver.Now()
 	p.mu.Unlock()
-	g := &txn.Generation{View: full.View(), Deadline: deadline, Patient: p.patient(call)}
+	g := &txn.Generation{View: full.View(), Deadline: deadline, Patient: p.extendsDeadline(callCtx)}
 	if g.Patient {
 		g.Timeout = c.settings.timeout
 	}
-	p.load.Learn(g)
+	p.machine.Learn(g)
 }
 
-// flush returns when everything that was written is on the stores.
-func (p *pipeline) flush(ctx context.Context, op string) error {
+// flush blocks until all writes so far are on the stores.
+func (p *flusher) flush(ctx context.Context, op string) error {
 	deadline := p.flushDeadline(ctx)
 	for {
 		if err := p.awaitFlush(ctx, op, deadline); err != nil || p.txn.buffer.Len() == 0 {
 			return err
 		}
-		p.seal(p.ctx, p.txn.snapshot.client.deadline(p.ctx))
+		p.startFlush(p.ctx, p.txn.snapshot.client.deadline(p.ctx))
 	}
 }
 
-// awaitFlush returns when no flush is in flight. It starts none.
-func (p *pipeline) awaitFlush(ctx context.Context, op string, deadline ports.Instant) error {
+// awaitFlush blocks until no flush is in flight. It does not start a flush.
+func (p *flusher) awaitFlush(ctx context.Context, op string, deadline ports.Instant) error {
 	idle := p.await(ctx, deadline, p.idle)
-	if err := p.doomed(op); err != nil || idle {
+	if err := p.checkCommittable(op); err != nil || idle {
 		return err
 	}
-	return p.late(ctx, op)
+	return p.waitError(ctx, op)
 }

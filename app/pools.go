@@ -23,7 +23,7 @@ type pools struct {
 	locks      *drive.Pool[acquirer]
 	heartbeats *drive.Pool[heartbeater]
 	releases   *drive.Pool[releaser]
-	loads      *drive.Pool[loader]
+	loads      *drive.Pool[flushMachine]
 	lateHolds  *drive.Pool[lateHold]
 	flushed    *drive.Pool[read.Buffered]
 	inquiries  *drive.Pool[lock.Inquiry]
@@ -38,7 +38,7 @@ type pools struct {
 	inspects  *drive.Pool[admin.Inspect]
 	rangeJobs *drive.Pool[admin.RangeJob]
 	storeJobs *drive.Pool[admin.Stores]
-	barriers  *drive.Pool[barrier]
+	barriers  *drive.Pool[barrierMachine]
 	shares    *drive.Pool[limit.Release]
 
 	rawPoints  *drive.Pool[raw.Point]
@@ -65,7 +65,7 @@ func newPools(driver *drive.Driver, transactional, plain key.Codec) *pools {
 		heartbeats: drive.NewPool[heartbeater](driver, transactional).As("keep locks alive"),
 		releases:   drive.NewPool[releaser](driver, transactional).As("release locks"),
 		lateHolds:  drive.NewPool[lateHold](driver, key.Codec{}),
-		loads:      drive.NewPool[loader](driver, transactional).As("run load"),
+		loads:      drive.NewPool[flushMachine](driver, transactional).As("run load"),
 		flushed:    drive.NewPool[read.Buffered](driver, transactional),
 		inquiries:  drive.NewPool[lock.Inquiry](driver, transactional),
 		doubts:     drive.NewPool[lock.TxnResolver](driver, transactional).As("resolve locks of unknown outcome"),
@@ -77,7 +77,7 @@ func newPools(driver *drive.Driver, transactional, plain key.Codec) *pools {
 		allLocks:   drive.NewPool[lock.RangeResolver](driver, everywhere),
 		splits:     drive.NewPool[admin.Split](driver, transactional),
 		allSplits:  drive.NewPool[admin.Split](driver, everywhere),
-		barriers:   drive.NewPool[barrier](driver, transactional).As("hold garbage collection"),
+		barriers:   drive.NewPool[barrierMachine](driver, transactional).As("hold garbage collection"),
 		shares:     drive.NewPool[limit.Release](driver, key.Codec{}),
 		rawPoints:  drive.NewPool[raw.Point](driver, plain),
 		rawBatches: drive.NewPool[raw.Batch](driver, plain),

@@ -13,7 +13,7 @@ type Savepoint struct {
 // cannot be used now, the savepoint's Rollback says why.
 func (t *Txn) Savepoint() Savepoint {
 	const op = "savepoint"
-	if err := t.unpipelined(op, "Savepoint"); err != nil {
+	if err := t.checkNotPipelined(op, "Savepoint"); err != nil {
 		return Savepoint{err: err}
 	}
 	if err := t.enter(op); err != nil {

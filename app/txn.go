@@ -38,7 +38,7 @@ type Txn struct {
 	// other.
 	viewing sync.Mutex
 	// pipe carries the writes of a pipelined transaction to the stores, nil for others.
-	pipe *pipeline
+	pipe *flusher
 	// hold is a GC barrier: with holds from the beginning, else when a pipelined transaction lasts. It is nil in other
 	// transactions.
 	hold  *Hold
@@ -88,7 +88,7 @@ func (c *Client) begin(
 		t.hold = &Hold{client: c, ts: t.start}
 	}
 	if t.holds {
-		if err := t.hold.begin(ctx, op, deadline); err != nil {
+		if err := t.hold.acquire(ctx, op, deadline); err != nil {
 			return nil, err
 		}
 	}
@@ -176,7 +176,7 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 		sorted, own = t.takeOwn(sorted)
 	}
 	if t.pipe != nil {
-		flushed, rest, err := t.pipe.read(ctx, op, sorted)
+		flushed, rest, err := t.pipe.lookup(ctx, op, sorted)
 		if err != nil {
 			return nil, err
 		}
@@ -233,7 +233,7 @@ func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
 
 // beginScan checks a scan, and returns the transaction's own writes as they are now.
 func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer.View, error) {
-	if err := t.unpipelined(s.op, "Scan"); err != nil {
+	if err := t.checkNotPipelined(s.op, "Scan"); err != nil {
 		return buffer.View{}, err
 	}
 	if err := t.snapshot.beginScan(ctx, s, opts); err != nil {
@@ -287,10 +287,10 @@ func (t *Txn) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 // transactions keep none.
 func (t *Txn) Put(key, value []byte) error {
 	const op = "put"
-	if err := t.enterWrite(op); err != nil {
+	if err := t.enterKeyWrite(op); err != nil {
 		return err
 	}
-	defer t.leaveWrite()
+	defer t.leaveKeyWrite()
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
@@ -304,10 +304,10 @@ func (t *Txn) Put(key, value []byte) error {
 // and deleted again is only checked, so that another transaction can insert it at the same time.
 func (t *Txn) Insert(key, value []byte) error {
 	const op = "insert"
-	if err := t.enterWrite(op); err != nil {
+	if err := t.enterKeyWrite(op); err != nil {
 		return err
 	}
-	defer t.leaveWrite()
+	defer t.leaveKeyWrite()
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
@@ -320,10 +320,10 @@ func (t *Txn) Insert(key, value []byte) error {
 // Delete removes a key when the transaction commits, whether it is there or not.
 func (t *Txn) Delete(key []byte) error {
 	const op = "delete"
-	if err := t.enterWrite(op); err != nil {
+	if err := t.enterKeyWrite(op); err != nil {
 		return err
 	}
-	defer t.leaveWrite()
+	defer t.leaveKeyWrite()
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
@@ -414,7 +414,7 @@ func (t *Txn) Rollback(ctx context.Context) (err error) {
 	case occupied:
 		return refused(op, ErrConcurrentUse, "", "")
 	case entered:
-		t.hold.leave()
+		t.hold.releaseAsync()
 		t.unlock(ctx)
 	case closed:
 	}

@@ -40,18 +40,18 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 		t.gate.leaveWrite()
 		return Commit{}, t.uncommitted(ctx, op, occupied)
 	}
-	defer t.hold.leave()
-	t.pipe.end()
+	defer t.hold.releaseAsync()
+	t.pipe.beginFinish()
 	empty := t.buffer.Len() == 0 && t.checks.empty() && query(t.locks, (*pessimistic.Session).Len) == 0 && !t.pipe.begun()
-	if empty && t.pipe.doomed(op) == nil && t.doomed(op) == nil { // otherwise writes may have been refused
+	if empty && t.pipe.checkCommittable(op) == nil && t.doomed(op) == nil { // otherwise writes may have been refused
 		o.Kind = txn.Committed
 		t.gate.end(Committed)
 		return t.report(Commit{}), nil
 	}
 	commit, err := t.carryOut(ctx, op, deadline, o)
-	t.pipe.charge(ctx)
+	t.pipe.chargeCall(ctx)
 	if c.hooks != nil {
-		keys, bytes := t.written()
+		keys, bytes := t.writeTotals()
 		c.ended(ctx, CommitEnd{Outcome: OutcomeOf(err), Commit: commit, Keys: keys, Bytes: bytes, Err: err})
 	}
 	return commit, err
@@ -68,7 +68,7 @@ func (t *Txn) carryOut(ctx context.Context, op string, deadline ports.Instant, o
 	if t.pipe.begun() {
 		return t.pipe.commit(ctx, op, o)
 	}
-	if err := t.pipe.doomed(op); err != nil { // writes may have been refused
+	if err := t.pipe.checkCommittable(op); err != nil { // writes may have been refused
 		o.Kind = txn.Aborted
 		t.gate.end(Aborted)
 		return Commit{}, err
@@ -95,7 +95,7 @@ func (t *Txn) uncommitted(ctx context.Context, op string, e entry) error {
 	err := t.refuse(op, e)
 	if t.managed {
 		t.gate.discard()
-		t.hold.leave()
+		t.hold.releaseAsync()
 		t.unlock(ctx)
 	}
 	err.Outcome = t.gate.outcome()
@@ -163,7 +163,7 @@ func (t *Txn) decide(
 func (t *Txn) noteOutcome(outcome Outcome, commitTS ports.Timestamp, begin ports.Instant) {
 	c := t.snapshot.client
 	t.recordOutcome(outcome, commitTS)
-	keys, _ := t.written()
+	keys, _ := t.writeTotals()
 	c.committed(outcome, keys, c.driver.Now().Sub(begin))
 }
 

@@ -57,10 +57,10 @@ func (m *heartbeater) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	switch {
 	case m.Done():
-		h.hold.leave()
+		h.hold.releaseAsync()
 	case ev.Now >= h.due:
 		h.due = ports.Never
-		h.hold.beginLate()
+		h.hold.acquireAsync()
 	}
 }
 
@@ -131,5 +131,5 @@ func (l *txnLocks) leaveHold() {
 	hold := l.hold
 	l.hold = nil
 	l.mu.Unlock()
-	hold.leave()
+	hold.releaseAsync()
 }

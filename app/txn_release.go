@@ -27,7 +27,7 @@ func (t *Txn) releaseIdle(ctx context.Context) {
 func (t *Txn) unlock(ctx context.Context) {
 	c, l := t.snapshot.client, t.locks
 	if t.pipe != nil {
-		t.pipe.abandon(ctx)
+		t.pipe.rollback(ctx)
 		return
 	}
 	if l == nil || c.driver.Enter() != nil {

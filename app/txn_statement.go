@@ -42,7 +42,7 @@ func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (er
 	if fn == nil {
 		return misuse(op, "function", "nil")
 	}
-	if err := t.unpipelined(op, "Statement"); err != nil {
+	if err := t.checkNotPipelined(op, "Statement"); err != nil {
 		return err
 	}
 	if t.locks == nil {
@@ -157,7 +157,7 @@ func (s *statement) enter(ctx context.Context) error {
 	t.statement.Store(nil)
 	if e == occupied {
 		t.gate.discard()
-		t.hold.leave()
+		t.hold.releaseAsync()
 		t.unlock(ctx)
 	}
 	return t.refuse(s.op, e)

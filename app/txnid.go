@@ -89,7 +89,7 @@ func (t *Txn) ID() (TxnID, error) {
 	primary := query(t.locks, (*pessimistic.Session).PinPrimary)
 	switch {
 	case t.pipe != nil:
-		return t.pipe.id(op)
+		return t.pipe.txnID(op)
 	case primary != nil:
 	case t.locks != nil:
 		return TxnID{}, misuse(op, "transaction", "nothing is locked yet")

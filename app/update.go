@@ -92,12 +92,12 @@ func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) er
 	defer func() {
 		if !good {
 			t.gate.discard()
-			t.hold.leave()
+			t.hold.releaseAsync()
 			t.unlock(ctx)
 		}
 	}()
 	err := fn(ctx, t)
-	t.again = t.rerunDoomed(err, t.pipe.rerun(t.again))
+	t.again = t.rerunDoomed(err, t.pipe.retryCauseOr(t.again))
 	good = err == nil
 	return err
 }
