@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// regionsOf makes so many regions, each of which holds one of the returned keys.
+// regionsOf returns n regions and one key in each.
 func regionsOf(n int) (smtest.Regions, [][]byte) {
 	var view smtest.Regions
 	var keys [][]byte
@@ -38,7 +38,7 @@ func benchEnv(view smtest.Regions) sm.Env {
 	}
 }
 
-// A get allocates the value, and nothing else above the wire.
+// A Get allocates only the value, not counting the transport.
 func TestGetAllocations(t *testing.T) {
 	view, keys := regionsOf(3)
 	env := benchEnv(view)
@@ -60,7 +60,7 @@ func TestGetAllocations(t *testing.T) {
 	require.True(t, found && m.Done() && len(value) == 100)
 }
 
-// The number of regions does not show in the allocations of a batch get.
+// A BatchGet's allocation count does not depend on the number of regions.
 func TestBatchGetAllocations(t *testing.T) {
 	counts := map[int]float64{}
 	for _, n := range []int{10, 100} {

@@ -17,38 +17,36 @@ import (
 //	idle ──Start──▶ working ──all read──▶ checking the safe point ──▶ finished
 //	                   └──────────────failure, cancel────────────────────▲
 //
-// While it works, an engine spreads the keys over regions. Some of the keys that a worker
-// has asked for can be locked:
+// In the working state, a fanout engine distributes the keys over regions. A worker may find some of its keys locked:
 //
 //	reading ──some keys locked──▶ locked ──next round──▶ resolving ──those keys again──▶ reading
 //
-// One resolver serves all workers: while it is at work, the locks that others meet
-// wait for its next round.
+// All workers share one resolver. Locks found during a round wait for the next round.
 type BatchGet struct {
 	keys     [][]byte `fp:"shared"`
-	ts       ports.Timestamp
+	readTS   ports.Timestamp
 	options  Options
 	deadline ports.Instant
 	state    batchState
 
 	fan fanout.Engine[batchGetRequest]
-	// locked are the workers whose locks, in met, wait for the next round, resolving those
-	// whose locks are in the present one.
+	// locked is the set of workers whose locks (in pendingLocks) wait for the next round. resolving is the set whose locks
+	// are in the current round.
 	locked, resolving fanout.Set
-	met               []ports.Lock
-	locks             lock.Resolver
+	pendingLocks      []ports.Lock
+	resolver          lock.Resolver
 
-	// pairs has a place for each key until the answer, and memory room for values.
-	pairs  []ports.KV
-	memory []byte `fp:"-"`
-	// committed are the commit timestamps of the pairs, one for one, if the options ask for them.
-	committed []ports.Timestamp
-	// safePoint finds out in the end whether garbage collection has left holes.
+	// pairs has one slot per key until the read finishes. valueBuf is the buffer into which values are copied.
+	pairs    []ports.KV
+	valueBuf []byte `fp:"-"`
+	// commitTSs is parallel to pairs, and is set only with Options.CommitTS.
+	commitTSs []ports.Timestamp
+	// safePoint checks at the end that the GC safe point has not passed the read timestamp.
 	safePoint gc.Check
 	failure   sm.Failure
 }
 
-// batchGetRequest is filled in for each attempt anew.
+// batchGetRequest is a worker's request, which is rebuilt for each attempt.
 type batchGetRequest struct {
 	ports.BatchGetRequest `fp:"-"`
 }
@@ -64,23 +62,22 @@ const (
 
 var batchStates = [...]string{"idle", "working", "checking", "finished"}
 
-// Init prepares a read of keys, which are sorted, distinct, not empty, and borrowed
-// until the answer.
+// Init prepares a read of keys, which must be sorted, distinct and non-empty. They are borrowed until the machine is
+// Done.
 func (m *BatchGet) Init(keys [][]byte, ts ports.Timestamp, opt Options, deadline ports.Instant) {
-	*m = BatchGet{keys: keys, ts: ts, options: opt, deadline: deadline, fan: m.fan, pairs: rows.Recycle(m.pairs)}
+	*m = BatchGet{keys: keys, readTS: ts, options: opt, deadline: deadline, fan: m.fan, pairs: rows.Recycle(m.pairs)}
 	m.fan.Start(keys, hopWorkers)
 }
 
-// Forget drops what the machine was given and what it found, and keeps memory of its
-// own for the next Init. The machine must be done, or never started.
+// Forget drops the references to the input and the result, and keeps the buffers for the next Init. The machine must be
+// done or not started.
 func (m *BatchGet) Forget() {
 	m.fan.Forget()
 	*m = BatchGet{fan: m.fan, pairs: rows.Recycle(m.pairs)}
 }
 
-// Pairs returns what was found, in the order of the keys; absent keys have no pair.
-// The list is valid until Forget. The keys are those that Init was given, the values
-// belong to the caller. Values share pieces of memory: one that is kept keeps others.
+// Pairs returns the pairs in key order. Absent keys have no pair. The slice is valid until Forget. The keys are those
+// passed to Init, and the caller owns the values. Values share allocations, so retaining one retains others.
 func (m *BatchGet) Pairs() []ports.KV {
 	if m.failure.Failed() || m.state == batchWorking || m.state == batchChecking {
 		return nil
@@ -88,10 +85,10 @@ func (m *BatchGet) Pairs() []ports.KV {
 	return m.pairs
 }
 
-// CommitTS returns when the values of the pairs were committed, if the options ask for it.
-func (m *BatchGet) CommitTS() []ports.Timestamp { return m.committed }
+// CommitTS returns the commit_ts of each pair if Options.CommitTS is set.
+func (m *BatchGet) CommitTS() []ports.Timestamp { return m.commitTSs }
 
-// Failure returns why it failed; the zero failure if it did not.
+// Failure returns the reason why the read failed, or the zero Failure.
 func (m *BatchGet) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -115,17 +112,17 @@ func (m *BatchGet) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (m *BatchGet) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch {
-	case !m.ts.Readable() || m.ts == ports.MaxTimestamp:
-		m.answer(sm.Failure{Code: sm.FailMisuse, Text: "no timestamp that a batch get can read at"}, out)
+	case !m.readTS.Readable() || m.readTS == ports.MaxTimestamp:
+		m.complete(sm.Failure{Code: sm.FailMisuse, Text: "no timestamp that a batch get can read at"}, out)
 		return
 	case len(m.keys) > 0 && len(m.keys[0]) == 0:
-		m.answer(sm.Failure{Code: sm.FailMisuse, Text: "empty key"}, out)
+		m.complete(sm.Failure{Code: sm.FailMisuse, Text: "empty key"}, out)
 		return
 	}
 	m.state = batchWorking
 	m.pairs = slices.Grow(m.pairs[:0], len(m.keys))[:len(m.keys)]
 	if m.options.CommitTS {
-		m.committed = make([]ports.Timestamp, len(m.keys))
+		m.commitTSs = make([]ports.Timestamp, len(m.keys))
 	}
 	m.advance(env, now, out)
 }
@@ -137,7 +134,7 @@ func (m *BatchGet) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	if env.Hop(ev) == hopLocks {
 		env.Enter(hopLocks)
-		m.locks.Step(env, ev, out)
+		m.resolver.Step(env, ev, out)
 		env.Leave()
 	} else if i := m.fan.Step(env, ev, out); i >= 0 {
 		m.onCallState(env, ev.Now, i, out)
@@ -145,7 +142,8 @@ func (m *BatchGet) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.advance(env, ev.Now, out)
 }
 
-// advance reads and resolves as far as it gets, and answers when all keys are read.
+// advance starts as many requests and lock resolution rounds as possible, and checks the safe point once all keys are
+// read.
 func (m *BatchGet) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := fanout.Rules{
 		Call: route.Spec{
@@ -157,38 +155,37 @@ func (m *BatchGet) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		if i := m.fan.Next(env, now, &rules, out); i >= 0 {
 			m.onCallState(env, now, i, out)
 		} else if f := m.fan.Failure(); f.Failed() {
-			m.answer(f.Get(), out)
+			m.complete(f.Get(), out)
 		} else if !m.resolve(env, now, out) {
 			break
 		}
 	}
 	if m.state == batchWorking && m.fan.Done() {
-		m.succeed(env, now, out)
+		m.checkSafePoint(env, now, out)
 	}
 }
 
-// succeed answers with what was read, if the garbage collector has not passed the
-// timestamp of the read.
-func (m *BatchGet) succeed(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// checkSafePoint finishes the read, successfully if the GC safe point has not passed the read timestamp.
+func (m *BatchGet) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	m.state = batchChecking
 	env.Enter(hopSafePoint)
-	m.safePoint.Start(env, now, m.ts, m.deadline, out)
+	m.safePoint.Start(env, now, m.readTS, m.deadline, out)
 	env.Leave()
 	if m.safePoint.Done() {
-		m.answer(m.safePoint.Failure(), out)
+		m.complete(m.safePoint.Failure(), out)
 	}
 }
 
 func (m *BatchGet) onChecking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch hop := env.Hop(ev); {
 	case ev.Kind == ports.EventCancel:
-		m.answer(m.safePoint.Failure(), out)
+		m.complete(m.safePoint.Failure(), out)
 	case hop == hopSafePoint:
 		env.Enter(hopSafePoint)
 		m.safePoint.Step(env, ev, out)
 		env.Leave()
 		if m.safePoint.Done() {
-			m.answer(m.safePoint.Failure(), out)
+			m.complete(m.safePoint.Failure(), out)
 		}
 	}
 }
@@ -200,8 +197,8 @@ func (m *BatchGet) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	case route.Idle, route.Waiting:
 	case route.Ready:
 		req := &w.Data.BatchGetRequest
-		*req = ports.BatchGetRequest{Keys: w.Batch.Keys, TS: m.ts, NeedCommitTS: m.options.CommitTS}
-		m.options.label(w.Call.Header(), &m.locks)
+		*req = ports.BatchGetRequest{Keys: w.Batch.Keys, TS: m.readTS, NeedCommitTS: m.options.CommitTS}
+		m.options.fillHeader(w.Call.Header(), &m.resolver)
 		m.fan.Send(env, now, i, req, out)
 	case route.Finished:
 		switch r := w.Call.Result(); r.Kind {
@@ -210,69 +207,70 @@ func (m *BatchGet) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 		case route.Regroup:
 			m.fan.Regroup(i)
 		case route.Failed:
-			m.answer(r.Failure, out)
+			m.complete(r.Failure, out)
 		}
 	}
 }
 
-// await lets a worker wait for the resolver's next round.
-func (m *BatchGet) await(i int, met []ports.Lock) {
+// queueLocks makes worker i wait for the resolver's next round, which will include the given locks.
+func (m *BatchGet) queueLocks(i int, locks []ports.Lock) {
 	m.locked.Add(i)
-	for i := range met {
-		m.met = append(m.met, met[i].Clone())
+	for i := range locks {
+		m.pendingLocks = append(m.pendingLocks, locks[i].Clone())
 	}
 }
 
-// resolve begins or ends a round for the locks that were met, if it can.
+// resolve starts a round for the pending locks, or retries the workers of a finished round. It reports whether it did
+// either.
 func (m *BatchGet) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 	switch {
-	case m.resolving.Empty() && len(m.met) > 0:
+	case m.resolving.Empty() && len(m.pendingLocks) > 0:
 		m.resolving, m.locked = m.locked, fanout.Set{}
 		env.Enter(hopLocks)
-		m.locks.Start(env, now, lock.Spec{
-			Purpose: lock.Read, CallerTS: m.ts, Records: m.options.CommitTS, Attributes: m.options.Attributes,
+		m.resolver.Start(env, now, lock.Spec{
+			Purpose: lock.Read, CallerTS: m.readTS, Records: m.options.CommitTS, Attributes: m.options.Attributes,
 			Deadline: m.deadline,
-		}, m.met, out)
+		}, m.pendingLocks, out)
 		env.Leave()
-		m.met = m.met[:0]
+		m.pendingLocks = m.pendingLocks[:0]
 		return true
-	case m.resolving.Empty() || !m.locks.Resolved():
+	case m.resolving.Empty() || !m.resolver.Resolved():
 		return false
 	}
-	workers, result := m.resolving, m.locks.Result()
+	workers, result := m.resolving, m.resolver.Result()
 	m.resolving = fanout.Set{}
 	if result.Failure.Failed() {
-		m.answer(result.Failure, out)
+		m.complete(result.Failure, out)
 		return true
 	}
 	for i := workers.Next(0); i >= 0 && m.state == batchWorking; i = workers.Next(i + 1) {
 		m.fan.Enter(env, i)
-		repeat(env, now, &m.fan.Worker(i).Call, result, out)
+		retry(env, now, &m.fan.Worker(i).Call, result, out)
 		env.Leave()
 		m.onCallState(env, now, i, out)
 	}
 	return true
 }
 
-// cancel answers because the caller has gone. The failure has the attempts of the worker that made most: a cancel is
-// how a caller's own deadline comes.
+// cancel finishes the read after EventCancel. The caller's deadline also arrives as a cancel, so the failure records
+// the history of the worker with the most attempts.
 func (m *BatchGet) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	f := sm.Failure{Code: sm.FailCancelled}
 	m.fan.Cancel(env, ev, &f, out)
 	if !m.resolving.Empty() {
 		env.Enter(hopLocks)
-		m.locks.Step(env, ev, out)
+		m.resolver.Step(env, ev, out)
 		env.Leave()
-		f.Join(&m.locks.Result().Failure)
+		f.Join(&m.resolver.Result().Failure)
 	}
-	m.answer(f, out)
+	m.complete(f, out)
 }
 
-// answer releases the caller, which ends the read.
-func (m *BatchGet) answer(f sm.Failure, out *sm.Effects) {
+// complete records f, drops the slots of absent keys, and unblocks the caller.
+func (m *BatchGet) complete(f sm.Failure, out *sm.Effects) {
 	m.failure = f
-	if !m.locks.Resolved() {
-		m.locks.Cancel(out)
+	if !m.resolver.Resolved() {
+		m.resolver.Cancel(out)
 	}
 	n := 0
 	for i := range m.pairs {
@@ -280,49 +278,49 @@ func (m *BatchGet) answer(f sm.Failure, out *sm.Effects) {
 			if n < i {
 				m.pairs[n] = m.pairs[i]
 			}
-			if m.committed != nil {
-				m.committed[n] = m.committed[i]
+			if m.commitTSs != nil {
+				m.commitTSs[n] = m.commitTSs[i]
 			}
 			n++
 		}
 	}
 	clear(m.pairs[n:])
-	m.pairs, m.committed = m.pairs[:n], m.committed[:min(n, len(m.committed))]
+	m.pairs, m.commitTSs = m.pairs[:n], m.commitTSs[:min(n, len(m.commitTSs))]
 	m.state = batchFinished
 	out.Answer()
 }
 
 // CloneInto implements [sm.Cloneable].
 func (m *BatchGet) CloneInto(dst *BatchGet) {
-	fan, locks := dst.fan, dst.locks
+	fan, locks := dst.fan, dst.resolver
 	m.fan.CloneInto(&fan)
-	m.locks.CloneInto(&locks)
+	m.resolver.CloneInto(&locks)
 	*dst = *m
-	dst.fan, dst.locks = fan, locks
-	dst.met = slices.Clone(m.met)
-	for i := range dst.met {
-		dst.met[i] = m.met[i].Clone()
+	dst.fan, dst.resolver = fan, locks
+	dst.pendingLocks = slices.Clone(m.pendingLocks)
+	for i := range dst.pendingLocks {
+		dst.pendingLocks[i] = m.pendingLocks[i].Clone()
 	}
-	dst.pairs, dst.memory, dst.committed = clonePairs(m.pairs), nil, slices.Clone(m.committed)
+	dst.pairs, dst.valueBuf, dst.commitTSs = clonePairs(m.pairs), nil, slices.Clone(m.commitTSs)
 }
 
 // Fingerprint implements [sm.Machine].
 func (m *BatchGet) Fingerprint(h *sm.Hash) {
 	h.Keys(m.keys)
-	h.TS(m.ts)
+	h.TS(m.readTS)
 	m.options.fingerprint(h)
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))
 	m.fan.Fingerprint(h)
 	m.locked.Fingerprint(h)
 	m.resolving.Fingerprint(h)
-	h.Int(len(m.met))
-	for i := range m.met {
-		h.Lock(&m.met[i])
+	h.Int(len(m.pendingLocks))
+	for i := range m.pendingLocks {
+		h.Lock(&m.pendingLocks[i])
 	}
-	m.locks.Fingerprint(h)
+	m.resolver.Fingerprint(h)
 	hashPairs(h, m.pairs)
-	h.Timestamps(m.committed)
+	h.Timestamps(m.commitTSs)
 	m.safePoint.Fingerprint(h)
 	m.failure.Fingerprint(h)
 }
@@ -330,8 +328,8 @@ func (m *BatchGet) Fingerprint(h *sm.Hash) {
 // String implements [sm.Machine].
 func (m *BatchGet) String() string {
 	s := "read.BatchGet " + batchStates[m.state] + m.fan.String()
-	if !m.locks.Resolved() {
-		s += "; " + m.locks.String()
+	if !m.resolver.Resolved() {
+		s += "; " + m.resolver.String()
 	}
 	return s
 }

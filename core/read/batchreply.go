@@ -10,51 +10,50 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lastChunk bounds the memory that is taken for values in advance.
-const lastChunk = 1 << 20
+// maxValueChunk limits the memory allocated in advance for values.
+const maxValueChunk = 1 << 20
 
-// onReply keeps what a worker's region has answered.
+// onReply handles the reply to worker i's request.
 func (m *BatchGet) onReply(i int, reply ports.Reply, out *sm.Effects) {
 	r, ok := reply.(*ports.BatchGetReply)
 	switch {
 	case !ok:
-		m.answer(malformed("a batch get was answered with another verb"), out)
+		m.complete(protocolFailure("a batch get was answered with another verb"), out)
 		return
 	case r.Err != nil && r.Err.Kind == ports.KeyLocked:
-		// Nothing of such a reply can be used: the store gave up on the way.
-		m.await(i, []ports.Lock{r.Err.Lock})
+		// The store aborted the request, so the reply's pairs are incomplete and unusable.
+		m.queueLocks(i, []ports.Lock{r.Err.Lock})
 		return
 	case r.Err != nil:
-		m.answer(refused(r.Err), out)
+		m.complete(keyErrorFailure(r.Err), out)
 		return
 	}
-	if err := otherError(r.Pairs); err != nil {
-		m.answer(refused(err), out)
+	if err := firstNonLockError(r.Pairs); err != nil {
+		m.complete(keyErrorFailure(err), out)
 		return
 	}
 	if m.options.CommitTS && slices.ContainsFunc(r.Pairs, lacksCommitTS) {
-		m.answer(withoutCommitTS(), out)
+		m.complete(commitTSUnsupported(), out)
 		return
 	}
 	w := m.fan.Worker(i)
-	locked, ok := m.keep(&w.Batch, r.Pairs, r.Owned)
+	locked, ok := m.storePairs(&w.Batch, r.Pairs, r.Owned)
 	switch {
 	case !ok:
-		m.answer(malformed("a batch get was answered with keys that were not asked for, or twice"), out)
+		m.complete(protocolFailure("a batch get was answered with keys that were not asked for, or twice"), out)
 	case len(locked) > 0:
 		w.Batch = fanout.Batch{Keys: locked, From: fanout.Scattered, Region: w.Batch.Region}
-		m.await(i, locksOf(r.Pairs))
+		m.queueLocks(i, locksOf(r.Pairs))
 	default:
 		m.fan.Release(i)
 	}
 }
 
-// keep takes the values of a batch's keys out of a reply and returns the keys that
-// are locked, in their order. It reports false when a pair is not of a key that was
-// asked for, or a key has two.
-func (m *BatchGet) keep(b *fanout.Batch, pairs []ports.Pair, owned bool) (locked [][]byte, ok bool) {
+// storePairs stores the values of a reply and returns the batch's locked keys in sorted order. ok is false if the reply
+// has an unrequested or duplicate key.
+func (m *BatchGet) storePairs(b *fanout.Batch, pairs []ports.Pair, owned bool) (locked [][]byte, ok bool) {
 	if !owned {
-		m.makeRoom(b, pairs)
+		m.growValueBuf(b, pairs)
 	}
 	places := rows.PlacesAmong(b.Keys)
 	for i := range pairs {
@@ -70,8 +69,8 @@ func (m *BatchGet) keep(b *fanout.Batch, pairs []ports.Pair, owned bool) (locked
 			}
 			locked = append(locked, b.Keys[at])
 		case len(p.Value) > 0:
-			// An empty value is an absent key, as for a get.
-			m.set(b, at, p, owned)
+			// As in Get, an empty value means that the key is absent.
+			m.storeValue(b, at, p, owned)
 		}
 	}
 	if !places.Ordered() {
@@ -80,39 +79,38 @@ func (m *BatchGet) keep(b *fanout.Batch, pairs []ports.Pair, owned bool) (locked
 	return locked, true
 }
 
-// lacksCommitTS reports whether a pair has a value and no commit timestamp.
+// lacksCommitTS reports whether a pair has a value but no commit_ts.
 func lacksCommitTS(p ports.Pair) bool { return p.Err == nil && len(p.Value) > 0 && p.CommitTS == 0 }
 
-// set keeps the value of a batch's key, or a copy if it is not owned.
-func (m *BatchGet) set(b *fanout.Batch, at int, p *ports.Pair, owned bool) {
-	place := b.From + at
+// storeValue stores the value of the batch's key at index at. It copies the value unless the reply is owned.
+func (m *BatchGet) storeValue(b *fanout.Batch, at int, p *ports.Pair, owned bool) {
+	index := b.From + at
 	if b.From == fanout.Scattered {
-		place, _ = rows.Find(m.keys, b.Keys[at])
+		index, _ = rows.Find(m.keys, b.Keys[at])
 	}
 	value := p.Value
 	if !owned {
-		value, m.memory = rows.Carve(m.memory, value)
+		value, m.valueBuf = rows.Carve(m.valueBuf, value)
 	}
-	m.pairs[place].Key, m.pairs[place].Value = m.keys[place], value
-	if m.committed != nil {
-		m.committed[place] = p.CommitTS
+	m.pairs[index].Key, m.pairs[index].Value = m.keys[index], value
+	if m.commitTSs != nil {
+		m.commitTSs[index] = p.CommitTS
 	}
 }
 
-// makeRoom provides memory for the values of a reply. The first piece is meant to
-// hold those of all keys, if they are like those of this batch; each further piece
-// is twice as large as the one before.
-func (m *BatchGet) makeRoom(b *fanout.Batch, pairs []ports.Pair) {
+// growValueBuf ensures that valueBuf can hold the values of a reply. The first chunk is sized for all keys,
+// extrapolated from this batch. Each later chunk is twice as large as the previous one.
+func (m *BatchGet) growValueBuf(b *fanout.Batch, pairs []ports.Pair) {
 	size := 0
 	for i := range pairs {
 		size += len(pairs[i].Value)
 	}
-	if cap(m.memory)-len(m.memory) >= size && m.memory != nil {
+	if cap(m.valueBuf)-len(m.valueBuf) >= size && m.valueBuf != nil {
 		return
 	}
-	ahead := 2 * cap(m.memory)
-	if m.memory == nil {
-		ahead = size * len(m.keys) / len(b.Keys)
+	estimate := 2 * cap(m.valueBuf)
+	if m.valueBuf == nil {
+		estimate = size * len(m.keys) / len(b.Keys)
 	}
-	m.memory = make([]byte, 0, max(size, min(ahead, lastChunk)))
+	m.valueBuf = make([]byte, 0, max(size, min(estimate, maxValueChunk)))
 }

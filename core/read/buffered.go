@@ -11,19 +11,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Buffered is the root machine that reads what a pipelined transaction has flushed itself, which no other one sees.
+// Buffered is the root machine that reads a pipelined transaction's own flushed writes (TiKV: BufferBatchGet). Other
+// transactions cannot see these writes.
 //
 //	idle ──Start──▶ working ──all read, failure, cancel──▶ finished
 //
-// It meets no locks but those of the transaction.
+// It reads only the transaction's own locks, so it never resolves a lock.
 type Buffered struct {
-	buffered
+	bufferedData
 	fan fanout.Engine[bufferedRequest]
 }
 
-type buffered struct {
+type bufferedData struct {
 	keys       [][]byte `fp:"shared"`
-	start      ports.Timestamp
+	startTS    ports.Timestamp
 	attributes ports.Attributes
 	deadline   ports.Instant
 	state      bufferedState
@@ -31,7 +32,7 @@ type buffered struct {
 	failure    sm.Failure
 }
 
-// bufferedRequest is filled in for each attempt anew.
+// bufferedRequest is a worker's request, which is rebuilt for each attempt.
 type bufferedRequest struct {
 	ports.BufferBatchGetRequest `fp:"-"`
 }
@@ -46,17 +47,17 @@ const (
 
 var bufferedStates = [...]string{"idle", "working", "finished"}
 
-// Init prepares a read of keys, which are sorted, distinct, not empty, and borrowed until the answer.
-func (m *Buffered) Init(keys [][]byte, start ports.Timestamp, a ports.Attributes, deadline ports.Instant) {
-	m.buffered = buffered{keys: keys, start: start, attributes: a, deadline: deadline}
+// Init prepares a read of keys, which must be sorted, distinct and non-empty. They are borrowed until the machine is
+// Done.
+func (m *Buffered) Init(keys [][]byte, startTS ports.Timestamp, a ports.Attributes, deadline ports.Instant) {
+	m.bufferedData = bufferedData{keys: keys, startTS: startTS, attributes: a, deadline: deadline}
 	m.fan.Start(keys, hopWorkers)
 }
 
-// Pairs returns the keys that were flushed, in order. The value of a deleted key is empty. The memory belongs to the
-// caller.
+// Pairs returns the flushed pairs in key order. A deleted key has an empty value. The caller owns the memory.
 func (m *Buffered) Pairs() []ports.KV { return m.pairs }
 
-// Failure returns why it failed; the zero failure if it did not.
+// Failure returns the reason why the read failed, or the zero Failure.
 func (m *Buffered) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -73,7 +74,7 @@ func (m *Buffered) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Kind == ports.EventCancel:
 		f := sm.Failure{Code: sm.FailCancelled}
 		m.fan.Cancel(env, ev, &f, out)
-		m.answer(f, out)
+		m.complete(f, out)
 	default:
 		if i := m.fan.Step(env, ev, out); i >= 0 {
 			m.onCallState(env, ev.Now, i, out)
@@ -97,10 +98,10 @@ func (m *Buffered) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch f := m.fan.Failure(); {
 	case m.state != bufferedWorking:
 	case f.Failed():
-		m.answer(f.Get(), out)
+		m.complete(f.Get(), out)
 	case m.fan.Done():
 		slices.SortFunc(m.pairs, func(a, b ports.KV) int { return bytes.Compare(a.Key, b.Key) })
-		m.answer(sm.Failure{}, out)
+		m.complete(sm.Failure{}, out)
 	}
 }
 
@@ -109,35 +110,35 @@ func (m *Buffered) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	switch w.Call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		// At other levels a store refuses the request for the lock of a prewrite that is under way (tikv:
+		// At other isolation levels, TiKV rejects the request if an in-flight prewrite holds a memory lock (tikv:
 		// src/storage/mod.rs, prepare_snap_ctx).
 		w.Call.Header().Isolation = ports.IsolationRC
-		w.Data.BufferBatchGetRequest = ports.BufferBatchGetRequest{Keys: w.Batch.Keys, StartTS: m.start}
+		w.Data.BufferBatchGetRequest = ports.BufferBatchGetRequest{Keys: w.Batch.Keys, StartTS: m.startTS}
 		m.fan.Send(env, now, i, &w.Data.BufferBatchGetRequest, out)
 	case route.Finished:
 		switch r := w.Call.Result(); r.Kind {
 		case route.Replied:
-			if f := m.take(&w.Batch, r.Reply); f.Failed() {
-				m.answer(f, out)
+			if f := m.copyPairs(&w.Batch, r.Reply); f.Failed() {
+				m.complete(f, out)
 				return
 			}
 			m.fan.Release(i)
 		case route.Regroup:
 			m.fan.Regroup(i)
 		case route.Failed:
-			m.answer(r.Failure, out)
+			m.complete(r.Failure, out)
 		}
 	}
 }
 
-// take copies the pairs of a reply.
-func (m *Buffered) take(b *fanout.Batch, reply ports.Reply) sm.Failure {
+// copyPairs validates a reply and copies its pairs.
+func (m *Buffered) copyPairs(b *fanout.Batch, reply ports.Reply) sm.Failure {
 	r, ok := reply.(*ports.BufferBatchGetReply)
 	switch {
 	case !ok:
-		return malformed("flushed keys were asked for, something else was answered")
+		return protocolFailure("flushed keys were asked for, something else was answered")
 	case r.Err != nil:
-		return refused(r.Err)
+		return keyErrorFailure(r.Err)
 	}
 	size := 0
 	for i := range r.Pairs {
@@ -147,11 +148,11 @@ func (m *Buffered) take(b *fanout.Batch, reply ports.Reply) sm.Failure {
 	for i := range r.Pairs {
 		p := &r.Pairs[i]
 		if p.Err != nil {
-			return refused(p.Err)
+			return keyErrorFailure(p.Err)
 		}
 		at, found := rows.Find(b.Keys, p.Key)
 		if !found {
-			return malformed("a flushed key was answered that was not asked for")
+			return protocolFailure("a flushed key was answered that was not asked for")
 		}
 		kv := ports.KV{Key: b.Keys[at]}
 		kv.Value, memory = rows.Carve(memory, p.Value)
@@ -160,7 +161,7 @@ func (m *Buffered) take(b *fanout.Batch, reply ports.Reply) sm.Failure {
 	return sm.Failure{}
 }
 
-func (m *Buffered) answer(f sm.Failure, out *sm.Effects) {
+func (m *Buffered) complete(f sm.Failure, out *sm.Effects) {
 	m.failure, m.state = f, bufferedFinished
 	out.Answer()
 }
@@ -168,14 +169,14 @@ func (m *Buffered) answer(f sm.Failure, out *sm.Effects) {
 // CloneInto implements [sm.Cloneable].
 func (m *Buffered) CloneInto(dst *Buffered) {
 	m.fan.CloneInto(&dst.fan)
-	dst.buffered = m.buffered
+	dst.bufferedData = m.bufferedData
 	dst.pairs = clonePairs(m.pairs)
 }
 
 // Fingerprint implements [sm.Machine].
 func (m *Buffered) Fingerprint(h *sm.Hash) {
 	h.Keys(m.keys)
-	h.TS(m.start)
+	h.TS(m.startTS)
 	h.Attributes(&m.attributes)
 	h.Instant(m.deadline)
 	h.Uint(uint64(m.state))

@@ -1,21 +1,19 @@
-// Package read reads snapshots: [Get], [BatchGet] and [ScanPage], and a
-// [Timestamp] to read at.
+// Package read implements snapshot reads: [Get], [BatchGet] and [ScanPage]. [Timestamp] gets a read timestamp.
 //
-// All are root machines: Init, then EventStart. They answer ([sm.EffectAnswer])
-// when the result is there, and then may live on to remove the locks of dead
-// transactions that they met, until they are Done. After the answer the results do
-// not change and nothing that Init was given is touched any more.
+// All are root machines: call Init, then step them with EventStart. A machine emits [sm.EffectAnswer] when its result
+// is ready, and is then Done. After that, the result does not change and the machine no longer accesses the arguments
+// of Init. The client's lock cleaner removes the locks that a read has bypassed.
 package read
 
 import "github.com/tikvx/tikvx/ports"
 
-// Options are what every read of one snapshot shares.
+// Options are the settings shared by all reads of one snapshot.
 type Options struct {
 	Attributes ports.Attributes
-	// NotFillCache keeps what is read out of the stores' block caches.
+	// NotFillCache keeps the data that is read out of TiKV's block cache.
 	NotFillCache bool
 	// Isolation selects the locks and versions that the read takes into account.
 	Isolation ports.Isolation
-	// CommitTS: [Get] and [BatchGet] also return when the values were committed.
+	// CommitTS makes [Get] and [BatchGet] also return the commit_ts of each value.
 	CommitTS bool
 }

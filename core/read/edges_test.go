@@ -11,8 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A set of shared locks names no transaction for which a read of the newest version
-// would have to wait.
+// A read at MaxTimestamp resolves shared locks, and does not record them as the first lock that it waits for.
 func TestSharedLocksAreResolved(t *testing.T) {
 	m := new(Get)
 	m.Init([]byte("k"), ports.MaxTimestamp, Options{}, 20*second)
@@ -24,11 +23,11 @@ func TestSharedLocksAreResolved(t *testing.T) {
 		Err: &ports.KeyError{Kind: ports.KeyLocked, Lock: ports.Lock{StartTS: ms(77), Shared: []ports.Lock{member}}},
 	}})
 	require.Equal(t, readerResolving, m.state)
-	require.Zero(t, m.first)
+	require.Zero(t, m.firstLockTS)
 }
 
-// txnRunner is a runner whose regions are in PD's key space, cut at the bounds.
-func txnRunner(m root, bounds ...string) *smtest.Runner {
+// txnRunner returns a runner with the transactional codec and regions split at bounds, which are in PD's key space.
+func txnRunner(m rootMachine, bounds ...string) *smtest.Runner {
 	r := newRunner(m)
 	r.Env.Codec = key.Codec{Mode: key.Txn}
 	var view smtest.Regions
@@ -54,8 +53,8 @@ func scanOf(start, end string, reverse bool) *ScanPage {
 	return m
 }
 
-// A bound inside a key separates keys, too. The region above it holds nothing below
-// "t", so that no user key leads to the region which the scan must go on with.
+// A region boundary need not be a complete encoded key. Here the upper region has no key below "t", so no user key
+// locates the region in which the scan must continue.
 func TestReverseScanPassesRegionsWithoutKeys(t *testing.T) {
 	m := scanOf("a", "t", true)
 	r := txnRunner(m, "t", "t\x00")
@@ -66,8 +65,8 @@ func TestReverseScanPassesRegionsWithoutKeys(t *testing.T) {
 	require.Equal(t, "= b=1, the end", status(m))
 }
 
-// What led to a region cannot be beyond its end, whatever the table says.
-func TestScanRefusesRegionsThatHoldNothing(t *testing.T) {
+// The scan fails if the region cache returns a region that ends before the key that was looked up.
+func TestScanRejectsRegionOutsideRange(t *testing.T) {
 	m := scanOf("a", "t", false)
 	r := newRunner(m)
 	r.Env.Regions = wrongRegion{smtest.Entry("1:1.1 [,a) 11@1*")}
@@ -75,28 +74,27 @@ func TestScanRefusesRegionsThatHoldNothing(t *testing.T) {
 	require.Equal(t, sm.FailProtocol, m.Failure().Code)
 }
 
-// A store that cannot decode what it finds, as raw keys, answers with an error that names no key.
-func TestScanTellsWhyAStoreRefuses(t *testing.T) {
+// A store that cannot decode a key, such as a raw key, returns a key error without a key.
+func TestScanReportsKeyErrorWithoutKey(t *testing.T) {
 	m := scanOf("a", "t", false)
 	r := newRunner(m)
 	r.Play("start")
 	sent, _ := r.Sent(1)
-	refusal := &ports.KeyError{Kind: ports.KeyAbort, Text: "Error(Txn(Error(Mvcc(Error(Codec(KeyPadding))))))"}
-	pairs := []ports.Pair{{Key: []byte("b"), Value: []byte("1")}, {Err: refusal}}
+	keyErr := &ports.KeyError{Kind: ports.KeyAbort, Text: "Error(Txn(Error(Mvcc(Error(Codec(KeyPadding))))))"}
+	pairs := []ports.Pair{{Key: []byte("b"), Value: []byte("1")}, {Err: keyErr}}
 	r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.ScanReply{Pairs: pairs}})
 	require.Equal(t, sm.FailRejected, m.Failure().Code)
-	require.Equal(t, refusal, m.Failure().KeyError)
+	require.Equal(t, keyErr, m.Failure().KeyError)
 }
 
-// wrongRegion is a view that answers every question with the same region.
+// wrongRegion is a region view that returns the same region for every lookup.
 type wrongRegion struct{ region *sm.Region }
 
 func (v wrongRegion) Find([]byte, ports.Instant) *sm.Region      { return v.region }
 func (v wrongRegion) FindByEnd([]byte, ports.Instant) *sm.Region { return v.region }
 
-// The region was split while the locks of a page were resolved, and what is left of
-// the page lies beyond the part that the call goes back to.
-func TestScanGoesOnBehindASplit(t *testing.T) {
+// The region is split during lock resolution, so the rest of the page lies outside the call's region.
+func TestScanContinuesAfterSplit(t *testing.T) {
 	m := scanOf("b", "h", false)
 	r := newRunner(m)
 	r.Play("start\nscan #1 b=1 d!T10\npresent #2 T150")
@@ -107,9 +105,9 @@ func TestScanGoesOnBehindASplit(t *testing.T) {
 	require.Equal(t, "= b=1 d=2, the end", status(m))
 }
 
-// A bound that no encoder writes, as regions of raw keys have, separates keys, too.
-// Upwards the region itself is the end of the request.
-func TestScanPassesForeignBounds(t *testing.T) {
+// A region boundary need not be memcomparable-encoded, for example in a region of raw keys. A forward scan then sends
+// an unbounded request, which stops at the region's end.
+func TestScanCrossesUnencodedBoundary(t *testing.T) {
 	m := scanOf("a", "t", false)
 	r := txnRunner(m, "b\x00\x00\x00\x00\x00\x00\x00\x01\x02\x03")
 	text := r.Play("start")
@@ -118,8 +116,8 @@ func TestScanPassesForeignBounds(t *testing.T) {
 	require.Equal(t, `= nothing, then ["b","t")`, status(m))
 }
 
-// What was read before a failure is not given out.
-func TestFailedReadsGiveOutNothing(t *testing.T) {
+// Pairs read before a failure are not returned.
+func TestFailedReadReturnsNoPairs(t *testing.T) {
 	scan := scanOf("b", "h", false)
 	newRunner(scan).Play("start\nscan #1 b=1 d!T10\ncancel")
 	require.Empty(t, scan.Pairs())
@@ -136,9 +134,8 @@ func TestFailedReadsGiveOutNothing(t *testing.T) {
 	require.Empty(t, batch.Pairs())
 }
 
-// A batch of long keys is cut by their size: no request has more than a limit, except for
-// one key that alone is longer.
-func TestBatchGetIsCutBySize(t *testing.T) {
+// A request's keys stay within BatchKeyBytes, unless a single key exceeds it.
+func TestBatchGetIsSplitBySize(t *testing.T) {
 	m := new(BatchGet)
 	m.Init([][]byte{[]byte("a"), []byte("b12345"), []byte("c"), []byte("d"), []byte("e")}, ms(100), Options{}, 20*second)
 	r := newRunner(m)

@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A machine that waits for its next use holds nothing of the last one.
-func TestBatchGetForgets(t *testing.T) {
+// After Forget, a BatchGet retains nothing from its last use.
+func TestBatchGetForgetClearsState(t *testing.T) {
 	view, keys := regionsOf(20)
 	env := benchEnv(view)
 	var m BatchGet

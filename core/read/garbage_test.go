@@ -10,9 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// collect lets the garbage collector pass the snapshot: from now on some of its data
-// are missing.
-func (c *toy) collect() {
+// maybeRunGC randomly advances the GC safe point past the snapshot and deletes some of the snapshot's data.
+func (c *fakeCluster) maybeRunGC() {
 	if !c.env.SafePoint.Checked || c.safePoint > snapshotTS || rapid.IntRange(0, 5).Draw(c.t, "collect") > 0 {
 		return
 	}
@@ -24,32 +23,31 @@ func (c *toy) collect() {
 	}
 }
 
-// TestGarbageAgainstMap: whenever data of the snapshot are removed during a read, it
-// returns all that was there, or fails.
-func TestGarbageAgainstMap(t *testing.T) {
+// If GC removes data during a read, the read either returns the complete snapshot or fails with FailTooOld.
+func TestReadIsCompleteOrTooOldUnderGC(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newToy(t)
+		c := newFakeCluster(t)
 		c.env.SafePoint = sm.SafePoint{Checked: true}
-		truth, name := c.truth(), c.name("get")
+		snapshot, name := c.snapshot(), c.drawKey("get")
 		one := map[string]string{}
-		if v, ok := truth[name]; ok {
+		if v, ok := snapshot[name]; ok {
 			one[name] = v
 		}
-		got, want := map[string]string{}, truth
+		got, want := map[string]string{}, snapshot
 		var failure *sm.Failure
 		switch rapid.IntRange(0, 2).Draw(t, "kind") {
 		case 0:
 			m := new(Get)
-			m.Init([]byte(name), snapshotTS, Options{}, farOff)
-			m = play(c, m)
+			m.Init([]byte(name), snapshotTS, Options{}, farDeadline)
+			m = runToResult(c, m)
 			if value, found := m.Value(); found {
 				got[name] = string(value)
 			}
 			failure, want = m.Failure(), one
 		case 1:
 			m := new(BatchGet)
-			m.Init([][]byte{[]byte(name)}, snapshotTS, Options{}, farOff)
-			m = play(c, m)
+			m.Init([][]byte{[]byte(name)}, snapshotTS, Options{}, farDeadline)
+			m = runToResult(c, m)
 			for _, kv := range m.Pairs() {
 				got[string(kv.Key)] = string(kv.Value)
 			}
@@ -57,8 +55,8 @@ func TestGarbageAgainstMap(t *testing.T) {
 		case 2:
 			for more, left := true, (ports.KeyRange{}); more; {
 				m := new(ScanPage)
-				m.Init(left, snapshotTS, 10, false, false, Options{}, farOff)
-				m = play(c, m)
+				m.Init(left, snapshotTS, 10, false, false, Options{}, farDeadline)
+				m = runToResult(c, m)
 				for _, kv := range m.Pairs() {
 					got[string(kv.Key)] = string(kv.Value)
 				}

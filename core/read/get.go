@@ -21,30 +21,31 @@ import (
 type Get struct {
 	reader
 	request ports.GetRequest `fp:"shared"`
-	// first is the transaction whose lock a read of the newest version met first,
-	// passed are those that certainly came after the read had begun.
-	first  ports.Timestamp
-	passed []ports.Timestamp
-	value  []byte
-	found  bool
-	// committed is when the value was, if the options ask for it.
-	committed ports.Timestamp
+	// firstLockTS is the start_ts of the first lock that the read met. bypassed lists the transactions of later locks,
+	// which a read at MaxTimestamp may ignore; see onLocked.
+	firstLockTS ports.Timestamp
+	bypassed    []ports.Timestamp
+	value       []byte
+	found       bool
+	// commitTS is the value's commit_ts if Options.CommitTS is set.
+	commitTS ports.Timestamp
 }
 
-// Init prepares a read of key, which is borrowed until the answer.
+// Init prepares a read of key, which is borrowed until the machine is Done.
 func (m *Get) Init(key []byte, ts ports.Timestamp, opt Options, deadline ports.Instant) {
-	if m.state != readerIdle { // nothing else was touched before it began
+	if m.state != readerIdle { // a machine that never started has no state to clear
 		*m = Get{}
 	}
-	m.ts, m.options, m.deadline = ts, opt, deadline
+	m.readTS, m.options, m.deadline = ts, opt, deadline
 	if ts == ports.MaxTimestamp {
-		// What is committed already can be ignored by the leader only (tikv: txn_types/src/lock.rs, check_ts_conflict_si).
+		// Only the leader can safely ignore locks for a read at MaxTimestamp (tikv: txn_types/src/lock.rs,
+		// check_ts_conflict_si).
 		m.options.Attributes.Replicas = nil
 	}
 	m.request.Key, m.request.TS, m.request.NeedCommitTS = key, ts, opt.CommitTS
 }
 
-// Value returns the value, false when the key is absent. The caller owns it.
+// Value returns the value and whether the key exists. The caller owns the value.
 func (m *Get) Value() ([]byte, bool) {
 	if m.failure.Failed() {
 		return nil, false
@@ -52,10 +53,10 @@ func (m *Get) Value() ([]byte, bool) {
 	return m.value, m.found
 }
 
-// CommitTS returns when the value was committed, if the options ask for it.
-func (m *Get) CommitTS() ports.Timestamp { return m.committed }
+// CommitTS returns the value's commit_ts if Options.CommitTS is set.
+func (m *Get) CommitTS() ports.Timestamp { return m.commitTS }
 
-// Failure returns why it failed; the zero failure if it did not.
+// Failure returns the reason why the read failed, or the zero Failure.
 func (m *Get) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -68,8 +69,8 @@ func (m *Get) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (m *Get) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !m.ts.Readable() {
-		m.answer(sm.Failure{Code: sm.FailMisuse, Text: "no read timestamp"}, out)
+	if !m.readTS.Readable() {
+		m.complete(sm.Failure{Code: sm.FailMisuse, Text: "no read timestamp"}, out)
 		return
 	}
 	m.route(env, now, ports.VerbGet, route.ByKey, m.request.Key, out)
@@ -77,19 +78,19 @@ func (m *Get) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 
 func (m *Get) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	hdr := m.call.Header()
-	m.options.label(hdr, &m.locks)
-	if len(m.passed) > 0 {
-		hdr.ResolvedLocks = slices.Concat(hdr.ResolvedLocks, m.passed)
+	m.options.fillHeader(hdr, &m.resolver)
+	if len(m.bypassed) > 0 {
+		hdr.ResolvedLocks = slices.Concat(hdr.ResolvedLocks, m.bypassed)
 	}
 	m.send(env, now, &m.request, out)
 }
 
-func (m *Get) onAnswer(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
+func (m *Get) onResponse(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
 	if reply, ok := reply.(*ports.GetReply); ok {
 		m.onReply(env, now, reply, out)
 		return
 	}
-	m.answer(malformed("a get was answered with another verb"), out)
+	m.complete(protocolFailure("a get was answered with another verb"), out)
 }
 
 func (m *Get) onReply(env *sm.Env, now ports.Instant, reply *ports.GetReply, out *sm.Effects) {
@@ -98,37 +99,37 @@ func (m *Get) onReply(env *sm.Env, now ports.Instant, reply *ports.GetReply, out
 		m.onLocked(env, now, &reply.Err.Lock, out)
 		return
 	case reply.Err != nil:
-		m.answer(refused(reply.Err), out)
+		m.complete(keyErrorFailure(reply.Err), out)
 		return
 	case !reply.NotFound && len(reply.Value) > 0:
-		// An empty value is an absent key: transactions keep none, and a store may
-		// say no more (client-go: KVSnapshot.get; unistore never sets not_found).
+		// An empty value means that the key is absent. Transactions never store empty values, and a store may omit not_found
+		// (client-go: KVSnapshot.get; unistore never sets it).
 		if m.options.CommitTS && reply.CommitTS == 0 {
-			m.answer(withoutCommitTS(), out)
+			m.complete(commitTSUnsupported(), out)
 			return
 		}
-		m.found, m.committed = true, reply.CommitTS
+		m.found, m.commitTS = true, reply.CommitTS
 		if m.value = reply.Value; !reply.Owned {
 			m.value = append(make([]byte, 0, len(reply.Value)), reply.Value...)
 		}
 	}
-	m.succeed(env, now, out)
+	m.checkSafePoint(env, now, out)
 }
 
-// onLocked resolves a lock. A read of the newest version waits for one transaction
-// only: a lock of another was written after the read began, so that the read may
-// come before it (client-go: KVSnapshot.get).
+// onLocked handles a lock. A read at MaxTimestamp waits only for the first transaction that it meets. Any other
+// transaction's lock was written after the read began, so the read can be ordered before it (client-go:
+// KVSnapshot.get).
 func (m *Get) onLocked(env *sm.Env, now ports.Instant, l *ports.Lock, out *sm.Effects) {
 	switch {
-	case m.first == 0 && len(l.Shared) == 0:
-		m.first = l.StartTS
-	case m.ts == ports.MaxTimestamp && m.first != l.StartTS && len(l.Shared) == 0:
+	case m.firstLockTS == 0 && len(l.Shared) == 0:
+		m.firstLockTS = l.StartTS
+	case m.readTS == ports.MaxTimestamp && m.firstLockTS != l.StartTS && len(l.Shared) == 0:
 		env.Enter(hopCall)
-		if slices.Contains(m.passed, l.StartTS) {
-			// The store did not read past the lock, although the request allows it: pause.
+		if slices.Contains(m.bypassed, l.StartTS) {
+			// The store returned the lock although the request listed it as resolved, so back off.
 			m.call.Pause(env, now, backoff.TxnLockFast, 0, out)
 		} else {
-			m.passed = append(m.passed, l.StartTS)
+			m.bypassed = append(m.bypassed, l.StartTS)
 			m.call.Again(env, now, out)
 		}
 		env.Leave()
@@ -143,7 +144,7 @@ func (m *Get) CloneInto(dst *Get) {
 	m.reader.cloneInto(&r)
 	*dst = *m
 	dst.reader = r
-	dst.passed = slices.Clone(m.passed)
+	dst.bypassed = slices.Clone(m.bypassed)
 	dst.value = slices.Clone(m.value)
 }
 
@@ -153,11 +154,11 @@ func (m *Get) Fingerprint(h *sm.Hash) {
 	h.Bytes(m.request.Key)
 	h.TS(m.request.TS)
 	h.Bool(m.request.NeedCommitTS)
-	h.TS(m.first)
-	h.Timestamps(m.passed)
+	h.TS(m.firstLockTS)
+	h.Timestamps(m.bypassed)
 	h.Bytes(m.value)
 	h.Bool(m.found)
-	h.TS(m.committed)
+	h.TS(m.commitTS)
 }
 
 // String implements [sm.Machine].

@@ -12,9 +12,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestConversations plays the scripts in testdata/conversations: one machine for each "get",
-// "batchget", "scan" and "timestamp"; "go on" continues with the same one.
-func TestConversations(t *testing.T) {
+// TestTranscripts plays the scripts in testdata/conversations. The commands "get", "batchget", "scan" and "timestamp"
+// each create a machine, and "go on" continues with the previous one.
+func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/conversations", func(t *testing.T, path string) {
 		var r *smtest.Runner
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
@@ -22,15 +22,14 @@ func TestConversations(t *testing.T) {
 				r = newRunner(parseMachine(t, d))
 				configure(t, d, r)
 			}
-			return legible(r.Play(d.Input))
+			return formatTimestamps(r.Play(d.Input))
 		})
 	})
 }
 
-// parseMachine reads "get k at=T100", "batchget a b c", "scan a z limit=3 reverse
-// keys-only" ("-" is an open bound), "timestamp", each with a deadline in seconds, and reads with "commit-ts", "rc" or
-// "rc-check-ts".
-func parseMachine(t *testing.T, d *datadriven.TestData) root {
+// parseMachine parses "get k at=T100", "batchget a b c", "scan a z limit=3 reverse keys-only" ("-" is an open bound) or
+// "timestamp". Each accepts a deadline in seconds. Reads also accept "commit-ts", "rc" and "rc-check-ts".
+func parseMachine(t *testing.T, d *datadriven.TestData) rootMachine {
 	at, deadline, limit := ms(100), 20*second, 10
 	var opt Options
 	var reverse, keysOnly bool
@@ -90,7 +89,7 @@ func parseMachine(t *testing.T, d *datadriven.TestData) root {
 	return nil
 }
 
-// configure reads limits: workers=1 keys=2 page=3.
+// configure applies the limits in the arguments, such as workers=1 keys=2 page=3.
 func configure(t *testing.T, d *datadriven.TestData, r *smtest.Runner) {
 	knobs := *r.Env.Knobs
 	for _, arg := range d.CmdArgs {

@@ -13,13 +13,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ms is a timestamp so many milliseconds after the epoch; scripts and transcripts
-// write it as T5.
+// ms returns the timestamp with the given physical time in milliseconds. Scripts and transcripts write it as T5.
 func ms(physical int64) ports.Timestamp { return ports.ComposeTimestamp(physical, 0) }
 
 var bigNumber = regexp.MustCompile(`\b\d{6,20}\b`)
 
-func legible(text string) string {
+func formatTimestamps(text string) string {
 	return bigNumber.ReplaceAllStringFunc(text, func(s string) string {
 		n, err := strconv.ParseUint(s, 10, 64)
 		switch ts := ports.Timestamp(n); {
@@ -41,15 +40,15 @@ func parseTS(text string) (ports.Timestamp, error) {
 	return ms(physical), err
 }
 
-// root is what every machine of this package is.
-type root interface {
+// rootMachine is implemented by every machine of this package.
+type rootMachine interface {
 	sm.Machine
 	Failure() *sm.Failure
 }
 
-// newRunner makes a runner in a cluster of two regions, [,m) on store 1 and [m,) on
-// store 2, with readable keys, at a time at which the oracle is known.
-func newRunner(m root) *smtest.Runner {
+// newRunner creates a runner for a cluster of two regions: [,m) on store 1 and [m,) on store 2. It uses the raw codec
+// so that keys stay readable.
+func newRunner(m rootMachine) *smtest.Runner {
 	r := smtest.NewRunner(m)
 	r.Env.Codec = key.Codec{Mode: key.Raw}
 	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
@@ -60,20 +59,20 @@ func newRunner(m root) *smtest.Runner {
 		"batch":   parseBatch,
 		"scan":    parseScan,
 		"status":  parseStatus,
-		"present": parsePresent,
+		"present": parseCurrentTS,
 		"removed": reply(&ports.ResolveLockReply{}),
 		"nothing": func([]string) (ports.Event, error) { return ports.Event{Kind: ports.EventReply}, nil },
-		"forgets": func([]string) (ports.Event, error) { return forgets(r) },
+		"forgets": func([]string) (ports.Event, error) { return staleRegion(r) },
 		"elsewhere": reply(&ports.GetReply{
 			ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultRegionNotFound}},
 		}),
-		"splits": func(args []string) (ports.Event, error) { return splits(r, args) },
+		"splits": func(args []string) (ports.Event, error) { return splitRegion(r, args) },
 	}
 	return r
 }
 
 // status describes a machine for a transcript.
-func status(m root) string {
+func status(m rootMachine) string {
 	if f := m.Failure(); f.Failed() {
 		return "= failed: " + failureText(f)
 	}
@@ -149,9 +148,8 @@ func failureText(f *sm.Failure) string {
 	return s
 }
 
-// parseLock reads "k!T10": the lock of the transaction that began at T10, whose
-// primary is p; "k!T10*" is one of very many. "k!max" is an error of the key that is no
-// lock.
+// parseLock parses "k!T10", a lock on k with start_ts T10 and primary p. "k!T10*" is a lock of a very large
+// transaction. "k!max" is a key error other than KeyLocked.
 func parseLock(name, start string) (*ports.KeyError, error) {
 	if start == "max" {
 		return &ports.KeyError{Kind: ports.KeyAbort, Text: "no"}, nil
@@ -166,7 +164,7 @@ func parseLock(name, start string) (*ports.KeyError, error) {
 	}}, err
 }
 
-// cutTS takes the commit timestamp off the end of a value: "v@T5".
+// cutTS splits "v@T5" into the value and its commit_ts.
 func cutTS(value string) ([]byte, ports.Timestamp, error) {
 	value, at, withCommitTS := strings.Cut(value, "@")
 	if !withCommitTS {
@@ -176,8 +174,8 @@ func cutTS(value string) ([]byte, ports.Timestamp, error) {
 	return []byte(value), ts, err
 }
 
-// parsePairs reads "a=1 b!T10 c=3@T5"; a single "!T10" is an error of the response.
-func parsePairs(args []string) (pairs []ports.Pair, whole *ports.KeyError, err error) {
+// parsePairs parses "a=1 b!T10 c=3@T5". "!T10" without a key is a response-level error.
+func parsePairs(args []string) (pairs []ports.Pair, responseErr *ports.KeyError, err error) {
 	for _, arg := range args {
 		if name, start, ok := strings.Cut(arg, "!"); ok {
 			e, err := parseLock(name, start)
@@ -230,17 +228,16 @@ func parseGet(args []string) (ports.Event, error) {
 }
 
 func parseBatch(args []string) (ports.Event, error) {
-	pairs, whole, err := parsePairs(args)
-	return ports.Event{Kind: ports.EventReply, Reply: &ports.BatchGetReply{Pairs: pairs, Err: whole}}, err
+	pairs, responseErr, err := parsePairs(args)
+	return ports.Event{Kind: ports.EventReply, Reply: &ports.BatchGetReply{Pairs: pairs, Err: responseErr}}, err
 }
 
 func parseScan(args []string) (ports.Event, error) {
-	pairs, whole, err := parsePairs(args)
-	return ports.Event{Kind: ports.EventReply, Reply: &ports.ScanReply{Pairs: pairs, Err: whole}}, err
+	pairs, responseErr, err := parsePairs(args)
+	return ports.Event{Kind: ports.EventReply, Reply: &ports.ScanReply{Pairs: pairs, Err: responseErr}}, err
 }
 
-// parseStatus reads the answers of CheckTxnStatus: "committed T20", "rolledback",
-// "alive 3000", "pushed 3000", "error".
+// parseStatus parses a CheckTxnStatus response: "committed T20", "rolledback", "alive 3000", "pushed 3000" or "error".
 func parseStatus(args []string) (ports.Event, error) {
 	r := &ports.CheckTxnStatusReply{}
 	ev := ports.Event{Kind: ports.EventReply, Reply: r}
@@ -264,7 +261,7 @@ func parseStatus(args []string) (ports.Event, error) {
 	return ev, err
 }
 
-func parsePresent(args []string) (ports.Event, error) {
+func parseCurrentTS(args []string) (ports.Event, error) {
 	ts, err := parseTS(args[0])
 	return ports.Event{Kind: ports.EventTimestamp, TS: ts}, err
 }
@@ -273,9 +270,8 @@ func reply(r ports.Reply) func([]string) (ports.Event, error) {
 	return func([]string) (ports.Event, error) { return ports.Event{Kind: ports.EventReply, Reply: r}, nil }
 }
 
-// splits answers that region 1 is now two, which meet at the given key, and shows
-// the same in the view.
-func splits(r *smtest.Runner, args []string) (ports.Event, error) {
+// splitRegion responds with an EpochNotMatch error in which region 1 is split at the given key, and updates the view.
+func splitRegion(r *smtest.Runner, args []string) (ports.Event, error) {
 	f := &ports.RegionFault{Kind: ports.FaultEpochNotMatch}
 	view := smtest.Regions{smtest.Entry("2:1.1 [m,) 21@2*")}
 	for _, text := range []string{"1:2.1 [," + args[0] + ") 11@1*", "3:2.1 [" + args[0] + ",m) 31@1*"} {
@@ -289,8 +285,8 @@ func splits(r *smtest.Runner, args []string) (ports.Event, error) {
 	}, nil
 }
 
-// forgets answers that region 1 is something else by now, and shows an empty view.
-func forgets(r *smtest.Runner) (ports.Event, error) {
+// staleRegion responds with an EpochNotMatch error without regions, and empties the view.
+func staleRegion(r *smtest.Runner) (ports.Event, error) {
 	r.Env.Regions = smtest.Regions(nil)
 	fault := &ports.RegionFault{Kind: ports.FaultEpochNotMatch}
 	return ports.Event{
@@ -298,5 +294,5 @@ func forgets(r *smtest.Runner) (ports.Event, error) {
 	}, nil
 }
 
-// second is a deadline that scripts do not reach unless they want to.
+// second is the unit of deadlines in these tests.
 const second = ports.Instant(time.Second)

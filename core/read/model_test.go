@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// txn finds a transaction by its start.
-func (c *toy) txn(start ports.Timestamp) *toyTxn {
+// txn finds a transaction by its start_ts.
+func (c *fakeCluster) txn(start ports.Timestamp) *fakeTxn {
 	for _, l := range c.locks {
 		if l.txn.start == start {
 			return l.txn
@@ -23,15 +23,15 @@ func (c *toy) txn(start ports.Timestamp) *toyTxn {
 	return nil
 }
 
-// check answers what became of a transaction: nothing yet, as long as it is alive.
-func (c *toy) check(r *ports.CheckTxnStatusRequest) ports.Reply {
+// checkTxnStatus handles CheckTxnStatus. It reports a transaction as alive until its aliveChecks are used up.
+func (c *fakeCluster) checkTxnStatus(r *ports.CheckTxnStatusRequest) ports.Reply {
 	x := c.txn(r.LockTS)
 	switch {
 	case x == nil:
-		// All its locks are gone, so that its status does not matter.
+		// The transaction has no locks left, so its status does not matter.
 		return &ports.CheckTxnStatusReply{Action: ports.ActionLockNotExistRollback}
-	case x.alive > 0:
-		x.alive--
+	case x.aliveChecks > 0:
+		x.aliveChecks--
 		reply := &ports.CheckTxnStatusReply{TTL: 3000, Lock: &ports.Lock{TTL: 3000}}
 		if !x.visible() && r.CallerStartTS == snapshotTS && rapid.Bool().Draw(c.t, "pushed") {
 			reply.Action = ports.ActionMinCommitTSPushed
@@ -43,8 +43,8 @@ func (c *toy) check(r *ports.CheckTxnStatusRequest) ports.Reply {
 	return &ports.CheckTxnStatusReply{CommitTS: x.commit}
 }
 
-// remove ends locks as their transaction ended.
-func (c *toy) remove(region *ports.Region, r *ports.ResolveLockRequest) {
+// resolveLock handles ResolveLock: it commits or rolls back the locks according to their transaction's outcome.
+func (c *fakeCluster) resolveLock(region *ports.Region, r *ports.ResolveLockRequest) {
 	for key, l := range c.locks {
 		if l.txn.start != r.StartTS || !region.Range.Contains(c.env.Codec.RegionKey(nil, []byte(key))) {
 			continue
@@ -59,17 +59,17 @@ func (c *toy) remove(region *ports.Region, r *ports.ResolveLockRequest) {
 		case l.value == "":
 			delete(c.base, key)
 		default:
-			c.base[key], c.times[key] = l.value, l.txn.commit
+			c.base[key], c.commitTSs[key] = l.value, l.txn.commit
 		}
 		delete(c.locks, key)
 	}
 }
 
-// inspect holds every request to the rules of reading.
-func (c *toy) inspect(h *ports.Header, req ports.Request) {
+// checkRequest checks the invariants of a read request.
+func (c *fakeCluster) checkRequest(h *ports.Header, req ports.Request) {
 	for _, start := range h.ResolvedLocks {
 		if x := c.txn(start); x != nil {
-			require.False(c.t, x.visible(), "a lock that the snapshot sees is passed over")
+			require.False(c.t, x.visible(), "a lock that is visible to the snapshot is ignored")
 		}
 	}
 	for _, start := range h.CommittedLocks {
@@ -79,7 +79,7 @@ func (c *toy) inspect(h *ports.Header, req ports.Request) {
 	}
 	switch r := req.(type) {
 	case *ports.GetRequest:
-		require.Equal(c.t, c.reached, h.IsRetry, "a store is told whether it may have had the request before")
+		require.Equal(c.t, c.getMayBeReceived, h.IsRetry, "IsRetry is set if a store may have seen the request")
 	case *ports.ScanRequest:
 		require.Equal(c.t, c.keysOnly, r.KeyOnly, "a store sends what is asked for, and no more")
 	}
@@ -90,25 +90,25 @@ func (c *toy) inspect(h *ports.Header, req ports.Request) {
 	require.LessOrEqual(c.t, len(r.Keys), c.env.Knobs.BatchGetKeys)
 	require.True(c.t, slices.IsSortedFunc(r.Keys, slices.Compare[[]byte]))
 	for _, k := range r.Keys {
-		require.False(c.t, c.read[string(k)], "%q is read again", k)
+		require.False(c.t, c.readKeys[string(k)], "%q is read again", k)
 	}
 }
 
-// delivered notes that a store may have received a get, and what a batch get has received by now.
-func (c *toy) delivered(req ports.Request, ev *ports.Event) {
+// recordDelivery records that a store may have received a get, and which keys of a batch get have been read.
+func (c *fakeCluster) recordDelivery(req ports.Request, ev *ports.Event) {
 	if _, get := req.(*ports.GetRequest); get && ev.Kind != ports.EventUnsent {
-		c.reached = true
+		c.getMayBeReceived = true
 	}
 	reply, ok := ev.Reply.(*ports.BatchGetReply)
 	if !ok || reply.Fault != nil || reply.Err != nil {
 		return
 	}
 	for _, k := range req.(*ports.BatchGetRequest).Keys {
-		c.read[string(k)] = true
+		c.readKeys[string(k)] = true
 	}
 	for i := range reply.Pairs {
 		if err := reply.Pairs[i].Err; err != nil {
-			c.read[string(err.Lock.Key)] = false
+			c.readKeys[string(err.Lock.Key)] = false
 		}
 	}
 }
@@ -145,8 +145,8 @@ func cloneKeys(keys [][]byte) [][]byte {
 	return c
 }
 
-// answer makes the reply to a request that carries a region error.
-func answer(req ports.Request, fault *ports.RegionFault) ports.Event {
+// regionErrorEvent returns a reply to req with the given region error.
+func regionErrorEvent(req ports.Request, fault *ports.RegionFault) ports.Event {
 	h := ports.ReplyHeader{Fault: fault}
 	ev := ports.Event{Kind: ports.EventReply}
 	switch req.(type) {
@@ -164,16 +164,16 @@ func answer(req ports.Request, fault *ports.RegionFault) ports.Event {
 	return ev
 }
 
-// farOff is a deadline that no run comes near.
-const farOff = ports.Instant(1) << 60
+// farDeadline is a deadline that no run reaches.
+const farDeadline = ports.Instant(1) << 60
 
-// play runs a machine until it has answered, now and then in a copy.
-func play[T any, P sm.Cloneable[T]](c *toy, m P) P {
+// runToResult runs a machine until it has a result. It randomly replaces the machine with a clone along the way.
+func runToResult[T any, P sm.Cloneable[T]](c *fakeCluster, m P) P {
 	c.answers = 0
 	c.feed(m, ports.Event{Kind: ports.EventStart})
-	for turns := 0; c.answers == 0; turns++ {
-		require.Less(c.t, turns, 3000, "no end: %s", m)
-		c.turn(m)
+	for steps := 0; c.answers == 0; steps++ {
+		require.Less(c.t, steps, 3000, "no end: %s", m)
+		c.step(m)
 		if rapid.IntRange(0, 9).Draw(c.t, "clone") == 0 {
 			clone := new(T)
 			m.CloneInto(clone)
@@ -183,56 +183,56 @@ func play[T any, P sm.Cloneable[T]](c *toy, m P) P {
 	return m
 }
 
-// drain runs a machine that has answered until it is done.
-func drain(c *toy, m sm.Machine) {
-	for turns := 0; !m.Done(); turns++ {
-		require.Less(c.t, turns, 3000, "no end: %s", m)
-		c.turn(m)
+// drain runs a machine that has a result until it is done.
+func drain(c *fakeCluster, m sm.Machine) {
+	for steps := 0; !m.Done(); steps++ {
+		require.Less(c.t, steps, 3000, "no end: %s", m)
+		c.step(m)
 	}
 	require.Equal(c.t, 1, c.answers)
-	c.waiting, c.old = nil, nil
+	c.pending, c.pastEvents = nil, nil
 }
 
-func TestGetAgainstMap(t *testing.T) {
+func TestGetMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newToy(t)
-		truth, name := c.truth(), c.name("get")
-		withCommitTS, committed := rapid.Bool().Draw(t, "commit-ts"), c.committed(name)
+		c := newFakeCluster(t)
+		snapshot, name := c.snapshot(), c.drawKey("get")
+		withCommitTS, committed := rapid.Bool().Draw(t, "commit-ts"), c.commitTSOf(name)
 		m := new(Get)
-		m.Init([]byte(name), snapshotTS, Options{CommitTS: withCommitTS}, farOff)
-		m = play(c, m)
+		m.Init([]byte(name), snapshotTS, Options{CommitTS: withCommitTS}, farDeadline)
+		m = runToResult(c, m)
 		for range 2 {
 			require.False(t, m.Failure().Failed(), "%+v", m.Failure())
 			value, found := m.Value()
-			want, exists := truth[name]
+			want, exists := snapshot[name]
 			require.Equal(t, exists, found)
 			require.Equal(t, want, string(value))
 			require.Equal(t, withCommitTS && found, m.CommitTS() != 0)
 			require.True(t, m.CommitTS() == 0 || m.CommitTS() == committed)
 			drain(c, m)
 		}
-		require.Equal(t, truth, c.truth())
+		require.Equal(t, snapshot, c.snapshot())
 	})
 }
 
-// TestReadsEndInTime: whatever is in its way, a read asks for nothing that lasts beyond its deadline.
-func TestReadsEndInTime(t *testing.T) {
+// No effect of a read has a deadline later than the read's own, whatever faults occur.
+func TestEffectsRespectReadDeadline(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newToy(t)
+		c := newFakeCluster(t)
 		c.faults, c.deadline = 1000, ports.Instant(rapid.IntRange(1, 500).Draw(t, "ms"))*ports.Instant(time.Millisecond)
 		m := new(Get)
-		m.Init([]byte(c.name("get")), snapshotTS, Options{}, c.deadline)
-		play(c, m)
+		m.Init([]byte(c.drawKey("get")), snapshotTS, Options{}, c.deadline)
+		runToResult(c, m)
 	})
 }
 
-func TestBatchGetAgainstMap(t *testing.T) {
+func TestBatchGetMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newToy(t)
-		truth := c.truth()
+		c := newFakeCluster(t)
+		snapshot := c.snapshot()
 		var keys [][]byte
 		for range rapid.IntRange(0, 20).Draw(t, "number") {
-			keys = append(keys, []byte(c.name("get")))
+			keys = append(keys, []byte(c.drawKey("get")))
 		}
 		slices.SortFunc(keys, slices.Compare[[]byte])
 		keys = slices.CompactFunc(keys, slices.Equal[[]byte])
@@ -240,16 +240,16 @@ func TestBatchGetAgainstMap(t *testing.T) {
 		var want []ports.KV
 		var committed []ports.Timestamp
 		for _, k := range keys {
-			if v, ok := truth[string(k)]; ok {
-				want, committed = append(want, ports.KV{Key: k, Value: []byte(v)}), append(committed, c.committed(string(k)))
+			if v, ok := snapshot[string(k)]; ok {
+				want, committed = append(want, ports.KV{Key: k, Value: []byte(v)}), append(committed, c.commitTSOf(string(k)))
 			}
 		}
 		if !withCommitTS {
 			committed = nil
 		}
 		m := new(BatchGet)
-		m.Init(keys, snapshotTS, Options{CommitTS: withCommitTS}, farOff)
-		m = play(c, m)
+		m.Init(keys, snapshotTS, Options{CommitTS: withCommitTS}, farDeadline)
+		m = runToResult(c, m)
 		for range 2 {
 			require.False(t, m.Failure().Failed(), "%+v", m.Failure())
 			require.Equal(t, len(want), len(m.Pairs()))
@@ -259,12 +259,12 @@ func TestBatchGetAgainstMap(t *testing.T) {
 			require.ElementsMatch(t, committed, m.CommitTS())
 			drain(c, m)
 		}
-		require.Equal(t, truth, c.truth())
+		require.Equal(t, snapshot, c.snapshot())
 	})
 }
 
-// shorter reports whether one range lies within another and is not the same.
-func shorter(a, b ports.KeyRange) bool {
+// isProperSubrange reports whether a lies within b and differs from it.
+func isProperSubrange(a, b ports.KeyRange) bool {
 	start := bytes.Compare(a.Start, b.Start)
 	end := bytes.Compare(a.End, b.End)
 	if len(b.End) == 0 {
@@ -273,16 +273,16 @@ func shorter(a, b ports.KeyRange) bool {
 	return start >= 0 && end <= 0 && (start > 0 || end < 0)
 }
 
-func TestScanAgainstMap(t *testing.T) {
+func TestScanMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newToy(t)
-		truth := c.truth()
+		c := newFakeCluster(t)
+		snapshot := c.snapshot()
 		rng := ports.KeyRange{}
 		if rapid.Bool().Draw(t, "from") {
-			rng.Start = []byte(c.name("start"))
+			rng.Start = []byte(c.drawKey("start"))
 		}
 		if rapid.Bool().Draw(t, "until") {
-			rng.End = []byte(c.name("end"))
+			rng.End = []byte(c.drawKey("end"))
 		}
 		reverse, keysOnly := rapid.Bool().Draw(t, "reverse"), rapid.Bool().Draw(t, "keys only")
 		limit := rapid.IntRange(1, 10).Draw(t, "limit")
@@ -290,19 +290,19 @@ func TestScanAgainstMap(t *testing.T) {
 		for more, left := true, rng; more; {
 			m := new(ScanPage)
 			c.keysOnly = keysOnly
-			m.Init(left, snapshotTS, limit, reverse, keysOnly, Options{}, farOff)
-			m = play(c, m)
+			m.Init(left, snapshotTS, limit, reverse, keysOnly, Options{}, farDeadline)
+			m = runToResult(c, m)
 			require.False(t, m.Failure().Failed(), "%+v", m.Failure())
 			got = append(got, m.Pairs()...)
 			require.LessOrEqual(t, len(m.Pairs()), min(limit, c.env.Knobs.LongPage()))
 			before := left
 			left, more = m.Next()
-			require.True(t, !more || shorter(left, before), "a page got nowhere")
+			require.True(t, !more || isProperSubrange(left, before), "a page made no progress")
 			drain(c, m)
 		}
 		var want []ports.KV
 		for _, k := range c.keys(rng, reverse) {
-			v, ok := truth[k]
+			v, ok := snapshot[k]
 			if !ok {
 				continue
 			}

@@ -7,8 +7,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// otherError returns the first error of pairs that is no lock, nil if there is none.
-func otherError(pairs []ports.Pair) *ports.KeyError {
+// firstNonLockError returns the first key error in pairs that is not KeyLocked, or nil.
+func firstNonLockError(pairs []ports.Pair) *ports.KeyError {
 	for i := range pairs {
 		if err := pairs[i].Err; err != nil && err.Kind != ports.KeyLocked {
 			return err
@@ -17,7 +17,7 @@ func otherError(pairs []ports.Pair) *ports.KeyError {
 	return nil
 }
 
-// locksOf returns the locks of pairs, borrowed.
+// locksOf returns the locks in pairs. The result shares memory with pairs.
 func locksOf(pairs []ports.Pair) []ports.Lock {
 	var locks []ports.Lock
 	for i := range pairs {

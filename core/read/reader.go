@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The children of a read. A batch get has no call of its own: its fanout.Engine uses hop 1
-// and those from hopWorkers on.
+// The addresses of a read's child machines. BatchGet has no call of its own: its fanout.Engine uses hop 1 and the hops
+// from hopWorkers on.
 const (
 	hopCall      = 1
 	hopLocks     = 2
@@ -20,16 +20,16 @@ const (
 	hopWorkers   = 4
 )
 
-// reader is what [Get] and [ScanPage] share: one request at a time, and the locks
-// that it meets. They differ in what they ask for and in what they keep.
+// reader is the part shared by [Get] and [ScanPage]. It sends one request at a time and resolves the locks that block
+// it.
 type reader struct {
-	ts       ports.Timestamp
+	readTS   ports.Timestamp
 	options  Options
 	deadline ports.Instant
 	state    readerState
 	call     route.Call
-	locks    lock.Resolver
-	// safePoint finds out in the end whether garbage collection has left holes.
+	resolver lock.Resolver
+	// safePoint checks at the end that the GC safe point has not passed the read timestamp.
 	safePoint gc.Check
 	failure   sm.Failure
 }
@@ -46,18 +46,18 @@ const (
 
 var readerStates = [...]string{"idle", "reading", "resolving", "checking", "finished"}
 
-// readVerb is what reads of one key and of a range differ in.
-type readVerb interface {
-	// start routes the first request, or answers.
+// readCommand is the command-specific part of a read. [Get] and [ScanPage] implement it.
+type readCommand interface {
+	// start routes the first request, or finishes the read.
 	start(env *sm.Env, now ports.Instant, out *sm.Effects)
-	// onReady sends the request for which the call is ready, or answers.
+	// onReady sends the request once the call has chosen a peer, or finishes the read.
 	onReady(env *sm.Env, now ports.Instant, out *sm.Effects)
-	// onAnswer takes what the region has answered.
-	onAnswer(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects)
+	// onResponse handles the region's reply.
+	onResponse(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects)
 }
 
-// run moves a read by one event.
-func (r *reader) run(a readVerb, env *sm.Env, ev *ports.Event, out *sm.Effects) {
+// run processes one event.
+func (r *reader) run(a readCommand, env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch r.state {
 	case readerIdle:
 		if ev.Kind == ports.EventStart {
@@ -74,7 +74,7 @@ func (r *reader) run(a readVerb, env *sm.Env, ev *ports.Event, out *sm.Effects) 
 	}
 }
 
-func (r *reader) onReading(a readVerb, env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (r *reader) onReading(a readCommand, env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventCancel {
 		r.cancel(env, ev, out)
 		return
@@ -83,7 +83,7 @@ func (r *reader) onReading(a readVerb, env *sm.Env, ev *ports.Event, out *sm.Eff
 	r.onCallState(a, env, ev.Now, out)
 }
 
-func (r *reader) onResolving(a readVerb, env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (r *reader) onResolving(a readCommand, env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventCancel {
 		r.cancel(env, ev, out)
 		return
@@ -95,17 +95,18 @@ func (r *reader) onResolving(a readVerb, env *sm.Env, ev *ports.Event, out *sm.E
 
 func (r *reader) onChecking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventCancel {
-		r.answer(r.safePoint.Failure(), out)
+		r.complete(r.safePoint.Failure(), out)
 		return
 	}
 	r.step(env, ev, out)
 	if r.safePoint.Done() {
-		r.answer(r.safePoint.Failure(), out)
+		r.complete(r.safePoint.Failure(), out)
 	}
 }
 
-// onCallState acts on the state of the call. An answer can lead to another request at once.
-func (r *reader) onCallState(a readVerb, env *sm.Env, now ports.Instant, out *sm.Effects) {
+// onCallState advances the read according to the call's state. It loops because a reply can start another request
+// immediately.
+func (r *reader) onCallState(a readCommand, env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for r.state == readerReading {
 		switch r.call.State() {
 		case route.Idle, route.Waiting:
@@ -115,11 +116,11 @@ func (r *reader) onCallState(a readVerb, env *sm.Env, now ports.Instant, out *sm
 		case route.Finished:
 			switch r.call.ResultKind() {
 			case route.Replied:
-				a.onAnswer(env, now, r.call.Reply(), out)
+				a.onResponse(env, now, r.call.Reply(), out)
 			case route.Regroup:
-				r.answer(malformed("a read by key lost its region"), out)
+				r.complete(protocolFailure("a read by key lost its region"), out)
 			case route.Failed:
-				r.answer(r.call.Result().Failure, out)
+				r.complete(r.call.Result().Failure, out)
 			}
 		}
 	}
@@ -135,14 +136,14 @@ func (r *reader) route(env *sm.Env, now ports.Instant, verb ports.Verb, by route
 	env.Leave()
 }
 
-// send submits the request for which the call is ready and whose header is filled.
+// send submits the request. The call must be ready and its header filled in.
 func (r *reader) send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.Effects) {
 	env.Enter(hopCall)
 	r.call.Send(env, now, req, out)
 	env.Leave()
 }
 
-// step hands an event to the child that it is meant for.
+// step passes an event to the child that it is addressed to.
 func (r *reader) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch hop := env.Hop(ev); {
 	case hop == hopCall && r.state == readerReading:
@@ -151,7 +152,7 @@ func (r *reader) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		env.Leave()
 	case hop == hopLocks:
 		env.Enter(hopLocks)
-		r.locks.Step(env, ev, out)
+		r.resolver.Step(env, ev, out)
 		env.Leave()
 	case hop == hopSafePoint:
 		env.Enter(hopSafePoint)
@@ -160,94 +161,92 @@ func (r *reader) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// resolve begins a round for the locks that the request has met. When everything
-// is known already, the request is on its way again afterwards.
-func (r *reader) resolve(env *sm.Env, now ports.Instant, met []ports.Lock, lite bool, out *sm.Effects) {
+// resolve starts a round of lock resolution. If all statuses are cached, the request may be retried before resolve
+// returns.
+func (r *reader) resolve(env *sm.Env, now ports.Instant, locks []ports.Lock, lite bool, out *sm.Effects) {
 	r.state = readerResolving
 	env.Enter(hopLocks)
-	r.locks.Start(env, now, r.spec(lite), met, out)
+	r.resolver.Start(env, now, r.spec(lite), locks, out)
 	env.Leave()
 	r.resume(env, now, out)
 }
 
 func (r *reader) spec(lite bool) lock.Spec {
 	return lock.Spec{
-		Purpose: lock.Read, CallerTS: r.ts, Lite: lite, Records: r.options.CommitTS, Attributes: r.options.Attributes,
+		Purpose: lock.Read, CallerTS: r.readTS, Lite: lite, Records: r.options.CommitTS, Attributes: r.options.Attributes,
 		Deadline: r.deadline,
 	}
 }
 
-// resume sends the request again once the round has ended.
+// resume retries the request once the round has ended.
 func (r *reader) resume(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !r.locks.Resolved() {
+	if !r.resolver.Resolved() {
 		return
 	}
-	result := r.locks.Result()
+	result := r.resolver.Result()
 	if result.Failure.Failed() {
-		r.answer(result.Failure, out)
+		r.complete(result.Failure, out)
 		return
 	}
 	r.state = readerReading
 	env.Enter(hopCall)
-	repeat(env, now, &r.call, result, out)
+	retry(env, now, &r.call, result, out)
 	env.Leave()
 }
 
-// cancel answers because the caller has gone. The failure says what was tried: a cancel is how a caller's own deadline
-// comes.
+// cancel finishes the read after EventCancel. The caller's deadline also arrives as a cancel, so the failure records
+// the attempts.
 func (r *reader) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if r.state == readerReading {
 		env.Enter(hopCall)
 		r.call.Step(env, ev, out)
 		env.Leave()
-		r.answer(r.call.Result().Failure, out)
+		r.complete(r.call.Result().Failure, out)
 		return
 	}
 	env.Enter(hopLocks)
-	r.locks.Step(env, ev, out)
+	r.resolver.Step(env, ev, out)
 	env.Leave()
-	r.answer(r.locks.Result().Failure, out)
+	r.complete(r.resolver.Result().Failure, out)
 }
 
-// succeed answers with what was read, if the garbage collector has not passed the
-// timestamp of the read. Every successful answer of a region leads here.
-func (r *reader) succeed(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// checkSafePoint finishes the read, successfully if the GC safe point has not passed the read timestamp.
+func (r *reader) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	r.state = readerChecking
 	env.Enter(hopSafePoint)
-	r.safePoint.Start(env, now, r.ts, r.deadline, out)
+	r.safePoint.Start(env, now, r.readTS, r.deadline, out)
 	env.Leave()
 	switch {
 	case r.safePoint.Passed():
 		r.finish(out)
 	case r.safePoint.Done():
-		r.answer(r.safePoint.Failure(), out)
+		r.complete(r.safePoint.Failure(), out)
 	}
 }
 
-// answer releases the caller, which ends the read.
-func (r *reader) answer(f sm.Failure, out *sm.Effects) {
+// complete records f and finishes the read.
+func (r *reader) complete(f sm.Failure, out *sm.Effects) {
 	r.failure = f
 	r.finish(out)
 }
 
-// finish is answer with the failure that is recorded, if any.
+// finish cancels any lock resolution and unblocks the caller.
 func (r *reader) finish(out *sm.Effects) {
-	if !r.locks.Resolved() {
-		r.locks.Cancel(out)
+	if !r.resolver.Resolved() {
+		r.resolver.Cancel(out)
 	}
 	r.state = readerFinished
 	out.Answer()
 }
 
-// label fills in what a read's header holds beside the routing.
-func (o *Options) label(hdr *ports.Header, locks *lock.Resolver) {
+// fillHeader sets the read options and the resolved and committed locks in a request header.
+func (o *Options) fillHeader(hdr *ports.Header, locks *lock.Resolver) {
 	hdr.NotFillCache, hdr.Isolation = o.NotFillCache, o.Isolation
 	hdr.ResolvedLocks, hdr.CommittedLocks = locks.ResolvedLocks(), locks.CommittedLocks()
 }
 
-// repeat sends the request of a finished call again, after a pause when the owner of
-// a lock is alive.
-func repeat(env *sm.Env, now ports.Instant, call *route.Call, locks *lock.Result, out *sm.Effects) {
+// retry sends a finished call's request again, after a backoff if a lock's transaction is alive.
+func retry(env *sm.Env, now ports.Instant, call *route.Call, locks *lock.Result, out *sm.Effects) {
 	if locks.Wait > 0 {
 		call.Blocked(locks.By)
 		call.Pause(env, now, backoff.TxnLockFast, locks.Wait, out)
@@ -256,25 +255,25 @@ func repeat(env *sm.Env, now ports.Instant, call *route.Call, locks *lock.Result
 	call.Again(env, now, out)
 }
 
-// malformed is the failure of an answer that the protocol does not allow.
-func malformed(text string) sm.Failure { return sm.Failure{Code: sm.FailProtocol, Text: text} }
+// protocolFailure returns the failure for a response that violates the protocol.
+func protocolFailure(text string) sm.Failure { return sm.Failure{Code: sm.FailProtocol, Text: text} }
 
 // cloneInto copies the reader for [sm.Cloneable].
 func (r *reader) cloneInto(dst *reader) {
-	call, locks := dst.call, dst.locks
+	call, locks := dst.call, dst.resolver
 	r.call.CloneInto(&call)
-	r.locks.CloneInto(&locks)
+	r.resolver.CloneInto(&locks)
 	*dst = *r
-	dst.call, dst.locks = call, locks
+	dst.call, dst.resolver = call, locks
 }
 
 func (r *reader) fingerprint(h *sm.Hash) {
-	h.TS(r.ts)
+	h.TS(r.readTS)
 	r.options.fingerprint(h)
 	h.Instant(r.deadline)
 	h.Uint(uint64(r.state))
 	r.call.Fingerprint(h)
-	r.locks.Fingerprint(h)
+	r.resolver.Fingerprint(h)
 	r.safePoint.Fingerprint(h)
 	r.failure.Fingerprint(h)
 }
@@ -286,7 +285,7 @@ func (o *Options) fingerprint(h *sm.Hash) {
 	h.Bool(o.CommitTS)
 }
 
-// describe names the state and what is awaited.
+// describe implements String for the machine with the given name.
 func (r *reader) describe(name string) string {
 	var b strings.Builder
 	b.WriteString(name + " " + readerStates[r.state])
@@ -294,7 +293,7 @@ func (r *reader) describe(name string) string {
 	case readerReading:
 		b.WriteString(": " + r.call.String())
 	case readerResolving:
-		b.WriteString(": " + r.locks.String())
+		b.WriteString(": " + r.resolver.String())
 	case readerChecking:
 		b.WriteString(": " + r.safePoint.String())
 	case readerIdle, readerFinished:

@@ -12,9 +12,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ScanPage reads the next pairs of a range at a timestamp: those of one region, or
-// fewer. A page may be empty although there are more: what a region has answered is
-// never lost, however many of them are empty and however little time a call has.
+// ScanPage reads the next page of a range at a timestamp. A page covers at most one region, and may be empty although
+// more pairs follow. This preserves a scan's progress, however many regions are empty and however short the deadline
+// is.
 //
 //	idle ──Start──▶ reading ──locks──▶ resolving
 //	                  │  ▲               │  │
@@ -24,49 +24,47 @@ import (
 //	                  ▼                     │
 //	               finished ◀───────────────┘
 //
-// A page with locked keys keeps what comes before the first of them and resolves
-// them all; then the rest is read again, past all locks that are known by now.
+// If a reply has locked keys, the machine keeps the pairs before the first lock and resolves all the locks. It then
+// scans again from that key, bypassing the locks that it can.
 type ScanPage struct {
 	reader
-	// rest is what is not read yet, clip the part of it that the present request
-	// asks for.
-	rest, clip ports.KeyRange `fp:"shared"`
-	// moved: rest became less since the call was started.
-	moved             bool
+	// remaining is the unread part of the range. clipped is the part of it that the current request covers.
+	remaining, clipped ports.KeyRange `fp:"shared"`
+	// advanced is true if remaining has shrunk since the call was started.
+	advanced          bool
 	limit             int
 	reverse, keysOnly bool
-	// step is that of a sample, 0 for all pairs.
-	step    uint32
-	request ports.ScanRequest `fp:"-"`
-	// single asks for a key that no range can name; see below.
-	single ports.BatchGetRequest `fp:"-"`
-	pairs  []ports.KV
-	more   bool
+	// sampleStep is the sampling step, or 0 to read all pairs.
+	sampleStep uint32
+	request    ports.ScanRequest `fp:"-"`
+	// lastKeyGet reads a key that no range within the region can include; see sendInKeyspace.
+	lastKeyGet ports.BatchGetRequest `fp:"-"`
+	pairs      []ports.KV
+	more       bool
 }
 
-// Init prepares a page of at most limit pairs (at least 1) of [Start, End),
-// descending when reverse is set. The range is borrowed until the answer, and what
-// Next returns may share its memory. A page asks for at most Knobs.LongPage pairs.
+// Init prepares a page of at most limit pairs (at least 1) of [Start, End), in descending order if reverse is set. The
+// range is borrowed until the machine is Done, and the result of Next may share its memory. A page has at most
+// Knobs.LongPage pairs.
 func (m *ScanPage) Init(rng ports.KeyRange, ts ports.Timestamp, limit int, reverse, keysOnly bool, opt Options,
 	deadline ports.Instant) {
 	*m = ScanPage{
-		reader: reader{ts: ts, options: opt, deadline: deadline},
-		rest:   rng, limit: limit, reverse: reverse, keysOnly: keysOnly,
+		reader:    reader{readTS: ts, options: opt, deadline: deadline},
+		remaining: rng, limit: limit, reverse: reverse, keysOnly: keysOnly,
 	}
 }
 
-// Reuse gives the machine a list that [ScanPage.Pairs] has returned for an earlier page, to be cleared and filled
-// again. Called after Init.
+// Reuse makes the machine clear and refill a slice that [ScanPage.Pairs] returned for an earlier page. Call it after
+// Init.
 func (m *ScanPage) Reuse(list []ports.KV) {
 	clear(list)
 	m.pairs = list[:0]
 }
 
-// Sample lets each request return its first pair, and one of step pairs after it. Called after Init.
-func (m *ScanPage) Sample(step uint32) { m.step = step }
+// Sample makes each request return its first pair and then every step-th pair. Call it after Init.
+func (m *ScanPage) Sample(step uint32) { m.sampleStep = step }
 
-// Pairs returns the pairs in the order of the scan. The caller owns them. They share
-// pieces of memory: one that is kept keeps others.
+// Pairs returns the pairs in scan order. The caller owns them. They share allocations, so retaining one retains others.
 func (m *ScanPage) Pairs() []ports.KV {
 	if m.failure.Failed() {
 		return nil
@@ -74,10 +72,10 @@ func (m *ScanPage) Pairs() []ports.KV {
 	return m.pairs
 }
 
-// Next returns what is left of the range after this page, false when nothing is.
-func (m *ScanPage) Next() (ports.KeyRange, bool) { return m.rest, m.more }
+// Next returns the part of the range after this page, and false if the scan is complete.
+func (m *ScanPage) Next() (ports.KeyRange, bool) { return m.remaining, m.more }
 
-// Failure returns why it failed; the zero failure if it did not.
+// Failure returns the reason why the read failed, or the zero Failure.
 func (m *ScanPage) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -91,93 +89,93 @@ func (m *ScanPage) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (m *ScanPage) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch {
-	case !m.ts.Readable() || m.ts == ports.MaxTimestamp:
-		m.answer(sm.Failure{Code: sm.FailMisuse, Text: "no timestamp that a scan can read at"}, out)
+	case !m.readTS.Readable() || m.readTS == ports.MaxTimestamp:
+		m.complete(sm.Failure{Code: sm.FailMisuse, Text: "no timestamp that a scan can read at"}, out)
 	case m.limit < 1:
-		m.answer(sm.Failure{Code: sm.FailMisuse, Text: "scan limit below 1"}, out)
+		m.complete(sm.Failure{Code: sm.FailMisuse, Text: "scan limit below 1"}, out)
 	default:
-		if len(m.rest.Start) == 0 {
-			m.rest.Start = key.First()
+		if len(m.remaining.Start) == 0 {
+			m.remaining.Start = key.First()
 		}
-		if m.rest.Empty() {
-			m.answer(sm.Failure{}, out)
+		if m.remaining.Empty() {
+			m.complete(sm.Failure{}, out)
 			return
 		}
 		m.limit = min(m.limit, env.Knobs.LongPage(), math.MaxInt32)
-		m.enter(env, now, out)
+		m.routeRemaining(env, now, out)
 	}
 }
 
-// enter routes to the region in which the rest of the range begins.
-func (m *ScanPage) enter(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	m.moved = false
+// routeRemaining routes to the region in which the remaining range begins.
+func (m *ScanPage) routeRemaining(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	m.advanced = false
 	if m.reverse {
-		m.route(env, now, ports.VerbScan, route.ByEnd, m.rest.End, out)
+		m.route(env, now, ports.VerbScan, route.ByEnd, m.remaining.End, out)
 		return
 	}
-	m.route(env, now, ports.VerbScan, route.ByKey, m.rest.Start, out)
+	m.route(env, now, ports.VerbScan, route.ByKey, m.remaining.Start, out)
 }
 
-// onReady sends a request for the part of the rest that lies in the call's region.
+// onReady sends a request for the part of the remaining range that lies in the call's region.
 func (m *ScanPage) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	region := m.call.Region().Range
-	m.cut(env, region)
-	m.single.Keys = nil
+	m.clipToRegion(env, region)
+	m.lastKeyGet.Keys = nil
 	switch {
-	case !m.clip.Empty():
+	case !m.clipped.Empty():
 		m.request = ports.ScanRequest{
-			Range: m.clip, Limit: uint32(m.limit - len(m.pairs)), TS: m.ts, KeyOnly: m.keysOnly, Reverse: m.reverse,
-			SampleStep: m.step,
+			Range: m.clipped, Limit: uint32(m.limit - len(m.pairs)), TS: m.readTS, KeyOnly: m.keysOnly, Reverse: m.reverse,
+			SampleStep: m.sampleStep,
 		}
-		if beyond(env, m.clip.End, region.End) {
+		if exceedsRegionEnd(env, m.clipped.End, region.End) {
 			if env.Codec.Keyspace != nil {
-				m.below(env, now, region.End, out)
+				m.sendInKeyspace(env, now, region.End, out)
 				return
 			}
-			// TiKV refuses what reaches beyond the region, and upwards ends with the region
-			// what has no end. In reverse that is a request for one key; see cut.
+			// TiKV rejects a range that extends past the region, but stops an unbounded forward scan at the region's end. A
+			// reverse scan covers a single key here, so it can be sent as a forward scan; see clipToRegion.
 			m.request.Range.End, m.request.Reverse = nil, false
 		}
-		m.options.label(m.call.Header(), &m.locks)
+		m.options.fillHeader(m.call.Header(), &m.resolver)
 		m.send(env, now, &m.request, out)
-	case m.moved:
-		// The region was split while locks were resolved, and the rest lies
-		// beyond the part that the call went back to.
-		m.enter(env, now, out)
-	case m.reverse && bytes.Compare(env.RegionKey(m.rest.Start), region.Start) < 0:
-		// The region was cut inside a key and holds nothing below the end of the
-		// rest. The one below it has no user key that leads to it.
+	case m.advanced:
+		// The region was split during lock resolution, and the call's region no longer overlaps the remaining range.
+		m.routeRemaining(env, now, out)
+	case m.reverse && bytes.Compare(env.RegionKey(m.remaining.Start), region.Start) < 0:
+		// The region's start is not a complete encoded key, and the region has no key in the remaining range. No user key
+		// locates the previous region, so route by the boundary.
 		m.route(env, now, ports.VerbScan, route.ByBound, region.Start, out)
 	case m.reverse:
-		m.answer(sm.Failure{}, out) // no key is as long as those that are left
+		m.complete(sm.Failure{}, out) // any remaining key would exceed the maximum key length
 	default:
-		m.answer(malformed("a region holds nothing of the range that led to it"), out)
+		m.complete(protocolFailure("a region holds nothing of the range that led to it"), out)
 	}
 }
 
-// below sends a request for the keys below a region's end that is no whole key. In a keyspace every range has an end.
-// If no end separates the greatest key from the region's, that key is read by its name, after those before it.
-func (m *ScanPage) below(env *sm.Env, now ports.Instant, bound []byte, out *sm.Effects) {
+// sendInKeyspace sends a request for the keys below a region end that is not a complete encoded key. In a keyspace a
+// range cannot be unbounded. If no end key fits between the region's last possible key and its end, that key is read
+// with a BatchGet after the keys before it.
+func (m *ScanPage) sendInKeyspace(env *sm.Env, now ports.Instant, bound []byte, out *sm.Effects) {
 	end := env.Codec.UserEnd(nil, bound)
-	if beyond(env, end, bound) {
+	if exceedsRegionEnd(env, end, bound) {
 		end = end[:len(end)-1]
-		if bytes.Compare(m.clip.Start, end) >= 0 {
-			m.single = ports.BatchGetRequest{Keys: [][]byte{end}, TS: m.ts}
-			m.send(env, now, &m.single, out)
+		if bytes.Compare(m.clipped.Start, end) >= 0 {
+			m.lastKeyGet = ports.BatchGetRequest{Keys: [][]byte{end}, TS: m.readTS}
+			m.send(env, now, &m.lastKeyGet, out)
 			return
 		}
-		m.clip.End = end
+		m.clipped.End = end
 	}
 	m.request.Range.End = end
 	m.send(env, now, &m.request, out)
 }
 
-// cut clips the rest of the range to the region to which the call is about to go,
-// whose bounds may have changed since the last attempt.
-func (m *ScanPage) cut(env *sm.Env, region ports.KeyRange) {
-	m.clip = m.rest
-	if start := env.Codec.UserBound(nil, region.Start); bytes.Compare(start, m.clip.Start) > 0 {
-		m.clip.Start = start
+// clipToRegion sets clipped to the part of the remaining range in the call's region, whose bounds may have changed
+// since the last attempt.
+func (m *ScanPage) clipToRegion(env *sm.Env, region ports.KeyRange) {
+	m.clipped = m.remaining
+	if start := env.Codec.UserBound(nil, region.Start); bytes.Compare(start, m.clipped.Start) > 0 {
+		m.clipped.Start = start
 	}
 	var end []byte
 	if m.reverse {
@@ -185,74 +183,72 @@ func (m *ScanPage) cut(env *sm.Env, region ports.KeyRange) {
 	} else {
 		end = env.Codec.UserBound(nil, region.End)
 	}
-	if len(end) > 0 && (len(m.clip.End) == 0 || bytes.Compare(end, m.clip.End) < 0) {
-		m.clip.End = end
+	if len(end) > 0 && (len(m.clipped.End) == 0 || bytes.Compare(end, m.clipped.End) < 0) {
+		m.clipped.End = end
 	}
-	if m.reverse && beyond(env, m.clip.End, region.End) {
-		// No end between the region's greatest key and its bound can be named: that key is
-		// read alone.
-		if last := m.clip.End[:len(m.clip.End)-1]; bytes.Compare(last, m.clip.Start) > 0 {
-			m.clip.Start = last
+	if m.reverse && exceedsRegionEnd(env, m.clipped.End, region.End) {
+		// No end key fits between the region's last possible key and its end, so that key is read on its own.
+		if last := m.clipped.End[:len(m.clipped.End)-1]; bytes.Compare(last, m.clipped.Start) > 0 {
+			m.clipped.Start = last
 		}
 	}
 }
 
-// beyond reports whether the end of a range of user keys lies behind a region's end.
-func beyond(env *sm.Env, user, end []byte) bool {
+// exceedsRegionEnd reports whether the user key that ends a range lies past a region's end.
+func exceedsRegionEnd(env *sm.Env, user, end []byte) bool {
 	return len(user) > 0 && len(end) > 0 && bytes.Compare(env.RegionKey(user), end) > 0
 }
 
-func (m *ScanPage) onAnswer(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
+func (m *ScanPage) onResponse(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
 	switch reply := reply.(type) {
 	case *ports.ScanReply:
 		m.onReply(env, now, reply, out)
 		return
 	case *ports.BatchGetReply:
-		if m.single.Keys == nil {
+		if m.lastKeyGet.Keys == nil {
 			break
 		}
 		m.onReply(env, now, &ports.ScanReply{ReplyHeader: reply.ReplyHeader, Pairs: reply.Pairs, Err: reply.Err}, out)
 		return
 	}
-	m.answer(malformed("a scan was answered with another verb"), out)
+	m.complete(protocolFailure("a scan was answered with another verb"), out)
 }
 
 func (m *ScanPage) onReply(env *sm.Env, now ports.Instant, reply *ports.ScanReply, out *sm.Effects) {
 	if reply.Err != nil {
-		// Nothing of such a reply can be used: the store gave up on the way.
+		// The store aborted the request, so the reply's pairs are incomplete and unusable.
 		if reply.Err.Kind != ports.KeyLocked {
-			m.answer(refused(reply.Err), out)
+			m.complete(keyErrorFailure(reply.Err), out)
 			return
 		}
 		m.resolve(env, now, []ports.Lock{reply.Err.Lock}, false, out)
 		return
 	}
-	if err := otherError(reply.Pairs); err != nil {
-		// It need not name a key.
-		m.answer(refused(err), out)
+	if err := firstNonLockError(reply.Pairs); err != nil {
+		// Handle this before validation, because such an error may have no key.
+		m.complete(keyErrorFailure(err), out)
 		return
 	}
-	if !m.check(reply.Pairs) {
-		m.answer(malformed("a scan was answered with keys that are out of range, order or number"), out)
+	if !m.validPairs(reply.Pairs) {
+		m.complete(protocolFailure("a scan was answered with keys that are out of range, order or number"), out)
 		return
 	}
-	met := locksOf(reply.Pairs)
-	if len(met) == 0 {
-		m.keep(reply.Pairs, reply.Owned)
+	locks := locksOf(reply.Pairs)
+	if len(locks) == 0 {
+		m.appendPairs(reply.Pairs, reply.Owned)
 		m.advance(env, now, len(reply.Pairs) == int(m.request.Limit), out)
 		return
 	}
-	first, before := m.untilLock(reply.Pairs)
-	m.keep(before, reply.Owned)
-	m.stopAt(first)
-	m.resolve(env, now, met, false, out)
+	first, before := m.splitAtFirstLock(reply.Pairs)
+	m.appendPairs(before, reply.Owned)
+	m.resumeAt(first)
+	m.resolve(env, now, locks, false, out)
 }
 
-// check looks at the pairs of a reply before any of them is used: they must lie in
-// the requested part, in the order of the scan, and be no more than were asked for.
-// Locked keys may be anywhere among them. None is empty: TiKV keeps no such key, and
-// as a bound it would mean another thing.
-func (m *ScanPage) check(pairs []ports.Pair) bool {
+// validPairs reports whether a reply's pairs lie in the requested range, are in scan order, and do not exceed the
+// limit. Locked keys may appear at any position. An empty key is invalid: TiKV stores none, and as a range bound it
+// would mean unbounded.
+func (m *ScanPage) validPairs(pairs []ports.Pair) bool {
 	if len(pairs) > int(m.request.Limit) {
 		return false
 	}
@@ -263,7 +259,7 @@ func (m *ScanPage) check(pairs []ports.Pair) bool {
 		case len(at) == 0:
 			return false
 		case pairs[i].Err != nil || last == nil:
-			if !m.clip.Contains(at) {
+			if !m.clipped.Contains(at) {
 				return false
 			}
 		case !m.before(last, at):
@@ -273,11 +269,11 @@ func (m *ScanPage) check(pairs []ports.Pair) bool {
 			last = at
 		}
 	}
-	// What lies between the first and the last pair is in the range, too.
-	return last == nil || m.clip.Contains(last)
+	// The pairs are ordered, so checking the first and the last covers all of them.
+	return last == nil || m.clipped.Contains(last)
 }
 
-// before reports whether a key comes before another in the order of the scan.
+// before reports whether a precedes b in scan order.
 func (m *ScanPage) before(a, b []byte) bool {
 	if m.reverse {
 		a, b = b, a
@@ -285,9 +281,8 @@ func (m *ScanPage) before(a, b []byte) bool {
 	return bytes.Compare(a, b) < 0
 }
 
-// untilLock returns the first locked key in the order of the scan, and the pairs that
-// come before it.
-func (m *ScanPage) untilLock(pairs []ports.Pair) (first []byte, before []ports.Pair) {
+// splitAtFirstLock returns the first locked key in scan order, and the pairs before it.
+func (m *ScanPage) splitAtFirstLock(pairs []ports.Pair) (first []byte, before []ports.Pair) {
 	for i := range pairs {
 		if at := rows.KeyOf(&pairs[i]); pairs[i].Err != nil && (first == nil || m.before(at, first)) {
 			first = at
@@ -301,46 +296,46 @@ func (m *ScanPage) untilLock(pairs []ports.Pair) (first []byte, before []ports.P
 	return first, before
 }
 
-// keep takes pairs out of a reply.
-func (m *ScanPage) keep(from []ports.Pair, owned bool) {
+// appendPairs adds pairs from a reply to the page.
+func (m *ScanPage) appendPairs(from []ports.Pair, owned bool) {
 	m.pairs = rows.Append(m.pairs, from, owned, m.keysOnly)
 }
 
-// advance takes what was read off the rest, and ends the page. A full reply ends at
-// its last key, any other at the region's bound.
+// advance removes the scanned part from the remaining range and finishes the page. A full reply covers the range up to
+// its last key; any other reply covers it up to the region's boundary.
 func (m *ScanPage) advance(env *sm.Env, now ports.Instant, full bool, out *sm.Effects) {
 	switch {
 	case full:
 		last := m.pairs[len(m.pairs)-1].Key
 		if m.reverse {
-			m.rest.End = last
+			m.remaining.End = last
 		} else {
-			m.rest.Start = key.Next(last)
+			m.remaining.Start = key.Next(last)
 		}
-		m.more = !m.rest.Empty()
+		m.more = !m.remaining.Empty()
 	case m.reverse:
-		m.rest.End = m.clip.Start
-		m.more = len(m.clip.Start) > 0 && !m.rest.Empty()
+		m.remaining.End = m.clipped.Start
+		m.more = len(m.clipped.Start) > 0 && !m.remaining.Empty()
 	default:
-		m.rest.Start = m.clip.End
-		m.more = len(m.clip.End) > 0 && !m.rest.Empty()
+		m.remaining.Start = m.clipped.End
+		m.more = len(m.clipped.End) > 0 && !m.remaining.Empty()
 	}
 	if m.more && len(m.pairs) == 0 {
-		// The safe point never goes back: the check of a later page is good for this one.
-		m.answer(sm.Failure{}, out)
+		// An empty page skips the safe point check. The safe point never decreases, so a later page's check covers this one.
+		m.complete(sm.Failure{}, out)
 		return
 	}
-	m.succeed(env, now, out)
+	m.checkSafePoint(env, now, out)
 }
 
-// stopAt leaves as the rest what begins with a key that is locked.
-func (m *ScanPage) stopAt(locked []byte) {
-	m.moved = true
+// resumeAt makes the remaining range begin at a locked key.
+func (m *ScanPage) resumeAt(locked []byte) {
+	m.advanced = true
 	if m.reverse {
-		m.rest.End = key.Next(locked)
+		m.remaining.End = key.Next(locked)
 		return
 	}
-	m.rest.Start = slices.Clone(locked)
+	m.remaining.Start = slices.Clone(locked)
 }
 
 // CloneInto implements [sm.Cloneable].
@@ -355,13 +350,13 @@ func (m *ScanPage) CloneInto(dst *ScanPage) {
 // Fingerprint implements [sm.Machine].
 func (m *ScanPage) Fingerprint(h *sm.Hash) {
 	m.reader.fingerprint(h)
-	h.Range(m.rest)
-	h.Range(m.clip)
-	h.Bool(m.moved)
+	h.Range(m.remaining)
+	h.Range(m.clipped)
+	h.Bool(m.advanced)
 	h.Int(m.limit)
 	h.Bool(m.reverse)
 	h.Bool(m.keysOnly)
-	h.Uint(uint64(m.step))
+	h.Uint(uint64(m.sampleStep))
 	hashPairs(h, m.pairs)
 	h.Bool(m.more)
 }

@@ -6,8 +6,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Timestamp obtains one timestamp from the oracle. Machines that need one on their
-// way have a [ts.Fetch] as a child instead.
+// Timestamp is the root machine that gets one timestamp from PD. Machines that need a timestamp as one of their steps
+// embed a [ts.Fetch] instead.
 //
 //	idle ──Start──▶ fetching ──fetched, failure, cancel──▶ finished
 type Timestamp struct {
@@ -26,7 +26,7 @@ const (
 
 var timestampStates = [...]string{"idle", "fetching", "finished"}
 
-// Init prepares a question to the oracle.
+// Init prepares the timestamp request.
 func (m *Timestamp) Init(deadline ports.Instant) {
 	*m = Timestamp{deadline: deadline}
 }
@@ -34,7 +34,7 @@ func (m *Timestamp) Init(deadline ports.Instant) {
 // TS returns the timestamp; 0 after a failure.
 func (m *Timestamp) TS() ports.Timestamp { return m.fetch.TS() }
 
-// Failure returns why it failed; the zero failure if it did not.
+// Failure returns the reason why the request failed, or the zero Failure.
 func (m *Timestamp) Failure() *sm.Failure { return m.fetch.Failure().OrZero() }
 
 // Done implements [sm.Machine].

@@ -15,63 +15,62 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// snapshotTS is the timestamp at which everything is read from the toy.
+// snapshotTS is the read timestamp of all reads from the fakeCluster.
 var snapshotTS = ms(1000)
 
-// firstTS is when everything was committed that a toy has from its beginning.
-var firstTS = ms(50)
+// initialCommitTS is the commit_ts of a fakeCluster's initial data.
+var initialCommitTS = ms(50)
 
-// toy is a cluster for children: one map, a list of locks, regions that are split
-// when chance says so, and faults until their number is used up. Its regions live
-// in PD's key space, and their bounds may cut keys.
-type toy struct {
+// fakeCluster is a minimal cluster: a map of values, a set of locks, regions that split at random, and a limited number
+// of injected faults. Region boundaries are in PD's key space and may be truncated keys.
+type fakeCluster struct {
 	t   *rapid.T
 	env sm.Env
 	now ports.Instant
-	// base is what was committed up to the snapshot, locks what hides parts of it.
+	// base holds the values committed before the snapshot. locks holds the locks on top of them.
 	base  map[string]string
-	locks map[string]*toyLock
-	// times are the commit timestamps of what is in base, for the keys that were locked; firstTS is that of the others.
-	times map[string]ports.Timestamp
-	// regions are those of the cluster; env.Regions are those in the client's table.
-	regions []ports.Region
-	faults  int
-	waiting []toyEffect
-	old     []ports.Event
-	answers int
-	// safePoint is PD's; the client learns it when it asks.
+	locks map[string]*fakeLock
+	// commitTSs holds the commit_ts of the keys in base that were once locked. All others have initialCommitTS.
+	commitTSs map[string]ports.Timestamp
+	// regions are the cluster's actual regions. env.Regions is the client's region cache.
+	regions    []ports.Region
+	faults     int
+	pending    []pendingEffect
+	pastEvents []ports.Event
+	answers    int
+	// safePoint is PD's GC safe point. The client sees it only after a lookup.
 	safePoint ports.Timestamp
-	// read are the keys that a batch get has been answered for.
-	read map[string]bool
-	// keysOnly: the present scan needs no values.
+	// readKeys are the keys for which a batch get has received a result.
+	readKeys map[string]bool
+	// keysOnly is true if the current scan needs no values.
 	keysOnly bool
-	// reached: a store may have received the present get.
-	reached bool
-	// deadline is that of the present read, 0 if no run comes near it.
+	// getMayBeReceived is true if a store may have received the current get.
+	getMayBeReceived bool
+	// deadline is the current read's deadline, or 0 if it is not checked.
 	deadline ports.Instant
 }
 
-// toyTxn is a transaction that left locks. Its fate is fixed: a commit timestamp, 0
-// for a rollback; but for some answers it is still said to be alive.
-type toyTxn struct {
+// fakeTxn is a transaction that has left locks. Its outcome is fixed: commit is its commit_ts, or 0 for a rollback. The
+// first aliveChecks status checks still report it as alive.
+type fakeTxn struct {
 	start, commit ports.Timestamp
 	primary       string
-	alive         int
+	aliveChecks   int
 }
 
-// visible reports whether the snapshot sees what the transaction wrote.
-func (x *toyTxn) visible() bool { return x.commit != 0 && x.commit <= snapshotTS }
+// visible reports whether the transaction's writes are visible to the snapshot.
+func (x *fakeTxn) visible() bool { return x.commit != 0 && x.commit <= snapshotTS }
 
-type toyLock struct {
-	txn   *toyTxn
-	value string // empty: a deletion
-	// memory: the lock is in memory only, and spoils whole responses.
-	memory bool
+type fakeLock struct {
+	txn   *fakeTxn
+	value string // empty for a delete
+	// inMemory marks a memory lock, which causes a response-level error.
+	inMemory bool
 }
 
-// toyEffect is an effect that has not been answered. Requests are borrowed until
-// they are submitted, so it holds copies.
-type toyEffect struct {
+// pendingEffect is an outstanding effect. It holds copies, because a machine's requests are valid only until they are
+// submitted.
+type pendingEffect struct {
 	kind   sm.EffectKind
 	tok    ports.Tok
 	at     ports.Instant
@@ -79,10 +78,10 @@ type toyEffect struct {
 	req    ports.Request
 }
 
-func newToy(t *rapid.T) *toy {
-	c := &toy{
-		t: t, base: map[string]string{}, locks: map[string]*toyLock{}, times: map[string]ports.Timestamp{},
-		read: map[string]bool{},
+func newFakeCluster(t *rapid.T) *fakeCluster {
+	c := &fakeCluster{
+		t: t, base: map[string]string{}, locks: map[string]*fakeLock{}, commitTSs: map[string]ports.Timestamp{},
+		readKeys: map[string]bool{},
 	}
 	knobs := sm.DefaultKnobs()
 	knobs.Workers, knobs.BatchGetKeys = rapid.IntRange(1, 4).Draw(t, "workers"), rapid.IntRange(1, 5).Draw(t, "keys")
@@ -99,22 +98,22 @@ func newToy(t *rapid.T) *toy {
 	for range rapid.IntRange(0, 5).Draw(t, "splits") {
 		c.split()
 	}
-	c.look()
+	c.refreshRegionCache()
 	c.faults = rapid.IntRange(0, 12).Draw(t, "faults")
 	return c
 }
 
-// name makes one of a hundred keys, some of which are prefixes of others.
-func (c *toy) name(label string) string {
+// drawKey returns one of about a hundred short keys, some of which are prefixes of others.
+func (c *fakeCluster) drawKey(label string) string {
 	return rapid.StringOfN(rapid.SampledFrom([]rune("ab\x00d")), 1, 3, -1).Draw(c.t, label)
 }
 
-func (c *toy) fill() {
+func (c *fakeCluster) fill() {
 	for range rapid.IntRange(0, 25).Draw(c.t, "values") {
-		c.base[c.name("key")] = c.name("value")
+		c.base[c.drawKey("key")] = c.drawKey("value")
 	}
 	for i := range rapid.IntRange(0, 4).Draw(c.t, "txns") {
-		x := &toyTxn{start: ms(int64(100 + i)), alive: rapid.IntRange(0, 3).Draw(c.t, "alive")}
+		x := &fakeTxn{start: ms(int64(100 + i)), aliveChecks: rapid.IntRange(0, 3).Draw(c.t, "alive")}
 		switch rapid.IntRange(0, 2).Draw(c.t, "fate") {
 		case 1:
 			x.commit = ms(int64(200 + i))
@@ -122,24 +121,24 @@ func (c *toy) fill() {
 			x.commit = ms(int64(2000 + i))
 		}
 		for range rapid.IntRange(1, 5).Draw(c.t, "locks") {
-			key := c.name("locked")
+			key := c.drawKey("locked")
 			if c.locks[key] != nil {
 				continue
 			}
 			if x.primary == "" {
 				x.primary = key
 			}
-			l := &toyLock{txn: x, memory: rapid.IntRange(0, 4).Draw(c.t, "memory") == 0}
+			l := &fakeLock{txn: x, inMemory: rapid.IntRange(0, 4).Draw(c.t, "memory") == 0}
 			if rapid.Bool().Draw(c.t, "put") {
-				l.value = c.name("new value")
+				l.value = c.drawKey("new value")
 			}
 			c.locks[key] = l
 		}
 	}
 }
 
-// truth is what the snapshot holds.
-func (c *toy) truth() map[string]string {
+// snapshot returns the expected contents of the snapshot.
+func (c *fakeCluster) snapshot() map[string]string {
 	all := map[string]string{}
 	for k, v := range c.base {
 		all[k] = v
@@ -156,17 +155,17 @@ func (c *toy) truth() map[string]string {
 	return all
 }
 
-// committed returns when the value was that the snapshot has of a key.
-func (c *toy) committed(key string) ports.Timestamp {
+// commitTSOf returns the commit_ts of the key's value in the snapshot.
+func (c *fakeCluster) commitTSOf(key string) ports.Timestamp {
 	if l := c.locks[key]; l != nil && l.txn.visible() {
 		return l.txn.commit
 	}
-	return cmp.Or(c.times[key], firstTS)
+	return cmp.Or(c.commitTSs[key], initialCommitTS)
 }
 
-// split cuts a region at a key's place, or somewhere inside a key.
-func (c *toy) split() {
-	bound := c.env.Codec.RegionKey(nil, []byte(c.name("split")))
+// split splits a region at a random key, or at a truncated encoded key.
+func (c *fakeCluster) split() {
+	bound := c.env.Codec.RegionKey(nil, []byte(c.drawKey("split")))
 	if rapid.IntRange(0, 9).Draw(c.t, "below all keys") == 0 {
 		bound = c.env.Codec.RegionKey(nil, []byte{0})
 	}
@@ -188,8 +187,8 @@ func (c *toy) split() {
 	c.regions = slices.Insert(c.regions, i+1, right)
 }
 
-// look lets the client see the regions as they are.
-func (c *toy) look() {
+// refreshRegionCache gives the client the cluster's current regions.
+func (c *fakeCluster) refreshRegionCache() {
 	var view smtest.Regions
 	for _, r := range c.regions {
 		view = append(view, &sm.Region{Region: r, Expiry: ports.Never})
@@ -197,8 +196,8 @@ func (c *toy) look() {
 	c.env.Regions = view
 }
 
-// feed steps the machine by one event and takes its effects.
-func (c *toy) feed(m sm.Machine, ev ports.Event) {
+// feed steps the machine with one event and records its effects.
+func (c *fakeCluster) feed(m sm.Machine, ev ports.Event) {
 	ev.Now = c.now
 	var out sm.Effects
 	m.Step(&c.env, &ev, &out)
@@ -209,10 +208,10 @@ func (c *toy) feed(m sm.Machine, ev ports.Event) {
 		}
 		switch e.Kind {
 		case sm.EffectSend:
-			c.inspect(e.Header, e.Request)
-			c.waiting = append(c.waiting, toyEffect{e.Kind, e.Tok, e.At, *e.Header, cloneRequest(e.Request)})
+			c.checkRequest(e.Header, e.Request)
+			c.pending = append(c.pending, pendingEffect{e.Kind, e.Tok, e.At, *e.Header, cloneRequest(e.Request)})
 		case sm.EffectTimestamp, sm.EffectArm, sm.EffectQuery, sm.EffectProbe, sm.EffectAsk:
-			c.waiting = append(c.waiting, toyEffect{kind: e.Kind, tok: e.Tok, at: e.At})
+			c.pending = append(c.pending, pendingEffect{kind: e.Kind, tok: e.Tok, at: e.At})
 		case sm.EffectAnswer:
 			c.answers++
 		case sm.EffectLearn:
@@ -224,31 +223,31 @@ func (c *toy) feed(m sm.Machine, ev ports.Event) {
 	}
 }
 
-// turn lets one thing happen: an answer, a split, or an answer that came before.
-func (c *toy) turn(m sm.Machine) {
+// step responds to one random effect. Before that it may split a region, replay an old event or run GC.
+func (c *fakeCluster) step(m sm.Machine) {
 	switch rapid.IntRange(0, 9).Draw(c.t, "turn") {
 	case 0:
 		if len(c.regions) < 12 {
 			c.split()
 		}
 	case 1:
-		if len(c.old) > 0 {
-			c.feed(m, rapid.SampledFrom(c.old).Draw(c.t, "old"))
+		if len(c.pastEvents) > 0 {
+			c.feed(m, rapid.SampledFrom(c.pastEvents).Draw(c.t, "old"))
 		}
 	}
-	c.collect()
-	require.NotEmpty(c.t, c.waiting, "nothing can wake %s", m)
-	i := rapid.IntRange(0, len(c.waiting)-1).Draw(c.t, "effect")
-	e := c.waiting[i]
-	c.waiting = slices.Delete(c.waiting, i, i+1)
+	c.maybeRunGC()
+	require.NotEmpty(c.t, c.pending, "nothing can wake %s", m)
+	i := rapid.IntRange(0, len(c.pending)-1).Draw(c.t, "effect")
+	e := c.pending[i]
+	c.pending = slices.Delete(c.pending, i, i+1)
 	ev := c.perform(&e)
 	ev.Tok = e.tok
-	c.delivered(e.req, &ev)
-	c.old = append(c.old, ev)
+	c.recordDelivery(e.req, &ev)
+	c.pastEvents = append(c.pastEvents, ev)
 	c.feed(m, ev)
 }
 
-func (c *toy) perform(e *toyEffect) ports.Event {
+func (c *fakeCluster) perform(e *pendingEffect) ports.Event {
 	switch e.kind {
 	case sm.EffectTimestamp:
 		return ports.Event{Kind: ports.EventTimestamp, TS: ms(1500)}
@@ -256,28 +255,28 @@ func (c *toy) perform(e *toyEffect) ports.Event {
 		c.now = max(c.now, e.at)
 		return ports.Event{Kind: ports.EventTimer}
 	case sm.EffectAsk:
-		c.look()
+		c.refreshRegionCache()
 		c.env.SafePoint.TS = c.safePoint
 		return ports.Event{Kind: ports.EventTell}
 	case sm.EffectSend:
 		return c.serve(e)
 	case sm.EffectQuery, sm.EffectProbe, sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer:
 	}
-	c.t.Fatalf("effect %d is none of a read", e.kind)
+	c.t.Fatalf("effect %d is unexpected in a read", e.kind)
 	return ports.Event{}
 }
 
-// serve is the store, and the way to it and back.
-func (c *toy) serve(e *toyEffect) ports.Event {
+// serve delivers a request to the store, and may inject a fault on the way.
+func (c *fakeCluster) serve(e *pendingEffect) ports.Event {
 	cause := ports.Cause{Kind: ports.CauseConnection}
-	trouble := 0
+	faultKind := 0
 	if c.faults > 0 {
-		trouble = rapid.IntRange(0, 6).Draw(c.t, "trouble")
+		faultKind = rapid.IntRange(0, 6).Draw(c.t, "trouble")
 	}
-	if trouble > 0 && trouble < 5 {
+	if faultKind > 0 && faultKind < 5 {
 		c.faults--
 	}
-	switch trouble {
+	switch faultKind {
 	case 1:
 		return ports.Event{Kind: ports.EventUnsent, Cause: cause}
 	case 2:
@@ -289,13 +288,13 @@ func (c *toy) serve(e *toyEffect) ports.Event {
 		kind := rapid.SampledFrom([]ports.FaultKind{
 			ports.FaultRegionNotFound, ports.FaultServerIsBusy, ports.FaultReadIndexNotReady, ports.FaultStaleCommand,
 		}).Draw(c.t, "fault")
-		return answer(e.req, &ports.RegionFault{Kind: kind})
+		return regionErrorEvent(e.req, &ports.RegionFault{Kind: kind})
 	}
 	return c.execute(e)
 }
 
-// execute checks the region as TiKV does, and then does what is asked.
-func (c *toy) execute(e *toyEffect) ports.Event {
+// execute checks the region epoch as TiKV does, and then runs the request.
+func (c *fakeCluster) execute(e *pendingEffect) ports.Event {
 	i := slices.IndexFunc(c.regions, func(r ports.Region) bool { return r.ID == e.header.Region.ID })
 	region := c.regions[i]
 	if region.Epoch != e.header.Region.Epoch {
@@ -303,36 +302,36 @@ func (c *toy) execute(e *toyEffect) ports.Event {
 		if rapid.Bool().Draw(c.t, "regions told") {
 			fault.Regions = c.regions
 		}
-		return answer(e.req, fault)
+		return regionErrorEvent(e.req, fault)
 	}
 	var reply ports.Reply
 	switch r := e.req.(type) {
 	case *ports.GetRequest:
-		c.within(&region, r.Key)
+		c.checkKeysInRegion(&region, r.Key)
 		reply = c.get(&e.header, r)
 	case *ports.BatchGetRequest:
-		c.within(&region, r.Keys...)
+		c.checkKeysInRegion(&region, r.Keys...)
 		reply = c.batchGet(&e.header, r)
 	case *ports.ScanRequest:
-		c.reaches(&region, r)
+		c.checkScanRange(&region, r)
 		require.False(c.t, r.Range.Empty())
 		reply = c.scan(&region, &e.header, r)
 	case *ports.CheckTxnStatusRequest:
-		c.within(&region, r.Primary)
-		reply = c.check(r)
+		c.checkKeysInRegion(&region, r.Primary)
+		reply = c.checkTxnStatus(r)
 	case *ports.ResolveLockRequest:
-		c.within(&region, r.Keys...)
-		c.remove(&region, r)
+		c.checkKeysInRegion(&region, r.Keys...)
+		c.resolveLock(&region, r)
 		reply = &ports.ResolveLockReply{}
 	default:
-		c.t.Fatalf("request %T is none of a read", e.req)
+		c.t.Fatalf("request %T is unexpected in a read", e.req)
 	}
 	return ports.Event{Kind: ports.EventReply, Reply: reply}
 }
 
-// reaches checks that a scan does not reach beyond its region, as TiKV does
-// (src/storage/txn/store.rs: verify_range). Only upwards may it have no end.
-func (c *toy) reaches(region *ports.Region, r *ports.ScanRequest) {
+// checkScanRange checks, as TiKV does, that a scan stays within its region (src/storage/txn/store.rs: verify_range).
+// Only a forward scan may be unbounded.
+func (c *fakeCluster) checkScanRange(region *ports.Region, r *ports.ScanRequest) {
 	codec, in := c.env.Codec, region.Range
 	require.GreaterOrEqual(c.t, bytes.Compare(codec.RegionKey(nil, r.Range.Start), in.Start), 0, "begins below the region")
 	switch {
@@ -345,20 +344,20 @@ func (c *toy) reaches(region *ports.Region, r *ports.ScanRequest) {
 	}
 }
 
-func (c *toy) within(r *ports.Region, keys ...[]byte) {
+func (c *fakeCluster) checkKeysInRegion(r *ports.Region, keys ...[]byte) {
 	for _, k := range keys {
 		require.True(c.t, r.Range.Contains(c.env.Codec.RegionKey(nil, k)), "%q is not in the region", k)
 	}
 }
 
-// value is what a read finds under a key, or the lock that is in its way. One that needs the commit timestamp reads
-// through no lock.
-func (c *toy) value(h *ports.Header, key string, commitTS bool) (string, *ports.KeyError) {
+// value returns a key's value, or the lock that blocks the read. A read that needs commit_ts cannot read through a
+// lock.
+func (c *fakeCluster) value(h *ports.Header, key string, commitTS bool) (string, *ports.KeyError) {
 	l := c.locks[key]
 	switch {
 	case l == nil || slices.Contains(h.ResolvedLocks, l.txn.start):
 		return c.base[key], nil
-	case slices.Contains(h.CommittedLocks, l.txn.start) && !l.memory && !commitTS:
+	case slices.Contains(h.CommittedLocks, l.txn.start) && !l.inMemory && !commitTS:
 		return l.value, nil
 	}
 	return "", &ports.KeyError{Kind: ports.KeyLocked, Lock: ports.Lock{
@@ -366,33 +365,33 @@ func (c *toy) value(h *ports.Header, key string, commitTS bool) (string, *ports.
 	}}
 }
 
-func (c *toy) get(h *ports.Header, r *ports.GetRequest) ports.Reply {
+func (c *fakeCluster) get(h *ports.Header, r *ports.GetRequest) ports.Reply {
 	v, err := c.value(h, string(r.Key), r.NeedCommitTS)
 	reply := &ports.GetReply{Value: []byte(v), NotFound: v == "" && err == nil, Err: err}
 	if r.NeedCommitTS && v != "" {
-		reply.CommitTS = c.committed(string(r.Key))
+		reply.CommitTS = c.commitTSOf(string(r.Key))
 	}
 	return reply
 }
 
-func (c *toy) batchGet(h *ports.Header, r *ports.BatchGetRequest) ports.Reply {
+func (c *fakeCluster) batchGet(h *ports.Header, r *ports.BatchGetRequest) ports.Reply {
 	reply := &ports.BatchGetReply{}
 	for _, k := range r.Keys {
 		v, err := c.value(h, string(k), r.NeedCommitTS)
-		if err != nil && c.locks[string(k)].memory {
+		if err != nil && c.locks[string(k)].inMemory {
 			return &ports.BatchGetReply{Pairs: reply.Pairs, Err: err}
 		}
 		reply.Pairs = appendPair(reply.Pairs, string(k), v, err)
 		if r.NeedCommitTS && v != "" {
-			reply.Pairs[len(reply.Pairs)-1].CommitTS = c.committed(string(k))
+			reply.Pairs[len(reply.Pairs)-1].CommitTS = c.commitTSOf(string(k))
 		}
 	}
-	c.disorder(reply.Pairs)
+	c.shuffle(reply.Pairs)
 	return reply
 }
 
-// disorder brings the pairs of a batch get into any order: TiKV promises none.
-func (c *toy) disorder(pairs []ports.Pair) {
+// shuffle randomly reorders the pairs of a batch get, because TiKV guarantees no order.
+func (c *fakeCluster) shuffle(pairs []ports.Pair) {
 	if rapid.Bool().Draw(c.t, "disorder") {
 		for i := range pairs {
 			j := rapid.IntRange(0, i).Draw(c.t, "place")
@@ -401,8 +400,8 @@ func (c *toy) disorder(pairs []ports.Pair) {
 	}
 }
 
-// lockedFirst lists the locked keys of a scan before all others.
-func (c *toy) lockedFirst(pairs []ports.Pair) {
+// lockedFirst randomly moves the locked keys of a scan to the front.
+func (c *fakeCluster) lockedFirst(pairs []ports.Pair) {
 	if rapid.Bool().Draw(c.t, "locked first") {
 		slices.SortStableFunc(pairs, func(a, b ports.Pair) int {
 			switch {
@@ -416,7 +415,7 @@ func (c *toy) lockedFirst(pairs []ports.Pair) {
 	}
 }
 
-func (c *toy) scan(region *ports.Region, h *ports.Header, r *ports.ScanRequest) ports.Reply {
+func (c *fakeCluster) scan(region *ports.Region, h *ports.Header, r *ports.ScanRequest) ports.Reply {
 	reply := &ports.ScanReply{}
 	for _, k := range c.keys(r.Range, r.Reverse) {
 		if len(reply.Pairs) == int(r.Limit) {
@@ -426,7 +425,7 @@ func (c *toy) scan(region *ports.Region, h *ports.Header, r *ports.ScanRequest) 
 			continue
 		}
 		v, err := c.value(h, k, false)
-		if err != nil && c.locks[k].memory {
+		if err != nil && c.locks[k].inMemory {
 			return &ports.ScanReply{Pairs: reply.Pairs, Err: err}
 		}
 		reply.Pairs = appendPair(reply.Pairs, k, v, err)
@@ -446,7 +445,7 @@ func appendPair(pairs []ports.Pair, key, value string, err *ports.KeyError) []po
 }
 
 // keys lists the keys of a range that have a value or a lock.
-func (c *toy) keys(rng ports.KeyRange, reverse bool) []string {
+func (c *fakeCluster) keys(rng ports.KeyRange, reverse bool) []string {
 	var keys []string
 	for k := range c.base {
 		keys = append(keys, k)

@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// situation is a machine in a state, reached by a script; what is awaited is the
-// effect with the number awaits.
-type situation struct {
+// scenario is a script that brings a machine into a state. awaits is the number of the effect that the machine then
+// awaits.
+type scenario struct {
 	machine string
 	script  string
 	state   string
@@ -22,7 +22,7 @@ type situation struct {
 
 const untilStatus = "\npresent #2 T150\nstatus #3 committed T50"
 
-var situations = map[string]situation{
+var scenarios = map[string]scenario{
 	"get":          {"get", "", "idle", 0},
 	"get sent":     {"get", "start", "reading", 1},
 	"get pausing":  {"get", "start\nelsewhere #1", "reading", 2},
@@ -51,25 +51,24 @@ var situations = map[string]situation{
 	"ts answered":    {"timestamp", "start\npresent #1 T7", "finished", 1},
 }
 
-// moves are the events that change a situation's state or want something. Replies
-// are those to another verb, which no read may take for its own, and tables tell that
-// they are closed.
-var moves = map[string]map[ports.EventKind]string{
+// transitions lists, for each scenario, the events that change the state or cause effects. The test's replies have the
+// wrong command type, which every read must reject, and its Tell events report that the client is closed.
+var transitions = map[string]map[ports.EventKind]string{
 	"get":          {ports.EventStart: "reading"},
-	"get sent":     sent("reading", "finished"),
+	"get sent":     inFlightTransitions("reading", "finished"),
 	"get pausing":  {ports.EventTimer: "reading", ports.EventTell: "reading", ports.EventCancel: "finished"},
 	"get locating": {ports.EventTell: "finished", ports.EventCancel: "finished"},
 	"get fetching": {
 		ports.EventTimestamp: "resolving", ports.EventRefused: "resolving", ports.EventCancel: "finished",
 	},
-	"get checking":     sent("resolving", "finished"),
-	"get again":        sent("reading", "finished"),
-	"newest overtaken": sent("reading", "finished"),
+	"get checking":     inFlightTransitions("resolving", "finished"),
+	"get again":        inFlightTransitions("reading", "finished"),
+	"newest overtaken": inFlightTransitions("reading", "finished"),
 	"scan":             {ports.EventStart: "reading"},
-	"scan sent":        sent("reading", "finished"),
-	"scan checking":    sent("resolving", "finished"),
+	"scan sent":        inFlightTransitions("reading", "finished"),
+	"scan checking":    inFlightTransitions("resolving", "finished"),
 	"batch":            {ports.EventStart: "working"},
-	"batch sent":       sent("working", "finished"),
+	"batch sent":       inFlightTransitions("working", "finished"),
 	"batch grouping":   {ports.EventTell: "finished", ports.EventCancel: "finished"},
 	"batch fetching": {
 		ports.EventTimestamp: "working", ports.EventRefused: "working", ports.EventCancel: "finished",
@@ -77,7 +76,7 @@ var moves = map[string]map[ports.EventKind]string{
 	"batch waiting": {
 		ports.EventTimestamp: "working", ports.EventRefused: "working", ports.EventCancel: "finished",
 	},
-	"batch again": sent("working", "finished"),
+	"batch again": inFlightTransitions("working", "finished"),
 	"ts":          {ports.EventStart: "fetching"},
 	"ts asked": {
 		ports.EventTimestamp: "finished", ports.EventRefused: "fetching", ports.EventCancel: "finished",
@@ -85,16 +84,16 @@ var moves = map[string]map[ports.EventKind]string{
 	"ts paused": {ports.EventTimer: "fetching", ports.EventCancel: "finished"},
 }
 
-// sent is what a machine does whose request is out: a reply to another verb and a
-// cancel end it, a loss does not.
-func sent(lost, ended string) map[ports.EventKind]string {
+// inFlightTransitions returns the transitions of a machine with a request in flight. A reply of the wrong type or a
+// cancel finishes it; a lost request does not.
+func inFlightTransitions(lost, ended string) map[ports.EventKind]string {
 	return map[ports.EventKind]string{
 		ports.EventReply: ended, ports.EventLost: lost, ports.EventUnsent: lost, ports.EventCancel: ended,
 	}
 }
 
-func (s situation) reach(t testing.TB) (root, *smtest.Runner) {
-	var m root
+func (s scenario) run(t testing.TB) (rootMachine, *smtest.Runner) {
+	var m rootMachine
 	switch s.machine {
 	case "get", "newest":
 		at := ms(100)
@@ -123,18 +122,18 @@ func (s situation) reach(t testing.TB) (root, *smtest.Runner) {
 	return m, r
 }
 
-// stateOf is the second word of what a machine says of itself.
-func stateOf(m root) string {
+// stateOf returns the state name, which is the second word of the machine's String.
+func stateOf(m rootMachine) string {
 	return strings.FieldsFunc(m.String(), func(c rune) bool { return strings.ContainsRune(" :;", c) })[1]
 }
 
-// Every kind of event in every situation, from the effect that is awaited and from nowhere. What is not listed changes
-// nothing and has no effects.
+// The test feeds every event kind in every scenario, with the awaited token and with a stray one. Unlisted events must
+// change nothing and have no effects.
 func TestTransitions(t *testing.T) {
-	for name, s := range situations {
+	for name, s := range scenarios {
 		for kind := range ports.EventKind(ports.EventKinds) {
-			for _, mine := range []bool{true, false} {
-				m, r := s.reach(t)
+			for _, ownToken := range []bool{true, false} {
+				m, r := s.run(t)
 				ev := ports.Event{Kind: kind, TS: ms(150), Reply: &ports.RawWriteReply{}}
 				ev.Cause.Kind = ports.CauseTimeout
 				if kind == ports.EventTell {
@@ -143,21 +142,21 @@ func TestTransitions(t *testing.T) {
 				if awaited, ok := r.Sent(s.awaits); ok {
 					ev.Tok = awaited.Tok
 				}
-				if !mine {
+				if !ownToken {
 					ev.Tok.Gen += 50
 				}
-				free := kind == ports.EventStart || kind == ports.EventCancel // they need no token
-				want, moved := moves[name][kind]
-				if !moved || !mine && !free {
+				tokenless := kind == ports.EventStart || kind == ports.EventCancel // these events need no token
+				want, moved := transitions[name][kind]
+				if !moved || !ownToken && !tokenless {
 					want = s.state
 				}
 				before := fingerprint(m)
 				r.Feed(ev)
-				require.Equal(t, want, stateOf(m), "%s on %d, mine %v", name, kind, mine)
+				require.Equal(t, want, stateOf(m), "%s on %d, mine %v", name, kind, ownToken)
 				require.Equal(t, want == "finished", m.Done())
-				if !moved || !mine && !free {
-					require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, mine)
-					require.Equal(t, before, fingerprint(m), "%s on %d, mine %v", name, kind, mine)
+				if !moved || !ownToken && !tokenless {
+					require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, ownToken)
+					require.Equal(t, before, fingerprint(m), "%s on %d, mine %v", name, kind, ownToken)
 				}
 			}
 		}
@@ -171,8 +170,8 @@ func fingerprint(m sm.Machine) uint64 {
 }
 
 func TestContracts(t *testing.T) {
-	for _, s := range situations {
-		m, _ := s.reach(t)
+	for _, s := range scenarios {
+		m, _ := s.run(t)
 		switch m := m.(type) {
 		case *Get:
 			smtest.Contract(t, m)
