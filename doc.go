@@ -1,5 +1,5 @@
-// Package tikvx is a client of TiKV: transactions with snapshot isolation, and raw
-// keys without transactions.
+// Package tikvx is a client for TiKV. It offers transactions with snapshot isolation, and
+// raw keys without transactions.
 //
 //	db, err := tikvx.Open(ctx, []string{"127.0.0.1:2379"})
 //	if err != nil {
@@ -15,40 +15,100 @@
 //		return tx.Put(key, next(v))
 //	})
 //
-// [Open] connects to a cluster through its PD. Open one [Client] for each cluster and use
-// it from all goroutines. The types of this package are aliases of those in package app,
-// which need not be imported; each comment here lists the methods.
+// # Everyday use
 //
-// # Reading and writing
+// Most programs need these ten names:
 //
-//   - [app.Client.Update] runs a function in a transaction ([Txn]) and commits it. After a
-//     conflict it runs the function again.
-//   - [app.Client.View] reads several keys at one moment ([Snapshot]).
-//   - [app.Client.Raw] reads and writes raw keys ([Raw]). A client serves transactional or
-//     raw keys, not both, since TiKV cannot tell them apart. The first use decides.
+//   - [Open] connects to a cluster through its PD.
+//   - [Client] is the connection. Open one per cluster and share it among goroutines.
+//   - [app.Client.Update] runs a function in a transaction and commits the transaction.
+//     After a conflict it runs the function again.
+//   - [Txn] is the transaction, with Get, Put, Delete and Scan.
+//   - [app.Client.View] runs a function that only reads.
+//   - [Snapshot] serves these reads, all at one read timestamp.
+//   - [Prefix] restricts a scan to the keys with a prefix.
+//   - [Raw] reads and writes raw keys.
+//   - [ErrNotFound] is the error for a missing key.
+//   - [OutcomeOf] reports whether a write that returned an error took effect.
 //
-// Transactions have snapshot isolation, which allows write skew. docs/guarantees.md in the
-// repository says what that is, how to prevent it, and what else can be relied on.
+// The types of this package are aliases of types in packages app and ports, which programs
+// need not import. Each type's comment shows its fields and the signatures of its methods,
+// with links to their full documentation. Options and constants are listed under their types.
+//
+// # Connections
+//
+// [ClientOption] lists the options of Open, such as [WithTLS], [WithKeyspace] and
+// [WithLimits]. [ParseURL] reads endpoints and options from one string. The package has no
+// global state.
+//
+// Every call that can block takes a context and respects its deadline. If the context has no
+// deadline, the call times out after [DefaultTimeout].
+//
+// # Transactions
+//
+// Transactions have snapshot isolation, which allows write skew. The repository's
+// docs/guarantees.md explains how to prevent write skew, and lists all other guarantees.
+//
+// [app.Client.Begin] starts a transaction that the caller commits. Transactions are
+// optimistic by default: they detect conflicts when they commit. A [Pessimistic] transaction
+// locks keys earlier and waits for other transactions; see [LockOption]. A [Pipelined]
+// transaction can write more data than fits in memory. [TxnOption] lists all options.
+//
+// # Snapshots and scans
+//
+// [app.Client.SnapshotAt] reads at an earlier [Timestamp], and a [Hold] protects a snapshot
+// from garbage collection (GC). [ReplicaRead] and [StaleRead] let followers serve reads. See
+// [SnapshotOption] and [ReadOption] for more.
+//
+// A scan is a range loop over [KV] pairs. [ScanOption] lists its bounds and limits, such as
+// [Range], [After], [Limit] and [Reverse]. [Iterator] reads the same pairs without a loop.
+//
+// # Raw keys
+//
+// [app.Client.Raw] returns a [Raw] view. [TTL] makes a key expire, and [Atomic] enables
+// compare-and-swap. Outside a keyspace TiKV cannot tell raw keys from transactional keys. A
+// client without [WithKeyspace] therefore serves only the kind that it is first used for.
+//
+// # Deleting a range
+//
+// Four methods are named DeleteRange:
+//
+//   - [app.Txn.DeleteRange] deletes the keys atomically, as part of one transaction.
+//   - [app.Client.DeleteRange] deletes any number of keys, in a series of transactions.
+//   - [app.Raw.DeleteRange] deletes raw keys.
+//   - [app.Admin.DeleteRange] destroys all versions of the keys, so that older snapshots
+//     lose them, too.
 //
 // # Errors
 //
-// A missing key is [ErrNotFound]. All other errors are of type [*Error]; errors.Is with one
-// of the Err… codes tells their kind. [OutcomeOf] says what became of a write: [Committed],
-// [Aborted], or [Unknown] when the answer to the request that decides the commit was lost.
-// [Retryable] says whether to try again. Error texts contain no keys and no values.
+// A missing key is [ErrNotFound]. All other errors are of type [*Error]. Use [errors.Is] to
+// compare an error with a [Code], such as [ErrConflict]. The [Outcome] of a write is
+// [Committed], [Aborted], or [Unknown] if the response to the request that decides the commit
+// was lost. [app.Client.ResolveOutcome] looks up an unknown outcome in the cluster.
+// [Retryable] reports whether a retry is safe and useful. Error messages contain no keys and
+// no values.
 //
-// # Contexts
+// # Administration
 //
-// Every call that can wait takes a context and keeps its deadline. Without a deadline a
-// call ends after [DefaultTimeout].
+// [Admin] lists and splits regions, manages keyspaces, resolves locks, runs GC and flashes
+// ranges back. A cluster without TiDB needs a program that runs GC; see [app.Admin.ServeGC].
+//
+// # Resource control
+//
+// [WithResourceGroup] charges a client's requests to a resource group. [RequestOption] sets
+// the group or the priority for one transaction, snapshot or raw view.
+//
+// # Observability
+//
+// The client logs nothing unless it has a logger ([WithLogger]). [WithHooks] reports calls,
+// requests and backoffs to a [Hook]; packages adapters/prometheus and adapters/otel provide
+// hooks for metrics and traces. [ReportCost] measures the [Cost] of calls,
+// [WithFlightRecorder] keeps the latest events, and [app.Client.Ping] checks the cluster.
 //
 // # Testing
 //
-// Tests need no cluster. Package adapters/sim/simtest tests an application on a simulated
-// cluster with faults, in virtual time, so that each run can be repeated. Package
-// adapters/sim/embed opens a client on a simulated cluster in real time, as the examples
-// of this package do.
-//
-// The client logs nothing unless it is given a logger ([WithLogger]), and has no global
-// state.
+// Tests need no cluster. Package [github.com/tikvx/tikvx/adapters/sim/simtest] tests an
+// application on a simulated cluster with injected faults. It uses virtual time, so each run
+// can be repeated. Package [github.com/tikvx/tikvx/adapters/sim/embed] opens a client on a
+// simulated cluster in real time, as the examples of this package do.
 package tikvx

@@ -2,17 +2,79 @@ package tikvx_test
 
 import (
 	"context"
+	"encoding/json"
+	"errors"
 	"fmt"
+	"log"
+	"os"
+	"path/filepath"
+	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 )
 
-// Count all keys, several regions at a time. After an error the job goes on with what the report leaves.
-func ExampleAdmin_ForEachRegion() {
-	ctx, db := context.Background(), cluster()
+// List the regions of a range. Buckets are parts of regions, for programs that read a large range in parallel.
+func ExampleAdmin_regions() {
+	ctx := context.Background()
+	db, _, err := embed.Open(sim.Config{RawKeys: true, Splits: [][]byte{[]byte("m")}})
+	if err != nil {
+		panic(err)
+	}
 	defer db.Close(ctx)
-	if err := carts(ctx, db, 1000); err != nil {
+	admin := db.Admin().Raw() // the ranges are in raw keys
+
+	stores, err := admin.Stores(ctx)
+	fmt.Println("cluster", admin.ClusterID(), "has", len(stores), "stores,", err)
+	for region, err := range admin.Regions(ctx, tikvx.KeyRange{}) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Printf("from %q to %q on %d stores\n", region.Range.Start, region.Range.End, len(region.Peers))
+	}
+	buckets := 0
+	for _, err := range admin.Buckets(ctx, tikvx.PrefixRange([]byte("user/"))) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		buckets++
+	}
+	fmt.Println(buckets, "bucket")
+	// Output:
+	// cluster 7000001 has 3 stores, <nil>
+	// from "" to "m" on 3 stores
+	// from "m" to "" on 3 stores
+	// 1 bucket
+}
+
+// Split a range before loading data, so that all stores share the load from the start.
+func ExampleAdmin_splitRegions() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+
+	var keys [][]byte
+	for shard := range 16 {
+		keys = append(keys, fmt.Appendf(nil, "event/%02d/", shard))
+	}
+	regions, err := db.Admin().SplitRegions(ctx, keys, tikvx.Scatter())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	fmt.Println(len(regions), "regions, the first one begins at", string(regions[0].Range.Start))
+	// Output: 16 regions, the first one begins at event/00/
+}
+
+// Count all keys, several regions at a time. After an error, the report lists the remaining ranges.
+func ExampleAdmin_forEachRegion() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	if err := fillCart(ctx, db, 1000); err != nil {
 		fmt.Println(err)
 		return
 	}
@@ -37,20 +99,363 @@ func ExampleAdmin_ForEachRegion() {
 	// Output: 1000 keys, 0 ranges left, <nil>
 }
 
-// Split a range before it gets much data, so that all stores take part from the beginning.
-func ExampleAdmin_SplitRegions() {
-	ctx, db := context.Background(), cluster()
+// Disable a keyspace. No new client can be opened on it, and open clients reject its keys about a minute later.
+func ExampleAdmin_setKeyspaceState() {
+	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
-
-	var keys [][]byte
-	for shard := range 16 {
-		keys = append(keys, fmt.Appendf(nil, "event/%02d/", shard))
+	admin := db.Admin()
+	if _, err := admin.CreateKeyspace(ctx, "trial"); err != nil {
+		fmt.Println(err)
+		return
 	}
-	regions, err := db.Admin().SplitRegions(ctx, keys, tikvx.Scatter())
+	if err := admin.SetKeyspaceState(ctx, "trial", tikvx.KeyspaceDisabled); err != nil {
+		fmt.Println(err)
+		return
+	}
+	keyspaces, err := admin.Keyspaces(ctx)
 	if err != nil {
 		fmt.Println(err)
 		return
 	}
-	fmt.Println(len(regions), "regions, the first one begins at", string(regions[0].Range.Start))
-	// Output: 16 regions, the first one begins at event/00/
+	for _, k := range keyspaces {
+		fmt.Println(k.Name, k.State)
+	}
+	// Output:
+	// DEFAULT enabled
+	// trial disabled
+}
+
+// A program that replicates data into the cluster publishes the timestamp up to which the copy is complete.
+func ExampleAdmin_externalTimestamp() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+
+	complete, err := db.Timestamp(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	if err := db.Admin().SetExternalTimestamp(ctx, complete); err != nil {
+		fmt.Println(err)
+		return
+	}
+
+	at, err := db.Admin().ExternalTimestamp(ctx) // in any other program
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	snap := db.SnapshotAt(at)
+	_, err = snap.Get(ctx, []byte("order/1"))
+	fmt.Println(at == complete, err)
+	// Output: true tikvx: key not found
+}
+
+// List the locks in a range and the transactions that wait for locks. Then resolve the locks of crashed clients.
+func ExampleAdmin_resolveLocks() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	admin, users := db.Admin(), tikvx.PrefixRange([]byte("user/"))
+
+	tx, err := db.Begin(ctx, tikvx.Pessimistic())
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	defer tx.Rollback(ctx)
+	if _, err := tx.Lock(ctx, [][]byte{[]byte("user/ada")}); err != nil {
+		fmt.Println(err)
+		return
+	}
+
+	for lock, err := range admin.Locks(ctx, users, tikvx.MaxTimestamp) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Printf("%s is locked by this transaction: %t\n", lock.Key, lock.StartTS == tx.StartTS())
+	}
+	waits, err := admin.LockWaits(ctx)
+	fmt.Println(len(waits), "transactions wait,", err)
+
+	now, err := db.Timestamp(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	old := tikvx.TimestampAt(now.Time().Add(-time.Minute))
+	report, err := admin.ResolveLocks(ctx, users, old)
+	fmt.Println(report.Items, "locks older than a minute removed,", err)
+	// Output:
+	// user/ada is locked by this transaction: true
+	// 0 transactions wait, <nil>
+	// 0 locks older than a minute removed, <nil>
+}
+
+// List the versions of a key, with the timestamps of the transactions that wrote them.
+func ExampleAdmin_versions() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	for _, price := range []string{"10", "12"} {
+		err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+			return tx.Put([]byte("price"), []byte(price))
+		})
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+	}
+	versions, err := db.Admin().Versions(ctx, []byte("price"))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, v := range versions {
+		fmt.Printf("%s, written by a transaction that took effect after its beginning: %t\n", v.Value, v.TS > v.StartTS)
+	}
+	// Output:
+	// 12, written by a transaction that took effect after its beginning: true
+	// 10, written by a transaction that took effect after its beginning: true
+}
+
+// Run one round of GC, as a scheduled job would. A dry run first reports the expected result. The round keeps the
+// versions that snapshots and transactions of the last ten minutes need.
+func ExampleAdmin_gc() {
+	inVirtualTime(func(ctx context.Context, db *tikvx.Client) {
+		plan, err := db.Admin().GC(ctx, 10*time.Minute, tikvx.DryRun())
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Printf("blocked by %q, %d locks to resolve\n", plan.BlockedBy, plan.Locks)
+		report, err := db.Admin().GC(ctx, 10*time.Minute) // takes 100 seconds or more
+		fmt.Println(report.Locks, "locks resolved,", err)
+	})
+	// Output:
+	// blocked by "", 0 locks to resolve
+	// 0 locks resolved, <nil>
+}
+
+// In a cluster without TiDB, old versions fill the disks unless a program runs GC. A long-running service can run GC in
+// the background. If several processes do so, they take turns.
+func ExampleAdmin_serveGC() {
+	db, _, err := embed.Open(sim.Config{})
+	if err != nil {
+		panic(err)
+	}
+	defer db.Close(context.Background())
+	ctx, stop := context.WithCancel(context.Background())
+	defer stop()
+
+	go func() {
+		// Snapshots and transactions can be ten minutes old.
+		if err := db.Admin().ServeGC(ctx, 10*time.Minute); ctx.Err() == nil {
+			log.Print(err)
+		}
+	}()
+
+	state, err := db.Admin().GCState(ctx)
+	if err != nil {
+		panic(err)
+	}
+	fmt.Println("held back by", len(state.Barriers), "barriers")
+	// Output: held back by 0 barriers
+}
+
+// A backup reads at one timestamp for hours, in several processes. Its GC barrier remains when a process exits.
+func ExampleAdmin_setBarrier() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	admin := db.Admin()
+
+	at, err := db.Timestamp(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	if err := admin.SetBarrier(ctx, tikvx.Barrier{Name: "backup", TS: at, TTL: 24 * time.Hour}); err != nil {
+		fmt.Println(err)
+		return
+	}
+	state, err := admin.GCState(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, b := range state.Barriers {
+		fmt.Println(b.Name, "keeps what is needed at", b.TS == at)
+	}
+	fmt.Println(admin.DeleteBarrier(ctx, "backup"))
+	// Output:
+	// backup keeps what is needed at true
+	// <nil>
+}
+
+// Estimate how much space GC would reclaim.
+func ExampleAdmin_estimateGarbage() {
+	inVirtualTime(func(ctx context.Context, db *tikvx.Client) {
+		for _, price := range []string{"3", "4", "5"} {
+			err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+				return tx.Put([]byte("price/tea"), []byte(price))
+			})
+			if err != nil {
+				fmt.Println(err)
+				return
+			}
+		}
+		garbage, err := db.Admin().EstimateGarbage(ctx, tikvx.PrefixRange([]byte("price/")), 0)
+		fmt.Println(garbage.Versions, "old versions,", garbage.Bytes, "bytes", err)
+	})
+	// Output: 2 old versions, 20 bytes <nil>
+}
+
+// Remove an unused range with all its versions, region by region.
+func ExampleAdmin_deleteRange() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	if err := fillCart(ctx, db, 10); err != nil {
+		fmt.Println(err)
+		return
+	}
+	report, err := db.Admin().DeleteRange(ctx, tikvx.KeyRange{})
+	fmt.Println(len(report.Rest), "ranges left,", err)
+	// Output: 0 ranges left, <nil>
+}
+
+// Destroy a range whose keys are never used again. DestroyRange returns ErrBlocked until GC has passed the timestamp
+// since which the range is unused, so the call has to be repeated.
+func ExampleAdmin_destroyRange() {
+	inVirtualTime(func(ctx context.Context, db *tikvx.Client) {
+		admin, logs := db.Admin(), tikvx.PrefixRange([]byte("log/2024/"))
+		unused, err := db.Timestamp(ctx)
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		err = admin.DestroyRange(ctx, logs, tikvx.UnusedSince(unused))
+		fmt.Println("too early:", errors.Is(err, tikvx.ErrBlocked))
+
+		for errors.Is(err, tikvx.ErrBlocked) {
+			if _, err := admin.GC(ctx, time.Minute); err != nil { // most clusters have a service that runs GC
+				fmt.Println(err)
+				return
+			}
+			err = admin.DestroyRange(ctx, logs, tikvx.UnusedSince(unused))
+		}
+		fmt.Println("done:", err)
+	})
+	// Output:
+	// too early: true
+	// done: <nil>
+}
+
+// A program has overwritten all prices, and a flashback restores them. The job is saved first, so that it can be
+// resumed if this program crashes.
+func ExampleAdmin_flashback() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	put := func(price string) error {
+		return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+			return tx.Put([]byte("price/tea"), []byte(price))
+		})
+	}
+	err := put("10")
+	before, otherErr := db.Timestamp(ctx)
+	if err = errors.Join(err, otherErr, put("0")); err != nil {
+		fmt.Println(err)
+		return
+	}
+
+	file := filepath.Join(os.TempDir(), "flashback.json")
+	defer os.Remove(file)
+	save := func(job tikvx.FlashbackJob) error {
+		text, err := json.Marshal(job)
+		if err != nil {
+			return err
+		}
+		return os.WriteFile(file, text, 0o600)
+	}
+	prices := tikvx.PrefixRange([]byte("price/"))
+	if _, err := db.Admin().Flashback(ctx, prices, before, save); err != nil {
+		// After an error, or in a new process, resume from the last saved job.
+		text, _ := os.ReadFile(file)
+		var job tikvx.FlashbackJob
+		if err := json.Unmarshal(text, &job); err == nil {
+			_, err = db.Admin().ResumeFlashback(ctx, job, tikvx.SaveFlashback(save))
+			fmt.Println(err)
+		}
+	}
+	snap, err := db.Snapshot(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	v, err := snap.Get(ctx, []byte("price/tea"))
+	fmt.Println(string(v), err)
+	// Output: 10 <nil>
+}
+
+// A program crashed during a flashback of all prices, and its saved job is lost. The prices can be neither read nor
+// written. The name of the flashback's GC barrier contains its start_ts, which CancelFlashback needs to reopen the
+// range.
+func ExampleAdmin_cancelFlashback() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	before, err := db.Timestamp(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	prices := tikvx.PrefixRange([]byte("price/"))
+	saved := 0
+	_, err = db.Admin().Flashback(ctx, prices, before, func(tikvx.FlashbackJob) error {
+		if saved++; saved > 1 {
+			return errors.New("the disk is full")
+		}
+		return nil
+	})
+	fmt.Println(err != nil)
+
+	state, err := db.Admin().GCState(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for _, b := range state.Barriers {
+		digits, ok := strings.CutPrefix(b.Name, "flashback-")
+		var start tikvx.Timestamp
+		if _, err := fmt.Sscan(digits, &start); ok && err == nil {
+			fmt.Println(db.Admin().CancelFlashback(ctx, prices, start))
+		}
+	}
+	fmt.Println(db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+		return tx.Put([]byte("price/tea"), []byte("10"))
+	}))
+	// Output:
+	// true
+	// <nil>
+	// <nil>
+}
+
+// A store can close a range again after a flashback has finished, if it executes a delayed request. EndFlashback
+// reopens the range, given the last saved job.
+func ExampleAdmin_endFlashback() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	before, err := db.Timestamp(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	var last tikvx.FlashbackJob
+	save := func(job tikvx.FlashbackJob) error {
+		last = job
+		return nil
+	}
+	_, err = db.Admin().Flashback(ctx, tikvx.PrefixRange([]byte("price/")), before, save)
+	fmt.Println(err)
+	fmt.Println(db.Admin().EndFlashback(ctx, last))
+	// Output:
+	// <nil>
+	// <nil>
 }

@@ -2,16 +2,99 @@ package tikvx_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
+	"time"
 
 	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 )
 
-// A read passes the lock of a transaction that is being written, and does not ask what became of it.
-func ExampleReadCommitted() {
-	ctx, db := context.Background(), cluster()
+// A snapshot reads old versions until the GC safe point passes its timestamp.
+func ExampleClient_snapshotAt() {
+	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
-	if err := db.Update(ctx, setting("total", "old")); err != nil {
+
+	write := func(value string) {
+		err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte(value)) })
+		if err != nil {
+			fmt.Println(err)
+		}
+	}
+	write("old")
+	ts, err := db.Timestamp(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	write("new")
+
+	then, err := db.SnapshotAt(ts).BatchGet(ctx, [][]byte{[]byte("k"), []byte("missing")})
+	fmt.Printf("%s %v\n", then[0].Value, err)
+	now, err := db.SnapshotAt(tikvx.MaxTimestamp).Get(ctx, []byte("k"))
+	fmt.Printf("%s %v\n", now, err)
+	// Output:
+	// old <nil>
+	// new <nil>
+}
+
+// Read the data as of one minute ago, by PD's clock. The GC safe point must not have passed that timestamp. Many
+// clusters keep old versions for ten minutes.
+func ExampleTimestampAt() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+
+	err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("new")) })
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	now, err := db.Timestamp(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	minuteAgo := tikvx.TimestampAt(now.Time().Add(-time.Minute))
+	_, err = db.SnapshotAt(minuteAgo).Get(ctx, []byte("k"))
+	fmt.Println(errors.Is(err, tikvx.ErrNotFound))
+	// Output: true
+}
+
+// A job holds its snapshot, because it reads for longer than the GC life time.
+func ExampleHold() {
+	db, _, err := embed.Open(sim.Config{})
+	if err != nil {
+		panic(err)
+	}
+	ctx := context.Background()
+	defer db.Close(ctx)
+
+	snap, err := db.Snapshot(ctx)
+	if err != nil {
+		panic(err)
+	}
+	hold, err := snap.Hold(ctx)
+	if err != nil {
+		panic(err)
+	}
+	defer hold.Release(ctx)
+	pairs := 0
+	for _, err := range snap.Scan(ctx) { // for hours
+		if err != nil {
+			panic(err)
+		}
+		pairs++
+	}
+	fmt.Println(pairs, "pairs")
+	// Output: 0 pairs
+}
+
+// A read ignores the lock of a running transaction, and does not check that transaction's status.
+func ExampleReadCommitted() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+	if err := db.Update(ctx, putFunc("total", "old")); err != nil {
 		panic(err)
 	}
 	writer, err := db.Begin(ctx, tikvx.Pipelined())
@@ -36,11 +119,11 @@ func ExampleReadCommitted() {
 	// Output: old <nil>; requests: 1, locks met: 0
 }
 
-// A key that is read again and again costs one request.
+// Repeated reads of a key cost one request.
 func ExampleCacheReads() {
-	ctx, db := context.Background(), cluster()
+	ctx, db := context.Background(), openSimulated()
 	defer db.Close(ctx)
-	if err := db.Update(ctx, setting("currency", "EUR")); err != nil {
+	if err := db.Update(ctx, putFunc("currency", "EUR")); err != nil {
 		panic(err)
 	}
 
@@ -57,4 +140,85 @@ func ExampleCacheReads() {
 	// EUR <nil>; requests: 1
 	// EUR <nil>; requests: 1
 	// EUR <nil>; requests: 1
+}
+
+// A service that runs in several zones reads from the stores in its own zone. It still sees every commit.
+func ExampleReplicaRead() {
+	ctx, db := context.Background(), openSimulated() // opened with tikvx.WithZone
+	defer db.Close(ctx)
+
+	err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+		return tx.Put([]byte("price/tea"), []byte("3"))
+	})
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	err = db.View(ctx, func(ctx context.Context, snap *tikvx.Snapshot) error {
+		price, err := snap.Get(ctx, []byte("price/tea"))
+		fmt.Printf("%s\n", price)
+		return err
+	}, tikvx.ReplicaRead(tikvx.Closest))
+	if err != nil {
+		fmt.Println(err)
+	}
+	// Output: 3
+}
+
+// A report reads at a past timestamp. It needs no region leader, so it does not slow down writers.
+func ExampleStaleRead() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+
+	var sold tikvx.Commit
+	err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+		return tx.Put([]byte("stock/tea"), []byte("40"))
+	}, tikvx.ReportCommit(&sold))
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for kv, err := range db.SnapshotAt(sold.TS, tikvx.StaleRead()).Scan(ctx, tikvx.Prefix([]byte("stock/"))) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		fmt.Printf("%s: %s\n", kv.Key, kv.Value)
+	}
+	// Output: stock/tea: 40
+}
+
+// A program keeps a copy of some keys, and finds the keys that have changed since it copied them.
+func ExampleSnapshot_scanVersions() {
+	ctx, db := context.Background(), openSimulated()
+	defer db.Close(ctx)
+
+	write := func(key, value string) (commit tikvx.Commit) {
+		err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+			return tx.Put([]byte(key), []byte(value))
+		}, tikvx.ReportCommit(&commit))
+		if err != nil {
+			fmt.Println(err)
+		}
+		return commit
+	}
+	write("user/ada", "London")
+	copied := write("user/bob", "Paris").TS
+	write("user/ada", "Turin")
+
+	now, err := db.Snapshot(ctx)
+	if err != nil {
+		fmt.Println(err)
+		return
+	}
+	for v, err := range now.ScanVersions(ctx, tikvx.Prefix([]byte("user/"))) {
+		if err != nil {
+			fmt.Println(err)
+			return
+		}
+		if v.TS > copied {
+			fmt.Printf("%s is now %s\n", v.Key, v.Value)
+		}
+	}
+	// Output: user/ada is now Turin
 }

@@ -1,40 +1,45 @@
-// Command rootpage writes the comments of the root package. Its names are aliases of names in packages app and ports,
-// and go doc shows no methods, fields and comments of what an alias stands for. So each name has the whole text of the
-// original, and each type a list of its methods or its fields. Run it after these have changed:
+// Command rootpage generates api_gen.go, the part of the root package that re-exports packages app and ports.
+//
+// Go's documentation tools show no comment, field or method of the type behind an alias. The generated file therefore
+// repeats the comment of each name, the declaration of each type, and the signature and first sentence of each method.
+// The names and the groups of methods are listed by hand in names.go. After a change to that list, or to an exported
+// declaration or comment of app, app/drive or ports, run this in the module's root:
 //
 //	go run ./tests/tools/rootpage
 package main
 
 import (
+	"bytes"
 	"fmt"
 	"os"
 )
 
+// output is the name of the generated file.
+const output = "api_gen.go"
+
 func main() {
-	changed, err := update(".")
-	if err != nil {
+	if err := update(); err != nil {
 		fmt.Fprintln(os.Stderr, "rootpage:", err)
 		os.Exit(1)
 	}
-	for _, file := range changed {
-		fmt.Println("rootpage: wrote", file)
-	}
 }
 
-// update writes the files of the root package whose comments are not as they should be, and returns their names.
-func update(root string) (changed []string, err error) {
-	files, err := rendered(root)
+// update writes the generated file unless it is up to date.
+func update() error {
+	p, err := loadPage(".")
 	if err != nil {
-		return nil, err
+		return err
 	}
-	for _, f := range files {
-		if f.before == f.after {
-			continue
-		}
-		if err := os.WriteFile(f.name, []byte(f.after), 0o644); err != nil {
-			return changed, err
-		}
-		changed = append(changed, f.name)
+	text, err := p.generate()
+	if err != nil {
+		return err
 	}
-	return changed, nil
+	if old, err := os.ReadFile(output); err == nil && bytes.Equal(old, text) {
+		return nil
+	}
+	if err := os.WriteFile(output, text, 0o644); err != nil {
+		return err
+	}
+	fmt.Println("rootpage: wrote", output)
+	return nil
 }

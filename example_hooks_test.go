@@ -2,8 +2,11 @@ package tikvx_test
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
+	"os"
+	"path/filepath"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +15,8 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app/audit"
+	"github.com/tikvx/tikvx/app/record"
 )
 
 // slowCalls is a hook that prints calls which take at least so long, and where their time went.
@@ -25,7 +30,7 @@ func (limit slowCalls) OnCallEnd(_ context.Context, c tikvx.CallEnd) {
 	}
 }
 
-// A hook implements the methods that it needs, and receives what the client does.
+// A hook implements only the methods for the events that it needs.
 func ExampleWithHooks() {
 	ctx := context.Background()
 	other, wall, err := embed.Open(sim.Config{})
@@ -47,43 +52,7 @@ func ExampleWithHooks() {
 	// Output: slow update: 2 requests, 0 failed, paused for 0s
 }
 
-// The last events of a client explain an unknown outcome.
-func ExampleWithFlightRecorder() {
-	servers := served()
-	defer servers.Close()
-	ctx, pd := context.Background(), []string{servers.PD()}
-
-	var report strings.Builder
-	db, err := tikvx.Open(ctx, pd, tikvx.WithFlightRecorder(10_000, func(events io.Reader) {
-		io.Copy(&report, events) // or to a file, or a log
-	}))
-	if err != nil {
-		panic(err)
-	}
-	defer db.Close(ctx)
-
-	// The answers to a commit are lost until its deadline.
-	servers.Do(func(w *sim.World) { err = w.Script("lose-reply verb=Commit times=100") })
-	if err != nil {
-		panic(err)
-	}
-	short, cancel := context.WithTimeout(ctx, time.Second)
-	defer cancel()
-	put := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }
-	fmt.Println(tikvx.OutcomeOf(db.Update(short, put, tikvx.TwoPhaseOnly())))
-	servers.Do(func(w *sim.World) { w.Heal() })
-
-	// The lines also have times, stores, regions and transactions.
-	events := regexp.MustCompile(`request \w+|commit unknown`).FindAllString(report.String(), -1)
-	fmt.Println(strings.Join(slices.Compact(events), "\n"))
-	// Output:
-	// unknown
-	// request Prewrite
-	// request Commit
-	// commit unknown
-}
-
-// ReportCost says what the calls of one transaction, snapshot or raw view have cost.
+// ReportCost adds up the cost of all calls of one transaction, snapshot or raw view.
 func ExampleReportCost() {
 	db, _, err := embed.Open(sim.Config{})
 	if err != nil {
@@ -100,4 +69,79 @@ func ExampleReportCost() {
 	}
 	fmt.Println(cost.Requests, "requests")
 	// Output: 2 requests
+}
+
+// A client's latest events explain an unknown outcome.
+func ExampleWithFlightRecorder() {
+	servers := startServers()
+	defer servers.Close()
+	ctx, pd := context.Background(), []string{servers.PD()}
+
+	var report strings.Builder
+	db, err := tikvx.Open(ctx, pd, tikvx.WithFlightRecorder(10_000, func(events io.Reader) {
+		io.Copy(&report, events) // or to a file, or a log
+	}))
+	if err != nil {
+		panic(err)
+	}
+	defer db.Close(ctx)
+
+	// All responses to the commit are lost until its deadline passes.
+	servers.Do(func(w *sim.World) { err = w.Script("lose-reply verb=Commit times=100") })
+	if err != nil {
+		panic(err)
+	}
+	short, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	put := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }
+	fmt.Println(tikvx.OutcomeOf(db.Update(short, put, tikvx.TwoPhaseOnly())))
+	servers.Do(func(w *sim.World) { w.Heal() })
+
+	// The events also name times, stores, regions and transactions.
+	events := regexp.MustCompile(`request \w+|commit unknown`).FindAllString(report.String(), -1)
+	fmt.Println(strings.Join(slices.Compact(events), "\n"))
+	// Output:
+	// unknown
+	// request Prewrite
+	// request Commit
+	// commit unknown
+}
+
+// Each client appends its calls to its own file, for the command "tikvx audit". Package audit runs the same check as
+// the command.
+func ExampleWithRecord() {
+	servers := startServers()
+	defer servers.Close()
+	ctx, pd := context.Background(), []string{servers.PD()}
+	folder, err := os.MkdirTemp("", "records")
+	if err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(folder)
+	path := filepath.Join(folder, "calls.txt")
+
+	file, err := os.OpenFile(path, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
+	if err != nil {
+		panic(err)
+	}
+	db, err := tikvx.Open(ctx, pd, tikvx.WithRecord(file, 0.01)) // one key in a hundred
+	if err != nil {
+		panic(err)
+	}
+	err = db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+		for i := range 1000 {
+			if err := tx.Put(fmt.Appendf(nil, "row/%d", i), []byte("v")); err != nil {
+				return err
+			}
+		}
+		return nil
+	})
+	if err = errors.Join(err, db.Close(ctx), file.Close()); err != nil {
+		panic(err)
+	}
+
+	source := audit.Source{Name: "calls.txt", Open: func() (io.ReadCloser, error) { return os.Open(path) }}
+	report, err := audit.Check([]audit.Source{source}, record.All)
+	fmt.Printf("calls=%d anomalies=%d %v\n", report.Calls, report.Anomalies, err)
+	// Output: calls=1 anomalies=0 <nil>
 }

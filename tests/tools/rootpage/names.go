@@ -1,0 +1,134 @@
+package main
+
+// A subject is a section of the generated file.
+type subject struct {
+	title string
+	// names are the types, functions and constants to export, separated by white space. A name without a package is
+	// in app. A constant that is followed by "..." stands for all exported constants of its const declaration.
+	names string
+}
+
+// subjects lists the names that the root package re-exports. Each of them is covered by docs/compatibility.md.
+var subjects = []subject{
+	{"Clients", `
+		Client ClientOption DefaultTimeout WithDefaultTimeout WithKeyspace TLS WithTLS WithTLSConfig WithDialer
+		WithoutRawSyscalls WithForwarding WithZone Limits WithLimits WithTxnDefaults WithSafePointCheck WithTiDBOrigin`},
+	{"Keys and timestamps", `
+		KV Pairs Version KeyRange PrefixRange ports.Timestamp ports.MaxTimestamp ports.TimestampAt`},
+	{"Transactions", `
+		Txn Savepoint TxnOption StartAt HoldGC TxnSource AllowDiskFull
+		Commit CommitMode NothingToCommit... ReportCommit TwoPhaseOnly CausalConsistency CommitAfter CheckCommitTS
+		FailOnLock SplitLargeWrites Pipelined MaxFlushes BufferSize`},
+	{"Pessimistic locks", `
+		Pessimistic DeferUniqueness Locked LockOption NoWait WaitUpTo ReturnValues CheckExistence OnlyIfExists Shared`},
+	{"Snapshots and replica reads", `
+		Snapshot Hold SnapshotOption ReadCommitted ReadCommittedChecked CacheReads StaleRead
+		ReadOption NotFillCache RequestSource ReplicaRead ReplicaPolicy Leader... PreferStores BusyThreshold`},
+	{"Scans", `
+		ScanOption Range Prefix From After Before Limit Reverse KeysOnly PageSize Sample Iterator`},
+	{"Raw keys", `
+		Raw RawOption Atomic ColumnFamily PutOption TTL Swap Checksum`},
+	{"Errors and outcomes", `
+		Error Code ErrNotFound... Retryable Outcome Unknown... Applied... OutcomeOf KeyOutcome TxnID TxnIDOf ParseTxnID
+		Awaited Wait FailedAttempt ports.FaultKind ports.FaultNone... ports.CauseKind ports.CauseNone...`},
+	{"Priorities and resource control", `
+		RequestOption PriorityOption HighPriority LowPriority WithResourceGroup ResourceGroup ResourceTag Unlimited`},
+	{"Administration", `
+		Admin RangeOption RangeReport OnProgress Parallel DeleteOnFullDisk DestroyOption UnusedSince
+		Lock ports.LockKind ports.KindPut...
+		Keyspace ports.KeyspaceID ports.DefaultKeyspace ports.NullKeyspace KeyspaceState ports.KeyspaceEnabled...
+		FlashbackJob FlashbackPhase FlashbackBegun... SaveFlashback`},
+	{"Regions and stores", `
+		Region ports.RegionID ports.RegionVersion ports.Epoch Bucket SplitOption Scatter ScatterWithoutWaiting
+		ports.Peer ports.PeerID ports.PeerRole ports.RoleVoter...
+		Store ports.StoreID ports.StoreState ports.StoreUp... ports.Label ports.Space`},
+	{"Garbage collection", `
+		GCOption DryRun Every OnRound OnGCProgress BesideTiDB GCReport GCProgress GCPhase GCWaiting... GCState Garbage
+		Barrier Forever`},
+	{"Observability", `
+		WithLogger WithFlightRecorder WithRecord Health StoreHealth CachedRegion Usage ReportCost Cost Pauses
+		WithHooks Hook CallHook CallStart CallEnd CommitHook CommitEnd RequestHook RequestStart RequestEnd Expense
+		LockHook LockMet PauseHook Pause BackgroundHook Background
+		WithObserver ports.Observer ports.Attempt ports.Verb ports.VerbNone...`},
+}
+
+// A methodGroup is a set of methods with a common use.
+type methodGroup struct {
+	// use is the group's heading. It is empty if the type has a single group.
+	use string
+	// names are separated by white space, in the order in which the page shows them.
+	names string
+}
+
+// methodGroups lists the methods of the types in subjects.
+var methodGroups = map[string][]methodGroup{
+	"Client": {
+		{"transactions", "Update Begin ResolveOutcome AbortTxn DeleteRange"},
+		{"snapshots", "View Snapshot SnapshotAt"},
+		{"timestamps", "Timestamp TimestampBefore StaleTimestamp"},
+		{"raw keys and administration", "Raw Admin"},
+		{"diagnostics", "Ping Health CachedRegions Usage FlightRecord"},
+		{"shutdown", "Close"},
+	},
+	"Txn": {
+		{"reads", "Get BatchGet Scan Iterator"},
+		{"writes", "Put Insert Delete DeleteRange Flush"},
+		{"locks and assertions", "GetForUpdate BatchGetForUpdate Lock Statement AssertExists AssertAbsent"},
+		{"commit and rollback", "Commit Rollback Savepoint"},
+		{"properties", "StartTS ID Len Size"},
+	},
+	"Snapshot": {
+		{"reads", "Get BatchGet Scan Iterator"},
+		{"reads with commit timestamps", "GetVersion BatchGetVersions ScanVersions"},
+		{"timestamp, options and GC", "TS With Hold"},
+	},
+	"Raw": {
+		{"reads", "Get BatchGet TTL Scan ScanRanges Iterator"},
+		{"writes", "Put BatchPut Delete BatchDelete DeleteRange"},
+		{"atomic writes", "CompareAndSwap PutIfAbsent CompareAndDelete"},
+		{"computation on the stores", "Checksum Coprocessor"},
+		{"options", "With"},
+	},
+	"Admin": {
+		{"cluster", "ClusterID Stores ExternalTimestamp SetExternalTimestamp"},
+		{"regions", "Regions Buckets SplitRegions ForEachRegion Raw"},
+		{"keyspaces", "Keyspaces CreateKeyspace SetKeyspaceState"},
+		{"versions and locks", "Versions Locks LockWaits ResolveLocks"},
+		{"garbage collection", "GC ServeGC GCState EstimateGarbage SetBarrier DeleteBarrier"},
+		{"removal of all versions", "DeleteRange DestroyRange"},
+		{"flashback", "Flashback ResumeFlashback CancelFlashback EndFlashback"},
+	},
+	"Attempt":       {{"", "Failure"}},
+	"CauseKind":     {{"", "Text"}},
+	"Code":          {{"", "Error Is"}},
+	"CommitMode":    {{"", "String"}},
+	"Cost":          {{"", "Add"}},
+	"Epoch":         {{"", "Newer"}},
+	"Error":         {{"", "Retryable Error Is Unwrap"}},
+	"FailedAttempt": {{"", "String"}},
+	"FaultKind":     {{"", "Text"}},
+	"GCPhase":       {{"", "String"}},
+	"Hold":          {{"", "Release Lost"}},
+	"Iterator":      {{"", "Next Key Value Err Close"}},
+	"KeyRange":      {{"", "Contains Overlaps Empty"}},
+	"KeyspaceState": {{"", "String"}},
+	"Lock":          {{"", "Pessimistic Clone"}},
+	"Outcome":       {{"", "String"}},
+	"Pairs":         {{"", "Get"}},
+	"Pauses":        {{"", "Add Less"}},
+	"Region":        {{"", "Peer PeerOn"}},
+	"Savepoint":     {{"", "Rollback"}},
+	"Timestamp":     {{"", "Time Physical Logical Readable"}},
+	"TxnID":         {{"", "String"}},
+	"Verb":          {{"", "Raw ReadsSnapshot Proposes Once Long StoreLevel Upkeep"}},
+}
+
+// omitted lists the exported names and methods that the root package leaves out on purpose.
+var omitted = []symbol{
+	// Programs that supply their own ports use these. tikvx.Open supplies the ports and enables fast commits.
+	{"app", "New"}, {"app", "Open"}, {"app", "Ports"}, {"app", "Dial"}, {"app", "Connection"}, {"app", "FastCommits"},
+	// These options are for the simulator.
+	{"app", "WithHost"}, {"app", "WithKnobs"}, {"app", "WithPanics"}, {"app", "WithSeed"}, {"app", "WithVisitor"},
+	// The table of commands is for transports.
+	{"ports", "Verb.Command"},
+}
