@@ -1,7 +1,5 @@
 package ports
 
-import "bytes"
-
 // Verb names a request of TiKV.
 type Verb uint8
 
@@ -52,9 +50,7 @@ const (
 // Verbs is the number of verbs, for tables indexed by verb.
 const Verbs = int(verbs)
 
-// Command describes a command of TiKV: what is the same for all of its requests. All descriptions are in the table
-// below. A new command has a verb, a request, a reply and a description, and, if it is about single keys, a case in
-// [KeysOf].
+// Command holds the properties that all requests of a TiKV command share. [Verb.Command] returns them.
 type Command struct {
 	// Name is the name of the command in traces and scripts, that of its verb.
 	Name string
@@ -91,82 +87,194 @@ const (
 	EffectLocal
 )
 
-// commands are the descriptions by verb. The methods and numbers are those of tikvpb.proto.
-var commands = [verbs]Command{
-	VerbNone: {Name: "None"},
+// commandEntry is a row of the command table.
+type commandEntry struct {
+	Command
+	newRequest func() Request
+	newReply   func() Reply
+	// fields locates the keys in a request. It returns the zero value for a request of another type.
+	fields func(req Request) requestFields
+	// clone returns a shallow copy of a request, or nil for a request of another type.
+	clone func(req Request) Request
+}
 
-	VerbGet:              {Name: "Get", Method: "KvGet", Batch: 1, Snapshot: true},
-	VerbBatchGet:         {Name: "BatchGet", Method: "KvBatchGet", Batch: 7, Long: true, Snapshot: true},
-	VerbScan:             {Name: "Scan", Method: "KvScan", Batch: 2, Long: true, Snapshot: true},
-	VerbScanLock:         {Name: "ScanLock", Method: "KvScanLock", Batch: 9, Long: true, Upkeep: true},
-	VerbBufferBatchGet:   {Name: "BufferBatchGet", Method: "KvBufferBatchGet", Batch: 38, Long: true},
-	VerbMvccGetByKey:     {Name: "MvccGetByKey", Method: "MvccGetByKey"},
-	VerbMvccGetByStartTS: {Name: "MvccGetByStartTS", Method: "MvccGetByStartTs"},
+// describe returns the table row of a command with the reply type Rep and the request type Req.
+func describe[Rep, Req any](c Command, fields func(r *Req) requestFields) commandEntry {
+	return commandEntry{
+		Command:    c,
+		newRequest: func() Request { return any(new(Req)).(Request) },
+		newReply:   func() Reply { return any(new(Rep)).(Reply) },
+		fields: func(req Request) requestFields {
+			if r, ok := any(req).(*Req); ok {
+				return fields(r)
+			}
+			return requestFields{}
+		},
+		clone: func(req Request) Request {
+			r, ok := any(req).(*Req)
+			if !ok {
+				return nil
+			}
+			clone := *r
+			return any(&clone).(Request)
+		},
+	}
+}
 
-	VerbPrewrite: {Name: "Prewrite", Method: "KvPrewrite", Batch: 3, Effect: EffectProposed},
-	VerbCommit:   {Name: "Commit", Method: "KvCommit", Batch: 4, Effect: EffectProposed},
-	VerbBatchRollback: {
-		Name: "BatchRollback", Method: "KvBatchRollback", Batch: 8, Effect: EffectProposed, Upkeep: true,
-	},
-	VerbCheckTxnStatus: {
-		Name: "CheckTxnStatus", Method: "KvCheckTxnStatus", Batch: 25, Effect: EffectProposed, Upkeep: true,
-	},
-	VerbResolveLock: {
-		Name: "ResolveLock", Method: "KvResolveLock", Batch: 10, Effect: EffectProposed, Upkeep: true,
-	},
-	VerbTxnHeartBeat: {
-		Name: "TxnHeartBeat", Method: "KvTxnHeartBeat", Batch: 26, Effect: EffectProposed, Upkeep: true,
-	},
-	VerbPessimisticLock: {
-		Name: "PessimisticLock", Method: "KvPessimisticLock", Batch: 23, Effect: EffectProposed,
-	},
-	VerbPessimisticRollback: {
-		Name: "PessimisticRollback", Method: "KVPessimisticRollback", Batch: 24, Effect: EffectProposed, Upkeep: true,
-	},
-	VerbCheckSecondaryLocks: {
-		Name: "CheckSecondaryLocks", Method: "KvCheckSecondaryLocks", Batch: 33, Effect: EffectProposed, Upkeep: true,
-	},
-	VerbFlush: {Name: "Flush", Method: "KvFlush", Batch: 37, Effect: EffectProposed},
+// commands is the command table, indexed by verb. The methods and field numbers are taken from tikvpb.proto.
+var commands = [verbs]commandEntry{
+	VerbNone: {Command: Command{Name: "None"}},
 
-	VerbRawGet:         {Name: "RawGet", Method: "RawGet", Batch: 13, Raw: true},
-	VerbRawBatchGet:    {Name: "RawBatchGet", Method: "RawBatchGet", Batch: 14, Raw: true},
-	VerbRawScan:        {Name: "RawScan", Method: "RawScan", Batch: 19, Raw: true},
-	VerbRawBatchScan:   {Name: "RawBatchScan", Method: "RawBatchScan", Batch: 21, Raw: true},
-	VerbRawGetKeyTTL:   {Name: "RawGetKeyTTL", Method: "RawGetKeyTTL", Raw: true},
-	VerbRawChecksum:    {Name: "RawChecksum", Method: "RawChecksum", Raw: true},
-	VerbRawPut:         {Name: "RawPut", Method: "RawPut", Batch: 15, Effect: EffectProposed, Raw: true},
-	VerbRawBatchPut:    {Name: "RawBatchPut", Method: "RawBatchPut", Batch: 16, Effect: EffectProposed, Raw: true},
-	VerbRawDelete:      {Name: "RawDelete", Method: "RawDelete", Batch: 17, Effect: EffectProposed, Raw: true},
-	VerbRawBatchDelete: {Name: "RawBatchDelete", Method: "RawBatchDelete", Batch: 18, Effect: EffectProposed, Raw: true},
-	VerbRawDeleteRange: {Name: "RawDeleteRange", Method: "RawDeleteRange", Batch: 20, Effect: EffectProposed, Raw: true},
-	VerbRawCompareAndSwap: {
-		Name: "RawCompareAndSwap", Method: "RawCompareAndSwap", Effect: EffectProposed, Raw: true, Once: true,
-	},
-	VerbRawCoprocessor: {
-		// A plug-in can write.
-		Name: "RawCoprocessor", Method: "RawCoprocessor", Batch: 34, Effect: EffectProposed, Raw: true, Long: true,
-		Once: true, Several: true,
-	},
+	VerbGet: describe[GetReply](
+		Command{Name: "Get", Method: "KvGet", Batch: 1, Snapshot: true},
+		func(r *GetRequest) requestFields { return requestFields{key: &r.Key, ts: r.TS} }),
+	VerbBatchGet: describe[BatchGetReply](
+		Command{Name: "BatchGet", Method: "KvBatchGet", Batch: 7, Long: true, Snapshot: true},
+		func(r *BatchGetRequest) requestFields { return requestFields{keys: &r.Keys, ts: r.TS} }),
+	VerbScan: describe[ScanReply](
+		Command{Name: "Scan", Method: "KvScan", Batch: 2, Long: true, Snapshot: true},
+		func(r *ScanRequest) requestFields { return requestFields{keyRange: &r.Range, ts: r.TS} }),
+	VerbScanLock: describe[ScanLockReply](
+		Command{Name: "ScanLock", Method: "KvScanLock", Batch: 9, Long: true, Upkeep: true},
+		func(r *ScanLockRequest) requestFields { return requestFields{keyRange: &r.Range} }),
+	VerbBufferBatchGet: describe[BufferBatchGetReply](
+		Command{Name: "BufferBatchGet", Method: "KvBufferBatchGet", Batch: 38, Long: true},
+		func(r *BufferBatchGetRequest) requestFields { return requestFields{keys: &r.Keys, ts: r.StartTS} }),
+	VerbMvccGetByKey: describe[MvccGetByKeyReply](
+		Command{Name: "MvccGetByKey", Method: "MvccGetByKey"},
+		func(r *MvccGetByKeyRequest) requestFields { return requestFields{key: &r.Key} }),
+	VerbMvccGetByStartTS: describe[MvccGetByStartTSReply](
+		Command{Name: "MvccGetByStartTS", Method: "MvccGetByStartTs"},
+		func(*MvccGetByStartTSRequest) requestFields { return requestFields{} }),
 
-	VerbDeleteRange: {Name: "DeleteRange", Method: "KvDeleteRange", Batch: 12, Effect: EffectProposed, Long: true},
-	VerbPrepareFlashbackToVersion: {
-		Name: "PrepareFlashbackToVersion", Method: "KvPrepareFlashbackToVersion", Batch: 36, Effect: EffectProposed,
-		Long: true,
-	},
-	VerbFlashbackToVersion: {
-		Name: "FlashbackToVersion", Method: "KvFlashbackToVersion", Batch: 35, Effect: EffectProposed, Long: true,
-	},
-	VerbSplitRegion: {Name: "SplitRegion", Method: "SplitRegion", Effect: EffectProposed},
+	VerbPrewrite: describe[PrewriteReply](
+		Command{Name: "Prewrite", Method: "KvPrewrite", Batch: 3, Effect: EffectProposed},
+		func(r *PrewriteRequest) requestFields {
+			return requestFields{mutations: &r.Mutations, primary: &r.Primary, otherKeys: &r.Secondaries, ts: r.StartTS}
+		}),
+	VerbCommit: describe[CommitReply](
+		Command{Name: "Commit", Method: "KvCommit", Batch: 4, Effect: EffectProposed},
+		func(r *CommitRequest) requestFields {
+			return requestFields{keys: &r.Keys, optionalPrimary: &r.Primary, ts: r.StartTS}
+		}),
+	VerbBatchRollback: describe[BatchRollbackReply](
+		Command{Name: "BatchRollback", Method: "KvBatchRollback", Batch: 8, Effect: EffectProposed, Upkeep: true},
+		func(r *BatchRollbackRequest) requestFields { return requestFields{keys: &r.Keys, ts: r.StartTS} }),
+	VerbCheckTxnStatus: describe[CheckTxnStatusReply](
+		Command{Name: "CheckTxnStatus", Method: "KvCheckTxnStatus", Batch: 25, Effect: EffectProposed, Upkeep: true},
+		func(r *CheckTxnStatusRequest) requestFields { return requestFields{key: &r.Primary, ts: r.LockTS} }),
+	VerbResolveLock: describe[ResolveLockReply](
+		Command{Name: "ResolveLock", Method: "KvResolveLock", Batch: 10, Effect: EffectProposed, Upkeep: true},
+		func(r *ResolveLockRequest) requestFields { return requestFields{keys: &r.Keys, ts: r.StartTS} }),
+	VerbTxnHeartBeat: describe[TxnHeartBeatReply](
+		Command{Name: "TxnHeartBeat", Method: "KvTxnHeartBeat", Batch: 26, Effect: EffectProposed, Upkeep: true},
+		func(r *TxnHeartBeatRequest) requestFields { return requestFields{key: &r.Primary, ts: r.StartTS} }),
+	VerbPessimisticLock: describe[PessimisticLockReply](
+		Command{Name: "PessimisticLock", Method: "KvPessimisticLock", Batch: 23, Effect: EffectProposed},
+		func(r *PessimisticLockRequest) requestFields {
+			return requestFields{mutations: &r.Mutations, primary: &r.Primary, ts: r.StartTS}
+		}),
+	VerbPessimisticRollback: describe[PessimisticRollbackReply](
+		Command{
+			Name: "PessimisticRollback", Method: "KVPessimisticRollback", Batch: 24,
+			Effect: EffectProposed, Upkeep: true,
+		},
+		func(r *PessimisticRollbackRequest) requestFields {
+			return requestFields{keys: &r.Keys, ts: r.StartTS}
+		}),
+	VerbCheckSecondaryLocks: describe[CheckSecondaryLocksReply](
+		Command{
+			Name: "CheckSecondaryLocks", Method: "KvCheckSecondaryLocks", Batch: 33,
+			Effect: EffectProposed, Upkeep: true,
+		},
+		func(r *CheckSecondaryLocksRequest) requestFields {
+			return requestFields{keys: &r.Keys, ts: r.StartTS}
+		}),
+	VerbFlush: describe[FlushReply](
+		Command{Name: "Flush", Method: "KvFlush", Batch: 37, Effect: EffectProposed},
+		func(r *FlushRequest) requestFields {
+			return requestFields{mutations: &r.Mutations, optionalPrimary: &r.Primary, ts: r.StartTS}
+		}),
 
-	VerbUnsafeDestroyRange: {
-		Name: "UnsafeDestroyRange", Method: "UnsafeDestroyRange", Effect: EffectLocal, StoreLevel: true,
-	},
-	VerbBroadcastTxnStatus: {
-		Name: "BroadcastTxnStatus", Method: "BroadcastTxnStatus", Batch: 40, Effect: EffectLocal, StoreLevel: true,
-		Upkeep: true,
-	},
-	VerbLockWaitInfo: {Name: "LockWaitInfo", Method: "GetLockWaitInfo", StoreLevel: true},
-	VerbStoreSafeTS:  {Name: "StoreSafeTS", Method: "GetStoreSafeTS", StoreLevel: true},
+	VerbRawGet: describe[RawGetReply](
+		Command{Name: "RawGet", Method: "RawGet", Batch: 13, Raw: true},
+		func(r *RawGetRequest) requestFields { return requestFields{key: &r.Key} }),
+	VerbRawBatchGet: describe[RawBatchGetReply](
+		Command{Name: "RawBatchGet", Method: "RawBatchGet", Batch: 14, Raw: true},
+		func(r *RawBatchGetRequest) requestFields { return requestFields{keys: &r.Keys} }),
+	VerbRawScan: describe[RawScanReply](
+		Command{Name: "RawScan", Method: "RawScan", Batch: 19, Raw: true},
+		func(r *RawScanRequest) requestFields { return requestFields{keyRange: &r.Range} }),
+	VerbRawBatchScan: describe[RawBatchScanReply](
+		Command{Name: "RawBatchScan", Method: "RawBatchScan", Batch: 21, Raw: true},
+		func(r *RawBatchScanRequest) requestFields { return requestFields{ranges: &r.Ranges} }),
+	VerbRawGetKeyTTL: describe[RawGetKeyTTLReply](
+		Command{Name: "RawGetKeyTTL", Method: "RawGetKeyTTL", Raw: true},
+		func(r *RawGetKeyTTLRequest) requestFields { return requestFields{key: &r.Key} }),
+	VerbRawChecksum: describe[RawChecksumReply](
+		Command{Name: "RawChecksum", Method: "RawChecksum", Raw: true},
+		func(r *RawChecksumRequest) requestFields { return requestFields{ranges: &r.Ranges} }),
+	VerbRawPut: describe[RawWriteReply](
+		Command{Name: "RawPut", Method: "RawPut", Batch: 15, Effect: EffectProposed, Raw: true},
+		func(r *RawPutRequest) requestFields { return requestFields{key: &r.Key} }),
+	VerbRawBatchPut: describe[RawWriteReply](
+		Command{Name: "RawBatchPut", Method: "RawBatchPut", Batch: 16, Effect: EffectProposed, Raw: true},
+		func(r *RawBatchPutRequest) requestFields { return requestFields{pairs: &r.Pairs} }),
+	VerbRawDelete: describe[RawWriteReply](
+		Command{Name: "RawDelete", Method: "RawDelete", Batch: 17, Effect: EffectProposed, Raw: true},
+		func(r *RawDeleteRequest) requestFields { return requestFields{key: &r.Key} }),
+	VerbRawBatchDelete: describe[RawWriteReply](
+		Command{Name: "RawBatchDelete", Method: "RawBatchDelete", Batch: 18, Effect: EffectProposed, Raw: true},
+		func(r *RawBatchDeleteRequest) requestFields { return requestFields{keys: &r.Keys} }),
+	VerbRawDeleteRange: describe[RawWriteReply](
+		Command{Name: "RawDeleteRange", Method: "RawDeleteRange", Batch: 20, Effect: EffectProposed, Raw: true},
+		func(r *RawDeleteRangeRequest) requestFields { return requestFields{keyRange: &r.Range} }),
+	VerbRawCompareAndSwap: describe[RawCompareAndSwapReply](
+		Command{Name: "RawCompareAndSwap", Method: "RawCompareAndSwap", Effect: EffectProposed, Raw: true, Once: true},
+		func(r *RawCompareAndSwapRequest) requestFields { return requestFields{key: &r.Key} }),
+	// A plug-in can write.
+	VerbRawCoprocessor: describe[RawCoprocessorReply](
+		Command{
+			Name: "RawCoprocessor", Method: "RawCoprocessor", Batch: 34,
+			Effect: EffectProposed, Raw: true, Long: true, Once: true, Several: true,
+		},
+		func(r *RawCoprocessorRequest) requestFields { return requestFields{ranges: &r.Ranges} }),
+
+	VerbDeleteRange: describe[RangeReply](
+		Command{Name: "DeleteRange", Method: "KvDeleteRange", Batch: 12, Effect: EffectProposed, Long: true},
+		func(r *DeleteRangeRequest) requestFields { return requestFields{keyRange: &r.Range} }),
+	VerbPrepareFlashbackToVersion: describe[RangeReply](
+		Command{
+			Name: "PrepareFlashbackToVersion", Method: "KvPrepareFlashbackToVersion", Batch: 36,
+			Effect: EffectProposed, Long: true,
+		},
+		func(r *PrepareFlashbackToVersionRequest) requestFields { return requestFields{keyRange: &r.Range} }),
+	VerbFlashbackToVersion: describe[RangeReply](
+		Command{
+			Name: "FlashbackToVersion", Method: "KvFlashbackToVersion", Batch: 35,
+			Effect: EffectProposed, Long: true,
+		},
+		func(r *FlashbackToVersionRequest) requestFields { return requestFields{keyRange: &r.Range} }),
+	VerbSplitRegion: describe[SplitRegionReply](
+		Command{Name: "SplitRegion", Method: "SplitRegion", Effect: EffectProposed},
+		func(r *SplitRegionRequest) requestFields { return requestFields{otherKeys: &r.Keys} }),
+
+	VerbUnsafeDestroyRange: describe[RangeReply](
+		Command{Name: "UnsafeDestroyRange", Method: "UnsafeDestroyRange", Effect: EffectLocal, StoreLevel: true},
+		func(r *UnsafeDestroyRangeRequest) requestFields { return requestFields{keyRange: &r.Range} }),
+	VerbBroadcastTxnStatus: describe[BroadcastTxnStatusReply](
+		Command{
+			Name: "BroadcastTxnStatus", Method: "BroadcastTxnStatus", Batch: 40,
+			Effect: EffectLocal, StoreLevel: true, Upkeep: true,
+		},
+		func(*BroadcastTxnStatusRequest) requestFields { return requestFields{} }),
+	VerbLockWaitInfo: describe[LockWaitInfoReply](
+		Command{Name: "LockWaitInfo", Method: "GetLockWaitInfo", StoreLevel: true},
+		func(*LockWaitInfoRequest) requestFields { return requestFields{} }),
+	// The request's range is in PD's key space, so it is not listed.
+	VerbStoreSafeTS: describe[StoreSafeTSReply](
+		Command{Name: "StoreSafeTS", Method: "GetStoreSafeTS", StoreLevel: true},
+		func(*StoreSafeTSRequest) requestFields { return requestFields{} }),
 }
 
 // Command returns the description of the verb's command, the zero value for an invalid verb.
@@ -174,7 +282,7 @@ func (v Verb) Command() Command {
 	if v >= verbs {
 		return Command{}
 	}
-	return commands[v]
+	return commands[v].Command
 }
 
 // Raw reports whether a verb reads or writes raw data.
@@ -198,136 +306,25 @@ func (v Verb) ReadsSnapshot() bool { return v < verbs && commands[v].Snapshot }
 // StoreLevel reports whether requests of a verb address a store, and not one of its regions.
 func (v Verb) StoreLevel() bool { return v < verbs && commands[v].StoreLevel }
 
-// Keys are the keys that a request reads or writes. They share the memory of the request.
-type Keys struct {
-	one       []byte
-	single    bool
-	list      [][]byte
-	mutations []Mutation
-	pairs     []KV
+// NewRequest returns an empty request of the verb's command, or nil for [VerbNone] and for an invalid verb.
+func NewRequest(v Verb) Request {
+	if v == VerbNone || v >= verbs {
+		return nil
+	}
+	return commands[v].newRequest()
 }
 
-// All reports whether a condition holds for each of the keys, as it does if there are none.
-func (k *Keys) All(holds func(key []byte) bool) bool {
-	if k.single && !holds(k.one) {
-		return false
+// NewReply returns an empty reply of the verb's command, or nil for [VerbNone] and for an invalid verb.
+func NewReply(v Verb) Reply {
+	if v == VerbNone || v >= verbs {
+		return nil
 	}
-	for _, key := range k.list {
-		if !holds(key) {
-			return false
-		}
+	reply := commands[v].newReply()
+	switch r := reply.(type) { // several commands share these types
+	case *RawWriteReply:
+		r.Of = v
+	case *RangeReply:
+		r.Of = v
 	}
-	for i := range k.mutations {
-		if !holds(k.mutations[i].Key) {
-			return false
-		}
-	}
-	for i := range k.pairs {
-		if !holds(k.pairs[i].Key) {
-			return false
-		}
-	}
-	return true
-}
-
-// Repeat reports whether one of the keys is there twice. Most requests have their keys in order, which costs least.
-func (k *Keys) Repeat() bool {
-	n := len(k.list) + len(k.mutations) + len(k.pairs)
-	ascending := true
-	for i := 1; i < n && ascending; i++ {
-		ascending = bytes.Compare(k.at(i-1), k.at(i)) < 0
-	}
-	if ascending {
-		return false
-	}
-	seen := make(map[string]bool, n)
-	for i := range n {
-		if seen[string(k.at(i))] {
-			return true
-		}
-		seen[string(k.at(i))] = true
-	}
-	return false
-}
-
-// at returns one of several keys. Only one of the lists has any.
-func (k *Keys) at(i int) []byte {
-	switch {
-	case len(k.list) > 0:
-		return k.list[i]
-	case len(k.mutations) > 0:
-		return k.mutations[i].Key
-	}
-	return k.pairs[i].Key
-}
-
-// KeysOf returns the keys that a request reads or writes. Requests about ranges, bounds of regions, stores or whole
-// transactions have none.
-func KeysOf(req Request) Keys {
-	switch r := req.(type) {
-	case *GetRequest:
-		return Keys{one: r.Key, single: true}
-	case *BatchGetRequest:
-		return Keys{list: r.Keys}
-	case *BufferBatchGetRequest:
-		return Keys{list: r.Keys}
-	case *MvccGetByKeyRequest:
-		return Keys{one: r.Key, single: true}
-	case *PrewriteRequest:
-		return Keys{mutations: r.Mutations}
-	case *PessimisticLockRequest:
-		return Keys{mutations: r.Mutations}
-	case *FlushRequest:
-		return Keys{mutations: r.Mutations}
-	case *CommitRequest:
-		return Keys{list: r.Keys}
-	case *BatchRollbackRequest:
-		return Keys{list: r.Keys}
-	case *ResolveLockRequest:
-		return Keys{list: r.Keys}
-	case *PessimisticRollbackRequest:
-		return Keys{list: r.Keys}
-	case *CheckSecondaryLocksRequest:
-		return Keys{list: r.Keys}
-	case *CheckTxnStatusRequest:
-		return Keys{one: r.Primary, single: true}
-	case *TxnHeartBeatRequest:
-		return Keys{one: r.Primary, single: true}
-	}
-	return rawKeysOf(req)
-}
-
-func rawKeysOf(req Request) Keys {
-	switch r := req.(type) {
-	case *RawGetRequest:
-		return Keys{one: r.Key, single: true}
-	case *RawBatchGetRequest:
-		return Keys{list: r.Keys}
-	case *RawGetKeyTTLRequest:
-		return Keys{one: r.Key, single: true}
-	case *RawPutRequest:
-		return Keys{one: r.Key, single: true}
-	case *RawBatchPutRequest:
-		return Keys{pairs: r.Pairs}
-	case *RawDeleteRequest:
-		return Keys{one: r.Key, single: true}
-	case *RawBatchDeleteRequest:
-		return Keys{list: r.Keys}
-	case *RawCompareAndSwapRequest:
-		return Keys{one: r.Key, single: true}
-	}
-	return Keys{}
-}
-
-// ReadTS returns the timestamp of the snapshot that a request reads, 0 if it reads none.
-func ReadTS(req Request) Timestamp {
-	switch r := req.(type) {
-	case *GetRequest:
-		return r.TS
-	case *BatchGetRequest:
-		return r.TS
-	case *ScanRequest:
-		return r.TS
-	}
-	return 0
+	return reply
 }

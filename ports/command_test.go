@@ -2,6 +2,7 @@ package ports_test
 
 import (
 	"reflect"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -93,4 +94,75 @@ func TestReadTSOfEveryRequest(t *testing.T) {
 		}
 		require.Equal(t, want, ports.ReadTS(v.Interface().(ports.Request)), reflect.TypeOf(req))
 	}
+}
+
+// Each range field of a request is in the command table, except for the range in PD's key space.
+func TestRangesOfEveryRequest(t *testing.T) {
+	a, b := ports.KeyRange{Start: []byte("a")}, ports.KeyRange{Start: []byte("b")}
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		req := ports.NewRequest(v)
+		var want, got []ports.KeyRange
+		for s, i := reflect.ValueOf(req).Elem(), 0; i < s.NumField(); i++ {
+			switch f := s.Field(i).Addr().Interface().(type) {
+			case *ports.KeyRange:
+				*f, want = a, append(want, a)
+			case *[]ports.KeyRange:
+				*f, want = []ports.KeyRange{a, b}, append(want, a, b)
+			}
+		}
+		if v == ports.VerbStoreSafeTS {
+			want = nil
+		}
+		require.True(t, ports.RangesOf(req).All(func(r ports.KeyRange) bool {
+			got = append(got, r)
+			return true
+		}))
+		require.Equal(t, want, got, "%T", req)
+		require.Equal(t, len(want) == 0, ports.RangesOf(req).All(func(ports.KeyRange) bool { return false }), "%T", req)
+	}
+}
+
+func TestTxnOfEveryRequest(t *testing.T) {
+	// These commands have a start_ts, but hooks do not count them as requests of that transaction.
+	administrative := []ports.Verb{
+		ports.VerbMvccGetByStartTS, ports.VerbPrepareFlashbackToVersion, ports.VerbFlashbackToVersion,
+	}
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		req, want := ports.NewRequest(v), ports.Timestamp(0)
+		for _, name := range []string{"TS", "StartTS", "LockTS"} {
+			if f := reflect.ValueOf(req).Elem().FieldByName(name); f.IsValid() {
+				want = 7
+				f.SetUint(uint64(want))
+			}
+		}
+		if slices.Contains(administrative, v) {
+			want = 0
+		}
+		require.Equal(t, want, ports.TxnOf(req), "%T", req)
+	}
+}
+
+// foreignRequest is a request type that the command table does not know.
+type foreignRequest ports.Verb
+
+func (r foreignRequest) Verb() ports.Verb { return ports.Verb(r) }
+
+func TestForeignRequestsHaveNoKeys(t *testing.T) {
+	for _, req := range []ports.Request{nil, foreignRequest(0), foreignRequest(ports.VerbGet), foreignRequest(255)} {
+		require.Zero(t, ports.KeysOf(req))
+		require.Zero(t, ports.RangesOf(req))
+		require.Zero(t, ports.ReadTS(req))
+		require.Zero(t, ports.TxnOf(req))
+		require.Nil(t, ports.MapKeys(req, nil, nil))
+	}
+}
+
+func TestMapKeysLeavesEmptyOptionalFieldsEmpty(t *testing.T) {
+	prefixed := func(key []byte) []byte { return append([]byte("x"), key...) }
+	require.Equal(t, &ports.CommitRequest{}, ports.MapKeys(&ports.CommitRequest{}, prefixed, nil))
+	require.Equal(t, &ports.FlushRequest{}, ports.MapKeys(&ports.FlushRequest{}, prefixed, nil))
+	prewrite := ports.MapKeys(&ports.PrewriteRequest{}, prefixed, nil)
+	require.Equal(t, &ports.PrewriteRequest{Primary: []byte("x")}, prewrite, "the primary of a prewrite is required")
+	withoutKeys := &ports.StoreSafeTSRequest{}
+	require.Same(t, withoutKeys, ports.MapKeys(withoutKeys, nil, nil))
 }

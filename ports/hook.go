@@ -103,39 +103,3 @@ type Background struct {
 	// Err is why it failed.
 	Err error
 }
-
-// TxnOf returns the start timestamp of the transaction that a request is about, or the timestamp at which it reads; 0
-// if it has none.
-func TxnOf(r Request) Timestamp {
-	switch r := r.(type) {
-	case *GetRequest:
-		return r.TS
-	case *BatchGetRequest:
-		return r.TS
-	case *ScanRequest:
-		return r.TS
-	case *PrewriteRequest:
-		return r.StartTS
-	case *CommitRequest:
-		return r.StartTS
-	case *BatchRollbackRequest:
-		return r.StartTS
-	case *PessimisticLockRequest:
-		return r.StartTS
-	case *PessimisticRollbackRequest:
-		return r.StartTS
-	case *TxnHeartBeatRequest:
-		return r.StartTS
-	case *CheckTxnStatusRequest:
-		return r.LockTS
-	case *CheckSecondaryLocksRequest:
-		return r.StartTS
-	case *ResolveLockRequest:
-		return r.StartTS
-	case *FlushRequest:
-		return r.StartTS
-	case *BufferBatchGetRequest:
-		return r.StartTS
-	}
-	return 0
-}

@@ -52,39 +52,13 @@ var keyFields = map[string]string{
 	"GetReply.Value":                    "value", "RawGetReply.Value": "value", "RawCompareAndSwapReply.Previous": "value",
 }
 
-// requests and replies are one value of each request and reply struct.
-var (
-	requests = []ports.Request{
-		&ports.GetRequest{}, &ports.BatchGetRequest{}, &ports.ScanRequest{}, &ports.PrewriteRequest{},
-		&ports.CommitRequest{}, &ports.BatchRollbackRequest{}, &ports.CheckTxnStatusRequest{},
-		&ports.ResolveLockRequest{}, &ports.TxnHeartBeatRequest{}, &ports.PessimisticRollbackRequest{},
-		&ports.RawGetRequest{}, &ports.RawBatchGetRequest{}, &ports.RawPutRequest{}, &ports.RawBatchPutRequest{},
-		&ports.RawDeleteRequest{}, &ports.RawBatchDeleteRequest{}, &ports.RawDeleteRangeRequest{},
-		&ports.RawScanRequest{}, &ports.RawGetKeyTTLRequest{}, &ports.RawCompareAndSwapRequest{},
-		&ports.CheckSecondaryLocksRequest{}, &ports.PessimisticLockRequest{}, &ports.ScanLockRequest{},
-		&ports.RawCoprocessorRequest{}, &ports.RawChecksumRequest{}, &ports.RawBatchScanRequest{},
-		&ports.DeleteRangeRequest{}, &ports.UnsafeDestroyRangeRequest{},
-		&ports.PrepareFlashbackToVersionRequest{}, &ports.FlashbackToVersionRequest{}, &ports.SplitRegionRequest{},
-		&ports.LockWaitInfoRequest{},
-		&ports.FlushRequest{}, &ports.BufferBatchGetRequest{}, &ports.BroadcastTxnStatusRequest{},
-		&ports.StoreSafeTSRequest{},
-		&ports.MvccGetByKeyRequest{}, &ports.MvccGetByStartTSRequest{},
+// requests and replies have an empty request and an empty reply of each command.
+var requests, replies = func() (requests []ports.Request, replies []ports.Reply) {
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		requests, replies = append(requests, ports.NewRequest(v)), append(replies, ports.NewReply(v))
 	}
-	replies = []ports.Reply{
-		&ports.GetReply{}, &ports.BatchGetReply{}, &ports.ScanReply{}, &ports.PrewriteReply{},
-		&ports.CommitReply{}, &ports.BatchRollbackReply{}, &ports.CheckTxnStatusReply{},
-		&ports.ResolveLockReply{}, &ports.TxnHeartBeatReply{}, &ports.PessimisticRollbackReply{},
-		&ports.RawGetReply{}, &ports.RawBatchGetReply{}, &ports.RawWriteReply{Of: ports.VerbRawPut},
-		&ports.RawScanReply{}, &ports.RawGetKeyTTLReply{}, &ports.RawCompareAndSwapReply{},
-		&ports.CheckSecondaryLocksReply{}, &ports.PessimisticLockReply{}, &ports.ScanLockReply{},
-		&ports.RawCoprocessorReply{}, &ports.RawChecksumReply{}, &ports.RawBatchScanReply{},
-		&ports.RangeReply{Of: ports.VerbDeleteRange}, &ports.SplitRegionReply{},
-		&ports.LockWaitInfoReply{},
-		&ports.FlushReply{}, &ports.BufferBatchGetReply{}, &ports.BroadcastTxnStatusReply{},
-		&ports.StoreSafeTSReply{},
-		&ports.MvccGetByKeyReply{}, &ports.MvccGetByStartTSReply{},
-	}
-)
+	return requests, replies
+}()
 
 func TestEveryKeyFieldIsClassified(t *testing.T) {
 	found := map[string]bool{}
@@ -146,13 +120,15 @@ func TestEveryVerbHasItsRequestAndReply(t *testing.T) {
 		answered[r.Verb()] = true
 		require.Nil(t, r.Region())
 	}
-	writes := []ports.Verb{
-		ports.VerbUnsafeDestroyRange, ports.VerbPrepareFlashbackToVersion, ports.VerbFlashbackToVersion,
-		ports.VerbRawPut, ports.VerbRawBatchPut, ports.VerbRawDelete, ports.VerbRawBatchDelete, ports.VerbRawDeleteRange,
-	}
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
 		require.True(t, asked[v], "no request of verb %d", v)
-		require.True(t, answered[v] || slices.Contains(writes, v), "no reply of verb %d", v)
+		require.True(t, answered[v], "no reply of verb %d", v)
+		require.Equal(t, v, ports.NewRequest(v).Verb())
+		require.Equal(t, v, ports.NewReply(v).Verb())
+	}
+	for _, v := range []ports.Verb{ports.VerbNone, ports.Verb(ports.Verbs)} {
+		require.Nil(t, ports.NewRequest(v))
+		require.Nil(t, ports.NewReply(v))
 	}
 }
 

@@ -1,6 +1,7 @@
 package ports_test
 
 import (
+	"reflect"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -78,4 +79,19 @@ func TestOtherTextsAreNoRegionErrors(t *testing.T) {
 	require.Nil(t, ports.FaultOf(&ports.RawCoprocessorReply{Text: "timeout after 1s"}), "the plug-in has run")
 	fault := &ports.RegionFault{Kind: ports.FaultNotLeader}
 	require.Same(t, fault, ports.FaultOf(&ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: fault}}))
+}
+
+// The tests above see a new command only if repliesWith lists its reply.
+func TestEveryReplyWithAnErrorTextIsTested(t *testing.T) {
+	tested := map[reflect.Type]bool{}
+	for _, reply := range repliesWith("") {
+		tested[reflect.TypeOf(reply)] = true
+	}
+	for _, reply := range replies {
+		switch reply.Verb() {
+		case ports.VerbRawCoprocessor, ports.VerbSplitRegion: // the plug-in's own text; no text
+		default:
+			require.True(t, tested[reflect.TypeOf(reply)] || reply.Verb().StoreLevel(), "%T", reply)
+		}
+	}
 }

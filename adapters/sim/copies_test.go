@@ -15,23 +15,11 @@ import (
 )
 
 // requests has one request of each kind, empty.
-func requests() []ports.Request {
-	return []ports.Request{
-		&ports.GetRequest{}, &ports.BatchGetRequest{}, &ports.ScanRequest{}, &ports.PrewriteRequest{},
-		&ports.CommitRequest{}, &ports.BatchRollbackRequest{}, &ports.CheckTxnStatusRequest{}, &ports.ResolveLockRequest{},
-		&ports.TxnHeartBeatRequest{}, &ports.PessimisticRollbackRequest{}, &ports.RawGetRequest{},
-		&ports.RawBatchGetRequest{}, &ports.RawPutRequest{}, &ports.RawBatchPutRequest{}, &ports.RawDeleteRequest{},
-		&ports.RawBatchDeleteRequest{}, &ports.RawDeleteRangeRequest{}, &ports.RawScanRequest{},
-		&ports.RawGetKeyTTLRequest{}, &ports.RawCompareAndSwapRequest{},
-		&ports.CheckSecondaryLocksRequest{}, &ports.PessimisticLockRequest{}, &ports.ScanLockRequest{},
-		&ports.RawCoprocessorRequest{}, &ports.RawChecksumRequest{}, &ports.RawBatchScanRequest{},
-		&ports.DeleteRangeRequest{}, &ports.UnsafeDestroyRangeRequest{},
-		&ports.PrepareFlashbackToVersionRequest{}, &ports.FlashbackToVersionRequest{}, &ports.SplitRegionRequest{},
-		&ports.LockWaitInfoRequest{},
-		&ports.FlushRequest{}, &ports.BufferBatchGetRequest{}, &ports.BroadcastTxnStatusRequest{},
-		&ports.StoreSafeTSRequest{},
-		&ports.MvccGetByKeyRequest{}, &ports.MvccGetByStartTSRequest{},
+func requests() (list []ports.Request) {
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		list = append(list, ports.NewRequest(v))
 	}
+	return list
 }
 
 // fill sets everything that can be reached to something.

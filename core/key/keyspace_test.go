@@ -70,31 +70,11 @@ func TestKeyspaceBounds(t *testing.T) {
 }
 
 // messages are all requests and replies.
-func messages() ([]ports.Request, []ports.Reply) {
-	return []ports.Request{
-			&ports.GetRequest{}, &ports.BatchGetRequest{}, &ports.ScanRequest{}, &ports.PrewriteRequest{},
-			&ports.CommitRequest{}, &ports.BatchRollbackRequest{}, &ports.CheckTxnStatusRequest{},
-			&ports.ResolveLockRequest{}, &ports.TxnHeartBeatRequest{}, &ports.PessimisticRollbackRequest{},
-			&ports.PessimisticLockRequest{}, &ports.CheckSecondaryLocksRequest{}, &ports.ScanLockRequest{},
-			&ports.FlushRequest{}, &ports.BufferBatchGetRequest{}, &ports.BroadcastTxnStatusRequest{},
-			&ports.MvccGetByKeyRequest{}, &ports.MvccGetByStartTSRequest{}, &ports.LockWaitInfoRequest{},
-			&ports.StoreSafeTSRequest{}, &ports.DeleteRangeRequest{}, &ports.UnsafeDestroyRangeRequest{},
-			&ports.PrepareFlashbackToVersionRequest{}, &ports.FlashbackToVersionRequest{}, &ports.SplitRegionRequest{},
-			&ports.RawGetRequest{}, &ports.RawBatchGetRequest{}, &ports.RawPutRequest{}, &ports.RawBatchPutRequest{},
-			&ports.RawDeleteRequest{}, &ports.RawBatchDeleteRequest{}, &ports.RawDeleteRangeRequest{},
-			&ports.RawScanRequest{}, &ports.RawGetKeyTTLRequest{}, &ports.RawCompareAndSwapRequest{},
-			&ports.RawCoprocessorRequest{}, &ports.RawChecksumRequest{}, &ports.RawBatchScanRequest{},
-		}, []ports.Reply{
-			&ports.GetReply{}, &ports.BatchGetReply{}, &ports.ScanReply{}, &ports.PrewriteReply{}, &ports.CommitReply{},
-			&ports.BatchRollbackReply{}, &ports.CheckTxnStatusReply{}, &ports.ResolveLockReply{},
-			&ports.TxnHeartBeatReply{}, &ports.PessimisticRollbackReply{}, &ports.PessimisticLockReply{},
-			&ports.CheckSecondaryLocksReply{}, &ports.ScanLockReply{}, &ports.FlushReply{}, &ports.BufferBatchGetReply{},
-			&ports.BroadcastTxnStatusReply{}, &ports.MvccGetByKeyReply{}, &ports.MvccGetByStartTSReply{},
-			&ports.LockWaitInfoReply{}, &ports.StoreSafeTSReply{}, &ports.RangeReply{}, &ports.SplitRegionReply{},
-			&ports.RawGetReply{}, &ports.RawBatchGetReply{}, &ports.RawWriteReply{}, &ports.RawScanReply{},
-			&ports.RawGetKeyTTLReply{}, &ports.RawCompareAndSwapReply{}, &ports.RawChecksumReply{},
-			&ports.RawCoprocessorReply{}, &ports.RawBatchScanReply{},
-		}
+func messages() (requests []ports.Request, replies []ports.Reply) {
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		requests, replies = append(requests, ports.NewRequest(v)), append(replies, ports.NewReply(v))
+	}
+	return requests, replies
 }
 
 // plain are the fields whose bytes are no keys of users: values, labels, and what is described in PD's key space.

@@ -8,24 +8,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// requests has one request of each command.
-func requests() []ports.Request {
-	return []ports.Request{
-		&ports.GetRequest{}, &ports.BatchGetRequest{}, &ports.ScanRequest{}, &ports.ScanLockRequest{},
-		&ports.BufferBatchGetRequest{}, &ports.MvccGetByKeyRequest{}, &ports.MvccGetByStartTSRequest{},
-		&ports.PrewriteRequest{}, &ports.CommitRequest{}, &ports.BatchRollbackRequest{}, &ports.CheckTxnStatusRequest{},
-		&ports.ResolveLockRequest{}, &ports.TxnHeartBeatRequest{}, &ports.PessimisticLockRequest{},
-		&ports.PessimisticRollbackRequest{}, &ports.CheckSecondaryLocksRequest{}, &ports.FlushRequest{},
-		&ports.RawGetRequest{}, &ports.RawBatchGetRequest{}, &ports.RawScanRequest{}, &ports.RawBatchScanRequest{},
-		&ports.RawGetKeyTTLRequest{}, &ports.RawChecksumRequest{}, &ports.RawPutRequest{}, &ports.RawBatchPutRequest{},
-		&ports.RawDeleteRequest{}, &ports.RawBatchDeleteRequest{}, &ports.RawDeleteRangeRequest{},
-		&ports.RawCompareAndSwapRequest{}, &ports.RawCoprocessorRequest{},
-		&ports.DeleteRangeRequest{}, &ports.PrepareFlashbackToVersionRequest{}, &ports.FlashbackToVersionRequest{},
-		&ports.SplitRegionRequest{}, &ports.UnsafeDestroyRangeRequest{}, &ports.BroadcastTxnStatusRequest{},
-		&ports.LockWaitInfoRequest{}, &ports.StoreSafeTSRequest{},
-	}
-}
-
 // fieldsArrive: a request in which one field differs is another request for the store, also when the sender has used
 // the memory of the request for something else since.
 func fieldsArrive(t *testing.T, r *NetworkRig) {
@@ -34,17 +16,12 @@ func fieldsArrive(t *testing.T, r *NetworkRig) {
 		return
 	}
 	s := &sender{t: t, rig: r, box: newInbox(t, r.Host)}
-	verbs := map[ports.Verb]bool{}
-	for _, req := range requests() {
-		verbs[req.Verb()] = true
-		if way(req.Verb().Command().Batch == 0) == r.way {
+	for verb := ports.VerbNone + 1; int(verb) < ports.Verbs; verb++ {
+		if req := ports.NewRequest(verb); way(verb.Command().Batch == 0) == r.way {
 			s.checkFields(reflect.TypeOf(req).Elem(), func(v reflect.Value) string {
 				return s.send(&ports.Header{}, v.Interface().(ports.Request), v)
 			})
 		}
-	}
-	if len(verbs) != ports.Verbs-1 {
-		t.Errorf("%d of %d commands are checked", len(verbs), ports.Verbs-1)
 	}
 	s.checkFields(reflect.TypeFor[ports.Header](), func(v reflect.Value) string {
 		return s.send(v.Interface().(*ports.Header), r.way.read("porttest/header"), v)

@@ -84,24 +84,8 @@ func ofMode(version ports.APIVersion, req ports.Request) bool {
 	within := func(r ports.KeyRange) bool {
 		return fits(r.Start) && len(r.End) > 0 && (r.End[0] == r.Start[0] || len(r.End) == 1 && r.End[0] == r.Start[0]+1)
 	}
-	switch q := req.(type) {
-	case *ports.ScanRequest:
-		return within(q.Range)
-	case *ports.DeleteRangeRequest:
-		return within(q.Range)
-	case *ports.RawScanRequest:
-		return within(q.Range)
-	case *ports.RawDeleteRangeRequest:
-		return within(q.Range)
-	case *ports.RawBatchScanRequest:
-		return !slices.ContainsFunc(q.Ranges, func(r ports.KeyRange) bool { return !within(r) })
-	case *ports.RawCoprocessorRequest:
-		return !slices.ContainsFunc(q.Ranges, func(r ports.KeyRange) bool { return !within(r) })
-	case *ports.RawChecksumRequest:
-		return !slices.ContainsFunc(q.Ranges, func(r ports.KeyRange) bool { return !within(r) })
-	}
 	keys := ports.KeysOf(req)
-	return keys.All(fits)
+	return keys.All(fits) && ports.RangesOf(req).All(within)
 }
 
 // wantsTTL reports whether a request gives raw keys a time to live.

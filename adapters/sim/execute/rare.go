@@ -14,8 +14,6 @@ import (
 
 // rareCommand is what stores do for a rare command.
 type rareCommand interface {
-	// newReply returns an empty reply.
-	newReply() ports.Reply
 	// perform executes a request that was admitted.
 	perform(at execution, req ports.Request, reply ports.Reply)
 }
@@ -35,8 +33,6 @@ type command[Q, A any] func(at execution, q *Q, reply *A)
 
 // rare returns a command that is done by a function.
 func rare[Q, A any](do func(at execution, q *Q, reply *A)) rareCommand { return command[Q, A](do) }
-
-func (command[Q, A]) newReply() ports.Reply { return any(new(A)).(ports.Reply) }
 
 func (do command[Q, A]) perform(at execution, req ports.Request, reply ports.Reply) {
 	do(at, any(req).(*Q), any(reply).(*A))
@@ -106,13 +102,8 @@ var rareCommands = [ports.Verbs]rareCommand{
 
 // RareReply returns an empty reply to a rare command.
 func RareReply(verb ports.Verb) ports.Reply {
-	c := rareCommands[verb]
-	if c == nil {
+	if rareCommands[verb] == nil {
 		panic(fmt.Sprintf("sim: verb %d has no reply", verb))
 	}
-	reply := c.newReply()
-	if r, ok := reply.(*ports.RangeReply); ok {
-		r.Of = verb
-	}
-	return reply
+	return ports.NewReply(verb)
 }

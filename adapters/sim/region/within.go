@@ -60,18 +60,12 @@ func holdsOther(x mvcc.Extent, req ports.Request) bool {
 	case *ports.RawDeleteRangeRequest:
 		// apply.rs: handle_delete_range
 		return q.Range.Empty() || x.ContainsRaw(q.Range.Start) && x.TouchesRaw(q.Range.End, true)
-	case *ports.ScanLockRequest:
-		return x.Touches(q.Range.Start, false)
-	case *ports.PrepareFlashbackToVersionRequest:
-		return x.Touches(q.Range.Start, false)
-	case *ports.FlashbackToVersionRequest:
-		return x.Touches(q.Range.Start, false)
+	case *ports.RawCoprocessorRequest, *ports.UnsafeDestroyRangeRequest:
+		return true // the region does not check their ranges
 	case *ports.DeleteRangeRequest:
 		return holdsRange(x, q)
 	case *ports.SplitRegionRequest:
 		return holdsBounds(x, q)
-	case *ports.RawChecksumRequest:
-		return !slices.ContainsFunc(q.Ranges, func(r ports.KeyRange) bool { return !x.TouchesRaw(r.Start, false) })
 	case *ports.RawBatchScanRequest:
 		// TiKV answers some without a search.
 		return q.EachLimit == 0 || !mvcc.Ordered(q) ||
@@ -80,13 +74,15 @@ func holdsOther(x mvcc.Extent, req ports.Request) bool {
 	return keysInRegion(x, req)
 }
 
-// keysInRegion reports whether the keys of a request lie in a region (store/util.rs: check_key_in_region).
+// keysInRegion reports whether a region contains the keys of a request (store/util.rs: check_key_in_region), and
+// touches the start of each of its ranges.
 func keysInRegion(x mvcc.Extent, req ports.Request) bool {
-	keys := ports.KeysOf(req)
+	contains, touches := x.Contains, x.Touches
 	if req.Verb().Raw() {
-		return keys.All(x.ContainsRaw)
+		contains, touches = x.ContainsRaw, x.TouchesRaw
 	}
-	return keys.All(x.Contains)
+	keys := ports.KeysOf(req)
+	return keys.All(contains) && ports.RangesOf(req).All(func(r ports.KeyRange) bool { return touches(r.Start, false) })
 }
 
 // begins reports whether a region touches the bound at which the search of a range begins

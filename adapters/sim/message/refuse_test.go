@@ -1,0 +1,32 @@
+package message
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A store can time out any command of a region, so Abort must know every reply that has a place for an error text.
+func TestClientSeesTheAbortOfEveryCommand(t *testing.T) {
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		if v.StoreLevel() || v == ports.VerbSplitRegion {
+			continue
+		}
+		b := &Reply{Reply: ports.NewReply(v)}
+		require.True(t, b.Abort("Error(DeadlineExceeded)", "Deadline is exceeded"), v.Command().Name)
+		// The client takes the error text of a RawCoprocessor reply for the plug-in's own.
+		require.Equal(t, v != ports.VerbRawCoprocessor, ports.FaultOf(b.Reply) != nil, v.Command().Name)
+	}
+}
+
+// A store checks the API version and the key mode of every snapshot read and of every raw command.
+func TestSnapshotReadsAndRawCommandsCanBeRejected(t *testing.T) {
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		if v.ReadsSnapshot() || v.Raw() {
+			b := &Reply{Reply: ports.NewReply(v)}
+			require.True(t, b.Refuse("abort", "text"), v.Command().Name)
+		}
+	}
+}
