@@ -34,22 +34,23 @@ import (
 //
 //	func (*Client) Begin(ctx context.Context, opts ...TxnOption) (*Txn, error)
 //
-// [app.Client.Begin] starts a transaction at the present timestamp.
+// [app.Client.Begin] starts a transaction at the current timestamp.
 //
 //	func (*Client) ResolveOutcome(ctx context.Context, id TxnID) (Commit, error)
 //
-// [app.Client.ResolveOutcome] asks the cluster what became of a transaction whose commit
-// ended as [Unknown].
+// [app.Client.ResolveOutcome] determines the outcome of a transaction whose commit
+// returned [Unknown].
 //
 //	func (*Client) AbortTxn(ctx context.Context, id TxnID) (Commit, error)
 //
-// [app.Client.AbortTxn] ends a transaction that may still be committed, as one whose
-// process hangs while it holds locks, or whose outcome has to be known now.
+// [app.Client.AbortTxn] rolls back a transaction that could still commit, for instance
+// because its process hangs while holding locks, or because its outcome is needed now.
 //
 //	func (*Client) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (RangeReport, error)
 //
-// [app.Client.DeleteRange] removes all keys of a range, however many there are, in batches
-// of some thousand keys.
+// [app.Client.DeleteRange] deletes all keys of a range in a series of transactions, not
+// atomically; [app.Txn.DeleteRange] is atomic, [app.Raw.DeleteRange] deletes raw keys, and
+// [app.Admin.DeleteRange] destroys all versions.
 //
 // # Client methods: snapshots
 //
@@ -243,8 +244,8 @@ type Limits = app.Limits
 // WithLimits bounds what is written. The defaults are those of [Limits].
 func WithLimits(l Limits) ClientOption { return app.WithLimits(l) }
 
-// WithTxnDefaults sets options of every transaction. Those of [app.Client.Begin] and
-// [app.Client.Update] are applied after them.
+// WithTxnDefaults sets default options for every transaction. The options passed to
+// [app.Client.Begin] and [app.Client.Update] are applied after the defaults.
 func WithTxnDefaults(opts ...TxnOption) ClientOption { return app.WithTxnDefaults(opts...) }
 
 // WithSafePointCheck makes each read at a timestamp, and each commit that depends on it,
@@ -381,23 +382,23 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 
 // ---- Transactions ----
 
-// Txn is a transaction: it reads at its start timestamp, keeps its writes in memory, and
-// finds conflicts when it commits. It reads its own writes. Keys can be locked before: see
-// [app.Txn.Lock].
+// Txn is a transaction. It reads from a snapshot at its start timestamp, buffers its
+// writes in memory, and detects write conflicts when it commits. Reads see the
+// transaction's own writes. To lock keys before the commit, see [app.Txn.Lock].
 //
-// Reads may run beside each other in several goroutines. A write, a savepoint or the end
-// of the transaction beside anything else is [ErrConcurrentUse].
+// Several goroutines may read concurrently. A write, savepoint, commit or rollback that
+// runs concurrently with any other call causes [ErrConcurrentUse].
 //
 // # Txn methods: reads
 //
 //	func (*Txn) Get(ctx context.Context, key []byte) ([]byte, error)
 //
-// [app.Txn.Get] returns the value of a key as the transaction sees it, [ErrNotFound] when
-// it is absent.
+// [app.Txn.Get] returns the value of a key as the transaction sees it, or [ErrNotFound] if
+// the key does not exist.
 //
 //	func (*Txn) BatchGet(ctx context.Context, keys [][]byte) (Pairs, error)
 //
-// [app.Txn.BatchGet] returns the values of many keys as the transaction sees them.
+// [app.Txn.BatchGet] returns the values of several keys as the transaction sees them.
 //
 //	func (*Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
 //
@@ -416,16 +417,17 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 //	func (*Txn) Insert(key, value []byte) error
 //
-// [app.Txn.Insert] sets a key that must be absent.
+// [app.Txn.Insert] sets a key that must not exist.
 //
 //	func (*Txn) Delete(key []byte) error
 //
-// [app.Txn.Delete] removes a key when the transaction commits, whether it is there or not.
+// [app.Txn.Delete] removes a key when the transaction commits.
 //
 //	func (*Txn) DeleteRange(ctx context.Context, r KeyRange) error
 //
-// [app.Txn.DeleteRange] removes the keys of a range when the transaction commits: those
-// that it sees now, its own writes among them.
+// [app.Txn.DeleteRange] deletes the keys of a range atomically, as part of the
+// transaction; [app.Client.DeleteRange] uses many transactions, [app.Raw.DeleteRange]
+// deletes raw keys, and [app.Admin.DeleteRange] destroys all versions.
 //
 //	func (*Txn) Flush(ctx context.Context) error
 //
@@ -436,59 +438,59 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 //	func (*Txn) GetForUpdate(ctx context.Context, key []byte, opts ...LockOption) ([]byte, error)
 //
-// [app.Txn.GetForUpdate] locks a key and returns its newest value, [ErrNotFound] if it is
-// absent, or what the transaction itself has written there.
+// [app.Txn.GetForUpdate] locks a key and returns its newest value, or [ErrNotFound] if the
+// key does not exist.
 //
 //	func (*Txn) BatchGetForUpdate(ctx context.Context, keys [][]byte, opts ...LockOption) (Pairs, error)
 //
-// [app.Txn.BatchGetForUpdate] locks keys and returns the newest values of those that
-// exist, or what the transaction itself has written there.
+// [app.Txn.BatchGetForUpdate] locks keys and returns the newest values of the keys that
+// exist.
 //
 //	func (*Txn) Lock(ctx context.Context, keys [][]byte, opts ...LockOption) (Locked, error)
 //
-// [app.Txn.Lock] locks keys until the transaction ends, and waits for other transactions
-// that hold them.
+// [app.Txn.Lock] locks keys until the transaction finishes, and waits for other
+// transactions that have locked them.
 //
 //	func (*Txn) Statement(ctx context.Context, fn func(context.Context) error) error
 //
-// [app.Txn.Statement] runs fn as one step of a [Pessimistic] transaction, with fair
-// locking: the store gives a key to the transaction that waits for it there, and no other
-// one can take it in between.
+// [app.Txn.Statement] runs fn as one statement of a [Pessimistic] transaction, with fair
+// locking: the store grants a released key directly to a waiting transaction, so no other
+// transaction can take it in between.
 //
 //	func (*Txn) AssertExists(key []byte) error
 //
-// [app.Txn.AssertExists] states that a key has a value before the transaction takes
-// effect, whether the transaction writes the key or not.
+// [app.Txn.AssertExists] asserts that a key exists before the transaction takes effect,
+// whether or not the transaction writes the key.
 //
 //	func (*Txn) AssertAbsent(key []byte) error
 //
-// [app.Txn.AssertAbsent] states that a key has no value before the transaction takes
+// [app.Txn.AssertAbsent] asserts that a key does not exist before the transaction takes
 // effect; see [app.Txn.AssertExists].
 //
 // # Txn methods: commit and rollback
 //
 //	func (*Txn) Commit(ctx context.Context) (Commit, error)
 //
-// [app.Txn.Commit] commits the transaction and ends it, whatever it returns.
+// [app.Txn.Commit] commits the transaction.
 //
 //	func (*Txn) Rollback(ctx context.Context) error
 //
-// [app.Txn.Rollback] ends the transaction without committing it.
+// [app.Txn.Rollback] finishes the transaction without committing it.
 //
 //	func (*Txn) Savepoint() Savepoint
 //
-// [app.Txn.Savepoint] returns the present moment of the transaction.
+// [app.Txn.Savepoint] returns a savepoint at the transaction's current state.
 //
 // # Txn methods: properties
 //
 //	func (*Txn) StartTS() Timestamp
 //
-// [app.Txn.StartTS] returns the timestamp at which the transaction began.
+// [app.Txn.StartTS] returns the transaction's start timestamp.
 //
 //	func (*Txn) ID() (TxnID, error)
 //
-// [app.Txn.ID] returns the name of the transaction, under which any process can ask for
-// its outcome once it has been committed: see [app.Client.ResolveOutcome].
+// [app.Txn.ID] returns the transaction's ID, with which any process can query the outcome
+// of its commit: see [app.Client.ResolveOutcome].
 //
 //	func (*Txn) Len() int
 //
@@ -496,34 +498,34 @@ func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 //
 //	func (*Txn) Size() int
 //
-// [app.Txn.Size] returns the bytes of these keys and their values, which [Limits] bounds;
-// see [app.Txn.Len].
+// [app.Txn.Size] returns the bytes of the keys that [app.Txn.Len] counts and of their
+// values.
 type Txn = app.Txn
 
-// Savepoint is a moment of a transaction to which its writes can be rolled back.
+// Savepoint is a point in a transaction to which its writes can be rolled back.
 //
 // Methods:
 //
 //	func (Savepoint) Rollback() error
 //
-// [app.Savepoint.Rollback] undoes every write since the savepoint, and every savepoint
-// taken since.
+// [app.Savepoint.Rollback] undoes all writes since the savepoint, and invalidates all
+// later savepoints.
 type Savepoint = app.Savepoint
 
 // TxnOption shapes a transaction; see [app.Client.Begin] and [app.Client.Update].
 type TxnOption = app.TxnOption
 
-// StartAt begins a transaction at a timestamp that was drawn before with
-// [app.Client.Timestamp], for this transaction alone: TiKV knows transactions by it, so
-// that two with the same one destroy each other's writes. The client refuses one that it
-// has used lately, which is [ErrMisuse]. It must not come from [app.Txn.StartTS] or
-// [app.Snapshot.TS] either. The default is the present timestamp.
+// StartAt sets a transaction's start timestamp; the default is the current timestamp. ts
+// must come from [app.Client.Timestamp], and must be used for this transaction only: TiKV
+// identifies transactions by start timestamp, so two transactions that share one destroy
+// each other's writes. In particular, ts must not come from [app.Txn.StartTS] or
+// [app.Snapshot.TS]. The client rejects a timestamp that it has used recently with
+// [ErrMisuse].
 //
-// The commit meets a conflict with everything that was written since. A [Pessimistic]
-// transaction moves on to newer data with its first lock, as others do. One that is older
-// than some minutes commits in two phases. [app.Client.Update] begins at the timestamp
-// when it runs the transaction for the first time, and at the present one when it has to
-// run it again.
+// The commit conflicts with any write to its keys since ts. A [Pessimistic] transaction
+// advances its read timestamp with its first lock, as usual. A transaction that is more
+// than a few minutes old uses two-phase commit. [app.Client.Update] uses ts for the first
+// attempt, and the current timestamp for retries.
 func StartAt(ts Timestamp) TxnOption { return app.StartAt(ts) }
 
 // HoldGC keeps a GC barrier at a transaction's start timestamp until the transaction
@@ -532,32 +534,33 @@ func StartAt(ts Timestamp) TxnOption { return app.StartAt(ts) }
 // transaction can cost a request to PD.
 func HoldGC() TxnOption { return app.HoldGC() }
 
-// TxnSource labels what a transaction writes for readers of the change log: TiCDC leaves
-// out what comes from another cluster that it replicates. 0 is the default and no label.
-// The number has the meaning that TiCDC gives it. It goes together with every kind of
-// transaction and commit, and holds for all runs of [app.Client.Update].
+// TxnSource labels a transaction's writes for readers of the change log: TiCDC uses the
+// label to skip writes that were replicated from another cluster. TiCDC defines the
+// meaning of id. The default, 0, is no label. The option works with every kind of
+// transaction and commit, and applies to all attempts of [app.Client.Update].
 func TxnSource(id uint64) TxnOption { return app.TxnSource(id) }
 
-// AllowDiskFull lets a transaction also write to stores that have hardly any space left,
-// which refuse other writes: the commit of such a transaction waits until its deadline,
-// and is then [ErrUnavailable]. It is meant for transactions that delete data. Stores
-// without any space refuse it, too. It goes together with every kind of transaction and
-// commit, and holds for the locks of a [Pessimistic] one.
+// AllowDiskFull allows a transaction to write to stores whose disks are almost full. Such
+// stores reject other writes: without the option, the commit retries until its deadline
+// and then fails with [ErrUnavailable]. The option is meant for transactions that delete
+// data. Stores whose disks are completely full still reject the writes. The option works
+// with every kind of transaction and commit, and also applies to the locks of a
+// [Pessimistic] transaction.
 func AllowDiskFull() TxnOption { return app.AllowDiskFull() }
 
-// Commit describes a commit that has succeeded.
+// Commit describes a successful commit.
 //
 // [app.Commit] is declared as:
 //
 //	type Commit struct {
-//		// TS is the commit timestamp, 0 when there was nothing to commit.
+//		// TS is the commit timestamp, or 0 if there was nothing to commit.
 //		TS Timestamp
-//		// Mode is how it was committed.
+//		// Mode is the commit protocol that was used.
 //		Mode CommitMode
 //	}
 type Commit = app.Commit
 
-// CommitMode is how a transaction was committed.
+// CommitMode is the protocol with which a transaction was committed.
 //
 // [app.CommitMode] is declared as:
 //
@@ -570,72 +573,77 @@ type Commit = app.Commit
 // [app.CommitMode.String] implements [fmt.Stringer].
 type CommitMode = app.CommitMode
 
-// The modes.
+// The commit modes.
 const (
-	// NothingToCommit: the transaction wrote nothing, and nothing was sent.
+	// NothingToCommit means that the transaction wrote nothing, and no request was sent.
 	NothingToCommit CommitMode = app.NothingToCommit
-	// TwoPhase: all keys were prewritten, then the primary was committed.
-	TwoPhase CommitMode = app.TwoPhase
-	// OnePhase: one request committed all keys, which lie in one region.
-	OnePhase CommitMode = app.OnePhase
-	// AsyncCommit: the transaction was committed when the last key was prewritten.
-	AsyncCommit CommitMode = app.AsyncCommit
-	// ModeUnknown: the cluster was asked what became of the transaction, and found it
+	// TwoPhase is two-phase commit (2PC): all keys were prewritten, and then the primary was
 	// committed.
+	TwoPhase CommitMode = app.TwoPhase
+	// OnePhase is one-phase commit (1PC): all keys were in one region, and a single request
+	// committed them.
+	OnePhase CommitMode = app.OnePhase
+	// AsyncCommit is async commit: the transaction was committed as soon as its last key was
+	// prewritten.
+	AsyncCommit CommitMode = app.AsyncCommit
+	// ModeUnknown means that the client found the transaction committed by querying its
+	// status, which does not reveal the protocol.
 	ModeUnknown CommitMode = app.ModeUnknown
 )
 
-// ReportCommit stores timestamp and mode of the commit in to when the transaction is
-// committed. It is meant for [app.Client.Update], which returns no [Commit].
+// ReportCommit stores the commit timestamp and mode in *to when the transaction commits.
+// It is meant for [app.Client.Update], which does not return a [Commit].
 func ReportCommit(to *Commit) TxnOption { return app.ReportCommit(to) }
 
-// TwoPhaseOnly commits a transaction in two phases, whatever [app.FastCommits] allows.
+// TwoPhaseOnly makes a transaction use two-phase commit, even with [app.FastCommits].
 func TwoPhaseOnly() TxnOption { return app.TwoPhaseOnly() }
 
-// CausalConsistency saves a fast commit the question to PD for the present timestamp. The
-// transaction is then ordered after those that it has read from or overwritten, and after
-// those that were committed before it began. A snapshot may show it without one that was
-// committed elsewhere while it ran. Without [app.FastCommits] it changes nothing.
+// CausalConsistency makes a one-phase or async commit skip the request to PD for the
+// current timestamp. The transaction is then ordered only after the transactions that it
+// has read from or overwritten, and those that committed before it began. A snapshot may
+// show it without an unrelated transaction that committed while it ran. Without
+// [app.FastCommits] the option has no effect.
 func CausalConsistency() TxnOption { return app.CausalConsistency() }
 
-// CommitAfter lets a transaction commit at a timestamp greater than ts, for instance that
-// of a commit in another cluster which it follows. When the oracle has not reached ts yet,
-// the commit waits before it writes its locks, and fails at once with [ErrUnavailable] if
-// ts is further away than its deadline. A transaction that writes nothing does not wait.
-// It goes together with every other option; a [Pessimistic] transaction keeps its locks
-// meanwhile, and a fast commit with [CausalConsistency] asks PD for the present timestamp
-// only if ts is later than the start.
+// CommitAfter makes a transaction commit at a timestamp greater than ts, for instance the
+// timestamp of a commit in another cluster that it must follow. If PD's timestamp oracle
+// has not reached ts yet, the commit waits before it prewrites. It fails at once with
+// [ErrUnavailable] if ts lies beyond its deadline. A transaction without writes does not
+// wait.
+//
+// The option can be combined with every other option. A [Pessimistic] transaction keeps
+// its locks while it waits. A fast commit with [CausalConsistency] requests the current
+// timestamp from PD only if ts is later than the start timestamp.
 func CommitAfter(ts Timestamp) TxnOption { return app.CommitAfter(ts) }
 
-// CheckCommitTS calls ok with the timestamp at which a transaction is about to be
-// committed. If it returns false, the transaction is aborted with [ErrAssertion], and
-// [app.Client.Update] does not run it again. It serves programs whose data is valid up to
-// a certain time, such as a lease. It may be called more than once, and must return soon:
-// the locks of the transaction are not renewed meanwhile. A panic aborts the transaction
-// and goes on.
+// CheckCommitTS calls ok with the timestamp at which a transaction is about to commit. If
+// ok returns false, the transaction is aborted with [ErrAssertion], and
+// [app.Client.Update] does not retry it. The option is for data that is valid only until a
+// certain time, such as a lease. ok may be called more than once. It must return quickly,
+// because no heartbeats are sent meanwhile. If ok panics, the transaction is aborted and
+// the panic continues.
 //
-// Stores choose the timestamps of fast commits, so that such a transaction is always
-// committed in two phases. Nothing is different for a [Pessimistic] one. A transaction
-// that writes nothing has no commit timestamp.
+// The stores choose the timestamp of a fast commit, so a transaction with this option
+// always uses two-phase commit. The option works the same way in a [Pessimistic]
+// transaction. A transaction without writes has no commit timestamp.
 func CheckCommitTS(ok func(Timestamp) bool) TxnOption { return app.CheckCommitTS(ok) }
 
-// FailOnLock lets the commit fail with [ErrConflict] when it meets the lock of another
-// transaction that is alive, instead of waiting until that has ended. Locks of
-// transactions that have ended are removed as usual. It suits programs that have something
-// better to do than to wait. [app.Client.Update] runs the transaction again. In a
-// [Pessimistic] transaction the calls that lock keys wait as [NoWait] and [WaitUpTo] say.
-// A fast commit of which an answer was lost still waits, since its outcome depends on the
-// lock.
+// FailOnLock makes the commit fail with [ErrConflict] when it meets the lock of a live
+// transaction, instead of waiting for that transaction. Locks of finished transactions are
+// resolved as usual. The option suits applications that prefer other work to waiting.
+// [app.Client.Update] retries the transaction. The lock calls of a [Pessimistic]
+// transaction are not affected; see [NoWait] and [WaitUpTo]. A fast commit that has lost a
+// response still waits, because its outcome depends on the lock.
 func FailOnLock() TxnOption { return app.FailOnLock() }
 
-// SplitLargeWrites splits regions before a commit that writes more than 32 MiB into one of
-// them, and lets PD spread the parts over the stores. One store would otherwise have all
-// of the work, and TiKV would split the region when it is done. The transaction is
-// committed also when a region cannot be split. That takes ten seconds at most, and no
-// more than a quarter of the time that the commit has.
+// SplitLargeWrites splits a region before a commit that writes more than 32 MiB into it,
+// and has PD scatter the new regions over the stores. Otherwise one store would handle all
+// the writes, and TiKV would split the region only afterwards. The commit proceeds even if
+// a split fails. Splitting takes at most ten seconds, and at most a quarter of the time
+// until the commit's deadline.
 //
-// It suits an ordinary transaction that fills a new range. A [Pipelined] one writes little
-// at a time, and ignores it.
+// The option suits an ordinary transaction that fills a new range. A [Pipelined]
+// transaction writes little at a time, and ignores it.
 func SplitLargeWrites() TxnOption { return app.SplitLargeWrites() }
 
 // Pipelined makes a transaction flush its writes to the stores in the background while it
@@ -678,95 +686,99 @@ func BufferSize(bytes int) TxnOption { return app.BufferSize(bytes) }
 
 // ---- Pessimistic locks ----
 
-// Pessimistic lets a transaction lock keys on the stores as soon as [app.Txn.Lock] or
-// [app.Txn.GetForUpdate] asks for it, and wait until other transactions have released
-// them. It suits keys that many transactions change at the same time: they wait for each
-// other instead of meeting write conflicts. Lock keys in the same order everywhere, to
-// avoid deadlocks.
+// Pessimistic makes a transaction lock keys on the stores as soon as [app.Txn.Lock] or
+// [app.Txn.GetForUpdate] is called, and wait until other transactions have released them.
+// It suits keys that many transactions modify concurrently: the transactions wait for each
+// other instead of failing with write conflicts. To avoid deadlocks, lock keys in the same
+// order everywhere.
 //
 // [app.Txn.Put] and [app.Txn.Delete] take no lock. If the transaction has read nothing
-// without a lock, its commit waits for these keys; for three seconds at most once it has
-// prewritten keys in other regions, since readers may wait for those. Otherwise the commit
-// is [ErrConflict] if another transaction has written or locked one of them, and has
-// committed, since the read timestamp.
+// without a lock, its commit waits for other transactions' locks on the written keys. Once
+// it has prewritten keys in other regions, it waits for at most three seconds, because
+// readers may be waiting for those keys. If the transaction has read without a lock, the
+// commit fails with [ErrConflict] if another transaction that wrote or locked one of the
+// written keys has committed since the read timestamp.
 //
-// Heartbeats keep the locks alive until the transaction ends. A transaction that was begun
-// without [app.Client.Update] and is never ended keeps its locks for an hour. After a
-// minute the client's log names the line that has locked the first key: see [WithLogger].
+// Heartbeats keep the locks alive until the transaction finishes. A transaction from
+// [app.Client.Begin] that is never committed or rolled back keeps its locks for an hour.
+// After a minute the client logs the source line that locked its first key: see
+// [WithLogger].
 //
-// Before version 6.3 of TiKV a call that locks keys is [ErrUnsupported].
+// Before TiKV 6.3, a call that locks keys fails with [ErrUnsupported].
 func Pessimistic() TxnOption { return app.Pessimistic() }
 
-// DeferUniqueness lets a [Pessimistic] transaction find out when it commits whether a key
-// that it inserts is there. Without it, [app.Txn.Lock] fails with [ErrKeyExists] if it
-// locks such a key and finds a value, and [app.Txn.Insert] if the transaction has locked
-// the key and knows its value. So a program can go on with another key.
+// DeferUniqueness makes a [Pessimistic] transaction check at its commit that inserted keys
+// do not exist. By default the check happens earlier, so that the application can continue
+// with another key: [app.Txn.Lock] fails with [ErrKeyExists] if it locks an inserted key
+// and finds a value, and [app.Txn.Insert] fails if the transaction has locked the key and
+// knows that it exists.
 //
-// With it, the stores check the insertions together with the other writes. That saves the
-// requests for locks which a transaction otherwise needs before its commit if its read
-// timestamp has moved, as it may when it begins with [app.Txn.GetForUpdate]. A key that
-// was written by others since the transaction began is then [ErrConflict], and
-// [app.Client.Update] runs the transaction again. It suits keys that are hardly ever
-// there. Transactions without Pessimistic always check insertions in this way.
+// With the option, the stores check the insertions when they prewrite the other writes.
+// This saves the lock requests that a transaction otherwise needs before its commit if its
+// read timestamp has advanced, as it may when it begins with [app.Txn.GetForUpdate]. A key
+// that another transaction has written since this transaction began then causes
+// [ErrConflict], and [app.Client.Update] retries the transaction. The option suits keys
+// that rarely exist. Transactions without Pessimistic always check insertions in this way.
 func DeferUniqueness() TxnOption { return app.DeferUniqueness() }
 
-// Locked is what a call of [app.Txn.Lock] has seen.
+// Locked is the result of [app.Txn.Lock].
 //
 // [app.Locked] is declared as:
 //
 //	type Locked struct {
-//		// TS is the timestamp of the versions that were locked.
+//		// TS is the timestamp at which the locked versions were read.
 //		TS Timestamp
-//		// Pairs are the keys that exist, with ReturnValues or CheckExistence; nil otherwise. What
-//		// the transaction has written itself is not among them.
+//		// Pairs has the keys that exist, if ReturnValues or CheckExistence is set, and is nil
+//		// otherwise. It does not reflect the transaction's own writes.
 //		Pairs Pairs
 //	}
 type Locked = app.Locked
 
-// LockOption says how keys are locked.
+// LockOption configures a call that locks keys; see [app.Txn.Lock].
 type LockOption = app.LockOption
 
-// NoWait fails with [ErrLocked] at once when another transaction holds one of the keys.
-// The default is to wait until the context ends.
+// NoWait makes a lock call fail at once with [ErrLocked] if another transaction holds one
+// of the keys. By default the call waits until its context is done.
 func NoWait() LockOption { return app.NoWait() }
 
-// WaitUpTo fails with [ErrLockTimeout] when another transaction has held one of the keys
-// for so long; d must be positive.
+// WaitUpTo sets the lock wait timeout: the call fails with [ErrLockTimeout] after it has
+// waited d for another transaction's lock. d must be positive.
 func WaitUpTo(d time.Duration) LockOption { return app.WaitUpTo(d) }
 
-// ReturnValues returns the keys that exist with their newest values.
+// ReturnValues makes a lock call return the keys that exist, with their newest values.
 func ReturnValues() LockOption { return app.ReturnValues() }
 
-// CheckExistence returns the keys that exist, without values. A changed key is a conflict
-// as without the option.
+// CheckExistence makes a lock call return the keys that exist, without values. Unlike
+// [ReturnValues], it does not exempt a changed key from the conflict check.
 func CheckExistence() LockOption { return app.CheckExistence() }
 
-// OnlyIfExists leaves absent keys unlocked, so that others can create them, and returns
-// the keys that exist with their newest values, as [ReturnValues] does. To find a key
-// absent counts as a read: if another transaction creates it, this one cannot overwrite it
-// unseen. A later [app.Txn.Get] of it reads at the read timestamp. A transaction without
-// locks asks for the keys one by one until it has locked one.
+// OnlyIfExists makes a lock call skip keys that do not exist, so that other transactions
+// can create them. Like [ReturnValues], it returns the existing keys with their newest
+// values. Finding a key absent counts as a read: if another transaction creates the key,
+// this transaction cannot overwrite it without having seen it. A later [app.Txn.Get] of
+// the key reads at the read timestamp. A transaction without locks requests the keys one
+// by one until it has locked one.
 func OnlyIfExists() LockOption { return app.OnlyIfExists() }
 
-// Shared lets other transactions lock the keys in the same way, while none can change
-// them: a row is kept for rows that refer to it, by many transactions at once. A
-// transaction that wants a key for itself waits until the last holder has ended, and new
-// ones wait behind it.
+// Shared takes shared locks: other transactions can lock the same keys with Shared, but
+// none can modify them. For example, many transactions can concurrently protect a row that
+// their own rows refer to. A request for an exclusive lock waits until the last holder has
+// finished, and new requests for shared locks wait behind it.
 //
-// Transactions that share a key do not conflict with each other. After a read, a call
-// without values is [ErrConflict] if the key's existence, or the commit timestamp of its
-// value, differs from what the transaction reads.
+// Transactions that share a key do not conflict with each other. After a read, a call that
+// returns no values fails with [ErrConflict] if the key's existence, or the commit
+// timestamp of its value, differs from the version that the transaction reads.
 //
-// A key that the transaction has written, or has locked without Shared, gets an exclusive
-// lock; so does a first lock that a failed call has released. The transaction cannot write
-// a key whose lock is shared, nor lock it without Shared later: that is [ErrMisuse]. So is
-// Shared with [OnlyIfExists], in [app.Txn.Statement], and without [Pessimistic], where a
-// lock is a check at the commit that others cannot share.
+// A key that the transaction has written or has locked without Shared gets an exclusive
+// lock, and so does a primary that a failed call has released. Writing a key that has a
+// shared lock, or locking it again without Shared, fails with [ErrMisuse]. So does Shared
+// with [OnlyIfExists], in a [app.Txn.Statement], or without [Pessimistic], where a lock is
+// a commit-time check that cannot be shared.
 //
-// The stores need another lock of the transaction that is not shared. If there is none
-// yet, the call locks the first key that the transaction has written; if there is none
-// either, it is [ErrMisuse]. The transaction commits in two phases. Before version 8.5.6
-// of TiKV the call is [ErrUnsupported].
+// The stores require the transaction's primary to have an exclusive lock. If the
+// transaction has none yet, the call locks the first key that it has written; if it has
+// written nothing, the call fails with [ErrMisuse]. The transaction uses two-phase commit.
+// Before TiKV 8.5.6 the call fails with [ErrUnsupported].
 func Shared() LockOption { return app.Shared() }
 
 // ---- Snapshots and replica reads ----
@@ -1434,16 +1446,17 @@ func OutcomeOf(err error) Outcome { return app.OutcomeOf(err) }
 //	}
 type KeyOutcome = app.KeyOutcome
 
-// TxnID names a transaction for the whole cluster, also after its process has ended.
+// TxnID identifies a transaction in the whole cluster, even after its process has exited.
 //
 // [app.TxnID] is declared as:
 //
 //	type TxnID struct {
 //		StartTS Timestamp
-//		// Primary is the key that decides whether the transaction is committed.
+//		// Primary is the transaction's primary key, whose state determines whether the transaction
+//		// is committed.
 //		Primary []byte
-//		// Keyspace is the name of the keyspace that the transaction is in, empty if its client has
-//		// none. Only clients of this keyspace can ask for the outcome.
+//		// Keyspace is the name of the transaction's keyspace, or empty if its client has none.
+//		// Only clients of this keyspace can query the outcome.
 //		Keyspace string
 //	}
 //
@@ -1455,11 +1468,11 @@ type KeyOutcome = app.KeyOutcome
 // hex, and the keyspace if there is one.
 type TxnID = app.TxnID
 
-// TxnIDOf returns the transaction of an error whose outcome is [Unknown], for
-// [app.Client.ResolveOutcome]; false for other errors.
+// TxnIDOf returns the ID of the transaction behind an error whose outcome is [Unknown],
+// for use with [app.Client.ResolveOutcome]. It returns false for other errors.
 func TxnIDOf(err error) (TxnID, bool) { return app.TxnIDOf(err) }
 
-// ParseTxnID reads what [app.TxnID.String] has returned.
+// ParseTxnID parses the text that [app.TxnID.String] returns.
 func ParseTxnID(text string) (TxnID, error) { return app.ParseTxnID(text) }
 
 // Awaited describes the lock or PD request that a call was waiting for when it failed. It

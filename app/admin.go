@@ -190,7 +190,7 @@ func (a *Admin) request(
 		// PD has stored a barrier that protects nothing.
 		r.Kind = ports.AdminDeleteBarrier
 		if _, _, err := a.send(ctx, op, r); err != nil {
-			return nil, true, undecided(err)
+			return nil, true, withUnknownOutcome(err)
 		}
 		return reply, false, nil
 	}
@@ -202,7 +202,7 @@ func (a *Admin) request(
 	first := *reply
 	r.Keyspace = k.ID
 	if reply, _, err = a.send(ctx, op, r); err != nil {
-		return nil, true, undecided(err)
+		return nil, true, withUnknownOutcome(err)
 	}
 	first.Refusal = reply.Refusal
 	return &first, unanswered || reply.Refusal != ports.AdminAccepted, nil

@@ -8,44 +8,46 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// CheckCommitTS calls ok with the timestamp at which a transaction is about to be committed. If it returns false, the
-// transaction is aborted with [ErrAssertion], and [Client.Update] does not run it again. It serves programs whose
-// data is valid up to a certain time, such as a lease. It may be called more than once, and must return soon: the
-// locks of the transaction are not renewed meanwhile. A panic aborts the transaction and goes on.
+// CheckCommitTS calls ok with the timestamp at which a transaction is about to commit. If ok returns false, the
+// transaction is aborted with [ErrAssertion], and [Client.Update] does not retry it. The option is for data that is
+// valid only until a certain time, such as a lease. ok may be called more than once. It must return quickly, because no
+// heartbeats are sent meanwhile. If ok panics, the transaction is aborted and the panic continues.
 //
-// Stores choose the timestamps of fast commits, so that such a transaction is always committed in two phases. Nothing
-// is different for a [Pessimistic] one. A transaction that writes nothing has no commit timestamp.
+// The stores choose the timestamp of a fast commit, so a transaction with this option always uses two-phase commit. The
+// option works the same way in a [Pessimistic] transaction. A transaction without writes has no commit timestamp.
 func CheckCommitTS(ok func(ports.Timestamp) bool) TxnOption { return checkCommitTS(ok) }
 
 type checkCommitTS func(ports.Timestamp) bool
 
-func (o checkCommitTS) applyTxn(t *Txn) { t.commits.check = o }
+func (o checkCommitTS) applyTxn(t *Txn) { t.commitOpts.checkTS = o }
 
-// runCommit runs a commit until it has answered, and asks the program about each commit timestamp.
-func runCommit(ctx context.Context, t *Txn, o *drive.Op[txn.Commit]) error {
-	run := o.Run(ctx)
-	for run == nil {
-		ts, asks := o.Machine.Asks()
-		if !asks {
+// driveCommit runs the commit machine until it has a result, and passes each commit_ts to the callback of
+// [CheckCommitTS].
+func driveCommit(ctx context.Context, t *Txn, o *drive.Op[txn.Commit]) error {
+	runErr := o.Run(ctx)
+	for runErr == nil {
+		ts, pending := o.Machine.Asks()
+		if !pending {
 			return nil
 		}
-		run = ask(ctx, t, o, ts)
+		runErr = approveCommitTS(ctx, t, o, ts)
 	}
-	return run
+	return runErr
 }
 
-// ask asks the program about a commit timestamp, and runs the commit on.
-func ask(ctx context.Context, t *Txn, o *drive.Op[txn.Commit], ts ports.Timestamp) (run error) {
+// approveCommitTS calls the callback of [CheckCommitTS], and resumes the commit machine with its result. A panic counts
+// as a rejection.
+func approveCommitTS(ctx context.Context, t *Txn, o *drive.Op[txn.Commit], ts ports.Timestamp) (runErr error) {
 	ok, returned := false, false
 	defer func() {
 		o.Machine.Allow(ok)
-		run = o.Resume(ctx)
+		runErr = o.Resume(ctx)
 		if !returned {
 			o.Release()
-			t.gate.end(Aborted)
+			t.guard.finish(Aborted)
 		}
 	}()
-	ok = t.commits.check(ts)
+	ok = t.commitOpts.checkTS(ts)
 	returned = true
 	return nil
 }

@@ -56,11 +56,11 @@ type Client struct {
 	// keys is the keyKind that the first use settled on.
 	keys atomic.Uint32
 	// holders are released by Close.
-	holders    holders
+	holders    txnRegistry
 	lockQueues lockQueues
 	// holds keep the garbage collector away.
 	holds  gcHolds
-	starts starts
+	starts recentStartTS
 	// resolved is what stale reads rest on.
 	resolved resolvedTS
 	// features is nil where the stores have all of them; known are the [ports.Features] that they surely have.
@@ -196,13 +196,13 @@ func (c *Client) Close(ctx context.Context) error {
 	if c.release != nil {
 		defer c.release() // also when a hook ends the goroutine
 	}
-	c.reportUnended(c.driver.Now())
+	c.reportUnfinished(c.driver.Now())
 	// Each transaction gives its locks up in the background at once, because its stores may not answer.
 	ended, end := context.WithCancel(context.WithoutCancel(ctx)) // without a goroutine for contexts of other kinds
 	end()
-	c.holders.free(ended)
+	c.holders.abortIdle(ended)
 	if c.driver.Drain(ctx) == nil {
-		c.holders.release(ended)
+		c.holders.abortAll(ended)
 		_ = c.driver.Drain(ctx) // calls that release locks themselves
 		c.releaseShares(ctx)
 	}

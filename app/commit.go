@@ -5,28 +5,29 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Commit describes a commit that has succeeded.
+// Commit describes a successful commit.
 type Commit struct {
-	// TS is the commit timestamp, 0 when there was nothing to commit.
+	// TS is the commit timestamp, or 0 if there was nothing to commit.
 	TS ports.Timestamp
-	// Mode is how it was committed.
+	// Mode is the commit protocol that was used.
 	Mode CommitMode
 }
 
-// CommitMode is how a transaction was committed.
+// CommitMode is the protocol with which a transaction was committed.
 type CommitMode uint8
 
-// The modes.
+// The commit modes.
 const (
-	// NothingToCommit: the transaction wrote nothing, and nothing was sent.
+	// NothingToCommit means that the transaction wrote nothing, and no request was sent.
 	NothingToCommit CommitMode = iota
-	// TwoPhase: all keys were prewritten, then the primary was committed.
+	// TwoPhase is two-phase commit (2PC): all keys were prewritten, and then the primary was committed.
 	TwoPhase
-	// OnePhase: one request committed all keys, which lie in one region.
+	// OnePhase is one-phase commit (1PC): all keys were in one region, and a single request committed them.
 	OnePhase
-	// AsyncCommit: the transaction was committed when the last key was prewritten.
+	// AsyncCommit is async commit: the transaction was committed as soon as its last key was prewritten.
 	AsyncCommit
-	// ModeUnknown: the cluster was asked what became of the transaction, and found it committed.
+	// ModeUnknown means that the client found the transaction committed by querying its status, which does not reveal the
+	// protocol.
 	ModeUnknown
 )
 
@@ -54,77 +55,78 @@ func (m CommitMode) String() string {
 // commitSettings are the options of a commit.
 type commitSettings struct {
 	twoPhaseOnly, causal, failOnLock bool
-	// pessimistic makes the transaction so. The other two are those of its session.
+	// pessimistic is set by [Pessimistic]. lockWrites and deferUniqueness configure the pessimistic session.
 	pessimistic, lockWrites, deferUniqueness bool
-	// split: regions that get much data are split before.
-	split bool
-	// after is what the commit timestamp exceeds, 0 if it need not.
+	// splitRegions is set by [SplitLargeWrites].
+	splitRegions bool
+	// after is the timestamp of [CommitAfter], which commit_ts must exceed, or 0.
 	after ports.Timestamp
-	// check is asked for each commit timestamp, unless it is nil.
-	check   checkCommitTS
+	// checkTS is the callback of [CheckCommitTS], or nil.
+	checkTS checkCommitTS
 	reports []*Commit
 }
 
-// report stores the result of a commit where the options ask for it.
-func (t *Txn) report(c Commit) Commit {
-	for _, to := range t.commits.reports {
+// reportResult stores c at the addresses given to [ReportCommit], and returns c.
+func (t *Txn) reportResult(c Commit) Commit {
+	for _, to := range t.commitOpts.reports {
 		*to = c
 	}
 	return c
 }
 
-// FastCommits lets transactions commit with fewer requests where that is safe: in one
-// request when all their keys lie in one region and make up no more than 16 KiB, and as soon
-// as the last key is prewritten when there are at most 256 keys of 4 KiB together. All others,
-// old transactions, and those that meet a store that is not ready for it, commit in two
-// phases. The default for a client of a real cluster, and off for [New] and for simulated
-// clusters, whose fault scripts may rest on the phases. While PD's separate timestamp service
-// allocates the cluster's timestamps (microservice mode), all transactions commit in two phases.
+// FastCommits enables one-phase commit and async commit where they are safe. One-phase commit applies if all keys are
+// in one region and the writes total at most 16 KiB. Async commit applies to at most 256 keys that total at most 4 KiB.
+// All other transactions use two-phase commit, as do old transactions and those that meet a store that is not ready for
+// a fast commit. While PD's separate timestamp service allocates the cluster's timestamps (microservice mode), all
+// transactions use two-phase commit.
 //
-// With it, a commit whose answer is lost also asks the cluster what became of the
-// transaction, while its context lasts, before it returns [Unknown].
+// The option is the default for a client of a real cluster. It is off for [New] and for simulated clusters, whose fault
+// scripts may depend on the two phases.
 //
-// A process that ends in the middle of such a commit leaves locks that clients of this
-// version and later ones resolve, and client-go and TiDB likewise.
+// With this option, a commit whose response is lost also queries the transaction's status, until its context is done,
+// before it returns [Unknown].
+//
+// A process that exits during a fast commit leaves locks. Clients of this and later versions resolve them, as do
+// client-go and TiDB.
 func FastCommits() ClientOption { return fastCommits{} }
 
 type fastCommits struct{}
 
 func (fastCommits) applyClient(s *clientSettings) { s.fastCommits = true }
 
-// WithTxnDefaults sets options of every transaction. Those of [Client.Begin] and
-// [Client.Update] are applied after them.
+// WithTxnDefaults sets default options for every transaction. The options passed to [Client.Begin] and [Client.Update]
+// are applied after the defaults.
 func WithTxnDefaults(opts ...TxnOption) ClientOption { return txnDefaults(opts) }
 
 type txnDefaults []TxnOption
 
 func (o txnDefaults) applyClient(s *clientSettings) { s.txnDefaults = append(s.txnDefaults, o...) }
 
-// TwoPhaseOnly commits a transaction in two phases, whatever [FastCommits] allows.
+// TwoPhaseOnly makes a transaction use two-phase commit, even with [FastCommits].
 func TwoPhaseOnly() TxnOption { return twoPhaseOnly{} }
 
 type twoPhaseOnly struct{}
 
-func (twoPhaseOnly) applyTxn(t *Txn) { t.commits.twoPhaseOnly = true }
+func (twoPhaseOnly) applyTxn(t *Txn) { t.commitOpts.twoPhaseOnly = true }
 
-// CausalConsistency saves a fast commit the question to PD for the present timestamp. The
-// transaction is then ordered after those that it has read from or overwritten, and after those
-// that were committed before it began. A snapshot may show it without one that was committed
-// elsewhere while it ran. Without [FastCommits] it changes nothing.
+// CausalConsistency makes a one-phase or async commit skip the request to PD for the current timestamp. The transaction
+// is then ordered only after the transactions that it has read from or overwritten, and those that committed before it
+// began. A snapshot may show it without an unrelated transaction that committed while it ran. Without [FastCommits] the
+// option has no effect.
 func CausalConsistency() TxnOption { return causalConsistency{} }
 
 type causalConsistency struct{}
 
-func (causalConsistency) applyTxn(t *Txn) { t.commits.causal = true }
+func (causalConsistency) applyTxn(t *Txn) { t.commitOpts.causal = true }
 
-// ReportCommit stores timestamp and mode of the commit in to when the transaction is
-// committed. It is meant for [Client.Update], which returns no [Commit].
+// ReportCommit stores the commit timestamp and mode in *to when the transaction commits. It is meant for
+// [Client.Update], which does not return a [Commit].
 func ReportCommit(to *Commit) TxnOption { return reportCommit{to} }
 
 type reportCommit struct{ to *Commit }
 
 func (o reportCommit) applyTxn(t *Txn) {
 	if o.to != nil {
-		t.commits.reports = append(t.commits.reports, o.to)
+		t.commitOpts.reports = append(t.commitOpts.reports, o.to)
 	}
 }

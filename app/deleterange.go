@@ -13,48 +13,49 @@ import (
 )
 
 const (
-	// deletedKeys bounds the keys of one batch of [Client.DeleteRange]. Their prewrites go to
-	// all regions at once, so that the requests one after the other are those that look for
-	// the keys; a larger batch would save little, and lock its keys for longer.
-	deletedKeys = 4096
-	// deletedPages bounds the pages that one batch reads: where few keys are left, its
-	// timestamp must not become old.
-	deletedPages = 16
+	// maxDeleteKeys is the maximum number of keys in one batch of [Client.DeleteRange]. A batch prewrites all its regions
+	// concurrently, so only the scans that find its keys are sequential. A larger batch would save little time, and would
+	// hold its locks longer.
+	maxDeleteKeys = 4096
+	// maxDeletePages is the maximum number of pages that one batch scans. It keeps the batch's start_ts from getting old
+	// in a range with few keys.
+	maxDeletePages = 16
 )
 
-// DeleteRange removes the keys of a range when the transaction commits: those that it
-// sees now, its own writes among them. Only keys are read for it, no values. What other
-// transactions add to the range meanwhile stays, and is no conflict.
+// DeleteRange deletes the keys of a range atomically, as part of the transaction; [Client.DeleteRange] uses many
+// transactions, [Raw.DeleteRange] deletes raw keys, and [Admin.DeleteRange] destroys all versions.
 //
-// Each deleted key counts against the transaction's limit ([Limits]). When the range
-// has more, DeleteRange fails with [ErrTooLarge], and [Client.DeleteRange] is what
-// can delete it. On any error the transaction is as it was before the call, and can be
-// used further.
+// It deletes the keys that the transaction sees now, including its own writes, and takes effect at the commit. It scans
+// only keys, not values. Keys that other transactions add to the range meanwhile are kept, and cause no conflict.
+//
+// Each deleted key counts against the transaction's size limit ([Limits]). If the range exceeds the limit, DeleteRange
+// fails with [ErrTooLarge]; use [Client.DeleteRange] for such a range. After any error the transaction is unchanged and
+// remains usable.
 //
 // A [Pipelined] transaction also deletes the keys that it has flushed. It keeps all keys that the call deletes in
 // memory until its next flush, even if they exceed [BufferSize].
 func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	const op = "delete range"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
-	s := scan{op: op, pages: enteredPages{t}}
+	s := scan{op: op, pages: guardedPager{t}}
 	if err := t.snapshot.beginScan(ctx, &s, []ScanOption{rangeOption(r), KeysOnly()}); err != nil {
 		return err
 	}
-	if err := t.enter(op); err != nil {
+	if err := t.enterWrite(op); err != nil {
 		return err
 	}
-	defer t.gate.leaveWrite()
-	t.locks.scanTS()
+	defer t.guard.leaveWrite()
+	t.locks.recordScan()
 	before, view := t.buffer.Savepoint(), t.buffer.View()
-	err = nil // without a key in the range nothing else sets it
-	s.run(ctx, &view, func(kv KV, failure error) bool {
-		if err = failure; err == nil {
-			err = t.deleteFound(op, kv.Key)
+	err = nil // clear observe's placeholder, which an empty range would not overwrite
+	s.run(ctx, &view, func(kv KV, scanErr error) bool {
+		if err = scanErr; err == nil {
+			err = t.deleteScanned(op, kv.Key)
 		}
 		return err == nil
 	})
-	if err == nil && t.pipe != nil {
-		err = t.pipe.eachFlushed(ctx, op, r, func(key []byte) error { return t.deleteFound(op, key) })
+	if err == nil && t.flusher != nil {
+		err = t.flusher.eachFlushed(ctx, op, r, func(key []byte) error { return t.deleteScanned(op, key) })
 	}
 	if err != nil {
 		t.buffer.RollbackTo(before)
@@ -62,55 +63,53 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	return err
 }
 
-// enteredPages reads pages for a call that has entered the gate of its transaction.
-type enteredPages struct{ *Txn }
+// guardedPager is the pager for a call that has already entered its transaction's guard.
+type guardedPager struct{ *Txn }
 
 // check implements pager.
-func (enteredPages) check(string) error { return nil }
+func (guardedPager) check(string) error { return nil }
 
-// deleteFound writes a tombstone for a key of a range.
-func (t *Txn) deleteFound(op string, key []byte) error {
+// deleteScanned buffers the deletion of a key that DeleteRange has found.
+func (t *Txn) deleteScanned(op string, key []byte) error {
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
-	refusal := t.buffer.Delete(key)
-	err := t.accept(op, key, nil, refusal)
+	result := t.buffer.Delete(key)
+	err := t.bufferError(op, key, nil, result)
 	var e *Error
-	if refusal == buffer.TxnTooLarge && errors.As(err, &e) {
+	if result == buffer.TxnTooLarge && errors.As(err, &e) {
 		e.Text = "the range has more keys; Client.DeleteRange deletes them in batches"
 	}
 	return err
 }
 
-// DeleteRange removes all keys of a range, however many there are, in batches of some
-// thousand keys. It is not atomic: each batch is a transaction of its own, and others
-// can see some keys gone and others not. Keys that are written into the range while it
-// runs may be deleted or stay. [Txn.DeleteRange] is atomic.
+// DeleteRange deletes all keys of a range in a series of transactions, not atomically; [Txn.DeleteRange] is atomic,
+// [Raw.DeleteRange] deletes raw keys, and [Admin.DeleteRange] destroys all versions.
 //
-// A batch that meets a conflict is run again, with fewer keys if need be. It has the
-// time that ctx leaves, or that [WithDefaultTimeout] says when ctx has no deadline; the
-// whole job may take longer than that. Stores whose disks are almost full refuse it
-// without [DeleteOnFullDisk].
+// The range can have any size. Each batch of a few thousand keys is a separate transaction, so readers can see a partly
+// deleted range. Keys that are written into the range during the call may or may not be deleted.
 //
-// When DeleteRange fails, the report says how far it came, and the same call on each
-// range of its Rest goes on; to call it again on the whole range is right, too, and
-// costs a look at the keys that are left. The keys that Items counts are gone. The
-// outcome of the error is [Aborted] if nothing was deleted. Otherwise it is [Unknown]:
-// a part was deleted, or the batch that failed, with which Rest begins, may have been
-// committed or may yet be.
+// A batch that meets a conflict is retried, with fewer keys if necessary. Each batch must finish by the deadline of ctx
+// or, if ctx has none, within [WithDefaultTimeout]; the whole call may then take longer than that timeout. Stores whose
+// disks are almost full reject the deletions unless [DeleteOnFullDisk] is set.
+//
+// If DeleteRange fails, the report shows its progress: Items counts the keys that were deleted, and calling DeleteRange
+// on each range in Rest resumes the work. Repeating the call on the whole range is also correct, and costs a scan of
+// the remaining keys. The error's outcome is [Aborted] if nothing was deleted. Otherwise it is [Unknown]: some keys
+// were deleted, or the failed batch, which is at the start of Rest, may have been committed or may still commit.
 func (c *Client) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (_ RangeReport, err error) {
 	settings := c.rangeSettingsOf(opts)
 	defer c.observe(&ctx, &err, deletionOp, 0, settings.cost).end(&err)
-	d := deletion{
-		client: c, settings: settings, keys: deletedKeys,
+	d := rangeDeletion{
+		client: c, settings: settings, batchLimit: maxDeleteKeys,
 		rest: KeyRange{Start: bytes.Clone(r.Start), End: bytes.Clone(r.End)}, more: true,
 	}
 	if err := d.check(ctx); err != nil {
 		return d.report(), err
 	}
 	for d.more = !r.Empty(); d.more; {
-		if err := d.advance(ctx); err != nil {
-			return d.report(), d.partial(err)
+		if err := d.deleteBatch(ctx); err != nil {
+			return d.report(), d.partialError(err)
 		}
 		if d.settings.progress != nil {
 			d.settings.progress(d.report())
@@ -119,22 +118,22 @@ func (c *Client) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOptio
 	return d.report(), nil
 }
 
-// deletion is one call of [Client.DeleteRange].
-type deletion struct {
+// rangeDeletion is the state of one call of [Client.DeleteRange].
+type rangeDeletion struct {
 	client   *Client
 	settings rangeSettings
-	// keys is the number of keys that the next batch may have: fewer after conflicts, since
-	// others write there.
-	keys           int
+	// batchLimit is the maximum number of keys in the next batch. It shrinks after a conflict, which shows that other
+	// transactions are writing to the range.
+	batchLimit     int
 	regions, items int
-	// rest is what no batch has deleted yet, if more says that there is something.
+	// rest is the part of the range that has not been deleted yet. It is valid only if more is set.
 	rest KeyRange
 	more bool
 }
 
 const deletionOp = "delete range"
 
-func (d *deletion) check(ctx context.Context) error {
+func (d *rangeDeletion) check(ctx context.Context) error {
 	if err := d.client.ready(ctx, deletionOp, txnKeys); err != nil {
 		return err
 	}
@@ -144,7 +143,7 @@ func (d *deletion) check(ctx context.Context) error {
 	return nil
 }
 
-func (d *deletion) report() RangeReport {
+func (d *rangeDeletion) report() RangeReport {
 	r := RangeReport{Regions: d.regions, Items: d.items}
 	if d.more {
 		r.Rest = []KeyRange{{Start: bytes.Clone(d.rest.Start), End: bytes.Clone(d.rest.End)}}
@@ -152,8 +151,9 @@ func (d *deletion) report() RangeReport {
 	return r
 }
 
-// partial says of the error that ended the job what became of the whole of it.
-func (d *deletion) partial(err error) error {
+// partialError adjusts a batch's error to describe the whole call: if earlier batches have deleted keys, the outcome is
+// Unknown.
+func (d *rangeDeletion) partialError(err error) error {
 	var e *Error
 	if d.items > 0 && errors.As(err, &e) {
 		e.Outcome = Unknown
@@ -165,83 +165,84 @@ func (d *deletion) partial(err error) error {
 	return err
 }
 
-// advance deletes the first keys of the rest in one transaction. When it meets a conflict, it is run again, and
-// locks its keys: on a key that others change all the time, an optimistic one would rarely succeed.
-func (d *deletion) advance(ctx context.Context) error {
+// deleteBatch deletes the first keys of d.rest in one transaction. After a conflict it retries with a pessimistic
+// transaction, because an optimistic transaction would rarely succeed on a key that is written constantly.
+func (d *rangeDeletion) deleteBatch(ctx context.Context) error {
 	c := d.client
 	deadline := c.deadline(ctx)
 	random := sm.NewRand(c.driver.Draw())
 	var policy txn.Retry
-	for contested := false; ; contested = true {
-		t, err := c.begin(ctx, deletionOp, c.deadline(ctx), []TxnOption{deleting{contested}}, 1)
+	for contended := false; ; contended = true {
+		t, err := c.begin(ctx, deletionOp, c.deadline(ctx), []TxnOption{deleteBatchMode{contended}}, 1)
 		if err != nil {
 			return err
 		}
 		t.snapshot.options = readSettings{attributes: d.settings.attributes, notFillCache: true}
-		b := batch{scan: scan{op: deletionOp, pages: &t.snapshot}}
+		b := deletionBatch{scan: scan{op: deletionOp, pages: &t.snapshot}}
 		if err := t.snapshot.beginScan(ctx, &b.scan, []ScanOption{rangeOption(d.rest), KeysOnly()}); err != nil {
 			return err
 		}
-		// What was found before a failure is deleted all the same.
-		failure := b.collect(ctx, t, d.keys)
+		// Keys that were found before a scan error are still deleted.
+		scanErr := b.collect(ctx, t, d.batchLimit)
 		var o txn.Outcome
 		if _, err = t.commit(ctx, deletionOp, c.deadline(ctx), &o); err == nil {
-			d.pass(&b, t.buffer.Len())
-			return failure
+			d.advance(&b, t.buffer.Len())
+			return scanErr
 		}
-		pause, again := policy.Next(&o, c.driver.Now(), deadline, &random)
-		if !again {
+		backoff, retry := policy.Next(&o, c.driver.Now(), deadline, &random)
+		if !retry {
 			return err
 		}
-		d.keys = max(t.buffer.Len()/2, 1)
-		if interrupted := c.sleep(ctx, "txnRetry", pause); interrupted != nil {
+		d.batchLimit = max(t.buffer.Len()/2, 1)
+		if interrupted := c.sleep(ctx, "txnRetry", backoff); interrupted != nil {
 			return broken(ctx, deletionOp, Aborted, interrupted)
 		}
 	}
 }
 
-// deleting is the option of a deletion's transactions. It replaces the kind that the client's defaults have chosen.
-type deleting struct{ contested bool }
+// deleteBatchMode makes a batch's transaction pessimistic after a conflict, and optimistic otherwise. It overrides the
+// client's transaction defaults.
+type deleteBatchMode struct{ contended bool }
 
-func (o deleting) applyTxn(t *Txn) {
-	t.commits.pessimistic, t.commits.lockWrites, t.pipe = o.contested, o.contested, nil
+func (o deleteBatchMode) applyTxn(t *Txn) {
+	t.commitOpts.pessimistic, t.commitOpts.lockWrites, t.flusher = o.contended, o.contended, nil
 }
 
-// pass notes that a batch is committed.
-func (d *deletion) pass(b *batch, keys int) {
+// advance records a committed batch, and doubles the batch limit up to maxDeleteKeys.
+func (d *rangeDeletion) advance(b *deletionBatch, keys int) {
 	d.regions += b.regions
 	d.items += keys
 	d.rest, d.more = b.scan.rest, b.scan.more
-	d.keys = min(2*d.keys, deletedKeys)
+	d.batchLimit = min(2*d.batchLimit, maxDeleteKeys)
 }
 
-// batch looks for the keys that one transaction deletes.
-type batch struct {
+// deletionBatch scans for the keys that one transaction deletes.
+type deletionBatch struct {
 	scan scan
-	// regions is the number of regions that were read to the end of the range in them.
+	// regions counts the regions whose part of the range was scanned completely.
 	regions int
 }
 
-// collect writes tombstones for the first keys of the range, n at most, and leaves in
-// the scan what comes after them.
-func (b *batch) collect(ctx context.Context, t *Txn, n int) error {
+// collect buffers deletions of at most n keys from the start of the range. The scan's remaining range then starts after
+// the last of these keys.
+func (b *deletionBatch) collect(ctx context.Context, t *Txn, n int) error {
 	s := &b.scan
-	for pages := 0; s.more && pages < deletedPages && t.buffer.Len() < n; pages++ {
+	for pages := 0; s.more && pages < maxDeletePages && t.buffer.Len() < n; pages++ {
 		limit := min(s.pageLimit, n-t.buffer.Len())
 		found, err := t.snapshot.page(ctx, s, limit)
 		if err != nil {
 			return err
 		}
 		for _, kv := range found {
-			refusal := t.buffer.Delete(kv.Key)
-			if refusal == buffer.Accepted {
+			result := t.buffer.Delete(kv.Key)
+			if result == buffer.Accepted {
 				continue
 			}
 			s.setRest(ports.KeyRange{Start: kv.Key, End: s.settings.keyRange.End}, true)
-			if refusal == buffer.TxnTooLarge && t.buffer.Len() > 0 {
+			if result == buffer.TxnTooLarge && t.buffer.Len() > 0 {
 				return nil
 			}
-			return t.accept(deletionOp, kv.Key, nil, refusal)
+			return t.bufferError(deletionOp, kv.Key, nil, result)
 		}
 		if len(found) < limit || !s.more {
 			b.regions++

@@ -187,7 +187,7 @@ func TestDeleteRange(t *testing.T) {
 		require.Greater(t, len(seen), 3)
 		require.Equal(t, report, seen[len(seen)-1])
 		for i, r := range seen[:len(seen)-1] {
-			require.Equal(t, 3*deletedPages*(i+1), r.Items)
+			require.Equal(t, 3*maxDeletePages*(i+1), r.Items)
 			require.Equal(t, []KeyRange{{Start: b("k%03d\x00", r.Items-1), End: b("l")}}, r.Rest)
 		}
 
@@ -359,7 +359,7 @@ func TestDeleteRangeWithinTheLimit(t *testing.T) {
 // Millions of keys take as many requests as their pages and batches, no more.
 func TestDeleteRangeCostsNoMoreThanItsPages(t *testing.T) {
 	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		const n = 3 * deletedKeys
+		const n = 3 * maxDeleteKeys
 		var pairs []string
 		for i := range n {
 			pairs = append(pairs, fmt.Sprintf("k%05d=%d", i, i))

@@ -39,7 +39,7 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 		if len(report.Rest) == 0 {
 			if err := a.releaseRange(ctx, op, r, settings.attributes); err != nil {
 				report.Rest = []KeyRange{cloneRange(r)}
-				return report, undecided(err)
+				return report, withUnknownOutcome(err)
 			}
 		}
 		if settings.progress != nil {

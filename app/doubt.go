@@ -13,14 +13,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// doubtTime is how long a client tries to remove the locks of a transaction whose outcome is unknown. They live for
-// twenty seconds at most when they are not renewed.
-const doubtTime = 30 * time.Second
+// resolveUnknownTimeout is how long the client tries to resolve the locks of a transaction whose outcome is unknown.
+// Without heartbeats their TTL expires within twenty seconds.
+const resolveUnknownTimeout = 30 * time.Second
 
-// resolveLater removes the locks of a transaction in the background whose commit has ended with an unknown outcome, as
-// soon as it is decided. Else they would stay until another transaction, or the garbage collector, meets them. Tests of
-// users rest on what commits in two phases leave behind, so that only clients with [FastCommits] do it.
-func (c *Client) resolveLater(t *Txn, primary []byte, locked [][]byte) {
+// resolveInBackground resolves the locks of a transaction whose commit outcome is unknown, as soon as the outcome is
+// decided. Otherwise the locks would stay until another transaction or garbage collection meets them. Only clients with
+// [FastCommits] do this, because users' tests depend on the locks that a two-phase commit leaves.
+func (c *Client) resolveInBackground(t *Txn, primary []byte, locked [][]byte) {
 	if !c.settings.fastCommits {
 		return
 	}
@@ -29,24 +29,24 @@ func (c *Client) resolveLater(t *Txn, primary []byte, locked [][]byte) {
 		keys[i] = bytes.Clone(keys[i])
 	}
 	p := lock.TxnResolverParams{
-		StartTS: t.start, Primary: primary, Keys: keys, Attributes: t.snapshot.options.attributes,
-		Deadline: c.driver.Now().Add(doubtTime),
+		StartTS: t.startTS, Primary: primary, Keys: keys, Attributes: t.snapshot.options.attributes,
+		Deadline: c.driver.Now().Add(resolveUnknownTimeout),
 	}
-	// A client that is being closed leaves the locks to others.
+	// If the client is closing, other clients resolve the locks.
 	_, _ = poolsOf(c).doubts.Host(func(m *lock.TxnResolver) { m.Init(p) })
 }
 
-// inquire asks the cluster what became of a commit whose outcome is unknown, if its caller has time left. Tests of
-// users rest on the answers of commits in two phases, so that only clients with [FastCommits] ask. It reports whether
-// there is an answer.
-func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instant, o *txn.Outcome) bool {
+// resolveUnknown queries the status of a transaction whose commit outcome is unknown, until the caller's deadline. It
+// reports whether it has determined the outcome, which it stores in o. Only clients with [FastCommits] call it, because
+// users' tests depend on the results of two-phase commits.
+func (t *Txn) resolveUnknown(ctx context.Context, primary []byte, deadline ports.Instant, o *txn.Outcome) bool {
 	c := t.snapshot.client
-	for attempt, pause := 1, inquiryPause; ; attempt, pause = attempt+1, 2*pause {
-		left := deadline.Sub(c.driver.Now())
-		if ctx.Err() != nil || left <= 0 {
+	for attempt, backoff := 1, outcomeQueryBackoff; ; attempt, backoff = attempt+1, 2*backoff {
+		remaining := deadline.Sub(c.driver.Now())
+		if ctx.Err() != nil || remaining <= 0 {
 			return false
 		}
-		commit, err := c.inquire(ctx, inquiry{"commit", c.idOf(t.start, primary), left, false})
+		commit, err := c.queryOutcome(ctx, outcomeQuery{"commit", c.newTxnID(t.startTS, primary), remaining, false})
 		switch {
 		case err == nil:
 			*o = txn.Outcome{Kind: txn.Committed, CommitTS: commit.TS}
@@ -54,18 +54,18 @@ func (t *Txn) inquire(ctx context.Context, primary []byte, deadline ports.Instan
 		case errors.Is(err, ErrTxnAborted):
 			o.Kind, o.Failure.Code = txn.Aborted, sm.FailTxnAborted
 			return true
-		case errors.Is(err, ErrTooOld), attempt == maxInquiries:
+		case errors.Is(err, ErrTooOld), attempt == maxOutcomeQueries:
 			return false
-		case c.sleep(ctx, "outcomeUnknown", min(pause, left)) != nil:
+		case c.sleep(ctx, "outcomeUnknown", min(backoff, remaining)) != nil:
 			return false
 		}
 	}
 }
 
-// An inquiry waits out outages by itself. It fails before the deadline only if a server rejects it or answers against
-// the protocol, which may happen once, but mostly lasts. It is therefore made maxInquiries times at most, with a
-// backoff that begins at inquiryPause.
+// An outcome query retries through outages by itself. It fails before the deadline only if a server rejects it or
+// violates the protocol, which can be transient but is usually permanent. The client therefore makes at most
+// maxOutcomeQueries attempts, with a backoff that starts at outcomeQueryBackoff.
 const (
-	maxInquiries = 5
-	inquiryPause = 100 * time.Millisecond
+	maxOutcomeQueries   = 5
+	outcomeQueryBackoff = 100 * time.Millisecond
 )

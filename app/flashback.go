@@ -175,22 +175,22 @@ func (f *flashback) run(ctx context.Context) error {
 	}
 	if f.job.Phase == FlashbackPreparing {
 		if err := f.prepare(ctx); err != nil {
-			return undecided(err)
+			return withUnknownOutcome(err)
 		}
 	}
 	if err := f.protect(ctx); err != nil { // the job can have ended here before
-		return undecided(err)
+		return withUnknownOutcome(err)
 	}
 	if err := f.each(ctx, admin.RangeSpec{Verb: ports.VerbFlashbackToVersion, CommitTS: f.job.CommitTS}); err != nil {
-		return undecided(err)
+		return withUnknownOutcome(err)
 	}
 	if len(f.job.Unsure) > 0 {
 		if err := f.verify(ctx); err != nil {
-			return undecided(err)
+			return withUnknownOutcome(err)
 		}
 	}
 	if err := f.finish(ctx); err != nil {
-		return undecided(err)
+		return withUnknownOutcome(err)
 	}
 	return nil
 }

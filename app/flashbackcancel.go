@@ -49,7 +49,7 @@ func (a *Admin) CancelFlashback(
 		return err
 	}
 	if err := f.reopen(ctx, r); err != nil {
-		return undecided(err)
+		return withUnknownOutcome(err)
 	}
 	return f.finish(ctx)
 }
@@ -82,7 +82,7 @@ func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error 
 		return misuse(f.op, "start", "no such flashback has a barrier, or has closed a region")
 	}
 	if err := f.reopen(ctx, r); err != nil {
-		return undecided(err)
+		return withUnknownOutcome(err)
 	}
 	return nil
 }

@@ -97,7 +97,7 @@ func (a *Admin) checkJob(op string, job *FlashbackJob) error {
 	if own := a.ClusterID(); job.Cluster != 0 && own != 0 && job.Cluster != own {
 		return misuse(op, "job", "it is of the cluster "+strconv.FormatUint(job.Cluster, 10))
 	}
-	return a.client.checkSpace(op, "job", job.Keyspace)
+	return a.client.checkSameKeyspace(op, "job", job.Keyspace)
 }
 
 // EndFlashback opens regions of a finished flashback that are closed all the same: reads and writes there fail because

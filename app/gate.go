@@ -2,104 +2,104 @@ package app
 
 import "sync/atomic"
 
-// gate records which calls use a transaction. Reads may run beside each other; a write or the end of the transaction
-// runs alone. No call waits: one that may not enter is refused, since it is a mistake of the program that uses the
-// transaction.
+// useGuard detects concurrent use of a transaction. Reads may run concurrently with each other; a write or a commit
+// needs exclusive access. The guard never blocks: it rejects a conflicting call, which is a bug in the application.
 //
 //	open, n reads ──write, when n = 0──▶ busy ──▶ open, 0 reads
 //	      │                               └──commit──▶ ended
-//	      └──────────────rollback────────────────────▶ ended     running reads go on
+//	      └──────────────rollback────────────────────▶ ended     running reads continue
 //
-// The state is one word: the number of reads in the low half, and flags.
-type gate struct{ state atomic.Uint64 }
+// The state is one word: the number of running reads in the low 32 bits, then two flags, then the outcome.
+type useGuard struct{ state atomic.Uint64 }
 
 const (
-	gateBusy  uint64 = 1 << 32
-	gateEnded uint64 = 1 << 33
-	// gateOutcome is where the outcome of an ended transaction begins.
-	gateOutcome = 34
+	busyFlag     uint64 = 1 << 32
+	finishedFlag uint64 = 1 << 33
+	// outcomeShift is the bit position of a finished transaction's outcome.
+	outcomeShift = 34
 
-	abandoned = gateEnded | uint64(Aborted)<<gateOutcome
+	abortedBits = finishedFlag | uint64(Aborted)<<outcomeShift
 )
 
-// entry is the answer to a call that is to use a transaction.
-type entry uint8
+// guardResult is the result of an attempt to enter a useGuard.
+type guardResult uint8
 
 const (
-	entered entry = iota
-	// occupied: another call uses the transaction and excludes this one.
-	occupied
-	// closed: the transaction has ended.
-	closed
+	guardOK guardResult = iota
+	// guardBusy means that a conflicting call is using the transaction.
+	guardBusy
+	// guardFinished means that the transaction has finished.
+	guardFinished
 )
 
-// read admits a read, which leaves with leaveRead.
-func (g *gate) read() entry {
+// enterRead admits a read. After success the caller must call leaveRead.
+func (g *useGuard) enterRead() guardResult {
 	for {
 		s := g.state.Load()
-		if e := admit(s); e != entered {
+		if e := admitRead(s); e != guardOK {
 			return e
 		}
 		if g.state.CompareAndSwap(s, s+1) {
-			return entered
+			return guardOK
 		}
 	}
 }
 
-func (g *gate) leaveRead() { g.state.Add(^uint64(0)) }
+func (g *useGuard) leaveRead() { g.state.Add(^uint64(0)) }
 
-// write admits a call that must run alone, and that leaves with leaveWrite or end.
-func (g *gate) write() entry {
-	if g.state.CompareAndSwap(0, gateBusy) {
-		return entered
+// enterWrite admits a call that needs exclusive access. After success the caller must call leaveWrite or finish.
+func (g *useGuard) enterWrite() guardResult {
+	if g.state.CompareAndSwap(0, busyFlag) {
+		return guardOK
 	}
-	if !g.open() {
-		return closed
+	if !g.isOpen() {
+		return guardFinished
 	}
-	return occupied
+	return guardBusy
 }
 
-func (g *gate) leaveWrite() { g.state.And(^gateBusy) }
+func (g *useGuard) leaveWrite() { g.state.And(^busyFlag) }
 
-// end ends a transaction for a call that write has admitted.
-func (g *gate) end(o Outcome) { g.state.Store(gateEnded | uint64(o)<<gateOutcome) }
+// finish marks the transaction as finished with outcome o. The caller has entered with enterWrite.
+func (g *useGuard) finish(o Outcome) { g.state.Store(finishedFlag | uint64(o)<<outcomeShift) }
 
-// abandon ends a transaction even while reads run.
-func (g *gate) abandon() entry {
+// tryAbort marks the transaction as aborted, even while reads are running. It fails if a writer has entered or the
+// transaction has finished.
+func (g *useGuard) tryAbort() guardResult {
 	for {
 		s := g.state.Load()
-		if e := admit(s); e != entered {
+		if e := admitRead(s); e != guardOK {
 			return e
 		}
-		if g.state.CompareAndSwap(s, s|abandoned) {
-			return entered
+		if g.state.CompareAndSwap(s, s|abortedBits) {
+			return guardOK
 		}
 	}
 }
 
-// discard ends a transaction that will not be committed, even while calls use it; they leave as usual.
-func (g *gate) discard() {
-	if g.open() {
-		g.state.Or(abandoned)
+// forceAbort marks an open transaction as aborted, even while calls are using it. Those calls leave the guard as usual.
+func (g *useGuard) forceAbort() {
+	if g.isOpen() {
+		g.state.Or(abortedBits)
 	}
 }
 
-// open reports whether the transaction has not ended.
-func (g *gate) open() bool { return g.state.Load()&gateEnded == 0 }
+// isOpen reports whether the transaction has not finished.
+func (g *useGuard) isOpen() bool { return g.state.Load()&finishedFlag == 0 }
 
-// quiet reports whether no call that must run alone uses an ended transaction, which none will any more.
-func (g *gate) quiet() bool { return g.state.Load()&gateBusy == 0 }
+// noWriter reports whether no call has exclusive access. Once the transaction has finished, a true result is final.
+func (g *useGuard) noWriter() bool { return g.state.Load()&busyFlag == 0 }
 
-// outcome returns what became of an ended transaction, Unknown of one that lives.
-func (g *gate) outcome() Outcome { return Outcome(g.state.Load() >> gateOutcome) }
+// outcome returns the outcome of a finished transaction, or Unknown if it is still open.
+func (g *useGuard) outcome() Outcome { return Outcome(g.state.Load() >> outcomeShift) }
 
-// admit says whether a read may enter.
-func admit(state uint64) entry {
+// admitRead returns the result of a read's attempt to enter in the given state.
+func admitRead(state uint64) guardResult {
 	switch {
-	case state&gateEnded != 0:
-		return closed
-	case state&gateBusy != 0:
-		return occupied
+	case state&finishedFlag != 0:
+		return guardFinished
+	case state&busyFlag != 0:
+		return guardBusy
 	}
-	return entered
+	return guardOK
 }

@@ -8,59 +8,61 @@ import (
 )
 
 func TestGate(t *testing.T) {
-	var g gate
-	require.Equal(t, entered, g.read())
-	require.Equal(t, entered, g.read(), "reads run beside each other")
-	require.Equal(t, occupied, g.write(), "a write runs alone")
+	var g useGuard
+	require.Equal(t, guardOK, g.enterRead())
+	require.Equal(t, guardOK, g.enterRead(), "reads run beside each other")
+	require.Equal(t, guardBusy, g.enterWrite(), "a write runs alone")
 	g.leaveRead()
-	require.Equal(t, occupied, g.write())
+	require.Equal(t, guardBusy, g.enterWrite())
 	g.leaveRead()
-	require.Equal(t, entered, g.write())
-	require.Equal(t, occupied, g.read(), "nothing runs beside a write")
-	require.Equal(t, occupied, g.write())
-	require.Equal(t, occupied, g.abandon())
+	require.Equal(t, guardOK, g.enterWrite())
+	require.Equal(t, guardBusy, g.enterRead(), "nothing runs beside a write")
+	require.Equal(t, guardBusy, g.enterWrite())
+	require.Equal(t, guardBusy, g.tryAbort())
 	g.leaveWrite()
-	require.True(t, g.open())
+	require.True(t, g.isOpen())
 	require.Equal(t, Unknown, g.outcome())
 
-	require.Equal(t, entered, g.write())
-	g.end(Committed)
-	require.Equal(t, []entry{closed, closed, closed}, []entry{g.read(), g.write(), g.abandon()})
-	require.False(t, g.open())
+	require.Equal(t, guardOK, g.enterWrite())
+	g.finish(Committed)
+	require.Equal(t, []guardResult{guardFinished, guardFinished, guardFinished},
+		[]guardResult{g.enterRead(), g.enterWrite(), g.tryAbort()})
+	require.False(t, g.isOpen())
 	require.Equal(t, Committed, g.outcome())
 }
 
 // Reads that still run when the transaction is abandoned leave without waking it up.
 func TestGateAbandonedUnderReads(t *testing.T) {
-	var g gate
-	require.Equal(t, entered, g.read())
-	require.Equal(t, entered, g.read())
-	require.Equal(t, entered, g.abandon())
+	var g useGuard
+	require.Equal(t, guardOK, g.enterRead())
+	require.Equal(t, guardOK, g.enterRead())
+	require.Equal(t, guardOK, g.tryAbort())
 	g.leaveRead()
 	g.leaveRead()
-	require.Equal(t, []entry{closed, closed, closed}, []entry{g.read(), g.write(), g.abandon()})
+	require.Equal(t, []guardResult{guardFinished, guardFinished, guardFinished},
+		[]guardResult{g.enterRead(), g.enterWrite(), g.tryAbort()})
 	require.Equal(t, Aborted, g.outcome())
 }
 
 func TestGateDiscarded(t *testing.T) {
-	var g gate
-	require.Equal(t, entered, g.write())
-	g.discard()
-	require.Equal(t, closed, g.write())
+	var g useGuard
+	require.Equal(t, guardOK, g.enterWrite())
+	g.forceAbort()
+	require.Equal(t, guardFinished, g.enterWrite())
 	g.leaveWrite()
-	require.Equal(t, closed, g.read(), "leaving does not open it again")
+	require.Equal(t, guardFinished, g.enterRead(), "leaving does not open it again")
 	require.Equal(t, Aborted, g.outcome())
 
-	var ended gate
-	require.Equal(t, entered, ended.write())
-	ended.end(Unknown)
-	ended.discard()
+	var ended useGuard
+	require.Equal(t, guardOK, ended.enterWrite())
+	ended.finish(Unknown)
+	ended.forceAbort()
 	require.Equal(t, Unknown, ended.outcome(), "what is known stays")
 }
 
 // A call that write admits runs alone: the race detector would see others.
 func TestGateExcludes(t *testing.T) {
-	var g gate
+	var g useGuard
 	var shared, writes int
 	var counting sync.Mutex
 	var workers sync.WaitGroup
@@ -68,10 +70,10 @@ func TestGateExcludes(t *testing.T) {
 		workers.Go(func() {
 			for range 1000 {
 				switch {
-				case w == 0 && g.read() == entered:
+				case w == 0 && g.enterRead() == guardOK:
 					_ = shared
 					g.leaveRead()
-				case w > 0 && g.write() == entered:
+				case w > 0 && g.enterWrite() == guardOK:
 					shared++
 					g.leaveWrite()
 					counting.Lock()
@@ -83,5 +85,5 @@ func TestGateExcludes(t *testing.T) {
 	}
 	workers.Wait()
 	require.Equal(t, writes, shared)
-	require.Equal(t, entered, g.write())
+	require.Equal(t, guardOK, g.enterWrite())
 }

@@ -69,7 +69,7 @@ func (r *gcRound) run(ctx context.Context) error {
 		switch err := r.attempt(ctx); {
 		case errors.Is(err, errUpgraded):
 		case err != nil && again:
-			return undecided(err) // the txn safe point may have moved
+			return withUnknownOutcome(err) // the txn safe point may have moved
 		default:
 			return err
 		}
@@ -123,7 +123,7 @@ func (r *gcRound) attempt(ctx context.Context) error {
 	if err := c.driver.Await(ctx, wait); err != nil {
 		return broken(ctx, r.op, Unknown, err)
 	}
-	return undecided(r.collect(ctx, state.TxnSafePoint)) // the txn safe point has moved
+	return withUnknownOutcome(r.collect(ctx, state.TxnSafePoint)) // the txn safe point has moved
 }
 
 // advance moves the txn safe point as far as barriers let it.

@@ -90,7 +90,7 @@ func HoldGC() TxnOption { return holdGC{} }
 
 type holdGC struct{}
 
-func (holdGC) applyTxn(t *Txn) { t.holds = true }
+func (holdGC) applyTxn(t *Txn) { t.holdsGC = true }
 
 // acquire registers the hold, and waits until the GC barrier protects its timestamp.
 func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) error {

@@ -10,44 +10,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// holders are the transactions that have locks on the stores. The code that takes one out releases its locks, or
-// commits.
-type holders struct {
-	mu  sync.Mutex
-	all map[*Txn]struct{}
-	// next is when transactions are looked for that were not ended.
-	next ports.Instant
+// txnRegistry is the set of a client's transactions that hold locks on the stores. A caller that removes a transaction
+// must commit it or release its locks.
+type txnRegistry struct {
+	mu   sync.Mutex
+	txns map[*Txn]struct{}
+	// nextCheck is the earliest instant of the next search for unfinished transactions.
+	nextCheck ports.Instant
 }
 
-func (h *holders) add(t *Txn) {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if h.all == nil {
-		h.all = map[*Txn]struct{}{}
+func (r *txnRegistry) add(t *Txn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.txns == nil {
+		r.txns = map[*Txn]struct{}{}
 	}
-	h.all[t] = struct{}{}
+	r.txns[t] = struct{}{}
 }
 
-func (h *holders) take(t *Txn) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	_, held := h.all[t]
-	delete(h.all, t)
-	return held
+func (r *txnRegistry) remove(t *Txn) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, found := r.txns[t]
+	delete(r.txns, t)
+	return found
 }
 
-// any returns a transaction, nil when none has locks.
-func (h *holders) any() *Txn {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	for t := range h.all {
+// any returns an arbitrary registered transaction, or nil if there is none.
+func (r *txnRegistry) any() *Txn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for t := range r.txns {
 		return t
 	}
 	return nil
 }
 
-// hold lets a call use locks, until leave. Close waits for it, and so finds every lock that it takes.
-func (c *Client) hold(op string) error {
+// enterLockCall registers a call that takes or uses locks; after success the caller must call driver.Leave. Close waits
+// for registered calls, and therefore finds every lock that they take.
+func (c *Client) enterLockCall(op string) error {
 	if c.driver.Enter() != nil {
 		return refused(op, ErrClosed, "", "")
 	}
@@ -58,22 +59,23 @@ func (c *Client) hold(op string) error {
 	return nil
 }
 
-// free ends the transactions that no call uses, since other calls may wait for their locks. Those that a call uses end
-// when it leaves.
-func (h *holders) free(ctx context.Context) {
-	h.mu.Lock()
-	all := slices.Collect(maps.Keys(h.all))
-	h.mu.Unlock()
-	slices.SortFunc(all, func(a, b *Txn) int { return cmp.Compare(a.start, b.start) })
+// abortIdle rolls back the transactions that no call is using exclusively, because other calls may be waiting for their
+// locks. Each remaining transaction is rolled back when its call returns.
+func (r *txnRegistry) abortIdle(ctx context.Context) {
+	r.mu.Lock()
+	all := slices.Collect(maps.Keys(r.txns))
+	r.mu.Unlock()
+	slices.SortFunc(all, func(a, b *Txn) int { return cmp.Compare(a.startTS, b.startTS) })
 	for _, t := range all {
-		t.releaseIdle(ctx)
+		t.abortIfIdle(ctx)
 	}
 }
 
-// release ends the transactions that have locks. It is called when the client refuses calls and none runs.
-func (h *holders) release(ctx context.Context) {
-	for t := h.any(); t != nil; t = h.any() {
-		t.gate.discard()
-		t.unlock(ctx)
+// abortAll rolls back all registered transactions. Close calls it when the client rejects new calls and no call is
+// running.
+func (r *txnRegistry) abortAll(ctx context.Context) {
+	for t := r.any(); t != nil; t = r.any() {
+		t.guard.forceAbort()
+		t.releaseLocks(ctx)
 	}
 }

@@ -44,7 +44,7 @@ func (s *Snapshot) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
 // iterator fails with [ErrFinished].
 func (t *Txn) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
 	i := &Iterator{ctx: ctx, scan: scan{
-		op: "scan", pages: &txnPages{txn: t}, client: t.snapshot.client, cost: t.snapshot.options.cost,
+		op: "scan", pages: &txnPager{txn: t}, client: t.snapshot.client, cost: t.snapshot.options.cost,
 	}}
 	i.begin(t.beginScan(ctx, &i.scan, opts))
 	return i

@@ -43,7 +43,7 @@ func (l *lateHold) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		l.state = lateHoldEnded
 		return
 	case ev.Kind == ports.EventStart && l.state == lateHoldIdle:
-		l.state, next = lateHoldYoung, l.began.Add(holdAge)
+		l.state, next = lateHoldYoung, l.began.Add(gcHoldAge)
 	case ev.Kind != ports.EventTimer || ev.Tok.Gen != l.timerGen:
 		return
 	case l.state == lateHoldYoung:

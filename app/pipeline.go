@@ -83,8 +83,8 @@ func (l *flushMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (p *flusher) open(ctx context.Context, t *Txn) {
 	p.txn, p.ctx = t, ctx
 	p.resetBuffer()
-	if !t.holds {
-		t.hold.acquireWhenOld(t.began)
+	if !t.holdsGC {
+		t.gcHold.acquireWhenOld(t.began)
 	}
 	p.stopWatch = t.snapshot.client.driver.AfterFunc(ctx, p.cancel)
 }
@@ -97,7 +97,7 @@ func (p *flusher) cancel() {
 	p.mu.Unlock()
 	if !finishing {
 		machine.End()
-		p.txn.hold.releaseAsync()
+		p.txn.gcHold.releaseAsync()
 	}
 }
 
@@ -119,8 +119,8 @@ func (p *flusher) resetBuffer() {
 	p.txn.buffer.Reset(&buffer.Limits{Key: s.writtenKey, Entry: s.limits.Entry})
 }
 
-// begun reports whether any buffer was handed to the flush machine.
-func (p *flusher) begun() bool { return p != nil && p.sealed > 0 }
+// hasStarted reports whether any buffer was handed to the flush machine.
+func (p *flusher) hasStarted() bool { return p != nil && p.sealed > 0 }
 
 // measure applies stat to the in-flight buffer. It returns 0 if no flush is in flight.
 func (p *flusher) measure(stat func(*buffer.Buffer) int) int {
@@ -179,9 +179,9 @@ func (p *flusher) failOnPanic() {
 // unregistered from the client.
 func (p *flusher) releaseResources(machineDone bool) {
 	t := p.txn
-	t.hold.releaseAsync()
+	t.gcHold.releaseAsync()
 	p.stopWatch()
-	if machineDone && t.snapshot.client.holders.take(t) {
+	if machineDone && t.snapshot.client.holders.remove(t) {
 		t.recordOutcome(Aborted, 0)
 	}
 }
@@ -242,13 +242,13 @@ func (p *flusher) checkCommittable(op string) error {
 	default:
 		return nil
 	}
-	p.err.StartTS = p.txn.start
+	p.err.StartTS = p.txn.startTS
 	return p.withRegionError(p.err)
 }
 
 // retryCauseOr returns the flusher's failure as a cause for Update to retry, if the failure is retryable. Otherwise it
 // returns fallback.
-func (p *flusher) retryCauseOr(fallback *rerun) *rerun {
+func (p *flusher) retryCauseOr(fallback *retryCause) *retryCause {
 	if p == nil {
 		return fallback
 	}
@@ -257,7 +257,7 @@ func (p *flusher) retryCauseOr(fallback *rerun) *rerun {
 	if p.err == nil || !txn.Retryable(&p.failure) {
 		return fallback
 	}
-	return &rerun{err: p.err, outcome: txn.Outcome{Kind: txn.Aborted, Failure: p.failure}}
+	return &retryCause{err: p.err, outcome: txn.Outcome{Kind: txn.Aborted, Failure: p.failure}}
 }
 
 // waitError returns the error of a call whose wait for a flush was ended by its context, its deadline or the client's
@@ -309,15 +309,15 @@ func (p *flusher) txnID(op string) (TxnID, error) {
 	if p.extent.Primary == nil {
 		return TxnID{}, misuse(op, "transaction", "nothing is written yet")
 	}
-	return p.txn.snapshot.client.idOf(p.txn.start, p.extent.Primary), nil
+	return p.txn.snapshot.client.newTxnID(p.txn.startTS, p.extent.Primary), nil
 }
 
 // writeTotals returns the number of keys that the transaction has written, and the bytes of those keys and their
 // values. In a pipelined transaction a key counts once for each flush that contains it.
 func (t *Txn) writeTotals() (keys, bytes int) {
 	keys, bytes = t.buffer.Len(), t.buffer.Size()
-	if t.pipe != nil {
-		keys, bytes = keys+t.pipe.keys, bytes+t.pipe.bytes
+	if t.flusher != nil {
+		keys, bytes = keys+t.flusher.keys, bytes+t.flusher.bytes
 	}
 	return keys, bytes
 }

@@ -53,16 +53,16 @@ const defaultBufferSize = 8 << 20
 
 // ensureFlusher returns the transaction's flusher, and creates it with the default options on first use.
 func (t *Txn) ensureFlusher() *flusher {
-	if t.pipe == nil {
-		t.pipe = &flusher{workers: fanout.MaxWorkers, size: defaultBufferSize}
+	if t.flusher == nil {
+		t.flusher = &flusher{workers: fanout.MaxWorkers, size: defaultBufferSize}
 	}
-	return t.pipe
+	return t.flusher
 }
 
 // checkPipelined validates the options of a pipelined transaction. Without [Pipelined] it drops the flusher that other
 // options have created.
 func (t *Txn) checkPipelined(op string) error {
-	p := t.pipe
+	p := t.flusher
 	switch {
 	case p == nil:
 		return nil
@@ -71,10 +71,10 @@ func (t *Txn) checkPipelined(op string) error {
 	case p.size < 1:
 		return misuse(op, "BufferSize", "not positive")
 	case !p.enabled:
-		t.pipe = nil
+		t.flusher = nil
 		return nil
 	}
-	if t.commits.pessimistic {
+	if t.commitOpts.pessimistic {
 		return t.checkNotPipelined(op, "Pessimistic")
 	}
 	return nil
@@ -82,7 +82,7 @@ func (t *Txn) checkPipelined(op string) error {
 
 // checkNotPipelined returns an error in a pipelined transaction, which does not support the named feature.
 func (t *Txn) checkNotPipelined(op, feature string) error {
-	if t.pipe == nil {
+	if t.flusher == nil {
 		return nil
 	}
 	return misuse(op, "transaction", "both Pipelined and "+feature)
@@ -97,32 +97,32 @@ func (t *Txn) Flush(ctx context.Context) (err error) {
 	if err := t.snapshot.client.ready(ctx, op, txnKeys); err != nil {
 		return err
 	}
-	if t.pipe == nil {
+	if t.flusher == nil {
 		return misuse(op, "transaction", "Flush without Pipelined")
 	}
-	if err := t.enter(op); err != nil {
+	if err := t.enterWrite(op); err != nil {
 		return err
 	}
-	defer t.gate.leaveWrite()
-	return t.pipe.flush(ctx, op)
+	defer t.guard.leaveWrite()
+	return t.flusher.flush(ctx, op)
 }
 
 // enterKeyWrite enters the guard for a Put, Insert or Delete. In a pipelined transaction it also waits for space in the
 // buffer. After success the caller must call leaveKeyWrite.
 func (t *Txn) enterKeyWrite(op string) error {
-	if err := t.enter(op); err != nil || t.pipe == nil {
+	if err := t.enterWrite(op); err != nil || t.flusher == nil {
 		return err
 	}
-	if err := t.pipe.waitForSpace(op); err != nil {
-		t.gate.leaveWrite()
+	if err := t.flusher.waitForSpace(op); err != nil {
+		t.guard.leaveWrite()
 		return err
 	}
 	return nil
 }
 
 func (t *Txn) leaveKeyWrite() {
-	if t.pipe != nil {
-		t.pipe.maybeFlush()
+	if t.flusher != nil {
+		t.flusher.maybeFlush()
 	}
-	t.gate.leaveWrite()
+	t.guard.leaveWrite()
 }

@@ -12,7 +12,7 @@ func (p *flusher) commit(ctx context.Context, op string, o *txn.Outcome) (Commit
 	deadline := c.deadline(ctx) // a pipelined transaction may outlast the deadline of Update
 	var mode CommitMode
 	var flushed *txn.Flushed
-	err := c.hold(op)
+	err := c.enterLockCall(op)
 	if err == nil {
 		defer c.driver.Leave()
 		flushed, err = p.finalFlush(ctx, op, o)
@@ -25,13 +25,13 @@ func (p *flusher) commit(ctx context.Context, op string, o *txn.Outcome) (Commit
 	case flushed.Primary == nil: // the writes were only existence checks, and all passed
 		o.Kind = txn.Committed
 	default:
-		mode, err = t.decide(ctx, op, deadline, o, &commitRun{locks: t.checks.locks(), flushed: flushed})
+		mode, err = t.runCommit(ctx, op, deadline, o, &commitAttempt{locks: t.checks.locks(), flushed: flushed})
 	}
-	t.gate.end(OutcomeOf(err))
+	t.guard.finish(OutcomeOf(err))
 	if err != nil {
 		return Commit{}, err
 	}
-	return t.report(Commit{TS: o.CommitTS, Mode: mode}), nil
+	return t.reportResult(Commit{TS: o.CommitTS, Mode: mode}), nil
 }
 
 // finalFlush flushes the remaining writes, and takes the transaction over from the flush machine for the commit. On an
@@ -48,7 +48,7 @@ func (p *flusher) finalFlush(ctx context.Context, op string, o *txn.Outcome) (*t
 	if err == nil && !flushed {
 		err = p.waitError(ctx, op)
 	}
-	if err == nil && !p.txn.snapshot.client.holders.take(p.txn) {
+	if err == nil && !p.txn.snapshot.client.holders.remove(p.txn) {
 		err = p.checkCommittable(op) // the machine has just rolled the transaction back
 	}
 	if err == nil {
@@ -72,7 +72,7 @@ func (p *flusher) rollback(ctx context.Context) {
 	p.beginFinish()
 	defer p.chargeCall(ctx)
 	c := p.txn.snapshot.client
-	if !c.holders.take(p.txn) {
+	if !c.holders.remove(p.txn) {
 		return // nothing was flushed, or the commit has taken over
 	}
 	p.txn.recordOutcome(Aborted, 0)

@@ -89,7 +89,7 @@ func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (ow
 func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
 	t, c := p.txn, p.txn.snapshot.client
 	o := poolsOf(c).flushed.Op()
-	o.Machine.Init(keys, t.start, t.snapshot.options.attributes, c.deadline(ctx))
+	o.Machine.Init(keys, t.startTS, t.snapshot.options.attributes, c.deadline(ctx))
 	runErr := o.Run(ctx)
 	failure, pairs := *o.Machine.Failure(), o.Machine.Pairs()
 	o.Release()
@@ -103,7 +103,7 @@ func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) 
 // scan skips them, so they are found by their locks. The caller has entered the guard as a writer.
 func (p *flusher) eachFlushed(ctx context.Context, op string, r KeyRange, fn func(key []byte) error) error {
 	t, c := p.txn, p.txn.snapshot.client
-	if !p.begun() {
+	if !p.hasStarted() {
 		return nil
 	}
 	err := p.awaitFlush(ctx, op, p.flushDeadline(ctx))
@@ -113,9 +113,9 @@ func (p *flusher) eachFlushed(ctx context.Context, op string, r KeyRange, fn fun
 	if err != nil || !extent.Range.Overlaps(r) {
 		return err
 	}
-	c.Admin().scanLocks(ctx, op, r, t.start, func(l Lock, scanErr error) bool {
+	c.Admin().scanLocks(ctx, op, r, t.startTS, func(l Lock, scanErr error) bool {
 		err = scanErr
-		if err == nil && l.StartTS == t.start && l.Kind == ports.KindPut {
+		if err == nil && l.StartTS == t.startTS && l.Kind == ports.KindPut {
 			err = fn(l.Key)
 		}
 		return err == nil

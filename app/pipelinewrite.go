@@ -84,8 +84,8 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 		machine, err := poolsOf(c).loads.HostFor(ctx, func(l *flushMachine) {
 			l.flusher = p
 			l.Init(txn.LoadParams{
-				StartTS: t.start, Began: t.began, Attributes: t.snapshot.options.attributes, Workers: p.workers,
-				FailOnLock: t.commits.failOnLock,
+				StartTS: t.startTS, Began: t.began, Attributes: t.snapshot.options.attributes, Workers: p.workers,
+				FailOnLock: t.commitOpts.failOnLock,
 			})
 		})
 		if err != nil {
@@ -98,7 +98,7 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 		p.machine = machine
 		finishing := p.finishing
 		p.mu.Unlock()
-		c.watch(t)
+		c.recordFirstLock(t)
 		c.holders.add(t)
 		if finishing || p.ctx.Err() != nil { // cancel may have run before the machine existed
 			machine.End()

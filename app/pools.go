@@ -20,9 +20,9 @@ type pools struct {
 	batchGets  *drive.Pool[read.BatchGet]
 	pages      *drive.Pool[read.ScanPage]
 	commits    *drive.Pool[txn.Commit]
-	locks      *drive.Pool[acquirer]
-	heartbeats *drive.Pool[heartbeater]
-	releases   *drive.Pool[releaser]
+	locks      *drive.Pool[acquireMachine]
+	heartbeats *drive.Pool[heartbeatMachine]
+	releases   *drive.Pool[releaseMachine]
 	loads      *drive.Pool[flushMachine]
 	lateHolds  *drive.Pool[lateHold]
 	flushed    *drive.Pool[read.Buffered]
@@ -61,9 +61,9 @@ func newPools(driver *drive.Driver, transactional, plain key.Codec) *pools {
 		batchGets:  drive.NewPool[read.BatchGet](driver, transactional),
 		pages:      drive.NewPool[read.ScanPage](driver, transactional),
 		commits:    drive.NewPool[txn.Commit](driver, transactional).As("finish commit"),
-		locks:      drive.NewPool[acquirer](driver, transactional).As("give up locking"),
-		heartbeats: drive.NewPool[heartbeater](driver, transactional).As("keep locks alive"),
-		releases:   drive.NewPool[releaser](driver, transactional).As("release locks"),
+		locks:      drive.NewPool[acquireMachine](driver, transactional).As("give up locking"),
+		heartbeats: drive.NewPool[heartbeatMachine](driver, transactional).As("keep locks alive"),
+		releases:   drive.NewPool[releaseMachine](driver, transactional).As("release locks"),
 		lateHolds:  drive.NewPool[lateHold](driver, key.Codec{}),
 		loads:      drive.NewPool[flushMachine](driver, transactional).As("run load"),
 		flushed:    drive.NewPool[read.Buffered](driver, transactional),

@@ -180,7 +180,7 @@ func (t *Txn) recordLocks(p *txn.AcquireParams, found []txn.Held, forUpdateTS po
 	}
 	if pairs != nil {
 		t.recorded.Store(true)
-		l.Add(record.Locked, pairs, t.start, forUpdateTS)
+		l.Add(record.Locked, pairs, t.startTS, forUpdateTS)
 	}
 }
 
@@ -210,7 +210,7 @@ func (t *Txn) recordWrites(b *buffer.Buffer, locked [][]byte) {
 	}
 	if pairs != nil {
 		t.recorded.Store(true)
-		l.Add(record.Written, pairs, t.start)
+		l.Add(record.Written, pairs, t.startTS)
 	}
 }
 
@@ -228,7 +228,7 @@ func (c *Client) recordChange() func() {
 // recordOutcome records the transaction's outcome, if any of its keys were recorded.
 func (t *Txn) recordOutcome(outcome Outcome, commitTS ports.Timestamp) {
 	if t.recorded.Load() {
-		t.snapshot.client.recordOutcome(t.start, outcome, commitTS)
+		t.snapshot.client.recordOutcome(t.startTS, outcome, commitTS)
 	}
 }
 

@@ -139,7 +139,7 @@ func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (KV
 		return KV{}, false, nil
 	}
 	for {
-		if s.locks != nil && s.pageTS != 0 && s.pageTS != s.locks.scanTS() {
+		if s.locks != nil && s.pageTS != 0 && s.pageTS != s.locks.recordScan() {
 			s.restart(overlay)
 		}
 		pair, want := overlay.Next()
@@ -163,7 +163,7 @@ func (s *scan) nextPair(ctx context.Context, n int, overlay *buffer.Overlay) (KV
 			if overlay.FromView() {
 				return s.toKV(pair, true), true, nil
 			}
-			if found, exists := s.locks.current(pair); exists {
+			if found, exists := s.locks.applyLocked(pair); exists {
 				return s.toKV(found, false), true, nil
 			}
 		}

@@ -32,13 +32,13 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait b
 		timeout = jobPatience
 	}
 	if err := a.beginScatter(ctx, op, ids, timeout); err != nil {
-		return undecided(err)
+		return withUnknownOutcome(err)
 	}
 	for _, id := range ids {
 		for pause := scatterPause; wait; pause = min(2*pause, scatterPauseMost) {
 			reply, err := a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminScattering, Region: id})
 			if err != nil {
-				return undecided(err)
+				return withUnknownOutcome(err)
 			}
 			if !reply.Scattering {
 				break

@@ -8,29 +8,30 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SplitLargeWrites splits regions before a commit that writes more than 32 MiB into one of them, and lets PD spread the
-// parts over the stores. One store would otherwise have all of the work, and TiKV would split the region when it is
-// done. The transaction is committed also when a region cannot be split. That takes ten seconds at most, and no more
-// than a quarter of the time that the commit has.
+// SplitLargeWrites splits a region before a commit that writes more than 32 MiB into it, and has PD scatter the new
+// regions over the stores. Otherwise one store would handle all the writes, and TiKV would split the region only
+// afterwards. The commit proceeds even if a split fails. Splitting takes at most ten seconds, and at most a quarter of
+// the time until the commit's deadline.
 //
-// It suits an ordinary transaction that fills a new range. A [Pipelined] one writes little at a time, and ignores it.
+// The option suits an ordinary transaction that fills a new range. A [Pipelined] transaction writes little at a time,
+// and ignores it.
 func SplitLargeWrites() TxnOption { return splitLargeWrites{} }
 
 type splitLargeWrites struct{}
 
-func (splitLargeWrites) applyTxn(t *Txn) { t.commits.split = true }
+func (splitLargeWrites) applyTxn(t *Txn) { t.commitOpts.splitRegions = true }
 
-// splitTime is how long splits may delay a commit.
-const splitTime = 10 * time.Second
+// splitTimeout is the maximum time by which region splits may delay a commit.
+const splitTimeout = 10 * time.Second
 
-// splitRegions splits the regions that are about to get much data, if the options ask for it.
+// splitRegions implements [SplitLargeWrites]: it splits and scatters the regions that will receive large writes.
 func (t *Txn) splitRegions(ctx context.Context, op string, deadline ports.Instant) {
 	c := t.snapshot.client
-	if !t.commits.split || t.buffer.Size() <= c.settings.knobs.SplitBytes {
+	if !t.commitOpts.splitRegions || t.buffer.Size() <= c.settings.knobs.SplitBytes {
 		return
 	}
 	begin := c.driver.Now()
-	a := &Admin{client: c, until: begin.Add(min(splitTime, deadline.Sub(begin)/4))}
+	a := &Admin{client: c, until: begin.Add(min(splitTimeout, deadline.Sub(begin)/4))}
 	keys, err := t.splitKeys(ctx, op, a)
 	if err == nil && len(keys) > 0 {
 		var regions []Region
@@ -45,7 +46,8 @@ func (t *Txn) splitRegions(ctx context.Context, op string, deadline ports.Instan
 	}
 }
 
-// splitKeys returns the first of the written keys behind every SplitBytes of data that lie in one region.
+// splitKeys returns the keys at which to split. It cuts the sorted writes into chunks of SplitBytes, and returns the
+// first key of each chunk that is in the same region as the whole previous chunk.
 func (t *Txn) splitKeys(ctx context.Context, op string, a *Admin) (keys [][]byte, err error) {
 	codec := a.client.codecs[a.kind()]
 	view := t.buffer.View()

@@ -12,48 +12,46 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Txn is a transaction: it reads at its start timestamp, keeps its writes in memory, and
-// finds conflicts when it commits. It reads its own writes. Keys can be locked before: see
+// Txn is a transaction. It reads from a snapshot at its start timestamp, buffers its writes in memory, and detects
+// write conflicts when it commits. Reads see the transaction's own writes. To lock keys before the commit, see
 // [Txn.Lock].
 //
-// Reads may run beside each other in several goroutines. A write, a savepoint or
-// the end of the transaction beside anything else is [ErrConcurrentUse].
+// Several goroutines may read concurrently. A write, savepoint, commit or rollback that runs concurrently with any
+// other call causes [ErrConcurrentUse].
 type Txn struct {
-	// snapshot is read from; its timestamp is start, until a lock moves it.
+	// snapshot serves the reads. Its timestamp is the read timestamp: startTS, until a pessimistic lock advances it.
 	snapshot Snapshot
-	start    ports.Timestamp
+	startTS  ports.Timestamp
 	began    ports.Instant
-	gate     gate
-	// locks is nil unless the transaction is pessimistic, checks until it has a key to check.
+	guard    useGuard
+	// locks is nil unless the transaction is pessimistic. checks is nil until it is first needed.
 	locks  *txnLocks
 	checks *commitChecks
-	// again is set when a lock has failed in a way that another run may be spared.
-	again *rerun
-	// statement is the one that runs, nil for none.
-	statement atomic.Pointer[statement]
-	// commits are the options of the commit.
-	commits commitSettings
-	buffer  buffer.Buffer
-	// viewing is held to take a view of the buffer, which reads may do beside each
-	// other.
-	viewing sync.Mutex
-	// pipe carries the writes of a pipelined transaction to the stores, nil for others.
-	pipe *flusher
-	// hold is a GC barrier: with holds from the beginning, else when a pipelined transaction lasts. It is nil in other
-	// transactions.
-	hold  *Hold
-	holds bool
-	// chosen: start is that of [StartAt].
-	chosen bool
-	// managed: Update ends the transaction.
+	// retry is set when a lock request or a flush has failed with an error after which Update retries the transaction.
+	retry *retryCause
+	// statement is the running Statement, or nil.
+	statement  atomic.Pointer[statement]
+	commitOpts commitSettings
+	buffer     buffer.Buffer
+	// viewMu serializes calls of buffer.View, since scans may start concurrently.
+	viewMu sync.Mutex
+	// flusher is nil unless the transaction is pipelined.
+	flusher *flusher
+	// gcHold is the transaction's GC barrier. With holdsGC ([HoldGC]) it is acquired when the transaction begins; a
+	// pipelined transaction otherwise acquires it after gcHoldAge. It is nil in other transactions.
+	gcHold  *Hold
+	holdsGC bool
+	// explicitStart is set if startTS comes from [StartAt].
+	explicitStart bool
+	// managed is set if Update commits or rolls back the transaction, and the application must not.
 	managed bool
-	// closed: Close of the client has ended the transaction.
-	closed atomic.Bool
-	// recorded: the client's record has keys of the transaction.
+	// closedByClient is set if [Client.Close] has rolled the transaction back.
+	closedByClient atomic.Bool
+	// recorded is set once the audit record contains a key of the transaction.
 	recorded atomic.Bool
 }
 
-// Begin starts a transaction at the present timestamp. Callers should defer its Rollback, which does nothing after a
+// Begin starts a transaction at the current timestamp. Callers should defer its Rollback, which does nothing after a
 // commit.
 func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err error) {
 	const op = "begin"
@@ -64,63 +62,63 @@ func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err erro
 	return c.begin(ctx, op, c.deadline(ctx), opts, 1)
 }
 
-// begin begins a transaction that is run for the given time.
+// begin starts a transaction. attempt counts the attempts of Update from 1; only the first attempt uses [StartAt].
 func (c *Client) begin(
-	ctx context.Context, op string, deadline ports.Instant, opts []TxnOption, run int,
+	ctx context.Context, op string, deadline ports.Instant, opts []TxnOption, attempt int,
 ) (*Txn, error) {
 	t := &Txn{snapshot: Snapshot{client: c, options: c.settings.reads()}}
-	t.apply(c.settings.txnDefaults, opts)
-	if t.chosen && run > 1 {
-		t.start, t.chosen = 0, false
+	t.applyOptions(c.settings.txnDefaults, opts)
+	if t.explicitStart && attempt > 1 {
+		t.startTS, t.explicitStart = 0, false
 	}
-	if err := t.check(op); err != nil {
+	if err := t.checkOptions(op); err != nil {
 		return nil, err
 	}
-	if err := t.draw(ctx, op, deadline); err != nil {
+	if err := t.assignStartTS(ctx, op, deadline); err != nil {
 		return nil, err
 	}
-	t.snapshot.ts = t.start
+	t.snapshot.ts = t.startTS
 	t.buffer.Reset(&c.bufferLimits)
-	if t.commits.pessimistic {
+	if t.commitOpts.pessimistic {
 		t.locks = newTxnLocks(t)
 	}
-	if t.holds || t.pipe != nil {
-		t.hold = &Hold{client: c, ts: t.start}
+	if t.holdsGC || t.flusher != nil {
+		t.gcHold = &Hold{client: c, ts: t.startTS}
 	}
-	if t.holds {
-		if err := t.hold.acquire(ctx, op, deadline); err != nil {
+	if t.holdsGC {
+		if err := t.gcHold.acquire(ctx, op, deadline); err != nil {
 			return nil, err
 		}
 	}
-	if t.pipe != nil {
-		t.pipe.open(ctx, t)
+	if t.flusher != nil {
+		t.flusher.open(ctx, t)
 	}
 	return t, nil
 }
 
-// StartTS returns the timestamp at which the transaction began. It is also the read timestamp,
-// unless [Txn.Lock] has moved that.
-func (t *Txn) StartTS() ports.Timestamp { return t.start }
+// StartTS returns the transaction's start timestamp. It is also the read timestamp, unless [Txn.Lock] has advanced the
+// read timestamp.
+func (t *Txn) StartTS() ports.Timestamp { return t.startTS }
 
-// Len returns the number of keys that the transaction has written or deleted. It stays after the end of the
-// transaction. During a write in another goroutine it is 0. A [Pipelined] transaction counts only the keys in memory.
+// Len returns the number of keys that the transaction has written or deleted. It remains valid after the transaction
+// has finished. It returns 0 while another goroutine is writing. A [Pipelined] transaction counts only the keys in
+// memory.
 func (t *Txn) Len() int { return t.measure((*buffer.Buffer).Len) }
 
-// Size returns the bytes of these keys and their values, which [Limits] bounds; see [Txn.Len].
+// Size returns the bytes of the keys that [Txn.Len] counts and of their values. [Limits] bounds this size.
 func (t *Txn) Size() int { return t.measure((*buffer.Buffer).Size) }
 
-func (t *Txn) measure(by func(*buffer.Buffer) int) int {
-	switch e := t.gate.read(); {
-	case e == entered:
-		defer t.gate.leaveRead()
-	case e == occupied, !t.gate.quiet():
+func (t *Txn) measure(stat func(*buffer.Buffer) int) int {
+	switch e := t.guard.enterRead(); {
+	case e == guardOK:
+		defer t.guard.leaveRead()
+	case e == guardBusy, !t.guard.noWriter():
 		return 0
 	}
-	return by(&t.buffer) + t.pipe.measure(by)
+	return stat(&t.buffer) + t.flusher.measure(stat)
 }
 
-// Get returns the value of a key as the transaction sees it, [ErrNotFound] when it is
-// absent.
+// Get returns the value of a key as the transaction sees it, or [ErrNotFound] if the key does not exist.
 func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	const op = "get"
 	defer t.snapshot.client.observe(&ctx, &err, op, 1, t.snapshot.options.cost).end(&err)
@@ -133,11 +131,11 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	if err := t.enterRead(op); err != nil {
 		return nil, err
 	}
-	defer t.gate.leaveRead()
+	defer t.guard.leaveRead()
 	if err := t.checkLostLocks(ctx, op); err != nil {
 		return nil, err
 	}
-	value, state := t.own(key)
+	value, state := t.getLocal(key)
 	switch state {
 	case buffer.Present:
 		return bytes.Clone(value), nil
@@ -145,14 +143,14 @@ func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 		return nil, ErrNotFound
 	case buffer.Absent:
 	}
-	if t.pipe != nil {
-		return t.pipe.get(ctx, op, key)
+	if t.flusher != nil {
+		return t.flusher.get(ctx, op, key)
 	}
 	return t.snapshot.get(ctx, op, key)
 }
 
-// BatchGet returns the values of many keys as the transaction sees them. Absent keys
-// have no pair in the result.
+// BatchGet returns the values of several keys as the transaction sees them. Keys that do not exist have no pair in the
+// result.
 func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) {
 	const op = "batch get"
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
@@ -167,16 +165,16 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 	if err := t.enterRead(op); err != nil {
 		return nil, err
 	}
-	defer t.gate.leaveRead()
+	defer t.guard.leaveRead()
 	if err := t.checkLostLocks(ctx, op); err != nil {
 		return nil, err
 	}
 	var own Pairs
 	if t.buffer.Len() > 0 || t.locks != nil {
-		sorted, own = t.takeOwn(sorted)
+		sorted, own = t.batchGetLocal(sorted)
 	}
-	if t.pipe != nil {
-		flushed, rest, err := t.pipe.lookup(ctx, op, sorted)
+	if t.flusher != nil {
+		flushed, rest, err := t.flusher.lookup(ctx, op, sorted)
 		if err != nil {
 			return nil, err
 		}
@@ -189,21 +187,21 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 	return mergePairs(own, read), nil
 }
 
-// own returns what the transaction sees of a key without a request: what it has written, or the version that it has
-// locked. A key for which it has neither counts as read.
-func (t *Txn) own(key []byte) ([]byte, buffer.State) {
+// getLocal looks a key up without a request: first in the write buffer, then among the locked versions. If neither has
+// the key, a pessimistic transaction records it as read.
+func (t *Txn) getLocal(key []byte) ([]byte, buffer.State) {
 	if value, state := t.buffer.Get(key); state != buffer.Absent {
 		return value, state
 	}
 	return t.locks.get(key)
 }
 
-// takeOwn splits sorted keys into those that must be read and the pairs of those
-// that the transaction has written itself, or locked.
-func (t *Txn) takeOwn(sorted [][]byte) (rest [][]byte, own Pairs) {
+// batchGetLocal applies getLocal to sorted keys. It returns the keys that must be read from the stores, and the pairs
+// found locally.
+func (t *Txn) batchGetLocal(sorted [][]byte) (rest [][]byte, own Pairs) {
 	rest = sorted[:0]
 	for _, k := range sorted {
-		value, state := t.own(k)
+		value, state := t.getLocal(k)
 		switch state {
 		case buffer.Absent:
 			rest = append(rest, k)
@@ -215,13 +213,13 @@ func (t *Txn) takeOwn(sorted [][]byte) (rest [][]byte, own Pairs) {
 	return rest, own
 }
 
-// Scan reads a range as the transaction sees it; see [Snapshot.Scan]. It sees the
-// transaction's own writes as they were when the loop began: the loop may write, and
-// does not meet what it wrote. A pair whose key it has locked since has the locked value.
+// Scan reads a range as the transaction sees it; see [Snapshot.Scan]. It sees the transaction's own writes as they were
+// when the loop began: the loop body may write, and the scan does not return those writes. If the transaction locks a
+// key during the loop, the scan returns the locked value of that key.
 func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "scan"
 	return loop(t.snapshot.client, ctx, op, t.snapshot.options.cost, func(ctx context.Context, yield pairLoop) {
-		s := scan{op: op, pages: &txnPages{txn: t}}
+		s := scan{op: op, pages: &txnPager{txn: t}}
 		view, err := t.beginScan(ctx, &s, opts)
 		if err != nil {
 			yield(KV{}, err)
@@ -231,7 +229,7 @@ func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
 	})
 }
 
-// beginScan checks a scan, and returns the transaction's own writes as they are now.
+// beginScan validates a scan, and returns a view of the transaction's current writes.
 func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer.View, error) {
 	if err := t.checkNotPipelined(s.op, "Scan"); err != nil {
 		return buffer.View{}, err
@@ -242,49 +240,49 @@ func (t *Txn) beginScan(ctx context.Context, s *scan, opts []ScanOption) (buffer
 	if err := t.enterRead(s.op); err != nil {
 		return buffer.View{}, err
 	}
-	defer t.gate.leaveRead()
+	defer t.guard.leaveRead()
 	if err := t.checkLostLocks(ctx, s.op); err != nil {
 		return buffer.View{}, err
 	}
 	s.locks = t.locks
-	s.locks.scanTS()
-	t.viewing.Lock()
-	defer t.viewing.Unlock()
+	s.locks.recordScan()
+	t.viewMu.Lock()
+	defer t.viewMu.Unlock()
 	return t.buffer.View(), nil
 }
 
-// txnPages reads pages while the transaction lives.
-type txnPages struct{ txn *Txn }
+// txnPager is the pager of a transaction's scan. It enters the guard for each page, and fails once the transaction has
+// finished.
+type txnPager struct{ txn *Txn }
 
-func (p *txnPages) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) {
+func (p *txnPager) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) {
 	if err := p.txn.enterRead(s.op); err != nil {
 		return nil, err
 	}
-	defer p.txn.gate.leaveRead()
-	s.pageTS = p.txn.locks.scanTS()
+	defer p.txn.guard.leaveRead()
+	s.pageTS = p.txn.locks.recordScan()
 	return p.txn.page(ctx, s, limit)
 }
 
-func (p *txnPages) check(op string) error {
-	if !p.txn.gate.open() {
-		return p.txn.refuse(op, closed)
+func (p *txnPager) check(op string) error {
+	if !p.txn.guard.isOpen() {
+		return p.txn.guardError(op, guardFinished)
 	}
 	return nil
 }
 
-// page reads a page, with the versions that the transaction has locked.
+// page reads a page from the snapshot, and overlays it with the versions that the transaction has locked.
 func (t *Txn) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) {
 	before := s.rest
 	page, err := t.snapshot.page(ctx, s, limit)
 	if err != nil || t.locks == nil {
 		return page, err
 	}
-	locked := query(t.locks, (*pessimistic.Session).Versions)
+	locked := withSession(t.locks, (*pessimistic.Session).Versions)
 	return s.mergeLocked(page, coveredRange(before, s.rest, s.more, s.settings.reverse), &locked), nil
 }
 
-// Put sets a key when the transaction commits. An empty value is refused: TiKV's
-// transactions keep none.
+// Put sets a key when the transaction commits. It rejects an empty value, which TiKV's transactions cannot store.
 func (t *Txn) Put(key, value []byte) error {
 	const op = "put"
 	if err := t.enterKeyWrite(op); err != nil {
@@ -294,14 +292,13 @@ func (t *Txn) Put(key, value []byte) error {
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
-	return t.accept(op, key, value, t.buffer.Put(key, value))
+	return t.bufferError(op, key, value, t.buffer.Put(key, value))
 }
 
-// Insert sets a key that must be absent. That is checked when the transaction
-// commits, which fails with [ErrKeyExists] if the key is there; a key that this
-// transaction has put itself is refused at once. In a [Pessimistic] transaction it is
-// checked as soon as the key is locked, unless [DeferUniqueness] is set. A key that is inserted
-// and deleted again is only checked, so that another transaction can insert it at the same time.
+// Insert sets a key that must not exist. If it does exist, the commit fails with [ErrKeyExists]; if this transaction
+// has put the key, Insert fails at once. A [Pessimistic] transaction checks the key as soon as it is locked, unless
+// [DeferUniqueness] is set. A key that is inserted and then deleted is checked but not locked, so another transaction
+// can insert it concurrently.
 func (t *Txn) Insert(key, value []byte) error {
 	const op = "insert"
 	if err := t.enterKeyWrite(op); err != nil {
@@ -314,10 +311,10 @@ func (t *Txn) Insert(key, value []byte) error {
 	if err := t.checkInsert(op, key); err != nil {
 		return err
 	}
-	return t.accept(op, key, value, t.buffer.Insert(key, value))
+	return t.bufferError(op, key, value, t.buffer.Insert(key, value))
 }
 
-// Delete removes a key when the transaction commits, whether it is there or not.
+// Delete removes a key when the transaction commits. The key need not exist.
 func (t *Txn) Delete(key []byte) error {
 	const op = "delete"
 	if err := t.enterKeyWrite(op); err != nil {
@@ -327,49 +324,51 @@ func (t *Txn) Delete(key []byte) error {
 	if err := t.checkNotShared(op, key); err != nil {
 		return err
 	}
-	return t.accept(op, key, nil, t.buffer.Delete(key))
+	return t.bufferError(op, key, nil, t.buffer.Delete(key))
 }
 
-// enter lets a write in; it must leave.
-func (t *Txn) enter(op string) error {
+// enterWrite enters the guard exclusively, if the client is open and the transaction can still commit. After success
+// the caller must call guard.leaveWrite.
+func (t *Txn) enterWrite(op string) error {
 	if t.snapshot.client.closed.Load() {
 		return refused(op, ErrClosed, "", "")
 	}
-	if e := t.gate.write(); e != entered {
-		return t.refuse(op, e)
+	if e := t.guard.enterWrite(); e != guardOK {
+		return t.guardError(op, e)
 	}
-	if err := t.doomed(op); err != nil {
-		t.gate.leaveWrite()
+	if err := t.checkCommittable(op); err != nil {
+		t.guard.leaveWrite()
 		return err
 	}
 	return nil
 }
 
-// enterRead lets a read in, which leaves with gate.leaveRead.
+// enterRead enters the guard as a reader, if the transaction can still commit. After success the caller must call
+// guard.leaveRead.
 func (t *Txn) enterRead(op string) error {
-	if e := t.gate.read(); e != entered {
-		return t.refuse(op, e)
+	if e := t.guard.enterRead(); e != guardOK {
+		return t.guardError(op, e)
 	}
-	if err := t.doomed(op); err != nil {
-		t.gate.leaveRead()
+	if err := t.checkCommittable(op); err != nil {
+		t.guard.leaveRead()
 		return err
 	}
 	return nil
 }
 
-// refuse says why the gate did not let a call in.
-func (t *Txn) refuse(op string, e entry) *Error {
+// guardError returns the error for a call that the guard has rejected.
+func (t *Txn) guardError(op string, e guardResult) *Error {
 	switch {
-	case e == closed && t.closed.Load():
+	case e == guardFinished && t.closedByClient.Load():
 		return refused(op, ErrClosed, "", "")
-	case e == closed:
+	case e == guardFinished:
 		return refused(op, ErrFinished, "", "")
 	}
 	return refused(op, ErrConcurrentUse, "", "")
 }
 
-// accept translates the buffer's answer to a write.
-func (t *Txn) accept(op string, key, value []byte, r buffer.Refusal) error {
+// bufferError converts the write buffer's result for a write into an error, or nil if the write was accepted.
+func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error {
 	limits := &t.snapshot.client.settings.limits
 	size := len(key) + len(value)
 	switch r {
@@ -395,10 +394,10 @@ func (t *Txn) accept(op string, key, value []byte, r buffer.Refusal) error {
 	return refused(op, ErrInternal, "", "unknown refusal")
 }
 
-// Rollback ends the transaction without committing it. Nothing was written, so that
-// nothing is sent, except that a pessimistic transaction gives up its locks: the call waits
-// for that until ctx ends. After a commit, or a second time, it does nothing; beside a write
-// or a commit it is [ErrConcurrentUse].
+// Rollback finishes the transaction without committing it. An optimistic transaction has only buffered its writes, and
+// sends no request. A [Pessimistic] or [Pipelined] transaction releases its locks, and the call waits for the stores
+// until ctx is done. Rollback does nothing if the transaction has already finished. It returns [ErrConcurrentUse]
+// during a concurrent write or commit.
 func (t *Txn) Rollback(ctx context.Context) (err error) {
 	const op = "rollback"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
@@ -406,17 +405,17 @@ func (t *Txn) Rollback(ctx context.Context) (err error) {
 	case ctx == nil:
 		return misuse(op, "context", "nil")
 	case t.managed:
-		return misuse(op, "transaction", "Update ends it")
+		return misuse(op, "transaction", "Update commits or rolls it back")
 	case t.statement.Load() != nil:
 		return misuse(op, "transaction", "it is running a Statement")
 	}
-	switch t.gate.abandon() {
-	case occupied:
+	switch t.guard.tryAbort() {
+	case guardBusy:
 		return refused(op, ErrConcurrentUse, "", "")
-	case entered:
-		t.hold.releaseAsync()
-		t.unlock(ctx)
-	case closed:
+	case guardOK:
+		t.gcHold.releaseAsync()
+		t.releaseLocks(ctx)
+	case guardFinished:
 	}
 	return nil
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Commit commits the transaction and ends it, whatever it returns. On an error [OutcomeOf] returns what became of it.
-// When ctx ends before the commit may have been decided, the transaction is aborted; afterwards the call only stops
-// waiting, and the outcome is [Unknown].
+// Commit commits the transaction. The transaction is finished afterwards, even if Commit fails; [OutcomeOf] returns the
+// outcome of an error. If ctx is done before a request that can commit the transaction was sent, the transaction is
+// aborted. If ctx is done later, the call only stops waiting, and the outcome is [Unknown].
 func (t *Txn) Commit(ctx context.Context) (_ Commit, err error) {
 	const op = "commit"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
 	if t.managed {
-		return Commit{}, misuse(op, "transaction", "Update ends it")
+		return Commit{}, misuse(op, "transaction", "Update commits or rolls it back")
 	}
 	if ctx == nil {
 		return Commit{}, misuse(op, "context", "nil")
@@ -30,26 +30,28 @@ func (t *Txn) Commit(ctx context.Context) (_ Commit, err error) {
 	return t.commit(ctx, op, t.snapshot.client.deadline(ctx), &o)
 }
 
-// commit commits, and leaves in o what Update's policy has to know.
+// commit commits the transaction, and stores the detailed outcome in o for the caller's retry policy.
 func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) (Commit, error) {
 	c := t.snapshot.client
-	if e := t.gate.write(); e != entered {
-		return Commit{}, t.uncommitted(ctx, op, e)
+	if e := t.guard.enterWrite(); e != guardOK {
+		return Commit{}, t.rejectCommit(ctx, op, e)
 	}
-	if t.statement.Load() != nil { // in a goroutine that was left behind
-		t.gate.leaveWrite()
-		return Commit{}, t.uncommitted(ctx, op, occupied)
+	if t.statement.Load() != nil { // a goroutine that outlived Update's function runs a Statement
+		t.guard.leaveWrite()
+		return Commit{}, t.rejectCommit(ctx, op, guardBusy)
 	}
-	defer t.hold.releaseAsync()
-	t.pipe.beginFinish()
-	empty := t.buffer.Len() == 0 && t.checks.empty() && query(t.locks, (*pessimistic.Session).Len) == 0 && !t.pipe.begun()
-	if empty && t.pipe.checkCommittable(op) == nil && t.doomed(op) == nil { // otherwise writes may have been refused
+	defer t.gcHold.releaseAsync()
+	t.flusher.beginFinish()
+	empty := t.buffer.Len() == 0 && t.checks.empty() && withSession(t.locks, (*pessimistic.Session).Len) == 0 &&
+		!t.flusher.hasStarted()
+	// A failed transaction is not committed as empty: its buffer may be empty only because writes were rejected.
+	if empty && t.flusher.checkCommittable(op) == nil && t.checkCommittable(op) == nil {
 		o.Kind = txn.Committed
-		t.gate.end(Committed)
-		return t.report(Commit{}), nil
+		t.guard.finish(Committed)
+		return t.reportResult(Commit{}), nil
 	}
-	commit, err := t.carryOut(ctx, op, deadline, o)
-	t.pipe.chargeCall(ctx)
+	commit, err := t.commitNonEmpty(ctx, op, deadline, o)
+	t.flusher.chargeCall(ctx)
 	if c.hooks != nil {
 		keys, bytes := t.writeTotals()
 		c.ended(ctx, CommitEnd{Outcome: OutcomeOf(err), Commit: commit, Keys: keys, Bytes: bytes, Err: err})
@@ -57,20 +59,20 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	return commit, err
 }
 
-// carryOut commits a transaction that has something to commit.
-func (t *Txn) carryOut(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) (Commit, error) {
+// commitNonEmpty commits a transaction that has writes, locks or checks. The caller has entered the guard as a writer.
+func (t *Txn) commitNonEmpty(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) (Commit, error) {
 	if err := t.readyCommit(ctx, op); err != nil {
 		o.Kind = txn.Aborted
-		t.gate.end(Aborted)
-		t.unlock(ctx)
+		t.guard.finish(Aborted)
+		t.releaseLocks(ctx)
 		return Commit{}, err
 	}
-	if t.pipe.begun() {
-		return t.pipe.commit(ctx, op, o)
+	if t.flusher.hasStarted() {
+		return t.flusher.commit(ctx, op, o)
 	}
-	if err := t.pipe.checkCommittable(op); err != nil { // writes may have been refused
+	if err := t.flusher.checkCommittable(op); err != nil { // writes may have been rejected
 		o.Kind = txn.Aborted
-		t.gate.end(Aborted)
+		t.guard.finish(Aborted)
 		return Commit{}, err
 	}
 	t.splitRegions(ctx, op, deadline)
@@ -79,58 +81,59 @@ func (t *Txn) carryOut(ctx context.Context, op string, deadline ports.Instant, o
 	if t.locks != nil {
 		mode, err = t.commitPessimistic(ctx, op, deadline, o)
 	} else {
-		mode, err = t.decide(ctx, op, deadline, o, &commitRun{locks: t.checks.locks()})
+		mode, err = t.runCommit(ctx, op, deadline, o, &commitAttempt{locks: t.checks.locks()})
 	}
-	t.gate.end(OutcomeOf(err))
+	t.guard.finish(OutcomeOf(err))
 	if err != nil {
 		return Commit{}, err
 	}
-	return t.report(Commit{TS: o.CommitTS, Mode: mode}), nil
+	return t.reportResult(Commit{TS: o.CommitTS, Mode: mode}), nil
 }
 
-// uncommitted returns the error of a commit that did not begin, because another call uses the transaction or has ended
-// it. The outcome is that of the other call. A transaction of Update is committed by Update alone, and so is given up
-// here.
-func (t *Txn) uncommitted(ctx context.Context, op string, e entry) error {
-	err := t.refuse(op, e)
+// rejectCommit returns the error of a commit that could not begin, because another call is using the transaction or has
+// finished it. The error carries the outcome stored in the guard. Update does not try to commit twice, so rejectCommit
+// rolls a managed transaction back.
+func (t *Txn) rejectCommit(ctx context.Context, op string, e guardResult) error {
+	err := t.guardError(op, e)
 	if t.managed {
-		t.gate.discard()
-		t.hold.releaseAsync()
-		t.unlock(ctx)
+		t.guard.forceAbort()
+		t.gcHold.releaseAsync()
+		t.releaseLocks(ctx)
 	}
-	err.Outcome = t.gate.outcome()
+	err.Outcome = t.guard.outcome()
 	return err
 }
 
-// commitRun is what one run of the commit machine needs beside the write buffer.
-type commitRun struct {
+// commitAttempt holds the inputs of one run of the commit machine, apart from the write buffer, and one result.
+type commitAttempt struct {
 	locks txn.Locks
-	// flushed is what a pipelined transaction has locked.
+	// flushed describes the locks of a pipelined transaction, and is nil otherwise.
 	flushed *txn.Flushed
-	// abort rolls back what an earlier run has prewritten.
+	// abort makes the machine roll back the keys that an earlier attempt has prewritten.
 	abort bool
-	// contention is set to the keys that a pessimistic transaction has to lock before another run.
+	// contention returns the keys that a pessimistic transaction must lock before the next attempt.
 	contention txn.Contention
 }
 
-// decide runs the commit's machine. After a contention nothing is decided, and there is no error.
-func (t *Txn) decide(
-	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome, r *commitRun,
+// driveCommit runs the commit machine once. If the attempt ends with r.contention set, the outcome is still open and
+// the error is nil.
+func (t *Txn) runCommit(
+	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome, r *commitAttempt,
 ) (CommitMode, error) {
 	c, flushed := t.snapshot.client, r.flushed
-	begin, pace := c.driver.Now(), int(c.pace.Load())
+	begin, concurrency := c.driver.Now(), int(c.pace.Load())
 	t.recordWrites(&t.buffer, r.locks.Keys)
 	operation := poolsOf(c).commits.Op()
 	operation.Machine.Init(txn.Params{
-		StartTS: t.start, Began: t.began, View: t.buffer.View(), Locks: r.locks, Deadline: c.beyond(ctx, deadline),
+		StartTS: t.startTS, Began: t.began, View: t.buffer.View(), Locks: r.locks, Deadline: c.beyond(ctx, deadline),
 		Leaves: deadline, Attributes: t.snapshot.options.attributes,
-		Fast: !t.commits.twoPhaseOnly && c.fast(ctx), Causal: t.commits.causal,
-		CommitAfter: t.commits.after, FailOnLock: t.commits.failOnLock, Check: t.commits.check != nil, Flushed: flushed,
-		Pace: pace, Abort: r.abort,
+		Fast: !t.commitOpts.twoPhaseOnly && c.fast(ctx), Causal: t.commitOpts.causal,
+		CommitAfter: t.commitOpts.after, FailOnLock: t.commitOpts.failOnLock, Check: t.commitOpts.checkTS != nil,
+		Flushed: flushed, Pace: concurrency, Abort: r.abort,
 	})
-	run := runCommit(ctx, t, operation)
-	commitResult(&operation.Machine, run, o)
-	if o.Pace != pace && o.Pace > 0 {
+	runErr := driveCommit(ctx, t, operation)
+	commitResult(&operation.Machine, runErr, o)
+	if o.Pace != concurrency && o.Pace > 0 {
 		c.pace.Store(int32(o.Pace))
 	}
 	if r.contention = operation.Machine.Contention(); len(r.contention.Keys) > 0 {
@@ -142,36 +145,36 @@ func (t *Txn) decide(
 		primary = bytes.Clone(operation.Machine.Primary())
 	}
 	if o.Kind == txn.Unknown && flushed == nil {
-		c.resolveLater(t, primary, operation.Machine.Locked())
+		c.resolveInBackground(t, primary, operation.Machine.Locked())
 	}
 	operation.Release()
 	mode := commitModes[o.Mode]
-	if o.Kind == txn.Unknown && c.settings.fastCommits && t.inquire(ctx, primary, deadline, o) {
+	if o.Kind == txn.Unknown && c.settings.fastCommits && t.resolveUnknown(ctx, primary, deadline, o) {
 		mode = ModeUnknown
 	}
 	outcome := commitOutcome(o.Kind)
-	t.noteOutcome(outcome, o.CommitTS, begin)
+	t.reportOutcome(outcome, o.CommitTS, begin)
 	if outcome == Committed {
 		return mode, nil
 	}
-	e := failed(ctx, op, outcome, run, &o.Failure)
-	e.StartTS, e.primary, e.keyspace = t.start, primary, t.snapshot.client.space()
+	e := failed(ctx, op, outcome, runErr, &o.Failure)
+	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.space()
 	return 0, e
 }
 
-// noteOutcome reports the end of a commit that began at an instant to the record and the observer.
-func (t *Txn) noteOutcome(outcome Outcome, commitTS ports.Timestamp, begin ports.Instant) {
+// reportOutcome reports a commit's outcome to the audit record and the observer. begin is the start of the commit.
+func (t *Txn) reportOutcome(outcome Outcome, commitTS ports.Timestamp, begin ports.Instant) {
 	c := t.snapshot.client
 	t.recordOutcome(outcome, commitTS)
 	keys, _ := t.writeTotals()
 	c.committed(outcome, keys, c.driver.Now().Sub(begin))
 }
 
-// commitResult sets o to what a commit came to, also when it did not run to its answer:
-// nothing is known then, unless what decides it had not been sent.
-func commitResult(m *txn.Commit, run error, o *txn.Outcome) {
+// commitResult stores the commit machine's outcome in o. If the machine was interrupted (runErr is not nil), the
+// outcome is unknown if a request that can commit the transaction may have been applied, and aborted otherwise.
+func commitResult(m *txn.Commit, runErr error, o *txn.Outcome) {
 	switch {
-	case run == nil:
+	case runErr == nil:
 		*o = m.Outcome()
 	case m.Committing():
 		*o = txn.Outcome{Kind: txn.Unknown}
@@ -180,56 +183,58 @@ func commitResult(m *txn.Commit, run error, o *txn.Outcome) {
 	}
 }
 
-// commitPessimistic locks what the commit needs and commits, as [pessimistic.Session.Commit] decides.
+// commitPessimistic acquires the locks that the commit still needs, and commits. [pessimistic.Session.Commit] chooses
+// the steps.
 func (t *Txn) commitPessimistic(
 	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome,
 ) (CommitMode, error) {
-	defer t.unlock(ctx) // what no commit machine has taken over
+	defer t.releaseLocks(ctx) // releases the locks that no commit machine has taken over
 	c := t.snapshot.client
 	if f := t.locks.lost.Load(); f != nil {
-		return 0, t.notLocked(t.lockError(ctx, op, nil, f), o)
+		return 0, t.abortBeforeCommit(t.lockError(ctx, op, nil, f), o)
 	}
-	if err := c.hold(op); err != nil {
-		return 0, t.notLocked(err, o)
+	if err := c.enterLockCall(op); err != nil {
+		return 0, t.abortBeforeCommit(err, o)
 	}
 	defer c.driver.Leave()
-	call := t.newLockCall(ctx, op, deadline, &lockSettings{noWait: t.commits.failOnLock})
+	call := t.newLockCall(ctx, op, deadline, &lockSettings{noWait: t.commitOpts.failOnLock})
 	call.outcome = o
 	done := call.run(func(s *pessimistic.Session) pessimistic.Action {
-		return s.Commit(&t.buffer, &t.commitChecks().assertions)
+		return s.Commit(&t.buffer, &t.ensureChecks().assertions)
 	})
 	if done.Verdict == pessimistic.OK {
 		return call.mode, call.err
 	}
-	if call.undecided != 0 {
-		t.noteOutcome(Aborted, 0, call.undecided)
+	if call.contendedAt != 0 {
+		t.reportOutcome(Aborted, 0, call.contendedAt)
 	}
-	return 0, t.notLocked(call.errorOf(&done.End), o)
+	return 0, t.abortBeforeCommit(call.errorOf(&done.End), o)
 }
 
-// commit runs the commit machine for an action.
+// commit performs a Commit or Rollback action by running the commit machine.
 func (c *lockCall) commit(a *pessimistic.Action) (_ pessimistic.Result, err error) {
 	t := c.txn
-	a.Locks.Late, a.Locks.Claims = a.Locks.Late || t.locks.late.Load(), t.checks.assertions.View()
-	c.sent = t.began // a heartbeat that starts again does not know when the last one was sent
-	run := commitRun{locks: a.Locks, abort: a.Kind == pessimistic.Rollback}
-	c.undecided = t.snapshot.client.driver.Now()
-	if c.mode, err = t.decide(c.ctx, c.op, c.deadline, c.outcome, &run); run.contention.Keys == nil {
-		c.undecided = 0
+	a.Locks.Late, a.Locks.Claims = a.Locks.Late || t.locks.relockInFlight.Load(), t.checks.assertions.View()
+	c.lockedAt = t.began // a restarted heartbeat does not know when the TTL was last extended
+	attempt := commitAttempt{locks: a.Locks, abort: a.Kind == pessimistic.Rollback}
+	c.contendedAt = t.snapshot.client.driver.Now()
+	if c.mode, err = t.runCommit(c.ctx, c.op, c.deadline, c.outcome, &attempt); attempt.contention.Keys == nil {
+		c.contendedAt = 0
 	}
-	return pessimistic.Result{Contention: run.contention}, err
+	return pessimistic.Result{Contention: attempt.contention}, err
 }
 
-// notLocked turns the error of a lock that the commit needs into that of the commit.
-func (t *Txn) notLocked(err error, o *txn.Outcome) error {
+// abortBeforeCommit converts an error in acquiring the commit's locks into the error of an aborted commit, and sets o
+// accordingly.
+func (t *Txn) abortBeforeCommit(err error, o *txn.Outcome) error {
 	*o = txn.Outcome{Kind: txn.Aborted}
-	if t.again != nil && errors.Is(err, t.again.err) {
-		*o = t.again.outcome
+	if t.retry != nil && errors.Is(err, t.retry.err) {
+		*o = t.retry.outcome
 	}
 	var e *Error
 	if errors.As(err, &e) {
 		e.Outcome = Aborted
-		if e.Code == ErrLocked { // by FailOnLock
+		if e.Code == ErrLocked { // caused by FailOnLock
 			e.Code, o.Failure.Code = ErrConflict, sm.FailConflict
 		}
 	}

@@ -11,32 +11,34 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// holdAge is the age at which a pessimistic or pipelined transaction sets a GC barrier.
-const holdAge = time.Minute
+// gcHoldAge is the age at which a pessimistic or pipelined transaction sets a GC barrier.
+const gcHoldAge = time.Minute
 
-// heartbeat is what a transaction shares with the machine that keeps its primary alive. A garbage collection resolves
-// the locks of all transactions below its safe point, also of live ones. So a transaction that lasts sets a GC barrier
-// at its start_ts, until it has no locks any more or is too old to be committed.
+// heartbeat is the state shared by a pessimistic transaction and the machine that extends its primary's TTL. Garbage
+// collection resolves the locks of all transactions below the safe point, including live transactions. A long
+// transaction therefore sets a GC barrier at its start_ts, and keeps it until it has no locks or is too old to commit.
 type heartbeat struct {
-	locks *txnLocks
-	kept  drive.Kept
-	// hold is the barrier, and due when it is set.
-	hold *Hold
-	due  ports.Instant
-	// stopped: the machine is told to end. stepping: it is in a step, in which it may lock the primary again.
+	locks   *txnLocks
+	machine drive.Kept
+	// gcHold is the GC barrier, and holdAt is the instant at which to acquire it.
+	gcHold *Hold
+	holdAt ports.Instant
+	// stopped is set when the machine is told to stop. stepping is set while the machine is in Step, where it may send a
+	// request that locks the primary again.
 	stopped, stepping atomic.Bool
 }
 
-// heartbeater is the machine of a heartbeat.
-type heartbeater struct {
+// heartbeatMachine wraps [txn.KeepAlive]. It reports lost locks to the transaction, and acquires the GC barrier when it
+// is due.
+type heartbeatMachine struct {
 	txn.KeepAlive
 	shared *heartbeat
 }
 
 // Step implements [sm.Machine].
-func (m *heartbeater) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	// The cancel arrives some time after the stop. A commit that has begun by then must either know that the primary
-	// may be locked again, or be sure that it will not.
+func (m *heartbeatMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	// The cancel event arrives some time after stop is called. A commit that begins in between must either know that the
+	// primary may be locked again, or be sure that it will not be.
 	h := m.shared
 	h.stepping.Store(true)
 	defer h.stepping.Store(false)
@@ -46,90 +48,92 @@ func (m *heartbeater) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.KeepAlive.Step(env, ev, out)
 	if m.Relocking() {
 		h.locks.unverified.Store(true)
-		h.locks.late.Store(true) // the commit does not wait for the response
+		h.locks.relockInFlight.Store(true) // the commit does not wait for the response
 	}
 	if h.stopped.Load() || ev.Kind == ports.EventCancel {
 		return
 	}
 	if f := m.Lost(); f != nil {
-		failure := *f // the machine is used again
+		failure := *f // copy, since the machine is reused
 		h.locks.lost.Store(&failure)
 	}
 	switch {
 	case m.Done():
-		h.hold.releaseAsync()
-	case ev.Now >= h.due:
-		h.due = ports.Never
-		h.hold.acquireAsync()
+		h.gcHold.releaseAsync()
+	case ev.Now >= h.holdAt:
+		h.holdAt = ports.Never
+		h.gcHold.acquireAsync()
 	}
 }
 
-// stop ends the machine.
+// stop cancels the heartbeat machine without waiting for it.
 func (h *heartbeat) stop() {
 	if h.stopped.Store(true); h.stepping.Load() {
-		h.locks.late.Store(true)
+		h.locks.relockInFlight.Store(true)
 	}
-	h.kept.End()
+	h.machine.End()
 }
 
-// startHeartbeat keeps a primary alive that was locked after an instant, and registers the transaction with its client.
-func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS ports.Timestamp, locked ports.Instant) {
+// startHeartbeat starts the heartbeats for primary, and registers the transaction with its client. The primary was
+// locked at lockedAt or later.
+func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS ports.Timestamp, lockedAt ports.Instant) {
 	c, l := t.snapshot.client, t.locks
-	h := &heartbeat{locks: l, hold: t.hold, due: ports.Never}
-	if !t.holds {
-		h.hold, h.due = l.lateHold(c, t.start), t.began.Add(holdAge)
+	h := &heartbeat{locks: l, gcHold: t.gcHold, holdAt: ports.Never}
+	if !t.holdsGC {
+		h.gcHold, h.holdAt = l.ensureGCHold(c, t.startTS), t.began.Add(gcHoldAge)
 	}
 	o := poolsOf(c).heartbeats.Op()
 	o.Machine.shared = h
 	o.Machine.Init(txn.KeepAliveParams{
-		StartTS: t.start, Began: t.began, Locked: locked, Primary: primary, ForUpdateTS: forUpdateTS,
+		StartTS: t.startTS, Began: t.began, Locked: lockedAt, Primary: primary, ForUpdateTS: forUpdateTS,
 		Attributes: t.snapshot.options.attributes,
 	})
 	if o.Run(context.WithoutCancel(ctx)) == nil {
-		h.kept = o.Keep()
+		h.machine = o.Keep()
 	} else {
-		o.Release() // the client is being closed: the locks expire
+		o.Release() // the client is closing, so the locks will expire
 	}
-	c.watch(t)
+	c.recordFirstLock(t)
 	l.mu.Lock()
 	l.heartbeat = h
 	c.holders.add(t)
-	ended := l.ended
+	finished := l.finished
 	l.mu.Unlock()
-	if ended {
+	if finished {
 		t.stopHeartbeat()
-		l.leaveHold()
+		l.releaseGCHold()
 	}
 }
 
-// stopHeartbeat undoes startHeartbeat, but for the GC barrier, which a commit needs until it is decided.
+// stopHeartbeat stops the heartbeats and unregisters the transaction. It keeps the GC barrier, which a commit needs
+// until its outcome is decided.
 func (t *Txn) stopHeartbeat() {
 	l := t.locks
 	l.mu.Lock()
 	h := l.heartbeat
 	l.heartbeat = nil
-	t.snapshot.client.holders.take(t)
+	t.snapshot.client.holders.remove(t)
 	l.mu.Unlock()
 	if h != nil {
 		h.stop()
 	}
 }
 
-// lateHold returns the GC barrier of the locks, which need not be set yet.
-func (l *txnLocks) lateHold(c *Client, start ports.Timestamp) *Hold {
+// ensureGCHold returns the GC hold that protects the locks, and creates it on first use. It does not acquire the hold.
+func (l *txnLocks) ensureGCHold(c *Client, startTS ports.Timestamp) *Hold {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.hold == nil {
-		l.hold = &Hold{client: c, ts: start}
+	if l.gcHold == nil {
+		l.gcHold = &Hold{client: c, ts: startTS}
 	}
-	return l.hold
+	return l.gcHold
 }
 
-// leaveHold deletes the GC barrier of the locks.
-func (l *txnLocks) leaveHold() {
+// releaseGCHold releases the GC hold that protects the locks, if there is one.
+func (l *txnLocks) releaseGCHold() {
 	l.mu.Lock()
-	hold := l.hold
-	l.hold = nil
+	hold := l.gcHold
+	l.gcHold = nil
 	l.mu.Unlock()
 	hold.releaseAsync()
 }

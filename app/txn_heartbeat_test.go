@@ -16,7 +16,7 @@ import (
 // A request that locks the primary again would be unknown to the commit.
 func TestStoppedHeartbeatSendsNothing(t *testing.T) {
 	for _, ended := range []bool{false, true} {
-		k := &heartbeater{shared: &heartbeat{locks: &txnLocks{}, due: ports.Never}}
+		k := &heartbeatMachine{shared: &heartbeat{locks: &txnLocks{}, holdAt: ports.Never}}
 		k.Init(txn.KeepAliveParams{StartTS: 10, Primary: b("k"), ForUpdateTS: 10})
 		env := &smtest.NewRunner(k).Env
 		var out sm.Effects

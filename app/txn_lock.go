@@ -13,48 +13,52 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Locked is what a call of [Txn.Lock] has seen.
+// Locked is the result of [Txn.Lock].
 type Locked struct {
-	// TS is the timestamp of the versions that were locked.
+	// TS is the timestamp at which the locked versions were read.
 	TS ports.Timestamp
-	// Pairs are the keys that exist, with [ReturnValues] or [CheckExistence]; nil otherwise.
-	// What the transaction has written itself is not among them.
+	// Pairs has the keys that exist, if [ReturnValues] or [CheckExistence] is set, and is nil otherwise. It does not
+	// reflect the transaction's own writes.
 	Pairs Pairs
 }
 
-// Lock locks keys until the transaction ends, and waits for other transactions that hold them. No other transaction can
-// change them meanwhile, also those that this one only reads: that prevents write skew.
+// Lock locks keys until the transaction finishes, and waits for other transactions that have locked them. No other
+// transaction can modify the keys meanwhile. Locking keys that the transaction only reads prevents write skew.
 //
-// The transaction reads the version that was locked. If it has read nothing without a lock yet, that is the newest one,
-// and its read timestamp moves up to it. After such a read the call is [ErrConflict] if another transaction has
-// committed or rolled back a write or a lock of the key since the read timestamp, whatever the value is now, and Update
-// runs the transaction again. With [ReturnValues] a key that the transaction has not written is no conflict: its newest
-// version is locked and returned, which says nothing of other keys. Keys that the transaction holds already are not
-// checked again. A call that fails changes nothing that the transaction reads, and releases what it has locked within
-// some milliseconds. If that was the transaction's first lock, a commit locks the key again, so that
-// [Client.AbortTxn] stays true; it is ErrConflict if another transaction holds the key for three seconds then.
+// Later reads of a key return the locked version. If the transaction has not yet read anything without a lock, Lock
+// locks the newest version and advances the read timestamp to it. After a read without a lock, Lock fails with
+// [ErrConflict] if another transaction has committed or rolled back a write or a lock of the key since the read
+// timestamp, even if the value is unchanged; Update then retries the transaction. With [ReturnValues], a key that the
+// transaction has not written causes no conflict: Lock locks and returns its newest version, which implies nothing
+// about other keys. Keys that the transaction has already locked are not checked again.
 //
-// Calls of one client that wait for the same keys queue in the client, and ask the store in the order in which they
-// came. Each resource group has its own queues, and so have transactions that hold other locks. A call waits at the
-// store instead, where the transaction that began first goes first, if
-//   - it may wait for less than a second;
-//   - the transaction has read before, unless the call returns values and its keys are not written;
-//   - the transaction has other locks, and the call is [Shared], is part of a [Txn.Statement], or
-//     finds that its queue has not moved for 100 ms.
+// A failed call does not affect the transaction's reads, and releases the locks that it took within milliseconds. If it
+// released the transaction's first lock (the primary), the commit locks that key again, so that the result of
+// [Client.AbortTxn] remains valid. The commit then fails with ErrConflict if another transaction holds the key for
+// three seconds.
 //
-// Each of those calls, and each queue, sends a request whenever a key is released. Lock a key that hundreds of
-// transactions want with a call of its own, and before the others.
+// Calls of one client that wait for the same keys queue in the client, and send their requests in arrival order. Each
+// resource group has its own queues, and so do transactions that hold other locks. A call waits in the store's queue
+// instead, where the oldest transaction has priority, if
+//   - its lock wait timeout is less than a second;
+//   - the transaction has read before, unless the call returns values and the transaction has not written its keys;
+//   - the transaction holds other locks, and the call is [Shared], is part of a [Txn.Statement], or finds that its
+//     queue has not moved for 100 ms.
 //
-// In a transaction without [Pessimistic] the call sends nothing and does not wait. The
-// commit is then [ErrConflict] if another commit has written or locked one of the keys since the transaction began.
+// Whenever a key is released, each queue and each call that waits at the store sends a request. Lock a key that
+// hundreds of transactions contend for in a separate call, before other keys.
+//
+// In a transaction without [Pessimistic], Lock sends no lock request and does not wait. The commit then fails with
+// [ErrConflict] if another commit has written or locked one of the keys since the transaction began.
 func (t *Txn) Lock(ctx context.Context, keys [][]byte, opts ...LockOption) (_ Locked, err error) {
 	const op = "lock"
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
 	return t.lock(ctx, op, keys, opts, false)
 }
 
-// GetForUpdate locks a key and returns its newest value, [ErrNotFound] if it is absent, or what the transaction itself
-// has written there. It protects this key only: what the transaction has read of others may be older. See [Txn.Lock].
+// GetForUpdate locks a key and returns its newest value, or [ErrNotFound] if the key does not exist. If the transaction
+// has written the key, it returns that write. Only this key is protected: values read from other keys may be older. See
+// [Txn.Lock].
 func (t *Txn) GetForUpdate(ctx context.Context, key []byte, opts ...LockOption) (_ []byte, err error) {
 	const op = "get for update"
 	defer t.snapshot.client.observe(&ctx, &err, op, 1, t.snapshot.options.cost).end(&err)
@@ -65,8 +69,8 @@ func (t *Txn) GetForUpdate(ctx context.Context, key []byte, opts ...LockOption) 
 	return locked.Pairs.Get(key)
 }
 
-// BatchGetForUpdate locks keys and returns the newest values of those that exist, or what
-// the transaction itself has written there. Absent keys are locked, too. See [Txn.Lock].
+// BatchGetForUpdate locks keys and returns the newest values of the keys that exist. For a key that the transaction has
+// written, it returns that write. Keys that do not exist are locked too. See [Txn.Lock].
 func (t *Txn) BatchGetForUpdate(ctx context.Context, keys [][]byte, opts ...LockOption) (_ Pairs, err error) {
 	const op = "batch get for update"
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
@@ -74,7 +78,8 @@ func (t *Txn) BatchGetForUpdate(ctx context.Context, keys [][]byte, opts ...Lock
 	return locked.Pairs, err
 }
 
-// lock checks a call and locks its keys. With forUpdate it returns values, with the transaction's own writes on top.
+// lock validates the arguments and locks the keys. With forUpdate it returns their values, overlaid with the
+// transaction's own writes.
 func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOption, forUpdate bool) (Locked, error) {
 	c := t.snapshot.client
 	s := lockSettings{LockOptions: pessimistic.LockOptions{Values: forUpdate}}
@@ -90,10 +95,10 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 			return Locked{}, tooLarge(op, "key", len(k), c.settings.writtenKey)
 		}
 	}
-	if e := t.gate.write(); e != entered {
-		return Locked{}, t.refuse(op, e)
+	if e := t.guard.enterWrite(); e != guardOK {
+		return Locked{}, t.guardError(op, e)
 	}
-	defer t.leaveLocking(ctx)
+	defer t.leaveLockCall(ctx)
 	lock := t.lockPessimistic
 	if t.locks == nil {
 		lock = t.lockOptimistic
@@ -105,14 +110,15 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 	return locked, err
 }
 
-// leaveLocking leaves the gate. A client that was closed meanwhile ends the transaction.
-func (t *Txn) leaveLocking(ctx context.Context) {
-	if t.gate.leaveWrite(); t.snapshot.client.closed.Load() {
-		t.releaseIdle(ctx)
+// leaveLockCall leaves the guard after a call that may have taken locks. If the client was closed during the call, it
+// rolls the transaction back.
+func (t *Txn) leaveLockCall(ctx context.Context) {
+	if t.guard.leaveWrite(); t.snapshot.client.closed.Load() {
+		t.abortIfIdle(ctx)
 	}
 }
 
-// withOwnWrites returns the pairs of locked keys as the transaction sees them.
+// withOwnWrites overlays the values of locked keys with the transaction's own writes.
 func (t *Txn) withOwnWrites(sorted [][]byte, locked Pairs) Pairs {
 	var pairs Pairs
 	for _, k := range sorted {
@@ -130,7 +136,7 @@ func (t *Txn) withOwnWrites(sorted [][]byte, locked Pairs) Pairs {
 	return pairs
 }
 
-// lockOptimistic notes keys that the commit is to find unchanged.
+// lockOptimistic records keys that the commit must check for write conflicts.
 func (t *Txn) lockOptimistic(ctx context.Context, op string, keys [][]byte, s *lockSettings) (Locked, error) {
 	if s.Shared {
 		return Locked{}, misuse(op, "transaction", "Shared without Pessimistic")
@@ -149,21 +155,21 @@ func (t *Txn) lockOptimistic(ctx context.Context, op string, keys [][]byte, s *l
 	}
 	for _, k := range keys {
 		if _, err := locked.Pairs.Get(k); err == nil || !s.OnlyIfExists {
-			t.commitChecks().guard(k)
+			t.ensureChecks().addLocked(k)
 		}
 	}
 	return locked, nil
 }
 
-// lockPessimistic locks keys on the stores, as [pessimistic.Session.Lock] decides.
+// lockPessimistic acquires pessimistic locks on the stores. [pessimistic.Session.Lock] chooses the steps.
 func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *lockSettings) (Locked, error) {
 	c := t.snapshot.client
 	if len(keys) > 0 {
-		if err := cmp.Or(t.checkLostLocks(ctx, op), t.doomed(op)); err != nil {
+		if err := cmp.Or(t.checkLostLocks(ctx, op), t.checkCommittable(op)); err != nil {
 			return Locked{}, err
 		}
 	}
-	if err := c.hold(op); err != nil {
+	if err := c.enterLockCall(op); err != nil {
 		return Locked{}, err
 	}
 	defer c.driver.Leave()
@@ -177,35 +183,36 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 	return Locked{TS: done.TS, Pairs: pairsOf(done.Pairs)}, nil
 }
 
-// lockCall performs the actions of one call of a [pessimistic.Session]. Its caller has entered the gate.
+// lockCall performs the actions of one call of a [pessimistic.Session]. Its caller has entered the guard as a writer.
 type lockCall struct {
 	txn *Txn
 	ctx context.Context
 	op  string
-	// deadline is that of the call, waitUntil that of waits for other transactions; 0 does not wait.
-	deadline, waitUntil ports.Instant
-	// features are those that the stores need.
+	// deadline is the call's deadline. waitDeadline is the lock wait deadline; 0 means not to wait for other transactions.
+	deadline, waitDeadline ports.Instant
+	// features are the features that the stores must support for this call.
 	features ports.Features
-	// sent is an instant before the request that has locked the primary.
-	sent ports.Instant
-	// err is the first failure of an action.
+	// lockedAt is a lower bound of the instant at which the primary was locked.
+	lockedAt ports.Instant
+	// err is the error of the first action that failed.
 	err error
-	// outcome and mode are those of a commit. undecided is when its machine began, if that has ended with a contention.
-	outcome   *txn.Outcome
-	mode      CommitMode
-	undecided ports.Instant
+	// outcome and mode receive the result of a commit. contendedAt is the start of the last commit attempt if that attempt
+	// ended in lock contention, and 0 otherwise.
+	outcome     *txn.Outcome
+	mode        CommitMode
+	contendedAt ports.Instant
 }
 
 func (t *Txn) newLockCall(ctx context.Context, op string, deadline ports.Instant, s *lockSettings) lockCall {
 	call := lockCall{
-		txn: t, ctx: ctx, op: op, deadline: deadline, waitUntil: deadline, features: ports.FeaturePessimisticLocks,
-		sent: t.began,
+		txn: t, ctx: ctx, op: op, deadline: deadline, waitDeadline: deadline, features: ports.FeaturePessimisticLocks,
+		lockedAt: t.began,
 	}
 	switch {
 	case s.noWait:
-		call.waitUntil = 0
-	case s.bounded:
-		call.waitUntil = min(deadline, t.snapshot.client.driver.Now().Add(s.wait))
+		call.waitDeadline = 0
+	case s.hasTimeout:
+		call.waitDeadline = min(deadline, t.snapshot.client.driver.Now().Add(s.timeout))
 	}
 	if s.Shared {
 		call.features |= ports.FeatureSharedLocks
@@ -213,16 +220,16 @@ func (t *Txn) newLockCall(ctx context.Context, op string, deadline ports.Instant
 	return call
 }
 
-// run begins a call of the session, and performs its actions until it is done.
+// run begins a call of the session, and performs the session's actions until the call is done.
 func (c *lockCall) run(begin func(*pessimistic.Session) pessimistic.Action) pessimistic.Action {
 	t := c.txn
-	a := query(t.locks, begin)
+	a := withSession(t.locks, begin)
 	for a.Kind != pessimistic.Done {
 		r, err := c.perform(&a)
 		r.Failed, c.err = err != nil, cmp.Or(c.err, err)
-		a = query(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
+		a = withSession(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
 	}
-	if ts := query(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
+	if ts := withSession(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
 		t.snapshot.ts = ts
 	}
 	return a
@@ -238,14 +245,14 @@ func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err err
 	case pessimistic.Acquire:
 		return c.acquire(&a.Acquire)
 	case pessimistic.Release:
-		r.Cleanup = t.release(c.ctx, a.Keys, a.TS, releaseTime)
+		r.Cleanup = t.releaseKeys(c.ctx, a.Keys, a.TS, releaseWait)
 	case pessimistic.AwaitCleanup:
 		r.Cleanup, err = t.awaitCleanup(c.ctx, c.op, a.Cleanup, c.deadline)
 	case pessimistic.StartHeartbeat:
-		t.startHeartbeat(c.ctx, a.Keys[0], a.TS, c.sent)
+		t.startHeartbeat(c.ctx, a.Keys[0], a.TS, c.lockedAt)
 	case pessimistic.StopHeartbeat:
 		if t.stopHeartbeat(); c.outcome == nil {
-			t.locks.leaveHold() // the primary was given up
+			t.locks.releaseGCHold() // outside a commit, this means that the primary was released
 		}
 	case pessimistic.Commit, pessimistic.Rollback:
 		return c.commit(a)
@@ -254,44 +261,44 @@ func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err err
 	return r, err
 }
 
-// acquire waits in the client's queue for the keys, and runs the machine that locks them.
+// acquire waits in the client's lock wait queue for the keys, and then runs the machine that locks them.
 func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	t, client := c.txn, c.txn.snapshot.client
 	if err := client.supports(c.ctx, c.op, c.features); err != nil {
 		return pessimistic.Result{}, err
 	}
 	p.Began, p.Attributes, p.Force = t.began, t.snapshot.options.attributes, p.Force && client.forces(c.ctx)
-	p.Patience, p.Leaves, p.Deadline = c.waitUntil, c.deadline, client.beyond(c.ctx, c.deadline)
-	c.sent = client.driver.Now()
-	place := client.enterQueue(c.ctx, p, t.statement.Load() != nil)
-	if place != nil {
-		defer client.leaveQueue(place)
+	p.Patience, p.Leaves, p.Deadline = c.waitDeadline, c.deadline, client.beyond(c.ctx, c.deadline)
+	c.lockedAt = client.driver.Now()
+	waiter := client.enterQueue(c.ctx, p, t.statement.Load() != nil)
+	if waiter != nil {
+		defer client.leaveQueue(waiter)
 	}
 	o := poolsOf(client).locks.Op()
-	o.Endable() // no lock serves a closed client
+	o.Endable() // Close may cancel the wait: a closed client needs no locks
 	o.Machine.Init(*p)
-	o.Machine.place, o.Machine.cleanup = place, nil
-	run := o.Run(c.ctx)
+	o.Machine.waiter, o.Machine.cleanup = waiter, nil
+	runErr := o.Run(c.ctx)
 	r, failure := pessimistic.AcquireResult(&o.Machine.Acquire), *o.Machine.Failure()
 	switch {
-	case run != nil:
+	case runErr != nil:
 		r.Cleanup = pessimistic.Cleanup{Locked: true, Orphans: true}
 	case !o.Machine.Done():
 		r.Cleanup.ID, o.Machine.cleanup = t.locks.newCleanup()
 	}
 	o.Release()
 	switch {
-	case run == nil && !failure.Failed():
+	case runErr == nil && !failure.Failed():
 		t.recordLocks(p, r.Found, r.TS)
 		return r, nil
 	case client.closed.Load():
 		return r, refused(c.op, ErrClosed, "", "")
 	}
-	return r, t.lockError(c.ctx, c.op, run, &failure)
+	return r, t.lockError(c.ctx, c.op, runErr, &failure)
 }
 
-// errorOf returns the error of a call that has ended, nil if it has succeeded. In a statement it keeps the error that
-// ends the run.
+// errorOf returns the error of a finished call, or nil if it succeeded. If the error ends a statement's current
+// attempt, errorOf also stores it in the statement.
 func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 	t := c.txn
 	if st := t.statement.Load(); end.EndsRun && st != nil {
@@ -308,10 +315,10 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 		return t.lockError(c.ctx, c.op, nil, t.writeConflict(end.Key))
 	case pessimistic.Rerun:
 		e := failed(c.ctx, c.op, NotApplied, nil, t.writeConflict(end.Key))
-		e.StartTS = t.start
+		e.StartTS = t.startTS
 		return e
 	case pessimistic.KeyExists:
-		return lockedValue(c.op, end.Key)
+		return lockedKeyExists(c.op, end.Key)
 	case pessimistic.Misuse:
 		return misuse(c.op, end.Argument, end.Text)
 	case pessimistic.Ended:
@@ -320,26 +327,27 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 	return nil
 }
 
-// lockError returns the error of a call that has locked nothing, and notes whether Update runs the transaction again.
-func (t *Txn) lockError(ctx context.Context, op string, run error, f *sm.Failure) error {
-	e := failed(ctx, op, NotApplied, run, f)
-	e.StartTS = t.start
-	if run == nil && txn.Retryable(f) {
-		t.again = &rerun{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
+// lockError returns the error of a failed lock call. If the failure is retryable, it also stores it in t.retry for
+// Update.
+func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) error {
+	e := failed(ctx, op, NotApplied, runErr, f)
+	e.StartTS = t.startTS
+	if runErr == nil && txn.Retryable(f) {
+		t.retry = &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
 	}
 	return e
 }
 
-// writeConflict describes a key that has a newer version than the transaction reads.
+// writeConflict returns the failure for a key that has a version newer than the transaction's read timestamp.
 func (t *Txn) writeConflict(key []byte) *sm.Failure {
 	return &sm.Failure{Code: sm.FailConflict, KeyError: &ports.KeyError{
-		Kind: ports.KeyWriteConflict, Key: bytes.Clone(key), Primary: bytes.Clone(t.locks.primary()), StartTS: t.start,
+		Kind: ports.KeyWriteConflict, Key: bytes.Clone(key), Primary: bytes.Clone(t.locks.primary()), StartTS: t.startTS,
 		Reason: ports.ConflictPessimisticRetry,
 	}}
 }
 
-// lockedValue is the error of an insertion whose key the transaction has locked with a value.
-func lockedValue(op string, key []byte) error {
+// lockedKeyExists returns the error for inserting a key that the transaction has locked and found to exist.
+func lockedKeyExists(op string, key []byte) error {
 	e := refused(op, ErrKeyExists, "", "locked by this transaction")
 	e.Key = bytes.Clone(key)
 	return e

@@ -12,32 +12,34 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lockQueues let the transactions of a client request the same keys one after the other. A store wakes all requests
-// that wait for a lock when it is released; all but one would begin to wait again, so that the requests grow with the
-// square of the waiters. It also serves them in the order in which their transactions began, not in that of the calls.
+// lockQueues are the client's lock wait queues: transactions that lock the same keys send their requests one at a time.
+// When a lock is released, a store wakes all waiting requests, and all but one must wait again. Without the queues, the
+// number of requests would grow with the square of the number of waiters. A store also serves waiters by start_ts, not
+// in the order of the calls.
 //
-// A transaction that holds no locks cannot be part of a deadlock. Those that hold locks have a queue of their own, so
-// that they do not keep these locks behind all the others. A wait in that queue may be part of a deadlock, which only
-// the stores can find: if it stands still for stillTime, its calls leave it and ask the store. Statements that hold
-// locks, and calls for shared locks, wait at the store, which grants the lock to them.
+// A transaction that holds no locks cannot be part of a deadlock. Transactions that hold locks have a separate queue,
+// so that they do not keep those locks while they wait behind all other transactions. A wait in that queue may be part
+// of a deadlock, which only the stores can detect. If the queue does not move for queueStallTimeout, its calls
+// therefore leave it and send their requests. A transaction that holds locks does not queue in a statement or for
+// shared locks: it waits at the store, which grants it the lock.
 //
-// A call queues only behind calls that need exactly its keys and its resource group, so that it waits for nothing that
-// it would not wait for itself. A call that must find the version that the transaction reads does not queue: the longer
-// it waits, the likelier it fails. Nor does one that waits for less than a second, whose time would pass in the queue,
-// nor a commit whose wait is brief.
+// A call queues only behind calls with exactly the same keys and resource group, so the queue adds no dependency that
+// the call would not have anyway. Three more kinds of calls do not queue: a call that must lock the version at the read
+// timestamp, since waiting makes a conflict more likely; a call with a lock wait timeout below a second, which would
+// expire in the queue; and a commit that may wait only briefly ([txn.AcquireParams].Brief).
 type lockQueues struct {
 	mu     sync.Mutex
-	queues map[queueID]*queue
+	queues map[queueID]*lockQueue
 }
 
-// queueID names a queue.
+// queueID identifies a lock wait queue.
 type queueID struct {
-	// keys has each key behind its length.
+	// keys is the concatenation of the keys, each prefixed with its length.
 	keys string
-	// group is the resource group whose quota limits the calls, "" for none.
+	// group is the resource group whose quota limits the calls, or "" if there is none.
 	group string
-	// holders: the transactions hold other locks.
-	holders bool
+	// holdsLocks is set for the queue of transactions that hold other locks.
+	holdsLocks bool
 }
 
 func queueOf(p *txn.AcquireParams) queueID {
@@ -45,155 +47,158 @@ func queueOf(p *txn.AcquireParams) queueID {
 	for _, k := range p.Keys {
 		keys = append(binary.AppendUvarint(keys, uint64(len(k))), k...)
 	}
-	id := queueID{keys: string(keys), holders: !p.First}
+	id := queueID{keys: string(keys), holdsLocks: !p.First}
 	if !p.Attributes.Unlimited {
 		id.group = p.Attributes.ResourceGroup
 	}
 	return id
 }
 
-// queue has the transactions that are to lock the same keys.
-type queue struct {
-	// asking has its turn since began. heard is that instant, or when a request of it was last answered.
-	asking       *queuePlace
-	began, heard ports.Instant
-	// waiting are the others, in the order in which they came.
-	waiting []*queuePlace
+// lockQueue holds the calls that are waiting to lock the same keys.
+type lockQueue struct {
+	// active is the call that may send requests, since activeSince. lastReply is the instant of its last response, or
+	// activeSince if it has had none.
+	active                 *lockWaiter
+	activeSince, lastReply ports.Instant
+	// waiting has the other calls, in arrival order.
+	waiting []*lockWaiter
 }
 
-// queuePlace is the place of one call, which waits until its turn has come.
-type queuePlace struct {
-	all  *lockQueues
-	id   queueID
-	nap  *drive.Nap
-	come bool
+// lockWaiter is one call's entry in a lockQueue. admitted is set once the call may send its requests.
+type lockWaiter struct {
+	queues   *lockQueues
+	id       queueID
+	wakeup   *drive.Nap
+	admitted bool
 }
 
 const (
-	// turnTime is how long one transaction keeps the others waiting without an answer, since its request may be lost.
-	// Stores answer sooner while the key is held ([txn.LockWait]).
-	turnTime = time.Second
-	// stillTime is how much later a deadlock is found in which a transaction waits for its turn.
-	stillTime = 100 * time.Millisecond
-	// early is the part of the time to wait that is left for a request of the transaction itself, which finds out whose
-	// lock is in the way.
-	early = 10
+	// activeTimeout is how long the active call may block its queue without getting a response, since its request may be
+	// lost. A store responds sooner even while the key stays locked ([txn.LockWait]).
+	activeTimeout = time.Second
+	// queueStallTimeout is how long a queue of lock holders may stall before its calls go to the store. It is the delay
+	// that the queue adds to deadlock detection.
+	queueStallTimeout = 100 * time.Millisecond
+	// A call leaves the queue with 1/reserveDivisor of its lock wait timeout remaining. Its own request can then find out
+	// which transaction holds the lock.
+	reserveDivisor = 10
 )
 
-// enterQueue waits for the turn of a transaction that is about to lock keys, as a statement or not. It returns nil if
-// the transaction has no turn, or has waited for too long and asks the store nevertheless.
-func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, statement bool) *queuePlace {
+// enterQueue blocks until a lock call is admitted by the queue for its keys. The caller passes the result to
+// leaveQueue. The result is nil if the call bypasses the queue or stops waiting; the call then sends its request
+// anyway.
+func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, inStatement bool) *lockWaiter {
 	now := c.driver.Now()
-	if !p.First && (statement || p.Shared) || !p.Move || p.Brief || p.Patience < now.Add(turnTime) {
+	if !p.First && (inStatement || p.Shared) || !p.Move || p.Brief || p.Patience < now.Add(activeTimeout) {
 		return nil
 	}
-	end := p.Patience.Add(-max(p.Patience.Sub(now)/early, time.Millisecond))
-	all := &c.lockQueues
-	t := &queuePlace{all: all, id: queueOf(p), nap: &drive.Nap{}}
-	all.join(t, now)
-	stays := false
+	end := p.Patience.Add(-max(p.Patience.Sub(now)/reserveDivisor, time.Millisecond))
+	qs := &c.lockQueues
+	w := &lockWaiter{queues: qs, id: queueOf(p), wakeup: &drive.Nap{}}
+	qs.join(w, now)
+	admitted := false
 	defer c.rested(ctx, "txnTurn", now)
 	defer func() {
-		if !stays { // also when the context panics
-			c.leaveQueue(t)
+		if !admitted { // also runs if a method of ctx panics
+			c.leaveQueue(w)
 		}
 	}()
 	for {
-		nap, until := all.next(t, now, end)
-		if nap == nil {
-			stays = true
-			return t
+		wakeup, until := qs.nextWait(w, now, end)
+		if wakeup == nil {
+			admitted = true
+			return w
 		}
 		if until <= now {
 			return nil
 		}
-		woken := c.driver.Nap(ctx, nap, until)
+		woken := c.driver.Nap(ctx, wakeup, until)
 		now = c.driver.Now()
-		if now >= end || !woken && now < until { // the context or the client has ended
+		if now >= end || !woken && now < until { // out of time, ctx is done, or the client is closing
 			return nil
 		}
 	}
 }
 
-// join puts a transaction into the queue for its keys; if there is none, its turn has come.
-func (all *lockQueues) join(t *queuePlace, now ports.Instant) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if q := all.queues[t.id]; q != nil {
-		q.waiting = append(q.waiting, t)
+// join appends a waiter to the queue for its keys. If there is no such queue, the waiter is admitted at once.
+func (qs *lockQueues) join(w *lockWaiter, now ports.Instant) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if q := qs.queues[w.id]; q != nil {
+		q.waiting = append(q.waiting, w)
 		return
 	}
-	if all.queues == nil {
-		all.queues = map[queueID]*queue{}
+	if qs.queues == nil {
+		qs.queues = map[queueID]*lockQueue{}
 	}
-	t.come = true
-	all.queues[t.id] = &queue{asking: t, began: now, heard: now}
+	w.admitted = true
+	qs.queues[w.id] = &lockQueue{active: w, activeSince: now, lastReply: now}
 }
 
-// next returns how, and until when, a transaction waits; no nap if its turn has come.
-func (all *lockQueues) next(t *queuePlace, now, end ports.Instant) (*drive.Nap, ports.Instant) {
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	if t.come {
+// nextWait returns a new wakeup signal for a waiter, and the instant until which it should sleep. The signal is nil if
+// the waiter is admitted. The first waiter is admitted here if the active call has exceeded activeTimeout.
+func (qs *lockQueues) nextWait(w *lockWaiter, now, end ports.Instant) (*drive.Nap, ports.Instant) {
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	if w.admitted {
 		return nil, 0
 	}
-	q := all.queues[t.id]
-	until := now.Add(turnTime)
-	if q.waiting[0] == t {
-		if until = q.heard.Add(turnTime); until <= now {
-			q.begin(now)
+	q := qs.queues[w.id]
+	until := now.Add(activeTimeout)
+	if q.waiting[0] == w {
+		if until = q.lastReply.Add(activeTimeout); until <= now {
+			q.admitFirst(now)
 			return nil, 0
 		}
-		if t.id.holders {
-			until = min(until, q.began.Add(stillTime))
+		if w.id.holdsLocks {
+			until = min(until, q.activeSince.Add(queueStallTimeout))
 		}
 	}
-	t.nap = &drive.Nap{}
-	return t.nap, min(until, end)
+	w.wakeup = &drive.Nap{}
+	return w.wakeup, min(until, end)
 }
 
-// begin gives the first one that waits its turn.
-func (q *queue) begin(now ports.Instant) *queuePlace {
-	q.asking, q.waiting, q.began, q.heard = q.waiting[0], q.waiting[1:], now, now
-	q.asking.come = true
+// admitFirst makes the first waiter the active call.
+func (q *lockQueue) admitFirst(now ports.Instant) *lockWaiter {
+	q.active, q.waiting, q.activeSince, q.lastReply = q.waiting[0], q.waiting[1:], now, now
+	q.active.admitted = true
 	q.wakeFirst()
-	return q.asking
+	return q.active
 }
 
-// wakeFirst lets a transaction that holds locks notice that it has become the first one that waits. The first one alone
-// looks whether the queue stands still, and wakes the next one when it leaves.
-func (q *queue) wakeFirst() {
-	if len(q.waiting) > 0 && q.waiting[0].id.holders {
-		q.waiting[0].nap.Wake()
+// wakeFirst wakes the new first waiter in a queue of lock holders. Only the first waiter checks whether the queue has
+// stalled, and it wakes its successor when it leaves.
+func (q *lockQueue) wakeFirst() {
+	if len(q.waiting) > 0 && q.waiting[0].id.holdsLocks {
+		q.waiting[0].wakeup.Wake()
 	}
 }
 
-// leaveQueue takes a transaction out of the queue. If it has its turn, that goes to the next one, unless it was passed
-// on before.
-func (c *Client) leaveQueue(t *queuePlace) {
-	all := t.all
-	all.mu.Lock()
-	defer all.mu.Unlock()
-	switch q := all.queues[t.id]; {
+// leaveQueue removes a waiter from its queue. If the waiter is still the active call, the next waiter is admitted.
+func (c *Client) leaveQueue(w *lockWaiter) {
+	qs := w.queues
+	qs.mu.Lock()
+	defer qs.mu.Unlock()
+	switch q := qs.queues[w.id]; {
 	case q == nil:
-	case !t.come && q.waiting[0] == t:
+	case !w.admitted && q.waiting[0] == w:
 		q.waiting = q.waiting[1:]
 		q.wakeFirst()
-	case !t.come:
-		q.waiting = slices.DeleteFunc(q.waiting, func(other *queuePlace) bool { return other == t })
-	case q.asking != t:
+	case !w.admitted:
+		q.waiting = slices.DeleteFunc(q.waiting, func(other *lockWaiter) bool { return other == w })
+	case q.active != w:
 	case len(q.waiting) > 0:
-		q.begin(c.driver.Now()).nap.Wake()
+		q.admitFirst(c.driver.Now()).wakeup.Wake()
 	default:
-		delete(all.queues, t.id)
+		delete(qs.queues, w.id)
 	}
 }
 
-// answered notes that a request of the transaction that has its turn was answered: it is not lost.
-func (t *queuePlace) answered(now ports.Instant) {
-	t.all.mu.Lock()
-	defer t.all.mu.Unlock()
-	if q := t.all.queues[t.id]; q != nil && q.asking == t {
-		q.heard = max(q.heard, now)
+// recordReply records that the active call has received a response, which shows that its request was not lost.
+func (w *lockWaiter) recordReply(now ports.Instant) {
+	w.queues.mu.Lock()
+	defer w.queues.mu.Unlock()
+	if q := w.queues.queues[w.id]; q != nil && q.active == w {
+		q.lastReply = max(q.lastReply, now)
 	}
 }

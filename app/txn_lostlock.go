@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/core/txn"
 )
 
-// doomed returns the error of a pessimistic transaction that cannot be committed any more, nil as long as it can.
-func (t *Txn) doomed(op string) error {
+// checkCommittable returns an error if the transaction is pessimistic and can no longer commit; see txnLocks.lost.
+func (t *Txn) checkCommittable(op string) error {
 	if t.locks == nil {
 		return nil
 	}
@@ -19,43 +19,46 @@ func (t *Txn) doomed(op string) error {
 		return nil
 	}
 	e := failed(context.Background(), op, NotApplied, nil, f)
-	e.StartTS = t.start
+	e.StartTS = t.startTS
 	return e
 }
 
-// rerunDoomed returns whether the transaction is to be run again, if its function returns an error of doomed.
-func (t *Txn) rerunDoomed(err error, other *rerun) *rerun {
+// retryAfterLostLock returns a cause for Update to retry if err, the result of Update's function, came from
+// checkCommittable. Otherwise it returns fallback.
+func (t *Txn) retryAfterLostLock(err error, fallback *retryCause) *retryCause {
 	if t.locks == nil {
-		return other
+		return fallback
 	}
 	var e *Error
-	if f := t.locks.lost.Load(); f != nil && errors.As(err, &e) && e.StartTS == t.start && e.Code == failureCodes[f.Code] {
-		return &rerun{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
+	f := t.locks.lost.Load()
+	if f != nil && errors.As(err, &e) && e.StartTS == t.startTS && e.Code == failureCodes[f.Code] {
+		return &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
 	}
-	return other
+	return fallback
 }
 
-// checkLostLocks looks for a locked key that has a new version, if the lock on the primary was lost: other clients take
-// such a transaction for dead, and remove the locks that they meet. It only reports early what the commit would find.
-// The caller has entered the gate.
+// checkLostLocks checks whether a locked key has a new version, if the primary's lock was lost since the last check.
+// Other clients consider such a transaction dead, and remove its locks when they meet them. The check only reports
+// early a conflict that the commit would also detect. The caller has entered the guard.
 func (t *Txn) checkLostLocks(ctx context.Context, op string) error {
 	l := t.locks
-	if l == nil || !l.unverified.Load() || !l.unverified.Swap(false) || query(l, (*pessimistic.Session).Len) < 2 {
+	if l == nil || !l.unverified.Load() || !l.unverified.Swap(false) || withSession(l, (*pessimistic.Session).Len) < 2 {
 		return nil
 	}
-	switch key, err := t.overwritten(ctx, op); {
-	case errors.Is(err, ErrUnsupported): // the stores return no commit timestamps
+	switch key, err := t.findOverwritten(ctx, op); {
+	case errors.Is(err, ErrUnsupported): // the stores are too old to return commit_ts
 	case err != nil:
 		l.unverified.Store(true)
 		return err
 	case key != nil:
 		l.lost.CompareAndSwap(nil, t.writeConflict(key))
 	}
-	return t.doomed(op)
+	return t.checkCommittable(op)
 }
 
-// overwritten returns a locked key whose version has changed since the last lock was taken, nil if there is none.
-func (t *Txn) overwritten(ctx context.Context, op string) ([]byte, error) {
+// findOverwritten returns a locked key that was written or deleted after the transaction's last for_update_ts, or nil
+// if there is none.
+func (t *Txn) findOverwritten(ctx context.Context, op string) ([]byte, error) {
 	l, c := t.locks, t.snapshot.client
 	now, err := c.timestamp(ctx, op, c.deadline(ctx))
 	if err != nil {
@@ -77,7 +80,7 @@ func (t *Txn) overwritten(ctx context.Context, op string) ([]byte, error) {
 			return v.Key, nil
 		}
 	}
-	for i, v := range before { // no key was created, so that after lacks only deleted ones
+	for i, v := range before { // no key was created, so a key that is missing from after was deleted
 		if i == len(after) || !bytes.Equal(v.Key, after[i].Key) {
 			return v.Key, nil
 		}

@@ -13,44 +13,46 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// txnLocks is what a pessimistic transaction has beside its write buffer. Savepoints leave it alone. The methods that
-// reads and writes use take a nil pointer for an optimistic transaction.
+// txnLocks is the lock state of a pessimistic transaction. Savepoints do not affect it. An optimistic transaction has a
+// nil *txnLocks; the methods that its reads and writes call accept a nil receiver.
 type txnLocks struct {
-	// mu guards the fields up to hold: reads run concurrently, and a transaction may be ended while a call locks keys.
+	// mu guards the fields up to lastCleanupID: reads run concurrently, and a transaction may be rolled back while a call
+	// is locking keys.
 	mu      sync.Mutex
 	session pessimistic.Session
-	// heartbeat is the one that runs, nil for none. ended: no other one may start.
+	// heartbeat is the running heartbeat, or nil. Once finished is set, no new heartbeat may run.
 	heartbeat *heartbeat
-	ended     bool
-	// hold is the GC barrier that the heartbeat sets when the transaction lasts; nil while there is no primary.
-	hold *Hold
+	finished  bool
+	// gcHold is the GC barrier that the heartbeat acquires after gcHoldAge. It is nil while there is no primary.
+	gcHold *Hold
 
-	// cleanups are the machines that release keys in the background, by ID; lastCleanup is the last ID.
-	cleanups    map[int]*cleanup
-	lastCleanup int
-	// firstLock says when and where the first key was locked, nil if that is not to be reported.
-	firstLock *sighting
+	// cleanups has the machines that are releasing keys in the background, by ID. lastCleanupID is the last ID assigned.
+	cleanups      map[int]*cleanup
+	lastCleanupID int
+	// firstLock records when and where the first key was locked, for reportUnfinished. It is nil if the transaction is
+	// exempt from that warning.
+	firstLock *lockSite
 
-	// The heartbeat sets the following. lost is why the transaction cannot be committed any more: it is too old, or a
-	// key was written whose lock was lost.
+	// lost is the reason why the transaction can no longer commit: it is too old, or another transaction has written a key
+	// whose lock was lost. The heartbeat sets this field and the next two.
 	lost atomic.Pointer[sm.Failure]
-	// unverified: the lock on the primary was lost since the other locks were last checked.
+	// unverified is set if the primary's lock was lost since checkLostLocks last checked the other locks.
 	unverified atomic.Bool
-	// late: a request that locks the primary again may still arrive at a store.
-	late atomic.Bool
+	// relockInFlight is set if a request that locks the primary again may still arrive at a store.
+	relockInFlight atomic.Bool
 }
 
 func newTxnLocks(t *Txn) *txnLocks {
-	l, s := new(txnLocks), &t.commits
+	l, s := new(txnLocks), &t.commitOpts
 	l.session.Init(pessimistic.Config{
-		StartTS: t.start, ChosenStart: t.chosen,
+		StartTS: t.startTS, ChosenStart: t.explicitStart,
 		LockWrites: s.lockWrites, DeferUniqueness: s.deferUniqueness, FailOnLock: s.failOnLock,
 	})
 	return l
 }
 
-// query calls a function with the session, under the mutex. It returns the zero value if l is nil.
-func query[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) {
+// withSession calls f with the session while it holds the mutex. It returns the zero value if l is nil.
+func withSession[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) {
 	if l == nil {
 		return result
 	}
@@ -59,9 +61,10 @@ func query[T any](l *txnLocks, f func(*pessimistic.Session) T) (result T) {
 	return f(&l.session)
 }
 
-func (l *txnLocks) primary() []byte { return query(l, (*pessimistic.Session).Primary) }
+func (l *txnLocks) primary() []byte { return withSession(l, (*pessimistic.Session).Primary) }
 
-// get notes that the program reads a key which it has not written, and returns the locked version if that is known.
+// get records that the application reads a key that it has not written. It returns the key's locked version if that is
+// known.
 func (l *txnLocks) get(key []byte) ([]byte, buffer.State) {
 	if l == nil {
 		return nil, buffer.Absent
@@ -71,16 +74,17 @@ func (l *txnLocks) get(key []byte) ([]byte, buffer.State) {
 	return l.session.Get(key)
 }
 
-// scanTS notes that the program reads a range, and returns the read timestamp.
-func (l *txnLocks) scanTS() ports.Timestamp {
-	return query(l, func(s *pessimistic.Session) ports.Timestamp {
+// recordScan records that the application reads a range, and returns the read timestamp.
+func (l *txnLocks) recordScan() ports.Timestamp {
+	return withSession(l, func(s *pessimistic.Session) ports.Timestamp {
 		s.NoteScan()
 		return s.ReadTS()
 	})
 }
 
-// current returns a pair of a page with the version that was locked since; false if the key is absent in that one.
-func (l *txnLocks) current(kv ports.KV) (ports.KV, bool) {
+// applyLocked replaces the value of a scanned pair with the key's locked version, if there is one. It returns false if
+// the key does not exist in the locked version.
+func (l *txnLocks) applyLocked(kv ports.KV) (ports.KV, bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	value, state := l.session.Version(kv.Key)
@@ -92,14 +96,14 @@ func (l *txnLocks) current(kv ports.KV) (ports.KV, bool) {
 
 // checkNotShared rejects a write of a key whose lock is shared.
 func (t *Txn) checkNotShared(op string, key []byte) error {
-	if query(t.locks, func(s *pessimistic.Session) bool { return s.Shares(key) }) {
+	if withSession(t.locks, func(s *pessimistic.Session) bool { return s.Shares(key) }) {
 		return misuse(op, "key", "both locked with Shared and written")
 	}
 	return nil
 }
 
 // checkInsert rejects the insertion of a key that the transaction has not written, if it has asserted that the key
-// exists, or has locked it and knows its value.
+// exists, or has locked the key and found a value.
 func (t *Txn) checkInsert(op string, key []byte) error {
 	if t.checks == nil && t.locks == nil {
 		return nil
@@ -108,18 +112,18 @@ func (t *Txn) checkInsert(op string, key []byte) error {
 	case state != buffer.Absent:
 	case t.checks.asserted(key) == buffer.Present:
 		return misuse(op, "key", "both AssertExists and Insert")
-	case query(t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }):
-		return lockedValue(op, key)
+	case withSession(t.locks, func(s *pessimistic.Session) bool { return s.Exists(key) }):
+		return lockedKeyExists(op, key)
 	}
 	return nil
 }
 
-// versionsAt reads sorted keys at a timestamp, with their commit timestamps or without.
+// versionsAt reads sorted keys at ts. With withTS it also returns their commit_ts.
 func (t *Txn) versionsAt(
-	ctx context.Context, op string, keys [][]byte, ts ports.Timestamp, commitTS bool,
+	ctx context.Context, op string, keys [][]byte, ts ports.Timestamp, withTS bool,
 ) ([]pessimistic.Version, error) {
 	s := Snapshot{client: t.snapshot.client, ts: ts, options: t.snapshot.options}
-	read, err := s.getVersions(ctx, op, slices.Clone(keys), commitTS)
+	read, err := s.getVersions(ctx, op, slices.Clone(keys), withTS)
 	versions := make([]pessimistic.Version, len(read))
 	for i, v := range read {
 		versions[i] = pessimistic.Version{Key: v.Key, Value: v.Value, CommitTS: v.TS}

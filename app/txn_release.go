@@ -11,23 +11,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// releaseTime is how long a transaction that goes on waits until locks are released. It may have other locks for which
-// others are waiting.
-const releaseTime = 100 * time.Millisecond
+// releaseWait is how long a running transaction waits for the release of some of its locks. It is short because other
+// transactions may be waiting for its remaining locks.
+const releaseWait = 100 * time.Millisecond
 
-// releaseIdle ends the transaction of a closed client and gives its locks up, unless a call uses it.
-func (t *Txn) releaseIdle(ctx context.Context) {
-	if (t.locks != nil || t.pipe != nil) && t.gate.abandon() == entered {
-		t.closed.Store(true)
-		t.unlock(ctx)
+// abortIfIdle rolls back a pessimistic or pipelined transaction of a closed client, unless a call is using it
+// exclusively.
+func (t *Txn) abortIfIdle(ctx context.Context) {
+	if (t.locks != nil || t.flusher != nil) && t.guard.tryAbort() == guardOK {
+		t.closedByClient.Store(true)
+		t.releaseLocks(ctx)
 	}
 }
 
-// unlock releases the locks of a transaction that has ended, unless a commit has taken them over.
-func (t *Txn) unlock(ctx context.Context) {
+// releaseLocks releases the locks of a finished transaction, unless a commit has taken them over.
+func (t *Txn) releaseLocks(ctx context.Context) {
 	c, l := t.snapshot.client, t.locks
-	if t.pipe != nil {
-		t.pipe.rollback(ctx)
+	if t.flusher != nil {
+		t.flusher.rollback(ctx)
 		return
 	}
 	if l == nil || c.driver.Enter() != nil {
@@ -36,35 +37,37 @@ func (t *Txn) unlock(ctx context.Context) {
 	defer c.driver.Leave()
 	l.mu.Lock()
 	keys, forUpdateTS := l.session.Close()
-	l.ended = true
+	l.finished = true
 	l.mu.Unlock()
 	t.stopHeartbeat()
-	l.leaveHold()
+	l.releaseGCHold()
 	if len(keys) > 0 {
-		t.release(ctx, keys, forUpdateTS, c.settings.timeout)
+		t.releaseKeys(ctx, keys, forUpdateTS, c.settings.timeout)
 	}
 }
 
-// release unlocks keys that were locked at a timestamp or before. When ctx ends or the wait is over, that goes on in
-// the background.
-func (t *Txn) release(ctx context.Context, keys [][]byte, at ports.Timestamp, wait time.Duration) pessimistic.Cleanup {
+// releaseKeys releases pessimistic locks whose for_update_ts is at most ts. If ctx is done or the wait elapses first,
+// the release continues in the background.
+func (t *Txn) releaseKeys(
+	ctx context.Context, keys [][]byte, ts ports.Timestamp, wait time.Duration,
+) pessimistic.Cleanup {
 	c := t.snapshot.client
 	o := poolsOf(c).releases.Op()
 	o.Machine.Init(txn.ReleaseParams{
-		StartTS: t.start, Began: t.began, Keys: keys, ForUpdateTS: at, Attributes: t.snapshot.options.attributes,
-		Deadline: min(c.deadline(ctx), c.driver.Now().Add(wait)), // an alarm that stays in memory until then
+		StartTS: t.startTS, Began: t.began, Keys: keys, ForUpdateTS: ts, Attributes: t.snapshot.options.attributes,
+		Deadline: min(c.deadline(ctx), c.driver.Now().Add(wait)), // its timer stays in memory until it fires
 	})
 	o.Machine.cleanup = nil
-	run := o.Run(ctx) // the locks expire if the client is closed
-	left := pessimistic.Cleanup{Orphans: run != nil || o.Machine.Trouble() != nil}
-	if run == nil && !o.Machine.Done() {
-		left.ID, o.Machine.cleanup = t.locks.newCleanup()
+	runErr := o.Run(ctx) // if the client is closed, the locks expire instead
+	result := pessimistic.Cleanup{Orphans: runErr != nil || o.Machine.Trouble() != nil}
+	if runErr == nil && !o.Machine.Done() {
+		result.ID, o.Machine.cleanup = t.locks.newCleanup()
 	}
 	o.Release()
-	return left
+	return result
 }
 
-// cleanup is a machine that releases keys in the background. result is set before done is woken.
+// cleanup tracks a machine that is releasing keys in the background. result is set before done is woken.
 type cleanup struct {
 	done   drive.Nap
 	result pessimistic.Cleanup
@@ -76,12 +79,13 @@ func (l *txnLocks) newCleanup() (int, *cleanup) {
 	if l.cleanups == nil {
 		l.cleanups = map[int]*cleanup{}
 	}
-	l.lastCleanup++
-	l.cleanups[l.lastCleanup] = new(cleanup)
-	return l.lastCleanup, l.cleanups[l.lastCleanup]
+	l.lastCleanupID++
+	l.cleanups[l.lastCleanupID] = new(cleanup)
+	return l.lastCleanupID, l.cleanups[l.lastCleanupID]
 }
 
-// awaitCleanup waits until a cleanup is done. It waits for no other transaction, so that only the deadline bounds it.
+// awaitCleanup blocks until a cleanup is done. This is not a wait for another transaction, so the call's deadline
+// applies and the lock wait timeout does not.
 func (t *Txn) awaitCleanup(
 	ctx context.Context, op string, id int, deadline ports.Instant,
 ) (pessimistic.Cleanup, error) {
@@ -104,17 +108,18 @@ func (t *Txn) awaitCleanup(
 	return pessimistic.Cleanup{}, t.lockError(ctx, op, nil, &f)
 }
 
-// acquirer is the machine that locks keys. It reports its responses to the client's queue, and the end of its cleanup.
-type acquirer struct {
+// acquireMachine wraps [txn.Acquire]. It reports responses to the lock wait queue, and signals the end of its
+// background cleanup.
+type acquireMachine struct {
 	txn.Acquire
-	place   *queuePlace
+	waiter  *lockWaiter
 	cleanup *cleanup
 }
 
 // Step implements [sm.Machine].
-func (a *acquirer) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if a.place != nil && (ev.Kind == ports.EventReply || ev.Kind == ports.EventTimestamp) {
-		a.place.answered(ev.Now)
+func (a *acquireMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if a.waiter != nil && (ev.Kind == ports.EventReply || ev.Kind == ports.EventTimestamp) {
+		a.waiter.recordReply(ev.Now)
 	}
 	if a.Acquire.Step(env, ev, out); a.cleanup != nil && a.Done() {
 		a.cleanup.result = pessimistic.AcquireResult(&a.Acquire).Cleanup
@@ -123,14 +128,14 @@ func (a *acquirer) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// releaser is the machine that releases keys. It reports the end of its cleanup.
-type releaser struct {
+// releaseMachine wraps [txn.Release], and signals the end of its background cleanup.
+type releaseMachine struct {
 	txn.Release
 	cleanup *cleanup
 }
 
 // Step implements [sm.Machine].
-func (r *releaser) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (r *releaseMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if r.Release.Step(env, ev, out); r.cleanup != nil && r.Done() {
 		r.cleanup.result.Orphans = r.Trouble() != nil
 		r.cleanup.done.Wake()

@@ -10,31 +10,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Statement runs fn as one step of a [Pessimistic] transaction, with fair locking: the store gives a key to the
-// transaction that waits for it there, and no other one can take it in between. Waiters are served in the order that
-// [Txn.Lock] describes.
+// Statement runs fn as one statement of a [Pessimistic] transaction, with fair locking: the store grants a released key
+// directly to a waiting transaction, so no other transaction can take it in between. Waiters are served in the order
+// that [Txn.Lock] describes.
 //
-// When [Txn.Lock] or [Txn.GetForUpdate] finds in fn that the key has been changed since fn has read, it keeps the lock
-// and fails with [ErrConflict]. Then fn's writes are undone and it runs again, whatever it has returned. It reads newer
-// data, and has the locks that it took before, so that it is not overtaken again. This goes on until ctx ends, or
-// without a deadline there, for as long as [WithDefaultTimeout] says. fn may therefore be called several times and
-// should have no effects but those of the transaction. For reads before the statement, see below.
+// If [Txn.Lock] or [Txn.GetForUpdate] in fn finds that the key has changed since fn's reads, it keeps the lock and
+// fails with [ErrConflict]. Statement then undoes fn's writes and calls fn again, regardless of fn's result. The new
+// attempt reads newer data and still holds the earlier locks, so it cannot be overtaken on them again. Retries continue
+// until ctx is done or, if ctx has no deadline, for the duration of [WithDefaultTimeout]. fn may therefore be called
+// several times, and should have no side effects outside the transaction. For reads before the statement, see below.
 //
-// When Statement returns, locks that the last run did not ask for are released. The first lock of the transaction stays
-// if it has others, since those refer to it. After an error or a panic of fn its writes and assertions are undone, and
-// all locks that only it has taken are released; the transaction can go on, and has read what fn has seen. The error
-// is returned as it is. A first lock that was released is taken again by the commit, as [Txn.Lock] describes.
+// When Statement returns, it releases the locks that the last attempt did not request. The transaction's first lock
+// (the primary) is kept if there are other locks, since they refer to it. If fn returns an error or panics, its writes
+// and assertions are undone, and all locks that only this statement took are released. The transaction can continue,
+// and fn's reads still count as its reads. fn's error is returned unchanged. If the primary was released, the commit
+// locks it again, as [Txn.Lock] describes.
 //
-// If the transaction has read something before the statement, it returns to that read timestamp afterwards. What the
-// program knows from there may be out of date in fn: use GetForUpdate or [ReturnValues] for keys that are to be
-// changed. To lock a key without its value, or to write it without a lock, is a conflict of the whole transaction if
-// the key was changed since that timestamp. [Client.Update] runs the transaction again then.
+// If the transaction has read before the statement, it returns to that read timestamp afterwards. Values from those
+// earlier reads may be stale in fn, so use GetForUpdate or [ReturnValues] for keys that fn modifies. If a key has
+// changed since that read timestamp, locking it without its value or writing it without a lock is a conflict of the
+// whole transaction. [Client.Update] then retries the transaction.
 //
-// A store keeps a waiting request for a second at most. Until the next request arrives, a few round trips later, a
+// A store keeps a request waiting for at most a second. Until the next request arrives, a few round trips later, a
 // transaction of another client can overtake the statement.
 //
-// Calls of Lock with several keys are not fair, nor is any call while a store is older than TiKV 7.2. A statement
-// inside a statement is [ErrMisuse], and so is the end of the transaction in fn, or a rollback to an older savepoint.
+// Lock calls with several keys are not fair, and no call is fair while a store is older than TiKV 7.2. Inside fn, a
+// nested Statement, a Commit, a Rollback, and a rollback to an older savepoint fail with [ErrMisuse].
 func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (err error) {
 	const op = "statement"
 	c := t.snapshot.client
@@ -55,44 +56,45 @@ func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (er
 	if err := s.begin(ctx); err != nil {
 		return err
 	}
-	for again := true; again; {
-		again, err = s.endRun(ctx, s.call(ctx, fn))
+	for retry := true; retry; {
+		retry, err = s.endAttempt(ctx, s.call(ctx, fn))
 	}
 	return err
 }
 
-// statement is a Statement that runs. [pessimistic.Session] decides about its locks and runs; this type undoes its
-// writes and keeps its errors. Like all that belongs to a transaction it is used within the gate.
+// statement is the state of a running Statement. [pessimistic.Session] decides about its locks and retries; this type
+// undoes its writes and keeps its errors. It is accessed only inside the transaction's guard.
 type statement struct {
 	txn      *Txn
 	op       string
 	deadline ports.Instant
-	// writes and assertions are what the transaction had before.
+	// writes and assertions are savepoints taken at the start of the statement.
 	writes, assertions buffer.Savepoint
-	// failure is why the current run cannot succeed.
-	failure error
-	runs    int
+	// failure is the error that has invalidated the current attempt, or nil.
+	failure  error
+	attempts int
 }
 
 func (s *statement) begin(ctx context.Context) error {
 	t := s.txn
-	if err := t.enter(s.op); err != nil {
+	if err := t.enterWrite(s.op); err != nil {
 		return err
 	}
-	defer t.gate.leaveWrite()
+	defer t.guard.leaveWrite()
 	if t.statement.Load() != nil {
 		return misuse(s.op, "transaction", "it is running another Statement")
 	}
-	if _, err := s.step(ctx, (*pessimistic.Session).BeginStatement); err != nil {
+	if _, err := s.runSession(ctx, (*pessimistic.Session).BeginStatement); err != nil {
 		return err
 	}
-	s.writes, s.assertions = t.buffer.Savepoint(), t.commitChecks().assertions.Savepoint()
+	s.writes, s.assertions = t.buffer.Savepoint(), t.ensureChecks().assertions.Savepoint()
 	t.statement.Store(s)
 	return nil
 }
 
-// step runs a call of the session. The error is that of an action, or says that the transaction has ended.
-func (s *statement) step(
+// runSession runs one call of the session. It returns the error of a failed action, or [ErrFinished] if the transaction
+// has finished.
+func (s *statement) runSession(
 	ctx context.Context, begin func(*pessimistic.Session) pessimistic.Action,
 ) (pessimistic.Verdict, error) {
 	call := s.txn.newLockCall(ctx, s.op, s.deadline, &lockSettings{})
@@ -103,15 +105,15 @@ func (s *statement) step(
 	return done.Verdict, call.err
 }
 
-// call runs fn. After a panic, which goes on, nothing of the statement is left.
+// call runs fn. If fn panics, call undoes the statement and lets the panic continue.
 func (s *statement) call(ctx context.Context, fn func(context.Context) error) error {
 	returned := false
 	defer func() {
 		if !returned && s.enter(ctx) == nil {
-			defer s.txn.leaveLocking(ctx)
+			defer s.txn.leaveLockCall(ctx)
 			s.undo()
 			s.txn.statement.Store(nil)
-			_, _ = s.step(ctx, (*pessimistic.Session).AbortStatement) // a release does not fail
+			_, _ = s.runSession(ctx, (*pessimistic.Session).AbortStatement) // releasing locks cannot fail
 		}
 	}()
 	err := fn(ctx)
@@ -119,17 +121,17 @@ func (s *statement) call(ctx context.Context, fn func(context.Context) error) er
 	return err
 }
 
-// endRun takes the error of a run, and reports whether another one follows. Otherwise the statement is over.
-func (s *statement) endRun(ctx context.Context, err error) (bool, error) {
-	if refusal := s.enter(ctx); refusal != nil {
-		return false, cmp.Or(err, refusal)
+// endAttempt handles the result of one call of fn, and reports whether to retry. If not, the statement is finished.
+func (s *statement) endAttempt(ctx context.Context, err error) (bool, error) {
+	if guardErr := s.enter(ctx); guardErr != nil {
+		return false, cmp.Or(err, guardErr)
 	}
-	defer s.txn.leaveLocking(ctx)
-	verdict, failure := s.step(ctx, func(session *pessimistic.Session) pessimistic.Action {
+	defer s.txn.leaveLockCall(ctx)
+	verdict, sessionErr := s.runSession(ctx, func(session *pessimistic.Session) pessimistic.Action {
 		return session.EndStatement(err == nil)
 	})
 	last := s.failure
-	s.runs, s.failure = s.runs+1, nil
+	s.attempts, s.failure = s.attempts+1, nil
 	if verdict != pessimistic.OK {
 		s.undo()
 	}
@@ -138,29 +140,30 @@ func (s *statement) endRun(ctx context.Context, err error) (bool, error) {
 	}
 	s.txn.statement.Store(nil)
 	switch {
-	case failure != nil:
-		return false, after(failure, s.runs, last)
+	case sessionErr != nil:
+		return false, withAttempts(sessionErr, s.attempts, last)
 	case last != nil && !errors.Is(err, last):
 		return false, last
 	}
 	return false, err
 }
 
-// enter enters the gate after a run. If the transaction has ended, or is used by a call that fn has left behind, the
-// statement ends. The transaction cannot go on then, since the writes can neither be undone nor completed.
+// enter enters the guard after fn has returned. If that fails, the statement is finished: either the transaction has
+// finished, or a goroutine that fn started is still using it. In the second case enter rolls the transaction back,
+// because the statement's writes can be neither undone nor completed.
 func (s *statement) enter(ctx context.Context) error {
 	t := s.txn
-	e := t.gate.write()
-	if e == entered {
+	e := t.guard.enterWrite()
+	if e == guardOK {
 		return nil
 	}
 	t.statement.Store(nil)
-	if e == occupied {
-		t.gate.discard()
-		t.hold.releaseAsync()
-		t.unlock(ctx)
+	if e == guardBusy {
+		t.guard.forceAbort()
+		t.gcHold.releaseAsync()
+		t.releaseLocks(ctx)
 	}
-	return t.refuse(s.op, e)
+	return t.guardError(s.op, e)
 }
 
 func (s *statement) undo() {

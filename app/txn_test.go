@@ -404,7 +404,7 @@ func TestWritesAreChecked(t *testing.T) {
 		require.Zero(t, c.count())
 	}, limits)
 	require.Equal(t, "tikvx: x: internal error: unknown refusal",
-		(&Txn{snapshot: Snapshot{client: &Client{}}}).accept("x", nil, nil, 99).Error())
+		(&Txn{snapshot: Snapshot{client: &Client{}}}).bufferError("x", nil, nil, 99).Error())
 }
 
 func TestTxnOptions(t *testing.T) {

@@ -11,13 +11,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TxnID names a transaction for the whole cluster, also after its process has ended.
+// TxnID identifies a transaction in the whole cluster, even after its process has exited.
 type TxnID struct {
 	StartTS ports.Timestamp
-	// Primary is the key that decides whether the transaction is committed.
+	// Primary is the transaction's primary key, whose state determines whether the transaction is committed.
 	Primary []byte
-	// Keyspace is the name of the keyspace that the transaction is in, empty if its client has none. Only clients of
-	// this keyspace can ask for the outcome.
+	// Keyspace is the name of the transaction's keyspace, or empty if its client has none. Only clients of this keyspace
+	// can query the outcome.
 	Keyspace string
 }
 
@@ -30,20 +30,21 @@ func (id TxnID) String() string {
 	return text
 }
 
-// ParseTxnID reads what [TxnID.String] has returned.
+// ParseTxnID parses the text that [TxnID.String] returns.
 func ParseTxnID(text string) (TxnID, error) {
 	start, rest, _ := strings.Cut(text, "-")
 	primary, keyspace, _ := strings.Cut(rest, "-")
 	ts, err := strconv.ParseUint(start, 10, 64)
-	key, malformed := hex.DecodeString(primary)
-	if err != nil || malformed != nil || ts == 0 || len(key) == 0 {
-		return TxnID{}, undecided(misuse("parse transaction id", "text", "not a timestamp, a hyphen and a key in hex"))
+	key, hexErr := hex.DecodeString(primary)
+	if err != nil || hexErr != nil || ts == 0 || len(key) == 0 {
+		e := misuse("parse transaction id", "text", "not a timestamp, a hyphen and a key in hex")
+		return TxnID{}, withUnknownOutcome(e)
 	}
 	return TxnID{StartTS: ports.Timestamp(ts), Primary: key, Keyspace: keyspace}, nil
 }
 
-// TxnIDOf returns the transaction of an error whose outcome is [Unknown], for
-// [Client.ResolveOutcome]; false for other errors.
+// TxnIDOf returns the ID of the transaction behind an error whose outcome is [Unknown], for use with
+// [Client.ResolveOutcome]. It returns false for other errors.
 func TxnIDOf(err error) (TxnID, bool) {
 	var e *Error
 	if !errors.As(err, &e) || e.primary == nil || e.Outcome != Unknown {
@@ -52,12 +53,12 @@ func TxnIDOf(err error) (TxnID, bool) {
 	return TxnID{StartTS: e.StartTS, Primary: bytes.Clone(e.primary), Keyspace: e.keyspace}, true
 }
 
-// idOf returns the ID of a transaction of the client.
-func (c *Client) idOf(start ports.Timestamp, primary []byte) TxnID {
-	return TxnID{StartTS: start, Primary: bytes.Clone(primary), Keyspace: c.space()}
+// newTxnID returns the ID of a transaction in the client's keyspace.
+func (c *Client) newTxnID(startTS ports.Timestamp, primary []byte) TxnID {
+	return TxnID{StartTS: startTS, Primary: bytes.Clone(primary), Keyspace: c.space()}
 }
 
-// space returns the name of the keyspace that the client is confined to, or nothing.
+// space returns the name of the client's keyspace, or "" if it has none.
 func (c *Client) space() string {
 	if c.keyspace == nil {
 		return ""
@@ -65,41 +66,41 @@ func (c *Client) space() string {
 	return c.keyspace.Name
 }
 
-// checkSpace refuses what is about keys of another keyspace.
-func (c *Client) checkSpace(op, argument, of string) error {
-	if of == c.space() {
+// checkSameKeyspace rejects an argument that belongs to a keyspace other than the client's.
+func (c *Client) checkSameKeyspace(op, argument, keyspace string) error {
+	if keyspace == c.space() {
 		return nil
 	}
-	if of == "" {
+	if keyspace == "" {
 		return misuse(op, argument, "it is of a client without a keyspace")
 	}
-	return misuse(op, argument, "it is of the keyspace "+strconv.Quote(of))
+	return misuse(op, argument, "it is of the keyspace "+strconv.Quote(keyspace))
 }
 
-// ID returns the name of the transaction, under which any process can ask for its outcome once
-// it has been committed: see [Client.ResolveOutcome]. A program that writes it down before the
-// commit learns after a crash what became of the transaction. Something must have been written
-// before, or locked in a [Pessimistic] transaction, or the call is [ErrMisuse].
+// ID returns the transaction's ID, with which any process can query the outcome of its commit: see
+// [Client.ResolveOutcome]. An application that persists the ID before the commit can determine the outcome after a
+// crash. ID fails with [ErrMisuse] unless the transaction has written a key or, if it is [Pessimistic], has locked a
+// key.
 func (t *Txn) ID() (TxnID, error) {
 	const op = "transaction id"
-	if err := t.enter(op); err != nil {
+	if err := t.enterWrite(op); err != nil {
 		return TxnID{}, err
 	}
-	defer t.gate.leaveWrite()
-	primary := query(t.locks, (*pessimistic.Session).PinPrimary)
+	defer t.guard.leaveWrite()
+	primary := withSession(t.locks, (*pessimistic.Session).PinPrimary)
 	switch {
-	case t.pipe != nil:
-		return t.pipe.txnID(op)
+	case t.flusher != nil:
+		return t.flusher.txnID(op)
 	case primary != nil:
 	case t.locks != nil:
 		return TxnID{}, misuse(op, "transaction", "nothing is locked yet")
-	case t.commitChecks().primary != nil:
+	case t.ensureChecks().primary != nil:
 		primary = t.checks.primary
 	default:
 		if primary = pessimistic.FirstWritten(&t.buffer); primary == nil {
 			return TxnID{}, misuse(op, "transaction", "nothing is written yet")
 		}
-		t.checks.pin(primary)
+		t.checks.pinPrimary(primary)
 	}
-	return t.snapshot.client.idOf(t.start, primary), nil
+	return t.snapshot.client.newTxnID(t.startTS, primary), nil
 }

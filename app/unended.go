@@ -13,79 +13,80 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A transaction that is left without Commit or Rollback is garbage like any other value, unless it has locks on the
-// stores: the client renews them for an hour, and others wait. Therefore it remembers where such a transaction locked
-// its first key, which costs little beside the request, and writes a warning to the log when it has had locks for
-// long. It looks for them when another transaction locks its first key, and when the client is closed.
+// A transaction that is dropped without Commit or Rollback is harmless unless it holds locks: the client then sends
+// heartbeats for an hour, and other transactions wait. To help find such leaks, the client records the call stack of a
+// transaction's first lock, which is cheap compared with the request. It logs a warning for a transaction that has held
+// locks for unfinishedAge. The search runs when another transaction locks its first key, and when the client is closed.
 
-// heldLong is how long a transaction has locks before it is reported, and how often is looked for such ones.
-const heldLong = time.Minute
+// unfinishedAge is how long a transaction holds locks before it is reported as unfinished. It is also the minimum
+// interval between searches for such transactions.
+const unfinishedAge = time.Minute
 
-// sighting says when a transaction has locked its first key, and where.
-type sighting struct {
+// lockSite records the time and the call stack of a transaction's first lock.
+type lockSite struct {
 	at       ports.Instant
 	callers  [12]uintptr
 	reported bool
 }
 
-// watch notes that a transaction has locked its first key, before it is among the holders, and reports others that have
-// had locks for long.
-func (c *Client) watch(t *Txn) {
+// recordFirstLock records the lockSite of a transaction, and reports other transactions that have held locks for too
+// long. It must be called before the transaction is added to the registry.
+func (c *Client) recordFirstLock(t *Txn) {
 	if c.settings.logger == nil {
 		return
 	}
 	now := c.driver.Now()
 	if !t.managed {
-		s := &sighting{at: now}
+		s := &lockSite{at: now}
 		runtime.Callers(2, s.callers[:])
 		t.locks.firstLock = s
 	}
-	if c.holders.due(now) {
-		c.reportUnended(now)
+	if c.holders.checkDue(now) {
+		c.reportUnfinished(now)
 	}
 }
 
-// reportUnended writes a warning for each transaction that has had locks for long and was not reported yet.
-func (c *Client) reportUnended(now ports.Instant) {
+// reportUnfinished logs a warning, once, for each transaction that has held locks for unfinishedAge.
+func (c *Client) reportUnfinished(now ports.Instant) {
 	if c.settings.logger == nil {
 		return
 	}
-	for _, t := range c.holders.unended(now) {
+	for _, t := range c.holders.takeUnfinished(now) {
 		s := t.locks.firstLock
 		c.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, "a transaction has locks and was not ended",
-			slog.Uint64("start", uint64(t.start)), slog.Duration("locked for", now.Sub(s.at)),
-			slog.String("locked at", s.place()))
+			slog.Uint64("start", uint64(t.startTS)), slog.Duration("locked for", now.Sub(s.at)),
+			slog.String("locked at", s.location()))
 	}
 }
 
-// due reports whether it is time to look for transactions that were not ended.
-func (h *holders) due(now ports.Instant) bool {
-	h.mu.Lock()
-	defer h.mu.Unlock()
-	if now < h.next {
+// checkDue reports whether it is time to search for unfinished transactions. If so, it schedules the next search.
+func (r *txnRegistry) checkDue(now ports.Instant) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if now < r.nextCheck {
 		return false
 	}
-	h.next = now.Add(heldLong)
+	r.nextCheck = now.Add(unfinishedAge)
 	return true
 }
 
-// unended returns the transactions that are to be reported, the oldest first.
-func (h *holders) unended(now ports.Instant) []*Txn {
-	h.mu.Lock()
-	defer h.mu.Unlock()
+// takeUnfinished returns the transactions to report, oldest first, and marks them as reported.
+func (r *txnRegistry) takeUnfinished(now ports.Instant) []*Txn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
 	var old []*Txn
-	for t := range h.all {
-		if s := t.locks.firstLock; s != nil && !s.reported && now.Sub(s.at) >= heldLong {
+	for t := range r.txns {
+		if s := t.locks.firstLock; s != nil && !s.reported && now.Sub(s.at) >= unfinishedAge {
 			s.reported = true
 			old = append(old, t)
 		}
 	}
-	slices.SortFunc(old, func(a, b *Txn) int { return cmp.Compare(a.start, b.start) })
+	slices.SortFunc(old, func(a, b *Txn) int { return cmp.Compare(a.startTS, b.startTS) })
 	return old
 }
 
-// place returns the line of the program that has called this package.
-func (s *sighting) place() string {
+// location returns the file and line of the application's call into this package.
+func (s *lockSite) location() string {
 	frames := runtime.CallersFrames(s.callers[:])
 	for {
 		f, more := frames.Next()

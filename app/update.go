@@ -9,17 +9,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Update runs fn in a transaction and commits it. When the commit meets a conflict, or another operation has rolled the
-// transaction back, the transaction is run again from its beginning, with growing pauses, until ctx ends, or without a
-// deadline there, for as long as [WithDefaultTimeout] says; the time that runs of a [Pipelined] transaction take does
-// not count there. fn may therefore be called several times and should have no effects but those of the transaction.
+// Update runs fn in a transaction and commits it. If the commit meets a conflict, or another operation has rolled the
+// transaction back, Update retries with a new transaction after an increasing backoff. It retries until ctx is done or,
+// if ctx has no deadline, for the duration of [WithDefaultTimeout]; the attempts of a [Pipelined] transaction do not
+// count against that timeout. fn may therefore be called several times, and should have no side effects outside the
+// transaction.
 //
-// An error of fn rolls the transaction back and is returned as it is, except that the transaction runs again after a
-// lock that met a conflict or a deadlock, and after [ErrTooOld] if garbage collection has passed its start. A panic in
-// fn rolls the transaction back, too, and goes on. After an outcome of [Unknown] nothing is run again.
+// If fn returns an error, Update rolls the transaction back and returns the error unchanged. The exceptions, which it
+// retries, are a conflict or deadlock of a lock call, and [ErrTooOld] if garbage collection has passed the
+// transaction's start timestamp. If fn panics, the transaction is rolled back and the panic continues. Update never
+// retries after an [Unknown] outcome.
 //
-// The transaction is Update's to end: Commit and Rollback are [ErrMisuse] inside fn,
-// and everything is [ErrFinished] once Update has returned.
+// Only Update may finish the transaction: Commit and Rollback fail with [ErrMisuse] inside fn. After Update has
+// returned, calls of the transaction fail with [ErrFinished].
 func (c *Client) Update(
 	ctx context.Context, fn func(context.Context, *Txn) error, opts ...TxnOption,
 ) (err error) {
@@ -35,49 +37,50 @@ func (c *Client) Update(
 	random := sm.NewRand(c.driver.Draw())
 	var policy txn.Retry
 	var last error
-	for runs := 1; ; runs++ {
-		t, err := c.begin(ctx, op, deadline, opts, runs)
+	for attempts := 1; ; attempts++ {
+		t, err := c.begin(ctx, op, deadline, opts, attempts)
 		if err != nil {
-			return after(err, runs-1, last)
+			return withAttempts(err, attempts-1, last)
 		}
 		var o txn.Outcome
-		switch err := t.call(ctx, fn); {
+		switch err := t.callManaged(ctx, fn); {
 		case err == nil:
 			if _, last = t.commit(ctx, op, deadline, &o); last == nil {
 				return nil
 			}
-		case t.again != nil && errors.Is(err, t.again.err):
-			last, o = err, t.again.outcome
-		case c.collected(t.start, err):
+		case t.retry != nil && errors.Is(err, t.retry.err):
+			last, o = err, t.retry.outcome
+		case c.overtakenByGC(t.startTS, err):
 			last, o = err, txn.Outcome{Kind: txn.Aborted, Failure: sm.Failure{Code: sm.FailTooOld}}
 		default:
 			return err
 		}
-		if _, limited := ctx.Deadline(); t.pipe != nil && !limited {
+		if _, hasDeadline := ctx.Deadline(); t.flusher != nil && !hasDeadline {
 			deadline = deadline.Add(c.driver.Now().Sub(t.began))
 		}
-		pause, again := policy.Next(&o, c.driver.Now(), deadline, &random)
-		if !again {
-			return after(last, runs, nil)
+		backoff, retry := policy.Next(&o, c.driver.Now(), deadline, &random)
+		if !retry {
+			return withAttempts(last, attempts, nil)
 		}
-		if interrupted := c.sleep(ctx, "txnRetry", pause); interrupted != nil {
-			return after(broken(ctx, op, Aborted, interrupted), runs, last)
+		if interrupted := c.sleep(ctx, "txnRetry", backoff); interrupted != nil {
+			return withAttempts(broken(ctx, op, Aborted, interrupted), attempts, last)
 		}
 	}
 }
 
-// collected reports whether the function of an Update has failed because garbage collection has passed the start of its
-// transaction. The ErrTooOld of an older snapshot that the function reads would come again in every run.
-func (c *Client) collected(start ports.Timestamp, err error) bool {
-	return errors.Is(err, ErrTooOld) && OutcomeOf(err) == Aborted && start < c.driver.SafePoint()
+// overtakenByGC reports whether Update's function failed because the GC safe point has passed the transaction's
+// start_ts. An ErrTooOld from an older snapshot that the function reads does not count, since every retry would fail in
+// the same way.
+func (c *Client) overtakenByGC(startTS ports.Timestamp, err error) bool {
+	return errors.Is(err, ErrTooOld) && OutcomeOf(err) == Aborted && startTS < c.driver.SafePoint()
 }
 
-// after notes in the error that ends an Update how often the transaction was run, and
-// what the run before came to.
-func after(err error, runs int, last error) error {
+// withAttempts adds the number of attempts to the final error of a retry loop. It also joins the previous attempt's
+// error, last, unless that is nil.
+func withAttempts(err error, attempts int, last error) error {
 	var e *Error
 	if errors.As(err, &e) {
-		e.Runs = runs
+		e.Runs = attempts
 		if last != nil {
 			e.Err = errors.Join(e.Err, last)
 		}
@@ -85,25 +88,25 @@ func after(err error, runs int, last error) error {
 	return err
 }
 
-// call runs fn, and rolls back unless it returns without an error.
-func (t *Txn) call(ctx context.Context, fn func(context.Context, *Txn) error) error {
+// callManaged calls Update's function, and rolls the transaction back if the function fails or panics.
+func (t *Txn) callManaged(ctx context.Context, fn func(context.Context, *Txn) error) error {
 	t.managed = true
-	good := false
+	succeeded := false
 	defer func() {
-		if !good {
-			t.gate.discard()
-			t.hold.releaseAsync()
-			t.unlock(ctx)
+		if !succeeded {
+			t.guard.forceAbort()
+			t.gcHold.releaseAsync()
+			t.releaseLocks(ctx)
 		}
 	}()
 	err := fn(ctx, t)
-	t.again = t.rerunDoomed(err, t.pipe.retryCauseOr(t.again))
-	good = err == nil
+	t.retry = t.retryAfterLostLock(err, t.flusher.retryCauseOr(t.retry))
+	succeeded = err == nil
 	return err
 }
 
-// rerun is why a transaction is to be run again although it has not come to its commit.
-type rerun struct {
+// retryCause is a failure before the commit after which Update retries the transaction.
+type retryCause struct {
 	err     *Error
 	outcome txn.Outcome
 }
