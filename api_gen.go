@@ -18,13 +18,13 @@ import (
 
 // ---- Clients ----
 
-// Client is one program's access to one cluster. It shares nothing with other clients.
-// Safe for concurrent use.
+// Client is a connection to one TiKV cluster. It shares no state with other clients, and
+// is safe for concurrent use.
 //
-// Without keyspaces TiKV keeps transactional and raw keys in one space without telling
-// them apart, and either kind destroys the other. A client therefore serves one of the
-// two: its first use decides, and the other kind is [ErrMisuse] from then on. A client
-// with [WithKeyspace] serves both.
+// Outside keyspaces, TiKV stores transactional and raw keys together without
+// distinguishing them, and each kind corrupts the other. A client therefore serves only
+// the kind that it is first used for. Calls for the other kind then fail with [ErrMisuse].
+// A client with [WithKeyspace] serves both kinds.
 //
 // # Client methods: transactions
 //
@@ -72,8 +72,7 @@ import (
 //
 //	func (*Client) Timestamp(ctx context.Context) (Timestamp, error)
 //
-// [app.Client.Timestamp] returns a timestamp of PD's oracle: not smaller than those of all
-// commits that were answered before, and smaller than those of all that begin later.
+// [app.Client.Timestamp] returns a new timestamp from PD.
 //
 //	func (*Client) TimestampBefore(ctx context.Context, d time.Duration) (Timestamp, error)
 //
@@ -99,21 +98,20 @@ import (
 //
 //	func (*Client) Ping(ctx context.Context) error
 //
-// [app.Client.Ping] reports whether the cluster can be reached: PD gives timestamps and
-// names the stores, and one of these says that it is well.
+// [app.Client.Ping] checks that the cluster is reachable: PD returns a timestamp and the
+// list of stores, and at least one store passes a health check.
 //
 //	func (*Client) Health() Health
 //
-// [app.Client.Health] returns what the client thinks of its cluster now.
+// [app.Client.Health] returns the client's current view of the cluster.
 //
 //	func (*Client) CachedRegions(n int) []CachedRegion
 //
-// [app.Client.CachedRegions] returns the first regions that the client knows, n at most,
-// in the order of their keys.
+// [app.Client.CachedRegions] returns up to n entries of the region cache, in key order.
 //
 //	func (*Client) Usage() Usage
 //
-// [app.Client.Usage] returns what the client holds now.
+// [app.Client.Usage] returns the client's current memory usage.
 //
 //	func (*Client) FlightRecord() io.Reader
 //
@@ -124,62 +122,63 @@ import (
 //
 //	func (*Client) Close(ctx context.Context) error
 //
-// [app.Client.Close] refuses new calls with [ErrClosed] and waits for those that run, and
-// for commits that have answered but still clean up behind themselves.
+// [app.Client.Close] shuts the client down.
 type Client = app.Client
 
-// ClientOption shapes a client; see [Open].
+// ClientOption configures a client; see [Open].
 type ClientOption = app.ClientOption
 
-// DefaultTimeout is the time that a call has when its context has no deadline.
+// DefaultTimeout is the timeout of a call whose context has no deadline.
 const DefaultTimeout = app.DefaultTimeout
 
-// WithDefaultTimeout bounds calls whose context has no deadline. The default is
-// [DefaultTimeout]; d must be positive.
+// WithDefaultTimeout sets the timeout of calls whose context has no deadline. The default
+// is [DefaultTimeout]; d must be positive.
 func WithDefaultTimeout(d time.Duration) ClientOption { return app.WithDefaultTimeout(d) }
 
-// WithKeyspace confines a client to a keyspace: it sees no other keys than those of this
-// keyspace, and no client of another one sees them. Keys, ranges and errors have no trace
-// of it. One client serves both transactional and raw keys there, which do not meet.
+// WithKeyspace confines a client to a keyspace. The client sees only that keyspace's keys,
+// and clients of other keyspaces cannot see them. The keyspace prefix never appears in
+// keys, ranges or errors. In a keyspace one client serves both transactional and raw keys,
+// which are stored separately.
 //
-// The stores must have API version 2 (TiKV: storage.api-version). The keyspace is looked
-// up in PD when the client is opened, which fails with [ErrRejected] if there is none with
-// the name, or if it is not enabled; see [app.Admin.CreateKeyspace]. "DEFAULT" always
-// exists. Opening waits for a keyspace whose regions PD has not split yet, as in the first
-// seconds of a cluster. An open client asks for the state once a minute; while the
-// keyspace is not enabled, calls for its keys are [ErrRejected].
+// The stores must use API version 2 (TiKV: storage.api-version). Opening the client looks
+// up the keyspace in PD, and fails with [ErrRejected] if it does not exist or is not
+// enabled; see [app.Admin.CreateKeyspace]. "DEFAULT" always exists. If PD has not split
+// the keyspace's regions yet, as in the first seconds of a cluster, opening waits. An open
+// client polls the keyspace's state once a minute. While the keyspace is not enabled,
+// calls on its keys fail with ErrRejected.
 //
-// Garbage is collected for the whole cluster at once, and so is [app.Admin.GC]. A
-// transactional key may have 7,275 bytes.
+// Garbage collection, including [app.Admin.GC], covers the whole cluster. A transactional
+// key may have up to 7,275 bytes.
 func WithKeyspace(name string) ClientOption { return app.WithKeyspace(name) }
 
-// TLS names PEM files: the authority that signed the servers' certificates, and the
-// client's own certificate with its key. The latter two can be left out together, where
-// the servers ask for no certificate of the client. Files are read again for each new
-// connection, so that they can be replaced while the client runs.
+// TLS names PEM files: the CA that signed the servers' certificates, and the client's
+// certificate and key. Cert and Key may both be empty if the servers require no client
+// certificate. The files are read again for each new connection, so they can be replaced
+// while the client runs.
 //
 // [app.TLS] is declared as:
 //
 //	type TLS struct{ CA, Cert, Key string }
 type TLS = app.TLS
 
-// WithTLS encrypts the connections to PD and TiKV with the certificates in files. The
-// default is plain text. Only a client that connects by itself takes it: see [Open]. A
-// file that is missing or holds no certificate is [ErrMisuse].
+// WithTLS encrypts the connections to PD and TiKV, using certificates from files. By
+// default connections are not encrypted. The option is valid for [Open], but not for
+// [Open], whose ports are already connected. A file that is missing or holds no
+// certificate causes [ErrMisuse].
 func WithTLS(files TLS) ClientOption { return app.WithTLS(files) }
 
-// WithTLSConfig encrypts the connections to PD and TiKV as a configuration says; nil is
-// [ErrMisuse]. An empty one verifies servers with the authorities of the operating system.
-// Each connection uses a copy that has the name of its server, unless ServerName is set.
-// To replace certificates while the client runs, give callbacks such as
-// GetClientCertificate, or files to [WithTLS], which it takes the place of.
+// WithTLSConfig encrypts the connections to PD and TiKV, using cfg. It overrides an
+// earlier [WithTLS]. A nil cfg causes [ErrMisuse]; an empty one verifies servers against
+// the operating system's CAs. Each connection uses a copy of cfg with its server's name,
+// unless ServerName is set. To rotate certificates while the client runs, set callbacks
+// such as GetClientCertificate, or use WithTLS.
 func WithTLSConfig(cfg *tls.Config) ClientOption { return app.WithTLSConfig(cfg) }
 
-// WithDialer lets dial make all connections to PD, to its timestamp service and to the
-// stores. It gets host:port as given to Open or as the server advertises it, with the name
-// unresolved. It may connect anywhere: to a forwarded port, through a tunnel, to a Unix
-// socket. The default, which nil restores, is TCP, through the proxy in HTTPS_PROXY if
-// that is set.
+// WithDialer makes the client call dial for all connections to PD, to PD's timestamp
+// service and to the stores. dial receives host:port as given to Open or as the server
+// advertises it, with the host name unresolved. It may connect anywhere: to a forwarded
+// port, through a tunnel, or to a Unix socket. The default, which nil restores, is TCP,
+// through the proxy in HTTPS_PROXY if that is set.
 //
 // dial is called concurrently, and must return when ctx ends; the connection must outlive
 // ctx. Its error, or its panic, counts as a refused connection. TLS runs over the returned
@@ -197,82 +196,86 @@ func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)
 // stop the program.
 func WithoutRawSyscalls() ClientOption { return app.WithoutRawSyscalls() }
 
-// WithForwarding lets requests go through another store to one that the client cannot
-// reach, as when the network between two zones fails in part. Such a store keeps its
-// leaders, since the other stores still reach it, so that without this option calls for
-// their regions fail until the network is repaired.
+// WithForwarding sends requests for an unreachable store through another store. This helps
+// when the network between two zones fails partially: the store keeps its leaders, because
+// the other stores still reach it, so without this option calls for their regions fail
+// until the network is repaired.
 //
-// Forwarding begins about three seconds after a store fell silent, and only if the store
-// answers a probe through the other one. It ends within about a second when the store
-// answers directly again. [app.Client.Health] shows it. Requests to PD are not forwarded,
-// nor are those for a whole store: [app.Admin.DestroyRange], [app.Admin.LockWaits],
-// [app.Client.Ping] and [app.Client.StaleTimestamp].
+// Forwarding starts about three seconds after a store became unresponsive, and only if the
+// store responds to a forwarded probe. It stops within about a second after the store
+// responds directly again. [app.Client.Health] shows whether it is in use. Requests to PD
+// are not forwarded, nor are requests addressed to a whole store:
+// [app.Admin.DestroyRange], [app.Admin.LockWaits], [app.Client.Ping] and
+// [app.Client.StaleTimestamp].
 //
-// The default is no forwarding, because the other store carries the traffic of both. A
-// network that is no [ports.Forwarder] makes the option [ErrMisuse].
+// Forwarding is off by default, because the forwarding store carries the traffic of both
+// stores. If the network does not implement [ports.Forwarder], the option causes
+// [ErrMisuse].
 func WithForwarding() ClientOption { return app.WithForwarding() }
 
-// WithZone says in which zone the client runs: the value that the label "zone" has for
-// stores there (TiKV: server.labels). [Cost] then counts the traffic with stores of other
-// zones, and reads with [Closest] or [StaleRead] ask the stores of the zone first. It does
-// not change where other requests are sent. Without it, and for stores without the label,
-// no traffic counts as that of another zone.
+// WithZone sets the availability zone in which the client runs. The name is compared with
+// the stores' "zone" label (TiKV: server.labels). [Cost] then counts cross-zone traffic,
+// and reads with [Closest] or [StaleRead] try stores in this zone first. Other requests
+// are routed as before. Without the option, and for stores without the label, no traffic
+// counts as cross-zone.
 func WithZone(name string) ClientOption { return app.WithZone(name) }
 
-// Limits bound in bytes what is written. A zero field means its default.
+// Limits are a client's size limits for keys, values and transactions, in bytes ([Limit]
+// caps the pairs of a scan instead). A zero field selects its default. See [WithLimits].
 //
 // [app.Limits] is declared as:
 //
 //	type Limits struct {
-//		// Key bounds a key; 65,535 is the most. The default for keys that a transaction writes is
-//		// 7,279, which is what TiKV takes unless its own limit (storage.max-key-size, 8 KiB for
-//		// the encoded key) was raised; with WithKeyspace it is 7,275. For raw keys, and for reads,
-//		// it is 65,535.
+//		// Key is the maximum size of a key, at most 65,535. For keys that a transaction writes,
+//		// the default is 7,279, or 7,275 with WithKeyspace: the most that TiKV accepts by default
+//		// (storage.max-key-size, 8 KiB for the encoded key). For raw keys and for reads, the
+//		// default is 65,535.
 //		Key int
-//		// Entry bounds a key with its value in a transaction. The default is 6 MiB (client-go:
-//		// TxnEntrySizeLimit); TiKV's raft-entry-max-size is 8 MiB.
+//		// Entry is the maximum size of a key plus its value in a transaction. The default is 6 MiB
+//		// (client-go: TxnEntrySizeLimit); TiKV's raft-entry-max-size is 8 MiB.
 //		Entry int
-//		// Txn bounds all entries of a transaction together. The default is 100 MiB (client-go:
-//		// TxnTotalSizeLimit).
+//		// Txn is the maximum total size of a transaction's entries. The default is 100 MiB
+//		// (client-go: TxnTotalSizeLimit).
 //		Txn int
-//		// Value bounds a raw value. The default is 64 MiB. TiKV refuses what does not fit into its
-//		// raft-entry-max-size, 8 MiB unless it was raised, but only once it has all of it.
+//		// Value is the maximum size of a raw value. The default is 64 MiB. TiKV rejects a value
+//		// that exceeds its raft-entry-max-size (8 MiB by default), but only after it has received
+//		// the whole value.
 //		Value int
 //	}
 type Limits = app.Limits
 
-// WithLimits bounds what is written. The defaults are those of [Limits].
+// WithLimits sets the size limits for keys, values and transactions. [Limits] lists the
+// defaults.
 func WithLimits(l Limits) ClientOption { return app.WithLimits(l) }
 
 // WithTxnDefaults sets default options for every transaction. The options passed to
 // [app.Client.Begin] and [app.Client.Update] are applied after the defaults.
 func WithTxnDefaults(opts ...TxnOption) ClientOption { return app.WithTxnDefaults(opts...) }
 
-// WithSafePointCheck makes each read at a timestamp, and each commit that depends on it,
-// ask PD afterwards whether garbage collection has passed the timestamp. That costs one
-// more round trip, which concurrent calls share.
+// WithSafePointCheck makes the client query PD after each snapshot read, and for each
+// commit that depends on its timestamp, to verify that GC has not passed the timestamp.
+// This costs one more round trip, which concurrent calls share.
 //
-// Use it on a cluster whose garbage client-go collects (KVStore.GC). That collector lets
-// stores drop versions without first publishing its safe point and waiting, as TiDB and
-// [app.Admin.GC] do. By default the client caches the published safe point, and changes to
-// the check by itself only when it has seen such a collection, within 30 seconds.
+// Use it on a cluster where client-go runs GC (KVStore.GC). Unlike TiDB and
+// [app.Admin.GC], client-go lets stores drop versions without first publishing its safe
+// point and waiting. By default the client caches the published safe point, and enables
+// this check only after it has detected such a GC run, which takes up to 30 seconds.
 func WithSafePointCheck() ClientOption { return app.WithSafePointCheck() }
 
-// WithTiDBOrigin lets requests name TiDB as their origin, which is not true. It relaxes
-// one check of the stores.
+// WithTiDBOrigin makes requests declare TiDB as their origin, although they do not come
+// from TiDB. This relaxes the stores' max_ts check.
 //
-// A store makes sure that the timestamps with which a client resolves or scans locks are
-// not ahead of PD. For each such request it asks PD for a timestamp and logs the warning
-// "possible invalid max_ts update"; if it cannot reach PD, a worker of its scheduler waits
-// for seconds, and writes of other keys wait with it. For requests of TiDB it does none of
-// this, and accepts timestamps that are up to a minute ahead (TiKV:
-// storage.max-ts.max-drift).
+// A store verifies that the timestamps with which a client resolves or scans locks are not
+// ahead of PD. For each such request it fetches a timestamp from PD and logs the warning
+// "possible invalid max_ts update". If it cannot reach PD, a scheduler worker blocks for
+// seconds, which also delays writes of other keys. For TiDB's requests the store skips all
+// this, and accepts timestamps up to a minute ahead (TiKV: storage.max-ts.max-drift).
 //
-// The client sends no timestamp that PD has not reached. With the option, a store would
-// not notice if it did: it could then choose commit timestamps in the future, and reads
-// could miss committed transactions. The default is to name no origin. On a cluster with
-// PD's timestamp service, whose keyspace groups are ahead of each other, the option is
-// [ErrMisuse].
+// The client never sends a timestamp that is ahead of PD. With this option a store would
+// not notice if it did: the store could then choose commit timestamps in the future, and
+// reads could miss committed transactions. By default requests declare no origin. The
+// option causes [ErrMisuse] on a cluster with PD's timestamp service, where one keyspace
+// group's clock can be ahead of another's.
 func WithTiDBOrigin() ClientOption { return app.WithTiDBOrigin() }
 
 // ---- Keys and timestamps ----
@@ -512,7 +515,7 @@ type Txn = app.Txn
 // later savepoints.
 type Savepoint = app.Savepoint
 
-// TxnOption shapes a transaction; see [app.Client.Begin] and [app.Client.Update].
+// TxnOption configures a transaction; see [app.Client.Begin] and [app.Client.Update].
 type TxnOption = app.TxnOption
 
 // StartAt sets a transaction's start timestamp; the default is the current timestamp. ts
@@ -855,7 +858,7 @@ type Snapshot = app.Snapshot
 // before Release: PD was unresponsive for minutes, or the client was closed.
 type Hold = app.Hold
 
-// SnapshotOption shapes a snapshot; see [app.Client.SnapshotAt].
+// SnapshotOption configures a snapshot; see [app.Client.SnapshotAt].
 type SnapshotOption = app.SnapshotOption
 
 // ReadCommitted makes a snapshot ignore locks (TiKV's isolation level RC). Reads return
@@ -901,7 +904,7 @@ func CacheReads() SnapshotOption { return app.CacheReads() }
 // read of the newest version, at [MaxTimestamp], fails with [ErrMisuse].
 func StaleRead() SnapshotOption { return app.StaleRead() }
 
-// ReadOption shapes whatever reads at a timestamp.
+// ReadOption configures the reads of a transaction or a snapshot.
 //
 // [app.ReadOption] is declared as:
 //
@@ -911,12 +914,12 @@ func StaleRead() SnapshotOption { return app.StaleRead() }
 //	}
 type ReadOption = app.ReadOption
 
-// NotFillCache keeps what is read out of the stores' block caches, as suits scans of data
-// that no other reader needs. By default reads fill them.
+// NotFillCache keeps the data that is read out of the stores' block caches. Use it for
+// scans of data that other readers do not need. By default reads fill the caches.
 func NotFillCache() ReadOption { return app.NotFillCache() }
 
-// RequestSource labels requests in TiKV's accounting of resources. The default is no
-// label.
+// RequestSource sets the request source, a label in TiKV's resource accounting. The
+// default is no label.
 func RequestSource(label string) ReadOption { return app.RequestSource(label) }
 
 // ReplicaRead allows replicas other than the leader to serve Get, BatchGet and Scan
@@ -1175,7 +1178,7 @@ type Iterator = app.Iterator
 // [app.Raw.With] returns a view that differs in the given options.
 type Raw = app.Raw
 
-// RawOption shapes a raw view; see [app.Client.Raw].
+// RawOption configures a raw view; see [app.Client.Raw].
 type RawOption = app.RawOption
 
 // Atomic makes the writes of each key linearizable with its swaps; see [Raw]. The price is
@@ -1605,12 +1608,13 @@ const (
 
 // ---- Priorities and resource control ----
 
-// RequestOption is valid for transactions, snapshots, raw views and jobs over ranges.
+// RequestOption is an option for transactions, snapshots, raw views and range jobs.
 //
 // It is another name for [PriorityOption].
 type RequestOption = app.RequestOption
 
-// PriorityOption is valid for everything that sends requests.
+// PriorityOption is an option for transactions, snapshots, raw views and range jobs.
+// [RequestOption] is the same type.
 //
 // [app.PriorityOption] is declared as:
 //
@@ -1629,33 +1633,33 @@ func HighPriority() PriorityOption { return app.HighPriority() }
 // LowPriority asks the stores to schedule requests after others.
 func LowPriority() PriorityOption { return app.LowPriority() }
 
-// WithResourceGroup names the resource group of all requests for which [ResourceGroup]
-// names no other. The default is none.
+// WithResourceGroup sets the client's default resource group, which [ResourceGroup]
+// overrides. By default there is none.
 //
-// PD divides the quota of a group among its clients. A request waits, in the order of the
-// calls, until the group has the request units that it needs; what it turns out to cost
-// more, the next ones wait for. If the units will not be there before the deadline, the
-// call is [ErrThrottled] at once; it is [ErrRejected] if PD knows no such group. While PD
-// does not answer, units go on to come at the last known rate. TiKV schedules requests by
-// the priority of their group. A client gives its share back when it is closed, or has not
-// used the group for some seconds. It notices changes of the group, and of the costs in
-// PD's configuration, within ten seconds.
+// PD divides a group's quota among its clients. Requests wait, in call order, until the
+// group has enough request units. If a request costs more than estimated, later requests
+// wait for the difference. If the units will not be available before the deadline, the
+// call fails at once with [ErrThrottled]. It fails with [ErrRejected] if PD has no such
+// group. While PD is unresponsive, units accrue at the last known rate. TiKV schedules
+// requests by their group's priority. A client returns its share when it is closed, or has
+// not used the group for a few seconds. It picks up changes to the group, and to the costs
+// in PD's configuration, within ten seconds.
 //
-// What ends transactions, and what keeps their locks alive, waits for nothing, since other
-// transactions wait for it. The group pays for it.
+// Requests that finish a transaction, and heartbeats, never wait for tokens, because other
+// transactions wait for them. The group is still charged.
 func WithResourceGroup(name string) ClientOption { return app.WithResourceGroup(name) }
 
-// ResourceGroup names the resource group that pays for requests; see [WithResourceGroup].
-// The name "" is none. The default is that of the client.
+// ResourceGroup sets the resource group that is charged for requests; see
+// [WithResourceGroup]. The name "" selects no group. The default is the client's group.
 func ResourceGroup(name string) RequestOption { return app.ResourceGroup(name) }
 
-// ResourceTag labels requests in the stores' statistics of statements, as TiKV's Top SQL
-// shows them. The default is no label.
+// ResourceTag sets the resource group tag of requests, by which TiKV's Top SQL groups its
+// statistics. The default is no tag.
 func ResourceTag(tag []byte) RequestOption { return app.ResourceTag(tag) }
 
-// Unlimited lets requests go on without tokens of their resource group, which pays for
-// them all the same: other calls of the group then wait longer. It is for background work
-// of the application that must not be late.
+// Unlimited exempts requests from waiting for their resource group's tokens; it affects
+// neither a scan's [Limit] nor the size [Limits]. The group is still charged, so its other
+// calls wait longer. Use it for background work that must not be delayed.
 func Unlimited() RequestOption { return app.Unlimited() }
 
 // ---- Administration ----
@@ -2311,16 +2315,16 @@ const Forever = app.Forever
 
 // ---- Observability ----
 
-// WithLogger lets the client log. The default is silence. Lost outcomes, locks left
-// behind, transactions that were not ended, a PD that returns no safe point and servers
-// that are too old for some feature are warnings, broken invariants and panics in hooks
-// are errors, everything else is for debugging. A handler that panics loses its record and
-// does no other harm.
+// WithLogger sets the client's logger. By default nothing is logged. Unknown outcomes,
+// locks left behind, transactions that were never finished, a PD that returns no safe
+// point, and servers too old for a feature are logged as warnings. Broken invariants and
+// panics in hooks are logged as errors, and everything else at debug level. If the handler
+// panics, only that record is lost.
 //
-// What PD's library logs keeps its level; a line that repeats is logged every ten seconds.
-// That library has one logger for the whole process: where several clients are open, its
-// lines go to each of their loggers, and where the program has set a logger of pingcap/log
-// itself, only there.
+// Records from PD's client library keep their level, and a repeated record is logged once
+// every ten seconds. That library has one logger per process. If several clients are open,
+// each client's logger receives its records. If the program has set a pingcap/log logger
+// itself, only that logger receives them.
 func WithLogger(l *slog.Logger) ClientOption { return app.WithLogger(l) }
 
 // WithFlightRecorder keeps the last events of a client in memory: calls, requests, pauses,
@@ -2351,62 +2355,62 @@ func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 // afterwards.
 func WithRecord(w io.Writer, share float64) ClientOption { return app.WithRecord(w, share) }
 
-// Health is what a client thinks of its cluster. It sends no request: an idle client knows
-// little.
+// Health is the client's cached view of the cluster's health. An idle client has little
+// information.
 //
 // [app.Health] is declared as:
 //
 //	type Health struct {
-//		// Timestamp is the newest timestamp that PD has given to the client, 0 before the first,
-//		// and Age how old it is.
+//		// Timestamp is the newest timestamp that the client has received from PD, or 0 if there is
+//		// none. Age is its age.
 //		Timestamp Timestamp
 //		Age       time.Duration
-//		// PD is why PD returns no regions at present; empty while it does.
+//		// PD is the reason why region lookups in PD currently fail, or empty if they succeed.
 //		PD string
-//		// Stores are those that the client has used, by number.
+//		// Stores are the stores that the client has used, ordered by ID.
 //		Stores []StoreHealth
 //	}
 type Health = app.Health
 
-// StoreHealth is what a client thinks of a store. Its calls prefer stores without any of
-// these troubles.
+// StoreHealth is the client's view of one store. Calls prefer stores for which none of the
+// flags is set.
 //
 // [app.StoreHealth] is declared as:
 //
 //	type StoreHealth struct {
 //		ID      StoreID
 //		Address string
-//		// Suspect: a request has failed, and nothing was answered since. Unreachable: it did not
-//		// answer a probe either.
+//		// Suspect means that a request failed and the store has not responded since. Unreachable
+//		// means that a health probe failed, too.
 //		Suspect, Unreachable bool
-//		// Busy: the store has estimated that requests have to wait. Slow: it reports that its disk
-//		// is slow.
+//		// Busy means that the store has estimated a wait for requests. Slow means that it reports
+//		// a slow disk.
 //		Busy, Slow bool
-//		// Via is the store through which requests go while this one is unreachable, 0 if none; see
+//		// Via is the store that forwards requests while this store is unreachable, or 0; see
 //		// WithForwarding.
 //		Via StoreID
 //	}
 type StoreHealth = app.StoreHealth
 
-// CachedRegion is a region as a client knows it, without its keys.
+// CachedRegion is an entry of the client's region cache, without its key range.
 //
 // [app.CachedRegion] is declared as:
 //
 //	type CachedRegion struct {
 //		ID RegionID
-//		// Leader is the store that the client takes for the leader's, and Stores are those of all
-//		// peers.
+//		// Leader is the store that the client believes to have the leader. Stores are the stores
+//		// of all peers.
 //		Leader StoreID
 //		Stores []StoreID
-//		// Doubted: the leader has not served calls lately, and the client asks other peers as
-//		// well.
+//		// Doubted means that the leader has recently failed to serve requests, so the client also
+//		// tries other peers.
 //		Doubted bool
 //	}
 type CachedRegion = app.CachedRegion
 
-// Usage is what a client holds in memory at a moment, beside its connections. What it uses
-// grows with what is asked of it, and comes back: an idle client runs no operations, and
-// drops regions that it has not used for a while.
+// Usage is the memory that a client currently uses, not counting its connections. Usage
+// grows with load and shrinks again: an idle client runs no operations, and evicts regions
+// that it has not used for a while.
 //
 // [github.com/tikvx/tikvx/app/drive.Usage] is declared as:
 //
@@ -2724,9 +2728,10 @@ type BackgroundHook = app.BackgroundHook
 //	}
 type Background = app.Background
 
-// WithObserver lets an observer watch the client. The default is none. It is called on the
-// goroutines of calls and on the client's own. A panic in one of its methods is reported
-// in the client's log and does no other harm.
+// WithObserver sets an observer, which receives client-wide events for metrics, without a
+// context ([WithHooks] follows individual calls instead). The default is none. The
+// observer is called on callers' goroutines and on the client's own. A panic in one of its
+// methods is recovered and logged.
 func WithObserver(o Observer) ClientOption { return app.WithObserver(o) }
 
 // Observer watches a client. Implementations must not block and must not call back into

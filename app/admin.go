@@ -45,7 +45,7 @@ func (a *Admin) kind() keyKind {
 	if a.keys != anyKeys {
 		return a.keys
 	}
-	return keyKind(a.client.keys.Load())
+	return keyKind(a.client.keyKind.Load())
 }
 
 // readyForTxnKeys is [Client.ready] for calls that exist for transactional keys only. The client's own check is not
@@ -216,7 +216,7 @@ func (a *Admin) send(
 	if err := c.ready(ctx, op, anyKeys); err != nil {
 		return nil, false, err
 	}
-	o := poolsOf(c).requests.Op()
+	o := poolsOf(c).pdRequests.Op()
 	o.Machine.Init(r, a.within(c.deadline(ctx)))
 	o.Endable()
 	run := o.Run(ctx)

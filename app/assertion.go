@@ -90,7 +90,7 @@ func (t *Txn) assert(op string, key []byte, exists bool) error {
 		return misuse(op, "key", "both AssertExists and AssertAbsent")
 	case exists && t.buffer.Inserted(key):
 		return misuse(op, "key", "both AssertExists and Insert")
-	case len(key) > t.snapshot.client.settings.writtenKey:
+	case len(key) > t.snapshot.client.settings.maxTxnKeyLen:
 		return t.bufferError(op, key, nil, buffer.KeyTooLarge)
 	}
 	if exists {

@@ -15,80 +15,78 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Ports are what a client stands on. All but Close are required, and must be safe
-// for concurrent use unless the host says otherwise.
+// Ports are the interfaces through which a client reaches the stores, PD and the clock. All fields but Keyspace and
+// Close are required. They must be safe for concurrent use unless the host (see [WithHost]) says otherwise.
 type Ports struct {
 	Network   ports.Network
 	Oracle    ports.Oracle
 	Placement ports.Placement
 	Timers    ports.Timers
-	// Keyspace, when set, finds a keyspace by its name. It is for hosts on which [New] cannot wait; PD is asked
-	// otherwise.
+	// Keyspace, if set, looks up a keyspace by name. It is for hosts on which [New] cannot block. If it is nil, the client
+	// queries PD.
 	Keyspace func(name string) (ports.Keyspace, bool)
-	// Close, when set, is called once, after the client has ended everything that it
-	// runs on the ports.
+	// Close, if set, is called once, after the client has stopped using the ports.
 	Close func()
 }
 
-// Client is one program's access to one cluster. It shares nothing with other
-// clients. Safe for concurrent use.
+// Client is a connection to one TiKV cluster. It shares no state with other clients, and is safe for concurrent use.
 //
-// Without keyspaces TiKV keeps transactional and raw keys in one space without
-// telling them apart, and either kind destroys the other. A client therefore serves
-// one of the two: its first use decides, and the other kind is [ErrMisuse] from then
-// on. A client with [WithKeyspace] serves both.
+// Outside keyspaces, TiKV stores transactional and raw keys together without distinguishing them, and each kind
+// corrupts the other. A client therefore serves only the kind that it is first used for. Calls for the other kind then
+// fail with [ErrMisuse]. A client with [WithKeyspace] serves both kinds.
 type Client struct {
 	settings clientSettings
-	// bufferLimits are those of the write buffers of all transactions that are not pipelined.
+	// bufferLimits are the size limits of a transaction's write buffer, unless the transaction is pipelined.
 	bufferLimits buffer.Limits
-	release      func()
+	closePorts   func()
 	driver       *drive.Driver
 	observer     ports.Observer
-	// oracle is only asked for its kind. Timestamps come through the driver.
+	// oracle is kept only to detect PD's timestamp service. Timestamps are requested through the driver.
 	oracle ports.Oracle
-	// hooks are nil if there are none.
+	// hooks is nil if the client has no hooks.
 	hooks *hooks
 	// recorder is nil without [WithFlightRecorder].
 	recorder *recorder
 	closed   atomic.Bool
-	// keyspace is nil unless the client is confined to one.
+	// keyspace is nil without [WithKeyspace].
 	keyspace *ports.Keyspace
-	// keys is the keyKind that the first use settled on.
-	keys atomic.Uint32
-	// holders are released by Close.
+	// keyKind holds the kind of keys that the client was first used for.
+	keyKind atomic.Uint32
+	// holders tracks the open transactions whose locks Close must release.
 	holders    txnRegistry
 	lockQueues lockQueues
-	// holds keep the garbage collector away.
+	// holds tracks the timestamps that the client protects from GC.
 	holds  gcHolds
 	starts recentStartTS
-	// resolved is what stale reads rest on.
+	// resolved caches the resolved timestamps that stale reads use.
 	resolved resolvedTS
-	// features is nil where the stores have all of them; known are the [ports.Features] that they surely have.
+	// features checks the stores' versions. It is nil if the stores are assumed to support all features.
 	features ports.FeatureSource
-	// cluster is nil if the ports do not say which cluster it is.
+	// cluster provides the cluster ID. It is nil if the ports do not know the ID.
 	cluster ports.ClusterSource
-	known   atomic.Uint32
-	// lives: the stores keep times to live of raw keys.
-	lives atomic.Bool
-	// familyWarned: a raw write to a column family of transactions was logged.
-	familyWarned atomic.Bool
-	// slow: some store is too old for fast commits.
-	slow atomic.Bool
-	// unforced: some store is too old for forced locks.
-	unforced atomic.Bool
-	// pace is how many requests of a large commit are under way at first.
-	pace atomic.Int32
-	// record is nil if nothing is recorded.
+	// knownFeatures holds the [ports.Features] that all stores are known to support.
+	knownFeatures atomic.Uint32
+	// ttlEnabled is set once a probe has shown that the stores support TTLs of raw keys.
+	ttlEnabled atomic.Bool
+	// warnedCF is set once the client has logged a warning about a raw write to the write or lock column family.
+	warnedCF atomic.Bool
+	// noFastCommits is set if a store is too old for async commit and one-phase commit.
+	noFastCommits atomic.Bool
+	// noForceLock is set if a store is too old for WakeUpModeForceLock.
+	noForceLock atomic.Bool
+	// commitConcurrency is the concurrency limit with which the next large commit starts.
+	commitConcurrency atomic.Int32
+	// record is nil without [WithRecord].
 	record *record.Log
 
-	// pools has a *pools. Programs that use the package would otherwise compile every machine again: the compiler
-	// instantiates each generic type that it finds in the fields and methods of an imported one.
+	// pools holds a *pools. Its type is any to save compile time: the compiler instantiates every generic type in the
+	// fields and methods of an imported type, so importers would compile all state machines again.
 	pools any
-	// codecs are those of the kinds of keys. Keys of a client that has not decided yet are transactional.
+	// codecs is indexed by keyKind. The entry for anyKeys is the transactional codec.
 	codecs [rawKeys + 1]key.Codec
 }
 
-// keyKind is what the keys of a client are.
+// keyKind distinguishes transactional from raw keys. anyKeys means that the kind is undecided or irrelevant.
 type keyKind uint32
 
 const (
@@ -97,9 +95,8 @@ const (
 	rawKeys
 )
 
-// New returns a client on the given ports and begins to run on them. It sends
-// nothing but what keeps its clock young, and the question for its keyspace, for
-// whose answer it waits. Close it.
+// New starts a client on ports that are already connected. It sends no request other than those that keep its clock up
+// to date and, with [WithKeyspace], the keyspace lookup, for which it waits. The caller must close the client.
 func New(p Ports, opts ...ClientOption) (*Client, error) {
 	s, err := settingsOf(opts)
 	switch {
@@ -113,7 +110,7 @@ func New(p Ports, opts ...ClientOption) (*Client, error) {
 	return start(ctx, p, s)
 }
 
-// start begins to run on ports.
+// start validates the ports, looks up the keyspace and starts the driver.
 func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	if p.Network == nil || p.Oracle == nil || p.Placement == nil || p.Timers == nil {
 		return nil, misuse("open", "ports", "a port is missing")
@@ -128,63 +125,60 @@ func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	if err := checkTimestampService(ctx, &p, &s); err != nil {
 		return nil, err
 	}
-	c := &Client{settings: s, release: p.Close, oracle: p.Oracle, observer: s.watcher(), keyspace: keyspace}
+	c := &Client{settings: s, closePorts: p.Close, oracle: p.Oracle, observer: s.watcher(), keyspace: keyspace}
 	if s.recorder != nil {
 		c.recorder = newRecorder(s.recorder, p.Timers.Now)
 		s.hooks = append(slices.Clip(s.hooks), c.recorder)
 	}
-	var watching drive.Hooks
+	var driverHooks drive.Hooks
 	if c.hooks, _ = hooksOf(s.hooks, s.logger); c.hooks != nil {
-		watching = c.hooks
+		driverHooks = c.hooks
 	}
 	c.features, _ = p.Placement.(ports.FeatureSource)
 	c.cluster, _ = p.Placement.(ports.ClusterSource)
 	c.driver = drive.New(drive.Config{
 		Network: p.Network, Oracle: p.Oracle, Placement: p.Placement, Timers: p.Timers,
-		Observer: c.observer, Hooks: watching, Knobs: s.knobs, TxnCodec: c.codec(key.Txn), Seed: s.seed, Zone: s.zone,
+		Observer: c.observer, Hooks: driverHooks, Knobs: s.knobs, TxnCodec: c.codec(key.Txn), Seed: s.seed, Zone: s.zone,
 		Logger: s.logger, Trouble: s.troubled(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
-		StallTimeout: max(s.timeout, DefaultTimeout), // a short limit for calls does not cut cleanup short
+		StallTimeout: max(s.timeout, DefaultTimeout), // a short call timeout must not cut cleanup short
 	})
 	c.record = c.openRecord(s.record)
-	c.open()
+	c.initCodecsAndPools()
 	return c, nil
 }
 
-// longestRaw is the length that no stored raw key of a keyspace reaches (TiKV: storage.max-key-size).
-const longestRaw = 8<<10 - key.PrefixLen - 1
+// maxRawKeyLen is an upper bound on the length of a raw key in a keyspace (TiKV: storage.max-key-size).
+const maxRawKeyLen = 8<<10 - key.PrefixLen - 1
 
-// codec returns the codec of a kind of keys.
+// codec returns the client's codec for transactional or raw keys.
 func (c *Client) codec(mode key.Mode) key.Codec {
 	codec := key.Codec{Mode: mode}
 	if mode == key.Txn {
-		codec.Longest = c.settings.writtenKey
+		codec.Longest = c.settings.maxTxnKeyLen
 	}
 	if c.keyspace != nil {
 		codec.Keyspace = &key.Keyspace{ID: c.keyspace.ID, OwnGC: c.keyspace.OwnGC, Name: c.keyspace.Name}
-		codec.Longest = cmp.Or(codec.Longest, longestRaw) + key.PrefixLen
+		codec.Longest = cmp.Or(codec.Longest, maxRawKeyLen) + key.PrefixLen
 	}
 	return codec
 }
 
-func (c *Client) open() {
-	transactional, plain := c.codec(key.Txn), c.codec(key.Raw)
-	c.codecs = [...]key.Codec{anyKeys: transactional, txnKeys: transactional, rawKeys: plain}
+func (c *Client) initCodecsAndPools() {
+	txnCodec, rawCodec := c.codec(key.Txn), c.codec(key.Raw)
+	c.codecs = [...]key.Codec{anyKeys: txnCodec, txnKeys: txnCodec, rawKeys: rawCodec}
 	s := &c.settings
-	c.bufferLimits = buffer.Limits{Key: s.writtenKey, Entry: s.limits.Entry, Total: s.limits.Txn}
-	c.pools = newPools(c.driver, transactional, plain)
+	c.bufferLimits = buffer.Limits{Key: s.maxTxnKeyLen, Entry: s.limits.Entry, Total: s.limits.Txn}
+	c.pools = newPools(c.driver, txnCodec, rawCodec)
 }
 
-// Close refuses new calls with [ErrClosed] and waits for those that run, and for
-// commits that have answered but still clean up behind themselves. Transactions that have
-// not been committed by then are aborted, and their locks released. When ctx ends
-// first, all of that is given up where it is: other clients finish it when they meet
-// the locks. No goroutine of the client outlives Close. A later Close returns nil
-// at once.
+// Close shuts the client down. New calls fail with [ErrClosed]. Close waits for running calls, and for commits that
+// have returned but still commit or roll back secondaries. Transactions that are not committed by then are aborted, and
+// their locks are released. If ctx ends first, Close abandons this work, and other clients resolve the remaining locks
+// when they encounter them. No goroutine of the client outlives Close. A second Close returns nil at once.
 //
-// If ctx has no deadline, Close waits for calls within their own limits, and for cleanup
-// as long as the cluster serves its requests. After [DefaultTimeout] without either, or
-// the time of [WithDefaultTimeout] if that is longer, it gives up in the same way, with
-// [ErrUnavailable].
+// If ctx has no deadline, Close waits for calls until their own deadlines, and for cleanup as long as the cluster
+// serves its requests. If neither makes progress for [DefaultTimeout], or for the timeout of [WithDefaultTimeout] if
+// that is longer, Close abandons the work and returns [ErrUnavailable].
 func (c *Client) Close(ctx context.Context) error {
 	const op = "close"
 	if ctx == nil {
@@ -193,17 +187,17 @@ func (c *Client) Close(ctx context.Context) error {
 	if !c.closed.CompareAndSwap(false, true) {
 		return nil
 	}
-	if c.release != nil {
-		defer c.release() // also when a hook ends the goroutine
+	if c.closePorts != nil {
+		defer c.closePorts() // deferred, since a hook may call runtime.Goexit
 	}
 	c.reportUnfinished(c.driver.Now())
-	// Each transaction gives its locks up in the background at once, because its stores may not answer.
-	ended, end := context.WithCancel(context.WithoutCancel(ctx)) // without a goroutine for contexts of other kinds
-	end()
-	c.holders.abortIdle(ended)
+	// A cancelled context makes each transaction release its locks in the background: its stores may be unresponsive.
+	cancelled, cancel := context.WithCancel(context.WithoutCancel(ctx)) // WithoutCancel avoids a goroutine
+	cancel()
+	c.holders.abortIdle(cancelled)
 	if c.driver.Drain(ctx) == nil {
-		c.holders.abortAll(ended)
-		_ = c.driver.Drain(ctx) // calls that release locks themselves
+		c.holders.abortAll(cancelled)
+		_ = c.driver.Drain(ctx) // wait for calls that release their own locks
 		c.releaseShares(ctx)
 	}
 	if c.record != nil {
@@ -219,8 +213,8 @@ func (c *Client) Close(ctx context.Context) error {
 	return nil
 }
 
-// Timestamp returns a timestamp of PD's oracle: not smaller than those of all commits
-// that were answered before, and smaller than those of all that begin later.
+// Timestamp returns a new timestamp from PD. It is at least the commit timestamp of every commit that returned before
+// the call, and less than that of every commit that starts afterwards.
 func (c *Client) Timestamp(ctx context.Context) (_ ports.Timestamp, err error) {
 	const op = "timestamp"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
@@ -243,11 +237,10 @@ func (c *Client) timestamp(ctx context.Context, op string, deadline ports.Instan
 	return ts, err
 }
 
-// reached refuses a timestamp that PD's oracle has not reached. A store that is sent
-// one ends its process, by default (TiKV: storage.max-ts.action-on-invalid-update).
-// Only one that is newer than all that the client was given costs a question; the
-// oracle's adapter sends those of several calls as one.
-func (c *Client) reached(ctx context.Context, op string, ts ports.Timestamp, deadline ports.Instant) error {
+// checkNotFuture rejects a timestamp that is ahead of PD. By default, a store that receives such a timestamp panics
+// (TiKV: storage.max-ts.action-on-invalid-update). The check sends a request only if ts is newer than every timestamp
+// that the client has received. The PD adapter batches the requests of concurrent calls.
+func (c *Client) checkNotFuture(ctx context.Context, op string, ts ports.Timestamp, deadline ports.Instant) error {
 	if ts <= c.driver.Reached() || ts == ports.MaxTimestamp {
 		return nil
 	}
@@ -260,8 +253,8 @@ func (c *Client) reached(ctx context.Context, op string, ts ports.Timestamp, dea
 	return nil
 }
 
-// ready checks what every call checks before it does anything: the context, that
-// the client is open, that its keyspace is enabled, and that it serves the kind of keys.
+// checkCall checks the preconditions of every call: the context is not done, the client is open, its keyspace is
+// enabled, and it serves this kind of keys.
 func (c *Client) ready(ctx context.Context, op string, kind keyKind) error {
 	switch {
 	case ctx == nil:
@@ -281,15 +274,16 @@ func (c *Client) ready(ctx context.Context, op string, kind keyKind) error {
 	if kind == rawKeys && c.record != nil {
 		c.record.Skip()
 	}
-	return c.serve(op, kind)
+	return c.useKeyKind(op, kind)
 }
 
-// serve settles on the first use which kind of keys the client has.
-func (c *Client) serve(op string, kind keyKind) error {
-	if kind == anyKeys || c.keyspace != nil || keyKind(c.keys.Load()) == kind || c.keys.CompareAndSwap(0, uint32(kind)) {
+// useKeyKind fixes the client's kind of keys on first use, and rejects the other kind afterwards.
+func (c *Client) useKeyKind(op string, kind keyKind) error {
+	if kind == anyKeys || c.keyspace != nil || keyKind(c.keyKind.Load()) == kind ||
+		c.keyKind.CompareAndSwap(0, uint32(kind)) {
 		return nil
 	}
-	if keyKind(c.keys.Load()) == kind {
+	if keyKind(c.keyKind.Load()) == kind {
 		return nil
 	}
 	if kind == rawKeys {
@@ -302,25 +296,26 @@ func (c *Client) deadline(ctx context.Context) ports.Instant {
 	return c.driver.Deadline(ctx, c.settings.timeout)
 }
 
-// afterTime is how long an operation that can leave locks goes on in the background when its caller has left.
-const afterTime = 5 * time.Second
+// cleanupGrace is how long an operation that may leave locks continues in the background after its caller's deadline.
+const cleanupGrace = 5 * time.Second
 
-// beyond returns until when such an operation goes on. Its caller waits until the deadline, which ends ctx.
-func (c *Client) beyond(ctx context.Context, deadline ports.Instant) ports.Instant {
-	if _, ends := ctx.Deadline(); ends && c.driver.Now() < deadline {
-		return deadline.Add(afterTime)
+// cleanupDeadline returns the deadline of an operation that may leave locks: the deadline of ctx plus cleanupGrace, or
+// the default deadline unchanged. The caller still returns when ctx is done.
+func (c *Client) cleanupDeadline(ctx context.Context, deadline ports.Instant) ports.Instant {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline && c.driver.Now() < deadline {
+		return deadline.Add(cleanupGrace)
 	}
 	return deadline
 }
 
-// committed reports a commit to the observer.
-func (c *Client) committed(outcome Outcome, keys int, elapsed time.Duration) {
+// observeCommit reports a commit to the observer, if there is one.
+func (c *Client) observeCommit(outcome Outcome, keys int, elapsed time.Duration) {
 	if c.observer != nil {
 		c.observer.OnCommit(outcome.String(), keys, elapsed)
 	}
 }
 
-// checkKey refuses what no key can be.
+// checkKey rejects an empty or oversized key.
 func (c *Client) checkKey(op string, k []byte) error {
 	switch {
 	case len(k) == 0:
@@ -331,7 +326,7 @@ func (c *Client) checkKey(op string, k []byte) error {
 	return nil
 }
 
-// checkValue refuses a raw value before any of it is sent.
+// checkValue rejects an oversized raw value, so that it is never sent.
 func (c *Client) checkValue(op string, v []byte) error {
 	if limit := c.settings.limits.Value; len(v) > limit {
 		return tooLarge(op, "value", len(v), limit)

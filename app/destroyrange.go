@@ -51,7 +51,7 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 
 // behindAll returns a key that is greater than all that transactions can write.
 func (c *Client) behindAll() []byte {
-	return bytes.Repeat([]byte{0xFF}, cmp.Or(c.settings.writtenKey, key.DefaultLongest)+1)
+	return bytes.Repeat([]byte{0xFF}, cmp.Or(c.settings.maxTxnKeyLen, key.DefaultLongest)+1)
 }
 
 // rangeJob does something in the next regions of the first range that is left. Before the machine is released, a
@@ -156,7 +156,7 @@ func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestam
 	case since == 0:
 		since = now
 	case precedesTiKV(since, now):
-		return misuse(op, "timestamp", notOfPD)
+		return misuse(op, "timestamp", precedesTiKVText)
 	}
 	state, err := a.gcState(ctx, op)
 	if err != nil || state.SafePoint >= since {

@@ -5,10 +5,10 @@ import (
 	"net"
 )
 
-// WithDialer lets dial make all connections to PD, to its timestamp service and to the stores. It gets host:port as
-// given to Open or as the server advertises it, with the name unresolved. It may connect anywhere: to a forwarded port,
-// through a tunnel, to a Unix socket. The default, which nil restores, is TCP, through the proxy in HTTPS_PROXY if that
-// is set.
+// WithDialer makes the client call dial for all connections to PD, to PD's timestamp service and to the stores. dial
+// receives host:port as given to Open or as the server advertises it, with the host name unresolved. It may connect
+// anywhere: to a forwarded port, through a tunnel, or to a Unix socket. The default, which nil restores, is TCP,
+// through the proxy in HTTPS_PROXY if that is set.
 //
 // dial is called concurrently, and must return when ctx ends; the connection must outlive ctx. Its error, or its panic,
 // counts as a refused connection. TLS runs over the returned connection, and verifies the server's certificate for the
@@ -17,7 +17,7 @@ func WithDialer(dial func(ctx context.Context, address string) (net.Conn, error)
 	return &dialerOption{dial}
 }
 
-// dialerOption is used by pointer, so that a [Connection] can be compared.
+// dialerOption is used as a pointer, so that [Connection] stays comparable.
 type dialerOption struct {
 	dial func(ctx context.Context, address string) (net.Conn, error)
 }

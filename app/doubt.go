@@ -33,7 +33,7 @@ func (c *Client) resolveInBackground(t *Txn, primary []byte, locked [][]byte) {
 		Deadline: c.driver.Now().Add(resolveUnknownTimeout),
 	}
 	// If the client is closing, other clients resolve the locks.
-	_, _ = poolsOf(c).doubts.Host(func(m *lock.TxnResolver) { m.Init(p) })
+	_, _ = poolsOf(c).txnResolvers.Host(func(m *lock.TxnResolver) { m.Init(p) })
 }
 
 // resolveUnknown queries the status of a transaction whose commit outcome is unknown, until the caller's deadline. It

@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// supports refuses a write that some store is too old for and would carry out in another way. PD is asked until all
-// stores are known to have the features, which they do not lose any more.
-func (c *Client) supports(ctx context.Context, op string, f ports.Features) error {
-	if c.features == nil || uint32(f)&^c.known.Load() == 0 {
+// checkFeatures returns ErrUnsupported if a store is too old for the features f, since such a store would execute the
+// write with other semantics. A positive result is cached, because stores never lose a feature.
+func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features) error {
+	if c.features == nil || uint32(f)&^c.knownFeatures.Load() == 0 {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, c.settings.timeout)
@@ -24,63 +24,63 @@ func (c *Client) supports(ctx context.Context, op string, f ports.Features) erro
 		e.Cause = ports.CauseUnimplemented
 		return e
 	case err == nil:
-		c.known.Or(uint32(f))
+		c.knownFeatures.Or(uint32(f))
 		return nil
 	case ctx.Err() == nil:
 		return refused(op, ErrClosed, "", "")
 	}
 	e := refused(op, ErrUnavailable, "", "")
 	e.setContextError(ctx)
-	e.Text += ": PD does not tell the versions of the stores"
+	e.Text += ": PD did not report the stores' versions"
 	return e
 }
 
-// readyCommit refuses a commit that the client cannot make, or whose assertions some store would skip.
-func (t *Txn) readyCommit(ctx context.Context, op string) error {
+// checkCommitCall checks that the client can commit, and that all stores support assertions if the transaction has any.
+func (t *Txn) checkCommitCall(ctx context.Context, op string) error {
 	c := t.snapshot.client
 	if err := c.ready(ctx, op, txnKeys); err != nil || t.checks == nil || t.checks.assertions.Len() == 0 {
 		return err
 	}
-	return c.supports(ctx, op, ports.FeatureAssertions)
+	return c.checkFeatures(ctx, op, ports.FeatureAssertions)
 }
 
-// versionTime is how long the first commit, and the first lock of a statement, wait for the versions of the stores.
-const versionTime = time.Second
+// versionTimeout is how long the first commit, or the first lock of a statement, waits for the stores' versions.
+const versionTimeout = time.Second
 
-// fast reports whether a commit may do with fewer requests than two phases need: if the client is to, and if no store
-// is known or feared to be too old. With PD's timestamp service it may not: reads of another keyspace group can raise a
-// store's max_ts above this group's timestamps, and the store would choose a commit timestamp that later reads miss.
-func (c *Client) fast(ctx context.Context) bool {
+// canFastCommit reports whether a commit may use async commit or one-phase commit: they must be enabled, and all stores
+// must be known to support them. They are unsafe with PD's timestamp service: reads of another keyspace group can raise
+// a store's max_ts above this group's timestamps, and the store would choose a commit_ts that later reads miss.
+func (c *Client) canFastCommit(ctx context.Context) bool {
 	return c.settings.fastCommits && !hasTimestampService(c.oracle) &&
-		c.allows(ctx, ports.FeatureFastCommits, &c.slow)
+		c.hasFeature(ctx, ports.FeatureFastCommits, &c.noFastCommits)
 }
 
-// forces reports whether a statement may lock the newest version whatever it is. Without that others may overtake it.
-func (c *Client) forces(ctx context.Context) bool {
-	return c.allows(ctx, ports.FeatureForcedLocks, &c.unforced)
+// canForceLock reports whether a statement may lock with WakeUpModeForceLock, which succeeds despite a write conflict.
+// Without that mode, other transactions can overtake a waiting statement.
+func (c *Client) canForceLock(ctx context.Context) bool {
+	return c.hasFeature(ctx, ports.FeatureForcedLocks, &c.noForceLock)
 }
 
-// allows reports whether all stores are known to have a feature that the client can do without. lacking keeps the
-// answer that one has not.
-func (c *Client) allows(ctx context.Context, f ports.Features, lacking *atomic.Bool) bool {
+// hasFeature reports whether all stores are known to support an optional feature. lacking caches a negative result.
+func (c *Client) hasFeature(ctx context.Context, f ports.Features, lacking *atomic.Bool) bool {
 	if lacking.Load() {
 		return false
 	}
-	if c.features == nil || c.known.Load()&uint32(f) != 0 {
+	if c.features == nil || c.knownFeatures.Load()&uint32(f) != 0 {
 		return true
 	}
-	ctx, cancel := context.WithTimeout(ctx, versionTime)
+	ctx, cancel := context.WithTimeout(ctx, versionTimeout)
 	defer cancel()
-	err := c.supports(ctx, "", f)
+	err := c.checkFeatures(ctx, "", f)
 	lacking.Store(errors.Is(err, ErrUnsupported))
 	return err == nil
 }
 
-// features returns what a store must have for a write. alive is what it needs if keys are given a time to live.
-func (r *Raw) features(life uint64, alive ports.Features) ports.Features {
+// features returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.
+func (r *Raw) features(ttl uint64, ttlFeature ports.Features) ports.Features {
 	var f ports.Features
-	if life != 0 {
-		f |= alive
+	if ttl != 0 {
+		f |= ttlFeature
 	}
 	if r.settings.options.ForCAS {
 		f |= ports.FeatureRawAtomic

@@ -77,7 +77,7 @@ func TestFeaturesOfOldStores(t *testing.T) {
 		require.NoError(t, err)
 		defer db.Close(context.Background())
 		for _, w := range rawWrites(db) {
-			db.known.Store(0)
+			db.knownFeatures.Store(0)
 			old.lacks = ^w.needs
 			require.NoError(t, w.call(t.Context()), "%s: nothing else is refused", w.name)
 			for f := ports.Features(1); f != 0; f <<= 1 {
@@ -91,7 +91,7 @@ func TestFeaturesOfOldStores(t *testing.T) {
 
 // refuses checks a write that needs a feature that stores lack until they are upgraded.
 func (o *oldCluster) refuses(t *testing.T, db *Client, w rawWrite, f ports.Features) {
-	db.known.Store(0)
+	db.knownFeatures.Store(0)
 	o.lacks = f
 	sent := o.count()
 	err := w.call(t.Context())
@@ -146,7 +146,7 @@ func TestFastCommitsOfOldStores(t *testing.T) {
 				tx := begin(t, db)
 				require.NoError(t, tx.Put(b("a"), b("1")))
 				old.silence(c.silent)
-				time.AfterFunc(2*versionTime, func() { old.silence(false) })
+				time.AfterFunc(2*versionTimeout, func() { old.silence(false) })
 				_, err = tx.Commit(t.Context())
 				require.NoError(t, err)
 			}
@@ -230,7 +230,7 @@ func TestLocksOfOldStores(t *testing.T) {
 			db, err := New(p)
 			require.NoError(t, err)
 			defer db.Close(context.Background())
-			db.known.Store(uint32(ports.FeaturePessimisticLocks))
+			db.knownFeatures.Store(uint32(ports.FeaturePessimisticLocks))
 			var forced []bool
 			old.fates = func(r ports.Request) fate {
 				if p, ok := r.(*ports.PessimisticLockRequest); ok {
@@ -242,7 +242,7 @@ func TestLocksOfOldStores(t *testing.T) {
 				tx, err := db.Begin(t.Context(), Pessimistic())
 				require.NoError(t, err)
 				old.silence(c.silent)
-				time.AfterFunc(2*versionTime, func() { old.silence(false) })
+				time.AfterFunc(2*versionTimeout, func() { old.silence(false) })
 				require.NoError(t, tx.Statement(t.Context(), func(ctx context.Context) error {
 					_, err := tx.Lock(ctx, [][]byte{b("a")})
 					return err

@@ -84,7 +84,7 @@ func (a *Admin) Flashback(
 	case to >= start:
 		return report, misuse(op, "timestamp", "PD has not reached it yet")
 	case precedesTiKV(to, start):
-		return report, misuse(op, "timestamp", notOfPD)
+		return report, misuse(op, "timestamp", precedesTiKVText)
 	}
 	f.job = FlashbackJob{
 		Range: cloneRange(r), To: to, StartTS: start, Rest: report.Rest, Keyspace: a.client.space(), Cluster: a.ClusterID(),
@@ -222,7 +222,7 @@ func (f *flashback) bounds() [][]byte {
 
 // split makes keys, as the stores have them, the first ones of regions.
 func (f *flashback) split(ctx context.Context, keys [][]byte) error {
-	_, err := splitBy(ctx, f.admin, f.op, poolsOf(f.admin.client).allSplits, admin.SplitSpec{Keys: keys})
+	_, err := splitBy(ctx, f.admin, f.op, poolsOf(f.admin.client).clusterSplits, admin.SplitSpec{Keys: keys})
 	return err
 }
 

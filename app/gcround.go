@@ -253,7 +253,7 @@ func (r *gcRound) tell(p GCProgress, safePoint ports.Timestamp) {
 func (r *gcRound) resolve(ctx context.Context, before ports.Timestamp, count bool) error {
 	attributes := r.admin.client.settings.attributes
 	attributes.Priority = ports.PriorityLow
-	progress, pool := GCProgress{Phase: GCResolving}, poolsOf(r.admin.client).allLocks
+	progress, pool := GCProgress{Phase: GCResolving}, poolsOf(r.admin.client).clusterLocks
 	r.tell(progress, before)
 	for rest := []KeyRange{{}}; len(rest) > 0; {
 		regions, locks, left, err := resolveRange(ctx, r.admin.client, r.op, pool, lock.RangeSpec{

@@ -7,36 +7,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Health is what a client thinks of its cluster. It sends no request: an idle client knows little.
+// Health is the client's cached view of the cluster's health. An idle client has little information.
 type Health struct {
-	// Timestamp is the newest timestamp that PD has given to the client, 0 before the first, and Age how old it is.
+	// Timestamp is the newest timestamp that the client has received from PD, or 0 if there is none. Age is its age.
 	Timestamp ports.Timestamp
 	Age       time.Duration
-	// PD is why PD returns no regions at present; empty while it does.
+	// PD is the reason why region lookups in PD currently fail, or empty if they succeed.
 	PD string
-	// Stores are those that the client has used, by number.
+	// Stores are the stores that the client has used, ordered by ID.
 	Stores []StoreHealth
 }
 
-// StoreHealth is what a client thinks of a store. Its calls prefer stores without any of these troubles.
+// StoreHealth is the client's view of one store. Calls prefer stores for which none of the flags is set.
 type StoreHealth struct {
 	ID      ports.StoreID
 	Address string
-	// Suspect: a request has failed, and nothing was answered since. Unreachable: it did not answer a probe either.
+	// Suspect means that a request failed and the store has not responded since. Unreachable means that a health probe
+	// failed, too.
 	Suspect, Unreachable bool
-	// Busy: the store has estimated that requests have to wait. Slow: it reports that its disk is slow.
+	// Busy means that the store has estimated a wait for requests. Slow means that it reports a slow disk.
 	Busy, Slow bool
-	// Via is the store through which requests go while this one is unreachable, 0 if none; see [WithForwarding].
+	// Via is the store that forwards requests while this store is unreachable, or 0; see [WithForwarding].
 	Via ports.StoreID
 }
 
-// Health returns what the client thinks of its cluster now. Safe for concurrent use.
+// Health returns the client's current view of the cluster. It sends no request. Safe for concurrent use.
 func (c *Client) Health() Health {
 	now, views := c.driver.Now(), c.driver.Views()
 	h := Health{Timestamp: c.driver.Reached(), PD: views.Trouble.Text}
 	if views.Clock.At > 0 {
-		present := views.Clock.TS.Time().Add(now.Sub(views.Clock.At))
-		h.Age = max(present.Sub(h.Timestamp.Time()), 0)
+		current := views.Clock.TS.Time().Add(now.Sub(views.Clock.At))
+		h.Age = max(current.Sub(h.Timestamp.Time()), 0)
 	}
 	if views.Trouble.Kind != ports.CauseNone && h.PD == "" {
 		h.PD = views.Trouble.Kind.Text()
@@ -57,18 +58,18 @@ func (c *Client) Health() Health {
 	return h
 }
 
-// CachedRegion is a region as a client knows it, without its keys.
+// CachedRegion is an entry of the client's region cache, without its key range.
 type CachedRegion struct {
 	ID ports.RegionID
-	// Leader is the store that the client takes for the leader's, and Stores are those of all peers.
+	// Leader is the store that the client believes to have the leader. Stores are the stores of all peers.
 	Leader ports.StoreID
 	Stores []ports.StoreID
-	// Doubted: the leader has not served calls lately, and the client asks other peers as well.
+	// Doubted means that the leader has recently failed to serve requests, so the client also tries other peers.
 	Doubted bool
 }
 
-// CachedRegions returns the first regions that the client knows, n at most, in the order of their keys. [Usage] has the
-// number of all. Safe for concurrent use.
+// CachedRegions returns up to n entries of the region cache, in key order. [Usage] has the total number. Safe for
+// concurrent use.
 func (c *Client) CachedRegions(n int) []CachedRegion {
 	view, ok := c.driver.Views().Regions.(interface{ First(n int) []*sm.Region })
 	if !ok || n <= 0 {
@@ -76,14 +77,14 @@ func (c *Client) CachedRegions(n int) []CachedRegion {
 	}
 	var list []CachedRegion
 	for _, r := range view.First(n) {
-		known := CachedRegion{ID: r.ID, Doubted: r.Doubt != nil && r.Doubt.Since != 0}
+		cached := CachedRegion{ID: r.ID, Doubted: r.Doubt != nil && r.Doubt.Since != 0}
 		for _, p := range r.Peers {
-			known.Stores = append(known.Stores, p.Store)
+			cached.Stores = append(cached.Stores, p.Store)
 		}
-		if r.Leading < len(known.Stores) {
-			known.Leader = known.Stores[r.Leading]
+		if r.Leading < len(cached.Stores) {
+			cached.Leader = cached.Stores[r.Leading]
 		}
-		list = append(list, known)
+		list = append(list, cached)
 	}
 	return list
 }

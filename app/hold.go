@@ -45,7 +45,7 @@ func (s *Snapshot) Hold(ctx context.Context) (_ *Hold, err error) {
 		return nil, misuse(op, "timestamp", "no snapshot has it")
 	}
 	deadline := c.deadline(ctx)
-	if err := c.reached(ctx, op, s.ts, deadline); err != nil {
+	if err := c.checkNotFuture(ctx, op, s.ts, deadline); err != nil {
 		return nil, err
 	}
 	h := &Hold{client: c, ts: s.ts, lost: make(chan struct{})}

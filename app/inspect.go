@@ -71,7 +71,7 @@ func (a *Admin) checkLocks(ctx context.Context, op string, r KeyRange, maxTS por
 	case !maxTS.Readable():
 		return misuse(op, "timestamp", "no transaction begins at it")
 	}
-	return a.client.reached(ctx, op, maxTS, a.client.deadline(ctx))
+	return a.client.checkNotFuture(ctx, op, maxTS, a.client.deadline(ctx))
 }
 
 // inspect reads something in one region, and lets a function take it.

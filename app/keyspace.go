@@ -11,48 +11,48 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// WithKeyspace confines a client to a keyspace: it sees no other keys than those of this keyspace, and no client of
-// another one sees them. Keys, ranges and errors have no trace of it. One client serves both transactional and raw
-// keys there, which do not meet.
+// WithKeyspace confines a client to a keyspace. The client sees only that keyspace's keys, and clients of other
+// keyspaces cannot see them. The keyspace prefix never appears in keys, ranges or errors. In a keyspace one client
+// serves both transactional and raw keys, which are stored separately.
 //
-// The stores must have API version 2 (TiKV: storage.api-version). The keyspace is looked up in PD when the client is
-// opened, which fails with [ErrRejected] if there is none with the name, or if it is not enabled; see
-// [Admin.CreateKeyspace]. "DEFAULT" always exists. Opening waits for a keyspace whose regions PD has not split yet,
-// as in the first seconds of a cluster. An open client asks for the state once a minute; while the keyspace is not
-// enabled, calls for its keys are [ErrRejected].
+// The stores must use API version 2 (TiKV: storage.api-version). Opening the client looks up the keyspace in PD, and
+// fails with [ErrRejected] if it does not exist or is not enabled; see [Admin.CreateKeyspace]. "DEFAULT" always exists.
+// If PD has not split the keyspace's regions yet, as in the first seconds of a cluster, opening waits. An open client
+// polls the keyspace's state once a minute. While the keyspace is not enabled, calls on its keys fail with ErrRejected.
 //
-// Garbage is collected for the whole cluster at once, and so is [Admin.GC]. A transactional key may have 7,275 bytes.
+// Garbage collection, including [Admin.GC], covers the whole cluster. A transactional key may have up to 7,275 bytes.
 func WithKeyspace(name string) ClientOption { return keyspaceOption(name) }
 
 type keyspaceOption string
 
-func (o keyspaceOption) applyClient(s *clientSettings) { s.keyspace, s.confined = string(o), true }
+func (o keyspaceOption) applyClient(s *clientSettings) { s.keyspace, s.hasKeyspace = string(o), true }
 
-// keyspacePause is how long a client waits before it asks again for its keyspace.
-const keyspacePause = 100 * time.Millisecond
+// keyspaceBackoff is the delay before a keyspace lookup is retried.
+const keyspaceBackoff = 100 * time.Millisecond
 
 const (
-	// longestKeyspaceName is the length that no version of PD exceeds (pkg/keyspace/util.go).
-	longestKeyspaceName = 64
-	keyspaceLetters     = "-_0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
+	// maxKeyspaceNameLen is the longest name that any version of PD accepts (pkg/keyspace/util.go).
+	maxKeyspaceNameLen = 64
+	keyspaceNameChars  = "-_0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz"
 )
 
-// checkKeyspaceName says what is wrong with a name; "" if PD may know it.
+// checkKeyspaceName describes why a keyspace name is invalid, or returns "".
 func checkKeyspaceName(name string) string {
 	switch {
 	case name == "":
 		return "empty"
-	case len(name) > longestKeyspaceName:
+	case len(name) > maxKeyspaceNameLen:
 		return "longer than PD allows"
-	case strings.Trim(name, keyspaceLetters) != "":
+	case strings.Trim(name, keyspaceNameChars) != "":
 		return "has other characters than letters, digits, hyphens and underscores"
 	}
 	return ""
 }
 
-// enterKeyspace finds the keyspace that a client is confined to, and lets the placement know it.
+// enterKeyspace looks up the client's keyspace and passes it to the placement port. It returns nil without
+// WithKeyspace.
 func enterKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keyspace, error) {
-	if !s.confined {
+	if !s.hasKeyspace {
 		return nil, nil
 	}
 	found, err := findKeyspace(ctx, p, s)
@@ -64,7 +64,7 @@ func enterKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Key
 			"the keyspace "+strconv.Quote(s.keyspace)+" is "+found.State.String())
 	}
 	if found.ID > key.LastKeyspace {
-		return nil, refused("open", ErrProtocol, "WithKeyspace", "PD has named a keyspace that cannot be")
+		return nil, refused("open", ErrProtocol, "WithKeyspace", "PD returned an invalid keyspace ID")
 	}
 	if user, ok := p.Placement.(ports.KeyspaceUser); ok {
 		user.UseKeyspace(*found)
@@ -72,49 +72,51 @@ func enterKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Key
 	return found, nil
 }
 
-// answers is the sink of one question at a time, which takes its answer and timers.
-type answers chan ports.Event
+// eventSink receives the event for one PD request or timer, before the driver exists.
+type eventSink chan ports.Event
 
 // Post implements [ports.Sink].
-func (a answers) Post(ev ports.Event) { a <- ev }
+func (a eventSink) Post(ev ports.Event) { a <- ev }
 
-// findKeyspace asks PD until it answers or ctx ends. There is no driver yet that could run a machine.
+// findKeyspace queries PD for the keyspace until PD responds or ctx ends. It cannot use a state machine, because the
+// driver does not exist yet.
 func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keyspace, error) {
 	const op = "open"
-	unknown := refused(op, ErrRejected, "WithKeyspace", "PD has no keyspace "+strconv.Quote(s.keyspace))
+	notFound := refused(op, ErrRejected, "WithKeyspace", "PD has no keyspace "+strconv.Quote(s.keyspace))
 	if p.Keyspace != nil {
 		if k, ok := p.Keyspace(s.keyspace); ok {
 			return &k, nil
 		}
-		return nil, unknown
+		return nil, notFound
 	}
 	admin, ok := p.Placement.(ports.Admin)
 	if !ok {
-		return nil, refused(op, ErrUnsupported, "WithKeyspace", "the ports know no keyspaces")
+		return nil, refused(op, ErrUnsupported, "WithKeyspace", "the ports do not support keyspaces")
 	}
 	gen := uint32(0)
-	ask := func(r ports.AdminRequest) (ports.Event, error) {
+	query := func(r ports.AdminRequest) (ports.Event, error) {
 		gen++
-		return await(ctx, func(sink ports.Sink) {
+		return awaitEvent(ctx, func(sink ports.Sink) {
 			admin.Administer(&r, p.Timers.Now().Add(s.knobs.PDTimeout), ports.Tok{Gen: gen}, sink)
 		})
 	}
 	var last ports.Cause
 	unsplit := false
 	for ctx.Err() == nil {
-		ev, err := ask(ports.AdminRequest{Kind: ports.AdminKeyspace, Name: s.keyspace})
-		if answered(&ev, ports.AdminAccepted) {
+		ev, err := query(ports.AdminRequest{Kind: ports.AdminKeyspace, Name: s.keyspace})
+		if isAdminReply(&ev, ports.AdminAccepted) {
 			return &ev.Admin.Keyspace, nil
 		}
-		if answered(&ev, ports.AdminRefusedNoKeyspace) {
-			// PD's master branch also says so of a keyspace whose regions are not split yet, but lists it (PD:
-			// server/keyspace_service.go, LoadKeyspace). Until its first store has started, any PD lists none.
-			ev, err = ask(ports.AdminRequest{Kind: ports.AdminKeyspaces})
+		if isAdminReply(&ev, ports.AdminRefusedNoKeyspace) {
+			// PD's master branch also reports "not found" for a keyspace whose regions are not split yet, but includes it in the
+			// list (PD: server/keyspace_service.go, LoadKeyspace). Every PD version lists no keyspace until the first store has
+			// started.
+			ev, err = query(ports.AdminRequest{Kind: ports.AdminKeyspaces})
 			k := listedKeyspace(&ev, s.keyspace)
-			empty := answered(&ev, ports.AdminAccepted) && len(ev.Admin.Keyspaces) == 0
+			empty := isAdminReply(&ev, ports.AdminAccepted) && len(ev.Admin.Keyspaces) == 0
 			switch {
 			case k == nil && !empty && (ev.Kind == ports.EventPlaced || ev.Cause.Kind == ports.CauseUnimplemented):
-				return nil, unknown
+				return nil, notFound
 			case k != nil && k.State != ports.KeyspaceEnabled:
 				return k, nil
 			}
@@ -127,8 +129,8 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 			return nil, refused(op, ErrUnsupported, "WithKeyspace", "PD is too old for keyspaces")
 		}
 		gen++
-		_, _ = await(ctx, func(sink ports.Sink) { // it fails only with ctx
-			p.Timers.Arm(p.Timers.Now().Add(keyspacePause), ports.Tok{Gen: gen}, sink)
+		_, _ = awaitEvent(ctx, func(sink ports.Sink) { // fails only if ctx ends
+			p.Timers.Arm(p.Timers.Now().Add(keyspaceBackoff), ports.Tok{Gen: gen}, sink)
 		})
 	}
 	if unsplit {
@@ -137,17 +139,17 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 		e.Text = "PD has not split the regions of the keyspace " + strconv.Quote(s.keyspace) + " yet"
 		return nil, e
 	}
-	return nil, unanswered(ctx, op, last)
+	return nil, pdUnresponsiveError(ctx, op, last)
 }
 
-// answered reports whether an event is an answer of PD with a refusal, or with none.
-func answered(ev *ports.Event, refusal ports.AdminRefusal) bool {
+// isAdminReply reports whether ev is a PD reply with the given status.
+func isAdminReply(ev *ports.Event, refusal ports.AdminRefusal) bool {
 	return ev.Kind == ports.EventPlaced && ev.Admin != nil && ev.Admin.Refusal == refusal
 }
 
-// listedKeyspace returns the keyspace with a name from PD's list, nil if the event has none.
+// listedKeyspace returns the named keyspace from the list in a PD reply, or nil if it is not there.
 func listedKeyspace(ev *ports.Event, name string) *ports.Keyspace {
-	if !answered(ev, ports.AdminAccepted) {
+	if !isAdminReply(ev, ports.AdminAccepted) {
 		return nil
 	}
 	i := slices.IndexFunc(ev.Admin.Keyspaces, func(k ports.Keyspace) bool { return k.Name == name })
@@ -158,10 +160,10 @@ func listedKeyspace(ev *ports.Event, name string) *ports.Keyspace {
 	return &k
 }
 
-// await asks for one event, and waits for it.
-func await(ctx context.Context, ask func(ports.Sink)) (ports.Event, error) {
-	sink := make(answers, 1)
-	ask(sink)
+// awaitEvent calls submit with a new sink and waits for one event, or until ctx ends.
+func awaitEvent(ctx context.Context, submit func(ports.Sink)) (ports.Event, error) {
+	sink := make(eventSink, 1)
+	submit(sink)
 	select {
 	case ev := <-sink:
 		return ev, nil
@@ -170,8 +172,8 @@ func await(ctx context.Context, ask func(ports.Sink)) (ports.Event, error) {
 	}
 }
 
-// unanswered is the error of a call that PD did not answer before its context ended.
-func unanswered(ctx context.Context, op string, last ports.Cause) error {
+// pdUnresponsiveError returns the error for a call whose context ended before PD responded.
+func pdUnresponsiveError(ctx context.Context, op string, last ports.Cause) error {
 	e := refused(op, ErrUnavailable, "", "PD did not answer")
 	e.setContextError(ctx)
 	if last.Text != "" {

@@ -15,7 +15,7 @@ func TestImpossibleKeyspace(t *testing.T) {
 		0: true, key.LastKeyspace: true, key.LastKeyspace + 1: false, ports.NullKeyspace: false,
 	} {
 		p := &Ports{Keyspace: func(string) (ports.Keyspace, bool) { return ports.Keyspace{ID: id}, true }}
-		_, err := enterKeyspace(t.Context(), p, &clientSettings{keyspace: "k", confined: true})
+		_, err := enterKeyspace(t.Context(), p, &clientSettings{keyspace: "k", hasKeyspace: true})
 		if possible {
 			require.NoError(t, err)
 		} else {

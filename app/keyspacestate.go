@@ -6,7 +6,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// checkKeyspaceState rejects a call for keys if PD has reported that the client's keyspace is not enabled.
+// checkKeyspaceState rejects a call if PD has reported that the client's keyspace is not enabled.
 func (c *Client) checkKeyspaceState(op string) error {
 	state := c.driver.Views().KeyspaceState
 	if state == ports.KeyspaceEnabled {

@@ -8,14 +8,13 @@ import (
 	"net"
 )
 
-// Connection is what a client's options say about the connection of its ports.
+// Connection holds the client options that a [Dial] function needs to connect the ports.
 type Connection struct {
-	// TLS is nil where no files of certificates were given.
+	// TLS holds the files given to [WithTLS], or nil.
 	TLS *TLS
-	// Logger takes what the ports log; nil is silence. Its handler may panic.
+	// Logger receives the ports' log records; nil disables logging. Its handler may panic.
 	Logger *slog.Logger
-	// TLSConfig is what [WithTLSConfig] has given. Without it and TLS connections are in
-	// plain text.
+	// TLSConfig is the configuration given to [WithTLSConfig]. If it and TLS are nil, connections are not encrypted.
 	TLSConfig *tls.Config
 	// Dialer calls the function of [WithDialer]; nil without that option.
 	Dialer interface {
@@ -25,13 +24,13 @@ type Connection struct {
 	NoRawSyscalls bool
 }
 
-// TLS names PEM files: the authority that signed the servers' certificates, and the
-// client's own certificate with its key. The latter two can be left out together, where the
-// servers ask for no certificate of the client. Files are read again for each new
-// connection, so that they can be replaced while the client runs.
+// TLS names PEM files: the CA that signed the servers' certificates, and the client's certificate and key. Cert and Key
+// may both be empty if the servers require no client certificate. The files are read again for each new connection, so
+// they can be replaced while the client runs.
 type TLS struct{ CA, Cert, Key string }
 
-// check says what is missing. PD's library and the adapters connect without TLS when CA is empty.
+// check describes a missing file name, or returns "". An empty CA must be rejected: PD's library and the adapters would
+// connect without TLS.
 func (f *TLS) check() string {
 	switch {
 	case f.CA == "":
@@ -44,9 +43,9 @@ func (f *TLS) check() string {
 	return ""
 }
 
-// WithTLS encrypts the connections to PD and TiKV with the certificates in files. The
-// default is plain text. Only a client that connects by itself takes it: see [Open]. A file
-// that is missing or holds no certificate is [ErrMisuse].
+// WithTLS encrypts the connections to PD and TiKV, using certificates from files. By default connections are not
+// encrypted. The option is valid for [Open], but not for [New], whose ports are already connected. A file that is
+// missing or holds no certificate causes [ErrMisuse].
 func WithTLS(files TLS) ClientOption { return tlsOption(files) }
 
 type tlsOption TLS
@@ -56,11 +55,10 @@ func (o tlsOption) applyClient(s *clientSettings) {
 	s.connection.TLS, s.connection.TLSConfig, s.nilTLS = &files, nil, false
 }
 
-// WithTLSConfig encrypts the connections to PD and TiKV as a configuration says; nil is
-// [ErrMisuse]. An empty one verifies servers with the authorities of the operating system.
-// Each connection uses a copy that has the name of its server, unless ServerName is set. To
-// replace certificates while the client runs, give callbacks such as GetClientCertificate,
-// or files to [WithTLS], which it takes the place of.
+// WithTLSConfig encrypts the connections to PD and TiKV, using cfg. It overrides an earlier [WithTLS]. A nil cfg causes
+// [ErrMisuse]; an empty one verifies servers against the operating system's CAs. Each connection uses a copy of cfg
+// with its server's name, unless ServerName is set. To rotate certificates while the client runs, set callbacks such as
+// GetClientCertificate, or use WithTLS.
 func WithTLSConfig(cfg *tls.Config) ClientOption { return tlsConfigOption{cfg} }
 
 type tlsConfigOption struct{ cfg *tls.Config }
@@ -72,9 +70,8 @@ func (o tlsConfigOption) applyClient(s *clientSettings) {
 // Dial connects the ports of a client. It must return soon after ctx ends.
 type Dial func(ctx context.Context, c Connection) (Ports, error)
 
-// Open connects a client by way of dial and returns it as [New] does. When ctx has no
-// deadline the default timeout bounds it. An error of dial that is no [*Error] becomes
-// an [ErrUnavailable].
+// Open connects the ports by calling dial, and starts a client as [New] does. If ctx has no deadline, the default
+// timeout applies. An error from dial that is not an [*Error] is wrapped in an [ErrUnavailable].
 func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error) {
 	const op = "open"
 	if ctx == nil {
@@ -91,7 +88,7 @@ func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error)
 	}
 	p, err := dial(ctx, s.connection)
 	if err != nil {
-		return nil, undialled(ctx, op, err)
+		return nil, dialError(ctx, op, err)
 	}
 	c, err := start(ctx, p, s)
 	if err != nil && p.Close != nil {
@@ -100,8 +97,8 @@ func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error)
 	return c, err
 }
 
-// undialled says why there are no ports.
-func undialled(ctx context.Context, op string, err error) error {
+// dialError converts an error from a Dial function to an *Error.
+func dialError(ctx context.Context, op string, err error) error {
 	var known *Error
 	if errors.As(err, &known) {
 		return err

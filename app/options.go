@@ -13,29 +13,28 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Options are values that are fixed when the thing that they shape is made: a
-// client, a transaction, a snapshot, a scan, a raw view. Of options that contradict
-// each other the last one wins. A nil option changes nothing.
+// Options are applied when a client, transaction, snapshot, scan or raw view is created, and cannot be changed later.
+// If options conflict, the last one wins. Nil options are ignored.
 
-// ClientOption shapes a client; see [New].
+// ClientOption configures a client; see [New].
 type ClientOption interface{ applyClient(*clientSettings) }
 
-// TxnOption shapes a transaction; see [Client.Begin] and [Client.Update].
+// TxnOption configures a transaction; see [Client.Begin] and [Client.Update].
 type TxnOption interface{ applyTxn(*Txn) }
 
-// SnapshotOption shapes a snapshot; see [Client.SnapshotAt].
+// SnapshotOption configures a snapshot; see [Client.SnapshotAt].
 type SnapshotOption interface{ applySnapshot(*readSettings) }
 
-// RawOption shapes a raw view; see [Client.Raw].
+// RawOption configures a raw view; see [Client.Raw].
 type RawOption interface{ applyRaw(*rawSettings) }
 
-// ReadOption shapes whatever reads at a timestamp.
+// ReadOption configures the reads of a transaction or a snapshot.
 type ReadOption interface {
 	TxnOption
 	SnapshotOption
 }
 
-// PriorityOption is valid for everything that sends requests.
+// PriorityOption is an option for transactions, snapshots, raw views and range jobs. [RequestOption] is the same type.
 type PriorityOption interface {
 	TxnOption
 	SnapshotOption
@@ -43,21 +42,20 @@ type PriorityOption interface {
 	RangeOption
 }
 
-// Limits bound in bytes what is written. A zero field means its default.
+// Limits are a client's size limits for keys, values and transactions, in bytes ([Limit] caps the pairs of a scan
+// instead). A zero field selects its default. See [WithLimits].
 type Limits struct {
-	// Key bounds a key; 65,535 is the most. The default for keys that a transaction writes
-	// is 7,279, which is what TiKV takes unless its own limit (storage.max-key-size, 8 KiB
-	// for the encoded key) was raised; with [WithKeyspace] it is 7,275. For raw keys, and
-	// for reads, it is 65,535.
+	// Key is the maximum size of a key, at most 65,535. For keys that a transaction writes, the default is 7,279, or 7,275
+	// with [WithKeyspace]: the most that TiKV accepts by default (storage.max-key-size, 8 KiB for the encoded key). For
+	// raw keys and for reads, the default is 65,535.
 	Key int
-	// Entry bounds a key with its value in a transaction. The default is 6 MiB
-	// (client-go: TxnEntrySizeLimit); TiKV's raft-entry-max-size is 8 MiB.
+	// Entry is the maximum size of a key plus its value in a transaction. The default is 6 MiB (client-go:
+	// TxnEntrySizeLimit); TiKV's raft-entry-max-size is 8 MiB.
 	Entry int
-	// Txn bounds all entries of a transaction together. The default is 100 MiB
-	// (client-go: TxnTotalSizeLimit).
+	// Txn is the maximum total size of a transaction's entries. The default is 100 MiB (client-go: TxnTotalSizeLimit).
 	Txn int
-	// Value bounds a raw value. The default is 64 MiB. TiKV refuses what does not fit into
-	// its raft-entry-max-size, 8 MiB unless it was raised, but only once it has all of it.
+	// Value is the maximum size of a raw value. The default is 64 MiB. TiKV rejects a value that exceeds its
+	// raft-entry-max-size (8 MiB by default), but only after it has received the whole value.
 	Value int
 }
 
@@ -68,41 +66,41 @@ func (l *Limits) setDefaults() {
 	l.Value = cmp.Or(l.Value, 64<<20)
 }
 
-// DefaultTimeout is the time that a call has when its context has no deadline.
+// DefaultTimeout is the timeout of a call whose context has no deadline.
 const DefaultTimeout = 40 * time.Second
 
 type clientSettings struct {
 	connection Connection
-	// nilTLS: WithTLSConfig was given nil.
+	// nilTLS is set if WithTLSConfig was called with nil.
 	nilTLS  bool
 	timeout time.Duration
 	limits  Limits
-	// writtenKey bounds the keys that transactions write.
-	writtenKey int
-	// keyspace is the name of the one to which the client is confined, if it is.
-	keyspace string
-	confined bool
-	logger   *slog.Logger
-	observer ports.Observer
-	hooks    []Hook
+	// maxTxnKeyLen is the maximum length of a key that a transaction writes.
+	maxTxnKeyLen int
+	// keyspace is the name given to WithKeyspace. It is valid if hasKeyspace is set.
+	keyspace    string
+	hasKeyspace bool
+	logger      *slog.Logger
+	observer    ports.Observer
+	hooks       []Hook
 	// recorder is nil without a flight recorder.
 	recorder *flightRecorder
 	record   recordOption
-	// zone is where the client runs, empty if that is unknown.
+	// zone is the client's availability zone, or empty if it is unknown.
 	zone string
-	// forwarding lets requests go through other stores.
+	// forwarding allows requests for an unreachable store to be forwarded by another store.
 	forwarding bool
-	// checkEachRead asks PD for the safe point after each read.
+	// checkEachRead makes the client query PD for the GC safe point after each read.
 	checkEachRead bool
-	// tidbOrigin lets requests name TiDB as their origin.
+	// tidbOrigin makes requests declare TiDB as their origin.
 	tidbOrigin bool
-	// fastCommits allows commits with fewer requests than two phases need; txnDefaults are the first options of every
-	// transaction.
+	// fastCommits enables async commit and one-phase commit.
 	fastCommits bool
+	// txnDefaults are applied to every transaction before its own options.
 	txnDefaults []TxnOption
-	// attributes are those of all requests, unless an option of the operation changes them.
+	// attributes are the default request attributes. The options of an operation override them.
 	attributes ports.Attributes
-	// The rest is for simulated clusters and tests.
+	// The remaining fields are for simulated clusters and tests.
 	knobs    sm.Knobs
 	host     drive.Host
 	seed     uint64
@@ -123,21 +121,21 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	s.knobs.CheckEachRead = s.knobs.CheckEachRead || s.checkEachRead
 	s.knobs.FromTiDB = s.knobs.FromTiDB || s.tidbOrigin
 	longest := key.DefaultLongest
-	if s.confined {
+	if s.hasKeyspace {
 		longest -= key.PrefixLen
 	}
-	s.writtenKey = cmp.Or(s.limits.Key, longest)
+	s.maxTxnKeyLen = cmp.Or(s.limits.Key, longest)
 	s.limits.setDefaults()
 	s.logger = safeLogger(s.logger)
-	_, wrongHook := hooksOf(s.hooks, nil)
+	_, hookProblem := hooksOf(s.hooks, nil)
 	switch {
 	case s.recorder != nil && (s.recorder.events < 1 || s.recorder.events > maxRecorded):
 		return s, misuse(op, "WithFlightRecorder", "events not between 1 and 1,000,000")
-	case wrongHook != "":
-		return s, misuse(op, "WithHooks", wrongHook)
+	case hookProblem != "":
+		return s, misuse(op, "WithHooks", hookProblem)
 	case s.record.validate() != "":
 		return s, misuse(op, "WithRecord", s.record.validate())
-	case s.confined && checkKeyspaceName(s.keyspace) != "":
+	case s.hasKeyspace && checkKeyspaceName(s.keyspace) != "":
 		return s, misuse(op, "WithKeyspace", checkKeyspaceName(s.keyspace))
 	case s.connection.TLS != nil && s.connection.TLS.check() != "":
 		return s, misuse(op, "WithTLS", s.connection.TLS.check())
@@ -153,30 +151,29 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	return s, nil
 }
 
-// WithDefaultTimeout bounds calls whose context has no deadline. The default is
-// [DefaultTimeout]; d must be positive.
+// WithDefaultTimeout sets the timeout of calls whose context has no deadline. The default is [DefaultTimeout]; d must
+// be positive.
 func WithDefaultTimeout(d time.Duration) ClientOption { return defaultTimeout(d) }
 
 type defaultTimeout time.Duration
 
 func (o defaultTimeout) applyClient(s *clientSettings) { s.timeout = time.Duration(o) }
 
-// WithLimits bounds what is written. The defaults are those of [Limits].
+// WithLimits sets the size limits for keys, values and transactions. [Limits] lists the defaults.
 func WithLimits(l Limits) ClientOption { return limitsOption(l) }
 
 type limitsOption Limits
 
 func (o limitsOption) applyClient(s *clientSettings) { s.limits = Limits(o) }
 
-// WithLogger lets the client log. The default is silence. Lost outcomes, locks left behind, transactions that were
-// not ended, a PD that returns no safe point and servers that are too old for some feature are warnings, broken
-// invariants and panics in hooks are errors, everything else is for debugging. A handler that panics loses its record
-// and does no other harm.
+// WithLogger sets the client's logger. By default nothing is logged. Unknown outcomes, locks left behind, transactions
+// that were never finished, a PD that returns no safe point, and servers too old for a feature are logged as warnings.
+// Broken invariants and panics in hooks are logged as errors, and everything else at debug level. If the handler
+// panics, only that record is lost.
 //
-// What PD's library logs keeps its level; a line that repeats is logged every ten seconds.
-// That library has one logger for the whole process: where several clients are open, its
-// lines go to each of their loggers, and where the program has set a logger of pingcap/log
-// itself, only there.
+// Records from PD's client library keep their level, and a repeated record is logged once every ten seconds. That
+// library has one logger per process. If several clients are open, each client's logger receives its records. If the
+// program has set a pingcap/log logger itself, only that logger receives them.
 func WithLogger(l *slog.Logger) ClientOption { return loggerOption{l} }
 
 type loggerOption struct{ logger *slog.Logger }
@@ -185,48 +182,46 @@ func (o loggerOption) applyClient(s *clientSettings) {
 	s.logger, s.connection.Logger = o.logger, o.logger
 }
 
-// WithObserver lets an observer watch the client. The default is none. It is called on the
-// goroutines of calls and on the client's own. A panic in one of its methods is reported in
-// the client's log and does no other harm.
+// WithObserver sets an observer, which receives client-wide events for metrics, without a context ([WithHooks] follows
+// individual calls instead). The default is none. The observer is called on callers' goroutines and on the client's
+// own. A panic in one of its methods is recovered and logged.
 func WithObserver(o ports.Observer) ClientOption { return observerOption{o} }
 
 type observerOption struct{ observer ports.Observer }
 
 func (o observerOption) applyClient(s *clientSettings) { s.observer = o.observer }
 
-// WithKnobs sets the limits that shape what the client does. The default is
-// [sm.DefaultKnobs]. For simulated clusters and tests.
+// WithKnobs sets the client's internal tuning parameters. The default is [sm.DefaultKnobs]. For simulated clusters and
+// tests.
 func WithKnobs(k sm.Knobs) ClientOption { return knobsOption(k) }
 
 type knobsOption sm.Knobs
 
 func (o knobsOption) applyClient(s *clientSettings) { s.knobs = sm.Knobs(o) }
 
-// WithHost says how callers wait. The default is that they block their goroutines.
-// For simulated clusters.
+// WithHost sets how callers wait for results. By default they block their goroutines. For simulated clusters.
 func WithHost(h drive.Host) ClientOption { return hostOption(h) }
 
 type hostOption drive.Host
 
 func (o hostOption) applyClient(s *clientSettings) { s.host = drive.Host(o) }
 
-// WithSeed fixes the origin of the client's randomness (the jitter of pauses and of
-// cache entries). The default is drawn. For simulated clusters.
+// WithSeed seeds the client's random numbers, such as the jitter of backoffs and of cache expiry. The default is a
+// random seed. For simulated clusters.
 func WithSeed(seed uint64) ClientOption { return seedOption(seed) }
 
 type seedOption uint64
 
 func (o seedOption) applyClient(s *clientSettings) { s.seed = uint64(o) }
 
-// WithVisitor counts the transitions of all machines. For simulated clusters.
+// WithVisitor reports every transition of the client's state machines to v. For simulated clusters.
 func WithVisitor(v sm.Visitor) ClientOption { return visitorOption{v} }
 
 type visitorOption struct{ visitor sm.Visitor }
 
 func (o visitorOption) applyClient(s *clientSettings) { s.visitor = o.visitor }
 
-// WithPanics lets the panic of a broken invariant through, instead of an
-// [ErrInternal]. For simulated clusters and tests.
+// WithPanics makes a broken invariant panic instead of returning [ErrInternal]. For simulated clusters and tests.
 func WithPanics() ClientOption { return panicsOption{} }
 
 type panicsOption struct{}
@@ -237,19 +232,20 @@ type readSettings struct {
 	attributes   ports.Attributes
 	notFillCache bool
 	isolation    ports.Isolation
-	// cached: each key is read once.
+	// cached enables the read cache, so that each key is read from TiKV only once.
 	cached bool
-	// replicas are what options have chosen, nil for nothing; replicaRead says that the policy was among it. A pointer,
-	// since programs compare snapshots. zone is the client's.
+	// replicaRead is set if an option has chosen a replica read policy.
 	replicaRead bool
-	replicas    *ports.Replicas
-	zone        string
-	// cost is where calls report their cost; nil if they do not.
+	// replicas holds the replica options, or nil if there are none. It is a pointer so that snapshots stay comparable.
+	replicas *ports.Replicas
+	// zone is the client's availability zone.
+	zone string
+	// cost lists the targets of ReportCost, or is nil.
 	cost *costs
 }
 
-// reads are the settings of reads without options.
-func (s *clientSettings) reads() readSettings {
+// readDefaults returns the settings of a read without options.
+func (s *clientSettings) readDefaults() readSettings {
 	return readSettings{attributes: s.attributes, zone: s.zone}
 }
 
@@ -266,8 +262,8 @@ func (o priorityOption) applyTxn(t *Txn)               { o.applySnapshot(&t.snap
 func (o priorityOption) applySnapshot(s *readSettings) { s.attributes.Priority = ports.Priority(o) }
 func (o priorityOption) applyRaw(s *rawSettings)       { s.options.Attributes.Priority = ports.Priority(o) }
 
-// NotFillCache keeps what is read out of the stores' block caches, as suits scans of data that no other reader needs.
-// By default reads fill them.
+// NotFillCache keeps the data that is read out of the stores' block caches. Use it for scans of data that other readers
+// do not need. By default reads fill the caches.
 func NotFillCache() ReadOption { return notFillCache{} }
 
 type notFillCache struct{}
@@ -275,11 +271,11 @@ type notFillCache struct{}
 func (o notFillCache) applyTxn(t *Txn)             { o.applySnapshot(&t.snapshot.options) }
 func (notFillCache) applySnapshot(s *readSettings) { s.notFillCache = true }
 
-// RequestOption is valid for transactions, snapshots, raw views and jobs over ranges.
+// RequestOption is an option for transactions, snapshots, raw views and range jobs.
 type RequestOption = PriorityOption
 
-// ResourceTag labels requests in the stores' statistics of statements, as TiKV's Top SQL shows them. The default is no
-// label.
+// ResourceTag sets the resource group tag of requests, by which TiKV's Top SQL groups its statistics. The default is no
+// tag.
 func ResourceTag(tag []byte) RequestOption { return resourceTag(tag) }
 
 type resourceTag string
@@ -289,8 +285,7 @@ func (o resourceTag) applySnapshot(s *readSettings) { s.attributes.ResourceGroup
 func (o resourceTag) applyRaw(s *rawSettings)       { s.options.Attributes.ResourceGroupTag = string(o) }
 func (o resourceTag) applyRange(s *rangeSettings)   { s.attributes.ResourceGroupTag = string(o) }
 
-// RequestSource labels requests in TiKV's accounting of resources. The default is no
-// label.
+// RequestSource sets the request source, a label in TiKV's resource accounting. The default is no label.
 func RequestSource(label string) ReadOption { return requestSource(label) }
 
 type requestSource string

@@ -6,11 +6,10 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 )
 
-// Ping reports whether the cluster can be reached: PD gives timestamps and names the stores,
-// and one of these says that it is well. It returns within seconds, since it asks nothing
-// twice, and with an [ErrUnavailable] that says which server did not answer, and why:
-// [Error.Last] has the stores that were tried. It reads and writes no data. Other calls have
-// more time, so that one can succeed although Ping has just failed.
+// Ping checks that the cluster is reachable: PD returns a timestamp and the list of stores, and at least one store
+// passes a health check. It does not retry, so it returns within seconds. On failure it returns an [ErrUnavailable]
+// that says which server did not respond, and why; [Error.Last] lists the stores that were tried. It reads and writes
+// no data. Other calls retry for longer, so they can succeed although Ping has just failed.
 func (c *Client) Ping(ctx context.Context) (err error) {
 	const op = "ping"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)

@@ -116,7 +116,7 @@ func (p *flusher) beginFinish() {
 // bounds it.
 func (p *flusher) resetBuffer() {
 	s := &p.txn.snapshot.client.settings
-	p.txn.buffer.Reset(&buffer.Limits{Key: s.writtenKey, Entry: s.limits.Entry})
+	p.txn.buffer.Reset(&buffer.Limits{Key: s.maxTxnKeyLen, Entry: s.limits.Entry})
 }
 
 // hasStarted reports whether any buffer was handed to the flush machine.

@@ -88,7 +88,7 @@ func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (ow
 // value.
 func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
 	t, c := p.txn, p.txn.snapshot.client
-	o := poolsOf(c).flushed.Op()
+	o := poolsOf(c).flushedReads.Op()
 	o.Machine.Init(keys, t.startTS, t.snapshot.options.attributes, c.deadline(ctx))
 	runErr := o.Run(ctx)
 	failure, pairs := *o.Machine.Failure(), o.Machine.Pairs()

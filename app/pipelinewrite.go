@@ -81,7 +81,7 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 	t, c := p.txn, p.txn.snapshot.client
 	if p.sealed == 0 {
 		var ctx context.Context = meteredContext{p.ctx, &p.meter}
-		machine, err := poolsOf(c).loads.HostFor(ctx, func(l *flushMachine) {
+		machine, err := poolsOf(c).flushers.HostFor(ctx, func(l *flushMachine) {
 			l.flusher = p
 			l.Init(txn.LoadParams{
 				StartTS: t.startTS, Began: t.began, Attributes: t.snapshot.options.attributes, Workers: p.workers,

@@ -12,34 +12,34 @@ import (
 	"github.com/tikvx/tikvx/core/txn"
 )
 
-// pools has the operations of a client: for each kind of call those with its machine.
+// pools holds a client's reusable operations, one pool for each type of state machine and key codec.
 type pools struct {
-	pings      *drive.Pool[route.Ping]
-	timestamps *drive.Pool[read.Timestamp]
-	gets       *drive.Pool[read.Get]
-	batchGets  *drive.Pool[read.BatchGet]
-	pages      *drive.Pool[read.ScanPage]
-	commits    *drive.Pool[txn.Commit]
-	locks      *drive.Pool[acquireMachine]
-	heartbeats *drive.Pool[heartbeatMachine]
-	releases   *drive.Pool[releaseMachine]
-	loads      *drive.Pool[flushMachine]
-	lateHolds  *drive.Pool[lateHold]
-	flushed    *drive.Pool[read.Buffered]
-	inquiries  *drive.Pool[lock.Inquiry]
-	doubts     *drive.Pool[lock.TxnResolver]
-	requests   *drive.Pool[admin.Request]
-	lockRanges *drive.Pool[lock.RangeResolver]
-	// allLocks are for the locks of the whole cluster, whatever keyspaces they are in.
-	allLocks *drive.Pool[lock.RangeResolver]
-	splits   *drive.Pool[admin.Split]
-	// allSplits take keys as the stores have them.
-	allSplits *drive.Pool[admin.Split]
-	inspects  *drive.Pool[admin.Inspect]
-	rangeJobs *drive.Pool[admin.RangeJob]
-	storeJobs *drive.Pool[admin.Stores]
-	barriers  *drive.Pool[barrierMachine]
-	shares    *drive.Pool[limit.Release]
+	pings        *drive.Pool[route.Ping]
+	timestamps   *drive.Pool[read.Timestamp]
+	gets         *drive.Pool[read.Get]
+	batchGets    *drive.Pool[read.BatchGet]
+	scanPages    *drive.Pool[read.ScanPage]
+	commits      *drive.Pool[txn.Commit]
+	locks        *drive.Pool[acquireMachine]
+	heartbeats   *drive.Pool[heartbeatMachine]
+	lockReleases *drive.Pool[releaseMachine]
+	flushers     *drive.Pool[flushMachine]
+	lateHolds    *drive.Pool[lateHold]
+	flushedReads *drive.Pool[read.Buffered]
+	statusChecks *drive.Pool[lock.Inquiry]
+	txnResolvers *drive.Pool[lock.TxnResolver]
+	pdRequests   *drive.Pool[admin.Request]
+	lockRanges   *drive.Pool[lock.RangeResolver]
+	// clusterLocks resolves locks across all keyspaces: its codec adds no keyspace prefix.
+	clusterLocks *drive.Pool[lock.RangeResolver]
+	splits       *drive.Pool[admin.Split]
+	// clusterSplits takes split keys that already have their keyspace prefix.
+	clusterSplits *drive.Pool[admin.Split]
+	inspects      *drive.Pool[admin.Inspect]
+	rangeJobs     *drive.Pool[admin.RangeJob]
+	storeJobs     *drive.Pool[admin.Stores]
+	barriers      *drive.Pool[barrierMachine]
+	quotaReleases *drive.Pool[limit.Release]
 
 	rawPoints  *drive.Pool[raw.Point]
 	rawBatches *drive.Pool[raw.Batch]
@@ -51,42 +51,42 @@ type pools struct {
 	checksums  *drive.Pool[admin.RangeJob]
 }
 
-// newPools returns pools for a client with a codec for each kind of keys.
-func newPools(driver *drive.Driver, transactional, plain key.Codec) *pools {
-	everywhere := key.Codec{Longest: transactional.Longest}
+// newPools creates a client's pools, given the codecs for transactional and raw keys.
+func newPools(driver *drive.Driver, txnCodec, rawCodec key.Codec) *pools {
+	clusterCodec := key.Codec{Longest: txnCodec.Longest}
 	return &pools{
-		pings:      drive.NewPool[route.Ping](driver, transactional),
-		timestamps: drive.NewPool[read.Timestamp](driver, transactional),
-		gets:       drive.NewPool[read.Get](driver, transactional),
-		batchGets:  drive.NewPool[read.BatchGet](driver, transactional),
-		pages:      drive.NewPool[read.ScanPage](driver, transactional),
-		commits:    drive.NewPool[txn.Commit](driver, transactional).As("finish commit"),
-		locks:      drive.NewPool[acquireMachine](driver, transactional).As("give up locking"),
-		heartbeats: drive.NewPool[heartbeatMachine](driver, transactional).As("keep locks alive"),
-		releases:   drive.NewPool[releaseMachine](driver, transactional).As("release locks"),
-		lateHolds:  drive.NewPool[lateHold](driver, key.Codec{}),
-		loads:      drive.NewPool[flushMachine](driver, transactional).As("run load"),
-		flushed:    drive.NewPool[read.Buffered](driver, transactional),
-		inquiries:  drive.NewPool[lock.Inquiry](driver, transactional),
-		doubts:     drive.NewPool[lock.TxnResolver](driver, transactional).As("resolve locks of unknown outcome"),
-		requests:   drive.NewPool[admin.Request](driver, transactional),
-		lockRanges: drive.NewPool[lock.RangeResolver](driver, transactional),
-		rangeJobs:  drive.NewPool[admin.RangeJob](driver, transactional),
-		inspects:   drive.NewPool[admin.Inspect](driver, transactional),
-		storeJobs:  drive.NewPool[admin.Stores](driver, transactional),
-		allLocks:   drive.NewPool[lock.RangeResolver](driver, everywhere),
-		splits:     drive.NewPool[admin.Split](driver, transactional),
-		allSplits:  drive.NewPool[admin.Split](driver, everywhere),
-		barriers:   drive.NewPool[barrierMachine](driver, transactional).As("hold garbage collection"),
-		shares:     drive.NewPool[limit.Release](driver, key.Codec{}),
-		rawPoints:  drive.NewPool[raw.Point](driver, plain),
-		rawBatches: drive.NewPool[raw.Batch](driver, plain),
-		rawRanges:  drive.NewPool[raw.DeleteRange](driver, plain),
-		rawPages:   drive.NewPool[raw.ScanPage](driver, plain),
-		firstPages: drive.NewPool[raw.FirstPages](driver, plain),
-		plugins:    drive.NewPool[raw.Plugin](driver, plain),
-		rawSplits:  drive.NewPool[admin.Split](driver, plain),
-		checksums:  drive.NewPool[admin.RangeJob](driver, plain),
+		pings:         drive.NewPool[route.Ping](driver, txnCodec),
+		timestamps:    drive.NewPool[read.Timestamp](driver, txnCodec),
+		gets:          drive.NewPool[read.Get](driver, txnCodec),
+		batchGets:     drive.NewPool[read.BatchGet](driver, txnCodec),
+		scanPages:     drive.NewPool[read.ScanPage](driver, txnCodec),
+		commits:       drive.NewPool[txn.Commit](driver, txnCodec).As("finish commit"),
+		locks:         drive.NewPool[acquireMachine](driver, txnCodec).As("give up locking"),
+		heartbeats:    drive.NewPool[heartbeatMachine](driver, txnCodec).As("keep locks alive"),
+		lockReleases:  drive.NewPool[releaseMachine](driver, txnCodec).As("release locks"),
+		lateHolds:     drive.NewPool[lateHold](driver, key.Codec{}),
+		flushers:      drive.NewPool[flushMachine](driver, txnCodec).As("run load"),
+		flushedReads:  drive.NewPool[read.Buffered](driver, txnCodec),
+		statusChecks:  drive.NewPool[lock.Inquiry](driver, txnCodec),
+		txnResolvers:  drive.NewPool[lock.TxnResolver](driver, txnCodec).As("resolve locks of unknown outcome"),
+		pdRequests:    drive.NewPool[admin.Request](driver, txnCodec),
+		lockRanges:    drive.NewPool[lock.RangeResolver](driver, txnCodec),
+		rangeJobs:     drive.NewPool[admin.RangeJob](driver, txnCodec),
+		inspects:      drive.NewPool[admin.Inspect](driver, txnCodec),
+		storeJobs:     drive.NewPool[admin.Stores](driver, txnCodec),
+		clusterLocks:  drive.NewPool[lock.RangeResolver](driver, clusterCodec),
+		splits:        drive.NewPool[admin.Split](driver, txnCodec),
+		clusterSplits: drive.NewPool[admin.Split](driver, clusterCodec),
+		barriers:      drive.NewPool[barrierMachine](driver, txnCodec).As("hold garbage collection"),
+		quotaReleases: drive.NewPool[limit.Release](driver, key.Codec{}),
+		rawPoints:     drive.NewPool[raw.Point](driver, rawCodec),
+		rawBatches:    drive.NewPool[raw.Batch](driver, rawCodec),
+		rawRanges:     drive.NewPool[raw.DeleteRange](driver, rawCodec),
+		rawPages:      drive.NewPool[raw.ScanPage](driver, rawCodec),
+		firstPages:    drive.NewPool[raw.FirstPages](driver, rawCodec),
+		plugins:       drive.NewPool[raw.Plugin](driver, rawCodec),
+		rawSplits:     drive.NewPool[admin.Split](driver, rawCodec),
+		checksums:     drive.NewPool[admin.RangeJob](driver, rawCodec),
 	}
 }
 

@@ -44,7 +44,7 @@ func (a *Admin) release(ctx context.Context, op string, p txn.ReleaseParams) err
 		return nil
 	}
 	p.Deadline = a.client.deadline(ctx)
-	o := poolsOf(a.client).releases.Op()
+	o := poolsOf(a.client).lockReleases.Op()
 	o.Machine.Init(p)
 	o.Machine.cleanup = nil
 	run := o.Run(ctx)

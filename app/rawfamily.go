@@ -23,10 +23,10 @@ func (o columnFamily) applyRaw(s *rawSettings) { s.options.CF = string(o) }
 // write to a column family of transactions (tikv: components/resolved_ts/src/cmd.rs: group_row_changes).
 func (r *Raw) admitWrite(ctx context.Context, op string, needs ports.Features) error {
 	c, family := r.client, r.settings.options.CF
-	if (family == "write" || family == "lock") && c.settings.logger != nil && !c.familyWarned.Swap(true) {
+	if (family == "write" || family == "lock") && c.settings.logger != nil && !c.warnedCF.Swap(true) {
 		c.settings.logger.WarnContext(ctx,
 			"raw writes to this column family can end the process of a TiKV, unless its resolved-ts.enable is false",
 			slog.String("family", family))
 	}
-	return c.supports(ctx, op, needs)
+	return c.checkFeatures(ctx, op, needs)
 }

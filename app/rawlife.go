@@ -14,7 +14,7 @@ import (
 // set a life, and that expects a value which no key has. Such a store refuses it, and on others it changes nothing.
 func (r *Raw) keepsLives(ctx context.Context, op string, key []byte) error {
 	c := r.client
-	if c.lives.Load() {
+	if c.ttlEnabled.Load() {
 		return nil
 	}
 	deadline, options := c.deadline(ctx), r.settings.options
@@ -38,7 +38,7 @@ func (r *Raw) keepsLives(ctx context.Context, op string, key []byte) error {
 		if run != nil || f.Failed() {
 			return failed(ctx, op, NotApplied, run, &f)
 		}
-		c.lives.Store(true)
+		c.ttlEnabled.Store(true)
 		return nil
 	}
 }

@@ -215,7 +215,7 @@ func (a *Admin) query(ctx context.Context, op string, q ports.Query, take func(*
 	if err := c.ready(ctx, op, anyKeys); err != nil {
 		return err
 	}
-	o := poolsOf(c).requests.Op()
+	o := poolsOf(c).pdRequests.Op()
 	o.Machine.InitQuery(q, a.within(c.deadline(ctx)))
 	o.Endable()
 	run := o.Run(ctx)

@@ -34,7 +34,7 @@ func (a *Admin) ResolveLocks(
 	if !maxTS.Readable() {
 		return report, misuse(op, "timestamp", "no transaction begins at it")
 	}
-	if err := c.reached(ctx, op, maxTS, c.deadline(ctx)); err != nil {
+	if err := c.checkNotFuture(ctx, op, maxTS, c.deadline(ctx)); err != nil {
 		return report, err
 	}
 	for len(report.Rest) > 0 {

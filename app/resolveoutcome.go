@@ -72,7 +72,7 @@ func (c *Client) queryOutcome(ctx context.Context, q outcomeQuery) (Commit, erro
 	if err != nil {
 		return Commit{}, withUnknownOutcome(err)
 	}
-	o := poolsOf(c).inquiries.Op()
+	o := poolsOf(c).statusChecks.Op()
 	if deadline := c.driver.Deadline(ctx, q.timeout); q.abort {
 		o.Machine.InitAbort(id.StartTS, id.Primary, deadline)
 	} else {

@@ -6,8 +6,8 @@ import (
 	"github.com/tikvx/tikvx/core/limit"
 )
 
-// ResourceGroup names the resource group that pays for requests; see [WithResourceGroup]. The name "" is none. The
-// default is that of the client.
+// ResourceGroup sets the resource group that is charged for requests; see [WithResourceGroup]. The name "" selects no
+// group. The default is the client's group.
 func ResourceGroup(name string) RequestOption { return resourceGroup(name) }
 
 type resourceGroup string
@@ -17,8 +17,9 @@ func (o resourceGroup) applySnapshot(s *readSettings) { s.attributes.ResourceGro
 func (o resourceGroup) applyRaw(s *rawSettings)       { s.options.Attributes.ResourceGroup = string(o) }
 func (o resourceGroup) applyRange(s *rangeSettings)   { s.attributes.ResourceGroup = string(o) }
 
-// Unlimited lets requests go on without tokens of their resource group, which pays for them all the same: other calls
-// of the group then wait longer. It is for background work of the application that must not be late.
+// Unlimited exempts requests from waiting for their resource group's tokens; it affects neither a scan's [Limit] nor
+// the size [Limits]. The group is still charged, so its other calls wait longer. Use it for background work that must
+// not be delayed.
 func Unlimited() RequestOption { return unlimitedOption{} }
 
 type unlimitedOption struct{}
@@ -28,35 +29,34 @@ func (unlimitedOption) applySnapshot(s *readSettings) { s.attributes.Unlimited =
 func (unlimitedOption) applyRaw(s *rawSettings)       { s.options.Attributes.Unlimited = true }
 func (unlimitedOption) applyRange(s *rangeSettings)   { s.attributes.Unlimited = true }
 
-// WithResourceGroup names the resource group of all requests for which [ResourceGroup] names no other. The
-// default is none.
+// WithResourceGroup sets the client's default resource group, which [ResourceGroup] overrides. By default there is
+// none.
 //
-// PD divides the quota of a group among its clients. A request waits, in the order of the calls, until the group has
-// the request units that it needs; what it turns out to cost more, the next ones wait for. If the units will not be
-// there before the deadline, the call is [ErrThrottled] at once; it is [ErrRejected] if PD knows no such group. While
-// PD does not answer, units go on to come at the last known rate. TiKV schedules requests by the priority of their
-// group. A client gives its share back when it is closed, or has not used the group for some seconds. It notices
-// changes of the group, and of the costs in PD's configuration, within ten seconds.
+// PD divides a group's quota among its clients. Requests wait, in call order, until the group has enough request units.
+// If a request costs more than estimated, later requests wait for the difference. If the units will not be available
+// before the deadline, the call fails at once with [ErrThrottled]. It fails with [ErrRejected] if PD has no such group.
+// While PD is unresponsive, units accrue at the last known rate. TiKV schedules requests by their group's priority. A
+// client returns its share when it is closed, or has not used the group for a few seconds. It picks up changes to the
+// group, and to the costs in PD's configuration, within ten seconds.
 //
-// What ends transactions, and what keeps their locks alive, waits for nothing, since other transactions wait for it.
-// The group pays for it.
+// Requests that finish a transaction, and heartbeats, never wait for tokens, because other transactions wait for them.
+// The group is still charged.
 func WithResourceGroup(name string) ClientOption { return withResourceGroup(name) }
 
 type withResourceGroup string
 
 func (o withResourceGroup) applyClient(s *clientSettings) { s.attributes.ResourceGroup = string(o) }
 
-// releaseShares tells PD that the client needs no more tokens of its resource groups. If that fails, PD keeps the
-// client's shares for ten minutes.
+// releaseShares returns the client's shares of its resource groups to PD. If that fails, PD keeps them for ten minutes.
 func (c *Client) releaseShares(ctx context.Context) {
 	if !c.driver.CanWait() {
 		return
 	}
-	o := poolsOf(c).shares.Op()
+	o := poolsOf(c).quotaReleases.Op()
 	o.Machine = limit.Release{}
-	if _, ends := ctx.Deadline(); ends {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
 		o.Machine.Deadline = c.deadline(ctx)
 	}
-	_ = o.Run(ctx) // the driver's Close reports why it runs nothing
+	_ = o.Run(ctx) // the driver's Close reports the error
 	o.Release()
 }

@@ -43,7 +43,7 @@ func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snaps
 // The reads validate ts. They return [ErrMisuse] if it is not a valid timestamp or PD has not reached it yet, and
 // [ErrTooOld] if it is below the GC safe point.
 func (c *Client) SnapshotAt(ts ports.Timestamp, opts ...SnapshotOption) *Snapshot {
-	s := &Snapshot{client: c, ts: ts, options: c.settings.reads()}
+	s := &Snapshot{client: c, ts: ts, options: c.settings.readDefaults()}
 	s.applyOptions(opts)
 	return s
 }
@@ -169,7 +169,7 @@ func (s *Snapshot) readBatch(
 	ctx context.Context, op string, sorted [][]byte, withTS bool, consume func([]ports.KV, []ports.Timestamp),
 ) error {
 	deadline := s.client.deadline(ctx)
-	if err := s.client.reached(ctx, op, s.ts, deadline); err != nil {
+	if err := s.client.checkNotFuture(ctx, op, s.ts, deadline); err != nil {
 		return err
 	}
 	o := poolsOf(s.client).batchGets.Op()
@@ -219,14 +219,14 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 		return nil, err
 	}
 	deadline := s.client.deadline(ctx)
-	if err := s.client.reached(ctx, sc.op, s.ts, deadline); err != nil {
+	if err := s.client.checkNotFuture(ctx, sc.op, s.ts, deadline); err != nil {
 		return nil, err
 	}
 	sampled := sc.settings.sampleStep > 1
 	if sampled {
 		limit = min(limit+1, s.client.settings.knobs.LongPage()) // the last pair is deferred to the next page
 	}
-	o := poolsOf(s.client).pages.Op()
+	o := poolsOf(s.client).scanPages.Op()
 	o.Machine.Init(sc.rest, s.ts, limit, sc.settings.reverse, sc.settings.keysOnly, s.readOptions(false), deadline)
 	o.Machine.Reuse(sc.pageBuf)
 	if sampled {

@@ -30,7 +30,7 @@ func (t *Txn) assignStartTS(ctx context.Context, op string, deadline ports.Insta
 		c.starts.add(ts)
 		return err
 	}
-	if err := c.reached(ctx, op, t.startTS, deadline); err != nil {
+	if err := c.checkNotFuture(ctx, op, t.startTS, deadline); err != nil {
 		return err
 	}
 	// The current instant is an upper bound of the real start. It keeps the locks' TTL long enough even if PD's clock has

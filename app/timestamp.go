@@ -6,12 +6,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// firstTiKV is before all data that a TiKV has ever stored.
+// firstTiKV is a timestamp from before TiKV existed, so it is older than any stored data.
 var firstTiKV = ports.TimestampAt(time.Date(2015, 1, 1, 0, 0, 0, 0, time.UTC))
 
-// notOfPD is the text of an error about a timestamp from before the first TiKV.
-const notOfPD = "it lies before the first TiKV; TimestampAt makes one of a time"
+// precedesTiKVText is the error text for a timestamp that precedesTiKV rejects.
+const precedesTiKVText = "it is older than TiKV; use TimestampAt to convert a time"
 
-// precedesTiKV reports whether a timestamp is older than all data: seconds or milliseconds since 1970 that were taken
-// for a timestamp of PD are. Clusters whose own clock is older, as simulated ones can be, have no such limit.
+// precedesTiKV reports whether ts is older than TiKV itself. This catches Unix seconds or milliseconds that were
+// mistaken for a PD timestamp. It is false if the cluster's own clock is that old, as in a simulation.
 func precedesTiKV(ts, now ports.Timestamp) bool { return ts < firstTiKV && now >= firstTiKV }

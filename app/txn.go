@@ -66,7 +66,7 @@ func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err erro
 func (c *Client) begin(
 	ctx context.Context, op string, deadline ports.Instant, opts []TxnOption, attempt int,
 ) (*Txn, error) {
-	t := &Txn{snapshot: Snapshot{client: c, options: c.settings.reads()}}
+	t := &Txn{snapshot: Snapshot{client: c, options: c.settings.readDefaults()}}
 	t.applyOptions(c.settings.txnDefaults, opts)
 	if t.explicitStart && attempt > 1 {
 		t.startTS, t.explicitStart = 0, false
@@ -377,7 +377,7 @@ func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error 
 	case buffer.KeyEmpty:
 		return misuse(op, "key", "empty")
 	case buffer.KeyTooLarge:
-		return tooLarge(op, "key", len(key), t.snapshot.client.settings.writtenKey)
+		return tooLarge(op, "key", len(key), t.snapshot.client.settings.maxTxnKeyLen)
 	case buffer.ValueEmpty:
 		return misuse(op, "value", "empty")
 	case buffer.EntryTooLarge:

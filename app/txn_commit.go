@@ -61,7 +61,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 
 // commitNonEmpty commits a transaction that has writes, locks or checks. The caller has entered the guard as a writer.
 func (t *Txn) commitNonEmpty(ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome) (Commit, error) {
-	if err := t.readyCommit(ctx, op); err != nil {
+	if err := t.checkCommitCall(ctx, op); err != nil {
 		o.Kind = txn.Aborted
 		t.guard.finish(Aborted)
 		t.releaseLocks(ctx)
@@ -121,20 +121,20 @@ func (t *Txn) runCommit(
 	ctx context.Context, op string, deadline ports.Instant, o *txn.Outcome, r *commitAttempt,
 ) (CommitMode, error) {
 	c, flushed := t.snapshot.client, r.flushed
-	begin, concurrency := c.driver.Now(), int(c.pace.Load())
+	begin, concurrency := c.driver.Now(), int(c.commitConcurrency.Load())
 	t.recordWrites(&t.buffer, r.locks.Keys)
 	operation := poolsOf(c).commits.Op()
 	operation.Machine.Init(txn.Params{
-		StartTS: t.startTS, Began: t.began, View: t.buffer.View(), Locks: r.locks, Deadline: c.beyond(ctx, deadline),
+		StartTS: t.startTS, Began: t.began, View: t.buffer.View(), Locks: r.locks, Deadline: c.cleanupDeadline(ctx, deadline),
 		Leaves: deadline, Attributes: t.snapshot.options.attributes,
-		Fast: !t.commitOpts.twoPhaseOnly && c.fast(ctx), Causal: t.commitOpts.causal,
+		Fast: !t.commitOpts.twoPhaseOnly && c.canFastCommit(ctx), Causal: t.commitOpts.causal,
 		CommitAfter: t.commitOpts.after, FailOnLock: t.commitOpts.failOnLock, Check: t.commitOpts.checkTS != nil,
 		Flushed: flushed, Pace: concurrency, Abort: r.abort,
 	})
 	runErr := driveCommit(ctx, t, operation)
 	commitResult(&operation.Machine, runErr, o)
 	if o.Pace != concurrency && o.Pace > 0 {
-		c.pace.Store(int32(o.Pace))
+		c.commitConcurrency.Store(int32(o.Pace))
 	}
 	if r.contention = operation.Machine.Contention(); len(r.contention.Keys) > 0 {
 		operation.Release()
@@ -167,7 +167,7 @@ func (t *Txn) reportOutcome(outcome Outcome, commitTS ports.Timestamp, begin por
 	c := t.snapshot.client
 	t.recordOutcome(outcome, commitTS)
 	keys, _ := t.writeTotals()
-	c.committed(outcome, keys, c.driver.Now().Sub(begin))
+	c.observeCommit(outcome, keys, c.driver.Now().Sub(begin))
 }
 
 // commitResult stores the commit machine's outcome in o. If the machine was interrupted (runErr is not nil), the

@@ -91,8 +91,8 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 		return Locked{}, err
 	}
 	for _, k := range sorted {
-		if len(k) > c.settings.writtenKey {
-			return Locked{}, tooLarge(op, "key", len(k), c.settings.writtenKey)
+		if len(k) > c.settings.maxTxnKeyLen {
+			return Locked{}, tooLarge(op, "key", len(k), c.settings.maxTxnKeyLen)
 		}
 	}
 	if e := t.guard.enterWrite(); e != guardOK {
@@ -264,11 +264,11 @@ func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err err
 // acquire waits in the client's lock wait queue for the keys, and then runs the machine that locks them.
 func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 	t, client := c.txn, c.txn.snapshot.client
-	if err := client.supports(c.ctx, c.op, c.features); err != nil {
+	if err := client.checkFeatures(c.ctx, c.op, c.features); err != nil {
 		return pessimistic.Result{}, err
 	}
-	p.Began, p.Attributes, p.Force = t.began, t.snapshot.options.attributes, p.Force && client.forces(c.ctx)
-	p.Patience, p.Leaves, p.Deadline = c.waitDeadline, c.deadline, client.beyond(c.ctx, c.deadline)
+	p.Began, p.Attributes, p.Force = t.began, t.snapshot.options.attributes, p.Force && client.canForceLock(c.ctx)
+	p.Patience, p.Leaves, p.Deadline = c.waitDeadline, c.deadline, client.cleanupDeadline(c.ctx, c.deadline)
 	c.lockedAt = client.driver.Now()
 	waiter := client.enterQueue(c.ctx, p, t.statement.Load() != nil)
 	if waiter != nil {

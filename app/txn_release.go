@@ -52,7 +52,7 @@ func (t *Txn) releaseKeys(
 	ctx context.Context, keys [][]byte, ts ports.Timestamp, wait time.Duration,
 ) pessimistic.Cleanup {
 	c := t.snapshot.client
-	o := poolsOf(c).releases.Op()
+	o := poolsOf(c).lockReleases.Op()
 	o.Machine.Init(txn.ReleaseParams{
 		StartTS: t.startTS, Began: t.began, Keys: keys, ForUpdateTS: ts, Attributes: t.snapshot.options.attributes,
 		Deadline: min(c.deadline(ctx), c.driver.Now().Add(wait)), // its timer stays in memory until it fires

@@ -2,9 +2,9 @@ package app
 
 import "github.com/tikvx/tikvx/app/drive"
 
-// Usage is what a client holds in memory at a moment, beside its connections. What it uses grows with what is asked of
-// it, and comes back: an idle client runs no operations, and drops regions that it has not used for a while.
+// Usage is the memory that a client currently uses, not counting its connections. Usage grows with load and shrinks
+// again: an idle client runs no operations, and evicts regions that it has not used for a while.
 type Usage = drive.Usage
 
-// Usage returns what the client holds now. Safe for concurrent use.
+// Usage returns the client's current memory usage. Safe for concurrent use.
 func (c *Client) Usage() Usage { return c.driver.Usage() }

@@ -121,7 +121,7 @@ func (s *Snapshot) getVersion(ctx context.Context, op string, key []byte, withTS
 		return Version{}, ErrNotFound
 	}
 	deadline := s.client.deadline(ctx)
-	if err := s.client.reached(ctx, op, s.ts, deadline); err != nil {
+	if err := s.client.checkNotFuture(ctx, op, s.ts, deadline); err != nil {
 		return Version{}, err
 	}
 	o := poolsOf(s.client).gets.Op()
