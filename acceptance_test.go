@@ -25,10 +25,10 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// These tests hold the API against what its users expect of it. That it leaks no
-// foreign type and depends on the standard library alone is checked by tests/arch.
+// The tests in this file check the API against its users' expectations. tests/arch checks that the API exposes no
+// third-party type and depends only on the standard library.
 
-// open returns a client on a simulated cluster that the test closes.
+// open returns a client on a simulated cluster. The client is closed when the test ends.
 func open(t *testing.T, cfg sim.Config, opts ...tikvx.ClientOption) (*tikvx.Client, *sim.Wall) {
 	t.Helper()
 	db, wall, err := embed.Open(cfg, opts...)
@@ -41,7 +41,7 @@ func put(ctx context.Context, db *tikvx.Client, key, value string) error {
 	return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte(key), []byte(value)) })
 }
 
-// Hello world takes at most twelve lines and one import, for both kinds of keys.
+// A minimal program needs at most twelve lines and one import, for both transactional and raw keys.
 func TestHelloWorldIsShort(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "example_test.go", nil, 0)
 	require.NoError(t, err)
@@ -69,7 +69,7 @@ func TestHelloWorldIsShort(t *testing.T) {
 	}
 }
 
-// Whatever may wait takes a context first; what takes none touches only memory.
+// Every method that can block takes a context as its first argument. Methods without a context only access memory.
 func TestContextComesFirst(t *testing.T) {
 	inMemory := map[string][]string{
 		"Client": {"SnapshotAt", "Raw", "Usage", "Admin", "FlightRecord", "Health", "CachedRegions"},
@@ -86,9 +86,9 @@ func TestContextComesFirst(t *testing.T) {
 	} {
 		for i := range typ.NumMethod() {
 			m := typ.Method(i)
-			takes := m.Type.NumIn() > 1 && m.Type.In(1) == context
+			takesContext := m.Type.NumIn() > 1 && m.Type.In(1) == context
 			name := typ.Elem().Name()
-			if takes {
+			if takesContext {
 				require.NotContains(t, inMemory[name], m.Name)
 			} else {
 				require.Contains(t, inMemory[name], m.Name)
@@ -97,8 +97,7 @@ func TestContextComesFirst(t *testing.T) {
 	}
 }
 
-// Nothing is printed, whether calls succeed or fail.
-func TestSilence(t *testing.T) {
+func TestClientPrintsNothing(t *testing.T) {
 	read, write, err := os.Pipe()
 	require.NoError(t, err)
 	stdout, stderr := os.Stdout, os.Stderr
@@ -126,9 +125,8 @@ func TestSilence(t *testing.T) {
 	require.Empty(t, string(printed))
 }
 
-// Every error of a write says what became of it, and no error claims more than the
-// cluster knows.
-func TestOutcomesAreTrue(t *testing.T) {
+// Under message loss, every write error carries an outcome, and a later read agrees with that outcome.
+func TestOutcomesMatchStoredData(t *testing.T) {
 	db, wall := open(t, sim.Config{Seed: 3, Faults: sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost)})
 	const writes = 40
 	outcomes := map[string]tikvx.Outcome{}
@@ -165,8 +163,7 @@ func TestOutcomesAreTrue(t *testing.T) {
 	require.NotZero(t, seen[tikvx.Aborted])
 }
 
-// A snapshot, a transaction and a raw view may be read by many goroutines at once.
-func TestConcurrentReaders(t *testing.T) {
+func TestSnapshotTxnAndRawAllowConcurrentReads(t *testing.T) {
 	db, _ := open(t, sim.Config{})
 	raws, _ := open(t, sim.Config{RawKeys: true})
 	require.NoError(t, put(t.Context(), db, "k", "v"))
@@ -189,7 +186,7 @@ func TestConcurrentReaders(t *testing.T) {
 	readers.Wait()
 }
 
-// A missing key is not an empty value; empty values are raw keys' alone.
+// A missing key is an error, not an empty value. Only raw keys can have empty values.
 func TestMissingIsNotEmpty(t *testing.T) {
 	db, _ := open(t, sim.Config{})
 	raws, _ := open(t, sim.Config{RawKeys: true})
@@ -211,13 +208,12 @@ func TestMissingIsNotEmpty(t *testing.T) {
 	require.Equal(t, tikvx.Pairs{{Key: []byte("empty"), Value: []byte{}}}, found)
 }
 
-// The names of this package are those of package app.
-func TestNamesLeadToApp(t *testing.T) {
+func TestOptionsForwardToApp(t *testing.T) {
 	logger := slog.New(slog.DiscardHandler)
 	for _, pair := range [][2]any{
 		{tikvx.WithTLS(tikvx.TLS{CA: "ca"}), app.WithTLS(app.TLS{CA: "ca"})},
 		{tikvx.WithLogger(logger), app.WithLogger(logger)},
-		{tikvx.WithObserver(&counter{}), app.WithObserver(&counter{})},
+		{tikvx.WithObserver(&commitCounter{}), app.WithObserver(&commitCounter{})},
 		{tikvx.WithDefaultTimeout(time.Second), app.WithDefaultTimeout(time.Second)},
 		{tikvx.WithLimits(tikvx.Limits{Key: 1}), app.WithLimits(app.Limits{Key: 1})},
 		{tikvx.HighPriority(), app.HighPriority()},
@@ -237,24 +233,24 @@ func TestNamesLeadToApp(t *testing.T) {
 	}
 }
 
-// counter is an observer of one client.
-type counter struct {
+// commitCounter is an Observer that counts one client's commits.
+type commitCounter struct {
 	mu      sync.Mutex
 	commits int
 }
 
-func (*counter) OnAttempt(ports.Attempt)         {}
-func (*counter) OnBackoff(string, time.Duration) {}
-func (*counter) OnRegionLoad(int, time.Duration) {}
-func (c *counter) OnCommit(string, int, time.Duration) {
+func (*commitCounter) OnAttempt(ports.Attempt)         {}
+func (*commitCounter) OnBackoff(string, time.Duration) {}
+func (*commitCounter) OnRegionLoad(int, time.Duration) {}
+func (c *commitCounter) OnCommit(string, int, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	c.commits++
 }
 
-// Two clients to two clusters in one process know nothing of each other.
-func TestTwoClusters(t *testing.T) {
-	var one, two counter
+// Two clients of two clusters in one process share no data, options or observers.
+func TestClientsOfTwoClustersAreIndependent(t *testing.T) {
+	var one, two commitCounter
 	first, _ := open(t, sim.Config{}, tikvx.WithObserver(&one), tikvx.WithLimits(tikvx.Limits{Key: 3}))
 	second, _ := open(t, sim.Config{}, tikvx.WithObserver(&two))
 	require.NoError(t, put(t.Context(), first, "k", "one"))

@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// The client works with raw system calls and without. The stacks of the goroutines that read from PD and from the
-// stores show which ones it makes. With the race detector it makes none.
+// The client works with and without raw system calls. The stacks of the goroutines that read from PD and from the
+// stores show which kind it uses. Builds with the race detector never use raw system calls.
 func TestRawSyscallsCanBeSwitchedOff(t *testing.T) {
 	for name, option := range map[string]tikvx.ClientOption{"on": nil, "off": tikvx.WithoutRawSyscalls()} {
 		t.Run(name, func(t *testing.T) {

@@ -26,7 +26,7 @@ import (
 	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
-// addressMap is a dialer that reaches the addresses in it, and no others.
+// addressMap is a dialer that translates addresses through routes. It fails for an address without a route.
 type addressMap struct {
 	routes map[string]string
 	dialed sync.Map
@@ -54,8 +54,9 @@ func (m *addressMap) hasDialed(address string) bool {
 	return ok
 }
 
-// advertising returns the address of a proxy of PD whose members have another address, of the same length.
-func advertising(t *testing.T, pd, advertised string) string {
+// startAdvertisingProxy starts a proxy for PD and returns the proxy's address. In GetMembers responses the proxy
+// replaces PD's address with advertised, which must have the same length.
+func startAdvertisingProxy(t *testing.T, pd, advertised string) string {
 	var h2c http.Protocols
 	h2c.SetUnencryptedHTTP2(true)
 	transport := &http.Transport{Protocols: &h2c}
@@ -80,7 +81,7 @@ func advertising(t *testing.T, pd, advertised string) string {
 	return l.Addr().String()
 }
 
-// openAndUse opens a client, and expects that it reads a large value that it has written.
+// openAndUse opens a client, and checks that it can write a large value and read it back.
 func openAndUse(t *testing.T, endpoints []string, opts ...tikvx.ClientOption) *tikvx.Client {
 	db, err := tikvx.Open(t.Context(), endpoints, opts...)
 	require.NoError(t, err)
@@ -99,7 +100,7 @@ func openAndUse(t *testing.T, endpoints []string, opts ...tikvx.ClientOption) *t
 func TestDialerTranslatesAdvertisedAddresses(t *testing.T) {
 	c := serveWorld(t, sim.Config{}, serve.Config{})
 	inner := strings.Repeat("p", len(c.PD())-len(".invalid:1")) + ".invalid:1"
-	outer := advertising(t, c.PD(), inner)
+	outer := startAdvertisingProxy(t, c.PD(), inner)
 	m := routesTo(c)
 	delete(m.routes, c.PD())
 	m.routes[outer] = outer
@@ -114,7 +115,7 @@ func TestDialerTranslatesAdvertisedAddresses(t *testing.T) {
 	require.True(t, slices.ContainsFunc([]string{c.Store(1), c.Store(2), c.Store(3)}, translating.hasDialed))
 }
 
-// The certificates of the test are for 127.0.0.1, where all connections lead.
+// The test's certificates are valid for 127.0.0.1, and the dialer routes every connection there.
 func TestTLSVerifiesTheAddressBeforeTranslation(t *testing.T) {
 	authority := certs.New(t)
 	c := serveWorld(t, sim.Config{}, serve.Config{TLS: authority.Server(tls.NoClientCert)})
@@ -133,7 +134,7 @@ func TestBrokenDialersAreErrors(t *testing.T) {
 		"the dialer panicked: bug":          func(context.Context, string) (net.Conn, error) { panic("bug") },
 		"neither a connection nor an error": func(context.Context, string) (net.Conn, error) { return nil, nil },
 	} {
-		_, err := tikvx.Open(t.Context(), []string{untouched(t)}, tikvx.WithDialer(dial))
+		_, err := tikvx.Open(t.Context(), []string{unusedListener(t)}, tikvx.WithDialer(dial))
 		require.ErrorIs(t, err, tikvx.ErrUnavailable)
 		require.ErrorContains(t, err, want)
 	}
@@ -144,7 +145,7 @@ func TestNilDialerIsTheDefault(t *testing.T) {
 	openAndUse(t, []string{c.PD()}, tikvx.WithDialer(new(addressMap).dial), tikvx.WithDialer(nil))
 }
 
-func TestOpenWithURL(t *testing.T) {
+func TestOpenAcceptsParsedURL(t *testing.T) {
 	authority, files := certs.New(t), certs.In(t.TempDir())
 	authority.WriteCA(files)
 	authority.WritePair(files)

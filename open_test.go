@@ -25,8 +25,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// untouched returns an address on this machine to which no connection may be made.
-func untouched(t *testing.T) string {
+// unusedListener returns the address of a loopback listener. The test fails if anything connects to it.
+func unusedListener(t *testing.T) string {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	accepted := make(chan int)
@@ -48,14 +48,14 @@ func untouched(t *testing.T) string {
 	return l.Addr().String()
 }
 
-func TestOpenRefusesEndpoints(t *testing.T) {
-	server := untouched(t)
+func TestOpenRejectsMalformedEndpoints(t *testing.T) {
+	server := unusedListener(t)
 	at, err := netip.ParseAddrPort(server)
 	require.NoError(t, err)
-	beyond := fmt.Sprintf("%s:%d", at.Addr(), 1<<16+int(at.Port()))
+	portTooLarge := fmt.Sprintf("%s:%d", at.Addr(), 1<<16+int(at.Port()))
 	for _, endpoints := range [][]string{
 		nil, {}, {""}, {"http://"}, {"ftp://" + server}, {server, "http://"}, {"http://" + server + "/%zz"},
-		{"https://" + server}, {server + ":1"}, {beyond}, {server + "," + beyond},
+		{"https://" + server}, {server + ":1"}, {portTooLarge}, {server + "," + portTooLarge},
 	} {
 		_, err := tikvx.Open(t.Context(), endpoints)
 		require.ErrorIs(t, err, tikvx.ErrMisuse, "%q", endpoints)
@@ -74,9 +74,9 @@ func TestOpenRefusesEndpoints(t *testing.T) {
 	require.ErrorIs(t, err, tikvx.ErrMisuse)
 }
 
-// A file that is not named or not there is said at once, and connections are never in plain text instead.
-func TestTLSIsRefused(t *testing.T) {
-	missing, server := filepath.Join(t.TempDir(), "none.pem"), untouched(t)
+// Open fails immediately if a TLS file is not specified or does not exist. It never falls back to plain text.
+func TestOpenRejectsIncompleteTLSConfig(t *testing.T) {
+	missing, server := filepath.Join(t.TempDir(), "none.pem"), unusedListener(t)
 	for _, c := range []struct {
 		option   tikvx.ClientOption
 		argument string
@@ -98,19 +98,19 @@ func TestTLSIsRefused(t *testing.T) {
 	}
 }
 
-// serveWorld serves a simulated cluster behind PD's and TiKV's own protocols.
-func serveWorld(t *testing.T, world sim.Config, how serve.Config) *serve.Cluster {
+// serveWorld serves a simulated cluster over the gRPC protocols of PD and TiKV.
+func serveWorld(t *testing.T, world sim.Config, cfg serve.Config) *serve.Cluster {
 	t.Helper()
 	w, err := sim.New(world)
 	require.NoError(t, err)
-	c, err := serve.Start(w, how)
+	c, err := serve.Start(w, cfg)
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
 
-// use opens a client the way that programs do, writes and reads, and closes it.
-func use(t *testing.T, endpoint string, opts ...tikvx.ClientOption) {
+// checkRoundTrip opens a client with tikvx.Open, writes and reads keys, and closes the client.
+func checkRoundTrip(t *testing.T, endpoint string, opts ...tikvx.ClientOption) {
 	t.Helper()
 	db, err := tikvx.Open(t.Context(), []string{endpoint}, opts...)
 	require.NoError(t, err)
@@ -129,11 +129,11 @@ func use(t *testing.T, endpoint string, opts ...tikvx.ClientOption) {
 	require.ErrorIs(t, err, tikvx.ErrClosed)
 }
 
-func TestOpen(t *testing.T) {
+func TestOpenedClientReadsAndWrites(t *testing.T) {
 	c := serveWorld(t, sim.Config{Splits: [][]byte{[]byte("m")}}, serve.Config{})
-	use(t, c.PD())
-	use(t, "http://"+c.PD())
-	use(t, c.PD()+", HTTP://"+c.PD()+"/\n")
+	checkRoundTrip(t, c.PD())
+	checkRoundTrip(t, "http://"+c.PD())
+	checkRoundTrip(t, c.PD()+", HTTP://"+c.PD()+"/\n")
 
 	raws := serveWorld(t, sim.Config{RawKeys: true}, serve.Config{})
 	db, err := tikvx.Open(t.Context(), []string{raws.PD()})
@@ -145,9 +145,9 @@ func TestOpen(t *testing.T) {
 	require.NoError(t, db.Close(t.Context()))
 }
 
-// A cluster that is too old for some feature is used all the same: Open logs what is missing, and
-// only a call that needs it fails.
-func TestOldCluster(t *testing.T) {
+// Open accepts a cluster that is too old for some features, and logs the missing features. Only a call that needs such
+// a feature fails.
+func TestOldClusterFailsOnlyUnsupportedCalls(t *testing.T) {
 	c := serveWorld(t, sim.Config{RawKeys: true}, serve.Config{Version: "8.5.4"})
 	var log bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&log, &slog.HandlerOptions{Level: slog.LevelWarn}))
@@ -166,8 +166,8 @@ func TestOldCluster(t *testing.T) {
 	require.NoError(t, raw.Delete(t.Context(), []byte("k")))
 }
 
-// Every connection is encrypted, to PD and to the stores, and shows the client's own certificate where there is one.
-func TestWithTLS(t *testing.T) {
+// Connections to PD and to the stores are encrypted, and present the client certificate if one is configured.
+func TestTLSSecuresAllConnections(t *testing.T) {
 	authority := certs.New(t)
 	files := certs.In(t.TempDir())
 	authority.WriteCA(files)
@@ -178,34 +178,34 @@ func TestWithTLS(t *testing.T) {
 
 	strict := serveTLS(tls.RequireAndVerifyClientCert)
 	all := tikvx.WithTLS(tikvx.TLS{CA: files.CA, Cert: files.Cert, Key: files.Key})
-	use(t, strict, all)
-	use(t, "https://"+strict, all)
+	checkRoundTrip(t, strict, all)
+	checkRoundTrip(t, "https://"+strict, all)
 
 	lenient := serveTLS(tls.NoClientCert)
-	use(t, lenient, tikvx.WithTLS(tikvx.TLS{CA: files.CA}))
-	use(t, lenient, tikvx.WithTLSConfig(&tls.Config{RootCAs: authority.Pool()}))
-	use(t, lenient, tikvx.WithTLSConfig(nil), all)
+	checkRoundTrip(t, lenient, tikvx.WithTLS(tikvx.TLS{CA: files.CA}))
+	checkRoundTrip(t, lenient, tikvx.WithTLSConfig(&tls.Config{RootCAs: authority.Pool()}))
+	checkRoundTrip(t, lenient, tikvx.WithTLSConfig(nil), all)
 }
 
-// PD takes connections and says nothing: Open fails within the context's deadline and names the endpoint.
-func TestOpenWithoutAnswer(t *testing.T) {
-	silent, err := net.Listen("tcp", "127.0.0.1:0")
+// PD accepts connections but never responds. Open fails at the context's deadline and names the endpoint.
+func TestOpenTimesOutOnUnresponsivePD(t *testing.T) {
+	unresponsive, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	defer silent.Close()
-	endpoint := silent.Addr().String()
+	defer unresponsive.Close()
+	endpoint := unresponsive.Addr().String()
 	ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
 	defer cancel()
 	_, err = tikvx.Open(ctx, []string{endpoint})
 	require.ErrorIs(t, err, tikvx.ErrUnavailable)
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 	require.ErrorContains(t, err, endpoint)
-	// The same bound from the options, for a context without a deadline.
+	// The default timeout applies if the context has no deadline.
 	_, err = tikvx.Open(context.Background(), []string{endpoint}, tikvx.WithDefaultTimeout(300*time.Millisecond))
 	require.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
-// Nothing listens at any endpoint: Open says so of each, long before its deadline.
-func TestOpenWithoutPD(t *testing.T) {
+// No server listens at the endpoint. Open reports the refused connection long before its deadline.
+func TestOpenFailsFastWithoutPD(t *testing.T) {
 	endpoint := porttest.Refusing(t)
 	_, err := tikvx.Open(context.Background(), []string{endpoint}, tikvx.WithDefaultTimeout(time.Hour))
 	require.EqualError(t, err, "tikvx: open: unavailable: PD endpoint "+endpoint+": connection refused")

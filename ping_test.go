@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A ping succeeds while PD and one store are well, and else says which server is not.
-func TestPing(t *testing.T) {
+// Ping succeeds while PD and at least one store are healthy. Otherwise its error names the unhealthy component.
+func TestPingNeedsPDAndOneStore(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, wall, err := embed.Open(sim.Config{Stores: 3})
 		require.NoError(t, err)
@@ -70,8 +70,8 @@ func TestPing(t *testing.T) {
 	})
 }
 
-// A store that cannot be reached is named with the address that PD has told. A ping does not decide
-// which kind of keys the client serves.
+// The error for an unreachable store contains the store's address as PD reports it. Ping does not commit the client to
+// transactional or raw keys.
 func TestPingNamesTheAddress(t *testing.T) {
 	c := serveWorld(t, sim.Config{Stores: 1, RawKeys: true}, serve.Config{})
 	db, err := tikvx.Open(t.Context(), []string{c.PD()})

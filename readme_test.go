@@ -10,14 +10,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pages are the documents of the project.
+// pages lists the project's Markdown documents.
 var pages = []string{
 	"README.md", "docs/DESIGN.md", "docs/compatibility.md", "docs/decisions/README.md", "docs/guarantees.md",
 	"docs/migration.md", "docs/modelchecking.md", "docs/observability.md", "docs/operations.md", "docs/simulation.md",
 }
 
-// squeeze takes the indentation away.
-func squeeze(text string) string {
+// unindent removes leading and trailing white space from each line.
+func unindent(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {
 		lines = append(lines, strings.TrimSpace(line))
@@ -25,14 +25,14 @@ func squeeze(text string) string {
 	return strings.TrimSpace(strings.Join(lines, "\n"))
 }
 
-// Simulated tests that users copy fail if they test nothing.
+// Every simulation test that users may copy begins with w.Strict(), so that it fails if no fault could be injected.
 func TestExamplesAreStrict(t *testing.T) {
 	files, err := filepath.Glob("examples/*/*_test.go")
 	require.NoError(t, err)
 	files = append(files, "adapters/sim/simtest/example_test.go", "adapters/sim/simtest/doc.go")
 	found := 0
 	for _, file := range append(files, pages...) {
-		text := squeeze(strings.ReplaceAll(read(t, file), "//\t", ""))
+		text := unindent(strings.ReplaceAll(readFile(t, file), "//\t", ""))
 		for _, begin := range regexp.MustCompile(`simtest\.(?:Run|RunBoth|Exhaust)\(t, .*\{\n.*`).FindAllString(text, -1) {
 			require.Contains(t, begin, "\nw.Strict()", file)
 			found++
@@ -41,24 +41,24 @@ func TestExamplesAreStrict(t *testing.T) {
 	require.Greater(t, found, 8)
 }
 
-// Links lead to files that exist, as do the paths that stand in the text.
-func TestPagesLeadSomewhere(t *testing.T) {
+// Every relative link in the documents, and every path in backquotes, refers to an existing file.
+func TestPagesHaveNoBrokenLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#]+)[^)]*\)`)
 	path := regexp.MustCompile("`((?:adapters|app|cmd|core|docs|ports|tests)(?:/[^` ]*)?)`")
 	for _, page := range pages {
-		text := read(t, page)
+		text := readFile(t, page)
 		for _, to := range link.FindAllStringSubmatch(text, -1) {
 			if !strings.Contains(to[1], "://") {
-				exists(t, page, filepath.Join(filepath.Dir(page), to[1]))
+				requireFileExists(t, page, filepath.Join(filepath.Dir(page), to[1]))
 			}
 		}
 		for _, to := range path.FindAllStringSubmatch(text, -1) {
-			exists(t, page, to[1])
+			requireFileExists(t, page, to[1])
 		}
 	}
 }
 
-// The tests that the page of guarantees names exist.
+// Every test that docs/guarantees.md names exists.
 func TestGuaranteesAreTested(t *testing.T) {
 	var tests string
 	for _, folder := range []string{
@@ -67,33 +67,34 @@ func TestGuaranteesAreTested(t *testing.T) {
 		files, err := filepath.Glob(folder + "/*_test.go")
 		require.NoError(t, err)
 		for _, file := range files {
-			tests += read(t, file)
+			tests += readFile(t, file)
 		}
 	}
-	named := regexp.MustCompile("`(Test[A-Z]\\w+)`").FindAllStringSubmatch(read(t, "docs/guarantees.md"), -1)
+	named := regexp.MustCompile("`(Test[A-Z]\\w+)`").FindAllStringSubmatch(readFile(t, "docs/guarantees.md"), -1)
 	require.Greater(t, len(named), 10)
 	for _, name := range named {
 		require.True(t, strings.Contains(tests, "func "+name[1]+"(t *testing.T)"), name[1])
 	}
 }
 
-func exists(t *testing.T, page, path string) {
+func requireFileExists(t *testing.T, page, path string) {
 	t.Helper()
 	_, err := os.Stat(filepath.FromSlash(path))
 	require.NoError(t, err, page)
 }
 
-func read(t *testing.T, name string) string {
+func readFile(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(name)
 	require.NoError(t, err)
 	return string(text)
 }
 
-// README says which Go version the module needs, shows commands that exist, and how long each takes.
-func TestFirstHour(t *testing.T) {
-	readme, makefile := read(t, "README.md"), read(t, "Makefile")
-	version := regexp.MustCompile(`(?m)^go (\S+)$`).FindStringSubmatch(read(t, "go.mod"))
+// The README states the required Go version, shows only commands that exist, and gives the duration of each make
+// target.
+func TestReadmeSetupMatchesRepository(t *testing.T) {
+	readme, makefile := readFile(t, "README.md"), readFile(t, "Makefile")
+	version := regexp.MustCompile(`(?m)^go (\S+)$`).FindStringSubmatch(readFile(t, "go.mod"))
 	require.NotNil(t, version)
 	require.Contains(t, readme, "It needs Go "+version[1]+" or newer")
 	intro, _, _ := strings.Cut(readme, "\n## ")
@@ -110,6 +111,6 @@ func TestFirstHour(t *testing.T) {
 	for _, target := range []string{"demo", "test"} {
 		recipe := regexp.MustCompile(`\n` + target + `: .*\n(?:\t@mkdir .*\n)?\t(.*)`).FindStringSubmatch(makefile)
 		require.NotNil(t, recipe, target)
-		require.Regexp(t, `^@echo "`+target+`: compiling`, recipe[1], "it says what it does before it takes time")
+		require.Regexp(t, `^@echo "`+target+`: compiling`, recipe[1], "it prints a message before the slow step")
 	}
 }

@@ -12,7 +12,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// Reads of a pessimistic transaction share its locked versions. The race detector is the judge.
+// Concurrent reads in a pessimistic transaction share the values that its lock requests returned. The test relies on
+// the race detector.
 func TestReadsOfLockedVersionsRunConcurrently(t *testing.T) {
 	db, _ := open(t, sim.Config{})
 	locked := [][]byte{[]byte("k")}
