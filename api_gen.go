@@ -115,8 +115,7 @@ import (
 //
 //	func (*Client) FlightRecord() io.Reader
 //
-// [app.Client.FlightRecord] returns the events that [WithFlightRecorder] keeps, nothing
-// without that option.
+// [app.Client.FlightRecord] returns the events kept by [WithFlightRecorder], as text.
 //
 // # Client methods: shutdown
 //
@@ -2327,14 +2326,16 @@ const Forever = app.Forever
 // itself, only that logger receives them.
 func WithLogger(l *slog.Logger) ClientOption { return app.WithLogger(l) }
 
-// WithFlightRecorder keeps the last events of a client in memory: calls, requests, pauses,
-// locks that were met, commits and background work, without keys and values. dump receives
-// them as text, one line each and the oldest first, after a write whose outcome is
-// [Unknown] and after an internal error; it may be nil. It is called on the goroutine of
-// the call, which returns after it, and must not send requests with the client. Calls that
-// fail while it runs wait for it and share the next dump. [app.Client.FlightRecord]
-// returns the events at any other time. An event takes about 100 bytes. The default is to
-// keep none; 1,000,000 are the most.
+// WithFlightRecorder keeps the client's most recent events in memory: calls, requests,
+// backoffs, locks encountered, commits and background work, without keys or values. events
+// is their number, from 1 to 1,000,000; each takes about 100 bytes. By default none are
+// kept.
+//
+// dump, which may be nil, receives the events as text, one per line and oldest first,
+// after a write whose outcome is [Unknown] and after an internal error. It runs on the
+// failing call's goroutine before that call returns, and must not send requests through
+// the client. Calls that fail meanwhile wait for it, and share the next dump.
+// [app.Client.FlightRecord] returns the events at any other time.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
 	return app.WithFlightRecorder(events, dump)
 }
@@ -2427,46 +2428,44 @@ type CachedRegion = app.CachedRegion
 //	}
 type Usage = app.Usage
 
-// ReportCost adds to what each call of a transaction, view or job has cost, when the call
-// returns, with the calls inside it that were made with its context. Calls that run at the
-// same time need a Cost each. What [app.Client.Update] itself costs, to begin and to
-// commit, is included.
+// ReportCost adds the cost of each call of a transaction, view or job to *to when the call
+// returns. This includes nested calls that use the call's context, and the begin and
+// commit of [app.Client.Update]. Concurrent calls must not share a Cost.
 func ReportCost(to *Cost) RequestOption { return app.ReportCost(to) }
 
-// Cost is what calls have cost, and where their time went. Requests can run beside each
-// other, so that the times of all requests together may exceed Elapsed.
+// Cost is the total time and traffic of one or more calls ([Expense] covers a single
+// request). Requests can run concurrently, so their times may add up to more than Elapsed.
 //
 // [app.Cost] is declared as:
 //
 //	type Cost struct {
 //		// Elapsed is the time from the call to its return.
 //		Elapsed time.Duration
-//		// Queued is the time for which requests waited in the stores, for a thread or for a lock
-//		// of another transaction, Store that in which stores worked on them, and Network the rest
-//		// of the time until they were answered. TiKV does not report its times for scans and raw
-//		// keys: Network has all of it then.
+//		// Queued is the time that requests waited in the stores, for a thread or for another
+//		// transaction's lock. Store is the time that the stores spent processing them, and Network
+//		// is the rest of their latency. TiKV reports no times for scans and raw keys, so their
+//		// whole latency counts as Network.
 //		Queued, Network, Store time.Duration
-//		// Paused is the time that calls have waited before they tried again, for another
-//		// transaction of the same client, or for tokens of their resource group.
+//		// Paused is the time that calls spent in backoff, or waiting for another transaction of
+//		// the same client or for resource group tokens.
 //		Paused time.Duration
-//		// Pauses has the parts of Paused by what the calls have waited for.
+//		// Pauses breaks Paused down by cause.
 //		Pauses Pauses
-//		// Requests are those that were sent to stores. Retries is how many of them have failed,
-//		// because their region or store could not serve them.
+//		// Requests counts the requests sent to stores. Retries counts those that failed because
+//		// their region or store could not serve them.
 //		Requests, Retries int
-//		// Locks is how often a lock of another transaction was in the way, and Resolved how often
-//		// that transaction had ended, so that the lock was removed.
+//		// Locks counts how often another transaction's lock blocked a request. Resolved counts how
+//		// often that transaction had finished, so that the lock was resolved.
 //		Locks, Resolved int
-//		// Replicas is the number of peers of regions that were asked. It exceeds the number of
-//		// regions if the first ones did not serve.
+//		// Replicas counts the region peers that received requests. It exceeds the number of
+//		// regions if requests had to fall back to other peers.
 //		Replicas int
 //		// Sent and Received are the bytes of requests and replies.
 //		Sent, Received int64
-//		// OtherZone is how many of these bytes were exchanged with stores of other zones, which
-//		// clouds charge for; see WithZone.
+//		// OtherZone is the part of Sent and Received that crossed zones, which cloud providers
+//		// charge for; see WithZone.
 //		OtherZone int64
-//		// RequestUnits are what the requests have cost their resource group. They are 0 without
-//		// one.
+//		// RequestUnits is the amount charged to the resource group, or 0 without a group.
 //		RequestUnits float64
 //	}
 //
@@ -2474,10 +2473,10 @@ func ReportCost(to *Cost) RequestOption { return app.ReportCost(to) }
 //
 //	func (*Cost) Add(o Cost)
 //
-// [app.Cost.Add] adds another cost.
+// [app.Cost.Add] adds o to c.
 type Cost = app.Cost
 
-// Pauses are the times for which calls have waited, by what they have waited for.
+// Pauses breaks down the time that calls waited, by cause.
 //
 // [github.com/tikvx/tikvx/app/drive.Pauses] is declared as:
 //
@@ -2510,65 +2509,67 @@ type Cost = app.Cost
 // [github.com/tikvx/tikvx/app/drive.Pauses.Less] returns what is left without a part.
 type Pauses = app.Pauses
 
-// WithHooks lets hooks watch the client, in their order, and in the reverse order at the
-// end of a call or a request. They are called on the goroutines of calls and on the
-// client's own, from many at once. They must not block, and must not call back into the
-// client. A panic in a hook is reported in the client's log and does no other harm. The
-// default is none. A value that implements no hook, or has only one of the two methods of
-// a hook, is [ErrMisuse].
+// WithHooks adds hooks, which follow individual calls with their contexts ([WithObserver]
+// gets client-wide events instead). Hooks are called in the given order, and in reverse
+// order at the end of a call or request. They are called concurrently, on callers'
+// goroutines and on the client's own. They must not block or call back into the client. A
+// panic in a hook is recovered and logged. By default there are no hooks. A value that
+// implements no hook, or only one of a hook's two methods, causes [ErrMisuse].
 //
-// The context is that of the call, which may have ended.
+// Hooks receive the call's context, which may already be done.
 func WithHooks(list ...Hook) ClientOption { return app.WithHooks(list...) }
 
-// Hook is a value that implements at least one of [CallHook], [CommitHook], [RequestHook],
-// [LockHook], [PauseHook] and [BackgroundHook], and receives what a client does: see
-// [WithHooks].
+// Hook follows individual calls with their contexts, as tracing needs (an observer, see
+// [WithObserver], gets client-wide events without a context). It must implement at least
+// one of [CallHook], [CommitHook], [RequestHook], [LockHook], [PauseHook] and
+// [BackgroundHook]. See [WithHooks].
 //
 // [app.Hook] is declared as:
 //
 //	type Hook any
 type Hook = app.Hook
 
-// CallHook receives every call that sends requests. A call inside the function of
-// [app.Client.Update] or [app.Client.View] is one of its own, as is a whole loop over a
-// scan.
+// CallHook is notified of every call that sends requests. A call inside the function of
+// [app.Client.Update] or [app.Client.View] is reported separately. A whole loop over a
+// scan counts as one call.
 //
 // [app.CallHook] is declared as:
 //
 //	type CallHook interface {
-//		// OnCallStart returns the context with which the call goes on, nil for an unchanged one.
+//		// OnCallStart returns the context for the rest of the call, or nil to keep ctx. A hook can
+//		// add values to the context; its deadline and cancellation are ignored.
 //		OnCallStart(ctx context.Context, c CallStart) context.Context
 //		OnCallEnd(ctx context.Context, c CallEnd)
 //	}
 type CallHook = app.CallHook
 
-// CallStart is a call that begins.
+// CallStart describes a call that is starting.
 //
 // [app.CallStart] is declared as:
 //
 //	type CallStart struct {
 //		// Op is the name of the call, as in Error.Op.
 //		Op string
-//		// Keys is the number of keys that it was given.
+//		// Keys is the number of keys passed to the call.
 //		Keys int
 //	}
 type CallStart = app.CallStart
 
-// CallEnd is a call that returns.
+// CallEnd describes a call that is returning.
 //
 // [app.CallEnd] is declared as:
 //
 //	type CallEnd struct {
 //		Op string
-//		// Err is what it returns, or a copy if that is an *Error. ErrNotFound is among the errors.
+//		// Err is the call's error, including ErrNotFound. An *Error is passed as a copy.
 //		Err error
-//		// Cost includes that of the calls inside it that were made with its context.
+//		// Cost includes nested calls that used the call's context.
 //		Cost Cost
 //	}
 type CallEnd = app.CallEnd
 
-// CommitHook receives the result of every commit that has something to write, those of
-// [app.Client.Update] included.
+// CommitHook receives the result of every commit that has writes, including the commits of
+// [app.Client.Update].
 //
 // [app.CommitHook] is declared as:
 //
@@ -2577,8 +2578,8 @@ type CallEnd = app.CallEnd
 //	}
 type CommitHook = app.CommitHook
 
-// CommitEnd is a commit that was answered. It goes on in the background to commit further
-// keys.
+// CommitEnd describes a commit whose result is being returned. Its secondaries may still
+// be committed in the background.
 //
 // [app.CommitEnd] is declared as:
 //
@@ -2586,16 +2587,16 @@ type CommitHook = app.CommitHook
 //		Outcome Outcome
 //		// Commit is zero unless the outcome is Committed.
 //		Commit Commit
-//		// Keys and Bytes are what the transaction has written.
+//		// Keys and Bytes are the number and size of the transaction's writes.
 //		Keys, Bytes int
 //		// Err is nil if the outcome is Committed.
 //		Err error
-//		// Cost is that of the call until now.
+//		// Cost is the cost of the call so far.
 //		Cost Cost
 //	}
 type CommitEnd = app.CommitEnd
 
-// RequestHook receives every request to a store.
+// RequestHook is notified of every request to a store.
 //
 // [ports.RequestHook] is declared as:
 //
@@ -2606,7 +2607,7 @@ type CommitEnd = app.CommitEnd
 //	}
 type RequestHook = app.RequestHook
 
-// RequestStart is a request that is about to be sent.
+// RequestStart describes a request that is about to be sent.
 //
 // [ports.RequestStart] is declared as:
 //
@@ -2624,7 +2625,7 @@ type RequestHook = app.RequestHook
 //	}
 type RequestStart = app.RequestStart
 
-// RequestEnd is a request that was answered or given up.
+// RequestEnd describes a request that got a response or was abandoned.
 //
 // [ports.RequestEnd] is declared as:
 //
@@ -2641,7 +2642,8 @@ type RequestStart = app.RequestStart
 //	}
 type RequestEnd = app.RequestEnd
 
-// Expense is what an answered request has cost.
+// Expense is the time and traffic of a single request ([Cost] is the total for whole
+// calls).
 //
 // [ports.Expense] is declared as:
 //
@@ -2659,7 +2661,7 @@ type RequestEnd = app.RequestEnd
 //	}
 type Expense = app.Expense
 
-// LockHook receives the locks of other transactions that calls meet.
+// LockHook is notified when a call encounters another transaction's lock.
 //
 // [ports.LockHook] is declared as:
 //
@@ -2668,7 +2670,7 @@ type Expense = app.Expense
 //	}
 type LockHook = app.LockHook
 
-// LockMet is a lock that was in the way of a call.
+// LockMet describes a lock that blocked a call.
 //
 // [ports.LockMet] is declared as:
 //
@@ -2684,7 +2686,7 @@ type LockHook = app.LockHook
 //	}
 type LockMet = app.LockMet
 
-// PauseHook receives the pauses before calls try again.
+// PauseHook is notified of each backoff before a retry.
 //
 // [ports.PauseHook] is declared as:
 //
@@ -2693,7 +2695,7 @@ type LockMet = app.LockMet
 //	}
 type PauseHook = app.PauseHook
 
-// Pause is a pause that has ended.
+// Pause describes a finished backoff.
 //
 // [ports.Pause] is declared as:
 //
@@ -2704,7 +2706,7 @@ type PauseHook = app.PauseHook
 //	}
 type Pause = app.Pause
 
-// BackgroundHook receives work for which no call waits.
+// BackgroundHook is notified of background work, for which no call waits.
 //
 // [ports.BackgroundHook] is declared as:
 //
@@ -2713,7 +2715,7 @@ type Pause = app.Pause
 //	}
 type BackgroundHook = app.BackgroundHook
 
-// Background is a piece of work that has ended.
+// Background describes a finished piece of background work.
 //
 // [ports.Background] is declared as:
 //

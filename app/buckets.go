@@ -21,7 +21,7 @@ type Bucket struct {
 // can read the parts of a region side by side. A region without buckets is one. PD returns them as [Admin.Regions].
 func (a *Admin) Buckets(ctx context.Context, r KeyRange) iter.Seq2[Bucket, error] {
 	const op = "buckets"
-	return loop(a.client, ctx, op, nil, func(ctx context.Context, yield func(Bucket, error) bool) {
+	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Bucket, error) bool) {
 		list := a.list(op, r)
 		for list.divided = true; ; {
 			page, err := list.nextOrGap(ctx)

@@ -12,38 +12,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// call is a call of the API that hooks watch, or whose cost is reported. It is the context with which the call goes on,
-// by which operations and calls inside it find it. A nil call reports nothing.
-type call struct {
+// observedCall is an API call that is reported to hooks or to ReportCost. It also serves as the call's context, so that
+// operations and nested calls can find it. A nil *observedCall reports nothing.
+type observedCall struct {
 	context.Context
 	client *Client
 	op     string
 	begin  ports.Instant
-	// ctx is what hooks have made of the context.
-	ctx context.Context
-	to  *costs
-	// spent is what the operations of the call cost, inner what the calls inside it do. reported is the part of inner
-	// that they have reported to the same addresses.
-	spent           drive.Meter
-	mu              sync.Mutex
-	inner, reported Cost
+	// hookCtx is the context that the OnCallStart hooks returned.
+	hookCtx context.Context
+	targets *costTargets
+	// meter accumulates the cost of the call's own operations.
+	meter drive.Meter
+	mu    sync.Mutex
+	// nestedCost is the total cost of nested calls. reportedCost is the part of it that they have already added to the
+	// same targets. mu guards both.
+	nestedCost, reportedCost Cost
 }
 
 type callKey struct{}
 
 // Value implements [context.Context].
-func (k *call) Value(key any) any {
+func (k *observedCall) Value(key any) any {
 	switch key.(type) {
 	case callKey:
 		return k
 	case drive.MeterKey:
-		return &k.spent
+		return &k.meter
 	}
 	return k.Context.Value(key)
 }
 
-// withValues is the context of a call with the values of the one that hooks have returned. That need not derive from
-// it, so the call, its meter and the cause of its cancellation are not looked up there.
+// withValues combines a call's context with the values of the context that hooks returned. The hooks' context need not
+// derive from the call's, so the call, its meter and its cancellation cause are looked up in the call's context.
 type withValues struct {
 	context.Context
 	values context.Context
@@ -62,119 +63,122 @@ func (c withValues) Value(key any) any {
 	return c.values.Value(key)
 }
 
-// isCauseKey reports whether [context.Cause] looks for a key: it is the only one that a context without values has.
+// isCauseKey reports whether key is the private key that [context.Cause] looks up. No other key has a value in an empty
+// cancellable context.
 func isCauseKey(key any) bool {
 	empty, cancel := context.WithCancel(context.Background())
 	defer cancel()
 	return empty.Value(key) != nil
 }
 
-// errUnwound is what a call has returned that was left by a panic or by runtime.Goexit.
+// errUnwound is the result that hooks see for a call that ended with a panic or runtime.Goexit.
 var errUnwound = errors.New("left by a panic or by runtime.Goexit")
 
-// observe begins a call with a number of keys, whose cost is reported to some addresses. If the call is watched, it
-// replaces the context, and sets the result that the call has unless it returns. Its caller defers [call.end].
-func (c *Client) observe(ctx *context.Context, result *error, op string, keys int, to *costs) *call {
+// observe starts reporting a call to the hooks and to the cost targets. It returns nil if there are neither. Otherwise
+// it replaces *ctx, and presets *result to errUnwound, which a normal return overwrites. The caller must defer
+// [observedCall.end].
+func (c *Client) observe(ctx *context.Context, result *error, op string, keys int, to *costTargets) *observedCall {
 	if c.hooks == nil && to == nil || *ctx == nil {
 		return nil
 	}
 	*result = errUnwound
-	return c.observed(ctx, op, keys, to)
+	return c.startCall(ctx, op, keys, to)
 }
 
-func (c *Client) observed(ctx *context.Context, op string, keys int, to *costs) *call {
+func (c *Client) startCall(ctx *context.Context, op string, keys int, to *costTargets) *observedCall {
 	c.driver.UseMeters()
-	k := &call{Context: *ctx, client: c, op: op, begin: c.driver.Now(), to: to}
-	k.ctx = k
+	k := &observedCall{Context: *ctx, client: c, op: op, begin: c.driver.Now(), targets: to}
+	k.hookCtx = k
 	if c.hooks != nil {
-		k.ctx = c.hooks.callStart(k, CallStart{Op: op, Keys: keys})
+		k.hookCtx = c.hooks.callStart(k, CallStart{Op: op, Keys: keys})
 	}
-	if *ctx = k; k.ctx != k {
-		*ctx = withValues{k, k.ctx}
+	if *ctx = k; k.hookCtx != k {
+		*ctx = withValues{k, k.hookCtx}
 	}
 	return k
 }
 
-// end reports what a call has returned and cost.
-func (k *call) end(err *error) {
+// end reports the call's error and cost to the cost targets, the enclosing call and the hooks.
+func (k *observedCall) end(err *error) {
 	if k == nil {
 		return
 	}
 	total := k.cost()
-	if k.to != nil {
+	if k.targets != nil {
 		k.mu.Lock()
-		own := total.less(&k.reported)
+		own := total.minus(&k.reportedCost)
 		k.mu.Unlock()
-		for _, to := range k.to.list {
+		for _, to := range k.targets.list {
 			to.Add(own)
 		}
 	}
 	if outer := callOf(k.Context); outer != nil {
 		outer.mu.Lock()
-		outer.inner.Add(total)
-		if k.to != nil && outer.to != nil && slices.Equal(k.to.list, outer.to.list) {
-			outer.reported.Add(total)
+		outer.nestedCost.Add(total)
+		if k.targets != nil && outer.targets != nil && slices.Equal(k.targets.list, outer.targets.list) {
+			outer.reportedCost.Add(total)
 		}
 		outer.mu.Unlock()
 	}
 	if h := k.client.hooks; h != nil {
-		h.callEnd(k.ctx, CallEnd{Op: k.op, Err: *err, Cost: total})
+		h.callEnd(k.hookCtx, CallEnd{Op: k.op, Err: *err, Cost: total})
 	}
 }
 
-// cost is what a call has cost until now, with the calls inside it.
-func (k *call) cost() Cost {
+// cost returns the call's cost so far, including nested calls.
+func (k *observedCall) cost() Cost {
 	if k == nil {
 		return Cost{}
 	}
-	c := costOf(k.spent.Read())
+	c := costOf(k.meter.Read())
 	k.mu.Lock()
-	c.Add(k.inner)
+	c.Add(k.nestedCost)
 	k.mu.Unlock()
 	c.Elapsed = k.client.driver.Now().Sub(k.begin)
 	return c
 }
 
-// callOf returns the observed call that a context belongs to, nil if there is none.
-func callOf(ctx context.Context) *call {
+// callOf returns the observed call that ctx belongs to, or nil.
+func callOf(ctx context.Context) *observedCall {
 	if ctx == nil {
 		return nil
 	}
-	k, _ := ctx.Value(callKey{}).(*call)
+	k, _ := ctx.Value(callKey{}).(*observedCall)
 	return k
 }
 
-// rested reports a wait of a call that is no pause of an operation, which began at an instant.
-func (c *Client) rested(ctx context.Context, reason string, since ports.Instant) {
+// recordWait adds a wait that began at since to the call's cost, and reports it to the hooks. It is for waits outside
+// an operation; the driver reports the backoffs of operations.
+func (c *Client) recordWait(ctx context.Context, reason string, since ports.Instant) {
 	k := callOf(ctx)
 	if k == nil && c.hooks == nil {
 		return
 	}
 	elapsed := c.driver.Now().Sub(since)
 	if k != nil {
-		k.spent.Add(drive.Pause(reason, elapsed))
+		k.meter.Add(drive.Pause(reason, elapsed))
 	}
 	if c.hooks != nil && elapsed > 0 {
 		c.hooks.OnPause(ctx, ports.Pause{Reason: reason, Elapsed: elapsed})
 	}
 }
 
-// sleep pauses a call before it tries something again.
+// sleep backs off before a retry, and records the wait.
 func (c *Client) sleep(ctx context.Context, reason string, pause time.Duration) error {
 	since := c.driver.Now()
-	defer c.rested(ctx, reason, since)
+	defer c.recordWait(ctx, reason, since)
 	return c.driver.Sleep(ctx, pause)
 }
 
-// pairLoop is the body of a loop over pairs.
-type pairLoop = func(KV, error) bool
+// yieldPair is the yield function of a range loop over pairs.
+type yieldPair = func(KV, error) bool
 
-// loop returns a sequence that is observed as one call. run yields its items.
-func loop[T any](
-	c *Client, ctx context.Context, op string, to *costs, run func(context.Context, func(T, error) bool),
+// observeSeq returns an iterator whose items run yields. Each loop over it is observed as one call.
+func observeSeq[T any](
+	c *Client, ctx context.Context, op string, to *costTargets, run func(context.Context, func(T, error) bool),
 ) iter.Seq2[T, error] {
 	return func(yield func(T, error) bool) {
-		ctx := ctx // each loop is a call of its own
+		ctx := ctx // a copy, since each loop is a separate call
 		var err error
 		k := c.observe(&ctx, &err, op, 0, to)
 		if k == nil {

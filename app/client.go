@@ -125,7 +125,7 @@ func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	if err := checkTimestampService(ctx, &p, &s); err != nil {
 		return nil, err
 	}
-	c := &Client{settings: s, closePorts: p.Close, oracle: p.Oracle, observer: s.watcher(), keyspace: keyspace}
+	c := &Client{settings: s, closePorts: p.Close, oracle: p.Oracle, observer: s.buildObserver(), keyspace: keyspace}
 	if s.recorder != nil {
 		c.recorder = newRecorder(s.recorder, p.Timers.Now)
 		s.hooks = append(slices.Clip(s.hooks), c.recorder)
@@ -139,7 +139,7 @@ func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	c.driver = drive.New(drive.Config{
 		Network: p.Network, Oracle: p.Oracle, Placement: p.Placement, Timers: p.Timers,
 		Observer: c.observer, Hooks: driverHooks, Knobs: s.knobs, TxnCodec: c.codec(key.Txn), Seed: s.seed, Zone: s.zone,
-		Logger: s.logger, Trouble: s.troubled(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
+		Logger: s.logger, Trouble: s.cleanupLogger(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
 		StallTimeout: max(s.timeout, DefaultTimeout), // a short call timeout must not cut cleanup short
 	})
 	c.record = c.openRecord(s.record)

@@ -520,7 +520,7 @@ func TestLocksLeftBehindAreLogged(t *testing.T) {
 
 func TestLoggerAlone(t *testing.T) {
 	var text bytes.Buffer
-	j := journal{logger: slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))}
+	j := loggingObserver{logger: slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	j.OnAttempt(ports.Attempt{})
 	j.OnAttempt(ports.Attempt{Fault: ports.FaultNotLeader})
 	j.OnBackoff("regionMiss", 1)
@@ -530,6 +530,6 @@ func TestLoggerAlone(t *testing.T) {
 	require.Contains(t, text.String(), `why="not leader"`)
 
 	s := clientSettings{}
-	require.Nil(t, s.watcher(), "silent by default")
-	require.Nil(t, s.troubled(), "silent by default")
+	require.Nil(t, s.buildObserver(), "silent by default")
+	require.Nil(t, s.cleanupLogger(), "silent by default")
 }

@@ -7,43 +7,41 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 )
 
-// Cost is what calls have cost, and where their time went. Requests can run beside each other, so that the times of all
-// requests together may exceed Elapsed.
+// Cost is the total time and traffic of one or more calls ([Expense] covers a single request). Requests can run
+// concurrently, so their times may add up to more than Elapsed.
 type Cost struct {
 	// Elapsed is the time from the call to its return.
 	Elapsed time.Duration
-	// Queued is the time for which requests waited in the stores, for a thread or for a lock of
-	// another transaction, Store that in which stores worked on them, and Network the rest of the time until
-	// they were answered. TiKV does not report its times for scans and raw keys: Network has
-	// all of it then.
+	// Queued is the time that requests waited in the stores, for a thread or for another transaction's lock. Store is the
+	// time that the stores spent processing them, and Network is the rest of their latency. TiKV reports no times for
+	// scans and raw keys, so their whole latency counts as Network.
 	Queued, Network, Store time.Duration
-	// Paused is the time that calls have waited before they tried again, for another
-	// transaction of the same client, or for tokens of their resource group.
+	// Paused is the time that calls spent in backoff, or waiting for another transaction of the same client or for
+	// resource group tokens.
 	Paused time.Duration
-	// Pauses has the parts of Paused by what the calls have waited for.
+	// Pauses breaks Paused down by cause.
 	Pauses Pauses
-	// Requests are those that were sent to stores. Retries is how many of them have failed,
-	// because their region or store could not serve them.
+	// Requests counts the requests sent to stores. Retries counts those that failed because their region or store could
+	// not serve them.
 	Requests, Retries int
-	// Locks is how often a lock of another transaction was in the way, and Resolved how often that transaction had
-	// ended, so that the lock was removed.
+	// Locks counts how often another transaction's lock blocked a request. Resolved counts how often that transaction had
+	// finished, so that the lock was resolved.
 	Locks, Resolved int
-	// Replicas is the number of peers of regions that were asked. It exceeds the number of regions if the first ones
-	// did not serve.
+	// Replicas counts the region peers that received requests. It exceeds the number of regions if requests had to fall
+	// back to other peers.
 	Replicas int
 	// Sent and Received are the bytes of requests and replies.
 	Sent, Received int64
-	// OtherZone is how many of these bytes were exchanged with stores of other zones, which clouds charge for; see
-	// [WithZone].
+	// OtherZone is the part of Sent and Received that crossed zones, which cloud providers charge for; see [WithZone].
 	OtherZone int64
-	// RequestUnits are what the requests have cost their resource group. They are 0 without one.
+	// RequestUnits is the amount charged to the resource group, or 0 without a group.
 	RequestUnits float64
 }
 
-// Pauses are the times for which calls have waited, by what they have waited for.
+// Pauses breaks down the time that calls waited, by cause.
 type Pauses = drive.Pauses
 
-// Add adds another cost.
+// Add adds o to c.
 func (c *Cost) Add(o Cost) {
 	c.Elapsed += o.Elapsed
 	c.Queued += o.Queued
@@ -62,8 +60,8 @@ func (c *Cost) Add(o Cost) {
 	c.RequestUnits += o.RequestUnits
 }
 
-// less returns what is left without a part.
-func (c Cost) less(part *Cost) Cost {
+// minus returns c without part, which must be included in c.
+func (c Cost) minus(part *Cost) Cost {
 	return Cost{
 		Elapsed: max(c.Elapsed-part.Elapsed, 0), Queued: c.Queued - part.Queued, Network: c.Network - part.Network,
 		Store: c.Store - part.Store, Paused: c.Paused - part.Paused, Requests: c.Requests - part.Requests,
@@ -74,7 +72,7 @@ func (c Cost) less(part *Cost) Cost {
 	}
 }
 
-// costOf translates what operations have spent.
+// costOf converts the driver's measurements to a Cost.
 func costOf(s drive.Spending) Cost {
 	return Cost{
 		Queued: s.Queued, Network: s.Network, Store: s.Served, Paused: s.Paused, Requests: s.Requests, Retries: s.Retries,
@@ -83,9 +81,9 @@ func costOf(s drive.Spending) Cost {
 	}
 }
 
-// ReportCost adds to what each call of a transaction, view or job has cost, when the call returns, with the calls
-// inside it that were made with its context. Calls that run at the same time need a Cost each. What [Client.Update]
-// itself costs, to begin and to commit, is included.
+// ReportCost adds the cost of each call of a transaction, view or job to *to when the call returns. This includes
+// nested calls that use the call's context, and the begin and commit of [Client.Update]. Concurrent calls must not
+// share a Cost.
 func ReportCost(to *Cost) RequestOption { return reportCost{to} }
 
 type reportCost struct{ to *Cost }
@@ -95,22 +93,22 @@ func (o reportCost) applySnapshot(s *readSettings) { o.add(&s.cost) }
 func (o reportCost) applyRaw(s *rawSettings)       { o.add(&s.cost) }
 func (o reportCost) applyRange(s *rangeSettings)   { o.add(&s.cost) }
 
-// costs are the addresses to which calls report. Immutable, and shared by the settings that have them.
-type costs struct{ list []*Cost }
+// costTargets lists the Costs that were passed to ReportCost. It is immutable, so settings can share it.
+type costTargets struct{ list []*Cost }
 
-// add adds the address.
-func (o reportCost) add(to **costs) {
+// add replaces *to with a list that also contains the option's target.
+func (o reportCost) add(to **costTargets) {
 	var list []*Cost
 	if *to != nil {
 		list = (*to).list
 	}
 	if o.to != nil && !slices.Contains(list, o.to) {
-		*to = &costs{append(slices.Clip(list), o.to)}
+		*to = &costTargets{append(slices.Clip(list), o.to)}
 	}
 }
 
-// costOfTxn returns where the options of a transaction want its cost, nil if they do not.
-func (c *Client) costOfTxn(opts []TxnOption) (to *costs) {
+// txnCostTargets returns the ReportCost targets in a transaction's options and the client's defaults, or nil.
+func (c *Client) txnCostTargets(opts []TxnOption) (to *costTargets) {
 	for _, list := range [][]TxnOption{c.settings.txnDefaults, opts} {
 		for _, o := range list {
 			if r, ok := o.(reportCost); ok {
@@ -121,8 +119,8 @@ func (c *Client) costOfTxn(opts []TxnOption) (to *costs) {
 	return to
 }
 
-// costOfSnapshot is costOfTxn for a snapshot.
-func costOfSnapshot(opts []SnapshotOption) (to *costs) {
+// snapshotCostTargets returns the ReportCost targets in a snapshot's options, or nil.
+func snapshotCostTargets(opts []SnapshotOption) (to *costTargets) {
 	for _, o := range opts {
 		if r, ok := o.(reportCost); ok {
 			r.add(&to)

@@ -13,27 +13,29 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// WithFlightRecorder keeps the last events of a client in memory: calls, requests, pauses, locks that were met, commits
-// and background work, without keys and values. dump receives them as text, one line each and the oldest first, after a
-// write whose outcome is [Unknown] and after an internal error; it may be nil. It is called on the goroutine of the
-// call, which returns after it, and must not send requests with the client. Calls that fail while it runs wait for it
-// and share the next dump. [Client.FlightRecord] returns the events at any other time. An event takes about 100 bytes.
-// The default is to keep none; 1,000,000 are the most.
+// WithFlightRecorder keeps the client's most recent events in memory: calls, requests, backoffs, locks encountered,
+// commits and background work, without keys or values. events is their number, from 1 to 1,000,000; each takes about
+// 100 bytes. By default none are kept.
+//
+// dump, which may be nil, receives the events as text, one per line and oldest first, after a write whose outcome is
+// [Unknown] and after an internal error. It runs on the failing call's goroutine before that call returns, and must not
+// send requests through the client. Calls that fail meanwhile wait for it, and share the next dump.
+// [Client.FlightRecord] returns the events at any other time.
 func WithFlightRecorder(events int, dump func(io.Reader)) ClientOption {
-	return flightRecorder{events, dump}
+	return recorderOption{events, dump}
 }
 
-// maxRecorded is the greatest number of events that a flight recorder keeps.
-const maxRecorded = 1_000_000
+// maxFlightEvents is the maximum capacity of a flight recorder.
+const maxFlightEvents = 1_000_000
 
-type flightRecorder struct {
+type recorderOption struct {
 	events int
 	dump   func(io.Reader)
 }
 
-func (o flightRecorder) applyClient(s *clientSettings) { s.recorder = &o }
+func (o recorderOption) applyClient(s *clientSettings) { s.recorder = &o }
 
-// FlightRecord returns the events that [WithFlightRecorder] keeps, nothing without that option.
+// FlightRecord returns the events kept by [WithFlightRecorder], as text. Without that option the reader is empty.
 func (c *Client) FlightRecord() io.Reader {
 	if c.recorder == nil {
 		return bytes.NewReader(nil)
@@ -41,27 +43,27 @@ func (c *Client) FlightRecord() io.Reader {
 	return c.recorder.text()
 }
 
-// recorder is a hook that keeps the last events in a ring.
+// recorder is the flight recorder: a hook that keeps the most recent events in a ring buffer.
 type recorder struct {
 	now  func() ports.Instant
 	dump func(io.Reader)
-	// added counts the events.
+	// added counts all events ever recorded.
 	added atomic.Uint64
-	// dumping is full during a dump, and guards dumped: how many events had been added when the last one began.
+	// dumping is a semaphore that is held during a dump. It guards dumped, the value of added when the last dump began.
 	dumping chan struct{}
 	dumped  uint64
 
 	mu   sync.Mutex
-	ring []moment
-	// next is the place of the next event, and of the oldest one once the ring is full.
+	ring []flightEvent
+	// next is the index of the oldest event, which is overwritten next once the ring is full.
 	next int
 }
 
-// moment is one event.
-type moment struct {
+// flightEvent is one entry of the flight recorder.
+type flightEvent struct {
 	at   ports.Instant
-	kind momentKind
-	// name is what the kind says: a call, a reason or a job. detail is how it ended.
+	kind flightEventKind
+	// name is the call, backoff reason, commit outcome or job, depending on kind. detail describes the result.
 	name, detail string
 	verb         ports.Verb
 	store        ports.StoreID
@@ -70,25 +72,25 @@ type moment struct {
 	elapsed      time.Duration
 }
 
-type momentKind uint8
+type flightEventKind uint8
 
 const (
-	momentCall momentKind = iota
-	momentSent
-	momentRequest
-	momentPause
-	momentLock
-	momentResolved
-	momentCommit
-	momentWork
-	momentBroken
+	eventCall flightEventKind = iota
+	eventRequestSent
+	eventRequestEnd
+	eventBackoff
+	eventLockWait
+	eventLockResolved
+	eventCommit
+	eventBackground
+	eventInternalError
 )
 
-func newRecorder(o *flightRecorder, now func() ports.Instant) *recorder {
-	return &recorder{now: now, dump: o.dump, dumping: make(chan struct{}, 1), ring: make([]moment, 0, o.events)}
+func newRecorder(o *recorderOption, now func() ports.Instant) *recorder {
+	return &recorder{now: now, dump: o.dump, dumping: make(chan struct{}, 1), ring: make([]flightEvent, 0, o.events)}
 }
 
-func (r *recorder) add(m moment) {
+func (r *recorder) add(m flightEvent) {
 	m.at = r.now()
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,11 +103,11 @@ func (r *recorder) add(m moment) {
 	r.next = (r.next + 1) % len(r.ring)
 }
 
-// text writes the events down with their ages.
+// text formats the events, oldest first, each with its age.
 func (r *recorder) text() io.Reader {
 	now := r.now()
 	r.mu.Lock()
-	all := append(append(make([]moment, 0, len(r.ring)), r.ring[r.next:]...), r.ring[:r.next]...)
+	all := append(append(make([]flightEvent, 0, len(r.ring)), r.ring[r.next:]...), r.ring[:r.next]...)
 	r.mu.Unlock()
 	var b bytes.Buffer
 	for i := range all {
@@ -117,32 +119,32 @@ func (r *recorder) text() io.Reader {
 	return &b
 }
 
-func (m *moment) write(b *bytes.Buffer) {
+func (m *flightEvent) write(b *bytes.Buffer) {
 	switch m.kind {
-	case momentCall:
+	case eventCall:
 		fmt.Fprintf(b, "call %q took %v: %s", m.name, m.elapsed, m.detail)
-	case momentSent:
+	case eventRequestSent:
 		fmt.Fprintf(b, "request %s store=%d region=%d txn=%d is sent", m.verb.Command().Name, m.store, m.region, m.txn)
-	case momentRequest:
+	case eventRequestEnd:
 		fmt.Fprintf(b, "request %s store=%d region=%d txn=%d took %v: %s",
 			m.verb.Command().Name, m.store, m.region, m.txn, m.elapsed, m.detail)
-	case momentPause:
+	case eventBackoff:
 		fmt.Fprintf(b, "pause %s took %v", m.name, m.elapsed)
-	case momentLock:
+	case eventLockWait:
 		fmt.Fprintf(b, "lock of txn=%d %s for %v", m.txn, m.detail, m.elapsed)
-	case momentResolved:
+	case eventLockResolved:
 		fmt.Fprintf(b, "lock of txn=%d is resolved", m.txn)
-	case momentCommit:
+	case eventCommit:
 		fmt.Fprintf(b, "commit %s: %s", m.name, m.detail)
-	case momentWork:
+	case eventBackground:
 		fmt.Fprintf(b, "work %q took %v: %s", m.name, m.elapsed, m.detail)
-	case momentBroken:
+	case eventInternalError:
 		fmt.Fprintf(b, "internal error: %s", m.detail)
 	}
 }
 
-// report passes the events on, unless a dump that began after the caller's event has done that.
-func (r *recorder) report() {
+// dumpEvents calls dump, unless a concurrent dump has already included the caller's event.
+func (r *recorder) dumpEvents() {
 	if r.dump == nil {
 		return
 	}
@@ -155,8 +157,9 @@ func (r *recorder) report() {
 	}
 }
 
-// textOf returns the text of an error, without that of the application's own errors.
-func textOf(err error) string {
+// safeErrorText returns the text of one of the client's errors. The application's errors may contain data, and get a
+// fixed text.
+func safeErrorText(err error) string {
 	switch err := err.(type) {
 	case nil:
 		return "ok"
@@ -173,23 +176,23 @@ func (*recorder) OnCallStart(context.Context, CallStart) context.Context { retur
 
 // OnCallEnd implements [CallHook].
 func (r *recorder) OnCallEnd(_ context.Context, c CallEnd) {
-	r.add(moment{kind: momentCall, name: c.Op, detail: textOf(c.Err), elapsed: c.Cost.Elapsed})
-	if e, ok := c.Err.(*Error); ok && e.Outcome == Unknown && e.StartTS == 0 { // OnCommitEnd reports transactions
-		r.report()
+	r.add(flightEvent{kind: eventCall, name: c.Op, detail: safeErrorText(c.Err), elapsed: c.Cost.Elapsed})
+	if e, ok := c.Err.(*Error); ok && e.Outcome == Unknown && e.StartTS == 0 { // OnCommitEnd dumps for transactions
+		r.dumpEvents()
 	}
 }
 
 // OnRequestStart implements [ports.RequestHook].
 func (r *recorder) OnRequestStart(_ context.Context, s ports.RequestStart) context.Context {
-	r.add(moment{kind: momentSent, verb: s.Verb, store: s.Store, region: s.Region, txn: s.Txn})
+	r.add(flightEvent{kind: eventRequestSent, verb: s.Verb, store: s.Store, region: s.Region, txn: s.Txn})
 	return nil
 }
 
 // OnRequestEnd implements [ports.RequestHook].
 func (r *recorder) OnRequestEnd(_ context.Context, e ports.RequestEnd) {
 	a := &e.Attempt
-	m := moment{
-		kind: momentRequest, verb: a.Verb, store: a.Store, region: a.Region, txn: e.Txn, elapsed: a.Elapsed,
+	m := flightEvent{
+		kind: eventRequestEnd, verb: a.Verb, store: a.Store, region: a.Region, txn: e.Txn, elapsed: a.Elapsed,
 		detail: a.Failure(),
 	}
 	switch {
@@ -203,32 +206,32 @@ func (r *recorder) OnRequestEnd(_ context.Context, e ports.RequestEnd) {
 
 // OnPause implements [ports.PauseHook].
 func (r *recorder) OnPause(_ context.Context, p ports.Pause) {
-	r.add(moment{kind: momentPause, name: p.Reason, elapsed: p.Elapsed})
+	r.add(flightEvent{kind: eventBackoff, name: p.Reason, elapsed: p.Elapsed})
 }
 
 // OnLockMet implements [ports.LockHook].
 func (r *recorder) OnLockMet(_ context.Context, l ports.LockMet) {
-	m := moment{kind: momentLock, txn: l.Holder, detail: "was in the way", elapsed: l.Waited}
+	m := flightEvent{kind: eventLockWait, txn: l.Holder, detail: "was in the way", elapsed: l.Waited}
 	if l.Resolved {
-		m.kind, m.detail = momentResolved, ""
+		m.kind, m.detail = eventLockResolved, ""
 	}
 	r.add(m)
 }
 
 // OnCommitEnd implements [CommitHook].
 func (r *recorder) OnCommitEnd(_ context.Context, c CommitEnd) {
-	r.add(moment{kind: momentCommit, name: c.Outcome.String(), detail: textOf(c.Err)})
+	r.add(flightEvent{kind: eventCommit, name: c.Outcome.String(), detail: safeErrorText(c.Err)})
 	if c.Outcome == Unknown {
-		r.report()
+		r.dumpEvents()
 	}
 }
 
 // OnBackground implements [ports.BackgroundHook].
 func (r *recorder) OnBackground(_ context.Context, b ports.Background) {
-	r.add(moment{kind: momentWork, name: b.Job, detail: textOf(b.Err), elapsed: b.Elapsed})
+	r.add(flightEvent{kind: eventBackground, name: b.Job, detail: safeErrorText(b.Err), elapsed: b.Elapsed})
 }
 
 func (r *recorder) onBroken(err *drive.BrokenError) {
-	r.add(moment{kind: momentBroken, detail: err.Machine})
-	r.report()
+	r.add(flightEvent{kind: eventInternalError, detail: err.Machine})
+	r.dumpEvents()
 }

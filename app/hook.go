@@ -11,117 +11,122 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Hook is a value that implements at least one of [CallHook], [CommitHook], [RequestHook], [LockHook], [PauseHook] and
-// [BackgroundHook], and receives what a client does: see [WithHooks].
+// Hook follows individual calls with their contexts, as tracing needs (an observer, see [WithObserver], gets
+// client-wide events without a context). It must implement at least one of [CallHook], [CommitHook], [RequestHook],
+// [LockHook], [PauseHook] and [BackgroundHook]. See [WithHooks].
 type Hook any
 
-// CallHook receives every call that sends requests. A call inside the function of [Client.Update] or [Client.View] is
-// one of its own, as is a whole loop over a scan.
+// CallHook is notified of every call that sends requests. A call inside the function of [Client.Update] or
+// [Client.View] is reported separately. A whole loop over a scan counts as one call.
 type CallHook interface {
-	// OnCallStart returns the context with which the call goes on, nil for an unchanged one.
+	// OnCallStart returns the context for the rest of the call, or nil to keep ctx. A hook can add values to the context;
+	// its deadline and cancellation are ignored.
 	OnCallStart(ctx context.Context, c CallStart) context.Context
 	OnCallEnd(ctx context.Context, c CallEnd)
 }
 
-// CommitHook receives the result of every commit that has something to write, those of [Client.Update] included.
+// CommitHook receives the result of every commit that has writes, including the commits of [Client.Update].
 type CommitHook interface {
 	OnCommitEnd(ctx context.Context, c CommitEnd)
 }
 
-// CallStart is a call that begins.
+// CallStart describes a call that is starting.
 type CallStart struct {
 	// Op is the name of the call, as in [Error].Op.
 	Op string
-	// Keys is the number of keys that it was given.
+	// Keys is the number of keys passed to the call.
 	Keys int
 }
 
-// CallEnd is a call that returns.
+// CallEnd describes a call that is returning.
 type CallEnd struct {
 	Op string
-	// Err is what it returns, or a copy if that is an [*Error]. [ErrNotFound] is among the errors.
+	// Err is the call's error, including [ErrNotFound]. An [*Error] is passed as a copy.
 	Err error
-	// Cost includes that of the calls inside it that were made with its context.
+	// Cost includes nested calls that used the call's context.
 	Cost Cost
 }
 
-// CommitEnd is a commit that was answered. It goes on in the background to commit further keys.
+// CommitEnd describes a commit whose result is being returned. Its secondaries may still be committed in the
+// background.
 type CommitEnd struct {
 	Outcome Outcome
 	// Commit is zero unless the outcome is [Committed].
 	Commit Commit
-	// Keys and Bytes are what the transaction has written.
+	// Keys and Bytes are the number and size of the transaction's writes.
 	Keys, Bytes int
 	// Err is nil if the outcome is [Committed].
 	Err error
-	// Cost is that of the call until now.
+	// Cost is the cost of the call so far.
 	Cost Cost
 }
 
-// Events for hooks that do not depend on a call of the API alone.
+// Hooks and events below the level of API calls.
 type (
-	// RequestHook receives every request to a store.
+	// RequestHook is notified of every request to a store.
 	RequestHook = ports.RequestHook
-	// RequestStart is a request that is about to be sent.
+	// RequestStart describes a request that is about to be sent.
 	RequestStart = ports.RequestStart
-	// RequestEnd is a request that was answered or given up.
+	// RequestEnd describes a request that got a response or was abandoned.
 	RequestEnd = ports.RequestEnd
-	// Expense is what an answered request has cost.
+	// Expense is the time and traffic of a single request ([Cost] is the total for whole calls).
 	Expense = ports.Expense
-	// LockHook receives the locks of other transactions that calls meet.
+	// LockHook is notified when a call encounters another transaction's lock.
 	LockHook = ports.LockHook
-	// LockMet is a lock that was in the way of a call.
+	// LockMet describes a lock that blocked a call.
 	LockMet = ports.LockMet
-	// PauseHook receives the pauses before calls try again.
+	// PauseHook is notified of each backoff before a retry.
 	PauseHook = ports.PauseHook
-	// Pause is a pause that has ended.
+	// Pause describes a finished backoff.
 	Pause = ports.Pause
-	// BackgroundHook receives work for which no call waits.
+	// BackgroundHook is notified of background work, for which no call waits.
 	BackgroundHook = ports.BackgroundHook
-	// Background is a piece of work that has ended.
+	// Background describes a finished piece of background work.
 	Background = ports.Background
 )
 
-// WithHooks lets hooks watch the client, in their order, and in the reverse order at the end of a call or a request.
-// They are called on the goroutines of calls and on the client's own, from many at once. They must not block, and must
-// not call back into the client. A panic in a hook is reported in the client's log and does no other harm. The default
-// is none. A value that implements no hook, or has only one of the two methods of a hook, is [ErrMisuse].
+// WithHooks adds hooks, which follow individual calls with their contexts ([WithObserver] gets client-wide events
+// instead). Hooks are called in the given order, and in reverse order at the end of a call or request. They are called
+// concurrently, on callers' goroutines and on the client's own. They must not block or call back into the client. A
+// panic in a hook is recovered and logged. By default there are no hooks. A value that implements no hook, or only one
+// of a hook's two methods, causes [ErrMisuse].
 //
-// The context is that of the call, which may have ended.
+// Hooks receive the call's context, which may already be done.
 func WithHooks(list ...Hook) ClientOption { return hooksOption(list) }
 
 type hooksOption []Hook
 
 func (o hooksOption) applyClient(s *clientSettings) { s.hooks = append(s.hooks, o...) }
 
-// hooks calls the hooks of a client.
+// hooks holds a client's hooks by interface, and dispatches events to them.
 type hooks struct {
 	logger     *slog.Logger
-	calls      []hooked[CallHook]
-	commits    []hooked[CommitHook]
-	requests   []hooked[ports.RequestHook]
-	locks      []hooked[ports.LockHook]
-	pauses     []hooked[ports.PauseHook]
-	background []hooked[ports.BackgroundHook]
+	calls      []hookEntry[CallHook]
+	commits    []hookEntry[CommitHook]
+	requests   []hookEntry[ports.RequestHook]
+	locks      []hookEntry[ports.LockHook]
+	pauses     []hookEntry[ports.PauseHook]
+	background []hookEntry[ports.BackgroundHook]
 }
 
-// hooked is a hook with its panics.
-type hooked[H any] struct {
+// hookEntry is a hook with its panic counter.
+type hookEntry[H any] struct {
 	hook   H
-	panics *panics
+	panics *panicCounter
 }
 
-// hooksOf sorts hooks by what they implement. It returns nil if there are none, and what is wrong with one of them.
-func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, wrong string) {
+// hooksOf groups hooks by the interfaces that they implement. It returns nil if there are none. problem describes the
+// first invalid hook.
+func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, problem string) {
 	h = &hooks{logger: logger}
 	for _, v := range list {
 		if v == nil {
 			continue
 		}
-		if method := lacking(v); method != "" {
+		if method := missingMethod(v); method != "" {
 			return nil, fmt.Sprintf("%T lacks %s", v, method)
 		}
-		p, known := new(panics), false
+		p, known := new(panicCounter), false
 		known = addHook(&h.calls, v, p) || known
 		known = addHook(&h.commits, v, p) || known
 		known = addHook(&h.requests, v, p) || known
@@ -138,8 +143,9 @@ func hooksOf(list []Hook, logger *slog.Logger) (h *hooks, wrong string) {
 	return h, ""
 }
 
-// lacking returns the other method of a hook of which a value has only one, "" if there is no such hook.
-func lacking(v Hook) string {
+// missingMethod returns the signature of the missing method if v implements half of CallHook or RequestHook, or else
+// "".
+func missingMethod(v Hook) string {
 	_, callStart := v.(interface {
 		OnCallStart(context.Context, CallStart) context.Context
 	})
@@ -165,42 +171,42 @@ func lacking(v Hook) string {
 	return ""
 }
 
-func addHook[H any](to *[]hooked[H], v Hook, p *panics) bool {
+func addHook[H any](to *[]hookEntry[H], v Hook, p *panicCounter) bool {
 	hook, ok := v.(H)
 	if ok {
-		*to = append(*to, hooked[H]{hook, p})
+		*to = append(*to, hookEntry[H]{hook, p})
 	}
 	return ok
 }
 
-// run calls a method of a hook, and reports its panic.
-func (h *hooked[H]) run(logger *slog.Logger, call func(H)) {
+// run calls a method of the hook, and recovers and logs a panic.
+func (h *hookEntry[H]) run(logger *slog.Logger, call func(H)) {
 	defer func() {
-		if what := recover(); what != nil {
-			h.panics.report(logger, fmt.Sprintf("%T", h.hook), what)
+		if recovered := recover(); recovered != nil {
+			h.panics.report(logger, fmt.Sprintf("%T", h.hook), recovered)
 		}
 	}()
 	call(h.hook)
 }
 
-// each calls a method of all hooks of a kind.
-func each[H any](h *hooks, list []hooked[H], call func(H)) {
+// notifyAll calls a method on each hook in list.
+func notifyAll[H any](h *hooks, list []hookEntry[H], call func(H)) {
 	for i := range list {
 		list[i].run(h.logger, call)
 	}
 }
 
-// contexts is the context that several hooks have made of one, with that of each of them.
-type contexts struct {
+// hookContexts is the context returned by the last of several hooks. perHook keeps the context that each hook returned.
+type hookContexts struct {
 	context.Context
-	own []context.Context
+	perHook []context.Context
 }
 
-// startEach calls a method that may replace the context, the hooks in their order.
+// startEach calls a start method on each hook in order. Each hook receives the context that the previous hook returned.
 func startEach[H any](
-	h *hooks, list []hooked[H], ctx context.Context, call func(H, context.Context) context.Context,
+	h *hooks, list []hookEntry[H], ctx context.Context, call func(H, context.Context) context.Context,
 ) context.Context {
-	var own []context.Context
+	var perHook []context.Context
 	for i := range list {
 		list[i].run(h.logger, func(hook H) {
 			if next := call(hook, ctx); next != nil {
@@ -208,22 +214,22 @@ func startEach[H any](
 			}
 		})
 		if len(list) > 1 {
-			own = append(own, ctx)
+			perHook = append(perHook, ctx)
 		}
 	}
-	if own != nil {
-		return &contexts{ctx, own}
+	if perHook != nil {
+		return &hookContexts{ctx, perHook}
 	}
 	return ctx
 }
 
-// finishEach calls a method of all hooks, the last one first, each with the context that it has returned.
-func finishEach[H any](h *hooks, list []hooked[H], ctx context.Context, call func(H, context.Context)) {
-	all, _ := ctx.(*contexts)
+// finishEach calls an end method on each hook in reverse order, with the context that the hook's start method returned.
+func finishEach[H any](h *hooks, list []hookEntry[H], ctx context.Context, call func(H, context.Context)) {
+	all, _ := ctx.(*hookContexts)
 	for i := len(list) - 1; i >= 0; i-- {
 		own := ctx
-		if all != nil && len(all.own) == len(list) {
-			own = all.own[i]
+		if all != nil && len(all.perHook) == len(list) {
+			own = all.perHook[i]
 		}
 		list[i].run(h.logger, func(hook H) { call(hook, own) })
 	}
@@ -236,13 +242,13 @@ func (h *hooks) callStart(ctx context.Context, c CallStart) context.Context {
 }
 
 func (h *hooks) callEnd(ctx context.Context, c CallEnd) {
-	c.Err = detached(c.Err)
+	c.Err = cloneError(c.Err)
 	finishEach(h, h.calls, ctx, func(k CallHook, ctx context.Context) { k.OnCallEnd(ctx, c) })
 }
 
-// detached returns a copy of an error of the client. A hook may read it later, on any goroutine, while an enclosing
-// call such as [Client.Update] still adds to the original.
-func detached(err error) error {
+// cloneError copies an *Error for hooks, and returns other errors unchanged. A hook may read the error later, on any
+// goroutine, while an enclosing call such as [Client.Update] still modifies the original.
+func cloneError(err error) error {
 	if e, ok := err.(*Error); ok && e != nil {
 		own := *e
 		return &own
@@ -264,24 +270,24 @@ func (h *hooks) OnRequestEnd(ctx context.Context, r ports.RequestEnd) {
 
 // OnLockMet implements [ports.LockHook].
 func (h *hooks) OnLockMet(ctx context.Context, l ports.LockMet) {
-	each(h, h.locks, func(k ports.LockHook) { k.OnLockMet(ctx, l) })
+	notifyAll(h, h.locks, func(k ports.LockHook) { k.OnLockMet(ctx, l) })
 }
 
 // OnPause implements [ports.PauseHook].
 func (h *hooks) OnPause(ctx context.Context, p ports.Pause) {
-	each(h, h.pauses, func(k ports.PauseHook) { k.OnPause(ctx, p) })
+	notifyAll(h, h.pauses, func(k ports.PauseHook) { k.OnPause(ctx, p) })
 }
 
 // OnBackground implements [ports.BackgroundHook].
 func (h *hooks) OnBackground(ctx context.Context, b ports.Background) {
-	each(h, h.background, func(k ports.BackgroundHook) { k.OnBackground(ctx, b) })
+	notifyAll(h, h.background, func(k ports.BackgroundHook) { k.OnBackground(ctx, b) })
 }
 
 // OnHosted implements [drive.Hooks].
-func (h *hooks) OnHosted(ctx context.Context, job string, elapsed time.Duration, trouble *sm.Failure) {
+func (h *hooks) OnHosted(ctx context.Context, job string, elapsed time.Duration, failure *sm.Failure) {
 	b := ports.Background{Job: job, Elapsed: elapsed}
-	if trouble != nil {
-		b.Err = failed(context.WithoutCancel(ctx), job, NotApplied, nil, trouble)
+	if failure != nil {
+		b.Err = failed(context.WithoutCancel(ctx), job, NotApplied, nil, failure)
 	}
 	h.OnBackground(ctx, b)
 }
@@ -295,16 +301,16 @@ func (h *hooks) OnBroken(_ context.Context, err *drive.BrokenError) {
 	}
 }
 
-// ended reports a commit.
-func (c *Client) ended(ctx context.Context, e CommitEnd) {
+// notifyCommit reports a commit's result to the commit hooks.
+func (c *Client) notifyCommit(ctx context.Context, e CommitEnd) {
 	if c.hooks != nil {
-		e.Cost, e.Err = callOf(ctx).cost(), detached(e.Err)
-		each(c.hooks, c.hooks.commits, func(k CommitHook) { k.OnCommitEnd(ctx, e) })
+		e.Cost, e.Err = callOf(ctx).cost(), cloneError(e.Err)
+		notifyAll(c.hooks, c.hooks.commits, func(k CommitHook) { k.OnCommitEnd(ctx, e) })
 	}
 }
 
-// worked reports work for which no call waits.
-func (c *Client) worked(ctx context.Context, b ports.Background) {
+// notifyWork reports finished background work to the hooks.
+func (c *Client) notifyWork(ctx context.Context, b ports.Background) {
 	if c.hooks != nil {
 		c.hooks.OnBackground(ctx, b)
 	}

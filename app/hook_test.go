@@ -374,7 +374,7 @@ func observes(f *ast.FuncDecl) (found bool) {
 			case *ast.SelectorExpr:
 				found = found || fn.Sel.Name == "observe"
 			case *ast.Ident:
-				found = found || fn.Name == "loop"
+				found = found || fn.Name == "observeSeq"
 			}
 		}
 		return true
@@ -407,5 +407,5 @@ func TestCostAdds(t *testing.T) {
 		n++
 		require.EqualValues(t, 2*n, f.Interface())
 	})
-	require.Equal(t, one, sum.less(&one))
+	require.Equal(t, one, sum.minus(&one))
 }

@@ -25,7 +25,7 @@ const lockPage = 1024
 // The loop gets at most one error, as its last element.
 func (a *Admin) Locks(ctx context.Context, r KeyRange, maxTS ports.Timestamp) iter.Seq2[Lock, error] {
 	const op = "locks"
-	return loop(a.client, ctx, op, nil, func(ctx context.Context, yield func(Lock, error) bool) {
+	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Lock, error) bool) {
 		if err := a.checkLocks(ctx, op, r, maxTS); err != nil {
 			yield(Lock{}, err)
 			return

@@ -9,15 +9,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// journal logs the events that an observer receives, and passes them on to the client's own observer.
-type journal struct {
+// loggingObserver logs observer events and forwards them to the user's observer, if there is one.
+type loggingObserver struct {
 	logger *slog.Logger
 	next   ports.Observer
 }
 
-// watcher returns the observer of a client with these settings, whose methods never
-// panic; nil when there is neither a logger nor an observer.
-func (s *clientSettings) watcher() ports.Observer {
+// buildObserver combines the logger and the user's observer into an observer that never panics. It returns nil if there
+// is neither.
+func (s *clientSettings) buildObserver() ports.Observer {
 	var next ports.Observer
 	if s.observer != nil {
 		next = &safeObserver{next: s.observer, logger: s.logger}
@@ -25,75 +25,76 @@ func (s *clientSettings) watcher() ports.Observer {
 	if s.logger == nil {
 		return next
 	}
-	return journal{s.logger, next}
+	return loggingObserver{s.logger, next}
 }
 
-// troubled returns the function that logs what commits met after they had answered; nil
-// without a logger. It is a warning: the locks that were left behind delay the next
-// transaction that meets them.
-func (s *clientSettings) troubled() func(*sm.Failure) {
+// cleanupLogger returns a function that logs the failure of a background cleanup, or nil without a logger. The level is
+// warning, because leftover locks delay the next transaction that encounters them.
+func (s *clientSettings) cleanupLogger() func(*sm.Failure) {
 	if s.logger == nil {
 		return nil
 	}
-	j := journal{logger: s.logger}
+	o := loggingObserver{logger: s.logger}
 	return func(f *sm.Failure) {
-		if j.enabled(slog.LevelWarn) {
+		if o.enabled(slog.LevelWarn) {
 			why := failed(context.Background(), "clean up", NotApplied, nil, f)
-			j.log(slog.LevelWarn, "locks left behind", slog.String("why", why.Error()))
+			o.log(slog.LevelWarn, "locks left behind", slog.String("why", why.Error()))
 		}
 	}
 }
 
-// OnAttempt implements [ports.Observer]. What a region served is not logged.
-func (j journal) OnAttempt(a ports.Attempt) {
-	if j.next != nil {
-		j.next.OnAttempt(a)
+// OnAttempt implements [ports.Observer]. Only failed attempts are logged.
+func (o loggingObserver) OnAttempt(a ports.Attempt) {
+	if o.next != nil {
+		o.next.OnAttempt(a)
 	}
 	why := a.Failure()
-	if why == "" || !j.enabled(slog.LevelDebug) {
+	if why == "" || !o.enabled(slog.LevelDebug) {
 		return
 	}
-	j.log(slog.LevelDebug, "attempt failed", slog.Uint64("store", uint64(a.Store)),
+	o.log(slog.LevelDebug, "attempt failed", slog.Uint64("store", uint64(a.Store)),
 		slog.Uint64("region", uint64(a.Region)), slog.String("why", why), slog.Duration("elapsed", a.Elapsed))
 }
 
 // OnBackoff implements [ports.Observer].
-func (j journal) OnBackoff(kind string, wait time.Duration) {
-	if j.next != nil {
-		j.next.OnBackoff(kind, wait)
+func (o loggingObserver) OnBackoff(kind string, wait time.Duration) {
+	if o.next != nil {
+		o.next.OnBackoff(kind, wait)
 	}
-	if j.enabled(slog.LevelDebug) {
-		j.log(slog.LevelDebug, "backoff", slog.String("kind", kind), slog.Duration("wait", wait))
+	if o.enabled(slog.LevelDebug) {
+		o.log(slog.LevelDebug, "backoff", slog.String("kind", kind), slog.Duration("wait", wait))
 	}
 }
 
 // OnRegionLoad implements [ports.Observer].
-func (j journal) OnRegionLoad(regions int, elapsed time.Duration) {
-	if j.next != nil {
-		j.next.OnRegionLoad(regions, elapsed)
+func (o loggingObserver) OnRegionLoad(regions int, elapsed time.Duration) {
+	if o.next != nil {
+		o.next.OnRegionLoad(regions, elapsed)
 	}
-	if j.enabled(slog.LevelDebug) {
-		j.log(slog.LevelDebug, "regions loaded", slog.Int("regions", regions), slog.Duration("elapsed", elapsed))
+	if o.enabled(slog.LevelDebug) {
+		o.log(slog.LevelDebug, "regions loaded", slog.Int("regions", regions), slog.Duration("elapsed", elapsed))
 	}
 }
 
 // OnCommit implements [ports.Observer]. An unknown outcome is logged as a warning, since the application has to find
 // out what was written.
-func (j journal) OnCommit(outcome string, keys int, elapsed time.Duration) {
-	if j.next != nil {
-		j.next.OnCommit(outcome, keys, elapsed)
+func (o loggingObserver) OnCommit(outcome string, keys int, elapsed time.Duration) {
+	if o.next != nil {
+		o.next.OnCommit(outcome, keys, elapsed)
 	}
 	level := slog.LevelDebug
 	if outcome == Unknown.String() {
 		level = slog.LevelWarn
 	}
-	if j.enabled(level) {
-		j.log(level, "commit", slog.String("outcome", outcome), slog.Int("keys", keys), slog.Duration("elapsed", elapsed))
+	if o.enabled(level) {
+		o.log(level, "commit", slog.String("outcome", outcome), slog.Int("keys", keys), slog.Duration("elapsed", elapsed))
 	}
 }
 
-func (j journal) enabled(level slog.Level) bool { return j.logger.Enabled(context.Background(), level) }
+func (o loggingObserver) enabled(level slog.Level) bool {
+	return o.logger.Enabled(context.Background(), level)
+}
 
-func (j journal) log(level slog.Level, text string, attrs ...slog.Attr) {
-	j.logger.LogAttrs(context.Background(), level, text, attrs...)
+func (o loggingObserver) log(level slog.Level, text string, attrs ...slog.Attr) {
+	o.logger.LogAttrs(context.Background(), level, text, attrs...)
 }

@@ -84,7 +84,7 @@ type clientSettings struct {
 	observer    ports.Observer
 	hooks       []Hook
 	// recorder is nil without a flight recorder.
-	recorder *flightRecorder
+	recorder *recorderOption
 	record   recordOption
 	// zone is the client's availability zone, or empty if it is unknown.
 	zone string
@@ -129,7 +129,7 @@ func settingsOf(opts []ClientOption) (clientSettings, error) {
 	s.logger = safeLogger(s.logger)
 	_, hookProblem := hooksOf(s.hooks, nil)
 	switch {
-	case s.recorder != nil && (s.recorder.events < 1 || s.recorder.events > maxRecorded):
+	case s.recorder != nil && (s.recorder.events < 1 || s.recorder.events > maxFlightEvents):
 		return s, misuse(op, "WithFlightRecorder", "events not between 1 and 1,000,000")
 	case hookProblem != "":
 		return s, misuse(op, "WithHooks", hookProblem)
@@ -241,7 +241,7 @@ type readSettings struct {
 	// zone is the client's availability zone.
 	zone string
 	// cost lists the targets of ReportCost, or is nil.
-	cost *costs
+	cost *costTargets
 }
 
 // readDefaults returns the settings of a read without options.

@@ -162,7 +162,7 @@ func (l *flushMachine) publish() {
 	flushStart := p.flushStart
 	p.unlockAndWake()
 	if c := p.txn.snapshot.client; done != nil && c.hooks != nil {
-		c.worked(p.ctx, ports.Background{Job: "flush writes", Items: done.Len(), Elapsed: c.driver.Now().Sub(flushStart)})
+		c.notifyWork(p.ctx, ports.Background{Job: "flush writes", Items: done.Len(), Elapsed: c.driver.Now().Sub(flushStart)})
 	}
 }
 
@@ -200,7 +200,7 @@ func (p *flusher) unlockAndWake() {
 // the client is closed first.
 func (p *flusher) await(ctx context.Context, deadline ports.Instant, cond func() bool) bool {
 	c := p.txn.snapshot.client
-	defer c.rested(ctx, "flush", c.driver.Now())
+	defer c.recordWait(ctx, "flush", c.driver.Now())
 	for {
 		p.mu.Lock()
 		if cond() {
@@ -295,7 +295,7 @@ func (p *flusher) chargeCall(ctx context.Context) {
 		return
 	}
 	if k := callOf(ctx); k != nil {
-		k.spent.Add(p.meter.Take())
+		k.meter.Add(p.meter.Take())
 	}
 }
 

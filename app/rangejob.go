@@ -35,7 +35,7 @@ type rangeSettings struct {
 	progress   func(RangeReport)
 	attributes ports.Attributes
 	// cost is where the job reports its cost; nil if it does not.
-	cost *costs
+	cost *costTargets
 	// parallel is the number of regions at a time; 0 is the default.
 	parallel int
 	save     func(FlashbackJob) error

@@ -36,7 +36,7 @@ type Raw struct {
 type rawSettings struct {
 	options raw.Options
 	// cost is where calls report their cost; nil if they do not.
-	cost *costs
+	cost *costTargets
 }
 
 // Raw returns a view of the raw keys.

@@ -17,7 +17,7 @@ func (r *Raw) Coprocessor(
 	ctx context.Context, plugin, version string, rng KeyRange, data []byte,
 ) iter.Seq2[[]byte, error] {
 	const op = "raw coprocessor"
-	return loop(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield func([]byte, error) bool) {
+	return observeSeq(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield func([]byte, error) bool) {
 		if err := r.checkPlugin(ctx, op, plugin, version, rng); err != nil {
 			yield(nil, err)
 			return

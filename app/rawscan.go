@@ -13,7 +13,7 @@ import (
 // one moment: what is written while it runs may be met or not.
 func (r *Raw) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "raw scan"
-	return loop(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield pairLoop) {
+	return observeSeq(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield yieldPair) {
 		s := scan{op: op, pages: r}
 		if err := r.begin(ctx, &s, opts); err != nil {
 			yield(KV{}, err)

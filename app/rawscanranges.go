@@ -27,7 +27,7 @@ const (
 // body of the loop writes into a later one of them is therefore not seen.
 func (r *Raw) ScanRanges(ctx context.Context, ranges []KeyRange, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "raw scan of ranges"
-	return loop(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield pairLoop) {
+	return observeSeq(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield yieldPair) {
 		scans, err := r.beginRanges(ctx, op, ranges, opts)
 		if err != nil {
 			yield(KV{}, err)
@@ -112,7 +112,7 @@ func (r *Raw) readAhead(ctx context.Context, scans []rangeScan) {
 }
 
 // run yields the pairs of a range. It returns false if the loop is left, or after an error.
-func (s *rangeScan) run(ctx context.Context, yield pairLoop) bool {
+func (s *rangeScan) run(ctx context.Context, yield yieldPair) bool {
 	var nothing buffer.View
 	goesOn := true
 	s.pages = s

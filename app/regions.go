@@ -69,7 +69,7 @@ func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 // [Admin.ForEachRegion] waits likewise, and then covers such keys, too.
 func (a *Admin) Regions(ctx context.Context, r KeyRange) iter.Seq2[Region, error] {
 	const op = "regions"
-	return loop(a.client, ctx, op, nil, func(ctx context.Context, yield func(Region, error) bool) {
+	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Region, error) bool) {
 		for list := a.list(op, r); ; {
 			page, err := list.nextOrGap(ctx)
 			if err != nil {

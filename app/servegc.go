@@ -51,7 +51,7 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 		if err == nil {
 			err = r.run(ctx)
 			unfinished = err != nil
-			c.worked(ctx, ports.Background{
+			c.notifyWork(ctx, ports.Background{
 				Job: "collect garbage", Items: r.report.Locks, Elapsed: c.driver.Now().Sub(last), Err: err,
 			})
 		}

@@ -24,7 +24,7 @@ type Snapshot struct {
 // Snapshot returns a snapshot at the current timestamp, which it requests from PD.
 func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snapshot, err error) {
 	const op = "snapshot"
-	defer c.observe(&ctx, &err, op, 0, costOfSnapshot(opts)).end(&err)
+	defer c.observe(&ctx, &err, op, 0, snapshotCostTargets(opts)).end(&err)
 	if err := c.ready(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (c *Client) View(
 	ctx context.Context, fn func(context.Context, *Snapshot) error, opts ...SnapshotOption,
 ) (err error) {
 	const op = "view"
-	defer c.observe(&ctx, &err, op, 0, costOfSnapshot(opts)).end(&err)
+	defer c.observe(&ctx, &err, op, 0, snapshotCostTargets(opts)).end(&err)
 	if fn == nil {
 		return misuse(op, "function", "nil")
 	}
@@ -191,7 +191,7 @@ func (s *Snapshot) readBatch(
 // again.
 func (s *Snapshot) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "scan"
-	return loop(s.client, ctx, op, s.options.cost, func(ctx context.Context, yield pairLoop) {
+	return observeSeq(s.client, ctx, op, s.options.cost, func(ctx context.Context, yield yieldPair) {
 		sc := scan{op: op, pages: s}
 		if err := s.beginScan(ctx, &sc, opts); err != nil {
 			yield(KV{}, err)

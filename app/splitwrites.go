@@ -40,7 +40,7 @@ func (t *Txn) splitRegions(ctx context.Context, op string, deadline ports.Instan
 		}
 	}
 	if err != nil || len(keys) > 0 {
-		c.worked(ctx, ports.Background{
+		c.notifyWork(ctx, ports.Background{
 			Job: "split regions", Items: len(keys), Elapsed: c.driver.Now().Sub(begin), Err: err,
 		})
 	}

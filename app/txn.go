@@ -55,7 +55,7 @@ type Txn struct {
 // commit.
 func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err error) {
 	const op = "begin"
-	defer c.observe(&ctx, &err, op, 0, c.costOfTxn(opts)).end(&err)
+	defer c.observe(&ctx, &err, op, 0, c.txnCostTargets(opts)).end(&err)
 	if err := c.ready(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
@@ -218,7 +218,7 @@ func (t *Txn) batchGetLocal(sorted [][]byte) (rest [][]byte, own Pairs) {
 // key during the loop, the scan returns the locked value of that key.
 func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "scan"
-	return loop(t.snapshot.client, ctx, op, t.snapshot.options.cost, func(ctx context.Context, yield pairLoop) {
+	return observeSeq(t.snapshot.client, ctx, op, t.snapshot.options.cost, func(ctx context.Context, yield yieldPair) {
 		s := scan{op: op, pages: &txnPager{txn: t}}
 		view, err := t.beginScan(ctx, &s, opts)
 		if err != nil {

@@ -54,7 +54,7 @@ func (t *Txn) commit(ctx context.Context, op string, deadline ports.Instant, o *
 	t.flusher.chargeCall(ctx)
 	if c.hooks != nil {
 		keys, bytes := t.writeTotals()
-		c.ended(ctx, CommitEnd{Outcome: OutcomeOf(err), Commit: commit, Keys: keys, Bytes: bytes, Err: err})
+		c.notifyCommit(ctx, CommitEnd{Outcome: OutcomeOf(err), Commit: commit, Keys: keys, Bytes: bytes, Err: err})
 	}
 	return commit, err
 }

@@ -97,7 +97,7 @@ func (c *Client) enterQueue(ctx context.Context, p *txn.AcquireParams, inStateme
 	w := &lockWaiter{queues: qs, id: queueOf(p), wakeup: &drive.Nap{}}
 	qs.join(w, now)
 	admitted := false
-	defer c.rested(ctx, "txnTurn", now)
+	defer c.recordWait(ctx, "txnTurn", now)
 	defer func() {
 		if !admitted { // also runs if a method of ctx panics
 			c.leaveQueue(w)
