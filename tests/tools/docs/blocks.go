@@ -17,7 +17,7 @@ import (
 
 var (
 	pagePatterns = []string{"README.md", "docs/*.md", "docs/*/*.md"}
-	// sourcePatterns are the files from which pages may show code.
+	// sourcePatterns match the Go files that documentation pages may quote.
 	sourcePatterns = []string{
 		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example_test.go",
 		"examples/*/*.go", "tests/guarantees/*.go",
@@ -25,25 +25,25 @@ var (
 	goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
 )
 
-// source is a Go file, without indentation.
+// source is a Go file with its indentation removed.
 type source struct {
 	name, text string
-	// unrun are its examples that go test compiles and does not run, since they have no comment "Output:".
+	// unrun lists the examples that go test compiles but does not run, because they have no "Output:" comment.
 	unrun []unrunExample
 }
 
-// unrunExample is an example with its first and last line.
+// unrunExample is the name and line range of an example that go test does not run.
 type unrunExample struct {
 	name        string
 	first, last int
 }
 
-// blocks checks that each block of Go code in the pages stands in a source, line by line, and outside of examples that
-// are not run. It returns the packages below the root that blocks come from.
-func blocks(root string) (packages []string, err error) {
+// checkCodeBlocks checks that each Go code block in the pages appears line by line in a source file, outside examples
+// that are not run. It returns the packages, other than the root, that contain the blocks.
+func checkCodeBlocks(root string) (packages []string, err error) {
 	files := os.DirFS(root)
 	var sources []source
-	err = each(files, sourcePatterns, func(name, text string) error {
+	err = forEachFile(files, sourcePatterns, func(name, text string) error {
 		s, err := parseSource(name, text)
 		sources = append(sources, s)
 		return err
@@ -51,10 +51,10 @@ func blocks(root string) (packages []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	err = each(files, pagePatterns, func(page, text string) error {
+	err = forEachFile(files, pagePatterns, func(page, text string) error {
 		var problems []error
 		for _, block := range goBlock.FindAllStringSubmatch(text, -1) {
-			file, err := origin(strings.TrimSpace(unindent(block[1])), sources)
+			file, err := findBlock(strings.TrimSpace(unindent(block[1])), sources)
 			if err != nil {
 				problems = append(problems, fmt.Errorf("%s: %w:\n%s", page, err, block[1]))
 			} else if folder := path.Dir(file); folder != "." {
@@ -67,8 +67,8 @@ func blocks(root string) (packages []string, err error) {
 	return slices.Compact(packages), err
 }
 
-// each calls f for the files that match the patterns, and returns all errors.
-func each(files fs.FS, patterns []string, f func(name, text string) error) error {
+// forEachFile calls f for each file that matches a pattern, and returns all errors.
+func forEachFile(files fs.FS, patterns []string, f func(name, text string) error) error {
 	var problems []error
 	for _, pattern := range patterns {
 		names, err := fs.Glob(files, pattern)
@@ -104,8 +104,8 @@ func parseSource(name, text string) (source, error) {
 	return s, nil
 }
 
-// origin returns the first file that has a block outside of examples that are not run.
-func origin(block string, sources []source) (string, error) {
+// findBlock returns the first source file that contains block outside examples that are not run.
+func findBlock(block string, sources []source) (string, error) {
 	problem := errors.New("in no example or test")
 	pattern := regexp.MustCompile(regexp.QuoteMeta(block))
 	for _, s := range sources {
@@ -122,7 +122,7 @@ func origin(block string, sources []source) (string, error) {
 	return "", problem
 }
 
-// unindent removes the space around each line, and keeps the number of lines.
+// unindent removes leading and trailing white space from each line. It keeps the number of lines.
 func unindent(text string) string {
 	lines := strings.Split(text, "\n")
 	for i := range lines {

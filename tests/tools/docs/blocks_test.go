@@ -8,14 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The Go code that the pages show stands in tests, and in examples that are run.
-func TestBlocksOfPages(t *testing.T) {
-	packages, err := blocks("../../..")
+func TestCodeInPagesComesFromTestedSources(t *testing.T) {
+	packages, err := checkCodeBlocks("../../..")
 	require.NoError(t, err)
 	require.Subset(t, packages, []string{"./adapters/debug", "./adapters/otel", "./examples/counter"})
 }
 
-func TestOriginOfBlocks(t *testing.T) {
+func TestBlockMustAppearInCodeThatRuns(t *testing.T) {
 	const examples = `package p_test
 
 func ExampleCompiled() {
@@ -48,7 +47,7 @@ func helper() { helped() }
 			require.NoError(t, os.MkdirAll(filepath.Join(root, filepath.Dir(name)), 0o700))
 			require.NoError(t, os.WriteFile(filepath.Join(root, name), []byte(text), 0o600))
 		}
-		packages, err := blocks(root)
+		packages, err := checkCodeBlocks(root)
 		if problem != "" {
 			require.ErrorContains(t, err, problem, block)
 			continue

@@ -13,11 +13,11 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// shown are the types of which each method has to be called in an example.
-var shown = []reflect.Type{reflect.TypeFor[*tikvx.Admin](), reflect.TypeFor[*tikvx.Raw]()}
+// coveredTypes lists the types whose methods must all be called in examples.
+var coveredTypes = []reflect.Type{reflect.TypeFor[*tikvx.Admin](), reflect.TypeFor[*tikvx.Raw]()}
 
-// examples checks that the examples of a folder call every method of the types that are shown.
-func examples(folder string) error {
+// checkExampleCoverage checks that the examples in folder call every method of coveredTypes.
+func checkExampleCoverage(folder string) error {
 	called := map[string]bool{}
 	for _, pattern := range []string{"example*_test.go", "examples/*/*.go"} {
 		files, err := filepath.Glob(filepath.Join(folder, pattern))
@@ -29,15 +29,15 @@ func examples(folder string) error {
 			if err != nil {
 				return err
 			}
-			calls(tree, called)
+			recordCalls(tree, called)
 		}
 	}
-	return uncalled(called)
+	return uncalledError(called)
 }
 
-func uncalled(called map[string]bool) error {
+func uncalledError(called map[string]bool) error {
 	var problems []error
-	for _, typ := range shown {
+	for _, typ := range coveredTypes {
 		for m := range typ.NumMethod() {
 			if name := typ.Elem().Name() + "." + typ.Method(m).Name; !called[name] {
 				problems = append(problems, fmt.Errorf("no example calls %s", name))
@@ -47,10 +47,10 @@ func uncalled(called map[string]bool) error {
 	return errors.Join(problems...)
 }
 
-// calls adds the methods of the shown types that a file calls, as "Admin.GC".
-func calls(file *ast.File, called map[string]bool) {
+// recordCalls adds the methods that file calls to called, in the form "Admin.GC".
+func recordCalls(file *ast.File, called map[string]bool) {
 	for _, decl := range file.Decls {
-		vars := map[string]string{} // from variables to types
+		vars := map[string]string{} // maps a variable's name to its type's name
 		ast.Inspect(decl, func(n ast.Node) bool {
 			switch n := n.(type) {
 			case *ast.AssignStmt:
@@ -61,9 +61,9 @@ func calls(file *ast.File, called map[string]bool) {
 				}
 			case *ast.Field:
 				if star, ok := n.Type.(*ast.StarExpr); ok {
-					if of, ok := star.X.(*ast.SelectorExpr); ok {
+					if qualified, ok := star.X.(*ast.SelectorExpr); ok {
 						for _, name := range n.Names {
-							vars[name.Name] = of.Sel.Name
+							vars[name.Name] = qualified.Sel.Name
 						}
 					}
 				}
@@ -77,7 +77,8 @@ func calls(file *ast.File, called map[string]bool) {
 	}
 }
 
-// typeOf returns the name of the type of an expression, as far as it is made by calls of the client.
+// typeOf infers whether an expression is an Admin or a Raw, from the variables and client calls in it. It returns the
+// type's name, or "" if the type is unknown.
 func typeOf(e ast.Expr, vars map[string]string) string {
 	switch e := e.(type) {
 	case *ast.Ident:
@@ -87,12 +88,12 @@ func typeOf(e ast.Expr, vars map[string]string) string {
 		if !ok {
 			return ""
 		}
-		of := typeOf(method.X, vars)
+		receiver := typeOf(method.X, vars)
 		switch name := method.Sel.Name; {
-		case name == "Admin", name == "Raw" && of == "":
+		case name == "Admin", name == "Raw" && receiver == "":
 			return name
 		case slices.Contains([]string{"Raw", "With"}, name):
-			return of
+			return receiver
 		}
 	}
 	return ""

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A method counts as called only if it is one of the type, however the value was come by.
-func TestCallsOfExamples(t *testing.T) {
+// A call counts only for the type of its receiver, whether the receiver is a parameter, a variable or a call's result.
+func TestCallsAreAttributedToReceiverType(t *testing.T) {
 	file, err := parser.ParseFile(token.NewFileSet(), "example.go", `package p
 func f(r *tikvx.Raw) {
 	db.Admin().GC(ctx)
@@ -21,11 +21,11 @@ func f(r *tikvx.Raw) {
 }`, 0)
 	require.NoError(t, err)
 	called := map[string]bool{}
-	calls(file, called)
+	recordCalls(file, called)
 	for _, name := range []string{"Admin.GC", "Admin.Raw", "Admin.Regions", "Raw.With", "Raw.Put", "Raw.Get"} {
 		require.True(t, called[name], name)
 	}
 	require.False(t, called["Raw.Delete"])
-	require.ErrorContains(t, uncalled(called), "no example calls Raw.Delete")
-	require.NotContains(t, uncalled(called).Error(), "Raw.Put\n")
+	require.ErrorContains(t, uncalledError(called), "no example calls Raw.Delete")
+	require.NotContains(t, uncalledError(called).Error(), "Raw.Put\n")
 }

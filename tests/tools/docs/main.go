@@ -1,6 +1,9 @@
-// Command docs checks the pages of the project: their code is compiled and run, their links lead somewhere, and the
-// page for users of client-go names every function and method of it, and nothing that does not exist here. It also
-// checks that examples call every method for administration and for raw keys.
+// Command docs checks the project's documentation:
+//
+//   - The Go code in the pages is compiled and run.
+//   - Links refer to existing files.
+//   - The migration guide lists every function and method of client-go, and only replacements that exist.
+//   - The examples call every method of Admin and Raw.
 package main
 
 import (
@@ -25,7 +28,7 @@ import (
 var clientGo string
 
 func main() {
-	packages, err := blocks(".")
+	packages, err := checkCodeBlocks(".")
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "docs:", err)
 		os.Exit(1)
@@ -38,12 +41,12 @@ func main() {
 	}
 	pages, err := filepath.Glob("docs/*.md")
 	if err == nil {
-		err = examples(".")
+		err = checkExampleCoverage(".")
 	}
 	if err == nil {
 		var known, covered int
-		if known, covered, err = migration("docs/migration.md", "."); err == nil {
-			fmt.Printf("docs: ok pages=%d names=%d/%d\n", len(pages)+2, covered, known) // README and decisions
+		if known, covered, err = checkMigrationGuide("docs/migration.md", "."); err == nil {
+			fmt.Printf("docs: ok pages=%d names=%d/%d\n", len(pages)+2, covered, known) // 2 for the README and the decisions
 			return
 		}
 	}
@@ -51,13 +54,14 @@ func main() {
 	os.Exit(1)
 }
 
-// migration compares a page with client-go's list and with the packages of a folder.
-func migration(page, root string) (known, covered int, err error) {
+// checkMigrationGuide compares the guide at page with the list of client-go's names and with the package in root. It
+// returns the number of client-go's names, and how many of them the guide covers.
+func checkMigrationGuide(page, root string) (known, covered int, err error) {
 	text, err := os.ReadFile(page)
 	if err != nil {
 		return 0, 0, err
 	}
-	ours, err := exported(root)
+	rootNames, err := exportedNames(root)
 	if err != nil {
 		return 0, 0, err
 	}
@@ -67,8 +71,8 @@ func migration(page, root string) (known, covered int, err error) {
 	found := map[string]bool{}
 	code := regexp.MustCompile("`([^`]+)`")
 	for _, row := range regexp.MustCompile(`(?m)^\| (.*) \| (.*) \|$`).FindAllStringSubmatch(string(text), -1) {
-		for _, theirs := range code.FindAllStringSubmatch(row[1], -1) {
-			pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(theirs[1]), `\*`, ".*") + "$")
+		for _, clientGoName := range code.FindAllStringSubmatch(row[1], -1) {
+			pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(clientGoName[1]), `\*`, ".*") + "$")
 			hits := 0
 			for _, name := range names {
 				if pattern.MatchString(name) {
@@ -77,11 +81,11 @@ func migration(page, root string) (known, covered int, err error) {
 				}
 			}
 			if hits == 0 {
-				problems = append(problems, fmt.Errorf("client-go has no %s", theirs[1]))
+				problems = append(problems, fmt.Errorf("client-go has no %s", clientGoName[1]))
 			}
 		}
 		for _, name := range code.FindAllStringSubmatch(row[2], -1) {
-			if !exists(name[1], ours) {
+			if !nameExists(name[1], rootNames) {
 				problems = append(problems, fmt.Errorf("there is no %s", name[1]))
 			}
 		}
@@ -94,7 +98,7 @@ func migration(page, root string) (known, covered int, err error) {
 	return len(names), len(found), errors.Join(problems...)
 }
 
-// receivers are the types behind the names of variables that the pages use.
+// receivers maps the variable names that the guide uses to their types.
 var receivers = map[string]reflect.Type{
 	"db": reflect.TypeFor[*tikvx.Client](), "tx": reflect.TypeFor[*tikvx.Txn](),
 	"snap": reflect.TypeFor[*tikvx.Snapshot](), "raw": reflect.TypeFor[*tikvx.Raw](),
@@ -102,23 +106,24 @@ var receivers = map[string]reflect.Type{
 	"db.Admin()": reflect.TypeFor[*tikvx.Admin](),
 }
 
-// exists reports whether a name of the page does. Names of other packages do.
-func exists(name string, ours map[string]bool) bool {
-	of, member := name[:strings.LastIndex(name, ".")+1], name[strings.LastIndex(name, ".")+1:]
-	of = strings.TrimSuffix(of, ".")
-	if of == "tikvx" {
-		return ours[member]
+// nameExists reports whether the root package has a name that the guide mentions. Names in package errors and in the
+// adapters are accepted unchecked.
+func nameExists(name string, rootNames map[string]bool) bool {
+	qualifier, member := name[:strings.LastIndex(name, ".")+1], name[strings.LastIndex(name, ".")+1:]
+	qualifier = strings.TrimSuffix(qualifier, ".")
+	if qualifier == "tikvx" {
+		return rootNames[member]
 	}
-	typ, ok := receivers[of]
+	typ, ok := receivers[qualifier]
 	if !ok {
-		return of == "errors" || strings.HasPrefix(name, "adapters/")
+		return qualifier == "errors" || strings.HasPrefix(name, "adapters/")
 	}
 	_, ok = typ.MethodByName(member)
 	return ok
 }
 
-// exported returns the names that the package of a folder exports.
-func exported(folder string) (map[string]bool, error) {
+// exportedNames returns the package-level names of the package in folder.
+func exportedNames(folder string) (map[string]bool, error) {
 	files, err := filepath.Glob(filepath.Join(folder, "*.go"))
 	if err != nil {
 		return nil, err
