@@ -1071,47 +1071,43 @@ type Iterator = app.Iterator
 
 // ---- Raw keys ----
 
-// Raw is a view of the raw keys of a cluster: single keys without transactions. A key is
-// read back as soon as its write was answered; writes of several keys are not atomic.
+// Raw is a view of a cluster's raw keys (RawKV), which have no transactions. A write is
+// visible to reads as soon as it has returned. Writes of several keys are not atomic.
 // Immutable; safe for concurrent use.
 //
-// [OutcomeOf] returns what became of a write that failed: [Applied], [NotApplied] or
-// [Unknown]. What a view promises beyond that depends on [Atomic]:
+// [OutcomeOf] returns the outcome of a failed write: [Applied], [NotApplied] or [Unknown].
+// Further guarantees depend on [Atomic]:
 //
-//   - A plain view sends writes whose answer was lost again until the deadline, so
-//     that few of them end as Unknown. Such a write can take effect more than once,
-//     the last time after later writes of the key, which it then undoes, those of the
-//     same client included. Use it for keys that are written once, or always with the
-//     same value.
-//   - A view with Atomic is linearizable: each put, deletion and swap of a key takes
-//     effect once at most, between its call and its return, or, if it is Unknown, at
-//     any time from its call on. A write that may be applied is not sent again, and is
-//     Unknown unless its answer comes. This holds among the writes of such views; plain
+//   - A plain view retries a write whose response was lost until the deadline, so few writes end as Unknown. Such a
+//     write can take effect more than once. A late copy can overwrite newer writes of the key, including those of the
+//     same client. Use a plain view for keys that are written once, or always with the same value.
+//   - An Atomic view is linearizable: each put, delete and swap of a key takes effect at most once, between its call
+//     and its return, or at any time after its call if it is Unknown. A write that may have been applied is not
+//     retried, and is Unknown unless its response arrives. This holds among the writes of Atomic views; plain writes
+//     and range deletions of the same keys break it.
 //     ones and range deletions of the same keys break it.
 //
 // # Raw methods: reads
 //
 //	func (*Raw) Get(ctx context.Context, key []byte) ([]byte, error)
 //
-// [app.Raw.Get] returns the value of a key, [ErrNotFound] when it is absent.
+// [app.Raw.Get] returns the value of a key, or [ErrNotFound] if the key does not exist.
 //
 //	func (*Raw) BatchGet(ctx context.Context, keys [][]byte) (Pairs, error)
 //
-// [app.Raw.BatchGet] returns the values of many keys.
+// [app.Raw.BatchGet] returns the pairs of those keys that exist.
 //
 //	func (*Raw) TTL(ctx context.Context, key []byte) (time.Duration, error)
 //
-// [app.Raw.TTL] returns how long a key has yet to live, 0 when that is for ever,
-// [ErrNotFound] when the key is absent.
+// [app.Raw.TTL] returns a key's remaining TTL, or 0 if the key never expires.
 //
 //	func (*Raw) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error]
 //
-// [app.Raw.Scan] reads a range page by page, in key order, while the loop over it goes on;
-// with no option it reads everything.
+// [app.Raw.Scan] iterates over a range in key order, reading pages as the loop needs them.
 //
 //	func (*Raw) ScanRanges(ctx context.Context, ranges []KeyRange, opts ...ScanOption) iter.Seq2[KV, error]
 //
-// [app.Raw.ScanRanges] reads several ranges in the given order, each as [app.Raw.Scan]
+// [app.Raw.ScanRanges] scans several ranges in the given order, each as [app.Raw.Scan]
 // does.
 //
 //	func (*Raw) Iterator(ctx context.Context, opts ...ScanOption) *Iterator
@@ -1127,105 +1123,103 @@ type Iterator = app.Iterator
 //
 //	func (*Raw) BatchPut(ctx context.Context, pairs []KV) error
 //
-// [app.Raw.BatchPut] sets many keys, each with the life that its pair says.
+// [app.Raw.BatchPut] sets many keys, each with the TTL of its pair.
 //
 //	func (*Raw) Delete(ctx context.Context, key []byte) error
 //
-// [app.Raw.Delete] removes a key, whether it is there or not.
+// [app.Raw.Delete] removes a key.
 //
 //	func (*Raw) BatchDelete(ctx context.Context, keys [][]byte) error
 //
-// [app.Raw.BatchDelete] removes many keys, whether they are there or not.
+// [app.Raw.BatchDelete] removes many keys, which need not exist.
 //
 //	func (*Raw) DeleteRange(ctx context.Context, start, end []byte) error
 //
-// [app.Raw.DeleteRange] removes all keys from start on and before end; an empty start is
-// the first key, an empty end means no upper bound.
+// [app.Raw.DeleteRange] removes the raw keys in [start, end); transactional keys are
+// deleted by [app.Txn.DeleteRange], [app.Client.DeleteRange] or [app.Admin.DeleteRange].
 //
 // # Raw methods: atomic writes
 //
 //	func (*Raw) CompareAndSwap(ctx context.Context, key, old, value []byte, opts ...PutOption) (Swap, error)
 //
-// [app.Raw.CompareAndSwap] sets a key if its value is old; an empty old is the empty
-// value, not an absent key.
+// [app.Raw.CompareAndSwap] sets a key if its current value equals old.
 //
 //	func (*Raw) PutIfAbsent(ctx context.Context, key, value []byte, opts ...PutOption) (Swap, error)
 //
-// [app.Raw.PutIfAbsent] sets a key if it is absent; otherwise as [app.Raw.CompareAndSwap].
+// [app.Raw.PutIfAbsent] sets a key if it does not exist.
 //
 //	func (*Raw) CompareAndDelete(ctx context.Context, key, old []byte) (Swap, error)
 //
-// [app.Raw.CompareAndDelete] removes a key if its value is old; otherwise as
-// [app.Raw.CompareAndSwap].
+// [app.Raw.CompareAndDelete] removes a key if its current value equals old.
 //
 // # Raw methods: computation on the stores
 //
 //	func (*Raw) Checksum(ctx context.Context, rng KeyRange) (Checksum, error)
 //
-// [app.Raw.Checksum] adds up the pairs of a range, which stay where they are: two ranges
-// with the same pairs have the same sum, however they are cut into regions.
+// [app.Raw.Checksum] computes the checksum of a range in the stores, without transferring
+// the pairs.
 //
 //	func (*Raw) Coprocessor(ctx context.Context, plugin, version string, rng KeyRange, data []byte) iter.Seq2[[]byte, error]
 //
-// [app.Raw.Coprocessor] runs a plug-in of the stores on the raw keys of a range, in one
-// region after the other, and yields what it returns in each.
+// [app.Raw.Coprocessor] runs a TiKV coprocessor plug-in on the raw keys of a range, one
+// region at a time, and yields its response for each region.
 //
 // # Raw methods: options
 //
 //	func (*Raw) With(opts ...RawOption) *Raw
 //
-// [app.Raw.With] returns a view that differs in the given options.
+// [app.Raw.With] returns a copy of the view with the given options applied.
 type Raw = app.Raw
 
 // RawOption configures a raw view; see [app.Client.Raw].
 type RawOption = app.RawOption
 
-// Atomic makes the writes of each key linearizable with its swaps; see [Raw]. The price is
-// a latch in TiKV, and that a write whose answer is lost ends as [Unknown] instead of
-// being sent again. Swaps are refused on a view without it, since the writes of that view
-// could slip between their comparison and their write; DeleteRange, which takes no latch,
-// is refused on a view with it.
+// Atomic makes the writes of each key linearizable with its compare-and-swap calls; see
+// [Raw]. It costs a latch in TiKV, and a write whose response is lost is not retried but
+// returns [Unknown]. A view without Atomic rejects compare-and-swap, because its writes
+// could take effect between the comparison and the swap. A view with Atomic rejects
+// DeleteRange, which takes no latch.
 func Atomic() RawOption { return app.Atomic() }
 
-// ColumnFamily can end the process of a TiKV: raw writes to the column families "write"
-// and "lock" make a store panic at some keys, unless it runs with resolved-ts.enable =
-// false. The store takes them for records of transactions. The client sends such writes
-// all the same, and logs a warning at the first. Reads are safe.
+// ColumnFamily selects the column family of a raw view, and can crash TiKV: raw writes of
+// some keys to "write" or "lock" make a store panic, unless it runs with
+// resolved-ts.enable = false. The store mistakes them for transaction records. The client
+// sends such writes anyway, and logs a warning for the first. Reads are safe.
 //
-// The option selects the column family of a raw view: "default", which is the default,
-// "lock" or "write". With [WithKeyspace] there are none, and the option is [ErrMisuse].
+// The column families are "default", which is the default, "lock" and "write". With
+// [WithKeyspace] the option causes [ErrMisuse].
 func ColumnFamily(name string) RawOption { return app.ColumnFamily(name) }
 
-// PutOption shapes a raw write.
+// PutOption configures a raw write.
 type PutOption = app.PutOption
 
-// TTL lets a pair expire after d, rounded up to seconds. TiKV counts from the last whole
-// second of its clock, so that the pair can expire up to a second early: give a lease one
-// second more than it needs. The default, 0, is for ever; d must not be negative. TiKV
+// TTL makes a pair expire after d, rounded up to seconds. TiKV counts from the last whole
+// second of its clock, so the pair can expire up to a second early: give a lease one
+// second more than it needs. The default, 0, means no expiry; d must not be negative. TiKV
 // must run with enable-ttl.
 func TTL(d time.Duration) PutOption { return app.TTL(d) }
 
-// Swap is the result of a compare-and-swap that was answered.
+// Swap is the result of a compare-and-swap.
 //
 // [app.Swap] is declared as:
 //
 //	type Swap struct {
-//		// Swapped says that the comparison held and the write took effect.
+//		// Swapped reports whether the comparison succeeded and the write took effect.
 //		Swapped bool
 //		// Previous is the value that the key had before the call, nil when it was absent.
 //		Previous []byte
 //	}
 type Swap = app.Swap
 
-// Checksum says what raw pairs add up to.
+// Checksum summarizes the raw pairs of a range.
 //
 // [app.Checksum] is declared as:
 //
 //	type Checksum struct {
-//		// XOR is the exclusive or of the CRC-64 (ECMA) of all pairs, each of a key and the value
-//		// behind it.
+//		// XOR is the exclusive or of the pairs' CRC-64 (ECMA) sums, each computed over the key
+//		// followed by the value.
 //		XOR uint64
-//		// Pairs is the number of pairs, and Bytes the length of all keys and values.
+//		// Pairs is the number of pairs, and Bytes is the total size of their keys and values.
 //		Pairs, Bytes uint64
 //	}
 type Checksum = app.Checksum

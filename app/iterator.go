@@ -54,7 +54,7 @@ func (t *Txn) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
 // arguments; see [Snapshot.Iterator].
 func (r *Raw) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
 	i := &Iterator{ctx: ctx, scan: scan{op: "raw scan", pages: r, client: r.client, cost: r.settings.cost}}
-	i.begin(buffer.View{}, r.begin(ctx, &i.scan, opts))
+	i.begin(buffer.View{}, r.beginScan(ctx, &i.scan, opts))
 	return i
 }
 

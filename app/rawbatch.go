@@ -10,52 +10,50 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BatchGet returns the values of many keys. Absent keys have no pair in the result.
-// It fails as a whole or not at all, but is not one moment: each region answers for
-// itself.
+// BatchGet returns the pairs of those keys that exist. On an error it returns no pairs. The read is not a snapshot:
+// each region is read independently.
 func (r *Raw) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) {
 	const op = "raw batch get"
 	defer r.client.observe(&ctx, &err, op, len(keys), r.settings.cost).end(&err)
-	sorted, err := r.readyKeys(ctx, op, keys)
+	sorted, err := r.checkAndSortKeys(ctx, op, keys)
 	if err != nil || len(sorted) == 0 {
 		return nil, err
 	}
 	o := poolsOf(r.client).rawBatches.Op()
 	o.Machine.InitGet(sorted, r.settings.options, r.client.deadline(ctx))
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	var pairs Pairs
-	if f := o.Machine.Failure(); run != nil || f.Failed() {
-		err = failed(ctx, op, NotApplied, run, f)
+	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
+		err = failed(ctx, op, NotApplied, runErr, f)
 	} else {
 		pairs = pairsOf(o.Machine.Pairs())
 	}
 	o.Release()
 	for i := range pairs {
-		pairs[i].Value = present(pairs[i].Value)
+		pairs[i].Value = nonNil(pairs[i].Value)
 	}
 	slices.SortFunc(pairs, func(a, b KV) int { return bytes.Compare(a.Key, b.Key) })
 	return pairs, err
 }
 
-// BatchPut sets many keys, each with the life that its pair says. Of several pairs
-// with one key the last one is written. It is not atomic: when it fails, [Error.Keys]
-// says what became of each key, and the outcome is [Unknown] unless it is the same
-// for all.
+// BatchPut sets many keys, each with the TTL of its pair. If a key occurs more than once, the last pair is written. The
+// call is not atomic: if it fails, [Error.Keys] has each key's outcome, and the overall outcome is [Unknown] unless all
+// keys have the same.
 func (r *Raw) BatchPut(ctx context.Context, pairs []KV) (err error) {
 	const op = "raw batch put"
 	defer r.client.observe(&ctx, &err, op, len(pairs), r.settings.cost).end(&err)
-	if err := r.enter(ctx, op); err != nil {
+	if err := r.checkCall(ctx, op); err != nil {
 		return err
 	}
 	sorted, err := r.sortPairs(op, pairs)
 	if err != nil || len(sorted) == 0 {
 		return err
 	}
-	life := uint64(0)
+	maxTTL := uint64(0)
 	for i := range sorted {
-		life = max(life, sorted[i].TTL)
+		maxTTL = max(maxTTL, sorted[i].TTL)
 	}
-	if err := r.admitWrite(ctx, op, r.features(life, ports.FeatureRawLives)); err != nil {
+	if err := r.admitWrite(ctx, op, r.features(maxTTL, ports.FeatureRawLives)); err != nil {
 		return err
 	}
 	o := poolsOf(r.client).rawBatches.Op()
@@ -63,12 +61,11 @@ func (r *Raw) BatchPut(ctx context.Context, pairs []KV) (err error) {
 	return writeBatch(ctx, op, o, func(i int) []byte { return sorted[i].Key })
 }
 
-// BatchDelete removes many keys, whether they are there or not. It is not atomic; see
-// [Raw.BatchPut].
+// BatchDelete removes many keys, which need not exist. It is not atomic; see [Raw.BatchPut].
 func (r *Raw) BatchDelete(ctx context.Context, keys [][]byte) (err error) {
 	const op = "raw batch delete"
 	defer r.client.observe(&ctx, &err, op, len(keys), r.settings.cost).end(&err)
-	sorted, err := r.readyKeys(ctx, op, keys)
+	sorted, err := r.checkAndSortKeys(ctx, op, keys)
 	if err != nil || len(sorted) == 0 {
 		return err
 	}
@@ -80,14 +77,14 @@ func (r *Raw) BatchDelete(ctx context.Context, keys [][]byte) (err error) {
 	return writeBatch(ctx, op, o, func(i int) []byte { return sorted[i] })
 }
 
-// DeleteRange removes all keys from start on and before end; an empty start is the
-// first key, an empty end means no upper bound. It goes from region to region and is
-// not atomic: when it fails, the keys up to some point are gone, and it may be called
-// again.
+// DeleteRange removes the raw keys in [start, end); transactional keys are deleted by [Txn.DeleteRange],
+// [Client.DeleteRange] or [Admin.DeleteRange]. An empty start means the first key, and an empty end means no upper
+// bound. The call proceeds region by region and is not atomic: if it fails, the keys up to some point are deleted, and
+// it can be repeated.
 func (r *Raw) DeleteRange(ctx context.Context, start, end []byte) (err error) {
 	const op = "raw delete range"
 	defer r.client.observe(&ctx, &err, op, 0, r.settings.cost).end(&err)
-	if err := r.enter(ctx, op); err != nil {
+	if err := r.checkCall(ctx, op); err != nil {
 		return err
 	}
 	rng := ports.KeyRange{Start: start, End: end}
@@ -102,32 +99,32 @@ func (r *Raw) DeleteRange(ctx context.Context, start, end []byte) (err error) {
 	if err := r.admitWrite(ctx, op, 0); err != nil {
 		return err
 	}
-	for emptied := false; ; {
+	for deletedAny := false; ; {
 		rest, err := r.deleteRange(ctx, op, rng)
 		if err == nil {
 			return nil
 		}
-		further := !bytes.Equal(rest.Start, rng.Start)
-		emptied = emptied || further
-		if !further || !err.timedOut || ctx.Err() != nil {
-			if emptied {
+		progressed := !bytes.Equal(rest.Start, rng.Start)
+		deletedAny = deletedAny || progressed
+		if !progressed || !err.timedOut || ctx.Err() != nil {
+			if deletedAny {
 				err.Outcome = Unknown
 			}
 			return err
 		}
-		// Each region's answer is progress, and the next ones have a time of their own.
+		// The attempt timed out but made progress, so continue with a new default timeout.
 		rng = rest
 	}
 }
 
-// deleteRange deletes what it can in the time of one call, and returns what is left.
+// deleteRange deletes as much of rng as it can within one call timeout, and returns the remaining range.
 func (r *Raw) deleteRange(ctx context.Context, op string, rng ports.KeyRange) (rest ports.KeyRange, err *Error) {
 	o := poolsOf(r.client).rawRanges.Op()
 	o.Machine.Init(rng, r.settings.options, r.client.deadline(ctx))
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	rest = o.Machine.Rest()
-	if f := o.Machine.Failure(); run != nil {
-		err = failed(ctx, op, Unknown, run, f)
+	if f := o.Machine.Failure(); runErr != nil {
+		err = failed(ctx, op, Unknown, runErr, f)
 	} else if f.Failed() {
 		err = failed(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
 	}
@@ -135,13 +132,13 @@ func (r *Raw) deleteRange(ctx context.Context, op string, rng ports.KeyRange) (r
 	return rest, err
 }
 
-// writeBatch runs a write and releases it.
+// writeBatch runs an initialized batch write, and returns the operation to its pool. key returns the i-th key.
 func writeBatch(ctx context.Context, op string, o *drive.Op[raw.Batch], key func(int) []byte) error {
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	var err error
 	switch f := o.Machine.Failure(); {
-	case run != nil:
-		err = failed(ctx, op, Unknown, run, f)
+	case runErr != nil:
+		err = failed(ctx, op, Unknown, runErr, f)
 	case f.Failed():
 		e := failed(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
 		for i, outcome := range o.Machine.Outcomes() {
@@ -153,14 +150,14 @@ func writeBatch(ctx context.Context, op string, o *drive.Op[raw.Batch], key func
 	return err
 }
 
-func (r *Raw) readyKeys(ctx context.Context, op string, keys [][]byte) ([][]byte, error) {
-	if err := r.enter(ctx, op); err != nil {
+func (r *Raw) checkAndSortKeys(ctx context.Context, op string, keys [][]byte) ([][]byte, error) {
+	if err := r.checkCall(ctx, op); err != nil {
 		return nil, err
 	}
 	return r.client.sortKeys(op, keys)
 }
 
-// sortPairs returns the last pair of each key, in key order.
+// sortPairs validates pairs and sorts them by key. Of duplicate keys it keeps the last pair.
 func (r *Raw) sortPairs(op string, pairs []KV) ([]ports.KV, error) {
 	sorted := make([]ports.KV, len(pairs))
 	for i, p := range pairs {
@@ -170,11 +167,11 @@ func (r *Raw) sortPairs(op string, pairs []KV) ([]ports.KV, error) {
 		if err := r.client.checkValue(op, p.Value); err != nil {
 			return nil, err
 		}
-		ttl, err := seconds(op, p.TTL)
+		ttl, err := ttlSeconds(op, p.TTL)
 		if err != nil {
 			return nil, err
 		}
-		// From the back, so that of equal keys the last one comes first.
+		// Reverse the order, so that the last duplicate sorts first and survives CompactFunc.
 		sorted[len(pairs)-1-i] = ports.KV{Key: p.Key, Value: p.Value, TTL: ttl}
 	}
 	slices.SortStableFunc(sorted, func(a, b ports.KV) int { return bytes.Compare(a.Key, b.Key) })

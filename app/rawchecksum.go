@@ -7,25 +7,25 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Checksum says what raw pairs add up to.
+// Checksum summarizes the raw pairs of a range.
 type Checksum struct {
-	// XOR is the exclusive or of the CRC-64 (ECMA) of all pairs, each of a key and the value behind it.
+	// XOR is the exclusive or of the pairs' CRC-64 (ECMA) sums, each computed over the key followed by the value.
 	XOR uint64
-	// Pairs is the number of pairs, and Bytes the length of all keys and values.
+	// Pairs is the number of pairs, and Bytes is the total size of their keys and values.
 	Pairs, Bytes uint64
 }
 
-// Checksum adds up the pairs of a range, which stay where they are: two ranges with the same pairs have the same sum,
-// however they are cut into regions. With [WithKeyspace], XOR is that of the keys as they are stored, with the number
-// of the keyspace, and can only be compared within the keyspace.
+// Checksum computes the checksum of a range in the stores, without transferring the pairs. Ranges with the same pairs
+// have the same checksum, regardless of region boundaries. With [WithKeyspace], XOR covers the keys including their
+// keyspace prefix, so it can only be compared within the keyspace.
 //
-// Each region is read at a moment of its own: pairs that are written meanwhile may be counted or not. TiKV adds up the
-// default column family only, and another one is [ErrMisuse]. The call has no time limit but that of ctx.
+// Regions are read independently, so concurrent writes may or may not be counted. TiKV supports only the default column
+// family; any other causes [ErrMisuse]. Only ctx limits the call's duration.
 func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error) {
 	const op = "raw checksum"
 	c := r.client
 	defer c.observe(&ctx, &err, op, 0, r.settings.cost).end(&err)
-	if err := r.enter(ctx, op); err != nil {
+	if err := r.checkCall(ctx, op); err != nil {
 		return Checksum{}, err
 	}
 	if cf := r.settings.options.CF; cf != "" && cf != "default" {
@@ -41,11 +41,11 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 		Deadline: c.jobDeadline(ctx), Attributes: r.settings.options.Attributes,
 	})
 	o.Endable()
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	sum, failure := o.Machine.Checksum(), *o.Machine.Failure()
 	o.Release()
-	if run = closedInstead(ctx, run, &failure); run != nil || failure.Failed() {
-		return Checksum{}, failed(ctx, op, NotApplied, run, &failure)
+	if runErr = closedInstead(ctx, runErr, &failure); runErr != nil || failure.Failed() {
+		return Checksum{}, failed(ctx, op, NotApplied, runErr, &failure)
 	}
 	return Checksum(sum), nil
 }

@@ -6,13 +6,13 @@ import (
 	"iter"
 )
 
-// Coprocessor runs a plug-in of the stores on the raw keys of a range, in one region after the other, and yields what
-// it returns in each. version is a requirement such as "^1.2"; "*" is any. Data is given to each run. TiKV loads
-// plug-ins from the directory that its setting coprocessor-v2.coprocessor-plugin-directory names.
+// Coprocessor runs a TiKV coprocessor plug-in on the raw keys of a range, one region at a time, and yields its response
+// for each region. version is a version requirement such as "^1.2", or "*" for any. Each run receives data. TiKV loads
+// plug-ins from its coprocessor-v2.coprocessor-plugin-directory.
 //
-// A plug-in may write. It is not run again in a region in which it may have run: if its answer is lost or an error, and
-// also if it has run in an earlier region, the outcome of the error is [Unknown]. An error is the last thing that is
-// yielded. Each region has the time of a call.
+// A plug-in may write, so it is never retried in a region where it may have run. An error's outcome is [Unknown] if the
+// plug-in's response was lost or was an error, or if the plug-in has already run in an earlier region. An error ends
+// the loop. The default timeout applies to each region separately.
 func (r *Raw) Coprocessor(
 	ctx context.Context, plugin, version string, rng KeyRange, data []byte,
 ) iter.Seq2[[]byte, error] {
@@ -28,21 +28,21 @@ func (r *Raw) Coprocessor(
 		for more := !rest.Empty(); more; {
 			o := poolsOf(r.client).plugins.Op()
 			o.Machine.Init(rest, plugin, version, data, r.settings.options, r.client.deadline(ctx))
-			run := o.Run(ctx)
+			runErr := o.Run(ctx)
 			var err error
-			if f := o.Machine.Failure(); run != nil || f.Failed() {
+			if f := o.Machine.Failure(); runErr != nil || f.Failed() {
 				outcome := Unknown
-				if run == nil && !ran {
+				if runErr == nil && !ran {
 					outcome = rawOutcome(o.Machine.Outcome())
 				}
-				err = failed(ctx, op, outcome, run, f)
+				err = failed(ctx, op, outcome, runErr, f)
 			}
 			ran = true
-			answer := o.Machine.Answer()
-			left, goesOn := o.Machine.Next()
-			rest, more = KeyRange{Start: bytes.Clone(left.Start), End: rest.End}, goesOn
+			response := o.Machine.Answer()
+			left, hasMore := o.Machine.Next()
+			rest, more = KeyRange{Start: bytes.Clone(left.Start), End: rest.End}, hasMore
 			o.Release()
-			if !yield(answer, err) || err != nil {
+			if !yield(response, err) || err != nil {
 				return
 			}
 		}
@@ -50,7 +50,7 @@ func (r *Raw) Coprocessor(
 }
 
 func (r *Raw) checkPlugin(ctx context.Context, op, plugin, version string, rng KeyRange) error {
-	if err := r.enter(ctx, op); err != nil {
+	if err := r.checkCall(ctx, op); err != nil {
 		return err
 	}
 	switch {
@@ -59,7 +59,7 @@ func (r *Raw) checkPlugin(ctx context.Context, op, plugin, version string, rng K
 	case version == "":
 		return misuse(op, "version", `none; "*" is any`)
 	case r.settings.options.CF != "":
-		return misuse(op, "ColumnFamily", "plug-ins choose themselves what they read")
+		return misuse(op, "ColumnFamily", "not available for plug-ins")
 	case len(rng.End) > 0 && bytes.Compare(rng.Start, rng.End) > 0:
 		return misuse(op, "range", "end before start")
 	}

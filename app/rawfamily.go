@@ -7,20 +7,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ColumnFamily can end the process of a TiKV: raw writes to the column families "write" and "lock" make a store panic
-// at some keys, unless it runs with resolved-ts.enable = false. The store takes them for records of transactions. The
-// client sends such writes all the same, and logs a warning at the first. Reads are safe.
+// ColumnFamily selects the column family of a raw view, and can crash TiKV: raw writes of some keys to "write" or
+// "lock" make a store panic, unless it runs with resolved-ts.enable = false. The store mistakes them for transaction
+// records. The client sends such writes anyway, and logs a warning for the first. Reads are safe.
 //
-// The option selects the column family of a raw view: "default", which is the default, "lock" or "write". With
-// [WithKeyspace] there are none, and the option is [ErrMisuse].
+// The column families are "default", which is the default, "lock" and "write". With [WithKeyspace] the option causes
+// [ErrMisuse].
 func ColumnFamily(name string) RawOption { return columnFamily(name) }
 
 type columnFamily string
 
 func (o columnFamily) applyRaw(s *rawSettings) { s.options.CF = string(o) }
 
-// admitWrite is the last check of a raw write that needs some features of the stores. It warns of the client's first
-// write to a column family of transactions (tikv: components/resolved_ts/src/cmd.rs: group_row_changes).
+// admitWrite checks that the stores have the features that a raw write needs. It also logs a warning for the client's
+// first write to the write or lock column family (tikv: components/resolved_ts/src/cmd.rs: group_row_changes).
 func (r *Raw) admitWrite(ctx context.Context, op string, needs ports.Features) error {
 	c, family := r.client, r.settings.options.CF
 	if (family == "write" || family == "lock") && c.settings.logger != nil && !c.warnedCF.Swap(true) {

@@ -8,25 +8,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Scan reads a range page by page, in key order, while the loop over it goes on; with
-// no option it reads everything. An error is the last thing that it yields. It is not
-// one moment: what is written while it runs may be met or not.
+// Scan iterates over a range in key order, reading pages as the loop needs them. Without options it reads all keys. An
+// error ends the loop. The scan is not a snapshot: it may or may not see concurrent writes.
 func (r *Raw) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "raw scan"
 	return observeSeq(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield yieldPair) {
 		s := scan{op: op, pages: r}
-		if err := r.begin(ctx, &s, opts); err != nil {
+		if err := r.beginScan(ctx, &s, opts); err != nil {
 			yield(KV{}, err)
 			return
 		}
-		var nothing buffer.View
-		s.run(ctx, &nothing, yield)
+		var noWrites buffer.View
+		s.run(ctx, &noWrites, yield)
 	})
 }
 
-// begin checks a scan before anything is sent.
-func (r *Raw) begin(ctx context.Context, s *scan, opts []ScanOption) error {
-	if err := r.enter(ctx, s.op); err != nil {
+// beginScan validates the call and initializes s from the options.
+func (r *Raw) beginScan(ctx context.Context, s *scan, opts []ScanOption) error {
+	if err := r.checkCall(ctx, s.op); err != nil {
 		return err
 	}
 	return s.begin(r.client, opts)
@@ -40,11 +39,11 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	o := poolsOf(r.client).rawPages.Op()
 	o.Machine.Init(s.rest, limit, s.settings.reverse, s.settings.keysOnly, r.settings.options, r.client.deadline(ctx))
 	o.Machine.Reuse(s.pageBuf)
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	var pairs []ports.KV
 	var err error
-	if f := o.Machine.Failure(); run != nil || f.Failed() {
-		err = failed(ctx, s.op, NotApplied, run, f)
+	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
+		err = failed(ctx, s.op, NotApplied, runErr, f)
 	} else {
 		pairs = o.Machine.Pairs()
 		s.pageBuf = pairs
@@ -54,5 +53,5 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	return pairs, err
 }
 
-// check implements pager: raw keys never end.
+// check implements pager. Unlike a transaction, a raw view is always usable.
 func (r *Raw) check(string) error { return nil }

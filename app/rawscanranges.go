@@ -13,18 +13,18 @@ import (
 )
 
 const (
-	// scanAhead is the number of ranges whose first pages are read at the same time.
-	scanAhead = 16
-	// aheadTime is how long all of them are waited for. Those that take longer are read when the loop needs them.
-	aheadTime = 200 * time.Millisecond
+	// prefetchRanges is the number of ranges whose first pages are prefetched concurrently.
+	prefetchRanges = 16
+	// prefetchTimeout limits the wait for prefetched pages. A page that takes longer is read when the loop needs it.
+	prefetchTimeout = 200 * time.Millisecond
 )
 
-// ScanRanges reads several ranges in the given order, each as [Raw.Scan] does. The options are those of each range:
-// [Limit] bounds the pairs of one range, not of all, and [From], [After] and [Before] narrow each one. [Range] and
-// [Prefix] are [ErrMisuse].
+// ScanRanges scans several ranges in the given order, each as [Raw.Scan] does. The options apply to each range
+// separately: [Limit] caps the pairs per range, and [From], [After] and [Before] narrow each range. [Range] and
+// [Prefix] cause [ErrMisuse].
 //
-// The beginnings of up to 16 ranges are read at the same time, so that short ranges do not cost a wait each. What the
-// body of the loop writes into a later one of them is therefore not seen.
+// The first pages of up to 16 ranges are prefetched concurrently, so that short ranges do not cost a round trip each.
+// The loop therefore does not see its own writes to a page that is already prefetched.
 func (r *Raw) ScanRanges(ctx context.Context, ranges []KeyRange, opts ...ScanOption) iter.Seq2[KV, error] {
 	const op = "raw scan of ranges"
 	return observeSeq(r.client, ctx, op, r.settings.cost, func(ctx context.Context, yield yieldPair) {
@@ -34,8 +34,8 @@ func (r *Raw) ScanRanges(ctx context.Context, ranges []KeyRange, opts ...ScanOpt
 			return
 		}
 		for len(scans) > 0 {
-			n := min(len(scans), scanAhead)
-			r.readAhead(ctx, scans[:n])
+			n := min(len(scans), prefetchRanges)
+			r.prefetch(ctx, scans[:n])
 			for i := range scans[:n] {
 				if !scans[i].run(ctx, yield) {
 					return
@@ -46,23 +46,22 @@ func (r *Raw) ScanRanges(ctx context.Context, ranges []KeyRange, opts ...ScanOpt
 	})
 }
 
-// rangeScan is the scan of one range, whose first page was read ahead.
+// rangeScan is the scan of one range, whose first page may be prefetched.
 type rangeScan struct {
 	scan
 	raw *Raw
-	// first are the pairs of the first page, and rest what it has left of the range if more is set. They are used if
-	// read is set.
-	first []ports.KV
-	rest  ports.KeyRange
-	more  bool
-	read  bool
+	// first is the prefetched page. If more is set, rest is the range after that page. All three are valid only if
+	// prefetched is set.
+	first      []ports.KV
+	rest       ports.KeyRange
+	more       bool
+	prefetched bool
 }
 
-// beginRanges checks the ranges and the options before anything is sent. It returns the scans of the ranges that are
-// not empty.
+// beginRanges validates the ranges and options, and returns a scan for each non-empty range.
 func (r *Raw) beginRanges(ctx context.Context, op string, ranges []KeyRange, opts []ScanOption) ([]rangeScan, error) {
 	all := scan{op: op}
-	if err := r.begin(ctx, &all, opts); err != nil {
+	if err := r.beginScan(ctx, &all, opts); err != nil {
 		return nil, err
 	}
 	if rng := all.settings.base; rng.Start != nil || rng.End != nil {
@@ -81,9 +80,9 @@ func (r *Raw) beginRanges(ctx context.Context, op string, ranges []KeyRange, opt
 	return scans, nil
 }
 
-// readAhead reads the first page of each range. One that fails is read again when the loop comes to it, which then gets
-// the error in its place.
-func (r *Raw) readAhead(ctx context.Context, scans []rangeScan) {
+// prefetch reads the first page of each range. It ignores errors: a failed page is read again when the loop reaches it,
+// so that the error is yielded in order.
+func (r *Raw) prefetch(ctx context.Context, scans []rangeScan) {
 	if len(scans) == 1 {
 		return
 	}
@@ -98,43 +97,43 @@ func (r *Raw) readAhead(ctx context.Context, scans []rangeScan) {
 	}
 	o := poolsOf(r.client).firstPages.Op()
 	defer o.Release()
-	deadline := min(r.client.deadline(ctx), r.client.driver.Now().Add(aheadTime))
+	deadline := min(r.client.deadline(ctx), r.client.driver.Now().Add(prefetchTimeout))
 	o.Machine.Init(ranges, limit, first.settings.reverse, first.settings.keysOnly, r.settings.options, deadline)
 	if o.Run(ctx) != nil {
 		return
 	}
 	for i := range scans {
 		if s, page := &scans[i], o.Machine.Page(i); !page.Failure().Failed() {
-			s.first, s.read = page.Pairs(), true
+			s.first, s.prefetched = page.Pairs(), true
 			s.rest, s.more = page.Next()
 		}
 	}
 }
 
-// run yields the pairs of a range. It returns false if the loop is left, or after an error.
+// run yields the pairs of one range. It returns false after an error, or if the caller broke out of the loop.
 func (s *rangeScan) run(ctx context.Context, yield yieldPair) bool {
-	var nothing buffer.View
-	goesOn := true
+	var noWrites buffer.View
+	ok := true
 	s.pages = s
-	s.scan.run(ctx, &nothing, func(kv KV, err error) bool {
-		goesOn = yield(kv, err) && err == nil
-		return goesOn
+	s.scan.run(ctx, &noWrites, func(kv KV, err error) bool {
+		ok = yield(kv, err) && err == nil
+		return ok
 	})
 	s.first = nil
-	return goesOn
+	return ok
 }
 
 // page implements pager.
-func (s *rangeScan) page(ctx context.Context, of *scan, limit int) ([]ports.KV, error) {
-	if !s.read {
-		return s.raw.page(ctx, of, limit)
+func (s *rangeScan) page(ctx context.Context, base *scan, limit int) ([]ports.KV, error) {
+	if !s.prefetched {
+		return s.raw.page(ctx, base, limit)
 	}
-	s.read = false
-	of.setRest(s.rest, s.more)
+	s.prefetched = false
+	base.setRest(s.rest, s.more)
 	return s.first, nil
 }
 
 // check implements pager.
 func (s *rangeScan) check(string) error { return nil }
 
-var _ [raw.MaxRanges - scanAhead]struct{} // each range needs an address
+var _ [raw.MaxRanges - prefetchRanges]struct{} // compile-time check: prefetchRanges <= raw.MaxRanges

@@ -246,7 +246,7 @@ func (s *scan) deferLastPair(page []ports.KV) []ports.KV {
 func (s *scan) toKV(kv ports.KV, fromView bool) KV {
 	out := KV{Key: kv.Key}
 	if !s.settings.keysOnly {
-		out.Value = present(kv.Value)
+		out.Value = nonNil(kv.Value)
 	}
 	if fromView {
 		out.Key, out.Value = bytes.Clone(out.Key), bytes.Clone(out.Value)
