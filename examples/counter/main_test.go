@@ -25,7 +25,7 @@ func TestVisitsAreCounted(t *testing.T) {
 					case tikvx.Committed:
 						counted++
 					case tikvx.Unknown:
-						unknown++ // counted or not: the answer was lost
+						unknown++ // the response was lost, so the visit may have been counted
 					}
 				}
 				return nil

@@ -13,53 +13,51 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
-var rewrite = flag.Bool("rewrite", false, "shrink the bugs as far as they go and rewrite their transcripts")
+var rewrite = flag.Bool("rewrite", false, "shrink the bugs' transcripts fully and rewrite them")
 
-// outside is a queue that looks for the next job before it begins the transaction in which it takes it: what
-// took it in between is overwritten.
-type outside struct{ *Queue }
+// staleClaimQueue has a planted bug: it reads the next job before it begins the transaction that claims the job. It can
+// therefore claim a job that another worker has claimed in between.
+type staleClaimQueue struct{ *Queue }
 
-func (q outside) Claim(ctx context.Context, worker string) (job Job, ok bool, err error) {
+func (q staleClaimQueue) Claim(ctx context.Context, worker string) (job Job, ok bool, err error) {
 	err = q.db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {
-		if job, ok, err = claimed(ctx, s, worker); ok || err != nil {
+		if job, ok, err = claimedJob(ctx, s, worker); ok || err != nil {
 			return err
 		}
-		job, ok, err = first(ctx, s)
+		job, ok, err = firstPending(ctx, s)
 		return err
 	})
 	if !ok || err != nil {
 		return job, false, err
 	}
-	err = q.db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return take(tx, worker, job) })
+	err = q.db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return assign(tx, worker, job) })
 	return job, err == nil, err
 }
 
-// hopeful is a queue that takes an unknown outcome for success.
-type hopeful struct{ *Queue }
+// unknownIsSuccessQueue has a planted bug: it treats an unknown outcome as success.
+type unknownIsSuccessQueue struct{ *Queue }
 
-func (q hopeful) Claim(ctx context.Context, worker string) (job Job, ok bool, err error) {
+func (q unknownIsSuccessQueue) Claim(ctx context.Context, worker string) (job Job, ok bool, err error) {
 	if job, ok, err = q.Queue.Claim(ctx, worker); tikvx.OutcomeOf(err) == tikvx.Unknown {
 		return job, job.ID != "", nil
 	}
 	return job, ok, err
 }
 
-// lossy is the cluster where only messages are lost: the fewer things can go wrong, the shorter is the story of what
-// did.
+// lossy configures a cluster whose only fault is message loss. Fewer kinds of fault give shorter transcripts.
 var lossy = sim.Config{Splits: cluster.Splits, Faults: sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost)}
 
-// What the tests of the queue are worth: each of these bugs is found within a few seeds, found again with the same
-// seed, and repeated by the transcript to which it was shrunk. The transcripts in testdata were written by the
-// searches.
+// This test shows that the queue's tests detect bugs. Each planted bug is found within a few seeds, found again with
+// the same seed, and reproduced by its shrunk transcript. The flag -rewrite writes the transcripts in testdata.
 func TestBugsAreFound(t *testing.T) {
-	for name, wrong := range map[string]func(*Queue) source{
-		"outside": func(q *Queue) source { return outside{q} },
-		"hopeful": func(q *Queue) source { return hopeful{q} },
+	for name, withBug := range map[string]func(*Queue) jobSource{
+		"outside": func(q *Queue) jobSource { return staleClaimQueue{q} },
+		"hopeful": func(q *Queue) jobSource { return unknownIsSuccessQueue{q} },
 	} {
 		t.Run(name, func(t *testing.T) {
-			broken := func(w *simtest.World, db *tikvx.Client) { q := New(db); emptied(w, q, wrong(q)) }
-			correct := func(w *simtest.World, db *tikvx.Client) { q := New(db); emptied(w, q, q) }
-			found := search(t, broken)
+			broken := func(w *simtest.World, db *tikvx.Client) { q := New(db); runAndCheck(w, q, withBug(q)) }
+			correct := func(w *simtest.World, db *tikvx.Client) { q := New(db); runAndCheck(w, q, q) }
+			found := findFailingSeed(t, broken)
 			t.Logf("found with seed %#x: %s", found.Transcript.Seed, found.Failures[0])
 			again := simtest.Try(t, lossy, found.Transcript.Seed, broken)
 			require.Equal(t, found.Hash, again.Hash)
@@ -70,16 +68,16 @@ func TestBugsAreFound(t *testing.T) {
 			if *rewrite {
 				runs = 5000
 			}
-			small := simtest.Shrink(t, lossy, found.Transcript, runs, broken)
-			require.Less(t, small.Len(), found.Transcript.Len())
+			shrunk := simtest.Shrink(t, lossy, found.Transcript, runs, broken)
+			require.Less(t, shrunk.Len(), found.Transcript.Len())
 			if *rewrite {
-				require.NoError(t, small.Write(file))
+				require.NoError(t, shrunk.Write(file))
 			}
 
 			committed, err := simtest.ReadTranscript(file)
 			require.NoError(t, err)
 			replayed := simtest.Replay(t, lossy, committed, broken)
-			require.True(t, replayed.Failed(), "the client asks the cluster other things now: run the test with -rewrite")
+			require.True(t, replayed.Failed(), "the client sends different requests now: run the test with -rewrite")
 			require.Equal(t, "check", replayed.Failures[0].Kind)
 			require.Less(t, committed.Len(), 30)
 			require.Empty(t, simtest.Replay(t, lossy, committed, correct).Failures)
@@ -87,13 +85,13 @@ func TestBugsAreFound(t *testing.T) {
 	}
 }
 
-// search runs seeds until one fails.
-func search(t *testing.T, test simtest.Test) *simtest.Result {
+// findFailingSeed runs seeds until one fails, and returns that run's result.
+func findFailingSeed(t *testing.T, test simtest.Test) *simtest.Result {
 	for seed := range uint64(100) {
 		if r := simtest.Try(t, lossy, seed, test); r.Failed() {
 			return r
 		}
 	}
-	require.Fail(t, "no seed has found it")
+	require.Fail(t, "no seed found the bug")
 	return nil
 }

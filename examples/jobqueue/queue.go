@@ -1,8 +1,8 @@
-// Package jobqueue is a small application: a queue of jobs in TiKV that any number of workers empty together. Each job
-// is done by one worker, once, whatever becomes of messages, stores and regions meanwhile.
+// Package jobqueue is a small application: a job queue in TiKV that any number of workers process concurrently. Each
+// job is done exactly once, despite lost messages, store failures and region changes.
 //
-// It exists to be tested: queue_test.go does so on a simulated cluster, and bugs_test.go shows that the tests would
-// notice if the queue were wrong.
+// The package demonstrates testing. queue_test.go tests the queue on a simulated cluster, and bugs_test.go shows that
+// those tests detect bugs.
 package jobqueue
 
 import (
@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// What is stored: every job that ever was, the names of those that wait, for each worker the job that it has, and who
-// did what.
+// These key prefixes hold, in order: the payload of every job ever added, the IDs of pending jobs, the job that each
+// worker has claimed, and the worker that finished each job.
 const (
 	jobPrefix     = "job/"
 	pendingPrefix = "pending/"
@@ -22,7 +22,7 @@ const (
 	donePrefix    = "done/"
 )
 
-// Job is something to do. Neither field may be empty.
+// Job is a unit of work. Neither field may be empty.
 type Job struct {
 	ID      string
 	Payload []byte
@@ -31,11 +31,11 @@ type Job struct {
 // Queue is a queue of jobs. Safe for concurrent use.
 type Queue struct{ db *tikvx.Client }
 
-// New returns the queue that lives in a cluster.
+// New returns the queue that is stored in db's cluster.
 func New(db *tikvx.Client) *Queue { return &Queue{db} }
 
-// Add puts a job into the queue, unless one with its ID was added before: an Add with an unknown outcome can be
-// repeated.
+// Add puts a job into the queue, unless a job with the same ID was added before. Add can therefore be retried after an
+// unknown outcome.
 func (q *Queue) Add(ctx context.Context, job Job) error {
 	err := q.db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 		return errors.Join(
@@ -49,32 +49,32 @@ func (q *Queue) Add(ctx context.Context, job Job) error {
 	return err
 }
 
-// Claim gives a job to a worker, or the one that it has already: after a claim with an unknown outcome, or a crash, the
-// worker asks again and is told. It returns false when no job is left.
+// Claim assigns a pending job to a worker. If the worker has already claimed a job, Claim returns that job, so the
+// worker can retry after an unknown outcome or a crash. Claim returns false if no job is left.
 func (q *Queue) Claim(ctx context.Context, worker string) (job Job, ok bool, err error) {
 	err = q.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-		if job, ok, err = claimed(ctx, tx, worker); ok || err != nil {
+		if job, ok, err = claimedJob(ctx, tx, worker); ok || err != nil {
 			return err
 		}
-		if job, ok, err = first(ctx, tx); !ok || err != nil {
+		if job, ok, err = firstPending(ctx, tx); !ok || err != nil {
 			return err
 		}
-		return take(tx, worker, job)
+		return assign(tx, worker, job)
 	})
 	return job, ok && err == nil, err
 }
 
-// Finish notes that a worker has done its job. It can be repeated.
+// Finish records that a worker has done its job. It is idempotent.
 func (q *Queue) Finish(ctx context.Context, worker string, job Job) error {
 	return q.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-		if has, ok, err := claimed(ctx, tx, worker); !ok || err != nil || has.ID != job.ID {
+		if current, ok, err := claimedJob(ctx, tx, worker); !ok || err != nil || current.ID != job.ID {
 			return err
 		}
 		return errors.Join(tx.Delete([]byte(claimPrefix+worker)), tx.Put([]byte(donePrefix+job.ID), []byte(worker)))
 	})
 }
 
-// Count tells how many jobs wait, are claimed, and are done.
+// Count returns the numbers of pending, claimed and finished jobs.
 func (q *Queue) Count(ctx context.Context) (pending, claimed, done int, err error) {
 	err = q.db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {
 		var errs [3]error
@@ -86,8 +86,8 @@ func (q *Queue) Count(ctx context.Context) (pending, claimed, done int, err erro
 	return pending, claimed, done, err
 }
 
-// take moves a job from those that wait to a worker.
-func take(tx *tikvx.Txn, worker string, job Job) error {
+// assign removes a job from the pending jobs and records the worker's claim.
+func assign(tx *tikvx.Txn, worker string, job Job) error {
 	return errors.Join(tx.Delete([]byte(pendingPrefix+job.ID)), tx.Put([]byte(claimPrefix+worker), []byte(job.ID)))
 }
 
@@ -97,8 +97,8 @@ type reader interface {
 	Scan(ctx context.Context, opts ...tikvx.ScanOption) iter.Seq2[tikvx.KV, error]
 }
 
-// claimed returns the job that a worker has.
-func claimed(ctx context.Context, r reader, worker string) (Job, bool, error) {
+// claimedJob returns the job that a worker has claimed, if any.
+func claimedJob(ctx context.Context, r reader, worker string) (Job, bool, error) {
 	id, err := r.Get(ctx, []byte(claimPrefix+worker))
 	if errors.Is(err, tikvx.ErrNotFound) {
 		return Job{}, false, nil
@@ -106,22 +106,22 @@ func claimed(ctx context.Context, r reader, worker string) (Job, bool, error) {
 	if err != nil {
 		return Job{}, false, err
 	}
-	return job(ctx, r, string(id))
+	return readJob(ctx, r, string(id))
 }
 
-// first returns the first job that waits.
-func first(ctx context.Context, r reader) (Job, bool, error) {
+// firstPending returns the pending job with the smallest ID, if any.
+func firstPending(ctx context.Context, r reader) (Job, bool, error) {
 	for kv, err := range r.Scan(ctx, tikvx.Prefix([]byte(pendingPrefix)), tikvx.Limit(1)) {
 		if err != nil {
 			return Job{}, false, err
 		}
-		return job(ctx, r, string(kv.Value))
+		return readJob(ctx, r, string(kv.Value))
 	}
 	return Job{}, false, nil
 }
 
-// job returns a job that must be there.
-func job(ctx context.Context, r reader, id string) (Job, bool, error) {
+// readJob reads a job by its ID. A missing job is an error.
+func readJob(ctx context.Context, r reader, id string) (Job, bool, error) {
 	payload, err := r.Get(ctx, []byte(jobPrefix+id))
 	return Job{ID: id, Payload: payload}, err == nil, err
 }

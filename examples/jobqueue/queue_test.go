@@ -17,26 +17,26 @@ const (
 	workers = 3
 )
 
-// cluster is what the queue is tested on: the regions meet within the keys, and everything can go wrong.
+// cluster configures the simulated cluster: the queue's keys span several regions, and all faults are enabled.
 var cluster = sim.Config{
 	Splits: [][]byte{[]byte("claim/"), []byte("job/06"), []byte("pending/"), []byte("pending/08")},
 	Faults: sim.AllFaults,
 }
 
 func TestEachJobIsDoneOnce(t *testing.T) {
-	simtest.RunBoth(t, cluster, func(w *simtest.World, db *tikvx.Client) { emptied(w, New(db), New(db)) })
+	simtest.RunBoth(t, cluster, func(w *simtest.World, db *tikvx.Client) { runAndCheck(w, New(db), New(db)) })
 }
 
-// emptied lets a producer and workers, which know the queue as source, use the queue under faults, and checks what is
-// left.
-func emptied(w *simtest.World, queue *Queue, source source) {
+// runAndCheck runs a producer that adds jobs to queue and workers that claim them from source, under faults. It then
+// checks that each job was done exactly once.
+func runAndCheck(w *simtest.World, queue *Queue, source jobSource) {
 	w.Strict()
 	for i := range jobs / 2 {
-		w.NoErr(queue.Add(w.Context(), number(i)))
+		w.NoErr(queue.Add(w.Context(), numberedJob(i)))
 	}
 	w.Go("producer", func(ctx context.Context) error {
 		for i := range jobs {
-			if err := insist(ctx, func(ctx context.Context) error { return queue.Add(ctx, number(i)) }); err != nil {
+			if err := retry(ctx, func(ctx context.Context) error { return queue.Add(ctx, numberedJob(i)) }); err != nil {
 				return err
 			}
 		}
@@ -54,18 +54,18 @@ func emptied(w *simtest.World, queue *Queue, source source) {
 		w.Go(name, func(ctx context.Context) error { return Work(ctx, source, name, do(name)) })
 	}
 	w.Wait()
-	w.NoErr(Work(w.Context(), source, "last", do("last"))) // what the producer added when the workers had left
+	w.NoErr(Work(w.Context(), source, "last", do("last"))) // does the jobs added after the workers returned
 
 	for i := range jobs {
-		require.Equal(w, 1, did[number(i).ID], "how often %s was done", number(i).ID)
+		require.Equal(w, 1, did[numberedJob(i).ID], "how often %s was done", numberedJob(i).ID)
 	}
 	pending, claimed, done, err := queue.Count(w.Context())
 	w.NoErr(err)
 	require.Equal(w, []int{0, 0, jobs}, []int{pending, claimed, done})
 }
 
-// Whatever two messages are lost.
-func TestAJobIsDoneOnceWhateverIsLost(t *testing.T) {
+// The search tries every combination of up to two lost messages.
+func TestJobIsDoneOnceDespiteLostMessages(t *testing.T) {
 	bounds := sim.Bounds{Sites: []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost}, Depth: 40, Most: 2}
 	simtest.Exhaust(t, lossy, bounds, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
@@ -79,12 +79,12 @@ func TestAJobIsDoneOnceWhateverIsLost(t *testing.T) {
 	})
 }
 
-// The outcome of a claim whose answer is lost is found out by claiming again.
-func TestTheAnswerToAClaimIsLost(t *testing.T) {
+// If the response to a claim's commit is lost, claiming again returns the same job.
+func TestClaimCanBeRetriedAfterLostResponse(t *testing.T) {
 	simtest.Run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		queue := New(db)
-		w.NoErr(queue.Add(w.Context(), number(1)))
+		w.NoErr(queue.Add(w.Context(), numberedJob(1)))
 		w.Script("lose-reply verb=Commit primary times=100")
 		ctx, cancel := context.WithTimeout(w.Context(), callTimeout)
 		defer cancel()
@@ -95,13 +95,13 @@ func TestTheAnswerToAClaimIsLost(t *testing.T) {
 		got, ok, err := queue.Claim(w.Context(), "ada")
 		w.NoErr(err)
 		require.True(w, ok)
-		require.Equal(w, number(1), got)
+		require.Equal(w, numberedJob(1), got)
 		_, ok, err = queue.Claim(w.Context(), "bob")
 		w.NoErr(err)
 		require.False(w, ok)
 	})
 }
 
-func number(i int) Job {
+func numberedJob(i int) Job {
 	return Job{ID: fmt.Sprintf("%02d", i), Payload: []byte(fmt.Sprint("payload ", i))}
 }

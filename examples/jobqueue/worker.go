@@ -6,25 +6,25 @@ import (
 )
 
 const (
-	// callTimeout bounds one attempt to claim or to finish a job, pause is the time between two.
+	// callTimeout limits one attempt to claim or finish a job. backoff is the wait between attempts.
 	callTimeout = time.Second
-	pause       = 50 * time.Millisecond
+	backoff     = 50 * time.Millisecond
 )
 
-// source is what a worker needs of a queue.
-type source interface {
+// jobSource is the part of Queue that a worker uses.
+type jobSource interface {
 	Claim(ctx context.Context, worker string) (Job, bool, error)
 	Finish(ctx context.Context, worker string, job Job) error
 }
 
-// Work lets a worker claim and do jobs until none is left or ctx ends. What fails is tried again: claims and finishes
-// with unknown outcomes can be repeated, so that nothing has to be found out about them. The names of workers that work
-// at the same time differ; one that comes back after a crash does the job that it had first.
-func Work(ctx context.Context, queue source, worker string, do func(Job)) error {
+// Work claims and does jobs until none is left or ctx is done. It retries failed calls. Claim and Finish are safe to
+// retry after an unknown outcome, so Work need not resolve the outcome. Concurrent workers must have different names. A
+// worker that restarts after a crash first does the job that it had claimed.
+func Work(ctx context.Context, queue jobSource, worker string, do func(Job)) error {
 	for {
 		var job Job
 		var ok bool
-		err := insist(ctx, func(ctx context.Context) (err error) {
+		err := retry(ctx, func(ctx context.Context) (err error) {
 			job, ok, err = queue.Claim(ctx, worker)
 			return err
 		})
@@ -32,18 +32,18 @@ func Work(ctx context.Context, queue source, worker string, do func(Job)) error 
 			return err
 		}
 		do(job)
-		err = insist(ctx, func(ctx context.Context) error { return queue.Finish(ctx, worker, job) })
+		err = retry(ctx, func(ctx context.Context) error { return queue.Finish(ctx, worker, job) })
 		if err != nil {
 			return err
 		}
 	}
 }
 
-// insist tries until it succeeds or ctx ends.
-func insist(ctx context.Context, try func(context.Context) error) error {
+// retry calls try until it succeeds or ctx is done.
+func retry(ctx context.Context, try func(context.Context) error) error {
 	for {
-		bounded, cancel := context.WithTimeout(ctx, callTimeout)
-		err := try(bounded)
+		attemptCtx, cancel := context.WithTimeout(ctx, callTimeout)
+		err := try(attemptCtx)
 		cancel()
 		if err == nil {
 			return nil
@@ -51,7 +51,7 @@ func insist(ctx context.Context, try func(context.Context) error) error {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-time.After(pause):
+		case <-time.After(backoff):
 		}
 	}
 }

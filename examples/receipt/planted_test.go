@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The search finds the planted mistake, with the transcript that the page shows. It runs in a process of its own, since
-// it fails its test.
+// The exhaustive search finds the planted bug, and writes the transcript that docs/modelchecking.md shows. The search
+// runs in a subprocess, because it fails its test.
 func TestPlantedMistakeIsFound(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)

@@ -1,5 +1,5 @@
-// Command sessions keeps sessions that expire in raw keys, and elects a leader with
-// compare-and-swap. In the end it removes what it has written.
+// Command sessions stores expiring sessions in raw keys, and elects a leader with compare-and-swap. It deletes its keys
+// before it exits.
 //
 //	go run ./examples/sessions                     on a simulated cluster
 //	go run ./examples/sessions -pd 127.0.0.1:2379  on a real one, with enable-ttl
@@ -40,12 +40,12 @@ func runAndClose(pd string) error {
 		return err
 	}
 	err = run(ctx, db.Raw(), os.Stdout)
-	ending, done := afterwards(ctx)
-	defer done()
-	return errors.Join(err, db.Close(ending))
+	cleanupCtx, cancelCleanup := cleanupContext(ctx)
+	defer cancelCleanup()
+	return errors.Join(err, db.Close(cleanupCtx))
 }
 
-// The keys of this program.
+// sessions is the key prefix for this program's sessions.
 const sessions = "example/sessions/"
 
 var (
@@ -56,9 +56,9 @@ var (
 
 func run(ctx context.Context, raw *tikvx.Raw, out io.Writer) (err error) {
 	defer func() {
-		ending, done := afterwards(ctx)
-		defer done()
-		err = errors.Join(err, raw.BatchDelete(ending, [][]byte{ada, bob}))
+		cleanupCtx, cancelCleanup := cleanupContext(ctx)
+		defer cancelCleanup()
+		err = errors.Join(err, raw.BatchDelete(cleanupCtx, [][]byte{ada, bob}))
 	}()
 	err = raw.BatchPut(ctx, []tikvx.KV{
 		{Key: ada, Value: []byte("ada"), TTL: time.Hour},
@@ -81,10 +81,10 @@ func run(ctx context.Context, raw *tikvx.Raw, out io.Writer) (err error) {
 	return elect(ctx, raw.With(tikvx.Atomic()), out)
 }
 
-// elect lets two candidates try to become leader, and the second again when the first
-// has resigned. A leader that ends without resigning leads until its key expires.
+// elect lets two candidates try to become leader. The second candidate tries again after the first has resigned. A
+// leader that exits without resigning remains leader until its key expires.
 func elect(ctx context.Context, raw *tikvx.Raw, out io.Writer) error {
-	stand := func(candidate string) error {
+	campaign := func(candidate string) error {
 		swap, err := raw.PutIfAbsent(ctx, leader, []byte(candidate), tikvx.TTL(10*time.Second))
 		if err == nil {
 			fmt.Fprintf(out, "%s leads: %t\n", candidate, swap.Swapped)
@@ -94,11 +94,11 @@ func elect(ctx context.Context, raw *tikvx.Raw, out io.Writer) error {
 	resign := func(candidate string) error {
 		_, err := raw.CompareAndDelete(ctx, leader, []byte(candidate))
 		if errors.Is(err, tikvx.ErrUnsupported) {
-			return nil // TiKV before 9.0 cannot delete so: the key expires
+			return nil // TiKV before 9.0 has no compare-and-delete; the key expires instead
 		}
 		return err
 	}
-	return errors.Join(stand("one"), stand("two"), resign("one"), stand("two"), resign("two"))
+	return errors.Join(campaign("one"), campaign("two"), resign("one"), campaign("two"), resign("two"))
 }
 
 func open(ctx context.Context, pd string) (*tikvx.Client, error) {
@@ -109,7 +109,7 @@ func open(ctx context.Context, pd string) (*tikvx.Client, error) {
 	return db, err
 }
 
-// afterwards returns a context for what has to be done although ctx may have ended.
-func afterwards(ctx context.Context) (context.Context, context.CancelFunc) {
+// cleanupContext returns a context for cleanup, which must run even if ctx is done.
+func cleanupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 }

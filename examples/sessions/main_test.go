@@ -9,8 +9,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// Each run on one cluster says the same, and leaves nothing behind.
-func TestRunTwice(t *testing.T) {
+// Two runs on one cluster print the same output, and each run deletes all its keys.
+func TestRunIsRepeatable(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	db, err := open(t.Context(), "")
 	require.NoError(t, err)

@@ -11,13 +11,13 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// bank keeps balances in decimal, and a receipt for each transfer, below a prefix.
+// bank stores account balances as decimal text, and a receipt for each transfer. All its keys begin with prefix.
 type bank struct {
 	db     *tikvx.Client
 	prefix string
 }
 
-// transfer is an order to move money.
+// transfer is a request to move money between two accounts.
 type transfer struct {
 	from, to string
 	amount   int
@@ -25,18 +25,18 @@ type transfer struct {
 
 func (t transfer) String() string { return fmt.Sprintf("%d from %s to %s", t.amount, t.from, t.to) }
 
-// The reasons for which the bank refuses a transfer.
+// The bank rejects a transfer with one of these errors.
 var (
 	errFunds   = errors.New("not enough money")
 	errReceipt = errors.New("the receipt belongs to another transfer")
 )
 
-// attemptTimeout bounds one attempt at a transfer. Without a bound of its own, an
-// attempt would use up the time in which others could find out what became of it.
+// attemptTimeout limits one attempt at a transfer. Without this limit, one attempt could use up the caller's deadline
+// and leave no time for a retry to determine the outcome.
 const attemptTimeout = 5 * time.Second
 
-// open creates an account. An account that exists keeps its balance: an earlier call
-// may have created it, and money may have been moved since.
+// open creates an account. An existing account keeps its balance: an earlier call may have created it, and money may
+// have been moved since.
 func (b bank) open(ctx context.Context, account string, balance int) error {
 	err := b.db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 		return tx.Insert(b.account(account), []byte(strconv.Itoa(balance)))
@@ -47,12 +47,11 @@ func (b bank) open(ctx context.Context, account string, balance int) error {
 	return err
 }
 
-// transfer moves money exactly once, however often it is called with the same
-// receipt. It repeats attempts whose outcome is unknown: the next one finds the
-// receipt if the money was moved.
+// transfer moves money exactly once, however often it is called with the same receipt. It retries after an unknown
+// outcome: if the money was moved, the next attempt finds the receipt.
 //
-// When ctx ends first, OutcomeOf tells whether the money may have been moved. To find
-// out, call transfer again with the same receipt.
+// If ctx is done first, OutcomeOf reports whether the money may have been moved. To find out, call transfer again with
+// the same receipt.
 func (b bank) transfer(ctx context.Context, receipt string, t transfer) error {
 	var unknown error
 	for {
@@ -61,7 +60,7 @@ func (b bank) transfer(ctx context.Context, receipt string, t transfer) error {
 		cancel()
 		switch {
 		case err == nil, errors.Is(err, errFunds), errors.Is(err, errReceipt):
-			return err // true of the earlier attempts, too: they wrote the keys that this one has read
+			return err // also settles earlier attempts, since this attempt read the keys that they write
 		case tikvx.OutcomeOf(err) == tikvx.Unknown:
 			unknown = err
 		case !tikvx.Retryable(err):
@@ -73,7 +72,7 @@ func (b bank) transfer(ctx context.Context, receipt string, t transfer) error {
 	}
 }
 
-// try moves money and writes the receipt in one transaction, or neither.
+// try moves the money and writes the receipt atomically, in one transaction.
 func (b bank) try(ctx context.Context, receipt string, t transfer) error {
 	receiptKey := []byte(b.prefix + "receipt/" + receipt)
 	return b.db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
@@ -90,7 +89,7 @@ func (b bank) try(ctx context.Context, receipt string, t transfer) error {
 			return err
 		}
 		if source < t.amount {
-			return errFunds // rolls back, and is what Update returns
+			return errFunds // Update rolls back and returns this error
 		}
 		target, err := b.balance(ctx, tx.Get, t.to)
 		if err != nil {
@@ -104,7 +103,7 @@ func (b bank) try(ctx context.Context, receipt string, t transfer) error {
 	})
 }
 
-// balances reads two balances at one moment.
+// balances reads two balances from one snapshot.
 func (b bank) balances(ctx context.Context, one, other string) (first, second int, err error) {
 	err = b.db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {
 		var errs [2]error
@@ -115,8 +114,7 @@ func (b bank) balances(ctx context.Context, one, other string) (first, second in
 	return first, second, err
 }
 
-// balance reads a balance with the Get of a transaction or of a snapshot. An account
-// that does not exist is empty.
+// balance reads a balance with the Get method of a transaction or snapshot. A missing account has a balance of 0.
 func (b bank) balance(
 	ctx context.Context, get func(context.Context, []byte) ([]byte, error), account string,
 ) (int, error) {

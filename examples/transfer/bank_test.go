@@ -14,21 +14,20 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
-// How a program is tested on a cluster in which everything can go wrong. Three tellers
-// carry out the same orders at the same time. Each is interrupted and begins again from
-// the first order. Every amount is moved once.
+// This test shows how to test a program with all faults enabled. Three tellers run the same orders concurrently. Each
+// teller is interrupted and restarts from the first order. Every amount must be moved exactly once.
 func TestTransfersUnderFaults(t *testing.T) {
 	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		for i := range 3 {
 			teller := fmt.Sprint("teller-", i)
 			bank := bank{db: w.Client(teller), prefix: "test/"}
-			patience := time.Duration(w.Choose(1000)) * time.Millisecond
+			timeout := time.Duration(w.Choose(1000)) * time.Millisecond
 			w.Go(teller, func(ctx context.Context) error {
-				impatient, cancel := context.WithTimeout(ctx, patience)
+				shortCtx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
-				_ = orders(impatient, bank) // whatever became of them
-				return orders(ctx, bank)
+				_ = runOrders(shortCtx, bank) // any outcome is acceptable here
+				return runOrders(ctx, bank)
 			})
 		}
 		w.Wait()
@@ -38,8 +37,8 @@ func TestTransfersUnderFaults(t *testing.T) {
 	})
 }
 
-// orders opens an account with 100 and moves 30 and 50; 40 more are not there.
-func orders(ctx context.Context, b bank) error {
+// runOrders opens an account with 100 and transfers 30 and 50. A third transfer of 40 must fail for lack of funds.
+func runOrders(ctx context.Context, b bank) error {
 	if err := b.open(ctx, "ada", 100); err != nil {
 		return err
 	}
@@ -50,13 +49,12 @@ func orders(ctx context.Context, b bank) error {
 	}
 	err := b.transfer(ctx, "refused", transfer{from: "ada", to: "bob", amount: 40})
 	if !errors.Is(err, errFunds) {
-		return fmt.Errorf("moved what is not there: %w", err)
+		return fmt.Errorf("a transfer without funds was not rejected: %w", err)
 	}
 	return nil
 }
 
-// A receipt proves one transfer and no other.
-func TestReceiptOfAnotherTransfer(t *testing.T) {
+func TestReceiptCannotBeReusedForAnotherTransfer(t *testing.T) {
 	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
 		bank := bank{db: db}

@@ -1,5 +1,5 @@
-// Command transfer moves money between two accounts, each amount exactly once, and
-// removes the accounts in the end. It can be repeated, also after it was interrupted.
+// Command transfer moves money between two accounts, each amount exactly once, and deletes the accounts before it
+// exits. It can be run again, even after an interruption.
 //
 //	go run ./examples/transfer                     on a simulated cluster
 //	go run ./examples/transfer -pd 127.0.0.1:2379  on a real one
@@ -40,9 +40,9 @@ func transferAndClose(pd string) error {
 		return err
 	}
 	err = run(ctx, db, os.Stdout)
-	ending, done := afterwards(ctx)
-	defer done()
-	return errors.Join(err, db.Close(ending))
+	cleanupCtx, cancelCleanup := cleanupContext(ctx)
+	defer cancelCleanup()
+	return errors.Join(err, db.Close(cleanupCtx))
 }
 
 func open(ctx context.Context, pd string) (*tikvx.Client, error) {
@@ -53,13 +53,13 @@ func open(ctx context.Context, pd string) (*tikvx.Client, error) {
 	return db, err
 }
 
-// run uses a bank of its own for a few transfers.
+// run makes a few transfers under its own key prefix, and then deletes its keys.
 func run(ctx context.Context, db *tikvx.Client, out io.Writer) (err error) {
 	bank := bank{db: db, prefix: "example/transfer/"}
 	defer func() {
-		ending, done := afterwards(ctx)
-		defer done()
-		err = errors.Join(err, bank.clear(ending))
+		cleanupCtx, cancelCleanup := cleanupContext(ctx)
+		defer cancelCleanup()
+		err = errors.Join(err, bank.clear(cleanupCtx))
 	}()
 	if err := bank.open(ctx, "ada", 100); err != nil {
 		return err
@@ -83,7 +83,7 @@ func run(ctx context.Context, db *tikvx.Client, out io.Writer) (err error) {
 	return nil
 }
 
-// afterwards returns a context for what has to be done although ctx may have ended.
-func afterwards(ctx context.Context) (context.Context, context.CancelFunc) {
+// cleanupContext returns a context for cleanup, which must run even if ctx is done.
+func cleanupContext(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 }
