@@ -78,7 +78,7 @@ func usable(t *testing.T, db *Client) *Txn {
 }
 
 func TestNilContext(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := usable(t, db)
 		var none context.Context
 		for name, call := range calls(db, tx) {
@@ -118,7 +118,7 @@ func TestUseAfterClose(t *testing.T) {
 
 // One client serves one kind of keys; its first use decides.
 func TestKindsOfKeys(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		other := c.open(t)
 		tx := usable(t, db)
 		for name, call := range ofKind(t, calls(db, tx), true) {
@@ -146,7 +146,7 @@ func TestKindsOfKeys(t *testing.T) {
 
 // The first uses of a client may come from several goroutines at once.
 func TestKindsOfKeysAtOnce(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		errs := make(chan error)
 		for range 4 {
 			go func() { errs <- db.Raw().Put(t.Context(), b("a"), b("1")) }()
@@ -166,7 +166,7 @@ func TestKindsOfKeysAtOnce(t *testing.T) {
 // Every call that can wait returns at its deadline when no server answers.
 func TestDeadlines(t *testing.T) {
 	for _, raw := range []bool{false, true} {
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			for name := range ofKind(t, calls(db, nil), raw) {
 				var tx *Txn
 				if !raw {
@@ -192,7 +192,7 @@ func TestDeadlines(t *testing.T) {
 
 // Without a deadline in the context the default one holds.
 func TestDefaultTimeout(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.silence(true)
 		began := time.Now()
 		_, err := db.Timestamp(context.Background())
@@ -203,7 +203,7 @@ func TestDefaultTimeout(t *testing.T) {
 
 // A store that sheds load is waited for; the error says what was tried.
 func TestUnavailableSaysWhatWasTried(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.on(ports.VerbGet, busy)
 		_, err := db.SnapshotAt(1).Get(context.Background(), b("a"))
 		var e *Error
@@ -218,7 +218,7 @@ func TestUnavailableSaysWhatWasTried(t *testing.T) {
 // The same when it is the context's deadline that ends the call.
 func TestContextDeadlineSaysWhatWasTried(t *testing.T) {
 	for _, raw := range []bool{false, true} {
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			c.all(busy)
 			var tx *Txn
 			if !raw {
@@ -247,7 +247,7 @@ func TestContextDeadlineSaysWhatWasTried(t *testing.T) {
 }
 
 func TestTimestamps(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		first, err := db.Timestamp(t.Context())
 		require.NoError(t, err)
 		second, err := db.Timestamp(t.Context())
@@ -362,7 +362,7 @@ func TestCloseGivesUp(t *testing.T) {
 			_, err := tx.Commit(context.Background())
 			done <- err
 		}()
-		pass(time.Second)
+		advanceTime(time.Second)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
 		err = db.Close(ctx)
@@ -387,7 +387,7 @@ func TestCloseAborts(t *testing.T) {
 			_, err := tx.Commit(context.Background())
 			done <- err
 		}()
-		pass(time.Second)
+		advanceTime(time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorIs(t, db.Close(ctx), context.Canceled)
@@ -414,7 +414,7 @@ func TestCloseGivesUpRawWrites(t *testing.T) {
 		for _, write := range writes {
 			go func() { errs <- write() }()
 		}
-		pass(time.Second)
+		advanceTime(time.Second)
 		ctx, cancel := context.WithCancel(t.Context())
 		cancel()
 		require.ErrorIs(t, db.Close(ctx), ErrCancelled)
@@ -445,7 +445,7 @@ func TestOptionsOfSimulatedRuns(t *testing.T) {
 	var all [2]pauses
 	var counted visits
 	for i := range all {
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			c.on(ports.VerbGet, busy)
 			_, err := db.SnapshotAt(1).Get(t.Context(), b("a"))
 			require.ErrorIs(t, err, ErrUnavailable)
@@ -472,7 +472,7 @@ func TestObserverAndLogger(t *testing.T) {
 		var text bytes.Buffer
 		seen := &notes{}
 		logger := slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: level}))
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			put(t, db, "secret=hidden")
 			tx := begin(t, db)
 			put(t, db, "secret=hidden")
@@ -506,7 +506,7 @@ func TestObserverAndLogger(t *testing.T) {
 // left.
 func TestLocksLeftBehindAreLogged(t *testing.T) {
 	var text bytes.Buffer
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("secret"), b("hidden")))
 		c.all(hung)

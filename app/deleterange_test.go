@@ -19,8 +19,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// numbered commits the keys k000, k001, … with the values 0, 1, …
-func numbered(t *testing.T, db *Client, n int) {
+// putNumbered commits the keys k000, k001, … with the values 0, 1, …
+func putNumbered(t *testing.T, db *Client, n int) {
 	t.Helper()
 	var pairs []string
 	for i := range n {
@@ -29,15 +29,15 @@ func numbered(t *testing.T, db *Client, n int) {
 	put(t, db, pairs...)
 }
 
-// left returns the keys that a new transaction sees.
-func left(t *testing.T, db *Client) string {
+// visibleKeys returns the keys that a new transaction sees.
+func visibleKeys(t *testing.T, db *Client) string {
 	t.Helper()
-	return collect(begin(t, db).Scan(t.Context(), KeysOnly()))
+	return formatScan(begin(t, db).Scan(t.Context(), KeysOnly()))
 }
 
-// A transaction that deletes ranges among other writes, and undoes some of them, is like
-// a map whose keys are deleted one by one.
-func TestTxnDeleteRangeIsLikeDeletions(t *testing.T) {
+// A transaction that mixes DeleteRange with other writes and savepoint rollbacks behaves like a map whose keys are
+// deleted one by one.
+func TestTxnDeleteRangeMatchesModel(t *testing.T) {
 	type step struct {
 		kind     int
 		from, to int
@@ -48,8 +48,8 @@ func TestTxnDeleteRangeIsLikeDeletions(t *testing.T) {
 			return step{rapid.IntRange(0, 3).Draw(t, "kind"), from, rapid.IntRange(from, 31).Draw(t, "to")}
 		}), 1, 12).Draw(rt, "steps")
 		var got, want []string
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
-			numbered(t, db, 25)
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+			putNumbered(t, db, 25)
 			model := map[string]bool{}
 			for i := range 25 {
 				model[fmt.Sprintf("k%03d", i)] = true
@@ -83,20 +83,20 @@ func TestTxnDeleteRangeIsLikeDeletions(t *testing.T) {
 						}
 					}
 				}), " "))
-				got = append(got, collect(tx.Scan(t.Context(), KeysOnly())))
+				got = append(got, formatScan(tx.Scan(t.Context(), KeysOnly())))
 			}
 			_, err := tx.Commit(t.Context())
 			require.NoError(t, err)
-			got, want = append(got, left(t, db)), append(want, want[len(want)-1])
+			got, want = append(got, visibleKeys(t, db)), append(want, want[len(want)-1])
 		}, smallPages())
 		require.Equal(rt, want, got)
 	})
 }
 
-// No value is read for a deletion, and nothing is written before the commit.
+// Txn.DeleteRange scans without values, and sends no write before the commit.
 func TestTxnDeleteRangeReadsKeysOnly(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		numbered(t, db, 10)
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putNumbered(t, db, 10)
 		values := false
 		c.mu.Lock()
 		c.fates = func(r ports.Request) fate {
@@ -113,23 +113,23 @@ func TestTxnDeleteRangeReadsKeysOnly(t *testing.T) {
 		require.False(t, values)
 		_, err := tx.Commit(t.Context())
 		require.NoError(t, err)
-		require.Empty(t, left(t, db))
+		require.Empty(t, visibleKeys(t, db))
 	}, smallPages())
 }
 
-// What fails changes nothing: not the transaction, and surely not the cluster.
-func TestTxnDeleteRangeFailsAsAWhole(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		numbered(t, c.open(t), 10)
+// A failed Txn.DeleteRange changes neither the transaction nor the cluster.
+func TestFailedTxnDeleteRangeChangesNothing(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putNumbered(t, c.open(t), 10)
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("k0005"), b("own")))
-		before := collect(tx.Scan(t.Context()))
+		before := formatScan(tx.Scan(t.Context()))
 
 		err := tx.DeleteRange(t.Context(), KeyRange{})
 		require.ErrorIs(t, err, ErrTooLarge)
 		require.Equal(t, "tikvx: delete range: too large (transaction): the range has more keys; "+
 			"Client.DeleteRange deletes them in batches: 33 bytes, limit 30", err.Error())
-		require.Equal(t, before, collect(tx.Scan(t.Context())))
+		require.Equal(t, before, formatScan(tx.Scan(t.Context())))
 
 		err = tx.DeleteRange(t.Context(), KeyRange{Start: b("b"), End: b("a")})
 		require.ErrorIs(t, err, ErrMisuse)
@@ -147,24 +147,24 @@ func TestTxnDeleteRangeFailsAsAWhole(t *testing.T) {
 		c.mu.Unlock()
 		require.ErrorIs(t, tx.DeleteRange(ctx, KeyRange{End: b("k006")}), context.DeadlineExceeded)
 		c.all(served)
-		require.Equal(t, before, collect(tx.Scan(t.Context())))
+		require.Equal(t, before, formatScan(tx.Scan(t.Context())))
 
 		require.NoError(t, tx.DeleteRange(t.Context(), KeyRange{End: b("k004")}), "the transaction can be used further")
 		_, err = tx.Commit(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, "k004 k005 k006 k007 k008 k009", left(t, db))
+		require.Equal(t, "k004 k005 k006 k007 k008 k009", visibleKeys(t, db))
 		require.ErrorIs(t, tx.DeleteRange(t.Context(), KeyRange{}), ErrFinished)
 	}, smallPages(), WithLimits(Limits{Txn: 30}))
 }
 
-// A deletion of a range is a write from its first request to its last.
-func TestTxnDeleteRangeRunsAlone(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		numbered(t, db, 10)
+// Txn.DeleteRange has exclusive access to the transaction for the whole call, including its scans.
+func TestTxnDeleteRangeExcludesConcurrentCalls(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putNumbered(t, db, 10)
 		tx := begin(t, db)
 		done := make(chan error, 1)
 		go func() { done <- tx.DeleteRange(t.Context(), KeyRange{}) }()
-		pass(latency / 2)
+		advanceTime(latency / 2)
 		_, err := tx.Get(t.Context(), b("k000"))
 		require.ErrorIs(t, err, ErrConcurrentUse)
 		require.ErrorIs(t, tx.Put(b("a"), b("1")), ErrConcurrentUse)
@@ -173,16 +173,16 @@ func TestTxnDeleteRangeRunsAlone(t *testing.T) {
 	}, smallPages())
 }
 
-func TestDeleteRange(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		numbered(t, db, 200)
+func TestDeleteRangeDeletesInBatchesAndReportsProgress(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putNumbered(t, db, 200)
 		put(t, db, "a=before", "z=after")
 		var seen []RangeReport
 		report, err := db.DeleteRange(t.Context(), PrefixRange(b("k")), LowPriority(),
 			OnProgress(func(r RangeReport) { seen = append(seen, r) }))
 		require.NoError(t, err)
 		require.Equal(t, RangeReport{Regions: 1, Items: 200}, report)
-		require.Equal(t, "a z", left(t, db))
+		require.Equal(t, "a z", visibleKeys(t, db))
 
 		require.Greater(t, len(seen), 3)
 		require.Equal(t, report, seen[len(seen)-1])
@@ -195,13 +195,13 @@ func TestDeleteRange(t *testing.T) {
 		report, err = db.DeleteRange(t.Context(), PrefixRange(b("k")))
 		require.NoError(t, err)
 		require.Equal(t, RangeReport{Regions: 1}, report)
-		require.Equal(t, 1, c.count()-before, "a look at each region is all that a second run costs")
+		require.Equal(t, 1, c.count()-before, "a second call costs one scan per region")
 	}, smallPages())
 }
 
-// Whatever the limit of transactions is, and however long the keys are, exactly the keys of the range are deleted. One
-// that is larger than the limit ends the job; it is the first of the rest, and the job can go on behind it.
-func TestDeleteRangeIsLikeDeletions(t *testing.T) {
+// Client.DeleteRange deletes exactly the keys of the range, for any transaction size limit and key length. A key that
+// exceeds the limit fails the call. That key starts the report's Rest, and the caller can resume after it.
+func TestDeleteRangeDeletesExactlyTheRange(t *testing.T) {
 	keys := rapid.SliceOfNDistinct(rapid.StringMatching(`[ab]{1,7}`), 1, 40, rapid.ID)
 	rapid.Check(t, func(rt *rapid.T) {
 		all := slices.Sorted(slices.Values(keys.Draw(rt, "keys")))
@@ -213,8 +213,8 @@ func TestDeleteRangeIsLikeDeletions(t *testing.T) {
 			r.End = b("%s", end)
 		}
 		var want []string
-		var got, wrong string
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		var got, violation string
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			var pairs []string
 			for _, k := range all {
 				pairs = append(pairs, k+"=1")
@@ -224,28 +224,27 @@ func TestDeleteRangeIsLikeDeletions(t *testing.T) {
 			}
 			put(t, db, pairs...)
 			small := c.open(t, WithLimits(Limits{Txn: limit}), WithKnobs(knobs))
-			for rest := r; wrong == ""; {
+			for rest := r; violation == ""; {
 				report, err := small.DeleteRange(t.Context(), rest)
 				if err == nil {
 					break
 				}
 				first := report.Rest[0].Start
 				if !errors.Is(err, ErrTooLarge) || len(first) <= limit {
-					wrong = fmt.Sprintf("%v, and the rest begins at %q", err, first)
+					violation = fmt.Sprintf("%v, and the rest begins at %q", err, first)
 				}
 				rest.Start = append(first, 0)
 			}
-			got = left(t, db)
+			got = visibleKeys(t, db)
 		})
-		require.Empty(rt, wrong)
+		require.Empty(rt, violation)
 		require.Equal(rt, strings.Join(want, " "), got)
 	})
 }
 
-// Where a report is the whole range, nothing was done; an error never comes without a
-// rest, and success never with one.
-func TestDeleteRangeOfNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+// A call that fails before any request reports the whole range as its Rest. An empty range succeeds without a Rest.
+func TestDeleteRangeSendsNothingForEmptyOrInvalidCalls(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		cancelled, cancel := context.WithCancel(t.Context())
 		cancel()
 		for _, tt := range []struct {
@@ -273,19 +272,18 @@ func TestDeleteRangeOfNothing(t *testing.T) {
 	})
 }
 
-// The job goes on where an outage has stopped it, and its reports say at each moment
-// what is gone.
-func TestDeleteRangeGoesOn(t *testing.T) {
+// After an outage the deletion can resume from the report's Rest. All keys before Rest are deleted.
+func TestDeleteRangeResumesAfterOutage(t *testing.T) {
 	for _, f := range []fate{requestLost, replyLost, hung, busy} {
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
-			numbered(t, db, 200)
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+			putNumbered(t, db, 200)
 			requests, items, calls := 0, 0, 0
 			rest := []KeyRange{{}}
 			for ; len(rest) > 0; calls++ {
 				requests = 0
 				c.mu.Lock()
 				c.fates = func(r ports.Request) fate {
-					// Each call comes somewhat further than the one before.
+					// Each call gets further than the previous call.
 					if requests++; requests > 15*(calls+1) {
 						return f
 					}
@@ -306,45 +304,43 @@ func TestDeleteRangeGoesOn(t *testing.T) {
 				}
 				items, rest = items+report.Items, report.Rest
 				if len(rest) > 0 && len(rest[0].Start) > 0 {
-					pass(time.Minute) // what was sent may take effect meanwhile
-					require.Empty(t, collect(begin(t, db).Scan(t.Context(), Range(nil, rest[0].Start))))
+					advanceTime(time.Minute) // let in-flight requests take effect
+					require.Empty(t, formatScan(begin(t, db).Scan(t.Context(), Range(nil, rest[0].Start))))
 				}
 			}
-			require.Empty(t, left(t, db))
+			require.Empty(t, visibleKeys(t, db))
 			require.LessOrEqual(t, items, 200)
 			require.Greater(t, calls, 1)
 		}, smallPages())
 	}
 }
 
-// A key that others write all the time stops neither the job nor, for long, the keys
-// around it.
-func TestDeleteRangeBesideAWriter(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		numbered(t, db, 40)
+// A key that is written constantly does not block the deletion, and delays its neighbours only briefly.
+func TestDeleteRangeFinishesDespiteHotKey(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putNumbered(t, db, 40)
 		done := make(chan struct{})
 		var writes atomic.Int32
 		go func() {
 			defer close(done)
 			for ; writes.Load() < 300; writes.Add(1) {
 				put(t, db, "k020=again")
-				pass(3 * latency)
+				advanceTime(3 * latency)
 			}
 		}()
 		report, err := db.DeleteRange(t.Context(), KeyRange{})
 		require.NoError(t, err)
 		require.GreaterOrEqual(t, report.Items, 39)
-		require.Less(t, writes.Load(), int32(300), "the job ends while the writer is at work")
+		require.Less(t, writes.Load(), int32(300), "the deletion ends while the writer is still running")
 		<-done
-		require.Equal(t, "k020", left(t, db))
+		require.Equal(t, "k020", visibleKeys(t, db))
 	}, smallPages())
 }
 
-// The limit of transactions makes batches smaller; only a key that is larger than all of
-// it cannot be deleted.
-func TestDeleteRangeWithinTheLimit(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		numbered(t, db, 2)
+// The transaction size limit only makes batches smaller. The deletion fails only on a key that alone exceeds the limit.
+func TestDeleteRangeFailsOnKeyAboveTxnLimit(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putNumbered(t, db, 2)
 		put(t, db, "k01"+strings.Repeat("5", 10)+"=long")
 		small := c.open(t, WithLimits(Limits{Txn: 9}))
 		report, err := small.DeleteRange(t.Context(), KeyRange{})
@@ -356,9 +352,9 @@ func TestDeleteRangeWithinTheLimit(t *testing.T) {
 	})
 }
 
-// Millions of keys take as many requests as their pages and batches, no more.
+// The number of requests is bounded by the number of pages and batches.
 func TestDeleteRangeCostsNoMoreThanItsPages(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		const n = 3 * maxDeleteKeys
 		var pairs []string
 		for i := range n {
@@ -371,7 +367,7 @@ func TestDeleteRangeCostsNoMoreThanItsPages(t *testing.T) {
 		require.Equal(t, n, report.Items)
 		pages := n/256 + 1
 		require.Equal(t, pages, c.count(ports.VerbScan)-scans)
-		bytes := 3 * n * 6 / (16 << 10) // prewrites and commits hold 16 KiB each
+		bytes := 3 * n * 6 / (16 << 10) // a prewrite or commit request carries 16 KiB
 		require.Less(t, c.count()-before, pages+int(math.Ceil(1.5*float64(bytes)))+6*3)
 	})
 }

@@ -23,7 +23,7 @@ func TestFlightRecorder(t *testing.T) {
 		require.NoError(t, err)
 		dumps = append(dumps, string(text))
 	}
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("secret"), b("hidden")))
 		c.on(ports.VerbCommit, requestLost)
@@ -72,7 +72,7 @@ func TestFlightRecorderSharesDumps(t *testing.T) {
 			require.NoError(t, tx.Put([]byte{'k', byte(i)}, b("v")))
 			calls.Go(func() { _, _ = tx.Commit(t.Context()) })
 		}
-		pass(2 * time.Second)
+		advanceTime(2 * time.Second)
 		c.all(served)
 		close(free)
 		calls.Wait()

@@ -11,10 +11,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A store that is sent a timestamp that PD has not reached ends its process: nothing is
-// sent at one, and what PD has reached is read, whichever client was given it.
-func TestNothingIsSentFromTheFuture(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+// A store panics on a timestamp that PD has not reached, so the client must not send a read at such a timestamp. Once
+// PD has reached it, the read succeeds, even if this client did not allocate the timestamp.
+func TestReadAtFutureTimestampIsNotSent(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		reads := map[string]func(ctx context.Context, at ports.Timestamp) error{
 			"get": func(ctx context.Context, at ports.Timestamp) error {
 				_, err := db.SnapshotAt(at).Get(ctx, b("k"))
@@ -56,7 +56,7 @@ func TestNothingIsSentFromTheFuture(t *testing.T) {
 			}
 			require.Greater(t, c.count(), sent, name)
 			before := allocate()
-			for range 3 { // what is known to be reached costs no question
+			for range 3 { // a validated timestamp needs no further request to PD
 				_ = read(t.Context(), ahead)
 			}
 			require.Equal(t, before.Logical()+1, allocate().Logical(), name)

@@ -7,16 +7,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestGate(t *testing.T) {
+func TestGuardAdmitsManyReadsOrOneWrite(t *testing.T) {
 	var g useGuard
 	require.Equal(t, guardOK, g.enterRead())
-	require.Equal(t, guardOK, g.enterRead(), "reads run beside each other")
-	require.Equal(t, guardBusy, g.enterWrite(), "a write runs alone")
+	require.Equal(t, guardOK, g.enterRead(), "reads run concurrently")
+	require.Equal(t, guardBusy, g.enterWrite(), "a write needs exclusive access")
 	g.leaveRead()
 	require.Equal(t, guardBusy, g.enterWrite())
 	g.leaveRead()
 	require.Equal(t, guardOK, g.enterWrite())
-	require.Equal(t, guardBusy, g.enterRead(), "nothing runs beside a write")
+	require.Equal(t, guardBusy, g.enterRead(), "a write excludes reads")
 	require.Equal(t, guardBusy, g.enterWrite())
 	require.Equal(t, guardBusy, g.tryAbort())
 	g.leaveWrite()
@@ -31,8 +31,8 @@ func TestGate(t *testing.T) {
 	require.Equal(t, Committed, g.outcome())
 }
 
-// Reads that still run when the transaction is abandoned leave without waking it up.
-func TestGateAbandonedUnderReads(t *testing.T) {
+// Reads that are still running when the transaction is aborted do not reopen it when they leave.
+func TestGuardStaysAbortedAfterReadsLeave(t *testing.T) {
 	var g useGuard
 	require.Equal(t, guardOK, g.enterRead())
 	require.Equal(t, guardOK, g.enterRead())
@@ -44,7 +44,7 @@ func TestGateAbandonedUnderReads(t *testing.T) {
 	require.Equal(t, Aborted, g.outcome())
 }
 
-func TestGateDiscarded(t *testing.T) {
+func TestGuardForceAbortClosesOnlyOpenTxn(t *testing.T) {
 	var g useGuard
 	require.Equal(t, guardOK, g.enterWrite())
 	g.forceAbort()
@@ -57,14 +57,14 @@ func TestGateDiscarded(t *testing.T) {
 	require.Equal(t, guardOK, ended.enterWrite())
 	ended.finish(Unknown)
 	ended.forceAbort()
-	require.Equal(t, Unknown, ended.outcome(), "what is known stays")
+	require.Equal(t, Unknown, ended.outcome(), "a stored outcome is not overwritten")
 }
 
-// A call that write admits runs alone: the race detector would see others.
-func TestGateExcludes(t *testing.T) {
+// A call that enterWrite admits has exclusive access; the race detector would report a concurrent call.
+func TestGuardMakesWritesExclusive(t *testing.T) {
 	var g useGuard
 	var shared, writes int
-	var counting sync.Mutex
+	var countMu sync.Mutex
 	var workers sync.WaitGroup
 	for w := range 4 {
 		workers.Go(func() {
@@ -76,9 +76,9 @@ func TestGateExcludes(t *testing.T) {
 				case w > 0 && g.enterWrite() == guardOK:
 					shared++
 					g.leaveWrite()
-					counting.Lock()
+					countMu.Lock()
 					writes++
-					counting.Unlock()
+					countMu.Unlock()
 				}
 			}
 		})

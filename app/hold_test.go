@@ -11,23 +11,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// barrierless is a PD that does not answer requests for barriers, and counts them.
-type barrierless struct {
+// timeoutPD is a PD whose admin requests, such as those for GC barriers, all time out. It counts the requests.
+type timeoutPD struct {
 	*cluster
-	asked atomic.Int64
+	requests atomic.Int64
 }
 
 // Administer implements [ports.Admin].
-func (b *barrierless) Administer(_ *ports.AdminRequest, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
-	b.asked.Add(1)
+func (b *timeoutPD) Administer(_ *ports.AdminRequest, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+	b.requests.Add(1)
 	sink.Post(ports.Event{Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseTimeout}})
 }
 
-// TestHoldIsLeftWhileItBegins: a transaction may end while a loop of the client begins its hold. No barrier is wanted
-// for it after that.
-func TestHoldIsLeftWhileItBegins(t *testing.T) {
+// A transaction may finish while the client's event loop is acquiring its GC hold. The client must then stop requesting
+// a barrier for it.
+func TestHoldReleasedDuringAcquireStopsRequests(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		pd := &barrierless{cluster: newCluster()}
+		pd := &timeoutPD{cluster: newCluster()}
 		p := pd.ports()
 		p.Placement = pd
 		db, err := New(p)
@@ -39,8 +39,8 @@ func TestHoldIsLeftWhileItBegins(t *testing.T) {
 		h.releaseAsync()
 		h.notifyBarrier()
 		time.Sleep(time.Hour)
-		asked := pd.asked.Load()
+		requests := pd.requests.Load()
 		time.Sleep(time.Hour)
-		require.Equal(t, asked, pd.asked.Load())
+		require.Equal(t, requests, pd.requests.Load())
 	})
 }

@@ -79,7 +79,7 @@ func (h *hookLog) OnBackground(ctx context.Context, b ports.Background) {
 func TestHooks(t *testing.T) {
 	seen := &hookLog{costs: map[string]Cost{}}
 	var spent Cost
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		require.NoError(t, db.Update(t.Context(), func(ctx context.Context, tx *Txn) error {
 			_, err := tx.Get(ctx, b("k"))
 			require.ErrorIs(t, err, ErrNotFound)
@@ -170,7 +170,7 @@ func (n nested) OnRequestEnd(ctx context.Context, _ ports.RequestEnd) {
 // The first hook is the outermost, and each gets the context back that it has returned.
 func TestHooksNest(t *testing.T) {
 	var lines []string
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		_, err := db.SnapshotAt(1).Get(t.Context(), b("k"))
 		require.ErrorIs(t, err, ErrNotFound)
 	}, WithHooks(nested{"a", &lines}, nested{"b", &lines}))
@@ -180,7 +180,7 @@ func TestHooksNest(t *testing.T) {
 // What a client does after a call has returned is reported without a call, or with that which it worked for.
 func TestHooksOfBackgroundWork(t *testing.T) {
 	seen := &hookLog{costs: map[string]Cost{}}
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("v")))
 		c.all(hung)
@@ -202,7 +202,7 @@ func (brokenHook) OnPause(context.Context, ports.Pause)                   { pani
 func TestPanicsInHooksOfCalls(t *testing.T) {
 	var text bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&text, nil))
-	bubble(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
 		WithHooks(brokenHook{}), WithLogger(logger), WithDefaultTimeout(time.Second))
 	require.Contains(t, text.String(), "hook=app.brokenHook panic=start")
 }
@@ -269,7 +269,7 @@ func (k errorKeeper) OnCommitEnd(_ context.Context, c CommitEnd) { k.keep(c.Err)
 // A hook must not block, so it may pass errors on to another goroutine. The client must not write to them afterwards.
 func TestErrorsOfHooksDoNotChange(t *testing.T) {
 	kept := errorKeeper{texts: map[error]string{}}
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		runs := 0
 		err := db.Update(t.Context(), func(_ context.Context, tx *Txn) error {
 			if runs++; runs == 1 {
@@ -305,7 +305,7 @@ func TestContextsOfHooksChangeNothing(t *testing.T) {
 		"without cancel": context.WithoutCancel,
 	} {
 		t.Run(name, func(t *testing.T) {
-			bubble(t, func(t *testing.T, c *cluster, db *Client) {
+			withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 				var spent Cost
 				_, err := db.SnapshotAt(1, ReportCost(&spent)).Get(t.Context(), b("k"))
 				require.ErrorIs(t, err, ErrNotFound)

@@ -56,7 +56,7 @@ func (e *events) OnPause(_ context.Context, p ports.Pause) {
 // The store hangs while it commits. The events name the request that was not answered.
 func TestRecorderNamesUnansweredRequest(t *testing.T) {
 	dump := ""
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.on(ports.VerbCommit, hung)
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -74,7 +74,7 @@ func TestRecorderNamesUnansweredRequest(t *testing.T) {
 func TestCostOfUnansweredRequests(t *testing.T) {
 	for _, verb := range []ports.Verb{ports.VerbPrewrite, ports.VerbPessimisticLock} {
 		var cost Cost
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			c.on(verb, hung)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
@@ -99,7 +99,7 @@ func TestCostOfUnansweredRequests(t *testing.T) {
 // A cancelled call does not blame the store.
 func TestCancelledIsNoTimeout(t *testing.T) {
 	seen := &events{}
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "k=v") // the region is known from then on
 		s, err := db.Snapshot(t.Context())
 		require.NoError(t, err)
@@ -117,7 +117,7 @@ func TestCancelledIsNoTimeout(t *testing.T) {
 // Close ends a call that waits for a store. That has not served the request.
 func TestClosedIsNotServed(t *testing.T) {
 	seen := &events{}
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "k=v")
 		c.on(ports.VerbPessimisticLock, hung)
 		tx, err := db.Begin(t.Context(), Pessimistic())
@@ -143,7 +143,7 @@ func TestClosedIsNotServed(t *testing.T) {
 // A function that panics has not succeeded.
 func TestHooksSeeWhatPanics(t *testing.T) {
 	seen := &events{}
-	bubble(t, func(t *testing.T, _ *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		require.Panics(t, func() {
 			_ = db.Update(t.Context(), func(context.Context, *Txn) error { panic("broken") })
 		})
@@ -154,7 +154,7 @@ func TestHooksSeeWhatPanics(t *testing.T) {
 // Update pauses before it runs a transaction again.
 func TestPausesOfReruns(t *testing.T) {
 	seen := &events{}
-	bubble(t, func(t *testing.T, _ *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		var cost Cost
 		runs := 0
 		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *Txn) error {
@@ -172,7 +172,7 @@ func TestPausesOfReruns(t *testing.T) {
 func TestCostWithAndWithoutHooks(t *testing.T) {
 	var costs [2]Cost
 	for i, opts := range [][]ClientOption{nil, {WithHooks(&events{})}} {
-		bubble(t, func(t *testing.T, _ *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 			put(t, db, "k=v")
 			require.NoError(t, db.Update(t.Context(), func(ctx context.Context, _ *Txn) error {
 				return db.View(ctx, func(ctx context.Context, s *Snapshot) error {
@@ -188,7 +188,7 @@ func TestCostWithAndWithoutHooks(t *testing.T) {
 // Each way to read and write has a cost.
 func TestCostsThatAreMissing(t *testing.T) {
 	var defaults Cost
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "k=v")
 		if defaults.Requests == 0 {
 			t.Error("WithTxnDefaults(ReportCost(…)) has no cost of Update")
@@ -215,7 +215,7 @@ func TestCostsThatAreMissing(t *testing.T) {
 // A pessimistic commit that fails to lock what it has written is a commit.
 func TestCommitHookOfPessimistic(t *testing.T) {
 	seen := &events{}
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx, err := db.Begin(t.Context(), Pessimistic())
 		require.NoError(t, err)
 		put(t, db, "a=other")
@@ -241,7 +241,7 @@ func TestRecorderOfAnySize(t *testing.T) {
 
 // The newest timestamp that PD has given to the client.
 func TestHealthHasNewestTimestamp(t *testing.T) {
-	bubble(t, func(t *testing.T, _ *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		_, err := db.Timestamp(t.Context())
 		require.NoError(t, err)
 		ts, err := db.Timestamp(t.Context())

@@ -60,7 +60,7 @@ func work(t *testing.T, c *cluster, db *Client) {
 func TestPanicsInHooksAreReported(t *testing.T) {
 	var text bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&text, nil))
-	bubble(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
 		WithObserver(brokenObserver{}), WithLogger(logger), WithDefaultTimeout(time.Second))
 	for _, hook := range []string{"Attempt", "Backoff", "RegionLoad", "Commit"} {
 		first := "level=ERROR msg=\"panic in a hook\" hook=Observer.On" + hook + " panic="
@@ -75,11 +75,11 @@ func TestPanicsInLogHandlers(t *testing.T) {
 	for _, always := range []bool{false, true} {
 		var text bytes.Buffer
 		h := slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})
-		bubble(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
 			WithLogger(slog.New(brokenHandler{h, always})), WithDefaultTimeout(time.Second))
 		require.Equal(t, !always, strings.Contains(text.String(), "hook=Logger panic=handler"))
 	}
-	bubble(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) }, WithLogger(&slog.Logger{}),
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) }, WithLogger(&slog.Logger{}),
 		WithDefaultTimeout(time.Second))
 }
 
@@ -232,7 +232,7 @@ func (*exitingLate) OnRegionLoad(int, time.Duration)     {}
 func (*exitingLate) OnCommit(string, int, time.Duration) {}
 
 func TestNilOptionsChangeNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, _ *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		put(t, db, "k=1")
 		tx, err := db.Begin(t.Context(), nil)
 		require.NoError(t, err)
@@ -242,7 +242,7 @@ func TestNilOptionsChangeNothing(t *testing.T) {
 		_, err = db.SnapshotAt(ports.MaxTimestamp, nil).Get(t.Context(), b("k"))
 		require.NoError(t, err)
 	}, nil)
-	bubble(t, func(t *testing.T, _ *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		require.NoError(t, db.Raw(nil).Put(t.Context(), b("k"), b("v"), nil))
 	}, nil)
 }

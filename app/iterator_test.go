@@ -13,9 +13,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// walk writes what an iterator yields as collect does for a loop.
-func walk(t require.TestingT, it *Iterator) string {
-	pairs := collect(func(yield func(KV, error) bool) {
+// drainIterator consumes an iterator, and formats its pairs and error as formatScan does.
+func drainIterator(t require.TestingT, it *Iterator) string {
+	pairs := formatScan(func(yield func(KV, error) bool) {
 		for it.Next() {
 			yield(KV{Key: it.Key(), Value: it.Value()}, nil)
 		}
@@ -30,8 +30,8 @@ func walk(t require.TestingT, it *Iterator) string {
 	return pairs
 }
 
-// drawScan draws options of scans, wrong ones too.
-func drawScan(t *rapid.T) []ScanOption {
+// drawScanOptions generates random scan options, including invalid options.
+func drawScanOptions(t *rapid.T) []ScanOption {
 	bound := rapid.Custom(func(t *rapid.T) []byte {
 		return []byte(rapid.SampledFrom([]string{"", "k", "k1", "k15", "k3", "k5", "l"}).Draw(t, "bound"))
 	})
@@ -48,13 +48,13 @@ func drawScan(t *rapid.T) []ScanOption {
 	return opts
 }
 
-// An iterator yields what the loop over a scan with the same options yields.
-func TestIteratorsYieldWhatLoopsYield(t *testing.T) {
+// An iterator yields the same pairs as a Scan with the same options.
+func TestIteratorMatchesScan(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		opts := drawScan(rt)
+		opts := drawScanOptions(rt)
 		deleted := rapid.MapOfN(rapid.IntRange(0, 30), rapid.Bool(), 0, 9).Draw(rt, "own writes")
 		var loops, iterators [3]string
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			raw := newCluster().open(t, smallPages()).Raw()
 			var pairs []string
 			for i := range 20 {
@@ -63,8 +63,8 @@ func TestIteratorsYieldWhatLoopsYield(t *testing.T) {
 			}
 			put(t, db, pairs...)
 			tx := begin(t, db)
-			for k, gone := range deleted {
-				if gone {
+			for k, isDeleted := range deleted {
+				if isDeleted {
 					require.NoError(t, tx.Delete(b("k%d", k)))
 				} else {
 					require.NoError(t, tx.Put(b("k%d", k), b("own")))
@@ -72,23 +72,23 @@ func TestIteratorsYieldWhatLoopsYield(t *testing.T) {
 			}
 			s := db.SnapshotAt(tx.StartTS())
 			loops = [3]string{
-				collect(tx.Scan(t.Context(), opts...)), collect(s.Scan(t.Context(), opts...)),
-				collect(raw.Scan(t.Context(), opts...)),
+				formatScan(tx.Scan(t.Context(), opts...)), formatScan(s.Scan(t.Context(), opts...)),
+				formatScan(raw.Scan(t.Context(), opts...)),
 			}
 			iterators = [3]string{
-				walk(t, tx.Iterator(t.Context(), opts...)), walk(t, s.Iterator(t.Context(), opts...)),
-				walk(t, raw.Iterator(t.Context(), opts...)),
+				drainIterator(t, tx.Iterator(t.Context(), opts...)), drainIterator(t, s.Iterator(t.Context(), opts...)),
+				drainIterator(t, raw.Iterator(t.Context(), opts...)),
 			}
 		}, smallPages())
 		require.Equal(rt, loops, iterators)
 	})
 }
 
-// Several iterators can be left where they are. The bubble fails if one of them leaves a
-// goroutine behind, and the client if one leaves an operation.
-func TestIteratorsThatAreLeftHoldNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+// Iterators can be dropped without Close. The synctest bubble fails if one leaks a goroutine, and Client.Close fails if
+// one leaks an operation.
+func TestUnclosedIteratorsLeakNothing(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		tx := begin(t, db)
 		for i := range 20 {
 			it := tx.Iterator(t.Context())
@@ -97,16 +97,16 @@ func TestIteratorsThatAreLeftHoldNothing(t *testing.T) {
 			}
 		}
 		before := c.count(ports.VerbScan)
-		pass(time.Minute)
+		advanceTime(time.Minute)
 		require.Equal(t, before, c.count(ports.VerbScan), "pages that are not asked for are not read")
 		require.NoError(t, tx.Put(b("a"), b("1")), "none of them uses the transaction")
 		require.NoError(t, db.Close(t.Context()))
 	}, smallPages())
 }
 
-func TestIteratorSeesTheWritesThatWereThere(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+func TestIteratorIgnoresLaterWrites(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		tx := begin(t, db)
 		it := tx.Iterator(t.Context())
 		var kept [][]byte
@@ -125,18 +125,18 @@ func TestIteratorSeesTheWritesThatWereThere(t *testing.T) {
 	}, smallPages())
 }
 
-func TestIteratorEnds(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+func TestIteratorStopsOnCloseRollbackAndCancel(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		var zero Iterator
-		require.Empty(t, walk(t, &zero))
+		require.Empty(t, drainIterator(t, &zero))
 
 		tx := begin(t, db)
 		it := tx.Iterator(t.Context())
 		require.Nil(t, it.Key())
 		require.True(t, it.Next())
 		require.NoError(t, it.Close())
-		require.Empty(t, walk(t, it), "closed")
+		require.Empty(t, drainIterator(t, it), "closed")
 
 		it = tx.Iterator(t.Context())
 		require.True(t, it.Next())

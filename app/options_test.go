@@ -10,16 +10,16 @@ import (
 
 // TestNilOptions: a nil option changes nothing, wherever options are taken.
 func TestNilOptions(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		require.NoError(t, db.Update(t.Context(), func(ctx context.Context, tx *Txn) error {
 			return tx.Put(b("k"), b("v"))
 		}, nil))
 		tx, err := db.Begin(t.Context(), nil)
 		require.NoError(t, err)
-		require.Equal(t, "k=v", collect(tx.Scan(t.Context(), nil, Limit(1), nil)))
+		require.Equal(t, "k=v", formatScan(tx.Scan(t.Context(), nil, Limit(1), nil)))
 		snap, err := db.Snapshot(t.Context(), nil)
 		require.NoError(t, err)
-		require.Equal(t, "k=v", collect(snap.Scan(t.Context(), nil)))
+		require.Equal(t, "k=v", formatScan(snap.Scan(t.Context(), nil)))
 		require.NoError(t, db.View(t.Context(), func(ctx context.Context, s *Snapshot) error {
 			v, err := s.Get(ctx, b("k"))
 			require.Equal(t, "v", string(v))
@@ -31,13 +31,13 @@ func TestNilOptions(t *testing.T) {
 		_, err = db.DeleteRange(t.Context(), KeyRange{}, nil, OnProgress(nil))
 		require.NoError(t, err)
 	}, nil, WithLogger(nil), WithObserver(nil))
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw(nil).With(nil, Atomic())
 		require.NoError(t, raw.Put(t.Context(), b("k"), b("v"), nil, TTL(time.Hour), nil))
 		_, err := raw.CompareAndSwap(t.Context(), b("k"), b("v"), b("w"), nil)
 		require.NoError(t, err)
 		_, err = raw.PutIfAbsent(t.Context(), b("l"), b("v"), nil)
 		require.NoError(t, err)
-		require.Equal(t, "k=w l=v", collect(raw.Scan(t.Context(), nil)))
+		require.Equal(t, "k=w l=v", formatScan(raw.Scan(t.Context(), nil)))
 	}, nil)
 }

@@ -13,7 +13,7 @@ import (
 )
 
 func TestRawPoints(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		_, err := raw.Get(t.Context(), b("a"))
 		require.Equal(t, error(ErrNotFound), err)
@@ -35,7 +35,7 @@ func TestRawPoints(t *testing.T) {
 }
 
 func TestRawTTL(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		_, err := raw.TTL(t.Context(), b("a"))
 		require.Equal(t, error(ErrNotFound), err)
@@ -58,7 +58,7 @@ func TestRawTTL(t *testing.T) {
 }
 
 func TestRawBatches(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		require.NoError(t, raw.BatchPut(t.Context(), []KV{
 			{Key: b("b"), Value: b("first"), TTL: time.Minute}, {Key: b("c"), Value: b("3")},
@@ -66,7 +66,7 @@ func TestRawBatches(t *testing.T) {
 		}))
 		got, err := raw.BatchGet(t.Context(), keys("x", "c", "b", "a", "b"))
 		require.NoError(t, err)
-		require.Equal(t, "a= b=last c=3", show(got))
+		require.Equal(t, "a= b=last c=3", formatPairs(got))
 		require.NotNil(t, got[0].Value, "empty is not missing")
 		v, err := got.Get(b("b"))
 		require.NoError(t, err)
@@ -80,7 +80,7 @@ func TestRawBatches(t *testing.T) {
 		require.NoError(t, raw.BatchDelete(t.Context(), keys("b", "x", "b")))
 		got, err = raw.BatchGet(t.Context(), keys("a", "b", "c"))
 		require.NoError(t, err)
-		require.Equal(t, "a= c=3", show(got))
+		require.Equal(t, "a= c=3", formatPairs(got))
 
 		sent := c.count()
 		require.NoError(t, raw.BatchPut(t.Context(), nil))
@@ -97,7 +97,7 @@ func TestRawBatches(t *testing.T) {
 }
 
 func TestRawRanges(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		for i := range 10 {
 			require.NoError(t, raw.Put(t.Context(), b("d%d", i), b("%d", i)))
@@ -114,10 +114,10 @@ func TestRawRanges(t *testing.T) {
 			{"misuse (range)", []ScanOption{Range(b("d2"), b("d1"))}},
 			{"misuse (limit)", []ScanOption{Limit(0)}},
 		} {
-			require.Equal(t, tt.want, collect(raw.Scan(t.Context(), tt.opts...)))
+			require.Equal(t, tt.want, formatScan(raw.Scan(t.Context(), tt.opts...)))
 		}
 		require.NoError(t, raw.DeleteRange(t.Context(), b("d2"), b("d9")))
-		require.Equal(t, "d0 d1 d9 e", collect(raw.Scan(t.Context(), KeysOnly())))
+		require.Equal(t, "d0 d1 d9 e", formatScan(raw.Scan(t.Context(), KeysOnly())))
 
 		sent := c.count()
 		require.NoError(t, raw.DeleteRange(t.Context(), b("d"), b("d")))
@@ -125,12 +125,12 @@ func TestRawRanges(t *testing.T) {
 		require.ErrorIs(t, raw.With(Atomic()).DeleteRange(t.Context(), b("d"), b("e")), ErrMisuse)
 		require.Equal(t, sent, c.count())
 		require.NoError(t, raw.DeleteRange(t.Context(), b("d9"), nil))
-		require.Equal(t, "d0 d1", collect(raw.Scan(t.Context(), KeysOnly())))
+		require.Equal(t, "d0 d1", formatScan(raw.Scan(t.Context(), KeysOnly())))
 	}, smallPages())
 }
 
 func TestRawSwaps(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw(Atomic())
 		swap, err := raw.CompareAndSwap(t.Context(), b("a"), nil, b("1"))
 		require.NoError(t, err)
@@ -165,7 +165,7 @@ func TestRawSwaps(t *testing.T) {
 // Writes that are linearizable with swaps are sent once if their answers are lost; those of a plain view are sent until
 // they are answered.
 func TestRawLosses(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw(Atomic())
 		c.on(ports.VerbRawCompareAndSwap, replyLost)
 		_, err := raw.PutIfAbsent(t.Context(), b("a"), b("1"))
@@ -199,7 +199,7 @@ func TestRawLosses(t *testing.T) {
 }
 
 func TestRawBatchLosses(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		pairs := []KV{{Key: b("b"), Value: b("2")}, {Key: b("a"), Value: b("1")}}
 		c.on(ports.VerbRawBatchPut, requestLost)
@@ -225,13 +225,13 @@ func TestRawBatchLosses(t *testing.T) {
 		_, err = raw.BatchGet(t.Context(), keys("a"))
 		require.ErrorIs(t, err, ErrUnavailable)
 		c.on(ports.VerbRawScan, hung)
-		require.Equal(t, "unavailable ()", collect(raw.Scan(t.Context())))
+		require.Equal(t, "unavailable ()", formatScan(raw.Scan(t.Context())))
 	}, WithDefaultTimeout(2*time.Second))
 }
 
 // Views are values: deriving one changes no other.
 func TestRawViews(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		write := raw.With(ColumnFamily("write"), HighPriority())
 		require.NoError(t, write.Put(t.Context(), b("a"), b("w")))
@@ -248,7 +248,7 @@ func TestRawViews(t *testing.T) {
 // A value that TiKV cannot take is refused before any of it is sent.
 func TestLargeRawValuesAreNotSent(t *testing.T) {
 	for limit, opts := range map[int][]ClientOption{64 << 20: nil, 10: {WithLimits(Limits{Value: 10})}} {
-		bubble(t, func(t *testing.T, c *cluster, db *Client) {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			raw, large := db.Raw(Atomic()), make([]byte, limit+1)
 			_, swapped := raw.CompareAndSwap(t.Context(), b("k"), nil, large)
 			_, compared := raw.CompareAndSwap(t.Context(), b("k"), large, nil)
@@ -267,7 +267,7 @@ func TestLargeRawValuesAreNotSent(t *testing.T) {
 
 // TestOldServer: a command that the store does not know is not supported, and everything else works.
 func TestOldServer(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.on(ports.VerbRawCompareAndSwap, unknown)
 		_, err := db.Raw(Atomic()).CompareAndSwap(t.Context(), b("a"), nil, b("1"))
 		require.ErrorIs(t, err, ErrUnsupported)

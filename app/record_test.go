@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestRecordOptions: a share of 0 is no record, and what is no share is refused.
-func TestRecordOptions(t *testing.T) {
+// A share of 0 disables the audit record. A share outside [0, 1] or a missing writer is rejected.
+func TestWithRecordValidatesShareAndWriter(t *testing.T) {
 	for _, share := range []float64{math.NaN(), -1, 2} {
 		_, err := settingsOf([]ClientOption{WithRecord(io.Discard, share)})
 		require.ErrorIs(t, err, ErrMisuse)
@@ -17,6 +17,7 @@ func TestRecordOptions(t *testing.T) {
 	}
 	_, err := settingsOf([]ClientOption{WithRecord(nil, 1)})
 	require.ErrorIs(t, err, ErrMisuse)
-	bubble(t, func(t *testing.T, c *cluster, db *Client) { require.Nil(t, db.record) }, WithRecord(nil, 0))
-	bubble(t, func(t *testing.T, c *cluster, db *Client) { require.NotNil(t, db.record) }, WithRecord(io.Discard, 0.01))
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { require.Nil(t, db.record) }, WithRecord(nil, 0))
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { require.NotNil(t, db.record) },
+		WithRecord(io.Discard, 0.01))
 }

@@ -29,7 +29,7 @@ func (c *cluster) groupsOf(verb ports.Verb) []string {
 // Every request for which a caller waits names the resource group. What comes after the commit of the primary does not:
 // other transactions may wait for it.
 func TestRequestsOfATransactionNameItsResourceGroup(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, _ *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		knobs := sm.DefaultKnobs()
 		knobs.CommitBatchBytes = 1
 		db := c.open(t, WithKnobs(knobs), WithResourceGroup("web"))
@@ -56,7 +56,7 @@ func TestRequestsOfATransactionNameItsResourceGroup(t *testing.T) {
 }
 
 func TestResourceGroupOfTheClient(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, _ *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		db := c.open(t, WithResourceGroup("web"))
 		snap, err := db.Snapshot(t.Context())
 		require.NoError(t, err)
@@ -75,7 +75,7 @@ func TestResourceGroupOfTheClient(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"cleaner"}, slices.Compact(c.groupsOf(ports.VerbScan)))
 	})
-	bubble(t, func(t *testing.T, c *cluster, _ *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		raw := c.open(t, WithResourceGroup("web")).Raw()
 		require.NoError(t, raw.Put(t.Context(), b("a"), b("1")))
 		require.NoError(t, raw.With(ResourceGroup("etl")).Put(t.Context(), b("a"), b("1")))
@@ -122,7 +122,7 @@ func (c *cluster) limited(t *testing.T, fill float64, opts ...ClientOption) (*Cl
 }
 
 func TestThrottled(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, _ *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		db, _ := c.limited(t, 1)
 		raw, began := db.Raw(), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
@@ -149,7 +149,7 @@ func TestThrottled(t *testing.T) {
 
 // Stores do not know the priority of a keyspace's group, so each request has it.
 func TestRequestsHaveThePriorityOfTheirGroup(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, _ *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		db, _ := c.limited(t, 100)
 		require.NoError(t, db.Raw().Put(t.Context(), b("a"), b("1")))
 		c.mu.Lock()
@@ -166,7 +166,7 @@ func (w *waits) OnPause(_ context.Context, p ports.Pause) { w.list = append(w.li
 // A transaction waits for tokens before its first request to a region, and never between its prewrites and its commit.
 // What it costs is in its report, and reaches PD.
 func TestTransactionsPay(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, _ *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		var cost Cost
 		hook := &waits{}
 		db, pd := c.limited(t, 2, WithHooks(hook))

@@ -14,15 +14,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// small pages make scans read several of them.
+// smallPages sets the first page size to 3, so that short scans read several pages.
 func smallPages() ClientOption {
 	k := sm.DefaultKnobs()
 	k.ScanPage = 3
 	return WithKnobs(k)
 }
 
-// digits commits d0 to d9.
-func digits(t *testing.T, db *Client) {
+// putDigits commits the keys d0 to d9.
+func putDigits(t *testing.T, db *Client) {
 	var pairs []string
 	for i := range 10 {
 		pairs = append(pairs, fmt.Sprintf("d%d=%d", i, i))
@@ -30,9 +30,8 @@ func digits(t *testing.T, db *Client) {
 	put(t, db, pairs...)
 }
 
-// collect writes what a scan yields as "key=value key=value", ending with the error's
-// code.
-func collect(seq func(func(KV, error) bool)) string {
+// formatScan formats the pairs of a scan as "key=value key=value". An error is formatted as its code and argument.
+func formatScan(seq func(func(KV, error) bool)) string {
 	var texts []string
 	for kv, err := range seq {
 		switch {
@@ -47,9 +46,9 @@ func collect(seq func(func(KV, error) bool)) string {
 	return strings.Join(texts, " ")
 }
 
-func TestScan(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+func TestScanAppliesOptionsAndOwnWrites(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		put(t, db, "c=before", "e=after")
 		tx := begin(t, db)
 		require.NoError(t, tx.Delete(b("d3")))
@@ -81,28 +80,29 @@ func TestScan(t *testing.T) {
 			{"misuse (Sample)", []ScanOption{Sample(0)}},
 			{"misuse (Sample)", []ScanOption{Sample(2)}},
 		} {
-			require.Equal(t, tt.want, collect(tx.Scan(t.Context(), tt.opts...)))
+			require.Equal(t, tt.want, formatScan(tx.Scan(t.Context(), tt.opts...)))
 		}
 		scan := tx.Scan(t.Context(), Prefix(b("d4")))
-		require.Equal(t, "d4=4 d45=own", collect(scan))
-		require.Equal(t, "d4=4 d45=own", collect(scan), "each loop begins anew")
-		require.Equal(t, "d4=4", collect(db.SnapshotAt(tx.StartTS()).Scan(t.Context(), Prefix(b("d4")))))
+		require.Equal(t, "d4=4 d45=own", formatScan(scan))
+		require.Equal(t, "d4=4 d45=own", formatScan(scan), "each loop starts from the beginning")
+		require.Equal(t, "d4=4", formatScan(db.SnapshotAt(tx.StartTS()).Scan(t.Context(), Prefix(b("d4")))))
 	}, smallPages())
 }
 
-// What is known to be empty or wrong is not sent.
-func TestScanOfNothingSendsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+// A scan of an empty range, or with invalid options, sends no request.
+func TestEmptyOrInvalidScanSendsNothing(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		for _, opts := range [][]ScanOption{{Range(b("a"), b("a"))}, {Range(b("b"), b("a"))}, {Limit(0)}} {
-			collect(tx.Scan(t.Context(), opts...))
+			formatScan(tx.Scan(t.Context(), opts...))
 		}
 		require.Zero(t, c.count())
 	})
 }
 
-// Pages of short pairs grow to four times their first length. Long pairs, and pages that are not full, change that.
-func TestPagesGrow(t *testing.T) {
+// Pages of small pairs grow to four times the initial size. Large pairs shrink the pages again, and a partial page does
+// not grow them.
+func TestScanPageSizeAdaptsToPairSize(t *testing.T) {
 	s := scan{pageLimit: 256, minPage: 256, maxPage: 1024}
 	for _, page := range []struct{ pairs, length, next int }{
 		{256, 100, 512}, {512, 100, 1024}, {1024, 100, 1024}, {10, 100, 1024}, {0, 0, 1024},
@@ -116,22 +116,23 @@ func TestPagesGrow(t *testing.T) {
 		require.Equal(t, page.next, s.pageLimit, "%+v", page)
 	}
 
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		var pairs []string
 		for i := range 50 {
 			pairs = append(pairs, fmt.Sprintf("d%02d=%d", i, i))
 		}
 		put(t, db, pairs...)
 		tx := begin(t, db)
-		require.Equal(t, strings.Join(pairs, " "), collect(tx.Scan(t.Context())))
+		require.Equal(t, strings.Join(pairs, " "), formatScan(tx.Scan(t.Context())))
 		require.Equal(t, 6, c.count(ports.VerbScan), "3, 6, 12, 12, 12 and 5 pairs")
 	}, smallPages())
 }
 
-// The loop sees the buffer as it was when it began, may write, and owns what it gets.
-func TestScanLoopWrites(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+// The loop body may write to the transaction and modify the pairs. The scan sees the write buffer as it was when the
+// loop began.
+func TestScanIgnoresWritesOfItsLoop(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("d55"), b("own")))
 		seen := ""
@@ -145,14 +146,14 @@ func TestScanLoopWrites(t *testing.T) {
 		}
 		require.Equal(t, "d0 d1 d2 d3 d4 d5 d55 d6 d7 d8 d9 ", seen)
 		require.Equal(t, "d0x d1x d2x d3x d4x d55x d5x d6x d7x d8x d9x",
-			collect(tx.Scan(t.Context(), KeysOnly())))
+			formatScan(tx.Scan(t.Context(), KeysOnly())))
 	}, smallPages())
 }
 
-// Leaving the loop leaves nothing behind: no further page is read.
-func TestScanBreak(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+// After a break, the scan reads no further page and no longer uses the transaction.
+func TestScanReadsNoPageAfterBreak(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		tx := begin(t, db)
 		for kv, err := range tx.Scan(t.Context()) {
 			require.NoError(t, err)
@@ -160,20 +161,20 @@ func TestScanBreak(t *testing.T) {
 				break
 			}
 		}
-		pass(time.Second)
+		advanceTime(time.Second)
 		require.Equal(t, 1, c.count(ports.VerbScan))
 		require.NoError(t, tx.Put(b("a"), b("1")), "the scan does not use the transaction any more")
 
 		for range tx.Scan(t.Context(), Limit(2)) {
 			continue
 		}
-		require.Equal(t, 2, c.count(ports.VerbScan), "a page is no longer than what is wanted")
+		require.Equal(t, 2, c.count(ports.VerbScan), "a scan with a small limit needs one request")
 	}, smallPages())
 }
 
-func TestScanFails(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+func TestScanEndsWithErrorOfFailedPage(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		s := db.SnapshotAt(begin(t, db).StartTS())
 		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
@@ -191,10 +192,10 @@ func TestScanFails(t *testing.T) {
 	}, smallPages())
 }
 
-// When the client is closed, the loop gets the rest of its page, and then the error.
-func TestScanOfAClosedClient(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+// After the client is closed, the loop yields the rest of its page, and then ErrClosed.
+func TestScanFailsAfterClientClose(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		s := db.SnapshotAt(begin(t, db).StartTS())
 		var errs []error
 		for _, err := range s.Scan(t.Context()) {
@@ -210,10 +211,10 @@ func TestScanOfAClosedClient(t *testing.T) {
 	}, smallPages())
 }
 
-// A transaction that ends ends its scans.
-func TestScanOfAnEndedTransaction(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+// A scan fails with ErrFinished after a rollback, both within a page and between pages.
+func TestScanFailsAfterRollback(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		tx := begin(t, db)
 		var errs []error
 		for _, err := range tx.Scan(t.Context()) {
@@ -228,7 +229,7 @@ func TestScanOfAnEndedTransaction(t *testing.T) {
 		n := 0
 		for _, err := range tx.Scan(t.Context()) {
 			errs = append(errs, err)
-			if n++; n == 3 { // the page is used up: the next thing is a request
+			if n++; n == 3 { // the page is exhausted, so the next pair needs a request
 				require.NoError(t, tx.Rollback(t.Context()))
 			}
 		}
@@ -237,9 +238,9 @@ func TestScanOfAnEndedTransaction(t *testing.T) {
 	}, smallPages())
 }
 
-func TestScanBesideACommit(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		digits(t, db)
+func TestScanDuringCommitIsConcurrentUse(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		putDigits(t, db)
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("x"), b("1")))
 		done := make(chan error, 1)
@@ -260,8 +261,8 @@ func TestScanBesideACommit(t *testing.T) {
 	}, smallPages())
 }
 
-func TestUnreadableTimestamps(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestInvalidSnapshotReadsAreRejected(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		for _, ts := range []ports.Timestamp{0, 1 << 63, ports.MaxTimestamp - 1} {
 			_, err := db.SnapshotAt(ts).Get(t.Context(), b("a"))
 			require.ErrorIs(t, err, ErrMisuse)
@@ -272,17 +273,17 @@ func TestUnreadableTimestamps(t *testing.T) {
 		require.ErrorIs(t, err, ErrMisuse)
 		newest := db.SnapshotAt(ports.MaxTimestamp)
 		_, err = newest.BatchGet(t.Context(), keys("a"))
-		require.ErrorIs(t, err, ErrMisuse, "no consistent state of several keys is the newest")
-		require.ErrorContains(t, err, "db.Snapshot", "what to use in its place")
-		require.Equal(t, "misuse (timestamp)", collect(newest.Scan(t.Context())))
+		require.ErrorIs(t, err, ErrMisuse, "several keys cannot be read consistently at MaxTimestamp")
+		require.ErrorContains(t, err, "db.Snapshot", "the error names the alternative")
+		require.Equal(t, "misuse (timestamp)", formatScan(newest.Scan(t.Context())))
 		require.Zero(t, c.count())
 	})
 }
 
-// A worker takes the first of its jobs and deletes it, again and again in one
-// transaction: what it has deleted itself costs no further requests.
-func TestTakingJobsAsksOnceForEach(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+// A worker repeatedly reads its first job and deletes it, in one transaction. The keys that it has deleted cost no
+// additional requests.
+func TestScanSkipsOwnDeletesWithoutExtraRequests(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		const jobs = 100
 		var pairs []string
 		for i := range jobs {
@@ -299,6 +300,6 @@ func TestTakingJobsAsksOnceForEach(t *testing.T) {
 			}
 		}
 		require.Equal(t, jobs, c.count(ports.VerbScan)-before)
-		require.Empty(t, collect(tx.Scan(t.Context())))
+		require.Empty(t, formatScan(tx.Scan(t.Context())))
 	})
 }

@@ -15,9 +15,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// bubble runs a test in virtual time, with a cluster and a client. A goroutine that
-// the client leaves behind fails the test.
-func bubble(t *testing.T, run func(t *testing.T, c *cluster, db *Client), opts ...ClientOption) {
+// withCluster runs a test in a synctest bubble, with a fake cluster and a client. The test fails if the client leaks a
+// goroutine.
+func withCluster(t *testing.T, run func(t *testing.T, c *cluster, db *Client), opts ...ClientOption) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
@@ -25,9 +25,9 @@ func bubble(t *testing.T, run func(t *testing.T, c *cluster, db *Client), opts .
 	})
 }
 
-// pass lets virtual time pass. It is called inside bubbles only, whose clock moves on at once when all goroutines wait:
-// no test of this package waits in real time.
-func pass(d time.Duration) { time.Sleep(d) }
+// advanceTime advances the virtual clock. It is called only inside synctest bubbles, whose clock jumps ahead once all
+// goroutines are blocked, so no test in this package sleeps in real time.
+func advanceTime(d time.Duration) { time.Sleep(d) }
 
 // begin starts a transaction.
 func begin(t *testing.T, db *Client) *Txn {
@@ -51,8 +51,8 @@ func put(t *testing.T, db *Client, pairs ...string) {
 	}))
 }
 
-// show writes pairs as "key=value key=value".
-func show(pairs Pairs) string {
+// formatPairs formats pairs as "key=value key=value".
+func formatPairs(pairs Pairs) string {
 	var texts []string
 	for _, kv := range pairs {
 		texts = append(texts, string(kv.Key)+"="+string(kv.Value))
@@ -68,8 +68,8 @@ func keys(list ...string) [][]byte {
 	return all
 }
 
-func TestCommitIsRead(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestCommitIsVisibleFromItsTimestamp(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		defer func() { require.NoError(t, tx.Rollback(t.Context()), "rollback after commit is harmless") }()
 		require.NoError(t, tx.Put(b("a"), b("1")))
@@ -83,7 +83,7 @@ func TestCommitIsRead(t *testing.T) {
 		require.Equal(t, commit.TS, at.TS())
 		got, err := at.BatchGet(t.Context(), keys("b", "a", "c", "a"))
 		require.NoError(t, err)
-		require.Equal(t, "a=1 b=2", show(got))
+		require.Equal(t, "a=1 b=2", formatPairs(got))
 		_, err = db.SnapshotAt(commit.TS-1).Get(t.Context(), b("a"))
 		require.Equal(t, error(ErrNotFound), err)
 		v, err := db.SnapshotAt(ports.MaxTimestamp).Get(t.Context(), b("a"))
@@ -93,7 +93,7 @@ func TestCommitIsRead(t *testing.T) {
 }
 
 func TestEmptyCommitSendsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		commit, err := tx.Commit(t.Context())
 		require.NoError(t, err)
@@ -108,7 +108,7 @@ func TestEmptyCommitSendsNothing(t *testing.T) {
 }
 
 func TestTxnReadsItsOwnWrites(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "a=1", "b=2", "c=3")
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("own")))
@@ -122,7 +122,7 @@ func TestTxnReadsItsOwnWrites(t *testing.T) {
 		copy(v, "xxx")
 		v, err = tx.Get(t.Context(), b("a"))
 		require.NoError(t, err)
-		require.Equal(t, "own", string(v), "what is returned belongs to the caller")
+		require.Equal(t, "own", string(v), "the caller owns the returned value")
 		_, err = tx.Get(t.Context(), b("b"))
 		require.Equal(t, error(ErrNotFound), err)
 		require.Equal(t, sent, c.count(), "own writes are read from memory")
@@ -132,18 +132,18 @@ func TestTxnReadsItsOwnWrites(t *testing.T) {
 		require.Equal(t, "3", string(v))
 		got, err := tx.BatchGet(t.Context(), keys("e", "d", "c", "b", "a"))
 		require.NoError(t, err)
-		require.Equal(t, "a=own c=3 d=new", show(got))
+		require.Equal(t, "a=own c=3 d=new", formatPairs(got))
 		got, err = tx.BatchGet(t.Context(), keys("d"))
 		require.NoError(t, err)
-		require.Equal(t, "d=new", show(got))
+		require.Equal(t, "d=new", formatPairs(got))
 		got, err = tx.BatchGet(t.Context(), nil)
 		require.NoError(t, err)
 		require.Empty(t, got)
 	})
 }
 
-func TestSavepoints(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestSavepointRollbackUndoesLaterWrites(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("1")))
 		outer := tx.Savepoint()
@@ -157,7 +157,7 @@ func TestSavepoints(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, "1", string(v))
 
-		require.ErrorIs(t, inner.Rollback(), ErrMisuse, "undone with what came after the outer one")
+		require.ErrorIs(t, inner.Rollback(), ErrMisuse, "the outer rollback invalidates the inner savepoint")
 		require.ErrorIs(t, Savepoint{}.Rollback(), ErrMisuse)
 		require.NoError(t, tx.Rollback(t.Context()))
 		require.ErrorIs(t, outer.Rollback(), ErrFinished)
@@ -165,8 +165,8 @@ func TestSavepoints(t *testing.T) {
 	})
 }
 
-func TestConflict(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestWriteConflictAbortsCommit(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		put(t, db, "a=other")
 		require.NoError(t, tx.Put(b("a"), b("mine")))
@@ -183,8 +183,8 @@ func TestConflict(t *testing.T) {
 	})
 }
 
-func TestInsertOfAnExistingKey(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestInsertOfExistingKeyFails(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "a=there")
 		tx := begin(t, db)
 		require.NoError(t, tx.Insert(b("a"), b("mine")))
@@ -203,10 +203,10 @@ func TestInsertOfAnExistingKey(t *testing.T) {
 	})
 }
 
-// The reply to the request that decides the commit is lost, and the store is gone: the client cannot find out whether
-// it took effect.
+// The response to the primary's commit request is lost on every attempt, so the client cannot determine whether the
+// commit was applied.
 func TestLostCommitIsUnknown(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("1")))
 		c.on(ports.VerbCommit, replyLost)
@@ -230,15 +230,15 @@ func TestLostCommitIsUnknown(t *testing.T) {
 	}, WithDefaultTimeout(5*time.Second))
 }
 
-// Before the commit point the end of the context aborts.
+// Cancelling the context before the commit point aborts the transaction.
 func TestCancelledPrewriteIsAborted(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("1")))
 		c.on(ports.VerbPrewrite, hung)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
-			pass(10 * time.Millisecond)
+			advanceTime(10 * time.Millisecond)
 			cancel()
 		}()
 		_, err := tx.Commit(ctx)
@@ -248,16 +248,16 @@ func TestCancelledPrewriteIsAborted(t *testing.T) {
 	})
 }
 
-// After the commit point cancelling only stops the waiting.
+// Cancelling the context after the commit request was sent only stops the wait.
 func TestCancelledCommitIsUnknown(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("1")))
 		c.on(ports.VerbCommit, hung)
 		ctx, cancel := context.WithCancel(t.Context())
 		go func() {
 			for c.count(ports.VerbCommit) == 0 {
-				pass(latency)
+				advanceTime(latency)
 			}
 			cancel()
 		}()
@@ -268,8 +268,8 @@ func TestCancelledCommitIsUnknown(t *testing.T) {
 	})
 }
 
-func TestEndedContextSendsNothing(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestCancelledContextSendsNothing(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("1")))
 		ctx, cancel := context.WithCancel(t.Context())
@@ -283,14 +283,14 @@ func TestEndedContextSendsNothing(t *testing.T) {
 	})
 }
 
-func TestUseAfterTheEnd(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestFinishedTxnRejectsCalls(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("1")))
 		_, err := tx.Commit(t.Context())
 		require.NoError(t, err)
 		sent := c.count()
-		for name, err := range everyUse(t, tx) {
+		for name, err := range callAllMethods(t, tx) {
 			require.ErrorIs(t, err, ErrFinished, name)
 			require.ErrorIs(t, err, ErrMisuse, name)
 		}
@@ -302,8 +302,8 @@ func TestUseAfterTheEnd(t *testing.T) {
 	})
 }
 
-// everyUse makes every call but Commit and Rollback and returns the errors.
-func everyUse(t *testing.T, tx *Txn) map[string]error {
+// callAllMethods calls the transaction's reads, writes and Savepoint, and returns their errors by name.
+func callAllMethods(t *testing.T, tx *Txn) map[string]error {
 	_, get := tx.Get(t.Context(), b("a"))
 	_, batchGet := tx.BatchGet(t.Context(), keys("a"))
 	var scan error
@@ -316,10 +316,9 @@ func everyUse(t *testing.T, tx *Txn) map[string]error {
 	}
 }
 
-// While one goroutine waits in a commit, another one's use of the transaction is an
-// error, not a race.
-func TestConcurrentUse(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+// While one goroutine is committing, calls from another goroutine return an error and cause no data race.
+func TestCallsDuringCommitAreRejected(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("1")))
 		done := make(chan error)
@@ -328,20 +327,20 @@ func TestConcurrentUse(t *testing.T) {
 			done <- err
 		}()
 		synctest.Wait()
-		for name, err := range everyUse(t, tx) {
+		for name, err := range callAllMethods(t, tx) {
 			require.ErrorIs(t, err, ErrConcurrentUse, name)
 			require.ErrorIs(t, err, ErrMisuse, name)
 		}
 		_, err := tx.Commit(t.Context())
 		require.ErrorIs(t, err, ErrConcurrentUse)
-		require.Equal(t, Unknown, OutcomeOf(err), "it is the other goroutine's to know")
+		require.Equal(t, Unknown, OutcomeOf(err), "the other goroutine's commit is still running")
 		require.ErrorIs(t, tx.Rollback(t.Context()), ErrConcurrentUse)
 		require.NoError(t, <-done)
 	})
 }
 
-func TestConcurrentReads(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestConcurrentReadsSucceedAndExcludeWrites(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "a=1", "b=2")
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("c"), b("3")))
@@ -357,7 +356,7 @@ func TestConcurrentReads(t *testing.T) {
 			}()
 		}
 		synctest.Wait()
-		require.ErrorIs(t, tx.Put(b("a"), b("1")), ErrConcurrentUse, "a write beside reads")
+		require.ErrorIs(t, tx.Put(b("a"), b("1")), ErrConcurrentUse, "a write during reads")
 		_, err := tx.Commit(t.Context())
 		require.ErrorIs(t, err, ErrConcurrentUse)
 		for range readers {
@@ -367,9 +366,9 @@ func TestConcurrentReads(t *testing.T) {
 	})
 }
 
-func TestWritesAreChecked(t *testing.T) {
+func TestInvalidKeysAndValuesAreRejected(t *testing.T) {
 	limits := WithLimits(Limits{Key: 4, Entry: 8, Txn: 12})
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		for _, tt := range []struct {
 			err         error
@@ -407,8 +406,8 @@ func TestWritesAreChecked(t *testing.T) {
 		(&Txn{snapshot: Snapshot{client: &Client{}}}).bufferError("x", nil, nil, 99).Error())
 }
 
-func TestTxnOptions(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestTxnOptionsReachRequestHeaders(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx, err := db.Begin(t.Context(),
 			LowPriority(), NotFillCache(), RequestSource("etl"), HighPriority(), ResourceTag(b("t")))
 		require.NoError(t, err)
@@ -430,14 +429,14 @@ func TestTxnOptions(t *testing.T) {
 	})
 }
 
-// TiKV's limit is on encoded keys, and lower than that of raw ones: what it would refuse
-// at the commit is refused by the write. Reads of longer keys are allowed.
-func TestLongKeysAreRefusedWhenTheyAreWritten(t *testing.T) {
+// TiKV's size limit applies to encoded keys, so transactional keys must be shorter than raw keys. A write rejects a key
+// that TiKV would reject at the commit. Reads of longer keys are allowed.
+func TestLongKeysAreRejectedOnWrite(t *testing.T) {
 	longest := bytes.Repeat(b("k"), key.DefaultLongest)
 	longer := append(bytes.Clone(longest), 'k')
 	require.LessOrEqual(t, len(key.AppendMemcomparable(nil, longest)), 8<<10)
 	require.Greater(t, len(key.AppendMemcomparable(nil, longer)), 8<<10)
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(longest, b("v")))
 		for _, err := range []error{tx.Put(longer, b("v")), tx.Insert(longer, b("v")), tx.Delete(longer)} {
@@ -447,7 +446,7 @@ func TestLongKeysAreRefusedWhenTheyAreWritten(t *testing.T) {
 		_, err := tx.Get(t.Context(), longer)
 		require.ErrorIs(t, err, ErrNotFound)
 	})
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		require.NoError(t, begin(t, db).Put(longer, b("v")))
 	}, WithLimits(Limits{Key: 10_000}))
 }

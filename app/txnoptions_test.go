@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// What a transaction writes has its label.
-func TestTxnSource(t *testing.T) {
+// Prewrite requests carry the TxnSource of the client's defaults, unless the transaction sets its own.
+func TestTxnSourceIsSentWithPrewrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
 		db := c.open(t, WithTxnDefaults(TxnSource(7)))

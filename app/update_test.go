@@ -13,9 +13,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Every increment counts, however many meet.
-func TestUpdateRunsConflictsAgain(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+// Concurrent increments of one key conflict, and Update retries them until none is lost.
+func TestUpdateRetriesConflicts(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		const workers, each = 4, 10
 		runs := make(chan int)
 		errs := make(chan error)
@@ -37,13 +37,13 @@ func TestUpdateRunsConflictsAgain(t *testing.T) {
 			}()
 		}
 		ran := 0
-		for left := workers; left > 0; {
+		for running := workers; running > 0; {
 			select {
 			case <-runs:
 				ran++
 			case err := <-errs:
 				require.NoError(t, err)
-				left--
+				running--
 			}
 		}
 		v, err := db.SnapshotAt(ports.MaxTimestamp).Get(t.Context(), b("n"))
@@ -53,12 +53,12 @@ func TestUpdateRunsConflictsAgain(t *testing.T) {
 	})
 }
 
-// overrun is the time that the function of a conflicting Update takes with a context
-// of its own.
-const overrun = 10 * latency
+// overrunSlack is the time by which Update may exceed its deadline, because the function from conflictingWrite uses its
+// own context.
+const overrunSlack = 10 * latency
 
-// conflicting writes a key that another transaction has written since.
-func conflicting(t *testing.T, db *Client, runs *atomic.Int64) func(context.Context, *Txn) error {
+// conflictingWrite returns a function for Update whose commit always meets a write conflict.
+func conflictingWrite(t *testing.T, db *Client, runs *atomic.Int64) func(context.Context, *Txn) error {
 	return func(_ context.Context, tx *Txn) error {
 		runs.Add(1)
 		put(t, db, "a=other")
@@ -67,13 +67,13 @@ func conflicting(t *testing.T, db *Client, runs *atomic.Int64) func(context.Cont
 }
 
 func TestUpdateGivesUpAtTheDeadline(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		var runs atomic.Int64
 		ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 		defer cancel()
 		began := time.Now()
-		err := db.Update(ctx, conflicting(t, db, &runs))
-		require.LessOrEqual(t, time.Since(began), 3*time.Second+overrun)
+		err := db.Update(ctx, conflictingWrite(t, db, &runs))
+		require.LessOrEqual(t, time.Since(began), 3*time.Second+overrunSlack)
 		require.Equal(t, Aborted, OutcomeOf(err))
 		require.Greater(t, runs.Load(), int64(3))
 		var e *Error
@@ -82,18 +82,18 @@ func TestUpdateGivesUpAtTheDeadline(t *testing.T) {
 
 		runs.Store(0)
 		began = time.Now()
-		err = db.Update(context.Background(), conflicting(t, db, &runs))
-		require.LessOrEqual(t, time.Since(began), 5*time.Second+overrun, "the default timeout bounds all runs together")
+		err = db.Update(context.Background(), conflictingWrite(t, db, &runs))
+		require.LessOrEqual(t, time.Since(began), 5*time.Second+overrunSlack, "the default timeout bounds all runs together")
 		require.Greater(t, runs.Load(), int64(3))
 		require.Equal(t, Aborted, OutcomeOf(err))
 	}, WithDefaultTimeout(5*time.Second))
 }
 
-func TestUpdateCancelledBetweenRuns(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestUpdateCancelledBetweenAttemptsIsAborted(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		ctx, cancel := context.WithCancel(t.Context())
 		var runs atomic.Int64
-		conflict := conflicting(t, db, &runs)
+		conflict := conflictingWrite(t, db, &runs)
 		err := db.Update(ctx, func(ctx context.Context, tx *Txn) error {
 			if runs.Load() == 8 {
 				cancel()
@@ -106,35 +106,35 @@ func TestUpdateCancelledBetweenRuns(t *testing.T) {
 	})
 }
 
-// The pause before another run ends with the context, and the error tells both why it
-// ended and what had happened.
-func TestUpdateCancelledWhilePausing(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		why := errors.New("enough")
+// Cancelling the context interrupts the backoff between attempts. The error has both the cause of the cancellation and
+// the previous conflict.
+func TestUpdateCancelledInBackoffReportsBothCauses(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		cause := errors.New("enough")
 		ctx, cancel := context.WithCancelCause(t.Context())
 		defer cancel(nil)
 		var runs atomic.Int64
-		conflict := conflicting(t, db, &runs)
+		conflict := conflictingWrite(t, db, &runs)
 		go func() {
 			for {
 				sent, ran := c.count(), runs.Load()
-				pass(7 * latency) // longer than any request takes: a pause
+				advanceTime(7 * latency) // longer than any request, so no progress means a backoff
 				if ran > 5 && runs.Load() == ran && c.count() == sent {
-					cancel(why)
+					cancel(cause)
 					return
 				}
 			}
 		}()
 		err := db.Update(ctx, conflict)
 		require.ErrorIs(t, err, ErrCancelled)
-		require.ErrorIs(t, err, why)
+		require.ErrorIs(t, err, cause)
 		require.ErrorIs(t, err, ErrConflict)
 		require.Equal(t, Aborted, OutcomeOf(err))
 	})
 }
 
 func TestUpdateStopsAtUnknown(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.on(ports.VerbCommit, replyLost)
 		runs := 0
 		err := db.Update(t.Context(), func(_ context.Context, tx *Txn) error {
@@ -147,24 +147,24 @@ func TestUpdateStopsAtUnknown(t *testing.T) {
 }
 
 func TestUpdateReturnsTheFunctionsError(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		own := errors.New("not enough money")
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		fnErr := errors.New("not enough money")
 		var escaped *Txn
 		err := db.Update(t.Context(), func(_ context.Context, tx *Txn) error {
 			escaped = tx
-			return errors.Join(tx.Put(b("a"), b("1")), own)
+			return errors.Join(tx.Put(b("a"), b("1")), fnErr)
 		})
-		require.ErrorIs(t, err, own)
-		err = db.Update(t.Context(), func(context.Context, *Txn) error { return own })
-		require.True(t, err == own, "as it is")
+		require.ErrorIs(t, err, fnErr)
+		err = db.Update(t.Context(), func(context.Context, *Txn) error { return fnErr })
+		require.True(t, err == fnErr, "the error is returned unchanged")
 		require.Equal(t, Aborted, OutcomeOf(err))
 		require.ErrorIs(t, escaped.Put(b("a"), b("1")), ErrFinished)
 		require.Zero(t, c.count())
 	})
 }
 
-func TestUpdatePanics(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestUpdateRollsBackOnPanic(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		var escaped *Txn
 		require.PanicsWithValue(t, "bug", func() {
 			_ = db.Update(t.Context(), func(_ context.Context, tx *Txn) error {
@@ -182,9 +182,9 @@ func TestUpdatePanics(t *testing.T) {
 	})
 }
 
-// The transaction is Update's to end.
-func TestUpdateEndsTheTransaction(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+// Commit and Rollback are rejected inside Update's function, and the transaction is finished when Update returns.
+func TestOnlyUpdateFinishesItsTransaction(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		var escaped *Txn
 		require.NoError(t, db.Update(t.Context(), func(ctx context.Context, tx *Txn) error {
 			escaped = tx
@@ -197,27 +197,27 @@ func TestUpdateEndsTheTransaction(t *testing.T) {
 	})
 }
 
-// Update returns an error if its function leaves a goroutine behind in the transaction.
-func TestUpdateWithAReadLeftBehind(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
-		left := make(chan error, 1)
+// Update fails if its function returns while a goroutine is still reading from the transaction.
+func TestUpdateFailsWhileAReadIsRunning(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		readErr := make(chan error, 1)
 		err := db.Update(t.Context(), func(ctx context.Context, tx *Txn) error {
 			err := tx.Put(b("a"), b("1"))
 			go func() {
 				_, err := tx.Get(ctx, b("b"))
-				left <- err
+				readErr <- err
 			}()
 			synctest.Wait()
 			return err
 		})
 		require.ErrorIs(t, err, ErrConcurrentUse)
 		require.Equal(t, Aborted, OutcomeOf(err))
-		require.Equal(t, error(ErrNotFound), <-left)
+		require.Equal(t, error(ErrNotFound), <-readErr)
 	})
 }
 
-func TestUpdateWithoutPD(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestUpdateTimesOutWithoutPD(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.silence(true)
 		began := time.Now()
 		err := db.Update(t.Context(), func(context.Context, *Txn) error { return nil })
@@ -228,18 +228,18 @@ func TestUpdateWithoutPD(t *testing.T) {
 	}, WithDefaultTimeout(time.Second))
 }
 
-func TestView(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+func TestViewReadsOneSnapshotAndReturnsError(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "a=1")
-		own := errors.New("own")
+		fnErr := errors.New("own")
 		err := db.View(t.Context(), func(ctx context.Context, s *Snapshot) error {
 			put(t, db, "a=2")
 			v, err := s.Get(ctx, b("a"))
 			require.NoError(t, err)
 			require.Equal(t, "1", string(v), "a snapshot does not move")
-			return own
+			return fnErr
 		}, LowPriority())
-		require.True(t, err == own)
+		require.True(t, err == fnErr)
 		require.ErrorIs(t, db.View(t.Context(), nil), ErrMisuse)
 		require.ErrorIs(t, db.Update(t.Context(), nil), ErrMisuse)
 	})

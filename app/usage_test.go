@@ -10,10 +10,10 @@ import (
 
 // What a call holds is held no longer than it takes; what it has learnt stays for a while.
 func TestUsage(t *testing.T) {
-	bubble(t, func(t *testing.T, c *cluster, db *Client) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		require.Equal(t, Usage{}, db.Usage())
 		put(t, db, "a=1")
-		pass(time.Second)
+		advanceTime(time.Second)
 		require.Equal(t, Usage{Regions: db.Usage().Regions}, db.Usage())
 		require.Positive(t, db.Usage().Regions)
 		c.all(hung)
@@ -24,7 +24,7 @@ func TestUsage(t *testing.T) {
 			_, err := db.SnapshotAt(1).Get(ctx, b("a"))
 			require.ErrorIs(t, err, context.Canceled)
 		}()
-		pass(time.Second)
+		advanceTime(time.Second)
 		require.Equal(t, 1, db.Usage().Operations)
 		cancel()
 		<-done

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The store of this package does not know commit timestamps, as old ones do not: it ignores the question for them.
+// Like an old TiKV, this package's fake store ignores the request for commit timestamps.
 func TestOldStoresReturnNoCommitTimestamps(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db := newCluster().open(t)
