@@ -8,28 +8,28 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Batch is one raw command on many keys: get, put or delete. The keys are split
-// by region and size, and the requests go out over worker slots.
+// Batch runs one raw command on many keys: get, put or delete. It splits the keys by region and size, and sends the
+// requests concurrently.
 //
 //	idle ──Start──▶ working ──all answered, or the first failure drained──▶ finished
 //
-// After a failure nothing is sent any more, not even again, but requests in flight are
-// awaited, so that each key's outcome is known as well as it can be.
+// After a failure no request is sent or retried. Requests in flight are still awaited, so that each key's outcome is as
+// precise as possible.
 type Batch struct {
 	verb     ports.Verb
 	deadline ports.Instant
 	options  Options
-	// pairs are those of a put.
+	// pairs is the input of a put.
 	pairs []ports.KV `fp:"shared"`
 	state batchState
-	// fan has the keys, the requests, and the first failure.
+	// fan holds the keys, the requests and the first failure.
 	fan fanout.Engine[batchRequest]
 
-	got      []ports.KV
+	results  []ports.KV
 	outcomes []Outcome
 }
 
-// batchRequest is memory for the request of each verb.
+// batchRequest is a worker's storage for the request of each command type.
 type batchRequest struct {
 	get    ports.RawBatchGetRequest    `fp:"-"`
 	put    ports.RawBatchPutRequest    `fp:"-"`
@@ -46,7 +46,7 @@ const (
 
 var batchStates = [...]string{"idle", "working", "finished"}
 
-// hopWorkers is the address of the first worker's call. Hop 1 is the grouping.
+// hopWorkers is the address of the first worker's call. Hop 1 belongs to the machine that groups keys by region.
 const hopWorkers = 2
 
 // InitGet prepares a read of keys, which are sorted and distinct.
@@ -71,39 +71,37 @@ func (b *Batch) InitDelete(keys [][]byte, opt Options, deadline ports.Instant) {
 }
 
 func (b *Batch) init(verb ports.Verb, keys [][]byte, opt Options, deadline ports.Instant) {
-	*b = Batch{verb: verb, options: opt, deadline: deadline, fan: b.fan, got: rows.Recycle(b.got)}
+	*b = Batch{verb: verb, options: opt, deadline: deadline, fan: b.fan, results: rows.Recycle(b.results)}
 	b.fan.Start(keys, hopWorkers)
 }
 
-// Forget drops what the machine was given and what it found, and keeps memory of its
-// own for the next use. The machine must be done, or never started.
+// Forget drops the references to the input and the result, and keeps the buffers for the next use. The machine must be
+// done or not started.
 func (b *Batch) Forget() {
 	b.fan.Forget()
-	*b = Batch{fan: b.fan, got: rows.Recycle(b.got)}
+	*b = Batch{fan: b.fan, results: rows.Recycle(b.results)}
 }
 
-// Pairs returns what was read, in no particular order; absent keys have no pair.
-// After a failure some are missing. The list is valid until Forget; the caller owns
-// the keys and values.
-func (b *Batch) Pairs() []ports.KV { return b.got }
+// Pairs returns the pairs that were read, in no particular order. Absent keys have no pair, and after a failure the
+// result is incomplete. The slice is valid until Forget. The caller owns the keys and values.
+func (b *Batch) Pairs() []ports.KV { return b.results }
 
-// Outcomes returns what became of each key of a write, in the order of the keys.
+// Outcomes returns the outcome of each key of a write, in key order.
 func (b *Batch) Outcomes() []Outcome { return b.outcomes }
 
-// Outcome returns what became of the write as a whole: Unknown when the keys
-// differ or one of them is unknown.
+// Outcome returns the outcome of the whole write. It is Unknown if the keys' outcomes differ or any is Unknown.
 func (b *Batch) Outcome() Outcome {
 	if len(b.outcomes) == 0 {
 		return Applied
 	}
 	o := b.outcomes[0]
 	for _, other := range b.outcomes[1:] {
-		o = join(o, other)
+		o = joinOutcomes(o, other)
 	}
 	return o
 }
 
-// Failure returns why the command failed; the zero failure if it did not.
+// Failure returns the reason why the command failed, or the zero Failure.
 func (b *Batch) Failure() *sm.Failure { return b.fan.Failure().OrZero() }
 
 // Done implements [sm.Machine].
@@ -135,26 +133,26 @@ func (b *Batch) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	b.advance(env, ev.Now, out)
 }
 
-// advance sends what can be sent, and finishes when nothing is left.
+// advance sends as many requests as possible, and finishes the batch when no work remains.
 func (b *Batch) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := b.rules(env.Knobs)
 	for i := b.fan.Next(env, now, &rules, out); i >= 0; i = b.fan.Next(env, now, &rules, out) {
 		b.onCallState(env, now, i, out)
 	}
 	if b.fan.Failure().Failed() {
-		b.giveUpIdle()
+		b.abortUnsent()
 	}
 	if b.fan.Done() {
 		b.finish(out)
 	}
 }
 
-// rules say what fits into one request: at most RawBatchKeys keys. A batch of pairs is
-// closed once it has RawBatchBytes, one of keys alone once it has BatchKeyBytes.
+// rules returns the limits of one request. It has at most RawBatchKeys keys. It is full at RawBatchBytes if it has
+// values, and at BatchKeyBytes otherwise.
 func (b *Batch) rules(k *sm.Knobs) fanout.Rules {
 	r := fanout.Rules{
 		Call: route.Spec{
-			Verb: b.verb, Deadline: b.deadline, Once: b.options.once(b.verb), Attributes: b.options.Attributes,
+			Verb: b.verb, Deadline: b.deadline, Once: b.options.atMostOnce(b.verb), Attributes: b.options.Attributes,
 		},
 		Keys: k.RawBatchKeys, Bytes: k.BatchKeyBytes, Pairs: b.pairs, Backwards: true,
 	}
@@ -164,12 +162,12 @@ func (b *Batch) rules(k *sm.Knobs) fanout.Rules {
 	return r
 }
 
-// giveUpIdle releases the workers that wait for anything but an answer.
-func (b *Batch) giveUpIdle() {
+// abortUnsent releases the workers that have no request in flight, such as those in a backoff.
+func (b *Batch) abortUnsent() {
 	busy := b.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		if w := b.fan.Worker(i); !w.Call.Sending() {
-			b.mark(&w.Batch, unfinished(w.Call.MayBeApplied()))
+			b.markUnconfirmed(&w.Batch, failedOutcome(w.Call.MayBeApplied()))
 			b.fan.Release(i)
 		}
 	}
@@ -178,11 +176,11 @@ func (b *Batch) giveUpIdle() {
 // onCallState acts on the state of the worker's call.
 func (b *Batch) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := b.fan.Worker(i)
-	if b.options.once(b.verb) && w.Call.MayBeApplied() && w.Call.State() != route.Finished {
+	if b.options.atMostOnce(b.verb) && w.Call.MayBeApplied() && w.Call.State() != route.Finished {
 		b.fan.Enter(env, i)
-		b.fan.Fail(giveUp(env, now, &w.Call, out))
+		b.fan.Fail(abortRetry(env, now, &w.Call, out))
 		env.Leave()
-		b.mark(&w.Batch, Unknown)
+		b.markUnconfirmed(&w.Batch, Unknown)
 		b.fan.Release(i)
 		return
 	}
@@ -218,17 +216,16 @@ func (b *Batch) onResult(i int) {
 	switch r := w.Call.Result(); {
 	case r.Kind == route.Replied:
 		b.onReply(w, r.Reply)
-	case r.Kind == route.Regroup && !(b.options.once(b.verb) && w.Call.MayBeApplied()):
-		// A write that may have been applied stays so until its retry succeeds;
-		// the retry makes every key of it applied in any case.
-		b.mark(&w.Batch, unfinished(w.Call.MayBeApplied()))
+	case r.Kind == route.Regroup && !(b.options.atMostOnce(b.verb) && w.Call.MayBeApplied()):
+		// If this attempt may have been applied, its keys stay Unknown until a retry succeeds and marks them Applied.
+		b.markUnconfirmed(&w.Batch, failedOutcome(w.Call.MayBeApplied()))
 		b.fan.Regroup(i)
 		return
 	case r.Kind == route.Regroup:
-		b.mark(&w.Batch, Unknown)
-		b.fan.Fail(lost(r.Failure))
+		b.markUnconfirmed(&w.Batch, Unknown)
+		b.fan.Fail(asLost(r.Failure))
 	default:
-		b.mark(&w.Batch, unfinished(w.Call.MayBeApplied()))
+		b.markUnconfirmed(&w.Batch, failedOutcome(w.Call.MayBeApplied()))
 		b.fan.Fail(r.Failure)
 	}
 	b.fan.Release(i)
@@ -236,44 +233,43 @@ func (b *Batch) onResult(i int) {
 
 func (b *Batch) onReply(w *fanout.Worker[batchRequest], reply ports.Reply) {
 	if reply.Verb() != b.verb {
-		b.mark(&w.Batch, Unknown)
-		b.fan.Fail(malformed())
+		b.markUnconfirmed(&w.Batch, Unknown)
+		b.fan.Fail(protocolFailure())
 		return
 	}
 	switch r := reply.(type) {
 	case *ports.RawBatchGetReply:
-		b.keep(w.Batch.Keys, r.Pairs, r.Owned)
+		b.appendPairs(w.Batch.Keys, r.Pairs, r.Owned)
 	case *ports.RawWriteReply:
 		if r.Text == "" {
-			b.settle(&w.Batch)
+			b.markApplied(&w.Batch)
 			return
 		}
-		f, maybe := rejected(r.Text)
-		b.mark(&w.Batch, unfinished(maybe || w.Call.MayBeApplied()))
+		f, mayBeApplied := textFailure(r.Text)
+		b.markUnconfirmed(&w.Batch, failedOutcome(mayBeApplied || w.Call.MayBeApplied()))
 		b.fan.Fail(f)
 	}
 }
 
-// keep takes the pairs out of a reply, in any order. An error of a pair fails the batch, since its key would otherwise
-// read as absent; so does a key that was not asked for, or that has two pairs.
-func (b *Batch) keep(keys [][]byte, from []ports.Pair, owned bool) {
+// appendPairs validates a reply and adds its pairs, which may be in any order. A key error fails the batch, because the
+// key would otherwise appear absent. An unrequested or duplicate key also fails it.
+func (b *Batch) appendPairs(keys [][]byte, from []ports.Pair, owned bool) {
 	places := rows.PlacesAmong(keys)
 	for i := range from {
 		if from[i].Err != nil {
-			b.fan.Fail(failedKey(from[i].Err))
+			b.fan.Fail(keyErrorFailure(from[i].Err))
 			return
 		}
-		if _, asked := places.Of(from, i); !asked {
-			b.fan.Fail(malformed())
+		if _, requested := places.Of(from, i); !requested {
+			b.fan.Fail(protocolFailure())
 			return
 		}
 	}
-	b.got = rows.Append(b.got, from, owned, false)
+	b.results = rows.Append(b.results, from, owned, false)
 }
 
-// mark records what is known of keys that were not written. A doubt that an earlier
-// attempt left is not forgotten.
-func (b *Batch) mark(keys *fanout.Batch, o Outcome) {
+// markUnconfirmed records the outcome of keys whose write was not confirmed. It never overwrites an earlier Unknown.
+func (b *Batch) markUnconfirmed(keys *fanout.Batch, o Outcome) {
 	if b.outcomes == nil {
 		return
 	}
@@ -284,14 +280,14 @@ func (b *Batch) mark(keys *fanout.Batch, o Outcome) {
 	}
 }
 
-// settle records that keys were written.
-func (b *Batch) settle(keys *fanout.Batch) {
+// markApplied records that keys were written.
+func (b *Batch) markApplied(keys *fanout.Batch) {
 	for i := keys.From; i < keys.To(); i++ {
 		b.outcomes[i] = Applied
 	}
 }
 
-// cancel ends the batch at once; what is in flight may be applied.
+// cancel finishes the batch immediately. Requests in flight may still be applied.
 func (b *Batch) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	f := sm.Failure{Code: sm.FailCancelled}
 	b.fan.Cancel(env, ev, &f, out)
@@ -299,7 +295,7 @@ func (b *Batch) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	busy := b.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		w := b.fan.Worker(i)
-		b.mark(&w.Batch, unfinished(w.Call.MayBeApplied()))
+		b.markUnconfirmed(&w.Batch, failedOutcome(w.Call.MayBeApplied()))
 	}
 	b.finish(out)
 }

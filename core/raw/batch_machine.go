@@ -14,7 +14,7 @@ func (b *Batch) CloneInto(dst *Batch) {
 	*dst = *b
 	dst.fan = fan
 	dst.outcomes = slices.Clone(b.outcomes)
-	dst.got = clonePairs(b.got)
+	dst.results = clonePairs(b.results)
 }
 
 // Fingerprint implements [sm.Machine].
@@ -25,7 +25,7 @@ func (b *Batch) Fingerprint(h *sm.Hash) {
 	hashPairs(h, b.pairs)
 	h.Int(int(b.state))
 	b.fan.Fingerprint(h)
-	hashPairs(h, b.got)
+	hashPairs(h, b.results)
 	h.Int(len(b.outcomes))
 	for _, o := range b.outcomes {
 		h.Int(int(o))

@@ -12,14 +12,14 @@ import (
 //	                  │ ▲
 //	                  └─┘ next region
 //
-// It is not atomic: after a failure the keys before Rest are gone.
+// The deletion is not atomic: after a failure, the keys before Rest are already deleted.
 type DeleteRange struct {
-	walk    walk
+	walk    rangeWalk
 	options Options
 	state   pointState
 	request ports.RawDeleteRangeRequest `fp:"-"`
 
-	// progressed: at least one region was emptied.
+	// progressed is true once the deletion has succeeded in at least one region.
 	progressed bool
 	outcome    Outcome
 	failure    sm.Failure
@@ -27,17 +27,17 @@ type DeleteRange struct {
 
 // Init prepares the deletion of [Start, End), which must not be empty.
 func (d *DeleteRange) Init(rng ports.KeyRange, opt Options, deadline ports.Instant) {
-	*d = DeleteRange{walk: walk{rest: rng, deadline: deadline}, options: opt}
+	*d = DeleteRange{walk: rangeWalk{remaining: rng, deadline: deadline}, options: opt}
 }
 
-// Outcome returns what became of the deletion: Unknown also when it was cut
-// short after some regions had been emptied.
+// Outcome returns the outcome of the deletion. It is also Unknown if the deletion failed after succeeding in some
+// regions.
 func (d *DeleteRange) Outcome() Outcome { return d.outcome }
 
 // Rest returns the part of the range that was not confirmed as deleted.
-func (d *DeleteRange) Rest() ports.KeyRange { return d.walk.rest }
+func (d *DeleteRange) Rest() ports.KeyRange { return d.walk.remaining }
 
-// Failure returns why the range was not deleted; the zero failure if it was.
+// Failure returns the reason why the deletion failed, or the zero Failure.
 func (d *DeleteRange) Failure() *sm.Failure { return &d.failure }
 
 // Done implements [sm.Machine].
@@ -70,8 +70,8 @@ func (d *DeleteRange) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		d.walk.cut(env)
-		d.request = ports.RawDeleteRangeRequest{Range: d.walk.span(env), CF: d.options.CF}
+		d.walk.clipToRegion(env)
+		d.request = ports.RawDeleteRangeRequest{Range: d.walk.requestRange(env), CF: d.options.CF}
 		env.Enter(hopCall)
 		call.Send(env, now, &d.request, out)
 		env.Leave()
@@ -89,13 +89,13 @@ func (d *DeleteRange) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	reply, ok := r.Reply.(*ports.RawWriteReply)
 	switch {
 	case !ok || reply.Of != ports.VerbRawDeleteRange:
-		d.fail(malformed(), true, out)
+		d.fail(protocolFailure(), true, out)
 	case reply.Text != "":
-		f, maybe := rejected(reply.Text)
-		d.fail(f, maybe, out)
+		f, mayBeApplied := textFailure(reply.Text)
+		d.fail(f, mayBeApplied, out)
 	default:
 		d.progressed = true
-		if d.walk.pass() {
+		if d.walk.advance() {
 			d.walk.start(env, now, ports.VerbRawDeleteRange, d.options.Attributes, out)
 			d.advance(env, now, out)
 			return
@@ -105,10 +105,10 @@ func (d *DeleteRange) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) 
 	}
 }
 
-// fail ends the deletion; maybe says that the last request may be applied.
-func (d *DeleteRange) fail(f sm.Failure, maybe bool, out *sm.Effects) {
+// fail finishes the deletion with f. mayBeApplied is true if the last request may have been applied.
+func (d *DeleteRange) fail(f sm.Failure, mayBeApplied bool, out *sm.Effects) {
 	d.failure = f
-	d.outcome = unfinished(maybe || d.progressed || d.walk.call.MayBeApplied())
+	d.outcome = failedOutcome(mayBeApplied || d.progressed || d.walk.call.MayBeApplied())
 	d.finish(out)
 }
 

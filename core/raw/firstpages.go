@@ -8,10 +8,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// MaxRanges is the number of ranges that one [FirstPages] reads at most.
+// MaxRanges is the maximum number of ranges in one [FirstPages].
 const MaxRanges = fanout.MaxWorkers
 
-// FirstPages reads the first page of several raw ranges at the same time. Each of them can fail.
+// FirstPages reads the first page of several raw ranges concurrently. Each page succeeds or fails independently.
 //
 //	idle ──Start──▶ routed ──all pages are finished──▶ finished
 type FirstPages struct {
@@ -46,21 +46,21 @@ func (m *FirstPages) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		for i := range m.pages {
 			m.step(env, ev, i, out)
 		}
-		m.finish(out)
+		m.finishIfDone(out)
 	case hop > 0 && hop <= len(m.pages):
 		m.step(env, ev, hop-1, out)
-		m.finish(out)
+		m.finishIfDone(out)
 	}
 }
 
 func (m *FirstPages) step(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 	env.Enter(uint8(1 + i))
-	m.pages[i].read(env, ev, out)
+	m.pages[i].stepPage(env, ev, out)
 	env.Leave()
 }
 
-// finish answers when nothing is left to be read.
-func (m *FirstPages) finish(out *sm.Effects) {
+// finishIfDone unblocks the caller once all pages are done.
+func (m *FirstPages) finishIfDone(out *sm.Effects) {
 	reading := func(p ScanPage) bool { return !p.Done() }
 	if !slices.ContainsFunc(m.pages, reading) {
 		m.state = pointFinished

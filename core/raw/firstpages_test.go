@@ -18,8 +18,8 @@ func newFirstPages() (*FirstPages, *smtest.Runner) {
 	return m, newRunner(m)
 }
 
-// TestFirstPages: all ranges are asked for at once, and the answers may come in any order.
-func TestFirstPages(t *testing.T) {
+// All ranges are requested at once, and the replies may arrive in any order.
+func TestFirstPagesReadsRangesConcurrently(t *testing.T) {
 	m, r := newFirstPages()
 	smtest.Contract(t, m)
 	script(t, r, "start")
@@ -39,8 +39,8 @@ func TestFirstPages(t *testing.T) {
 	smtest.Contract(t, m)
 }
 
-// TestFirstPagesFailApart: a range that cannot be read does not hide the others.
-func TestFirstPagesFailApart(t *testing.T) {
+// A failure in one range does not affect the others.
+func TestFirstPagesFailIndependently(t *testing.T) {
 	m, r := newFirstPages()
 	script(t, r, "start\nscanned #2 a! b=2")
 	require.False(t, m.Done())

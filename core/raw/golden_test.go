@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// arguments are those of a command in testdata.
+// arguments holds the parsed arguments of a command in testdata.
 type arguments struct {
 	options           Options
 	key, value        string
@@ -25,8 +25,8 @@ type arguments struct {
 	knobs             sm.Knobs
 }
 
-// TestConversations plays the scripts in testdata/command.
-func TestConversations(t *testing.T) {
+// TestTranscripts plays the scripts in testdata/command.
+func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/command", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			a := parseArguments(t, d)

@@ -17,8 +17,7 @@ import (
 
 const deadline = ports.Instant(60 * time.Second)
 
-// newRunner surrounds a machine with two regions, [,m) on store 1 and [m,) on
-// store 2, whose keys are as users write them.
+// newRunner creates a runner for a cluster of two regions: [,m) on store 1 and [m,) on store 2. Keys are not encoded.
 func newRunner(m sm.Machine) *smtest.Runner {
 	r := smtest.NewRunner(m)
 	r.Env.Codec = key.Codec{Mode: key.Raw}
@@ -39,8 +38,8 @@ func newRunner(m sm.Machine) *smtest.Runner {
 	return r
 }
 
-// commands are the answers that scripts give. "relocated #2 b" is the table's: it
-// has learnt that region 1 is now two, which meet at b.
+// commands are the responses that scripts can send. newRunner adds "relocated #2 b", with which the region cache
+// reports that region 1 is split at b.
 var commands = map[string]func([]string) (ports.Event, error){
 	"value": func(a []string) (ports.Event, error) {
 		return reply(&ports.RawGetReply{Value: []byte(strings.Join(a, " "))})
@@ -50,30 +49,30 @@ var commands = map[string]func([]string) (ports.Event, error){
 		n, err := strconv.ParseUint(a[0], 10, 64)
 		return ports.Event{Kind: ports.EventReply, Reply: &ports.RawGetKeyTTLReply{TTL: n}}, err
 	},
-	"put":      func(a []string) (ports.Event, error) { return wrote(ports.VerbRawPut, a) },
-	"deleted":  func(a []string) (ports.Event, error) { return wrote(ports.VerbRawDelete, a) },
-	"puts":     func(a []string) (ports.Event, error) { return wrote(ports.VerbRawBatchPut, a) },
-	"deletes":  func(a []string) (ports.Event, error) { return wrote(ports.VerbRawBatchDelete, a) },
-	"emptied":  func(a []string) (ports.Event, error) { return wrote(ports.VerbRawDeleteRange, a) },
-	"swapped":  func(a []string) (ports.Event, error) { return swap(true, a) },
-	"mismatch": func(a []string) (ports.Event, error) { return swap(false, a) },
+	"put":      func(a []string) (ports.Event, error) { return writeReply(ports.VerbRawPut, a) },
+	"deleted":  func(a []string) (ports.Event, error) { return writeReply(ports.VerbRawDelete, a) },
+	"puts":     func(a []string) (ports.Event, error) { return writeReply(ports.VerbRawBatchPut, a) },
+	"deletes":  func(a []string) (ports.Event, error) { return writeReply(ports.VerbRawBatchDelete, a) },
+	"emptied":  func(a []string) (ports.Event, error) { return writeReply(ports.VerbRawDeleteRange, a) },
+	"swapped":  func(a []string) (ports.Event, error) { return swapReply(true, a) },
+	"mismatch": func(a []string) (ports.Event, error) { return swapReply(false, a) },
 	"noswap": func(a []string) (ports.Event, error) {
 		return reply(&ports.RawCompareAndSwapReply{Text: strings.Join(a, " ")})
 	},
-	"pairs":   func(a []string) (ports.Event, error) { return reply(&ports.RawBatchGetReply{Pairs: pairs(a)}) },
-	"scanned": func(a []string) (ports.Event, error) { return reply(&ports.RawScanReply{Pairs: pairs(a)}) },
-	"fault":   fault,
+	"pairs":   func(a []string) (ports.Event, error) { return reply(&ports.RawBatchGetReply{Pairs: parsePairs(a)}) },
+	"scanned": func(a []string) (ports.Event, error) { return reply(&ports.RawScanReply{Pairs: parsePairs(a)}) },
+	"fault":   parseRegionError,
 }
 
 func reply(r ports.Reply) (ports.Event, error) {
 	return ports.Event{Kind: ports.EventReply, Reply: r}, nil
 }
 
-func wrote(of ports.Verb, text []string) (ports.Event, error) {
+func writeReply(of ports.Verb, text []string) (ports.Event, error) {
 	return reply(&ports.RawWriteReply{Of: of, Text: strings.Join(text, " ")})
 }
 
-func swap(done bool, previous []string) (ports.Event, error) {
+func swapReply(done bool, previous []string) (ports.Event, error) {
 	r := &ports.RawCompareAndSwapReply{Succeeded: done, PreviousAbsent: len(previous) == 0}
 	if len(previous) > 0 {
 		r.Previous = []byte(strings.Trim(previous[0], `"`))
@@ -81,8 +80,8 @@ func swap(done bool, previous []string) (ports.Event, error) {
 	return reply(r)
 }
 
-// pairs reads "k=v", or "k!" for an error.
-func pairs(args []string) []ports.Pair {
+// parsePairs parses "k=v", or "k!" for a key error.
+func parsePairs(args []string) []ports.Pair {
 	var list []ports.Pair
 	for _, a := range args {
 		k, v, _ := strings.Cut(a, "=")
@@ -95,9 +94,8 @@ func pairs(args []string) []ports.Pair {
 	return list
 }
 
-// fault reads "stale", "toolarge", "busy" or "split k": region 1 is now two, which
-// meet at k.
-func fault(args []string) (ports.Event, error) {
+// parseRegionError parses "stale", "toolarge", "busy" or "split k", which splits region 1 at k.
+func parseRegionError(args []string) (ports.Event, error) {
 	f := &ports.RegionFault{}
 	switch args[0] {
 	case "stale":
@@ -121,7 +119,7 @@ func fault(args []string) (ports.Event, error) {
 	return reply(&ports.RawGetReply{ReplyHeader: ports.ReplyHeader{Fault: f}})
 }
 
-// status describes what a machine has come to.
+// status describes a machine's result for a transcript.
 func status(m sm.Machine) string {
 	if !m.Done() {
 		return "= working"
@@ -130,21 +128,21 @@ func status(m sm.Machine) string {
 	case *Point:
 		return pointStatus(m)
 	case *Batch:
-		s := ended(m.Failure())
+		s := resultText(m.Failure())
 		if m.outcomes != nil {
 			s = fmt.Sprintf("= %s, of which %v", m.Outcome(), m.Outcomes())
 		}
 		return s + pairText(m.Pairs()) + failureText(m.Failure())
 	case *DeleteRange:
-		return fmt.Sprintf("= %s%s%s", m.Outcome(), rest(m.Rest(), m.Failure().Failed()), failureText(m.Failure()))
+		return fmt.Sprintf("= %s%s%s", m.Outcome(), remainingText(m.Rest(), m.Failure().Failed()), failureText(m.Failure()))
 	case *ScanPage:
 		next, more := m.Next()
-		return ended(m.Failure()) + pairText(m.Pairs()) + rest(next, more) + failureText(m.Failure())
+		return resultText(m.Failure()) + pairText(m.Pairs()) + remainingText(next, more) + failureText(m.Failure())
 	}
 	return "="
 }
 
-func ended(f *sm.Failure) string {
+func resultText(f *sm.Failure) string {
 	if f.Failed() {
 		return "= failed"
 	}
@@ -171,7 +169,7 @@ func pairText(pairs []ports.KV) string {
 	return s
 }
 
-func rest(r ports.KeyRange, left bool) string {
+func remainingText(r ports.KeyRange, left bool) string {
 	if !left {
 		return ""
 	}
@@ -196,7 +194,7 @@ func failureText(f *sm.Failure) string {
 	return s
 }
 
-// script plays a script and fails the test when it cannot be read.
+// script plays a script, and fails the test if the script is invalid.
 func script(t testing.TB, r *smtest.Runner, text string) string {
 	t.Helper()
 	transcript := r.Play(text)
@@ -212,16 +210,15 @@ func keysOf(names ...string) [][]byte {
 	return keys
 }
 
-// transitions feeds every kind of event to a machine in the situation that a script
-// leads to, from the newest effect and from nowhere. moves lists where events of the
-// awaited effect lead: true if the machine is done then. What is not listed changes
-// nothing and wants nothing.
-func transitions[M sm.Machine](t *testing.T, name string, fresh func() (M, *smtest.Runner), text string,
+// checkTransitions plays a script and then feeds every event kind, with the newest token and with a stray one. moves
+// lists the events that the machine handles, and whether it is done afterwards. Other events must change nothing and
+// have no effects.
+func checkTransitions[M sm.Machine](t *testing.T, name string, newMachine func() (M, *smtest.Runner), text string,
 	answer ports.Reply, moves map[ports.EventKind]bool) {
 	t.Helper()
 	for kind := range ports.EventKind(ports.EventKinds) {
-		for _, mine := range []bool{true, false} {
-			m, r := fresh()
+		for _, ownToken := range []bool{true, false} {
+			m, r := newMachine()
 			script(t, r, text)
 			done := m.Done()
 			before := m.String()
@@ -229,19 +226,19 @@ func transitions[M sm.Machine](t *testing.T, name string, fresh func() (M, *smte
 			if sent, ok := r.Sent(r.Pending()); ok {
 				ev.Tok = sent.Tok
 			}
-			if !mine {
+			if !ownToken {
 				ev.Tok.Gen = 99
 			}
 			want, moved := moves[kind]
 			broadcast := kind == ports.EventCancel || kind == ports.EventStart
 			r.Feed(ev)
-			if !moved || !mine && !broadcast {
-				require.Equal(t, done, m.Done(), "%s on %d, mine %v", name, kind, mine)
-				require.Equal(t, before, m.String(), "%s on %d, mine %v", name, kind, mine)
-				require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, mine)
+			if !moved || !ownToken && !broadcast {
+				require.Equal(t, done, m.Done(), "%s on %d, mine %v", name, kind, ownToken)
+				require.Equal(t, before, m.String(), "%s on %d, mine %v", name, kind, ownToken)
+				require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, ownToken)
 				continue
 			}
-			require.Equal(t, want, m.Done(), "%s on %d, mine %v", name, kind, mine)
+			require.Equal(t, want, m.Done(), "%s on %d, mine %v", name, kind, ownToken)
 		}
 	}
 }

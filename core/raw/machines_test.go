@@ -44,7 +44,7 @@ func newScan() (*ScanPage, *smtest.Runner) {
 	return m, newRunner(m)
 }
 
-// Every kind of event in every state of every machine.
+// The test feeds every event kind in every state of every machine.
 func TestTransitions(t *testing.T) {
 	idle := map[ports.EventKind]bool{ports.EventStart: false}
 	sent := func(reply, lost bool) map[ports.EventKind]bool {
@@ -57,51 +57,51 @@ func TestTransitions(t *testing.T) {
 	puts := &ports.RawWriteReply{Of: ports.VerbRawBatchPut}
 	emptied := &ports.RawWriteReply{Of: ports.VerbRawDeleteRange}
 
-	transitions(t, "get, idle", newPoint(getA), "", put, idle)
-	transitions(t, "get, sent", newPoint(getA), "start", &ports.RawGetReply{}, sent(true, false))
-	transitions(t, "get, paused", newPoint(getA), "start\nfault #1 busy", put, paused)
-	transitions(t, "get, finished", newPoint(getA), "start\nvalue #1 v", put, nil)
-	transitions(t, "swap, sent", newPoint(swapA), "start", &ports.RawCompareAndSwapReply{}, sent(true, true))
-	transitions(t, "put, wrong reply", newPoint(putA), "start", &ports.RawGetReply{}, sent(true, false))
+	checkTransitions(t, "get, idle", newPoint(getA), "", put, idle)
+	checkTransitions(t, "get, sent", newPoint(getA), "start", &ports.RawGetReply{}, sent(true, false))
+	checkTransitions(t, "get, paused", newPoint(getA), "start\nfault #1 busy", put, paused)
+	checkTransitions(t, "get, finished", newPoint(getA), "start\nvalue #1 v", put, nil)
+	checkTransitions(t, "swap, sent", newPoint(swapA), "start", &ports.RawCompareAndSwapReply{}, sent(true, true))
+	checkTransitions(t, "put, wrong reply", newPoint(putA), "start", &ports.RawGetReply{}, sent(true, false))
 
-	transitions(t, "batch, idle", newBatch, "", puts, idle)
-	transitions(t, "batch, sent", newBatch, "start", puts, sent(false, false))
-	transitions(t, "batch, last", newBatch, "start\nputs #1", puts, sent(true, false))
-	transitions(t, "batch, failed", newBatch, "start\nputs #1 no", puts, map[ports.EventKind]bool{
+	checkTransitions(t, "batch, idle", newBatch, "", puts, idle)
+	checkTransitions(t, "batch, sent", newBatch, "start", puts, sent(false, false))
+	checkTransitions(t, "batch, last", newBatch, "start\nputs #1", puts, sent(true, false))
+	checkTransitions(t, "batch, failed", newBatch, "start\nputs #1 no", puts, map[ports.EventKind]bool{
 		ports.EventReply: true, ports.EventLost: true, ports.EventUnsent: true, ports.EventCancel: true,
 	})
-	transitions(t, "batch, regrouping", newBatch, "start\nputs #1\nfault #2 split a", puts, map[ports.EventKind]bool{
+	checkTransitions(t, "batch, regrouping", newBatch, "start\nputs #1\nfault #2 split a", puts, map[ports.EventKind]bool{
 		ports.EventTell: false, ports.EventCancel: true,
 	})
-	transitions(t, "batch, finished", newBatch, "start\nputs #1\nputs #2", puts, nil)
+	checkTransitions(t, "batch, finished", newBatch, "start\nputs #1\nputs #2", puts, nil)
 
-	transitions(t, "delete range, idle", newDeleteRange, "", emptied, idle)
-	transitions(t, "delete range, sent", newDeleteRange, "start", emptied, sent(false, false))
-	transitions(t, "delete range, last", newDeleteRange, "start\nemptied #1", emptied, sent(true, false))
-	transitions(t, "delete range, finished", newDeleteRange, "start\nemptied #1\nemptied #2", emptied, nil)
+	checkTransitions(t, "delete range, idle", newDeleteRange, "", emptied, idle)
+	checkTransitions(t, "delete range, sent", newDeleteRange, "start", emptied, sent(false, false))
+	checkTransitions(t, "delete range, last", newDeleteRange, "start\nemptied #1", emptied, sent(true, false))
+	checkTransitions(t, "delete range, finished", newDeleteRange, "start\nemptied #1\nemptied #2", emptied, nil)
 
 	scanned := &ports.RawScanReply{}
-	transitions(t, "scan, idle", newScan, "", scanned, idle)
-	transitions(t, "scan, sent", newScan, "start", scanned, sent(true, false))
-	transitions(t, "scan, finished", newScan, "start\nscanned #1", scanned, nil)
+	checkTransitions(t, "scan, idle", newScan, "", scanned, idle)
+	checkTransitions(t, "scan, sent", newScan, "start", scanned, sent(true, false))
+	checkTransitions(t, "scan, finished", newScan, "start\nscanned #1", scanned, nil)
 }
 
-// failing is what the four machines have in common for the test below.
-type failing interface {
+// fallibleMachine is a machine that reports a failure.
+type fallibleMachine interface {
 	sm.Machine
 	Failure() *sm.Failure
 }
 
-// A call that fails, for whatever cause, ends the machine with the call's failure.
+// A failed call finishes the machine with a failure, whatever the cause.
 func TestEveryFailureOfACallEndsTheMachine(t *testing.T) {
-	for name, fresh := range map[string]func() (failing, *smtest.Runner){
-		"point":        func() (failing, *smtest.Runner) { return newPoint(putA)() },
-		"batch":        func() (failing, *smtest.Runner) { return newBatch() },
-		"delete range": func() (failing, *smtest.Runner) { return newDeleteRange() },
-		"scan":         func() (failing, *smtest.Runner) { return newScan() },
+	for name, newMachine := range map[string]func() (fallibleMachine, *smtest.Runner){
+		"point":        func() (fallibleMachine, *smtest.Runner) { return newPoint(putA)() },
+		"batch":        func() (fallibleMachine, *smtest.Runner) { return newBatch() },
+		"delete range": func() (fallibleMachine, *smtest.Runner) { return newDeleteRange() },
+		"scan":         func() (fallibleMachine, *smtest.Runner) { return newScan() },
 	} {
 		for cause := ports.CauseNone; cause <= ports.CauseHung; cause++ {
-			m, r := fresh()
+			m, r := newMachine()
 			script(t, r, "start")
 			r.Now = deadline
 			for n := 1; n <= r.Pending() && !m.Done(); n++ {
@@ -114,8 +114,8 @@ func TestEveryFailureOfACallEndsTheMachine(t *testing.T) {
 	}
 }
 
-// A batch whose keys cannot be grouped ends with the reason.
-func TestBatchCannotBeGrouped(t *testing.T) {
+// A batch fails if its keys cannot be grouped by region.
+func TestBatchFailsIfGroupingFails(t *testing.T) {
 	b, r := newBatch()
 	r.Env.Regions = smtest.Regions(nil)
 	script(t, r, "start\ntold #1 closed")
@@ -124,8 +124,8 @@ func TestBatchCannotBeGrouped(t *testing.T) {
 	require.Equal(t, NotApplied, b.Outcome(), "nothing was sent")
 }
 
-// TestBatchGetRefusesKeysTwice: the protocol promises no order of pairs, but one pair for each key that was asked for.
-func TestBatchGetRefusesKeysTwice(t *testing.T) {
+// The protocol guarantees no order of pairs, but allows at most one pair for each requested key.
+func TestBatchGetRejectsDuplicateKeys(t *testing.T) {
 	for answer, code := range map[string]sm.FailureCode{
 		"a=1 b=2": sm.FailNone, "b=2 a=1": sm.FailNone, "b=2": sm.FailNone,
 		"a=1 a=1": sm.FailProtocol, "b=2 a=1 b=2": sm.FailProtocol, "a=1 c=3": sm.FailProtocol,
@@ -138,7 +138,7 @@ func TestBatchGetRefusesKeysTwice(t *testing.T) {
 	}
 }
 
-// An event whose address names a worker that is free, or none, is ignored.
+// An event addressed to an idle or nonexistent worker is ignored.
 func TestBatchIgnoresWrongAddresses(t *testing.T) {
 	b, r := newBatch()
 	script(t, r, "start\nputs #1")
@@ -152,7 +152,7 @@ func TestBatchIgnoresWrongAddresses(t *testing.T) {
 	}
 }
 
-// After a failure a request that could be repeated at once is not.
+// After a failure, a batch does not retry a request, even if it could do so immediately.
 func TestBatchRepeatsNothingAfterAFailure(t *testing.T) {
 	b, r := newBatch()
 	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1* 12@2"), smtest.Entry("2:1.1 [m,) 21@2*")}
@@ -162,14 +162,14 @@ func TestBatchRepeatsNothingAfterAFailure(t *testing.T) {
 	require.Equal(t, 2, r.Pending(), "the second peer was not asked")
 }
 
-// Children are told apart by their address.
+// An event with the right generation but the wrong address is ignored.
 func TestSingleCallsIgnoreOtherAddresses(t *testing.T) {
-	for name, fresh := range map[string]func() (failing, *smtest.Runner){
-		"point":        func() (failing, *smtest.Runner) { return newPoint(putA)() },
-		"delete range": func() (failing, *smtest.Runner) { return newDeleteRange() },
-		"scan":         func() (failing, *smtest.Runner) { return newScan() },
+	for name, newMachine := range map[string]func() (fallibleMachine, *smtest.Runner){
+		"point":        func() (fallibleMachine, *smtest.Runner) { return newPoint(putA)() },
+		"delete range": func() (fallibleMachine, *smtest.Runner) { return newDeleteRange() },
+		"scan":         func() (fallibleMachine, *smtest.Runner) { return newScan() },
 	} {
-		m, r := fresh()
+		m, r := newMachine()
 		script(t, r, "start")
 		sent, _ := r.Sent(1)
 		before := m.String()
@@ -178,19 +178,19 @@ func TestSingleCallsIgnoreOtherAddresses(t *testing.T) {
 	}
 }
 
-// A failure says what was tried.
+// A failure records the attempts.
 func TestFailuresCarryTheirHistory(t *testing.T) {
 	for _, tt := range []struct {
-		fresh func() (failing, *smtest.Runner)
-		text  string
+		newMachine func() (fallibleMachine, *smtest.Runner)
+		text       string
 	}{
-		{func() (failing, *smtest.Runner) { return newPoint(swapA)() }, "start\nlost #1 connection"},
-		{func() (failing, *smtest.Runner) { return newPoint(putA)() }, "start\nlost #1 connection\ncancel"},
-		{func() (failing, *smtest.Runner) { return newBatch() }, "start\nlost #1 connection\ncancel"},
-		{func() (failing, *smtest.Runner) { return newDeleteRange() }, "start\nlost #1 connection\ncancel"},
-		{func() (failing, *smtest.Runner) { return newScan() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *smtest.Runner) { return newPoint(swapA)() }, "start\nlost #1 connection"},
+		{func() (fallibleMachine, *smtest.Runner) { return newPoint(putA)() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *smtest.Runner) { return newBatch() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *smtest.Runner) { return newDeleteRange() }, "start\nlost #1 connection\ncancel"},
+		{func() (fallibleMachine, *smtest.Runner) { return newScan() }, "start\nlost #1 connection\ncancel"},
 	} {
-		m, r := tt.fresh()
+		m, r := tt.newMachine()
 		script(t, r, tt.text)
 		require.True(t, m.Done())
 		f := m.Failure()
@@ -199,8 +199,8 @@ func TestFailuresCarryTheirHistory(t *testing.T) {
 	}
 }
 
-// A page of any size asks for no more than a request can.
-func TestHugePages(t *testing.T) {
+// A page limit is capped at the maximum that a request can hold.
+func TestHugePageLimitIsCapped(t *testing.T) {
 	m := &ScanPage{}
 	m.Init(ports.KeyRange{}, math.MaxInt, false, false, Options{}, deadline)
 	r := newRunner(m)
@@ -209,8 +209,8 @@ func TestHugePages(t *testing.T) {
 	require.EqualValues(t, largest, r.Effects[0].Request.(*ports.RawScanRequest).Limit)
 }
 
-// The outcome of a batch as a whole.
-func TestJoin(t *testing.T) {
+// Equal outcomes combine to the same outcome, and different ones to Unknown.
+func TestJoinOutcomes(t *testing.T) {
 	all := []Outcome{NotApplied, Applied, Unknown}
 	for _, a := range all {
 		for _, b := range all {
@@ -218,29 +218,29 @@ func TestJoin(t *testing.T) {
 			if a == b {
 				want = a
 			}
-			require.Equal(t, want, join(a, b))
+			require.Equal(t, want, joinOutcomes(a, b))
 		}
 	}
 	require.Equal(t, "[not applied applied unknown invalid]",
 		fmt.Sprint([]Outcome{NotApplied, Applied, Unknown, Unknown + 1}))
 }
 
-// A text in place of a result may contain keys, and stays where errors of keys are.
-func TestTextsOfRefusals(t *testing.T) {
+// A free-text error may contain keys, so it goes into Failure.KeyError instead of Failure.Text.
+func TestErrorTextGoesIntoKeyError(t *testing.T) {
 	for text, applied := range map[string]bool{
 		"ttl is not enabled, but get put request with ttl": false, "Key mode mismatched, key: 61": false,
 		"61 ttl is not enabled": true, "storage is closed.": true,
 	} {
-		f, maybe := rejected(text)
-		require.Equal(t, applied, maybe, text)
+		f, mayBeApplied := textFailure(text)
+		require.Equal(t, applied, mayBeApplied, text)
 		require.Equal(t, sm.FailRejected, f.Code)
 		require.Empty(t, f.Text)
 		require.Equal(t, text, f.KeyError.Text)
 	}
 }
 
-// What is read is copied out of the reply, which is only lent.
-func TestNothingLentIsKept(t *testing.T) {
+// Results are copied out of the reply, which is only borrowed.
+func TestResultsAreCopiedFromReply(t *testing.T) {
 	value := []byte("v")
 	p, r := newPoint(getA)()
 	script(t, r, "start")
@@ -250,23 +250,23 @@ func TestNothingLentIsKept(t *testing.T) {
 	got, _ := p.Value()
 	require.Equal(t, "v", string(got))
 
-	lent := []ports.Pair{{Key: []byte("b"), Value: []byte("v")}, {Key: []byte("c"), Value: []byte{}}}
+	borrowed := []ports.Pair{{Key: []byte("b"), Value: []byte("v")}, {Key: []byte("c"), Value: []byte{}}}
 	b := &Batch{}
 	b.InitGet(keysOf("b", "c"), Options{}, deadline)
 	r = newRunner(b)
 	script(t, r, "start")
 	sent, _ = r.Sent(1)
-	r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.RawBatchGetReply{Pairs: lent}})
+	r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.RawBatchGetReply{Pairs: borrowed}})
 	s, r2 := newScan()
 	script(t, r2, "start")
 	sent, _ = r2.Sent(1)
-	r2.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.RawScanReply{Pairs: lent}})
-	lent[0].Key[0], lent[0].Value[0] = '!', '!'
+	r2.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &ports.RawScanReply{Pairs: borrowed}})
+	borrowed[0].Key[0], borrowed[0].Value[0] = '!', '!'
 	want := []ports.KV{{Key: []byte("b"), Value: []byte("v")}, {Key: []byte("c"), Value: []byte{}}}
 	require.Equal(t, want, b.Pairs())
 	require.Equal(t, want, s.Pairs(), "an empty value is not nil")
 	_ = append(b.Pairs()[0].Key, '!')
-	require.Equal(t, "v", string(b.Pairs()[0].Value), "pairs do not touch")
+	require.Equal(t, "v", string(b.Pairs()[0].Value), "appending to a key must not overwrite the value")
 }
 
 func TestContracts(t *testing.T) {
@@ -332,7 +332,7 @@ func TestStringsNameWhatIsAwaited(t *testing.T) {
 	require.Equal(t, "raw.ScanPage finished: route.Call finished, region 1:1.1, attempt 1 at store 1", s.String())
 }
 
-// Get, the hottest of all, allocates nothing but the value once its machine is warm.
+// Get is the hottest path. With a reused machine it allocates only the value.
 func TestPointAllocations(t *testing.T) {
 	k, answer := []byte("a"), &ports.RawGetReply{Value: []byte("v")}
 	p := &Point{}
@@ -348,7 +348,7 @@ func TestPointAllocations(t *testing.T) {
 	require.LessOrEqual(t, allocs, 1.0)
 }
 
-// A batch that is used again allocates the outcomes and nothing else.
+// A reused batch allocates only the outcomes.
 func TestBatchAllocations(t *testing.T) {
 	keys, answer := keysOf("a", "z"), &ports.RawWriteReply{Of: ports.VerbRawBatchDelete}
 	b := &Batch{}
@@ -373,8 +373,7 @@ func TestBatchAllocations(t *testing.T) {
 	require.False(t, b.Failure().Failed())
 }
 
-// Batches of long keys are cut by their size.
-func TestBatchesOfKeysAreCutBySize(t *testing.T) {
+func TestBatchIsSplitByKeyBytes(t *testing.T) {
 	for name, start := range map[string]func(*Batch){
 		"get":    func(b *Batch) { b.InitGet(keysOf("a1", "b2", "c3"), Options{}, deadline) },
 		"delete": func(b *Batch) { b.InitDelete(keysOf("a1", "b2", "c3"), Options{}, deadline) },

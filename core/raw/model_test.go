@@ -14,36 +14,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// cluster is a simple raw store: a map behind regions that split now and then, whose
-// answers get lost in all ways. It is its own oracle.
-type cluster struct {
+// fakeCluster is a minimal raw store: a map behind regions that split at random, with injected network faults. The map
+// also serves as the test oracle.
+type fakeCluster struct {
 	data    map[string]string
 	regions []ports.Region
-	// touched are keys that a write was applied to; most is how often one was, at most.
-	touched map[string]bool
-	times   map[string]int
-	most    int
-	// faults are on until the deadline draws near, so that most runs succeed.
-	patience int
-	// knobs bound what a request may hold.
-	knobs sm.Knobs
-	wrong string
-	// leaves: the caller leaves at some time.
-	leaves bool
+	// written holds the keys that a write was applied to. writeCounts counts those writes, and maxWrites is the highest
+	// count.
+	written     map[string]bool
+	writeCounts map[string]int
+	maxWrites   int
+	// requestCount counts the requests of a run. Fault injection stops after 60, so that most runs succeed.
+	requestCount int
+	// knobs holds the limits that requests must respect.
+	knobs     sm.Knobs
+	violation string
+	// mayCancel makes the caller cancel at a random step.
+	mayCancel bool
 }
 
-func newCluster() *cluster {
+func newFakeCluster() *fakeCluster {
 	r, err := smtest.ParseRegion("1:1.1 [,) 11@1*")
 	if err != nil {
 		panic(err)
 	}
-	return &cluster{
-		data: map[string]string{}, regions: []ports.Region{r}, touched: map[string]bool{}, times: map[string]int{},
+	return &fakeCluster{
+		data: map[string]string{}, regions: []ports.Region{r}, written: map[string]bool{}, writeCounts: map[string]int{},
 	}
 }
 
-// split cuts the region of a key at it.
-func (c *cluster) split(at string) {
+// split splits the region that contains the key at that key.
+func (c *fakeCluster) split(at string) {
 	for i := range c.regions {
 		r := c.regions[i]
 		if !r.Range.Contains([]byte(at)) || string(r.Range.Start) == at {
@@ -61,7 +62,7 @@ func (c *cluster) split(at string) {
 	}
 }
 
-func (c *cluster) view() smtest.Regions {
+func (c *fakeCluster) view() smtest.Regions {
 	var v smtest.Regions
 	for i := range c.regions {
 		v = append(v, smtest.Entry(smtest.FormatRegion(&c.regions[i])))
@@ -70,7 +71,7 @@ func (c *cluster) view() smtest.Regions {
 }
 
 // serve executes a request, unless its region differs from the one in the header.
-func (c *cluster) serve(hdr *ports.Header, req ports.Request) ports.Reply {
+func (c *fakeCluster) serve(hdr *ports.Header, req ports.Request) ports.Reply {
 	for i := range c.regions {
 		if c.regions[i].RegionVersion == hdr.Region {
 			return c.execute(req)
@@ -80,8 +81,8 @@ func (c *cluster) serve(hdr *ports.Header, req ports.Request) ports.Reply {
 	return &ports.RawGetReply{ReplyHeader: ports.ReplyHeader{Fault: f}}
 }
 
-// inspect holds a batch against the limits: the keys, and for a put the bytes of all pairs but the last.
-func (c *cluster) inspect(req ports.Request) {
+// checkBatchLimits checks a batch's key count and, for a put, the size of all pairs except the last.
+func (c *fakeCluster) checkBatchLimits(req ports.Request) {
 	keys, size := 0, 0
 	switch req := req.(type) {
 	case *ports.RawBatchGetRequest:
@@ -97,11 +98,11 @@ func (c *cluster) inspect(req ports.Request) {
 		return
 	}
 	if keys == 0 || keys > c.knobs.RawBatchKeys || size >= c.knobs.RawBatchBytes {
-		c.wrong = fmt.Sprintf("a request with %d keys, %d bytes before the last", keys, size)
+		c.violation = fmt.Sprintf("a request with %d keys, %d bytes before the last", keys, size)
 	}
 }
 
-func (c *cluster) execute(req ports.Request) ports.Reply {
+func (c *fakeCluster) execute(req ports.Request) ports.Reply {
 	done := &ports.RawWriteReply{Of: req.Verb()}
 	switch req := req.(type) {
 	case *ports.RawBatchGetRequest:
@@ -115,23 +116,23 @@ func (c *cluster) execute(req ports.Request) ports.Reply {
 	case *ports.RawBatchPutRequest:
 		for _, p := range req.Pairs {
 			c.data[string(p.Key)] = string(p.Value)
-			c.touch(string(p.Key))
+			c.recordWrite(string(p.Key))
 		}
 	case *ports.RawBatchDeleteRequest:
 		for _, k := range req.Keys {
 			delete(c.data, string(k))
-			c.touch(string(k))
+			c.recordWrite(string(k))
 		}
 	case *ports.RawDeleteRangeRequest:
 		for k := range c.data {
 			if req.Range.Contains([]byte(k)) {
 				delete(c.data, k)
-				c.touch(k)
+				c.recordWrite(k)
 			}
 		}
 	case *ports.RawScanRequest:
 		r := &ports.RawScanReply{}
-		for _, k := range c.within(req.Range, req.Reverse) {
+		for _, k := range c.keysIn(req.Range, req.Reverse) {
 			if len(r.Pairs) < int(req.Limit) {
 				r.Pairs = append(r.Pairs, ports.Pair{Key: []byte(k), Value: []byte(c.data[k])})
 			}
@@ -141,14 +142,14 @@ func (c *cluster) execute(req ports.Request) ports.Reply {
 	return done
 }
 
-func (c *cluster) touch(k string) {
-	c.touched[k] = true
-	c.times[k]++
-	c.most = max(c.most, c.times[k])
+func (c *fakeCluster) recordWrite(k string) {
+	c.written[k] = true
+	c.writeCounts[k]++
+	c.maxWrites = max(c.maxWrites, c.writeCounts[k])
 }
 
-// within lists the keys of a range in the order of a scan.
-func (c *cluster) within(rng ports.KeyRange, reverse bool) []string {
+// keysIn returns the keys of a range in scan order.
+func (c *fakeCluster) keysIn(rng ports.KeyRange, reverse bool) []string {
 	var keys []string
 	for k := range c.data {
 		if rng.Contains([]byte(k)) {
@@ -162,8 +163,8 @@ func (c *cluster) within(rng ports.KeyRange, reverse bool) []string {
 	return keys
 }
 
-// answer makes the event that answers an effect, with whatever can go wrong.
-func (c *cluster) answer(t *rapid.T, r *smtest.Runner, e *request) ports.Event {
+// respond returns the response event for an effect, and may inject a fault.
+func (c *fakeCluster) respond(t *rapid.T, r *smtest.Runner, e *pendingEffect) ports.Event {
 	ev := ports.Event{Tok: e.tok}
 	switch e.kind {
 	case sm.EffectArm:
@@ -178,7 +179,7 @@ func (c *cluster) answer(t *rapid.T, r *smtest.Runner, e *request) ports.Event {
 		sm.EffectForget, sm.EffectAnswer:
 	}
 	ev.Kind = ports.EventReply
-	if c.patience++; c.patience > 60 {
+	if c.requestCount++; c.requestCount > 60 {
 		ev.Reply = c.serve(&e.header, e.request)
 		return ev
 	}
@@ -190,7 +191,7 @@ func (c *cluster) answer(t *rapid.T, r *smtest.Runner, e *request) ports.Event {
 		if rapid.Bool().Draw(t, "applied") {
 			c.serve(&e.header, e.request)
 		}
-		if rapid.Bool().Draw(t, "changes") { // so that its keys are grouped anew
+		if rapid.Bool().Draw(t, "changes") { // forces the keys to be regrouped
 			c.split(rapid.SampledFrom(alphabet).Draw(t, "split"))
 		}
 	case 9:
@@ -209,7 +210,7 @@ func (c *cluster) answer(t *rapid.T, r *smtest.Runner, e *request) ports.Event {
 		c.split(rapid.SampledFrom(alphabet).Draw(t, "split"))
 		ev.Reply = c.serve(&e.header, e.request)
 	case 11:
-		text := rapid.SampledFrom([]string{"Deadline is exceeded", "invalid cf name"}).Draw(t, "text") // repeated, or final
+		text := rapid.SampledFrom([]string{"Deadline is exceeded", "invalid cf name"}).Draw(t, "text") // retryable or not
 		late := &ports.RawWriteReply{Of: e.request.Verb(), Text: text}
 		if ev.Reply = late; !late.Of.Proposes() || rapid.Bool().Draw(t, "served") {
 			ev.Reply = c.serve(&e.header, e.request)
@@ -223,8 +224,8 @@ func (c *cluster) answer(t *rapid.T, r *smtest.Runner, e *request) ports.Event {
 	return ev
 }
 
-// request is an effect that waits for its answer, in memory of its own.
-type request struct {
+// pendingEffect is a copy of an outstanding effect.
+type pendingEffect struct {
 	tok     ports.Tok
 	kind    sm.EffectKind
 	at      ports.Instant
@@ -232,9 +233,9 @@ type request struct {
 	request ports.Request
 }
 
-// keep copies an effect: the machine may use the memory of its request again.
-func keep(e *sm.Effect) *request {
-	r := &request{tok: e.Tok, kind: e.Kind, at: e.At}
+// copyEffect copies an effect, because the machine may reuse the memory of its request.
+func copyEffect(e *sm.Effect) *pendingEffect {
+	r := &pendingEffect{tok: e.Tok, kind: e.Kind, at: e.At}
 	if e.Header != nil {
 		r.header = *e.Header
 	}
@@ -258,8 +259,8 @@ func keep(e *sm.Effect) *request {
 	return r
 }
 
-// run pumps a machine until it is done.
-func (c *cluster) run(t *rapid.T, m sm.Machine) {
+// run responds to a machine's effects until it is done.
+func (c *fakeCluster) run(t *rapid.T, m sm.Machine) {
 	r := newRunner(m)
 	r.Env.Regions, r.Env.Stores, r.Status = c.view(), smtest.Up(1), nil
 	knobs := *r.Env.Knobs
@@ -267,14 +268,14 @@ func (c *cluster) run(t *rapid.T, m sm.Machine) {
 	knobs.RawBatchKeys = rapid.IntRange(1, 5).Draw(t, "batch keys")
 	knobs.RawBatchBytes = rapid.IntRange(1, 9).Draw(t, "batch bytes")
 	r.Env.Knobs, c.knobs = &knobs, knobs
-	c.patience = 0
-	var pending []*request
+	c.requestCount = 0
+	var pending []*pendingEffect
 	feed := func(ev ports.Event) {
 		r.Feed(ev)
 		for i := range r.Effects {
 			if r.Effects[i].Tok != (ports.Tok{}) {
-				pending = append(pending, keep(&r.Effects[i]))
-				c.inspect(r.Effects[i].Request)
+				pending = append(pending, copyEffect(&r.Effects[i]))
+				c.checkBatchLimits(r.Effects[i].Request)
 			}
 		}
 	}
@@ -283,24 +284,24 @@ func (c *cluster) run(t *rapid.T, m sm.Machine) {
 		if len(pending) == 0 || steps > 2000 {
 			t.Fatalf("no end: %s", m)
 		}
-		if c.wrong != "" {
-			t.Fatal(c.wrong)
+		if c.violation != "" {
+			t.Fatal(c.violation)
 		}
-		if c.leaves && rapid.IntRange(0, 7).Draw(t, "leaves") == 7 {
+		if c.mayCancel && rapid.IntRange(0, 7).Draw(t, "leaves") == 7 {
 			feed(ports.Event{Kind: ports.EventCancel})
-			c.leaves = false
+			c.mayCancel = false
 			continue
 		}
 		n := rapid.IntRange(0, len(pending)-1).Draw(t, "which")
 		e := pending[n]
 		pending = slices.Delete(pending, n, n+1)
-		ev := c.answer(t, r, e)
+		ev := c.respond(t, r, e)
 		feed(ev)
 		if rapid.IntRange(0, 9).Draw(t, "again") == 9 {
 			feed(ev)
 		}
 	}
-	for _, e := range pending { // what is under way when the machine is done may still arrive
+	for _, e := range pending { // requests still in flight may be applied after the machine is done
 		if e.kind == sm.EffectSend && rapid.Bool().Draw(t, "arrives") {
 			c.serve(&e.header, e.request)
 		}
@@ -309,7 +310,7 @@ func (c *cluster) run(t *rapid.T, m sm.Machine) {
 
 var alphabet = []string{"a", "b", "ba", "c", "d", "e", "f", "g"}
 
-func (c *cluster) fill(t *rapid.T) {
+func (c *fakeCluster) fill(t *rapid.T) {
 	for _, k := range rapid.SliceOfDistinct(rapid.SampledFrom(alphabet), rapid.ID[string]).Draw(t, "present") {
 		c.data[k] = "old " + k
 	}
@@ -326,11 +327,10 @@ func drawKeys(t *rapid.T) [][]byte {
 
 const modelDeadline = ports.Instant(time.Hour)
 
-// What a batch reports of each key is true, whatever the network does, and one that promises to be linearizable
-// writes no key twice.
-func TestBatchesAgainstAMap(t *testing.T) {
+// A batch reports a correct outcome for each key under any network fault. With ForCAS it writes no key twice.
+func TestBatchMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCluster()
+		c := newFakeCluster()
 		c.fill(t)
 		before := map[string]string{}
 		for k, v := range c.data {
@@ -355,14 +355,14 @@ func TestBatchesAgainstAMap(t *testing.T) {
 		default:
 			b.InitDelete(keys, opt, modelDeadline)
 		}
-		c.leaves = verb != ports.VerbRawBatchGet && rapid.Bool().Draw(t, "leaves")
+		c.mayCancel = verb != ports.VerbRawBatchGet && rapid.Bool().Draw(t, "leaves")
 		c.run(t, &b)
 		if verb == ports.VerbRawBatchGet {
 			c.checkRead(t, &b, keys)
 			return
 		}
-		if opt.ForCAS && c.most > 1 {
-			t.Fatalf("a key was written %d times", c.most)
+		if opt.ForCAS && c.maxWrites > 1 {
+			t.Fatalf("a key was written %d times", c.maxWrites)
 		}
 		for i, k := range keys {
 			name := string(k)
@@ -371,26 +371,26 @@ func TestBatchesAgainstAMap(t *testing.T) {
 			switch o := b.Outcomes()[i]; {
 			case o == Applied && (present != put || value != wanted):
 				t.Fatalf("%s is reported as applied and is %q", name, value)
-			case o == NotApplied && c.touched[name]:
+			case o == NotApplied && c.written[name]:
 				t.Fatalf("%s is reported as not applied and was written", name)
 			case o != Applied && !b.Failure().Failed():
 				t.Fatalf("%s is %s without a failure", name, o)
 			}
 		}
-		for k := range c.touched {
+		for k := range c.written {
 			if _, asked := slices.BinarySearchFunc(keys, []byte(k), bytes.Compare); !asked {
 				t.Fatalf("%s was written", k)
 			}
 		}
 		for k, v := range before {
-			if !c.touched[k] && c.data[k] != v {
+			if !c.written[k] && c.data[k] != v {
 				t.Fatalf("%s changed by itself", k)
 			}
 		}
 	})
 }
 
-func (c *cluster) checkRead(t *rapid.T, b *Batch, keys [][]byte) {
+func (c *fakeCluster) checkRead(t *rapid.T, b *Batch, keys [][]byte) {
 	if b.Failure().Failed() {
 		t.Fatalf("a read failed: %+v", b.Failure())
 	}
@@ -419,13 +419,13 @@ func drawRange(t *rapid.T) ports.KeyRange {
 	return ports.KeyRange{Start: []byte(bounds[0]), End: []byte(bounds[1])}
 }
 
-// Page after page a scan reads each key of its range once, in order.
-func TestScansAgainstAMap(t *testing.T) {
+// A paged scan returns each key of its range once, in order.
+func TestScanMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCluster()
+		c := newFakeCluster()
 		c.fill(t)
 		rng, reverse := drawRange(t), rapid.Bool().Draw(t, "reverse")
-		want := c.within(rng, reverse)
+		want := c.keysIn(rng, reverse)
 		var got []string
 		for more := true; more; {
 			var s ScanPage
@@ -440,7 +440,7 @@ func TestScansAgainstAMap(t *testing.T) {
 			}
 			before := rng
 			if rng, more = s.Next(); more && bytes.Equal(rng.Start, before.Start) && bytes.Equal(rng.End, before.End) {
-				t.Fatalf("a page of %d pairs got nowhere", len(s.Pairs()))
+				t.Fatalf("a page of %d pairs made no progress", len(s.Pairs()))
 			}
 		}
 		if !slices.Equal(got, want) {
@@ -449,26 +449,26 @@ func TestScansAgainstAMap(t *testing.T) {
 	})
 }
 
-// A deletion that is applied leaves nothing of its range and everything else; one
-// that is not leaves everything, and of one in doubt what lies below the rest is gone.
-func TestDeletionsAgainstAMap(t *testing.T) {
+// An Applied deletion empties its range, and a NotApplied one deletes nothing. After an Unknown one, the keys before
+// Rest are deleted. Keys outside the range are never deleted.
+func TestDeleteRangeMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCluster()
+		c := newFakeCluster()
 		c.fill(t)
 		rng := drawRange(t)
-		outside := len(c.data) - len(c.within(rng, false))
+		outside := len(c.data) - len(c.keysIn(rng, false))
 		var d DeleteRange
 		d.Init(rng, Options{}, modelDeadline)
 		c.run(t, &d)
-		left := c.within(rng, false)
+		left := c.keysIn(rng, false)
 		switch d.Outcome() {
 		case Applied:
 			if len(left) > 0 || d.Failure().Failed() {
 				t.Fatalf("applied, and %v is left; %+v", left, d.Failure())
 			}
 		case NotApplied:
-			if len(c.touched) > 0 || !d.Failure().Failed() {
-				t.Fatalf("not applied, and %v was deleted; %+v", c.touched, d.Failure())
+			if len(c.written) > 0 || !d.Failure().Failed() {
+				t.Fatalf("not applied, and %v was deleted; %+v", c.written, d.Failure())
 			}
 		case Unknown:
 			if len(left) > 0 && bytes.Compare([]byte(left[0]), d.Rest().Start) < 0 || !d.Failure().Failed() {

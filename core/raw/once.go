@@ -6,20 +6,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// once reports whether a command must not be sent again when it may be applied. A second compare-and-swap would compare
-// with what its own first attempt wrote. A second put or deletion would take effect once more, and undo a swap that
-// another client has made since the first: writes that promise to be linearizable with swaps take effect once at most.
-// Other writes are repeated.
-func (o *Options) once(verb ports.Verb) bool { return verb.Once() || o.ForCAS && verb.Proposes() }
+// atMostOnce reports whether a command must not be retried once it may have been applied. A retried compare-and-swap
+// would compare against the value from its own first attempt. A retried put or delete could undo a swap that another
+// client made in between, so ForCAS writes, which must be linearizable with swaps, are not retried either. All other
+// writes are.
+func (o *Options) atMostOnce(verb ports.Verb) bool { return verb.Once() || o.ForCAS && verb.Proposes() }
 
-// giveUp ends a call that is about to repeat such a command, and returns why.
-func giveUp(env *sm.Env, now ports.Instant, call *route.Call, out *sm.Effects) sm.Failure {
+// abortRetry cancels a call that is about to retry an at-most-once command, and returns the failure.
+func abortRetry(env *sm.Env, now ports.Instant, call *route.Call, out *sm.Effects) sm.Failure {
 	call.Step(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
-	return lost(call.Result().Failure)
+	return asLost(call.Result().Failure)
 }
 
-// lost describes a command without an answer that is not repeated.
-func lost(f sm.Failure) sm.Failure {
+// asLost turns f into the failure of a command that got no response and is not retried.
+func asLost(f sm.Failure) sm.Failure {
 	f.Code = sm.FailLost
 	return f
 }

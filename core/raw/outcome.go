@@ -1,9 +1,8 @@
 // Package raw holds the state machines of raw key-value access: single keys,
 // batches, range deletion and scans, each over one or many routed calls.
 //
-// Raw writes are not transactions. What a write's caller may conclude is one
-// [Outcome] for each key, folded over everything that happened to the requests
-// that carried the key.
+// Raw writes are not transactional. The caller gets one [Outcome] per key, which combines the results of all requests
+// that included the key.
 package raw
 
 import (
@@ -13,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Outcome says what became of a raw write.
+// Outcome is the result of a raw write.
 type Outcome uint8
 
 // The outcomes of a raw write.
@@ -22,8 +21,7 @@ const (
 	NotApplied Outcome = iota
 	// Applied: the write took effect.
 	Applied
-	// Unknown: some attempt was lost; the write may have taken effect, or may
-	// still take effect.
+	// Unknown: an attempt was lost. The write may have taken effect, or may still take effect.
 	Unknown
 )
 
@@ -40,35 +38,34 @@ func (o Outcome) String() string {
 	return "invalid"
 }
 
-// join folds the outcomes of several parts of one write.
-func join(a, b Outcome) Outcome {
+// joinOutcomes combines the outcomes of two parts of one write.
+func joinOutcomes(a, b Outcome) Outcome {
 	if a == b {
 		return a
 	}
 	return Unknown
 }
 
-// unfinished is the outcome of a write that ended without a success.
-func unfinished(maybe bool) Outcome {
-	if maybe {
+// failedOutcome returns the outcome of a write that did not succeed.
+func failedOutcome(mayBeApplied bool) Outcome {
+	if mayBeApplied {
 		return Unknown
 	}
 	return NotApplied
 }
 
-// rejected describes TiKV's free-text answer; maybe says that the write may be
-// applied all the same.
-func rejected(text string) (f sm.Failure, maybe bool) {
+// textFailure returns the failure for a free-text error from TiKV, and whether the write may have been applied anyway.
+func textFailure(text string) (f sm.Failure, mayBeApplied bool) {
 	e := &ports.KeyError{Kind: ports.KeyErrorOther, Text: strings.Clone(text)}
 	return sm.Failure{Code: sm.FailRejected, KeyError: e}, ports.RawTextMayBeApplied(text)
 }
 
-// failedKey describes the error of one key of a reply.
-func failedKey(e *ports.KeyError) sm.Failure {
+// keyErrorFailure returns the failure for a key error in a reply.
+func keyErrorFailure(e *ports.KeyError) sm.Failure {
 	return sm.Failure{Code: sm.FailRejected, Text: "TiKV answered with an error for one key", KeyError: e.Clone()}
 }
 
-// malformed describes a reply that does not belong to its request.
-func malformed() sm.Failure {
+// protocolFailure returns the failure for a reply that does not match its request.
+func protocolFailure() sm.Failure {
 	return sm.Failure{Code: sm.FailProtocol, Text: "the reply does not belong to the request"}
 }

@@ -9,46 +9,47 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Plugin runs a coprocessor plug-in of the stores in the region in which a range begins. A plug-in may write: a request
-// that may have been executed is not repeated. TiKV does not compare its region with that of the store before it runs
-// the plug-in, so that a read of one key finds the region first.
+// Plugin runs a raw coprocessor plug-in in the region in which a range begins. A plug-in may write, so a request that
+// may have been executed is not retried. TiKV does not validate the request's region before it runs the plug-in, so the
+// machine first confirms the region with a RawGet.
 //
 //	idle ──Start──▶ routed: read, then run ──the plug-in's answer, failure──▶ finished
 type Plugin struct {
-	walk    walk
+	walk    rangeWalk
 	options Options
 	state   pointState
 	name    string
 	version string
 	data    []byte                      `fp:"shared"`
 	request ports.RawCoprocessorRequest `fp:"-"`
-	// found: the region has answered a read.
-	found bool
-	read  ports.RawGetRequest `fp:"-"`
+	// regionConfirmed is true once the region has served the RawGet.
+	regionConfirmed bool
+	probe           ports.RawGetRequest `fp:"-"`
 
-	answer  []byte
-	more    bool
-	outcome Outcome
-	failure sm.Failure
+	response []byte
+	more     bool
+	outcome  Outcome
+	failure  sm.Failure
 }
 
-// Init prepares the call of a plug-in. Range and data are borrowed until the machine is Done.
+// Init prepares a plug-in call. rng and data are borrowed until the machine is Done.
 func (p *Plugin) Init(rng ports.KeyRange, name, version string, data []byte, opt Options, deadline ports.Instant) {
 	*p = Plugin{
-		walk: walk{rest: rng, deadline: deadline, once: true}, options: opt, name: name, version: version, data: data,
+		walk:    rangeWalk{remaining: rng, deadline: deadline, atMostOnce: true},
+		options: opt, name: name, version: version, data: data,
 	}
 }
 
-// Answer returns what the plug-in has returned. The caller owns it.
-func (p *Plugin) Answer() []byte { return p.answer }
+// Answer returns the plug-in's response. The caller owns it.
+func (p *Plugin) Answer() []byte { return p.response }
 
-// Next returns what is left of the range behind the region, false when nothing is, and after a failure.
-func (p *Plugin) Next() (ports.KeyRange, bool) { return p.walk.rest, p.more }
+// Next returns the part of the range after the region. It returns false if nothing remains or the call failed.
+func (p *Plugin) Next() (ports.KeyRange, bool) { return p.walk.remaining, p.more }
 
 // Outcome returns whether the plug-in was executed.
 func (p *Plugin) Outcome() Outcome { return p.outcome }
 
-// Failure returns why there is no answer; the zero failure if there is one.
+// Failure returns the reason why the call failed, or the zero Failure.
 func (p *Plugin) Failure() *sm.Failure { return &p.failure }
 
 // Done implements [sm.Machine].
@@ -74,9 +75,9 @@ func (p *Plugin) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (p *Plugin) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	call := &p.walk.call
-	if p.found && call.MayBeApplied() && call.State() != route.Finished {
+	if p.regionConfirmed && call.MayBeApplied() && call.State() != route.Finished {
 		env.Enter(hopCall)
-		p.failure, p.outcome = giveUp(env, now, call, out), Unknown
+		p.failure, p.outcome = abortRetry(env, now, call, out), Unknown
 		env.Leave()
 		p.finish(out)
 		return
@@ -84,21 +85,21 @@ func (p *Plugin) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		p.walk.cut(env)
+		p.walk.clipToRegion(env)
 		var req ports.Request = &p.request
-		if !p.found {
-			p.read = ports.RawGetRequest{Key: p.walk.clip.Start}
-			req = &p.read
+		if !p.regionConfirmed {
+			p.probe = ports.RawGetRequest{Key: p.walk.clipped.Start}
+			req = &p.probe
 		}
 		p.request = ports.RawCoprocessorRequest{
-			Plugin: p.name, Version: p.version, Ranges: []ports.KeyRange{p.walk.span(env)}, Data: p.data,
+			Plugin: p.name, Version: p.version, Ranges: []ports.KeyRange{p.walk.requestRange(env)}, Data: p.data,
 		}
 		env.Enter(hopCall)
 		call.Send(env, now, req, out)
 		env.Leave()
 	case route.Finished:
-		if !p.found && call.Result().Kind == route.Replied {
-			p.found = true
+		if !p.regionConfirmed && call.Result().Kind == route.Replied {
+			p.regionConfirmed = true
 			p.walk.start(env, now, ports.VerbRawCoprocessor, p.options.Attributes, out)
 			p.advance(env, now, out)
 			return
@@ -113,20 +114,20 @@ func (p *Plugin) onResult() {
 	reply, ok := r.Reply.(*ports.RawCoprocessorReply)
 	switch {
 	case r.Kind != route.Replied:
-		p.failure, p.outcome = r.Failure, unfinished(p.found && p.walk.call.MayBeApplied())
+		p.failure, p.outcome = r.Failure, failedOutcome(p.regionConfirmed && p.walk.call.MayBeApplied())
 	case !ok:
-		p.failure, p.outcome = malformed(), Unknown
+		p.failure, p.outcome = protocolFailure(), Unknown
 	case reply.Text != "":
-		p.failure, _ = rejected(reply.Text)
-		// The plug-in can have written before it failed.
-		p.outcome = unfinished(!p.neverRan(reply.Text) || p.walk.call.MayBeApplied())
+		p.failure, _ = textFailure(reply.Text)
+		// The plug-in may have written before it failed.
+		p.outcome = failedOutcome(!p.neverRan(reply.Text) || p.walk.call.MayBeApplied())
 	default:
-		p.answer, p.outcome = slices.Clone(reply.Data), Applied
-		p.more = p.walk.pass()
+		p.response, p.outcome = slices.Clone(reply.Data), Applied
+		p.more = p.walk.advance()
 	}
 }
 
-// neverRan reports whether a store has answered without running the plug-in (src/coprocessor_v2/endpoint.rs:
+// neverRan reports whether an error text means that the store did not run the plug-in (src/coprocessor_v2/endpoint.rs:
 // handle_request_impl).
 func (p *Plugin) neverRan(text string) bool {
 	return text == "Coprocessor plugin is disabled!" ||
@@ -145,7 +146,7 @@ func (p *Plugin) CloneInto(dst *Plugin) {
 	w := dst.walk
 	p.walk.cloneInto(&w)
 	*dst = *p
-	dst.walk, dst.answer = w, slices.Clone(p.answer)
+	dst.walk, dst.response = w, slices.Clone(p.response)
 }
 
 // Fingerprint implements [sm.Machine].
@@ -156,8 +157,8 @@ func (p *Plugin) Fingerprint(h *sm.Hash) {
 	h.Text(p.name)
 	h.Text(p.version)
 	h.Bytes(p.data)
-	h.Bool(p.found)
-	h.Bytes(p.answer)
+	h.Bool(p.regionConfirmed)
+	h.Bytes(p.response)
 	h.Bool(p.more)
 	h.Int(int(p.outcome))
 	p.failure.Fingerprint(h)

@@ -7,13 +7,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Options are what every raw command of one client view shares.
+// Options are the settings shared by the raw commands of one client view.
 type Options struct {
 	// CF is the column family, "" for the default one.
 	CF string
-	// ForCAS makes writes linearizable with the swaps of their keys: they take the
-	// latch of compare-and-swap (TiKV: RawPutRequest.for_cas), and are not sent again
-	// once they may be applied.
+	// ForCAS makes writes linearizable with compare-and-swap on the same keys. They take the same latch (TiKV:
+	// RawPutRequest.for_cas), and are not retried once they may have been applied.
 	ForCAS     bool
 	Attributes ports.Attributes
 }
@@ -34,14 +33,14 @@ func (o *Options) fingerprint(h *sm.Hash) {
 	h.Attributes(&o.Attributes)
 }
 
-// Point is one raw command on one key: get, TTL, put, delete or compare-and-swap.
+// Point runs one raw command on one key: get, TTL, put, delete or compare-and-swap.
 //
 //	idle ──Start──▶ routed ──reply──▶ finished
 //	                  │ ▲
 //	                  └─┘ retry, unless it must not be repeated
 //
-// A command that must not be repeated ends as Unknown once it may be applied; see
-// [Options.once].
+// An at-most-once command finishes as Unknown if an unconfirmed attempt may have been applied; see
+// [Options.atMostOnce].
 type Point struct {
 	verb     ports.Verb
 	key      []byte `fp:"shared"`
@@ -56,12 +55,12 @@ type Point struct {
 	delete ports.RawDeleteRequest         `fp:"shared"`
 	swap   ports.RawCompareAndSwapRequest `fp:"shared"`
 
-	outcome Outcome
-	found   bool
-	swapped bool
-	seconds uint64
-	value   []byte
-	failure sm.Failure
+	outcome    Outcome
+	found      bool
+	swapped    bool
+	ttlSeconds uint64
+	value      []byte
+	failure    sm.Failure
 }
 
 type pointState uint8
@@ -74,7 +73,7 @@ const (
 
 var pointStates = [...]string{"idle", "routed", "finished"}
 
-// hopCall is the address of a single routed call below its parent.
+// hopCall is the address of a routed call within its parent machine.
 const hopCall = 1
 
 // InitGet prepares a read of one key.
@@ -83,13 +82,13 @@ func (p *Point) InitGet(key []byte, opt Options, deadline ports.Instant) {
 	p.get = ports.RawGetRequest{Key: key, CF: opt.CF}
 }
 
-// InitTTL prepares a question for the remaining life of one key.
+// InitTTL prepares a read of one key's remaining TTL.
 func (p *Point) InitTTL(key []byte, opt Options, deadline ports.Instant) {
 	p.init(ports.VerbRawGetKeyTTL, key, opt, deadline)
 	p.ttl = ports.RawGetKeyTTLRequest{Key: key, CF: opt.CF}
 }
 
-// InitPut prepares a write; ttl is in seconds, 0 meaning for ever.
+// InitPut prepares a write. ttl is in seconds; 0 means that the key never expires.
 func (p *Point) InitPut(key, value []byte, ttl uint64, opt Options, deadline ports.Instant) {
 	p.init(ports.VerbRawPut, key, opt, deadline)
 	p.put = ports.RawPutRequest{Key: key, Value: value, TTL: ttl, CF: opt.CF, ForCAS: opt.ForCAS}
@@ -114,20 +113,20 @@ func (p *Point) init(verb ports.Verb, key []byte, opt Options, deadline ports.In
 	*p = Point{verb: verb, key: key, options: opt, deadline: deadline}
 }
 
-// Value returns the value read, or what a compare-and-swap found in place of it;
-// false when the key was absent. The caller owns it.
+// Value returns the value that a get read or that a compare-and-swap found, and whether the key existed. The caller
+// owns the value.
 func (p *Point) Value() ([]byte, bool) { return p.value, p.found }
 
-// TTL returns the seconds left, 0 for ever; false when the key was absent.
-func (p *Point) TTL() (uint64, bool) { return p.seconds, p.found }
+// TTL returns the remaining TTL in seconds (0 if the key never expires), and whether the key exists.
+func (p *Point) TTL() (uint64, bool) { return p.ttlSeconds, p.found }
 
-// Swapped reports whether a compare-and-swap wrote.
+// Swapped reports whether a compare-and-swap succeeded.
 func (p *Point) Swapped() bool { return p.swapped }
 
-// Outcome returns what became of a write.
+// Outcome returns the outcome of a write.
 func (p *Point) Outcome() Outcome { return p.outcome }
 
-// Failure returns why the command failed; the zero failure if it did not.
+// Failure returns the reason why the command failed, or the zero Failure.
 func (p *Point) Failure() *sm.Failure { return &p.failure }
 
 // Done implements [sm.Machine].
@@ -152,7 +151,7 @@ func (p *Point) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopCall)
 	p.call.Start(env, now, route.Spec{
 		Verb: p.verb, By: route.ByKey, Key: p.key, Deadline: p.deadline,
-		Once: p.options.once(p.verb), Attributes: p.options.Attributes, Bytes: limit.SizeOf(p.request()),
+		Once: p.options.atMostOnce(p.verb), Attributes: p.options.Attributes, Bytes: limit.SizeOf(p.request()),
 	}, out)
 	env.Leave()
 	p.advance(env, now, out)
@@ -168,11 +167,11 @@ func (p *Point) onRouted(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	p.advance(env, ev.Now, out)
 }
 
-// advance follows the call.
+// advance acts on the state of the call.
 func (p *Point) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if p.options.once(p.verb) && p.call.MayBeApplied() && p.call.State() != route.Finished {
+	if p.options.atMostOnce(p.verb) && p.call.MayBeApplied() && p.call.State() != route.Finished {
 		env.Enter(hopCall)
-		p.failure, p.outcome = giveUp(env, now, &p.call, out), Unknown
+		p.failure, p.outcome = abortRetry(env, now, &p.call, out), Unknown
 		env.Leave()
 		p.finish(out)
 		return
@@ -189,35 +188,34 @@ func (p *Point) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 func (p *Point) onResult(out *sm.Effects) {
-	maybe := p.call.MayBeApplied()
+	mayBeApplied := p.call.MayBeApplied()
 	switch r := p.call.Result(); r.Kind {
 	case route.Replied:
-		maybe = p.onReply(r.Reply) || maybe
+		mayBeApplied = p.onReply(r.Reply) || mayBeApplied
 	case route.Failed, route.Regroup:
 		p.failure = r.Failure
 	}
 	if p.failure.Failed() && p.verb.Proposes() {
-		p.outcome = unfinished(maybe)
+		p.outcome = failedOutcome(mayBeApplied)
 	}
 	p.finish(out)
 }
 
-// onReply reads a reply. If that is a failure, it reports whether a write may be
-// applied all the same.
-func (p *Point) onReply(reply ports.Reply) (maybe bool) {
+// onReply handles a reply. If the reply is an error, it reports whether a write may have been applied anyway.
+func (p *Point) onReply(reply ports.Reply) (mayBeApplied bool) {
 	if reply.Verb() != p.verb {
-		p.failure = malformed()
+		p.failure = protocolFailure()
 		return true
 	}
 	text := ""
 	switch r := reply.(type) {
 	case *ports.RawGetReply:
 		if text = r.Text; text == "" {
-			p.keep(r.Value, !r.NotFound, r.Owned)
+			p.setValue(r.Value, !r.NotFound, r.Owned)
 		}
 	case *ports.RawGetKeyTTLReply:
 		if text = r.Text; text == "" && !r.NotFound {
-			p.seconds, p.found = r.TTL, true
+			p.ttlSeconds, p.found = r.TTL, true
 		}
 	case *ports.RawWriteReply:
 		if text = r.Text; text == "" {
@@ -229,21 +227,21 @@ func (p *Point) onReply(reply ports.Reply) (maybe bool) {
 		}
 	}
 	if text != "" {
-		p.failure, maybe = rejected(text)
+		p.failure, mayBeApplied = textFailure(text)
 	}
-	return maybe
+	return mayBeApplied
 }
 
 func (p *Point) onSwap(r *ports.RawCompareAndSwapReply) {
-	p.keep(r.Previous, !r.PreviousAbsent, false)
+	p.setValue(r.Previous, !r.PreviousAbsent, false)
 	p.swapped = r.Succeeded
 	if r.Succeeded {
 		p.outcome = Applied
 	}
 }
 
-// keep takes a value, of which it makes a copy if it is lent; a found empty value is not nil.
-func (p *Point) keep(value []byte, found, owned bool) {
+// setValue stores a value, and copies it unless the reply is owned. An existing empty value is stored as non-nil.
+func (p *Point) setValue(value []byte, found, owned bool) {
 	switch p.found = found; {
 	case !found:
 	case owned && value != nil:

@@ -26,12 +26,12 @@ func (p *Point) Fingerprint(h *sm.Hash) {
 	h.Int(int(p.outcome))
 	h.Bool(p.found)
 	h.Bool(p.swapped)
-	h.Uint(p.seconds)
+	h.Uint(p.ttlSeconds)
 	h.Bytes(p.value)
 	p.failure.Fingerprint(h)
 }
 
-// hashRequests writes what the Init methods were given.
+// hashRequests hashes the requests that the Init methods built.
 func (p *Point) hashRequests(h *sm.Hash) {
 	h.Bytes(p.get.Key)
 	h.Text(p.get.CF)

@@ -12,13 +12,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ScanPage reads the next pairs of a raw range: those of one region, or fewer. A page
-// may be empty although there are more: what a region has answered is never lost,
-// however many of them are empty and however little time a call has.
+// ScanPage reads the next page of a raw range. A page covers at most one region, and may be empty although more pairs
+// follow. This preserves a scan's progress, however many regions are empty and however short the deadline is.
 //
 //	idle ──Start──▶ routed ──the region's pairs, failure──▶ finished
 type ScanPage struct {
-	walk     walk
+	walk     rangeWalk
 	options  Options
 	limit    int
 	keysOnly bool
@@ -34,27 +33,26 @@ type ScanPage struct {
 // descending when reverse is set.
 func (s *ScanPage) Init(rng ports.KeyRange, limit int, reverse, keysOnly bool, opt Options, deadline ports.Instant) {
 	*s = ScanPage{
-		walk: walk{rest: rng, reverse: reverse, deadline: deadline}, options: opt,
+		walk: rangeWalk{remaining: rng, reverse: reverse, deadline: deadline}, options: opt,
 		limit: limit, keysOnly: keysOnly,
 	}
 }
 
-// Reuse gives the machine a list that [ScanPage.Pairs] has returned for an earlier page, to be cleared and filled
-// again. Called after Init.
+// Reuse makes the machine clear and refill a slice that [ScanPage.Pairs] returned for an earlier page. Call it after
+// Init.
 func (s *ScanPage) Reuse(list []ports.KV) {
 	clear(list)
 	s.pairs = list[:0]
 }
 
-// Pairs returns the pairs in the order of the scan, none after a failure. The
-// caller owns them. They share pieces of memory: one that is kept keeps others.
+// Pairs returns the pairs in scan order, or none after a failure. The caller owns them. They share allocations, so
+// retaining one retains others.
 func (s *ScanPage) Pairs() []ports.KV { return s.pairs }
 
-// Next returns what is left of the range after this page, false when nothing is,
-// and after a failure.
-func (s *ScanPage) Next() (ports.KeyRange, bool) { return s.walk.rest, s.more }
+// Next returns the part of the range after this page. It returns false if nothing remains or the read failed.
+func (s *ScanPage) Next() (ports.KeyRange, bool) { return s.walk.remaining, s.more }
 
-// Failure returns why the page could not be read; the zero failure if it could.
+// Failure returns the reason why the read failed, or the zero Failure.
 func (s *ScanPage) Failure() *sm.Failure { return &s.failure }
 
 // Done implements [sm.Machine].
@@ -62,13 +60,13 @@ func (s *ScanPage) Done() bool { return s.state == pointFinished }
 
 // Step implements [sm.Machine].
 func (s *ScanPage) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if s.read(env, ev, out) {
+	if s.stepPage(env, ev, out) {
 		out.Answer()
 	}
 }
 
-// read is Step for a machine that reads several pages. It returns true when the page is finished by the event.
-func (s *ScanPage) read(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
+// stepPage is Step without the EffectAnswer, for use by [FirstPages]. It reports whether the event finished the page.
+func (s *ScanPage) stepPage(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
 	before := s.state
 	env.Visit("raw.ScanPage", pointStates[s.state], ev.Kind)
 	switch s.state {
@@ -96,16 +94,16 @@ func (s *ScanPage) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		s.walk.cut(env)
-		if s.walk.reverse && s.walk.clip.Empty() {
-			// The region was cut inside a key and holds nothing below the end of the rest. The one below it has no user
-			// key that leads to it.
+		s.walk.clipToRegion(env)
+		if s.walk.reverse && s.walk.clipped.Empty() {
+			// The region's start is not a complete encoded key, and the region has no key in the remaining range. No user key
+			// locates the previous region, so route by the boundary.
 			s.walk.route(env, now, ports.VerbRawScan, s.options.Attributes, route.ByBound, call.Region().Range.Start, out)
 			s.advance(env, now, out)
 			return
 		}
 		s.request = ports.RawScanRequest{
-			Range: s.walk.span(env), Limit: uint32(min(uint64(s.limit), math.MaxUint32)), KeyOnly: s.keysOnly,
+			Range: s.walk.requestRange(env), Limit: uint32(min(uint64(s.limit), math.MaxUint32)), KeyOnly: s.keysOnly,
 			Reverse: s.walk.reverse, CF: s.options.CF,
 		}
 		env.Enter(hopCall)
@@ -123,40 +121,40 @@ func (s *ScanPage) onResult() {
 			s.onReply(reply)
 			return
 		}
-		s.finish(malformed())
+		s.finish(protocolFailure())
 	case route.Regroup, route.Failed:
 		s.finish(r.Failure)
 	}
 }
 
 func (s *ScanPage) onReply(reply *ports.RawScanReply) {
-	f := s.take(reply.Pairs, reply.Owned)
+	f := s.appendPairs(reply.Pairs, reply.Owned)
 	switch {
 	case f.Failed():
 	case len(s.pairs) == s.limit:
-		s.rewind()
+		s.resumeAfterLastPair()
 	default:
-		s.more = s.walk.pass()
+		s.more = s.walk.advance()
 	}
 	s.finish(f)
 }
 
-// take takes the pairs out of a reply. A key where none was asked for, or out of order,
-// would make the next page begin anywhere.
-func (s *ScanPage) take(from []ports.Pair, owned bool) sm.Failure {
+// appendPairs validates a reply and adds its pairs. It rejects keys that are out of range or out of order, because the
+// next page would start at the wrong position.
+func (s *ScanPage) appendPairs(from []ports.Pair, owned bool) sm.Failure {
 	for i := range from {
 		switch {
 		case from[i].Err != nil:
-			return failedKey(from[i].Err)
-		case i == s.limit || !s.walk.clip.Contains(from[i].Key) || i > 0 && !s.before(from[i-1].Key, from[i].Key):
-			return malformed()
+			return keyErrorFailure(from[i].Err)
+		case i == s.limit || !s.walk.clipped.Contains(from[i].Key) || i > 0 && !s.before(from[i-1].Key, from[i].Key):
+			return protocolFailure()
 		}
 	}
 	s.pairs = rows.Append(s.pairs, from, owned, s.keysOnly)
 	return sm.Failure{}
 }
 
-// before reports whether a key comes before another in the order of the scan.
+// before reports whether a precedes b in scan order.
 func (s *ScanPage) before(a, b []byte) bool {
 	if s.walk.reverse {
 		a, b = b, a
@@ -164,17 +162,17 @@ func (s *ScanPage) before(a, b []byte) bool {
 	return bytes.Compare(a, b) < 0
 }
 
-// rewind leaves as the rest what lies behind the last pair of a full page.
-func (s *ScanPage) rewind() {
+// resumeAfterLastPair makes the remaining range begin after the last pair of a full page.
+func (s *ScanPage) resumeAfterLastPair() {
 	last := s.pairs[len(s.pairs)-1].Key
 	if s.walk.reverse {
-		s.walk.rest.End = slices.Clone(last)
-		// An empty end means "no upper bound", so nothing lies below the empty key.
-		s.more = len(last) > 0 && !s.walk.rest.Empty()
+		s.walk.remaining.End = slices.Clone(last)
+		// Nothing lies below the empty key, and an empty End would mean "no upper bound".
+		s.more = len(last) > 0 && !s.walk.remaining.Empty()
 		return
 	}
-	s.walk.rest.Start = key.Next(last)
-	s.more = !s.walk.rest.Empty()
+	s.walk.remaining.Start = key.Next(last)
+	s.more = !s.walk.remaining.Empty()
 }
 
 func (s *ScanPage) finish(f sm.Failure) {

@@ -8,40 +8,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// walk carries one request after another through the regions of a range, in
-// either direction. It is the part that a scan and a range deletion share: it
-// finds out where the next request goes and how far the region reaches.
-type walk struct {
-	rest     ports.KeyRange `fp:"shared"`
-	reverse  bool
-	deadline ports.Instant
-	// once: a request that may have been applied is not repeated.
-	once bool
-	call route.Call
-	// clip is the part of rest that lies in the region of the present request.
-	clip ports.KeyRange `fp:"shared"`
+// rangeWalk sends one request at a time to the regions of a range, in either direction. It routes each request and
+// clips it to the region. Scans, range deletion and plug-in calls share it.
+type rangeWalk struct {
+	remaining ports.KeyRange `fp:"shared"`
+	reverse   bool
+	deadline  ports.Instant
+	// atMostOnce disables retries of a request that may have been applied.
+	atMostOnce bool
+	call       route.Call
+	// clipped is the part of remaining that lies in the current request's region.
+	clipped ports.KeyRange `fp:"shared"`
 }
 
-// start routes to the region in which the rest of the range begins.
-func (w *walk) start(env *sm.Env, now ports.Instant, verb ports.Verb, a ports.Attributes, out *sm.Effects) {
+// start routes to the region in which the remaining range begins.
+func (w *rangeWalk) start(env *sm.Env, now ports.Instant, verb ports.Verb, a ports.Attributes, out *sm.Effects) {
 	if w.reverse {
-		w.route(env, now, verb, a, route.ByEnd, w.rest.End, out)
+		w.route(env, now, verb, a, route.ByEnd, w.remaining.End, out)
 		return
 	}
-	w.route(env, now, verb, a, route.ByKey, w.rest.Start, out)
+	w.route(env, now, verb, a, route.ByKey, w.remaining.Start, out)
 }
 
-func (w *walk) route(
+func (w *rangeWalk) route(
 	env *sm.Env, now ports.Instant, verb ports.Verb, a ports.Attributes, by route.By, to []byte, out *sm.Effects,
 ) {
-	spec := route.Spec{Verb: verb, By: by, Key: to, Deadline: w.deadline, Once: w.once, Attributes: a}
+	spec := route.Spec{Verb: verb, By: by, Key: to, Deadline: w.deadline, Once: w.atMostOnce, Attributes: a}
 	env.Enter(hopCall)
 	w.call.Start(env, now, spec, out)
 	env.Leave()
 }
 
-// step gives the call an event and reports whether it was the call's.
-func (w *walk) step(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
+// step passes an event to the call if it is a cancel or is addressed to the call, and reports whether it did.
+func (w *rangeWalk) step(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
 	if ev.Kind != ports.EventCancel && env.Hop(ev) != hopCall {
 		return false
 	}
@@ -51,51 +50,51 @@ func (w *walk) step(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
 	return true
 }
 
-// cut clips the rest of the range to the region to which the call is about to go.
-func (w *walk) cut(env *sm.Env) {
+// clipToRegion sets clipped to the part of the remaining range in the call's region.
+func (w *rangeWalk) clipToRegion(env *sm.Env) {
 	region := w.call.Region().Range
-	w.clip = w.rest
-	if start := env.Codec.UserBound(nil, region.Start); bytes.Compare(start, w.clip.Start) > 0 {
-		w.clip.Start = start
+	w.clipped = w.remaining
+	if start := env.Codec.UserBound(nil, region.Start); bytes.Compare(start, w.clipped.Start) > 0 {
+		w.clipped.Start = start
 	}
 	end := env.Codec.UserBound(nil, region.End)
-	if len(end) > 0 && (len(w.clip.End) == 0 || bytes.Compare(end, w.clip.End) < 0) {
-		w.clip.End = end
+	if len(end) > 0 && (len(w.clipped.End) == 0 || bytes.Compare(end, w.clipped.End) < 0) {
+		w.clipped.End = end
 	}
 }
 
-// span returns the clipped part for a request. A region's end that is no whole key lies below the first key behind it,
-// and TiKV refuses ranges that reach beyond a region.
-func (w *walk) span(env *sm.Env) ports.KeyRange {
-	r, end := w.clip, w.call.Region().Range.End
+// requestRange returns the clipped range for a request. If the region's end is not a complete encoded key, clipped.End
+// lies past it and must be lowered, because TiKV rejects a range that extends past the region.
+func (w *rangeWalk) requestRange(env *sm.Env) ports.KeyRange {
+	r, end := w.clipped, w.call.Region().Range.End
 	if len(r.End) > 0 && len(end) > 0 && bytes.Compare(env.RegionKey(r.End), end) > 0 {
 		r.End = env.Codec.UserEnd(nil, end)
 	}
 	return r
 }
 
-// pass takes the clipped part off the rest and reports whether something is left.
-func (w *walk) pass() bool {
+// advance removes the clipped part from the remaining range, and reports whether anything remains.
+func (w *rangeWalk) advance() bool {
 	if w.reverse {
-		w.rest.End = w.clip.Start
-		return bytes.Compare(w.rest.Start, w.rest.End) < 0
+		w.remaining.End = w.clipped.Start
+		return bytes.Compare(w.remaining.Start, w.remaining.End) < 0
 	}
-	w.rest.Start = w.clip.End
-	return len(w.clip.End) > 0 && !w.rest.Empty()
+	w.remaining.Start = w.clipped.End
+	return len(w.clipped.End) > 0 && !w.remaining.Empty()
 }
 
-func (w *walk) cloneInto(dst *walk) {
+func (w *rangeWalk) cloneInto(dst *rangeWalk) {
 	call := dst.call
 	w.call.CloneInto(&call)
 	*dst = *w
 	dst.call = call
 }
 
-func (w *walk) fingerprint(h *sm.Hash) {
-	h.Range(w.rest)
+func (w *rangeWalk) fingerprint(h *sm.Hash) {
+	h.Range(w.remaining)
 	h.Bool(w.reverse)
 	h.Instant(w.deadline)
-	h.Bool(w.once)
-	h.Range(w.clip)
+	h.Bool(w.atMostOnce)
+	h.Range(w.clipped)
 	w.call.Fingerprint(h)
 }
