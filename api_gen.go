@@ -1752,23 +1752,24 @@ func Unlimited() RequestOption { return app.Unlimited() }
 //
 //	func (*Admin) GC(ctx context.Context, keep time.Duration, opts ...GCOption) (GCReport, error)
 //
-// [app.Admin.GC] collects garbage once: it lets stores drop the versions that no snapshot
-// of the last keep sees.
+// [app.Admin.GC] runs one round of garbage collection: it lets stores drop the versions
+// that no snapshot younger than keep can see.
 //
 //	func (*Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOption) error
 //
-// [app.Admin.ServeGC] collects garbage again and again until ctx ends or the client is
+// [app.Admin.ServeGC] runs rounds of [app.Admin.GC] until ctx ends or the client is
 // closed.
 //
 //	func (*Admin) GCState(ctx context.Context) (GCState, error)
 //
-// [app.Admin.GCState] returns how far garbage is collected, and who holds that back.
+// [app.Admin.GCState] returns the cluster's safe points, and the barriers that hold them
+// back.
 //
 //	func (*Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Duration) (Garbage, error)
 //
-// [app.Admin.EstimateGarbage] estimates how many old versions the stores have in a range
-// that no snapshot of the last keep needs, whether a collection has passed them already or
-// not.
+// [app.Admin.EstimateGarbage] estimates how many versions in a range no snapshot younger
+// than keep can see, including versions that GC has passed but the stores have not dropped
+// yet.
 //
 //	func (*Admin) SetBarrier(ctx context.Context, b Barrier) error
 //
@@ -1794,22 +1795,21 @@ func Unlimited() RequestOption { return app.Unlimited() }
 //
 //	func (*Admin) Flashback(ctx context.Context, r KeyRange, to Timestamp, save func(FlashbackJob) error, opts ...RangeOption) (RangeReport, error)
 //
-// [app.Admin.Flashback] gives the keys of a range back the values that they had at a
-// timestamp, however many there are: as after a program has overwritten them by mistake.
+// [app.Admin.Flashback] restores all keys of a range to their values at the timestamp to,
+// for example after a program has overwritten them by mistake.
 //
 //	func (*Admin) ResumeFlashback(ctx context.Context, job FlashbackJob, opts ...RangeOption) (RangeReport, error)
 //
-// [app.Admin.ResumeFlashback] goes on with a flashback.
+// [app.Admin.ResumeFlashback] continues a flashback from the job that was saved last.
 //
 //	func (*Admin) CancelFlashback(ctx context.Context, r KeyRange, start Timestamp, opts ...RangeOption) error
 //
-// [app.Admin.CancelFlashback] opens a range that a flashback has closed, and gives the
-// flashback up.
+// [app.Admin.CancelFlashback] abandons a flashback and reopens its range.
 //
 //	func (*Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...RangeOption) error
 //
-// [app.Admin.EndFlashback] opens regions of a finished flashback that are closed all the
-// same: reads and writes there fail because of a flashback in progress.
+// [app.Admin.EndFlashback] reopens regions that are closed although their flashback has
+// finished, so that reads and writes fail with a flashback-in-progress error.
 type Admin = app.Admin
 
 // RangeOption shapes a job over a range; see [app.Client.DeleteRange]. [HighPriority] and
@@ -1953,52 +1953,53 @@ const (
 	KeyspaceTombstone KeyspaceState = ports.KeyspaceTombstone
 )
 
-// FlashbackJob is what is needed to go on with a flashback, also in another process. It
-// can be stored as JSON.
+// FlashbackJob is the state needed to resume a flashback, also in another process. It can
+// be stored as JSON.
 //
 // [app.FlashbackJob] is declared as:
 //
 //	type FlashbackJob struct {
 //		Range KeyRange
-//		// To is the timestamp whose data comes back. StartTS and CommitTS are those of the
-//		// transaction that writes it.
+//		// To is the timestamp whose data is restored. StartTS and CommitTS belong to the
+//		// transaction that writes that data.
 //		To, StartTS, CommitTS Timestamp
 //		Phase                 FlashbackPhase
-//		// Rest is what is left of the phase.
+//		// Rest holds the ranges that remain in the current phase.
 //		Rest []KeyRange
-//		// Late are regions that may have to be protected from requests of the job that stores
-//		// execute late.
+//		// Late holds regions where a store may still execute a delayed prepare request of this
+//		// job.
 //		Late []KeyRange `json:",omitempty"`
-//		// Unsure are regions that were open when they were to be finished, and whose data is still
-//		// to be verified.
+//		// Unsure holds regions that were already open when the job came to restore them. Their
+//		// data must be verified.
 //		Unsure []KeyRange `json:",omitempty"`
-//		// Keyspace is the name of the keyspace that the range is in, empty if there is none.
+//		// Keyspace is the name of the range's keyspace, or empty.
 //		Keyspace string `json:",omitempty"`
-//		// Cluster is the number of the cluster, see Admin.ClusterID, 0 if it is not known.
+//		// Cluster is the cluster ID (see Admin.ClusterID), or 0 if it is unknown.
 //		Cluster uint64 `json:",omitempty"`
 //	}
 type FlashbackJob = app.FlashbackJob
 
-// FlashbackPhase says how far a flashback has come.
+// FlashbackPhase is a phase of a flashback.
 //
 // [app.FlashbackPhase] is declared as:
 //
 //	type FlashbackPhase uint8
 type FlashbackPhase = app.FlashbackPhase
 
-// The phases of a flashback. From the second one on the range can neither be read nor
-// written until the end.
+// The phases of a flashback. From FlashbackPreparing until the end, the range can be
+// neither read nor written.
 const (
-	// FlashbackBegun: nothing has changed yet.
+	// FlashbackBegun means that nothing has changed yet.
 	FlashbackBegun FlashbackPhase = app.FlashbackBegun
-	// FlashbackPreparing: regions are being locked.
+	// FlashbackPreparing means that regions are being closed to reads and writes.
 	FlashbackPreparing FlashbackPhase = app.FlashbackPreparing
-	// FlashbackFinishing: all regions are locked, and are being written and unlocked.
+	// FlashbackFinishing means that all regions were closed, and are now being restored and
+	// reopened.
 	FlashbackFinishing FlashbackPhase = app.FlashbackFinishing
 )
 
-// SaveFlashback gives [app.Admin.ResumeFlashback] the function that stores how far it
-// comes, as that of [app.Admin.Flashback].
+// SaveFlashback sets the function with which [app.Admin.ResumeFlashback] stores its
+// progress, like the save argument of [app.Admin.Flashback].
 func SaveFlashback(save func(FlashbackJob) error) RangeOption { return app.SaveFlashback(save) }
 
 // ---- Regions and stores ----
@@ -2184,64 +2185,62 @@ type Space = ports.Space
 
 // ---- Garbage collection ----
 
-// GCOption shapes a garbage collection.
+// GCOption configures [app.Admin.GC] and [app.Admin.ServeGC].
 type GCOption = app.GCOption
 
-// DryRun has [app.Admin.GC] change nothing: the report says how far it would have come,
-// what holds it back, and how many locks it would have resolved.
+// DryRun makes [app.Admin.GC] change nothing. The report has the safe point that GC would
+// reach, the barrier that would block it, and the number of locks that it would resolve.
 func DryRun() GCOption { return app.DryRun() }
 
-// Every sets the time between two rounds of [app.Admin.ServeGC]. The default is the time
-// for which garbage is kept, ten minutes at most.
+// Every sets the interval between rounds of [app.Admin.ServeGC]. The default is the keep
+// duration, but at most ten minutes.
 func Every(d time.Duration) GCOption { return app.Every(d) }
 
-// OnRound has [app.Admin.ServeGC] call fn after each round, with what the round has done,
-// or with the error after which another one follows. The rounds wait for fn.
+// OnRound makes [app.Admin.ServeGC] call fn after each round, with the round's report and
+// error. A failed round is retried. The next round waits until fn returns.
 func OnRound(fn func(GCReport, error)) GCOption { return app.OnRound(fn) }
 
-// OnGCProgress has [app.Admin.GC] and [app.Admin.ServeGC] call fn when a phase begins, and
-// after each thousand regions. The collection waits for fn.
+// OnGCProgress makes [app.Admin.GC] and [app.Admin.ServeGC] call fn when a phase begins,
+// and after every thousand regions. GC waits until fn returns.
 func OnGCProgress(fn func(GCProgress)) GCOption { return app.OnGCProgress(fn) }
 
-// BesideTiDB lets a collection run although a TiDB uses the cluster, or although that
-// cannot be found out. TiDB collects the garbage of its cluster by itself, and its users
-// rely on the time for which it keeps old data. The oldest transaction that a TiDB has
-// reported holds the collection back.
+// BesideTiDB allows GC on a cluster that TiDB also uses, or where the client cannot rule
+// that out. TiDB runs its own GC, and its users rely on its GC life time. The oldest
+// transaction that a TiDB server has reported holds GC back.
 func BesideTiDB() GCOption { return app.BesideTiDB() }
 
-// GCReport says what a garbage collection has done.
+// GCReport is the result of a GC round.
 //
 // [app.GCReport] is declared as:
 //
 //	type GCReport struct {
-//		// SafePoint is the new safe point: stores drop the versions that no snapshot at it or
-//		// later sees.
+//		// SafePoint is the new GC safe point. Stores drop the versions that no snapshot at or
+//		// after it can see.
 //		SafePoint Timestamp
-//		// BlockedBy describes what kept the safe point from getting further, as the barrier of a
-//		// backup. Empty if nothing did.
+//		// BlockedBy describes what held the safe point back, such as a backup's barrier. It is
+//		// empty if the target was reached.
 //		BlockedBy string
-//		// Locks is the number of locks that were met and resolved.
+//		// Locks is the number of locks that were resolved.
 //		Locks int
 //	}
 type GCReport = app.GCReport
 
-// GCProgress is how far a collection has come.
+// GCProgress is the progress of a GC round.
 //
 // [app.GCProgress] is declared as:
 //
 //	type GCProgress struct {
 //		Phase GCPhase
-//		// Wait is how long the phase takes, 0 if that is not known.
+//		// Wait is the duration of the phase, or 0 if it is unknown.
 //		Wait time.Duration
 //		// Regions is the number of regions whose locks are resolved.
 //		Regions int
-//		// Report is what the collection will have done when it ends here. SafePoint is the one
-//		// that it will get to.
+//		// Report holds the results so far. Its SafePoint is the round's target.
 //		Report GCReport
 //	}
 type GCProgress = app.GCProgress
 
-// GCPhase is a part of a garbage collection.
+// GCPhase is a phase of a GC round.
 //
 // [app.GCPhase] is declared as:
 //
@@ -2251,43 +2250,43 @@ type GCProgress = app.GCProgress
 //
 //	func (GCPhase) String() string
 //
-// [app.GCPhase.String] returns what a collection does in the phase.
+// [app.GCPhase.String] describes the phase.
 type GCPhase = app.GCPhase
 
-// The phases of a collection that changes something. One that finds nothing to collect has
-// none.
+// The phases of a GC round. A dry run, or a round with nothing to collect, reports no
+// phases.
 const (
-	// GCWaiting: older snapshots are refused from now on, and the collection waits until all
-	// clients know that.
+	// GCWaiting means that the txn safe point has advanced, so older snapshots are rejected,
+	// and that GC waits until all clients have seen it.
 	GCWaiting GCPhase = app.GCWaiting
-	// GCResolving: the locks of older transactions are removed, region by region. Then stores
-	// drop old versions.
+	// GCResolving means that GC resolves the locks of older transactions, region by region.
+	// Afterwards the stores drop old versions.
 	GCResolving GCPhase = app.GCResolving
 )
 
-// GCState says how far the garbage of a cluster is collected.
+// GCState holds a cluster's safe points and GC barriers.
 //
 // [app.GCState] is declared as:
 //
 //	type GCState struct {
-//		// Snapshots at TxnSafePoint and later can be read. Stores drop what no snapshot at
-//		// SafePoint or later sees.
+//		// TxnSafePoint is the oldest readable timestamp. SafePoint is the GC safe point: stores
+//		// drop the versions that no snapshot at or after it can see.
 //		TxnSafePoint, SafePoint Timestamp
-//		// Barriers keep both from passing them. Expired ones have no TTL.
+//		// Barriers hold back both safe points. An expired barrier has a TTL of 0.
 //		Barriers []Barrier
 //	}
 type GCState = app.GCState
 
-// Garbage is an estimate of what garbage collection can reclaim; see
-// [app.Admin.EstimateGarbage].
+// Garbage is an estimate of the data that GC can reclaim; see [app.Admin.EstimateGarbage].
 //
 // [app.Garbage] is declared as:
 //
 //	type Garbage struct {
-//		// Keys is the number of keys that exist, Sampled that of those whose versions were read.
+//		// Keys is the number of existing keys. Sampled is the number of keys whose versions were
+//		// read.
 //		Keys, Sampled int64
-//		// Versions is the number of old versions that no snapshot needs. Bytes is the size of
-//		// their keys and values, for one replica and without compression.
+//		// Versions is the number of old versions that no snapshot needs. Bytes is the uncompressed
+//		// size of their keys and values, for one replica.
 //		Versions, Bytes int64
 //	}
 type Garbage = app.Garbage

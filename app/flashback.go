@@ -11,50 +11,51 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// FlashbackPhase says how far a flashback has come.
+// FlashbackPhase is a phase of a flashback.
 type FlashbackPhase uint8
 
-// The phases of a flashback. From the second one on the range can neither be read nor written until the end.
+// The phases of a flashback. From FlashbackPreparing until the end, the range can be neither read nor written.
 const (
-	// FlashbackBegun: nothing has changed yet.
+	// FlashbackBegun means that nothing has changed yet.
 	FlashbackBegun FlashbackPhase = iota
-	// FlashbackPreparing: regions are being locked.
+	// FlashbackPreparing means that regions are being closed to reads and writes.
 	FlashbackPreparing
-	// FlashbackFinishing: all regions are locked, and are being written and unlocked.
+	// FlashbackFinishing means that all regions were closed, and are now being restored and reopened.
 	FlashbackFinishing
 )
 
-// FlashbackJob is what is needed to go on with a flashback, also in another process. It can be stored as JSON.
+// FlashbackJob is the state needed to resume a flashback, also in another process. It can be stored as JSON.
 type FlashbackJob struct {
 	Range KeyRange
-	// To is the timestamp whose data comes back. StartTS and CommitTS are those of the transaction that writes it.
+	// To is the timestamp whose data is restored. StartTS and CommitTS belong to the transaction that writes that data.
 	To, StartTS, CommitTS ports.Timestamp
 	Phase                 FlashbackPhase
-	// Rest is what is left of the phase.
+	// Rest holds the ranges that remain in the current phase.
 	Rest []KeyRange
-	// Late are regions that may have to be protected from requests of the job that stores execute late.
+	// Late holds regions where a store may still execute a delayed prepare request of this job.
 	Late []KeyRange `json:",omitempty"`
-	// Unsure are regions that were open when they were to be finished, and whose data is still to be verified.
+	// Unsure holds regions that were already open when the job came to restore them. Their data must be verified.
 	Unsure []KeyRange `json:",omitempty"`
-	// Keyspace is the name of the keyspace that the range is in, empty if there is none.
+	// Keyspace is the name of the range's keyspace, or empty.
 	Keyspace string `json:",omitempty"`
-	// Cluster is the number of the cluster, see [Admin.ClusterID], 0 if it is not known.
+	// Cluster is the cluster ID (see [Admin.ClusterID]), or 0 if it is unknown.
 	Cluster uint64 `json:",omitempty"`
 }
 
-// Flashback gives the keys of a range back the values that they had at a timestamp, however many there are: as after a
-// program has overwritten them by mistake. What was written since can still be read at older timestamps.
+// Flashback restores all keys of a range to their values at the timestamp to, for example after a program has
+// overwritten them by mistake. The range may be of any size. The overwritten versions stay readable at their own
+// timestamps.
 //
-// Stop the writers of the range first. TiKV rolls back all locks when it closes a region, also those of a transaction
-// that was committed a moment before, which can then lose its writes outside the range, too.
+// Stop all writers of the range first. TiKV rolls back all locks when it closes a region, including the locks of a
+// transaction that has just committed. That transaction can then also lose its writes outside the range.
 //
-// While it works, nothing can be read or written in the range, except at timestamps before its beginning, and
-// transactions that have locks there are rolled back. If the call ends early, this stays so until
-// [Admin.ResumeFlashback] has finished the job. It needs what save was given last: save is called before any data
-// changes, and whenever the job has come further, and has to store it. An error of save ends the call.
+// During the flashback the range cannot be written, and can be read only at timestamps before the flashback began.
+// Transactions with locks in the range are rolled back. If the call ends early, the range stays closed until
+// [Admin.ResumeFlashback] has finished the job. For that, save must store the job: it is called before any data
+// changes, and after each step. An error from save ends the call.
 //
-// A timestamp that the garbage collector has passed is [ErrTooOld]; a barrier keeps it away until the end. The call has
-// no time limit but that of ctx.
+// The call fails with [ErrTooOld] if GC has passed to. A GC barrier then protects that timestamp until the job ends.
+// Only ctx limits the call's duration.
 func (a *Admin) Flashback(
 	ctx context.Context, r KeyRange, to ports.Timestamp, save func(FlashbackJob) error, opts ...RangeOption,
 ) (report RangeReport, err error) {
@@ -89,9 +90,9 @@ func (a *Admin) Flashback(
 	f.job = FlashbackJob{
 		Range: cloneRange(r), To: to, StartTS: start, Rest: report.Rest, Keyspace: a.client.space(), Cluster: a.ClusterID(),
 	}
-	// A stored job always has a barrier: one without it has ended.
+	// Set the barrier before saving: a saved job without a barrier counts as finished.
 	f.barrier = barrierOf(&f.job)
-	if err := f.hold(ctx, f.barrier, flashbackStart); err != nil {
+	if err := f.setBarrier(ctx, f.barrier, flashbackStartTTL); err != nil {
 		return report, err
 	}
 	if err := save(f.job); err != nil {
@@ -101,19 +102,21 @@ func (a *Admin) Flashback(
 	return f.report, err
 }
 
-// SaveFlashback gives [Admin.ResumeFlashback] the function that stores how far it comes, as that of [Admin.Flashback].
+// SaveFlashback sets the function with which [Admin.ResumeFlashback] stores its progress, like the save argument of
+// [Admin.Flashback].
 func SaveFlashback(save func(FlashbackJob) error) RangeOption { return saveOption(save) }
 
 type saveOption func(FlashbackJob) error
 
 func (o saveOption) applyRange(s *rangeSettings) { s.save = o }
 
-// ResumeFlashback goes on with a flashback. The job is what save was given last. Regions that are done are not touched
-// again. A job that was not in its last phase needs [SaveFlashback].
+// ResumeFlashback continues a flashback from the job that was saved last. Finished regions are not touched again. A job
+// that is not in its last phase requires [SaveFlashback].
 //
-// One process at a time works on a job: the call takes it over from one that still does, whose call ends with
-// [ErrRejected] when it notices. So does the call itself if the job has ended already: what was written since stays.
-// A job that had locked no region can be resumed for an hour. A job of another cluster is [ErrMisuse].
+// Only one process works on a job at a time. This call takes the job over, and the previous owner's call fails with
+// [ErrRejected] when it notices. This call also fails with ErrRejected if the job has already ended, so later writes
+// are never overwritten. A job that has not closed any region can be resumed for an hour. A job from another cluster
+// causes [ErrMisuse].
 func (a *Admin) ResumeFlashback(
 	ctx context.Context, job FlashbackJob, opts ...RangeOption,
 ) (report RangeReport, err error) {
@@ -133,7 +136,7 @@ func (a *Admin) ResumeFlashback(
 	outside := func(r KeyRange) bool { return r.Empty() || !job.Range.Overlaps(r) }
 	if job.To == 0 || job.StartTS <= job.To || job.Phase > FlashbackFinishing || job.Range.Empty() ||
 		job.Phase == FlashbackFinishing && job.CommitTS <= job.StartTS || slices.ContainsFunc(job.Rest, outside) {
-		return report, misuse(op, "job", "it is none that save was given")
+		return report, misuse(op, "job", "not a job that was passed to save")
 	}
 	if job.Phase != FlashbackFinishing && f.settings.save == nil {
 		return report, misuse(op, "SaveFlashback", "missing, and the job is not in its last phase")
@@ -145,13 +148,13 @@ func (a *Admin) ResumeFlashback(
 	return f.report, err
 }
 
-// flashback is a run of a job.
+// flashback is the state of one call that works on a FlashbackJob.
 //
-//	begun ──locks resolved, split at both ends──▶ preparing ──all regions locked──▶ finishing ──all written──▶ done
+//	begun ──locks resolved, split at both ends──▶ preparing ──all regions closed──▶ finishing ──all written──▶ done
 //
-// Locks of transactions that began before the flashback are resolved first, because the preparation rolls all locks
-// back: some may belong to transactions that are committed, of which snapshots would see a part. Regions that are in a
-// flashback are neither split nor merged, and take no requests but those of flashbacks.
+// Locks of transactions that began before the flashback are resolved first, because the prepare phase rolls back all
+// locks. Some may belong to committed transactions, which would then be only partly visible. A closed (prepared) region
+// neither splits nor merges, and accepts only flashback requests.
 type flashback struct {
 	admin    *Admin
 	op       string
@@ -159,9 +162,9 @@ type flashback struct {
 	save     func(FlashbackJob) error
 	settings rangeSettings
 	report   RangeReport
-	// resumed: another call has begun the job. cancels: this call gives it up.
-	resumed, cancels bool
-	// barrier is the name of the barrier that this call has; see flashbackbarrier.go.
+	// resumed is set if an earlier call started the job. cancelling is set if this call cancels it.
+	resumed, cancelling bool
+	// barrier is the name of the GC barrier that marks this call as the job's owner; see barrierOf.
 	barrier string
 }
 
@@ -178,10 +181,10 @@ func (f *flashback) run(ctx context.Context) error {
 			return withUnknownOutcome(err)
 		}
 	}
-	if err := f.protect(ctx); err != nil { // the job can have ended here before
+	if err := f.fenceLateRegions(ctx); err != nil { // an earlier call may have stopped at this step
 		return withUnknownOutcome(err)
 	}
-	if err := f.each(ctx, admin.RangeSpec{Verb: ports.VerbFlashbackToVersion, CommitTS: f.job.CommitTS}); err != nil {
+	if err := f.runPhase(ctx, admin.RangeSpec{Verb: ports.VerbFlashbackToVersion, CommitTS: f.job.CommitTS}); err != nil {
 		return withUnknownOutcome(err)
 	}
 	if len(f.job.Unsure) > 0 {
@@ -195,56 +198,57 @@ func (f *flashback) run(ctx context.Context) error {
 	return nil
 }
 
-// begin does what has to be done before the first region is locked.
+// begin resolves older locks, splits regions at the range's bounds, and makes the barrier permanent. It must finish
+// before the first region is closed.
 func (f *flashback) begin(ctx context.Context) error {
 	_, _, _, err := resolveRange(ctx, f.admin.client, f.op, poolsOf(f.admin.client).lockRanges, lock.RangeSpec{
 		Range: f.job.Range, MaxTS: f.job.StartTS, All: true,
 		Workers: f.settings.parallel, Attributes: f.settings.attributes,
 	})
 	if err == nil {
-		err = f.split(ctx, f.bounds())
+		err = f.split(ctx, f.splitKeys())
 	}
 	if err == nil {
-		err = f.replace(ctx, []string{f.barrier}, ports.Forever)
+		err = f.replaceBarriers(ctx, []string{f.barrier}, ports.Forever)
 	}
 	if err != nil {
 		return err
 	}
-	return f.enter(FlashbackPreparing)
+	return f.enterPhase(FlashbackPreparing)
 }
 
-// bounds returns the keys at which regions have to begin, as the stores have them: those of a whole keyspace are its
-// own.
-func (f *flashback) bounds() [][]byte {
+// splitKeys returns the range's non-empty bounds, including the keyspace prefix. An unbounded range in a keyspace
+// yields the keyspace's bounds.
+func (f *flashback) splitKeys() [][]byte {
 	r := f.admin.client.codecs[txnKeys].Stored(f.job.Range)
 	return slices.DeleteFunc([][]byte{r.Start, r.End}, func(k []byte) bool { return len(k) == 0 })
 }
 
-// split makes keys, as the stores have them, the first ones of regions.
+// split splits regions at keys, which include the keyspace prefix.
 func (f *flashback) split(ctx context.Context, keys [][]byte) error {
 	_, err := splitBy(ctx, f.admin, f.op, poolsOf(f.admin.client).clusterSplits, admin.SplitSpec{Keys: keys})
 	return err
 }
 
-// enter begins a phase.
-func (f *flashback) enter(phase FlashbackPhase) error {
+// enterPhase starts a phase over the whole range, and saves the job.
+func (f *flashback) enterPhase(phase FlashbackPhase) error {
 	f.job.Phase, f.job.Rest = phase, []KeyRange{f.job.Range}
 	f.report = RangeReport{Rest: f.job.Rest}
 	return f.save(f.job)
 }
 
-// prepare locks all regions.
+// prepare closes all regions of the range, and then fetches commit_ts.
 func (f *flashback) prepare(ctx context.Context) error {
 	if f.resumed {
-		if err := f.suspect(ctx); err != nil {
+		if err := f.markInterrupted(ctx); err != nil {
 			return err
 		}
 	}
-	if err := f.each(ctx, admin.RangeSpec{Verb: ports.VerbPrepareFlashbackToVersion}); err != nil {
+	if err := f.runPhase(ctx, admin.RangeSpec{Verb: ports.VerbPrepareFlashbackToVersion}); err != nil {
 		return err
 	}
-	// A store may have committed a transaction just above the greatest timestamp that it had seen, which can be the
-	// next one of PD. Its writes would be taken for those of the flashback.
+	// Take the second timestamp. A store may have committed a transaction at max_ts + 1, which can equal PD's next
+	// timestamp, and that transaction's writes would be mistaken for the flashback's.
 	for range 2 {
 		commit, err := f.admin.client.timestamp(ctx, f.op, f.admin.client.deadline(ctx))
 		if err != nil {
@@ -252,17 +256,18 @@ func (f *flashback) prepare(ctx context.Context) error {
 		}
 		f.job.CommitTS = commit
 	}
-	return f.enter(FlashbackFinishing)
+	return f.enterPhase(FlashbackFinishing)
 }
 
-// maxMerged is how often a region may be found merged over an end of the range before the job fails.
-const maxMerged = 16
+// maxResplits is how often a phase splits regions that were merged across the range's bounds before the job fails.
+const maxResplits = 16
 
-// each does something in all regions that are left. One that was merged with a region outside the range is split again.
-func (f *flashback) each(ctx context.Context, spec admin.RangeSpec) error {
+// runPhase sends a command to all remaining regions, and saves the job after each step. A region that was merged across
+// a bound of the range is split again.
+func (f *flashback) runPhase(ctx context.Context, spec admin.RangeSpec) error {
 	spec.StartTS, spec.Version, spec.Whole, spec.Bounds = f.job.StartTS, f.job.To, true, f.job.Range
-	for merged := 0; len(f.report.Rest) > 0; {
-		if err := f.owned(ctx); err != nil { // the process may have stood still
+	for resplits := 0; len(f.report.Rest) > 0; {
+		if err := f.checkOwner(ctx); err != nil { // another call may have taken over meanwhile
 			return err
 		}
 		first := f.report.Rest[0]
@@ -274,19 +279,19 @@ func (f *flashback) each(ctx context.Context, spec admin.RangeSpec) error {
 			f.job.Late = append(f.job.Late, m.Late()...)
 			f.job.Unsure = append(f.job.Unsure, m.Unprepared()...)
 		})
-		if lost, err := f.withdraw(ctx, first); lost {
+		if lost, err := f.stopIfNotOwner(ctx, first); lost {
 			return err
 		}
 		f.job.Rest = f.report.Rest
-		if outside != nil && merged < maxMerged {
-			merged++
-			err = f.separate(ctx, *outside)
+		if outside != nil && resplits < maxResplits {
+			resplits++
+			err = f.splitAtBounds(ctx, *outside)
 		}
 		if err == nil && f.job.Phase == FlashbackFinishing {
-			err = f.protect(ctx)
+			err = f.fenceLateRegions(ctx)
 		}
-		if failed := f.save(f.job); err == nil {
-			err = failed
+		if saveErr := f.save(f.job); err == nil {
+			err = saveErr
 		}
 		if err != nil {
 			return err
@@ -298,9 +303,9 @@ func (f *flashback) each(ctx context.Context, spec admin.RangeSpec) error {
 	return nil
 }
 
-// separate splits a region, whose bounds are those of PD, at the ends of the range that lie in it.
-func (f *flashback) separate(ctx context.Context, region KeyRange) error {
-	keys := slices.DeleteFunc(f.bounds(), func(k []byte) bool {
+// splitAtBounds splits a region at those bounds of the job's range that lie inside it. region is in PD's encoding.
+func (f *flashback) splitAtBounds(ctx context.Context, region KeyRange) error {
+	keys := slices.DeleteFunc(f.splitKeys(), func(k []byte) bool {
 		bound := key.AppendMemcomparable(nil, k)
 		return !region.Contains(bound) || string(bound) == string(region.Start)
 	})

@@ -11,46 +11,46 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The barrier of a flashback keeps the old values, and says which call works on the job: the one that has set it. A
-// call that takes the job over sets a barrier with a name of its own, and deletes the present one. PD tells exactly one
-// caller that it has deleted a barrier, so that one of several calls gets the job. When the job is done, its barrier is
-// deleted: a call that finds none of the job has nothing left to do, however long it stood still.
+// A flashback's GC barrier protects the old versions, and also identifies the call that owns the job. To take a job
+// over, a call sets a barrier with a new name and deletes the current one. PD reports a successful deletion to exactly
+// one caller, so only one of several competing calls gets the job. A finished job has no barrier, so a call that finds
+// none must stop, however long it was suspended.
 
-// flashbackStart is how long the barrier of a flashback lives that has locked no region yet. Later ones live until the
-// job is done: without the old versions it could not be finished.
-const flashbackStart = time.Hour
+// flashbackStartTTL is the TTL of a flashback's barrier before any region is closed. Later barriers never expire,
+// because the job cannot finish without the old versions.
+const flashbackStartTTL = time.Hour
 
-// The names of barriers begin with flashbackPrefix. They end with cancelledSuffix from the time at which a job begins
-// to be cancelled: its open regions are not all finished then, so that it must not be resumed.
+// Barrier names start with flashbackPrefix. They end with cancelledSuffix once cancellation has begun: an open region
+// is then not necessarily restored, so the job must not be resumed.
 const (
 	flashbackPrefix = "flashback-"
 	cancelledSuffix = "-cancelled"
 )
 
-// spaceMark stands before the keyspace in the names of all barriers of a job but the first: PD shows them to clients of
-// all keyspaces.
-const spaceMark = "-in-"
+// keyspaceMark precedes the keyspace tag in the names of all but the first barrier of a job. The tag is needed because
+// PD shows barriers to clients of all keyspaces.
+const keyspaceMark = "-in-"
 
-// cancelled reports whether the barriers of a job say that it is given up.
-func cancelled(names []string) bool {
+// isCancelled reports whether a job's barrier names mark it as cancelled.
+func isCancelled(names []string) bool {
 	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, cancelledSuffix) })
 }
 
-// spaceTag is what follows spaceMark for the jobs of this client.
-func (f *flashback) spaceTag() string {
+// keyspaceTag identifies the client's keyspace in barrier names.
+func (f *flashback) keyspaceTag() string {
 	if k := f.admin.client.keyspace; k != nil {
 		return "keyspace-" + strconv.FormatUint(uint64(k.ID), 10)
 	}
 	return "no-keyspace"
 }
 
-// elsewhere reports whether a barrier is that of a job in another keyspace.
-func (f *flashback) elsewhere(name string) bool {
-	_, tag, tagged := strings.Cut(strings.TrimSuffix(name, cancelledSuffix), spaceMark)
-	return tagged && tag != f.spaceTag()
+// inOtherKeyspace reports whether the named barrier belongs to a job in another keyspace.
+func (f *flashback) inOtherKeyspace(name string) bool {
+	_, tag, tagged := strings.Cut(strings.TrimSuffix(name, cancelledSuffix), keyspaceMark)
+	return tagged && tag != f.keyspaceTag()
 }
 
-// barrierOf returns the name of a job's first barrier, with which the names of the others begin.
+// barrierOf returns the name of a job's first barrier, which is a prefix of the names of its later barriers.
 func barrierOf(job *FlashbackJob) string {
 	return flashbackPrefix + strconv.FormatUint(uint64(job.StartTS), 10)
 }
@@ -61,32 +61,33 @@ func (f *flashback) barriers(ctx context.Context) (names []string, err error) {
 	for _, b := range state.Barriers {
 		if name := barrierOf(&f.job); b.Name == name || strings.HasPrefix(b.Name, name+"-") {
 			names = append(names, b.Name)
-			f.job.To = cmp.Or(f.job.To, b.TS) // it is not known if the job is lost
+			f.job.To = cmp.Or(f.job.To, b.TS) // CancelFlashback does not know To
 		}
 	}
 	return names, err
 }
 
-// hold sets a barrier.
-func (f *flashback) hold(ctx context.Context, name string, life time.Duration) error {
-	_, err := f.admin.ask(ctx, f.op, ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: name, TS: f.job.To, TTL: life})
+// setBarrier sets a GC barrier at the job's target timestamp.
+func (f *flashback) setBarrier(ctx context.Context, name string, ttl time.Duration) error {
+	r := ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: name, TS: f.job.To, TTL: ttl}
+	_, err := f.admin.ask(ctx, f.op, r)
 	return err
 }
 
-// release deletes a barrier, and reports whether it was there.
-func (f *flashback) release(ctx context.Context, name string) (deleted bool, err error) {
+// deleteBarrier deletes a GC barrier, and reports whether it existed.
+func (f *flashback) deleteBarrier(ctx context.Context, name string) (deleted bool, err error) {
 	r := ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Name: name}
-	reply, unanswered, err := f.admin.request(ctx, f.op, r)
+	reply, mayBeApplied, err := f.admin.request(ctx, f.op, r)
 	switch {
 	case err != nil:
 		return false, err
 	case reply.Refusal != ports.AdminAccepted:
 		return false, refusalError(f.op, &r, reply.Refusal)
 	}
-	return reply.Found || unanswered, nil // an attempt without an answer may have deleted it
+	return reply.Found || mayBeApplied, nil // an attempt whose response was lost may have deleted it
 }
 
-// takeOver makes the call the one that works on a job that was stored. done: there is nothing left to do.
+// takeOver makes this call the owner of a saved job. done reports that the job is already complete.
 func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
 	names, err := f.barriers(ctx)
 	switch {
@@ -97,87 +98,87 @@ func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
 	case len(names) == 0:
 		return false, refused(f.op, ErrRejected, "", "another process has finished the flashback; "+
 			"if its barrier was deleted or has expired, see CancelFlashback")
-	case cancelled(names):
+	case isCancelled(names):
 		return false, refused(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
 	case f.job.Phase == FlashbackBegun:
-		return false, f.replace(ctx, names, flashbackStart)
+		return false, f.replaceBarriers(ctx, names, flashbackStartTTL)
 	}
-	return false, f.replace(ctx, names, ports.Forever)
+	return false, f.replaceBarriers(ctx, names, ports.Forever)
 }
 
-// replace sets a new barrier instead of others. It fails if none of them is there any more.
-func (f *flashback) replace(ctx context.Context, names []string, life time.Duration) error {
+// replaceBarriers sets a new barrier for this call, and deletes the named barriers. If none of them existed, this call
+// has lost the job: it deletes its new barrier and fails.
+func (f *flashback) replaceBarriers(ctx context.Context, names []string, ttl time.Duration) error {
 	ts, err := f.admin.client.timestamp(ctx, f.op, f.admin.client.deadline(ctx))
 	if err != nil {
 		return err
 	}
-	own := barrierOf(&f.job) + "-" + strconv.FormatUint(uint64(ts), 10) + spaceMark + f.spaceTag()
-	if f.cancels {
+	own := barrierOf(&f.job) + "-" + strconv.FormatUint(uint64(ts), 10) + keyspaceMark + f.keyspaceTag()
+	if f.cancelling {
 		own += cancelledSuffix
 	}
-	if err := f.hold(ctx, own, life); err != nil {
+	if err := f.setBarrier(ctx, own, ttl); err != nil {
 		return err
 	}
 	replaced := false
 	for _, name := range names {
-		deleted, err := f.release(ctx, name)
+		deleted, err := f.deleteBarrier(ctx, name)
 		if err != nil {
 			return err
 		}
 		replaced = replaced || deleted
 	}
 	if !replaced {
-		_, err := f.release(ctx, own)
-		return cmp.Or(err, f.lost())
+		_, err := f.deleteBarrier(ctx, own)
+		return cmp.Or(err, f.notOwnerError())
 	}
 	f.barrier = own
 	return nil
 }
 
-// finish ends the job: it has no barrier any more. Others than that of the call are left of calls that died, or will
-// not get the job.
+// finish deletes all GC barriers of the job, also those of calls that crashed or failed to take it over.
 func (f *flashback) finish(ctx context.Context) error {
-	deleted, err := f.release(ctx, f.barrier)
+	deleted, err := f.deleteBarrier(ctx, f.barrier)
 	if err == nil && !deleted {
-		err = f.lost()
+		err = f.notOwnerError()
 	}
 	if err != nil {
 		return err
 	}
 	names, err := f.barriers(ctx)
 	for _, name := range names {
-		if _, failed := f.release(ctx, name); err == nil {
-			err = failed
+		if _, deleteErr := f.deleteBarrier(ctx, name); err == nil {
+			err = deleteErr
 		}
 	}
 	return err
 }
 
-// lost returns the error of a call that does not work on the job any more.
-func (f *flashback) lost() error {
+// notOwnerError returns the error for a call that no longer owns the job.
+func (f *flashback) notOwnerError() error {
 	return refused(f.op, ErrRejected, "", "another process has finished the flashback, or goes on with it")
 }
 
-// owned fails if the call does not work on the job any more.
-func (f *flashback) owned(ctx context.Context) error {
+// checkOwner returns an error if this call no longer owns the job.
+func (f *flashback) checkOwner(ctx context.Context) error {
 	names, err := f.barriers(ctx)
 	if err == nil && !slices.Contains(names, f.barrier) {
-		err = f.lost()
+		err = f.notOwnerError()
 	}
 	return err
 }
 
-// withdraw ends a call if it does not work on the job any more. Regions of a range that it has locked after the end of
-// the job are opened: no other call knows of them.
-func (f *flashback) withdraw(ctx context.Context, r KeyRange) (lost bool, err error) {
+// stopIfNotOwner checks ownership after a step over r. If the job has ended or was cancelled meanwhile, it reopens the
+// regions that the step has closed, since no other call knows of them.
+func (f *flashback) stopIfNotOwner(ctx context.Context, r KeyRange) (lost bool, err error) {
 	names, err := f.barriers(ctx)
 	if err != nil || slices.Contains(names, f.barrier) {
-		return false, nil // the next step needs PD, too
+		return false, nil // ignore a PD error: the next step checks again
 	}
-	if (len(names) == 0 || cancelled(names)) && f.job.Phase == FlashbackPreparing {
+	if (len(names) == 0 || isCancelled(names)) && f.job.Phase == FlashbackPreparing {
 		if err := f.reopen(ctx, r); err != nil {
 			return true, err
 		}
 	}
-	return true, f.lost()
+	return true, f.notOwnerError()
 }

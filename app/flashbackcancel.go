@@ -9,21 +9,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// CancelFlashback opens a range that a flashback has closed, and gives the flashback up. It is for one whose job is
-// lost; others are finished by [Admin.ResumeFlashback]. start is the number in the name of its barrier, which
-// [Admin.GCState] lists as "flashback-" and the number.
+// CancelFlashback abandons a flashback and reopens its range. Use it if the saved job is lost; otherwise finish the job
+// with [Admin.ResumeFlashback]. start is the flashback's start timestamp: [Admin.GCState] lists its barrier as
+// "flashback-" followed by that number.
 //
-// Keys keep their present values: the old ones where the flashback was finished, the newer ones elsewhere. Afterwards
-// [Admin.Flashback] can bring the old ones back. The range must contain all regions that the flashback has closed, or
-// the call is [ErrMisuse] and changes nothing; it reads each region of the keyspace to find out. A wider range does no
-// harm: regions that other flashbacks have closed stay closed.
+// Keys keep their current values: the restored values where the flashback had finished, and the newer values elsewhere.
+// A new [Admin.Flashback] can restore them afterwards. The range must contain all regions that the flashback has
+// closed; otherwise the call fails with [ErrMisuse] and changes nothing. To check this, it reads every region of the
+// keyspace. A wider range is harmless: regions closed by other flashbacks stay closed.
 //
-// The call has no time limit but that of ctx. When it fails, the same call can be made again.
+// Only ctx limits the call's duration. After an error the call can be repeated.
 func (a *Admin) CancelFlashback(
 	ctx context.Context, r KeyRange, start ports.Timestamp, opts ...RangeOption,
 ) (err error) {
 	const op = "cancel flashback"
-	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts), cancels: true}
+	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts), cancelling: true}
 	f.job = FlashbackJob{Range: r, StartTS: start}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	if err := a.readyForTxnKeys(ctx, op); err != nil {
@@ -41,11 +41,11 @@ func (a *Admin) CancelFlashback(
 		return err
 	case len(names) == 0:
 		return f.cancelWithoutBarrier(ctx, r)
-	case slices.ContainsFunc(names, f.elsewhere):
+	case slices.ContainsFunc(names, f.inOtherKeyspace):
 		return misuse(op, "start", "the flashback is in another keyspace, which the name of its barrier shows")
 	}
-	// A process that still works on the job finds its barrier missing, and ends.
-	if err := f.replace(ctx, names, ports.Forever); err != nil {
+	// A process that still works on the job will find its barrier missing, and stop.
+	if err := f.replaceBarriers(ctx, names, ports.Forever); err != nil {
 		return err
 	}
 	if err := f.reopen(ctx, r); err != nil {
@@ -54,7 +54,7 @@ func (a *Admin) CancelFlashback(
 	return f.finish(ctx)
 }
 
-// checkCovered refuses a range if the job has closed regions outside it.
+// checkCovered returns an error if the job has closed any region outside r.
 func (f *flashback) checkCovered(ctx context.Context, r KeyRange) error {
 	if r.Empty() {
 		return misuse(f.op, "range", "empty")
@@ -63,19 +63,19 @@ func (f *flashback) checkCovered(ctx context.Context, r KeyRange) error {
 		if len(outside.Start)+len(outside.End) == 0 {
 			continue
 		}
-		switch found, err := f.closes(ctx, outside); {
+		switch found, err := f.hasClosedRegion(ctx, outside); {
 		case err != nil:
 			return err
 		case found:
-			return misuse(f.op, "range", "the flashback has closed keys outside it; that of all keys is safe")
+			return misuse(f.op, "range", "the flashback has closed keys outside it; the range of all keys is safe")
 		}
 	}
 	return nil
 }
 
-// cancelWithoutBarrier opens the regions of a job whose barrier was deleted before its end.
+// cancelWithoutBarrier reopens the regions of a job whose barrier was deleted before the job finished.
 func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error {
-	switch found, err := f.closes(ctx, r); {
+	switch found, err := f.hasClosedRegion(ctx, r); {
 	case err != nil:
 		return err
 	case !found:
@@ -87,9 +87,9 @@ func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error 
 	return nil
 }
 
-// settle removes the locks of the flashback in a range whose regions are open. A lock on a key that the flashback has
-// committed is committed again, as it was; the others are rolled back.
-func (f *flashback) settle(ctx context.Context, r KeyRange) error {
+// resolveOwnLocks resolves the flashback's locks in a range whose regions are open. If the flashback has already
+// committed the key, the lock is committed with the same commit_ts. Other locks are rolled back.
+func (f *flashback) resolveOwnLocks(ctx context.Context, r KeyRange) error {
 	for l, err := range f.admin.Locks(ctx, r, f.job.StartTS) {
 		if err != nil {
 			return err
@@ -105,9 +105,9 @@ func (f *flashback) settle(ctx context.Context, r KeyRange) error {
 		if i := slices.IndexFunc(versions, func(v Version) bool { return v.StartTS == l.StartTS }); i >= 0 {
 			spec.CommitTS = versions[i].TS
 		}
-		// Each region has one such lock at most.
-		at := RangeReport{Rest: []KeyRange{{Start: l.Key, End: key.Next(l.Key)}}}
-		if err := rangeJob(ctx, f.admin, f.op, spec, &f.settings, &at, nil); err != nil {
+		// Each region has at most one such lock.
+		report := RangeReport{Rest: []KeyRange{{Start: l.Key, End: key.Next(l.Key)}}}
+		if err := rangeJob(ctx, f.admin, f.op, spec, &f.settings, &report, nil); err != nil {
 			return err
 		}
 	}

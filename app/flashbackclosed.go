@@ -9,21 +9,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TiKV opens a region for any request to finish a flashback, whichever flashback has closed it (src/server/service/
-// kv.rs: future_flashback_to_version). The job of the other one would then take the region for finished. Only the error
-// of a read says which flashback it is.
+// Any FlashbackToVersion request reopens a region, even if another flashback closed it (src/server/service/kv.rs:
+// future_flashback_to_version). That other job would then consider the region restored. A job must therefore reopen
+// only its own regions, and only the error of a read reveals which flashback has closed a region.
 
-// closure says which flashback has closed a region.
-type closure uint8
+// closedState says whether a region is open, or closed by this job or by another flashback.
+type closedState uint8
 
 const (
-	closedByNone closure = iota
+	closedByNone closedState = iota
 	closedByOwn
 	closedByOther
 )
 
-// closures reads each region of a range, and calls visit with its part of the range.
-func (f *flashback) closures(ctx context.Context, r KeyRange, visit func(KeyRange, closure)) error {
+// probeRegions calls visit for each region that overlaps r, with the overlap and the region's closedState.
+func (f *flashback) probeRegions(ctx context.Context, r KeyRange, visit func(KeyRange, closedState)) error {
 	for region, err := range f.admin.Regions(ctx, r) {
 		if err != nil {
 			return err
@@ -44,9 +44,9 @@ func (f *flashback) closures(ctx context.Context, r KeyRange, visit func(KeyRang
 	return nil
 }
 
-// closedBy scans a range for locks at a timestamp at which there are none. Stores take that in any keyspace, and a
-// closed region refuses it. One whose store does not name the flashback counts as the job's.
-func (f *flashback) closedBy(ctx context.Context, part KeyRange) (closure, error) {
+// closedBy probes a region with a ScanLock at timestamp 1, which matches no lock. Stores accept that request in any
+// keyspace, and a closed region rejects it. If the error does not name the flashback, the region counts as this job's.
+func (f *flashback) closedBy(ctx context.Context, part KeyRange) (closedState, error) {
 	for _, err := range f.admin.Locks(ctx, part, 1) {
 		var e *Error
 		switch {
@@ -62,32 +62,32 @@ func (f *flashback) closedBy(ctx context.Context, part KeyRange) (closure, error
 	return closedByNone, nil
 }
 
-// closes reports whether the job has closed a region of a range.
-func (f *flashback) closes(ctx context.Context, r KeyRange) (found bool, err error) {
-	err = f.closures(ctx, r, func(_ KeyRange, by closure) { found = found || by == closedByOwn })
+// hasClosedRegion reports whether the job has closed a region that overlaps r.
+func (f *flashback) hasClosedRegion(ctx context.Context, r KeyRange) (found bool, err error) {
+	err = f.probeRegions(ctx, r, func(_ KeyRange, by closedState) { found = found || by == closedByOwn })
 	return found, err
 }
 
-// reopen opens the regions of a range that the job has closed, with their present data, and removes its locks.
+// reopen opens the regions in r that the job has closed, without changing their data, and resolves the job's locks.
 func (f *flashback) reopen(ctx context.Context, r KeyRange) error {
-	type stretch struct {
+	type span struct {
 		KeyRange
-		by closure
+		by closedState
 	}
-	var list []stretch
-	err := f.closures(ctx, r, func(part KeyRange, by closure) {
+	var list []span
+	err := f.probeRegions(ctx, r, func(part KeyRange, by closedState) {
 		if last := len(list) - 1; last >= 0 && list[last].by == by {
 			list[last].End = part.End
 		} else {
-			list = append(list, stretch{part, by})
+			list = append(list, span{part, by})
 		}
 	})
 	for i := 0; i < len(list) && err == nil; i++ {
 		switch list[i].by {
 		case closedByOwn:
-			err = f.open(ctx, list[i].KeyRange)
-		case closedByNone: // an earlier call may have ended after it had opened them
-			err = f.settle(ctx, list[i].KeyRange)
+			err = f.openRegions(ctx, list[i].KeyRange)
+		case closedByNone: // an earlier call may have opened them and left locks
+			err = f.resolveOwnLocks(ctx, list[i].KeyRange)
 		case closedByOther:
 		}
 	}

@@ -10,14 +10,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TiKV takes a request to prepare a region for the beginning of a flashback, however late it executes it. If the region
-// is finished by then, the request closes it again, and leaves a lock on a key that the flashback has committed. The
-// lock must not be rolled back: the store would end its process (src/storage/txn/actions/cleanup.rs), as it would if
-// the region were finished once more after new writes (flashback_to_version.rs). But it refuses requests for an older
-// version of the region, and a split makes a new one.
+// TiKV treats every PrepareFlashbackToVersion request as the start of a flashback, however late it arrives. If the
+// region is already restored, the request closes it again, and locks a key that the flashback has committed. Rolling
+// that lock back would make the store panic (src/storage/txn/actions/cleanup.rs), as would restoring the region again
+// after new writes (flashback_to_version.rs). But TiKV rejects requests with a stale region epoch, so a split fences
+// them off.
 
-// suspect adds the regions that an earlier call may have been preparing when it ended.
-func (f *flashback) suspect(ctx context.Context) error {
+// markInterrupted adds to job.Late the regions that an earlier call may have been preparing when it stopped.
+func (f *flashback) markInterrupted(ctx context.Context) error {
 	if len(f.job.Rest) == 0 {
 		return nil
 	}
@@ -28,15 +28,16 @@ func (f *flashback) suspect(ctx context.Context) error {
 	return err
 }
 
-// protect splits the finished regions that a store may prepare once more.
-func (f *flashback) protect(ctx context.Context) error {
+// fenceLateRegions splits the restored regions in job.Late, so that a delayed prepare request has a stale epoch. If
+// such a request has already closed the region, it reopens the region.
+func (f *flashback) fenceLateRegions(ctx context.Context) error {
 	codec, left := f.admin.client.codecs[txnKeys], []KeyRange(nil)
 	for i, r := range f.job.Late {
 		if f.unfinished(r) {
 			left = append(left, r)
 			continue
 		}
-		// This is the first key at which the region can be split.
+		// Split at the smallest key after the region's start.
 		err := f.split(ctx, [][]byte{slices.Concat(codec.Stored(r).Start, []byte{0})})
 		var e *Error
 		if errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress {
@@ -51,17 +52,17 @@ func (f *flashback) protect(ctx context.Context) error {
 	return nil
 }
 
-// unfinished reports whether a region is still to be finished.
+// unfinished reports whether r overlaps a range that remains in the current phase.
 func (f *flashback) unfinished(r KeyRange) bool {
 	return slices.ContainsFunc(f.job.Rest, r.Overlaps)
 }
 
-// open ends the flashback of finished regions that were prepared once more, and commits what that has locked. Nothing
-// has changed since the version that TiKV is told to go back to, so that it writes nothing.
-func (f *flashback) open(ctx context.Context, r KeyRange) error {
+// openRegions ends the flashback state of closed regions without changing their data, and resolves the job's locks. It
+// flashes back to a current timestamp, so that TiKV writes nothing.
+func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
 	c := f.admin.client
 	open := admin.RangeSpec{Verb: ports.VerbFlashbackToVersion}
-	for _, ts := range []*ports.Timestamp{&open.StartTS, &open.Version} { // a commit can be just above PD's timestamps
+	for _, ts := range []*ports.Timestamp{&open.StartTS, &open.Version} { // a commit_ts can be just ahead of PD
 		var err error
 		if *ts, err = c.timestamp(ctx, f.op, c.deadline(ctx)); err != nil {
 			return err
@@ -70,19 +71,19 @@ func (f *flashback) open(ctx context.Context, r KeyRange) error {
 	open.CommitTS = open.Version
 	locks := admin.RangeSpec{Verb: ports.VerbResolveLock, StartTS: f.job.StartTS, CommitTS: f.job.CommitTS}
 	for report := (RangeReport{Rest: []KeyRange{r}}); len(report.Rest) > 0; {
-		some := RangeReport{Rest: report.Rest}
-		if err := rangeJob(ctx, f.admin, f.op, open, &f.settings, &some, nil); err != nil {
+		step := RangeReport{Rest: report.Rest}
+		if err := rangeJob(ctx, f.admin, f.op, open, &f.settings, &step, nil); err != nil {
 			return err
 		}
 		if locks.CommitTS == 0 {
 			opened := report.Rest[0]
-			if len(some.Rest) > 0 {
-				opened.End = some.Rest[0].Start
+			if len(step.Rest) > 0 {
+				opened.End = step.Rest[0].Start
 			}
-			if err := f.settle(ctx, opened); err != nil {
+			if err := f.resolveOwnLocks(ctx, opened); err != nil {
 				return err
 			}
-			report = some
+			report = step
 			continue
 		}
 		if err := rangeJob(ctx, f.admin, f.op, locks, &f.settings, &report, nil); err != nil {
@@ -92,19 +93,19 @@ func (f *flashback) open(ctx context.Context, r KeyRange) error {
 	return nil
 }
 
-// checkJob refuses the job of another keyspace or cluster.
+// checkJob rejects a job from another keyspace or cluster.
 func (a *Admin) checkJob(op string, job *FlashbackJob) error {
 	if own := a.ClusterID(); job.Cluster != 0 && own != 0 && job.Cluster != own {
-		return misuse(op, "job", "it is of the cluster "+strconv.FormatUint(job.Cluster, 10))
+		return misuse(op, "job", "it belongs to the cluster "+strconv.FormatUint(job.Cluster, 10))
 	}
 	return a.client.checkSameKeyspace(op, "job", job.Keyspace)
 }
 
-// EndFlashback opens regions of a finished flashback that are closed all the same: reads and writes there fail because
-// of a flashback in progress. A store does that when it executes a request late that the client has given up; the
-// client protects regions from it as far as it can. The job is what save was given last. Keys keep their values.
+// EndFlashback reopens regions that are closed although their flashback has finished, so that reads and writes fail
+// with a flashback-in-progress error. This happens if a store executes a delayed request that the client had abandoned;
+// the client prevents that where it can. Pass the job that was saved last. Keys keep their values.
 //
-// It has no time limit but that of ctx. When it fails, the same call can be made again.
+// Only ctx limits the call's duration. After an error the call can be repeated.
 func (a *Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...RangeOption) (err error) {
 	const op = "end flashback"
 	f := flashback{admin: a, op: op, job: job, settings: a.client.rangeSettingsOf(opts)}

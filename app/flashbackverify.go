@@ -8,9 +8,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// verify compares the data of regions that were open when the job came to finish them. Mostly an attempt without an
-// answer has finished them, but a request of any other flashback opens a region, too. If data differs, the job cannot
-// succeed any more, and its barrier keeps the old values for flashbackStart.
+// verify checks the data of regions that were already open when the job came to restore them. Usually an attempt whose
+// response was lost has restored them, but a request of any other flashback also opens a region. If the data differs
+// from that at job.To, the job fails for good, and its barrier keeps the old versions for flashbackStartTTL.
 func (f *flashback) verify(ctx context.Context) error {
 	for ; len(f.job.Unsure) > 0; f.job.Unsure = f.job.Unsure[1:] {
 		want, err := f.digest(ctx, f.job.Unsure[0], f.job.To)
@@ -24,15 +24,15 @@ func (f *flashback) verify(ctx context.Context) error {
 		if got == want {
 			continue
 		}
-		if err := f.replace(ctx, []string{f.barrier}, flashbackStart); err != nil {
+		if err := f.replaceBarriers(ctx, []string{f.barrier}, flashbackStartTTL); err != nil {
 			return err
 		}
-		return refused(f.op, ErrRejected, "", "a region was opened before it was restored: begin anew within an hour")
+		return refused(f.op, ErrRejected, "", "a region was opened before it was restored: start again within an hour")
 	}
 	return f.save(f.job)
 }
 
-// digest returns a hash of the pairs that a range has at a timestamp.
+// digest returns a hash of the pairs in r at the timestamp ts.
 func (f *flashback) digest(ctx context.Context, r KeyRange, ts ports.Timestamp) (string, error) {
 	h := sha256.New()
 	for kv, err := range f.admin.client.SnapshotAt(ts, ReadCommitted(), NotFillCache()).Scan(ctx, Range(r.Start, r.End)) {

@@ -9,24 +9,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Garbage is an estimate of what garbage collection can reclaim; see [Admin.EstimateGarbage].
+// Garbage is an estimate of the data that GC can reclaim; see [Admin.EstimateGarbage].
 type Garbage struct {
-	// Keys is the number of keys that exist, Sampled that of those whose versions were read.
+	// Keys is the number of existing keys. Sampled is the number of keys whose versions were read.
 	Keys, Sampled int64
-	// Versions is the number of old versions that no snapshot needs. Bytes is the size of their keys and values, for
-	// one replica and without compression.
+	// Versions is the number of old versions that no snapshot needs. Bytes is the uncompressed size of their keys and
+	// values, for one replica.
 	Versions, Bytes int64
 }
 
-// garbageSample is the number of keys of which an estimate reads the versions.
-const garbageSample = 1000
+// garbageSampleSize is the number of keys whose versions EstimateGarbage reads.
+const garbageSampleSize = 1000
 
-// EstimateGarbage estimates how many old versions the stores have in a range that no snapshot of the last keep needs,
-// whether a collection has passed them already or not. It changes nothing, and does not look at barriers.
+// EstimateGarbage estimates how many versions in a range no snapshot younger than keep can see, including versions that
+// GC has passed but the stores have not dropped yet. It changes nothing, and ignores barriers.
 //
-// The call scans all keys of the range without their values, at low priority, and reads the versions of a random
-// sample of 1,000. Versions of keys that are deleted now are not counted, and a sample can miss the few keys that
-// have most versions: estimate the range of such keys by itself. There is no time limit but that of ctx.
+// The call scans all keys of the range without their values, at low priority, and reads the versions of 1,000 random
+// keys. Versions of deleted keys are not counted. The sample can miss a few keys that have most of the versions, so
+// estimate the range of such keys separately. Only ctx limits the call's duration.
 func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Duration) (g Garbage, err error) {
 	const op = "estimate garbage"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
@@ -42,7 +42,7 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 	}
 	s := keySample{random: sm.NewRand(a.client.driver.Draw()), rest: cloneRange(r)}
 	err = s.scan(ctx, a.client)
-	for seen := int64(-1); errors.Is(err, ErrTooOld) && s.seen > seen; { // a collection has overtaken a long scan
+	for seen := int64(-1); errors.Is(err, ErrTooOld) && s.seen > seen; { // GC has overtaken a long scan
 		seen = s.seen
 		err = s.scan(ctx, a.client)
 	}
@@ -54,7 +54,7 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 		if err != nil {
 			return Garbage{}, err
 		}
-		for _, v := range unneeded(versions, now, keep) {
+		for _, v := range collectableVersions(versions, now, keep) {
 			g.Versions, g.Bytes = g.Versions+1, g.Bytes+int64(len(v.Key)+len(v.Value))
 		}
 	}
@@ -62,43 +62,43 @@ func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Durat
 	return Garbage{Keys: s.seen, Sampled: int64(len(s.keys)), Versions: scaled(g.Versions), Bytes: scaled(g.Bytes)}, nil
 }
 
-// keySample has garbageSample of the keys that were seen at most, each with the same probability.
+// keySample is a reservoir sample of up to garbageSampleSize of the scanned keys.
 type keySample struct {
 	random sm.Rand
 	keys   [][]byte
 	seen   int64
-	// rest is what is still to be scanned.
+	// rest is the range that remains to be scanned.
 	rest KeyRange
 }
 
-// scan goes on with the keys that exist now.
+// scan samples the keys of the remaining range, using a new snapshot.
 func (s *keySample) scan(ctx context.Context, c *Client) error {
-	present, err := c.Snapshot(ctx, ReadCommitted(), NotFillCache(), LowPriority())
+	snapshot, err := c.Snapshot(ctx, ReadCommitted(), NotFillCache(), LowPriority())
 	if err != nil {
 		return err
 	}
 	r := cloneRange(s.rest)
-	for kv, err := range present.Scan(ctx, Range(r.Start, r.End), KeysOnly()) {
+	for kv, err := range snapshot.Scan(ctx, Range(r.Start, r.End), KeysOnly()) {
 		if err != nil {
 			return err
 		}
-		place := uint64(s.seen)
-		if s.seen++; place < garbageSample {
+		slot := uint64(s.seen)
+		if s.seen++; slot < garbageSampleSize {
 			s.keys = append(s.keys, nil)
 		} else {
-			place = s.random.Below(uint64(s.seen))
+			slot = s.random.Below(uint64(s.seen))
 		}
-		if place < garbageSample {
-			s.keys[place] = append(s.keys[place][:0], kv.Key...)
+		if slot < garbageSampleSize {
+			s.keys[slot] = append(s.keys[slot][:0], kv.Key...)
 		}
 		s.rest.Start = append(append(s.rest.Start[:0], kv.Key...), 0)
 	}
 	return nil
 }
 
-// unneeded returns those of a key's versions, which begin with the newest, that no snapshot since keep before now sees
-// (tikv: src/storage/txn/actions/gc.rs).
-func unneeded(versions []Version, now ports.Timestamp, keep time.Duration) []Version {
+// collectableVersions returns the versions that no snapshot younger than keep can see (tikv:
+// src/storage/txn/actions/gc.rs). versions must be ordered newest first.
+func collectableVersions(versions []Version, now ports.Timestamp, keep time.Duration) []Version {
 	for i, v := range versions {
 		switch {
 		case v.TS > now || now.Time().Sub(v.TS.Time()) < keep:

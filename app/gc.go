@@ -8,12 +8,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// GCOption shapes a garbage collection.
+// GCOption configures [Admin.GC] and [Admin.ServeGC].
 type GCOption interface{ applyGC(*gcSettings) }
 
 type gcSettings struct {
 	dryRun, besideTiDB bool
-	every              time.Duration
+	interval           time.Duration
 	onRound            func(GCReport, error)
 	onProgress         func(GCProgress)
 }
@@ -22,37 +22,37 @@ type gcOption func(*gcSettings)
 
 func (o gcOption) applyGC(s *gcSettings) { o(s) }
 
-// DryRun has [Admin.GC] change nothing: the report says how far it would have come, what holds it back, and how many
-// locks it would have resolved.
+// DryRun makes [Admin.GC] change nothing. The report has the safe point that GC would reach, the barrier that would
+// block it, and the number of locks that it would resolve.
 func DryRun() GCOption { return gcOption(func(s *gcSettings) { s.dryRun = true }) }
 
-// Every sets the time between two rounds of [Admin.ServeGC]. The default is the time for which garbage is kept, ten
-// minutes at most.
-func Every(d time.Duration) GCOption { return gcOption(func(s *gcSettings) { s.every = d }) }
+// Every sets the interval between rounds of [Admin.ServeGC]. The default is the keep duration, but at most ten minutes.
+func Every(d time.Duration) GCOption { return gcOption(func(s *gcSettings) { s.interval = d }) }
 
-// BesideTiDB lets a collection run although a TiDB uses the cluster, or although that cannot be found out. TiDB
-// collects the garbage of its cluster by itself, and its users rely on the time for which it keeps old data. The
-// oldest transaction that a TiDB has reported holds the collection back.
+// BesideTiDB allows GC on a cluster that TiDB also uses, or where the client cannot rule that out. TiDB runs its own
+// GC, and its users rely on its GC life time. The oldest transaction that a TiDB server has reported holds GC back.
 func BesideTiDB() GCOption { return gcOption(func(s *gcSettings) { s.besideTiDB = true }) }
 
-// OnRound has [Admin.ServeGC] call fn after each round, with what the round has done, or with the error after which
-// another one follows. The rounds wait for fn.
+// OnRound makes [Admin.ServeGC] call fn after each round, with the round's report and error. A failed round is retried.
+// The next round waits until fn returns.
 func OnRound(fn func(GCReport, error)) GCOption {
 	return gcOption(func(s *gcSettings) { s.onRound = fn })
 }
 
-// GCPhase is a part of a garbage collection.
+// GCPhase is a phase of a GC round.
 type GCPhase uint8
 
-// The phases of a collection that changes something. One that finds nothing to collect has none.
+// The phases of a GC round. A dry run, or a round with nothing to collect, reports no phases.
 const (
-	// GCWaiting: older snapshots are refused from now on, and the collection waits until all clients know that.
+	// GCWaiting means that the txn safe point has advanced, so older snapshots are rejected, and that GC waits until all
+	// clients have seen it.
 	GCWaiting GCPhase = iota
-	// GCResolving: the locks of older transactions are removed, region by region. Then stores drop old versions.
+	// GCResolving means that GC resolves the locks of older transactions, region by region. Afterwards the stores drop old
+	// versions.
 	GCResolving
 )
 
-// String returns what a collection does in the phase.
+// String describes the phase.
 func (p GCPhase) String() string {
 	if p == GCWaiting {
 		return "waiting for all clients"
@@ -60,56 +60,57 @@ func (p GCPhase) String() string {
 	return "resolving locks"
 }
 
-// GCProgress is how far a collection has come.
+// GCProgress is the progress of a GC round.
 type GCProgress struct {
 	Phase GCPhase
-	// Wait is how long the phase takes, 0 if that is not known.
+	// Wait is the duration of the phase, or 0 if it is unknown.
 	Wait time.Duration
 	// Regions is the number of regions whose locks are resolved.
 	Regions int
-	// Report is what the collection will have done when it ends here. SafePoint is the one that it will get to.
+	// Report holds the results so far. Its SafePoint is the round's target.
 	Report GCReport
 }
 
-// OnGCProgress has [Admin.GC] and [Admin.ServeGC] call fn when a phase begins, and after each thousand regions. The
-// collection waits for fn.
+// OnGCProgress makes [Admin.GC] and [Admin.ServeGC] call fn when a phase begins, and after every thousand regions. GC
+// waits until fn returns.
 func OnGCProgress(fn func(GCProgress)) GCOption {
 	return gcOption(func(s *gcSettings) { s.onProgress = fn })
 }
 
-// GCReport says what a garbage collection has done.
+// GCReport is the result of a GC round.
 type GCReport struct {
-	// SafePoint is the new safe point: stores drop the versions that no snapshot at it or later sees.
+	// SafePoint is the new GC safe point. Stores drop the versions that no snapshot at or after it can see.
 	SafePoint ports.Timestamp
-	// BlockedBy describes what kept the safe point from getting further, as the barrier of a backup. Empty if nothing
-	// did.
+	// BlockedBy describes what held the safe point back, such as a backup's barrier. It is empty if the target was
+	// reached.
 	BlockedBy string
-	// Locks is the number of locks that were met and resolved.
+	// Locks is the number of locks that were resolved.
 	Locks int
 }
 
-// GCState says how far the garbage of a cluster is collected.
+// GCState holds a cluster's safe points and GC barriers.
 type GCState struct {
-	// Snapshots at TxnSafePoint and later can be read. Stores drop what no snapshot at SafePoint or later sees.
+	// TxnSafePoint is the oldest readable timestamp. SafePoint is the GC safe point: stores drop the versions that no
+	// snapshot at or after it can see.
 	TxnSafePoint, SafePoint ports.Timestamp
-	// Barriers keep both from passing them. Expired ones have no TTL.
+	// Barriers hold back both safe points. An expired barrier has a TTL of 0.
 	Barriers []Barrier
 }
 
-// GCState returns how far garbage is collected, and who holds that back.
+// GCState returns the cluster's safe points, and the barriers that hold them back.
 func (a *Admin) GCState(ctx context.Context) (_ GCState, err error) {
 	const op = "GC state"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	return a.gcState(ctx, op)
 }
 
-// askGCState asks PD for the GC state of the cluster with its barriers.
-func (a *Admin) askGCState(ctx context.Context, op string) (*ports.AdminReply, error) {
+// queryGCState queries PD for the cluster's GC state, including barriers.
+func (a *Admin) queryGCState(ctx context.Context, op string) (*ports.AdminReply, error) {
 	return a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminGCState, Barriers: true})
 }
 
 func (a *Admin) gcState(ctx context.Context, op string) (GCState, error) {
-	r, err := a.askGCState(ctx, op)
+	r, err := a.queryGCState(ctx, op)
 	if err != nil {
 		return GCState{}, err
 	}
@@ -120,15 +121,16 @@ func gcStateOf(s *ports.GCState) GCState {
 	return GCState{TxnSafePoint: s.TxnSafePoint, SafePoint: s.GCSafePoint, Barriers: slices.Concat(s.Barriers, s.Global)}
 }
 
-// GC collects garbage once: it lets stores drop the versions that no snapshot of the last keep sees. In a cluster
-// without TiDB nothing else does that, and disks fill up; [Admin.ServeGC] does it for as long as a program runs.
+// GC runs one round of garbage collection: it lets stores drop the versions that no snapshot younger than keep can see.
+// A cluster without TiDB has no other GC, so its disks would fill up. [Admin.ServeGC] runs rounds continuously.
 //
-// Snapshots that are older than keep end with [ErrTooOld], unless a barrier holds the collection back, and transactions
-// that began earlier are rolled back. A collection takes 100 seconds at least, since clients may rely on an older safe
-// point for 90, and up to five minutes if keep is less than 200 seconds. It has no time limit but that of ctx. It may
-// run beside another one, and may be ended or repeated at any time.
+// Unless a barrier holds GC back, snapshots older than keep then fail with [ErrTooOld], and older transactions are
+// rolled back. A round takes at least 100 seconds, because clients may cache the previous safe point for 90 seconds,
+// and up to five minutes if keep is less than 200 seconds. Only ctx limits the call's duration. Rounds may run
+// concurrently, and may be cancelled or repeated at any time.
 //
-// On PD 8.5 it publishes the safe point in PD's etcd, as TiDB does, and is [ErrUnsupported] if it may not write there.
+// On PD 8.5 the call publishes the safe point in PD's etcd, as TiDB does. It fails with [ErrUnsupported] if it may not
+// write there.
 func (a *Admin) GC(ctx context.Context, keep time.Duration, opts ...GCOption) (_ GCReport, err error) {
 	const op = "GC"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)

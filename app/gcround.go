@@ -13,31 +13,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// gcRound is one collection.
+// gcRound is the state of one GC round.
 //
-// The order is what makes it safe: PD moves the txn safe point, from which on clients begin no older reads and commits.
-// When the last client has learnt of it, the locks of all older transactions are resolved. Only then may stores drop
-// what is older, the records by which locks are judged among it.
+// Safety depends on the order of the steps. First PD advances the txn safe point, after which clients start no older
+// reads or commits. Once all clients have seen it, the locks of all older transactions are resolved. Only then does the
+// GC safe point advance, since stores then drop the commit records that lock resolution needs.
 //
-// A PD without GC states has the txn safe point in etcd (see [gc.Fallback]). One that has them caches that key, and may
-// hide a value from clients that a collector wrote around it. So a round during which PD was upgraded begins anew.
+// A PD without the GC state API keeps the txn safe point in etcd (see [gc.Fallback]). A PD with that API caches the
+// etcd key, and may hide from clients a value that was written directly. A round therefore restarts if PD is upgraded
+// during it.
 type gcRound struct {
 	admin    *Admin
 	op       string
 	keep     time.Duration
 	settings gcSettings
 	report   GCReport
-	// expired are the barriers of clients that had expired when PD was asked last.
+	// expired names the client barriers that looked expired in the previous GC state.
 	expired []string
-	// noGCStates: PD has served some request of this round without GC states.
+	// noGCStates is set if PD has served a request of this round without the GC state API.
 	noGCStates bool
 }
 
-// errUpgraded ends a round during which PD has got GC states.
+// errUpgraded restarts a round during which PD gained the GC state API.
 var errUpgraded = errors.New("PD was upgraded")
 
-// gcWait is how long a collector waits after it has moved the txn safe point. Clients rely on an older one for
-// [ports.SafePointAge] (TiDB waits for 100 s, too).
+// gcWait is how long GC waits after advancing the txn safe point. Clients may use the previous value for
+// [ports.SafePointAge]. TiDB also waits 100 s.
 const gcWait = ports.SafePointAge + 10*time.Second
 
 func (r *gcRound) check(ctx context.Context) error {
@@ -64,11 +65,11 @@ func (r *gcRound) check(ctx context.Context) error {
 }
 
 func (r *gcRound) run(ctx context.Context) error {
-	for again := false; ; again = true {
+	for restarted := false; ; restarted = true {
 		r.noGCStates, r.report.BlockedBy = false, ""
 		switch err := r.attempt(ctx); {
 		case errors.Is(err, errUpgraded):
-		case err != nil && again:
+		case err != nil && restarted:
 			return withUnknownOutcome(err) // the txn safe point may have moved
 		default:
 			return err
@@ -76,9 +77,9 @@ func (r *gcRound) run(ctx context.Context) error {
 	}
 }
 
-// state asks for the GC state.
-func (r *gcRound) state(ctx context.Context) (GCState, error) {
-	reply, err := r.admin.askGCState(ctx, r.op)
+// fetchState queries PD for the GC state. It returns errUpgraded if PD has gained the GC state API during the round.
+func (r *gcRound) fetchState(ctx context.Context) (GCState, error) {
+	reply, err := r.admin.queryGCState(ctx, r.op)
 	switch {
 	case err != nil:
 		return GCState{}, err
@@ -95,20 +96,20 @@ func (r *gcRound) attempt(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	state, err := r.state(ctx)
+	state, err := r.fetchState(ctx)
 	if err != nil {
 		return err
 	}
-	// The GC safe point is the greater one after an upgrade from a PD without GC states.
+	// After an upgrade from a PD without the GC state API, the GC safe point can be ahead of the txn safe point.
 	target := max(ports.ComposeTimestamp(max(now.Physical()-r.keep.Milliseconds(), 1), 0), state.SafePoint)
 	if r.settings.dryRun {
-		return r.estimate(ctx, target, &state)
+		return r.dryRun(ctx, target, &state)
 	}
-	if err := r.sweep(ctx, &state); err != nil {
+	if err := r.deleteExpiredBarriers(ctx, &state); err != nil {
 		return err
 	}
 	if target > state.TxnSafePoint {
-		if err := r.advance(ctx, target, &state); err != nil {
+		if err := r.advanceTxnSafePoint(ctx, target, &state); err != nil {
 			return err
 		}
 	}
@@ -116,18 +117,18 @@ func (r *gcRound) attempt(ctx context.Context) error {
 	if state.TxnSafePoint <= state.SafePoint {
 		return nil
 	}
-	// The stores may still execute the commits of transactions that are younger than txn.SafeAge.
+	// Stores may still execute commits of transactions younger than txn.SafeAge, so wait for those, too.
 	age := time.Duration(now.Physical()-state.TxnSafePoint.Physical()) * time.Millisecond
 	wait := max(gcWait, txn.SafeAge-age)
-	r.tell(GCProgress{Phase: GCWaiting, Wait: wait}, state.TxnSafePoint)
+	r.reportProgress(GCProgress{Phase: GCWaiting, Wait: wait}, state.TxnSafePoint)
 	if err := c.driver.Await(ctx, wait); err != nil {
 		return broken(ctx, r.op, Unknown, err)
 	}
 	return withUnknownOutcome(r.collect(ctx, state.TxnSafePoint)) // the txn safe point has moved
 }
 
-// advance moves the txn safe point as far as barriers let it.
-func (r *gcRound) advance(ctx context.Context, target ports.Timestamp, state *GCState) error {
+// advanceTxnSafePoint advances the txn safe point to target, or as far as barriers allow.
+func (r *gcRound) advanceTxnSafePoint(ctx context.Context, target ports.Timestamp, state *GCState) error {
 	request := ports.AdminRequest{Kind: ports.AdminAdvanceTxnSafePoint, TS: target}
 	reply, _, err := r.admin.request(ctx, r.op, request)
 	if err != nil {
@@ -138,11 +139,11 @@ func (r *gcRound) advance(ctx context.Context, target ports.Timestamp, state *GC
 	case ports.AdminAccepted:
 		state.TxnSafePoint, r.report.BlockedBy = reply.New, reply.Blocker
 		return nil
-	case ports.AdminRefusedDecreasing: // another collection was faster
-		*state, err = r.state(ctx)
+	case ports.AdminRefusedDecreasing: // a concurrent round has advanced it further
+		*state, err = r.fetchState(ctx)
 		return err
 	case ports.AdminRefusedGCStates:
-		if _, err := r.state(ctx); err != nil {
+		if _, err := r.fetchState(ctx); err != nil {
 			return err
 		}
 	default:
@@ -151,17 +152,17 @@ func (r *gcRound) advance(ctx context.Context, target ports.Timestamp, state *GC
 }
 
 const (
-	// maxExpired is the number of expired barriers that PD surely deletes at once.
-	maxExpired = 64
-	// sweepPause is how long a collector waits before it takes them for expired.
-	sweepPause = 5 * time.Second
+	// maxExpiredBarriers is the number of expired barriers that PD can safely delete in one etcd transaction.
+	maxExpiredBarriers = 64
+	// expiryRecheckDelay is the wait before barriers that look expired are checked again.
+	expiryRecheckDelay = 5 * time.Second
 )
 
-// sweep deletes barriers that clients have left behind, one by one. PD deletes expired barriers when the txn safe point
-// moves, but all of them in one transaction of etcd, which takes 128 operations at most: with more, no garbage is
-// collected any more. A barrier that has less than a second to live looks expired, too, and may still be prolonged. So
-// only those are deleted that were expired when PD was asked before. A PD without GC states needs no help.
-func (r *gcRound) sweep(ctx context.Context, state *GCState) error {
+// deleteExpiredBarriers deletes the expired barriers of clients, one at a time. PD deletes them itself when the txn
+// safe point advances, but in a single etcd transaction of at most 128 operations; with more barriers, GC stops for
+// good. A barrier with less than a second of TTL also looks expired, but may still be renewed. So a barrier is deleted
+// only if it looked expired in the previous query, too. A PD without the GC state API does not have this problem.
+func (r *gcRound) deleteExpiredBarriers(ctx context.Context, state *GCState) error {
 	for !r.noGCStates {
 		before, left := r.expired, 0
 		r.expired = nil
@@ -178,13 +179,13 @@ func (r *gcRound) sweep(ctx context.Context, state *GCState) error {
 			left++
 			r.expired = append(r.expired, b.Name)
 		}
-		if left <= maxExpired {
+		if left <= maxExpiredBarriers {
 			return nil
 		}
-		if err := r.admin.client.driver.Await(ctx, sweepPause); err != nil {
+		if err := r.admin.client.driver.Await(ctx, expiryRecheckDelay); err != nil {
 			return broken(ctx, r.op, NotApplied, err)
 		}
-		next, err := r.state(ctx)
+		next, err := r.fetchState(ctx)
 		if err != nil {
 			return err
 		}
@@ -193,18 +194,18 @@ func (r *gcRound) sweep(ctx context.Context, state *GCState) error {
 	return nil
 }
 
-// collect resolves the locks of transactions that began before a timestamp, and lets stores drop what is older.
+// collect resolves the locks of transactions that began before safePoint, and then advances the GC safe point.
 func (r *gcRound) collect(ctx context.Context, safePoint ports.Timestamp) error {
-	if err := r.resolve(ctx, safePoint, false); err != nil {
+	if err := r.resolveLocks(ctx, safePoint, false); err != nil {
 		return err
 	}
 	if r.noGCStates {
-		state, err := r.state(ctx)
+		state, err := r.fetchState(ctx)
 		if err != nil {
 			return err
 		}
-		// TiDB overwrites the published safe point also with a lower one, and clients may have read only that
-		// (pkg/store/gcworker/gc_worker.go: saveSafePoint). This PD does not compare the GC safe point with it.
+		// TiDB may overwrite the published safe point with a lower one, and clients may have seen only that value
+		// (pkg/store/gcworker/gc_worker.go: saveSafePoint). This PD does not check the GC safe point against it.
 		if state.TxnSafePoint < safePoint {
 			safePoint, r.report.BlockedBy = state.TxnSafePoint, "the safe point that a TiDB has published"
 		}
@@ -221,26 +222,26 @@ func (r *gcRound) collect(ctx context.Context, safePoint ports.Timestamp) error 
 	return refusalError(r.op, &request, reply.Refusal)
 }
 
-// estimate reports what a collection would do.
-func (r *gcRound) estimate(ctx context.Context, target ports.Timestamp, state *GCState) error {
+// dryRun fills in the report without changing anything.
+func (r *gcRound) dryRun(ctx context.Context, target ports.Timestamp, state *GCState) error {
 	r.report.SafePoint = max(target, state.TxnSafePoint)
 	for _, b := range state.Barriers {
 		if b.TTL > 0 && b.TS < r.report.SafePoint {
 			r.report.SafePoint, r.report.BlockedBy = max(b.TS, state.TxnSafePoint), b.Name
 		}
 	}
-	return r.resolve(ctx, r.report.SafePoint, true)
+	return r.resolveLocks(ctx, r.report.SafePoint, true)
 }
 
 const (
-	// gcWorkers is the number of regions in which locks are resolved at a time (client-go: 8).
+	// gcWorkers is the number of regions whose locks are resolved concurrently (client-go: 8).
 	gcWorkers = 8
-	// gcRegions is the number of regions after which a collection tells how far it has come.
-	gcRegions = 1000
+	// gcProgressRegions is the number of regions between two progress reports.
+	gcProgressRegions = 1000
 )
 
-// tell reports the progress of a collection that gets to a safe point.
-func (r *gcRound) tell(p GCProgress, safePoint ports.Timestamp) {
+// reportProgress calls the OnGCProgress function, except in a dry run. safePoint is the round's target.
+func (r *gcRound) reportProgress(p GCProgress, safePoint ports.Timestamp) {
 	if r.settings.onProgress != nil && !r.settings.dryRun {
 		p.Report = r.report
 		p.Report.SafePoint = safePoint
@@ -248,16 +249,16 @@ func (r *gcRound) tell(p GCProgress, safePoint ports.Timestamp) {
 	}
 }
 
-// resolve resolves, or only counts, the locks of all transactions that began before a timestamp. Keyspaces that have a
-// safe point of their own are no exception: stores drop their versions by that of the cluster, too.
-func (r *gcRound) resolve(ctx context.Context, before ports.Timestamp, count bool) error {
+// resolveLocks resolves the locks of all transactions that began before a timestamp, or only counts them. It includes
+// keyspaces with keyspace-level GC, because stores drop their versions by the cluster's safe point, too.
+func (r *gcRound) resolveLocks(ctx context.Context, before ports.Timestamp, count bool) error {
 	attributes := r.admin.client.settings.attributes
 	attributes.Priority = ports.PriorityLow
 	progress, pool := GCProgress{Phase: GCResolving}, poolsOf(r.admin.client).clusterLocks
-	r.tell(progress, before)
+	r.reportProgress(progress, before)
 	for rest := []KeyRange{{}}; len(rest) > 0; {
 		regions, locks, left, err := resolveRange(ctx, r.admin.client, r.op, pool, lock.RangeSpec{
-			Range: rest[0], MaxTS: before - 1, All: true, Count: count, Workers: gcWorkers, Regions: gcRegions,
+			Range: rest[0], MaxTS: before - 1, All: true, Count: count, Workers: gcWorkers, Regions: gcProgressRegions,
 			Attributes: attributes,
 		})
 		progress.Regions += regions
@@ -266,7 +267,7 @@ func (r *gcRound) resolve(ctx context.Context, before ports.Timestamp, count boo
 			return err
 		}
 		if rest = append(left, rest[1:]...); len(rest) > 0 {
-			r.tell(progress, before)
+			r.reportProgress(progress, before)
 		}
 	}
 	return nil

@@ -9,22 +9,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// defaultGCInterval bounds the time between two rounds that are chosen by default.
+// defaultGCInterval is the maximum default interval between GC rounds.
 const defaultGCInterval = 10 * time.Minute
 
-// Pauses after a round that has failed.
+// Bounds of the backoff after a failed round.
 const (
-	minGCPause = time.Second
-	maxGCPause = time.Minute
+	minGCBackoff = time.Second
+	maxGCBackoff = time.Minute
 )
 
-// ServeGC collects garbage again and again until ctx ends or the client is closed. It returns the error of the context,
-// or the reason why it could not begin. What fails later is logged and repeated. Any number of processes may run it for
-// one cluster: they start one round after the other, not all at once. See [Admin.GC] for what it does.
+// ServeGC runs rounds of [Admin.GC] until ctx ends or the client is closed. It returns the context's error, or the
+// reason why it could not start. Later errors are logged, and the round is retried. Any number of processes may run it
+// on one cluster; they stagger their rounds.
 func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOption) error {
 	const op = "serve GC"
 	r := gcRound{admin: a, op: op, keep: keep, settings: gcSettingsOf(opts)}
-	interval := r.settings.every
+	interval := r.settings.interval
 	switch {
 	case r.settings.dryRun:
 		return misuse(op, "DryRun", "not with ServeGC; see GC")
@@ -37,12 +37,12 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 		return err
 	}
 	c := a.client
-	random, pause, last := sm.NewRand(c.driver.Draw()), minGCPause, ports.Instant(0)
+	random, backoff, last := sm.NewRand(c.driver.Draw()), minGCBackoff, ports.Instant(0)
 	for unfinished := false; ; {
 		r.report = GCReport{}
 		var err error
-		if !unfinished { // a round that has failed has moved the safe point, by which the next one would not be due
-			err = r.await(ctx, interval, last, &random)
+		if !unfinished { // retry at once: the failed round may have advanced the safe point, so none would be due
+			err = r.waitUntilDue(ctx, interval, last, &random)
 		}
 		if err == nil {
 			last = c.driver.Now()
@@ -62,25 +62,25 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 			r.settings.onRound(r.report, err)
 		}
 		if err == nil {
-			pause = minGCPause
+			backoff = minGCBackoff
 			continue
 		}
 		if c.settings.logger != nil {
 			c.settings.logger.Warn("garbage collection failed and will be repeated", "error", err)
 		}
-		if err := c.driver.Await(ctx, pause); err != nil {
+		if err := c.driver.Await(ctx, backoff); err != nil {
 			return broken(ctx, op, Unknown, err)
 		}
-		pause = min(2*pause, maxGCPause)
+		backoff = min(2*backoff, maxGCBackoff)
 	}
 }
 
-// await waits until the next round is due: when the txn safe point, which all collectors of a cluster have in common,
-// is older than what is kept by an interval and a random share of it. last is when this one has begun a round, which
-// may have been held back.
-func (r *gcRound) await(ctx context.Context, interval time.Duration, last ports.Instant, random *sm.Rand) error {
+// waitUntilDue waits until the txn safe point is older than keep plus interval plus a random jitter. All collectors
+// share that safe point, which staggers their rounds. It also waits for interval after last, the start of this
+// collector's previous round, since a barrier may have held that round back.
+func (r *gcRound) waitUntilDue(ctx context.Context, interval time.Duration, last ports.Instant, random *sm.Rand) error {
 	c := r.admin.client
-	share := time.Duration(random.Below(uint64(interval/4 + 1)))
+	jitter := time.Duration(random.Below(uint64(interval/4 + 1)))
 	for {
 		state, err := r.admin.gcState(ctx, r.op)
 		if err != nil {
@@ -91,7 +91,7 @@ func (r *gcRound) await(ctx context.Context, interval time.Duration, last ports.
 			return err
 		}
 		age := time.Duration(now.Physical()-state.TxnSafePoint.Physical()) * time.Millisecond
-		left := r.keep + interval + share - age
+		left := r.keep + interval + jitter - age
 		if last != 0 {
 			left = max(left, interval-c.driver.Now().Sub(last))
 		}
