@@ -11,35 +11,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// InspectSpec says what an [Inspect] reads.
+// InspectSpec specifies what an [Inspect] reads.
 type InspectSpec struct {
-	// Verb is that of ScanLock or of MvccGetByKey.
+	// Verb is the command: VerbScanLock or VerbMvccGetByKey.
 	Verb ports.Verb
-	// Range has the keys, of which MvccGetByKey reads the first one. It is borrowed until the machine is Done.
+	// Range is the key range. MvccGetByKey reads only Range.Start. The memory is borrowed until the machine is Done.
 	Range ports.KeyRange `fp:"shared"`
-	// MaxTS is the greatest start timestamp of transactions whose locks are read, Limit the greatest number of locks.
+	// MaxTS is the maximum start_ts of the locks to read. Limit is the maximum number of locks.
 	MaxTS    ports.Timestamp
 	Limit    int
 	Deadline ports.Instant
 }
 
-// Inspect is the root machine that reads what transactions have left in one region: the one in which a range begins.
+// Inspect is the root machine that reads locks or MVCC records from the region in which a range begins.
 //
 //	idle ──Start──▶ routed ──Reply, deadline, cancel──▶ finished
 type Inspect struct {
 	spec  InspectSpec
 	state inspectState
 	call  route.Call
-	// clip is the part of the range that lies in the region.
-	clip  ports.KeyRange            `fp:"shared"`
-	locks ports.ScanLockRequest     `fp:"-"`
-	key   ports.MvccGetByKeyRequest `fp:"-"`
-	// found and info are what was read, rest what is left of the range if more says that there is something.
-	found   []ports.Lock   `fp:"-"`
-	info    ports.MvccInfo `fp:"-"`
-	rest    ports.KeyRange `fp:"shared"`
-	more    bool
-	failure sm.Failure
+	// clipped is the part of the range that lies in the region.
+	clipped     ports.KeyRange            `fp:"shared"`
+	scanRequest ports.ScanLockRequest     `fp:"-"`
+	mvccRequest ports.MvccGetByKeyRequest `fp:"-"`
+	// locks and info are the results. remaining is the unread part of the range, and is valid if more is true.
+	locks     []ports.Lock   `fp:"-"`
+	info      ports.MvccInfo `fp:"-"`
+	remaining ports.KeyRange `fp:"shared"`
+	more      bool
+	failure   sm.Failure
 }
 
 type inspectState uint8
@@ -55,17 +55,17 @@ var inspectStates = [...]string{"idle", "routed", "finished"}
 // hopCall is the address of a machine's only call.
 const hopCall = 1
 
-// Init prepares the machine; EventStart begins it.
+// Init prepares the machine, and EventStart starts it.
 func (m *Inspect) Init(spec InspectSpec) { *m = Inspect{spec: spec} }
 
-// Locks returns the locks that were read, and Info what is kept for the key. The caller owns both.
-func (m *Inspect) Locks() []ports.Lock  { return m.found }
+// Locks returns the locks that were read, and Info returns the key's MVCC records. The caller owns both.
+func (m *Inspect) Locks() []ports.Lock  { return m.locks }
 func (m *Inspect) Info() ports.MvccInfo { return m.info } // see Locks
 
-// Rest returns the part of the range in which no locks were read yet, and whether there is one.
-func (m *Inspect) Rest() (ports.KeyRange, bool) { return m.rest, m.more }
+// Rest returns the part of the range that has not been scanned, and whether there is any.
+func (m *Inspect) Rest() (ports.KeyRange, bool) { return m.remaining, m.more }
 
-// Failure returns why nothing was read; no failure if something was.
+// Failure returns the reason why the read failed, or the zero Failure.
 func (m *Inspect) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -86,7 +86,7 @@ func (m *Inspect) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 	if locks, ok := m.call.Result().Reply.(*ports.ScanLockReply); ok && m.call.State() == route.Finished &&
 		locks.Err != nil && locks.Err.Kind == ports.KeyLocked {
-		// A prewrite is under way, whose lock is only in the store's memory yet (src/storage/mod.rs: scan_lock).
+		// A prewrite is in flight, and its lock exists only in the store's memory so far (src/storage/mod.rs: scan_lock).
 		m.call.Pause(env, ev.Now, backoff.TxnLock, 0, out)
 	}
 	if m.state == inspectRouted && m.call.State() == route.Ready {
@@ -101,13 +101,13 @@ func (m *Inspect) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (m *Inspect) request(env *sm.Env) ports.Request {
-	m.clip = fanout.Clip(env, m.spec.Range, m.call.Region().Range)
+	m.clipped = fanout.Clip(env, m.spec.Range, m.call.Region().Range)
 	if m.spec.Verb == ports.VerbMvccGetByKey {
-		m.key = ports.MvccGetByKeyRequest{Key: m.spec.Range.Start}
-		return &m.key
+		m.mvccRequest = ports.MvccGetByKeyRequest{Key: m.spec.Range.Start}
+		return &m.mvccRequest
 	}
-	m.locks = ports.ScanLockRequest{Range: m.clip, MaxTS: m.spec.MaxTS, Limit: uint32(m.spec.Limit)}
-	return &m.locks
+	m.scanRequest = ports.ScanLockRequest{Range: m.clipped, MaxTS: m.spec.MaxTS, Limit: uint32(m.spec.Limit)}
+	return &m.scanRequest
 }
 
 func (m *Inspect) onResult() {
@@ -122,10 +122,10 @@ func (m *Inspect) onResult() {
 			m.failure = sm.Failure{Code: sm.FailRejected, KeyError: reply.Err.Clone()}
 			return
 		}
-		m.take(reply.Locks)
+		m.acceptPage(reply.Locks)
 	case *ports.MvccGetByKeyReply:
 		if reply.Text != "" {
-			m.failure = refusal(reply.Text)
+			m.failure = textFailure(reply.Text)
 			return
 		}
 		m.info = reply.Info.Clone()
@@ -134,32 +134,33 @@ func (m *Inspect) onResult() {
 	}
 }
 
-// refusal is the failure of a request that a store has answered with nothing but a text.
-func refusal(text string) sm.Failure {
+// textFailure returns the failure for a free-text error from a store.
+func textFailure(text string) sm.Failure {
 	return sm.Failure{
 		Code: sm.FailRejected, KeyError: &ports.KeyError{Kind: ports.KeyErrorOther, Text: strings.Clone(text)},
 	}
 }
 
-// take keeps the locks of a page. TiKV counts each transaction that shares a lock, and may end a page in the middle of
-// them (src/storage/mvcc/reader: scan_locks): such a lock is read again with the next page, unless it fills one alone.
-func (m *Inspect) take(locks []ports.Lock) {
+// acceptPage stores the locks of a page. TiKV counts each shared lock of a key separately and may end a page in the
+// middle of them (src/storage/mvcc/reader: scan_locks). Such a key is scanned again with the next page, unless it fills
+// the whole page.
+func (m *Inspect) acceptPage(locks []ports.Lock) {
 	count := 0
 	for i := range locks {
 		count += max(len(locks[i].Shared), 1)
 	}
-	m.rest, m.more = fanout.Behind(m.spec.Range, m.clip)
+	m.remaining, m.more = fanout.Behind(m.spec.Range, m.clipped)
 	if count >= m.spec.Limit {
 		last := &locks[len(locks)-1]
-		m.rest, m.more = ports.KeyRange{Start: bytes.Clone(last.Key), End: m.spec.Range.End}, true
+		m.remaining, m.more = ports.KeyRange{Start: bytes.Clone(last.Key), End: m.spec.Range.End}, true
 		if len(last.Shared) > 0 && len(locks) > 1 {
 			locks = locks[:len(locks)-1]
 		} else {
-			m.rest.Start = append(m.rest.Start, 0)
+			m.remaining.Start = append(m.remaining.Start, 0)
 		}
 	}
 	for i := range locks {
-		m.found = append(m.found, locks[i].Clone())
+		m.locks = append(m.locks, locks[i].Clone())
 	}
 }
 
@@ -180,8 +181,8 @@ func (m *Inspect) Fingerprint(h *sm.Hash) {
 	h.Instant(m.spec.Deadline)
 	h.Uint(uint64(m.state))
 	m.call.Fingerprint(h)
-	h.Range(m.clip)
-	h.Range(m.rest)
+	h.Range(m.clipped)
+	h.Range(m.remaining)
 	h.Bool(m.more)
 	m.failure.Fingerprint(h)
 }

@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// around surrounds a machine with two regions, [,m) on store 1 and [m,) on store 2.
-func around(m sm.Machine) *smtest.Runner {
+// newRunner creates a runner for a cluster of two regions: [,m) on store 1 and [m,) on store 2.
+func newRunner(m sm.Machine) *smtest.Runner {
 	r := smtest.NewRunner(m)
 	r.Env.Codec = key.Codec{Mode: key.Raw}
 	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
@@ -23,7 +23,7 @@ func around(m sm.Machine) *smtest.Runner {
 	return r
 }
 
-// locksOf makes locks; one with members, as s*2, is shared by so many transactions.
+// locksOf builds a ScanLock reply from a list of keys. "s*2" is a key with two shared locks.
 func locksOf(keys string) *ports.ScanLockReply {
 	reply := &ports.ScanLockReply{}
 	for _, k := range strings.Fields(keys) {
@@ -37,8 +37,8 @@ func locksOf(keys string) *ports.ScanLockReply {
 	return reply
 }
 
-// TestPagesOfLocks: the next page begins behind the last lock, or with it if its members may be incomplete.
-func TestPagesOfLocks(t *testing.T) {
+// The next page starts after the last lock, or at its key if that key's shared locks may be incomplete.
+func TestInspectPagesThroughLocks(t *testing.T) {
 	for locks, want := range map[string]string{
 		"":        `[] [m,z)`,
 		"a b":     `[a b] [m,z)`,
@@ -52,7 +52,7 @@ func TestPagesOfLocks(t *testing.T) {
 			Verb: ports.VerbScanLock, Range: ports.KeyRange{Start: []byte("a"), End: []byte("z")}, MaxTS: 9, Limit: 3,
 			Deadline: ports.Instant(time.Minute),
 		})
-		r := around(m)
+		r := newRunner(m)
 		smtest.Contract(t, m)
 		require.Contains(t, r.Play("start"), `Range:["a","m") MaxTS:9 Limit:3`)
 		sent, _ := r.Sent(1)
@@ -69,14 +69,14 @@ func TestPagesOfLocks(t *testing.T) {
 	}
 }
 
-func TestInspectFails(t *testing.T) {
+func TestInspectFailsOnErrorReply(t *testing.T) {
 	text := "broken"
 	for _, reply := range []ports.Reply{
 		&ports.ScanLockReply{Err: &ports.KeyError{Text: text}}, &ports.MvccGetByKeyReply{Text: text}, &ports.GetReply{},
 	} {
 		m := &admin.Inspect{}
 		m.Init(admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Deadline: ports.Instant(time.Minute)})
-		r := around(m)
+		r := newRunner(m)
 		r.Play("start")
 		sent, _ := r.Sent(1)
 		r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: reply})
@@ -84,8 +84,8 @@ func TestInspectFails(t *testing.T) {
 	}
 }
 
-// TestStores: each store is asked once, and the result says which have not done it.
-func TestStores(t *testing.T) {
+// Each store gets one request, and the result counts the stores that failed.
+func TestStoresSendsOnceAndCountsFailures(t *testing.T) {
 	done := ports.Event{Kind: ports.EventReply, Reply: &ports.RangeReply{Of: ports.VerbUnsafeDestroyRange}}
 	refused := ports.Event{Kind: ports.EventReply, Reply: &ports.RangeReply{Text: "broken"}}
 	lost := ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseTimeout}}
@@ -111,7 +111,7 @@ func TestStores(t *testing.T) {
 				Verb:   ports.VerbUnsafeDestroyRange, Range: ports.KeyRange{Start: []byte("a"), End: []byte("b")},
 				Deadline: ports.Instant(time.Minute),
 			})
-			r := around(m)
+			r := newRunner(m)
 			smtest.Contract(t, m)
 			r.Play("start")
 			smtest.Contract(t, m)
@@ -133,6 +133,6 @@ func TestStores(t *testing.T) {
 	}
 	m := &admin.Stores{}
 	m.Init(admin.StoresSpec{Verb: ports.VerbLockWaitInfo})
-	around(m).Play("start")
+	newRunner(m).Play("start")
 	require.True(t, m.Done(), "there are no stores")
 }

@@ -16,50 +16,49 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// cells is a simple raw cluster: keys of one letter behind regions that are split and merged at any time, whose answers
-// get lost.
-type cells struct {
+// fakeCluster is a minimal raw cluster with one-letter keys. Its regions split and merge at random, and responses may
+// be lost.
+type fakeCluster struct {
 	t       *rapid.T
 	regions []ports.Region
-	last    ports.RegionID
-	// changes is the number of times that something may still go wrong.
-	changes int
-	// done are the keys that requests were about. locks has the number of transactions that lock a key.
-	done  map[byte]bool
-	locks map[byte]int
-	// bounds, if set, are those that no region may exceed to which a request goes.
+	lastID  ports.RegionID
+	// faultsLeft is the number of remaining requests that may meet a fault or a region change.
+	faultsLeft int
+	// covered holds the keys that requests have covered. locks holds the number of transactions that lock each key.
+	covered map[byte]bool
+	locks   map[byte]int
+	// bounds, if set, must contain every region that receives a request.
 	bounds *ports.KeyRange
 }
 
 const letters = "abcdefghij"
 
-func newCells(t *rapid.T) *cells {
+func newFakeCluster(t *rapid.T) *fakeCluster {
 	r, err := smtest.ParseRegion("1:1.1 [,) 11@1*")
 	require.NoError(t, err)
-	c := &cells{t: t, regions: []ports.Region{r}, last: 1, done: map[byte]bool{}, locks: map[byte]int{}}
+	c := &fakeCluster{t: t, regions: []ports.Region{r}, lastID: 1, covered: map[byte]bool{}, locks: map[byte]int{}}
 	for range rapid.IntRange(0, 5).Draw(t, "splits") {
-		c.split(c.letter("split"))
+		c.split(c.drawKey("split"))
 	}
-	c.changes = rapid.IntRange(0, 9).Draw(t, "changes")
+	c.faultsLeft = rapid.IntRange(0, 9).Draw(t, "changes")
 	return c
 }
 
-func (c *cells) letter(label string) []byte {
+func (c *fakeCluster) drawKey(label string) []byte {
 	return []byte{letters[rapid.IntRange(0, 9).Draw(c.t, label)]}
 }
 
-// draw returns a range that is not empty.
-func (c *cells) draw() ports.KeyRange {
-	r := ports.KeyRange{Start: c.letter("start")}
-	if end := c.letter("end"); bytes.Compare(r.Start, end) < 0 {
+// drawRange returns a random non-empty range.
+func (c *fakeCluster) drawRange() ports.KeyRange {
+	r := ports.KeyRange{Start: c.drawKey("start")}
+	if end := c.drawKey("end"); bytes.Compare(r.Start, end) < 0 {
 		r.End = end
 	}
 	return r
 }
 
-// split cuts the region of a key at it, and returns the index of the second part, or that of the region that begins
-// there already.
-func (c *cells) split(at []byte) int {
+// split splits a region at a key, if needed, and returns the index of the region that starts at the key.
+func (c *fakeCluster) split(at []byte) int {
 	i := slices.IndexFunc(c.regions, func(r ports.Region) bool { return r.Range.Contains(at) })
 	if bytes.Equal(c.regions[i].Range.Start, at) {
 		return i
@@ -67,8 +66,8 @@ func (c *cells) split(at []byte) int {
 	left := c.regions[i]
 	left.Epoch.Version++
 	right := left
-	c.last++
-	right.ID, right.Leader = c.last, ports.PeerID(10*c.last)
+	c.lastID++
+	right.ID, right.Leader = c.lastID, ports.PeerID(10*c.lastID)
 	right.Peers = []ports.Peer{{ID: right.Leader, Store: 1}}
 	left.Range.End, right.Range.Start = at, at
 	c.regions[i] = left
@@ -76,8 +75,8 @@ func (c *cells) split(at []byte) int {
 	return i + 1
 }
 
-// merge lets a region take the place of the one behind it.
-func (c *cells) merge(i int) {
+// merge merges region i+1 into region i.
+func (c *fakeCluster) merge(i int) {
 	if i+1 < len(c.regions) {
 		left, right := &c.regions[i], &c.regions[i+1]
 		left.Range.End, left.Epoch.Version = right.Range.End, max(left.Epoch.Version, right.Epoch.Version)+1
@@ -85,7 +84,7 @@ func (c *cells) merge(i int) {
 	}
 }
 
-func (c *cells) view() smtest.Regions {
+func (c *fakeCluster) view() smtest.Regions {
 	var v smtest.Regions
 	for i := range c.regions {
 		v = append(v, smtest.Entry(smtest.FormatRegion(&c.regions[i])))
@@ -93,8 +92,8 @@ func (c *cells) view() smtest.Regions {
 	return v
 }
 
-// run answers everything that a machine asks for, in any order, until it is done.
-func (c *cells) run(m sm.Machine) {
+// run responds to a machine's effects in random order until it is done.
+func (c *fakeCluster) run(m sm.Machine) {
 	r := smtest.NewRunner(m)
 	r.Env.Codec, r.Env.Regions, r.Env.Stores = key.Codec{Mode: key.Raw}, c.view(), smtest.Up(1)
 	var waiting []sm.Effect
@@ -121,22 +120,22 @@ func (c *cells) run(m sm.Machine) {
 		case sm.EffectArm:
 			ev.Kind, r.Now = ports.EventTimer, max(r.Now, e.At)
 		case sm.EffectSend:
-			c.answer(&e, &ev)
-		default: // a question to the table of regions
+			c.respond(&e, &ev)
+		default: // a region cache lookup
 			ev.Kind, r.Env.Regions = ports.EventTell, c.view()
 		}
 		feed(ev)
 	}
 }
 
-// answer makes the event that answers a request, with whatever can go wrong.
-func (c *cells) answer(e *sm.Effect, ev *ports.Event) {
+// respond fills in the response event for a request, and may inject a fault or a region change.
+func (c *fakeCluster) respond(e *sm.Effect, ev *ports.Event) {
 	ev.Kind = ports.EventReply
-	if c.changes > 0 {
-		c.changes--
+	if c.faultsLeft > 0 {
+		c.faultsLeft--
 		switch rapid.IntRange(0, 5).Draw(c.t, "change") {
 		case 0, 1:
-			c.split(c.letter("split"))
+			c.split(c.drawKey("split"))
 		case 2:
 			c.merge(rapid.IntRange(0, len(c.regions)-1).Draw(c.t, "merge"))
 		case 3:
@@ -151,7 +150,7 @@ func (c *cells) answer(e *sm.Effect, ev *ports.Event) {
 	ev.Reply = c.serve(e)
 }
 
-func (c *cells) serve(e *sm.Effect) ports.Reply {
+func (c *fakeCluster) serve(e *sm.Effect) ports.Reply {
 	i := slices.IndexFunc(c.regions, func(r ports.Region) bool { return r.RegionVersion == e.Header.Region })
 	if i < 0 {
 		f := &ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: slices.Clone(c.regions)}
@@ -163,17 +162,17 @@ func (c *cells) serve(e *sm.Effect) ports.Reply {
 	}
 	switch r := e.Request.(type) {
 	case *ports.DeleteRangeRequest:
-		c.take(region, r.Range)
+		c.cover(region, r.Range)
 	case *ports.PrepareFlashbackToVersionRequest:
-		c.take(region, r.Range)
+		c.cover(region, r.Range)
 	case *ports.RawChecksumRequest:
 		sum := &ports.RawChecksumReply{}
-		for _, k := range c.take(region, r.Ranges[0]) {
+		for _, k := range c.cover(region, r.Ranges[0]) {
 			sum.Checksum, sum.Pairs, sum.Bytes = sum.Checksum^1<<(k-'a'), sum.Pairs+1, sum.Bytes+uint64(k)
 		}
 		return sum
 	case *ports.ScanLockRequest:
-		return c.scan(c.take(region, r.Range), int(r.Limit))
+		return c.scan(c.cover(region, r.Range), int(r.Limit))
 	case *ports.RawScanRequest:
 		return &ports.RawScanReply{}
 	case *ports.SplitRegionRequest:
@@ -196,21 +195,21 @@ func covers(whole, part ports.KeyRange) bool {
 		(len(whole.End) == 0 || len(part.End) > 0 && bytes.Compare(part.End, whole.End) <= 0)
 }
 
-// take returns the keys that a request is about, which must be in its region.
-func (c *cells) take(region, asked ports.KeyRange) (keys []byte) {
+// cover marks and returns the keys of a request's range, which must lie within the region.
+func (c *fakeCluster) cover(region, asked ports.KeyRange) (keys []byte) {
 	require.True(c.t, covers(region, asked), "%v is asked for %v", region, asked)
 	for _, k := range []byte(letters) {
 		if asked.Contains([]byte{k}) {
-			c.done[k] = true
+			c.covered[k] = true
 			keys = append(keys, k)
 		}
 	}
 	return keys
 }
 
-// scan returns the locks on some keys as TiKV does, which counts each transaction and may end a page among those that
-// share a lock.
-func (c *cells) scan(keys []byte, limit int) *ports.ScanLockReply {
+// scan returns the locks on keys. Like TiKV, it counts each shared lock separately and may end a page in the middle of
+// a key's shared locks.
+func (c *fakeCluster) scan(keys []byte, limit int) *ports.ScanLockReply {
 	reply := &ports.ScanLockReply{}
 	for _, k := range keys {
 		n := min(c.locks[k], limit)
@@ -225,12 +224,12 @@ func (c *cells) scan(keys []byte, limit int) *ports.ScanLockReply {
 	return reply
 }
 
-// TestRangeJobsAgainstCells: whatever becomes of regions, a job deals with all keys of its range and no others, and
-// counts each once. One that must not touch other keys asks no region that has some.
-func TestRangeJobsAgainstCells(t *testing.T) {
+// Under splits and merges, a job covers exactly the keys of its range and counts each once. With Whole set, it sends no
+// request to a region that extends beyond the range.
+func TestRangeJobMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCells(t)
-		whole := c.draw()
+		c := newFakeCluster(t)
+		whole := c.drawRange()
 		verbs := []ports.Verb{ports.VerbDeleteRange, ports.VerbRawChecksum, ports.VerbPrepareFlashbackToVersion}
 		spec := admin.RangeSpec{
 			Verb: rapid.SampledFrom(verbs).Draw(t, "verb"), Last: []byte{0xFF}, Bounds: whole,
@@ -248,7 +247,7 @@ func TestRangeJobsAgainstCells(t *testing.T) {
 			c.run(m)
 			if outside, crossed := m.Outside(); crossed {
 				require.False(t, covers(whole, outside))
-				c.changes = 0
+				c.faultsLeft = 0
 				c.split(whole.Start)
 				if len(whole.End) > 0 {
 					c.split(whole.End)
@@ -263,7 +262,7 @@ func TestRangeJobsAgainstCells(t *testing.T) {
 		var want admin.Checksum
 		for _, k := range []byte(letters) {
 			inside := whole.Contains([]byte{k})
-			require.Equal(t, inside, c.done[k], "%c of %v", k, whole)
+			require.Equal(t, inside, c.covered[k], "%c of %v", k, whole)
 			if inside && spec.Verb == ports.VerbRawChecksum {
 				want.XOR, want.Pairs, want.Bytes = want.XOR^1<<(k-'a'), want.Pairs+1, want.Bytes+uint64(k)
 			}
@@ -272,15 +271,15 @@ func TestRangeJobsAgainstCells(t *testing.T) {
 	})
 }
 
-// TestPagesAgainstCells: page after page, all locks of a range are found once, with all transactions that have them.
-func TestPagesAgainstCells(t *testing.T) {
+// Paging through a range finds every lock once, with all its shared locks.
+func TestInspectMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCells(t)
+		c := newFakeCluster(t)
 		limit := rapid.IntRange(2, 6).Draw(t, "limit")
 		for _, k := range []byte(letters) {
 			c.locks[k] = rapid.IntRange(0, limit).Draw(t, "transactions")
 		}
-		whole := c.draw()
+		whole := c.drawRange()
 		found := map[byte]int{}
 		for rest, more := whole, true; more; {
 			m := &admin.Inspect{}
@@ -305,10 +304,10 @@ func TestPagesAgainstCells(t *testing.T) {
 	})
 }
 
-// TestSplitsAgainstCells: a region begins at each key, and is the one that is returned.
-func TestSplitsAgainstCells(t *testing.T) {
+// Split returns, for each key, a region that starts at the key.
+func TestSplitMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c := newCells(t)
+		c := newFakeCluster(t)
 		names := rapid.SliceOfNDistinct(rapid.SampledFrom([]byte(letters)), 1, 6, rapid.ID).Draw(t, "keys")
 		slices.Sort(names)
 		var keys [][]byte
@@ -321,7 +320,7 @@ func TestSplitsAgainstCells(t *testing.T) {
 		require.False(t, m.Failure().Failed(), "%+v", m.Failure())
 		for i, r := range m.Regions() {
 			require.Equal(t, string(keys[i]), string(r.Range.Start))
-			require.LessOrEqual(t, r.ID, c.last)
+			require.LessOrEqual(t, r.ID, c.lastID)
 		}
 	})
 }

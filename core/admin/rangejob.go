@@ -12,22 +12,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// RangeSpec says what a [RangeJob] does.
+// RangeSpec specifies a [RangeJob].
 type RangeSpec struct {
-	// Verb is that of DeleteRange, PrepareFlashbackToVersion, FlashbackToVersion, ResolveLock or RawChecksum. The
-	// timestamps are those of flashbacks; ResolveLock commits the locks of StartTS at CommitTS.
+	// Verb is the command: DeleteRange, PrepareFlashbackToVersion, FlashbackToVersion, ResolveLock or RawChecksum. The
+	// timestamps are the parameters of a flashback. ResolveLock commits the locks of StartTS at CommitTS.
 	Verb                       ports.Verb
 	StartTS, CommitTS, Version ports.Timestamp
-	// Range has the keys; its memory is borrowed until the machine is Done. Last is an end for a range that has none.
+	// Range is the key range. Its memory is borrowed until the machine is Done. Last is the end key that DeleteRange sends
+	// for an unbounded range.
 	Range ports.KeyRange `fp:"shared"`
 	Last  []byte         `fp:"shared"`
-	// Whole: the job ends when a region has keys outside Bounds; see [RangeJob.Outside].
+	// Whole makes each request cover its whole region. The job fails if a region extends beyond Bounds; see
+	// [RangeJob.Outside].
 	Whole  bool
 	Bounds ports.KeyRange `fp:"shared"`
-	// Regions is the number of regions after which the machine ends, although there are more. Workers is the number of
-	// regions that are dealt with at a time.
+	// Regions is the maximum number of regions to process (0 means no limit). Workers is the number of regions processed
+	// concurrently.
 	Regions, Workers int
-	// Patience is how long one region may take. The job has no other time limit than Deadline.
+	// Patience is the timeout for one region. Only Deadline limits the whole job.
 	Patience   time.Duration
 	Deadline   ports.Instant
 	Attributes ports.Attributes
@@ -35,10 +37,10 @@ type RangeSpec struct {
 
 // RangeJob is the root machine that sends one request to each region of a range.
 //
-//	idle ──Start──▶ working ──every region has done it──▶ finished
+//	idle ──Start──▶ working ──every region is finished──▶ finished
 //	                   └──a region failed, cancel──▶ finished
 //
-// Regions are dealt with in parallel, see [fanout.Parts].
+// Regions are processed concurrently; see [fanout.Parts].
 type RangeJob struct {
 	spec  RangeSpec
 	state jobState
@@ -46,30 +48,30 @@ type RangeJob struct {
 	// workers has one element for each worker of parts.
 	workers []jobWorker
 	regions int
-	// outside are the bounds of a region that has keys outside the range, if crossed is set.
+	// outside is the range of a region that extends beyond spec.Bounds. It is valid if crossed is true.
 	outside ports.KeyRange `fp:"shared"`
 	crossed bool
-	// maybe: a region has done it, or may have.
-	maybe bool
-	// late are the regions that a store may yet prepare for a flashback, because an attempt was not answered.
-	late []ports.KeyRange `fp:"shared"`
-	// unprepared are the regions that were in no flashback when it was to be finished.
+	// mayBeApplied is true if a request was, or may have been, applied in any region.
+	mayBeApplied bool
+	// latePrepares lists the ranges that a store may still prepare for a flashback, because an attempt got no response.
+	latePrepares []ports.KeyRange `fp:"shared"`
+	// unprepared lists the ranges that responded to FlashbackToVersion with FlashbackNotPrepared.
 	unprepared []ports.KeyRange `fp:"shared"`
 	sum        Checksum
 	failure    sm.Failure
 }
 
-// Checksum is what TiKV's RawChecksum answers, of one region or of several.
+// Checksum is the result of TiKV's RawChecksum for one or more regions.
 type Checksum struct{ XOR, Pairs, Bytes uint64 }
 
-// jobWorker is one request, and the call that sends it.
+// jobWorker holds one routed call and the storage for its request.
 type jobWorker struct {
-	call      route.Call
-	remove    ports.DeleteRangeRequest               `fp:"-"`
-	prepare   ports.PrepareFlashbackToVersionRequest `fp:"-"`
-	flashback ports.FlashbackToVersionRequest        `fp:"-"`
-	resolve   ports.ResolveLockRequest               `fp:"-"`
-	checksum  ports.RawChecksumRequest               `fp:"-"`
+	call        route.Call
+	deleteRange ports.DeleteRangeRequest               `fp:"-"`
+	prepare     ports.PrepareFlashbackToVersionRequest `fp:"-"`
+	flashback   ports.FlashbackToVersionRequest        `fp:"-"`
+	resolve     ports.ResolveLockRequest               `fp:"-"`
+	checksum    ports.RawChecksumRequest               `fp:"-"`
 }
 
 type jobState uint8
@@ -82,34 +84,35 @@ const (
 
 var jobStates = [...]string{"idle", "working", "finished"}
 
-// Init prepares the machine; EventStart begins it.
+// Init prepares the machine, and EventStart starts it.
 func (m *RangeJob) Init(spec RangeSpec) {
 	*m = RangeJob{spec: spec, parts: m.parts, workers: m.workers[:0]}
 	m.parts.Start(spec.Range)
 }
 
-// Regions returns the number of regions that have done it, Rest the parts of the range that have not, in the order of
-// their keys.
+// Regions returns the number of completed regions. Rest returns the unfinished parts of the range, in key order.
 func (m *RangeJob) Regions() int           { return m.regions }
 func (m *RangeJob) Rest() []ports.KeyRange { return m.parts.Rest() } // see Regions
 
-// Outside returns the bounds of a region that has ended the job, because it has keys outside the range, as PD has them.
+// Outside returns the range, in PD's key space, of the region that failed the job by extending beyond Bounds, and
+// whether there was such a region.
 func (m *RangeJob) Outside() (ports.KeyRange, bool) { return m.outside, m.crossed }
 
-// Late returns the regions that a store may prepare for a flashback at any later time: an attempt was not answered. The
-// list belongs to the caller.
-func (m *RangeJob) Late() []ports.KeyRange { return slices.Clone(m.late) }
+// Late returns the ranges that a store may still prepare for a flashback at any later time, because an attempt got no
+// response. The caller owns the slice.
+func (m *RangeJob) Late() []ports.KeyRange { return slices.Clone(m.latePrepares) }
 
-// Unprepared returns the regions that count as done because they were in no flashback. The list belongs to the caller.
+// Unprepared returns the ranges that count as completed because their regions were not in a flashback. The caller owns
+// the slice.
 func (m *RangeJob) Unprepared() []ports.KeyRange { return slices.Clone(m.unprepared) }
 
-// Changed reports whether a region has done it, or may have.
-func (m *RangeJob) Changed() bool { return m.maybe }
+// Changed reports whether a request was, or may have been, applied in any region.
+func (m *RangeJob) Changed() bool { return m.mayBeApplied }
 
-// Checksum returns the sum of the regions that have answered.
+// Checksum returns the combined checksum of the regions that have responded.
 func (m *RangeJob) Checksum() Checksum { return m.sum }
 
-// Failure returns why the job ended early; no failure if it is done.
+// Failure returns the reason why the job stopped early, or the zero Failure if it succeeded.
 func (m *RangeJob) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -129,14 +132,14 @@ func (m *RangeJob) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		env.Enter(uint8(hop))
 		m.workers[hop-1].call.Step(env, ev, out)
 		env.Leave()
-		m.follow(env, ev.Now, hop-1, out)
+		m.onCallState(env, ev.Now, hop-1, out)
 		m.advance(env, ev.Now, out)
 	}
 }
 
-// advance gives the next region to a free worker, and ends when nothing is left.
+// advance assigns regions to idle workers, and finishes the job when no work remains.
 func (m *RangeJob) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for m.state == jobWorking && !m.full() {
+	for m.state == jobWorking && !m.regionLimitReached() {
 		i := m.parts.Next(m.spec.Workers)
 		if i < 0 {
 			break
@@ -146,16 +149,18 @@ func (m *RangeJob) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		m.start(env, now, i, out)
 	}
-	if m.state == jobWorking && m.parts.Idle() && (!m.parts.More() || m.full()) {
+	if m.state == jobWorking && m.parts.Idle() && (!m.parts.More() || m.regionLimitReached()) {
 		m.state = jobFinished
 		out.Answer()
 	}
 }
 
-// full reports whether no more regions are to be taken.
-func (m *RangeJob) full() bool { return m.spec.Regions > 0 && m.parts.Taken() >= m.spec.Regions }
+// regionLimitReached reports whether the job has started as many regions as the spec allows.
+func (m *RangeJob) regionLimitReached() bool {
+	return m.spec.Regions > 0 && m.parts.Taken() >= m.spec.Regions
+}
 
-// start routes to the region at which a worker goes on.
+// start routes a call to the region of worker i's next key.
 func (m *RangeJob) start(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	env.Enter(uint8(1 + i))
 	m.workers[i].call.Start(env, now, route.Spec{
@@ -163,10 +168,10 @@ func (m *RangeJob) start(env *sm.Env, now ports.Instant, i int, out *sm.Effects)
 		Deadline: min(m.spec.Deadline, now.Add(m.spec.Patience)), Attributes: m.spec.Attributes,
 	}, out)
 	env.Leave()
-	m.follow(env, now, i, out)
+	m.onCallState(env, now, i, out)
 }
 
-func (m *RangeJob) follow(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+func (m *RangeJob) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	switch w.call.State() {
 	case route.Idle, route.Waiting:
@@ -180,103 +185,104 @@ func (m *RangeJob) follow(env *sm.Env, now ports.Instant, i int, out *sm.Effects
 func (m *RangeJob) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	region := w.call.Region().Range
-	if m.spec.Whole && !m.within(env, region) {
+	if m.spec.Whole && !m.withinBounds(env, region) {
 		m.outside, m.crossed = region, true
 		m.fail(sm.Failure{Code: sm.FailRejected, Text: "a region has keys outside the range"}, out)
 		return
 	}
-	share := m.parts.Enter(env, i, region)
+	part := m.parts.Enter(env, i, region)
 	if m.spec.Whole {
-		// A region that was merged has several shares. If each were prepared by itself, it would get a lock for each,
-		// and the end of a flashback removes the first one only.
-		share = ports.KeyRange{Start: env.Codec.UserBound(nil, region.Start), End: env.Codec.UserBound(nil, region.End)}
+		// After a merge, several parts of the range lie in one region. Preparing each part separately would write one lock
+		// per part, but finishing the flashback removes only the first.
+		part = ports.KeyRange{Start: env.Codec.UserBound(nil, region.Start), End: env.Codec.UserBound(nil, region.End)}
 	}
 	env.Enter(uint8(1 + i))
-	w.call.Send(env, now, m.request(w, share), out)
+	w.call.Send(env, now, m.request(w, part), out)
 	env.Leave()
 }
 
-// within reports whether all keys of a region are within the bounds.
-func (m *RangeJob) within(env *sm.Env, region ports.KeyRange) bool {
+// withinBounds reports whether a region lies entirely within spec.Bounds.
+func (m *RangeJob) withinBounds(env *sm.Env, region ports.KeyRange) bool {
 	start, end := env.Codec.RegionKey(nil, m.spec.Bounds.Start), env.Codec.RegionBound(nil, m.spec.Bounds.End)
 	open := len(m.spec.Bounds.Start) == 0 && env.Codec.Keyspace == nil
 	return (open || bytes.Compare(start, region.Start) <= 0) &&
 		(len(end) == 0 || len(region.End) > 0 && bytes.Compare(region.End, end) <= 0)
 }
 
-func (m *RangeJob) request(w *jobWorker, share ports.KeyRange) ports.Request {
+func (m *RangeJob) request(w *jobWorker, part ports.KeyRange) ports.Request {
 	s := &m.spec
 	switch s.Verb {
 	case ports.VerbPrepareFlashbackToVersion:
-		w.prepare = ports.PrepareFlashbackToVersionRequest{Range: share, StartTS: s.StartTS, Version: s.Version}
+		w.prepare = ports.PrepareFlashbackToVersionRequest{Range: part, StartTS: s.StartTS, Version: s.Version}
 		return &w.prepare
 	case ports.VerbFlashbackToVersion:
 		w.flashback = ports.FlashbackToVersionRequest{
-			Range: share, StartTS: s.StartTS, CommitTS: s.CommitTS, Version: s.Version,
+			Range: part, StartTS: s.StartTS, CommitTS: s.CommitTS, Version: s.Version,
 		}
 		return &w.flashback
 	case ports.VerbResolveLock:
 		w.resolve = ports.ResolveLockRequest{StartTS: s.StartTS, CommitTS: s.CommitTS}
 		return &w.resolve
 	case ports.VerbRawChecksum:
-		w.checksum = ports.RawChecksumRequest{Ranges: []ports.KeyRange{share}}
+		w.checksum = ports.RawChecksumRequest{Ranges: []ports.KeyRange{part}}
 		return &w.checksum
 	default:
-		w.remove = ports.DeleteRangeRequest{Range: share}
-		if len(share.End) == 0 {
-			w.remove.Range.End = s.Last
+		w.deleteRange = ports.DeleteRangeRequest{Range: part}
+		if len(part.End) == 0 {
+			w.deleteRange.Range.End = s.Last
 		}
-		return &w.remove
+		return &w.deleteRange
 	}
 }
 
 func (m *RangeJob) onResult(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
-	m.maybe = m.maybe || w.call.MayBeApplied()
+	m.mayBeApplied = m.mayBeApplied || w.call.MayBeApplied()
 	r := w.call.Result()
-	text, ok := m.take(r.Reply)
+	text, ok := m.readReply(r.Reply)
 	switch {
 	case r.Kind == route.Replied && ok && text == "":
 	case r.Kind == route.Replied && ok:
-		m.maybe = m.maybe || !checkedFirst(text)
-		m.fail(refusal(text), out)
+		m.mayBeApplied = m.mayBeApplied || !isAPIVersionError(text)
+		m.fail(textFailure(text), out)
 		return
 	case r.Kind == route.Replied:
 		m.fail(sm.Failure{Code: sm.FailProtocol, Text: "the reply does not belong to the request"}, out)
 		return
 	case m.spec.Verb == ports.VerbFlashbackToVersion && r.Failure.Fault == ports.FaultFlashbackNotPrepared:
-		// All regions were prepared before: it has finished and an answer was lost, or another request has opened it.
+		// All regions were prepared earlier. So either an attempt with a lost response has finished this region, or another
+		// request has ended its flashback.
 		m.unprepared = append(m.unprepared, w.flashback.Range)
 	default:
 		m.fail(r.Failure, out)
 		return
 	}
-	m.maybe = true
-	m.doubt(w)
+	m.mayBeApplied = true
+	m.noteLatePrepare(w)
 	m.regions++
 	if m.parts.Leave(i) {
 		m.start(env, now, i, out)
 	}
 }
 
-// checkedFirst reports whether TiKV has refused a request before it did anything, because the API version of the
-// cluster is another one (src/storage/mod.rs: check_api_version_ranges).
-func checkedFirst(text string) bool {
+// isAPIVersionError reports whether TiKV rejected a request for an API version mismatch. That check runs before
+// anything is applied (src/storage/mod.rs: check_api_version_ranges).
+func isAPIVersionError(text string) bool {
 	return strings.HasPrefix(text, "Key mode mismatched") || strings.HasPrefix(text, "Api version in request") ||
 		strings.Contains(text, "InvalidKeyRangeMode {") || strings.Contains(text, "InvalidKeyMode {") ||
 		strings.Contains(text, "ApiVersionNotMatched {")
 }
 
-// doubt notes the region of a worker if an attempt to prepare it may be executed later.
-func (m *RangeJob) doubt(w *jobWorker) {
+// noteLatePrepare records the worker's range if an attempt to prepare it may still be executed.
+func (m *RangeJob) noteLatePrepare(w *jobWorker) {
 	if m.spec.Verb == ports.VerbPrepareFlashbackToVersion && (w.call.Sending() || w.call.MayBeApplied()) {
-		m.late = append(m.late, w.prepare.Range)
+		m.latePrepares = append(m.latePrepares, w.prepare.Range)
 	}
 }
 
-// take adds a region's checksum to the sum, and returns the error that TiKV has put into a reply. It returns false if
-// the reply does not belong to the request.
-func (m *RangeJob) take(reply ports.Reply) (text string, ok bool) {
+// readReply returns the error text of a reply, and adds a region's checksum to the total. ok is false if the reply does
+// not match the request.
+func (m *RangeJob) readReply(reply ports.Reply) (text string, ok bool) {
 	switch r := reply.(type) {
 	case *ports.RangeReply:
 		return r.Text, m.spec.Verb != ports.VerbRawChecksum && m.spec.Verb != ports.VerbResolveLock
@@ -299,8 +305,8 @@ func (m *RangeJob) take(reply ports.Reply) (text string, ok bool) {
 func (m *RangeJob) fail(f sm.Failure, out *sm.Effects) {
 	for i := range m.workers {
 		if w := &m.workers[i]; m.parts.Busy(i) {
-			m.maybe = m.maybe || w.call.Sending() || w.call.MayBeApplied()
-			m.doubt(w)
+			m.mayBeApplied = m.mayBeApplied || w.call.Sending() || w.call.MayBeApplied()
+			m.noteLatePrepare(w)
 		}
 	}
 	m.state, m.failure = jobFinished, f
@@ -315,7 +321,7 @@ func (m *RangeJob) CloneInto(dst *RangeJob) {
 		m.workers[i].call.CloneInto(&workers[i].call)
 	}
 	*dst = *m
-	dst.parts, dst.workers, dst.late = parts, workers, slices.Clone(m.late)
+	dst.parts, dst.workers, dst.latePrepares = parts, workers, slices.Clone(m.latePrepares)
 	dst.unprepared = slices.Clone(m.unprepared)
 }
 
@@ -344,8 +350,8 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 	h.Int(m.regions)
 	h.Range(m.outside)
 	h.Bool(m.crossed)
-	h.Bool(m.maybe)
-	for _, list := range [...][]ports.KeyRange{m.late, m.unprepared} {
+	h.Bool(m.mayBeApplied)
+	for _, list := range [...][]ports.KeyRange{m.latePrepares, m.unprepared} {
 		h.Int(len(list))
 		for _, r := range list {
 			h.Range(r)

@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRangeJob: each region gets its part of the range, and what has not answered is left.
-func TestRangeJob(t *testing.T) {
+// Each region gets its part of the range, and Rest returns the parts that have not succeeded.
+func TestRangeJobClipsRequestsToRegions(t *testing.T) {
 	done := func(r *smtest.Runner, n int, reply ports.RangeReply) {
 		sent, _ := r.Sent(n)
 		r.Feed(ports.Event{Kind: ports.EventReply, Tok: sent.Tok, Reply: &reply})
@@ -40,7 +40,7 @@ func TestRangeJob(t *testing.T) {
 				Verb: c.verb, StartTS: 5, CommitTS: 9, Version: 3, Range: all, Last: []byte{0xFF}, Workers: 2,
 				Patience: time.Minute, Deadline: ports.Never,
 			})
-			r := around(m)
+			r := newRunner(m)
 			smtest.Contract(t, m)
 			text := r.Play("start")
 			smtest.Contract(t, m)
@@ -63,7 +63,7 @@ func TestRangeJob(t *testing.T) {
 		Verb: ports.VerbPrepareFlashbackToVersion, Range: all, Whole: true, Bounds: all, Workers: 1, Patience: time.Minute,
 		Deadline: ports.Never,
 	})
-	r := around(m)
+	r := newRunner(m)
 	require.NotContains(t, r.Play("start"), "send", "the first region has keys before a")
 	outside, crossed := m.Outside()
 	require.True(t, crossed)
@@ -72,14 +72,14 @@ func TestRangeJob(t *testing.T) {
 	smtest.Contract(t, m)
 }
 
-// TestChecksumsAreAddedUp: a region's checksum counts once, and only with an answer that has no error.
+// A region's checksum is added once, and only if its reply has no error.
 func TestChecksumsAreAddedUp(t *testing.T) {
 	m := &admin.RangeJob{}
 	m.Init(admin.RangeSpec{
 		Verb: ports.VerbRawChecksum, Range: ports.KeyRange{Start: []byte("a"), End: []byte("z")}, Workers: 2,
 		Patience: time.Minute, Deadline: ports.Never,
 	})
-	r := around(m)
+	r := newRunner(m)
 	r.Play("start")
 	first, _ := r.Sent(1)
 	second, _ := r.Sent(2)

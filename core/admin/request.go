@@ -1,4 +1,5 @@
-// Package admin has the machines of administration, which change the cluster instead of its data.
+// Package admin contains the state machines for cluster administration: requests to PD, region splits, and requests to
+// every region of a range or to every store.
 package admin
 
 import (
@@ -10,35 +11,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Request is the root machine that sends one request to PD, be it an administrative one or a query for regions or
-// stores, and repeats it until PD has answered or the deadline has passed. PD allows all of them to be repeated. On a
-// PD without GC states, an attempt of a request about them continues in [gc.Fallback]. Not safe for concurrent use.
+// Request is the root machine that sends one request to PD: an administrative request, or a query for regions or
+// stores. It retries until PD responds or the deadline passes; all these requests are safe to retry. If PD lacks the GC
+// state API, an attempt of such a request continues in [gc.Fallback]. A Request is not safe for concurrent use.
 //
 //	idle ──Start──▶ asked ──Placed──▶ finished
-//	                │  ▲  └─refused for good, deadline, or cancel──▶ finished
+//	                │  ▲  └─permanent error, deadline, or cancel──▶ finished
 //	        Refused ▼  │ Timer
 //	                paused
 type Request struct {
 	request ports.AdminRequest `fp:"shared"`
-	// query is sent instead of request if queries is set.
+	// query is sent instead of request if isQuery is true.
 	query    ports.Query `fp:"shared"`
-	queries  bool
+	isQuery  bool
 	deadline ports.Instant
 	state    requestState
-	// gen is the generation of what is awaited.
+	// gen is the generation of the awaited token.
 	gen      uint32
 	fallback gc.Fallback
-	pauses   backoff.Backoff
+	backoff  backoff.Backoff
 	cause    ports.Cause
-	// unanswered: PD may have executed an earlier attempt.
-	unanswered bool
-	// refusals counts the refusals without a known reason.
-	refusals int
-	reply    *ports.AdminReply `fp:"-"`
-	regions  []ports.Region    `fp:"-"`
-	buckets  []*ports.Buckets  `fp:"-"`
-	stores   []ports.Store     `fp:"-"`
-	failure  sm.Failure
+	// mayBeApplied is true if PD may have executed an earlier attempt.
+	mayBeApplied bool
+	// unknownErrors counts the rejections without a known reason.
+	unknownErrors int
+	reply         *ports.AdminReply `fp:"-"`
+	regions       []ports.Region    `fp:"-"`
+	buckets       []*ports.Buckets  `fp:"-"`
+	stores        []ports.Store     `fp:"-"`
+	failure       sm.Failure
 }
 
 type requestState uint8
@@ -52,27 +53,27 @@ const (
 
 var requestStates = [...]string{"idle", "asked", "paused", "finished"}
 
-// Init prepares a request. The memory that it names is borrowed until the machine is Done.
+// Init prepares an administrative request. The memory that r refers to is borrowed until the machine is Done.
 func (m *Request) Init(r ports.AdminRequest, deadline ports.Instant) {
 	*m = Request{request: r, deadline: deadline}
 }
 
 // InitQuery prepares a query. Its keys are borrowed until the machine is Done.
 func (m *Request) InitQuery(q ports.Query, deadline ports.Instant) {
-	*m = Request{query: q, queries: true, deadline: deadline}
+	*m = Request{query: q, isQuery: true, deadline: deadline}
 }
 
-// Regions and Stores are PD's answer to a query. They are immutable.
+// Regions and Stores return the result of a query. The slices must not be modified.
 func (m *Request) Regions() []ports.Region { return m.regions }
 func (m *Request) Stores() []ports.Store   { return m.stores } // see Regions
 
-// Buckets returns those of the regions, one for one, if the query wanted them. Some may be nil.
+// Buckets returns the buckets of each region, if the query asked for them. Elements may be nil.
 func (m *Request) Buckets() []*ports.Buckets { return m.buckets }
 
-// Reply returns PD's answer, which can be a refusal; nil after a failure.
+// Reply returns PD's response, which may be a rejection. It returns nil after a failure.
 func (m *Request) Reply() *ports.AdminReply { return m.reply }
 
-// Failure returns why there is no answer. The request may have been executed nevertheless.
+// Failure returns the reason why there is no response. PD may have executed the request anyway.
 func (m *Request) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -85,7 +86,7 @@ func (m *Request) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case m.state == requestFinished:
 	case m.state == requestIdle:
 		if ev.Kind == ports.EventStart {
-			m.ask(env, ev.Now, out)
+			m.send(env, ev.Now, out)
 		}
 	case ev.Kind == ports.EventCancel:
 		m.fail(sm.FailCancelled, out)
@@ -95,14 +96,14 @@ func (m *Request) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Tok.Gen != m.gen:
 	case m.state == requestPaused:
 		if ev.Kind == ports.EventTimer {
-			m.ask(env, ev.Now, out)
+			m.send(env, ev.Now, out)
 		}
-	case ev.Kind == ports.EventPlaced && m.queries:
+	case ev.Kind == ports.EventPlaced && m.isQuery:
 		m.state, m.regions, m.buckets, m.stores = requestFinished, ev.Regions, ev.Buckets, ev.Stores
 		out.Answer()
 	case ev.Kind == ports.EventPlaced && ev.Admin != nil:
 		m.onReply(env, ev, out)
-	case !m.queries && gc.FallsBack(m.request.Kind, ev):
+	case !m.isQuery && gc.FallsBack(m.request.Kind, ev):
 		m.fallback.Start(env, ev.Now, &m.request, m.deadline, out)
 		m.onFallback(env, out)
 	case ev.Kind == ports.EventRefused:
@@ -120,7 +121,7 @@ func (m *Request) onFallback(env *sm.Env, out *sm.Effects) {
 	}
 }
 
-func (m *Request) ask(env *sm.Env, now ports.Instant, out *sm.Effects) {
+func (m *Request) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if now >= m.deadline {
 		m.fail(sm.FailDeadline, out)
 		return
@@ -129,22 +130,22 @@ func (m *Request) ask(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	tok := env.Token()
 	m.gen = tok.Gen
 	until := min(m.deadline, now.Add(env.Knobs.PDTimeout+m.request.Kind.Wait()))
-	if m.queries {
+	if m.isQuery {
 		out.Query(tok, &m.query, until)
 		return
 	}
 	out.Administer(tok, &m.request, until)
 }
 
-// maxRefusals is how often PD may refuse without a known reason, as it does when its etcd was slow, before that is the
-// answer.
-const maxRefusals = 4
+// maxUnknownErrors is the number of rejections without a known reason after which the rejection becomes the result. PD
+// sends such errors when its etcd is slow.
+const maxUnknownErrors = 4
 
 func (m *Request) onReply(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Admin.Refusal == ports.AdminRefusedOther && ev.Now < m.deadline {
-		m.unanswered = true // PD's own storage has failed, and may have made the change
-		if m.refusals++; m.refusals < maxRefusals {
-			m.pause(env, ev.Now, out)
+		m.mayBeApplied = true // PD's storage failed, but may have applied the change
+		if m.unknownErrors++; m.unknownErrors < maxUnknownErrors {
+			m.backOff(env, ev.Now, out)
 			return
 		}
 	}
@@ -165,31 +166,31 @@ func (m *Request) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		m.fail(sm.FailDeadline, out)
 		return
 	}
-	m.unanswered = true
-	m.pause(env, ev.Now, out)
+	m.mayBeApplied = true
+	m.backOff(env, ev.Now, out)
 }
 
-// Unanswered reports whether PD may have executed an attempt before the one that it has answered. A refusal can be due
-// to that.
-func (m *Request) Unanswered() bool { return m.unanswered }
+// Unanswered reports whether PD may have executed an attempt before the one that it responded to. That attempt may be
+// the cause of a rejection.
+func (m *Request) Unanswered() bool { return m.mayBeApplied }
 
-func (m *Request) pause(env *sm.Env, now ports.Instant, out *sm.Effects) {
+func (m *Request) backOff(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	m.state = requestPaused
 	tok := env.Token()
 	m.gen = tok.Gen
-	pause := m.pauses.Next(backoff.PDRPC, &env.Rand, 0)
-	out.Arm(tok, backoff.Until(now, pause, m.deadline), backoff.PDRPC.String())
+	delay := m.backoff.Next(backoff.PDRPC, &env.Rand, 0)
+	out.Arm(tok, backoff.Until(now, delay, m.deadline), backoff.PDRPC.String())
 }
 
 func (m *Request) fail(code sm.FailureCode, out *sm.Effects) {
 	m.state = requestFinished
-	m.failure = sm.Failure{Code: code, Cause: m.cause, Wait: sm.Wait{PD: m.awaited()}}
+	m.failure = sm.Failure{Code: code, Cause: m.cause, Wait: sm.Wait{PD: m.waitDescription()}}
 	out.Answer()
 }
 
-func (m *Request) awaited() string {
+func (m *Request) waitDescription() string {
 	switch {
-	case !m.queries:
+	case !m.isQuery:
 		return sm.WaitAdmin
 	case m.query.Kind == ports.QueryStores:
 		return sm.WaitStores
@@ -219,7 +220,7 @@ func (m *Request) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(r.Store))
 	hashTokens(h, &r.Tokens)
 	q := &m.query
-	h.Bool(m.queries)
+	h.Bool(m.isQuery)
 	h.Uint(uint64(q.Kind))
 	h.Bytes(q.Key)
 	h.Bytes(q.End)
@@ -231,10 +232,10 @@ func (m *Request) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(m.state))
 	h.Gen(m.gen)
 	m.fallback.Fingerprint(h)
-	m.pauses.Fingerprint(h)
-	h.Bool(m.unanswered)
+	m.backoff.Fingerprint(h)
+	h.Bool(m.mayBeApplied)
 	h.Cause(m.cause)
-	h.Int(m.refusals)
+	h.Int(m.unknownErrors)
 	m.failure.Fingerprint(h)
 }
 

@@ -12,10 +12,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRequest: a request is repeated while PD is silent, and ends with its answer, or with the reason for none.
-func TestRequest(t *testing.T) {
+// A request is retried while PD does not respond. It finishes with PD's response or with a failure.
+func TestRequestRetriesUntilResponse(t *testing.T) {
 	done := ports.Event{Kind: ports.EventPlaced, Admin: &ports.AdminReply{New: 7}}
-	leave, timer := ports.Event{Kind: ports.EventCancel}, ports.Event{Kind: ports.EventTimer}
+	cancel, timer := ports.Event{Kind: ports.EventCancel}, ports.Event{Kind: ports.EventTimer}
 	for name, c := range map[string]struct {
 		script string
 		last   ports.Event
@@ -24,12 +24,12 @@ func TestRequest(t *testing.T) {
 	}{
 		"answered":                  {"start", done, 0, 1},
 		"answered when asked again": {"start\nrefused #1 timeout\ntimer #2", done, 0, 2},
-		"refused for good":          {"start", refusal(ports.CauseRejected), sm.FailRejected, 1},
+		"refused for good":          {"start", textFailure(ports.CauseRejected), sm.FailRejected, 1},
 		"unknown in both forms": {
-			"start\nrefused #1 unimplemented", refusal(ports.CauseUnimplemented), sm.FailRejected, 2,
+			"start\nrefused #1 unimplemented", textFailure(ports.CauseUnimplemented), sm.FailRejected, 2,
 		},
-		"cancelled":            {"start\nrefused #1 connection", leave, sm.FailCancelled, 1},
-		"late":                 {"start\nadvance 10s", refusal(ports.CauseTimeout), sm.FailDeadline, 1},
+		"cancelled":            {"start\nrefused #1 connection", cancel, sm.FailCancelled, 1},
+		"late":                 {"start\nadvance 10s", textFailure(ports.CauseTimeout), sm.FailDeadline, 1},
 		"late while it pauses": {"start\nadvance 9900ms\nrefused #1 timeout\nadvance 10s", timer, sm.FailDeadline, 1},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -63,8 +63,8 @@ func TestRequest(t *testing.T) {
 	}
 }
 
-// TestCreationHasTime: a request to create a keyspace is not repeated while PD may still wait for its regions.
-func TestCreationHasTime(t *testing.T) {
+// A CreateKeyspace attempt has a longer timeout, because PD may wait for the keyspace's regions.
+func TestCreateKeyspaceHasLongerTimeout(t *testing.T) {
 	for kind, want := range map[ports.AdminKind]time.Duration{
 		ports.AdminKeyspace: 3 * time.Second, ports.AdminCreateKeyspace: 33 * time.Second,
 	} {
@@ -76,12 +76,12 @@ func TestCreationHasTime(t *testing.T) {
 	}
 }
 
-func refusal(kind ports.CauseKind) ports.Event {
+func textFailure(kind ports.CauseKind) ports.Event {
 	return ports.Event{Kind: ports.EventRefused, Cause: ports.Cause{Kind: kind}}
 }
 
-// TestQuery: queries are repeated in the same way, and end with regions or stores.
-func TestQuery(t *testing.T) {
+// Queries are retried like administrative requests, and return regions or stores.
+func TestQueryRetriesUntilResponse(t *testing.T) {
 	for _, q := range []ports.Query{
 		{Kind: ports.QueryStores}, {Kind: ports.QueryRegions, Key: []byte("a"), End: []byte("b"), Limit: 3, Fresh: true},
 	} {

@@ -11,43 +11,42 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SplitSpec says where regions are to be split.
+// SplitSpec specifies the keys at which regions are split.
 type SplitSpec struct {
-	// Keys are sorted and distinct, and none is empty. They are borrowed until the machine is Done.
+	// Keys must be sorted, distinct and non-empty. They are borrowed until the machine is Done.
 	Keys [][]byte `fp:"shared"`
-	// Raw says that they are raw keys.
+	// Raw is true if the keys are raw keys.
 	Raw bool
-	// Patience is how long one request may take, with all of its attempts. The job has no other time limit than
-	// Deadline.
+	// Patience is the timeout of one request, including its retries. Only Deadline limits the whole job.
 	Patience time.Duration
 	Deadline ports.Instant
 }
 
-// Split is the root machine that makes keys the first ones of regions.
+// Split is the root machine that splits regions so that a region starts at each key.
 //
 //	idle ──Start──▶ working ──a region begins at each key──▶ finished
 //	                   └──a region failed, cancel──▶ finished
 //
-// Each request divides one region at some of its keys. TiKV refuses a request without a key inside the region. So a key
-// at which a region begins already needs none, but it counts only when the region has answered something as the table
-// knows it: it can have been merged.
+// Each request splits one region at some of the keys. TiKV rejects a request that has no key inside the region. A key
+// at which a cached region already starts needs no split, but the cache may be stale after a merge. The machine
+// therefore confirms such a region with a read.
 type Split struct {
 	spec  SplitSpec
 	state splitState
 	fan   fanout.Engine[splitRequests]
-	// regions are those that begin at the keys; one without an ID is not known yet.
+	// regions holds the region that starts at each key. An element with ID 0 is not known yet.
 	regions []ports.Region `fp:"-"`
-	// maybe: some region was divided, or may have been.
-	maybe bool
+	// mayBeApplied is true if a region was, or may have been, split.
+	mayBeApplied bool
 }
 
-// splitRequests are a worker's request, which divides a region or, with sent being 0, only reads a key.
+// splitRequests holds a worker's request: a split or, if keyCount is 0, a read that confirms the region.
 type splitRequests struct {
 	split ports.SplitRegionRequest `fp:"-"`
 	scan  ports.ScanLockRequest    `fp:"-"`
 	raw   ports.RawScanRequest     `fp:"-"`
-	// first is the first of the batch's keys at which the region is divided, sent the number of them.
-	first, sent int
+	// first is the index of the first split key in the batch, and keyCount is the number of split keys.
+	first, keyCount int
 }
 
 type splitState uint8
@@ -61,31 +60,31 @@ const (
 var splitStates = [...]string{"idle", "working", "finished"}
 
 const (
-	// splitWorkers is the number of regions that are divided at a time.
+	// splitWorkers is the number of regions that are split concurrently.
 	splitWorkers = 8
-	// splitKeys and splitBytes bound the keys of a request: it becomes one entry in the log of Raft, and makes a peer
-	// for each key on each store.
-	splitKeys  = 256
-	splitBytes = 256 << 10
+	// maxSplitKeys and maxSplitBytes limit one request, which becomes a single Raft log entry and creates one peer per key
+	// on each store.
+	maxSplitKeys  = 256
+	maxSplitBytes = 256 << 10
 	// hopSplits is the address of the first worker's call.
 	hopSplits = 2
 )
 
-// Init prepares the machine; EventStart begins it.
+// Init prepares the machine, and EventStart starts it.
 func (m *Split) Init(spec SplitSpec) {
 	*m = Split{spec: spec, fan: m.fan, regions: make([]ports.Region, len(spec.Keys))}
 	m.fan.Start(spec.Keys, hopSplits)
 }
 
-// Regions returns the regions that begin at the keys, in their order, with the bounds that PD has. After a failure
-// those that are not known have no ID. The list belongs to the caller.
+// Regions returns the region that starts at each key, with bounds in PD's key space. After a failure, unknown regions
+// have ID 0. The caller owns the slice.
 func (m *Split) Regions() []ports.Region { return m.regions }
 
-// Failure returns why some regions were not divided; no failure if all were.
+// Failure returns the reason why some regions were not split, or the zero Failure.
 func (m *Split) Failure() *sm.Failure { return m.fan.Failure().OrZero() }
 
-// Changed reports whether some region was divided, or may have been.
-func (m *Split) Changed() bool { return m.maybe }
+// Changed reports whether a region was, or may have been, split.
+func (m *Split) Changed() bool { return m.mayBeApplied }
 
 // Done implements [sm.Machine].
 func (m *Split) Done() bool { return m.state == splitFinished }
@@ -104,36 +103,36 @@ func (m *Split) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		m.cancel(env, ev, out)
 	default:
 		if i := m.fan.Step(env, ev, out); i >= 0 {
-			m.follow(env, ev.Now, i, out)
+			m.onCallState(env, ev.Now, i, out)
 		}
 		m.advance(env, ev.Now, out)
 	}
 }
 
-// advance gives regions to free workers, and finishes when nothing is left.
+// advance assigns regions to idle workers, and finishes when no work remains.
 func (m *Split) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	rules := fanout.Rules{Call: route.Spec{
 		Verb: ports.VerbSplitRegion, Deadline: min(m.spec.Deadline, now.Add(m.spec.Patience)),
 	}}
-	for m.busy() < splitWorkers {
+	for m.busyWorkers() < splitWorkers {
 		i := m.fan.Next(env, now, &rules, out)
 		if i < 0 {
 			break
 		}
-		m.follow(env, now, i, out)
+		m.onCallState(env, now, i, out)
 	}
 	if m.fan.Done() {
 		m.finish(out)
 	}
 }
 
-func (m *Split) busy() int {
+func (m *Split) busyWorkers() int {
 	set := m.fan.Busy()
 	return set.Len()
 }
 
-// follow acts on the state of a worker's call.
-func (m *Split) follow(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+// onCallState acts on the state of a worker's call.
+func (m *Split) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := m.fan.Worker(i)
 	switch w.Call.State() {
 	case route.Idle, route.Waiting:
@@ -144,22 +143,23 @@ func (m *Split) follow(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	}
 }
 
-// request divides a region at as many of its keys as fit. If a region begins at the only one, it reads the key.
+// request builds a split request with as many of the batch's keys as fit. If the region already starts at the batch's
+// only key, it builds a read instead.
 func (m *Split) request(env *sm.Env, w *fanout.Worker[splitRequests]) ports.Request {
 	d, keys := &w.Data, w.Batch.Keys
-	d.first, d.sent = 0, 0
+	d.first, d.keyCount = 0, 0
 	if bytes.Equal(env.Codec.RegionKey(nil, keys[0]), w.Call.Region().Range.Start) {
 		d.first = 1
 	}
 	size := 0
 	for _, key := range keys[d.first:] {
-		if size += len(key); d.sent == splitKeys || d.sent > 0 && size > splitBytes {
+		if size += len(key); d.keyCount == maxSplitKeys || d.keyCount > 0 && size > maxSplitBytes {
 			break
 		}
-		d.sent++
+		d.keyCount++
 	}
-	if d.sent > 0 {
-		d.split = ports.SplitRegionRequest{Keys: keys[d.first : d.first+d.sent], Raw: m.spec.Raw}
+	if d.keyCount > 0 {
+		d.split = ports.SplitRegionRequest{Keys: keys[d.first : d.first+d.keyCount], Raw: m.spec.Raw}
 		return &d.split
 	}
 	one := ports.KeyRange{Start: keys[0], End: append(bytes.Clone(keys[0]), 0)}
@@ -173,15 +173,16 @@ func (m *Split) request(env *sm.Env, w *fanout.Worker[splitRequests]) ports.Requ
 
 func (m *Split) onResult(env *sm.Env, i int, out *sm.Effects) {
 	w := m.fan.Worker(i)
-	m.maybe = m.maybe || w.Data.sent > 0 && w.Call.MayBeApplied()
+	m.mayBeApplied = m.mayBeApplied || w.Data.keyCount > 0 && w.Call.MayBeApplied()
 	switch r := w.Call.Result(); r.Kind {
 	case route.Replied:
 		m.onReply(env, i, r.Reply, out)
 	case route.Regroup:
 		m.fan.Regroup(i)
 	case route.Failed:
-		if w.Data.sent == 0 && r.Failure.Fault == ports.FaultFlashbackInProgress {
-			// The store compares the region's version first (raftstore: store/fsm/peer.rs: pre_propose_raft_command).
+		if w.Data.keyCount == 0 && r.Failure.Fault == ports.FaultFlashbackInProgress {
+			// This error confirms the region, because the store checks the epoch first (raftstore: store/fsm/peer.rs:
+			// pre_propose_raft_command).
 			m.regions[w.Batch.From] = w.Call.Region().Region
 			m.fan.Release(i)
 			return
@@ -194,7 +195,7 @@ func (m *Split) onResult(env *sm.Env, i int, out *sm.Effects) {
 func (m *Split) onReply(env *sm.Env, i int, reply ports.Reply, out *sm.Effects) {
 	w := m.fan.Worker(i)
 	d := &w.Data
-	if d.sent == 0 {
+	if d.keyCount == 0 {
 		m.regions[w.Batch.From] = w.Call.Region().Region
 		m.fan.Release(i)
 		return
@@ -205,10 +206,10 @@ func (m *Split) onReply(env *sm.Env, i int, reply ports.Reply, out *sm.Effects) 
 		m.fan.Release(i)
 		return
 	}
-	m.maybe = true
-	done := w.Batch.From + d.first + d.sent
-	if m.take(env, w.Call.Divided(split.Regions, out), done-d.sent, done) != d.sent {
-		// TiKV cuts off what it takes for a timestamp behind an encoded key (raftstore: coprocessor/split_observer.rs).
+	m.mayBeApplied = true
+	done := w.Batch.From + d.first + d.keyCount
+	if m.recordRegions(env, w.Call.Divided(split.Regions, out), done-d.keyCount, done) != d.keyCount {
+		// TiKV strips the suffix of an encoded key that it takes for a timestamp (raftstore: coprocessor/split_observer.rs).
 		m.fan.Fail(sm.Failure{Code: sm.FailRejected, Text: "a region was split, but not at the key"})
 		m.fan.Release(i)
 		return
@@ -217,12 +218,13 @@ func (m *Split) onReply(env *sm.Env, i int, reply ports.Reply, out *sm.Effects) 
 		m.fan.Release(i)
 		return
 	}
-	w.Batch.Keys, w.Batch.From = w.Batch.Keys[d.first+d.sent:], done
+	w.Batch.Keys, w.Batch.From = w.Batch.Keys[d.first+d.keyCount:], done
 	m.fan.Regroup(i)
 }
 
-// take keeps those of a region's parts that begin at a key, and counts the keys from one index to another among them.
-func (m *Split) take(env *sm.Env, parts []ports.Region, from, to int) (n int) {
+// recordRegions stores the new regions that start at one of the keys. It returns how many of those keys have an index
+// in [from, to).
+func (m *Split) recordRegions(env *sm.Env, parts []ports.Region, from, to int) (n int) {
 	for _, r := range parts {
 		start := env.Codec.UserBound(nil, r.Range.Start)
 		at, found := slices.BinarySearchFunc(m.spec.Keys, start, bytes.Compare)
@@ -243,7 +245,7 @@ func (m *Split) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	set := m.fan.Busy()
 	for i := set.Next(0); i >= 0; i = set.Next(i + 1) {
 		w := m.fan.Worker(i)
-		m.maybe = m.maybe || w.Data.sent > 0 && w.Call.MayBeApplied()
+		m.mayBeApplied = m.mayBeApplied || w.Data.keyCount > 0 && w.Call.MayBeApplied()
 	}
 	m.finish(out)
 }
@@ -261,7 +263,7 @@ func (m *Split) CloneInto(dst *Split) {
 	dst.fan, dst.regions = fan, slices.Clone(m.regions)
 	for i := range m.fan.Workers() {
 		from, to := &m.fan.Worker(i).Data, &dst.fan.Worker(i).Data
-		to.first, to.sent = from.first, from.sent
+		to.first, to.keyCount = from.first, from.keyCount
 	}
 }
 
@@ -275,9 +277,9 @@ func (m *Split) Fingerprint(h *sm.Hash) {
 	m.fan.Fingerprint(h)
 	for i := range m.fan.Workers() {
 		h.Int(m.fan.Worker(i).Data.first)
-		h.Int(m.fan.Worker(i).Data.sent)
+		h.Int(m.fan.Worker(i).Data.keyCount)
 	}
-	h.Bool(m.maybe)
+	h.Bool(m.mayBeApplied)
 }
 
 // String implements [sm.Machine].

@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// splitting runs a split at keys of a raw cluster with two regions, [,m) on store 1 and [m,) on store 2.
-func splitting(keys string) (*admin.Split, *smtest.Runner) {
+// newSplit prepares a split at keys in a raw cluster of two regions: [,m) on store 1 and [m,) on store 2.
+func newSplit(keys string) (*admin.Split, *smtest.Runner) {
 	m := &admin.Split{}
 	var list [][]byte
 	for _, k := range strings.Fields(keys) {
@@ -27,7 +27,7 @@ func splitting(keys string) (*admin.Split, *smtest.Runner) {
 	r.Env.Regions = smtest.Regions{smtest.Entry("1:1.1 [,m) 11@1*"), smtest.Entry("2:1.1 [m,) 21@2*")}
 	r.Env.Stores = smtest.Up(1, 2)
 	r.Commands = map[string]func([]string) (ports.Event, error){
-		// split #1 REGION | REGION: these are there in the place of the old one.
+		// "split #1 REGION | REGION" responds with the regions that replace the old one.
 		"split": func(a []string) (ports.Event, error) {
 			reply := &ports.SplitRegionReply{}
 			for text := range strings.SplitSeq(strings.Join(a, " "), " | ") {
@@ -39,14 +39,14 @@ func splitting(keys string) (*admin.Split, *smtest.Runner) {
 			}
 			return ports.Event{Kind: ports.EventReply, Reply: reply}, nil
 		},
-		// merged #1: the region has become another one.
+		// "merged #1" responds with EpochNotMatch because the regions were merged.
 		"merged": func([]string) (ports.Event, error) {
 			region, err := smtest.ParseRegion("1:1.3 [,) 11@1")
 			return ports.Event{Kind: ports.EventReply, Reply: &ports.RawScanReply{ReplyHeader: ports.ReplyHeader{
 				Fault: &ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{region}},
 			}}}, err
 		},
-		// located #1: the table has learnt of that.
+		// "located #1" completes a lookup with the merged region.
 		"located": func([]string) (ports.Event, error) {
 			r.Env.Regions = smtest.Regions{smtest.Entry("1:1.3 [,) 11@1*")}
 			return ports.Event{Kind: ports.EventTell}, nil
@@ -61,8 +61,8 @@ func reply(r ports.Reply) (ports.Event, error) {
 	return ports.Event{Kind: ports.EventReply, Reply: r}, nil
 }
 
-// TestSplitConversations plays the scripts in testdata/split.
-func TestSplitConversations(t *testing.T) {
+// TestSplitTranscripts plays the scripts in testdata/split.
+func TestSplitTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/split", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			require.Equal(t, "split", d.Cmd)
@@ -70,7 +70,7 @@ func TestSplitConversations(t *testing.T) {
 			for _, a := range d.CmdArgs {
 				keys = append(keys, a.Key)
 			}
-			m, r := splitting(strings.Join(keys, " "))
+			m, r := newSplit(strings.Join(keys, " "))
 			text := r.Play(d.Input)
 			smtest.Contract(t, m)
 			if !m.Done() {

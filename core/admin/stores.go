@@ -8,37 +8,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// StoresSpec says what [Stores] sends to which stores.
+// StoresSpec specifies the request that [Stores] sends, and the stores that get it.
 type StoresSpec struct {
 	Stores []ports.Endpoint
-	// Verb is that of LockWaitInfo, of StoreSafeTS, which asks about all regions, or of UnsafeDestroyRange, which destroys
-	// Range. Range is borrowed until the machine is Done.
+	// Verb is the command: LockWaitInfo, StoreSafeTS (for all regions) or UnsafeDestroyRange (for Range). Range is
+	// borrowed until the machine is Done.
 	Verb     ports.Verb
 	Range    ports.KeyRange `fp:"shared"`
 	Deadline ports.Instant
 }
 
-// Stores is the root machine that sends one request to each of several stores, and never a second one.
+// Stores is the root machine that sends one request to each of several stores. It never retries.
 //
 //	idle ──Start──▶ awaiting ──each store has answered or failed, cancel──▶ finished
 type Stores struct {
 	spec  StoresSpec
 	state storesState
-	// awaited are the generations of the answers that are awaited, in the order of the stores; 0 is none.
-	awaited []uint32
-	waitsOf ports.LockWaitInfoRequest       `fp:"-"`
-	destroy ports.UnsafeDestroyRangeRequest `fp:"-"`
-	safeTS  ports.StoreSafeTSRequest        `fp:"-"`
-	waits   []ports.WaitFor                 `fp:"-"`
-	// safe is the least timestamp of StoreSafeTS.
-	safe ports.Timestamp
-	// safeByStore has the timestamps of StoreSafeTS in the order of the stores.
+	// awaited holds the token generation of each store's request in flight, or 0.
+	awaited      []uint32
+	lockWaitInfo ports.LockWaitInfoRequest       `fp:"-"`
+	destroy      ports.UnsafeDestroyRangeRequest `fp:"-"`
+	safeTS       ports.StoreSafeTSRequest        `fp:"-"`
+	waits        []ports.WaitFor                 `fp:"-"`
+	// minSafeTS is the lowest non-zero timestamp that StoreSafeTS returned.
+	minSafeTS ports.Timestamp
+	// safeByStore holds the StoreSafeTS result of each store.
 	safeByStore []ports.Timestamp `fp:"-"`
-	// failed is the number of stores that have not done it, and failure why the last one of them has not. maybe: one of
-	// the stores has done it, or may have.
-	failed  int
-	maybe   bool
-	failure sm.Failure
+	// failed is the number of stores whose request failed, and failure describes the last such failure. mayBeApplied is
+	// true if any store has, or may have, executed the request.
+	failed       int
+	mayBeApplied bool
+	failure      sm.Failure
 }
 
 type storesState uint8
@@ -51,24 +51,25 @@ const (
 
 var storesStates = [...]string{"idle", "awaiting", "finished"}
 
-// Init prepares the machine; EventStart begins it.
+// Init prepares the machine, and EventStart starts it.
 func (m *Stores) Init(spec StoresSpec) {
 	*m = Stores{spec: spec, awaited: make([]uint32, len(spec.Stores))}
 }
 
-// Waits returns which transactions wait for which, as the stores have told that have answered.
+// Waits returns the lock waits reported by the stores that responded.
 func (m *Stores) Waits() []ports.WaitFor { return m.waits }
 
-// SafeTS returns the least timestamp up to which a peer serves stale reads, 0 if no store has told one.
-func (m *Stores) SafeTS() ports.Timestamp { return m.safe }
+// SafeTS returns the lowest safe timestamp of the stores, up to which all peers serve stale reads. It returns 0 if no
+// store reported one.
+func (m *Stores) SafeTS() ports.Timestamp { return m.minSafeTS }
 
-// SafeTSByStore returns that timestamp for each store of the spec, 0 for those that have reported none.
+// SafeTSByStore returns the safe timestamp of each store in the spec, or 0 for a store that reported none.
 func (m *Stores) SafeTSByStore() []ports.Timestamp { return m.safeByStore }
 
-// Failed returns how many stores have not done what was asked for, and why; Changed reports whether others have done
-// it, or any store may have.
+// Failed returns the number of stores whose request failed, and the last failure. Changed reports whether any store
+// has, or may have, executed the request.
 func (m *Stores) Failed() (int, *sm.Failure) { return m.failed, &m.failure }
-func (m *Stores) Changed() bool              { return m.maybe } // see Failed
+func (m *Stores) Changed() bool              { return m.mayBeApplied } // see Failed
 
 // Done implements [sm.Machine].
 func (m *Stores) Done() bool { return m.state == storesFinished }
@@ -85,7 +86,7 @@ func (m *Stores) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Kind == ports.EventCancel:
 		for i, gen := range m.awaited {
 			if gen != 0 {
-				m.lack(i, ports.FaultNone, ports.Cause{Kind: ports.CauseTimeout}, true)
+				m.recordFailure(i, ports.FaultNone, ports.Cause{Kind: ports.CauseTimeout}, true)
 			}
 		}
 		m.failure.Code = sm.FailCancelled
@@ -94,17 +95,17 @@ func (m *Stores) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if i := slices.Index(m.awaited, ev.Tok.Gen); i >= 0 && ev.Tok.Gen != 0 {
 			m.awaited[i] = 0
 			if ev.Kind == ports.EventReply && ev.Reply != nil && !env.Codec.Reply(ev.Reply) {
-				ev.Reply = nil // with keys of another keyspace
+				ev.Reply = nil // the reply contains keys of another keyspace
 			}
-			m.onAnswer(i, ev)
-			m.finishIdle(out)
+			m.onResponse(i, ev)
+			m.finishIfIdle(out)
 		}
 	}
 }
 
 func (m *Stores) send(env *sm.Env, out *sm.Effects) {
 	m.state = storesAwaiting
-	var request ports.Request = &m.waitsOf
+	var request ports.Request = &m.lockWaitInfo
 	switch verb := m.spec.Verb; {
 	case verb == ports.VerbUnsafeDestroyRange:
 		m.destroy = ports.UnsafeDestroyRangeRequest{Range: m.spec.Range}
@@ -118,15 +119,15 @@ func (m *Stores) send(env *sm.Env, out *sm.Effects) {
 		m.awaited[i] = tok.Gen
 		out.Send(tok, to, &ports.Header{Peer: ports.Peer{Store: to.Store}}, request, m.spec.Deadline)
 	}
-	m.finishIdle(out)
+	m.finishIfIdle(out)
 }
 
-func (m *Stores) onAnswer(i int, ev *ports.Event) {
+func (m *Stores) onResponse(i int, ev *ports.Event) {
 	if ev.Kind == ports.EventReply {
 		m.onReply(i, ev.Reply)
 		return
 	}
-	m.lack(i, ports.FaultNone, ev.Cause, ev.Kind == ports.EventLost && ev.Cause.MayBeApplied())
+	m.recordFailure(i, ports.FaultNone, ev.Cause, ev.Kind == ports.EventLost && ev.Cause.MayBeApplied())
 }
 
 func (m *Stores) onReply(i int, reply ports.Reply) {
@@ -143,34 +144,34 @@ func (m *Stores) onReply(i int, reply ports.Reply) {
 			break
 		}
 		m.safeByStore[i] = r.SafeTS
-		if r.SafeTS != 0 && (m.safe == 0 || r.SafeTS < m.safe) {
-			m.safe = r.SafeTS
+		if r.SafeTS != 0 && (m.minSafeTS == 0 || r.SafeTS < m.minSafeTS) {
+			m.minSafeTS = r.SafeTS
 		}
 	case *ports.RangeReply:
 		text, known = r.Text, true
 	}
 	switch {
 	case !known:
-		m.lack(i, ports.FaultNone, ports.Cause{Kind: ports.CauseMalformed}, true)
+		m.recordFailure(i, ports.FaultNone, ports.Cause{Kind: ports.CauseMalformed}, true)
 	case reply.Region() != nil:
-		m.lack(i, reply.Region().Kind, ports.Cause{}, false)
+		m.recordFailure(i, reply.Region().Kind, ports.Cause{}, false)
 	case text != "":
-		m.lack(i, ports.FaultNone, ports.Cause{Kind: ports.CauseRejected}, true)
-		m.failure.KeyError = refusal(text).KeyError
+		m.recordFailure(i, ports.FaultNone, ports.Cause{Kind: ports.CauseRejected}, true)
+		m.failure.KeyError = textFailure(text).KeyError
 	default:
-		m.maybe = true
+		m.mayBeApplied = true
 	}
 }
 
-// lack notes that a store has not done it, as far as is known.
-func (m *Stores) lack(i int, fault ports.FaultKind, cause ports.Cause, maybe bool) {
+// recordFailure records that the request to store i was not confirmed.
+func (m *Stores) recordFailure(i int, fault ports.FaultKind, cause ports.Cause, mayBeApplied bool) {
 	m.failed++
-	m.maybe = m.maybe || maybe
+	m.mayBeApplied = m.mayBeApplied || mayBeApplied
 	m.failure.Code, m.failure.Fault, m.failure.Cause = sm.FailLost, fault, cause
 	m.failure.History.Add(sm.Attempt{Store: m.spec.Stores[i].Store, Fault: fault, Cause: cause.Kind})
 }
 
-func (m *Stores) finishIdle(out *sm.Effects) {
+func (m *Stores) finishIfIdle(out *sm.Effects) {
 	if !slices.ContainsFunc(m.awaited, func(gen uint32) bool { return gen != 0 }) {
 		m.finish(out)
 	}
@@ -204,8 +205,8 @@ func (m *Stores) Fingerprint(h *sm.Hash) {
 		h.Gen(gen)
 	}
 	h.Int(m.failed)
-	h.Bool(m.maybe)
-	h.TS(m.safe)
+	h.Bool(m.mayBeApplied)
+	h.TS(m.minSafeTS)
 	m.failure.Fingerprint(h)
 }
 
