@@ -1,8 +1,8 @@
-// Package backoff holds the pauses before retries: which kinds there are, how
-// each grows, and what an operation keeps of its earlier ones.
+// Package backoff defines the kinds of backoff before a retry, their exponential curves, and an operation's backoff
+// counts.
 //
-// There is no budget but the caller's deadline. A pause that would end after the
-// deadline is cut at the deadline, so that its timer is what ends the operation.
+// The caller's deadline is the only retry budget. A backoff that would end after the deadline is cut short at the
+// deadline, so that its timer ends the operation.
 package backoff
 
 import (
@@ -12,42 +12,43 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Kind says why an operation pauses. Each kind grows on its own.
+// Kind is the reason for a backoff. Each kind grows independently.
 type Kind uint8
 
-// The kinds of pauses; base, cap and jitter are those of client-go, except that a store that demands nothing is not
-// waited for longer than its curve says, and that writers look at a lock soon and twice a second at least: they may
-// hold locks themselves meanwhile, for which others wait in turn.
+// The kinds of backoff. Base, limit and jitter follow client-go, with two exceptions. A store that demands no specific
+// backoff is waited for no longer than the curve says. Writers recheck a lock early and at least twice a second,
+// because they may hold locks that other transactions are waiting for.
 const (
-	// TiKVRPC: no answer came from any replica that could be asked.
+	// TiKVRPC means that no available replica responded.
 	TiKVRPC Kind = iota
-	// PDRPC: PD gave no answer, or one that cannot be used.
+	// PDRPC means that PD did not respond, or that its response was unusable.
 	PDRPC
-	// TxnLock: a writer met a lock whose owner is alive.
+	// TxnLock means that a writer met the lock of a live transaction.
 	TxnLock
-	// TxnLockFast: a reader met a lock whose owner may be done any moment.
+	// TxnLockFast means that a reader met the lock of a transaction that may finish at any moment.
 	TxnLockFast
-	// TxnNotFound: the primary of a lock is not written yet.
+	// TxnNotFound means that a lock's primary has not been written yet.
 	TxnNotFound
-	// RegionMiss: the region has moved or changed, and no answer named its new place.
+	// RegionMiss means that the region has moved or changed, and no response gave its new location.
 	RegionMiss
-	// RegionScheduling: the region has no leader at the moment.
+	// RegionScheduling means that the region currently has no leader.
 	RegionScheduling
-	// ServerBusy: the store sheds load.
+	// ServerBusy means that the store is shedding load.
 	ServerBusy
-	// DiskFull: the store refuses writes because its disk is full.
+	// DiskFull means that the store rejects writes because its disk is full.
 	DiskFull
-	// RecoveryInProgress: the cluster recovers from a backup.
+	// RecoveryInProgress means that the region is being recovered.
 	RecoveryInProgress
-	// StaleCommand: the proposal lost its term; also every error without a rule.
+	// StaleCommand means that the Raft term changed during the proposal. It is also used for errors without a kind of
+	// their own.
 	StaleCommand
-	// MaxTSNotSynced: a new leader has not fetched its timestamp yet.
+	// MaxTSNotSynced means that a new leader has not synchronized its max_ts with PD yet.
 	MaxTSNotSynced
-	// CommitTSLag: the oracle has not passed a demanded timestamp yet.
+	// CommitTSLag means that PD's timestamps have not passed a required timestamp yet.
 	CommitTSLag
-	// RegionNotInitialized: a new peer waits for its first snapshot.
+	// RegionNotInitialized means that a new peer is waiting for its first snapshot.
 	RegionNotInitialized
-	// IsWitness: the peer holds no data.
+	// IsWitness means that the peer is a witness, which holds no data.
 	IsWitness
 	numKinds
 )
@@ -55,14 +56,14 @@ const (
 // Kinds is the number of kinds, for tables indexed by kind.
 const Kinds = int(numKinds)
 
-// Jitter says which part of a pause is random.
+// Jitter says which part of a backoff is random.
 type Jitter uint8
 
-// The jitters.
+// The kinds of jitter.
 const (
-	// JitterNone: the pause is exact.
+	// JitterNone makes the backoff exact.
 	JitterNone Jitter = iota
-	// JitterEqual: the second half of the pause is random.
+	// JitterEqual makes the second half of the backoff random.
 	JitterEqual
 )
 
@@ -71,8 +72,7 @@ type curve struct {
 	jitter      Jitter
 }
 
-// Curve returns how pauses of a kind grow: the n-th (from 0) is base·2ⁿ, at most
-// limit.
+// Curve returns the parameters of a kind's backoff. The n-th backoff, counted from 0, is base·2ⁿ and at most limit.
 func Curve(kind Kind) (base, limit time.Duration, jitter Jitter) {
 	c := kind.curve()
 	return c.base, c.limit, c.jitter
@@ -106,7 +106,7 @@ func (k Kind) curve() curve {
 	return curve{}
 }
 
-// String names the kind as TiKV's users know it from client-go.
+// String returns the kind's name in client-go.
 func (k Kind) String() string {
 	switch k {
 	case TiKVRPC:
@@ -145,23 +145,21 @@ func (k Kind) String() string {
 	return "invalid"
 }
 
-// Backoff counts the pauses of one operation, each kind on its own. The zero
-// value has paused for nothing. Values are copied with the machine that holds
-// them.
+// Backoff counts one operation's backoffs by kind. The zero value has counted none. A Backoff is copied by value with
+// the machine that holds it.
 type Backoff struct {
 	counts [Kinds]uint8
 }
 
-// Next returns the next pause of a kind and counts it. A ceiling above zero
-// shortens this pause only (a lock's remaining life); the count grows all the
-// same.
+// Next returns the duration of the next backoff of a kind, and counts it. A positive ceiling, such as a lock's
+// remaining TTL, caps only this backoff; the count still grows.
 func (b *Backoff) Next(kind Kind, rnd *sm.Rand, ceiling time.Duration) time.Duration {
 	c := kind.curve()
 	n := b.counts[kind]
-	pause := c.limit
-	// base·2ⁿ cannot overflow below 2²⁰ times the base, far above every limit.
+	delay := c.limit
+	// base·2ⁿ cannot overflow for n < 20, and base·2²⁰ is far above every limit.
 	if n < 20 && c.base<<n < c.limit {
-		pause = c.base << n
+		delay = c.base << n
 	}
 	if n < 255 {
 		b.counts[kind]++
@@ -169,34 +167,33 @@ func (b *Backoff) Next(kind Kind, rnd *sm.Rand, ceiling time.Duration) time.Dura
 	switch c.jitter {
 	case JitterNone:
 	case JitterEqual:
-		pause = pause/2 + time.Duration(rnd.Below(uint64(pause/2)))
+		delay = delay/2 + time.Duration(rnd.Below(uint64(delay/2)))
 	}
-	if ceiling > 0 && pause > ceiling {
-		pause = ceiling
+	if ceiling > 0 && delay > ceiling {
+		delay = ceiling
 	}
-	return pause
+	return delay
 }
 
-// Raise lets the next pause of a kind last for half of a time at least, as far as its curve goes.
+// Raise makes the next backoff of a kind last at least half of the given duration, up to the curve's limit.
 func (b *Backoff) Raise(kind Kind, to time.Duration) {
 	for c := kind.curve(); b.counts[kind] < 20 && c.base<<b.counts[kind] < min(to, c.limit); {
 		b.counts[kind]++
 	}
 }
 
-// Count returns how often the operation has paused for a kind.
+// Count returns the number of backoffs of a kind so far.
 func (b *Backoff) Count(kind Kind) int { return int(b.counts[kind]) }
 
-// Reset forgets the pauses of a kind: what they waited for has come.
+// Reset restarts a kind's curve. Call it when the awaited condition has been met.
 func (b *Backoff) Reset(kind Kind) { b.counts[kind] = 0 }
 
-// Until returns the instant at which a pause ends: after it, but never after the
-// deadline.
-func Until(now ports.Instant, pause time.Duration, deadline ports.Instant) ports.Instant {
-	return min(now.Add(pause), max(now, deadline))
+// Until returns the end of a backoff that starts now, capped at the deadline. It is never before now.
+func Until(now ports.Instant, delay time.Duration, deadline ports.Instant) ports.Instant {
+	return min(now.Add(delay), max(now, deadline))
 }
 
-// Fingerprint writes the counts.
+// Fingerprint adds the counts to h.
 func (b *Backoff) Fingerprint(h *sm.Hash) {
 	for _, n := range b.counts {
 		h.Uint(uint64(n))

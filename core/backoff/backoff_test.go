@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCurves holds every kind against the table of client-go's curves
-// (client-go: config/retry/config.go), in milliseconds.
+// TestCurves checks every kind against a table, in milliseconds, that is based on client-go's curves (client-go:
+// config/retry/config.go).
 func TestCurves(t *testing.T) {
 	seen := map[string]bool{}
 	for kind, want := range map[Kind]struct {
@@ -50,8 +50,8 @@ func TestCurves(t *testing.T) {
 	require.Equal(t, "invalid", Kind(Kinds+1).String())
 }
 
-// pauseOf is the n-th pause of a curve by its definition, before jitter.
-func pauseOf(kind Kind, n int) time.Duration {
+// expectedBackoff computes the n-th backoff of a kind from the curve's definition, without jitter.
+func expectedBackoff(kind Kind, n int) time.Duration {
 	base, limit, _ := Curve(kind)
 	for ; n > 0 && base < limit; n-- {
 		base *= 2
@@ -59,9 +59,8 @@ func pauseOf(kind Kind, n int) time.Duration {
 	return min(base, limit)
 }
 
-// TestPauses draws sequences of pauses of several kinds: each kind grows by its own
-// curve whatever the others do, and jitter takes at most the second half.
-func TestPauses(t *testing.T) {
+// In a random sequence of backoffs, each kind follows its own curve, and jitter removes at most half.
+func TestKindsGrowIndependently(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var b Backoff
 		rnd := sm.NewRand(rapid.Uint64().Draw(t, "seed"))
@@ -73,7 +72,7 @@ func TestPauses(t *testing.T) {
 				counts[kind] = 0
 			}
 			ceiling := time.Duration(rapid.SampledFrom([]int{0, 0, 1, 1000}).Draw(t, "ceiling")) * time.Millisecond
-			got, want := b.Next(kind, &rnd, ceiling), pauseOf(kind, counts[kind])
+			got, want := b.Next(kind, &rnd, ceiling), expectedBackoff(kind, counts[kind])
 			counts[kind]++
 			low := want
 			if _, _, jitter := Curve(kind); jitter == JitterEqual {
@@ -92,7 +91,7 @@ func TestPauses(t *testing.T) {
 	})
 }
 
-// TestJitterSpreads: pauses with jitter fill their range, those without are exact.
+// Backoffs with jitter spread over their whole range, and those without jitter are exact.
 func TestJitterSpreads(t *testing.T) {
 	for kind := range Kind(Kinds) {
 		rnd := sm.NewRand(1)
@@ -115,19 +114,17 @@ func TestJitterSpreads(t *testing.T) {
 	}
 }
 
-// TestManyPauses: however often an operation pauses, a pause is never beyond its limit.
-func TestManyPauses(t *testing.T) {
+func TestBackoffNeverExceedsItsLimit(t *testing.T) {
 	var b Backoff
 	rnd := sm.NewRand(1)
 	for range 300 {
 		require.LessOrEqual(t, b.Next(RegionMiss, &rnd, 0), 500*time.Millisecond)
 	}
-	require.Equal(t, 255, b.Count(RegionMiss), "the count stops, the pauses do not")
+	require.Equal(t, 255, b.Count(RegionMiss), "the count saturates")
 	require.Equal(t, 500*time.Millisecond, b.Next(RegionMiss, &rnd, 0))
 }
 
-// TestUntil: the deadline is the only budget, and a pause never passes it.
-func TestUntil(t *testing.T) {
+func TestUntilStopsAtTheDeadline(t *testing.T) {
 	const now, second = ports.Instant(100), time.Second
 	require.Equal(t, now.Add(second), Until(now, second, ports.Never))
 	require.Equal(t, now.Add(second), Until(now, second, now.Add(second)))
@@ -136,8 +133,7 @@ func TestUntil(t *testing.T) {
 	require.Equal(t, ports.Never, Until(ports.Never-1, second, ports.Never), "no overflow")
 }
 
-// TestFingerprint: every count is part of the state.
-func TestFingerprint(t *testing.T) {
+func TestFingerprintCoversEveryCount(t *testing.T) {
 	sum := func(b Backoff) uint64 {
 		h := sm.NewHash()
 		b.Fingerprint(h)

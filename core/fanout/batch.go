@@ -6,34 +6,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Batch is keys that one request carries, or that wait for one. They are sorted and
-// distinct.
+// Batch is the keys of one request, or keys that are waiting for a request. The keys are sorted and distinct.
 type Batch struct {
 	Keys [][]byte `fp:"shared"`
-	// From is the index of the first key among those that the engine was started with,
-	// where the others follow it; [Scattered] if they do not.
+	// From is the index of the batch's first key among the keys passed to [Engine.Start]. It is [Scattered] if the batch's
+	// keys are not contiguous there.
 	From int
-	// Region holds all keys once they are grouped. Of a batch that is to be grouped it is
-	// the version that failed.
+	// Region is the region that contains all of the keys. In a batch that is waiting to be regrouped, it is the region
+	// version that failed.
 	Region ports.RegionVersion
-	// Share is the number of the engine's keys in the region. Once keys were grouped again it is
-	// not known, and MaxUint64.
+	// Share is the number of the engine's keys in the region. After regrouping it is unknown, and set to MaxUint64.
 	Share uint64
-	// Resent: some of the keys may have reached a store before. Doubt: a request that carried
-	// them before may have been applied; the parent can add a doubt of its own.
+	// Resent means that some of the keys may already have reached a store. Doubt means that an earlier request with these
+	// keys may have been applied; the parent may also set it.
 	Resent, Doubt bool
 }
 
-// Scattered is [Batch.From] of keys that do not follow one another among all keys.
+// Scattered is the [Batch.From] of a batch whose keys are not contiguous among the engine's keys.
 const Scattered = -1
 
-// To is the index behind the last key of a batch that is not scattered.
+// To returns the index after the batch's last key. The batch must not be scattered.
 func (b *Batch) To() int { return b.From + len(b.Keys) }
 
-// Holds reports whether a key is in a batch that is not scattered, given its index among all.
+// Holds reports whether the batch contains the engine's key with the given index. The batch must not be scattered.
 func (b *Batch) Holds(key int) bool { return b.From <= key && key < b.To() }
 
-// narrow leaves only some of the keys in the batch.
+// narrow restricts the batch to Keys[from:to].
 func (b *Batch) narrow(from, to int) {
 	b.Keys = b.Keys[from:to]
 	if b.From != Scattered {
@@ -57,43 +55,44 @@ func hashBatches(h *sm.Hash, batches []Batch) {
 	}
 }
 
-// Rules are what the requests of a command have in common.
+// Rules are the parameters that all requests of a command share.
 type Rules struct {
-	// Call is what their calls are started with; the engine fills in By, Key, Region and Bytes, in place.
+	// Call is the spec for each batch's call. The engine overwrites By, Key, Region and Bytes in place.
 	Call route.Spec
-	// Pays is the size of what the resource group has to have tokens for before the next request, if that is more than
-	// its own.
+	// Pays is the number of bytes for which the next request acquires resource group tokens, if that exceeds the request's
+	// own size.
 	Pays int
-	// Keys and Bytes close a batch as soon as it has so many; 0 is no limit. Within: Bytes must not be exceeded,
-	// except by a key that is alone.
+	// Keys and Bytes close a batch once it has that many keys or bytes; 0 means no limit. With Within, a batch never
+	// exceeds Bytes unless it has a single key.
 	Keys, Bytes int
 	Within      bool
-	// Workers bounds the requests that are under way, if the knobs allow more; 0 is no bound. Paced: [Pace] does, too.
+	// Workers limits the requests in flight, in addition to the knobs; 0 means no limit. With Paced, the adaptive limit of
+	// [Pace] also applies.
 	Workers int
 	Paced   bool
-	// Pairs or Mutations are those of the engine's keys when values count for the size.
+	// Pairs or Mutations, parallel to the engine's keys, is set if values count towards a batch's size.
 	Pairs     []ports.KV
 	Mutations []ports.Mutation
-	// Backwards gives the last region to a worker first.
+	// Backwards processes the regions in descending key order.
 	Backwards bool
-	// Leads says whether the key with the index Lead goes before others.
+	// Leads says whether the key with index Lead is sent before the others.
 	Leads Leads
 	Lead  int
 }
 
-// Leads says whether a key goes before others.
+// Leads says whether one key, such as a transaction's primary, is sent before the others.
 type Leads uint8
 
 const (
-	// NoLead: batches are taken in the order of their keys.
+	// NoLead takes the batches in key order.
 	NoLead Leads = iota
-	// Early: its batch is the next one, if its region is known by then.
+	// Early takes the lead key's batch next, if its region is known by then.
 	Early
-	// Alone: the next batch begins with the key, and without it there is none.
+	// Alone takes only a batch that starts with the lead key. No other batch is started.
 	Alone
 )
 
-// size returns the bytes of a batch.
+// size returns a batch's size in bytes.
 func (r *Rules) size(b *Batch) int {
 	size := 0
 	for i, key := range b.Keys {
@@ -102,7 +101,7 @@ func (r *Rules) size(b *Batch) int {
 	return size
 }
 
-// sizeOf returns the bytes of a key of a batch, with its value if that counts.
+// sizeOf returns the size of a batch's i-th key, plus that of its value if values count.
 func (r *Rules) sizeOf(b *Batch, i int, key []byte) int {
 	size := len(key)
 	if r.Pairs != nil {
@@ -114,9 +113,8 @@ func (r *Rules) sizeOf(b *Batch, i int, key []byte) int {
 	return size
 }
 
-// fitting returns how many of a batch's keys, from the first on, one request carries: one
-// at least.
-func (r *Rules) fitting(b *Batch) int {
+// keysThatFit returns how many of a batch's leading keys fit into one request. The result is at least 1.
+func (r *Rules) keysThatFit(b *Batch) int {
 	size := 0
 	for i, key := range b.Keys {
 		more := r.sizeOf(b, i, key)

@@ -11,64 +11,63 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Engine spreads keys over regions. Each key is on this way:
+// Engine spreads keys over regions. Each key passes through these states:
 //
 //	stale ──grouped by region──▶ queued ──Next──▶ with a worker ──Release──▶ done
 //	  ▲                                                │
 //	  └───────────────────── Regroup ──────────────────┘
 //
-// After a failure nothing more is grouped or given to a worker. Workers that are busy
-// stay so until the parent releases them.
+// After a failure, no more keys are grouped or assigned to a worker. Busy workers stay busy until the parent releases
+// them.
 //
-// D is what the parent keeps for one worker. A child machine; the zero Engine has no keys.
-// Not safe for concurrent use.
+// D is the parent's per-worker state. Engine is a child machine, and its zero value has no keys. Not safe for
+// concurrent use.
 type Engine[D any] struct {
-	// fresh: grouping is the keys of Start, which wait to be grouped. grouped: groups splits grouping.
-	fresh, grouped bool
+	// needsGrouping means that grouping holds the keys from Start, which are not being grouped yet. isGrouping means that
+	// groups is splitting grouping by region.
+	needsGrouping, isGrouping bool
 	// hopWorkers is the address of the first worker's call below the parent.
 	hopWorkers uint8
 	failure    sm.FailureRef
 	busy       Set
 	workers    []Worker[D]
-	// stale are the batches that are to be grouped again, queue those that wait for a worker.
-	// Both are stacks.
+	// stale holds the batches to regroup, and queue the batches that are waiting for a worker. Both are stacks.
 	stale, queue []Batch
-	// pace bounds the requests under way if the rules say so.
+	// pace limits the requests in flight if Rules.Paced is set.
 	pace     Pace
 	grouping Batch
 	groups   route.Groups
 }
 
-// Worker carries one batch to its region.
+// Worker sends one batch to its region.
 type Worker[D any] struct {
 	Batch Batch
 	Call  route.Call
-	// Data is the parent's: the request, which it fills in for each attempt anew, and whatever
-	// else belongs to the batch. It is zero when Next returns the worker. What decides future
-	// behaviour, the parent clones and adds to its fingerprint.
+	// Data is the parent's state for the batch, including the request, which the parent rebuilds for each attempt. It is
+	// zero when Next returns the worker. The parent must clone and fingerprint the parts that affect future behaviour.
 	Data D
 }
 
-// hopGroups is the address of the grouping below the parent.
+// hopGroups is the address of the route.Groups child below the parent.
 const hopGroups = 1
 
-// Start begins with keys, which are sorted, distinct and borrowed until the next Start or
-// Forget. The parent leaves hop 1 and [MaxWorkers] hops from hopWorkers on to the engine.
-// Nothing is asked for before [Engine.Next].
+// Start sets the keys, which must be sorted and distinct, and are borrowed until the next Start or Forget. The parent
+// reserves hop 1, and [MaxWorkers] hops starting at hopWorkers, for the engine. Nothing is requested before
+// [Engine.Next].
 func (e *Engine[D]) Start(keys [][]byte, hopWorkers uint8) {
 	e.Forget()
 	e.hopWorkers = hopWorkers
-	e.grouping.Keys, e.fresh = keys, true
+	e.grouping.Keys, e.needsGrouping = keys, true
 }
 
-// keepWorkers and keepBatches are what Shrink keeps.
+// keepWorkers and keepBatches are the largest buffer capacities that Shrink keeps.
 const (
 	keepWorkers = 8
 	keepBatches = 64
 )
 
-// Shrink is Forget for a machine that is kept although its next command is probably small:
-// memory that only large ones need goes.
+// Shrink is like Forget, but also frees buffers that only large commands need. It suits a pooled machine whose next
+// command is probably small.
 func (e *Engine[D]) Shrink() {
 	e.Forget()
 	if cap(e.workers) > keepWorkers {
@@ -77,15 +76,15 @@ func (e *Engine[D]) Shrink() {
 	if cap(e.stale) > keepBatches {
 		e.stale = nil
 	}
-	if cap(e.queue) > keepBatches { // one for each group, and more
+	if cap(e.queue) > keepBatches { // the queue has at least one batch per group
 		e.queue, e.groups = nil, route.Groups{}
 	}
 }
 
-// Forget drops everything but memory, which the next Start uses again.
+// Forget resets the engine and keeps its buffers for the next Start.
 func (e *Engine[D]) Forget() {
 	e.failure, e.pace = sm.FailureRef{}, Pace{}
-	if e.hopWorkers == 0 { // not started: a reset of its parent has come before
+	if e.hopWorkers == 0 { // not started since the last reset
 		return
 	}
 	e.groups.Forget()
@@ -94,58 +93,56 @@ func (e *Engine[D]) Forget() {
 	clear(e.workers)
 	e.stale, e.queue, e.workers = e.stale[:0], e.queue[:0], e.workers[:0]
 	e.grouping = Batch{}
-	e.fresh, e.grouped, e.busy, e.hopWorkers = false, false, Set{}, 0
+	e.needsGrouping, e.isGrouping, e.busy, e.hopWorkers = false, false, Set{}, 0
 }
 
-// Pace returns the limit that the [Pace] has learnt, or was set to; 0 if neither.
+// Pace returns the current concurrency limit of the engine's [Pace], or 0 if it was never adapted or set.
 func (e *Engine[D]) Pace() int { return e.pace.limit }
 
-// SetPace lets a command begin with the limit at which another one has ended; 0 is [FirstPace].
+// SetPace sets the initial concurrency limit, typically to the final limit of an earlier command. 0 means [FirstPace].
 func (e *Engine[D]) SetPace(limit int) { e.pace = Pace{limit: limit} }
 
-// Done reports that no worker is busy and none will be.
+// Done reports whether no worker is busy and no further batch will be started.
 func (e *Engine[D]) Done() bool {
 	return e.busy.Empty() && (e.failure.Failed() || e.Distributed())
 }
 
-// Distributed reports that every key is with a worker or done, so that [Engine.Next] has nothing to do.
+// Distributed reports whether every key is with a worker or done, so that [Engine.Next] has nothing to do.
 func (e *Engine[D]) Distributed() bool {
-	return !e.fresh && !e.grouped && len(e.stale)+len(e.queue) == 0
+	return !e.needsGrouping && !e.isGrouping && len(e.stale)+len(e.queue) == 0
 }
 
-// Idle reports that nothing is awaited: no worker is busy, and the table is not asked for regions.
-func (e *Engine[D]) Idle() bool { return e.busy.Empty() && (!e.grouped || e.groups.Done()) }
+// Idle reports whether no worker is busy and no region lookup is pending.
+func (e *Engine[D]) Idle() bool { return e.busy.Empty() && (!e.isGrouping || e.groups.Done()) }
 
 // Failure returns the first failure: why keys could not be grouped, or the argument of [Engine.Fail].
 func (e *Engine[D]) Failure() sm.FailureRef { return e.failure }
 
-// Fail ends the distribution of batches. Only the first failure counts.
+// Fail stops the assignment of batches. Only the first failure is kept.
 func (e *Engine[D]) Fail(f sm.Failure) {
 	if !e.failure.Failed() {
 		e.failure = sm.Refer(f)
 	}
 }
 
-// Busy returns the workers that carry a batch.
+// Busy returns the workers that have a batch.
 func (e *Engine[D]) Busy() Set { return e.busy }
 
-// Workers returns the number of workers that there are, busy or not.
+// Workers returns the number of workers, busy or not.
 func (e *Engine[D]) Workers() int { return len(e.workers) }
 
 // Worker returns a worker. The pointer is valid until Next.
 func (e *Engine[D]) Worker(i int) *Worker[D] { return &e.workers[i] }
 
-// Untried reports whether there is a key that waits for a worker, and that no earlier request
-// can have written.
+// Untried reports whether some key is waiting for a worker and cannot have been written by an earlier request.
 func (e *Engine[D]) Untried() bool {
 	clean := func(b Batch) bool { return !b.Doubt }
-	return (e.fresh || e.grouped) && clean(e.grouping) ||
+	return (e.needsGrouping || e.isGrouping) && clean(e.grouping) ||
 		slices.ContainsFunc(e.stale, clean) || slices.ContainsFunc(e.queue, clean)
 }
 
-// Addressee returns the busy worker for which an event is meant, -1 if there is none. The hop is 0
-// if it is meant for the worker's call, and otherwise the address of a machine below it, which the
-// parent keeps in [Worker.Data].
+// Addressee returns the busy worker to which an event is addressed, or -1. hop is 0 if the event is for the worker's
+// call. Otherwise it is the address of a child machine that the parent keeps in [Worker.Data].
 func (e *Engine[D]) Addressee(env *sm.Env, ev *ports.Event) (i int, hop uint8) {
 	i = int(env.Hop(ev)) - int(e.hopWorkers)
 	if !e.busy.Has(i) {
@@ -157,10 +154,10 @@ func (e *Engine[D]) Addressee(env *sm.Env, ev *ports.Event) (i int, hop uint8) {
 	return i, hop
 }
 
-// Step hands an event to the child that it is meant for. It returns the worker whose call
-// it was, -1 if it was none that awaits something.
+// Step passes an event to the child to which it is addressed. It returns the worker whose waiting call received the
+// event, or -1.
 func (e *Engine[D]) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) int {
-	if e.grouped && env.Hop(ev) == hopGroups {
+	if e.isGrouping && env.Hop(ev) == hopGroups {
 		env.Enter(hopGroups)
 		e.groups.Step(env, ev, out)
 		env.Leave()
@@ -171,14 +168,14 @@ func (e *Engine[D]) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) int {
 	}
 	call := &e.workers[i].Call
 	if attempt := call.Attempt(); attempt.Settle(ev) {
-		e.pace.Answered(call.SentAt(), ev.Now, ev.Kind != ports.EventReply || busy(ev.Reply), e.busy.Len())
+		e.pace.Answered(call.SentAt(), ev.Now, ev.Kind != ports.EventReply || isServerBusy(ev.Reply), e.busy.Len())
 	}
 	e.stepWorker(env, ev, i, out)
 	return i
 }
 
-// busy reports whether a store has refused a request because it has too much to do.
-func busy(reply ports.Reply) bool {
+// isServerBusy reports whether a reply is a ServerIsBusy error.
+func isServerBusy(reply ports.Reply) bool {
 	if reply == nil {
 		return false
 	}
@@ -186,22 +183,22 @@ func busy(reply ports.Reply) bool {
 	return fault != nil && fault.Kind == ports.FaultServerIsBusy
 }
 
-// stepWorker hands an event to a worker's call, whatever its address is.
+// stepWorker passes an event to a worker's call, regardless of the event's address.
 func (e *Engine[D]) stepWorker(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 	e.Enter(env, i)
 	e.workers[i].Call.Step(env, ev, out)
 	env.Leave()
 }
 
-// Cancel ends the grouping and all calls that await something. It adds to a failure what they
-// have tried and waited for; the one that tried most is decisive.
+// Cancel cancels the grouping and all unfinished calls. It merges their attempt histories and wait reasons into f; the
+// call with the most attempts takes precedence.
 func (e *Engine[D]) Cancel(env *sm.Env, cancel *ports.Event, f *sm.Failure, out *sm.Effects) {
-	if e.grouped {
+	if e.isGrouping {
 		env.Enter(hopGroups)
 		e.groups.Step(env, cancel, out)
 		env.Leave()
 		f.Join(e.groups.Failure().OrZero())
-		e.ungroup()
+		e.abortGrouping()
 	}
 	for i := e.busy.Next(0); i >= 0; i = e.busy.Next(i + 1) {
 		if call := &e.workers[i].Call; !call.Done() {
@@ -212,12 +209,12 @@ func (e *Engine[D]) Cancel(env *sm.Env, cancel *ports.Event, f *sm.Failure, out 
 	}
 }
 
-// Enter makes the call of a worker the machine being stepped, for methods of [route.Call]
-// that the engine has no form of. [sm.Env.Leave] ends it.
+// Enter makes a worker's call the machine being stepped, so that the parent can use methods of [route.Call] that the
+// engine does not wrap. [sm.Env.Leave] undoes it.
 func (e *Engine[D]) Enter(env *sm.Env, i int) { env.Enter(e.hopWorkers + uint8(i)) }
 
-// Next groups keys and gives a batch to a free worker. It returns the worker, whose call
-// is started, or -1: nothing can be done before the next event, or the engine has failed.
+// Next groups keys, assigns a batch to a free worker, and starts the worker's call. It returns the worker, or -1 if
+// nothing can be done before the next event or the engine has failed.
 func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effects) int {
 	if e.Distributed() {
 		return -1
@@ -225,7 +222,7 @@ func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effec
 	e.group(env, now, r, out)
 	i := e.busy.Free(env.Knobs)
 	if e.failure.Failed() || len(e.queue) == 0 || i < 0 || r.Workers > 0 && i >= r.Workers ||
-		r.Paced && e.busy.Len() >= e.pace.Limit() || !e.lead(r) {
+		r.Paced && e.busy.Len() >= e.pace.Limit() || !e.prioritizeLead(r) {
 		return -1
 	}
 	if i == len(e.workers) {
@@ -233,7 +230,7 @@ func (e *Engine[D]) Next(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effec
 	}
 	w := &e.workers[i]
 	e.take(r, &w.Batch)
-	w.Data = *new(D) // on its own, so that it is cleared in place
+	w.Data = *new(D) // a separate statement, so that it is cleared in place
 	e.busy.Add(i)
 	spec := &r.Call
 	spec.By, spec.Key, spec.Region = route.ByRegion, w.Batch.Keys[0], w.Batch.Region
@@ -255,14 +252,14 @@ func (e *Engine[D]) Send(env *sm.Env, now ports.Instant, i int, req ports.Reques
 	w.Batch.Resent = true
 }
 
-// Again sends the batch of a worker again whose call has got a reply, see [route.Call.Again].
+// Again resends the batch of a worker whose call has got a reply; see [route.Call.Again].
 func (e *Engine[D]) Again(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	e.Enter(env, i)
 	e.workers[i].Call.Again(env, now, out)
 	env.Leave()
 }
 
-// Pause is Again after a pause, see [route.Call.Pause].
+// Pause is like Again, but backs off first; see [route.Call.Pause].
 func (e *Engine[D]) Pause(env *sm.Env, now ports.Instant, i int, kind backoff.Kind, ceiling time.Duration,
 	out *sm.Effects) {
 	e.Enter(env, i)
@@ -270,10 +267,10 @@ func (e *Engine[D]) Pause(env *sm.Env, now ports.Instant, i int, kind backoff.Ki
 	env.Leave()
 }
 
-// Release makes a worker free for another batch. The worker stays as it is until Next.
+// Release frees a worker for another batch. The worker's fields stay valid until Next.
 func (e *Engine[D]) Release(i int) { e.busy.Remove(i) }
 
-// Regroup releases a worker and lets its keys be grouped by something newer than [Batch.Region].
+// Regroup releases a worker and queues its keys for grouping by a region version newer than [Batch.Region].
 func (e *Engine[D]) Regroup(i int) {
 	b := e.workers[i].Batch
 	b.Share, b.Doubt = math.MaxUint64, e.workers[i].Doubtful()
@@ -281,20 +278,20 @@ func (e *Engine[D]) Regroup(i int) {
 	e.Release(i)
 }
 
-// Doubtful reports whether a request with keys of the worker's batch may have been applied.
+// Doubtful reports whether a request with any of the worker's keys may have been applied.
 func (w *Worker[D]) Doubtful() bool { return w.Batch.Doubt || w.Call.MayBeApplied() }
 
-// group moves keys from stale to the queue until an answer is awaited or nothing is left.
+// group groups stale batches and queues the results, until it has to wait for a region lookup or none is left.
 func (e *Engine[D]) group(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effects) {
 	for !e.failure.Failed() {
-		if !e.grouped {
-			if !e.fresh {
+		if !e.isGrouping {
+			if !e.needsGrouping {
 				if len(e.stale) == 0 {
 					return
 				}
 				pop(&e.stale, &e.grouping)
 			}
-			e.fresh, e.grouped = false, true
+			e.needsGrouping, e.isGrouping = false, true
 			env.Enter(hopGroups)
 			e.groups.Start(env, now, e.grouping.Keys, e.grouping.Region, r.Call.Deadline, out)
 			env.Leave()
@@ -304,21 +301,21 @@ func (e *Engine[D]) group(env *sm.Env, now ports.Instant, r *Rules, out *sm.Effe
 		}
 		if f := e.groups.Failure(); f.Failed() {
 			e.failure = f
-			e.ungroup()
+			e.abortGrouping()
 			return
 		}
 		e.enqueue(r)
-		e.grouping, e.grouped = Batch{}, false
+		e.grouping, e.isGrouping = Batch{}, false
 	}
 }
 
-// ungroup gives up the grouping.
-func (e *Engine[D]) ungroup() {
+// abortGrouping returns the keys that are being grouped to the stale stack.
+func (e *Engine[D]) abortGrouping() {
 	e.stale = append(e.stale, e.grouping)
-	e.grouping, e.grouped = Batch{}, false
+	e.grouping, e.isGrouping = Batch{}, false
 }
 
-// enqueue queues the groups such that they are taken in the order that the rules demand.
+// enqueue pushes the groups so that they are popped in the order that the rules demand.
 func (e *Engine[D]) enqueue(r *Rules) {
 	n := len(e.queue)
 	groups := e.groups.List()
@@ -334,9 +331,9 @@ func (e *Engine[D]) enqueue(r *Rules) {
 	}
 }
 
-// lead brings the key that leads to the top of the queue, if the rules name one. It reports
-// whether a batch may be taken.
-func (e *Engine[D]) lead(r *Rules) bool {
+// prioritizeLead moves the lead key's batch to the top of the queue, if the rules have a lead key. It reports whether a
+// batch may be taken.
+func (e *Engine[D]) prioritizeLead(r *Rules) bool {
 	if r.Leads == NoLead {
 		return true
 	}
@@ -352,21 +349,21 @@ func (e *Engine[D]) lead(r *Rules) bool {
 		e.queue[i], e.queue[last] = e.queue[last], e.queue[i]
 	}
 	b := &e.queue[last]
-	if n := r.Lead - b.From; n > 0 && (r.Leads == Alone || r.fitting(b) <= n) {
+	if n := r.Lead - b.From; n > 0 && (r.Leads == Alone || r.keysThatFit(b) <= n) {
 		e.split(b, n)
 	}
 	return true
 }
 
-// take moves from the queue to b as many keys of one region as a request carries.
+// take moves as many keys of one region as fit into a request from the queue to b.
 func (e *Engine[D]) take(r *Rules, b *Batch) {
 	pop(&e.queue, b)
-	if n := r.fitting(b); n < len(b.Keys) {
+	if n := r.keysThatFit(b); n < len(b.Keys) {
 		e.split(b, n)
 	}
 }
 
-// split leaves n keys in a batch, which may be in the queue, and puts the others on top of the queue.
+// split keeps the first n keys in b and pushes the others onto the queue. b may itself be in the queue.
 func (e *Engine[D]) split(b *Batch, n int) {
 	rest := *b
 	rest.narrow(n, len(b.Keys))
@@ -374,8 +371,8 @@ func (e *Engine[D]) split(b *Batch, n int) {
 	e.queue = append(e.queue, rest)
 }
 
-// grow adds a worker, and makes room for all that are needed for what is queued, at most
-// limit. Workers may be moved: no machine keeps a pointer into itself.
+// grow adds a worker, and reserves capacity for the queued batches, up to limit workers. Reallocating the workers is
+// safe because no machine keeps a pointer into itself.
 func (e *Engine[D]) grow(limit int) {
 	n := len(e.workers)
 	if n == cap(e.workers) {
@@ -384,7 +381,7 @@ func (e *Engine[D]) grow(limit int) {
 	e.workers = e.workers[:n+1]
 }
 
-// pop moves the last batch of a stack to b and leaves nothing of it behind.
+// pop moves a stack's last batch to b, and clears its slot so that the keys are not retained.
 func pop(stack *[]Batch, b *Batch) {
 	last := len(*stack) - 1
 	*b = (*stack)[last]

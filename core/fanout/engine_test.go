@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// situations are scripts with the kinds of events that the newest effect may be answered
-// with there; true if the command is finished then.
+// situations are scripts that bring a command into each state. moves has the event kinds that change that state, mapped
+// to whether they finish the command.
 var situations = map[string]struct {
 	script string
 	moves  map[ports.EventKind]bool
@@ -33,7 +33,7 @@ var situations = map[string]struct {
 	"done":   {"start\nserved #1\nserved #2", nil},
 }
 
-// Every kind of event in every situation, from the effect that is awaited and from nowhere.
+// The test feeds every kind of event in every situation, with the awaited token and with an unknown one.
 func TestTransitions(t *testing.T) {
 	for name, s := range situations {
 		for kind := range ports.EventKind(ports.EventKinds) {
@@ -52,16 +52,16 @@ func TestTransitions(t *testing.T) {
 				if !mine {
 					ev.Tok.Gen += 50
 				}
-				free := kind == ports.EventStart || kind == ports.EventCancel // they need no token
+				needsNoToken := kind == ports.EventStart || kind == ports.EventCancel // these events need no token
 				ends, moved := s.moves[kind]
-				before, done := sum(m), m.Done()
+				before, done := fingerprintOf(m), m.Done()
 				r.Feed(ev)
-				if !moved || !mine && !free {
-					require.Equal(t, before, sum(m), "%s on %d, mine %v", name, kind, mine)
+				if !moved || !mine && !needsNoToken {
+					require.Equal(t, before, fingerprintOf(m), "%s on %d, mine %v", name, kind, mine)
 					require.Empty(t, r.Effects, "%s on %d, mine %v", name, kind, mine)
 					ends = done
 				} else {
-					require.NotEqual(t, before, sum(m), "%s on %d, mine %v", name, kind, mine)
+					require.NotEqual(t, before, fingerprintOf(m), "%s on %d, mine %v", name, kind, mine)
 				}
 				require.Equal(t, ends, m.Done(), "%s on %d, mine %v", name, kind, mine)
 			}
@@ -69,7 +69,7 @@ func TestTransitions(t *testing.T) {
 	}
 }
 
-func sum(m sm.Machine) uint64 {
+func fingerprintOf(m sm.Machine) uint64 {
 	h := sm.NewHash()
 	m.Fingerprint(h)
 	return h.Sum()
@@ -90,22 +90,21 @@ func TestContracts(t *testing.T) {
 	smtest.Contract(t, m)
 }
 
-// An address that belongs to no busy worker reaches none.
-func TestOtherAddresses(t *testing.T) {
+func TestEventsForOtherAddressesAreIgnored(t *testing.T) {
 	m := newCommand(Rules{}, "a", "z")
 	r := newRunner(m)
 	r.Play("start\nserved #1")
 	sent, _ := r.Sent(2)
-	before := sum(m)
+	before := fingerprintOf(m)
 	for hop := range 256 {
 		if addr := ports.Addr(0).With(0, uint8(hop)); addr != sent.Tok.Addr {
 			r.Feed(ports.Event{Kind: ports.EventReply, Tok: ports.Tok{Addr: addr, Gen: sent.Tok.Gen}})
-			require.Equal(t, before, sum(m))
+			require.Equal(t, before, fingerprintOf(m))
 		}
 	}
 }
 
-// manyRegions makes regions that hold one key each.
+// manyRegions returns n regions and one key in each.
 func manyRegions(n int) (smtest.Regions, [][]byte) {
 	var view smtest.Regions
 	var keys [][]byte
@@ -117,7 +116,7 @@ func manyRegions(n int) (smtest.Regions, [][]byte) {
 	return view, keys
 }
 
-// However many workers the knobs allow, each has an address of its own.
+// The number of workers is capped at MaxWorkers, however many the knobs allow, so that each has its own address.
 func TestMoreWorkersThanAddresses(t *testing.T) {
 	view, keys := manyRegions(MaxWorkers + 22)
 	m := newCommand(Rules{})
@@ -133,9 +132,8 @@ func TestMoreWorkersThanAddresses(t *testing.T) {
 	require.Len(t, m.served, len(keys))
 }
 
-// An engine that is used again needs no memory, and keeps nothing of the keys before, not
-// even behind the ends of its slices.
-func TestMemoryIsUsedAgain(t *testing.T) {
+// A reused engine does not allocate. Forget leaves no reference to earlier keys, even beyond the lengths of the slices.
+func TestReusedEngineDoesNotAllocate(t *testing.T) {
 	view, keys := manyRegions(100)
 	knobs := sm.DefaultKnobs()
 	env := sm.Env{Codec: key.Codec{Mode: key.Raw}, Knobs: &knobs, Regions: view, Stores: smtest.Up(1)}
@@ -177,8 +175,7 @@ func TestMemoryIsUsedAgain(t *testing.T) {
 	require.Equal(t, Engine[request]{}, *e)
 }
 
-// A machine that is kept for commands that are probably small keeps memory for such alone.
-func TestShrink(t *testing.T) {
+func TestShrinkKeepsOnlySmallBuffers(t *testing.T) {
 	for n, kept := range map[int]bool{keepWorkers / 2: true, keepBatches + 1: false} {
 		view, keys := manyRegions(n)
 		m := newCommand(Rules{})
@@ -195,8 +192,7 @@ func TestShrink(t *testing.T) {
 	}
 }
 
-// What is known of keys stays with them when they are grouped again.
-func TestHistoryOfKeys(t *testing.T) {
+func TestBatchFlagsSurviveRegrouping(t *testing.T) {
 	m := newCommand(Rules{Keys: 1}, "a", "b", "z")
 	r := newRunner(m)
 	r.Env.Knobs.Workers = 1
@@ -205,7 +201,7 @@ func TestHistoryOfKeys(t *testing.T) {
 	require.Equal(t, uint64(2), e.Worker(0).Batch.Share)
 	require.True(t, e.Untried())
 
-	r.Play("moved #1") // it was sent, and refused
+	r.Play("moved #1") // the request was sent and got EpochNotMatch
 	require.Equal(t, uint64(math.MaxUint64), e.grouping.Share)
 	require.True(t, e.grouping.Resent)
 	require.False(t, e.grouping.Doubt)
@@ -224,8 +220,7 @@ func TestHistoryOfKeys(t *testing.T) {
 	require.Len(t, e.stale, 1)
 }
 
-// Only calls that await something are named.
-func TestString(t *testing.T) {
+func TestStringListsOnlyUnfinishedCalls(t *testing.T) {
 	m := newCommand(Rules{}, "a", "z")
 	r := newRunner(m)
 	r.Play("start\nserved #1")

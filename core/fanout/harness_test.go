@@ -14,8 +14,7 @@ import (
 
 const deadline = ports.Instant(60 * time.Second)
 
-// command is the smallest parent that an engine can have: it reads keys and keeps those
-// that were served, in the order of the replies.
+// command is a minimal parent of an engine. It reads keys, and records the served keys in the order of the replies.
 type command struct {
 	rules  Rules    `fp:"-"`
 	keys   [][]byte `fp:"shared"`
@@ -112,8 +111,7 @@ func (m *command) Fingerprint(h *sm.Hash) {
 
 func (m *command) String() string { return m.state + m.engine.String() }
 
-// status is what scripts show of a command: the keys that were served, or why the others
-// were not.
+// status formats a command for scripts: its state, the served keys, and any failure.
 func (m *command) status() string {
 	s := fmt.Sprintf("= %s %s", m.state, m.served)
 	if f := m.engine.Failure(); f.Failed() {
@@ -122,7 +120,7 @@ func (m *command) status() string {
 	return s
 }
 
-// newRunner surrounds a command with the regions [,m) on store 1 and [m,) on store 2.
+// newRunner returns a runner for a command, with the regions [,m) on store 1 and [m,) on store 2.
 func newRunner(m *command) *smtest.Runner {
 	r := smtest.NewRunner(m)
 	r.Env.Codec = key.Codec{Mode: key.Raw}
@@ -136,12 +134,12 @@ func newRunner(m *command) *smtest.Runner {
 	}
 	r.Commands = map[string]func([]string) (ports.Event, error){
 		"served": func([]string) (ports.Event, error) { return reply(nil) },
-		// moved: the region is unknown to its store by now, and to the client.
+		// "moved" replies with EpochNotMatch and empties the region cache.
 		"moved": func([]string) (ports.Event, error) {
 			r.Env.Regions = smtest.Regions(nil)
 			return reply(&ports.RegionFault{Kind: ports.FaultEpochNotMatch})
 		},
-		// split #2 b: the table has learnt that the first region is now two, which meet at b.
+		// "split #2 b" answers a lookup after the first region has split at key b.
 		"split": func(a []string) (ports.Event, error) {
 			r.Env.Regions = smtest.Regions{
 				smtest.Entry("1:2.1 [," + a[0] + ") 11@1*"), smtest.Entry("3:2.1 [" + a[0] + ",m) 31@1*"),

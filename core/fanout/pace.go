@@ -7,31 +7,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Pace bounds the requests that an [Engine] has under way by what the stores can take: few at first, one more with each
-// quick answer, and half as many when a store is busy or answers much more slowly than before. 128 requests at once for
-// a large transaction have taken clusters down. The zero Pace begins with [FirstPace].
+// Pace is an adaptive concurrency limit (AIMD) for an [Engine]'s requests. The limit starts low, grows by one with each
+// fast response, and is halved when a store is busy or responds much more slowly than before. Sending 128 requests of a
+// large transaction at once has overloaded clusters. The zero Pace starts at [FirstPace].
 type Pace struct {
 	limit int
-	// usual is the measure for slow answers. It follows quick ones a little each time, so that a few of them from one
-	// store do not make those of all others slow, and is doubled whenever one was slow.
-	usual time.Duration
-	// cut is when the limit was halved last. Requests that were sent before tell nothing new.
-	cut ports.Instant
+	// usualLatency is the baseline for slow responses. It moves only a little towards each faster response, so that a few
+	// from one store do not make all other stores look slow. It doubles whenever the limit is halved.
+	usualLatency time.Duration
+	// halvedAt is when the limit was last halved. Requests sent earlier cannot halve it again.
+	halvedAt ports.Instant
 }
 
 const (
-	// FirstPace is the limit at first, leastPace the least one. A command of fewer requests is not bounded, and tells
-	// nothing of what the stores can take.
+	// FirstPace is the initial limit, and minPace the minimum. A command with fewer requests is not limited, and reveals
+	// nothing about the stores' capacity.
 	FirstPace = 16
-	leastPace = 4
-	// slowness is how many times as long as usual a slow answer takes, and slowTime how long at least.
-	slowness = 4
-	slowTime = 50 * time.Millisecond
-	// inertia is the part of the way to a quicker answer that the measure goes, as a divisor.
-	inertia = 16
+	minPace   = 4
+	// A response is slow if it takes more than slowFactor times the usual latency, and more than minSlowLatency.
+	slowFactor     = 4
+	minSlowLatency = 50 * time.Millisecond
+	// Each faster response moves usualLatency by 1/latencySmoothing of the difference.
+	latencySmoothing = 16
 )
 
-// Limit returns how many requests may be under way.
+// Limit returns the maximum number of requests in flight.
 func (p *Pace) Limit() int {
 	if p.limit == 0 {
 		return FirstPace
@@ -39,31 +39,32 @@ func (p *Pace) Limit() int {
 	return p.limit
 }
 
-// Answered takes notice of the end of a request that was one of so many under way. busy: the store has refused it
-// because it has too much to do, or has not answered it.
-func (p *Pace) Answered(sent, now ports.Instant, busy bool, underWay int) {
-	if underWay < min(p.Limit(), leastPace+1) {
+// Answered updates the limit when a request ends. inFlight is the number of requests in flight, including this one.
+// busy means that the store returned ServerIsBusy or did not respond.
+func (p *Pace) Answered(sent, now ports.Instant, busy bool, inFlight int) {
+	if inFlight < min(p.Limit(), minPace+1) {
 		return
 	}
-	took := now.Sub(sent)
-	if !busy && p.usual == 0 {
-		p.usual = took
-	} else if !busy && took < p.usual {
-		p.usual -= (p.usual - took) / inertia
+	latency := now.Sub(sent)
+	if !busy && p.usualLatency == 0 {
+		p.usualLatency = latency
+	} else if !busy && latency < p.usualLatency {
+		p.usualLatency -= (p.usualLatency - latency) / latencySmoothing
 	}
-	switch slow := took > slowTime && took > slowness*p.usual; {
+	switch slow := latency > minSlowLatency && latency > slowFactor*p.usualLatency; {
 	case !busy && !slow:
-		if underWay >= p.Limit() {
+		if inFlight >= p.Limit() {
 			p.limit = p.Limit() + 1
 		}
-	case sent >= p.cut:
-		p.limit, p.cut, p.usual = max(underWay/2, leastPace), now, max(2*p.usual, slowTime/slowness)
+	case sent >= p.halvedAt:
+		p.limit, p.halvedAt = max(inFlight/2, minPace), now
+		p.usualLatency = max(2*p.usualLatency, minSlowLatency/slowFactor)
 	}
 }
 
 // Fingerprint implements part of [sm.Machine].
 func (p *Pace) Fingerprint(h *sm.Hash) {
 	h.Int(p.limit)
-	h.Int(int(p.usual))
-	h.Instant(p.cut)
+	h.Int(int(p.usualLatency))
+	h.Instant(p.halvedAt)
 }

@@ -11,46 +11,47 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// storm lets requests go to stores that answer within a time as long as they have no more than capacity, and the later
-// the more they have. Beyond twice as many they are busy. It returns the greatest number that was under way.
-func storm(p *Pace, requests, capacity int, took time.Duration) (most int) {
+// simulateLoad sends requests to simulated stores and returns the peak number in flight. Up to capacity requests in
+// flight, the stores respond with the given latency; above that, the latency grows. Above twice the capacity they
+// return ServerIsBusy.
+func simulateLoad(p *Pace, requests, capacity int, latency time.Duration) (peak int) {
 	for now := ports.Instant(time.Hour); requests > 0; {
-		underWay := min(p.Limit(), requests)
-		most = max(most, underWay)
+		inFlight := min(p.Limit(), requests)
+		peak = max(peak, inFlight)
 		sent := now
-		now = now.Add(took * time.Duration(1+10*max(underWay-capacity, 0)))
-		for range underWay {
-			p.Answered(sent, now, underWay > 2*capacity, underWay)
+		now = now.Add(latency * time.Duration(1+10*max(inFlight-capacity, 0)))
+		for range inFlight {
+			p.Answered(sent, now, inFlight > 2*capacity, inFlight)
 		}
-		requests -= underWay
+		requests -= inFlight
 	}
-	return most
+	return peak
 }
 
-// The number of requests under way comes close to what the stores can take, and stays there.
+// The concurrency limit converges to the stores' capacity and stays there.
 func TestPaceFindsTheCapacity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		capacity := rapid.IntRange(leastPace, 200).Draw(t, "capacity")
-		took := time.Duration(rapid.IntRange(1, 200).Draw(t, "ms")) * time.Millisecond
-		p := Pace{limit: rapid.IntRange(leastPace, MaxWorkers).Draw(t, "limit")}
-		storm(&p, 5000, capacity, took)
-		most := storm(&p, 5000, capacity, took)
-		require.LessOrEqual(t, most, max(2*capacity+1, leastPace+50))
-		require.GreaterOrEqual(t, most, capacity/2)
+		capacity := rapid.IntRange(minPace, 200).Draw(t, "capacity")
+		latency := time.Duration(rapid.IntRange(1, 200).Draw(t, "ms")) * time.Millisecond
+		p := Pace{limit: rapid.IntRange(minPace, MaxWorkers).Draw(t, "limit")}
+		simulateLoad(&p, 5000, capacity, latency)
+		peak := simulateLoad(&p, 5000, capacity, latency)
+		require.LessOrEqual(t, peak, max(2*capacity+1, minPace+50))
+		require.GreaterOrEqual(t, peak, capacity/2)
 	})
 }
 
-// A command of few requests is not bounded, and tells nothing of what the stores can take.
-func TestPaceLeavesFewAlone(t *testing.T) {
+// A command with few requests in flight does not change the limit.
+func TestPaceIgnoresFewRequestsInFlight(t *testing.T) {
 	var p Pace
-	for underWay := range leastPace + 1 {
-		p.Answered(0, ports.Instant(time.Minute), true, underWay)
+	for inFlight := range minPace + 1 {
+		p.Answered(0, ports.Instant(time.Minute), true, inFlight)
 	}
 	require.Equal(t, Pace{}, p)
 	require.Equal(t, FirstPace, p.Limit())
 }
 
-// Answers to requests of one round reduce the number once, however bad they are.
+// Busy responses to requests that were in flight together halve the limit only once.
 func TestPaceIsCutOnceARound(t *testing.T) {
 	var p Pace
 	for range FirstPace {
@@ -58,10 +59,10 @@ func TestPaceIsCutOnceARound(t *testing.T) {
 	}
 	require.Equal(t, FirstPace/2, p.Limit())
 	p.Answered(2, 3, true, FirstPace/2)
-	require.Equal(t, leastPace, p.Limit())
+	require.Equal(t, minPace, p.Limit())
 }
 
-// An engine whose rules ask for it begins with few requests, and has more under way with each answer.
+// With Rules.Paced, an engine starts with FirstPace requests in flight and adds one with each response.
 func TestEngineKeepsPace(t *testing.T) {
 	view, keys := manyRegions(100)
 	for _, paced := range []bool{true, false} {

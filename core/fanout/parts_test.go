@@ -10,44 +10,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// divided is a range that workers deal with while its regions split and merge. It counts how often each key was done.
-type divided struct {
+// partsModel drives a Parts while its regions split and merge. It counts how often each key was processed.
+type partsModel struct {
 	Parts
 	t      *rapid.T
 	bounds map[int]bool
 	done   counts
-	shares map[int]ports.KeyRange // of the workers that have one
+	shares map[int]ports.KeyRange // the current share of each worker that has one
 }
 
 // counts has a number for each of the keys a, b, c …
 type counts [24]int
 
-func name(i int) []byte { return []byte{byte('a' + i)} }
+func keyAt(i int) []byte { return []byte{byte('a' + i)} }
 
 func (c *counts) add(ranges ...ports.KeyRange) {
 	for _, r := range ranges {
 		for i := range c {
-			if r.Contains(name(i)) {
+			if r.Contains(keyAt(i)) {
 				c[i]++
 			}
 		}
 	}
 }
 
-func (d *divided) regionOf(key []byte) (r ports.KeyRange) {
+func (d *partsModel) regionOf(key []byte) (r ports.KeyRange) {
 	for i := range d.done {
-		if d.bounds[i] && string(name(i)) <= string(key) {
-			r.Start = name(i)
+		if d.bounds[i] && string(keyAt(i)) <= string(key) {
+			r.Start = keyAt(i)
 		} else if d.bounds[i] {
-			r.End = name(i)
+			r.End = keyAt(i)
 			break
 		}
 	}
 	return r
 }
 
-// move lets a worker look for a region, skip a key that it has read, finish its share or give up.
-func (d *divided) move(i int) {
+// move takes one random action for worker i: locate a region, skip a key, finish the share, or drop the part.
+func (d *partsModel) move(i int) {
 	share, entered := d.shares[i]
 	switch {
 	case rapid.IntRange(0, 19).Draw(d.t, "drop") == 0:
@@ -74,14 +74,14 @@ func (d *divided) move(i int) {
 	}
 }
 
-// TestPartsCoverTheRange: every key is dealt with exactly once, or given up by a worker.
+// Every key is processed or dropped exactly once.
 func TestPartsCoverTheRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		d := &divided{t: t, bounds: map[int]bool{}, shares: map[int]ports.KeyRange{}}
+		d := &partsModel{t: t, bounds: map[int]bool{}, shares: map[int]ports.KeyRange{}}
 		first := rapid.IntRange(0, len(d.done)-1).Draw(t, "first")
-		whole := ports.KeyRange{Start: name(first)}
+		whole := ports.KeyRange{Start: keyAt(first)}
 		if end := rapid.IntRange(first, len(d.done)).Draw(t, "end"); end < len(d.done) {
-			whole.End = name(end)
+			whole.End = keyAt(end)
 		}
 		var all counts
 		if !whole.Empty() {
@@ -100,7 +100,7 @@ func TestPartsCoverTheRange(t *testing.T) {
 			d.move(rapid.SampledFrom(busy).Draw(t, "worker"))
 			clone := &Parts{}
 			d.CloneInto(clone)
-			require.Equal(t, sumOf(&d.Parts), sumOf(clone))
+			require.Equal(t, partsFingerprint(&d.Parts), partsFingerprint(clone))
 			sum := d.done
 			sum.add(d.Rest()...)
 			require.Equal(t, all, sum, "each key is done or left")
@@ -110,7 +110,7 @@ func TestPartsCoverTheRange(t *testing.T) {
 	})
 }
 
-func sumOf(p *Parts) uint64 {
+func partsFingerprint(p *Parts) uint64 {
 	h := sm.NewHash()
 	p.Fingerprint(h)
 	return h.Sum()

@@ -6,11 +6,10 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 )
 
-// MaxWorkers bounds the workers of one machine, whatever [sm.Knobs.Workers] says: each needs an
-// address.
+// MaxWorkers limits the workers of one machine regardless of [sm.Knobs.Workers], because each worker needs an address.
 const MaxWorkers = 128
 
-// Limit is the number of workers that a machine may have: one at least.
+// Limit returns the maximum number of workers of a machine, which is at least 1.
 func Limit(k *sm.Knobs) int { return max(1, min(k.Workers, MaxWorkers)) }
 
 // Set is a set of workers.
@@ -24,7 +23,7 @@ func (s *Set) Add(i int) { s.words[i/64] |= 1 << (i % 64) }
 // Remove takes a worker out of the set.
 func (s *Set) Remove(i int) { s.words[i/64] &^= 1 << (i % 64) }
 
-// Has reports whether a worker is in the set. Any number may be asked for.
+// Has reports whether a worker is in the set. i may be out of range.
 func (s *Set) Has(i int) bool { return i >= 0 && i < MaxWorkers && s.words[i/64]&(1<<(i%64)) != 0 }
 
 // Empty reports whether there is no worker in the set.
@@ -39,21 +38,21 @@ func (s *Set) Len() int {
 	return n
 }
 
-// Next returns the first worker in the set from number i on, -1 if there is none.
-func (s *Set) Next(i int) int { return first(i, s.words, 0) }
+// Next returns the lowest worker in the set that is at least i, or -1.
+func (s *Set) Next(i int) int { return nextBit(i, s.words, 0) }
 
-// Free returns the first worker that is not in the set, -1 if as many are as the knobs allow.
+// Free returns the lowest worker that is not in the set, or -1 if all workers that the knobs allow are in it.
 func (s *Set) Free(k *sm.Knobs) int {
-	if i := first(0, s.words, ^uint64(0)); i < Limit(k) {
+	if i := nextBit(0, s.words, ^uint64(0)); i < Limit(k) {
 		return i
 	}
 	return -1
 }
 
-// first returns the first bit from i on that differs from those of unset, -1 if none does.
-func first(i int, words [MaxWorkers / 64]uint64, unset uint64) int {
+// nextBit returns the index of the first set bit of words XOR invert at or after i, or -1.
+func nextBit(i int, words [MaxWorkers / 64]uint64, invert uint64) int {
 	for ; i < MaxWorkers; i = (i/64 + 1) * 64 {
-		if w := (words[i/64] ^ unset) >> (i % 64); w != 0 {
+		if w := (words[i/64] ^ invert) >> (i % 64); w != 0 {
 			return i + bits.TrailingZeros64(w)
 		}
 	}

@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 )
 
-// CloneInto implements [sm.Cloneable], but for [Worker.Data].
+// CloneInto implements [sm.Cloneable]. It does not clone [Worker.Data].
 func (e *Engine[D]) CloneInto(dst *Engine[D]) {
 	groups, workers := dst.groups, slices.Grow(dst.workers[:0], len(e.workers))[:len(e.workers)]
 	e.groups.CloneInto(&groups)
@@ -20,12 +20,12 @@ func (e *Engine[D]) CloneInto(dst *Engine[D]) {
 	dst.groups, dst.stale, dst.queue, dst.workers = groups, stale, queue, workers
 }
 
-// Fingerprint implements [sm.Machine], but for [Worker.Data].
+// Fingerprint implements [sm.Machine]. It does not include [Worker.Data].
 func (e *Engine[D]) Fingerprint(h *sm.Hash) {
 	e.groups.Fingerprint(h)
 	e.grouping.fingerprint(h)
-	h.Bool(e.fresh)
-	h.Bool(e.grouped)
+	h.Bool(e.needsGrouping)
+	h.Bool(e.isGrouping)
 	hashBatches(h, e.stale)
 	hashBatches(h, e.queue)
 	h.Int(len(e.workers))
@@ -39,7 +39,7 @@ func (e *Engine[D]) Fingerprint(h *sm.Hash) {
 	e.failure.Fingerprint(h)
 }
 
-// String lists the calls that await something, each behind "; ".
+// String lists the unfinished calls, each prefixed with "; ".
 func (e *Engine[D]) String() string {
 	s := ""
 	for i := e.busy.Next(0); i >= 0; i = e.busy.Next(i + 1) {

@@ -1,5 +1,5 @@
-// Package keyspace has the table that keeps the state of a client's keyspace. Stores serve a keyspace whatever its
-// state is, so only the client can stop using one that an operator has disabled.
+// Package keyspace tracks the state of a client's keyspace. Stores serve a keyspace regardless of its state, so only
+// the client can stop using a keyspace that an operator has disabled.
 package keyspace
 
 import (
@@ -10,12 +10,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Interval is the time between two requests for the state.
+// Interval is the time between two queries for the keyspace's state.
 const Interval = time.Minute
 
-// Watch is the hosted machine that asks PD for the state of the keyspace of [sm.Env.Codec]. It does nothing for a
-// client without one. The last state stays in force while PD reports none. The zero value is ready. Not safe for
-// concurrent use.
+// Watch is the hosted machine that polls PD for the state of the keyspace in [sm.Env.Codec]. It does nothing for a
+// client without a keyspace. If a query fails, the last known state stays in effect. The zero value is ready to use.
+// Not safe for concurrent use.
 //
 //	waiting ──Sweep, once in Interval──▶ asking ──Placed, Refused──▶ waiting
 type Watch struct {
@@ -46,7 +46,8 @@ func (w *Watch) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// onSweep asks PD when that is due. The first sweep does not: the client was opened with an enabled keyspace.
+// onSweep queries PD once per Interval. The first sweep sends no query, because the keyspace was enabled when the
+// client was opened.
 func (w *Watch) onSweep(env *sm.Env, now ports.Instant, name string, out *sm.Effects) {
 	if now < w.next {
 		return
@@ -59,8 +60,8 @@ func (w *Watch) onSweep(env *sm.Env, now ports.Instant, name string, out *sm.Eff
 	w.name, w.next = name, now.Add(Interval)
 }
 
-// Unseeded tells the driver that the table needs no random numbers. Drawing one would shift those of all operations,
-// and so change the runs that users' seeds and transcripts repeat.
+// Unseeded tells the driver that the table needs no random seed. Drawing one would shift the seeds of all operations,
+// and so change the runs that users reproduce from seeds and transcripts.
 func (*Watch) Unseeded() {}
 
 // Learns implements [sm.Table].

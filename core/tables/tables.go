@@ -1,5 +1,5 @@
-// Package tables lists the tables that the operations of a client share. A new table is a package with a machine that
-// implements [sm.Table], and a line in [New].
+// Package tables lists the tables (caches and other shared state) that a client's operations share. To add a table,
+// write a package with a machine that implements [sm.Table], and add it to [New].
 package tables
 
 import (

@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Each kind of fact and of question is for exactly one table, apart from what a read proves about a peer and its store.
-// A value is for the table that declares its type.
+// Exactly one table handles each kind of fact and lookup, except that both the region cache and the store cache handle
+// facts about a peer and its store. No table handles a value of an unknown type.
 func TestEveryKindHasOneTable(t *testing.T) {
 	list, env := tables.New(), &sm.Env{Knobs: new(sm.Knobs)}
 	learns := func(fact ports.Fact) func(sm.Table) bool {
@@ -41,7 +41,8 @@ func TestEveryKindHasOneTable(t *testing.T) {
 	require.Zero(t, count(func(m sm.Table) bool { return m.Answers(&ports.Ask{Kind: ports.AskValue, Value: value}) }))
 }
 
-// Operations that begin before a table's first step see all views. What has not changed is not published again.
+// All views are published before a table's first step, so that early operations see them. Unchanged views are not
+// published again.
 func TestPublishBeforeTheFirstStep(t *testing.T) {
 	var v sm.Views
 	list := tables.New()
