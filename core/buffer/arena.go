@@ -2,51 +2,49 @@ package buffer
 
 import "encoding/binary"
 
-// The flags of an entry. Both together are a key that was inserted and deleted
-// again: nothing is written, but the key's absence is checked.
+// The flags of an entry. Both flags together mark a key that was inserted and then deleted: nothing is written, but the
+// commit checks that the key does not exist.
 const (
 	flagDeleted uint8 = 1 << iota
 	flagInserted
 )
 
-// ref is the place of an entry in an arena: its chunk in the upper half, its
-// offset in the lower.
-type ref uint64
+// entryRef locates an entry in an arena: the chunk index in the upper 32 bits, and the offset in the lower.
+type entryRef uint64
 
-// entry is what a ref leads to. The slices point into the arena.
+// entry is a decoded arena entry. Its slices point into the arena.
 type entry struct {
 	key, value []byte
 	flags      uint8
 }
 
 const (
-	// entryHeader is the length of key (16 bits), flags, and length of value (32
-	// bits) in front of each entry.
-	entryHeader = 8
-	firstChunk  = 256
-	// smallChunk is the first chunk for small entries: together with the list of chunks it is one allocation.
-	smallChunk = firstChunk - 24
-	lastChunk  = 1 << 20
+	// entryHeader is the size of the header before each entry, which holds the key length (16 bits), the flags and the
+	// value length (32 bits).
+	entryHeader    = 8
+	firstChunkSize = 256
+	// smallChunkSize is the size of the first chunk if the first entry fits. That chunk shares one allocation with the
+	// chunk list.
+	smallChunkSize = firstChunkSize - 24
+	maxChunkSize   = 1 << 20
 )
 
-// arena is append-only memory for entries. Nothing in it ever changes or moves:
-// overwritten and rolled back entries stay for the views and slices that may
-// still show them, and are freed with the whole. A buffer begins another arena when too
-// little of the old one is in use.
+// arena is append-only storage for entries. Entries never change or move. Overwritten and rolled-back entries remain,
+// because views and borrowed slices may still refer to them, and are freed with the whole arena. A buffer switches to a
+// new arena when too little of the old one is live.
 type arena struct {
-	// chunks are full slices and, once there, never touched as slices, so that a
-	// view can keep the list while the buffer appends to it.
+	// chunks holds the memory. A chunk's slice header never changes once added, so a view can share the list while the
+	// buffer appends to it.
 	chunks [][]byte
-	// free is what is left of the last chunk.
+	// free is the number of unused bytes in the last chunk.
 	free int
-	// used is the bytes of all entries, also of those that were overwritten.
+	// used is the size of all entries, including overwritten ones.
 	used int
 	// number distinguishes the arenas of one buffer.
 	number int
 }
 
-// sealed returns the arena without the room that is left in it: another user of the same
-// memory may have filled that.
+// sealed returns a copy of the arena without free space, because another copy may have filled that space.
 func (a *arena) sealed() arena {
 	s := *a
 	s.chunks, s.free = a.chunks[:len(a.chunks):len(a.chunks)], 0
@@ -54,7 +52,7 @@ func (a *arena) sealed() arena {
 }
 
 // append stores an entry.
-func (a *arena) append(key, value []byte, flags uint8) ref {
+func (a *arena) append(key, value []byte, flags uint8) entryRef {
 	need := entryHeader + len(key) + len(value)
 	if a.free < need {
 		a.grow(need)
@@ -69,21 +67,21 @@ func (a *arena) append(key, value []byte, flags uint8) ref {
 	copy(c[entryHeader+len(key):], value)
 	a.free -= need
 	a.used += need
-	return ref(last)<<32 | ref(at)
+	return entryRef(last)<<32 | entryRef(at)
 }
 
-// grow adds a chunk, as a rule twice the size of the one before.
+// grow adds a chunk of at least need bytes, normally twice as large as the previous one.
 func (a *arena) grow(need int) {
-	size := firstChunk
+	size := firstChunkSize
 	if n := len(a.chunks); n > 0 {
-		size = min(2*max(len(a.chunks[n-1]), firstChunk), lastChunk)
-	} else if need <= smallChunk {
+		size = min(2*max(len(a.chunks[n-1]), firstChunkSize), maxChunkSize)
+	} else if need <= smallChunkSize {
 		first := new(struct {
 			list  [1][]byte
-			bytes [smallChunk]byte
+			bytes [smallChunkSize]byte
 		})
 		first.list[0] = first.bytes[:]
-		a.chunks, a.free = first.list[:], smallChunk
+		a.chunks, a.free = first.list[:], smallChunkSize
 		return
 	}
 	size = max(size, need)
@@ -92,14 +90,14 @@ func (a *arena) grow(need int) {
 }
 
 // key returns the key of an entry.
-func (a *arena) key(r ref) []byte {
+func (a *arena) key(r entryRef) []byte {
 	c := a.chunks[r>>32][uint32(r):]
 	n := entryHeader + int(binary.LittleEndian.Uint16(c))
 	return c[entryHeader:n:n]
 }
 
 // read returns an entry.
-func (a *arena) read(r ref) entry {
+func (a *arena) read(r entryRef) entry {
 	c := a.chunks[r>>32][uint32(r):]
 	k := entryHeader + int(binary.LittleEndian.Uint16(c))
 	v := k + int(binary.LittleEndian.Uint32(c[4:]))

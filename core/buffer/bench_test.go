@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The benchmarks mirror those of client-go's mem-buffer (16-byte keys, 128-byte
-// values), so that the figures of tests/peer can be read beside them.
+// The benchmarks mirror those of client-go's memory buffer (16-byte keys, 128-byte values), so that the results are
+// comparable with those of tests/peer.
 const (
 	benchKey   = 16
 	benchValue = 128
@@ -36,7 +36,7 @@ func scattered(n int) [][]byte {
 	return keys
 }
 
-// tableRows are keys as a SQL layer makes them: a long common prefix.
+// tableRows returns row keys like those of a SQL layer, with a long common prefix.
 func tableRows(n int) [][]byte {
 	rnd := rand.New(rand.NewPCG(3, 4))
 	keys := make([][]byte, n)
@@ -48,7 +48,7 @@ func tableRows(n int) [][]byte {
 	return keys
 }
 
-func filled(keys [][]byte) *Buffer {
+func newFilledBuffer(keys [][]byte) *Buffer {
 	b := new(Buffer)
 	value := make([]byte, benchValue)
 	for _, k := range keys {
@@ -81,7 +81,7 @@ func BenchmarkGet(b *testing.B) {
 	for _, shape := range shapes {
 		b.Run(shape.name, func(b *testing.B) {
 			keys := shape.keys(b.N)
-			buf := filled(keys)
+			buf := newFilledBuffer(keys)
 			rand.New(rand.NewPCG(5, 6)).Shuffle(len(keys), func(i, j int) { keys[i], keys[j] = keys[j], keys[i] })
 			b.ReportAllocs()
 			b.ResetTimer()
@@ -98,7 +98,7 @@ func BenchmarkIterate(b *testing.B) {
 	const size = 100_000
 	for _, shape := range shapes {
 		b.Run(shape.name, func(b *testing.B) {
-			view := filled(shape.keys(size)).View()
+			view := newFilledBuffer(shape.keys(size)).View()
 			b.ReportAllocs()
 			b.ResetTimer()
 			total := 0
@@ -139,13 +139,13 @@ func BenchmarkSavepoint(b *testing.B) {
 	}
 }
 
-// BenchmarkGetInOrder asks in the order of the keys, so that caches are warm.
+// BenchmarkGetInOrder reads in key order, so that the CPU caches are warm.
 func BenchmarkGetInOrder(b *testing.B) {
 	for _, shape := range shapes {
 		b.Run(shape.name, func(b *testing.B) {
 			keys := shape.keys(b.N)
 			slices.SortFunc(keys, bytes.Compare)
-			buf := filled(keys)
+			buf := newFilledBuffer(keys)
 			b.ReportAllocs()
 			b.ResetTimer()
 			for _, k := range keys {

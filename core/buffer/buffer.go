@@ -1,10 +1,9 @@
-// Package buffer holds what a transaction has written and not yet committed: an
-// ordered map from keys to values and tombstones, with savepoints, frozen views
-// that can be iterated in both directions while the transaction goes on writing,
-// and the overlay of such a view on pages read from a snapshot.
+// Package buffer implements a transaction's write buffer: an ordered map from keys to values and tombstones. It
+// supports savepoints, immutable views that can be iterated in both directions while the transaction keeps writing, and
+// merging a view with pages read from a snapshot.
 //
-// It is a plain data structure, no machine. Keys and values are copied on the way
-// in; what is handed out is borrowed, never changes, and must not be changed.
+// The buffer is a plain data structure, not a state machine. It copies keys and values on write. Returned slices are
+// borrowed: they never change, and the caller must not modify them.
 package buffer
 
 import (
@@ -14,38 +13,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// MaxKeySize is the length in bytes that no key may exceed: client-go keeps key
-// lengths in 16 bits. A store's own limit is usually lower (TiKV: max-key-size).
+// MaxKeySize is the maximum key length in bytes; client-go also stores key lengths in 16 bits. A store's own limit is
+// usually lower (TiKV: max-key-size).
 const MaxKeySize = 65535
 
-// maxEntrySize bounds key plus value whatever the limits say: value lengths are
-// kept in 32 bits.
+// maxEntrySize limits the size of a key plus its value regardless of Limits, because value lengths are stored in 32
+// bits.
 const maxEntrySize = math.MaxInt32
 
-// Limits bound what a transaction may write. Key bounds the length of a key,
-// Entry the bytes of a key and its value, Total the sum of all entries. Zero means
-// no limit, for Key it means [MaxKeySize].
+// Limits restricts a transaction's writes. Key limits the length of a key, Entry the size of a key plus its value, and
+// Total the size of all entries. Zero means no limit, except for Key, where it means [MaxKeySize].
 type Limits struct {
 	Key, Entry, Total int
 }
 
-// Refusal says why a buffer did not do what was asked; what is refused changes
-// nothing.
+// Refusal is the reason why a buffer rejected an operation. A rejected operation changes nothing.
 type Refusal uint8
 
-// The refusals.
+// The results of buffer operations.
 const (
 	Accepted Refusal = iota
 	KeyEmpty
 	KeyTooLarge
-	// ValueEmpty: TiKV's transactions keep no empty values.
+	// ValueEmpty: TiKV transactions do not store empty values.
 	ValueEmpty
 	EntryTooLarge
 	TxnTooLarge
-	// KeyExists: the key to be inserted was put by this transaction itself.
+	// KeyExists: this transaction has already put the key that it tries to insert.
 	KeyExists
-	// SavepointGone: the savepoint is of another transaction, or was undone by a
-	// rollback to an older one.
+	// SavepointGone: the savepoint belongs to another transaction, or a rollback to an older savepoint has invalidated it.
 	SavepointGone
 )
 
@@ -62,7 +58,7 @@ func (r Refusal) String() string {
 	return "invalid"
 }
 
-// State is what a buffer holds of a key.
+// State is the state of a key in a buffer.
 type State uint8
 
 // The states of a key.
@@ -83,42 +79,43 @@ func (s State) String() string {
 	return "invalid"
 }
 
-// Buffer is the ordered write buffer of one transaction. Not safe for concurrent
-// use, except that calls which do not write may run beside each other; views are
-// safe. The zero Buffer is empty and without limits.
+// Buffer is the ordered write buffer of one transaction. It is not safe for concurrent use, except that read-only calls
+// may run concurrently. Views are safe for concurrent use. The zero Buffer is empty and has no limits.
 type Buffer struct {
-	// limits are nil for none. A transaction has four buffers, and refers to the limits of its client.
+	// limits is nil if there are none. It is a pointer so that a transaction's four buffers share the client's limits.
 	limits *Limits
-	// data is nil until something is written: most transactions only read, and have four buffers.
+	// data is nil until the first write, because most transactions only read, and each has four buffers.
 	*data
 }
 
-// data is what a buffer holds.
+// data holds the contents of a Buffer.
 type data struct {
 	arena arena
-	// tree is what the buffer holds now; count and size describe it.
+	// tree indexes the current entries. count is their number, and size is their total size in bytes.
 	tree        tree
 	count, size int
-	// slack is how many bytes of overwritten entries are kept however little is in use; 0 means defaultSlack.
+	// slack is the number of bytes of overwritten entries that are tolerated in addition to the live size. 0 means
+	// defaultSlack.
 	slack int
-	// moved is the savepoint whose entries a rollback moved to the present arena, as it is
-	// there; nil if none did.
-	moved *Savepoint
+	// compactedSavepoint is the relocated form of the savepoint whose entries a rollback compacted into the current arena,
+	// or nil.
+	compactedSavepoint *Savepoint
 
-	// serial numbers the savepoints; gone lists those that a rollback undid, as
+	// serial is the number of the newest savepoint. invalidated lists the savepoints that rollbacks have invalidated, as
 	// disjoint ascending intervals.
-	serial uint64
-	gone   []interval
+	serial      uint64
+	invalidated []serialRange
 }
 
-// fill makes the buffer ready to hold something.
-func (b *Buffer) fill() {
+// ensureData allocates the buffer's data if needed.
+func (b *Buffer) ensureData() {
 	if b.data == nil {
 		b.data = new(data)
 	}
 }
 
-// Take returns the buffer as it is, and leaves one that is empty and shares nothing with it. Savepoints are gone.
+// Take returns the buffer's contents and leaves it empty, sharing nothing with the result. It invalidates all
+// savepoints.
 func (b *Buffer) Take() Buffer {
 	full := *b
 	if b.data != nil {
@@ -128,21 +125,20 @@ func (b *Buffer) Take() Buffer {
 	return full
 }
 
-// Reset empties the buffer and sets its limits, which must not change afterwards. Savepoints are gone; views and
-// borrowed slices stay what they were.
+// Reset empties the buffer and sets its limits, which must not change afterwards. It invalidates all savepoints. Views
+// and borrowed slices remain valid.
 func (b *Buffer) Reset(limits *Limits) {
 	b.limits = limits
 	if b.data == nil {
 		return
 	}
-	*b.data = data{serial: b.serial, gone: b.gone[:0], slack: b.slack}
+	*b.data = data{serial: b.serial, invalidated: b.invalidated[:0], slack: b.slack}
 	if b.serial > 0 {
-		b.gone = append(b.gone, interval{0, b.serial})
+		b.invalidated = append(b.invalidated, serialRange{0, b.serial})
 	}
 }
 
-// Put sets a key. A key that this transaction inserted stays an insertion: its
-// absence before the transaction is still to be checked.
+// Put sets a key. If this transaction has inserted the key, the commit still checks that it did not exist before.
 func (b *Buffer) Put(key, value []byte) Refusal {
 	if len(value) == 0 {
 		return ValueEmpty
@@ -150,9 +146,8 @@ func (b *Buffer) Put(key, value []byte) Refusal {
 	return b.write(key, value, 0)
 }
 
-// Insert sets a key that must not exist when the transaction commits. The check
-// is TiKV's (Op.Insert in prewrite); it is not needed for a key that the
-// transaction has deleted itself. A key that it has put cannot be inserted.
+// Insert sets a key that must not exist when the transaction commits. TiKV checks this (Op.Insert in prewrite). The
+// check is skipped for a key that the transaction has deleted. A key that the transaction has put cannot be inserted.
 func (b *Buffer) Insert(key, value []byte) Refusal {
 	if len(value) == 0 {
 		return ValueEmpty
@@ -160,8 +155,8 @@ func (b *Buffer) Insert(key, value []byte) Refusal {
 	return b.write(key, value, flagInserted)
 }
 
-// Delete writes a tombstone. A key that this transaction inserted keeps its
-// check: it becomes a check that the key does not exist.
+// Delete writes a tombstone. If this transaction has inserted the key, the entry becomes a check that the key does not
+// exist.
 func (b *Buffer) Delete(key []byte) Refusal { return b.write(key, nil, flagDeleted) }
 
 func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
@@ -172,12 +167,12 @@ func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
 	if r := limits.check(key, value); r != Accepted {
 		return r
 	}
-	b.fill()
-	var spot spot
-	b.tree.seek(&b.arena, key, &spot)
+	b.ensureData()
+	var pos position
+	b.tree.seek(&b.arena, key, &pos)
 	size := b.size + len(key) + len(value)
-	if spot.found {
-		old := b.arena.read(spot.ref)
+	if pos.found {
+		old := b.arena.read(pos.ref)
 		if flags&flagInserted != 0 && old.flags&flagDeleted == 0 {
 			return KeyExists
 		}
@@ -188,11 +183,11 @@ func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
 		return TxnTooLarge
 	}
 	b.size = size
-	if !spot.found {
+	if !pos.found {
 		b.count++
 	}
-	b.tree.put(&b.arena, key, b.arena.append(key, value, flags), &spot)
-	if unused, most := b.unused(); unused > most {
+	b.tree.put(&b.arena, key, b.arena.append(key, value, flags), &pos)
+	if garbage, limit := b.garbage(); garbage > limit {
 		b.compact()
 	}
 	return Accepted
@@ -200,24 +195,24 @@ func (b *Buffer) write(key, value []byte, flags uint8) Refusal {
 
 const defaultSlack = 1 << 20
 
-// unused returns how many bytes of the arena are of overwritten entries, and how many may be.
-func (b *Buffer) unused() (bytes, most int) {
+// garbage returns the size of the overwritten entries in the arena, and the size above which the buffer is compacted.
+func (b *Buffer) garbage() (bytes, limit int) {
 	live := b.size + b.count*entryHeader
 	return b.arena.used - live, live + cmp.Or(b.slack, defaultSlack)
 }
 
-// compact moves the entries in use to an arena of their own, so that the limit of a
-// transaction bounds its memory, too. The old one lives as long as views, savepoints and
-// borrowed slices that show it. Each byte is moved once for each that was overwritten.
+// compact copies the live entries to a new arena, so that a transaction's size limit also bounds its memory. The old
+// arena stays alive while views, savepoints or borrowed slices refer to it. The amortized cost is one copied byte per
+// overwritten byte.
 func (b *Buffer) compact() {
 	old := b.View()
 	b.tree = tree{epoch: b.tree.epoch}
-	b.arena, b.moved = arena{number: b.arena.number + 1}, nil
+	b.arena, b.compactedSavepoint = arena{number: b.arena.number + 1}, nil
 	for c := old.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
 		e := c.arena.read(c.leaf.refs[c.at])
-		var spot spot
-		b.tree.seek(&b.arena, e.key, &spot)
-		b.tree.put(&b.arena, e.key, b.arena.append(e.key, e.value, e.flags), &spot)
+		var pos position
+		b.tree.seek(&b.arena, e.key, &pos)
+		b.tree.put(&b.arena, e.key, b.arena.append(e.key, e.value, e.flags), &pos)
 	}
 }
 
@@ -234,8 +229,7 @@ func (l *Limits) check(key, value []byte) Refusal {
 	return Accepted
 }
 
-// Get returns what the transaction wrote under the key; the value is nil unless
-// the key is Present.
+// Get returns the transaction's write to the key. The value is nil unless the key is Present.
 func (b *Buffer) Get(key []byte) ([]byte, State) {
 	if b.data == nil {
 		return nil, Absent
@@ -251,7 +245,7 @@ func (b *Buffer) Get(key []byte) ([]byte, State) {
 	return e.value, Present
 }
 
-// Inserted reports whether the transaction relies on the absence of the key before it.
+// Inserted reports whether the commit must check that the key does not exist.
 func (b *Buffer) Inserted(key []byte) bool {
 	if b.data == nil {
 		return false

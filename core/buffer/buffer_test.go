@@ -14,8 +14,7 @@ import (
 
 func key(s string) []byte { return []byte(s) }
 
-// contents lists what a view holds: "a=1 b- +c=2", - for a tombstone, + for a key
-// whose absence is to be checked.
+// contents formats a view as "a=1 b- +c=2". "-" marks a tombstone, and "+" marks an inserted key.
 func contents(v View) string {
 	var texts []string
 	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
@@ -31,7 +30,7 @@ func contents(v View) string {
 	return fmt.Sprint(texts)
 }
 
-func TestRefusals(t *testing.T) {
+func TestInvalidWritesAreRejected(t *testing.T) {
 	b := new(Buffer)
 	b.Reset(&Limits{Key: 4, Entry: 8, Total: 20})
 	for name, refusal := range map[string]struct {
@@ -58,12 +57,12 @@ func TestRefusals(t *testing.T) {
 	require.Equal(t, Accepted, b.Put(key("wxy"), key("v")), "20 bytes")
 	require.Equal(t, 20, b.Size())
 	require.Equal(t, TxnTooLarge, b.Delete(key("0")), "21 bytes")
-	require.Equal(t, Accepted, b.Put(key("1234"), key("5")), "what shrinks it is always allowed")
+	require.Equal(t, Accepted, b.Put(key("1234"), key("5")), "a write that shrinks the buffer is always allowed")
 	require.Equal(t, "[1234=5 abcd=efgh wxy=v]", contents(b.View()))
 }
 
-// Whatever the limits say, lengths that the memory cannot keep are refused.
-func TestKeysHaveALimitOfTheirOwn(t *testing.T) {
+// A key longer than MaxKeySize is rejected, even if Limits allows it.
+func TestMaxKeySizeOverridesLimits(t *testing.T) {
 	var b Buffer
 	require.Equal(t, Accepted, b.Put(make([]byte, MaxKeySize), key("v")))
 	require.Equal(t, KeyTooLarge, b.Put(make([]byte, MaxKeySize+1), key("v")))
@@ -71,7 +70,7 @@ func TestKeysHaveALimitOfTheirOwn(t *testing.T) {
 	require.Equal(t, KeyTooLarge, b.Put(make([]byte, MaxKeySize+1), key("v")))
 }
 
-func TestInsertions(t *testing.T) {
+func TestInsertKeepsExistenceCheck(t *testing.T) {
 	var b Buffer
 	require.Equal(t, Accepted, b.Insert(key("new"), key("1")))
 	require.Equal(t, Accepted, b.Put(key("new"), key("2")), "it stays an insertion")
@@ -87,7 +86,7 @@ func TestInsertions(t *testing.T) {
 	require.Equal(t, "[bold=1 +new=2 old=2 +shy-]", contents(b.View()))
 }
 
-func TestNames(t *testing.T) {
+func TestRefusalAndStateStrings(t *testing.T) {
 	require.Equal(t, "key exists", KeyExists.String())
 	require.Equal(t, "savepoint gone", SavepointGone.String())
 	require.Equal(t, "invalid", Refusal(200).String())
@@ -95,7 +94,6 @@ func TestNames(t *testing.T) {
 	require.Equal(t, "invalid", State(200).String())
 }
 
-// What was handed out stays as it was.
 func TestBorrowedSlicesNeverChange(t *testing.T) {
 	var b Buffer
 	k, v := key("k"), key("old")
@@ -137,14 +135,14 @@ func TestSavepoints(t *testing.T) {
 	require.Equal(t, Accepted, b.RollbackTo(b.Savepoint()))
 }
 
-// deep fills a buffer in an order of its own.
-var deep = map[string]func(n int) [][]byte{
+// insertOrders generates key sequences that grow the tree in different ways.
+var insertOrders = map[string]func(n int) [][]byte{
 	"ascending":  sequential,
 	"descending": func(n int) [][]byte { k := sequential(n); slices.Reverse(k); return k },
 	"scattered":  scattered,
 	"rows":       tableRows,
 	"inwards": func(n int) [][]byte {
-		// From both ends to the middle, so that both edges are split again and again.
+		// Insert from both ends towards the middle, so that both edges split repeatedly.
 		keys := sequential(n)
 		var order [][]byte
 		for i := range n / 2 {
@@ -153,7 +151,7 @@ var deep = map[string]func(n int) [][]byte{
 		return order
 	},
 	"clusters": func(n int) [][]byte {
-		// Heads do not distinguish the keys of a cluster until they are computed anew.
+		// The keys of one cluster have equal heads until the heads are recomputed.
 		rnd := rand.New(rand.NewPCG(7, 8))
 		var keys [][]byte
 		for i := range n {
@@ -162,8 +160,8 @@ var deep = map[string]func(n int) [][]byte{
 		}
 		return keys
 	},
-	"right edge": func(n int) [][]byte { return edge(n, "a", "zzzzzzzzzzzz%04d", "zzz{%04d") },
-	"left edge":  func(n int) [][]byte { return edge(n, "z", "bbbbbbbbbbbb%04d", "bbba%04d") },
+	"right edge": func(n int) [][]byte { return edgeKeys(n, "a", "zzzzzzzzzzzz%04d", "zzz{%04d") },
+	"left edge":  func(n int) [][]byte { return edgeKeys(n, "z", "bbbbbbbbbbbb%04d", "bbba%04d") },
 	"prefixes": func(n int) [][]byte {
 		// Every key is a prefix of the next.
 		long := bytes.Repeat([]byte{'p'}, n)
@@ -175,9 +173,9 @@ var deep = map[string]func(n int) [][]byte{
 	},
 }
 
-// edge makes keys at one edge of the tree that have much in common with each other
-// and with the first of all, and then such that have not.
-func edge(n int, other, near, far string) [][]byte {
+// edgeKeys returns keys at one edge of the tree: first n that share a long prefix with the very first key, then n that
+// share only a short one.
+func edgeKeys(n int, other, near, far string) [][]byte {
 	keys := [][]byte{fmt.Appendf(nil, near, 0), key(other)}
 	for i := range n {
 		keys = append(keys, fmt.Appendf(nil, near, i*37%n))
@@ -188,36 +186,36 @@ func edge(n int, other, near, far string) [][]byte {
 	return keys
 }
 
-// leaves calls f for every leaf.
-func leaves(n *node, f func(*node)) {
-	if n.kids == nil {
+// forEachLeaf calls f for every leaf.
+func forEachLeaf(n *node, f func(*node)) {
+	if n.children == nil {
 		f(n)
 		return
 	}
-	for _, kid := range n.kids[:n.n+1] {
-		leaves(kid, f)
+	for _, child := range n.children[:n.n+1] {
+		forEachLeaf(child, f)
 	}
 }
 
-// Runs leave full nodes behind, and heads are computed anew where they do not distinguish keys.
-func TestShapesOfTrees(t *testing.T) {
+// Sequential inserts leave full nodes, and heads that do not distinguish keys are recomputed.
+func TestTreeFillsNodesAndRecomputesHeads(t *testing.T) {
 	for _, name := range []string{"ascending", "descending"} {
-		b, n := filled(deep[name](50*fan)), 0
-		leaves(b.tree.root, func(*node) { n++ })
+		b, n := newFilledBuffer(insertOrders[name](50*nodeCap)), 0
+		forEachLeaf(b.tree.root, func(*node) { n++ })
 		require.LessOrEqual(t, n, 51, name)
 	}
-	b, within := filled(deep["clusters"](100*fan)), 0
-	leaves(b.tree.root, func(n *node) {
-		if n.skip >= 20 {
+	b, within := newFilledBuffer(insertOrders["clusters"](100*nodeCap)), 0
+	forEachLeaf(b.tree.root, func(n *node) {
+		if n.prefixLen >= 20 {
 			within++
 		}
 	})
 	require.Greater(t, within, 50)
 }
 
-// Trees of three and more levels, in every order of growth, with views in between.
+// The test builds trees of three or more levels in every insert order, and takes a view halfway.
 func TestDeepTrees(t *testing.T) {
-	for name, keys := range deep {
+	for name, keys := range insertOrders {
 		n := 6000
 		if name == "prefixes" {
 			n = 1500
@@ -267,7 +265,7 @@ func checkAll(t *testing.T, name string, v View, keys [][]byte) {
 	require.Equal(t, len(keys)/2-len(keys)/3, n, name)
 }
 
-// A small transaction costs a few allocations, and reading none.
+// A small transaction needs few allocations, and reads need none.
 func TestAllocations(t *testing.T) {
 	keys := tableRows(4)
 	value := make([]byte, 100)
@@ -287,13 +285,13 @@ func TestAllocations(t *testing.T) {
 	}))
 }
 
-// FuzzBuffer plays bytes as writes, savepoints and rollbacks to a buffer and to a map.
+// FuzzBuffer interprets bytes as writes, savepoints and rollbacks, and compares a buffer with a map.
 func FuzzBuffer(f *testing.F) {
 	f.Add([]byte("\x00ab\x01cd\x03\x02ab\x04\x05\x00bc"))
 	f.Add(bytes.Repeat([]byte{0, 3, 7, 0, 2, 9, 6, 40}, 20))
 	f.Fuzz(func(t *testing.T, script []byte) {
 		limits := Limits{Key: 300, Entry: 400, Total: 100_000}
-		p := &pair{Buffer: new(Buffer), model: model{limits: limits, now: map[string]modelEntry{}}}
+		p := &modelledBuffer{Buffer: new(Buffer), model: model{limits: limits, entries: map[string]modelEntry{}}}
 		p.Reset(&limits)
 		next := func() byte {
 			if len(script) == 0 {
@@ -318,9 +316,9 @@ func FuzzBuffer(f *testing.F) {
 			case 4:
 				p.doSavepoint(nil)
 			case 5:
-				if len(p.marks) > 0 {
-					i := int(next()) % len(p.marks)
-					require.Equal(t, p.rollback(i), p.RollbackTo(p.marks[i].mark))
+				if len(p.savepoints) > 0 {
+					i := int(next()) % len(p.savepoints)
+					require.Equal(t, p.rollback(i), p.RollbackTo(p.savepoints[i].savepoint))
 				}
 			case 6:
 				k := name()
@@ -339,8 +337,8 @@ func FuzzBuffer(f *testing.F) {
 	})
 }
 
-// The limit of a transaction bounds its memory, also when values are written over.
-func TestOverwrittenValuesAreGivenBack(t *testing.T) {
+// A transaction's size limit bounds its memory, even when values are overwritten.
+func TestOverwrittenValuesAreFreed(t *testing.T) {
 	const total, value = 1 << 20, 64 << 10
 	var b Buffer
 	b.Reset(&Limits{Total: total})
@@ -350,21 +348,21 @@ func TestOverwrittenValuesAreGivenBack(t *testing.T) {
 		}
 		return n
 	}
-	most := 0
+	limit := 0
 	for i := range 1000 {
 		require.Equal(t, Accepted, b.Put([]byte{byte('a' + i%10)}, bytes.Repeat([]byte{byte(i)}, value)))
-		most = max(most, held())
+		limit = max(limit, held())
 	}
-	require.LessOrEqual(t, most, 2*total+2*defaultSlack)
+	require.LessOrEqual(t, limit, 2*total+2*defaultSlack)
 	for i := range 10 {
 		got, _ := b.Get([]byte{byte('a' + i)})
 		require.Equal(t, bytes.Repeat([]byte{byte(990 + i)}, value), got)
 	}
 }
 
-// What is written and rolled back costs the same however often that is done: entries move
-// once for about as many bytes as they have.
-func TestRollbacksMoveFewEntries(t *testing.T) {
+// Repeated writes and rollbacks have a constant amortized cost: the buffer is compacted about once for each time that
+// its own size has been written.
+func TestRollbacksRarelyCompact(t *testing.T) {
 	const rows, tries = 1000, 20_000
 	value := make([]byte, 100)
 	for name, once := range map[string]bool{"a savepoint for each try": false, "one savepoint": true} {
@@ -393,15 +391,15 @@ func TestRollbacksMoveFewEntries(t *testing.T) {
 				}
 				require.LessOrEqual(t, moves, 3*tries/rows)
 				require.LessOrEqual(t, chunks, 4*tries/rows)
-				unused, most := b.unused()
-				require.LessOrEqual(t, unused, most)
+				unused, limit := b.garbage()
+				require.LessOrEqual(t, unused, limit)
 			})
 		}
 	}
 }
 
-// TestTake: what was taken stays as it is, whatever the buffer is used for afterwards.
-func TestTake(t *testing.T) {
+// Later use of a buffer does not affect the contents that Take returned.
+func TestTakeDetachesContents(t *testing.T) {
 	var b Buffer
 	require.Zero(t, (&b).Take())
 	require.Equal(t, Accepted, b.Put(key("a"), key("1")))

@@ -12,12 +12,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// model is a buffer as a child would write it: a map that is copied whole for
-// every savepoint and view.
+// model is the reference implementation: a map that is copied for every savepoint and view.
 type model struct {
-	limits Limits
-	now    map[string]modelEntry
-	marks  []modelMark
+	limits     Limits
+	entries    map[string]modelEntry
+	savepoints []modelSavepoint
 }
 
 type modelEntry struct {
@@ -26,10 +25,10 @@ type modelEntry struct {
 	inserted bool
 }
 
-type modelMark struct {
-	mark  Savepoint
-	state map[string]modelEntry
-	gone  bool
+type modelSavepoint struct {
+	savepoint   Savepoint
+	state       map[string]modelEntry
+	invalidated bool
 }
 
 type modelView struct {
@@ -39,7 +38,7 @@ type modelView struct {
 
 func (m *model) size() int {
 	n := 0
-	for k, e := range m.now {
+	for k, e := range m.entries {
 		n += len(k) + len(e.value)
 	}
 	return n
@@ -56,7 +55,7 @@ func (m *model) put(key, value string, deleted, inserted bool) Refusal {
 	case len(key)+len(value) > m.limits.Entry:
 		return EntryTooLarge
 	}
-	old, found := m.now[key]
+	old, found := m.entries[key]
 	if found && inserted && !old.deleted {
 		return KeyExists
 	}
@@ -69,23 +68,23 @@ func (m *model) put(key, value string, deleted, inserted bool) Refusal {
 	if after > m.limits.Total && after > before {
 		return TxnTooLarge
 	}
-	m.now[key] = next
+	m.entries[key] = next
 	return Accepted
 }
 
 func (m *model) rollback(i int) Refusal {
-	if m.marks[i].gone {
+	if m.savepoints[i].invalidated {
 		return SavepointGone
 	}
-	for j := i + 1; j < len(m.marks); j++ {
-		m.marks[j].gone = true
+	for j := i + 1; j < len(m.savepoints); j++ {
+		m.savepoints[j].invalidated = true
 	}
-	m.now = maps.Clone(m.marks[i].state)
+	m.entries = maps.Clone(m.savepoints[i].state)
 	return Accepted
 }
 
-// walk lists the entries of a range in the order of the direction.
-func walk(state map[string]modelEntry, rng ports.KeyRange, down bool) []string {
+// keysInRange returns the keys of a range in iteration order.
+func keysInRange(state map[string]modelEntry, rng ports.KeyRange, down bool) []string {
 	var keys []string
 	for k := range state {
 		if rng.Contains([]byte(k)) {
@@ -99,8 +98,8 @@ func walk(state map[string]modelEntry, rng ports.KeyRange, down bool) []string {
 	return keys
 }
 
-func checkWalk(t require.TestingT, c Cursor, state map[string]modelEntry, rng ports.KeyRange, down bool) {
-	for _, k := range walk(state, rng, down) {
+func checkCursor(t require.TestingT, c Cursor, state map[string]modelEntry, rng ports.KeyRange, down bool) {
+	for _, k := range keysInRange(state, rng, down) {
 		require.True(t, c.Valid())
 		require.Equal(t, k, string(c.Key()))
 		e := state[k]
@@ -115,20 +114,20 @@ func checkWalk(t require.TestingT, c Cursor, state map[string]modelEntry, rng po
 
 func checkView(t require.TestingT, v *modelView, rng ports.KeyRange) {
 	require.Equal(t, len(v.state), v.view.Len())
-	m := model{now: v.state}
+	m := model{entries: v.state}
 	require.Equal(t, m.size(), v.view.Size())
-	checkWalk(t, v.view.Ascend(rng), v.state, rng, false)
-	checkWalk(t, v.view.Descend(rng), v.state, rng, true)
+	checkCursor(t, v.view.Ascend(rng), v.state, rng, false)
+	checkCursor(t, v.view.Descend(rng), v.state, rng, true)
 }
 
-// checkOverlay walks over a view on top of a snapshot that is fed page by page.
+// checkOverlay checks an overlay of a view on a snapshot that is fed page by page.
 func checkOverlay(t require.TestingT, v *modelView, snapshot map[string]string, rng ports.KeyRange, down bool,
 	page int) {
 	merged := map[string]modelEntry{}
 	for k, value := range snapshot {
 		merged[k] = modelEntry{value: value}
 	}
-	below := walk(merged, rng, down)
+	below := keysInRange(merged, rng, down)
 	for k, e := range v.state {
 		merged[k] = e
 		if e.deleted {
@@ -162,12 +161,11 @@ func checkOverlay(t require.TestingT, v *modelView, snapshot map[string]string, 
 		require.Equal(t, written, o.FromView())
 		got = append(got, string(kv.Key))
 	}
-	require.Equal(t, walk(merged, rng, down), got)
+	require.Equal(t, keysInRange(merged, rng, down), got)
 }
 
 var (
-	// Keys are drawn so that prefixes of many lengths and both ends of the byte
-	// range occur, and so that collisions are frequent.
+	// The generated keys have prefixes of many lengths, include the bytes 0x00 and 0xff, and often collide.
 	genPrefix = rapid.SampledFrom([]string{
 		"", "", "t", "table_1_row_", "table_2_row_", "\x00\x00\x00\x00\x00\x00\x00\x00\x00", "\xff\xff",
 	})
@@ -183,26 +181,26 @@ var (
 	})
 )
 
-// pair is a buffer with the model that it must agree with.
-type pair struct {
+// modelledBuffer is a buffer together with the model that it must match.
+type modelledBuffer struct {
 	*Buffer
 	model
 	views []modelView
 }
 
-func TestBufferAgainstMap(t *testing.T) {
+func TestBufferMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limits := Limits{Key: 18, Entry: 24, Total: rapid.SampledFrom([]int{300, 1 << 20}).Draw(t, "total")}
-		p := &pair{Buffer: new(Buffer), model: model{limits: limits, now: map[string]modelEntry{}}}
-		p.fill()
+		p := &modelledBuffer{Buffer: new(Buffer), model: model{limits: limits, entries: map[string]modelEntry{}}}
+		p.ensureData()
 		p.slack = rapid.SampledFrom([]int{0, 1, 500}).Draw(t, "slack")
 		p.Reset(&limits)
 		t.Repeat(map[string]func(*rapid.T){
 			"put": p.doPut, "run": p.doRun, "insert": p.doInsert, "delete": p.doDelete, "get": p.doGet,
 			"savepoint": p.doSavepoint, "rollback": p.doRollback, "reset": p.doReset,
-			"view": p.doView, "look": p.doLook, "overlay": p.doOverlay,
+			"view": p.doView, "look": p.doCheckView, "overlay": p.doOverlay,
 			"": func(t *rapid.T) {
-				require.Equal(t, len(p.now), p.Len())
+				require.Equal(t, len(p.entries), p.Len())
 				require.Equal(t, p.model.size(), p.Size())
 			},
 		})
@@ -213,13 +211,13 @@ func TestBufferAgainstMap(t *testing.T) {
 	})
 }
 
-func (p *pair) doPut(t *rapid.T) {
+func (p *modelledBuffer) doPut(t *rapid.T) {
 	key, value := genKey.Draw(t, "key"), genValue.Draw(t, "value")
 	require.Equal(t, p.put(key, value, false, false), p.Put([]byte(key), []byte(value)))
 }
 
-// doRun fills nodes, in order or against it.
-func (p *pair) doRun(t *rapid.T) {
+// doRun puts a run of keys in ascending, descending or strided order, to fill nodes.
+func (p *modelledBuffer) doRun(t *rapid.T) {
 	prefix := genKey.Draw(t, "prefix")
 	step := rapid.SampledFrom([]int{1, -1, 7}).Draw(t, "step")
 	for i := range rapid.IntRange(1, 150).Draw(t, "n") {
@@ -228,54 +226,54 @@ func (p *pair) doRun(t *rapid.T) {
 	}
 }
 
-func (p *pair) doInsert(t *rapid.T) {
+func (p *modelledBuffer) doInsert(t *rapid.T) {
 	key, value := genKey.Draw(t, "key"), genValue.Draw(t, "value")
 	require.Equal(t, p.put(key, value, false, true), p.Insert([]byte(key), []byte(value)))
 }
 
-func (p *pair) doDelete(t *rapid.T) {
+func (p *modelledBuffer) doDelete(t *rapid.T) {
 	key := genKey.Draw(t, "key")
 	require.Equal(t, p.put(key, "", true, false), p.Delete([]byte(key)))
 }
 
-func (p *pair) doGet(t *rapid.T) {
+func (p *modelledBuffer) doGet(t *rapid.T) {
 	key := genKey.Draw(t, "key")
 	value, state := p.Get([]byte(key))
-	e, found := p.now[key]
+	e, found := p.entries[key]
 	require.Equal(t, e.value, string(value))
 	require.Equal(t, found && !e.deleted, state == Present)
 	require.Equal(t, found && e.deleted, state == Deleted)
 	require.Equal(t, state == Present, value != nil)
 }
 
-func (p *pair) doSavepoint(*rapid.T) {
-	p.marks = append(p.marks, modelMark{p.Savepoint(), maps.Clone(p.now), false})
+func (p *modelledBuffer) doSavepoint(*rapid.T) {
+	p.savepoints = append(p.savepoints, modelSavepoint{p.Savepoint(), maps.Clone(p.entries), false})
 }
 
-func (p *pair) doRollback(t *rapid.T) {
-	if len(p.marks) == 0 {
+func (p *modelledBuffer) doRollback(t *rapid.T) {
+	if len(p.savepoints) == 0 {
 		return
 	}
-	i := rapid.IntRange(0, len(p.marks)-1).Draw(t, "mark")
-	require.Equal(t, p.rollback(i), p.RollbackTo(p.marks[i].mark))
+	i := rapid.IntRange(0, len(p.savepoints)-1).Draw(t, "mark")
+	require.Equal(t, p.rollback(i), p.RollbackTo(p.savepoints[i].savepoint))
 }
 
-func (p *pair) doReset(t *rapid.T) {
+func (p *modelledBuffer) doReset(t *rapid.T) {
 	if rapid.IntRange(0, 9).Draw(t, "really") > 0 {
 		return
 	}
 	p.Reset(&p.model.limits)
-	p.now = map[string]modelEntry{}
-	for i := range p.marks {
-		p.marks[i].gone = true
+	p.entries = map[string]modelEntry{}
+	for i := range p.savepoints {
+		p.savepoints[i].invalidated = true
 	}
 }
 
-func (p *pair) doView(*rapid.T) {
-	p.views = append(p.views, modelView{p.View(), maps.Clone(p.now)})
+func (p *modelledBuffer) doView(*rapid.T) {
+	p.views = append(p.views, modelView{p.View(), maps.Clone(p.entries)})
 }
 
-func (p *pair) doLook(t *rapid.T) {
+func (p *modelledBuffer) doCheckView(t *rapid.T) {
 	if len(p.views) == 0 {
 		return
 	}
@@ -283,9 +281,9 @@ func (p *pair) doLook(t *rapid.T) {
 	checkView(t, v, genRange.Draw(t, "range"))
 }
 
-func (p *pair) doOverlay(t *rapid.T) {
+func (p *modelledBuffer) doOverlay(t *rapid.T) {
 	snapshot := rapid.MapOfN(genKey, rapid.Just("below"), 0, 20).Draw(t, "snapshot")
-	v := modelView{p.View(), p.now}
+	v := modelView{p.View(), p.entries}
 	checkOverlay(t, &v, snapshot, genRange.Draw(t, "range"), rapid.Bool().Draw(t, "down"),
 		rapid.IntRange(1, 5).Draw(t, "page"))
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Want says what an [Overlay] has or needs.
+// Want is the status that [Overlay.Next] returns.
 type Want uint8
 
-// The answers of [Overlay.Next].
+// The results of [Overlay.Next].
 const (
 	// WantNothing: a pair is returned.
 	WantNothing Want = iota
@@ -19,42 +19,37 @@ const (
 	WantEnd
 )
 
-// Overlay is the ordered union of a view and a snapshot that is read page by
-// page. Where both have a key the view wins, and its tombstones hide. Not safe for
-// concurrent use.
+// Overlay merges a view with a snapshot that is read page by page, in key order. The view's entries take precedence,
+// and its tombstones hide the snapshot's pairs. An Overlay is not safe for concurrent use.
 type Overlay struct {
 	cursor Cursor
 	page   []ports.KV
 	at     int
-	// more says that pages follow the present one.
+	// more is true if more pages follow the current one.
 	more bool
-	// fromView says where the pair came from that Next returned last.
+	// fromView is true if the last pair that Next returned came from the view.
 	fromView bool
 }
 
-// InitAscending begins at the start of a range of the view. The first Next wants a
-// page.
+// InitAscending positions the overlay at the start of a range of the view. The first Next returns WantPage.
 func (o *Overlay) InitAscending(v *View, rng ports.KeyRange) {
 	*o = Overlay{cursor: v.Ascend(rng), more: true}
 }
 
-// InitDescending begins at the end of a range of the view. The first Next wants a
-// page.
+// InitDescending positions the overlay at the end of a range of the view. The first Next returns WantPage.
 func (o *Overlay) InitDescending(v *View, rng ports.KeyRange) {
 	*o = Overlay{cursor: v.Descend(rng), more: true}
 }
 
-// Feed gives the next page of the snapshot: pairs of the same range in the same
-// direction. The page is borrowed until another one is wanted; it may be empty.
-// With more false it was the last.
+// Feed supplies the snapshot's next page, which must be from the same range and in the same direction. The page may be
+// empty, and is borrowed until Next returns WantPage again. more is false for the last page.
 func (o *Overlay) Feed(page []ports.KV, more bool) { o.page, o.at, o.more = page, 0, more }
 
-// Next returns the next pair, or what is needed before there is one. The pair is
-// borrowed from the page or from the view.
+// Next returns the next pair, or a status that says why there is none. The pair is borrowed from the page or the view.
 func (o *Overlay) Next() (ports.KV, Want) {
 	for {
 		if o.at == len(o.page) && o.more {
-			// What the next page holds may come before the view's next entry.
+			// The next page may contain keys before the view's next entry.
 			return ports.KV{}, WantPage
 		}
 		order := o.order()
@@ -79,8 +74,8 @@ func (o *Overlay) Next() (ports.KV, Want) {
 	}
 }
 
-// Rest returns the pairs of the page that are left, if the view has no entry that could come
-// between them or hide one, and moves past them. They are borrowed as the page is.
+// Rest consumes and returns the remaining pairs of the page if the view has no more entries; otherwise it returns nil.
+// The pairs are borrowed from the page.
 func (o *Overlay) Rest() []ports.KV {
 	if o.cursor.Valid() {
 		return nil
@@ -90,11 +85,11 @@ func (o *Overlay) Rest() []ports.KV {
 	return rest
 }
 
-// Hidden returns how many tombstones the view has before its next n other entries, at
-// most most. Each of them may hide a pair of the pages to come.
-func (o *Overlay) Hidden(n, most int) int {
+// Hidden counts the view's tombstones before its next n values, up to limit. Each tombstone may hide a pair of a later
+// page.
+func (o *Overlay) Hidden(n, limit int) int {
 	hidden := 0
-	for c := o.cursor; c.Valid() && n > 0 && hidden < most; c.Next() {
+	for c := o.cursor; c.Valid() && n > 0 && hidden < limit; c.Next() {
 		if c.Deleted() {
 			hidden++
 		} else {
@@ -104,8 +99,7 @@ func (o *Overlay) Hidden(n, most int) int {
 	return hidden
 }
 
-// FromView reports whether the pair that Next returned last is the view's, not the
-// page's.
+// FromView reports whether the last pair that Next returned came from the view instead of a page.
 func (o *Overlay) FromView() bool { return o.fromView }
 
 // order compares the snapshot's next pair with the view's next entry in the
@@ -116,7 +110,7 @@ func (o *Overlay) order() int {
 	switch {
 	case pair && entry:
 		order := bytes.Compare(o.page[o.at].Key, o.cursor.Key())
-		if o.cursor.down {
+		if o.cursor.descending {
 			return -order
 		}
 		return order

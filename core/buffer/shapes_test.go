@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Key sets whose shape is hard on one kind of ordered tree or another.
+// shapesOfKeys returns key sets that are difficult for various kinds of ordered trees.
 func shapesOfKeys() map[string][]string {
 	shapes := map[string][]string{
 		"prefixes of each other": {"a", "aa", "aaa", "aaaa"},
@@ -48,9 +48,9 @@ func shapesOfKeys() map[string][]string {
 	return shapes
 }
 
-// TestShapes: keys of every shape are found, their neighbours are not, and ranges
-// with every kind of bound yield them in order, both ways.
-func TestShapes(t *testing.T) {
+// For every key set, Get finds the keys and not their neighbours, and cursors with all kinds of bounds return them in
+// order in both directions.
+func TestAllKeyShapesAreFoundInOrder(t *testing.T) {
 	for name, keys := range shapesOfKeys() {
 		t.Run(name, func(t *testing.T) {
 			var b Buffer
@@ -73,8 +73,8 @@ func TestShapes(t *testing.T) {
 						{Start: []byte(keys[i]), End: []byte(keys[j])}, {Start: []byte(keys[i] + "\x00"), End: []byte(keys[j])},
 						{Start: []byte(keys[i]), End: []byte(keys[i] + "\x00")}, {End: []byte(keys[j])}, {Start: []byte(keys[j])},
 					} {
-						checkWalk(t, view.Ascend(rng), state, rng, false)
-						checkWalk(t, view.Descend(rng), state, rng, true)
+						checkCursor(t, view.Ascend(rng), state, rng, false)
+						checkCursor(t, view.Descend(rng), state, rng, true)
 					}
 				}
 			}
@@ -82,8 +82,7 @@ func TestShapes(t *testing.T) {
 	}
 }
 
-// checkNeighbours looks for keys that differ from one that is there only in a byte, or
-// in length.
+// checkNeighbours looks up keys that differ from an existing key in one byte or in length.
 func checkNeighbours(t *testing.T, b *Buffer, state map[string]modelEntry, key string) {
 	t.Helper()
 	for i := 0; i < len(key); i += max(1, len(key)/8) {
@@ -97,8 +96,8 @@ func checkNeighbours(t *testing.T, b *Buffer, state map[string]modelEntry, key s
 	}
 }
 
-// TestEmpty: a buffer without writes finds nothing, allocates nothing, and has nothing to walk over.
-func TestEmpty(t *testing.T) {
+// An empty buffer has no entries and allocates nothing.
+func TestEmptyBufferAllocatesNothing(t *testing.T) {
 	require.Zero(t, testing.AllocsPerRun(10, func() {
 		var b Buffer
 		_, found := b.Get([]byte("k"))
@@ -113,8 +112,7 @@ func TestEmpty(t *testing.T) {
 	require.Equal(t, Accepted, b.Put(make([]byte, MaxKeySize), make([]byte, MaxKeySize+1)))
 }
 
-// TestManyKeys writes as many keys as no drawn history has, deletes some and writes
-// others again.
+// TestManyKeys writes more keys than the property tests do, deletes some and overwrites the others.
 func TestManyKeys(t *testing.T) {
 	const n = 50_000
 	rnd := rand.New(rand.NewPCG(1, 2))
@@ -147,8 +145,7 @@ func randomKey(rnd *rand.Rand) string {
 	return string(key)
 }
 
-// TestDeepSavepoints nests a hundred savepoints, some of which are rolled back on the
-// way down and some on the way up.
+// TestDeepSavepoints nests a hundred savepoints, and rolls back to some while creating them and to others afterwards.
 func TestDeepSavepoints(t *testing.T) {
 	const depth = 100
 	rnd := rand.New(rand.NewPCG(1, 3))

@@ -5,82 +5,79 @@ import (
 	"encoding/binary"
 )
 
-// The tree is a B+tree over an arena, made for many keys with long common
-// prefixes. Each node keeps, beside the refs of its keys, the eight bytes of each
-// key that follow the prefix which all keys in the node's range share (the head),
-// so that a search compares integers in one array and reads a key only where
-// heads are equal.
+// The tree is a B+tree over an arena, optimized for many keys with long common prefixes. For each key, a node stores
+// its entryRef and its head: the eight bytes after the prefix shared by all keys in the node's range. A search compares
+// heads as integers in one array, and reads a key only if the heads are equal.
 //
-//	root      heads  ▸ kids                  separators: the smallest key right of them
+//	root      heads  ▸ children              separators: the smallest key right of them
 //	            │
 //	leaves    heads, refs ──▶ arena: key, value, flags
 //
-// The shared prefix follows from the two separators around a node, so it need not
-// be checked on the way down. Nodes at the left and right edges have one separator
-// or none; all that their keys share is what all keys of the tree share (common).
+// A node's shared prefix follows from the two separators around it, so a search need not check it on the way down.
+// Nodes on the left and right edges lack a separator, so their prefix is the prefix of the whole tree (tree.common).
 //
-// Nodes are copied before they are changed when they belong to an older epoch:
-// a view or a savepoint is the root of its time. Nothing is ever removed.
+// Nodes are copy-on-write: a node from an older epoch is copied before it is changed. A view or a savepoint is
+// therefore just an old root. Keys are never removed.
 
-// fan is the number of keys in a full node. The first node of a tree has room for firstFan, which is enough for most
-// transactions, and is replaced when it is full.
+// nodeCap is the number of keys in a full node. A tree's first node has room for only firstNodeCap keys, which is
+// enough for most transactions, and is replaced when it is full.
 const (
-	fan      = 32
-	firstFan = 4
+	nodeCap      = 32
+	firstNodeCap = 4
 )
 
-// distinctBits is the number of leading bits that the heads of a new node must not all have in common: with more, they
-// distinguish too few keys and are computed anew, which reads every key.
+// distinctBits is the threshold for recomputing the heads of a split node. If all heads share this many leading bits,
+// they distinguish too few keys. Recomputing reads every key of the node.
 const distinctBits = 32
 
-// maxDepth is a height that no tree reaches: but for the edges, nodes are at least
-// half full, so 10 levels are more than 2³⁷ keys.
+// maxDepth is an upper bound on the tree's height. Nodes other than those on the edges are at least half full, so 10
+// levels hold more than 2³⁷ keys.
 const maxDepth = 10
 
 type node struct {
-	// kids has one more child than there are keys; nil in leaves.
-	kids *[fan + 1]*node
-	// epoch is the tree's when the node was made.
+	// children has one more element in use than the node has keys. It is nil in leaves.
+	children *[nodeCap + 1]*node
+	// epoch is the tree's epoch when the node was created.
 	epoch uint64
-	// skip is the length of the prefix that all keys in the node's range share.
-	skip int
-	n    int
-	// heads and refs lie behind the node, in the same allocation. Their length is the room for keys.
+	// prefixLen is the length of the prefix shared by all keys in the node's range.
+	prefixLen int
+	n         int
+	// heads and refs share the node's allocation. Their length is the node's capacity.
 	heads []uint64
-	refs  []ref
+	refs  []entryRef
 }
 
-// newNode returns an empty node with room for fan or firstFan keys.
-func newNode(room int, epoch uint64, skip int) *node {
+// newNode returns an empty node. capacity must be nodeCap or firstNodeCap.
+func newNode(capacity int, epoch uint64, prefixLen int) *node {
 	var n *node
-	if room == firstFan {
+	if capacity == firstNodeCap {
 		m := new(struct {
 			node
-			heads [firstFan]uint64
-			refs  [firstFan]ref
+			heads [firstNodeCap]uint64
+			refs  [firstNodeCap]entryRef
 		})
 		n, m.node.heads, m.node.refs = &m.node, m.heads[:], m.refs[:]
 	} else {
 		m := new(struct {
 			node
-			heads [fan]uint64
-			refs  [fan]ref
+			heads [nodeCap]uint64
+			refs  [nodeCap]entryRef
 		})
 		n, m.node.heads, m.node.refs = &m.node, m.heads[:], m.refs[:]
 	}
-	n.epoch, n.skip = epoch, skip
+	n.epoch, n.prefixLen = epoch, prefixLen
 	return n
 }
 
 // clone returns a copy of the node for an epoch.
-func (n *node) clone(room int, epoch uint64) *node {
-	c := newNode(room, epoch, n.skip)
+func (n *node) clone(capacity int, epoch uint64) *node {
+	c := newNode(capacity, epoch, n.prefixLen)
 	c.n = n.n
 	copy(c.heads, n.heads[:n.n])
 	copy(c.refs, n.refs[:n.n])
-	if n.kids != nil {
-		kids := *n.kids
-		c.kids = &kids
+	if n.children != nil {
+		children := *n.children
+		c.children = &children
 	}
 	return c
 }
@@ -91,35 +88,33 @@ type tree struct {
 	epoch  uint64
 }
 
-// step is one node on the way down with the child taken, or the place in a leaf.
-type step struct {
+// pathStep is one level of a search path: a node, and the index of the child taken or of the entry in a leaf.
+type pathStep struct {
 	node *node
 	at   int
 }
 
-// spot is the place of a key: the way down, and in the leaf the first key that is
-// not smaller.
-type spot struct {
-	path  [maxDepth]step
+// position is the result of a search: the path from the root to the first entry that is not less than the key.
+type position struct {
+	path  [maxDepth]pathStep
 	depth int
 	found bool
-	ref   ref
+	ref   entryRef
 }
 
-// head returns the eight bytes of a key behind the skipped ones, zero-padded.
-func head(key []byte, skip int) uint64 {
-	if len(key) >= skip+8 {
-		return binary.BigEndian.Uint64(key[skip:])
+// head returns the eight bytes of key after the first prefixLen bytes, padded with zeros.
+func head(key []byte, prefixLen int) uint64 {
+	if len(key) >= prefixLen+8 {
+		return binary.BigEndian.Uint64(key[prefixLen:])
 	}
 	var b [8]byte
-	copy(b[:], key[min(skip, len(key)):])
+	copy(b[:], key[min(prefixLen, len(key)):])
 	return binary.BigEndian.Uint64(b[:])
 }
 
-// search returns the place of the first key that is not smaller, and whether it
-// is equal.
+// search returns the index of the first key that is not less than key, and whether it is equal.
 func (n *node) search(a *arena, key []byte) (int, bool) {
-	h := head(key, n.skip)
+	h := head(key, n.prefixLen)
 	heads, lo, rest := n.heads, 0, n.n
 	for rest > 0 {
 		half := rest >> 1
@@ -133,7 +128,7 @@ func (n *node) search(a *arena, key []byte) (int, bool) {
 	if lo == n.n || heads[lo] != h {
 		return lo, false
 	}
-	switch order := bytes.Compare(a.key(n.refs[lo])[n.skip:], key[n.skip:]); {
+	switch order := bytes.Compare(a.key(n.refs[lo])[n.prefixLen:], key[n.prefixLen:]); {
 	case order == 0:
 		return lo, true
 	case order > 0:
@@ -142,14 +137,14 @@ func (n *node) search(a *arena, key []byte) (int, bool) {
 	return n.searchKeys(a, key, h, lo+1)
 }
 
-// searchKeys goes on from a place where the heads may still be equal but the keys are
-// not: those before are smaller.
+// searchKeys continues a search from index lo, comparing full keys where the heads equal h. All keys before lo are less
+// than key.
 func (n *node) searchKeys(a *arena, key []byte, h uint64, lo int) (int, bool) {
 	for hi := n.n; lo < hi; {
 		m := int(uint(lo+hi) >> 1)
 		order := 1
 		if n.heads[m] == h {
-			order = bytes.Compare(a.key(n.refs[m])[n.skip:], key[n.skip:])
+			order = bytes.Compare(a.key(n.refs[m])[n.prefixLen:], key[n.prefixLen:])
 		}
 		switch {
 		case order == 0:
@@ -163,7 +158,7 @@ func (n *node) searchKeys(a *arena, key []byte, h uint64, lo int) (int, bool) {
 	return lo, false
 }
 
-// child returns which child's range holds the key.
+// child returns the index of the child whose range contains key.
 func (n *node) child(a *arena, key []byte) int {
 	at, equal := n.search(a, key)
 	if equal {
@@ -172,13 +167,13 @@ func (n *node) child(a *arena, key []byte) int {
 	return at
 }
 
-func (t *tree) get(a *arena, key []byte) (ref, bool) {
+func (t *tree) get(a *arena, key []byte) (entryRef, bool) {
 	n := t.root
 	if n == nil || !bytes.HasPrefix(key, t.common) {
 		return 0, false
 	}
-	for n.kids != nil {
-		n = n.kids[n.child(a, key)]
+	for n.children != nil {
+		n = n.children[n.child(a, key)]
 	}
 	at, found := n.search(a, key)
 	if !found {
@@ -187,32 +182,32 @@ func (t *tree) get(a *arena, key []byte) (ref, bool) {
 	return n.refs[at], true
 }
 
-// seek finds the place of a key that is about to be put: the tree's common prefix
-// is shortened to what the key shares.
-func (t *tree) seek(a *arena, key []byte, s *spot) {
+// seek finds the position of a key that is about to be put. It first shortens the tree's common prefix if the key does
+// not have it.
+func (t *tree) seek(a *arena, key []byte, s *position) {
 	if t.root == nil {
 		return
 	}
 	if !bytes.HasPrefix(key, t.common) {
-		t.shorten(a, shared(key, t.common))
+		t.shortenPrefix(a, commonPrefixLen(key, t.common))
 	}
 	n := t.root
-	for n.kids != nil {
+	for n.children != nil {
 		at := n.child(a, key)
-		s.path[s.depth] = step{n, at}
+		s.path[s.depth] = pathStep{n, at}
 		s.depth++
-		n = n.kids[at]
+		n = n.children[at]
 	}
 	at, found := n.search(a, key)
-	s.path[s.depth] = step{n, at}
+	s.path[s.depth] = pathStep{n, at}
 	s.depth++
 	if found {
 		s.found, s.ref = true, n.refs[at]
 	}
 }
 
-// shared returns the length of the longest common prefix.
-func shared(a, b []byte) int {
+// commonPrefixLen returns the length of the longest common prefix.
+func commonPrefixLen(a, b []byte) int {
 	n := min(len(a), len(b))
 	for i := range n {
 		if a[i] != b[i] {
@@ -222,100 +217,98 @@ func shared(a, b []byte) int {
 	return n
 }
 
-// shorten makes all keys of the tree share n bytes only: the nodes at the edges
-// get new heads.
-func (t *tree) shorten(a *arena, n int) {
+// shortenPrefix truncates the tree's common prefix to n bytes, and recomputes the heads of the nodes on both edges.
+func (t *tree) shortenPrefix(a *arena, n int) {
 	t.common = t.common[:n:n]
-	t.root = t.own(t.root)
-	t.root.rehead(a, n)
-	for left := t.root; left.kids != nil; left = left.kids[0] {
-		left.kids[0] = t.own(left.kids[0])
-		left.kids[0].rehead(a, n)
+	t.root = t.mutable(t.root)
+	t.root.recomputeHeads(a, n)
+	for left := t.root; left.children != nil; left = left.children[0] {
+		left.children[0] = t.mutable(left.children[0])
+		left.children[0].recomputeHeads(a, n)
 	}
-	for right := t.root; right.kids != nil; right = right.kids[right.n] {
-		right.kids[right.n] = t.own(right.kids[right.n])
-		right.kids[right.n].rehead(a, n)
+	for right := t.root; right.children != nil; right = right.children[right.n] {
+		right.children[right.n] = t.mutable(right.children[right.n])
+		right.children[right.n].recomputeHeads(a, n)
 	}
 }
 
-// rehead computes the heads behind another shared prefix.
-func (n *node) rehead(a *arena, skip int) {
-	n.skip = skip
+// recomputeHeads sets the node's prefix length and computes its heads again.
+func (n *node) recomputeHeads(a *arena, prefixLen int) {
+	n.prefixLen = prefixLen
 	for i := range n.n {
-		n.heads[i] = head(a.key(n.refs[i]), skip)
+		n.heads[i] = head(a.key(n.refs[i]), prefixLen)
 	}
 }
 
-// own returns the node if it belongs to the present epoch, else a copy that does.
-func (t *tree) own(n *node) *node {
+// mutable returns n if it belongs to the current epoch, and otherwise a copy that does.
+func (t *tree) mutable(n *node) *node {
 	if n.epoch == t.epoch {
 		return n
 	}
 	return n.clone(len(n.refs), t.epoch)
 }
 
-// freeze makes the present nodes immutable.
+// freeze makes all existing nodes immutable.
 func (t *tree) freeze() { t.epoch++ }
 
-// put stores an entry at the spot that seek found for its key.
-func (t *tree) put(a *arena, key []byte, r ref, s *spot) {
+// put stores an entry at the position that seek found for its key.
+func (t *tree) put(a *arena, key []byte, r entryRef, s *position) {
 	if t.root == nil {
 		t.common = a.key(r)
-		t.root = newNode(firstFan, t.epoch, len(t.common))
+		t.root = newNode(firstNodeCap, t.epoch, len(t.common))
 		t.root.n, t.root.refs[0] = 1, r
 		return
 	}
-	t.claim(s)
+	t.makePathMutable(s)
 	leaf := &s.path[s.depth-1]
 	if s.found {
 		leaf.node.refs[leaf.at] = r
 		return
 	}
 	switch leaf.node.n {
-	case fan:
+	case nodeCap:
 		t.makeRoom(a, s, r)
 		leaf = &s.path[s.depth-1]
-	case len(leaf.node.refs): // the first node, which is the root
-		t.root = leaf.node.clone(fan, t.epoch)
+	case len(leaf.node.refs): // the small first node, which is the root, is full
+		t.root = leaf.node.clone(nodeCap, t.epoch)
 		leaf.node = t.root
 	}
-	leaf.node.insert(leaf.at, head(key, leaf.node.skip), r)
+	leaf.node.insert(leaf.at, head(key, leaf.node.prefixLen), r)
 }
 
-// claim makes the nodes on the way down the tree's own.
-func (t *tree) claim(s *spot) {
-	t.root = t.own(t.root)
+// makePathMutable replaces the frozen nodes on the path with copies.
+func (t *tree) makePathMutable(s *position) {
+	t.root = t.mutable(t.root)
 	s.path[0].node = t.root
 	for i := 1; i < s.depth; i++ {
 		parent := s.path[i-1]
-		n := t.own(parent.node.kids[parent.at])
-		parent.node.kids[parent.at] = n
+		n := t.mutable(parent.node.children[parent.at])
+		parent.node.children[parent.at] = n
 		s.path[i].node = n
 	}
 }
 
 // insert puts a key into a node that is not full.
-func (n *node) insert(at int, head uint64, r ref) {
+func (n *node) insert(at int, head uint64, r entryRef) {
 	copy(n.heads[at+1:n.n+1], n.heads[at:n.n])
 	copy(n.refs[at+1:n.n+1], n.refs[at:n.n])
 	n.heads[at], n.refs[at] = head, r
 	n.n++
 }
 
-// makeRoom splits the full nodes at the lower end of the path, the upper ones
-// first, so that a split node's parent always has room for the separator. r is
-// the entry for which room is made.
-func (t *tree) makeRoom(a *arena, s *spot, r ref) {
+// makeRoom splits the full nodes at the bottom of the path. It works top-down, so that each parent has room for the new
+// separator. r is the entry being inserted.
+func (t *tree) makeRoom(a *arena, s *position, r entryRef) {
 	top := s.depth - 1
-	for top > 0 && s.path[top-1].node.n == fan {
+	for top > 0 && s.path[top-1].node.n == nodeCap {
 		top--
 	}
 	if top == 0 {
 		old := t.root
-		t.root = newNode(fan, t.epoch, len(t.common))
-		t.root.kids = &[fan + 1]*node{old}
+		t.root = newNode(nodeCap, t.epoch, len(t.common))
+		t.root.children = &[nodeCap + 1]*node{old}
 		copy(s.path[1:], s.path[:s.depth])
-		s.path[0] = step{t.root, 0}
+		s.path[0] = pathStep{t.root, 0}
 		s.depth++
 		top = 1
 	}
@@ -324,73 +317,72 @@ func (t *tree) makeRoom(a *arena, s *spot, r ref) {
 	}
 }
 
-// split halves the full node at depth d of the path, and moves the path to the
-// half that the key belongs to. Where a run of keys is appended or prepended at
-// the edge of the tree, the node is left full instead.
-func (t *tree) split(a *arena, s *spot, d int, r ref) {
+// split halves the full node at depth d of the path, and moves the path to the half that the key belongs in. If the key
+// is appended or prepended at an edge of the tree, the split leaves a full node instead, so that sequential writes fill
+// nodes completely.
+func (t *tree) split(a *arena, s *position, d int, r entryRef) {
 	n, at := s.path[d].node, s.path[d].at
-	right := newNode(fan, t.epoch, n.skip)
+	right := newNode(nodeCap, t.epoch, n.prefixLen)
 	low, high, lowest, highest := s.fences(d)
-	m := fan / 2
-	var sep ref
-	if n.kids == nil {
+	m := nodeCap / 2
+	var sep entryRef
+	if n.children == nil {
 		switch {
-		case highest && at == fan:
-			m, sep = fan, r
+		case highest && at == nodeCap:
+			m, sep = nodeCap, r
 		case lowest && at == 0:
 			m = 0
 		}
-		if m < fan {
+		if m < nodeCap {
 			sep = n.refs[m]
 		}
 		right.n = copy(right.refs, n.refs[m:])
 		copy(right.heads, n.heads[m:])
 	} else {
 		switch {
-		case highest && at == fan:
-			m = fan - 1
+		case highest && at == nodeCap:
+			m = nodeCap - 1
 		case lowest && at == 0:
 			m = 0
 		}
 		sep = n.refs[m]
 		right.n = copy(right.refs, n.refs[m+1:])
 		copy(right.heads, n.heads[m+1:])
-		right.kids = new([fan + 1]*node)
-		copy(right.kids[:], n.kids[m+1:])
-		clear(n.kids[m+1:])
+		right.children = new([nodeCap + 1]*node)
+		copy(right.children[:], n.children[m+1:])
+		clear(n.children[m+1:])
 	}
 	n.n = m
 	if !lowest {
-		n.tighten(a, low, sep)
+		n.extendPrefix(a, low, sep)
 	}
 	if !highest {
-		right.tighten(a, sep, high)
+		right.extendPrefix(a, sep, high)
 	}
 
 	parent := &s.path[d-1]
-	parent.node.insertKid(parent.at, head(a.key(sep), parent.node.skip), sep, right)
-	if at > m || m == fan {
+	parent.node.insertChild(parent.at, head(a.key(sep), parent.node.prefixLen), sep, right)
+	if at > m || m == nodeCap {
 		parent.at++
-		if n.kids == nil {
+		if n.children == nil {
 			at -= m
 		} else {
 			at -= m + 1
 		}
-		s.path[d] = step{right, at}
+		s.path[d] = pathStep{right, at}
 	}
 }
 
-// insertKid puts a separator and the child to its right into a node that is not
-// full.
-func (n *node) insertKid(at int, head uint64, sep ref, kid *node) {
-	copy(n.kids[at+2:n.n+2], n.kids[at+1:n.n+1])
-	n.kids[at+1] = kid
+// insertChild puts a separator and the child to its right into a node that is not full.
+func (n *node) insertChild(at int, head uint64, sep entryRef, child *node) {
+	copy(n.children[at+2:n.n+2], n.children[at+1:n.n+1])
+	n.children[at+1] = child
 	n.insert(at, head, sep)
 }
 
-// fences returns the separators around the node at depth d of the path; at the
-// edges of the tree there are none.
-func (s *spot) fences(d int) (low, high ref, lowest, highest bool) {
+// fences returns the separators around the node at depth d of the path. lowest or highest is true if the node is on
+// that edge of the tree and has no such separator.
+func (s *position) fences(d int) (low, high entryRef, lowest, highest bool) {
 	lowest, highest = true, true
 	for i := d - 1; i >= 0 && (lowest || highest); i-- {
 		n, at := s.path[i].node, s.path[i].at
@@ -404,10 +396,10 @@ func (s *spot) fences(d int) (low, high ref, lowest, highest bool) {
 	return low, high, lowest, highest
 }
 
-// tighten computes the heads behind all that the keys between two separators share, if the present ones distinguish too
-// few keys.
-func (n *node) tighten(a *arena, low, high ref) {
+// extendPrefix recomputes the node's heads after the common prefix of the separators low and high, if the current heads
+// distinguish too few keys.
+func (n *node) extendPrefix(a *arena, low, high entryRef) {
 	if (n.heads[0]^n.heads[n.n-1])>>(64-distinctBits) == 0 {
-		n.rehead(a, shared(a.key(low), a.key(high)))
+		n.recomputeHeads(a, commonPrefixLen(a.key(low), a.key(high)))
 	}
 }

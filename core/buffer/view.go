@@ -6,8 +6,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// View is a buffer as it was at one moment, unmoved by whatever is written later.
-// Safe for concurrent use. The zero View is empty.
+// View is an immutable snapshot of a buffer. It is safe for concurrent use. The zero View is empty.
 type View struct {
 	root        *node
 	common      []byte
@@ -15,7 +14,7 @@ type View struct {
 	count, size int
 }
 
-// View returns the buffer as it is now.
+// View returns a snapshot of the buffer's current contents.
 func (b *Buffer) View() View {
 	if b.data == nil {
 		return View{}
@@ -39,144 +38,142 @@ func (v *View) Ascend(rng ports.KeyRange) (c Cursor) {
 	c.last = c.path[v.seek(rng.End, true, &c.path)]
 	c.last.at--
 	c.leafDepth = v.seek(rng.Start, false, &c.path)
-	c.enter()
+	c.enterLeaf()
 	return c
 }
 
 // Descend returns a cursor at the last entry of the range, for descending keys.
 func (v *View) Descend(rng ports.KeyRange) Cursor {
-	c := Cursor{arena: v.arena, down: true}
+	c := Cursor{arena: v.arena, descending: true}
 	if v.root == nil || rng.Empty() {
 		return c
 	}
-	var end [maxDepth]step
+	var end [maxDepth]pathStep
 	c.last = end[v.seek(rng.Start, false, &end)]
 	c.leafDepth = v.seek(rng.End, true, &c.path)
 	c.path[c.leafDepth].at--
-	c.enter()
+	c.enterLeaf()
 	return c
 }
 
-// seek fills in the way down to the first entry that is not smaller than the key,
-// and returns the leaf's depth; the place may be one past the leaf's entries. An
-// empty key is that end of the tree which beyond names.
-func (v *View) seek(key []byte, beyond bool, path *[maxDepth]step) int {
+// seek fills in the path to the first entry that is not less than key, and returns the leaf's depth. The index in the
+// leaf may be one past its last entry. An empty key means the end of the tree if toEnd is true, and the start
+// otherwise.
+func (v *View) seek(key []byte, toEnd bool, path *[maxDepth]pathStep) int {
 	inside := len(key) > 0 && bytes.HasPrefix(key, v.common)
 	if len(key) > 0 && !inside {
-		// The key lies on one side of the whole tree.
-		beyond = bytes.Compare(key, v.common) > 0
+		// The key lacks the common prefix, so it is less than or greater than all keys.
+		toEnd = bytes.Compare(key, v.common) > 0
 	}
 	n := v.root
 	for depth := 0; ; depth++ {
 		at := 0
 		switch {
-		case inside && n.kids != nil:
+		case inside && n.children != nil:
 			at = n.child(&v.arena, key)
 		case inside:
 			at, _ = n.search(&v.arena, key)
-		case beyond:
+		case toEnd:
 			at = n.n
 		}
-		path[depth] = step{n, at}
-		if n.kids == nil {
+		path[depth] = pathStep{n, at}
+		if n.children == nil {
 			return depth
 		}
-		n = n.kids[at]
+		n = n.children[at]
 	}
 }
 
-// Cursor walks over the entries of a view in one direction. Not safe for
-// concurrent use. It may be copied; copies walk on their own.
+// Cursor iterates over the entries of a view in one direction. It is not safe for concurrent use. A copy of a Cursor is
+// independent of the original.
 type Cursor struct {
-	arena arena
-	down  bool
-	path  [maxDepth]step
-	// leafDepth is the place of the leaf in the path.
+	arena      arena
+	descending bool
+	path       [maxDepth]pathStep
+	// leafDepth is the index of the leaf in path.
 	leafDepth int
-	// last is the place where the walk ends. It may lie before the first entry
-	// or behind the last one of its leaf; then no entry there is visited.
-	last step
-	// leaf and at are the present place, stop the last one that is visited in the
-	// leaf; the cursor is valid while leaf is set.
+	// last is the final position of the iteration. Its index may lie just outside its leaf, in which case no entry of that
+	// leaf is visited.
+	last pathStep
+	// leaf and at are the current position, and stop is the last index to visit in the leaf. The cursor is valid while
+	// leaf is not nil.
 	leaf     *node
 	at, stop int
 }
 
-// enter takes up the leaf at the end of the path, or the next one when the place
-// lies beyond its entries.
-func (c *Cursor) enter() {
+// enterLeaf makes the leaf at the end of the path current. It moves on to the next leaf if the position lies outside
+// the leaf's entries.
+func (c *Cursor) enterLeaf() {
 	for {
 		s := c.path[c.leafDepth]
 		c.leaf, c.at = s.node, s.at
 		switch {
 		case c.leaf == c.last.node:
 			c.stop = c.last.at
-		case c.down:
+		case c.descending:
 			c.stop = 0
 		default:
 			c.stop = c.leaf.n - 1
 		}
-		if c.down && c.at >= c.stop || !c.down && c.at <= c.stop {
+		if c.descending && c.at >= c.stop || !c.descending && c.at <= c.stop {
 			return
 		}
 		if c.leaf == c.last.node {
 			c.leaf = nil
 			return
 		}
-		c.turn()
+		c.advancePath()
 	}
 }
 
-// turn moves the path to the neighbouring leaf. There is one: the walk has not
-// come to its last leaf.
-func (c *Cursor) turn() {
+// advancePath moves the path to the adjacent leaf. The cursor must not be in its last leaf.
+func (c *Cursor) advancePath() {
 	d := c.leafDepth - 1
-	for c.down && c.path[d].at == 0 || !c.down && c.path[d].at == c.path[d].node.n {
+	for c.descending && c.path[d].at == 0 || !c.descending && c.path[d].at == c.path[d].node.n {
 		d--
 	}
-	if c.down {
+	if c.descending {
 		c.path[d].at--
 	} else {
 		c.path[d].at++
 	}
 	for ; d < c.leafDepth; d++ {
-		n := c.path[d].node.kids[c.path[d].at]
+		n := c.path[d].node.children[c.path[d].at]
 		at := 0
-		if c.down {
+		if c.descending {
 			at = n.n
-			if n.kids == nil {
+			if n.children == nil {
 				at--
 			}
 		}
-		c.path[d+1] = step{n, at}
+		c.path[d+1] = pathStep{n, at}
 	}
 }
 
-// Valid reports whether the cursor is at an entry. The methods below may be
-// called only then.
+// Valid reports whether the cursor is at an entry. The other methods require a valid cursor.
 func (c *Cursor) Valid() bool { return c.leaf != nil }
 
 // Next moves to the next entry in the cursor's direction.
 func (c *Cursor) Next() {
 	if c.at == c.stop {
-		c.cross()
+		c.leaveLeaf()
 		return
 	}
-	if c.down {
+	if c.descending {
 		c.at--
 	} else {
 		c.at++
 	}
 }
 
-// cross leaves the leaf.
-func (c *Cursor) cross() {
+// leaveLeaf moves to the next leaf, or ends the iteration.
+func (c *Cursor) leaveLeaf() {
 	if c.leaf == c.last.node {
 		c.leaf = nil
 		return
 	}
-	c.turn()
-	c.enter()
+	c.advancePath()
+	c.enterLeaf()
 }
 
 // Key returns the entry's key.
@@ -196,8 +193,8 @@ func (c *Cursor) Deleted() bool {
 	return c.arena.read(c.leaf.refs[c.at]).flags&flagDeleted != 0
 }
 
-// Inserted reports whether the key must not exist when the transaction commits.
-// A tombstone of such a key is nothing but that check.
+// Inserted reports whether the key must not exist when the transaction commits. For such a key, a tombstone is only
+// that check and deletes nothing.
 func (c *Cursor) Inserted() bool {
 	return c.arena.read(c.leaf.refs[c.at]).flags&flagInserted != 0
 }
