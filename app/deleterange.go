@@ -63,26 +63,6 @@ func (t *Txn) DeleteRange(ctx context.Context, r KeyRange) (err error) {
 	return err
 }
 
-// guardedPager is the pager for a call that has already entered its transaction's guard.
-type guardedPager struct{ *Txn }
-
-// check implements pager.
-func (guardedPager) check(string) error { return nil }
-
-// deleteScanned buffers the deletion of a key that DeleteRange has found.
-func (t *Txn) deleteScanned(op string, key []byte) error {
-	if err := t.checkNotShared(op, key); err != nil {
-		return err
-	}
-	result := t.buffer.Delete(key)
-	err := t.bufferError(op, key, nil, result)
-	var e *Error
-	if result == buffer.TxnTooLarge && errors.As(err, &e) {
-		e.Text = "the range has more keys; Client.DeleteRange deletes them in batches"
-	}
-	return err
-}
-
 // DeleteRange deletes all keys of a range in a series of transactions, not atomically; [Txn.DeleteRange] is atomic,
 // [Raw.DeleteRange] deletes raw keys, and [Admin.DeleteRange] destroys all versions.
 //
@@ -249,4 +229,24 @@ func (b *deletionBatch) collect(ctx context.Context, t *Txn, n int) error {
 		}
 	}
 	return nil
+}
+
+// guardedPager is the pager for a call that has already entered its transaction's guard.
+type guardedPager struct{ *Txn }
+
+// check implements pager.
+func (guardedPager) check(string) error { return nil }
+
+// deleteScanned buffers the deletion of a key that DeleteRange has found.
+func (t *Txn) deleteScanned(op string, key []byte) error {
+	if err := t.checkNotShared(op, key); err != nil {
+		return err
+	}
+	result := t.buffer.Delete(key)
+	err := t.bufferError(op, key, nil, result)
+	var e *Error
+	if result == buffer.TxnTooLarge && errors.As(err, &e) {
+		e.Text = "the range has more keys; Client.DeleteRange deletes them in batches"
+	}
+	return err
 }

@@ -3,11 +3,109 @@ package app
 import (
 	"bytes"
 	"context"
+	"slices"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// Iterator iterates over the pairs of a range, for code that cannot use a range loop over Scan, such as code that
+// merges several ranges or implements its own iterator interface. It returns the same pairs as Scan, and reads a page
+// only when Next needs it.
+//
+//	it := snapshot.Iterator(ctx, tikvx.Prefix(prefix))
+//	defer it.Close()
+//	for it.Next() {
+//		use(it.Key(), it.Value())
+//	}
+//	return it.Err()
+//
+// Hooks see each page as a separate call. Between calls an iterator holds only memory: no goroutine, request or lock.
+// An iterator that is dropped without Close is therefore simply garbage-collected. It is not safe for concurrent use.
+// The zero Iterator is exhausted.
+type Iterator struct {
+	ctx     context.Context
+	scan    scan
+	overlay buffer.Overlay
+	// count is the number of pairs returned so far, and pair is the current pair.
+	count int
+	pair  KV
+	err   error
+}
+
+// Iterator returns an iterator over the pairs that [Snapshot.Scan] yields for the same arguments. It is positioned
+// before the first pair. Its requests use ctx. If the arguments are invalid, Next returns false and Err returns the
+// error.
+func (s *Snapshot) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
+	i := &Iterator{ctx: ctx, scan: scan{op: "scan", pages: s, client: s.client, cost: s.options.cost}}
+	i.begin(buffer.View{}, s.beginScan(ctx, &i.scan, opts))
+	return i
+}
+
+// Iterator returns an iterator over the pairs that [Txn.Scan] yields for the same arguments; see [Snapshot.Iterator].
+// It sees the transaction's own writes as they were when Iterator was called. When the transaction finishes, the
+// iterator fails with [ErrFinished].
+func (t *Txn) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
+	i := &Iterator{ctx: ctx, scan: scan{
+		op: "scan", pages: &txnPager{txn: t}, client: t.snapshot.client, cost: t.snapshot.options.cost,
+	}}
+	i.begin(t.beginScan(ctx, &i.scan, opts))
+	return i
+}
+
+// Iterator returns an iterator over the pairs that [Raw.Scan] yields for the same
+// arguments; see [Snapshot.Iterator].
+func (r *Raw) Iterator(ctx context.Context, opts ...ScanOption) *Iterator {
+	i := &Iterator{ctx: ctx, scan: scan{op: "raw scan", pages: r, client: r.client, cost: r.settings.cost}}
+	i.begin(buffer.View{}, r.beginScan(ctx, &i.scan, opts))
+	return i
+}
+
+func (i *Iterator) begin(view buffer.View, err error) {
+	if err != nil {
+		i.end(err)
+		return
+	}
+	i.scan.initOverlay(&i.overlay, &view)
+}
+
+// end drops all state except the error, which leaves an exhausted iterator.
+func (i *Iterator) end(err error) { *i = Iterator{err: err} }
+
+// Next advances to the next pair. It returns false after the last pair, after Close, and after an error, which Err
+// returns.
+func (i *Iterator) Next() bool {
+	pair, found, err := i.scan.nextPair(i.ctx, i.count, &i.overlay)
+	if !found {
+		if err == nil {
+			err = i.err // keep the error of an earlier call
+		}
+		i.end(err)
+		return false
+	}
+	i.pair = pair
+	i.count++
+	return true
+}
+
+// Key returns the key of the current pair. It returns nil before the first Next, and after Next has returned false. The
+// caller owns the slice, and may keep and modify it. It shares memory with the other pairs of its page, so an
+// application that keeps only a few of many keys should copy them.
+func (i *Iterator) Key() []byte { return i.pair.Key }
+
+// Value returns the value of the current pair, or nil with [KeysOnly]. The caller owns the slice; see [Iterator.Key].
+func (i *Iterator) Value() []byte { return i.pair.Value }
+
+// Err returns the error that ended the iteration, or nil. Close does not reset it.
+func (i *Iterator) Err() error { return i.err }
+
+// Close ends the iteration and releases its memory. It may be called at any time and more than once. It returns the
+// same error as Err.
+func (i *Iterator) Close() error {
+	i.end(i.err)
+	return i.err
+}
 
 // pager reads pages for a scan.
 type pager interface {
@@ -252,4 +350,57 @@ func (s *scan) toKV(kv ports.KV, fromView bool) KV {
 		out.Key, out.Value = bytes.Clone(out.Key), bytes.Clone(out.Value)
 	}
 	return out
+}
+
+// mergeLocked overlays a page with the versions that a pessimistic transaction has locked. covered is the key range of
+// the page.
+func (s *scan) mergeLocked(page []ports.KV, covered ports.KeyRange, locked *buffer.View) []ports.KV {
+	c := locked.Ascend(covered)
+	if !c.Valid() {
+		return page
+	}
+	if s.settings.reverse {
+		slices.Reverse(page)
+	}
+	merged := make([]ports.KV, 0, len(page)+1)
+	for _, kv := range page {
+		for ; c.Valid() && bytes.Compare(c.Key(), kv.Key) < 0; c.Next() {
+			merged = appendLocked(merged, &c, s)
+		}
+		if c.Valid() && bytes.Equal(c.Key(), kv.Key) {
+			merged = appendLocked(merged, &c, s)
+			c.Next()
+			continue
+		}
+		merged = append(merged, kv)
+	}
+	for ; c.Valid(); c.Next() {
+		merged = appendLocked(merged, &c, s)
+	}
+	if s.settings.reverse {
+		slices.Reverse(merged)
+	}
+	return merged
+}
+
+func appendLocked(list []ports.KV, c *buffer.Cursor, s *scan) []ports.KV {
+	if c.Deleted() {
+		return list
+	}
+	kv := ports.KV{Key: bytes.Clone(c.Key())}
+	if !s.settings.keysOnly {
+		kv.Value = bytes.Clone(c.Value())
+	}
+	return append(list, kv)
+}
+
+// coveredRange returns the key range that a page has read, given the remaining range before and after the page.
+func coveredRange(before, after ports.KeyRange, more, reverse bool) ports.KeyRange {
+	switch {
+	case !more:
+		return before
+	case reverse:
+		return ports.KeyRange{Start: after.End, End: before.End}
+	}
+	return ports.KeyRange{Start: before.Start, End: after.Start}
 }

@@ -1,9 +1,12 @@
 package app
 
 import (
+	"bytes"
 	"context"
 	"iter"
 	"math"
+	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
@@ -77,6 +80,115 @@ func (s *Snapshot) With(opts ...SnapshotOption) *Snapshot {
 	return view
 }
 
+// Get returns the value of a key, or [ErrNotFound] if the key does not exist.
+func (s *Snapshot) Get(ctx context.Context, key []byte) (_ []byte, err error) {
+	const op = "get"
+	defer s.client.observe(&ctx, &err, op, 1, s.options.cost).end(&err)
+	if err := s.checkGet(ctx, op, key); err != nil {
+		return nil, err
+	}
+	return s.get(ctx, op, key)
+}
+
+// BatchGet returns the values of several keys. Keys that do not exist have no pair in the result. On an error it
+// returns no partial result.
+func (s *Snapshot) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) {
+	const op = "batch get"
+	defer s.client.observe(&ctx, &err, op, len(keys), s.options.cost).end(&err)
+	sorted, err := s.checkBatchGet(ctx, op, keys)
+	if err != nil {
+		return nil, err
+	}
+	return s.batchGet(ctx, op, sorted)
+}
+
+// Scan returns a sequence of the pairs in a range, in key order. It reads page by page as the loop advances. Without
+// options it reads all keys. An error is the last item of the sequence. Each loop over the sequence reads the range
+// again.
+func (s *Snapshot) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
+	const op = "scan"
+	return observeSeq(s.client, ctx, op, s.options.cost, func(ctx context.Context, yield yieldPair) {
+		sc := scan{op: op, pages: s}
+		if err := s.beginScan(ctx, &sc, opts); err != nil {
+			yield(KV{}, err)
+			return
+		}
+		var noWrites buffer.View
+		sc.run(ctx, &noWrites, yield)
+	})
+}
+
+// ReadCommitted makes a snapshot ignore locks (TiKV's isolation level RC). Reads return the newest version committed at
+// or before the snapshot's timestamp, and never wait for a transaction. They can miss some or all writes of a
+// transaction that has already committed, because [Txn.Commit] returns once the outcome is certain and commits the
+// secondaries in the background. The option suits estimates and monitoring. By default a snapshot sees all writes of a
+// transaction or none.
+func ReadCommitted() SnapshotOption { return isolation(ports.IsolationRC) }
+
+// ReadCommittedChecked makes a snapshot's reads fail with [ErrConflict] if a key has a version newer than the snapshot,
+// or is being written (TiKV's isolation level RCCheckTS). A successful read therefore returns the newest value. TiKV
+// also counts records that change no value, such as rollback records.
+//
+// After [ErrConflict], read from a new snapshot without this option. Unlike a checked read, that read waits for the
+// writing transaction, or resolves the locks that a finished transaction has left.
+func ReadCommittedChecked() SnapshotOption { return isolation(ports.IsolationRCCheckTS) }
+
+type isolation ports.Isolation
+
+func (o isolation) applySnapshot(s *readSettings) { s.isolation = ports.Isolation(o) }
+
+// KV is a key with its value.
+type KV struct {
+	Key, Value []byte
+	// TTL is the time to live of a pair that [Raw.BatchPut] writes, rounded up to seconds; 0 means that the pair never
+	// expires. Reads leave it 0: see [Raw.TTL].
+	TTL time.Duration
+}
+
+// Pairs is the result of a batch read, in key order and without duplicates. Keys that do not exist have no pair. The
+// caller owns the pairs. They share memory, so an application that keeps only a few of many values should copy them.
+type Pairs []KV
+
+// Get returns the value of key, or [ErrNotFound] if p has no pair for it.
+func (p Pairs) Get(key []byte) ([]byte, error) {
+	at, found := slices.BinarySearchFunc(p, key, func(kv KV, key []byte) int { return bytes.Compare(kv.Key, key) })
+	if !found {
+		return nil, ErrNotFound
+	}
+	return p[at].Value, nil
+}
+
+func pairsOf(found []ports.KV) Pairs {
+	if len(found) == 0 {
+		return nil
+	}
+	pairs := make(Pairs, len(found))
+	for i := range found {
+		pairs[i] = KV{Key: found[i].Key, Value: found[i].Value}
+	}
+	return pairs
+}
+
+// mergePairs merges two sorted lists that have no key in common.
+func mergePairs(a, b Pairs) Pairs {
+	if len(a) == 0 {
+		return b
+	}
+	if len(b) == 0 {
+		return a
+	}
+	all := make(Pairs, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		first := &a
+		if bytes.Compare(b[0].Key, a[0].Key) < 0 {
+			first = &b
+		}
+		all = append(all, (*first)[0])
+		*first = (*first)[1:]
+	}
+	return append(append(all, a...), b...)
+}
+
 // applyOptions applies opts, and creates the read cache if they enable it.
 func (s *Snapshot) applyOptions(opts []SnapshotOption) {
 	for _, o := range opts {
@@ -87,23 +199,6 @@ func (s *Snapshot) applyOptions(opts []SnapshotOption) {
 	if s.cache == nil {
 		s.cache = s.newCache()
 	}
-}
-
-func (s *Snapshot) newCache() *readCache {
-	if s.options.cached {
-		return &readCache{}
-	}
-	return nil
-}
-
-// Get returns the value of a key, or [ErrNotFound] if the key does not exist.
-func (s *Snapshot) Get(ctx context.Context, key []byte) (_ []byte, err error) {
-	const op = "get"
-	defer s.client.observe(&ctx, &err, op, 1, s.options.cost).end(&err)
-	if err := s.checkGet(ctx, op, key); err != nil {
-		return nil, err
-	}
-	return s.get(ctx, op, key)
 }
 
 // checkGet validates a read of one key before any request is sent.
@@ -120,18 +215,6 @@ func (s *Snapshot) checkGet(ctx context.Context, op string, key []byte) error {
 func (s *Snapshot) get(ctx context.Context, op string, key []byte) ([]byte, error) {
 	v, err := s.getVersion(ctx, op, key, false)
 	return v.Value, err
-}
-
-// BatchGet returns the values of several keys. Keys that do not exist have no pair in the result. On an error it
-// returns no partial result.
-func (s *Snapshot) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) {
-	const op = "batch get"
-	defer s.client.observe(&ctx, &err, op, len(keys), s.options.cost).end(&err)
-	sorted, err := s.checkBatchGet(ctx, op, keys)
-	if err != nil {
-		return nil, err
-	}
-	return s.batchGet(ctx, op, sorted)
 }
 
 // checkBatchGet validates a read of several keys before any request is sent. It returns the keys sorted and without
@@ -186,22 +269,6 @@ func (s *Snapshot) readBatch(
 	return err
 }
 
-// Scan returns a sequence of the pairs in a range, in key order. It reads page by page as the loop advances. Without
-// options it reads all keys. An error is the last item of the sequence. Each loop over the sequence reads the range
-// again.
-func (s *Snapshot) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
-	const op = "scan"
-	return observeSeq(s.client, ctx, op, s.options.cost, func(ctx context.Context, yield yieldPair) {
-		sc := scan{op: op, pages: s}
-		if err := s.beginScan(ctx, &sc, opts); err != nil {
-			yield(KV{}, err)
-			return
-		}
-		var noWrites buffer.View
-		sc.run(ctx, &noWrites, yield)
-	})
-}
-
 // beginScan validates a scan and applies its options before any request is sent.
 func (s *Snapshot) beginScan(ctx context.Context, sc *scan, opts []ScanOption) error {
 	if err := s.client.ready(ctx, sc.op, txnKeys); err != nil {
@@ -254,13 +321,6 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 // check implements pager. A snapshot cannot be closed, so it always returns nil.
 func (s *Snapshot) check(string) error { return nil }
 
-// readOptions returns the options of a read request. With withTS the response includes each value's commit_ts.
-func (s *readSettings) readOptions(withTS bool) read.Options {
-	return read.Options{
-		Attributes: s.attributes, NotFillCache: s.notFillCache, Isolation: s.isolation, CommitTS: withTS,
-	}
-}
-
 // checkTS rejects a read that the snapshot's timestamp or options do not allow. multiKey is set for batch gets and
 // scans.
 func (s *Snapshot) checkTS(op string, multiKey bool) error {
@@ -277,6 +337,13 @@ func (s *Snapshot) checkTS(op string, multiKey bool) error {
 		return misuse(op, "options", "both CacheReads and "+s.cacheConflict())
 	}
 	return nil
+}
+
+// readOptions returns the options of a read request. With withTS the response includes each value's commit_ts.
+func (s *readSettings) readOptions(withTS bool) read.Options {
+	return read.Options{
+		Attributes: s.attributes, NotFillCache: s.notFillCache, Isolation: s.isolation, CommitTS: withTS,
+	}
 }
 
 // sortKeys validates keys and returns a sorted copy without duplicates.

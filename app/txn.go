@@ -62,40 +62,6 @@ func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err erro
 	return c.begin(ctx, op, c.deadline(ctx), opts, 1)
 }
 
-// begin starts a transaction. attempt counts the attempts of Update from 1; only the first attempt uses [StartAt].
-func (c *Client) begin(
-	ctx context.Context, op string, deadline ports.Instant, opts []TxnOption, attempt int,
-) (*Txn, error) {
-	t := &Txn{snapshot: Snapshot{client: c, options: c.settings.readDefaults()}}
-	t.applyOptions(c.settings.txnDefaults, opts)
-	if t.explicitStart && attempt > 1 {
-		t.startTS, t.explicitStart = 0, false
-	}
-	if err := t.checkOptions(op); err != nil {
-		return nil, err
-	}
-	if err := t.assignStartTS(ctx, op, deadline); err != nil {
-		return nil, err
-	}
-	t.snapshot.ts = t.startTS
-	t.buffer.Reset(&c.bufferLimits)
-	if t.commitOpts.pessimistic {
-		t.locks = newTxnLocks(t)
-	}
-	if t.holdsGC || t.flusher != nil {
-		t.gcHold = &Hold{client: c, ts: t.startTS}
-	}
-	if t.holdsGC {
-		if err := t.gcHold.acquire(ctx, op, deadline); err != nil {
-			return nil, err
-		}
-	}
-	if t.flusher != nil {
-		t.flusher.open(ctx, t)
-	}
-	return t, nil
-}
-
 // StartTS returns the transaction's start timestamp. It is also the read timestamp, unless [Txn.Lock] has advanced the
 // read timestamp.
 func (t *Txn) StartTS() ports.Timestamp { return t.startTS }
@@ -107,16 +73,6 @@ func (t *Txn) Len() int { return t.measure((*buffer.Buffer).Len) }
 
 // Size returns the bytes of the keys that [Txn.Len] counts and of their values. [Limits] bounds this size.
 func (t *Txn) Size() int { return t.measure((*buffer.Buffer).Size) }
-
-func (t *Txn) measure(stat func(*buffer.Buffer) int) int {
-	switch e := t.guard.enterRead(); {
-	case e == guardOK:
-		defer t.guard.leaveRead()
-	case e == guardBusy, !t.guard.noWriter():
-		return 0
-	}
-	return stat(&t.buffer) + t.flusher.measure(stat)
-}
 
 // Get returns the value of a key as the transaction sees it, or [ErrNotFound] if the key does not exist.
 func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
@@ -187,6 +143,212 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 	return mergePairs(own, read), nil
 }
 
+// Scan reads a range as the transaction sees it; see [Snapshot.Scan]. It sees the transaction's own writes as they were
+// when the loop began: the loop body may write, and the scan does not return those writes. If the transaction locks a
+// key during the loop, the scan returns the locked value of that key.
+func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
+	const op = "scan"
+	return observeSeq(t.snapshot.client, ctx, op, t.snapshot.options.cost, func(ctx context.Context, yield yieldPair) {
+		s := scan{op: op, pages: &txnPager{txn: t}}
+		view, err := t.beginScan(ctx, &s, opts)
+		if err != nil {
+			yield(KV{}, err)
+			return
+		}
+		s.run(ctx, &view, yield)
+	})
+}
+
+// Put sets a key when the transaction commits. It rejects an empty value, which TiKV's transactions cannot store.
+func (t *Txn) Put(key, value []byte) error {
+	const op = "put"
+	if err := t.enterKeyWrite(op); err != nil {
+		return err
+	}
+	defer t.leaveKeyWrite()
+	if err := t.checkNotShared(op, key); err != nil {
+		return err
+	}
+	return t.bufferError(op, key, value, t.buffer.Put(key, value))
+}
+
+// Insert sets a key that must not exist. If it does exist, the commit fails with [ErrKeyExists]; if this transaction
+// has put the key, Insert fails at once. A [Pessimistic] transaction checks the key as soon as it is locked, unless
+// [DeferUniqueness] is set. A key that is inserted and then deleted is checked but not locked, so another transaction
+// can insert it concurrently.
+func (t *Txn) Insert(key, value []byte) error {
+	const op = "insert"
+	if err := t.enterKeyWrite(op); err != nil {
+		return err
+	}
+	defer t.leaveKeyWrite()
+	if err := t.checkNotShared(op, key); err != nil {
+		return err
+	}
+	if err := t.checkInsert(op, key); err != nil {
+		return err
+	}
+	return t.bufferError(op, key, value, t.buffer.Insert(key, value))
+}
+
+// Delete removes a key when the transaction commits. The key need not exist.
+func (t *Txn) Delete(key []byte) error {
+	const op = "delete"
+	if err := t.enterKeyWrite(op); err != nil {
+		return err
+	}
+	defer t.leaveKeyWrite()
+	if err := t.checkNotShared(op, key); err != nil {
+		return err
+	}
+	return t.bufferError(op, key, nil, t.buffer.Delete(key))
+}
+
+// Rollback finishes the transaction without committing it. An optimistic transaction has only buffered its writes, and
+// sends no request. A [Pessimistic] or [Pipelined] transaction releases its locks, and the call waits for the stores
+// until ctx is done. Rollback does nothing if the transaction has already finished. It returns [ErrConcurrentUse]
+// during a concurrent write or commit.
+func (t *Txn) Rollback(ctx context.Context) (err error) {
+	const op = "rollback"
+	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
+	switch {
+	case ctx == nil:
+		return misuse(op, "context", "nil")
+	case t.managed:
+		return misuse(op, "transaction", "Update commits or rolls it back")
+	case t.statement.Load() != nil:
+		return misuse(op, "transaction", "it is running a Statement")
+	}
+	switch t.guard.tryAbort() {
+	case guardBusy:
+		return refused(op, ErrConcurrentUse, "", "")
+	case guardOK:
+		t.gcHold.releaseAsync()
+		t.releaseLocks(ctx)
+	case guardFinished:
+	}
+	return nil
+}
+
+// Savepoint is a point in a transaction to which its writes can be rolled back.
+type Savepoint struct {
+	txn   *Txn
+	point buffer.Savepoint
+	err   error
+}
+
+// Savepoint returns a savepoint at the transaction's current state. If the transaction cannot be used now, the
+// savepoint's Rollback returns the error.
+func (t *Txn) Savepoint() Savepoint {
+	const op = "savepoint"
+	if err := t.checkNotPipelined(op, "Savepoint"); err != nil {
+		return Savepoint{err: err}
+	}
+	if err := t.enterWrite(op); err != nil {
+		return Savepoint{err: err}
+	}
+	defer t.guard.leaveWrite()
+	return Savepoint{txn: t, point: t.buffer.Savepoint()}
+}
+
+// Rollback undoes all writes since the savepoint, and invalidates all later savepoints. The savepoint itself stays
+// valid, and can be rolled back to again.
+func (s Savepoint) Rollback() error {
+	const op = "roll back to savepoint"
+	if s.txn == nil {
+		if s.err != nil {
+			return s.err
+		}
+		return misuse(op, "savepoint", "of no transaction")
+	}
+	if err := s.txn.enterWrite(op); err != nil {
+		return err
+	}
+	defer s.txn.guard.leaveWrite()
+	if running := s.txn.statement.Load(); running != nil && s.point.Before(running.writes) {
+		return misuse(op, "savepoint", "older than the Statement that runs")
+	}
+	return s.txn.bufferError(op, nil, nil, s.txn.buffer.RollbackTo(s.point))
+}
+
+// begin starts a transaction. attempt counts the attempts of Update from 1; only the first attempt uses [StartAt].
+func (c *Client) begin(
+	ctx context.Context, op string, deadline ports.Instant, opts []TxnOption, attempt int,
+) (*Txn, error) {
+	t := &Txn{snapshot: Snapshot{client: c, options: c.settings.readDefaults()}}
+	t.applyOptions(c.settings.txnDefaults, opts)
+	if t.explicitStart && attempt > 1 {
+		t.startTS, t.explicitStart = 0, false
+	}
+	if err := t.checkOptions(op); err != nil {
+		return nil, err
+	}
+	if err := t.assignStartTS(ctx, op, deadline); err != nil {
+		return nil, err
+	}
+	t.snapshot.ts = t.startTS
+	t.buffer.Reset(&c.bufferLimits)
+	if t.commitOpts.pessimistic {
+		t.locks = newTxnLocks(t)
+	}
+	if t.holdsGC || t.flusher != nil {
+		t.gcHold = &Hold{client: c, ts: t.startTS}
+	}
+	if t.holdsGC {
+		if err := t.gcHold.acquire(ctx, op, deadline); err != nil {
+			return nil, err
+		}
+	}
+	if t.flusher != nil {
+		t.flusher.open(ctx, t)
+	}
+	return t, nil
+}
+
+// assignStartTS requests the transaction's start_ts from PD, or validates the timestamp given to [StartAt].
+func (t *Txn) assignStartTS(ctx context.Context, op string, deadline ports.Instant) error {
+	c := t.snapshot.client
+	if !t.explicitStart {
+		ts, err := c.timestamp(ctx, op, deadline)
+		t.startTS, t.began = ts, c.driver.Now()
+		c.starts.add(ts)
+		return err
+	}
+	if err := c.checkNotFuture(ctx, op, t.startTS, deadline); err != nil {
+		return err
+	}
+	// The current instant is an upper bound of the real start. It keeps the locks' TTL long enough even if PD's clock has
+	// jumped.
+	t.began = c.driver.Now()
+	if !c.starts.add(t.startTS) {
+		return misuse(op, "StartAt", "another transaction has begun at this timestamp")
+	}
+	return nil
+}
+
+// recentStartTS is a fixed-size hash table of a client's recent start timestamps, which detects their reuse. A new
+// timestamp overwrites the previous timestamp in its slot. Safe for concurrent use.
+type recentStartTS struct {
+	slots [1 << startSlotBits]atomic.Uint64
+}
+
+const startSlotBits = 12
+
+// add inserts a timestamp. It returns false if the timestamp was already present.
+func (s *recentStartTS) add(ts ports.Timestamp) bool {
+	return s.slots[uint64(ts)*0x9E3779B97F4A7C15>>(64-startSlotBits)].Swap(uint64(ts)) != uint64(ts)
+}
+
+func (t *Txn) measure(stat func(*buffer.Buffer) int) int {
+	switch e := t.guard.enterRead(); {
+	case e == guardOK:
+		defer t.guard.leaveRead()
+	case e == guardBusy, !t.guard.noWriter():
+		return 0
+	}
+	return stat(&t.buffer) + t.flusher.measure(stat)
+}
+
 // getLocal looks a key up without a request: first in the write buffer, then among the locked versions. If neither has
 // the key, a pessimistic transaction records it as read.
 func (t *Txn) getLocal(key []byte) ([]byte, buffer.State) {
@@ -211,22 +373,6 @@ func (t *Txn) batchGetLocal(sorted [][]byte) (rest [][]byte, own Pairs) {
 		}
 	}
 	return rest, own
-}
-
-// Scan reads a range as the transaction sees it; see [Snapshot.Scan]. It sees the transaction's own writes as they were
-// when the loop began: the loop body may write, and the scan does not return those writes. If the transaction locks a
-// key during the loop, the scan returns the locked value of that key.
-func (t *Txn) Scan(ctx context.Context, opts ...ScanOption) iter.Seq2[KV, error] {
-	const op = "scan"
-	return observeSeq(t.snapshot.client, ctx, op, t.snapshot.options.cost, func(ctx context.Context, yield yieldPair) {
-		s := scan{op: op, pages: &txnPager{txn: t}}
-		view, err := t.beginScan(ctx, &s, opts)
-		if err != nil {
-			yield(KV{}, err)
-			return
-		}
-		s.run(ctx, &view, yield)
-	})
 }
 
 // beginScan validates a scan, and returns a view of the transaction's current writes.
@@ -282,91 +428,6 @@ func (t *Txn) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	return s.mergeLocked(page, coveredRange(before, s.rest, s.more, s.settings.reverse), &locked), nil
 }
 
-// Put sets a key when the transaction commits. It rejects an empty value, which TiKV's transactions cannot store.
-func (t *Txn) Put(key, value []byte) error {
-	const op = "put"
-	if err := t.enterKeyWrite(op); err != nil {
-		return err
-	}
-	defer t.leaveKeyWrite()
-	if err := t.checkNotShared(op, key); err != nil {
-		return err
-	}
-	return t.bufferError(op, key, value, t.buffer.Put(key, value))
-}
-
-// Insert sets a key that must not exist. If it does exist, the commit fails with [ErrKeyExists]; if this transaction
-// has put the key, Insert fails at once. A [Pessimistic] transaction checks the key as soon as it is locked, unless
-// [DeferUniqueness] is set. A key that is inserted and then deleted is checked but not locked, so another transaction
-// can insert it concurrently.
-func (t *Txn) Insert(key, value []byte) error {
-	const op = "insert"
-	if err := t.enterKeyWrite(op); err != nil {
-		return err
-	}
-	defer t.leaveKeyWrite()
-	if err := t.checkNotShared(op, key); err != nil {
-		return err
-	}
-	if err := t.checkInsert(op, key); err != nil {
-		return err
-	}
-	return t.bufferError(op, key, value, t.buffer.Insert(key, value))
-}
-
-// Delete removes a key when the transaction commits. The key need not exist.
-func (t *Txn) Delete(key []byte) error {
-	const op = "delete"
-	if err := t.enterKeyWrite(op); err != nil {
-		return err
-	}
-	defer t.leaveKeyWrite()
-	if err := t.checkNotShared(op, key); err != nil {
-		return err
-	}
-	return t.bufferError(op, key, nil, t.buffer.Delete(key))
-}
-
-// enterWrite enters the guard exclusively, if the client is open and the transaction can still commit. After success
-// the caller must call guard.leaveWrite.
-func (t *Txn) enterWrite(op string) error {
-	if t.snapshot.client.closed.Load() {
-		return refused(op, ErrClosed, "", "")
-	}
-	if e := t.guard.enterWrite(); e != guardOK {
-		return t.guardError(op, e)
-	}
-	if err := t.checkCommittable(op); err != nil {
-		t.guard.leaveWrite()
-		return err
-	}
-	return nil
-}
-
-// enterRead enters the guard as a reader, if the transaction can still commit. After success the caller must call
-// guard.leaveRead.
-func (t *Txn) enterRead(op string) error {
-	if e := t.guard.enterRead(); e != guardOK {
-		return t.guardError(op, e)
-	}
-	if err := t.checkCommittable(op); err != nil {
-		t.guard.leaveRead()
-		return err
-	}
-	return nil
-}
-
-// guardError returns the error for a call that the guard has rejected.
-func (t *Txn) guardError(op string, e guardResult) *Error {
-	switch {
-	case e == guardFinished && t.closedByClient.Load():
-		return refused(op, ErrClosed, "", "")
-	case e == guardFinished:
-		return refused(op, ErrFinished, "", "")
-	}
-	return refused(op, ErrConcurrentUse, "", "")
-}
-
 // bufferError converts the write buffer's result for a write into an error, or nil if the write was accepted.
 func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error {
 	limits := &t.snapshot.client.settings.limits
@@ -392,30 +453,4 @@ func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error 
 		return misuse(op, "savepoint", "undone by a rollback to an older one")
 	}
 	return refused(op, ErrInternal, "", "unknown refusal")
-}
-
-// Rollback finishes the transaction without committing it. An optimistic transaction has only buffered its writes, and
-// sends no request. A [Pessimistic] or [Pipelined] transaction releases its locks, and the call waits for the stores
-// until ctx is done. Rollback does nothing if the transaction has already finished. It returns [ErrConcurrentUse]
-// during a concurrent write or commit.
-func (t *Txn) Rollback(ctx context.Context) (err error) {
-	const op = "rollback"
-	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
-	switch {
-	case ctx == nil:
-		return misuse(op, "context", "nil")
-	case t.managed:
-		return misuse(op, "transaction", "Update commits or rolls it back")
-	case t.statement.Load() != nil:
-		return misuse(op, "transaction", "it is running a Statement")
-	}
-	switch t.guard.tryAbort() {
-	case guardBusy:
-		return refused(op, ErrConcurrentUse, "", "")
-	case guardOK:
-		t.gcHold.releaseAsync()
-		t.releaseLocks(ctx)
-	case guardFinished:
-	}
-	return nil
 }

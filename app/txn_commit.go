@@ -4,12 +4,61 @@ import (
 	"bytes"
 	"context"
 	"errors"
+	"time"
 
+	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// Commit describes a successful commit.
+type Commit struct {
+	// TS is the commit timestamp, or 0 if there was nothing to commit.
+	TS ports.Timestamp
+	// Mode is the commit protocol that was used.
+	Mode CommitMode
+}
+
+// CommitMode is the protocol with which a transaction was committed.
+type CommitMode uint8
+
+// The commit modes.
+const (
+	// NothingToCommit means that the transaction wrote nothing, and no request was sent.
+	NothingToCommit CommitMode = iota
+	// TwoPhase is two-phase commit (2PC): all keys were prewritten, and then the primary was committed.
+	TwoPhase
+	// OnePhase is one-phase commit (1PC): all keys were in one region, and a single request committed them.
+	OnePhase
+	// AsyncCommit is async commit: the transaction was committed as soon as its last key was prewritten.
+	AsyncCommit
+	// ModeUnknown means that the client found the transaction committed by querying its status, which does not reveal the
+	// protocol.
+	ModeUnknown
+)
+
+var commitModes = [...]CommitMode{
+	txn.TwoPhase: TwoPhase, txn.OnePhase: OnePhase, txn.AsyncCommit: AsyncCommit,
+}
+
+// String implements [fmt.Stringer].
+func (m CommitMode) String() string {
+	switch m {
+	case NothingToCommit:
+		return "nothing to commit"
+	case TwoPhase:
+		return "two-phase"
+	case OnePhase:
+		return "one-phase"
+	case AsyncCommit:
+		return "async"
+	case ModeUnknown:
+		return "unknown mode"
+	}
+	return "invalid"
+}
 
 // Commit commits the transaction. The transaction is finished afterwards, even if Commit fails; [OutcomeOf] returns the
 // outcome of an error. If ctx is done before a request that can commit the transaction was sent, the transaction is
@@ -162,12 +211,35 @@ func (t *Txn) runCommit(
 	return 0, e
 }
 
-// reportOutcome reports a commit's outcome to the audit record and the observer. begin is the start of the commit.
-func (t *Txn) reportOutcome(outcome Outcome, commitTS ports.Timestamp, begin ports.Instant) {
-	c := t.snapshot.client
-	t.recordOutcome(outcome, commitTS)
-	keys, _ := t.writeTotals()
-	c.observeCommit(outcome, keys, c.driver.Now().Sub(begin))
+// driveCommit runs the commit machine until it has a result, and passes each commit_ts to the callback of
+// [CheckCommitTS].
+func driveCommit(ctx context.Context, t *Txn, o *drive.Op[txn.Commit]) error {
+	runErr := o.Run(ctx)
+	for runErr == nil {
+		ts, pending := o.Machine.Asks()
+		if !pending {
+			return nil
+		}
+		runErr = approveCommitTS(ctx, t, o, ts)
+	}
+	return runErr
+}
+
+// approveCommitTS calls the callback of [CheckCommitTS], and resumes the commit machine with its result. A panic counts
+// as a rejection.
+func approveCommitTS(ctx context.Context, t *Txn, o *drive.Op[txn.Commit], ts ports.Timestamp) (runErr error) {
+	ok, returned := false, false
+	defer func() {
+		o.Machine.Allow(ok)
+		runErr = o.Resume(ctx)
+		if !returned {
+			o.Release()
+			t.guard.finish(Aborted)
+		}
+	}()
+	ok = t.commitOpts.checkTS(ts)
+	returned = true
+	return nil
 }
 
 // commitResult stores the commit machine's outcome in o. If the machine was interrupted (runErr is not nil), the
@@ -181,6 +253,32 @@ func commitResult(m *txn.Commit, runErr error, o *txn.Outcome) {
 	default:
 		*o = txn.Outcome{Kind: txn.Aborted}
 	}
+}
+
+// reportOutcome reports a commit's outcome to the audit record and the observer. begin is the start of the commit.
+func (t *Txn) reportOutcome(outcome Outcome, commitTS ports.Timestamp, begin ports.Instant) {
+	c := t.snapshot.client
+	t.recordOutcome(outcome, commitTS)
+	keys, _ := t.writeTotals()
+	c.observeCommit(outcome, keys, c.driver.Now().Sub(begin))
+}
+
+// reportResult stores c at the addresses given to [ReportCommit], and returns c.
+func (t *Txn) reportResult(c Commit) Commit {
+	for _, to := range t.commitOpts.reports {
+		*to = c
+	}
+	return c
+}
+
+// writeTotals returns the number of keys that the transaction has written, and the bytes of those keys and their
+// values. In a pipelined transaction a key counts once for each flush that contains it.
+func (t *Txn) writeTotals() (keys, bytes int) {
+	keys, bytes = t.buffer.Len(), t.buffer.Size()
+	if t.flusher != nil {
+		keys, bytes = keys+t.flusher.keys, bytes+t.flusher.bytes
+	}
+	return keys, bytes
 }
 
 // commitPessimistic acquires the locks that the commit still needs, and commits. [pessimistic.Session.Commit] chooses
@@ -239,4 +337,56 @@ func (t *Txn) abortBeforeCommit(err error, o *txn.Outcome) error {
 		}
 	}
 	return err
+}
+
+// splitTimeout is the maximum time by which region splits may delay a commit.
+const splitTimeout = 10 * time.Second
+
+// splitRegions implements [SplitLargeWrites]: it splits and scatters the regions that will receive large writes.
+func (t *Txn) splitRegions(ctx context.Context, op string, deadline ports.Instant) {
+	c := t.snapshot.client
+	if !t.commitOpts.splitRegions || t.buffer.Size() <= c.settings.knobs.SplitBytes {
+		return
+	}
+	begin := c.driver.Now()
+	a := &Admin{client: c, until: begin.Add(min(splitTimeout, deadline.Sub(begin)/4))}
+	keys, err := t.splitKeys(ctx, op, a)
+	if err == nil && len(keys) > 0 {
+		var regions []Region
+		if regions, err = a.split(ctx, op, keys); err == nil {
+			err = a.scatter(ctx, op, regions, false)
+		}
+	}
+	if err != nil || len(keys) > 0 {
+		c.notifyWork(ctx, ports.Background{
+			Job: "split regions", Items: len(keys), Elapsed: c.driver.Now().Sub(begin), Err: err,
+		})
+	}
+}
+
+// splitKeys returns the keys at which to split. It cuts the sorted writes into chunks of SplitBytes, and returns the
+// first key of each chunk that is in the same region as the whole previous chunk.
+func (t *Txn) splitKeys(ctx context.Context, op string, a *Admin) (keys [][]byte, err error) {
+	codec := a.client.codecs[a.kind()]
+	view := t.buffer.View()
+	size, first := 0, []byte(nil)
+	for at := view.Ascend(ports.KeyRange{}); at.Valid(); at.Next() {
+		if size >= a.client.settings.knobs.SplitBytes {
+			found, _, err := a.regions(ctx, op, ports.Query{
+				Kind: ports.QueryRegions, Key: codec.RegionKey(nil, at.Key()), Limit: 1, Fresh: true,
+			})
+			if err != nil {
+				return nil, err
+			}
+			if len(found) == 1 && bytes.Compare(a.decoded(found[0]).Range.Start, first) <= 0 {
+				keys = append(keys, at.Key())
+			}
+			size = 0
+		}
+		if size == 0 {
+			first = at.Key()
+		}
+		size += len(at.Key()) + len(at.Value())
+	}
+	return keys, nil
 }

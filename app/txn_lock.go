@@ -5,11 +5,10 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/pessimistic"
-	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -78,6 +77,135 @@ func (t *Txn) BatchGetForUpdate(ctx context.Context, keys [][]byte, opts ...Lock
 	return locked.Pairs, err
 }
 
+// Pessimistic makes a transaction lock keys on the stores as soon as [Txn.Lock] or [Txn.GetForUpdate] is called, and
+// wait until other transactions have released them. It suits keys that many transactions modify concurrently: the
+// transactions wait for each other instead of failing with write conflicts. To avoid deadlocks, lock keys in the same
+// order everywhere.
+//
+// [Txn.Put] and [Txn.Delete] take no lock. If the transaction has read nothing without a lock, its commit waits for
+// other transactions' locks on the written keys. Once it has prewritten keys in other regions, it waits for at most
+// three seconds, because readers may be waiting for those keys. If the transaction has read without a lock, the commit
+// fails with [ErrConflict] if another transaction that wrote or locked one of the written keys has committed since the
+// read timestamp.
+//
+// Heartbeats keep the locks alive until the transaction finishes. A transaction from [Client.Begin] that is never
+// committed or rolled back keeps its locks for an hour. After a minute the client logs the source line that locked its
+// first key: see [WithLogger].
+//
+// Before TiKV 6.3, a call that locks keys fails with [ErrUnsupported].
+func Pessimistic() TxnOption { return pessimisticMode{} }
+
+type pessimisticMode struct{}
+
+func (pessimisticMode) applyTxn(t *Txn) { t.commitOpts.pessimistic = true }
+
+// DeferUniqueness makes a [Pessimistic] transaction check at its commit that inserted keys do not exist. By default the
+// check happens earlier, so that the application can continue with another key: [Txn.Lock] fails with [ErrKeyExists] if
+// it locks an inserted key and finds a value, and [Txn.Insert] fails if the transaction has locked the key and knows
+// that it exists.
+//
+// With the option, the stores check the insertions when they prewrite the other writes. This saves the lock requests
+// that a transaction otherwise needs before its commit if its read timestamp has advanced, as it may when it begins
+// with [Txn.GetForUpdate]. A key that another transaction has written since this transaction began then causes
+// [ErrConflict], and [Client.Update] retries the transaction. The option suits keys that rarely exist. Transactions
+// without Pessimistic always check insertions in this way.
+func DeferUniqueness() TxnOption { return deferUniqueness{} }
+
+type deferUniqueness struct{}
+
+func (deferUniqueness) applyTxn(t *Txn) { t.commitOpts.deferUniqueness = true }
+
+// LockOption configures a call that locks keys; see [Txn.Lock].
+type LockOption interface{ applyLock(*lockSettings) }
+
+// NoWait makes a lock call fail at once with [ErrLocked] if another transaction holds one of the keys. By default the
+// call waits until its context is done.
+func NoWait() LockOption { return noWait{} }
+
+type noWait struct{}
+
+func (noWait) applyLock(s *lockSettings) { s.noWait = true }
+
+// WaitUpTo sets the lock wait timeout: the call fails with [ErrLockTimeout] after it has waited d for another
+// transaction's lock. d must be positive.
+func WaitUpTo(d time.Duration) LockOption { return waitUpTo(d) }
+
+type waitUpTo time.Duration
+
+func (o waitUpTo) applyLock(s *lockSettings) { s.hasTimeout, s.timeout = true, time.Duration(o) }
+
+// ReturnValues makes a lock call return the keys that exist, with their newest values.
+func ReturnValues() LockOption { return returnValues{} }
+
+type returnValues struct{}
+
+func (returnValues) applyLock(s *lockSettings) { s.Values = true }
+
+// CheckExistence makes a lock call return the keys that exist, without values. Unlike [ReturnValues], it does not
+// exempt a changed key from the conflict check.
+func CheckExistence() LockOption { return checkExistence{} }
+
+type checkExistence struct{}
+
+func (checkExistence) applyLock(s *lockSettings) { s.Existence = true }
+
+// OnlyIfExists makes a lock call skip keys that do not exist, so that other transactions can create them. Like
+// [ReturnValues], it returns the existing keys with their newest values. Finding a key absent counts as a read: if
+// another transaction creates the key, this transaction cannot overwrite it without having seen it. A later [Txn.Get]
+// of the key reads at the read timestamp. A transaction without locks requests the keys one by one until it has locked
+// one.
+func OnlyIfExists() LockOption { return onlyIfExists{} }
+
+type onlyIfExists struct{}
+
+func (onlyIfExists) applyLock(s *lockSettings) { s.Values, s.OnlyIfExists = true, true }
+
+// Shared takes shared locks: other transactions can lock the same keys with Shared, but none can modify them. For
+// example, many transactions can concurrently protect a row that their own rows refer to. A request for an exclusive
+// lock waits until the last holder has finished, and new requests for shared locks wait behind it.
+//
+// Transactions that share a key do not conflict with each other. After a read, a call that returns no values fails with
+// [ErrConflict] if the key's existence, or the commit timestamp of its value, differs from the version that the
+// transaction reads.
+//
+// A key that the transaction has written or has locked without Shared gets an exclusive lock, and so does a primary
+// that a failed call has released. Writing a key that has a shared lock, or locking it again without Shared, fails with
+// [ErrMisuse]. So does Shared with [OnlyIfExists], in a [Txn.Statement], or without [Pessimistic], where a lock is a
+// commit-time check that cannot be shared.
+//
+// The stores require the transaction's primary to have an exclusive lock. If the transaction has none yet, the call
+// locks the first key that it has written; if it has written nothing, the call fails with [ErrMisuse]. The transaction
+// uses two-phase commit. Before TiKV 8.5.6 the call fails with [ErrUnsupported].
+func Shared() LockOption { return shared{} }
+
+type shared struct{}
+
+func (shared) applyLock(s *lockSettings) { s.Shared = true }
+
+type lockSettings struct {
+	pessimistic.LockOptions
+	noWait, hasTimeout bool
+	timeout            time.Duration
+}
+
+// apply applies and validates the options of a lock call.
+func (s *lockSettings) apply(op string, opts []LockOption) error {
+	for _, o := range opts {
+		if o != nil {
+			o.applyLock(s)
+		}
+	}
+	switch {
+	case s.hasTimeout && s.timeout <= 0:
+		return misuse(op, "wait", "not positive; NoWait does not wait")
+	case s.hasTimeout && s.noWait:
+		return misuse(op, "wait", "both NoWait and WaitUpTo")
+	case s.Shared && s.OnlyIfExists:
+		return misuse(op, "option", "both Shared and OnlyIfExists; shared locks are taken on absent keys, too")
+	}
+	return nil
+}
+
 // lock validates the arguments and locks the keys. With forUpdate it returns their values, overlaid with the
 // transaction's own writes.
 func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOption, forUpdate bool) (Locked, error) {
@@ -108,14 +236,6 @@ func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOpt
 		locked.Pairs = t.withOwnWrites(sorted, locked.Pairs)
 	}
 	return locked, err
-}
-
-// leaveLockCall leaves the guard after a call that may have taken locks. If the client was closed during the call, it
-// rolls the transaction back.
-func (t *Txn) leaveLockCall(ctx context.Context) {
-	if t.guard.leaveWrite(); t.snapshot.client.closed.Load() {
-		t.abortIfIdle(ctx)
-	}
 }
 
 // withOwnWrites overlays the values of locked keys with the transaction's own writes.
@@ -181,174 +301,4 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 		return Locked{}, err
 	}
 	return Locked{TS: done.TS, Pairs: pairsOf(done.Pairs)}, nil
-}
-
-// lockCall performs the actions of one call of a [pessimistic.Session]. Its caller has entered the guard as a writer.
-type lockCall struct {
-	txn *Txn
-	ctx context.Context
-	op  string
-	// deadline is the call's deadline. waitDeadline is the lock wait deadline; 0 means not to wait for other transactions.
-	deadline, waitDeadline ports.Instant
-	// features are the features that the stores must support for this call.
-	features ports.Features
-	// lockedAt is a lower bound of the instant at which the primary was locked.
-	lockedAt ports.Instant
-	// err is the error of the first action that failed.
-	err error
-	// outcome and mode receive the result of a commit. contendedAt is the start of the last commit attempt if that attempt
-	// ended in lock contention, and 0 otherwise.
-	outcome     *txn.Outcome
-	mode        CommitMode
-	contendedAt ports.Instant
-}
-
-func (t *Txn) newLockCall(ctx context.Context, op string, deadline ports.Instant, s *lockSettings) lockCall {
-	call := lockCall{
-		txn: t, ctx: ctx, op: op, deadline: deadline, waitDeadline: deadline, features: ports.FeaturePessimisticLocks,
-		lockedAt: t.began,
-	}
-	switch {
-	case s.noWait:
-		call.waitDeadline = 0
-	case s.hasTimeout:
-		call.waitDeadline = min(deadline, t.snapshot.client.driver.Now().Add(s.timeout))
-	}
-	if s.Shared {
-		call.features |= ports.FeatureSharedLocks
-	}
-	return call
-}
-
-// run begins a call of the session, and performs the session's actions until the call is done.
-func (c *lockCall) run(begin func(*pessimistic.Session) pessimistic.Action) pessimistic.Action {
-	t := c.txn
-	a := withSession(t.locks, begin)
-	for a.Kind != pessimistic.Done {
-		r, err := c.perform(&a)
-		r.Failed, c.err = err != nil, cmp.Or(c.err, err)
-		a = withSession(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
-	}
-	if ts := withSession(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
-		t.snapshot.ts = ts
-	}
-	return a
-}
-
-func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err error) {
-	t := c.txn
-	switch a.Kind {
-	case pessimistic.GetTS:
-		r.TS, err = t.snapshot.client.timestamp(c.ctx, c.op, c.deadline)
-	case pessimistic.Read, pessimistic.ReadCommitTS:
-		r.Versions, err = t.versionsAt(c.ctx, c.op, a.Keys, a.TS, a.Kind == pessimistic.ReadCommitTS)
-	case pessimistic.Acquire:
-		return c.acquire(&a.Acquire)
-	case pessimistic.Release:
-		r.Cleanup = t.releaseKeys(c.ctx, a.Keys, a.TS, releaseWait)
-	case pessimistic.AwaitCleanup:
-		r.Cleanup, err = t.awaitCleanup(c.ctx, c.op, a.Cleanup, c.deadline)
-	case pessimistic.StartHeartbeat:
-		t.startHeartbeat(c.ctx, a.Keys[0], a.TS, c.lockedAt)
-	case pessimistic.StopHeartbeat:
-		if t.stopHeartbeat(); c.outcome == nil {
-			t.locks.releaseGCHold() // outside a commit, this means that the primary was released
-		}
-	case pessimistic.Commit, pessimistic.Rollback:
-		return c.commit(a)
-	case pessimistic.Done:
-	}
-	return r, err
-}
-
-// acquire waits in the client's lock wait queue for the keys, and then runs the machine that locks them.
-func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
-	t, client := c.txn, c.txn.snapshot.client
-	if err := client.checkFeatures(c.ctx, c.op, c.features); err != nil {
-		return pessimistic.Result{}, err
-	}
-	p.Began, p.Attributes, p.Force = t.began, t.snapshot.options.attributes, p.Force && client.canForceLock(c.ctx)
-	p.Patience, p.Leaves, p.Deadline = c.waitDeadline, c.deadline, client.cleanupDeadline(c.ctx, c.deadline)
-	c.lockedAt = client.driver.Now()
-	waiter := client.enterQueue(c.ctx, p, t.statement.Load() != nil)
-	if waiter != nil {
-		defer client.leaveQueue(waiter)
-	}
-	o := poolsOf(client).locks.Op()
-	o.Endable() // Close may cancel the wait: a closed client needs no locks
-	o.Machine.Init(*p)
-	o.Machine.waiter, o.Machine.cleanup = waiter, nil
-	runErr := o.Run(c.ctx)
-	r, failure := pessimistic.AcquireResult(&o.Machine.Acquire), *o.Machine.Failure()
-	switch {
-	case runErr != nil:
-		r.Cleanup = pessimistic.Cleanup{Locked: true, Orphans: true}
-	case !o.Machine.Done():
-		r.Cleanup.ID, o.Machine.cleanup = t.locks.newCleanup()
-	}
-	o.Release()
-	switch {
-	case runErr == nil && !failure.Failed():
-		t.recordLocks(p, r.Found, r.TS)
-		return r, nil
-	case client.closed.Load():
-		return r, refused(c.op, ErrClosed, "", "")
-	}
-	return r, t.lockError(c.ctx, c.op, runErr, &failure)
-}
-
-// errorOf returns the error of a finished call, or nil if it succeeded. If the error ends a statement's current
-// attempt, errorOf also stores it in the statement.
-func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
-	t := c.txn
-	if st := t.statement.Load(); end.EndsRun && st != nil {
-		if st.failure != nil {
-			return st.failure
-		}
-		defer func() { st.failure = err }()
-	}
-	switch end.Verdict {
-	case pessimistic.OK:
-	case pessimistic.Failed:
-		return c.err
-	case pessimistic.Conflict:
-		return t.lockError(c.ctx, c.op, nil, t.writeConflict(end.Key))
-	case pessimistic.Rerun:
-		e := failed(c.ctx, c.op, NotApplied, nil, t.writeConflict(end.Key))
-		e.StartTS = t.startTS
-		return e
-	case pessimistic.KeyExists:
-		return lockedKeyExists(c.op, end.Key)
-	case pessimistic.Misuse:
-		return misuse(c.op, end.Argument, end.Text)
-	case pessimistic.Ended:
-		return refused(c.op, ErrFinished, "", "")
-	}
-	return nil
-}
-
-// lockError returns the error of a failed lock call. If the failure is retryable, it also stores it in t.retry for
-// Update.
-func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) error {
-	e := failed(ctx, op, NotApplied, runErr, f)
-	e.StartTS = t.startTS
-	if runErr == nil && txn.Retryable(f) {
-		t.retry = &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
-	}
-	return e
-}
-
-// writeConflict returns the failure for a key that has a version newer than the transaction's read timestamp.
-func (t *Txn) writeConflict(key []byte) *sm.Failure {
-	return &sm.Failure{Code: sm.FailConflict, KeyError: &ports.KeyError{
-		Kind: ports.KeyWriteConflict, Key: bytes.Clone(key), Primary: bytes.Clone(t.locks.primary()), StartTS: t.startTS,
-		Reason: ports.ConflictPessimisticRetry,
-	}}
-}
-
-// lockedKeyExists returns the error for inserting a key that the transaction has locked and found to exist.
-func lockedKeyExists(op string, key []byte) error {
-	e := refused(op, ErrKeyExists, "", "locked by this transaction")
-	e.Key = bytes.Clone(key)
-	return e
 }

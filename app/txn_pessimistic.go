@@ -2,14 +2,18 @@ package app
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 
+	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/pessimistic"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -129,4 +133,306 @@ func (t *Txn) versionsAt(
 		versions[i] = pessimistic.Version{Key: v.Key, Value: v.Value, CommitTS: v.TS}
 	}
 	return versions, err
+}
+
+// lockCall performs the actions of one call of a [pessimistic.Session]. Its caller has entered the guard as a writer.
+type lockCall struct {
+	txn *Txn
+	ctx context.Context
+	op  string
+	// deadline is the call's deadline. waitDeadline is the lock wait deadline; 0 means not to wait for other transactions.
+	deadline, waitDeadline ports.Instant
+	// features are the features that the stores must support for this call.
+	features ports.Features
+	// lockedAt is a lower bound of the instant at which the primary was locked.
+	lockedAt ports.Instant
+	// err is the error of the first action that failed.
+	err error
+	// outcome and mode receive the result of a commit. contendedAt is the start of the last commit attempt if that attempt
+	// ended in lock contention, and 0 otherwise.
+	outcome     *txn.Outcome
+	mode        CommitMode
+	contendedAt ports.Instant
+}
+
+func (t *Txn) newLockCall(ctx context.Context, op string, deadline ports.Instant, s *lockSettings) lockCall {
+	call := lockCall{
+		txn: t, ctx: ctx, op: op, deadline: deadline, waitDeadline: deadline, features: ports.FeaturePessimisticLocks,
+		lockedAt: t.began,
+	}
+	switch {
+	case s.noWait:
+		call.waitDeadline = 0
+	case s.hasTimeout:
+		call.waitDeadline = min(deadline, t.snapshot.client.driver.Now().Add(s.timeout))
+	}
+	if s.Shared {
+		call.features |= ports.FeatureSharedLocks
+	}
+	return call
+}
+
+// run begins a call of the session, and performs the session's actions until the call is done.
+func (c *lockCall) run(begin func(*pessimistic.Session) pessimistic.Action) pessimistic.Action {
+	t := c.txn
+	a := withSession(t.locks, begin)
+	for a.Kind != pessimistic.Done {
+		r, err := c.perform(&a)
+		r.Failed, c.err = err != nil, cmp.Or(c.err, err)
+		a = withSession(t.locks, func(s *pessimistic.Session) pessimistic.Action { return s.Next(&r) })
+	}
+	if ts := withSession(t.locks, (*pessimistic.Session).ReadTS); ts != t.snapshot.ts {
+		t.snapshot.ts = ts
+	}
+	return a
+}
+
+func (c *lockCall) perform(a *pessimistic.Action) (r pessimistic.Result, err error) {
+	t := c.txn
+	switch a.Kind {
+	case pessimistic.GetTS:
+		r.TS, err = t.snapshot.client.timestamp(c.ctx, c.op, c.deadline)
+	case pessimistic.Read, pessimistic.ReadCommitTS:
+		r.Versions, err = t.versionsAt(c.ctx, c.op, a.Keys, a.TS, a.Kind == pessimistic.ReadCommitTS)
+	case pessimistic.Acquire:
+		return c.acquire(&a.Acquire)
+	case pessimistic.Release:
+		r.Cleanup = t.releaseKeys(c.ctx, a.Keys, a.TS, releaseWait)
+	case pessimistic.AwaitCleanup:
+		r.Cleanup, err = t.awaitCleanup(c.ctx, c.op, a.Cleanup, c.deadline)
+	case pessimistic.StartHeartbeat:
+		t.startHeartbeat(c.ctx, a.Keys[0], a.TS, c.lockedAt)
+	case pessimistic.StopHeartbeat:
+		if t.stopHeartbeat(); c.outcome == nil {
+			t.locks.releaseGCHold() // outside a commit, this means that the primary was released
+		}
+	case pessimistic.Commit, pessimistic.Rollback:
+		return c.commit(a)
+	case pessimistic.Done:
+	}
+	return r, err
+}
+
+// acquire waits in the client's lock wait queue for the keys, and then runs the machine that locks them.
+func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
+	t, client := c.txn, c.txn.snapshot.client
+	if err := client.checkFeatures(c.ctx, c.op, c.features); err != nil {
+		return pessimistic.Result{}, err
+	}
+	p.Began, p.Attributes, p.Force = t.began, t.snapshot.options.attributes, p.Force && client.canForceLock(c.ctx)
+	p.Patience, p.Leaves, p.Deadline = c.waitDeadline, c.deadline, client.cleanupDeadline(c.ctx, c.deadline)
+	c.lockedAt = client.driver.Now()
+	waiter := client.enterQueue(c.ctx, p, t.statement.Load() != nil)
+	if waiter != nil {
+		defer client.leaveQueue(waiter)
+	}
+	o := poolsOf(client).locks.Op()
+	o.Endable() // Close may cancel the wait: a closed client needs no locks
+	o.Machine.Init(*p)
+	o.Machine.waiter, o.Machine.cleanup = waiter, nil
+	runErr := o.Run(c.ctx)
+	r, failure := pessimistic.AcquireResult(&o.Machine.Acquire), *o.Machine.Failure()
+	switch {
+	case runErr != nil:
+		r.Cleanup = pessimistic.Cleanup{Locked: true, Orphans: true}
+	case !o.Machine.Done():
+		r.Cleanup.ID, o.Machine.cleanup = t.locks.newCleanup()
+	}
+	o.Release()
+	switch {
+	case runErr == nil && !failure.Failed():
+		t.recordLocks(p, r.Found, r.TS)
+		return r, nil
+	case client.closed.Load():
+		return r, refused(c.op, ErrClosed, "", "")
+	}
+	return r, t.lockError(c.ctx, c.op, runErr, &failure)
+}
+
+// acquireMachine wraps [txn.Acquire]. It reports responses to the lock wait queue, and signals the end of its
+// background cleanup.
+type acquireMachine struct {
+	txn.Acquire
+	waiter  *lockWaiter
+	cleanup *cleanup
+}
+
+// Step implements [sm.Machine].
+func (a *acquireMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if a.waiter != nil && (ev.Kind == ports.EventReply || ev.Kind == ports.EventTimestamp) {
+		a.waiter.recordReply(ev.Now)
+	}
+	if a.Acquire.Step(env, ev, out); a.cleanup != nil && a.Done() {
+		a.cleanup.result = pessimistic.AcquireResult(&a.Acquire).Cleanup
+		a.cleanup.done.Wake()
+		a.cleanup = nil
+	}
+}
+
+// errorOf returns the error of a finished call, or nil if it succeeded. If the error ends a statement's current
+// attempt, errorOf also stores it in the statement.
+func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
+	t := c.txn
+	if st := t.statement.Load(); end.EndsRun && st != nil {
+		if st.failure != nil {
+			return st.failure
+		}
+		defer func() { st.failure = err }()
+	}
+	switch end.Verdict {
+	case pessimistic.OK:
+	case pessimistic.Failed:
+		return c.err
+	case pessimistic.Conflict:
+		return t.lockError(c.ctx, c.op, nil, t.writeConflict(end.Key))
+	case pessimistic.Rerun:
+		e := failed(c.ctx, c.op, NotApplied, nil, t.writeConflict(end.Key))
+		e.StartTS = t.startTS
+		return e
+	case pessimistic.KeyExists:
+		return lockedKeyExists(c.op, end.Key)
+	case pessimistic.Misuse:
+		return misuse(c.op, end.Argument, end.Text)
+	case pessimistic.Ended:
+		return refused(c.op, ErrFinished, "", "")
+	}
+	return nil
+}
+
+// lockError returns the error of a failed lock call. If the failure is retryable, it also stores it in t.retry for
+// Update.
+func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) error {
+	e := failed(ctx, op, NotApplied, runErr, f)
+	e.StartTS = t.startTS
+	if runErr == nil && txn.Retryable(f) {
+		t.retry = &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
+	}
+	return e
+}
+
+// writeConflict returns the failure for a key that has a version newer than the transaction's read timestamp.
+func (t *Txn) writeConflict(key []byte) *sm.Failure {
+	return &sm.Failure{Code: sm.FailConflict, KeyError: &ports.KeyError{
+		Kind: ports.KeyWriteConflict, Key: bytes.Clone(key), Primary: bytes.Clone(t.locks.primary()), StartTS: t.startTS,
+		Reason: ports.ConflictPessimisticRetry,
+	}}
+}
+
+// lockedKeyExists returns the error for inserting a key that the transaction has locked and found to exist.
+func lockedKeyExists(op string, key []byte) error {
+	e := refused(op, ErrKeyExists, "", "locked by this transaction")
+	e.Key = bytes.Clone(key)
+	return e
+}
+
+// releaseWait is how long a running transaction waits for the release of some of its locks. It is short because other
+// transactions may be waiting for its remaining locks.
+const releaseWait = 100 * time.Millisecond
+
+// abortIfIdle rolls back a pessimistic or pipelined transaction of a closed client, unless a call is using it
+// exclusively.
+func (t *Txn) abortIfIdle(ctx context.Context) {
+	if (t.locks != nil || t.flusher != nil) && t.guard.tryAbort() == guardOK {
+		t.closedByClient.Store(true)
+		t.releaseLocks(ctx)
+	}
+}
+
+// releaseLocks releases the locks of a finished transaction, unless a commit has taken them over.
+func (t *Txn) releaseLocks(ctx context.Context) {
+	c, l := t.snapshot.client, t.locks
+	if t.flusher != nil {
+		t.flusher.rollback(ctx)
+		return
+	}
+	if l == nil || c.driver.Enter() != nil {
+		return
+	}
+	defer c.driver.Leave()
+	l.mu.Lock()
+	keys, forUpdateTS := l.session.Close()
+	l.finished = true
+	l.mu.Unlock()
+	t.stopHeartbeat()
+	l.releaseGCHold()
+	if len(keys) > 0 {
+		t.releaseKeys(ctx, keys, forUpdateTS, c.settings.timeout)
+	}
+}
+
+// releaseKeys releases pessimistic locks whose for_update_ts is at most ts. If ctx is done or the wait elapses first,
+// the release continues in the background.
+func (t *Txn) releaseKeys(
+	ctx context.Context, keys [][]byte, ts ports.Timestamp, wait time.Duration,
+) pessimistic.Cleanup {
+	c := t.snapshot.client
+	o := poolsOf(c).lockReleases.Op()
+	o.Machine.Init(txn.ReleaseParams{
+		StartTS: t.startTS, Began: t.began, Keys: keys, ForUpdateTS: ts, Attributes: t.snapshot.options.attributes,
+		Deadline: min(c.deadline(ctx), c.driver.Now().Add(wait)), // its timer stays in memory until it fires
+	})
+	o.Machine.cleanup = nil
+	runErr := o.Run(ctx) // if the client is closed, the locks expire instead
+	result := pessimistic.Cleanup{Orphans: runErr != nil || o.Machine.Trouble() != nil}
+	if runErr == nil && !o.Machine.Done() {
+		result.ID, o.Machine.cleanup = t.locks.newCleanup()
+	}
+	o.Release()
+	return result
+}
+
+// releaseMachine wraps [txn.Release], and signals the end of its background cleanup.
+type releaseMachine struct {
+	txn.Release
+	cleanup *cleanup
+}
+
+// Step implements [sm.Machine].
+func (r *releaseMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if r.Release.Step(env, ev, out); r.cleanup != nil && r.Done() {
+		r.cleanup.result.Orphans = r.Trouble() != nil
+		r.cleanup.done.Wake()
+		r.cleanup = nil
+	}
+}
+
+// cleanup tracks a machine that is releasing keys in the background. result is set before done is woken.
+type cleanup struct {
+	done   drive.Nap
+	result pessimistic.Cleanup
+}
+
+func (l *txnLocks) newCleanup() (int, *cleanup) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.cleanups == nil {
+		l.cleanups = map[int]*cleanup{}
+	}
+	l.lastCleanupID++
+	l.cleanups[l.lastCleanupID] = new(cleanup)
+	return l.lastCleanupID, l.cleanups[l.lastCleanupID]
+}
+
+// awaitCleanup blocks until a cleanup is done. This is not a wait for another transaction, so the call's deadline
+// applies and the lock wait timeout does not.
+func (t *Txn) awaitCleanup(
+	ctx context.Context, op string, id int, deadline ports.Instant,
+) (pessimistic.Cleanup, error) {
+	c, l := t.snapshot.client, t.locks
+	l.mu.Lock()
+	awaited := l.cleanups[id]
+	l.mu.Unlock()
+	f := sm.Failure{Code: sm.FailDeadline, Text: "an earlier call of the transaction is still releasing the key"}
+	switch {
+	case c.driver.Nap(ctx, &awaited.done, deadline):
+		l.mu.Lock()
+		defer l.mu.Unlock()
+		delete(l.cleanups, id)
+		return awaited.result, nil
+	case c.closed.Load():
+		return pessimistic.Cleanup{}, refused(op, ErrClosed, "", "")
+	case ctx.Err() != nil:
+		f.Code = sm.FailCancelled
+	}
+	return pessimistic.Cleanup{}, t.lockError(ctx, op, nil, &f)
 }

@@ -406,29 +406,6 @@ func TestInvalidKeysAndValuesAreRejected(t *testing.T) {
 		(&Txn{snapshot: Snapshot{client: &Client{}}}).bufferError("x", nil, nil, 99).Error())
 }
 
-func TestTxnOptionsReachRequestHeaders(t *testing.T) {
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		tx, err := db.Begin(t.Context(),
-			LowPriority(), NotFillCache(), RequestSource("etl"), HighPriority(), ResourceTag(b("t")))
-		require.NoError(t, err)
-		_, err = tx.Get(t.Context(), b("a"))
-		require.Equal(t, error(ErrNotFound), err)
-		require.NoError(t, tx.Put(b("a"), b("1")))
-		_, err = tx.Commit(t.Context())
-		require.NoError(t, err)
-		for i, h := range c.headers {
-			require.Equal(t, ports.PriorityHigh, h.Priority, "of contradicting options the last wins: %d", i)
-			require.Equal(t, "etl", h.RequestSource)
-			require.Equal(t, "t", string(h.ResourceGroupTag))
-		}
-		require.True(t, c.headers[0].NotFillCache)
-
-		_, err = db.SnapshotAt(tx.StartTS(), LowPriority()).Get(t.Context(), b("a"))
-		require.Equal(t, error(ErrNotFound), err)
-		require.Equal(t, ports.PriorityLow, c.headers[len(c.headers)-1].Priority)
-	})
-}
-
 // TiKV's size limit applies to encoded keys, so transactional keys must be shorter than raw keys. A write rejects a key
 // that TiKV would reject at the commit. Reads of longer keys are allowed.
 func TestLongKeysAreRejectedOnWrite(t *testing.T) {

@@ -63,3 +63,39 @@ func TestReadAtFutureTimestampIsNotSent(t *testing.T) {
 		}
 	})
 }
+
+func TestInvalidSnapshotReadsAreRejected(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		for _, ts := range []ports.Timestamp{0, 1 << 63, ports.MaxTimestamp - 1} {
+			_, err := db.SnapshotAt(ts).Get(t.Context(), b("a"))
+			require.ErrorIs(t, err, ErrMisuse)
+		}
+		_, err := db.SnapshotAt(1).Get(t.Context(), nil)
+		require.ErrorIs(t, err, ErrMisuse)
+		_, err = db.SnapshotAt(1).BatchGet(t.Context(), keys(""))
+		require.ErrorIs(t, err, ErrMisuse)
+		newest := db.SnapshotAt(ports.MaxTimestamp)
+		_, err = newest.BatchGet(t.Context(), keys("a"))
+		require.ErrorIs(t, err, ErrMisuse, "several keys cannot be read consistently at MaxTimestamp")
+		require.ErrorContains(t, err, "db.Snapshot", "the error names the alternative")
+		require.Equal(t, "misuse (timestamp)", formatScan(newest.Scan(t.Context())))
+		require.Zero(t, c.count())
+	})
+}
+
+func TestViewReadsOneSnapshotAndReturnsError(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		put(t, db, "a=1")
+		fnErr := errors.New("own")
+		err := db.View(t.Context(), func(ctx context.Context, s *Snapshot) error {
+			put(t, db, "a=2")
+			v, err := s.Get(ctx, b("a"))
+			require.NoError(t, err)
+			require.Equal(t, "1", string(v), "a snapshot does not move")
+			return fnErr
+		}, LowPriority())
+		require.True(t, err == fnErr)
+		require.ErrorIs(t, db.View(t.Context(), nil), ErrMisuse)
+		require.ErrorIs(t, db.Update(t.Context(), nil), ErrMisuse)
+	})
+}

@@ -8,6 +8,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// AssertExists asserts that a key exists before the transaction takes effect, whether or not the transaction writes the
+// key. If the assertion is false, the commit fails with [ErrAssertion], and [Client.Update] does not retry. It is meant
+// for an application's invariants, for instance that the row of an index entry exists.
+//
+// The commit also checks that the key is unchanged: a change since the read timestamp causes [ErrConflict]. The
+// transaction uses two-phase commit. In a [Pessimistic] transaction, other transactions can change a key that is only
+// asserted until this transaction commits; lock the key to prevent that. Savepoints do not undo assertions. Before TiKV
+// 5.4 the commit fails with [ErrUnsupported].
+func (t *Txn) AssertExists(key []byte) error { return t.assert("assert exists", key, true) }
+
+// AssertAbsent asserts that a key does not exist before the transaction takes effect; see [Txn.AssertExists]. For a key
+// that other transactions may create concurrently, use [Txn.Insert], whose error reports that case.
+func (t *Txn) AssertAbsent(key []byte) error { return t.assert("assert absent", key, false) }
+
+func (t *Txn) assert(op string, key []byte, exists bool) error {
+	if err := t.checkNotPipelined(op, "assertions"); err != nil {
+		return err
+	}
+	if err := t.enterWrite(op); err != nil {
+		return err
+	}
+	defer t.guard.leaveWrite()
+	assertions := &t.ensureChecks().assertions
+	_, state := assertions.Get(key)
+	switch {
+	case state != buffer.Absent && exists != (state == buffer.Present):
+		return misuse(op, "key", "both AssertExists and AssertAbsent")
+	case exists && t.buffer.Inserted(key):
+		return misuse(op, "key", "both AssertExists and Insert")
+	case len(key) > t.snapshot.client.settings.maxTxnKeyLen:
+		return t.bufferError(op, key, nil, buffer.KeyTooLarge)
+	}
+	if exists {
+		return t.bufferError(op, key, nil, assertions.Put(key, []byte{1}))
+	}
+	return t.bufferError(op, key, nil, assertions.Delete(key))
+}
+
 // commitChecks holds the keys that a commit checks in addition to the keys that it writes. Savepoints do not affect
 // them.
 type commitChecks struct {
@@ -59,42 +97,4 @@ func (c *commitChecks) locks() txn.Locks {
 		locks.Keys = append(locks.Keys, at.Key())
 	}
 	return locks
-}
-
-// AssertExists asserts that a key exists before the transaction takes effect, whether or not the transaction writes the
-// key. If the assertion is false, the commit fails with [ErrAssertion], and [Client.Update] does not retry. It is meant
-// for an application's invariants, for instance that the row of an index entry exists.
-//
-// The commit also checks that the key is unchanged: a change since the read timestamp causes [ErrConflict]. The
-// transaction uses two-phase commit. In a [Pessimistic] transaction, other transactions can change a key that is only
-// asserted until this transaction commits; lock the key to prevent that. Savepoints do not undo assertions. Before TiKV
-// 5.4 the commit fails with [ErrUnsupported].
-func (t *Txn) AssertExists(key []byte) error { return t.assert("assert exists", key, true) }
-
-// AssertAbsent asserts that a key does not exist before the transaction takes effect; see [Txn.AssertExists]. For a key
-// that other transactions may create concurrently, use [Txn.Insert], whose error reports that case.
-func (t *Txn) AssertAbsent(key []byte) error { return t.assert("assert absent", key, false) }
-
-func (t *Txn) assert(op string, key []byte, exists bool) error {
-	if err := t.checkNotPipelined(op, "assertions"); err != nil {
-		return err
-	}
-	if err := t.enterWrite(op); err != nil {
-		return err
-	}
-	defer t.guard.leaveWrite()
-	assertions := &t.ensureChecks().assertions
-	_, state := assertions.Get(key)
-	switch {
-	case state != buffer.Absent && exists != (state == buffer.Present):
-		return misuse(op, "key", "both AssertExists and AssertAbsent")
-	case exists && t.buffer.Inserted(key):
-		return misuse(op, "key", "both AssertExists and Insert")
-	case len(key) > t.snapshot.client.settings.maxTxnKeyLen:
-		return t.bufferError(op, key, nil, buffer.KeyTooLarge)
-	}
-	if exists {
-		return t.bufferError(op, key, nil, assertions.Put(key, []byte{1}))
-	}
-	return t.bufferError(op, key, nil, assertions.Delete(key))
 }

@@ -26,6 +26,13 @@ type readCache struct {
 	versions map[string]Version
 }
 
+func (s *Snapshot) newCache() *readCache {
+	if s.options.cached {
+		return &readCache{}
+	}
+	return nil
+}
+
 // lookup returns the cached versions of keys, and the keys that missed the cache. With withTS, a value that was cached
 // without its commit_ts is a miss.
 func (c *readCache) lookup(keys [][]byte, withTS bool) (hits []Version, misses [][]byte) {

@@ -227,20 +227,3 @@ func TestUpdateTimesOutWithoutPD(t *testing.T) {
 		require.LessOrEqual(t, time.Since(began), time.Second+latency)
 	}, WithDefaultTimeout(time.Second))
 }
-
-func TestViewReadsOneSnapshotAndReturnsError(t *testing.T) {
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		put(t, db, "a=1")
-		fnErr := errors.New("own")
-		err := db.View(t.Context(), func(ctx context.Context, s *Snapshot) error {
-			put(t, db, "a=2")
-			v, err := s.Get(ctx, b("a"))
-			require.NoError(t, err)
-			require.Equal(t, "1", string(v), "a snapshot does not move")
-			return fnErr
-		}, LowPriority())
-		require.True(t, err == fnErr)
-		require.ErrorIs(t, db.View(t.Context(), nil), ErrMisuse)
-		require.ErrorIs(t, db.Update(t.Context(), nil), ErrMisuse)
-	})
-}

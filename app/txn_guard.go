@@ -1,6 +1,9 @@
 package app
 
-import "sync/atomic"
+import (
+	"context"
+	"sync/atomic"
+)
 
 // useGuard detects concurrent use of a transaction. Reads may run concurrently with each other; a write or a commit
 // needs exclusive access. The guard never blocks: it rejects a conflicting call, which is a bug in the application.
@@ -102,4 +105,72 @@ func admitRead(state uint64) guardResult {
 		return guardBusy
 	}
 	return guardOK
+}
+
+// enterRead enters the guard as a reader, if the transaction can still commit. After success the caller must call
+// guard.leaveRead.
+func (t *Txn) enterRead(op string) error {
+	if e := t.guard.enterRead(); e != guardOK {
+		return t.guardError(op, e)
+	}
+	if err := t.checkCommittable(op); err != nil {
+		t.guard.leaveRead()
+		return err
+	}
+	return nil
+}
+
+// enterWrite enters the guard exclusively, if the client is open and the transaction can still commit. After success
+// the caller must call guard.leaveWrite.
+func (t *Txn) enterWrite(op string) error {
+	if t.snapshot.client.closed.Load() {
+		return refused(op, ErrClosed, "", "")
+	}
+	if e := t.guard.enterWrite(); e != guardOK {
+		return t.guardError(op, e)
+	}
+	if err := t.checkCommittable(op); err != nil {
+		t.guard.leaveWrite()
+		return err
+	}
+	return nil
+}
+
+// enterKeyWrite enters the guard for a Put, Insert or Delete. In a pipelined transaction it also waits for space in the
+// buffer. After success the caller must call leaveKeyWrite.
+func (t *Txn) enterKeyWrite(op string) error {
+	if err := t.enterWrite(op); err != nil || t.flusher == nil {
+		return err
+	}
+	if err := t.flusher.waitForSpace(op); err != nil {
+		t.guard.leaveWrite()
+		return err
+	}
+	return nil
+}
+
+func (t *Txn) leaveKeyWrite() {
+	if t.flusher != nil {
+		t.flusher.maybeFlush()
+	}
+	t.guard.leaveWrite()
+}
+
+// leaveLockCall leaves the guard after a call that may have taken locks. If the client was closed during the call, it
+// rolls the transaction back.
+func (t *Txn) leaveLockCall(ctx context.Context) {
+	if t.guard.leaveWrite(); t.snapshot.client.closed.Load() {
+		t.abortIfIdle(ctx)
+	}
+}
+
+// guardError returns the error for a call that the guard has rejected.
+func (t *Txn) guardError(op string, e guardResult) *Error {
+	switch {
+	case e == guardFinished && t.closedByClient.Load():
+		return refused(op, ErrClosed, "", "")
+	case e == guardFinished:
+		return refused(op, ErrFinished, "", "")
+	}
+	return refused(op, ErrConcurrentUse, "", "")
 }

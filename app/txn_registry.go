@@ -5,13 +5,85 @@ import (
 	"context"
 	"fmt"
 	"log/slog"
+	"maps"
 	"runtime"
 	"slices"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
+
+// txnRegistry is the set of a client's transactions that hold locks on the stores. A caller that removes a transaction
+// must commit it or release its locks.
+type txnRegistry struct {
+	mu   sync.Mutex
+	txns map[*Txn]struct{}
+	// nextCheck is the earliest instant of the next search for unfinished transactions.
+	nextCheck ports.Instant
+}
+
+func (r *txnRegistry) add(t *Txn) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.txns == nil {
+		r.txns = map[*Txn]struct{}{}
+	}
+	r.txns[t] = struct{}{}
+}
+
+func (r *txnRegistry) remove(t *Txn) bool {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	_, found := r.txns[t]
+	delete(r.txns, t)
+	return found
+}
+
+// any returns an arbitrary registered transaction, or nil if there is none.
+func (r *txnRegistry) any() *Txn {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	for t := range r.txns {
+		return t
+	}
+	return nil
+}
+
+// enterLockCall registers a call that takes or uses locks; after success the caller must call driver.Leave. Close waits
+// for registered calls, and therefore finds every lock that they take.
+func (c *Client) enterLockCall(op string) error {
+	if c.driver.Enter() != nil {
+		return refused(op, ErrClosed, "", "")
+	}
+	if c.closed.Load() {
+		c.driver.Leave()
+		return refused(op, ErrClosed, "", "")
+	}
+	return nil
+}
+
+// abortIdle rolls back the transactions that no call is using exclusively, because other calls may be waiting for their
+// locks. Each remaining transaction is rolled back when its call returns.
+func (r *txnRegistry) abortIdle(ctx context.Context) {
+	r.mu.Lock()
+	all := slices.Collect(maps.Keys(r.txns))
+	r.mu.Unlock()
+	slices.SortFunc(all, func(a, b *Txn) int { return cmp.Compare(a.startTS, b.startTS) })
+	for _, t := range all {
+		t.abortIfIdle(ctx)
+	}
+}
+
+// abortAll rolls back all registered transactions. Close calls it when the client rejects new calls and no call is
+// running.
+func (r *txnRegistry) abortAll(ctx context.Context) {
+	for t := r.any(); t != nil; t = r.any() {
+		t.guard.forceAbort()
+		t.releaseLocks(ctx)
+	}
+}
 
 // A transaction that is dropped without Commit or Rollback is harmless unless it holds locks: the client then sends
 // heartbeats for an hour, and other transactions wait. To help find such leaks, the client records the call stack of a

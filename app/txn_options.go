@@ -1,0 +1,182 @@
+package app
+
+import "github.com/tikvx/tikvx/ports"
+
+// WithTxnDefaults sets default options for every transaction. The options passed to [Client.Begin] and [Client.Update]
+// are applied after the defaults.
+func WithTxnDefaults(opts ...TxnOption) ClientOption { return txnDefaults(opts) }
+
+type txnDefaults []TxnOption
+
+func (o txnDefaults) applyClient(s *clientSettings) { s.txnDefaults = append(s.txnDefaults, o...) }
+
+// FastCommits enables one-phase commit and async commit where they are safe. One-phase commit applies if all keys are
+// in one region and the writes total at most 16 KiB. Async commit applies to at most 256 keys that total at most 4 KiB.
+// All other transactions use two-phase commit, as do old transactions and those that meet a store that is not ready for
+// a fast commit. While PD's separate timestamp service allocates the cluster's timestamps (microservice mode), all
+// transactions use two-phase commit.
+//
+// The option is the default for a client of a real cluster. It is off for [New] and for simulated clusters, whose fault
+// scripts may depend on the two phases.
+//
+// With this option, a commit whose response is lost also queries the transaction's status, until its context is done,
+// before it returns [Unknown].
+//
+// A process that exits during a fast commit leaves locks. Clients of this and later versions resolve them, as do
+// client-go and TiDB.
+func FastCommits() ClientOption { return fastCommits{} }
+
+type fastCommits struct{}
+
+func (fastCommits) applyClient(s *clientSettings) { s.fastCommits = true }
+
+// StartAt sets a transaction's start timestamp; the default is the current timestamp. ts must come from
+// [Client.Timestamp], and must be used for this transaction only: TiKV identifies transactions by start timestamp, so
+// two transactions that share one destroy each other's writes. In particular, ts must not come from [Txn.StartTS] or
+// [Snapshot.TS]. The client rejects a timestamp that it has used recently with [ErrMisuse].
+//
+// The commit conflicts with any write to its keys since ts. A [Pessimistic] transaction advances its read timestamp
+// with its first lock, as usual. A transaction that is more than a few minutes old uses two-phase commit.
+// [Client.Update] uses ts for the first attempt, and the current timestamp for retries.
+func StartAt(ts ports.Timestamp) TxnOption { return startAt(ts) }
+
+type startAt ports.Timestamp
+
+func (o startAt) applyTxn(t *Txn) { t.startTS, t.explicitStart = ports.Timestamp(o), true }
+
+// TwoPhaseOnly makes a transaction use two-phase commit, even with [FastCommits].
+func TwoPhaseOnly() TxnOption { return twoPhaseOnly{} }
+
+type twoPhaseOnly struct{}
+
+func (twoPhaseOnly) applyTxn(t *Txn) { t.commitOpts.twoPhaseOnly = true }
+
+// CausalConsistency makes a one-phase or async commit skip the request to PD for the current timestamp. The transaction
+// is then ordered only after the transactions that it has read from or overwritten, and those that committed before it
+// began. A snapshot may show it without an unrelated transaction that committed while it ran. Without [FastCommits] the
+// option has no effect.
+func CausalConsistency() TxnOption { return causalConsistency{} }
+
+type causalConsistency struct{}
+
+func (causalConsistency) applyTxn(t *Txn) { t.commitOpts.causal = true }
+
+// CommitAfter makes a transaction commit at a timestamp greater than ts, for instance the timestamp of a commit in
+// another cluster that it must follow. If PD's timestamp oracle has not reached ts yet, the commit waits before it
+// prewrites. It fails at once with [ErrUnavailable] if ts lies beyond its deadline. A transaction without writes does
+// not wait.
+//
+// The option can be combined with every other option. A [Pessimistic] transaction keeps its locks while it waits. A
+// fast commit with [CausalConsistency] requests the current timestamp from PD only if ts is later than the start
+// timestamp.
+func CommitAfter(ts ports.Timestamp) TxnOption { return commitAfter(ts) }
+
+type commitAfter ports.Timestamp
+
+func (o commitAfter) applyTxn(t *Txn) { t.commitOpts.after = ports.Timestamp(o) }
+
+// CheckCommitTS calls ok with the timestamp at which a transaction is about to commit. If ok returns false, the
+// transaction is aborted with [ErrAssertion], and [Client.Update] does not retry it. The option is for data that is
+// valid only until a certain time, such as a lease. ok may be called more than once. It must return quickly, because no
+// heartbeats are sent meanwhile. If ok panics, the transaction is aborted and the panic continues.
+//
+// The stores choose the timestamp of a fast commit, so a transaction with this option always uses two-phase commit. The
+// option works the same way in a [Pessimistic] transaction. A transaction without writes has no commit timestamp.
+func CheckCommitTS(ok func(ports.Timestamp) bool) TxnOption { return checkCommitTS(ok) }
+
+type checkCommitTS func(ports.Timestamp) bool
+
+func (o checkCommitTS) applyTxn(t *Txn) { t.commitOpts.checkTS = o }
+
+// FailOnLock makes the commit fail with [ErrConflict] when it meets the lock of a live transaction, instead of waiting
+// for that transaction. Locks of finished transactions are resolved as usual. The option suits applications that prefer
+// other work to waiting. [Client.Update] retries the transaction. The lock calls of a [Pessimistic] transaction are not
+// affected; see [NoWait] and [WaitUpTo]. A fast commit that has lost a response still waits, because its outcome
+// depends on the lock.
+func FailOnLock() TxnOption { return failOnLock{} }
+
+type failOnLock struct{}
+
+func (failOnLock) applyTxn(t *Txn) { t.commitOpts.failOnLock = true }
+
+// SplitLargeWrites splits a region before a commit that writes more than 32 MiB into it, and has PD scatter the new
+// regions over the stores. Otherwise one store would handle all the writes, and TiKV would split the region only
+// afterwards. The commit proceeds even if a split fails. Splitting takes at most ten seconds, and at most a quarter of
+// the time until the commit's deadline.
+//
+// The option suits an ordinary transaction that fills a new range. A [Pipelined] transaction writes little at a time,
+// and ignores it.
+func SplitLargeWrites() TxnOption { return splitLargeWrites{} }
+
+type splitLargeWrites struct{}
+
+func (splitLargeWrites) applyTxn(t *Txn) { t.commitOpts.splitRegions = true }
+
+// ReportCommit stores the commit timestamp and mode in *to when the transaction commits. It is meant for
+// [Client.Update], which does not return a [Commit].
+func ReportCommit(to *Commit) TxnOption { return reportCommit{to} }
+
+type reportCommit struct{ to *Commit }
+
+func (o reportCommit) applyTxn(t *Txn) {
+	if o.to != nil {
+		t.commitOpts.reports = append(t.commitOpts.reports, o.to)
+	}
+}
+
+// TxnSource labels a transaction's writes for readers of the change log: TiCDC uses the label to skip writes that were
+// replicated from another cluster. TiCDC defines the meaning of id. The default, 0, is no label. The option works with
+// every kind of transaction and commit, and applies to all attempts of [Client.Update].
+func TxnSource(id uint64) TxnOption { return txnSource(id) }
+
+type txnSource uint64
+
+func (o txnSource) applyTxn(t *Txn) { t.snapshot.options.attributes.TxnSource = uint64(o) }
+
+// AllowDiskFull allows a transaction to write to stores whose disks are almost full. Such stores reject other writes:
+// without the option, the commit retries until its deadline and then fails with [ErrUnavailable]. The option is meant
+// for transactions that delete data. Stores whose disks are completely full still reject the writes. The option works
+// with every kind of transaction and commit, and also applies to the locks of a [Pessimistic] transaction.
+func AllowDiskFull() TxnOption { return allowDiskFull{} }
+
+type allowDiskFull struct{}
+
+func (allowDiskFull) applyTxn(t *Txn) { t.snapshot.options.attributes.AllowedOnAlmostFull = true }
+
+// commitSettings are the options of a commit.
+type commitSettings struct {
+	twoPhaseOnly, causal, failOnLock bool
+	// pessimistic is set by [Pessimistic]. lockWrites and deferUniqueness configure the pessimistic session.
+	pessimistic, lockWrites, deferUniqueness bool
+	// splitRegions is set by [SplitLargeWrites].
+	splitRegions bool
+	// after is the timestamp of [CommitAfter], which commit_ts must exceed, or 0.
+	after ports.Timestamp
+	// checkTS is the callback of [CheckCommitTS], or nil.
+	checkTS checkCommitTS
+	reports []*Commit
+}
+
+// applyOptions applies lists of options in order, and skips nil options.
+func (t *Txn) applyOptions(lists ...[]TxnOption) {
+	for _, opts := range lists {
+		for _, o := range opts {
+			if o != nil {
+				o.applyTxn(t)
+			}
+		}
+	}
+}
+
+// checkOptions validates the transaction's options before any request is sent.
+func (t *Txn) checkOptions(op string) error {
+	switch {
+	case t.explicitStart && (t.startTS == 0 || t.startTS == ports.MaxTimestamp || !t.startTS.Readable()):
+		return misuse(op, "StartAt", "no transaction can begin at it")
+	case t.commitOpts.after != 0 && !t.commitOpts.after.Readable() || t.commitOpts.after == ports.MaxTimestamp:
+		return misuse(op, "CommitAfter", "no timestamp comes after it")
+	case t.snapshot.options.replicaOptions().BusyThreshold < 0:
+		return misuse(op, "BusyThreshold", "negative")
+	}
+	return t.checkPipelined(op)
+}

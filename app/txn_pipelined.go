@@ -1,0 +1,277 @@
+package app
+
+import (
+	"bytes"
+	"context"
+
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Pipelined makes a transaction flush its writes to the stores in the background while it is still running. It is for
+// bulk writes of any size: at most [BufferSize] bytes are in memory, and [Limits].Txn does not apply. As in any
+// transaction, the writes take effect atomically at the commit, and the transaction reads its own writes. A transaction
+// that fits into the buffer commits like an ordinary transaction. [Txn.Len] and [Txn.Size] count only the writes in
+// memory.
+//
+// Put, Insert and Delete block when the stores are slower than the application. They wait under the context of
+// [Client.Begin] or [Client.Update]; when that context is done, the transaction is rolled back. A write conflict is
+// detected when the writes reach the stores: the next call and all later calls return it, and Update retries the
+// transaction. An Insert of an existing key is detected and returned in the same way.
+//
+// The stores' throughput, and the quota of the resource group if there is one, limit the flush rate. If the context has
+// no deadline, the default timeout counts from the last write that a store has accepted, and excludes time spent
+// waiting for request units.
+//
+// Flushed keys stay locked until the transaction finishes. Other transactions that write them wait or fail; reads wait
+// only briefly. A pipelined transaction should therefore write keys that others do not write concurrently. It can run
+// for 24 hours. The client protects it with a GC barrier meanwhile; see [Snapshot.Hold] for the requirements on PD.
+//
+// Scans, iterators, savepoints, statements, locks, assertions and the option [Pessimistic] cause [ErrMisuse].
+func Pipelined() TxnOption { return pipelined{} }
+
+type pipelined struct{}
+
+func (pipelined) applyTxn(t *Txn) { t.ensureFlusher().enabled = true }
+
+// MaxFlushes sets the maximum number of flush requests that a [Pipelined] transaction has in flight, from 1 to 128; the
+// default is 128. The transaction reaches the maximum only while the stores respond quickly. A lower number leaves more
+// of their capacity to other clients. Other transactions ignore the option.
+func MaxFlushes(n int) TxnOption { return maxFlushes(n) }
+
+type maxFlushes int
+
+func (o maxFlushes) applyTxn(t *Txn) { t.ensureFlusher().workers = int(o) }
+
+// BufferSize sets how many bytes of keys and values a [Pipelined] transaction keeps in memory. The default is 8 MiB.
+// One half is flushed to the stores while the other half is filled. Other transactions ignore the option.
+func BufferSize(bytes int) TxnOption { return bufferSize(bytes) }
+
+type bufferSize int
+
+func (o bufferSize) applyTxn(t *Txn) { t.ensureFlusher().size = int(o) }
+
+const defaultBufferSize = 8 << 20
+
+// Flush blocks until all writes of a [Pipelined] transaction so far are on the stores. Calling it is optional: the
+// transaction flushes automatically whenever half of its buffer is full, and when it commits. If ctx is done first, the
+// transaction stays usable and the flush continues in the background.
+func (t *Txn) Flush(ctx context.Context) (err error) {
+	const op = "flush"
+	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
+	if err := t.snapshot.client.ready(ctx, op, txnKeys); err != nil {
+		return err
+	}
+	if t.flusher == nil {
+		return misuse(op, "transaction", "Flush without Pipelined")
+	}
+	if err := t.enterWrite(op); err != nil {
+		return err
+	}
+	defer t.guard.leaveWrite()
+	return t.flusher.flush(ctx, op)
+}
+
+// ensureFlusher returns the transaction's flusher, and creates it with the default options on first use.
+func (t *Txn) ensureFlusher() *flusher {
+	if t.flusher == nil {
+		t.flusher = &flusher{workers: fanout.MaxWorkers, size: defaultBufferSize}
+	}
+	return t.flusher
+}
+
+// checkPipelined validates the options of a pipelined transaction. Without [Pipelined] it drops the flusher that other
+// options have created.
+func (t *Txn) checkPipelined(op string) error {
+	p := t.flusher
+	switch {
+	case p == nil:
+		return nil
+	case p.workers < 1 || p.workers > fanout.MaxWorkers:
+		return misuse(op, "MaxFlushes", "not between 1 and 128")
+	case p.size < 1:
+		return misuse(op, "BufferSize", "not positive")
+	case !p.enabled:
+		t.flusher = nil
+		return nil
+	}
+	if t.commitOpts.pessimistic {
+		return t.checkNotPipelined(op, "Pessimistic")
+	}
+	return nil
+}
+
+// checkNotPipelined returns an error in a pipelined transaction, which does not support the named feature.
+func (t *Txn) checkNotPipelined(op, feature string) error {
+	if t.flusher == nil {
+		return nil
+	}
+	return misuse(op, "transaction", "both Pipelined and "+feature)
+}
+
+// txnID flushes the buffer, so that the primary is locked on its store, and returns the transaction's ID.
+func (p *flusher) txnID(op string) (TxnID, error) {
+	if err := p.flush(p.ctx, op); err != nil {
+		return TxnID{}, err
+	}
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.extent.Primary == nil {
+		return TxnID{}, misuse(op, "transaction", "nothing is written yet")
+	}
+	return p.txn.snapshot.client.newTxnID(p.txn.startTS, p.extent.Primary), nil
+}
+
+// get reads a key that is not in the write buffer: from the flushed writes if they contain it, otherwise from the
+// snapshot.
+func (p *flusher) get(ctx context.Context, op string, key []byte) ([]byte, error) {
+	own, rest, err := p.lookup(ctx, op, [][]byte{key})
+	switch {
+	case err != nil:
+		return nil, err
+	case len(rest) == 0:
+		return own.Get(key)
+	}
+	return p.txn.snapshot.get(ctx, op, key)
+}
+
+// lookup looks up sorted keys in the in-flight and flushed writes. own has the keys that the transaction has put, and
+// rest the keys that it has not written. Keys that it has deleted are in neither.
+func (p *flusher) lookup(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {
+	if err := p.checkCommittable(op); err != nil {
+		return nil, nil, err
+	}
+	p.mu.Lock()
+	inFlight, extent, flushed := p.inFlight, p.extent, p.flushed > 0
+	p.mu.Unlock()
+	if inFlight == nil && !flushed {
+		return nil, keys, nil
+	}
+	var maybeFlushed [][]byte
+	for _, k := range keys {
+		value, state := []byte(nil), buffer.Absent
+		if inFlight != nil {
+			value, state = inFlight.Get(k)
+		}
+		switch {
+		case state == buffer.Present:
+			own = append(own, KV{Key: k, Value: bytes.Clone(value)})
+		case state == buffer.Deleted:
+		case flushed && extent.Range.Contains(k):
+			maybeFlushed = append(maybeFlushed, k)
+		default:
+			rest = append(rest, k)
+		}
+	}
+	if len(maybeFlushed) == 0 {
+		return own, rest, nil
+	}
+	found, missing, err := p.readFlushed(ctx, op, maybeFlushed)
+	if err != nil {
+		return nil, nil, err
+	}
+	return mergePairs(own, found), mergeKeys(rest, missing), nil
+}
+
+// readFlushed reads keys that the transaction may have flushed from the stores. Its results are the same as lookup's.
+func (p *flusher) readFlushed(ctx context.Context, op string, keys [][]byte) (own Pairs, rest [][]byte, err error) {
+	pairs, err := p.bufferBatchGet(ctx, op, keys)
+	if err != nil {
+		return nil, nil, err
+	}
+	if len(pairs) < len(keys) {
+		if err := p.checkAlive(ctx, op); err != nil {
+			return nil, nil, err
+		}
+	}
+	for _, k := range keys {
+		switch {
+		case len(pairs) == 0 || !bytes.Equal(pairs[0].Key, k):
+			rest = append(rest, k)
+			continue
+		case len(pairs[0].Value) > 0:
+			own = append(own, KV{Key: k, Value: pairs[0].Value})
+		}
+		pairs = pairs[1:]
+	}
+	return own, rest, nil
+}
+
+// bufferBatchGet reads the transaction's flushed writes of sorted keys from the stores. A deleted key has an empty
+// value.
+func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) ([]ports.KV, error) {
+	t, c := p.txn, p.txn.snapshot.client
+	o := poolsOf(c).flushedReads.Op()
+	o.Machine.Init(keys, t.startTS, t.snapshot.options.attributes, c.deadline(ctx))
+	runErr := o.Run(ctx)
+	failure, pairs := *o.Machine.Failure(), o.Machine.Pairs()
+	o.Release()
+	if runErr != nil || failure.Failed() {
+		return nil, failed(ctx, op, NotApplied, runErr, &failure)
+	}
+	return pairs, nil
+}
+
+// eachFlushed calls fn for each key of a range that a flush has put. The client does not remember these keys, and a
+// scan skips them, so they are found by their locks. The caller has entered the guard as a writer.
+func (p *flusher) eachFlushed(ctx context.Context, op string, r KeyRange, fn func(key []byte) error) error {
+	t, c := p.txn, p.txn.snapshot.client
+	if !p.hasStarted() {
+		return nil
+	}
+	err := p.awaitFlush(ctx, op, p.flushDeadline(ctx))
+	p.mu.Lock()
+	extent := p.extent
+	p.mu.Unlock()
+	if err != nil || !extent.Range.Overlaps(r) {
+		return err
+	}
+	c.Admin().scanLocks(ctx, op, r, t.startTS, func(l Lock, scanErr error) bool {
+		err = scanErr
+		if err == nil && l.StartTS == t.startTS && l.Kind == ports.KindPut {
+			err = fn(l.Key)
+		}
+		return err == nil
+	})
+	return err
+}
+
+// checkAlive returns an error if another client has rolled the transaction back, after the primary's TTL expired or
+// with [Client.AbortTxn]. The secondary locks are then removed too, so a key that a read did not find may have been
+// flushed nevertheless.
+func (p *flusher) checkAlive(ctx context.Context, op string) error {
+	p.mu.Lock()
+	primary := p.extent.Primary
+	p.mu.Unlock()
+	if primary == nil {
+		return p.checkCommittable(op)
+	}
+	found, err := p.bufferBatchGet(ctx, op, [][]byte{primary})
+	if err != nil {
+		return err
+	}
+	if len(found) == 0 {
+		p.mu.Lock()
+		if !p.failure.Failed() {
+			p.failure.Code = sm.FailTxnAborted
+		}
+		p.mu.Unlock()
+	}
+	return p.checkCommittable(op)
+}
+
+// mergeKeys merges two sorted lists that have no key in common.
+func mergeKeys(a, b [][]byte) [][]byte {
+	all := make([][]byte, 0, len(a)+len(b))
+	for len(a) > 0 && len(b) > 0 {
+		first := &a
+		if bytes.Compare(b[0], a[0]) < 0 {
+			first = &b
+		}
+		all = append(all, (*first)[0])
+		*first = (*first)[1:]
+	}
+	return append(append(all, a...), b...)
+}
