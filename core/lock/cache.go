@@ -9,18 +9,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Cache is the hosted machine that keeps the final statuses of the last
-// [sm.Knobs].TxnStatusEntries transactions that were learnt. The zero value is an
-// empty cache. Not safe for concurrent use; its views are.
+// Cache is the transaction status cache, a shared machine. It keeps the final statuses of the last
+// [sm.Knobs].TxnStatusEntries transactions reported to it. The zero value is an empty cache. A Cache is not safe for
+// concurrent use, but its views are.
 //
-// Only final statuses are facts (ports.FactTxn), so that an entry never changes: a fact that contradicts one is counted
-// and dropped.
+// Only final statuses are reported (ports.FactTxn), so an entry never changes. A report that contradicts an entry is
+// counted and dropped.
 type Cache struct {
-	// buckets hold the entries by a hash of their start. A bucket is immutable: a change replaces it, so that views
-	// share buckets with the cache.
+	// buckets holds the entries by a hash of start_ts. Buckets are copied on write, so views can share them with the
+	// cache.
 	buckets [bucketCount][]cacheEntry `fp:"shared"`
-	// order holds the starts in the order in which they came, a ring whose oldest
-	// one is order[oldest].
+	// order is a ring buffer of start timestamps in insertion order. order[oldest] is evicted next.
 	order  []ports.Timestamp
 	oldest int
 
@@ -29,65 +28,64 @@ type Cache struct {
 }
 
 type cacheEntry struct {
-	start, commit ports.Timestamp
+	startTS, commitTS ports.Timestamp
 }
 
-// bucketCount makes an update copy about 1.5 KiB of directory and half a KiB of
-// entries.
+// bucketCount is chosen so that an update copies about 1.5 KiB of slice headers and half a KiB of entries.
 const bucketCount = 64
 
-// Step moves the cache by one event; only EventLearn changes it.
+// Step processes one event. Only EventLearn changes the cache.
 func (c *Cache) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("lock.Cache", "serving", ev.Kind)
 	if ev.Kind == ports.EventLearn && ev.Fact != nil && ev.Fact.Kind == ports.FactTxn {
-		c.learn(ev.Fact.StartTS, ev.Fact.CommitTS, env.Knobs.TxnStatusEntries)
+		c.add(ev.Fact.StartTS, ev.Fact.CommitTS, env.Knobs.TxnStatusEntries)
 	}
 }
 
-// Len returns the number of statuses that are kept.
+// Len returns the number of cached statuses.
 func (c *Cache) Len() int { return len(c.order) }
 
-// learn adds a status; the oldest one makes room for it.
-func (c *Cache) learn(start, commit ports.Timestamp, limit int) {
-	if start == 0 || commit != 0 && commit <= start || limit < 1 {
+// add records a status. If the cache is full, it evicts the oldest entry.
+func (c *Cache) add(startTS, commitTS ports.Timestamp, limit int) {
+	if startTS == 0 || commitTS != 0 && commitTS <= startTS || limit < 1 {
 		return
 	}
-	b := bucketOf(start)
-	i, found := find(c.buckets[b], start)
+	b := bucketOf(startTS)
+	i, found := find(c.buckets[b], startTS)
 	if found {
-		if c.buckets[b][i].commit != commit {
+		if c.buckets[b][i].commitTS != commitTS {
 			c.contradictions++
 		}
 		return
 	}
 	c.changed = true
 	fresh := make([]cacheEntry, 0, len(c.buckets[b])+1)
-	fresh = append(append(append(fresh, c.buckets[b][:i]...), cacheEntry{start, commit}), c.buckets[b][i:]...)
+	fresh = append(append(append(fresh, c.buckets[b][:i]...), cacheEntry{startTS, commitTS}), c.buckets[b][i:]...)
 	c.buckets[b] = fresh
 	if len(c.order) < limit {
-		c.order = append(c.order, start)
+		c.order = append(c.order, startTS)
 		return
 	}
-	c.forget(c.order[c.oldest])
-	c.order[c.oldest] = start
+	c.evict(c.order[c.oldest])
+	c.order[c.oldest] = startTS
 	c.oldest = (c.oldest + 1) % len(c.order)
 }
 
-func (c *Cache) forget(start ports.Timestamp) {
-	b := bucketOf(start)
-	if i, found := find(c.buckets[b], start); found {
+func (c *Cache) evict(startTS ports.Timestamp) {
+	b := bucketOf(startTS)
+	if i, found := find(c.buckets[b], startTS); found {
 		c.buckets[b] = slices.Delete(slices.Clone(c.buckets[b]), i, i+1)
 	}
 }
 
-// bucketOf spreads starts, whose logical part is often small, by all their bits.
-func bucketOf(start ports.Timestamp) int {
-	return int(uint64(start) * 0x9e3779b97f4a7c15 >> 58)
+// bucketOf hashes all bits of a start_ts, because the logical part is often small.
+func bucketOf(startTS ports.Timestamp) int {
+	return int(uint64(startTS) * 0x9e3779b97f4a7c15 >> 58)
 }
 
-func find(bucket []cacheEntry, start ports.Timestamp) (int, bool) {
-	return slices.BinarySearchFunc(bucket, start, func(e cacheEntry, s ports.Timestamp) int {
-		return cmp.Compare(e.start, s)
+func find(bucket []cacheEntry, startTS ports.Timestamp) (int, bool) {
+	return slices.BinarySearchFunc(bucket, startTS, func(e cacheEntry, s ports.Timestamp) int {
+		return cmp.Compare(e.startTS, s)
 	})
 }
 
@@ -97,8 +95,7 @@ func (c *Cache) View() sm.TxnView {
 	return &txnView{buckets: c.buckets}
 }
 
-// Changed reports whether the cache differs from the snapshot that View returned
-// last.
+// Changed reports whether the cache has changed since the last call to View.
 func (c *Cache) Changed() bool { return c.changed }
 
 // Learns implements [sm.Table].
@@ -118,8 +115,8 @@ func (c *Cache) Publish(v *sm.Views) bool {
 	return true
 }
 
-// Contradictions returns how many facts contradicted what was known. It is 0 as
-// long as the protocol holds.
+// Contradictions returns the number of reports that contradicted a cached status. It is 0 unless the transaction
+// protocol was violated.
 func (c *Cache) Contradictions() int { return c.contradictions }
 
 // Done implements [sm.Machine]: the cache never ends.
@@ -137,8 +134,8 @@ func (c *Cache) Fingerprint(h *sm.Hash) {
 	for _, b := range c.buckets {
 		h.Int(len(b))
 		for _, e := range b {
-			h.TS(e.start)
-			h.TS(e.commit)
+			h.TS(e.startTS)
+			h.TS(e.commitTS)
 		}
 	}
 	h.Timestamps(c.order)
@@ -156,11 +153,11 @@ type txnView struct {
 }
 
 // Status implements [sm.TxnView].
-func (v *txnView) Status(start ports.Timestamp) (sm.TxnStatus, bool) {
-	bucket := v.buckets[bucketOf(start)]
-	i, found := find(bucket, start)
+func (v *txnView) Status(startTS ports.Timestamp) (sm.TxnStatus, bool) {
+	bucket := v.buckets[bucketOf(startTS)]
+	i, found := find(bucket, startTS)
 	if !found {
 		return sm.TxnStatus{}, false
 	}
-	return sm.TxnStatus{CommitTS: bucket[i].commit}, true
+	return sm.TxnStatus{CommitTS: bucket[i].commitTS}, true
 }

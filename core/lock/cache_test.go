@@ -21,18 +21,18 @@ func newCache(entries int) (*Cache, *smtest.Runner) {
 	return c, r
 }
 
-func fact(start, commit ports.Timestamp) ports.Event {
+func txnFact(start, commit ports.Timestamp) ports.Event {
 	return ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactTxn, StartTS: start, CommitTS: commit}}
 }
 
-// model is the simple second implementation: a map, and the starts in their order.
-type model struct {
+// cacheModel is the reference implementation: a map and the insertion order.
+type cacheModel struct {
 	entries        map[ports.Timestamp]ports.Timestamp
 	order          []ports.Timestamp
 	contradictions int
 }
 
-func (m *model) learn(start, commit ports.Timestamp, limit int) {
+func (m *cacheModel) add(start, commit ports.Timestamp, limit int) {
 	if start == 0 || commit != 0 && commit <= start {
 		return
 	}
@@ -50,7 +50,7 @@ func (m *model) learn(start, commit ports.Timestamp, limit int) {
 	}
 }
 
-func (m *model) compare(t *rapid.T, view sm.TxnView) {
+func (m *cacheModel) compare(t *rapid.T, view sm.TxnView) {
 	for start := range ports.Timestamp(60) {
 		got, ok := view.Status(start)
 		want, known := m.entries[start]
@@ -60,16 +60,15 @@ func (m *model) compare(t *rapid.T, view sm.TxnView) {
 	}
 }
 
-// The cache is a map that drops the oldest entry; views are what it was when they
-// were taken.
-func TestCacheAgainstAMap(t *testing.T) {
+// The cache behaves like a map that evicts its oldest entry. A view keeps the contents it had when it was taken.
+func TestCacheMatchesMapModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		limit := rapid.IntRange(1, 12).Draw(t, "limit")
 		c, r := newCache(limit)
-		m := &model{entries: map[ports.Timestamp]ports.Timestamp{}}
+		m := &cacheModel{entries: map[ports.Timestamp]ports.Timestamp{}}
 		type snapshot struct {
 			view  sm.TxnView
-			model *model
+			model *cacheModel
 		}
 		var views []snapshot
 		t.Repeat(map[string]func(*rapid.T){
@@ -77,14 +76,14 @@ func TestCacheAgainstAMap(t *testing.T) {
 				start := ports.Timestamp(rapid.Uint64Range(0, 30).Draw(t, "start"))
 				commit := rapid.SampledFrom([]ports.Timestamp{0, 0, 29, start + 1, start + 2}).Draw(t, "commit")
 				_, was := m.entries[start]
-				r.Feed(fact(start, commit))
-				m.learn(start, commit, limit)
+				r.Feed(txnFact(start, commit))
+				m.add(start, commit, limit)
 				if _, is := m.entries[start]; is && !was && !c.Changed() {
-					t.Fatalf("the cache learnt %d and has not changed", start)
+					t.Fatalf("the cache added %d and has not changed", start)
 				}
 			},
 			"view": func(t *rapid.T) {
-				copied := &model{entries: map[ports.Timestamp]ports.Timestamp{}}
+				copied := &cacheModel{entries: map[ports.Timestamp]ports.Timestamp{}}
 				for k, v := range m.entries {
 					copied.entries[k] = v
 				}
@@ -96,8 +95,8 @@ func TestCacheAgainstAMap(t *testing.T) {
 			"clone": func(t *rapid.T) {
 				var clone Cache
 				c.CloneInto(&clone)
-				// What the clone learns is nothing to the original.
-				clone.learn(ports.Timestamp(rapid.Uint64Range(1, 30).Draw(t, "start")), 55, limit)
+				// Changing the clone must not affect the original.
+				clone.add(ports.Timestamp(rapid.Uint64Range(1, 30).Draw(t, "start")), 55, limit)
 			},
 			"": func(t *rapid.T) {
 				m.compare(t, &txnView{buckets: c.buckets})
@@ -112,16 +111,16 @@ func TestCacheAgainstAMap(t *testing.T) {
 	})
 }
 
-func TestCacheChanges(t *testing.T) {
+func TestCacheChangesOnlyOnNewStatus(t *testing.T) {
 	c, r := newCache(2)
 	require.False(t, c.Changed())
-	r.Feed(fact(5, 6))
+	r.Feed(txnFact(5, 6))
 	require.True(t, c.Changed())
 	c.View()
 	require.False(t, c.Changed())
-	r.Feed(fact(5, 6))
+	r.Feed(txnFact(5, 6))
 	require.False(t, c.Changed(), "it was known")
-	r.Feed(fact(5, 7))
+	r.Feed(txnFact(5, 7))
 	require.False(t, c.Changed(), "a contradiction is dropped")
 	require.Equal(t, 1, c.Contradictions())
 	status, ok := c.View().Status(5)
@@ -130,10 +129,10 @@ func TestCacheChanges(t *testing.T) {
 	require.Equal(t, "lock.Cache of 1 transactions", c.String())
 }
 
-// The cache takes only facts about transactions, and only possible ones.
+// The cache accepts only FactTxn, and only with valid timestamps.
 func TestCacheTransitions(t *testing.T) {
 	c, r := newCache(2)
-	empty := sum(c)
+	empty := fingerprintOf(c)
 	for kind := range ports.EventKind(ports.EventKinds) {
 		r.Feed(ports.Event{Kind: kind})
 		require.Empty(t, r.Effects)
@@ -145,18 +144,18 @@ func TestCacheTransitions(t *testing.T) {
 			require.Empty(t, r.Effects)
 		}
 	}
-	for _, impossible := range []ports.Event{fact(0, 0), fact(0, 6), fact(5, 5), fact(5, 4)} {
+	for _, impossible := range []ports.Event{txnFact(0, 0), txnFact(0, 6), txnFact(5, 5), txnFact(5, 4)} {
 		r.Feed(impossible)
 	}
-	require.Equal(t, empty, sum(c))
+	require.Equal(t, empty, fingerprintOf(c))
 	require.False(t, c.Done())
 
 	none, r := newCache(0)
-	r.Feed(fact(5, 6))
-	require.Equal(t, empty, sum(none), "a cache without room remembers nothing")
+	r.Feed(txnFact(5, 6))
+	require.Equal(t, empty, fingerprintOf(none), "a cache without room remembers nothing")
 }
 
-func sum(m sm.Machine) uint64 {
+func fingerprintOf(m sm.Machine) uint64 {
 	h := sm.NewHash()
 	m.Fingerprint(h)
 	return h.Sum()
@@ -165,12 +164,12 @@ func sum(m sm.Machine) uint64 {
 func TestCacheContract(t *testing.T) {
 	c, r := newCache(3)
 	for start := range ports.Timestamp(7) {
-		r.Feed(fact(start, start*2))
+		r.Feed(txnFact(start, start*2))
 	}
 	smtest.Contract(t, c)
 }
 
-// Starts that differ little, as those of one client do, are spread over buckets.
+// Start timestamps that are close together, like those of one client, are spread evenly over the buckets.
 func TestBucketsAreEven(t *testing.T) {
 	const tick = ports.Timestamp(1) << ports.LogicalBits
 	for _, step := range []ports.Timestamp{1, tick, 3 * tick, tick + 1} {

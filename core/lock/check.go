@@ -11,48 +11,48 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// check is a child machine that asks the primary of a transaction what became of
-// it (TiKV: CheckTxnStatus).
+// statusCheck is a child machine that gets a transaction's status from its primary key (TiKV: CheckTxnStatus).
 //
-//	idle ──Start──▶ asking ──final, alive, ownerless, or failed──▶ finished
+//	idle ──Start──▶ asking ──final, alive, orphaned, or failed──▶ finished
 //	                 │  ▲ ├─async commit, expired──▶ surveying ──decided, or failed──▶ finished
 //	                 │  │ └─shared locks, expired──▶ probing ──answered, or failed──▶ finished
-//	                 └──┘ not found: again after a pause while the lock that was met
-//	                      is alive, else again with the order to roll back
+//	                 └──┘ not found: again after a backoff while the blocking lock
+//	                      is alive, else again with rollback_if_not_exist
 //
-// A primary that is not found may still be written: prewrites of one transaction arrive in any order. Only when the
-// lock that was met has expired is TiKV asked to make its absence final. The same holds for a primary with shared
-// locks.
-type check struct {
-	state    checkState
-	question question
-	// rollback: a transaction that is not found is to be rolled back.
-	rollback bool
-	// force: the primary decides, although it was locked for an async commit.
-	force bool
-	// absences counts the answers that the transaction was not found.
-	absences    uint8
-	secondaries secondaries
-	verdict     verdict
-	failure     sm.Failure
-	// walk has the call of all states; it goes over the secondaries while surveying.
-	walk    walk
-	request ports.CheckTxnStatusRequest      `fp:"-"`
-	inquiry ports.CheckSecondaryLocksRequest `fp:"-"`
+// A missing primary may still be written, because a transaction's prewrites arrive in any order. The machine therefore
+// asks TiKV to roll the primary back only after the blocking lock has expired. The same applies to a primary key that
+// has shared locks.
+type statusCheck struct {
+	state checkState
+	query statusQuery
+	// rollbackIfNotExist makes TiKV roll the transaction back if its primary is missing.
+	rollbackIfNotExist bool
+	// forceSyncCommit makes the primary decide the status, even though it has an async commit lock.
+	forceSyncCommit bool
+	// notFoundCount counts the TxnNotFound responses.
+	notFoundCount uint8
+	secondaries   secondaries
+	status        txnStatus
+	failure       sm.Failure
+	// keyWalk holds the call used in all states. In the surveying state it iterates over the secondaries.
+	keyWalk            keyWalk
+	request            ports.CheckTxnStatusRequest      `fp:"-"`
+	secondariesRequest ports.CheckSecondaryLocksRequest `fp:"-"`
 }
 
-// question says which transaction is asked about, and for which caller.
-type question struct {
+// statusQuery identifies the transaction to check and holds the caller's parameters.
+type statusQuery struct {
 	startTS     ports.Timestamp
 	primary     []byte `fp:"shared"`
 	pessimistic bool
 	txnFile     bool
-	// follow: primary may be one that the transaction has given up, and has prewritten as a secondary.
-	follow bool
-	// ttl is the life of the lock that was met, 0 if TiKV returned none.
+	// followPrimary allows one retry with the primary named in a PrimaryMismatch error. The transaction may have abandoned
+	// its first primary and prewritten that key as a secondary.
+	followPrimary bool
+	// ttl is the TTL of the blocking lock, or 0 if TiKV returned none.
 	ttl uint64
-	// callerTS is above what the transaction's commit is to be pushed; 0 does not
-	// push. currentTS is the oracle's.
+	// TiKV pushes the transaction's min_commit_ts above callerTS, unless callerTS is 0. currentTS is the current timestamp
+	// from PD.
 	callerTS, currentTS ports.Timestamp
 	attributes          ports.Attributes
 	deadline            ports.Instant
@@ -73,52 +73,50 @@ var checkStates = [...]string{
 	checkFinished: "finished",
 }
 
-// maxAbsences is how often a transaction that is not found is asked for before its
-// lock counts as alive: with the pauses of backoff.TxnNotFound about 60 ms, in
-// which a primary that is on its way arrives.
-const maxAbsences = 6
+// maxNotFound is the number of TxnNotFound responses after which the transaction is treated as alive. With
+// backoff.TxnNotFound they span about 60 ms, which gives an in-flight prewrite of the primary time to arrive.
+const maxNotFound = 6
 
-// hopCall is the address of a routed call below its parent.
+// hopCall is the address of a routed call within its parent machine.
 const hopCall = 1
 
-// Start begins to ask. Afterwards the machine may be Done at once, when the
-// deadline has passed.
-func (c *check) Start(env *sm.Env, now ports.Instant, q question, out *sm.Effects) {
-	c.question, c.force, c.secondaries = q, false, secondaries{}
-	c.begin(env, now, out)
+// Start begins the check. If the deadline has passed, the machine is Done immediately.
+func (c *statusCheck) Start(env *sm.Env, now ports.Instant, q statusQuery, out *sm.Effects) {
+	c.query, c.forceSyncCommit, c.secondaries = q, false, secondaries{}
+	c.checkPrimary(env, now, out)
 	c.onCallState(env, now, out)
 }
 
-// begin asks the primary.
-func (c *check) begin(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state, c.rollback, c.absences, c.verdict, c.failure = checkAsking, false, 0, verdict{}, sm.Failure{}
-	c.walk.start(env, now, route.Spec{
-		Verb: ports.VerbCheckTxnStatus, Key: c.question.primary, Deadline: c.question.deadline,
-		Attributes: c.question.attributes,
+// checkPrimary starts the CheckTxnStatus call to the primary's region.
+func (c *statusCheck) checkPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.state, c.rollbackIfNotExist, c.notFoundCount, c.status, c.failure = checkAsking, false, 0, txnStatus{}, sm.Failure{}
+	c.keyWalk.start(env, now, route.Spec{
+		Verb: ports.VerbCheckTxnStatus, Key: c.query.primary, Deadline: c.query.deadline,
+		Attributes: c.query.attributes,
 	}, out)
 }
 
-// Done reports that there is a verdict, or that failure says why not.
-func (c *check) Done() bool { return c.state == checkFinished }
+// Done reports whether the check has produced a status or a failure.
+func (c *statusCheck) Done() bool { return c.state == checkFinished }
 
-// Step moves the machine by one event.
-func (c *check) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+// Step processes one event.
+func (c *statusCheck) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("lock.check", checkStates[c.state], ev.Kind)
 	switch c.state {
 	case checkAsking, checkSurveying, checkProbing:
 		if ev.Kind == ports.EventCancel || env.Hop(ev) == hopCall {
-			c.walk.step(env, ev, out)
+			c.keyWalk.step(env, ev, out)
 			c.onCallState(env, ev.Now, out)
 		}
 	case checkIdle, checkFinished:
 	}
 }
 
-// onCallState acts on the state of the call. An answer can lead to another question, which can fail or be ready at
-// once.
-func (c *check) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// onCallState advances the check according to the call's state. It loops because a response can start another call,
+// which can fail or become ready immediately.
+func (c *statusCheck) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for c.state != checkIdle && c.state != checkFinished {
-		switch c.walk.call.State() {
+		switch c.keyWalk.call.State() {
 		case route.Idle, route.Waiting:
 			return
 		case route.Ready:
@@ -130,34 +128,34 @@ func (c *check) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-func (c *check) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	q := &c.question
+func (c *statusCheck) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	q := &c.query
 	if c.state != checkAsking {
-		c.inquiry = ports.CheckSecondaryLocksRequest{Keys: c.walk.within(env, 0), StartTS: q.startTS}
-		c.walk.send(env, now, &c.inquiry, out)
+		c.secondariesRequest = ports.CheckSecondaryLocksRequest{Keys: c.keyWalk.takeBatch(env, 0), StartTS: q.startTS}
+		c.keyWalk.send(env, now, &c.secondariesRequest, out)
 		return
 	}
-	// VerifyIsPrimary keeps a pessimistic lock that names a primary which its
-	// transaction has given up from being judged by that key (pingcap/tidb#42937).
+	// A pessimistic lock may name a primary that its transaction has abandoned. VerifyIsPrimary keeps that key from
+	// deciding the status (pingcap/tidb#42937).
 	c.request = ports.CheckTxnStatusRequest{
 		Primary: q.primary, LockTS: q.startTS, CallerStartTS: q.callerTS, CurrentTS: q.currentTS,
-		RollbackIfNotExist: c.rollback, ForceSyncCommit: c.force, ResolvingPessimisticLock: q.pessimistic,
+		RollbackIfNotExist: c.rollbackIfNotExist, ForceSyncCommit: c.forceSyncCommit, ResolvingPessimisticLock: q.pessimistic,
 		VerifyIsPrimary: true, IsTxnFile: q.txnFile,
 	}
-	c.walk.send(env, now, &c.request, out)
+	c.keyWalk.send(env, now, &c.request, out)
 }
 
-func (c *check) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
+func (c *statusCheck) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if c.state != checkAsking {
-		c.onSecondaries(env, now, c.walk.call.Result(), out)
+		c.onSecondaries(env, now, c.keyWalk.call.Result(), out)
 		return
 	}
-	switch r := c.walk.call.Result(); r.Kind {
+	switch r := c.keyWalk.call.Result(); r.Kind {
 	case route.Replied:
 		reply, ok := r.Reply.(*ports.CheckTxnStatusReply)
 		switch {
 		case !ok:
-			c.fail(protocol("a status was asked for, something else was answered"))
+			c.fail(protocolFailure("a status was asked for, something else was answered"))
 		case reply.Err != nil:
 			c.onKeyError(env, now, reply.Err, out)
 		default:
@@ -168,164 +166,162 @@ func (c *check) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-func (c *check) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyError, out *sm.Effects) {
+func (c *statusCheck) onKeyError(env *sm.Env, now ports.Instant, e *ports.KeyError, out *sm.Effects) {
 	switch e.Kind {
 	case ports.KeyTxnNotFound:
-		c.onAbsent(env, now, out)
+		c.onTxnNotFound(env, now, out)
 		return
 	case ports.KeyPrimaryMismatch:
-		q := &c.question
+		q := &c.query
 		if sharedByOthers(&e.Lock, q.startTS) {
-			c.onShared(env, now, out)
+			c.onSharedPrimary(env, now, out)
 			return
 		}
-		if q.follow && e.Lock.StartTS == q.startTS {
-			q.primary, q.follow = bytes.Clone(e.Lock.Primary), false
-			c.begin(env, now, out)
+		if q.followPrimary && e.Lock.StartTS == q.startTS {
+			q.primary, q.followPrimary = bytes.Clone(e.Lock.Primary), false
+			c.checkPrimary(env, now, out)
 			return
 		}
-		// A pessimistic lock can be left over from a primary that was given up. A
-		// prewrite lock cannot, so that nothing is known of its transaction.
+		// A pessimistic lock can point to an abandoned primary. A prewrite lock cannot, so for a prewrite lock the mismatch
+		// is an error and the status stays unknown.
 		if q.pessimistic {
-			c.finish(verdict{kind: ownerless})
+			c.finish(txnStatus{kind: statusOrphaned})
 			return
 		}
 	case ports.KeyErrorNone, ports.KeyErrorOther, ports.KeyLocked, ports.KeyWriteConflict, ports.KeyAlreadyExists,
 		ports.KeyRetryable, ports.KeyAbort, ports.KeyDeadlock, ports.KeyCommitTSExpired, ports.KeyCommitTSTooLarge,
 		ports.KeyAssertionFailed, ports.KeyTxnLockNotFound:
 	}
-	c.fail(refused(e))
+	c.fail(keyErrorFailure(e))
 }
 
-// onAbsent decides what it means that the primary holds neither lock nor record.
-func (c *check) onAbsent(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	q := &c.question
-	life := c.life(env)
-	if ts.Expired(q.startTS, life, q.currentTS) {
-		if c.rollback {
-			c.fail(protocol("a transaction that was to be rolled back was not found"))
+// onTxnNotFound handles a primary that has neither a lock nor a commit or rollback record.
+func (c *statusCheck) onTxnNotFound(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	q := &c.query
+	ttl := c.lockTTL(env)
+	if ts.Expired(q.startTS, ttl, q.currentTS) {
+		if c.rollbackIfNotExist {
+			c.fail(protocolFailure("a transaction that was to be rolled back was not found"))
 			return
 		}
-		c.rollback = true
+		c.rollbackIfNotExist = true
 		env.Enter(hopCall)
-		c.walk.call.Again(env, now, out)
+		c.keyWalk.call.Again(env, now, out)
 		env.Leave()
 		return
 	}
-	c.absences++
-	if q.pessimistic || c.absences >= maxAbsences {
-		c.finish(verdict{kind: alive, left: c.left(life)})
+	c.notFoundCount++
+	if q.pessimistic || c.notFoundCount >= maxNotFound {
+		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(ttl)})
 		return
 	}
 	env.Enter(hopCall)
-	c.walk.call.Pause(env, now, backoff.TxnNotFound, 0, out)
+	c.keyWalk.call.Pause(env, now, backoff.TxnNotFound, 0, out)
 	env.Leave()
 }
 
-// life is the life of the lock that was met. TiKV reports a life of 0 for a lock that is to be resolved at once, which
-// is no reason to roll back a transaction whose primary is not written yet: such a lock counts as long-lived.
-func (c *check) life(env *sm.Env) uint64 {
-	if c.question.ttl > 0 {
-		return c.question.ttl
+// lockTTL returns the TTL of the blocking lock. TiKV reports a TTL of 0 for a lock that should be resolved immediately.
+// That does not justify rolling back a transaction whose primary is not written yet, so 0 is treated as MaxLockTTL.
+func (c *statusCheck) lockTTL(env *sm.Env) uint64 {
+	if c.query.ttl > 0 {
+		return c.query.ttl
 	}
 	return uint64(env.Knobs.MaxLockTTL / time.Millisecond)
 }
 
-// left returns how long a lock of the transaction lives at least. It is never 0: a caller that met a lock of a live
-// transaction must pause before it sends its request again.
-func (c *check) left(ttl uint64) time.Duration {
-	return max(ts.Until(c.question.startTS, ttl, c.question.currentTS), time.Millisecond)
+// remainingTTL returns the time until a lock with the given TTL expires. It is never 0, because a caller blocked by a
+// live transaction must back off before it retries.
+func (c *statusCheck) remainingTTL(ttl uint64) time.Duration {
+	return max(ts.Until(c.query.startTS, ttl, c.query.currentTS), time.Millisecond)
 }
 
-// onStatus reads a status. What is final is known from the action, never from the
-// absence of a life (kvproto#705): a lock that was lost or removed says nothing of
-// the transaction.
-func (c *check) onStatus(env *sm.Env, now ports.Instant, r *ports.CheckTxnStatusReply, out *sm.Effects) {
+// onStatus handles a CheckTxnStatus response. A rollback is recognized by the action, never by a zero TTL alone
+// (kvproto#705): a lost or removed lock says nothing about the transaction.
+func (c *statusCheck) onStatus(env *sm.Env, now ports.Instant, r *ports.CheckTxnStatusReply, out *sm.Effects) {
 	switch {
 	case r.CommitTS > 0:
-		if r.CommitTS <= c.question.startTS || r.TTL > 0 || r.Lock != nil {
-			c.fail(protocol("a transaction was committed before its start, or while it is locked"))
+		if r.CommitTS <= c.query.startTS || r.TTL > 0 || r.Lock != nil {
+			c.fail(protocolFailure("a transaction was committed before its start, or while it is locked"))
 			return
 		}
-		c.finish(verdict{kind: committed, commitTS: r.CommitTS})
+		c.finish(txnStatus{kind: statusCommitted, commitTS: r.CommitTS})
 	case r.TTL > 0 || r.Lock != nil:
-		c.onAlive(env, now, r, out)
+		c.onPrimaryLocked(env, now, r, out)
 	default:
-		c.onEnded(r.Action)
+		c.onPrimaryUnlocked(r.Action)
 	}
 }
 
-// onAlive reads the status of a transaction whose primary is locked.
-func (c *check) onAlive(env *sm.Env, now ports.Instant, r *ports.CheckTxnStatusReply, out *sm.Effects) {
-	v := verdict{kind: alive, left: c.left(r.TTL)}
+// onPrimaryLocked handles the status of a transaction whose primary is still locked.
+func (c *statusCheck) onPrimaryLocked(env *sm.Env, now ports.Instant, r *ports.CheckTxnStatusReply, out *sm.Effects) {
+	v := txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(r.TTL)}
 	async := r.Lock != nil && r.Lock.UseAsyncCommit
 	switch {
-	case async && !c.force && ts.Expired(c.question.startTS, r.TTL, c.question.currentTS):
-		c.survey(env, now, r.Lock, out)
+	case async && !c.forceSyncCommit && ts.Expired(c.query.startTS, r.TTL, c.query.currentTS):
+		c.checkSecondaries(env, now, r.Lock, out)
 		return
-	case r.Action == ports.ActionMinCommitTSPushed && c.question.callerTS != 0 && !async:
-		v.kind = pushed
+	case r.Action == ports.ActionMinCommitTSPushed && c.query.callerTS != 0 && !async:
+		v.kind = statusPushed
 	}
 	c.finish(v)
 }
 
-// onEnded reads the status of a transaction whose primary is neither locked nor
-// committed.
-func (c *check) onEnded(a ports.TxnAction) {
+// onPrimaryUnlocked handles the status of a transaction whose primary is neither locked nor committed.
+func (c *statusCheck) onPrimaryUnlocked(a ports.TxnAction) {
 	switch a {
 	case ports.ActionNone, ports.ActionTTLExpireRollback, ports.ActionLockNotExistRollback:
-		c.finish(verdict{kind: rolledBack})
+		c.finish(txnStatus{kind: statusRolledBack})
 		return
 	case ports.ActionTTLExpirePessimisticRollback, ports.ActionLockNotExistDoNothing:
-		if c.question.pessimistic {
-			c.finish(verdict{kind: ownerless})
+		if c.query.pessimistic {
+			c.finish(txnStatus{kind: statusOrphaned})
 			return
 		}
 	case ports.ActionMinCommitTSPushed:
 	}
-	c.fail(protocol("the status of a transaction makes no sense"))
+	c.fail(protocolFailure("the status of a transaction makes no sense"))
 }
 
-func (c *check) finish(v verdict) { c.state, c.verdict = checkFinished, v }
+func (c *statusCheck) finish(v txnStatus) { c.state, c.status = checkFinished, v }
 
-func (c *check) fail(f sm.Failure) { c.state, c.failure = checkFinished, f }
+func (c *statusCheck) fail(f sm.Failure) { c.state, c.failure = checkFinished, f }
 
-// protocol is the failure of an answer that the protocol does not allow.
-func protocol(text string) sm.Failure { return sm.Failure{Code: sm.FailProtocol, Text: text} }
+// protocolFailure returns the failure for a response that violates the protocol.
+func protocolFailure(text string) sm.Failure { return sm.Failure{Code: sm.FailProtocol, Text: text} }
 
-// refused is the failure of a key error that no retry mends.
-func refused(e *ports.KeyError) sm.Failure {
+// keyErrorFailure returns the failure for a non-retryable key error.
+func keyErrorFailure(e *ports.KeyError) sm.Failure {
 	return sm.Failure{Code: sm.FailRejected, KeyError: e.Clone()}
 }
 
 // CloneInto implements [sm.Cloneable].
-func (c *check) CloneInto(dst *check) {
-	walk := dst.walk
-	c.walk.cloneInto(&walk)
+func (c *statusCheck) CloneInto(dst *statusCheck) {
+	walk := dst.keyWalk
+	c.keyWalk.cloneInto(&walk)
 	*dst = *c
-	dst.walk = walk
+	dst.keyWalk = walk
 }
 
 // Fingerprint implements [sm.Machine].
-func (c *check) Fingerprint(h *sm.Hash) {
+func (c *statusCheck) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.state))
-	c.question.fingerprint(h)
-	h.Bool(c.rollback)
-	h.Bool(c.force)
-	h.Uint(uint64(c.absences))
+	c.query.fingerprint(h)
+	h.Bool(c.rollbackIfNotExist)
+	h.Bool(c.forceSyncCommit)
+	h.Uint(uint64(c.notFoundCount))
 	h.Keys(c.secondaries.locked)
-	h.TS(c.secondaries.least)
-	c.verdict.fingerprint(h)
+	h.TS(c.secondaries.minCommitTS)
+	c.status.fingerprint(h)
 	c.failure.Fingerprint(h)
-	c.walk.fingerprint(h)
+	c.keyWalk.fingerprint(h)
 }
 
-func (q *question) fingerprint(h *sm.Hash) {
+func (q *statusQuery) fingerprint(h *sm.Hash) {
 	h.TS(q.startTS)
 	h.Bytes(q.primary)
 	h.Bool(q.pessimistic)
 	h.Bool(q.txnFile)
-	h.Bool(q.follow)
+	h.Bool(q.followPrimary)
 	h.Uint(q.ttl)
 	h.TS(q.callerTS)
 	h.TS(q.currentTS)
@@ -334,6 +330,6 @@ func (q *question) fingerprint(h *sm.Hash) {
 }
 
 // String implements [sm.Machine].
-func (c *check) String() string {
-	return "lock.check " + checkStates[c.state] + ": " + c.walk.call.String()
+func (c *statusCheck) String() string {
+	return "lock.check " + checkStates[c.state] + ": " + c.keyWalk.call.String()
 }

@@ -8,98 +8,98 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// clean is a child machine that removes the locks which a transaction left, region
-// by region in key order: by key, or everything that the transaction has in the
-// region. All its requests can be repeated without harm.
+// lockRemoval is a child machine that removes a transaction's locks, region by region in key order. It removes either
+// the listed keys or all of the transaction's locks in each region. All its requests are idempotent.
 //
 //	idle ──Start──▶ removing ──nothing left, or failed──▶ finished
 //	                  │  ▲
 //	                  └──┘ next region
 //
-// A request without keys means the whole region, so that no list of keys that was
-// meant to name some may ever be empty.
-type clean struct {
-	state cleanState
-	plan  plan
-	// walk goes over the keys whose locks are still there.
-	walk     walk
+// TiKV applies a request without keys to the whole region, so a request for specific keys must never have an empty
+// list.
+type lockRemoval struct {
+	state  removalState
+	params removalParams
+	// keyWalk iterates over the keys that are still locked.
+	keyWalk  keyWalk
 	failure  sm.Failure
 	resolve  ports.ResolveLockRequest         `fp:"-"`
 	rollback ports.PessimisticRollbackRequest `fp:"-"`
 }
 
-// plan says whose locks are removed, and how.
-type plan struct {
+// removalParams identifies the transaction whose locks are removed, and how they are removed.
+type removalParams struct {
 	startTS ports.Timestamp
 	// commitTS is 0 for a transaction that was rolled back.
 	commitTS ports.Timestamp
-	// pessimistic locks are rolled back up to forUpdateTS, 0 for all, and never by
-	// region: others of the transaction may protect what it still needs.
+	// pessimistic selects PessimisticRollback for locks up to forUpdateTS (0 means all). Such locks are never removed by
+	// region, because the transaction may still need its other locks.
 	pessimistic bool
 	forUpdateTS ports.Timestamp
-	// byRegion removes all that the transaction has in each region.
+	// byRegion removes all of the transaction's locks in each region, not only the listed keys.
 	byRegion   bool
 	txnFile    bool
 	attributes ports.Attributes
 	deadline   ports.Instant
 }
 
-type cleanState uint8
+type removalState uint8
 
 const (
-	cleanIdle cleanState = iota
-	cleanRemoving
-	cleanFinished
+	removalIdle removalState = iota
+	removalRemoving
+	removalFinished
 )
 
-var cleanStates = [...]string{cleanIdle: "idle", cleanRemoving: "removing", cleanFinished: "finished"}
+var removalStates = [...]string{removalIdle: "idle", removalRemoving: "removing", removalFinished: "finished"}
 
-// Start begins to remove the locks on keys, which are sorted. Afterwards the
-// machine may be Done at once, when the deadline has passed.
-func (c *clean) Start(env *sm.Env, now ports.Instant, p plan, keys [][]byte, out *sm.Effects) {
-	c.state, c.plan, c.failure = cleanRemoving, p, sm.Failure{}
-	c.walk.rest, c.walk.batch = keys, 0
+// Start begins to remove the locks on keys, which must be sorted. If the deadline has passed, the machine is Done
+// immediately.
+func (c *lockRemoval) Start(env *sm.Env, now ports.Instant, p removalParams, keys [][]byte, out *sm.Effects) {
+	c.state, c.params, c.failure = removalRemoving, p, sm.Failure{}
+	c.keyWalk.remaining, c.keyWalk.batchLen = keys, 0
 	c.next(env, now, out)
 	c.onCallState(env, now, out)
 }
 
-// Done reports that the locks are gone, or that failure says why not.
-func (c *clean) Done() bool { return c.state == cleanFinished }
+// Done reports whether the locks have been removed or the removal has failed.
+func (c *lockRemoval) Done() bool { return c.state == removalFinished }
 
-// Step moves the machine by one event.
-func (c *clean) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	env.Visit("lock.clean", cleanStates[c.state], ev.Kind)
+// Step processes one event.
+func (c *lockRemoval) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Visit("lock.clean", removalStates[c.state], ev.Kind)
 	switch c.state {
-	case cleanRemoving:
+	case removalRemoving:
 		if ev.Kind == ports.EventCancel || env.Hop(ev) == hopCall {
 			c.onRemoving(env, ev, out)
 		}
-	case cleanIdle, cleanFinished:
+	case removalIdle, removalFinished:
 	}
 }
 
-func (c *clean) onRemoving(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	c.walk.step(env, ev, out)
+func (c *lockRemoval) onRemoving(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	c.keyWalk.step(env, ev, out)
 	c.onCallState(env, ev.Now, out)
 }
 
-// next goes on to the keys that are left.
-func (c *clean) next(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !c.walk.next(env, now, route.Spec{
-		Verb: ports.VerbResolveLock, Deadline: c.plan.deadline, Attributes: c.plan.attributes,
+// next starts the call for the next region, or finishes if no keys remain.
+func (c *lockRemoval) next(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !c.keyWalk.next(env, now, route.Spec{
+		Verb: ports.VerbResolveLock, Deadline: c.params.deadline, Attributes: c.params.attributes,
 	}, out) {
-		c.state = cleanFinished
+		c.state = removalFinished
 	}
 }
 
-// onCallState acts on the state of the call. Each answer takes keys off the rest, so that this ends.
-func (c *clean) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for c.state == cleanRemoving {
-		switch c.walk.call.State() {
+// onCallState advances the removal according to the call's state. The loop terminates because each response consumes at
+// least one key.
+func (c *lockRemoval) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	for c.state == removalRemoving {
+		switch c.keyWalk.call.State() {
 		case route.Idle, route.Waiting:
 			return
 		case route.Ready:
-			c.walk.send(env, now, c.request(c.walk.within(env, 0)), out)
+			c.keyWalk.send(env, now, c.request(c.keyWalk.takeBatch(env, 0)), out)
 			return
 		case route.Finished:
 			c.onResult(env, now, out)
@@ -107,8 +107,8 @@ func (c *clean) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-func (c *clean) request(keys [][]byte) ports.Request {
-	p := &c.plan
+func (c *lockRemoval) request(keys [][]byte) ports.Request {
+	p := &c.params
 	if p.pessimistic {
 		c.rollback = ports.PessimisticRollbackRequest{Keys: keys, StartTS: p.startTS, ForUpdateTS: p.forUpdateTS}
 		if p.forUpdateTS == 0 {
@@ -123,62 +123,62 @@ func (c *clean) request(keys [][]byte) ports.Request {
 	return &c.resolve
 }
 
-func (c *clean) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	switch r := c.walk.call.Result(); r.Kind {
+func (c *lockRemoval) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	switch r := c.keyWalk.call.Result(); r.Kind {
 	case route.Replied:
-		if f := c.judge(r.Reply); f.Failed() {
+		if f := c.checkReply(r.Reply); f.Failed() {
 			c.fail(f)
 			return
 		}
-		c.walk.served()
+		c.keyWalk.finishBatch()
 		c.next(env, now, out)
 	case route.Failed, route.Regroup:
 		c.fail(r.Failure)
 	}
 }
 
-// judge returns what is wrong with an answer.
-func (c *clean) judge(reply ports.Reply) sm.Failure {
+// checkReply returns a failure if the reply has a key error or the wrong type.
+func (c *lockRemoval) checkReply(reply ports.Reply) sm.Failure {
 	switch r := reply.(type) {
 	case *ports.ResolveLockReply:
-		if c.plan.pessimistic {
+		if c.params.pessimistic {
 			break
 		}
 		if r.Err != nil {
-			return refused(r.Err)
+			return keyErrorFailure(r.Err)
 		}
 		return sm.Failure{}
 	case *ports.PessimisticRollbackReply:
-		if !c.plan.pessimistic {
+		if !c.params.pessimistic {
 			break
 		}
 		if len(r.Errors) > 0 {
-			return refused(&r.Errors[0])
+			return keyErrorFailure(&r.Errors[0])
 		}
 		return sm.Failure{}
 	}
-	return protocol("locks were to be removed, something else was answered")
+	return protocolFailure("locks were to be removed, something else was answered")
 }
 
-func (c *clean) fail(f sm.Failure) { c.state, c.failure = cleanFinished, f }
+func (c *lockRemoval) fail(f sm.Failure) { c.state, c.failure = removalFinished, f }
 
 // CloneInto implements [sm.Cloneable].
-func (c *clean) CloneInto(dst *clean) {
-	walk := dst.walk
-	c.walk.cloneInto(&walk)
+func (c *lockRemoval) CloneInto(dst *lockRemoval) {
+	walk := dst.keyWalk
+	c.keyWalk.cloneInto(&walk)
 	*dst = *c
-	dst.walk = walk
+	dst.keyWalk = walk
 }
 
 // Fingerprint implements [sm.Machine].
-func (c *clean) Fingerprint(h *sm.Hash) {
+func (c *lockRemoval) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.state))
-	c.plan.fingerprint(h)
-	c.walk.fingerprint(h)
+	c.params.fingerprint(h)
+	c.keyWalk.fingerprint(h)
 	c.failure.Fingerprint(h)
 }
 
-func (p *plan) fingerprint(h *sm.Hash) {
+func (p *removalParams) fingerprint(h *sm.Hash) {
 	h.TS(p.startTS)
 	h.TS(p.commitTS)
 	h.Bool(p.pessimistic)
@@ -190,6 +190,6 @@ func (p *plan) fingerprint(h *sm.Hash) {
 }
 
 // String implements [sm.Machine].
-func (c *clean) String() string {
-	return "lock.clean " + cleanStates[c.state] + ": " + c.walk.call.String()
+func (c *lockRemoval) String() string {
+	return "lock.clean " + removalStates[c.state] + ": " + c.keyWalk.call.String()
 }

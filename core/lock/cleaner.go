@@ -11,59 +11,58 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Cleaner is the hosted machine that removes the locks of ended transactions which calls
-// have met. All calls of a client share it, so that a lock that cannot be removed at the
-// moment costs the same however often it is read. It also finds the outcome of an expired
-// async commit if a caller has left before all its regions had answered, reports it to the
-// [Cache], and removes the locks. Each worker goes through these states:
+// Cleaner is the shared machine that removes, in the background, the locks of finished transactions that requests have
+// met. All operations of a client share it, so a lock that currently cannot be removed costs the same however often it
+// is read. If a caller stops before the check of an expired async commit transaction's secondaries is complete, the
+// Cleaner repeats the check, reports the outcome to the [Cache], and removes the locks. Each worker has these states:
 //
 //	idle ──locks left──▶ removing ──all removed, or given up──▶ idle
 //	  │                     ▲
-//	  └──survey left──▶ checking ──nothing to remove, or given up──▶ idle
+//	  └──check left───▶ checking ──nothing to remove, or given up──▶ idle
 //
-// What waits is bounded by maxLeft, and what takes longer than cleanBudget without [Progress]
-// is given up: the next call that meets such a lock reports it again. The zero value is
-// ready. Not safe for concurrent use.
+// The queue holds at most maxQueuedKeys keys. A task that runs longer than cleanupTimeout without [Progress] is
+// dropped; the next request that meets the lock reports it again. The zero value is ready to use. A Cleaner is not safe
+// for concurrent use.
 type Cleaner struct {
-	// order has the starts of the transactions in waiting, oldest first.
+	// order holds the start timestamps of the queued tasks, oldest first.
 	order   []ports.Timestamp
-	waiting map[ports.Timestamp]leftover
-	workers []cleaning
-	// keys counts those of waiting.
-	keys int
+	queued  map[ports.Timestamp]cleanupTask
+	workers []cleanupWorker
+	// queuedKeys is the total number of keys in the queued tasks.
+	queuedKeys int
 }
 
-// leftover is what is to be removed of one transaction.
-type leftover struct {
-	plan plan
-	keys [][]byte `fp:"shared"`
-	// expiredAt is not 0 while the outcome is unknown; see [ports.LeftLocks].
+// cleanupTask describes the locks of one transaction that must be removed.
+type cleanupTask struct {
+	params removalParams
+	keys   [][]byte `fp:"shared"`
+	// expiredAt is non-zero while the transaction's outcome is unknown; see [ports.LeftLocks].
 	expiredAt ports.Timestamp
 }
 
-// cleaning is a worker of a cleaner.
-type cleaning struct {
-	leftover leftover
-	check    check
-	clean    clean
+// cleanupWorker runs one cleanupTask at a time.
+type cleanupWorker struct {
+	task     cleanupTask
+	check    statusCheck
+	removal  lockRemoval
 	progress Progress
 }
 
 const (
-	// maxCleaning bounds the transactions whose locks are removed at once.
-	maxCleaning = 64
-	// maxLeft bounds the keys that wait for a worker.
-	maxLeft = 16 << 10
-	// cleanBudget is the time in which the locks of one transaction are removed. It is
-	// short, so that a region that refuses writes does not keep the workers from others. A
-	// survey has it for each region: unlike a removal, it loses its progress when it is given up.
-	cleanBudget = 5 * time.Second
-	// largeCleanBudget follows cleanBudget in a region where the store makes progress. Each attempt scans the region
-	// from its start, so that short ones would get ever less done.
-	largeCleanBudget = time.Minute
+	// maxCleanupWorkers limits the number of transactions that are cleaned up concurrently.
+	maxCleanupWorkers = 64
+	// maxQueuedKeys limits the number of keys that wait for a worker.
+	maxQueuedKeys = 16 << 10
+	// cleanupTimeout limits the removal of one transaction's locks. It is short so that a region that rejects writes does
+	// not tie up the workers. A check of secondaries gets this time per region, because unlike a removal it loses its
+	// progress when it is dropped.
+	cleanupTimeout = 5 * time.Second
+	// extendedCleanupTimeout applies after cleanupTimeout if the store is making progress. Each attempt scans the region
+	// from its start, so short attempts would resolve fewer and fewer locks.
+	extendedCleanupTimeout = time.Minute
 )
 
-// Step moves the cleaner by one event.
+// Step processes one event.
 func (c *Cleaner) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("lock.Cleaner", c.stateName(), ev.Kind)
 	hop := int(env.Hop(ev))
@@ -78,12 +77,12 @@ func (c *Cleaner) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		w.step(env, ev, out)
 		env.Leave()
 		if !w.busy() {
-			w.leftover = leftover{}
+			w.task = cleanupTask{}
 		}
 	default:
 		return
 	}
-	c.launch(env, ev.Now, out)
+	c.dispatch(env, ev.Now, out)
 }
 
 // Learns implements [sm.Table].
@@ -103,7 +102,7 @@ func (c *Cleaner) Publish(v *sm.Views) bool {
 	return true
 }
 
-// Len returns the number of transactions whose locks are removed or wait for it.
+// Len returns the number of transactions that are queued or being cleaned up.
 func (c *Cleaner) Len() int {
 	n := len(c.order)
 	for i := range c.workers {
@@ -114,49 +113,50 @@ func (c *Cleaner) Len() int {
 	return n
 }
 
-// add notes what a call has met, unless it is known.
+// add queues the locks that f reports, unless a worker is already handling them or the queue is full.
 func (c *Cleaner) add(env *sm.Env, f *ports.Fact) {
 	left := f.Left
 	for i := range c.workers {
-		if w := &c.workers[i]; w.busy() && (w.leftover.covers(f) || w.coversRegion(env, f)) {
+		if w := &c.workers[i]; w.busy() && (w.task.covers(f) || w.coversRegion(env, f)) {
 			return
 		}
 	}
-	if c.keys >= maxLeft {
+	if c.queuedKeys >= maxQueuedKeys {
 		return
 	}
-	known, found := c.waiting[f.StartTS]
+	known, found := c.queued[f.StartTS]
 	if found && left.ExpiredAt != 0 {
 		return
 	}
 	if !found {
 		c.order = append(c.order, f.StartTS)
 	}
-	if !found || known.expiredAt != 0 { // a known outcome replaces the survey
-		c.keys -= len(known.keys)
-		known = leftover{
-			plan: plan{startTS: f.StartTS, commitTS: f.CommitTS, attributes: left.Attributes}, expiredAt: left.ExpiredAt,
+	if !found || known.expiredAt != 0 { // a known outcome replaces a queued status check
+		c.queuedKeys -= len(known.keys)
+		known = cleanupTask{
+			params:    removalParams{startTS: f.StartTS, commitTS: f.CommitTS, attributes: left.Attributes},
+			expiredAt: left.ExpiredAt,
 		}
 	}
 	before := len(known.keys)
-	known.plan.byRegion = known.plan.byRegion || left.ByRegion
-	known.plan.txnFile = known.plan.txnFile || left.IsTxnFile
-	known.keys = union(known.keys, left.Keys, maxLeft-c.keys)
-	c.keys += len(known.keys) - before
-	if c.waiting == nil {
-		c.waiting = map[ports.Timestamp]leftover{}
+	known.params.byRegion = known.params.byRegion || left.ByRegion
+	known.params.txnFile = known.params.txnFile || left.IsTxnFile
+	known.keys = union(known.keys, left.Keys, maxQueuedKeys-c.queuedKeys)
+	c.queuedKeys += len(known.keys) - before
+	if c.queued == nil {
+		c.queued = map[ports.Timestamp]cleanupTask{}
 	}
-	c.waiting[f.StartTS] = known
+	c.queued[f.StartTS] = known
 }
 
-// covers reports whether everything that a fact names is removed already.
-func (l *leftover) covers(f *ports.Fact) bool {
+// covers reports whether the task already includes all the work that f reports.
+func (l *cleanupTask) covers(f *ports.Fact) bool {
 	switch {
-	case l.plan.startTS != f.StartTS:
+	case l.params.startTS != f.StartTS:
 		return false
 	case f.Left.ExpiredAt != 0:
 		return true
-	case l.expiredAt != 0, f.Left.ByRegion && !l.plan.byRegion:
+	case l.expiredAt != 0, f.Left.ByRegion && !l.params.byRegion:
 		return false
 	}
 	for _, k := range f.Left.Keys {
@@ -167,18 +167,17 @@ func (l *leftover) covers(f *ports.Fact) bool {
 	return true
 }
 
-// coversRegion reports whether the worker is removing the transaction's locks from the region that has all keys of a
-// fact. Concurrent requests for one region would only contend for the store's latches.
-func (w *cleaning) coversRegion(env *sm.Env, f *ports.Fact) bool {
-	l, region := &w.leftover, w.clean.walk.call.Region()
-	if l.plan.startTS != f.StartTS || !l.plan.byRegion || l.expiredAt != 0 || region == nil {
+// coversRegion reports whether the worker is removing the transaction's locks from a region that contains all keys of
+// f. Concurrent requests for one region would only contend for the store's latches.
+func (w *cleanupWorker) coversRegion(env *sm.Env, f *ports.Fact) bool {
+	l, region := &w.task, w.removal.keyWalk.call.Region()
+	if l.params.startTS != f.StartTS || !l.params.byRegion || l.expiredAt != 0 || region == nil {
 		return false
 	}
 	return !slices.ContainsFunc(f.Left.Keys, func(k []byte) bool { return !region.Range.Contains(env.RegionKey(k)) })
 }
 
-// union returns sorted keys with those of more among them, at most room of these. The
-// memory of keys may be used.
+// union merges at most room keys from more into the sorted keys. It may reuse the memory of keys.
 func union(keys, more [][]byte, room int) [][]byte {
 	if len(keys) == 0 {
 		return slices.Clone(more[:min(len(more), room)])
@@ -192,31 +191,31 @@ func union(keys, more [][]byte, room int) [][]byte {
 	return keys
 }
 
-// launch gives what waits to free workers.
-func (c *Cleaner) launch(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// dispatch assigns queued tasks to idle workers.
+func (c *Cleaner) dispatch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for len(c.order) > 0 {
-		i := c.free()
+		i := c.idleWorker()
 		if i < 0 {
-			if len(c.workers) >= min(maxCleaning, fanout.Limit(env.Knobs)) {
+			if len(c.workers) >= min(maxCleanupWorkers, fanout.Limit(env.Knobs)) {
 				return
 			}
 			i = len(c.workers)
-			c.workers = append(c.workers, cleaning{})
+			c.workers = append(c.workers, cleanupWorker{})
 		}
 		start := c.order[0]
 		c.order = c.order[1:]
 		w := &c.workers[i]
-		w.leftover = c.waiting[start]
-		delete(c.waiting, start)
-		c.keys -= len(w.leftover.keys)
+		w.task = c.queued[start]
+		delete(c.queued, start)
+		c.queuedKeys -= len(w.task.keys)
 		env.Enter(uint8(i + 1))
 		w.start(env, now, out)
 		env.Leave()
 	}
 }
 
-// free returns a worker that has nothing to do, -1 if there is none.
-func (c *Cleaner) free() int {
+// idleWorker returns the index of an idle worker, or -1.
+func (c *Cleaner) idleWorker() int {
 	for i := range c.workers {
 		if !c.workers[i].busy() {
 			return i
@@ -225,60 +224,63 @@ func (c *Cleaner) free() int {
 	return -1
 }
 
-// start begins with the survey if the outcome is unknown, and else with the removal.
-func (w *cleaning) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	l := &w.leftover
-	l.plan.deadline = now.Add(cleanBudget)
+// start begins the task: with a status check if the outcome is unknown, otherwise with the removal.
+func (w *cleanupWorker) start(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	l := &w.task
+	l.params.deadline = now.Add(cleanupTimeout)
 	if l.expiredAt == 0 {
-		w.clean.Start(env, now, l.plan, l.keys, out)
+		w.removal.Start(env, now, l.params, l.keys, out)
 		return
 	}
-	w.check.Start(env, now, question{
-		startTS: l.plan.startTS, primary: l.keys[0], txnFile: l.plan.txnFile, currentTS: l.expiredAt,
-		attributes: l.plan.attributes, deadline: l.plan.deadline,
+	w.check.Start(env, now, statusQuery{
+		startTS: l.params.startTS, primary: l.keys[0], txnFile: l.params.txnFile, currentTS: l.expiredAt,
+		attributes: l.params.attributes, deadline: l.params.deadline,
 	}, out)
 	w.afterCheck(env, now, out)
 }
 
 // step passes an event to the check or the removal. They share an address, since only one runs at a time.
-func (w *cleaning) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if w.leftover.expiredAt == 0 {
-		w.stepClean(env, ev, out)
+func (w *cleanupWorker) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	if w.task.expiredAt == 0 {
+		w.stepRemoval(env, ev, out)
 		return
 	}
-	w.check.question.deadline = ev.Now.Add(cleanBudget) // of the next region's request
+	w.check.query.deadline = ev.Now.Add(cleanupTimeout) // applies to the next region's request
 	w.check.Step(env, ev, out)
 	w.afterCheck(env, ev.Now, out)
 }
 
-// stepClean passes an event to the removal, which goes on after its deadline if the store makes progress.
-func (w *cleaning) stepClean(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	l := &w.leftover
-	if l.plan.byRegion {
+// stepRemoval passes an event to the removal. If the removal times out while the store is making progress, it is
+// restarted with a longer deadline.
+func (w *cleanupWorker) stepRemoval(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	l := &w.task
+	if l.params.byRegion {
 		w.progress.Observe(ev)
 	}
-	w.clean.Step(env, ev, out)
-	if w.clean.Done() && w.progress.Extends(ev.Now, &w.clean.failure) {
-		l.plan.deadline = ev.Now.Add(largeCleanBudget)
-		w.clean.Start(env, ev.Now, l.plan, w.clean.walk.rest, out)
+	w.removal.Step(env, ev, out)
+	if w.removal.Done() && w.progress.Extends(ev.Now, &w.removal.failure) {
+		l.params.deadline = ev.Now.Add(extendedCleanupTimeout)
+		w.removal.Start(env, ev.Now, l.params, w.removal.keyWalk.remaining, out)
 	}
 }
 
-// afterCheck reports the outcome that the check has found, and removes the locks that the survey has listed.
-func (w *cleaning) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// afterCheck reports the outcome that a finished check found, and starts to remove the transaction's locks.
+func (w *cleanupWorker) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !w.check.Done() {
 		return
 	}
-	l, v := &w.leftover, &w.check.verdict
+	l, v := &w.task, &w.check.status
 	l.expiredAt = 0
-	if v.ended() {
-		out.Learn(&ports.Fact{Kind: ports.FactTxn, StartTS: l.plan.startTS, CommitTS: v.commitTS})
-		l.plan.commitTS, l.keys = v.commitTS, w.check.secondaries.locked
+	if v.isFinal() {
+		out.Learn(&ports.Fact{Kind: ports.FactTxn, StartTS: l.params.startTS, CommitTS: v.commitTS})
+		l.params.commitTS, l.keys = v.commitTS, w.check.secondaries.locked
 		w.start(env, now, out)
 	}
 }
 
-func (w *cleaning) busy() bool { return w.leftover.expiredAt != 0 || w.clean.state == cleanRemoving }
+func (w *cleanupWorker) busy() bool {
+	return w.task.expiredAt != 0 || w.removal.state == removalRemoving
+}
 
 // Done implements [sm.Machine]: the cleaner never ends.
 func (c *Cleaner) Done() bool { return false }
@@ -294,42 +296,42 @@ func (c *Cleaner) stateName() string {
 
 // CloneInto implements [sm.Cloneable].
 func (c *Cleaner) CloneInto(dst *Cleaner) {
-	*dst = Cleaner{order: slices.Clone(c.order), keys: c.keys, workers: make([]cleaning, len(c.workers))}
-	if c.waiting != nil {
-		dst.waiting = make(map[ports.Timestamp]leftover, len(c.waiting))
+	*dst = Cleaner{order: slices.Clone(c.order), queuedKeys: c.queuedKeys, workers: make([]cleanupWorker, len(c.workers))}
+	if c.queued != nil {
+		dst.queued = make(map[ports.Timestamp]cleanupTask, len(c.queued))
 	}
 	for _, start := range c.order {
-		l := c.waiting[start]
+		l := c.queued[start]
 		l.keys = slices.Clone(l.keys)
-		dst.waiting[start] = l
+		dst.queued[start] = l
 	}
 	for i := range c.workers {
-		dst.workers[i].leftover, dst.workers[i].progress = c.workers[i].leftover, c.workers[i].progress
+		dst.workers[i].task, dst.workers[i].progress = c.workers[i].task, c.workers[i].progress
 		c.workers[i].check.CloneInto(&dst.workers[i].check)
-		c.workers[i].clean.CloneInto(&dst.workers[i].clean)
+		c.workers[i].removal.CloneInto(&dst.workers[i].removal)
 	}
 }
 
 // Fingerprint implements [sm.Machine].
 func (c *Cleaner) Fingerprint(h *sm.Hash) {
 	h.Timestamps(c.order)
-	h.Int(len(c.waiting))
+	h.Int(len(c.queued))
 	for _, start := range c.order {
-		l := c.waiting[start]
+		l := c.queued[start]
 		l.fingerprint(h)
 	}
-	h.Int(c.keys)
+	h.Int(c.queuedKeys)
 	h.Int(len(c.workers))
 	for i := range c.workers {
-		c.workers[i].leftover.fingerprint(h)
+		c.workers[i].task.fingerprint(h)
 		c.workers[i].check.Fingerprint(h)
-		c.workers[i].clean.Fingerprint(h)
+		c.workers[i].removal.Fingerprint(h)
 		c.workers[i].progress.Fingerprint(h)
 	}
 }
 
-func (l *leftover) fingerprint(h *sm.Hash) {
-	l.plan.fingerprint(h)
+func (l *cleanupTask) fingerprint(h *sm.Hash) {
+	l.params.fingerprint(h)
 	h.Keys(l.keys)
 	h.TS(l.expiredAt)
 }

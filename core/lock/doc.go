@@ -1,5 +1,5 @@
-// Package lock handles the locks of other transactions. The [Resolver] asks the primary
-// whether the transaction has ended, and then removes its lock. The [Cleaner] removes
-// locks that reads have met and passed, and decides the expired async commits that callers
-// had no time for. The [Cache] keeps the final statuses of transactions.
+// Package lock resolves the locks of other transactions. The [Resolver] checks a transaction's status at its primary
+// key and removes its locks if it has finished. The [Cleaner] removes, in the background, locks that reads have
+// bypassed, and finishes checks of expired async commit transactions that callers had no time for. The [Cache] is the
+// transaction status cache.
 package lock

@@ -11,18 +11,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestConversations plays the scripts in testdata/resolver. "reader" and "writer" make
-// a resolver, optionally lite, with one worker, a nearer deadline, and known
-// transactions ("known=(T10,T20)": committed, "known=T10": rolled back).
-func TestConversations(t *testing.T) {
+// TestTranscripts plays the scripts in testdata/resolver. The commands "reader" and "writer" create a resolver.
+// Arguments select lite mode, a single worker, an earlier deadline, or cached statuses ("known=(T10,T20)" is committed,
+// "known=T10" is rolled back).
+func TestTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/resolver", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			var p *play
+			var p *resolverRunner
 			switch d.Cmd {
 			case "reader":
-				p = newPlay(Read)
+				p = newResolverRunner(Read)
 			case "writer":
-				p = newPlay(Write)
+				p = newResolverRunner(Write)
 			default:
 				d.Fatalf(t, "unknown command")
 			}
@@ -34,7 +34,7 @@ func TestConversations(t *testing.T) {
 	})
 }
 
-func (p *play) configure(t *testing.T, d *datadriven.TestData, arg datadriven.CmdArg) {
+func (p *resolverRunner) configure(t *testing.T, d *datadriven.TestData, arg datadriven.CmdArg) {
 	var err error
 	switch arg.Key {
 	case "lite":

@@ -14,15 +14,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// caller is the smallest machine that owns a resolver: EventStart begins a round
-// over locks.
-type caller struct {
+// resolverRoot is a minimal root machine that runs a Resolver. EventStart begins a round for locks.
+type resolverRoot struct {
 	spec     Spec
 	locks    []ports.Lock
 	resolver Resolver
 }
 
-func (c *caller) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (c *resolverRoot) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Enter(1)
 	if ev.Kind == ports.EventStart {
 		c.resolver.Start(env, ev.Now, c.spec, c.locks, out)
@@ -32,12 +31,12 @@ func (c *caller) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Leave()
 }
 
-func (c *caller) Done() bool             { return c.resolver.Resolved() }
-func (c *caller) Fingerprint(h *sm.Hash) { c.resolver.Fingerprint(h) }
-func (c *caller) String() string         { return c.resolver.String() }
+func (c *resolverRoot) Done() bool             { return c.resolver.Resolved() }
+func (c *resolverRoot) Fingerprint(h *sm.Hash) { c.resolver.Fingerprint(h) }
+func (c *resolverRoot) String() string         { return c.resolver.String() }
 
 // status describes the resolver for a transcript.
-func (c *caller) status() string {
+func (c *resolverRoot) status() string {
 	r := &c.resolver
 	if !r.Resolved() {
 		return "= " + resolverStates[r.state]
@@ -74,14 +73,14 @@ func failureText(f *sm.Failure) string {
 	return s
 }
 
-// ms is a timestamp so many milliseconds after the epoch. Transcripts write it as
-// T5, scripts as T5 or T5+3.
+// ms returns the timestamp with the given physical time in milliseconds. Transcripts and scripts write it as T5, or as
+// T5+3 with a logical part.
 func ms(physical int64) ports.Timestamp { return ports.ComposeTimestamp(physical, 0) }
 
 var bigNumber = regexp.MustCompile(`\b\d{6,20}\b`)
 
-// legible writes timestamps as scripts do.
-func legible(text string) string {
+// formatTimestamps rewrites the timestamps in text in the notation of scripts.
+func formatTimestamps(text string) string {
 	return bigNumber.ReplaceAllStringFunc(text, func(s string) string {
 		n, err := strconv.ParseUint(s, 10, 64)
 		switch ts := ports.Timestamp(n); {
@@ -171,9 +170,9 @@ var actionNames = map[string]ports.TxnAction{
 	"nothing": ports.ActionLockNotExistDoNothing,
 }
 
-// parseStatus reads the answers of CheckTxnStatus: "committed T20", "rolledback expired", "alive 3000 [pushed]
-// [async]", "absent", "mismatch [lock]", "error"; "async=T20/k/m" is a primary that has k and m as secondaries and is
-// committed at T20 at the earliest.
+// parseStatus parses a CheckTxnStatus response: "committed T20", "rolledback expired", "alive 3000 [pushed] [async]",
+// "absent", "mismatch [lock]" or "error". "async=T20/k/m" is a primary with min_commit_ts T20 and the secondaries k and
+// m.
 func parseStatus(args []string) (ports.Event, error) {
 	r := &ports.CheckTxnStatusReply{}
 	ev := ports.Event{Kind: ports.EventReply, Reply: r}
@@ -196,8 +195,8 @@ func parseStatus(args []string) (ports.Event, error) {
 				r.Action = ports.ActionMinCommitTSPushed
 			case "async":
 				r.Lock.UseAsyncCommit = true
-				if least, keys, _ := strings.Cut(list, "/"); least != "" {
-					r.Lock.MinCommitTS, err = parseTS(least)
+				if minCommitTS, keys, _ := strings.Cut(list, "/"); minCommitTS != "" {
+					r.Lock.MinCommitTS, err = parseTS(minCommitTS)
 					for _, k := range strings.FieldsFunc(keys, func(c rune) bool { return c == '/' }) {
 						r.Lock.Secondaries = append(r.Lock.Secondaries, []byte(k))
 					}
@@ -221,8 +220,9 @@ func parseStatus(args []string) (ports.Event, error) {
 	return ev, err
 }
 
-// parseSecondaries reads the answers of CheckSecondaryLocks about the transaction that began at T10: "locked T20
-// plain", with a least commit timestamp for each lock of an async commit, "committed T20", "rolledback", "error".
+// parseSecondaries parses a CheckSecondaryLocks response for the transaction with start_ts T10: "locked T20 plain",
+// "committed T20", "rolledback" or "error". After "locked", a timestamp is the min_commit_ts of an async commit lock,
+// and "plain" is an ordinary lock.
 func parseSecondaries(args []string) (ports.Event, error) {
 	r := &ports.CheckSecondaryLocksReply{}
 	var err error
@@ -249,27 +249,27 @@ func parseSecondaries(args []string) (ports.Event, error) {
 	return ports.Event{Kind: ports.EventReply, Reply: r}, err
 }
 
-// play is a runner with the commands that scripts about locks need.
-type play struct {
+// resolverRunner is a runner with the script commands for lock resolution.
+type resolverRunner struct {
 	*smtest.Runner
-	caller *caller
+	caller *resolverRoot
 }
 
-// newPlay makes a resolver in a cluster of two regions, [,m) on store 1 and [m,)
-// on store 2. It reads at T100 or writes for a transaction that began then.
-func newPlay(purpose Purpose) *play {
-	c := &caller{spec: Spec{Purpose: purpose, CallerTS: ms(100), Deadline: ports.Instant(20 * time.Second)}}
-	p := &play{Runner: newRunner(c), caller: c}
+// newResolverRunner creates a resolver in a cluster of two regions: [,m) on store 1 and [m,) on store 2. The caller's
+// timestamp is T100.
+func newResolverRunner(purpose Purpose) *resolverRunner {
+	c := &resolverRoot{spec: Spec{Purpose: purpose, CallerTS: ms(100), Deadline: ports.Instant(20 * time.Second)}}
+	p := &resolverRunner{Runner: newRunner(c), caller: c}
 	p.Status = c.status
 	p.Commands = map[string]func([]string) (ports.Event, error){
 		"meet":        p.meet,
-		"present":     present,
+		"present":     parseCurrentTS,
 		"status":      parseStatus,
 		"secondaries": parseSecondaries,
-		"removed":     removed,
-		"unlocked":    unlocked,
-		"splits":      p.splits,
-		"reading":     p.reading,
+		"removed":     parseResolveLock,
+		"unlocked":    parsePessimisticRollback,
+		"splits":      p.splitRegion,
+		"reading":     p.setReadTS,
 		"undefined":   func([]string) (ports.Event, error) { return ports.Event{Kind: ports.EventReply}, nil },
 	}
 	return p
@@ -283,8 +283,8 @@ func newRunner(m sm.Machine) *smtest.Runner {
 	return r
 }
 
-// meet begins a round.
-func (p *play) meet(args []string) (ports.Event, error) {
+// meet begins a round for the locks in args.
+func (p *resolverRunner) meet(args []string) (ports.Event, error) {
 	p.caller.locks = nil
 	for _, text := range args {
 		l, err := parseLock(text)
@@ -296,15 +296,15 @@ func (p *play) meet(args []string) (ports.Event, error) {
 	return ports.Event{Kind: ports.EventStart}, nil
 }
 
-// reading changes the timestamp at which the caller reads from the next round on.
-func (p *play) reading(args []string) (ports.Event, error) {
+// setReadTS sets the caller's read timestamp for the following rounds.
+func (p *resolverRunner) setReadTS(args []string) (ports.Event, error) {
 	var err error
 	p.caller.spec.CallerTS, err = parseTS(args[0])
 	return ports.Event{Kind: ports.EventTimer}, err
 }
 
-// splits answers that region 1 is now two, which meet at the given key.
-func (p *play) splits(args []string) (ports.Event, error) {
+// splitRegion responds with an EpochNotMatch error in which region 1 is split at the given key.
+func (p *resolverRunner) splitRegion(args []string) (ports.Event, error) {
 	f := &ports.RegionFault{Kind: ports.FaultEpochNotMatch}
 	for _, text := range []string{"1:2.1 [," + args[0] + ") 11@1", "3:2.1 [" + args[0] + ",m) 31@1"} {
 		r, err := smtest.ParseRegion(text)
@@ -318,12 +318,12 @@ func (p *play) splits(args []string) (ports.Event, error) {
 	}, nil
 }
 
-func present(args []string) (ports.Event, error) {
+func parseCurrentTS(args []string) (ports.Event, error) {
 	ts, err := parseTS(args[0])
 	return ports.Event{Kind: ports.EventTimestamp, TS: ts}, err
 }
 
-func removed(args []string) (ports.Event, error) {
+func parseResolveLock(args []string) (ports.Event, error) {
 	r := &ports.ResolveLockReply{}
 	if len(args) > 0 {
 		r.Err = &ports.KeyError{Kind: ports.KeyAbort, Text: args[0]}
@@ -331,7 +331,7 @@ func removed(args []string) (ports.Event, error) {
 	return ports.Event{Kind: ports.EventReply, Reply: r}, nil
 }
 
-func unlocked(args []string) (ports.Event, error) {
+func parsePessimisticRollback(args []string) (ports.Event, error) {
 	r := &ports.PessimisticRollbackReply{}
 	if len(args) > 0 {
 		r.Errors = []ports.KeyError{{Kind: ports.KeyErrorOther, Text: args[0]}}
@@ -339,17 +339,17 @@ func unlocked(args []string) (ports.Event, error) {
 	return ports.Event{Kind: ports.EventReply, Reply: r}, nil
 }
 
-// script plays a script and fails the test when it cannot be read.
-func (p *play) script(t testing.TB, text string) string {
+// script plays a script, and fails the test if the script is invalid.
+func (p *resolverRunner) script(t testing.TB, text string) string {
 	t.Helper()
-	transcript := legible(p.Play(text))
+	transcript := formatTimestamps(p.Play(text))
 	if strings.Contains(transcript, "script error") {
 		t.Fatal(transcript)
 	}
 	return transcript
 }
 
-// lock is a prewrite lock of the transaction that began at T10 with primary p.
-func lock(name string) ports.Lock {
+// prewriteLock returns a prewrite lock of the transaction with start_ts T10 and primary p.
+func prewriteLock(name string) ports.Lock {
 	return ports.Lock{Key: []byte(name), Primary: []byte("p"), StartTS: ms(10), TTL: 3000, TxnSize: 1}
 }

@@ -9,27 +9,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Inquiry is the root machine that finds out what became of a transaction.
+// Inquiry is the root machine that determines the outcome of a transaction.
 //
 //	idle ──Start──▶ fetching ──timestamp──▶ asking ──committed───▶ finished
 //	                   ▲                    │ └────rolled back──▶ verifying ──▶ finished
 //	                   └───────waiting ◀────┘ may still be committed
 //
-// A commit record is proof. A transaction that has none was rolled back, or its record was collected as garbage; the
-// safe point decides which, if it is read after the answer. While the transaction may still be committed it is asked
-// for again. One whose primary is neither locked nor committed when a lock would have expired is rolled back for good.
-// Not safe for concurrent use.
+// A commit record proves that the transaction committed. Without one, the transaction was rolled back or GC has removed
+// the record. The GC safe point, read after the status, tells which. The check is repeated while the transaction may
+// still commit. If the primary is neither locked nor committed by the time a lock would have expired, the transaction
+// is rolled back. An Inquiry is not safe for concurrent use.
 type Inquiry struct {
 	state    inquiryState
 	startTS  ports.Timestamp
 	primary  []byte `fp:"shared"`
 	deadline ports.Instant
-	// abort: a transaction that can still be rolled back is.
+	// abort rolls the transaction back if it is still alive.
 	abort     bool
 	fetch     ts.Fetch
-	check     check
+	check     statusCheck
 	safePoint gc.Check
-	// gen is the timer that is awaited.
+	// gen is the generation of the awaited timer.
 	gen      uint32
 	commitTS ports.Timestamp
 	failure  sm.Failure
@@ -51,21 +51,21 @@ var inquiryStates = [...]string{
 	inquiryVerifying: "verifying", inquiryFinished: "finished",
 }
 
-// inquiryPause is the longest time between two questions.
-const inquiryPause = 200 * time.Millisecond
+// maxInquiryInterval is the maximum time between two status checks.
+const maxInquiryInterval = 200 * time.Millisecond
 
-// The addresses of its children, beside hopFetch.
+// The addresses of an Inquiry's children, in addition to hopFetch.
 const (
 	hopAsking    = 2
 	hopSafePoint = 3
 )
 
-// Init prepares the machine; EventStart begins it. The memory of the primary is borrowed until it is Done.
+// Init prepares the machine, and EventStart starts it. primary is borrowed until the machine is Done.
 func (q *Inquiry) Init(startTS ports.Timestamp, primary []byte, deadline ports.Instant) {
 	*q = Inquiry{startTS: startTS, primary: primary, deadline: deadline}
 }
 
-// InitAbort prepares the machine as Init does, but a transaction that is alive is rolled back instead of waited for.
+// InitAbort is like Init, but the machine rolls back a live transaction instead of waiting for it.
 func (q *Inquiry) InitAbort(startTS ports.Timestamp, primary []byte, deadline ports.Instant) {
 	q.Init(startTS, primary, deadline)
 	q.abort = true
@@ -74,7 +74,7 @@ func (q *Inquiry) InitAbort(startTS ports.Timestamp, primary []byte, deadline po
 // CommitTS returns the commit timestamp; 0 if the transaction was rolled back, or after a failure.
 func (q *Inquiry) CommitTS() ports.Timestamp { return q.commitTS }
 
-// Failure returns why it is not known what became of the transaction; no failure if it is.
+// Failure returns the reason why the outcome is unknown, or the zero Failure if it is known.
 func (q *Inquiry) Failure() *sm.Failure { return &q.failure }
 
 // Done implements [sm.Machine].
@@ -87,7 +87,7 @@ func (q *Inquiry) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch q.state {
 	case inquiryIdle:
 		if ev.Kind == ports.EventStart {
-			q.date(env, ev.Now, out)
+			q.fetchCurrentTS(env, ev.Now, out)
 		}
 	case inquiryFetching:
 		if cancelled || hop == hopFetch {
@@ -106,11 +106,11 @@ func (q *Inquiry) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case inquiryWaiting:
 		switch {
 		case cancelled:
-			q.end(q.undecided(sm.FailCancelled), out)
+			q.finish(q.undecidedFailure(sm.FailCancelled), out)
 		case ev.Kind == ports.EventTimer && ev.Tok.Gen == q.gen && ev.Now >= q.deadline:
-			q.end(q.undecided(sm.FailDeadline), out)
+			q.finish(q.undecidedFailure(sm.FailDeadline), out)
 		case ev.Kind == ports.EventTimer && ev.Tok.Gen == q.gen:
-			q.date(env, ev.Now, out)
+			q.fetchCurrentTS(env, ev.Now, out)
 		}
 	case inquiryVerifying:
 		if cancelled || hop == hopSafePoint {
@@ -123,8 +123,8 @@ func (q *Inquiry) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// date asks for the present timestamp, which decides whether locks have expired.
-func (q *Inquiry) date(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// fetchCurrentTS requests the current timestamp, which determines whether locks have expired.
+func (q *Inquiry) fetchCurrentTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	q.state = inquiryFetching
 	env.Enter(hopFetch)
 	q.fetch.Start(env, now, q.deadline, out)
@@ -136,19 +136,19 @@ func (q *Inquiry) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch f := q.fetch.Failure(); {
 	case !q.fetch.Done():
 	case f.Failed():
-		q.end(f.Get(), out)
+		q.finish(f.Get(), out)
 	case q.startTS >= q.fetch.TS():
-		q.end(sm.Failure{Code: sm.FailMisuse, Text: "the transaction has not begun"}, out)
+		q.finish(sm.Failure{Code: sm.FailMisuse, Text: "the transaction has not begun"}, out)
 	default:
 		q.state = inquiryAsking
-		present := q.fetch.TS()
+		currentTS := q.fetch.TS()
 		if q.abort {
-			present = ports.MaxTimestamp // at which every lock has expired
+			currentTS = ports.MaxTimestamp // every lock has expired at this timestamp
 		}
 		env.Enter(hopAsking)
-		q.check.Start(env, now, question{
-			startTS: q.startTS, primary: q.primary, currentTS: present, deadline: q.deadline,
-			ttl: uint64(env.Knobs.LockTTL / time.Millisecond), follow: true,
+		q.check.Start(env, now, statusQuery{
+			startTS: q.startTS, primary: q.primary, currentTS: currentTS, deadline: q.deadline,
+			ttl: uint64(env.Knobs.LockTTL / time.Millisecond), followPrimary: true,
 		}, out)
 		env.Leave()
 		q.afterCheck(env, now, out)
@@ -159,44 +159,44 @@ func (q *Inquiry) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !q.check.Done() {
 		return
 	}
-	switch v := &q.check.verdict; {
+	switch v := &q.check.status; {
 	case q.check.failure.Failed():
 		q.check.handOver(out)
-		q.end(q.check.failure, out)
-	case v.kind == committed:
+		q.finish(q.check.failure, out)
+	case v.kind == statusCommitted:
 		q.commitTS = v.commitTS
-		q.end(sm.Failure{}, out)
-	case v.kind == rolledBack:
+		q.finish(sm.Failure{}, out)
+	case v.kind == statusRolledBack:
 		q.state = inquiryVerifying
 		env.Enter(hopSafePoint)
 		q.safePoint.StartAnew(env, q.startTS, q.deadline, out)
 		env.Leave()
 		q.afterSafePoint(false, out)
 	default:
-		q.wait(env, now, v.left, out)
+		q.wait(env, now, v.remainingTTL, out)
 	}
 }
 
-// wait pauses before the transaction is asked for again, for as long as a lock lives if that is not long.
-func (q *Inquiry) wait(env *sm.Env, now ports.Instant, left time.Duration, out *sm.Effects) {
+// wait sleeps before the next check, for the lock's remaining TTL but at most maxInquiryInterval.
+func (q *Inquiry) wait(env *sm.Env, now ports.Instant, remaining time.Duration, out *sm.Effects) {
 	q.state = inquiryWaiting
 	tok := env.Token()
 	q.gen = tok.Gen
-	out.Arm(tok, min(now.Add(min(left, inquiryPause)), q.deadline), "undecided")
+	out.Arm(tok, min(now.Add(min(remaining, maxInquiryInterval)), q.deadline), "undecided")
 }
 
 func (q *Inquiry) afterSafePoint(cancelled bool, out *sm.Effects) {
 	if f := q.safePoint.Failure(); q.safePoint.Done() || cancelled {
-		q.end(f, out)
+		q.finish(f, out)
 	}
 }
 
-// undecided is the failure of a caller that leaves before the transaction has ended.
-func (q *Inquiry) undecided(code sm.FailureCode) sm.Failure {
+// undecidedFailure returns the failure for a cancellation or timeout while the transaction is still alive.
+func (q *Inquiry) undecidedFailure(code sm.FailureCode) sm.Failure {
 	return sm.Failure{Code: code, Wait: sm.Wait{Holder: q.startTS, Seen: q.fetch.TS()}}
 }
 
-func (q *Inquiry) end(f sm.Failure, out *sm.Effects) {
+func (q *Inquiry) finish(f sm.Failure, out *sm.Effects) {
 	q.state, q.failure = inquiryFinished, f
 	out.Answer()
 }

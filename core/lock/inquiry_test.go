@@ -11,16 +11,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// tell answers what the machine awaits.
-func tell(r *smtest.Runner, ev ports.Event) {
+// feedResponse feeds ev as the response to the machine's newest effect.
+func feedResponse(r *smtest.Runner, ev ports.Event) {
 	sent, _ := r.Sent(r.Pending())
 	ev.Tok = sent.Tok
 	r.Feed(ev)
 }
 
-// TestInquiry walks through the states, and checks clones and fingerprints in each.
-func TestInquiry(t *testing.T) {
-	present := func(at int64) ports.Event { return ports.Event{Kind: ports.EventTimestamp, TS: ms(at)} }
+// The test steps through the states, and checks cloning and fingerprints in each.
+func TestInquiryFindsOutcome(t *testing.T) {
+	currentTS := func(at int64) ports.Event { return ports.Event{Kind: ports.EventTimestamp, TS: ms(at)} }
 	status := func(s ports.CheckTxnStatusReply) ports.Event { return ports.Event{Kind: ports.EventReply, Reply: &s} }
 	for name, c := range map[string]struct {
 		events []ports.Event
@@ -29,27 +29,27 @@ func TestInquiry(t *testing.T) {
 		code   sm.FailureCode
 	}{
 		"committed": {
-			[]ports.Event{present(50), status(ports.CheckTxnStatusReply{CommitTS: ms(20)})},
+			[]ports.Event{currentTS(50), status(ports.CheckTxnStatusReply{CommitTS: ms(20)})},
 			[]string{"asking", "finished"}, ms(20), 0,
 		},
 		"rolled back": {
-			[]ports.Event{present(50), status(ports.CheckTxnStatusReply{Action: ports.ActionLockNotExistRollback})},
+			[]ports.Event{currentTS(50), status(ports.CheckTxnStatusReply{Action: ports.ActionLockNotExistRollback})},
 			[]string{"asking", "finished"}, 0, 0,
 		},
 		"alive, then committed": {
 			[]ports.Event{
-				present(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventTimer}, present(80),
+				currentTS(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventTimer}, currentTS(80),
 				status(ports.CheckTxnStatusReply{CommitTS: ms(70)}),
 			},
 			[]string{"asking", "waiting", "fetching", "asking", "finished"}, ms(70), 0,
 		},
 		"alive, and the caller leaves": {
-			[]ports.Event{present(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventCancel}},
+			[]ports.Event{currentTS(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventCancel}},
 			[]string{"asking", "waiting", "finished"}, 0, sm.FailCancelled,
 		},
 		"shared locks on the primary": {
 			[]ports.Event{
-				present(50), status(ports.CheckTxnStatusReply{Err: &ports.KeyError{
+				currentTS(50), status(ports.CheckTxnStatusReply{Err: &ports.KeyError{
 					Kind: ports.KeyPrimaryMismatch, Lock: ports.Lock{Key: []byte("p"), Shared: []ports.Lock{
 						{StartTS: ms(5), Primary: []byte("q"), Kind: ports.KindSharedPessimisticLock},
 					}},
@@ -57,7 +57,7 @@ func TestInquiry(t *testing.T) {
 			},
 			[]string{"asking", "waiting", "finished"}, 0, sm.FailCancelled,
 		},
-		"not begun": {[]ports.Event{present(5)}, []string{"finished"}, 0, sm.FailMisuse},
+		"not begun": {[]ports.Event{currentTS(5)}, []string{"finished"}, 0, sm.FailMisuse},
 	} {
 		t.Run(name, func(t *testing.T) {
 			q := &Inquiry{}
@@ -66,7 +66,7 @@ func TestInquiry(t *testing.T) {
 			r.Play("start")
 			for i, ev := range c.events {
 				smtest.Contract(t, q)
-				tell(r, ev)
+				feedResponse(r, ev)
 				require.Contains(t, q.String(), "lock.Inquiry "+c.states[i])
 			}
 			smtest.Contract(t, q)

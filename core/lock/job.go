@@ -9,45 +9,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// job is the work on the locks of one transaction that were met in one round.
-// Pessimistic locks have jobs of their own: what their primary says about them is
-// never applied to prewrite locks of the same transaction (pingcap/tidb#21689).
+// job resolves the locks of one transaction within one round. Pessimistic locks get separate jobs, because the status
+// found through them must never be applied to prewrite locks of the same transaction (pingcap/tidb#21689).
 type job struct {
 	startTS     ports.Timestamp
 	primary     []byte `fp:"shared"`
 	pessimistic bool
-	// forUpdateTS belongs to pessimistic locks.
+	// forUpdateTS is set only for pessimistic locks.
 	forUpdateTS ports.Timestamp
 	txnFile     bool
-	// ttl is the longest life that one of the locks was met with, 0 if TiKV returned none; size is the largest transaction
+	// ttl is the largest TTL among the locks, or 0 if TiKV returned none. txnSize is the largest reported transaction
 	// size.
-	ttl, size uint64
-	// keys are those of the locks, sorted and distinct.
+	ttl, txnSize uint64
+	// keys are the locked keys, sorted and distinct.
 	keys [][]byte `fp:"shared"`
 
-	stage   stage
-	verdict verdict
-	// asked: the verdict was had from the primary in this round, so that the
-	// primary's own lock is dealt with.
-	asked bool
-	// surveyed: the verdict was had from the secondaries, so that keys are all that the transaction locked, and the
-	// primary's own lock is still there.
-	surveyed bool
-	// byRegion: all that the transaction has locked in the keys' regions is removed.
+	stage  jobStage
+	status txnStatus
+	// primaryChecked is true if the status came from the primary in this round. CheckTxnStatus has then already handled
+	// the primary's own lock.
+	primaryChecked bool
+	// secondariesChecked is true if the status came from CheckSecondaryLocks. keys then lists all of the transaction's
+	// keys, and the primary is still locked.
+	secondariesChecked bool
+	// byRegion removes all of the transaction's locks in the regions of keys.
 	byRegion bool
 }
 
-// stage says what a job needs next.
-type stage uint8
+// jobStage is the next step of a job.
+type jobStage uint8
 
 const (
-	needsCheck stage = iota
-	needsClean
+	needsCheck jobStage = iota
+	needsRemoval
 )
 
-// collect sorts locks into jobs. Keys are copied; sets of shared locks are
-// expanded. ok is false if a lock names no transaction.
-func collect(locks []ports.Lock) (jobs []job, ok bool) {
+// groupLocks groups locks into jobs. It copies the keys and expands shared locks. ok is false if a lock has no start_ts
+// or no primary.
+func groupLocks(locks []ports.Lock) (jobs []job, ok bool) {
 	flat := make([]ports.Lock, 0, len(locks))
 	for i := range locks {
 		l := &locks[i]
@@ -68,7 +67,7 @@ func collect(locks []ports.Lock) (jobs []job, ok bool) {
 		if l.StartTS == 0 || len(l.Primary) == 0 {
 			return nil, false
 		}
-		if n := len(jobs); n == 0 || !jobs[n-1].holds(l) {
+		if n := len(jobs); n == 0 || !jobs[n-1].matches(l) {
 			jobs = append(jobs, newJob(l))
 		}
 		jobs[len(jobs)-1].add(l)
@@ -76,7 +75,7 @@ func collect(locks []ports.Lock) (jobs []job, ok bool) {
 	return jobs, true
 }
 
-// compareLocks sorts by what makes a job, then by key.
+// compareLocks orders locks by the fields that identify a job, then by key.
 func compareLocks(a, b ports.Lock) int {
 	if a.StartTS != b.StartTS {
 		return cmp.Compare(a.StartTS, b.StartTS)
@@ -104,21 +103,21 @@ func newJob(l *ports.Lock) job {
 	return j
 }
 
-// holds reports whether a lock belongs to the job.
-func (j *job) holds(l *ports.Lock) bool {
+// matches reports whether a lock belongs to the job.
+func (j *job) matches(l *ports.Lock) bool {
 	return j.startTS == l.StartTS && j.pessimistic == l.Pessimistic() && bytes.Equal(j.primary, l.Primary) &&
 		(!j.pessimistic || j.forUpdateTS == l.ForUpdateTS)
 }
 
 func (j *job) add(l *ports.Lock) {
-	j.ttl, j.size = max(j.ttl, l.TTL), max(j.size, l.TxnSize)
+	j.ttl, j.txnSize = max(j.ttl, l.TTL), max(j.txnSize, l.TxnSize)
 	j.txnFile = j.txnFile || l.IsTxnFile
 	if n := len(j.keys); n == 0 || !bytes.Equal(j.keys[n-1], l.Key) {
 		j.keys = append(j.keys, bytes.Clone(l.Key))
 	}
 }
 
-// onlyPrimary reports whether the primary's lock is the only one that was met.
+// onlyPrimary reports whether the job's only lock is the primary lock.
 func (j *job) onlyPrimary() bool { return len(j.keys) == 1 && bytes.Equal(j.keys[0], j.primary) }
 
 func (j *job) fingerprint(h *sm.Hash) {
@@ -128,11 +127,11 @@ func (j *job) fingerprint(h *sm.Hash) {
 	h.TS(j.forUpdateTS)
 	h.Bool(j.txnFile)
 	h.Uint(j.ttl)
-	h.Uint(j.size)
+	h.Uint(j.txnSize)
 	h.Keys(j.keys)
 	h.Uint(uint64(j.stage))
-	j.verdict.fingerprint(h)
-	h.Bool(j.asked)
-	h.Bool(j.surveyed)
+	j.status.fingerprint(h)
+	h.Bool(j.primaryChecked)
+	h.Bool(j.secondariesChecked)
 	h.Bool(j.byRegion)
 }

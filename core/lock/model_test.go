@@ -13,32 +13,33 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// fate is what a simple server keeps of one transaction.
-type fate struct {
-	commit  ports.Timestamp // 0: not committed
+// modelTxn is the state of one transaction in a modelServer.
+type modelTxn struct {
+	commit  ports.Timestamp // 0 if not committed
 	alive   bool
 	ttl     uint64
 	pushed  bool
 	primary string
-	// absent: the primary is not written yet, or never will be. The transaction is alive as long as one of its locks.
-	absent bool
+	// primaryMissing is true if the primary has not been written. The transaction is then alive until its locks expire.
+	primaryMissing bool
 }
 
-// dumbServer answers whatever a resolver asks, and notes which keys it had to remove, and how.
-type dumbServer struct {
-	fates   map[ports.Timestamp]fate
-	present ports.Timestamp
-	removed map[string]ports.Timestamp
-	learnt  map[ports.Timestamp]ports.Timestamp
-	// hasty is a request to roll back a transaction of which a lock lives.
-	hasty *ports.CheckTxnStatusRequest
+// modelServer responds to a resolver's requests from fixed transaction states. It records the removed locks with their
+// commit_ts.
+type modelServer struct {
+	txns      map[ports.Timestamp]modelTxn
+	currentTS ports.Timestamp
+	removed   map[string]ports.Timestamp
+	cached    map[ports.Timestamp]ports.Timestamp
+	// earlyRollback is set by a request that rolls back a transaction that still has a live lock.
+	earlyRollback *ports.CheckTxnStatusRequest
 }
 
-func (s *dumbServer) reply(e *sm.Effect) ports.Event {
+func (s *modelServer) reply(e *sm.Effect) ports.Event {
 	ev := ports.Event{Tok: e.Tok}
 	switch e.Kind {
 	case sm.EffectTimestamp:
-		ev.Kind, ev.TS = ports.EventTimestamp, s.present
+		ev.Kind, ev.TS = ports.EventTimestamp, s.currentTS
 	case sm.EffectArm:
 		ev.Kind = ports.EventTimer
 	case sm.EffectAsk:
@@ -59,15 +60,15 @@ func (s *dumbServer) reply(e *sm.Effect) ports.Event {
 	return ev
 }
 
-func (s *dumbServer) status(req *ports.CheckTxnStatusRequest) ports.Reply {
-	f := s.fates[req.LockTS]
+func (s *modelServer) status(req *ports.CheckTxnStatusRequest) ports.Reply {
+	f := s.txns[req.LockTS]
 	r := &ports.CheckTxnStatusReply{CommitTS: f.commit}
 	switch {
-	case f.absent && !req.RollbackIfNotExist:
+	case f.primaryMissing && !req.RollbackIfNotExist:
 		r.Err = &ports.KeyError{Kind: ports.KeyTxnNotFound, StartTS: req.LockTS}
-	case f.absent && f.alive:
-		s.hasty = req
-	case f.absent:
+	case f.primaryMissing && f.alive:
+		s.earlyRollback = req
+	case f.primaryMissing:
 		r.Action = ports.ActionLockNotExistRollback
 	case f.alive:
 		r.TTL, r.Lock = f.ttl, &ports.Lock{}
@@ -78,15 +79,15 @@ func (s *dumbServer) status(req *ports.CheckTxnStatusRequest) ports.Reply {
 	return r
 }
 
-// expect says in the simplest way what a round must bring.
-func (s *dumbServer) expect(purpose Purpose, caller ports.Timestamp) (
+// expect is the reference implementation: it computes the expected result of a round.
+func (s *modelServer) expect(purpose Purpose, caller ports.Timestamp) (
 	ignore, through []ports.Timestamp, wait time.Duration) {
-	for start, f := range s.fates {
+	for start, f := range s.txns {
 		switch {
 		case f.alive && f.pushed && purpose == Read:
 			ignore = append(ignore, start)
 		case f.alive:
-			left := max(ts.Until(start, f.ttl, s.present), time.Millisecond)
+			left := max(ts.Until(start, f.ttl, s.currentTS), time.Millisecond)
 			if wait == 0 || left < wait {
 				wait = left
 			}
@@ -102,11 +103,11 @@ func (s *dumbServer) expect(purpose Purpose, caller ports.Timestamp) (
 	return ignore, through, wait
 }
 
-func drawFate(t *rapid.T, start ports.Timestamp) fate {
-	f := fate{primary: rapid.SampledFrom([]string{"a", "n"}).Draw(t, "primary")}
+func drawTxn(t *rapid.T, start ports.Timestamp) modelTxn {
+	f := modelTxn{primary: rapid.SampledFrom([]string{"a", "n"}).Draw(t, "primary")}
 	switch rapid.IntRange(0, 3).Draw(t, "fate") {
 	case 3:
-		f.absent = true
+		f.primaryMissing = true
 	case 0:
 		f.commit = start + ports.Timestamp(rapid.Uint64Range(1, 200<<ports.LogicalBits).Draw(t, "commit"))
 	case 1:
@@ -115,49 +116,50 @@ func drawFate(t *rapid.T, start ports.Timestamp) fate {
 	return f
 }
 
-// One round over any locks, with answers in any order, lost and repeated: it ends,
-// and brings what the simplest reading of the rules brings; what has ended is
-// removed with its own verdict, and nothing else is.
-func TestRoundsAgainstADumbServer(t *testing.T) {
+// The test runs one round over random locks, with reordered, lost and duplicated responses. The round must finish with
+// the reference result. Exactly the locks of finished transactions must be removed, each with its own transaction's
+// outcome.
+func TestRoundMatchesModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		purpose := rapid.SampledFrom([]Purpose{Read, Write}).Draw(t, "purpose")
-		p := newPlay(purpose)
+		p := newResolverRunner(purpose)
 		p.caller.spec.Deadline = ports.Never
 		knobs := *p.Env.Knobs
 		knobs.Workers = rapid.IntRange(1, 4).Draw(t, "workers")
 		p.Env.Knobs = &knobs
-		s := &dumbServer{
-			fates: map[ports.Timestamp]fate{}, present: ms(300), removed: map[string]ports.Timestamp{},
-			learnt: map[ports.Timestamp]ports.Timestamp{},
+		s := &modelServer{
+			txns: map[ports.Timestamp]modelTxn{}, currentTS: ms(300), removed: map[string]ports.Timestamp{},
+			cached: map[ports.Timestamp]ports.Timestamp{},
 		}
 		for range rapid.IntRange(1, 8).Draw(t, "locks") {
 			start := ms(int64(rapid.IntRange(10, 14).Draw(t, "start")))
-			if _, known := s.fates[start]; !known {
-				s.fates[start] = drawFate(t, start)
+			if _, known := s.txns[start]; !known {
+				s.txns[start] = drawTxn(t, start)
 			}
-			l := lock(rapid.SampledFrom([]string{"a", "b", "n", "z"}).Draw(t, "key"))
-			l.StartTS, l.Primary = start, []byte(s.fates[start].primary)
+			l := prewriteLock(rapid.SampledFrom([]string{"a", "b", "n", "z"}).Draw(t, "key"))
+			l.StartTS, l.Primary = start, []byte(s.txns[start].primary)
 			l.TTL = rapid.SampledFrom([]uint64{100, 280, 300, 3000}).Draw(t, "life")
-			if f := s.fates[start]; f.absent {
+			if f := s.txns[start]; f.primaryMissing {
 				f.ttl = max(f.ttl, l.TTL)
-				f.alive = !ts.Expired(start, f.ttl, s.present)
-				s.fates[start] = f
+				f.alive = !ts.Expired(start, f.ttl, s.currentTS)
+				s.txns[start] = f
 			}
 			p.caller.locks = append(p.caller.locks, l)
 		}
-		converse(t, p, s)
+		runRound(t, p, s)
 		s.check(t, p, purpose)
 	})
 }
 
-// server answers what a resolver asks, and records the facts that it reports to the client's cache.
+// server responds to a resolver's effects, and records the facts that the resolver reports.
 type server interface {
 	reply(e *sm.Effect) ports.Event
 	learn(f *ports.Fact)
 }
 
-// converse answers until nothing is awaited. An answer that is lost may have been given.
-func converse(t *rapid.T, p *play, s server) {
+// runRound responds to effects in random order until none is outstanding. A request whose response is lost may have
+// been applied.
+func runRound(t *rapid.T, p *resolverRunner, s server) {
 	var pending []sm.Effect
 	feed := func(ev ports.Event) {
 		p.Feed(ev)
@@ -166,7 +168,7 @@ func converse(t *rapid.T, p *play, s server) {
 				s.learn(e.Fact)
 			}
 			if e.Tok != (ports.Tok{}) {
-				pending = append(pending, kept(e))
+				pending = append(pending, copyEffect(e))
 			}
 		}
 	}
@@ -196,8 +198,8 @@ func converse(t *rapid.T, p *play, s server) {
 	}
 }
 
-// kept is an effect whose request and header stay what they are.
-func kept(e sm.Effect) sm.Effect {
+// copyEffect returns e with copies of its request and header, which the machine would otherwise overwrite.
+func copyEffect(e sm.Effect) sm.Effect {
 	switch req := e.Request.(type) {
 	case *ports.CheckTxnStatusRequest:
 		copied := *req
@@ -216,11 +218,11 @@ func kept(e sm.Effect) sm.Effect {
 	return e
 }
 
-// learn notes what the client remembers of a transaction.
-func (s *dumbServer) learn(fact *ports.Fact) {
+// learn records a status reported to the cache, or locks handed to the cleaner.
+func (s *modelServer) learn(fact *ports.Fact) {
 	switch fact.Kind {
 	case ports.FactTxn:
-		s.learnt[fact.StartTS] = fact.CommitTS
+		s.cached[fact.StartTS] = fact.CommitTS
 	case ports.FactLocksLeft:
 		for _, k := range fact.Left.Keys {
 			s.removed[fmt.Sprintf("%s@%d", k, fact.StartTS)] = fact.CommitTS
@@ -229,9 +231,9 @@ func (s *dumbServer) learn(fact *ports.Fact) {
 	}
 }
 
-func (s *dumbServer) check(t *rapid.T, p *play, purpose Purpose) {
-	if s.hasty != nil {
-		t.Fatalf("T%d is rolled back although one of its locks lives", s.hasty.LockTS.Physical())
+func (s *modelServer) check(t *rapid.T, p *resolverRunner, purpose Purpose) {
+	if s.earlyRollback != nil {
+		t.Fatalf("T%d is rolled back although one of its locks lives", s.earlyRollback.LockTS.Physical())
 	}
 	r := &p.caller.resolver
 	if !r.Resolved() || r.Result().Failure.Failed() {
@@ -244,8 +246,8 @@ func (s *dumbServer) check(t *rapid.T, p *play, purpose Purpose) {
 		t.Fatalf("ignore %v, read through %v, wait %v; want %v, %v, %v", gotIgnore, gotThrough, r.Result().Wait,
 			ignore, through, wait)
 	}
-	for start, commit := range s.learnt {
-		if f := s.fates[start]; f.alive || f.commit != commit {
+	for start, commit := range s.cached {
+		if f := s.txns[start]; f.alive || f.commit != commit {
 			t.Fatalf("T%d is remembered as committed at %d; it is %+v", start.Physical(), commit, f)
 		}
 	}
@@ -257,7 +259,7 @@ func (s *dumbServer) check(t *rapid.T, p *play, purpose Purpose) {
 		met[l.StartTS][string(l.Key)] = true
 	}
 	for start, keys := range met {
-		f := s.fates[start]
+		f := s.txns[start]
 		for k := range keys {
 			commit, gone := s.removed[fmt.Sprintf("%s@%d", k, start)]
 			onlyPrimary := len(keys) == 1 && k == f.primary

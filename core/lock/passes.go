@@ -7,24 +7,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// passes are the transactions, by their start, that a read may ignore or read through.
-// What the list holds is never overwritten: headers share its memory.
-type passes struct {
+// txnSet is a set of start timestamps, used for the transactions whose locks a read may ignore or read through.
+// Elements of list are never overwritten, because request headers share its memory.
+type txnSet struct {
 	list []ports.Timestamp
-	// index has the members of a list that is too long to be searched.
+	// index duplicates list once it is too long for a linear search.
 	index map[ports.Timestamp]struct{} `fp:"-"`
 }
 
-// shortList is the length up to which a list is searched.
-const shortList = 32
+// maxLinearSearch is the list length up to which a txnSet uses a linear search.
+const maxLinearSearch = 32
 
-// add reports whether a transaction was not a member before, and makes it one.
-func (p *passes) add(start ports.Timestamp) bool {
-	if len(p.list) < shortList {
-		if slices.Contains(p.list, start) {
+// add inserts a transaction and reports whether it was new.
+func (p *txnSet) add(startTS ports.Timestamp) bool {
+	if len(p.list) < maxLinearSearch {
+		if slices.Contains(p.list, startTS) {
 			return false
 		}
-		p.list = append(p.list, start)
+		p.list = append(p.list, startTS)
 		return true
 	}
 	if p.index == nil {
@@ -33,14 +33,14 @@ func (p *passes) add(start ports.Timestamp) bool {
 			p.index[member] = struct{}{}
 		}
 	}
-	if _, member := p.index[start]; member {
+	if _, member := p.index[startTS]; member {
 		return false
 	}
-	p.index[start] = struct{}{}
-	p.list = append(p.list, start)
+	p.index[startTS] = struct{}{}
+	p.list = append(p.list, startTS)
 	return true
 }
 
-func (p *passes) clone() passes { return passes{list: slices.Clone(p.list)} }
+func (p *txnSet) clone() txnSet { return txnSet{list: slices.Clone(p.list)} }
 
-func (p *passes) fingerprint(h *sm.Hash) { h.Timestamps(p.list) }
+func (p *txnSet) fingerprint(h *sm.Hash) { h.Timestamps(p.list) }

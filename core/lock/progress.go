@@ -7,25 +7,26 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Progress decides whether a ResolveLock request for a whole region goes on after its deadline. A store resolves such
-// locks batch by batch until the execution limit of the attempt, keeps what it has done, and answers that the deadline
-// is exceeded (tikv: src/storage/txn/commands/resolve_lock.rs). Millions of locks take many attempts, so this answer
-// counts as progress. No answer, or any other region error, does not. The zero value is ready.
+// Progress decides whether a ResolveLock request for a whole region is retried after its deadline. TiKV resolves such
+// locks in batches until the attempt's execution limit, keeps the completed work, and responds that the deadline is
+// exceeded (tikv: src/storage/txn/commands/resolve_lock.rs). Millions of locks take many attempts, so this response
+// counts as progress. A missing response or any other region error does not. The zero value is ready to use.
 type Progress struct {
-	// made: a store has answered so since the last deadline.
-	made bool
-	// since is the first deadline that was extended, 0 if none was.
+	// progressed is true if a store has sent such a response since the last deadline.
+	progressed bool
+	// since is the time of the first extension, or 0 if there was none.
 	since ports.Instant
 }
 
-// maxProgress bounds the extensions for one region, since an overloaded store gives the same answer without progress.
-const maxProgress = time.Hour
+// maxExtension limits the total extension for one region, because an overloaded store sends the same response without
+// making progress.
+const maxExtension = time.Hour
 
-// Observe notes the progress that an event for the request shows.
+// Observe records whether an event for the request indicates progress.
 func (p *Progress) Observe(ev *ports.Event) {
 	if r, ok := ev.Reply.(*ports.ResolveLockReply); ok && ev.Kind == ports.EventReply && r != nil {
 		f := r.Region()
-		p.made = p.made || f != nil && f.Deadline
+		p.progressed = p.progressed || f != nil && f.Deadline
 	}
 }
 
@@ -34,16 +35,16 @@ func (p *Progress) Extends(now ports.Instant, f *sm.Failure) bool {
 	if p.since == 0 {
 		p.since = now
 	}
-	if !p.made || f.Code != sm.FailDeadline || now.Sub(p.since) >= maxProgress {
+	if !p.progressed || f.Code != sm.FailDeadline || now.Sub(p.since) >= maxExtension {
 		*p = Progress{}
 		return false
 	}
-	p.made = false
+	p.progressed = false
 	return true
 }
 
 // Fingerprint adds p to the fingerprint of its machine.
 func (p *Progress) Fingerprint(h *sm.Hash) {
-	h.Bool(p.made)
+	h.Bool(p.progressed)
 	h.Instant(p.since)
 }

@@ -11,22 +11,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// RangeSpec says which locks a [RangeResolver] resolves.
+// RangeSpec specifies which locks a [RangeResolver] resolves.
 type RangeSpec struct {
-	// Range has the keys; its memory is borrowed until the machine is Done.
+	// Range is the key range. Its memory is borrowed until the machine is Done.
 	Range ports.KeyRange `fp:"shared"`
-	// MaxTS is the greatest start timestamp of the transactions.
+	// MaxTS is the maximum start_ts of the locks to resolve.
 	MaxTS ports.Timestamp
-	// All: locks of live transactions are resolved, too, and their transactions rolled back. Otherwise they stay.
+	// All also rolls back live transactions and resolves their locks. By default their locks remain.
 	All bool
-	// Count: locks are only counted.
+	// Count only counts the locks, without resolving them.
 	Count bool
-	// Regions is the number of regions after which the machine ends, although there are more; 0 is no limit.
+	// Regions is the maximum number of regions to process. 0 means no limit.
 	Regions int
-	// Workers is the number of regions that are dealt with at a time.
+	// Workers is the number of regions processed concurrently.
 	Workers int
-	// Patience is how long one step in a region may take without [Progress]. The job has no other time limit than
-	// Deadline.
+	// Patience is the timeout of one step in a region, unless the step makes [Progress]. Only Deadline limits the whole
+	// job.
 	Patience   time.Duration
 	Deadline   ports.Instant
 	Attributes ports.Attributes
@@ -37,33 +37,34 @@ type RangeSpec struct {
 //	idle ──Start──▶ working ──every region is done──▶ finished
 //	                   └──a region failed, cancel──▶ finished
 //
-// A worker reads the locks of its region page by page; after each page it resolves what it has read. Regions are dealt
-// with in parallel, see [fanout.Parts]. Not safe for concurrent use.
+// A worker scans the locks of its region page by page, and resolves each page before it scans the next. Regions are
+// processed concurrently; see [fanout.Parts]. A RangeResolver is not safe for concurrent use.
 type RangeResolver struct {
 	spec  RangeSpec
 	state rangeState
 	parts fanout.Parts
 	// workers has one element for each worker of parts.
 	workers []rangeWorker
-	// regions and locks count what is done. living are locks that stay, because their transactions are alive.
-	regions, locks, living int
-	failure                sm.Failure
+	// regions and locks count the completed work. liveLocks counts the locks that remain because their transactions are
+	// alive.
+	regions, locks, liveLocks int
+	failure                   sm.Failure
 }
 
-// rangeWorker reads and resolves the locks of one region at a time.
+// rangeWorker scans and resolves the locks of one region at a time.
 type rangeWorker struct {
 	stage    rangeStage
 	call     route.Call
 	resolver Resolver
 	progress Progress
 	request  ports.ScanLockRequest `fp:"-"`
-	// found is the number of locks of the present page, and next the key at which the next one begins, nil if there is
-	// none. tries counts how often resolving the present page was refused.
-	found int
-	next  []byte `fp:"shared"`
-	tries int
-	// doubled counts how often the present page was too short for the transactions that share one lock.
-	doubled uint8
+	// pageLocks is the number of locks in the current page. nextKey is the start of the next page, or nil if there is
+	// none. rejections counts how often resolving the current page was rejected.
+	pageLocks  int
+	nextKey    []byte `fp:"shared"`
+	rejections int
+	// pageDoublings counts how often the page size was doubled to fit all shared locks of one key.
+	pageDoublings uint8
 }
 
 type rangeState uint8
@@ -79,33 +80,33 @@ var rangeStates = [...]string{rangeIdle: "idle", rangeWorking: "working", rangeF
 type rangeStage uint8
 
 const (
-	rangeFree rangeStage = iota
-	rangeReading
+	rangeWorkerIdle rangeStage = iota
+	rangeScanning
 	rangeResolving
 )
 
-// lockPage is the number of locks that are read at a time (client-go: GCScanLockLimit).
-const lockPage = 1024
+// scanLockLimit is the number of locks per ScanLock page (client-go: GCScanLockLimit).
+const scanLockLimit = 1024
 
-// maxTries is how often resolving a page may be refused before the job fails.
-const maxTries = 3
+// maxRejections is how often resolving a page may be rejected before the job fails.
+const maxRejections = 3
 
-// hopResolver is the address of a worker's resolver, beside hopCall.
+// hopResolver is the address of a worker's resolver. The worker's call has hopCall.
 const hopResolver = 2
 
-// Init prepares the machine; EventStart begins it.
+// Init prepares the machine, and EventStart starts it.
 func (m *RangeResolver) Init(spec RangeSpec) {
 	*m = RangeResolver{spec: spec, parts: m.parts, workers: m.workers[:0]}
 	m.parts.Start(spec.Range)
 }
 
-// Count returns how many regions and locks are done, and how many locks of live transactions were left.
-func (m *RangeResolver) Count() (regions, locks, living int) { return m.regions, m.locks, m.living }
+// Count returns the numbers of completed regions and locks, and the number of remaining locks of live transactions.
+func (m *RangeResolver) Count() (regions, locks, living int) { return m.regions, m.locks, m.liveLocks }
 
-// Rest returns the parts of the range that are not done, in the order of their keys.
+// Rest returns the unfinished parts of the range, in key order.
 func (m *RangeResolver) Rest() []ports.KeyRange { return m.parts.Rest() }
 
-// Failure returns why the job ended early; no failure if it is done.
+// Failure returns the reason why the job stopped early, or the zero Failure if it succeeded.
 func (m *RangeResolver) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -127,9 +128,9 @@ func (m *RangeResolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// advance gives the next region to a free worker, and ends when nothing is left.
+// advance assigns regions to idle workers, and finishes the job when no work remains.
 func (m *RangeResolver) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for m.state == rangeWorking && !m.full() {
+	for m.state == rangeWorking && !m.regionLimitReached() {
 		i := m.parts.Next(m.spec.Workers)
 		if i < 0 {
 			break
@@ -137,23 +138,25 @@ func (m *RangeResolver) advance(env *sm.Env, now ports.Instant, out *sm.Effects)
 		if i == len(m.workers) {
 			m.workers = append(m.workers, rangeWorker{})
 		}
-		m.read(env, now, i, out)
+		m.startScan(env, now, i, out)
 	}
-	if m.state == rangeWorking && m.parts.Idle() && (!m.parts.More() || m.full()) {
+	if m.state == rangeWorking && m.parts.Idle() && (!m.parts.More() || m.regionLimitReached()) {
 		m.state = rangeFinished
 		out.Answer()
 	}
 }
 
-// full reports whether no more regions are to be taken.
-func (m *RangeResolver) full() bool { return m.spec.Regions > 0 && m.parts.Taken() >= m.spec.Regions }
+// regionLimitReached reports whether the job has started as many regions as the spec allows.
+func (m *RangeResolver) regionLimitReached() bool {
+	return m.spec.Regions > 0 && m.parts.Taken() >= m.spec.Regions
+}
 
 func (m *RangeResolver) stepWorker(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	env.Enter(uint8(1 + i))
 	hop := env.Hop(ev)
 	switch {
-	case hop == hopCall && w.stage == rangeReading:
+	case hop == hopCall && w.stage == rangeScanning:
 		env.Enter(hopCall)
 		w.call.Step(env, ev, out)
 		env.Leave()
@@ -164,36 +167,36 @@ func (m *RangeResolver) stepWorker(env *sm.Env, ev *ports.Event, i int, out *sm.
 		env.Leave()
 	}
 	env.Leave()
-	m.follow(env, ev.Now, i, out)
+	m.advanceWorker(env, ev.Now, i, out)
 }
 
-// until returns when the present step of a worker must be done.
-func (m *RangeResolver) until(now ports.Instant) ports.Instant {
+// stepDeadline returns the deadline for a worker's step that starts now.
+func (m *RangeResolver) stepDeadline(now ports.Instant) ports.Instant {
 	return min(m.spec.Deadline, now.Add(m.spec.Patience))
 }
 
-// read routes to the region at which a worker goes on.
-func (m *RangeResolver) read(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+// startScan routes a ScanLock call to the region of worker i's next key.
+func (m *RangeResolver) startScan(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
-	w.stage = rangeReading
+	w.stage = rangeScanning
 	env.Enter(uint8(1 + i))
 	env.Enter(hopCall)
 	w.call.Start(env, now, route.Spec{
-		Verb: ports.VerbScanLock, By: route.ByKey, Key: m.parts.From(i), Deadline: m.until(now),
+		Verb: ports.VerbScanLock, By: route.ByKey, Key: m.parts.From(i), Deadline: m.stepDeadline(now),
 		Attributes: m.spec.Attributes,
 	}, out)
 	env.Leave()
 	env.Leave()
-	m.follow(env, now, i, out)
+	m.advanceWorker(env, now, i, out)
 }
 
-// follow acts on what has become of a worker's request, or of the locks that it has read.
-func (m *RangeResolver) follow(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+// advanceWorker acts on the state of worker i's call or resolver.
+func (m *RangeResolver) advanceWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	switch {
 	case w.stage == rangeResolving && w.resolver.Resolved():
 		m.onResolved(env, now, i, out)
-	case w.stage != rangeReading:
+	case w.stage != rangeScanning:
 	case w.call.State() == route.Ready:
 		m.send(env, now, i, out)
 	case w.call.State() == route.Finished:
@@ -201,7 +204,7 @@ func (m *RangeResolver) follow(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	}
 }
 
-// send asks for the locks of a region.
+// send sends worker i's ScanLock request.
 func (m *RangeResolver) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	share := m.parts.Enter(env, i, w.call.Region().Range)
@@ -221,60 +224,60 @@ func (m *RangeResolver) onReply(env *sm.Env, now ports.Instant, i int, out *sm.E
 	case r.Kind != route.Replied:
 		m.fail(r.Failure, out)
 	case !ok:
-		m.fail(protocol("locks were asked for, something else was answered"), out)
+		m.fail(protocolFailure("locks were asked for, something else was answered"), out)
 	case reply.Err != nil && reply.Err.Kind == ports.KeyLocked:
-		// A prewrite is under way, whose lock is only in the store's memory yet (src/storage/mod.rs: scan_lock).
+		// A prewrite is in flight, and its lock exists only in the store's memory so far (src/storage/mod.rs: scan_lock).
 		env.Enter(uint8(1 + i))
 		env.Enter(hopCall)
 		w.call.Pause(env, now, backoff.TxnLock, 0, out)
 		env.Leave()
 		env.Leave()
-		m.follow(env, now, i, out)
+		m.advanceWorker(env, now, i, out)
 	case reply.Err != nil:
-		m.fail(refused(reply.Err), out)
+		m.fail(keyErrorFailure(reply.Err), out)
 	case len(reply.Locks) == 1 && len(reply.Locks[0].Shared) >= w.limit():
-		// No page can begin among the transactions that share a lock.
-		w.doubled++
-		m.read(env, now, i, out)
+		// A page cannot start in the middle of one key's shared locks, so retry with a larger page.
+		w.pageDoublings++
+		m.startScan(env, now, i, out)
 	default:
-		locks := w.take(reply.Locks)
-		if w.found > 0 && !m.spec.Count {
+		locks := w.acceptPage(reply.Locks)
+		if w.pageLocks > 0 && !m.spec.Count {
 			m.resolve(env, now, i, locks, out)
 			return
 		}
-		m.locks += w.found
-		m.pass(env, now, i, out)
+		m.locks += w.pageLocks
+		m.finishPage(env, now, i, out)
 	}
 }
 
-// limit returns the number of locks that the present page may have.
-func (w *rangeWorker) limit() int { return lockPage << w.doubled }
+// limit returns the maximum number of locks in the current page.
+func (w *rangeWorker) limit() int { return scanLockLimit << w.pageDoublings }
 
-// take counts the locks of a page, and returns those that are dealt with now. TiKV counts each transaction that shares
-// a lock, and may end a page in the middle of them (src/storage/mvcc/reader: scan_locks): such a lock is read again
-// with the next page.
-func (w *rangeWorker) take(locks []ports.Lock) []ports.Lock {
-	w.found, w.next = 0, nil
+// acceptPage counts the locks of a page and returns those to resolve now. TiKV counts each shared lock of a key
+// separately and may end a page in the middle of them (src/storage/mvcc/reader: scan_locks). Such a key is scanned
+// again with the next page.
+func (w *rangeWorker) acceptPage(locks []ports.Lock) []ports.Lock {
+	w.pageLocks, w.nextKey = 0, nil
 	for i := range locks {
-		w.found += max(len(locks[i].Shared), 1)
+		w.pageLocks += max(len(locks[i].Shared), 1)
 	}
-	if w.found < w.limit() {
+	if w.pageLocks < w.limit() {
 		return locks
 	}
 	last := &locks[len(locks)-1]
-	w.next = bytes.Clone(last.Key)
+	w.nextKey = bytes.Clone(last.Key)
 	if len(last.Shared) == 0 {
-		w.next = append(w.next, 0)
+		w.nextKey = append(w.nextKey, 0)
 		return locks
 	}
-	w.found -= len(last.Shared)
+	w.pageLocks -= len(last.Shared)
 	return locks[:len(locks)-1]
 }
 
 func (m *RangeResolver) resolve(env *sm.Env, now ports.Instant, i int, locks []ports.Lock, out *sm.Effects) {
 	w := &m.workers[i]
 	w.stage = rangeResolving
-	spec := Spec{Purpose: Write, Attributes: m.spec.Attributes, Deadline: m.until(now)}
+	spec := Spec{Purpose: Write, Attributes: m.spec.Attributes, Deadline: m.stepDeadline(now)}
 	if m.spec.All {
 		spec.Purpose = Collect
 	}
@@ -283,59 +286,59 @@ func (m *RangeResolver) resolve(env *sm.Env, now ports.Instant, i int, locks []p
 	w.resolver.Start(env, now, spec, locks, out)
 	env.Leave()
 	env.Leave()
-	m.follow(env, now, i, out)
+	m.advanceWorker(env, now, i, out)
 }
 
 func (m *RangeResolver) onResolved(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
 	r := w.resolver.Result()
 	if w.progress.Extends(now, &r.Failure) && now < m.spec.Deadline {
-		m.read(env, now, i, out)
+		m.startScan(env, now, i, out)
 		return
 	}
-	refused := r.Failure.Code == sm.FailRejected && w.tries < maxTries
-	if r.Failure.Failed() && !refused {
+	rejected := r.Failure.Code == sm.FailRejected && w.rejections < maxRejections
+	if r.Failure.Failed() && !rejected {
 		m.fail(r.Failure, out)
 		return
 	}
-	if !refused {
-		m.locks, w.tries = m.locks+w.found-r.Living, 0
+	if !rejected {
+		m.locks, w.rejections = m.locks+w.pageLocks-r.Living, 0
 	}
-	if !refused && (r.Living == 0 || !m.spec.All) {
-		m.living += r.Living
-		m.pass(env, now, i, out)
+	if !rejected && (r.Living == 0 || !m.spec.All) {
+		m.liveLocks += r.Living
+		m.finishPage(env, now, i, out)
 		return
 	}
-	// The page is read again after a pause, because a store did not roll back a transaction although it was told to, or
-	// because another collector has resolved the lock meanwhile and had the record dropped that says how.
-	if refused {
-		w.tries++
+	// Scan the page again after a backoff. Either a store did not roll back a transaction as requested, or another GC
+	// worker has resolved the lock meanwhile and GC has removed the record of its outcome.
+	if rejected {
+		w.rejections++
 	}
-	w.stage = rangeReading
+	w.stage = rangeScanning
 	env.Enter(uint8(1 + i))
 	env.Enter(hopCall)
 	w.call.Blocked(r.By)
 	w.call.Pause(env, now, backoff.TxnLock, r.Wait, out)
 	env.Leave()
 	env.Leave()
-	m.follow(env, now, i, out)
+	m.advanceWorker(env, now, i, out)
 }
 
-// pass leaves behind what a worker has done, and goes on with the rest of its part.
-func (m *RangeResolver) pass(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+// finishPage records worker i's progress and continues with the rest of its part of the range.
+func (m *RangeResolver) finishPage(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := &m.workers[i]
-	w.doubled = 0
-	if w.next != nil {
-		m.parts.Skip(i, w.next)
-		m.read(env, now, i, out)
+	w.pageDoublings = 0
+	if w.nextKey != nil {
+		m.parts.Skip(i, w.nextKey)
+		m.startScan(env, now, i, out)
 		return
 	}
 	m.regions++
 	if m.parts.Leave(i) {
-		m.read(env, now, i, out)
+		m.startScan(env, now, i, out)
 		return
 	}
-	w.stage = rangeFree
+	w.stage = rangeWorkerIdle
 }
 
 func (m *RangeResolver) fail(f sm.Failure, out *sm.Effects) {

@@ -15,22 +15,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// rangeStore answers the requests of a range resolver from a set of locks, in any order.
+// rangeStore responds to a range resolver's requests from a set of locks, in random order.
 type rangeStore struct {
 	*smtest.Runner
 	t     *rapid.T
 	m     *RangeResolver
 	locks []ports.Lock
-	// queue are the effects without an answer.
+	// queue holds the outstanding effects.
 	queue []sm.Effect
-	// living are the transactions that stores do not roll back yet.
-	living map[ports.Timestamp]bool
-	// others is the number of requests before which another collector resolves the locks; the record that says how is
-	// gone.
-	others int
+	// alive holds the transactions that the store does not roll back yet.
+	alive map[ports.Timestamp]bool
+	// gcRaces is the number of ResolveLock requests that fail because another GC worker has already resolved the locks and
+	// the record of the outcome is gone.
+	gcRaces int
 }
 
-// feed hands an event to the machine.
+// feed passes an event to the machine and queues its effects.
 func (s *rangeStore) feed(ev ports.Event) {
 	require.NotEmpty(s.t, s.m.String())
 	s.Feed(ev)
@@ -43,7 +43,7 @@ func (s *rangeStore) feed(ev ports.Event) {
 	}
 }
 
-// run answers everything that is asked until the machine is done.
+// run responds to all effects until the machine is done.
 func (s *rangeStore) run() {
 	s.feed(ports.Event{Kind: ports.EventStart})
 	for !s.m.Done() {
@@ -57,7 +57,7 @@ func (s *rangeStore) run() {
 			ev.Kind, ev.TS = ports.EventTimestamp, ms(200)
 		case sm.EffectArm:
 			ev.Kind = ports.EventTimer
-			clear(s.living)
+			clear(s.alive)
 		case sm.EffectSend:
 			ev.Reply = s.reply(e.Request)
 		default:
@@ -75,7 +75,7 @@ func (s *rangeStore) reply(r ports.Request) ports.Reply {
 			if !r.Range.Contains(l.Key) || l.StartTS > r.MaxTS || limit == 0 {
 				continue
 			}
-			limit-- // for each transaction that has the lock
+			limit-- // each shared lock counts separately
 			last := len(reply.Locks) - 1
 			switch {
 			case !s.shared(i):
@@ -88,7 +88,7 @@ func (s *rangeStore) reply(r ports.Request) ports.Reply {
 		}
 		return reply
 	case *ports.CheckTxnStatusRequest:
-		if s.living[r.LockTS] {
+		if s.alive[r.LockTS] {
 			return &ports.CheckTxnStatusReply{TTL: 1}
 		}
 		s.locks = slices.DeleteFunc(s.locks, func(l ports.Lock) bool {
@@ -106,8 +106,8 @@ func (s *rangeStore) reply(r ports.Request) ports.Reply {
 			named := slices.ContainsFunc(r.Keys, func(k []byte) bool { return bytes.Equal(k, l.Key) })
 			return l.StartTS == r.StartTS && !l.Pessimistic() && (named || len(r.Keys) == 0)
 		})
-		if s.others > 0 {
-			s.others--
+		if s.gcRaces > 0 {
+			s.gcRaces--
 			return &ports.ResolveLockReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: "Committed"}}
 		}
 		return &ports.ResolveLockReply{}
@@ -116,16 +116,16 @@ func (s *rangeStore) reply(r ports.Request) ports.Reply {
 	return nil
 }
 
-// shared reports whether other transactions have a lock, too. The locks are sorted by their keys.
+// shared reports whether another transaction also locks the key of lock i. The locks are sorted by key.
 func (s *rangeStore) shared(i int) bool {
 	same := func(j int) bool { return j >= 0 && j < len(s.locks) && bytes.Equal(s.locks[j].Key, s.locks[i].Key) }
 	return same(i-1) || same(i+1)
 }
 
-// TestRangeResolver: whatever the order of the answers, every lock of the range is dealt with, and no other.
-func TestRangeResolver(t *testing.T) {
+// For any order of responses, every lock in the range is processed, and no other lock.
+func TestRangeResolverProcessesExactlyItsRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := &rangeStore{t: t, m: &RangeResolver{}, living: map[ports.Timestamp]bool{}}
+		s := &rangeStore{t: t, m: &RangeResolver{}, alive: map[ports.Timestamp]bool{}}
 		regions, bound := smtest.Regions{}, ""
 		for i := range rapid.IntRange(1, 6).Draw(t, "regions") {
 			next := ""
@@ -145,7 +145,7 @@ func TestRangeResolver(t *testing.T) {
 			if l := &s.locks[i]; i%5 == 0 && rapid.Bool().Draw(t, "pessimistic") {
 				l.Kind, l.ForUpdateTS, l.Primary = ports.KindPessimisticLock, start, l.Key
 			}
-			s.living[start] = i%3 == 0 && rapid.Bool().Draw(t, "living")
+			s.alive[start] = i%3 == 0 && rapid.Bool().Draw(t, "living")
 		}
 		slices.SortStableFunc(s.locks, func(a, b ports.Lock) int { return bytes.Compare(a.Key, b.Key) })
 		spec := RangeSpec{
@@ -153,8 +153,8 @@ func TestRangeResolver(t *testing.T) {
 			All: rapid.Bool().Draw(t, "all"), Count: rapid.Bool().Draw(t, "count"),
 			Regions: rapid.IntRange(0, 2).Draw(t, "limit"), Patience: time.Minute, Deadline: ports.Never,
 		}
-		s.others = rapid.IntRange(0, 2).Draw(t, "others")
-		before, alone := len(s.locks), s.others == 0
+		s.gcRaces = rapid.IntRange(0, 2).Draw(t, "others")
+		before, alone := len(s.locks), s.gcRaces == 0
 		locks, living := 0, 0
 		for rest := []ports.KeyRange{spec.Range}; len(rest) > 0; rest = s.m.Rest() {
 			require.Len(t, rest, 1)
@@ -187,8 +187,8 @@ func TestRangeResolver(t *testing.T) {
 	})
 }
 
-// TestRangeResolverEnds: a failure or a cancel ends the job, and what is not done is left as the rest.
-func TestRangeResolverEnds(t *testing.T) {
+// A failure or a cancellation stops the job, and Rest returns the unfinished ranges.
+func TestRangeResolverStopsOnFailureOrCancel(t *testing.T) {
 	m := &RangeResolver{}
 	m.Init(RangeSpec{MaxTS: ms(100), Workers: 2, Patience: time.Minute, Deadline: ports.Never})
 	r := newRunner(m)

@@ -36,7 +36,7 @@ func (m *RangeResolver) Fingerprint(h *sm.Hash) {
 	}
 	h.Int(m.regions)
 	h.Int(m.locks)
-	h.Int(m.living)
+	h.Int(m.liveLocks)
 	m.failure.Fingerprint(h)
 }
 
@@ -57,10 +57,10 @@ func (w *rangeWorker) fingerprint(h *sm.Hash) {
 	w.call.Fingerprint(h)
 	w.resolver.Fingerprint(h)
 	w.progress.Fingerprint(h)
-	h.Int(w.found)
-	h.Bytes(w.next)
-	h.Int(w.tries)
-	h.Uint(uint64(w.doubled))
+	h.Int(w.pageLocks)
+	h.Bytes(w.nextKey)
+	h.Int(w.rejections)
+	h.Uint(uint64(w.pageDoublings))
 }
 
 // String implements [sm.Machine].
@@ -68,8 +68,8 @@ func (m *RangeResolver) String() string {
 	text := "lock.RangeResolver " + rangeStates[m.state]
 	for i := range m.workers {
 		switch w := &m.workers[i]; w.stage {
-		case rangeFree:
-		case rangeReading:
+		case rangeWorkerIdle:
+		case rangeScanning:
 			return text + ": " + w.call.String()
 		case rangeResolving:
 			return text + ": " + w.resolver.String()

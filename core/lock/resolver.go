@@ -8,18 +8,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Resolver is a child machine that resolves the locks that one request has met.
-// Each Start begins a round, which ends when the resolver is Resolved. The zero value is
-// ready and Resolved. Not safe for concurrent use.
+// Resolver is a child machine that resolves the locks that blocked one request. Each Start begins a round, which ends
+// when the resolver is Resolved. The zero value is ready to use and Resolved. A Resolver is not safe for concurrent
+// use.
 //
 //	resolved ──Start──▶ fetching ──timestamp──▶ settling ──nothing to wait for──▶ resolved
 //	    │                  └──no timestamp──────────┼────────────────────────────▶
 //	    └──Start, every status is known─────────────┘
 //
-// Each transaction whose locks were met is a job: first its primary is asked for
-// its status, unless that is known to be final, then its locks are removed if it
-// has ended. Jobs wait in a queue for a worker. A reader does not wait until locks are
-// removed that it may pass: it leaves them to the client's [Cleaner].
+// The locks are grouped into one job per transaction. A job first gets the transaction's status from its primary,
+// unless a final status is cached. It then removes the locks if the transaction has finished. Jobs queue for a worker.
+// A reader does not wait for the removal of locks that it can bypass; it hands them to the client's [Cleaner].
 //
 // A reader puts [Resolver.ResolvedLocks] and [Resolver.CommittedLocks] into the
 // header of each attempt, whenever its call is ready:
@@ -27,20 +26,20 @@ import (
 //	hdr.ResolvedLocks, hdr.CommittedLocks = r.ResolvedLocks(), r.CommittedLocks()
 type Resolver struct {
 	state resolverState
-	// passable and readable are the transactions that a read may ignore or read
+	// resolved holds the transactions whose locks a read may ignore. committed holds those whose locks it may read
 	// through.
-	passable, readable passes
-	// work is made when the first lock is met.
-	work *work
+	resolved, committed txnSet
+	// pool is allocated when the first lock is met.
+	pool *workerPool
 }
 
 type resolverState uint8
 
 const (
 	resolverResolved resolverState = iota
-	// resolverFetching: the present is asked for; statuses cannot be had without it.
+	// resolverFetching: waiting for the current timestamp, which CheckTxnStatus needs.
 	resolverFetching
-	// resolverSettling: statuses are asked for and locks removed.
+	// resolverSettling: checking statuses and removing locks.
 	resolverSettling
 )
 
@@ -48,52 +47,50 @@ var resolverStates = [...]string{
 	resolverResolved: "resolved", resolverFetching: "fetching", resolverSettling: "settling",
 }
 
-// Start begins a round. locks are copied; sets of shared locks are expanded. The
-// resolver must be Resolved or new.
+// Start begins a round. It copies locks and expands shared locks. The resolver must be new or Resolved.
 func (r *Resolver) Start(env *sm.Env, now ports.Instant, spec Spec, locks []ports.Lock, out *sm.Effects) {
-	if r.work == nil {
-		r.work = &work{}
+	if r.pool == nil {
+		r.pool = &workerPool{}
 	}
-	if spec.CallerTS != r.work.spec.CallerTS {
-		// Which locks may be passed is a function of both timestamps (tikv#10570).
-		r.passable, r.readable = passes{}, passes{}
+	if spec.CallerTS != r.pool.spec.CallerTS {
+		// Whether a read may bypass a lock depends on the read timestamp as well as on start_ts (tikv#10570).
+		r.resolved, r.committed = txnSet{}, txnSet{}
 	}
-	r.work.spec, r.work.result, r.state = spec, Result{}, resolverSettling
-	jobs, ok := collect(locks)
+	r.pool.spec, r.pool.result, r.state = spec, Result{}, resolverSettling
+	jobs, ok := groupLocks(locks)
 	if !ok {
-		r.fail(protocol("a lock names no transaction"), out)
+		r.fail(protocolFailure("a lock names no transaction"), out)
 		return
 	}
 	for _, j := range jobs {
 		if spec.Purpose == Write && j.pessimistic && j.startTS == spec.CallerTS {
-			// A call of the writer that has failed has left it. Its primary would say that it is alive.
-			r.onVerdict(env, j, verdict{kind: ownerless}, out)
+			// The lock is left over from a failed call of the writer itself. A status check would report it as alive.
+			r.onStatus(env, j, txnStatus{kind: statusOrphaned}, out)
 			continue
 		}
 		if status, known := env.Txns.Status(j.startTS); known {
-			r.onVerdict(env, j, final(status), out)
+			r.onStatus(env, j, statusFromCache(status), out)
 			continue
 		}
-		r.work.add(j)
+		r.pool.add(j)
 		r.state = resolverFetching
 	}
 	if r.state == resolverFetching {
 		env.Enter(hopFetch)
-		r.work.fetch.Start(env, now, spec.Deadline, out)
+		r.pool.fetch.Start(env, now, spec.Deadline, out)
 		env.Leave()
-		r.followFetch(env, out)
+		r.afterFetch(env, out)
 	}
 	r.advance(env, now, out)
 }
 
-// Step moves the resolver by one event. A cancel ends the round like Cancel, with a
-// failure that says what was tried.
+// Step processes one event. EventCancel ends the round like Cancel, with a failure that records the attempts.
 func (r *Resolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("lock.Resolver", resolverStates[r.state], ev.Kind)
 	switch {
 	case ev.Kind == ports.EventCancel:
 		r.onCancel(env, ev, out)
-	case r.work == nil:
+	case r.pool == nil:
 		return
 	case env.Hop(ev) == hopFetch:
 		r.onFetch(env, ev, out)
@@ -105,22 +102,22 @@ func (r *Resolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	r.advance(env, ev.Now, out)
 }
 
-// onCancel lets the first child that the round waits for say what it has tried.
+// onCancel ends the round with the failure of the first child that it is waiting for, which records the attempts.
 func (r *Resolver) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch r.state {
 	case resolverResolved:
 	case resolverFetching:
 		env.Enter(hopFetch)
-		r.work.fetch.Step(env, ev, out)
+		r.pool.fetch.Step(env, ev, out)
 		env.Leave()
-		r.failFor(env, &r.work.checks[0], r.work.fetch.Failure().Get(), out)
+		r.failFor(env, &r.pool.checks[0], r.pool.fetch.Failure().Get(), out)
 	case resolverSettling:
-		i := r.work.checking()
+		i := r.pool.firstChecking()
 		if i < 0 {
 			r.fail(sm.Failure{Code: sm.FailCancelled}, out)
 			return
 		}
-		w := &r.work.workers[i]
+		w := &r.pool.workers[i]
 		env.Enter(hopWorkers + uint8(i))
 		env.Enter(hopCheck)
 		w.check.Step(env, ev, out)
@@ -135,209 +132,211 @@ func (r *Resolver) onFetch(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	}
 	env.Enter(hopFetch)
-	r.work.fetch.Step(env, ev, out)
+	r.pool.fetch.Step(env, ev, out)
 	env.Leave()
-	r.followFetch(env, out)
+	r.afterFetch(env, out)
 }
 
-func (r *Resolver) followFetch(env *sm.Env, out *sm.Effects) {
-	if !r.work.fetch.Done() {
+func (r *Resolver) afterFetch(env *sm.Env, out *sm.Effects) {
+	if !r.pool.fetch.Done() {
 		return
 	}
-	if f := r.work.fetch.Failure(); f.Failed() {
-		r.failFor(env, &r.work.checks[0], f.Get(), out)
+	if f := r.pool.fetch.Failure(); f.Failed() {
+		r.failFor(env, &r.pool.checks[0], f.Get(), out)
 		return
 	}
 	r.state = resolverSettling
 }
 
 func (r *Resolver) onWorker(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
-	if !r.work.busy.Has(i) {
+	if !r.pool.busy.Has(i) {
 		return
 	}
-	r.work.workers[i].step(env, ev, i, out)
-	r.followWorker(env, ev.Now, i, out)
+	r.pool.workers[i].step(env, ev, i, out)
+	r.collectWorker(env, ev.Now, i, out)
 }
 
-// advance gives jobs to workers and ends the round when it waits for nothing.
+// advance assigns jobs to workers, and ends the round when no jobs remain.
 func (r *Resolver) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if r.work == nil {
+	if r.pool == nil {
 		return
 	}
 	for {
-		j, i, ok := r.work.next(env, r.state != resolverFetching)
+		j, i, ok := r.pool.next(env, r.state != resolverFetching)
 		if !ok {
 			break
 		}
-		if j.stage == needsCheck && j.startTS > r.work.fetch.TS() {
-			// A store that is asked about a timestamp from the future ends its process.
-			r.wait(&j, max(ts.Sub(j.startTS, r.work.fetch.TS()), time.Millisecond))
+		if j.stage == needsCheck && j.startTS > r.pool.fetch.TS() {
+			// TiKV panics on a request with a timestamp from the future, so wait instead of checking the status.
+			r.noteAlive(&j, max(ts.Sub(j.startTS, r.pool.fetch.TS()), time.Millisecond))
 			continue
 		}
-		r.launch(env, now, j, i, out)
-		r.followWorker(env, now, i, out)
+		r.startJob(env, now, j, i, out)
+		r.collectWorker(env, now, i, out)
 	}
-	if r.state == resolverSettling && r.work.idle() {
+	if r.state == resolverSettling && r.pool.idle() {
 		r.state = resolverResolved
 	}
 }
 
-// launch starts a job's next stage in a free worker.
-func (r *Resolver) launch(env *sm.Env, now ports.Instant, j job, i int, out *sm.Effects) {
-	w := r.work.begin(i, now, j)
+// startJob starts a job's next stage in the idle worker i.
+func (r *Resolver) startJob(env *sm.Env, now ports.Instant, j job, i int, out *sm.Effects) {
+	w := r.pool.assign(i, now, j)
 	env.Enter(hopWorkers + uint8(i))
 	switch j.stage {
 	case needsCheck:
 		env.Enter(hopCheck)
-		w.check.Start(env, now, r.question(&j), out)
+		w.check.Start(env, now, r.queryFor(&j), out)
 		env.Leave()
-	case needsClean:
-		env.Enter(hopClean)
-		w.clean.Start(env, now, r.plan(&j), j.keys, out)
+	case needsRemoval:
+		env.Enter(hopRemoval)
+		w.removal.Start(env, now, r.removalParamsFor(&j), j.keys, out)
 		env.Leave()
 	}
 	env.Leave()
 }
 
-func (r *Resolver) question(j *job) question {
-	q := question{
+func (r *Resolver) queryFor(j *job) statusQuery {
+	q := statusQuery{
 		startTS: j.startTS, primary: j.primary, pessimistic: j.pessimistic, txnFile: j.txnFile, ttl: j.ttl,
-		currentTS: r.work.fetch.TS(), attributes: r.work.spec.Attributes, deadline: r.work.spec.Deadline,
+		currentTS: r.pool.fetch.TS(), attributes: r.pool.spec.Attributes, deadline: r.pool.spec.Deadline,
 	}
-	switch r.work.spec.Purpose {
+	switch r.pool.spec.Purpose {
 	case Read:
-		q.callerTS = r.work.spec.CallerTS
+		q.callerTS = r.pool.spec.CallerTS
 	case Write:
-		// Writers do not push the other's commit timestamp: they have to wait for its end in any case.
+		// A writer does not push min_commit_ts, because it must wait for the transaction to finish anyway.
 	case Collect:
-		q.currentTS = ports.MaxTimestamp // at which every lock has expired
+		q.currentTS = ports.MaxTimestamp // every lock has expired at this timestamp
 	}
 	return q
 }
 
-func (r *Resolver) plan(j *job) plan {
-	return plan{
-		startTS: j.startTS, commitTS: j.verdict.commitTS, pessimistic: j.pessimistic, forUpdateTS: j.forUpdateTS,
-		byRegion: j.byRegion, txnFile: j.txnFile, attributes: r.work.spec.Attributes, deadline: r.work.spec.Deadline,
+func (r *Resolver) removalParamsFor(j *job) removalParams {
+	return removalParams{
+		startTS: j.startTS, commitTS: j.status.commitTS, pessimistic: j.pessimistic, forUpdateTS: j.forUpdateTS,
+		byRegion: j.byRegion, txnFile: j.txnFile, attributes: r.pool.spec.Attributes, deadline: r.pool.spec.Deadline,
 	}
 }
 
-// byRegion reports whether all that a transaction left in a region is removed with
-// one of its locks.
+// byRegion reports whether the job removes all of the transaction's locks in a region instead of only its own keys.
 func (r *Resolver) byRegion(env *sm.Env, j *job) bool {
-	return !r.work.spec.Lite && j.size >= env.Knobs.ResolveLiteKeys
+	return !r.pool.spec.Lite && j.txnSize >= env.Knobs.ResolveLiteKeys
 }
 
-// followWorker takes the result of a worker that is done.
-func (r *Resolver) followWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
-	w := &r.work.workers[i]
+// collectWorker handles the result of worker i, if it is done.
+func (r *Resolver) collectWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+	w := &r.pool.workers[i]
 	if !w.done() {
 		return
 	}
-	r.work.pace.Answered(w.began, now, false, r.work.busy.Len())
-	r.work.busy.Remove(i)
+	r.pool.limiter.Answered(w.startedAt, now, false, r.pool.busy.Len())
+	r.pool.busy.Remove(i)
 	switch f := w.failure(); {
 	case f.Failed():
 		r.handOver(w, out)
 		r.failFor(env, &w.job, *f, out)
 	case w.job.stage == needsCheck:
 		j := w.job
-		j.asked = true
+		j.primaryChecked = true
 		if locked := w.check.secondaries.locked; len(locked) > 0 {
-			j.surveyed, j.keys = true, union(locked, j.keys, len(j.keys))
+			j.secondariesChecked, j.keys = true, union(locked, j.keys, len(j.keys))
 		}
-		r.onVerdict(env, j, w.check.verdict, out)
+		r.onStatus(env, j, w.check.status, out)
 	}
 }
 
-// onVerdict decides what a verdict means for the caller, and whether there are
-// locks to be removed.
-func (r *Resolver) onVerdict(env *sm.Env, j job, v verdict, out *sm.Effects) {
-	if v.ended() && j.asked && !j.pessimistic {
-		// A status that was found through a pessimistic lock is not shared: its primary need not be that of the
-		// transaction (pingcap/tidb#42937).
+// onStatus decides, from a transaction's status, whether the caller waits, bypasses the locks or removes them.
+func (r *Resolver) onStatus(env *sm.Env, j job, v txnStatus, out *sm.Effects) {
+	if v.isFinal() && j.primaryChecked && !j.pessimistic {
+		// A status found through a pessimistic lock is not cached, because the lock's primary may not be the transaction's
+		// final primary (pingcap/tidb#42937).
 		out.Learn(&ports.Fact{Kind: ports.FactTxn, StartTS: j.startTS, CommitTS: v.commitTS})
 	}
-	env.MetLock(j.startTS, v.ended() || v.kind == ownerless)
+	env.MetLock(j.startTS, v.isFinal() || v.kind == statusOrphaned)
 	switch v.kind {
-	case alive, unknown:
-		r.wait(&j, v.left)
+	case statusAlive, statusUnknown:
+		r.noteAlive(&j, v.remainingTTL)
 		return
-	case pushed:
-		if !r.passable.add(j.startTS) {
-			// The server does not take it for passable: the reader waits.
-			r.wait(&j, v.left)
+	case statusPushed:
+		if !r.resolved.add(j.startTS) {
+			// The store returned the lock although it was listed as resolved, so the reader waits.
+			r.noteAlive(&j, v.remainingTTL)
 		}
 		return
-	case committed, rolledBack, ownerless:
+	case statusCommitted, statusRolledBack, statusOrphaned:
 	}
-	// A lock that a read meets although it may pass it is removed first.
-	passed := v.ended() && r.work.spec.Purpose == Read && !j.pessimistic && r.passes(&v, j.startTS)
-	j.stage, j.verdict, j.byRegion = needsClean, v, r.byRegion(env, &j)
+	// If a lock blocks a read that has already listed it for bypassing, the lock is removed first.
+	bypassed := v.isFinal() && r.pool.spec.Purpose == Read && !j.pessimistic && r.tryBypass(&v, j.startTS)
+	j.stage, j.status, j.byRegion = needsRemoval, v, r.byRegion(env, &j)
 	switch {
-	case j.asked && !j.surveyed && !j.pessimistic && j.onlyPrimary() && !j.byRegion:
-		// TiKV removed the primary's lock when it was asked.
-	case passed:
-		r.leave(&j, out)
-	case j.byRegion && !j.pessimistic && (r.work.spec.KeysFirst || r.work.spec.Purpose == Read):
-		// A region can have millions of these locks, which take minutes. The caller removes only those that it has met.
-		r.leave(&j, out)
+	case j.primaryChecked && !j.secondariesChecked && !j.pessimistic && j.onlyPrimary() && !j.byRegion:
+		// CheckTxnStatus has already removed the primary lock.
+	case bypassed:
+		r.deferToCleaner(&j, out)
+	case j.byRegion && !j.pessimistic && (r.pool.spec.KeysFirst || r.pool.spec.Purpose == Read):
+		// A region can hold millions of these locks, which take minutes to remove. The caller removes only the locks that
+		// blocked it.
+		r.deferToCleaner(&j, out)
 		j.byRegion = false
-		r.work.add(j)
+		r.pool.add(j)
 	default:
-		r.work.add(j)
+		r.pool.add(j)
 	}
 }
 
-// passes notes that a read may pass the locks of a transaction that has ended, and returns false if it cannot.
-func (r *Resolver) passes(v *verdict, start ports.Timestamp) bool {
-	list := r.listFor(v)
-	return !(r.work.spec.Records && list == &r.readable) && list.add(start)
+// tryBypass records that a read may bypass the locks of a finished transaction. It returns false if the read cannot
+// bypass them or has already tried to.
+func (r *Resolver) tryBypass(v *txnStatus, start ports.Timestamp) bool {
+	list := r.setFor(v)
+	return !(r.pool.spec.Records && list == &r.committed) && list.add(start)
 }
 
-// leave lets the client's [Cleaner] remove the locks of a job.
-func (r *Resolver) leave(j *job, out *sm.Effects) {
+// deferToCleaner hands a job's locks to the client's [Cleaner].
+func (r *Resolver) deferToCleaner(j *job, out *sm.Effects) {
 	out.Learn(&ports.Fact{
-		Kind: ports.FactLocksLeft, StartTS: j.startTS, CommitTS: j.verdict.commitTS, Left: &ports.LeftLocks{
-			Keys: j.keys, ByRegion: j.byRegion, IsTxnFile: j.txnFile, Attributes: r.work.spec.Attributes,
+		Kind: ports.FactLocksLeft, StartTS: j.startTS, CommitTS: j.status.commitTS, Left: &ports.LeftLocks{
+			Keys: j.keys, ByRegion: j.byRegion, IsTxnFile: j.txnFile, Attributes: r.pool.spec.Attributes,
 		},
 	})
 }
 
-// handOver leaves a worker's survey to the client's [Cleaner]. The garbage collector keeps its own: its keys include
-// the keyspace prefix, which the cleaner would add again, and its next round has time for them.
+// handOver hands a worker's unfinished check of secondaries to the client's [Cleaner]. GC does not do so: its keys
+// include the keyspace prefix, which the cleaner would add again, and its next round has time to finish the check.
 func (r *Resolver) handOver(w *worker, out *sm.Effects) {
-	if w.job.stage == needsCheck && r.work.spec.Purpose != Collect {
+	if w.job.stage == needsCheck && r.pool.spec.Purpose != Collect {
 		w.check.handOver(out)
 	}
 }
 
-// listFor returns the list to which a final verdict puts a transaction.
-func (r *Resolver) listFor(v *verdict) *passes {
-	if v.kind == committed && v.commitTS <= r.work.spec.CallerTS {
-		return &r.readable
+// setFor returns the set that a transaction with the given final status belongs in.
+func (r *Resolver) setFor(v *txnStatus) *txnSet {
+	if v.kind == statusCommitted && v.commitTS <= r.pool.spec.CallerTS {
+		return &r.committed
 	}
-	return &r.passable
+	return &r.resolved
 }
 
-// wait notes that the transaction of a job is alive.
-func (r *Resolver) wait(j *job, left time.Duration) {
-	r.work.result.Living += len(j.keys)
-	if r.work.result.Wait == 0 || left < r.work.result.Wait {
-		r.work.result.Wait = left
+// noteAlive records in the result that the job's transaction is alive, so the caller must wait.
+func (r *Resolver) noteAlive(j *job, remaining time.Duration) {
+	r.pool.result.Living += len(j.keys)
+	if r.pool.result.Wait == 0 || remaining < r.pool.result.Wait {
+		r.pool.result.Wait = remaining
 	}
-	if r.work.result.By.Holder == 0 || j.startTS < r.work.result.By.Holder {
-		r.work.result.By = r.holder(j)
+	if r.pool.result.By.Holder == 0 || j.startTS < r.pool.result.By.Holder {
+		r.pool.result.By = r.blocker(j)
 	}
 }
 
-// holder names the transaction of a job as what its caller waits for.
-func (r *Resolver) holder(j *job) sm.Wait { return sm.Wait{Holder: j.startTS, Seen: r.work.fetch.TS()} }
+// blocker returns a Wait that names the job's transaction as the lock holder.
+func (r *Resolver) blocker(j *job) sm.Wait {
+	return sm.Wait{Holder: j.startTS, Seen: r.pool.fetch.TS()}
+}
 
-// failFor ends the round with a failure that it met while it dealt with a job.
+// failFor ends the round with a failure, and records the job's transaction as the lock holder.
 func (r *Resolver) failFor(env *sm.Env, j *job, f sm.Failure, out *sm.Effects) {
-	by := r.holder(j)
-	if by.Seen == 0 { // the round has no timestamp of its own: the client's newest timestamp shows the age at least
+	by := r.blocker(j)
+	if by.Seen == 0 { // without a current timestamp, the client's newest gives a lower bound on the lock's age
 		by.Seen = env.Clock.TS
 	}
 	f.Wait.Holder, f.Wait.Seen = by.Holder, by.Seen
@@ -347,41 +346,41 @@ func (r *Resolver) failFor(env *sm.Env, j *job, f sm.Failure, out *sm.Effects) {
 // fail ends the round with a failure.
 func (r *Resolver) fail(f sm.Failure, out *sm.Effects) {
 	r.Cancel(out)
-	r.work.result = Result{Failure: f}
+	r.pool.result = Result{Failure: f}
 }
 
-// Postpone ends the round of a writer if all that it waits for are stores that have too much to do to tell the status
-// of a transaction. That counts as alive for a second: a store can let the writer wait for the lock meanwhile.
+// Postpone ends a writer's round if it is waiting only for status checks at busy stores. The transaction is then
+// treated as alive for one second, so that the writer can wait for the lock in TiKV meanwhile.
 func (r *Resolver) Postpone(out *sm.Effects) {
-	if r.state != resolverSettling || r.work.spec.Purpose != Write {
+	if r.state != resolverSettling || r.pool.spec.Purpose != Write {
 		return
 	}
-	first := r.work.checking()
-	for i := r.work.busy.Next(0); i >= 0; i = r.work.busy.Next(i + 1) {
-		if w := &r.work.workers[i]; w.job.stage != needsCheck || !w.check.walk.call.AwaitsBusyStore() {
+	first := r.pool.firstChecking()
+	for i := r.pool.busy.Next(0); i >= 0; i = r.pool.busy.Next(i + 1) {
+		if w := &r.pool.workers[i]; w.job.stage != needsCheck || !w.check.keyWalk.call.AwaitsBusyStore() {
 			return
 		}
 	}
 	if first >= 0 {
-		j := r.work.workers[first].job
+		j := r.pool.workers[first].job
 		r.Cancel(out)
-		r.work.result = Result{}
-		r.wait(&j, time.Second)
+		r.pool.result = Result{}
+		r.noteAlive(&j, time.Second)
 	}
 }
 
-// Cancel ends the round without a result, because its caller has gone. A reader leaves the
-// locks of transactions that are known to have ended to the client's [Cleaner]; readers and writers leave it the
-// surveys of async commits that they have begun.
+// Cancel ends the round without a result, because the caller has stopped. A reader hands the locks of finished
+// transactions to the client's [Cleaner]. Both readers and writers hand over their unfinished checks of async commit
+// secondaries.
 func (r *Resolver) Cancel(out *sm.Effects) {
 	if r.state == resolverResolved {
 		return
 	}
 	r.state = resolverResolved
-	r.work.result = Result{Failure: sm.Failure{Code: sm.FailCancelled}}
-	r.work.abandon(func(w *worker) { r.handOver(w, out) }, func(j *job) {
-		if r.work.spec.Purpose == Read && !j.pessimistic {
-			r.leave(j, out)
+	r.pool.result = Result{Failure: sm.Failure{Code: sm.FailCancelled}}
+	r.pool.abandon(func(w *worker) { r.handOver(w, out) }, func(j *job) {
+		if r.pool.spec.Purpose == Read && !j.pessimistic {
+			r.deferToCleaner(j, out)
 		}
 	})
 }

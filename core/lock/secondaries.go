@@ -9,108 +9,109 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// An async-commit transaction is committed as soon as all its keys are locked, with no word of its primary. When its
-// client has gone, the keys say what became of it (TiKV: CheckSecondaryLocks). A key that is not locked is rolled back
-// by the question, which makes the answer final, and would end a transaction whose client is alive: nothing is asked
-// before the primary's lock has expired.
+// An async commit transaction is committed as soon as all its keys are prewritten, regardless of the primary's state.
+// If its client has crashed, the secondaries determine the outcome (TiKV: CheckSecondaryLocks). The request rolls back
+// any key that is not locked. That makes the result final, but would abort a transaction whose client is alive, so the
+// request is sent only after the primary lock has expired.
 
-// secondaries is what a [check] learns of such a transaction.
+// secondaries holds the state of a [statusCheck] of an async commit transaction.
 type secondaries struct {
-	// locked are the keys that the transaction locked, the primary among them, sorted. The question about the primary
-	// leaves them as they are: removing them is up to the client that asked.
+	// locked lists all of the transaction's keys in sorted order, including the primary. CheckTxnStatus leaves their locks
+	// in place, so this client must remove them.
 	locked [][]byte `fp:"shared"`
-	// least is the greatest of the least commit timestamps of the locks: the commit timestamp if every key is locked.
-	least ports.Timestamp
+	// minCommitTS is the highest min_commit_ts among the locks. It becomes commit_ts if every key is locked.
+	minCommitTS ports.Timestamp
 }
 
-// survey begins to ask about the secondaries of a transaction whose primary's lock has expired.
-func (c *check) survey(env *sm.Env, now ports.Instant, primary *ports.Lock, out *sm.Effects) {
+// checkSecondaries starts to check the secondaries of a transaction whose primary lock has expired.
+func (c *statusCheck) checkSecondaries(env *sm.Env, now ports.Instant, primary *ports.Lock, out *sm.Effects) {
 	rest := make([][]byte, 0, len(primary.Secondaries)+1)
 	for _, k := range primary.Secondaries {
 		rest = append(rest, bytes.Clone(k))
 	}
 	slices.SortFunc(rest, bytes.Compare)
 	rest = slices.CompactFunc(rest, bytes.Equal)
-	at, found := slices.BinarySearchFunc(rest, c.question.primary, bytes.Compare)
+	at, found := slices.BinarySearchFunc(rest, c.query.primary, bytes.Compare)
 	if found {
 		rest = slices.Delete(rest, at, at+1)
 	}
 	c.secondaries = secondaries{
-		locked: slices.Insert(slices.Clone(rest), at, c.question.primary), least: primary.MinCommitTS,
+		locked: slices.Insert(slices.Clone(rest), at, c.query.primary), minCommitTS: primary.MinCommitTS,
 	}
-	c.state, c.walk.rest = checkSurveying, rest
-	c.surveyNext(env, now, out)
+	c.state, c.keyWalk.remaining = checkSurveying, rest
+	c.checkNextRegion(env, now, out)
 }
 
-// handOver leaves an unfinished survey to the client's [Cleaner], because its caller has gone. A survey stores nothing
-// before its last response, so that callers with short deadlines would otherwise start it again for ever.
-func (c *check) handOver(out *sm.Effects) {
-	if len(c.secondaries.locked) == 0 && !c.force {
+// handOver hands an unfinished check of secondaries to the client's [Cleaner] when the caller has stopped. The check
+// stores nothing until its last response, so callers with short deadlines would otherwise restart it forever.
+func (c *statusCheck) handOver(out *sm.Effects) {
+	if len(c.secondaries.locked) == 0 && !c.forceSyncCommit {
 		return
 	}
-	q := &c.question
+	q := &c.query
 	out.Learn(&ports.Fact{Kind: ports.FactLocksLeft, StartTS: q.startTS, Left: &ports.LeftLocks{
 		Keys: [][]byte{bytes.Clone(q.primary)}, IsTxnFile: q.txnFile, Attributes: q.attributes, ExpiredAt: q.currentTS,
 	}})
 }
 
-// surveyNext goes on with the next region, or ends because every key is locked.
-func (c *check) surveyNext(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !c.walk.next(env, now, route.Spec{
-		Verb: ports.VerbCheckSecondaryLocks, Deadline: c.question.deadline, Attributes: c.question.attributes,
+// checkNextRegion checks the secondaries in the next region. If none remain, every key is locked and the transaction is
+// committed.
+func (c *statusCheck) checkNextRegion(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !c.keyWalk.next(env, now, route.Spec{
+		Verb: ports.VerbCheckSecondaryLocks, Deadline: c.query.deadline, Attributes: c.query.attributes,
 	}, out) {
-		c.decided(c.secondaries.least)
+		c.finishCommitted(c.secondaries.minCommitTS)
 	}
 }
 
-// onSecondaries reads what became of the keys of one region.
-func (c *check) onSecondaries(env *sm.Env, now ports.Instant, result route.Result, out *sm.Effects) {
+// onSecondaries handles the CheckSecondaryLocks result of one region.
+func (c *statusCheck) onSecondaries(env *sm.Env, now ports.Instant, result route.Result, out *sm.Effects) {
 	reply, ok := result.Reply.(*ports.CheckSecondaryLocksReply)
 	switch {
 	case result.Kind != route.Replied:
 		c.fail(result.Failure)
 	case !ok:
-		c.fail(protocol("secondaries were asked for, something else was answered"))
+		c.fail(protocolFailure("secondaries were asked for, something else was answered"))
 	case reply.Err != nil:
-		// An error says nothing of the transaction: above all not that it was rolled back.
-		c.fail(refused(reply.Err))
-	case len(reply.Locks) < c.walk.batch && reply.CommitTS != 0:
-		c.decided(reply.CommitTS)
-	case len(reply.Locks) < c.walk.batch:
-		c.finish(verdict{kind: rolledBack})
+		// An error says nothing about the transaction. In particular, it does not imply a rollback.
+		c.fail(keyErrorFailure(reply.Err))
+	case len(reply.Locks) < c.keyWalk.batchLen && reply.CommitTS != 0:
+		c.finishCommitted(reply.CommitTS)
+	case len(reply.Locks) < c.keyWalk.batchLen:
+		c.finish(txnStatus{kind: statusRolledBack})
 	case c.state == checkProbing:
 		// The shared locks are gone, and the transaction has prewritten its primary since.
-		c.finish(verdict{kind: alive, left: c.left(c.life(env))})
+		c.finish(txnStatus{kind: statusAlive, remainingTTL: c.remainingTTL(c.lockTTL(env))})
 	default:
-		c.onLocked(env, now, reply.Locks, out)
+		c.onAllLocked(env, now, reply.Locks, out)
 	}
 }
 
-// onLocked reads the locks of a region in which every key is locked.
-func (c *check) onLocked(env *sm.Env, now ports.Instant, locks []ports.Lock, out *sm.Effects) {
+// onAllLocked handles a region in which every requested key is locked.
+func (c *statusCheck) onAllLocked(env *sm.Env, now ports.Instant, locks []ports.Lock, out *sm.Effects) {
 	for i := range locks {
 		switch l := &locks[i]; {
-		case l.StartTS != c.question.startTS:
-			c.fail(protocol("the lock of another transaction was answered for a secondary"))
+		case l.StartTS != c.query.startTS:
+			c.fail(protocolFailure("the lock of another transaction was answered for a secondary"))
 			return
 		case !l.UseAsyncCommit:
-			// The transaction went on in two phases, so that its primary decides after all.
-			c.force, c.secondaries = true, secondaries{}
-			c.begin(env, now, out)
+			// The transaction fell back to two-phase commit, so its primary decides the status.
+			c.forceSyncCommit, c.secondaries = true, secondaries{}
+			c.checkPrimary(env, now, out)
 			return
 		default:
-			c.secondaries.least = max(c.secondaries.least, l.MinCommitTS)
+			c.secondaries.minCommitTS = max(c.secondaries.minCommitTS, l.MinCommitTS)
 		}
 	}
-	c.walk.served()
-	c.surveyNext(env, now, out)
+	c.keyWalk.finishBatch()
+	c.checkNextRegion(env, now, out)
 }
 
-// decided ends with a transaction that is committed at a timestamp.
-func (c *check) decided(commitTS ports.Timestamp) {
-	if commitTS <= c.question.startTS {
-		c.fail(protocol("a transaction was committed before its start"))
+// finishCommitted finishes the check with a committed status, after validating commitTS.
+func (c *statusCheck) finishCommitted(commitTS ports.Timestamp) {
+	if commitTS <= c.query.startTS {
+		c.fail(protocolFailure("a transaction was committed before its start"))
 		return
 	}
-	c.finish(verdict{kind: committed, commitTS: commitTS})
+	c.finish(txnStatus{kind: statusCommitted, commitTS: commitTS})
 }

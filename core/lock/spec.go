@@ -7,50 +7,48 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Purpose says for what the locks are in the way.
+// Purpose is the kind of operation that the locks are blocking.
 type Purpose uint8
 
 // The purposes.
 const (
-	// Read: the caller may pass a lock as soon as it is clear what the lock's
-	// transaction means to its snapshot; the client's [Cleaner] removes them.
+	// Read: the caller may bypass a lock once the transaction's effect on its snapshot is known. The client's [Cleaner]
+	// removes the lock.
 	Read Purpose = iota
-	// Write: the caller needs the locks gone.
+	// Write: the caller needs the locks removed.
 	Write
-	// Collect: the garbage collector needs the locks gone, also those of transactions that are alive, which are rolled
-	// back.
+	// Collect: GC needs all locks removed. Live transactions are rolled back.
 	Collect
 )
 
 // Spec describes the caller for which locks are resolved.
 type Spec struct {
 	Purpose Purpose
-	// CallerTS is the reader's timestamp, or the start of the writing transaction.
+	// CallerTS is a reader's read timestamp, or a writer's start_ts.
 	CallerTS ports.Timestamp
-	// Records: the read needs the commit records of transactions. It cannot read through the locks of committed ones,
-	// which are removed first.
+	// Records is true if the read needs commit records. It then cannot read through the locks of committed transactions,
+	// so they are removed first.
 	Records bool
-	// Lite removes only the locks that were met, however large their transaction. Point reads and flushes set it.
+	// Lite removes only the blocking locks, however large their transaction is. Point reads and pipelined flushes set it.
 	Lite bool
-	// KeysFirst: of a large transaction, a writer waits only for the locks that it has met, and leaves the rest of their
-	// regions to the client's [Cleaner]. Readers always do.
+	// KeysFirst makes a writer wait only for the removal of the blocking locks of a large transaction. The client's
+	// [Cleaner] removes the other locks in those regions. Readers always behave this way.
 	KeysFirst  bool
 	Attributes ports.Attributes
-	// Deadline is the instant at which the caller gives up.
+	// Deadline is the caller's deadline.
 	Deadline ports.Instant
 }
 
-// Result is what a round of resolving brought.
+// Result is the result of one round of lock resolution.
 type Result struct {
-	// Failure says why the locks could not be resolved; then Wait is 0.
+	// Failure is the reason why the locks could not be resolved. Wait is 0 if it is set.
 	Failure sm.Failure
-	// Wait is 0 when the request can be sent again at once. Otherwise a lock's transaction is alive: the caller
-	// pauses for at most Wait (backoff.TxnLock for writers, backoff.TxnLockFast for readers) and then sends its
-	// request again.
+	// Wait is 0 if the request can be retried immediately. Otherwise a lock's transaction is alive, and the caller backs
+	// off for at most Wait before it retries (backoff.TxnLock for writers, backoff.TxnLockFast for readers).
 	Wait time.Duration
-	// By is whose lock there is when Wait is not 0; of several the one that began first.
+	// By identifies the lock holder if Wait is not 0. Among several holders it is the oldest transaction.
 	By sm.Wait
-	// Living is the number of the caller's locks whose transactions are alive.
+	// Living is the number of blocking locks whose transactions are alive.
 	Living int
 }
 

@@ -12,57 +12,57 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// toyStore keeps to TiKV's rules about locks, those of pessimistic transactions among them, and to the transactions of
-// clients that lose messages, give up primaries, are slow, and die. One transaction's fate is what its primary says.
-type toyStore struct {
-	t     *rapid.T
-	now   ports.Timestamp
-	slots map[string]*toySlot
-	txns  []*toyTxn
-	known smtest.Txns
-	met   []ports.Lock
-	// busy: transactions go on while locks are resolved.
-	busy bool
+// fakeStore implements TiKV's locking rules, including pessimistic locks. It also simulates clients that lose messages,
+// abandon primaries, stall and crash. A transaction's primary determines its outcome.
+type fakeStore struct {
+	t        *rapid.T
+	now      ports.Timestamp
+	slots    map[string]*fakeKey
+	txns     []*fakeTxn
+	cached   smtest.Txns
+	blocking []ports.Lock
+	// concurrent lets the transactions run while locks are being resolved.
+	concurrent bool
 }
 
-// toySlot is what a key holds: a lock, and by start what became of transactions, 0 for those that were rolled back.
-type toySlot struct {
+// fakeKey is the state of one key: its lock, and a map from start_ts to commit_ts, with 0 for a rollback.
+type fakeKey struct {
 	lock    *ports.Lock
 	records map[ports.Timestamp]ports.Timestamp
 }
 
-// toyTxn is a pessimistic transaction, as its client sees it.
-type toyTxn struct {
+// fakeTxn is the client-side state of a pessimistic transaction.
+type fakeTxn struct {
 	start, commit ports.Timestamp
 	ttl, size     uint64
 	large         bool
 	primary       string
-	// keys are locked, of which pending are not prewritten, or not committed, yet.
+	// keys are the locked keys. pending are those not yet prewritten or committed.
 	keys, pending []string
-	phase         toyPhase
-	// passed is the newest read that does not wait for the transaction.
-	passed ports.Timestamp
+	phase         txnPhase
+	// maxBypassTS is the highest read timestamp that has bypassed the transaction's locks.
+	maxBypassTS ports.Timestamp
 }
 
-type toyPhase uint8
+type txnPhase uint8
 
 const (
-	toyLocking toyPhase = iota
-	toyPrewriting
-	toyCommitting
-	toyCommitted
-	toyGone
+	phaseLocking txnPhase = iota
+	phasePrewriting
+	phaseCommitting
+	phaseCommitted
+	phaseStopped
 )
 
-var toyKeys = []string{"a", "b", "n", "y", "z"}
+var fakeKeys = []string{"a", "b", "n", "y", "z"}
 
-func newToyStore(t *rapid.T) *toyStore {
-	s := &toyStore{t: t, now: ms(100), slots: map[string]*toySlot{}, known: smtest.Txns{}}
-	for _, k := range toyKeys {
-		s.slots[k] = &toySlot{records: map[ports.Timestamp]ports.Timestamp{}}
+func newFakeStore(t *rapid.T) *fakeStore {
+	s := &fakeStore{t: t, now: ms(100), slots: map[string]*fakeKey{}, cached: smtest.Txns{}}
+	for _, k := range fakeKeys {
+		s.slots[k] = &fakeKey{records: map[ports.Timestamp]ports.Timestamp{}}
 	}
 	for range 2 {
-		s.txns = append(s.txns, &toyTxn{
+		s.txns = append(s.txns, &fakeTxn{
 			start: s.tick(), large: rapid.Bool().Draw(t, "large"),
 			ttl:  rapid.SampledFrom([]uint64{5, 50, 500}).Draw(t, "ttl"),
 			size: rapid.SampledFrom([]uint64{1, 1000}).Draw(t, "size"),
@@ -71,32 +71,32 @@ func newToyStore(t *rapid.T) *toyStore {
 	return s
 }
 
-// tick is a new timestamp.
-func (s *toyStore) tick() ports.Timestamp {
+// tick allocates a timestamp.
+func (s *fakeStore) tick() ports.Timestamp {
 	s.now++
 	return s.now
 }
 
-func (s *toyStore) pass() {
+func (s *fakeStore) advanceTime() {
 	s.now += ports.Timestamp(rapid.Uint64Range(0, 30).Draw(s.t, "ms")) << ports.LogicalBits
 }
 
-func (x *toySlot) own(start ports.Timestamp) *ports.Lock {
+func (x *fakeKey) lockOf(start ports.Timestamp) *ports.Lock {
 	if x.lock != nil && x.lock.StartTS == start {
 		return x.lock
 	}
 	return nil
 }
 
-// put locks a key, and reports whether that is allowed.
-func (s *toyStore) put(x *toyTxn, k string, kind ports.LockKind) bool {
+// put tries to lock a key, and reports whether it succeeded.
+func (s *fakeStore) put(x *fakeTxn, k string, kind ports.LockKind) bool {
 	at := s.slots[k]
-	if _, over := at.records[x.start]; over || at.lock != nil && at.lock.StartTS != x.start {
+	if _, finished := at.records[x.start]; finished || at.lock != nil && at.lock.StartTS != x.start {
 		return false
 	}
 	for _, commit := range at.records {
 		if kind != ports.KindPessimisticLock && at.lock == nil && commit > x.start {
-			return false // the lock was lost, and another transaction took advantage of it
+			return false // the lock was lost, and another transaction has written the key since
 		}
 	}
 	l := ports.Lock{
@@ -110,44 +110,44 @@ func (s *toyStore) put(x *toyTxn, k string, kind ports.LockKind) bool {
 	return true
 }
 
-// step lets one of the clients do the next thing.
-func (s *toyStore) step() {
+// step runs one random action of a random client.
+func (s *fakeStore) step() {
 	x := rapid.SampledFrom(s.txns).Draw(s.t, "client")
-	what := rapid.IntRange(0, 19).Draw(s.t, "step")
+	action := rapid.IntRange(0, 19).Draw(s.t, "step")
 	switch {
-	case x.phase == toyGone:
-	case what == 0 && x.phase != toyLocking:
-		x.phase = toyGone
-	case what == 1:
+	case x.phase == phaseStopped:
+	case action == 0 && x.phase != phaseLocking:
+		x.phase = phaseStopped
+	case action == 1:
 		s.heartbeat(x)
-	case what == 2:
-		s.misjudge(x)
-	case x.phase == toyLocking && what < 12:
+	case action == 2:
+		s.checkStalePrimary(x)
+	case x.phase == phaseLocking && action < 12:
 		s.lockKey(x)
-	case x.phase == toyLocking && what < 16:
-		s.giveUp(x)
-	case x.phase == toyLocking && len(x.keys) > 0:
-		x.phase, x.pending = toyPrewriting, slices.Clone(x.keys)
-	case x.phase == toyPrewriting:
+	case x.phase == phaseLocking && action < 16:
+		s.abandonPrimary(x)
+	case x.phase == phaseLocking && len(x.keys) > 0:
+		x.phase, x.pending = phasePrewriting, slices.Clone(x.keys)
+	case x.phase == phasePrewriting:
 		s.prewrite(x)
-	case x.phase == toyCommitting:
+	case x.phase == phaseCommitting:
 		s.commit(x)
-	case x.phase == toyCommitted:
+	case x.phase == phaseCommitted:
 		s.commitSecondary(x)
 	}
 }
 
-func (s *toyStore) lockKey(x *toyTxn) {
-	k := rapid.SampledFrom(toyKeys).Draw(s.t, "key")
+func (s *fakeStore) lockKey(x *fakeTxn) {
+	k := rapid.SampledFrom(fakeKeys).Draw(s.t, "key")
 	if at := s.slots[k]; at.lock != nil && at.lock.StartTS != x.start {
-		return // it waits
+		return // the transaction waits for the lock
 	}
 	first := x.primary == ""
 	if first {
 		x.primary = k
 	}
 	if !s.put(x, k, ports.KindPessimisticLock) {
-		x.phase = toyGone
+		x.phase = phaseStopped
 		if first {
 			x.primary = ""
 		}
@@ -158,8 +158,8 @@ func (s *toyStore) lockKey(x *toyTxn) {
 	}
 }
 
-// giveUp ends a statement that failed after it had chosen the primary. What is to release its locks may be lost.
-func (s *toyStore) giveUp(x *toyTxn) {
+// abandonPrimary simulates a statement that fails after choosing the primary. The rollback of each lock may be lost.
+func (s *fakeStore) abandonPrimary(x *fakeTxn) {
 	for _, k := range x.keys {
 		if rapid.Bool().Draw(s.t, "released") {
 			s.release(k, x.start, s.now)
@@ -168,59 +168,59 @@ func (s *toyStore) giveUp(x *toyTxn) {
 	x.primary, x.keys = "", nil
 }
 
-func (s *toyStore) release(k string, start, forUpdate ports.Timestamp) {
-	if l := s.slots[k].own(start); l != nil && l.Pessimistic() && l.ForUpdateTS <= forUpdate {
+func (s *fakeStore) release(k string, start, forUpdate ports.Timestamp) {
+	if l := s.slots[k].lockOf(start); l != nil && l.Pessimistic() && l.ForUpdateTS <= forUpdate {
 		s.slots[k].lock = nil
 	}
 }
 
-func (s *toyStore) prewrite(x *toyTxn) {
+func (s *fakeStore) prewrite(x *fakeTxn) {
 	n := rapid.IntRange(0, len(x.pending)-1).Draw(s.t, "key")
 	if !s.put(x, x.pending[n], ports.KindPut) {
-		x.phase = toyGone
+		x.phase = phaseStopped
 		return
 	}
 	if x.pending = slices.Delete(x.pending, n, n+1); len(x.pending) == 0 {
-		x.phase, x.commit = toyCommitting, s.tick()
+		x.phase, x.commit = phaseCommitting, s.tick()
 	}
 }
 
-func (s *toyStore) commit(x *toyTxn) {
+func (s *fakeStore) commit(x *fakeTxn) {
 	at := s.slots[x.primary]
-	l := at.own(x.start)
+	l := at.lockOf(x.start)
 	switch {
 	case l == nil:
-		x.phase = toyGone
+		x.phase = phaseStopped
 		return
 	case x.commit < l.MinCommitTS:
 		x.commit = s.tick()
 		return
-	case x.commit <= x.passed:
-		s.t.Fatalf("T%d is committed at %d, before the read at %d that did not wait for it", x.start, x.commit, x.passed)
+	case x.commit <= x.maxBypassTS:
+		s.t.Fatalf("T%d is committed at %d, before the read at %d that did not wait for it", x.start, x.commit, x.maxBypassTS)
 	}
 	at.lock, at.records[x.start] = nil, x.commit
-	x.phase, x.pending = toyCommitted, slices.Clone(x.keys)
+	x.phase, x.pending = phaseCommitted, slices.Clone(x.keys)
 }
 
-func (s *toyStore) commitSecondary(x *toyTxn) {
+func (s *fakeStore) commitSecondary(x *fakeTxn) {
 	at := s.slots[rapid.SampledFrom(x.keys).Draw(s.t, "key")]
-	if at.own(x.start) != nil {
+	if at.lockOf(x.start) != nil {
 		at.lock, at.records[x.start] = nil, x.commit
 	}
 }
 
-func (s *toyStore) heartbeat(x *toyTxn) {
+func (s *fakeStore) heartbeat(x *fakeTxn) {
 	if x.primary == "" {
 		return
 	}
-	if l := s.slots[x.primary].own(x.start); l != nil {
+	if l := s.slots[x.primary].lockOf(x.start); l != nil {
 		l.TTL = max(l.TTL, uint64(s.now.Physical()-x.start.Physical())+x.ttl)
 	}
 }
 
-// misjudge lets a client without pessimistic locks ask about a primary that was given up.
-func (s *toyStore) misjudge(x *toyTxn) {
-	for _, k := range toyKeys {
+// checkStalePrimary simulates a client without support for pessimistic locks that checks an abandoned primary.
+func (s *fakeStore) checkStalePrimary(x *fakeTxn) {
+	for _, k := range fakeKeys {
 		l := s.slots[k].lock
 		if l == nil || l.StartTS != x.start || !l.Pessimistic() {
 			continue
@@ -234,17 +234,17 @@ func (s *toyStore) misjudge(x *toyTxn) {
 	}
 }
 
-// status answers CheckTxnStatus.
-func (s *toyStore) status(q *ports.CheckTxnStatusRequest) *ports.CheckTxnStatusReply {
+// status handles CheckTxnStatus.
+func (s *fakeStore) status(q *ports.CheckTxnStatusRequest) *ports.CheckTxnStatusReply {
 	at, r := s.slots[string(q.Primary)], &ports.CheckTxnStatusReply{}
-	l := at.own(q.LockTS)
+	l := at.lockOf(q.LockTS)
 	switch {
 	case l == nil:
-		at.missing(q, r)
+		at.statusWithoutLock(q, r)
 	case q.VerifyIsPrimary && string(l.Primary) != string(q.Primary):
 		if !l.Pessimistic() || q.ResolvingPessimisticLock {
 			r.Err = &ports.KeyError{Kind: ports.KeyPrimaryMismatch}
-		} else if at.missing(q, r); r.Err == nil {
+		} else if at.statusWithoutLock(q, r); r.Err == nil {
 			at.lock = nil
 		}
 	case !ts.Expired(l.StartTS, l.TTL, q.CurrentTS):
@@ -264,11 +264,11 @@ func (s *toyStore) status(q *ports.CheckTxnStatusRequest) *ports.CheckTxnStatusR
 	return r
 }
 
-// missing answers for a key that the transaction has not locked.
-func (x *toySlot) missing(q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatusReply) {
-	commit, over := x.records[q.LockTS]
+// statusWithoutLock fills in the status for a key that the transaction has not locked.
+func (x *fakeKey) statusWithoutLock(q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatusReply) {
+	commit, finished := x.records[q.LockTS]
 	switch {
-	case over:
+	case finished:
 		r.CommitTS = commit
 	case !q.RollbackIfNotExist:
 		r.Err = &ports.KeyError{Kind: ports.KeyTxnNotFound}
@@ -279,38 +279,38 @@ func (x *toySlot) missing(q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatu
 	}
 }
 
-// checkFate fails if the client assumes another fate of a transaction than the true one.
-func (s *toyStore) checkFate(start, commit ports.Timestamp) {
+// checkOutcome fails the test if commit is not the transaction's true outcome.
+func (s *fakeStore) checkOutcome(start, commit ports.Timestamp) {
 	x := s.txn(start)
-	if got, over := s.fate(x); !over || got != commit {
+	if got, finished := s.outcome(x); !finished || got != commit {
 		s.t.Fatalf("T%d is taken for committed at %d: %+v", start, commit, x)
 	}
 }
 
-func (s *toyStore) txn(start ports.Timestamp) *toyTxn {
-	return s.txns[slices.IndexFunc(s.txns, func(x *toyTxn) bool { return x.start == start })]
+func (s *fakeStore) txn(start ports.Timestamp) *fakeTxn {
+	return s.txns[slices.IndexFunc(s.txns, func(x *fakeTxn) bool { return x.start == start })]
 }
 
-func (s *toyStore) fate(x *toyTxn) (commit ports.Timestamp, over bool) {
+func (s *fakeStore) outcome(x *fakeTxn) (commit ports.Timestamp, finished bool) {
 	if x.primary != "" {
-		commit, over = s.slots[x.primary].records[x.start]
+		commit, finished = s.slots[x.primary].records[x.start]
 	}
-	return commit, over
+	return commit, finished
 }
 
-func (s *toyStore) learn(f *ports.Fact) {
+func (s *fakeStore) learn(f *ports.Fact) {
 	switch f.Kind {
 	case ports.FactTxn:
-		s.checkFate(f.StartTS, f.CommitTS)
-		s.known[f.StartTS] = sm.TxnStatus{CommitTS: f.CommitTS}
+		s.checkOutcome(f.StartTS, f.CommitTS)
+		s.cached[f.StartTS] = sm.TxnStatus{CommitTS: f.CommitTS}
 	case ports.FactLocksLeft:
 		s.clean(f)
 	default:
 	}
 }
 
-// clean does at once what the client's cleaner will do some time.
-func (s *toyStore) clean(f *ports.Fact) {
+// clean immediately removes the locks that were handed to the client's cleaner.
+func (s *fakeStore) clean(f *ports.Fact) {
 	for region := ports.RegionID(1); region <= 2; region++ {
 		q := &ports.ResolveLockRequest{StartTS: f.StartTS, CommitTS: f.CommitTS}
 		for _, k := range f.Left.Keys {
@@ -328,19 +328,19 @@ func (s *toyStore) clean(f *ports.Fact) {
 	}
 }
 
-// resolve answers ResolveLock. The cluster has two regions, which meet at m.
-func (s *toyStore) resolve(q *ports.ResolveLockRequest, region ports.RegionID) {
-	s.checkFate(q.StartTS, q.CommitTS)
-	for _, k := range toyKeys {
+// resolve handles ResolveLock. The cluster has two regions, split at m.
+func (s *fakeStore) resolve(q *ports.ResolveLockRequest, region ports.RegionID) {
+	s.checkOutcome(q.StartTS, q.CommitTS)
+	for _, k := range fakeKeys {
 		at := s.slots[k]
-		l := at.own(q.StartTS)
+		l := at.lockOf(q.StartTS)
 		named := slices.ContainsFunc(q.Keys, func(b []byte) bool { return string(b) == k })
 		if !named && (len(q.Keys) > 0 || l == nil || (k < "m") != (region == 1)) {
 			continue
 		}
-		_, over := at.records[q.StartTS]
+		_, finished := at.records[q.StartTS]
 		switch {
-		case q.CommitTS == 0 && !over:
+		case q.CommitTS == 0 && !finished:
 			at.records[q.StartTS] = 0
 		case l != nil && !l.Pessimistic():
 			at.records[q.StartTS] = q.CommitTS
@@ -351,13 +351,14 @@ func (s *toyStore) resolve(q *ports.ResolveLockRequest, region ports.RegionID) {
 	}
 }
 
-// unlock answers PessimisticRollback; without keys it is about all in the region.
-func (s *toyStore) unlock(q *ports.PessimisticRollbackRequest) {
+// pessimisticRollback handles PessimisticRollback. It fails the test for a request without keys, which would affect the
+// whole region.
+func (s *fakeStore) pessimisticRollback(q *ports.PessimisticRollbackRequest) {
 	if len(q.Keys) == 0 {
 		s.t.Fatal("all that a transaction has locked is to be released")
 	}
 	for _, k := range q.Keys {
-		if !slices.ContainsFunc(s.met, func(l ports.Lock) bool {
+		if !slices.ContainsFunc(s.blocking, func(l ports.Lock) bool {
 			return l.Pessimistic() && l.StartTS == q.StartTS && string(l.Key) == string(k)
 		}) {
 			s.t.Fatalf("T%d is to release %s, which no request has met", q.StartTS, k)
@@ -366,8 +367,8 @@ func (s *toyStore) unlock(q *ports.PessimisticRollbackRequest) {
 	}
 }
 
-func (s *toyStore) reply(e *sm.Effect) ports.Event {
-	if s.busy && rapid.IntRange(0, 3).Draw(s.t, "busy") == 0 {
+func (s *fakeStore) reply(e *sm.Effect) ports.Event {
+	if s.concurrent && rapid.IntRange(0, 3).Draw(s.t, "busy") == 0 {
 		s.step()
 	}
 	ev := ports.Event{Tok: e.Tok}
@@ -387,7 +388,7 @@ func (s *toyStore) reply(e *sm.Effect) ports.Event {
 			s.resolve(q, e.Header.Region.ID)
 			ev.Reply = &ports.ResolveLockReply{}
 		case *ports.PessimisticRollbackRequest:
-			s.unlock(q)
+			s.pessimisticRollback(q)
 			ev.Reply = &ports.PessimisticRollbackReply{}
 		}
 	case sm.EffectQuery, sm.EffectProbe, sm.EffectLearn, sm.EffectTell, sm.EffectForget, sm.EffectAnswer:
@@ -395,22 +396,22 @@ func (s *toyStore) reply(e *sm.Effect) ports.Event {
 	return ev
 }
 
-// meets returns the locks in the way, some or all of them.
-func (s *toyStore) meets(all bool) []ports.Lock {
-	s.met = nil
-	for _, k := range toyKeys {
+// pickLocks returns all current locks, or a random subset, as the blocking locks.
+func (s *fakeStore) pickLocks(all bool) []ports.Lock {
+	s.blocking = nil
+	for _, k := range fakeKeys {
 		if l := s.slots[k].lock; l != nil && (all || rapid.IntRange(0, 3).Draw(s.t, "met") > 0) {
-			s.met = append(s.met, *l)
+			s.blocking = append(s.blocking, *l)
 		}
 	}
-	return s.met
+	return s.blocking
 }
 
-// garble makes a prewrite lock name a secondary as its primary.
-func (s *toyStore) garble() bool {
-	for i := range s.met {
-		for j := range s.met {
-			l, other := &s.met[i], &s.met[j]
+// corruptPrimary makes a prewrite lock name a secondary as its primary.
+func (s *fakeStore) corruptPrimary() bool {
+	for i := range s.blocking {
+		for j := range s.blocking {
+			l, other := &s.blocking[i], &s.blocking[j]
 			if l.StartTS == other.StartTS && i != j && !l.Pessimistic() && !other.Pessimistic() &&
 				string(other.Key) != s.txn(l.StartTS).primary {
 				l.Primary = other.Key
@@ -421,55 +422,56 @@ func (s *toyStore) garble() bool {
 	return false
 }
 
-// round resolves the locks that a read or a write has met.
-func (s *toyStore) round(purpose Purpose, all bool) *Result {
-	p := newPlay(purpose)
-	if p.caller.locks = s.meets(all); len(p.caller.locks) == 0 {
+// round resolves the locks that block a read or a write.
+func (s *fakeStore) round(purpose Purpose, all bool) *Result {
+	p := newResolverRunner(purpose)
+	if p.caller.locks = s.pickLocks(all); len(p.caller.locks) == 0 {
 		return &Result{}
 	}
-	garbled := !all && rapid.IntRange(0, 5).Draw(s.t, "garbled") == 0 && s.garble()
-	p.Env.Txns, p.caller.spec.CallerTS, p.caller.spec.Deadline = s.known, s.tick(), ports.Never
-	converse(s.t, p, s)
+	corrupted := !all && rapid.IntRange(0, 5).Draw(s.t, "garbled") == 0 && s.corruptPrimary()
+	p.Env.Txns, p.caller.spec.CallerTS, p.caller.spec.Deadline = s.cached, s.tick(), ports.Never
+	runRound(s.t, p, s)
 	r := &p.caller.resolver
-	if !r.Resolved() || r.Result().Failure.Failed() && !garbled {
+	if !r.Resolved() || r.Result().Failure.Failed() && !corrupted {
 		s.t.Fatalf("%s: %+v", r, r.Result())
 	}
 	for _, start := range r.CommittedLocks() {
-		if commit, over := s.fate(s.txn(start)); !over || commit == 0 || commit > p.caller.spec.CallerTS {
+		if commit, finished := s.outcome(s.txn(start)); !finished || commit == 0 || commit > p.caller.spec.CallerTS {
 			s.t.Fatalf("T%d is read through: %+v", start, s.txn(start))
 		}
 	}
 	for _, start := range r.ResolvedLocks() {
 		x := s.txn(start)
-		if commit, over := s.fate(x); over && commit != 0 && commit <= p.caller.spec.CallerTS {
+		if commit, finished := s.outcome(x); finished && commit != 0 && commit <= p.caller.spec.CallerTS {
 			s.t.Fatalf("T%d is ignored: %+v", start, x)
 		}
-		x.passed = max(x.passed, p.caller.spec.CallerTS)
+		x.maxBypassTS = max(x.maxBypassTS, p.caller.spec.CallerTS)
 	}
 	return r.Result()
 }
 
-// atomic fails if a transaction is committed in part.
-func (s *toyStore) atomic() {
+// checkAtomicity fails the test if a transaction is partially committed.
+func (s *fakeStore) checkAtomicity() {
 	for _, x := range s.txns {
-		fate, _ := s.fate(x)
-		for _, k := range toyKeys {
+		outcome, _ := s.outcome(x)
+		for _, k := range fakeKeys {
 			at := s.slots[k]
-			commit, over := at.records[x.start]
-			l := at.own(x.start)
-			committed := over && commit == fate || !over && l != nil && !l.Pessimistic()
-			if fate == 0 && commit != 0 || fate != 0 && slices.Contains(x.keys, k) && !committed {
-				s.t.Fatalf("T%d is committed at %d, %s has %d, %v: %+v", x.start, fate, k, commit, over, x)
+			commit, finished := at.records[x.start]
+			l := at.lockOf(x.start)
+			committed := finished && commit == outcome || !finished && l != nil && !l.Pessimistic()
+			if outcome == 0 && commit != 0 || outcome != 0 && slices.Contains(x.keys, k) && !committed {
+				s.t.Fatalf("T%d is committed at %d, %s has %d, %v: %+v", x.start, outcome, k, commit, finished, x)
 			}
 		}
 	}
 }
 
-// Locks of every kind are met while their transactions go on: what is remembered of one is what becomes of it, none
-// is committed in part, no read passes what it should see, and once all clients have gone one round removes the rest.
-func TestTransactionsAgainstAToyStore(t *testing.T) {
+// Locks of every kind are resolved while their transactions run. Cached statuses must match the true outcomes, no
+// transaction may be partially committed, and no read may bypass a write that it should see. After all clients have
+// stopped, one round must remove the remaining locks.
+func TestResolverPreservesAtomicity(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := newToyStore(t)
+		s := newFakeStore(t)
 		t.Repeat(map[string]func(*rapid.T){
 			"step": func(t *rapid.T) {
 				s.t = t
@@ -477,19 +479,19 @@ func TestTransactionsAgainstAToyStore(t *testing.T) {
 					s.step()
 				}
 			},
-			"time": func(t *rapid.T) { s.t = t; s.pass() },
+			"time": func(t *rapid.T) { s.t = t; s.advanceTime() },
 			"meet": func(t *rapid.T) {
-				s.t, s.busy = t, rapid.Bool().Draw(t, "busy")
+				s.t, s.concurrent = t, rapid.Bool().Draw(t, "busy")
 				s.round(rapid.SampledFrom([]Purpose{Read, Write}).Draw(t, "purpose"), false)
 			},
-			"": func(t *rapid.T) { s.t = t; s.atomic() },
+			"": func(t *rapid.T) { s.t = t; s.checkAtomicity() },
 		})
-		s.t, s.busy, s.now = t, false, s.now+ms(10_000)
+		s.t, s.concurrent, s.now = t, false, s.now+ms(10_000)
 		if r := s.round(Write, true); r.Wait != 0 {
 			t.Fatalf("a transaction lives for %v", r.Wait)
 		}
-		s.atomic()
-		if left := s.meets(true); len(left) > 0 {
+		s.checkAtomicity()
+		if left := s.pickLocks(true); len(left) > 0 {
 			t.Fatalf("left: %+v", left)
 		}
 	})

@@ -13,15 +13,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// situation is a resolver in a state, reached by a script; the newest effect is
-// what it waits for.
-type situation struct {
+// scenario is a script that brings a resolver into a state. The resolver then awaits its newest effect.
+type scenario struct {
 	purpose Purpose
 	script  string
 	state   string
 }
 
-var situations = map[string]situation{
+var scenarios = map[string]scenario{
 	"new":                 {Read, "", "resolved"},
 	"fetching":            {Read, "meet k<p@T10", "fetching"},
 	"fetching, no answer": {Read, "meet k<p@T10\nrefused #1 timeout", "fetching"},
@@ -35,15 +34,15 @@ var situations = map[string]situation{
 	"failed, more to do":  {Read, "meet a<p@T10 b<q@T11\npresent #1 T50\nstatus #3 error\n", "resolved"},
 }
 
-func (s situation) reach(t testing.TB) *play {
-	p := newPlay(s.purpose)
+func (s scenario) run(t testing.TB) *resolverRunner {
+	p := newResolverRunner(s.purpose)
 	p.script(t, s.script)
 	require.Equal(t, s.state, resolverStates[p.caller.resolver.state])
 	return p
 }
 
-// Every kind of event in every situation, from the effect that is awaited and from nowhere. What is not listed leaves
-// the round as it is and has no effects.
+// The test feeds every event kind in every scenario, with the awaited token and with a stray one. Unlisted events must
+// leave the state unchanged and have no effects.
 func TestResolverTransitions(t *testing.T) {
 	moves := map[string]map[ports.EventKind]string{
 		"fetching": {
@@ -66,38 +65,38 @@ func TestResolverTransitions(t *testing.T) {
 			ports.EventCancel: "resolved",
 		},
 	}
-	for name, s := range situations {
+	for name, s := range scenarios {
 		for kind := range ports.EventKind(ports.EventKinds) {
 			if kind == ports.EventStart {
-				continue // the caller's, not the resolver's
+				continue // the parent handles this event
 			}
-			for _, mine := range []bool{true, false} {
-				p := s.reach(t)
+			for _, ownToken := range []bool{true, false} {
+				p := s.run(t)
 				ev := ports.Event{Kind: kind, TS: ms(50), Reply: &ports.GetReply{}}
 				ev.Cause.Kind = ports.CauseTimeout
 				if sent, ok := p.Sent(p.Pending()); ok {
 					ev.Tok = sent.Tok
 				}
-				if !mine {
+				if !ownToken {
 					ev.Tok.Gen = 99
 				}
 				want, moved := moves[name][kind]
-				if !moved || !mine && kind != ports.EventCancel {
+				if !moved || !ownToken && kind != ports.EventCancel {
 					want = s.state
 				}
 				p.Feed(ev)
-				require.Equal(t, want, resolverStates[p.caller.resolver.state], "%s on %d, mine %v", name, kind, mine)
-				if !moved || !mine {
-					require.Empty(t, p.Effects, "%s on %d, mine %v", name, kind, mine)
+				require.Equal(t, want, resolverStates[p.caller.resolver.state], "%s on %d, mine %v", name, kind, ownToken)
+				if !moved || !ownToken {
+					require.Empty(t, p.Effects, "%s on %d, mine %v", name, kind, ownToken)
 				}
 			}
 		}
 	}
 }
 
-// An event whose address names a worker that does not exist, is free, or does something else is ignored.
+// An event is ignored if it is addressed to a worker that does not exist, is idle, or is in another stage.
 func TestResolverIgnoresWrongAddresses(t *testing.T) {
-	p := situations["checking"].reach(t)
+	p := scenarios["checking"].run(t)
 	sent, _ := p.Sent(2)
 	before := p.caller.resolver.String()
 	for hop := range 256 {
@@ -114,13 +113,13 @@ func TestResolverIgnoresWrongAddresses(t *testing.T) {
 	}
 }
 
-// Whatever ends a child without a result ends the round, with the child's failure.
+// Any failure of a child machine ends the round with a failure.
 func TestEveryFailureOfAChildEndsTheRound(t *testing.T) {
 	for name, purpose := range map[string]Purpose{
 		"fetching": Read, "checking": Write, "cleaning": Write, "rolling back": Write,
 	} {
 		for cause := ports.CauseNone; cause <= ports.CauseHung; cause++ {
-			p := situations[name].reach(t)
+			p := scenarios[name].run(t)
 			p.Now = p.caller.spec.Deadline
 			sent, _ := p.Sent(p.Pending())
 			kind := ports.EventLost
@@ -136,13 +135,13 @@ func TestEveryFailureOfAChildEndsTheRound(t *testing.T) {
 	}
 }
 
-// A round that ends before PD has told the present still tells the age of the lock, by the client's newest timestamp.
-func TestRoundsWithoutThePresentTellTheAge(t *testing.T) {
-	for name, end := range map[string]func(*play){
-		"cancel":  func(p *play) { p.Feed(ports.Event{Kind: ports.EventCancel}) },
-		"refusal": func(p *play) { p.script(t, "refused #1 rejected") },
+// A round that fails before it has the current timestamp reports the lock's age from the client's newest timestamp.
+func TestRoundWithoutCurrentTSReportsLockAge(t *testing.T) {
+	for name, end := range map[string]func(*resolverRunner){
+		"cancel":  func(p *resolverRunner) { p.Feed(ports.Event{Kind: ports.EventCancel}) },
+		"refusal": func(p *resolverRunner) { p.script(t, "refused #1 rejected") },
 	} {
-		p := newPlay(Write)
+		p := newResolverRunner(Write)
 		p.Env.Clock.TS = ms(40)
 		p.script(t, "meet k<p@T10")
 		end(p)
@@ -151,7 +150,7 @@ func TestRoundsWithoutThePresentTellTheAge(t *testing.T) {
 	}
 }
 
-// The failure of a round that an event cancels says what was tried.
+// The failure of a cancelled round records the attempts.
 func TestCancelledRoundsCarryTheirHistory(t *testing.T) {
 	for text, attempts := range map[string]int{
 		"meet k<p@T10\nrefused #1 connection":                                               0,
@@ -159,25 +158,24 @@ func TestCancelledRoundsCarryTheirHistory(t *testing.T) {
 		"meet k<p@T10\npresent #1 T50\nstatus #2 committed T20":                             0,
 		"meet k<p@T10 l<q@T11\npresent #1 T50\nstatus #2 committed T20\nlost #3 connection": 1,
 	} {
-		p := newPlay(Write)
+		p := newResolverRunner(Write)
 		p.script(t, text)
 		p.Feed(ports.Event{Kind: ports.EventCancel})
 		f := p.caller.resolver.Result().Failure
 		require.Equal(t, sm.FailCancelled, f.Code, text)
 		require.Equal(t, attempts, f.History.Count, text)
 		if !strings.Contains(text, "committed") {
-			require.Equal(t, ports.ComposeTimestamp(10, 0), f.Wait.Holder, "%s: whose lock is in the way", text)
+			require.Equal(t, ports.ComposeTimestamp(10, 0), f.Wait.Holder, "%s: the lock holder", text)
 		}
 		p.Feed(ports.Event{Kind: ports.EventCancel})
 		require.Equal(t, f, p.caller.resolver.Result().Failure, "the round is over")
 	}
 }
 
-// Without an event the round ends without a result. What a reader was removing, because it
-// had met a lock that it might pass, is left to the client's cleaner.
-func TestCancelWithoutAnEvent(t *testing.T) {
+// Cancel ends the round without a result. A reader hands the locks that it was removing to the client's cleaner.
+func TestCancelHandsReadersLocksToCleaner(t *testing.T) {
 	for _, purpose := range []Purpose{Read, Write} {
-		p := newPlay(purpose)
+		p := newResolverRunner(purpose)
 		p.script(t, "meet a<p@T10 z<q@T11\npresent #1 T50\nstatus #2 rolledback none\nstatus #3 alive 3000")
 		if purpose == Read {
 			p.Env.Txns = smtest.Txns{ms(10): {}}
@@ -199,20 +197,20 @@ func TestCancelWithoutAnEvent(t *testing.T) {
 }
 
 // A round after the deadline sends no request.
-func TestResolverAfterTheDeadline(t *testing.T) {
-	p := newPlay(Write)
+func TestResolverSendsNothingAfterDeadline(t *testing.T) {
+	p := newResolverRunner(Write)
 	p.Now = p.caller.spec.Deadline
 	p.script(t, "meet k<p@T10")
 	require.Equal(t, sm.FailDeadline, p.caller.resolver.Result().Failure.Code)
 	require.Empty(t, p.Effects)
 
-	p = newPlay(Write)
+	p = newResolverRunner(Write)
 	p.script(t, "meet k<p@T10")
 	p.Now = p.caller.spec.Deadline
 	p.script(t, "present #1 T50")
 	require.Equal(t, sm.FailDeadline, p.caller.resolver.Result().Failure.Code, "the status was not asked for any more")
 
-	p = newPlay(Write)
+	p = newResolverRunner(Write)
 	p.Env.Txns = smtest.Txns{ms(10): {CommitTS: ms(20)}}
 	p.Now = p.caller.spec.Deadline
 	p.script(t, "meet k<p@T10")
@@ -232,9 +230,9 @@ func TestZeroResolver(t *testing.T) {
 	require.Zero(t, testing.AllocsPerRun(100, func() { r.Cancel(&out); _ = r.ResolvedLocks() }))
 }
 
-// What was handed out stays as it is, whatever later rounds bring.
+// Later rounds do not modify the slices returned by ResolvedLocks and CommittedLocks.
 func TestListsAreNeverOverwritten(t *testing.T) {
-	p := newPlay(Read)
+	p := newResolverRunner(Read)
 	p.script(t, "meet k<p@T10 l<q@T11\npresent #1 T50\nstatus #2 alive 3000 pushed\nstatus #3 committed T20")
 	ignore, through := p.caller.resolver.ResolvedLocks(), p.caller.resolver.CommittedLocks()
 	var clone Resolver
@@ -249,10 +247,10 @@ func TestListsAreNeverOverwritten(t *testing.T) {
 	require.Equal(t, cap(ignore), len(ignore), "an append to the list allocates memory of its own")
 }
 
-// The locks and the answers are lent: nothing that is kept shares their memory.
-func TestResolverKeepsNothingLent(t *testing.T) {
-	p := newPlay(Write)
-	l := lock("k")
+// Locks and replies are borrowed, so the resolver must not retain their memory.
+func TestResolverRetainsNoBorrowedMemory(t *testing.T) {
+	p := newResolverRunner(Write)
+	l := prewriteLock("k")
 	p.caller.locks = []ports.Lock{l}
 	p.Feed(ports.Event{Kind: ports.EventStart})
 	l.Key[0], l.Primary[0] = '!', '!'
@@ -269,79 +267,78 @@ func TestResolverKeepsNothingLent(t *testing.T) {
 	require.Equal(t, &ports.KeyError{Kind: ports.KeyAbort, Key: []byte("k")}, kept)
 }
 
-// A set of shared locks whose members name no key lies on the set's key.
+// A shared lock without a key inherits the key of its set.
 func TestSharedMembersWithoutAKey(t *testing.T) {
-	member := lock("")
+	member := prewriteLock("")
 	member.Key = nil
-	jobs, ok := collect([]ports.Lock{{Key: []byte("k"), Shared: []ports.Lock{member}}})
+	jobs, ok := groupLocks([]ports.Lock{{Key: []byte("k"), Shared: []ports.Lock{member}}})
 	require.True(t, ok)
 	require.Equal(t, [][]byte{[]byte("k")}, jobs[0].keys)
 }
 
-// The longest life and the largest size that were reported count.
-func TestJobsTakeTheMostCautiousReport(t *testing.T) {
-	a, b := lock("a"), lock("b")
+func TestJobTakesMaxTTLAndTxnSize(t *testing.T) {
+	a, b := prewriteLock("a"), prewriteLock("b")
 	a.TTL, a.TxnSize, b.IsTxnFile, b.ForUpdateTS = 9000, 7, true, ms(11)
-	jobs, _ := collect([]ports.Lock{b, a})
+	jobs, _ := groupLocks([]ports.Lock{b, a})
 	require.Len(t, jobs, 1, "the statements of a prewritten transaction do not matter")
 	require.Equal(t, uint64(9000), jobs[0].ttl)
-	require.Equal(t, uint64(7), jobs[0].size)
+	require.Equal(t, uint64(7), jobs[0].txnSize)
 	require.True(t, jobs[0].txnFile)
 	require.Equal(t, [][]byte{[]byte("a"), []byte("b")}, jobs[0].keys)
 }
 
-// However many transactions are met, only a few requests are out at first.
+// Only a few requests are in flight initially, however many transactions block the caller.
 func TestWorkersAreBounded(t *testing.T) {
-	p := newPlay(Read)
+	p := newResolverRunner(Read)
 	for i := range 300 {
-		l := lock("k")
+		l := prewriteLock("k")
 		l.StartTS = ms(int64(10 + i))
 		p.caller.locks = append(p.caller.locks, l)
 	}
 	p.Feed(ports.Event{Kind: ports.EventStart})
 	p.script(t, "present #1 T500")
-	require.Len(t, p.caller.resolver.work.workers, fanout.FirstPace)
+	require.Len(t, p.caller.resolver.pool.workers, fanout.FirstPace)
 	require.LessOrEqual(t, hopWorkers+fanout.MaxWorkers, 255, "every worker has an address")
 }
 
-// Each of 100,000 dead transactions costs one question, and no event looks at more than the
-// first job that waits, or moves the others. Where one does, this test takes minutes.
+// Each of 100,000 finished transactions costs one status check. No event may scan or shift the job queue; otherwise
+// this test takes minutes.
 func TestRoundsOverManyTransactions(t *testing.T) {
 	const many = 100_000
-	p := newPlay(Read)
+	p := newResolverRunner(Read)
 	p.caller.spec.Deadline = ports.Never
 	for i := range many {
-		l := lock("p")
+		l := prewriteLock("p")
 		l.StartTS = ms(10) + ports.Timestamp(i)
 		p.caller.locks = append(p.caller.locks, l)
 	}
 	var out sm.Effects
 	pending := 0
-	questions := map[ports.Tok]bool{}
+	inFlight := map[ports.Tok]bool{}
 	feed := func(ev ports.Event) {
 		out.Reset()
 		p.caller.Step(&p.Env, &ev, &out)
 		for i := range out.List {
 			if e := &out.List[i]; e.Kind == sm.EffectSend {
-				questions[e.Tok] = true
+				inFlight[e.Tok] = true
 				pending++
 			}
 		}
 	}
 	feed(ports.Event{Kind: ports.EventStart})
-	present := ports.Event{Kind: ports.EventTimestamp, Tok: out.List[0].Tok, TS: ms(50_000)}
-	w := p.caller.resolver.work
-	feed(present)
+	currentTS := ports.Event{Kind: ports.EventTimestamp, Tok: out.List[0].Tok, TS: ms(50_000)}
+	w := p.caller.resolver.pool
+	feed(currentTS)
 	third := &w.checks[2]
 	answered := 0
 	for pending > 0 {
-		for tok := range questions {
-			delete(questions, tok)
+		for tok := range inFlight {
+			delete(inFlight, tok)
 			pending--
 			answered++
 			feed(ports.Event{Kind: ports.EventReply, Tok: tok, Reply: &ports.CheckTxnStatusReply{}})
 			if answered == 1 {
-				// The answer makes room for one job, and shows that there is room for one more.
+				// The response frees one worker and raises the concurrency limit by one.
 				require.Same(t, third, &w.checks[0], "an event moved the queue")
 			}
 			break
@@ -353,10 +350,10 @@ func TestRoundsOverManyTransactions(t *testing.T) {
 }
 
 func TestResolverContract(t *testing.T) {
-	for name, s := range situations {
-		t.Run(name, func(t *testing.T) { smtest.Contract(t, &s.reach(t).caller.resolver) })
+	for name, s := range scenarios {
+		t.Run(name, func(t *testing.T) { smtest.Contract(t, &s.run(t).caller.resolver) })
 	}
-	p := newPlay(Read)
+	p := newResolverRunner(Read)
 	p.caller.spec.Attributes.RequestSource = "x"
 	p.script(t, "meet a<p@T10 b<q@T11 c<q@T12 d<q@T13,pessimistic\npresent #1 T50\nstatus #2 committed T20\n"+
 		"status #3 rolledback none\nstatus #4 alive 3000")
@@ -370,11 +367,11 @@ func TestStringsNameWhatIsAwaitedWithoutKeys(t *testing.T) {
 		"checking": "lock.Resolver settling; lock.check asking: route.Call sending, region 2:1.1, attempt 1 at store 2",
 		"cleaning": "lock.Resolver settling; lock.clean removing: route.Call sending, region 1:1.1, attempt 1 at store 1",
 	} {
-		require.Equal(t, want, situations[name].reach(t).caller.resolver.String())
+		require.Equal(t, want, scenarios[name].run(t).caller.resolver.String())
 	}
 }
 
-// Locks of one transaction end up in one job, whatever order they are met in.
+// Locks are grouped into the same jobs regardless of their order.
 func TestJobsDoNotDependOnTheOrder(t *testing.T) {
 	var locks []ports.Lock
 	for _, text := range []string{
@@ -385,11 +382,11 @@ func TestJobsDoNotDependOnTheOrder(t *testing.T) {
 		require.NoError(t, err)
 		locks = append(locks, l)
 	}
-	want, _ := collect(locks)
+	want, _ := groupLocks(locks)
 	require.Len(t, want, 5)
 	for range locks {
 		locks = append(locks[1:], locks[0])
-		jobs, ok := collect(locks)
+		jobs, ok := groupLocks(locks)
 		require.True(t, ok)
 		require.Equal(t, want, jobs)
 	}

@@ -8,34 +8,34 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TxnResolver is the root machine that removes the locks of one transaction of this client whose outcome is unknown. No
-// caller waits for it.
+// TxnResolver is the root machine that removes the locks of one of this client's transactions whose outcome is unknown.
+// It runs in the background; no caller waits for it.
 //
 //	idle ──Start──▶ checking ──no garbage was collected──▶ resolving ──no lock is left, or failed──▶ finished
 //	                  ▲  └──garbage was collected, or no answer──▶ finished  │
 //	                  └──its locks expire── waiting ◀──may still be committed┘
 //
-// It does what a writer does that meets the locks, so that none has to. Where garbage was collected, a committed
-// transaction can seem to be rolled back, because its commit records are gone. Garbage collection has removed its locks
-// before, so that there is nothing to do. Not safe for concurrent use.
+// It resolves the locks as a blocked writer would, so that no writer has to. Once the GC safe point has passed
+// start_ts, a committed transaction can look rolled back, because its commit records may be gone. GC has resolved its
+// locks by then, so the machine does nothing. A TxnResolver is not safe for concurrent use.
 type TxnResolver struct {
 	state     txnResolverState
 	params    TxnResolverParams
 	safePoint gc.Check
 	resolver  Resolver
-	// gen is the timer that is awaited.
+	// gen is the generation of the awaited timer.
 	gen uint32
 }
 
-// TxnResolverParams say whose locks are removed. The memory is borrowed until the machine is Done.
+// TxnResolverParams identifies the locks to remove. Its memory is borrowed until the machine is Done.
 type TxnResolverParams struct {
 	StartTS ports.Timestamp
 	Primary []byte `fp:"shared"`
-	// Keys are sorted and distinct. Each is locked if the transaction is committed: a store refuses a whole request
-	// that commits a key without a lock or a commit record.
+	// Keys must be sorted and distinct. If the transaction is committed, each key must have been locked: TiKV rejects the
+	// whole request if it commits a key that has neither a lock nor a commit record.
 	Keys       [][]byte `fp:"shared"`
 	Attributes ports.Attributes
-	// Deadline is when the rest is left to those that meet the locks.
+	// Deadline is the time at which the machine stops. Other transactions resolve any remaining locks.
 	Deadline ports.Instant
 }
 
@@ -57,7 +57,7 @@ var txnResolverStates = [...]string{
 // hopResolving is the address of the resolver.
 const hopResolving = 1
 
-// Init prepares the machine; EventStart begins it.
+// Init prepares the machine, and EventStart starts it.
 func (t *TxnResolver) Init(p TxnResolverParams) { *t = TxnResolver{params: p} }
 
 // Done implements [sm.Machine].
@@ -72,7 +72,7 @@ func (t *TxnResolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		t.state = txnResolverFinished
 	case t.state == txnResolverIdle && ev.Kind == ports.EventStart,
 		t.state == txnResolverWaiting && ev.Kind == ports.EventTimer && ev.Tok.Gen == t.gen:
-		t.check(env, ev.Now, out)
+		t.checkSafePoint(env, ev.Now, out)
 	case t.state == txnResolverChecking && env.Hop(ev) == hopSafePoint:
 		env.Enter(hopSafePoint)
 		t.safePoint.Step(env, ev, out)
@@ -86,8 +86,8 @@ func (t *TxnResolver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// check finds out whether garbage was collected since the transaction began.
-func (t *TxnResolver) check(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// checkSafePoint checks whether the GC safe point has passed the transaction's start_ts.
+func (t *TxnResolver) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	t.state = txnResolverChecking
 	env.Enter(hopSafePoint)
 	t.safePoint.Start(env, now, t.params.StartTS, t.params.Deadline, out)
@@ -105,7 +105,7 @@ func (t *TxnResolver) afterCheck(env *sm.Env, now ports.Instant, out *sm.Effects
 	}
 }
 
-// resolve treats all keys as if their locks had been met.
+// resolve runs the resolver as if all keys had blocked a writer.
 func (t *TxnResolver) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	t.state = txnResolverResolving
 	p := &t.params
@@ -133,12 +133,12 @@ func (t *TxnResolver) afterResolving(env *sm.Env, now ports.Instant, out *sm.Eff
 		t.state = txnResolverWaiting
 		tok := env.Token()
 		t.gen = tok.Gen
-		out.Arm(tok, now.Add(max(r.Wait, shortestWait)), "")
+		out.Arm(tok, now.Add(max(r.Wait, minRecheckInterval)), "")
 	}
 }
 
-// shortestWait is the shortest time between two questions for the transaction.
-const shortestWait = 100 * time.Millisecond
+// minRecheckInterval is the minimum time between two status checks.
+const minRecheckInterval = 100 * time.Millisecond
 
 // CloneInto implements [sm.Cloneable].
 func (t *TxnResolver) CloneInto(dst *TxnResolver) {

@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestTxnResolver walks through the states, and checks clones and fingerprints in each.
-func TestTxnResolver(t *testing.T) {
-	present := func(at int64) ports.Event { return ports.Event{Kind: ports.EventTimestamp, TS: ms(at)} }
+// The test steps through the states, and checks cloning and fingerprints in each.
+func TestTxnResolverTransitions(t *testing.T) {
+	currentTS := func(at int64) ports.Event { return ports.Event{Kind: ports.EventTimestamp, TS: ms(at)} }
 	status := func(s ports.CheckTxnStatusReply) ports.Event { return ports.Event{Kind: ports.EventReply, Reply: &s} }
 	removed := ports.Event{Kind: ports.EventReply, Reply: &ports.ResolveLockReply{}}
 	for name, c := range map[string]struct {
@@ -21,12 +21,12 @@ func TestTxnResolver(t *testing.T) {
 		states []txnResolverState
 	}{
 		"committed": {
-			[]ports.Event{present(50), status(ports.CheckTxnStatusReply{CommitTS: ms(20)}), removed},
+			[]ports.Event{currentTS(50), status(ports.CheckTxnStatusReply{CommitTS: ms(20)}), removed},
 			[]txnResolverState{txnResolverResolving, txnResolverResolving, txnResolverFinished},
 		},
 		"alive, then rolled back": {
 			[]ports.Event{
-				present(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventTimer}, present(4000),
+				currentTS(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventTimer}, currentTS(4000),
 				status(ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback}), removed,
 			},
 			[]txnResolverState{
@@ -35,7 +35,7 @@ func TestTxnResolver(t *testing.T) {
 			},
 		},
 		"alive, and the client is closed": {
-			[]ports.Event{present(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventCancel}},
+			[]ports.Event{currentTS(50), status(ports.CheckTxnStatusReply{TTL: 3000}), {Kind: ports.EventCancel}},
 			[]txnResolverState{txnResolverResolving, txnResolverWaiting, txnResolverFinished},
 		},
 		"no timestamp": {
@@ -52,7 +52,7 @@ func TestTxnResolver(t *testing.T) {
 			r.Play("start")
 			for i, ev := range c.events {
 				smtest.Contract(t, m)
-				tell(r, ev)
+				feedResponse(r, ev)
 				require.Equal(t, c.states[i], m.state, "event %d: %s", i, m)
 			}
 			smtest.Contract(t, m)
@@ -61,8 +61,8 @@ func TestTxnResolver(t *testing.T) {
 	}
 }
 
-// TestTxnResolverAfterGarbageCollection: nothing is removed of a transaction whose commit record may be garbage.
-func TestTxnResolverAfterGarbageCollection(t *testing.T) {
+// No lock is removed if GC may have removed the transaction's commit record.
+func TestTxnResolverStopsBelowSafePoint(t *testing.T) {
 	for _, c := range []struct {
 		safePoint ports.Timestamp
 		state     txnResolverState
@@ -77,7 +77,7 @@ func TestTxnResolverAfterGarbageCollection(t *testing.T) {
 		require.Equal(t, txnResolverChecking, m.state)
 		smtest.Contract(t, m)
 		r.Env.SafePoint.TS = c.safePoint
-		tell(r, ports.Event{Kind: ports.EventTell})
+		feedResponse(r, ports.Event{Kind: ports.EventTell})
 		require.Equal(t, c.state, m.state)
 	}
 }

@@ -7,45 +7,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// verdict is what is known of a transaction whose lock was met.
-type verdict struct {
-	kind verdictKind
-	// commitTS belongs to committed, left to alive and pushed: how long its lock
-	// will live at least, never 0.
-	commitTS ports.Timestamp
-	left     time.Duration
+// txnStatus is the status of a transaction that holds a blocking lock.
+type txnStatus struct {
+	kind statusKind
+	// commitTS is set for statusCommitted. remainingTTL is set for statusAlive and statusPushed, and is then never 0.
+	commitTS     ports.Timestamp
+	remainingTTL time.Duration
 }
 
-type verdictKind uint8
+type statusKind uint8
 
 const (
-	// unknown: no store was asked yet.
-	unknown verdictKind = iota
-	// committed and rolledBack are final.
-	committed
-	rolledBack
-	// alive: the transaction may still commit.
-	alive
-	// pushed: alive, and bound to commit after the caller's timestamp.
-	pushed
-	// ownerless: a pessimistic lock that protects nothing any more. It says nothing
-	// about its transaction, which can be alive and commit.
-	ownerless
+	// statusUnknown: the status has not been checked.
+	statusUnknown statusKind = iota
+	// statusCommitted and statusRolledBack are final.
+	statusCommitted
+	statusRolledBack
+	// statusAlive: the transaction may still commit.
+	statusAlive
+	// statusPushed: the transaction is alive, and its min_commit_ts is above the caller's timestamp.
+	statusPushed
+	// statusOrphaned: the lock is a stale pessimistic lock that can be removed. Its transaction may still be alive and
+	// commit.
+	statusOrphaned
 )
 
-// final is the verdict of the cache of final statuses.
-func final(s sm.TxnStatus) verdict {
+// statusFromCache converts an entry of the transaction status cache.
+func statusFromCache(s sm.TxnStatus) txnStatus {
 	if s.CommitTS > 0 {
-		return verdict{kind: committed, commitTS: s.CommitTS}
+		return txnStatus{kind: statusCommitted, commitTS: s.CommitTS}
 	}
-	return verdict{kind: rolledBack}
+	return txnStatus{kind: statusRolledBack}
 }
 
-// ended reports whether the verdict is final: it will never change.
-func (v *verdict) ended() bool { return v.kind == committed || v.kind == rolledBack }
+// isFinal reports whether the transaction has been committed or rolled back.
+func (v *txnStatus) isFinal() bool { return v.kind == statusCommitted || v.kind == statusRolledBack }
 
-func (v *verdict) fingerprint(h *sm.Hash) {
+func (v *txnStatus) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(v.kind))
 	h.TS(v.commitTS)
-	h.Uint(uint64(v.left))
+	h.Uint(uint64(v.remainingTTL))
 }

@@ -9,73 +9,71 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// work is the part of a resolver that exists only once a lock was met: the jobs
-// that wait for a worker, and the workers.
-type work struct {
-	// spec and result are those of the newest round.
+// workerPool holds a resolver's job queues and workers. It is allocated only when a lock is met.
+type workerPool struct {
+	// spec and result belong to the latest round.
 	spec   Spec
 	result Result
-	// fetch obtains the present for the statuses of one round.
+	// fetch gets the current timestamp for a round's status checks.
 	fetch ts.Fetch
-	// checks and cleans are the jobs that wait for a worker in that stage, oldest first.
-	// No event looks at more than the first of each.
-	checks, cleans []job
-	workers        []worker
-	// busy are the workers that have a job, pace bounds their number.
-	busy fanout.Set
-	pace fanout.Pace
+	// checks and removals are the FIFO queues of the two job stages. Handling an event never scans a queue.
+	checks, removals []job
+	workers          []worker
+	// busy is the set of workers that have a job. limiter bounds its size.
+	busy    fanout.Set
+	limiter fanout.Pace
 }
 
-// worker carries one job through one of its stages.
+// worker runs one stage of one job.
 type worker struct {
-	job   job
-	began ports.Instant
-	check check
-	clean clean
+	job       job
+	startedAt ports.Instant
+	check     statusCheck
+	removal   lockRemoval
 }
 
-// hopFetch and hopWorkers are the addresses below a resolver, the latter that of
-// the first worker; hopCheck and hopClean are those below a worker.
+// hopFetch and hopWorkers are child addresses of a resolver; worker i has hopWorkers+i. hopCheck and hopRemoval are
+// child addresses of a worker.
 const (
 	hopFetch   = 1
 	hopWorkers = 2
 	hopCheck   = 1
-	hopClean   = 2
+	hopRemoval = 2
 )
 
-// add lets a job wait for a worker.
-func (w *work) add(j job) {
+// add queues a job for its next stage.
+func (w *workerPool) add(j job) {
 	if j.stage == needsCheck {
 		w.checks = append(w.checks, j)
 	} else {
-		w.cleans = append(w.cleans, j)
+		w.removals = append(w.removals, j)
 	}
 }
 
-// next takes the oldest job for which there is a worker. Statuses can be asked for only
-// when the present is known.
-func (w *work) next(env *sm.Env, dated bool) (job, int, bool) {
+// next dequeues a job if a worker is available, and returns it with the worker's index. Status checks can start only
+// when the current timestamp is known.
+func (w *workerPool) next(env *sm.Env, haveCurrentTS bool) (job, int, bool) {
 	i := w.busy.Free(env.Knobs)
 	switch {
-	case i < 0, w.busy.Len() >= w.pace.Limit():
-	case dated && len(w.checks) > 0:
-		return first(&w.checks), i, true
-	case len(w.cleans) > 0:
-		return first(&w.cleans), i, true
+	case i < 0, w.busy.Len() >= w.limiter.Limit():
+	case haveCurrentTS && len(w.checks) > 0:
+		return popJob(&w.checks), i, true
+	case len(w.removals) > 0:
+		return popJob(&w.removals), i, true
 	}
 	return job{}, 0, false
 }
 
-// first takes the first job of a queue without moving the others.
-func first(queue *[]job) job {
+// popJob removes and returns the first job of a queue without moving the others.
+func popJob(queue *[]job) job {
 	j := (*queue)[0]
 	(*queue)[0] = job{}
 	*queue = (*queue)[1:]
 	return j
 }
 
-// checking returns the first worker that asks for a status, -1 if none does.
-func (w *work) checking() int {
+// firstChecking returns the index of the first worker that is checking a status, or -1.
+func (w *workerPool) firstChecking() int {
 	for i := w.busy.Next(0); i >= 0; i = w.busy.Next(i + 1) {
 		if w.workers[i].job.stage == needsCheck {
 			return i
@@ -84,37 +82,37 @@ func (w *work) checking() int {
 	return -1
 }
 
-// idle reports whether there is no job at all.
-func (w *work) idle() bool { return w.busy.Empty() && len(w.checks) == 0 && len(w.cleans) == 0 }
+// idle reports whether no job is queued or running.
+func (w *workerPool) idle() bool { return w.busy.Empty() && len(w.checks) == 0 && len(w.removals) == 0 }
 
-// begin gives a job to a free worker. Workers may move when one is added: no machine keeps a
-// pointer into itself.
-func (w *work) begin(i int, now ports.Instant, j job) *worker {
+// assign gives a job to the idle worker i. Growing the slice may move the workers, which is safe because no machine
+// keeps a pointer into itself.
+func (w *workerPool) assign(i int, now ports.Instant, j job) *worker {
 	if i == len(w.workers) {
 		w.workers = append(w.workers, worker{})
 	}
 	w.busy.Add(i)
-	w.workers[i].job, w.workers[i].began = j, now
+	w.workers[i].job, w.workers[i].startedAt = j, now
 	return &w.workers[i]
 }
 
-// abandon drops all jobs. It calls unfinished for each check in flight, and left for each job whose locks were to be
-// removed. Responses that come for them are ignored.
-func (w *work) abandon(unfinished func(*worker), left func(*job)) {
+// abandon drops all jobs. It calls onCheck for each status check in flight, and onRemoval for each running or queued
+// removal. Late responses for them are ignored.
+func (w *workerPool) abandon(onCheck func(*worker), onRemoval func(*job)) {
 	for i := w.busy.Next(0); i >= 0; i = w.busy.Next(i + 1) {
-		if x := &w.workers[i]; x.job.stage == needsClean {
-			left(&x.job)
+		if x := &w.workers[i]; x.job.stage == needsRemoval {
+			onRemoval(&x.job)
 		} else {
-			unfinished(x)
+			onCheck(x)
 		}
 	}
-	for i := range w.cleans {
-		left(&w.cleans[i])
+	for i := range w.removals {
+		onRemoval(&w.removals[i])
 	}
-	w.busy, w.checks, w.cleans = fanout.Set{}, nil, nil
+	w.busy, w.checks, w.removals = fanout.Set{}, nil, nil
 }
 
-// step hands an event to the stage that the worker's job is in.
+// step passes an event to the child machine of the job's current stage.
 func (w *worker) step(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 	env.Enter(hopWorkers + uint8(i))
 	switch hop := env.Hop(ev); {
@@ -122,43 +120,43 @@ func (w *worker) step(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 		env.Enter(hopCheck)
 		w.check.Step(env, ev, out)
 		env.Leave()
-	case hop == hopClean && w.job.stage == needsClean:
-		env.Enter(hopClean)
-		w.clean.Step(env, ev, out)
+	case hop == hopRemoval && w.job.stage == needsRemoval:
+		env.Enter(hopRemoval)
+		w.removal.Step(env, ev, out)
 		env.Leave()
 	}
 	env.Leave()
 }
 
-// done reports whether the stage that the worker's job is in is over.
+// done reports whether the job's current stage has finished.
 func (w *worker) done() bool {
 	if w.job.stage == needsCheck {
 		return w.check.Done()
 	}
-	return w.clean.Done()
+	return w.removal.Done()
 }
 
 func (w *worker) failure() *sm.Failure {
 	if w.job.stage == needsCheck {
 		return &w.check.failure
 	}
-	return &w.clean.failure
+	return &w.removal.failure
 }
 
-func (w *work) cloneInto(dst *work) {
+func (w *workerPool) cloneInto(dst *workerPool) {
 	dst.spec, dst.result = w.spec, w.result
-	dst.fetch, dst.busy, dst.pace = w.fetch, w.busy, w.pace
-	dst.checks, dst.cleans = slices.Clone(w.checks), slices.Clone(w.cleans)
+	dst.fetch, dst.busy, dst.limiter = w.fetch, w.busy, w.limiter
+	dst.checks, dst.removals = slices.Clone(w.checks), slices.Clone(w.removals)
 	dst.workers = make([]worker, len(w.workers))
 	for i := range w.workers {
 		from, to := &w.workers[i], &dst.workers[i]
-		to.job, to.began = from.job, from.began
+		to.job, to.startedAt = from.job, from.startedAt
 		from.check.CloneInto(&to.check)
-		from.clean.CloneInto(&to.clean)
+		from.removal.CloneInto(&to.removal)
 	}
 }
 
-func (w *work) fingerprint(h *sm.Hash) {
+func (w *workerPool) fingerprint(h *sm.Hash) {
 	w.spec.fingerprint(h)
 	w.result.Failure.Fingerprint(h)
 	h.Uint(uint64(w.result.Wait))
@@ -166,16 +164,16 @@ func (w *work) fingerprint(h *sm.Hash) {
 	w.result.By.Fingerprint(h)
 	w.fetch.Fingerprint(h)
 	hashJobs(h, w.checks)
-	hashJobs(h, w.cleans)
+	hashJobs(h, w.removals)
 	w.busy.Fingerprint(h)
-	w.pace.Fingerprint(h)
+	w.limiter.Fingerprint(h)
 	h.Int(len(w.workers))
 	for i := range w.workers {
 		x := &w.workers[i]
 		x.job.fingerprint(h)
-		h.Instant(x.began)
+		h.Instant(x.startedAt)
 		x.check.Fingerprint(h)
-		x.clean.Fingerprint(h)
+		x.removal.Fingerprint(h)
 	}
 }
 
