@@ -1,5 +1,5 @@
-// Package limit keeps the quotas of resource groups: [Groups] is the table that acquires their tokens from PD and hands
-// them to requests, and [Costs] say what a request costs.
+// Package limit implements the client side of resource control. [Groups] acquires resource groups' tokens from PD and
+// hands them to requests, and [Costs] computes a request's cost in request units (RU).
 package limit
 
 import (
@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Costs say what requests cost. A write is done by every replica.
+// Costs are the request unit prices. A write is charged once per replica.
 type Costs ports.UnitCosts
 
-// CostsOf returns the costs of PD's configuration, or its defaults until they are known.
+// CostsOf returns the prices from PD's configuration, or PD's defaults until the configuration is known.
 func CostsOf(env *sm.Env) Costs {
 	if c := sm.ViewOf[View](env).costs; c != nil {
 		return Costs(*c)
@@ -20,7 +20,7 @@ func CostsOf(env *sm.Env) Costs {
 	return Costs(ports.DefaultUnitCosts())
 }
 
-// Known returns what is known of the cost of a request before it is sent: a read costs more when it has read something.
+// Known returns the part of a request's cost that is known before it is sent. See [Costs.Answered] for the rest.
 func (c Costs) Known(verb ports.Verb, bytes, replicas int) ports.Consumption {
 	if !verb.Proposes() {
 		return ports.Consumption{Reads: 1, ReadUnits: c.Read}
@@ -29,7 +29,7 @@ func (c Costs) Known(verb ports.Verb, bytes, replicas int) ports.Consumption {
 	return ports.Consumption{Writes: 1, WriteBytes: uint64(bytes), WriteUnits: units}
 }
 
-// Answered returns what a request has cost besides [Costs.Known].
+// Answered returns the part of a request's cost that depends on the reply, in addition to [Costs.Known].
 func (c Costs) Answered(verb ports.Verb, reply ports.Reply, e ports.Expense) ports.Consumption {
 	read := e.Read
 	if read == 0 {
@@ -86,7 +86,8 @@ func sizeOfMutations(list []ports.Mutation) int {
 	return n
 }
 
-// sizeOfReply returns the bytes that a reply returns, where the store does not say how many it has read.
+// sizeOfReply returns the bytes of keys and values in a reply. It is the fallback when the store does not report the
+// bytes that it has read.
 func sizeOfReply(reply ports.Reply) int {
 	switch r := reply.(type) {
 	case *ports.GetReply:

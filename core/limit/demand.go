@@ -8,168 +8,175 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// This file decides when a group asks PD, and for how many tokens. It rests on these rules of PD
+// This file decides when a group requests tokens from PD, and how many. It relies on these rules of PD
 // (pkg/mcs/resourcemanager/server/token_buckets.go):
 //
-//   - Each client that asks for tokens has a slot with a share of the fill rate, until it asks for none or has not
-//     asked for ten minutes.
-//   - The share depends on what the client asks for, not on what it reports as used. PD 8.5 gives less to a client that
-//     has asked for more than the others, and PD's master branch to one that asks for less than an equal part.
-//   - Tokens that a slot does not have are lent. They come over the whole Period, however few they are: a client gets
-//     its share only if it asks for much more than it is using.
-//   - However much a slot owes, it is lent what its share brings in half a Period. So a client that asks after each
-//     half Period gets its share, and one that asks more often gets more than that.
+//   - Each client that requests tokens has a slot with a share of the fill rate, until it requests zero tokens or sends
+//     no request for ten minutes.
+//   - The share depends on the requested tokens, not on the reported consumption. PD 8.5 gives less to a client that
+//     has requested more than the others. PD's master branch gives less to a client that requests less than an equal
+//     share.
+//   - If a slot lacks tokens, PD lends them. Lent tokens trickle in over the whole Period, however few they are, so a
+//     client gets its share only if it requests much more than it uses.
+//   - However large a slot's debt, PD lends it its share for half a Period. So a client that sends a request every half
+//     Period gets its share, and a client that sends them more often gets more.
 
 const (
-	// Period is for how long tokens are asked for at a time, and how often consumption is reported (PD's client:
+	// Period is the time for which tokens are requested, and the interval between consumption reports (PD's client:
 	// defaultTargetPeriod).
 	Period = 5 * time.Second
-	// interval is the time between two requests while PD lends tokens.
-	interval = Period / 2
-	// ahead is how early tokens are asked for (trickleReserveDuration).
-	ahead = Period / 4
-	// growth is by how much more is asked for than was used, so that use can grow.
-	growth = 1.25
-	// reservePart of the fill rate, up to maxReserve tokens, is what a client holds at least while it uses a group, and
-	// at most afterwards.
+	// requestInterval is the time between two token requests while PD lends tokens.
+	requestInterval = Period / 2
+	// requestAhead is how long before the tokens run out the next request is sent (PD's client: trickleReserveDuration).
+	requestAhead = Period / 4
+	// growthFactor scales a token request above recent consumption, so that consumption can grow.
+	growthFactor = 1.25
+	// The reserve is reservePart of the fill rate, up to maxReserve tokens. A client holds at least the reserve while it
+	// uses a group, and at most the reserve afterwards.
 	reservePart, maxReserve = 0.1, 200
-	// While claims wait although PD has lent all that was asked for, the client asks for rampFactor times as much after
-	// rampTime. A client that makes a single call thus takes few tokens, and a busy one has its share within a second.
+	// If claims wait although PD has lent all requested tokens, the client requests rampFactor times as many after
+	// rampTime. A client that makes a single call thus takes few tokens, and a busy client reaches its share within a
+	// second.
 	rampFactor, rampTime = 4, 100 * time.Millisecond
-	// surplus is by how much more a client asks for than PD has been able to grant. With that it asks for about as
-	// much in a second as PD's own client does, and so gets the same share.
-	surplus = 1.5
-	// settingsAge is how often the settings of a group in use are read.
+	// surplusFactor scales a request above PD's last partial grant. The client then requests about as many tokens per
+	// second as PD's own client, and so gets the same share.
+	surplusFactor = 1.5
+	// settingsAge is how often the settings of a group in use are refreshed.
 	settingsAge = 2 * Period
-	// restTime is how long a client keeps its share without using it. Calls that come more rarely start from the
-	// reserve, and wait for PD if they need more.
-	restTime = time.Minute
-	// silence is how long PD is left alone after it has not answered.
-	silence = time.Second
+	// idleTimeout is how long a client keeps an unused share. Less frequent calls start from the reserve, and wait for PD
+	// if they need more.
+	idleTimeout = time.Minute
+	// retryDelay is the wait before the next request after PD has failed to respond.
+	retryDelay = time.Second
 )
 
-// demand is what a client needs of a group, and what became of its last request for tokens.
+// demand tracks a client's consumption of a group, and the outcome of its last token request.
 type demand struct {
-	// pace is how many units are used in a second, lately how many since the last measurement.
-	pace, lately float64
-	// wants is what was asked for and granted the answer. lent: those tokens come over the whole Period.
-	wants, granted float64
-	lent           bool
-	// starved: a claim has had to wait since the last grant. rejected is the largest one that got no tokens.
+	// avgUsage is the moving average of the units used per second. recentUsage is the units used since the last
+	// measurement.
+	avgUsage, recentUsage float64
+	// requested and granted are the tokens in the last request and its grant. lent means that the granted tokens trickle
+	// in over the whole Period.
+	requested, granted float64
+	lent               bool
+	// starved means that a claim has had to wait since the last grant. rejected is the size of the largest claim rejected
+	// since then.
 	starved  bool
 	rejected float64
-	// slot: PD may keep a share for the client. closed: the client needs no more tokens.
-	slot, closed bool
+	// hasSlot means that PD may be keeping a share for this client. closed means that the client is closing and needs no
+	// more tokens.
+	hasSlot, closed bool
 }
 
-// need returns how many units are used in a second.
-func (d *demand) need() float64 { return max(d.pace, d.lately) }
+// usageRate returns the estimated units used per second.
+func (d *demand) usageRate() float64 { return max(d.avgUsage, d.recentUsage) }
 
-// measure is called every second.
-func (d *demand) measure() { d.pace, d.lately = (d.pace+d.lately)/2, 0 }
+// measure updates the moving average. It is called every second.
+func (d *demand) measure() { d.avgUsage, d.recentUsage = (d.avgUsage+d.recentUsage)/2, 0 }
 
-// scarce reports whether PD has granted less than was asked for, apart from rounding.
-func (d *demand) scarce() bool { return d.granted < d.wants*0.999 }
+// scarce reports whether PD granted fewer tokens than requested, ignoring rounding.
+func (d *demand) scarce() bool { return d.granted < d.requested*0.999 }
 
-// paced reports whether requests have to keep the interval.
+// paced reports whether token requests must be at least requestInterval apart.
 func (d *demand) paced() bool { return d.lent || d.scarce() }
 
 func (d *demand) onGrant(g *ports.TokenGrant) {
-	d.granted, d.lent, d.slot = g.Units, g.Over >= Period, d.wants > 0
+	d.granted, d.lent, d.hasSlot = g.Units, g.Over >= Period, d.requested > 0
 	d.starved, d.rejected = false, 0
 }
 
 func (d *demand) fingerprint(h *sm.Hash) {
-	for _, f := range [...]float64{d.pace, d.lately, d.wants, d.granted, d.rejected} {
+	for _, f := range [...]float64{d.avgUsage, d.recentUsage, d.requested, d.granted, d.rejected} {
 		h.Uint(math.Float64bits(f))
 	}
-	for _, b := range [...]bool{d.lent, d.starved, d.slot, d.closed} {
+	for _, b := range [...]bool{d.lent, d.starved, d.hasSlot, d.closed} {
 		h.Bool(b)
 	}
 }
 
-// supply returns the tokens that are there or will come without another request.
-func (p *group) supply(now ports.Instant) float64 { return p.tokens + p.coming(now) }
+// supply returns the available tokens plus those still to trickle in from the last grant.
+func (p *group) supply(now ports.Instant) float64 { return p.tokens + p.pendingTokens(now) }
 
 func (p *group) reserve() float64 { return min(reservePart*p.quota.FillRate, maxReserve) }
 
-// resting reports whether the client needs no tokens, so that its share should go to the others: it is closed, or it
-// has not used the group for restTime and has no debts.
-func (p *group) resting(now ports.Instant) bool {
-	return p.closed || p.state == groupFree || len(p.queue) == 0 && now >= p.last.Add(restTime) && p.supply(now) >= 0
+// shouldRelease reports whether the client should give up its share. That is the case if the client is closed, the
+// group is unlimited, or the group has been unused for idleTimeout and has no debt.
+func (p *group) shouldRelease(now ports.Instant) bool {
+	return p.closed || p.state == groupFree ||
+		len(p.queue) == 0 && now >= p.lastUsed.Add(idleTimeout) && p.supply(now) >= 0
 }
 
-// wanted returns how many tokens to ask for.
-func (p *group) wanted(now ports.Instant) float64 {
-	if p.resting(now) {
+// tokensToRequest returns the size of the next token request.
+func (p *group) tokensToRequest(now ports.Instant) float64 {
+	if p.shouldRelease(now) {
 		return 0
 	}
 	queued, supply := p.queued(), p.supply(now)
 	if p.starved && p.scarce() {
-		// Clients that are short of tokens ask for the same amount, whatever their queues hold. It is at least what the
-		// group gets in a second, so that a small share grows quickly.
-		return max(max(surplus*p.granted, p.quota.FillRate)-max(p.tokens-queued-p.rejected, 0), 0)
+		// All clients that are short of tokens request the same amount, regardless of their queues. The amount is at least
+		// one second of the group's fill rate, so that a small share grows quickly.
+		return max(max(surplusFactor*p.granted, p.quota.FillRate)-max(p.tokens-queued-p.rejected, 0), 0)
 	}
-	units := max(growth*p.need()*Period.Seconds(), p.reserve())
+	units := max(growthFactor*p.usageRate()*Period.Seconds(), p.reserve())
 	if p.starved && p.lent {
-		units = max(units, min(supply+rampFactor*p.wants, growth*p.quota.FillRate*Period.Seconds()))
+		units = max(units, min(supply+rampFactor*p.requested, growthFactor*p.quota.FillRate*Period.Seconds()))
 	}
 	return max(units+queued-supply, 0)
 }
 
-// ramping reports whether the next request need not keep the interval. Each such request is larger than the one before,
-// and the tokens that come count against it, so there are few of them.
+// ramping reports whether the next token request may ignore requestInterval. Such requests are few, because each must
+// be larger than the previous one, and incoming tokens reduce its size.
 func (p *group) ramping(now ports.Instant) bool {
-	return !p.scarce() && len(p.queue) > 0 && p.wanted(now) > p.wants
+	return !p.scarce() && len(p.queue) > 0 && p.tokensToRequest(now) > p.requested
 }
 
-// settled reports whether no answer of PD is about to change how fast tokens come.
-func (p *group) settled(now ports.Instant) bool {
-	return p.question == 0 && p.state == groupLimited && !p.settingsDue(now) &&
-		(p.silent || p.paced() && now < p.asked.Add(interval) && !p.ramping(now))
+// rateIsStable reports whether no imminent PD response can change the rate at which tokens arrive.
+func (p *group) rateIsStable(now ports.Instant) bool {
+	return p.request == 0 && p.state == groupLimited && !p.settingsDue(now) &&
+		(p.degraded || p.paced() && now < p.requestedAt.Add(requestInterval) && !p.ramping(now))
 }
 
-// tokensDue reports whether tokens have to be requested now, or use reported.
+// tokensDue reports whether a token request, which also reports consumption, is due now.
 func (p *group) tokensDue(now ports.Instant) bool {
-	since, unreported := now.Sub(p.asked), p.used != ports.Consumption{}
+	since, unreported := now.Sub(p.requestedAt), p.unreported != ports.Consumption{}
 	switch {
-	case p.question != 0 || p.state == groupUnknown || p.state == groupMissing:
+	case p.request != 0 || p.state == groupUnknown || p.state == groupMissing:
 		return false
 	case p.closed:
-		return (p.slot || unreported) && !p.silent
-	case p.resting(now):
-		return (p.slot || unreported) && since >= Period
-	case p.silent && since < silence:
+		return (p.hasSlot || unreported) && !p.degraded
+	case p.shouldRelease(now):
+		return (p.hasSlot || unreported) && since >= Period
+	case p.degraded && since < retryDelay:
 		return false
-	case p.paced() && since < interval:
+	case p.paced() && since < requestInterval:
 		return since >= rampTime && p.ramping(now)
 	}
-	return p.starved && p.paced() || p.supply(now) < p.queued()+p.need()*ahead.Seconds() ||
-		(unreported || p.silent) && since >= Period
+	return p.starved && p.paced() || p.supply(now) < p.queued()+p.usageRate()*requestAhead.Seconds() ||
+		(unreported || p.degraded) && since >= Period
 }
 
-// nextRequest returns when the passing of time makes a request of a starved client due. Other requests can wait for the
-// next sweep.
+// nextRequest returns when a starved client's next token request is due, or Never. Other requests can wait for the next
+// sweep.
 func (p *group) nextRequest(now ports.Instant) ports.Instant {
-	if p.question != 0 || p.state != groupLimited || !p.starved || !p.paced() {
+	if p.request != 0 || p.state != groupLimited || !p.starved || !p.paced() {
 		return ports.Never
 	}
-	if at := p.asked.Add(rampTime); now < at && p.ramping(now) {
+	if at := p.requestedAt.Add(rampTime); now < at && p.ramping(now) {
 		return at
 	}
-	if at := p.asked.Add(interval); now < at {
+	if at := p.requestedAt.Add(requestInterval); now < at {
 		return at
 	}
 	return ports.Never
 }
 
-// settingsDue reports whether the settings have to be read now.
+// settingsDue reports whether the group's settings must be fetched now.
 func (p *group) settingsDue(now ports.Instant) bool {
 	switch {
-	case p.question != 0 || p.closed || p.state == groupMissing:
+	case p.request != 0 || p.closed || p.state == groupMissing:
 		return false
 	case p.state == groupUnknown:
-		return !p.silent || now >= p.read.Add(silence)
+		return !p.degraded || now >= p.settingsAt.Add(retryDelay)
 	}
-	return !p.silent && now >= p.read.Add(settingsAge) && now < p.last.Add(Period)
+	return !p.degraded && now >= p.settingsAt.Add(settingsAge) && now < p.lastUsed.Add(Period)
 }

@@ -10,38 +10,40 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// group is a resource group with its tokens.
+// group is the client's token bucket for one resource group.
 //
 //	unknown ──settings──▶ limited ◀── quota or none ──▶ free
 //	   ▲  └──────────────no such group──▶ missing
 //	   └───────── a claim, after Period ─────┘
 //
-// After the first settings, each grant says whether the group is limited: the service limit of a keyspace also holds
-// for groups without a quota. PD grants tokens for use at once, or evenly during a time. While PD does not answer,
-// tokens go on to come at the last known rate, as those of PD's own client do in its degraded mode.
+// After the initial settings, each grant says whether the group is limited, because a keyspace's service limit also
+// applies to groups without a quota. PD grants tokens either immediately or as an even trickle over some time. While PD
+// is unresponsive, tokens keep arriving at the last known rate, as in the degraded mode of PD's own client.
 type group struct {
 	name  string
 	state groupState
-	// quota are the settings, which were last asked for at the instant read. reading: the question is for them.
-	quota   ports.ResourceGroup
-	read    ports.Instant
-	reading bool
-	// question and timer are the generations that are awaited, 0 if none; wake is the instant of the timer.
-	question, timer uint32
-	wake            ports.Instant
-	// tokens were left at the instant at, and rate more come in a second, until an instant.
-	tokens, rate float64
-	at, until    ports.Instant
+	// quota holds the group's settings, which were last requested at settingsAt. readsSettings means that the request in
+	// flight is for the settings rather than for tokens.
+	quota         ports.ResourceGroup
+	settingsAt    ports.Instant
+	readsSettings bool
+	// request and timer are the generations of the PD request in flight and of the armed timer, or 0. timerAt is when the
+	// timer fires.
+	request, timer uint32
+	timerAt        ports.Instant
+	// tokens is the balance as of refilledAt. The last grant adds rate tokens per second until trickleEnd.
+	tokens, rate           float64
+	refilledAt, trickleEnd ports.Instant
 	demand
-	// silent: PD has not answered the last question. asked is when tokens were last requested.
-	silent bool
-	asked  ports.Instant
-	// queue are the claims that wait, in the order in which they came.
+	// degraded means that the last request to PD failed. requestedAt is when tokens were last requested.
+	degraded    bool
+	requestedAt ports.Instant
+	// queue holds the waiting claims in arrival order.
 	queue []claim
-	// used was not reported yet, sent is in the report under way.
-	used, sent ports.Consumption
-	// last is when the group was last used.
-	last      ports.Instant
+	// unreported is the consumption not yet sent to PD, and sent is the consumption in the request in flight.
+	unreported, sent ports.Consumption
+	// lastUsed is when a request last claimed or spent the group's tokens.
+	lastUsed  ports.Instant
 	penalties penalties
 }
 
@@ -54,7 +56,7 @@ const (
 	groupMissing
 )
 
-// claim is what one request waits for.
+// claim is one request's wait for tokens.
 type claim struct {
 	waiter   ports.Waiter
 	units    float64
@@ -62,61 +64,63 @@ type claim struct {
 }
 
 func (p *group) idle() bool {
-	return len(p.queue) == 0 && p.question == 0 && p.used == ports.Consumption{}
+	return len(p.queue) == 0 && p.request == 0 && p.unreported == ports.Consumption{}
 }
 
 func (p *group) claim(now ports.Instant, c claim) {
-	if p.state == groupMissing && now >= p.read.Add(Period) {
+	if p.state == groupMissing && now >= p.settingsAt.Add(Period) {
 		p.state = groupUnknown
 	}
 	p.queue = append(p.queue, c)
 }
 
-// spend takes what was not paid before.
+// spend records consumption, and deducts the part that was not prepaid from the balance.
 func (p *group) spend(now ports.Instant, s *Spent) {
 	if p.state == groupMissing {
 		return
 	}
 	p.refill(now)
-	p.used.Add(&s.Used)
-	p.lately += s.Used.Units()
+	p.unreported.Add(&s.Used)
+	p.recentUsage += s.Used.Units()
 	p.tokens -= s.Used.Units() - s.Paid
 }
 
-// withdraw removes the claims of an operation that has ended, and reports whether it had any.
+// withdraw removes the claims of a finished operation, and reports whether it had any.
 func (p *group) withdraw(op uint64) bool {
 	n := len(p.queue)
 	p.queue = slices.DeleteFunc(p.queue, func(c claim) bool { return c.waiter.Op == op })
 	return len(p.queue) < n
 }
 
-// refill adds the tokens that have come. Those of a grant end with its time. While PD owes an answer, they go on at the
-// steady rate, up to what a period brings.
+// refill adds the tokens that have trickled in since the last refill. After the grant's trickle has ended, tokens keep
+// arriving at degradedRate while a PD response is outstanding or PD is unresponsive, up to one Period's worth.
 func (p *group) refill(now ports.Instant) {
-	if end := min(now, p.until); end > p.at {
-		p.tokens += p.rate * end.Sub(p.at).Seconds()
-		p.at = end
+	if end := min(now, p.trickleEnd); end > p.refilledAt {
+		p.tokens += p.rate * end.Sub(p.refilledAt).Seconds()
+		p.refilledAt = end
 	}
-	if now > p.at && (p.silent || p.question != 0 && p.rate > 0) {
-		most := max(p.steady()*Period.Seconds(), p.first()) - p.tokens
-		p.tokens += max(min(p.steady()*now.Sub(p.at).Seconds(), most), 0)
+	if now > p.refilledAt && (p.degraded || p.request != 0 && p.rate > 0) {
+		room := max(p.degradedRate()*Period.Seconds(), p.firstClaimUnits()) - p.tokens
+		p.tokens += max(min(p.degradedRate()*now.Sub(p.refilledAt).Seconds(), room), 0)
 	}
-	p.at = max(p.at, now)
+	p.refilledAt = max(p.refilledAt, now)
 }
 
-// steady returns how many tokens come in a second while PD does not answer: as many as before, but not more than the
-// whole group gets.
-func (p *group) steady() float64 {
+// degradedRate returns the tokens per second while PD does not respond: the last grant's rate, capped at the group's
+// fill rate.
+func (p *group) degradedRate() float64 {
 	if p.rate == 0 {
 		return p.quota.FillRate
 	}
 	return min(p.rate, p.quota.FillRate)
 }
 
-// coming returns the tokens of the last grant that have not come yet.
-func (p *group) coming(now ports.Instant) float64 { return p.rate * max(p.until.Sub(now).Seconds(), 0) }
+// pendingTokens returns the tokens of the last grant that have not trickled in yet.
+func (p *group) pendingTokens(now ports.Instant) float64 {
+	return p.rate * max(p.trickleEnd.Sub(now).Seconds(), 0)
+}
 
-// queued returns what all claims need.
+// queued returns the total tokens of all waiting claims.
 func (p *group) queued() (units float64) {
 	for i := range p.queue {
 		units += p.queue[i].units
@@ -124,25 +128,26 @@ func (p *group) queued() (units float64) {
 	return units
 }
 
-// first returns what the first claim needs.
-func (p *group) first() float64 {
+// firstClaimUnits returns the tokens that the oldest claim needs, or 0 if no claim is waiting.
+func (p *group) firstClaimUnits() float64 {
 	if len(p.queue) == 0 {
 		return 0
 	}
 	return p.queue[0].units
 }
 
-// serve answers claims in their order as far as there are tokens, and those at once that will not get any in time.
+// serve grants claims in order while tokens last. It immediately rejects the claims that cannot get tokens before their
+// deadline.
 func (p *group) serve(now ports.Instant, out *sm.Effects) {
 	p.refill(now)
 	served := 0
-	for served < len(p.queue) && p.serves(&p.queue[served]) {
+	for served < len(p.queue) && p.tryGrant(&p.queue[served]) {
 		out.Tell(p.queue[served].waiter, ports.Cause{})
 		served++
 	}
 	p.queue = slices.Delete(p.queue, 0, served)
 	p.starved = p.starved || len(p.queue) > 0
-	missing, settled := -p.tokens, len(p.queue) > 0 && p.settled(now)
+	missing, stable := -p.tokens, len(p.queue) > 0 && p.rateIsStable(now)
 	p.queue = slices.DeleteFunc(p.queue, func(c claim) bool {
 		cause := ports.Cause{Kind: ports.CauseTimeout}
 		switch {
@@ -150,7 +155,7 @@ func (p *group) serve(now ports.Instant, out *sm.Effects) {
 			cause = ports.Cause{
 				Kind: ports.CauseNotFound, Text: "PD knows no resource group " + strconv.Quote(p.name),
 			}
-		case now < c.deadline && (!settled || now.Add(p.after(now, missing+c.units)) <= c.deadline):
+		case now < c.deadline && (!stable || now.Add(p.timeToAccrue(now, missing+c.units)) <= c.deadline):
 			missing += c.units
 			return false
 		}
@@ -160,10 +165,10 @@ func (p *group) serve(now ports.Instant, out *sm.Effects) {
 	})
 }
 
-// serves takes the tokens of the first claim, if that can go on.
-func (p *group) serves(c *claim) bool {
+// tryGrant reports whether a claim may proceed. If so and the group is limited, it deducts the claim's tokens.
+func (p *group) tryGrant(c *claim) bool {
 	switch {
-	case p.state == groupFree || p.state == groupUnknown && p.silent:
+	case p.state == groupFree || p.state == groupUnknown && p.degraded:
 		return true
 	case p.state == groupLimited && p.tokens >= c.units:
 		p.tokens -= c.units
@@ -172,26 +177,27 @@ func (p *group) serves(c *claim) bool {
 	return false
 }
 
-// after returns in which time so many tokens will come.
-func (p *group) after(now ports.Instant, units float64) time.Duration {
+// timeToAccrue estimates how long it takes until the given number of tokens has arrived.
+func (p *group) timeToAccrue(now ports.Instant, units float64) time.Duration {
 	seconds, rate := 0.0, p.rate
-	if coming := p.coming(now); units > coming {
-		seconds, units, rate = max(p.until.Sub(now).Seconds(), 0), units-coming, p.steady()
-		if p.scarce() && !p.silent { // such a grant comes after each interval
-			rate = max(rate, min(p.granted/interval.Seconds(), p.quota.FillRate))
+	if pending := p.pendingTokens(now); units > pending {
+		seconds, units, rate = max(p.trickleEnd.Sub(now).Seconds(), 0), units-pending, p.degradedRate()
+		if p.scarce() && !p.degraded { // expect a similar grant every requestInterval
+			rate = max(rate, min(p.granted/requestInterval.Seconds(), p.quota.FillRate))
 		}
 	}
 	if units > 0 {
 		seconds += units / rate
 	}
-	if seconds > math.MaxInt32 { // also without any rate
+	if seconds > math.MaxInt32 { // includes a rate of 0
 		return math.MaxInt32 * time.Second
 	}
 	return time.Duration(seconds*float64(time.Second)) + time.Microsecond
 }
 
-// ask asks PD for what is due: the settings of the group, or tokens, with a report of what was used.
-func (p *group) ask(env *sm.Env, now ports.Instant, client uint64, out *sm.Effects) {
+// sendRequest sends the PD request that is due, if any: for the group's settings, or for tokens with a consumption
+// report.
+func (p *group) sendRequest(env *sm.Env, now ports.Instant, client uint64, out *sm.Effects) {
 	tokens := p.tokensDue(now)
 	if !tokens && !p.settingsDue(now) {
 		return
@@ -202,86 +208,88 @@ func (p *group) ask(env *sm.Env, now ports.Instant, client uint64, out *sm.Effec
 	}
 	if tokens {
 		req.Kind = ports.AdminAcquireTokens
-		p.sent, p.used = p.used, ports.Consumption{}
-		if p.wants = p.wanted(now); p.resting(now) {
-			// PD may forget the debts of a slot that it deletes, so lent tokens that were not used must not be kept.
+		p.sent, p.unreported = p.unreported, ports.Consumption{}
+		if p.requested = p.tokensToRequest(now); p.shouldRelease(now) {
+			// PD may forget a deleted slot's debt, so the client must not keep unused lent tokens.
 			p.tokens, p.rate = min(p.supply(now), p.reserve()), 0
 		}
-		p.asked, p.slot = now, p.slot || p.wants > 0
-		req.Tokens = ports.TokenRequest{Client: client, Units: p.wants, Period: Period, Used: p.sent}
+		p.requestedAt, p.hasSlot = now, p.hasSlot || p.requested > 0
+		req.Tokens = ports.TokenRequest{Client: client, Units: p.requested, Period: Period, Used: p.sent}
 	} else {
-		p.read = now
+		p.settingsAt = now
 	}
 	tok := env.Token()
-	p.question, p.reading = tok.Gen, !tokens
+	p.request, p.readsSettings = tok.Gen, !tokens
 	out.Administer(tok, req, now.Add(env.Knobs.PDTimeout))
 }
 
-// arm sets the timer for the first claim that can be answered without PD, or for the next request of tokens.
+// arm sets the timer for the earliest of: a claim's deadline, enough tokens for the oldest claim, and the next token
+// request.
 func (p *group) arm(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	at := p.nextRequest(now)
 	for i := range p.queue {
 		at = min(at, p.queue[i].deadline)
 	}
-	missing := p.first() - p.tokens
-	if len(p.queue) > 0 && (p.silent || p.rate > 0 && (p.question != 0 || missing <= p.coming(now))) {
-		at = min(at, now.Add(p.after(now, missing)))
+	missing := p.firstClaimUnits() - p.tokens
+	if len(p.queue) > 0 && (p.degraded || p.rate > 0 && (p.request != 0 || missing <= p.pendingTokens(now))) {
+		at = min(at, now.Add(p.timeToAccrue(now, missing)))
 	}
-	if at == ports.Never || p.timer != 0 && p.wake <= at {
+	if at == ports.Never || p.timer != 0 && p.timerAt <= at {
 		return
 	}
 	tok := env.Token()
-	p.timer, p.wake = tok.Gen, at
+	p.timer, p.timerAt = tok.Gen, at
 	out.Arm(tok, at, "")
 }
 
-// awaits takes a timer or PD's answer. It returns false for those of others.
-func (p *group) awaits(ev *ports.Event) bool {
+// handleEvent handles the group's timer or PD response. It returns false if the event is not for this group.
+func (p *group) handleEvent(ev *ports.Event) bool {
 	switch {
 	case ev.Kind == ports.EventTimer && ev.Tok.Gen == p.timer && p.timer != 0:
 		p.timer = 0
 		return true
-	case ev.Kind == ports.EventTimer || ev.Tok.Gen != p.question || p.question == 0:
+	case ev.Kind == ports.EventTimer || ev.Tok.Gen != p.request || p.request == 0:
 		return false
 	}
 	p.refill(ev.Now)
-	p.question = 0
+	p.request = 0
 	switch {
 	case ev.Kind == ports.EventRefused && ev.Cause.Kind == ports.CauseUnimplemented:
-		p.state, p.silent = groupFree, false // a PD without resource groups
-		p.used, p.sent, p.slot = ports.Consumption{}, ports.Consumption{}, false
+		p.state, p.degraded = groupFree, false // this PD does not support resource groups
+		p.unreported, p.sent, p.hasSlot = ports.Consumption{}, ports.Consumption{}, false
 	case ev.Kind == ports.EventRefused || ev.Admin == nil || ev.Admin.Refusal == ports.AdminRefusedOther:
-		if !p.reading || p.state == groupUnknown { // else the last settings do
-			p.onSilence()
+		if !p.readsSettings || p.state == groupUnknown { // a failed refresh keeps the old settings
+			p.onRequestFailed()
 		}
-	case p.reading:
+	case p.readsSettings:
 		p.onSettings(ev.Admin)
 	default:
-		p.silent = false
+		p.degraded = false
 		p.onTokens(ev.Now, ev.Admin)
 	}
 	return true
 }
 
-// onSilence keeps what was not reported for the next report. It counts twice if only the answer was lost.
-func (p *group) onSilence() {
-	p.silent = true
-	p.used.Add(&p.sent)
+// onRequestFailed enters degraded mode, and keeps the sent consumption for the next report. If only the response was
+// lost, PD counts that consumption twice.
+func (p *group) onRequestFailed() {
+	p.degraded = true
+	p.unreported.Add(&p.sent)
 	p.sent = ports.Consumption{}
 }
 
-// onSettings takes the settings. If they have changed, the last grant says nothing about the next one.
+// onSettings records the group's settings. If they have changed, the last grant no longer predicts the next one.
 func (p *group) onSettings(a *ports.AdminReply) {
 	found := a.Refusal == ports.AdminAccepted
 	if found && p.quota != a.Resources {
-		p.quota, p.lent, p.granted = a.Resources, false, p.wants
+		p.quota, p.lent, p.granted = a.Resources, false, p.requested
 	}
 	if p.state != groupUnknown {
 		return
 	}
-	switch p.silent = false; {
+	switch p.degraded = false; {
 	case !found:
-		p.state, p.used = groupMissing, ports.Consumption{}
+		p.state, p.unreported = groupMissing, ports.Consumption{}
 	case p.quota.BurstLimit < 0:
 		p.state = groupFree
 	default:
@@ -289,21 +297,21 @@ func (p *group) onSettings(a *ports.AdminReply) {
 	}
 }
 
-// onTokens takes new tokens, and those of the last grant that have not come yet. A group that was deleted has the quota
-// of the default group, which has none.
+// onTokens records a grant, and adds the previous grant's pending tokens to it. A deleted group falls back to the
+// default group, which is unlimited.
 func (p *group) onTokens(now ports.Instant, a *ports.AdminReply) {
-	grant, coming := &a.Tokens, p.coming(now)
-	p.sent, p.rate, p.until = ports.Consumption{}, 0, now
+	grant, pending := &a.Tokens, p.pendingTokens(now)
+	p.sent, p.rate, p.trickleEnd = ports.Consumption{}, 0, now
 	p.onGrant(grant)
 	switch {
 	case a.Refusal != ports.AdminAccepted || grant.Unlimited:
 		p.state, p.tokens = groupFree, 0
-	case p.state == groupFree: // it is limited now, by settings that are read at once
-		p.state, p.tokens, p.read = groupLimited, 0, now.Add(-settingsAge)
+	case p.state == groupFree: // the group has become limited; fetch its settings now
+		p.state, p.tokens, p.settingsAt = groupLimited, 0, now.Add(-settingsAge)
 	case grant.Over > 0:
-		p.rate, p.until = (grant.Units+coming)/grant.Over.Seconds(), now.Add(grant.Over)
+		p.rate, p.trickleEnd = (grant.Units+pending)/grant.Over.Seconds(), now.Add(grant.Over)
 	default:
-		p.tokens += grant.Units + coming
+		p.tokens += grant.Units + pending
 	}
 }
 
@@ -314,22 +322,22 @@ func (p *group) fingerprint(h *sm.Hash) {
 	for _, f := range [...]float64{p.quota.FillRate, p.quota.BurstLimit, p.tokens, p.rate} {
 		h.Uint(math.Float64bits(f))
 	}
-	h.Gen(p.question)
+	h.Gen(p.request)
 	h.Gen(p.timer)
-	for _, at := range [...]ports.Instant{p.wake, p.at, p.until, p.asked, p.read, p.last} {
+	for _, at := range [...]ports.Instant{p.timerAt, p.refilledAt, p.trickleEnd, p.requestedAt, p.settingsAt, p.lastUsed} {
 		h.Instant(at)
 	}
 	h.Uint(uint64(p.quota.Priority))
 	p.demand.fingerprint(h)
 	p.penalties.fingerprint(h)
-	h.Bool(p.reading)
-	h.Bool(p.silent)
+	h.Bool(p.readsSettings)
+	h.Bool(p.degraded)
 	h.Int(len(p.queue))
 	for i := range p.queue {
 		h.Waiter(p.queue[i].waiter)
 		h.Uint(math.Float64bits(p.queue[i].units))
 		h.Instant(p.queue[i].deadline)
 	}
-	h.Consumption(&p.used)
+	h.Consumption(&p.unreported)
 	h.Consumption(&p.sent)
 }

@@ -11,16 +11,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Claim is a question for tokens of a group, before a request is sent. The answer comes when they are there. It is
-// [ports.CauseTimeout], at once, if they will not be there before the deadline, and [ports.CauseNotFound] if PD knows
-// no such group. It is dropped when its operation ends ([sm.Departure]).
+// Claim asks for a resource group's tokens before a request is sent. It is answered when the tokens are available. It
+// fails immediately with [ports.CauseTimeout] if they will not be available before the deadline, and with
+// [ports.CauseNotFound] if PD has no such group. A claim is dropped when its operation ends ([sm.Departure]).
 type Claim struct {
 	Group string
 	Units float64
 }
 
-// Spent is the fact that requests of a group have used something. Paid units were claimed before; those that exceed the
-// use go back to the group. Store is where it was used, 0 if nowhere, and Penalty what the request has told it.
+// Spent is the fact that reports a request's consumption. Paid is the units claimed in advance; any excess over Used is
+// returned to the group. Store is the store that got the request, or 0, and Penalty is the penalty that the request
+// carried.
 type Spent struct {
 	Group   string
 	Used    ports.Consumption
@@ -29,11 +30,12 @@ type Spent struct {
 	Penalty ports.Penalty
 }
 
-// View is what requests have to know of their groups. The zero value, as in an exhaustive search, limits none.
+// View is the state of the resource groups that requests read. The zero value, which the model checker uses, limits no
+// group.
 type View struct {
-	on     bool
-	costs  *ports.UnitCosts
-	groups []groupView
+	enabled bool
+	costs   *ports.UnitCosts
+	groups  []groupView
 }
 
 type groupView struct {
@@ -53,31 +55,31 @@ func (v *View) group(name string) groupView {
 // Limits reports whether requests of a group need tokens.
 func Limits(env *sm.Env, group string) bool {
 	v := sm.ViewOf[View](env)
-	return v.on && !v.group(group).free
+	return v.enabled && !v.group(group).free
 }
 
-// Scheduling returns what a request of a group tells a store, which schedules it by that. Stores know the priorities
-// of groups without a keyspace only.
+// Scheduling returns the group priority and the penalty that a request carries to a store, which schedules the request
+// by them. The priority must be sent because stores know it only for groups outside a keyspace.
 func Scheduling(env *sm.Env, group string, store ports.StoreID) (priority uint32, penalty ports.Penalty) {
 	v := sm.ViewOf[View](env)
 	g := v.group(group)
 	if i := slices.IndexFunc(g.penalties, func(p storePenalty) bool { return p.store == store }); i >= 0 {
-		penalty = g.penalties[i].each
+		penalty = g.penalties[i].perRequest
 	}
 	return g.priority, penalty
 }
 
-// Groups is the hosted machine that keeps the tokens of all resource groups that a client uses. The zero value is
-// ready. Not safe for concurrent use; its views are values.
+// Groups is the hosted machine that manages the tokens of all resource groups that a client uses. The zero value is
+// ready to use. Not safe for concurrent use; its views are values.
 type Groups struct {
-	// client distinguishes this client for PD.
+	// client identifies this client to PD.
 	client uint64
 	groups []group
-	// costs are those of PD's configuration, nil until it has told them. Immutable.
+	// costs are the prices from PD's configuration, or nil until they are known. They are never modified.
 	costs *ports.UnitCosts `fp:"shared"`
-	// published: the view is up to date.
+	// published means that the view is up to date.
 	published bool
-	// releasing: closer waits until PD knows that the client needs no more tokens.
+	// releasing means that closer is waiting for the final token requests, which give up the client's shares.
 	releasing bool
 	closer    ports.Waiter
 }
@@ -106,7 +108,7 @@ func (g *Groups) Publish(v *sm.Views) bool {
 		return false
 	}
 	g.published = true
-	view := View{on: true, costs: g.costs}
+	view := View{enabled: true, costs: g.costs}
 	for i := range g.groups {
 		p := &g.groups[i]
 		view.groups = append(view.groups, groupView{
@@ -121,7 +123,7 @@ func (g *Groups) Publish(v *sm.Views) bool {
 // Done implements [sm.Machine]: the table never ends.
 func (g *Groups) Done() bool { return false }
 
-// forgetTime is how long a group is kept that nothing uses.
+// forgetTime is how long an unused group is kept.
 const forgetTime = 10 * time.Minute
 
 // Step implements [sm.Machine].
@@ -139,7 +141,7 @@ func (g *Groups) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.EventTimer, ports.EventPlaced, ports.EventRefused:
 		for i := range g.groups {
 			p := &g.groups[i]
-			if state := p.state; p.awaits(ev) {
+			if state := p.state; p.handleEvent(ev) {
 				g.published = g.published && state == p.state
 				g.update(env, ev.Now, p, out)
 			}
@@ -150,7 +152,7 @@ func (g *Groups) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.EventReply, ports.EventLost, ports.EventUnsent, ports.EventTimestamp, ports.EventProbed,
 		ports.EventCancel, ports.EventTell:
 	}
-	if g.releasing && !slices.ContainsFunc(g.groups, func(p group) bool { return p.question != 0 }) {
+	if g.releasing && !slices.ContainsFunc(g.groups, func(p group) bool { return p.request != 0 }) {
 		out.Tell(g.closer, ports.Cause{})
 		g.releasing = false
 	}
@@ -159,7 +161,7 @@ func (g *Groups) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 func (g *Groups) onAsk(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.Effects) {
 	switch v := ask.Value.(type) {
 	case *Claim:
-		p := g.find(now, v.Group)
+		p := g.findOrCreate(now, v.Group)
 		p.claim(now, claim{ask.Waiter, v.Units, ask.Deadline})
 		g.update(env, now, p, out)
 	case *release:
@@ -174,7 +176,7 @@ func (g *Groups) onAsk(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.E
 func (g *Groups) onFact(env *sm.Env, now ports.Instant, fact *ports.Fact, out *sm.Effects) {
 	switch v := fact.Value.(type) {
 	case *Spent:
-		p := g.find(now, v.Group)
+		p := g.findOrCreate(now, v.Group)
 		p.spend(now, v)
 		if p.penalties.spend(now, v) {
 			g.published = false
@@ -191,7 +193,7 @@ func (g *Groups) onFact(env *sm.Env, now ports.Instant, fact *ports.Fact, out *s
 
 func (g *Groups) onSweep(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	n := len(g.groups)
-	g.groups = slices.DeleteFunc(g.groups, func(p group) bool { return p.idle() && now >= p.last.Add(forgetTime) })
+	g.groups = slices.DeleteFunc(g.groups, func(p group) bool { return p.idle() && now >= p.lastUsed.Add(forgetTime) })
 	g.published = g.published && len(g.groups) == n
 	for i := range g.groups {
 		p := &g.groups[i]
@@ -203,22 +205,22 @@ func (g *Groups) onSweep(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// find returns a group, which is new if nothing has used it.
-func (g *Groups) find(now ports.Instant, name string) *group {
+// findOrCreate returns the named group, creating it if necessary, and marks it as used.
+func (g *Groups) findOrCreate(now ports.Instant, name string) *group {
 	i := slices.IndexFunc(g.groups, func(p group) bool { return p.name == name })
 	if i < 0 {
 		i = len(g.groups)
-		g.groups = append(g.groups, group{name: name, at: now, asked: now.Add(-Period)})
+		g.groups = append(g.groups, group{name: name, refilledAt: now, requestedAt: now.Add(-Period)})
 		g.published = false
 	}
-	g.groups[i].last = now
+	g.groups[i].lastUsed = now
 	return &g.groups[i]
 }
 
-// update serves the claims of a group, and asks PD if that is due.
+// update serves a group's claims, sends any PD request that is due, and arms the timer.
 func (g *Groups) update(env *sm.Env, now ports.Instant, p *group, out *sm.Effects) {
 	p.serve(now, out)
-	p.ask(env, now, g.client, out)
+	p.sendRequest(env, now, g.client, out)
 	p.arm(env, now, out)
 }
 

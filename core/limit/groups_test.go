@@ -14,22 +14,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// latency is how long PD takes to answer.
+// latency is PD's response time.
 const latency = time.Millisecond
 
-// quota is PD with one resource group, "g".
-type quota struct {
+// fakePD is a PD with one resource group, "g".
+type fakePD struct {
 	ports.ResourceGroup
-	missing, silent, old bool
-	tokens               float64
-	at                   ports.Instant
-	granted, wanted      float64
-	used                 ports.Consumption
-	asked                int
+	missing, unresponsive, unsupported bool
+	tokens                             float64
+	at                                 ports.Instant
+	granted, wanted                    float64
+	used                               ports.Consumption
+	requests                           int
 }
 
-func (q *quota) answer(now ports.Instant, req *ports.AdminRequest) *ports.AdminReply {
-	q.asked++
+func (q *fakePD) answer(now ports.Instant, req *ports.AdminRequest) *ports.AdminReply {
+	q.requests++
 	if q.missing || req.Name != "g" {
 		return &ports.AdminReply{Refusal: ports.AdminRefusedNoGroup}
 	}
@@ -46,8 +46,8 @@ func (q *quota) answer(now ports.Instant, req *ports.AdminRequest) *ports.AdminR
 	case q.BurstLimit < 0:
 		g.Unlimited = true
 	case q.tokens < t.Units:
-		there, coming := max(q.tokens, 0), q.FillRate*t.Period.Seconds()
-		g.Units = max(min(t.Units, q.tokens+coming), min(t.Units, coming/2))
+		there, pending := max(q.tokens, 0), q.FillRate*t.Period.Seconds()
+		g.Units = max(min(t.Units, q.tokens+pending), min(t.Units, pending/2))
 		if g.Over = t.Period; there > 0 {
 			g.Over = min(g.Over, time.Duration((g.Units-there)/q.FillRate*float64(time.Second))+1)
 		}
@@ -57,28 +57,28 @@ func (q *quota) answer(now ports.Instant, req *ports.AdminRequest) *ports.AdminR
 	return &ports.AdminReply{Tokens: g}
 }
 
-// bench runs the table with its PD in virtual time.
-type bench struct {
-	quota
-	table limit.Groups
-	env   sm.Env
-	now   ports.Instant
-	later []ports.Event
-	// told are the answers to claims, by the number of the claim.
-	told map[uint64]answer
-	// order are the claims that were served.
+// harness runs a limit.Groups against a fake PD in virtual time.
+type harness struct {
+	fakePD
+	table     limit.Groups
+	env       sm.Env
+	now       ports.Instant
+	scheduled []ports.Event
+	// results holds each claim's result, by claim number.
+	results map[uint64]claimResult
+	// order lists the granted claims in the order in which they were granted.
 	order  []uint64
 	claims uint64
 }
 
-type answer struct {
+type claimResult struct {
 	cause ports.CauseKind
 	at    ports.Instant
 }
 
-func newBench(fill, burst float64) *bench {
+func newHarness(fill, burst float64) *harness {
 	knobs := sm.DefaultKnobs()
-	b := &bench{told: map[uint64]answer{}, now: 1}
+	b := &harness{results: map[uint64]claimResult{}, now: 1}
 	b.ResourceGroup = ports.ResourceGroup{Name: "g", FillRate: fill, BurstLimit: burst}
 	b.tokens, b.at = max(burst, 0), 1
 	b.env.Knobs = &knobs
@@ -87,15 +87,15 @@ func newBench(fill, burst float64) *bench {
 	return b
 }
 
-func (b *bench) post(after time.Duration, ev ports.Event) {
+func (b *harness) post(after time.Duration, ev ports.Event) {
 	ev.Now = b.now.Add(after)
-	i, _ := slices.BinarySearchFunc(b.later, ev.Now+1, func(e ports.Event, at ports.Instant) int {
+	i, _ := slices.BinarySearchFunc(b.scheduled, ev.Now+1, func(e ports.Event, at ports.Instant) int {
 		return int(e.Now - at)
 	})
-	b.later = slices.Insert(b.later, i, ev)
+	b.scheduled = slices.Insert(b.scheduled, i, ev)
 }
 
-func (b *bench) step(ev ports.Event) {
+func (b *harness) step(ev ports.Event) {
 	ev.Now = b.now
 	out := sm.Effects{}
 	b.table.Step(&b.env, &ev, &out)
@@ -106,7 +106,7 @@ func (b *bench) step(ev ports.Event) {
 	for _, e := range out.List {
 		switch e.Kind {
 		case sm.EffectTell:
-			b.told[e.Waiter.Op] = answer{e.Cause.Kind, b.now}
+			b.results[e.Waiter.Op] = claimResult{e.Cause.Kind, b.now}
 			if e.Cause.Kind == ports.CauseNone {
 				b.order = append(b.order, e.Waiter.Op)
 			}
@@ -114,11 +114,11 @@ func (b *bench) step(ev ports.Event) {
 			b.post(e.At.Sub(b.now), ports.Event{Kind: ports.EventTimer, Tok: e.Tok})
 		case sm.EffectAdminister:
 			switch {
-			case b.old:
+			case b.unsupported:
 				b.post(latency, ports.Event{
 					Kind: ports.EventRefused, Tok: e.Tok, Cause: ports.Cause{Kind: ports.CauseUnimplemented},
 				})
-			case b.silent:
+			case b.unresponsive:
 				b.post(e.At.Sub(b.now), ports.Event{
 					Kind: ports.EventRefused, Tok: e.Tok, Cause: ports.Cause{Kind: ports.CauseTimeout},
 				})
@@ -129,12 +129,12 @@ func (b *bench) step(ev ports.Event) {
 	}
 }
 
-// run lets time pass.
-func (b *bench) run(d time.Duration) {
+// run advances virtual time by d and delivers the events that are due.
+func (b *harness) run(d time.Duration) {
 	until := b.now.Add(d)
-	for len(b.later) > 0 && b.later[0].Now <= until {
-		ev := b.later[0]
-		b.later, b.now = b.later[1:], max(b.now, ev.Now)
+	for len(b.scheduled) > 0 && b.scheduled[0].Now <= until {
+		ev := b.scheduled[0]
+		b.scheduled, b.now = b.scheduled[1:], max(b.now, ev.Now)
 		if ev.Kind == ports.EventSweep {
 			b.post(time.Second, ev)
 		}
@@ -143,69 +143,69 @@ func (b *bench) run(d time.Duration) {
 	b.now = until
 }
 
-// claim asks for tokens and returns the number of the claim.
-func (b *bench) claim(group string, units float64, patience time.Duration) uint64 {
+// claim claims tokens and returns the claim's number.
+func (b *harness) claim(group string, units float64, timeout time.Duration) uint64 {
 	b.claims++
 	b.step(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{
-		Kind: ports.AskValue, Waiter: ports.Waiter{Op: b.claims}, Deadline: b.now.Add(patience),
+		Kind: ports.AskValue, Waiter: ports.Waiter{Op: b.claims}, Deadline: b.now.Add(timeout),
 		Value: &limit.Claim{Group: group, Units: units},
 	}})
 	return b.claims
 }
 
-func (b *bench) learn(fact any) {
+func (b *harness) learn(fact any) {
 	b.step(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: fact}})
 }
 
-func (b *bench) spend(units, paid float64) {
+func (b *harness) spend(units, paid float64) {
 	b.learn(&limit.Spent{Group: "g", Used: ports.Consumption{ReadUnits: units, Reads: 1}, Paid: paid})
 }
 
-// Whatever is claimed and spent: each claim is answered once, by its deadline; those that are served are served in
-// their order; and no more is used than PD has granted.
-func TestClaims(t *testing.T) {
+// For any sequence of claims: each is answered once and by its deadline, claims are granted in order, and the granted
+// tokens do not exceed PD's grants.
+func TestClaimsAreGrantedInOrderWithinQuota(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		fill := float64(rapid.IntRange(1, 1000).Draw(t, "fill"))
-		b := newBench(fill, fill*float64(rapid.IntRange(1, 5).Draw(t, "burst")))
+		b := newHarness(fill, fill*float64(rapid.IntRange(1, 5).Draw(t, "burst")))
 		deadlines, served := map[uint64]ports.Instant{}, map[uint64]float64{}
 		for range rapid.IntRange(1, 100).Draw(t, "claims") {
 			b.run(time.Duration(rapid.IntRange(0, 2000).Draw(t, "pause")) * time.Millisecond)
 			units := fill * float64(rapid.IntRange(1, 300).Draw(t, "units")) / 100
-			patience := time.Duration(rapid.IntRange(1, 10_000).Draw(t, "patience")) * time.Millisecond
-			n := b.claim("g", units, patience)
-			deadlines[n], served[n] = b.now.Add(patience), units
+			timeout := time.Duration(rapid.IntRange(1, 10_000).Draw(t, "patience")) * time.Millisecond
+			n := b.claim("g", units, timeout)
+			deadlines[n], served[n] = b.now.Add(timeout), units
 			sum := 0.0
 			for _, n := range b.order {
 				sum += served[n]
 			}
-			require.LessOrEqual(t, sum, b.granted+fill*latency.Seconds()*float64(b.asked+1)+0.001)
+			require.LessOrEqual(t, sum, b.granted+fill*latency.Seconds()*float64(b.requests+1)+0.001)
 		}
 		b.run(time.Minute)
-		require.Len(t, b.told, len(deadlines))
+		require.Len(t, b.results, len(deadlines))
 		require.True(t, slices.IsSorted(b.order), "%v", b.order)
-		for n, a := range b.told {
+		for n, a := range b.results {
 			require.LessOrEqual(t, a.at, deadlines[n])
 		}
 	})
 }
 
-// A client that needs less than the group gets waits for PD at the beginning only.
+// A client that uses less than the fill rate waits for PD only on its first claim.
 func TestTokensAreAcquiredEarly(t *testing.T) {
-	b := newBench(1000, 1000)
+	b := newHarness(1000, 1000)
 	for i := range 2000 {
 		n := b.claim("g", 1, time.Second)
 		if i > 0 {
-			require.Equal(t, answer{at: b.now}, b.told[n], "claim %d", i)
+			require.Equal(t, claimResult{at: b.now}, b.results[n], "claim %d", i)
 		}
 		b.run(5 * time.Millisecond)
 		b.spend(1, 1)
 	}
-	require.Less(t, b.asked, 50)
+	require.Less(t, b.requests, 50)
 }
 
-// A group of which more is demanded gives its fill rate away, and refuses at once what will not be in time.
+// An overloaded group grants claims at its fill rate, and immediately rejects a claim that would miss its deadline.
 func TestThrottling(t *testing.T) {
-	b := newBench(10, 10)
+	b := newHarness(10, 10)
 	b.claim("g", 10, time.Minute)
 	b.run(time.Second)
 	for range 100 {
@@ -214,78 +214,78 @@ func TestThrottling(t *testing.T) {
 	b.run(20 * time.Second)
 	require.InDelta(t, 20*10/5, len(b.order), 12)
 	late := b.claim("g", 1, time.Second)
-	b.run(2 * latency) // PD may be asked first
-	require.Equal(t, ports.CauseTimeout, b.told[late].cause)
+	b.run(2 * latency) // the group may query PD first
+	require.Equal(t, ports.CauseTimeout, b.results[late].cause)
 	b.run(time.Minute)
-	require.Len(t, b.told, int(b.claims))
+	require.Len(t, b.results, int(b.claims))
 }
 
-// What requests turn out to cost is paid by those that follow.
+// Consumption above the claimed amount delays later claims.
 func TestDebtsArePaid(t *testing.T) {
-	b := newBench(10, 10)
+	b := newHarness(10, 10)
 	b.claim("g", 1, time.Second)
 	b.run(time.Second)
 	b.spend(101, 1)
 	n := b.claim("g", 1, time.Second)
 	b.run(time.Second)
-	require.Equal(t, ports.CauseTimeout, b.told[n].cause)
+	require.Equal(t, ports.CauseTimeout, b.results[n].cause)
 	n = b.claim("g", 1, time.Minute)
 	b.run(time.Minute)
-	require.Equal(t, ports.CauseNone, b.told[n].cause)
-	require.Greater(t, b.told[n].at, ports.Instant(5*time.Second))
+	require.Equal(t, ports.CauseNone, b.results[n].cause)
+	require.Greater(t, b.results[n].at, ports.Instant(5*time.Second))
 }
 
 func TestGroupsWithoutQuota(t *testing.T) {
-	b := newBench(10, -1)
+	b := newHarness(10, -1)
 	require.True(t, limit.Limits(&b.env, "g"))
 	b.claim("g", 1e6, time.Second)
 	b.run(time.Second)
-	require.Equal(t, ports.CauseNone, b.told[1].cause)
+	require.Equal(t, ports.CauseNone, b.results[1].cause)
 	require.False(t, limit.Limits(&b.env, "g"))
 	require.True(t, limit.Limits(&b.env, "other"))
 	require.False(t, limit.Limits(&sm.Env{}, "g"), "without the table there are no limits")
 
-	b.BurstLimit = 10 // it gets a quota, which the next report finds out
+	b.BurstLimit = 10 // the group gets a quota, which the next grant reveals
 	b.spend(1, 0)
 	b.run(2 * limit.Period)
 	require.True(t, limit.Limits(&b.env, "g"))
 	n := b.claim("g", 1e6, time.Second)
 	b.run(time.Second)
-	require.Equal(t, ports.CauseTimeout, b.told[n].cause)
+	require.Equal(t, ports.CauseTimeout, b.results[n].cause)
 }
 
 func TestUnknownGroups(t *testing.T) {
-	b := newBench(10, 10)
+	b := newHarness(10, 10)
 	n := b.claim("missing", 1, time.Second)
 	b.run(time.Second)
-	require.Equal(t, ports.CauseNotFound, b.told[n].cause)
-	asked := b.asked
+	require.Equal(t, ports.CauseNotFound, b.results[n].cause)
+	asked := b.requests
 	n = b.claim("missing", 1, time.Second)
-	require.Equal(t, answer{ports.CauseNotFound, b.now}, b.told[n])
-	require.Equal(t, asked, b.asked, "PD is not asked for each claim")
+	require.Equal(t, claimResult{ports.CauseNotFound, b.now}, b.results[n])
+	require.Equal(t, asked, b.requests, "PD is not asked for each claim")
 
 	b.missing = true
 	n = b.claim("g", 1, time.Second)
 	b.run(limit.Period)
-	require.Equal(t, ports.CauseNotFound, b.told[n].cause)
+	require.Equal(t, ports.CauseNotFound, b.results[n].cause)
 	b.missing = false
 	n = b.claim("g", 1, time.Second)
 	b.run(time.Second)
-	require.Equal(t, ports.CauseNone, b.told[n].cause, "it was created")
+	require.Equal(t, ports.CauseNone, b.results[n].cause, "it was created")
 
-	b.missing = true // deleted while it is in use: there is no quota then
+	b.missing = true // a group that is deleted while in use becomes unlimited
 	b.spend(1, 1)
 	b.run(2 * limit.Period)
 	n = b.claim("g", 1e6, time.Second)
-	require.Equal(t, answer{at: b.now}, b.told[n])
+	require.Equal(t, claimResult{at: b.now}, b.results[n])
 }
 
-// While PD is silent, tokens come at the last known rate, and what is used is reported afterwards.
-func TestSilentPD(t *testing.T) {
-	b := newBench(10, 10)
+// While PD is unresponsive, tokens arrive at the last known rate. The consumption is reported once PD is back.
+func TestTokensArriveWhilePDIsUnresponsive(t *testing.T) {
+	b := newHarness(10, 10)
 	b.claim("g", 1, time.Second)
 	b.run(time.Second)
-	b.silent = true
+	b.unresponsive = true
 	b.run(time.Minute)
 	for range 1000 {
 		b.claim("g", 1, time.Hour)
@@ -295,27 +295,27 @@ func TestSilentPD(t *testing.T) {
 	require.InDelta(t, 600, len(b.order)-served, 60)
 	b.spend(7, 7)
 	b.run(time.Minute)
-	b.silent = false
+	b.unresponsive = false
 	b.run(2 * limit.Period)
 	require.Equal(t, ports.Consumption{ReadUnits: 7, Reads: 1}, b.used)
 
-	b = newBench(10, 10)
-	b.silent = true
+	b = newHarness(10, 10)
+	b.unresponsive = true
 	n := b.claim("g", 100, time.Minute)
 	b.run(10 * time.Second)
-	require.Equal(t, ports.CauseNone, b.told[n].cause, "a group of which nothing is known limits nothing")
+	require.Equal(t, ports.CauseNone, b.results[n].cause, "a group of which nothing is known limits nothing")
 
-	b = newBench(10, 10)
-	b.old = true
+	b = newHarness(10, 10)
+	b.unsupported = true
 	n = b.claim("g", 100, time.Minute)
 	b.run(time.Second)
-	require.Equal(t, ports.CauseNone, b.told[n].cause, "a PD without resource groups limits nothing")
+	require.Equal(t, ports.CauseNone, b.results[n].cause, "a PD without resource groups limits nothing")
 	require.False(t, limit.Limits(&b.env, "g"))
 }
 
-// Little use is reported, too, and a group that is not used any more is forgotten.
+// Even small consumption is reported, and an unused group is eventually dropped.
 func TestConsumptionIsReported(t *testing.T) {
-	b := newBench(1000, -1)
+	b := newHarness(1000, -1)
 	for range 3 {
 		b.spend(0.5, 0)
 		b.run(limit.Period + 2*time.Second)
@@ -328,7 +328,7 @@ func TestConsumptionIsReported(t *testing.T) {
 }
 
 func TestGroupsContract(t *testing.T) {
-	b := newBench(10, 10)
+	b := newHarness(10, 10)
 	b.claim("g", 1, time.Minute)
 	b.run(time.Second)
 	b.spend(50, 1)
@@ -374,48 +374,48 @@ func TestCost(t *testing.T) {
 	require.Zero(t, limit.SizeOf(&ports.GetRequest{Key: key}))
 }
 
-// The claims of an operation that has ended take no tokens, and delay no others.
+// The claims of a finished operation take no tokens and delay no other claims.
 func TestClaimsOfEndedOperationsAreDropped(t *testing.T) {
-	b := newBench(10, 10)
+	b := newHarness(10, 10)
 	gone, next := b.claim("g", 200, time.Minute), b.claim("g", 1, time.Minute)
 	b.run(time.Second)
-	require.Empty(t, b.told)
+	require.Empty(t, b.results)
 	b.learn(&sm.Departure{Op: gone})
-	require.Equal(t, answer{at: b.now}, b.told[next])
+	require.Equal(t, claimResult{at: b.now}, b.results[next])
 	b.run(time.Minute)
-	require.NotContains(t, b.told, gone)
+	require.NotContains(t, b.results, gone)
 }
 
-// Tokens that were claimed for a request that is not sent go to the next claim.
+// Tokens claimed for a request that is never sent go to the next claim.
 func TestUnusedTokensAreReturned(t *testing.T) {
-	b := newBench(10, 10)
+	b := newHarness(10, 10)
 	b.claim("g", 100, time.Minute)
 	next := b.claim("g", 100, time.Minute)
 	b.run(15 * time.Second)
 	require.Len(t, b.order, 1)
 	b.learn(&limit.Spent{Group: "g", Paid: 100})
-	require.Equal(t, answer{at: b.now}, b.told[next])
+	require.Equal(t, claimResult{at: b.now}, b.results[next])
 }
 
-// A client that is short of tokens asks twice in a period, and an idle one not at all.
+// A client that is short of tokens sends two token requests per Period, and an idle client sends none.
 func TestRequestsToPDAreFew(t *testing.T) {
-	b := newBench(10, 10)
+	b := newHarness(10, 10)
 	for range 120 {
 		b.claim("g", 5, time.Hour)
 	}
 	b.run(10 * time.Second)
-	before := b.asked
+	before := b.requests
 	b.run(40 * time.Second)
-	require.LessOrEqual(t, b.asked-before, 2*int(40*time.Second/limit.Period))
+	require.LessOrEqual(t, b.requests-before, 2*int(40*time.Second/limit.Period))
 	b.run(time.Minute)
-	before = b.asked
+	before = b.requests
 	b.run(time.Hour)
-	require.Equal(t, before, b.asked)
+	require.Equal(t, before, b.requests)
 }
 
-// Requests tell their store the group's priority, and in sum what it has used on the other stores.
+// Requests carry the group's priority, and their penalties add up to the group's consumption on the other stores.
 func TestStoresAreToldPriorityAndPenalty(t *testing.T) {
-	b := newBench(10, -1)
+	b := newHarness(10, -1)
 	b.Priority = 16
 	var told [3]ports.Penalty
 	request := func(store ports.StoreID, used ports.Consumption) {
@@ -444,8 +444,8 @@ func TestStoresAreToldPriorityAndPenalty(t *testing.T) {
 	require.EqualValues(t, 16, priority)
 }
 
-// release runs a [limit.Release] until it waits, and returns its question to the table.
-func (b *bench) release(r *limit.Release) (ask *ports.Ask, timer ports.Event) {
+// release starts a [limit.Release], and returns its request to limit.Groups and its timer event.
+func (b *harness) release(r *limit.Release) (ask *ports.Ask, timer ports.Event) {
 	var out sm.Effects
 	r.Step(&b.env, &ports.Event{Kind: ports.EventStart, Now: b.now}, &out)
 	for _, e := range out.List {
@@ -458,8 +458,8 @@ func (b *bench) release(r *limit.Release) (ask *ports.Ask, timer ports.Event) {
 	return ask, timer
 }
 
-func TestRelease(t *testing.T) {
-	b := newBench(10, 10)
+func TestReleaseGivesUpSharesAndReportsUsage(t *testing.T) {
+	b := newHarness(10, 10)
 	var unused, r limit.Release
 	ask, _ := b.release(&unused)
 	require.Nil(t, ask)
@@ -472,9 +472,9 @@ func TestRelease(t *testing.T) {
 	require.True(t, b.table.Answers(ask))
 	smtest.Contract(t, &r)
 	b.step(ports.Event{Kind: ports.EventAsk, Ask: ask})
-	require.NotContains(t, b.told, uint64(0))
+	require.NotContains(t, b.results, uint64(0))
 	b.run(time.Second)
-	require.Contains(t, b.told, uint64(0))
+	require.Contains(t, b.results, uint64(0))
 	require.Zero(t, b.wanted)
 	require.Equal(t, ports.Consumption{ReadUnits: 1, Reads: 1}, b.used)
 

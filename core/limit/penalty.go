@@ -8,29 +8,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// penalties tell each store what a group has used on the others. PD's own client puts all of that into the next request
-// to a store. Here requests read an immutable view, so each takes a part: what is owed at a sweep is divided by the
-// requests of the last second, and requests take such parts until it is paid.
+// penalties tracks a group's consumption on other stores, which requests report to each store. PD's own client puts the
+// whole amount into the next request to a store. Here requests read an immutable view, so each carries a part: every
+// sweep divides the unreported amount by the last second's request count, and requests carry that part until the amount
+// is reported.
 type penalties struct {
-	// total is what the group has used on all stores.
+	// total is the group's consumption on all stores.
 	total  ports.Penalty
 	stores []storePenalty
 }
 
-// storePenalty belongs to a store that the group has used lately.
+// storePenalty is the penalty state of a store that the group has used recently.
 type storePenalty struct {
 	store ports.StoreID
-	// known is the part of the total that the store has done itself, or was told. each is what a request tells it.
-	known, each ports.Penalty
-	// requests have gone to the store since the last sweep; last is when it was last used.
+	// known is the part of the total that the store served itself or has been sent as a penalty. perRequest is the penalty
+	// that each request carries.
+	known, perRequest ports.Penalty
+	// requests counts the requests to the store since the last sweep. lastUsed is when the group last used the store.
 	requests int64
-	last     ports.Instant
+	lastUsed ports.Instant
 }
 
-// penaltyTime is how long a store that gets no requests is told of the others afterwards.
+// penaltyTime is how long a store keeps accumulating a penalty after its last request.
 const penaltyTime = time.Minute
 
-// spend counts what was used, and reports whether the penalty of requests has changed.
+// spend records consumption, and reports whether the store's per-request penalty has changed.
 func (p *penalties) spend(now ports.Instant, s *Spent) bool {
 	if s.Store == 0 {
 		return false
@@ -44,31 +46,31 @@ func (p *penalties) spend(now ports.Instant, s *Spent) bool {
 	p.total.WriteBytes += written
 	own.known.CPU += s.Used.CPU + s.Penalty.CPU
 	own.known.WriteBytes += written + s.Penalty.WriteBytes
-	own.requests, own.last = own.requests+int64(s.Used.Reads+s.Used.Writes), now
-	before := own.each
+	own.requests, own.lastUsed = own.requests+int64(s.Used.Reads+s.Used.Writes), now
+	before := own.perRequest
 	if own.known.CPU >= p.total.CPU {
-		own.each.CPU = 0
+		own.perRequest.CPU = 0
 	}
 	if own.known.WriteBytes >= p.total.WriteBytes {
-		own.each.WriteBytes = 0
+		own.perRequest.WriteBytes = 0
 	}
-	return own.each != before
+	return own.perRequest != before
 }
 
-// divide is called every second. It reports whether the penalty of requests has changed.
+// divide recomputes the per-request penalties, and reports whether any has changed. It is called every second.
 func (p *penalties) divide(now ports.Instant) bool {
 	n := len(p.stores)
-	p.stores = slices.DeleteFunc(p.stores, func(s storePenalty) bool { return now >= s.last.Add(penaltyTime) })
+	p.stores = slices.DeleteFunc(p.stores, func(s storePenalty) bool { return now >= s.lastUsed.Add(penaltyTime) })
 	changed := len(p.stores) < n
 	for i := range p.stores {
 		s := &p.stores[i]
 		parts := max(s.requests, 1)
-		each := ports.Penalty{
+		perRequest := ports.Penalty{
 			CPU:        max(p.total.CPU-s.known.CPU, 0) / time.Duration(parts),
 			WriteBytes: max(p.total.WriteBytes-s.known.WriteBytes, 0) / parts,
 		}
-		changed = changed || each != s.each
-		s.each, s.requests = each, 0
+		changed = changed || perRequest != s.perRequest
+		s.perRequest, s.requests = perRequest, 0
 	}
 	return changed
 }
@@ -80,8 +82,8 @@ func (p *penalties) fingerprint(h *sm.Hash) {
 		s := &p.stores[i]
 		h.Uint(uint64(s.store))
 		h.Penalty(s.known)
-		h.Penalty(s.each)
+		h.Penalty(s.perRequest)
 		h.Uint(uint64(s.requests))
-		h.Instant(s.last)
+		h.Instant(s.lastUsed)
 	}
 }

@@ -7,24 +7,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// release is the question of a [Release].
+// release is the request that a [Release] sends to [Groups].
 type release struct{}
 
-// ReleaseTime is how long a [Release] waits for PD at most.
+// ReleaseTime is the maximum time that a [Release] waits for PD.
 const ReleaseTime = 2 * time.Second
 
-// Release is the root machine with which a client that is being closed gives up its shares of all resource groups, and
-// reports their last use. Otherwise PD would keep the shares for ten minutes. The zero value is ready. Not safe for
+// Release is the root machine that gives up a closing client's shares of all resource groups, and reports their final
+// consumption. Otherwise PD would keep the shares for ten minutes. The zero value is ready to use. Not safe for
 // concurrent use.
 //
 //	idle ──Start──▶ waiting ──Tell, Timer, Cancel──▶ finished
 //	  └──Start, no group was used──────────────────────▲
 type Release struct {
-	// Deadline is that of the caller, 0 if it has none. The machine leaves it half of the time until then.
+	// Deadline is the caller's deadline, or 0 for none. The machine uses at most half of the remaining time.
 	Deadline ports.Instant
 
 	state releaseState
-	// gen is the generation of both the question and the timer.
+	// gen is the generation of both the release request and the timer.
 	gen uint32
 }
 
