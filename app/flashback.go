@@ -88,7 +88,8 @@ func (a *Admin) Flashback(
 		return report, misuse(op, "timestamp", precedesTiKVText)
 	}
 	f.job = FlashbackJob{
-		Range: cloneRange(r), To: to, StartTS: start, Rest: report.Rest, Keyspace: a.client.space(), Cluster: a.ClusterID(),
+		Range: cloneRange(r), To: to, StartTS: start, Rest: report.Rest, Keyspace: a.client.keyspaceName(),
+		Cluster: a.ClusterID(),
 	}
 	// Set the barrier before saving: a saved job without a barrier counts as finished.
 	f.barrier = barrierOf(&f.job)

@@ -207,7 +207,7 @@ func (t *Txn) runCommit(
 		return mode, nil
 	}
 	e := failed(ctx, op, outcome, runErr, &o.Failure)
-	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.space()
+	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.keyspaceName()
 	return 0, e
 }
 
@@ -291,7 +291,7 @@ func (t *Txn) commitPessimistic(
 	if f := t.locks.lost.Load(); f != nil {
 		return 0, t.abortBeforeCommit(t.lockError(ctx, op, nil, f), o)
 	}
-	if err := c.enterLockCall(op); err != nil {
+	if err := c.enterDriver(op); err != nil {
 		return 0, t.abortBeforeCommit(err, o)
 	}
 	defer c.driver.Leave()

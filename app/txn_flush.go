@@ -273,7 +273,7 @@ func (p *flusher) commit(ctx context.Context, op string, o *txn.Outcome) (Commit
 	deadline := c.deadline(ctx) // a pipelined transaction may outlast the deadline of Update
 	var mode CommitMode
 	var flushed *txn.Flushed
-	err := c.enterLockCall(op)
+	err := c.enterDriver(op)
 	if err == nil {
 		defer c.driver.Leave()
 		flushed, err = p.finalFlush(ctx, op, o)

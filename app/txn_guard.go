@@ -9,8 +9,8 @@ import (
 // needs exclusive access. The guard never blocks: it rejects a conflicting call, which is a bug in the application.
 //
 //	open, n reads ──write, when n = 0──▶ busy ──▶ open, 0 reads
-//	      │                               └──commit──▶ ended
-//	      └──────────────rollback────────────────────▶ ended     running reads continue
+//	      │                               └──commit──▶ finished
+//	      └──────────────rollback────────────────────▶ finished     running reads continue
 //
 // The state is one word: the number of running reads in the low 32 bits, then two flags, then the outcome.
 type useGuard struct{ state atomic.Uint64 }

@@ -289,7 +289,7 @@ func (t *Txn) lockPessimistic(ctx context.Context, op string, keys [][]byte, s *
 			return Locked{}, err
 		}
 	}
-	if err := c.enterLockCall(op); err != nil {
+	if err := c.enterDriver(op); err != nil {
 		return Locked{}, err
 	}
 	defer c.driver.Leave()

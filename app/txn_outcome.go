@@ -236,11 +236,11 @@ const (
 
 // newTxnID returns the ID of a transaction in the client's keyspace.
 func (c *Client) newTxnID(startTS ports.Timestamp, primary []byte) TxnID {
-	return TxnID{StartTS: startTS, Primary: bytes.Clone(primary), Keyspace: c.space()}
+	return TxnID{StartTS: startTS, Primary: bytes.Clone(primary), Keyspace: c.keyspaceName()}
 }
 
-// space returns the name of the client's keyspace, or "" if it has none.
-func (c *Client) space() string {
+// keyspaceName returns the name of the client's keyspace, or "" if it has none.
+func (c *Client) keyspaceName() string {
 	if c.keyspace == nil {
 		return ""
 	}
@@ -249,7 +249,7 @@ func (c *Client) space() string {
 
 // checkSameKeyspace rejects an argument that belongs to a keyspace other than the client's.
 func (c *Client) checkSameKeyspace(op, argument, keyspace string) error {
-	if keyspace == c.space() {
+	if keyspace == c.keyspaceName() {
 		return nil
 	}
 	if keyspace == "" {

@@ -51,9 +51,9 @@ func (r *txnRegistry) any() *Txn {
 	return nil
 }
 
-// enterLockCall registers a call that takes or uses locks; after success the caller must call driver.Leave. Close waits
+// enterDriver registers a call that takes or uses locks; after success the caller must call driver.Leave. Close waits
 // for registered calls, and therefore finds every lock that they take.
-func (c *Client) enterLockCall(op string) error {
+func (c *Client) enterDriver(op string) error {
 	if c.driver.Enter() != nil {
 		return refused(op, ErrClosed, "", "")
 	}
