@@ -8,32 +8,30 @@ import (
 // ErrMalformed reports a key that was not written by [AppendMemcomparable].
 var ErrMalformed = errors.New("malformed memcomparable key")
 
-// Mode says how user keys are kept.
+// Mode is the kind of user keys, which determines how they are stored.
 type Mode uint8
 
-// The modes. Without keyspaces one cluster keeps both kinds side by side, but a client
-// serves one of them.
+// The modes. Without keyspaces a cluster can hold both kinds of keys, but a client uses only one.
 const (
-	// Txn: TiKV is given plain keys and keeps regions in memcomparable form.
+	// Txn: requests carry plain keys, and region boundaries are memcomparable-encoded.
 	Txn Mode = iota
-	// Raw: keys and region bounds are plain; those in a [Keyspace] are as in Txn.
+	// Raw: keys and region boundaries are plain. In a [Keyspace], boundaries are encoded as in Txn.
 	Raw
 )
 
-// Codec translates between user keys and PD's key space, where regions live, and puts
-// the keys of requests into a keyspace. The zero Codec serves transactions.
+// Codec translates between user keys and PD's key space, in which region boundaries are expressed. It also adds the
+// keyspace prefix to requests and removes it from replies. The zero Codec is for transactional keys.
 type Codec struct {
 	Mode Mode
-	// Longest is a length in bytes that no stored transactional key exceeds, with its
-	// prefix; 0 means [DefaultLongest].
+	// Longest is the maximum length in bytes of a stored transactional key, including its prefix. 0 means
+	// [DefaultLongest].
 	Longest int
-	// Keyspace has the user keys; nil if they are those of API v1.
+	// Keyspace is the keyspace of the user keys, or nil for API v1.
 	Keyspace *Keyspace
 }
 
-// DefaultLongest is the length in bytes of the longest transactional key that TiKV
-// takes unless its limit (storage.max-key-size, 8 KiB) was raised: the limit is on the
-// encoded form.
+// DefaultLongest is the maximum length in bytes of a transactional key under TiKV's default limit
+// (storage.max-key-size, 8 KiB), which applies to the encoded form.
 const DefaultLongest = 7279
 
 // RegionKey appends the key in PD's key space.
@@ -50,30 +48,30 @@ func (c Codec) RegionKey(dst, user []byte) []byte {
 	return dst
 }
 
-// RegionBound appends the end of a range in PD's key space. An open end stays open, or
-// is that of the keyspace.
+// RegionBound appends the end of a range in PD's key space. An unbounded end stays empty, or becomes the end of the
+// keyspace.
 func (c Codec) RegionBound(dst, user []byte) []byte {
 	switch {
 	case len(user) > 0:
 		return c.RegionKey(dst, user)
 	case c.Keyspace != nil:
-		return AppendMemcomparable(dst, c.behind())
+		return AppendMemcomparable(dst, c.keyspaceEnd())
 	}
 	return dst
 }
 
-// UserBound appends the smallest user key that is not below a region's bound; an
-// open bound stays empty. TiKV takes any bytes for a bound (pd-ctl, a restored backup,
-// raw keys beside transactional ones), and every bound has such a key. No key is
-// empty, so that a bound below every key yields the smallest key, not an open bound.
-// Raw keys of a keyspace can be empty. A bound behind the keyspace is open.
+// UserBound appends the smallest user key that is not below a region boundary. An unbounded (empty) boundary stays
+// empty. A boundary can be any byte string (pd-ctl, a restored backup, raw keys next to transactional ones), and such a
+// user key always exists. Keys cannot be empty, so a boundary below every key yields the smallest key instead of an
+// empty bound. The exception is raw keys in a keyspace, which can be empty. A boundary past the keyspace yields an
+// empty bound.
 func (c Codec) UserBound(dst, bound []byte) []byte {
 	if len(bound) == 0 {
 		return dst
 	}
 	if c.Keyspace != nil {
 		start := len(dst)
-		return c.within(appendAtLeast(dst, bound), start)
+		return c.toUserKey(appendAtLeast(dst, bound), start)
 	}
 	switch c.Mode {
 	case Txn:
@@ -89,18 +87,17 @@ func (c Codec) UserBound(dst, bound []byte) []byte {
 	return dst
 }
 
-// UserEnd appends an end for a range of user keys that holds exactly the stored keys
-// below a region's bound. An open bound stays empty.
+// UserEnd appends the end key of a user key range that contains exactly the stored keys below a region boundary. An
+// unbounded (empty) boundary stays empty.
 //
-// TiKV refuses scans that reach beyond their region (src/storage/txn/store.rs:
-// verify_range). Where the bound is a whole key, that is the end; else it is as long as
-// no stored key is, and does not exceed the bound in PD's key space. One case is left: an
-// end with a zero as its last byte exceeds a bound that is no whole key, since the key
-// without that zero is the greatest below the bound, and none is in between.
+// TiKV rejects a scan that extends past its region (src/storage/txn/store.rs: verify_range). If the boundary is a
+// complete encoded key, the result is that key. Otherwise the result is longer than any stored key and does not exceed
+// the boundary in PD's key space. There is one exception: a result that ends in a zero byte exceeds such a boundary.
+// The key without that zero is the greatest key below the boundary, and no key lies between the two.
 func (c Codec) UserEnd(dst, bound []byte) []byte {
 	start := len(dst)
 	if c.Keyspace != nil && len(bound) > 0 {
-		return c.within(c.endAtMost(appendAtLeast(dst, bound), bound, start), start)
+		return c.toUserKey(c.endAtMost(appendAtLeast(dst, bound), bound, start), start)
 	}
 	dst = c.UserBound(dst, bound)
 	if c.Mode != Txn {
@@ -109,11 +106,11 @@ func (c Codec) UserEnd(dst, bound []byte) []byte {
 	return c.endAtMost(dst, bound, start)
 }
 
-// endAtMost lowers the end that begins at start in dst, so that it does not exceed a bound if it can.
+// endAtMost lowers the end key dst[start:] so that its encoding does not exceed bound, if that is possible.
 func (c Codec) endAtMost(dst, bound []byte, start int) []byte {
 	end := dst[start:]
 	last := len(end) - 1
-	if len(end) == 0 || encodes(bound, end) || end[last] == 0 {
+	if len(end) == 0 || isEncodingOf(bound, end) || end[last] == 0 {
 		return dst
 	}
 	end[last]--

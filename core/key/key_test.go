@@ -9,10 +9,9 @@ import (
 	"pgregory.net/rapid"
 )
 
-// dumbEncode is the definition of the encoding, written with a big hammer: pad
-// with zeros to a whole number of groups, always at least one byte, and note
-// behind each group how much of it is padding.
-func dumbEncode(key []byte) []byte {
+// referenceEncode is the reference implementation of the encoding. It pads the key with at least one zero to a whole
+// number of groups, and follows each group with a marker for its amount of padding.
+func referenceEncode(key []byte) []byte {
 	padded := slices.Clone(key)
 	pad := 0
 	for len(padded)%8 != 0 || pad == 0 {
@@ -34,7 +33,7 @@ func dumbEncode(key []byte) []byte {
 	return out
 }
 
-// keys draws keys in which zeros, 0xFF and group borders are common.
+// keys generates keys in which 0x00, 0xFF and group boundaries are common.
 func keys() *rapid.Generator[[]byte] {
 	letter := rapid.SampledFrom([]byte{0, 0, 1, 0xFE, 0xFF, 'a'})
 	return rapid.SliceOfN(letter, 0, 20)
@@ -53,26 +52,26 @@ func TestMemcomparableKnown(t *testing.T) {
 	}
 }
 
-func TestMemcomparableAgainstDumb(t *testing.T) {
+func TestMemcomparableMatchesReference(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		a, b := keys().Draw(t, "a"), keys().Draw(t, "b")
 		encA, encB := AppendMemcomparable(nil, a), AppendMemcomparable([]byte("prefix"), b)
-		require.Equal(t, dumbEncode(a), encA)
+		require.Equal(t, referenceEncode(a), encA)
 		require.Equal(t, "prefix", string(encB[:6]))
 		encB = encB[6:]
 		require.Equal(t, bytes.Compare(a, b), bytes.Compare(encA, encB), "order of encodings")
-		// The order survives whatever follows the key.
+		// The order is preserved regardless of the bytes that follow the key.
 		if c := bytes.Compare(a, b); c != 0 {
 			tail := rapid.SliceOfN(rapid.Byte(), 0, 4)
 			require.Equal(t, c, bytes.Compare(append(encA, tail.Draw(t, "x")...), append(encB, tail.Draw(t, "y")...)))
 		}
-		dec, err := AppendDecoded([]byte("prefix"), dumbEncode(a))
+		dec, err := AppendDecoded([]byte("prefix"), referenceEncode(a))
 		require.NoError(t, err)
 		require.Equal(t, "prefix"+string(a), string(dec))
 	})
 }
 
-func TestDecodeRefuses(t *testing.T) {
+func TestDecodeRejectsMalformedKeys(t *testing.T) {
 	good := "\x01\x00\x00\x00\x00\x00\x00\x00\xf8"
 	for name, enc := range map[string]string{
 		"empty":                 "",
@@ -90,11 +89,11 @@ func TestDecodeRefuses(t *testing.T) {
 
 func TestRegionKey(t *testing.T) {
 	txn, raw := Codec{Mode: Txn}, Codec{Mode: Raw}
-	require.Equal(t, dumbEncode([]byte("a")), txn.RegionKey(nil, []byte("a")))
+	require.Equal(t, referenceEncode([]byte("a")), txn.RegionKey(nil, []byte("a")))
 	require.Equal(t, "a", string(raw.RegionKey(nil, []byte("a"))))
 	require.Empty(t, txn.RegionBound(nil, nil))
 	require.Empty(t, raw.RegionBound(nil, nil))
-	require.Equal(t, dumbEncode([]byte("b")), txn.RegionBound(nil, []byte("b")))
+	require.Equal(t, referenceEncode([]byte("b")), txn.RegionBound(nil, []byte("b")))
 	require.Equal(t, "b", string(raw.RegionBound(nil, []byte("b"))))
 	require.Equal(t, "p", string(Codec{Mode: 7}.RegionKey([]byte("p"), []byte("k"))))
 	require.Equal(t, "p", string(Codec{Mode: 7}.UserBound([]byte("p"), []byte("k"))))
@@ -103,12 +102,12 @@ func TestRegionKey(t *testing.T) {
 func TestUserBoundOfWholeKeys(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		k := keys().Draw(t, "key")
-		got := Codec{Mode: Txn}.UserBound([]byte("p"), dumbEncode(k))
+		got := Codec{Mode: Txn}.UserBound([]byte("p"), referenceEncode(k))
 		if len(k) == 0 {
 			k = []byte{0}
 		}
 		require.Equal(t, "p"+string(k), string(got))
-		require.Equal(t, string(k), string(Codec{Mode: Txn}.UserEnd(nil, dumbEncode(k))))
+		require.Equal(t, string(k), string(Codec{Mode: Txn}.UserEnd(nil, referenceEncode(k))))
 		require.Equal(t, k, Codec{Mode: Raw}.UserBound(nil, k))
 		require.Equal(t, k, Codec{Mode: Raw}.UserEnd(nil, k))
 	})
@@ -121,12 +120,11 @@ func TestUserBoundOpen(t *testing.T) {
 	}
 }
 
-// A bound inside an encoded key separates user keys all the same: exactly those
-// below the returned key are encoded below the bound. An end for the keys below the
-// bound does not exceed it.
+// A boundary that is not a complete encoded key still separates user keys: exactly the keys below UserBound are encoded
+// below the boundary. UserEnd separates the same keys and does not exceed the boundary.
 func TestUserBoundSeparates(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		bound := dumbEncode(keys().Draw(t, "bound"))
+		bound := referenceEncode(keys().Draw(t, "bound"))
 		bound = bound[:rapid.IntRange(1, len(bound)).Draw(t, "cut")]
 		if rapid.Bool().Draw(t, "tail") {
 			bound = append(bound, rapid.SliceOfN(rapid.SampledFrom([]byte{0, 1, 0xF8, 0xFF}), 1, 12).Draw(t, "more")...)
@@ -136,7 +134,7 @@ func TestUserBoundSeparates(t *testing.T) {
 		require.NotEmpty(t, user, "a closed bound became open")
 		check := func(k []byte) {
 			if len(k) > 0 {
-				require.Equal(t, bytes.Compare(dumbEncode(k), bound) < 0, bytes.Compare(k, user) < 0, "key %q", k)
+				require.Equal(t, bytes.Compare(referenceEncode(k), bound) < 0, bytes.Compare(k, user) < 0, "key %q", k)
 				if len(k) <= 20 {
 					require.Equal(t, bytes.Compare(k, end) < 0, bytes.Compare(k, user) < 0, "key %q, end %q", k, end)
 				}
@@ -145,11 +143,11 @@ func TestUserBoundSeparates(t *testing.T) {
 		check(user)
 		check(append(slices.Clone(user), 0))
 		check(user[:len(user)-1])
-		if bytes.Compare(dumbEncode(end), bound) > 0 {
-			// The key without the zero is the only one below the bound that can be named.
+		if bytes.Compare(referenceEncode(end), bound) > 0 {
+			// This is allowed only if end has a trailing zero, so that no smaller end key includes the key without it.
 			require.Equal(t, user, end)
 			require.Zero(t, end[len(end)-1], "TiKV refuses %q", end)
-			require.True(t, len(end) == 1 || bytes.Compare(dumbEncode(end[:len(end)-1]), bound) < 0)
+			require.True(t, len(end) == 1 || bytes.Compare(referenceEncode(end[:len(end)-1]), bound) < 0)
 		}
 		for range 10 {
 			check(keys().Draw(t, "key"))
@@ -188,8 +186,8 @@ func TestNextAndPrefixEnd(t *testing.T) {
 	})
 }
 
-// FuzzMemcomparable takes its input for a key, which must come back, and for the
-// encoding of one, which must be refused or be the only one of its key.
+// FuzzMemcomparable treats its input as a key, which must round-trip. It also treats the input as an encoding, which
+// must be rejected or be the unique encoding of its key.
 func FuzzMemcomparable(f *testing.F) {
 	f.Add([]byte{})
 	f.Add([]byte("12345678"))

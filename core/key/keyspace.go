@@ -6,11 +6,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Keyspace is a share of the key space that one application has to itself. Its keys are kept behind a prefix: a letter
-// for their kind and the keyspace's number in 24 bits (TiKV: components/api_version/src/api_v2.rs). Immutable.
+// Keyspace is the part of the key space that is reserved for one application. Its keys are stored with a prefix: a mode
+// byte and the 24-bit keyspace ID (TiKV: components/api_version/src/api_v2.rs). A Keyspace is immutable.
 type Keyspace struct {
 	ID ports.KeyspaceID
-	// OwnGC and Name are those of [ports.Keyspace].
+	// OwnGC and Name are documented in [ports.Keyspace].
 	OwnGC bool
 	Name  string
 }
@@ -18,19 +18,19 @@ type Keyspace struct {
 // PrefixLen is the length of the prefix of keys in a keyspace.
 const PrefixLen = 4
 
-// LastKeyspace is the greatest keyspace.
+// LastKeyspace is the maximum keyspace ID.
 const LastKeyspace ports.KeyspaceID = 0xFFFFFF
 
-// letters are the first bytes of keys by mode.
-var letters = [...]byte{Txn: 'x', Raw: 'r'}
+// modeBytes holds the first prefix byte for each mode.
+var modeBytes = [...]byte{Txn: 'x', Raw: 'r'}
 
-// prefix returns what the keys of the keyspace begin with.
+// prefix returns the keyspace's key prefix.
 func (c Codec) prefix() [PrefixLen]byte {
 	id := c.Keyspace.ID
-	return [PrefixLen]byte{letters[c.Mode], byte(id >> 16), byte(id >> 8), byte(id)}
+	return [PrefixLen]byte{modeBytes[c.Mode], byte(id >> 16), byte(id >> 8), byte(id)}
 }
 
-// Prefix returns what precedes the keys of users in the stores; nil without a keyspace.
+// Prefix returns the prefix of stored keys, or nil without a keyspace.
 func (c Codec) Prefix() []byte {
 	if c.Keyspace == nil {
 		return nil
@@ -39,31 +39,31 @@ func (c Codec) Prefix() []byte {
 	return p[:]
 }
 
-// Stored returns a range of user keys as the stores have it: one of a keyspace lies behind its prefix and has an end.
+// Stored converts a range of user keys to stored keys. In a keyspace, the result has the prefix and is never unbounded.
 func (c Codec) Stored(r ports.KeyRange) ports.KeyRange {
 	if c.Keyspace == nil {
 		return r
 	}
-	stored := ports.KeyRange{Start: append(c.Prefix(), r.Start...), End: c.behind()}
+	stored := ports.KeyRange{Start: append(c.Prefix(), r.Start...), End: c.keyspaceEnd()}
 	if len(r.End) > 0 {
 		stored.End = append(c.Prefix(), r.End...)
 	}
 	return stored
 }
 
-// behind returns the least key behind the keyspace. For the last one it is a single letter, which is the only end with
-// another letter than the start that TiKV accepts (api_v2.rs: parse_range_mode).
-func (c Codec) behind() []byte {
+// keyspaceEnd returns the smallest key after the keyspace. For the last keyspace this is the next mode byte alone, the
+// only end key with a different mode byte that TiKV accepts (api_v2.rs: parse_range_mode).
+func (c Codec) keyspaceEnd() []byte {
 	if c.Keyspace.ID == LastKeyspace {
-		return []byte{letters[c.Mode] + 1}
+		return []byte{modeBytes[c.Mode] + 1}
 	}
 	next := Codec{Mode: c.Mode, Keyspace: &Keyspace{ID: c.Keyspace.ID + 1}}.prefix()
 	return next[:]
 }
 
-// appendPrefixed appends the memcomparable form of a key behind a prefix.
+// appendPrefixed appends the memcomparable encoding of prefix followed by key.
 func appendPrefixed(dst []byte, prefix [PrefixLen]byte, key []byte) []byte {
-	const room = group - PrefixLen
+	const room = groupSize - PrefixLen
 	if len(key) < room {
 		dst = append(append(dst, prefix[:]...), key...)
 		for range room - len(key) {
@@ -75,9 +75,9 @@ func appendPrefixed(dst []byte, prefix [PrefixLen]byte, key []byte) []byte {
 	return AppendMemcomparable(append(dst, 0xFF), key[room:])
 }
 
-// within replaces the key that begins at start in dst by the user key of the keyspace. One below it becomes the
-// smallest key, one behind it an open bound.
-func (c Codec) within(dst []byte, start int) []byte {
+// toUserKey replaces the stored key dst[start:] with its user key. A key before the keyspace becomes the smallest key,
+// and a key after it becomes an empty bound.
+func (c Codec) toUserKey(dst []byte, start int) []byte {
 	key, prefix := dst[start:], c.prefix()
 	switch {
 	case bytes.HasPrefix(key, prefix[:]) && len(key) > PrefixLen:
@@ -88,7 +88,7 @@ func (c Codec) within(dst []byte, start int) []byte {
 	return dst[:start]
 }
 
-// strip takes the prefix off a key, and reports whether the key is in the keyspace.
+// strip removes the prefix from a key, and reports whether the key is in the keyspace.
 func (c Codec) strip(key *[]byte) bool {
 	prefix := c.prefix()
 	if !bytes.HasPrefix(*key, prefix[:]) {

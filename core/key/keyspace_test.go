@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// codecs draws the codec of a keyspace, and its prefix.
-func codecs(t *rapid.T) (Codec, []byte) {
+// drawCodec returns a random keyspace codec and its prefix.
+func drawCodec(t *rapid.T) (Codec, []byte) {
 	id := rapid.SampledFrom([]ports.KeyspaceID{0, 1, 0xFF, 0x100, 0xFFFF, 0xFFFFFE, LastKeyspace}).Draw(t, "id")
 	mode := rapid.SampledFrom([]Mode{Txn, Raw}).Draw(t, "mode")
 	letter := map[Mode]byte{Txn: 'x', Raw: 'r'}[mode]
@@ -21,15 +21,15 @@ func codecs(t *rapid.T) (Codec, []byte) {
 	return c, []byte{letter, byte(id >> 16), byte(id >> 8), byte(id)}
 }
 
-// TestKeyspaceRegions: in PD's key space a user key lies where its prefixed form does, before the end of the keyspace
-// and behind all keys of the one before.
-func TestKeyspaceRegions(t *testing.T) {
+// In PD's key space, a user key is its encoded prefixed form. It lies before the end of its keyspace, which is the
+// start of the next keyspace.
+func TestKeyspaceKeysMapIntoTheirRange(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c, prefix := codecs(t)
+		c, prefix := drawCodec(t)
 		user := keys().Draw(t, "key")
 		full := append(slices.Clone(prefix), user...)
 		at := c.RegionKey([]byte("p"), user)[1:]
-		require.Equal(t, dumbEncode(full), at)
+		require.Equal(t, referenceEncode(full), at)
 		end := c.RegionBound([]byte("p"), nil)[1:]
 		require.Negative(t, bytes.Compare(at, end))
 		if len(user) > 0 {
@@ -50,11 +50,11 @@ func TestKeyspaceRegions(t *testing.T) {
 	})
 }
 
-// TestKeyspaceBounds: a bound inside the encoded form of a key separates the keys of a keyspace, too.
-func TestKeyspaceBounds(t *testing.T) {
+// A boundary that is not a complete encoded key also separates the keys of a keyspace.
+func TestTruncatedBoundSeparatesKeyspaceKeys(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		c, prefix := codecs(t)
-		bound := dumbEncode(append(slices.Clone(prefix), keys().Draw(t, "bound")...))
+		c, prefix := drawCodec(t)
+		bound := referenceEncode(append(slices.Clone(prefix), keys().Draw(t, "bound")...))
 		bound = bound[:rapid.IntRange(5, len(bound)).Draw(t, "cut")]
 		start, end := c.UserBound([]byte("p"), bound)[1:], c.UserEnd([]byte("p"), bound)[1:]
 		for range 10 {
@@ -69,28 +69,28 @@ func TestKeyspaceBounds(t *testing.T) {
 	})
 }
 
-// messages are all requests and replies.
-func messages() (requests []ports.Request, replies []ports.Reply) {
+// allMessages returns an empty request and reply of every command.
+func allMessages() (requests []ports.Request, replies []ports.Reply) {
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
 		requests, replies = append(requests, ports.NewRequest(v)), append(replies, ports.NewReply(v))
 	}
 	return requests, replies
 }
 
-// plain are the fields whose bytes are no keys of users: values, labels, and what is described in PD's key space.
-var plain = []string{
+// nonKeyFields are the fields that hold no user keys: values, tags, and keys in PD's key space.
+var nonKeyFields = []string{
 	"Value", "Values", "Data", "Previous", "ShortValue", "ResourceGroupTag", "ReplyHeader", "Regions",
 	"StoreSafeTSRequest.Range",
 }
 
-// visitBytes calls fn with every byte string that can be reached, and whether it is a key of a user. Lists get one
-// element, pointers something to point to.
+// visitBytes calls fn for every reachable byte slice, and tells it whether the slice is a user key. If grow is true, it
+// first gives empty slices one element and allocates nil pointers.
 func visitBytes(v reflect.Value, path string, isKey, grow bool, fn func(path string, v reflect.Value, isKey bool)) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
 			name := v.Type().Field(i).Name
-			key := isKey && !slices.Contains(plain, name) && !slices.Contains(plain, v.Type().Name()+"."+name)
+			key := isKey && !slices.Contains(nonKeyFields, name) && !slices.Contains(nonKeyFields, v.Type().Name()+"."+name)
 			visitBytes(v.Field(i), path+"."+name, key, grow, fn)
 		}
 	case reflect.Pointer:
@@ -115,10 +115,10 @@ func visitBytes(v reflect.Value, path string, isKey, grow bool, fn func(path str
 	}
 }
 
-// TestEveryKeyIsTranslated: all keys of all requests get the prefix of the keyspace, and those of all replies lose it,
-// once; and nothing else does.
+// Every key of every request gains the keyspace prefix exactly once, and every key of every reply loses it. No other
+// field changes.
 func TestEveryKeyIsTranslated(t *testing.T) {
-	requests, replies := messages()
+	requests, replies := allMessages()
 	asked := map[ports.Verb]bool{}
 	for _, mode := range []Mode{Txn, Raw} {
 		c := Codec{Mode: mode, Keyspace: &Keyspace{ID: 7}}
@@ -171,24 +171,24 @@ func TestOpenRangesEndWithTheKeyspace(t *testing.T) {
 		require.Equal(t, []string{string(prefix[:]), end}, []string{string(r.Start), string(r.End)})
 	}
 	c := Codec{Keyspace: &Keyspace{ID: 7}}
-	// No keys are all keys of a transaction, and a primary that is not named is none.
+	// An empty key list means all of a transaction's keys, and an empty primary means none. Both must stay empty.
 	require.Empty(t, c.Request(&ports.ResolveLockRequest{}, &m).(*ports.ResolveLockRequest).Keys)
 	require.Empty(t, c.Request(&ports.CommitRequest{}, &m).(*ports.CommitRequest).Primary)
-	require.Panics(t, func() { c.Request(unknown{}, &m) })
-	require.Panics(t, func() { c.Request(unknown{raw: true}, &m) })
+	require.Panics(t, func() { c.Request(unknownRequest{}, &m) })
+	require.Panics(t, func() { c.Request(unknownRequest{raw: true}, &m) })
 }
 
-type unknown struct{ raw bool }
+type unknownRequest struct{ raw bool }
 
-func (u unknown) Verb() ports.Verb {
+func (u unknownRequest) Verb() ports.Verb {
 	if u.raw {
 		return ports.VerbRawGet
 	}
 	return ports.VerbGet
 }
 
-// TestKeysOfOthers: a key outside the keyspace is never taken for one inside.
-func TestKeysOfOthers(t *testing.T) {
+// A key outside the keyspace is never mistaken for a key inside it.
+func TestKeysOutsideKeyspaceAreRejected(t *testing.T) {
 	c := Codec{Keyspace: &Keyspace{ID: 7}}
 	other := []byte("x\x00\x00\x08k")
 	for _, reply := range []ports.Reply{
@@ -212,8 +212,8 @@ func TestKeysOfOthers(t *testing.T) {
 	require.Empty(t, shown.Err.Key)
 }
 
-// TestRepliesKeepOthersMemory: lists inside of locks can belong to the store of a simulated cluster.
-func TestRepliesKeepOthersMemory(t *testing.T) {
+// Reply must not modify slices inside locks, which a simulated store may still own.
+func TestReplyDoesNotModifySharedLocks(t *testing.T) {
 	c := Codec{Keyspace: &Keyspace{ID: 7}}
 	k := []byte("x\x00\x00\x07k")
 	lock := &ports.Lock{Key: k, Secondaries: [][]byte{k}, Shared: []ports.Lock{{Key: k}}}
@@ -224,7 +224,7 @@ func TestRepliesKeepOthersMemory(t *testing.T) {
 
 func TestMemoryIsNotKeptForLongRequests(t *testing.T) {
 	c, m := Codec{Keyspace: &Keyspace{ID: 7}}, &Memory{}
-	c.Request(&ports.GetRequest{Key: make([]byte, keptMemory)}, m)
+	c.Request(&ports.GetRequest{Key: make([]byte, maxRetainedBytes)}, m)
 	m.Reset()
 	require.Zero(t, cap(m.bytes))
 	c.Request(&ports.GetRequest{Key: []byte("k")}, m)
@@ -232,7 +232,7 @@ func TestMemoryIsNotKeptForLongRequests(t *testing.T) {
 	require.NotZero(t, cap(m.bytes))
 }
 
-// TestAbsentKeysStayAbsent: a lock may be shown without its primary or a secondary.
+// A reply may contain a lock with an empty primary or secondary.
 func TestAbsentKeysStayAbsent(t *testing.T) {
 	c := Codec{Keyspace: &Keyspace{ID: 7}}
 	reply := &ports.MvccGetByKeyReply{Info: ports.MvccInfo{

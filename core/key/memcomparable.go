@@ -6,8 +6,8 @@ import (
 	"encoding/binary"
 )
 
-// group is the number of key bytes that one marker byte covers.
-const group = 8
+// groupSize is the number of key bytes per marker byte.
+const groupSize = 8
 
 // AppendMemcomparable appends key in the form whose byte order equals the order
 // of the keys even when one is followed by other data: groups of eight bytes,
@@ -15,34 +15,34 @@ const group = 8
 // components/codec/src/byte.rs). A key whose length is a multiple of eight is
 // closed by a group of padding, so the empty key takes nine bytes.
 func AppendMemcomparable(dst, key []byte) []byte {
-	for ; len(key) >= group; key = key[group:] {
+	for ; len(key) >= groupSize; key = key[groupSize:] {
 		dst = append(binary.LittleEndian.AppendUint64(dst, binary.LittleEndian.Uint64(key)), 0xFF)
 	}
 	var last uint64
 	for i, b := range key {
 		last |= uint64(b) << (8 * i & 63)
 	}
-	return append(binary.LittleEndian.AppendUint64(dst, last), 0xFF-byte(group-len(key)))
+	return append(binary.LittleEndian.AppendUint64(dst, last), 0xFF-byte(groupSize-len(key)))
 }
 
 // AppendDecoded appends the key that was encoded as enc.
 func AppendDecoded(dst, enc []byte) ([]byte, error) {
 	start := len(dst)
 	for {
-		if len(enc) < group+1 {
+		if len(enc) < groupSize+1 {
 			return dst[:start], ErrMalformed
 		}
-		pad := int(0xFF - enc[group])
-		if pad > group {
+		pad := int(0xFF - enc[groupSize])
+		if pad > groupSize {
 			return dst[:start], ErrMalformed
 		}
-		for _, b := range enc[group-pad : group] {
+		for _, b := range enc[groupSize-pad : groupSize] {
 			if b != 0 {
 				return dst[:start], ErrMalformed
 			}
 		}
-		dst = append(dst, enc[:group-pad]...)
-		enc = enc[group+1:]
+		dst = append(dst, enc[:groupSize-pad]...)
+		enc = enc[groupSize+1:]
 		if pad > 0 {
 			if len(enc) > 0 {
 				return dst[:start], ErrMalformed
@@ -52,14 +52,14 @@ func AppendDecoded(dst, enc []byte) ([]byte, error) {
 	}
 }
 
-// encodes reports whether enc is the encoding of key.
-func encodes(enc, key []byte) bool {
-	if len(enc) != (len(key)/group+1)*(group+1) {
+// isEncodingOf reports whether enc is the encoding of key.
+func isEncodingOf(enc, key []byte) bool {
+	if len(enc) != (len(key)/groupSize+1)*(groupSize+1) {
 		return false
 	}
-	var want [group + 1]byte
-	for ; len(enc) > group+1; enc, key = enc[group+1:], key[group:] {
-		if enc[group] != 0xFF || !bytes.Equal(enc[:group], key[:group]) {
+	var want [groupSize + 1]byte
+	for ; len(enc) > groupSize+1; enc, key = enc[groupSize+1:], key[groupSize:] {
+		if enc[groupSize] != 0xFF || !bytes.Equal(enc[:groupSize], key[:groupSize]) {
 			return false
 		}
 	}
@@ -68,23 +68,22 @@ func encodes(enc, key []byte) bool {
 
 // appendAtLeast appends the smallest key whose encoding is not below bound.
 //
-// Of the keys that begin with the same group of eight bytes, the shorter ones
-// have the smaller markers: a group that ends in z zeros can carry the markers
-// 0xFF-z (the key without those zeros) to 0xFF (more groups follow). What is left
-// to find is the smallest marker that is not below the bound's.
+// Among keys with the same padded group of eight bytes, shorter keys have smaller markers. A group that ends in z zeros
+// can have the markers from 0xFF-z (the key without those zeros) to 0xFF (more groups follow). The function picks the
+// smallest such marker that is not below the bound's marker.
 func appendAtLeast(dst, bound []byte) []byte {
-	for len(bound) > group {
-		full, marker, rest := bound[:group], int(bound[group]), bound[group+1:]
+	for len(bound) > groupSize {
+		full, marker, rest := bound[:groupSize], int(bound[groupSize]), bound[groupSize+1:]
 		if marker == 0xFF {
 			dst = append(dst, full...)
 			bound = rest
 			continue
 		}
 		if len(rest) > 0 {
-			marker++ // an encoding that ends in the marker itself is below the bound
+			marker++ // an encoding that ends at this marker is below the longer bound
 		}
 		pad := min(0xFF-marker, trailingZeros(full))
-		return append(dst, full[:group-pad]...)
+		return append(dst, full[:groupSize-pad]...)
 	}
 	return append(dst, bound[:len(bound)-trailingZeros(bound)]...)
 }
@@ -97,7 +96,7 @@ func trailingZeros(b []byte) int {
 	return n
 }
 
-// First returns the smallest key: none is empty.
+// First returns the smallest valid key. Keys cannot be empty.
 func First() []byte { return []byte{0} }
 
 // Next returns the smallest key greater than key.

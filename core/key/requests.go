@@ -6,35 +6,36 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Memory is what encoded requests lie in, until it is reset. The zero value is ready. Not safe for concurrent use.
+// Memory is the buffer for the keys of encoded requests, which are valid until Reset. The zero value is ready to use. A
+// Memory is not safe for concurrent use.
 type Memory struct{ bytes []byte }
 
-// keptMemory is the length of the memory that is used again.
-const keptMemory = 64 << 10
+// maxRetainedBytes is the maximum capacity that Reset keeps for reuse.
+const maxRetainedBytes = 64 << 10
 
-// Reset ends the use of all requests that lie in the memory.
+// Reset invalidates all requests that were encoded into m.
 func (m *Memory) Reset() {
 	m.bytes = m.bytes[:0]
-	if cap(m.bytes) > keptMemory {
+	if cap(m.bytes) > maxRetainedBytes {
 		m.bytes = nil
 	}
 }
 
-// Request returns a request with the keys that TiKV keeps, in memory; without a keyspace that is the request itself.
-// What is given in PD's key space stays as it is.
+// Request returns a copy of req with the keyspace prefix added to its keys, which are stored in memory. Without a
+// keyspace it returns req. Fields in PD's key space are not changed.
 func (c Codec) Request(req ports.Request, memory *Memory) ports.Request {
 	if c.Keyspace == nil {
 		return req
 	}
 	e := encoder{codec: c, prefix: c.prefix(), memory: memory}
-	encoded := ports.MapKeys(req, e.key, e.span)
+	encoded := ports.MapKeys(req, e.key, e.keyRange)
 	if encoded == nil {
 		panic(fmt.Sprintf("key: %T in a keyspace", req))
 	}
 	return encoded
 }
 
-// encoder puts keys into a keyspace.
+// encoder adds a keyspace's prefix to keys.
 type encoder struct {
 	codec  Codec
 	prefix [PrefixLen]byte
@@ -47,10 +48,10 @@ func (e *encoder) key(user []byte) []byte {
 	return e.memory.bytes[at:len(e.memory.bytes):len(e.memory.bytes)]
 }
 
-// span returns a range that ends with the keyspace if it is open.
-func (e *encoder) span(r ports.KeyRange) ports.KeyRange {
+// keyRange encodes a range. An unbounded end becomes the end of the keyspace.
+func (e *encoder) keyRange(r ports.KeyRange) ports.KeyRange {
 	if len(r.End) == 0 {
-		return ports.KeyRange{Start: e.key(r.Start), End: e.codec.behind()}
+		return ports.KeyRange{Start: e.key(r.Start), End: e.codec.keyspaceEnd()}
 	}
 	return ports.KeyRange{Start: e.key(r.Start), End: e.key(r.End)}
 }

@@ -6,17 +6,17 @@ import (
 	"slices"
 )
 
-// An entry of the list that Sorted sorts has the first bytes in which the keys can differ, and then the index of its
-// key, for which maxRanked keys leave room.
+// Sorted packs each key into a uint64: the six bytes after the common prefix, then the key's index in the low indexBits
+// bits. This works for up to maxPackedKeys keys.
 const (
-	indexBits = 16
-	maxRanked = 1 << indexBits
+	indexBits     = 16
+	maxPackedKeys = 1 << indexBits
 )
 
-// Sorted returns the distinct keys of a list in order, in memory of their own.
+// Sorted returns sorted copies of the distinct keys.
 //
-// The keys of one table have a long prefix in common, and most of them differ in the six bytes behind it. Therefore
-// numbers are sorted, and keys are compared only where these are equal.
+// The keys of one table share a long prefix, and most of them differ in the next six bytes. Sorted therefore sorts
+// integers made of those bytes, and compares full keys only on a tie.
 func Sorted(keys [][]byte) [][]byte {
 	size := 0
 	for _, k := range keys {
@@ -30,7 +30,7 @@ func Sorted(keys [][]byte) [][]byte {
 			sorted = append(sorted, memory[from:len(memory):len(memory)])
 		}
 	}
-	if len(keys) > maxRanked {
+	if len(keys) > maxPackedKeys {
 		keys = slices.Clone(keys)
 		slices.SortFunc(keys, bytes.Compare)
 		for _, k := range keys {
@@ -39,27 +39,27 @@ func Sorted(keys [][]byte) [][]byte {
 		return sorted
 	}
 	var few [128]uint64
-	for _, entry := range rank(few[:0], keys) {
-		add(keys[entry%maxRanked])
+	for _, entry := range sortPacked(few[:0], keys) {
+		add(keys[entry%maxPackedKeys])
 	}
 	return sorted
 }
 
-// rank appends the sorted entries of keys to a list.
-func rank(list []uint64, keys [][]byte) []uint64 {
-	shared := 0
+// sortPacked appends the packed entries of keys to the empty list, and sorts them in key order.
+func sortPacked(list []uint64, keys [][]byte) []uint64 {
+	prefixLen := 0
 	if len(keys) > 0 {
-		shared = len(keys[0])
+		prefixLen = len(keys[0])
 	}
 	for _, k := range keys {
-		for !bytes.HasPrefix(k, keys[0][:shared]) {
-			shared--
+		for !bytes.HasPrefix(k, keys[0][:prefixLen]) {
+			prefixLen--
 		}
 	}
 	for i, k := range keys {
 		var first [8]byte
-		copy(first[:], k[shared:])
-		list = append(list, binary.BigEndian.Uint64(first[:])&^(maxRanked-1)|uint64(i))
+		copy(first[:], k[prefixLen:])
+		list = append(list, binary.BigEndian.Uint64(first[:])&^(maxPackedKeys-1)|uint64(i))
 	}
 	slices.Sort(list)
 	for from := 0; from < len(list); {
@@ -69,7 +69,7 @@ func rank(list []uint64, keys [][]byte) []uint64 {
 		}
 		if to-from > 1 {
 			slices.SortFunc(list[from:to], func(a, b uint64) int {
-				return bytes.Compare(keys[a%maxRanked], keys[b%maxRanked])
+				return bytes.Compare(keys[a%maxPackedKeys], keys[b%maxPackedKeys])
 			})
 		}
 		from = to

@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 )
 
-// TestSorted compares with the sorting of the standard library. Keys have long parts in common, and end with zeros.
-func TestSorted(t *testing.T) {
+// The test keys have long common prefixes and trailing zeros.
+func TestSortedMatchesStandardSort(t *testing.T) {
 	parts := [][]byte{nil, {0}, {0, 0}, {1}, []byte("prefix of some length"), bytes.Repeat([]byte{0}, 8), {0xff}}
 	rapid.Check(t, func(t *rapid.T) {
 		shared := rapid.SampledFrom(parts).Draw(t, "shared")
