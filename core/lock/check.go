@@ -155,7 +155,7 @@ func (c *statusCheck) onResult(env *sm.Env, now ports.Instant, out *sm.Effects) 
 		reply, ok := r.Reply.(*ports.CheckTxnStatusReply)
 		switch {
 		case !ok:
-			c.fail(protocolFailure("a status was asked for, something else was answered"))
+			c.fail(protocolFailure("unexpected response type for CheckTxnStatus"))
 		case reply.Err != nil:
 			c.onKeyError(env, now, reply.Err, out)
 		default:
@@ -201,7 +201,7 @@ func (c *statusCheck) onTxnNotFound(env *sm.Env, now ports.Instant, out *sm.Effe
 	ttl := c.lockTTL(env)
 	if ts.Expired(q.startTS, ttl, q.currentTS) {
 		if c.rollbackIfNotExist {
-			c.fail(protocolFailure("a transaction that was to be rolled back was not found"))
+			c.fail(protocolFailure("CheckTxnStatus returned TxnNotFound despite rollback_if_not_exist"))
 			return
 		}
 		c.rollbackIfNotExist = true
@@ -241,7 +241,7 @@ func (c *statusCheck) onStatus(env *sm.Env, now ports.Instant, r *ports.CheckTxn
 	switch {
 	case r.CommitTS > 0:
 		if r.CommitTS <= c.query.startTS || r.TTL > 0 || r.Lock != nil {
-			c.fail(protocolFailure("a transaction was committed before its start, or while it is locked"))
+			c.fail(protocolFailure("CheckTxnStatus returned commit_ts with a lock, or not after start_ts"))
 			return
 		}
 		c.finish(txnStatus{kind: statusCommitted, commitTS: r.CommitTS})

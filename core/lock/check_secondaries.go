@@ -71,7 +71,7 @@ func (c *statusCheck) onSecondaries(env *sm.Env, now ports.Instant, result route
 	case result.Kind != route.Replied:
 		c.fail(result.Failure)
 	case !ok:
-		c.fail(protocolFailure("secondaries were asked for, something else was answered"))
+		c.fail(protocolFailure("unexpected response type for CheckSecondaryLocks"))
 	case reply.Err != nil:
 		// An error says nothing about the transaction. In particular, it does not imply a rollback.
 		c.fail(keyErrorFailure(reply.Err))

@@ -225,7 +225,7 @@ func (m *RangeResolver) onReply(env *sm.Env, now ports.Instant, i int, out *sm.E
 	case r.Kind != route.Replied:
 		m.fail(r.Failure, out)
 	case !ok:
-		m.fail(protocolFailure("locks were asked for, something else was answered"), out)
+		m.fail(protocolFailure("unexpected response type for ScanLock"), out)
 	case reply.Err != nil && reply.Err.Kind == ports.KeyLocked:
 		// A prewrite is in flight, and its lock exists only in the store's memory so far (src/storage/mod.rs: scan_lock).
 		env.Enter(uint8(1 + i))

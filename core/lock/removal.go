@@ -157,7 +157,7 @@ func (c *lockRemoval) checkReply(reply ports.Reply) sm.Failure {
 		}
 		return sm.Failure{}
 	}
-	return protocolFailure("locks were to be removed, something else was answered")
+	return protocolFailure("unexpected response type for ResolveLock or PessimisticRollback")
 }
 
 func (c *lockRemoval) fail(f sm.Failure) { c.state, c.failure = removalFinished, f }

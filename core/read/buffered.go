@@ -136,7 +136,7 @@ func (m *Buffered) copyPairs(b *fanout.Batch, reply ports.Reply) sm.Failure {
 	r, ok := reply.(*ports.BufferBatchGetReply)
 	switch {
 	case !ok:
-		return protocolFailure("flushed keys were asked for, something else was answered")
+		return protocolFailure("unexpected response type for BufferBatchGet")
 	case r.Err != nil:
 		return keyErrorFailure(r.Err)
 	}
@@ -152,7 +152,7 @@ func (m *Buffered) copyPairs(b *fanout.Batch, reply ports.Reply) sm.Failure {
 		}
 		at, found := rows.Find(b.Keys, p.Key)
 		if !found {
-			return protocolFailure("a flushed key was answered that was not asked for")
+			return protocolFailure("BufferBatchGet response has a key that was not requested")
 		}
 		kv := ports.KV{Key: b.Keys[at]}
 		kv.Value, memory = rows.Carve(memory, p.Value)

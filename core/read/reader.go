@@ -118,7 +118,7 @@ func (r *reader) onCallState(a readCommand, env *sm.Env, now ports.Instant, out 
 			case route.Replied:
 				a.onResponse(env, now, r.call.Reply(), out)
 			case route.Regroup:
-				r.complete(protocolFailure("a read by key lost its region"), out)
+				r.complete(protocolFailure("a read routed by key cannot be regrouped"), out)
 			case route.Failed:
 				r.complete(r.call.Result().Failure, out)
 			}

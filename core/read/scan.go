@@ -148,7 +148,7 @@ func (m *ScanPage) onReady(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case m.reverse:
 		m.complete(sm.Failure{}, out) // any remaining key would exceed the maximum key length
 	default:
-		m.complete(protocolFailure("a region holds nothing of the range that led to it"), out)
+		m.complete(protocolFailure("the located region does not overlap the scan range"), out)
 	}
 }
 

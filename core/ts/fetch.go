@@ -118,7 +118,7 @@ func (f *Fetch) onAsked(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (f *Fetch) onTimestamp(env *sm.Env, now ports.Instant, ts ports.Timestamp, out *sm.Effects) {
 	if !ts.Readable() || ts == ports.MaxTimestamp {
-		f.failWith(sm.Failure{Code: sm.FailProtocol, Text: "PD allocated a timestamp that cannot be one"})
+		f.failWith(sm.Failure{Code: sm.FailProtocol, Text: "PD allocated an invalid timestamp"})
 		return
 	}
 	f.ts = ts
