@@ -7,15 +7,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// alarm is the timer for the earliest deadline of the questions that a table has not answered yet.
-type alarm struct {
+// deadlineTimer is a cache's timer for the earliest deadline of its pending lookups.
+type deadlineTimer struct {
 	// gen is the generation of the timer, 0 if none is set.
 	gen uint32
 	at  ports.Instant
 }
 
-// arm makes sure that the timer fires at the deadline or before.
-func (a *alarm) arm(env *sm.Env, deadline ports.Instant, out *sm.Effects) {
+// arm ensures that the timer fires at or before the deadline.
+func (a *deadlineTimer) arm(env *sm.Env, deadline ports.Instant, out *sm.Effects) {
 	if a.gen != 0 && a.at <= deadline {
 		return
 	}
@@ -24,8 +24,8 @@ func (a *alarm) arm(env *sm.Env, deadline ports.Instant, out *sm.Effects) {
 	out.Arm(tok, deadline, "")
 }
 
-// fired reports whether a timer event is that of the alarm. If so, no timer is set afterwards.
-func (a *alarm) fired(ev *ports.Event) bool {
+// fired reports whether a timer event belongs to this timer. If so, the timer is no longer set.
+func (a *deadlineTimer) fired(ev *ports.Event) bool {
 	if a.gen == 0 || ev.Tok.Gen != a.gen {
 		return false
 	}
@@ -33,12 +33,12 @@ func (a *alarm) fired(ev *ports.Event) bool {
 	return true
 }
 
-func (a *alarm) fingerprint(h *sm.Hash) {
+func (a *deadlineTimer) fingerprint(h *sm.Hash) {
 	h.Gen(a.gen)
 	h.Instant(a.at)
 }
 
-// copyAsk returns a copy that shares no memory with the question.
+// copyAsk returns a deep copy of a lookup.
 func copyAsk(ask *ports.Ask) ports.Ask {
 	c := *ask
 	c.Key, c.Until = slices.Clone(ask.Key), slices.Clone(ask.Until)

@@ -5,8 +5,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Attempt identifies a request in flight. A parent that has given up a [Call] keeps it to recognize the response among
-// the other events with the call's address, such as the timer of an earlier backoff. The zero value is no request.
+// Attempt identifies a request in flight. A parent that has abandoned a [Call] keeps the Attempt to distinguish the
+// response from other events with the call's address, such as the timer of an earlier backoff. The zero value means no
+// request.
 type Attempt struct{ gen uint32 }
 
 // Attempt returns the request that is in flight, if there is one.
@@ -14,7 +15,7 @@ func (c *Call) Attempt() Attempt {
 	if c.state != callSending {
 		return Attempt{}
 	}
-	return Attempt{c.wait}
+	return Attempt{c.waitGen}
 }
 
 // InFlight reports whether the response is still awaited.
@@ -31,5 +32,5 @@ func (a *Attempt) Settle(ev *ports.Event) bool {
 	return true
 }
 
-// Fingerprint writes the attempt.
+// Fingerprint adds the attempt to h.
 func (a Attempt) Fingerprint(h *sm.Hash) { h.Gen(a.gen) }

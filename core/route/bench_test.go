@@ -12,8 +12,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// rowBound is the bound of a region of table rows: 't', table id, "_r", row id, as an
-// SQL layer cuts them, encoded for PD.
+// rowBound returns a realistic region bound for table rows ('t', table ID, "_r", row ID), encoded for PD.
 func rowBound(i int) []byte {
 	b := append([]byte{'t'}, make([]byte, 8)...)
 	binary.BigEndian.PutUint64(b[1:], uint64(i/1000))
@@ -22,7 +21,7 @@ func rowBound(i int) []byte {
 	return key.AppendMemcomparable(nil, b)
 }
 
-// rowRegion is a region with three peers as a load brings it: all memory is its own.
+// rowRegion returns a region with three peers that shares no memory with others, like one loaded from PD.
 func rowRegion(i int) ports.Region {
 	id := uint64(4 * (i + 1))
 	return ports.Region{
@@ -36,9 +35,9 @@ func rowRegion(i int) ports.Region {
 	}
 }
 
-// fill makes a table of n regions, loaded in key order by pages of 128.
-func fill(n int) *bench {
-	b := newBench(&RegionTable{})
+// filledRegionCache builds a region cache of n regions, loaded in key order in pages of 128.
+func filledRegionCache(n int) *harness {
+	b := newHarness(&RegionTable{})
 	t := b.m.(*RegionTable)
 	for i := range n {
 		r := rowRegion(i)
@@ -50,7 +49,7 @@ func fill(n int) *bench {
 	return b
 }
 
-// TestRegionTableMemory: a region costs at most 300 bytes, keys included.
+// A cached region costs at most 300 bytes, keys included.
 func TestRegionTableMemory(t *testing.T) {
 	const n = 100_000
 	heap := func() uint64 {
@@ -61,18 +60,17 @@ func TestRegionTableMemory(t *testing.T) {
 		return m.HeapAlloc
 	}
 	before := heap()
-	b := fill(n)
+	b := filledRegionCache(n)
 	perRegion := float64(heap()-before) / n
 	require.Equal(t, n, b.m.(*RegionTable).Len())
 	t.Logf("%.0f bytes a region", perRegion)
 	require.Less(t, perRegion, 300.0)
 }
 
-// BenchmarkRegionTable measures a table of a million regions: what an update costs with
-// the view that is taken after it, and what a look-up does.
+// BenchmarkRegionTable measures a cache of a million regions: an update followed by a new view, and a lookup.
 func BenchmarkRegionTable(b *testing.B) {
 	const n = 1_000_000
-	bench := fill(n)
+	bench := filledRegionCache(n)
 	t := bench.m.(*RegionTable)
 	at := func(i int) int { return int(uint64(i) * 0x9E3779B97F4A7C15 % n) }
 	b.Run("leader", func(b *testing.B) {
@@ -114,9 +112,9 @@ func BenchmarkRegionTable(b *testing.B) {
 	})
 }
 
-// BenchmarkCall measures a call that is served at once, without its parent.
+// BenchmarkCall measures a call that is served on its first attempt, without its parent.
 func BenchmarkCall(b *testing.B) {
-	bench := fill(1000)
+	bench := filledRegionCache(1000)
 	stores := sm.StoreView(&storeView{})
 	for id := range ports.StoreID(10) {
 		stores.(*storeView).stores = append(stores.(*storeView).stores, &sm.Store{Store: storeMeta(id)})
@@ -131,7 +129,7 @@ func BenchmarkCall(b *testing.B) {
 		bench.out.Reset()
 		c.Start(&bench.env, bench.now, Spec{Key: user, Deadline: ports.Never}, &bench.out)
 		c.Send(&bench.env, bench.now, req, &bench.out)
-		ev := ports.Event{Kind: ports.EventReply, Tok: ports.Tok{Gen: c.wait}, Now: bench.now, Reply: reply}
+		ev := ports.Event{Kind: ports.EventReply, Tok: ports.Tok{Gen: c.waitGen}, Now: bench.now, Reply: reply}
 		c.Step(&bench.env, &ev, &bench.out)
 		if c.Result().Kind != Replied || !c.Done() {
 			b.Fatal(c.String())
@@ -139,9 +137,9 @@ func BenchmarkCall(b *testing.B) {
 	}
 }
 
-// BenchmarkGroups splits 10,000 keys over 1,000 regions that are known.
+// BenchmarkGroups splits 10,000 keys over 1,000 cached regions.
 func BenchmarkGroups(b *testing.B) {
-	bench := fill(1000)
+	bench := filledRegionCache(1000)
 	bench.env.Regions, bench.env.Codec = bench.m.(*RegionTable).View(), key.Codec{}
 	keys := make([][]byte, 10_000)
 	for i := range keys {

@@ -8,94 +8,94 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Call routes one request: it finds region and store, picks a peer, and handles
-// every region error and transport failure until the region serves the request or
-// the deadline passes.
+// Call routes one request. It finds the region and the store, picks a peer, and retries region errors and transport
+// failures until the region serves the request or the deadline passes.
 //
-//	           told                  told                    Send
+//	           found                 found                   Send
 //	locating ───────▶ (pick a peer) ───────▶ ready ───────────────────▶ sending
 //	    ▲                 │    ▲  ▲                                        │
-//	    │ no usable entry │    │  └── another peer at once ◀───────────────┤ fault, Lost, Unsent
+//	    │ no usable entry │    │  └── another peer at once ◀───────────────┤ region error, Lost, Unsent
 //	    └─────────────────┤    │                                           │
-//	                      │    └──timer── pausing ◀── pause ───────────────┤
+//	                      │    └──timer── pausing ◀── backoff ─────────────┤
 //	     store unknown    ▼                  ▲                             │ served
 //	                  resolving              │ Pause                       ▼
 //	                                         └──────────────────────── finished
 //
-// Peers are tried in rounds. A round begins with the presumed leader and goes on to the other peers with plain
-// requests: one that does not lead names the leader. When no peer is left, the round ends: a pause, the region is
-// loaded anew, and the next round begins. Every round has at least one pause that grows, so that no failure makes a
-// call spin; unless a store demands more, it is no longer than half a second, so that a new leader is found soon after
-// it was elected.
+// Peers are tried in rounds. A round starts with the presumed leader and continues with ordinary leader requests to the
+// other peers, whose NotLeader errors name the leader. When no peer is left, the call backs off, the region is
+// reloaded, and the next round starts. Every round includes at least one exponential backoff, so that no failure makes
+// a call spin. Unless a store demands more, that backoff is at most half a second, so that a new leader is found soon
+// after its election.
 //
-// Hung stores: attempts end before their timeout, although no timer is armed for that. The network detects that a store
-// is silent and answers what is in flight there with Lost and [ports.CauseHung] (see [ports.Network]). The call goes on
-// with another peer and reports the store; from then on the store table's probes keep every call away from it until it
-// answers one. While the region elects, calls go round its other peers with pauses of at most half a second, and so
-// find the new leader within that time. A write whose attempt was given up may have been applied.
+// An attempt at a hung store ends before its timeout, although the call arms no timer for that. The network detects the
+// unresponsive store and fails its in-flight requests with Lost and [ports.CauseHung] (see [ports.Network]). The call
+// continues with another peer and reports the store. All calls then avoid the store until it answers a probe of the
+// store cache. During the election, calls cycle through the other peers with backoffs of at most half a second, and so
+// find the new leader within that time. A write whose attempt was abandoned may have been applied.
 //
 // A call is a child machine: its parent starts it, steps it, and attaches the
 // request whenever the call is [Ready]. Not safe for concurrent use.
 type Call struct {
 	state callState
-	// way is how the target is asked. leaderFirst: a read that others may serve is for the leader first.
-	way         way
+	// mode is the kind of request that the target gets. leaderFirst means that a replica read now prefers the leader.
+	mode        accessMode
 	leaderFirst bool
-	// spare: the target was one of several peers that can serve the read.
-	spare bool
-	wait  uint32 // the generation that is awaited, 0 if none
+	// hasAlternatives means that the target was one of several peers that can serve the read.
+	hasAlternatives bool
+	waitGen         uint32 // generation of the awaited event, 0 if none
 
-	// attempts counts submitted requests, reached those that may have reached a store; maybe: one of them may have been
-	// applied.
+	// attempts counts the submitted requests, and reached counts those that may have reached a store. mayBeApplied means
+	// that at least one request may have been applied.
 	attempts, reached uint32
-	maybe             bool
+	mayBeApplied      bool
 	fault             ports.FaultKind
-	// asks counts the questions to tables since the last attempt.
-	asks uint8
-	// pausedSinceSend: a pause has ended since the last attempt. woken: the last one ended early.
-	pausedSinceSend, woken bool
-	// listening: the store table may end this pause.
-	listening bool
-	// confirming: PD is asked whether a store is where the call asked it. refusals is the number of rounds in which all
-	// stores refused to be asked, refuser the store that did so last.
-	confirming bool
-	refusals   uint8
-	refuser    ports.StoreID
-	result     ending
+	// lookups counts the cache lookups since the last attempt.
+	lookups uint8
+	// backedOff means that a backoff has ended since the last attempt. wokenEarly means that the store cache cut the last
+	// backoff short.
+	backedOff, wokenEarly bool
+	// wakeable means that the store cache may cut the current backoff short.
+	wakeable bool
+	// verifyingAddress means that the call is checking the target store's address with PD. rejectedRounds counts the
+	// rounds in which all stores rejected the request, and rejectedBy is the last store that rejected it.
+	verifyingAddress bool
+	rejectedRounds   uint8
+	rejectedBy       ports.StoreID
+	result           callResult
 
-	// region is the entry in use, leading the index of the peer that this call takes for the leader, target that of the
-	// peer that was picked.
-	region          *sm.Region `fp:"shared"`
-	leading, target int
-	// to and failEpoch are the target's store as it was when it was picked.
-	to        ports.Endpoint
+	// region is the region entry in use. leader and target are indexes into its peers: the presumed leader, and the peer
+	// picked for the attempt.
+	region         *sm.Region `fp:"shared"`
+	leader, target int
+	// endpoint and failEpoch describe the target's store at the time it was picked.
+	endpoint  ports.Endpoint
 	failEpoch uint32
 	sentAt    ports.Instant
-	// learnt is an entry that answers to this call have made newer than the view's. newer is the region version that
-	// failed: only something newer takes its place.
-	learnt *sm.Region `fp:"shared"`
-	newer  ports.RegionVersion
+	// localEntry is a region entry, built from responses to this call, that is newer than the cached one. staleVersion is
+	// the region version that failed; only a newer version may replace it.
+	localEntry   *sm.Region `fp:"shared"`
+	staleVersion ports.RegionVersion
 
-	// tries are what happened to the peers of region in this round; empty while
-	// nothing did.
-	tries []try
-	round round
-	// blocked is whose lock the call has paused for since the region's last answer.
-	blocked sm.Wait
-	// paid is how many tokens of the resource group were got for the next attempt.
-	paid float64
+	// peerStates records the current round's attempts for each peer of region. It is empty until there is something to
+	// record.
+	peerStates []peerState
+	round      round
+	// blockedBy identifies the lock for which the call has backed off since the region last served it.
+	blockedBy sm.Wait
+	// prepaid is the number of resource group tokens acquired for the next attempt.
+	prepaid float64
 
 	spec   Spec
 	header ports.Header
 
-	// The rest is used only after an attempt has failed.
+	// The remaining fields are used only after an attempt has failed.
 	history sm.History
 	cause   ports.Cause
 	backoff backoff.Backoff
 }
 
-// ending is the compact form of a [Result].
-type ending struct {
+// callResult is the compact form of a [Result].
+type callResult struct {
 	kind    ResultKind
 	reply   ports.Reply `fp:"-"`
 	failure sm.FailureRef
@@ -114,7 +114,7 @@ const (
 	callFinished
 )
 
-// Start begins to route. Afterwards the call is Waiting, Ready or Finished.
+// Start begins routing. Afterwards the call is Waiting, Ready or Finished.
 func (c *Call) Start(env *sm.Env, now ports.Instant, spec Spec, out *sm.Effects) {
 	c.start(env, now, &spec, out) // Start is inlined, so that the spec is not copied for the call
 }
@@ -142,28 +142,27 @@ func (c *Call) start(env *sm.Env, now ports.Instant, spec *Spec, out *sm.Effects
 	c.route(env, now, out)
 }
 
-// Forget makes the call idle, and keeps memory for the next Start. An idle call is not written to.
+// Forget resets the call to idle and keeps its buffers for the next Start. It does not write to an idle call.
 func (c *Call) Forget() {
 	if c.state != callIdle {
-		tries := c.tries[:0]
+		tries := c.peerStates[:0]
 		*c = Call{} // in place, without a copy
-		c.tries = tries
+		c.peerStates = tries
 	}
 }
 
-// background reports whether other transactions wait until the request is done, and no caller does. The resource group
-// pays for it, but neither its priority nor its tokens decide when the request is served.
+// background reports whether the request is background work: other transactions wait for it, but no caller does. The
+// resource group is charged for the request, but neither its priority nor its tokens delay it.
 func (c *Call) background() bool { return c.spec.Background || c.spec.Verb.Upkeep() }
 
-// Step moves the call by one event. A parent hands on the events with the call's
-// hop, and a cancel.
+// Step handles one event. The parent forwards the events addressed to the call's hop, and cancellation.
 func (c *Call) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("route.Call", callStates[c.state], ev.Kind)
 	if ev.Kind == ports.EventCancel {
 		c.onCancel(env, ev.Now, out)
 		return
 	}
-	if c.wait == 0 || ev.Tok.Gen != c.wait {
+	if c.waitGen == 0 || ev.Tok.Gen != c.waitGen {
 		return
 	}
 	switch c.state {
@@ -181,21 +180,21 @@ func (c *Call) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// leaves returns the instant at which the caller gives up.
-func (c *Call) leaves() ports.Instant {
+// callerDeadline returns the earlier of the call's deadline and the caller's.
+func (c *Call) callerDeadline() ports.Instant {
 	if c.spec.Leaves > 0 {
 		return min(c.spec.Deadline, c.spec.Leaves)
 	}
 	return c.spec.Deadline
 }
 
-// minAttempt is the time that an attempt gets at least, if the deadline permits. Ordinary requests need much less.
+// minAttempt is the minimum timeout of an attempt, if the deadline permits. Ordinary requests need much less.
 const minAttempt = 2 * time.Second
 
-// Allowance returns how long the next attempt may take. It leaves a quarter of the time that the call has left for
-// another attempt: a request or its answer can get lost while the store serves all others. An attempt that outlasts the
-// caller leaves time for another one, too, since a lost commit would leave its locks behind. If the store is doubted,
-// the attempt is short, so that another store is asked soon.
+// Allowance returns the timeout of the next attempt. It reserves a quarter of the call's remaining time for a retry,
+// because a request or response can be lost while the store serves all others. An attempt that outlasts the caller's
+// deadline also reserves time for a retry, since a lost commit would leave its locks behind. If the store may be
+// unreachable, the timeout is short, so that another store is tried soon.
 func (c *Call) Allowance(now ports.Instant) time.Duration {
 	at, left := c.spec.Deadline, c.spec.Deadline.Sub(now)
 	if now < c.spec.Leaves {
@@ -205,8 +204,8 @@ func (c *Call) Allowance(now ports.Instant) time.Duration {
 		at = min(at, now.Add(max(left/4*3, minAttempt)))
 	}
 	at = min(at, now.Add(c.spec.Timeout))
-	if c.round.limit > 0 {
-		at = min(at, now.Add(c.round.limit))
+	if c.round.timeout > 0 {
+		at = min(at, now.Add(c.round.timeout))
 	}
 	return at.Sub(now)
 }
@@ -219,8 +218,8 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 	}
 	at := now.Add(c.Allowance(now))
 	c.header.Region, c.header.Peer = c.region.RegionVersion, c.region.Peers[c.target]
-	c.header.ReplicaRead, c.header.StaleRead = c.way == asReplica, c.way == asStale
-	c.header.BusyThreshold = c.threshold()
+	c.header.ReplicaRead, c.header.StaleRead = c.mode == asReplica, c.mode == asStale
+	c.header.BusyThreshold = c.busyThreshold()
 	c.header.IsRetry = c.header.IsRetry || c.reached > 0
 	c.header.MaxExecution = max(at.Sub(now), time.Millisecond)
 	if c.spec.Verb.Proposes() {
@@ -230,42 +229,40 @@ func (c *Call) Send(env *sm.Env, now ports.Instant, req ports.Request, out *sm.E
 		c.spendOnRequest(env, req, out)
 	}
 	c.attempts++
-	c.asks, c.pausedSinceSend, c.sentAt = 0, false, now
+	c.lookups, c.backedOff, c.sentAt = 0, false, now
 	c.state = callSending
-	out.Send(c.token(env), c.to, &c.header, env.Codec.Request(req, &out.Encoded), at)
+	out.Send(c.token(env), c.endpoint, &c.header, env.Codec.Request(req, &out.Encoded), at)
 }
 
-// Again routes the same spec once more after a reply, keeping history and
-// backoffs.
+// Again routes the same spec again after a reply. It keeps the attempt history and the backoff counts.
 func (c *Call) Again(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if c.state == callFinished && c.result.kind == Replied {
-		c.result = ending{}
-		c.askLeaderFirst()
+		c.result = callResult{}
+		c.preferLeader()
 		c.route(env, now, out)
 	}
 }
 
-// Blocked records the lock for which the next pause is made. Failures contain it until the region answers again.
-func (c *Call) Blocked(by sm.Wait) { c.blocked = by }
+// Blocked records the lock that causes the next backoff. Failures name this lock until the region responds again.
+func (c *Call) Blocked(by sm.Wait) { c.blockedBy = by }
 
-// Pause waits by the curve of the kind, at most ceiling when that is not 0, and
-// then goes on as Again.
+// Pause backs off by the given kind's curve, for at most ceiling unless that is 0, and then continues like Again.
 func (c *Call) Pause(env *sm.Env, now ports.Instant, kind backoff.Kind, ceiling time.Duration, out *sm.Effects) {
 	if c.state == callFinished && c.result.kind == Replied {
-		c.result = ending{}
-		c.askLeaderFirst()
-		c.pause(env, now, kind, ceiling, out)
+		c.result = callResult{}
+		c.preferLeader()
+		c.backOff(env, now, kind, ceiling, out)
 	}
 }
 
-// Raise lets the next pause of a kind last for half of a time at least, as far as its curve goes.
+// Raise makes the next backoff of a kind last at least half of the given duration, up to the curve's limit.
 func (c *Call) Raise(kind backoff.Kind, to time.Duration) { c.backoff.Raise(kind, to) }
 
-// route finds the region, then a peer. It is where every state but sending ends
-// up, and the only place where time runs out.
+// route finds the region and then a peer. Every state except sending leads here, and only route fails the call for its
+// deadline.
 func (c *Call) route(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if now >= c.spec.Deadline {
-		c.report(out)
+		c.reportUnservedPeers(out)
 		c.fail(sm.FailDeadline)
 		return
 	}
@@ -274,37 +271,37 @@ func (c *Call) route(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// onCancel ends the call. What is in flight may still be applied.
+// onCancel finishes the call. A request in flight may still be applied.
 func (c *Call) onCancel(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if c.state == callIdle || c.state == callFinished {
 		return
 	}
-	if c.awaited().PD != "" {
-		c.cause = trouble(env, c.cause)
+	if c.waitReason().PD != "" {
+		c.cause = pdCause(env, c.cause)
 	}
 	if c.state == callSending {
-		c.maybe = true
-		c.onGivenUp(now, out)
+		c.mayBeApplied = true
+		c.onAbandoned(now, out)
 	}
-	c.report(out)
-	if c.state == callPaying && now >= c.leaves() {
+	c.reportUnservedPeers(out)
+	if c.state == callPaying && now >= c.callerDeadline() {
 		c.fail(sm.FailThrottled)
 		return
 	}
 	c.fail(sm.FailCancelled)
 }
 
-// onGivenUp counts an attempt to which the caller did not wait for an answer, unless it had hardly any time.
-func (c *Call) onGivenUp(now ports.Instant, out *sm.Effects) {
-	if now < c.spec.Deadline && now.Sub(c.sentAt) < promptTime || !c.overdue(now) {
+// onAbandoned counts a cancelled in-flight attempt against its peer, unless the peer had too little time to respond.
+func (c *Call) onAbandoned(now ports.Instant, out *sm.Effects) {
+	if now < c.spec.Deadline && now.Sub(c.sentAt) < minUnansweredTime || !c.overdue(now) {
 		return
 	}
 	if c.replaceable() {
-		c.learnSilent(c.target, c.to.Store, out)
+		c.reportSilent(c.target, c.endpoint.Store, out)
 	}
-	c.learnStalled(out)
-	if c.way == asLeader {
-		t := c.try(c.target)
+	c.reportStalled(out)
+	if c.mode == asLeader {
+		t := c.editState(c.target)
 		t.attempts, t.failed = t.attempts+1, true
 	}
 }
@@ -317,23 +314,23 @@ func (c *Call) onSending(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			c.spendOnReply(env, ev, out)
 		}
 		if ev.Reply == nil {
-			c.maybe = true
+			c.mayBeApplied = true
 			c.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseMalformed}, out)
 			return
 		}
 		if fault := ports.FaultOf(ev.Reply); fault != nil {
-			c.onFault(env, ev.Now, fault, out)
+			c.onRegionError(env, ev.Now, fault, out)
 			return
 		}
 		if !env.Codec.Reply(ev.Reply) {
-			c.maybe = true
+			c.mayBeApplied = true
 			c.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseMalformed}, out)
 			return
 		}
 		c.onServed(env, ev.Now, ev.Reply, out)
 	case ports.EventLost:
 		c.reached++
-		c.maybe = c.maybe || ev.Cause.MayBeApplied()
+		c.mayBeApplied = c.mayBeApplied || ev.Cause.MayBeApplied()
 		c.onUnanswered(env, ev.Now, ev.Cause, out)
 	case ports.EventUnsent:
 		c.onUnanswered(env, ev.Now, ev.Cause, out)
@@ -342,106 +339,106 @@ func (c *Call) onSending(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// onServed ends the call with a reply and reports to the tables what it proves.
+// onServed finishes the call with a reply, and reports to the caches that the peer and its store are working.
 func (c *Call) onServed(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
-	if c.way == asLeader {
-		if c.target != c.region.Leading || c.failEpoch != c.region.FailEpoch || c.region == c.learnt ||
+	if c.mode == asLeader {
+		if c.target != c.region.Leading || c.failEpoch != c.region.FailEpoch || c.region == c.localEntry ||
 			unserved(c.region, c.target) {
-			c.learnLeader(c.target, out)
+			c.reportLeading(c.target, out)
 		}
-		c.leading = c.target
-	} else if len(c.tries) > 0 {
-		c.reportLeader(out)
+		c.leader = c.target
+	} else if len(c.peerStates) > 0 {
+		c.reportUnservedLeader(out)
 	}
-	s := env.Stores.Store(c.to.Store)
+	s := env.Stores.Store(c.endpoint.Store)
 	if c.replicas() != nil {
-		c.review(env, now, s, out)
+		c.requestRefresh(env, now, s, out)
 	}
 	switch {
-	case hasBeenSilent(c.region, c.target, s):
-		c.learnPeerAlive(out)
+	case hasFailureMarks(c.region, c.target, s):
+		c.reportPeerAlive(out)
 	case s != nil && s.Liveness != sm.Reachable && c.header.Via.Store == 0:
-		c.learnStoreAlive(out)
+		c.reportStoreAlive(out)
 	}
-	c.tries, c.round = c.tries[:0], round{}
-	c.blocked = sm.Wait{}
-	c.state, c.wait = callFinished, 0
-	c.result = ending{kind: Replied, reply: reply}
+	c.peerStates, c.round = c.peerStates[:0], round{}
+	c.blockedBy = sm.Wait{}
+	c.state, c.waitGen = callFinished, 0
+	c.result = callResult{kind: Replied, reply: reply}
 }
 
 func (c *Call) onPausing(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch x := ev.Kind; {
 	case x == ports.EventTimer:
-		c.pausedSinceSend = true
+		c.backedOff = true
 		c.route(env, ev.Now, out)
-	case x == ports.EventTell && c.listening:
+	case x == ports.EventTell && c.wakeable:
 		c.onWoken(env, ev.Now, out)
 	}
 }
 
-// pause waits by the curve of a kind.
-func (c *Call) pause(env *sm.Env, now ports.Instant, kind backoff.Kind, ceiling time.Duration, out *sm.Effects) {
-	c.pauseUntil(env, now, now.Add(c.backoff.Next(kind, &env.Rand, ceiling)), kind, out)
+// backOff waits for the next backoff of the given kind.
+func (c *Call) backOff(env *sm.Env, now ports.Instant, kind backoff.Kind, ceiling time.Duration, out *sm.Effects) {
+	c.backOffUntil(env, now, now.Add(c.backoff.Next(kind, &env.Rand, ceiling)), kind, out)
 }
 
-// pauseUntil waits until an instant, or until the deadline if that comes first, or until the presumed leader's store
-// answers again.
-func (c *Call) pauseUntil(env *sm.Env, now, at ports.Instant, kind backoff.Kind, out *sm.Effects) {
+// backOffUntil waits until at or the call's deadline, whichever is earlier. The wait also ends if the presumed leader's
+// store becomes reachable again.
+func (c *Call) backOffUntil(env *sm.Env, now, at ports.Instant, kind backoff.Kind, out *sm.Effects) {
 	c.state = callPausing
 	tok, until := c.token(env), min(at, c.spec.Deadline)
 	out.Arm(tok, until, kind.String())
-	c.listen(env, now, tok, until, out)
+	c.requestWakeup(env, now, tok, until, out)
 }
 
-// fail ends the call without a reply.
+// fail finishes the call without a reply.
 func (c *Call) fail(code sm.FailureCode) {
-	wait := c.awaited()
-	c.state, c.wait = callFinished, 0
-	c.result = ending{kind: Failed, failure: sm.Refer(sm.Failure{
+	wait := c.waitReason()
+	c.state, c.waitGen = callFinished, 0
+	c.result = callResult{kind: Failed, failure: sm.Refer(sm.Failure{
 		Code: code, Fault: c.fault, Cause: c.cause, History: c.history, Wait: wait,
 	})}
 }
 
-// awaited returns for what the call waits, apart from the answers of stores.
-func (c *Call) awaited() sm.Wait {
-	wait := c.blocked
+// waitReason returns the lock or the PD response that the call is waiting for.
+func (c *Call) waitReason() sm.Wait {
+	wait := c.blockedBy
 	switch {
 	case c.state == callLocating, c.region == nil:
 		wait.PD = sm.WaitRegion
 	case c.state == callPaying:
 		wait.PD = sm.WaitTokens
-	case c.state == callResolving, c.to.Address == "":
+	case c.state == callResolving, c.endpoint.Address == "":
 		wait.PD = sm.WaitStore
 	}
 	return wait
 }
 
-// token returns a fresh token, whose answer is awaited from here on.
+// token returns a new token and makes the call wait for the event that carries it.
 func (c *Call) token(env *sm.Env) ports.Tok {
 	tok := env.Token()
-	c.wait = tok.Gen
+	c.waitGen = tok.Gen
 	return tok
 }
 
-// learn reports a fact to the tables. Facts outlive the step, so each has memory of its own.
-func learn(f ports.Fact, out *sm.Effects) { out.Learn(&f) }
+// reportFact sends a fact to the caches. Facts outlive the step, so each is allocated separately.
+func reportFact(f ports.Fact, out *sm.Effects) { out.Learn(&f) }
 
-// learnPeerAlive reports that the target, which has been silent, has answered.
-func (c *Call) learnPeerAlive(out *sm.Effects) {
-	learn(ports.Fact{
+// reportPeerAlive reports that the previously unresponsive target has responded.
+func (c *Call) reportPeerAlive(out *sm.Effects) {
+	reportFact(ports.Fact{
 		Kind: ports.FactStoreAlive, Region: c.region.RegionVersion, Key: c.region.Range.Start,
-		Peer: c.region.Peers[c.target], Store: c.to.Store, Via: c.header.Via.Store,
+		Peer: c.region.Peers[c.target], Store: c.endpoint.Store, Via: c.header.Via.Store,
 	}, out)
 }
 
-// learnStoreAlive reports that the target's store has answered.
-func (c *Call) learnStoreAlive(out *sm.Effects) {
-	learn(ports.Fact{Kind: ports.FactStoreAlive, Store: c.to.Store}, out)
+// reportStoreAlive reports that the target's store has responded.
+func (c *Call) reportStoreAlive(out *sm.Effects) {
+	reportFact(ports.Fact{Kind: ports.FactStoreAlive, Store: c.endpoint.Store}, out)
 }
 
-// learnLeader reports the region's leader to the region table.
-func (c *Call) learnLeader(i int, out *sm.Effects) {
-	learn(ports.Fact{
+// reportLeading reports to the region cache that peer i is the leader.
+func (c *Call) reportLeading(i int, out *sm.Effects) {
+	reportFact(ports.Fact{
 		Kind: ports.FactLeader, Region: c.region.RegionVersion, Key: c.region.Range.Start, Peer: c.region.Peers[i],
 	}, out)
 }

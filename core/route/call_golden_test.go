@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCallConversations plays the scripts in testdata/call. Views are set by the
-// script: regions and stores, one a line, as the tables would show them.
+// TestCallConversations plays the scripts in testdata/call. Each script sets the cache views, with one region or store
+// per line.
 func TestCallConversations(t *testing.T) {
 	datadriven.Walk(t, "testdata/call", func(t *testing.T, path string) {
 		var p *parent
@@ -108,8 +108,8 @@ func parseStores(t *testing.T, text string) smtest.Stores {
 	return list
 }
 
-// parseSpec reads the arguments of a call: key=k, end=k, bound=k, region=2:1.1 (with key),
-// deadline, timeout, write. With pause, the parent lets it pause after the first reply.
+// parseSpec parses a call's arguments: key=k, end=k, bound=k, region=2:1.1 (with key), deadline, timeout, write. With
+// the argument pause, the parent backs off after the first reply.
 func parseSpec(t *testing.T, d *datadriven.TestData) Spec {
 	spec := Spec{Deadline: ports.Instant(10 * time.Second), Timeout: 5 * time.Second}
 	for _, arg := range d.CmdArgs {

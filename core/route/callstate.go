@@ -14,7 +14,7 @@ var callStates = [...]string{
 	callReady: "ready", callSending: "sending", callPausing: "pausing", callFinished: "finished",
 }
 
-// State returns what the parent must do.
+// State returns the call's state, which tells the parent what to do next.
 func (c *Call) State() State {
 	switch c.state {
 	case callIdle:
@@ -32,12 +32,11 @@ func (c *Call) State() State {
 // Done reports that the call has finished.
 func (c *Call) Done() bool { return c.state == callFinished }
 
-// Region returns the region to which the request goes or went; nil before one was
-// found. Its bounds are in PD's key space.
+// Region returns the request's target region, or nil before a region was found. Its bounds are in PD's key space.
 func (c *Call) Region() *sm.Region { return c.region }
 
-// Header returns the header of the next attempt. While Ready the parent may set
-// what does not belong to routing; it stays set for retries. Start clears it.
+// Header returns the header of the next attempt. While the call is Ready, the parent may set fields that are unrelated
+// to routing; they stay set for retries. Start clears the header.
 func (c *Call) Header() *ports.Header { return &c.header }
 
 // Result returns how the call finished.
@@ -57,21 +56,20 @@ func (c *Call) Failure() sm.FailureRef { return c.result.failure }
 // Reply returns the reply of a call that has finished with [Replied].
 func (c *Call) Reply() ports.Reply { return c.result.reply }
 
-// MayBeApplied reports whether an attempt since Start ended, or was given up, in a
-// way that may have been applied. Later attempts do not change that; whether a
-// success proves anything is for the parent to know.
-func (c *Call) MayBeApplied() bool { return c.maybe }
+// MayBeApplied reports whether any attempt since Start may have been applied although it was not reported as served.
+// Later attempts do not clear the flag: the parent decides whether a later success settles the outcome.
+func (c *Call) MayBeApplied() bool { return c.mayBeApplied }
 
-// Sending reports whether an attempt is under way: submitted and not yet answered.
+// Sending reports whether an attempt is in flight.
 func (c *Call) Sending() bool { return c.state == callSending }
 
 // SentAt returns when the last attempt was submitted.
 func (c *Call) SentAt() ports.Instant { return c.sentAt }
 
-// Fault returns the region error of the last attempt; none if it ended in another way.
+// Fault returns the last attempt's region error, or FaultNone if the attempt ended in another way.
 func (c *Call) Fault() ports.FaultKind { return c.fault }
 
-// AwaitsBusyStore reports whether the call pauses because a store has too much to do.
+// AwaitsBusyStore reports whether the call is backing off after ServerIsBusy.
 func (c *Call) AwaitsBusyStore() bool {
 	return c.state == callPausing && c.fault == ports.FaultServerIsBusy
 }
@@ -79,11 +77,11 @@ func (c *Call) AwaitsBusyStore() bool {
 // Retried reports whether more than one attempt was submitted since Start.
 func (c *Call) Retried() bool { return c.attempts > 1 }
 
-// CloneInto implements [sm.Cloneable]. A lent reply is not cloned.
+// CloneInto implements [sm.Cloneable]. The borrowed reply is not cloned.
 func (c *Call) CloneInto(dst *Call) {
-	tries := append(dst.tries[:0], c.tries...)
+	tries := append(dst.peerStates[:0], c.peerStates...)
 	*dst = *c
-	dst.tries, dst.result.reply = tries, nil
+	dst.peerStates, dst.result.reply = tries, nil
 	dst.header.ResolvedLocks = slices.Clone(c.header.ResolvedLocks)
 	dst.header.CommittedLocks = slices.Clone(c.header.CommittedLocks)
 }
@@ -104,53 +102,53 @@ func (c *Call) Fingerprint(h *sm.Hash) {
 	h.Bool(c.spec.Paid)
 	h.Attributes(&c.spec.Attributes)
 	h.Uint(uint64(c.state))
-	h.Gen(c.wait)
+	h.Gen(c.waitGen)
 	h.Header(&c.header)
 	h.Uint(uint64(c.result.kind))
 	c.result.failure.Fingerprint(h)
 	c.region.Fingerprint(h)
-	h.Int(c.leading)
+	h.Int(c.leader)
 	h.Int(c.target)
-	h.Uint(uint64(c.way))
+	h.Uint(uint64(c.mode))
 	h.Bool(c.leaderFirst)
-	h.Bool(c.spare)
-	h.Endpoint(c.to)
+	h.Bool(c.hasAlternatives)
+	h.Endpoint(c.endpoint)
 	h.Uint(uint64(c.failEpoch))
-	c.learnt.Fingerprint(h)
-	h.Version(c.newer)
-	h.Int(len(c.tries))
-	for i := range c.tries {
-		c.tries[i].fingerprint(h)
+	c.localEntry.Fingerprint(h)
+	h.Version(c.staleVersion)
+	h.Int(len(c.peerStates))
+	for i := range c.peerStates {
+		c.peerStates[i].fingerprint(h)
 	}
 	c.round.fingerprint(h)
-	h.Uint(uint64(c.asks))
-	h.Bool(c.pausedSinceSend)
-	h.Bool(c.woken)
-	h.Bool(c.listening)
-	h.Uint(uint64(c.refuser))
-	h.Uint(uint64(c.refusals))
-	h.Bool(c.confirming)
+	h.Uint(uint64(c.lookups))
+	h.Bool(c.backedOff)
+	h.Bool(c.wokenEarly)
+	h.Bool(c.wakeable)
+	h.Uint(uint64(c.rejectedBy))
+	h.Uint(uint64(c.rejectedRounds))
+	h.Bool(c.verifyingAddress)
 	h.Instant(c.sentAt)
 	h.Uint(uint64(c.attempts))
 	h.Uint(uint64(c.reached))
-	h.Bool(c.maybe)
+	h.Bool(c.mayBeApplied)
 	c.history.Fingerprint(h)
 	h.Uint(uint64(c.fault))
 	h.Cause(c.cause)
 	c.backoff.Fingerprint(h)
-	c.blocked.Fingerprint(h)
-	h.Uint(math.Float64bits(c.paid))
+	c.blockedBy.Fingerprint(h)
+	h.Uint(math.Float64bits(c.prepaid))
 }
 
-func (t *try) fingerprint(h *sm.Hash) {
+func (t *peerState) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(t.attempts))
 	h.Uint(uint64(t.spent))
-	h.Uint(uint64(t.queued))
+	h.Uint(uint64(t.estimatedWait))
 	h.Bool(t.notLeader)
 	h.Bool(t.failed)
-	h.Bool(t.read)
+	h.Bool(t.triedAsReplica)
 	h.Bool(t.suspect)
-	h.Bool(t.refused)
+	h.Bool(t.rejected)
 	h.Bool(t.confirmed)
 	h.Instant(t.retryAt)
 }
@@ -158,8 +156,8 @@ func (t *try) fingerprint(h *sm.Hash) {
 func (r *round) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(r.count))
 	h.Bool(r.answered)
-	h.Uint(uint64(r.limit))
-	h.Uint(uint64(r.busies))
+	h.Uint(uint64(r.timeout))
+	h.Uint(uint64(r.busyCount))
 	h.Uint(uint64(r.busyPeer))
 }
 
@@ -171,7 +169,7 @@ func (c *Call) String() string {
 		s += fmt.Sprintf(", region %d:%d.%d", v.ID, v.Epoch.Version, v.Epoch.ConfVer)
 	}
 	if c.attempts > 0 {
-		s += fmt.Sprintf(", attempt %d at store %d", c.attempts, c.to.Store)
+		s += fmt.Sprintf(", attempt %d at store %d", c.attempts, c.endpoint.Store)
 	}
 	return s
 }

@@ -8,21 +8,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// chunkSize is the number of entries at which a chunk is full. An update copies one
-// chunk and the list of chunks: 8 KiB of pointers each in a table of a million regions,
-// which is where the sum of both is least.
+// chunkSize is the maximum number of entries in a chunk. An update copies one chunk and the chunk list. With a million
+// regions each is 8 KiB of pointers, which minimizes their sum.
 const chunkSize = 1024
 
 // chunk is a run of entries in key order.
 type chunk struct {
-	// owner is the index generation that may change the chunk in place.
+	// owner is the index generation that may modify the chunk in place.
 	owner   uint64 `fp:"-"`
 	regions []*sm.Region
 }
 
 func (c *chunk) start() []byte { return c.regions[0].Range.Start }
 
-// fingerprint writes the entries; nil is a chunk, too.
+// fingerprint adds the entries to h. It accepts a nil chunk.
 func (c *chunk) fingerprint(h *sm.Hash) {
 	h.Bool(c != nil)
 	if c == nil {
@@ -34,20 +33,19 @@ func (c *chunk) fingerprint(h *sm.Hash) {
 	}
 }
 
-// chunks is a sorted array of entries that do not overlap, in two levels. What a
-// view holds is never changed.
+// chunks is a two-level sorted array of non-overlapping region entries. Chunks that a view references are never
+// modified.
 type chunks []*chunk
 
-// place is a position in chunks.
-type place struct{ chunk, entry int }
+// position locates an entry in a two-level array.
+type position struct{ chunk, entry int }
 
-// floor returns the last entry that starts at or below key; false when there is
-// none.
-func (cs chunks) floor(key []byte) (place, bool) {
+// floor returns the position of the last entry that starts at or below key, or false if there is none.
+func (cs chunks) floor(key []byte) (position, bool) {
 	if len(cs) == 0 {
-		return place{}, false
+		return position{}, false
 	}
-	lo, hi := 1, len(cs) // most tables have one chunk, which needs no comparison then
+	lo, hi := 1, len(cs) // most caches have a single chunk, which needs no comparison
 	for lo < hi {
 		mid := int(uint(lo+hi) >> 1)
 		if bytes.Compare(cs[mid].start(), key) <= 0 {
@@ -56,7 +54,7 @@ func (cs chunks) floor(key []byte) (place, bool) {
 			hi = mid
 		}
 	}
-	at := place{chunk: lo - 1}
+	at := position{chunk: lo - 1}
 	regions := cs[at.chunk].regions
 	lo, hi = 0, len(regions)
 	for lo < hi {
@@ -68,21 +66,21 @@ func (cs chunks) floor(key []byte) (place, bool) {
 		}
 	}
 	if lo == 0 {
-		return place{}, false
+		return position{}, false
 	}
 	at.entry = lo - 1
 	return at, true
 }
 
-// below returns the last entry that starts below end, the last of all when end is
-// empty; false when there is none.
-func (cs chunks) below(end []byte) (place, bool) {
+// below returns the position of the last entry that starts below end, or false if there is none. An empty end is above
+// every key.
+func (cs chunks) below(end []byte) (position, bool) {
 	if len(end) == 0 {
 		if len(cs) == 0 {
-			return place{}, false
+			return position{}, false
 		}
 		last := len(cs) - 1
-		return place{last, len(cs[last].regions) - 1}, true
+		return position{last, len(cs[last].regions) - 1}, true
 	}
 	at, ok := cs.floor(end)
 	if ok && bytes.Equal(cs.at(at).Range.Start, end) {
@@ -91,31 +89,31 @@ func (cs chunks) below(end []byte) (place, bool) {
 	return at, ok
 }
 
-func (cs chunks) at(p place) *sm.Region { return cs[p.chunk].regions[p.entry] }
+func (cs chunks) at(p position) *sm.Region { return cs[p.chunk].regions[p.entry] }
 
-// before returns the place before p; false when p is the first.
-func (cs chunks) before(p place) (place, bool) {
+// before returns the position before p, or false if p is the first.
+func (cs chunks) before(p position) (position, bool) {
 	switch {
 	case p.entry > 0:
-		return place{p.chunk, p.entry - 1}, true
+		return position{p.chunk, p.entry - 1}, true
 	case p.chunk > 0:
-		return place{p.chunk - 1, len(cs[p.chunk-1].regions) - 1}, true
+		return position{p.chunk - 1, len(cs[p.chunk-1].regions) - 1}, true
 	}
-	return place{}, false
+	return position{}, false
 }
 
-// after returns the place after p; false when p is the last.
-func (cs chunks) after(p place) (place, bool) {
+// after returns the position after p, or false if p is the last.
+func (cs chunks) after(p position) (position, bool) {
 	switch {
 	case p.entry+1 < len(cs[p.chunk].regions):
-		return place{p.chunk, p.entry + 1}, true
+		return position{p.chunk, p.entry + 1}, true
 	case p.chunk+1 < len(cs):
-		return place{p.chunk + 1, 0}, true
+		return position{p.chunk + 1, 0}, true
 	}
-	return place{}, false
+	return position{}, false
 }
 
-// regionView is an immutable snapshot of the table.
+// regionView is an immutable snapshot of the region cache.
 type regionView struct {
 	chunks chunks
 }
@@ -130,7 +128,7 @@ func (v *regionView) FindByEnd(end []byte, now ports.Instant) *sm.Region {
 	return v.chunks.findByEnd(end, now)
 }
 
-// First returns the first entries in key order.
+// First returns the first n entries in key order.
 func (v *regionView) First(n int) []*sm.Region {
 	var list []*sm.Region
 	for _, c := range v.chunks {
@@ -166,51 +164,50 @@ func (cs chunks) findByEnd(end []byte, now ports.Instant) *sm.Region {
 	return r
 }
 
-// beforeEnd reports whether key is below the end of a range.
+// beforeEnd reports whether key is below a range's end. An empty end is above every key.
 func beforeEnd(key, end []byte) bool { return len(end) == 0 || bytes.Compare(key, end) < 0 }
 
-// reachesEnd reports whether a range that starts below bound and ends at end
-// reaches up to bound.
+// reachesEnd reports whether end is at or above bound. An empty end or bound is above every key.
 func reachesEnd(end, bound []byte) bool {
 	return len(end) == 0 || len(bound) > 0 && bytes.Compare(bound, end) <= 0
 }
 
-// holdsBelow reports whether a range holds the keys just below bound; an empty bound
-// is above every key.
-func holdsBelow(rng ports.KeyRange, bound []byte) bool {
+// containsByEnd reports whether a range contains the keys just below bound. An empty bound is above every key.
+func containsByEnd(rng ports.KeyRange, bound []byte) bool {
 	return reachesEnd(rng.End, bound) && (len(bound) == 0 || bytes.Compare(rng.Start, bound) < 0)
 }
 
 // overlap reports whether two ranges have a key in common.
 func overlap(a, b ports.KeyRange) bool { return beforeEnd(a.Start, b.End) && beforeEnd(b.Start, a.End) }
 
-// regionIndex is chunks with the means to change them: copy on write, one chunk
-// at a time. Chunks of the index's own generation are in no view.
+// regionIndex modifies chunks by copy-on-write, one chunk at a time. No view references a chunk of the index's current
+// generation.
 type regionIndex struct {
 	chunks chunks `fp:"shared"`
-	// generation is above that of every chunk that a view holds; list is the
-	// generation in which the list of chunks was copied.
-	generation, list uint64 `fp:"-"`
-	count            int    `fp:"-"`
+	// generation is greater than the owner of every chunk that a view references. listOwner is the generation that last
+	// copied the chunk list.
+	generation, listOwner uint64 `fp:"-"`
+	count                 int    `fp:"-"`
 }
 
-// snapshot freezes the present state.
+// snapshot returns an immutable view of the current entries.
 func (x *regionIndex) snapshot() *regionView {
 	x.generation++
 	return &regionView{chunks: x.chunks}
 }
 
-// own makes the list of chunks changeable.
-func (x *regionIndex) own() {
-	if x.list != x.generation || x.chunks == nil {
+// ownList copies the chunk list if a view may reference it.
+func (x *regionIndex) ownList() {
+	if x.listOwner != x.generation || x.chunks == nil {
 		x.chunks = append(make(chunks, 0, len(x.chunks)+1), x.chunks...)
-		x.list = x.generation
+		x.listOwner = x.generation
 	}
 }
 
-// ownChunk makes one chunk changeable, with room for one entry more.
+// ownChunk returns chunk i for modification. If a view may reference the chunk, it is first copied, with room for one
+// more entry.
 func (x *regionIndex) ownChunk(i int) *chunk {
-	x.own()
+	x.ownList()
 	c := x.chunks[i]
 	if c.owner == x.generation {
 		return c
@@ -221,11 +218,11 @@ func (x *regionIndex) ownChunk(i int) *chunk {
 	return c
 }
 
-// replace puts r in the place of an entry that starts at the same key.
-func (x *regionIndex) replace(at place, r *sm.Region) { x.ownChunk(at.chunk).regions[at.entry] = r }
+// replace overwrites an entry with r, which must start at the same key.
+func (x *regionIndex) replace(at position, r *sm.Region) { x.ownChunk(at.chunk).regions[at.entry] = r }
 
-// remove takes an entry out. Places behind it move up by one.
-func (x *regionIndex) remove(at place) {
+// remove deletes an entry, which shifts the positions of later entries.
+func (x *regionIndex) remove(at position) {
 	c := x.ownChunk(at.chunk)
 	c.regions = slices.Delete(c.regions, at.entry, at.entry+1)
 	x.count--
@@ -240,13 +237,13 @@ func (x *regionIndex) remove(at place) {
 	}
 }
 
-// insert puts r where it belongs; no entry starts at the same key.
+// insert adds r in key order. No existing entry may start at the same key.
 func (x *regionIndex) insert(r *sm.Region) {
 	x.count++
 	at, ok := x.chunks.floor(r.Range.Start)
 	if !ok {
 		if len(x.chunks) == 0 {
-			x.own()
+			x.ownList()
 			x.chunks = append(x.chunks, &chunk{owner: x.generation, regions: []*sm.Region{r}})
 			return
 		}
@@ -261,8 +258,8 @@ func (x *regionIndex) insert(r *sm.Region) {
 	case at.entry+1 == chunkSize && i+1 < len(x.chunks) && len(x.chunks[i+1].regions) < chunkSize:
 		x.put(i+1, 0, r)
 	case at.entry+1 == chunkSize:
-		// Tables fill in key order: the full chunk stays full.
-		x.own()
+		// The cache usually fills in key order, so start a new chunk and leave this one full.
+		x.ownList()
 		x.chunks = slices.Insert(x.chunks, i+1, &chunk{owner: x.generation, regions: []*sm.Region{r}})
 	default:
 		c := x.ownChunk(i)
@@ -278,8 +275,7 @@ func (x *regionIndex) insert(r *sm.Region) {
 	}
 }
 
-// put inserts into a chunk that is not full. Memory grows by doubling up to a full
-// chunk and no further.
+// put inserts r into a chunk that is not full. The chunk's capacity doubles as needed, up to chunkSize.
 func (x *regionIndex) put(chunk, entry int, r *sm.Region) {
 	c := x.ownChunk(chunk)
 	if n := len(c.regions); n == cap(c.regions) {

@@ -14,33 +14,33 @@ import (
 )
 
 func TestContracts(t *testing.T) {
-	t.Run("call", func(t *testing.T) { smtest.Contract(t, richCall()) })
+	t.Run("call", func(t *testing.T) { smtest.Contract(t, populatedCall()) })
 	t.Run("empty call", func(t *testing.T) { smtest.Contract(t, &Call{}) })
-	t.Run("groups", func(t *testing.T) { smtest.Contract(t, richGroups()) })
-	t.Run("store table", func(t *testing.T) { smtest.Contract(t, richStoreTable()) })
-	t.Run("region table", func(t *testing.T) { smtest.Contract(t, richRegionTable()) })
-	t.Run("ping", func(t *testing.T) { smtest.Contract(t, richPing()) })
+	t.Run("groups", func(t *testing.T) { smtest.Contract(t, populatedGroups()) })
+	t.Run("store table", func(t *testing.T) { smtest.Contract(t, populatedStoreTable()) })
+	t.Run("region table", func(t *testing.T) { smtest.Contract(t, populatedRegionTable()) })
+	t.Run("ping", func(t *testing.T) { smtest.Contract(t, populatedPing()) })
 }
 
-// richPing is a ping that has found one store ill.
-func richPing() *Ping {
+// populatedPing returns a ping whose first probe has failed.
+func populatedPing() *Ping {
 	p := new(Ping)
 	newPing(p).Play("start\ntimestamp #1 5\nstores #2 1 2 3\nprobed #3 timeout")
 	return p
 }
 
-// richCall is a call that holds something everywhere.
-func richCall() *Call {
+// populatedCall returns a call whose pointer and slice fields are set.
+func populatedCall() *Call {
 	b := callIn(callPausing)
 	c := &b.m.(*parent).call
-	c.learnt = c.region
-	c.newer = c.region.RegionVersion
+	c.localEntry = c.region
+	c.staleVersion = c.region.RegionVersion
 	c.header.ResolvedLocks, c.header.CommittedLocks = []ports.Timestamp{1}, []ports.Timestamp{2}
 	return c
 }
 
-func richGroups() *Groups {
-	b := newBench(&Groups{})
+func populatedGroups() *Groups {
+	b := newHarness(&Groups{})
 	g := b.m.(*Groups)
 	b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,c) 21@1*")}
 	keys := [][]byte{[]byte("a"), []byte("b"), []byte("c")}
@@ -48,8 +48,8 @@ func richGroups() *Groups {
 	return g
 }
 
-func richStoreTable() *StoreTable {
-	b := newBench(&StoreTable{})
+func populatedStoreTable() *StoreTable {
+	b := newHarness(&StoreTable{})
 	t := b.m.(*StoreTable)
 	ask := func(id ports.StoreID) {
 		b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: id, Deadline: ports.Never}})
@@ -61,28 +61,27 @@ func richStoreTable() *StoreTable {
 	return t
 }
 
-// richRegionTable has entries, marks, free slots, a load and a waiter.
-func richRegionTable() *RegionTable {
-	b := newBench(&RegionTable{})
+// populatedRegionTable returns a region cache with entries, access bits, free slots, a load and a pending lookup.
+func populatedRegionTable() *RegionTable {
+	b := newHarness(&RegionTable{})
 	t := b.m.(*RegionTable)
 	for _, text := range []string{"2:1.1 [a,c) 21@1* 22@2", "3:1.1 [c,m) 31@1*", "4:1.1 [m,z) 41@1*", "5:2.1 [m,) 41@1*"} {
-		r := parse(text)
+		r := mustParseRegion(text)
 		t.insert(&b.env, b.now, &r, r.Leader)
 	}
 	b.feed(ports.Event{Kind: ports.EventSweep, Marks: []uint64{5}})
 	b.feed(ports.Event{Kind: ports.EventSweep, Marks: []uint64{2}})
-	t.marks[0] |= 1
+	t.accessBits[0] |= 1
 	b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{
 		Kind: ports.AskRegion, Key: []byte("A"), Until: []byte("B"), Deadline: ports.Never}})
 	return t
 }
 
-// A clone goes its own way, whichever of the two moves on.
-func TestRegionTableClones(t *testing.T) {
-	b := newBench(&RegionTable{})
+func TestRegionTableClonesAreIndependent(t *testing.T) {
+	b := newHarness(&RegionTable{})
 	a := b.m.(*RegionTable)
 	insert := func(t *RegionTable, text string) {
-		r := parse(text)
+		r := mustParseRegion(text)
 		t.insert(&b.env, b.now, &r, r.Leader)
 	}
 	insert(a, "2:1.1 [a,m) 21@1*")
@@ -110,18 +109,18 @@ func TestRegionTableClones(t *testing.T) {
 	}
 }
 
-func TestCallAgainAndPause(t *testing.T) {
+func TestAgainAndPauseResendWithTheSameHeader(t *testing.T) {
 	b := callIn(callSending)
 	p := b.m.(*parent)
 	p.again = 1
 	p.call.Header().NotFillCache = true
-	b.feed(ports.Event{Kind: ports.EventReply, Tok: b.last(), Reply: &ports.GetReply{}})
+	b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.GetReply{}})
 	require.Equal(t, Waiting, p.call.State())
 	require.True(t, p.call.Retried())
 	require.True(t, p.call.Header().NotFillCache, "what the parent set stays for the next attempt")
 	require.True(t, p.call.Header().IsRetry)
 	require.Equal(t, ports.RegionID(2), p.call.Region().ID)
-	b.feed(ports.Event{Kind: ports.EventReply, Tok: b.last(), Reply: &ports.GetReply{}})
+	b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.GetReply{}})
 	require.Equal(t, Finished, p.call.State())
 
 	b.out.Reset()
@@ -129,13 +128,13 @@ func TestCallAgainAndPause(t *testing.T) {
 	require.Equal(t, Waiting, p.call.State())
 	require.Equal(t, b.now.Add(3*time.Millisecond), b.out.List[0].At, "the ceiling bounds the pause")
 	require.Equal(t, "txnLockFast", b.out.List[0].Pause)
-	b.feed(ports.Event{Kind: ports.EventTimer, Tok: b.last()})
+	b.feed(ports.Event{Kind: ports.EventTimer, Tok: b.lastToken()})
 	require.Equal(t, Waiting, p.call.State())
 	require.Equal(t, callSending, p.call.state)
 }
 
-// TestCallMaxExecution: requests say how long TiKV may work. It gives up a write early enough for its answer to arrive
-// (client-go: 20 s of 30).
+// Requests carry a maximum execution time. For a write it is short enough that TiKV's response arrives before the
+// attempt times out (client-go: 20 s of 30 s).
 func TestCallMaxExecution(t *testing.T) {
 	for _, c := range []struct {
 		spec       Spec
@@ -156,7 +155,7 @@ func TestCallMaxExecution(t *testing.T) {
 	} {
 		c.spec.Key = []byte("k")
 		p := &parent{spec: c.spec}
-		b := newBench(p)
+		b := newHarness(p)
 		b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1*")}
 		b.feed(ports.Event{Kind: ports.EventStart})
 		require.Equal(t, c.want, p.call.Header().MaxExecution)
@@ -164,9 +163,8 @@ func TestCallMaxExecution(t *testing.T) {
 	}
 }
 
-// Groups that wait for their next use hold nothing of the last one but memory.
-func TestGroupsForget(t *testing.T) {
-	g := richGroups()
+func TestGroupsForgetKeepsOnlyBuffers(t *testing.T) {
+	g := populatedGroups()
 	require.NotEmpty(t, g.List())
 	g.Forget()
 	require.Equal(t, &Groups{list: g.list}, g)
@@ -174,13 +172,14 @@ func TestGroupsForget(t *testing.T) {
 	require.NotZero(t, cap(g.list))
 }
 
-// Commands that end transactions or keep locks alive, and background work, belong to no resource group for the store.
+// Requests that finish transactions or extend lock TTLs, and background requests, carry no resource group in their
+// header.
 func TestBackgroundRequestsNameNoResourceGroup(t *testing.T) {
 	for verb := range ports.Verb(ports.Verbs) {
 		for _, background := range []bool{false, true} {
 			p := &parent{spec: Spec{Key: []byte("k"), Deadline: ports.Never, Verb: verb, Background: background}}
 			p.spec.Attributes.ResourceGroup = "g"
-			b := newBench(p)
+			b := newHarness(p)
 			b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1*")}
 			b.feed(ports.Event{Kind: ports.EventStart})
 			require.Equal(t, background || verb.Upkeep(), p.call.Header().ResourceGroup == "", verb.Command().Name)
@@ -188,14 +187,14 @@ func TestBackgroundRequestsNameNoResourceGroup(t *testing.T) {
 	}
 }
 
-// TestAttributesAreSent: every request attribute reaches the header of the request.
+// Every request attribute reaches the request header.
 func TestAttributesAreSent(t *testing.T) {
 	for i := range reflect.TypeFor[ports.Attributes]().NumField() {
 		p := &parent{spec: Spec{Key: []byte("k"), Deadline: ports.Never}}
 		field := reflect.ValueOf(&p.spec.Attributes).Elem().Field(i)
 		name := reflect.TypeFor[ports.Attributes]().Field(i).Name
 		if name == "Unlimited" || name == "Replicas" {
-			continue // for the client itself; see TestReplicaPaths
+			continue // used only by the client; see TestReplicaPaths
 		}
 		switch field.Kind() {
 		case reflect.Bool:
@@ -209,7 +208,7 @@ func TestAttributesAreSent(t *testing.T) {
 		default:
 			t.Fatalf("%s: a kind that this test does not set", name)
 		}
-		b := newBench(p)
+		b := newHarness(p)
 		b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1*")}
 		b.feed(ports.Event{Kind: ports.EventStart})
 		sent := reflect.ValueOf(p.call.Header()).Elem().FieldByName(name)

@@ -1,29 +1,29 @@
-// Package route sends requests to the region and store that can serve them. It has the
-// region table, the store table, and [Call], which carries out one request.
+// Package route sends requests to the region and store that can serve them. [RegionTable] is the region cache,
+// [StoreTable] is the store cache, and [Call] routes and retries one request.
 //
-// One loop steps the tables. Operations read immutable views of them, ask them questions
-// (EventAsk, answered by EventTell) and report facts (EventLearn, not answered). A [Call]
-// uses what it has learnt at once, without waiting for a table.
+// A single loop steps both caches. Operations read immutable views of the caches, send them lookups (EventAsk, answered
+// by EventTell) and report facts to them (EventLearn, not answered). A [Call] uses new routing information from a
+// response immediately, without waiting for a cache to record it.
 //
-// # Evidence
+// # Failure evidence
 //
-// A request without an answer can have four causes. Each is recorded where it can be judged,
-// and forgotten for its own reason:
+// A request can go unanswered for four reasons. Each kind of evidence is recorded by the component that can judge it,
+// and is cleared by its own rule:
 //
-//	evidence                           kept by                 ends
-//	an attempt had no answer in time   the call, in its round  with the round: other peers are asked meanwhile
-//	a peer did not serve its region    the region's entry      when the peer serves or another one names it
-//	requests and probes to a store     the store's entry       when the store answers a request or a probe
-//	  fail, or it reports to be slow                             (a report: after half a minute)
-//	a connection is silent             ports.Network           when the connection is replaced
+//	evidence                           recorded in             cleared
+//	an attempt timed out               the call's round        when the round ends; other peers are tried meanwhile
+//	a peer did not serve its region    the region cache        when the peer serves or is named as the leader
+//	requests and probes to a store     the store cache         when the store responds to a request or a probe
+//	  fail, or it reports being slow                             (a slow report: after 30 s)
+//	a connection is unresponsive       ports.Network           when the connection is replaced
 //
-// A call that ends at its deadline, or is cancelled, reports the peers that did not answer. The next call asks another
-// voter first; if that one names the same leader, or does not answer either, the call after it asks the leader. So the
-// leader and the others are asked in turn until a call is served, and a single slow answer costs one detour. PD is
-// asked about the region at the same time, once a second at most (a few times more when a peer did not know the
-// region). The entry stays in use meanwhile, so that a silent PD does no harm.
+// A call that reaches its deadline or is cancelled reports the peers that did not respond. If the leader is among them,
+// the next call tries another voter first. If that voter names the same leader or does not respond either, the
+// following call tries the leader. Calls thus alternate between the leader and the other voters until one is served,
+// and a single slow response costs one detour. Meanwhile the region cache reloads the region from PD, at most once a
+// second (a few more times if a peer did not know the region). The cached entry stays in use during the reload, so an
+// unresponsive PD does no harm.
 //
-// This is guaranteed: once PD, or a voter that answers, reports a healthy leader, at most three calls
-// in a row are not served, or calls fail for at most two seconds, whatever their deadlines
-// are (adapters/sim/embed: TestCallersOfEveryPatience).
+// Guarantee: once PD or a responsive voter reports a healthy leader, at most three consecutive calls are not served, or
+// calls fail for at most two seconds, whatever their deadlines are (adapters/sim/embed: TestCallersOfEveryPatience).
 package route

@@ -13,17 +13,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestFailover loses the store of all leaders and elects others after a while. Wanted is the full rate within a second
-// of the election, whichever way the store was lost, whichever leader the followers name and whether or not PD says
-// anything; and until then no more than a few requests a second from each worker.
-func TestFailover(t *testing.T) {
+// The leader's store fails, and another leader is elected later. Throughput must recover within a second of the
+// election, however the store failed, whichever leader the followers name, and whether or not PD responds. Until then
+// each worker may send only a few requests a second.
+func TestThroughputRecoversAfterFailover(t *testing.T) {
 	const workers = 8
 	for _, lost := range []string{"killed", "hung", "hung and back"} {
 		for _, pd := range []string{"late", "silent"} {
 			for _, hints := range []bool{false, true} {
 				for seed := range uint64(20) {
 					c := newCluster(seed, workers)
-					c.hints, c.pdSilent = hints, pd == "silent"
+					c.hintOldLeader, c.pdUnresponsive = hints, pd == "silent"
 					name := fmt.Sprintf("%s, PD %s, followers name the lost leader: %v, seed %d", lost, pd, hints, seed)
 					c.run(time.Second)
 					before := c.served
@@ -45,15 +45,15 @@ func TestFailover(t *testing.T) {
 	}
 }
 
-// TestLeaderFreezes hangs the store of all leaders until it goes on, with no other leader in between. Calls that pause
-// then are woken: a tenth of a second later all workers are served as before.
-func TestLeaderFreezes(t *testing.T) {
+// The leader's store hangs and later resumes, with no election in between. Calls in backoff must be woken, so that
+// throughput recovers within 100 ms.
+func TestThroughputRecoversWhenHungLeaderResumes(t *testing.T) {
 	const workers = 8
 	for _, frozen := range []time.Duration{300 * time.Millisecond, 5 * time.Second, 30 * time.Second} {
 		for _, hints := range []bool{false, true} {
 			for seed := range uint64(12) {
 				c := newCluster(seed, workers)
-				c.hints = hints
+				c.hintOldLeader = hints
 				name := fmt.Sprintf("%v, followers name the leader: %v, seed %d", frozen, hints, seed)
 				c.run(time.Second)
 				before := c.served
@@ -69,8 +69,8 @@ func TestLeaderFreezes(t *testing.T) {
 	}
 }
 
-// TestFailoverTable shows that what one call has found out spares others the search.
-func TestFailoverTable(t *testing.T) {
+// Once one call has found the new leader, later calls go straight to it.
+func TestNewLeaderIsCachedAfterFailover(t *testing.T) {
 	c := newCluster(1, 1)
 	c.run(10 * time.Millisecond)
 	c.stores[1] = "killed"
@@ -84,12 +84,12 @@ func TestFailoverTable(t *testing.T) {
 	require.InDelta(t, c.served-served, c.sends-sends, 1, "each request reaches the leader")
 }
 
-// cluster is a small simulation for calls and both tables: one region on three stores, messages that take a
-// millisecond, workers that get a key again and again.
+// cluster is a small simulation of calls and both caches. It has one region on three stores, a message latency of 1 ms,
+// and workers that repeatedly get one key.
 type cluster struct {
 	now    ports.Instant
 	seq    int
-	events []happening
+	events []scheduledEvent
 
 	regionTable RegionTable
 	storeTable  StoreTable
@@ -99,42 +99,42 @@ type cluster struct {
 
 	leader   ports.StoreID
 	pdLeader ports.StoreID
-	// stores says how a store was lost, "" while it is well.
-	stores          map[ports.StoreID]string
-	hints, pdSilent bool
-	// held are the answers of hung stores, to be given when they go on.
-	held []heldAnswer
+	// stores maps a store to its failure mode, or to "" while it is healthy.
+	stores                        map[ports.StoreID]string
+	hintOldLeader, pdUnresponsive bool
+	// held are the responses that hung stores send when they resume.
+	held []heldResponse
 
 	sends, served int
 }
 
-// heldAnswer is what a store answers, to the operation with this number, when it goes on.
-type heldAnswer struct {
+// heldResponse is a hung store's delayed response to operation op.
+type heldResponse struct {
 	store ports.StoreID
 	op    uint64
 	ev    ports.Event
 }
 
-// resume lets a hung store go on. It first answers what has reached it meanwhile.
+// resume resumes a hung store, which first responds to the requests that it received meanwhile.
 func (c *cluster) resume(id ports.StoreID) {
 	c.stores[id] = ""
 	for _, h := range c.held {
 		if h.store == id {
-			c.post(wire, h.op, h.ev)
+			c.post(latency, h.op, h.ev)
 		}
 	}
 	c.held = nil
 }
 
-// worker is one operation: it starts anew when it is finished.
+// worker is one operation that restarts whenever it finishes.
 type worker struct {
 	id  uint64
 	env sm.Env
 	parent
 }
 
-// happening is an event for a worker or, with one of the numbers below, a table.
-type happening struct {
+// scheduledEvent is an event for a worker or, if op is one of the constants below, for a cache or PD.
+type scheduledEvent struct {
 	at  ports.Instant
 	seq int
 	op  uint64
@@ -147,7 +147,7 @@ const (
 	toPD
 )
 
-const wire = time.Millisecond
+const latency = time.Millisecond
 
 func newCluster(seed uint64, workers int) *cluster {
 	knobs := sm.DefaultKnobs()
@@ -164,7 +164,7 @@ func newCluster(seed uint64, workers int) *cluster {
 	return c
 }
 
-// elect makes a store lead; PD has the new leader a while later.
+// elect moves the leader to a store. PD learns of it 200 ms later.
 func (c *cluster) elect(id ports.StoreID) {
 	c.leader = id
 	c.post(200*time.Millisecond, toPD, ports.Event{})
@@ -172,8 +172,8 @@ func (c *cluster) elect(id ports.StoreID) {
 
 func (c *cluster) post(in time.Duration, op uint64, ev ports.Event) {
 	c.seq++
-	h := happening{at: c.now.Add(in), seq: c.seq, op: op, ev: ev}
-	i, _ := slices.BinarySearchFunc(c.events, h, func(a, b happening) int {
+	h := scheduledEvent{at: c.now.Add(in), seq: c.seq, op: op, ev: ev}
+	i, _ := slices.BinarySearchFunc(c.events, h, func(a, b scheduledEvent) int {
 		return cmp.Or(cmp.Compare(a.at, b.at), cmp.Compare(a.seq, b.seq))
 	})
 	c.events = slices.Insert(c.events, i, h)
@@ -227,12 +227,12 @@ func (c *cluster) perform(op uint64, e *sm.Effect) {
 	case sm.EffectProbe:
 		switch c.stores[e.To.Store] {
 		case "":
-			c.post(2*wire, op, ports.Event{Kind: ports.EventProbed, Tok: e.Tok})
+			c.post(2*latency, op, ports.Event{Kind: ports.EventProbed, Tok: e.Tok})
 		case "killed":
-			c.post(wire, op, failed(ports.EventProbed, e.Tok, ports.CauseConnection))
+			c.post(latency, op, failureEvent(ports.EventProbed, e.Tok, ports.CauseConnection))
 		default:
-			c.held = append(c.held, heldAnswer{e.To.Store, op, ports.Event{Kind: ports.EventProbed, Tok: e.Tok}})
-			c.post(e.At.Sub(c.now), op, failed(ports.EventProbed, e.Tok, ports.CauseTimeout))
+			c.held = append(c.held, heldResponse{e.To.Store, op, ports.Event{Kind: ports.EventProbed, Tok: e.Tok}})
+			c.post(e.At.Sub(c.now), op, failureEvent(ports.EventProbed, e.Tok, ports.CauseTimeout))
 		}
 	case sm.EffectAsk:
 		ask := *e.Ask
@@ -251,38 +251,38 @@ func (c *cluster) perform(op uint64, e *sm.Effect) {
 		if c.workers[op].call.Result().Kind == Replied {
 			c.served++
 		}
-		c.post(wire, op, ports.Event{Kind: ports.EventStart})
+		c.post(latency, op, ports.Event{Kind: ports.EventStart})
 	case sm.EffectTimestamp, sm.EffectForget:
 	}
 }
 
-func failed(kind ports.EventKind, tok ports.Tok, cause ports.CauseKind) ports.Event {
+func failureEvent(kind ports.EventKind, tok ports.Tok, cause ports.CauseKind) ports.Event {
 	return ports.Event{Kind: kind, Tok: tok, Cause: ports.Cause{Kind: cause}}
 }
 
-// send answers as the store would, or as the network must for one that does not.
+// send simulates the store's response, or the network's result for a failed store.
 func (c *cluster) send(op uint64, e *sm.Effect) {
 	switch c.stores[e.To.Store] {
 	case "":
 		reply := &ports.GetReply{}
 		if e.To.Store != c.leader {
 			reply.Fault = &ports.RegionFault{Kind: ports.FaultNotLeader}
-			if c.hints || c.stores[c.leader] == "" {
+			if c.hintOldLeader || c.stores[c.leader] == "" {
 				reply.Fault.Leader = c.region().Peers[c.leader-1]
 			}
 		}
-		c.post(2*wire, op, ports.Event{Kind: ports.EventReply, Tok: e.Tok, Reply: reply})
+		c.post(2*latency, op, ports.Event{Kind: ports.EventReply, Tok: e.Tok, Reply: reply})
 	case "killed":
-		c.post(wire, op, failed(ports.EventUnsent, e.Tok, ports.CauseConnection))
+		c.post(latency, op, failureEvent(ports.EventUnsent, e.Tok, ports.CauseConnection))
 	default:
-		c.held = append(c.held, heldAnswer{
+		c.held = append(c.held, heldResponse{
 			e.To.Store, op, ports.Event{Kind: ports.EventReply, Tok: e.Tok, Reply: &ports.GetReply{}},
 		})
 		at, cause := c.now.Add(2*ports.SilenceLimit), ports.CauseHung
 		if e.At < at {
 			at, cause = e.At, ports.CauseTimeout
 		}
-		c.post(at.Sub(c.now), op, failed(ports.EventLost, e.Tok, cause))
+		c.post(at.Sub(c.now), op, failureEvent(ports.EventLost, e.Tok, cause))
 	}
 }
 
@@ -291,15 +291,15 @@ func (c *cluster) query(op uint64, e *sm.Effect) {
 	switch {
 	case e.Query.Kind == ports.QueryStore:
 		ev.Stores = []ports.Store{storeMeta(e.Query.Store)}
-	case c.pdSilent && c.now > 0:
-		c.post(e.At.Sub(c.now), op, failed(ports.EventRefused, e.Tok, ports.CauseTimeout))
+	case c.pdUnresponsive && c.now > 0:
+		c.post(e.At.Sub(c.now), op, failureEvent(ports.EventRefused, e.Tok, ports.CauseTimeout))
 		return
 	default:
 		r := c.region()
 		r.Leader = r.Peers[c.pdLeader-1].ID
 		ev.Regions = []ports.Region{r}
 	}
-	c.post(2*wire, op, ev)
+	c.post(2*latency, op, ev)
 }
 
 func (c *cluster) region() ports.Region {

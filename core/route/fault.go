@@ -10,301 +10,300 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// remedy is what a region error asks for.
-type remedy uint8
+// errorAction is the way in which a call handles a region error.
+type errorAction uint8
 
 const (
-	// retry: the same region, after a pause.
-	retry remedy = iota
-	// reload: PD is asked about the region, which is tried again after a pause, at another
-	// peer if PD has nothing new.
-	reload
-	// reject: no retry mends it.
-	reject
-	// follow: the peer that the answer names is asked.
-	follow
-	// askLeader: the presumed leader is asked, if it was not.
-	askLeader
-	// adopt: the regions in the answer take the place of the one that was asked.
-	adopt
-	// yield: the store is left alone for a while.
-	yield
-	// relocate: another store answers at the address.
-	relocate
+	// actRetry retries the same region after a backoff.
+	actRetry errorAction = iota
+	// actReload reloads the region from PD and retries after a backoff, at another peer if PD has nothing new.
+	actReload
+	// actFail fails the call, because no retry can succeed.
+	actFail
+	// actFollowHint retries at the leader that the error names.
+	actFollowHint
+	// actTryLeader retries at the presumed leader, if it has not been tried yet.
+	actTryLeader
+	// actUpdateRegions replaces the region with the regions in the error.
+	actUpdateRegions
+	// actAvoidStore sends nothing to the busy store for a while.
+	actAvoidStore
+	// actResolveStore resolves the store's address again, because another store is listening there.
+	actResolveStore
 )
 
-// remedyFor is the table of region errors. The pause belongs to retry and reload.
-func remedyFor(f *ports.RegionFault) (remedy, backoff.Kind) {
+// actionFor maps a region error to its action. The backoff kind applies only to actRetry and actReload.
+func actionFor(f *ports.RegionFault) (errorAction, backoff.Kind) {
 	switch f.Kind {
 	case ports.FaultNotLeader:
-		return follow, 0
+		return actFollowHint, 0
 	case ports.FaultRegionNotFound:
-		return askLeader, 0
+		return actTryLeader, 0
 	case ports.FaultEpochNotMatch:
-		return adopt, 0
+		return actUpdateRegions, 0
 	case ports.FaultServerIsBusy:
 		if f.Deadline {
-			// The request's own time was too short; the store demands nothing.
-			return retry, backoff.StaleCommand
+			// The request's own deadline was too short; the store is not asking for a backoff.
+			return actRetry, backoff.StaleCommand
 		}
-		return yield, 0
+		return actAvoidStore, 0
 	case ports.FaultStoreNotMatch:
-		return relocate, 0
+		return actResolveStore, 0
 	case ports.FaultOther:
 		if strings.Contains(f.Text, invalidMaxTS) {
-			return reject, 0
+			return actFail, 0
 		}
-		return retry, backoff.StaleCommand
+		return actRetry, backoff.StaleCommand
 	case ports.FaultStaleCommand, ports.FaultUndeterminedResult, ports.FaultNone:
-		return retry, backoff.StaleCommand
+		return actRetry, backoff.StaleCommand
 	case ports.FaultMaxTimestampNotSynced:
-		return retry, backoff.MaxTSNotSynced
+		return actRetry, backoff.MaxTSNotSynced
 	case ports.FaultReadIndexNotReady, ports.FaultProposalInMergingMode, ports.FaultDataIsNotReady:
-		return retry, backoff.RegionScheduling
+		return actRetry, backoff.RegionScheduling
 	case ports.FaultRegionNotInitialized:
-		return retry, backoff.RegionNotInitialized
+		return actRetry, backoff.RegionNotInitialized
 	case ports.FaultDiskFull:
-		return retry, backoff.DiskFull
+		return actRetry, backoff.DiskFull
 	case ports.FaultBucketVersionNotMatch:
-		return retry, backoff.RegionMiss
+		return actRetry, backoff.RegionMiss
 	case ports.FaultRecoveryInProgress:
-		return reload, backoff.RecoveryInProgress
+		return actReload, backoff.RecoveryInProgress
 	case ports.FaultIsWitness:
-		return reload, backoff.IsWitness
+		return actReload, backoff.IsWitness
 	case ports.FaultKeyNotInRegion, ports.FaultMismatchPeerID:
-		return reload, backoff.RegionMiss
+		return actReload, backoff.RegionMiss
 	case ports.FaultRaftEntryTooLarge, ports.FaultFlashbackInProgress, ports.FaultFlashbackNotPrepared:
-		return reject, 0
+		return actFail, 0
 	}
-	return retry, backoff.StaleCommand
+	return actRetry, backoff.StaleCommand
 }
 
-// invalidMaxTS is TiKV's text, without a variant of its own, for a read timestamp
-// beyond what the oracle can have given out (tikv: components/concurrency_manager).
+// invalidMaxTS is the text of TiKV's error for a read timestamp greater than any that PD can have allocated. The error
+// has no variant of its own (tikv: components/concurrency_manager).
 const invalidMaxTS = "invalid max_ts update"
 
-// onFault handles a region error.
-func (c *Call) onFault(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
+// onRegionError handles a region error.
+func (c *Call) onRegionError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
 	if overThreshold(f) && !c.spec.Verb.Proposes() {
 		c.onOverThreshold(env, now, f, out)
 		return
 	}
-	c.ended(now, f.Kind, ports.Cause{Text: f.Text})
-	c.maybe = c.maybe || f.MayBeApplied()
+	c.countFailure(now, f.Kind, ports.Cause{Text: f.Text})
+	c.mayBeApplied = c.mayBeApplied || f.MayBeApplied()
 	if c.spec.Verb.Command().Several {
-		c.maybe = true
+		c.mayBeApplied = true
 	}
 	c.round.answered = c.round.answered || f.Kind != ports.FaultStoreNotMatch
 	if f.Kind == ports.FaultReadIndexNotReady && f.Deadline {
 		c.onSnapshotTimeout(env, now, out)
 		return
 	}
-	if c.way != asLeader && c.onReplicaFault(env, now, f, out) {
+	if c.mode != asLeader && c.onReplicaError(env, now, f, out) {
 		return
 	}
-	switch what, pause := remedyFor(f); what {
-	case retry:
-		c.pause(env, now, pause, 0, out)
-	case reload:
-		c.reload(env, now, pause, out)
-	case reject:
+	switch action, kind := actionFor(f); action {
+	case actRetry:
+		c.backOff(env, now, kind, 0, out)
+	case actReload:
+		c.reload(env, now, kind, out)
+	case actFail:
 		c.fail(sm.FailRejected)
-	case follow:
+	case actFollowHint:
 		c.onNotLeader(env, now, f.Leader, out)
-	case askLeader:
+	case actTryLeader:
 		c.onRegionNotFound(env, now, out)
-	case adopt:
+	case actUpdateRegions:
 		c.onEpochNotMatch(env, now, f, out)
-	case yield:
+	case actAvoidStore:
 		c.onBusy(env, now, f, out)
-	case relocate:
+	case actResolveStore:
 		c.onStoreNotMatch(env, now, out)
 	}
 }
 
-// onSnapshotTimeout handles a peer that has waited for its leader, its quorum or its log until the attempt's time was
-// over. The answer races with the attempt's own timeout and has the same remedy, another peer. Unlike the timeout, it
-// proves that the store is up.
+// onSnapshotTimeout handles a peer that waited for its leader, its quorum or its Raft log until the attempt's deadline.
+// This error races with the attempt's own timeout and is handled the same way, by trying another peer. Unlike the
+// timeout, it proves that the store is up.
 func (c *Call) onSnapshotTimeout(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.try(c.target).failed = true
-	if now.Sub(c.sentAt) >= promptTime && c.overdue(now) {
+	c.editState(c.target).failed = true
+	if now.Sub(c.sentAt) >= minUnansweredTime && c.overdue(now) {
 		if c.replaceable() {
-			c.learnSilent(c.target, 0, out)
+			c.reportSilent(c.target, 0, out)
 		}
-		c.learnStalled(out)
+		c.reportStalled(out)
 	}
 	c.route(env, now, out)
 }
 
-// record keeps an attempt that was not served for the error of the call.
+// record adds a failed attempt to the history that the call's error reports.
 func (c *Call) record(fault ports.FaultKind, cause ports.Cause) {
 	c.fault, c.cause = fault, cause
-	c.history.Add(sm.Attempt{Store: c.to.Store, Fault: fault, Cause: cause.Kind})
+	c.history.Add(sm.Attempt{Store: c.endpoint.Store, Fault: fault, Cause: cause.Kind})
 }
 
-// ended records an attempt that was not served, and counts it against its peer.
-func (c *Call) ended(now ports.Instant, fault ports.FaultKind, cause ports.Cause) {
+// countFailure records a failed attempt and counts it against the target peer.
+func (c *Call) countFailure(now ports.Instant, fault ports.FaultKind, cause ports.Cause) {
 	c.record(fault, cause)
-	t := c.try(c.target)
-	if c.way != asLeader {
-		t.read = true
+	t := c.editState(c.target)
+	if c.mode != asLeader {
+		t.triedAsReplica = true
 		return
 	}
 	t.attempts++
 	t.spent += now.Sub(c.sentAt)
 }
 
-// onNotLeader goes to the peer that the answer names, if that is plausible; at once, unless that peer has failed to
-// serve the call before.
+// onNotLeader follows the error's leader hint if it is plausible. The retry is immediate, unless the hinted peer has
+// already failed to serve this call.
 func (c *Call) onNotLeader(env *sm.Env, now ports.Instant, hint ports.Peer, out *sm.Effects) {
-	c.try(c.target).notLeader = true
+	c.editState(c.target).notLeader = true
 	i := peerIndex(c.region.Peers, hint.ID)
 	switch {
 	case hint.ID != 0 && i < 0:
 		c.onNewPeer(env, now, hint, out)
-	case i < 0 || i == c.target || !c.plausible(env, i):
+	case i < 0 || i == c.target || !c.isPlausibleLeader(env, i):
 		ceiling := time.Duration(0)
 		if c.hasUntried(env) {
-			ceiling = betweenPeers
+			ceiling = maxPeerBackoff
 		}
-		c.pause(env, now, backoff.RegionScheduling, ceiling, out)
+		c.backOff(env, now, backoff.RegionScheduling, ceiling, out)
 	default:
-		t := c.try(i)
-		// The named peer has denied before that it leads, or has not answered: either it was elected since, or the
-		// peers that name it are wrong.
+		t := c.editState(i)
+		// The hinted peer has already returned NotLeader or failed to respond. Either it was elected since, or the hint is
+		// wrong.
 		again := t.notLeader || t.failed
 		if t.attempts >= leaderAttempts || t.spent >= leaderTime {
 			if again {
-				c.pause(env, now, backoff.RegionScheduling, 0, out)
+				c.backOff(env, now, backoff.RegionScheduling, 0, out)
 				return
 			}
 			t.attempts, t.spent = leaderAttempts-1, 0
 		}
 		t.notLeader, t.failed, t.suspect, t.confirmed = false, false, false, true
-		c.leading = i
-		c.learnLeader(i, out)
+		c.leader = i
+		c.reportLeading(i, out)
 		if again {
-			c.pause(env, now, backoff.RegionScheduling, 0, out)
+			c.backOff(env, now, backoff.RegionScheduling, 0, out)
 			return
 		}
 		c.route(env, now, out)
 	}
 }
 
-// betweenPeers is how long a call pauses at most after a peer that knows no leader while there is another one to ask,
-// however long it has looked for the leader: that may have been elected, or its store may be back, since the last
-// pause.
-const betweenPeers = 10 * time.Millisecond
+// maxPeerBackoff caps the backoff after a NotLeader error without a usable hint while an untried peer remains. The cap
+// holds however long the call has been searching, because a leader may have been elected, or its store may have come
+// back, since the last backoff.
+const maxPeerBackoff = 10 * time.Millisecond
 
-// hasUntried reports whether a peer on a store that serves has not been asked in this round.
+// hasUntried reports whether a peer on a reachable store has not been tried in this round.
 func (c *Call) hasUntried(env *sm.Env) bool {
 	for i := range c.region.Peers {
-		if c.eligible(i) && c.at(i).attempts == 0 && !c.isDown(i) &&
-			standingOf(env.Stores.Store(c.region.Peers[i].Store)) == reachable {
+		if c.eligible(i) && c.stateOf(i).attempts == 0 && !c.isDown(i) &&
+			statusOf(env.Stores.Store(c.region.Peers[i].Store)) == reachable {
 			return true
 		}
 	}
 	return false
 }
 
-// onNewPeer asks a leader that PD has not reported yet. The version of the region that the client has serves for
-// that: a change of peers leaves the part of it that stores compare (tikv: components/raftstore store/util.rs,
-// check_region_epoch). Its store must be known, and one such peer is followed at a time, so that answers that
-// contradict each other do not make a call spin.
+// onNewPeer follows a hint to a leader that PD has not reported yet. The cached region epoch is still accepted there,
+// because a membership change does not alter the part of the epoch that stores compare (tikv: components/raftstore
+// store/util.rs, check_region_epoch). The leader's store must be known. Only one such peer is followed at a time, so
+// that contradictory hints cannot make a call spin.
 func (c *Call) onNewPeer(env *sm.Env, now ports.Instant, leader ports.Peer, out *sm.Effects) {
-	known := standingOf(env.Stores.Store(leader.Store)) == reachable
-	if !known || !canLead(&leader) || c.region == c.learnt {
+	known := statusOf(env.Stores.Store(leader.Store)) == reachable
+	if !known || !canLead(&leader) || c.region == c.localEntry {
 		c.reload(env, now, backoff.RegionMiss, out)
 		return
 	}
-	learn(ports.Fact{
+	reportFact(ports.Fact{
 		Kind: ports.FactRegionGone, Region: c.region.RegionVersion, Key: c.region.Range.Start,
 		Peer: c.region.Peers[c.target],
 	}, out)
 	r := *c.region
 	r.Peers = append(slices.Clone(r.Peers), leader)
 	r.Leading, r.FailEpoch, r.Doubt = len(r.Peers)-1, storeEpoch(env, leader.Store), nil
-	c.learnt = &r
+	c.localEntry = &r
 	c.route(env, now, out)
 }
 
-// plausible reports whether a peer can lead as far as is known here: its store
-// is well. Followers go on naming a lost leader until they elect another.
-func (c *Call) plausible(env *sm.Env, i int) bool {
+// isPlausibleLeader reports whether peer i can be the leader: it is not a learner, and its store is not known to be
+// unhealthy. Followers keep naming a lost leader until they elect another.
+func (c *Call) isPlausibleLeader(env *sm.Env, i int) bool {
 	if !canLead(&c.region.Peers[i]) {
 		return false
 	}
-	switch standingOf(env.Stores.Store(c.region.Peers[i].Store)) {
+	switch statusOf(env.Stores.Store(c.region.Peers[i].Store)) {
 	case unresolved, reachable:
 		return true
-	case doubtful, unreachable, removed:
+	case suspected, unreachable, removed:
 		return false
 	}
 	return false
 }
 
-// onRegionNotFound asks the leader if it has not been asked: a peer that was moved
-// away, or is not there yet, says nothing about the region.
+// onRegionNotFound tries the leader if it has not been tried yet. A peer that was removed, or is not created yet,
+// proves nothing about the region.
 func (c *Call) onRegionNotFound(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.try(c.target).notLeader = true
-	if c.target != c.leading && c.at(c.leading).attempts == 0 {
+	c.editState(c.target).notLeader = true
+	if c.target != c.leader && c.stateOf(c.leader).attempts == 0 {
 		c.route(env, now, out)
 		return
 	}
 	c.reload(env, now, backoff.RegionMiss, out)
 }
 
-// reload lets the table ask PD about the region, since the target is not the peer that the
-// entry says. The next attempt goes to another peer, unless the table has something newer by
-// then: PD may be silent, or behind.
-func (c *Call) reload(env *sm.Env, now ports.Instant, pause backoff.Kind, out *sm.Effects) {
-	c.try(c.target).notLeader = true
-	learn(ports.Fact{
+// reload makes the region cache reload the region from PD, because the target does not match the cached entry. PD may
+// be unresponsive or behind, so the next attempt goes to another peer unless the cache has a newer entry by then.
+func (c *Call) reload(env *sm.Env, now ports.Instant, kind backoff.Kind, out *sm.Effects) {
+	c.editState(c.target).notLeader = true
+	reportFact(ports.Fact{
 		Kind: ports.FactRegionGone, Region: c.region.RegionVersion, Key: c.region.Range.Start,
 		Peer: c.region.Peers[c.target],
 	}, out)
-	c.pause(env, now, pause, 0, out)
+	c.backOff(env, now, kind, 0, out)
 }
 
-// onEpochNotMatch takes over the regions that the store reports. A store that is
-// behind this client catches up.
+// onEpochNotMatch adopts the regions that the store reports. If the store's epoch is behind the client's, the call
+// backs off so that the store can catch up.
 func (c *Call) onEpochNotMatch(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
-	if c.outdated(f) {
-		c.pause(env, now, backoff.RegionMiss, 0, out)
+	if c.storeIsBehind(f) {
+		c.backOff(env, now, backoff.RegionMiss, 0, out)
 		return
 	}
 	failed := c.region.RegionVersion
-	fact := ports.Fact{Kind: ports.FactEpoch, Region: failed, Key: c.region.Range.Start, Store: c.ledFrom()}
+	fact := ports.Fact{Kind: ports.FactEpoch, Region: failed, Key: c.region.Range.Start, Store: c.presumedLeaderStore()}
 	for i := range f.Regions {
 		fact.Regions = append(fact.Regions, cloneRegion(&f.Regions[i]))
 	}
-	learn(fact, out)
+	reportFact(fact, out)
 	c.nextRound()
-	c.learnt, c.newer = nil, failed
+	c.localEntry, c.staleVersion = nil, failed
 	if c.spec.By == ByRegion {
 		c.regroup()
 		return
 	}
-	key := c.encode(env)
+	key := c.encodeKey(env)
 	for i := range fact.Regions {
-		if c.holds(&fact.Regions[i], key) {
-			c.learnt = c.entry(env, now, &fact.Regions[i])
+		if c.matches(&fact.Regions[i], key) {
+			c.localEntry = c.newEntry(env, now, &fact.Regions[i])
 		}
 	}
 	c.route(env, now, out)
 }
 
-// holds reports whether a region is the one that the call looks for.
-func (c *Call) holds(r *ports.Region, key []byte) bool {
-	if c.fromEnd() {
-		return holdsBelow(r.Range, key)
+// matches reports whether r is the region that the call needs for key.
+func (c *Call) matches(r *ports.Region, key []byte) bool {
+	if c.locatesByEnd() {
+		return containsByEnd(r.Range, key)
 	}
 	return r.Range.Contains(key)
 }
 
-// entry makes an entry of a region that the target's store reports; nil when no peer of it can lead.
-func (c *Call) entry(env *sm.Env, now ports.Instant, r *ports.Region) *sm.Region {
-	on, _ := r.PeerOn(c.ledFrom())
+// newEntry builds a region entry from a region that the target's store reported. It returns nil if no peer can be the
+// leader.
+func (c *Call) newEntry(env *sm.Env, now ports.Instant, r *ports.Region) *sm.Region {
+	on, _ := r.PeerOn(c.presumedLeaderStore())
 	leading := leaderOf(r, on.ID)
 	if leading < 0 {
 		return nil
@@ -315,7 +314,7 @@ func (c *Call) entry(env *sm.Env, now ports.Instant, r *ports.Region) *sm.Region
 	}
 }
 
-// cloneRegion copies a region out of a reply, which is only lent.
+// cloneRegion returns a deep copy of a region, because a reply's memory is only borrowed.
 func cloneRegion(r *ports.Region) ports.Region {
 	c := *r
 	c.Range = ports.KeyRange{Start: slices.Clone(r.Range.Start), End: slices.Clone(r.Range.End)}
@@ -323,85 +322,86 @@ func cloneRegion(r *ports.Region) ports.Region {
 	return c
 }
 
-// busyTime is how long a store that is busy comes after others for reads that these can serve. TiKV estimates the time
-// only for requests that limit it (tikv: src/read_pool.rs, check_busy_threshold).
+// busyTime is how long replica reads deprioritize a busy store that gave no wait estimate. TiKV estimates the wait only
+// for requests with a busy threshold (tikv: src/read_pool.rs, check_busy_threshold).
 const busyTime = 5 * time.Second
 
-// onBusy notes the pause that the store demands. It is made only if the store is
-// asked again: another peer may be asked at once.
+// onBusy records the backoff that the store demands. The call waits only before it retries this store; another peer may
+// be tried immediately.
 func (c *Call) onBusy(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
-	t := c.try(c.target)
+	t := c.editState(c.target)
 	demanded := f.Backoff
 	if demanded <= 0 {
 		demanded = c.backoff.Next(backoff.ServerBusy, &env.Rand, 0)
 	}
 	t.retryAt = now.Add(demanded)
 	if f.Wait > 0 {
-		learn(ports.Fact{Kind: ports.FactStoreBusy, Store: c.to.Store, Wait: f.Wait}, out)
+		reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: f.Wait}, out)
 	} else if c.replaceable() {
-		learn(ports.Fact{Kind: ports.FactStoreBusy, Store: c.to.Store, Wait: busyTime}, out)
+		reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: busyTime}, out)
 	}
-	if f.Wait == 0 && c.target == c.leading {
-		c.learnStalled(out)
+	if f.Wait == 0 && c.target == c.leader {
+		c.reportStalled(out)
 		if id := c.region.Peers[c.target].ID; c.round.busyPeer != id {
-			c.round.busyPeer, c.round.busies = id, 0
+			c.round.busyPeer, c.round.busyCount = id, 0
 		}
-		c.round.busies = min(c.round.busies+1, busyDoubts)
-		t.suspect = c.round.busies == busyDoubts || !t.confirmed && (t.retryAt >= c.leaves() ||
-			c.round.busies == 1 && hindered(env.Stores.Store(c.to.Store), now))
+		c.round.busyCount = min(c.round.busyCount+1, suspectAfterBusy)
+		t.suspect = c.round.busyCount == suspectAfterBusy || !t.confirmed && (t.retryAt >= c.callerDeadline() ||
+			c.round.busyCount == 1 && isDegraded(env.Stores.Store(c.endpoint.Store), now))
 	}
 	c.route(env, now, out)
 }
 
-// onStoreNotMatch reports that another store answers at the address.
+// onStoreNotMatch reports that another store is listening at the target's address.
 func (c *Call) onStoreNotMatch(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.try(c.target).failed = true
-	c.learnMismatch(out)
+	c.editState(c.target).failed = true
+	c.reportStoreMismatch(out)
 	c.route(env, now, out)
 }
 
-// onUnanswered handles Lost and Unsent: the store is reported, not waited for, and
-// the next peer is asked at once.
+// onUnanswered handles Lost and Unsent. It reports the store to the store cache and tries the next peer immediately.
 func (c *Call) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
 	if cause.Kind == ports.CauseTimeout && (now >= c.spec.Deadline && !c.overdue(now) || c.processPaused(now)) {
-		c.record(ports.FaultNone, cause) // it says nothing about the peer
+		c.record(ports.FaultNone, cause) // this timeout is no evidence against the peer
 		c.route(env, now, out)
 		return
 	}
-	c.ended(now, ports.FaultNone, cause)
-	c.try(c.target).failed = true
+	c.countFailure(now, ports.FaultNone, cause)
+	c.editState(c.target).failed = true
 	switch cause.Kind {
 	case ports.CauseClosed, ports.CauseMalformed:
-		c.refused(cause)
+		c.failPermanently(cause)
 		return
 	case ports.CauseRejected, ports.CauseOtherCluster:
-		c.onRefusal(env, now, cause, out)
+		c.onRejected(env, now, cause, out)
 		return
 	case ports.CauseUnimplemented:
-		if c.way == asLeader {
-			c.confirm(env, now, out)
+		if c.mode == asLeader {
+			c.verifyAddress(env, now, out)
 			return
 		}
-		c.askLeaderFirst() // a store without reads of keys, as TiFlash is
+		c.preferLeader() // the store does not serve key reads, like TiFlash
 	case ports.CauseTimeout:
 		if c.replaceable() {
-			c.learnSilent(c.target, c.to.Store, out)
+			c.reportSilent(c.target, c.endpoint.Store, out)
 		}
-		c.learnStalled(out)
-		// An attempt that had little time proves nothing about the store.
+		c.reportStalled(out)
+		// An attempt with a short timeout proves nothing about the store.
 		if now.Sub(c.sentAt) >= env.Knobs.ProbeTimeout {
-			c.learnFailed(out)
+			c.reportStoreFailed(out)
 		}
 	case ports.CauseNone, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
-		c.learnFailed(out)
+		c.reportStoreFailed(out)
 	}
 	c.route(env, now, out)
 }
 
-func (c *Call) learnMismatch(out *sm.Effects) {
-	learn(ports.Fact{Kind: ports.FactStoreMismatch, Store: c.to.Store, FailEpoch: c.failEpoch}, out)
+func (c *Call) reportStoreMismatch(out *sm.Effects) {
+	reportFact(ports.Fact{Kind: ports.FactStoreMismatch, Store: c.endpoint.Store, FailEpoch: c.failEpoch}, out)
 }
 
-func (c *Call) learnFailed(out *sm.Effects) {
-	learn(ports.Fact{Kind: ports.FactStoreFailed, Store: c.to.Store, Via: c.header.Via.Store, FailEpoch: c.failEpoch}, out)
+func (c *Call) reportStoreFailed(out *sm.Effects) {
+	reportFact(ports.Fact{
+		Kind: ports.FactStoreFailed, Store: c.endpoint.Store, Via: c.header.Via.Store, FailEpoch: c.failEpoch,
+	}, out)
 }

@@ -13,24 +13,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// faultCase is a region error with what a call makes of it.
-type faultCase struct {
+// regionErrorCase is a region error and the call's expected reaction.
+type regionErrorCase struct {
 	name  string
 	fault ports.RegionFault
-	// pause is the curve of the pause that follows, "" for none; then is what comes
-	// after it.
-	pause, then string
-	maybe       bool
+	// backoff is the expected backoff kind, "" for none. then is the expected action after the backoff.
+	backoff, then string
+	mayBeApplied  bool
 }
 
-// faultCases has at least one case for every kind. The region is led by peer 21.
-func faultCases() []faultCase {
+// regionErrorCases returns at least one case for every kind of region error. Peer 21 is the leader.
+func regionErrorCases() []regionErrorCase {
 	const (
 		again  = "send to 21@1"
 		next   = "send to 22@2"
 		refuse = "failed: rejected after 1 attempts"
 	)
-	return []faultCase{
+	return []regionErrorCase{
 		{"no kind at all", ports.RegionFault{}, "staleCommand", again, false},
 		{"other", ports.RegionFault{Kind: ports.FaultOther, Text: "TiKV is closing"}, "staleCommand", again, true},
 		{"other, out of time", ports.RegionFault{Kind: ports.FaultOther, Deadline: true}, "staleCommand", again, false},
@@ -53,13 +52,14 @@ func faultCases() []faultCase {
 			"region gone, regionMiss", next, true},
 		{"", ports.RegionFault{Kind: ports.FaultKeyNotInRegion}, "region gone, regionMiss", next, false},
 		{"split", ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{
-			parse("2:2.1 [a,g) 21@1 22@2"), parse("4:2.1 [g,z) 41@1 42@2")}}, "", "epoch, send to 41@1", false},
+			mustParseRegion("2:2.1 [a,g) 21@1 22@2"), mustParseRegion("4:2.1 [g,z) 41@1 42@2")}},
+			"", "epoch, send to 41@1", false},
 		{"epoch unknown", ports.RegionFault{Kind: ports.FaultEpochNotMatch},
 			"", "epoch, ask for region newer than 2:1.1", false},
 		{"epoch of the past", ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{
-			parse("2:0.1 [a,z) 21@1 22@2")}}, "regionMiss", again, false},
+			mustParseRegion("2:0.1 [a,z) 21@1 22@2")}}, "regionMiss", again, false},
 		{"epoch ahead in one part only", ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{
-			parse("2:2.0 [a,z) 21@1 22@2")}}, "regionMiss", again, false},
+			mustParseRegion("2:2.0 [a,z) 21@1 22@2")}}, "regionMiss", again, false},
 		{"busy", ports.RegionFault{Kind: ports.FaultServerIsBusy}, "value, tikvServerBusy", again, false},
 		{"busy for a while", ports.RegionFault{Kind: ports.FaultServerIsBusy, Wait: time.Second},
 			"store busy, tikvServerBusy", again, false},
@@ -83,20 +83,19 @@ func faultCases() []faultCase {
 	}
 }
 
-// TestEveryFault answers a call's first request with each region error of TiKV and
-// reads off what the call wants next.
-func TestEveryFault(t *testing.T) {
+// The test answers a call's first request with each of TiKV's region errors and checks the call's next effects.
+func TestEveryRegionErrorIsHandled(t *testing.T) {
 	covered := map[ports.FaultKind]bool{}
-	for _, c := range faultCases() {
+	for _, c := range regionErrorCases() {
 		covered[c.fault.Kind] = true
 		name := faultNames[c.fault.Kind] + " " + c.name
 		r, p := startCall(t)
-		got := wishes(r, answer(c.fault))
-		require.Equal(t, c.maybe, p.call.MayBeApplied(), name)
-		if c.pause != "" {
-			require.Equal(t, c.pause, got, name)
+		got := feedAndSummarize(r, errorReply(c.fault))
+		require.Equal(t, c.mayBeApplied, p.call.MayBeApplied(), name)
+		if c.backoff != "" {
+			require.Equal(t, c.backoff, got, name)
 			r.Now = r.Now.Add(time.Minute)
-			got = wishes(r, ports.Event{Kind: ports.EventTimer})
+			got = feedAndSummarize(r, ports.Event{Kind: ports.EventTimer})
 		}
 		if p.call.State() == Finished {
 			got = p.status()[2:]
@@ -106,9 +105,9 @@ func TestEveryFault(t *testing.T) {
 	require.Len(t, covered, ports.FaultKinds, "kinds without a case")
 }
 
-// TestPeersInCircles lets two peers name each other for ever. Neither is asked more often
-// than a leader may be; then PD is asked.
-func TestPeersInCircles(t *testing.T) {
+// Two peers keep naming each other as the leader. Neither is tried more than leaderAttempts times before the region is
+// reloaded.
+func TestCyclicLeaderHintsEndInReload(t *testing.T) {
 	r, _ := startCall(t)
 	r.Env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}
 	peers := []ports.Peer{{ID: 22, Store: 2}, {ID: 21, Store: 1}}
@@ -116,46 +115,47 @@ func TestPeersInCircles(t *testing.T) {
 	for got := ""; !strings.Contains(got, "unserved"); {
 		require.Less(t, attempts, 3*leaderAttempts)
 		hint := peers[(attempts-1)%2]
-		got = wishes(r, answer(ports.RegionFault{Kind: ports.FaultNotLeader, Leader: hint}))
+		got = feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultNotLeader, Leader: hint}))
 		if !strings.Contains(got, "send") {
 			r.Now = r.Now.Add(time.Second)
-			got = wishes(r, ports.Event{Kind: ports.EventTimer})
+			got = feedAndSummarize(r, ports.Event{Kind: ports.EventTimer})
 		}
 		attempts++
 	}
 	require.Greater(t, attempts, leaderAttempts)
 }
 
-// TestTiredLeader exhausts a leader that cannot serve. Another peer confirms it: it is asked once more, and if it does
-// not serve, PD is asked.
-func TestTiredLeader(t *testing.T) {
+// The leader uses up its attempts, and another peer confirms it. It is tried once more, and the region is reloaded when
+// that attempt fails too.
+func TestExhaustedLeaderGetsOneMoreAttempt(t *testing.T) {
 	r, _ := startCall(t)
 	r.Env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}
 	got := ""
 	for range leaderAttempts {
-		require.Equal(t, "maxTsNotSynced", wishes(r, answer(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
+		require.Equal(t, "maxTsNotSynced",
+			feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
 		r.Now = r.Now.Add(time.Second)
-		got = wishes(r, ports.Event{Kind: ports.EventTimer})
+		got = feedAndSummarize(r, ports.Event{Kind: ports.EventTimer})
 	}
 	require.Equal(t, "send to 22@2", got)
-	require.Equal(t, "leader 21, send to 21@1", wishes(r, answer(ports.RegionFault{
+	require.Equal(t, "leader 21, send to 21@1", feedAndSummarize(r, errorReply(ports.RegionFault{
 		Kind: ports.FaultNotLeader, Leader: ports.Peer{ID: 21, Store: 1}})))
-	require.Equal(t, "maxTsNotSynced", wishes(r, answer(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
+	require.Equal(t, "maxTsNotSynced",
+		feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultMaxTimestampNotSynced})))
 	r.Now = r.Now.Add(time.Second)
-	require.Equal(t, "unserved, send to 21@1", wishes(r, ports.Event{Kind: ports.EventTimer}))
+	require.Equal(t, "unserved, send to 21@1", feedAndSummarize(r, ports.Event{Kind: ports.EventTimer}))
 }
 
-// TestSlowLeader: time counts as well as attempts.
-func TestSlowLeader(t *testing.T) {
+func TestSlowLeaderIsSkippedAfterLeaderTime(t *testing.T) {
 	r, _ := startCall(t)
 	r.Now = r.Now.Add(leaderTime)
-	require.Equal(t, "tikvDiskFull", wishes(r, answer(ports.RegionFault{Kind: ports.FaultDiskFull})))
+	require.Equal(t, "tikvDiskFull", feedAndSummarize(r, errorReply(ports.RegionFault{Kind: ports.FaultDiskFull})))
 	r.Now = r.Now.Add(time.Second)
-	require.Equal(t, "send to 22@2", wishes(r, ports.Event{Kind: ports.EventTimer}))
+	require.Equal(t, "send to 22@2", feedAndSummarize(r, ports.Event{Kind: ports.EventTimer}))
 }
 
-// startCall starts a write of which store 1 leads the region and waits for the first
-// answer. Peer 24 is a learner, and the store of peer 25 is unreachable.
+// startCall starts a write and sends its first attempt to the leader on store 1. Peer 24 is a learner, and peer 25's
+// store is unreachable.
 func startCall(t *testing.T) (*smtest.Runner, *parent) {
 	t.Helper()
 	p := &parent{spec: Spec{
@@ -167,18 +167,17 @@ func startCall(t *testing.T) (*smtest.Runner, *parent) {
 	stores := smtest.Up(1, 2, 3, 4, 5)
 	stores[4].Liveness = 2
 	r.Env.Stores = stores
-	require.Equal(t, "send to 21@1", wishes(r, ports.Event{Kind: ports.EventStart}))
+	require.Equal(t, "send to 21@1", feedAndSummarize(r, ports.Event{Kind: ports.EventStart}))
 	return r, p
 }
 
-// answer is a reply with a region error.
-func answer(f ports.RegionFault) ports.Event {
+// errorReply returns a reply event with a region error.
+func errorReply(f ports.RegionFault) ports.Event {
 	return ports.Event{Kind: ports.EventReply, Reply: &ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: &f}}}
 }
 
-// wishes feeds an event, as the answer to the last effect that can be answered, and
-// sums up what the machine wants.
-func wishes(r *smtest.Runner, ev ports.Event) string {
+// feedAndSummarize feeds ev as the result of the last pending effect, and returns a summary of the new effects.
+func feedAndSummarize(r *smtest.Runner, ev ports.Event) string {
 	if sent, ok := r.Sent(r.Pending()); ok {
 		ev.Tok = sent.Tok
 	}
@@ -208,7 +207,7 @@ func wishes(r *smtest.Runner, ev ports.Event) string {
 	return strings.Join(list, ", ")
 }
 
-func parse(text string) ports.Region {
+func mustParseRegion(text string) ports.Region {
 	r, err := smtest.ParseRegion(text)
 	if err != nil {
 		panic(err)

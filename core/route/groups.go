@@ -15,19 +15,19 @@ type Group struct {
 	From, To int
 }
 
-// Groups splits sorted user keys by region. It asks the table for what the view
-// lacks, each time for all the rest, so that one load serves many keys.
+// Groups splits sorted user keys by region. When a region is not cached, the lookup covers all remaining keys, so that
+// one load from PD serves many keys.
 //
-//	idle ──Start──▶ asking ──told──▶ (go on) ──▶ done
+//	idle ──Start──▶ asking ──found─▶ (group) ──▶ done
 //	                   ▲                │
-//	                   └──key unknown───┘      refused, cancel: done with a failure
+//	                   └──key unknown───┘      error, cancel: done with a failure
 //
 // A child machine. Not safe for concurrent use.
 type Groups struct {
-	state groupsState
-	wait  uint32
-	keys  [][]byte `fp:"shared"`
-	// stale is a region version that failed: its keys go to something newer.
+	state   groupsState
+	waitGen uint32
+	keys    [][]byte `fp:"shared"`
+	// stale is a region version that failed. Its keys must be grouped by a newer version.
 	stale    ports.RegionVersion
 	deadline ports.Instant
 	list     []Group
@@ -44,9 +44,8 @@ const (
 
 var groupsStates = [...]string{groupsIdle: "idle", groupsAsking: "asking", groupsDone: "done"}
 
-// Start begins to split keys, which are borrowed until the next Start. stale,
-// when set, is the region version that failed: keys are grouped by something
-// newer. Afterwards the machine may be Done at once.
+// Start begins splitting keys, which are borrowed until the next Start. If stale is set, it is a region version that
+// failed, and its keys are grouped by a newer version. The machine may be Done when Start returns.
 func (g *Groups) Start(env *sm.Env, now ports.Instant, keys [][]byte, stale ports.RegionVersion,
 	deadline ports.Instant, out *sm.Effects) {
 	g.Forget()
@@ -54,13 +53,13 @@ func (g *Groups) Start(env *sm.Env, now ports.Instant, keys [][]byte, stale port
 	g.advance(env, now, out)
 }
 
-// Forget drops the keys, and keeps memory for the next Start.
+// Forget drops the keys and keeps the buffers for the next Start.
 func (g *Groups) Forget() {
-	g.state, g.wait, g.deadline, g.failure = groupsIdle, 0, 0, sm.FailureRef{}
+	g.state, g.waitGen, g.deadline, g.failure = groupsIdle, 0, 0, sm.FailureRef{}
 	g.keys, g.stale, g.list = nil, ports.RegionVersion{}, g.list[:0]
 }
 
-// Step moves the machine by one event.
+// Step handles one event.
 func (g *Groups) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("route.Groups", groupsStates[g.state], ev.Kind)
 	switch g.state {
@@ -75,7 +74,7 @@ func (g *Groups) onAsking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Kind == ports.EventCancel:
 		g.finish(sm.Failure{Code: sm.FailCancelled, Cause: env.Trouble, Wait: sm.Wait{PD: sm.WaitRegion}})
 		return
-	case ev.Kind != ports.EventTell || ev.Tok.Gen != g.wait:
+	case ev.Kind != ports.EventTell || ev.Tok.Gen != g.waitGen:
 		return
 	}
 	switch ev.Cause.Kind {
@@ -87,16 +86,16 @@ func (g *Groups) onAsking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		g.finish(sm.Failure{Code: sm.FailProtocol, Cause: ev.Cause})
 	case ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
 		if g.stale == (ports.RegionVersion{}) || ev.Now >= g.deadline {
-			g.finish(sm.Failure{Code: sm.FailDeadline, Cause: trouble(env, ev.Cause), Wait: sm.Wait{PD: sm.WaitRegion}})
+			g.finish(sm.Failure{Code: sm.FailDeadline, Cause: pdCause(env, ev.Cause), Wait: sm.Wait{PD: sm.WaitRegion}})
 			return
 		}
-		// PD may never get a newer version: the stale one is what there is.
+		// PD may never get a newer version, so fall back to the stale one.
 		g.stale = ports.RegionVersion{}
 		g.advance(env, ev.Now, out)
 	}
 }
 
-// advance groups keys until one is met whose region is not known.
+// advance groups keys until it reaches a key whose region is not cached.
 func (g *Groups) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	from := 0
 	if n := len(g.list); n > 0 {
@@ -104,26 +103,26 @@ func (g *Groups) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 	for from < len(g.keys) {
 		r := env.Locate(g.keys[from], now)
-		if r == nil || g.failed(r) {
-			g.ask(env, now, from, r, out)
+		if r == nil || g.isStale(r) {
+			g.lookUp(env, now, from, r, out)
 			return
 		}
-		to := from + g.reach(env, g.keys[from:], r.Range.End)
+		to := from + g.countInRegion(env, g.keys[from:], r.Range.End)
 		g.list = append(g.list, Group{Region: r.RegionVersion, From: from, To: to})
 		from = to
 	}
-	g.state, g.wait = groupsDone, 0
+	g.state, g.waitGen = groupsDone, 0
 }
 
-// failed reports whether an entry is the stale version or one before it. Of other
-// regions nothing is known: not all keys need lie where the stale one was.
-func (g *Groups) failed(r *sm.Region) bool {
+// isStale reports whether r is the stale region at the failed version or an older one. Other regions are never
+// considered stale, because some keys may lie outside the stale region.
+func (g *Groups) isStale(r *sm.Region) bool {
 	return r.ID == g.stale.ID && !r.Epoch.Newer(g.stale.Epoch)
 }
 
-// reach returns how many of the keys, the first of which lies in a region, lie
-// below the region's end: one step, two, four, …, then halving what is left.
-func (g *Groups) reach(env *sm.Env, keys [][]byte, end []byte) int {
+// countInRegion returns how many keys lie below a region's end. The first key must be in the region. It uses
+// exponential search followed by binary search.
+func (g *Groups) countInRegion(env *sm.Env, keys [][]byte, end []byte) int {
 	in, step := 1, 1
 	for in+step <= len(keys) && beforeEnd(env.RegionKey(keys[in+step-1]), end) {
 		in, step = in+step, step*2
@@ -140,9 +139,9 @@ func (g *Groups) reach(env *sm.Env, keys [][]byte, end []byte) int {
 	return in
 }
 
-// ask asks the table for the region of a key, in place of r if that is the stale
-// one, and, if there are more keys, for those up to the last.
-func (g *Groups) ask(env *sm.Env, now ports.Instant, from int, r *sm.Region, out *sm.Effects) {
+// lookUp asks the region cache for the region of keys[from], and for the regions up to the last key. If r is not nil,
+// it is the stale entry, and the lookup demands a newer one.
+func (g *Groups) lookUp(env *sm.Env, now ports.Instant, from int, r *sm.Region, out *sm.Effects) {
 	if now >= g.deadline {
 		g.finish(sm.Failure{Code: sm.FailDeadline})
 		return
@@ -151,25 +150,25 @@ func (g *Groups) ask(env *sm.Env, now ports.Instant, from int, r *sm.Region, out
 		Kind: ports.AskRegion, Key: slices.Clone(env.RegionKey(g.keys[from])), Deadline: g.deadline,
 	}
 	if r != nil {
-		ask.Newer, ask.Deadline = g.stale, min(g.deadline, now.Add(newerTime))
+		ask.Newer, ask.Deadline = g.stale, min(g.deadline, now.Add(newerRegionWait))
 	}
 	if last := len(g.keys) - 1; last > from {
 		ask.Until = slices.Clone(env.RegionKey(key.Next(g.keys[last])))
 	}
 	g.state = groupsAsking
 	tok := env.Token()
-	g.wait, ask.Waiter.Tok = tok.Gen, tok
+	g.waitGen, ask.Waiter.Tok = tok.Gen, tok
 	out.Ask(tok, ask)
 }
 
 func (g *Groups) finish(f sm.Failure) {
-	g.state, g.wait, g.failure = groupsDone, 0, sm.Refer(f)
+	g.state, g.waitGen, g.failure = groupsDone, 0, sm.Refer(f)
 }
 
-// Done reports that the keys are split, or that Failure says why not.
+// Done reports whether the keys are split or splitting has failed; see Failure.
 func (g *Groups) Done() bool { return g.state == groupsDone }
 
-// Failure returns why the keys could not be split; its zero value if they were.
+// Failure returns why the keys could not be split, or the zero value on success.
 func (g *Groups) Failure() sm.FailureRef { return g.failure }
 
 // List returns the groups in key order, valid until the next Start.
@@ -185,7 +184,7 @@ func (g *Groups) CloneInto(dst *Groups) {
 // Fingerprint implements [sm.Machine].
 func (g *Groups) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(g.state))
-	h.Gen(g.wait)
+	h.Gen(g.waitGen)
 	h.Keys(g.keys)
 	h.Version(g.stale)
 	h.Instant(g.deadline)

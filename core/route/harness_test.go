@@ -14,15 +14,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// parent is the smallest machine that owns a call: it attaches a get whenever the
-// call is ready and answers when it is finished.
+// parent is a minimal machine that owns a call. It sends a get whenever the call is Ready, and emits its result when
+// the call finishes.
 type parent struct {
 	spec Spec
 	call Call
 	get  ports.GetRequest
-	// again lets the parent route once more after so many replies.
+	// again is the number of replies after which the parent calls Again.
 	again int
-	// pauses lets it pause before it routes again.
+	// pauses is the number of replies after which the parent calls Pause.
 	pauses   int
 	answered bool
 }
@@ -104,8 +104,8 @@ var faultNames = [ports.FaultKinds]string{
 	"FlashbackNotPrepared", "IsWitness", "MismatchPeerID", "BucketVersionNotMatch", "UndeterminedResult",
 }
 
-// parseReply reads "served", or a fault with its fields: "NotLeader hint=12@2",
-// "ServerIsBusy wait=50ms backoff=1s deadline", "EpochNotMatch 2:3.1,[a,m),21@1".
+// parseReply reads "served", or a region error with its fields: "NotLeader hint=12@2", "ServerIsBusy wait=50ms
+// backoff=1s deadline", "EpochNotMatch 2:3.1,[a,m),21@1".
 func parseReply(args []string) (ports.Event, error) {
 	ev := ports.Event{Kind: ports.EventReply}
 	if args[0] == "served" {
@@ -161,7 +161,7 @@ func parseCompact(text string) (ports.Region, error) {
 	return smtest.ParseRegion(fmt.Sprintf("%s [%s,%s) %s", parts[0], parts[1], parts[2], peers))
 }
 
-// rawEnv makes a runner speak the raw codec, so that keys are readable.
+// rawEnv makes a runner use the raw codec, so that keys are readable.
 func rawEnv(r *smtest.Runner) { rawKeys(&r.Env) }
 
 func rawKeys(env *sm.Env) { env.Codec = key.Codec{Mode: key.Raw} }

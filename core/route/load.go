@@ -10,34 +10,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Questions that no load may serve begin one while fewer than maxQueries queries are
-// under way and fewer than maxLoads loads wait for PD. Those beyond wait: most of them
-// are served by what the loads before them bring. Loads that have an answer of no use,
-// and ask again after a while, keep none from theirs.
+// A lookup that no load covers starts a new load only while fewer than maxQueries queries are in flight and fewer than
+// maxLoads loads are waiting for PD. Other lookups are queued, and most of them are served by the results of earlier
+// loads. Stalled loads do not count against the limits while they back off.
 const (
 	maxQueries = 8
 	maxLoads   = 64
 )
 
-// load is one query to PD with its retries. It lives as long as a question waits for what
-// it may bring.
+// load is one region query to PD, with its retries. It exists as long as a pending lookup needs its result.
 type load struct {
 	kind ports.QueryKind
-	// key and end are what is asked for; end is used by QueryRegions only.
+	// key and end are the queried keys. Only QueryRegions uses end.
 	key, end []byte `fp:"shared"`
-	// gen is the query's generation, or that of the pause between two.
-	gen     uint32
-	pausing bool
-	// stalled: PD has answered, and has nothing better at the moment.
+	// gen is the generation of the query in flight or of the backoff timer.
+	gen       uint32
+	inBackoff bool
+	// stalled means that PD has responded, but has no usable region yet.
 	stalled bool
-	// gap: PD has no region that holds the key, and is asked where the next one is.
+	// gap means that PD has no region containing key, and the load is querying where the next region starts.
 	gap bool
-	// fresh demands an answer of PD's leader: an earlier one was of no use.
+	// fresh demands a response from the PD leader, because an earlier response was unusable.
 	fresh   bool
 	retries backoff.Backoff
 }
 
-// covers reports whether a load may serve a question.
+// covers reports whether the load's result may serve a lookup.
 func (l *load) covers(ask *ports.Ask) bool {
 	switch l.kind {
 	case ports.QueryRegion:
@@ -51,13 +49,13 @@ func (l *load) covers(ask *ports.Ask) bool {
 	return false
 }
 
-// touches reports whether a load brings a region of the given range.
+// touches reports whether the load fetches a region in the given range.
 func (l *load) touches(rng ports.KeyRange) bool {
 	switch l.kind {
 	case ports.QueryRegion:
 		return rng.Contains(l.key)
 	case ports.QueryRegionByEnd:
-		return holdsBelow(rng, l.key)
+		return containsByEnd(rng, l.key)
 	case ports.QueryRegions:
 		return overlap(rng, ports.KeyRange{Start: l.key, End: l.end})
 	case ports.QueryStore, ports.QueryStores:
@@ -65,17 +63,17 @@ func (l *load) touches(rng ports.KeyRange) bool {
 	return false
 }
 
-// loadFor makes sure that a load is under way that may serve a question. It reports
-// false when there is none, and none may begin.
-func (t *RegionTable) loadFor(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.Effects) bool {
-	if t.coveredBeside(-1, ask) != nil {
+// ensureLoad starts a load for a lookup unless an existing load covers it. It returns false if a load is needed but the
+// limits allow none.
+func (t *RegionTable) ensureLoad(env *sm.Env, now ports.Instant, ask *ports.Ask, out *sm.Effects) bool {
+	if t.coveringLoad(-1, ask) != nil {
 		return true
 	}
-	if t.crowded() {
+	if t.atLoadLimit() {
 		return false
 	}
-	if len(t.loads) == 0 && now.Sub(t.refusedAt) > env.Knobs.PDTimeout {
-		t.trouble = ports.Cause{} // It was another time.
+	if len(t.loads) == 0 && now.Sub(t.pdErrorAt) > env.Knobs.PDTimeout {
+		t.pdError = ports.Cause{} // the error is from an earlier outage
 	}
 	l := load{kind: ports.QueryRegion, key: ask.Key, fresh: ask.Newer != ports.RegionVersion{}}
 	switch {
@@ -89,12 +87,12 @@ func (t *RegionTable) loadFor(env *sm.Env, now ports.Instant, ask *ports.Ask, ou
 	return true
 }
 
-// crowded reports whether no load may begin.
-func (t *RegionTable) crowded() bool {
+// atLoadLimit reports whether the limits forbid another load.
+func (t *RegionTable) atLoadLimit() bool {
 	queries, waiting := 0, 0
 	for i := range t.loads {
 		switch l := &t.loads[i]; {
-		case !l.pausing:
+		case !l.inBackoff:
 			queries++
 		case !l.stalled:
 			waiting++
@@ -103,7 +101,7 @@ func (t *RegionTable) crowded() bool {
 	return queries >= maxQueries || queries+waiting >= maxLoads
 }
 
-// query asks PD.
+// query sends the load's query to PD.
 func (l *load) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	q := &ports.Query{Kind: l.kind, Key: l.key, Fresh: l.fresh}
 	switch {
@@ -113,28 +111,28 @@ func (l *load) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		q.End, q.Limit = l.end, max(env.Knobs.RegionsPerLoad, 1)
 	}
 	tok := env.Token()
-	l.gen, l.pausing, l.stalled = tok.Gen, false, false
+	l.gen, l.inBackoff, l.stalled = tok.Gen, false, false
 	out.Query(tok, q, now.Add(env.Knobs.PDTimeout))
 }
 
-// pause waits before the next query.
-func (l *load) pause(env *sm.Env, now ports.Instant, kind backoff.Kind, out *sm.Effects) {
+// backOff arms the timer for the next query.
+func (l *load) backOff(env *sm.Env, now ports.Instant, kind backoff.Kind, out *sm.Effects) {
 	tok := env.Token()
-	l.gen, l.pausing, l.fresh = tok.Gen, true, true
+	l.gen, l.inBackoff, l.fresh = tok.Gen, true, true
 	out.Arm(tok, now.Add(l.retries.Next(kind, &env.Rand, 0)), kind.String())
 }
 
-// awaited returns the load that awaits an event, -1 if none does.
-func (t *RegionTable) awaited(ev *ports.Event, pausing bool) int {
-	return slices.IndexFunc(t.loads, func(l load) bool { return l.gen == ev.Tok.Gen && l.pausing == pausing })
+// loadAwaiting returns the index of the load that is waiting for ev, or -1.
+func (t *RegionTable) loadAwaiting(ev *ports.Event, pausing bool) int {
+	return slices.IndexFunc(t.loads, func(l load) bool { return l.gen == ev.Tok.Gen && l.inBackoff == pausing })
 }
 
 func (t *RegionTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	i := t.awaited(ev, false)
+	i := t.loadAwaiting(ev, false)
 	if i < 0 {
 		return
 	}
-	t.trouble = ports.Cause{}
+	t.pdError = ports.Cause{}
 	l := &t.loads[i]
 	reached, further := l.key, false
 	for j := range ev.Regions {
@@ -142,8 +140,8 @@ func (t *RegionTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if !t.insert(env, ev.Now, r, r.Leader) {
 			continue
 		}
-		t.tellIn(r.Range, ev.Now, out)
-		// The answer reaches as far as its regions follow one another.
+		t.completeLookups(r.Range, ev.Now, out)
+		// The response covers the keys only as far as its regions are contiguous.
 		if !r.Range.Contains(reached) {
 			continue
 		}
@@ -152,54 +150,53 @@ func (t *RegionTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			break
 		}
 	}
-	key, needed := t.needed(i)
+	key, needed := t.neededKey(i)
 	switch {
 	case !needed:
 		t.loads = slices.Delete(t.loads, i, i+1)
 	case l.kind == ports.QueryRegions && further && len(reached) > 0 && bytes.Compare(reached, key) <= 0:
-		// Nothing is wrong: the limit ended the answer before the key.
+		// The response hit its region limit before the key, so fetch the next page.
 		l.key = key
 		l.query(env, ev.Now, out)
 	default:
 		t.stall(env, ev, i, key, out)
 	}
-	t.loadRest(env, ev.Now, out)
+	t.startQueuedLoads(env, ev.Now, out)
 }
 
-// stall lets a load ask again after a while: PD's answer has nothing for a key that is
-// needed. All questions about the same region, or the same gap between PD's regions, wait
-// for the same load, and it keeps none about others waiting.
+// stall schedules a retry of load i, because PD's response had no usable region for a needed key. All lookups for the
+// same region, or for the same gap between PD's regions, share this load. Lookups for other keys do not wait for it.
 func (t *RegionTable) stall(env *sm.Env, ev *ports.Event, i int, key []byte, out *sm.Effects) {
 	l := &t.loads[i]
-	at := slices.IndexFunc(ev.Regions, func(r ports.Region) bool { return l.finds(&r, key) })
-	next := follower(ev.Regions, key)
+	at := slices.IndexFunc(ev.Regions, func(r ports.Region) bool { return l.matches(&r, key) })
+	next := nextRegionStart(ev.Regions, key)
 	asked := l.gap
 	l.gap = false
 	switch {
 	case at >= 0:
 		// PD does not have the newer region yet.
 		l.stalled = true
-		l.pause(env, ev.Now, backoff.RegionMiss, out)
+		l.backOff(env, ev.Now, backoff.RegionMiss, out)
 		t.narrow(env, ev.Now, i, ev.Regions[at].Range, out)
 	case next != nil && l.kind != ports.QueryRegionByEnd:
 		l.stalled = true
-		l.pause(env, ev.Now, backoff.PDRPC, out)
+		l.backOff(env, ev.Now, backoff.PDRPC, out)
 		t.narrow(env, ev.Now, i, ports.KeyRange{Start: key, End: next}, out)
 	case l.kind == ports.QueryRegion && !asked:
 		l.gap, l.fresh = true, true
 		l.query(env, ev.Now, out)
 	default:
-		// PD has nothing there: it has a gap, or has just started.
+		// PD has no region there: its region tree has a gap, or it has just started.
 		if l.kind == ports.QueryRegions {
 			l.key = key
 		}
 		l.stalled = true
-		l.pause(env, ev.Now, backoff.PDRPC, out)
+		l.backOff(env, ev.Now, backoff.PDRPC, out)
 	}
 }
 
-// follower returns where the first region behind a key begins, nil if there is none.
-func follower(regions []ports.Region, key []byte) (start []byte) {
+// nextRegionStart returns the smallest region start above key, or nil if there is none.
+func nextRegionStart(regions []ports.Region, key []byte) (start []byte) {
 	for i := range regions {
 		if r := regions[i].Range; bytes.Compare(r.Start, key) > 0 && (start == nil || bytes.Compare(r.Start, start) < 0) {
 			start = r.Start
@@ -208,8 +205,8 @@ func follower(regions []ports.Region, key []byte) (start []byte) {
 	return start
 }
 
-// narrow makes a load one for a range that PD does not know as it should. What else it
-// was to bring is left to another one.
+// narrow restricts load i to a range for which PD's regions are missing or outdated. A new load takes over the keys
+// after that range.
 func (t *RegionTable) narrow(env *sm.Env, now ports.Instant, i int, rng ports.KeyRange, out *sm.Effects) {
 	l := &t.loads[i]
 	if l.kind == ports.QueryRegionByEnd {
@@ -222,7 +219,7 @@ func (t *RegionTable) narrow(env *sm.Env, now ports.Instant, i int, rng ports.Ke
 	}
 	t.loads = append(t.loads, load{kind: ports.QueryRegions, key: l.end, end: before.end, fresh: true})
 	last := len(t.loads) - 1
-	key, needed := t.needed(last)
+	key, needed := t.neededKey(last)
 	if !needed {
 		t.loads = t.loads[:last]
 		return
@@ -231,110 +228,108 @@ func (t *RegionTable) narrow(env *sm.Env, now ports.Instant, i int, rng ports.Ke
 	t.loads[last].query(env, now, out)
 }
 
-// finds reports whether a region is the one that a load looks for at a key.
-func (l *load) finds(r *ports.Region, key []byte) bool {
+// matches reports whether r is the region that the load needs for key.
+func (l *load) matches(r *ports.Region, key []byte) bool {
 	if l.kind == ports.QueryRegionByEnd {
-		return holdsBelow(r.Range, key)
+		return containsByEnd(r.Range, key)
 	}
 	return r.Range.Contains(key)
 }
 
 func (t *RegionTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	i := t.awaited(ev, false)
+	i := t.loadAwaiting(ev, false)
 	if i < 0 {
 		return
 	}
-	t.trouble, t.refusedAt = ev.Cause, ev.Now
+	t.pdError, t.pdErrorAt = ev.Cause, ev.Now
 	switch ev.Cause.Kind {
 	case ports.CauseClosed, ports.CauseRejected, ports.CauseMalformed, ports.CauseUnimplemented,
 		ports.CauseOtherCluster:
-		// No retry mends it.
-		t.refuse(&t.loads[i], ev.Cause, out)
+		// No retry can succeed.
+		t.failLookups(&t.loads[i], ev.Cause, out)
 		t.loads = slices.Delete(t.loads, i, i+1)
-		t.loadRest(env, ev.Now, out)
+		t.startQueuedLoads(env, ev.Now, out)
 	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
-		t.loads[i].pause(env, ev.Now, backoff.PDRPC, out)
-		t.settle(env, ev.Now, out)
+		t.loads[i].backOff(env, ev.Now, backoff.PDRPC, out)
+		t.pruneLoads(env, ev.Now, out)
 	}
 }
 
-// refuse answers all questions that a load was to serve.
-func (t *RegionTable) refuse(l *load, cause ports.Cause, out *sm.Effects) {
-	x, from := t.asked(l)
-	all := func(*question) bool { return true }
-	for _, q := range x.take(from, func(q *question) bool { return l.covers(&q.Ask) }, all) {
-		t.questions.tell(q, cause, out)
+// failLookups fails all lookups that the load covers.
+func (t *RegionTable) failLookups(l *load, cause ports.Cause, out *sm.Effects) {
+	x, from := t.seekLookups(l)
+	all := func(*lookup) bool { return true }
+	for _, q := range x.take(from, func(q *lookup) bool { return l.covers(&q.Ask) }, all) {
+		t.lookups.complete(q, cause, out)
 	}
 }
 
-// asked returns the place of the first question that a load may serve, if it may serve
-// any: they follow one another.
-func (t *RegionTable) asked(l *load) (*questionIndex, place) {
+// seekLookups returns the index and position of the first lookup that the load may cover. The lookups that a load
+// covers are contiguous.
+func (t *RegionTable) seekLookups(l *load) (*lookupIndex, position) {
 	kind := ports.AskRegion
 	if l.kind == ports.QueryRegionByEnd {
 		kind = ports.AskRegionByEnd
 	}
-	x := t.questions.index(kind)
-	return x, x.seek(func(key []byte) bool { return order(kind, key, l.key) >= 0 })
+	x := t.lookups.index(kind)
+	return x, x.seek(func(key []byte) bool { return compareKeys(kind, key, l.key) >= 0 })
 }
 
 func (t *RegionTable) onLoadTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	i := t.awaited(ev, true)
+	i := t.loadAwaiting(ev, true)
 	if i < 0 {
 		return
 	}
-	if _, needed := t.needed(i); !needed {
+	if _, needed := t.neededKey(i); !needed {
 		t.loads = slices.Delete(t.loads, i, i+1)
 	} else {
 		t.loads[i].query(env, ev.Now, out)
 	}
-	t.loadRest(env, ev.Now, out)
+	t.startQueuedLoads(env, ev.Now, out)
 }
 
-// settle ends pauses for which no question waits any more, and loads for those that no
-// load may serve.
-func (t *RegionTable) settle(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// pruneLoads drops the loads in backoff that no lookup needs any more, and starts loads for queued lookups.
+func (t *RegionTable) pruneLoads(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for i := len(t.loads) - 1; i >= 0; i-- {
-		if !t.loads[i].pausing {
+		if !t.loads[i].inBackoff {
 			continue
 		}
-		if _, needed := t.needed(i); !needed {
+		if _, needed := t.neededKey(i); !needed {
 			t.loads = slices.Delete(t.loads, i, i+1)
 		}
 	}
-	t.loadRest(env, now, out)
+	t.startQueuedLoads(env, now, out)
 }
 
-// tellIn answers every question about a range that the table can answer.
-func (t *RegionTable) tellIn(rng ports.KeyRange, now ports.Instant, out *sm.Effects) {
-	served := func(q *question) bool {
-		t.questions.visits++
-		return t.served(&q.Ask, now)
+// completeLookups answers all pending lookups in a range that the cache can now serve.
+func (t *RegionTable) completeLookups(rng ports.KeyRange, now ports.Instant, out *sm.Effects) {
+	served := func(q *lookup) bool {
+		t.lookups.visits++
+		return t.canServe(&q.Ask, now)
 	}
-	x := &t.questions.byKey
+	x := &t.lookups.byKey
 	from := x.seek(func(key []byte) bool { return bytes.Compare(key, rng.Start) >= 0 })
-	told := x.take(from, func(q *question) bool { return beforeEnd(q.Key, rng.End) }, served)
-	x = &t.questions.byEnd
+	completed := x.take(from, func(q *lookup) bool { return beforeEnd(q.Key, rng.End) }, served)
+	x = &t.lookups.byEnd
 	from = x.seek(func(key []byte) bool { return len(key) == 0 || bytes.Compare(key, rng.Start) > 0 })
-	told = append(told, x.take(from, func(q *question) bool { return holdsBelow(rng, q.Key) }, served)...)
-	for _, q := range told {
-		t.questions.tell(q, ports.Cause{}, out)
+	completed = append(completed, x.take(from, func(q *lookup) bool { return containsByEnd(rng, q.Key) }, served)...)
+	for _, q := range completed {
+		t.lookups.complete(q, ports.Cause{}, out)
 	}
 }
 
-// needed returns the smallest key about which a question waits that only the load at an
-// index may serve; false when there is none. Two loads that have come to the same key
-// would ask PD for the same.
-func (t *RegionTable) needed(at int) ([]byte, bool) {
+// neededKey returns the smallest key of a pending lookup that only the load at the given index covers, or false if
+// there is none. Ignoring lookups that another load covers prevents duplicate queries to PD.
+func (t *RegionTable) neededKey(at int) ([]byte, bool) {
 	l := t.loads[at]
 	for {
-		x, from := t.asked(&l)
+		x, from := t.seekLookups(&l)
 		q := x.at(from)
-		t.questions.visits++
+		t.lookups.visits++
 		if q == nil || !l.covers(&q.Ask) {
 			return nil, false
 		}
-		other := t.coveredBeside(at, &q.Ask)
+		other := t.coveringLoad(at, &q.Ask)
 		switch {
 		case other == nil:
 			return q.Key, true
@@ -348,30 +343,29 @@ func (t *RegionTable) needed(at int) ([]byte, bool) {
 	}
 }
 
-// coveredBeside returns another load than the one at an index that may serve a question,
-// nil if there is none.
-func (t *RegionTable) coveredBeside(at int, ask *ports.Ask) *load {
+// coveringLoad returns a load that covers a lookup, ignoring the load at index except. It returns nil if there is none.
+func (t *RegionTable) coveringLoad(except int, ask *ports.Ask) *load {
 	for i := range t.loads {
-		if i != at && t.loads[i].covers(ask) {
+		if i != except && t.loads[i].covers(ask) {
 			return &t.loads[i]
 		}
 	}
 	return nil
 }
 
-// loadRest starts loads for the questions that none may serve.
-func (t *RegionTable) loadRest(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for !t.crowded() {
-		q := t.questions.next()
+// startQueuedLoads starts loads for queued lookups, as far as the limits allow.
+func (t *RegionTable) startQueuedLoads(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	for !t.atLoadLimit() {
+		q := t.lookups.next()
 		if q == nil {
 			return
 		}
-		t.questions.visits++
-		t.loadFor(env, now, &q.Ask, out)
+		t.lookups.visits++
+		t.ensureLoad(env, now, &q.Ask, out)
 	}
 }
 
-// clone copies a load. Its keys are those of the question that began it, which never change.
+// clone copies a load. The copy shares the keys, which are never modified.
 func (l *load) clone() load { return *l }
 
 func (l *load) fingerprint(h *sm.Hash) {
@@ -379,7 +373,7 @@ func (l *load) fingerprint(h *sm.Hash) {
 	h.Bytes(l.key)
 	h.Bytes(l.end)
 	h.Gen(l.gen)
-	h.Bool(l.pausing)
+	h.Bool(l.inBackoff)
 	h.Bool(l.stalled)
 	h.Bool(l.gap)
 	h.Bool(l.fresh)

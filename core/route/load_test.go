@@ -14,32 +14,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// placement is a table's PD: it answers each question after a millisecond from the regions
-// that it has, and lets virtual time pass.
-type placement struct {
-	*bench
+// fakePD runs a region cache against a fake PD in virtual time. PD responds to each query after 1 ms.
+type fakePD struct {
+	*harness
 	table   *RegionTable
 	regions []ports.Region
-	// outdated, if there are any, are the regions of a follower of PD that has lost touch with the leader. It answers
-	// whatever it may.
-	outdated []ports.Region
-	silent   bool
-	waiting  []waitingEffect
-	queries  int
-	told     map[uint64]ports.CauseKind
+	// outdated, if not empty, are the regions of a PD follower that has lost contact with the PD leader. The follower
+	// serves every query that does not demand the leader.
+	outdated     []ports.Region
+	unresponsive bool
+	waiting      []pendingEffect
+	queries      int
+	results      map[uint64]ports.CauseKind
 }
 
-type waitingEffect struct {
+type pendingEffect struct {
 	at ports.Instant
 	sm.Effect
 }
 
-func newPlacement(regions []ports.Region) *placement {
+func newFakePD(regions []ports.Region) *fakePD {
 	table := &RegionTable{}
-	return &placement{bench: newBench(table), table: table, regions: regions, told: map[uint64]ports.CauseKind{}}
+	return &fakePD{harness: newHarness(table), table: table, regions: regions, results: map[uint64]ports.CauseKind{}}
 }
 
-// cells returns one region for each key from "k0000" on.
+// cells returns n adjacent regions, which start at the keys "k0000", "k0001", and so on.
 func cells(n int) (regions []ports.Region) {
 	for i := range n {
 		regions = append(regions, ports.Region{
@@ -51,28 +50,28 @@ func cells(n int) (regions []ports.Region) {
 	return regions
 }
 
-func (p *placement) event(ev ports.Event) {
+func (p *fakePD) event(ev ports.Event) {
 	p.feed(ev)
 	for _, e := range p.out.List {
 		switch e.Kind {
 		case sm.EffectQuery:
 			p.queries++
-			p.waiting = append(p.waiting, waitingEffect{p.now.Add(time.Millisecond), e})
+			p.waiting = append(p.waiting, pendingEffect{p.now.Add(time.Millisecond), e})
 		case sm.EffectArm:
-			p.waiting = append(p.waiting, waitingEffect{e.At, e})
+			p.waiting = append(p.waiting, pendingEffect{e.At, e})
 		case sm.EffectTell:
-			p.told[e.Waiter.Op] = e.Cause.Kind
+			p.results[e.Waiter.Op] = e.Cause.Kind
 		}
 	}
 }
 
-func (p *placement) ask(op int, ask ports.Ask) {
+func (p *fakePD) ask(op int, ask ports.Ask) {
 	ask.Waiter, ask.Deadline = ports.Waiter{Op: uint64(op)}, p.now.Add(40*time.Second)
 	p.event(ports.Event{Kind: ports.EventAsk, Ask: &ask})
 }
 
-// answer lets the next thing happen.
-func (p *placement) answer() {
+// advance delivers the earliest pending timer or PD response.
+func (p *fakePD) advance() {
 	i := 0
 	for j := range p.waiting {
 		if p.waiting[j].at < p.waiting[i].at {
@@ -85,16 +84,16 @@ func (p *placement) answer() {
 	switch {
 	case e.Kind == sm.EffectArm:
 		p.event(ports.Event{Kind: ports.EventTimer, Tok: e.Tok})
-	case p.silent:
+	case p.unresponsive:
 		p.event(ports.Event{Kind: ports.EventRefused, Tok: e.Tok, Cause: ports.Cause{Kind: ports.CauseConnection}})
 	default:
 		p.event(ports.Event{Kind: ports.EventPlaced, Tok: e.Tok, Regions: p.find(e.Query)})
 	}
 }
 
-// find answers as PD does: a scan that begins in a gap goes on behind it
-// (pd: pkg/core/region_tree.go: scanRange).
-func (p *placement) find(q *ports.Query) (found []ports.Region) {
+// find answers a query as PD does: a scan that starts in a gap continues after the gap (pd: pkg/core/region_tree.go:
+// scanRange).
+func (p *fakePD) find(q *ports.Query) (found []ports.Region) {
 	regions := p.regions
 	if len(p.outdated) > 0 && !q.Fresh {
 		regions = p.outdated
@@ -106,7 +105,7 @@ func (p *placement) find(q *ports.Query) (found []ports.Region) {
 				return []ports.Region{r}
 			}
 		case ports.QueryRegionByEnd:
-			if holdsBelow(r.Range, q.Key) {
+			if containsByEnd(r.Range, q.Key) {
 				return []ports.Region{r}
 			}
 		case ports.QueryRegions:
@@ -119,8 +118,8 @@ func (p *placement) find(q *ports.Query) (found []ports.Region) {
 	return found
 }
 
-// A region that PD does not know delays no question about others, and costs PD a few queries, however many keys of it
-// are asked for.
+// A region that PD does not know delays no lookup for other regions. It costs only a few PD queries, however many of
+// its keys are looked up.
 func TestUnknownRegionBlocksNoOther(t *testing.T) {
 	for name, ask := range map[string]func(i int) ports.Ask{
 		"one key each": func(i int) ports.Ask { return ports.Ask{Key: fmt.Appendf(nil, "k0005/%04d", i*7919%1000)} },
@@ -129,71 +128,71 @@ func TestUnknownRegionBlocksNoOther(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPlacement(slices.Delete(cells(10), 5, 6))
+			p := newFakePD(slices.Delete(cells(10), 5, 6))
 			for i := range 1000 {
 				p.ask(i, ask(i))
 			}
 			p.ask(1000, ports.Ask{Key: []byte("k0007")})
 			begin := p.now
-			for len(p.told) == 0 {
-				p.answer()
+			for len(p.results) == 0 {
+				p.advance()
 			}
-			require.Contains(t, p.told, uint64(1000))
+			require.Contains(t, p.results, uint64(1000))
 			require.LessOrEqual(t, p.now.Sub(begin), 20*time.Millisecond)
 			for p.now.Sub(begin) < 30*time.Second {
-				p.answer()
+				p.advance()
 			}
-			require.Len(t, p.told, 1)
+			require.Len(t, p.results, 1)
 			require.Less(t, p.queries, 100)
 			p.regions = cells(10)
-			for len(p.told) < 1001 {
-				p.answer()
+			for len(p.results) < 1001 {
+				p.advance()
 			}
 			require.Less(t, p.now.Sub(begin), 40*time.Second)
 		})
 	}
 }
 
-// A change that PD does not have yet is waited for once for each region, and blocks no other.
+// Lookups that need a region version that PD does not have yet share one load, and delay no lookup for other regions.
 func TestStaleRegionBlocksNoOther(t *testing.T) {
-	p := newPlacement(cells(10))
+	p := newFakePD(cells(10))
 	for i := range 1000 {
 		p.ask(i, ports.Ask{Key: fmt.Appendf(nil, "k0005/%04d", i*7919%1000), Newer: p.regions[5].RegionVersion})
 	}
 	p.ask(1000, ports.Ask{Key: []byte("k0007")})
 	begin := p.now
 	for p.now.Sub(begin) < time.Second {
-		p.answer()
+		p.advance()
 	}
-	require.Len(t, p.told, 1)
+	require.Len(t, p.results, 1)
 	require.Less(t, len(p.table.loads), 10)
 	p.regions[5].Epoch.Version++
-	for len(p.told) < 1001 {
-		p.answer()
+	for len(p.results) < 1001 {
+		p.advance()
 	}
 	require.Less(t, p.now.Sub(begin), 5*time.Second)
 }
 
-// The work for each question does not depend on how many others wait.
-func TestColdTableLooksAtEachQuestionAFewTimes(t *testing.T) {
+// The work per lookup does not depend on the number of pending lookups.
+func TestColdCacheVisitsEachLookupAFewTimes(t *testing.T) {
 	for _, n := range []int{500, 5000} {
-		p := newPlacement(cells(n))
+		p := newFakePD(cells(n))
 		for i := range n {
 			p.ask(i, ports.Ask{Key: fmt.Appendf(nil, "k%04d", i*7919%n)})
 		}
-		for len(p.told) < n {
-			p.answer()
+		for len(p.results) < n {
+			p.advance()
 		}
-		require.LessOrEqual(t, p.table.questions.visits, 4*n)
+		require.LessOrEqual(t, p.table.lookups.visits, 4*n)
 	}
 }
 
-// Whatever PD has, and whether it answers or not: each question waits for a load or its
-// turn, and is answered once PD has everything.
-func TestQuestionsAreAnsweredOncePDKnows(t *testing.T) {
+// Whatever regions PD has, and whether or not it responds, each lookup is covered by a load or queued. All lookups
+// succeed once PD has every region.
+func TestLookupsSucceedOncePDHasAllRegions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		all := cells(12)
-		p := newPlacement(nil)
+		p := newFakePD(nil)
 		if rapid.Bool().Draw(t, "follower") {
 			p.outdated = cells(rapid.IntRange(1, 12).Draw(t, "known to the follower"))
 		}
@@ -207,7 +206,7 @@ func TestQuestionsAreAnsweredOncePDKnows(t *testing.T) {
 			case 0:
 				p.regions = slices.DeleteFunc(slices.Clone(all), func(ports.Region) bool { return rapid.Bool().Draw(t, "unknown") })
 			case 1:
-				p.silent = rapid.Bool().Draw(t, "silent")
+				p.unresponsive = rapid.Bool().Draw(t, "silent")
 			case 2:
 				i := rapid.IntRange(0, 11).Draw(t, "changed")
 				old := all[i].RegionVersion
@@ -217,7 +216,7 @@ func TestQuestionsAreAnsweredOncePDKnows(t *testing.T) {
 				asked++
 			case 3:
 				if len(p.waiting) > 0 {
-					p.answer()
+					p.advance()
 				}
 			default:
 				ask := ports.Ask{Key: name()}
@@ -232,15 +231,15 @@ func TestQuestionsAreAnsweredOncePDKnows(t *testing.T) {
 				p.ask(asked, ask)
 				asked++
 			}
-			checkQuestions(t, p.bench, p.table, p.table.String())
+			checkLookups(t, p.harness, p.table, p.table.String())
 		}
-		p.regions, p.silent = all, false
-		for p.table.questions.len() > 0 {
-			p.answer()
-			checkQuestions(t, p.bench, p.table, p.table.String())
+		p.regions, p.unresponsive = all, false
+		for p.table.lookups.len() > 0 {
+			p.advance()
+			checkLookups(t, p.harness, p.table, p.table.String())
 		}
-		require.Len(t, p.told, asked)
-		for op, cause := range p.told {
+		require.Len(t, p.results, asked)
+		for op, cause := range p.results {
 			require.Equal(t, ports.CauseNone, cause, "question %d", op)
 		}
 	})

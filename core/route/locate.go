@@ -10,29 +10,27 @@ import (
 )
 
 const (
-	// settleTime bounds what a call waits for while a region may be electing a
-	// leader: for PD, for a store that is probably unreachable, and between two rounds.
-	settleTime = 500 * time.Millisecond
-	// newerTime bounds the wait for a region that is newer than one that failed. After it the old one is tried again:
-	// PD may never get a newer one.
-	newerTime = 5 * time.Second
-	// manyAsks is the number of answers of tables, without an attempt between
-	// them, after which a call pauses before it asks again.
-	manyAsks = 4
+	// electionWait bounds each wait of a call while its region may be electing a leader: for PD, for a probably
+	// unreachable store, and between two rounds.
+	electionWait = 500 * time.Millisecond
+	// newerRegionWait bounds the wait for a newer version of a region that failed. Afterwards the old version is tried
+	// again, because PD may never get a newer one.
+	newerRegionWait = 5 * time.Second
+	// maxLookups is the number of cache lookups without an attempt after which a call backs off before the next lookup.
+	maxLookups = 4
 )
 
-// locate finds the region to use. It returns false when the call has to wait for
-// one, or is finished.
+// locate finds the region to use. It returns false if the call has to wait or has finished.
 func (c *Call) locate(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
-	key := c.encode(env)
-	r := c.better(c.find(env, key, now))
+	key := c.encodeKey(env)
+	r := c.newestEntry(c.find(env, key, now))
 	switch {
-	case r == nil && c.asks >= manyAsks:
-		c.asks = 0
-		c.pause(env, now, backoff.RegionMiss, 0, out)
+	case r == nil && c.lookups >= maxLookups:
+		c.lookups = 0
+		c.backOff(env, now, backoff.RegionMiss, 0, out)
 		return false
 	case r == nil:
-		c.ask(env, now, key, out)
+		c.lookUpRegion(env, now, key, out)
 		return false
 	case c.spec.By == ByRegion && !sameRange(r.RegionVersion, c.spec.Region):
 		c.regroup()
@@ -42,14 +40,14 @@ func (c *Call) locate(env *sm.Env, now ports.Instant, out *sm.Effects) bool {
 	return true
 }
 
-// sameRange reports whether two versions of a region have the same keys. A change of peers alone leaves them, and the
-// version with the newer peers may be forgotten while PD has only the older one.
+// sameRange reports whether two versions of a region cover the same keys. It ignores conf_ver: a membership change
+// keeps the range, and the entry with the newer peers may be evicted while PD still has only the older one.
 func sameRange(a, b ports.RegionVersion) bool {
 	return a.ID == b.ID && a.Epoch.Version == b.Epoch.Version
 }
 
-// encode returns the key in PD's key space, in the environment's scratch memory.
-func (c *Call) encode(env *sm.Env) []byte {
+// encodeKey returns the key in PD's key space, in the environment's scratch memory.
+func (c *Call) encodeKey(env *sm.Env) []byte {
 	switch c.spec.By {
 	case ByKey, ByRegion:
 		env.Scratch = env.Codec.RegionKey(env.Scratch[:0], c.spec.Key)
@@ -61,52 +59,51 @@ func (c *Call) encode(env *sm.Env) []byte {
 	return env.Scratch
 }
 
-// fromEnd reports whether the region is found from its end.
-func (c *Call) fromEnd() bool { return c.spec.By == ByEnd || c.spec.By == ByBound }
+// locatesByEnd reports whether the region is found from its end.
+func (c *Call) locatesByEnd() bool { return c.spec.By == ByEnd || c.spec.By == ByBound }
 
 func (c *Call) find(env *sm.Env, key []byte, now ports.Instant) *sm.Region {
-	if c.fromEnd() {
+	if c.locatesByEnd() {
 		return env.Regions.FindByEnd(key, now)
 	}
 	return env.Regions.Find(key, now)
 }
 
-// better returns the better of the view's entry and what the call has learnt
-// itself, nil when neither can be used.
-func (c *Call) better(view *sm.Region) *sm.Region {
-	if view != nil && !newer(view.RegionVersion, c.newer) {
+// newestEntry returns the newer of the cached entry and the call's local entry, or nil if neither is usable.
+func (c *Call) newestEntry(view *sm.Region) *sm.Region {
+	if view != nil && !newer(view.RegionVersion, c.staleVersion) {
 		view = nil
 	}
-	if c.learnt == nil {
+	if c.localEntry == nil {
 		return view
 	}
 	switch {
 	case view == nil:
-		return c.learnt
-	case view.RegionVersion == c.learnt.RegionVersion:
-		if len(view.Peers) < len(c.learnt.Peers) {
-			return c.learnt
+		return c.localEntry
+	case view.RegionVersion == c.localEntry.RegionVersion:
+		if len(view.Peers) < len(c.localEntry.Peers) {
+			return c.localEntry
 		}
-	case newer(c.learnt.RegionVersion, view.RegionVersion):
-		return c.learnt
+	case newer(c.localEntry.RegionVersion, view.RegionVersion):
+		return c.localEntry
 	}
-	c.learnt = nil
+	c.localEntry = nil
 	return view
 }
 
-// ask asks the region table.
-func (c *Call) ask(env *sm.Env, now ports.Instant, key []byte, out *sm.Effects) {
+// lookUpRegion sends a lookup to the region cache.
+func (c *Call) lookUpRegion(env *sm.Env, now ports.Instant, key []byte, out *sm.Effects) {
 	ask := &ports.Ask{Kind: ports.AskRegion, Key: slices.Clone(key), Deadline: c.spec.Deadline}
-	if c.fromEnd() {
+	if c.locatesByEnd() {
 		ask.Kind = ports.AskRegionByEnd
 	}
 	switch {
-	case c.newer != ports.RegionVersion{}:
-		ask.Newer, ask.Deadline = c.newer, min(ask.Deadline, now.Add(newerTime))
+	case c.staleVersion != ports.RegionVersion{}:
+		ask.Newer, ask.Deadline = c.staleVersion, min(ask.Deadline, now.Add(newerRegionWait))
 	case c.region != nil:
-		ask.Deadline = min(ask.Deadline, now.Add(settleTime))
+		ask.Deadline = min(ask.Deadline, now.Add(electionWait))
 	}
-	c.asks++
+	c.lookups++
 	c.state = callLocating
 	tok := c.token(env)
 	ask.Waiter.Tok = tok
@@ -121,32 +118,32 @@ func (c *Call) onLocating(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.CauseNone:
 	case ports.CauseClosed, ports.CauseRejected, ports.CauseMalformed, ports.CauseUnimplemented,
 		ports.CauseOtherCluster:
-		c.refused(ev.Cause)
+		c.failPermanently(ev.Cause)
 		return
 	case ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
-		c.cause = trouble(env, ev.Cause)
-		c.newer = ports.RegionVersion{}
+		c.cause = pdCause(env, ev.Cause)
+		c.staleVersion = ports.RegionVersion{}
 		if c.region == nil && ev.Now < c.spec.Deadline {
-			c.pause(env, ev.Now, backoff.PDRPC, 0, out)
+			c.backOff(env, ev.Now, backoff.PDRPC, 0, out)
 			return
 		}
-		// PD says nothing new: what the stores say still counts.
-		c.learnt = c.region
+		// PD has returned nothing newer, so continue with the current entry and the stores' hints.
+		c.localEntry = c.region
 	}
 	c.route(env, ev.Now, out)
 }
 
-// trouble returns why PD has not returned a region: PD's own reason, if there is one, says more than the cause with
-// which a question has ended.
-func trouble(env *sm.Env, cause ports.Cause) ports.Cause {
+// pdCause returns why PD has not returned a region. It prefers PD's last error, which is more informative than the
+// cause with which the lookup ended.
+func pdCause(env *sm.Env, cause ports.Cause) ports.Cause {
 	if env.Trouble.Kind != ports.CauseNone {
 		return env.Trouble
 	}
 	return cause
 }
 
-// refused ends the call because of an answer that no retry changes.
-func (c *Call) refused(cause ports.Cause) {
+// failPermanently finishes the call with an error that no retry can fix.
+func (c *Call) failPermanently(cause ports.Cause) {
 	c.cause = cause
 	if cause.Kind == ports.CauseMalformed {
 		c.fail(sm.FailProtocol)
@@ -155,14 +152,14 @@ func (c *Call) refused(cause ports.Cause) {
 	c.fail(sm.FailRejected)
 }
 
-// regroup ends a call whose region version no longer serves.
+// regroup finishes a call whose required region version is no longer valid.
 func (c *Call) regroup() {
-	c.state, c.wait = callFinished, 0
-	c.result = ending{kind: Regroup}
+	c.state, c.waitGen = callFinished, 0
+	c.result = callResult{kind: Regroup}
 }
 
-// adopt makes r the region in use. What happened to its peers in this round is kept; the leader in the table's entry is
-// taken over only where it has changed.
+// adopt makes r the region entry in use. It keeps the current round's peer states. The call keeps its presumed leader
+// unless r has a different version or leader than the previous entry.
 func (c *Call) adopt(r *sm.Region) {
 	old := c.region
 	if r == old {
@@ -170,29 +167,29 @@ func (c *Call) adopt(r *sm.Region) {
 	}
 	c.region = r
 	switch {
-	case old == nil || c.state != callFinished && len(c.tries) == 0 && c.round == round{}:
-		// Time has passed since the last answer, if there was one: the table's leader is newer.
-		c.leading = r.Leading
+	case old == nil || c.state != callFinished && len(c.peerStates) == 0 && c.round == round{}:
+		// No round is in progress, so the cached leader is more recent than the call's.
+		c.leader = r.Leading
 		return
 	case old.RegionVersion != r.RegionVersion:
-		c.leading = r.Leading
+		c.leader = r.Leading
 		c.round = round{count: c.round.count, answered: c.round.answered}
 	case r.Peers[r.Leading].ID != old.Peers[old.Leading].ID:
-		c.leading = r.Leading
+		c.leader = r.Leading
 	default:
-		c.leading = max(peerIndex(r.Peers, old.Peers[c.leading].ID), 0)
+		c.leader = max(peerIndex(r.Peers, old.Peers[c.leader].ID), 0)
 	}
-	if len(c.tries) == 0 {
+	if len(c.peerStates) == 0 {
 		return
 	}
-	kept := make([]try, len(r.Peers))
+	kept := make([]peerState, len(r.Peers))
 	for i, p := range r.Peers {
-		if j := peerIndex(old.Peers, p.ID); j >= 0 && j < len(c.tries) {
-			kept[i] = c.tries[j]
+		if j := peerIndex(old.Peers, p.ID); j >= 0 && j < len(c.peerStates) {
+			kept[i] = c.peerStates[j]
 			if old.RegionVersion != r.RegionVersion {
 				kept[i].notLeader, kept[i].suspect = false, false
 			}
 		}
 	}
-	c.tries = kept
+	c.peerStates = kept
 }

@@ -19,18 +19,18 @@ import (
 // path is an access path that client-go's own tests expect (client-go b75f6efa:
 // internal/locate/replica_selector_test.go).
 type path struct {
-	// line names the line there.
+	// line is the case's line in client-go's test file.
 	line string
 	spec Spec
-	// peers are those of the region, answers what they answer in turn.
+	// peers are the region's peers, and answers are the responses to successive attempts.
 	peers, answers string
-	// theirs are the stores that are asked: first all that is in the way, then the one that serves. "/" stands for asking
-	// PD, "!" for giving up. Where ours goes another way, why says so.
+	// theirs lists the stores that client-go tries, in order; the last one serves the request. "/" stands for a PD query,
+	// and "!" for a failed call. If this client's path differs, ours is that path and why is the reason.
 	theirs, ours, why string
 }
 
-// walk holds calls against paths. Each is a subtest.
-func walk(t *testing.T, paths []path) {
+// checkPaths checks in one subtest per path that a call can take the expected path.
+func checkPaths(t *testing.T, paths []path) {
 	for _, p := range paths {
 		t.Run(p.line, func(t *testing.T) {
 			require.Equal(t, p.ours == "", p.why == "", "another way needs a reason")
@@ -39,10 +39,10 @@ func walk(t *testing.T, paths []path) {
 				want = p.ours
 				require.NotEqual(t, p.theirs, want)
 			}
-			// Which of two peers comes first is drawn.
+			// The order of equally ranked peers is random, so try several seeds.
 			ways := map[string]bool{}
 			for seed := range uint64(32) {
-				ways[p.walk(t, seed)] = true
+				ways[p.run(t, seed)] = true
 			}
 			require.Contains(t, ways, want)
 			if p.ours != "" {
@@ -52,8 +52,8 @@ func walk(t *testing.T, paths []path) {
 	}
 }
 
-// table reads a table of paths.
-func table(t *testing.T, name, head string, lines int) [][]string {
+// readTSV reads the rows of a file in testdata/paths.
+func readTSV(t *testing.T, name, head string, lines int) [][]string {
 	text, err := os.ReadFile("testdata/paths/" + name)
 	require.NoError(t, err)
 	list := strings.Split(strings.TrimSuffix(string(text), "\n"), "\n")
@@ -68,10 +68,10 @@ func table(t *testing.T, name, head string, lines int) [][]string {
 	return rows
 }
 
-// TestLeaderPaths walks the paths of requests to leaders.
+// TestLeaderPaths checks the access paths of leader requests.
 func TestLeaderPaths(t *testing.T) {
 	var paths []path
-	for _, f := range table(t, "leader.tsv", "line verb timeout answers client-go ours why", 33) {
+	for _, f := range readTSV(t, "leader.tsv", "line verb timeout answers client-go ours why", 33) {
 		p := path{line: f[0], spec: readSpec(), answers: f[3], theirs: f[4], ours: f[5], why: f[6], peers: "21@1* 22@2 23@3"}
 		if f[1] == "Prewrite" {
 			p.spec.Verb = ports.VerbPrewrite
@@ -86,18 +86,18 @@ func TestLeaderPaths(t *testing.T) {
 		}
 		paths = append(paths, p)
 	}
-	walk(t, paths)
+	checkPaths(t, paths)
 }
 
-// TestReplicaPaths walks the paths of reads that any replica may serve. A store that is asked for what it can serve
-// without being the leader has the mark R, or S if the read is stale.
+// TestReplicaPaths checks the access paths of reads with a replica policy. In a path, R marks a replica read and S a
+// stale read.
 func TestReplicaPaths(t *testing.T) {
 	policies := map[string]ports.ReplicaPolicy{
 		"leader": ports.ReplicaLeader, "follower": ports.ReplicaFollower, "mixed": ports.ReplicaMixed,
 		"prefer leader": ports.ReplicaPreferLeader, "learner": ports.ReplicaLearner,
 	}
 	var paths []path
-	for _, f := range table(t, "replica.tsv", "line policy near leader answers client-go ours why", 63) {
+	for _, f := range readTSV(t, "replica.tsv", "line policy near leader answers client-go ours why", 63) {
 		name, isStale := strings.CutPrefix(f[1], "stale ")
 		policy, known := policies[name]
 		require.True(t, known, name)
@@ -113,11 +113,11 @@ func TestReplicaPaths(t *testing.T) {
 		}
 		paths = append(paths, p)
 	}
-	walk(t, paths)
+	checkPaths(t, paths)
 }
 
-// TestAnyPath: with any policy and any answers a read goes on, and never asks its leader as a replica.
-func TestAnyPath(t *testing.T) {
+// With any policy and any sequence of errors, a read keeps retrying and never sends the leader a replica read.
+func TestReadSurvivesAnyRetryableErrors(t *testing.T) {
 	answers := rapid.SliceOfN(rapid.SampledFrom([]string{
 		"Silent", "NotLeader", "NotLeader:2", "Busy", "BusyFor", "NotReady", "StaleCommand", "RegionNotFound",
 	}), 0, 8)
@@ -125,7 +125,7 @@ func TestAnyPath(t *testing.T) {
 		p := path{spec: readSpec(), peers: "21@1* 22@2 23@3 24@4/learner", answers: strings.Join(answers.Draw(r, ""), " ")}
 		policy := ports.ReplicaPolicy(rapid.IntRange(0, int(ports.ReplicaClosest)).Draw(r, "policy"))
 		p.spec.Attributes.Replicas = &ports.Replicas{Policy: policy, Stale: rapid.Bool().Draw(r, "stale")}
-		require.NotContains(r, p.walk(t, rapid.Uint64().Draw(r, "seed")), "!")
+		require.NotContains(r, p.run(t, rapid.Uint64().Draw(r, "seed")), "!")
 	})
 }
 
@@ -133,8 +133,8 @@ func readSpec() Spec {
 	return Spec{Verb: ports.VerbGet, Key: []byte("k"), Deadline: ports.Instant(time.Hour), Timeout: 30 * time.Second}
 }
 
-// labelled are stores that have their number as a label.
-func labelled(n int) smtest.Stores {
+// labelledStores returns n stores, each with its ID as a label.
+func labelledStores(n int) smtest.Stores {
 	stores := smtest.Stores{}
 	for id := range n {
 		s := smtest.Up(ports.StoreID(id + 1))[0]
@@ -144,20 +144,20 @@ func labelled(n int) smtest.Stores {
 	return stores
 }
 
-// walk answers a call's requests in turn and returns the stores that were asked.
-func (c *path) walk(t *testing.T, seed uint64) string {
+// run answers a call's requests in turn, and returns the stores that the call tried.
+func (c *path) run(t *testing.T, seed uint64) string {
 	p := &parent{spec: c.spec}
 	r := smtest.NewRunner(p)
 	rawEnv(r)
 	r.Env.Rand = sm.NewRand(seed)
 	region := func() { r.Env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) " + c.peers)} }
 	region()
-	r.Env.Stores = labelled(4)
+	r.Env.Stores = labelledStores(4)
 	answers := strings.Fields(c.answers)
 	var path []string
 	r.Feed(ports.Event{Kind: ports.EventStart})
 	for range 100 {
-		if slices.ContainsFunc(r.Effects, asksPD) {
+		if slices.ContainsFunc(r.Effects, triggersReload) {
 			if path = append(path, "/"); len(answers) == 0 {
 				return strings.Join(path, " ")
 			}
@@ -165,15 +165,15 @@ func (c *path) walk(t *testing.T, seed uint64) string {
 		sent, _ := r.Sent(r.Pending())
 		switch sent.Kind {
 		case sm.EffectSend:
-			if p.call.target == p.call.leading {
-				require.Empty(t, mark(&p.call.header), "the leader is asked as such")
+			if p.call.target == p.call.leader {
+				require.Empty(t, modeSuffix(&p.call.header), "the leader is asked as such")
 			}
-			path = append(path, strconv.Itoa(int(p.call.to.Store))+mark(&p.call.header))
+			path = append(path, strconv.Itoa(int(p.call.endpoint.Store))+modeSuffix(&p.call.header))
 			if len(answers) == 0 {
 				return strings.Join(path, " ")
 			}
 			r.Now = r.Now.Add(time.Millisecond)
-			ev := pathAnswer(t, answers[0])
+			ev := parsePathResponse(t, answers[0])
 			if ev.Kind == ports.EventLost {
 				r.Now = sent.At
 			}
@@ -199,8 +199,8 @@ func (c *path) walk(t *testing.T, seed uint64) string {
 	return ""
 }
 
-// mark says how a store is asked.
-func mark(hdr *ports.Header) string {
+// modeSuffix returns the letter for a request's access mode in a path.
+func modeSuffix(hdr *ports.Header) string {
 	switch {
 	case hdr.StaleRead:
 		return "S"
@@ -210,12 +210,13 @@ func mark(hdr *ports.Header) string {
 	return ""
 }
 
-// asksPD reports whether an effect lets the region table ask PD while the region stays in
-// use.
-func asksPD(e sm.Effect) bool { return e.Kind == sm.EffectLearn && e.Fact.Kind == ports.FactUnserved }
+// triggersReload reports whether an effect makes the region cache reload the region.
+func triggersReload(e sm.Effect) bool {
+	return e.Kind == sm.EffectLearn && e.Fact.Kind == ports.FactUnserved
+}
 
-// pathAnswer reads what a store answers: nothing, or a region error.
-func pathAnswer(t *testing.T, text string) ports.Event {
+// parsePathResponse parses a store's response in a path: a timeout or a region error.
+func parsePathResponse(t *testing.T, text string) ports.Event {
 	name, hint, _ := strings.Cut(text, ":")
 	fault := ports.RegionFault{}
 	switch name {
@@ -249,5 +250,5 @@ func pathAnswer(t *testing.T, text string) ports.Event {
 	default:
 		t.Fatalf("unknown answer %q", text)
 	}
-	return answer(fault)
+	return errorReply(fault)
 }

@@ -6,29 +6,29 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// pays reports whether the call has to wait for tokens of its resource group. It does so once, before its first
-// attempt: what comes later is paid afterwards, so that a write that may have been applied never fails for a quota. A
-// commit follows prewrites that have paid, and has locks that others wait for.
-func (c *Call) pays(env *sm.Env) bool {
+// needsTokens reports whether the call must wait for tokens of its resource group. A call waits only before its first
+// attempt. Retries are charged afterwards, so that a write that may have been applied never fails because of a quota. A
+// commit never waits: its prewrites have paid, and other transactions wait for its locks.
+func (c *Call) needsTokens(env *sm.Env) bool {
 	a := &c.spec.Attributes
-	return a.ResourceGroup != "" && !a.Unlimited && !c.spec.Paid && c.attempts == 0 && c.paid == 0 && !c.background() &&
+	return a.ResourceGroup != "" && !a.Unlimited && !c.spec.Paid && c.attempts == 0 && c.prepaid == 0 && !c.background() &&
 		c.spec.Verb != ports.VerbCommit && limit.Limits(env, a.ResourceGroup)
 }
 
-// leastClaim is claimed for a request that costs nothing before it is sent: it still waits for the debts of others.
-const leastClaim = 1e-6
+// minClaim is claimed for a request with no up-front cost, so that it still waits until the group's debt is paid.
+const minClaim = 1e-6
 
-// pay claims the tokens for the first attempt.
-func (c *Call) pay(env *sm.Env, out *sm.Effects) {
+// acquireTokens claims the tokens for the first attempt.
+func (c *Call) acquireTokens(env *sm.Env, out *sm.Effects) {
 	known := limit.CostsOf(env).Known(c.spec.Verb, c.spec.Bytes, len(c.region.Peers))
-	c.state, c.paid = callPaying, max(known.Units(), leastClaim)
-	tok, deadline := c.token(env), c.leaves()
+	c.state, c.prepaid = callPaying, max(known.Units(), minClaim)
+	tok, deadline := c.token(env), c.callerDeadline()
 	if c.spec.Patient != 0 {
 		deadline = ports.Never
 	}
 	out.Await(tok, &ports.Ask{
 		Kind: ports.AskValue, Waiter: ports.Waiter{Tok: tok}, Deadline: deadline,
-		Value: &limit.Claim{Group: c.spec.Attributes.ResourceGroup, Units: c.paid},
+		Value: &limit.Claim{Group: c.spec.Attributes.ResourceGroup, Units: c.prepaid},
 	}, "tokens")
 }
 
@@ -40,7 +40,7 @@ func (c *Call) onPaying(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case why == ports.CauseTimeout:
 		c.fail(sm.FailThrottled)
 	case why == ports.CauseNotFound:
-		c.refused(ev.Cause)
+		c.failPermanently(ev.Cause)
 	default:
 		if c.spec.Patient != 0 {
 			c.spec.Deadline = c.spec.Deadline.Add(ev.Now.Sub(c.spec.Patient))
@@ -55,34 +55,33 @@ func (c *Call) onPaying(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 // Paying reports whether the call waits for tokens of its resource group.
 func (c *Call) Paying() bool { return c.state == callPaying }
 
-// Deadline returns the instant at which the call gives up. It is later than that of the spec if the call has waited
-// for tokens with [Spec].Patient.
+// Deadline returns the call's deadline. It is later than the spec's if the call has waited for tokens with
+// [Spec].Patient.
 func (c *Call) Deadline() ports.Instant { return c.spec.Deadline }
 
-// spend reports what an attempt has cost, less what was paid before.
+// spend reports an attempt's cost to the resource group, together with the prepaid tokens.
 func (c *Call) spend(env *sm.Env, s limit.Spent, out *sm.Effects) {
 	env.Units += s.Used.Units()
-	s.Group, s.Paid, c.paid = c.spec.Attributes.ResourceGroup, c.paid, 0
-	learn(ports.Fact{Kind: ports.FactValue, Value: &s}, out)
+	s.Group, s.Paid, c.prepaid = c.spec.Attributes.ResourceGroup, c.prepaid, 0
+	reportFact(ports.Fact{Kind: ports.FactValue, Value: &s}, out)
 }
 
-// spendOnRequest reports what is known of the cost of a request before it is sent, and puts into the header what the
-// store has to know of the group.
+// spendOnRequest reports a request's up-front cost, and sets the group's priority and penalty in the header.
 func (c *Call) spendOnRequest(env *sm.Env, req ports.Request, out *sm.Effects) {
 	if h := &c.header; h.ResourceGroup != "" {
-		h.GroupPriority, h.Penalty = limit.Scheduling(env, h.ResourceGroup, c.to.Store)
+		h.GroupPriority, h.Penalty = limit.Scheduling(env, h.ResourceGroup, c.endpoint.Store)
 	}
 	used := limit.CostsOf(env).Known(c.spec.Verb, limit.SizeOf(req), len(c.region.Peers))
-	c.spend(env, limit.Spent{Used: used, Store: c.to.Store, Penalty: c.header.Penalty}, out)
+	c.spend(env, limit.Spent{Used: used, Store: c.endpoint.Store, Penalty: c.header.Penalty}, out)
 }
 
-// spendOnReply reports the cost that a reply shows.
+// spendOnReply reports the part of the cost that depends on the reply.
 func (c *Call) spendOnReply(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	used := limit.CostsOf(env).Answered(c.spec.Verb, ev.Reply, expense(ev.Lease))
-	c.spend(env, limit.Spent{Used: used, Store: c.to.Store}, out)
+	c.spend(env, limit.Spent{Used: used, Store: c.endpoint.Store}, out)
 }
 
-// expense returns what the network knows of the cost of a reply.
+// expense returns the execution details that the network has recorded for a reply, if any.
 func expense(l ports.Lease) ports.Expense {
 	if m, ok := l.(ports.Metered); ok {
 		return m.Expense()

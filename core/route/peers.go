@@ -10,82 +10,82 @@ import (
 )
 
 const (
-	// leaderAttempts and leaderTime bound what a round spends on the presumed leader (client-go: 10 attempts, 50 s).
+	// leaderAttempts and leaderTime limit the attempts and the time that a round spends on the presumed leader (client-go:
+	// 10 attempts, 50 s).
 	leaderAttempts = 10
 	leaderTime     = 50 * time.Second
-	// busyDoubts is the number of plain ServerIsBusy answers from which on the
-	// others are asked, after each, whether the peer leads at all: a store can be
-	// busy before it gets to the question (tikv: src/read_pool.rs, before the Raft
-	// check).
-	busyDoubts = 2
-	// unreachableRounds is the number of rounds after which a read is sent to a
-	// store that probes do not reach, though others answer.
+	// suspectAfterBusy is the number of ServerIsBusy errors without a wait estimate that makes the leader suspect. From
+	// then on, each such error makes the call check with other peers whether the leader has changed, because a store can
+	// report busy before it checks leadership (tikv: src/read_pool.rs, before the Raft check).
+	suspectAfterBusy = 2
+	// Once in unreachableRounds rounds, a read is sent to a store that probes do not reach even though other peers
+	// respond.
 	unreachableRounds = 4
 )
 
-// try is what happened to one peer in the present round.
-type try struct {
+// peerState records a call's attempts at one peer in the current round.
+type peerState struct {
 	attempts uint8
-	// spent is the time that its attempts have taken.
+	// spent is the total duration of the attempts.
 	spent time.Duration
-	// queued is the wait that its store has estimated when it refused a read for its busy threshold.
-	queued time.Duration
-	// notLeader: it said so. failed: it gave no answer that counts. suspect: its
-	// store is busy all the time; the others are asked whether it leads.
+	// estimatedWait is the queue time that the store reported when it rejected a read for exceeding the busy threshold.
+	estimatedWait time.Duration
+	// notLeader means that the peer denied being the leader. failed means that it gave no usable response. suspect means
+	// that its store stays busy, so the call checks with other peers whether it is still the leader.
 	notLeader, failed, suspect bool
-	// read: it was asked for a read that it may serve without being the leader. Such attempts do not count above.
-	read bool
-	// refused: the server at its address refused to be asked.
-	refused bool
-	// confirmed: another peer named it as the leader.
+	// triedAsReplica means that the peer got a replica read or stale read. These do not count in attempts and spent.
+	triedAsReplica bool
+	// rejected means that the server at the store's address rejected the request at the transport level.
+	rejected bool
+	// confirmed means that another peer named this peer as the leader.
 	confirmed bool
-	// retryAt is the instant until which its store demanded a pause. It is waited for when the peer is picked again, or
-	// when no peer is left, but not on the way to another peer.
+	// retryAt is the end of the backoff that the store demanded. The call waits for it when the peer is picked again or no
+	// peer is left, but not before trying another peer.
 	retryAt ports.Instant
 }
 
-// round is what happened to all peers in a round.
+// round is the state of one pass over a region's peers.
 type round struct {
-	// count numbers the rounds of a call.
+	// count is the number of earlier rounds of the call.
 	count uint8
-	// answered: some peer gave an answer.
+	// answered means that some peer has responded.
 	answered bool
-	// busies counts plain busy answers of busyPeer while it was the presumed leader, up to busyDoubts; later rounds
-	// go on counting.
-	busies   uint8
-	busyPeer ports.PeerID
-	// limit bounds the next attempt when it goes to a store that is probably unreachable.
-	limit time.Duration
+	// busyCount counts the ServerIsBusy errors without a wait estimate from busyPeer as the presumed leader, up to
+	// suspectAfterBusy. It carries over to later rounds.
+	busyCount uint8
+	busyPeer  ports.PeerID
+	// timeout, if not 0, shortens the next attempt: a replica read, or a request to a probably unreachable store.
+	timeout time.Duration
 }
 
-// at returns what happened to a peer; the zero try if nothing did.
-func (c *Call) at(i int) try {
-	if i < len(c.tries) {
-		return c.tries[i]
+// stateOf returns a copy of peer i's state, which is zero if nothing was recorded.
+func (c *Call) stateOf(i int) peerState {
+	if i < len(c.peerStates) {
+		return c.peerStates[i]
 	}
-	return try{}
+	return peerState{}
 }
 
-// try returns the record of a peer to change it.
-func (c *Call) try(i int) *try {
-	if n := len(c.region.Peers); len(c.tries) < n {
-		c.tries = append(c.tries, make([]try, n-len(c.tries))...)
+// editState returns peer i's state for modification.
+func (c *Call) editState(i int) *peerState {
+	if n := len(c.region.Peers); len(c.peerStates) < n {
+		c.peerStates = append(c.peerStates, make([]peerState, n-len(c.peerStates))...)
 	}
-	return &c.tries[i]
+	return &c.peerStates[i]
 }
 
-// standing is what the store view says about a peer's store.
-type standing uint8
+// storeStatus summarizes the store cache's entry for a store. Greater values are worse.
+type storeStatus uint8
 
 const (
-	unresolved standing = iota
+	unresolved storeStatus = iota
 	reachable
-	doubtful
+	suspected
 	unreachable
 	removed
 )
 
-func standingOf(s *sm.Store) standing {
+func statusOf(s *sm.Store) storeStatus {
 	switch {
 	case s == nil:
 		return unresolved
@@ -98,130 +98,129 @@ func standingOf(s *sm.Store) standing {
 	case sm.Reachable:
 		return reachable
 	case sm.Suspect:
-		return doubtful
+		return suspected
 	case sm.Unreachable:
 		return unreachable
 	}
 	return removed
 }
 
-// pick chooses a peer and makes the call Ready, or waits for what that takes.
+// pick chooses a peer and makes the call Ready. It may first have to wait for the store's address, a backoff or tokens.
 func (c *Call) pick(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	i, unreached := c.choose(env, now)
-	c.wakeStores(env, i, out)
+	c.reportDormantStores(env, i, out)
 	if i < 0 {
 		c.endRound(env, now, out)
 		return
 	}
 	s := env.Stores.Store(c.region.Peers[i].Store)
-	if standingOf(s) == unresolved {
+	if statusOf(s) == unresolved {
 		c.resolve(env, now, i, out)
 		return
 	}
-	if retryAt := c.at(i).retryAt; retryAt > now {
-		c.pauseUntil(env, now, retryAt, backoff.ServerBusy, out)
+	if retryAt := c.stateOf(i).retryAt; retryAt > now {
+		c.backOffUntil(env, now, retryAt, backoff.ServerBusy, out)
 		return
 	}
-	if unreached && !c.pausedSinceSend {
-		c.pause(env, now, backoff.TiKVRPC, settleTime, out)
+	if unreached && !c.backedOff {
+		c.backOff(env, now, backoff.TiKVRPC, electionWait, out)
 		return
 	}
-	c.round.limit = c.replicaLimit(i)
+	c.round.timeout = c.replicaTimeout(i)
 	if unreached {
-		c.round.limit = c.unreachableTimeout()
+		c.round.timeout = c.unreachableTimeout()
 	}
 	c.target, c.failEpoch = i, s.FailEpoch
-	c.to = ports.Endpoint{Store: s.ID, Address: s.Address}
+	c.endpoint = ports.Endpoint{Store: s.ID, Address: s.Address}
 	c.header.Via = s.Via
-	if c.pays(env) {
-		c.pay(env, out)
+	if c.needsTokens(env) {
+		c.acquireTokens(env, out)
 		return
 	}
-	c.state, c.wait = callReady, 0
+	c.state, c.waitGen = callReady, 0
 }
 
-// choose returns the index of the peer to ask next, -1 when none is left. unreached: probes say that the peer's
-// store does not answer.
+// choose returns the index of the next peer to try, or -1 if none is left. unreached means that probes do not reach the
+// peer's store.
 func (c *Call) choose(env *sm.Env, now ports.Instant) (i int, unreached bool) {
-	if i, c.way = c.replica(env, now); i >= 0 {
+	if i, c.mode = c.chooseReplica(env, now); i >= 0 {
 		return i, false
 	}
-	if c.leads(env) {
-		if unserved(c.region, c.leading) {
+	if c.canTryLeader(env) {
+		if unserved(c.region, c.leader) {
 			if i := c.detour(env, now); i >= 0 {
 				return i, false
 			}
 		}
-		return c.leading, false
+		return c.leader, false
 	}
-	if i := c.another(env, now); i >= 0 {
+	if i := c.untriedFollower(env, now); i >= 0 {
 		return i, false
 	}
-	lead := c.at(c.leading)
+	lead := c.stateOf(c.leader)
 	if lead.suspect {
-		return -1, false // no peer names another leader: the busy store is waited for, and PD asked
+		return -1, false // no peer names another leader: wait for the busy store and reload the region
 	}
 	if lead.attempts == 0 && !lead.notLeader && !lead.failed &&
-		standingOf(env.Stores.Store(c.region.Peers[c.leading].Store)) == reachable {
-		return c.leading, false // its store has failed since, but no other peer can be asked
+		statusOf(env.Stores.Store(c.region.Peers[c.leader].Store)) == reachable {
+		return c.leader, false // the leader's store has failed since it was cached, but no other peer is available
 	}
 	return c.unreachablePeer(env), true
 }
 
-// leads reports whether the presumed leader can be asked right away. It cannot when its store has failed since it was
-// found to lead: a peer on another store reports whether leadership has moved, and answers sooner than a store that may
-// be hung, unless it has a long queue.
-func (c *Call) leads(env *sm.Env) bool {
-	t := c.at(c.leading)
+// canTryLeader reports whether the presumed leader can be tried right away. It is false if the leader's store has
+// failed since the leader was cached. A peer on another store can then tell whether leadership has moved, and unless it
+// has a long queue it responds sooner than a store that may be hung.
+func (c *Call) canTryLeader(env *sm.Env) bool {
+	t := c.stateOf(c.leader)
 	if t.attempts >= leaderAttempts || t.spent >= leaderTime || t.notLeader || t.failed || t.suspect {
 		return false
 	}
-	s := env.Stores.Store(c.region.Peers[c.leading].Store)
-	switch standingOf(s) {
+	s := env.Stores.Store(c.region.Peers[c.leader].Store)
+	switch statusOf(s) {
 	case unresolved:
 		return true
 	case reachable:
-		return t.confirmed || c.leading != c.region.Leading || s.FailEpoch == c.region.FailEpoch ||
-			slices.ContainsFunc(c.tries, func(t try) bool { return t.queued > 0 })
-	case doubtful, unreachable, removed:
+		return t.confirmed || c.leader != c.region.Leading || s.FailEpoch == c.region.FailEpoch ||
+			slices.ContainsFunc(c.peerStates, func(t peerState) bool { return t.estimatedWait > 0 })
+	case suspected, unreachable, removed:
 		return false
 	}
 	return false
 }
 
-// detour returns a peer to ask before the leader, when the last call that asked the
-// leader was not served; -1 when there is no reason for it, or no peer on a store with a
-// known address: PD may be silent, and the leader well. A detour does not wait in a long queue either.
+// detour returns a peer to try before a leader that did not serve the previous call, or -1 for no detour. It skips a
+// peer whose store address is unknown, because PD may be unresponsive while the leader is healthy. It also skips a peer
+// with a long queue.
 func (c *Call) detour(env *sm.Env, now ports.Instant) int {
-	if t := c.at(c.leading); t.attempts > 0 || t.confirmed {
+	if t := c.stateOf(c.leader); t.attempts > 0 || t.confirmed {
 		return -1
 	}
-	i := c.another(env, now)
-	if i >= 0 && (c.at(i).queued > 0 || standingOf(env.Stores.Store(c.region.Peers[i].Store)) == unresolved) {
+	i := c.untriedFollower(env, now)
+	if i >= 0 && (c.stateOf(i).estimatedWait > 0 || statusOf(env.Stores.Store(c.region.Peers[i].Store)) == unresolved) {
 		return -1
 	}
 	return i
 }
 
-// another returns a peer that has not been asked in this round and whose store is
-// well, -1 if there is none. Peers that have not served, and stores that are slow or busy
-// by their own account, come after others. Of several, any: which one does not matter, as
-// long as not all clients choose the same.
-func (c *Call) another(env *sm.Env, now ports.Instant) int {
+// untriedFollower returns a peer other than the leader that has not been tried in this round and whose store is not
+// known to be unhealthy, or -1. Peers that failed to serve earlier calls, and degraded stores, have lower priority.
+// Ties are broken at random, so that not all clients choose the same peer.
+func (c *Call) untriedFollower(env *sm.Env, now ports.Instant) int {
 	best, unknown := -1, -1
 	seen, last := uint64(0), true
 	for i := range c.region.Peers {
-		if !c.eligible(i) || i == c.leading || c.at(i).attempts > 0 || c.isDown(i) {
+		if !c.eligible(i) || i == c.leader || c.stateOf(i).attempts > 0 || c.isDown(i) {
 			continue
 		}
 		s := env.Stores.Store(c.region.Peers[i].Store)
-		switch standingOf(s) {
+		switch statusOf(s) {
 		case unresolved:
 			if unknown < 0 {
 				unknown = i
 			}
 		case reachable:
-			switch worse := unserved(c.region, i) || hindered(s, now); {
+			switch worse := unserved(c.region, i) || isDegraded(s, now); {
 			case worse && !last:
 				continue
 			case !worse && last:
@@ -231,7 +230,7 @@ func (c *Call) another(env *sm.Env, now ports.Instant) int {
 			if seen == 1 || env.Rand.Below(seen) == 0 {
 				best = i
 			}
-		case doubtful, unreachable, removed:
+		case suspected, unreachable, removed:
 		}
 	}
 	if best < 0 {
@@ -240,50 +239,49 @@ func (c *Call) another(env *sm.Env, now ports.Instant) int {
 	return best
 }
 
-// hindered reports whether a store has said that it is slow, or busy for a while, or is reached through another one.
-func hindered(s *sm.Store, now ports.Instant) bool {
+// isDegraded reports whether a store is slow, busy, or reachable only through a proxy.
+func isDegraded(s *sm.Store, now ports.Instant) bool {
 	return s != nil && (s.SlowUntil > now || s.BusyUntil > now || forwarded(s))
 }
 
-// unreachablePeer returns a peer on a store that is not known to be well, -1 if none is
-// worth a try. While other peers answer, the region is electing a leader among
-// them, and a request to an unreachable store would only be lost; but probes can be wrong,
-// so that now and then a read finds out.
+// unreachablePeer returns a peer on a store that is not known to be healthy, or -1 if none is worth trying. While other
+// peers respond, they are electing a leader, and a request to an unreachable store would only be lost. Probes can be
+// wrong, however, so a read occasionally tries such a store anyway.
 func (c *Call) unreachablePeer(env *sm.Env) int {
 	if c.round.answered && (c.spec.Verb.Proposes() || c.round.count%unreachableRounds != unreachableRounds-1) {
 		return -1
 	}
 	best, rank := -1, removed
 	for i := range c.region.Peers {
-		if !c.eligible(i) || c.at(i).attempts > 0 {
+		if !c.eligible(i) || c.stateOf(i).attempts > 0 {
 			continue
 		}
-		if s := standingOf(env.Stores.Store(c.region.Peers[i].Store)); s < rank {
+		if s := statusOf(env.Stores.Store(c.region.Peers[i].Store)); s < rank {
 			best, rank = i, s
 		}
 	}
 	return best
 }
 
-// unreachableTimeout is how long an attempt may last that goes to a store which probes do not reach. It must be
-// short, for the store may be hung, but if probes are wrong about a store that is slow, requests must get through in
-// the end.
+// unreachableTimeout returns the timeout of an attempt at a store that probes do not reach. It starts short, because
+// the store may be hung. While no peer responds it doubles each round, so that requests eventually get through to a
+// store that is merely slow.
 func (c *Call) unreachableTimeout() time.Duration {
 	if c.round.answered {
-		return settleTime
+		return electionWait
 	}
-	return settleTime << min(c.round.count, 6)
+	return electionWait << min(c.round.count, 6)
 }
 
-// eligible reports whether a peer may be asked at all in this round.
+// eligible reports whether peer i may be tried in this round.
 func (c *Call) eligible(i int) bool {
-	p, t := &c.region.Peers[i], c.at(i)
-	return canLead(p) && (!p.Witness || i == c.leading) && !t.notLeader && !t.failed
+	p, t := &c.region.Peers[i], c.stateOf(i)
+	return canLead(p) && (!p.Witness || i == c.leader) && !t.notLeader && !t.failed
 }
 
 func (c *Call) isDown(i int) bool { return slices.Contains(c.region.Down, c.region.Peers[i].ID) }
 
-// resolve asks the store table for a peer's store.
+// resolve looks up peer i's store in the store cache.
 func (c *Call) resolve(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	c.target = i
 	c.state = callResolving
@@ -298,68 +296,68 @@ func (c *Call) onResolving(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind != ports.EventTell {
 		return
 	}
-	if c.confirming {
-		c.onConfirmed(env, ev.Now, ev.Cause, out)
+	if c.verifyingAddress {
+		c.onAddressVerified(env, ev.Now, ev.Cause, out)
 		return
 	}
 	switch ev.Cause.Kind {
 	case ports.CauseNone:
-		if c.asks++; c.asks < manyAsks {
+		if c.lookups++; c.lookups < maxLookups {
 			break
 		}
-		c.asks = 0
-		c.try(c.target).failed = true
+		c.lookups = 0
+		c.editState(c.target).failed = true
 	case ports.CauseClosed, ports.CauseRejected, ports.CauseMalformed, ports.CauseUnimplemented,
 		ports.CauseOtherCluster:
-		c.refused(ev.Cause)
+		c.failPermanently(ev.Cause)
 		return
 	case ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
 		c.cause = ev.Cause
-		c.try(c.target).failed = true
+		c.editState(c.target).failed = true
 	}
 	c.route(env, ev.Now, out)
 }
 
-// endRound pauses, unless a pause has just ended, and begins the next round. A pause that the presumed leader demands
-// comes before those of other peers.
+// endRound backs off, unless a backoff has just ended, and starts the next round. A backoff that the presumed leader
+// demands takes precedence over those of other peers.
 func (c *Call) endRound(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.allRefused() {
-		if c.refusals++; c.refusals == maxRefusals {
-			c.refused(c.cause)
+	if c.allRejected() {
+		if c.rejectedRounds++; c.rejectedRounds == maxRejectedRounds {
+			c.failPermanently(c.cause)
 			return
 		}
 	}
-	retryAt := c.at(c.leading).retryAt
+	retryAt := c.stateOf(c.leader).retryAt
 	if retryAt <= now {
-		for i := range c.tries {
-			retryAt = max(retryAt, c.tries[i].retryAt)
+		for i := range c.peerStates {
+			retryAt = max(retryAt, c.peerStates[i].retryAt)
 		}
 	}
 	answered := c.round.answered
-	if len(c.tries) > 0 || !c.pausedSinceSend {
-		c.reportOthers(out)
-		c.learnUnserved(c.leading, out)
+	if len(c.peerStates) > 0 || !c.backedOff {
+		c.reportUnservedFollowers(out)
+		c.reportUnserved(c.leader, out)
 	}
-	if c.region == c.learnt && c.asks == 0 {
-		c.learnt = nil // it did not serve: where the table has nothing in its place, it is asked again
+	if c.region == c.localEntry && c.lookups == 0 {
+		c.localEntry = nil // the local entry did not work: use the cached entry, or look the region up again
 	}
 	c.nextRound()
 	switch {
 	case retryAt > now:
-		c.pauseUntil(env, now, retryAt, backoff.ServerBusy, out)
-	case c.pausedSinceSend:
-		c.pausedSinceSend = false // it serves for one round
+		c.backOffUntil(env, now, retryAt, backoff.ServerBusy, out)
+	case c.backedOff:
+		c.backedOff = false // one backoff counts for only one round
 		c.route(env, now, out)
 	case answered:
-		c.pause(env, now, backoff.RegionScheduling, 0, out)
+		c.backOff(env, now, backoff.RegionScheduling, 0, out)
 	default:
-		c.pause(env, now, backoff.TiKVRPC, settleTime, out)
+		c.backOff(env, now, backoff.TiKVRPC, electionWait, out)
 	}
 }
 
-// nextRound begins a new round with the same region, unless the table has a newer one by
-// then: what the round has found out lets the table ask PD.
+// nextRound resets the per-round state. The new round uses the same region entry, unless the reload triggered by the
+// last round's reports has produced a newer one.
 func (c *Call) nextRound() {
-	c.tries = c.tries[:0]
-	c.round = round{count: c.round.count + 1, busies: c.round.busies, busyPeer: c.round.busyPeer}
+	c.peerStates = c.peerStates[:0]
+	c.round = round{count: c.round.count + 1, busyCount: c.round.busyCount, busyPeer: c.round.busyPeer}
 }

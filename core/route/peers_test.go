@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// anyPeers draws an entry whose peers are on some of the stores 1 to 5, in any order. A peer has its store's number.
+// anyPeers draws an entry whose peers are on some of the stores 1 to 5, in any order. A peer's ID equals its store's.
 func anyPeers(t *rapid.T) *sm.Region {
 	r := &sm.Region{Expiry: ports.Never}
 	for _, id := range rapid.SliceOfNDistinct(rapid.IntRange(1, 5), 1, 5, rapid.ID).Draw(t, "peers") {
@@ -21,25 +21,23 @@ func anyPeers(t *rapid.T) *sm.Region {
 	return r
 }
 
-// TestTriesFollowTheirPeers: when a call takes another entry of its region, what has happened to each peer stays with
-// that peer, and nothing has happened to new ones.
-func TestTriesFollowTheirPeers(t *testing.T) {
+// When a call adopts another entry of its region, each peer keeps its state, and new peers start with the zero state.
+func TestPeerStatesSurviveANewEntry(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := Call{region: anyPeers(t), state: callPausing}
-		want := map[ports.PeerID]try{}
+		want := map[ports.PeerID]peerState{}
 		for i, p := range c.region.Peers {
-			want[p.ID] = try{attempts: rapid.Uint8Range(0, 3).Draw(t, "attempts"), failed: rapid.Bool().Draw(t, "failed")}
-			*c.try(i) = want[p.ID]
+			want[p.ID] = peerState{attempts: rapid.Uint8Range(0, 3).Draw(t, "attempts"), failed: rapid.Bool().Draw(t, "failed")}
+			*c.editState(i) = want[p.ID]
 		}
 		c.adopt(anyPeers(t))
 		for i, p := range c.region.Peers {
-			require.Equal(t, want[p.ID], c.at(i), "peer %d", p.ID)
+			require.Equal(t, want[p.ID], c.stateOf(i), "peer %d", p.ID)
 		}
 	})
 }
 
-// TestLeaderIsAskedUntilItsStoreFails: calls go straight to a peer that was found to lead, whatever has failed before,
-// and no longer when its store has failed since.
+// Calls go straight to a cached leader regardless of earlier failures, until the leader's store fails again.
 func TestLeaderIsAskedUntilItsStoreFails(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		stores, r := smtest.Up(1, 2, 3, 4, 5), anyPeers(t)
@@ -51,12 +49,12 @@ func TestLeaderIsAskedUntilItsStoreFails(t *testing.T) {
 				failed = failed || s.ID == r.Peers[r.Leading].Store
 			},
 			"peer serves": func(t *rapid.T) {
-				lead(env, r, rapid.IntRange(0, len(r.Peers)-1).Draw(t, "peer"))
+				setLeader(env, r, rapid.IntRange(0, len(r.Peers)-1).Draw(t, "peer"))
 				failed = false
 			},
 			"": func(t *rapid.T) {
-				c := Call{region: r, leading: r.Leading}
-				require.Equal(t, !failed, c.leads(env))
+				c := Call{region: r, leader: r.Leading}
+				require.Equal(t, !failed, c.canTryLeader(env))
 			},
 		})
 	})

@@ -8,20 +8,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Ping finds out whether PD gives timestamps and lists the stores, and whether one of these
-// is well. It is a root machine. Nothing is asked again, except of another store, so that it
-// soon reports what is wrong.
+// Ping checks that PD allocates timestamps and lists the stores, and that at least one store is healthy. It is a root
+// machine. It retries nothing, and only moves on to the next store, so that it reports a problem quickly.
 //
-//	idle ──Start──▶ fetching ──Timestamp──▶ listing ──stores──▶ probing ──well──▶ finished
+//	idle ──Start──▶ fetching ──Timestamp──▶ listing ──stores──▶ probing ───ok───▶ finished
 //	                  │ refused             │ refused, none    ▲     │ no store is left
 //	                  ▼                     ▼                  └─────┘ the next
 //	               finished              finished
 type Ping struct {
 	deadline ports.Instant
 	state    pingState
-	// gen is the generation of what is awaited.
+	// gen is the generation of the awaited event.
 	gen uint32
-	// stores are those that are left to be probed, the next one first.
+	// stores are the stores that remain to be probed, in order.
 	stores  []ports.Endpoint
 	failure sm.Failure
 }
@@ -41,9 +40,8 @@ var pingStates = [...]string{"idle", "fetching", "listing", "probing", "finished
 // Init prepares a ping.
 func (m *Ping) Init(deadline ports.Instant) { *m = Ping{deadline: deadline} }
 
-// Failure returns what is wrong: FailLost when a server did not answer or has refused, or
-// FailDeadline when there was no time for more; Text says which. It is the zero failure when
-// the cluster was reached.
+// Failure returns the zero failure if the cluster was reached. Otherwise the code is FailLost if a server did not
+// respond or returned an error, and Text names the failed step; or FailDeadline if time ran out.
 func (m *Ping) Failure() *sm.Failure { return &m.failure }
 
 // Done implements [sm.Machine].
@@ -56,19 +54,19 @@ func (m *Ping) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case m.state == pingFinished:
 	case m.state == pingIdle:
 		if ev.Kind == ports.EventStart {
-			out.Timestamp(m.await(env, pingFetching), m.until(env, ev.Now))
+			out.Timestamp(m.await(env, pingFetching), m.pdDeadline(env, ev.Now))
 		}
 	case ev.Kind == ports.EventCancel:
 		m.cancel(out)
 	case ev.Tok.Gen == m.gen:
-		m.onAnswer(env, ev, out)
+		m.onResponse(env, ev, out)
 	}
 }
 
-func (m *Ping) onAnswer(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (m *Ping) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch {
 	case m.state == pingFetching && ev.Kind == ports.EventTimestamp:
-		out.Query(m.await(env, pingListing), &ports.Query{Kind: ports.QueryStores}, m.until(env, ev.Now))
+		out.Query(m.await(env, pingListing), &ports.Query{Kind: ports.QueryStores}, m.pdDeadline(env, ev.Now))
 	case m.state == pingFetching && ev.Kind == ports.EventRefused:
 		m.fail("PD gives no timestamps", ev, out)
 	case m.state == pingListing && ev.Kind == ports.EventPlaced:
@@ -80,7 +78,7 @@ func (m *Ping) onAnswer(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// onStores begins with any store, so that the pings of many clients reach all of them.
+// onStores starts probing at a random store, so that the pings of many clients spread over all stores.
 func (m *Ping) onStores(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	for i := range ev.Stores {
 		s := &ev.Stores[i]
@@ -97,7 +95,7 @@ func (m *Ping) onStores(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.probe(env, ev.Now, out)
 }
 
-// Columnar recognizes the label of TiFlash, which serves no keys.
+// Columnar reports whether a store label identifies TiFlash, which serves no key-value requests.
 func Columnar(l ports.Label) bool { return l.Key == "engine" && strings.HasPrefix(l.Value, "tiflash") }
 
 func (m *Ping) probe(env *sm.Env, now ports.Instant, out *sm.Effects) {
@@ -119,18 +117,18 @@ func (m *Ping) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.probe(env, ev.Now, out)
 }
 
-// cancel ends the ping because the caller has gone. The failure says what it waited for.
+// cancel finishes a cancelled ping. The failure records the response that was outstanding.
 func (m *Ping) cancel(out *sm.Effects) {
 	m.failure.Code = sm.FailCancelled
-	m.waited()
+	m.recordPDWait()
 	if m.state == pingProbing {
 		m.failure.History.Add(sm.Attempt{Store: m.stores[0].Store, Cause: ports.CauseTimeout})
 	}
 	m.finish(out)
 }
 
-// waited notes what PD was asked for.
-func (m *Ping) waited() {
+// recordPDWait records in the failure which PD response was outstanding.
+func (m *Ping) recordPDWait() {
 	switch m.state {
 	case pingFetching:
 		m.failure.Wait.PD = sm.WaitTimestamp
@@ -140,8 +138,8 @@ func (m *Ping) waited() {
 	}
 }
 
-// until is when an answer of PD must be there.
-func (m *Ping) until(env *sm.Env, now ports.Instant) ports.Instant {
+// pdDeadline returns the deadline of a request to PD.
+func (m *Ping) pdDeadline(env *sm.Env, now ports.Instant) ports.Instant {
 	return min(m.deadline, now.Add(env.Knobs.PDTimeout))
 }
 
@@ -155,9 +153,9 @@ func (m *Ping) fail(text string, ev *ports.Event, out *sm.Effects) {
 	m.failure.Code, m.failure.Text, m.failure.Cause = sm.FailLost, text, ev.Cause
 	if ev.Now >= m.deadline {
 		m.failure.Code, m.failure.Text = sm.FailDeadline, ""
-		m.waited()
+		m.recordPDWait()
 		if ev.Cause.Kind == ports.CauseTimeout {
-			m.failure.Cause = ports.Cause{} // the deadline has said it
+			m.failure.Cause = ports.Cause{} // redundant with FailDeadline
 		}
 	}
 	m.finish(out)

@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// newPing returns a runner of a ping. Its command "stores" is PD's answer;
-// "gone" and "tiflash" among the ids are stores that serve no keys.
+// newPing returns a runner for a ping. The script command "stores" is PD's store list, in which "gone" is a tombstone
+// and "tiflash" a TiFlash store.
 func newPing(p *Ping) *smtest.Runner {
 	p.Init(ports.Never)
 	r := smtest.NewRunner(p)
@@ -39,8 +39,8 @@ func newPing(p *Ping) *smtest.Runner {
 	return r
 }
 
-// TestPing: what a ping asks, when it ends, and what it then says.
-func TestPing(t *testing.T) {
+// Each script must leave the ping in the expected state, with the expected failure.
+func TestPingReportsTheFailedStep(t *testing.T) {
 	const listed = "start\ntimestamp #1 5\nstores #2 "
 	for _, c := range []struct{ script, state, failure string }{
 		{"", "idle", ""},
@@ -73,7 +73,7 @@ func TestPing(t *testing.T) {
 		}
 		require.Equal(t, c.failure, failure, text)
 
-		// Nothing that is not awaited moves it, whatever its kind.
+		// Events with an unknown token must have no effect.
 		for _, ev := range everyEvent(ports.Tok{Gen: 1 << 30}) {
 			if ev.Kind != ports.EventStart && ev.Kind != ports.EventCancel {
 				r.Feed(ev)
@@ -84,8 +84,8 @@ func TestPing(t *testing.T) {
 	}
 }
 
-// TestPingOfAnyEvent: each event is legal as the answer to what is awaited.
-func TestPingOfAnyEvent(t *testing.T) {
+// Any kind of event with the awaited token leaves the ping finished, idle or waiting for a pending effect.
+func TestPingAcceptsAnyEvent(t *testing.T) {
 	for _, script := range []string{"", "start", "start\ntimestamp #1 5", "start\ntimestamp #1 5\nstores #2 1 2"} {
 		for i := range everyEvent(ports.Tok{}) {
 			var p Ping

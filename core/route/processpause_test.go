@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A timeout or a cancel that comes on time is reported to the tables. One that comes late, after a pause of the
-// process, is not; the call goes on if it has time left.
+// A timeout or cancellation that arrives on time is reported to the caches. If it arrives late because the process was
+// suspended, nothing is reported, and a timed-out call retries if it has time left.
 func TestPauseOfTheProcessIsNoEvidence(t *testing.T) {
 	timeout := ports.Cause{Kind: ports.CauseTimeout}
 	for _, policy := range []ports.ReplicaPolicy{ports.ReplicaLeader, ports.ReplicaFollower} {

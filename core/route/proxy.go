@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// With Knobs.Forwarding the store table looks for a proxy for each store that probes do not reach:
+// With Knobs.Forwarding, the store cache searches for a proxy for each store that probes do not reach:
 //
 //	              a direct probe fails              a probe through a store is answered
 //	no proxy ──────────────────────────▶ searching ─────────────────────────────────────▶ proxy
@@ -15,48 +15,48 @@ import (
 //	    ├────────── none is answered ──────┘   └── a request or a probe through it fails ───┤
 //	    └────────────────────────── the store answers directly, or moves ───────────────────┘
 //
-// Calls treat a store with a proxy as reachable, and never look for one themselves. A write that is forwarded to a dead
-// store counts as possibly applied, and waits while the region elects; so only probes try a new path.
+// Calls treat a store with a proxy as reachable, and never search for a proxy themselves. Only probes try a new path,
+// because a write forwarded to a dead store counts as possibly applied and is delayed during the election.
 const (
-	// proxyProbes is the number of stores that one search tries. The first that brings an answer is taken.
+	// proxyProbes is the number of candidate proxies that one search probes. The first to succeed is used.
 	proxyProbes = 3
-	// After eagerSearches searches without a result the store is probably down, and only one of searchPeriod failed
-	// direct probes is followed by a search.
+	// After eagerSearches unsuccessful searches the store is probably down. From then on, only one in searchPeriod failed
+	// direct probes starts a search.
 	eagerSearches = 8
 	searchPeriod  = 5
 )
 
-// proxySearch has the probes of one store that go through others.
+// proxySearch is the state of the search for one store's proxy.
 type proxySearch struct {
 	probes [proxyProbes]proxyProbe
-	// next is the position in the table at which the next search begins; 0 before the first one.
+	// next is the index in the store cache at which the next search starts, 0 before the first search.
 	next int
-	// searches counts those since the last answer.
+	// searches counts the searches since the store last responded.
 	searches uint32
-	// trusted is the instant until which calls that were not served cause no direct probe.
-	trusted ports.Instant
+	// trustedUntil rate-limits the direct probes that unserved calls trigger: none is sent before this instant.
+	trustedUntil ports.Instant
 }
 
-// proxyProbe is a probe through a store; gen is 0 if it is not under way.
+// proxyProbe is a probe through a candidate proxy. gen is 0 if the probe is not in flight.
 type proxyProbe struct {
 	gen uint32
 	via ports.Endpoint
 }
 
-// forwarded reports whether requests go to a store through another one.
+// forwarded reports whether requests to a store go through a proxy.
 func forwarded(s *sm.Store) bool { return s.Via.Store != 0 }
 
-// onUnserved probes a store whose peer has not served a call; the store stays in use meanwhile. Callers with short
-// deadlines leave before the network gives a store up, so that nothing else would begin the search for them.
+// onUnserved probes a store whose peer failed to serve a call; the store stays in use meanwhile. Calls with short
+// deadlines end before the network declares a store hung, so nothing else would start a proxy search for them.
 func (s *store) onUnserved(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if env.Knobs.Forwarding && s.entry.Liveness == sm.Reachable && s.probe == 0 && now >= s.proxy.trusted {
-		s.proxy.trusted = now.Add(env.Knobs.ProbeInterval)
+	if env.Knobs.Forwarding && s.entry.Liveness == sm.Reachable && s.probe == 0 && now >= s.proxy.trustedUntil {
+		s.proxy.trustedUntil = now.Add(env.Knobs.ProbeInterval)
 		s.sendProbe(env, now, out)
 	}
 }
 
-// checkProxy probes the proxy of a store whose direct probe has failed, or looks for one. A store that has refused the
-// probe would refuse forwarded requests, too.
+// checkProxy runs after a failed direct probe. It probes the store's proxy, or searches for one. A store that rejected
+// the probe gets no proxy, because it would reject forwarded requests too.
 func (t *StoreTable) checkProxy(env *sm.Env, now ports.Instant, s *store, cause ports.CauseKind, out *sm.Effects) {
 	switch p := &s.proxy; {
 	case !env.Knobs.Forwarding:
@@ -70,8 +70,8 @@ func (t *StoreTable) checkProxy(env *sm.Env, now ports.Instant, s *store, cause 
 	}
 }
 
-// searchProxy gives up the proxy of a store, and probes the store through the next few others that are well. The first
-// search begins anywhere, so that not all clients choose the same proxy.
+// searchProxy drops a store's proxy and probes the store through the next few healthy stores. The first search starts
+// at a random store, so that not all clients choose the same proxy.
 func (t *StoreTable) searchProxy(env *sm.Env, now ports.Instant, s *store, out *sm.Effects) {
 	s.dropProxy()
 	p := &s.proxy
@@ -91,7 +91,7 @@ func (t *StoreTable) searchProxy(env *sm.Env, now ports.Instant, s *store, out *
 // canForward reports whether the store may be the proxy of another one.
 func (s *store) canForward() bool {
 	e := s.entry
-	return s.resolved && standingOf(e) == reachable && !forwarded(e) && !slices.ContainsFunc(e.Labels, Columnar)
+	return s.resolved && statusOf(e) == reachable && !forwarded(e) && !slices.ContainsFunc(e.Labels, Columnar)
 }
 
 func (s *store) probeVia(env *sm.Env, now ports.Instant, via ports.Endpoint, out *sm.Effects) proxyProbe {
@@ -100,7 +100,7 @@ func (s *store) probeVia(env *sm.Env, now ports.Instant, via ports.Endpoint, out
 	return proxyProbe{gen: tok.Gen, via: via}
 }
 
-// onProbedVia takes the result of a probe through another store, if one is awaited.
+// onProbedVia handles the result of a probe through a proxy. It ignores probes that are no longer awaited.
 func (t *StoreTable) onProbedVia(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	for i := range t.stores {
 		s := &t.stores[i]
@@ -123,14 +123,14 @@ func (t *StoreTable) onProbedVia(env *sm.Env, ev *ports.Event, out *sm.Effects) 
 	}
 }
 
-// onProxyFailed looks for another proxy, unless the one that has failed is not in use.
+// onProxyFailed searches for another proxy if the failed one is the proxy in use.
 func (t *StoreTable) onProxyFailed(env *sm.Env, now ports.Instant, s *store, via ports.StoreID, out *sm.Effects) {
 	if via == s.entry.Via.Store {
 		t.searchProxy(env, now, s, out)
 	}
 }
 
-// setProxy changes the proxy. Probes through other stores that are under way are forgotten.
+// setProxy changes the store's proxy and abandons the proxy probes in flight.
 func (s *store) setProxy(via ports.Endpoint) {
 	clear(s.proxy.probes[:])
 	if s.entry.Via != via {
@@ -148,6 +148,6 @@ func (p *proxySearch) fingerprint(h *sm.Hash) {
 		h.Endpoint(probe.via)
 	}
 	h.Int(p.next)
-	h.Instant(p.trusted)
+	h.Instant(p.trustedUntil)
 	h.Uint(uint64(p.searches))
 }

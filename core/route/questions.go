@@ -9,99 +9,96 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// questions are what a region table was asked and has not answered yet. What an answer of
-// PD costs does not depend on their number: those of a region are found by their keys, the
-// one that is due next by a heap.
-type questions struct {
-	// byKey are those about the region that holds a key, byEnd those about the region
-	// below one.
-	byKey, byEnd questionIndex
-	// due is a heap by deadline.
-	due []*question `fp:"-"`
-	// queue holds those that no load may serve yet, oldest first, and some that were
-	// answered since.
-	queue []*question
-	alarm alarm
-	// visits counts the questions that were looked at because of an answer: tests see
-	// that it does not grow faster than their number.
+// regionLookups holds the region cache's pending lookups. The cost of handling a PD response does not depend on their
+// number: a region's lookups are found by key, and the next deadline by a heap.
+type regionLookups struct {
+	// byKey indexes the AskRegion lookups, and byEnd the AskRegionByEnd lookups.
+	byKey, byEnd lookupIndex
+	// heap is a min-heap of all pending lookups, ordered by deadline.
+	heap []*lookup `fp:"-"`
+	// queue holds the lookups that no load covers yet, oldest first. It may also hold lookups that were answered since.
+	queue []*lookup
+	timer deadlineTimer
+	// visits counts the lookups examined while handling responses. Tests check that it grows only linearly with the number
+	// of lookups.
 	visits int `fp:"-"`
 }
 
-type question struct {
+type lookup struct {
 	ports.Ask
-	// place is that in the heap, answered once there is none.
-	place int `fp:"-"`
+	// heapIndex is the lookup's index in the heap, or notInHeap once it is answered.
+	heapIndex int `fp:"-"`
 }
 
-const answered = -1
+const notInHeap = -1
 
-func (q *questions) len() int { return len(q.due) }
+func (q *regionLookups) len() int { return len(q.heap) }
 
-func (q *questions) index(kind ports.AskKind) *questionIndex {
+func (q *regionLookups) index(kind ports.AskKind) *lookupIndex {
 	if kind == ports.AskRegionByEnd {
 		return &q.byEnd
 	}
 	return &q.byKey
 }
 
-// add keeps a copy of a question.
-func (q *questions) add(env *sm.Env, ask *ports.Ask, out *sm.Effects) *question {
-	x := &question{Ask: copyAsk(ask)}
+// add registers a copy of a lookup.
+func (q *regionLookups) add(env *sm.Env, ask *ports.Ask, out *sm.Effects) *lookup {
+	x := &lookup{Ask: copyAsk(ask)}
 	q.index(x.Kind).insert(x)
-	x.place = len(q.due)
-	q.due = append(q.due, x)
-	q.up(x.place)
-	q.alarm.arm(env, ask.Deadline, out)
+	x.heapIndex = len(q.heap)
+	q.heap = append(q.heap, x)
+	q.up(x.heapIndex)
+	q.timer.arm(env, ask.Deadline, out)
 	return x
 }
 
-// onTimer answers what is due, when the event is the alarm.
-func (q *questions) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
-	if !q.alarm.fired(ev) {
+// onTimer fails the lookups whose deadline has passed. It returns false if ev is not from the deadline timer.
+func (q *regionLookups) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
+	if !q.timer.fired(ev) {
 		return false
 	}
-	for len(q.due) > 0 && q.due[0].Deadline <= ev.Now {
-		x := q.due[0]
+	for len(q.heap) > 0 && q.heap[0].Deadline <= ev.Now {
+		x := q.heap[0]
 		q.index(x.Kind).remove(x)
-		q.tell(x, ports.Cause{Kind: ports.CauseTimeout}, out)
+		q.complete(x, ports.Cause{Kind: ports.CauseTimeout}, out)
 	}
-	if len(q.due) > 0 {
-		q.alarm.arm(env, q.due[0].Deadline, out)
+	if len(q.heap) > 0 {
+		q.timer.arm(env, q.heap[0].Deadline, out)
 	}
 	return true
 }
 
-// tell answers a question that the indexes hold no more.
-func (q *questions) tell(x *question, cause ports.Cause, out *sm.Effects) {
+// complete answers a lookup and removes it from the heap. The caller has already removed it from its index.
+func (q *regionLookups) complete(x *lookup, cause ports.Cause, out *sm.Effects) {
 	out.Tell(x.Waiter, cause)
-	at, last := x.place, len(q.due)-1
+	at, last := x.heapIndex, len(q.heap)-1
 	q.swap(at, last)
-	q.due[last] = nil
-	q.due = q.due[:last]
-	x.place = answered
+	q.heap[last] = nil
+	q.heap = q.heap[:last]
+	x.heapIndex = notInHeap
 	if at < last {
 		q.down(at)
 		q.up(at)
 	}
 }
 
-func (q *questions) swap(i, j int) {
-	q.due[i], q.due[j] = q.due[j], q.due[i]
-	q.due[i].place, q.due[j].place = i, j
+func (q *regionLookups) swap(i, j int) {
+	q.heap[i], q.heap[j] = q.heap[j], q.heap[i]
+	q.heap[i].heapIndex, q.heap[j].heapIndex = i, j
 }
 
-func (q *questions) up(i int) {
-	for i > 0 && q.due[i].Deadline < q.due[(i-1)/2].Deadline {
+func (q *regionLookups) up(i int) {
+	for i > 0 && q.heap[i].Deadline < q.heap[(i-1)/2].Deadline {
 		q.swap(i, (i-1)/2)
 		i = (i - 1) / 2
 	}
 }
 
-func (q *questions) down(i int) {
+func (q *regionLookups) down(i int) {
 	for {
 		least := i
-		for child := 2*i + 1; child <= 2*i+2 && child < len(q.due); child++ {
-			if q.due[child].Deadline < q.due[least].Deadline {
+		for child := 2*i + 1; child <= 2*i+2 && child < len(q.heap); child++ {
+			if q.heap[child].Deadline < q.heap[least].Deadline {
 				least = child
 			}
 		}
@@ -113,38 +110,38 @@ func (q *questions) down(i int) {
 	}
 }
 
-// next takes the oldest question out of the queue, nil when none is left.
-func (q *questions) next() *question {
+// next dequeues the oldest unanswered lookup. It returns nil if there is none.
+func (q *regionLookups) next() *lookup {
 	for len(q.queue) > 0 {
 		x := q.queue[0]
 		q.queue[0] = nil
 		if q.queue = q.queue[1:]; len(q.queue) == 0 {
 			q.queue = nil
 		}
-		if x.place != answered {
+		if x.heapIndex != notInHeap {
 			return x
 		}
 	}
 	return nil
 }
 
-func (q *questions) clone() questions {
-	c := questions{alarm: q.alarm}
-	if len(q.due)+len(q.queue) == 0 {
+func (q *regionLookups) clone() regionLookups {
+	c := regionLookups{timer: q.timer}
+	if len(q.heap)+len(q.queue) == 0 {
 		return c
 	}
-	copies := make(map[*question]*question, len(q.due))
-	clone := func(list []*question) []*question {
+	copies := make(map[*lookup]*lookup, len(q.heap))
+	clone := func(list []*lookup) []*lookup {
 		list = slices.Clone(list)
 		for i, x := range list {
 			if copies[x] == nil {
-				copies[x] = &question{Ask: copyAsk(&x.Ask), place: x.place}
+				copies[x] = &lookup{Ask: copyAsk(&x.Ask), heapIndex: x.heapIndex}
 			}
 			list[i] = copies[x]
 		}
 		return list
 	}
-	c.due, c.queue = clone(q.due), clone(q.queue)
+	c.heap, c.queue = clone(q.heap), clone(q.queue)
 	for _, run := range q.byKey.runs {
 		c.byKey.runs = append(c.byKey.runs, clone(run))
 	}
@@ -154,20 +151,20 @@ func (q *questions) clone() questions {
 	return c
 }
 
-func (q *questions) fingerprint(h *sm.Hash) {
+func (q *regionLookups) fingerprint(h *sm.Hash) {
 	h.Int(q.len())
-	for _, x := range []*questionIndex{&q.byKey, &q.byEnd} {
+	for _, x := range []*lookupIndex{&q.byKey, &q.byEnd} {
 		h.Int(len(x.runs))
 		for _, run := range x.runs {
-			hashQuestions(h, run)
+			hashLookups(h, run)
 		}
 	}
-	hashQuestions(h, q.queue)
-	q.alarm.fingerprint(h)
+	hashLookups(h, q.queue)
+	q.timer.fingerprint(h)
 }
 
-// hashQuestions writes questions; nil is one, too.
-func hashQuestions(h *sm.Hash, list []*question) {
+// hashLookups adds a list of lookups to h. The list may contain nil.
+func hashLookups(h *sm.Hash, list []*lookup) {
 	h.Int(len(list))
 	for _, x := range list {
 		h.Bool(x != nil)
@@ -177,39 +174,37 @@ func hashQuestions(h *sm.Hash, list []*question) {
 	}
 }
 
-// questionIndex is questions in the order of their keys, those about one key in that of
-// their arrival: a sorted list that is cut into runs.
-type questionIndex struct{ runs [][]*question }
+// lookupIndex is a list of lookups sorted by key and then by arrival, stored in runs of bounded length.
+type lookupIndex struct{ runs [][]*lookup }
 
-// runLength is the number of questions at which a run is full.
+// runLength is the maximum number of lookups in a run.
 const runLength = 256
 
-// seek returns the place of the first question of which from is true, as it is of all
-// behind that one.
-func (x *questionIndex) seek(from func(key []byte) bool) place {
+// seek returns the position of the first lookup whose key satisfies from. All later keys must satisfy from too.
+func (x *lookupIndex) seek(from func(key []byte) bool) position {
 	run := sort.Search(len(x.runs), func(i int) bool { return from(x.runs[i][len(x.runs[i])-1].Key) })
 	if run == len(x.runs) {
-		return place{chunk: run}
+		return position{chunk: run}
 	}
-	return place{run, sort.Search(len(x.runs[run]), func(i int) bool { return from(x.runs[run][i].Key) })}
+	return position{run, sort.Search(len(x.runs[run]), func(i int) bool { return from(x.runs[run][i].Key) })}
 }
 
-// at returns the question at a place, nil behind the last one.
-func (x *questionIndex) at(p place) *question {
+// at returns the lookup at p, or nil if p is past the end.
+func (x *lookupIndex) at(p position) *lookup {
 	if p.chunk == len(x.runs) {
 		return nil
 	}
 	return x.runs[p.chunk][p.entry]
 }
 
-func (x *questionIndex) insert(q *question) {
-	at := x.seek(func(key []byte) bool { return order(q.Kind, key, q.Key) > 0 })
+func (x *lookupIndex) insert(q *lookup) {
+	at := x.seek(func(key []byte) bool { return compareKeys(q.Kind, key, q.Key) > 0 })
 	switch {
 	case len(x.runs) == 0:
 		x.runs = append(x.runs, nil)
-		at = place{}
+		at = position{}
 	case at.chunk == len(x.runs):
-		at = place{at.chunk - 1, len(x.runs[at.chunk-1])}
+		at = position{at.chunk - 1, len(x.runs[at.chunk-1])}
 	}
 	run := x.runs[at.chunk]
 	if len(run) == runLength {
@@ -218,15 +213,15 @@ func (x *questionIndex) insert(q *question) {
 		clear(run[half:])
 		x.runs[at.chunk] = run[:half]
 		if at.entry > half {
-			at = place{at.chunk + 1, at.entry - half}
+			at = position{at.chunk + 1, at.entry - half}
 		}
 	}
 	x.runs[at.chunk] = slices.Insert(x.runs[at.chunk], at.entry, q)
 }
 
-func (x *questionIndex) remove(q *question) {
-	at := x.seek(func(key []byte) bool { return order(q.Kind, key, q.Key) >= 0 })
-	for ; at.chunk < len(x.runs); at = (place{chunk: at.chunk + 1}) {
+func (x *lookupIndex) remove(q *lookup) {
+	at := x.seek(func(key []byte) bool { return compareKeys(q.Kind, key, q.Key) >= 0 })
+	for ; at.chunk < len(x.runs); at = (position{chunk: at.chunk + 1}) {
 		if i := slices.Index(x.runs[at.chunk][at.entry:], q); i >= 0 {
 			i += at.entry
 			x.replace(at.chunk, slices.Delete(x.runs[at.chunk], i, i+1))
@@ -235,9 +230,8 @@ func (x *questionIndex) remove(q *question) {
 	}
 }
 
-// take removes and returns those questions from a place on of which take is true, up to
-// the first of which in is not.
-func (x *questionIndex) take(at place, in, take func(*question) bool) (taken []*question) {
+// take scans from the given position while in is true. It removes and returns the lookups for which take is true.
+func (x *lookupIndex) take(at position, in, take func(*lookup) bool) (taken []*lookup) {
 	for at.chunk < len(x.runs) {
 		run := x.runs[at.chunk]
 		kept := at.entry
@@ -258,13 +252,13 @@ func (x *questionIndex) take(at place, in, take func(*question) bool) (taken []*
 		if last {
 			return taken
 		}
-		at = place{chunk: at.chunk + 1}
+		at = position{chunk: at.chunk + 1}
 	}
 	return taken
 }
 
-// replace puts a changed run in the place of the old one. None is empty.
-func (x *questionIndex) replace(at int, run []*question) {
+// replace stores a modified run, or deletes it if it is empty.
+func (x *lookupIndex) replace(at int, run []*lookup) {
 	if len(run) == 0 {
 		x.runs = slices.Delete(x.runs, at, at+1)
 		return
@@ -272,9 +266,8 @@ func (x *questionIndex) replace(at int, run []*question) {
 	x.runs[at] = run
 }
 
-// order compares the keys of two questions of a kind. As an end the empty key is the
-// greatest.
-func order(kind ports.AskKind, a, b []byte) int {
+// compareKeys compares the keys of two lookups of the given kind. For AskRegionByEnd, the empty key sorts last.
+func compareKeys(kind ports.AskKind, a, b []byte) int {
 	if kind == ports.AskRegionByEnd && (len(a) == 0 || len(b) == 0) {
 		return len(b) - len(a)
 	}

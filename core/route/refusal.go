@@ -5,66 +5,65 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxRefusals is the number of rounds in which every peer refuses after which the call
-// ends. PD has been asked for the addresses of their stores between them.
-const maxRefusals = 2
+// maxRejectedRounds is the number of rounds in which every peer rejects the request before the call fails. The stores'
+// addresses are resolved again between these rounds.
+const maxRejectedRounds = 2
 
-// onRefusal handles a server that refuses to be asked at all. It may be another one than the
-// store: the store has moved, and its address was given to another cluster's store, for
-// instance. So PD is asked, and the call goes on with the other peers. It ends when a peer that another one names
-// as the leader refuses again, or all of them do.
-func (c *Call) onRefusal(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
-	t := c.try(c.target)
-	t.refused = true
+// onRejected handles a server that rejects the request at the transport level. The server may not be the intended
+// store: for example, the store has moved and its address now belongs to another cluster. So the store cache queries
+// PD, and the call continues with the other peers. The call fails if a peer that was confirmed as the leader rejects it
+// again, or if all peers keep rejecting it.
+func (c *Call) onRejected(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
+	t := c.editState(c.target)
+	t.rejected = true
 	switch {
-	case t.confirmed && c.refuser == c.to.Store:
-		c.refused(cause)
+	case t.confirmed && c.rejectedBy == c.endpoint.Store:
+		c.failPermanently(cause)
 		return
 	case cause.Kind == ports.CauseOtherCluster:
-		c.learnMismatch(out)
+		c.reportStoreMismatch(out)
 	default:
-		c.learnFailed(out)
+		c.reportStoreFailed(out)
 	}
-	c.refuser = c.to.Store
+	c.rejectedBy = c.endpoint.Store
 	c.route(env, now, out)
 }
 
-// allRefused reports whether every attempt of the round was refused.
-func (c *Call) allRefused() bool {
-	refused := false
-	for i := range c.tries {
-		t := &c.tries[i]
-		if (t.attempts > 0 || t.read) && !t.refused {
+// allRejected reports whether every attempt of the round was rejected.
+func (c *Call) allRejected() bool {
+	rejected := false
+	for i := range c.peerStates {
+		t := &c.peerStates[i]
+		if (t.attempts > 0 || t.triedAsReplica) && !t.rejected {
 			return false
 		}
-		refused = refused || t.refused
+		rejected = rejected || t.rejected
 	}
-	return refused
+	return rejected
 }
 
-// confirm asks PD where the store is that does not know a command: that is final only where
-// PD says that it is the store. Its connection serves other commands, and stays.
-func (c *Call) confirm(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state, c.confirming = callResolving, true
+// verifyAddress checks the address of a store that returned Unimplemented. The error is final only if PD confirms the
+// address. The connection is kept, because it still serves other commands.
+func (c *Call) verifyAddress(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.state, c.verifyingAddress = callResolving, true
 	tok := c.token(env)
 	out.Ask(tok, &ports.Ask{
-		Kind: ports.AskStoreAgain, Store: c.to.Store, Waiter: ports.Waiter{Tok: tok},
+		Kind: ports.AskStoreAgain, Store: c.endpoint.Store, Waiter: ports.Waiter{Tok: tok},
 		Deadline: min(c.spec.Deadline, now.Add(env.Knobs.PDTimeout)),
 	})
 }
 
-// onConfirmed ends the call if the store is where it was asked, and otherwise tries the new
-// address.
-func (c *Call) onConfirmed(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
-	c.confirming = false
-	s := env.Stores.Store(c.to.Store)
+// onAddressVerified fails the call if the store's address is unchanged, and otherwise tries the new address.
+func (c *Call) onAddressVerified(env *sm.Env, now ports.Instant, cause ports.Cause, out *sm.Effects) {
+	c.verifyingAddress = false
+	s := env.Stores.Store(c.endpoint.Store)
 	switch {
 	case cause.Kind != ports.CauseNone || s == nil:
-	case s.Address == c.to.Address:
-		c.refused(c.cause)
+	case s.Address == c.endpoint.Address:
+		c.failPermanently(c.cause)
 		return
 	default:
-		c.try(c.target).failed = false
+		c.editState(c.target).failed = false
 	}
 	c.route(env, now, out)
 }

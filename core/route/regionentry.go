@@ -8,29 +8,29 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// insert takes over a region, led by the given peer as far as the source reports (0
-// when it does not), and reports whether the table now holds it.
+// insert adds a region to the cache, and reports whether the cache now holds that version. leader is the leader that
+// the source reported, or 0 if it is unknown.
 func (t *RegionTable) insert(env *sm.Env, now ports.Instant, r *ports.Region, leader ports.PeerID) bool {
 	leading := leaderOf(r, leader)
 	if leading < 0 || r.ID == 0 || r.Range.Empty() {
 		return false
 	}
-	switch old := t.rival(now, r); {
+	switch old := t.conflictingEntry(now, r); {
 	case old == nil:
 	case old.RegionVersion == r.RegionVersion:
-		// What calls have learnt about this very version is newer than any list of regions; a live entry is not
-		// disturbed.
-		t.follow(env, r)
-		t.dropDown(r)
+		// Keep the live entry: the leader information that calls reported for this version is more recent than any region
+		// list.
+		t.adoptPDLeader(env, r)
+		t.updateDownPeers(r)
 		return true
 	default:
 		return false
 	}
-	doubt := t.silenceOf(r)
+	doubt := t.inheritedSilence(r)
 	t.evict(r.Range)
 	e := &sm.Region{
 		Region: *r, Leading: leading, FailEpoch: storeEpoch(env, r.Peers[leading].Store),
-		Slot: t.slot(), Expiry: t.expiry(env, now), Doubt: doubt,
+		Slot: t.allocSlot(), Expiry: t.expiry(env, now), Doubt: doubt,
 	}
 	t.shareBounds(e)
 	t.index.insert(e)
@@ -38,8 +38,8 @@ func (t *RegionTable) insert(env *sm.Env, now ports.Instant, r *ports.Region, le
 	return true
 }
 
-// leaderOf returns the index of the leader or, when it is unknown, of a peer that can lead; -1 when no peer of the
-// region can lead.
+// leaderOf returns the index of the leader or, if the leader is unknown, of a peer that could be the leader. It returns
+// -1 if no peer can be the leader.
 func leaderOf(r *ports.Region, leader ports.PeerID) int {
 	if i := peerIndex(r.Peers, leader); i >= 0 && canLead(&r.Peers[i]) {
 		return i
@@ -69,15 +69,15 @@ func peerIndex(peers []ports.Peer, id ports.PeerID) int {
 	return slices.IndexFunc(peers, func(p ports.Peer) bool { return p.ID == id })
 }
 
-// rival returns an entry that stands against a region: a newer one that overlaps
-// it, or the one of the same version; nil when there is none.
-func (t *RegionTable) rival(now ports.Instant, r *ports.Region) *sm.Region {
+// conflictingEntry returns an entry that prevents inserting r: a newer overlapping entry, or one with the same version.
+// It returns nil if there is none.
+func (t *RegionTable) conflictingEntry(now ports.Instant, r *ports.Region) *sm.Region {
 	for at, ok := t.firstOverlap(r.Range); ok; at, ok = t.index.chunks.after(at) {
 		old := t.index.chunks.at(at)
 		if !overlap(old.Range, r.Range) {
 			break
 		}
-		if since := doubtOf(old).Since; expired(old, now) || since != 0 && since.Add(newerTime) <= now {
+		if since := doubtOf(old).Since; expired(old, now) || since != 0 && since.Add(newerRegionWait) <= now {
 			continue
 		}
 		if old.RegionVersion == r.RegionVersion || old.Epoch.Version > r.Epoch.Version ||
@@ -88,11 +88,11 @@ func (t *RegionTable) rival(now ports.Instant, r *ports.Region) *sm.Region {
 	return nil
 }
 
-// firstOverlap returns the place of the first entry that may overlap a range.
-func (t *RegionTable) firstOverlap(rng ports.KeyRange) (place, bool) {
+// firstOverlap returns the position of the first entry that may overlap a range.
+func (t *RegionTable) firstOverlap(rng ports.KeyRange) (position, bool) {
 	at, ok := t.index.chunks.floor(rng.Start)
 	if !ok {
-		return place{}, len(t.index.chunks) > 0
+		return position{}, len(t.index.chunks) > 0
 	}
 	if !overlap(t.index.chunks.at(at).Range, rng) {
 		return t.index.chunks.after(at)
@@ -111,28 +111,28 @@ func (t *RegionTable) evict(rng ports.KeyRange) {
 	}
 }
 
-// drop removes an entry and gives its slot back.
-func (t *RegionTable) drop(at place) {
+// drop removes an entry and frees its slot.
+func (t *RegionTable) drop(at position) {
 	t.free = append(t.free, t.index.chunks.at(at).Slot)
 	t.index.remove(at)
 	t.changed = true
 }
 
-// slot returns a slot that no entry has, unmarked.
-func (t *RegionTable) slot() uint32 {
+// allocSlot returns an unused slot whose access bit is clear.
+func (t *RegionTable) allocSlot() uint32 {
 	s := t.slots
 	if n := len(t.free); n > 0 {
 		s, t.free = t.free[n-1], t.free[:n-1]
 	} else {
 		t.slots++
 	}
-	if word := int(s / 64); word < len(t.marks) {
-		t.marks[word] &^= 1 << (s % 64)
+	if word := int(s / 64); word < len(t.accessBits) {
+		t.accessBits[word] &^= 1 << (s % 64)
 	}
 	return s
 }
 
-// shareBounds lets neighbours share the bytes of the bound between them.
+// shareBounds saves memory by making adjacent entries share the bytes of their common bound.
 func (t *RegionTable) shareBounds(e *sm.Region) {
 	at, ok := t.index.chunks.floor(e.Range.Start)
 	if ok {
@@ -150,7 +150,7 @@ func (t *RegionTable) shareBounds(e *sm.Region) {
 	}
 }
 
-// storeEpoch returns a store's fail epoch; a store that is not known has not failed.
+// storeEpoch returns a store's fail epoch, or 0 for an unknown store.
 func storeEpoch(env *sm.Env, id ports.StoreID) uint32 {
 	if s := env.Stores.Store(id); s != nil {
 		return s.FailEpoch

@@ -9,41 +9,41 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// RegionTable is the hosted machine that maps keys to regions. It answers questions from its entries, or loads regions
-// from PD, a few loads at a time, each of which serves all questions about the same range.
+// RegionTable is the region cache: the hosted machine that maps keys to regions. It answers lookups from its entries or
+// loads regions from PD. Only a few loads run at a time, and each serves all lookups for its range.
 //
 //	ask ──known──▶ tell
 //	 │
 //	 └─unknown─▶ load ──placed──▶ insert ──▶ tell the waiters
-//	              ▲  │                 └──▶ pause (PD has nothing newer, or a gap)
-//	              │  └──refused──▶ pause
-//	              └──────timer───────┘           (at a question's deadline: tell timeout)
+//	              ▲  │                 └──▶ backoff (PD has nothing newer, or a gap)
+//	              │  └──refused──▶ backoff
+//	              └──────timer───────┘           (at a lookup's deadline: tell timeout)
 //
-// Entries do not overlap. A newer region replaces every entry that it touches; a region older than an entry that it
-// touches is refused (TiKV: an epoch's version grows with every split and merge of a key's regions, so that of two
-// regions that hold the same key the one with the greater version is the newer), unless the entry's leader has not
-// served calls for a while: the cluster may have been restored.
+// Entries never overlap. A newer region replaces every entry that it overlaps, and a region that is older than an
+// overlapping entry is rejected. TiKV increases the epoch's version with every split and merge, so of two regions that
+// contain the same key, the one with the greater version is newer. As an exception, an older region replaces an entry
+// whose leader has not served calls for a while, because the cluster may have been restored from a backup.
 //
-// The zero value is an empty table. Not safe for concurrent use; its views are.
+// The zero value is an empty cache. Not safe for concurrent use; its views are.
 type RegionTable struct {
 	index   regionIndex
 	view    *regionView `fp:"-"`
 	changed bool        `fp:"-"`
 	loads   []load
-	// questions are those that wait. Each is about what a load may bring, or queued.
-	questions questions
-	// Slots number the entries for access marks; those below slots that no entry
-	// has are in free.
+	// lookups are the pending lookups. Each is either covered by a load or queued.
+	lookups regionLookups
+	// Each entry has a slot, which is the index of its access bit. slots is the number of slots allocated so far, and free
+	// lists those not in use.
 	slots uint32
 	free  []uint32
-	// marks holds the bits of entries that were used since the sweep saw them last.
-	marks []uint64
-	// cursor is the chunk at which the next sweep goes on.
+	// accessBits marks the entries that were used since the sweep last visited them.
+	accessBits []uint64
+	// cursor is the chunk at which the next sweep resumes.
 	cursor int
-	// trouble is why PD has refused the last query, zero once it answers again.
-	trouble ports.Cause
-	// refusedAt is when PD has refused the last query.
-	refusedAt ports.Instant
+	// pdError is the error of the last PD query. It is zero once PD responds again.
+	pdError ports.Cause
+	// pdErrorAt is when a PD query last failed.
+	pdErrorAt ports.Instant
 }
 
 // Step implements [sm.Machine].
@@ -75,12 +75,11 @@ func (t *RegionTable) View() sm.RegionView {
 	return t.view
 }
 
-// Changed reports whether the table differs from the snapshot that View returned
-// last.
+// Changed reports whether the cache has changed since the last call of View.
 func (t *RegionTable) Changed() bool { return t.view == nil || t.changed }
 
-// Trouble returns why PD does not answer the table at present; the zero cause while it does.
-func (t *RegionTable) Trouble() ports.Cause { return t.trouble }
+// Trouble returns the error of the last PD query, or the zero cause if PD is responding.
+func (t *RegionTable) Trouble() ports.Cause { return t.pdError }
 
 // Len returns the number of entries.
 func (t *RegionTable) Len() int { return t.index.count }
@@ -108,10 +107,10 @@ func (t *RegionTable) Answers(ask *ports.Ask) bool {
 
 // Publish implements [sm.Table].
 func (t *RegionTable) Publish(v *sm.Views) bool {
-	if !t.Changed() && v.Trouble == t.trouble {
+	if !t.Changed() && v.Trouble == t.pdError {
 		return false
 	}
-	v.Regions, v.Trouble, v.RegionCount = t.View(), t.trouble, t.Len()
+	v.Regions, v.Trouble, v.RegionCount = t.View(), t.pdError, t.Len()
 	return true
 }
 
@@ -123,7 +122,7 @@ func (t *RegionTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ask == nil || !t.Answers(ask) {
 		return
 	}
-	if t.served(ask, ev.Now) {
+	if t.canServe(ask, ev.Now) {
 		out.Tell(ask.Waiter, ports.Cause{})
 		return
 	}
@@ -131,14 +130,14 @@ func (t *RegionTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		out.Tell(ask.Waiter, ports.Cause{Kind: ports.CauseTimeout})
 		return
 	}
-	q := t.questions.add(env, ask, out)
-	if !t.loadFor(env, ev.Now, &q.Ask, out) {
-		t.questions.queue = append(t.questions.queue, q)
+	q := t.lookups.add(env, ask, out)
+	if !t.ensureLoad(env, ev.Now, &q.Ask, out) {
+		t.lookups.queue = append(t.lookups.queue, q)
 	}
 }
 
-// served reports whether the table holds what a question asks for.
-func (t *RegionTable) served(ask *ports.Ask, now ports.Instant) bool {
+// canServe reports whether the cache holds the region that a lookup needs.
+func (t *RegionTable) canServe(ask *ports.Ask, now ports.Instant) bool {
 	var r *sm.Region
 	switch ask.Kind {
 	case ports.AskRegion:
@@ -150,8 +149,8 @@ func (t *RegionTable) served(ask *ports.Ask, now ports.Instant) bool {
 	return r != nil && newer(r.RegionVersion, ask.Newer)
 }
 
-// newer reports whether v has taken the place of the version that failed. Of two
-// regions that hold the same key, the one with the greater version is the newer.
+// newer reports whether v supersedes the version that failed. Of two regions that contain the same key, the one with
+// the greater version is newer.
 func newer(v, failed ports.RegionVersion) bool {
 	switch {
 	case failed == ports.RegionVersion{}:
@@ -173,9 +172,9 @@ func (t *RegionTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.FactEpoch:
 		t.onEpoch(env, ev.Now, f, out)
 		for i := range f.Regions {
-			t.tellIn(f.Regions[i].Range, ev.Now, out)
+			t.completeLookups(f.Regions[i].Range, ev.Now, out)
 		}
-		t.settle(env, ev.Now, out)
+		t.pruneLoads(env, ev.Now, out)
 	case ports.FactRegionGone, ports.FactUnserved:
 		t.onUnserved(env, ev.Now, f, out)
 	case ports.FactSilent:
@@ -189,8 +188,8 @@ func (t *RegionTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// entry returns the entry of exactly the version that a fact is about.
-func (t *RegionTable) entry(f *ports.Fact) (place, *sm.Region) {
+// entry returns the entry with exactly the region version that a fact refers to, or nil.
+func (t *RegionTable) entry(f *ports.Fact) (position, *sm.Region) {
 	at, ok := t.index.chunks.floor(f.Key)
 	if !ok {
 		return at, nil
@@ -202,8 +201,8 @@ func (t *RegionTable) entry(f *ports.Fact) (place, *sm.Region) {
 	return at, r
 }
 
-// onLeader records a region's leader with the present fail epoch of its store: earlier failures of the store do not
-// count against it any more.
+// onLeader records a region's leader together with its store's current fail epoch, so that earlier failures of the
+// store no longer count against the leader.
 func (t *RegionTable) onLeader(env *sm.Env, f *ports.Fact) {
 	at, old := t.entry(f)
 	if old == nil {
@@ -220,31 +219,31 @@ func (t *RegionTable) onLeader(env *sm.Env, f *ports.Fact) {
 		return
 	}
 	r := *old
-	lead(env, &r, leading)
+	setLeader(env, &r, leading)
 	t.index.replace(at, &r)
 	t.changed = true
 }
 
-// onNewLeader adds a peer that has served its region before PD has reported it.
-func (t *RegionTable) onNewLeader(env *sm.Env, at place, old *sm.Region, leader ports.Peer) {
+// onNewLeader adds a leader that has served the region before PD has reported that peer.
+func (t *RegionTable) onNewLeader(env *sm.Env, at position, old *sm.Region, leader ports.Peer) {
 	if leader.ID == 0 || leader.Store == 0 || !canLead(&leader) {
 		return
 	}
 	r := *old
 	r.Peers = append(slices.Clone(r.Peers), leader)
-	lead(env, &r, len(r.Peers)-1)
+	setLeader(env, &r, len(r.Peers)-1)
 	t.index.replace(at, &r)
 	t.changed = true
 }
 
-// expiry returns the end of a life that begins now.
+// expiry returns the end of a TTL that starts now, with jitter.
 func (t *RegionTable) expiry(env *sm.Env, now ports.Instant) ports.Instant {
 	limit := uint64(max(env.Knobs.RegionTTLJitter, 0))
 	return now.Add(env.Knobs.RegionTTL + time.Duration(env.Rand.Below(limit)))
 }
 
-// onEpoch takes over the regions that a store reports in place of the one that
-// failed. If they say nothing about that one, PD is asked.
+// onEpoch inserts the regions that a store reported in place of the version that failed. If they do not include the
+// failed region's ID, the region is reloaded from PD.
 func (t *RegionTable) onEpoch(env *sm.Env, now ports.Instant, f *ports.Fact, out *sm.Effects) {
 	known := false
 	for i := range f.Regions {
@@ -261,12 +260,12 @@ func (t *RegionTable) onEpoch(env *sm.Env, now ports.Instant, f *ports.Fact, out
 	}
 }
 
-// expired reports whether an entry's life is over.
+// expired reports whether an entry's TTL has run out.
 func expired(r *sm.Region, now ports.Instant) bool { return r.Expiry <= now }
 
 func (t *RegionTable) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if t.questions.onTimer(env, ev, out) {
-		t.settle(env, ev.Now, out)
+	if t.lookups.onTimer(env, ev, out) {
+		t.pruneLoads(env, ev.Now, out)
 		return
 	}
 	t.onLoadTimer(env, ev, out)
@@ -279,19 +278,18 @@ func (t *RegionTable) stateName() string {
 	return "idle"
 }
 
-// CloneInto implements [sm.Cloneable]. Both tables share chunks from here on, and
-// neither changes one that the other may see.
+// CloneInto implements [sm.Cloneable]. Both caches share the existing chunks, and copy a chunk before modifying it.
 func (t *RegionTable) CloneInto(dst *RegionTable) {
 	t.index.snapshot()
-	loads, free, marks := dst.loads[:0], dst.free[:0], dst.marks[:0]
+	loads, free, marks := dst.loads[:0], dst.free[:0], dst.accessBits[:0]
 	*dst = *t
 	dst.loads = loads
 	for i := range t.loads {
 		dst.loads = append(dst.loads, t.loads[i].clone())
 	}
-	dst.questions = t.questions.clone()
+	dst.lookups = t.lookups.clone()
 	dst.free = append(free, t.free...)
-	dst.marks = append(marks, t.marks...)
+	dst.accessBits = append(marks, t.accessBits...)
 }
 
 // Fingerprint implements [sm.Machine].
@@ -304,23 +302,23 @@ func (t *RegionTable) Fingerprint(h *sm.Hash) {
 	for i := range t.loads {
 		t.loads[i].fingerprint(h)
 	}
-	t.questions.fingerprint(h)
+	t.lookups.fingerprint(h)
 	h.Uint(uint64(t.slots))
 	h.Int(len(t.free))
 	for _, s := range t.free {
 		h.Uint(uint64(s))
 	}
-	h.Int(len(t.marks))
-	for _, m := range t.marks {
+	h.Int(len(t.accessBits))
+	for _, m := range t.accessBits {
 		h.Uint(m)
 	}
 	h.Int(t.cursor)
-	h.Cause(t.trouble)
-	h.Instant(t.refusedAt)
+	h.Cause(t.pdError)
+	h.Instant(t.pdErrorAt)
 }
 
 // String implements [sm.Machine].
 func (t *RegionTable) String() string {
 	return fmt.Sprintf("route.RegionTable %s: %d regions, %d loads, %d waiters",
-		t.stateName(), t.index.count, len(t.loads), t.questions.len())
+		t.stateName(), t.index.count, len(t.loads), t.lookups.len())
 }

@@ -13,33 +13,33 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRegionTableAgainstCells compares the table with an array that says for each of
-// a few cells of the key space which region holds it.
+// TestRegionTableAgainstCells compares the region cache with a model: an array that maps each of a few key ranges
+// (cells) to its region.
 func TestRegionTableAgainstCells(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { againstCells(t, 8, 40) })
+	rapid.Check(t, func(t *rapid.T) { compareWithModel(t, 8, 40) })
 }
 
-// TestRegionTableChunks does the same with as many regions as fill several chunks.
+// TestRegionTableChunks compares the region cache with the model, using enough regions to fill several chunks.
 func TestRegionTableChunks(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { againstCells(t, 6*chunkSize, 8) })
+	rapid.Check(t, func(t *rapid.T) { compareWithModel(t, 6*chunkSize, 8) })
 }
 
-func againstCells(t *rapid.T, cells, steps int) {
+func compareWithModel(t *rapid.T, cells, steps int) {
 	m := newCellModel(t, cells)
 	for range steps {
 		m.step()
 		m.check()
 	}
-	// Views are as they were when they were taken.
+	// Earlier views must be unchanged.
 	for _, v := range m.views {
 		m.compare(v.view, v.cells, v.now)
 	}
 }
 
-// cellModel is the simple table. Cell i holds the keys from bound i to bound i+1; the
-// first bound is open, and so is the last.
+// cellModel is the reference model of the region cache. Cell i holds the keys from bound i to bound i+1. The first and
+// last bounds are open.
 type cellModel struct {
-	*bench
+	*harness
 	t     *rapid.T
 	table *RegionTable
 	cells []*cell
@@ -51,12 +51,12 @@ type cell struct {
 	version ports.RegionVersion
 	leader  ports.StoreID
 	expiry  ports.Instant
-	// stuck: its leader has not served, for the first time at the instant doubted.
-	stuck   bool
-	doubted ports.Instant
+	// unserved means that the leader is marked as unserved. unservedSince is when it was first marked.
+	unserved      bool
+	unservedSince ports.Instant
 }
 
-// cellView is a view with what it must show for ever.
+// cellView is a view together with its expected, immutable contents.
 type cellView struct {
 	view  sm.RegionView
 	cells []cell
@@ -65,11 +65,10 @@ type cellView struct {
 
 func newCellModel(t *rapid.T, cells int) *cellModel {
 	table := &RegionTable{}
-	m := &cellModel{bench: newBench(table), t: t, table: table, cells: make([]*cell, cells), ids: 1}
+	m := &cellModel{harness: newHarness(table), t: t, table: table, cells: make([]*cell, cells), ids: 1}
 	m.env.Knobs.RegionTTLJitter = 0
 	if cells > 100 {
-		// A table with gaps to begin with, filled in key order as loads do it, so that
-		// its chunks are full.
+		// Start with a cache that has gaps. Fill it in key order, as loads do, so that its chunks are full.
 		for i := 0; i < cells; i += 2 {
 			m.insert(i, i+1, ports.RegionVersion{ID: m.ids, Epoch: ports.Epoch{ConfVer: 1, Version: 1}}, 1)
 			m.ids++
@@ -88,7 +87,8 @@ func (m *cellModel) bound(i int) []byte {
 func (m *cellModel) step() {
 	switch rapid.IntRange(0, 9).Draw(m.t, "action") {
 	case 0:
-		m.now = m.now.Add(rapid.SampledFrom([]time.Duration{time.Second, newerTime, m.env.Knobs.RegionTTL}).Draw(m.t, "time"))
+		steps := []time.Duration{time.Second, newerRegionWait, m.env.Knobs.RegionTTL}
+		m.now = m.now.Add(rapid.SampledFrom(steps).Draw(m.t, "time"))
 	case 1:
 		m.fact(ports.FactRegionGone)
 	case 2:
@@ -96,7 +96,7 @@ func (m *cellModel) step() {
 	case 3:
 		m.sweep()
 	case 4:
-		m.views = append(m.views, cellView{m.table.View(), m.shown(), m.now})
+		m.views = append(m.views, cellView{m.table.View(), m.snapshot(), m.now})
 	default:
 		from := rapid.OneOf(rapid.IntRange(0, len(m.cells)-1), rapid.SampledFrom(m.borders())).Draw(m.t, "from")
 		size := rapid.IntRange(1, min(len(m.cells)-from, rapid.SampledFrom([]int{1, 3, len(m.cells)}).Draw(m.t, "most")))
@@ -104,8 +104,7 @@ func (m *cellModel) step() {
 	}
 }
 
-// borders are the cells on both sides of where the first chunks of a table with gaps
-// meet.
+// borders returns the cells around the chunk boundaries of the initial cache.
 func (m *cellModel) borders() []int {
 	list := []int{0}
 	for i := 2 * chunkSize; i < len(m.cells)-1; i += 2 * chunkSize {
@@ -114,7 +113,7 @@ func (m *cellModel) borders() []int {
 	return list
 }
 
-// anyVersion draws versions near those that are there.
+// anyVersion draws a region version close to the cached ones.
 func (m *cellModel) anyVersion() ports.RegionVersion {
 	small := rapid.Uint64Range(1, 4)
 	v := ports.RegionVersion{Epoch: ports.Epoch{ConfVer: small.Draw(m.t, "conf"), Version: small.Draw(m.t, "version")}}
@@ -131,15 +130,15 @@ func (m *cellModel) anyCell() *cell {
 	return m.cells[rapid.IntRange(0, len(m.cells)-1).Draw(m.t, "cell")]
 }
 
-// insert takes over a region as a store reports it: nothing newer may overlap it. The peer on the store that reports it
-// leads it or, without such a peer, the first one.
+// insert adds a region as a store would report it, unless a newer region overlaps it. The leader is the peer on the
+// reporting store, or else the first peer.
 func (m *cellModel) insert(from, to int, v ports.RegionVersion, store uint64) {
 	r := ports.Region{RegionVersion: v, Range: ports.KeyRange{Start: m.bound(from), End: m.bound(to)},
 		Peers: []ports.Peer{{ID: 1, Store: 1}, {ID: 2, Store: 2}}}
 	m.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{
 		Kind: ports.FactEpoch, Key: r.Range.Start, Regions: []ports.Region{r}, Store: ports.StoreID(store)}})
 	for _, old := range m.cells[from:to] {
-		if old == nil || old.expiry <= m.now || old.doubted != 0 && old.doubted.Add(newerTime) <= m.now {
+		if old == nil || old.expiry <= m.now || old.unservedSince != 0 && old.unservedSince.Add(newerRegionWait) <= m.now {
 			continue
 		}
 		newer := old.version.Epoch.Version > v.Epoch.Version ||
@@ -168,35 +167,35 @@ func (m *cellModel) remove(old *cell) {
 	}
 }
 
-// fact feeds a fact about an entry, or about a version that is not there.
+// fact feeds a fact about a cached entry, or about a version that is not cached.
 func (m *cellModel) fact(kind ports.FactKind) {
 	at := rapid.IntRange(0, len(m.cells)-1).Draw(m.t, "cell")
 	c := m.cells[at]
 	f := &ports.Fact{Kind: kind, Key: m.bound(at), Peer: ports.Peer{ID: 2, Store: 2}}
-	strange := rapid.Bool().Draw(m.t, "strange")
+	uncached := rapid.Bool().Draw(m.t, "strange")
 	if c != nil {
 		f.Region = c.version
 	}
-	if strange {
+	if uncached {
 		f.Region.Epoch.ConfVer += 7
 	}
 	m.feed(ports.Event{Kind: ports.EventLearn, Fact: f})
-	if c == nil || strange {
+	if c == nil || uncached {
 		return
 	}
-	// Peer 2 has not served, or leads.
+	// The fact says that peer 2 is the leader, or that it failed to serve a call.
 	switch kind {
 	case ports.FactLeader:
-		c.leader, c.stuck, c.doubted = 2, false, 0
+		c.leader, c.unserved, c.unservedSince = 2, false, 0
 	default:
-		if c.stuck = c.leader == 2; c.stuck && c.doubted == 0 {
-			c.doubted = m.now
+		if c.unserved = c.leader == 2; c.unserved && c.unservedSince == 0 {
+			c.unservedSince = m.now
 		}
 	}
 }
 
-// sweep renews every entry, or none. In a full table chunks that swallow others may
-// hide some from a sweep, so that there nothing is renewed.
+// sweep renews either every entry or none. In a large cache it renews none, because merging chunks can hide entries
+// from a sweep.
 func (m *cellModel) sweep() {
 	ev := ports.Event{Kind: ports.EventSweep}
 	used := len(m.cells) < 100 && rapid.Bool().Draw(m.t, "used")
@@ -209,13 +208,13 @@ func (m *cellModel) sweep() {
 		case c == nil:
 		case c.expiry <= m.now:
 			m.remove(c)
-		case used && !c.stuck:
+		case used && !c.unserved:
 			c.expiry = m.now.Add(m.env.Knobs.RegionTTL)
 		}
 	}
 }
 
-func (m *cellModel) shown() []cell {
+func (m *cellModel) snapshot() []cell {
 	list := make([]cell, len(m.cells))
 	for i, c := range m.cells {
 		if c != nil {
@@ -226,7 +225,7 @@ func (m *cellModel) shown() []cell {
 }
 
 func (m *cellModel) check() {
-	m.compare(m.table.View(), m.shown(), m.now)
+	m.compare(m.table.View(), m.snapshot(), m.now)
 	count, last := 0, []byte(nil)
 	slots := map[uint32]bool{}
 	for i, c := range m.table.index.chunks {
@@ -248,7 +247,7 @@ func (m *cellModel) check() {
 	require.Equal(m.t, int(m.table.slots), count+len(m.table.free), "slots are in use or free")
 }
 
-// compare looks every cell up, from its start and from its end.
+// compare looks up every cell by its start and by its end, and compares the results with the model.
 func (m *cellModel) compare(view sm.RegionView, cells []cell, now ports.Instant) {
 	for i, c := range cells {
 		key := m.bound(i)

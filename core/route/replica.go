@@ -8,32 +8,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Reads whose attributes name replicas begin each round with these. What they do not serve, the leader is asked for,
-// as by any other call:
+// A read with a replica policy starts each round with the replicas that the policy selects. If none of them serves it,
+// the read goes to the leader like any other call:
 //
 //	the best replica ──no answer, busy, behind──▶ the next ──none left──▶ leader
 //	        │                                        │
 //	        └──refused, locked───────────────────────┴──▶ leader ──busy──▶ the other replicas
 //
-// A call that was refused, or has met a lock, asks the leader first from then on: what it waits for happens there.
+// After a replica has refused the read or returned a lock, the call prefers the leader, because the change that the
+// read is waiting for happens there first.
 
-// way is how a peer is asked.
-type way uint8
+// accessMode is the kind of request that a peer gets.
+type accessMode uint8
 
 const (
-	// asLeader: only the leader serves the request. Another peer names it.
-	asLeader way = iota
-	// asReplica: the peer asks the leader how far it has to apply, and serves the request then.
+	// asLeader is an ordinary request. Only the leader serves it; other peers return NotLeader.
+	asLeader accessMode = iota
+	// asReplica is a replica read. The peer gets a read index from the leader and serves the request once it has applied
+	// that index.
 	asReplica
-	// asStale: the peer serves the request from what it has applied.
+	// asStale is a stale read. The peer serves the request from the data that it has already applied.
 	asStale
 )
 
-// replicaTime bounds an attempt at a read that another peer can serve as well: it goes on there soon. Requests that may
-// take long have twice the time, and each round doubles it, so that a cluster that is slow everywhere serves at last.
+// replicaTime is the timeout of a read attempt that another peer could also serve. It is short so that the read moves
+// on soon. It is doubled for long-running commands, and again with each round, so that a read eventually succeeds on a
+// cluster that is slow everywhere.
 const replicaTime = time.Second
 
-// replicas returns which replicas may serve the request, nil if only the leader may.
+// replicas returns the request's replica policy, or nil if only the leader may serve it.
 func (c *Call) replicas() *ports.Replicas {
 	r := c.spec.Attributes.Replicas
 	if r == nil || !r.Stale && r.Policy == ports.ReplicaLeader || !c.spec.Verb.ReadsSnapshot() {
@@ -42,51 +45,51 @@ func (c *Call) replicas() *ports.Replicas {
 	return r
 }
 
-// replica returns the peer that is to serve a read next, and how it is asked; -1 if that is the leader's turn, by the
-// rules for all calls. It notes whether there are several to choose from.
-func (c *Call) replica(env *sm.Env, now ports.Instant) (int, way) {
-	c.spare = false
+// chooseReplica returns the next peer to try for a replica read, and the access mode. It returns -1 if the ordinary
+// leader selection applies. It also sets hasAlternatives.
+func (c *Call) chooseReplica(env *sm.Env, now ports.Instant) (int, accessMode) {
+	c.hasAlternatives = false
 	r := c.replicas()
 	if r == nil {
 		return -1, asLeader
 	}
-	how := asReplica
+	mode := asReplica
 	if r.Stale && !c.leaderFirst {
-		how = asStale
+		mode = asStale
 	}
-	best, least, equal := -1, 0, uint64(0)
+	best, bestRank, ties := -1, 0, uint64(0)
 	for i := range c.region.Peers {
 		rank := c.rank(env, now, r, i)
 		if rank < 0 {
 			continue
 		}
-		c.spare = c.spare || best >= 0
-		if best >= 0 && rank > least {
+		c.hasAlternatives = c.hasAlternatives || best >= 0
+		if best >= 0 && rank > bestRank {
 			continue
 		}
-		if best < 0 || rank < least {
-			equal = 0
+		if best < 0 || rank < bestRank {
+			ties = 0
 		}
-		if equal++; equal == 1 || env.Rand.Below(equal) == 0 {
-			best, least = i, rank
+		if ties++; ties == 1 || env.Rand.Below(ties) == 0 {
+			best, bestRank = i, rank
 		}
 	}
-	if best < 0 || best == c.leading {
-		// A stale read is no better there. A leader serves it before the timestamp is safe, and then keeps no commit from
-		// going below it (tikv: store/worker/read.rs, src/storage/mod.rs: update_max_ts).
+	if best < 0 || best == c.leader {
+		// The leader never gets a stale read. It would serve one before the timestamp is safe without updating max_ts, so a
+		// later commit could get a smaller commit_ts (tikv: store/worker/read.rs, src/storage/mod.rs: update_max_ts).
 		return -1, asLeader
 	}
-	if how == asStale && !near(env.Stores.Store(c.region.Peers[best].Store), r.StaleOn) {
-		how = asReplica
+	if mode == asStale && !hasLabels(env.Stores.Store(c.region.Peers[best].Store), r.StaleOn) {
+		mode = asReplica
 	}
-	return best, how
+	return best, mode
 }
 
 // replaceable reports whether another peer can serve the read if the target does not.
-func (c *Call) replaceable() bool { return c.way != asLeader || c.spare }
+func (c *Call) replaceable() bool { return c.mode != asLeader || c.hasAlternatives }
 
-// replicaLimit is how long an attempt at a peer may take, 0 if only the leader can serve the request.
-func (c *Call) replicaLimit(i int) time.Duration {
+// replicaTimeout returns the timeout of a read attempt at peer i, or 0 if only the leader can serve the request.
+func (c *Call) replicaTimeout(i int) time.Duration {
 	if !c.replaceable() {
 		return 0
 	}
@@ -94,53 +97,55 @@ func (c *Call) replicaLimit(i int) time.Duration {
 	if c.spec.Verb.Long() {
 		limit *= 2
 	}
-	return limit + max(c.at(i).queued, min(c.spec.Attributes.Replicas.BusyThreshold, maxQueued))
+	return limit + max(c.stateOf(i).estimatedWait, min(c.spec.Attributes.Replicas.BusyThreshold, maxEstimatedWait))
 }
 
-// The parts of a rank, the most important last. A store that is not well serves no region well, wherever it is.
+// Penalties that add up to a peer's rank, in increasing order of weight. Health outweighs locality.
 const (
-	rankOther = 1 << iota
-	rankFar
-	// rankIll counts once, or, for a read with a busy threshold, once for each millisecond of its expected delay.
-	rankIll
+	rankFollower = 1 << iota
+	rankRemote
+	// rankDegraded counts once or, for a read with a busy threshold, once per millisecond of expected delay.
+	rankDegraded
 )
 
-// rank returns how suitable a peer is for a read, 0 being best, and -1 if it is not to be asked in this round.
+// rank returns how suitable peer i is for a read, where 0 is best. It returns -1 if the peer must be skipped in this
+// round.
 func (c *Call) rank(env *sm.Env, now ports.Instant, r *ports.Replicas, i int) int {
-	p, t := &c.region.Peers[i], c.at(i)
+	p, t := &c.region.Peers[i], c.stateOf(i)
 	s := env.Stores.Store(p.Store)
-	at, leads := standingOf(s), i == c.leading
-	named := c.leaderFirst || names(r.Policy, p, leads)
+	status, leads := statusOf(s), i == c.leader
+	selected := c.leaderFirst || policySelects(r.Policy, p, leads)
 	switch {
-	case t.read || t.failed || t.retryAt > now || !holdsRows(p, s) || c.isDown(i) || at != reachable && at != unresolved,
-		leads && (t.attempts > 0 || !c.leads(env)),
-		!named && !(leads && r.BusyThreshold > 0):
+	case t.triedAsReplica || t.failed || t.retryAt > now || !holdsRows(p, s) || c.isDown(i) ||
+		status != reachable && status != unresolved,
+		leads && (t.attempts > 0 || !c.canTryLeader(env)),
+		!selected && !(leads && r.BusyThreshold > 0):
 		return -1
 	}
 	rank := 0
 	switch {
 	case r.BusyThreshold > 0:
-		rank = rankIll * int(c.delay(s, now, i, named).Milliseconds())
-	case hindered(s, now) || silent(c.region, i, now):
-		rank |= rankIll
+		rank = rankDegraded * int(c.expectedDelay(s, now, i, selected).Milliseconds())
+	case isDegraded(s, now) || silent(c.region, i, now):
+		rank |= rankDegraded
 	}
-	if !near(s, r.Labels) && !(leads && c.leaderFirst) {
-		rank |= rankFar
+	if !hasLabels(s, r.Labels) && !(leads && c.leaderFirst) {
+		rank |= rankRemote
 	}
-	// The leader needs no question to another store.
+	// Prefer the leader, which needs no read index from another store.
 	if !leads && (c.leaderFirst || r.Policy == ports.ReplicaPreferLeader || len(r.Labels) > 0) {
-		rank |= rankOther
+		rank |= rankFollower
 	}
 	return rank
 }
 
-// holdsRows reports whether a peer has the data that reads need.
+// holdsRows reports whether a peer can serve key reads: it is neither a witness nor on TiFlash.
 func holdsRows(p *ports.Peer, s *sm.Store) bool {
 	return !p.Witness && (s == nil || !slices.ContainsFunc(s.Labels, Columnar))
 }
 
-// names reports whether a peer is one of the replicas of a policy.
-func names(policy ports.ReplicaPolicy, p *ports.Peer, leads bool) bool {
+// policySelects reports whether a replica policy includes the peer.
+func policySelects(policy ports.ReplicaPolicy, p *ports.Peer, leads bool) bool {
 	switch policy {
 	case ports.ReplicaLeader:
 		return leads
@@ -153,8 +158,8 @@ func names(policy ports.ReplicaPolicy, p *ports.Peer, leads bool) bool {
 	return true
 }
 
-// near reports whether a store has all labels.
-func near(s *sm.Store, labels []ports.Label) bool {
+// hasLabels reports whether a store has all of the labels.
+func hasLabels(s *sm.Store, labels []ports.Label) bool {
 	for _, l := range labels {
 		if s == nil || !slices.Contains(s.Labels, l) {
 			return false
@@ -163,27 +168,27 @@ func near(s *sm.Store, labels []ports.Label) bool {
 	return true
 }
 
-// onReplicaFault handles the region error of a peer that was not asked as the leader. It returns false for those that
-// mean the same from every replica.
-func (c *Call) onReplicaFault(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
-	if c.at(c.target).queued > 0 {
-		c.learnSilent(c.target, 0, out) // the read has waited there in vain
+// onReplicaError handles a region error of a replica read or stale read. It returns false for errors that are handled
+// as for the leader.
+func (c *Call) onReplicaError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
+	if c.stateOf(c.target).estimatedWait > 0 {
+		c.reportSilent(c.target, 0, out) // the read waited in the store's queue and still failed
 	}
 	switch f.Kind {
 	case ports.FaultDataIsNotReady:
-		c.askLeaderFirst()
+		c.preferLeader()
 	case ports.FaultFlashbackInProgress:
-		c.askLeaderFirst()
-		c.try(c.target).read = true
+		c.preferLeader()
+		c.editState(c.target).triedAsReplica = true
 	case ports.FaultRegionNotFound, ports.FaultMismatchPeerID, ports.FaultKeyNotInRegion, ports.FaultIsWitness:
-		c.askLeaderFirst()
-		c.try(c.target).read = true
-		learn(ports.Fact{
+		c.preferLeader()
+		c.editState(c.target).triedAsReplica = true
+		reportFact(ports.Fact{
 			Kind: ports.FactRegionGone, Region: c.region.RegionVersion, Key: c.region.Range.Start,
 			Peer: c.region.Peers[c.target],
 		}, out)
 	case ports.FaultEpochNotMatch:
-		if !c.outdated(f) {
+		if !c.storeIsBehind(f) {
 			return false
 		}
 	case ports.FaultServerIsBusy:
@@ -191,11 +196,11 @@ func (c *Call) onReplicaFault(env *sm.Env, now ports.Instant, f *ports.RegionFau
 			return false
 		}
 	case ports.FaultNotLeader, ports.FaultDiskFull, ports.FaultRecoveryInProgress:
-		c.learnSilent(c.target, 0, out)
+		c.reportSilent(c.target, 0, out)
 	case ports.FaultReadIndexNotReady, ports.FaultProposalInMergingMode, ports.FaultRegionNotInitialized,
 		ports.FaultStaleCommand:
 	case ports.FaultOther:
-		if what, _ := remedyFor(f); what == reject {
+		if action, _ := actionFor(f); action == actFail {
 			return false
 		}
 	case ports.FaultNone, ports.FaultStoreNotMatch, ports.FaultRaftEntryTooLarge, ports.FaultMaxTimestampNotSynced,
@@ -206,27 +211,28 @@ func (c *Call) onReplicaFault(env *sm.Env, now ports.Instant, f *ports.RegionFau
 	return true
 }
 
-// askLeaderFirst ends the preference for other replicas. They may be asked once more, if the leader is busy.
-func (c *Call) askLeaderFirst() {
+// preferLeader makes a replica read prefer the leader from now on. The other replicas may be tried once more if the
+// leader is busy.
+func (c *Call) preferLeader() {
 	if c.replicas() == nil || c.leaderFirst {
 		return
 	}
 	c.leaderFirst = true
-	for i := range c.tries {
-		c.tries[i].read = false
+	for i := range c.peerStates {
+		c.peerStates[i].triedAsReplica = false
 	}
 }
 
-// ledFrom returns the store whose peers are taken for the leaders of the regions that the target reports.
-func (c *Call) ledFrom() ports.StoreID {
-	if c.way == asLeader {
-		return c.to.Store
+// presumedLeaderStore returns the store that is assumed to hold the leaders of the regions that the target reports.
+func (c *Call) presumedLeaderStore() ports.StoreID {
+	if c.mode == asLeader {
+		return c.endpoint.Store
 	}
-	return c.region.Peers[c.leading].Store
+	return c.region.Peers[c.leader].Store
 }
 
-// outdated reports whether a store that does not have the region at the call's version is behind it.
-func (c *Call) outdated(f *ports.RegionFault) bool {
+// storeIsBehind reports whether an EpochNotMatch error shows the region at a version that is not newer than the call's.
+func (c *Call) storeIsBehind(f *ports.RegionFault) bool {
 	failed := c.region.RegionVersion
 	return slices.ContainsFunc(f.Regions, func(r ports.Region) bool {
 		return r.ID == failed.ID && !r.Epoch.Newer(failed.Epoch)

@@ -14,9 +14,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestSuitableReplicas: what is known of stores and peers decides which of them is asked first for a read. Store 1
-// leads, and the others follow.
-func TestSuitableReplicas(t *testing.T) {
+// The cached state of stores and peers decides which replicas a read may try first. Store 1 has the leader.
+func TestReadPrefersHealthyReplicas(t *testing.T) {
 	soon := ports.Instant(time.Hour)
 	for _, x := range []struct {
 		name   string
@@ -66,14 +65,14 @@ func TestSuitableReplicas(t *testing.T) {
 			}
 			r.Env.Regions, r.Env.Stores = smtest.Regions{entry}, stores
 			r.Feed(ports.Event{Kind: ports.EventStart})
-			asked[fmt.Sprint(p.call.to.Store)+mark(&p.call.header)] = true
+			asked[fmt.Sprint(p.call.endpoint.Store)+modeSuffix(&p.call.header)] = true
 		}
 		require.Equal(t, x.want, slices.Sorted(maps.Keys(asked)), x.name)
 	}
 }
 
-// TestReplicaReadSaysNothingAboutTheLeader: neither an answer nor silence of a follower changes who is taken for the
-// leader. Silence is reported, so that the next read asks another peer.
+// Neither a follower's response nor its timeout changes the cached leader. A timeout is reported, so that the next read
+// tries another peer.
 func TestReplicaReadSaysNothingAboutTheLeader(t *testing.T) {
 	start := func() (*smtest.Runner, *parent) {
 		p := &parent{spec: readSpec()}
@@ -81,59 +80,57 @@ func TestReplicaReadSaysNothingAboutTheLeader(t *testing.T) {
 		r := smtest.NewRunner(p)
 		rawEnv(r)
 		r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}, smtest.Up(1, 2)
-		require.Equal(t, "send to 22@2", wishes(r, ports.Event{Kind: ports.EventStart}))
+		require.Equal(t, "send to 22@2", feedAndSummarize(r, ports.Event{Kind: ports.EventStart}))
 		return r, p
 	}
 	r, p := start()
-	require.Empty(t, wishes(r, ports.Event{Kind: ports.EventReply, Reply: &ports.GetReply{}}))
+	require.Empty(t, feedAndSummarize(r, ports.Event{Kind: ports.EventReply, Reply: &ports.GetReply{}}))
 	require.Equal(t, Replied, p.call.Result().Kind)
 
 	r, _ = start()
 	require.Equal(t, "silent, send to 21@1",
-		wishes(r, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseTimeout}}))
+		feedAndSummarize(r, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseTimeout}}))
 
 	r, p = start()
 	r.Now = r.Now.Add(time.Second)
-	require.Equal(t, "silent", wishes(r, ports.Event{Kind: ports.EventCancel}))
+	require.Equal(t, "silent", feedAndSummarize(r, ports.Event{Kind: ports.EventCancel}))
 	require.Equal(t, sm.FailCancelled, p.call.Result().Failure.Code)
 }
 
-// TestReplicaWithoutReads: the leader serves what a store does not implement.
-func TestReplicaWithoutReads(t *testing.T) {
+func TestUnimplementedReplicaReadFallsBackToLeader(t *testing.T) {
 	p := &parent{spec: readSpec()}
 	p.spec.Attributes.Replicas = &ports.Replicas{Policy: ports.ReplicaFollower}
 	r := smtest.NewRunner(p)
 	rawEnv(r)
 	r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}, smtest.Up(1, 2)
-	require.Equal(t, "send to 22@2", wishes(r, ports.Event{Kind: ports.EventStart}))
+	require.Equal(t, "send to 22@2", feedAndSummarize(r, ports.Event{Kind: ports.EventStart}))
 	require.Equal(t, "send to 21@1",
-		wishes(r, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseUnimplemented}}))
+		feedAndSummarize(r, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseUnimplemented}}))
 }
 
-// TestOutdatedReplica: a follower that has not applied a split returns the region as it was, which changes nothing. One
-// that is ahead of the client names the new regions, but not their leaders.
-func TestOutdatedReplica(t *testing.T) {
+// A follower that has not applied a split returns the old region, which the call ignores. A follower that is ahead of
+// the client returns the new regions, but is not assumed to be their leader.
+func TestOnlyNewerEpochFromReplicaIsAdopted(t *testing.T) {
 	start := func() *smtest.Runner {
 		p := &parent{spec: readSpec()}
 		p.spec.Attributes.Replicas = &ports.Replicas{Policy: ports.ReplicaFollower}
 		r := smtest.NewRunner(p)
 		rawEnv(r)
 		r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:5.1 [a,z) 21@1* 22@2")}, smtest.Up(1, 2)
-		require.Equal(t, "send to 22@2", wishes(r, ports.Event{Kind: ports.EventStart}))
+		require.Equal(t, "send to 22@2", feedAndSummarize(r, ports.Event{Kind: ports.EventStart}))
 		return r
 	}
 	epoch := func(region string) ports.Event {
-		return answer(ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{parse(region)}})
+		return errorReply(ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: []ports.Region{mustParseRegion(region)}})
 	}
-	require.Equal(t, "send to 21@1", wishes(start(), epoch("2:4.1 [,) 21@1 22@2")))
+	require.Equal(t, "send to 21@1", feedAndSummarize(start(), epoch("2:4.1 [,) 21@1 22@2")))
 	r := start()
-	require.Equal(t, "epoch, send to 22@2", wishes(r, epoch("2:6.1 [a,m) 21@1 22@2")))
+	require.Equal(t, "epoch, send to 22@2", feedAndSummarize(r, epoch("2:6.1 [a,m) 21@1 22@2")))
 	require.Equal(t, ports.StoreID(1), r.Effects[0].Fact.Store)
 }
 
-// TestLabelsOfARestartedStore: a store that comes back with other labels is the closest one from then on, or not.
-func TestLabelsOfARestartedStore(t *testing.T) {
-	b := newBench(&StoreTable{})
+func TestRestartedStoreGetsItsNewLabels(t *testing.T) {
+	b := newHarness(&StoreTable{})
 	table := b.m.(*StoreTable)
 	place := func(zone string) {
 		s := storeMeta(1)
@@ -150,6 +147,6 @@ func TestLabelsOfARestartedStore(t *testing.T) {
 	place("a")
 	b.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreFailed, Store: 1}})
 	place("b")
-	require.True(t, near(table.View().Store(1), []ports.Label{{Key: "zone", Value: "b"}}))
-	require.False(t, near(table.View().Store(1), []ports.Label{{Key: "zone", Value: "a"}}))
+	require.True(t, hasLabels(table.View().Store(1), []ports.Label{{Key: "zone", Value: "b"}}))
+	require.False(t, hasLabels(table.View().Store(1), []ports.Label{{Key: "zone", Value: "a"}}))
 }

@@ -8,44 +8,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// No request fails when a region gets another replica, or a store other labels, and entries that are in use do not
-// expire. So reads that choose replicas by label or role let the tables ask PD once in reviewInterval: for all stores,
-// and for each region that has no such replica in working order.
-const reviewInterval = time.Minute
+// refreshInterval is how often reads that select replicas by label or role make the caches query PD: for all stores,
+// and for each region that lacks a healthy matching replica. The refresh is needed because no request fails when a
+// region gains a replica or a store's labels change, and entries in use do not expire.
+const refreshInterval = time.Minute
 
-// labelsUsed and replicaMissed are the values of these facts.
+// labelsUsed is the fact that a read selected replicas by label. replicaMissed is the fact that a region has no healthy
+// replica that matches a read's policy.
 type (
 	labelsUsed    struct{}
 	replicaMissed struct{}
 )
 
-// review reports what is due for a question to PD, after the store s has served a read that replicas
-// may serve.
-func (c *Call) review(env *sm.Env, now ports.Instant, s *sm.Store, out *sm.Effects) {
+// requestRefresh reports the facts that make the caches refresh labels and replicas, if a refresh is due. It runs after
+// store s has served a read with a replica policy.
+func (c *Call) requestRefresh(env *sm.Env, now ports.Instant, s *sm.Store, out *sm.Effects) {
 	r := c.replicas()
-	if len(r.Labels) > 0 && s != nil && now >= s.Reviewed.Add(reviewInterval) {
-		learn(ports.Fact{Kind: ports.FactValue, Store: s.ID, Value: &labelsUsed{}}, out)
+	if len(r.Labels) > 0 && s != nil && now >= s.Reviewed.Add(refreshInterval) {
+		reportFact(ports.Fact{Kind: ports.FactValue, Store: s.ID, Value: &labelsUsed{}}, out)
 	}
 	if now >= doubtOf(c.region).Review && !c.hasWantedReplica(env, now, r) {
-		learn(ports.Fact{
+		reportFact(ports.Fact{
 			Kind: ports.FactValue, Region: c.region.RegionVersion, Key: c.region.Range.Start, Value: &replicaMissed{},
 		}, out)
 	}
 }
 
-// hasWantedReplica reports whether the region has a replica that suits the read, and that is not known to fail: PD
-// replaces one that does.
+// hasWantedReplica reports whether the region has a replica that matches the read's policy and is not known to be
+// failing. A failing replica does not count, because PD will replace it.
 func (c *Call) hasWantedReplica(env *sm.Env, now ports.Instant, r *ports.Replicas) bool {
 	for i := range c.region.Peers {
 		p := &c.region.Peers[i]
 		s := env.Stores.Store(p.Store)
-		if !holdsRows(p, s) || !near(s, r.Labels) || !names(r.Policy, p, i == c.leading) {
+		if !holdsRows(p, s) || !hasLabels(s, r.Labels) || !policySelects(r.Policy, p, i == c.leader) {
 			continue
 		}
-		switch at := standingOf(s); {
+		switch status := statusOf(s); {
 		case i == c.target:
 			return true
-		case at != reachable && at != unresolved, c.isDown(i), hindered(s, now), silent(c.region, i, now):
+		case status != reachable && status != unresolved, c.isDown(i), isDegraded(s, now), silent(c.region, i, now):
 		default:
 			return true
 		}
@@ -53,11 +54,12 @@ func (c *Call) hasWantedReplica(env *sm.Env, now ports.Instant, r *ports.Replica
 	return false
 }
 
-// dropDown takes over which peers of an entry PD no longer reports as down. That changes no epoch.
-func (t *RegionTable) dropDown(reported *ports.Region) {
+// updateDownPeers removes the peers that PD no longer reports as down from an entry's down list. Such a change does not
+// affect the epoch.
+func (t *RegionTable) updateDownPeers(reported *ports.Region) {
 	at, old := t.entry(&ports.Fact{Region: reported.RegionVersion, Key: reported.Range.Start})
 	up := func(id ports.PeerID) bool { return !slices.Contains(reported.Down, id) }
-	// Only a heartbeat has the down peers, and it also names the leader.
+	// PD knows the down peers only from a region heartbeat, which also names the leader.
 	if old == nil || reported.Leader == 0 || !slices.ContainsFunc(old.Down, up) {
 		return
 	}
@@ -67,7 +69,7 @@ func (t *RegionTable) dropDown(reported *ports.Region) {
 	t.changed = true
 }
 
-// onReplicaMissed asks PD about a region that has lacked a wanted replica for reviewInterval.
+// onReplicaMissed reloads a region that has lacked a matching replica for refreshInterval.
 func (t *RegionTable) onReplicaMissed(env *sm.Env, now ports.Instant, f *ports.Fact, out *sm.Effects) {
 	at, old := t.entry(f)
 	if old == nil || now < doubtOf(old).Review {
@@ -75,19 +77,19 @@ func (t *RegionTable) onReplicaMissed(env *sm.Env, now ports.Instant, f *ports.F
 	}
 	r, d := *old, doubtOf(old)
 	if d.Review != 0 && !t.reload(env, now, old, out) {
-		return // too many questions are under way: the next read reports it again
+		return // too many loads are in flight; the next read reports the fact again
 	}
-	d.Review, r.Doubt = now.Add(reviewInterval), &d
+	d.Review, r.Doubt = now.Add(refreshInterval), &d
 	t.index.replace(at, &r)
 	t.changed = true
 }
 
-// onLabelsUsed lets the next sweep ask PD for all stores.
+// onLabelsUsed makes the next sweep fetch the store list from PD, at most once per refreshInterval.
 func (t *StoreTable) onLabelsUsed(now ports.Instant, s *store) {
-	if now < s.entry.Reviewed.Add(reviewInterval) {
+	if now < s.entry.Reviewed.Add(refreshInterval) {
 		return
 	}
-	t.survey.due = true
+	t.listing.due = true
 	for i := range t.stores {
 		e := *t.stores[i].entry
 		e.Reviewed = now

@@ -8,35 +8,36 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Peers and stores that leave reads unserved come after others, as long as another peer may serve a read: for
-// silentTime at first, and for twice as long each time that they are asked afterwards and do not serve either.
+// A peer or store that fails to serve reads is marked silent, and replica reads prefer other peers. The mark lasts for
+// silentTime at first, and doubles each time the peer or store fails again after the mark has expired.
 const (
 	silentTime = 10 * time.Second
-	// silentDoublings bounds this: they are asked again after 160 s at the latest.
+	// silentDoublings limits the doubling, so that a mark lasts at most 160 s.
 	silentDoublings = 4
-	// silentRegions is the number of regions of which a store leaves reads unanswered, and serves nothing in between,
-	// before it comes after others for all regions. One peer can also be silent because its leader is.
+	// silentRegions is the number of regions in which a store must leave reads unanswered, without serving any request in
+	// between, before it is marked for all regions. One region is not enough, because a peer may be silent only because
+	// its leader is.
 	silentRegions = 3
 )
 
-// silenceFor returns how long a silence counts, after others in a row.
+// silenceFor returns how long a silent mark lasts, given the number of consecutive earlier marks.
 func silenceFor(before uint8) time.Duration { return silentTime << min(before, silentDoublings) }
 
-// silent reports whether a peer has left a read unserved a short time ago.
+// silent reports whether peer i has an unexpired silent mark.
 func silent(r *sm.Region, i int, now ports.Instant) bool {
-	return r.Doubt != nil && i < unservedPeers && r.Doubt.Silent>>i&1 != 0 && now < r.Doubt.SilentUntil
+	return r.Doubt != nil && i < maxTrackedPeers && r.Doubt.Silent>>i&1 != 0 && now < r.Doubt.SilentUntil
 }
 
-// learnSilent reports that a peer has not served a read that others can serve. store is its store if that has given no
-// answer, and 0 otherwise.
-func (c *Call) learnSilent(i int, store ports.StoreID, out *sm.Effects) {
-	learn(ports.Fact{
+// reportSilent reports that peer i failed to serve a read that other peers can serve. store is the peer's store if it
+// did not respond at all, and 0 otherwise.
+func (c *Call) reportSilent(i int, store ports.StoreID, out *sm.Effects) {
+	reportFact(ports.Fact{
 		Kind: ports.FactSilent, Region: c.region.RegionVersion, Key: c.region.Range.Start, Peer: c.region.Peers[i],
 		Store: store,
 	}, out)
 }
 
-// onSilent marks a peer that has not served a read.
+// onSilent marks a peer that failed to serve a read.
 func (t *RegionTable) onSilent(now ports.Instant, f *ports.Fact) {
 	at, old := t.entry(f)
 	if old == nil {
@@ -52,9 +53,9 @@ func (t *RegionTable) onSilent(now ports.Instant, f *ports.Fact) {
 	t.changed = true
 }
 
-// silenceOf returns the marks that the next entry of a region takes over, nil if there are none: PD knows nothing of
-// them.
-func (t *RegionTable) silenceOf(r *ports.Region) *sm.Doubt {
+// inheritedSilence returns the silent marks that a new entry for r inherits from the old one, or nil if there are none.
+// A region from PD does not carry these marks.
+func (t *RegionTable) inheritedSilence(r *ports.Region) *sm.Doubt {
 	_, old := t.entry(&ports.Fact{Region: r.RegionVersion, Key: r.Range.Start})
 	if old == nil || doubtOf(old).Silent == 0 || !slices.Equal(old.Peers, r.Peers) {
 		return nil
@@ -62,9 +63,9 @@ func (t *RegionTable) silenceOf(r *ports.Region) *sm.Doubt {
 	return &sm.Doubt{Silent: old.Doubt.Silent, SilentUntil: old.Doubt.SilentUntil, Silences: old.Doubt.Silences}
 }
 
-// markSilent lets a peer come after others, and reports whether it did not do so yet.
+// markSilent marks peer i as silent, and reports whether the mark is new.
 func markSilent(d *sm.Doubt, i int, now ports.Instant) bool {
-	if i < 0 || i >= unservedPeers || now < d.SilentUntil && d.Silent>>i&1 != 0 {
+	if i < 0 || i >= maxTrackedPeers || now < d.SilentUntil && d.Silent>>i&1 != 0 {
 		return false
 	}
 	if now >= d.SilentUntil {
@@ -75,27 +76,27 @@ func markSilent(d *sm.Doubt, i int, now ports.Instant) bool {
 	return true
 }
 
-// unmarkSilent notes that a peer serves.
+// unmarkSilent clears peer i's silent mark.
 func unmarkSilent(d *sm.Doubt, i int) {
 	if d.Silent &^= 1 << i; d.Silent == 0 {
 		d.SilentUntil, d.Silences = 0, 0
 	}
 }
 
-// hasBeenSilent reports whether the table has to learn that a peer serves, though it does not doubt the leader or the
-// store.
-func hasBeenSilent(r *sm.Region, i int, s *sm.Store) bool {
-	return r.Doubt != nil && i < unservedPeers && r.Doubt.Silent>>i&1 != 0 || s != nil && s.Silent+s.Stalled > 0
+// hasFailureMarks reports whether peer i or its store is marked as silent or stalled. A successful response must then
+// be reported, so that the caches clear the marks.
+func hasFailureMarks(r *sm.Region, i int, s *sm.Store) bool {
+	return r.Doubt != nil && i < maxTrackedPeers && r.Doubt.Silent>>i&1 != 0 || s != nil && s.Silent+s.Stalled > 0
 }
 
-// onServed ends the silence of a peer.
+// onServed clears the silent mark of a peer that has served a request.
 func (t *RegionTable) onServed(f *ports.Fact) {
 	at, old := t.entry(f)
 	if old == nil || old.Doubt == nil {
 		return
 	}
 	i := peerIndex(old.Peers, f.Peer.ID)
-	if i < 0 || i >= unservedPeers || old.Doubt.Silent>>i&1 == 0 {
+	if i < 0 || i >= maxTrackedPeers || old.Doubt.Silent>>i&1 == 0 {
 		return
 	}
 	r, d := *old, *old.Doubt
@@ -105,16 +106,16 @@ func (t *RegionTable) onServed(f *ports.Fact) {
 	t.changed = true
 }
 
-// silence is what the table keeps of a store that leaves reads unanswered.
+// silence tracks a store that leaves reads unanswered.
 type silence struct {
-	// region is the last region of which it has left one unanswered.
+	// region is the region of the last unanswered read.
 	region ports.RegionID
-	// until is when the store is to be asked again, times how often that was in vain.
+	// until is when the store's silent mark expires. times counts its consecutive marks.
 	until ports.Instant
 	times uint8
 }
 
-// onSilent counts a read that the store has not answered. From silentRegions regions on the store counts as busy.
+// onSilent counts a read that the store left unanswered. After silentRegions regions, the store is treated as busy.
 func (s *store) onSilent(now ports.Instant, region ports.RegionID) {
 	q := &s.silence
 	if now < q.until || q.region == region && s.entry.Silent < silentRegions {
@@ -130,7 +131,7 @@ func (s *store) onSilent(now ports.Instant, region ports.RegionID) {
 	s.entry = &e
 }
 
-// onServed ends the silence of the store, and its stall.
+// onServed clears the store's silent and stalled marks.
 func (s *store) onServed() {
 	if s.entry.Silent+s.entry.Stalled == 0 {
 		return

@@ -11,8 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestSilenceOfAPeer: a silent peer comes after others for longer each time, until it serves.
-func TestSilenceOfAPeer(t *testing.T) {
+func TestSilentMarkDoublesUntilPeerServes(t *testing.T) {
 	d, now := sm.Doubt{}, ports.Instant(time.Hour)
 	for _, want := range []time.Duration{10, 20, 40, 80, 160, 160} {
 		require.True(t, markSilent(&d, 1, now))
@@ -24,33 +23,32 @@ func TestSilenceOfAPeer(t *testing.T) {
 	require.Equal(t, sm.Doubt{}, d)
 }
 
-// TestSilenceOfAStore: reads of some regions that a store leaves unanswered speak against it for all regions, unless it
-// serves a request in between.
-func TestSilenceOfAStore(t *testing.T) {
+// Unanswered reads in several regions mark a store for all regions, unless it serves a request in between.
+func TestStoreSilentInSeveralRegionsIsDegraded(t *testing.T) {
 	now := ports.Instant(time.Hour)
 	s := store{entry: &sm.Store{}}
 	for range 5 {
 		s.onSilent(now, 1)
 	}
 	s.onSilent(now, 2)
-	require.False(t, hindered(s.entry, now), "two regions")
+	require.False(t, isDegraded(s.entry, now), "two regions")
 	s.onServed()
 	s.onSilent(now, 3)
-	require.False(t, hindered(s.entry, now), "it has served")
+	require.False(t, isDegraded(s.entry, now), "it has served")
 	s.onSilent(now, 4)
 	s.onSilent(now, 5)
-	require.True(t, hindered(s.entry, now.Add(silentTime-1)))
+	require.True(t, isDegraded(s.entry, now.Add(silentTime-1)))
 	now = now.Add(silentTime)
-	require.False(t, hindered(s.entry, now))
+	require.False(t, isDegraded(s.entry, now))
 	s.onSilent(now, 5)
-	require.True(t, hindered(s.entry, now.Add(2*silentTime-1)), "one more read is enough")
+	require.True(t, isDegraded(s.entry, now.Add(2*silentTime-1)), "one more read is enough")
 	s.onServed()
-	require.False(t, hindered(s.entry, now))
+	require.False(t, isDegraded(s.entry, now))
 }
 
-// TestReadsGoOnSoon: an attempt at a read that other peers can serve is short, also at the leader. The leader has its
-// whole time when it is the only one.
-func TestReadsGoOnSoon(t *testing.T) {
+// A read that other peers can serve has a short attempt timeout, also at the leader. A leader-only read gets the full
+// timeout.
+func TestReplicaReadsHaveShortTimeouts(t *testing.T) {
 	for _, x := range []struct {
 		policy ports.ReplicaPolicy
 		want   time.Duration

@@ -5,33 +5,33 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// sleepers are the calls that pause while a store does not answer. They are woken when it does. A call whose pause ends
-// before that says nothing: its place is taken back when the list has doubled since the last time.
+// sleepers are the calls that are backing off while a store is unreachable. They are woken when the store responds. A
+// call whose backoff ends first does not unregister; expired entries are removed each time the list has doubled.
 type sleepers struct {
 	list []sleeper
-	// room is the length from which on the list is looked through.
-	room int
+	// pruneAt is the list length at which expired entries are next removed.
+	pruneAt int
 }
 
-// sleeper is a call that pauses until an instant.
+// sleeper is a call that is backing off until the given instant, or until the store responds.
 type sleeper struct {
 	store  ports.StoreID
 	waiter ports.Waiter
 	until  ports.Instant
 }
 
-// shortList is the length of a list of sleepers that is never looked through.
-const shortList = 64
+// minPruneLength is the list length below which expired sleepers are not removed.
+const minPruneLength = 64
 
 func (s *sleepers) add(now ports.Instant, ask *ports.Ask) {
-	if len(s.list) >= max(s.room, shortList) {
+	if len(s.list) >= max(s.pruneAt, minPruneLength) {
 		s.drop(func(c *sleeper) bool { return c.until <= now })
-		s.room = 2 * len(s.list)
+		s.pruneAt = 2 * len(s.list)
 	}
 	s.list = append(s.list, sleeper{store: ask.Store, waiter: ask.Waiter, until: ask.Deadline})
 }
 
-// wake tells the calls that wait for a store that it answers.
+// wake notifies the calls that are waiting for a store that it is reachable again.
 func (s *sleepers) wake(id ports.StoreID, now ports.Instant, out *sm.Effects) {
 	s.drop(func(c *sleeper) bool {
 		if c.store == id && c.until > now {
@@ -41,7 +41,7 @@ func (s *sleepers) wake(id ports.StoreID, now ports.Instant, out *sm.Effects) {
 	})
 }
 
-// drop removes the calls for which gone returns true. The others keep their order.
+// drop removes the sleepers for which gone returns true, preserving the order of the others.
 func (s *sleepers) drop(gone func(*sleeper) bool) {
 	kept := s.list[:0]
 	for i := range s.list {
@@ -65,22 +65,22 @@ func (s *sleepers) fingerprint(h *sm.Hash) {
 		c := &s.list[i]
 		h.Ask(&ports.Ask{Kind: ports.AskStoreBack, Store: c.store, Waiter: c.waiter, Deadline: c.until})
 	}
-	h.Int(s.room)
+	h.Int(s.pruneAt)
 }
 
-// listen lets the store table end the call's pause when the presumed leader's store answers again, if the pause is
-// worth the question. A call that was woken and not served makes its next pause in full: a store may answer probes and
-// nothing else.
-func (c *Call) listen(env *sm.Env, now ports.Instant, tok ports.Tok, until ports.Instant, out *sm.Effects) {
-	c.listening = false
-	if c.woken || c.region == nil || until.Sub(now) <= betweenPeers {
-		c.woken = false
+// requestWakeup asks the store cache to end the call's backoff when the presumed leader's store responds again. Short
+// backoffs are not worth the request. A call that was woken but not served waits out its next backoff, because a store
+// may respond to probes and nothing else.
+func (c *Call) requestWakeup(env *sm.Env, now ports.Instant, tok ports.Tok, until ports.Instant, out *sm.Effects) {
+	c.wakeable = false
+	if c.wokenEarly || c.region == nil || until.Sub(now) <= maxPeerBackoff {
+		c.wokenEarly = false
 		return
 	}
-	id := c.region.Peers[c.leading].Store
-	switch standingOf(env.Stores.Store(id)) {
-	case doubtful, unreachable:
-		c.listening = true
+	id := c.region.Peers[c.leader].Store
+	switch statusOf(env.Stores.Store(id)) {
+	case suspected, unreachable:
+		c.wakeable = true
 		out.Ask(tok, &ports.Ask{
 			Kind: ports.AskStoreBack, Store: id, Waiter: ports.Waiter{Tok: tok}, Deadline: until,
 		})
@@ -88,9 +88,9 @@ func (c *Call) listen(env *sm.Env, now ports.Instant, tok ports.Tok, until ports
 	}
 }
 
-// onWoken goes on as after a pause. That the leader did not serve before says nothing any more.
+// onWoken resumes the call as if its backoff had ended. The leader's earlier failure no longer counts.
 func (c *Call) onWoken(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.woken, c.pausedSinceSend = true, true
-	c.try(c.leading).failed = false
+	c.wokenEarly, c.backedOff = true, true
+	c.editState(c.leader).failed = false
 	c.route(env, now, out)
 }

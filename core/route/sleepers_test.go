@@ -10,9 +10,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestSleepers wakes the calls that pause for a store, in their order, when it answers. Those whose pause has ended are
-// forgotten, however many there were.
-func TestSleepers(t *testing.T) {
+// When a store responds, the calls backing off for it are woken in order. Expired sleepers are dropped, so the list
+// stays short.
+func TestSleepersAreWokenInOrder(t *testing.T) {
 	const pause = 500 * time.Millisecond
 	var s sleepers
 	now, id := ports.Instant(0), uint64(0)

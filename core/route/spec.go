@@ -12,65 +12,63 @@ type By uint8
 
 // The ways to find a region.
 const (
-	// ByKey: the region that holds Spec.Key, whichever that is at the moment.
+	// ByKey selects the region that currently contains Spec.Key.
 	ByKey By = iota
-	// ByEnd: the region whose keys lie just below Spec.Key; an empty key means
-	// the last region.
+	// ByEnd selects the region that contains the keys just below Spec.Key. An empty key selects the last region.
 	ByEnd
-	// ByBound: as ByEnd, but Spec.Key is a bound in PD's key space. A bound that cuts
-	// an encoded key in two has no user key that names it.
+	// ByBound is like ByEnd, but Spec.Key is a bound in PD's key space. It exists because a bound in the middle of an
+	// encoded key corresponds to no user key.
 	ByBound
-	// ByRegion: exactly Spec.Region, which holds Spec.Key. When that version no
-	// longer serves, the call ends with [Regroup].
+	// ByRegion selects exactly Spec.Region, which contains Spec.Key. If that version is no longer valid, the call finishes
+	// with [Regroup].
 	ByRegion
 )
 
-// Spec says what is to be routed.
+// Spec describes the request that a [Call] routes.
 type Spec struct {
 	// Key is a user key (or a bound, see [ByBound]), borrowed until the call is
 	// finished.
 	Key []byte `fp:"shared"`
 	// Region is the version that [ByRegion] demands.
 	Region ports.RegionVersion
-	// Deadline is the instant at which the call gives up: its only budget.
+	// Deadline is when the call fails. There is no other retry budget.
 	Deadline ports.Instant
-	// Leaves is when the caller leaves, if that is before the deadline; 0 if it stays. Until then the attempts share
-	// the time that the caller has.
+	// Leaves is the caller's deadline if it is earlier than Deadline, and 0 otherwise. Until then, attempt timeouts are
+	// derived from the caller's remaining time.
 	Leaves ports.Instant
-	// Patient, if not 0, lets the call wait for tokens of its resource group for as long as that takes. The time from
-	// this instant until they are there is added to the deadline.
+	// Patient, if not 0, lets the call wait for resource group tokens without a time limit. The time from this instant
+	// until the tokens arrive is added to the deadline.
 	Patient ports.Instant
-	// Timeout bounds an attempt further; 0 does not.
+	// Timeout, if not 0, is an additional limit on the duration of each attempt.
 	Timeout time.Duration
-	// Verb is the command that is sent. Its description says how long an attempt may take, and whether it writes: a
-	// store gives up the execution of a write before the client stops to wait for it, so that its answer still
-	// arrives.
+	// Verb is the command type. It determines the attempt timeout and whether the request writes. A write's maximum
+	// execution time is shorter than the attempt timeout, so that the store's response still arrives in time.
 	Verb ports.Verb
 	By   By
-	// Once marks requests that the parent does not repeat after a lost answer. One attempt may last until the deadline.
+	// Once marks a request that the parent does not retry after a lost response. One attempt may last until the deadline.
 	Once bool
-	// Background: no caller waits for the request, but other transactions may. [ports.Verb.Upkeep] implies it.
+	// Background means that no caller waits for the request, but other transactions may. [ports.Verb.Upkeep] implies it.
 	Background bool
-	// Paid: the tokens for the request were got together with those for another one.
+	// Paid means that the request's tokens were acquired together with another request's.
 	Paid bool
-	// Bytes is the size of what the request writes, as far as a resource group has to have tokens before it is sent.
+	// Bytes is the write size for which resource group tokens are acquired before the request is sent.
 	Bytes int
 	// Attributes go into the header of each request.
 	Attributes ports.Attributes
 }
 
-// State is what the parent must know of a call's state.
+// State is a call's state as its parent sees it.
 type State uint8
 
 // The states of a call as its parent sees them.
 const (
-	// Idle: not started.
+	// Idle means that the call has not been started.
 	Idle State = iota
-	// Waiting: an answer or a timer is awaited.
+	// Waiting means that the call is waiting for a response or a timer.
 	Waiting
-	// Ready: a region and a peer are chosen; the parent calls [Call.Send].
+	// Ready means that a region and a peer are chosen. The parent must call [Call.Send].
 	Ready
-	// Finished: [Call.Result] says how.
+	// Finished means that [Call.Result] is available.
 	Finished
 )
 
@@ -79,12 +77,12 @@ type ResultKind uint8
 
 // The results of a call.
 const (
-	// Replied: the region served the request; Reply is lent for this Step.
+	// Replied means that the region served the request. Reply is valid only during the current Step.
 	Replied ResultKind = iota
-	// Regroup: the demanded region version no longer serves ([ByRegion] only).
-	// Group the keys again, with that version as the stale one.
+	// Regroup means that the required region version is no longer valid ([ByRegion] only). The parent groups the keys
+	// again, passing that version as the stale one.
 	Regroup
-	// Failed: Failure says why.
+	// Failed means that the call got no reply; see Failure.
 	Failed
 )
 

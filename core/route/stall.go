@@ -7,39 +7,40 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A store stalls if it answers probes, but leaves requests for its leaders unanswered, or is busy. PD moves the leaders
-// away from such a store, and it may have had thousands. So when it has stalled in stalledRegions regions and served
-// nothing in between, its fail epoch moves: the next call for each of its regions asks another peer first, once.
+// A store is stalled if it responds to probes, but requests to its leaders go unanswered or get ServerIsBusy. PD moves
+// the leaders off such a store, and there may be thousands. So once a store has stalled in stalledRegions regions
+// without serving any request, its fail epoch is incremented. The next call for each region that it leads then tries
+// another peer first.
 const (
 	stalledRegions = 3
-	// stallTime is how long the store must have served nothing: requests that are cancelled together count as one.
+	// stallTime is how long the store must have served nothing, so that requests cancelled together count as one.
 	stallTime = 100 * time.Millisecond
-	// stallInterval is the least time between two moves of the epoch. It moves again while the store stalls, since
-	// leaders that were found to be there still may leave later.
+	// stallInterval is the minimum time between two increments of the fail epoch. The increments repeat while the store is
+	// stalled, because a leader that was confirmed there may still move later.
 	stallInterval = time.Second
 )
 
-// leaderStalled is the value of the fact.
+// leaderStalled is the fact that a region's presumed leader was unresponsive or busy.
 type leaderStalled struct{}
 
-// learnStalled reports that the target has not answered, or is busy, if it was asked as the presumed leader. An
-// attempt after a detour does not count: the detour may have taken its time, and the report would cause more of them.
-func (c *Call) learnStalled(out *sm.Effects) {
-	if !c.replaceable() && c.target == c.leading && !c.at(c.target).confirmed {
-		learn(ports.Fact{
-			Kind: ports.FactValue, Region: c.region.RegionVersion, Store: c.to.Store, Value: &leaderStalled{},
+// reportStalled reports that the target was unresponsive or busy, if it was tried as the presumed leader. An attempt
+// after a detour is not reported: the detour may have used up its time, and the report would cause more detours.
+func (c *Call) reportStalled(out *sm.Effects) {
+	if !c.replaceable() && c.target == c.leader && !c.stateOf(c.target).confirmed {
+		reportFact(ports.Fact{
+			Kind: ports.FactValue, Region: c.region.RegionVersion, Store: c.endpoint.Store, Value: &leaderStalled{},
 		}, out)
 	}
 }
 
-// stall is what the table keeps of a store that stalls.
+// stall tracks a stalled store.
 type stall struct {
-	// region is the last one in which it has stalled.
+	// region is the last region in which the store stalled.
 	region ports.RegionID
-	// due is the instant from which on the epoch may move.
+	// due is the earliest instant for the next increment of the fail epoch.
 	due ports.Instant
-	// moves is how often the epoch has moved for this reason since the store has last failed.
-	moves uint32
+	// increments counts the fail epoch's increments due to stalls since the store last failed.
+	increments uint32
 }
 
 // onStalled counts a region in which the store has stalled.
@@ -54,18 +55,21 @@ func (s *store) onStalled(now ports.Instant, region ports.RegionID) {
 	e.Stalled, q.region = min(e.Stalled+1, stalledRegions), region
 	if e.Stalled == stalledRegions && now >= q.due {
 		e.FailEpoch++
-		q.due, q.moves = now.Add(stallInterval), q.moves+1
+		q.due, q.increments = now.Add(stallInterval), q.increments+1
 	} else if e.Stalled == s.entry.Stalled {
 		return
 	}
 	s.entry = &e
 }
 
-// current reports whether a request of a fail epoch was sent after the store's last failure. Stalls do not count.
-func (s *store) current(epoch uint32) bool { return s.entry.FailEpoch-epoch <= s.stall.moves }
+// isCurrentEpoch reports whether a request with the given fail epoch was sent after the store's last failure.
+// Increments due to stalls are ignored.
+func (s *store) isCurrentEpoch(epoch uint32) bool {
+	return s.entry.FailEpoch-epoch <= s.stall.increments
+}
 
 func (q *stall) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(q.region))
 	h.Instant(q.due)
-	h.Uint(uint64(q.moves))
+	h.Uint(uint64(q.increments))
 }

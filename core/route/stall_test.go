@@ -10,9 +10,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestStallOfAStore: the fail epoch moves when a store has served nothing for a while in several regions, at most once
-// a second. Failures of requests that were sent before still count.
-func TestStallOfAStore(t *testing.T) {
+// The fail epoch is incremented, at most once a second, when a store has served nothing for a while in several regions.
+// Failures of requests sent before the increment still count.
+func TestStalledStoreIncrementsFailEpoch(t *testing.T) {
 	now := ports.Instant(time.Hour)
 	s := store{entry: &sm.Store{}}
 	stalls := func(after time.Duration, regions ...ports.RegionID) uint32 {
@@ -29,5 +29,5 @@ func TestStallOfAStore(t *testing.T) {
 	require.EqualValues(t, 1, stalls(0, 3))
 	require.EqualValues(t, 1, stalls(stallInterval-1, 4, 5, 6))
 	require.EqualValues(t, 2, stalls(1, 7))
-	require.True(t, s.current(0))
+	require.True(t, s.isCurrentEpoch(0))
 }

@@ -9,56 +9,56 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// probesPerResolve is the number of failed probes after which PD is asked once
-// more where the store is: it may have been restarted on another address.
+// probesPerResolve is the number of failed probes after which a store's address is resolved again. The store may have
+// restarted at another address.
 const probesPerResolve = 5
 
-// store is what the table keeps of one store.
+// store is the store cache's record of one store.
 type store struct {
-	// entry is what views show while resolved. Entries are replaced, not changed.
+	// entry appears in views while the store is resolved. It is replaced, never modified.
 	entry *sm.Store `fp:"shared"`
-	// resolved: PD has said where the store is, and nothing has disproved it since.
+	// resolved means that PD has returned the store's address, and nothing has disproved it since.
 	resolved bool
-	// query is the generation of the question to PD or, when pausing, of the pause
-	// before it. asked: PD has been asked before.
-	query          uint32
-	pausing, asked bool
-	retries        backoff.Backoff
-	// probe is the generation of a probe, rest that of the pause before the next.
-	probe, rest uint32
-	// failures counts the probes that failed in a row.
-	failures uint32
-	dormancy dormancy
-	silence  silence
-	stall    stall
-	proxy    proxySearch
+	// query is the generation of the PD query in flight or, if inBackoff, of the timer before the next query. queried
+	// means that PD has been queried before.
+	query              uint32
+	inBackoff, queried bool
+	retries            backoff.Backoff
+	// probe is the generation of the probe in flight, and probeTimer that of the timer before the next probe.
+	probe, probeTimer uint32
+	// failures counts consecutive failed probes.
+	failures     uint32
+	probeBackoff probeBackoff
+	silence      silence
+	stall        stall
+	proxy        proxySearch
 }
 
-// usable reports whether PD's answer says where a store is, or that it is gone.
+// usable reports whether PD's store metadata has an address or marks a tombstone.
 func usable(meta *ports.Store) bool { return meta.Address != "" || meta.State == ports.StoreTombstone }
 
 func (s *store) endpoint() ports.Endpoint {
 	return ports.Endpoint{Store: s.entry.ID, Address: s.entry.Address}
 }
 
-// resolve asks PD where the store is. What failed once is asked of PD's leader.
+// resolve queries PD for the store's address. Every query after the first demands a response from the PD leader.
 func (s *store) resolve(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	tok := env.Token()
-	q := &ports.Query{Kind: ports.QueryStore, Store: s.entry.ID, Fresh: s.asked || s.resolved}
-	s.query, s.pausing, s.asked = tok.Gen, false, true
+	q := &ports.Query{Kind: ports.QueryStore, Store: s.entry.ID, Fresh: s.queried || s.resolved}
+	s.query, s.inBackoff, s.queried = tok.Gen, false, true
 	out.Query(tok, q, now.Add(env.Knobs.PDTimeout))
 }
 
-// pause waits before PD is asked again.
-func (s *store) pause(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// backOff arms the timer for the next PD query.
+func (s *store) backOff(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	tok := env.Token()
-	s.query, s.pausing = tok.Gen, true
+	s.query, s.inBackoff = tok.Gen, true
 	out.Arm(tok, now.Add(s.retries.Next(backoff.PDRPC, &env.Rand, 0)), backoff.PDRPC.String())
 }
 
 // queryGen returns the generation of the query to PD that is in flight, 0 if there is none.
 func (s *store) queryGen() uint32 {
-	if s.pausing {
+	if s.inBackoff {
 		return 0
 	}
 	return s.query
@@ -66,14 +66,14 @@ func (s *store) queryGen() uint32 {
 
 // backoffGen returns the generation of the timer before the next query, 0 if there is none.
 func (s *store) backoffGen() uint32 {
-	if !s.pausing {
+	if !s.inBackoff {
 		return 0
 	}
 	return s.query
 }
 
-// onMeta takes over what PD says. A store that was not well when it was last known, at
-// this address or another, is probed before it is trusted.
+// onMeta records the store's metadata from PD. A store that was unhealthy, at this address or another, is probed before
+// it is used again.
 func (s *store) onMeta(env *sm.Env, now ports.Instant, meta *ports.Store, out *sm.Effects) {
 	s.query = 0
 	s.retries.Reset(backoff.PDRPC)
@@ -91,37 +91,36 @@ func (s *store) onMeta(env *sm.Env, now ports.Instant, meta *ports.Store, out *s
 	if meta.State == ports.StoreTombstone {
 		e.FailEpoch++
 		s.entry = &e
-		s.calm()
+		s.stopProbing()
 		return
 	}
 	s.entry = &e
 	if moved {
-		s.endDormancy()
+		s.resetProbeBackoff()
 	}
-	if e.Liveness != sm.Reachable && (moved || s.probe == 0 && s.rest == 0) {
+	if e.Liveness != sm.Reachable && (moved || s.probe == 0 && s.probeTimer == 0) {
 		s.setLiveness(sm.Suspect)
 		s.dropProxy()
 		s.sendProbe(env, now, out)
 	}
 }
 
-// onUnknown forgets a store that PD does not have: it is asked for again when a call needs it. It reports whether views
-// change.
+// onUnknown marks a store that PD does not know as unresolved; it is resolved again when a call needs it. The result
+// reports whether the view changes.
 func (s *store) onUnknown(out *sm.Effects) bool {
 	shown := s.resolved
 	s.query, s.resolved = 0, false
 	if shown {
 		out.Forget(s.endpoint())
-		s.calm()
+		s.stopProbing()
 	}
 	return shown
 }
 
-// onFailed asks a probe whether the store still serves, and PD where it is. epoch is
-// the one under which the request was sent that failed: what was sent before the
-// store was last found unreachable says nothing new.
+// onFailed handles a failed request: it probes the store and resolves its address again. epoch is the store's fail
+// epoch when the request was sent. A request sent before the store was last found unreachable is ignored.
 func (s *store) onFailed(env *sm.Env, now ports.Instant, epoch uint32, out *sm.Effects) {
-	if !s.current(epoch) || s.entry.Liveness != sm.Reachable {
+	if !s.isCurrentEpoch(epoch) || s.entry.Liveness != sm.Reachable {
 		return
 	}
 	s.setLiveness(sm.Suspect)
@@ -132,18 +131,17 @@ func (s *store) onFailed(env *sm.Env, now ports.Instant, epoch uint32, out *sm.E
 	}
 }
 
-// onAlive marks a store that has answered as reachable.
+// onAlive marks a store that has responded as reachable.
 func (s *store) onAlive() {
 	if s.entry.Liveness != sm.Reachable {
 		s.setLiveness(sm.Reachable)
 	}
-	s.calm()
+	s.stopProbing()
 }
 
-// onMismatch drops an address at which another store answers. It reports whether
-// views change.
+// onMismatch drops an address at which another store is listening. It reports whether the view changes.
 func (s *store) onMismatch(env *sm.Env, now ports.Instant, epoch uint32, out *sm.Effects) bool {
-	if !s.current(epoch) {
+	if !s.isCurrentEpoch(epoch) {
 		return false
 	}
 	out.Forget(s.endpoint())
@@ -151,16 +149,16 @@ func (s *store) onMismatch(env *sm.Env, now ports.Instant, epoch uint32, out *sm
 	e.FailEpoch++
 	e.Liveness = sm.Reachable
 	s.entry, s.stall = &e, stall{}
-	s.calm()
-	s.resolved, s.asked = false, true
+	s.stopProbing()
+	s.resolved, s.queried = false, true
 	if s.query == 0 {
 		s.resolve(env, now, out)
 	}
 	return true
 }
 
-// onBusy notes for how long the store expects to be busy. While it stays busy, only some of the reports make a new
-// entry.
+// onBusy records how long the store expects to be busy. To avoid a new entry for every report, it skips the update
+// while more than half of that time is already recorded.
 func (s *store) onBusy(now ports.Instant, wait time.Duration) {
 	if s.entry.BusyUntil > now.Add(wait/2) {
 		return
@@ -170,15 +168,15 @@ func (s *store) onBusy(now ports.Instant, wait time.Duration) {
 	s.entry = &e
 }
 
-// A store that reports a score of slowScore or more is slow (client-go: slow_score.go). A
-// report counts for slowTime: stores report while they answer requests.
+// A store that reports a score of slowScore or more is slow (client-go: slow_score.go). A report expires after
+// slowTime, because stores report their score only while they serve requests.
 const (
 	slowScore = 80
 	slowTime  = 30 * time.Second
 )
 
-// onScore notes how slow the store reports to be. While it stays slow, only every other
-// report or so makes a new entry.
+// onScore records the store's slow score. While the store stays slow, its entry is replaced only when less than half of
+// slowTime remains.
 func (s *store) onScore(now ports.Instant, score uint8) {
 	e := *s.entry
 	switch {
@@ -192,9 +190,9 @@ func (s *store) onScore(now ports.Instant, score uint8) {
 	}
 }
 
-// onUnreachable counts the store's failure, once until it answers, and waits for the
-// next probe. The interval lies between the beginnings of two probes: a store that was
-// frozen answers the one that waits for it as soon as it goes on.
+// onUnreachable handles a failed probe and schedules the next. It increments the fail epoch once per outage. After a
+// timeout the interval is measured from the start of the failed probe, so that a frozen store has a probe waiting when
+// it resumes.
 func (s *store) onUnreachable(env *sm.Env, now ports.Instant, cause ports.CauseKind, out *sm.Effects) {
 	if s.entry.Liveness != sm.Unreachable {
 		e := *s.entry
@@ -210,26 +208,26 @@ func (s *store) onUnreachable(env *sm.Env, now ports.Instant, cause ports.CauseK
 	s.scheduleProbe(env, now, out)
 }
 
-// again probes once more, and now and then asks PD whether the store has moved.
-func (s *store) again(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	s.rest = 0
+// probeAgain sends the next probe. After every probesPerResolve failures it also resolves the store's address again.
+func (s *store) probeAgain(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	s.probeTimer = 0
 	s.sendProbe(env, now, out)
 	if s.failures%probesPerResolve == 0 && s.query == 0 && !forwarded(s.entry) {
 		s.resolve(env, now, out)
 	}
 }
 
-// sendProbe sends a probe; one that is under way is forgotten.
+// sendProbe sends a probe and abandons any probe in flight.
 func (s *store) sendProbe(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	tok := env.Token()
-	s.probe, s.rest = tok.Gen, 0
+	s.probe, s.probeTimer = tok.Gen, 0
 	out.Probe(tok, s.endpoint(), now.Add(env.Knobs.ProbeTimeout))
 }
 
-// calm ends the probing, and the use of a proxy.
-func (s *store) calm() {
-	s.probe, s.rest, s.failures, s.proxy.searches = 0, 0, 0, 0
-	s.endDormancy()
+// stopProbing resets the probe state and drops the proxy.
+func (s *store) stopProbing() {
+	s.probe, s.probeTimer, s.failures, s.proxy.searches = 0, 0, 0, 0
+	s.resetProbeBackoff()
 	s.dropProxy()
 }
 
@@ -243,13 +241,13 @@ func (s *store) fingerprint(h *sm.Hash) {
 	s.entry.Fingerprint(h)
 	h.Bool(s.resolved)
 	h.Gen(s.query)
-	h.Bool(s.pausing)
-	h.Bool(s.asked)
+	h.Bool(s.inBackoff)
+	h.Bool(s.queried)
 	s.retries.Fingerprint(h)
 	h.Gen(s.probe)
-	h.Gen(s.rest)
+	h.Gen(s.probeTimer)
 	h.Uint(uint64(s.failures))
-	s.dormancy.fingerprint(h)
+	s.probeBackoff.fingerprint(h)
 	s.silence.fingerprint(h)
 	s.stall.fingerprint(h)
 	s.proxy.fingerprint(h)

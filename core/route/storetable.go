@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// StoreTable is the hosted machine that keeps the address and the health of each
-// store. Each store is a record of its own:
+// StoreTable is the store cache: the hosted machine that tracks each store's address and health. Each store has its own
+// state:
 //
 //	                 failed                   probe fails
 //	  Reachable ──────────────────▶ Suspect ──────────────▶ Unreachable ◀─┐
@@ -20,26 +20,24 @@ import (
 //
 //	unresolved ──placed──▶ resolved ──mismatch──▶ unresolved     placed: tombstone, dropped later
 //
-// A failure makes a store Suspect: calls avoid it at once, a probe finds out about it,
-// and PD is asked for its address anew. If the probe answers, nothing has happened. If
-// it fails, the store's fail epoch moves, so that every region entry with a peer there
-// learns of it without being touched; from then on the store is probed every
-// Knobs.ProbeInterval until it answers, and less often while no call wants it; see dormant.go.
-// Requests never wait for a probe. With Knobs.Forwarding they
-// go through another store meanwhile; see proxy.go. The epoch also moves if the store answers probes and serves
-// nothing; see stall.go.
+// A failed request makes a store Suspect: calls avoid it immediately, it is probed, and its address is resolved again.
+// If the probe succeeds, the store is Reachable as before. If the probe fails, the store's fail epoch is incremented,
+// which flags every region entry led from that store without modifying the entry. The store is then probed every
+// Knobs.ProbeInterval until it responds, and less often while no call needs it. Requests never wait for a probe. With
+// Knobs.Forwarding they go through a proxy meanwhile; see stores_proxy.go. The fail epoch is also incremented if the
+// store responds to probes but serves no requests; see stores_health.go.
 //
-// Calls ask for the address of a store when they need it. Soon after that the table asks
-// PD for all stores, so that calls find those to which leaders move also when PD is silent.
-// It repeats that now and then, to forget the stores that the cluster has removed; see survey.go.
+// Calls look up a store's address when they need it. Soon afterwards the cache fetches the list of all stores, so that
+// calls can follow leaders to other stores even when PD is unresponsive. It refetches the list periodically to drop
+// stores that the cluster has removed; see stores_list.go.
 //
-// The zero value is an empty table. Not safe for concurrent use; its views are.
+// The zero value is an empty cache. Not safe for concurrent use; its views are.
 type StoreTable struct {
 	// stores are sorted by id.
 	stores   []store
-	waiters  waiters
+	lookups  storeLookups
 	sleepers sleepers
-	survey   survey
+	listing  storeListing
 	view     *storeView `fp:"-"`
 	changed  bool       `fp:"-"`
 }
@@ -66,7 +64,7 @@ func (v *storeView) Store(id ports.StoreID) *sm.Store {
 	return nil
 }
 
-// All returns the entries by number. The list is shared and must not be changed.
+// All returns the entries sorted by store ID. The slice is shared and must not be modified.
 func (v *storeView) All() []*sm.Store { return v.stores }
 
 // Step implements [sm.Machine].
@@ -86,7 +84,7 @@ func (t *StoreTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ports.EventTimer:
 		t.onTimer(env, ev, out)
 	case ports.EventSweep:
-		t.survey.query(env, ev.Now, out)
+		t.listing.query(env, ev.Now, out)
 	case ports.EventStart, ports.EventReply, ports.EventLost, ports.EventUnsent, ports.EventTimestamp,
 		ports.EventCancel, ports.EventTell:
 	}
@@ -106,8 +104,7 @@ func (t *StoreTable) View() sm.StoreView {
 	return t.view
 }
 
-// Changed reports whether the table differs from the snapshot that View returned
-// last.
+// Changed reports whether the cache has changed since the last call of View.
 func (t *StoreTable) Changed() bool { return t.view == nil || t.changed }
 
 // Learns implements [sm.Table].
@@ -163,21 +160,21 @@ func (t *StoreTable) onAsk(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ask.Deadline <= ev.Now:
 		out.Tell(ask.Waiter, ports.Cause{Kind: ports.CauseTimeout})
 	default:
-		t.waiters.add(env, ask, out)
+		t.lookups.add(env, ask, out)
 		if s.query == 0 {
 			s.resolve(env, ev.Now, out)
 		}
 	}
 }
 
-// wake tells the calls that pause for a store, if it answers.
+// wake wakes the calls that are backing off for a store, if the store is reachable.
 func (t *StoreTable) wake(now ports.Instant, s *store, out *sm.Effects) {
 	if s.entry.Liveness == sm.Reachable || forwarded(s.entry) {
 		t.sleepers.wake(s.entry.ID, now, out)
 	}
 }
 
-// record returns the record of a store, a new one if there is none.
+// record returns a store's record, creating it if necessary.
 func (t *StoreTable) record(id ports.StoreID) *store {
 	i, ok := t.find(id)
 	if !ok {
@@ -243,11 +240,11 @@ func (t *StoreTable) onLearn(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (t *StoreTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if t.survey.awaits(ev) {
-		t.onSurvey(env, ev, out)
+	if t.listing.awaits(ev) {
+		t.onStoreList(env, ev, out)
 		return
 	}
-	i := t.awaited(ev, (*store).queryGen)
+	i := t.storeAwaiting(ev, (*store).queryGen)
 	if i < 0 {
 		return
 	}
@@ -256,22 +253,22 @@ func (t *StoreTable) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	for j := range ev.Stores {
 		if meta := &ev.Stores[j]; meta.ID == s.entry.ID && usable(meta) {
 			s.onMeta(env, ev.Now, meta, out)
-			t.survey.due = t.survey.due || !known && meta.State != ports.StoreTombstone
+			t.listing.due = t.listing.due || !known && meta.State != ports.StoreTombstone
 			t.changed = t.changed || !known || s.entry != before
-			t.tell(s.entry.ID, ports.Cause{}, out)
+			t.completeLookups(s.entry.ID, ports.Cause{}, out)
 			return
 		}
 	}
-	// PD names no address when it does not know the store's meta data yet.
+	// PD returns no address while it does not have the store's metadata yet.
 	t.retry(env, ev.Now, s, out)
 }
 
 func (t *StoreTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if t.survey.awaits(ev) {
-		t.survey.onRefused(ev.Cause.Kind)
+	if t.listing.awaits(ev) {
+		t.listing.onRefused(ev.Cause.Kind)
 		return
 	}
-	i := t.awaited(ev, (*store).queryGen)
+	i := t.storeAwaiting(ev, (*store).queryGen)
 	if i < 0 {
 		return
 	}
@@ -279,28 +276,28 @@ func (t *StoreTable) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch ev.Cause.Kind {
 	case ports.CauseNotFound:
 		t.changed = s.onUnknown(out) || t.changed
-		t.tell(s.entry.ID, ev.Cause, out)
+		t.completeLookups(s.entry.ID, ev.Cause, out)
 	case ports.CauseClosed, ports.CauseRejected, ports.CauseMalformed, ports.CauseUnimplemented,
 		ports.CauseOtherCluster:
 		s.query = 0
-		t.tell(s.entry.ID, ev.Cause, out)
+		t.completeLookups(s.entry.ID, ev.Cause, out)
 	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseHung:
 		t.retry(env, ev.Now, s, out)
 	}
 }
 
-// retry pauses before the next query if a question about the store is open. A store that is known already is asked for
-// again when its probes go on failing.
+// retry schedules another PD query if a lookup for the store is pending. Without one, a known store is resolved again
+// only if its probes keep failing.
 func (t *StoreTable) retry(env *sm.Env, now ports.Instant, s *store, out *sm.Effects) {
-	if t.needed(s.entry.ID) {
-		s.pause(env, now, out)
+	if t.hasLookups(s.entry.ID) {
+		s.backOff(env, now, out)
 	} else {
 		s.query = 0
 	}
 }
 
 func (t *StoreTable) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	i := t.awaited(ev, func(s *store) uint32 { return s.probe })
+	i := t.storeAwaiting(ev, func(s *store) uint32 { return s.probe })
 	if i < 0 {
 		t.onProbedVia(env, ev, out)
 		return
@@ -318,28 +315,27 @@ func (t *StoreTable) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (t *StoreTable) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if t.waiters.onTimer(env, ev, out) {
+	if t.lookups.onTimer(env, ev, out) {
 		return
 	}
-	if i := t.awaited(ev, func(s *store) uint32 { return s.rest }); i >= 0 {
-		t.stores[i].again(env, ev.Now, out)
+	if i := t.storeAwaiting(ev, func(s *store) uint32 { return s.probeTimer }); i >= 0 {
+		t.stores[i].probeAgain(env, ev.Now, out)
 		return
 	}
-	i := t.awaited(ev, (*store).backoffGen)
+	i := t.storeAwaiting(ev, (*store).backoffGen)
 	if i < 0 {
 		return
 	}
 	s := &t.stores[i]
-	if t.needed(s.entry.ID) {
+	if t.hasLookups(s.entry.ID) {
 		s.resolve(env, ev.Now, out)
 	} else {
 		s.query = 0
 	}
 }
 
-// awaited returns the store that awaits an event under the generation that gen
-// picks, -1 if none does.
-func (t *StoreTable) awaited(ev *ports.Event, gen func(*store) uint32) int {
+// storeAwaiting returns the index of the store for which gen returns the event's generation, or -1.
+func (t *StoreTable) storeAwaiting(ev *ports.Event, gen func(*store) uint32) int {
 	for i := range t.stores {
 		if g := gen(&t.stores[i]); g != 0 && g == ev.Tok.Gen {
 			return i
@@ -348,22 +344,22 @@ func (t *StoreTable) awaited(ev *ports.Event, gen func(*store) uint32) int {
 	return -1
 }
 
-// needed reports whether a question about a store is open.
-func (t *StoreTable) needed(id ports.StoreID) bool {
-	return slices.ContainsFunc(t.waiters.list, func(a ports.Ask) bool { return a.Store == id })
+// hasLookups reports whether a lookup for the store is pending.
+func (t *StoreTable) hasLookups(id ports.StoreID) bool {
+	return slices.ContainsFunc(t.lookups.list, func(a ports.Ask) bool { return a.Store == id })
 }
 
-// tell answers all questions about a store.
-func (t *StoreTable) tell(id ports.StoreID, cause ports.Cause, out *sm.Effects) {
-	kept := t.waiters.list[:0]
-	for _, ask := range t.waiters.list {
+// completeLookups answers all pending lookups for a store.
+func (t *StoreTable) completeLookups(id ports.StoreID, cause ports.Cause, out *sm.Effects) {
+	kept := t.lookups.list[:0]
+	for _, ask := range t.lookups.list {
 		if ask.Store == id {
 			out.Tell(ask.Waiter, cause)
 			continue
 		}
 		kept = append(kept, ask)
 	}
-	t.waiters.truncate(len(kept))
+	t.lookups.truncate(len(kept))
 }
 
 func (t *StoreTable) stateName() string {
@@ -372,7 +368,7 @@ func (t *StoreTable) stateName() string {
 		switch s := &t.stores[i]; {
 		case s.probe != 0:
 			return "probing"
-		case s.rest != 0:
+		case s.probeTimer != 0:
 			return "between probes"
 		case s.query != 0:
 			name = "resolving"
@@ -384,11 +380,11 @@ func (t *StoreTable) stateName() string {
 // CloneInto implements [sm.Cloneable].
 func (t *StoreTable) CloneInto(dst *StoreTable) {
 	stores := append(dst.stores[:0], t.stores...)
-	waiting, sleeping := dst.waiters, dst.sleepers
-	t.waiters.cloneInto(&waiting)
+	waiting, sleeping := dst.lookups, dst.sleepers
+	t.lookups.cloneInto(&waiting)
 	t.sleepers.cloneInto(&sleeping)
 	*dst = *t
-	dst.stores, dst.waiters, dst.sleepers = stores, waiting, sleeping
+	dst.stores, dst.lookups, dst.sleepers = stores, waiting, sleeping
 }
 
 // Fingerprint implements [sm.Machine].
@@ -397,12 +393,12 @@ func (t *StoreTable) Fingerprint(h *sm.Hash) {
 	for i := range t.stores {
 		t.stores[i].fingerprint(h)
 	}
-	t.waiters.fingerprint(h)
+	t.lookups.fingerprint(h)
 	t.sleepers.fingerprint(h)
-	t.survey.fingerprint(h)
+	t.listing.fingerprint(h)
 }
 
 // String implements [sm.Machine].
 func (t *StoreTable) String() string {
-	return fmt.Sprintf("route.StoreTable %s: %d stores, %d waiters", t.stateName(), len(t.stores), len(t.waiters.list))
+	return fmt.Sprintf("route.StoreTable %s: %d stores, %d waiters", t.stateName(), len(t.stores), len(t.lookups.list))
 }

@@ -11,13 +11,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestStoreTableFindsBack feeds facts and answers in any order, refusals of PD among
-// them. A store that calls avoid is always being probed, or will be: otherwise it would
-// be avoided for ever. Once the stores answer and PD lists them, all are used again.
-func TestStoreTableFindsBack(t *testing.T) {
+// The test feeds facts and responses, including PD errors, in any order. A store that calls avoid must always have a
+// probe in flight or scheduled, or it would be avoided forever. Once PD and the stores respond, all stores must become
+// reachable.
+func TestStoresBecomeReachableAgain(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		table := &StoreTable{}
-		m := &storeModel{bench: newBench(table), t: t, table: table}
+		m := &storeModel{harness: newHarness(table), t: t, table: table}
 		for range 40 {
 			m.step()
 			m.check()
@@ -26,16 +26,16 @@ func TestStoreTableFindsBack(t *testing.T) {
 	})
 }
 
-// storeModel answers what a store table wants, in any order.
+// storeModel completes a store cache's effects in random order.
 type storeModel struct {
-	*bench
+	*harness
 	t     *rapid.T
 	table *StoreTable
-	// list holds the effects that are not answered.
+	// list holds the pending effects.
 	list []sm.Effect
 }
 
-func (m *storeModel) hear(ev ports.Event) {
+func (m *storeModel) deliver(ev ports.Event) {
 	m.feed(ev)
 	for _, e := range m.out.List {
 		if e.Tok.Gen != 0 {
@@ -64,15 +64,15 @@ func (m *storeModel) step() {
 	if s := m.table.View().Store(id); s != nil {
 		f.FailEpoch = s.FailEpoch
 	}
-	m.hear(ports.Event{Kind: ports.EventLearn, Fact: f})
+	m.deliver(ports.Event{Kind: ports.EventLearn, Fact: f})
 }
 
 func (m *storeModel) ask(id ports.StoreID) {
-	m.hear(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{
+	m.deliver(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{
 		Kind: ports.AskStore, Store: id, Deadline: m.now.Add(time.Second)}})
 }
 
-// answer answers an effect, well or with a cause.
+// answer completes a pending effect, successfully if cause is CauseNone.
 func (m *storeModel) answer(at int, cause ports.CauseKind) {
 	e := m.list[at]
 	m.list = append(m.list[:at:at], m.list[at+1:]...)
@@ -91,7 +91,7 @@ func (m *storeModel) answer(at int, cause ports.CauseKind) {
 	default:
 		return
 	}
-	m.hear(ev)
+	m.deliver(ev)
 }
 
 func (m *storeModel) check() {
@@ -100,13 +100,13 @@ func (m *storeModel) check() {
 		if !s.resolved || s.entry.Liveness == sm.Reachable {
 			continue
 		}
-		_, probing := m.open[s.probe]
-		_, resting := m.open[s.rest]
-		require.True(m.t, probing || resting, "store %d is avoided, and nothing finds out that it is well", s.entry.ID)
+		_, probing := m.pending[s.probe]
+		_, resting := m.pending[s.probeTimer]
+		require.True(m.t, probing || resting, "store %d is avoided, but no probe is pending", s.entry.ID)
 	}
 }
 
-// recover answers everything, while calls go on asking for the stores.
+// recover completes all effects successfully while lookups continue, and checks that both stores are reachable.
 func (m *storeModel) recover() {
 	for i := range 100 {
 		if i%10 == 0 {

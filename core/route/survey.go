@@ -8,39 +8,40 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// surveyInterval is the longest time between two surveys. No request fails when the cluster removes a store that the
-// client does not use, so that only PD's list shows it.
-const surveyInterval = 10 * time.Minute
+// listingInterval is the longest time between two queries for the store list. No request fails when the cluster removes
+// a store that the client does not use, so only PD's list reveals the removal.
+const listingInterval = 10 * time.Minute
 
-// survey is the query to PD for all stores.
+// storeListing is the state of the PD query for the list of all stores.
 //
 //	idle ── a store became known ──▶ due ── sweep ──▶ asked ── placed ──▶ idle
 //	  │                               ▲                ▲ │
 //	  │                               └─── timeout ────│─┘
-//	  └──────────────── surveyInterval ────────────────┘  (not repeated after a timeout)
-type survey struct {
+//	  └─────────────── listingInterval ────────────────┘  (not repeated after a timeout)
+type storeListing struct {
 	due bool
-	// gen is the generation of the query in flight, 0 if there is none. periodic: it was not due.
+	// gen is the generation of the query in flight, 0 if there is none. periodic means that only listingInterval triggered
+	// the query.
 	gen      uint32
 	periodic bool
-	// next is the instant of the next periodic query, 0 before the first survey.
+	// next is when the next periodic query is due, 0 before the first query.
 	next ports.Instant
 }
 
-// query asks PD when that is due.
-func (v *survey) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// query requests the store list from PD if a query is due.
+func (v *storeListing) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if v.gen != 0 || !v.due && (v.next == 0 || now < v.next) {
 		return
 	}
 	tok := env.Token()
-	*v = survey{gen: tok.Gen, periodic: !v.due, next: now.Add(surveyInterval)}
+	*v = storeListing{gen: tok.Gen, periodic: !v.due, next: now.Add(listingInterval)}
 	out.Query(tok, &ports.Query{Kind: ports.QueryStores}, now.Add(env.Knobs.PDTimeout))
 }
 
-func (v *survey) awaits(ev *ports.Event) bool { return v.gen != 0 && v.gen == ev.Tok.Gen }
+func (v *storeListing) awaits(ev *ports.Event) bool { return v.gen != 0 && v.gen == ev.Tok.Gen }
 
-// onRefused lets the next sweep ask again, if that can help.
-func (v *survey) onRefused(cause ports.CauseKind) {
+// onRefused makes the next sweep retry after a transient error, unless the query was periodic.
+func (v *storeListing) onRefused(cause ports.CauseKind) {
 	v.gen = 0
 	switch cause {
 	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseHung:
@@ -50,17 +51,17 @@ func (v *survey) onRefused(cause ports.CauseKind) {
 	}
 }
 
-func (v *survey) fingerprint(h *sm.Hash) {
+func (v *storeListing) fingerprint(h *sm.Hash) {
 	h.Bool(v.due)
 	h.Gen(v.gen)
 	h.Bool(v.periodic)
 	h.Instant(v.next)
 }
 
-// onSurvey adds the stores that the table does not have yet. Entries that it has come from queries for the single
-// store, and only get new labels.
-func (t *StoreTable) onSurvey(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	t.survey.gen = 0
+// onStoreList adds the stores that are not resolved yet. Resolved stores only get their labels updated; their other
+// metadata comes from single-store queries.
+func (t *StoreTable) onStoreList(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	t.listing.gen = 0
 	t.forgetUnlisted(env, ev, out)
 	for i := range ev.Stores {
 		meta := &ev.Stores[i]
@@ -70,7 +71,7 @@ func (t *StoreTable) onSurvey(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		if s := t.record(meta.ID); !s.resolved {
 			s.onMeta(env, ev.Now, meta, out)
 			t.changed = true
-			t.tell(meta.ID, ports.Cause{}, out)
+			t.completeLookups(meta.ID, ports.Cause{}, out)
 		} else if !slices.Equal(s.entry.Labels, meta.Labels) {
 			e := *s.entry
 			e.Labels = meta.Labels
@@ -79,8 +80,9 @@ func (t *StoreTable) onSurvey(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// forgetUnlisted handles the stores that a survey lacks. The list may be incomplete, so PD is asked for each of them;
-// if it reports a tombstone or has no record, the connections are closed, and the next survey drops the store.
+// forgetUnlisted handles the cached stores that are missing from PD's list. The list may be incomplete, so each is
+// queried separately. If PD reports a tombstone or has no record, the store's connections are closed, and the next
+// listing drops it.
 func (t *StoreTable) forgetUnlisted(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if len(ev.Stores) == 0 {
 		return

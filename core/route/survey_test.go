@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestSurveysDropARemovedStore(t *testing.T) {
+func TestStoreListingDropsRemovedStore(t *testing.T) {
 	table := &StoreTable{}
-	b := newBench(table)
-	// answer answers the one query of the last step.
+	b := newHarness(table)
+	// answer responds to the last step's PD query of the given kind.
 	answer := func(kind ports.QueryKind, stores ...ports.Store) {
 		for _, e := range b.out.List {
 			if e.Kind == sm.EffectQuery && e.Query.Kind == kind {
@@ -25,8 +25,8 @@ func TestSurveysDropARemovedStore(t *testing.T) {
 	ask := func(id ports.StoreID) {
 		b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: id, Deadline: ports.Never}})
 	}
-	survey := func(stores ...ports.Store) {
-		b.now = b.now.Add(surveyInterval)
+	listStores := func(stores ...ports.Store) {
+		b.now = b.now.Add(listingInterval)
 		b.feed(ports.Event{Kind: ports.EventSweep})
 		answer(ports.QueryStores, stores...)
 	}
@@ -34,19 +34,19 @@ func TestSurveysDropARemovedStore(t *testing.T) {
 	tombstone.State = ports.StoreTombstone
 	ask(1)
 	answer(ports.QueryStore, storeMeta(1))
-	survey(storeMeta(1), storeMeta(2))
+	listStores(storeMeta(1), storeMeta(2))
 
-	survey(storeMeta(1))
+	listStores(storeMeta(1))
 	answer(ports.QueryStore, storeMeta(2))
 	require.NotNil(t, table.View().Store(2), "the list was incomplete")
 
-	survey(storeMeta(1))
+	listStores(storeMeta(1))
 	answer(ports.QueryStore, tombstone)
 	require.Equal(t, sm.EffectForget, b.out.List[0].Kind)
-	survey(storeMeta(1))
+	listStores(storeMeta(1))
 	require.Len(t, table.stores, 1)
 
-	// A cached region may still have a peer there. Each call for it must not cause another survey.
+	// A cached region may still have a peer on the removed store. Lookups for that store must not trigger another listing.
 	ask(2)
 	answer(ports.QueryStore, tombstone)
 	b.feed(ports.Event{Kind: ports.EventSweep})

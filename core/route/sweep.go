@@ -5,14 +5,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A sweep visits this many chunks, or a sixteenth of them if that is more, so that
-// a sweep a second sees every entry long before its life could end unnoticed.
+// sweepChunks is the minimum number of chunks that a sweep visits; in a large cache it visits a sixteenth of them. With
+// one sweep a second, every entry is visited long before its TTL runs out.
 const sweepChunks = 32
 
-// onSweep renews the life of entries that were used and removes those whose life
-// has ended. Marks that come with the event are kept until the sweep gets there.
+// onSweep extends the TTL of used entries and evicts expired entries. The event's access bits are kept until the sweep
+// reaches their entries.
 func (t *RegionTable) onSweep(env *sm.Env, ev *ports.Event) {
-	t.mark(ev.Marks)
+	t.mergeAccessBits(ev.Marks)
 	visits := min(len(t.index.chunks), max(sweepChunks, len(t.index.chunks)/16))
 	for range visits {
 		if t.cursor >= len(t.index.chunks) {
@@ -29,32 +29,31 @@ func (t *RegionTable) onSweep(env *sm.Env, ev *ports.Event) {
 	}
 }
 
-// mark adds access marks; those beyond the table's slots belong to no entry.
-func (t *RegionTable) mark(marks []uint64) {
+// mergeAccessBits adds access bits to the cache's. Words beyond the allocated slots are ignored.
+func (t *RegionTable) mergeAccessBits(marks []uint64) {
 	words := min(len(marks), int(t.slots+63)/64)
-	for len(t.marks) < words {
-		t.marks = append(t.marks, 0)
+	for len(t.accessBits) < words {
+		t.accessBits = append(t.accessBits, 0)
 	}
 	for i := range words {
-		t.marks[i] |= marks[i]
+		t.accessBits[i] |= marks[i]
 	}
 }
 
-// sweepChunk visits the entries of one chunk, from the last to the first so that
-// removal does not move those ahead. A chunk that loses most of its entries may
-// swallow the next one; the next sweep sees its entries.
+// sweepChunk visits one chunk's entries from last to first, so that a removal does not shift unvisited entries. A chunk
+// that loses most of its entries may absorb the next chunk, whose entries a later sweep visits.
 func (t *RegionTable) sweepChunk(env *sm.Env, now ports.Instant, chunk int) {
 	for i := len(t.index.chunks[chunk].regions) - 1; i >= 0; i-- {
-		at := place{chunk, i}
+		at := position{chunk, i}
 		old := t.index.chunks.at(at)
 		if expired(old, now) {
 			t.drop(at)
 			continue
 		}
-		if !t.unmark(old.Slot) || !renewable(env, old) {
+		if !t.takeAccessBit(old.Slot) || !renewable(env, old) {
 			continue
 		}
-		// An entry that has its whole time to live ahead is not worth a copy.
+		// Avoid copying an entry that still has its full TTL.
 		if old.Expiry > now.Add(env.Knobs.RegionTTL) {
 			continue
 		}
@@ -65,19 +64,19 @@ func (t *RegionTable) sweepChunk(env *sm.Env, now ports.Instant, chunk int) {
 	}
 }
 
-// unmark clears an entry's mark and reports whether it was set.
-func (t *RegionTable) unmark(slot uint32) bool {
+// takeAccessBit clears a slot's access bit and reports whether it was set.
+func (t *RegionTable) takeAccessBit(slot uint32) bool {
 	word, bit := int(slot/64), uint64(1)<<(slot%64)
-	if word >= len(t.marks) || t.marks[word]&bit == 0 {
+	if word >= len(t.accessBits) || t.accessBits[word]&bit == 0 {
 		return false
 	}
-	t.marks[word] &^= bit
+	t.accessBits[word] &^= bit
 	return true
 }
 
-// renewable reports whether use prolongs an entry's life. An entry whose leader has failed or not served since, or with
-// a peer that is down or on a store that is not well, must end at its time, or the entry of a busy region would never
-// get the peers that have taken over.
+// renewable reports whether use extends an entry's TTL. It does not if the leader has failed or not served a call, or
+// if a peer is down or on an unhealthy store. Such an entry must expire, or a hot region would never get its
+// replacement peers.
 func renewable(env *sm.Env, r *sm.Region) bool {
 	if len(r.Down) > 0 || unserved(r, r.Leading) {
 		return false

@@ -45,8 +45,8 @@ func TestStoreTableConversations(t *testing.T) {
 	})
 }
 
-// playTables plays scripts: "table" begins with a new one, "play" goes on, "stores"
-// says what the store view shows.
+// playTables plays the scripts in dir. The command "table" starts a new cache, "play" continues with it, and "stores"
+// sets the store view.
 func playTables(t *testing.T, dir string, start func() *smtest.Runner) {
 	datadriven.Walk(t, dir, func(t *testing.T, path string) {
 		var r *smtest.Runner
@@ -66,7 +66,7 @@ func playTables(t *testing.T, dir string, start func() *smtest.Runner) {
 	})
 }
 
-// describeRegions lists a table's entries with their leaders.
+// describeRegions lists a region cache's entries with their leaders.
 func describeRegions(t *RegionTable) string {
 	var list []string
 	for _, c := range t.index.chunks {
@@ -86,7 +86,7 @@ func describeRegions(t *RegionTable) string {
 	return t.stateName() + ": " + strings.Join(list, "; ")
 }
 
-// describeStores lists what a table's view shows.
+// describeStores lists the stores in a store cache's view.
 func describeStores(t *StoreTable) string {
 	var list []string
 	for _, s := range t.View().(*storeView).stores {
@@ -106,8 +106,8 @@ func describeStores(t *StoreTable) string {
 	return t.stateName() + ": " + strings.Join(list, "; ")
 }
 
-// options splits name=value arguments off.
-func options(args []string) (rest []string, opts map[string]string) {
+// splitOptions separates name=value arguments from the others.
+func splitOptions(args []string) (rest []string, opts map[string]string) {
 	opts = map[string]string{}
 	for _, arg := range args {
 		if name, value, ok := strings.Cut(arg, "="); ok {
@@ -121,7 +121,7 @@ func options(args []string) (rest []string, opts map[string]string) {
 
 // parseAsk reads "1 key=k", "1 end=k", "1 store=3", with until, newer and by.
 func parseAsk(args []string) (ports.Event, error) {
-	rest, opts := options(args)
+	rest, opts := splitOptions(args)
 	op, err := strconv.Atoi(strings.Join(rest, " "))
 	if err != nil {
 		return ports.Event{}, err
@@ -193,7 +193,7 @@ var factKinds = map[string]ports.FactKind{
 // parseFact reads "gone region=2:1.1 key=a", "leader region=2:1.1 key=a peer=22@2",
 // "epoch region=2:1.1 key=a store=1 2:2.1/a/g/21@1 …", "failed store=1 epoch=0".
 func parseFact(args []string) (ports.Event, error) {
-	rest, opts := options(args)
+	rest, opts := splitOptions(args)
 	kind, ok := factKinds[rest[0]]
 	if !ok {
 		return ports.Event{}, fmt.Errorf("unknown fact %q", rest[0])
@@ -268,7 +268,7 @@ func TestGroupsConversations(t *testing.T) {
 	})
 }
 
-// startGroups reads the arguments of a grouping: keys, stale, deadline.
+// startGroups starts a Groups machine from the script arguments keys, stale and deadline.
 func startGroups(t *testing.T, d *datadriven.TestData, regions smtest.Regions) (*smtest.Runner, string) {
 	g := &Groups{}
 	r := smtest.NewRunner(g)

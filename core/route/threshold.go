@@ -9,62 +9,64 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A read with a busy threshold lets a store refuse it when it would wait there for longer. The refusal has the store's
-// estimate, and replicas are asked in the order of their estimates. A peer that has refused and is still the best is
-// asked again at once, without the threshold. So each peer refuses once in a round at most, and no pause is made.
+// A store rejects a read with a busy threshold if the read would queue for longer than the threshold. The error carries
+// the store's estimated wait, and replicas are tried in the order of their estimates. If a peer that rejected the read
+// is still the best, it is retried immediately without the threshold. So each peer rejects the read at most once per
+// round, and there is no backoff.
 
-// exceedsThreshold is part of TiKV's reason for such a refusal (tikv: src/read_pool.rs, check_busy_threshold).
+// exceedsThreshold is part of TiKV's error text for an exceeded busy threshold (tikv: src/read_pool.rs,
+// check_busy_threshold).
 const exceedsThreshold = "exceeds threshold"
 
-// maxQueued bounds the estimates: a store is asked again after this time, whatever it has said.
-const maxQueued = time.Minute
+// maxEstimatedWait caps a store's estimated wait, so that the store is tried again after this time at the latest.
+const maxEstimatedWait = time.Minute
 
-// threshold returns the busy threshold of the next attempt, 0 if it has none.
-func (c *Call) threshold() time.Duration {
-	if r := c.replicas(); r != nil && c.spare && c.at(c.target).queued == 0 {
+// busyThreshold returns the busy threshold of the next attempt, 0 if it has none.
+func (c *Call) busyThreshold() time.Duration {
+	if r := c.replicas(); r != nil && c.hasAlternatives && c.stateOf(c.target).estimatedWait == 0 {
 		return r.BusyThreshold
 	}
 	return 0
 }
 
-// delay returns how long a read is expected to wait at a peer; a queue within the threshold does not count. Estimates
-// that other calls got fall with the time that has passed since. A peer that may not answer costs the time of an
-// attempt. One behind a proxy, and a leader that the policy does not name, come just after those without a delay.
-func (c *Call) delay(s *sm.Store, now ports.Instant, i int, named bool) time.Duration {
-	wait := c.at(i).queued
+// expectedDelay returns how long a read is expected to wait at peer i. A wait within the busy threshold counts as 0.
+// Estimates from other calls decrease as time passes. A silent peer or slow store counts as at least one attempt
+// timeout. A peer behind a proxy, and a leader that the policy does not select, rank just after peers without delay.
+func (c *Call) expectedDelay(s *sm.Store, now ports.Instant, i int, selected bool) time.Duration {
+	wait := c.stateOf(i).estimatedWait
 	if wait == 0 && s != nil && s.BusyUntil.Sub(now) > c.spec.Attributes.Replicas.BusyThreshold {
-		wait = min(s.BusyUntil.Sub(now), maxQueued)
+		wait = min(s.BusyUntil.Sub(now), maxEstimatedWait)
 	}
 	switch {
 	case silent(c.region, i, now) || s != nil && s.SlowUntil > now:
 		return max(wait, replicaTime)
-	case !named || s != nil && forwarded(s):
+	case !selected || s != nil && forwarded(s):
 		return max(wait, time.Millisecond)
 	}
 	return wait
 }
 
-// overdue reports whether the attempt has had the time that its store has estimated, if there is an estimate, and the
-// client could have received the response.
+// overdue reports whether the attempt has outlasted its store's estimated wait, if any, while the client process was
+// running.
 func (c *Call) overdue(now ports.Instant) bool {
-	return now.Sub(c.sentAt) >= c.at(c.target).queued && !c.processPaused(now)
+	return now.Sub(c.sentAt) >= c.stateOf(c.target).estimatedWait && !c.processPaused(now)
 }
 
-// overThreshold reports whether a store has refused a read because of a busy threshold.
+// overThreshold reports whether a region error rejects a read for exceeding its busy threshold.
 func overThreshold(f *ports.RegionFault) bool {
 	return f.Kind == ports.FaultServerIsBusy && f.Wait > 0 && strings.Contains(f.Text, exceedsThreshold)
 }
 
-// onOverThreshold notes the estimate of a store. The attempt does not count against the peer, which has not looked at
-// the request.
+// onOverThreshold records the store's estimated wait. The attempt does not count against the peer, which never saw the
+// request.
 func (c *Call) onOverThreshold(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
-	wait := min(f.Wait, maxQueued)
+	wait := min(f.Wait, maxEstimatedWait)
 	c.record(f.Kind, ports.Cause{Text: f.Text})
-	c.try(c.target).queued = wait
-	learn(ports.Fact{Kind: ports.FactStoreBusy, Store: c.to.Store, Wait: wait}, out)
+	c.editState(c.target).estimatedWait = wait
+	reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: wait}, out)
 	if c.header.BusyThreshold == 0 {
-		// TiKV applies the threshold of the first get in a frame to all of them (src/storage/mod.rs: batch_get_command).
-		c.pause(env, now, backoff.StaleCommand, 0, out)
+		// TiKV applies the threshold of the first get in a batch to all gets in it (src/storage/mod.rs: batch_get_command).
+		c.backOff(env, now, backoff.StaleCommand, 0, out)
 		return
 	}
 	c.route(env, now, out)

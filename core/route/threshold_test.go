@@ -10,15 +10,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A get that is refused for the threshold of another one in its frame is repeated after a short pause.
-func TestThresholdOfAnotherRead(t *testing.T) {
+// A get that is rejected because of another get's busy threshold in the same batch is retried after a short backoff.
+func TestRejectionForAnotherReadsThresholdIsRetried(t *testing.T) {
 	p := &parent{spec: readSpec()}
 	r := smtest.NewRunner(p)
 	rawEnv(r)
-	r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2 23@3")}, labelled(3)
+	r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2 23@3")}, labelledStores(3)
 	r.Feed(ports.Event{Kind: ports.EventStart})
 	sent, _ := r.Sent(r.Pending())
-	ev := answer(ports.RegionFault{
+	ev := errorReply(ports.RegionFault{
 		Kind: ports.FaultServerIsBusy, Wait: time.Second, Text: "estimated wait time exceeds threshold",
 	})
 	ev.Tok = sent.Tok

@@ -14,18 +14,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// bench steps a machine and notes which of its effects have not been answered.
-type bench struct {
-	m    sm.Machine
-	env  sm.Env
-	now  ports.Instant
-	out  sm.Effects
-	open map[uint32]sm.EffectKind
+// harness steps a machine and tracks its pending effects.
+type harness struct {
+	m       sm.Machine
+	env     sm.Env
+	now     ports.Instant
+	out     sm.Effects
+	pending map[uint32]sm.EffectKind
 }
 
-func newBench(m sm.Machine) *bench {
+func newHarness(m sm.Machine) *harness {
 	knobs := sm.DefaultKnobs()
-	b := &bench{m: m, open: map[uint32]sm.EffectKind{}, now: ports.Instant(time.Second)}
+	b := &harness{m: m, pending: map[uint32]sm.EffectKind{}, now: ports.Instant(time.Second)}
 	b.env = sm.Env{
 		Knobs: &knobs, Rand: sm.NewRand(1), Codec: key.Codec{Mode: key.Raw},
 		Regions: smtest.Regions{}, Stores: smtest.Up(1, 2, 3),
@@ -34,22 +34,22 @@ func newBench(m sm.Machine) *bench {
 }
 
 // feed steps the machine.
-func (b *bench) feed(ev ports.Event) {
-	if kind, ok := b.open[ev.Tok.Gen]; ok && answers(ev.Kind, kind) {
-		delete(b.open, ev.Tok.Gen)
+func (b *harness) feed(ev ports.Event) {
+	if kind, ok := b.pending[ev.Tok.Gen]; ok && completes(ev.Kind, kind) {
+		delete(b.pending, ev.Tok.Gen)
 	}
 	ev.Now = b.now
 	b.out.Reset()
 	b.m.Step(&b.env, &ev, &b.out)
 	for _, e := range b.out.List {
 		if e.Tok.Gen != 0 {
-			b.open[e.Tok.Gen] = e.Kind
+			b.pending[e.Tok.Gen] = e.Kind
 		}
 	}
 }
 
-// answers reports whether an event can be the answer to an effect.
-func answers(ev ports.EventKind, effect sm.EffectKind) bool {
+// completes reports whether an event of kind ev can be the result of an effect.
+func completes(ev ports.EventKind, effect sm.EffectKind) bool {
 	switch ev {
 	case ports.EventReply, ports.EventLost, ports.EventUnsent:
 		return effect == sm.EffectSend
@@ -66,8 +66,8 @@ func answers(ev ports.EventKind, effect sm.EffectKind) bool {
 	}
 }
 
-// last returns the newest token that was handed out.
-func (b *bench) last() ports.Tok {
+// lastToken returns the last token that the last step issued.
+func (b *harness) lastToken() ports.Tok {
 	var tok ports.Tok
 	for _, e := range b.out.List {
 		if e.Tok.Gen != 0 {
@@ -77,15 +77,14 @@ func (b *bench) last() ports.Tok {
 	return tok
 }
 
-func (b *bench) sum() uint64 {
+func (b *harness) fingerprint() uint64 {
 	h := sm.NewHash()
 	h.Raw = true
 	b.m.Fingerprint(h)
 	return h.Sum()
 }
 
-// everyEvent lists an event of every kind, with every cause and content that makes
-// a difference, nothing at all among them.
+// everyEvent returns events of every kind, with every relevant cause and payload, including no payload.
 func everyEvent(tok ports.Tok) []ports.Event {
 	var list []ports.Event
 	for kind := range ports.EventKind(ports.EventKinds) {
@@ -110,13 +109,14 @@ func everyEvent(tok ports.Tok) []ports.Event {
 			for fact := range ports.FactKind(ports.FactKinds) {
 				list = append(list, ports.Event{Kind: kind, Fact: &ports.Fact{Kind: fact}},
 					ports.Event{Kind: kind, Fact: &ports.Fact{Kind: fact, Store: 1, Key: []byte("k"),
-						Region: parse("2:1.1 [a,z)").RegionVersion, Peer: ports.Peer{ID: 22, Store: 2},
-						Regions: []ports.Region{parse("2:2.1 [a,z) 21@1")}}})
+						Region: mustParseRegion("2:1.1 [a,z)").RegionVersion, Peer: ports.Peer{ID: 22, Store: 2},
+						Regions: []ports.Region{mustParseRegion("2:2.1 [a,z) 21@1")}}})
 			}
 		case ports.EventPlaced:
 			list = append(list,
-				ports.Event{Kind: kind, Tok: tok, Regions: []ports.Region{parse("2:1.1 [a,z) 21@1*")}},
-				ports.Event{Kind: kind, Tok: tok, Regions: []ports.Region{{}, parse("9:1.1 [x,c)"), parse("9:1.1 [,)")}},
+				ports.Event{Kind: kind, Tok: tok, Regions: []ports.Region{mustParseRegion("2:1.1 [a,z) 21@1*")}},
+				ports.Event{Kind: kind, Tok: tok, Regions: []ports.Region{
+					{}, mustParseRegion("9:1.1 [x,c)"), mustParseRegion("9:1.1 [,)")}},
 				ports.Event{Kind: kind, Tok: tok, Stores: []ports.Store{{}, {ID: 1}, storeMeta(7)}},
 				ports.Event{Kind: kind, Tok: tok, Stores: []ports.Store{storeMeta(1)}},
 				ports.Event{Kind: kind, Tok: tok, Stores: []ports.Store{{ID: 1, State: ports.StoreTombstone}}})
@@ -133,10 +133,10 @@ func describe(ev *ports.Event) string {
 		smtest.Value(ev.Reply), smtest.Value(ev.Ask), smtest.Value(ev.Fact))
 }
 
-// callIn brings a call into each of its states.
-func callIn(state callState) *bench {
+// callIn returns a harness whose call is in the given state.
+func callIn(state callState) *harness {
 	p := &parent{spec: Spec{Key: []byte("k"), Deadline: ports.Instant(time.Minute), Timeout: time.Second}}
-	b := newBench(p)
+	b := newHarness(p)
 	regions := smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2 23@3")}
 	start := ports.Event{Kind: ports.EventStart}
 	switch state {
@@ -148,7 +148,7 @@ func callIn(state callState) *bench {
 		b.feed(start)
 	case callPaying:
 		p.spec.Attributes.ResourceGroup = "g"
-		b.limit(regions)
+		b.enableLimits(regions)
 		b.feed(start)
 	case callReady:
 		b.env.Regions = regions
@@ -161,7 +161,7 @@ func callIn(state callState) *bench {
 	case callPausing:
 		b.env.Regions = regions
 		b.feed(start)
-		b.feed(ports.Event{Kind: ports.EventReply, Tok: b.last(), Reply: &ports.GetReply{
+		b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.GetReply{
 			ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultNotLeader}}}})
 	case callFinished:
 		b.env.Regions = regions
@@ -171,15 +171,15 @@ func callIn(state callState) *bench {
 	return b
 }
 
-// limit lets requests of resource groups need tokens.
-func (b *bench) limit(regions smtest.Regions) {
+// enableLimits makes requests of resource groups need tokens.
+func (b *harness) enableLimits(regions smtest.Regions) {
 	views := sm.Views{Regions: regions, Stores: b.env.Stores}
 	new(limit.Groups).Publish(&views)
 	b.env.SetViews(&views)
 }
 
-// TestCallTransitions feeds every event to a call in every state. Whatever comes, the
-// call ends or waits for something that is under way.
+// TestCallTransitions feeds every event to a call in every state. Afterwards the call must be finished or waiting for a
+// pending effect.
 func TestCallTransitions(t *testing.T) {
 	for state := callIdle; state <= callFinished; state++ {
 		for i := range everyEvent(ports.Tok{}) {
@@ -187,57 +187,56 @@ func TestCallTransitions(t *testing.T) {
 			p := b.m.(*parent)
 			require.Equal(t, state, p.call.state)
 			require.Equal(t, state == callSending, p.call.Sending())
-			ev := everyEvent(b.last())[i]
+			ev := everyEvent(b.lastToken())[i]
 			if ev.Kind == ports.EventStart && state != callIdle {
 				continue
 			}
 			name := fmt.Sprintf("%s: %s", callStates[state], describe(&ev))
-			before, awaited := b.sum(), p.call.wait
+			before, awaited := b.fingerprint(), p.call.waitGen
 			b.feed(ev)
 			switch p.call.State() {
 			case Idle:
-				require.Equal(t, before, b.sum(), name)
+				require.Equal(t, before, b.fingerprint(), name)
 			case Ready:
 				require.Fail(t, "not sent", name)
 			case Waiting:
-				require.Contains(t, b.open, p.call.wait, "%s: nothing is under way", name)
+				require.Contains(t, b.pending, p.call.waitGen, "%s: no effect is pending", name)
 			case Finished:
-				require.Zero(t, p.call.wait, name)
+				require.Zero(t, p.call.waitGen, name)
 			}
 			if state == callSending && (ev.Kind == ports.EventLost && ev.Cause.MayBeApplied() ||
 				ev.Kind == ports.EventReply && ev.Reply == nil) {
 				require.True(t, p.call.MayBeApplied(), "%s: the effect is unknown", name)
 			}
-			if awaited != 0 && ev.Kind != ports.EventCancel && p.call.wait == awaited {
-				require.Equal(t, before, b.sum(), "%s: changed, but waits as before", name)
+			if awaited != 0 && ev.Kind != ports.EventCancel && p.call.waitGen == awaited {
+				require.Equal(t, before, b.fingerprint(), "%s: changed, but waits as before", name)
 			}
 			require.NotEmpty(t, p.call.String())
 		}
 	}
 }
 
-// TestCallIgnoresStrangers feeds answers to other waits than the present one.
-func TestCallIgnoresStrangers(t *testing.T) {
+func TestCallIgnoresEventsWithOtherTokens(t *testing.T) {
 	for state := callIdle; state <= callFinished; state++ {
 		b := callIn(state)
 		b.m = &b.m.(*parent).call
-		before := b.sum()
+		before := b.fingerprint()
 		for _, tok := range []ports.Tok{{}, {Gen: 99}, {Addr: 1, Gen: 99}} {
 			for _, ev := range everyEvent(tok) {
 				if ev.Kind == ports.EventCancel || ev.Kind == ports.EventStart {
 					continue
 				}
 				b.feed(ev)
-				require.Equal(t, before, b.sum(), "%s: %s", callStates[state], describe(&ev))
+				require.Equal(t, before, b.fingerprint(), "%s: %s", callStates[state], describe(&ev))
 				require.Empty(t, b.out.List)
 			}
 		}
 	}
 }
 
-// TestCallCancel ends a call in any state; only what is in flight may be applied. The table learns which peer did not
-// serve the call, but not of one that had no time to answer.
-func TestCallCancel(t *testing.T) {
+// Cancellation finishes a call in any state, and only a request in flight may be applied. A peer that failed to serve
+// the call is reported, but a peer that had no time to respond is not.
+func TestCancelFinishesCallInAnyState(t *testing.T) {
 	for state := callIdle; state <= callFinished; state++ {
 		b := callIn(state)
 		c := &b.m.(*parent).call
@@ -260,17 +259,17 @@ func TestCallCancel(t *testing.T) {
 	}
 }
 
-// TestCallMisuse: what a parent must not do has no effect.
-func TestCallMisuse(t *testing.T) {
+// Send, Again and Pause have no effect in a state that does not allow them.
+func TestCallIgnoresMisuse(t *testing.T) {
 	for _, state := range []callState{callIdle, callLocating, callSending, callPausing, callFinished} {
 		b := callIn(state)
 		c := &b.m.(*parent).call
-		before := b.sum()
+		before := b.fingerprint()
 		b.out.Reset()
 		c.Send(&b.env, b.now, &ports.GetRequest{}, &b.out)
 		c.Again(&b.env, b.now, &b.out)
 		c.Pause(&b.env, b.now, 0, 0, &b.out)
-		require.Equal(t, before, b.sum(), callStates[state])
+		require.Equal(t, before, b.fingerprint(), callStates[state])
 		require.Empty(t, b.out.List)
 	}
 	var c Call

@@ -7,24 +7,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// PD is asked about a region without a question of a call once in reloadInterval. When a peer did not know the region,
-// only PD can help, and it may get the change a moment later: up to reloadAhead of these questions may then be asked
-// ahead of time.
+// Failure reports make the cache reload a region at most once per reloadInterval. If a peer did not know the region,
+// only PD can help, and PD may learn of the change a moment later. In that case up to reloadAhead reloads may run ahead
+// of schedule.
 const (
 	reloadInterval = time.Second
 	reloadAhead    = 3
 )
 
-// onUnserved marks a peer that has not served a call, and asks PD about the region.
+// onUnserved marks a peer that failed to serve a call, and reloads the region from PD.
 //
 //	leader unserved ──▶ the next call asks another peer first
 //	     ▲                  │ names the leader, or      │ names another      │ leads and
 //	     │                  ▼ does not answer either    ▼                    ▼ serves
 //	     └── unserved ── the next call asks the leader  the mark goes, and the region is led by it
 //
-// So calls ask the leader and the others in turn until one is served: neither a leader
-// that has moved away nor a single slow answer costs more than every other call. The
-// region stays in use meanwhile, since PD may be silent.
+// Calls thus alternate between the leader and the other peers until one is served. Neither a leader transfer nor a
+// single slow response fails more than every other call. The entry stays in use meanwhile, because PD may be
+// unresponsive.
 func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, out *sm.Effects) {
 	at, old := t.entry(f)
 	if old == nil {
@@ -32,7 +32,7 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	}
 	before := doubtOf(old)
 	d := before
-	if i := peerIndex(old.Peers, f.Peer.ID); i >= 0 && i < unservedPeers {
+	if i := peerIndex(old.Peers, f.Peer.ID); i >= 0 && i < maxTrackedPeers {
 		d.Unserved |= 1 << i
 		switch {
 		case i != old.Leading:
@@ -62,7 +62,7 @@ func (t *RegionTable) onUnserved(env *sm.Env, now ports.Instant, f *ports.Fact, 
 	}
 }
 
-// doubtOf returns the evidence against a region's leader.
+// doubtOf returns an entry's failure marks, or the zero value if it has none.
 func doubtOf(r *sm.Region) sm.Doubt {
 	if r.Doubt == nil {
 		return sm.Doubt{}
@@ -70,14 +70,13 @@ func doubtOf(r *sm.Region) sm.Doubt {
 	return *r.Doubt
 }
 
-// unserved reports whether the last call that asked a peer, and ended with it, was not
-// served.
+// unserved reports whether peer i is marked for having failed to serve the last call that tried it.
 func unserved(r *sm.Region, i int) bool {
-	return r.Doubt != nil && i < unservedPeers && r.Doubt.Unserved>>i&1 != 0
+	return r.Doubt != nil && i < maxTrackedPeers && r.Doubt.Unserved>>i&1 != 0
 }
 
-// lead notes that a peer leads. What spoke against it is over; PD is not asked sooner for it.
-func lead(env *sm.Env, r *sm.Region, leading int) {
+// setLeader makes a peer the entry's leader and clears that peer's failure marks. The reload rate limit is kept.
+func setLeader(env *sm.Env, r *sm.Region, leading int) {
 	r.Leading, r.FailEpoch = leading, storeEpoch(env, r.Peers[leading].Store)
 	if r.Doubt != nil {
 		d := *r.Doubt
@@ -87,7 +86,7 @@ func lead(env *sm.Env, r *sm.Region, leading int) {
 	}
 }
 
-// allUnserved reports whether no peer is left that could lead and has no mark.
+// allUnserved reports whether every peer that could be the leader is marked as unserved.
 func allUnserved(r *sm.Region, marks uint64) bool {
 	for i := range r.Peers {
 		if canLead(&r.Peers[i]) && !r.Peers[i].Witness && marks>>i&1 == 0 {
@@ -97,15 +96,15 @@ func allUnserved(r *sm.Region, marks uint64) bool {
 	return true
 }
 
-// reload asks PD for the regions in the place of an entry, which stays in use. It
-// reports whether an answer is under way.
+// reload queries PD for the regions in an entry's range; the entry stays in use. It reports whether such a query is now
+// in flight.
 func (t *RegionTable) reload(env *sm.Env, now ports.Instant, r *sm.Region, out *sm.Effects) bool {
 	for i := range t.loads {
-		if l := &t.loads[i]; !l.pausing && l.touches(r.Range) {
+		if l := &t.loads[i]; !l.inBackoff && l.touches(r.Range) {
 			return true
 		}
 	}
-	if t.crowded() {
+	if t.atLoadLimit() {
 		return false
 	}
 	l := load{kind: ports.QueryRegions, key: r.Range.Start, end: r.Range.End, fresh: true}
@@ -114,19 +113,19 @@ func (t *RegionTable) reload(env *sm.Env, now ports.Instant, r *sm.Region, out *
 	return true
 }
 
-// follow lets the peer that PD names lead a region whose leader does not serve.
-// Otherwise what calls have learnt from the region's own peers is newer.
-func (t *RegionTable) follow(env *sm.Env, named *ports.Region) {
-	at, old := t.entry(&ports.Fact{Region: named.RegionVersion, Key: named.Range.Start})
+// adoptPDLeader switches to the leader that PD reports, but only if the cached leader is marked as unserved. Otherwise
+// the leader that calls found through the region's peers is more recent than PD's.
+func (t *RegionTable) adoptPDLeader(env *sm.Env, reported *ports.Region) {
+	at, old := t.entry(&ports.Fact{Region: reported.RegionVersion, Key: reported.Range.Start})
 	if old == nil || !unserved(old, old.Leading) {
 		return
 	}
-	leading := peerIndex(old.Peers, named.Leader)
+	leading := peerIndex(old.Peers, reported.Leader)
 	if leading < 0 || leading == old.Leading || !canLead(&old.Peers[leading]) {
 		return
 	}
 	r := *old
-	lead(env, &r, leading)
+	setLeader(env, &r, leading)
 	t.index.replace(at, &r)
 	t.changed = true
 }

@@ -5,22 +5,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// waiters are the questions that a table has not answered yet, oldest first. Each
-// is answered at its deadline at the latest.
-type waiters struct {
+// storeLookups holds the store cache's pending lookups, oldest first. Each is answered by its deadline.
+type storeLookups struct {
 	list  []ports.Ask
-	alarm alarm
+	timer deadlineTimer
 }
 
-// add keeps a copy of a question.
-func (w *waiters) add(env *sm.Env, ask *ports.Ask, out *sm.Effects) {
+// add registers a copy of a lookup.
+func (w *storeLookups) add(env *sm.Env, ask *ports.Ask, out *sm.Effects) {
 	w.list = append(w.list, copyAsk(ask))
-	w.alarm.arm(env, ask.Deadline, out)
+	w.timer.arm(env, ask.Deadline, out)
 }
 
-// onTimer answers what is due, when the event is the alarm.
-func (w *waiters) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
-	if !w.alarm.fired(ev) {
+// onTimer fails the lookups whose deadline has passed. It returns false if ev is not from the deadline timer.
+func (w *storeLookups) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
+	if !w.timer.fired(ev) {
 		return false
 	}
 	next := ports.Never
@@ -35,18 +34,18 @@ func (w *waiters) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
 	}
 	w.truncate(len(kept))
 	if len(kept) > 0 {
-		w.alarm.arm(env, next, out)
+		w.timer.arm(env, next, out)
 	}
 	return true
 }
 
-// truncate keeps the first n questions.
-func (w *waiters) truncate(n int) {
+// truncate keeps the first n lookups.
+func (w *storeLookups) truncate(n int) {
 	clear(w.list[n:])
 	w.list = w.list[:n]
 }
 
-func (w *waiters) cloneInto(dst *waiters) {
+func (w *storeLookups) cloneInto(dst *storeLookups) {
 	list := dst.list[:0]
 	for i := range w.list {
 		list = append(list, copyAsk(&w.list[i]))
@@ -55,10 +54,10 @@ func (w *waiters) cloneInto(dst *waiters) {
 	dst.list = list
 }
 
-func (w *waiters) fingerprint(h *sm.Hash) {
+func (w *storeLookups) fingerprint(h *sm.Hash) {
 	h.Int(len(w.list))
 	for i := range w.list {
 		h.Ask(&w.list[i])
 	}
-	w.alarm.fingerprint(h)
+	w.timer.fingerprint(h)
 }
