@@ -14,9 +14,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestBucketsOfChangedRegions: a region that was split or merged since its leader has reported the buckets is divided
-// at the bounds that still lie in it.
-func TestBucketsOfChangedRegions(t *testing.T) {
+// A region may have split or merged since its leader reported the buckets. Only the boundaries that still lie inside
+// the region are used.
+func TestBucketsIgnoreBoundsOutsideTheRegion(t *testing.T) {
 	for _, x := range []struct{ region, bounds, want string }{
 		{"b-m", "", "b-m"},
 		{"b-m", "b d f m", "b-d d-f f-m"},
@@ -42,8 +42,7 @@ func TestBucketsOfChangedRegions(t *testing.T) {
 	}
 }
 
-// TestBucketsCoverTheirRegion: whatever bounds were reported, each key of a region is in one bucket, and no other key
-// in any.
+// For any reported boundaries, each key of the region is in exactly one bucket, and no other key is in any.
 func TestBucketsCoverTheirRegion(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		bound := rapid.SliceOfN(rapid.ByteRange('a', 'f'), 0, 1)
@@ -55,8 +54,8 @@ func TestBucketsCoverTheirRegion(t *testing.T) {
 		slices.SortFunc(b.Keys, bytes.Compare)
 		parts := divide(region, b, key.Codec{Mode: key.Raw})
 		for _, k := range []byte("0abcdefg") {
-			holders := slices.DeleteFunc(slices.Clone(parts), func(p KeyRange) bool { return !p.Contains([]byte{k}) })
-			require.Len(t, holders, map[bool]int{true: 1}[region.Contains([]byte{k})], "key %c in %q", k, parts)
+			containing := slices.DeleteFunc(slices.Clone(parts), func(p KeyRange) bool { return !p.Contains([]byte{k}) })
+			require.Len(t, containing, map[bool]int{true: 1}[region.Contains([]byte{k})], "key %c in %q", k, parts)
 		}
 	})
 }

@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// calls are all calls that take a context, on one client.
-func calls(db *Client, tx *Txn) map[string]func(context.Context) error {
+// callsByName returns the calls of a client and a transaction that take a context.
+func callsByName(db *Client, tx *Txn) map[string]func(context.Context) error {
 	raw := db.Raw(Atomic())
 	snap := db.SnapshotAt(1)
 	return map[string]func(context.Context) error{
@@ -58,8 +58,10 @@ func lastError(seq func(func(KV, error) bool)) error {
 	return last
 }
 
-// ofKind returns the calls of a client that is used for either kind of keys only.
-func ofKind(t *testing.T, all map[string]func(context.Context) error, raw bool) map[string]func(context.Context) error {
+// callsOfKind selects the raw calls from all if raw is set, and the other calls otherwise.
+func callsOfKind(
+	t *testing.T, all map[string]func(context.Context) error, raw bool,
+) map[string]func(context.Context) error {
 	some := map[string]func(context.Context) error{}
 	for name, call := range all {
 		if bytes.HasPrefix([]byte(name), []byte("raw")) == raw {
@@ -70,18 +72,18 @@ func ofKind(t *testing.T, all map[string]func(context.Context) error, raw bool) 
 	return some
 }
 
-// usable returns a transaction that has something to commit.
-func usable(t *testing.T, db *Client) *Txn {
+// txnWithWrite returns a transaction with one buffered write.
+func txnWithWrite(t *testing.T, db *Client) *Txn {
 	tx := begin(t, db)
 	require.NoError(t, tx.Put(b("x"), b("1")))
 	return tx
 }
 
-func TestNilContext(t *testing.T) {
+func TestNilContextIsMisuse(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		tx := usable(t, db)
+		tx := txnWithWrite(t, db)
 		var none context.Context
-		for name, call := range calls(db, tx) {
+		for name, call := range callsByName(db, tx) {
 			err := call(none)
 			require.ErrorIs(t, err, ErrMisuse, name)
 			var e *Error
@@ -94,12 +96,12 @@ func TestNilContext(t *testing.T) {
 	})
 }
 
-func TestUseAfterClose(t *testing.T) {
+func TestCallsAfterCloseFail(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
 		db := c.open(t)
-		tx := usable(t, db)
-		all := calls(db, tx)
+		tx := txnWithWrite(t, db)
+		all := callsByName(db, tx)
 		require.False(t, c.closed)
 		require.NoError(t, db.Close(t.Context()))
 		require.True(t, c.closed, "the ports are closed last")
@@ -116,12 +118,12 @@ func TestUseAfterClose(t *testing.T) {
 	})
 }
 
-// One client serves one kind of keys; its first use decides.
-func TestKindsOfKeys(t *testing.T) {
+// A client serves only the kind of keys that it was first used for.
+func TestFirstUseFixesKeyKind(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		other := c.open(t)
-		tx := usable(t, db)
-		for name, call := range ofKind(t, calls(db, tx), true) {
+		tx := txnWithWrite(t, db)
+		for name, call := range callsOfKind(t, callsByName(db, tx), true) {
 			err := call(t.Context())
 			require.ErrorIs(t, err, ErrMisuse, name)
 			require.ErrorContains(t, err, "serves transactional keys", name)
@@ -129,12 +131,12 @@ func TestKindsOfKeys(t *testing.T) {
 		require.Zero(t, c.count())
 
 		_, err := other.Timestamp(t.Context())
-		require.NoError(t, err, "a timestamp is neither")
+		require.NoError(t, err, "Timestamp does not fix the kind of keys")
 		require.NoError(t, other.Raw().Put(t.Context(), b("a"), b("1")))
 		sent := c.count()
-		for name, call := range ofKind(t, calls(other, &Txn{snapshot: Snapshot{client: other, ts: 1}}), false) {
+		for name, call := range callsOfKind(t, callsByName(other, &Txn{snapshot: Snapshot{client: other, ts: 1}}), false) {
 			if name == "commit" || name == "timestamp" {
-				continue // a transaction without writes commits anywhere
+				continue // neither needs a kind of keys: the transaction has no writes
 			}
 			err := call(t.Context())
 			require.ErrorIs(t, err, ErrMisuse, name)
@@ -144,8 +146,8 @@ func TestKindsOfKeys(t *testing.T) {
 	})
 }
 
-// The first uses of a client may come from several goroutines at once.
-func TestKindsOfKeysAtOnce(t *testing.T) {
+// Raw and transactional calls race to be the client's first use. Exactly one kind succeeds.
+func TestConcurrentFirstUsesAgreeOnKeyKind(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		errs := make(chan error)
 		for range 4 {
@@ -163,18 +165,18 @@ func TestKindsOfKeysAtOnce(t *testing.T) {
 	})
 }
 
-// Every call that can wait returns at its deadline when no server answers.
-func TestDeadlines(t *testing.T) {
+// Every blocking call returns at its deadline if PD and the store are unresponsive.
+func TestCallsReturnAtTheirDeadline(t *testing.T) {
 	for _, raw := range []bool{false, true} {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-			for name := range ofKind(t, calls(db, nil), raw) {
+			for name := range callsOfKind(t, callsByName(db, nil), raw) {
 				var tx *Txn
 				if !raw {
-					tx = usable(t, db)
+					tx = txnWithWrite(t, db)
 				}
-				call := calls(db, tx)[name]
-				c.silence(true)
-				c.all(hung)
+				call := callsByName(db, tx)[name]
+				c.setPDDown(true)
+				c.onAll(hung)
 				began := time.Now()
 				ctx, cancel := context.WithTimeout(t.Context(), 700*time.Millisecond)
 				err := call(ctx)
@@ -183,17 +185,16 @@ func TestDeadlines(t *testing.T) {
 				require.ErrorIs(t, err, context.DeadlineExceeded, name)
 				require.Equal(t, 700*time.Millisecond, time.Since(began), name)
 				require.Equal(t, OutcomeOf(err) == NotApplied, Retryable(err), name)
-				c.silence(false)
-				c.all(served)
+				c.setPDDown(false)
+				c.onAll(served)
 			}
 		})
 	}
 }
 
-// Without a deadline in the context the default one holds.
-func TestDefaultTimeout(t *testing.T) {
+func TestDefaultTimeoutAppliesWithoutDeadline(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		c.silence(true)
+		c.setPDDown(true)
 		began := time.Now()
 		_, err := db.Timestamp(context.Background())
 		require.ErrorIs(t, err, context.DeadlineExceeded)
@@ -201,8 +202,8 @@ func TestDefaultTimeout(t *testing.T) {
 	})
 }
 
-// A store that sheds load is waited for; the error says what was tried.
-func TestUnavailableSaysWhatWasTried(t *testing.T) {
+// The client retries a busy store until the default timeout. The error lists the failed attempts.
+func TestTimeoutErrorListsAttempts(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		c.on(ports.VerbGet, busy)
 		_, err := db.SnapshotAt(1).Get(context.Background(), b("a"))
@@ -215,21 +216,21 @@ func TestUnavailableSaysWhatWasTried(t *testing.T) {
 	}, WithDefaultTimeout(3*time.Second))
 }
 
-// The same when it is the context's deadline that ends the call.
-func TestContextDeadlineSaysWhatWasTried(t *testing.T) {
+// The error also lists the failed attempts if the context's deadline ends the call.
+func TestDeadlineErrorListsAttempts(t *testing.T) {
 	for _, raw := range []bool{false, true} {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-			c.all(busy)
+			c.onAll(busy)
 			var tx *Txn
 			if !raw {
-				tx = usable(t, db)
+				tx = txnWithWrite(t, db)
 			}
-			for name, call := range ofKind(t, calls(db, tx), raw) {
+			for name, call := range callsOfKind(t, callsByName(db, tx), raw) {
 				switch name {
-				case "begin", "timestamp", "update", "view", "snapshot": // these ask PD only
+				case "begin", "timestamp", "update", "view", "snapshot": // these use only PD
 					continue
-				case "commit": // which ends the transaction
-					call = calls(db, usable(t, db))[name]
+				case "commit": // a commit finishes its transaction, so use a new one
+					call = callsByName(db, txnWithWrite(t, db))[name]
 				}
 				ctx, cancel := context.WithTimeout(t.Context(), 3*time.Second)
 				err := call(ctx)
@@ -241,12 +242,12 @@ func TestContextDeadlineSaysWhatWasTried(t *testing.T) {
 				require.Equal(t, ports.FaultServerIsBusy, e.Last[0].Fault, name)
 				require.True(t, Retryable(err), "%s: nothing was applied", name)
 			}
-			c.all(served)
+			c.onAll(served)
 		})
 	}
 }
 
-func TestTimestamps(t *testing.T) {
+func TestTimestampsIncrease(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		first, err := db.Timestamp(t.Context())
 		require.NoError(t, err)
@@ -277,7 +278,7 @@ func TestNewChecksItsArguments(t *testing.T) {
 	require.ErrorIs(t, err, ErrTooLarge)
 }
 
-func TestOpen(t *testing.T) {
+func TestOpenPassesOptionsToDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
 		db, err := Open(t.Context(), func(ctx context.Context, conn Connection) (Ports, error) {
@@ -294,7 +295,7 @@ func TestOpen(t *testing.T) {
 	})
 }
 
-func TestOpenFails(t *testing.T) {
+func TestOpenReportsOptionAndDialErrors(t *testing.T) {
 	never := func(context.Context, Connection) (Ports, error) {
 		t.Error("dialled in spite of wrong options")
 		return Ports{}, nil
@@ -330,8 +331,7 @@ func TestOpenFails(t *testing.T) {
 	})
 }
 
-// Two clients of two clusters in one process share nothing.
-func TestTwoClusters(t *testing.T) {
+func TestClientsOfTwoClustersShareNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, two := newCluster(), newCluster()
 		first := one.open(t, WithLimits(Limits{Key: 1}), WithDefaultTimeout(time.Second))
@@ -339,8 +339,8 @@ func TestTwoClusters(t *testing.T) {
 		put(t, first, "a=1")
 		_, err := second.SnapshotAt(ports.MaxTimestamp).Get(t.Context(), b("a"))
 		require.Equal(t, error(ErrNotFound), err)
-		require.ErrorIs(t, usable(t, first).Put(b("long"), b("1")), ErrTooLarge)
-		require.NoError(t, usable(t, second).Put(b("long"), b("1")))
+		require.ErrorIs(t, txnWithWrite(t, first).Put(b("long"), b("1")), ErrTooLarge)
+		require.NoError(t, txnWithWrite(t, second).Put(b("long"), b("1")))
 		require.NoError(t, first.Close(t.Context()))
 		put(t, second, "a=2")
 		v, err := second.SnapshotAt(ports.MaxTimestamp).Get(t.Context(), b("a"))
@@ -349,13 +349,13 @@ func TestTwoClusters(t *testing.T) {
 	})
 }
 
-// Close waits for a commit that cleans up, and gives it up at the context's end.
-func TestCloseGivesUp(t *testing.T) {
+// Close waits for a commit whose Commit request hangs, and abandons it when the context ends.
+func TestCloseDuringCommitIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
 		db, err := New(c.ports())
 		require.NoError(t, err)
-		tx := usable(t, db)
+		tx := txnWithWrite(t, db)
 		c.on(ports.VerbCommit, hung)
 		done := make(chan error)
 		go func() {
@@ -369,18 +369,18 @@ func TestCloseGivesUp(t *testing.T) {
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 		err = <-done
 		require.ErrorIs(t, err, ErrClosed)
-		require.Equal(t, Unknown, OutcomeOf(err), "what decides the commit had been sent")
+		require.Equal(t, Unknown, OutcomeOf(err), "the primary's Commit request was sent")
 		require.True(t, c.closed)
 	})
 }
 
-// The same before the commit point: nothing of it will ever be seen.
-func TestCloseAborts(t *testing.T) {
+// Close abandons a commit that is still in prewrite, so the transaction is aborted.
+func TestCloseDuringPrewriteAborts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
 		db, err := New(c.ports())
 		require.NoError(t, err)
-		tx := usable(t, db)
+		tx := txnWithWrite(t, db)
 		c.on(ports.VerbPrewrite, hung)
 		done := make(chan error)
 		go func() {
@@ -397,14 +397,13 @@ func TestCloseAborts(t *testing.T) {
 	})
 }
 
-// Raw writes that Close gives up may have been applied.
-func TestCloseGivesUpRawWrites(t *testing.T) {
+func TestCloseDuringRawWriteIsUnknown(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
 		db, err := New(c.ports())
 		require.NoError(t, err)
 		raw := db.Raw()
-		c.all(hung)
+		c.onAll(hung)
 		writes := map[string]func() error{
 			"put":          func() error { return raw.Put(t.Context(), b("a"), b("1")) },
 			"batch put":    func() error { return raw.BatchPut(t.Context(), []KV{{Key: b("a")}}) },
@@ -426,24 +425,23 @@ func TestCloseGivesUpRawWrites(t *testing.T) {
 	})
 }
 
-// visits counts transitions.
-type visits struct{ n atomic.Int64 }
+// transitionCounter counts the transitions of state machines.
+type transitionCounter struct{ n atomic.Int64 }
 
-func (v *visits) Visit(string, string, ports.EventKind) { v.n.Add(1) }
+func (v *transitionCounter) Visit(string, string, ports.EventKind) { v.n.Add(1) }
 
-// pauses notes the length of pauses.
-type pauses struct {
-	notes
+// backoffRecorder is an observer that records the durations of backoffs.
+type backoffRecorder struct {
+	recordingObserver
 	waits []time.Duration
 }
 
-func (p *pauses) OnBackoff(_ string, wait time.Duration) { p.waits = append(p.waits, wait) }
+func (p *backoffRecorder) OnBackoff(_ string, wait time.Duration) { p.waits = append(p.waits, wait) }
 
-// What simulated runs fix: equal seeds pause equally long, and transitions are
-// counted.
-func TestOptionsOfSimulatedRuns(t *testing.T) {
-	var all [2]pauses
-	var counted visits
+// Two clients with the same seed have the same backoffs, and the visitor sees their transitions.
+func TestEqualSeedsGiveEqualBackoffs(t *testing.T) {
+	var all [2]backoffRecorder
+	var counted transitionCounter
 	for i := range all {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			c.on(ports.VerbGet, busy)
@@ -457,20 +455,24 @@ func TestOptionsOfSimulatedRuns(t *testing.T) {
 	require.NotZero(t, counted.n.Load())
 }
 
-// notes are the events that an observer received.
-type notes struct{ attempts, backoffs, loads, commits []any }
+// recordingObserver records the events that it receives.
+type recordingObserver struct{ attempts, backoffs, loads, commits []any }
 
-func (n *notes) OnAttempt(a ports.Attempt)                 { n.attempts = append(n.attempts, a.Verb) }
-func (n *notes) OnBackoff(kind string, _ time.Duration)    { n.backoffs = append(n.backoffs, kind) }
-func (n *notes) OnRegionLoad(regions int, _ time.Duration) { n.loads = append(n.loads, regions) }
-func (n *notes) OnCommit(outcome string, keys int, _ time.Duration) {
+func (n *recordingObserver) OnAttempt(a ports.Attempt) { n.attempts = append(n.attempts, a.Verb) }
+func (n *recordingObserver) OnBackoff(kind string, _ time.Duration) {
+	n.backoffs = append(n.backoffs, kind)
+}
+func (n *recordingObserver) OnRegionLoad(regions int, _ time.Duration) {
+	n.loads = append(n.loads, regions)
+}
+func (n *recordingObserver) OnCommit(outcome string, keys int, _ time.Duration) {
 	n.commits = append(n.commits, outcome, keys)
 }
 
-func TestObserverAndLogger(t *testing.T) {
+func TestObserverAndLoggerReceiveEvents(t *testing.T) {
 	for _, level := range []slog.Level{slog.LevelDebug, slog.LevelWarn} {
 		var text bytes.Buffer
-		seen := &notes{}
+		seen := &recordingObserver{}
 		logger := slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: level}))
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			put(t, db, "secret=hidden")
@@ -479,7 +481,7 @@ func TestObserverAndLogger(t *testing.T) {
 			require.NoError(t, tx.Put(b("secret"), b("hidden")))
 			_, err := tx.Commit(t.Context())
 			require.ErrorIs(t, err, ErrConflict)
-			tx = usable(t, db)
+			tx = txnWithWrite(t, db)
 			c.on(ports.VerbCommit, requestLost)
 			_, err = tx.Commit(t.Context())
 			require.Equal(t, Unknown, OutcomeOf(err))
@@ -502,14 +504,13 @@ func TestObserverAndLogger(t *testing.T) {
 	}
 }
 
-// A commit that cannot take its locks away again says so once, after its caller has
-// left.
+// A commit whose rollback fails in the background logs exactly one warning.
 func TestLocksLeftBehindAreLogged(t *testing.T) {
 	var text bytes.Buffer
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("secret"), b("hidden")))
-		c.all(hung)
+		c.onAll(hung)
 		_, err := tx.Commit(t.Context())
 		require.Equal(t, Aborted, OutcomeOf(err))
 	}, WithLogger(slog.New(slog.NewTextHandler(&text, nil))), WithDefaultTimeout(time.Second))
@@ -518,7 +519,7 @@ func TestLocksLeftBehindAreLogged(t *testing.T) {
 	require.NotContains(t, text.String(), "secret")
 }
 
-func TestLoggerAlone(t *testing.T) {
+func TestLoggerWorksWithoutObserver(t *testing.T) {
 	var text bytes.Buffer
 	j := loggingObserver{logger: slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))}
 	j.OnAttempt(ports.Attempt{})
@@ -526,7 +527,7 @@ func TestLoggerAlone(t *testing.T) {
 	j.OnBackoff("regionMiss", 1)
 	j.OnRegionLoad(1, 1)
 	j.OnCommit("committed", 1, 1)
-	require.Equal(t, 4, bytes.Count(text.Bytes(), []byte("\n")), "what a region served is not logged")
+	require.Equal(t, 4, bytes.Count(text.Bytes(), []byte("\n")), "a successful attempt is not logged")
 	require.Contains(t, text.String(), `why="not leader"`)
 
 	s := clientSettings{}

@@ -13,51 +13,50 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// fate is what a cluster does with one request.
-type fate uint8
+// behavior is how the fake cluster treats one request.
+type behavior uint8
 
 const (
-	served fate = iota
-	// requestLost: the request never arrives; replyLost: it is served, but its answer
-	// is lost; unsent: it was never handed to the wire.
+	served behavior = iota
+	// requestLost: the request never arrives. replyLost: it is executed, but its response is lost. unsent: it fails before
+	// it is sent.
 	requestLost
 	replyLost
 	unsent
-	// hung: no answer comes before the request's deadline.
+	// hung: no response arrives before the request's deadline.
 	hung
-	// busy: the store answers ServerIsBusy.
+	// busy: the store responds with ServerIsBusy.
 	busy
-	// unknown: the store does not know the command.
-	unknown
+	// unimplemented: the store does not implement the command.
+	unimplemented
 )
 
-// latency is how long every answer takes. Tests run in synctest's bubbles, whose time
-// passes at once.
+// latency is the delay of every response. Tests run in synctest bubbles, so it takes no real time.
 const latency = time.Millisecond
 
-// cluster is a TiKV cluster of one store with one region, and its PD: as little as the
-// client needs, with a lever for everything that can happen to a request.
+// cluster is a minimal fake TiKV cluster with one store, one region and a PD. Tests can inject a fault into any
+// request.
 type cluster struct {
 	mu    sync.Mutex
 	epoch time.Time
 	store
 	logical int64
-	// sent lists the verbs of all requests in the order in which they were sent.
+	// sent lists the command types of all requests, in the order sent.
 	sent []ports.Verb
-	// headers are those of the requests in sent.
+	// headers holds the header of each request in sent.
 	headers []ports.Header
-	// fates decides what happens to a request; nil serves all.
-	fates func(ports.Request) fate
-	// silent: PD answers nothing.
-	silent bool
-	// safePoint is what PD returns.
+	// behaviorOf chooses the behavior for a request. If it is nil, all requests are served.
+	behaviorOf func(ports.Request) behavior
+	// pdDown makes all PD requests time out.
+	pdDown bool
+	// safePoint is the safe point that PD reports.
 	safePoint ports.Timestamp
 	closed    bool
 }
 
 func newCluster() *cluster { return &cluster{epoch: time.Now(), store: newStore()} }
 
-// open returns a client of the cluster that the test closes.
+// open returns a client of the cluster, which is closed when the test ends.
 func (c *cluster) open(t *testing.T, opts ...ClientOption) *Client {
 	t.Helper()
 	db, err := New(c.ports(), opts...)
@@ -70,8 +69,7 @@ func (c *cluster) ports() Ports {
 	return Ports{Network: c, Oracle: c, Placement: c, Timers: c, Close: func() { c.closed = true }}
 }
 
-// count returns how many requests of the given verbs were sent, of all if none is
-// given.
+// count returns the number of requests sent with the given command types, or of all requests if no type is given.
 func (c *cluster) count(verbs ...ports.Verb) int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -84,25 +82,25 @@ func (c *cluster) count(verbs ...ports.Verb) int {
 	return n
 }
 
-// silence makes PD answer nothing, or answer again.
-func (c *cluster) silence(silent bool) {
+// setPDDown makes PD unresponsive, or responsive again.
+func (c *cluster) setPDDown(down bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.silent = silent
+	c.pdDown = down
 }
 
-// all sets the fate of all requests.
-func (c *cluster) all(f fate) {
+// onAll sets the behavior for all requests.
+func (c *cluster) onAll(f behavior) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.fates = func(ports.Request) fate { return f }
+	c.behaviorOf = func(ports.Request) behavior { return f }
 }
 
-// on sets the fate of all requests of one verb.
-func (c *cluster) on(verb ports.Verb, f fate) {
+// on sets the behavior for requests of one command type. All other requests are served.
+func (c *cluster) on(verb ports.Verb, f behavior) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	c.fates = func(r ports.Request) fate {
+	c.behaviorOf = func(r ports.Request) behavior {
 		if r.Verb() == verb {
 			return f
 		}
@@ -113,35 +111,35 @@ func (c *cluster) on(verb ports.Verb, f fate) {
 func (c *cluster) Now() ports.Instant { return ports.Instant(time.Since(c.epoch)) + 1 }
 
 func (c *cluster) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
-	c.later(at.Sub(c.Now()), sink, ports.Event{Kind: ports.EventTimer, Tok: tok})
+	c.postAfter(at.Sub(c.Now()), sink, ports.Event{Kind: ports.EventTimer, Tok: tok})
 }
 
-func (c *cluster) later(after time.Duration, sink ports.Sink, ev ports.Event) {
+func (c *cluster) postAfter(after time.Duration, sink ports.Sink, ev ports.Event) {
 	time.AfterFunc(after, func() { sink.Post(ev) })
 }
 
 func (c *cluster) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.silent {
-		c.later(deadline.Sub(c.Now()), sink, ports.Event{
+	if c.pdDown {
+		c.postAfter(deadline.Sub(c.Now()), sink, ports.Event{
 			Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseTimeout},
 		})
 		return
 	}
-	c.later(latency, sink, ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: c.timestamp()})
+	c.postAfter(latency, sink, ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: c.timestamp()})
 }
 
 func (c *cluster) SafePoint(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.silent {
-		c.later(deadline.Sub(c.Now()), sink, ports.Event{
+	if c.pdDown {
+		c.postAfter(deadline.Sub(c.Now()), sink, ports.Event{
 			Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseTimeout},
 		})
 		return
 	}
-	c.later(latency, sink, ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.safePoint})
+	c.postAfter(latency, sink, ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.safePoint})
 }
 
 // timestamp allocates a timestamp. The caller holds mu.
@@ -153,8 +151,8 @@ func (c *cluster) timestamp() ports.Timestamp {
 func (c *cluster) Ask(q *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.silent {
-		c.later(deadline.Sub(c.Now()), sink, ports.Event{
+	if c.pdDown {
+		c.postAfter(deadline.Sub(c.Now()), sink, ports.Event{
 			Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseTimeout},
 		})
 		return
@@ -169,7 +167,7 @@ func (c *cluster) Ask(q *ports.Query, deadline ports.Instant, tok ports.Tok, sin
 	case ports.QueryStore, ports.QueryStores:
 		ev.Stores = []ports.Store{{ID: 3, Address: "store3"}}
 	}
-	c.later(latency, sink, ev)
+	c.postAfter(latency, sink, ev)
 }
 
 func (c *cluster) Submit(_ ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant,
@@ -178,43 +176,43 @@ func (c *cluster) Submit(_ ports.Endpoint, hdr *ports.Header, req ports.Request,
 	defer c.mu.Unlock()
 	c.sent, c.headers = append(c.sent, req.Verb()), append(c.headers, *hdr)
 	f := served
-	if c.fates != nil {
-		f = c.fates(req)
+	if c.behaviorOf != nil {
+		f = c.behaviorOf(req)
 	}
 	reply := ports.Event{Kind: ports.EventReply, Tok: tok}
 	lost := ports.Event{Kind: ports.EventLost, Tok: tok, Cause: ports.Cause{Kind: ports.CauseConnection, Text: "reset"}}
 	switch f {
 	case served:
 		reply.Reply = c.serve(req)
-		c.later(latency, sink, reply)
+		c.postAfter(latency, sink, reply)
 	case busy:
 		fault := &ports.RegionFault{Kind: ports.FaultServerIsBusy}
 		reply.Reply = &ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: fault}}
-		c.later(latency, sink, reply)
+		c.postAfter(latency, sink, reply)
 	case replyLost:
 		c.serve(req)
-		c.later(latency, sink, lost)
+		c.postAfter(latency, sink, lost)
 	case requestLost:
-		c.later(latency, sink, lost)
+		c.postAfter(latency, sink, lost)
 	case unsent:
 		lost.Kind = ports.EventUnsent
-		c.later(latency, sink, lost)
-	case unknown:
+		c.postAfter(latency, sink, lost)
+	case unimplemented:
 		lost.Cause = ports.Cause{Kind: ports.CauseUnimplemented, Text: "gRPC: Unimplemented"}
-		c.later(latency, sink, lost)
+		c.postAfter(latency, sink, lost)
 	case hung:
 		lost.Cause = ports.Cause{Kind: ports.CauseTimeout}
-		c.later(deadline.Sub(c.Now()), sink, lost)
+		c.postAfter(deadline.Sub(c.Now()), sink, lost)
 	}
 }
 
 func (c *cluster) Probe(_ ports.Endpoint, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
-	c.later(latency, sink, ports.Event{Kind: ports.EventProbed, Tok: tok})
+	c.postAfter(latency, sink, ports.Event{Kind: ports.EventProbed, Tok: tok})
 }
 
 func (c *cluster) Watch(ports.Sink) {}
 
 func (c *cluster) Forget(ports.Endpoint) {}
 
-// b makes keys and values readable.
+// b formats a key or value.
 func b(format string, args ...any) []byte { return fmt.Appendf(nil, format, args...) }

@@ -99,7 +99,7 @@ func TestTxnDeleteRangeReadsKeysOnly(t *testing.T) {
 		putNumbered(t, db, 10)
 		values := false
 		c.mu.Lock()
-		c.fates = func(r ports.Request) fate {
+		c.behaviorOf = func(r ports.Request) behavior {
 			if s, ok := r.(*ports.ScanRequest); ok && !s.KeyOnly {
 				values = true
 			}
@@ -138,7 +138,7 @@ func TestFailedTxnDeleteRangeChangesNothing(t *testing.T) {
 		defer cancel()
 		scans := 0
 		c.mu.Lock()
-		c.fates = func(r ports.Request) fate {
+		c.behaviorOf = func(r ports.Request) behavior {
 			if scans++; scans > 1 {
 				return hung
 			}
@@ -146,7 +146,7 @@ func TestFailedTxnDeleteRangeChangesNothing(t *testing.T) {
 		}
 		c.mu.Unlock()
 		require.ErrorIs(t, tx.DeleteRange(ctx, KeyRange{End: b("k006")}), context.DeadlineExceeded)
-		c.all(served)
+		c.onAll(served)
 		require.Equal(t, before, formatScan(tx.Scan(t.Context())))
 
 		require.NoError(t, tx.DeleteRange(t.Context(), KeyRange{End: b("k004")}), "the transaction can be used further")
@@ -274,7 +274,7 @@ func TestDeleteRangeSendsNothingForEmptyOrInvalidCalls(t *testing.T) {
 
 // After an outage the deletion can resume from the report's Rest. All keys before Rest are deleted.
 func TestDeleteRangeResumesAfterOutage(t *testing.T) {
-	for _, f := range []fate{requestLost, replyLost, hung, busy} {
+	for _, f := range []behavior{requestLost, replyLost, hung, busy} {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 			putNumbered(t, db, 200)
 			requests, items, calls := 0, 0, 0
@@ -282,7 +282,7 @@ func TestDeleteRangeResumesAfterOutage(t *testing.T) {
 			for ; len(rest) > 0; calls++ {
 				requests = 0
 				c.mu.Lock()
-				c.fates = func(r ports.Request) fate {
+				c.behaviorOf = func(r ports.Request) behavior {
 					// Each call gets further than the previous call.
 					if requests++; requests > 15*(calls+1) {
 						return f
@@ -293,7 +293,7 @@ func TestDeleteRangeResumesAfterOutage(t *testing.T) {
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				report, err := db.DeleteRange(ctx, rest[0])
 				cancel()
-				c.all(served)
+				c.onAll(served)
 				require.Equal(t, err == nil, len(report.Rest) == 0)
 				if err != nil {
 					require.ErrorIs(t, err, ErrUnavailable)

@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestCodes(t *testing.T) {
+func TestCodesHaveDistinctTextsAndMatch(t *testing.T) {
 	texts := map[string]bool{}
 	for c := ErrNotFound; c < numCodes; c++ {
 		require.NotEmpty(t, c.text())
@@ -36,23 +36,22 @@ func TestCodes(t *testing.T) {
 	}
 }
 
-// Every failure of core becomes an error with a code, a text and an answer to what
-// is to be done.
-func TestFailures(t *testing.T) {
+// Every failure code of core maps to an error code, with the right context error, outcome and result of Retryable.
+func TestEveryFailureHasAnErrorCode(t *testing.T) {
 	for code := sm.FailNone; int(code) < len(failureCodes); code++ {
 		e := failed(t.Context(), "get", NotApplied, nil, &sm.Failure{Code: code})
 		require.NotZero(t, e.Code, "failure code %d", code)
 		require.ErrorIs(t, e, e.Code)
 		require.Equal(t, code == sm.FailDeadline, errors.Is(e, context.DeadlineExceeded))
 		require.Equal(t, code == sm.FailCancelled, errors.Is(e, context.Canceled))
-		passing := code == sm.FailDeadline || code == sm.FailLost || code == sm.FailLocked || code == sm.FailLockTimeout ||
+		transient := code == sm.FailDeadline || code == sm.FailLost || code == sm.FailLocked || code == sm.FailLockTimeout ||
 			code == sm.FailThrottled
-		require.Equal(t, passing || txn.Retryable(&sm.Failure{Code: code}), Retryable(e), "failure code %d", code)
+		require.Equal(t, transient || txn.Retryable(&sm.Failure{Code: code}), Retryable(e), "failure code %d", code)
 		require.Equal(t, NotApplied, OutcomeOf(e))
 	}
 }
 
-func TestFailureTellsWhatWasTried(t *testing.T) {
+func TestErrorListsTheLastAttempts(t *testing.T) {
 	f := sm.Failure{Code: sm.FailDeadline, Fault: ports.FaultServerIsBusy,
 		Cause: ports.Cause{Kind: ports.CauseConnection, Text: "refused"}}
 	for i := range 6 {
@@ -70,7 +69,7 @@ func TestFailureTellsWhatWasTried(t *testing.T) {
 		"store 3 not leader, store 4 connection failed, store 5 not leader; last: refused; outcome unknown", e.Error())
 }
 
-// Keys and values stay in fields that no text shows.
+// Keys appear in an error's fields, but in none of its texts.
 func TestErrorsAreRedacted(t *testing.T) {
 	const secret = "secret-key"
 	k := &ports.KeyError{
@@ -88,7 +87,7 @@ func TestErrorsAreRedacted(t *testing.T) {
 	require.Less(t, len(e.Error()), 200)
 }
 
-func TestErrorTexts(t *testing.T) {
+func TestErrorTextsShowTheirFields(t *testing.T) {
 	for _, tt := range []struct {
 		want string
 		err  *Error
@@ -132,8 +131,7 @@ func TestFaultsAndCausesHaveTexts(t *testing.T) {
 	require.Equal(t, "unknown cause", ports.CauseKind(250).Text())
 }
 
-// What the driver answers instead of the machine.
-func TestDriverErrors(t *testing.T) {
+func TestDriverErrorsGetTheirCodes(t *testing.T) {
 	e := broken(t.Context(), "get", NotApplied, drive.ErrClosed)
 	require.ErrorIs(t, e, ErrClosed)
 
@@ -147,7 +145,7 @@ func TestDriverErrors(t *testing.T) {
 	require.ErrorIs(t, broken(t.Context(), "get", NotApplied, other), other)
 }
 
-func TestContextErrors(t *testing.T) {
+func TestErrorsMatchTheContextError(t *testing.T) {
 	why := errors.New("user went away")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(why)
@@ -169,7 +167,7 @@ func TestContextErrors(t *testing.T) {
 	}
 }
 
-func TestOutcomeOf(t *testing.T) {
+func TestOutcomeOfUnwrapsErrors(t *testing.T) {
 	aborted := &Error{Code: ErrConflict, Outcome: Aborted}
 	unknown := &Error{Code: ErrUnavailable, Outcome: Unknown}
 	committed := &Error{Code: ErrFinished, Outcome: Committed}
@@ -191,11 +189,11 @@ func TestOutcomeOf(t *testing.T) {
 		{errors.Join(aborted, unknown), Unknown, false},
 		{errors.Join(aborted, committed), Unknown, false},
 		{errors.Join(foreign, committed), Unknown, false},
-		{hollow{}, Aborted, false},
-		{list{}, Aborted, false},
-		{list{nil}, Aborted, false},
-		{list{nil, unknown}, Unknown, false},
-		{list{nil, aborted}, Aborted, true},
+		{nilWrapper{}, Aborted, false},
+		{errorList{}, Aborted, false},
+		{errorList{nil}, Aborted, false},
+		{errorList{nil, unknown}, Unknown, false},
+		{errorList{nil, aborted}, Aborted, true},
 	} {
 		require.Equal(t, tt.want, OutcomeOf(tt.err), "%v", tt.err)
 		require.Equal(t, tt.retry, Retryable(tt.err), "%v", tt.err)
@@ -204,19 +202,19 @@ func TestOutcomeOf(t *testing.T) {
 	require.False(t, unknown.Retryable())
 }
 
-// hollow is an error that wraps nothing after all.
-type hollow struct{}
+// nilWrapper is an error whose Unwrap returns nil.
+type nilWrapper struct{}
 
-func (hollow) Error() string { return "hollow" }
-func (hollow) Unwrap() error { return nil }
+func (nilWrapper) Error() string { return "hollow" }
+func (nilWrapper) Unwrap() error { return nil }
 
-// list is an error of errors that may be none, which package errors never makes.
-type list []error
+// errorList is a joined error that may be empty or contain nil, unlike the result of errors.Join.
+type errorList []error
 
-func (list) Error() string     { return "list" }
-func (l list) Unwrap() []error { return l }
+func (errorList) Error() string     { return "list" }
+func (l errorList) Unwrap() []error { return l }
 
-func TestOutcomesOfCore(t *testing.T) {
+func TestCoreOutcomesAreConverted(t *testing.T) {
 	require.Equal(t, []Outcome{Unknown, Committed, Aborted, Unknown},
 		[]Outcome{commitOutcome(txn.Unknown), commitOutcome(txn.Committed), commitOutcome(txn.Aborted), commitOutcome(9)})
 	require.Equal(t, []Outcome{NotApplied, Applied, Unknown, Unknown},

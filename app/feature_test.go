@@ -12,19 +12,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// oldCluster is a cluster whose stores lack features. PD does not tell while it is silent.
+// oldCluster is a cluster whose stores lack some features. While PD is down, feature checks block.
 type oldCluster struct {
 	*cluster
-	lacks ports.Features
-	asked int
+	lacks   ports.Features
+	queries int
 }
 
 func (o *oldCluster) Lacking(ctx context.Context, f ports.Features) (string, error) {
-	o.asked++
+	o.queries++
 	switch {
 	case o.closed:
 		return "", errors.New("closed")
-	case o.silent:
+	case o.pdDown:
 		<-ctx.Done()
 		return "", ctx.Err()
 	case o.lacks&f != 0:
@@ -33,7 +33,7 @@ func (o *oldCluster) Lacking(ctx context.Context, f ports.Features) (string, err
 	return "", nil
 }
 
-// rawWrite is a write with what it needs of the stores.
+// rawWrite is a raw write with the store features that it needs.
 type rawWrite struct {
 	name  string
 	needs ports.Features
@@ -42,21 +42,21 @@ type rawWrite struct {
 
 func rawWrites(db *Client) []rawWrite {
 	plain, atomic := db.Raw(), db.Raw(Atomic())
-	one, mortal := []KV{{Key: b("a")}}, []KV{{Key: b("a"), TTL: 1}}
+	one, withTTL := []KV{{Key: b("a")}}, []KV{{Key: b("a"), TTL: 1}}
 	const swaps = ports.FeatureRawAtomic
 	return []rawWrite{
 		{"put", 0, func(ctx context.Context) error { return plain.Put(ctx, b("a"), nil) }},
 		{"delete", 0, func(ctx context.Context) error { return plain.Delete(ctx, b("a")) }},
 		{"batch", 0, func(ctx context.Context) error { return plain.BatchPut(ctx, one) }},
-		{"life", ports.FeatureRawLife, func(ctx context.Context) error { return plain.Put(ctx, b("a"), nil, TTL(1)) }},
-		{"lives", ports.FeatureRawLives, func(ctx context.Context) error { return plain.BatchPut(ctx, mortal) }},
+		{"TTL", ports.FeatureRawLife, func(ctx context.Context) error { return plain.Put(ctx, b("a"), nil, TTL(1)) }},
+		{"TTLs", ports.FeatureRawLives, func(ctx context.Context) error { return plain.BatchPut(ctx, withTTL) }},
 		{"atomic put", ports.FeatureRawAtomic, func(ctx context.Context) error { return atomic.Put(ctx, b("a"), nil) }},
 		{"atomic delete", ports.FeatureRawAtomic, func(ctx context.Context) error { return atomic.Delete(ctx, b("a")) }},
 		{"atomic batch", ports.FeatureRawAtomic, func(ctx context.Context) error { return atomic.BatchPut(ctx, one) }},
 		{"atomic deletions", ports.FeatureRawAtomic, func(ctx context.Context) error {
 			return atomic.BatchDelete(ctx, keys("a"))
 		}},
-		{"life of a swap", swaps | ports.FeatureRawLife, func(ctx context.Context) error {
+		{"TTL of a swap", swaps | ports.FeatureRawLife, func(ctx context.Context) error {
 			_, err := atomic.PutIfAbsent(ctx, b("a"), nil, TTL(1))
 			return err
 		}},
@@ -67,8 +67,8 @@ func rawWrites(db *Client) []rawWrite {
 	}
 }
 
-// TestFeaturesOfOldStores: what a store would ignore is not sent, and everything else is.
-func TestFeaturesOfOldStores(t *testing.T) {
+// A raw write is rejected if and only if the stores lack a feature that it needs.
+func TestOldStoresGetNoUnsupportedRawWrites(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := &oldCluster{cluster: newCluster()}
 		p := old.ports()
@@ -79,18 +79,18 @@ func TestFeaturesOfOldStores(t *testing.T) {
 		for _, w := range rawWrites(db) {
 			db.knownFeatures.Store(0)
 			old.lacks = ^w.needs
-			require.NoError(t, w.call(t.Context()), "%s: nothing else is refused", w.name)
+			require.NoError(t, w.call(t.Context()), "%s: nothing else is rejected", w.name)
 			for f := ports.Features(1); f != 0; f <<= 1 {
 				if w.needs&f != 0 {
-					old.refuses(t, db, w, f)
+					old.checkRejected(t, db, w, f)
 				}
 			}
 		}
 	})
 }
 
-// refuses checks a write that needs a feature that stores lack until they are upgraded.
-func (o *oldCluster) refuses(t *testing.T, db *Client, w rawWrite, f ports.Features) {
+// checkRejected checks that w is not sent while the stores lack f or PD is down, and succeeds after an upgrade.
+func (o *oldCluster) checkRejected(t *testing.T, db *Client, w rawWrite, f ports.Features) {
 	db.knownFeatures.Store(0)
 	o.lacks = f
 	sent := o.count()
@@ -100,7 +100,7 @@ func (o *oldCluster) refuses(t *testing.T, db *Client, w rawWrite, f ports.Featu
 	require.ErrorContains(t, err, "TiKV 5 is too old", w.name)
 	require.Equal(t, NotApplied, OutcomeOf(err), w.name)
 
-	o.silence(true)
+	o.setPDDown(true)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
 	err = w.call(ctx)
@@ -109,16 +109,16 @@ func (o *oldCluster) refuses(t *testing.T, db *Client, w rawWrite, f ports.Featu
 	require.True(t, Retryable(err), w.name)
 	require.Equal(t, sent, o.count(), w.name)
 
-	o.silence(false)
+	o.setPDDown(false)
 	o.lacks = 0
 	require.NoError(t, w.call(t.Context()), "%s: the stores were upgraded", w.name)
-	asked := o.asked
+	asked := o.queries
 	require.NoError(t, w.call(t.Context()), w.name)
-	require.Equal(t, asked, o.asked, "%s: PD is not asked again", w.name)
+	require.Equal(t, asked, o.queries, "%s: PD is not asked again", w.name)
 }
 
-// TestFastCommitsOfOldStores: a commit has two phases while some store is too old for less, or may be.
-func TestFastCommitsOfOldStores(t *testing.T) {
+// Commits use two phases if a store is too old for one-phase commit, or if the stores' versions are unknown.
+func TestOldStoresGetTwoPhaseCommits(t *testing.T) {
 	for _, c := range []struct {
 		lacks  ports.Features
 		silent bool
@@ -136,7 +136,7 @@ func TestFastCommitsOfOldStores(t *testing.T) {
 			require.NoError(t, err)
 			defer db.Close(context.Background())
 			fast := 0
-			old.fates = func(r ports.Request) fate {
+			old.behaviorOf = func(r ports.Request) behavior {
 				if p, ok := r.(*ports.PrewriteRequest); ok && p.TryOnePC {
 					fast++
 				}
@@ -145,19 +145,19 @@ func TestFastCommitsOfOldStores(t *testing.T) {
 			for range 2 {
 				tx := begin(t, db)
 				require.NoError(t, tx.Put(b("a"), b("1")))
-				old.silence(c.silent)
-				time.AfterFunc(2*versionTimeout, func() { old.silence(false) })
+				old.setPDDown(c.silent)
+				time.AfterFunc(2*versionTimeout, func() { old.setPDDown(false) })
 				_, err = tx.Commit(t.Context())
 				require.NoError(t, err)
 			}
 			require.Equal(t, c.fast, fast > 0)
-			require.Equal(t, c.asked, old.asked)
+			require.Equal(t, c.asked, old.queries)
 		})
 	}
 }
 
-// TestSharedLocksOfOldStores: a store that knows no shared locks is sent none, since it would fail.
-func TestSharedLocksOfOldStores(t *testing.T) {
+// A store that does not support shared locks would fail on the request, so none is sent.
+func TestOldStoresGetNoSharedLocks(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		old := &oldCluster{cluster: newCluster(), lacks: ports.FeatureSharedLocks}
 		p := old.ports()
@@ -176,8 +176,8 @@ func TestSharedLocksOfOldStores(t *testing.T) {
 	})
 }
 
-// TestChecksOfOldStores: a transaction whose checks some store would skip fails before it has sent anything.
-func TestChecksOfOldStores(t *testing.T) {
+// If a store would ignore pessimistic locks or assertions, the transaction fails before it sends a request.
+func TestOldStoresGetNoChecksTheyWouldSkip(t *testing.T) {
 	lock := func(ctx context.Context, tx *Txn) error {
 		_, err := tx.Lock(ctx, keys("a"))
 		return err
@@ -206,14 +206,13 @@ func TestChecksOfOldStores(t *testing.T) {
 			require.ErrorIs(t, db.Update(t.Context(), c.fn, c.opts...), ErrUnsupported, name)
 			require.Equal(t, sent, old.count(), name)
 			old.lacks = ^c.needs
-			require.NoError(t, db.Update(t.Context(), c.fn, c.opts...), "%s: nothing else is refused", name)
+			require.NoError(t, db.Update(t.Context(), c.fn, c.opts...), "%s: nothing else is rejected", name)
 		})
 	}
 }
 
-// TestLocksOfOldStores: a statement forces no lock while some store is too old for that, or may be, and works all the
-// same.
-func TestLocksOfOldStores(t *testing.T) {
+// If a store is too old for WakeUpModeForceLock, or its version is unknown, a statement locks without that mode.
+func TestOldStoresGetNoForceLock(t *testing.T) {
 	for _, c := range []struct {
 		lacks  ports.Features
 		silent bool
@@ -232,7 +231,7 @@ func TestLocksOfOldStores(t *testing.T) {
 			defer db.Close(context.Background())
 			db.knownFeatures.Store(uint32(ports.FeaturePessimisticLocks))
 			var forced []bool
-			old.fates = func(r ports.Request) fate {
+			old.behaviorOf = func(r ports.Request) behavior {
 				if p, ok := r.(*ports.PessimisticLockRequest); ok {
 					forced = append(forced, p.ForceLock)
 				}
@@ -241,8 +240,8 @@ func TestLocksOfOldStores(t *testing.T) {
 			for range 2 {
 				tx, err := db.Begin(t.Context(), Pessimistic())
 				require.NoError(t, err)
-				old.silence(c.silent)
-				time.AfterFunc(2*versionTimeout, func() { old.silence(false) })
+				old.setPDDown(c.silent)
+				time.AfterFunc(2*versionTimeout, func() { old.setPDDown(false) })
 				require.NoError(t, tx.Statement(t.Context(), func(ctx context.Context) error {
 					_, err := tx.Lock(ctx, [][]byte{b("a")})
 					return err
@@ -250,7 +249,7 @@ func TestLocksOfOldStores(t *testing.T) {
 				require.NoError(t, tx.Rollback(t.Context()))
 			}
 			require.Equal(t, []bool{c.forced, c.forced}, forced)
-			require.Equal(t, c.asked, old.asked)
+			require.Equal(t, c.asked, old.queries)
 		})
 	}
 }

@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// An unknown outcome comes with what the client did before it.
-func TestFlightRecorder(t *testing.T) {
+// An unknown outcome and an internal error each dump the most recent events, without keys.
+func TestFlightRecorderDumpsOnUnknownOutcome(t *testing.T) {
 	var dumps []string
 	dump := func(r io.Reader) {
 		text, err := io.ReadAll(r)
@@ -54,7 +54,7 @@ func TestFlightRecorder(t *testing.T) {
 	require.NoError(t, db.Close(context.Background()))
 }
 
-// A store that fails leaves many outcomes unknown at once. The cost of their dumps must not grow with their number.
+// A failing store makes many outcomes unknown at once. The number of dumps must not grow with the number of commits.
 func TestFlightRecorderSharesDumps(t *testing.T) {
 	const commits = 50
 	synctest.Test(t, func(t *testing.T) {
@@ -73,7 +73,7 @@ func TestFlightRecorderSharesDumps(t *testing.T) {
 			calls.Go(func() { _, _ = tx.Commit(t.Context()) })
 		}
 		advanceTime(2 * time.Second)
-		c.all(served)
+		c.onAll(served)
 		close(free)
 		calls.Wait()
 		require.Equal(t, 2, len(dumps), "one for the first commit, one for those that have ended during it")

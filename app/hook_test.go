@@ -23,7 +23,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// hookLog implements every hook, and writes down the calls that each event belongs to.
+// hookLog implements every hook, and logs each event with the path of the calls that enclose it.
 type hookLog struct {
 	mu    sync.Mutex
 	lines []string
@@ -74,9 +74,9 @@ func (h *hookLog) OnBackground(ctx context.Context, b ports.Background) {
 	h.add(ctx, "work %s items=%d failed=%t", b.Job, b.Items, b.Err != nil)
 }
 
-// TestHooks has a fixed seed: with other pauses, the reader can meet the store while it is probed after a failure of
-// the commit, and wait for that, too.
-func TestHooks(t *testing.T) {
+// The seed is fixed: with other backoffs, the reader could also wait for the store's health probe after the commit's
+// failed request.
+func TestHooksSeeCallsRequestsAndLocks(t *testing.T) {
 	seen := &hookLog{costs: map[string]Cost{}}
 	var spent Cost
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
@@ -97,7 +97,7 @@ func TestHooks(t *testing.T) {
 		require.Equal(t, 3*latency, seen.costs["update"].Network)
 		require.Equal(t, seen.costs["update"], spent, "the transaction's calls add up to it")
 
-		// A reader waits for the lock of a transaction that lives, until it is committed.
+		// A reader waits for a live transaction's lock until that transaction commits.
 		seen.lines = nil
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("k"), b("w")))
@@ -117,7 +117,7 @@ func TestHooks(t *testing.T) {
 			read <- err
 		}()
 		time.Sleep(100 * latency)
-		c.all(served)
+		c.onAll(served)
 		require.NoError(t, <-done)
 		require.NoError(t, <-read)
 		require.Contains(t, seen.lines, "/commit pause tikvRPC")
@@ -129,7 +129,7 @@ func TestHooks(t *testing.T) {
 		require.Equal(t, Pauses{Stores: seen.costs["commit"].Paused}, seen.costs["commit"].Pauses)
 		require.Equal(t, 1, seen.costs["commit"].Replicas)
 
-		// A loop is one call, and ends also when it is left.
+		// A scan loop is one call, which also ends on break.
 		seen.lines = nil
 		for range db.SnapshotAt(1).Scan(t.Context()) {
 			break
@@ -142,53 +142,53 @@ func TestHooks(t *testing.T) {
 	}, WithSeed(2), WithHooks(nil, seen))
 }
 
-// nested notes in which order hooks begin and end, with contexts of their own.
-type nested struct {
+// orderHook adds its name to the context at each start, and logs the context that it receives at each end.
+type orderHook struct {
 	name  string
 	lines *[]string
 }
 
-type nestedKey struct{}
+type orderKey struct{}
 
-func (n nested) OnCallStart(ctx context.Context, _ CallStart) context.Context {
-	outer, _ := ctx.Value(nestedKey{}).(string)
-	return context.WithValue(ctx, nestedKey{}, outer+n.name)
+func (n orderHook) OnCallStart(ctx context.Context, _ CallStart) context.Context {
+	outer, _ := ctx.Value(orderKey{}).(string)
+	return context.WithValue(ctx, orderKey{}, outer+n.name)
 }
 
-func (n nested) OnCallEnd(ctx context.Context, _ CallEnd) {
-	*n.lines = append(*n.lines, n.name+" ends "+ctx.Value(nestedKey{}).(string))
+func (n orderHook) OnCallEnd(ctx context.Context, _ CallEnd) {
+	*n.lines = append(*n.lines, n.name+" ends "+ctx.Value(orderKey{}).(string))
 }
 
-func (n nested) OnRequestStart(ctx context.Context, _ ports.RequestStart) context.Context {
-	return context.WithValue(ctx, nestedKey{}, ctx.Value(nestedKey{}).(string)+">"+n.name)
+func (n orderHook) OnRequestStart(ctx context.Context, _ ports.RequestStart) context.Context {
+	return context.WithValue(ctx, orderKey{}, ctx.Value(orderKey{}).(string)+">"+n.name)
 }
 
-func (n nested) OnRequestEnd(ctx context.Context, _ ports.RequestEnd) {
-	*n.lines = append(*n.lines, n.name+" served "+ctx.Value(nestedKey{}).(string))
+func (n orderHook) OnRequestEnd(ctx context.Context, _ ports.RequestEnd) {
+	*n.lines = append(*n.lines, n.name+" served "+ctx.Value(orderKey{}).(string))
 }
 
-// The first hook is the outermost, and each gets the context back that it has returned.
+// The first hook is the outermost. Each end method receives the context that the hook's start method returned.
 func TestHooksNest(t *testing.T) {
 	var lines []string
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		_, err := db.SnapshotAt(1).Get(t.Context(), b("k"))
 		require.ErrorIs(t, err, ErrNotFound)
-	}, WithHooks(nested{"a", &lines}, nested{"b", &lines}))
+	}, WithHooks(orderHook{"a", &lines}, orderHook{"b", &lines}))
 	require.Equal(t, []string{"b served ab>a>b", "a served ab>a", "b ends ab", "a ends a"}, lines)
 }
 
-// What a client does after a call has returned is reported without a call, or with that which it worked for.
-func TestHooksOfBackgroundWork(t *testing.T) {
+// Cleanup that continues after a commit has returned is reported with the commit's context.
+func TestHooksSeeBackgroundWork(t *testing.T) {
 	seen := &hookLog{costs: map[string]Cost{}}
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx := begin(t, db)
 		require.NoError(t, tx.Put(b("a"), b("v")))
-		c.all(hung)
+		c.onAll(hung)
 		_, err := tx.Commit(t.Context())
 		require.Equal(t, Aborted, OutcomeOf(err))
 		synctest.Wait()
 		time.Sleep(time.Minute)
-		c.all(served)
+		c.onAll(served)
 	}, WithHooks(seen), WithDefaultTimeout(time.Second))
 	require.Contains(t, seen.lines, "/commit work finish commit items=0 failed=true")
 }
@@ -199,15 +199,15 @@ func (brokenHook) OnCallStart(context.Context, CallStart) context.Context { pani
 func (brokenHook) OnCallEnd(context.Context, CallEnd)                     { panic("end") }
 func (brokenHook) OnPause(context.Context, ports.Pause)                   { panic("pause") }
 
-func TestPanicsInHooksOfCalls(t *testing.T) {
+func TestPanicsInCallHooksAreLogged(t *testing.T) {
 	var text bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&text, nil))
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { triggerAllHooks(t, c, db) },
 		WithHooks(brokenHook{}), WithLogger(logger), WithDefaultTimeout(time.Second))
 	require.Contains(t, text.String(), "hook=app.brokenHook panic=start")
 }
 
-func TestWhatIsNoHook(t *testing.T) {
+func TestValueWithoutHookIsRejected(t *testing.T) {
 	_, err := New(newCluster().ports(), WithHooks(&hookLog{}, 7))
 	require.ErrorIs(t, err, ErrMisuse)
 	require.ErrorContains(t, err, "int")
@@ -227,8 +227,8 @@ func (requestStarts) OnRequestStart(context.Context, RequestStart) context.Conte
 func (requestEnds) OnRequestEnd(context.Context, RequestEnd)                       {}
 func (pauseEnds) OnPause(context.Context, Pause)                                   {}
 
-// A value with one method of a pair is refused, whatever else it implements.
-func TestHalfOfAHook(t *testing.T) {
+// A value with only one of a hook's two methods is rejected, even if it implements another hook.
+func TestIncompleteHookIsRejected(t *testing.T) {
 	for _, c := range []struct {
 		hook  Hook
 		lacks string
@@ -251,7 +251,7 @@ func TestHalfOfAHook(t *testing.T) {
 	}
 }
 
-// errorKeeper keeps the errors of events, each with its text at that time.
+// errorKeeper retains the errors that hooks receive, each with its text at that time.
 type errorKeeper struct {
 	callStarts
 	texts map[error]string
@@ -266,7 +266,7 @@ func (k errorKeeper) keep(err error) {
 func (k errorKeeper) OnCallEnd(_ context.Context, c CallEnd)     { k.keep(c.Err) }
 func (k errorKeeper) OnCommitEnd(_ context.Context, c CommitEnd) { k.keep(c.Err) }
 
-// A hook must not block, so it may pass errors on to another goroutine. The client must not write to them afterwards.
+// A hook must not block, so it may pass errors to another goroutine. The client must not modify them afterwards.
 func TestErrorsOfHooksDoNotChange(t *testing.T) {
 	kept := errorKeeper{texts: map[error]string{}}
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
@@ -280,7 +280,7 @@ func TestErrorsOfHooksDoNotChange(t *testing.T) {
 			return tx.Put(b("k"), b("second"))
 		})
 		require.ErrorContains(t, err, "ran 2 times")
-		c.all(served)
+		c.onAll(served)
 	}, WithHooks(kept), WithDefaultTimeout(time.Second))
 	require.NotEmpty(t, kept.texts)
 	for err, text := range kept.texts {
@@ -288,7 +288,7 @@ func TestErrorsOfHooksDoNotChange(t *testing.T) {
 	}
 }
 
-// contextMaker is a hook that returns what a function makes of the context.
+// contextMaker is a hook that returns derive(ctx) from OnCallStart.
 type contextMaker struct {
 	callEnds
 	derive func(context.Context) context.Context
@@ -320,14 +320,14 @@ func TestContextsOfHooksChangeNothing(t *testing.T) {
 	}
 }
 
-// Hooks see every call that can send a request.
+// Every exported method that takes a context must report itself to the hooks. The test inspects the source.
 func TestEveryCallIsObserved(t *testing.T) {
 	unobserved := map[string]string{
 		"Client.Close":  "it ends all others",
 		"Admin.ServeGC": "a service; its rounds are background work",
 		// Iterators have no end that could be reported.
 		"Snapshot.Iterator": "", "Txn.Iterator": "", "Raw.Iterator": "",
-		// These call another function that does it.
+		// These delegate to a function that calls observe.
 		"Raw.CompareAndSwap": "swap", "Raw.PutIfAbsent": "swap", "Raw.CompareAndDelete": "swap",
 		"Client.ResolveOutcome": "named", "Client.AbortTxn": "named",
 	}
@@ -382,8 +382,8 @@ func observes(f *ast.FuncDecl) (found bool) {
 	return found
 }
 
-// Add and less forget no field.
-func TestCostAdds(t *testing.T) {
+// Add and minus must cover every field of Cost.
+func TestCostArithmeticCoversAllFields(t *testing.T) {
 	var one Cost
 	n := 0
 	var each func(v reflect.Value, visit func(reflect.Value))

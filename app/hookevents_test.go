@@ -13,25 +13,25 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// events keeps what a client reports.
-type events struct {
+// eventLog is a hook that records the events that it receives.
+type eventLog struct {
 	mu       sync.Mutex
-	calls    map[string]CallEnd // the last of each name
+	calls    map[string]CallEnd // the last call for each Op
 	commits  []CommitEnd
 	requests []ports.RequestEnd
 	pauses   []ports.Pause
 }
 
-func (e *events) note(f func()) {
+func (e *eventLog) withLock(f func()) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	f()
 }
 
-func (e *events) OnCallStart(context.Context, CallStart) context.Context { return nil }
+func (e *eventLog) OnCallStart(context.Context, CallStart) context.Context { return nil }
 
-func (e *events) OnCallEnd(_ context.Context, c CallEnd) {
-	e.note(func() {
+func (e *eventLog) OnCallEnd(_ context.Context, c CallEnd) {
+	e.withLock(func() {
 		if e.calls == nil {
 			e.calls = map[string]CallEnd{}
 		}
@@ -39,21 +39,21 @@ func (e *events) OnCallEnd(_ context.Context, c CallEnd) {
 	})
 }
 
-func (e *events) OnCommitEnd(_ context.Context, c CommitEnd) {
-	e.note(func() { e.commits = append(e.commits, c) })
+func (e *eventLog) OnCommitEnd(_ context.Context, c CommitEnd) {
+	e.withLock(func() { e.commits = append(e.commits, c) })
 }
 
-func (e *events) OnRequestStart(context.Context, ports.RequestStart) context.Context { return nil }
+func (e *eventLog) OnRequestStart(context.Context, ports.RequestStart) context.Context { return nil }
 
-func (e *events) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
-	e.note(func() { e.requests = append(e.requests, r) })
+func (e *eventLog) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
+	e.withLock(func() { e.requests = append(e.requests, r) })
 }
 
-func (e *events) OnPause(_ context.Context, p ports.Pause) {
-	e.note(func() { e.pauses = append(e.pauses, p) })
+func (e *eventLog) OnPause(_ context.Context, p ports.Pause) {
+	e.withLock(func() { e.pauses = append(e.pauses, p) })
 }
 
-// The store hangs while it commits. The events name the request that was not answered.
+// The store hangs on the Commit request. The flight recorder's dump must name that request.
 func TestRecorderNamesUnansweredRequest(t *testing.T) {
 	dump := ""
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
@@ -62,7 +62,7 @@ func TestRecorderNamesUnansweredRequest(t *testing.T) {
 		defer cancel()
 		err := db.Update(ctx, func(_ context.Context, tx *Txn) error { return tx.Put(b("k"), b("v")) })
 		require.Equal(t, Unknown, OutcomeOf(err))
-		c.all(served)
+		c.onAll(served)
 		require.Contains(t, dump, "request Commit")
 	}, WithFlightRecorder(100, func(r io.Reader) {
 		text, _ := io.ReadAll(r)
@@ -70,8 +70,8 @@ func TestRecorderNamesUnansweredRequest(t *testing.T) {
 	}))
 }
 
-// A commit and a lock that wait for a store that hangs have cost a request, and the time for it.
-func TestCostOfUnansweredRequests(t *testing.T) {
+// A prewrite or lock request that hangs counts in Requests, and its duration counts in Network.
+func TestCostCountsUnansweredRequests(t *testing.T) {
 	for _, verb := range []ports.Verb{ports.VerbPrewrite, ports.VerbPessimisticLock} {
 		var cost Cost
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
@@ -88,7 +88,7 @@ func TestCostOfUnansweredRequests(t *testing.T) {
 				}
 				return tx.Put(b("k"), b("v"))
 			}, opts...), ErrUnavailable)
-			c.all(served)
+			c.onAll(served)
 		})
 		if cost.Requests == 0 || cost.Network < 900*time.Millisecond {
 			t.Errorf("%s: %+v", verb.Command().Name, cost)
@@ -96,16 +96,16 @@ func TestCostOfUnansweredRequests(t *testing.T) {
 	}
 }
 
-// A cancelled call does not blame the store.
+// A request that is abandoned by a cancelled call is not reported as a timeout or a retry.
 func TestCancelledIsNoTimeout(t *testing.T) {
-	seen := &events{}
+	seen := &eventLog{}
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		put(t, db, "k=v") // the region is known from then on
+		put(t, db, "k=v") // fills the region cache
 		s, err := db.Snapshot(t.Context())
 		require.NoError(t, err)
 		seen.requests = nil
 		ctx, cancel := context.WithCancel(t.Context())
-		time.AfterFunc(latency/2, cancel) // the store would answer in time
+		time.AfterFunc(latency/2, cancel) // before the store's response
 		_, err = s.Get(ctx, b("k"))
 		require.ErrorIs(t, err, context.Canceled)
 		require.Len(t, seen.requests, 1)
@@ -114,9 +114,9 @@ func TestCancelledIsNoTimeout(t *testing.T) {
 	}, WithHooks(seen))
 }
 
-// Close ends a call that waits for a store. That has not served the request.
-func TestClosedIsNotServed(t *testing.T) {
-	seen := &events{}
+// Close interrupts a lock request that hangs. Hooks must not see that request as served.
+func TestRequestEndedByCloseIsNotServed(t *testing.T) {
+	seen := &eventLog{}
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "k=v")
 		c.on(ports.VerbPessimisticLock, hung)
@@ -140,9 +140,9 @@ func TestClosedIsNotServed(t *testing.T) {
 	}, WithHooks(seen))
 }
 
-// A function that panics has not succeeded.
-func TestHooksSeeWhatPanics(t *testing.T) {
-	seen := &events{}
+// If the function of Update panics, OnCallEnd receives an error.
+func TestHooksSeePanicAsError(t *testing.T) {
+	seen := &eventLog{}
 	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		require.Panics(t, func() {
 			_ = db.Update(t.Context(), func(context.Context, *Txn) error { panic("broken") })
@@ -151,9 +151,9 @@ func TestHooksSeeWhatPanics(t *testing.T) {
 	}, WithHooks(seen))
 }
 
-// Update pauses before it runs a transaction again.
-func TestPausesOfReruns(t *testing.T) {
-	seen := &events{}
+// The backoffs between the runs of Update are reported to hooks and count in Cost.
+func TestUpdateReportsItsBackoffs(t *testing.T) {
+	seen := &eventLog{}
 	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		var cost Cost
 		runs := 0
@@ -168,10 +168,9 @@ func TestPausesOfReruns(t *testing.T) {
 	}, WithHooks(seen))
 }
 
-// What a transaction has cost does not depend on who else watches.
-func TestCostWithAndWithoutHooks(t *testing.T) {
+func TestCostDoesNotDependOnHooks(t *testing.T) {
 	var costs [2]Cost
-	for i, opts := range [][]ClientOption{nil, {WithHooks(&events{})}} {
+	for i, opts := range [][]ClientOption{nil, {WithHooks(&eventLog{})}} {
 		withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 			put(t, db, "k=v")
 			require.NoError(t, db.Update(t.Context(), func(ctx context.Context, _ *Txn) error {
@@ -185,8 +184,8 @@ func TestCostWithAndWithoutHooks(t *testing.T) {
 	require.Equal(t, costs[0].Requests, costs[1].Requests)
 }
 
-// Each way to read and write has a cost.
-func TestCostsThatAreMissing(t *testing.T) {
+// ReportCost works as a transaction default, when it is given twice, and for iterators.
+func TestEveryCostTargetIsFilled(t *testing.T) {
 	var defaults Cost
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		put(t, db, "k=v")
@@ -198,7 +197,7 @@ func TestCostsThatAreMissing(t *testing.T) {
 			return tx.Put(b("k"), b("v"))
 		}, ReportCost(&first), ReportCost(&second)))
 		if first != second {
-			t.Error("of two reports the first one stays empty; ReportCommit serves both")
+			t.Error("two ReportCost options got different costs")
 		}
 		var walked Cost
 		s, err := db.Snapshot(t.Context())
@@ -212,34 +211,32 @@ func TestCostsThatAreMissing(t *testing.T) {
 	}, WithTxnDefaults(ReportCost(&defaults)))
 }
 
-// A pessimistic commit that fails to lock what it has written is a commit.
-func TestCommitHookOfPessimistic(t *testing.T) {
-	seen := &events{}
+// The commit hook is also called if a pessimistic commit fails to lock its written keys.
+func TestCommitHookSeesFailedLocking(t *testing.T) {
+	seen := &eventLog{}
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		tx, err := db.Begin(t.Context(), Pessimistic())
 		require.NoError(t, err)
 		put(t, db, "a=other")
-		_, err = tx.Lock(t.Context(), [][]byte{b("a")}) // moves the reads on
+		_, err = tx.Lock(t.Context(), [][]byte{b("a")}) // advances the read timestamp
 		require.NoError(t, err)
 		require.NoError(t, tx.Put(b("z"), b("v")))
 		c.on(ports.VerbPessimisticLock, busy)
 		seen.commits = nil
 		_, err = tx.Commit(t.Context())
 		require.Error(t, err)
-		c.all(served)
+		c.onAll(served)
 		require.Len(t, seen.commits, 1)
 	}, WithHooks(seen), WithDefaultTimeout(time.Second))
 }
 
-// A size that no memory has is refused.
-func TestRecorderOfAnySize(t *testing.T) {
+func TestHugeFlightRecorderIsRejected(t *testing.T) {
 	require.NotPanics(t, func() {
 		_, err := New(newCluster().ports(), WithFlightRecorder(math.MaxInt, nil))
 		require.ErrorIs(t, err, ErrMisuse)
 	})
 }
 
-// The newest timestamp that PD has given to the client.
 func TestHealthHasNewestTimestamp(t *testing.T) {
 	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
 		_, err := db.Timestamp(t.Context())

@@ -25,7 +25,7 @@ func (brokenObserver) OnBackoff(string, time.Duration)     { panic("backoff") }
 func (brokenObserver) OnRegionLoad(int, time.Duration)     { panic("load") }
 func (brokenObserver) OnCommit(string, int, time.Duration) { panic("commit") }
 
-// brokenHandler panics at every record but the reports of panics, or at those, too.
+// brokenHandler panics on every record except panic reports. If always is set, it panics on those, too.
 type brokenHandler struct {
 	slog.Handler
 	always bool
@@ -38,9 +38,8 @@ func (h brokenHandler) Handle(ctx context.Context, r slog.Record) error {
 	return h.Handler.Handle(ctx, r)
 }
 
-// work uses a client in ways that reach every hook, on the goroutines of calls and on the
-// client's own.
-func work(t *testing.T, c *cluster, db *Client) {
+// triggerAllHooks runs calls that trigger every hook, on callers' goroutines and on the client's own.
+func triggerAllHooks(t *testing.T, c *cluster, db *Client) {
 	t.Helper()
 	put(t, db, "k=1", "m=2")
 	tx := begin(t, db)
@@ -60,7 +59,7 @@ func work(t *testing.T, c *cluster, db *Client) {
 func TestPanicsInHooksAreReported(t *testing.T) {
 	var text bytes.Buffer
 	logger := slog.New(slog.NewTextHandler(&text, nil))
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { triggerAllHooks(t, c, db) },
 		WithObserver(brokenObserver{}), WithLogger(logger), WithDefaultTimeout(time.Second))
 	for _, hook := range []string{"Attempt", "Backoff", "RegionLoad", "Commit"} {
 		first := "level=ERROR msg=\"panic in a hook\" hook=Observer.On" + hook + " panic="
@@ -71,19 +70,18 @@ func TestPanicsInHooksAreReported(t *testing.T) {
 	require.Contains(t, text.String(), "panics=4")
 }
 
-func TestPanicsInLogHandlers(t *testing.T) {
+func TestPanicsInLogHandlersAreRecovered(t *testing.T) {
 	for _, always := range []bool{false, true} {
 		var text bytes.Buffer
 		h := slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug})
-		withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) },
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) { triggerAllHooks(t, c, db) },
 			WithLogger(slog.New(brokenHandler{h, always})), WithDefaultTimeout(time.Second))
 		require.Equal(t, !always, strings.Contains(text.String(), "hook=Logger panic=handler"))
 	}
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) { work(t, c, db) }, WithLogger(&slog.Logger{}),
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) { triggerAllHooks(t, c, db) }, WithLogger(&slog.Logger{}),
 		WithDefaultTimeout(time.Second))
 }
 
-// A handler keeps its attributes and groups behind the wrapper.
 func TestSafeLoggerIsTransparent(t *testing.T) {
 	var text bytes.Buffer
 	l := safeLogger(slog.New(slog.NewTextHandler(&text, nil)))
@@ -93,9 +91,9 @@ func TestSafeLoggerIsTransparent(t *testing.T) {
 	require.Equal(t, 1, strings.Count(text.String(), "\n"))
 }
 
-// What Update's function does to its goroutine reaches the program, and the client can be
-// closed afterwards; the same for a scan's loop, and for a call that Goexit leaves.
-func TestCloseAfterCallersHaveLeftInOtherWays(t *testing.T) {
+// A panic or runtime.Goexit in the function of Update, a scan loop or a context's method reaches the caller. The client
+// can still be closed afterwards.
+func TestCloseWorksAfterPanicOrGoexit(t *testing.T) {
 	ways := map[string]func(*Client){
 		"panic in Update": func(db *Client) {
 			_ = db.Update(context.Background(), func(ctx context.Context, tx *Txn) error {
@@ -128,15 +126,15 @@ func TestCloseAfterCallersHaveLeftInOtherWays(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				db := newCluster().open(t)
 				put(t, db, "k=1")
-				var left sync.WaitGroup
-				left.Add(1)
+				var exited sync.WaitGroup
+				exited.Add(1)
 				go func() {
-					defer left.Done()
+					defer exited.Done()
 					defer func() { _ = recover() }()
 					way(db)
-					t.Error("the caller was to leave in another way")
+					t.Error("expected a panic or Goexit")
 				}()
-				left.Wait()
+				exited.Wait()
 				ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 				defer cancel()
 				require.NoError(t, db.Close(ctx))
@@ -145,8 +143,7 @@ func TestCloseAfterCallersHaveLeftInOtherWays(t *testing.T) {
 	}
 }
 
-// brokenContext panics, or ends its goroutine, when its Err is asked for more often than
-// after says.
+// brokenContext allows after calls of Err. The next call panics, or calls runtime.Goexit if exit is set.
 type brokenContext struct {
 	context.Context
 	after int
@@ -163,40 +160,40 @@ func (c *brokenContext) Err() error {
 	panic("context")
 }
 
-// exitingObserver ends the goroutine that tells it of an attempt, as a failed assertion of a test does.
+// exitingObserver calls runtime.Goexit in OnAttempt, as a failed test assertion does.
 type exitingObserver struct{ ports.Observer }
 
 func (exitingObserver) OnAttempt(ports.Attempt) { runtime.Goexit() }
 
-// Close returns after an observer has ended a caller's goroutine, also where it was called for a request that the
-// caller had given up.
-func TestCloseAfterGoexitInAnObserver(t *testing.T) {
-	for name, f := range map[string]fate{"answered": served, "given up": hung} {
+// Close returns after an observer has called runtime.Goexit on a caller's goroutine, for a served or an abandoned
+// request.
+func TestCloseWorksAfterGoexitInObserver(t *testing.T) {
+	for name, f := range map[string]behavior{"answered": served, "given up": hung} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				c := newCluster()
 				db, err := New(c.ports(), WithObserver(exitingObserver{brokenObserver{}}))
 				require.NoError(t, err)
 				c.on(ports.VerbGet, f)
-				var left sync.WaitGroup
-				left.Go(func() {
+				var exited sync.WaitGroup
+				exited.Go(func() {
 					ctx, cancel := context.WithCancel(t.Context())
 					defer time.AfterFunc(time.Second, cancel).Stop()
 					_, err := db.SnapshotAt(ports.MaxTimestamp).Get(ctx, b("k"))
-					t.Errorf("the caller was to end in the observer: %v", err)
+					t.Errorf("expected Goexit in the observer: %v", err)
 				})
-				left.Wait()
+				exited.Wait()
 				require.NoError(t, db.Close(t.Context()))
 			})
 		})
 	}
 }
 
-// The ports are closed although an observer ends the goroutine of Close, when it is called for what Close gives up.
-func TestGoexitInClose(t *testing.T) {
+// Close closes the ports even if an observer calls runtime.Goexit while Close abandons a request.
+func TestGoexitInCloseStillClosesPorts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := newCluster()
-		observer := &exitingLate{}
+		observer := &armedExitObserver{}
 		db, err := New(c.ports(), WithObserver(observer))
 		require.NoError(t, err)
 		put(t, db, "k=1")
@@ -209,27 +206,27 @@ func TestGoexitInClose(t *testing.T) {
 		require.Error(t, err)
 		observer.exits.Store(true)
 		cancel()
-		var left sync.WaitGroup
-		left.Go(func() {
+		var exited sync.WaitGroup
+		exited.Go(func() {
 			_ = db.Close(ctx)
-			t.Error("Close was to end in the observer")
+			t.Error("expected Goexit in the observer")
 		})
-		left.Wait()
+		exited.Wait()
 		require.True(t, c.closed)
 	})
 }
 
-// exitingLate is an observer that ends goroutines from some moment on.
-type exitingLate struct{ exits atomic.Bool }
+// armedExitObserver calls runtime.Goexit in OnAttempt once exits is set.
+type armedExitObserver struct{ exits atomic.Bool }
 
-func (o *exitingLate) OnAttempt(ports.Attempt) {
+func (o *armedExitObserver) OnAttempt(ports.Attempt) {
 	if o.exits.Load() {
 		runtime.Goexit()
 	}
 }
-func (*exitingLate) OnBackoff(string, time.Duration)     {}
-func (*exitingLate) OnRegionLoad(int, time.Duration)     {}
-func (*exitingLate) OnCommit(string, int, time.Duration) {}
+func (*armedExitObserver) OnBackoff(string, time.Duration)     {}
+func (*armedExitObserver) OnRegionLoad(int, time.Duration)     {}
+func (*armedExitObserver) OnCommit(string, int, time.Duration) {}
 
 func TestNilOptionsChangeNothing(t *testing.T) {
 	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {

@@ -9,8 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestImpossibleKeyspace: a client is not opened with a number that no keyspace can have.
-func TestImpossibleKeyspace(t *testing.T) {
+func TestInvalidKeyspaceIDIsRejected(t *testing.T) {
 	for id, possible := range map[ports.KeyspaceID]bool{
 		0: true, key.LastKeyspace: true, key.LastKeyspace + 1: false, ports.NullKeyspace: false,
 	} {

@@ -8,8 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestNilOptions: a nil option changes nothing, wherever options are taken.
-func TestNilOptions(t *testing.T) {
+func TestNilOptionsAreIgnoredEverywhere(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		require.NoError(t, db.Update(t.Context(), func(ctx context.Context, tx *Txn) error {
 			return tx.Put(b("k"), b("v"))

@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestRawPoints(t *testing.T) {
+func TestRawGetSeesPutAndDelete(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		_, err := raw.Get(t.Context(), b("a"))
@@ -34,7 +34,7 @@ func TestRawPoints(t *testing.T) {
 	})
 }
 
-func TestRawTTL(t *testing.T) {
+func TestRawTTLIsRoundedUpToSeconds(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		_, err := raw.TTL(t.Context(), b("a"))
@@ -57,7 +57,7 @@ func TestRawTTL(t *testing.T) {
 	})
 }
 
-func TestRawBatches(t *testing.T) {
+func TestRawBatchesHandleDuplicateAndMissingKeys(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		require.NoError(t, raw.BatchPut(t.Context(), []KV{
@@ -96,7 +96,7 @@ func TestRawBatches(t *testing.T) {
 	})
 }
 
-func TestRawRanges(t *testing.T) {
+func TestRawScanAndDeleteRangeKeepTheirBounds(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		for i := range 10 {
@@ -129,7 +129,7 @@ func TestRawRanges(t *testing.T) {
 	}, smallPages())
 }
 
-func TestRawSwaps(t *testing.T) {
+func TestRawSwapsDistinguishEmptyFromMissing(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw(Atomic())
 		swap, err := raw.CompareAndSwap(t.Context(), b("a"), nil, b("1"))
@@ -162,9 +162,8 @@ func TestRawSwaps(t *testing.T) {
 	})
 }
 
-// Writes that are linearizable with swaps are sent once if their answers are lost; those of a plain view are sent until
-// they are answered.
-func TestRawLosses(t *testing.T) {
+// An Atomic view does not retry a write whose response was lost. A plain view retries it until the deadline.
+func TestOnlyPlainViewsRetryLostWrites(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw(Atomic())
 		c.on(ports.VerbRawCompareAndSwap, replyLost)
@@ -189,7 +188,7 @@ func TestRawLosses(t *testing.T) {
 		c.on(ports.VerbRawPut, unsent)
 		err = raw.Put(t.Context(), b("a"), b("1"))
 		require.ErrorIs(t, err, ErrUnavailable)
-		require.Equal(t, NotApplied, OutcomeOf(err), "nothing was handed to the wire")
+		require.Equal(t, NotApplied, OutcomeOf(err), "nothing was sent")
 
 		c.on(ports.VerbRawGet, hung)
 		_, err = raw.Get(t.Context(), b("a"))
@@ -198,7 +197,7 @@ func TestRawLosses(t *testing.T) {
 	}, WithDefaultTimeout(2*time.Second))
 }
 
-func TestRawBatchLosses(t *testing.T) {
+func TestFailedRawBatchReportsEachKey(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		pairs := []KV{{Key: b("b"), Value: b("2")}, {Key: b("a"), Value: b("1")}}
@@ -207,7 +206,7 @@ func TestRawBatchLosses(t *testing.T) {
 		require.Equal(t, Unknown, OutcomeOf(err))
 		var e *Error
 		require.ErrorAs(t, err, &e)
-		pairs[0].Key[0] = 'x' // the caller's memory is the caller's
+		pairs[0].Key[0] = 'x' // the error must not alias the caller's keys
 		require.Equal(t, []KeyOutcome{{b("a"), Unknown}, {b("b"), Unknown}}, e.Keys)
 
 		c.on(ports.VerbRawBatchDelete, unsent)
@@ -229,8 +228,7 @@ func TestRawBatchLosses(t *testing.T) {
 	}, WithDefaultTimeout(2*time.Second))
 }
 
-// Views are values: deriving one changes no other.
-func TestRawViews(t *testing.T) {
+func TestDerivedRawViewChangesNoOther(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		raw := db.Raw()
 		write := raw.With(ColumnFamily("write"), HighPriority())
@@ -245,7 +243,6 @@ func TestRawViews(t *testing.T) {
 	})
 }
 
-// A value that TiKV cannot take is refused before any of it is sent.
 func TestLargeRawValuesAreNotSent(t *testing.T) {
 	for limit, opts := range map[int][]ClientOption{64 << 20: nil, 10: {WithLimits(Limits{Value: 10})}} {
 		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
@@ -265,10 +262,10 @@ func TestLargeRawValuesAreNotSent(t *testing.T) {
 	}
 }
 
-// TestOldServer: a command that the store does not know is not supported, and everything else works.
-func TestOldServer(t *testing.T) {
+// A command that the store does not implement fails with ErrUnsupported. Other commands still work.
+func TestUnimplementedCommandIsUnsupported(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		c.on(ports.VerbRawCompareAndSwap, unknown)
+		c.on(ports.VerbRawCompareAndSwap, unimplemented)
 		_, err := db.Raw(Atomic()).CompareAndSwap(t.Context(), b("a"), nil, b("1"))
 		require.ErrorIs(t, err, ErrUnsupported)
 		require.ErrorIs(t, err, ErrRejected, "as before")

@@ -9,33 +9,33 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// aborted is the failure of a transactional command that TiKV answered with a text.
-func aborted(text string) sm.Failure {
+// abortFailure returns the failure of a transactional command that TiKV aborted with the given message.
+func abortFailure(text string) sm.Failure {
 	return sm.Failure{
 		Code: sm.FailRejected, Text: "TiKV aborted the request",
 		KeyError: &ports.KeyError{Kind: ports.KeyAbort, Text: text},
 	}
 }
 
-// refusals has texts of TiKV and PD with the errors that the client returns for them.
-func refusals() []refusal {
+// rejectionCases pairs error messages of TiKV and PD with the errors that the client must return.
+func rejectionCases() []rejectionCase {
 	raw := func(text string) sm.Failure {
 		return sm.Failure{Code: sm.FailRejected, KeyError: &ports.KeyError{Kind: ports.KeyErrorOther, Text: text}}
 	}
 	region := func(kind ports.FaultKind, text string) sm.Failure {
 		return sm.Failure{Code: sm.FailRejected, Fault: kind, Cause: ports.Cause{Text: text}}
 	}
-	return []refusal{
+	return []rejectionCase{
 		{
-			"text", aborted("Error(Txn(Error(InvalidTxnTso { start_ts: TimeStamp(8), commit_ts: TimeStamp(7) })))"),
+			"text", abortFailure("Error(Txn(Error(InvalidTxnTso { start_ts: TimeStamp(8), commit_ts: TimeStamp(7) })))"),
 			ErrRejected, 0, 0, "rejected: Error(Txn(Error(InvalidTxnTso { start_ts: TimeStamp(8), commit_ts: TimeStamp(7) })))",
 		},
 		{
-			"text with a key", aborted("Error(Txn(Error(Mvcc(Error(Committed { key: [107, 101, 121] })))))"), ErrRejected,
+			"text with a key", abortFailure("Error(Txn(Error(Mvcc(Error(Committed { key: [107, 101, 121] })))))"), ErrRejected,
 			0, 0, "rejected: Error(Txn(Error(Mvcc(Error(Committed { key: [?] })))))",
 		},
 		{
-			"long key", aborted("Error(KeyTooLarge { size: 9225, limit: 8192 })"), ErrTooLarge,
+			"long key", abortFailure("Error(KeyTooLarge { size: 9225, limit: 8192 })"), ErrTooLarge,
 			9225, 8192, "too large (key): in TiKV's encoding: 9225 bytes, limit 8192",
 		},
 		{
@@ -48,7 +48,7 @@ func refusals() []refusal {
 		},
 		{
 			"API version",
-			aborted("Error(ApiVersionNotMatched { cmd: prewrite, storage_api_version: V2, req_api_version: V1 })"),
+			abortFailure("Error(ApiVersionNotMatched { cmd: prewrite, storage_api_version: V2, req_api_version: V1 })"),
 			ErrRejected, 0, 0, "rejected: the cluster has API version V2, the request is of version V1; " +
 				"open the client with WithKeyspace",
 		},
@@ -59,7 +59,7 @@ func refusals() []refusal {
 				"WithKeyspace needs storage.api-version 2",
 		},
 		{
-			"key mode", aborted(`Error(InvalidKeyMode { cmd: prewrite, storage_api_version: V2, key: "6B" })`), ErrRejected,
+			"key mode", abortFailure(`Error(InvalidKeyMode { cmd: prewrite, storage_api_version: V2, key: "6B" })`), ErrRejected,
 			0, 0, "rejected: the request is for transactional keys, and its key is none in a cluster of API version V2" +
 				"; open the client with WithKeyspace",
 		},
@@ -69,7 +69,7 @@ func refusals() []refusal {
 				"; open the client with WithKeyspace",
 		},
 		{
-			"raw data", aborted("Error(Txn(Error(Mvcc(Error(Codec(KeyPadding))))))"), ErrRejected,
+			"raw data", abortFailure("Error(Txn(Error(Mvcc(Error(Codec(KeyPadding))))))"), ErrRejected,
 			0, 0, "rejected: the range holds data that no transaction wrote, as raw keys",
 		},
 		{
@@ -84,7 +84,7 @@ func refusals() []refusal {
 	}
 }
 
-type refusal struct {
+type rejectionCase struct {
 	name        string
 	failure     sm.Failure
 	code        Code
@@ -92,9 +92,8 @@ type refusal struct {
 	want        string
 }
 
-// What TiKV and PD say about a refusal reaches the user. The texts are TiKV's.
-func TestRefusalsTellTheReason(t *testing.T) {
-	for _, tt := range refusals() {
+func TestRejectionsIncludeTheServerMessage(t *testing.T) {
+	for _, tt := range rejectionCases() {
 		t.Run(tt.name, func(t *testing.T) {
 			e := failed(t.Context(), "call", Aborted, nil, &tt.failure)
 			require.Equal(t, "tikvx: call: "+tt.want, e.Error())

@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// groupsOf returns the resource groups of the requests of a verb, in the order in which they were sent.
+// groupsOf returns the resource group of each request of a command type, in the order sent.
 func (c *cluster) groupsOf(verb ports.Verb) []string {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -26,8 +26,8 @@ func (c *cluster) groupsOf(verb ports.Verb) []string {
 	return groups
 }
 
-// Every request for which a caller waits names the resource group. What comes after the commit of the primary does not:
-// other transactions may wait for it.
+// Every request that a caller waits for carries the resource group. The commit of secondaries does not, because other
+// transactions may wait for it.
 func TestRequestsOfATransactionNameItsResourceGroup(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		knobs := sm.DefaultKnobs()
@@ -55,7 +55,7 @@ func TestRequestsOfATransactionNameItsResourceGroup(t *testing.T) {
 	})
 }
 
-func TestResourceGroupOfTheClient(t *testing.T) {
+func TestClientResourceGroupIsTheDefault(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		db := c.open(t, WithResourceGroup("web"))
 		snap, err := db.Snapshot(t.Context())
@@ -83,8 +83,8 @@ func TestResourceGroupOfTheClient(t *testing.T) {
 	})
 }
 
-// groupPD is a PD with the resource group "web". It grants half a second's worth of tokens at a time, and never more
-// than come in the period.
+// groupPD is a fake PD with the resource group "web". It grants at most fill request units per second of the requested
+// period.
 type groupPD struct {
 	*cluster
 	fill float64
@@ -107,11 +107,11 @@ func (p *groupPD) Administer(req *ports.AdminRequest, _ ports.Instant, tok ports
 			Units: min(req.Tokens.Units, p.fill*req.Tokens.Period.Seconds()), Over: req.Tokens.Period,
 		}
 	}
-	p.later(latency, sink, ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: a})
+	p.postAfter(latency, sink, ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: a})
 }
 
-// limited opens a client of a cluster whose group "web" gets so many units in a second.
-func (c *cluster) limited(t *testing.T, fill float64, opts ...ClientOption) (*Client, *groupPD) {
+// openThrottled opens a client whose resource group "web" gets fill request units per second.
+func (c *cluster) openThrottled(t *testing.T, fill float64, opts ...ClientOption) (*Client, *groupPD) {
 	p := &groupPD{cluster: c, fill: fill}
 	all := c.ports()
 	all.Placement = p
@@ -121,9 +121,9 @@ func (c *cluster) limited(t *testing.T, fill float64, opts ...ClientOption) (*Cl
 	return db, p
 }
 
-func TestThrottled(t *testing.T) {
+func TestThrottledCallFailsAtOnce(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
-		db, _ := c.limited(t, 1)
+		db, _ := c.openThrottled(t, 1)
 		raw, began := db.Raw(), time.Now()
 		ctx, cancel := context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
@@ -147,10 +147,10 @@ func TestThrottled(t *testing.T) {
 	})
 }
 
-// Stores do not know the priority of a keyspace's group, so each request has it.
+// Stores do not know the priority of a keyspace's resource group, so each request carries it.
 func TestRequestsHaveThePriorityOfTheirGroup(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
-		db, _ := c.limited(t, 100)
+		db, _ := c.openThrottled(t, 100)
 		require.NoError(t, db.Raw().Put(t.Context(), b("a"), b("1")))
 		c.mu.Lock()
 		defer c.mu.Unlock()
@@ -158,18 +158,18 @@ func TestRequestsHaveThePriorityOfTheirGroup(t *testing.T) {
 	})
 }
 
-// waits is a hook for pauses.
-type waits struct{ list []ports.Pause }
+// pauseLog is a PauseHook that records backoffs.
+type pauseLog struct{ list []ports.Pause }
 
-func (w *waits) OnPause(_ context.Context, p ports.Pause) { w.list = append(w.list, p) }
+func (w *pauseLog) OnPause(_ context.Context, p ports.Pause) { w.list = append(w.list, p) }
 
-// A transaction waits for tokens before its first request to a region, and never between its prewrites and its commit.
-// What it costs is in its report, and reaches PD.
-func TestTransactionsPay(t *testing.T) {
+// A transaction waits for tokens before its first request to a region, but never between prewrite and commit. Its
+// request units appear in its Cost, and are reported to PD.
+func TestTransactionsAreChargedRequestUnits(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, _ *Client) {
 		var cost Cost
-		hook := &waits{}
-		db, pd := c.limited(t, 2, WithHooks(hook))
+		hook := &pauseLog{}
+		db, pd := c.openThrottled(t, 2, WithHooks(hook))
 		put := func(ctx context.Context, tx *Txn) error { return tx.Put(b("a"), b("1")) }
 		for range 3 {
 			require.NoError(t, db.Update(t.Context(), put, TwoPhaseOnly(), ReportCost(&cost)))

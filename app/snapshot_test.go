@@ -43,12 +43,12 @@ func TestReadAtFutureTimestampIsNotSent(t *testing.T) {
 			require.ErrorContains(t, err, "not reached")
 			require.Equal(t, sent, c.count(), name)
 
-			c.silence(true)
+			c.setPDDown(true)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			require.ErrorIs(t, read(ctx, ahead), ErrUnavailable, name)
 			cancel()
 			require.Equal(t, sent, c.count(), name)
-			c.silence(false)
+			c.setPDDown(false)
 
 			time.Sleep(6 * time.Second)
 			if err := read(t.Context(), ahead); !errors.Is(err, ErrNotFound) {

@@ -8,7 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// store keeps both kinds of keys of a cluster. It implements as much of Percolator as the tests of this package need.
+// store is a fake TiKV store for transactional and raw keys. It implements only as much of Percolator as this package's
+// tests need.
 type store struct {
 	versions map[string][]version
 	locks    map[string]keyLock
@@ -36,7 +37,7 @@ func newStore() store {
 	return store{versions: map[string][]version{}, locks: map[string]keyLock{}, raw: map[string]rawValue{}}
 }
 
-// serve answers a request.
+// serve executes a request and returns its response.
 func (s *store) serve(req ports.Request) ports.Reply {
 	switch r := req.(type) {
 	case *ports.GetRequest:
@@ -53,11 +54,11 @@ func (s *store) serve(req ports.Request) ports.Reply {
 	case *ports.PrewriteRequest:
 		reply := &ports.PrewriteReply{}
 		for _, m := range r.Mutations {
-			if err := s.refusal(r, m); err != nil {
+			if err := s.prewriteError(r, m); err != nil {
 				reply.Errors = append(reply.Errors, *err)
 			}
 		}
-		// A prewrite that is refused for one key locks none.
+		// If any key fails, the prewrite locks none.
 		for i := 0; i < len(r.Mutations) && len(reply.Errors) == 0; i++ {
 			s.prewrite(r, r.Mutations[i])
 		}
@@ -98,7 +99,7 @@ func (s *store) serve(req ports.Request) ports.Reply {
 
 func (s *store) read(key []byte, ts ports.Timestamp) ([]byte, *ports.KeyError) {
 	if l, ok := s.locks[string(key)]; ok && l.start <= ts && l.kind != ports.KindPessimisticLock {
-		return nil, locked(key, l)
+		return nil, keyIsLocked(key, l)
 	}
 	for _, v := range slices.Backward(s.versions[string(key)]) {
 		if v.commit <= ts {
@@ -108,7 +109,7 @@ func (s *store) read(key []byte, ts ports.Timestamp) ([]byte, *ports.KeyError) {
 	return nil, nil
 }
 
-func locked(key []byte, l keyLock) *ports.KeyError {
+func keyIsLocked(key []byte, l keyLock) *ports.KeyError {
 	return &ports.KeyError{Kind: ports.KeyLocked, Lock: ports.Lock{
 		Key: bytes.Clone(key), Primary: l.primary, StartTS: l.start, TTL: 3000, Kind: l.kind, TxnSize: 1,
 	}}
@@ -137,11 +138,11 @@ func (s *store) scan(r *ports.ScanRequest) []ports.Pair {
 	return pairs
 }
 
-// refusal returns why a key cannot be prewritten, nil when it can.
-func (s *store) refusal(r *ports.PrewriteRequest, m ports.Mutation) *ports.KeyError {
+// prewriteError returns the key error for prewriting a mutation, or nil.
+func (s *store) prewriteError(r *ports.PrewriteRequest, m ports.Mutation) *ports.KeyError {
 	if l, ok := s.locks[string(m.Key)]; ok {
 		if l.start != r.StartTS {
-			return locked(m.Key, l)
+			return keyIsLocked(m.Key, l)
 		}
 		return nil
 	}
@@ -160,13 +161,13 @@ func (s *store) refusal(r *ports.PrewriteRequest, m ports.Mutation) *ports.KeyEr
 	return nil
 }
 
-// lock locks keys for a pessimistic transaction. It keeps no request waiting.
+// lock executes a pessimistic lock request. It returns a key error instead of waiting for a lock.
 func (s *store) lock(r *ports.PessimisticLockRequest) ports.Reply {
 	reply := &ports.PessimisticLockReply{}
 	for _, m := range r.Mutations {
 		vs := s.versions[string(m.Key)]
 		if l, ok := s.locks[string(m.Key)]; ok && l.start != r.StartTS {
-			reply.Errors = append(reply.Errors, *locked(m.Key, l))
+			reply.Errors = append(reply.Errors, *keyIsLocked(m.Key, l))
 		} else if len(vs) > 0 && vs[len(vs)-1].commit > r.ForUpdateTS {
 			reply.Errors = append(reply.Errors, ports.KeyError{
 				Kind: ports.KeyWriteConflict, Key: bytes.Clone(m.Key), Primary: bytes.Clone(r.Primary), StartTS: r.StartTS,
@@ -196,7 +197,7 @@ func (s *store) commit(key []byte, start, commit ports.Timestamp) bool {
 	return true
 }
 
-// resolve commits, or with commit 0 rolls back, what a transaction has locked.
+// resolve commits a transaction's locks on keys, or rolls them back if commit is 0.
 func (s *store) resolve(keys [][]byte, start, commit ports.Timestamp) {
 	for _, k := range keys {
 		switch l, ok := s.locks[string(k)]; {
@@ -215,7 +216,7 @@ func (s *store) checkTxnStatus(r *ports.CheckTxnStatusRequest) ports.Reply {
 			delete(s.locks, string(r.Primary))
 			return &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback}
 		}
-		return &ports.CheckTxnStatusReply{TTL: 3000, Lock: &locked(r.Primary, l).Lock}
+		return &ports.CheckTxnStatusReply{TTL: 3000, Lock: &keyIsLocked(r.Primary, l).Lock}
 	}
 	for _, v := range s.versions[string(r.Primary)] {
 		if v.start == r.LockTS {
@@ -310,7 +311,7 @@ func (s *store) rawSwap(r *ports.RawCompareAndSwapRequest) ports.Reply {
 	return reply
 }
 
-// inRange returns the keys of a range in the order of a scan.
+// inRange returns the keys that lie in rng, in scan order.
 func inRange(keys func(func(string) bool), rng ports.KeyRange, reverse bool) []string {
 	all := slices.DeleteFunc(slices.Sorted(keys), func(k string) bool { return !rng.Contains([]byte(k)) })
 	if reverse {

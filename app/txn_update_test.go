@@ -218,7 +218,7 @@ func TestUpdateFailsWhileAReadIsRunning(t *testing.T) {
 
 func TestUpdateTimesOutWithoutPD(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		c.silence(true)
+		c.setPDDown(true)
 		began := time.Now()
 		err := db.Update(t.Context(), func(context.Context, *Txn) error { return nil })
 		require.ErrorIs(t, err, ErrUnavailable)

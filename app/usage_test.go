@@ -8,15 +8,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// What a call holds is held no longer than it takes; what it has learnt stays for a while.
-func TestUsage(t *testing.T) {
+// An operation's memory is freed when its call ends. Cached regions stay for a while.
+func TestUsageDropsWhenCallsEnd(t *testing.T) {
 	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
 		require.Equal(t, Usage{}, db.Usage())
 		put(t, db, "a=1")
 		advanceTime(time.Second)
 		require.Equal(t, Usage{Regions: db.Usage().Regions}, db.Usage())
 		require.Positive(t, db.Usage().Regions)
-		c.all(hung)
+		c.onAll(hung)
 		ctx, cancel := context.WithCancel(t.Context())
 		done := make(chan struct{})
 		go func() {
