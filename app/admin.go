@@ -54,7 +54,7 @@ func (a *Admin) readyForTxnKeys(ctx context.Context, op string) error {
 	if a.keys == rawKeys {
 		return misuse(op, "client", "the call is for transactional keys only, and Admin.Raw has chosen raw keys")
 	}
-	return a.client.ready(ctx, op, txnKeys)
+	return a.client.checkCall(ctx, op, txnKeys)
 }
 
 // Barrier keeps the garbage collector from passing TS until TTL is over.
@@ -134,7 +134,7 @@ func changes(r *ports.AdminRequest) bool {
 
 // refusalError returns the error of a request that PD has refused.
 func refusalError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *Error {
-	e := refused(op, ErrRejected, "", refusalTexts[why])
+	e := newError(op, ErrRejected, "", refusalTexts[why])
 	switch why {
 	case ports.AdminRefusedOther:
 		e.Code = ErrUnavailable // PD's own storage has failed, and may have made the change all the same
@@ -213,7 +213,7 @@ func (a *Admin) send(
 	ctx context.Context, op string, r ports.AdminRequest,
 ) (reply *ports.AdminReply, unanswered bool, err error) {
 	c := a.client
-	if err := c.ready(ctx, op, anyKeys); err != nil {
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return nil, false, err
 	}
 	o := poolsOf(c).pdRequests.Op()
@@ -229,7 +229,7 @@ func (a *Admin) send(
 		if changes(&r) && (failure.Code != sm.FailRejected || unanswered) {
 			outcome = Unknown
 		}
-		e := failed(ctx, op, outcome, run, &failure)
+		e := opError(ctx, op, outcome, run, &failure)
 		if e.Code == ErrUnsupported {
 			e.Text = missing(r.Kind)
 		}

@@ -208,7 +208,7 @@ func (c *Client) Close(ctx context.Context) error {
 	case errors.As(err, &stalled):
 		return stalledCloseError(op, stalled, c.driver.Unfinished())
 	case err != nil:
-		return broken(ctx, op, NotApplied, err)
+		return driverError(ctx, op, NotApplied, err)
 	}
 	return nil
 }
@@ -218,7 +218,7 @@ func (c *Client) Close(ctx context.Context) error {
 func (c *Client) Timestamp(ctx context.Context) (_ ports.Timestamp, err error) {
 	const op = "timestamp"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	if err := c.ready(ctx, op, anyKeys); err != nil {
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return 0, err
 	}
 	return c.timestamp(ctx, op, c.deadline(ctx))
@@ -231,7 +231,7 @@ func (c *Client) timestamp(ctx context.Context, op string, deadline ports.Instan
 	ts := o.Machine.TS()
 	var err error
 	if f := o.Machine.Failure(); run != nil || f.Failed() {
-		err = failed(ctx, op, NotApplied, run, f)
+		err = opError(ctx, op, NotApplied, run, f)
 	}
 	o.Release()
 	return ts, err
@@ -255,14 +255,14 @@ func (c *Client) checkNotFuture(ctx context.Context, op string, ts ports.Timesta
 
 // checkCall checks the preconditions of every call: the context is not done, the client is open, its keyspace is
 // enabled, and it serves this kind of keys.
-func (c *Client) ready(ctx context.Context, op string, kind keyKind) error {
+func (c *Client) checkCall(ctx context.Context, op string, kind keyKind) error {
 	switch {
 	case ctx == nil:
 		return misuse(op, "context", "nil")
 	case c.closed.Load():
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	case ctx.Err() != nil:
-		e := refused(op, ErrCancelled, "", "")
+		e := newError(op, ErrCancelled, "", "")
 		e.setContextError(ctx)
 		return e
 	}
@@ -335,7 +335,7 @@ func (c *Client) checkValue(op string, v []byte) error {
 }
 
 func tooLarge(op, argument string, size, limit int) *Error {
-	e := refused(op, ErrTooLarge, argument, "")
+	e := newError(op, ErrTooLarge, argument, "")
 	e.Size, e.Limit = size, limit
 	return e
 }

@@ -114,7 +114,7 @@ type rangeDeletion struct {
 const deletionOp = "delete range"
 
 func (d *rangeDeletion) check(ctx context.Context) error {
-	if err := d.client.ready(ctx, deletionOp, txnKeys); err != nil {
+	if err := d.client.checkCall(ctx, deletionOp, txnKeys); err != nil {
 		return err
 	}
 	if len(d.rest.End) > 0 && bytes.Compare(d.rest.Start, d.rest.End) > 0 {
@@ -175,7 +175,7 @@ func (d *rangeDeletion) deleteBatch(ctx context.Context) error {
 		}
 		d.batchLimit = max(t.buffer.Len()/2, 1)
 		if interrupted := c.sleep(ctx, "txnRetry", backoff); interrupted != nil {
-			return broken(ctx, deletionOp, Aborted, interrupted)
+			return driverError(ctx, deletionOp, Aborted, interrupted)
 		}
 	}
 }

@@ -84,7 +84,7 @@ func rangeJob(
 	failure := *o.Machine.Failure()
 	o.Release()
 	if run = closedInstead(ctx, run, &failure); run != nil || failure.Failed() {
-		return failed(ctx, op, outcome, run, &failure)
+		return opError(ctx, op, outcome, run, &failure)
 	}
 	return nil
 }
@@ -162,6 +162,6 @@ func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestam
 	if err != nil || state.SafePoint >= since {
 		return err
 	}
-	return refused(op, ErrBlocked, "", "snapshots can still read the range; order it again with UnusedSince("+
+	return newError(op, ErrBlocked, "", "snapshots can still read the range; order it again with UnusedSince("+
 		strconv.FormatUint(uint64(since), 10)+") when garbage is collected until then")
 }

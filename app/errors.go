@@ -170,8 +170,8 @@ func (e *Error) Unwrap() error { return e.Err }
 func (e *Error) Retryable() bool { return Retryable(e) }
 
 // newError returns an error with the outcome NotApplied, for a call that is rejected before it has changed anything.
-func refused(op string, code Code, argument, text string) *Error {
+func newError(op string, code Code, argument, text string) *Error {
 	return &Error{Code: code, Op: op, Outcome: NotApplied, Argument: argument, Text: text}
 }
 
-func misuse(op, argument, text string) *Error { return refused(op, ErrMisuse, argument, text) }
+func misuse(op, argument, text string) *Error { return newError(op, ErrMisuse, argument, text) }

@@ -39,7 +39,7 @@ func TestCodesHaveDistinctTextsAndMatch(t *testing.T) {
 // Every failure code of core maps to an error code, with the right context error, outcome and result of Retryable.
 func TestEveryFailureHasAnErrorCode(t *testing.T) {
 	for code := sm.FailNone; int(code) < len(failureCodes); code++ {
-		e := failed(t.Context(), "get", NotApplied, nil, &sm.Failure{Code: code})
+		e := opError(t.Context(), "get", NotApplied, nil, &sm.Failure{Code: code})
 		require.NotZero(t, e.Code, "failure code %d", code)
 		require.ErrorIs(t, e, e.Code)
 		require.Equal(t, code == sm.FailDeadline, errors.Is(e, context.DeadlineExceeded))
@@ -61,7 +61,7 @@ func TestErrorListsTheLastAttempts(t *testing.T) {
 		}
 		f.History.Add(a)
 	}
-	e := failed(t.Context(), "commit", Unknown, nil, &f)
+	e := opError(t.Context(), "commit", Unknown, nil, &f)
 	require.Equal(t, 6, e.Attempts)
 	require.Equal(t, ports.FaultServerIsBusy, e.Fault)
 	require.Equal(t, ports.CauseConnection, e.Cause)
@@ -76,7 +76,7 @@ func TestErrorsAreRedacted(t *testing.T) {
 		Kind: ports.KeyWriteConflict, Text: "conflict on " + secret, Key: []byte(secret), Primary: []byte(secret),
 		StartTS: 1, ConflictTS: 2, ConflictCommitTS: 3,
 	}
-	e := failed(t.Context(), "commit", Aborted, nil, &sm.Failure{Code: sm.FailConflict, KeyError: k})
+	e := opError(t.Context(), "commit", Aborted, nil, &sm.Failure{Code: sm.FailConflict, KeyError: k})
 	e.Keys = []KeyOutcome{{Key: []byte(secret), Outcome: Applied}}
 	require.Equal(t, secret, string(e.Key))
 	require.Equal(t, []ports.Timestamp{1, 2, 3}, []ports.Timestamp{e.StartTS, e.ConflictTS, e.ConflictCommitTS})
@@ -94,7 +94,7 @@ func TestErrorTextsShowTheirFields(t *testing.T) {
 	}{
 		{"tikvx: put: misuse (key): empty", misuse("put", "key", "empty")},
 		{"tikvx: put: too large (entry): 7 bytes, limit 5", tooLarge("put", "entry", 7, 5)},
-		{"tikvx: get: client closed", refused("get", ErrClosed, "", "")},
+		{"tikvx: get: client closed", newError("get", ErrClosed, "", "")},
 		{
 			"tikvx: update: write conflict; ran 3 times",
 			&Error{Code: ErrConflict, Op: "update", Outcome: Aborted, Runs: 3},
@@ -105,7 +105,7 @@ func TestErrorTextsShowTheirFields(t *testing.T) {
 		},
 		{
 			"tikvx: commit: internal error: failed without saying why",
-			failed(t.Context(), "commit", Aborted, nil, &sm.Failure{}),
+			opError(t.Context(), "commit", Aborted, nil, &sm.Failure{}),
 		},
 		{"tikvx: scan: invalid code", &Error{Op: "scan", Outcome: Aborted}},
 		{"tikvx: commit: transaction has ended; outcome unknown", &Error{Code: ErrFinished, Op: "commit"}},
@@ -132,24 +132,24 @@ func TestFaultsAndCausesHaveTexts(t *testing.T) {
 }
 
 func TestDriverErrorsGetTheirCodes(t *testing.T) {
-	e := broken(t.Context(), "get", NotApplied, drive.ErrClosed)
+	e := driverError(t.Context(), "get", NotApplied, drive.ErrClosed)
 	require.ErrorIs(t, e, ErrClosed)
 
 	bug := &drive.BrokenError{Machine: "read.Get(reading)", Panic: "index out of range"}
-	e = broken(t.Context(), "get", NotApplied, bug)
+	e = driverError(t.Context(), "get", NotApplied, bug)
 	require.ErrorIs(t, e, ErrInternal)
 	require.ErrorIs(t, e, error(bug))
 	require.Contains(t, e.Error(), "read.Get(reading)")
 
 	other := errors.New("other")
-	require.ErrorIs(t, broken(t.Context(), "get", NotApplied, other), other)
+	require.ErrorIs(t, driverError(t.Context(), "get", NotApplied, other), other)
 }
 
 func TestErrorsMatchTheContextError(t *testing.T) {
 	why := errors.New("user went away")
 	ctx, cancel := context.WithCancelCause(t.Context())
 	cancel(why)
-	e := failed(ctx, "get", NotApplied, nil, &sm.Failure{Code: sm.FailCancelled})
+	e := opError(ctx, "get", NotApplied, nil, &sm.Failure{Code: sm.FailCancelled})
 	require.ErrorIs(t, e, ErrCancelled)
 	require.ErrorIs(t, e, context.Canceled)
 	require.ErrorIs(t, e, why)
@@ -158,8 +158,8 @@ func TestErrorsMatchTheContextError(t *testing.T) {
 	ctx, cancelLate := context.WithDeadline(t.Context(), time.Unix(0, 0))
 	defer cancelLate()
 	for _, e := range []*Error{
-		failed(ctx, "get", NotApplied, nil, &sm.Failure{Code: sm.FailCancelled}),
-		broken(ctx, "get", NotApplied, ctx.Err()),
+		opError(ctx, "get", NotApplied, nil, &sm.Failure{Code: sm.FailCancelled}),
+		driverError(ctx, "get", NotApplied, ctx.Err()),
 	} {
 		require.ErrorIs(t, e, ErrUnavailable)
 		require.ErrorIs(t, e, context.DeadlineExceeded)

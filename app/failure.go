@@ -15,9 +15,9 @@ import (
 
 // opError builds the error of a failed operation: from the driver's error runErr if that is not nil, and otherwise from
 // the state machine's failure f.
-func failed(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
+func opError(ctx context.Context, op string, outcome Outcome, runErr error, f *sm.Failure) *Error {
 	if runErr != nil {
-		return broken(ctx, op, outcome, runErr)
+		return driverError(ctx, op, outcome, runErr)
 	}
 	e := &Error{
 		Code: failureCodes[f.Code], Op: op, Outcome: outcome, Text: f.Text,
@@ -71,7 +71,7 @@ var failureCodes = [...]Code{
 
 // driverError converts an error from the driver: the client was closed, the context ended, or a state machine violated
 // an invariant.
-func broken(ctx context.Context, op string, outcome Outcome, runErr error) *Error {
+func driverError(ctx context.Context, op string, outcome Outcome, runErr error) *Error {
 	e := &Error{Code: ErrInternal, Op: op, Outcome: outcome}
 	var invariant *drive.BrokenError
 	switch {

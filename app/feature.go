@@ -20,16 +20,16 @@ func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features)
 	lacking, err := c.features.Lacking(ctx, f)
 	switch {
 	case lacking != "":
-		e := refused(op, ErrUnsupported, "", lacking)
+		e := newError(op, ErrUnsupported, "", lacking)
 		e.Cause = ports.CauseUnimplemented
 		return e
 	case err == nil:
 		c.knownFeatures.Or(uint32(f))
 		return nil
 	case ctx.Err() == nil:
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	}
-	e := refused(op, ErrUnavailable, "", "")
+	e := newError(op, ErrUnavailable, "", "")
 	e.setContextError(ctx)
 	e.Text += ": PD did not report the stores' versions"
 	return e
@@ -38,7 +38,7 @@ func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features)
 // checkCommitCall checks that the client can commit, and that all stores support assertions if the transaction has any.
 func (t *Txn) checkCommitCall(ctx context.Context, op string) error {
 	c := t.snapshot.client
-	if err := c.ready(ctx, op, txnKeys); err != nil || t.checks == nil || t.checks.assertions.Len() == 0 {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil || t.checks == nil || t.checks.assertions.Len() == 0 {
 		return err
 	}
 	return c.checkFeatures(ctx, op, ports.FeatureAssertions)

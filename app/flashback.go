@@ -311,7 +311,7 @@ func (f *flashback) splitAtBounds(ctx context.Context, region KeyRange) error {
 		return !region.Contains(bound) || string(bound) == string(region.Start)
 	})
 	if len(keys) == 0 {
-		return refused(f.op, ErrRejected, "", "a region has keys outside the range, and cannot be split")
+		return newError(f.op, ErrRejected, "", "a region has keys outside the range, and cannot be split")
 	}
 	return f.split(ctx, keys)
 }

@@ -96,10 +96,10 @@ func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
 	case len(names) == 0 && f.job.Phase == FlashbackFinishing && len(f.job.Rest)+len(f.job.Unsure) == 0:
 		return true, nil
 	case len(names) == 0:
-		return false, refused(f.op, ErrRejected, "", "another process has finished the flashback; "+
+		return false, newError(f.op, ErrRejected, "", "another process has finished the flashback; "+
 			"if its barrier was deleted or has expired, see CancelFlashback")
 	case isCancelled(names):
-		return false, refused(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
+		return false, newError(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
 	case f.job.Phase == FlashbackBegun:
 		return false, f.replaceBarriers(ctx, names, flashbackStartTTL)
 	}
@@ -156,7 +156,7 @@ func (f *flashback) finish(ctx context.Context) error {
 
 // notOwnerError returns the error for a call that no longer owns the job.
 func (f *flashback) notOwnerError() error {
-	return refused(f.op, ErrRejected, "", "another process has finished the flashback, or goes on with it")
+	return newError(f.op, ErrRejected, "", "another process has finished the flashback, or goes on with it")
 }
 
 // checkOwner returns an error if this call no longer owns the job.

@@ -27,7 +27,7 @@ func (f *flashback) verify(ctx context.Context) error {
 		if err := f.replaceBarriers(ctx, []string{f.barrier}, flashbackStartTTL); err != nil {
 			return err
 		}
-		return refused(f.op, ErrRejected, "", "a region was opened before it was restored: start again within an hour")
+		return newError(f.op, ErrRejected, "", "a region was opened before it was restored: start again within an hour")
 	}
 	return f.save(f.job)
 }

@@ -21,7 +21,7 @@ func (a *Admin) ForEachRegion(
 	settings := a.client.rangeSettingsOf(opts)
 	defer a.client.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report := RangeReport{Rest: []KeyRange{cloneRange(r)}}
-	if err := a.client.ready(ctx, op, anyKeys); err != nil {
+	if err := a.client.checkCall(ctx, op, anyKeys); err != nil {
 		return report, err
 	}
 	if err := settings.check(op, r); err != nil {

@@ -42,7 +42,7 @@ func (s *Snapshot) Hold(ctx context.Context) (_ *Hold, err error) {
 	const op = "hold"
 	defer s.client.observe(&ctx, &err, op, 0, s.options.cost).end(&err)
 	c := s.client
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
 	if !s.ts.Readable() || s.ts == ports.MaxTimestamp {
@@ -100,11 +100,11 @@ func (holdGC) applyTxn(t *Txn) { t.holdsGC = true }
 func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) error {
 	c := h.client
 	if err := c.startBarrier(); err != nil {
-		return broken(ctx, op, NotApplied, err)
+		return driverError(ctx, op, NotApplied, err)
 	}
 	waiter := c.holds.register(h)
 	if waiter == nil {
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	}
 	c.holds.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
 	c.driver.Nap(ctx, waiter, deadline)
@@ -142,14 +142,14 @@ func holdError(ctx context.Context, op string, v *gc.Verdict) error {
 	case v.State == gc.HolderTooOld:
 		f = sm.Failure{Code: sm.FailTooOld}
 	case v.State == gc.HolderRefused && v.Cause.Kind == ports.CauseClosed:
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	case v.State == gc.HolderRefused:
 	case ctx.Err() != nil:
 		f.Code = sm.FailCancelled
 	default:
 		f.Code = sm.FailDeadline
 	}
-	e := failed(ctx, op, NotApplied, nil, &f)
+	e := opError(ctx, op, NotApplied, nil, &f)
 	if e.Code == ErrUnsupported {
 		e.Text = noGCStates
 	}

@@ -42,7 +42,7 @@ var errUpgraded = errors.New("PD was upgraded")
 const gcWait = ports.SafePointAge + 10*time.Second
 
 func (r *gcRound) check(ctx context.Context) error {
-	if err := r.admin.client.ready(ctx, r.op, txnKeys); err != nil {
+	if err := r.admin.client.checkCall(ctx, r.op, txnKeys); err != nil {
 		return err
 	}
 	if r.keep <= 0 {
@@ -55,11 +55,11 @@ func (r *gcRound) check(ctx context.Context) error {
 	var e *Error
 	switch {
 	case errors.As(err, &e) && (e.Code == ErrUnsupported || e.Code == ErrRejected):
-		return refused(r.op, ErrBlocked, "", "PD does not say whether a TiDB collects garbage here; see BesideTiDB")
+		return newError(r.op, ErrBlocked, "", "PD does not say whether a TiDB collects garbage here; see BesideTiDB")
 	case err != nil:
 		return err
 	case reply.Found:
-		return refused(r.op, ErrBlocked, "", "a TiDB collects garbage in this cluster; see BesideTiDB")
+		return newError(r.op, ErrBlocked, "", "a TiDB collects garbage in this cluster; see BesideTiDB")
 	}
 	return nil
 }
@@ -122,7 +122,7 @@ func (r *gcRound) attempt(ctx context.Context) error {
 	wait := max(gcWait, txn.SafeAge-age)
 	r.reportProgress(GCProgress{Phase: GCWaiting, Wait: wait}, state.TxnSafePoint)
 	if err := c.driver.Await(ctx, wait); err != nil {
-		return broken(ctx, r.op, Unknown, err)
+		return driverError(ctx, r.op, Unknown, err)
 	}
 	return withUnknownOutcome(r.collect(ctx, state.TxnSafePoint)) // the txn safe point has moved
 }
@@ -183,7 +183,7 @@ func (r *gcRound) deleteExpiredBarriers(ctx context.Context, state *GCState) err
 			return nil
 		}
 		if err := r.admin.client.driver.Await(ctx, expiryRecheckDelay); err != nil {
-			return broken(ctx, r.op, NotApplied, err)
+			return driverError(ctx, r.op, NotApplied, err)
 		}
 		next, err := r.fetchState(ctx)
 		if err != nil {

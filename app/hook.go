@@ -287,7 +287,7 @@ func (h *hooks) OnBackground(ctx context.Context, b ports.Background) {
 func (h *hooks) OnHosted(ctx context.Context, job string, elapsed time.Duration, failure *sm.Failure) {
 	b := ports.Background{Job: job, Elapsed: elapsed}
 	if failure != nil {
-		b.Err = failed(context.WithoutCancel(ctx), job, NotApplied, nil, failure)
+		b.Err = opError(context.WithoutCancel(ctx), job, NotApplied, nil, failure)
 	}
 	h.OnBackground(ctx, b)
 }

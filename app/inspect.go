@@ -92,7 +92,7 @@ func (a *Admin) inspect(ctx context.Context, op string, spec admin.InspectSpec, 
 	run = closedInstead(ctx, run, &failure)
 	o.Release()
 	if run != nil || failure.Failed() {
-		return failed(ctx, op, NotApplied, run, &failure)
+		return opError(ctx, op, NotApplied, run, &failure)
 	}
 	return nil
 }
@@ -167,7 +167,7 @@ func (a *Admin) rowStores(ctx context.Context, op string) ([]ports.Store, error)
 		}
 	}
 	if len(rows) == 0 {
-		return nil, refused(op, ErrUnavailable, "", "PD returns no stores") // as if it had just begun
+		return nil, newError(op, ErrUnavailable, "", "PD returns no stores") // as if it had just begun
 	}
 	return rows, nil
 }
@@ -210,7 +210,7 @@ func (a *Admin) on(
 	if run == nil && !failure.Failed() {
 		return nil
 	}
-	e := failed(ctx, op, outcome, run, &failure)
+	e := opError(ctx, op, outcome, run, &failure)
 	if e.Code == ErrUnavailable && run == nil {
 		e.Text = "not all stores have answered"
 	}

@@ -60,11 +60,11 @@ func enterKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Key
 		return nil, err
 	}
 	if found.State != ports.KeyspaceEnabled {
-		return nil, refused("open", ErrRejected, "WithKeyspace",
+		return nil, newError("open", ErrRejected, "WithKeyspace",
 			"the keyspace "+strconv.Quote(s.keyspace)+" is "+found.State.String())
 	}
 	if found.ID > key.LastKeyspace {
-		return nil, refused("open", ErrProtocol, "WithKeyspace", "PD returned an invalid keyspace ID")
+		return nil, newError("open", ErrProtocol, "WithKeyspace", "PD returned an invalid keyspace ID")
 	}
 	if user, ok := p.Placement.(ports.KeyspaceUser); ok {
 		user.UseKeyspace(*found)
@@ -82,7 +82,7 @@ func (a eventSink) Post(ev ports.Event) { a <- ev }
 // driver does not exist yet.
 func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keyspace, error) {
 	const op = "open"
-	notFound := refused(op, ErrRejected, "WithKeyspace", "PD has no keyspace "+strconv.Quote(s.keyspace))
+	notFound := newError(op, ErrRejected, "WithKeyspace", "PD has no keyspace "+strconv.Quote(s.keyspace))
 	if p.Keyspace != nil {
 		if k, ok := p.Keyspace(s.keyspace); ok {
 			return &k, nil
@@ -91,7 +91,7 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 	}
 	admin, ok := p.Placement.(ports.Admin)
 	if !ok {
-		return nil, refused(op, ErrUnsupported, "WithKeyspace", "the ports do not support keyspaces")
+		return nil, newError(op, ErrUnsupported, "WithKeyspace", "the ports do not support keyspaces")
 	}
 	gen := uint32(0)
 	query := func(r ports.AdminRequest) (ports.Event, error) {
@@ -126,7 +126,7 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 			break
 		}
 		if last = ev.Cause; last.Kind == ports.CauseUnimplemented {
-			return nil, refused(op, ErrUnsupported, "WithKeyspace", "PD is too old for keyspaces")
+			return nil, newError(op, ErrUnsupported, "WithKeyspace", "PD is too old for keyspaces")
 		}
 		gen++
 		_, _ = awaitEvent(ctx, func(sink ports.Sink) { // fails only if ctx ends
@@ -134,7 +134,7 @@ func findKeyspace(ctx context.Context, p *Ports, s *clientSettings) (*ports.Keys
 		})
 	}
 	if unsplit {
-		e := refused(op, ErrUnavailable, "WithKeyspace", "")
+		e := newError(op, ErrUnavailable, "WithKeyspace", "")
 		e.setContextError(ctx)
 		e.Text = "PD has not split the regions of the keyspace " + strconv.Quote(s.keyspace) + " yet"
 		return nil, e
@@ -174,7 +174,7 @@ func awaitEvent(ctx context.Context, submit func(ports.Sink)) (ports.Event, erro
 
 // pdUnresponsiveError returns the error for a call whose context ended before PD responded.
 func pdUnresponsiveError(ctx context.Context, op string, last ports.Cause) error {
-	e := refused(op, ErrUnavailable, "", "PD did not answer")
+	e := newError(op, ErrUnavailable, "", "PD did not answer")
 	e.setContextError(ctx)
 	if last.Text != "" {
 		e.Text = "PD did not answer: " + last.Text

@@ -12,5 +12,5 @@ func (c *Client) checkKeyspaceState(op string) error {
 	if state == ports.KeyspaceEnabled {
 		return nil
 	}
-	return refused(op, ErrRejected, "", "the keyspace "+strconv.Quote(c.keyspace.Name)+" is "+state.String())
+	return newError(op, ErrRejected, "", "the keyspace "+strconv.Quote(c.keyspace.Name)+" is "+state.String())
 }

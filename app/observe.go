@@ -37,7 +37,7 @@ func (s *clientSettings) cleanupLogger() func(*sm.Failure) {
 	o := loggingObserver{logger: s.logger}
 	return func(f *sm.Failure) {
 		if o.enabled(slog.LevelWarn) {
-			why := failed(context.Background(), "clean up", NotApplied, nil, f)
+			why := opError(context.Background(), "clean up", NotApplied, nil, f)
 			o.log(slog.LevelWarn, "locks left behind", slog.String("why", why.Error()))
 		}
 	}

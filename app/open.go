@@ -103,7 +103,7 @@ func dialError(ctx context.Context, op string, err error) error {
 	if errors.As(err, &known) {
 		return err
 	}
-	e := refused(op, ErrUnavailable, "", err.Error())
+	e := newError(op, ErrUnavailable, "", err.Error())
 	if ctx.Err() != nil {
 		e.setContextError(ctx)
 		e.Text += ": " + err.Error()

@@ -13,7 +13,7 @@ import (
 func (c *Client) Ping(ctx context.Context) (err error) {
 	const op = "ping"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	if err := c.ready(ctx, op, anyKeys); err != nil {
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return err
 	}
 	o := poolsOf(c).pings.Op()
@@ -24,7 +24,7 @@ func (c *Client) Ping(ctx context.Context) (err error) {
 	if run == nil && !f.Failed() {
 		return nil
 	}
-	e := failed(ctx, op, NotApplied, run, f)
+	e := opError(ctx, op, NotApplied, run, f)
 	if run == nil && f.Code != sm.FailCancelled && f.Code != sm.FailDeadline {
 		e.Text = f.Text
 	}

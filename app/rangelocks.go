@@ -51,11 +51,11 @@ func (a *Admin) release(ctx context.Context, op string, p txn.ReleaseParams) err
 	defer o.Release()
 	switch {
 	case run != nil:
-		return broken(ctx, op, Unknown, run)
+		return driverError(ctx, op, Unknown, run)
 	case o.Machine.Trouble() != nil:
-		return failed(ctx, op, Unknown, nil, o.Machine.Trouble())
+		return opError(ctx, op, Unknown, nil, o.Machine.Trouble())
 	case !o.Machine.Done():
-		e := refused(op, ErrUnavailable, "", "pessimistic locks were not released in time")
+		e := newError(op, ErrUnavailable, "", "pessimistic locks were not released in time")
 		if ctx.Err() != nil {
 			e.setContextError(ctx)
 		}

@@ -178,9 +178,9 @@ func pointError(ctx context.Context, op string, runErr error, m *raw.Point) erro
 	f := m.Failure()
 	switch {
 	case runErr != nil:
-		return failed(ctx, op, Unknown, runErr, f)
+		return opError(ctx, op, Unknown, runErr, f)
 	case f.Failed():
-		return failed(ctx, op, rawOutcome(m.Outcome()), nil, f)
+		return opError(ctx, op, rawOutcome(m.Outcome()), nil, f)
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func pointError(ctx context.Context, op string, runErr error, m *raw.Point) erro
 func readError(ctx context.Context, op string, runErr error, f *sm.Failure, found bool) error {
 	switch {
 	case runErr != nil || f.Failed():
-		return failed(ctx, op, NotApplied, runErr, f)
+		return opError(ctx, op, NotApplied, runErr, f)
 	case !found:
 		return ErrNotFound
 	}
@@ -198,7 +198,7 @@ func readError(ctx context.Context, op string, runErr error, f *sm.Failure, foun
 
 // checkCall checks the preconditions of every raw call.
 func (r *Raw) checkCall(ctx context.Context, op string) error {
-	if err := r.client.ready(ctx, op, rawKeys); err != nil {
+	if err := r.client.checkCall(ctx, op, rawKeys); err != nil {
 		return err
 	}
 	if r.client.keyspace != nil && r.settings.options.CF != "" {

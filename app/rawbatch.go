@@ -24,7 +24,7 @@ func (r *Raw) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 	runErr := o.Run(ctx)
 	var pairs Pairs
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = failed(ctx, op, NotApplied, runErr, f)
+		err = opError(ctx, op, NotApplied, runErr, f)
 	} else {
 		pairs = pairsOf(o.Machine.Pairs())
 	}
@@ -124,9 +124,9 @@ func (r *Raw) deleteRange(ctx context.Context, op string, rng ports.KeyRange) (r
 	runErr := o.Run(ctx)
 	rest = o.Machine.Rest()
 	if f := o.Machine.Failure(); runErr != nil {
-		err = failed(ctx, op, Unknown, runErr, f)
+		err = opError(ctx, op, Unknown, runErr, f)
 	} else if f.Failed() {
-		err = failed(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
+		err = opError(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
 	}
 	o.Release()
 	return rest, err
@@ -138,9 +138,9 @@ func writeBatch(ctx context.Context, op string, o *drive.Op[raw.Batch], key func
 	var err error
 	switch f := o.Machine.Failure(); {
 	case runErr != nil:
-		err = failed(ctx, op, Unknown, runErr, f)
+		err = opError(ctx, op, Unknown, runErr, f)
 	case f.Failed():
-		e := failed(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
+		e := opError(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
 		for i, outcome := range o.Machine.Outcomes() {
 			e.Keys = append(e.Keys, KeyOutcome{Key: bytes.Clone(key(i)), Outcome: rawOutcome(outcome)})
 		}

@@ -45,7 +45,7 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 	sum, failure := o.Machine.Checksum(), *o.Machine.Failure()
 	o.Release()
 	if runErr = closedInstead(ctx, runErr, &failure); runErr != nil || failure.Failed() {
-		return Checksum{}, failed(ctx, op, NotApplied, runErr, &failure)
+		return Checksum{}, opError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return Checksum(sum), nil
 }

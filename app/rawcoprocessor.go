@@ -35,7 +35,7 @@ func (r *Raw) Coprocessor(
 				if runErr == nil && !ran {
 					outcome = rawOutcome(o.Machine.Outcome())
 				}
-				err = failed(ctx, op, outcome, runErr, f)
+				err = opError(ctx, op, outcome, runErr, f)
 			}
 			ran = true
 			response := o.Machine.Answer()

@@ -36,7 +36,7 @@ func (r *Raw) checkTTLEnabled(ctx context.Context, op string, key []byte) error 
 			}
 		}
 		if runErr != nil || f.Failed() {
-			return failed(ctx, op, NotApplied, runErr, &f)
+			return opError(ctx, op, NotApplied, runErr, &f)
 		}
 		c.ttlEnabled.Store(true)
 		return nil

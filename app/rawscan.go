@@ -43,7 +43,7 @@ func (r *Raw) page(ctx context.Context, s *scan, limit int) ([]ports.KV, error) 
 	var pairs []ports.KV
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = failed(ctx, s.op, NotApplied, runErr, f)
+		err = opError(ctx, s.op, NotApplied, runErr, f)
 	} else {
 		pairs = o.Machine.Pairs()
 		s.pageBuf = pairs

@@ -95,7 +95,7 @@ type rejectionCase struct {
 func TestRejectionsIncludeTheServerMessage(t *testing.T) {
 	for _, tt := range rejectionCases() {
 		t.Run(tt.name, func(t *testing.T) {
-			e := failed(t.Context(), "call", Aborted, nil, &tt.failure)
+			e := opError(t.Context(), "call", Aborted, nil, &tt.failure)
 			require.Equal(t, "tikvx: call: "+tt.want, e.Error())
 			require.Equal(t, tt.code, e.Code)
 			require.Equal(t, []int{tt.size, tt.limit}, []int{e.Size, e.Limit})

@@ -119,7 +119,7 @@ const regionPage = 512
 
 // next returns further regions, with the bounds that users know, and none when there are no more.
 func (l *regionList) next(ctx context.Context) ([]Region, error) {
-	if err := l.admin.client.ready(ctx, l.op, anyKeys); err != nil {
+	if err := l.admin.client.checkCall(ctx, l.op, anyKeys); err != nil {
 		return nil, err
 	}
 	var page []Region
@@ -134,7 +134,7 @@ func (l *regionList) next(ctx context.Context) ([]Region, error) {
 		if len(told) == 0 || bytes.Compare(told[0].Range.Start, l.at) > 0 {
 			again, err := l.waiting.pause(ctx, l.admin.client)
 			if err != nil {
-				return nil, broken(ctx, l.op, NotApplied, err)
+				return nil, driverError(ctx, l.op, NotApplied, err)
 			}
 			if again {
 				continue
@@ -166,7 +166,7 @@ func (l *regionList) next(ctx context.Context) ([]Region, error) {
 func (l *regionList) nextOrGap(ctx context.Context) ([]Region, error) {
 	page, err := l.next(ctx)
 	if err == nil && len(page) == 0 && l.gap {
-		return nil, refused(l.op, ErrUnavailable, "", "PD has no region for some keys of the range")
+		return nil, newError(l.op, ErrUnavailable, "", "PD has no region for some keys of the range")
 	}
 	return page, err
 }
@@ -212,7 +212,7 @@ func (a *Admin) stores(ctx context.Context, op string) (stores []ports.Store, er
 // query asks PD for regions or stores, and lets a function take the answer.
 func (a *Admin) query(ctx context.Context, op string, q ports.Query, take func(*admin.Request)) error {
 	c := a.client
-	if err := c.ready(ctx, op, anyKeys); err != nil {
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return err
 	}
 	o := poolsOf(c).pdRequests.Op()
@@ -226,7 +226,7 @@ func (a *Admin) query(ctx context.Context, op string, q ports.Query, take func(*
 	run = closedInstead(ctx, run, &failure)
 	o.Release()
 	if run != nil || failure.Failed() {
-		return failed(ctx, op, NotApplied, run, &failure)
+		return opError(ctx, op, NotApplied, run, &failure)
 	}
 	return nil
 }

@@ -86,7 +86,7 @@ func resolveRange(
 		if spec.Count {
 			outcome = NotApplied
 		}
-		err = failed(ctx, op, outcome, run, &failure)
+		err = opError(ctx, op, outcome, run, &failure)
 	}
 	return regions, locks, rest, err
 }

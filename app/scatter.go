@@ -44,7 +44,7 @@ func (a *Admin) scatter(ctx context.Context, op string, regions []Region, wait b
 				break
 			}
 			if err := a.client.driver.Await(ctx, pause); err != nil {
-				return broken(ctx, op, Unknown, err)
+				return driverError(ctx, op, Unknown, err)
 			}
 		}
 	}
@@ -73,10 +73,10 @@ func (a *Admin) beginScatter(ctx context.Context, op string, ids []ports.RegionI
 			f := sm.Failure{Code: sm.FailRejected, Text: "the regions are split, but PD does not scatter " +
 				strconv.Itoa(len(left)) + " of them: likely they are hot, have fewer replicas than max-replicas, or are " +
 				"being moved"}
-			return failed(ctx, op, Unknown, nil, &f)
+			return opError(ctx, op, Unknown, nil, &f)
 		}
 		if err := a.client.driver.Await(ctx, pause); err != nil {
-			return broken(ctx, op, Unknown, err)
+			return driverError(ctx, op, Unknown, err)
 		}
 	}
 }

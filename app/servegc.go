@@ -69,7 +69,7 @@ func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOptio
 			c.settings.logger.Warn("garbage collection failed and will be repeated", "error", err)
 		}
 		if err := c.driver.Await(ctx, backoff); err != nil {
-			return broken(ctx, op, Unknown, err)
+			return driverError(ctx, op, Unknown, err)
 		}
 		backoff = min(2*backoff, maxGCBackoff)
 	}
@@ -99,7 +99,7 @@ func (r *gcRound) waitUntilDue(ctx context.Context, interval time.Duration, last
 			return nil
 		}
 		if err := c.driver.Await(ctx, left); err != nil {
-			return broken(ctx, r.op, NotApplied, err)
+			return driverError(ctx, r.op, NotApplied, err)
 		}
 	}
 }

@@ -28,7 +28,7 @@ type Snapshot struct {
 func (c *Client) Snapshot(ctx context.Context, opts ...SnapshotOption) (_ *Snapshot, err error) {
 	const op = "snapshot"
 	defer c.observe(&ctx, &err, op, 0, snapshotCostTargets(opts)).end(&err)
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
 	ts, err := c.timestamp(ctx, op, c.deadline(ctx))
@@ -203,7 +203,7 @@ func (s *Snapshot) applyOptions(opts []SnapshotOption) {
 
 // checkGet validates a read of one key before any request is sent.
 func (s *Snapshot) checkGet(ctx context.Context, op string, key []byte) error {
-	if err := s.client.ready(ctx, op, txnKeys); err != nil {
+	if err := s.client.checkCall(ctx, op, txnKeys); err != nil {
 		return err
 	}
 	if err := s.client.checkKey(op, key); err != nil {
@@ -220,7 +220,7 @@ func (s *Snapshot) get(ctx context.Context, op string, key []byte) ([]byte, erro
 // checkBatchGet validates a read of several keys before any request is sent. It returns the keys sorted and without
 // duplicates.
 func (s *Snapshot) checkBatchGet(ctx context.Context, op string, keys [][]byte) ([][]byte, error) {
-	if err := s.client.ready(ctx, op, txnKeys); err != nil {
+	if err := s.client.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
 	if err := s.checkTS(op, true); err != nil {
@@ -260,7 +260,7 @@ func (s *Snapshot) readBatch(
 	runErr := o.Run(ctx)
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = failed(ctx, op, NotApplied, runErr, f)
+		err = opError(ctx, op, NotApplied, runErr, f)
 	} else {
 		s.recordBatch(sorted, o.Machine.Pairs())
 		consume(o.Machine.Pairs(), o.Machine.CommitTS())
@@ -271,7 +271,7 @@ func (s *Snapshot) readBatch(
 
 // beginScan validates a scan and applies its options before any request is sent.
 func (s *Snapshot) beginScan(ctx context.Context, sc *scan, opts []ScanOption) error {
-	if err := s.client.ready(ctx, sc.op, txnKeys); err != nil {
+	if err := s.client.checkCall(ctx, sc.op, txnKeys); err != nil {
 		return err
 	}
 	if err := s.checkTS(sc.op, true); err != nil {
@@ -303,7 +303,7 @@ func (s *Snapshot) page(ctx context.Context, sc *scan, limit int) ([]ports.KV, e
 	var pairs []ports.KV
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = failed(ctx, sc.op, NotApplied, runErr, f)
+		err = opError(ctx, sc.op, NotApplied, runErr, f)
 	} else {
 		pairs = o.Machine.Pairs()
 		sc.pageBuf = pairs

@@ -131,7 +131,7 @@ func (o busyThreshold) applySnapshot(s *readSettings) {
 func (c *Client) StaleTimestamp(ctx context.Context) (_ ports.Timestamp, err error) {
 	const op = "stale timestamp"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return 0, err
 	}
 	stores, fromPD, err := c.storesForSafeTS(ctx, op)
@@ -160,9 +160,9 @@ func (c *Client) StaleTimestamp(ctx context.Context) (_ ports.Timestamp, err err
 		// PD is unresponsive, and a read above the client's newest timestamp would have to validate it with PD.
 		return min(ts, cmp.Or(c.driver.Reached(), ts)), nil
 	case all.oldest != 0:
-		return 0, refused(op, ErrUnavailable, "", "all stores that answer are behind the GC safe point")
+		return 0, newError(op, ErrUnavailable, "", "all stores that answer are behind the GC safe point")
 	case err == nil:
-		err = refused(op, ErrUnavailable, "", "no replica serves stale reads yet")
+		err = newError(op, ErrUnavailable, "", "no replica serves stale reads yet")
 	}
 	return 0, err
 }
@@ -174,7 +174,7 @@ func (c *Client) StaleTimestamp(ctx context.Context) (_ ports.Timestamp, err err
 func (c *Client) TimestampBefore(ctx context.Context, d time.Duration) (_ ports.Timestamp, err error) {
 	const op = "timestamp before"
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	if err := c.ready(ctx, op, anyKeys); err != nil {
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return 0, err
 	}
 	if d < 0 {

@@ -131,7 +131,7 @@ func (s *Snapshot) getVersion(ctx context.Context, op string, key []byte, withTS
 	v := Version{Value: value, TS: o.Machine.CommitTS()}
 	var err error
 	if f := o.Machine.Failure(); runErr != nil || f.Failed() {
-		err = failed(ctx, op, NotApplied, runErr, f)
+		err = opError(ctx, op, NotApplied, runErr, f)
 	} else if !found {
 		err = ErrNotFound
 	}

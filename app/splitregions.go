@@ -42,7 +42,7 @@ func (a *Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOp
 	const op = "split regions"
 	c := a.client
 	defer c.observe(&ctx, &err, op, len(keys), nil).end(&err)
-	if err := c.ready(ctx, op, anyKeys); err != nil {
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return nil, err
 	}
 	for _, k := range keys {
@@ -150,5 +150,5 @@ func splitBy(
 	if changed || run != nil {
 		outcome = Unknown
 	}
-	return regions, failed(ctx, op, outcome, run, &failure)
+	return regions, opError(ctx, op, outcome, run, &failure)
 }

@@ -52,7 +52,7 @@ func checkTimestampService(ctx context.Context, p *Ports, s *clientSettings) err
 	case err != nil:
 		return pdUnresponsiveError(ctx, op, ports.Cause{})
 	case ev.Kind == ports.EventTimestamp && !drive.AdmitTimestamp(&ev):
-		return refused(op, ErrRejected, "WithKeyspace", ev.Cause.Text)
+		return newError(op, ErrRejected, "WithKeyspace", ev.Cause.Text)
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ type Txn struct {
 func (c *Client) Begin(ctx context.Context, opts ...TxnOption) (_ *Txn, err error) {
 	const op = "begin"
 	defer c.observe(&ctx, &err, op, 0, c.txnCostTargets(opts)).end(&err)
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
 	return c.begin(ctx, op, c.deadline(ctx), opts, 1)
@@ -78,7 +78,7 @@ func (t *Txn) Size() int { return t.measure((*buffer.Buffer).Size) }
 func (t *Txn) Get(ctx context.Context, key []byte) (_ []byte, err error) {
 	const op = "get"
 	defer t.snapshot.client.observe(&ctx, &err, op, 1, t.snapshot.options.cost).end(&err)
-	if err := t.snapshot.client.ready(ctx, op, txnKeys); err != nil {
+	if err := t.snapshot.client.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
 	if err := t.snapshot.client.checkKey(op, key); err != nil {
@@ -111,7 +111,7 @@ func (t *Txn) BatchGet(ctx context.Context, keys [][]byte) (_ Pairs, err error) 
 	const op = "batch get"
 	defer t.snapshot.client.observe(&ctx, &err, op, len(keys), t.snapshot.options.cost).end(&err)
 	c := t.snapshot.client
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return nil, err
 	}
 	sorted, err := c.sortKeys(op, keys)
@@ -221,7 +221,7 @@ func (t *Txn) Rollback(ctx context.Context) (err error) {
 	}
 	switch t.guard.tryAbort() {
 	case guardBusy:
-		return refused(op, ErrConcurrentUse, "", "")
+		return newError(op, ErrConcurrentUse, "", "")
 	case guardOK:
 		t.gcHold.releaseAsync()
 		t.releaseLocks(ctx)
@@ -446,11 +446,11 @@ func (t *Txn) bufferError(op string, key, value []byte, r buffer.Refusal) error 
 	case buffer.TxnTooLarge:
 		return tooLarge(op, "transaction", t.buffer.Size()+size, limits.Txn)
 	case buffer.KeyExists:
-		e := refused(op, ErrKeyExists, "", "put by this transaction")
+		e := newError(op, ErrKeyExists, "", "put by this transaction")
 		e.Key = bytes.Clone(key)
 		return e
 	case buffer.SavepointGone:
 		return misuse(op, "savepoint", "undone by a rollback to an older one")
 	}
-	return refused(op, ErrInternal, "", "unknown refusal")
+	return newError(op, ErrInternal, "", "unknown refusal")
 }

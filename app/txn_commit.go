@@ -206,7 +206,7 @@ func (t *Txn) runCommit(
 	if outcome == Committed {
 		return mode, nil
 	}
-	e := failed(ctx, op, outcome, runErr, &o.Failure)
+	e := opError(ctx, op, outcome, runErr, &o.Failure)
 	e.StartTS, e.primary, e.keyspace = t.startTS, primary, t.snapshot.client.keyspaceName()
 	return 0, e
 }

@@ -353,11 +353,11 @@ func (p *flusher) checkCommittable(op string) error {
 	case p.err != nil:
 		return p.err
 	case p.failure.Failed() && p.txn.snapshot.client.closed.Load():
-		p.err = refused(op, ErrClosed, "", "")
+		p.err = newError(op, ErrClosed, "", "")
 	case p.failure.Failed():
-		p.err = failed(p.ctx, op, Aborted, nil, &p.failure)
+		p.err = opError(p.ctx, op, Aborted, nil, &p.failure)
 	case p.ctx.Err() != nil:
-		p.err = refused(op, ErrCancelled, "", "")
+		p.err = newError(op, ErrCancelled, "", "")
 		p.err.setContextError(p.ctx)
 	default:
 		return nil
@@ -388,11 +388,11 @@ func (p *flusher) waitError(ctx context.Context, op string) *Error {
 		f.Code = sm.FailCancelled
 	}
 	if p.txn.snapshot.client.closed.Load() {
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.withRegionError(failed(ctx, op, NotApplied, nil, &f))
+	return p.withRegionError(opError(ctx, op, NotApplied, nil, &f))
 }
 
 // flushRegionError is the last region error of a flush, not counting errors that only redirect the request.

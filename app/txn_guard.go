@@ -124,7 +124,7 @@ func (t *Txn) enterRead(op string) error {
 // the caller must call guard.leaveWrite.
 func (t *Txn) enterWrite(op string) error {
 	if t.snapshot.client.closed.Load() {
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	}
 	if e := t.guard.enterWrite(); e != guardOK {
 		return t.guardError(op, e)
@@ -168,9 +168,9 @@ func (t *Txn) leaveLockCall(ctx context.Context) {
 func (t *Txn) guardError(op string, e guardResult) *Error {
 	switch {
 	case e == guardFinished && t.closedByClient.Load():
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	case e == guardFinished:
-		return refused(op, ErrFinished, "", "")
+		return newError(op, ErrFinished, "", "")
 	}
-	return refused(op, ErrConcurrentUse, "", "")
+	return newError(op, ErrConcurrentUse, "", "")
 }

@@ -150,7 +150,7 @@ func (t *Txn) checkCommittable(op string) error {
 	if f == nil {
 		return nil
 	}
-	e := failed(context.Background(), op, NotApplied, nil, f)
+	e := opError(context.Background(), op, NotApplied, nil, f)
 	e.StartTS = t.startTS
 	return e
 }

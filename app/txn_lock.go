@@ -211,7 +211,7 @@ func (s *lockSettings) apply(op string, opts []LockOption) error {
 func (t *Txn) lock(ctx context.Context, op string, keys [][]byte, opts []LockOption, forUpdate bool) (Locked, error) {
 	c := t.snapshot.client
 	s := lockSettings{LockOptions: pessimistic.LockOptions{Values: forUpdate}}
-	if err := cmp.Or(c.ready(ctx, op, txnKeys), s.apply(op, opts), t.checkNotPipelined(op, "Lock")); err != nil {
+	if err := cmp.Or(c.checkCall(ctx, op, txnKeys), s.apply(op, opts), t.checkNotPipelined(op, "Lock")); err != nil {
 		return Locked{}, err
 	}
 	sorted, err := c.sortKeys(op, keys)

@@ -142,7 +142,7 @@ func (c *Client) resolveOutcome(ctx context.Context, q outcomeQuery) (commit Com
 // that reports a rollback.
 func (c *Client) queryOutcome(ctx context.Context, q outcomeQuery) (Commit, error) {
 	op, id := q.op, q.id
-	err := cmp.Or(c.ready(ctx, op, txnKeys), c.checkSameKeyspace(op, "transaction", id.Keyspace),
+	err := cmp.Or(c.checkCall(ctx, op, txnKeys), c.checkSameKeyspace(op, "transaction", id.Keyspace),
 		c.checkKey(op, id.Primary))
 	if err == nil && (!id.StartTS.Readable() || id.StartTS == ports.MaxTimestamp) {
 		err = misuse(op, "timestamp", "no transaction begins at it")
@@ -161,9 +161,9 @@ func (c *Client) queryOutcome(ctx context.Context, q outcomeQuery) (Commit, erro
 	o.Release()
 	switch {
 	case runErr != nil || failure.Failed():
-		return Commit{}, failed(ctx, op, Unknown, runErr, &failure)
+		return Commit{}, opError(ctx, op, Unknown, runErr, &failure)
 	case commitTS == 0:
-		return Commit{}, refused(op, ErrTxnAborted, "", "")
+		return Commit{}, newError(op, ErrTxnAborted, "", "")
 	}
 	return Commit{TS: commitTS, Mode: ModeUnknown}, nil
 }

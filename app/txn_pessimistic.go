@@ -244,7 +244,7 @@ func (c *lockCall) acquire(p *txn.AcquireParams) (pessimistic.Result, error) {
 		t.recordLocks(p, r.Found, r.TS)
 		return r, nil
 	case client.closed.Load():
-		return r, refused(c.op, ErrClosed, "", "")
+		return r, newError(c.op, ErrClosed, "", "")
 	}
 	return r, t.lockError(c.ctx, c.op, runErr, &failure)
 }
@@ -286,7 +286,7 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 	case pessimistic.Conflict:
 		return t.lockError(c.ctx, c.op, nil, t.writeConflict(end.Key))
 	case pessimistic.Rerun:
-		e := failed(c.ctx, c.op, NotApplied, nil, t.writeConflict(end.Key))
+		e := opError(c.ctx, c.op, NotApplied, nil, t.writeConflict(end.Key))
 		e.StartTS = t.startTS
 		return e
 	case pessimistic.KeyExists:
@@ -294,7 +294,7 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 	case pessimistic.Misuse:
 		return misuse(c.op, end.Argument, end.Text)
 	case pessimistic.Ended:
-		return refused(c.op, ErrFinished, "", "")
+		return newError(c.op, ErrFinished, "", "")
 	}
 	return nil
 }
@@ -302,7 +302,7 @@ func (c *lockCall) errorOf(end *pessimistic.End) (err error) {
 // lockError returns the error of a failed lock call. If the failure is retryable, it also stores it in t.retry for
 // Update.
 func (t *Txn) lockError(ctx context.Context, op string, runErr error, f *sm.Failure) error {
-	e := failed(ctx, op, NotApplied, runErr, f)
+	e := opError(ctx, op, NotApplied, runErr, f)
 	e.StartTS = t.startTS
 	if runErr == nil && txn.Retryable(f) {
 		t.retry = &retryCause{err: e, outcome: txn.Outcome{Kind: txn.Aborted, Failure: *f}}
@@ -320,7 +320,7 @@ func (t *Txn) writeConflict(key []byte) *sm.Failure {
 
 // lockedKeyExists returns the error for inserting a key that the transaction has locked and found to exist.
 func lockedKeyExists(op string, key []byte) error {
-	e := refused(op, ErrKeyExists, "", "locked by this transaction")
+	e := newError(op, ErrKeyExists, "", "locked by this transaction")
 	e.Key = bytes.Clone(key)
 	return e
 }
@@ -430,7 +430,7 @@ func (t *Txn) awaitCleanup(
 		delete(l.cleanups, id)
 		return awaited.result, nil
 	case c.closed.Load():
-		return pessimistic.Cleanup{}, refused(op, ErrClosed, "", "")
+		return pessimistic.Cleanup{}, newError(op, ErrClosed, "", "")
 	case ctx.Err() != nil:
 		f.Code = sm.FailCancelled
 	}

@@ -61,7 +61,7 @@ const defaultBufferSize = 8 << 20
 func (t *Txn) Flush(ctx context.Context) (err error) {
 	const op = "flush"
 	defer t.snapshot.client.observe(&ctx, &err, op, 0, t.snapshot.options.cost).end(&err)
-	if err := t.snapshot.client.ready(ctx, op, txnKeys); err != nil {
+	if err := t.snapshot.client.checkCall(ctx, op, txnKeys); err != nil {
 		return err
 	}
 	if t.flusher == nil {
@@ -209,7 +209,7 @@ func (p *flusher) bufferBatchGet(ctx context.Context, op string, keys [][]byte) 
 	failure, pairs := *o.Machine.Failure(), o.Machine.Pairs()
 	o.Release()
 	if runErr != nil || failure.Failed() {
-		return nil, failed(ctx, op, NotApplied, runErr, &failure)
+		return nil, opError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return pairs, nil
 }

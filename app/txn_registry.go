@@ -55,11 +55,11 @@ func (r *txnRegistry) any() *Txn {
 // for registered calls, and therefore finds every lock that they take.
 func (c *Client) enterDriver(op string) error {
 	if c.driver.Enter() != nil {
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	}
 	if c.closed.Load() {
 		c.driver.Leave()
-		return refused(op, ErrClosed, "", "")
+		return newError(op, ErrClosed, "", "")
 	}
 	return nil
 }

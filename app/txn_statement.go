@@ -49,7 +49,7 @@ func (t *Txn) Statement(ctx context.Context, fn func(context.Context) error) (er
 	if t.locks == nil {
 		return misuse(op, "transaction", "Statement without Pessimistic")
 	}
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return err
 	}
 	s := &statement{txn: t, op: op, deadline: c.deadline(ctx)}
@@ -100,7 +100,7 @@ func (s *statement) runSession(
 	call := s.txn.newLockCall(ctx, s.op, s.deadline, &lockSettings{})
 	done := call.run(begin)
 	if done.Verdict == pessimistic.Ended {
-		return done.Verdict, refused(s.op, ErrFinished, "", "")
+		return done.Verdict, newError(s.op, ErrFinished, "", "")
 	}
 	return done.Verdict, call.err
 }

@@ -30,7 +30,7 @@ func (c *Client) Update(
 	if fn == nil {
 		return misuse(op, "function", "nil")
 	}
-	if err := c.ready(ctx, op, txnKeys); err != nil {
+	if err := c.checkCall(ctx, op, txnKeys); err != nil {
 		return err
 	}
 	deadline := c.deadline(ctx)
@@ -63,7 +63,7 @@ func (c *Client) Update(
 			return withAttempts(last, attempts, nil)
 		}
 		if interrupted := c.sleep(ctx, "txnRetry", backoff); interrupted != nil {
-			return withAttempts(broken(ctx, op, Aborted, interrupted), attempts, last)
+			return withAttempts(driverError(ctx, op, Aborted, interrupted), attempts, last)
 		}
 	}
 }
