@@ -2,10 +2,7 @@ package route
 
 import (
 	"encoding/binary"
-	"runtime"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/core/sm"
@@ -47,24 +44,6 @@ func filledRegionCache(n int) *harness {
 		}
 	}
 	return b
-}
-
-// A cached region costs at most 300 bytes, keys included.
-func TestRegionTableMemory(t *testing.T) {
-	const n = 100_000
-	heap := func() uint64 {
-		runtime.GC()
-		runtime.GC()
-		var m runtime.MemStats
-		runtime.ReadMemStats(&m)
-		return m.HeapAlloc
-	}
-	before := heap()
-	b := filledRegionCache(n)
-	perRegion := float64(heap()-before) / n
-	require.Equal(t, n, b.m.(*RegionTable).Len())
-	t.Logf("%.0f bytes a region", perRegion)
-	require.Less(t, perRegion, 300.0)
 }
 
 // BenchmarkRegionTable measures a cache of a million regions: an update followed by a new view, and a lookup.

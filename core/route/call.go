@@ -420,25 +420,29 @@ func (c *Call) token(env *sm.Env) ports.Tok {
 	return tok
 }
 
-// reportFact sends a fact to the caches. Facts outlive the step, so each is allocated separately.
-func reportFact(f ports.Fact, out *sm.Effects) { out.Learn(&f) }
-
-// reportPeerAlive reports that the previously unresponsive target has responded.
-func (c *Call) reportPeerAlive(out *sm.Effects) {
-	reportFact(ports.Fact{
-		Kind: ports.FactStoreAlive, Region: c.region.RegionVersion, Key: c.region.Range.Start,
-		Peer: c.region.Peers[c.target], Store: c.endpoint.Store, Via: c.header.Via.Store,
-	}, out)
+// requestWakeup asks the store cache to end the call's backoff when the presumed leader's store responds again. Short
+// backoffs are not worth the request. A call that was woken but not served waits out its next backoff, because a store
+// may respond to probes and nothing else.
+func (c *Call) requestWakeup(env *sm.Env, now ports.Instant, tok ports.Tok, until ports.Instant, out *sm.Effects) {
+	c.wakeable = false
+	if c.wokenEarly || c.region == nil || until.Sub(now) <= maxPeerBackoff {
+		c.wokenEarly = false
+		return
+	}
+	id := c.region.Peers[c.leader].Store
+	switch statusOf(env.Stores.Store(id)) {
+	case suspected, unreachable:
+		c.wakeable = true
+		out.Ask(tok, &ports.Ask{
+			Kind: ports.AskStoreBack, Store: id, Waiter: ports.Waiter{Tok: tok}, Deadline: until,
+		})
+	case unresolved, reachable, removed:
+	}
 }
 
-// reportStoreAlive reports that the target's store has responded.
-func (c *Call) reportStoreAlive(out *sm.Effects) {
-	reportFact(ports.Fact{Kind: ports.FactStoreAlive, Store: c.endpoint.Store}, out)
-}
-
-// reportLeading reports to the region cache that peer i is the leader.
-func (c *Call) reportLeading(i int, out *sm.Effects) {
-	reportFact(ports.Fact{
-		Kind: ports.FactLeader, Region: c.region.RegionVersion, Key: c.region.Range.Start, Peer: c.region.Peers[i],
-	}, out)
+// onWoken resumes the call as if its backoff had ended. The leader's earlier failure no longer counts.
+func (c *Call) onWoken(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.wokenEarly, c.backedOff = true, true
+	c.editState(c.leader).failed = false
+	c.route(env, now, out)
 }

@@ -42,31 +42,6 @@ type StoreTable struct {
 	changed  bool       `fp:"-"`
 }
 
-// storeView is an immutable snapshot, sorted by id.
-type storeView struct {
-	stores []*sm.Store
-}
-
-// Store implements [sm.StoreView].
-func (v *storeView) Store(id ports.StoreID) *sm.Store {
-	lo, hi := 0, len(v.stores)
-	for lo < hi {
-		mid := int(uint(lo+hi) >> 1)
-		if v.stores[mid].ID < id {
-			lo = mid + 1
-		} else {
-			hi = mid
-		}
-	}
-	if lo < len(v.stores) && v.stores[lo].ID == id {
-		return v.stores[lo]
-	}
-	return nil
-}
-
-// All returns the entries sorted by store ID. The slice is shared and must not be modified.
-func (v *storeView) All() []*sm.Store { return v.stores }
-
 // Step implements [sm.Machine].
 func (t *StoreTable) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("route.StoreTable", t.stateName(), ev.Kind)
@@ -402,3 +377,28 @@ func (t *StoreTable) Fingerprint(h *sm.Hash) {
 func (t *StoreTable) String() string {
 	return fmt.Sprintf("route.StoreTable %s: %d stores, %d waiters", t.stateName(), len(t.stores), len(t.lookups.list))
 }
+
+// storeView is an immutable snapshot, sorted by id.
+type storeView struct {
+	stores []*sm.Store
+}
+
+// Store implements [sm.StoreView].
+func (v *storeView) Store(id ports.StoreID) *sm.Store {
+	lo, hi := 0, len(v.stores)
+	for lo < hi {
+		mid := int(uint(lo+hi) >> 1)
+		if v.stores[mid].ID < id {
+			lo = mid + 1
+		} else {
+			hi = mid
+		}
+	}
+	if lo < len(v.stores) && v.stores[lo].ID == id {
+		return v.stores[lo]
+	}
+	return nil
+}
+
+// All returns the entries sorted by store ID. The slice is shared and must not be modified.
+func (v *storeView) All() []*sm.Store { return v.stores }

@@ -23,16 +23,6 @@ const (
 // leaderStalled is the fact that a region's presumed leader was unresponsive or busy.
 type leaderStalled struct{}
 
-// reportStalled reports that the target was unresponsive or busy, if it was tried as the presumed leader. An attempt
-// after a detour is not reported: the detour may have used up its time, and the report would cause more detours.
-func (c *Call) reportStalled(out *sm.Effects) {
-	if !c.replaceable() && c.target == c.leader && !c.stateOf(c.target).confirmed {
-		reportFact(ports.Fact{
-			Kind: ports.FactValue, Region: c.region.RegionVersion, Store: c.endpoint.Store, Value: &leaderStalled{},
-		}, out)
-	}
-}
-
 // stall tracks a stalled store.
 type stall struct {
 	// region is the last region in which the store stalled.
@@ -72,4 +62,81 @@ func (q *stall) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(q.region))
 	h.Instant(q.due)
 	h.Uint(uint64(q.increments))
+}
+
+// silence tracks a store that leaves reads unanswered.
+type silence struct {
+	// region is the region of the last unanswered read.
+	region ports.RegionID
+	// until is when the store's silent mark expires. times counts its consecutive marks.
+	until ports.Instant
+	times uint8
+}
+
+// onSilent counts a read that the store left unanswered. After silentRegions regions, the store is treated as busy.
+func (s *store) onSilent(now ports.Instant, region ports.RegionID) {
+	q := &s.silence
+	if now < q.until || q.region == region && s.entry.Silent < silentRegions {
+		return
+	}
+	e := *s.entry
+	e.Silent, q.region = min(e.Silent+1, silentRegions), region
+	if e.Silent == silentRegions {
+		q.until = now.Add(silenceFor(q.times))
+		q.times = min(q.times+1, silentDoublings)
+		e.BusyUntil = max(e.BusyUntil, q.until)
+	}
+	s.entry = &e
+}
+
+// onServed clears the store's silent and stalled marks.
+func (s *store) onServed() {
+	if s.entry.Silent+s.entry.Stalled == 0 {
+		return
+	}
+	e := *s.entry
+	e.Silent, e.Stalled = 0, 0
+	if e.BusyUntil == s.silence.until {
+		e.BusyUntil = 0
+	}
+	s.entry, s.silence = &e, silence{}
+}
+
+func (q *silence) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(q.region))
+	h.Instant(q.until)
+	h.Uint(uint64(q.times))
+}
+
+// A store that reports a score of slowScore or more is slow (client-go: slow_score.go). A report expires after
+// slowTime, because stores report their score only while they serve requests.
+const (
+	slowScore = 80
+	slowTime  = 30 * time.Second
+)
+
+// onScore records the store's slow score. While the store stays slow, its entry is replaced only when less than half of
+// slowTime remains.
+func (s *store) onScore(now ports.Instant, score uint8) {
+	e := *s.entry
+	switch {
+	case score < slowScore:
+		e.SlowUntil = 0
+	case e.SlowUntil < now.Add(slowTime/2):
+		e.SlowUntil = now.Add(slowTime)
+	}
+	if e.SlowUntil != s.entry.SlowUntil {
+		s.entry = &e
+	}
+}
+
+// onBusy records how long the store expects to be busy. To avoid a new entry for every report, it skips the update
+// while more than half of that time is already recorded.
+func (s *store) onBusy(now ports.Instant, wait time.Duration) {
+	if s.entry.BusyUntil > now.Add(wait/2) {
+		return
+	}
+	e := *s.entry
+	e.BusyUntil = now.Add(wait)
+	s.entry = &e
 }

@@ -2,7 +2,6 @@ package route
 
 import (
 	"slices"
-	"time"
 
 	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/sm"
@@ -157,39 +156,6 @@ func (s *store) onMismatch(env *sm.Env, now ports.Instant, epoch uint32, out *sm
 	return true
 }
 
-// onBusy records how long the store expects to be busy. To avoid a new entry for every report, it skips the update
-// while more than half of that time is already recorded.
-func (s *store) onBusy(now ports.Instant, wait time.Duration) {
-	if s.entry.BusyUntil > now.Add(wait/2) {
-		return
-	}
-	e := *s.entry
-	e.BusyUntil = now.Add(wait)
-	s.entry = &e
-}
-
-// A store that reports a score of slowScore or more is slow (client-go: slow_score.go). A report expires after
-// slowTime, because stores report their score only while they serve requests.
-const (
-	slowScore = 80
-	slowTime  = 30 * time.Second
-)
-
-// onScore records the store's slow score. While the store stays slow, its entry is replaced only when less than half of
-// slowTime remains.
-func (s *store) onScore(now ports.Instant, score uint8) {
-	e := *s.entry
-	switch {
-	case score < slowScore:
-		e.SlowUntil = 0
-	case e.SlowUntil < now.Add(slowTime/2):
-		e.SlowUntil = now.Add(slowTime)
-	}
-	if e.SlowUntil != s.entry.SlowUntil {
-		s.entry = &e
-	}
-}
-
 // onUnreachable handles a failed probe and schedules the next. It increments the fail epoch once per outage. After a
 // timeout the interval is measured from the start of the failed probe, so that a frozen store has a probe waiting when
 // it resumes.
@@ -251,4 +217,76 @@ func (s *store) fingerprint(h *sm.Hash) {
 	s.silence.fingerprint(h)
 	s.stall.fingerprint(h)
 	s.proxy.fingerprint(h)
+}
+
+// An unreachable store is probed every Knobs.ProbeInterval only while calls need it. After steadyProbes failed probes
+// the store is dormant: each further failure doubles the interval, at most dormantDoublings times. A call that could
+// use a dormant store reports it, which resets the interval. A store that responds through a proxy does not become
+// dormant.
+const (
+	steadyProbes     = 10
+	dormantDoublings = 6
+)
+
+// storeWanted is the fact that a call could use a dormant store.
+type storeWanted struct{}
+
+// probeBackoff is the backoff state of a store's probes.
+type probeBackoff struct {
+	// probes counts the failed probes since a call last needed the store.
+	probes uint8
+	// due is when the next probe would be sent without the backoff.
+	due ports.Instant
+}
+
+// scheduleProbe arms the timer for the next probe after a failed one. The interval is measured from last.
+func (s *store) scheduleProbe(env *sm.Env, last ports.Instant, out *sm.Effects) {
+	d := &s.probeBackoff
+	if forwarded(s.entry) {
+		d.probes = 0
+	}
+	d.probes = min(d.probes+1, steadyProbes+dormantDoublings)
+	d.due = last.Add(env.Knobs.ProbeInterval)
+	doublings := max(int(d.probes)-steadyProbes, 0)
+	s.setDormant(doublings > 0)
+	s.probeAt(env, last.Add(env.Knobs.ProbeInterval<<doublings), out)
+}
+
+func (s *store) probeAt(env *sm.Env, at ports.Instant, out *sm.Effects) {
+	tok := env.Token()
+	s.probeTimer = tok.Gen
+	out.Arm(tok, at, "")
+}
+
+// onWanted ends the probe backoff. After a long backoff it also queries PD, because the store may be back at another
+// address.
+func (s *store) onWanted(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !s.entry.Dormant {
+		return
+	}
+	if s.probeBackoff.probes > steadyProbes+1 && s.query == 0 {
+		s.resolve(env, now, out)
+	}
+	if s.probeTimer != 0 {
+		s.probeAt(env, max(now, s.probeBackoff.due), out)
+	}
+	s.resetProbeBackoff()
+}
+
+func (s *store) resetProbeBackoff() {
+	s.probeBackoff = probeBackoff{}
+	s.setDormant(false)
+}
+
+func (s *store) setDormant(dormant bool) {
+	if s.entry.Dormant != dormant {
+		e := *s.entry
+		e.Dormant = dormant
+		s.entry = &e
+	}
+}
+
+func (d *probeBackoff) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(d.probes))
+	h.Instant(d.due)
 }

@@ -106,3 +106,16 @@ func (t *StoreTable) forgetUnlisted(env *sm.Env, ev *ports.Event, out *sm.Effect
 	clear(t.stores[len(kept):])
 	t.stores = kept
 }
+
+// onLabelsUsed makes the next sweep fetch the store list from PD, at most once per refreshInterval.
+func (t *StoreTable) onLabelsUsed(now ports.Instant, s *store) {
+	if now < s.entry.Reviewed.Add(refreshInterval) {
+		return
+	}
+	t.listing.due = true
+	for i := range t.stores {
+		e := *t.stores[i].entry
+		e.Reviewed = now
+		t.stores[i].entry = &e
+	}
+}

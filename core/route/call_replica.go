@@ -2,8 +2,10 @@ package route
 
 import (
 	"slices"
+	"strings"
 	"time"
 
+	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -168,6 +170,91 @@ func hasLabels(s *sm.Store, labels []ports.Label) bool {
 	return true
 }
 
+// preferLeader makes a replica read prefer the leader from now on. The other replicas may be tried once more if the
+// leader is busy.
+func (c *Call) preferLeader() {
+	if c.replicas() == nil || c.leaderFirst {
+		return
+	}
+	c.leaderFirst = true
+	for i := range c.peerStates {
+		c.peerStates[i].triedAsReplica = false
+	}
+}
+
+// presumedLeaderStore returns the store that is assumed to hold the leaders of the regions that the target reports.
+func (c *Call) presumedLeaderStore() ports.StoreID {
+	if c.mode == asLeader {
+		return c.endpoint.Store
+	}
+	return c.region.Peers[c.leader].Store
+}
+
+// storeIsBehind reports whether an EpochNotMatch error shows the region at a version that is not newer than the call's.
+func (c *Call) storeIsBehind(f *ports.RegionFault) bool {
+	failed := c.region.RegionVersion
+	return slices.ContainsFunc(f.Regions, func(r ports.Region) bool {
+		return r.ID == failed.ID && !r.Epoch.Newer(failed.Epoch)
+	})
+}
+
+// A store rejects a read with a busy threshold if the read would queue for longer than the threshold. The error carries
+// the store's estimated wait, and replicas are tried in the order of their estimates. If a peer that rejected the read
+// is still the best, it is retried immediately without the threshold. So each peer rejects the read at most once per
+// round, and there is no backoff.
+
+// exceedsThreshold is part of TiKV's error text for an exceeded busy threshold (tikv: src/read_pool.rs,
+// check_busy_threshold).
+const exceedsThreshold = "exceeds threshold"
+
+// maxEstimatedWait caps a store's estimated wait, so that the store is tried again after this time at the latest.
+const maxEstimatedWait = time.Minute
+
+// busyThreshold returns the busy threshold of the next attempt, 0 if it has none.
+func (c *Call) busyThreshold() time.Duration {
+	if r := c.replicas(); r != nil && c.hasAlternatives && c.stateOf(c.target).estimatedWait == 0 {
+		return r.BusyThreshold
+	}
+	return 0
+}
+
+// expectedDelay returns how long a read is expected to wait at peer i. A wait within the busy threshold counts as 0.
+// Estimates from other calls decrease as time passes. A silent peer or slow store counts as at least one attempt
+// timeout. A peer behind a proxy, and a leader that the policy does not select, rank just after peers without delay.
+func (c *Call) expectedDelay(s *sm.Store, now ports.Instant, i int, selected bool) time.Duration {
+	wait := c.stateOf(i).estimatedWait
+	if wait == 0 && s != nil && s.BusyUntil.Sub(now) > c.spec.Attributes.Replicas.BusyThreshold {
+		wait = min(s.BusyUntil.Sub(now), maxEstimatedWait)
+	}
+	switch {
+	case silent(c.region, i, now) || s != nil && s.SlowUntil > now:
+		return max(wait, replicaTime)
+	case !selected || s != nil && forwarded(s):
+		return max(wait, time.Millisecond)
+	}
+	return wait
+}
+
+// overThreshold reports whether a region error rejects a read for exceeding its busy threshold.
+func overThreshold(f *ports.RegionFault) bool {
+	return f.Kind == ports.FaultServerIsBusy && f.Wait > 0 && strings.Contains(f.Text, exceedsThreshold)
+}
+
+// onOverThreshold records the store's estimated wait. The attempt does not count against the peer, which never saw the
+// request.
+func (c *Call) onOverThreshold(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) {
+	wait := min(f.Wait, maxEstimatedWait)
+	c.record(f.Kind, ports.Cause{Text: f.Text})
+	c.editState(c.target).estimatedWait = wait
+	reportFact(ports.Fact{Kind: ports.FactStoreBusy, Store: c.endpoint.Store, Wait: wait}, out)
+	if c.header.BusyThreshold == 0 {
+		// TiKV applies the threshold of the first get in a batch to all gets in it (src/storage/mod.rs: batch_get_command).
+		c.backOff(env, now, backoff.StaleCommand, 0, out)
+		return
+	}
+	c.route(env, now, out)
+}
+
 // onReplicaError handles a region error of a replica read or stale read. It returns false for errors that are handled
 // as for the leader.
 func (c *Call) onReplicaError(env *sm.Env, now ports.Instant, f *ports.RegionFault, out *sm.Effects) bool {
@@ -209,32 +296,4 @@ func (c *Call) onReplicaError(env *sm.Env, now ports.Instant, f *ports.RegionFau
 	}
 	c.route(env, now, out)
 	return true
-}
-
-// preferLeader makes a replica read prefer the leader from now on. The other replicas may be tried once more if the
-// leader is busy.
-func (c *Call) preferLeader() {
-	if c.replicas() == nil || c.leaderFirst {
-		return
-	}
-	c.leaderFirst = true
-	for i := range c.peerStates {
-		c.peerStates[i].triedAsReplica = false
-	}
-}
-
-// presumedLeaderStore returns the store that is assumed to hold the leaders of the regions that the target reports.
-func (c *Call) presumedLeaderStore() ports.StoreID {
-	if c.mode == asLeader {
-		return c.endpoint.Store
-	}
-	return c.region.Peers[c.leader].Store
-}
-
-// storeIsBehind reports whether an EpochNotMatch error shows the region at a version that is not newer than the call's.
-func (c *Call) storeIsBehind(f *ports.RegionFault) bool {
-	failed := c.region.RegionVersion
-	return slices.ContainsFunc(f.Regions, func(r ports.Region) bool {
-		return r.ID == failed.ID && !r.Epoch.Newer(failed.Epoch)
-	})
 }

@@ -2,13 +2,13 @@ package route
 
 import (
 	"fmt"
+	"runtime"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/core/sm"
-	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -217,104 +217,52 @@ func checkLookups(t require.TestingT, b *harness, table *RegionTable, name strin
 	}
 }
 
-// TestStoreTableTransitions feeds every event to a store cache in every state. Afterwards each lookup must have a query
-// and a timer pending, and each unhealthy store a probe.
-func TestStoreTableTransitions(t *testing.T) {
-	ask := func(b *harness, id ports.StoreID) {
-		b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: id, Deadline: ports.Never}})
+func TestRegionTableClonesAreIndependent(t *testing.T) {
+	b := newHarness(&RegionTable{})
+	a := b.m.(*RegionTable)
+	insert := func(t *RegionTable, text string) {
+		r := mustParseRegion(text)
+		t.insert(&b.env, b.now, &r, r.Leader)
 	}
-	known := func(b *harness) {
-		ask(b, 1)
-		b.feed(ports.Event{Kind: ports.EventPlaced, Tok: b.lastToken(), Stores: []ports.Store{storeMeta(1)}})
-	}
-	suspect := func(b *harness) {
-		known(b)
-		b.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreFailed, Store: 1}})
-	}
-	for state, bring := range map[string]func(b *harness){
-		"empty": func(*harness) {}, "asked": func(b *harness) { ask(b, 1) }, "known": known, "suspect": suspect,
-		"pausing": func(b *harness) {
-			ask(b, 1)
-			b.feed(ports.Event{Kind: ports.EventRefused, Tok: b.lastToken()})
-		},
-		"unreachable": func(b *harness) {
-			suspect(b)
-			b.feed(ports.Event{Kind: ports.EventProbed, Tok: effectsOfKind(b, sm.EffectProbe)[0].Tok,
-				Cause: ports.Cause{Kind: ports.CauseTimeout}})
-		},
+	insert(a, "2:1.1 [a,m) 21@1*")
+	insert(a, "3:1.1 [m,z) 31@1*")
+	var c RegionTable
+	a.CloneInto(&c)
+	view := a.View()
+	insert(a, "2:2.1 [a,f) 21@1*")
+	insert(&c, "3:5.1 [m,p) 31@1*")
+	for _, look := range []struct {
+		name string
+		view sm.RegionView
+		key  string
+		want uint64
+	}{
+		{"original", a.View(), "b", 2}, {"original", a.View(), "n", 1}, {"original", a.View(), "g", 0},
+		{"clone", c.View(), "b", 1}, {"clone", c.View(), "n", 5}, {"clone", c.View(), "q", 0},
+		{"older view", view, "b", 1}, {"older view", view, "n", 1},
 	} {
-		for i := range everyEvent(ports.Tok{}) {
-			for _, kind := range []string{"query", "probe", "rest", "stranger"} {
-				b := newHarness(&StoreTable{})
-				table := b.m.(*StoreTable)
-				bring(b)
-				tok := ports.Tok{Gen: 99}
-				if len(table.stores) > 0 {
-					s := &table.stores[0]
-					tok.Gen = map[string]uint32{"query": s.query, "probe": s.probe, "rest": s.probeTimer, "stranger": 99}[kind]
-				}
-				ev := everyEvent(tok)[i]
-				b.feed(ev)
-				checkStores(t, b, table, fmt.Sprintf("%s, to %s: %s", state, kind, describe(&ev)))
-			}
+		got := uint64(0)
+		if r := look.view.Find([]byte(look.key), b.now); r != nil {
+			got = r.Epoch.Version
 		}
+		require.Equal(t, look.want, got, "%s at %s", look.name, look.key)
 	}
 }
 
-func checkStores(t *testing.T, b *harness, table *StoreTable, name string) {
-	t.Helper()
-	for i := range table.stores {
-		s := &table.stores[i]
-		if s.query != 0 {
-			require.Contains(t, b.pending, s.query, name)
-		}
-		if s.probe != 0 {
-			require.Contains(t, b.pending, s.probe, name)
-		}
-		if s.probeTimer != 0 {
-			require.Contains(t, b.pending, s.probeTimer, name)
-		}
-		if s.resolved && s.entry.State != ports.StoreTombstone && s.entry.Liveness != sm.Reachable {
-			require.NotZero(t, s.probe+s.probeTimer, "%s: no probe of store %d is pending", name, s.entry.ID)
-		}
-		if table.hasLookups(s.entry.ID) {
-			require.NotZero(t, s.query, "%s: no query for store %d is pending", name, s.entry.ID)
-		}
+// A cached region costs at most 300 bytes, keys included.
+func TestRegionTableMemory(t *testing.T) {
+	const n = 100_000
+	heap := func() uint64 {
+		runtime.GC()
+		runtime.GC()
+		var m runtime.MemStats
+		runtime.ReadMemStats(&m)
+		return m.HeapAlloc
 	}
-	for _, ask := range table.lookups.list {
-		require.Contains(t, b.pending, table.lookups.timer.gen, name)
-		require.LessOrEqual(t, table.lookups.timer.at, ask.Deadline, name)
-	}
-	require.False(t, table.Done())
-	require.NotEmpty(t, table.String())
-}
-
-// TestGroupsTransitions checks that after any event, Groups has split the keys, has failed, or is waiting for a pending
-// lookup.
-func TestGroupsTransitions(t *testing.T) {
-	for state, regions := range map[string]smtest.Regions{
-		"asking": {}, "done": {smtest.Entry("2:1.1 [,) 21@1*")},
-	} {
-		for i := range everyEvent(ports.Tok{}) {
-			g := &Groups{}
-			b := newHarness(g)
-			b.env.Regions = regions
-			g.Start(&b.env, b.now, [][]byte{[]byte("a"), []byte("b")}, ports.RegionVersion{}, ports.Instant(time.Minute), &b.out)
-			for _, e := range b.out.List {
-				b.pending[e.Tok.Gen] = e.Kind
-			}
-			require.Equal(t, state, groupsStates[g.state])
-			ev := everyEvent(b.lastToken())[i]
-			b.feed(ev)
-			if g.Done() {
-				require.True(t, g.Failure().Failed() || len(g.List()) == 1)
-			} else {
-				require.Contains(t, b.pending, g.waitGen, describe(&ev))
-			}
-			require.NotEmpty(t, g.String())
-		}
-	}
-	var idle Groups
-	idle.Step(&newHarness(&idle).env, &ports.Event{Kind: ports.EventTell}, &sm.Effects{})
-	require.False(t, idle.Done())
+	before := heap()
+	b := filledRegionCache(n)
+	perRegion := float64(heap()-before) / n
+	require.Equal(t, n, b.m.(*RegionTable).Len())
+	t.Logf("%.0f bytes a region", perRegion)
+	require.Less(t, perRegion, 300.0)
 }

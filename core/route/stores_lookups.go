@@ -5,6 +5,63 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// storeLookups holds the store cache's pending lookups, oldest first. Each is answered by its deadline.
+type storeLookups struct {
+	list  []ports.Ask
+	timer deadlineTimer
+}
+
+// add registers a copy of a lookup.
+func (w *storeLookups) add(env *sm.Env, ask *ports.Ask, out *sm.Effects) {
+	w.list = append(w.list, copyAsk(ask))
+	w.timer.arm(env, ask.Deadline, out)
+}
+
+// onTimer fails the lookups whose deadline has passed. It returns false if ev is not from the deadline timer.
+func (w *storeLookups) onTimer(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
+	if !w.timer.fired(ev) {
+		return false
+	}
+	next := ports.Never
+	kept := w.list[:0]
+	for _, ask := range w.list {
+		if ask.Deadline <= ev.Now {
+			out.Tell(ask.Waiter, ports.Cause{Kind: ports.CauseTimeout})
+			continue
+		}
+		next = min(next, ask.Deadline)
+		kept = append(kept, ask)
+	}
+	w.truncate(len(kept))
+	if len(kept) > 0 {
+		w.timer.arm(env, next, out)
+	}
+	return true
+}
+
+// truncate keeps the first n lookups.
+func (w *storeLookups) truncate(n int) {
+	clear(w.list[n:])
+	w.list = w.list[:n]
+}
+
+func (w *storeLookups) cloneInto(dst *storeLookups) {
+	list := dst.list[:0]
+	for i := range w.list {
+		list = append(list, copyAsk(&w.list[i]))
+	}
+	*dst = *w
+	dst.list = list
+}
+
+func (w *storeLookups) fingerprint(h *sm.Hash) {
+	h.Int(len(w.list))
+	for i := range w.list {
+		h.Ask(&w.list[i])
+	}
+	w.timer.fingerprint(h)
+}
+
 // sleepers are the calls that are backing off while a store is unreachable. They are woken when the store responds. A
 // call whose backoff ends first does not unregister; expired entries are removed each time the list has doubled.
 type sleepers struct {
@@ -66,31 +123,4 @@ func (s *sleepers) fingerprint(h *sm.Hash) {
 		h.Ask(&ports.Ask{Kind: ports.AskStoreBack, Store: c.store, Waiter: c.waiter, Deadline: c.until})
 	}
 	h.Int(s.pruneAt)
-}
-
-// requestWakeup asks the store cache to end the call's backoff when the presumed leader's store responds again. Short
-// backoffs are not worth the request. A call that was woken but not served waits out its next backoff, because a store
-// may respond to probes and nothing else.
-func (c *Call) requestWakeup(env *sm.Env, now ports.Instant, tok ports.Tok, until ports.Instant, out *sm.Effects) {
-	c.wakeable = false
-	if c.wokenEarly || c.region == nil || until.Sub(now) <= maxPeerBackoff {
-		c.wokenEarly = false
-		return
-	}
-	id := c.region.Peers[c.leader].Store
-	switch statusOf(env.Stores.Store(id)) {
-	case suspected, unreachable:
-		c.wakeable = true
-		out.Ask(tok, &ports.Ask{
-			Kind: ports.AskStoreBack, Store: id, Waiter: ports.Waiter{Tok: tok}, Deadline: until,
-		})
-	case unresolved, reachable, removed:
-	}
-}
-
-// onWoken resumes the call as if its backoff had ended. The leader's earlier failure no longer counts.
-func (c *Call) onWoken(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.wokenEarly, c.backedOff = true, true
-	c.editState(c.leader).failed = false
-	c.route(env, now, out)
 }

@@ -9,7 +9,6 @@ import (
 
 	"github.com/cockroachdb/datadriven"
 
-	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -240,80 +239,4 @@ func parseSweep(args []string) (ports.Event, error) {
 		ev.Marks[slot/64] |= 1 << (slot % 64)
 	}
 	return ev, nil
-}
-
-// TestGroupsConversations plays the scripts in testdata/groups. The view is given by
-// "regions", the keys by "group", each a letter.
-func TestGroupsConversations(t *testing.T) {
-	datadriven.Walk(t, "testdata/groups", func(t *testing.T, path string) {
-		var regions smtest.Regions
-		var r *smtest.Runner
-		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
-			text := ""
-			switch d.Cmd {
-			case "regions":
-				regions = parseEntries(t, d.Input)
-			case "group":
-				r, text = startGroups(t, d, regions)
-			case "play":
-			default:
-				d.Fatalf(t, "unknown command")
-			}
-			if r == nil || d.Cmd == "regions" {
-				return ""
-			}
-			r.Env.Regions = regions
-			return text + r.Play(d.Input)
-		})
-	})
-}
-
-// startGroups starts a Groups machine from the script arguments keys, stale and deadline.
-func startGroups(t *testing.T, d *datadriven.TestData, regions smtest.Regions) (*smtest.Runner, string) {
-	g := &Groups{}
-	r := smtest.NewRunner(g)
-	rawEnv(r)
-	r.Env.Regions = regions
-	r.Status = func() string { return "= " + describeGroups(g) }
-	var keys [][]byte
-	var stale ports.RegionVersion
-	deadline := 10 * time.Second
-	for _, arg := range d.CmdArgs {
-		var err error
-		switch arg.Key {
-		case "keys":
-			for _, letter := range arg.Vals[0] {
-				keys = append(keys, []byte(string(letter)))
-			}
-		case "stale":
-			stale, err = smtest.ParseVersion(arg.Vals[0])
-		case "deadline":
-			deadline, err = time.ParseDuration(arg.Vals[0])
-		}
-		if err != nil {
-			d.Fatalf(t, "%v", err)
-		}
-	}
-	var out sm.Effects
-	g.Start(&r.Env, r.Now, keys, stale, ports.Instant(deadline), &out)
-	return r, r.Collect(&out)
-}
-
-func describeGroups(g *Groups) string {
-	var b strings.Builder
-	b.WriteString(groupsStates[g.state])
-	for _, group := range g.List() {
-		fmt.Fprintf(&b, ", %s in %s", string(joined(g.keys[group.From:group.To])), smtest.Version(group.Region))
-	}
-	if f := g.Failure(); f.Failed() {
-		fmt.Fprintf(&b, ": failed, code %d", f.Get().Code)
-	}
-	return b.String()
-}
-
-func joined(keys [][]byte) (all []byte) {
-	for _, k := range keys {
-		all = append(all, k...)
-	}
-	return all
 }

@@ -1,12 +1,12 @@
 package route
 
 import (
-	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
@@ -171,46 +171,31 @@ func startCall(t *testing.T) (*smtest.Runner, *parent) {
 	return r, p
 }
 
-// errorReply returns a reply event with a region error.
-func errorReply(f ports.RegionFault) ports.Event {
-	return ports.Event{Kind: ports.EventReply, Reply: &ports.GetReply{ReplyHeader: ports.ReplyHeader{Fault: &f}}}
-}
-
-// feedAndSummarize feeds ev as the result of the last pending effect, and returns a summary of the new effects.
-func feedAndSummarize(r *smtest.Runner, ev ports.Event) string {
-	if sent, ok := r.Sent(r.Pending()); ok {
-		ev.Tok = sent.Tok
+// A call retries after any number of retryable region errors, and fails on the first permanent one.
+func TestPermanentRegionErrorFailsTheCall(t *testing.T) {
+	retryable := []ports.RegionFault{
+		{Kind: ports.FaultStaleCommand}, {Kind: ports.FaultMaxTimestampNotSynced}, {Kind: ports.FaultDiskFull},
+		{Kind: ports.FaultServerIsBusy, Deadline: true}, {Kind: ports.FaultReadIndexNotReady},
+		{Kind: ports.FaultProposalInMergingMode}, {Kind: ports.FaultRegionNotInitialized},
+		{Kind: ports.FaultOther, Text: "raft: proposal dropped"},
 	}
-	r.Feed(ev)
-	var list []string
-	for _, e := range r.Effects {
-		switch e.Kind {
-		case sm.EffectSend:
-			list = append(list, fmt.Sprintf("send to %d@%d", e.Header.Peer.ID, e.To.Store))
-		case sm.EffectArm:
-			list = append(list, e.Pause)
-		case sm.EffectLearn:
-			text, _, _ := strings.Cut(smtest.Fact(e.Fact), " {")
-			if e.Fact.Kind == ports.FactLeader {
-				text += fmt.Sprint(" ", e.Fact.Peer.ID)
+	permanent := []ports.RegionFault{
+		{Kind: ports.FaultRaftEntryTooLarge}, {Kind: ports.FaultFlashbackInProgress},
+		{Kind: ports.FaultFlashbackNotPrepared},
+		{Kind: ports.FaultOther, Text: "invalid max_ts update: 9 is greater than the limit 5"},
+	}
+	rapid.Check(t, func(c *rapid.T) {
+		r, p := startCall(t)
+		for range rapid.IntRange(0, 8).Draw(c, "faults before") {
+			feedAndSummarize(r, errorReply(rapid.SampledFrom(retryable).Draw(c, "fault")))
+			for !p.call.Sending() {
+				require.Equal(c, Waiting, p.call.State(), "it has given up: %s", p.status())
+				r.Now = r.Now.Add(time.Second)
+				feedAndSummarize(r, ports.Event{Kind: ports.EventTimer})
 			}
-			list = append(list, text)
-		case sm.EffectAsk:
-			text := "ask for region"
-			if e.Ask.Newer != (ports.RegionVersion{}) {
-				text += " newer than " + smtest.Version(e.Ask.Newer)
-			}
-			list = append(list, text)
-		default:
 		}
-	}
-	return strings.Join(list, ", ")
-}
-
-func mustParseRegion(text string) ports.Region {
-	r, err := smtest.ParseRegion(text)
-	if err != nil {
-		panic(err)
-	}
-	return r
+		feedAndSummarize(r, errorReply(rapid.SampledFrom(permanent).Draw(c, "refusal")))
+		require.Equal(c, Finished, p.call.State())
+		require.Equal(c, sm.FailRejected, p.call.Result().Failure.Code)
+	})
 }

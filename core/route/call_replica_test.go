@@ -129,24 +129,42 @@ func TestOnlyNewerEpochFromReplicaIsAdopted(t *testing.T) {
 	require.Equal(t, ports.StoreID(1), r.Effects[0].Fact.Store)
 }
 
-func TestRestartedStoreGetsItsNewLabels(t *testing.T) {
-	b := newHarness(&StoreTable{})
-	table := b.m.(*StoreTable)
-	place := func(zone string) {
-		s := storeMeta(1)
-		s.Labels = []ports.Label{{Key: "zone", Value: zone}}
-		for _, e := range b.out.List {
-			if e.Kind == sm.EffectQuery {
-				b.feed(ports.Event{Kind: ports.EventPlaced, Tok: e.Tok, Stores: []ports.Store{s}})
-				return
-			}
-		}
-		t.Fatal("PD was not asked")
+// A read that other peers can serve has a short attempt timeout, also at the leader. A leader-only read gets the full
+// timeout.
+func TestReplicaReadsHaveShortTimeouts(t *testing.T) {
+	for _, x := range []struct {
+		policy ports.ReplicaPolicy
+		want   time.Duration
+	}{
+		{ports.ReplicaFollower, replicaTime}, {ports.ReplicaPreferLeader, replicaTime},
+		{ports.ReplicaLeader, 30 * time.Second},
+	} {
+		p := &parent{spec: readSpec()}
+		p.spec.Deadline = ports.Instant(time.Hour)
+		p.spec.Attributes.Replicas = &ports.Replicas{Policy: x.policy}
+		r := smtest.NewRunner(p)
+		rawEnv(r)
+		r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2")}, smtest.Up(1, 2)
+		r.Feed(ports.Event{Kind: ports.EventStart})
+		require.Equal(t, x.want, p.call.Header().MaxExecution)
 	}
-	b.feed(ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskStore, Store: 1, Deadline: ports.Never}})
-	place("a")
-	b.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreFailed, Store: 1}})
-	place("b")
-	require.True(t, hasLabels(table.View().Store(1), []ports.Label{{Key: "zone", Value: "b"}}))
-	require.False(t, hasLabels(table.View().Store(1), []ports.Label{{Key: "zone", Value: "a"}}))
+}
+
+// A get that is rejected because of another get's busy threshold in the same batch is retried after a short backoff.
+func TestRejectionForAnotherReadsThresholdIsRetried(t *testing.T) {
+	p := &parent{spec: readSpec()}
+	r := smtest.NewRunner(p)
+	rawEnv(r)
+	r.Env.Regions, r.Env.Stores = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1* 22@2 23@3")}, labelledStores(3)
+	r.Feed(ports.Event{Kind: ports.EventStart})
+	sent, _ := r.Sent(r.Pending())
+	ev := errorReply(ports.RegionFault{
+		Kind: ports.FaultServerIsBusy, Wait: time.Second, Text: "estimated wait time exceeds threshold",
+	})
+	ev.Tok = sent.Tok
+	r.Feed(ev)
+	pause, _ := r.Sent(r.Pending())
+	require.Less(t, pause.At.Sub(r.Now), 10*time.Millisecond)
+	r.Feed(ports.Event{Kind: ports.EventTimer, Tok: pause.Tok})
+	require.Equal(t, "route.Call sending, region 2:1.1, attempt 2 at store 1", p.String())
 }

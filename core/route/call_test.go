@@ -2,136 +2,17 @@ package route
 
 import (
 	"fmt"
+	"reflect"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/core/key"
-	"github.com/tikvx/tikvx/core/limit"
+	"github.com/tikvx/tikvx/core/backoff"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 )
-
-// harness steps a machine and tracks its pending effects.
-type harness struct {
-	m       sm.Machine
-	env     sm.Env
-	now     ports.Instant
-	out     sm.Effects
-	pending map[uint32]sm.EffectKind
-}
-
-func newHarness(m sm.Machine) *harness {
-	knobs := sm.DefaultKnobs()
-	b := &harness{m: m, pending: map[uint32]sm.EffectKind{}, now: ports.Instant(time.Second)}
-	b.env = sm.Env{
-		Knobs: &knobs, Rand: sm.NewRand(1), Codec: key.Codec{Mode: key.Raw},
-		Regions: smtest.Regions{}, Stores: smtest.Up(1, 2, 3),
-	}
-	return b
-}
-
-// feed steps the machine.
-func (b *harness) feed(ev ports.Event) {
-	if kind, ok := b.pending[ev.Tok.Gen]; ok && completes(ev.Kind, kind) {
-		delete(b.pending, ev.Tok.Gen)
-	}
-	ev.Now = b.now
-	b.out.Reset()
-	b.m.Step(&b.env, &ev, &b.out)
-	for _, e := range b.out.List {
-		if e.Tok.Gen != 0 {
-			b.pending[e.Tok.Gen] = e.Kind
-		}
-	}
-}
-
-// completes reports whether an event of kind ev can be the result of an effect.
-func completes(ev ports.EventKind, effect sm.EffectKind) bool {
-	switch ev {
-	case ports.EventReply, ports.EventLost, ports.EventUnsent:
-		return effect == sm.EffectSend
-	case ports.EventTimer:
-		return effect == sm.EffectArm
-	case ports.EventPlaced, ports.EventRefused:
-		return effect == sm.EffectQuery
-	case ports.EventProbed:
-		return effect == sm.EffectProbe
-	case ports.EventTell:
-		return effect == sm.EffectAsk
-	default:
-		return false
-	}
-}
-
-// lastToken returns the last token that the last step issued.
-func (b *harness) lastToken() ports.Tok {
-	var tok ports.Tok
-	for _, e := range b.out.List {
-		if e.Tok.Gen != 0 {
-			tok = e.Tok
-		}
-	}
-	return tok
-}
-
-func (b *harness) fingerprint() uint64 {
-	h := sm.NewHash()
-	h.Raw = true
-	b.m.Fingerprint(h)
-	return h.Sum()
-}
-
-// everyEvent returns events of every kind, with every relevant cause and payload, including no payload.
-func everyEvent(tok ports.Tok) []ports.Event {
-	var list []ports.Event
-	for kind := range ports.EventKind(ports.EventKinds) {
-		list = append(list, ports.Event{Kind: kind, Tok: tok})
-		switch kind {
-		case ports.EventLost, ports.EventUnsent, ports.EventTell, ports.EventRefused, ports.EventProbed:
-			for cause := ports.CauseTimeout; cause <= ports.CauseOtherCluster; cause++ {
-				list = append(list, ports.Event{Kind: kind, Tok: tok, Cause: ports.Cause{Kind: cause}})
-			}
-		case ports.EventReply:
-			list = append(list, ports.Event{Kind: kind, Tok: tok, Reply: &ports.GetReply{}})
-			for fault := range ports.FaultKind(ports.FaultKinds) {
-				list = append(list, ports.Event{Kind: kind, Tok: tok, Reply: &ports.GetReply{
-					ReplyHeader: ports.ReplyHeader{Fault: &ports.RegionFault{Kind: fault}}}})
-			}
-		case ports.EventAsk:
-			for ask := ports.AskRegion; ask <= ports.AskStoreAgain; ask++ {
-				list = append(list, ports.Event{Kind: kind, Ask: &ports.Ask{Kind: ask}},
-					ports.Event{Kind: kind, Ask: &ports.Ask{Kind: ask, Store: 7, Key: []byte("k"), Deadline: ports.Never}})
-			}
-		case ports.EventLearn:
-			for fact := range ports.FactKind(ports.FactKinds) {
-				list = append(list, ports.Event{Kind: kind, Fact: &ports.Fact{Kind: fact}},
-					ports.Event{Kind: kind, Fact: &ports.Fact{Kind: fact, Store: 1, Key: []byte("k"),
-						Region: mustParseRegion("2:1.1 [a,z)").RegionVersion, Peer: ports.Peer{ID: 22, Store: 2},
-						Regions: []ports.Region{mustParseRegion("2:2.1 [a,z) 21@1")}}})
-			}
-		case ports.EventPlaced:
-			list = append(list,
-				ports.Event{Kind: kind, Tok: tok, Regions: []ports.Region{mustParseRegion("2:1.1 [a,z) 21@1*")}},
-				ports.Event{Kind: kind, Tok: tok, Regions: []ports.Region{
-					{}, mustParseRegion("9:1.1 [x,c)"), mustParseRegion("9:1.1 [,)")}},
-				ports.Event{Kind: kind, Tok: tok, Stores: []ports.Store{{}, {ID: 1}, storeMeta(7)}},
-				ports.Event{Kind: kind, Tok: tok, Stores: []ports.Store{storeMeta(1)}},
-				ports.Event{Kind: kind, Tok: tok, Stores: []ports.Store{{ID: 1, State: ports.StoreTombstone}}})
-		case ports.EventSweep:
-			list = append(list, ports.Event{Kind: kind, Marks: []uint64{^uint64(0), 1}})
-		default:
-		}
-	}
-	return list
-}
-
-func describe(ev *ports.Event) string {
-	return fmt.Sprintf("event %d cause %d %s%s%s", ev.Kind, ev.Cause.Kind,
-		smtest.Value(ev.Reply), smtest.Value(ev.Ask), smtest.Value(ev.Fact))
-}
 
 // callIn returns a harness whose call is in the given state.
 func callIn(state callState) *harness {
@@ -169,13 +50,6 @@ func callIn(state callState) *harness {
 		b.feed(ports.Event{Kind: ports.EventCancel})
 	}
 	return b
-}
-
-// enableLimits makes requests of resource groups need tokens.
-func (b *harness) enableLimits(regions smtest.Regions) {
-	views := sm.Views{Regions: regions, Stores: b.env.Stores}
-	new(limit.Groups).Publish(&views)
-	b.env.SetViews(&views)
 }
 
 // TestCallTransitions feeds every event to a call in every state. Afterwards the call must be finished or waiting for a
@@ -275,4 +149,103 @@ func TestCallIgnoresMisuse(t *testing.T) {
 	var c Call
 	c.state = callFinished + 1
 	require.Equal(t, Idle, c.State())
+}
+
+func TestAgainAndPauseResendWithTheSameHeader(t *testing.T) {
+	b := callIn(callSending)
+	p := b.m.(*parent)
+	p.again = 1
+	p.call.Header().NotFillCache = true
+	b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.GetReply{}})
+	require.Equal(t, Waiting, p.call.State())
+	require.True(t, p.call.Retried())
+	require.True(t, p.call.Header().NotFillCache, "what the parent set stays for the next attempt")
+	require.True(t, p.call.Header().IsRetry)
+	require.Equal(t, ports.RegionID(2), p.call.Region().ID)
+	b.feed(ports.Event{Kind: ports.EventReply, Tok: b.lastToken(), Reply: &ports.GetReply{}})
+	require.Equal(t, Finished, p.call.State())
+
+	b.out.Reset()
+	p.call.Pause(&b.env, b.now, backoff.TxnLockFast, 3*time.Millisecond, &b.out)
+	require.Equal(t, Waiting, p.call.State())
+	require.Equal(t, b.now.Add(3*time.Millisecond), b.out.List[0].At, "the ceiling bounds the pause")
+	require.Equal(t, "txnLockFast", b.out.List[0].Pause)
+	b.feed(ports.Event{Kind: ports.EventTimer, Tok: b.lastToken()})
+	require.Equal(t, Waiting, p.call.State())
+	require.Equal(t, callSending, p.call.state)
+}
+
+// Requests carry a maximum execution time. For a write it is short enough that TiKV's response arrives before the
+// attempt times out (client-go: 20 s of 30 s).
+func TestCallMaxExecution(t *testing.T) {
+	for _, c := range []struct {
+		spec       Spec
+		want, sent time.Duration
+	}{
+		{Spec{Timeout: 30 * time.Second, Deadline: ports.Never}, 30 * time.Second, 30 * time.Second},
+		{Spec{Deadline: ports.Never, Verb: ports.VerbPrewrite}, 20 * time.Second, 30 * time.Second},
+		{Spec{Deadline: ports.Never, Verb: ports.VerbScan}, 60 * time.Second, 60 * time.Second},
+		{Spec{Timeout: 30 * time.Second, Deadline: ports.Instant(21 * time.Second), Verb: ports.VerbPrewrite},
+			10 * time.Second, 15 * time.Second},
+		{Spec{Timeout: 30 * time.Second, Deadline: ports.Instant(21 * time.Second), Verb: ports.VerbPrewrite, Once: true},
+			20 * time.Second * 2 / 3, 20 * time.Second},
+		{Spec{Timeout: 30 * time.Second, Deadline: ports.Instant(3 * time.Second)}, 2 * time.Second, 2 * time.Second},
+		{Spec{Deadline: ports.Instant(7 * time.Second), Leaves: ports.Instant(2 * time.Second)},
+			2 * time.Second, 2 * time.Second},
+		{Spec{Deadline: ports.Instant(time.Second + 1)}, time.Millisecond, 1},
+		{Spec{Deadline: ports.Instant(time.Second + 1), Verb: ports.VerbPrewrite}, time.Millisecond, 1},
+	} {
+		c.spec.Key = []byte("k")
+		p := &parent{spec: c.spec}
+		b := newHarness(p)
+		b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1*")}
+		b.feed(ports.Event{Kind: ports.EventStart})
+		require.Equal(t, c.want, p.call.Header().MaxExecution)
+		require.Equal(t, c.sent, b.out.List[0].At.Sub(b.now))
+	}
+}
+
+// Requests that finish transactions or extend lock TTLs, and background requests, carry no resource group in their
+// header.
+func TestBackgroundRequestsNameNoResourceGroup(t *testing.T) {
+	for verb := range ports.Verb(ports.Verbs) {
+		for _, background := range []bool{false, true} {
+			p := &parent{spec: Spec{Key: []byte("k"), Deadline: ports.Never, Verb: verb, Background: background}}
+			p.spec.Attributes.ResourceGroup = "g"
+			b := newHarness(p)
+			b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1*")}
+			b.feed(ports.Event{Kind: ports.EventStart})
+			require.Equal(t, background || verb.Upkeep(), p.call.Header().ResourceGroup == "", verb.Command().Name)
+		}
+	}
+}
+
+// Every request attribute reaches the request header.
+func TestAttributesAreSent(t *testing.T) {
+	for i := range reflect.TypeFor[ports.Attributes]().NumField() {
+		p := &parent{spec: Spec{Key: []byte("k"), Deadline: ports.Never}}
+		field := reflect.ValueOf(&p.spec.Attributes).Elem().Field(i)
+		name := reflect.TypeFor[ports.Attributes]().Field(i).Name
+		if name == "Unlimited" || name == "Replicas" {
+			continue // used only by the client; see TestReplicaPaths
+		}
+		switch field.Kind() {
+		case reflect.Bool:
+			field.SetBool(true)
+		case reflect.String:
+			field.SetString("x")
+		case reflect.Uint64, reflect.Uint32, reflect.Uint8:
+			field.SetUint(1)
+		case reflect.Int, reflect.Int8, reflect.Int32, reflect.Int64:
+			field.SetInt(1)
+		default:
+			t.Fatalf("%s: a kind that this test does not set", name)
+		}
+		b := newHarness(p)
+		b.env.Regions = smtest.Regions{smtest.Entry("2:1.1 [a,z) 21@1*")}
+		b.feed(ports.Event{Kind: ports.EventStart})
+		sent := reflect.ValueOf(p.call.Header()).Elem().FieldByName(name)
+		require.True(t, sent.IsValid(), name)
+		require.EqualValues(t, field.Interface(), sent.Interface(), name)
+	}
 }

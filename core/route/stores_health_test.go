@@ -31,3 +31,26 @@ func TestStalledStoreIncrementsFailEpoch(t *testing.T) {
 	require.EqualValues(t, 2, stalls(1, 7))
 	require.True(t, s.isCurrentEpoch(0))
 }
+
+// Unanswered reads in several regions mark a store for all regions, unless it serves a request in between.
+func TestStoreSilentInSeveralRegionsIsDegraded(t *testing.T) {
+	now := ports.Instant(time.Hour)
+	s := store{entry: &sm.Store{}}
+	for range 5 {
+		s.onSilent(now, 1)
+	}
+	s.onSilent(now, 2)
+	require.False(t, isDegraded(s.entry, now), "two regions")
+	s.onServed()
+	s.onSilent(now, 3)
+	require.False(t, isDegraded(s.entry, now), "it has served")
+	s.onSilent(now, 4)
+	s.onSilent(now, 5)
+	require.True(t, isDegraded(s.entry, now.Add(silentTime-1)))
+	now = now.Add(silentTime)
+	require.False(t, isDegraded(s.entry, now))
+	s.onSilent(now, 5)
+	require.True(t, isDegraded(s.entry, now.Add(2*silentTime-1)), "one more read is enough")
+	s.onServed()
+	require.False(t, isDegraded(s.entry, now))
+}
