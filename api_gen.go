@@ -92,7 +92,7 @@ import (
 //
 //	func (*Client) Admin() *Admin
 //
-// [app.Client.Admin] returns the administration of the client's cluster.
+// [app.Client.Admin] returns the administrative interface to the client's cluster.
 //
 // # Client methods: diagnostics
 //
@@ -320,8 +320,8 @@ type Pairs = app.Pairs
 //	}
 type Version = app.Version
 
-// KeyRange is the keys from Start on and before End. An empty Start is the first key, an
-// empty End means no upper bound.
+// KeyRange is the key range [Start, End). An empty Start means the first key, and an empty
+// End means no upper bound.
 //
 // [ports.KeyRange] is declared as:
 //
@@ -1657,69 +1657,64 @@ func Unlimited() RequestOption { return app.Unlimited() }
 
 // ---- Administration ----
 
-// Admin has the calls that look after a cluster, and that no application needs for its
-// data. It is part of its client, and as safe for concurrent use.
+// Admin provides the calls for operating a cluster, which applications do not need for
+// their data. It belongs to a client, and is safe for concurrent use.
 //
 // # Admin methods: cluster
 //
 //	func (*Admin) ClusterID() uint64
 //
-// [app.Admin.ClusterID] returns the number that PD gave the cluster when it began, 0 if
-// the ports of the client do not know it.
+// [app.Admin.ClusterID] returns the ID that PD assigned to the cluster at bootstrap, or 0
+// if the client's ports do not know it.
 //
 //	func (*Admin) Stores(ctx context.Context) ([]Store, error)
 //
-// [app.Admin.Stores] returns the stores of the cluster, without those that were removed
-// for good, how full their disks are, and when PD heard of them last: a store that has
-// failed keeps its state.
+// [app.Admin.Stores] returns the cluster's stores, except those that were permanently
+// removed, with their disk usage and last heartbeat.
 //
 //	func (*Admin) ExternalTimestamp(ctx context.Context) (Timestamp, error)
 //
-// [app.Admin.ExternalTimestamp] returns the cluster's external timestamp, 0 if it was
+// [app.Admin.ExternalTimestamp] returns the cluster's external timestamp, or 0 if it was
 // never set.
 //
 //	func (*Admin) SetExternalTimestamp(ctx context.Context, ts Timestamp) error
 //
-// [app.Admin.SetExternalTimestamp] raises the external timestamp, or leaves it if it is ts
-// already.
+// [app.Admin.SetExternalTimestamp] advances the external timestamp to ts.
 //
 // # Admin methods: regions
 //
 //	func (*Admin) Regions(ctx context.Context, r KeyRange) iter.Seq2[Region, error]
 //
-// [app.Admin.Regions] returns the regions that have keys of a range, in the order of their
-// keys, for a range loop.
+// [app.Admin.Regions] iterates over the regions that overlap a range, in key order.
 //
 //	func (*Admin) Buckets(ctx context.Context, r KeyRange) iter.Seq2[Bucket, error]
 //
-// [app.Admin.Buckets] returns the buckets that have keys of a range, in the order of their
-// keys, for a range loop.
+// [app.Admin.Buckets] iterates over the buckets that overlap a range, in key order.
 //
 //	func (*Admin) SplitRegions(ctx context.Context, keys [][]byte, opts ...SplitOption) ([]Region, error)
 //
-// [app.Admin.SplitRegions] splits regions such that one begins at each of the keys, and
-// returns these in the order of the keys.
+// [app.Admin.SplitRegions] splits regions so that a region starts at each key, and returns
+// those regions in key order.
 //
 //	func (*Admin) ForEachRegion(ctx context.Context, r KeyRange, fn func(context.Context, KeyRange) error, opts ...RangeOption) (RangeReport, error)
 //
-// [app.Admin.ForEachRegion] calls fn for each part of a range that lies in one region,
-// several at a time (see [Parallel]), as for an export of all keys.
+// [app.Admin.ForEachRegion] divides a range at region boundaries and calls fn for each
+// part, concurrently (see [Parallel]), for example to export all keys.
 //
 //	func (*Admin) Raw() *Admin
 //
-// [app.Admin.Raw] returns the administration with raw keys: the keys and ranges that its
-// calls take, and the bounds of the regions that they return, are raw keys.
+// [app.Admin.Raw] returns an Admin for raw keys: the keys and ranges that its calls take,
+// and the region bounds that they return, are raw keys.
 //
 // # Admin methods: keyspaces
 //
 //	func (*Admin) Keyspaces(ctx context.Context) ([]Keyspace, error)
 //
-// [app.Admin.Keyspaces] returns the keyspaces of the cluster, by ID, whatever their
-// states.
+// [app.Admin.Keyspaces] returns the cluster's keyspaces in all states, ordered by ID.
 //
 //	func (*Admin) CreateKeyspace(ctx context.Context, name string) (Keyspace, error)
 //
-// [app.Admin.CreateKeyspace] makes a keyspace, which is enabled.
+// [app.Admin.CreateKeyspace] creates an enabled keyspace.
 //
 //	func (*Admin) SetKeyspaceState(ctx context.Context, name string, s KeyspaceState) error
 //
@@ -1729,24 +1724,23 @@ func Unlimited() RequestOption { return app.Unlimited() }
 //
 //	func (*Admin) Versions(ctx context.Context, k []byte) ([]Version, error)
 //
-// [app.Admin.Versions] returns the versions of a key that the stores still have, the
-// newest first: when each was committed, and whether it deleted the key.
+// [app.Admin.Versions] returns the committed MVCC versions of a key, newest first,
+// including deletions.
 //
 //	func (*Admin) Locks(ctx context.Context, r KeyRange, maxTS Timestamp) iter.Seq2[Lock, error]
 //
-// [app.Admin.Locks] returns the locks in a range of transactions that began at maxTS or
-// before, in the order of their keys, for a range loop.
+// [app.Admin.Locks] iterates, in key order, over the locks in a range whose transactions
+// began at or before maxTS.
 //
 //	func (*Admin) LockWaits(ctx context.Context) ([]Wait, error)
 //
-// [app.Admin.LockWaits] returns which transactions wait for locks of which others, all
-// over the cluster.
+// [app.Admin.LockWaits] returns the cluster's current lock waits: which transaction waits
+// for which.
 //
 //	func (*Admin) ResolveLocks(ctx context.Context, r KeyRange, maxTS Timestamp, opts ...RangeOption) (RangeReport, error)
 //
-// [app.Admin.ResolveLocks] removes the locks that dead clients have left in a range, of
-// transactions that began at maxTS or before: committed ones take effect, others are
-// rolled back.
+// [app.Admin.ResolveLocks] resolves the abandoned locks in a range whose transactions
+// began at or before maxTS.
 //
 // # Admin methods: garbage collection
 //
@@ -1773,23 +1767,24 @@ func Unlimited() RequestOption { return app.Unlimited() }
 //
 //	func (*Admin) SetBarrier(ctx context.Context, b Barrier) error
 //
-// [app.Admin.SetBarrier] makes a barrier, or replaces the one that has its name.
+// [app.Admin.SetBarrier] creates a GC barrier, or replaces the barrier with the same name.
 //
 //	func (*Admin) DeleteBarrier(ctx context.Context, name string) error
 //
-// [app.Admin.DeleteBarrier] removes a barrier.
+// [app.Admin.DeleteBarrier] removes a GC barrier.
 //
 // # Admin methods: removal of all versions
 //
 //	func (*Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (RangeReport, error)
 //
-// [app.Admin.DeleteRange] deletes all versions of the keys of a range, and their locks,
-// region by region.
+// [app.Admin.DeleteRange] destroys all MVCC versions and locks in a range, outside any
+// transaction, unlike [app.Txn.DeleteRange] and [app.Client.DeleteRange], which delete
+// keys transactionally.
 //
 //	func (*Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOption) error
 //
-// [app.Admin.DestroyRange] removes a range from the disks of all stores at once, without
-// Raft.
+// [app.Admin.DestroyRange] removes a range directly from the disks of all stores,
+// bypassing Raft (UnsafeDestroyRange).
 //
 // # Admin methods: flashback
 //
@@ -1812,45 +1807,46 @@ func Unlimited() RequestOption { return app.Unlimited() }
 // finished, so that reads and writes fail with a flashback-in-progress error.
 type Admin = app.Admin
 
-// RangeOption shapes a job over a range; see [app.Client.DeleteRange]. [HighPriority] and
-// [LowPriority] are among them.
+// RangeOption configures a job over a key range, such as [app.Client.DeleteRange].
+// [HighPriority] and [LowPriority] are RangeOptions, too.
 type RangeOption = app.RangeOption
 
-// RangeReport says how far a job over a range has come. After an error, the same call on
-// each range of Rest goes on.
+// RangeReport is the progress of a job over a key range. To resume after an error, repeat
+// the call on each range in Rest.
 //
 // [app.RangeReport] is declared as:
 //
 //	type RangeReport struct {
-//		// Regions is the number of regions in which the job is done; a region that was split or
-//		// merged meanwhile may count more than once. Items is the number of keys on which the job
-//		// has surely taken effect.
+//		// Regions is the number of finished regions; a region that split or merged meanwhile may
+//		// count more than once. Items is the number of keys on which the job is known to have
+//		// taken effect.
 //		Regions, Items int
-//		// Rest is what is left to do: nil exactly when the job is done.
+//		// Rest holds the remaining ranges. It is nil if and only if the job is done.
 //		Rest []KeyRange
 //	}
 type RangeReport = app.RangeReport
 
 // OnProgress calls fn after each step of a job that took effect, on the goroutine that
-// runs the job. What fn is given may be kept. To stop the job, cancel its context.
+// runs the job. fn may retain the report. To stop the job, cancel its context.
 func OnProgress(fn func(RangeReport)) RangeOption { return app.OnProgress(fn) }
 
-// Parallel sets in how many regions a job works at a time. The default is 8; 64 is the
-// most. The calls of [Admin] heed it, [app.Client.DeleteRange] does not.
+// Parallel sets the number of regions that a job processes concurrently. The default is 8,
+// and the maximum is 64. It applies to the calls of [Admin]; [app.Client.DeleteRange]
+// ignores it.
 func Parallel(n int) RangeOption { return app.Parallel(n) }
 
 // DeleteOnFullDisk is [AllowDiskFull] for the transactions of [app.Client.DeleteRange].
 // They need space for their tombstones, and free none before garbage is collected.
 func DeleteOnFullDisk() RangeOption { return app.DeleteOnFullDisk() }
 
-// DestroyOption shapes [app.Admin.DestroyRange].
+// DestroyOption configures [app.Admin.DestroyRange].
 type DestroyOption = app.DestroyOption
 
-// UnusedSince says that nothing has read or written the range since a timestamp. The
-// default is the present one.
+// UnusedSince declares that the range has not been read or written since ts. The default
+// is the current timestamp.
 func UnusedSince(ts Timestamp) DestroyOption { return app.UnusedSince(ts) }
 
-// Lock is a lock that a transaction has left on a key, dead or alive.
+// Lock is a transaction's lock on a key. The transaction may or may not still be running.
 //
 // [ports.Lock] is declared as:
 //
@@ -1906,8 +1902,7 @@ const (
 	KindSharedPessimisticLock LockKind = ports.KindSharedPessimisticLock
 )
 
-// Keyspace is a share of the cluster's keys that one application has to itself; see
-// [WithKeyspace].
+// Keyspace is a separate namespace of keys for one application; see [WithKeyspace].
 //
 // [ports.Keyspace] is declared as:
 //
@@ -1931,7 +1926,7 @@ const DefaultKeyspace KeyspaceID = ports.DefaultKeyspace
 
 const NullKeyspace KeyspaceID = ports.NullKeyspace
 
-// KeyspaceState is what may be done with a keyspace.
+// KeyspaceState is the life cycle state of a keyspace; see [app.Admin.SetKeyspaceState].
 //
 // [ports.KeyspaceState] is declared as:
 //
@@ -2004,8 +1999,8 @@ func SaveFlashback(save func(FlashbackJob) error) RangeOption { return app.SaveF
 
 // ---- Regions and stores ----
 
-// Region is a part of the keys that one Raft group keeps. Range has its bounds as
-// [app.Admin.Regions] returns them: in the keys of users.
+// Region is a key range that one Raft group replicates. In results of [app.Admin.Regions],
+// the bounds in Range are user keys.
 //
 // [ports.Region] is declared as:
 //
@@ -2071,22 +2066,23 @@ type Epoch = ports.Epoch
 //
 //	type Bucket struct {
 //		Region Region
-//		// Range has the keys of the bucket, which all lie in the region.
+//		// Range is the bucket's key range, which lies within the region.
 //		Range KeyRange
 //	}
 type Bucket = app.Bucket
 
-// SplitOption shapes [app.Admin.SplitRegions].
+// SplitOption configures [app.Admin.SplitRegions].
 type SplitOption = app.SplitOption
 
 // Scatter spreads the new regions over the stores, and waits until they have moved. PD
-// refuses regions that are hot, as after recent traffic, or have fewer replicas than its
-// max-replicas: if it accepts none for 100 seconds, the call is [ErrRejected], and the
-// regions are split all the same. With a single store there is nothing to do.
+// rejects regions that are hot, as after recent traffic, or that have fewer replicas than
+// max-replicas. If PD accepts no region for 100 seconds, the call fails with
+// [ErrRejected], but the regions stay split. With a single store the option has no effect.
 func Scatter() SplitOption { return app.Scatter() }
 
-// ScatterWithoutWaiting lets PD spread the new regions over the stores in the background.
-// It gives up the regions that PD refuses after 3 seconds, with the error of [Scatter].
+// ScatterWithoutWaiting makes PD spread the new regions over the stores in the background.
+// Regions that PD rejects are retried for 3 seconds; the call then fails as with
+// [Scatter].
 func ScatterWithoutWaiting() SplitOption { return app.ScatterWithoutWaiting() }
 
 // Peer is one replica of a region.
@@ -2123,7 +2119,7 @@ const (
 	RoleDemotingVoter PeerRole = ports.RoleDemotingVoter
 )
 
-// Store is a TiKV server, as PD knows it.
+// Store is PD's record of a TiKV server.
 //
 // [ports.Store] is declared as:
 //
@@ -2291,7 +2287,7 @@ type GCState = app.GCState
 //	}
 type Garbage = app.Garbage
 
-// Barrier keeps the garbage collector from passing TS until TTL is over.
+// Barrier is a GC barrier: it keeps the GC safe point from passing TS until TTL expires.
 //
 // [ports.Barrier] is declared as:
 //

@@ -10,115 +10,114 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Admin has the calls that look after a cluster, and that no application needs for its data. It is part of its client,
-// and as safe for concurrent use.
+// Admin provides the calls for operating a cluster, which applications do not need for their data. It belongs to a
+// client, and is safe for concurrent use.
 type Admin struct {
 	client *Client
-	// keys are what keys are in calls; anyKeys if they are what the client serves.
-	keys keyKind
-	// until is when all calls end, 0 if their contexts alone decide.
-	until ports.Instant
+	// keyKind is the kind of the keys that calls take and return. anyKeys means the kind that the client serves.
+	keyKind keyKind
+	// deadline, if not 0, is an additional deadline for PD requests and splits.
+	deadline ports.Instant
 }
 
-// within returns an instant, or the end of all calls if that is earlier.
-func (a *Admin) within(at ports.Instant) ports.Instant {
-	if a.until != 0 {
-		return min(at, a.until)
+// capDeadline returns the earlier of at and the Admin's own deadline, if it has one.
+func (a *Admin) capDeadline(at ports.Instant) ports.Instant {
+	if a.deadline != 0 {
+		return min(at, a.deadline)
 	}
 	return at
 }
 
-// Admin returns the administration of the client's cluster.
+// Admin returns the administrative interface to the client's cluster.
 func (c *Client) Admin() *Admin { return &Admin{client: c} }
 
-// Raw returns the administration with raw keys: the keys and ranges that its calls take, and the bounds of the regions
-// that they return, are raw keys. Without it they are keys of the kind that the client serves, and transactional ones
-// as long as it has served none.
+// Raw returns an Admin for raw keys: the keys and ranges that its calls take, and the region bounds that they return,
+// are raw keys. By default they are of the kind that the client serves, or transactional if it has served none yet.
 //
-// Raw keys have no versions and no locks. Calls that work on those of a key or a range, such as [Admin.DeleteRange],
-// [Admin.Flashback] and [Admin.Locks], are [ErrMisuse] and change nothing. Calls that take no keys, such as [Admin.GC]
-// and [Admin.LockWaits], are the same for both kinds.
-func (a *Admin) Raw() *Admin { return &Admin{client: a.client, keys: rawKeys} }
+// Raw keys have no versions and no locks. Calls on the versions or locks of a key or range, such as
+// [Admin.DeleteRange], [Admin.Flashback] and [Admin.Locks], fail with [ErrMisuse] and change nothing. Calls that take
+// no keys, such as [Admin.GC] and [Admin.LockWaits], are unaffected.
+func (a *Admin) Raw() *Admin { return &Admin{client: a.client, keyKind: rawKeys} }
 
-// kind returns the kind of the keys in calls.
+// kind returns the kind of the keys that calls take and return.
 func (a *Admin) kind() keyKind {
-	if a.keys != anyKeys {
-		return a.keys
+	if a.keyKind != anyKeys {
+		return a.keyKind
 	}
 	return keyKind(a.client.keyKind.Load())
 }
 
-// readyForTxnKeys is [Client.ready] for calls that exist for transactional keys only. The client's own check is not
-// enough: in a keyspace it serves both kinds, and the call would hit the transactional keys with the same bytes.
-func (a *Admin) readyForTxnKeys(ctx context.Context, op string) error {
-	if a.keys == rawKeys {
+// checkTxnCall checks the preconditions of a call that exists only for transactional keys. [Client.checkCall] is not
+// enough: in a keyspace the client serves both kinds, so a call meant for raw keys would affect the transactional keys
+// with the same bytes.
+func (a *Admin) checkTxnCall(ctx context.Context, op string) error {
+	if a.keyKind == rawKeys {
 		return misuse(op, "client", "the call is for transactional keys only, and Admin.Raw has chosen raw keys")
 	}
 	return a.client.checkCall(ctx, op, txnKeys)
 }
 
-// Barrier keeps the garbage collector from passing TS until TTL is over.
+// Barrier is a GC barrier: it keeps the GC safe point from passing TS until TTL expires.
 type Barrier = ports.Barrier
 
 // Forever is the TTL of a barrier that never expires.
 const Forever = ports.Forever
 
-// SetBarrier makes a barrier, or replaces the one that has its name. Names are shared by all users of the cluster.
-// Garbage that other barriers keep, and what snapshots at TS and later can see, is not collected while the barrier
-// lives. It fails with [ErrTooOld] if the collector has passed TS already. A client of a keyspace with a collector of
-// its own sets the barrier for that one, too, and only such a client deletes it there.
+// SetBarrier creates a GC barrier, or replaces the barrier with the same name. Names are shared by all users of the
+// cluster. Until the barrier expires, GC keeps all versions that snapshots at TS or later can see. The call fails with
+// [ErrTooOld] if GC has already passed TS. If the client's keyspace has keyspace-level GC, the barrier is also set for
+// the keyspace, and only a client of that keyspace can delete it there.
 //
-// On PD 8.5 a barrier is a service safe point, whose name is a path: no part between slashes may be empty, "." or "..".
-// A collector that disregards service safe points, as client-go's, passes it; where one has passed TS, the former
-// barrier of the name is deleted, too. After TiDB's collector was held back by a barrier that is gone, such a PD can
-// refuse a TS that can still be read: set the next barrier before you delete the last one.
+// On PD 8.5 a barrier is a service safe point. Its name is a path: no part between slashes may be empty, "." or "..". A
+// collector that ignores service safe points, such as client-go's, can pass the barrier. If it has already passed TS,
+// the call also deletes the previous barrier with this name. After a barrier that held back TiDB's GC is deleted, such
+// a PD can reject a TS that is still readable, so set the next barrier before you delete the previous one.
 //
-// Each barrier costs the collector work, and very many of them stop it: a service needs one, at the oldest timestamp
-// that any of its parts reads.
+// Each barrier adds work to GC, and very many barriers stop it. A service needs only one, at its oldest read timestamp.
 func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
 	const op = "set barrier"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	switch {
 	case b.Name == "":
 		return misuse(op, "name", "empty")
-	case !utf8.ValidString(b.Name): // PD stores it in JSON, and would list another name than that of its key
+	case !utf8.ValidString(b.Name): // PD stores the name as JSON, and would list an altered name
 		return misuse(op, "name", "not UTF-8")
 	case b.TTL <= 0:
 		return misuse(op, "TTL", "not above 0")
 	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
 		return misuse(op, "timestamp", "no snapshot has it")
 	}
-	_, err = a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: b.Name, TS: b.TS, TTL: b.TTL})
+	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: b.Name, TS: b.TS, TTL: b.TTL})
 	return err
 }
 
-// DeleteBarrier removes a barrier. It is no error if there is none with the name.
+// DeleteBarrier removes a GC barrier. It succeeds if no barrier has this name.
 func (a *Admin) DeleteBarrier(ctx context.Context, name string) (err error) {
 	const op = "delete barrier"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	if name == "" {
 		return misuse(op, "name", "empty")
 	}
-	_, err = a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Name: name})
+	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Name: name})
 	return err
 }
 
-// ask sends a request to PD. A refusal is an error.
-func (a *Admin) ask(ctx context.Context, op string, r ports.AdminRequest) (*ports.AdminReply, error) {
-	reply, unanswered, err := a.request(ctx, op, r)
+// callPD is like requestPD, but returns a rejection as an error.
+func (a *Admin) callPD(ctx context.Context, op string, r ports.AdminRequest) (*ports.AdminReply, error) {
+	reply, mayBeApplied, err := a.requestPD(ctx, op, r)
 	if err != nil || reply.Refusal == ports.AdminAccepted {
 		return reply, err
 	}
-	e := refusalError(op, &r, reply.Refusal)
-	if unanswered && changes(&r) {
+	e := rejectionError(op, &r, reply.Refusal)
+	if mayBeApplied && isMutating(&r) {
 		e.Outcome = Unknown
 		e.Text += "; an earlier attempt without an answer may have made the change"
 	}
 	return nil, e
 }
 
-// changes reports whether a request changes something if PD executes it.
-func changes(r *ports.AdminRequest) bool {
+// isMutating reports whether a request changes PD's state.
+func isMutating(r *ports.AdminRequest) bool {
 	switch r.Kind {
 	case ports.AdminAdvanceTxnSafePoint, ports.AdminAdvanceGCSafePoint, ports.AdminSetBarrier, ports.AdminDeleteBarrier,
 		ports.AdminSetGlobalBarrier, ports.AdminDeleteGlobalBarrier, ports.AdminScatter,
@@ -132,13 +131,13 @@ func changes(r *ports.AdminRequest) bool {
 	return false
 }
 
-// refusalError returns the error of a request that PD has refused.
-func refusalError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *Error {
-	e := newError(op, ErrRejected, "", refusalTexts[why])
+// rejectionError returns the error for a request that PD has rejected.
+func rejectionError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *Error {
+	e := newError(op, ErrRejected, "", rejectionTexts[why])
 	switch why {
 	case ports.AdminRefusedOther:
-		e.Code = ErrUnavailable // PD's own storage has failed, and may have made the change all the same
-		if changes(r) {
+		e.Code = ErrUnavailable // PD's storage failed, but the change may have been applied
+		if isMutating(r) {
 			e.Outcome = Unknown
 		}
 	case ports.AdminRefusedArgument, ports.AdminRefusedReserved, ports.AdminRefusedFuture:
@@ -156,8 +155,8 @@ func refusalError(op string, r *ports.AdminRequest, why ports.AdminRefusal) *Err
 	return e
 }
 
-// refusalTexts say why PD did not do what it was asked to.
-var refusalTexts = [...]string{
+// rejectionTexts holds the error text for each of PD's rejections.
+var rejectionTexts = [...]string{
 	ports.AdminRefusedOther:      "PD refused",
 	ports.AdminRefusedArgument:   "a name or TTL is invalid for PD",
 	ports.AdminRefusedReserved:   "the name belongs to PD",
@@ -173,84 +172,84 @@ var refusalTexts = [...]string{
 	ports.AdminRefusedNoGroup:        "there is no such resource group",
 	ports.AdminRefusedFuture:         "PD has not reached the timestamp yet",
 
-	ports.AdminRefusedNoEtcd:   noGCStates,
+	ports.AdminRefusedNoEtcd:   noGCStatesText,
 	ports.AdminRefusedGCStates: "PD's leader has no GC states, but another member has written some; finish the upgrade",
 }
 
-// request sends a request to PD and returns its answer, which can be a refusal. unanswered: PD may have executed an
-// earlier attempt.
-func (a *Admin) request(
+// requestPD sends a request to PD and returns the reply, which may be a rejection. It repeats a barrier request for a
+// keyspace with keyspace-level GC. mayBeApplied reports that PD may have executed an attempt whose response was lost.
+func (a *Admin) requestPD(
 	ctx context.Context, op string, r ports.AdminRequest,
-) (reply *ports.AdminReply, unanswered bool, err error) {
+) (reply *ports.AdminReply, mayBeApplied bool, err error) {
 	if r.Kind != ports.AdminSetKeyspaceState {
 		r.Keyspace = ports.NullKeyspace
 	}
-	reply, unanswered, err = a.send(ctx, op, r)
+	reply, mayBeApplied, err = a.sendToPD(ctx, op, r)
 	if err == nil && reply.Refusal != ports.AdminAccepted && reply.Found {
-		// PD has stored a barrier that protects nothing.
+		// PD rejected the barrier but stored it anyway. It protects nothing, so delete it.
 		r.Kind = ports.AdminDeleteBarrier
-		if _, _, err := a.send(ctx, op, r); err != nil {
+		if _, _, err := a.sendToPD(ctx, op, r); err != nil {
 			return nil, true, withUnknownOutcome(err)
 		}
 		return reply, false, nil
 	}
 	k, barrier := a.client.keyspace, r.Kind == ports.AdminSetBarrier || r.Kind == ports.AdminDeleteBarrier
 	if err != nil || reply.Refusal != ports.AdminAccepted || reply.NoGCStates || !barrier || k == nil || !k.OwnGC {
-		return reply, unanswered, err
+		return reply, mayBeApplied, err
 	}
-	// Stores drop data by the cluster's safe point, while reads also heed that of a keyspace with its own collector.
+	// Stores drop versions by the cluster's safe point, but reads also check the keyspace's, so both need the barrier.
 	first := *reply
 	r.Keyspace = k.ID
-	if reply, _, err = a.send(ctx, op, r); err != nil {
+	if reply, _, err = a.sendToPD(ctx, op, r); err != nil {
 		return nil, true, withUnknownOutcome(err)
 	}
 	first.Refusal = reply.Refusal
-	return &first, unanswered || reply.Refusal != ports.AdminAccepted, nil
+	return &first, mayBeApplied || reply.Refusal != ports.AdminAccepted, nil
 }
 
-// send is request for the one keyspace that the request names.
-func (a *Admin) send(
+// sendToPD runs one PD request, with retries, for the keyspace that r names.
+func (a *Admin) sendToPD(
 	ctx context.Context, op string, r ports.AdminRequest,
-) (reply *ports.AdminReply, unanswered bool, err error) {
+) (reply *ports.AdminReply, mayBeApplied bool, err error) {
 	c := a.client
 	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return nil, false, err
 	}
 	o := poolsOf(c).pdRequests.Op()
-	o.Machine.Init(r, a.within(c.deadline(ctx)))
+	o.Machine.Init(r, a.capDeadline(c.deadline(ctx)))
 	o.Endable()
-	run := o.Run(ctx)
-	reply, unanswered = o.Machine.Reply(), o.Machine.Unanswered()
+	runErr := o.Run(ctx)
+	reply, mayBeApplied = o.Machine.Reply(), o.Machine.Unanswered()
 	failure := *o.Machine.Failure()
-	run = closedInstead(ctx, run, &failure)
+	runErr = closedIfCancelled(ctx, runErr, &failure)
 	o.Release()
-	if run != nil || failure.Failed() {
+	if runErr != nil || failure.Failed() {
 		outcome := NotApplied
-		if changes(&r) && (failure.Code != sm.FailRejected || unanswered) {
+		if isMutating(&r) && (failure.Code != sm.FailRejected || mayBeApplied) {
 			outcome = Unknown
 		}
-		e := opError(ctx, op, outcome, run, &failure)
+		e := opError(ctx, op, outcome, runErr, &failure)
 		if e.Code == ErrUnsupported {
-			e.Text = missing(r.Kind)
+			e.Text = unsupportedText(r.Kind)
 		}
-		return nil, unanswered, e
+		return nil, mayBeApplied, e
 	}
-	return reply, unanswered, nil
+	return reply, mayBeApplied, nil
 }
 
-// closedInstead returns the error of an operation that Close can end: [drive.ErrClosed] if it was cancelled and its
-// context has not ended.
-func closedInstead(ctx context.Context, run error, f *sm.Failure) error {
-	if run == nil && f.Code == sm.FailCancelled && ctx.Err() == nil {
+// closedIfCancelled returns [drive.ErrClosed] if an operation was cancelled although ctx is not done, which means that
+// Close cancelled it. Otherwise it returns runErr.
+func closedIfCancelled(ctx context.Context, runErr error, f *sm.Failure) error {
+	if runErr == nil && f.Code == sm.FailCancelled && ctx.Err() == nil {
 		return drive.ErrClosed
 	}
-	return run
+	return runErr
 }
 
-const noGCStates = "PD has no GC states, and its etcd, which takes their place, is not accessible"
+const noGCStatesText = "PD has no GC states, and its etcd, which takes their place, is not accessible"
 
-// missing says what a PD lacks that does not know a request.
-func missing(kind ports.AdminKind) string {
+// unsupportedText returns the error text for a request that PD does not implement.
+func unsupportedText(kind ports.AdminKind) string {
 	switch kind {
 	case ports.AdminKeyspace, ports.AdminKeyspaceByID, ports.AdminKeyspaces, ports.AdminCreateKeyspace,
 		ports.AdminSetKeyspaceState:
@@ -258,16 +257,16 @@ func missing(kind ports.AdminKind) string {
 	case ports.AdminExternalTimestamp, ports.AdminSetExternalTimestamp:
 		return "PD is too old for external timestamps"
 	default:
-		return noGCStates
+		return noGCStatesText
 	}
 }
 
-// jobPatience is how long one step of a job over a range may take when the cluster does not answer (client-go: 100 s).
-const jobPatience = 100 * time.Second
+// jobStepTimeout is how long one step of a range job retries while the cluster is unresponsive (client-go: 100 s).
+const jobStepTimeout = 100 * time.Second
 
-// jobDeadline returns when a job ends, which has no time limit but that of its context.
+// jobDeadline returns the deadline of ctx, or ports.Never: the default timeout does not apply to range jobs.
 func (c *Client) jobDeadline(ctx context.Context) ports.Instant {
-	if _, ends := ctx.Deadline(); ends {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
 		return c.deadline(ctx)
 	}
 	return ports.Never

@@ -12,24 +12,24 @@ import (
 // Bucket is a part of a region.
 type Bucket struct {
 	Region Region
-	// Range has the keys of the bucket, which all lie in the region.
+	// Range is the bucket's key range, which lies within the region.
 	Range KeyRange
 }
 
-// Buckets returns the buckets that have keys of a range, in the order of their keys, for a range loop. TiKV divides
-// large regions into buckets of about the same size (coprocessor.enable-region-bucket), so that what reads very much
-// can read the parts of a region side by side. A region without buckets is one. PD returns them as [Admin.Regions].
+// Buckets iterates over the buckets that overlap a range, in key order. TiKV divides large regions into buckets of
+// about equal size (coprocessor.enable-region-bucket), so that large scans can read a region's parts concurrently. A
+// region without buckets is returned as one bucket. Paging and errors are as in [Admin.Regions].
 func (a *Admin) Buckets(ctx context.Context, r KeyRange) iter.Seq2[Bucket, error] {
 	const op = "buckets"
 	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Bucket, error) bool) {
-		list := a.list(op, r)
-		for list.divided = true; ; {
-			page, err := list.nextOrGap(ctx)
+		pager := a.newRegionPager(op, r)
+		for pager.withBuckets = true; ; {
+			page, err := pager.nextOrGap(ctx)
 			if err != nil {
 				yield(Bucket{}, err)
 			}
 			for i := range page {
-				for _, part := range divide(page[i].Range, list.buckets[i], list.codec) {
+				for _, part := range bucketRanges(page[i].Range, pager.buckets[i], pager.codec) {
 					if part.Overlaps(r) && !yield(Bucket{Region: page[i], Range: part}, nil) {
 						return
 					}
@@ -42,14 +42,14 @@ func (a *Admin) Buckets(ctx context.Context, r KeyRange) iter.Seq2[Bucket, error
 	})
 }
 
-// divide cuts the keys of a region, as users know them, at the bounds of its buckets. The region may have been split or
-// merged since its leader has reported them: bounds outside are of no use, and the last bucket ends where the region
-// does.
-func divide(region KeyRange, b *ports.Buckets, codec key.Codec) (parts []KeyRange) {
+// bucketRanges splits a region's range of user keys at its bucket boundaries. The region may have split or merged since
+// its leader reported the buckets, so boundaries outside the region are ignored, and the last bucket ends at the
+// region's end.
+func bucketRanges(region KeyRange, b *ports.Buckets, codec key.Codec) (parts []KeyRange) {
 	if b != nil {
 		for _, k := range b.Keys {
 			cut := codec.UserBound(nil, k)
-			if bytes.Compare(cut, region.Start) > 0 && before(cut, region.End) {
+			if bytes.Compare(cut, region.Start) > 0 && endsBefore(cut, region.End) {
 				parts = append(parts, KeyRange{Start: region.Start, End: cut})
 				region.Start = cut
 			}

@@ -35,7 +35,7 @@ func TestBucketsIgnoreBoundsOutsideTheRegion(t *testing.T) {
 		}
 		start, end, _ := strings.Cut(x.region, "-")
 		var parts []string
-		for _, p := range divide(KeyRange{Start: []byte(start), End: []byte(end)}, b, key.Codec{Mode: key.Raw}) {
+		for _, p := range bucketRanges(KeyRange{Start: []byte(start), End: []byte(end)}, b, key.Codec{Mode: key.Raw}) {
 			parts = append(parts, fmt.Sprintf("%s-%s", p.Start, p.End))
 		}
 		require.Equal(t, x.want, strings.Join(parts, " "), "%+v", x)
@@ -52,7 +52,7 @@ func TestBucketsCoverTheirRegion(t *testing.T) {
 		}
 		b := &ports.Buckets{Keys: rapid.SliceOf(bound).Draw(t, "bounds")}
 		slices.SortFunc(b.Keys, bytes.Compare)
-		parts := divide(region, b, key.Codec{Mode: key.Raw})
+		parts := bucketRanges(region, b, key.Codec{Mode: key.Raw})
 		for _, k := range []byte("0abcdefg") {
 			containing := slices.DeleteFunc(slices.Clone(parts), func(p KeyRange) bool { return !p.Contains([]byte{k}) })
 			require.Len(t, containing, map[bool]int{true: 1}[region.Contains([]byte{k})], "key %c in %q", k, parts)

@@ -12,32 +12,33 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// DeleteRange deletes all versions of the keys of a range, and their locks, region by region. It is faster than
-// [Client.DeleteRange] and frees the space soon, but it is no transaction: snapshots lose the keys, too, whatever is
-// written into the range meanwhile may be deleted or stay, and transactions that write there can fail in odd ways. It
-// is for ranges that nothing uses. Raw keys are deleted by [Raw.DeleteRange].
+// DeleteRange destroys all MVCC versions and locks in a range, outside any transaction, unlike [Txn.DeleteRange] and
+// [Client.DeleteRange], which delete keys transactionally. It works region by region, is faster, and frees the space
+// soon. But existing snapshots lose the keys, too, concurrent writes to the range may or may not survive, and
+// transactions that write there can fail in unexpected ways. Use it only for ranges that are no longer in use. For raw
+// keys use [Raw.DeleteRange].
 //
-// It has no time limit but that of ctx. When it fails, the same call on each range of Rest goes on. Pessimistic locks
-// are released last, so that a call that fails can leave some outside of Rest; they expire as usual.
+// Only ctx limits the call's duration. To resume after an error, repeat the call on each range in the report's Rest.
+// Pessimistic locks are released last, so a failed call can leave some outside Rest; they expire as usual.
 func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (report RangeReport, err error) {
 	const op = "delete range with all versions"
 	settings := a.client.rangeSettingsOf(opts)
 	defer a.client.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return report, err
 	}
 	if err := settings.check(op, r); err != nil {
 		return report, err
 	}
 	defer a.client.recordChange()()
-	spec := admin.RangeSpec{Verb: ports.VerbDeleteRange, Last: a.client.behindAll()}
+	spec := admin.RangeSpec{Verb: ports.VerbDeleteRange, Last: a.client.keyAfterAll()}
 	for len(report.Rest) > 0 {
-		if err := rangeJob(ctx, a, op, spec, &settings, &report, nil); err != nil {
+		if err := runRangeStep(ctx, a, op, spec, &settings, &report, nil); err != nil {
 			return report, err
 		}
 		if len(report.Rest) == 0 {
-			if err := a.releaseRange(ctx, op, r, settings.attributes); err != nil {
+			if err := a.rollbackRangeLocks(ctx, op, r, settings.attributes); err != nil {
 				report.Rest = []KeyRange{cloneRange(r)}
 				return report, withUnknownOutcome(err)
 			}
@@ -49,75 +50,76 @@ func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption
 	return report, nil
 }
 
-// behindAll returns a key that is greater than all that transactions can write.
-func (c *Client) behindAll() []byte {
+// keyAfterAll returns a key greater than every key that a transaction can write.
+func (c *Client) keyAfterAll() []byte {
 	return bytes.Repeat([]byte{0xFF}, cmp.Or(c.settings.maxTxnKeyLen, key.DefaultLongest)+1)
 }
 
-// rangeJob does something in the next regions of the first range that is left. Before the machine is released, a
-// function that is not nil can read its results.
-func rangeJob(
+// runRangeStep runs a command in up to progressRegions regions of report.Rest[0], and updates the report. If results is
+// not nil, it is called before the state machine is released.
+func runRangeStep(
 	ctx context.Context, a *Admin, op string, spec admin.RangeSpec, s *rangeSettings, report *RangeReport,
 	results func(*admin.RangeJob),
 ) error {
 	c := a.client
 	spec.Range, spec.Regions, spec.Workers, spec.Attributes = report.Rest[0], progressRegions, s.parallel, s.attributes
-	spec.Patience, spec.Deadline = jobPatience, c.jobDeadline(ctx)
+	spec.Patience, spec.Deadline = jobStepTimeout, c.jobDeadline(ctx)
 	o := poolsOf(c).rangeJobs.Op()
 	o.Machine.Init(spec)
 	o.Endable()
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	outcome, rest := NotApplied, report.Rest
-	if run != nil || o.Machine.Changed() || report.Regions > 0 {
+	if runErr != nil || o.Machine.Changed() || report.Regions > 0 {
 		outcome = Unknown
 	}
-	if run == nil {
+	if runErr == nil {
 		report.Regions += o.Machine.Regions()
 		rest = append(o.Machine.Rest(), report.Rest[1:]...)
 	}
 	if report.Rest = rest; len(rest) == 0 {
 		report.Rest = nil
 	}
-	if results != nil && run == nil {
+	if results != nil && runErr == nil {
 		results(&o.Machine)
 	}
 	failure := *o.Machine.Failure()
 	o.Release()
-	if run = closedInstead(ctx, run, &failure); run != nil || failure.Failed() {
-		return opError(ctx, op, outcome, run, &failure)
+	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
+		return opError(ctx, op, outcome, runErr, &failure)
 	}
 	return nil
 }
 
-// DestroyOption shapes [Admin.DestroyRange].
+// DestroyOption configures [Admin.DestroyRange].
 type DestroyOption interface{ applyDestroy(*destroySettings) }
 
 type destroySettings struct{ since ports.Timestamp }
 
-// UnusedSince says that nothing has read or written the range since a timestamp. The default is the present one.
+// UnusedSince declares that the range has not been read or written since ts. The default is the current timestamp.
 func UnusedSince(ts ports.Timestamp) DestroyOption { return unusedSince(ts) }
 
 type unusedSince ports.Timestamp
 
 func (o unusedSince) applyDestroy(s *destroySettings) { s.since = ports.Timestamp(o) }
 
-// destroyTime is how long a store may take to destroy a range (client-go: 5 minutes).
-const destroyTime = 5 * time.Minute
+// destroyTimeout is how long a store may take to destroy a range (client-go: 5 minutes).
+const destroyTimeout = 5 * time.Minute
 
-// DestroyRange removes a range from the disks of all stores at once, without Raft. It is only for keys that are never
-// used again: whatever is there goes, also what was written a moment ago, and a store that is down meanwhile, and comes
-// back, still has it. [Admin.DeleteRange] has none of these problems, but takes longer.
+// DestroyRange removes a range directly from the disks of all stores, bypassing Raft (UnsafeDestroyRange). Use it only
+// for keys that will never be used again. It removes even the most recent writes, and a store that is down during the
+// call still has the data when it comes back. [Admin.DeleteRange] has none of these problems, but takes longer.
 //
-// Snapshots and transactions that are older than the moment from which on nothing has used the range may still read it.
-// So the call is [ErrBlocked] until the garbage collector has passed that moment: order it once, which tells the
-// timestamp, and again later with [UnusedSince].
+// Snapshots and transactions that began while the range was in use may still read it, so the call fails with
+// [ErrBlocked] until GC has passed the end of that use. It therefore takes two calls: the error of the first gives a
+// timestamp, which you pass to the second with [UnusedSince] after GC has passed it.
 //
-// It is never repeated by the client. On an error some stores may have done it; the same call can be made again.
+// The client never retries the request. After an error some stores may have destroyed the range; the call can be
+// repeated.
 func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOption) (err error) {
 	const op = "destroy range"
 	c := a.client
 	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
 	}
 	settings := rangeSettings{}
@@ -133,19 +135,20 @@ func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOpt
 	if err := a.checkUnused(ctx, op, s.since); err != nil {
 		return err
 	}
-	// A store ends its process when a bound is missing (src/server/service/kv.rs: unsafe_destroy_range).
+	// A store panics if a bound is empty (src/server/service/kv.rs: unsafe_destroy_range).
 	if len(r.Start) == 0 {
 		r.Start = key.First()
 	}
 	if len(r.End) == 0 {
-		r.End = c.behindAll()
+		r.End = c.keyAfterAll()
 	}
 	defer c.recordChange()()
 	spec := admin.StoresSpec{Verb: ports.VerbUnsafeDestroyRange, Range: r}
-	return a.onStores(ctx, op, spec, destroyTime, func(*admin.Stores) {})
+	return a.sendToAllStores(ctx, op, spec, destroyTimeout, func(*admin.Stores) {})
 }
 
-// checkUnused refuses to destroy what snapshots and transactions from before a timestamp can still read.
+// checkUnused returns ErrBlocked until the GC safe point has reached since, because older snapshots and transactions
+// can still read the range. A zero since means the current timestamp.
 func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestamp) error {
 	now, err := a.client.timestamp(ctx, op, a.client.deadline(ctx))
 	switch {
@@ -162,6 +165,6 @@ func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestam
 	if err != nil || state.SafePoint >= since {
 		return err
 	}
-	return newError(op, ErrBlocked, "", "snapshots can still read the range; order it again with UnusedSince("+
-		strconv.FormatUint(uint64(since), 10)+") when garbage is collected until then")
+	return newError(op, ErrBlocked, "", "snapshots can still read the range; call again with UnusedSince("+
+		strconv.FormatUint(uint64(since), 10)+") after GC has passed that timestamp")
 }

@@ -63,7 +63,7 @@ func (a *Admin) Flashback(
 	f := flashback{admin: a, op: op, save: save, settings: a.client.rangeSettingsOf(opts)}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return report, err
 	}
 	if err := f.settings.check(op, r); err != nil {
@@ -128,7 +128,7 @@ func (a *Admin) ResumeFlashback(
 	}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
 	report = RangeReport{Rest: job.Rest}
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return report, err
 	}
 	if err := cmp.Or(a.checkJob(op, &job), f.settings.check(op, job.Range)); err != nil {
@@ -227,7 +227,7 @@ func (f *flashback) splitKeys() [][]byte {
 
 // split splits regions at keys, which include the keyspace prefix.
 func (f *flashback) split(ctx context.Context, keys [][]byte) error {
-	_, err := splitBy(ctx, f.admin, f.op, poolsOf(f.admin.client).clusterSplits, admin.SplitSpec{Keys: keys})
+	_, err := runSplit(ctx, f.admin, f.op, poolsOf(f.admin.client).clusterSplits, admin.SplitSpec{Keys: keys})
 	return err
 }
 
@@ -273,7 +273,7 @@ func (f *flashback) runPhase(ctx context.Context, spec admin.RangeSpec) error {
 		}
 		first := f.report.Rest[0]
 		var outside *KeyRange
-		err := rangeJob(ctx, f.admin, f.op, spec, &f.settings, &f.report, func(m *admin.RangeJob) {
+		err := runRangeStep(ctx, f.admin, f.op, spec, &f.settings, &f.report, func(m *admin.RangeJob) {
 			if region, crossed := m.Outside(); crossed {
 				outside = &region
 			}

@@ -70,19 +70,19 @@ func (f *flashback) barriers(ctx context.Context) (names []string, err error) {
 // setBarrier sets a GC barrier at the job's target timestamp.
 func (f *flashback) setBarrier(ctx context.Context, name string, ttl time.Duration) error {
 	r := ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: name, TS: f.job.To, TTL: ttl}
-	_, err := f.admin.ask(ctx, f.op, r)
+	_, err := f.admin.callPD(ctx, f.op, r)
 	return err
 }
 
 // deleteBarrier deletes a GC barrier, and reports whether it existed.
 func (f *flashback) deleteBarrier(ctx context.Context, name string) (deleted bool, err error) {
 	r := ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Name: name}
-	reply, mayBeApplied, err := f.admin.request(ctx, f.op, r)
+	reply, mayBeApplied, err := f.admin.requestPD(ctx, f.op, r)
 	switch {
 	case err != nil:
 		return false, err
 	case reply.Refusal != ports.AdminAccepted:
-		return false, refusalError(f.op, &r, reply.Refusal)
+		return false, rejectionError(f.op, &r, reply.Refusal)
 	}
 	return reply.Found || mayBeApplied, nil // an attempt whose response was lost may have deleted it
 }

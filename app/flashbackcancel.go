@@ -26,7 +26,7 @@ func (a *Admin) CancelFlashback(
 	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts), cancelling: true}
 	f.job = FlashbackJob{Range: r, StartTS: start}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
 	}
 	if err := f.settings.check(op, r); err != nil {
@@ -107,7 +107,7 @@ func (f *flashback) resolveOwnLocks(ctx context.Context, r KeyRange) error {
 		}
 		// Each region has at most one such lock.
 		report := RangeReport{Rest: []KeyRange{{Start: l.Key, End: key.Next(l.Key)}}}
-		if err := rangeJob(ctx, f.admin, f.op, spec, &f.settings, &report, nil); err != nil {
+		if err := runRangeStep(ctx, f.admin, f.op, spec, &f.settings, &report, nil); err != nil {
 			return err
 		}
 	}

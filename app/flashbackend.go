@@ -21,7 +21,7 @@ func (f *flashback) markInterrupted(ctx context.Context) error {
 	if len(f.job.Rest) == 0 {
 		return nil
 	}
-	page, err := f.admin.list(f.op, f.job.Rest[0]).next(ctx)
+	page, err := f.admin.newRegionPager(f.op, f.job.Rest[0]).next(ctx)
 	for _, r := range page[:min(len(page), progressRegions)] {
 		f.job.Late = append(f.job.Late, r.Range)
 	}
@@ -72,7 +72,7 @@ func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
 	locks := admin.RangeSpec{Verb: ports.VerbResolveLock, StartTS: f.job.StartTS, CommitTS: f.job.CommitTS}
 	for report := (RangeReport{Rest: []KeyRange{r}}); len(report.Rest) > 0; {
 		step := RangeReport{Rest: report.Rest}
-		if err := rangeJob(ctx, f.admin, f.op, open, &f.settings, &step, nil); err != nil {
+		if err := runRangeStep(ctx, f.admin, f.op, open, &f.settings, &step, nil); err != nil {
 			return err
 		}
 		if locks.CommitTS == 0 {
@@ -86,7 +86,7 @@ func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
 			report = step
 			continue
 		}
-		if err := rangeJob(ctx, f.admin, f.op, locks, &f.settings, &report, nil); err != nil {
+		if err := runRangeStep(ctx, f.admin, f.op, locks, &f.settings, &report, nil); err != nil {
 			return err
 		}
 	}
@@ -110,7 +110,7 @@ func (a *Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...Rang
 	const op = "end flashback"
 	f := flashback{admin: a, op: op, job: job, settings: a.client.rangeSettingsOf(opts)}
 	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
 	}
 	if err := a.checkJob(op, &job); err != nil {

@@ -8,12 +8,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ForEachRegion calls fn for each part of a range that lies in one region, several at a time (see [Parallel]), as for
-// an export of all keys. The parts do not overlap, and together they are the whole range, however regions are split and
-// merged meanwhile: a part can have come to lie in several regions when fn gets it.
+// ForEachRegion divides a range at region boundaries and calls fn for each part, concurrently (see [Parallel]), for
+// example to export all keys. The parts never overlap and always cover the whole range, even if regions split or merge
+// meanwhile. A part may therefore span several regions by the time fn receives it.
 //
-// The first error of fn ends the job and is returned as it is: the context of the other calls ends, and no further ones
-// begin. The report says what is left: all parts for which fn has not returned nil. Regions counts the others.
+// The first error from fn stops the job and is returned unchanged: the context of the running calls is cancelled, and
+// no new calls start. The report's Rest holds all parts for which fn has not returned nil, and Regions counts the
+// others.
 func (a *Admin) ForEachRegion(
 	ctx context.Context, r KeyRange, fn func(context.Context, KeyRange) error, opts ...RangeOption,
 ) (_ RangeReport, err error) {
@@ -31,42 +32,42 @@ func (a *Admin) ForEachRegion(
 		return report, misuse(op, "function", "nil")
 	}
 	j := regionJob{
-		list: a.list(op, cloneRange(r)), rest: cloneRange(r), more: !r.Empty(), fn: fn, settings: &settings,
-		ended: make(chan partEnd, settings.parallel),
+		pager: a.newRegionPager(op, cloneRange(r)), rest: cloneRange(r), more: !r.Empty(), fn: fn, settings: &settings,
+		results: make(chan partResult, settings.parallel),
 	}
 	err = j.run(ctx)
 	return j.report(), err
 }
 
-// regionJob calls a function for the parts of a range.
+// regionJob is the state of one ForEachRegion call.
 type regionJob struct {
-	list *regionList
-	page []Region
-	// rest is what was not given to the function yet, if more says that there is something. running are the parts that
-	// it works on, and failed those that it has given up.
+	pager *regionPager
+	page  []Region
+	// rest is the range not yet passed to fn, valid if more is set. running holds the parts that fn is processing, and
+	// failed the parts for which it has failed.
 	rest            KeyRange
 	more            bool
 	running, failed []KeyRange
 	fn              func(context.Context, KeyRange) error
 	settings        *rangeSettings
-	ended           chan partEnd
+	results         chan partResult
 	regions         int
 }
 
-// partEnd is how a call of the function has ended.
-type partEnd struct {
+// partResult is the result of calling fn on one part.
+type partResult struct {
 	part KeyRange
 	err  error
-	// panicked is the value of a panic. exited: it has ended its goroutine.
-	panicked any
-	exited   bool
+	// exited is set if fn panicked or called runtime.Goexit. panicValue is nil for Goexit.
+	panicValue any
+	exited     bool
 }
 
 func (j *regionJob) run(ctx context.Context) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	var failure error
-	var broken *partEnd
+	var firstExit *partResult
 	for {
 		for failure == nil && j.more && len(j.running) < j.settings.parallel {
 			part, err := j.next(ctx)
@@ -77,7 +78,7 @@ func (j *regionJob) run(ctx context.Context) error {
 			}
 			j.running = append(j.running, part)
 			if j.settings.parallel == 1 {
-				j.ended <- partEnd{part: part, err: j.fn(ctx, part)}
+				j.results <- partResult{part: part, err: j.fn(ctx, part)}
 			} else {
 				go j.call(ctx, part)
 			}
@@ -85,52 +86,53 @@ func (j *regionJob) run(ctx context.Context) error {
 		if len(j.running) == 0 {
 			break
 		}
-		end := <-j.ended
-		j.running = slices.DeleteFunc(j.running, func(r KeyRange) bool { return string(r.Start) == string(end.part.Start) })
-		if end.err == nil && !end.exited {
+		res := <-j.results
+		j.running = slices.DeleteFunc(j.running, func(r KeyRange) bool { return string(r.Start) == string(res.part.Start) })
+		if res.err == nil && !res.exited {
 			j.regions++
 			if j.settings.progress != nil {
 				j.settings.progress(j.report())
 			}
 			continue
 		}
-		j.failed = append(j.failed, end.part)
+		j.failed = append(j.failed, res.part)
 		if failure == nil {
-			failure = end.err
+			failure = res.err
 			cancel()
 		}
-		if end.exited && broken == nil {
-			broken = &end
+		if res.exited && firstExit == nil {
+			firstExit = &res
 		}
 	}
 	switch {
-	case broken == nil:
-	case broken.panicked != nil:
-		panic(broken.panicked)
+	case firstExit == nil:
+	case firstExit.panicValue != nil:
+		panic(firstExit.panicValue)
 	default:
 		runtime.Goexit()
 	}
 	return failure
 }
 
-// call calls the function on a goroutine of its own. What it does to that, [regionJob.run] does to the caller's.
+// call runs fn on a worker goroutine. It captures a panic or Goexit, which [regionJob.run] repeats on the caller's
+// goroutine.
 func (j *regionJob) call(ctx context.Context, part KeyRange) {
-	end := partEnd{part: part, err: context.Canceled, exited: true}
+	res := partResult{part: part, err: context.Canceled, exited: true}
 	defer func() {
-		if end.exited {
-			end.panicked = recover()
+		if res.exited {
+			res.panicValue = recover()
 		}
-		j.ended <- end
+		j.results <- res
 	}()
-	end.err = j.fn(ctx, part)
-	end.exited = false
+	res.err = j.fn(ctx, part)
+	res.exited = false
 }
 
-// next takes the next part off the rest. What PD does not tell of belongs to the region behind it.
+// next removes the next part from rest. Keys that have no region in PD are included in the following region's part.
 func (j *regionJob) next(ctx context.Context) (KeyRange, error) {
 	for {
 		if len(j.page) == 0 {
-			page, err := j.list.next(ctx)
+			page, err := j.pager.next(ctx)
 			if err != nil {
 				return KeyRange{}, err
 			}
@@ -138,7 +140,7 @@ func (j *regionJob) next(ctx context.Context) (KeyRange, error) {
 		}
 		part := j.rest
 		if len(j.page) > 0 {
-			if end := j.page[0].Range.End; before(end, part.End) {
+			if end := j.page[0].Range.End; endsBefore(end, part.End) {
 				part.End = end
 			}
 			j.page = j.page[1:]

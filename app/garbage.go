@@ -30,7 +30,7 @@ const garbageSampleSize = 1000
 func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Duration) (g Garbage, err error) {
 	const op = "estimate garbage"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return g, err
 	}
 	if keep < 0 {

@@ -106,7 +106,7 @@ func (a *Admin) GCState(ctx context.Context) (_ GCState, err error) {
 
 // queryGCState queries PD for the cluster's GC state, including barriers.
 func (a *Admin) queryGCState(ctx context.Context, op string) (*ports.AdminReply, error) {
-	return a.ask(ctx, op, ports.AdminRequest{Kind: ports.AdminGCState, Barriers: true})
+	return a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminGCState, Barriers: true})
 }
 
 func (a *Admin) gcState(ctx context.Context, op string) (GCState, error) {

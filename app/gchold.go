@@ -151,7 +151,7 @@ func holdError(ctx context.Context, op string, v *gc.Verdict) error {
 	}
 	e := opError(ctx, op, NotApplied, nil, &f)
 	if e.Code == ErrUnsupported {
-		e.Text = noGCStates
+		e.Text = noGCStatesText
 	}
 	return e
 }

@@ -51,7 +51,7 @@ func (r *gcRound) check(ctx context.Context) error {
 	if r.settings.besideTiDB {
 		return nil
 	}
-	reply, _, err := r.admin.request(ctx, r.op, ports.AdminRequest{Kind: ports.AdminFindTiDB})
+	reply, _, err := r.admin.requestPD(ctx, r.op, ports.AdminRequest{Kind: ports.AdminFindTiDB})
 	var e *Error
 	switch {
 	case errors.As(err, &e) && (e.Code == ErrUnsupported || e.Code == ErrRejected):
@@ -130,7 +130,7 @@ func (r *gcRound) attempt(ctx context.Context) error {
 // advanceTxnSafePoint advances the txn safe point to target, or as far as barriers allow.
 func (r *gcRound) advanceTxnSafePoint(ctx context.Context, target ports.Timestamp, state *GCState) error {
 	request := ports.AdminRequest{Kind: ports.AdminAdvanceTxnSafePoint, TS: target}
-	reply, _, err := r.admin.request(ctx, r.op, request)
+	reply, _, err := r.admin.requestPD(ctx, r.op, request)
 	if err != nil {
 		return err
 	}
@@ -148,7 +148,7 @@ func (r *gcRound) advanceTxnSafePoint(ctx context.Context, target ports.Timestam
 		}
 	default:
 	}
-	return refusalError(r.op, &request, reply.Refusal)
+	return rejectionError(r.op, &request, reply.Refusal)
 }
 
 const (
@@ -211,7 +211,7 @@ func (r *gcRound) collect(ctx context.Context, safePoint ports.Timestamp) error 
 		}
 	}
 	request := ports.AdminRequest{Kind: ports.AdminAdvanceGCSafePoint, TS: safePoint}
-	reply, _, err := r.admin.request(ctx, r.op, request)
+	reply, _, err := r.admin.requestPD(ctx, r.op, request)
 	switch {
 	case err != nil:
 		return err
@@ -219,7 +219,7 @@ func (r *gcRound) collect(ctx context.Context, safePoint ports.Timestamp) error 
 		r.report.SafePoint = max(safePoint, reply.New)
 		return nil
 	}
-	return refusalError(r.op, &request, reply.Refusal)
+	return rejectionError(r.op, &request, reply.Refusal)
 }
 
 // dryRun fills in the report without changing anything.

@@ -13,20 +13,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Lock is a lock that a transaction has left on a key, dead or alive.
+// Lock is a transaction's lock on a key. The transaction may or may not still be running.
 type Lock = ports.Lock
 
-// lockPage is the number of locks that are read at a time.
-const lockPage = 1024
+// lockPageSize is the number of locks per ScanLock request.
+const lockPageSize = 1024
 
-// Locks returns the locks in a range of transactions that began at maxTS or before, in the order of their keys, for a
-// range loop. [ports.MaxTimestamp] stands for all of them. Locks of a commit that is under way are among them: only
-// those that stay have lost their client. It changes nothing; [Admin.ResolveLocks] removes what dead clients have left.
-// The loop gets at most one error, as its last element.
+// Locks iterates, in key order, over the locks in a range whose transactions began at or before maxTS. Pass
+// [ports.MaxTimestamp] for all locks. Locks of commits in progress are included; only locks that persist were abandoned
+// by their client. The call changes nothing; [Admin.ResolveLocks] removes abandoned locks. An error ends the loop.
 func (a *Admin) Locks(ctx context.Context, r KeyRange, maxTS ports.Timestamp) iter.Seq2[Lock, error] {
 	const op = "locks"
 	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Lock, error) bool) {
-		if err := a.checkLocks(ctx, op, r, maxTS); err != nil {
+		if err := a.checkLockScan(ctx, op, r, maxTS); err != nil {
 			yield(Lock{}, err)
 			return
 		}
@@ -38,16 +37,16 @@ func (a *Admin) Locks(ctx context.Context, r KeyRange, maxTS ports.Timestamp) it
 func (a *Admin) scanLocks(
 	ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp, yield func(Lock, error) bool,
 ) {
-	spec := admin.InspectSpec{Verb: ports.VerbScanLock, Range: r, MaxTS: maxTS, Limit: lockPage}
+	spec := admin.InspectSpec{Verb: ports.VerbScanLock, Range: r, MaxTS: maxTS, Limit: lockPageSize}
 	for more := !r.Empty(); more; {
 		var locks []Lock
 		err := a.inspect(ctx, op, spec, func(m *admin.Inspect) {
 			if locks = m.Locks(); len(locks) == 1 && len(locks[0].Shared) >= spec.Limit {
-				locks, spec.Limit = nil, 2*spec.Limit // no page can begin among the transactions that share a lock
+				locks, spec.Limit = nil, 2*spec.Limit // a page cannot start within a shared lock's holders
 				return
 			}
 			spec.Range, more = m.Rest()
-			spec.Limit = lockPage
+			spec.Limit = lockPageSize
 		})
 		if err != nil {
 			yield(Lock{}, err)
@@ -61,8 +60,8 @@ func (a *Admin) scanLocks(
 	}
 }
 
-func (a *Admin) checkLocks(ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp) error {
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+func (a *Admin) checkLockScan(ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp) error {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
 	}
 	switch {
@@ -74,32 +73,31 @@ func (a *Admin) checkLocks(ctx context.Context, op string, r KeyRange, maxTS por
 	return a.client.checkNotFuture(ctx, op, maxTS, a.client.deadline(ctx))
 }
 
-// inspect reads something in one region, and lets a function take it.
-func (a *Admin) inspect(ctx context.Context, op string, spec admin.InspectSpec, take func(*admin.Inspect)) error {
+// inspect sends a read-only command to one region. On success it calls collect, before the state machine is released.
+func (a *Admin) inspect(ctx context.Context, op string, spec admin.InspectSpec, collect func(*admin.Inspect)) error {
 	c := a.client
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return err
 	}
 	spec.Deadline = c.deadline(ctx)
 	o := poolsOf(c).inspects.Op()
 	o.Machine.Init(spec)
 	o.Endable()
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	failure := *o.Machine.Failure()
-	if run == nil && !failure.Failed() {
-		take(&o.Machine)
+	if runErr == nil && !failure.Failed() {
+		collect(&o.Machine)
 	}
-	run = closedInstead(ctx, run, &failure)
+	runErr = closedIfCancelled(ctx, runErr, &failure)
 	o.Release()
-	if run != nil || failure.Failed() {
-		return opError(ctx, op, NotApplied, run, &failure)
+	if runErr != nil || failure.Failed() {
+		return opError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return nil
 }
 
-// Versions returns the versions of a key that the stores still have, the newest first: when each was committed, and
-// whether it deleted the key. It does not wait for locks, and sees what snapshots cannot see any more, as long as no
-// store has dropped it.
+// Versions returns the committed MVCC versions of a key, newest first, including deletions. It does not wait for locks.
+// It also returns versions below the GC safe point that the stores have not dropped yet.
 func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error) {
 	const op = "versions"
 	c := a.client
@@ -127,7 +125,7 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 			}
 		case ports.KindDelete:
 			v.Value, v.Deleted = nil, true
-		default: // it has only locked the key, or was rolled back
+		default: // a lock or rollback record
 			continue
 		}
 		versions = append(versions, v)
@@ -135,17 +133,18 @@ func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error)
 	return versions, nil
 }
 
-// waitsTime is how long a store may take to say who waits for locks.
-const waitsTime = 10 * time.Second
+// lockWaitsTimeout is how long a store may take to report its lock waits.
+const lockWaitsTimeout = 10 * time.Second
 
-// LockWaits returns which transactions wait for locks of which others, all over the cluster. What stores have answered
-// is returned together with an error if another store has not. Holder is 0 for a transaction that waits behind shared
-// locks, of which TiKV names none; [Admin.Locks] lists them.
+// LockWaits returns the cluster's current lock waits: which transaction waits for which. If some stores do not respond,
+// it returns the other stores' results together with an error. Holder is 0 for a transaction that waits for shared
+// locks, whose holders TiKV does not report; [Admin.Locks] lists them.
 func (a *Admin) LockWaits(ctx context.Context) (_ []Wait, err error) {
 	const op = "lock waits"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
 	var waits []Wait
-	err = a.onStores(ctx, op, admin.StoresSpec{Verb: ports.VerbLockWaitInfo}, waitsTime, func(m *admin.Stores) {
+	spec := admin.StoresSpec{Verb: ports.VerbLockWaitInfo}
+	err = a.sendToAllStores(ctx, op, spec, lockWaitsTimeout, func(m *admin.Stores) {
 		for _, w := range m.Waits() {
 			waits = append(waits, Wait{Waiter: w.Txn, Holder: w.WaitForTxn, Key: w.Key})
 		}
@@ -154,9 +153,9 @@ func (a *Admin) LockWaits(ctx context.Context) (_ []Wait, err error) {
 	return waits, err
 }
 
-// rowStores returns the stores that have keys.
+// rowStores returns the TiKV stores, without tombstones and columnar (TiFlash) stores.
 func (a *Admin) rowStores(ctx context.Context, op string) ([]ports.Store, error) {
-	stores, err := a.stores(ctx, op)
+	stores, err := a.queryStores(ctx, op)
 	if err != nil {
 		return nil, err
 	}
@@ -167,51 +166,51 @@ func (a *Admin) rowStores(ctx context.Context, op string) ([]ports.Store, error)
 		}
 	}
 	if len(rows) == 0 {
-		return nil, newError(op, ErrUnavailable, "", "PD returns no stores") // as if it had just begun
+		return nil, newError(op, ErrUnavailable, "", "PD returns no stores") // as during bootstrap
 	}
 	return rows, nil
 }
 
-// onStores sends one request to each store that has keys, and lets a function look at what came of it.
-func (a *Admin) onStores(
-	ctx context.Context, op string, spec admin.StoresSpec, patience time.Duration, look func(*admin.Stores),
+// sendToAllStores is sendToStores for all TiKV stores.
+func (a *Admin) sendToAllStores(
+	ctx context.Context, op string, spec admin.StoresSpec, timeout time.Duration, collect func(*admin.Stores),
 ) error {
 	stores, err := a.rowStores(ctx, op)
 	if err != nil {
 		return err
 	}
-	return a.on(ctx, op, stores, spec, patience, look)
+	return a.sendToStores(ctx, op, stores, spec, timeout, collect)
 }
 
-// on sends one request to each of some stores.
-func (a *Admin) on(
-	ctx context.Context, op string, stores []ports.Store, spec admin.StoresSpec, patience time.Duration,
-	look func(*admin.Stores),
+// sendToStores sends one request to each store. It passes the results to collect, even if some stores have failed.
+func (a *Admin) sendToStores(
+	ctx context.Context, op string, stores []ports.Store, spec admin.StoresSpec, timeout time.Duration,
+	collect func(*admin.Stores),
 ) error {
 	c := a.client
 	for i := range stores {
 		spec.Stores = append(spec.Stores, ports.Endpoint{Store: stores[i].ID, Address: stores[i].Address})
 	}
-	spec.Deadline = min(c.jobDeadline(ctx), c.driver.Now().Add(patience))
+	spec.Deadline = min(c.jobDeadline(ctx), c.driver.Now().Add(timeout))
 	o := poolsOf(c).storeJobs.Op()
 	o.Machine.Init(spec)
 	o.Endable()
-	run := o.Run(ctx)
-	if run == nil {
-		look(&o.Machine)
+	runErr := o.Run(ctx)
+	if runErr == nil {
+		collect(&o.Machine)
 	}
 	_, why := o.Machine.Failed()
 	failure, outcome := *why, NotApplied
-	if spec.Verb.Command().Effect != ports.EffectNone && (run != nil || o.Machine.Changed()) {
+	if spec.Verb.Command().Effect != ports.EffectNone && (runErr != nil || o.Machine.Changed()) {
 		outcome = Unknown
 	}
-	run = closedInstead(ctx, run, &failure)
+	runErr = closedIfCancelled(ctx, runErr, &failure)
 	o.Release()
-	if run == nil && !failure.Failed() {
+	if runErr == nil && !failure.Failed() {
 		return nil
 	}
-	e := opError(ctx, op, outcome, run, &failure)
-	if e.Code == ErrUnavailable && run == nil {
+	e := opError(ctx, op, outcome, runErr, &failure)
+	if e.Code == ErrUnavailable && runErr == nil {
 		e.Text = "not all stores have answered"
 	}
 	return e

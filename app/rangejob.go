@@ -7,8 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// KeyRange is the keys from Start on and before End. An empty Start is the first key,
-// an empty End means no upper bound.
+// KeyRange is the key range [Start, End). An empty Start means the first key, and an empty End means no upper bound.
 type KeyRange = ports.KeyRange
 
 // PrefixRange returns the range of the keys that begin with prefix.
@@ -16,41 +15,40 @@ func PrefixRange(prefix []byte) KeyRange {
 	return KeyRange{Start: bytes.Clone(prefix), End: key.PrefixEnd(prefix)}
 }
 
-// RangeReport says how far a job over a range has come. After an error, the same call
-// on each range of Rest goes on.
+// RangeReport is the progress of a job over a key range. To resume after an error, repeat the call on each range in
+// Rest.
 type RangeReport struct {
-	// Regions is the number of regions in which the job is done; a region that was split
-	// or merged meanwhile may count more than once. Items is the number of keys on which
-	// the job has surely taken effect.
+	// Regions is the number of finished regions; a region that split or merged meanwhile may count more than once. Items
+	// is the number of keys on which the job is known to have taken effect.
 	Regions, Items int
-	// Rest is what is left to do: nil exactly when the job is done.
+	// Rest holds the remaining ranges. It is nil if and only if the job is done.
 	Rest []KeyRange
 }
 
-// RangeOption shapes a job over a range; see [Client.DeleteRange]. [HighPriority] and
-// [LowPriority] are among them.
+// RangeOption configures a job over a key range, such as [Client.DeleteRange]. [HighPriority] and [LowPriority] are
+// RangeOptions, too.
 type RangeOption interface{ applyRange(*rangeSettings) }
 
 type rangeSettings struct {
 	progress   func(RangeReport)
 	attributes ports.Attributes
-	// cost is where the job reports its cost; nil if it does not.
+	// cost lists the targets of ReportCost, or is nil.
 	cost *costTargets
-	// parallel is the number of regions at a time; 0 is the default.
+	// parallel is the number of regions processed concurrently; 0 selects the default.
 	parallel int
 	save     func(FlashbackJob) error
 }
 
-// OnProgress calls fn after each step of a job that took effect, on the goroutine that
-// runs the job. What fn is given may be kept. To stop the job, cancel its context.
+// OnProgress calls fn after each step of a job that took effect, on the goroutine that runs the job. fn may retain the
+// report. To stop the job, cancel its context.
 func OnProgress(fn func(RangeReport)) RangeOption { return progressOption(fn) }
 
 type progressOption func(RangeReport)
 
 func (o progressOption) applyRange(s *rangeSettings) { s.progress = o }
 
-// Parallel sets in how many regions a job works at a time. The default is 8; 64 is the most. The calls of [Admin] heed
-// it, [Client.DeleteRange] does not.
+// Parallel sets the number of regions that a job processes concurrently. The default is 8, and the maximum is 64. It
+// applies to the calls of [Admin]; [Client.DeleteRange] ignores it.
 func Parallel(n int) RangeOption { return parallelOption(n) }
 
 type parallelOption int
@@ -70,7 +68,7 @@ const (
 	maxParallel     = 64
 )
 
-// check refuses a range or a setting that makes no sense, and fills in the defaults.
+// check validates the range and the settings, and fills in the defaults.
 func (s *rangeSettings) check(op string, r KeyRange) error {
 	if s.parallel == 0 {
 		s.parallel = defaultParallel
@@ -84,7 +82,7 @@ func (s *rangeSettings) check(op string, r KeyRange) error {
 	return nil
 }
 
-// cloneRange returns a range with memory of its own.
+// cloneRange returns a deep copy of r.
 func cloneRange(r KeyRange) KeyRange {
 	return KeyRange{Start: bytes.Clone(r.Start), End: bytes.Clone(r.End)}
 }

@@ -8,17 +8,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// releaseRange rolls back the pessimistic locks in a range. A leader keeps them in its memory, where TiKV's DeleteRange
-// does not reach (tikv: components/raftstore/src/store/fsm/apply.rs, handle_delete_range).
-func (a *Admin) releaseRange(ctx context.Context, op string, r KeyRange, attributes ports.Attributes) (err error) {
-	// batch has consecutive locks of one transaction.
+// rollbackRangeLocks rolls back the pessimistic locks in a range. Leaders keep these locks in memory, where TiKV's
+// DeleteRange does not remove them (tikv: components/raftstore/src/store/fsm/apply.rs, handle_delete_range).
+func (a *Admin) rollbackRangeLocks(
+	ctx context.Context, op string, r KeyRange, attributes ports.Attributes,
+) (err error) {
+	// batch collects consecutive locks of one transaction.
 	batch := txn.ReleaseParams{Attributes: attributes}
 	add := func(key []byte, l *Lock) {
 		if err != nil || !l.Pessimistic() {
 			return
 		}
-		if l.StartTS != batch.StartTS || len(batch.Keys) == lockPage {
-			err = a.release(ctx, op, batch)
+		if l.StartTS != batch.StartTS || len(batch.Keys) == lockPageSize {
+			err = a.rollbackLocks(ctx, op, batch)
 			batch = txn.ReleaseParams{StartTS: l.StartTS, Attributes: attributes}
 		}
 		batch.Keys, batch.ForUpdateTS = append(batch.Keys, bytes.Clone(key)), max(batch.ForUpdateTS, l.ForUpdateTS)
@@ -35,11 +37,11 @@ func (a *Admin) releaseRange(ctx context.Context, op string, r KeyRange, attribu
 	if err != nil {
 		return err
 	}
-	return a.release(ctx, op, batch)
+	return a.rollbackLocks(ctx, op, batch)
 }
 
-// release rolls back pessimistic locks of one transaction.
-func (a *Admin) release(ctx context.Context, op string, p txn.ReleaseParams) error {
+// rollbackLocks rolls back a batch of one transaction's pessimistic locks.
+func (a *Admin) rollbackLocks(ctx context.Context, op string, p txn.ReleaseParams) error {
 	if len(p.Keys) == 0 {
 		return nil
 	}
@@ -47,11 +49,11 @@ func (a *Admin) release(ctx context.Context, op string, p txn.ReleaseParams) err
 	o := poolsOf(a.client).lockReleases.Op()
 	o.Machine.Init(p)
 	o.Machine.cleanup = nil
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	defer o.Release()
 	switch {
-	case run != nil:
-		return driverError(ctx, op, Unknown, run)
+	case runErr != nil:
+		return driverError(ctx, op, Unknown, runErr)
 	case o.Machine.Trouble() != nil:
 		return opError(ctx, op, Unknown, nil, o.Machine.Trouble())
 	case !o.Machine.Done():

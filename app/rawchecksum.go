@@ -37,14 +37,14 @@ func (r *Raw) Checksum(ctx context.Context, rng KeyRange) (_ Checksum, err error
 	}
 	o := poolsOf(c).checksums.Op()
 	o.Machine.Init(admin.RangeSpec{
-		Verb: ports.VerbRawChecksum, Range: rng, Workers: settings.parallel, Patience: jobPatience,
+		Verb: ports.VerbRawChecksum, Range: rng, Workers: settings.parallel, Patience: jobStepTimeout,
 		Deadline: c.jobDeadline(ctx), Attributes: r.settings.options.Attributes,
 	})
 	o.Endable()
 	runErr := o.Run(ctx)
 	sum, failure := o.Machine.Checksum(), *o.Machine.Failure()
 	o.Release()
-	if runErr = closedInstead(ctx, runErr, &failure); runErr != nil || failure.Failed() {
+	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
 		return Checksum{}, opError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return Checksum(sum), nil

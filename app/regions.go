@@ -13,21 +13,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Region is a part of the keys that one Raft group keeps. Range has its bounds as [Admin.Regions] returns them: in the
-// keys of users.
+// Region is a key range that one Raft group replicates. In results of [Admin.Regions], the bounds in Range are user
+// keys.
 type Region = ports.Region
 
-// Store is a TiKV server, as PD knows it.
+// Store is PD's record of a TiKV server.
 type Store = ports.Store
 
-// decoded returns a region of PD with the bounds that users know.
-func (a *Admin) decoded(r ports.Region) Region {
+// decodeRegion converts the bounds of a region from PD's encoding to user keys.
+func (a *Admin) decodeRegion(r ports.Region) Region {
 	codec := a.client.codecs[a.kind()]
 	r.Range = KeyRange{Start: codec.UserBound(nil, r.Range.Start), End: codec.UserBound(nil, r.Range.End)}
 	return r
 }
 
-// ClusterID returns the number that PD gave the cluster when it began, 0 if the ports of the client do not know it.
+// ClusterID returns the ID that PD assigned to the cluster at bootstrap, or 0 if the client's ports do not know it.
 func (a *Admin) ClusterID() uint64 {
 	if a.client.cluster == nil {
 		return 0
@@ -35,24 +35,24 @@ func (a *Admin) ClusterID() uint64 {
 	return a.client.cluster.ClusterID()
 }
 
-// Stores returns the stores of the cluster, without those that were removed for good, how full their disks are, and
-// when PD heard of them last: a store that has failed keeps its state. PD does not know how much of the data is
-// garbage: stores find out when they compact it away.
+// Stores returns the cluster's stores, except those that were permanently removed, with their disk usage and last
+// heartbeat. Only the heartbeat shows that a store has failed: its state does not change. PD does not know how much of
+// the data is garbage, since stores find that out during compaction.
 func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 	const op = "stores"
 	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
-	stores, err := a.stores(ctx, op)
+	stores, err := a.queryStores(ctx, op)
 	if err != nil {
 		return nil, err
 	}
-	stores = slices.Clone(stores) // an answer of PD is shared
+	stores = slices.Clone(stores) // PD's response is shared
 	for i := range stores {
-		reply, _, err := a.request(ctx, op, ports.AdminRequest{Kind: ports.AdminStoreSpace, Store: stores[i].ID})
+		reply, _, err := a.requestPD(ctx, op, ports.AdminRequest{Kind: ports.AdminStoreSpace, Store: stores[i].ID})
 		switch {
 		case err == nil:
 			stores[i].Space, stores[i].LastHeartbeat = reply.Space, reply.Heartbeat
 		case errors.Is(err, ErrUnsupported) || errors.Is(err, ErrRejected):
-			// It was removed in the meantime, or PD tells nothing about disks.
+			// The store was removed meanwhile, or PD does not report disk usage.
 		default:
 			return nil, err
 		}
@@ -60,18 +60,17 @@ func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 	return stores, nil
 }
 
-// Regions returns the regions that have keys of a range, in the order of their keys, for a range loop. PD returns
-// them page by page: one that is split or merged meanwhile can overlap with another. The loop gets at most one error,
-// as its last element.
+// Regions iterates over the regions that overlap a range, in key order. They are read from PD page by page, so regions
+// that split or merge meanwhile may overlap each other. An error ends the loop.
 //
-// Just after a split PD has no region for some keys. The loop waits for those, 10 seconds in all, or half of the time
-// that ctx leaves if that is less; then it goes on with the others, and ends with [ErrUnavailable].
-// [Admin.ForEachRegion] waits likewise, and then covers such keys, too.
+// Just after a split, PD has no region for some keys. The loop waits for such regions for 10 seconds in total, or for
+// half of the time until the deadline of ctx if that is less. It then continues with the other regions, and ends with
+// [ErrUnavailable]. [Admin.ForEachRegion] waits in the same way, but then covers those keys, too.
 func (a *Admin) Regions(ctx context.Context, r KeyRange) iter.Seq2[Region, error] {
 	const op = "regions"
 	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Region, error) bool) {
-		for list := a.list(op, r); ; {
-			page, err := list.nextOrGap(ctx)
+		for pager := a.newRegionPager(op, r); ; {
+			page, err := pager.nextOrGap(ctx)
 			if err != nil {
 				yield(Region{}, err)
 			}
@@ -87,52 +86,53 @@ func (a *Admin) Regions(ctx context.Context, r KeyRange) iter.Seq2[Region, error
 	})
 }
 
-// regionList reads the regions of a range from PD.
-type regionList struct {
+// regionPager reads the regions of a range from PD, page by page.
+type regionPager struct {
 	admin *Admin
 	op    string
 	codec key.Codec
-	// rest is what no page has told yet, from the bound at on in PD's key space, if more says that there is something.
-	rest KeyRange
-	at   []byte
-	more bool
-	// waiting is for keys of which PD has no region. gap: some were passed over.
-	waiting reportWait
+	// rest is the range that no page has covered yet, and nextKey is its start in PD's encoding. Both are valid if more is
+	// set.
+	rest    KeyRange
+	nextKey []byte
+	more    bool
+	// backoff paces the retries for keys that have no region in PD. gap is set if such keys were skipped.
+	backoff reportBackoff
 	gap     bool
-	// divided: the buckets of the regions are wanted, too; those of the last page are in buckets, nil for a region of
-	// which PD has none.
-	divided bool
-	buckets []*ports.Buckets
+	// withBuckets also requests each region's buckets. buckets then holds them for the last page, with nil for a region
+	// without buckets.
+	withBuckets bool
+	buckets     []*ports.Buckets
 }
 
-// list begins to read the regions of a range.
-func (a *Admin) list(op string, r KeyRange) *regionList {
+// newRegionPager returns a pager over the regions that overlap r.
+func (a *Admin) newRegionPager(op string, r KeyRange) *regionPager {
 	codec := a.client.codecs[a.kind()]
-	return &regionList{
-		admin: a, op: op, codec: codec, rest: r, at: codec.RegionKey(nil, r.Start), more: !r.Empty(),
-		waiting: reportWait{left: reportTimeout},
+	return &regionPager{
+		admin: a, op: op, codec: codec, rest: r, nextKey: codec.RegionKey(nil, r.Start), more: !r.Empty(),
+		backoff: reportBackoff{left: reportTimeout},
 	}
 }
 
-// regionPage is the number of regions that PD is asked for at a time.
-const regionPage = 512
+// regionPageSize is the maximum number of regions per PD request.
+const regionPageSize = 512
 
-// next returns further regions, with the bounds that users know, and none when there are no more.
-func (l *regionList) next(ctx context.Context) ([]Region, error) {
+// next returns the next page of regions, with user keys as bounds. An empty page marks the end.
+func (l *regionPager) next(ctx context.Context) ([]Region, error) {
 	if err := l.admin.client.checkCall(ctx, l.op, anyKeys); err != nil {
 		return nil, err
 	}
 	var page []Region
 	l.buckets = l.buckets[:0]
 	for end := l.codec.RegionBound(nil, l.rest.End); l.more && len(page) == 0; {
-		told, buckets, err := l.admin.regions(ctx, l.op, ports.Query{
-			Kind: ports.QueryRegions, Key: l.at, End: end, Limit: regionPage, Fresh: true, Buckets: l.divided,
+		found, buckets, err := l.admin.queryRegions(ctx, l.op, ports.Query{
+			Kind: ports.QueryRegions, Key: l.nextKey, End: end, Limit: regionPageSize, Fresh: true, Buckets: l.withBuckets,
 		})
 		if err != nil {
 			return nil, err
 		}
-		if len(told) == 0 || bytes.Compare(told[0].Range.Start, l.at) > 0 {
-			again, err := l.waiting.pause(ctx, l.admin.client)
+		if len(found) == 0 || bytes.Compare(found[0].Range.Start, l.nextKey) > 0 {
+			again, err := l.backoff.wait(ctx, l.admin.client)
 			if err != nil {
 				return nil, driverError(ctx, l.op, NotApplied, err)
 			}
@@ -142,17 +142,17 @@ func (l *regionList) next(ctx context.Context) ([]Region, error) {
 			l.gap = true
 		}
 		l.more = false
-		for i, r := range told {
-			if i > 0 && l.more && bytes.Compare(r.Range.Start, l.at) > 0 {
+		for i, r := range found {
+			if i > 0 && l.more && bytes.Compare(r.Range.Start, l.nextKey) > 0 {
 				break // the next page begins with this gap
 			}
-			if l.more = before(r.Range.End, end) && bytes.Compare(r.Range.End, l.at) > 0; l.more {
-				l.at = r.Range.End
+			if l.more = endsBefore(r.Range.End, end) && bytes.Compare(r.Range.End, l.nextKey) > 0; l.more {
+				l.nextKey = r.Range.End
 			}
-			r = l.admin.decoded(r)
-			if !r.Range.Empty() && l.rest.Overlaps(r.Range) { // otherwise no key lies in it, or an earlier region has all
+			r = l.admin.decodeRegion(r)
+			if !r.Range.Empty() && l.rest.Overlaps(r.Range) { // skip regions without user keys, or already covered
 				page = append(page, r)
-				if l.divided {
+				if l.withBuckets {
 					l.buckets = append(l.buckets, buckets[i])
 				}
 				l.rest.Start = r.Range.End
@@ -162,8 +162,8 @@ func (l *regionList) next(ctx context.Context) ([]Region, error) {
 	return page, nil
 }
 
-// nextOrGap is next, but ends with an error if keys were passed over.
-func (l *regionList) nextOrGap(ctx context.Context) ([]Region, error) {
+// nextOrGap is like next, but returns an error at the end if any keys were skipped.
+func (l *regionPager) nextOrGap(ctx context.Context) ([]Region, error) {
 	page, err := l.next(ctx)
 	if err == nil && len(page) == 0 && l.gap {
 		return nil, newError(l.op, ErrUnavailable, "", "PD has no region for some keys of the range")
@@ -175,13 +175,13 @@ func (l *regionList) nextOrGap(ctx context.Context) ([]Region, error) {
 // election timeout (10 s by default) if a new region's first election fails.
 const reportTimeout = 10 * time.Second
 
-// reportWait is the backoff between requests for regions that PD does not have yet.
-type reportWait struct{ left, last time.Duration }
+// reportBackoff is the backoff between requests for regions that PD does not have yet.
+type reportBackoff struct{ left, last time.Duration }
 
-// pause waits before the next request. It returns false if no time is left. All pauses together take at most half of
-// the time that ctx leaves at the first one, since the caller can go on without the regions.
-func (w *reportWait) pause(ctx context.Context, c *Client) (again bool, _ error) {
-	if _, limited := ctx.Deadline(); limited && w.last == 0 {
+// wait backs off before the next request. It returns false if no time is left. All waits together take at most half of
+// the time that ctx had left at the first wait, since the caller can continue without the regions.
+func (w *reportBackoff) wait(ctx context.Context, c *Client) (again bool, _ error) {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline && w.last == 0 {
 		w.left = min(w.left, c.deadline(ctx).Sub(c.driver.Now())/2)
 	}
 	if w.left <= 0 {
@@ -192,46 +192,46 @@ func (w *reportWait) pause(ctx context.Context, c *Client) (again bool, _ error)
 	return true, c.driver.Await(ctx, w.last)
 }
 
-// regions asks PD for regions, and their buckets if the query wants them.
-func (a *Admin) regions(
+// queryRegions queries PD for regions, and for their buckets if q asks for them.
+func (a *Admin) queryRegions(
 	ctx context.Context, op string, q ports.Query,
 ) (regions []ports.Region, buckets []*ports.Buckets, err error) {
 	err = a.query(ctx, op, q, func(m *admin.Request) { regions, buckets = m.Regions(), m.Buckets() })
-	if len(buckets) < len(regions) { // PD knows none
+	if len(buckets) < len(regions) { // PD returned no buckets
 		buckets = make([]*ports.Buckets, len(regions))
 	}
 	return regions, buckets, err
 }
 
-// stores asks PD for all stores.
-func (a *Admin) stores(ctx context.Context, op string) (stores []ports.Store, err error) {
+// queryStores queries PD for all stores.
+func (a *Admin) queryStores(ctx context.Context, op string) (stores []ports.Store, err error) {
 	err = a.query(ctx, op, ports.Query{Kind: ports.QueryStores}, func(m *admin.Request) { stores = m.Stores() })
 	return stores, err
 }
 
-// query asks PD for regions or stores, and lets a function take the answer.
-func (a *Admin) query(ctx context.Context, op string, q ports.Query, take func(*admin.Request)) error {
+// query sends a region or store query to PD. On success it calls collect, before the state machine is released.
+func (a *Admin) query(ctx context.Context, op string, q ports.Query, collect func(*admin.Request)) error {
 	c := a.client
 	if err := c.checkCall(ctx, op, anyKeys); err != nil {
 		return err
 	}
 	o := poolsOf(c).pdRequests.Op()
-	o.Machine.InitQuery(q, a.within(c.deadline(ctx)))
+	o.Machine.InitQuery(q, a.capDeadline(c.deadline(ctx)))
 	o.Endable()
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	failure := *o.Machine.Failure()
-	if run == nil && !failure.Failed() {
-		take(&o.Machine)
+	if runErr == nil && !failure.Failed() {
+		collect(&o.Machine)
 	}
-	run = closedInstead(ctx, run, &failure)
+	runErr = closedIfCancelled(ctx, runErr, &failure)
 	o.Release()
-	if run != nil || failure.Failed() {
-		return opError(ctx, op, NotApplied, run, &failure)
+	if runErr != nil || failure.Failed() {
+		return opError(ctx, op, NotApplied, runErr, &failure)
 	}
 	return nil
 }
 
-// before reports whether a bound that ends a range lies before another one; an empty end is behind all keys.
-func before(end, other []byte) bool {
+// endsBefore reports whether the range end is less than the other range end. An empty end is greater than all keys.
+func endsBefore(end, other []byte) bool {
 	return len(end) > 0 && (len(other) == 0 || bytes.Compare(end, other) < 0)
 }

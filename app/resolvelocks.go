@@ -11,13 +11,13 @@ import (
 // progressRegions is the number of regions after which a job reports its progress.
 const progressRegions = 64
 
-// ResolveLocks removes the locks that dead clients have left in a range, of transactions that began at maxTS or before:
-// committed ones take effect, others are rolled back. Locks of transactions that are alive stay. Reads and writes do
-// the same with the locks that they meet, so that this is for those that nothing meets, as before a maintenance of
-// the cluster. [Admin.GC] includes it.
+// ResolveLocks resolves the abandoned locks in a range whose transactions began at or before maxTS. Locks of committed
+// transactions are committed, and the others are rolled back. Locks of running transactions stay. Reads and writes
+// resolve the locks that they encounter, so this call is for keys that are not accessed, for example before cluster
+// maintenance. [Admin.GC] also resolves locks.
 //
-// Items of the report counts the locks that were removed. The job has no time limit but that of ctx. When it fails, the
-// same call on each range of Rest goes on.
+// The report's Items counts the resolved locks. Only ctx limits the call's duration. To resume after an error, repeat
+// the call on each range in Rest.
 func (a *Admin) ResolveLocks(
 	ctx context.Context, r KeyRange, maxTS ports.Timestamp, opts ...RangeOption,
 ) (report RangeReport, err error) {
@@ -25,7 +25,7 @@ func (a *Admin) ResolveLocks(
 	c, settings := a.client, a.client.rangeSettingsOf(opts)
 	defer c.observe(&ctx, &err, op, 0, settings.cost).end(&err)
 	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
-	if err := a.readyForTxnKeys(ctx, op); err != nil {
+	if err := a.checkTxnCall(ctx, op); err != nil {
 		return report, err
 	}
 	if err := settings.check(op, r); err != nil {
@@ -38,7 +38,7 @@ func (a *Admin) ResolveLocks(
 		return report, err
 	}
 	for len(report.Rest) > 0 {
-		if err := a.resolveSome(ctx, op, maxTS, &settings, &report); err != nil {
+		if err := a.resolveStep(ctx, op, maxTS, &settings, &report); err != nil {
 			return report, err
 		}
 		if settings.progress != nil {
@@ -48,8 +48,8 @@ func (a *Admin) ResolveLocks(
 	return report, nil
 }
 
-// resolveSome resolves the locks in the next regions of the first range that is left.
-func (a *Admin) resolveSome(
+// resolveStep resolves the locks in up to progressRegions regions of report.Rest[0], and updates the report.
+func (a *Admin) resolveStep(
 	ctx context.Context, op string, maxTS ports.Timestamp, s *rangeSettings, report *RangeReport,
 ) error {
 	regions, locks, rest, err := resolveRange(ctx, a.client, op, poolsOf(a.client).lockRanges, lock.RangeSpec{
@@ -64,29 +64,30 @@ func (a *Admin) resolveSome(
 	return err
 }
 
-// resolveRange resolves, or only counts, the locks of a range, and returns what is left of it. It has no time limit but
-// that of ctx, and ends when the client is closed. The pool says whose keys they are: those of the client, or of all.
+// resolveRange resolves the locks in a range, or only counts them if spec.Count is set, and returns the remaining
+// ranges. It runs until ctx is done or the client is closed. The pool's codec determines whether the range is in the
+// client's keyspace or spans the cluster.
 func resolveRange(
 	ctx context.Context, c *Client, op string, pool *drive.Pool[lock.RangeResolver], spec lock.RangeSpec,
 ) (regions, locks int, rest []KeyRange, err error) {
-	spec.Patience, spec.Deadline = jobPatience, c.jobDeadline(ctx)
+	spec.Patience, spec.Deadline = jobStepTimeout, c.jobDeadline(ctx)
 	o := pool.Op()
 	o.Machine.Init(spec)
 	o.Endable()
-	run := o.Run(ctx)
+	runErr := o.Run(ctx)
 	regions, locks, _ = o.Machine.Count()
 	rest = []KeyRange{spec.Range}
-	if run == nil {
+	if runErr == nil {
 		rest = o.Machine.Rest()
 	}
 	failure := *o.Machine.Failure()
 	o.Release()
-	if run = closedInstead(ctx, run, &failure); run != nil || failure.Failed() {
+	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
 		outcome := Unknown
 		if spec.Count {
 			outcome = NotApplied
 		}
-		err = opError(ctx, op, outcome, run, &failure)
+		err = opError(ctx, op, outcome, runErr, &failure)
 	}
 	return regions, locks, rest, err
 }

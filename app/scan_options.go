@@ -82,7 +82,7 @@ func intersection(a, b ports.KeyRange) ports.KeyRange {
 	if bytes.Compare(b.Start, a.Start) > 0 {
 		a.Start = b.Start
 	}
-	if before(b.End, a.End) {
+	if endsBefore(b.End, a.End) {
 		a.End = b.End
 	}
 	if a.Empty() {

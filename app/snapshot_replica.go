@@ -240,7 +240,7 @@ func (c *Client) storesForSafeTS(ctx context.Context, op string) (stores []ports
 	a, known := c.Admin(), c.knownStores()
 	if len(known) > 0 {
 		now := c.driver.Now()
-		a.until = now.Add(min(safeTSTimeout, c.deadline(ctx).Sub(now)/2))
+		a.deadline = now.Add(min(safeTSTimeout, c.deadline(ctx).Sub(now)/2))
 	}
 	switch stores, err := a.rowStores(ctx, op); {
 	case err == nil:
@@ -298,7 +298,7 @@ type safeTimestamps struct {
 func (c *Client) fetchSafeTS(ctx context.Context, op string, stores []ports.Store) (s safeTimestamps, err error) {
 	var reported []ports.Timestamp
 	spec := admin.StoresSpec{Verb: ports.VerbStoreSafeTS}
-	err = c.Admin().on(ctx, op, stores, spec, safeTSTimeout, func(m *admin.Stores) {
+	err = c.Admin().sendToStores(ctx, op, stores, spec, safeTSTimeout, func(m *admin.Stores) {
 		reported, s.oldest = m.SafeTSByStore(), m.SafeTS()
 	})
 	if s.oldest == 0 {

@@ -349,7 +349,7 @@ func (t *Txn) splitRegions(ctx context.Context, op string, deadline ports.Instan
 		return
 	}
 	begin := c.driver.Now()
-	a := &Admin{client: c, until: begin.Add(min(splitTimeout, deadline.Sub(begin)/4))}
+	a := &Admin{client: c, deadline: begin.Add(min(splitTimeout, deadline.Sub(begin)/4))}
 	keys, err := t.splitKeys(ctx, op, a)
 	if err == nil && len(keys) > 0 {
 		var regions []Region
@@ -372,13 +372,13 @@ func (t *Txn) splitKeys(ctx context.Context, op string, a *Admin) (keys [][]byte
 	size, first := 0, []byte(nil)
 	for at := view.Ascend(ports.KeyRange{}); at.Valid(); at.Next() {
 		if size >= a.client.settings.knobs.SplitBytes {
-			found, _, err := a.regions(ctx, op, ports.Query{
+			found, _, err := a.queryRegions(ctx, op, ports.Query{
 				Kind: ports.QueryRegions, Key: codec.RegionKey(nil, at.Key()), Limit: 1, Fresh: true,
 			})
 			if err != nil {
 				return nil, err
 			}
-			if len(found) == 1 && bytes.Compare(a.decoded(found[0]).Range.Start, first) <= 0 {
+			if len(found) == 1 && bytes.Compare(a.decodeRegion(found[0]).Range.Start, first) <= 0 {
 				keys = append(keys, at.Key())
 			}
 			size = 0
