@@ -48,9 +48,9 @@ type RangeJob struct {
 	// workers has one element for each worker of parts.
 	workers []jobWorker
 	regions int
-	// outside is the range of a region that extends beyond spec.Bounds. It is valid if crossed is true.
-	outside ports.KeyRange `fp:"shared"`
-	crossed bool
+	// outsideRegion is the range of a region that extends beyond spec.Bounds. It is valid if boundsExceeded is true.
+	outsideRegion  ports.KeyRange `fp:"shared"`
+	boundsExceeded bool
 	// mayBeApplied is true if a request was, or may have been, applied in any region.
 	mayBeApplied bool
 	// latePrepares lists the ranges that a store may still prepare for a flashback, because an attempt got no response.
@@ -96,7 +96,7 @@ func (m *RangeJob) Rest() []ports.KeyRange { return m.parts.Rest() } // see Regi
 
 // Outside returns the range, in PD's key space, of the region that failed the job by extending beyond Bounds, and
 // whether there was such a region.
-func (m *RangeJob) Outside() (ports.KeyRange, bool) { return m.outside, m.crossed }
+func (m *RangeJob) Outside() (ports.KeyRange, bool) { return m.outsideRegion, m.boundsExceeded }
 
 // Late returns the ranges that a store may still prepare for a flashback at any later time, because an attempt got no
 // response. The caller owns the slice.
@@ -186,7 +186,7 @@ func (m *RangeJob) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) 
 	w := &m.workers[i]
 	region := w.call.Region().Range
 	if m.spec.Whole && !m.withinBounds(env, region) {
-		m.outside, m.crossed = region, true
+		m.outsideRegion, m.boundsExceeded = region, true
 		m.fail(sm.Failure{Code: sm.FailRejected, Text: "a region has keys outside the range"}, out)
 		return
 	}
@@ -348,8 +348,8 @@ func (m *RangeJob) Fingerprint(h *sm.Hash) {
 		m.workers[i].call.Fingerprint(h)
 	}
 	h.Int(m.regions)
-	h.Range(m.outside)
-	h.Bool(m.crossed)
+	h.Range(m.outsideRegion)
+	h.Bool(m.boundsExceeded)
 	h.Bool(m.mayBeApplied)
 	for _, list := range [...][]ports.KeyRange{m.latePrepares, m.unprepared} {
 		h.Int(len(list))

@@ -19,6 +19,9 @@ import (
 //	                 └──┘ not found: again after a backoff while the blocking lock
 //	                      is alive, else again with rollback_if_not_exist
 //
+// The asking state sends CheckTxnStatus. The surveying state sends CheckSecondaryLocks for the secondaries, and the
+// probing state sends it for the primary.
+//
 // A missing primary may still be written, because a transaction's prewrites arrive in any order. The machine therefore
 // asks TiKV to roll the primary back only after the blocking lock has expired. The same applies to a primary key that
 // has shared locks.

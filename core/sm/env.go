@@ -45,7 +45,7 @@ type Env struct {
 	// Scratch is memory for keys in PD's key space, valid until the next use.
 	Scratch []byte
 
-	others []any
+	extraViews []any
 }
 
 // Clock is a timestamp together with its arrival time.

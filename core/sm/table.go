@@ -49,25 +49,25 @@ type Views struct {
 	// Warning is text for the client's log. The runner clears it.
 	Warning string
 
-	others []any
+	extraViews []any
 }
 
 // SetView publishes a table's view, replacing the previous view of the same type. It is for tables that have no field
 // in [Views]. Operations read the view with [ViewOf].
 func SetView[T any](v *Views, view T) {
-	i := slices.IndexFunc(v.others, func(other any) bool { _, found := other.(T); return found })
-	v.others = slices.Clone(v.others) // earlier views share the list
+	i := slices.IndexFunc(v.extraViews, func(other any) bool { _, found := other.(T); return found })
+	v.extraViews = slices.Clone(v.extraViews) // earlier views share the list
 	if i < 0 {
-		v.others = append(v.others, view)
+		v.extraViews = append(v.extraViews, view)
 		return
 	}
-	v.others[i] = view
+	v.extraViews[i] = view
 }
 
 // ViewOf returns the published view of type T. If no table publishes one, as in the model checker, it returns the zero
 // value, and machines run without that table's feature.
 func ViewOf[T any](e *Env) T {
-	for _, other := range e.others {
+	for _, other := range e.extraViews {
 		if view, found := other.(T); found {
 			return view
 		}
@@ -79,5 +79,5 @@ func ViewOf[T any](e *Env) T {
 // SetViews replaces the operation's views of the tables.
 func (e *Env) SetViews(v *Views) {
 	e.Regions, e.Stores, e.Txns, e.Clock = v.Regions, v.Stores, v.Txns, v.Clock
-	e.SafePoint, e.Trouble, e.others = v.SafePoint, v.Trouble, v.others
+	e.SafePoint, e.Trouble, e.extraViews = v.SafePoint, v.Trouble, v.extraViews
 }
