@@ -1,10 +1,8 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"errors"
-	"slices"
 	"sync/atomic"
 	"time"
 
@@ -12,22 +10,9 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/limit"
 	"github.com/tikvx/tikvx/ports"
 )
-
-// Ports are the interfaces through which a client reaches the stores, PD and the clock. All fields but Keyspace and
-// Close are required. They must be safe for concurrent use unless the host (see [WithHost]) says otherwise.
-type Ports struct {
-	Network   ports.Network
-	Oracle    ports.Oracle
-	Placement ports.Placement
-	Timers    ports.Timers
-	// Keyspace, if set, looks up a keyspace by name. It is for hosts on which [New] cannot block. If it is nil, the client
-	// queries PD.
-	Keyspace func(name string) (ports.Keyspace, bool)
-	// Close, if set, is called once, after the client has stopped using the ports.
-	Close func()
-}
 
 // Client is a connection to one TiKV cluster. It shares no state with other clients, and is safe for concurrent use.
 //
@@ -94,82 +79,6 @@ const (
 	txnKeys
 	rawKeys
 )
-
-// New starts a client on ports that are already connected. It sends no request other than those that keep its clock up
-// to date and, with [WithKeyspace], the keyspace lookup, for which it waits. The caller must close the client.
-func New(p Ports, opts ...ClientOption) (*Client, error) {
-	s, err := settingsOf(opts)
-	switch {
-	case err != nil:
-		return nil, err
-	case s.connection.TLS != nil || s.connection.TLSConfig != nil:
-		return nil, misuse("open", "WithTLS", "the ports are connected already")
-	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
-	defer cancel()
-	return start(ctx, p, s)
-}
-
-// start validates the ports, looks up the keyspace and starts the driver.
-func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
-	if p.Network == nil || p.Oracle == nil || p.Placement == nil || p.Timers == nil {
-		return nil, misuse("open", "ports", "a port is missing")
-	}
-	if _, ok := p.Network.(ports.Forwarder); s.knobs.Forwarding && !ok {
-		return nil, misuse("open", "WithForwarding", "the network is no ports.Forwarder")
-	}
-	keyspace, err := enterKeyspace(ctx, &p, &s)
-	if err != nil {
-		return nil, err
-	}
-	if err := checkTimestampService(ctx, &p, &s); err != nil {
-		return nil, err
-	}
-	c := &Client{settings: s, closePorts: p.Close, oracle: p.Oracle, observer: s.buildObserver(), keyspace: keyspace}
-	if s.recorder != nil {
-		c.recorder = newRecorder(s.recorder, p.Timers.Now)
-		s.hooks = append(slices.Clip(s.hooks), c.recorder)
-	}
-	var driverHooks drive.Hooks
-	if c.hooks, _ = hooksOf(s.hooks, s.logger); c.hooks != nil {
-		driverHooks = c.hooks
-	}
-	c.features, _ = p.Placement.(ports.FeatureSource)
-	c.cluster, _ = p.Placement.(ports.ClusterSource)
-	c.driver = drive.New(drive.Config{
-		Network: p.Network, Oracle: p.Oracle, Placement: p.Placement, Timers: p.Timers,
-		Observer: c.observer, Hooks: driverHooks, Knobs: s.knobs, TxnCodec: c.codec(key.Txn), Seed: s.seed, Zone: s.zone,
-		Logger: s.logger, Trouble: s.cleanupLogger(), Visitor: s.visitor, Host: s.host, LetPanic: s.letPanic,
-		StallTimeout: max(s.timeout, DefaultTimeout), // a short call timeout must not cut cleanup short
-	})
-	c.record = c.openRecord(s.record)
-	c.initCodecsAndPools()
-	return c, nil
-}
-
-// maxRawKeyLen is an upper bound on the length of a raw key in a keyspace (TiKV: storage.max-key-size).
-const maxRawKeyLen = 8<<10 - key.PrefixLen - 1
-
-// codec returns the client's codec for transactional or raw keys.
-func (c *Client) codec(mode key.Mode) key.Codec {
-	codec := key.Codec{Mode: mode}
-	if mode == key.Txn {
-		codec.Longest = c.settings.maxTxnKeyLen
-	}
-	if c.keyspace != nil {
-		codec.Keyspace = &key.Keyspace{ID: c.keyspace.ID, OwnGC: c.keyspace.OwnGC, Name: c.keyspace.Name}
-		codec.Longest = cmp.Or(codec.Longest, maxRawKeyLen) + key.PrefixLen
-	}
-	return codec
-}
-
-func (c *Client) initCodecsAndPools() {
-	txnCodec, rawCodec := c.codec(key.Txn), c.codec(key.Raw)
-	c.codecs = [...]key.Codec{anyKeys: txnCodec, txnKeys: txnCodec, rawKeys: rawCodec}
-	s := &c.settings
-	c.bufferLimits = buffer.Limits{Key: s.maxTxnKeyLen, Entry: s.limits.Entry, Total: s.limits.Txn}
-	c.pools = newPools(c.driver, txnCodec, rawCodec)
-}
 
 // Close shuts the client down. New calls fail with [ErrClosed]. Close waits for running calls, and for commits that
 // have returned but still commit or roll back secondaries. Transactions that are not committed by then are aborted, and
@@ -334,8 +243,26 @@ func (c *Client) checkValue(op string, v []byte) error {
 	return nil
 }
 
-func tooLarge(op, argument string, size, limit int) *Error {
-	e := newError(op, ErrTooLarge, argument, "")
-	e.Size, e.Limit = size, limit
-	return e
+// releaseShares returns the client's shares of its resource groups to PD. If that fails, PD keeps them for ten minutes.
+func (c *Client) releaseShares(ctx context.Context) {
+	if !c.driver.CanWait() {
+		return
+	}
+	o := poolsOf(c).quotaReleases.Op()
+	o.Machine = limit.Release{}
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		o.Machine.Deadline = c.deadline(ctx)
+	}
+	_ = o.Run(ctx) // the driver's Close reports the error
+	o.Release()
 }
+
+// firstTiKV is a timestamp from before TiKV existed, so it is older than any stored data.
+var firstTiKV = ports.TimestampAt(time.Date(2015, 1, 1, 0, 0, 0, 0, time.UTC))
+
+// precedesTiKVText is the error text for a timestamp that precedesTiKV rejects.
+const precedesTiKVText = "it is older than TiKV; use TimestampAt to convert a time"
+
+// precedesTiKV reports whether ts is older than TiKV itself. This catches Unix seconds or milliseconds that were
+// mistaken for a PD timestamp. It is false if the cluster's own clock is that old, as in a simulation.
+func precedesTiKV(ts, now ports.Timestamp) bool { return ts < firstTiKV && now >= firstTiKV }

@@ -3,16 +3,12 @@ package app
 import (
 	"bytes"
 	"context"
-	"errors"
-	"log/slog"
-	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -257,80 +253,6 @@ func TestTimestampsIncrease(t *testing.T) {
 	})
 }
 
-func TestNewChecksItsArguments(t *testing.T) {
-	for argument, opt := range map[string]ClientOption{
-		"WithDefaultTimeout": WithDefaultTimeout(0),
-		"WithLimits":         WithLimits(Limits{Entry: -1}),
-		"WithTLS":            WithTLS(TLS{CA: "ca", Cert: "cert", Key: "key"}),
-		"ports":              WithLogger(nil),
-	} {
-		p := newCluster().ports()
-		if argument == "ports" {
-			p.Oracle = nil
-		}
-		_, err := New(p, opt)
-		require.ErrorIs(t, err, ErrMisuse)
-		var e *Error
-		require.ErrorAs(t, err, &e)
-		require.Equal(t, argument, e.Argument)
-	}
-	_, err := New(newCluster().ports(), WithLimits(Limits{Key: 1 << 20}))
-	require.ErrorIs(t, err, ErrTooLarge)
-}
-
-func TestOpenPassesOptionsToDial(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		c := newCluster()
-		db, err := Open(t.Context(), func(ctx context.Context, conn Connection) (Ports, error) {
-			require.Equal(t, TLS{CA: "ca", Cert: "cert", Key: "key"}, *conn.TLS)
-			deadline, ok := ctx.Deadline()
-			require.True(t, ok, "bounded by the default timeout")
-			require.Equal(t, 3*time.Second, time.Until(deadline))
-			return c.ports(), nil
-		}, WithTLS(TLS{CA: "ca", Cert: "cert", Key: "key"}), WithDefaultTimeout(3*time.Second))
-		require.NoError(t, err)
-		put(t, db, "a=1")
-		require.NoError(t, db.Close(t.Context()))
-		require.True(t, c.closed)
-	})
-}
-
-func TestOpenReportsOptionAndDialErrors(t *testing.T) {
-	never := func(context.Context, Connection) (Ports, error) {
-		t.Error("dialled in spite of wrong options")
-		return Ports{}, nil
-	}
-	var none context.Context
-	_, err := Open(none, never)
-	require.ErrorIs(t, err, ErrMisuse)
-	_, err = Open(t.Context(), never, WithDefaultTimeout(-1))
-	require.ErrorIs(t, err, ErrMisuse)
-
-	dialling := func(result error) error {
-		_, err := Open(t.Context(), func(context.Context, Connection) (Ports, error) { return Ports{}, result })
-		return err
-	}
-	down := errors.New("PD endpoint 10.0.0.1:2379: refused")
-	err = dialling(down)
-	require.ErrorIs(t, err, ErrUnavailable)
-	require.ErrorIs(t, err, down)
-	require.EqualError(t, err, "tikvx: open: unavailable: PD endpoint 10.0.0.1:2379: refused")
-	require.ErrorIs(t, dialling(misuse("open", "endpoints", "none")), ErrMisuse)
-
-	synctest.Test(t, func(t *testing.T) {
-		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-		defer cancel()
-		_, err := Open(ctx, func(ctx context.Context, _ Connection) (Ports, error) {
-			<-ctx.Done()
-			return Ports{}, down
-		})
-		require.ErrorIs(t, err, context.DeadlineExceeded)
-		require.ErrorIs(t, err, ErrUnavailable)
-		require.ErrorIs(t, err, down)
-		require.ErrorContains(t, err, "10.0.0.1:2379")
-	})
-}
-
 func TestClientsOfTwoClustersShareNothing(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		one, two := newCluster(), newCluster()
@@ -423,114 +345,4 @@ func TestCloseDuringRawWriteIsUnknown(t *testing.T) {
 			require.Equal(t, Unknown, OutcomeOf(err))
 		}
 	})
-}
-
-// transitionCounter counts the transitions of state machines.
-type transitionCounter struct{ n atomic.Int64 }
-
-func (v *transitionCounter) Visit(string, string, ports.EventKind) { v.n.Add(1) }
-
-// backoffRecorder is an observer that records the durations of backoffs.
-type backoffRecorder struct {
-	recordingObserver
-	waits []time.Duration
-}
-
-func (p *backoffRecorder) OnBackoff(_ string, wait time.Duration) { p.waits = append(p.waits, wait) }
-
-// Two clients with the same seed have the same backoffs, and the visitor sees their transitions.
-func TestEqualSeedsGiveEqualBackoffs(t *testing.T) {
-	var all [2]backoffRecorder
-	var counted transitionCounter
-	for i := range all {
-		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-			c.on(ports.VerbGet, busy)
-			_, err := db.SnapshotAt(1).Get(t.Context(), b("a"))
-			require.ErrorIs(t, err, ErrUnavailable)
-		}, WithSeed(7), WithVisitor(&counted), WithPanics(), WithHost(drive.Host{}), WithObserver(&all[i]),
-			WithDefaultTimeout(time.Second))
-	}
-	require.NotEmpty(t, all[0].waits)
-	require.Equal(t, all[0].waits, all[1].waits)
-	require.NotZero(t, counted.n.Load())
-}
-
-// recordingObserver records the events that it receives.
-type recordingObserver struct{ attempts, backoffs, loads, commits []any }
-
-func (n *recordingObserver) OnAttempt(a ports.Attempt) { n.attempts = append(n.attempts, a.Verb) }
-func (n *recordingObserver) OnBackoff(kind string, _ time.Duration) {
-	n.backoffs = append(n.backoffs, kind)
-}
-func (n *recordingObserver) OnRegionLoad(regions int, _ time.Duration) {
-	n.loads = append(n.loads, regions)
-}
-func (n *recordingObserver) OnCommit(outcome string, keys int, _ time.Duration) {
-	n.commits = append(n.commits, outcome, keys)
-}
-
-func TestObserverAndLoggerReceiveEvents(t *testing.T) {
-	for _, level := range []slog.Level{slog.LevelDebug, slog.LevelWarn} {
-		var text bytes.Buffer
-		seen := &recordingObserver{}
-		logger := slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: level}))
-		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-			put(t, db, "secret=hidden")
-			tx := begin(t, db)
-			put(t, db, "secret=hidden")
-			require.NoError(t, tx.Put(b("secret"), b("hidden")))
-			_, err := tx.Commit(t.Context())
-			require.ErrorIs(t, err, ErrConflict)
-			tx = txnWithWrite(t, db)
-			c.on(ports.VerbCommit, requestLost)
-			_, err = tx.Commit(t.Context())
-			require.Equal(t, Unknown, OutcomeOf(err))
-			c.on(ports.VerbCommit, served)
-		}, WithObserver(seen), WithLogger(logger), WithDefaultTimeout(time.Second))
-		require.Equal(t, []any{"committed", 1, "committed", 1, "aborted", 1, "unknown", 1}, seen.commits)
-		require.Contains(t, seen.attempts, any(ports.VerbPrewrite))
-		require.Contains(t, seen.loads, any(1))
-		require.NotEmpty(t, seen.backoffs)
-		require.Contains(t, text.String(), "level=WARN msg=commit outcome=unknown keys=1")
-		require.NotContains(t, text.String(), "secret")
-		require.NotContains(t, text.String(), "hidden")
-		for _, line := range []string{
-			`msg="attempt failed" store=3 region=1 why="connection failed"`, "msg=backoff kind=",
-			`msg="regions loaded" regions=1`,
-			"msg=commit outcome=committed keys=1",
-		} {
-			require.Equal(t, level == slog.LevelDebug, bytes.Contains(text.Bytes(), []byte(line)), line)
-		}
-	}
-}
-
-// A commit whose rollback fails in the background logs exactly one warning.
-func TestLocksLeftBehindAreLogged(t *testing.T) {
-	var text bytes.Buffer
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		tx := begin(t, db)
-		require.NoError(t, tx.Put(b("secret"), b("hidden")))
-		c.onAll(hung)
-		_, err := tx.Commit(t.Context())
-		require.Equal(t, Aborted, OutcomeOf(err))
-	}, WithLogger(slog.New(slog.NewTextHandler(&text, nil))), WithDefaultTimeout(time.Second))
-	require.Equal(t, 1, bytes.Count(text.Bytes(), []byte("\n")), text.String())
-	require.Contains(t, text.String(), `level=WARN msg="locks left behind" why="tikvx: clean up: unavailable: deadline`)
-	require.NotContains(t, text.String(), "secret")
-}
-
-func TestLoggerWorksWithoutObserver(t *testing.T) {
-	var text bytes.Buffer
-	j := loggingObserver{logger: slog.New(slog.NewTextHandler(&text, &slog.HandlerOptions{Level: slog.LevelDebug}))}
-	j.OnAttempt(ports.Attempt{})
-	j.OnAttempt(ports.Attempt{Fault: ports.FaultNotLeader})
-	j.OnBackoff("regionMiss", 1)
-	j.OnRegionLoad(1, 1)
-	j.OnCommit("committed", 1, 1)
-	require.Equal(t, 4, bytes.Count(text.Bytes(), []byte("\n")), "a successful attempt is not logged")
-	require.Contains(t, text.String(), `why="not leader"`)
-
-	s := clientSettings{}
-	require.Nil(t, s.buildObserver(), "silent by default")
-	require.Nil(t, s.cleanupLogger(), "silent by default")
 }

@@ -2,11 +2,133 @@ package app
 
 import (
 	"context"
+	"errors"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/tikvx/tikvx/ports"
 )
+
+// Code classifies an error. Codes are errors themselves, so errors.Is(err, ErrConflict) tests for a class.
+type Code uint8
+
+// The error codes.
+const (
+	// ErrNotFound means that the key does not exist. A raw key with an empty value does exist.
+	ErrNotFound Code = iota + 1
+	// ErrConflict means a write conflict: another transaction wrote one of the keys after this transaction began. Retry
+	// the transaction; [Client.Update] does so.
+	ErrConflict
+	// ErrKeyExists means that a key to be inserted already exists.
+	ErrKeyExists
+	// ErrTxnAborted means that another operation rolled the transaction back, such as a reader that found its locks
+	// expired. Retry the transaction.
+	ErrTxnAborted
+	// ErrTxnTooOld means that the transaction has run too long to commit, regardless of GC (for which see [ErrTooOld]).
+	// Retry it, and finish sooner.
+	ErrTxnTooOld
+	// ErrTooLarge means that a key, an entry or a transaction exceeds its size limit. See [Error.Size] and [Error.Limit].
+	ErrTooLarge
+	// ErrMisuse means that the call is invalid. [Error.Argument] names the offending argument.
+	ErrMisuse
+	// ErrConcurrentUse means that two goroutines used one transaction at the same time, and at least one of them wrote. It
+	// also matches ErrMisuse.
+	ErrConcurrentUse
+	// ErrFinished means that the transaction was already committed or rolled back. It also matches ErrMisuse.
+	ErrFinished
+	// ErrClosed means that the client is closed.
+	ErrClosed
+	// ErrCancelled means that the context was cancelled. The error also matches context.Canceled.
+	ErrCancelled
+	// ErrUnavailable means that the cluster did not serve the call before its deadline, or did not respond to a request
+	// that must not be retried. In the first case the error also matches context.DeadlineExceeded. See [Error.Attempts].
+	ErrUnavailable
+	// ErrUnsupported means that the call encountered a lock that this version cannot resolve, or that TiKV or PD is too
+	// old for the call. In the second case the error also matches ErrRejected.
+	ErrUnsupported
+	// ErrRejected means that TiKV or PD rejected the request, and that a retry will not help.
+	ErrRejected
+	// ErrProtocol means that a server's response violated the protocol.
+	ErrProtocol
+	// ErrInternal means that an invariant of this library was violated. Please report it.
+	ErrInternal
+	// ErrTooOld means that GC has passed the read timestamp or the transaction's start timestamp, so data may be missing
+	// (unlike [ErrTxnTooOld], which limits a transaction's duration). The cluster's GC life time limits how long a
+	// snapshot can be read. Retry at a current timestamp; [Client.Update] does so. If a commit's response was lost, the
+	// outcome may be Unknown, because GC may have removed the commit record.
+	ErrTooOld
+	// ErrLocked means that another transaction holds the lock, and [NoWait] was given. [Error.Awaited] identifies that
+	// transaction.
+	ErrLocked
+	// ErrLockTimeout means that another transaction held the lock for longer than the timeout of [WaitUpTo].
+	ErrLockTimeout
+	// ErrDeadlock means that transactions wait for each other's locks. [Error.WaitChain] has the cycle. Retry the
+	// transaction; [Client.Update] does so.
+	ErrDeadlock
+	// ErrAssertion means that [Txn.AssertExists] or [Txn.AssertAbsent] failed for [Error.Key], or that [CheckCommitTS]
+	// rejected the commit timestamp.
+	ErrAssertion
+	// ErrBlocked means that the cluster's current state forbids an administrative call. The text gives the reason.
+	ErrBlocked
+	// ErrThrottled means that the resource group will not have enough request units before the call's deadline. The call
+	// fails at once, without sending its request.
+	ErrThrottled
+	numCodes
+)
+
+var codeTexts = [numCodes]string{
+	ErrNotFound:      "key not found",
+	ErrConflict:      "write conflict",
+	ErrKeyExists:     "key exists",
+	ErrTxnAborted:    "transaction aborted",
+	ErrTxnTooOld:     "transaction too old",
+	ErrTooLarge:      "too large",
+	ErrMisuse:        "misuse",
+	ErrConcurrentUse: "concurrent use of a transaction",
+	ErrFinished:      "transaction has ended",
+	ErrClosed:        "client closed",
+	ErrCancelled:     "cancelled",
+	ErrUnavailable:   "unavailable",
+	ErrUnsupported:   "not supported yet",
+	ErrRejected:      "rejected",
+	ErrProtocol:      "protocol violation",
+	ErrInternal:      "internal error",
+	ErrTooOld:        "too old: garbage collection has passed the timestamp",
+	ErrLocked:        "locked by another transaction",
+	ErrLockTimeout:   "lock wait timeout",
+	ErrDeadlock:      "deadlock",
+	ErrAssertion:     "assertion failed",
+	ErrBlocked:       "blocked",
+	ErrThrottled:     "throttled",
+}
+
+// Error implements error.
+func (c Code) Error() string { return "tikvx: " + c.text() }
+
+// Is makes [ErrConcurrentUse] and [ErrFinished] match [ErrMisuse].
+func (c Code) Is(target error) bool {
+	return target == ErrMisuse && (c == ErrConcurrentUse || c == ErrFinished)
+}
+
+// transient reports whether a retry can succeed after an error with this code.
+func (c Code) transient() bool {
+	switch c {
+	case ErrConflict, ErrTxnAborted, ErrTxnTooOld, ErrTooOld, ErrUnavailable, ErrLocked, ErrLockTimeout, ErrDeadlock,
+		ErrThrottled:
+		return true
+	case ErrNotFound, ErrKeyExists, ErrTooLarge, ErrMisuse, ErrConcurrentUse, ErrFinished, ErrClosed, ErrCancelled,
+		ErrUnsupported, ErrRejected, ErrProtocol, ErrInternal, ErrAssertion, ErrBlocked, numCodes:
+	}
+	return false
+}
+
+func (c Code) text() string {
+	if c > 0 && c < numCodes {
+		return codeTexts[c]
+	}
+	return "invalid code"
+}
 
 // Error is the error type of all calls, except that a missing key is reported as a bare [ErrNotFound]. Only the fields
 // that apply to its code are set. Immutable.
@@ -169,9 +291,108 @@ func (e *Error) Unwrap() error { return e.Err }
 // Retryable returns the result of the function [Retryable] for e.
 func (e *Error) Retryable() bool { return Retryable(e) }
 
-// newError returns an error with the outcome NotApplied, for a call that is rejected before it has changed anything.
-func newError(op string, code Code, argument, text string) *Error {
-	return &Error{Code: code, Op: op, Outcome: NotApplied, Argument: argument, Text: text}
+// Awaited describes the lock or PD request that a call was waiting for when it failed. It is zero if the call was
+// waiting only for stores, or not at all.
+type Awaited struct {
+	// PD describes the pending PD request, such as "a timestamp" or "the region of a key", or is empty. [Error.Detail] has
+	// PD's error message, if there was one.
+	PD string
+	// Holder is the start timestamp of the transaction whose lock blocked the call, or 0. That transaction's client is
+	// alive, or was until recently.
+	Holder ports.Timestamp
+	// Age is that transaction's age when its lock was last checked, or 0 if it was never checked.
+	Age time.Duration
 }
 
-func misuse(op, argument, text string) *Error { return newError(op, ErrMisuse, argument, text) }
+// text returns the suffix that describes the wait in an error message.
+func (w *Awaited) text() string {
+	s := ""
+	if w.Holder != 0 {
+		s = "; waited for the lock of transaction " + strconv.FormatUint(uint64(w.Holder), 10)
+		if w.Age > 0 {
+			s += ", " + w.Age.String() + " old"
+		}
+	}
+	if w.PD != "" {
+		s += "; waited for " + w.PD + " from PD"
+	}
+	return s
+}
+
+// Outcome says whether a write took effect.
+type Outcome uint8
+
+// The outcomes of a transaction. The zero value is Unknown.
+const (
+	// Unknown means that the write may have taken effect, may take effect later, or may never take effect.
+	Unknown Outcome = iota
+	// Committed means that the transaction is committed.
+	Committed
+	// Aborted means that the transaction took no effect and never will.
+	Aborted
+)
+
+// The outcomes of a raw write, in addition to [Unknown].
+const (
+	// Applied means that the write took effect.
+	Applied = Committed
+	// NotApplied means that the write took no effect and never will.
+	NotApplied = Aborted
+)
+
+// String returns "unknown", "committed" or "aborted", also for raw writes.
+func (o Outcome) String() string {
+	switch o {
+	case Unknown:
+		return "unknown"
+	case Committed:
+		return "committed"
+	case Aborted:
+		return "aborted"
+	}
+	return "invalid"
+}
+
+// OutcomeOf returns the outcome of the write that returned err, or [Committed] for nil. The error may be wrapped or
+// joined with others; if joined errors have different outcomes, the result is [Unknown]. An error that wraps no
+// [*Error] is assumed to come from the function given to Update, whose transaction was rolled back, so the result is
+// [Aborted]. Therefore always wrap errors with %w. Errors of reads are Aborted, too.
+func OutcomeOf(err error) Outcome {
+	switch e := err.(type) {
+	case nil:
+		return Committed
+	case *Error:
+		return e.Outcome
+	case interface{ Unwrap() error }:
+		if inner := e.Unwrap(); inner != nil {
+			return OutcomeOf(inner)
+		}
+	case interface{ Unwrap() []error }:
+		return joinedOutcome(e.Unwrap())
+	}
+	return Aborted
+}
+
+// joinedOutcome returns the outcome common to all non-nil errors, or Unknown if they differ.
+func joinedOutcome(errs []error) Outcome {
+	all, seen := Aborted, false
+	for _, err := range errs {
+		if err == nil {
+			continue
+		}
+		one := OutcomeOf(err)
+		if seen && one != all {
+			return Unknown
+		}
+		all, seen = one, true
+	}
+	return all
+}
+
+// Retryable reports whether it is useful and safe to retry the transaction (from its start), raw call or read that
+// returned err. This is true after a conflict or an outage ([ErrUnavailable]), provided that nothing was applied. It is
+// false if the outcome is unknown, because a retry could apply the write twice.
+func Retryable(err error) bool {
+	var e *Error
+	return errors.As(err, &e) && e.Code.transient() && OutcomeOf(err) == NotApplied
+}

@@ -248,3 +248,15 @@ func nonNil(value []byte) []byte {
 	}
 	return value
 }
+
+// features returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.
+func (r *Raw) features(ttl uint64, ttlFeature ports.Features) ports.Features {
+	var f ports.Features
+	if ttl != 0 {
+		f |= ttlFeature
+	}
+	if r.settings.options.ForCAS {
+		f |= ports.FeatureRawAtomic
+	}
+	return f
+}

@@ -390,3 +390,12 @@ func (t *Txn) splitKeys(ctx context.Context, op string, a *Admin) (keys [][]byte
 	}
 	return keys, nil
 }
+
+// checkCommitCall checks that the client can commit, and that all stores support assertions if the transaction has any.
+func (t *Txn) checkCommitCall(ctx context.Context, op string) error {
+	c := t.snapshot.client
+	if err := c.checkCall(ctx, op, txnKeys); err != nil || t.checks == nil || t.checks.assertions.Len() == 0 {
+		return err
+	}
+	return c.checkFeatures(ctx, op, ports.FeatureAssertions)
+}

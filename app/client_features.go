@@ -6,6 +6,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -33,15 +34,6 @@ func (c *Client) checkFeatures(ctx context.Context, op string, f ports.Features)
 	e.setContextError(ctx)
 	e.Text += ": PD did not report the stores' versions"
 	return e
-}
-
-// checkCommitCall checks that the client can commit, and that all stores support assertions if the transaction has any.
-func (t *Txn) checkCommitCall(ctx context.Context, op string) error {
-	c := t.snapshot.client
-	if err := c.checkCall(ctx, op, txnKeys); err != nil || t.checks == nil || t.checks.assertions.Len() == 0 {
-		return err
-	}
-	return c.checkFeatures(ctx, op, ports.FeatureAssertions)
 }
 
 // versionTimeout is how long the first commit, or the first lock of a statement, waits for the stores' versions.
@@ -76,14 +68,34 @@ func (c *Client) hasFeature(ctx context.Context, f ports.Features, lacking *atom
 	return err == nil
 }
 
-// features returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.
-func (r *Raw) features(ttl uint64, ttlFeature ports.Features) ports.Features {
-	var f ports.Features
-	if ttl != 0 {
-		f |= ttlFeature
+// hasTimestampService reports whether the oracle's timestamps currently come from PD's separate timestamp (TSO)
+// service.
+func hasTimestampService(o ports.Oracle) bool {
+	source, ok := o.(ports.TimestampServiceSource)
+	return ok && source.HasTimestampService()
+}
+
+// checkTimestampService rejects settings that are unsafe with PD's timestamp service. It fetches one timestamp to find
+// the keyspace group. If that request fails, or the host cannot block, the client opens anyway: the driver applies the
+// same check to every timestamp.
+func checkTimestampService(ctx context.Context, p *Ports, s *clientSettings) error {
+	const op = "open"
+	switch {
+	case !hasTimestampService(p.Oracle):
+		return nil
+	case s.knobs.FromTiDB:
+		return misuse(op, "WithTiDBOrigin", "the cluster has PD's timestamp service, and needs the stores' exact check")
+	case !s.hasKeyspace || p.Keyspace != nil:
+		return nil
 	}
-	if r.settings.options.ForCAS {
-		f |= ports.FeatureRawAtomic
+	ev, err := awaitEvent(ctx, func(sink ports.Sink) {
+		p.Oracle.Timestamp(p.Timers.Now().Add(s.knobs.PDTimeout), ports.Tok{Gen: 1}, sink)
+	})
+	switch {
+	case err != nil:
+		return pdUnresponsiveError(ctx, op, ports.Cause{})
+	case ev.Kind == ports.EventTimestamp && !drive.AdmitTimestamp(&ev):
+		return newError(op, ErrRejected, "WithKeyspace", ev.Cause.Text)
 	}
-	return f
+	return nil
 }

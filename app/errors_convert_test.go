@@ -1,11 +1,19 @@
 package app
 
 import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/raw"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -103,4 +111,84 @@ func TestRejectionsIncludeTheServerMessage(t *testing.T) {
 			require.False(t, Retryable(e))
 		})
 	}
+}
+
+// Every failure code of core maps to an error code, with the right context error, outcome and result of Retryable.
+func TestEveryFailureHasAnErrorCode(t *testing.T) {
+	for code := sm.FailNone; int(code) < len(failureCodes); code++ {
+		e := opError(t.Context(), "get", NotApplied, nil, &sm.Failure{Code: code})
+		require.NotZero(t, e.Code, "failure code %d", code)
+		require.ErrorIs(t, e, e.Code)
+		require.Equal(t, code == sm.FailDeadline, errors.Is(e, context.DeadlineExceeded))
+		require.Equal(t, code == sm.FailCancelled, errors.Is(e, context.Canceled))
+		transient := code == sm.FailDeadline || code == sm.FailLost || code == sm.FailLocked || code == sm.FailLockTimeout ||
+			code == sm.FailThrottled
+		require.Equal(t, transient || txn.Retryable(&sm.Failure{Code: code}), Retryable(e), "failure code %d", code)
+		require.Equal(t, NotApplied, OutcomeOf(e))
+	}
+}
+
+func TestErrorListsTheLastAttempts(t *testing.T) {
+	f := sm.Failure{Code: sm.FailDeadline, Fault: ports.FaultServerIsBusy,
+		Cause: ports.Cause{Kind: ports.CauseConnection, Text: "refused"}}
+	for i := range 6 {
+		a := sm.Attempt{Store: ports.StoreID(i), Fault: ports.FaultNotLeader}
+		if i%2 == 0 {
+			a = sm.Attempt{Store: ports.StoreID(i), Cause: ports.CauseConnection}
+		}
+		f.History.Add(a)
+	}
+	e := opError(t.Context(), "commit", Unknown, nil, &f)
+	require.Equal(t, 6, e.Attempts)
+	require.Equal(t, ports.FaultServerIsBusy, e.Fault)
+	require.Equal(t, ports.CauseConnection, e.Cause)
+	require.Equal(t, "tikvx: commit: unavailable: deadline passed; 6 failed attempts: store 2 connection failed, "+
+		"store 3 not leader, store 4 connection failed, store 5 not leader; last: refused; outcome unknown", e.Error())
+}
+
+func TestDriverErrorsGetTheirCodes(t *testing.T) {
+	e := driverError(t.Context(), "get", NotApplied, drive.ErrClosed)
+	require.ErrorIs(t, e, ErrClosed)
+
+	bug := &drive.BrokenError{Machine: "read.Get(reading)", Panic: "index out of range"}
+	e = driverError(t.Context(), "get", NotApplied, bug)
+	require.ErrorIs(t, e, ErrInternal)
+	require.ErrorIs(t, e, error(bug))
+	require.Contains(t, e.Error(), "read.Get(reading)")
+
+	other := errors.New("other")
+	require.ErrorIs(t, driverError(t.Context(), "get", NotApplied, other), other)
+}
+
+func TestErrorsMatchTheContextError(t *testing.T) {
+	why := errors.New("user went away")
+	ctx, cancel := context.WithCancelCause(t.Context())
+	cancel(why)
+	e := opError(ctx, "get", NotApplied, nil, &sm.Failure{Code: sm.FailCancelled})
+	require.ErrorIs(t, e, ErrCancelled)
+	require.ErrorIs(t, e, context.Canceled)
+	require.ErrorIs(t, e, why)
+	require.NotErrorIs(t, e, context.DeadlineExceeded)
+
+	ctx, cancelLate := context.WithDeadline(t.Context(), time.Unix(0, 0))
+	defer cancelLate()
+	for _, e := range []*Error{
+		opError(ctx, "get", NotApplied, nil, &sm.Failure{Code: sm.FailCancelled}),
+		driverError(ctx, "get", NotApplied, ctx.Err()),
+	} {
+		require.ErrorIs(t, e, ErrUnavailable)
+		require.ErrorIs(t, e, context.DeadlineExceeded)
+		require.NotErrorIs(t, e, context.Canceled)
+	}
+}
+
+func TestCoreOutcomesAreConverted(t *testing.T) {
+	require.Equal(t, []Outcome{Unknown, Committed, Aborted, Unknown},
+		[]Outcome{commitOutcome(txn.Unknown), commitOutcome(txn.Committed), commitOutcome(txn.Aborted), commitOutcome(9)})
+	require.Equal(t, []Outcome{NotApplied, Applied, Unknown, Unknown},
+		[]Outcome{rawOutcome(raw.NotApplied), rawOutcome(raw.Applied), rawOutcome(raw.Unknown), rawOutcome(9)})
+	require.Equal(t, "unknown committed aborted invalid", strings.Join([]string{
+		Unknown.String(), Committed.String(), Aborted.String(), Outcome(9).String()}, " "))
+	require.Equal(t, "nothing to commit, two-phase, invalid",
+		fmt.Sprintf("%v, %v, %v", NothingToCommit, TwoPhase, CommitMode(9)))
 }

@@ -1,11 +1,38 @@
 package app
 
 import (
+	"context"
 	"time"
 
+	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// Ping checks that the cluster is reachable: PD returns a timestamp and the list of stores, and at least one store
+// passes a health check. It does not retry, so it returns within seconds. On failure it returns an [ErrUnavailable]
+// that says which server did not respond, and why; [Error.Last] lists the stores that were tried. It reads and writes
+// no data. Other calls retry for longer, so they can succeed although Ping has just failed.
+func (c *Client) Ping(ctx context.Context) (err error) {
+	const op = "ping"
+	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
+	if err := c.checkCall(ctx, op, anyKeys); err != nil {
+		return err
+	}
+	o := poolsOf(c).pings.Op()
+	defer o.Release()
+	o.Machine.Init(c.deadline(ctx))
+	run := o.Run(ctx)
+	f := o.Machine.Failure()
+	if run == nil && !f.Failed() {
+		return nil
+	}
+	e := opError(ctx, op, NotApplied, run, f)
+	if run == nil && f.Code != sm.FailCancelled && f.Code != sm.FailDeadline {
+		e.Text = f.Text
+	}
+	return e
+}
 
 // Health is the client's cached view of the cluster's health. An idle client has little information.
 type Health struct {
@@ -88,3 +115,10 @@ func (c *Client) CachedRegions(n int) []CachedRegion {
 	}
 	return list
 }
+
+// Usage is the memory that a client currently uses, not counting its connections. Usage grows with load and shrinks
+// again: an idle client runs no operations, and evicts regions that it has not used for a while.
+type Usage = drive.Usage
+
+// Usage returns the client's current memory usage. Safe for concurrent use.
+func (c *Client) Usage() Usage { return c.driver.Usage() }

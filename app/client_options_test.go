@@ -4,14 +4,49 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/app/drive"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
+
+func TestNilOptionsAreIgnoredEverywhere(t *testing.T) {
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		require.NoError(t, db.Update(t.Context(), func(ctx context.Context, tx *Txn) error {
+			return tx.Put(b("k"), b("v"))
+		}, nil))
+		tx, err := db.Begin(t.Context(), nil)
+		require.NoError(t, err)
+		require.Equal(t, "k=v", formatScan(tx.Scan(t.Context(), nil, Limit(1), nil)))
+		snap, err := db.Snapshot(t.Context(), nil)
+		require.NoError(t, err)
+		require.Equal(t, "k=v", formatScan(snap.Scan(t.Context(), nil)))
+		require.NoError(t, db.View(t.Context(), func(ctx context.Context, s *Snapshot) error {
+			v, err := s.Get(ctx, b("k"))
+			require.Equal(t, "v", string(v))
+			return err
+		}, nil))
+		it := db.SnapshotAt(snap.TS(), nil).Iterator(t.Context(), nil)
+		require.True(t, it.Next())
+		it.Close()
+		_, err = db.DeleteRange(t.Context(), KeyRange{}, nil, OnProgress(nil))
+		require.NoError(t, err)
+	}, nil, WithLogger(nil), WithObserver(nil))
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		raw := db.Raw(nil).With(nil, Atomic())
+		require.NoError(t, raw.Put(t.Context(), b("k"), b("v"), nil, TTL(time.Hour), nil))
+		_, err := raw.CompareAndSwap(t.Context(), b("k"), b("v"), b("w"), nil)
+		require.NoError(t, err)
+		_, err = raw.PutIfAbsent(t.Context(), b("l"), b("v"), nil)
+		require.NoError(t, err)
+		require.Equal(t, "k=w l=v", formatScan(raw.Scan(t.Context(), nil)))
+	}, nil)
+}
 
 // groupsOf returns the resource group of each request of a command type, in the order sent.
 func (c *cluster) groupsOf(verb ports.Verb) []string {
@@ -191,3 +226,49 @@ func TestTransactionsAreChargedRequestUnits(t *testing.T) {
 		require.EqualValues(t, 6, pd.used.Writes)
 	})
 }
+
+func TestNilOptionsChangeNothing(t *testing.T) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
+		put(t, db, "k=1")
+		tx, err := db.Begin(t.Context(), nil)
+		require.NoError(t, err)
+		for _, err := range tx.Scan(t.Context(), nil) {
+			require.NoError(t, err)
+		}
+		_, err = db.SnapshotAt(ports.MaxTimestamp, nil).Get(t.Context(), b("k"))
+		require.NoError(t, err)
+	}, nil)
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
+		require.NoError(t, db.Raw(nil).Put(t.Context(), b("k"), b("v"), nil))
+	}, nil)
+}
+
+// Two clients with the same seed have the same backoffs, and the visitor sees their transitions.
+func TestEqualSeedsGiveEqualBackoffs(t *testing.T) {
+	var all [2]backoffRecorder
+	var counted transitionCounter
+	for i := range all {
+		withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+			c.on(ports.VerbGet, busy)
+			_, err := db.SnapshotAt(1).Get(t.Context(), b("a"))
+			require.ErrorIs(t, err, ErrUnavailable)
+		}, WithSeed(7), WithVisitor(&counted), WithPanics(), WithHost(drive.Host{}), WithObserver(&all[i]),
+			WithDefaultTimeout(time.Second))
+	}
+	require.NotEmpty(t, all[0].waits)
+	require.Equal(t, all[0].waits, all[1].waits)
+	require.NotZero(t, counted.n.Load())
+}
+
+// transitionCounter counts the transitions of state machines.
+type transitionCounter struct{ n atomic.Int64 }
+
+func (v *transitionCounter) Visit(string, string, ports.EventKind) { v.n.Add(1) }
+
+// backoffRecorder is an observer that records the durations of backoffs.
+type backoffRecorder struct {
+	recordingObserver
+	waits []time.Duration
+}
+
+func (p *backoffRecorder) OnBackoff(_ string, wait time.Duration) { p.waits = append(p.waits, wait) }

@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"io"
+	"math"
 	"strings"
 	"sync"
 	"testing"
@@ -79,5 +80,29 @@ func TestFlightRecorderSharesDumps(t *testing.T) {
 		require.Equal(t, 2, len(dumps), "one for the first commit, one for those that have ended during it")
 		<-dumps
 		require.Equal(t, commits, strings.Count(<-dumps, "commit unknown"))
+	})
+}
+
+// The store hangs on the Commit request. The flight recorder's dump must name that request.
+func TestRecorderNamesUnansweredRequest(t *testing.T) {
+	dump := ""
+	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
+		c.on(ports.VerbCommit, hung)
+		ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+		defer cancel()
+		err := db.Update(ctx, func(_ context.Context, tx *Txn) error { return tx.Put(b("k"), b("v")) })
+		require.Equal(t, Unknown, OutcomeOf(err))
+		c.onAll(served)
+		require.Contains(t, dump, "request Commit")
+	}, WithFlightRecorder(100, func(r io.Reader) {
+		text, _ := io.ReadAll(r)
+		dump += string(text)
+	}))
+}
+
+func TestHugeFlightRecorderIsRejected(t *testing.T) {
+	require.NotPanics(t, func() {
+		_, err := New(newCluster().ports(), WithFlightRecorder(math.MaxInt, nil))
+		require.ErrorIs(t, err, ErrMisuse)
 	})
 }

@@ -31,3 +31,13 @@ func TestUsageDropsWhenCallsEnd(t *testing.T) {
 		require.Zero(t, db.Usage().Operations)
 	})
 }
+
+func TestHealthHasNewestTimestamp(t *testing.T) {
+	withCluster(t, func(t *testing.T, _ *cluster, db *Client) {
+		_, err := db.Timestamp(t.Context())
+		require.NoError(t, err)
+		ts, err := db.Timestamp(t.Context())
+		require.NoError(t, err)
+		require.Equal(t, ts, db.Health().Timestamp)
+	})
+}

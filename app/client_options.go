@@ -1,0 +1,396 @@
+package app
+
+import (
+	"cmp"
+	"log/slog"
+	"math/rand/v2"
+	"time"
+
+	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/buffer"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Options are applied when a client, transaction, snapshot, scan or raw view is created, and cannot be changed later.
+// If options conflict, the last one wins. Nil options are ignored.
+
+// ClientOption configures a client; see [New].
+type ClientOption interface{ applyClient(*clientSettings) }
+
+// TxnOption configures a transaction; see [Client.Begin] and [Client.Update].
+type TxnOption interface{ applyTxn(*Txn) }
+
+// SnapshotOption configures a snapshot; see [Client.SnapshotAt].
+type SnapshotOption interface{ applySnapshot(*readSettings) }
+
+// RawOption configures a raw view; see [Client.Raw].
+type RawOption interface{ applyRaw(*rawSettings) }
+
+// ReadOption configures the reads of a transaction or a snapshot.
+type ReadOption interface {
+	TxnOption
+	SnapshotOption
+}
+
+// PriorityOption is an option for transactions, snapshots, raw views and range jobs. [RequestOption] is the same type.
+type PriorityOption interface {
+	TxnOption
+	SnapshotOption
+	RawOption
+	RangeOption
+}
+
+// Limits are a client's size limits for keys, values and transactions, in bytes ([Limit] caps the pairs of a scan
+// instead). A zero field selects its default. See [WithLimits].
+type Limits struct {
+	// Key is the maximum size of a key, at most 65,535. For keys that a transaction writes, the default is 7,279, or 7,275
+	// with [WithKeyspace]: the most that TiKV accepts by default (storage.max-key-size, 8 KiB for the encoded key). For
+	// raw keys and for reads, the default is 65,535.
+	Key int
+	// Entry is the maximum size of a key plus its value in a transaction. The default is 6 MiB (client-go:
+	// TxnEntrySizeLimit); TiKV's raft-entry-max-size is 8 MiB.
+	Entry int
+	// Txn is the maximum total size of a transaction's entries. The default is 100 MiB (client-go: TxnTotalSizeLimit).
+	Txn int
+	// Value is the maximum size of a raw value. The default is 64 MiB. TiKV rejects a value that exceeds its
+	// raft-entry-max-size (8 MiB by default), but only after it has received the whole value.
+	Value int
+}
+
+// DefaultTimeout is the timeout of a call whose context has no deadline.
+const DefaultTimeout = 40 * time.Second
+
+// WithDefaultTimeout sets the timeout of calls whose context has no deadline. The default is [DefaultTimeout]; d must
+// be positive.
+func WithDefaultTimeout(d time.Duration) ClientOption { return defaultTimeout(d) }
+
+type defaultTimeout time.Duration
+
+func (o defaultTimeout) applyClient(s *clientSettings) { s.timeout = time.Duration(o) }
+
+// WithLimits sets the size limits for keys, values and transactions. [Limits] lists the defaults.
+func WithLimits(l Limits) ClientOption { return limitsOption(l) }
+
+type limitsOption Limits
+
+func (o limitsOption) applyClient(s *clientSettings) { s.limits = Limits(o) }
+
+// WithLogger sets the client's logger. By default nothing is logged. Unknown outcomes, locks left behind, transactions
+// that were never finished, a PD that returns no safe point, and servers too old for a feature are logged as warnings.
+// Broken invariants and panics in hooks are logged as errors, and everything else at debug level. If the handler
+// panics, only that record is lost.
+//
+// Records from PD's client library keep their level, and a repeated record is logged once every ten seconds. That
+// library has one logger per process. If several clients are open, each client's logger receives its records. If the
+// program has set a pingcap/log logger itself, only that logger receives them.
+func WithLogger(l *slog.Logger) ClientOption { return loggerOption{l} }
+
+type loggerOption struct{ logger *slog.Logger }
+
+func (o loggerOption) applyClient(s *clientSettings) {
+	s.logger, s.connection.Logger = o.logger, o.logger
+}
+
+// WithObserver sets an observer, which receives client-wide events for metrics, without a context ([WithHooks] follows
+// individual calls instead). The default is none. The observer is called on callers' goroutines and on the client's
+// own. A panic in one of its methods is recovered and logged.
+func WithObserver(o ports.Observer) ClientOption { return observerOption{o} }
+
+type observerOption struct{ observer ports.Observer }
+
+func (o observerOption) applyClient(s *clientSettings) { s.observer = o.observer }
+
+// HighPriority asks the stores to schedule requests before others. The default is
+// normal priority.
+func HighPriority() PriorityOption { return priorityOption(ports.PriorityHigh) }
+
+// LowPriority asks the stores to schedule requests after others.
+func LowPriority() PriorityOption { return priorityOption(ports.PriorityLow) }
+
+type priorityOption ports.Priority
+
+func (o priorityOption) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
+func (o priorityOption) applySnapshot(s *readSettings) { s.attributes.Priority = ports.Priority(o) }
+func (o priorityOption) applyRaw(s *rawSettings)       { s.options.Attributes.Priority = ports.Priority(o) }
+
+// NotFillCache keeps the data that is read out of the stores' block caches. Use it for scans of data that other readers
+// do not need. By default reads fill the caches.
+func NotFillCache() ReadOption { return notFillCache{} }
+
+type notFillCache struct{}
+
+func (o notFillCache) applyTxn(t *Txn)             { o.applySnapshot(&t.snapshot.options) }
+func (notFillCache) applySnapshot(s *readSettings) { s.notFillCache = true }
+
+// RequestOption is an option for transactions, snapshots, raw views and range jobs.
+type RequestOption = PriorityOption
+
+// ResourceTag sets the resource group tag of requests, by which TiKV's Top SQL groups its statistics. The default is no
+// tag.
+func ResourceTag(tag []byte) RequestOption { return resourceTag(tag) }
+
+type resourceTag string
+
+func (o resourceTag) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
+func (o resourceTag) applySnapshot(s *readSettings) { s.attributes.ResourceGroupTag = string(o) }
+func (o resourceTag) applyRaw(s *rawSettings)       { s.options.Attributes.ResourceGroupTag = string(o) }
+func (o resourceTag) applyRange(s *rangeSettings)   { s.attributes.ResourceGroupTag = string(o) }
+
+// RequestSource sets the request source, a label in TiKV's resource accounting. The default is no label.
+func RequestSource(label string) ReadOption { return requestSource(label) }
+
+type requestSource string
+
+func (o requestSource) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
+func (o requestSource) applySnapshot(s *readSettings) { s.attributes.RequestSource = string(o) }
+
+// WithZone sets the availability zone in which the client runs. The name is compared with the stores' "zone" label
+// (TiKV: server.labels). [Cost] then counts cross-zone traffic, and reads with [Closest] or [StaleRead] try stores in
+// this zone first. Other requests are routed as before. Without the option, and for stores without the label, no
+// traffic counts as cross-zone.
+func WithZone(name string) ClientOption { return zoneOption(name) }
+
+type zoneOption string
+
+func (o zoneOption) applyClient(s *clientSettings) { s.zone = string(o) }
+
+// zoneLabel returns the store label for the named zone.
+func zoneLabel(name string) ports.Label { return ports.Label{Key: "zone", Value: name} }
+
+// WithForwarding sends requests for an unreachable store through another store. This helps when the network between two
+// zones fails partially: the store keeps its leaders, because the other stores still reach it, so without this option
+// calls for their regions fail until the network is repaired.
+//
+// Forwarding starts about three seconds after a store became unresponsive, and only if the store responds to a
+// forwarded probe. It stops within about a second after the store responds directly again. [Client.Health] shows
+// whether it is in use. Requests to PD are not forwarded, nor are requests addressed to a whole store:
+// [Admin.DestroyRange], [Admin.LockWaits], [Client.Ping] and [Client.StaleTimestamp].
+//
+// Forwarding is off by default, because the forwarding store carries the traffic of both stores. If the network does
+// not implement [ports.Forwarder], the option causes [ErrMisuse].
+func WithForwarding() ClientOption { return forwardingOption{} }
+
+type forwardingOption struct{}
+
+func (forwardingOption) applyClient(s *clientSettings) { s.forwarding = true }
+
+// WithSafePointCheck makes the client query PD after each snapshot read, and for each commit that depends on its
+// timestamp, to verify that GC has not passed the timestamp. This costs one more round trip, which concurrent calls
+// share.
+//
+// Use it on a cluster where client-go runs GC (KVStore.GC). Unlike TiDB and [Admin.GC], client-go lets stores drop
+// versions without first publishing its safe point and waiting. By default the client caches the published safe point,
+// and enables this check only after it has detected such a GC run, which takes up to 30 seconds.
+func WithSafePointCheck() ClientOption { return safePointCheck{} }
+
+type safePointCheck struct{}
+
+func (safePointCheck) applyClient(s *clientSettings) { s.checkEachRead = true }
+
+// WithTiDBOrigin makes requests declare TiDB as their origin, although they do not come from TiDB. This relaxes the
+// stores' max_ts check.
+//
+// A store verifies that the timestamps with which a client resolves or scans locks are not ahead of PD. For each such
+// request it fetches a timestamp from PD and logs the warning "possible invalid max_ts update". If it cannot reach PD,
+// a scheduler worker blocks for seconds, which also delays writes of other keys. For TiDB's requests the store skips
+// all this, and accepts timestamps up to a minute ahead (TiKV: storage.max-ts.max-drift).
+//
+// The client never sends a timestamp that is ahead of PD. With this option a store would not notice if it did: the
+// store could then choose commit timestamps in the future, and reads could miss committed transactions. By default
+// requests declare no origin. The option causes [ErrMisuse] on a cluster with PD's timestamp service, where one
+// keyspace group's clock can be ahead of another's.
+func WithTiDBOrigin() ClientOption { return tidbOrigin{} }
+
+type tidbOrigin struct{}
+
+func (tidbOrigin) applyClient(s *clientSettings) { s.tidbOrigin = true }
+
+// ResourceGroup sets the resource group that is charged for requests; see [WithResourceGroup]. The name "" selects no
+// group. The default is the client's group.
+func ResourceGroup(name string) RequestOption { return resourceGroup(name) }
+
+type resourceGroup string
+
+func (o resourceGroup) applyTxn(t *Txn)               { o.applySnapshot(&t.snapshot.options) }
+func (o resourceGroup) applySnapshot(s *readSettings) { s.attributes.ResourceGroup = string(o) }
+func (o resourceGroup) applyRaw(s *rawSettings)       { s.options.Attributes.ResourceGroup = string(o) }
+func (o resourceGroup) applyRange(s *rangeSettings)   { s.attributes.ResourceGroup = string(o) }
+
+// Unlimited exempts requests from waiting for their resource group's tokens; it affects neither a scan's [Limit] nor
+// the size [Limits]. The group is still charged, so its other calls wait longer. Use it for background work that must
+// not be delayed.
+func Unlimited() RequestOption { return unlimitedOption{} }
+
+type unlimitedOption struct{}
+
+func (o unlimitedOption) applyTxn(t *Txn)             { o.applySnapshot(&t.snapshot.options) }
+func (unlimitedOption) applySnapshot(s *readSettings) { s.attributes.Unlimited = true }
+func (unlimitedOption) applyRaw(s *rawSettings)       { s.options.Attributes.Unlimited = true }
+func (unlimitedOption) applyRange(s *rangeSettings)   { s.attributes.Unlimited = true }
+
+// WithResourceGroup sets the client's default resource group, which [ResourceGroup] overrides. By default there is
+// none.
+//
+// PD divides a group's quota among its clients. Requests wait, in call order, until the group has enough request units.
+// If a request costs more than estimated, later requests wait for the difference. If the units will not be available
+// before the deadline, the call fails at once with [ErrThrottled]. It fails with [ErrRejected] if PD has no such group.
+// While PD is unresponsive, units accrue at the last known rate. TiKV schedules requests by their group's priority. A
+// client returns its share when it is closed, or has not used the group for a few seconds. It picks up changes to the
+// group, and to the costs in PD's configuration, within ten seconds.
+//
+// Requests that finish a transaction, and heartbeats, never wait for tokens, because other transactions wait for them.
+// The group is still charged.
+func WithResourceGroup(name string) ClientOption { return withResourceGroup(name) }
+
+type withResourceGroup string
+
+func (o withResourceGroup) applyClient(s *clientSettings) { s.attributes.ResourceGroup = string(o) }
+
+// WithKnobs sets the client's internal tuning parameters. The default is [sm.DefaultKnobs]. For simulated clusters and
+// tests.
+func WithKnobs(k sm.Knobs) ClientOption { return knobsOption(k) }
+
+type knobsOption sm.Knobs
+
+func (o knobsOption) applyClient(s *clientSettings) { s.knobs = sm.Knobs(o) }
+
+// WithHost sets how callers wait for results. By default they block their goroutines. For simulated clusters.
+func WithHost(h drive.Host) ClientOption { return hostOption(h) }
+
+type hostOption drive.Host
+
+func (o hostOption) applyClient(s *clientSettings) { s.host = drive.Host(o) }
+
+// WithSeed seeds the client's random numbers, such as the jitter of backoffs and of cache expiry. The default is a
+// random seed. For simulated clusters.
+func WithSeed(seed uint64) ClientOption { return seedOption(seed) }
+
+type seedOption uint64
+
+func (o seedOption) applyClient(s *clientSettings) { s.seed = uint64(o) }
+
+// WithVisitor reports every transition of the client's state machines to v. For simulated clusters.
+func WithVisitor(v sm.Visitor) ClientOption { return visitorOption{v} }
+
+type visitorOption struct{ visitor sm.Visitor }
+
+func (o visitorOption) applyClient(s *clientSettings) { s.visitor = o.visitor }
+
+// WithPanics makes a broken invariant panic instead of returning [ErrInternal]. For simulated clusters and tests.
+func WithPanics() ClientOption { return panicsOption{} }
+
+type panicsOption struct{}
+
+func (panicsOption) applyClient(s *clientSettings) { s.letPanic = true }
+
+type clientSettings struct {
+	connection Connection
+	// nilTLS is set if WithTLSConfig was called with nil.
+	nilTLS  bool
+	timeout time.Duration
+	limits  Limits
+	// maxTxnKeyLen is the maximum length of a key that a transaction writes.
+	maxTxnKeyLen int
+	// keyspace is the name given to WithKeyspace. It is valid if hasKeyspace is set.
+	keyspace    string
+	hasKeyspace bool
+	logger      *slog.Logger
+	observer    ports.Observer
+	hooks       []Hook
+	// recorder is nil without a flight recorder.
+	recorder *recorderOption
+	record   recordOption
+	// zone is the client's availability zone, or empty if it is unknown.
+	zone string
+	// forwarding allows requests for an unreachable store to be forwarded by another store.
+	forwarding bool
+	// checkEachRead makes the client query PD for the GC safe point after each read.
+	checkEachRead bool
+	// tidbOrigin makes requests declare TiDB as their origin.
+	tidbOrigin bool
+	// fastCommits enables async commit and one-phase commit.
+	fastCommits bool
+	// txnDefaults are applied to every transaction before its own options.
+	txnDefaults []TxnOption
+	// attributes are the default request attributes. The options of an operation override them.
+	attributes ports.Attributes
+	// The remaining fields are for simulated clusters and tests.
+	knobs    sm.Knobs
+	host     drive.Host
+	seed     uint64
+	visitor  sm.Visitor
+	letPanic bool
+}
+
+// settingsOf applies and checks the options of a client.
+func settingsOf(opts []ClientOption) (clientSettings, error) {
+	const op = "open"
+	s := clientSettings{timeout: DefaultTimeout, knobs: sm.DefaultKnobs(), seed: rand.Uint64()}
+	for _, o := range opts {
+		if o != nil {
+			o.applyClient(&s)
+		}
+	}
+	s.knobs.Forwarding = s.knobs.Forwarding || s.forwarding
+	s.knobs.CheckEachRead = s.knobs.CheckEachRead || s.checkEachRead
+	s.knobs.FromTiDB = s.knobs.FromTiDB || s.tidbOrigin
+	longest := key.DefaultLongest
+	if s.hasKeyspace {
+		longest -= key.PrefixLen
+	}
+	s.maxTxnKeyLen = cmp.Or(s.limits.Key, longest)
+	s.limits.setDefaults()
+	s.logger = safeLogger(s.logger)
+	_, hookProblem := hooksOf(s.hooks, nil)
+	switch {
+	case s.recorder != nil && (s.recorder.events < 1 || s.recorder.events > maxFlightEvents):
+		return s, misuse(op, "WithFlightRecorder", "events not between 1 and 1,000,000")
+	case hookProblem != "":
+		return s, misuse(op, "WithHooks", hookProblem)
+	case s.record.validate() != "":
+		return s, misuse(op, "WithRecord", s.record.validate())
+	case s.hasKeyspace && checkKeyspaceName(s.keyspace) != "":
+		return s, misuse(op, "WithKeyspace", checkKeyspaceName(s.keyspace))
+	case s.connection.TLS != nil && s.connection.TLS.check() != "":
+		return s, misuse(op, "WithTLS", s.connection.TLS.check())
+	case s.nilTLS:
+		return s, misuse(op, "WithTLSConfig", "nil")
+	case s.timeout <= 0:
+		return s, misuse(op, "WithDefaultTimeout", "not positive")
+	case min(s.limits.Key, s.limits.Entry, s.limits.Txn, s.limits.Value) < 0:
+		return s, misuse(op, "WithLimits", "negative")
+	case s.limits.Key > buffer.MaxKeySize:
+		return s, tooLarge(op, "WithLimits", s.limits.Key, buffer.MaxKeySize)
+	}
+	return s, nil
+}
+
+func (l *Limits) setDefaults() {
+	l.Key = cmp.Or(l.Key, buffer.MaxKeySize)
+	l.Entry = cmp.Or(l.Entry, 6<<20)
+	l.Txn = cmp.Or(l.Txn, 100<<20)
+	l.Value = cmp.Or(l.Value, 64<<20)
+}
+
+type readSettings struct {
+	attributes   ports.Attributes
+	notFillCache bool
+	isolation    ports.Isolation
+	// cached enables the read cache, so that each key is read from TiKV only once.
+	cached bool
+	// replicaRead is set if an option has chosen a replica read policy.
+	replicaRead bool
+	// replicas holds the replica options, or nil if there are none. It is a pointer so that snapshots stay comparable.
+	replicas *ports.Replicas
+	// zone is the client's availability zone.
+	zone string
+	// cost lists the targets of ReportCost, or is nil.
+	cost *costTargets
+}
+
+// readDefaults returns the settings of a read without options.
+func (s *clientSettings) readDefaults() readSettings {
+	return readSettings{attributes: s.attributes, zone: s.zone}
+}
