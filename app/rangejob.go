@@ -2,7 +2,10 @@ package app
 
 import (
 	"bytes"
+	"context"
+	"time"
 
+	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -98,4 +101,53 @@ func (c *Client) rangeSettingsOf(opts []RangeOption) rangeSettings {
 		}
 	}
 	return s
+}
+
+// jobStepTimeout is how long one step of a range job retries while the cluster is unresponsive (client-go: 100 s).
+const jobStepTimeout = 100 * time.Second
+
+// jobDeadline returns the deadline of ctx, or ports.Never: the default timeout does not apply to range jobs.
+func (c *Client) jobDeadline(ctx context.Context) ports.Instant {
+	if _, hasDeadline := ctx.Deadline(); hasDeadline {
+		return c.deadline(ctx)
+	}
+	return ports.Never
+}
+
+// progressRegions is the number of regions after which a job reports its progress.
+const progressRegions = 64
+
+// runRangeStep runs a command in up to progressRegions regions of report.Rest[0], and updates the report. If results is
+// not nil, it is called before the state machine is released.
+func runRangeStep(
+	ctx context.Context, a *Admin, op string, spec admin.RangeSpec, s *rangeSettings, report *RangeReport,
+	results func(*admin.RangeJob),
+) error {
+	c := a.client
+	spec.Range, spec.Regions, spec.Workers, spec.Attributes = report.Rest[0], progressRegions, s.parallel, s.attributes
+	spec.Patience, spec.Deadline = jobStepTimeout, c.jobDeadline(ctx)
+	o := poolsOf(c).rangeJobs.Op()
+	o.Machine.Init(spec)
+	o.Endable()
+	runErr := o.Run(ctx)
+	outcome, rest := NotApplied, report.Rest
+	if runErr != nil || o.Machine.Changed() || report.Regions > 0 {
+		outcome = Unknown
+	}
+	if runErr == nil {
+		report.Regions += o.Machine.Regions()
+		rest = append(o.Machine.Rest(), report.Rest[1:]...)
+	}
+	if report.Rest = rest; len(rest) == 0 {
+		report.Rest = nil
+	}
+	if results != nil && runErr == nil {
+		results(&o.Machine)
+	}
+	failure := *o.Machine.Failure()
+	o.Release()
+	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
+		return opError(ctx, op, outcome, runErr, &failure)
+	}
+	return nil
 }

@@ -1,7 +1,10 @@
 package app
 
 import (
+	"cmp"
 	"context"
+	"encoding/binary"
+	"log/slog"
 	"math"
 	"time"
 
@@ -119,16 +122,6 @@ func (r *Raw) TTL(ctx context.Context, key []byte) (_ time.Duration, err error) 
 	return ttlDuration(seconds), nil
 }
 
-// ttlDuration converts a TTL in seconds to a duration, saturating at the maximum duration. The overflow is possible
-// because a write's TTL is rounded up to seconds.
-func ttlDuration(seconds uint64) time.Duration {
-	const longest = time.Duration(math.MaxInt64)
-	if seconds > uint64(longest/time.Second) {
-		return longest
-	}
-	return time.Duration(seconds) * time.Second
-}
-
 // Put sets a key. The value may be empty.
 func (r *Raw) Put(ctx context.Context, key, value []byte, opts ...PutOption) (err error) {
 	const op = "raw put"
@@ -166,6 +159,165 @@ func (r *Raw) Delete(ctx context.Context, key []byte) (err error) {
 	return writePoint(ctx, op, o)
 }
 
+// ColumnFamily selects the column family of a raw view, and can crash TiKV: raw writes of some keys to "write" or
+// "lock" make a store panic, unless it runs with resolved-ts.enable = false. The store mistakes them for transaction
+// records. The client sends such writes anyway, and logs a warning for the first. Reads are safe.
+//
+// The column families are "default", which is the default, "lock" and "write". With [WithKeyspace] the option causes
+// [ErrMisuse].
+func ColumnFamily(name string) RawOption { return columnFamily(name) }
+
+type columnFamily string
+
+func (o columnFamily) applyRaw(s *rawSettings) { s.options.CF = string(o) }
+
+// Swap is the result of a compare-and-swap.
+type Swap struct {
+	// Swapped reports whether the comparison succeeded and the write took effect.
+	Swapped bool
+	// Previous is the value that the key had before the call, nil when it was absent.
+	Previous []byte
+}
+
+// CompareAndSwap sets a key if its current value equals old. An empty old matches an empty value, not a missing key.
+// The view must be [Atomic].
+//
+// A request whose response was lost is not retried, since the retry could compare against the first attempt's write.
+// The call then fails with [ErrUnavailable] and the outcome [Unknown].
+func (r *Raw) CompareAndSwap(ctx context.Context, key, old, value []byte, opts ...PutOption) (Swap, error) {
+	return r.swap(ctx, "raw compare and swap", key, raw.Swap{Previous: old, Value: value}, opts)
+}
+
+// PutIfAbsent sets a key if it does not exist. In other respects it behaves like [Raw.CompareAndSwap].
+func (r *Raw) PutIfAbsent(ctx context.Context, key, value []byte, opts ...PutOption) (Swap, error) {
+	return r.swap(ctx, "raw put if absent", key, raw.Swap{PreviousAbsent: true, Value: value}, opts)
+}
+
+// CompareAndDelete removes a key if its current value equals old. In other respects it behaves like
+// [Raw.CompareAndSwap]. It fails with [ErrUnsupported] before TiKV 9.0.
+func (r *Raw) CompareAndDelete(ctx context.Context, key, old []byte) (Swap, error) {
+	return r.swap(ctx, "raw compare and delete", key, raw.Swap{Previous: old, Delete: true}, nil)
+}
+
+func (r *Raw) swap(
+	ctx context.Context, op string, key []byte, s raw.Swap, opts []PutOption,
+) (_ Swap, err error) {
+	defer r.client.observe(&ctx, &err, op, 1, r.settings.cost).end(&err)
+	if err := r.checkKeyCall(ctx, op, key); err != nil {
+		return Swap{}, err
+	}
+	if !r.settings.options.ForCAS {
+		return Swap{}, misuse(op, "view", "not atomic")
+	}
+	err = cmp.Or(r.client.checkValue(op, s.Previous), r.client.checkValue(op, s.Value))
+	if err != nil {
+		return Swap{}, err
+	}
+	if s.TTL, err = putTTL(op, opts); err != nil {
+		return Swap{}, err
+	}
+	needs := r.features(s.TTL, ports.FeatureRawLife)
+	if s.Delete {
+		needs |= ports.FeatureRawCompareAndDelete
+	}
+	if err := r.admitWrite(ctx, op, needs); err != nil {
+		return Swap{}, err
+	}
+	o := poolsOf(r.client).rawPoints.Op()
+	o.Machine.InitSwap(key, s, r.settings.options, r.client.deadline(ctx))
+	runErr := o.Run(ctx)
+	err = pointError(ctx, op, runErr, &o.Machine)
+	result := Swap{Swapped: o.Machine.Swapped()}
+	if value, found := o.Machine.Value(); found {
+		result.Previous = nonNil(value)
+	}
+	o.Release()
+	if err != nil {
+		return Swap{}, err
+	}
+	return result, nil
+}
+
+// checkTTLEnabled returns an error if the stores run without enable-ttl, which is TiKV's default. A RawGetKeyTTL
+// request would crash such a store. The probe is a compare-and-swap with a TTL that expects a random value: a store
+// without TTLs rejects it, and on other stores it changes nothing.
+func (r *Raw) checkTTLEnabled(ctx context.Context, op string, key []byte) error {
+	c := r.client
+	if c.ttlEnabled.Load() {
+		return nil
+	}
+	deadline, options := c.deadline(ctx), r.settings.options
+	options.CF = "" // enable-ttl is per store, and a read must not send a write to another column family
+	for {
+		random := binary.BigEndian.AppendUint64(binary.BigEndian.AppendUint64(nil, c.driver.Draw()), c.driver.Draw())
+		o := poolsOf(c).rawPoints.Op()
+		o.Machine.InitSwap(key, raw.Swap{Previous: random, Value: random, TTL: 1}, options, deadline)
+		runErr := o.Run(ctx)
+		f := *o.Machine.Failure()
+		o.Release()
+		if runErr == nil && f.Code == sm.FailLost {
+			// The probe is safe to retry, so only the deadline or the context ends the call.
+			f.Code = sm.FailDeadline
+			if left := deadline.Sub(c.driver.Now()); left > 0 {
+				if runErr = c.driver.Sleep(ctx, min(left, ttlProbeBackoff)); runErr == nil && left > ttlProbeBackoff {
+					continue
+				}
+			}
+		}
+		if runErr != nil || f.Failed() {
+			return opError(ctx, op, NotApplied, runErr, &f)
+		}
+		c.ttlEnabled.Store(true)
+		return nil
+	}
+}
+
+// ttlProbeBackoff is the delay before checkTTLEnabled retries a probe that got no response.
+const ttlProbeBackoff = 10 * time.Millisecond
+
+// checkCall checks the preconditions of every raw call.
+func (r *Raw) checkCall(ctx context.Context, op string) error {
+	if err := r.client.checkCall(ctx, op, rawKeys); err != nil {
+		return err
+	}
+	if r.client.keyspace != nil && r.settings.options.CF != "" {
+		return misuse(op, "ColumnFamily", "not available in a keyspace")
+	}
+	return nil
+}
+
+// checkKeyCall checks the preconditions of a call on one key.
+func (r *Raw) checkKeyCall(ctx context.Context, op string, key []byte) error {
+	if err := r.checkCall(ctx, op); err != nil {
+		return err
+	}
+	return r.client.checkKey(op, key)
+}
+
+// features returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.
+func (r *Raw) features(ttl uint64, ttlFeature ports.Features) ports.Features {
+	var f ports.Features
+	if ttl != 0 {
+		f |= ttlFeature
+	}
+	if r.settings.options.ForCAS {
+		f |= ports.FeatureRawAtomic
+	}
+	return f
+}
+
+// admitWrite checks that the stores have the features that a raw write needs. It also logs a warning for the client's
+// first write to the write or lock column family (tikv: components/resolved_ts/src/cmd.rs: group_row_changes).
+func (r *Raw) admitWrite(ctx context.Context, op string, needs ports.Features) error {
+	c, family := r.client, r.settings.options.CF
+	if (family == "write" || family == "lock") && c.settings.logger != nil && !c.warnedCF.Swap(true) {
+		c.settings.logger.WarnContext(ctx,
+			"raw writes to this column family can end the process of a TiKV, unless its resolved-ts.enable is false",
+			slog.String("family", family))
+	}
+	return c.checkFeatures(ctx, op, needs)
+}
+
 // writePoint runs an initialized single-key write, and returns the operation to its pool.
 func writePoint(ctx context.Context, op string, o *drive.Op[raw.Point]) error {
 	runErr := o.Run(ctx)
@@ -196,25 +348,6 @@ func readError(ctx context.Context, op string, runErr error, f *sm.Failure, foun
 	return nil
 }
 
-// checkCall checks the preconditions of every raw call.
-func (r *Raw) checkCall(ctx context.Context, op string) error {
-	if err := r.client.checkCall(ctx, op, rawKeys); err != nil {
-		return err
-	}
-	if r.client.keyspace != nil && r.settings.options.CF != "" {
-		return misuse(op, "ColumnFamily", "not available in a keyspace")
-	}
-	return nil
-}
-
-// checkKeyCall checks the preconditions of a call on one key.
-func (r *Raw) checkKeyCall(ctx context.Context, op string, key []byte) error {
-	if err := r.checkCall(ctx, op); err != nil {
-		return err
-	}
-	return r.client.checkKey(op, key)
-}
-
 // putTTL returns the TTL, in seconds, that a write's options set.
 func putTTL(op string, opts []PutOption) (uint64, error) {
 	if len(opts) == 0 {
@@ -241,22 +374,20 @@ func ttlSeconds(op string, ttl time.Duration) (uint64, error) {
 	return whole, nil
 }
 
+// ttlDuration converts a TTL in seconds to a duration, saturating at the maximum duration. The overflow is possible
+// because a write's TTL is rounded up to seconds.
+func ttlDuration(seconds uint64) time.Duration {
+	const longest = time.Duration(math.MaxInt64)
+	if seconds > uint64(longest/time.Second) {
+		return longest
+	}
+	return time.Duration(seconds) * time.Second
+}
+
 // nonNil returns an empty slice for nil, since a nil value would mean that the key does not exist.
 func nonNil(value []byte) []byte {
 	if value == nil {
 		return []byte{}
 	}
 	return value
-}
-
-// features returns the store features that a raw write needs. They include ttlFeature if ttl is not 0.
-func (r *Raw) features(ttl uint64, ttlFeature ports.Features) ports.Features {
-	var f ports.Features
-	if ttl != 0 {
-		f |= ttlFeature
-	}
-	if r.settings.options.ForCAS {
-		f |= ports.FeatureRawAtomic
-	}
-	return f
 }

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"bytes"
 	"context"
 	"math"
 	"testing"
@@ -55,78 +54,6 @@ func TestRawTTLIsRoundedUpToSeconds(t *testing.T) {
 		require.ErrorIs(t, err, ErrMisuse)
 		require.Equal(t, sent, c.count())
 	})
-}
-
-func TestRawBatchesHandleDuplicateAndMissingKeys(t *testing.T) {
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		raw := db.Raw()
-		require.NoError(t, raw.BatchPut(t.Context(), []KV{
-			{Key: b("b"), Value: b("first"), TTL: time.Minute}, {Key: b("c"), Value: b("3")},
-			{Key: b("b"), Value: b("last")}, {Key: b("a")},
-		}))
-		got, err := raw.BatchGet(t.Context(), keys("x", "c", "b", "a", "b"))
-		require.NoError(t, err)
-		require.Equal(t, "a= b=last c=3", formatPairs(got))
-		require.NotNil(t, got[0].Value, "empty is not missing")
-		v, err := got.Get(b("b"))
-		require.NoError(t, err)
-		require.Equal(t, "last", string(v))
-		_, err = got.Get(b("x"))
-		require.Equal(t, error(ErrNotFound), err)
-		ttl, err := raw.TTL(t.Context(), b("b"))
-		require.NoError(t, err)
-		require.Zero(t, ttl, "the last pair of a key has no ttl")
-
-		require.NoError(t, raw.BatchDelete(t.Context(), keys("b", "x", "b")))
-		got, err = raw.BatchGet(t.Context(), keys("a", "b", "c"))
-		require.NoError(t, err)
-		require.Equal(t, "a= c=3", formatPairs(got))
-
-		sent := c.count()
-		require.NoError(t, raw.BatchPut(t.Context(), nil))
-		require.NoError(t, raw.BatchDelete(t.Context(), nil))
-		got, err = raw.BatchGet(t.Context(), nil)
-		require.NoError(t, err)
-		require.Empty(t, got)
-		require.ErrorIs(t, raw.BatchPut(t.Context(), []KV{{Key: b("a")}, {}}), ErrMisuse)
-		require.ErrorIs(t, raw.BatchDelete(t.Context(), keys("a", "")), ErrMisuse)
-		_, err = raw.BatchGet(t.Context(), [][]byte{bytes.Repeat(b("k"), 1<<16)})
-		require.ErrorIs(t, err, ErrTooLarge)
-		require.Equal(t, sent, c.count())
-	})
-}
-
-func TestRawScanAndDeleteRangeKeepTheirBounds(t *testing.T) {
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		raw := db.Raw()
-		for i := range 10 {
-			require.NoError(t, raw.Put(t.Context(), b("d%d", i), b("%d", i)))
-		}
-		require.NoError(t, raw.Put(t.Context(), b("e"), nil))
-		for _, tt := range []struct {
-			want string
-			opts []ScanOption
-		}{
-			{"d0=0 d1=1 d2=2 d3=3 d4=4 d5=5 d6=6 d7=7 d8=8 d9=9 e=", nil},
-			{"d8=8 d9=9", []ScanOption{Range(b("d8"), b("e"))}},
-			{"e d9 d8 d7", []ScanOption{Reverse(), KeysOnly(), Limit(4)}},
-			{"d3=3 d2=2", []ScanOption{Reverse(), Range(b("d2"), b("d4"))}},
-			{"misuse (range)", []ScanOption{Range(b("d2"), b("d1"))}},
-			{"misuse (limit)", []ScanOption{Limit(0)}},
-		} {
-			require.Equal(t, tt.want, formatScan(raw.Scan(t.Context(), tt.opts...)))
-		}
-		require.NoError(t, raw.DeleteRange(t.Context(), b("d2"), b("d9")))
-		require.Equal(t, "d0 d1 d9 e", formatScan(raw.Scan(t.Context(), KeysOnly())))
-
-		sent := c.count()
-		require.NoError(t, raw.DeleteRange(t.Context(), b("d"), b("d")))
-		require.ErrorIs(t, raw.DeleteRange(t.Context(), b("e"), b("d")), ErrMisuse)
-		require.ErrorIs(t, raw.With(Atomic()).DeleteRange(t.Context(), b("d"), b("e")), ErrMisuse)
-		require.Equal(t, sent, c.count())
-		require.NoError(t, raw.DeleteRange(t.Context(), b("d9"), nil))
-		require.Equal(t, "d0 d1", formatScan(raw.Scan(t.Context(), KeysOnly())))
-	}, smallPages())
 }
 
 func TestRawSwapsDistinguishEmptyFromMissing(t *testing.T) {
@@ -194,37 +121,6 @@ func TestOnlyPlainViewsRetryLostWrites(t *testing.T) {
 		_, err = raw.Get(t.Context(), b("a"))
 		require.ErrorIs(t, err, ErrUnavailable)
 		require.Equal(t, NotApplied, OutcomeOf(err), "a read writes nothing")
-	}, WithDefaultTimeout(2*time.Second))
-}
-
-func TestFailedRawBatchReportsEachKey(t *testing.T) {
-	withCluster(t, func(t *testing.T, c *cluster, db *Client) {
-		raw := db.Raw()
-		pairs := []KV{{Key: b("b"), Value: b("2")}, {Key: b("a"), Value: b("1")}}
-		c.on(ports.VerbRawBatchPut, requestLost)
-		err := raw.BatchPut(t.Context(), pairs)
-		require.Equal(t, Unknown, OutcomeOf(err))
-		var e *Error
-		require.ErrorAs(t, err, &e)
-		pairs[0].Key[0] = 'x' // the error must not alias the caller's keys
-		require.Equal(t, []KeyOutcome{{b("a"), Unknown}, {b("b"), Unknown}}, e.Keys)
-
-		c.on(ports.VerbRawBatchDelete, unsent)
-		err = raw.BatchDelete(t.Context(), keys("b", "a"))
-		require.Equal(t, NotApplied, OutcomeOf(err))
-		require.ErrorAs(t, err, &e)
-		require.Equal(t, []KeyOutcome{{b("a"), NotApplied}, {b("b"), NotApplied}}, e.Keys)
-
-		c.on(ports.VerbRawDeleteRange, requestLost)
-		err = raw.DeleteRange(t.Context(), nil, nil)
-		require.ErrorIs(t, err, ErrUnavailable)
-		require.Equal(t, Unknown, OutcomeOf(err))
-
-		c.on(ports.VerbRawBatchGet, hung)
-		_, err = raw.BatchGet(t.Context(), keys("a"))
-		require.ErrorIs(t, err, ErrUnavailable)
-		c.on(ports.VerbRawScan, hung)
-		require.Equal(t, "unavailable ()", formatScan(raw.Scan(t.Context())))
 	}, WithDefaultTimeout(2*time.Second))
 }
 

@@ -77,61 +77,6 @@ func (r *Raw) BatchDelete(ctx context.Context, keys [][]byte) (err error) {
 	return writeBatch(ctx, op, o, func(i int) []byte { return sorted[i] })
 }
 
-// DeleteRange removes the raw keys in [start, end); transactional keys are deleted by [Txn.DeleteRange],
-// [Client.DeleteRange] or [Admin.DeleteRange]. An empty start means the first key, and an empty end means no upper
-// bound. The call proceeds region by region and is not atomic: if it fails, the keys up to some point are deleted, and
-// it can be repeated.
-func (r *Raw) DeleteRange(ctx context.Context, start, end []byte) (err error) {
-	const op = "raw delete range"
-	defer r.client.observe(&ctx, &err, op, 0, r.settings.cost).end(&err)
-	if err := r.checkCall(ctx, op); err != nil {
-		return err
-	}
-	rng := ports.KeyRange{Start: start, End: end}
-	switch {
-	case r.settings.options.ForCAS:
-		return misuse(op, "view", "atomic")
-	case len(end) > 0 && bytes.Compare(start, end) > 0:
-		return misuse(op, "range", "end before start")
-	case rng.Empty():
-		return nil
-	}
-	if err := r.admitWrite(ctx, op, 0); err != nil {
-		return err
-	}
-	for deletedAny := false; ; {
-		rest, err := r.deleteRange(ctx, op, rng)
-		if err == nil {
-			return nil
-		}
-		progressed := !bytes.Equal(rest.Start, rng.Start)
-		deletedAny = deletedAny || progressed
-		if !progressed || !err.timedOut || ctx.Err() != nil {
-			if deletedAny {
-				err.Outcome = Unknown
-			}
-			return err
-		}
-		// The attempt timed out but made progress, so continue with a new default timeout.
-		rng = rest
-	}
-}
-
-// deleteRange deletes as much of rng as it can within one call timeout, and returns the remaining range.
-func (r *Raw) deleteRange(ctx context.Context, op string, rng ports.KeyRange) (rest ports.KeyRange, err *Error) {
-	o := poolsOf(r.client).rawRanges.Op()
-	o.Machine.Init(rng, r.settings.options, r.client.deadline(ctx))
-	runErr := o.Run(ctx)
-	rest = o.Machine.Rest()
-	if f := o.Machine.Failure(); runErr != nil {
-		err = opError(ctx, op, Unknown, runErr, f)
-	} else if f.Failed() {
-		err = opError(ctx, op, rawOutcome(o.Machine.Outcome()), nil, f)
-	}
-	o.Release()
-	return rest, err
-}
-
 // writeBatch runs an initialized batch write, and returns the operation to its pool. key returns the i-th key.
 func writeBatch(ctx context.Context, op string, o *drive.Op[raw.Batch], key func(int) []byte) error {
 	runErr := o.Run(ctx)

@@ -9,6 +9,7 @@ import (
 
 	"github.com/tikvx/tikvx/core/gc"
 	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/txn"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -271,4 +272,42 @@ func (r *gcRound) resolveLocks(ctx context.Context, before ports.Timestamp, coun
 		}
 	}
 	return nil
+}
+
+// defaultGCInterval is the maximum default interval between GC rounds.
+const defaultGCInterval = 10 * time.Minute
+
+// Bounds of the backoff after a failed round.
+const (
+	minGCBackoff = time.Second
+	maxGCBackoff = time.Minute
+)
+
+// waitUntilDue waits until the txn safe point is older than keep plus interval plus a random jitter. All collectors
+// share that safe point, which staggers their rounds. It also waits for interval after last, the start of this
+// collector's previous round, since a barrier may have held that round back.
+func (r *gcRound) waitUntilDue(ctx context.Context, interval time.Duration, last ports.Instant, random *sm.Rand) error {
+	c := r.admin.client
+	jitter := time.Duration(random.Below(uint64(interval/4 + 1)))
+	for {
+		state, err := r.admin.gcState(ctx, r.op)
+		if err != nil {
+			return err
+		}
+		now, err := c.timestamp(ctx, r.op, c.deadline(ctx))
+		if err != nil {
+			return err
+		}
+		age := time.Duration(now.Physical()-state.TxnSafePoint.Physical()) * time.Millisecond
+		left := r.keep + interval + jitter - age
+		if last != 0 {
+			left = max(left, interval-c.driver.Now().Sub(last))
+		}
+		if left <= 0 {
+			return nil
+		}
+		if err := c.driver.Await(ctx, left); err != nil {
+			return driverError(ctx, r.op, NotApplied, err)
+		}
+	}
 }

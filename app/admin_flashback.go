@@ -3,7 +3,10 @@ package app
 import (
 	"cmp"
 	"context"
+	"crypto/sha256"
+	"fmt"
 	"slices"
+	"strconv"
 
 	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
@@ -147,6 +150,83 @@ func (a *Admin) ResumeFlashback(
 	}
 	err = f.run(ctx)
 	return f.report, err
+}
+
+// CancelFlashback abandons a flashback and reopens its range. Use it if the saved job is lost; otherwise finish the job
+// with [Admin.ResumeFlashback]. start is the flashback's start timestamp: [Admin.GCState] lists its barrier as
+// "flashback-" followed by that number.
+//
+// Keys keep their current values: the restored values where the flashback had finished, and the newer values elsewhere.
+// A new [Admin.Flashback] can restore them afterwards. The range must contain all regions that the flashback has
+// closed; otherwise the call fails with [ErrMisuse] and changes nothing. To check this, it reads every region of the
+// keyspace. A wider range is harmless: regions closed by other flashbacks stay closed.
+//
+// Only ctx limits the call's duration. After an error the call can be repeated.
+func (a *Admin) CancelFlashback(
+	ctx context.Context, r KeyRange, start ports.Timestamp, opts ...RangeOption,
+) (err error) {
+	const op = "cancel flashback"
+	f := flashback{admin: a, op: op, settings: a.client.rangeSettingsOf(opts), cancelling: true}
+	f.job = FlashbackJob{Range: r, StartTS: start}
+	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
+	if err := a.checkTxnCall(ctx, op); err != nil {
+		return err
+	}
+	if err := f.settings.check(op, r); err != nil {
+		return err
+	}
+	if err := f.checkCovered(ctx, r); err != nil {
+		return err
+	}
+	names, err := f.barriers(ctx)
+	switch {
+	case err != nil:
+		return err
+	case len(names) == 0:
+		return f.cancelWithoutBarrier(ctx, r)
+	case slices.ContainsFunc(names, f.inOtherKeyspace):
+		return misuse(op, "start", "the flashback is in another keyspace, which the name of its barrier shows")
+	}
+	// A process that still works on the job will find its barrier missing, and stop.
+	if err := f.replaceBarriers(ctx, names, ports.Forever); err != nil {
+		return err
+	}
+	if err := f.reopen(ctx, r); err != nil {
+		return withUnknownOutcome(err)
+	}
+	return f.finish(ctx)
+}
+
+// EndFlashback reopens regions that are closed although their flashback has finished, so that reads and writes fail
+// with a flashback-in-progress error. This happens if a store executes a delayed request that the client had abandoned;
+// the client prevents that where it can. Pass the job that was saved last. Keys keep their values.
+//
+// Only ctx limits the call's duration. After an error the call can be repeated.
+func (a *Admin) EndFlashback(ctx context.Context, job FlashbackJob, opts ...RangeOption) (err error) {
+	const op = "end flashback"
+	f := flashback{admin: a, op: op, job: job, settings: a.client.rangeSettingsOf(opts)}
+	defer a.client.observe(&ctx, &err, op, 0, f.settings.cost).end(&err)
+	if err := a.checkTxnCall(ctx, op); err != nil {
+		return err
+	}
+	if err := a.checkJob(op, &job); err != nil {
+		return err
+	}
+	if err := f.settings.check(op, job.Range); err != nil {
+		return err
+	}
+	if job.Phase != FlashbackFinishing || len(job.Rest) > 0 || job.CommitTS <= job.StartTS || job.Range.Empty() {
+		return misuse(op, "job", "it has not finished; see ResumeFlashback")
+	}
+	return f.reopen(ctx, job.Range)
+}
+
+// checkJob rejects a job from another keyspace or cluster.
+func (a *Admin) checkJob(op string, job *FlashbackJob) error {
+	if own := a.ClusterID(); job.Cluster != 0 && own != 0 && job.Cluster != own {
+		return misuse(op, "job", "it belongs to the cluster "+strconv.FormatUint(job.Cluster, 10))
+	}
+	return a.client.checkSameKeyspace(op, "job", job.Keyspace)
 }
 
 // flashback is the state of one call that works on a FlashbackJob.
@@ -314,4 +394,42 @@ func (f *flashback) splitAtBounds(ctx context.Context, region KeyRange) error {
 		return newError(f.op, ErrRejected, "", "a region has keys outside the range, and cannot be split")
 	}
 	return f.split(ctx, keys)
+}
+
+// verify checks the data of regions that were already open when the job came to restore them. Usually an attempt whose
+// response was lost has restored them, but a request of any other flashback also opens a region. If the data differs
+// from that at job.To, the job fails for good, and its barrier keeps the old versions for flashbackStartTTL.
+func (f *flashback) verify(ctx context.Context) error {
+	for ; len(f.job.Unsure) > 0; f.job.Unsure = f.job.Unsure[1:] {
+		want, err := f.digest(ctx, f.job.Unsure[0], f.job.To)
+		if err != nil {
+			return err
+		}
+		got, err := f.digest(ctx, f.job.Unsure[0], f.job.CommitTS)
+		if err != nil {
+			return err
+		}
+		if got == want {
+			continue
+		}
+		if err := f.replaceBarriers(ctx, []string{f.barrier}, flashbackStartTTL); err != nil {
+			return err
+		}
+		return newError(f.op, ErrRejected, "", "a region was opened before it was restored: start again within an hour")
+	}
+	return f.save(f.job)
+}
+
+// digest returns a hash of the pairs in r at the timestamp ts.
+func (f *flashback) digest(ctx context.Context, r KeyRange, ts ports.Timestamp) (string, error) {
+	h := sha256.New()
+	for kv, err := range f.admin.client.SnapshotAt(ts, ReadCommitted(), NotFillCache()).Scan(ctx, Range(r.Start, r.End)) {
+		if err != nil {
+			return "", err
+		}
+		h.Write(fmt.Appendf(nil, "%d %d ", len(kv.Key), len(kv.Value)))
+		h.Write(kv.Key)
+		h.Write(kv.Value)
+	}
+	return string(h.Sum(nil)), nil
 }

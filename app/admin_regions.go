@@ -8,32 +8,12 @@ import (
 	"slices"
 	"time"
 
-	"github.com/tikvx/tikvx/core/admin"
 	"github.com/tikvx/tikvx/core/key"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Region is a key range that one Raft group replicates. In results of [Admin.Regions], the bounds in Range are user
-// keys.
-type Region = ports.Region
-
 // Store is PD's record of a TiKV server.
 type Store = ports.Store
-
-// decodeRegion converts the bounds of a region from PD's encoding to user keys.
-func (a *Admin) decodeRegion(r ports.Region) Region {
-	codec := a.client.codecs[a.kind()]
-	r.Range = KeyRange{Start: codec.UserBound(nil, r.Range.Start), End: codec.UserBound(nil, r.Range.End)}
-	return r
-}
-
-// ClusterID returns the ID that PD assigned to the cluster at bootstrap, or 0 if the client's ports do not know it.
-func (a *Admin) ClusterID() uint64 {
-	if a.client.cluster == nil {
-		return 0
-	}
-	return a.client.cluster.ClusterID()
-}
 
 // Stores returns the cluster's stores, except those that were permanently removed, with their disk usage and last
 // heartbeat. Only the heartbeat shows that a store has failed: its state does not change. PD does not know how much of
@@ -60,6 +40,10 @@ func (a *Admin) Stores(ctx context.Context) (_ []Store, err error) {
 	return stores, nil
 }
 
+// Region is a key range that one Raft group replicates. In results of [Admin.Regions], the bounds in Range are user
+// keys.
+type Region = ports.Region
+
 // Regions iterates over the regions that overlap a range, in key order. They are read from PD page by page, so regions
 // that split or merge meanwhile may overlap each other. An error ends the loop.
 //
@@ -84,6 +68,62 @@ func (a *Admin) Regions(ctx context.Context, r KeyRange) iter.Seq2[Region, error
 			}
 		}
 	})
+}
+
+// Bucket is a part of a region.
+type Bucket struct {
+	Region Region
+	// Range is the bucket's key range, which lies within the region.
+	Range KeyRange
+}
+
+// Buckets iterates over the buckets that overlap a range, in key order. TiKV divides large regions into buckets of
+// about equal size (coprocessor.enable-region-bucket), so that large scans can read a region's parts concurrently. A
+// region without buckets is returned as one bucket. Paging and errors are as in [Admin.Regions].
+func (a *Admin) Buckets(ctx context.Context, r KeyRange) iter.Seq2[Bucket, error] {
+	const op = "buckets"
+	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Bucket, error) bool) {
+		pager := a.newRegionPager(op, r)
+		for pager.withBuckets = true; ; {
+			page, err := pager.nextOrGap(ctx)
+			if err != nil {
+				yield(Bucket{}, err)
+			}
+			for i := range page {
+				for _, part := range bucketRanges(page[i].Range, pager.buckets[i], pager.codec) {
+					if part.Overlaps(r) && !yield(Bucket{Region: page[i], Range: part}, nil) {
+						return
+					}
+				}
+			}
+			if len(page) == 0 {
+				return
+			}
+		}
+	})
+}
+
+// bucketRanges splits a region's range of user keys at its bucket boundaries. The region may have split or merged since
+// its leader reported the buckets, so boundaries outside the region are ignored, and the last bucket ends at the
+// region's end.
+func bucketRanges(region KeyRange, b *ports.Buckets, codec key.Codec) (parts []KeyRange) {
+	if b != nil {
+		for _, k := range b.Keys {
+			cut := codec.UserBound(nil, k)
+			if bytes.Compare(cut, region.Start) > 0 && endsBefore(cut, region.End) {
+				parts = append(parts, KeyRange{Start: region.Start, End: cut})
+				region.Start = cut
+			}
+		}
+	}
+	return append(parts, region)
+}
+
+// decodeRegion converts the bounds of a region from PD's encoding to user keys.
+func (a *Admin) decodeRegion(r ports.Region) Region {
+	codec := a.client.codecs[a.kind()]
+	r.Range = KeyRange{Start: codec.UserBound(nil, r.Range.Start), End: codec.UserBound(nil, r.Range.End)}
+	return r
 }
 
 // regionPager reads the regions of a range from PD, page by page.
@@ -190,45 +230,6 @@ func (w *reportBackoff) wait(ctx context.Context, c *Client) (again bool, _ erro
 	w.last = min(max(2*w.last, 10*time.Millisecond), 500*time.Millisecond, w.left)
 	w.left -= w.last
 	return true, c.driver.Await(ctx, w.last)
-}
-
-// queryRegions queries PD for regions, and for their buckets if q asks for them.
-func (a *Admin) queryRegions(
-	ctx context.Context, op string, q ports.Query,
-) (regions []ports.Region, buckets []*ports.Buckets, err error) {
-	err = a.query(ctx, op, q, func(m *admin.Request) { regions, buckets = m.Regions(), m.Buckets() })
-	if len(buckets) < len(regions) { // PD returned no buckets
-		buckets = make([]*ports.Buckets, len(regions))
-	}
-	return regions, buckets, err
-}
-
-// queryStores queries PD for all stores.
-func (a *Admin) queryStores(ctx context.Context, op string) (stores []ports.Store, err error) {
-	err = a.query(ctx, op, ports.Query{Kind: ports.QueryStores}, func(m *admin.Request) { stores = m.Stores() })
-	return stores, err
-}
-
-// query sends a region or store query to PD. On success it calls collect, before the state machine is released.
-func (a *Admin) query(ctx context.Context, op string, q ports.Query, collect func(*admin.Request)) error {
-	c := a.client
-	if err := c.checkCall(ctx, op, anyKeys); err != nil {
-		return err
-	}
-	o := poolsOf(c).pdRequests.Op()
-	o.Machine.InitQuery(q, a.capDeadline(c.deadline(ctx)))
-	o.Endable()
-	runErr := o.Run(ctx)
-	failure := *o.Machine.Failure()
-	if runErr == nil && !failure.Failed() {
-		collect(&o.Machine)
-	}
-	runErr = closedIfCancelled(ctx, runErr, &failure)
-	o.Release()
-	if runErr != nil || failure.Failed() {
-		return opError(ctx, op, NotApplied, runErr, &failure)
-	}
-	return nil
 }
 
 // endsBefore reports whether the range end is less than the other range end. An empty end is greater than all keys.

@@ -1,0 +1,416 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/tikvx/tikvx/core/admin"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// A flashback's GC barrier protects the old versions, and also identifies the call that owns the job. To take a job
+// over, a call sets a barrier with a new name and deletes the current one. PD reports a successful deletion to exactly
+// one caller, so only one of several competing calls gets the job. A finished job has no barrier, so a call that finds
+// none must stop, however long it was suspended.
+
+// flashbackStartTTL is the TTL of a flashback's barrier before any region is closed. Later barriers never expire,
+// because the job cannot finish without the old versions.
+const flashbackStartTTL = time.Hour
+
+// Barrier names start with flashbackPrefix. They end with cancelledSuffix once cancellation has begun: an open region
+// is then not necessarily restored, so the job must not be resumed.
+const (
+	flashbackPrefix = "flashback-"
+	cancelledSuffix = "-cancelled"
+)
+
+// keyspaceMark precedes the keyspace tag in the names of all but the first barrier of a job. The tag is needed because
+// PD shows barriers to clients of all keyspaces.
+const keyspaceMark = "-in-"
+
+// isCancelled reports whether a job's barrier names mark it as cancelled.
+func isCancelled(names []string) bool {
+	return slices.ContainsFunc(names, func(name string) bool { return strings.HasSuffix(name, cancelledSuffix) })
+}
+
+// keyspaceTag identifies the client's keyspace in barrier names.
+func (f *flashback) keyspaceTag() string {
+	if k := f.admin.client.keyspace; k != nil {
+		return "keyspace-" + strconv.FormatUint(uint64(k.ID), 10)
+	}
+	return "no-keyspace"
+}
+
+// inOtherKeyspace reports whether the named barrier belongs to a job in another keyspace.
+func (f *flashback) inOtherKeyspace(name string) bool {
+	_, tag, tagged := strings.Cut(strings.TrimSuffix(name, cancelledSuffix), keyspaceMark)
+	return tagged && tag != f.keyspaceTag()
+}
+
+// barrierOf returns the name of a job's first barrier, which is a prefix of the names of its later barriers.
+func barrierOf(job *FlashbackJob) string {
+	return flashbackPrefix + strconv.FormatUint(uint64(job.StartTS), 10)
+}
+
+// barriers returns the names of the job's barriers.
+func (f *flashback) barriers(ctx context.Context) (names []string, err error) {
+	state, err := f.admin.gcState(ctx, f.op)
+	for _, b := range state.Barriers {
+		if name := barrierOf(&f.job); b.Name == name || strings.HasPrefix(b.Name, name+"-") {
+			names = append(names, b.Name)
+			f.job.To = cmp.Or(f.job.To, b.TS) // CancelFlashback does not know To
+		}
+	}
+	return names, err
+}
+
+// setBarrier sets a GC barrier at the job's target timestamp.
+func (f *flashback) setBarrier(ctx context.Context, name string, ttl time.Duration) error {
+	r := ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: name, TS: f.job.To, TTL: ttl}
+	_, err := f.admin.callPD(ctx, f.op, r)
+	return err
+}
+
+// deleteBarrier deletes a GC barrier, and reports whether it existed.
+func (f *flashback) deleteBarrier(ctx context.Context, name string) (deleted bool, err error) {
+	r := ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Name: name}
+	reply, mayBeApplied, err := f.admin.requestPD(ctx, f.op, r)
+	switch {
+	case err != nil:
+		return false, err
+	case reply.Refusal != ports.AdminAccepted:
+		return false, rejectionError(f.op, &r, reply.Refusal)
+	}
+	return reply.Found || mayBeApplied, nil // an attempt whose response was lost may have deleted it
+}
+
+// takeOver makes this call the owner of a saved job. done reports that the job is already complete.
+func (f *flashback) takeOver(ctx context.Context) (done bool, err error) {
+	names, err := f.barriers(ctx)
+	switch {
+	case err != nil:
+		return false, err
+	case len(names) == 0 && f.job.Phase == FlashbackFinishing && len(f.job.Rest)+len(f.job.Unsure) == 0:
+		return true, nil
+	case len(names) == 0:
+		return false, newError(f.op, ErrRejected, "", "another process has finished the flashback; "+
+			"if its barrier was deleted or has expired, see CancelFlashback")
+	case isCancelled(names):
+		return false, newError(f.op, ErrRejected, "", "the flashback is cancelled; CancelFlashback completes that")
+	case f.job.Phase == FlashbackBegun:
+		return false, f.replaceBarriers(ctx, names, flashbackStartTTL)
+	}
+	return false, f.replaceBarriers(ctx, names, ports.Forever)
+}
+
+// replaceBarriers sets a new barrier for this call, and deletes the named barriers. If none of them existed, this call
+// has lost the job: it deletes its new barrier and fails.
+func (f *flashback) replaceBarriers(ctx context.Context, names []string, ttl time.Duration) error {
+	ts, err := f.admin.client.timestamp(ctx, f.op, f.admin.client.deadline(ctx))
+	if err != nil {
+		return err
+	}
+	own := barrierOf(&f.job) + "-" + strconv.FormatUint(uint64(ts), 10) + keyspaceMark + f.keyspaceTag()
+	if f.cancelling {
+		own += cancelledSuffix
+	}
+	if err := f.setBarrier(ctx, own, ttl); err != nil {
+		return err
+	}
+	replaced := false
+	for _, name := range names {
+		deleted, err := f.deleteBarrier(ctx, name)
+		if err != nil {
+			return err
+		}
+		replaced = replaced || deleted
+	}
+	if !replaced {
+		_, err := f.deleteBarrier(ctx, own)
+		return cmp.Or(err, f.notOwnerError())
+	}
+	f.barrier = own
+	return nil
+}
+
+// finish deletes all GC barriers of the job, also those of calls that crashed or failed to take it over.
+func (f *flashback) finish(ctx context.Context) error {
+	deleted, err := f.deleteBarrier(ctx, f.barrier)
+	if err == nil && !deleted {
+		err = f.notOwnerError()
+	}
+	if err != nil {
+		return err
+	}
+	names, err := f.barriers(ctx)
+	for _, name := range names {
+		if _, deleteErr := f.deleteBarrier(ctx, name); err == nil {
+			err = deleteErr
+		}
+	}
+	return err
+}
+
+// notOwnerError returns the error for a call that no longer owns the job.
+func (f *flashback) notOwnerError() error {
+	return newError(f.op, ErrRejected, "", "another process has finished the flashback, or goes on with it")
+}
+
+// checkOwner returns an error if this call no longer owns the job.
+func (f *flashback) checkOwner(ctx context.Context) error {
+	names, err := f.barriers(ctx)
+	if err == nil && !slices.Contains(names, f.barrier) {
+		err = f.notOwnerError()
+	}
+	return err
+}
+
+// stopIfNotOwner checks ownership after a step over r. If the job has ended or was cancelled meanwhile, it reopens the
+// regions that the step has closed, since no other call knows of them.
+func (f *flashback) stopIfNotOwner(ctx context.Context, r KeyRange) (lost bool, err error) {
+	names, err := f.barriers(ctx)
+	if err != nil || slices.Contains(names, f.barrier) {
+		return false, nil // ignore a PD error: the next step checks again
+	}
+	if (len(names) == 0 || isCancelled(names)) && f.job.Phase == FlashbackPreparing {
+		if err := f.reopen(ctx, r); err != nil {
+			return true, err
+		}
+	}
+	return true, f.notOwnerError()
+}
+
+// TiKV treats every PrepareFlashbackToVersion request as the start of a flashback, however late it arrives. If the
+// region is already restored, the request closes it again, and locks a key that the flashback has committed. Rolling
+// that lock back would make the store panic (src/storage/txn/actions/cleanup.rs), as would restoring the region again
+// after new writes (flashback_to_version.rs). But TiKV rejects requests with a stale region epoch, so a split fences
+// them off.
+
+// markInterrupted adds to job.Late the regions that an earlier call may have been preparing when it stopped.
+func (f *flashback) markInterrupted(ctx context.Context) error {
+	if len(f.job.Rest) == 0 {
+		return nil
+	}
+	page, err := f.admin.newRegionPager(f.op, f.job.Rest[0]).next(ctx)
+	for _, r := range page[:min(len(page), progressRegions)] {
+		f.job.Late = append(f.job.Late, r.Range)
+	}
+	return err
+}
+
+// fenceLateRegions splits the restored regions in job.Late, so that a delayed prepare request has a stale epoch. If
+// such a request has already closed the region, it reopens the region.
+func (f *flashback) fenceLateRegions(ctx context.Context) error {
+	codec, left := f.admin.client.codecs[txnKeys], []KeyRange(nil)
+	for i, r := range f.job.Late {
+		if f.unfinished(r) {
+			left = append(left, r)
+			continue
+		}
+		// Split at the smallest key after the region's start.
+		err := f.split(ctx, [][]byte{slices.Concat(codec.Stored(r).Start, []byte{0})})
+		var e *Error
+		if errors.As(err, &e) && e.Fault == ports.FaultFlashbackInProgress {
+			err = f.reopen(ctx, r)
+		}
+		if err != nil {
+			f.job.Late = append(left, f.job.Late[i:]...)
+			return err
+		}
+	}
+	f.job.Late = left
+	return nil
+}
+
+// unfinished reports whether r overlaps a range that remains in the current phase.
+func (f *flashback) unfinished(r KeyRange) bool {
+	return slices.ContainsFunc(f.job.Rest, r.Overlaps)
+}
+
+// openRegions ends the flashback state of closed regions without changing their data, and resolves the job's locks. It
+// flashes back to a current timestamp, so that TiKV writes nothing.
+func (f *flashback) openRegions(ctx context.Context, r KeyRange) error {
+	c := f.admin.client
+	open := admin.RangeSpec{Verb: ports.VerbFlashbackToVersion}
+	for _, ts := range []*ports.Timestamp{&open.StartTS, &open.Version} { // a commit_ts can be just ahead of PD
+		var err error
+		if *ts, err = c.timestamp(ctx, f.op, c.deadline(ctx)); err != nil {
+			return err
+		}
+	}
+	open.CommitTS = open.Version
+	locks := admin.RangeSpec{Verb: ports.VerbResolveLock, StartTS: f.job.StartTS, CommitTS: f.job.CommitTS}
+	for report := (RangeReport{Rest: []KeyRange{r}}); len(report.Rest) > 0; {
+		step := RangeReport{Rest: report.Rest}
+		if err := runRangeStep(ctx, f.admin, f.op, open, &f.settings, &step, nil); err != nil {
+			return err
+		}
+		if locks.CommitTS == 0 {
+			opened := report.Rest[0]
+			if len(step.Rest) > 0 {
+				opened.End = step.Rest[0].Start
+			}
+			if err := f.resolveOwnLocks(ctx, opened); err != nil {
+				return err
+			}
+			report = step
+			continue
+		}
+		if err := runRangeStep(ctx, f.admin, f.op, locks, &f.settings, &report, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Any FlashbackToVersion request reopens a region, even if another flashback closed it (src/server/service/kv.rs:
+// future_flashback_to_version). That other job would then consider the region restored. A job must therefore reopen
+// only its own regions, and only the error of a read reveals which flashback has closed a region.
+
+// closedState says whether a region is open, or closed by this job or by another flashback.
+type closedState uint8
+
+const (
+	closedByNone closedState = iota
+	closedByOwn
+	closedByOther
+)
+
+// probeRegions calls visit for each region that overlaps r, with the overlap and the region's closedState.
+func (f *flashback) probeRegions(ctx context.Context, r KeyRange, visit func(KeyRange, closedState)) error {
+	for region, err := range f.admin.Regions(ctx, r) {
+		if err != nil {
+			return err
+		}
+		part := region.Range
+		if bytes.Compare(part.Start, r.Start) < 0 {
+			part.Start = r.Start
+		}
+		if len(r.End) > 0 && part.Contains(r.End) {
+			part.End = r.End
+		}
+		by, err := f.closedBy(ctx, part)
+		if err != nil {
+			return err
+		}
+		visit(part, by)
+	}
+	return nil
+}
+
+// closedBy probes a region with a ScanLock at timestamp 1, which matches no lock. Stores accept that request in any
+// keyspace, and a closed region rejects it. If the error does not name the flashback, the region counts as this job's.
+func (f *flashback) closedBy(ctx context.Context, part KeyRange) (closedState, error) {
+	for _, err := range f.admin.Locks(ctx, part, 1) {
+		var e *Error
+		switch {
+		case err == nil:
+		case !errors.As(err, &e) || e.Fault != ports.FaultFlashbackInProgress:
+			return closedByNone, err
+		case strings.HasPrefix(e.Text, flashbackPrefix) && !strings.HasPrefix(e.Text, barrierOf(&f.job)+" "):
+			return closedByOther, nil
+		default:
+			return closedByOwn, nil
+		}
+	}
+	return closedByNone, nil
+}
+
+// hasClosedRegion reports whether the job has closed a region that overlaps r.
+func (f *flashback) hasClosedRegion(ctx context.Context, r KeyRange) (found bool, err error) {
+	err = f.probeRegions(ctx, r, func(_ KeyRange, by closedState) { found = found || by == closedByOwn })
+	return found, err
+}
+
+// reopen opens the regions in r that the job has closed, without changing their data, and resolves the job's locks.
+func (f *flashback) reopen(ctx context.Context, r KeyRange) error {
+	type span struct {
+		KeyRange
+		by closedState
+	}
+	var list []span
+	err := f.probeRegions(ctx, r, func(part KeyRange, by closedState) {
+		if last := len(list) - 1; last >= 0 && list[last].by == by {
+			list[last].End = part.End
+		} else {
+			list = append(list, span{part, by})
+		}
+	})
+	for i := 0; i < len(list) && err == nil; i++ {
+		switch list[i].by {
+		case closedByOwn:
+			err = f.openRegions(ctx, list[i].KeyRange)
+		case closedByNone: // an earlier call may have opened them and left locks
+			err = f.resolveOwnLocks(ctx, list[i].KeyRange)
+		case closedByOther:
+		}
+	}
+	return err
+}
+
+// checkCovered returns an error if the job has closed any region outside r.
+func (f *flashback) checkCovered(ctx context.Context, r KeyRange) error {
+	if r.Empty() {
+		return misuse(f.op, "range", "empty")
+	}
+	for _, outside := range []KeyRange{{End: r.Start}, {Start: r.End}} {
+		if len(outside.Start)+len(outside.End) == 0 {
+			continue
+		}
+		switch found, err := f.hasClosedRegion(ctx, outside); {
+		case err != nil:
+			return err
+		case found:
+			return misuse(f.op, "range", "the flashback has closed keys outside it; the range of all keys is safe")
+		}
+	}
+	return nil
+}
+
+// cancelWithoutBarrier reopens the regions of a job whose barrier was deleted before the job finished.
+func (f *flashback) cancelWithoutBarrier(ctx context.Context, r KeyRange) error {
+	switch found, err := f.hasClosedRegion(ctx, r); {
+	case err != nil:
+		return err
+	case !found:
+		return misuse(f.op, "start", "no such flashback has a barrier, or has closed a region")
+	}
+	if err := f.reopen(ctx, r); err != nil {
+		return withUnknownOutcome(err)
+	}
+	return nil
+}
+
+// resolveOwnLocks resolves the flashback's locks in a range whose regions are open. If the flashback has already
+// committed the key, the lock is committed with the same commit_ts. Other locks are rolled back.
+func (f *flashback) resolveOwnLocks(ctx context.Context, r KeyRange) error {
+	for l, err := range f.admin.Locks(ctx, r, f.job.StartTS) {
+		if err != nil {
+			return err
+		}
+		if l.StartTS != f.job.StartTS {
+			continue
+		}
+		versions, err := f.admin.Versions(ctx, l.Key)
+		if err != nil {
+			return err
+		}
+		spec := admin.RangeSpec{Verb: ports.VerbResolveLock, StartTS: f.job.StartTS}
+		if i := slices.IndexFunc(versions, func(v Version) bool { return v.StartTS == l.StartTS }); i >= 0 {
+			spec.CommitTS = versions[i].TS
+		}
+		// Each region has at most one such lock.
+		report := RangeReport{Rest: []KeyRange{{Start: l.Key, End: key.Next(l.Key)}}}
+		if err := runRangeStep(ctx, f.admin, f.op, spec, &f.settings, &report, nil); err != nil {
+			return err
+		}
+	}
+	return nil
+}

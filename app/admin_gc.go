@@ -1,0 +1,360 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"slices"
+	"time"
+	"unicode/utf8"
+
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// GC runs one round of garbage collection: it lets stores drop the versions that no snapshot younger than keep can see.
+// A cluster without TiDB has no other GC, so its disks would fill up. [Admin.ServeGC] runs rounds continuously.
+//
+// Unless a barrier holds GC back, snapshots older than keep then fail with [ErrTooOld], and older transactions are
+// rolled back. A round takes at least 100 seconds, because clients may cache the previous safe point for 90 seconds,
+// and up to five minutes if keep is less than 200 seconds. Only ctx limits the call's duration. Rounds may run
+// concurrently, and may be cancelled or repeated at any time.
+//
+// On PD 8.5 the call publishes the safe point in PD's etcd, as TiDB does. It fails with [ErrUnsupported] if it may not
+// write there.
+func (a *Admin) GC(ctx context.Context, keep time.Duration, opts ...GCOption) (_ GCReport, err error) {
+	const op = "GC"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	r := gcRound{admin: a, op: op, keep: keep, settings: gcSettingsOf(opts)}
+	if err := r.check(ctx); err != nil {
+		return GCReport{}, err
+	}
+	err = r.run(ctx)
+	return r.report, err
+}
+
+// GCReport is the result of a GC round.
+type GCReport struct {
+	// SafePoint is the new GC safe point. Stores drop the versions that no snapshot at or after it can see.
+	SafePoint ports.Timestamp
+	// BlockedBy describes what held the safe point back, such as a backup's barrier. It is empty if the target was
+	// reached.
+	BlockedBy string
+	// Locks is the number of locks that were resolved.
+	Locks int
+}
+
+// ServeGC runs rounds of [Admin.GC] until ctx ends or the client is closed. It returns the context's error, or the
+// reason why it could not start. Later errors are logged, and the round is retried. Any number of processes may run it
+// on one cluster; they stagger their rounds.
+func (a *Admin) ServeGC(ctx context.Context, keep time.Duration, opts ...GCOption) error {
+	const op = "serve GC"
+	r := gcRound{admin: a, op: op, keep: keep, settings: gcSettingsOf(opts)}
+	interval := r.settings.interval
+	switch {
+	case r.settings.dryRun:
+		return misuse(op, "DryRun", "not with ServeGC; see GC")
+	case interval < 0:
+		return misuse(op, "Every", "negative")
+	case interval == 0:
+		interval = min(keep, defaultGCInterval)
+	}
+	if err := r.check(ctx); err != nil && !errors.Is(err, ErrUnavailable) {
+		return err
+	}
+	c := a.client
+	random, backoff, last := sm.NewRand(c.driver.Draw()), minGCBackoff, ports.Instant(0)
+	for unfinished := false; ; {
+		r.report = GCReport{}
+		var err error
+		if !unfinished { // retry at once: the failed round may have advanced the safe point, so none would be due
+			err = r.waitUntilDue(ctx, interval, last, &random)
+		}
+		if err == nil {
+			last = c.driver.Now()
+			err = r.check(ctx)
+		}
+		if err == nil {
+			err = r.run(ctx)
+			unfinished = err != nil
+			c.notifyWork(ctx, ports.Background{
+				Job: "collect garbage", Items: r.report.Locks, Elapsed: c.driver.Now().Sub(last), Err: err,
+			})
+		}
+		if err != nil && (ctx.Err() != nil || errors.Is(err, ErrClosed)) {
+			return err
+		}
+		if r.settings.onRound != nil {
+			r.settings.onRound(r.report, err)
+		}
+		if err == nil {
+			backoff = minGCBackoff
+			continue
+		}
+		if c.settings.logger != nil {
+			c.settings.logger.Warn("garbage collection failed and will be repeated", "error", err)
+		}
+		if err := c.driver.Await(ctx, backoff); err != nil {
+			return driverError(ctx, op, Unknown, err)
+		}
+		backoff = min(2*backoff, maxGCBackoff)
+	}
+}
+
+// GCOption configures [Admin.GC] and [Admin.ServeGC].
+type GCOption interface{ applyGC(*gcSettings) }
+
+type gcSettings struct {
+	dryRun, besideTiDB bool
+	interval           time.Duration
+	onRound            func(GCReport, error)
+	onProgress         func(GCProgress)
+}
+
+type gcOption func(*gcSettings)
+
+func (o gcOption) applyGC(s *gcSettings) { o(s) }
+
+// DryRun makes [Admin.GC] change nothing. The report has the safe point that GC would reach, the barrier that would
+// block it, and the number of locks that it would resolve.
+func DryRun() GCOption { return gcOption(func(s *gcSettings) { s.dryRun = true }) }
+
+// Every sets the interval between rounds of [Admin.ServeGC]. The default is the keep duration, but at most ten minutes.
+func Every(d time.Duration) GCOption { return gcOption(func(s *gcSettings) { s.interval = d }) }
+
+// BesideTiDB allows GC on a cluster that TiDB also uses, or where the client cannot rule that out. TiDB runs its own
+// GC, and its users rely on its GC life time. The oldest transaction that a TiDB server has reported holds GC back.
+func BesideTiDB() GCOption { return gcOption(func(s *gcSettings) { s.besideTiDB = true }) }
+
+// OnRound makes [Admin.ServeGC] call fn after each round, with the round's report and error. A failed round is retried.
+// The next round waits until fn returns.
+func OnRound(fn func(GCReport, error)) GCOption {
+	return gcOption(func(s *gcSettings) { s.onRound = fn })
+}
+
+// GCPhase is a phase of a GC round.
+type GCPhase uint8
+
+// The phases of a GC round. A dry run, or a round with nothing to collect, reports no phases.
+const (
+	// GCWaiting means that the txn safe point has advanced, so older snapshots are rejected, and that GC waits until all
+	// clients have seen it.
+	GCWaiting GCPhase = iota
+	// GCResolving means that GC resolves the locks of older transactions, region by region. Afterwards the stores drop old
+	// versions.
+	GCResolving
+)
+
+// String describes the phase.
+func (p GCPhase) String() string {
+	if p == GCWaiting {
+		return "waiting for all clients"
+	}
+	return "resolving locks"
+}
+
+// GCProgress is the progress of a GC round.
+type GCProgress struct {
+	Phase GCPhase
+	// Wait is the duration of the phase, or 0 if it is unknown.
+	Wait time.Duration
+	// Regions is the number of regions whose locks are resolved.
+	Regions int
+	// Report holds the results so far. Its SafePoint is the round's target.
+	Report GCReport
+}
+
+// OnGCProgress makes [Admin.GC] and [Admin.ServeGC] call fn when a phase begins, and after every thousand regions. GC
+// waits until fn returns.
+func OnGCProgress(fn func(GCProgress)) GCOption {
+	return gcOption(func(s *gcSettings) { s.onProgress = fn })
+}
+
+// GCState holds a cluster's safe points and GC barriers.
+type GCState struct {
+	// TxnSafePoint is the oldest readable timestamp. SafePoint is the GC safe point: stores drop the versions that no
+	// snapshot at or after it can see.
+	TxnSafePoint, SafePoint ports.Timestamp
+	// Barriers hold back both safe points. An expired barrier has a TTL of 0.
+	Barriers []Barrier
+}
+
+// GCState returns the cluster's safe points, and the barriers that hold them back.
+func (a *Admin) GCState(ctx context.Context) (_ GCState, err error) {
+	const op = "GC state"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	return a.gcState(ctx, op)
+}
+
+// Barrier is a GC barrier: it keeps the GC safe point from passing TS until TTL expires.
+type Barrier = ports.Barrier
+
+// Forever is the TTL of a barrier that never expires.
+const Forever = ports.Forever
+
+// SetBarrier creates a GC barrier, or replaces the barrier with the same name. Names are shared by all users of the
+// cluster. Until the barrier expires, GC keeps all versions that snapshots at TS or later can see. The call fails with
+// [ErrTooOld] if GC has already passed TS. If the client's keyspace has keyspace-level GC, the barrier is also set for
+// the keyspace, and only a client of that keyspace can delete it there.
+//
+// On PD 8.5 a barrier is a service safe point. Its name is a path: no part between slashes may be empty, "." or "..". A
+// collector that ignores service safe points, such as client-go's, can pass the barrier. If it has already passed TS,
+// the call also deletes the previous barrier with this name. After a barrier that held back TiDB's GC is deleted, such
+// a PD can reject a TS that is still readable, so set the next barrier before you delete the previous one.
+//
+// Each barrier adds work to GC, and very many barriers stop it. A service needs only one, at its oldest read timestamp.
+func (a *Admin) SetBarrier(ctx context.Context, b Barrier) (err error) {
+	const op = "set barrier"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	switch {
+	case b.Name == "":
+		return misuse(op, "name", "empty")
+	case !utf8.ValidString(b.Name): // PD stores the name as JSON, and would list an altered name
+		return misuse(op, "name", "not UTF-8")
+	case b.TTL <= 0:
+		return misuse(op, "TTL", "not above 0")
+	case !b.TS.Readable() || b.TS == ports.MaxTimestamp:
+		return misuse(op, "timestamp", "no snapshot has it")
+	}
+	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminSetBarrier, Name: b.Name, TS: b.TS, TTL: b.TTL})
+	return err
+}
+
+// DeleteBarrier removes a GC barrier. It succeeds if no barrier has this name.
+func (a *Admin) DeleteBarrier(ctx context.Context, name string) (err error) {
+	const op = "delete barrier"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	if name == "" {
+		return misuse(op, "name", "empty")
+	}
+	_, err = a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminDeleteBarrier, Name: name})
+	return err
+}
+
+// Garbage is an estimate of the data that GC can reclaim; see [Admin.EstimateGarbage].
+type Garbage struct {
+	// Keys is the number of existing keys. Sampled is the number of keys whose versions were read.
+	Keys, Sampled int64
+	// Versions is the number of old versions that no snapshot needs. Bytes is the uncompressed size of their keys and
+	// values, for one replica.
+	Versions, Bytes int64
+}
+
+// garbageSampleSize is the number of keys whose versions EstimateGarbage reads.
+const garbageSampleSize = 1000
+
+// EstimateGarbage estimates how many versions in a range no snapshot younger than keep can see, including versions that
+// GC has passed but the stores have not dropped yet. It changes nothing, and ignores barriers.
+//
+// The call scans all keys of the range without their values, at low priority, and reads the versions of 1,000 random
+// keys. Versions of deleted keys are not counted. The sample can miss a few keys that have most of the versions, so
+// estimate the range of such keys separately. Only ctx limits the call's duration.
+func (a *Admin) EstimateGarbage(ctx context.Context, r KeyRange, keep time.Duration) (g Garbage, err error) {
+	const op = "estimate garbage"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	if err := a.checkTxnCall(ctx, op); err != nil {
+		return g, err
+	}
+	if keep < 0 {
+		return g, misuse(op, "keep", "negative")
+	}
+	now, err := a.client.Timestamp(ctx)
+	if err != nil {
+		return g, err
+	}
+	s := keySample{random: sm.NewRand(a.client.driver.Draw()), rest: cloneRange(r)}
+	err = s.scan(ctx, a.client)
+	for seen := int64(-1); errors.Is(err, ErrTooOld) && s.seen > seen; { // GC has overtaken a long scan
+		seen = s.seen
+		err = s.scan(ctx, a.client)
+	}
+	if err != nil || s.seen == 0 {
+		return g, err
+	}
+	for _, k := range s.keys {
+		versions, err := a.Versions(ctx, k)
+		if err != nil {
+			return Garbage{}, err
+		}
+		for _, v := range collectableVersions(versions, now, keep) {
+			g.Versions, g.Bytes = g.Versions+1, g.Bytes+int64(len(v.Key)+len(v.Value))
+		}
+	}
+	scaled := func(n int64) int64 { return int64(float64(n) * float64(s.seen) / float64(len(s.keys))) }
+	return Garbage{Keys: s.seen, Sampled: int64(len(s.keys)), Versions: scaled(g.Versions), Bytes: scaled(g.Bytes)}, nil
+}
+
+// keySample is a reservoir sample of up to garbageSampleSize of the scanned keys.
+type keySample struct {
+	random sm.Rand
+	keys   [][]byte
+	seen   int64
+	// rest is the range that remains to be scanned.
+	rest KeyRange
+}
+
+// scan samples the keys of the remaining range, using a new snapshot.
+func (s *keySample) scan(ctx context.Context, c *Client) error {
+	snapshot, err := c.Snapshot(ctx, ReadCommitted(), NotFillCache(), LowPriority())
+	if err != nil {
+		return err
+	}
+	r := cloneRange(s.rest)
+	for kv, err := range snapshot.Scan(ctx, Range(r.Start, r.End), KeysOnly()) {
+		if err != nil {
+			return err
+		}
+		slot := uint64(s.seen)
+		if s.seen++; slot < garbageSampleSize {
+			s.keys = append(s.keys, nil)
+		} else {
+			slot = s.random.Below(uint64(s.seen))
+		}
+		if slot < garbageSampleSize {
+			s.keys[slot] = append(s.keys[slot][:0], kv.Key...)
+		}
+		s.rest.Start = append(append(s.rest.Start[:0], kv.Key...), 0)
+	}
+	return nil
+}
+
+// collectableVersions returns the versions that no snapshot younger than keep can see (tikv:
+// src/storage/txn/actions/gc.rs). versions must be ordered newest first.
+func collectableVersions(versions []Version, now ports.Timestamp, keep time.Duration) []Version {
+	for i, v := range versions {
+		switch {
+		case v.TS > now || now.Time().Sub(v.TS.Time()) < keep:
+		case v.Deleted:
+			return versions[i:]
+		default:
+			return versions[i+1:]
+		}
+	}
+	return nil
+}
+
+// queryGCState queries PD for the cluster's GC state, including barriers.
+func (a *Admin) queryGCState(ctx context.Context, op string) (*ports.AdminReply, error) {
+	return a.callPD(ctx, op, ports.AdminRequest{Kind: ports.AdminGCState, Barriers: true})
+}
+
+func (a *Admin) gcState(ctx context.Context, op string) (GCState, error) {
+	r, err := a.queryGCState(ctx, op)
+	if err != nil {
+		return GCState{}, err
+	}
+	return gcStateOf(&r.GC), nil
+}
+
+func gcStateOf(s *ports.GCState) GCState {
+	return GCState{TxnSafePoint: s.TxnSafePoint, SafePoint: s.GCSafePoint, Barriers: slices.Concat(s.Barriers, s.Global)}
+}
+
+func gcSettingsOf(opts []GCOption) gcSettings {
+	var s gcSettings
+	for _, o := range opts {
+		if o != nil {
+			o.applyGC(&s)
+		}
+	}
+	return s
+}

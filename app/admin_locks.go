@@ -1,0 +1,213 @@
+package app
+
+import (
+	"bytes"
+	"context"
+	"iter"
+	"slices"
+	"time"
+
+	"github.com/tikvx/tikvx/app/drive"
+	"github.com/tikvx/tikvx/core/admin"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/lock"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// Lock is a transaction's lock on a key. The transaction may or may not still be running.
+type Lock = ports.Lock
+
+// Locks iterates, in key order, over the locks in a range whose transactions began at or before maxTS. Pass
+// [ports.MaxTimestamp] for all locks. Locks of commits in progress are included; only locks that persist were abandoned
+// by their client. The call changes nothing; [Admin.ResolveLocks] removes abandoned locks. An error ends the loop.
+func (a *Admin) Locks(ctx context.Context, r KeyRange, maxTS ports.Timestamp) iter.Seq2[Lock, error] {
+	const op = "locks"
+	return observeSeq(a.client, ctx, op, nil, func(ctx context.Context, yield func(Lock, error) bool) {
+		if err := a.checkLockScan(ctx, op, r, maxTS); err != nil {
+			yield(Lock{}, err)
+			return
+		}
+		a.scanLocks(ctx, op, r, maxTS, yield)
+	})
+}
+
+// ResolveLocks resolves the abandoned locks in a range whose transactions began at or before maxTS. Locks of committed
+// transactions are committed, and the others are rolled back. Locks of running transactions stay. Reads and writes
+// resolve the locks that they encounter, so this call is for keys that are not accessed, for example before cluster
+// maintenance. [Admin.GC] also resolves locks.
+//
+// The report's Items counts the resolved locks. Only ctx limits the call's duration. To resume after an error, repeat
+// the call on each range in Rest.
+func (a *Admin) ResolveLocks(
+	ctx context.Context, r KeyRange, maxTS ports.Timestamp, opts ...RangeOption,
+) (report RangeReport, err error) {
+	const op = "resolve locks"
+	c, settings := a.client, a.client.rangeSettingsOf(opts)
+	defer c.observe(&ctx, &err, op, 0, settings.cost).end(&err)
+	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
+	if err := a.checkTxnCall(ctx, op); err != nil {
+		return report, err
+	}
+	if err := settings.check(op, r); err != nil {
+		return report, err
+	}
+	if !maxTS.Readable() {
+		return report, misuse(op, "timestamp", "no transaction begins at it")
+	}
+	if err := c.checkNotFuture(ctx, op, maxTS, c.deadline(ctx)); err != nil {
+		return report, err
+	}
+	for len(report.Rest) > 0 {
+		if err := a.resolveStep(ctx, op, maxTS, &settings, &report); err != nil {
+			return report, err
+		}
+		if settings.progress != nil {
+			settings.progress(report)
+		}
+	}
+	return report, nil
+}
+
+// LockWaits returns the cluster's current lock waits: which transaction waits for which. If some stores do not respond,
+// it returns the other stores' results together with an error. Holder is 0 for a transaction that waits for shared
+// locks, whose holders TiKV does not report; [Admin.Locks] lists them.
+func (a *Admin) LockWaits(ctx context.Context) (_ []Wait, err error) {
+	const op = "lock waits"
+	defer a.client.observe(&ctx, &err, op, 0, nil).end(&err)
+	var waits []Wait
+	spec := admin.StoresSpec{Verb: ports.VerbLockWaitInfo}
+	err = a.sendToAllStores(ctx, op, spec, lockWaitsTimeout, func(m *admin.Stores) {
+		for _, w := range m.Waits() {
+			waits = append(waits, Wait{Waiter: w.Txn, Holder: w.WaitForTxn, Key: w.Key})
+		}
+	})
+	slices.SortFunc(waits, func(x, y Wait) int { return bytes.Compare(x.Key, y.Key) })
+	return waits, err
+}
+
+// Versions returns the committed MVCC versions of a key, newest first, including deletions. It does not wait for locks.
+// It also returns versions below the GC safe point that the stores have not dropped yet.
+func (a *Admin) Versions(ctx context.Context, k []byte) (_ []Version, err error) {
+	const op = "versions"
+	c := a.client
+	defer c.observe(&ctx, &err, op, 1, nil).end(&err)
+	if err := c.checkKey(op, k); err != nil {
+		return nil, err
+	}
+	var info ports.MvccInfo
+	spec := admin.InspectSpec{Verb: ports.VerbMvccGetByKey, Range: KeyRange{Start: k, End: key.Next(k)}}
+	if err := a.inspect(ctx, op, spec, func(m *admin.Inspect) { info = m.Info() }); err != nil {
+		return nil, err
+	}
+	var versions []Version
+	for i := range info.Writes {
+		w := &info.Writes[i]
+		v := Version{Key: bytes.Clone(k), Value: w.ShortValue, TS: w.CommitTS, StartTS: w.StartTS}
+		switch w.Kind {
+		case ports.KindPut:
+			long := slices.IndexFunc(info.Values, func(l ports.MvccValue) bool { return l.StartTS == w.StartTS })
+			if len(v.Value) == 0 && long >= 0 {
+				v.Value = info.Values[long].Value
+			}
+			if v.Value == nil {
+				v.Value = []byte{}
+			}
+		case ports.KindDelete:
+			v.Value, v.Deleted = nil, true
+		default: // a lock or rollback record
+			continue
+		}
+		versions = append(versions, v)
+	}
+	return versions, nil
+}
+
+// lockPageSize is the number of locks per ScanLock request.
+const lockPageSize = 1024
+
+// scanLocks yields the locks of a range page by page, and at most one error as its last element.
+func (a *Admin) scanLocks(
+	ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp, yield func(Lock, error) bool,
+) {
+	spec := admin.InspectSpec{Verb: ports.VerbScanLock, Range: r, MaxTS: maxTS, Limit: lockPageSize}
+	for more := !r.Empty(); more; {
+		var locks []Lock
+		err := a.inspect(ctx, op, spec, func(m *admin.Inspect) {
+			if locks = m.Locks(); len(locks) == 1 && len(locks[0].Shared) >= spec.Limit {
+				locks, spec.Limit = nil, 2*spec.Limit // a page cannot start within a shared lock's holders
+				return
+			}
+			spec.Range, more = m.Rest()
+			spec.Limit = lockPageSize
+		})
+		if err != nil {
+			yield(Lock{}, err)
+			return
+		}
+		for i := range locks {
+			if !yield(locks[i], nil) {
+				return
+			}
+		}
+	}
+}
+
+func (a *Admin) checkLockScan(ctx context.Context, op string, r KeyRange, maxTS ports.Timestamp) error {
+	if err := a.checkTxnCall(ctx, op); err != nil {
+		return err
+	}
+	switch {
+	case len(r.End) > 0 && bytes.Compare(r.Start, r.End) > 0:
+		return misuse(op, "range", "end before start")
+	case !maxTS.Readable():
+		return misuse(op, "timestamp", "no transaction begins at it")
+	}
+	return a.client.checkNotFuture(ctx, op, maxTS, a.client.deadline(ctx))
+}
+
+// lockWaitsTimeout is how long a store may take to report its lock waits.
+const lockWaitsTimeout = 10 * time.Second
+
+// resolveStep resolves the locks in up to progressRegions regions of report.Rest[0], and updates the report.
+func (a *Admin) resolveStep(
+	ctx context.Context, op string, maxTS ports.Timestamp, s *rangeSettings, report *RangeReport,
+) error {
+	regions, locks, rest, err := resolveRange(ctx, a.client, op, poolsOf(a.client).lockRanges, lock.RangeSpec{
+		Range: report.Rest[0], MaxTS: maxTS, Workers: s.parallel, Regions: progressRegions, Attributes: s.attributes,
+	})
+	report.Regions += regions
+	report.Items += locks
+	report.Rest = append(rest, report.Rest[1:]...)
+	if len(report.Rest) == 0 {
+		report.Rest = nil
+	}
+	return err
+}
+
+// resolveRange resolves the locks in a range, or only counts them if spec.Count is set, and returns the remaining
+// ranges. It runs until ctx is done or the client is closed. The pool's codec determines whether the range is in the
+// client's keyspace or spans the cluster.
+func resolveRange(
+	ctx context.Context, c *Client, op string, pool *drive.Pool[lock.RangeResolver], spec lock.RangeSpec,
+) (regions, locks int, rest []KeyRange, err error) {
+	spec.Patience, spec.Deadline = jobStepTimeout, c.jobDeadline(ctx)
+	o := pool.Op()
+	o.Machine.Init(spec)
+	o.Endable()
+	runErr := o.Run(ctx)
+	regions, locks, _ = o.Machine.Count()
+	rest = []KeyRange{spec.Range}
+	if runErr == nil {
+		rest = o.Machine.Rest()
+	}
+	failure := *o.Machine.Failure()
+	o.Release()
+	if runErr = closedIfCancelled(ctx, runErr, &failure); runErr != nil || failure.Failed() {
+		outcome := Unknown
+		if spec.Count {
+			outcome = NotApplied
+		}
+		err = opError(ctx, op, outcome, runErr, &failure)
+	}
+	return regions, locks, rest, err
+}

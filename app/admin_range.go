@@ -1,0 +1,354 @@
+package app
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"runtime"
+	"slices"
+	"strconv"
+	"time"
+
+	"github.com/tikvx/tikvx/core/admin"
+	"github.com/tikvx/tikvx/core/key"
+	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// ForEachRegion divides a range at region boundaries and calls fn for each part, concurrently (see [Parallel]), for
+// example to export all keys. The parts never overlap and always cover the whole range, even if regions split or merge
+// meanwhile. A part may therefore span several regions by the time fn receives it.
+//
+// The first error from fn stops the job and is returned unchanged: the context of the running calls is cancelled, and
+// no new calls start. The report's Rest holds all parts for which fn has not returned nil, and Regions counts the
+// others.
+func (a *Admin) ForEachRegion(
+	ctx context.Context, r KeyRange, fn func(context.Context, KeyRange) error, opts ...RangeOption,
+) (_ RangeReport, err error) {
+	const op = "for each region"
+	settings := a.client.rangeSettingsOf(opts)
+	defer a.client.observe(&ctx, &err, op, 0, settings.cost).end(&err)
+	report := RangeReport{Rest: []KeyRange{cloneRange(r)}}
+	if err := a.client.checkCall(ctx, op, anyKeys); err != nil {
+		return report, err
+	}
+	if err := settings.check(op, r); err != nil {
+		return report, err
+	}
+	if fn == nil {
+		return report, misuse(op, "function", "nil")
+	}
+	j := regionJob{
+		pager: a.newRegionPager(op, cloneRange(r)), rest: cloneRange(r), more: !r.Empty(), fn: fn, settings: &settings,
+		results: make(chan partResult, settings.parallel),
+	}
+	err = j.run(ctx)
+	return j.report(), err
+}
+
+// DeleteRange destroys all MVCC versions and locks in a range, outside any transaction, unlike [Txn.DeleteRange] and
+// [Client.DeleteRange], which delete keys transactionally. It works region by region, is faster, and frees the space
+// soon. But existing snapshots lose the keys, too, concurrent writes to the range may or may not survive, and
+// transactions that write there can fail in unexpected ways. Use it only for ranges that are no longer in use. For raw
+// keys use [Raw.DeleteRange].
+//
+// Only ctx limits the call's duration. To resume after an error, repeat the call on each range in the report's Rest.
+// Pessimistic locks are released last, so a failed call can leave some outside Rest; they expire as usual.
+func (a *Admin) DeleteRange(ctx context.Context, r KeyRange, opts ...RangeOption) (report RangeReport, err error) {
+	const op = "delete range with all versions"
+	settings := a.client.rangeSettingsOf(opts)
+	defer a.client.observe(&ctx, &err, op, 0, settings.cost).end(&err)
+	report = RangeReport{Rest: []KeyRange{cloneRange(r)}}
+	if err := a.checkTxnCall(ctx, op); err != nil {
+		return report, err
+	}
+	if err := settings.check(op, r); err != nil {
+		return report, err
+	}
+	defer a.client.recordChange()()
+	spec := admin.RangeSpec{Verb: ports.VerbDeleteRange, Last: a.client.keyAfterAll()}
+	for len(report.Rest) > 0 {
+		if err := runRangeStep(ctx, a, op, spec, &settings, &report, nil); err != nil {
+			return report, err
+		}
+		if len(report.Rest) == 0 {
+			if err := a.rollbackRangeLocks(ctx, op, r, settings.attributes); err != nil {
+				report.Rest = []KeyRange{cloneRange(r)}
+				return report, withUnknownOutcome(err)
+			}
+		}
+		if settings.progress != nil {
+			settings.progress(report)
+		}
+	}
+	return report, nil
+}
+
+// DestroyOption configures [Admin.DestroyRange].
+type DestroyOption interface{ applyDestroy(*destroySettings) }
+
+type destroySettings struct{ since ports.Timestamp }
+
+// UnusedSince declares that the range has not been read or written since ts. The default is the current timestamp.
+func UnusedSince(ts ports.Timestamp) DestroyOption { return unusedSince(ts) }
+
+type unusedSince ports.Timestamp
+
+func (o unusedSince) applyDestroy(s *destroySettings) { s.since = ports.Timestamp(o) }
+
+// destroyTimeout is how long a store may take to destroy a range (client-go: 5 minutes).
+const destroyTimeout = 5 * time.Minute
+
+// DestroyRange removes a range directly from the disks of all stores, bypassing Raft (UnsafeDestroyRange). Use it only
+// for keys that will never be used again. It removes even the most recent writes, and a store that is down during the
+// call still has the data when it comes back. [Admin.DeleteRange] has none of these problems, but takes longer.
+//
+// Snapshots and transactions that began while the range was in use may still read it, so the call fails with
+// [ErrBlocked] until GC has passed the end of that use. It therefore takes two calls: the error of the first gives a
+// timestamp, which you pass to the second with [UnusedSince] after GC has passed it.
+//
+// The client never retries the request. After an error some stores may have destroyed the range; the call can be
+// repeated.
+func (a *Admin) DestroyRange(ctx context.Context, r KeyRange, opts ...DestroyOption) (err error) {
+	const op = "destroy range"
+	c := a.client
+	defer c.observe(&ctx, &err, op, 0, nil).end(&err)
+	if err := a.checkTxnCall(ctx, op); err != nil {
+		return err
+	}
+	settings := rangeSettings{}
+	if err := settings.check(op, r); err != nil || r.Empty() {
+		return err
+	}
+	var s destroySettings
+	for _, o := range opts {
+		if o != nil {
+			o.applyDestroy(&s)
+		}
+	}
+	if err := a.checkUnused(ctx, op, s.since); err != nil {
+		return err
+	}
+	// A store panics if a bound is empty (src/server/service/kv.rs: unsafe_destroy_range).
+	if len(r.Start) == 0 {
+		r.Start = key.First()
+	}
+	if len(r.End) == 0 {
+		r.End = c.keyAfterAll()
+	}
+	defer c.recordChange()()
+	spec := admin.StoresSpec{Verb: ports.VerbUnsafeDestroyRange, Range: r}
+	return a.sendToAllStores(ctx, op, spec, destroyTimeout, func(*admin.Stores) {})
+}
+
+// checkUnused returns ErrBlocked until the GC safe point has reached since, because older snapshots and transactions
+// can still read the range. A zero since means the current timestamp.
+func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestamp) error {
+	now, err := a.client.timestamp(ctx, op, a.client.deadline(ctx))
+	switch {
+	case err != nil:
+		return err
+	case since > now:
+		return misuse(op, "timestamp", "PD has not reached it yet")
+	case since == 0:
+		since = now
+	case precedesTiKV(since, now):
+		return misuse(op, "timestamp", precedesTiKVText)
+	}
+	state, err := a.gcState(ctx, op)
+	if err != nil || state.SafePoint >= since {
+		return err
+	}
+	return newError(op, ErrBlocked, "", "snapshots can still read the range; call again with UnusedSince("+
+		strconv.FormatUint(uint64(since), 10)+") after GC has passed that timestamp")
+}
+
+// rollbackRangeLocks rolls back the pessimistic locks in a range. Leaders keep these locks in memory, where TiKV's
+// DeleteRange does not remove them (tikv: components/raftstore/src/store/fsm/apply.rs, handle_delete_range).
+func (a *Admin) rollbackRangeLocks(
+	ctx context.Context, op string, r KeyRange, attributes ports.Attributes,
+) (err error) {
+	// batch collects consecutive locks of one transaction.
+	batch := txn.ReleaseParams{Attributes: attributes}
+	add := func(key []byte, l *Lock) {
+		if err != nil || !l.Pessimistic() {
+			return
+		}
+		if l.StartTS != batch.StartTS || len(batch.Keys) == lockPageSize {
+			err = a.rollbackLocks(ctx, op, batch)
+			batch = txn.ReleaseParams{StartTS: l.StartTS, Attributes: attributes}
+		}
+		batch.Keys, batch.ForUpdateTS = append(batch.Keys, bytes.Clone(key)), max(batch.ForUpdateTS, l.ForUpdateTS)
+	}
+	a.scanLocks(ctx, op, r, ports.MaxTimestamp, func(l Lock, failure error) bool {
+		if err = failure; len(l.Shared) == 0 {
+			add(l.Key, &l)
+		}
+		for i := range l.Shared {
+			add(l.Key, &l.Shared[i])
+		}
+		return err == nil
+	})
+	if err != nil {
+		return err
+	}
+	return a.rollbackLocks(ctx, op, batch)
+}
+
+// rollbackLocks rolls back a batch of one transaction's pessimistic locks.
+func (a *Admin) rollbackLocks(ctx context.Context, op string, p txn.ReleaseParams) error {
+	if len(p.Keys) == 0 {
+		return nil
+	}
+	p.Deadline = a.client.deadline(ctx)
+	o := poolsOf(a.client).lockReleases.Op()
+	o.Machine.Init(p)
+	o.Machine.cleanup = nil
+	runErr := o.Run(ctx)
+	defer o.Release()
+	switch {
+	case runErr != nil:
+		return driverError(ctx, op, Unknown, runErr)
+	case o.Machine.Trouble() != nil:
+		return opError(ctx, op, Unknown, nil, o.Machine.Trouble())
+	case !o.Machine.Done():
+		e := newError(op, ErrUnavailable, "", "pessimistic locks were not released in time")
+		if ctx.Err() != nil {
+			e.setContextError(ctx)
+		}
+		return e
+	}
+	return nil
+}
+
+// regionJob is the state of one ForEachRegion call.
+type regionJob struct {
+	pager *regionPager
+	page  []Region
+	// rest is the range not yet passed to fn, valid if more is set. running holds the parts that fn is processing, and
+	// failed the parts for which it has failed.
+	rest            KeyRange
+	more            bool
+	running, failed []KeyRange
+	fn              func(context.Context, KeyRange) error
+	settings        *rangeSettings
+	results         chan partResult
+	regions         int
+}
+
+// partResult is the result of calling fn on one part.
+type partResult struct {
+	part KeyRange
+	err  error
+	// exited is set if fn panicked or called runtime.Goexit. panicValue is nil for Goexit.
+	panicValue any
+	exited     bool
+}
+
+func (j *regionJob) run(ctx context.Context) error {
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	var failure error
+	var firstExit *partResult
+	for {
+		for failure == nil && j.more && len(j.running) < j.settings.parallel {
+			part, err := j.next(ctx)
+			if err != nil {
+				failure = err
+				cancel()
+				break
+			}
+			j.running = append(j.running, part)
+			if j.settings.parallel == 1 {
+				j.results <- partResult{part: part, err: j.fn(ctx, part)}
+			} else {
+				go j.call(ctx, part)
+			}
+		}
+		if len(j.running) == 0 {
+			break
+		}
+		res := <-j.results
+		j.running = slices.DeleteFunc(j.running, func(r KeyRange) bool { return string(r.Start) == string(res.part.Start) })
+		if res.err == nil && !res.exited {
+			j.regions++
+			if j.settings.progress != nil {
+				j.settings.progress(j.report())
+			}
+			continue
+		}
+		j.failed = append(j.failed, res.part)
+		if failure == nil {
+			failure = res.err
+			cancel()
+		}
+		if res.exited && firstExit == nil {
+			firstExit = &res
+		}
+	}
+	switch {
+	case firstExit == nil:
+	case firstExit.panicValue != nil:
+		panic(firstExit.panicValue)
+	default:
+		runtime.Goexit()
+	}
+	return failure
+}
+
+// call runs fn on a worker goroutine. It captures a panic or Goexit, which [regionJob.run] repeats on the caller's
+// goroutine.
+func (j *regionJob) call(ctx context.Context, part KeyRange) {
+	res := partResult{part: part, err: context.Canceled, exited: true}
+	defer func() {
+		if res.exited {
+			res.panicValue = recover()
+		}
+		j.results <- res
+	}()
+	res.err = j.fn(ctx, part)
+	res.exited = false
+}
+
+// next removes the next part from rest. Keys that have no region in PD are included in the following region's part.
+func (j *regionJob) next(ctx context.Context) (KeyRange, error) {
+	for {
+		if len(j.page) == 0 {
+			page, err := j.pager.next(ctx)
+			if err != nil {
+				return KeyRange{}, err
+			}
+			j.page = page
+		}
+		part := j.rest
+		if len(j.page) > 0 {
+			if end := j.page[0].Range.End; endsBefore(end, part.End) {
+				part.End = end
+			}
+			j.page = j.page[1:]
+		}
+		if part.Empty() {
+			continue
+		}
+		j.rest.Start = part.End
+		j.more = len(part.End) > 0 && !j.rest.Empty()
+		return part, nil
+	}
+}
+
+func (j *regionJob) report() RangeReport {
+	parts := slices.Concat(j.failed, j.running)
+	if j.more {
+		parts = append(parts, j.rest)
+	}
+	slices.SortFunc(parts, func(a, b ports.KeyRange) int { return slices.Compare(a.Start, b.Start) })
+	if len(parts) == 0 {
+		parts = nil
+	}
+	return RangeReport{Regions: j.regions, Rest: parts}
+}
+
+// keyAfterAll returns a key greater than every key that a transaction can write.
+func (c *Client) keyAfterAll() []byte {
+	return bytes.Repeat([]byte{0xFF}, cmp.Or(c.settings.maxTxnKeyLen, key.DefaultLongest)+1)
+}
