@@ -1,26 +1,42 @@
 // Package app is the client that users see: [Client] with its transactions ([Txn]),
 // snapshots ([Snapshot]) and raw keys ([Raw]).
 //
-// It runs the state machines of core on whatever ports it is given, so the same client works on a production cluster
-// (package tikvx opens one) and on the simulated cluster of adapters/sim. Nothing in this package depends on which it
-// is.
+// It runs the state machines of core on the ports that it is given, so the same client works on a production cluster
+// (package tikvx opens one) and on the simulated cluster of adapters/sim. No code in this package depends on the kind
+// of cluster.
 //
 // # Contexts
 //
-// Every call that can wait takes a context first and returns soon after the
-// context ends. A context without a deadline is bounded by [WithDefaultTimeout].
-// Once a commit may have been decided, the end of the context no longer stops it:
-// the call detaches and reports [Unknown].
+// Every call that can block takes a context as its first argument, and returns soon after the context ends. If the
+// context has no deadline, [WithDefaultTimeout] applies. Once a commit may have been decided, the end of the context no
+// longer stops it: the commit continues in the background, and the call reports [Unknown].
 //
 // # Errors
 //
-// A missing key is [ErrNotFound]. Every other failure is an [*Error] that says what
-// kind it is (errors.Is with the Err… codes), what became of the write
-// ([OutcomeOf]), whether another try is worth it ([Retryable]), and what was tried.
-// Texts contain neither keys nor values.
+// A missing key is reported as [ErrNotFound]. Every other failure is an [*Error], which gives the error's class
+// (errors.Is with the Err… codes), the outcome of the write ([OutcomeOf]), whether a retry is useful ([Retryable]), and
+// the failed attempts. Error texts contain neither keys nor values.
 //
 // # Memory
 //
-// Keys and values that are passed in are copied or not kept: they may be reused
-// when the call returns. What is returned belongs to the caller.
+// The client does not retain the caller's keys and values, so their buffers may be reused when the call returns.
+// Returned keys and values belong to the caller.
+//
+// # Files
+//
+// A file's name begins with its subject. Test files are named after the files that they test, and use the fake cluster
+// in fake_*_test.go.
+//
+//	client*      Client: opening and closing, options, keyspace, store features, health, operation pools
+//	txn*         Txn: reads and writes, commit, pessimistic locks, pipelined flushes, Update
+//	snapshot*    Snapshot: reads at a timestamp, replica reads, the read cache
+//	scan*        scans and iterators of transactions, snapshots and raw views
+//	raw*         Raw: single keys, batches, ranges
+//	admin*       Admin: regions, splits, ranges, locks, GC, flashback
+//	errors*      Error, its codes and outcomes, and the conversion of failures
+//	hooks*       hooks, the observer and logging, Cost, the flight recorder
+//	rangejob     ranges, options and progress of jobs over key ranges
+//	deleterange  transactional deletion of ranges
+//	gchold       GC barriers for snapshots and transactions
+//	record       records of transactions for audits
 package app
