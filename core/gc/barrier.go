@@ -11,120 +11,121 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BarrierPrefix begins the names of the barriers that clients make by themselves.
+// BarrierPrefix starts the names of the GC barriers that clients create automatically.
 const BarrierPrefix = "tikvx-"
 
 const (
-	// barrierTTL is how long the barrier of a client that has died holds garbage collection back.
+	// barrierTTL is the TTL of a GC barrier, and so the longest time that a crashed client holds back GC.
 	barrierTTL = 5 * time.Minute
-	// barrierReserve is the end of that life, on which no holder relies: the clocks of PD's servers differ.
-	barrierReserve = 30 * time.Second
+	// barrierMargin is the last part of the TTL, on which no holder relies because the PD servers' clocks differ.
+	barrierMargin  = 30 * time.Second
 	barrierRenewal = barrierTTL / 3
-	// barrierLinger is how long a barrier may stay when its oldest holder has left. Transactions that follow each other
-	// then share one.
+	// barrierLinger is how long a barrier may stay in place after its oldest holder is released, so that consecutive
+	// transactions share one barrier.
 	barrierLinger = time.Second
-	// barrierEnd is how long a client that is closed tries to delete its barrier.
-	barrierEnd = 5 * time.Second
+	// closeTimeout is how long a closing client tries to delete its barrier.
+	closeTimeout = 5 * time.Second
 )
 
-// Need is the fact that a holder needs the data of a timestamp.
+// Need is the fact that registers a holder: a transaction or snapshot that needs the data at TS.
 type Need struct {
 	ID uint64
 	TS ports.Timestamp
 }
 
-// Leave is the fact that it does not any more. With Awaited the machine reports [HolderLeft] when no barrier stands
-// there for it.
+// Leave is the fact that releases a holder. With Awaited, the machine reports [HolderLeft] once the barrier no longer
+// holds back GC on this holder's behalf.
 type Leave struct {
 	ID      uint64
 	TS      ports.Timestamp
 	Awaited bool
 }
 
-// HolderState is what has become of a holder.
+// HolderState says whether the barrier protects a holder.
 type HolderState uint8
 
 const (
-	// HolderHeld: the barrier protects it.
+	// HolderHeld means that the barrier protects the holder's timestamp.
 	HolderHeld HolderState = iota
-	// HolderTooOld: the collector had passed its timestamp.
+	// HolderTooOld means that GC had already passed the holder's timestamp.
 	HolderTooOld
-	// HolderRefused: PD sets no barrier; Cause says why.
+	// HolderRefused means that the barrier could not be set; Cause says why.
 	HolderRefused
-	// HolderLost: the barrier that protected it has expired, or may have.
+	// HolderLost means that the barrier that protected the holder has expired, or may have.
 	HolderLost
-	// HolderLeft: the barrier is not in the way for it any more.
+	// HolderLeft means that the barrier no longer holds back GC for a released holder.
 	HolderLeft
 )
 
-// Verdict is news of a holder. After any state but the first there is no more.
+// Verdict reports a change of a holder's state. Every state but HolderHeld is final.
 type Verdict struct {
 	ID    uint64
 	State HolderState
 	Cause ports.Cause
 }
 
-// Barrier is the root machine that keeps the garbage collector from passing what the holders of a client need. They
-// share one barrier of PD at the oldest timestamp, since PD can delete only about a hundred expired barriers at once.
-// The machine answers its caller at the start, and lives until it is cancelled. Not safe for concurrent use.
+// Barrier is the root state machine that keeps GC from passing the timestamps of a client's holders. All holders share
+// one GC barrier at the oldest timestamp, because PD can delete only about a hundred expired barriers at once. The
+// machine does not block its caller, and runs until it is cancelled. Not safe for concurrent use.
 //
-//	idle ──Start──▶ resting ──a holder comes, the oldest leaves, a third of the life is over─▶ asked
-//	                   ▲ └─cancelled, and the barrier deleted──▶ ended                         │
-//	                   └───────────────────────answer, or none───────────────────────────────┘
+//	idle ──Start──▶ resting ──new holder, oldest holder released, or renewal due──▶ asked
+//	                   ▲ └─cancelled, and the barrier deleted──▶ ended               │
+//	                   └──────────────────response, or timeout───────────────────────┘
 //
-// A request to which no answer came may be executed late. So a name whose barrier may still move up by itself is not
-// moved down: the machine takes a new name, and deletes the old one. For the same reason a deleted name never returns.
+// PD may execute a timed-out request late. If such a request could still move the barrier up, the machine does not move
+// that barrier down: it creates one with a new name and deletes the old one. For the same reason a deleted name is
+// never reused.
 type Barrier struct {
 	state barrierState
-	// gen is the request in progress, which was sent at an instant.
+	// gen is the generation of the request in flight, which was sent at sentAt.
 	gen     uint32
-	sent    ports.Instant
-	asked   barrierRequest
+	sentAt  ports.Instant
+	pending barrierRequest
 	request ports.AdminRequest `fp:"-"`
-	// fallback carries the request out if PD has no GC states.
+	// fallback executes the request if PD lacks the GC state API.
 	fallback Fallback
-	// alarm is the timer that is armed for an instant, if that is not 0.
-	alarm   uint32
-	alarmed ports.Instant
-	pauses  backoff.Backoff
-	// pause: PD is not asked before.
-	pause ports.Instant
-	cause ports.Cause
+	// timer is the generation of the timer that fires at timerAt. No timer is armed if timerAt is 0.
+	timer   uint32
+	timerAt ports.Instant
+	backoff backoff.Backoff
+	// backoffUntil is the earliest instant for the next request to PD.
+	backoffUntil ports.Instant
+	cause        ports.Cause
 
-	// holders are ordered by timestamp. Of these, waiting are not protected yet.
+	// holders are sorted by timestamp. waiting counts the holders that are not protected yet.
 	holders []holder
 	waiting int
-	// leaving wait until the barrier is out of the way.
+	// leaving are the released holders that wait for the barrier to be moved or deleted.
 	leaving []holder
-	// name is the barrier's. PD has confirmed it at ts, which is 0 before. A request without an answer may move it to
-	// doubt.
-	name      string
-	ts, doubt ports.Timestamp
-	// until is the end of the protection of those that are held, renewal when PD is asked to prolong it.
-	until, renewal ports.Instant
-	// adjust is when the barrier moves to the oldest holder, or is deleted without one.
-	adjust ports.Instant
-	// retired is a former name that is to be deleted, and gone when it has expired by itself.
-	retired string
-	gone    ports.Instant
-	// end is when a cancelled machine gives up; 0 before.
-	end      ports.Instant
-	verdicts []Verdict `fp:"-"`
+	// name is the barrier's name, and ts the timestamp that PD has confirmed for it, or 0. unconfirmedTS is the highest
+	// timestamp to which an unanswered request may still move it.
+	name              string
+	ts, unconfirmedTS ports.Timestamp
+	// protectedUntil is when the holders' protection expires. renewAt is when the barrier's TTL is renewed.
+	protectedUntil, renewAt ports.Instant
+	// adjustAt is when the barrier is moved to the oldest holder, or deleted if there is no holder.
+	adjustAt ports.Instant
+	// retired is the name of an earlier barrier that is to be deleted. Its TTL expires at retiredExpiry.
+	retired       string
+	retiredExpiry ports.Instant
+	// closeDeadline is when a cancelled machine stops trying to delete its barrier. It is 0 before the cancellation.
+	closeDeadline ports.Instant
+	verdicts      []Verdict `fp:"-"`
 }
 
 type holder struct {
-	id   uint64
-	ts   ports.Timestamp
-	held bool
+	id        uint64
+	ts        ports.Timestamp
+	protected bool
 }
 
-// barrierRequest is what PD was asked last: to set a barrier, or to remove it.
+// barrierRequest is a request to PD that sets or deletes a barrier.
 type barrierRequest struct {
 	remove bool
-	// own: it is about the keyspace of the client, and PD has done the same for the cluster.
-	own  bool
-	name string
-	ts   ports.Timestamp
+	// inKeyspace is set if the request is for the client's keyspace. The same request for the cluster has succeeded.
+	inKeyspace bool
+	name       string
+	ts         ports.Timestamp
 }
 
 type barrierState uint8
@@ -138,10 +139,10 @@ const (
 
 var barrierStates = [...]string{"idle", "resting", "asked", "ended"}
 
-// Verdicts returns the news of the last step. They are valid until the next one.
+// Verdicts returns the holders' state changes of the last step. The slice is valid until the next step.
 func (b *Barrier) Verdicts() []Verdict { return b.verdicts }
 
-// Cause returns why PD has not answered last.
+// Cause returns the reason why the last request to PD failed.
 func (b *Barrier) Cause() ports.Cause { return b.cause }
 
 // Done implements [sm.Machine].
@@ -156,21 +157,21 @@ func (b *Barrier) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	case b.state == barrierIdle:
 		if ev.Kind == ports.EventStart {
-			b.state, b.adjust = barrierResting, ports.Never
+			b.state, b.adjustAt = barrierResting, ports.Never
 			out.Answer()
 		}
 		return
 	case ev.Kind == ports.EventLearn && ev.Fact != nil:
-		b.onLearn(ev)
-	case ev.Kind == ports.EventCancel && b.end == 0:
+		b.onFact(ev)
+	case ev.Kind == ports.EventCancel && b.closeDeadline == 0:
 		b.onCancel(ev.Now)
-	case ev.Kind == ports.EventTimer && b.alarmed != 0 && ev.Tok.Gen == b.alarm:
-		b.alarmed = 0
+	case ev.Kind == ports.EventTimer && b.timerAt != 0 && ev.Tok.Gen == b.timer:
+		b.timerAt = 0
 	case b.state != barrierAsked || !b.onResponse(env, ev, out):
 		return
 	}
 	b.expire(ev.Now)
-	b.settle()
+	b.reportHolders()
 	if b.state == barrierResting {
 		b.proceed(env, ev.Now, out)
 	}
@@ -185,18 +186,18 @@ func (b *Barrier) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) bool
 	case ev.Tok.Gen != b.gen:
 		return false
 	case FallsBack(ports.AdminSetBarrier, ev):
-		r := b.asked.request(env)
-		b.fallback.Start(env, ev.Now, &r, b.limit(), out)
+		r := b.pending.request(env)
+		b.fallback.Start(env, ev.Now, &r, b.deadline(), out)
 		ev = b.fallback.Result()
 	}
 	switch {
 	case !b.fallback.Done():
 		return false
 	case ev.Kind == ports.EventPlaced && ev.Admin != nil:
-		if b.also(env, ev, out) {
+		if b.repeatInKeyspace(env, ev, out) {
 			return false
 		}
-		b.onPlaced(env, ev)
+		b.onReply(env, ev)
 	case ev.Kind == ports.EventRefused:
 		b.onRefused(env, ev)
 	default:
@@ -206,10 +207,10 @@ func (b *Barrier) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) bool
 	return true
 }
 
-func (b *Barrier) onLearn(ev *ports.Event) {
+func (b *Barrier) onFact(ev *ports.Event) {
 	switch fact := ev.Fact.Value.(type) {
 	case *Need:
-		if b.end != 0 {
+		if b.closeDeadline != 0 {
 			b.report(fact.ID, HolderRefused, ports.Cause{Kind: ports.CauseClosed})
 			return
 		}
@@ -220,14 +221,14 @@ func (b *Barrier) onLearn(ev *ports.Event) {
 	case *Leave:
 		h := holder{id: fact.ID, ts: fact.TS}
 		if i, found := slices.BinarySearchFunc(b.holders, h, compareHolders); found {
-			if !b.holders[i].held {
+			if !b.holders[i].protected {
 				b.waiting--
 			}
 			b.holders = slices.Delete(b.holders, i, i+1)
 		}
-		b.adjust = min(b.adjust, ev.Now.Add(barrierLinger))
+		b.adjustAt = min(b.adjustAt, ev.Now.Add(barrierLinger))
 		if fact.Awaited {
-			b.adjust = ev.Now
+			b.adjustAt = ev.Now
 			b.leaving = append(b.leaving, h)
 		}
 	}
@@ -241,53 +242,53 @@ func (b *Barrier) report(id uint64, state HolderState, cause ports.Cause) {
 
 func (b *Barrier) onCancel(now ports.Instant) {
 	b.drop(now, func(holder) bool { return true }, HolderRefused, ports.Cause{Kind: ports.CauseClosed})
-	b.end, b.pause, b.adjust = now.Add(barrierEnd), 0, now
+	b.closeDeadline, b.backoffUntil, b.adjustAt = now.Add(closeTimeout), 0, now
 }
 
-// drop removes holders: those that wait with a verdict, those that were held as lost.
+// drop removes the holders that which selects. Waiting holders get the given state, and protected ones HolderLost.
 func (b *Barrier) drop(now ports.Instant, which func(holder) bool, waiting HolderState, cause ports.Cause) {
 	b.holders = slices.DeleteFunc(b.holders, func(h holder) bool {
 		switch {
 		case !which(h):
 			return false
-		case h.held:
+		case h.protected:
 			b.report(h.id, HolderLost, ports.Cause{})
 		default:
 			b.report(h.id, waiting, cause)
 			b.waiting--
 		}
-		b.adjust = now
+		b.adjustAt = now
 		return true
 	})
 }
 
-func (b *Barrier) onPlaced(env *sm.Env, ev *ports.Event) {
+func (b *Barrier) onReply(env *sm.Env, ev *ports.Event) {
 	why := ev.Admin.Refusal
-	if why == ports.AdminRefusedOther { // PD's storage has failed, and may have made the change all the same
-		b.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseRejected}, false)
+	if why == ports.AdminRefusedOther { // PD's storage has failed, and the change may have been applied
+		b.onFailure(env, ev.Now, ports.Cause{Kind: ports.CauseRejected}, false)
 		return
 	}
-	b.cause, b.pauses = ports.Cause{}, backoff.Backoff{}
+	b.cause, b.backoff = ports.Cause{}, backoff.Backoff{}
 	switch {
-	case b.asked.remove:
+	case b.pending.remove:
 		b.retired = ""
 	case why == ports.AdminAccepted:
-		if b.asked.name == b.name { // it may have expired meanwhile
-			b.ts = b.asked.ts
-			b.until, b.renewal = b.sent.Add(barrierTTL-barrierReserve), b.sent.Add(barrierRenewal)
+		if b.pending.name == b.name { // the barrier may have expired meanwhile
+			b.ts = b.pending.ts
+			b.protectedUntil, b.renewAt = b.sentAt.Add(barrierTTL-barrierMargin), b.sentAt.Add(barrierRenewal)
 		}
 	case why == ports.AdminRefusedBehindTxn:
-		if b.ts != 0 && b.ts <= b.asked.ts { // the collector has passed the barrier, which so does not exist any more
-			b.lose(ev.Now)
+		if b.ts != 0 && b.ts <= b.pending.ts { // GC has passed the barrier, so the barrier no longer exists
+			b.loseProtection(ev.Now)
 		}
-		if ev.Admin.Found { // PD has moved it down all the same; deleting it would expose the other holders
-			b.renewal = ev.Now
+		if ev.Admin.Found { // PD has moved the barrier down anyway; deleting it would expose the other holders
+			b.renewAt = ev.Now
 		}
-		b.drop(ev.Now, func(h holder) bool { return h.ts <= b.asked.ts }, HolderTooOld, ports.Cause{})
+		b.drop(ev.Now, func(h holder) bool { return h.ts <= b.pending.ts }, HolderTooOld, ports.Cause{})
 	case why == ports.AdminRefusedNoEtcd:
-		b.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseUnimplemented}, true)
+		b.onFailure(env, ev.Now, ports.Cause{Kind: ports.CauseUnimplemented}, true)
 	default:
-		b.onUnanswered(env, ev.Now, ports.Cause{Kind: ports.CauseRejected}, true)
+		b.onFailure(env, ev.Now, ports.Cause{Kind: ports.CauseRejected}, true)
 	}
 }
 
@@ -299,62 +300,62 @@ func (b *Barrier) onRefused(env *sm.Env, ev *ports.Event) {
 		final = true
 	case ports.CauseNone, ports.CauseTimeout, ports.CauseConnection, ports.CauseNotFound, ports.CauseHung:
 	}
-	b.onUnanswered(env, ev.Now, ev.Cause, final)
+	b.onFailure(env, ev.Now, ev.Cause, final)
 }
 
-// onUnanswered pauses after a request that may have been executed, or may be later. It is repeated unless that is of no
-// use.
-func (b *Barrier) onUnanswered(env *sm.Env, now ports.Instant, cause ports.Cause, final bool) {
+// onFailure starts a backoff after a failed request, which may have been applied or may be applied later. The request
+// is retried unless final is set.
+func (b *Barrier) onFailure(env *sm.Env, now ports.Instant, cause ports.Cause, final bool) {
 	b.cause = cause
-	b.pause = now.Add(b.pauses.Next(backoff.PDRPC, &env.Rand, 0))
+	b.backoffUntil = now.Add(b.backoff.Next(backoff.PDRPC, &env.Rand, 0))
 	switch {
-	case b.asked.remove:
-		if final || now >= b.gone {
+	case b.pending.remove:
+		if final || now >= b.retiredExpiry {
 			b.retired = ""
 		}
 		return
-	case b.asked.name == b.name:
-		b.doubt = max(b.doubt, b.asked.ts)
+	case b.pending.name == b.name:
+		b.unconfirmedTS = max(b.unconfirmedTS, b.pending.ts)
 	}
 	if final {
-		b.drop(now, func(h holder) bool { return !h.held }, HolderRefused, cause)
+		b.drop(now, func(h holder) bool { return !h.protected }, HolderRefused, cause)
 	}
 }
 
-// expire gives up the holders whose protection is over, and the name with it.
+// expire drops the protected holders and retires the barrier once the protection has expired.
 func (b *Barrier) expire(now ports.Instant) {
-	if b.until != 0 && now >= b.until {
-		b.lose(now)
+	if b.protectedUntil != 0 && now >= b.protectedUntil {
+		b.loseProtection(now)
 	}
 }
 
-func (b *Barrier) lose(now ports.Instant) {
-	b.drop(now, func(h holder) bool { return h.held }, HolderLost, ports.Cause{})
+func (b *Barrier) loseProtection(now ports.Instant) {
+	b.drop(now, func(h holder) bool { return h.protected }, HolderLost, ports.Cause{})
 	if b.ts != 0 {
 		b.retire(now)
 	}
-	b.until = 0
+	b.protectedUntil = 0
 }
 
-// retire takes the name away. Its barrier is deleted, unless PD has not confirmed it and another one is to be deleted
-// already: then it expires.
+// retire gives up the current name and schedules the deletion of its barrier. If PD has not confirmed that barrier and
+// another deletion is pending, the barrier is left to expire.
 func (b *Barrier) retire(now ports.Instant) {
 	if b.ts != 0 || b.retired == "" {
-		b.retired, b.gone = b.name, now.Add(barrierTTL)
+		b.retired, b.retiredExpiry = b.name, now.Add(barrierTTL)
 	}
-	b.name, b.ts, b.doubt = "", 0, 0
+	b.name, b.ts, b.unconfirmedTS = "", 0, 0
 }
 
-// settle reports who is protected, and who does not keep the barrier any more.
-func (b *Barrier) settle() {
+// reportHolders reports the holders that have become protected, and the released holders that no longer hold back GC.
+func (b *Barrier) reportHolders() {
 	if b.waiting > 0 && b.ts != 0 {
-		highest := max(b.ts, b.doubt)
-		if b.state == barrierAsked && !b.asked.remove {
-			highest = max(highest, b.asked.ts)
+		highest := max(b.ts, b.unconfirmedTS)
+		if b.state == barrierAsked && !b.pending.remove {
+			highest = max(highest, b.pending.ts)
 		}
 		for i := range b.holders {
-			if h := &b.holders[i]; !h.held && h.ts >= highest {
-				h.held = true
+			if h := &b.holders[i]; !h.protected && h.ts >= highest {
+				h.protected = true
 				b.waiting--
 				b.report(h.id, HolderHeld, ports.Cause{})
 			}
@@ -370,19 +371,19 @@ func (b *Barrier) settle() {
 	})
 }
 
-// proceed sends the next request, or rests until one is due.
+// proceed sends the next request, or waits until one is due.
 func (b *Barrier) proceed(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if len(b.holders) == 0 && b.name != "" && now >= b.adjust {
+	if len(b.holders) == 0 && b.name != "" && now >= b.adjustAt {
 		b.retire(now)
-		b.adjust = ports.Never
+		b.adjustAt = ports.Never
 	}
 	switch {
-	case b.end != 0 && (b.retired == "" || now >= b.end):
+	case b.closeDeadline != 0 && (b.retired == "" || now >= b.closeDeadline):
 		b.state = barrierEnded
-	case now < b.pause:
-		b.rest(env, b.pause, out)
-	case len(b.holders) > 0 && b.due(now):
-		if b.holders[0].ts < b.doubt {
+	case now < b.backoffUntil:
+		b.armTimer(env, b.backoffUntil, out)
+	case len(b.holders) > 0 && b.needsSet(now):
+		if b.holders[0].ts < b.unconfirmedTS {
 			if b.ts != 0 && b.retired != "" {
 				b.remove(env, now, out)
 				return
@@ -393,35 +394,35 @@ func (b *Barrier) proceed(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case b.retired != "":
 		b.remove(env, now, out)
 	default:
-		if now >= b.adjust {
-			b.adjust = ports.Never // the oldest holder has not left
+		if now >= b.adjustAt {
+			b.adjustAt = ports.Never // the oldest holder is unchanged
 		}
-		b.rest(env, ports.Never, out)
+		b.armTimer(env, ports.Never, out)
 	}
 }
 
-// due reports whether the barrier of the present holders has to be set.
-func (b *Barrier) due(now ports.Instant) bool {
-	return b.waiting > 0 || b.ts == 0 || now >= b.renewal || now >= b.adjust && b.holders[0].ts > b.ts
+// needsSet reports whether the barrier has to be created, renewed or moved for the current holders.
+func (b *Barrier) needsSet(now ports.Instant) bool {
+	return b.waiting > 0 || b.ts == 0 || now >= b.renewAt || now >= b.adjustAt && b.holders[0].ts > b.ts
 }
 
 func (b *Barrier) set(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if b.name == "" {
 		b.name = BarrierPrefix + strconv.FormatUint(env.Rand.Uint64(), 16)
 	}
-	b.adjust = ports.Never
-	b.ask(env, now, barrierRequest{name: b.name, ts: b.holders[0].ts}, out)
+	b.adjustAt = ports.Never
+	b.send(env, now, barrierRequest{name: b.name, ts: b.holders[0].ts}, out)
 }
 
 func (b *Barrier) remove(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	b.ask(env, now, barrierRequest{remove: true, name: b.retired}, out)
+	b.send(env, now, barrierRequest{remove: true, name: b.retired}, out)
 }
 
-func (b *Barrier) ask(env *sm.Env, now ports.Instant, r barrierRequest, out *sm.Effects) {
-	b.state, b.sent, b.asked, b.request = barrierAsked, now, r, r.request(env)
+func (b *Barrier) send(env *sm.Env, now ports.Instant, r barrierRequest, out *sm.Effects) {
+	b.state, b.sentAt, b.pending, b.request = barrierAsked, now, r, r.request(env)
 	tok := env.Token()
 	b.gen = tok.Gen
-	out.Administer(tok, &b.request, min(now.Add(env.Knobs.PDTimeout), b.limit()))
+	out.Administer(tok, &b.request, min(now.Add(env.Knobs.PDTimeout), b.deadline()))
 }
 
 func (r *barrierRequest) request(env *sm.Env) ports.AdminRequest {
@@ -429,49 +430,50 @@ func (r *barrierRequest) request(env *sm.Env) ports.AdminRequest {
 	if !r.remove {
 		request.Kind, request.TS, request.TTL = ports.AdminSetBarrier, r.ts, barrierTTL
 	}
-	if r.own {
+	if r.inKeyspace {
 		request.Keyspace = env.Codec.Keyspace.ID
 	}
 	return request
 }
 
-// limit returns the latest deadline of a request: the machine must be stepped when it ends or its protection does.
-func (b *Barrier) limit() ports.Instant {
-	return min(cmp.Or(b.end, ports.Never), cmp.Or(b.until, ports.Never))
+// deadline returns the latest deadline of a request. The machine must run again at closeDeadline and at protectedUntil.
+func (b *Barrier) deadline() ports.Instant {
+	return min(cmp.Or(b.closeDeadline, ports.Never), cmp.Or(b.protectedUntil, ports.Never))
 }
 
-// also does in a keyspace with a garbage collection of its own what PD has done in the cluster, and reports whether it
-// does. Stores drop data by the cluster's safe point, while reads heed both.
-func (b *Barrier) also(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
+// repeatInKeyspace repeats a successful cluster-level request for a keyspace with its own GC, and reports whether it
+// did. Stores drop data by the cluster's safe point, while reads are checked against both safe points.
+func (b *Barrier) repeatInKeyspace(env *sm.Env, ev *ports.Event, out *sm.Effects) bool {
 	k := env.Codec.Keyspace
-	if k == nil || !k.OwnGC || b.asked.own || ev.Admin.Refusal != ports.AdminAccepted || ev.Admin.NoGCStates {
+	if k == nil || !k.OwnGC || b.pending.inKeyspace || ev.Admin.Refusal != ports.AdminAccepted || ev.Admin.NoGCStates {
 		return false
 	}
-	first, r := b.sent, b.asked
-	r.own = true
-	b.ask(env, ev.Now, r, out)
-	b.sent = first // from which on the life of the first barrier counts
+	first, r := b.sentAt, b.pending
+	r.inKeyspace = true
+	b.send(env, ev.Now, r, out)
+	b.sentAt = first // the protection counts from the first of the two requests
 	return true
 }
 
-// rest sees to it that the machine is stepped when something is due. A timer that fires too early does no harm.
-func (b *Barrier) rest(env *sm.Env, until ports.Instant, out *sm.Effects) {
+// armTimer arms a timer for the next instant at which something is due, at the latest for until. A timer that fires
+// early is harmless.
+func (b *Barrier) armTimer(env *sm.Env, until ports.Instant, out *sm.Effects) {
 	if len(b.holders) > 0 {
-		until = min(until, max(b.renewal, b.pause))
-		if b.until != 0 {
-			until = min(until, b.until)
+		until = min(until, max(b.renewAt, b.backoffUntil))
+		if b.protectedUntil != 0 {
+			until = min(until, b.protectedUntil)
 		}
 	}
 	if b.name != "" {
-		until = min(until, max(b.adjust, b.pause))
+		until = min(until, max(b.adjustAt, b.backoffUntil))
 	}
-	if b.end != 0 {
-		until = min(until, b.end)
+	if b.closeDeadline != 0 {
+		until = min(until, b.closeDeadline)
 	}
-	if until == ports.Never || b.alarmed != 0 && b.alarmed <= until {
+	if until == ports.Never || b.timerAt != 0 && b.timerAt <= until {
 		return
 	}
 	tok := env.Token()
-	b.alarm, b.alarmed = tok.Gen, until
+	b.timer, b.timerAt = tok.Gen, until
 	out.Arm(tok, until, "")
 }

@@ -16,27 +16,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// barrierPD keeps barriers and a txn safe point, and executes requests at any time, also after the client has given
-// them up.
+// barrierPD is a model of PD with GC barriers and a txn safe point. It executes requests at any time, even after they
+// have timed out on the client.
 type barrierPD struct {
 	*smtest.Runner
-	t        *rapid.T
-	m        *gc.Barrier
-	last     uint64
-	safe     ports.Timestamp
-	barriers map[string]pdBarrier
-	timers   []sm.Effect
-	// asked is the request that the machine waits for; late are those that it has given up.
-	asked *pdRequest
-	late  []pdRequest
-	// silent: nothing is executed in time.
-	silent bool
-	// holders are what their callers believe, leaving those that wait for the end.
-	holders map[uint64]*belief
+	t            *rapid.T
+	m            *gc.Barrier
+	lastID       uint64
+	txnSafePoint ports.Timestamp
+	barriers     map[string]pdBarrier
+	timers       []sm.Effect
+	// inFlight is the request that the machine waits for. late are timed-out requests that PD may still execute.
+	inFlight *pdRequest
+	late     []pdRequest
+	// unresponsive makes every request time out.
+	unresponsive bool
+	// holders is the state that the machine has reported for each holder. leaving are the holders that await HolderLeft.
+	holders map[uint64]*holderModel
 	leaving map[uint64]bool
-	// fast is how much sooner than it should a barrier expires, since the clocks of PD's servers differ.
-	fast time.Duration
-	// unanswered: the client has given up a request, so that two barriers may exist for a while.
+	// clockSkew is how much earlier than its TTL a barrier expires, because the PD servers' clocks differ.
+	clockSkew time.Duration
+	// unanswered is set once a request has had no response, after which two barriers may exist for a while.
 	unanswered bool
 }
 
@@ -50,7 +50,7 @@ type pdRequest struct {
 	req ports.AdminRequest
 }
 
-type belief struct {
+type holderModel struct {
 	ts   ports.Timestamp
 	held bool
 }
@@ -58,12 +58,12 @@ type belief struct {
 func newBarrierPD(t *rapid.T) *barrierPD {
 	m := &gc.Barrier{}
 	p := &barrierPD{
-		Runner: smtest.NewRunner(m), t: t, m: m, safe: 100,
-		barriers: map[string]pdBarrier{}, holders: map[uint64]*belief{}, leaving: map[uint64]bool{},
+		Runner: smtest.NewRunner(m), t: t, m: m, txnSafePoint: 100,
+		barriers: map[string]pdBarrier{}, holders: map[uint64]*holderModel{}, leaving: map[uint64]bool{},
 	}
 	p.Now = ports.Instant(time.Hour)
 	p.Env.Rand = sm.NewRand(rapid.Uint64().Draw(t, "seed"))
-	p.fast = time.Duration(rapid.IntRange(0, 20).Draw(t, "fast")) * time.Second
+	p.clockSkew = time.Duration(rapid.IntRange(0, 20).Draw(t, "fast")) * time.Second
 	p.feed(ports.Event{Kind: ports.EventStart})
 	return p
 }
@@ -75,9 +75,9 @@ func (p *barrierPD) feed(ev ports.Event) {
 		case sm.EffectArm:
 			p.timers = append(p.timers, e)
 		case sm.EffectAdminister:
-			require.Nil(p.t, p.asked, "one request at a time")
+			require.Nil(p.t, p.inFlight, "one request at a time")
 			require.True(p.t, strings.HasPrefix(e.Admin.Name, gc.BarrierPrefix))
-			p.asked = &pdRequest{e, *e.Admin}
+			p.inFlight = &pdRequest{e, *e.Admin}
 		}
 	}
 	for _, v := range p.m.Verdicts() {
@@ -85,7 +85,7 @@ func (p *barrierPD) feed(ev ports.Event) {
 		case gc.HolderHeld:
 			p.holders[v.ID].held = true
 		case gc.HolderTooOld:
-			require.Less(p.t, p.holders[v.ID].ts, p.safe)
+			require.Less(p.t, p.holders[v.ID].ts, p.txnSafePoint)
 			delete(p.holders, v.ID)
 		case gc.HolderRefused, gc.HolderLost:
 			delete(p.holders, v.ID)
@@ -96,10 +96,10 @@ func (p *barrierPD) feed(ev ports.Event) {
 	p.check()
 }
 
-// check: what is held can be read.
+// check asserts that GC has not passed a protected holder, and that the client has only one barrier.
 func (p *barrierPD) check() {
 	for _, h := range p.holders {
-		require.False(p.t, h.held && h.ts < p.safe, "held at %d, collected to %d", h.ts, p.safe)
+		require.False(p.t, h.held && h.ts < p.txnSafePoint, "held at %d, collected to %d", h.ts, p.txnSafePoint)
 	}
 	live := 0
 	for _, b := range p.barriers {
@@ -116,41 +116,43 @@ func (p *barrierPD) execute(r *ports.AdminRequest) *ports.AdminReply {
 	switch {
 	case r.Kind == ports.AdminDeleteBarrier:
 		delete(p.barriers, r.Name)
-	case r.TS < p.safe:
+	case r.TS < p.txnSafePoint:
 		return &ports.AdminReply{Refusal: ports.AdminRefusedBehindTxn}
 	default:
-		p.barriers[r.Name] = pdBarrier{r.TS, p.Now.Add(r.TTL - p.fast)}
+		p.barriers[r.Name] = pdBarrier{r.TS, p.Now.Add(r.TTL - p.clockSkew)}
 	}
 	return &ports.AdminReply{}
 }
 
-// answer executes what is asked, and answers unless that gets lost.
+// answer executes the request in flight, and delivers the response unless lost is set.
 func (p *barrierPD) answer(lost bool) {
-	if p.asked == nil {
+	if p.inFlight == nil {
 		return
 	}
-	r := p.asked
+	r := p.inFlight
 	reply := p.execute(&r.req)
 	if lost {
 		p.unanswered = true
 		return
 	}
-	if rapid.IntRange(0, 9).Draw(p.t, "failed") == 0 { // PD's storage has, so that PD cannot say what became of it
+	// PD's storage has failed, so the request may be applied again later
+	if rapid.IntRange(0, 9).Draw(p.t, "failed") == 0 {
 		reply, p.unanswered = &ports.AdminReply{Refusal: ports.AdminRefusedOther}, true
 		p.late = append(p.late, *r)
 	}
-	p.asked = nil
+	p.inFlight = nil
 	p.feed(ports.Event{Kind: ports.EventPlaced, Tok: r.Tok, Admin: reply})
 }
 
-// pass lets time pass, with all timers and deadlines in it. A collector comes as soon as a barrier has expired.
-func (p *barrierPD) pass(d time.Duration) {
+// advanceTime advances the clock by d and fires the timers and deadlines on the way. GC runs as soon as a barrier has
+// expired.
+func (p *barrierPD) advanceTime(d time.Duration) {
 	end := p.Now.Add(d)
 	for {
 		if slices.ContainsFunc(slices.Collect(maps.Values(p.barriers)), func(b pdBarrier) bool { return p.Now > b.expires }) {
-			p.collect(p.safe + 1)
+			p.collect(p.txnSafePoint + 1)
 		}
-		for !p.silent && p.asked != nil {
+		for !p.unresponsive && p.inFlight != nil {
 			p.answer(false)
 		}
 		next := -1
@@ -160,9 +162,9 @@ func (p *barrierPD) pass(d time.Duration) {
 			}
 		}
 		switch {
-		case p.asked != nil && p.asked.At <= end && (next < 0 || p.asked.At <= p.timers[next].At):
-			r := *p.asked
-			p.asked, p.unanswered = nil, true
+		case p.inFlight != nil && p.inFlight.At <= end && (next < 0 || p.inFlight.At <= p.timers[next].At):
+			r := *p.inFlight
+			p.inFlight, p.unanswered = nil, true
 			p.late = append(p.late, r)
 			p.Now = max(p.Now, r.At)
 			cause := ports.Cause{Kind: ports.CauseTimeout}
@@ -179,7 +181,7 @@ func (p *barrierPD) pass(d time.Duration) {
 	}
 }
 
-// collect moves the txn safe point as far as barriers let it, and forgets expired ones.
+// collect deletes expired barriers, and advances the txn safe point toward target as far as the others allow.
 func (p *barrierPD) collect(target ports.Timestamp) {
 	for name, b := range p.barriers {
 		if p.Now > b.expires {
@@ -188,18 +190,18 @@ func (p *barrierPD) collect(target ports.Timestamp) {
 			target = min(target, b.ts)
 		}
 	}
-	p.safe = max(p.safe, target)
+	p.txnSafePoint = max(p.txnSafePoint, target)
 	p.check()
 }
 
-func (p *barrierPD) come() {
-	p.last++
-	ts := p.safe + ports.Timestamp(rapid.IntRange(-1, 9).Draw(p.t, "ts"))
-	p.holders[p.last] = &belief{ts: ts}
-	p.learn(&gc.Need{ID: p.last, TS: ts})
+func (p *barrierPD) addHolder() {
+	p.lastID++
+	ts := p.txnSafePoint + ports.Timestamp(rapid.IntRange(-1, 9).Draw(p.t, "ts"))
+	p.holders[p.lastID] = &holderModel{ts: ts}
+	p.sendFact(&gc.Need{ID: p.lastID, TS: ts})
 }
 
-func (p *barrierPD) leave(awaited bool) {
+func (p *barrierPD) releaseHolder(awaited bool) {
 	ids := slices.Sorted(maps.Keys(p.holders))
 	if len(ids) == 0 {
 		return
@@ -210,31 +212,31 @@ func (p *barrierPD) leave(awaited bool) {
 	if awaited {
 		p.leaving[id] = true
 	}
-	p.learn(&gc.Leave{ID: id, TS: ts, Awaited: awaited})
+	p.sendFact(&gc.Leave{ID: id, TS: ts, Awaited: awaited})
 }
 
-func (p *barrierPD) learn(value any) {
+func (p *barrierPD) sendFact(value any) {
 	p.feed(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: value}})
 }
 
 func (p *barrierPD) step() {
 	switch rapid.IntRange(0, 9).Draw(p.t, "step") {
 	case 0, 1:
-		p.come()
+		p.addHolder()
 	case 2:
-		p.leave(false)
+		p.releaseHolder(false)
 	case 3:
-		p.leave(true)
+		p.releaseHolder(true)
 	case 4, 5:
 		p.answer(false)
 	case 6:
 		p.answer(true)
 	case 7:
-		p.silent = rapid.IntRange(0, 4).Draw(p.t, "silent") > 0
+		p.unresponsive = rapid.IntRange(0, 4).Draw(p.t, "silent") > 0
 		longest := rapid.SampledFrom([]int{5_000, 200_000}).Draw(p.t, "longest")
-		p.pass(time.Duration(rapid.IntRange(1, longest).Draw(p.t, "ms")) * time.Millisecond)
+		p.advanceTime(time.Duration(rapid.IntRange(1, longest).Draw(p.t, "ms")) * time.Millisecond)
 	case 8:
-		p.collect(p.safe + ports.Timestamp(rapid.IntRange(1, 12).Draw(p.t, "garbage")))
+		p.collect(p.txnSafePoint + ports.Timestamp(rapid.IntRange(1, 12).Draw(p.t, "garbage")))
 	case 9:
 		if len(p.late) > 0 {
 			p.execute(&p.late[0].req)
@@ -243,9 +245,9 @@ func (p *barrierPD) step() {
 	}
 }
 
-// TestBarrier: the data of a protected holder can be read, whatever PD does and however late it does it. Without
-// holders no barrier remains, calls that wait for that are answered, and PD gets no more requests.
-func TestBarrier(t *testing.T) {
+// Whatever PD does, and however late, GC never passes a protected holder. After the last holder is released, no barrier
+// remains, awaited releases are reported, and PD gets no more requests.
+func TestBarrierProtectsItsHolders(t *testing.T) {
 	held := 0
 	rapid.Check(t, func(t *rapid.T) {
 		p := newBarrierPD(t)
@@ -258,24 +260,24 @@ func TestBarrier(t *testing.T) {
 			}
 		}
 		smtest.Contract(t, p.m)
-		p.silent = false
-		p.pass(time.Minute)
+		p.unresponsive = false
+		p.advanceTime(time.Minute)
 		for _, h := range p.holders {
 			require.True(t, h.held, "a holder waits although PD answers")
 		}
 		for len(p.holders) > 0 {
-			p.leave(true)
+			p.releaseHolder(true)
 		}
-		p.pass(20 * time.Second)
+		p.advanceTime(20 * time.Second)
 		require.Empty(t, p.leaving)
 		if !p.unanswered {
 			require.Empty(t, p.barriers)
 		}
-		p.pass(10 * time.Minute)
-		p.collect(p.safe)
+		p.advanceTime(10 * time.Minute)
+		p.collect(p.txnSafePoint)
 		require.Empty(t, p.barriers)
 		asked := p.Pending()
-		p.pass(time.Hour)
+		p.advanceTime(time.Hour)
 		require.Equal(t, asked, p.Pending(), "a machine without holders does nothing")
 		p.feed(ports.Event{Kind: ports.EventCancel})
 		require.True(t, p.m.Done())
@@ -283,24 +285,24 @@ func TestBarrier(t *testing.T) {
 	require.Greater(t, held, 100)
 }
 
-// TestBarrierEnds: a client that is closed deletes its barrier, and does not wait for a silent PD for long.
-func TestBarrierEnds(t *testing.T) {
+// A closing client deletes its barrier, and waits only briefly for an unresponsive PD.
+func TestCloseDeletesBarrier(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		p := newBarrierPD(t)
 		for range rapid.IntRange(0, 20).Draw(t, "steps") {
 			p.step()
 		}
-		p.silent = rapid.Bool().Draw(t, "silent at the end")
+		p.unresponsive = rapid.Bool().Draw(t, "silent at the end")
 		p.feed(ports.Event{Kind: ports.EventCancel})
 		require.Empty(t, p.holders)
-		if !p.silent {
+		if !p.unresponsive {
 			p.answer(false)
 			p.answer(false)
 			p.answer(false)
 		}
-		p.pass(5 * time.Second)
+		p.advanceTime(5 * time.Second)
 		require.True(t, p.m.Done(), p.m.String())
-		if !p.silent && !p.unanswered {
+		if !p.unresponsive && !p.unanswered {
 			require.Empty(t, p.barriers)
 		}
 	})

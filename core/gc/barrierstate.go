@@ -18,32 +18,32 @@ func (b *Barrier) CloneInto(dst *Barrier) {
 func (b *Barrier) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(b.state))
 	h.Gen(b.gen)
-	h.Gen(b.alarm)
+	h.Gen(b.timer)
 	for _, at := range [...]ports.Instant{
-		b.sent, b.alarmed, b.pause, b.until, b.renewal, b.adjust, b.gone, b.end,
+		b.sentAt, b.timerAt, b.backoffUntil, b.protectedUntil, b.renewAt, b.adjustAt, b.retiredExpiry, b.closeDeadline,
 	} {
 		h.Instant(at)
 	}
-	h.Bool(b.asked.remove)
-	h.Bool(b.asked.own)
-	h.Text(b.asked.name)
-	h.TS(b.asked.ts)
+	h.Bool(b.pending.remove)
+	h.Bool(b.pending.inKeyspace)
+	h.Text(b.pending.name)
+	h.TS(b.pending.ts)
 	b.fallback.Fingerprint(h)
-	b.pauses.Fingerprint(h)
+	b.backoff.Fingerprint(h)
 	h.Cause(b.cause)
 	for _, list := range [...][]holder{b.holders, b.leaving} {
 		h.Int(len(list))
 		for _, holder := range list {
 			h.Uint(holder.id)
 			h.TS(holder.ts)
-			h.Bool(holder.held)
+			h.Bool(holder.protected)
 		}
 	}
 	h.Int(b.waiting)
 	h.Text(b.name)
 	h.Text(b.retired)
 	h.TS(b.ts)
-	h.TS(b.doubt)
+	h.TS(b.unconfirmedTS)
 }
 
 // String implements [sm.Machine].

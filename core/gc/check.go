@@ -5,24 +5,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Check is a child machine that finds out whether the garbage collector has passed a timestamp. After a read it shows
-// whether the answer was complete, before a commit whether conflicts can still be noticed. As a rule the stored safe
-// point suffices, and the machine is done as soon as it has started. The zero value is done, and has passed. Not safe
-// for concurrent use.
+// Check is a child state machine that finds out whether GC has passed a timestamp. After a read it shows whether the
+// result was complete; before a commit, whether write conflicts can still be detected. Usually the cached safe point
+// suffices, and the machine is done as soon as it has started. The zero value is done and has passed. Not safe for
+// concurrent use.
 //
 //	done ──Start──▶ asking ──Tell──▶ done
-//	                 │  ▲ └─the deadline, or a refusal for good──▶ done
-//	     PD is silent└──┘
+//	                 │  ▲ └─the deadline, or a permanent error──▶ done
+//	      no response└──┘
 type Check struct {
 	ts       ports.Timestamp
 	deadline ports.Instant
 	state    checkState
-	// gen is the question in progress.
+	// gen is the generation of the lookup in flight.
 	gen uint32
-	// alarm is the timer for the deadline. It is set once PD has failed to answer.
-	alarmed bool
-	alarm   uint32
-	// cause is that of the last refusal.
+	// timer is the generation of the deadline's timer, which is armed after the first failed lookup.
+	timerArmed bool
+	timer      uint32
+	// cause is the reason why the last lookup failed.
 	cause ports.Cause
 }
 
@@ -38,8 +38,8 @@ const (
 
 var checkStates = [...]string{"passed", "asking", "too old", "late", "refused"}
 
-// Start checks a timestamp after what was done at it. The newest version
-// ([ports.MaxTimestamp]) is always complete.
+// Start checks a timestamp. Call it after the read or prewrite at that timestamp. [ports.MaxTimestamp], which reads the
+// newest version, always passes.
 func (c *Check) Start(env *sm.Env, now ports.Instant, ts ports.Timestamp, deadline ports.Instant, out *sm.Effects) {
 	*c = Check{ts: ts, deadline: deadline}
 	switch p := env.SafePoint; {
@@ -47,26 +47,25 @@ func (c *Check) Start(env *sm.Env, now ports.Instant, ts ports.Timestamp, deadli
 	case now < p.Until:
 		c.compare(p.TS)
 	default:
-		c.ask(env, out)
+		c.lookUp(env, out)
 	}
 }
 
-// StartAnew checks a timestamp with a question to PD, also where the stored safe point
-// would do.
+// StartAnew checks a timestamp against a fresh safe point from PD, even if the cached one is valid.
 func (c *Check) StartAnew(env *sm.Env, ts ports.Timestamp, deadline ports.Instant, out *sm.Effects) {
 	*c = Check{ts: ts, deadline: deadline}
 	if env.SafePoint.Checked {
-		c.ask(env, out)
+		c.lookUp(env, out)
 	}
 }
 
-// Done reports that there is a result.
+// Done reports whether the check has a result.
 func (c *Check) Done() bool { return c.state != checkAsking }
 
-// Passed reports that the timestamp may be used.
+// Passed reports whether the timestamp may be used.
 func (c *Check) Passed() bool { return c.state == checkPassed }
 
-// Failure returns why the timestamp must not be used; the zero failure if it may be.
+// Failure returns the reason why the timestamp must not be used, or the zero failure if it may be.
 func (c *Check) Failure() sm.Failure {
 	f := sm.Failure{Cause: c.cause, Wait: sm.Wait{PD: sm.WaitSafePoint}}
 	switch c.state {
@@ -84,22 +83,22 @@ func (c *Check) Failure() sm.Failure {
 	return f
 }
 
-// Step moves the machine by one event. A parent that is cancelled need not hand that
-// on: Failure then says what was awaited.
+// Step implements [sm.Machine]. A cancelled parent need not forward the cancellation: Failure then reports the wait for
+// the safe point.
 func (c *Check) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("gc.Check", checkStates[c.state], ev.Kind)
 	if c.state != checkAsking {
 		return
 	}
 	switch {
-	case ev.Kind == ports.EventTimer && c.alarmed && ev.Tok.Gen == c.alarm:
+	case ev.Kind == ports.EventTimer && c.timerArmed && ev.Tok.Gen == c.timer:
 		c.state = checkLate
 	case ev.Kind == ports.EventTell && ev.Tok.Gen == c.gen:
-		c.onTell(env, ev, out)
+		c.onResponse(env, ev, out)
 	}
 }
 
-func (c *Check) onTell(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (c *Check) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	c.cause = ev.Cause
 	switch ev.Cause.Kind {
 	case ports.CauseNone:
@@ -114,12 +113,12 @@ func (c *Check) onTell(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		c.state = checkLate
 		return
 	}
-	if !c.alarmed {
+	if !c.timerArmed {
 		tok := env.Token()
-		c.alarmed, c.alarm = true, tok.Gen
+		c.timerArmed, c.timer = true, tok.Gen
 		out.Arm(tok, c.deadline, "")
 	}
-	c.ask(env, out)
+	c.lookUp(env, out)
 }
 
 func (c *Check) compare(safePoint ports.Timestamp) {
@@ -129,7 +128,7 @@ func (c *Check) compare(safePoint ports.Timestamp) {
 	}
 }
 
-func (c *Check) ask(env *sm.Env, out *sm.Effects) {
+func (c *Check) lookUp(env *sm.Env, out *sm.Effects) {
 	c.state = checkAsking
 	tok := env.Token()
 	c.gen = tok.Gen
@@ -145,8 +144,8 @@ func (c *Check) Fingerprint(h *sm.Hash) {
 	h.Instant(c.deadline)
 	h.Uint(uint64(c.state))
 	h.Gen(c.gen)
-	h.Bool(c.alarmed)
-	h.Gen(c.alarm)
+	h.Bool(c.timerArmed)
+	h.Gen(c.timer)
 	h.Cause(c.cause)
 }
 

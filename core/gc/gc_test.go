@@ -18,17 +18,17 @@ func ask(op uint64) ports.Event {
 	return ports.Event{Kind: ports.EventAsk, Ask: &ports.Ask{Kind: ports.AskSafePoint, Waiter: ports.Waiter{Op: op}}}
 }
 
-func newTable() (*gc.SafePoint, *smtest.Runner) {
-	table := &gc.SafePoint{}
-	r := smtest.NewRunner(table)
+func newCache() (*gc.SafePoint, *smtest.Runner) {
+	cache := &gc.SafePoint{}
+	r := smtest.NewRunner(cache)
 	r.Commands = map[string]func([]string) (ports.Event, error){
 		"ask": func(args []string) (ports.Event, error) { return ask(uint64(len(args[0]))), nil },
 	}
-	return table, r
+	return cache, r
 }
 
-// In every state, what is not listed changes nothing and has no effects.
-func TestSafePointTransitions(t *testing.T) {
+// In every state, an event that the table does not list changes nothing and has no effects.
+func TestSafePointIgnoresUnexpectedEvents(t *testing.T) {
 	states := map[string]string{
 		"idle": "", "asking": "start", "storing": "start\nsafepoint #1 42", "reading": "start\nsafepoint #1 42 collected",
 		"resting": "start\nsafepoint #1 42 collected\nrefused #2 timeout",
@@ -45,7 +45,7 @@ func TestSafePointTransitions(t *testing.T) {
 	for state, script := range states {
 		for kind := range ports.EventKind(ports.EventKinds) {
 			for _, mine := range []bool{true, false} {
-				_, r := newTable()
+				_, r := newCache()
 				r.Play(script)
 				require.Equal(t, "gc.SafePoint "+state, r.Machine.String())
 				ev := ask(1)
@@ -72,10 +72,10 @@ func TestSafePointTransitions(t *testing.T) {
 	}
 }
 
-// All that come while PD is being asked share one question, which is put after theirs.
-func TestQuestionsAreShared(t *testing.T) {
+// Lookups that arrive during a request to PD share the next request.
+func TestLookupsShareOneRequest(t *testing.T) {
 	for _, kind := range []string{"", " collected"} {
-		_, r := newTable()
+		_, r := newCache()
 		r.Play("start\nask a\nask bb\nask ccc")
 		require.Equal(t, 1, r.Pending())
 		text := r.Play("safepoint #1 42" + kind)
@@ -94,44 +94,44 @@ func TestQuestionsAreShared(t *testing.T) {
 	}
 }
 
-// A PD without safe points is no source: nothing is checked any more.
-func TestUnimplementedIsNoSource(t *testing.T) {
-	table, r := newTable()
+// If PD implements no safe points, timestamps are no longer checked.
+func TestPDWithoutSafePointsDisablesChecks(t *testing.T) {
+	cache, r := newCache()
 	r.Play("start")
-	require.Equal(t, sm.SafePoint{Checked: true}, table.View())
+	require.Equal(t, sm.SafePoint{Checked: true}, cache.View())
 	require.Contains(t, r.Play("ask a\nrefused #1 unimplemented"), "tell 1/0: ok")
-	require.Zero(t, table.View())
+	require.Zero(t, cache.View())
 }
 
-// The client's log says once that nothing is checked.
-func TestPublish(t *testing.T) {
-	table, r := newTable()
+// The cache publishes a single warning when checks are turned off.
+func TestDisabledChecksAreReportedOnce(t *testing.T) {
+	cache, r := newCache()
 	var v sm.Views
-	require.True(t, table.Publish(&v))
+	require.True(t, cache.Publish(&v))
 	require.Equal(t, sm.Views{SafePoint: sm.SafePoint{Checked: true}}, v, "reads are checked from the beginning")
 	r.Play("start")
-	require.False(t, table.Publish(&v))
+	require.False(t, cache.Publish(&v))
 	r.Play("refused #1 unimplemented")
-	require.True(t, table.Publish(&v))
+	require.True(t, cache.Publish(&v))
 	require.Zero(t, v.SafePoint)
 	require.Contains(t, v.Warning, "no safe point")
-	require.False(t, table.Publish(&v))
+	require.False(t, cache.Publish(&v))
 }
 
-// cluster is a PD whose collector follows its rules, with operations that read from
-// stores and check afterwards.
+// cluster is a model of PD and its garbage collector, with readers that check their timestamp after each read.
 type cluster struct {
 	t   *rapid.T
 	now ports.Instant
-	// txn is what PD returns; data below gone has been removed. Until due the GC safe point must not pass what txn was
-	// before.
-	txn, gone ports.Timestamp
-	due       ports.Instant
-	// collected: PD returns gone, and has txn in etcd. hasty: its collector neither waits nor publishes.
-	collected, hasty bool
-	// lag is how long the table's questions and timers take.
+	// txnSafePoint is the published safe point; data below gcSafePoint has been removed. The GC safe point does not
+	// advance again before nextGC.
+	txnSafePoint, gcSafePoint ports.Timestamp
+	nextGC                    ports.Instant
+	// legacyPD makes PD return the GC safe point and keep the txn safe point in etcd. unsafeGC makes the collector neither
+	// wait nor publish.
+	legacyPD, unsafeGC bool
+	// lag delays the cache's requests and timers: the higher it is, the less often they are chosen to run.
 	lag     int
-	table   gc.SafePoint
+	cache   gc.SafePoint
 	env     sm.Env
 	readers []*reader
 	waiting []effect
@@ -141,15 +141,15 @@ type reader struct {
 	env   sm.Env
 	check gc.Check
 	ts    ports.Timestamp
-	// complete: nothing that the read should have seen was missing.
+	// complete is set if GC had removed no data at ts when the read ran.
 	complete, done bool
 }
 
 type effect struct {
 	sm.Effect
-	// reader is the index of the one that wants it, -1 for the table.
+	// reader is the index of the reader that produced the effect, or -1 for the cache.
 	reader int
-	// answer is on its way to the table.
+	// answer is PD's response, once computed, until it is delivered to the cache.
 	answer *ports.Event
 }
 
@@ -163,17 +163,17 @@ func (c *cluster) perform(out *sm.Effects, reader int) {
 	}
 }
 
-func (c *cluster) stepTable(ev ports.Event) {
+func (c *cluster) stepCache(ev ports.Event) {
 	var out sm.Effects
 	ev.Now = c.now
-	c.table.Step(&c.env, &ev, &out)
+	c.cache.Step(&c.env, &ev, &out)
 	c.perform(&out, -1)
 }
 
 func (c *cluster) stepReader(i int, step func(r *reader, out *sm.Effects)) {
 	var out sm.Effects
 	r := c.readers[i]
-	r.env.SafePoint = c.table.View()
+	r.env.SafePoint = c.cache.View()
 	step(r, &out)
 	c.perform(&out, i)
 	if r.done || !r.check.Done() {
@@ -181,13 +181,12 @@ func (c *cluster) stepReader(i int, step func(r *reader, out *sm.Effects)) {
 	}
 	r.done = true
 	if f := r.check.Failure(); !f.Failed() && !r.complete {
-		c.t.Fatalf("a read at %d was taken for complete, although data below %d are gone", r.ts, c.gone)
+		c.t.Fatalf("a read at %d was taken for complete, although data below %d are gone", r.ts, c.gcSafePoint)
 	}
 }
 
-// happen lets one effect go on: PD answers a question some time before the answer
-// arrives.
-func (c *cluster) happen() {
+// runEffect advances one pending effect. PD computes a response in one step, and the cache receives it in a later one.
+func (c *cluster) runEffect() {
 	i := rapid.IntRange(0, len(c.waiting)-1).Draw(c.t, "effect")
 	e := c.waiting[i]
 	if e.reader < 0 && rapid.IntRange(0, c.lag).Draw(c.t, "late") > 0 {
@@ -214,7 +213,7 @@ func (c *cluster) happen() {
 		c.t.Fatalf("unexpected effect %d", e.Kind)
 	}
 	if e.reader < 0 {
-		c.stepTable(ev)
+		c.stepCache(ev)
 		return
 	}
 	c.stepReader(e.reader, func(r *reader, out *sm.Effects) { r.check.Step(&r.env, &ev, out) })
@@ -224,48 +223,48 @@ func (c *cluster) answer(kind sm.EffectKind, tok ports.Tok) *ports.Event {
 	switch {
 	case rapid.IntRange(0, 3).Draw(c.t, "refused") == 0:
 		return &ports.Event{Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseTimeout}}
-	case kind == sm.EffectAdminister && c.hasty:
+	case kind == sm.EffectAdminister && c.unsafeGC:
 		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: &ports.AdminReply{}}
 	case kind == sm.EffectAdminister:
-		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: &ports.AdminReply{New: c.txn}}
-	case c.collected:
-		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.gone, Collected: true}
+		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: &ports.AdminReply{New: c.txnSafePoint}}
+	case c.legacyPD:
+		return &ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.gcSafePoint, Collected: true}
 	}
-	return &ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.txn}
+	return &ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: c.txnSafePoint}
 }
 
-// advance moves the safe points; a collector waits for 100 s between the two, unless it is hasty.
+// advance moves the safe points. The collector waits 100 s between the two, unless unsafeGC is set.
 func (c *cluster) advance() {
-	if c.now >= c.due || c.hasty {
-		c.gone, c.txn, c.due = c.txn, c.txn+1, c.now.Add(100*time.Second)
+	if c.now >= c.nextGC || c.unsafeGC {
+		c.gcSafePoint, c.txnSafePoint, c.nextGC = c.txnSafePoint, c.txnSafePoint+1, c.now.Add(100*time.Second)
 	}
 }
 
 func (c *cluster) read() {
-	ts := c.gone + ports.Timestamp(rapid.IntRange(0, 2).Draw(c.t, "ts")) - 1
-	c.readers = append(c.readers, &reader{ts: ts, complete: ts >= c.gone, env: sm.Env{Knobs: c.env.Knobs}})
+	ts := c.gcSafePoint + ports.Timestamp(rapid.IntRange(0, 2).Draw(c.t, "ts")) - 1
+	c.readers = append(c.readers, &reader{ts: ts, complete: ts >= c.gcSafePoint, env: sm.Env{Knobs: c.env.Knobs}})
 	c.stepReader(len(c.readers)-1, func(r *reader, out *sm.Effects) {
 		r.check.Start(&r.env, c.now, ts, c.now.Add(time.Minute), out)
 	})
 }
 
-// TestNoHoleIsTakenForComplete: whatever PD answers and however long that takes, no
-// read passes the check that was served after its data had been removed.
-func TestNoHoleIsTakenForComplete(t *testing.T) {
+// Whatever PD responds, and however slowly, a read never passes the check if GC had already removed its data.
+func TestIncompleteReadNeverPasses(t *testing.T) {
 	knobs := sm.DefaultKnobs()
 	rapid.Check(t, func(t *rapid.T) {
-		c := &cluster{t: t, txn: 10, collected: rapid.Bool().Draw(t, "collected"), lag: rapid.IntRange(0, 30).Draw(t, "lag")}
-		// A hasty collector is noticed if it has run before, and does no harm to a client that checks each read.
+		c := &cluster{t: t, txnSafePoint: 10, legacyPD: rapid.Bool().Draw(t, "collected"), lag: rapid.IntRange(0,
+			30).Draw(t, "lag")}
+		// An unsafe collector is detected if it has run before, and is harmless to a client that checks each read.
 		knobs.CheckEachRead = rapid.Bool().Draw(t, "check")
-		if c.hasty = c.collected && rapid.Bool().Draw(t, "hasty"); c.hasty && !knobs.CheckEachRead {
+		if c.unsafeGC = c.legacyPD && rapid.Bool().Draw(t, "hasty"); c.unsafeGC && !knobs.CheckEachRead {
 			c.advance()
 		}
 		c.env = sm.Env{Knobs: &knobs, Rand: sm.NewRand(1)}
-		c.stepTable(ports.Event{Kind: ports.EventStart})
+		c.stepCache(ports.Event{Kind: ports.EventStart})
 		for range 200 {
 			switch step := rapid.IntRange(0, 9).Draw(t, "step"); {
 			case step < 5 && len(c.waiting) > 0:
-				c.happen()
+				c.runEffect()
 			case step < 7:
 				c.read()
 			case step < 8:
@@ -277,9 +276,8 @@ func TestNoHoleIsTakenForComplete(t *testing.T) {
 	})
 }
 
-// TestCheckEnds: a check ends at its deadline while PD is silent, and says what was
-// awaited.
-func TestCheckEnds(t *testing.T) {
+// A check ends at its deadline while PD is unresponsive, and its failure names the wait for the safe point.
+func TestCheckEndsAtDeadline(t *testing.T) {
 	start := func() (*gc.Check, *sm.Env, *sm.Effects) {
 		env, out := &sm.Env{SafePoint: sm.SafePoint{Checked: true}}, &sm.Effects{}
 		c := &gc.Check{}
@@ -289,7 +287,7 @@ func TestCheckEnds(t *testing.T) {
 	}
 	c, env, out := start()
 	require.Equal(t, sm.FailCancelled, c.Failure().Code)
-	tell := func(cause ports.CauseKind, now ports.Instant) {
+	respond := func(cause ports.CauseKind, now ports.Instant) {
 		ev := ports.Event{Kind: ports.EventTell, Now: now, Cause: ports.Cause{Kind: cause, Text: "no leader"}}
 		for i := range out.List {
 			if out.List[i].Kind == sm.EffectAsk {
@@ -299,8 +297,8 @@ func TestCheckEnds(t *testing.T) {
 		c.Step(env, &ev, out)
 		smtest.Contract(t, c)
 	}
-	tell(ports.CauseTimeout, 10)
-	tell(ports.CauseConnection, 20)
+	respond(ports.CauseTimeout, 10)
+	respond(ports.CauseConnection, 20)
 	require.False(t, c.Done())
 	alarm := out.List[1]
 	require.Equal(t, sm.EffectArm, alarm.Kind)
@@ -313,14 +311,14 @@ func TestCheckEnds(t *testing.T) {
 	require.Equal(t, sm.Wait{PD: sm.WaitSafePoint}, f.Wait)
 
 	c, env, out = start()
-	tell(ports.CauseTimeout, 100)
+	respond(ports.CauseTimeout, 100)
 	require.Equal(t, sm.FailDeadline, c.Failure().Code)
 	c, env, out = start()
-	tell(ports.CauseClosed, 5)
+	respond(ports.CauseClosed, 5)
 	require.Equal(t, sm.FailRejected, c.Failure().Code)
 }
 
-func TestStoredSafePoint(t *testing.T) {
+func TestCheckUsesValidCachedSafePoint(t *testing.T) {
 	for _, tt := range []struct {
 		point sm.SafePoint
 		ts    ports.Timestamp

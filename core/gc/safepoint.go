@@ -1,6 +1,6 @@
-// Package gc protects reads and commits from the garbage collector, which removes old versions and commit records below
-// its safe point. [SafePoint] caches the safe point, [Check] compares the timestamp of one operation with it, [Barrier]
-// holds the collector back, and [Fallback] serves a PD without GC states.
+// Package gc protects reads and commits from garbage collection (GC), which removes old versions and commit records
+// below the safe point. [SafePoint] caches the safe point, [Check] compares one operation's timestamp with it,
+// [Barrier] holds back GC, and [Fallback] supports a PD without the GC state API.
 package gc
 
 import (
@@ -11,56 +11,57 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// refresh is the age at which a cached safe point is requested again. The rest of [ports.SafePointAge] is for retries.
-const refresh = ports.SafePointAge / 3
+// refreshInterval is the age at which the cached safe point is refreshed. The rest of [ports.SafePointAge] leaves time
+// for retries.
+const refreshInterval = ports.SafePointAge / 3
 
-// SafePoint is the hosted machine that caches PD's safe point for all operations. The zero value is ready. Not safe for
-// concurrent use; its views are values.
+// SafePoint is the safe point cache, a state machine that all operations of a client share. The zero value is ready.
+// Not safe for concurrent use; its views are values.
 //
 //	idle ──Start──▶ asking ──an answer that may be cached──▶ storing ──Timer, Ask──▶ asking
 //	                 │ │ └────any other answer────▶ resting ──Ask──▶ asking
 //	                 │ └──only a GC safe point──▶ reading ──the saved safe point, or none──▶ storing, resting
 //	                 └──Refused──▶ pausing ──Timer──▶ asking
 //
-// Operations that cannot use a cached safe point ask the table. All that arrive during a request to PD share the next
-// one, since the safe point may have moved after the present one was sent.
+// An operation that cannot use the cached safe point sends a lookup to this machine. All lookups that arrive during a
+// request to PD share the next request, because the safe point may have moved after the current one was sent.
 //
-// Only a txn safe point may be cached: collectors publish it, and wait before stores may drop anything. A PD without GC
-// states returns the GC safe point, and has the txn safe point in a key of its etcd, which is read once in a refresh
-// period. That key counts only while the GC safe point is not above it: otherwise some collector does not publish.
+// Only a txn safe point may be cached, because collectors publish it and then wait before stores may drop data. A PD
+// without the GC state API returns the GC safe point, and keeps the txn safe point in an etcd key, which is read once
+// per refresh interval. That key is trusted only while the GC safe point is not above it; otherwise some collector does
+// not publish its safe point.
 type SafePoint struct {
 	state safePointState
-	// gen is the request or the timer in progress; asked is when PD was last asked for its safe point.
-	gen    uint32
-	asked  ports.Instant
-	pauses backoff.Backoff
-	// served wait for the request in flight, waiting for the next.
+	// gen is the generation of the pending request or timer. requestedAt is when the safe point was last requested.
+	gen         uint32
+	requestedAt ports.Instant
+	backoff     backoff.Backoff
+	// served are the lookups that the request in flight will answer. waiting need the next request.
 	served, waiting []ports.Waiter
 	view            sm.SafePoint
 	saved           savedSafePoint
-	// moved is when the safe point was first seen where it is. idle: that was long ago, and is still to be reported if
-	// reported is not set.
-	moved          ports.Instant `fp:"-"`
-	idle, reported bool          `fp:"-"`
-	// warning is logged with the next view; warned: the log has said why each read is checked.
+	// movedAt is when the safe point's current value was first seen. stalled is set if that was stallAge or longer ago,
+	// and reported once the warning was published.
+	movedAt           ports.Instant `fp:"-"`
+	stalled, reported bool          `fp:"-"`
+	// warning is logged with the next view. warned is set once the log has explained why each read queries PD.
 	warning string `fp:"-"`
 	warned  bool   `fp:"-"`
 }
 
-// savedSafePoint is the state of the key in etcd on a PD without GC states.
+// savedSafePoint caches the etcd key with the txn safe point, for a PD without the GC state API.
 type savedSafePoint struct {
-	// cluster is the key's value, valid up to until. It is read again from due on.
-	cluster    ports.Timestamp
-	until, due ports.Instant
-	// collected is the GC safe point.
-	collected ports.Timestamp
-	// own: the request in flight is for the key of a keyspace with a GC of its own, which is read second.
-	own     bool
-	request ports.AdminRequest `fp:"-"`
+	// clusterTS is the key's value, which is valid until validUntil. The key is read again from refreshAt on.
+	clusterTS             ports.Timestamp
+	validUntil, refreshAt ports.Instant
+	gcSafePoint           ports.Timestamp
+	// inKeyspace is set if the request in flight reads the key of a keyspace with its own GC, after the cluster's key.
+	inKeyspace bool
+	request    ports.AdminRequest `fp:"-"`
 }
 
-// idleAge is how long the safe point may stand still before the client reports that no garbage is collected.
-const idleAge = 24 * time.Hour
+// stallAge is how long the safe point may stay unchanged before the client warns that GC is not running.
+const stallAge = 24 * time.Hour
 
 type safePointState uint8
 
@@ -75,7 +76,7 @@ const (
 
 var safePointStates = [...]string{"idle", "asking", "storing", "resting", "pausing", "reading"}
 
-// View returns what is known of the safe point. Until the table has begun, every use needs a request.
+// View returns the cached safe point. Before the machine has started, the view makes every check send a lookup.
 func (s *SafePoint) View() sm.SafePoint {
 	if s.state == safePointIdle {
 		return sm.SafePoint{Checked: true}
@@ -91,26 +92,26 @@ func (s *SafePoint) Answers(ask *ports.Ask) bool { return ask.Kind == ports.AskS
 
 // Publish implements [sm.Table].
 func (s *SafePoint) Publish(v *sm.Views) bool {
-	view, idle := s.View(), s.idle && !s.reported
-	if v.SafePoint == view && !idle && s.warning == "" {
+	view, stalled := s.View(), s.stalled && !s.reported
+	if v.SafePoint == view && !stalled && s.warning == "" {
 		return false
 	}
 	if s.warning != "" {
 		v.Warning, s.warning = s.warning, ""
 	}
-	if idle {
+	if stalled {
 		s.reported = true
 		v.Warning = "no garbage was collected for a day: disks fill up with old versions; does a collector run, or does " +
 			"a barrier hold it back?"
 	}
 	if !view.Checked {
-		v.Warning = "PD tells no safe point of the garbage collector: old snapshots are read without a check"
+		v.Warning = "PD reports no safe point for GC: old snapshots are read without a check"
 	}
 	v.SafePoint = view
 	return true
 }
 
-// Done implements [sm.Machine]: the table never ends.
+// Done implements [sm.Machine]: the cache never finishes.
 func (s *SafePoint) Done() bool { return false }
 
 // Step implements [sm.Machine].
@@ -133,7 +134,7 @@ func (s *SafePoint) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch s.state {
 	case safePointAsking:
 		if ev.Kind == ports.EventPlaced {
-			s.onPlaced(env, ev, out)
+			s.onReply(env, ev, out)
 		}
 		if ev.Kind == ports.EventRefused {
 			s.onRefused(env, ev, out)
@@ -150,132 +151,134 @@ func (s *SafePoint) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// query asks PD once for all that wait.
+// query sends one request to PD for all waiting lookups.
 func (s *SafePoint) query(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	s.state, s.asked = safePointAsking, now
+	s.state, s.requestedAt = safePointAsking, now
 	s.served, s.waiting = s.waiting, s.served[:0]
 	tok := env.Token()
 	s.gen = tok.Gen
 	out.SafePoint(tok, now.Add(env.Knobs.PDTimeout))
 }
 
-func (s *SafePoint) onPlaced(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	s.pauses = backoff.Backoff{}
+func (s *SafePoint) onReply(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	s.backoff = backoff.Backoff{}
 	s.raise(ev.Now, ev.TS)
 	if !ev.Collected {
-		s.answer(env, ev.Now, s.asked.Add(ports.SafePointAge), s.asked.Add(refresh), out)
+		s.answer(env, ev.Now, s.requestedAt.Add(ports.SafePointAge), s.requestedAt.Add(refreshInterval), out)
 		return
 	}
-	if s.saved.collected = max(s.saved.collected, ev.TS); s.saved.collected > s.saved.cluster {
+	if s.saved.gcSafePoint = max(s.saved.gcSafePoint, ev.TS); s.saved.gcSafePoint > s.saved.clusterTS {
 		s.view.Until = 0
 	}
-	if ev.Now < s.saved.due {
+	if ev.Now < s.saved.refreshAt {
 		s.answerSaved(env, ev.Now, out)
 		return
 	}
-	s.saved.due = s.asked.Add(refresh)
+	s.saved.refreshAt = s.requestedAt.Add(refreshInterval)
 	s.readSaved(env, ev.Now, ports.NullKeyspace, out)
 }
 
-// raise moves the safe point, which never goes back.
+// raise advances the cached safe point to ts. The safe point never decreases.
 func (s *SafePoint) raise(now ports.Instant, ts ports.Timestamp) {
-	if s.moved == 0 || ts > s.view.TS {
-		s.moved, s.reported = now, false
+	if s.movedAt == 0 || ts > s.view.TS {
+		s.movedAt, s.reported = now, false
 	}
 	s.view.Checked, s.view.TS = true, max(s.view.TS, ts)
-	s.idle = now.Sub(s.moved) >= idleAge
+	s.stalled = now.Sub(s.movedAt) >= stallAge
 }
 
-func (s *SafePoint) readSaved(env *sm.Env, now ports.Instant, of ports.KeyspaceID, out *sm.Effects) {
-	s.state, s.saved.own = safePointReading, of != ports.NullKeyspace
-	s.saved.request = ports.AdminRequest{Kind: ports.AdminSavedSafePoint, Keyspace: of}
+func (s *SafePoint) readSaved(env *sm.Env, now ports.Instant, keyspace ports.KeyspaceID, out *sm.Effects) {
+	s.state, s.saved.inKeyspace = safePointReading, keyspace != ports.NullKeyspace
+	s.saved.request = ports.AdminRequest{Kind: ports.AdminSavedSafePoint, Keyspace: keyspace}
 	tok := env.Token()
 	s.gen = tok.Gen
 	out.Administer(tok, &s.saved.request, now.Add(env.Knobs.PDTimeout))
 }
 
-// onSaved takes a key of etcd. If it cannot be read, the GC safe point still answers the operations that wait.
+// onSaved handles the response to a read of the etcd key. If the read has failed, the GC safe point still answers the
+// waiting lookups.
 func (s *SafePoint) onSaved(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventRefused || ev.Admin.Refusal != ports.AdminAccepted {
-		if ev.Now >= s.saved.until {
+		if ev.Now >= s.saved.validUntil {
 			s.warn(env, "the txn safe point cannot be read in PD's etcd")
 		}
 		s.answerSaved(env, ev.Now, out)
 		return
 	}
 	s.raise(ev.Now, ev.Admin.New)
-	if !s.saved.own {
-		s.saved.cluster = ev.Admin.New
+	if !s.saved.inKeyspace {
+		s.saved.clusterTS = ev.Admin.New
 		if k := env.Codec.Keyspace; k != nil && k.OwnGC {
 			s.readSaved(env, ev.Now, k.ID, out)
 			return
 		}
 	}
-	s.saved.until = s.asked.Add(ports.SafePointAge)
-	if s.saved.collected > s.saved.cluster {
+	s.saved.validUntil = s.requestedAt.Add(ports.SafePointAge)
+	if s.saved.gcSafePoint > s.saved.clusterTS {
 		s.warn(env, "a garbage collector does not publish its safe point")
 	}
 	s.answerSaved(env, ev.Now, out)
 }
 
-// warn logs once why reads are slower than they could be.
+// warn logs, once, why each read has to query PD.
 func (s *SafePoint) warn(env *sm.Env, reason string) {
 	if !s.warned && !env.Knobs.CheckEachRead {
-		s.warned, s.warning = true, reason+": each read at a timestamp waits for one more answer of PD"
+		s.warned, s.warning = true, reason+": each read at a timestamp waits for one more request to PD"
 	}
 }
 
 func (s *SafePoint) answerSaved(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	until := s.saved.until
-	if s.saved.collected > s.saved.cluster || until <= now {
+	until := s.saved.validUntil
+	if s.saved.gcSafePoint > s.saved.clusterTS || until <= now {
 		until = 0
 	}
-	s.answer(env, now, until, s.saved.due, out)
+	s.answer(env, now, until, s.saved.refreshAt, out)
 }
 
-// answer lets operations use the safe point up to an instant, 0 for those that wait only, and refreshes it at another.
-func (s *SafePoint) answer(env *sm.Env, now, until, again ports.Instant, out *sm.Effects) {
+// answer answers the served lookups. Other operations may use the safe point until the instant until, or not at all if
+// that is 0. The next refresh is due at refreshAt.
+func (s *SafePoint) answer(env *sm.Env, now, until, refreshAt ports.Instant, out *sm.Effects) {
 	if env.Knobs.CheckEachRead {
 		until = 0
 	}
 	s.view.Until = until
-	s.tell(ports.Cause{}, out)
+	s.notify(ports.Cause{}, out)
 	switch {
 	case len(s.waiting) > 0:
 		s.query(env, now, out)
 	case until == 0:
 		s.state = safePointResting
 	default:
-		s.sleep(env, safePointStoring, max(now, again), "", out)
+		s.sleep(env, safePointStoring, max(now, refreshAt), "", out)
 	}
 }
 
-// onRefused lets those that wait decide whether to ask again. A PD that has no safe
-// points at all is no source.
+// onRefused passes a failure on to the served lookups, whose operations decide whether to retry. If PD implements no
+// safe points at all, checks are turned off.
 func (s *SafePoint) onRefused(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Cause.Kind == ports.CauseUnimplemented {
 		s.view = sm.SafePoint{}
 		s.served = append(s.served, s.waiting...)
 		s.waiting = s.waiting[:0]
-		s.tell(ports.Cause{}, out)
+		s.notify(ports.Cause{}, out)
 		s.state = safePointResting
 		return
 	}
-	s.tell(ev.Cause, out)
-	pause := s.pauses.Next(backoff.PDRPC, &env.Rand, 0)
+	s.notify(ev.Cause, out)
+	pause := s.backoff.Next(backoff.PDRPC, &env.Rand, 0)
 	s.sleep(env, safePointPausing, ev.Now.Add(pause), backoff.PDRPC.String(), out)
 }
 
 // sleep enters a state that ends with a timer.
-func (s *SafePoint) sleep(env *sm.Env, state safePointState, until ports.Instant, pause string, out *sm.Effects) {
+func (s *SafePoint) sleep(env *sm.Env, state safePointState, until ports.Instant, label string, out *sm.Effects) {
 	s.state = state
 	tok := env.Token()
 	s.gen = tok.Gen
-	out.Arm(tok, until, pause)
+	out.Arm(tok, until, label)
 }
 
-// tell answers the operations that the present request serves.
-func (s *SafePoint) tell(cause ports.Cause, out *sm.Effects) {
+// notify answers the lookups that the current request serves.
+func (s *SafePoint) notify(cause ports.Cause, out *sm.Effects) {
 	for _, w := range s.served {
 		out.Tell(w, cause)
 	}
@@ -293,8 +296,8 @@ func (s *SafePoint) CloneInto(dst *SafePoint) {
 func (s *SafePoint) Fingerprint(h *sm.Hash) {
 	h.Uint(uint64(s.state))
 	h.Gen(s.gen)
-	h.Instant(s.asked)
-	s.pauses.Fingerprint(h)
+	h.Instant(s.requestedAt)
+	s.backoff.Fingerprint(h)
 	for _, list := range [...][]ports.Waiter{s.served, s.waiting} {
 		h.Int(len(list))
 		for _, w := range list {
@@ -304,11 +307,11 @@ func (s *SafePoint) Fingerprint(h *sm.Hash) {
 	h.Bool(s.view.Checked)
 	h.TS(s.view.TS)
 	h.Instant(s.view.Until)
-	h.TS(s.saved.cluster)
-	h.Instant(s.saved.until)
-	h.Instant(s.saved.due)
-	h.TS(s.saved.collected)
-	h.Bool(s.saved.own)
+	h.TS(s.saved.clusterTS)
+	h.Instant(s.saved.validUntil)
+	h.Instant(s.saved.refreshAt)
+	h.TS(s.saved.gcSafePoint)
+	h.Bool(s.saved.inKeyspace)
 }
 
 // String implements [sm.Machine].
