@@ -6,23 +6,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Action is what the driver of a [Session] does next. After every kind but Done it calls [Session.Next]. All memory of
-// an action is borrowed and must not be changed, except for Pairs.
+// Action is the next operation that the driver of a [Session] must perform. After every kind but Done, the driver calls
+// [Session.Next]. All memory of an action is borrowed and must not be changed, except for Pairs.
 type Action struct {
 	Kind Kind
-	// Keys are sorted and distinct. TS is the timestamp of a read, the for_update_ts of a release or a heartbeat, and in
-	// Done that of the locked versions.
+	// Keys are sorted and distinct. TS is the read timestamp of a read, the for_update_ts of a release or a heartbeat,
+	// and, for Done, the timestamp of the locked versions.
 	Keys [][]byte
 	TS   ports.Timestamp
-	// Acquire lacks what depends on time and on the client: Began, Patience, Leaves, Deadline and Attributes. The driver
-	// clears Force if the stores lack fair locking.
+	// Acquire has the parameters of an Acquire action. The driver fills in Began, Patience, Leaves, Deadline and
+	// Attributes, and clears Force if the stores lack fair locking.
 	Acquire txn.AcquireParams
 	// Cleanup is the ID of the cleanup to await.
 	Cleanup int
-	// Locks are those of Commit and Rollback.
+	// Locks are the transaction's locks, for Commit and Rollback.
 	Locks txn.Locks
-	// End says how the call has ended. Pairs are the locked versions that a successful Lock was asked for, in memory of
-	// their own.
+	// End says how the call has ended. Pairs are the locked versions that a successful Lock returns; the caller owns them.
 	End
 	Pairs []ports.KV
 }
@@ -32,7 +31,7 @@ type Kind uint8
 
 // The actions.
 const (
-	// Done: the call has ended.
+	// Done ends the call.
 	Done Kind = iota
 	// GetTS requests a timestamp from PD.
 	GetTS
@@ -42,9 +41,9 @@ const (
 	ReadCommitTS
 	// Acquire runs [txn.Acquire].
 	Acquire
-	// Release runs [txn.Release]. The driver need not wait for its end.
+	// Release runs [txn.Release]. The driver need not wait for it to finish.
 	Release
-	// AwaitCleanup waits until an Acquire or a Release that went on in the background is done.
+	// AwaitCleanup waits until an Acquire or a Release that has continued in the background is done.
 	AwaitCleanup
 	// StartHeartbeat starts [txn.KeepAlive] for the primary, which is the only one of Keys. StopHeartbeat cancels it.
 	StartHeartbeat
@@ -54,21 +53,21 @@ const (
 	Rollback
 )
 
-// Result is what an [Action] has come to.
+// Result is the result of an [Action].
 type Result struct {
-	// Failed: GetTS, a read, Acquire or AwaitCleanup has failed. The driver keeps the error. Conflict: it was a write
-	// conflict of Acquire.
+	// Failed is set if GetTS, a read, Acquire or AwaitCleanup has failed; the driver keeps the error. Conflict is set if
+	// Acquire has failed with a write conflict.
 	Failed, Conflict bool
-	// TS is the result of GetTS, or the last for_update_ts of Acquire, also of one that failed.
+	// TS is the result of GetTS, or the last for_update_ts of Acquire, even if that has failed.
 	TS ports.Timestamp
-	// Versions are those of a read, in key order. Absent keys have none.
+	// Versions are the values that a read has found, in key order. Absent keys are omitted.
 	Versions []Version
-	// Found and Ended are those of [txn.Acquire].
+	// Found and Ended are the results of [txn.Acquire.Found] and [txn.Acquire.Ended].
 	Found []txn.Held
 	Ended ports.Timestamp
 	// Cleanup describes the machine of Acquire, Release or AwaitCleanup.
 	Cleanup Cleanup
-	// Contention is that of [txn.Commit].
+	// Contention is the result of [txn.Commit.Contention].
 	Contention txn.Contention
 }
 
@@ -78,17 +77,17 @@ type Version struct {
 	CommitTS   ports.Timestamp
 }
 
-// Cleanup says what a machine that locks or releases keys leaves behind.
+// Cleanup describes the locks and requests that an Acquire or a Release may have left behind.
 type Cleanup struct {
-	// ID is not 0 if the machine goes on in the background. The driver chooses it.
+	// ID is not 0 if the machine continues in the background. The driver chooses it.
 	ID int
-	// Locked: a store may have had a lock of the machine.
+	// Locked is set if the machine may have locked a key.
 	Locked bool
-	// Orphans: a request may be executed late, or a lock could not be released.
+	// Orphans is set if a request may be executed late, or a lock could not be released.
 	Orphans bool
 }
 
-// AcquireResult returns the result of a machine that has answered. The driver adds the ID of the cleanup.
+// AcquireResult returns the result of an Acquire that has reported to its caller. The driver adds the cleanup's ID.
 func AcquireResult(m *txn.Acquire) Result {
 	f := m.Failure()
 	return Result{
@@ -100,11 +99,11 @@ func AcquireResult(m *txn.Acquire) Result {
 // End says how a call has ended.
 type End struct {
 	Verdict Verdict
-	// Key is the key of Conflict, Rerun and KeyExists.
+	// Key is the key that caused Conflict, Rerun or KeyExists.
 	Key []byte `fp:"shared"`
 	// Argument and Text describe Misuse.
 	Argument, Text string `fp:"-"`
-	// EndsRun: the run of the statement cannot succeed any more, and its further calls of Lock end in the same way.
+	// EndsRun is set if the statement's current run can no longer succeed. Its later Lock calls end in the same way.
 	EndsRun bool
 }
 
@@ -114,16 +113,16 @@ type Verdict uint8
 // The verdicts.
 const (
 	OK Verdict = iota
-	// Failed: an action has failed, or the statement.
+	// Failed means that an action, or the statement, has failed.
 	Failed
-	// Conflict: a key has a newer version than the transaction reads. Only a new transaction can succeed.
+	// Conflict means that a key has a newer version than the transaction reads. Only a new transaction can succeed.
 	Conflict
-	// Rerun: a key has a newer version than the run of the statement reads. Another run can succeed.
+	// Rerun means that a key has a newer version than the statement's run reads. Another run can succeed.
 	Rerun
-	// KeyExists: a key that the transaction has inserted has a value.
+	// KeyExists means that a key that the transaction has inserted has a value.
 	KeyExists
-	// Misuse: the call contradicts an earlier one, and has changed nothing.
+	// Misuse means that the call contradicts an earlier one. It has changed nothing.
 	Misuse
-	// Ended: [Session.Close] was called.
+	// Ended means that [Session.Close] was called.
 	Ended
 )

@@ -17,37 +17,39 @@ func (s *Session) CloneInto(dst *Session) {
 		own := *k
 		l.add(&own)
 	}
-	st.taken, st.granted = slices.Clone(st.taken), slices.Clone(st.granted)
-	c.wants, c.taken, dst.runReads = slices.Clone(c.wants), slices.Clone(c.taken), slices.Clone(s.runReads)
+	st.reservedKeys, st.granted = slices.Clone(st.reservedKeys), slices.Clone(st.granted)
+	c.targets, c.reservedKeys, dst.statementReads =
+		slices.Clone(c.targets), slices.Clone(c.reservedKeys), slices.Clone(s.statementReads)
 
-	// A buffer cannot be copied, so that it is written anew: first what was visible before the statement.
+	// A buffer cannot be copied, so versions is rebuilt: first the keys that were visible before the statement, then,
+	// after a savepoint, the rest.
 	l.versions = buffer.Buffer{}
-	shown := l.sorted(func(k *lockedKey) bool { return k.state == visible })
-	for _, k := range shown {
-		if k.before == unlocked || k.before == visible {
-			l.show(k)
+	visibleKeys := l.sorted(func(k *lockedKey) bool { return k.state == visible })
+	for _, k := range visibleKeys {
+		if k.stateBefore == unlocked || k.stateBefore == visible {
+			l.publishVersion(k)
 		}
 	}
 	if st.running {
 		st.versions = l.versions.Savepoint()
-		for _, k := range shown {
-			l.show(k)
+		for _, k := range visibleKeys {
+			l.publishVersion(k)
 		}
 	}
 }
 
-// Fingerprint adds everything that decides about later actions.
+// Fingerprint hashes all state that influences later actions.
 func (s *Session) Fingerprint(h *sm.Hash) {
 	h.TS(s.config.StartTS)
 	h.TS(s.readTS)
 	h.TS(s.maxReadTS)
-	h.TS(s.issued)
-	h.Int(len(s.runReads))
-	for _, ts := range s.runReads {
+	h.TS(s.issuedTS)
+	h.Int(len(s.statementReads))
+	for _, ts := range s.statementReads {
 		h.TS(ts)
 	}
-	bools(h, s.config.LockWrites, s.config.DeferUniqueness, s.config.FailOnLock, s.config.ChosenStart)
-	bools(h, s.read, s.heartbeat)
+	hashBools(h, s.config.LockWrites, s.config.DeferUniqueness, s.config.FailOnLock, s.config.ChosenStart)
+	hashBools(h, s.hasRead, s.heartbeat)
 	h.Uint(uint64(s.awaited))
 	h.Uint(uint64(s.phase))
 	s.locks.fingerprint(h)
@@ -61,46 +63,46 @@ func (l *lockSet) fingerprint(h *sm.Hash) {
 	for _, k := range l.sorted(func(*lockedKey) bool { return true }) {
 		h.Bytes(k.key)
 		h.Uint(uint64(k.state))
-		h.Uint(uint64(k.before))
+		h.Uint(uint64(k.stateBefore))
 		h.TS(k.ts)
 		h.Bytes(k.value)
 		h.TS(k.seenTS)
-		h.Uint(uint64(k.former))
+		h.Uint(uint64(k.history))
 		h.Int(k.cleanup)
-		bools(h, k.shared, k.known, k.exists, k.seen, k.repeated, k.orphan)
+		hashBools(h, k.shared, k.known, k.exists, k.seen, k.verifyTS, k.mayHaveOrphan)
 	}
 	h.Bytes(l.primary)
-	h.TS(l.forUpdate)
-	h.TS(l.released)
+	h.TS(l.forUpdateTS)
+	h.TS(l.releasedTS)
 	h.Keys(l.releasing)
-	h.TS(l.ended)
-	bools(h, l.pinned, l.late)
+	h.TS(l.finishedTxn)
+	hashBools(h, l.pinned, l.lateRequest)
 }
 
 func (st *statement) fingerprint(h *sm.Hash) {
-	bools(h, st.running, st.read)
+	hashBools(h, st.running, st.hadRead)
 	h.TS(st.readTS)
-	h.Keys(st.taken)
+	h.Keys(st.reservedKeys)
 	h.Keys(st.granted)
 	st.end.fingerprint(h)
 }
 
 func (c *call) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(c.stage))
-	bools(h, c.options.Values, c.options.Existence, c.options.OnlyIfExists, c.options.Shared)
-	h.Int(len(c.wants))
-	for i := range c.wants {
-		w := &c.wants[i]
+	hashBools(h, c.options.Values, c.options.Existence, c.options.OnlyIfExists, c.options.Shared)
+	h.Int(len(c.targets))
+	for i := range c.targets {
+		w := &c.targets[i]
 		h.Bytes(w.key)
-		bools(h, w.shared, w.checked, w.inserted, w.returned, w.ifFormer, w.brief)
+		hashBools(h, w.shared, w.checksConflict, w.inserted, w.requested, w.onlyIfFormer, w.brief)
 		h.TS(w.absentTS)
 	}
 	h.Int(c.next)
-	h.Int(c.compared)
+	h.Int(c.absentReads)
 	h.Keys(c.request)
-	bools(h, c.first, c.shared, c.values, c.commit, c.contended, c.prewritten)
-	bools(h, c.absent...)
-	h.Keys(c.taken)
+	hashBools(h, c.first, c.shared, c.values, c.commit, c.contended, c.prewritten)
+	hashBools(h, c.absent...)
+	h.Keys(c.reservedKeys)
 	h.TS(c.ts)
 	h.TS(c.readTS)
 	c.end.fingerprint(h)
@@ -112,7 +114,7 @@ func (e *End) fingerprint(h *sm.Hash) {
 	h.Bool(e.EndsRun)
 }
 
-func bools(h *sm.Hash, flags ...bool) {
+func hashBools(h *sm.Hash, flags ...bool) {
 	h.Int(len(flags))
 	for _, f := range flags {
 		h.Bool(f)

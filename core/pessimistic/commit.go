@@ -9,14 +9,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Commit begins to commit. No statement may be running. writes is the write buffer, and assertions has the keys about
-// which the transaction has made one.
+// Commit starts the commit. No statement may be running. writes is the write buffer, and assertions has the keys with
+// assertions.
 //
-// The call locks keys first where that is needed. With the verdict OK a commit machine has ended the transaction, and
-// the driver has its outcome. Otherwise the transaction is aborted, and the driver calls [Session.Close].
+// The call first locks keys where that is needed. The verdict OK means that a commit machine has ended the transaction,
+// and the driver has its outcome. Otherwise the transaction is aborted, and the driver calls [Session.Close].
 func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 	c, l := call{commit: true}, &s.locks
-	// A prewrite compares the versions of an unlocked key with start_ts, and would reject what the transaction has read.
+	// A prewrite checks an unlocked key against start_ts, so it would reject a newer version that the transaction has
+	// read.
 	lockAll := s.readTS > s.config.StartTS || s.config.LockWrites
 	needsLock := func(key []byte) bool {
 		deferred := s.config.DeferUniqueness && writes.Inserted(key)
@@ -26,12 +27,12 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		view := b.View()
 		for at := view.Ascend(ports.KeyRange{}); lockAll && at.Valid(); at.Next() {
 			if needsLock(at.Key()) {
-				c.wants = append(c.wants, s.want(at.Key(), false, writes))
+				c.targets = append(c.targets, s.newTarget(at.Key(), false, writes))
 			}
 		}
 	}
-	// A prewrite compares no versions of a locked key. So a reserved primary is checked here, and so is a former one.
-	// Nor may it meet a shared lock that a failed call is still releasing.
+	// A prewrite does not check a locked key for write conflicts, so a reserved or former primary is checked here. A
+	// prewrite must also not meet a shared lock that a failed call is still releasing.
 	for _, k := range l.all {
 		if k.state >= granted {
 			continue
@@ -39,19 +40,19 @@ func (s *Session) Commit(writes, assertions *buffer.Buffer) Action {
 		_, written := writes.Get(k.key)
 		_, asserted := assertions.Get(k.key)
 		touched := written != buffer.Absent || asserted != buffer.Absent
-		if touched && !needsLock(k.key) || !touched && k.former != neverPrimary {
-			w := s.want(k.key, !touched, writes)
-			w.ifFormer, w.brief = k.state == unlocked, !touched
-			c.wants = append(c.wants, w)
+		if touched && !needsLock(k.key) || !touched && k.history != neverPrimary {
+			w := s.newTarget(k.key, !touched, writes)
+			w.onlyIfFormer, w.brief = k.state == unlocked, !touched
+			c.targets = append(c.targets, w)
 		}
 	}
-	slices.SortFunc(c.wants, func(a, b want) int { return bytes.Compare(a.key, b.key) })
-	c.wants = slices.CompactFunc(c.wants, func(a, b want) bool { return bytes.Equal(a.key, b.key) })
+	slices.SortFunc(c.targets, func(a, b lockTarget) int { return bytes.Compare(a.key, b.key) })
+	c.targets = slices.CompactFunc(c.targets, func(a, b lockTarget) bool { return bytes.Equal(a.key, b.key) })
 	return s.begin(c)
 }
 
-// decide hands the locks over to a commit machine.
-func (s *Session) decide() (Action, bool) {
+// startCommit hands the locks over to a commit machine.
+func (s *Session) startCommit() (Action, bool) {
 	c, l := &s.call, &s.locks
 	switch {
 	case s.phase == open && c.end.Verdict != OK:
@@ -61,15 +62,15 @@ func (s *Session) decide() (Action, bool) {
 		return Action{}, false // the heartbeat stops first
 	}
 	a := Action{Kind: Commit, Locks: txn.Locks{
-		Keys: l.locked(), Primary: l.primary, ForUpdateTS: l.forUpdate, ReadTS: s.maxReadTS, Late: l.late,
+		Keys: l.locked(), Primary: l.primary, ForUpdateTS: l.forUpdateTS, ReadTS: s.maxReadTS, Late: l.lateRequest,
 		Seen: l.versions.View(), Prewritten: c.prewritten,
-		Blind: !s.read && !s.config.FailOnLock && !s.config.ChosenStart && !c.contended,
+		Blind: !s.hasRead && !s.config.FailOnLock && !s.config.ChosenStart && !c.contended,
 	}}
 	for _, key := range a.Locks.Keys {
 		switch k := l.keys[string(key)]; {
 		case k.shared:
 			put(&a.Locks.Shared, key, struct{}{})
-		case k.repeated:
+		case k.verifyTS:
 			put(&a.Locks.Expected, key, k.ts)
 		}
 	}
@@ -79,18 +80,18 @@ func (s *Session) decide() (Action, bool) {
 	return a, true
 }
 
-// onCommit ends the call, unless the commit has met a contention: then its keys are locked, and it is run once more.
+// onCommit ends the call. After a contention it instead locks the contended keys and runs the commit once more.
 func (s *Session) onCommit(r *Result) {
-	l, met := &s.locks, &r.Contention
-	if len(met.Keys) == 0 {
+	l, contention := &s.locks, &r.Contention
+	if len(contention.Keys) == 0 {
 		s.phase = closed
 		return
 	}
 	s.phase, s.call = open, call{commit: true, contended: true}
-	if met.Primary != nil {
-		s.phase, l.primary, l.forUpdate = prewritten, met.Primary, max(l.forUpdate, s.config.StartTS)
+	if contention.Primary != nil {
+		s.phase, l.primary, l.forUpdateTS = prewritten, contention.Primary, max(l.forUpdateTS, s.config.StartTS)
 	}
-	for _, key := range met.Keys {
-		s.call.wants = append(s.call.wants, want{key: key})
+	for _, key := range contention.Keys {
+		s.call.targets = append(s.call.targets, lockTarget{key: key})
 	}
 }

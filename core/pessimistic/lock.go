@@ -12,53 +12,53 @@ import (
 
 // LockOptions say how keys are locked.
 type LockOptions struct {
-	// Values returns the keys that exist with their values, Existence without them.
+	// Values returns the existing keys with their values. Existence returns them without values.
 	Values, Existence bool
 	// OnlyIfExists leaves absent keys unlocked. It needs Values.
 	OnlyIfExists bool
-	// Shared lets other transactions lock the keys in the same way.
+	// Shared acquires shared locks, which other transactions can hold at the same time.
 	Shared bool
 }
 
-// call is the call that runs. Lock and Commit go through these stages, of which most need no action as a rule:
+// call is the state of the running call. Lock and Commit go through these stages, most of which usually need no action:
 //
 //	awaiting ──▶ acquiring ──▶ moving ──▶ comparing ──▶ reading ──▶ granting ──▶ finishing
 //	    └────────────┴────────────┴──failure──┴────────────┴────────────┴────────────▲
 type call struct {
 	stage   stage
 	options LockOptions
-	// wants are the keys of the call. next is the first one that the stage has not dealt with.
-	wants []want
-	next  int
+	// targets are the keys of the call. next is the index of the first target that the stage has not handled.
+	targets []lockTarget
+	next    int
 	// request are the keys of the Acquire or the read in flight.
 	request [][]byte `fp:"shared"`
-	// first and shared describe that Acquire, values says that it returns versions and absent which keys it checks.
+	// first, shared, values and absent are First, Shared, Values and Absent of the Acquire in flight.
 	first, shared, values bool
 	absent                []bool `fp:"shared"`
-	// compared is the number of reads that comparingAbsent has made.
-	compared int
-	// taken are the keys that the call has reserved.
-	taken [][]byte `fp:"shared"`
+	// absentReads is the number of reads that the stage comparingAbsent has made.
+	absentReads int
+	// reservedKeys are the keys that the call has reserved.
+	reservedKeys [][]byte `fp:"shared"`
 	// ts is a timestamp that PD has issued, at or above the call's locks. readTS is the read timestamp after the call.
 	ts, readTS ports.Timestamp
 	end        End
-	// commit: the call is Commit. contended: a commit machine has ended with a contention, and prewritten: it has left
-	// prewrites.
+	// commit is set if the call is Commit. contended is set if a commit machine has ended with a contention, and
+	// prewritten if it has left prewrites behind.
 	commit, contended, prewritten bool
 }
 
 type stage uint8
 
 const (
-	// awaiting: earlier calls are releasing a key. Their release would remove the new lock, too.
+	// awaiting waits for earlier calls that are releasing a key, because their release would remove the new lock, too.
 	awaiting stage = iota
 	acquiring
-	// moving: the locks are compared with the read timestamp.
+	// moving compares the locks' for_update_ts with the read timestamp, and decides whether that advances.
 	moving
-	// comparing, then comparingAbsent: the versions under shared locks are compared with those that are read.
+	// comparing and comparingAbsent check that the versions under shared locks are the ones that the transaction reads.
 	comparing
 	comparingAbsent
-	// reading: versions are read that no lock request has returned.
+	// reading reads the requested values that no lock request has returned.
 	reading
 	granting
 	finishing
@@ -67,52 +67,53 @@ const (
 	rewinding
 )
 
-// want is a key of a call.
-type want struct {
+// lockTarget is a key that a call has to lock.
+type lockTarget struct {
 	key    []byte `fp:"shared"`
 	shared bool
-	// checked: a version above the one that the transaction reads is a conflict.
-	checked bool
-	// inserted: the key must be absent.
+	// checksConflict is set if a version newer than the one that the transaction reads is a write conflict.
+	checksConflict bool
+	// inserted is set if the transaction has inserted the key, which must therefore be absent.
 	inserted bool
-	// returned: the program has asked for the key. ifFormer: the commit needs the key only if it is a former primary.
-	returned, ifFormer bool
-	// brief: the transaction does not write the key, so that a new one is likelier to succeed than a long wait.
+	// requested is set if the application has named the key. onlyIfFormer is set if the commit needs the key only if it is
+	// a former primary.
+	requested, onlyIfFormer bool
+	// brief limits the lock wait. The key is not written, so a new transaction is likelier to succeed than a long wait.
 	brief bool
-	// absentTS is the timestamp at which the key was found absent: by OnlyIfExists, or under a shared lock.
+	// absentTS is the timestamp at which OnlyIfExists, or the read under a shared lock, found the key absent.
 	absentTS ports.Timestamp
 }
 
-// Lock begins to lock keys, which are sorted and distinct, and which the session keeps. writes is the write buffer.
+// Lock starts to lock keys, which must be sorted and distinct. The session keeps them. writes is the write buffer.
 func (s *Session) Lock(keys [][]byte, o LockOptions, writes *buffer.Buffer) Action {
 	if end := s.checkLock(keys, o, writes); end.Verdict != OK {
 		return Action{End: end}
 	}
-	c := call{options: o, wants: make([]want, 0, len(keys)+1)}
+	c := call{options: o, targets: make([]lockTarget, 0, len(keys)+1)}
 	exclusive := s.locks.primary != nil
 	for _, key := range keys {
-		w := s.want(key, o.Values, writes)
+		w := s.newTarget(key, o.Values, writes)
 		_, state := writes.Get(key)
-		w.returned = true
+		w.requested = true
 		w.shared = o.Shared && state == buffer.Absent && s.locks.sharable(key)
-		c.wants, exclusive = append(c.wants, w), exclusive || !w.shared
+		c.targets, exclusive = append(c.targets, w), exclusive || !w.shared
 	}
 	if o.Shared && !exclusive && len(keys) > 0 { // a shared lock cannot be the primary
-		c.wants = append(c.wants, s.want(FirstWritten(writes), false, writes))
+		c.targets = append(c.targets, s.newTarget(FirstWritten(writes), false, writes))
 	}
 	return s.begin(c)
 }
 
-// want describes a key that is locked with or without returning its value. What the transaction has written may rest on
-// the version that it has read, whatever the call returns.
-func (s *Session) want(key []byte, values bool, writes *buffer.Buffer) want {
+// newTarget returns the target for a key; values says whether the call returns its value. A written key is checked for
+// conflicts either way, because the write may depend on the version that the transaction has read.
+func (s *Session) newTarget(key []byte, values bool, writes *buffer.Buffer) lockTarget {
 	_, state := writes.Get(key)
-	read := s.read
+	read := s.hasRead
 	if s.statement.running {
-		read = s.statement.read // if only the run has read, it is repeated instead
+		read = s.statement.hadRead // if only the current run has read, the statement is retried instead
 	}
-	return want{
-		key: key, checked: read && (!values || state != buffer.Absent) && s.locks.state(key) < granted,
+	return lockTarget{
+		key: key, checksConflict: read && (!values || state != buffer.Absent) && s.locks.state(key) < granted,
 		inserted: !s.config.DeferUniqueness && writes.Inserted(key),
 	}
 }
@@ -134,7 +135,7 @@ func (s *Session) checkLock(keys [][]byte, o LockOptions, writes *buffer.Buffer)
 	return End{}
 }
 
-// FirstWritten returns the first key that a transaction changes, nil if there is none.
+// FirstWritten returns the smallest key that a transaction changes, or nil if there is none.
 func FirstWritten(writes *buffer.Buffer) []byte {
 	view := writes.View()
 	for c := view.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
@@ -145,7 +146,7 @@ func FirstWritten(writes *buffer.Buffer) []byte {
 	return nil
 }
 
-// advance takes one step of the call. It returns false if that needs no action.
+// advance runs one step of the call. It returns false if the step needs no action.
 func (s *Session) advance() (Action, bool) {
 	c := &s.call
 	if s.phase == closed && c.stage != finishing {
@@ -157,16 +158,16 @@ func (s *Session) advance() (Action, bool) {
 	case acquiring:
 		return s.acquire()
 	case moving:
-		return s.move()
+		return s.chooseReadTS()
 	case comparing:
-		return s.readKeys(ReadCommitTS, c.ts, func(w *want) bool { return w.shared && w.checked })
+		return s.readKeys(ReadCommitTS, c.ts, func(w *lockTarget) bool { return w.shared && w.checksConflict })
 	case comparingAbsent:
-		// An absent key has no commit timestamp, so that it is read wherever the program may have seen it.
+		// An absent key has no commit_ts to compare, so it is read at each timestamp at which the application has read.
 		ts := s.readTS
-		if c.compared > 0 {
-			ts = s.runReads[c.compared-1]
+		if c.absentReads > 0 {
+			ts = s.statementReads[c.absentReads-1]
 		}
-		return s.readKeys(Read, ts, func(w *want) bool { return w.shared && w.absentTS != 0 })
+		return s.readKeys(Read, ts, func(w *lockTarget) bool { return w.shared && w.absentTS != 0 })
 	case reading:
 		return s.readKeys(Read, c.ts, s.lacksVersion)
 	case granting:
@@ -179,11 +180,11 @@ func (s *Session) advance() (Action, bool) {
 	return Action{}, false
 }
 
-// await waits for the cleanups of earlier calls, and checks the locks that are reserved already.
+// await waits for the cleanups of earlier calls, and checks the already reserved locks for conflicts.
 func (s *Session) await() (Action, bool) {
 	c := &s.call
-	for ; c.next < len(c.wants); c.next++ {
-		w := &c.wants[c.next]
+	for ; c.next < len(c.targets); c.next++ {
+		w := &c.targets[c.next]
 		switch k := s.locks.keys[string(w.key)]; {
 		case k == nil:
 		case k.cleanup != 0:
@@ -193,8 +194,8 @@ func (s *Session) await() (Action, bool) {
 			return Action{}, false
 		}
 	}
-	c.wants = slices.DeleteFunc(c.wants, func(w want) bool {
-		return w.ifFormer && s.locks.keys[string(w.key)].former != formerPrimary
+	c.targets = slices.DeleteFunc(c.targets, func(w lockTarget) bool {
+		return w.onlyIfFormer && s.locks.keys[string(w.key)].history != formerPrimary
 	})
 	c.stage, c.next = acquiring, 0
 	return Action{}, false
@@ -206,12 +207,12 @@ func (s *Session) onCleanup(r *Result) {
 		return
 	}
 	l := &s.locks
-	id := l.keys[string(s.call.wants[s.call.next].key)].cleanup
-	l.cleanUp(l.cleanups[id], r.Cleanup)
+	id := l.keys[string(s.call.targets[s.call.next].key)].cleanup
+	l.recordCleanup(l.cleanups[id], r.Cleanup)
 	delete(l.cleanups, id)
 }
 
-// baseTS returns the timestamp at which the transaction, outside a statement that runs, reads a key without a lock.
+// baseTS returns the timestamp at which the transaction reads an unlocked key, ignoring the running statement.
 func (s *Session) baseTS(key []byte) ports.Timestamp {
 	ts := s.readTS
 	if s.statement.running {
@@ -223,66 +224,68 @@ func (s *Session) baseTS(key []byte) ports.Timestamp {
 	return ts
 }
 
-// conflicts reports whether an exclusive lock at a timestamp may stand on a version that the program must not miss.
-func (s *Session) conflicts(w *want, ts ports.Timestamp) bool {
-	return w.checked && !w.shared && ts > s.baseTS(w.key)
+// conflicts reports whether an exclusive lock with the for_update_ts ts may cover a version that the application has
+// not seen but must.
+func (s *Session) conflicts(w *lockTarget, ts ports.Timestamp) bool {
+	return w.checksConflict && !w.shared && ts > s.baseTS(w.key)
 }
 
-// manner is what the keys of one Acquire have in common.
-type manner struct {
-	// ts is the for_update_ts; 0 is a new timestamp.
-	ts                     ports.Timestamp
-	shared, checked, brief bool
-	// force: the key gets a forced request of its own. Its response also shows an orphan with a greater for_update_ts.
+// lockMode holds the request options that all keys of one Acquire share.
+type lockMode struct {
+	// ts is the for_update_ts; 0 fetches a new one from PD.
+	ts                            ports.Timestamp
+	shared, checksConflict, brief bool
+	// force gives the key its own WakeUpModeForceLock request. The response also reveals an orphan lock with a higher
+	// for_update_ts.
 	force bool
 }
 
-// manner returns how a key is locked; false if it needs no request.
-func (s *Session) manner(w *want) (manner, bool) {
+// lockModeOf returns the request options for a key, and false if the key needs no request.
+func (s *Session) lockModeOf(w *lockTarget) (lockMode, bool) {
 	k := s.locks.keys[string(w.key)]
-	m := manner{brief: w.brief}
+	m := lockMode{brief: w.brief}
 	switch {
 	case w.absentTS != 0 || k != nil && k.state != unlocked:
 		return m, false
 	case w.shared:
 		m.shared = true
-	case w.checked:
-		m.ts, m.checked = s.baseTS(w.key), true
+	case w.checksConflict:
+		m.ts, m.checksConflict = s.baseTS(w.key), true
 	case s.statement.running:
 		m.ts = s.readTS
-	case s.call.contended && len(s.call.wants) == 1:
-		m.ts, m.force = s.readTS, true // on a hot key each new timestamp may be outdated when it arrives
+	case s.call.contended && len(s.call.targets) == 1:
+		m.ts, m.force = s.readTS, true // on a hot key, each new timestamp may be stale when it arrives
 		return m, true
-	case !s.read && s.locks.released < s.readTS && !s.call.contended:
+	case !s.hasRead && s.locks.releasedTS < s.readTS && !s.call.contended:
 		m.ts = s.readTS // saves a request to PD unless the key has changed
 	}
-	m.force = m.ts != 0 && k != nil && k.orphan
+	m.force = m.ts != 0 && k != nil && k.mayHaveOrphan
 	return m, true
 }
 
-// acquire requests the next group of keys that are locked in the same manner.
+// acquire requests locks for the next group of keys with the same lockMode.
 func (s *Session) acquire() (Action, bool) {
 	c, l := &s.call, &s.locks
-	lead, m := s.leadKey()
-	if lead < 0 {
+	first, m := s.firstPending()
+	if first < 0 {
 		c.stage = moving
 		return Action{}, false
 	}
-	// The primary must exist, so that OnlyIfExists tries one key after the other for it.
+	// The primary must be an existing key, so OnlyIfExists tries the keys one at a time until one is locked.
 	alone := m.force || c.options.OnlyIfExists && l.primary == nil
 	var keys [][]byte
 	var absent []bool
-	for i := lead; i < len(c.wants) && (i == lead || !alone); i++ {
-		if other, needed := s.manner(&c.wants[i]); needed && other == m {
-			if keys = append(keys, c.wants[i].key); c.wants[i].inserted {
+	for i := first; i < len(c.targets) && (i == first || !alone); i++ {
+		if other, needed := s.lockModeOf(&c.targets[i]); needed && other == m {
+			if keys = append(keys, c.targets[i].key); c.targets[i].inserted {
 				absent = append(append(absent, make([]bool, len(keys)-1-len(absent))...), true)
 			}
 		}
 	}
 	force := len(keys) == 1 && (s.statement.running || m.force)
 	p := txn.AcquireParams{
-		StartTS: s.config.StartTS, Primary: l.primary, Keys: keys, First: l.primary == nil, Ended: l.ended,
-		ForUpdateTS: m.ts, Move: force || !m.checked, Force: force, Absent: absent, Shared: m.shared,
+		StartTS: s.config.StartTS, Primary: l.primary, Keys: keys, First: l.primary == nil, Ended: l.finishedTxn,
+		ForUpdateTS: m.ts, Move: force || !m.checksConflict, Force: force, Absent: absent, Shared: m.shared,
 		Brief: m.brief || s.phase == prewritten,
 		// A store that gets the request for a shared lock twice returns no value.
 		Values: (c.options.Values || c.options.Existence) && !m.shared, OnlyIfExists: c.options.OnlyIfExists,
@@ -291,21 +294,21 @@ func (s *Session) acquire() (Action, bool) {
 		p.Primary = keys[0]
 	}
 	if absent != nil && (force || s.statement.running) {
-		p.Values, p.Absent = true, nil // a newer version repeats the statement before it fails the insertion
+		p.Values, p.Absent = true, nil // a newer version must retry the statement instead of failing the insert
 	}
 	for _, key := range keys {
-		l.request(key, force)
+		l.recordRequest(key, force)
 	}
 	c.request, c.first, c.shared, c.values, c.absent = keys, p.First, p.Shared, p.Values, p.Absent
 	return Action{Kind: Acquire, Acquire: p}, true
 }
 
-// leadKey returns the first key that needs a request, -1 if there is none. Until there is a primary, that is an
-// exclusive one.
-func (s *Session) leadKey() (int, manner) {
+// firstPending returns the index of the first target that needs a request, or -1. While there is no primary, it skips
+// shared locks.
+func (s *Session) firstPending() (int, lockMode) {
 	c := &s.call
-	for i := c.next; i < len(c.wants); i++ {
-		m, needed := s.manner(&c.wants[i])
+	for i := c.next; i < len(c.targets); i++ {
+		m, needed := s.lockModeOf(&c.targets[i])
 		switch {
 		case needed && (!m.shared || s.locks.primary != nil):
 			return i, m
@@ -313,19 +316,19 @@ func (s *Session) leadKey() (int, manner) {
 			c.next++
 		}
 	}
-	return -1, manner{}
+	return -1, lockMode{}
 }
 
 func (s *Session) onAcquire(r *Result) {
 	c, l := &s.call, &s.locks
-	l.forUpdate, l.ended, l.late = max(l.forUpdate, r.TS), r.Ended, l.late || r.Cleanup.Orphans
+	l.forUpdateTS, l.finishedTxn, l.lateRequest = max(l.forUpdateTS, r.TS), r.Ended, l.lateRequest || r.Cleanup.Orphans
 	switch {
 	case r.Failed:
-		if k := l.keys[string(c.request[0])]; c.first && k.former == neverPrimary {
-			k.former = perhapsPrimary
+		if k := l.keys[string(c.request[0])]; c.first && k.history == neverPrimary {
+			k.history = perhapsPrimary
 		}
-		l.released = l.forUpdate
-		l.cleanUp(c.request, r.Cleanup)
+		l.releasedTS = l.forUpdateTS
+		l.recordCleanup(c.request, r.Cleanup)
 		s.fail(End{Verdict: Failed, EndsRun: r.Conflict})
 	case s.phase == closed:
 		l.releasing = c.request
@@ -334,30 +337,30 @@ func (s *Session) onAcquire(r *Result) {
 	}
 }
 
-// reserve notes the locks of an Acquire.
+// reserve records the locks of a successful Acquire as reserved, and fails the call if one of them is a conflict.
 func (s *Session) reserve(r *Result) {
 	c, l := &s.call, &s.locks
 	conflict, w := []byte(nil), c.next
 	for i, key := range c.request {
-		for !bytes.Equal(c.wants[w].key, key) {
+		for !bytes.Equal(c.targets[w].key, key) {
 			w++
 		}
 		held, k := &r.Found[i], l.keys[string(key)]
-		if conflict == nil && s.conflicts(&c.wants[w], held.TS) {
+		if conflict == nil && s.conflicts(&c.targets[w], held.TS) {
 			conflict = key
 		}
-		if !k.orphan {
-			s.issued = max(s.issued, held.TS)
+		if !k.mayHaveOrphan {
+			s.issuedTS = max(s.issuedTS, held.TS)
 		}
 		if c.options.OnlyIfExists && !held.Exists {
-			c.wants[w].absentTS = held.TS
+			c.targets[w].absentTS = held.TS
 			continue
 		}
 		k.lock = lock{
 			state: reserved, ts: held.TS, shared: c.shared, exists: held.Exists, value: held.Value,
 			known: c.values || i < len(c.absent) && c.absent[i],
 		}
-		if c.taken, l.count = append(c.taken, key), l.count+1; l.primary == nil {
+		if c.reservedKeys, l.count = append(c.reservedKeys, key), l.count+1; l.primary == nil {
 			l.primary = key
 		}
 	}
@@ -366,12 +369,12 @@ func (s *Session) reserve(r *Result) {
 	}
 }
 
-// newest returns the greatest timestamp of the call's locks and absent keys, its key, and the least timestamp at which
-// a key was absent.
-func (s *Session) newest() (ts ports.Timestamp, key []byte, absent ports.Timestamp) {
+// timestampBounds returns the highest timestamp among the call's locks and absent keys, and the key that has it. absent
+// is the lowest timestamp at which a key was absent.
+func (s *Session) timestampBounds() (ts ports.Timestamp, key []byte, absent ports.Timestamp) {
 	absent = ports.MaxTimestamp
-	for i := range s.call.wants {
-		w := &s.call.wants[i]
+	for i := range s.call.targets {
+		w := &s.call.targets[i]
 		at := s.locks.keys[string(w.key)].ts
 		if w.absentTS != 0 {
 			at, absent = w.absentTS, min(absent, w.absentTS)
@@ -383,25 +386,25 @@ func (s *Session) newest() (ts ports.Timestamp, key []byte, absent ports.Timesta
 	return ts, key, absent
 }
 
-// move decides at which timestamp the transaction reads after the call.
-func (s *Session) move() (Action, bool) {
+// chooseReadTS decides the transaction's read timestamp after the call.
+func (s *Session) chooseReadTS() (Action, bool) {
 	c := &s.call
 	if c.commit {
 		c.stage = granting
 		return Action{}, false
 	}
-	newest, key, absent := s.newest()
-	if c.ts == 0 && newest <= s.issued {
+	newest, key, absent := s.timestampBounds()
+	if c.ts == 0 && newest <= s.issuedTS {
 		c.ts = max(newest, s.readTS)
 	}
-	// An absent key is not locked, and may have changed by c.ts: it counts as a read before the other locks.
-	stays := s.read || absent < c.ts || c.ts == 0 && absent != ports.MaxTimestamp
+	// An absent key is not locked and may have changed by c.ts, so it counts as a read that precedes the other locks.
+	keepsReadTS := s.hasRead || absent < c.ts || c.ts == 0 && absent != ports.MaxTimestamp
 	switch {
-	case s.statement.running && newest > s.readTS && stays:
+	case s.statement.running && newest > s.readTS && keepsReadTS:
 		s.fail(End{Verdict: Rerun, Key: key})
 	case c.ts == 0:
 		return Action{Kind: GetTS}, true
-	case stays:
+	case keepsReadTS:
 		c.stage, c.readTS = comparing, s.readTS
 	default:
 		c.stage, c.readTS = comparing, c.ts
@@ -409,19 +412,19 @@ func (s *Session) move() (Action, bool) {
 	return Action{}, false
 }
 
-// lacksVersion reports whether the program has asked for a version that is not known.
-func (s *Session) lacksVersion(w *want) bool {
+// lacksVersion reports whether the application has requested the key's locked version, and that is not known yet.
+func (s *Session) lacksVersion(w *lockTarget) bool {
 	k, o := s.locks.keys[string(w.key)], &s.call.options
-	return (o.Values || o.Existence) && w.returned && k.state != unlocked && !k.known
+	return (o.Values || o.Existence) && w.requested && k.state != unlocked && !k.known
 }
 
-// readKeys reads the keys that a function selects. Without any it ends the stage.
-func (s *Session) readKeys(kind Kind, ts ports.Timestamp, selects func(*want) bool) (Action, bool) {
+// readKeys returns a read of the targets that selects accepts. If there are none, it moves to the next stage.
+func (s *Session) readKeys(kind Kind, ts ports.Timestamp, selects func(*lockTarget) bool) (Action, bool) {
 	c := &s.call
 	c.request = nil
-	for i := range c.wants {
-		if selects(&c.wants[i]) {
-			c.request = append(c.request, c.wants[i].key)
+	for i := range c.targets {
+		if selects(&c.targets[i]) {
+			c.request = append(c.request, c.targets[i].key)
 		}
 	}
 	if c.request == nil {
@@ -439,28 +442,28 @@ func (s *Session) onRead(r *Result) {
 	}
 	found, w := r.Versions, 0
 	for _, key := range c.request {
-		for !bytes.Equal(c.wants[w].key, key) {
+		for !bytes.Equal(c.targets[w].key, key) {
 			w++
 		}
 		var v *Version
 		if len(found) > 0 && bytes.Equal(found[0].Key, key) {
 			v, found = &found[0], found[1:]
 		}
-		if !s.learn(&c.wants[w], v) {
+		if !s.recordVersion(&c.targets[w], v) {
 			s.fail(End{Verdict: Conflict, Key: key})
 			return
 		}
 	}
-	if c.stage == comparingAbsent && c.compared < len(s.runReads) {
-		c.compared++
+	if c.stage == comparingAbsent && c.absentReads < len(s.statementReads) {
+		c.absentReads++
 		return
 	}
 	c.stage++
 }
 
-// learn takes what a read has found of a key, nil for no value. It returns false if the version under a shared lock is
-// not the one that the transaction reads.
-func (s *Session) learn(w *want, v *Version) bool {
+// recordVersion records a read's result for one key; v is nil if the key has no value. It returns false if the version
+// under a shared lock is not the one that the transaction reads.
+func (s *Session) recordVersion(w *lockTarget, v *Version) bool {
 	c, k := &s.call, s.locks.keys[string(w.key)]
 	if c.stage == comparingAbsent {
 		return v == nil && s.baseTS(w.key) == s.readTS
@@ -473,33 +476,35 @@ func (s *Session) learn(w *want, v *Version) bool {
 	return c.stage != comparing || v == nil || v.CommitTS <= s.baseTS(w.key)
 }
 
-// grant returns the locks to the program, unless an inserted key exists. Nothing else changes what the program sees.
+// grant hands the call's locks to the application, unless an inserted key exists. It is the only step of a call that
+// changes the versions that the application sees.
 func (s *Session) grant() {
 	c, l := &s.call, &s.locks
-	for i := range c.wants {
-		if k := l.keys[string(c.wants[i].key)]; c.wants[i].inserted && k.known && k.exists {
+	for i := range c.targets {
+		if k := l.keys[string(c.targets[i].key)]; c.targets[i].inserted && k.known && k.exists {
 			s.fail(End{Verdict: KeyExists, Key: k.key})
 			return
 		}
 	}
-	for i := range c.wants {
-		k := l.keys[string(c.wants[i].key)]
-		if k.state < granted && c.options.OnlyIfExists && !k.exists { // also if an earlier call has reserved it
-			s.read, k.seenTS = true, cmp.Or(k.seenTS, k.ts, c.wants[i].absentTS)
+	for i := range c.targets {
+		k := l.keys[string(c.targets[i].key)]
+		if k.state < granted && c.options.OnlyIfExists && !k.exists { // even if an earlier call has reserved the key
+			s.hasRead, k.seenTS = true, cmp.Or(k.seenTS, k.ts, c.targets[i].absentTS)
 			continue
 		}
-		s.statement.remember(k)
+		s.statement.saveState(k)
 		l.grant(k)
 		k.seen = k.seen || c.options.Values || c.options.Existence
 	}
 	if !c.commit {
-		s.readAt(c.readTS)
+		s.setReadTS(c.readTS)
 	}
-	s.statement.keep(c.taken)
+	s.statement.addReserved(c.reservedKeys)
 	c.stage = finishing
 }
 
-// fail ends the call. Its locks are released, in a statement when that ends: the next run may need them.
+// fail ends the call and releases its locks. In a statement they are kept until the statement ends, because the next
+// run may need them.
 func (s *Session) fail(end End) {
 	c, st := &s.call, &s.statement
 	end.EndsRun = st.running && (end.EndsRun || end.Verdict == Conflict || end.Verdict == Rerun)
@@ -507,34 +512,34 @@ func (s *Session) fail(end End) {
 	case c.stage == rewinding:
 		s.leaveStatement(false)
 	case st.running:
-		st.keep(c.taken)
+		st.addReserved(c.reservedKeys)
 		if end.EndsRun {
 			st.end = end
 		}
 	case s.phase == open && !c.commit: // a failed commit ends the transaction
-		s.locks.release(c.taken)
+		s.locks.release(c.reservedKeys)
 	}
 	c.stage, c.end = finishing, end
 }
 
-// finish returns the end of the call.
+// finish returns the call's final action.
 func (s *Session) finish() (Action, bool) {
 	c := &s.call
 	if c.commit && s.phase != closed {
-		return s.decide()
+		return s.startCommit()
 	}
 	a := Action{End: c.end}
 	if c.end.Verdict != OK || c.commit {
 		return a, true
 	}
-	if a.TS, _, _ = s.newest(); a.TS == 0 {
+	if a.TS, _, _ = s.timestampBounds(); a.TS == 0 {
 		a.TS = s.readTS
 	}
 	if !c.options.Values && !c.options.Existence {
 		return a, true
 	}
-	for i := range c.wants {
-		if k := s.locks.keys[string(c.wants[i].key)]; c.wants[i].returned && k.exists {
+	for i := range c.targets {
+		if k := s.locks.keys[string(c.targets[i].key)]; c.targets[i].requested && k.exists {
 			kv := ports.KV{Key: bytes.Clone(k.key)}
 			if c.options.Values {
 				kv.Value = bytes.Clone(k.value)

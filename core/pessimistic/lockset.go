@@ -8,44 +8,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lockSet has the keys for which the transaction has requested a lock.
+// lockSet holds the keys for which the transaction has requested a lock.
 type lockSet struct {
-	// keys has them by name, all in the order of their first requests.
+	// keys indexes the entries by key. all lists them in the order of their first requests.
 	keys map[string]*lockedKey `fp:"-"`
 	all  []*lockedKey
-	// count is the number of keys that are not unlocked.
+	// count is the number of keys that are locked, whether reserved or granted.
 	count int
-	// versions has those of the visible keys, in order, for reads and scans. Absent keys are tombstones.
+	// versions holds the locked versions of the visible keys, for reads and scans. Absent keys are tombstones.
 	versions buffer.Buffer `fp:"-"`
-	// primary is the key to which all locks refer. pinned: it is not given up.
+	// primary is the key to which all locks refer. If pinned is set, its lock is kept until the transaction ends.
 	primary []byte `fp:"shared"`
 	pinned  bool
-	// forUpdate is the greatest timestamp at which a key was, or may have been locked. released is the greatest one at
-	// which keys were released.
-	forUpdate, released ports.Timestamp
+	// forUpdateTS is the highest for_update_ts at which a key was, or may have been, locked. releasedTS is the highest one
+	// at which keys were released.
+	forUpdateTS, releasedTS ports.Timestamp
 	// releasing are the keys of the next or the current Release.
 	releasing [][]byte `fp:"shared"`
-	// cleanups are the keys of machines that go on in the background, by ID.
+	// cleanups maps the ID of each background Acquire or Release to its keys.
 	cleanups map[int][][]byte `fp:"-"`
-	// late: a request for a lock may still arrive at a store.
-	late bool
-	// ended is a finished transaction whose locks the last Acquire has met.
-	ended ports.Timestamp
+	// lateRequest is set if a lock request may still arrive at a store.
+	lateRequest bool
+	// finishedTxn is the start_ts of a finished transaction whose locks the last Acquire met.
+	finishedTxn ports.Timestamp
 }
 
 // lockedKey is a key for which a lock was requested.
 type lockedKey struct {
 	key []byte `fp:"shared"`
 	lock
-	// seenTS is a timestamp at which the program has seen the key without keeping a lock on it; 0 if there is none.
-	// The transaction reads the key at seenTS, if that is below the read timestamp.
+	// seenTS is a timestamp at which the application has seen the key without keeping a lock on it, or 0. The transaction
+	// reads the key at seenTS if that is below the read timestamp.
 	seenTS ports.Timestamp
-	// repeated: an earlier request may have left a lock, so that the commit demands the for_update_ts of this one.
-	repeated bool
-	// orphan: such a lock is likely enough to be looked for. A request was forced, or not answered.
-	orphan bool
-	// former says whether a store has known the key as a primary that was given up since.
-	former former
+	// verifyTS makes the prewrite check the lock's for_update_ts, because another request may have left a different lock.
+	verifyTS bool
+	// mayHaveOrphan is set if a request was forced or unanswered, so that the next request looks for an orphan lock.
+	mayHaveOrphan bool
+	// history says whether a store has known the key as the primary before its lock was released.
+	history primaryHistory
 	// cleanup is the ID of a machine that may still lock or release the key; 0 if there is none.
 	cleanup int
 }
@@ -56,13 +56,13 @@ type lock struct {
 	// ts is the for_update_ts. The key has no newer record.
 	ts     ports.Timestamp
 	shared bool
-	// known: exists and value describe the locked version.
+	// known is set if exists and value describe the locked version.
 	known, exists bool
 	value         []byte `fp:"shared"`
-	// seen: a call has returned the locked version to the program.
+	// seen is set if a call has returned the locked version to the application.
 	seen bool
-	// before is the state before the current run of a statement has granted the lock; unlocked if it has not.
-	before lockState
+	// stateBefore is the state before the statement's current run granted the lock, or unlocked if it has not granted it.
+	stateBefore lockState
 }
 
 type lockState uint8
@@ -77,16 +77,16 @@ const (
 	visible
 )
 
-type former uint8
+type primaryHistory uint8
 
 const (
-	neverPrimary former = iota
-	// perhapsPrimary: the cleanup of a failed first lock will show it.
+	neverPrimary primaryHistory = iota
+	// perhapsPrimary: the key's request as the first lock has failed, and its cleanup will show whether it was locked.
 	perhapsPrimary
 	formerPrimary
 )
 
-// state returns that of the lock on a key.
+// state returns the state of the lock on a key.
 func (l *lockSet) state(key []byte) lockState {
 	if k := l.keys[string(key)]; k != nil {
 		return k.state
@@ -94,21 +94,21 @@ func (l *lockSet) state(key []byte) lockState {
 	return unlocked
 }
 
-// sharable reports whether a lock on a key may be a shared one. That on a former primary may not: a rollback there
-// leaves shared locks alone, and the commit would not notice it.
+// sharable reports whether a key may get a shared lock. A former primary may not: a rollback of that key leaves shared
+// locks in place, so the commit would not notice the rollback.
 func (l *lockSet) sharable(key []byte) bool {
 	k := l.keys[string(key)]
-	return k == nil || k.shared || k.state == unlocked && k.former == neverPrimary
+	return k == nil || k.shared || k.state == unlocked && k.history == neverPrimary
 }
 
-// request notes that a lock on a key is requested.
-func (l *lockSet) request(key []byte, forced bool) {
+// recordRequest records that a lock on a key is being requested.
+func (l *lockSet) recordRequest(key []byte, forced bool) {
 	k := l.keys[string(key)]
 	if k == nil {
-		l.add(&lockedKey{key: key, repeated: forced, orphan: forced})
+		l.add(&lockedKey{key: key, verifyTS: forced, mayHaveOrphan: forced})
 		return
 	}
-	k.repeated, k.orphan = true, k.orphan || forced
+	k.verifyTS, k.mayHaveOrphan = true, k.mayHaveOrphan || forced
 }
 
 func (l *lockSet) add(k *lockedKey) {
@@ -123,19 +123,19 @@ func put[V any](m *map[string]V, key []byte, v V) {
 	(*m)[string(key)] = v
 }
 
-// grant returns a lock to the program.
+// grant marks a lock as returned to the application, and makes its version visible if that is known.
 func (l *lockSet) grant(k *lockedKey) {
 	switch {
 	case k.state == visible:
 	case k.known:
 		k.state = visible
-		l.show(k)
+		l.publishVersion(k)
 	default:
 		k.state = granted
 	}
 }
 
-func (l *lockSet) show(k *lockedKey) {
+func (l *lockSet) publishVersion(k *lockedKey) {
 	if k.exists {
 		l.versions.Put(k.key, k.value)
 	} else {
@@ -143,14 +143,15 @@ func (l *lockSet) show(k *lockedKey) {
 	}
 }
 
-// release gives up those of some keys that are reserved. The primary stays if other locks or the program refer to it.
+// release schedules the release of those keys that are only reserved. The primary is kept if other locks or the
+// application refer to it.
 func (l *lockSet) release(keys [][]byte) {
 	keys = slices.DeleteFunc(slices.Clone(keys), func(key []byte) bool { return l.state(key) != reserved })
 	slices.SortFunc(keys, bytes.Compare)
 	if i, found := slices.BinarySearchFunc(keys, l.primary, bytes.Compare); found && (l.pinned || l.count > len(keys)) {
 		keys = slices.Delete(keys, i, i+1)
 	} else if found {
-		l.keys[string(l.primary)].former, l.primary = formerPrimary, nil
+		l.keys[string(l.primary)].history, l.primary = formerPrimary, nil
 	}
 	if len(keys) == 0 {
 		return
@@ -158,20 +159,21 @@ func (l *lockSet) release(keys [][]byte) {
 	for _, key := range keys {
 		l.keys[string(key)].lock = lock{}
 	}
-	l.count, l.releasing, l.released = l.count-len(keys), keys, l.forUpdate
+	l.count, l.releasing, l.releasedTS = l.count-len(keys), keys, l.forUpdateTS
 }
 
 func (l *lockSet) onRelease(c Cleanup) {
-	l.cleanUp(l.releasing, c)
+	l.recordCleanup(l.releasing, c)
 	l.releasing = nil
 }
 
-// fewKeys is the number of keys up to which orphan locks are looked for, at a request for each. Those of larger calls
-// are found by the commit.
-const fewKeys = 8
+// maxOrphanProbes is the largest call, in keys, whose orphan locks are looked for, at one request per key. The commit
+// detects the orphan locks of larger calls.
+const maxOrphanProbes = 8
 
-// cleanUp notes what a machine leaves behind on keys that are not locked, or that it is not known yet.
-func (l *lockSet) cleanUp(keys [][]byte, c Cleanup) {
+// recordCleanup records what an Acquire or a Release has left behind on unlocked keys. If the machine still runs, it
+// records the cleanup's ID instead.
+func (l *lockSet) recordCleanup(keys [][]byte, c Cleanup) {
 	if c.ID != 0 {
 		if l.cleanups == nil {
 			l.cleanups = map[int][][]byte{}
@@ -183,18 +185,18 @@ func (l *lockSet) cleanUp(keys [][]byte, c Cleanup) {
 		if k.cleanup = c.ID; c.ID != 0 {
 			continue
 		}
-		k.orphan = k.orphan || c.Orphans && len(keys) <= fewKeys
+		k.mayHaveOrphan = k.mayHaveOrphan || c.Orphans && len(keys) <= maxOrphanProbes
 		switch {
-		case k.former != perhapsPrimary:
+		case k.history != perhapsPrimary:
 		case c.Locked:
-			k.former = formerPrimary
+			k.history = formerPrimary
 		default:
-			k.former = neverPrimary
+			k.history = neverPrimary
 		}
 	}
 }
 
-// sorted returns the keys that a function selects, in order.
+// sorted returns the entries that selects accepts, in key order.
 func (l *lockSet) sorted(selects func(*lockedKey) bool) []*lockedKey {
 	var list []*lockedKey
 	for _, k := range l.all {

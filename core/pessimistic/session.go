@@ -12,33 +12,33 @@ type Config struct {
 	LockWrites bool
 	// DeferUniqueness leaves it to the commit to check that inserted keys are absent.
 	DeferUniqueness bool
-	// FailOnLock: the commit does not wait for keys.
+	// FailOnLock makes the commit fail instead of waiting for another transaction's lock.
 	FailOnLock bool
-	// ChosenStart: the program may have read at StartTS before the transaction began. A commit without locks therefore
-	// keeps its write conflicts.
+	// ChosenStart is set if the application has supplied StartTS, and may have read at it before. The commit then reports
+	// write conflicts on unlocked keys instead of locking them and retrying.
 	ChosenStart bool
 }
 
-// Session is the client-side state of a pessimistic transaction. A call begins with [Session.Lock],
-// [Session.BeginStatement], [Session.EndStatement], [Session.AbortStatement] or [Session.Commit], and goes on with
+// Session is the client-side state of a pessimistic transaction. A call starts with [Session.Lock],
+// [Session.BeginStatement], [Session.EndStatement], [Session.AbortStatement] or [Session.Commit], and continues with
 // [Session.Next] until the action is Done. One call runs at a time. Not safe for concurrent use.
 type Session struct {
 	config Config
-	// readTS is the timestamp of reads without a lock. maxReadTS is the greatest one that it has had.
+	// readTS is the read timestamp for unlocked keys. maxReadTS is the highest value that readTS has had.
 	readTS, maxReadTS ports.Timestamp
-	// runReads are the timestamps above readTS at which statements have read, in ascending order.
-	runReads []ports.Timestamp
-	// issued is the greatest timestamp that PD is known to have issued. A forced lock may have a greater one, at which no
+	// statementReads are the timestamps above readTS at which statements have read, in ascending order.
+	statementReads []ports.Timestamp
+	// issuedTS is the highest timestamp that PD is known to have issued. A forced lock may have a higher one, at which no
 	// store may read yet.
-	issued ports.Timestamp
-	// read: the transaction has read at readTS. In a statement it is about the current run.
-	read      bool
+	issuedTS ports.Timestamp
+	// hasRead is set once the transaction has read at readTS. During a statement it refers to the current run.
+	hasRead   bool
 	locks     lockSet
 	statement statement
 	call      call
-	// awaited is the action whose result is the next one.
+	// awaited is the kind of the action whose result Next expects.
 	awaited Kind
-	// heartbeat: the driver runs one.
+	// heartbeat is set while the driver runs the heartbeat.
 	heartbeat bool
 	phase     phase
 }
@@ -56,7 +56,7 @@ const (
 
 // Init begins a transaction.
 func (s *Session) Init(c Config) {
-	*s = Session{config: c, readTS: c.StartTS, maxReadTS: c.StartTS, issued: c.StartTS}
+	*s = Session{config: c, readTS: c.StartTS, maxReadTS: c.StartTS, issuedTS: c.StartTS}
 }
 
 // Next takes the result of the last action and returns the next one.
@@ -98,8 +98,8 @@ func (s *Session) next() Action {
 	return a
 }
 
-// housekeeping returns an action that precedes the next step of the call: a heartbeat runs for as long as there is a
-// primary that no commit owns, and locks that were given up are released.
+// housekeeping returns an action that must precede the call's next step. It keeps the heartbeat running exactly while
+// there is a primary that no commit owns, and it starts scheduled releases.
 func (s *Session) housekeeping() (Action, bool) {
 	l := &s.locks
 	if wanted := l.primary != nil && (s.phase == open || s.phase == prewritten); wanted != s.heartbeat {
@@ -113,7 +113,7 @@ func (s *Session) housekeeping() (Action, bool) {
 		return a, true
 	}
 	if l.releasing != nil {
-		return Action{Kind: Release, Keys: l.releasing, TS: l.forUpdate}, true
+		return Action{Kind: Release, Keys: l.releasing, TS: l.forUpdateTS}, true
 	}
 	return Action{}, false
 }
@@ -123,41 +123,42 @@ func (s *Session) onTS(r *Result) {
 		s.fail(End{Verdict: Failed})
 		return
 	}
-	s.call.ts, s.issued = r.TS, max(s.issued, r.TS)
+	s.call.ts, s.issuedTS = r.TS, max(s.issuedTS, r.TS)
 }
 
-// readAt sets the read timestamp.
-func (s *Session) readAt(ts ports.Timestamp) { s.readTS, s.maxReadTS = ts, max(s.maxReadTS, ts) }
+// setReadTS sets the read timestamp and updates its maximum.
+func (s *Session) setReadTS(ts ports.Timestamp) { s.readTS, s.maxReadTS = ts, max(s.maxReadTS, ts) }
 
-// Close ends the transaction without a commit, also during a call, which then ends as Ended. The driver stops the
-// heartbeat, and releases the keys at the timestamp. There are none the second time, or if a commit owns the locks.
+// Close ends the transaction without a commit. A running call then ends with the verdict Ended. The driver stops the
+// heartbeat and releases the returned keys at forUpdateTS. No keys are returned by a second Close, or if a commit owns
+// the locks.
 func (s *Session) Close() (keys [][]byte, forUpdateTS ports.Timestamp) {
 	if s.phase != open {
 		return nil, 0
 	}
 	s.phase, s.heartbeat = closed, false
-	return s.locks.locked(), s.locks.forUpdate
+	return s.locks.locked(), s.locks.forUpdateTS
 }
 
 // ReadTS returns the timestamp at which the transaction reads keys for which [Session.Get] has no version.
 func (s *Session) ReadTS() ports.Timestamp { return s.readTS }
 
-// Get notes that the program reads a key which it has not written, and returns the locked version. The state is Absent
-// if that is not known: the key is read at [Session.ReadTS] then.
+// Get records that the application reads a key that it has not written, and returns the locked version. The state is
+// Absent if that version is not known; the driver then reads the key at [Session.ReadTS].
 func (s *Session) Get(key []byte) ([]byte, buffer.State) {
 	k := s.locks.keys[string(key)]
 	if k == nil || k.state < granted {
-		s.read = true
+		s.hasRead = true
 		return nil, buffer.Absent
 	}
 	k.seen = true
 	return s.locks.versions.Get(key)
 }
 
-// NoteScan notes that the program reads a range at [Session.ReadTS].
-func (s *Session) NoteScan() { s.read = true }
+// NoteScan records that the application reads a range at [Session.ReadTS].
+func (s *Session) NoteScan() { s.hasRead = true }
 
-// Version returns what [Session.Get] does, without counting as a read.
+// Version is like [Session.Get], but does not count as a read.
 func (s *Session) Version(key []byte) ([]byte, buffer.State) { return s.locks.versions.Get(key) }
 
 // Versions returns all locked versions that are known. Absent keys are tombstones.
@@ -178,13 +179,14 @@ func (s *Session) Exists(key []byte) bool {
 // Len returns the number of keys that are locked.
 func (s *Session) Len() int { return s.locks.count }
 
-// Locked returns the keys that are locked, in order, and a timestamp at or above that of each lock.
-func (s *Session) Locked() ([][]byte, ports.Timestamp) { return s.locks.locked(), s.locks.forUpdate }
+// Locked returns the locked keys in order, and a timestamp at or above the for_update_ts of each lock.
+func (s *Session) Locked() ([][]byte, ports.Timestamp) { return s.locks.locked(), s.locks.forUpdateTS }
 
 // Primary returns the key to which the locks refer, nil if there are none.
 func (s *Session) Primary() []byte { return s.locks.primary }
 
-// PinPrimary returns [Session.Primary], which is not given up from now on: the program uses it to name the transaction.
+// PinPrimary returns [Session.Primary] and keeps that key as the primary from now on, because the application uses it
+// to identify the transaction.
 func (s *Session) PinPrimary() []byte {
 	s.locks.pinned = s.locks.primary != nil
 	return s.locks.primary

@@ -16,14 +16,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// driver answers the actions of a session at random, and keeps the books that a real driver relies on. What the rules
-// mean for stored versions is judged by adapters/sim/explore and proptest, with the simulator's store.
+// driver gives random results to a session's actions, and tracks the state that a real driver relies on. The effect of
+// the rules on stored versions is tested by adapters/sim/explore and proptest, with the simulator's store.
 type driver struct {
 	t       *rapid.T
 	session *Session
 	writes  buffer.Buffer
 	clock   ports.Timestamp
-	// held are the keys that the stores have locked, cleanups the keys of machines that go on in the background.
+	// held are the keys that are locked on the stores. cleanups are the keys of each background machine, by ID.
 	held      map[string]bool
 	cleanups  map[int][][]byte
 	heartbeat bool
@@ -47,8 +47,8 @@ func (d *driver) keys() (keys [][]byte) {
 	return keys
 }
 
-// run performs the actions of a call. Before each one the session is replaced by a clone, of which the original must
-// not notice anything.
+// run performs the actions of a call. At each step it replaces the session by a clone, and checks that stepping the
+// clone leaves the original unchanged.
 func (d *driver) run(a Action) Action {
 	for steps := 0; a.Kind != Done; steps++ {
 		require.Less(d.t, steps, 50, "the call does not end")
@@ -60,7 +60,7 @@ func (d *driver) run(a Action) Action {
 		require.Equal(d.t, before, fingerprint(original))
 		require.Equal(d.t, a.Kind, original.Next(&r).Kind)
 		require.Equal(d.t, fingerprint(original), fingerprint(d.session))
-		require.Equal(d.t, shown(original), shown(d.session))
+		require.Equal(d.t, visibleVersions(original), visibleVersions(d.session))
 	}
 	return a
 }
@@ -164,15 +164,15 @@ func (d *driver) close() {
 	}
 }
 
-// lock makes a call that, if it fails, must change nothing that the program sees.
+// lock makes a Lock call, and checks that a failed call changes nothing that the application sees.
 func (d *driver) lock() {
 	o := rapid.SampledFrom([]LockOptions{
 		{}, {Values: true}, {Existence: true}, {Values: true, OnlyIfExists: true},
 		{Shared: true}, {Shared: true, Values: true},
 	}).Draw(d.t, "options")
-	versions, readTS, held := shown(d.session), d.session.ReadTS(), len(d.held)
+	versions, readTS, held := visibleVersions(d.session), d.session.ReadTS(), len(d.held)
 	if done := d.run(d.session.Lock(d.keys(), o, &d.writes)); done.Verdict != OK && !d.ended {
-		require.Equal(d.t, versions, shown(d.session))
+		require.Equal(d.t, versions, visibleVersions(d.session))
 		require.Equal(d.t, readTS, d.session.ReadTS())
 		require.True(d.t, d.statement || held == len(d.held), "its locks are released")
 	}
@@ -205,7 +205,7 @@ func fingerprint(s *Session) uint64 {
 	return h.Sum()
 }
 
-func shown(s *Session) map[string]string {
+func visibleVersions(s *Session) map[string]string {
 	versions, view := map[string]string{}, s.Versions()
 	for c := view.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
 		versions[string(c.Key())] = string(c.Value())
@@ -213,8 +213,8 @@ func shown(s *Session) map[string]string {
 	return versions
 }
 
-// Whatever its actions come to, each call ends, sends only requests that a store accepts, and runs a heartbeat exactly
-// while there are locks. In the end each lock is committed or released.
+// With any results of its actions, each call ends and sends only valid requests, and the heartbeat runs exactly while
+// there are locks. In the end each lock is committed or released.
 func TestSessionLeavesNoLock(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		d := &driver{t: t, session: new(Session), clock: 10, held: map[string]bool{}, cleanups: map[int][][]byte{}}
@@ -234,7 +234,7 @@ func TestSessionLeavesNoLock(t *testing.T) {
 	})
 }
 
-// machine lets the reflection test of machines check a session.
+// machine wraps a session as an sm.Machine, so that smtest.Contract can check it.
 type machine struct{ Session }
 
 func (*machine) Step(*sm.Env, *ports.Event, *sm.Effects) {}
@@ -242,7 +242,7 @@ func (*machine) Done() bool                              { return false }
 func (*machine) String() string                          { return "session" }
 func (m *machine) CloneInto(dst *machine)                { m.Session.CloneInto(&dst.Session) }
 
-// Fingerprint bears the nil pointers that the test puts into the list of keys.
+// Fingerprint tolerates the nil pointers that smtest.Contract puts into the list of keys.
 func (m *machine) Fingerprint(h *sm.Hash) {
 	if !slices.Contains(m.locks.all, nil) {
 		m.Session.Fingerprint(h)

@@ -16,43 +16,43 @@ import (
 // A run reads at one timestamp, which is at or above all locks of the transaction.
 type statement struct {
 	running bool
-	// read and readTS are those of the transaction before the statement.
-	read   bool
-	readTS ports.Timestamp
-	// taken are the keys that its runs have reserved.
-	taken [][]byte `fp:"shared"`
-	// granted are the keys that the current run was granted. versions are those that were visible before.
+	// hadRead and readTS are the session's hasRead and readTS from before the statement.
+	hadRead bool
+	readTS  ports.Timestamp
+	// reservedKeys are the keys that any run of the statement has reserved.
+	reservedKeys [][]byte `fp:"shared"`
+	// granted are the keys that the current run was granted. versions marks the versions that were visible before it.
 	granted  [][]byte         `fp:"shared"`
 	versions buffer.Savepoint `fp:"-"`
-	// end is why the current run cannot succeed.
+	// end is the reason why the current run cannot succeed.
 	end End
 }
 
-// keep adds keys that a call has reserved.
-func (st *statement) keep(keys [][]byte) {
+// addReserved adds the keys that a call has reserved.
+func (st *statement) addReserved(keys [][]byte) {
 	if st.running {
-		st.taken = append(st.taken, keys...)
+		st.reservedKeys = append(st.reservedKeys, keys...)
 	}
 }
 
-// remember notes the state of a key that is about to be granted.
-func (st *statement) remember(k *lockedKey) {
-	if st.running && k.before == unlocked {
-		k.before, st.granted = k.state, append(st.granted, k.key)
+// saveState records the state of a key that is about to be granted, so that undoRun can restore it.
+func (st *statement) saveState(k *lockedKey) {
+	if st.running && k.stateBefore == unlocked {
+		k.stateBefore, st.granted = k.state, append(st.granted, k.key)
 	}
 }
 
 // BeginStatement begins the first run of a statement. None may be running.
 func (s *Session) BeginStatement() Action {
 	c := call{stage: beginning}
-	if l := &s.locks; l.forUpdate <= s.maxReadTS && l.released < s.maxReadTS {
-		c.ts = s.maxReadTS // no lock is newer, and a late release removes no lock of this timestamp
+	if l := &s.locks; l.forUpdateTS <= s.maxReadTS && l.releasedTS < s.maxReadTS {
+		c.ts = s.maxReadTS // no lock is newer, and a late release removes no lock at this timestamp
 	}
 	return s.begin(c)
 }
 
-// EndStatement ends a run, whose function has succeeded or not. Unless the verdict is OK, the driver undoes the writes
-// of the run. After Rerun the next run has begun; otherwise the statement has ended.
+// EndStatement ends a run; succeeded says whether the statement's function has succeeded. Unless the verdict is OK, the
+// driver undoes the run's writes. After Rerun the next run has started; otherwise the statement has ended.
 func (s *Session) EndStatement(succeeded bool) Action {
 	switch end := s.statement.end; {
 	case end.Verdict == Rerun:
@@ -70,55 +70,55 @@ func (s *Session) AbortStatement() Action {
 	return s.begin(call{stage: finishing, end: End{Verdict: Failed}})
 }
 
-// beginRun begins a run at a timestamp. What earlier runs have read is forgotten, and their locks stay reserved.
+// beginRun starts a run at the call's timestamp. The reads of earlier runs are discarded; their locks stay reserved.
 func (s *Session) beginRun() (Action, bool) {
 	c, st := &s.call, &s.statement
 	if c.ts == 0 {
 		return Action{Kind: GetTS}, true
 	}
 	if c.stage == beginning {
-		*st = statement{running: true, read: s.read, readTS: s.readTS, versions: s.locks.versions.Savepoint()}
+		*st = statement{running: true, hadRead: s.hasRead, readTS: s.readTS, versions: s.locks.versions.Savepoint()}
 	} else {
 		s.undoRun()
 	}
-	s.read, st.end, c.stage = false, End{}, finishing
-	s.readAt(c.ts)
+	s.hasRead, st.end, c.stage = false, End{}, finishing
+	s.setReadTS(c.ts)
 	return Action{}, false
 }
 
-// undoRun takes back the locks that the current run was granted.
+// undoRun restores the earlier state of the locks that the current run was granted.
 func (s *Session) undoRun() {
 	st := &s.statement
 	for _, key := range st.granted {
 		k := s.locks.keys[string(key)]
-		k.state, k.seen, k.before = k.before, k.seen && k.before >= granted, unlocked
+		k.state, k.seen, k.stateBefore = k.stateBefore, k.seen && k.stateBefore >= granted, unlocked
 	}
 	st.granted = nil
 	s.locks.versions.RollbackTo(st.versions)
 }
 
 // leaveStatement ends the statement, and releases the locks that are not granted.
-func (s *Session) leaveStatement(good bool) {
+func (s *Session) leaveStatement(succeeded bool) {
 	st := &s.statement
 	for _, key := range st.granted {
 		switch k := s.locks.keys[string(key)]; {
-		case good:
-			k.before = unlocked
-		case k.seen && k.before == reserved: // the program may go on with a version whose lock it loses now
-			s.read, k.seenTS = true, cmp.Or(k.seenTS, k.ts)
+		case succeeded:
+			k.stateBefore = unlocked
+		case k.seen && k.stateBefore == reserved: // the application may keep using a version whose lock is released now
+			s.hasRead, k.seenTS = true, cmp.Or(k.seenTS, k.ts)
 		}
 	}
-	if !good {
+	if !succeeded {
 		s.undoRun()
 	}
-	if st.read {
-		if n := len(s.runReads); s.read && s.readTS > st.readTS && (n == 0 || s.runReads[n-1] < s.readTS) {
-			s.runReads = append(s.runReads, s.readTS)
+	if st.hadRead {
+		if n := len(s.statementReads); s.hasRead && s.readTS > st.readTS && (n == 0 || s.statementReads[n-1] < s.readTS) {
+			s.statementReads = append(s.statementReads, s.readTS)
 		}
-		s.read, s.readTS = true, st.readTS
+		s.hasRead, s.readTS = true, st.readTS
 	}
 	if s.phase == open {
-		s.locks.release(st.taken)
+		s.locks.release(st.reservedKeys)
 	}
 	*st = statement{}
 }
