@@ -37,7 +37,7 @@ func TestPingNeedsPDAndOneStore(t *testing.T) {
 		began := time.Now()
 		err = db.Ping(t.Context())
 		require.ErrorIs(t, err, tikvx.ErrUnavailable)
-		require.ErrorContains(t, err, "no store is well")
+		require.ErrorContains(t, err, "no store is healthy")
 		require.True(t, tikvx.Retryable(err))
 		require.Less(t, time.Since(began), 5*time.Second)
 		var e *tikvx.Error
@@ -82,5 +82,5 @@ func TestPingNamesTheAddress(t *testing.T) {
 	c.Do(func(w *sim.World) { w.Crash(w.Stores()[0].ID) })
 	err = db.Ping(t.Context())
 	require.ErrorIs(t, err, tikvx.ErrUnavailable)
-	require.Regexp(t, `no store is well; .* no connection to 127\.0\.0\.1:\d+: `, err.Error())
+	require.Regexp(t, `no store is healthy; .* no connection to 127\.0\.0\.1:\d+: `, err.Error())
 }

@@ -238,7 +238,8 @@ func TestPing(t *testing.T) {
 	status, out, problems := call(t, "ping", "--pd", c.PD())
 	require.Equal(t, 3, status)
 	require.Empty(t, out)
-	require.Regexp(t, `^tikvx: ping: unavailable: no store is well.*127\.0\.0\.1:\d+.*\(are the stores up, and`, problems)
+	require.Regexp(t, `^tikvx: ping: unavailable: no store is healthy.*127\.0\.0\.1:\d+.*\(are the stores up, and`,
+		problems)
 }
 
 // A command belongs to the resource group that it names.

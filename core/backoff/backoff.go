@@ -37,7 +37,7 @@ const (
 	ServerBusy
 	// DiskFull means that the store rejects writes because its disk is full.
 	DiskFull
-	// RecoveryInProgress means that the region is being recovered.
+	// RecoveryInProgress means that the cluster is recovering from a backup.
 	RecoveryInProgress
 	// StaleCommand means that the Raft term changed during the proposal. It is also used for errors without a kind of
 	// their own.

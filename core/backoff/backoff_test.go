@@ -82,7 +82,7 @@ func TestKindsGrowIndependently(t *testing.T) {
 				low, want = min(low, ceiling), min(want, ceiling)
 			}
 			if got < low || got > want {
-				t.Fatalf("pause %d of %s: %s, want %s to %s", counts[kind], kind, got, low, want)
+				t.Fatalf("backoff %d of %s: %s, want %s to %s", counts[kind], kind, got, low, want)
 			}
 			if b.Count(kind) != counts[kind] {
 				t.Fatalf("count %d, want %d", b.Count(kind), counts[kind])

@@ -193,8 +193,8 @@ const minAttempt = 2 * time.Second
 
 // Allowance returns the timeout of the next attempt. It reserves a quarter of the call's remaining time for a retry,
 // because a request or response can be lost while the store serves all others. An attempt that outlasts the caller's
-// deadline also reserves time for a retry, since a lost commit would leave its locks behind. If the store may be
-// unreachable, the timeout is short, so that another store is tried soon.
+// deadline also reserves time for a retry, since a lost commit would leave its locks behind. For a replica read, or if
+// the store may be unreachable, the timeout is short, so that another store is tried soon.
 func (c *Call) Allowance(now ports.Instant) time.Duration {
 	at, left := c.spec.Deadline, c.spec.Deadline.Sub(now)
 	if now < c.spec.Leaves {

@@ -13,11 +13,11 @@ import (
 // A read with a replica policy starts each round with the replicas that the policy selects. If none of them serves it,
 // the read goes to the leader like any other call:
 //
-//	the best replica ──no answer, busy, behind──▶ the next ──none left──▶ leader
+//	the best replica ───timeout, busy, behind───▶ the next ──none left──▶ leader
 //	        │                                        │
-//	        └──refused, locked───────────────────────┴──▶ leader ──busy──▶ the other replicas
+//	        └──rejected, locked──────────────────────┴──▶ leader ──busy──▶ the other replicas
 //
-// After a replica has refused the read or returned a lock, the call prefers the leader, because the change that the
+// After a replica has rejected the read or returned a lock, the call prefers the leader, because the change that the
 // read is waiting for happens there first.
 
 // accessMode is the kind of request that a peer gets.

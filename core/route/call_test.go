@@ -168,7 +168,7 @@ func TestAgainAndPauseResendWithTheSameHeader(t *testing.T) {
 	b.out.Reset()
 	p.call.Pause(&b.env, b.now, backoff.TxnLockFast, 3*time.Millisecond, &b.out)
 	require.Equal(t, Waiting, p.call.State())
-	require.Equal(t, b.now.Add(3*time.Millisecond), b.out.List[0].At, "the ceiling bounds the pause")
+	require.Equal(t, b.now.Add(3*time.Millisecond), b.out.List[0].At, "the ceiling caps the backoff")
 	require.Equal(t, "txnLockFast", b.out.List[0].Pause)
 	b.feed(ports.Event{Kind: ports.EventTimer, Tok: b.lastToken()})
 	require.Equal(t, Waiting, p.call.State())

@@ -9,12 +9,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Group is a run of sorted keys that lie in one region: keys[From:To].
-type Group struct {
-	Region   ports.RegionVersion
-	From, To int
-}
-
 // Groups splits sorted user keys by region. When a region is not cached, the lookup covers all remaining keys, so that
 // one load from PD serves many keys.
 //
@@ -200,4 +194,10 @@ func (g *Groups) Fingerprint(h *sm.Hash) {
 // String implements [sm.Machine].
 func (g *Groups) String() string {
 	return fmt.Sprintf("route.Groups %s: %d keys, %d groups", groupsStates[g.state], len(g.keys), len(g.list))
+}
+
+// Group is a run of sorted keys that lie in one region: keys[From:To].
+type Group struct {
+	Region   ports.RegionVersion
+	From, To int
 }

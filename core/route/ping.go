@@ -72,7 +72,7 @@ func (m *Ping) onResponse(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case m.state == pingListing && ev.Kind == ports.EventPlaced:
 		m.onStores(env, ev, out)
 	case m.state == pingListing && ev.Kind == ports.EventRefused:
-		m.fail("PD does not name the stores", ev, out)
+		m.fail("PD does not list the stores", ev, out)
 	case m.state == pingProbing && ev.Kind == ports.EventProbed:
 		m.onProbed(env, ev, out)
 	}
@@ -111,7 +111,7 @@ func (m *Ping) onProbed(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	m.failure.History.Add(sm.Attempt{Store: m.stores[0].Store, Cause: ev.Cause.Kind})
 	m.stores = m.stores[1:]
 	if len(m.stores) == 0 || ev.Now >= m.deadline {
-		m.fail("no store is well", ev, out)
+		m.fail("no store is healthy", ev, out)
 		return
 	}
 	m.probe(env, ev.Now, out)

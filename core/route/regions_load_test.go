@@ -240,7 +240,7 @@ func TestLookupsSucceedOncePDHasAllRegions(t *testing.T) {
 		}
 		require.Len(t, p.results, asked)
 		for op, cause := range p.results {
-			require.Equal(t, ports.CauseNone, cause, "question %d", op)
+			require.Equal(t, ports.CauseNone, cause, "lookup %d", op)
 		}
 	})
 }

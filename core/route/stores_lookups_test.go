@@ -28,7 +28,7 @@ func TestSleepersAreWokenInOrder(t *testing.T) {
 	}
 	var out sm.Effects
 	s.wake(1, now, &out)
-	require.Len(t, out.List, 4*25, "pauses of four rounds are not over")
+	require.Len(t, out.List, 4*25, "the backoffs of the last four rounds are still running")
 	for i := range out.List {
 		require.Equal(t, id-2*uint64(len(out.List)-1-i), out.List[i].Waiter.Op)
 	}

@@ -108,7 +108,7 @@ func testEmptyCluster(t *testing.T) {
 	var calls sync.WaitGroup
 	defer calls.Wait()
 	require.EqualError(t, db.Ping(t.Context()),
-		"tikvx: ping: unavailable: PD does not name the stores: cluster is not bootstrapped")
+		"tikvx: ping: unavailable: PD does not list the stores: cluster is not bootstrapped")
 	for name, call := range map[string]func(context.Context) error{
 		"get": func(ctx context.Context) error {
 			return db.View(ctx, func(ctx context.Context, s *tikvx.Snapshot) error {
