@@ -13,46 +13,45 @@ import (
 // AcquireParams say which keys a pessimistic transaction locks, and how.
 type AcquireParams struct {
 	StartTS ports.Timestamp
-	// Began is the instant at which the oracle gave StartTS.
+	// Began is the instant at which PD issued StartTS.
 	Began ports.Instant
-	// Primary is the transaction's, one of Keys if it holds no lock yet.
+	// Primary is the transaction's primary key. It is one of Keys if the transaction holds no lock yet.
 	Primary []byte `fp:"shared"`
 	// Keys are sorted and distinct, and not locked yet.
 	Keys [][]byte `fp:"shared"`
-	// First: the transaction holds no lock yet.
+	// First is set if the transaction holds no lock yet.
 	First bool
-	// ForUpdateTS is the timestamp at which the locked versions are read; 0 asks the oracle. Move allows a later one
-	// for a key that was written since.
+	// ForUpdateTS is the timestamp at which the locked versions are read; 0 fetches one from PD. Move retries with a newer
+	// for_update_ts if a key was written after it.
 	ForUpdateTS ports.Timestamp
 	Move        bool
-	// Force locks the newest version whatever ForUpdateTS is, and lets a store that has made the request wait lock the
-	// key when its turn comes. It needs a single key, and Move.
+	// Force locks the newest version even if it is above ForUpdateTS (WakeUpModeForceLock), so that a waiting request gets
+	// the lock as soon as it is woken. It needs a single key, and Move.
 	Force bool
-	// Ended is what the machine of the transaction's last call has returned under this name.
+	// Ended is the start_ts of a finished transaction whose locks the previous call met; see [Acquire.Ended].
 	Ended ports.Timestamp
-	// Values asks for the values of the keys.
+	// Values requests the values of the keys.
 	Values bool
-	// Absent says by index which keys must have no value, else the call fails. It may end early.
+	// Absent says by index which keys must have no value; the call fails otherwise. It may be shorter than Keys.
 	Absent []bool `fp:"shared"`
 	// OnlyIfExists leaves absent keys unlocked. It needs Values, and for the first lock of a transaction a single key.
 	OnlyIfExists bool
-	// Shared lets other transactions lock the keys in the same way. The transaction holds an exclusive lock already: no
-	// shared one is a primary. A store that gets such a request twice knows no values, so that it is not asked for
-	// them.
+	// Shared acquires shared locks. The transaction must already hold an exclusive lock, because a shared lock cannot be
+	// the primary. Values are not requested, since a store that gets the request twice returns none.
 	Shared bool
-	// Brief waits for one lock TTL at most, and hardly at all for a later transaction that is committing. Then the call
-	// fails with a write conflict. A commit needs it that has prewritten other keys (see [Contention]): reads and
-	// prewrites may wait for those, and no store detects a deadlock through such a wait.
+	// Brief limits the lock wait to one lock TTL, and to almost nothing if a later transaction is committing the key. Then
+	// the call fails with a write conflict. A commit that has prewritten other keys needs this (see [Contention]): reads
+	// and prewrites may wait for those keys, and no store detects a deadlock through such a wait.
 	Brief bool
-	// Patience is until when to wait for the locks of others; 0 does not wait.
+	// Patience is the lock wait deadline; 0 does not wait.
 	Patience ports.Instant
-	// Leaves is when the caller leaves at the latest. Requests that are under way then may be answered until Deadline.
+	// Leaves is the caller's deadline. Requests that are in flight then may complete until Deadline.
 	Leaves     ports.Instant
 	Deadline   ports.Instant
 	Attributes ports.Attributes
 }
 
-// Held is what is known of the version that was locked.
+// Held describes the version of a key that was locked.
 type Held struct {
 	Value  []byte
 	Exists bool
@@ -60,50 +59,51 @@ type Held struct {
 	TS ports.Timestamp
 }
 
-// Acquire is the root machine that locks keys for a pessimistic transaction.
+// Acquire is the root state machine that locks keys for a pessimistic transaction.
 //
 //	idle ──Start──▶ fetching ──▶ locking ──every key is locked──▶ finished
 //	                   ▲            │ └─────────failure─────────▶ releasing ──▶ finished
 //	                   └─ a newer version, which may be locked
 //
-// A key that was written after ForUpdateTS is a conflict, or, with Move, is locked at a later timestamp that the oracle
-// gives; what is locked by then stays as it is, since no other transaction can change it any more. The first call of a
-// transaction locks the primary before all other keys, and keeps it alive while it waits for them. After a failure the
-// caller is answered, and the keys of this call are unlocked in the background. Not safe for concurrent use.
+// A key that was written after ForUpdateTS is a write conflict. With Move it is locked at a newer for_update_ts from PD
+// instead. Keys that are locked by then keep their locks, since no other transaction can change them. A transaction's
+// first call locks the primary before all other keys, and sends heartbeats while it waits for them. After a failure the
+// caller gets the error, and the call's keys are unlocked in the background. Not safe for concurrent use.
 type Acquire struct {
-	acquiring
-	fetch   ts.Fetch
-	fan     locking[acquireBatch]
-	beat    heartbeat
-	release sweep
+	acquireData
+	fetch     ts.Fetch
+	fan       lockFanout[acquireBatch]
+	heartbeat heartbeat
+	release   keyFinisher
 }
 
-// acquiring is what an Acquire is about: all but what has memory of its own.
-type acquiring struct {
+// acquireData holds the fields of an Acquire other than its child machines.
+type acquireData struct {
 	params    AcquireParams
-	terms     terms
+	common    commonParams
 	state     acquireState
 	mutations []ports.Mutation `fp:"shared"`
-	// forUpdate is the timestamp of the next requests.
-	forUpdate ports.Timestamp
-	// newer: a key has a version above forUpdate.
-	newer bool
-	// taken: a request that is not in flight any more has locked its keys, or may have.
-	taken bool
-	// unanswered: a request may be executed later than it was given up.
+	// forUpdateTS is the for_update_ts of the next requests.
+	forUpdateTS ports.Timestamp
+	// needsNewTS is set if a key has a version above forUpdateTS.
+	needsNewTS bool
+	// mayHoldLocks is set if a finished request has locked its keys, or may have.
+	mayHoldLocks bool
+	// unanswered is set if a request got no response, so that a store may still execute it.
 	unanswered bool
-	// firstLocked: the first key is locked at firstTS, since before firstLockedAt.
+	// firstLocked is set once the first key is locked, at the for_update_ts firstTS. firstLockedAt is when that request
+	// was sent.
 	firstLocked   bool
 	firstLockedAt ports.Instant
 	firstTS       ports.Timestamp
-	// ended is a transaction that has ended and left locks.
-	ended ports.Timestamp
-	// strays is the number of requests that were under way when the call failed. late: one of them may have locked its
-	// keys since then.
-	strays  int
-	late    bool
-	found   []Held `fp:"shared"`
-	failure sm.Failure
+	// finishedTxn is the start_ts of a finished transaction that has left locks behind.
+	finishedTxn ports.Timestamp
+	// abandoned counts the requests that are still in flight after the call has failed. needsRelease is set if a key may
+	// have been locked since the last release started.
+	abandoned    int
+	needsRelease bool
+	found        []Held `fp:"shared"`
+	failure      sm.Failure
 }
 
 type acquireState uint8
@@ -121,20 +121,20 @@ var acquireStates = [...]string{
 	acquireFinished: "finished",
 }
 
-// hopRelease and hopStamp are the addresses of the children beside the workers.
+// The addresses of the child machines other than the workers.
 const (
-	hopRelease = hopWorkers + fanout.MaxWorkers
-	hopStamp   = hopRelease + 1
-	hopBeat    = hopRelease + 2
+	hopRelease          = hopWorkers + fanout.MaxWorkers
+	hopForUpdateTS      = hopRelease + 1
+	hopAcquireHeartbeat = hopRelease + 2
 )
 
 // Init prepares the machine; EventStart begins it. Keys must not be empty; all memory is borrowed until it is Done.
 func (a *Acquire) Init(p AcquireParams) {
-	*a = Acquire{acquiring: acquiring{
-		params: p, forUpdate: p.ForUpdateTS, ended: p.Ended, found: make([]Held, len(p.Keys)),
+	*a = Acquire{acquireData: acquireData{
+		params: p, forUpdateTS: p.ForUpdateTS, finishedTxn: p.Ended, found: make([]Held, len(p.Keys)),
 	}}
-	a.terms = terms{
-		start: p.StartTS, began: p.Began, deadline: p.Deadline, leaves: p.Leaves, primary: p.Primary,
+	a.common = commonParams{
+		startTS: p.StartTS, startedAt: p.Began, deadline: p.Deadline, callerDeadline: p.Leaves, primary: p.Primary,
 		attributes: p.Attributes,
 	}
 	kind := ports.KindPessimisticLock
@@ -150,26 +150,26 @@ func (a *Acquire) Init(p AcquireParams) {
 	}
 }
 
-// Failure returns why the keys are not locked; no failure if they are.
+// Failure returns the reason why the keys are not locked, or the zero failure if they are.
 func (a *Acquire) Failure() *sm.Failure { return &a.failure }
 
 // ForUpdateTS returns the timestamp at which the last key was locked.
-func (a *Acquire) ForUpdateTS() ports.Timestamp { return a.forUpdate }
+func (a *Acquire) ForUpdateTS() ports.Timestamp { return a.forUpdateTS }
 
 // FirstTS returns the timestamp at which the first key was locked, 0 if it is not.
 func (a *Acquire) FirstTS() ports.Timestamp { return a.firstTS }
 
-// Ended returns a transaction that has ended and left locks; 0 if none was met.
-func (a *Acquire) Ended() ports.Timestamp { return a.ended }
+// Ended returns the start_ts of a finished transaction that has left locks behind, or 0 if none was met.
+func (a *Acquire) Ended() ports.Timestamp { return a.finishedTxn }
 
 // Unanswered reports whether a request of the call may still lock keys, also if the call has succeeded.
-func (a *Acquire) Unanswered() bool { return a.unanswered || a.strays > 0 }
+func (a *Acquire) Unanswered() bool { return a.unanswered || a.abandoned > 0 }
 
-// MayHaveLocked reports whether a store may have had a lock of the call, or may still get one. Once the machine is
-// Done, that does not change.
-func (a *Acquire) MayHaveLocked() bool { return a.taken || a.strays > 0 }
+// MayHaveLocked reports whether the call may have locked a key, or may still lock one. Once the machine is Done, that
+// does not change.
+func (a *Acquire) MayHaveLocked() bool { return a.mayHoldLocks || a.abandoned > 0 }
 
-// Found returns what was asked for about the keys, one for one. The values are the caller's.
+// Found returns the locked versions, in the order of the keys. The caller owns the values.
 func (a *Acquire) Found() []Held { return a.found }
 
 // Done implements [sm.Machine].
@@ -179,9 +179,9 @@ func (a *Acquire) Done() bool { return a.state == acquireFinished }
 func (a *Acquire) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("txn.Acquire", acquireStates[a.state], ev.Kind)
 	hop := env.Hop(ev)
-	if hop == hopBeat {
-		env.Enter(hopBeat)
-		a.beat.Step(env, ev, out)
+	if hop == hopAcquireHeartbeat {
+		env.Enter(hopAcquireHeartbeat)
+		a.heartbeat.Step(env, ev, out)
 		env.Leave()
 		return
 	}
@@ -191,7 +191,7 @@ func (a *Acquire) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			a.onStart(env, ev.Now, out)
 		}
 	case acquireFetching:
-		if ev.Kind == ports.EventCancel || hop == hopStamp {
+		if ev.Kind == ports.EventCancel || hop == hopForUpdateTS {
 			a.onFetching(env, ev, out)
 		}
 	case acquireLocking:
@@ -207,7 +207,7 @@ func (a *Acquire) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (a *Acquire) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if f := admit(env, now, &a.terms); f.Failed() {
+	if f := checkStart(env, now, &a.common); f.Failed() {
 		a.fail(env, now, f, out)
 		return
 	}
@@ -215,25 +215,25 @@ func (a *Acquire) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		a.params.Patience = min(a.params.Patience, now.Add(env.Knobs.LockTTL))
 	}
 	a.fan.Start(a.params.Keys, hopWorkers)
-	if a.forUpdate == 0 {
-		a.date(env, now, out)
+	if a.forUpdateTS == 0 {
+		a.fetchForUpdateTS(env, now, out)
 		return
 	}
 	a.state = acquireLocking
 	a.advance(env, now, out)
 }
 
-// date asks for a timestamp above all that was committed by now.
-func (a *Acquire) date(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	a.state, a.newer = acquireFetching, false
-	env.Enter(hopStamp)
+// fetchForUpdateTS requests a for_update_ts from PD. It is above the commit_ts of every finished commit.
+func (a *Acquire) fetchForUpdateTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	a.state, a.needsNewTS = acquireFetching, false
+	env.Enter(hopForUpdateTS)
 	a.fetch.Start(env, now, a.params.Deadline, out)
 	env.Leave()
 	a.afterFetch(env, now, out)
 }
 
 func (a *Acquire) onFetching(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	env.Enter(hopStamp)
+	env.Enter(hopForUpdateTS)
 	a.fetch.Step(env, ev, out)
 	env.Leave()
 	a.afterFetch(env, ev.Now, out)
@@ -247,7 +247,7 @@ func (a *Acquire) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		a.fail(env, now, f.Get(), out)
 		return
 	}
-	a.state, a.forUpdate = acquireLocking, a.fetch.TS()
+	a.state, a.forUpdateTS = acquireLocking, a.fetch.TS()
 	a.advance(env, now, out)
 }
 
@@ -258,11 +258,11 @@ func (a *Acquire) onLocking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	a.advance(env, ev.Now, out)
 }
 
-// advance gives batches to free workers. Those that met a newer version wait until no request is under way, and go on
-// together at a later timestamp.
+// advance assigns batches to free workers. Batches that met a newer version wait until no request is in flight, and are
+// then retried together with a newer for_update_ts.
 func (a *Acquire) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	rules := a.terms.rules(env, ports.VerbPessimisticLock)
-	for !a.failure.Failed() && !a.newer {
+	rules := a.common.fanoutRules(env, ports.VerbPessimisticLock)
+	for !a.failure.Failed() && !a.needsNewTS {
 		if rules.Leads = fanout.NoLead; a.params.First && !a.firstLocked {
 			rules.Leads = fanout.Alone
 		}
@@ -271,7 +271,7 @@ func (a *Acquire) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 			a.failure = a.fan.Failure().Get()
 			break
 		}
-		a.fan.Worker(i).Data.own.noWait = a.ended != 0
+		a.fan.Worker(i).Data.batch.noWait = a.finishedTxn != 0
 		a.onWorker(env, now, i, out)
 	}
 	a.keepAlive(env, now, out)
@@ -279,59 +279,59 @@ func (a *Acquire) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case a.failure.Failed():
 		a.fail(env, now, a.failure, out)
 	case !a.fan.Idle():
-	case a.newer:
-		a.date(env, now, out)
+	case a.needsNewTS:
+		a.fetchForUpdateTS(env, now, out)
 	case a.fan.Done():
-		a.beat.stop()
+		a.heartbeat.stop()
 		a.state = acquireFinished
 		out.Answer()
 	}
 }
 
-// keepAlive renews the primary's lock as soon as it is taken, while there are other keys to lock.
+// keepAlive starts the primary's heartbeat once the primary is locked, if other keys remain to be locked.
 func (a *Acquire) keepAlive(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !a.params.First || !a.firstLocked || a.beat.state != heartbeatIdle || a.fan.Done() {
+	if !a.params.First || !a.firstLocked || a.heartbeat.state != heartbeatIdle || a.fan.Done() {
 		return
 	}
-	t := a.terms
+	t := a.common
 	t.deadline = ports.Never
-	env.Enter(hopBeat)
-	a.beat.begin(env, now, &t, a.firstLockedAt, out)
+	env.Enter(hopAcquireHeartbeat)
+	a.heartbeat.begin(env, now, &t, a.firstLockedAt, out)
 	env.Leave()
 }
 
-// cancel ends the locking; the failure says what was tried.
+// cancel stops the call. The failure lists the attempts that were made.
 func (a *Acquire) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	a.abandon()
-	a.end(env, ev.Now, a.fan.cancel(env, ev, out), out)
+	a.reportFailure(env, ev.Now, a.fan.cancel(env, ev, out), out)
 }
 
-// fail ends the locking with a failure of one of its requests.
+// fail stops the call with the failure of one of its requests.
 func (a *Acquire) fail(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Effects) {
 	a.abandon()
-	a.end(env, now, f, out)
+	a.reportFailure(env, now, f, out)
 }
 
-// abandon notes what the workers may have locked, and which of their requests are under way.
+// abandon records whether the workers may have locked keys, and which of their requests are in flight.
 func (a *Acquire) abandon() {
 	busy := a.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		w := a.fan.Worker(i)
-		a.taken = a.taken || w.Call.MayBeApplied()
+		a.mayHoldLocks = a.mayHoldLocks || w.Call.MayBeApplied()
 		a.unanswered = a.unanswered || w.Call.MayBeApplied()
-		if w.Data.own.stray = w.Call.Attempt(); w.Data.own.stray.InFlight() {
-			a.strays++
+		if w.Data.batch.abandoned = w.Call.Attempt(); w.Data.batch.abandoned.InFlight() {
+			a.abandoned++
 		}
 	}
 }
 
-// end answers. Locks that were taken are released at once, and once more when the requests that are under way have been
-// answered: a store may execute the release before them.
-func (a *Acquire) end(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Effects) {
+// reportFailure returns f to the caller and releases the call's locks. They are released once more when a request in
+// flight may have succeeded, because a store may execute the release before that request.
+func (a *Acquire) reportFailure(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Effects) {
 	a.failure, a.state = f, acquireReleasing
-	a.beat.stop()
+	a.heartbeat.stop()
 	out.Answer()
-	a.late = a.taken
+	a.needsRelease = a.mayHoldLocks
 	a.unlock(env, now, out)
 }
 
@@ -341,43 +341,43 @@ func (a *Acquire) onReleasing(env *sm.Env, ev *ports.Event, hop uint8, out *sm.E
 		env.Enter(hopRelease)
 		a.release.Step(env, ev, out)
 		env.Leave()
-	case !a.strayed(env, ev):
+	case !a.settleAbandoned(env, ev):
 		return
 	case ev.Kind == ports.EventReply:
 		reply, ok := ev.Reply.(*ports.PessimisticLockReply)
-		a.strays, a.late = a.strays-1, a.late || !ok || len(reply.Errors) == 0
+		a.abandoned, a.needsRelease = a.abandoned-1, a.needsRelease || !ok || len(reply.Errors) == 0
 	case ev.Kind == ports.EventLost, ev.Kind == ports.EventUnsent:
-		a.strays, a.late = a.strays-1, a.late || ev.Kind == ports.EventLost
+		a.abandoned, a.needsRelease = a.abandoned-1, a.needsRelease || ev.Kind == ports.EventLost
 		a.unanswered = a.unanswered || ev.Kind == ports.EventLost
 	}
-	a.taken = a.taken || a.late
+	a.mayHoldLocks = a.mayHoldLocks || a.needsRelease
 	a.unlock(env, ev.Now, out)
 }
 
-// strayed reports whether an event answers a request for locks that was under way when the call failed, and notes that
-// it is answered.
-func (a *Acquire) strayed(env *sm.Env, ev *ports.Event) bool {
+// settleAbandoned reports whether ev is the result of a lock request that was in flight when the call failed. If so, it
+// marks the request as finished.
+func (a *Acquire) settleAbandoned(env *sm.Env, ev *ports.Event) bool {
 	i, hop := a.fan.Addressee(env, ev)
-	return i >= 0 && hop == 0 && a.fan.Worker(i).Data.own.stray.Settle(ev)
+	return i >= 0 && hop == 0 && a.fan.Worker(i).Data.batch.abandoned.Settle(ev)
 }
 
-// unlock releases the keys of this call if one may be locked, and finishes when nothing is left to wait for.
+// unlock releases the call's keys if any may be locked. The machine finishes when no request is in flight.
 func (a *Acquire) unlock(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	for a.release.Done() || a.release.state == sweepIdle {
-		if !a.late {
-			if a.strays == 0 {
+	for a.release.Done() || a.release.state == finisherIdle {
+		if !a.needsRelease {
+			if a.abandoned == 0 {
 				a.state = acquireFinished
 			}
 			return
 		}
-		a.late = false
+		a.needsRelease = false
 		env.Enter(hopRelease)
-		a.release.release(env, now, &a.terms, a.params.Keys, a.releaseTS(), out)
+		a.release.release(env, now, &a.common, a.params.Keys, a.releaseTS(), out)
 		env.Leave()
 	}
 }
 
-// Trouble returns why keys of a failed call may still be locked; nil if none are.
+// Trouble returns the reason why keys of a failed call may still be locked, or nil if none are.
 func (a *Acquire) Trouble() *sm.Failure {
 	return a.release.failure.OrNil()
 }
@@ -386,27 +386,27 @@ func (a *Acquire) Trouble() *sm.Failure {
 func (a *Acquire) CloneInto(dst *Acquire) {
 	a.fan.CloneInto(&dst.fan)
 	a.release.CloneInto(&dst.release)
-	a.beat.CloneInto(&dst.beat)
-	dst.acquiring, dst.fetch = a.acquiring, a.fetch
+	a.heartbeat.CloneInto(&dst.heartbeat)
+	dst.acquireData, dst.fetch = a.acquireData, a.fetch
 	dst.found = slices.Clone(a.found)
 }
 
 // Fingerprint implements [sm.Machine].
 func (a *Acquire) Fingerprint(h *sm.Hash) {
 	a.params.fingerprint(h)
-	a.terms.fingerprint(h)
+	a.common.fingerprint(h)
 	h.Uint(uint64(a.state))
 	hashMutations(h, a.mutations)
-	h.TS(a.forUpdate)
-	h.Bool(a.newer)
-	h.Bool(a.taken)
+	h.TS(a.forUpdateTS)
+	h.Bool(a.needsNewTS)
+	h.Bool(a.mayHoldLocks)
 	h.Bool(a.unanswered)
 	h.Bool(a.firstLocked)
 	h.Instant(a.firstLockedAt)
 	h.TS(a.firstTS)
-	h.TS(a.ended)
-	h.Int(a.strays)
-	h.Bool(a.late)
+	h.TS(a.finishedTxn)
+	h.Int(a.abandoned)
+	h.Bool(a.needsRelease)
 	for i := range a.found {
 		h.Bytes(a.found[i].Value)
 		h.Bool(a.found[i].Exists)
@@ -415,7 +415,7 @@ func (a *Acquire) Fingerprint(h *sm.Hash) {
 	a.failure.Fingerprint(h)
 	a.fetch.Fingerprint(h)
 	a.fan.Fingerprint(h)
-	a.beat.Fingerprint(h)
+	a.heartbeat.Fingerprint(h)
 	a.release.Fingerprint(h)
 }
 

@@ -16,7 +16,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// acquireParams are those of a transaction that began at T1000 and locks keys for 10 s at most.
+// acquireParams returns the parameters of a first lock call with start_ts T1000 and a lock wait timeout of 10 s.
 func acquireParams(keys ...string) AcquireParams {
 	p := AcquireParams{
 		StartTS: ms(1000), Began: began, First: true, ForUpdateTS: ms(1000), Patience: began.Add(10 * time.Second),
@@ -51,8 +51,8 @@ func newAcquire(p AcquireParams) (*Acquire, *smtest.Runner) {
 	return a, r
 }
 
-// lockedReply answers a request for locks: "locked #1" without values, "locked #1 1 -" with the values of the keys, or
-// with an error: "locked #1 error conflict a".
+// lockedReply builds a PessimisticLock reply: "locked #1" without values, "locked #1 1 -" with the keys' values, or
+// "locked #1 error conflict a" with a key error.
 func lockedReply(args []string) (ports.Event, error) {
 	r := &ports.PessimisticLockReply{}
 	if len(args) > 0 && args[0] == "error" {
@@ -73,13 +73,13 @@ func lockedReply(args []string) (ports.Event, error) {
 	return reply(r), nil
 }
 
-// TestAcquireConversations plays the scripts in testdata/acquire: "lock a b" says which keys are locked, and how.
-func TestAcquireConversations(t *testing.T) {
+// TestAcquireTranscripts runs the scripts in testdata/acquire. A "lock" command gives the keys and the options.
+func TestAcquireTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/acquire", func(t *testing.T, path string) {
 		var r *smtest.Runner
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			if d.Cmd == "play" {
-				text := legible(r.Play(d.Input))
+				text := shortenTimestamps(r.Play(d.Input))
 				require.NotContains(t, text, "script error")
 				return text
 			}
@@ -110,8 +110,8 @@ func TestAcquireConversations(t *testing.T) {
 	})
 }
 
-// TestAcquireContracts: clones share nothing, and fingerprints cover every field.
-func TestAcquireContracts(t *testing.T) {
+// In every state, a clone of an Acquire shares no memory and the fingerprint covers every field.
+func TestAcquireKeepsMachineContract(t *testing.T) {
 	full := &Acquire{}
 	for name, script := range map[string]string{
 		"idle":      "",
@@ -133,15 +133,14 @@ func TestAcquireContracts(t *testing.T) {
 	}
 }
 
-// TestAcquireComesToAnEnd: whatever the answers are, and in whatever order they come, the machine awaits something
-// until it is done, and answers its caller once.
-func TestAcquireComesToAnEnd(t *testing.T) {
+// With any responses in any order, an Acquire has a pending effect until it is done, and unblocks its caller once.
+func TestAcquireAlwaysFinishes(t *testing.T) {
 	for range 20 {
-		rapid.Check(t, oneAcquire)
+		rapid.Check(t, runRandomAcquire)
 	}
 }
 
-func oneAcquire(t *rapid.T) {
+func runRandomAcquire(t *rapid.T) {
 	p := acquireParams("a", "b", "n", "z")
 	p.First, p.Move, p.Values = rapid.Bool().Draw(t, "first"), rapid.Bool().Draw(t, "move"), rapid.Bool().Draw(t, "values")
 	a, r := newAcquire(p)
@@ -169,7 +168,7 @@ func oneAcquire(t *rapid.T) {
 		i := rapid.IntRange(0, len(waits)-1).Draw(t, "next")
 		wait := waits[i]
 		waits = slices.Delete(waits, i, i+1)
-		ev := answerOf(t, &wait)
+		ev := drawResponse(t, &wait)
 		if ev.Tok = wait.Tok; ev.Kind == ports.EventTimer || ev.Kind == ports.EventLost {
 			r.Now = max(r.Now, wait.At)
 		}
@@ -178,8 +177,8 @@ func oneAcquire(t *rapid.T) {
 	require.Equal(t, 1, answers)
 }
 
-// answerOf draws an event that can answer an effect.
-func answerOf(t *rapid.T, e *sm.Effect) ports.Event {
+// drawResponse draws a random event that completes an effect.
+func drawResponse(t *rapid.T, e *sm.Effect) ports.Event {
 	switch e.Kind {
 	case sm.EffectArm:
 		return ports.Event{Kind: ports.EventTimer}
@@ -217,12 +216,12 @@ func answerOf(t *rapid.T, e *sm.Effect) ports.Event {
 	return reply(&ports.PessimisticLockReply{Values: values, NotFounds: make([]bool, len(values))})
 }
 
-// TestKeepAliveAndRelease: the locks are kept alive until the end, and then given up.
+// KeepAlive sends heartbeats until it is cancelled. Release sends PessimisticRollback and continues after a cancel.
 func TestKeepAliveAndRelease(t *testing.T) {
 	k := &KeepAlive{}
 	k.Init(KeepAliveParams{StartTS: ms(1000), Began: began, Locked: began, Primary: []byte("a")})
 	r := newRunner(k)
-	text := legible(r.Play("start\ntimer #1\nbeaten #2\ncancel"))
+	text := shortenTimestamps(r.Play("start\ntimer #1\nbeaten #2\ncancel"))
 	require.Contains(t, text, "answer")
 	require.Contains(t, text, `TxnHeartBeatRequest{Primary:"a" StartTS:T1000`)
 	require.True(t, k.Done())
@@ -234,7 +233,7 @@ func TestKeepAliveAndRelease(t *testing.T) {
 	})
 	r = newRunner(release)
 	r.Commands["unlocked"] = func([]string) (ports.Event, error) { return reply(&ports.PessimisticRollbackReply{}), nil }
-	text = legible(r.Play("start\nunlocked #1\ncancel"))
+	text = shortenTimestamps(r.Play("start\nunlocked #1\ncancel"))
 	require.Contains(t, text, `PessimisticRollbackRequest{Keys:["a"] StartTS:T1000 ForUpdateTS:T1010}`)
 	require.Equal(t, 1, strings.Count(text, "answer"), "a cancel answers the caller")
 	smtest.Contract(t, release)
@@ -244,8 +243,8 @@ func TestKeepAliveAndRelease(t *testing.T) {
 	require.Nil(t, release.Trouble())
 }
 
-// TestCollectLocks: keys that were locked are committed with those that were written.
-func TestCollectLocks(t *testing.T) {
+// Locked keys get mutations together with the written keys.
+func TestLockedKeysGetMutations(t *testing.T) {
 	v := view(t, "put b 1", "insert c 1", "insert e 1", "delete e", "put f 1")
 	l := &Locks{Keys: [][]byte{[]byte("a"), []byte("c"), []byte("d"), []byte("f")}}
 	kinds := func(w *writes) string {
@@ -264,17 +263,17 @@ func TestCollectLocks(t *testing.T) {
 		return strings.Join(s, " ")
 	}
 	put, insert, check, guard := ports.KindPut, ports.KindInsert, ports.KindCheckNotExists, ports.KindLock
-	w := collect(&v, l)
+	w := collectWrites(&v, l)
 	require.Equal(t, fmt.Sprintf("a%d b%d c%d d%d e%d f%d", guard, put, insert, guard, check, put), kinds(&w))
 	require.Equal(t, 0, w.primary)
-	require.False(t, w.asserted)
+	require.False(t, w.hasAssertions)
 
-	// With locks on the stores: their keys are checked as such, all others for newer versions.
+	// In a pessimistic transaction, locked keys get DoPessimisticCheck and all others DoConstraintCheck.
 	l.Primary, l.ForUpdateTS = []byte("d"), ms(1010)
-	w = collect(&v, l)
+	w = collectWrites(&v, l)
 	require.Equal(t, fmt.Sprintf("a%d/1 b%d/2 c%d!/1 d%d/1 e%d!/2 f%d/1", guard, put, put, guard, guard, put), kinds(&w))
-	require.Equal(t, []int{3, 3}, []int{w.primary, w.lead})
-	require.True(t, w.asserted)
+	require.Equal(t, []int{3, 3}, []int{w.primary, w.primaryInLocked})
+	require.True(t, w.hasAssertions)
 	require.True(t, slices.IsSortedFunc(w.locked, func(a, b []byte) int { return strings.Compare(string(a), string(b)) }))
 	require.Equal(t, [][]byte{{'a'}, {'b'}}, without([][]byte{{'a'}, {'x'}, {'b'}}, 1))
 }

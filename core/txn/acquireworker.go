@@ -13,53 +13,54 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// acquireBatch is what is known of a batch while its keys are locked. The store lets its request wait for the locks of
-// others. If that took too long, the transactions that hold them are looked at, and the request is sent again: one
-// whose client has gone is ended so.
+// acquireBatch is the state of one batch of an Acquire. The store lets the batch's request wait for other transactions'
+// locks. When that wait times out, the client checks the status of their owners and resends the request. The check
+// rolls back a transaction whose client has crashed.
 type acquireBatch struct {
-	// noWait: the next request does not wait for locks. That of a transaction that has ended was just removed, and the
-	// store would report another one only when the wait is over.
+	// noWait is set if the next request must not wait for locks. A finished transaction's lock was just removed, and the
+	// store would report its next lock only after the wait.
 	noWait bool
-	// met is the transaction whose lock was met last, 0 if it was a shared one; since is when it was met first.
-	met   ports.Timestamp
-	since ports.Instant
-	// committing: with Brief, met began later and has prewritten the key. Its other prewrites may wait for ours.
-	committing bool
-	// stray is the request that was in flight when the call of the machine failed, until it is answered.
-	stray route.Attempt
-	// sent is the instant of the last request.
-	sent ports.Instant
-	// request is filled in for each attempt anew.
+	// blocker is the start_ts of the last lock that blocked the batch, or 0 for a shared lock. blockedSince is when that
+	// transaction first blocked it.
+	blocker      ports.Timestamp
+	blockedSince ports.Instant
+	// blockerCommitting is set, with Brief only, if blocker is a later transaction and has prewritten the key. Its other
+	// prewrites may be waiting for this transaction's locks.
+	blockerCommitting bool
+	// abandoned is the request that was in flight when the Acquire failed, until its result arrives.
+	abandoned route.Attempt
+	// sentAt is when the last request was sent.
+	sentAt ports.Instant
+	// request is rebuilt for each attempt.
 	request ports.PessimisticLockRequest `fp:"-"`
 }
 
 func (b acquireBatch) fingerprint(h *sm.Hash) {
 	h.Bool(b.noWait)
-	h.TS(b.met)
-	h.Instant(b.since)
-	h.Bool(b.committing)
-	b.stray.Fingerprint(h)
-	h.Instant(b.sent)
+	h.TS(b.blocker)
+	h.Instant(b.blockedSince)
+	h.Bool(b.blockerCommitting)
+	b.abandoned.Fingerprint(h)
+	h.Instant(b.sentAt)
 }
 
-// waited is how long a store has at least kept a request that waited for a lock. One that is answered sooner waits in
-// no queue, and is sent again after a pause.
-const waited = 100 * time.Millisecond
+// minQueuedTime is the minimum latency of a request that waited in the store's lock wait queue. A request that returns
+// sooner was not queued, and is resent only after a backoff.
+const minQueuedTime = 100 * time.Millisecond
 
-// LockWait is how long a store keeps a request that waits for a lock at most. Stores have a limit of their own, one
-// second unless it was changed. An answer within that time shows the client's other callers that the request is not
-// lost.
+// LockWait is the maximum wait_timeout of a lock request. Stores have their own limit, one second by default. A
+// response within that time shows the client's other callers that the request is not lost.
 const LockWait = 900 * time.Millisecond
 
-// circleTime is how long a store keeps a request of a transaction that holds locks, or a tenth of the time for which it
-// has waited, if that is more. Stores look for deadlocks only when a request arrives, and do not notice when the
-// awaited lock has gone to another transaction meanwhile.
-const circleTime = 100 * time.Millisecond
+// deadlockCheckInterval is the wait_timeout of a transaction that holds locks, unless a tenth of the time that it has
+// waited is longer. Stores detect deadlocks only when a request arrives, and do not notice that the awaited lock has
+// passed to another transaction.
+const deadlockCheckInterval = 100 * time.Millisecond
 
-// keyInUse is why a call with Brief has given up.
+// keyInUse is the failure text of a call with Brief that has stopped waiting.
 const keyInUse = "another transaction holds a key that the commit needs"
 
-// onWorker acts on what has become of a worker's request, or of the locks that it has met.
+// onWorker handles the state of a worker's request, or of its lock resolution.
 func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := a.fan.Worker(i)
 	if w.Data.resolving {
@@ -76,7 +77,7 @@ func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effect
 		case route.Replied:
 			a.onReply(env, now, i, r.Reply, out)
 		case route.Regroup:
-			a.taken = a.taken || w.Call.MayBeApplied()
+			a.mayHoldLocks = a.mayHoldLocks || w.Call.MayBeApplied()
 			a.fan.Regroup(i)
 		case route.Failed:
 			a.failure = r.Failure
@@ -86,31 +87,31 @@ func (a *Acquire) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effect
 
 func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w, p := a.fan.Worker(i), &a.params
-	b := &w.Data.own
+	b := &w.Data.batch
 	b.request = ports.PessimisticLockRequest{
 		Mutations: a.mutations[w.Batch.From:w.Batch.To()], Primary: p.Primary, StartTS: p.StartTS,
-		TTL: a.terms.ttl(env, now, a.terms.life(env)), ForUpdateTS: a.forUpdate, MinCommitTS: a.forUpdate + 1,
-		IsFirstLock: p.First && len(p.Keys) == 1, WaitTimeout: a.lockWait(i, now),
+		TTL: a.common.wireTTL(env, now, a.common.lockTTL(env)), ForUpdateTS: a.forUpdateTS, MinCommitTS: a.forUpdateTS + 1,
+		IsFirstLock: p.First && len(p.Keys) == 1, WaitTimeout: a.waitTimeout(i, now),
 		ReturnValues: p.Values, LockOnlyIfExists: p.OnlyIfExists, ForceLock: p.Force,
 	}
-	b.sent = now
+	b.sentAt = now
 	a.fan.Send(env, now, i, &b.request, out)
 }
 
-// lockWait is how many milliseconds a store may let a request wait, below 0 for not at all. It answers long before the
-// attempt ends: a store that is doubted shows in this way that it is alive.
-func (a *Acquire) lockWait(i int, now ports.Instant) int64 {
+// waitTimeout returns a request's wait_timeout in milliseconds; a negative value does not wait. The wait ends long
+// before the attempt's timeout, so that a store that is suspected to be unresponsive shows that it is alive.
+func (a *Acquire) waitTimeout(i int, now ports.Instant) int64 {
 	w := a.fan.Worker(i)
 	longest := min(min(w.Call.Allowance(now), a.params.Leaves.Sub(now))/2, LockWait)
 	if !a.params.First || a.firstLocked {
-		known := time.Duration(0)
-		if b := &w.Data.own; b.since != 0 {
-			known = now.Sub(b.since)
+		blockedFor := time.Duration(0)
+		if b := &w.Data.batch; b.blockedSince != 0 {
+			blockedFor = now.Sub(b.blockedSince)
 		}
-		longest = min(longest, max(known/10, circleTime))
+		longest = min(longest, max(blockedFor/10, deadlockCheckInterval))
 	}
 	left := min(a.params.Patience.Sub(now), longest).Milliseconds()
-	if left > 0 && !w.Data.own.noWait {
+	if left > 0 && !w.Data.batch.noWait {
 		return left
 	}
 	return -1
@@ -121,32 +122,33 @@ func (a *Acquire) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Rep
 	r, ok := reply.(*ports.PessimisticLockReply)
 	switch {
 	case !ok:
-		a.failure = malformed()
+		a.failure = wrongReplyType()
 	case len(r.Errors) > 0:
 		a.onErrors(env, now, i, r.Errors, out)
 	case a.params.Force && len(r.Results) > 0:
 		a.onForced(i, r.Results)
-	case !a.take(&w.Batch, r): // also of a store that does not know forced locks
+	case !a.recordValues(&w.Batch, r): // also for a store without WakeUpModeForceLock
 		a.failure = sm.Failure{Code: sm.FailProtocol, Text: "fewer values than locked keys"}
 	default:
-		a.locked(i)
+		a.markLocked(i)
 	}
 }
 
-// locked notes that a batch is locked.
-func (a *Acquire) locked(i int) {
+// markLocked records that worker i's batch is locked, and frees the worker.
+func (a *Acquire) markLocked(i int) {
 	w := a.fan.Worker(i)
-	a.taken = true
+	a.mayHoldLocks = true
 	for k := w.Batch.From; k < w.Batch.To(); k++ {
-		a.found[k].TS = a.forUpdate
+		a.found[k].TS = a.forUpdateTS
 	}
 	if a.fan.Release(i); w.Batch.From == 0 {
-		a.firstLocked, a.firstLockedAt, a.firstTS = true, w.Data.own.sent, a.forUpdate
+		a.firstLocked, a.firstLockedAt, a.firstTS = true, w.Data.batch.sentAt, a.forUpdateTS
 	}
 }
 
-// take keeps what was asked for about the keys of a batch.
-func (a *Acquire) take(b *fanout.Batch, r *ports.PessimisticLockReply) bool {
+// recordValues copies the requested values of a batch into found. It returns false if the response has the wrong number
+// of them.
+func (a *Acquire) recordValues(b *fanout.Batch, r *ports.PessimisticLockReply) bool {
 	if !a.params.Values {
 		return true
 	}
@@ -163,7 +165,8 @@ func (a *Acquire) take(b *fanout.Batch, r *ports.PessimisticLockReply) bool {
 	return true
 }
 
-// onErrors fails with the first error that is neither a lock nor a newer version that may be locked.
+// onErrors resolves the locks among the key errors, and retries after a write conflict where that is allowed. Any other
+// error fails the call.
 func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.KeyError, out *sm.Effects) {
 	w := a.fan.Worker(i)
 	var locks []ports.Lock
@@ -172,17 +175,17 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 		case err.Kind == ports.KeyLocked:
 			locks = append(locks, err.Lock)
 		case err.Kind == ports.KeyWriteConflict && err.Reason == ports.ConflictPessimisticRetry &&
-			err.ConflictCommitTS <= a.forUpdate:
-			// The wait for a lock is over, and its transaction has not changed the key.
+			err.ConflictCommitTS <= a.forUpdateTS:
+			// The request was woken from a lock wait, and the lock's owner has not changed the key.
 			a.fan.Again(env, now, i, out)
 			a.onWorker(env, now, i, out)
 			return
 		case a.params.Brief && now >= a.params.Patience:
-			a.failure = failureOf(err) // also for a newer version: a hot key may have one at each attempt
+			a.failure = failureOf(err) // also for a write conflict: a hot key may have one at each attempt
 			return
 		case a.params.Move && err.Kind == ports.KeyWriteConflict && err.Reason != ports.ConflictSelfRolledBack:
-			a.newer, a.taken = true, a.taken || w.Call.MayBeApplied()
-			w.Batch.Region = ports.RegionVersion{} // nothing is wrong with it
+			a.needsNewTS, a.mayHoldLocks = true, a.mayHoldLocks || w.Call.MayBeApplied()
+			w.Batch.Region = ports.RegionVersion{} // regroup without invalidating the region
 			a.fan.Regroup(i)
 			return
 		default:
@@ -190,22 +193,22 @@ func (a *Acquire) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.K
 			return
 		}
 	}
-	if len(locks) == 1 && locks[0].StartTS == a.ended && locks[0].Pessimistic() {
-		locks = spread(&locks[0], w.Batch.Keys)
+	if len(locks) == 1 && locks[0].StartTS == a.finishedTxn && locks[0].Pessimistic() {
+		locks = presumedLocks(&locks[0], w.Batch.Keys)
 	}
-	if b := &w.Data.own; b.since == 0 || b.met != locks[0].StartTS {
-		b.met, b.since = locks[0].StartTS, now
+	if b := &w.Data.batch; b.blockedSince == 0 || b.blocker != locks[0].StartTS {
+		b.blocker, b.blockedSince = locks[0].StartTS, now
 	}
-	w.Data.own.committing = a.params.Brief && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
+	w.Data.batch.blockerCommitting = a.params.Brief && !locks[0].Pessimistic() && locks[0].StartTS > a.params.StartTS
 	a.fan.resolve(env, now, i, lock.Spec{
-		Purpose: lock.Write, CallerTS: a.terms.start, Attributes: a.terms.attributes, Deadline: a.terms.deadline,
+		Purpose: lock.Write, CallerTS: a.common.startTS, Attributes: a.common.attributes, Deadline: a.common.deadline,
 	}, locks, out)
 	a.onResolving(env, now, i, out)
 }
 
-// spread supposes that a transaction that has ended has locked all keys of a batch from the one where its lock was met:
-// the store names one at a time.
-func spread(met *ports.Lock, keys [][]byte) []ports.Lock {
+// presumedLocks returns met and a copy of it for each of the batch's keys from met's key on. The store reports one lock
+// at a time, and a finished transaction has probably left locks on the following keys, too.
+func presumedLocks(met *ports.Lock, keys [][]byte) []ports.Lock {
 	from, _ := slices.BinarySearchFunc(keys, met.Key, bytes.Compare)
 	locks := make([]ports.Lock, 0, len(keys)-from+1)
 	locks = append(locks, *met)
@@ -217,8 +220,8 @@ func spread(met *ports.Lock, keys [][]byte) []ports.Lock {
 	return locks
 }
 
-// onResolving sends the batch again, unless its locks are held and the caller waits no longer. A store that is too busy
-// to tell what became of their owner is not waited for: the keys may be free before it answers.
+// onResolving resends the batch, unless another transaction still holds its keys and the lock wait deadline has passed.
+// The status check does not wait for a busy store, because the keys may be free before that store responds.
 func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	if a.params.Patience > 0 {
 		a.fan.Worker(i).Data.resolver.Postpone(out)
@@ -228,12 +231,13 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		return
 	}
 	w := a.fan.Worker(i)
-	b := &w.Data.own
+	b := &w.Data.batch
 	switch {
 	case r.Failure.Failed():
 		a.failure = r.Failure
 		return
-	case r.Wait > 0 && a.params.Brief && (now >= a.params.Patience || b.committing && now >= b.since.Add(barTime)):
+	case r.Wait > 0 && a.params.Brief &&
+		(now >= a.params.Patience || b.blockerCommitting && now >= b.blockedSince.Add(prewriteLockWait)):
 		a.failure = sm.Failure{Code: sm.FailConflict, Text: keyInUse, Wait: r.By}
 		return
 	case r.Wait > 0 && a.params.Patience == 0:
@@ -243,13 +247,13 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 		a.failure = sm.Failure{Code: sm.FailLockTimeout, Wait: r.By}
 		return
 	}
-	a.ended = 0
+	a.finishedTxn = 0
 	if r.Wait == 0 {
-		a.ended, b.noWait = b.met, true
+		a.finishedTxn, b.noWait = b.blocker, true
 	}
 	w.Call.Blocked(r.By)
-	if r.Wait > 0 && !b.noWait && now.Sub(b.sent) < waited {
-		pause := min(lockPause(r), max(a.params.Patience.Sub(now), time.Millisecond))
+	if r.Wait > 0 && !b.noWait && now.Sub(b.sentAt) < minQueuedTime {
+		pause := min(maxLockBackoff(r), max(a.params.Patience.Sub(now), time.Millisecond))
 		a.fan.Pause(env, now, i, backoff.TxnLock, pause, out)
 	} else {
 		b.noWait = r.Wait == 0

@@ -8,19 +8,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// audience are the stores that have peers of the regions in which a pipelined transaction has locked keys. They are
-// told from when on it may be committed, and that it has ended: otherwise its locks hold back the timestamp up to which
-// replicas serve stale reads, and that of change feeds (tikv: components/resolved_ts/src/resolver.rs). No answer is
-// awaited, and nothing depends on it.
-type audience struct {
+// statusBroadcast sends BroadcastTxnStatus to the stores with peers of the regions in which a pipelined transaction has
+// locks. They get the transaction's min_commit_ts, and later its outcome. Otherwise its locks would hold back the
+// resolved timestamp, which stale reads and change feeds depend on (tikv: components/resolved_ts/src/resolver.rs). No
+// response is awaited, and correctness does not depend on the broadcast.
+type statusBroadcast struct {
 	stores []ports.StoreID
 }
 
-// tellTime is how long a store may take to answer (client-go: 5 s).
-const tellTime = 5 * time.Second
+// broadcastTimeout is the timeout of a BroadcastTxnStatus request (client-go: 5 s).
+const broadcastTimeout = 5 * time.Second
 
 // add adds the stores of a region.
-func (a *audience) add(r *sm.Region) {
+func (a *statusBroadcast) add(r *sm.Region) {
 	for i := range r.Peers {
 		if at, found := slices.BinarySearch(a.stores, r.Peers[i].Store); !found {
 			a.stores = slices.Insert(a.stores, at, r.Peers[i].Store)
@@ -28,9 +28,11 @@ func (a *audience) add(r *sm.Region) {
 	}
 }
 
-// tell sends a status to the stores that are well.
-func (a *audience) tell(env *sm.Env, now ports.Instant, t *terms, status ports.TxnStatus, out *sm.Effects) {
-	status.StartTS = t.start
+// send sends a transaction status to the reachable stores.
+func (a *statusBroadcast) send(
+	env *sm.Env, now ports.Instant, t *commonParams, status ports.TxnStatus, out *sm.Effects,
+) {
+	status.StartTS = t.startTS
 	req := &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{status}}
 	for _, id := range a.stores {
 		s := env.Stores.Store(id)
@@ -39,15 +41,15 @@ func (a *audience) tell(env *sm.Env, now ports.Instant, t *terms, status ports.T
 		}
 		hdr := &ports.Header{
 			Peer: ports.Peer{Store: id}, Priority: t.attributes.Priority, RequestSource: t.attributes.RequestSource,
-			MaxExecution: tellTime,
+			MaxExecution: broadcastTimeout,
 		}
-		out.Send(env.Token(), ports.Endpoint{Store: id, Address: s.Address}, hdr, req, now.Add(tellTime))
+		out.Send(env.Token(), ports.Endpoint{Store: id, Address: s.Address}, hdr, req, now.Add(broadcastTimeout))
 	}
 }
 
-func (a *audience) clone() audience { return audience{slices.Clone(a.stores)} }
+func (a *statusBroadcast) clone() statusBroadcast { return statusBroadcast{slices.Clone(a.stores)} }
 
-func (a *audience) fingerprint(h *sm.Hash) {
+func (a *statusBroadcast) fingerprint(h *sm.Hash) {
 	h.Int(len(a.stores))
 	for _, id := range a.stores {
 		h.Uint(uint64(id))

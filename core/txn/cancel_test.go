@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCancelSaysWhatWasTried: a context's deadline is a cancel, and the error must say on what the time was spent.
-func TestCancelSaysWhatWasTried(t *testing.T) {
+// An expired context arrives as a cancel event, so the failure must say what the time was spent on.
+func TestCancelFailureListsAttempts(t *testing.T) {
 	for name, c := range map[string]struct {
 		script string
 		kind   OutcomeKind
@@ -39,7 +39,7 @@ func TestCancelSaysWhatWasTried(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPlay(params(view(t, "put a 1", "put z 2")))
+			p := newCommitRunner(params(view(t, "put a 1", "put z 2")))
 			p.script(t, c.script+"\ncancel")
 			o := p.c.Outcome()
 			require.Equal(t, c.kind, o.Kind)

@@ -9,67 +9,70 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// touched walks over the keys that a transaction has written, locked, or made an assertion about, in their order.
-type touched struct {
-	writes, claims buffer.Cursor
-	held           [][]byte
-	// key is the present one. written and locked say what was done with it, claim what was asserted.
+// keyIterator iterates in key order over the keys that a transaction has written, locked, or made an assertion about.
+type keyIterator struct {
+	writes, assertions buffer.Cursor
+	lockedKeys         [][]byte
+	// key is the current key. written, locked and assertion describe how the transaction has used it.
 	key             []byte
 	written, locked bool
-	claim           ports.Assertion
+	assertion       ports.Assertion
 }
 
-func (l *Locks) touched(v *buffer.View) touched {
-	return touched{writes: v.Ascend(ports.KeyRange{}), claims: l.Claims.Ascend(ports.KeyRange{}), held: l.Keys}
+func (l *Locks) iterate(v *buffer.View) keyIterator {
+	return keyIterator{
+		writes: v.Ascend(ports.KeyRange{}), assertions: l.Claims.Ascend(ports.KeyRange{}), lockedKeys: l.Keys,
+	}
 }
 
 // next moves to the next key and returns false when there is none.
-func (t *touched) next() bool {
+func (t *keyIterator) next() bool {
 	if t.written {
 		t.writes.Next()
 	}
 	if t.locked {
-		t.held = t.held[1:]
+		t.lockedKeys = t.lockedKeys[1:]
 	}
-	if t.claim != ports.AssertNothing {
-		t.claims.Next()
+	if t.assertion != ports.AssertNothing {
+		t.assertions.Next()
 	}
 	t.key = nil
 	if t.writes.Valid() {
 		t.key = t.writes.Key()
 	}
-	if t.claims.Valid() && (t.key == nil || bytes.Compare(t.claims.Key(), t.key) < 0) {
-		t.key = t.claims.Key()
+	if t.assertions.Valid() && (t.key == nil || bytes.Compare(t.assertions.Key(), t.key) < 0) {
+		t.key = t.assertions.Key()
 	}
-	if len(t.held) > 0 && (t.key == nil || bytes.Compare(t.held[0], t.key) < 0) {
-		t.key = t.held[0]
+	if len(t.lockedKeys) > 0 && (t.key == nil || bytes.Compare(t.lockedKeys[0], t.key) < 0) {
+		t.key = t.lockedKeys[0]
 	}
 	t.written = t.writes.Valid() && bytes.Equal(t.writes.Key(), t.key)
-	t.locked = len(t.held) > 0 && bytes.Equal(t.held[0], t.key)
-	t.claim = ports.AssertNothing
-	if t.claims.Valid() && bytes.Equal(t.claims.Key(), t.key) {
-		t.claim = ports.AssertExist
-		if t.claims.Deleted() {
-			t.claim = ports.AssertNotExist
+	t.locked = len(t.lockedKeys) > 0 && bytes.Equal(t.lockedKeys[0], t.key)
+	t.assertion = ports.AssertNothing
+	if t.assertions.Valid() && bytes.Equal(t.assertions.Key(), t.key) {
+		t.assertion = ports.AssertExist
+		if t.assertions.Deleted() {
+			t.assertion = ports.AssertNotExist
 		}
 	}
 	return t.key != nil
 }
 
-// assert adds what the transaction has asserted about a key to its mutation. An insertion checks itself that the key is
-// absent.
-func (w *writes) assert(m *ports.Mutation, t *touched) {
-	if t.claim != ports.AssertNothing && !(t.written && t.writes.Inserted()) {
-		m.Assertion, w.claimed = t.claim, append(w.claimed, m.Key)
+// addAssertion adds the application's assertion about a key to the key's mutation. An insert needs none, since it
+// checks itself that the key is absent.
+func (w *writes) addAssertion(m *ports.Mutation, t *keyIterator) {
+	if t.assertion != ports.AssertNothing && !(t.written && t.writes.Inserted()) {
+		m.Assertion, w.assertedKeys = t.assertion, append(w.assertedKeys, m.Key)
 	}
 }
 
-// blame tells a failed assertion of the transaction from a key that was inserted and exists.
-func (w *writes) blame(f *sm.Failure) {
+// classifyAssertion sets f's code to FailAssertion if the failed assertion is the application's. Other assertions stand
+// for inserts, whose failure means that the key exists.
+func (w *writes) classifyAssertion(f *sm.Failure) {
 	if f.KeyError == nil || f.KeyError.Kind != ports.KeyAssertionFailed {
 		return
 	}
-	if _, claimed := slices.BinarySearchFunc(w.claimed, f.KeyError.Key, bytes.Compare); claimed {
+	if _, asserted := slices.BinarySearchFunc(w.assertedKeys, f.KeyError.Key, bytes.Compare); asserted {
 		f.Code = sm.FailAssertion
 	}
 }

@@ -6,46 +6,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// writes are a transaction's mutations. They are never changed once collected, so
-// that machines and their clones share them; keys and values are borrowed from the
-// buffer.
+// writes holds a transaction's mutations. They never change once collected, so machines and their clones share them.
+// Keys and values are borrowed from the write buffer.
 type writes struct {
-	// mutations are in key order, and keys are theirs.
+	// mutations are in key order; keys[i] is the key of mutations[i].
 	mutations []ports.Mutation `fp:"shared"`
 	keys      [][]byte         `fp:"shared"`
-	// actions are what a pessimistic transaction demands of the keys, one for one; nil otherwise.
+	// actions has the prewrite's pessimistic action for each mutation. It is nil in an optimistic transaction.
 	actions []ports.PessimisticAction `fp:"shared"`
-	// expected are the timestamps that the locks of the keys must have, by index, 0 for any. It may
-	// end early.
-	expected []ports.Timestamp `fp:"shared"`
-	// asserted: a mutation has an assertion. doubted: one of them may fail, since the locked version of its key is not
-	// known. claimed are the keys of those that the transaction has asked for.
-	asserted, doubted bool
-	// shared: a key is locked by other transactions, too. holding: the primary has a pessimistic lock.
-	shared, holding bool
-	claimed         [][]byte `fp:"shared"`
-	// locked are the keys that prewrite locks: all but those that are only checked.
+	// expectedTS has, by index, the for_update_ts that a key's lock must have, or 0 for any. It may be shorter than keys.
+	expectedTS []ports.Timestamp `fp:"shared"`
+	// hasAssertions is set if a mutation has an assertion. assertionMayFail is set if the locked version of such a key is
+	// not known to satisfy it.
+	hasAssertions, assertionMayFail bool
+	// hasSharedLocks is set if a key has a shared lock, and primaryLocked if the primary has a pessimistic lock.
+	// assertedKeys are the keys of the application's assertions.
+	hasSharedLocks, primaryLocked bool
+	assertedKeys                  [][]byte `fp:"shared"`
+	// locked are the keys that the prewrite locks: all but the CheckNotExists keys.
 	locked [][]byte `fp:"shared"`
-	// primary is the index of the primary in keys, lead the one in locked.
-	primary, lead int
-	// size is the bytes of all keys and values.
+	// primary is the primary's index in keys, and primaryInLocked its index in locked.
+	primary, primaryInLocked int
+	// size is the total size of keys and values in bytes.
 	size int
 }
 
-// collect turns a view of the write buffer into mutations (kvrpcpb.Op).
-func collect(v *buffer.View, l *Locks) writes {
+// collectWrites turns a view of the write buffer into mutations (kvrpcpb.Op).
+func collectWrites(v *buffer.View, l *Locks) writes {
 	if len(l.Keys)+l.Claims.Len() > 0 || l.pessimistic() && v.Len() > 0 {
-		return collectLocked(v, l)
+		return collectLockedWrites(v, l)
 	}
 	n := v.Len()
 	if n == 0 {
 		return writes{}
 	}
 	w := writes{primary: -1, size: v.Size()}
-	w.mutations, w.keys = lists(n)
+	w.mutations, w.keys = allocMutations(n)
 	checks := 0
 	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
-		m := ports.Mutation{Kind: kindOf(&c), Key: c.Key(), Value: c.Value()}
+		m := ports.Mutation{Kind: mutationKind(&c), Key: c.Key(), Value: c.Value()}
 		switch {
 		case m.Kind == ports.KindCheckNotExists:
 			checks++
@@ -55,7 +54,7 @@ func collect(v *buffer.View, l *Locks) writes {
 		w.mutations = append(w.mutations, m)
 		w.keys = append(w.keys, m.Key)
 	}
-	// Without a key to lock the first check stands in: prewrite demands a primary.
+	// A prewrite needs a primary. If no key is locked, the first CheckNotExists key serves.
 	w.primary = max(w.primary, 0)
 	w.locked = w.keys
 	if checks > 0 {
@@ -69,8 +68,9 @@ func collect(v *buffer.View, l *Locks) writes {
 	return w
 }
 
-// lists returns empty lists for n mutations and their keys. Those of small transactions are one allocation.
-func lists(n int) ([]ports.Mutation, [][]byte) {
+// allocMutations returns empty slices for n mutations and their keys. For a small transaction they share one
+// allocation.
+func allocMutations(n int) ([]ports.Mutation, [][]byte) {
 	const few = 2
 	if n > few {
 		return make([]ports.Mutation, 0, n), make([][]byte, 0, n)
@@ -82,10 +82,9 @@ func lists(n int) ([]ports.Mutation, [][]byte) {
 	return both.mutations[:0:n], both.keys[:0:n]
 }
 
-// kindOf returns what has to be prewritten for an entry. The tombstone of a key
-// that the transaction inserted writes nothing, but the promise that the key was
-// absent is still to be kept.
-func kindOf(c *buffer.Cursor) ports.LockKind {
+// mutationKind returns the kind of mutation for a buffer entry. A key that the transaction inserted and then deleted is
+// not written, but the prewrite must still check that it does not exist.
+func mutationKind(c *buffer.Cursor) ports.LockKind {
 	switch deleted, inserted := c.Deleted(), c.Inserted(); {
 	case deleted && inserted:
 		return ports.KindCheckNotExists
@@ -102,17 +101,17 @@ func (w *writes) fingerprint(h *sm.Hash) {
 	h.Keys(w.keys)
 	h.Keys(w.locked)
 	h.Int(w.primary)
-	h.Int(w.lead)
+	h.Int(w.primaryInLocked)
 	h.Int(len(w.actions))
 	for _, a := range w.actions {
 		h.Uint(uint64(a))
 	}
-	hashTimestamps(h, w.expected)
-	h.Bool(w.asserted)
-	h.Bool(w.doubted)
-	h.Bool(w.shared)
-	h.Bool(w.holding)
-	h.Keys(w.claimed)
+	hashTimestamps(h, w.expectedTS)
+	h.Bool(w.hasAssertions)
+	h.Bool(w.assertionMayFail)
+	h.Bool(w.hasSharedLocks)
+	h.Bool(w.primaryLocked)
+	h.Keys(w.assertedKeys)
 	h.Int(w.size)
 }
 

@@ -11,8 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCollectKinds is the table of what each history of a key has to prewrite.
-func TestCollectKinds(t *testing.T) {
+func TestMutationKindFollowsWriteHistory(t *testing.T) {
 	for _, c := range []struct {
 		history []string
 		want    ports.LockKind
@@ -28,14 +27,14 @@ func TestCollectKinds(t *testing.T) {
 		{[]string{"delete k", "insert k 1"}, ports.KindPut},
 	} {
 		v := view(t, c.history...)
-		w := collect(&v, &Locks{})
+		w := collectWrites(&v, &Locks{})
 		require.Len(t, w.mutations, 1, c.history)
 		require.Equal(t, c.want, w.mutations[0].Kind, c.history)
 		require.Equal(t, "k", string(w.mutations[0].Key))
 	}
 }
 
-func TestCollectPrimary(t *testing.T) {
+func TestPrimaryIsFirstLockedKey(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		lines   []string
@@ -50,7 +49,7 @@ func TestCollectPrimary(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			v := view(t, c.lines...)
-			w := collect(&v, &Locks{})
+			w := collectWrites(&v, &Locks{})
 			require.Equal(t, c.primary, w.primary)
 			require.Len(t, w.locked, len(c.locked))
 			for i, k := range c.locked {
@@ -58,12 +57,11 @@ func TestCollectPrimary(t *testing.T) {
 			}
 		})
 	}
-	require.Zero(t, collect(&buffer.View{}, &Locks{}))
+	require.Zero(t, collectWrites(&buffer.View{}, &Locks{}))
 }
 
-// TestCollectProperty compares collect with the newest write of each key, kept in a
-// map.
-func TestCollectProperty(t *testing.T) {
+// The mutations must match a model that keeps the last write of each key in a map.
+func TestMutationsMatchModel(t *testing.T) {
 	type entry struct {
 		value    string
 		inserted bool
@@ -88,7 +86,7 @@ func TestCollectProperty(t *testing.T) {
 			}
 		}
 		v := b.View()
-		w := collect(&v, &Locks{})
+		w := collectWrites(&v, &Locks{})
 		if len(w.mutations) != len(model) || len(w.keys) != len(model) {
 			t.Fatalf("%d mutations for %d keys", len(w.mutations), len(model))
 		}

@@ -9,38 +9,38 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Params say what is to be committed.
+// Params describe the transaction to commit.
 type Params struct {
 	StartTS ports.Timestamp
-	// Began is the instant at which the oracle gave StartTS; 0 when StartTS came
-	// from elsewhere.
+	// Began is the instant at which PD issued StartTS, or 0 if the application supplied StartTS.
 	Began ports.Instant
 	// View holds the writes; its memory is borrowed until the machine is Done.
 	View buffer.View
-	// Locks are the keys that were locked before; their memory is borrowed, too.
+	// Locks are the keys that were locked before the commit; their memory is borrowed, too.
 	Locks Locks
-	// Deadline bounds the time until the answer. Leaves is when the caller leaves, if that is earlier; 0 if it stays.
+	// Deadline bounds the time until the outcome is reported. Leaves is the caller's deadline if that is earlier, else 0.
 	Deadline   ports.Instant
 	Leaves     ports.Instant
 	Attributes ports.Attributes
-	// Fast allows modes that commit with the prewrites. Causal spares them a timestamp: the transaction is then ordered
-	// after those that it has read from or overwritten, and not after every one that was committed before.
+	// Fast allows one-phase and async commit. Causal skips the timestamp that these modes fetch first. The transaction is
+	// then ordered after the transactions that it has read from or overwritten, but not after all earlier commits.
 	Fast, Causal bool
-	// CommitAfter is a timestamp that the commit timestamp exceeds, 0 if there is none.
+	// CommitAfter is a timestamp that commit_ts must exceed, or 0.
 	CommitAfter ports.Timestamp
-	// Check lets the caller refuse commit timestamps; see [Commit.Asks].
+	// Check lets the caller reject a commit_ts; see [Commit.Asks].
 	Check bool
-	// FailOnLock makes the lock of a transaction that is alive a conflict. Otherwise it is waited for.
+	// FailOnLock treats a live transaction's lock as a write conflict instead of waiting for it.
 	FailOnLock bool
-	// Abort rolls the transaction back instead of committing it. It ends one that a [Contention] has left prewritten.
+	// Abort rolls the transaction back instead of committing it. This removes the prewrites that a [Contention] has left.
 	Abort bool
-	// Pace is that of the [Outcome] of an earlier transaction of the client, 0 if there was none.
+	// Pace is the initial concurrency limit: [Outcome].Pace of the client's previous commit, or 0 if there was none.
 	Pace int
-	// Flushed is what a [Load] has locked: everything, so that View must be empty. Nil if there was none.
+	// Flushed describes the locks of a pipelined transaction, and is nil for others. A [Load] has flushed all writes, so
+	// View must be empty.
 	Flushed *Flushed
 }
 
-// Commit is the root machine that commits one transaction.
+// Commit is the root state machine that commits one transaction.
 //
 //	idle ──Start──▶ prewriting ──▶ fetching ──▶ deciding ──committed──▶ sweeping ──▶ finished
 //	 │ ▲               │  ▲         ▲ │ ▲ │      │ │ └──────unknown────────────────▶ finished
@@ -51,56 +51,57 @@ type Params struct {
 //	    └─failed       ├─committed by the prewrites ──▶ sweeping
 //	                   └─in doubt──▶ verifying ──▶ rolling back, or unknown
 //
-// With Params.Check, fetching leads to asking, where the caller allows or refuses the commit timestamp.
+// With Params.Check, fetching leads to asking, where the caller accepts or rejects commit_ts.
 //
 // With [Locks].Blind, prewriting may lead to finished with a [Contention].
 //
-// A pipelined transaction, whose keys are all locked, begins with fetching.
+// A pipelined transaction, whose keys are all locked, starts in fetching.
 //
-// Without anything to write, or before anything could be locked, it ends at once.
-// Fetching is about the commit timestamp and about the safe point: prewrites notice no
-// conflict that the garbage collector has removed the traces of. A transaction that its prewrites can commit asks for
-// both before them, while preparing: nothing may object afterwards. The caller is answered on the way to sweeping,
-// rolling back or finished, or by a cancel while the transaction may be committed already. See the package comment. Not
-// safe for concurrent use.
+// The machine finishes at once if there is nothing to write, or if it fails before any key could be locked.
+//
+// Fetching gets commit_ts and checks the GC safe point, because a prewrite misses a conflicting version that GC has
+// removed. A fast commit does both before its prewrites, in preparing, since nothing can stop it afterwards.
+//
+// The caller gets the outcome on the transition to sweeping, rolling back or finished. If it cancels while the
+// transaction may already be committed, it gets Unknown. See the package comment. Not safe for concurrent use.
 type Commit struct {
-	commit
+	commitData
 	prewrite  prewrite
 	fetch     ts.Fetch
 	safePoint gc.Check
-	primary   primary
-	sweep     sweep
+	primary   primaryCommit
+	finisher  keyFinisher
 	heartbeat heartbeat
-	// area commits or rolls back what a Load has locked.
-	area rangeSweep
-	// flushed is that of [Params], with a zero value for nil.
+	// rangeFinisher commits or rolls back the locks of a pipelined transaction.
+	rangeFinisher rangeFinisher
+	// flushed is a copy of [Params].Flushed, or the zero value if that is nil.
 	flushed Flushed `fp:"shared"`
 }
 
-// commit is what a Commit is about, apart from its children.
-type commit struct {
-	terms  terms
+// commitData holds the fields of a Commit other than its child machines.
+type commitData struct {
+	common commonParams
 	writes writes
 	state  commitState
-	// answered: outcome is final.
-	answered bool
-	outcome  Outcome
-	trouble  sm.FailureRef
+	// answered is set once the caller has the outcome, which is then final.
+	answered       bool
+	outcome        Outcome
+	cleanupFailure sm.FailureRef
 
-	// least is the commit timestamp that TiKV demands at least, 0 if it has not;
-	// wait and pauses belong to the time until the oracle has passed it.
-	least  ports.Timestamp
-	wait   uint32
-	pauses backoff.Backoff
+	// minCommitTS is the min_commit_ts that commit_ts must reach, or 0. While PD's timestamps are below it, lagTimer and
+	// lagBackoff pace the retries.
+	minCommitTS ports.Timestamp
+	lagTimer    uint32
+	lagBackoff  backoff.Backoff
 
-	// fast is that of [Params]. causal: the transaction needs no present timestamp before its prewrites. after is
-	// CommitAfter.
+	// fast is [Params].Fast. causal is set if the prewrites need no current timestamp. commitAfter is
+	// [Params].CommitAfter.
 	fast, causal bool
-	after        ports.Timestamp
-	// check is that of [Params]; allowed is the caller's answer.
-	check, allowed bool
-	// aborts is Abort of [Params]. contended: the commit has ended with a [Contention].
-	aborts, contended bool
+	commitAfter  ports.Timestamp
+	// checkTS is [Params].Check. allowed is set if the caller has accepted commit_ts.
+	checkTS, allowed bool
+	// abortOnly is [Params].Abort. contended is set if the commit has ended with a [Contention].
+	abortOnly, contended bool
 }
 
 type commitState uint8
@@ -125,100 +126,101 @@ var commitStates = [...]string{
 	commitSweeping: "sweeping", commitRollingBack: "rolling back", commitFinished: "finished",
 }
 
-// The addresses of the children.
+// The addresses of the child machines.
 const (
 	hopPrewrite = 1 + iota
 	hopFetch
 	hopPrimary
-	hopSweep
+	hopFinisher
 	hopHeartbeat
 	hopSafePoint
 	hopFlushed
 )
 
-// Init prepares a commit; EventStart begins it. Memory of an earlier one is reused.
+// Init prepares a commit; EventStart starts it. The buffers of an earlier commit are reused.
 func (c *Commit) Init(p Params) {
-	if c.state != commitIdle { // nothing else was touched before it began
+	if c.state != commitIdle { // an idle machine has no state to clear
 		c.reset()
 	}
-	c.writes = collect(&p.View, &p.Locks)
-	c.terms = terms{
-		start: p.StartTS, began: p.Began, deadline: p.Deadline, leaves: p.Leaves, size: c.writes.size,
+	c.writes = collectWrites(&p.View, &p.Locks)
+	c.common = commonParams{
+		startTS: p.StartTS, startedAt: p.Began, deadline: p.Deadline, callerDeadline: p.Leaves, size: c.writes.size,
 		attributes: p.Attributes,
-		floor:      max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdate: p.Locks.ForUpdateTS,
-		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, pace: p.Pace,
+		floorTS:    max(p.StartTS, p.Locks.ForUpdateTS, p.Locks.ReadTS), forUpdateTS: p.Locks.ForUpdateTS,
+		lateLocks: p.Locks.Late, failOnLock: p.FailOnLock, blind: p.Locks.Blind, concurrency: p.Pace,
 	}
-	c.check, c.aborts = p.Check, p.Abort
+	c.checkTS, c.abortOnly = p.Check, p.Abort
 	if p.Locks.Prewritten {
 		// The primary may have the min_commit_ts of the earlier commit, and a forced lock a timestamp that PD has yet
 		// to issue.
-		c.least = c.terms.floor + 1
+		c.minCommitTS = c.common.floorTS + 1
 	}
 	if p.Flushed != nil {
-		c.takeOver(p.Flushed, p.CommitAfter)
+		c.initPipelined(p.Flushed, p.CommitAfter)
 		return
 	}
-	c.fast, c.causal, c.after = p.Fast && !p.Locks.Prewritten, p.Causal && p.CommitAfter <= p.StartTS, p.CommitAfter
+	c.fast, c.causal, c.commitAfter = p.Fast && !p.Locks.Prewritten, p.Causal && p.CommitAfter <= p.StartTS, p.CommitAfter
 	if len(c.writes.keys) > 0 {
-		c.terms.primary = c.writes.keys[c.writes.primary]
+		c.common.primary = c.writes.keys[c.writes.primary]
 	}
 }
 
-// Forget lets go of everything that belongs to a transaction, but keeps memory for
-// the next one. The machine must be Done; Init is next.
+// Forget drops all references to the transaction's data, but keeps buffers for the next one. The machine must be Done,
+// and the next call must be Init.
 func (c *Commit) Forget() {
 	c.reset()
 	c.prewrite.forget()
-	c.sweep.forget()
+	c.finisher.forget()
 }
 
-// reset forgets an earlier commit but for its memory, in place: the machine is large, and copying it costs.
+// reset clears the state of an earlier commit and keeps its buffers. It works in place, because the machine is
+// expensive to copy.
 func (c *Commit) reset() {
-	if c.terms.pipelined { // no other commit uses them
-		c.area, c.flushed = rangeSweep{}, Flushed{}
+	if c.common.pipelined { // only pipelined commits use these fields
+		c.rangeFinisher, c.flushed = rangeFinisher{}, Flushed{}
 	}
-	c.commit = commit{}
+	c.commitData = commitData{}
 	c.prewrite.reset()
 	c.fetch = ts.Fetch{}
 	c.safePoint = gc.Check{}
 	c.primary.reset()
-	c.sweep.reset()
+	c.finisher.reset()
 	c.heartbeat.reset()
 }
 
-// Outcome returns what became of the transaction; final once answered.
+// Outcome returns the transaction's outcome. It is final once [Commit.Answered] is true.
 func (c *Commit) Outcome() Outcome { return c.outcome }
 
-// Primary returns the key that decides about the transaction, which is borrowed from the write buffer.
-func (c *Commit) Primary() []byte { return c.terms.primary }
+// Primary returns the primary key, which is borrowed from the write buffer.
+func (c *Commit) Primary() []byte { return c.common.primary }
 
-// Locked returns the keys that the commit locks, in order, which are borrowed like the primary. Keys that are only
-// checked are not among them.
+// Locked returns the keys that the commit locks, in order. They are borrowed from the write buffer. CheckNotExists keys
+// are not among them.
 func (c *Commit) Locked() [][]byte { return c.writes.locked }
 
-// Asks returns the timestamp at which the transaction is to be committed, and true when the machine has answered only
-// to ask whether that may be. The caller calls Allow and runs it on. A machine asks once for each timestamp.
+// Asks returns the proposed commit_ts, and true if the machine has paused for the caller to accept or reject it. The
+// caller then calls [Commit.Allow] and resumes the machine. The machine asks once for each commit_ts.
 func (c *Commit) Asks() (ports.Timestamp, bool) { return c.fetch.TS(), c.state == commitAsking }
 
-// Allow tells whether the timestamp may be used.
+// Allow accepts or rejects the commit_ts that [Commit.Asks] has returned.
 func (c *Commit) Allow(ok bool) { c.allowed = ok }
 
-// Answered reports whether the caller was released.
+// Answered reports whether the outcome was reported to the caller.
 func (c *Commit) Answered() bool { return c.answered }
 
-// Committing reports whether a request that can decide the commit was submitted and has not been proven to be without
-// effect: a caller that abandons the machine must not report the transaction as aborted.
+// Committing reports whether a request that can commit the transaction was submitted and may take effect. A caller that
+// abandons the machine then must not report the transaction as aborted.
 func (c *Commit) Committing() bool {
-	kind := c.primary.fate.kind
+	kind := c.primary.outcome.kind
 	if c.state == commitPrewriting || c.state == commitVerifying {
-		kind = c.prewrite.fate()
+		kind = c.prewrite.outcome()
 	}
-	return kind == maybe || kind == committed
+	return kind == outcomeMaybe || kind == outcomeCommitted
 }
 
-// Trouble returns the first failure after the answer, for logs: secondaries that could not be committed or rolled back
-// are left to the reads and writes that meet their locks. Nil if there was none.
-func (c *Commit) Trouble() *sm.Failure { return c.trouble.OrNil() }
+// Trouble returns, for logs, the first failure after the outcome was reported, or nil. Secondaries that could not be
+// committed or rolled back are resolved by the reads and writes that meet their locks.
+func (c *Commit) Trouble() *sm.Failure { return c.cleanupFailure.OrNil() }
 
 // Done implements [sm.Machine].
 func (c *Commit) Done() bool { return c.state == commitFinished }
@@ -251,7 +253,7 @@ func (c *Commit) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 			c.onFetching(env, ev, hop, out)
 		}
 	case commitLagging:
-		if ev.Kind == ports.EventTimer && ev.Tok.Gen == c.wait {
+		if ev.Kind == ports.EventTimer && ev.Tok.Gen == c.lagTimer {
 			c.onLagging(env, ev.Now, out)
 		}
 	case commitAsking:
@@ -264,33 +266,33 @@ func (c *Commit) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		}
 	case commitSweeping, commitRollingBack:
 		switch hop {
-		case hopSweep:
-			c.onSweep(env, ev, out)
+		case hopFinisher:
+			c.onFinisher(env, ev, out)
 		case hopFlushed:
-			c.onArea(env, ev, out)
+			c.onRangeFinisher(env, ev, out)
 		case hopPrewrite:
-			c.prewrite.late(env, ev, out)
+			c.prewrite.onLateReply(env, ev, out)
 		}
 	case commitFinished:
 	}
 }
 
-// onCancel aborts before the commit point. After it the caller leaves, and the
-// machine goes on. In both cases the failure says what was tried until now.
+// onCancel aborts the transaction before the commit point. After the commit point it reports Unknown, and the machine
+// continues. In both cases the failure lists the attempts made so far.
 func (c *Commit) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if c.answered {
 		return
 	}
 	switch c.state {
 	case commitPrewriting:
-		if c.prewrite.fate() == maybe {
-			c.leave(c.prewrite.soFar(env, ev, out), out)
+		if c.prewrite.outcome() == outcomeMaybe {
+			c.answerUnknown(c.prewrite.cancelFailure(env, ev, out), out)
 			return
 		}
 		c.prewrite.cancel(env, ev, out)
 		c.abort(env, ev.Now, c.prewrite.failure.Get(), out)
 	case commitVerifying:
-		c.leave(c.safePoint.Failure(), out)
+		c.answerUnknown(c.safePoint.Failure(), out)
 	case commitPreparing, commitFetching:
 		failure := c.safePoint.Failure()
 		if asked := c.state == commitFetching || !c.causal; asked && !c.fetch.Done() {
@@ -303,19 +305,19 @@ func (c *Commit) onCancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case commitAsking:
 		c.abort(env, ev.Now, sm.Failure{Code: sm.FailCancelled}, out)
 	case commitDeciding:
-		failure := c.primary.soFar(env, ev, out)
-		if c.primary.fate.kind == impossible {
+		failure := c.primary.cancelFailure(env, ev, out)
+		if c.primary.outcome.kind == outcomeImpossible {
 			c.abort(env, ev.Now, failure, out)
 			return
 		}
-		c.leave(failure, out)
+		c.answerUnknown(failure, out)
 	case commitIdle, commitSweeping, commitRollingBack, commitFinished:
 	}
 }
 
-// leave answers a caller that does not wait for the decision. The locks are kept alive no longer: if it takes time,
-// others may decide.
-func (c *Commit) leave(f sm.Failure, out *sm.Effects) {
+// answerUnknown reports Unknown to a caller that has cancelled, and stops the heartbeat. If the commit then takes long,
+// other clients may resolve its locks.
+func (c *Commit) answerUnknown(f sm.Failure, out *sm.Effects) {
 	c.answer(Outcome{Kind: Unknown, Failure: f}, out)
 	c.heartbeat.stop()
 }
@@ -326,39 +328,39 @@ func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		c.finish()
 		return
 	}
-	if c.aborts {
+	if c.abortOnly {
 		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
 		return
 	}
-	if f := admit(env, now, &c.terms); f.Failed() {
+	if f := checkStart(env, now, &c.common); f.Failed() {
 		c.abort(env, now, f, out)
 		return
 	}
-	if c.terms.pipelined {
-		c.goOn(env, now, out)
+	if c.common.pipelined {
+		c.startPipelined(env, now, out)
 		return
 	}
-	if c.terms.pessimistic() {
-		// Its locks are there already. Their life was renewed not longer than half of it ago.
+	if c.common.pessimistic() {
+		// The primary is already locked, and its last heartbeat was at most half a TTL ago.
 		env.Enter(hopHeartbeat)
-		c.heartbeat.begin(env, now, &c.terms, now.Add(-c.terms.life(env)/4), out)
+		c.heartbeat.begin(env, now, &c.common, now.Add(-c.common.lockTTL(env)/4), out)
 		env.Leave()
 	}
-	if c.mayBeFast(env) || c.after > c.terms.start {
+	if c.mayBeFast(env) || c.commitAfter > c.common.startTS {
 		c.prepare(env, now, out)
 		return
 	}
-	c.lock(env, now, TwoPhase, out)
+	c.startPrewrite(env, now, TwoPhase, out)
 }
 
-// mayBeFast reports whether the prewrites may commit the transaction: the program cannot check the timestamps that
-// stores choose.
+// mayBeFast reports whether one-phase or async commit is possible. Params.Check rules them out, because the application
+// cannot check a commit_ts that the stores choose.
 func (c *Commit) mayBeFast(env *sm.Env) bool {
-	return c.fast && !c.check && c.writes.fastest(env) != TwoPhase
+	return c.fast && !c.checkTS && c.writes.fastestMode(env) != TwoPhase
 }
 
-// prepare asks for what decides whether the transaction may be committed, before the prewrites that can commit it. One
-// that must be committed after a certain timestamp waits here until the oracle has reached it, without locks.
+// prepare fetches a timestamp and checks the GC safe point before the prewrites of a fast commit. A transaction with
+// Params.CommitAfter also waits here, before it prewrites, until PD has reached that timestamp.
 func (c *Commit) prepare(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.state = commitPreparing
 	if c.causal {
@@ -371,7 +373,7 @@ func (c *Commit) prepare(env *sm.Env, now ports.Instant, out *sm.Effects) {
 }
 
 func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	floor := c.terms.floor
+	floor := c.common.floorTS
 	if !c.causal {
 		failure := c.fetch.Failure().Get()
 		switch {
@@ -388,28 +390,27 @@ func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects)
 	}
 	failure := c.safePoint.Failure()
 	if !failure.Failed() {
-		failure = admitTS(env, &c.terms, floor+1)
+		failure = checkCommitTS(env, &c.common, floor+1)
 	}
 	if failure.Failed() {
 		c.abort(env, now, failure, out)
 		return
 	}
-	if floor < c.after {
-		c.lag(env, now, floor, c.after, out)
+	if floor < c.commitAfter {
+		c.awaitTimestamp(env, now, floor, c.commitAfter, out)
 		return
 	}
 	mode := TwoPhase
-	if c.mayBeFast(env) && c.terms.allowFast(env, now, floor) {
-		mode = c.writes.fastest(env)
+	if c.mayBeFast(env) && c.common.allowFastCommit(env, now, floor) {
+		mode = c.writes.fastestMode(env)
 	}
-	c.lock(env, now, mode, out)
+	c.startPrewrite(env, now, mode, out)
 }
 
-// lock begins to prewrite.
-func (c *Commit) lock(env *sm.Env, now ports.Instant, mode Mode, out *sm.Effects) {
+func (c *Commit) startPrewrite(env *sm.Env, now ports.Instant, mode Mode, out *sm.Effects) {
 	c.state = commitPrewriting
 	env.Enter(hopPrewrite)
-	c.prewrite.begin(env, now, &c.terms, &c.writes, mode, out)
+	c.prewrite.begin(env, now, &c.common, &c.writes, mode, out)
 	env.Leave()
 	c.afterPrewrite(env, now, out)
 }
@@ -423,81 +424,81 @@ func (c *Commit) onPrewriting(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (c *Commit) afterPrewrite(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	p := &c.prewrite
-	c.terms.pace = p.fan.Pace()
+	c.common.concurrency = p.fan.Pace()
 	switch {
 	case p.failure.Failed():
-		c.afterRefusal(env, now, out)
+		c.afterPrewriteFailure(env, now, out)
 		return
-	case p.Done() && len(p.setAside) > 0:
+	case p.Done() && len(p.deferred) > 0:
 		c.afterContention(env, now, out)
 		return
 	case p.Done() && len(c.writes.locked) == 0:
-		// Only checks, and all of them hold.
+		// All mutations were existence checks, and they have passed.
 		c.answerCommitted(0, TwoPhase, out)
 		c.finish()
 		return
 	case p.Done() && p.mode == OnePhase:
-		c.committed(env, now, p.least, OnePhase, nil, out)
+		c.onCommitted(env, now, p.minCommitTS, OnePhase, nil, out)
 		return
 	case p.Done() && p.mode == AsyncCommit:
-		c.committed(env, now, p.least, AsyncCommit, c.writes.locked, out)
+		c.onCommitted(env, now, p.minCommitTS, AsyncCommit, c.writes.locked, out)
 		return
 	}
 	if !c.answered && p.primaryLocked && c.heartbeat.state == heartbeatIdle && len(c.writes.locked) > 0 {
 		env.Enter(hopHeartbeat)
-		c.heartbeat.begin(env, now, &c.terms, p.primarySent, out)
+		c.heartbeat.begin(env, now, &c.common, p.primarySentAt, out)
 		env.Leave()
 	}
 	if p.Done() {
-		c.least = max(c.least, p.least)
-		c.fetchTS(env, now, out)
+		c.minCommitTS = max(c.minCommitTS, p.minCommitTS)
+		c.fetchCommitTS(env, now, out)
 	}
 }
 
-// afterRefusal ends a transaction that could not be locked. That a newer version is in the way proves that the
-// prewrites have not committed it, unless garbage was collected up to its start: PD is asked for the safe point.
-func (c *Commit) afterRefusal(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// afterPrewriteFailure ends a transaction whose prewrite has failed. In a fast commit, a write conflict proves the
+// abort only if GC has not passed start_ts, so the GC safe point is fetched from PD first.
+func (c *Commit) afterPrewriteFailure(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	p := &c.prewrite
-	if p.fate() == maybe && p.disproof == unlessCollected {
+	if p.outcome() == outcomeMaybe && p.abortProof == abortedUnlessGC {
 		c.state = commitVerifying
 		env.Enter(hopSafePoint)
-		c.safePoint.StartAnew(env, c.terms.start, c.terms.deadline, out)
+		c.safePoint.StartAnew(env, c.common.startTS, c.common.deadline, out)
 		env.Leave()
 		c.afterVerifying(env, now, out)
 		return
 	}
-	c.conclude(env, now, p.fate(), p.failure.Get(), out)
+	c.endUncommitted(env, now, p.outcome(), p.failure.Get(), out)
 }
 
 func (c *Commit) afterVerifying(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	switch f := c.safePoint.Failure(); {
 	case !c.safePoint.Done():
 	case f.Failed():
-		f.Text = collected
-		c.conclude(env, now, maybe, f, out)
+		f.Text = commitRecordCollected
+		c.endUncommitted(env, now, outcomeMaybe, f, out)
 	default:
-		c.conclude(env, now, aborted, c.prewrite.failure.Get(), out)
+		c.endUncommitted(env, now, outcomeAborted, c.prewrite.failure.Get(), out)
 	}
 }
 
-// fetchTS asks for a commit timestamp, and beside it for the safe point where the one
-// that is stored does not do. Nothing may be in doubt.
-func (c *Commit) fetchTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state, c.wait = commitFetching, 0
+// fetchCommitTS requests commit_ts and, if the cached GC safe point is unusable, a fresh one concurrently. It must not
+// be called while an earlier attempt to commit may still be applied.
+func (c *Commit) fetchCommitTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.state, c.lagTimer = commitFetching, 0
 	c.startFetch(env, now, out)
 	c.afterFetch(env, now, out)
 }
 
 func (c *Commit) startFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopFetch)
-	c.fetch.Start(env, now, c.terms.deadline, out)
+	c.fetch.Start(env, now, c.common.deadline, out)
 	env.Leave()
 	c.checkSafePoint(env, now, out)
 }
 
 func (c *Commit) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopSafePoint)
-	c.safePoint.Start(env, now, c.terms.start, c.terms.deadline, out)
+	c.safePoint.Start(env, now, c.common.startTS, c.common.deadline, out)
 	env.Leave()
 }
 
@@ -527,7 +528,7 @@ func (c *Commit) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// onFetched goes on when both the commit timestamp and the safe point are known, or one of them will not be.
+// onFetched continues once commit_ts and the GC safe point are both known, or one of the requests has failed.
 func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	var failure sm.Failure
 	switch {
@@ -536,46 +537,46 @@ func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	case !c.safePoint.Passed():
 		failure = c.safePoint.Failure()
 	default:
-		failure = admitTS(env, &c.terms, c.fetch.TS())
+		failure = checkCommitTS(env, &c.common, c.fetch.TS())
 	}
 	switch {
 	case failure.Failed():
 		c.abort(env, now, failure, out)
-	case c.fetch.TS() < c.least:
-		c.lag(env, now, c.fetch.TS(), c.least, out)
-	case c.check && c.answered:
-		// The caller has left, and cannot allow another commit timestamp. The first one can never succeed.
+	case c.fetch.TS() < c.minCommitTS:
+		c.awaitTimestamp(env, now, c.fetch.TS(), c.minCommitTS, out)
+	case c.checkTS && c.answered:
+		// The caller has cancelled and cannot accept a new commit_ts. The previous one can never succeed.
 		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
-	case c.check:
+	case c.checkTS:
 		c.state, c.allowed = commitAsking, false
 		out.Answer()
 	default:
-		c.decide(env, now, out)
+		c.commitPrimary(env, now, out)
 	}
 }
 
-// onAsked goes on when the caller has looked at the commit timestamp.
+// onAsked continues after the caller has accepted or rejected commit_ts.
 func (c *Commit) onAsked(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !c.allowed {
 		c.abort(env, now, sm.Failure{Code: sm.FailAssertion, Text: "the commit timestamp was refused"}, out)
 		return
 	}
-	c.decide(env, now, out)
+	c.commitPrimary(env, now, out)
 }
 
-// decide commits the primary.
-func (c *Commit) decide(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// commitPrimary starts the commit of the primary, which is the commit point.
+func (c *Commit) commitPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.state = commitDeciding
 	env.Enter(hopPrimary)
-	c.primary.begin(env, now, &c.terms, &c.writes, c.fetch.TS(), out)
+	c.primary.begin(env, now, &c.common, &c.writes, c.fetch.TS(), out)
 	env.Leave()
 	c.afterPrimary(env, now, out)
 }
 
-// lag waits until the oracle, which is at present, has reached least. There is no sense in that when the deadline comes
-// before.
-func (c *Commit) lag(env *sm.Env, now ports.Instant, present, least ports.Timestamp, out *sm.Effects) {
-	if now.Add(ts.Sub(least, present)) > c.terms.deadline {
+// awaitTimestamp backs off because PD's timestamp, current, is still below target. It aborts at once if PD cannot reach
+// target before the deadline.
+func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target ports.Timestamp, out *sm.Effects) {
+	if now.Add(ts.Sub(target, current)) > c.common.deadline {
 		c.abort(env, now, sm.Failure{
 			Code: sm.FailDeadline, Text: "the deadline comes before", Wait: sm.Wait{PD: sm.WaitLater},
 		}, out)
@@ -583,17 +584,17 @@ func (c *Commit) lag(env *sm.Env, now ports.Instant, present, least ports.Timest
 	}
 	c.state = commitLagging
 	tok := env.Token()
-	c.wait = tok.Gen
-	pause := c.pauses.Next(backoff.CommitTSLag, &env.Rand, 0)
-	out.Arm(tok, backoff.Until(now, pause, c.terms.deadline), backoff.CommitTSLag.String())
+	c.lagTimer = tok.Gen
+	pause := c.lagBackoff.Next(backoff.CommitTSLag, &env.Rand, 0)
+	out.Arm(tok, backoff.Until(now, pause, c.common.deadline), backoff.CommitTSLag.String())
 }
 
 func (c *Commit) onLagging(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.prewrite.state == prewriteIdle && !c.terms.pipelined {
+	if c.prewrite.state == prewriteIdle && !c.common.pipelined {
 		c.prepare(env, now, out)
 		return
 	}
-	c.fetchTS(env, now, out)
+	c.fetchCommitTS(env, now, out)
 }
 
 func (c *Commit) onDeciding(env *sm.Env, ev *ports.Event, out *sm.Effects) {

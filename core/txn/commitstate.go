@@ -4,41 +4,43 @@ import "github.com/tikvx/tikvx/core/sm"
 
 // CloneInto implements [sm.Cloneable].
 func (c *Commit) CloneInto(dst *Commit) {
-	prewrite, primary, sweep, heartbeat, area := dst.prewrite, dst.primary, dst.sweep, dst.heartbeat, dst.area
+	prewrite, primary, finisher, heartbeat, ranges :=
+		dst.prewrite, dst.primary, dst.finisher, dst.heartbeat, dst.rangeFinisher
 	c.prewrite.CloneInto(&prewrite)
 	c.primary.CloneInto(&primary)
-	c.sweep.CloneInto(&sweep)
+	c.finisher.CloneInto(&finisher)
 	c.heartbeat.CloneInto(&heartbeat)
-	c.area.CloneInto(&area)
+	c.rangeFinisher.CloneInto(&ranges)
 	*dst = *c
-	dst.prewrite, dst.primary, dst.sweep, dst.heartbeat, dst.area = prewrite, primary, sweep, heartbeat, area
+	dst.prewrite, dst.primary, dst.finisher, dst.heartbeat, dst.rangeFinisher =
+		prewrite, primary, finisher, heartbeat, ranges
 }
 
 // Fingerprint implements [sm.Machine].
 func (c *Commit) Fingerprint(h *sm.Hash) {
-	c.terms.fingerprint(h)
+	c.common.fingerprint(h)
 	c.writes.fingerprint(h)
 	h.Uint(uint64(c.state))
 	h.Bool(c.answered)
 	c.outcome.fingerprint(h)
-	c.trouble.Fingerprint(h)
-	h.TS(c.least)
-	h.Gen(c.wait)
+	c.cleanupFailure.Fingerprint(h)
+	h.TS(c.minCommitTS)
+	h.Gen(c.lagTimer)
 	h.Bool(c.fast)
 	h.Bool(c.causal)
-	h.TS(c.after)
-	h.Bool(c.check)
+	h.TS(c.commitAfter)
+	h.Bool(c.checkTS)
 	h.Bool(c.allowed)
-	h.Bool(c.aborts)
+	h.Bool(c.abortOnly)
 	h.Bool(c.contended)
-	c.pauses.Fingerprint(h)
+	c.lagBackoff.Fingerprint(h)
 	c.prewrite.Fingerprint(h)
 	c.fetch.Fingerprint(h)
 	c.safePoint.Fingerprint(h)
 	c.primary.Fingerprint(h)
-	c.sweep.Fingerprint(h)
+	c.finisher.Fingerprint(h)
 	c.heartbeat.Fingerprint(h)
-	c.area.Fingerprint(h)
+	c.rangeFinisher.Fingerprint(h)
 	c.flushed.fingerprint(h)
 }
 
@@ -53,10 +55,10 @@ func (c *Commit) String() string {
 	case commitDeciding:
 		s += "; " + c.primary.String()
 	case commitSweeping, commitRollingBack:
-		if c.terms.pipelined {
-			return s + "; " + c.area.String()
+		if c.common.pipelined {
+			return s + "; " + c.rangeFinisher.String()
 		}
-		s += "; " + c.sweep.String()
+		s += "; " + c.finisher.String()
 	case commitIdle, commitLagging, commitAsking, commitFinished:
 	}
 	if !c.heartbeat.Done() {

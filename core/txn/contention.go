@@ -7,9 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Contention is why a commit with [Locks].Blind has ended without a decision and without a rollback: keys that the
-// transaction has written without a lock have a newer version, or the lock of a live transaction. The caller locks
-// them and commits again with the same start_ts. If it cannot, it ends the transaction with [Params].Abort.
+// Contention describes a commit with [Locks].Blind that has ended undecided and without a rollback. Keys that the
+// transaction wrote without a lock have a newer version, or a live transaction's lock. The caller locks these keys and
+// commits again with the same start_ts. If it cannot, it ends the transaction with [Params].Abort.
 type Contention struct {
 	// Keys are sorted. None of them is locked or prewritten by the transaction.
 	Keys [][]byte
@@ -17,8 +17,8 @@ type Contention struct {
 	Primary []byte
 }
 
-// span is the mutations of one batch, by their indexes.
-type span struct{ from, to int }
+// mutationRange is the half-open range of indexes of one batch's mutations.
+type mutationRange struct{ from, to int }
 
 // Contention returns the keys to lock before another commit; none if the outcome is final. The keys are borrowed from
 // the write buffer.
@@ -28,20 +28,22 @@ func (c *Commit) Contention() Contention {
 		return Contention{}
 	}
 	var found Contention
-	for _, s := range slices.SortedFunc(slices.Values(p.setAside), func(a, b span) int { return a.from - b.from }) {
+	byStart := func(a, b mutationRange) int { return a.from - b.from }
+	for _, s := range slices.SortedFunc(slices.Values(p.deferred), byStart) {
 		for i := s.from; i < s.to; i++ {
-			if p.blind(i) {
+			if p.isBlind(i) {
 				found.Keys = append(found.Keys, p.mutations[i].Key)
 			}
 		}
 	}
-	if p.held {
-		found.Primary = c.terms.primary
+	if p.mayHoldLocks {
+		found.Primary = c.common.primary
 	}
 	return found
 }
 
-// afterContention ends a commit whose prewrite has set batches aside. If the caller has left, no second commit follows.
+// afterContention ends a commit whose prewrite has deferred batches. If the caller has cancelled, no second commit
+// follows, so the transaction is aborted.
 func (c *Commit) afterContention(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	conflict := sm.Failure{Code: sm.FailConflict}
 	if c.answered {
@@ -53,32 +55,32 @@ func (c *Commit) afterContention(env *sm.Env, now ports.Instant, out *sm.Effects
 	c.finish()
 }
 
-// blind reports whether a mutation may follow any version of its key: it is a put or a deletion without a pessimistic
-// lock and without an assertion, of a transaction that has read nothing.
-func (p *prewrite) blind(i int) bool {
+// isBlind reports whether mutation i may overwrite any version of its key. That holds for a put or deletion without a
+// pessimistic lock or an assertion, in a transaction that has read nothing.
+func (p *prewrite) isBlind(i int) bool {
 	m := &p.mutations[i]
-	return p.terms.blind && (m.Kind == ports.KindPut || m.Kind == ports.KindDelete) &&
+	return p.common.blind && (m.Kind == ports.KindPut || m.Kind == ports.KindDelete) &&
 		m.Assertion == ports.AssertNothing && (p.actions == nil || p.actions[i] != ports.DoPessimisticCheck)
 }
 
-// putAside frees a worker whose batch another transaction has kept from being prewritten, and reports whether it could:
-// the batch must have a blind mutation, and no earlier attempt of it may be applied. Its keys then have no lock of this
-// commit, so that the prewrites of other batches cannot commit the transaction.
-func (p *prewrite) putAside(i int) bool {
+// deferBatch leaves worker i's batch, which another transaction blocks, to a second commit. It returns false unless the
+// batch has a blind mutation and no earlier attempt of it may be applied. The batch's keys thus have no prewrite, so
+// the other batches cannot commit the transaction.
+func (p *prewrite) deferBatch(i int) bool {
 	w := p.fan.Worker(i)
-	s := span{w.Batch.From, w.Batch.To()}
+	s := mutationRange{w.Batch.From, w.Batch.To()}
 	first := s.from
-	for first < s.to && !p.blind(first) {
+	for first < s.to && !p.isBlind(first) {
 		first++
 	}
 	if first == s.to || w.Doubtful() {
 		return false
 	}
 	if p.primaryFirst && !p.primaryLocked {
-		s, p.state = span{0, len(p.mutations)}, prewriteFinished // no other batch was sent
+		s, p.state = mutationRange{0, len(p.mutations)}, prewriteFinished // no other batch was sent
 	}
-	p.setAside = append(p.setAside, s)
-	p.inTwoPhases()
+	p.deferred = append(p.deferred, s)
+	p.useTwoPhase()
 	p.fan.Release(i)
 	return true
 }

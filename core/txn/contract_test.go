@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestContracts: clones share nothing, and fingerprints cover every field.
-func TestContracts(t *testing.T) {
+// In every state, a clone of a Commit shares no memory and the fingerprint covers every field.
+func TestCommitKeepsMachineContract(t *testing.T) {
 	full := &Commit{}
 	for name, script := range map[string]string{
 		"idle":       "",
@@ -29,18 +29,17 @@ func TestContracts(t *testing.T) {
 		"with troubles": "start\nprewritten #1\nprewritten #2\npresent #4 T1010\ncommitted #5\ncommitted #6 abort",
 	} {
 		t.Run(name, func(t *testing.T) {
-			p := newPlay(params(view(t, "put a 1", "insert b 2", "insert c 3", "delete c", "put x 4")))
+			p := newCommitRunner(params(view(t, "put a 1", "insert b 2", "insert c 3", "delete c", "put x 4")))
 			p.script(t, script)
-			smtest.Contract(t, p.c) // its children with it
-			p.c.CloneInto(full)     // what an earlier clone left does not matter
+			smtest.Contract(t, p.c) // also checks the child machines
+			p.c.CloneInto(full)     // the destination still holds an earlier clone
 			require.Equal(t, fingerprint(p.c), fingerprint(full))
 			require.NotEmpty(t, p.c.String())
 		})
 	}
 }
 
-// TestContractsOfPipelined: the same for the commit of what a Load has locked.
-func TestContractsOfPipelined(t *testing.T) {
+func TestPipelinedCommitKeepsMachineContract(t *testing.T) {
 	for name, script := range map[string]string{
 		"fetching":     "start",
 		"sweeping":     "start\npresent #2 T1010\ncommitted #3",
@@ -53,7 +52,7 @@ func TestContractsOfPipelined(t *testing.T) {
 				Primary: []byte("a"), Range: ports.KeyRange{Start: []byte("a"), End: []byte("y")},
 				Stores: []ports.StoreID{1}, Alive: began.Add(time.Second),
 			}
-			p := newPlay(params)
+			p := newCommitRunner(params)
 			p.script(t, script)
 			smtest.Contract(t, p.c)
 			require.NotEmpty(t, p.c.String())
@@ -61,28 +60,26 @@ func TestContractsOfPipelined(t *testing.T) {
 	}
 }
 
-// TestContractsOfChildren: each child keeps the contract by itself.
-func TestContractsOfChildren(t *testing.T) {
-	p := newPlay(params(view(t, "put a 1", "insert c 3", "delete c", "put x 4")))
+func TestChildMachinesKeepMachineContract(t *testing.T) {
+	p := newCommitRunner(params(view(t, "put a 1", "insert c 3", "delete c", "put x 4")))
 	p.script(t, "start\nprewritten #1\ntimer #3")
 	smtest.Contract(t, &p.c.prewrite)
 	smtest.Contract(t, &p.c.heartbeat)
 	p.script(t, "prewritten #2\npresent #5 T1010")
 	smtest.Contract(t, &p.c.primary)
 	p.script(t, "committed #6")
-	smtest.Contract(t, &p.c.sweep)
+	smtest.Contract(t, &p.c.finisher)
 }
 
-// TestReuse: a machine that is used again behaves like a new one, whatever the
-// transaction before left in it.
-func TestReuse(t *testing.T) {
+// A reused machine behaves like a new one, whatever state the previous transaction has left in it.
+func TestReusedCommitBehavesLikeNew(t *testing.T) {
 	first := params(view(t, "put a 1", "put b 2", "put x 4"))
 	script := "start\nprewritten #1 locked a<p@T10\npresent #3 T5000\nstatus #4 rolledback\nremoved #5\nprewritten #2"
 	for name, forget := range map[string]func(c *Commit){
 		"at once": func(*Commit) {}, "forgotten in between": (*Commit).Forget,
 	} {
 		t.Run(name, func(t *testing.T) {
-			used := newPlay(first)
+			used := newCommitRunner(first)
 			used.script(t, "start\nprewritten #1 locked a<p@T10\npresent #3 T5000\ncancel")
 			forget(used.c)
 			used.c.Init(first)
@@ -94,27 +91,26 @@ func TestReuse(t *testing.T) {
 	}
 }
 
-// TestForget: memory stays, but refers to nothing, and what only a large
-// transaction needed is let go of.
-func TestForget(t *testing.T) {
-	p := newPlay(params(view(t, "put a 1", "put x 4")))
+// Forget keeps small buffers but drops their references, and frees the buffers that only a large transaction needs.
+func TestForgetDropsReferences(t *testing.T) {
+	p := newCommitRunner(params(view(t, "put a 1", "put x 4")))
 	p.script(t, "start\nprewritten #1\nprewritten #2\npresent #4 T1010\ncommitted #5\ncommitted #6")
 	p.c.Forget()
 	require.Empty(t, p.c.writes.keys)
 	require.Nil(t, p.c.prewrite.mutations)
 	require.Zero(t, p.c.prewrite.fan.Workers())
-	require.Zero(t, p.c.sweep.fan.Workers())
+	require.Zero(t, p.c.finisher.fan.Workers())
 }
 
-// store answers a one-key commit from memory that is made once.
-type store struct {
+// stubStore responds to a one-key commit with preallocated replies.
+type stubStore struct {
 	prewrite ports.PrewriteReply
 	commit   ports.CommitReply
 	events   []ports.Event
 }
 
 // commitOnce commits and returns the number of steps.
-func (s *store) commitOnce(c *Commit, env *sm.Env, out *sm.Effects, p Params) int {
+func (s *stubStore) commitOnce(c *Commit, env *sm.Env, out *sm.Effects, p Params) int {
 	c.Init(p)
 	s.events = append(s.events[:0], ports.Event{Kind: ports.EventStart})
 	steps := 0
@@ -142,12 +138,11 @@ func (s *store) commitOnce(c *Commit, env *sm.Env, out *sm.Effects, p Params) in
 	return steps
 }
 
-// TestAllocations: committing one key costs at most 2 allocations in a machine that
-// has been used, 12 in a new one.
+// Committing one key takes at most 2 allocations in a reused machine, and 12 in a new one.
 func TestAllocations(t *testing.T) {
 	p := params(view(t, "put k 1"))
 	r := newRunner(&Commit{})
-	var s store
+	var s stubStore
 	var out sm.Effects
 	var used Commit
 	require.Equal(t, 4, s.commitOnce(&used, &r.Env, &out, p))
@@ -162,7 +157,7 @@ func TestAllocations(t *testing.T) {
 func BenchmarkCommitOneKey(b *testing.B) {
 	p := params(view(b, "put k 1"))
 	r := newRunner(&Commit{})
-	var s store
+	var s stubStore
 	var out sm.Effects
 	var c Commit
 	b.ReportAllocs()
@@ -171,11 +166,10 @@ func BenchmarkCommitOneKey(b *testing.B) {
 	}
 }
 
-// TestBatches: batches are cut at the limit, keys and values counted in prewrite and
-// keys alone after it; no more than the workers allow are under way; the batch with
-// the primary goes first.
-func TestBatches(t *testing.T) {
-	p := newPlay(params(view(t, "put a 12345678", "put b 12345678", "put c 12345678", "put n 1")))
+// Batches are cut at the size limit, which counts keys and values in a prewrite and only keys in a commit. At most
+// Workers requests are in flight, and the primary's batch goes first.
+func TestBatchesRespectLimits(t *testing.T) {
+	p := newCommitRunner(params(view(t, "put a 12345678", "put b 12345678", "put c 12345678", "put n 1")))
 	knobs := *p.Env.Knobs
 	knobs.CommitBatchBytes, knobs.Workers = 12, 2
 	p.Env.Knobs = &knobs
@@ -198,12 +192,12 @@ func mutationsSent(effects []sm.Effect) []int {
 	return n
 }
 
-// TestSweepsHaveNoCaller: when the caller leaves does not matter for the requests after the answer.
-func TestSweepsHaveNoCaller(t *testing.T) {
+// The requests that commit the secondaries get the same timeout with and without a caller's deadline.
+func TestSecondariesIgnoreCallerDeadline(t *testing.T) {
 	last := func(leaves ports.Instant) sm.Effect {
 		p := params(view(t, "put a 1", "put z 2"))
 		p.Leaves = leaves
-		play := newPlay(p)
+		play := newCommitRunner(p)
 		play.script(t, "start\nprewritten #1\nprewritten #2\npresent #4 T1010\ncommitted #5")
 		return play.Effects[len(play.Effects)-1]
 	}
@@ -212,9 +206,8 @@ func TestSweepsHaveNoCaller(t *testing.T) {
 	require.Equal(t, stays.At, leaves.At)
 }
 
-// TestHeartbeatEnds: a transaction that is older than MaxTxnLife is not kept
-// alive, and a beat that is due after the deadline is not sent.
-func TestHeartbeatEnds(t *testing.T) {
+// No heartbeat is sent for a transaction that is older than MaxTxnLife, or after the commit's deadline.
+func TestHeartbeatStopsAtMaxAgeOrDeadline(t *testing.T) {
 	for name, shape := range map[string]func(p *Params){
 		"too old":  func(p *Params) { p.Began = began.Add(-time.Hour) },
 		"too late": func(p *Params) { p.Deadline = began.Add(time.Second) },
@@ -222,7 +215,7 @@ func TestHeartbeatEnds(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			p := params(view(t, "put a 1", "put z 2"))
 			shape(&p)
-			play := newPlay(p)
+			play := newCommitRunner(p)
 			transcript := play.script(t, "start\nprewritten #1\ntimer #3")
 			require.NotContains(t, transcript, "HeartBeat")
 			require.True(t, play.c.heartbeat.Done())

@@ -6,24 +6,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// afterPrimary acts on the fate. It is the only place that does.
+// afterPrimary acts on the outcome of the primary's commit, once that machine is done.
 func (c *Commit) afterPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !c.primary.Done() {
 		return
 	}
 	switch p := &c.primary; {
-	case p.fate.kind == committed:
-		c.committed(env, now, p.commitTS, TwoPhase, p.rest(), out)
-	case p.fate.kind == impossible && p.push != nil:
-		c.renew(env, now, out)
+	case p.outcome.kind == outcomeCommitted:
+		c.onCommitted(env, now, p.commitTS, TwoPhase, p.remainingKeys(), out)
+	case p.outcome.kind == outcomeImpossible && p.expiredErr != nil:
+		c.renewCommitTS(env, now, out)
 	default:
-		c.conclude(env, now, p.fate.kind, p.failure.Get(), out)
+		c.endUncommitted(env, now, p.outcome.kind, p.failure.Get(), out)
 	}
 }
 
-// conclude ends a transaction that is not known to be committed.
-func (c *Commit) conclude(env *sm.Env, now ports.Instant, fate fateKind, f sm.Failure, out *sm.Effects) {
-	if fate == maybe || fate == committed {
+// endUncommitted ends a transaction that is not known to be committed. It rolls back only if no attempt can succeed.
+func (c *Commit) endUncommitted(env *sm.Env, now ports.Instant, kind knownOutcomeKind, f sm.Failure, out *sm.Effects) {
+	if kind == outcomeMaybe || kind == outcomeCommitted {
 		c.answer(Outcome{Kind: Unknown, Failure: f}, out)
 		c.finish()
 		return
@@ -31,22 +31,22 @@ func (c *Commit) conclude(env *sm.Env, now ports.Instant, fate fateKind, f sm.Fa
 	c.abort(env, now, f, out)
 }
 
-// renew tries another commit timestamp in place of one that can never succeed.
-func (c *Commit) renew(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if f := admitPush(c.primary.push, c.primary.commitTS); f.Failed() {
+// renewCommitTS fetches a new commit_ts after TiKV has rejected the previous one with CommitTSExpired.
+func (c *Commit) renewCommitTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if f := checkMinCommitTS(c.primary.expiredErr, c.primary.commitTS); f.Failed() {
 		c.abort(env, now, f, out)
 		return
 	}
-	c.least = max(c.least, c.primary.push.MinCommitTS)
-	c.fetchTS(env, now, out)
+	c.minCommitTS = max(c.minCommitTS, c.primary.expiredErr.MinCommitTS)
+	c.fetchCommitTS(env, now, out)
 }
 
-// committed answers and goes on to commit the rest.
-func (c *Commit) committed(env *sm.Env, now ports.Instant, commitTS ports.Timestamp, mode Mode, rest [][]byte,
+// onCommitted reports success to the caller and starts to commit the remaining keys.
+func (c *Commit) onCommitted(env *sm.Env, now ports.Instant, commitTS ports.Timestamp, mode Mode, rest [][]byte,
 	out *sm.Effects) {
 	c.answerCommitted(commitTS, mode, out)
 	c.heartbeat.stop()
-	if c.terms.pipelined {
+	if c.common.pipelined {
 		c.commitFlushed(env, now, commitTS, out)
 		return
 	}
@@ -55,65 +55,65 @@ func (c *Commit) committed(env *sm.Env, now ports.Instant, commitTS ports.Timest
 		return
 	}
 	c.state = commitSweeping
-	env.Enter(hopSweep)
-	c.sweep.commit(env, now, &c.terms, rest, commitTS, out)
+	env.Enter(hopFinisher)
+	c.finisher.commit(env, now, &c.common, rest, commitTS, out)
 	env.Leave()
-	c.afterSweep()
+	c.afterFinisher()
 }
 
-// abort answers and goes on to roll back. The fate must be impossible or aborted.
+// abort reports the failure to the caller and starts the rollback. The known outcome must be impossible or aborted.
 func (c *Commit) abort(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Effects) {
-	c.writes.blame(&f)
+	c.writes.classifyAssertion(&f)
 	c.answer(Outcome{Kind: Aborted, Failure: f}, out)
 	c.heartbeat.stop()
-	if c.terms.pipelined {
+	if c.common.pipelined {
 		c.rollBackFlushed(env, now, out)
 		return
 	}
-	if !c.terms.pessimistic() && !c.prewrite.mayHold() || len(c.writes.locked) == 0 {
+	if !c.common.pessimistic() && !c.prewrite.needsRollback() || len(c.writes.locked) == 0 {
 		c.finish()
 		return
 	}
 	c.state = commitRollingBack
-	env.Enter(hopSweep)
-	c.sweep.rollback(env, now, &c.terms, c.writes.locked, c.writes.lead, out)
+	env.Enter(hopFinisher)
+	c.finisher.rollback(env, now, &c.common, c.writes.locked, c.writes.primaryInLocked, out)
 	env.Leave()
-	c.afterSweep()
+	c.afterFinisher()
 }
 
-func (c *Commit) onSweep(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	env.Enter(hopSweep)
-	c.sweep.Step(env, ev, out)
+func (c *Commit) onFinisher(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Enter(hopFinisher)
+	c.finisher.Step(env, ev, out)
 	env.Leave()
-	c.afterSweep()
+	c.afterFinisher()
 }
 
-func (c *Commit) afterSweep() {
-	if c.sweep.Done() {
-		c.trouble = c.sweep.failure
+func (c *Commit) afterFinisher() {
+	if c.finisher.Done() {
+		c.cleanupFailure = c.finisher.failure
 		c.finish()
 	}
 }
 
-// answer releases the caller, unless it has gone already.
+// answer reports the outcome to the caller, unless one was reported already.
 func (c *Commit) answer(o Outcome, out *sm.Effects) {
 	if !c.answered {
 		c.outcome = o
-		c.release(out)
+		c.publishOutcome(out)
 	}
 }
 
-// answerCommitted is answer for an outcome without a failure, which need not be copied.
+// answerCommitted is like answer for a successful commit. It avoids copying an Outcome.
 func (c *Commit) answerCommitted(commitTS ports.Timestamp, mode Mode, out *sm.Effects) {
 	if !c.answered {
 		c.outcome.Kind, c.outcome.CommitTS, c.outcome.Mode = Committed, commitTS, mode
-		c.release(out)
+		c.publishOutcome(out)
 	}
 }
 
-// release makes the outcome final.
-func (c *Commit) release(out *sm.Effects) {
-	c.answered, c.outcome.Pace = true, min(c.terms.pace, fanout.FirstPace)
+// publishOutcome makes the outcome final and unblocks the caller.
+func (c *Commit) publishOutcome(out *sm.Effects) {
+	c.answered, c.outcome.Pace = true, min(c.common.concurrency, fanout.FirstPace)
 	out.Answer()
 }
 

@@ -2,82 +2,78 @@ package txn
 
 import "github.com/tikvx/tikvx/core/sm"
 
-// fate is all that is known of what becomes of a transaction. It is folded over the
-// history of the critical request, the commit of the primary, and never looked at
-// through anything else. The zero fate is that of a transaction whose commit was
-// not submitted.
-type fate struct {
-	kind fateKind
-	// doubt: an attempt has ended, and it may have been applied, or still be.
-	doubt bool
+// knownOutcome is the client's knowledge of whether a transaction is committed. It is a fold over the results of all
+// attempts to commit the primary, and has no other source. The zero value means that no attempt was submitted.
+type knownOutcome struct {
+	kind knownOutcomeKind
+	// mayBeApplied is set if a finished attempt may have been applied, or may be applied later.
+	mayBeApplied bool
 }
 
-type fateKind uint8
+type knownOutcomeKind uint8
 
 const (
-	// impossible: no attempt was applied, and none is under way that can be.
-	impossible fateKind = iota
-	// maybe: the transaction may be committed, now or later.
-	maybe
-	committed
-	aborted
+	// outcomeImpossible: no attempt was applied, and no attempt in flight can be.
+	outcomeImpossible knownOutcomeKind = iota
+	// outcomeMaybe: the transaction may be committed, now or later.
+	outcomeMaybe
+	outcomeCommitted
+	outcomeAborted
 )
 
-var fateKinds = [...]string{
-	impossible: "impossible", maybe: "maybe", committed: "committed", aborted: "aborted",
+var knownOutcomeKinds = [...]string{
+	outcomeImpossible: "impossible", outcomeMaybe: "maybe", outcomeCommitted: "committed", outcomeAborted: "aborted",
 }
 
-// evidence is what one step of the critical request's history shows.
+// evidence is an observation about one attempt to commit the primary.
 type evidence uint8
 
 const (
-	// submitted: an attempt was handed to the transport.
-	submitted evidence = iota
-	// unapplied: the attempt was not sent, or a region error proves that it was not
-	// applied. It says nothing of earlier attempts.
-	unapplied
-	// lost: no answer came, or one that can follow a proposal: ports.RegionFault and
-	// ports.KeyError say which ones (MayBeApplied).
-	lost
-	// refused: TiKV executed the attempt and refused it. Earlier attempts may
-	// still be under way.
-	refused
-	// expired: the primary's lock is there and refuses the commit timestamp, and
-	// with it every attempt up to now.
-	expired
-	// gone: there is neither a lock of the transaction on the primary nor a commit
-	// record, and garbage collection has not removed any, so it was rolled back.
-	gone
-	// applied: the primary is committed.
-	applied
+	// attemptSubmitted: an attempt was handed to the transport.
+	attemptSubmitted evidence = iota
+	// attemptUnapplied: the attempt was not sent, or a region error proves that it was not applied. This says nothing
+	// about earlier attempts.
+	attemptUnapplied
+	// attemptLost: no response came, or an error that can follow a Raft proposal (see MayBeApplied of ports.RegionFault
+	// and ports.KeyError).
+	attemptLost
+	// attemptRejected: TiKV executed the attempt and returned a key error. Earlier attempts may still be in flight.
+	attemptRejected
+	// commitTSExpired: the primary's lock exists and rejects commit_ts, so no attempt up to now can succeed.
+	commitTSExpired
+	// primaryRolledBack: the primary has neither the transaction's lock nor its commit record, and GC cannot have removed
+	// that record.
+	primaryRolledBack
+	// attemptApplied: the primary is committed.
+	attemptApplied
 )
 
-// fold returns the fate after one more piece of evidence. What is proven stays.
-func (f fate) fold(e evidence) fate {
-	if f.kind == committed || f.kind == aborted {
+// fold returns the outcome after one more piece of evidence. Committed and aborted are final.
+func (f knownOutcome) fold(e evidence) knownOutcome {
+	if f.kind == outcomeCommitted || f.kind == outcomeAborted {
 		return f
 	}
 	switch e {
-	case submitted:
-		f.kind = maybe
-	case unapplied, refused:
-		f.kind = impossible
-		if f.doubt {
-			f.kind = maybe
+	case attemptSubmitted:
+		f.kind = outcomeMaybe
+	case attemptUnapplied, attemptRejected:
+		f.kind = outcomeImpossible
+		if f.mayBeApplied {
+			f.kind = outcomeMaybe
 		}
-	case lost:
-		f.kind, f.doubt = maybe, true
-	case expired:
-		f.kind, f.doubt = impossible, false
-	case gone:
-		f.kind, f.doubt = aborted, false
-	case applied:
-		f.kind, f.doubt = committed, false
+	case attemptLost:
+		f.kind, f.mayBeApplied = outcomeMaybe, true
+	case commitTSExpired:
+		f.kind, f.mayBeApplied = outcomeImpossible, false
+	case primaryRolledBack:
+		f.kind, f.mayBeApplied = outcomeAborted, false
+	case attemptApplied:
+		f.kind, f.mayBeApplied = outcomeCommitted, false
 	}
 	return f
 }
 
-func (f fate) fingerprint(h *sm.Hash) {
+func (f knownOutcome) fingerprint(h *sm.Hash) {
 	h.Uint(uint64(f.kind))
-	h.Bool(f.doubt)
+	h.Bool(f.mayBeApplied)
 }

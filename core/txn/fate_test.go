@@ -6,49 +6,56 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestFate is the table of what a history of the critical request means.
-func TestFate(t *testing.T) {
+// Each case is a sequence of observations about the primary's commit, and the outcome that it must fold to.
+func TestOutcomeFollowsEvidence(t *testing.T) {
 	for _, c := range []struct {
 		name    string
 		history []evidence
-		want    fateKind
+		want    knownOutcomeKind
 		doubt   bool
 	}{
-		{"nothing was submitted", nil, impossible, false},
-		{"under way", []evidence{submitted}, maybe, false},
-		{"not sent", []evidence{submitted, unapplied}, impossible, false},
-		{"a region error", []evidence{submitted, unapplied, submitted, unapplied}, impossible, false},
-		{"lost", []evidence{submitted, lost}, maybe, true},
-		{"lost, then not sent", []evidence{submitted, lost, submitted, unapplied}, maybe, true},
-		{"lost, then a region error, then lost", []evidence{submitted, lost, submitted, unapplied, submitted, lost},
-			maybe, true},
-		{"lost, then under way", []evidence{submitted, lost, submitted}, maybe, true},
-		{"refused", []evidence{submitted, refused}, impossible, false},
-		{"a key error after a loss proves nothing", []evidence{submitted, lost, submitted, refused}, maybe, true},
-		{"success", []evidence{submitted, applied}, committed, false},
-		{"late success", []evidence{submitted, lost, submitted, unapplied, submitted, applied}, committed, false},
-		{"rolled back", []evidence{submitted, gone}, aborted, false},
-		{"rolled back, found out after a loss", []evidence{submitted, lost, submitted, gone}, aborted, false},
-		{"timestamp refused", []evidence{submitted, expired}, impossible, false},
-		{"timestamp refused after a loss", []evidence{submitted, lost, submitted, expired}, impossible, false},
-		{"lost again at the new timestamp", []evidence{submitted, lost, submitted, expired, submitted, lost}, maybe, true},
+		{"nothing was submitted", nil, outcomeImpossible, false},
+		{"under way", []evidence{attemptSubmitted}, outcomeMaybe, false},
+		{"not sent", []evidence{attemptSubmitted, attemptUnapplied}, outcomeImpossible, false},
+		{"a region error", []evidence{attemptSubmitted, attemptUnapplied, attemptSubmitted, attemptUnapplied},
+			outcomeImpossible, false},
+		{"lost", []evidence{attemptSubmitted, attemptLost}, outcomeMaybe, true},
+		{"lost, then not sent", []evidence{attemptSubmitted, attemptLost, attemptSubmitted, attemptUnapplied},
+			outcomeMaybe, true},
+		{"lost, then a region error, then lost", []evidence{attemptSubmitted, attemptLost, attemptSubmitted,
+			attemptUnapplied, attemptSubmitted, attemptLost},
+			outcomeMaybe, true},
+		{"lost, then under way", []evidence{attemptSubmitted, attemptLost, attemptSubmitted}, outcomeMaybe, true},
+		{"refused", []evidence{attemptSubmitted, attemptRejected}, outcomeImpossible, false},
+		{"a key error after a loss proves nothing", []evidence{attemptSubmitted, attemptLost, attemptSubmitted,
+			attemptRejected}, outcomeMaybe, true},
+		{"success", []evidence{attemptSubmitted, attemptApplied}, outcomeCommitted, false},
+		{"late success", []evidence{attemptSubmitted, attemptLost, attemptSubmitted, attemptUnapplied,
+			attemptSubmitted, attemptApplied}, outcomeCommitted, false},
+		{"rolled back", []evidence{attemptSubmitted, primaryRolledBack}, outcomeAborted, false},
+		{"rolled back, found out after a loss", []evidence{attemptSubmitted, attemptLost, attemptSubmitted,
+			primaryRolledBack}, outcomeAborted, false},
+		{"timestamp refused", []evidence{attemptSubmitted, commitTSExpired}, outcomeImpossible, false},
+		{"timestamp refused after a loss", []evidence{attemptSubmitted, attemptLost, attemptSubmitted,
+			commitTSExpired}, outcomeImpossible, false},
+		{"lost again at the new timestamp", []evidence{attemptSubmitted, attemptLost, attemptSubmitted,
+			commitTSExpired, attemptSubmitted, attemptLost}, outcomeMaybe, true},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var f fate
+			var f knownOutcome
 			for _, e := range c.history {
 				f = f.fold(e)
 			}
-			require.Equal(t, c.want, f.kind, fateKinds[f.kind])
-			require.Equal(t, c.doubt, f.doubt)
+			require.Equal(t, c.want, f.kind, knownOutcomeKinds[f.kind])
+			require.Equal(t, c.doubt, f.mayBeApplied)
 		})
 	}
 }
 
-// TestFateIsFinal: what is proven stays, whatever answers come later.
-func TestFateIsFinal(t *testing.T) {
-	for _, proof := range []evidence{applied, gone} {
-		f := fate{}.fold(submitted).fold(proof)
-		for e := submitted; e <= applied; e++ {
+func TestProvenOutcomeIsFinal(t *testing.T) {
+	for _, proof := range []evidence{attemptApplied, primaryRolledBack} {
+		f := knownOutcome{}.fold(attemptSubmitted).fold(proof)
+		for e := attemptSubmitted; e <= attemptApplied; e++ {
 			require.Equal(t, f, f.fold(e))
 		}
 	}

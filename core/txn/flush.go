@@ -14,38 +14,38 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// flush locks the keys of one generation of a pipelined transaction.
+// flush is the state machine that locks the keys of one generation of a pipelined transaction.
 //
 //	idle ──begin──▶ working ──every key is locked──▶ finished
-//	                   └──failure, cancel──▶ failing ──no request is under way──▶ finished
+//	                   └──failure, cancel──▶ failing ──no request is in flight──▶ finished
 //
-// The primary is locked before all other keys of the transaction: a client that meets one of their locks finds the
-// transaction alive. All requests can be repeated: stores ignore what is not newer than the generation of a lock.
+// The primary is locked before all other keys, so a client that meets a secondary lock finds the transaction alive. All
+// requests are idempotent: a store ignores a Flush whose generation is not newer than the lock's.
 type flush struct {
-	flushing
-	fan locking[flushBatch]
-	// stores are those of all flushes of the transaction.
-	stores audience
+	flushData
+	fan lockFanout[flushBatch]
+	// broadcast collects the stores that any flush of the transaction has written to.
+	broadcast statusBroadcast
 }
 
-// flushing is what a flush is about: all but what has memory that the next one uses again.
-type flushing struct {
-	terms      terms
+// flushData holds the fields that a reset clears. Reusable buffers are in flush.
+type flushData struct {
+	common     commonParams
 	state      flushState
 	mutations  []ports.Mutation `fp:"shared"`
 	generation uint64
-	// workers is the greatest number of requests that are under way.
+	// workers is the maximum number of requests in flight.
 	workers int
-	// leads: the key with the index lead is the primary, and no other key is locked before it is. ledAt is the instant
-	// at which the first request with it was sent.
-	leads bool
-	lead  int
-	ledAt ports.Instant
-	// held: a key is locked, or may be.
-	held bool
-	// strays is the number of requests that were under way when the flush failed and are not answered yet.
-	strays  int
-	failure sm.Failure
+	// primaryPending is set while the primary, the key at primaryIndex, is not locked. No other batch is sent meanwhile.
+	// primarySentAt is when the first request with the primary was sent.
+	primaryPending bool
+	primaryIndex   int
+	primarySentAt  ports.Instant
+	// mayHoldLocks is set once a key is locked, or may be.
+	mayHoldLocks bool
+	// abandoned counts the requests that were in flight when the flush failed and still have no result.
+	abandoned int
+	failure   sm.Failure
 }
 
 type flushState uint8
@@ -61,54 +61,55 @@ var flushStates = [...]string{
 	flushIdle: "idle", flushWorking: "working", flushFailing: "failing", flushFinished: "finished",
 }
 
-// flushBatch is what is known of a batch while its keys are locked.
+// flushBatch is the state of one batch of a flush.
 type flushBatch struct {
 	prewriteBatch
-	// present is the refusal of a key that exists according to the store, while the client finds out whether the
-	// transaction has deleted it in an earlier generation.
-	present sm.Failure
-	// mended are the mutations without checks of such keys.
-	mended []ports.Mutation `fp:"shared"`
-	// stray is the request that was in flight when the flush failed, until it is answered.
-	stray route.Attempt
-	flush ports.FlushRequest          `fp:"-"`
-	read  ports.BufferBatchGetRequest `fp:"-"`
+	// existsFailure is the store's AlreadyExist error for a key. It is kept while the client checks whether the
+	// transaction deleted that key in an earlier generation.
+	existsFailure sm.Failure
+	// rewritten replaces the batch's mutations. It omits the existence checks of keys that an earlier generation deleted.
+	rewritten []ports.Mutation `fp:"shared"`
+	// abandoned is the request that was in flight when the flush failed, until its result arrives.
+	abandoned route.Attempt
+	flush     ports.FlushRequest          `fp:"-"`
+	read      ports.BufferBatchGetRequest `fp:"-"`
 }
 
 func (b flushBatch) fingerprint(h *sm.Hash) {
 	b.prewriteBatch.fingerprint(h)
-	b.present.Fingerprint(h)
-	hashMutations(h, b.mended)
-	b.stray.Fingerprint(h)
+	b.existsFailure.Fingerprint(h)
+	hashMutations(h, b.rewritten)
+	b.abandoned.Fingerprint(h)
 }
 
-// flushBarTime is how long a flush waits for a lock that was taken before a prewrite. Its owner may wait for a key that
-// this transaction has locked, and no store detects that circle. A load has more to lose than an ordinary commit
-// ([barTime]), and most owners are done by then.
-const flushBarTime = 5 * time.Second
+// flushLockWait is how long a flush waits for another transaction's pessimistic lock. The lock's owner may be waiting
+// for a key of this transaction, and no store detects that deadlock. The wait exceeds [prewriteLockWait] because a
+// pipelined transaction has more work to lose, and most owners finish within it.
+const flushLockWait = 5 * time.Second
 
-// begin starts to lock. leads: w's primary is the transaction's, which is not locked yet.
+// begin starts to lock the keys of w. hasPrimary says that w's primary is the transaction's and is not locked yet.
 func (f *flush) begin(
-	env *sm.Env, now ports.Instant, t terms, w *writes, generation uint64, workers int, leads bool, out *sm.Effects,
+	env *sm.Env, now ports.Instant, t commonParams, w *writes, generation uint64, workers int,
+	hasPrimary bool, out *sm.Effects,
 ) {
 	f.reset()
-	f.terms, f.state, f.mutations, f.generation, f.workers = t, flushWorking, w.mutations, generation, workers
-	f.leads, f.lead = leads, w.primary
+	f.common, f.state, f.mutations, f.generation, f.workers = t, flushWorking, w.mutations, generation, workers
+	f.primaryPending, f.primaryIndex = hasPrimary, w.primary
 	f.fan.Start(w.keys, hopWorkers)
-	f.fan.SetPace(t.pace)
+	f.fan.SetPace(t.concurrency)
 	f.advance(env, now, out)
 }
 
-// reset forgets an earlier flush but for its memory.
+// reset clears the state of an earlier flush and keeps its buffers.
 func (f *flush) reset() {
 	f.fan.Forget()
-	f.flushing = flushing{}
+	f.flushData = flushData{}
 }
 
-// Done reports that every key is locked, or that failure says why not and nothing is under way.
+// Done reports whether every key is locked, or the flush has failed and no request is in flight.
 func (f *flush) Done() bool { return f.state == flushFinished || f.state == flushIdle }
 
-// Step moves the machine by one event.
+// Step implements [sm.Machine].
 func (f *flush) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("txn.flush", flushStates[f.state], ev.Kind)
 	switch f.state {
@@ -118,20 +119,20 @@ func (f *flush) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		}
 		f.advance(env, ev.Now, out)
 	case flushFailing:
-		f.onStray(env, ev)
+		f.onAbandoned(env, ev)
 	case flushIdle, flushFinished:
 	}
 }
 
-// advance gives batches to free workers and finishes when nothing is left.
+// advance assigns batches to free workers, and finishes the flush when no batch remains.
 func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	rules := f.terms.rules(env, ports.VerbFlush)
-	rules.Mutations, rules.Lead, rules.Workers = f.mutations, f.lead, f.workers
-	if f.terms.patient {
+	rules := f.common.fanoutRules(env, ports.VerbFlush)
+	rules.Mutations, rules.Lead, rules.Workers = f.mutations, f.primaryIndex, f.workers
+	if f.common.excludeTokenWait {
 		rules.Call.Patient = now
 	}
-	for f.state == flushWorking && !f.paying() {
-		if rules.Leads = fanout.NoLead; f.leads {
+	for f.state == flushWorking && !f.waitsForTokens() {
+		if rules.Leads = fanout.NoLead; f.primaryPending {
 			rules.Leads = fanout.Alone
 		}
 		i := f.fan.Next(env, now, &rules, out)
@@ -148,10 +149,10 @@ func (f *flush) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// paying reports whether a request waits for tokens of the resource group. No other one starts meanwhile: tokens are
-// handed out in order, and the client's other calls would wait for all of them.
-func (f *flush) paying() bool {
-	if f.terms.attributes.ResourceGroup == "" {
+// waitsForTokens reports whether a request waits for resource group tokens. No other request starts meanwhile: tokens
+// are granted in order, so the client's other calls would queue behind all of them.
+func (f *flush) waitsForTokens() bool {
+	if f.common.attributes.ResourceGroup == "" {
 		return false
 	}
 	busy := f.fan.Busy()
@@ -163,7 +164,7 @@ func (f *flush) paying() bool {
 	return false
 }
 
-// cancel ends the flush; its failure says what was tried.
+// cancel stops the flush. The failure lists the attempts that were made.
 func (f *flush) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if f.state == flushWorking {
 		f.abandon()
@@ -178,40 +179,40 @@ func (f *flush) fail(e sm.Failure) {
 	}
 }
 
-// abandon sends nothing more and notes the requests that are under way.
+// abandon stops sending and records the requests in flight.
 func (f *flush) abandon() {
 	f.state = flushFailing
 	busy := f.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		w := f.fan.Worker(i)
-		f.held = f.held || w.Doubtful()
+		f.mayHoldLocks = f.mayHoldLocks || w.Doubtful()
 		if w.Call.Sending() {
-			w.Data.own.stray, f.held = w.Call.Attempt(), true
-			f.strays++
+			w.Data.batch.abandoned, f.mayHoldLocks = w.Call.Attempt(), true
+			f.abandoned++
 		}
 	}
-	f.settle()
+	f.finishIfDrained()
 }
 
-func (f *flush) onStray(env *sm.Env, ev *ports.Event) {
+func (f *flush) onAbandoned(env *sm.Env, ev *ports.Event) {
 	i, hop := f.fan.Addressee(env, ev)
-	if i < 0 || hop != 0 || !f.fan.Worker(i).Data.own.stray.Settle(ev) {
+	if i < 0 || hop != 0 || !f.fan.Worker(i).Data.batch.abandoned.Settle(ev) {
 		return
 	}
-	f.strays--
-	f.settle()
+	f.abandoned--
+	f.finishIfDrained()
 }
 
-func (f *flush) settle() {
-	if f.strays == 0 {
+func (f *flush) finishIfDrained() {
+	if f.abandoned == 0 {
 		f.state = flushFinished
 	}
 }
 
-// onWorker acts on what has become of a worker's request, or of the locks that it has met.
+// onWorker handles the state of a worker's request, or of its lock resolution.
 func (f *flush) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := f.fan.Worker(i)
-	f.terms.deadline = max(f.terms.deadline, w.Call.Deadline()) // later if the call has waited for tokens
+	f.common.deadline = max(f.common.deadline, w.Call.Deadline()) // waiting for tokens extends the call's deadline
 	if w.Data.resolving {
 		f.onResolving(env, now, i, out)
 		return
@@ -225,7 +226,7 @@ func (f *flush) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects)
 		case route.Replied:
 			f.onReply(env, now, i, r.Reply, out)
 		case route.Regroup:
-			f.held = f.held || w.Call.MayBeApplied()
+			f.mayHoldLocks = f.mayHoldLocks || w.Call.MayBeApplied()
 			f.fan.Regroup(i)
 		case route.Failed:
 			f.onFailure(now, i, &r.Failure)
@@ -233,39 +234,39 @@ func (f *flush) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects)
 	}
 }
 
-// onFailure fails the flush, unless a batch has only reached a deadline that other batches have moved since: then it is
-// sent again.
+// onFailure fails the flush. If the batch has only reached a deadline that other batches have extended since, it is
+// sent again instead.
 func (f *flush) onFailure(now ports.Instant, i int, e *sm.Failure) {
-	if e.Code != sm.FailDeadline || f.terms.timeout == 0 || now >= f.terms.deadline {
+	if e.Code != sm.FailDeadline || f.common.progressTimeout == 0 || now >= f.common.deadline {
 		f.fail(*e)
 		return
 	}
 	w := f.fan.Worker(i)
-	f.held = f.held || w.Call.MayBeApplied()
-	w.Batch.Region = ports.RegionVersion{} // nothing is wrong with it
+	f.mayHoldLocks = f.mayHoldLocks || w.Call.MayBeApplied()
+	w.Batch.Region = ports.RegionVersion{} // regroup without invalidating the region
 	f.fan.Regroup(i)
 }
 
 func (f *flush) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := f.fan.Worker(i)
-	b := &w.Data.own
-	if b.present.Failed() {
-		b.read = ports.BufferBatchGetRequest{Keys: w.Batch.Keys, StartTS: f.terms.start}
+	b := &w.Data.batch
+	if b.existsFailure.Failed() {
+		b.read = ports.BufferBatchGetRequest{Keys: w.Batch.Keys, StartTS: f.common.startTS}
 		f.fan.Send(env, now, i, &b.read, out)
 		return
 	}
 	hdr := w.Call.Header()
 	hdr.IsRetry = hdr.IsRetry || w.Batch.Resent
 	b.flush = ports.FlushRequest{
-		Mutations: f.mutations[w.Batch.From:w.Batch.To()], Primary: f.terms.primary, StartTS: f.terms.start,
-		MinCommitTS: f.terms.start + 1, Generation: f.generation, TTL: f.terms.ttl(env, now, f.terms.life(env)),
+		Mutations: f.mutations[w.Batch.From:w.Batch.To()], Primary: f.common.primary, StartTS: f.common.startTS,
+		MinCommitTS: f.common.startTS + 1, Generation: f.generation, TTL: f.common.wireTTL(env, now, f.common.lockTTL(env)),
 	}
-	if b.mended != nil {
-		b.flush.Mutations = b.mended
+	if b.rewritten != nil {
+		b.flush.Mutations = b.rewritten
 	}
 	f.fan.Send(env, now, i, &b.flush, out)
-	if f.ledAt == 0 && f.leads {
-		f.ledAt = now
+	if f.primarySentAt == 0 && f.primaryPending {
+		f.primarySentAt = now
 	}
 }
 
@@ -277,32 +278,32 @@ func (f *flush) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Reply
 			f.onErrors(env, now, i, r.Errors, out)
 			return
 		}
-		f.held = true
-		f.terms.deadline = max(f.terms.deadline, now.Add(f.terms.timeout))
-		f.stores.add(w.Call.Region())
-		f.leads = f.leads && !w.Batch.Holds(f.lead)
+		f.mayHoldLocks = true
+		f.common.deadline = max(f.common.deadline, now.Add(f.common.progressTimeout))
+		f.broadcast.add(w.Call.Region())
+		f.primaryPending = f.primaryPending && !w.Batch.Holds(f.primaryIndex)
 		f.fan.Release(i)
 	case *ports.BufferBatchGetReply:
 		f.onRead(env, now, i, r, out)
 	default:
-		f.held = true
-		f.fail(malformed())
+		f.mayHoldLocks = true
+		f.fail(wrongReplyType())
 	}
 }
 
-// onErrors fails with the first error that is not a lock, or has the locks resolved.
+// onErrors fails the flush with the first key error that is not a lock. If all errors are locks, it resolves them.
 func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.KeyError, out *sm.Effects) {
 	w := f.fan.Worker(i)
-	b := &w.Data.own
+	b := &w.Data.batch
 	locks := make([]ports.Lock, 0, len(errs))
-	// Locks are in the way of their keys only: the others are locked.
-	f.held = f.held || errs[0].Kind == ports.KeyLocked
+	// A lock blocks only its own key: the store has locked the batch's other keys.
+	f.mayHoldLocks = f.mayHoldLocks || errs[0].Kind == ports.KeyLocked
 	for e := range errs {
-		failure := f.terms.lockFailure(&errs[e], false)
-		f.held = f.held || errs[e].MayBeApplied()
+		failure := f.common.unresolvable(&errs[e], false)
+		f.mayHoldLocks = f.mayHoldLocks || errs[e].MayBeApplied()
 		switch {
-		case failure.Code == sm.FailKeyExists && f.generation > 1 && b.mended == nil:
-			b.present = failure
+		case failure.Code == sm.FailKeyExists && f.generation > 1 && b.rewritten == nil:
+			b.existsFailure = failure
 			f.fan.Again(env, now, i, out)
 			f.onWorker(env, now, i, out)
 			return
@@ -312,34 +313,34 @@ func (f *flush) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.Key
 		}
 		locks = append(locks, errs[e].Lock)
 	}
-	f.leads = f.leads && slices.ContainsFunc(locks, func(l ports.Lock) bool {
-		return len(l.Shared) > 0 || bytes.Equal(l.Key, f.terms.primary)
+	f.primaryPending = f.primaryPending && slices.ContainsFunc(locks, func(l ports.Lock) bool {
+		return len(l.Shared) > 0 || bytes.Equal(l.Key, f.common.primary)
 	})
-	b.bars(now, &f.terms, locks, false)
+	b.recordBlocking(now, &f.common, locks, false)
 	f.fan.resolve(env, now, i, lock.Spec{
-		Purpose: lock.Write, CallerTS: f.terms.start, Attributes: f.terms.attributes, Deadline: f.terms.deadline,
-		Lite: true, // a request for the whole region would have to scan the locks of this load, too
+		Purpose: lock.Write, CallerTS: f.common.startTS, Attributes: f.common.attributes, Deadline: f.common.deadline,
+		Lite: true, // resolving a whole region would scan this transaction's locks, too
 	}, locks, out)
 	f.onResolving(env, now, i, out)
 }
 
-// onRead looks for keys that the transaction has deleted in an earlier generation. They are absent for it, but a store
-// compares an insertion with the newest version (tikv: src/storage/txn/actions/prewrite.rs, check_for_newer_version).
-// So they are written without the check.
+// onRead drops the existence check of keys that the transaction deleted in an earlier generation. Such keys are absent
+// for the transaction, but a store checks an insert against the newest committed version (tikv:
+// src/storage/txn/actions/prewrite.rs, check_for_newer_version).
 func (f *flush) onRead(env *sm.Env, now ports.Instant, i int, r *ports.BufferBatchGetReply, out *sm.Effects) {
 	w := f.fan.Worker(i)
-	b := &w.Data.own
+	b := &w.Data.batch
 	if r.Err != nil {
 		f.fail(failureOf(r.Err))
 		return
 	}
-	mended, freed := slices.Clone(f.mutations[w.Batch.From:w.Batch.To()]), false
+	rewritten, wasDeleted := slices.Clone(f.mutations[w.Batch.From:w.Batch.To()]), false
 	for p := range r.Pairs {
 		at, found := slices.BinarySearchFunc(w.Batch.Keys, r.Pairs[p].Key, bytes.Compare)
 		if !found || r.Pairs[p].Err != nil || len(r.Pairs[p].Value) > 0 {
 			continue
 		}
-		m := &mended[at]
+		m := &rewritten[at]
 		if m.Kind != ports.KindInsert && m.Kind != ports.KindCheckNotExists {
 			continue
 		}
@@ -348,39 +349,39 @@ func (f *flush) onRead(env *sm.Env, now ports.Instant, i int, r *ports.BufferBat
 		} else {
 			m.Kind = ports.KindDelete
 		}
-		freed = freed || bytes.Equal(r.Pairs[p].Key, b.present.KeyError.Key)
+		wasDeleted = wasDeleted || bytes.Equal(r.Pairs[p].Key, b.existsFailure.KeyError.Key)
 	}
-	if !freed {
-		f.fail(b.present)
+	if !wasDeleted {
+		f.fail(b.existsFailure)
 		return
 	}
-	b.present, b.mended = sm.Failure{}, mended
+	b.existsFailure, b.rewritten = sm.Failure{}, rewritten
 	f.fan.Again(env, now, i, out)
 	f.onWorker(env, now, i, out)
 }
 
-// onResolving sends the batch again as soon as its locks are gone, or after a pause if their owner is alive.
+// onResolving resends the batch once the blocking locks are resolved, or after a backoff if their owner is alive.
 func (f *flush) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	r, w := f.fan.resolved(i), f.fan.Worker(i)
 	if r == nil {
 		return
 	}
-	b := &w.Data.own
-	patience := flushBarTime
-	if f.terms.failOnLock {
-		patience = 0
+	b := &w.Data.batch
+	maxWait := flushLockWait
+	if f.common.failOnLock {
+		maxWait = 0
 	}
 	switch {
 	case r.Failure.Failed():
 		f.onFailure(now, i, &r.Failure)
 		return
-	case r.Wait > 0 && b.barred > 0 && now >= b.barred.Add(patience):
-		f.fail(sm.Failure{Code: sm.FailConflict, KeyError: b.bar})
+	case r.Wait > 0 && b.blockedSince > 0 && now >= b.blockedSince.Add(maxWait):
+		f.fail(sm.Failure{Code: sm.FailConflict, KeyError: b.conflict})
 		return
 	}
 	if r.Wait > 0 {
 		w.Call.Blocked(r.By)
-		f.fan.Pause(env, now, i, backoff.TxnLock, lockPause(r), out)
+		f.fan.Pause(env, now, i, backoff.TxnLock, maxLockBackoff(r), out)
 	} else {
 		f.fan.Again(env, now, i, out)
 	}
@@ -390,24 +391,24 @@ func (f *flush) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 // CloneInto implements [sm.Cloneable].
 func (f *flush) CloneInto(dst *flush) {
 	f.fan.CloneInto(&dst.fan)
-	dst.flushing, dst.stores = f.flushing, f.stores.clone()
+	dst.flushData, dst.broadcast = f.flushData, f.broadcast.clone()
 }
 
 // Fingerprint implements [sm.Machine].
 func (f *flush) Fingerprint(h *sm.Hash) {
-	f.terms.fingerprint(h)
+	f.common.fingerprint(h)
 	h.Uint(uint64(f.state))
 	hashMutations(h, f.mutations)
 	h.Uint(f.generation)
 	h.Int(f.workers)
-	h.Bool(f.leads)
-	h.Int(f.lead)
-	h.Instant(f.ledAt)
-	h.Bool(f.held)
-	h.Int(f.strays)
+	h.Bool(f.primaryPending)
+	h.Int(f.primaryIndex)
+	h.Instant(f.primarySentAt)
+	h.Bool(f.mayHoldLocks)
+	h.Int(f.abandoned)
 	f.failure.Fingerprint(h)
 	f.fan.Fingerprint(h)
-	f.stores.fingerprint(h)
+	f.broadcast.fingerprint(h)
 }
 
 // String implements [sm.Machine].

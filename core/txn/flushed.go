@@ -5,58 +5,58 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// takeOver prepares the commit of a transaction whose keys a [Load] has locked. Of its writes only the primary is
-// known.
-func (c *Commit) takeOver(f *Flushed, after ports.Timestamp) {
+// initPipelined prepares the commit of a transaction whose keys a [Load] has locked. The primary is the only key that
+// the commit knows.
+func (c *Commit) initPipelined(f *Flushed, after ports.Timestamp) {
 	c.flushed = *f
 	c.writes = writes{keys: [][]byte{f.Primary}, locked: [][]byte{f.Primary}}
-	c.terms.primary, c.terms.pipelined = f.Primary, true
-	if after > c.terms.start {
-		c.least = after + 1
+	c.common.primary, c.common.pipelined = f.Primary, true
+	if after > c.common.startTS {
+		c.minCommitTS = after + 1
 	}
 }
 
-// goOn keeps the primary alive, as the Load did until now, and begins to commit.
-func (c *Commit) goOn(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// startPipelined takes over the primary's heartbeat from the Load and fetches commit_ts.
+func (c *Commit) startPipelined(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	env.Enter(hopHeartbeat)
-	c.heartbeat.begin(env, now, &c.terms, c.flushed.Alive.Add(-c.terms.life(env)), out)
+	c.heartbeat.begin(env, now, &c.common, c.flushed.Alive.Add(-c.common.lockTTL(env)), out)
 	env.Leave()
-	c.fetchTS(env, now, out)
+	c.fetchCommitTS(env, now, out)
 }
 
-// commitFlushed commits the other keys, whose primary is committed.
+// commitFlushed commits the secondaries of a pipelined transaction whose primary is committed.
 func (c *Commit) commitFlushed(env *sm.Env, now ports.Instant, commitTS ports.Timestamp, out *sm.Effects) {
 	c.state = commitSweeping
 	env.Enter(hopFlushed)
-	c.area.commit(env, now, c.terms, &c.flushed, commitTS, out)
+	c.rangeFinisher.commit(env, now, c.common, &c.flushed, commitTS, out)
 	env.Leave()
-	c.afterArea(env, now, out)
+	c.afterRangeFinisher(env, now, out)
 }
 
-// rollBackFlushed rolls back the primary, then the other keys. No flush is under way any more.
+// rollBackFlushed rolls back the primary, then the secondaries. No flush may be in flight.
 func (c *Commit) rollBackFlushed(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	c.state = commitRollingBack
 	env.Enter(hopFlushed)
-	c.area.rollback(env, now, c.terms, &c.flushed, out)
+	c.rangeFinisher.rollback(env, now, c.common, &c.flushed, out)
 	env.Leave()
-	c.afterArea(env, now, out)
+	c.afterRangeFinisher(env, now, out)
 }
 
-func (c *Commit) onArea(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (c *Commit) onRangeFinisher(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Enter(hopFlushed)
-	c.area.Step(env, ev, out)
+	c.rangeFinisher.Step(env, ev, out)
 	env.Leave()
-	c.afterArea(env, ev.Now, out)
+	c.afterRangeFinisher(env, ev.Now, out)
 }
 
-func (c *Commit) afterArea(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.area.state == rangeSweepLed {
+func (c *Commit) afterRangeFinisher(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.rangeFinisher.state == rangeLed {
 		env.Enter(hopFlushed)
-		c.area.spread(env, now, out)
+		c.rangeFinisher.finishSecondaries(env, now, out)
 		env.Leave()
 	}
-	if c.area.Done() {
-		c.trouble = c.area.failure
+	if c.rangeFinisher.Done() {
+		c.cleanupFailure = c.rangeFinisher.failure
 		c.finish()
 	}
 }

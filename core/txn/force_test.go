@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// forcedReply answers a request that forces a lock: "forced #1 2" with the value, "-" for an absent key, and with the
-// timestamp of a newer version if there is one: "forced #1 2 T1010".
+// forcedReply builds the reply to a WakeUpModeForceLock request: "forced #1 2" has the value 2, and "-" is an absent
+// key. "forced #1 2 T1010" adds the commit_ts of a conflicting version.
 func forcedReply(args []string) (ports.Event, error) {
 	if len(args) == 0 {
 		return ports.Event{}, fmt.Errorf("no value")
@@ -30,19 +30,18 @@ func forcedReply(args []string) (ports.Event, error) {
 	return reply(&ports.PessimisticLockReply{Results: []ports.LockResult{result}}), nil
 }
 
-// TestForcedLocksAreExpected: the commit demands of a key whose lock was forced the lock that the transaction knows, in
-// each batch at the place of its mutation.
-func TestForcedLocksAreExpected(t *testing.T) {
+// The prewrite has a for_update_ts constraint for each forced lock, indexed by the mutation's position in its batch.
+func TestForcedLocksGetForUpdateTSConstraints(t *testing.T) {
 	var b buffer.Buffer
 	for _, k := range []string{"a", "c", "x"} {
 		require.Equal(t, buffer.Accepted, b.Put([]byte(k), []byte("1")))
 	}
 	v := b.View()
-	w := collect(&v, &Locks{
+	w := collectWrites(&v, &Locks{
 		Keys: [][]byte{[]byte("b"), []byte("c"), []byte("d")}, Primary: []byte("b"), ForUpdateTS: ms(9),
 		Expected: map[string]ports.Timestamp{"c": ms(7), "d": ms(8), "x": ms(5)},
 	})
-	p := prewrite{prewriting: prewriting{mutations: w.mutations, expected: w.expected}}
+	p := prewrite{prewriteData: prewriteData{mutations: w.mutations, expectedTS: w.expectedTS}}
 	require.Len(t, w.mutations, 5)
 	c, d := ms(7), ms(8)
 	require.Equal(t, []ports.ForUpdateTSConstraint{{Index: 2, ForUpdateTS: c}, {Index: 3, ForUpdateTS: d}},

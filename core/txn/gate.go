@@ -8,38 +8,36 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxPush is how far beyond a commit timestamp a reader can have pushed the least
-// one that the primary's lock accepts; more is a broken reader, whose demand would
-// put the commit into the future (client-go: an hour).
-const maxPush = time.Hour
+// maxMinCommitTSPush is how far readers may push the primary's min_commit_ts beyond commit_ts. A larger push comes from
+// a faulty reader, and would move the commit into the future (client-go: an hour).
+const maxMinCommitTSPush = time.Hour
 
-// admit is the gate before the first request.
-func admit(env *sm.Env, now ports.Instant, t *terms) sm.Failure {
+// checkStart validates start_ts, the deadline and the transaction's age before the first request.
+func checkStart(env *sm.Env, now ports.Instant, t *commonParams) sm.Failure {
 	switch {
-	case t.start == 0 || t.start == ports.MaxTimestamp || !t.start.Readable():
-		return sm.Failure{Code: sm.FailMisuse, Text: "a start timestamp that cannot be one"}
+	case t.startTS == 0 || t.startTS == ports.MaxTimestamp || !t.startTS.Readable():
+		return sm.Failure{Code: sm.FailMisuse, Text: "an invalid start timestamp"}
 	case now >= t.deadline:
 		return sm.Failure{Code: sm.FailDeadline}
 	}
-	if t.start < env.SafePoint.TS {
-		// What is stored is enough to refuse, however old it is: safe points only grow.
+	if t.startTS < env.SafePoint.TS {
+		// The cached safe point suffices to reject, however stale it is: safe points only advance.
 		return sm.Failure{Code: sm.FailTooOld}
 	}
-	return tooOld(env, t.age(env, now))
+	return checkAge(env, t.age(env, now))
 }
 
-// admitTS is the gate that every commit timestamp has to pass, before anything is
-// sent that could commit at it.
-func admitTS(env *sm.Env, t *terms, commitTS ports.Timestamp) sm.Failure {
-	if commitTS <= t.start {
+// checkCommitTS validates a commit_ts. It runs before any request that could commit at that timestamp.
+func checkCommitTS(env *sm.Env, t *commonParams, commitTS ports.Timestamp) sm.Failure {
+	if commitTS <= t.startTS {
 		return sm.Failure{Code: sm.FailProtocol, Text: "a commit timestamp not above the start timestamp"}
 	}
-	return tooOld(env, ts.Sub(commitTS, t.start))
+	return checkAge(env, ts.Sub(commitTS, t.startTS))
 }
 
-// admitPush is the gate for a least commit timestamp that TiKV demands.
-func admitPush(e *ports.KeyError, commitTS ports.Timestamp) sm.Failure {
-	if ts.Sub(e.MinCommitTS, commitTS) > maxPush {
+// checkMinCommitTS validates the min_commit_ts of a CommitTSExpired error.
+func checkMinCommitTS(e *ports.KeyError, commitTS ports.Timestamp) sm.Failure {
+	if ts.Sub(e.MinCommitTS, commitTS) > maxMinCommitTSPush {
 		return sm.Failure{
 			Code: sm.FailRejected, KeyError: e.Clone(), Text: "a least commit timestamp too far in the future",
 		}
@@ -47,7 +45,7 @@ func admitPush(e *ports.KeyError, commitTS ports.Timestamp) sm.Failure {
 	return sm.Failure{}
 }
 
-func tooOld(env *sm.Env, age time.Duration) sm.Failure {
+func checkAge(env *sm.Env, age time.Duration) sm.Failure {
 	if age >= env.Knobs.MaxCommitAge {
 		return sm.Failure{Code: sm.FailTxnTooOld}
 	}

@@ -13,19 +13,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestConversations plays the scripts in testdata/commit: each says what a transaction
-// writes, and what happens to it.
-func TestConversations(t *testing.T) {
+// TestCommitTranscripts runs the scripts in testdata/commit. Each gives a transaction's writes and the events of its
+// commit.
+func TestCommitTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/commit", func(t *testing.T, path string) {
-		var p *play
+		var p *commitRunner
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			switch d.Cmd {
 			case "txn":
-				p = newPlay(parseTxn(t, d))
+				p = newCommitRunner(parseTxn(t, d))
 				return writesText(p.c)
 			case "play":
 				transcript := p.script(t, d.Input)
-				// A reset skips the children that have not run. Wherever a commit ends, nothing of it may stay.
+				// A reset skips the child machines that have not run. It must still clear all state, wherever the commit ends.
 				var used Commit
 				p.c.CloneInto(&used)
 				used.Forget()
@@ -39,9 +39,9 @@ func TestConversations(t *testing.T) {
 	})
 }
 
-// parseTxn reads what a transaction writes, which keys it asserts to exist or to be absent, and how long it has.
+// parseTxn parses a "txn" command: the transaction's writes, assertions, options and deadline.
 func parseTxn(t *testing.T, d *datadriven.TestData) Params {
-	written, claims := writesAndClaims(t, strings.Split(d.Input, "\n"))
+	written, claims := parseWrites(t, strings.Split(d.Input, "\n"))
 	params := params(written)
 	params.Locks.Claims = claims
 	for _, arg := range d.CmdArgs {
@@ -50,14 +50,14 @@ func parseTxn(t *testing.T, d *datadriven.TestData) Params {
 			params.Fast = true
 		case "causal":
 			params.Causal = true
-		case "flushed": // everything between a and x, by a Load
+		case "flushed": // a Load has locked the keys from a to x
 			params.Flushed = &Flushed{
 				Primary: []byte("a"), Range: ports.KeyRange{Start: []byte("a"), End: []byte("x\x00")},
 				Stores: []ports.StoreID{1, 2}, Alive: began.Add(20 * time.Second),
 			}
 		case "check":
 			params.Check = true
-		case "locked": // keys, the first of which is the primary, at T1100; those with a value or "-" are known
+		case "locked": // keys locked at T1100, the primary first; a value or "-" gives the locked version
 			params.Locks = heldLocks(arg.Vals, claims)
 		case "after":
 			ts, err := parseTS(arg.Vals[0])
@@ -103,5 +103,6 @@ func heldLocks(keys []string, claims buffer.View) Locks {
 }
 
 func writesText(c *Commit) string {
-	return fmt.Sprintf("%d to prewrite, %d to lock, primary %q", len(c.writes.keys), len(c.writes.locked), c.terms.primary)
+	return fmt.Sprintf("%d to prewrite, %d to lock, primary %q", len(c.writes.keys), len(c.writes.locked),
+		c.common.primary)
 }

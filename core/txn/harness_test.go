@@ -17,14 +17,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ms is a timestamp so many milliseconds after the epoch; scripts and transcripts
-// write it as T5, or T5+3 with a logical part.
+// ms returns the timestamp with the given physical part in milliseconds. Scripts and transcripts write it as T5, or as
+// T5+3 with a logical part.
 func ms(physical int64) ports.Timestamp { return ports.ComposeTimestamp(physical, 0) }
 
 var bigNumber = regexp.MustCompile(`\b\d{6,20}\b`)
 
-// legible writes timestamps as scripts do.
-func legible(text string) string {
+// shortenTimestamps rewrites the timestamps in text in the notation of scripts.
+func shortenTimestamps(text string) string {
 	return bigNumber.ReplaceAllStringFunc(text, func(s string) string {
 		n, err := strconv.ParseUint(s, 10, 64)
 		switch ts := ports.Timestamp(n); {
@@ -72,8 +72,8 @@ func write(b *buffer.Buffer, line string) error {
 	return nil
 }
 
-// writesAndClaims reads what a transaction writes, and which keys it asserts: "exists a", "absent b".
-func writesAndClaims(t testing.TB, lines []string) (written, claimed buffer.View) {
+// parseWrites parses a transaction's writes and its assertions ("exists a", "absent b").
+func parseWrites(t testing.TB, lines []string) (written, claimed buffer.View) {
 	t.Helper()
 	var b, claims buffer.Buffer
 	for _, line := range lines {
@@ -88,7 +88,7 @@ func writesAndClaims(t testing.TB, lines []string) (written, claimed buffer.View
 	return b.View(), claims.View()
 }
 
-// view makes a view of a buffer that the lines have written.
+// view applies the lines to a new write buffer and returns its view.
 func view(t testing.TB, lines ...string) buffer.View {
 	t.Helper()
 	var b buffer.Buffer
@@ -98,8 +98,8 @@ func view(t testing.TB, lines ...string) buffer.View {
 	return b.View()
 }
 
-// newRunner makes a runner in a cluster of two regions, [,m) on store 1 and [m,)
-// on store 2, at one second, where the client has seen the timestamp T1000.
+// newRunner returns a runner for a cluster of two regions, [,m) on store 1 and [m,) on store 2. Its clock is at one
+// second, and the client's newest timestamp is T1000.
 func newRunner(m sm.Machine) *smtest.Runner {
 	r := smtest.NewRunner(m)
 	r.Now = ports.Instant(time.Second)
@@ -108,14 +108,15 @@ func newRunner(m sm.Machine) *smtest.Runner {
 	r.Env.Stores = smtest.Up(1, 2, 3)
 	r.Env.Clock = sm.Clock{TS: ms(1000), At: r.Now}
 	r.Commands = map[string]func([]string) (ports.Event, error){
-		"present": present, "prewritten": prewritten, "committed": committedReply, "rolledback": rolledBackReply,
-		"beaten": beaten, "status": status, "removed": removed, "fault": fault, "misreply": misreply, "nothing": nothing,
+		"present": timestampReply, "prewritten": prewriteReply, "committed": committedReply, "rolledback": rolledBackReply,
+		"beaten": heartbeatReply, "status": txnStatusReply, "removed": resolveLockReply,
+		"fault": regionErrorReply, "misreply": mismatchedReply, "nothing": nilReply,
 	}
 	return r
 }
 
-// regions makes a view of the regions that follow a split, from their ranges: the
-// first keeps its id, and all are on stores of their own.
+// regions returns a region cache with the given ranges, as after a split. The first region keeps its ID, and each is on
+// its own store.
 func regions(ranges []string) smtest.Regions {
 	var v smtest.Regions
 	for i, rng := range ranges {
@@ -128,30 +129,30 @@ func regions(ranges []string) smtest.Regions {
 	return v
 }
 
-// began is when the transactions of the scripts began: T1000 came at one second.
+// began is the instant at which the scripts' transactions got their start_ts, T1000.
 const began = ports.Instant(time.Second)
 
-// params are those of a transaction that began at T1000 and ends 20 s later.
+// params returns the parameters of a commit with start_ts T1000 and a deadline 20 s later.
 func params(v buffer.View) Params {
 	return Params{StartTS: ms(1000), Began: began, View: v, Deadline: began.Add(20 * time.Second)}
 }
 
-// play is a commit under a runner.
-type play struct {
+// commitRunner drives a Commit with scripts.
+type commitRunner struct {
 	*smtest.Runner
 	c *Commit
 }
 
-func newPlay(p Params) *play {
+func newCommitRunner(p Params) *commitRunner {
 	c := &Commit{}
 	c.Init(p)
 	r := newRunner(c)
 	r.Status = func() string { return "= " + describe(c) }
 	r.Commands["regions"] = func(ranges []string) (ports.Event, error) {
 		r.Env.Regions = regions(ranges)
-		return ports.Event{Kind: ports.EventSweep}, nil // legal everywhere, awaited nowhere
+		return ports.Event{Kind: ports.EventSweep}, nil // an event that every state ignores
 	}
-	// The safe point as the client has it, and for how long it holds; for ever if nothing is said.
+	// "garbage" sets the cached GC safe point and how long it is valid; by default it never expires.
 	r.Commands["garbage"] = func(args []string) (ports.Event, error) {
 		at, err := parseTS(args[0])
 		r.Env.SafePoint = sm.SafePoint{Checked: true, TS: at, Until: ports.Never}
@@ -162,29 +163,29 @@ func newPlay(p Params) *play {
 		}
 		return ports.Event{Kind: ports.EventSweep}, err
 	}
-	// What the caller says to the commit timestamp.
+	// "answered" gives the caller's decision on commit_ts.
 	r.Commands["answered"] = func(args []string) (ports.Event, error) {
 		c.Allow(args[0] == "yes")
 		return ports.Event{Kind: ports.EventStart}, nil
 	}
-	return &play{Runner: r, c: c}
+	return &commitRunner{Runner: r, c: c}
 }
 
-// script plays a script and fails the test when it cannot be read.
-func (p *play) script(t testing.TB, text string) string {
+// script runs a script and returns its transcript. It fails the test on a syntax error.
+func (p *commitRunner) script(t testing.TB, text string) string {
 	t.Helper()
-	transcript := legible(p.Play(text))
+	transcript := shortenTimestamps(p.Play(text))
 	if strings.Contains(transcript, "script error") {
 		t.Fatal(transcript)
 	}
 	return transcript
 }
 
-// describe says where a commit stands, for a transcript.
+// describe returns a commit's state as a transcript shows it.
 func describe(c *Commit) string {
 	s := commitStates[c.state]
 	if c.state == commitDeciding {
-		s += ", fate " + fateKinds[c.primary.fate.kind]
+		s += ", fate " + knownOutcomeKinds[c.primary.outcome.kind]
 	}
 	if !c.heartbeat.Done() {
 		s += ", kept alive"
@@ -230,14 +231,14 @@ func failureText(f *sm.Failure) string {
 
 func reply(r ports.Reply) ports.Event { return ports.Event{Kind: ports.EventReply, Reply: r} }
 
-// present brings a timestamp of the oracle: "present #1 T110".
-func present(args []string) (ports.Event, error) {
+// timestampReply builds a timestamp response from PD: "present #1 T110".
+func timestampReply(args []string) (ports.Event, error) {
 	ts, err := parseTS(args[0])
 	return ports.Event{Kind: ports.EventTimestamp, TS: ts}, err
 }
 
-// keyError reads an error: "conflict k", "locked k<p@T10,ttl=3000", "exists k",
-// "gone k", "expired k T120", "abort", "retryable", …
+// keyError parses a key error: "conflict k", "locked k<p@T10,ttl=3000", "exists k", "gone k", "expired k T120",
+// "abort", "retryable", …
 func keyError(args []string) (*ports.KeyError, error) {
 	e := &ports.KeyError{}
 	if len(args) > 1 {
@@ -251,7 +252,7 @@ func keyError(args []string) (*ports.KeyError, error) {
 		e.Kind, e.Reason = ports.KeyWriteConflict, ports.ConflictSelfRolledBack
 	case "exists":
 		e.Kind = ports.KeyAlreadyExists
-	case "unasserted": // followed by what was asserted
+	case "unasserted": // followed by the key and the assertion
 		e.Kind, e.Assertion = ports.KeyAssertionFailed, ports.AssertExist
 		if args[2] == "absent" {
 			e.Assertion = ports.AssertNotExist
@@ -278,7 +279,7 @@ func keyError(args []string) (*ports.KeyError, error) {
 	return e, err
 }
 
-// parseLock reads "k<p@T10,ttl=3000".
+// parseLock parses a lock of the form "k<p@T10,ttl=3000": key, primary, start_ts and TTL.
 func parseLock(text string) (ports.Lock, error) {
 	l := ports.Lock{TTL: 3000, TxnSize: 1}
 	name, rest, _ := strings.Cut(text, "<")
@@ -292,9 +293,9 @@ func parseLock(text string) (ports.Lock, error) {
 	return l, err
 }
 
-// prewritten answers a prewrite: "prewritten #1" with locks, "prewritten #1 least T20" with the least commit timestamp
-// of an async commit, "prewritten #1 committed T20" with the one of a one-phase commit, or with errors.
-func prewritten(args []string) (ports.Event, error) {
+// prewriteReply builds a Prewrite reply: "prewritten #1" for two-phase locks, "prewritten #1 least T20" with an async
+// commit's min_commit_ts, "prewritten #1 committed T20" with a one-phase commit's commit_ts, or key errors.
+func prewriteReply(args []string) (ports.Event, error) {
 	r := &ports.PrewriteReply{}
 	if len(args) == 2 && (args[0] == "least" || args[0] == "committed") {
 		at, err := parseTS(args[1])
@@ -334,7 +335,7 @@ func rolledBackReply(args []string) (ports.Event, error) {
 	return reply(r), err
 }
 
-func beaten(args []string) (ports.Event, error) {
+func heartbeatReply(args []string) (ports.Event, error) {
 	r := &ports.TxnHeartBeatReply{}
 	var err error
 	if len(args) > 0 {
@@ -343,9 +344,9 @@ func beaten(args []string) (ports.Event, error) {
 	return reply(r), err
 }
 
-// status answers CheckTxnStatus: "status #1 committed T20", "status #1 rolledback",
-// "status #1 alive 3000".
-func status(args []string) (ports.Event, error) {
+// txnStatusReply builds a CheckTxnStatus reply: "status #1 committed T20", "status #1 rolledback" or "status #1 alive
+// 3000".
+func txnStatusReply(args []string) (ports.Event, error) {
 	r := &ports.CheckTxnStatusReply{}
 	var err error
 	switch args[0] {
@@ -362,25 +363,25 @@ func status(args []string) (ports.Event, error) {
 	return reply(r), err
 }
 
-func removed([]string) (ports.Event, error) { return reply(&ports.ResolveLockReply{}), nil }
+func resolveLockReply([]string) (ports.Event, error) { return reply(&ports.ResolveLockReply{}), nil }
 
-// misreply answers with a reply of a verb that was not sent.
-func misreply([]string) (ports.Event, error) { return reply(&ports.RawGetReply{}), nil }
+// mismatchedReply builds a reply of a command that was not sent.
+func mismatchedReply([]string) (ports.Event, error) { return reply(&ports.RawGetReply{}), nil }
 
-// nothing is a reply that is none.
-func nothing([]string) (ports.Event, error) { return ports.Event{Kind: ports.EventReply}, nil }
+// nilReply builds a reply event without a reply.
+func nilReply([]string) (ports.Event, error) { return ports.Event{Kind: ports.EventReply}, nil }
 
-var faults = map[string]ports.FaultKind{
+var regionErrorKinds = map[string]ports.FaultKind{
 	"NotLeader": ports.FaultNotLeader, "StaleCommand": ports.FaultStaleCommand,
 	"UndeterminedResult": ports.FaultUndeterminedResult, "EpochNotMatch": ports.FaultEpochNotMatch,
 	"FlashbackInProgress": ports.FaultFlashbackInProgress, "RegionNotFound": ports.FaultRegionNotFound,
 	"MaxTimestampNotSynced": ports.FaultMaxTimestampNotSynced,
 }
 
-// fault answers with a region error; EpochNotMatch takes regions without blanks:
+// regionErrorReply builds a reply with a region error. EpochNotMatch takes the new regions, written without spaces:
 // "fault #1 EpochNotMatch 1:2.1/,g/11@1 3:2.1/g,m/31@1".
-func fault(args []string) (ports.Event, error) {
-	kind, ok := faults[args[0]]
+func regionErrorReply(args []string) (ports.Event, error) {
+	kind, ok := regionErrorKinds[args[0]]
 	if !ok {
 		return ports.Event{}, fmt.Errorf("fault %q", args[0])
 	}

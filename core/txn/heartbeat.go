@@ -8,50 +8,49 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// heartbeat keeps the primary's lock alive while a commit takes its time. Each beat is due at half of the life that the
-// lock or the beat before it gave, so that most commits need none. The first beat gives the life that the lock began
-// with, each later one twice the life before it, up to [sm.Knobs].HeartbeatTTL: the locks of a client that has crashed
-// block others for the life of a new lock, or for at most three times the time that its transaction had run.
+// heartbeat is the state machine that extends the TTL of the primary's lock with TxnHeartBeat requests. A heartbeat is
+// due when half of the current TTL has passed, so most commits need none. The first heartbeat grants the initial TTL
+// again, and each later one doubles it, up to [sm.Knobs].HeartbeatTTL. A crashed client's locks thus block others for
+// the initial TTL, or for at most three times the time that its transaction had run.
 //
 //	idle ──begin──▶ resting ──Timer──▶ beating ──answered, or no answer──▶ resting
 //	                    └─ too old ─▶ stopped ◀─ the lock is gone ─┘
 //
-// The primary decides for all keys, so that no other lock needs one. A beat that
-// fails is not the end: the next one may be in time (tikv:
-// src/storage/txn/commands/txn_heart_beat.rs).
+// Only the primary needs heartbeats, since its lock decides for all keys. A failed heartbeat is retried, because the
+// next one may still be in time (tikv: src/storage/txn/commands/txn_heart_beat.rs).
 type heartbeat struct {
-	beating
+	heartbeatData
 	call route.Call
 }
 
-// beating is what a heartbeat is about: all but the call, which most transactions are too short to use.
-type beating struct {
-	terms terms
-	state heartbeatState
-	// wait is the timer of the next beat, due when it fires.
-	wait uint32
-	due  ports.Instant
-	// life is what the lock or the newest beat gave, next what the next beat gives.
-	life, next time.Duration
-	// sent is the instant of the newest beat: its life begins there.
-	sent ports.Instant
-	// gone: the store has no lock of the transaction there.
-	gone bool
-	// lifts: a beat also raises the least commit timestamp of the lock to the client's newest timestamp. lifted is the
-	// one that the store has confirmed.
-	lifts  bool
-	lifted ports.Timestamp
-	// alive is the instant until which the last beat that was answered lets the lock live; 0 without lifts.
-	alive ports.Instant
-	// asked is that of the newest beat.
-	asked ports.Timestamp
-	// request is filled in for each attempt anew.
+// heartbeatData holds the fields that a reset clears. It excludes the call, which most transactions are too short to
+// use.
+type heartbeatData struct {
+	common commonParams
+	state  heartbeatState
+	// timer is the generation of the next heartbeat's timer, which fires at due.
+	timer uint32
+	due   ports.Instant
+	// ttl is the TTL that the lock or the last heartbeat has granted. nextTTL is the one that the next heartbeat requests.
+	ttl, nextTTL time.Duration
+	// sentAt is when the last heartbeat was sent. Its TTL counts from then.
+	sentAt ports.Instant
+	// lockMissing is set if the store has reported that the primary has no lock of the transaction.
+	lockMissing bool
+	// pushesMinCommitTS makes each heartbeat raise the lock's min_commit_ts to the client's newest timestamp. minCommitTS
+	// is the last value that the store has confirmed.
+	pushesMinCommitTS bool
+	minCommitTS       ports.Timestamp
+	// aliveUntil is when the TTL of the last confirmed heartbeat expires. It is 0 without pushesMinCommitTS.
+	aliveUntil ports.Instant
+	// sentMinCommitTS is the min_commit_ts of the last heartbeat that was sent.
+	sentMinCommitTS ports.Timestamp
+	// request is rebuilt for each attempt.
 	request ports.TxnHeartBeatRequest `fp:"-"`
 }
 
-// failedBeatPause is the shortest pause after a beat that failed, however short the lives
-// are that the knobs give.
-const failedBeatPause = 100 * time.Millisecond
+// minHeartbeatBackoff is the minimum backoff after a failed heartbeat, however short the configured TTLs are.
+const minHeartbeatBackoff = 100 * time.Millisecond
 
 type heartbeatState uint8
 
@@ -66,28 +65,28 @@ var heartbeatStates = [...]string{
 	heartbeatIdle: "idle", heartbeatResting: "resting", heartbeatBeating: "beating", heartbeatStopped: "stopped",
 }
 
-// reset forgets an earlier lock.
+// reset clears the state of an earlier transaction.
 func (b *heartbeat) reset() {
-	b.beating = beating{}
+	b.heartbeatData = heartbeatData{}
 	b.call.Forget()
 }
 
-// begin arms the first beat of a lock that was written at an instant.
-func (b *heartbeat) begin(env *sm.Env, now ports.Instant, t *terms, written ports.Instant, out *sm.Effects) {
-	b.terms = *t
-	b.gone = false
-	b.life = t.life(env)
-	b.next = b.life
-	b.rest(env, max(now, written.Add(b.life/2)), out)
+// begin schedules the first heartbeat of a lock that was written at the given instant.
+func (b *heartbeat) begin(env *sm.Env, now ports.Instant, t *commonParams, written ports.Instant, out *sm.Effects) {
+	b.common = *t
+	b.lockMissing = false
+	b.ttl = t.lockTTL(env)
+	b.nextTTL = b.ttl
+	b.schedule(env, max(now, written.Add(b.ttl/2)), out)
 }
 
-// stop ends the beating: the lock has served, or must go.
-func (b *heartbeat) stop() { b.state, b.wait = heartbeatStopped, 0 }
+// stop cancels further heartbeats.
+func (b *heartbeat) stop() { b.state, b.timer = heartbeatStopped, 0 }
 
-// Done reports that the lock is not kept alive.
+// Done reports whether the heartbeats have stopped, or have not started.
 func (b *heartbeat) Done() bool { return b.state == heartbeatIdle || b.state == heartbeatStopped }
 
-// Step moves the machine by one event.
+// Step implements [sm.Machine].
 func (b *heartbeat) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("txn.heartbeat", heartbeatStates[b.state], ev.Kind)
 	switch b.state {
@@ -100,18 +99,18 @@ func (b *heartbeat) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 }
 
 func (b *heartbeat) onResting(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	if ev.Kind != ports.EventTimer || ev.Tok.Gen != b.wait {
+	if ev.Kind != ports.EventTimer || ev.Tok.Gen != b.timer {
 		return
 	}
-	if b.terms.age(env, ev.Now) > b.terms.lifetime(env) || ev.Now >= b.terms.deadline {
+	if b.common.age(env, ev.Now) > b.common.maxAge(env) || ev.Now >= b.common.deadline {
 		b.stop()
 		return
 	}
-	b.state, b.wait = heartbeatBeating, 0
+	b.state, b.timer = heartbeatBeating, 0
 	env.Enter(hopCall)
 	b.call.Start(env, ev.Now, route.Spec{
-		Verb: ports.VerbTxnHeartBeat, By: route.ByKey, Key: b.terms.primary,
-		Deadline: min(b.terms.deadline, ev.Now.Add(b.life/4)), Attributes: b.terms.attributes,
+		Verb: ports.VerbTxnHeartBeat, By: route.ByKey, Key: b.common.primary,
+		Deadline: min(b.common.deadline, ev.Now.Add(b.ttl/4)), Attributes: b.common.attributes,
 	}, out)
 	env.Leave()
 	b.onCallState(env, ev.Now, out)
@@ -131,18 +130,18 @@ func (b *heartbeat) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects)
 	switch b.call.State() {
 	case route.Idle, route.Waiting:
 	case route.Ready:
-		b.sent = now
-		if b.terms.deadline != ports.Never {
-			// What a commit leaves when it is given up is not to be in the way for longer than it may take.
-			b.next = min(b.next, max(b.terms.deadline.Sub(now), 0)+env.Knobs.LockTTL)
+		b.sentAt = now
+		if b.common.deadline != ports.Never {
+			// The locks of an abandoned commit must not outlive its deadline by more than LockTTL.
+			b.nextTTL = min(b.nextTTL, max(b.common.deadline.Sub(now), 0)+env.Knobs.LockTTL)
 		}
 		b.request = ports.TxnHeartBeatRequest{
-			Primary: b.terms.primary, StartTS: b.terms.start,
-			AdviseLockTTL: b.terms.ttl(env, now, b.next),
+			Primary: b.common.primary, StartTS: b.common.startTS,
+			AdviseLockTTL: b.common.wireTTL(env, now, b.nextTTL),
 		}
-		if b.lifts {
-			b.request.MinCommitTS = max(env.Clock.TS, b.lifted)
-			b.asked = b.request.MinCommitTS
+		if b.pushesMinCommitTS {
+			b.request.MinCommitTS = max(env.Clock.TS, b.minCommitTS)
+			b.sentMinCommitTS = b.request.MinCommitTS
 		}
 		env.Enter(hopCall)
 		b.call.Send(env, now, &b.request, out)
@@ -154,46 +153,46 @@ func (b *heartbeat) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects)
 				b.onError(env, now, reply.Err, out)
 				return
 			}
-			if b.life = b.next; b.lifts {
-				b.lifted, b.alive = b.asked, b.sent.Add(b.life)
+			if b.ttl = b.nextTTL; b.pushesMinCommitTS {
+				b.minCommitTS, b.aliveUntil = b.sentMinCommitTS, b.sentAt.Add(b.ttl)
 			}
-			b.next = max(b.life, min(2*b.life, env.Knobs.HeartbeatTTL))
-			b.rest(env, max(now, b.sent.Add(b.life/2)), out)
+			b.nextTTL = max(b.ttl, min(2*b.ttl, env.Knobs.HeartbeatTTL))
+			b.schedule(env, max(now, b.sentAt.Add(b.ttl/2)), out)
 		case route.Regroup, route.Failed:
-			b.again(env, now, out)
+			b.scheduleRetry(env, now, out)
 		}
 	}
 }
 
-// onError ends the beating unless the lock may still be there.
+// onError retries the heartbeat if the lock may still exist, and stops otherwise.
 func (b *heartbeat) onError(env *sm.Env, now ports.Instant, e *ports.KeyError, out *sm.Effects) {
 	if e.MayBeApplied() || e.Kind == ports.KeyAbort || e.Kind == ports.KeyRetryable {
-		b.again(env, now, out)
+		b.scheduleRetry(env, now, out)
 		return
 	}
-	b.stop() // committed, rolled back or lost: the commit finds out which
-	b.gone = e.Kind == ports.KeyTxnNotFound
+	b.stop() // the lock was committed, rolled back or lost; the commit finds out which
+	b.lockMissing = e.Kind == ports.KeyTxnNotFound
 }
 
-// again rests after a beat that has failed.
-func (b *heartbeat) again(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	b.rest(env, now.Add(max(b.life/8, failedBeatPause)), out)
+// scheduleRetry schedules the next heartbeat after a failed one.
+func (b *heartbeat) scheduleRetry(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	b.schedule(env, now.Add(max(b.ttl/8, minHeartbeatBackoff)), out)
 }
 
-// rewritten notes that the lock was written again at an instant or later, which gives it another life, perhaps a
-// shorter one. The next beat does not come later for that: it also tells from when on the transaction may be committed.
-func (b *heartbeat) rewritten(env *sm.Env, now, written ports.Instant, out *sm.Effects) {
-	b.life = b.terms.life(env)
-	b.next, b.alive, b.sent = b.life, 0, min(b.sent, written)
-	if due := max(now, written.Add(b.life/2)); b.state == heartbeatResting && due < b.due {
-		b.rest(env, due, out)
+// onLockRewritten records that a flush has rewritten the lock, no earlier than written. That resets the TTL and may
+// shorten it. The next heartbeat is never postponed, because it also advances min_commit_ts.
+func (b *heartbeat) onLockRewritten(env *sm.Env, now, written ports.Instant, out *sm.Effects) {
+	b.ttl = b.common.lockTTL(env)
+	b.nextTTL, b.aliveUntil, b.sentAt = b.ttl, 0, min(b.sentAt, written)
+	if due := max(now, written.Add(b.ttl/2)); b.state == heartbeatResting && due < b.due {
+		b.schedule(env, due, out)
 	}
 }
 
-func (b *heartbeat) rest(env *sm.Env, until ports.Instant, out *sm.Effects) {
+func (b *heartbeat) schedule(env *sm.Env, until ports.Instant, out *sm.Effects) {
 	b.state, b.due = heartbeatResting, until
 	tok := env.Token()
-	b.wait = tok.Gen
+	b.timer = tok.Gen
 	out.Arm(tok, until, "")
 }
 
@@ -207,18 +206,18 @@ func (b *heartbeat) CloneInto(dst *heartbeat) {
 
 // Fingerprint implements [sm.Machine].
 func (b *heartbeat) Fingerprint(h *sm.Hash) {
-	b.terms.fingerprint(h)
+	b.common.fingerprint(h)
 	h.Uint(uint64(b.state))
-	h.Gen(b.wait)
+	h.Gen(b.timer)
 	h.Instant(b.due)
-	h.Uint(uint64(b.life))
-	h.Uint(uint64(b.next))
-	h.Instant(b.sent)
-	h.Bool(b.gone)
-	h.Bool(b.lifts)
-	h.TS(b.lifted)
-	h.Instant(b.alive)
-	h.TS(b.asked)
+	h.Uint(uint64(b.ttl))
+	h.Uint(uint64(b.nextTTL))
+	h.Instant(b.sentAt)
+	h.Bool(b.lockMissing)
+	h.Bool(b.pushesMinCommitTS)
+	h.TS(b.minCommitTS)
+	h.Instant(b.aliveUntil)
+	h.TS(b.sentMinCommitTS)
 	b.call.Fingerprint(h)
 }
 

@@ -5,10 +5,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// KeepAlive is the root machine that keeps the locks of a pessimistic transaction alive from the first one on, until it
-// is cancelled because the transaction ends, or the transaction is too old. A primary whose lock a store has lost is
-// locked again: once prewrites have begun, nothing may be, and the commit sends its own heartbeats. The caller is
-// answered at once. Not safe for concurrent use.
+// KeepAlive is the root state machine that sends heartbeats for a pessimistic transaction from its first lock on. It
+// runs until it is cancelled or the transaction is too old. If a store has lost the primary's lock, it locks the
+// primary again. That must not happen once prewrites have started; the commit sends its own heartbeats. The machine
+// runs in the background and does not block its caller. Not safe for concurrent use.
 //
 //	idle ──Start──▶ beating ──the lock is gone──▶ locking again ──its key was written──▶ ended
 //	                   ▲                              │
@@ -17,22 +17,22 @@ type KeepAlive struct {
 	heartbeat heartbeat
 	relock    relock
 	params    KeepAliveParams
-	// cancelled: the transaction has ended, or commits.
+	// cancelled is set once the transaction has ended or has started to commit.
 	cancelled, ended bool
 }
 
-// KeepAliveParams say whose locks are kept alive.
+// KeepAliveParams identify the transaction and its primary lock.
 type KeepAliveParams struct {
 	StartTS ports.Timestamp
-	// Began is the instant at which the oracle gave StartTS, Locked the one before which the primary was locked.
+	// Began is the instant at which PD issued StartTS. The primary's TTL is counted from Locked.
 	Began, Locked ports.Instant
 	Primary       []byte `fp:"shared"`
-	// ForUpdateTS is the timestamp at which the primary was locked; 0 never locks it again.
+	// ForUpdateTS is the for_update_ts of the primary's lock. If it is 0, a lost lock is not acquired again.
 	ForUpdateTS ports.Timestamp
 	Attributes  ports.Attributes
 }
 
-// hopRelock is the address of what locks the primary again.
+// hopRelock is the address of the relock machine.
 const hopRelock = hopHeartbeat + 1
 
 // Init prepares the machine; EventStart begins it.
@@ -41,7 +41,7 @@ func (k *KeepAlive) Init(p KeepAliveParams) { *k = KeepAlive{params: p} }
 // Done implements [sm.Machine].
 func (k *KeepAlive) Done() bool { return k.ended }
 
-// Lost returns why the transaction cannot be committed any more, nil if nothing is known.
+// Lost returns the reason why the transaction can no longer commit, or nil if none is known.
 func (k *KeepAlive) Lost() *sm.Failure {
 	if k.relock.failure.Failed() {
 		return &k.relock.failure
@@ -66,48 +66,49 @@ func (k *KeepAlive) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		k.ended = k.relock.state != relockLocking
 	case ev.Kind == ports.EventStart:
 		out.Answer()
-		k.beat(env, ev.Now, k.params.Locked, out)
+		k.startHeartbeat(env, ev.Now, k.params.Locked, out)
 	case hop == hopHeartbeat && !k.heartbeat.Done():
 		env.Enter(hopHeartbeat)
 		k.heartbeat.Step(env, ev, out)
 		env.Leave()
 		switch {
-		case !k.heartbeat.Done(), k.expire(env, ev.Now):
-		case k.heartbeat.gone && k.params.ForUpdateTS != 0:
-			k.again(env, ev.Now, out)
+		case !k.heartbeat.Done(), k.failIfTooOld(env, ev.Now):
+		case k.heartbeat.lockMissing && k.params.ForUpdateTS != 0:
+			k.startRelock(env, ev.Now, out)
 		default:
 			k.ended = true
 		}
 	case hop == hopRelock && k.relock.state == relockLocking:
 		k.relock.step(env, ev, out)
 		k.afterLocking(env, ev.Now, out)
-	case ev.Kind == ports.EventTimer && k.relock.state == relockResting && ev.Tok.Gen == k.relock.wait:
-		k.again(env, ev.Now, out)
+	case ev.Kind == ports.EventTimer && k.relock.state == relockResting && ev.Tok.Gen == k.relock.timer:
+		k.startRelock(env, ev.Now, out)
 	}
 }
 
-// beat begins to renew the life of a lock that was taken after an instant.
-func (k *KeepAlive) beat(env *sm.Env, now, locked ports.Instant, out *sm.Effects) {
+// startHeartbeat schedules heartbeats for a lock that was acquired no earlier than locked.
+func (k *KeepAlive) startHeartbeat(env *sm.Env, now, locked ports.Instant, out *sm.Effects) {
 	p := &k.params
-	t := terms{
-		start: p.StartTS, began: p.Began, deadline: ports.Never, primary: p.Primary, attributes: p.Attributes,
+	t := commonParams{
+		startTS: p.StartTS, startedAt: p.Began, deadline: ports.Never, primary: p.Primary, attributes: p.Attributes,
 	}
 	env.Enter(hopHeartbeat)
 	k.heartbeat.begin(env, now, &t, locked, out)
 	env.Leave()
 }
 
-// again locks the primary again, unless the transaction is too old to be kept alive.
-func (k *KeepAlive) again(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !k.expire(env, now) {
-		k.relock.begin(env, now, &k.params, k.heartbeat.terms.life(env), out)
+// startRelock locks the primary again, unless the transaction is too old to be kept alive.
+func (k *KeepAlive) startRelock(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !k.failIfTooOld(env, now) {
+		k.relock.begin(env, now, &k.params, k.heartbeat.common.lockTTL(env), out)
 		k.afterLocking(env, now, out)
 	}
 }
 
-// expire ends the machine with a failure if the transaction is too old to be kept alive, and reports whether it is.
-func (k *KeepAlive) expire(env *sm.Env, now ports.Instant) bool {
-	if k.heartbeat.terms.age(env, now) > env.Knobs.MaxTxnLife {
+// failIfTooOld ends the machine with a failure if the transaction is too old to be kept alive, and reports whether it
+// is.
+func (k *KeepAlive) failIfTooOld(env *sm.Env, now ports.Instant) bool {
+	if k.heartbeat.common.age(env, now) > env.Knobs.MaxTxnLife {
 		k.ended, k.relock.failure = true, sm.Failure{Code: sm.FailTxnTooOld}
 	}
 	return k.ended
@@ -119,7 +120,7 @@ func (k *KeepAlive) afterLocking(env *sm.Env, now ports.Instant, out *sm.Effects
 	case k.cancelled, k.relock.failure.Failed():
 		k.ended = true
 	case k.relock.state == relockIdle:
-		k.beat(env, now, k.relock.sent, out)
+		k.startHeartbeat(env, now, k.relock.sentAt, out)
 	}
 }
 

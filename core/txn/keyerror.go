@@ -8,8 +8,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// failureOf says what a key error means to the transaction that met it, when it is
-// not one that the machines handle themselves.
+// failureOf converts a key error that the machines do not handle themselves into a failure of the transaction.
 func failureOf(e *ports.KeyError) sm.Failure {
 	f := sm.Failure{KeyError: e.Clone()}
 	switch e.Kind {
@@ -23,24 +22,24 @@ func failureOf(e *ports.KeyError) sm.Failure {
 	case ports.KeyDeadlock:
 		f.Code = sm.FailDeadlock
 	case ports.KeyRetryable, ports.KeyTxnLockNotFound:
-		// TiKV gave this transaction up; another run may succeed.
+		// TiKV has aborted this transaction; a retry of the transaction may succeed.
 		f.Code = sm.FailTxnAborted
 	case ports.KeyErrorOther, ports.KeyAbort:
 		f.Code, f.Text = sm.FailRejected, "TiKV aborted the request"
 		if strings.Contains(e.Text, "PessimisticLockNotFound") || strings.Contains(e.Text, "PessimisticLockRolledBack") {
-			// Only the text shows that a lock was lost, and its key written since, or that the transaction was ended.
+			// Only the text shows that a pessimistic lock was lost and its key written since, or was rolled back.
 			f.Code, f.Text = sm.FailTxnAborted, "a lock was lost"
 		}
 		if strings.Contains(e.Text, "LockTypeNotMatch") {
 			f.Code, f.Text = sm.FailTxnAborted, "a late request of the transaction has left another kind of lock"
 		}
 		if strings.Contains(e.Text, "use Op::SharedLock to prewrite on a shared lock") {
-			f.Code, f.Text = sm.FailTxnAborted, "a call that has failed has left a shared lock on a key that was written"
+			f.Code, f.Text = sm.FailTxnAborted, "a failed call has left a shared lock on a written key"
 		}
 	case ports.KeyAssertionFailed:
 		f.Code = sm.FailAssertion
 		if e.Assertion == ports.AssertNotExist {
-			f.Code = sm.FailKeyExists // unless the transaction has asserted it: see writes.blame
+			f.Code = sm.FailKeyExists // unless the assertion is the application's: see writes.classifyAssertion
 		}
 	case ports.KeyErrorNone, ports.KeyLocked, ports.KeyCommitTSExpired, ports.KeyTxnNotFound,
 		ports.KeyCommitTSTooLarge, ports.KeyPrimaryMismatch:
@@ -51,30 +50,28 @@ func failureOf(e *ports.KeyError) sm.Failure {
 	return f
 }
 
-// overwritten reports whether an error says that a lock taken before the prewrite was lost and its key has a version
-// above the start of the transaction. Other reasons for which such a lock is not found can pass: another transaction
-// has locked the key, and may give it up without a change (tikv: src/storage/txn/actions/prewrite.rs: check_lock,
-// amend_pessimistic_lock).
-func overwritten(e *ports.KeyError) bool {
+// isLockOverwritten reports whether e says that a pessimistic lock was lost and its key has a version above start_ts.
+// The other causes of PessimisticLockNotFound can be temporary: another transaction has locked the key, and may release
+// it unchanged (tikv: src/storage/txn/actions/prewrite.rs: check_lock, amend_pessimistic_lock).
+func isLockOverwritten(e *ports.KeyError) bool {
 	return e.Kind == ports.KeyAbort && strings.Contains(e.Text, "reason: LockMissingAmendFail")
 }
 
-// takenOver reports whether an error says that a lock taken before the prewrite was lost, and another one is there now.
-func takenOver(e *ports.KeyError) bool {
+// isLockReplaced reports whether e says that a pessimistic lock was lost and the key now has a different lock.
+func isLockReplaced(e *ports.KeyError) bool {
 	return e.Kind == ports.KeyAbort &&
 		(strings.Contains(e.Text, "reason: LockTsMismatch") || strings.Contains(e.Text, "reason: LockForUpdateTsMismatch"))
 }
 
-// lockedByLater describes the lock of a transaction that began after this one as
-// the conflict that it becomes when that one commits.
-func lockedByLater(start ports.Timestamp, l *ports.Lock, holder ports.Timestamp) sm.Failure {
+// conflictWithLock returns the write conflict that another transaction's lock causes once that transaction commits.
+func conflictWithLock(start ports.Timestamp, l *ports.Lock, holder ports.Timestamp) sm.Failure {
 	return sm.Failure{Code: sm.FailConflict, KeyError: &ports.KeyError{
 		Kind: ports.KeyWriteConflict, Key: bytes.Clone(l.Key), Primary: bytes.Clone(l.Primary),
 		StartTS: start, ConflictTS: holder, Reason: ports.ConflictOptimistic,
 	}}
 }
 
-// malformed describes a reply of the wrong kind.
-func malformed() sm.Failure {
+// wrongReplyType returns the failure for a reply that belongs to another command.
+func wrongReplyType() sm.Failure {
 	return sm.Failure{Code: sm.FailProtocol, Text: "reply of another verb"}
 }

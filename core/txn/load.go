@@ -11,20 +11,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// LoadParams say whose writes are carried to the stores.
+// LoadParams describe a pipelined transaction.
 type LoadParams struct {
 	StartTS ports.Timestamp
-	// Began is the instant at which the oracle gave StartTS.
+	// Began is the instant at which PD issued StartTS.
 	Began      ports.Instant
 	Attributes ports.Attributes
-	// Workers is the greatest number of requests that are under way.
+	// Workers is the maximum number of requests in flight.
 	Workers int
-	// FailOnLock makes the lock of a transaction that is alive a conflict.
+	// FailOnLock treats a live transaction's lock as a write conflict.
 	FailOnLock bool
 }
 
-// Load is the root machine that carries the writes of a pipelined transaction to the stores while the transaction
-// grows, and keeps its locks alive. It runs without a caller, and learns what to do:
+// Load is the root state machine that flushes a pipelined transaction's writes to the stores while the transaction
+// grows, and sends its heartbeats. It runs in the background, and gets its commands as facts (EventLearn):
 //
 //	idle ──Start──▶ resting ◀──every key is locked── flushing ──┐
 //	                │  │ └──────────Generation────────▶ │       │
@@ -32,38 +32,38 @@ type LoadParams struct {
 //	                ▼                          │
 //	             finished ◀──no lock is left───┘
 //
-// One generation is flushed at a time, so that a store has seen all earlier writes of a key when it gets the next one.
-// A transaction that cannot be committed any more, for whatever reason, is rolled back at once, the primary first. The
-// [Commit] of the transaction takes over from the machine. Not safe for concurrent use.
+// One generation is flushed at a time, so a store has all earlier writes of a key when it gets the next one. A
+// transaction that can no longer commit is rolled back at once, the primary first. The transaction's [Commit] takes
+// over from this machine. Not safe for concurrent use.
 type Load struct {
-	loading
-	flush flush
-	beat  heartbeat
-	area  rangeSweep
+	loadData
+	flush         flush
+	heartbeat     heartbeat
+	rangeFinisher rangeFinisher
 }
 
-// loading is what a Load is about, apart from its children.
-type loading struct {
+// loadData holds the fields of a Load other than its child machines.
+type loadData struct {
 	params LoadParams
 	state  loadState
-	// generation is the number of the last one that was begun, flushed that of the last one whose keys are all locked.
+	// generation is the number of the last generation that was started, and flushed the last one that is fully locked.
 	generation, flushed uint64
-	// closing: the transaction is being committed.
+	// closing is set once the transaction has started to commit.
 	closing bool
-	// primary is nil as long as no generation has a key to lock. locked: its lock is there. leading: the present
-	// generation has it.
-	primary         []byte `fp:"shared"`
-	locked, leading bool
-	// least and greatest are the bounds of all keys.
-	least, greatest []byte `fp:"shared"`
-	// alive is the instant until which the lock of the primary lives at least. rewritten is when the present generation
-	// began, if it writes the primary again, else 0: that gives the lock another life, perhaps after later heartbeats.
-	alive, rewritten ports.Instant
-	// told is the least commit timestamp that the stores know.
-	told ports.Timestamp
-	// pace is that of the last generation.
-	pace    int
-	failure sm.Failure
+	// primary is nil until a generation has a key to lock. primaryPending is set while that generation is locking the
+	// primary, and primaryLocked afterwards.
+	primary                       []byte `fp:"shared"`
+	primaryLocked, primaryPending bool
+	// minKey and maxKey are the smallest and the largest key of all generations.
+	minKey, maxKey []byte `fp:"shared"`
+	// aliveUntil is the earliest instant at which the primary's lock can expire. rewrittenAt is the start of the current
+	// generation if that rewrites the primary, else 0. A rewrite resets the TTL, possibly after later heartbeats.
+	aliveUntil, rewrittenAt ports.Instant
+	// broadcastTS is the last min_commit_ts that was broadcast to the stores.
+	broadcastTS ports.Timestamp
+	// concurrency is the concurrency limit that the last generation reached.
+	concurrency int
+	failure     sm.Failure
 }
 
 type loadState uint8
@@ -80,65 +80,65 @@ var loadStates = [...]string{
 	loadIdle: "idle", loadResting: "resting", loadFlushing: "flushing", loadUndoing: "undoing", loadFinished: "finished",
 }
 
-// The addresses of the children.
+// The addresses of the child machines.
 const (
 	hopFlush = 1 + iota
-	hopLoadBeat
-	hopArea
+	hopLoadHeartbeat
+	hopRangeFinisher
 )
 
-// Generation tells a [Load] to flush writes. It must rest. All memory is borrowed until the machine has flushed them,
-// or has failed and is Done.
+// Generation tells a resting [Load] to flush writes. All memory is borrowed until the machine has flushed them, or has
+// failed and is Done.
 type Generation struct {
 	View     buffer.View
 	Deadline ports.Instant
-	// Patient: the time in which requests wait for tokens of the resource group is added to the deadline.
+	// Patient extends the deadline by the time that requests wait for resource group tokens.
 	Patient bool
-	// Timeout, if not 0, moves the deadline to so long after the last batch that was locked.
+	// Timeout, if not 0, extends the deadline to this long after each batch that is locked.
 	Timeout time.Duration
 }
 
-// Closing tells a [Load] that the transaction is being committed: a cancel of the machine does not abort it any more.
+// Closing tells a [Load] that the transaction has started to commit. Cancelling the machine then no longer aborts it.
 type Closing struct{}
 
-// Handover tells a [Load] that a [Commit] goes on from here.
+// Handover tells a [Load] to finish, because a [Commit] takes over the transaction.
 type Handover struct{}
 
 // Abandon tells a [Load] to roll the transaction back.
 type Abandon struct{}
 
 // Init prepares the machine; EventStart begins it.
-func (l *Load) Init(p LoadParams) { *l = Load{loading: loading{params: p}} }
+func (l *Load) Init(p LoadParams) { *l = Load{loadData: loadData{params: p}} }
 
 // Flushed returns the number of generations whose keys are all locked.
 func (l *Load) Flushed() uint64 { return l.flushed }
 
-// Alive returns the instant until which the lock of the primary lives at least, 0 if it is not locked.
-func (l *Load) Alive() ports.Instant { return l.alive }
+// Alive returns the earliest instant at which the primary's lock can expire, or 0 if the primary is not locked.
+func (l *Load) Alive() ports.Instant { return l.aliveUntil }
 
-// Failure returns why the transaction cannot be committed; no failure as long as it can.
+// Failure returns the reason why the transaction cannot commit, or the zero failure while it can.
 func (l *Load) Failure() *sm.Failure { return &l.failure }
 
-// Ended reports that the transaction has ended for others: its primary is rolled back, or was never locked, or nothing
-// more can be done.
+// Ended reports whether the machine has finished, or has rolled back the primary so that other clients see the
+// transaction as aborted.
 func (l *Load) Ended() bool {
-	return l.state == loadFinished || l.state == loadUndoing && l.area.state > rangeSweepLeading
+	return l.state == loadFinished || l.state == loadUndoing && l.rangeFinisher.state > rangeLeading
 }
 
-// Extent returns what is locked. The primary is nil if nothing is.
+// Extent describes the transaction's locks. Its Primary is nil if there are none.
 func (l *Load) Extent() Flushed {
-	if l.least == nil {
+	if l.minKey == nil {
 		return Flushed{}
 	}
 	return Flushed{
-		Primary: l.primary, Range: ports.KeyRange{Start: l.least, End: append(slices.Clip(l.greatest), 0)},
-		Stores: slices.Clone(l.flush.stores.stores), Alive: l.alive,
+		Primary: l.primary, Range: ports.KeyRange{Start: l.minKey, End: append(slices.Clip(l.maxKey), 0)},
+		Stores: slices.Clone(l.flush.broadcast.stores), Alive: l.aliveUntil,
 	}
 }
 
-// Trouble returns why locks of a transaction that was rolled back may be left; nil if none are.
+// Trouble returns the reason why a rollback may have left locks behind, or nil if it has left none.
 func (l *Load) Trouble() *sm.Failure {
-	return l.area.failure.OrNil()
+	return l.rangeFinisher.failure.OrNil()
 }
 
 // Done implements [sm.Machine].
@@ -164,16 +164,16 @@ func (l *Load) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		l.flush.Step(env, ev, out)
 		env.Leave()
 		l.afterFlush(env, ev.Now, out)
-	case hop == hopLoadBeat:
-		env.Enter(hopLoadBeat)
-		l.beat.Step(env, ev, out)
+	case hop == hopLoadHeartbeat:
+		env.Enter(hopLoadHeartbeat)
+		l.heartbeat.Step(env, ev, out)
 		env.Leave()
-		l.afterBeat(env, ev.Now, out)
-	case hop == hopArea:
-		env.Enter(hopArea)
-		l.area.Step(env, ev, out)
+		l.afterHeartbeat(env, ev.Now, out)
+	case hop == hopRangeFinisher:
+		env.Enter(hopRangeFinisher)
+		l.rangeFinisher.Step(env, ev, out)
 		env.Leave()
-		l.undo(env, ev.Now, out)
+		l.continueRollback(env, ev.Now, out)
 	}
 }
 
@@ -187,7 +187,7 @@ func (l *Load) onFact(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		l.closing = true
 	case *Handover:
 		if l.state == loadResting {
-			l.beat.stop()
+			l.heartbeat.stop()
 			l.state = loadFinished
 		}
 	case *Abandon:
@@ -197,116 +197,116 @@ func (l *Load) onFact(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 func (l *Load) onGeneration(env *sm.Env, now ports.Instant, g *Generation, out *sm.Effects) {
 	l.generation++
-	w := collect(&g.View, &Locks{})
+	w := collectWrites(&g.View, &Locks{})
 	if len(w.keys) == 0 {
 		l.flushed = l.generation
 		return
 	}
-	l.extend(&w)
-	t := l.terms()
-	t.deadline, t.patient, t.timeout = g.Deadline, g.Patient, g.Timeout
-	if l.leading = l.primary == nil && len(w.locked) > 0; l.leading {
+	l.extendBounds(&w)
+	t := l.commonParams()
+	t.deadline, t.excludeTokenWait, t.progressTimeout = g.Deadline, g.Patient, g.Timeout
+	if l.primaryPending = l.primary == nil && len(w.locked) > 0; l.primaryPending {
 		l.primary = bytes.Clone(w.keys[w.primary])
 	}
 	if t.primary = l.primary; t.primary == nil {
-		t.primary = w.keys[0] // nothing is locked, but stores demand one
+		t.primary = w.keys[0] // this generation locks no key, but the request needs a primary
 	}
-	if f := admit(env, now, &t); f.Failed() {
+	if f := checkStart(env, now, &t); f.Failed() {
 		l.abandon(env, now, f, out)
 		return
 	}
-	if _, again := slices.BinarySearchFunc(w.keys, l.primary, bytes.Compare); again && l.locked {
-		l.rewritten, l.alive = now, min(l.alive, now.Add(t.life(env)))
+	if _, again := slices.BinarySearchFunc(w.keys, l.primary, bytes.Compare); again && l.primaryLocked {
+		l.rewrittenAt, l.aliveUntil = now, min(l.aliveUntil, now.Add(t.lockTTL(env)))
 	}
 	l.state = loadFlushing
 	env.Enter(hopFlush)
-	l.flush.begin(env, now, t, &w, l.generation, l.params.Workers, l.leading, out)
+	l.flush.begin(env, now, t, &w, l.generation, l.params.Workers, l.primaryPending, out)
 	env.Leave()
 	l.afterFlush(env, now, out)
 }
 
-// extend widens the bounds.
-func (l *Load) extend(w *writes) {
+// extendBounds widens minKey and maxKey to cover the keys of w.
+func (l *Load) extendBounds(w *writes) {
 	first, last := w.keys[0], w.keys[len(w.keys)-1]
-	if l.least == nil || bytes.Compare(first, l.least) < 0 {
-		l.least = bytes.Clone(first)
+	if l.minKey == nil || bytes.Compare(first, l.minKey) < 0 {
+		l.minKey = bytes.Clone(first)
 	}
-	if bytes.Compare(last, l.greatest) > 0 {
-		l.greatest = bytes.Clone(last)
+	if bytes.Compare(last, l.maxKey) > 0 {
+		l.maxKey = bytes.Clone(last)
 	}
 }
 
-// terms are those of requests that have no time limit of their own.
-func (l *Load) terms() terms {
+// commonParams returns the transaction's request parameters, without a deadline.
+func (l *Load) commonParams() commonParams {
 	p := &l.params
-	return terms{
-		start: p.StartTS, began: p.Began, deadline: ports.Never, primary: l.primary, attributes: p.Attributes,
-		floor: p.StartTS, failOnLock: p.FailOnLock, pipelined: true, pace: l.pace,
+	return commonParams{
+		startTS: p.StartTS, startedAt: p.Began, deadline: ports.Never, primary: l.primary, attributes: p.Attributes,
+		floorTS: p.StartTS, failOnLock: p.FailOnLock, pipelined: true, concurrency: l.concurrency,
 	}
 }
 
-// afterFlush keeps the primary alive as soon as it is locked, and rests when all keys are.
+// afterFlush starts the heartbeat once the primary is locked, and returns to resting once all keys are.
 func (l *Load) afterFlush(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if l.state == loadUndoing {
-		l.undo(env, now, out)
+		l.continueRollback(env, now, out)
 		return
 	}
-	if l.leading && !l.flush.leads && l.state == loadFlushing {
-		l.leading, l.locked, l.beat.lifts = false, true, true
-		l.keepAlive(env, now, l.flush.ledAt, out)
+	if l.primaryPending && !l.flush.primaryPending && l.state == loadFlushing {
+		l.primaryPending, l.primaryLocked, l.heartbeat.pushesMinCommitTS = false, true, true
+		l.keepAlive(env, now, l.flush.primarySentAt, out)
 	}
 	switch {
 	case l.flush.failure.Failed():
 		l.abandon(env, now, l.flush.failure, out)
 	case l.flush.Done():
-		l.flushed, l.state, l.pace = l.generation, loadResting, l.flush.fan.Pace()
+		l.flushed, l.state, l.concurrency = l.generation, loadResting, l.flush.fan.Pace()
 		l.flush.reset()
-		if l.rewritten != 0 {
-			t := l.terms()
-			l.alive = l.rewritten.Add(t.life(env))
-			env.Enter(hopLoadBeat)
-			l.beat.rewritten(env, now, l.rewritten, out)
+		if l.rewrittenAt != 0 {
+			t := l.commonParams()
+			l.aliveUntil = l.rewrittenAt.Add(t.lockTTL(env))
+			env.Enter(hopLoadHeartbeat)
+			l.heartbeat.onLockRewritten(env, now, l.rewrittenAt, out)
 			env.Leave()
-			l.rewritten = 0
+			l.rewrittenAt = 0
 		}
 	}
 }
 
-// keepAlive begins the heartbeats of a primary that was locked at an instant or later.
+// keepAlive starts the heartbeat of a primary that was locked no earlier than written.
 func (l *Load) keepAlive(env *sm.Env, now, written ports.Instant, out *sm.Effects) {
-	t := l.terms()
-	l.alive, l.beat.alive = written.Add(t.life(env)), 0
-	env.Enter(hopLoadBeat)
-	l.beat.begin(env, now, &t, written, out)
+	t := l.commonParams()
+	l.aliveUntil, l.heartbeat.aliveUntil = written.Add(t.lockTTL(env)), 0
+	env.Enter(hopLoadHeartbeat)
+	l.heartbeat.begin(env, now, &t, written, out)
 	env.Leave()
 }
 
-// afterBeat tells the stores from when on the transaction may be committed, once its primary says so, and gives up a
-// transaction whose primary is gone.
-func (l *Load) afterBeat(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// afterHeartbeat broadcasts the min_commit_ts that the primary's store has confirmed. If the heartbeat has stopped,
+// because the lock is missing or the transaction is too old, it starts the rollback.
+func (l *Load) afterHeartbeat(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if l.state == loadUndoing {
 		return
 	}
-	if l.beat.Done() {
-		t := l.terms()
-		f := tooOld(env, t.age(env, now))
+	if l.heartbeat.Done() {
+		t := l.commonParams()
+		f := checkAge(env, t.age(env, now))
 		if !f.Failed() {
 			f.Code = sm.FailTxnAborted
 		}
 		l.abandon(env, now, f, out)
 		return
 	}
-	if l.rewritten == 0 {
-		l.alive = max(l.alive, l.beat.alive)
+	if l.rewrittenAt == 0 {
+		l.aliveUntil = max(l.aliveUntil, l.heartbeat.aliveUntil)
 	}
-	if l.beat.lifted > l.told {
-		l.told = l.beat.lifted
-		t := l.terms()
-		l.flush.stores.tell(env, now, &t, ports.TxnStatus{MinCommitTS: l.told}, out)
+	if l.heartbeat.minCommitTS > l.broadcastTS {
+		l.broadcastTS = l.heartbeat.minCommitTS
+		t := l.commonParams()
+		l.flush.broadcast.send(env, now, &t, ports.TxnStatus{MinCommitTS: l.broadcastTS}, out)
 	}
 }
 
-// abandon begins to roll the transaction back.
+// abandon starts to roll the transaction back.
 func (l *Load) abandon(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Effects) {
 	if l.state == loadUndoing || l.state == loadFinished {
 		return
@@ -314,27 +314,27 @@ func (l *Load) abandon(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Eff
 	env.Enter(hopFlush)
 	l.flush.cancel(env, &ports.Event{Kind: ports.EventCancel, Now: now}, out)
 	env.Leave()
-	l.beat.stop()
+	l.heartbeat.stop()
 	l.failure, l.state = f, loadUndoing
-	if l.primary == nil || !l.locked && !l.flush.held {
+	if l.primary == nil || !l.primaryLocked && !l.flush.mayHoldLocks {
 		l.state = loadFinished
 		return
 	}
 	extent := l.Extent()
-	env.Enter(hopArea)
-	l.area.rollback(env, now, l.terms(), &extent, out)
+	env.Enter(hopRangeFinisher)
+	l.rangeFinisher.rollback(env, now, l.commonParams(), &extent, out)
 	env.Leave()
-	l.undo(env, now, out)
+	l.continueRollback(env, now, out)
 }
 
-// undo goes on to all locks when the primary is rolled back and no request is under way that could still lock a key.
-func (l *Load) undo(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if l.area.state == rangeSweepLed && l.flush.Done() {
-		env.Enter(hopArea)
-		l.area.spread(env, now, out)
+// continueRollback rolls back the secondaries once the primary is rolled back and no flush request is in flight.
+func (l *Load) continueRollback(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if l.rangeFinisher.state == rangeLed && l.flush.Done() {
+		env.Enter(hopRangeFinisher)
+		l.rangeFinisher.finishSecondaries(env, now, out)
 		env.Leave()
 	}
-	if l.area.Done() {
+	if l.rangeFinisher.Done() {
 		l.state = loadFinished
 	}
 }
@@ -342,9 +342,9 @@ func (l *Load) undo(env *sm.Env, now ports.Instant, out *sm.Effects) {
 // CloneInto implements [sm.Cloneable].
 func (l *Load) CloneInto(dst *Load) {
 	l.flush.CloneInto(&dst.flush)
-	l.beat.CloneInto(&dst.beat)
-	l.area.CloneInto(&dst.area)
-	dst.loading = l.loading
+	l.heartbeat.CloneInto(&dst.heartbeat)
+	l.rangeFinisher.CloneInto(&dst.rangeFinisher)
+	dst.loadData = l.loadData
 }
 
 // Fingerprint implements [sm.Machine].
@@ -360,18 +360,18 @@ func (l *Load) Fingerprint(h *sm.Hash) {
 	h.Uint(l.flushed)
 	h.Bool(l.closing)
 	h.Bytes(l.primary)
-	h.Bool(l.locked)
-	h.Bool(l.leading)
-	h.Bytes(l.least)
-	h.Bytes(l.greatest)
-	h.Instant(l.alive)
-	h.Instant(l.rewritten)
-	h.TS(l.told)
-	h.Int(l.pace)
+	h.Bool(l.primaryLocked)
+	h.Bool(l.primaryPending)
+	h.Bytes(l.minKey)
+	h.Bytes(l.maxKey)
+	h.Instant(l.aliveUntil)
+	h.Instant(l.rewrittenAt)
+	h.TS(l.broadcastTS)
+	h.Int(l.concurrency)
 	l.failure.Fingerprint(h)
 	l.flush.Fingerprint(h)
-	l.beat.Fingerprint(h)
-	l.area.Fingerprint(h)
+	l.heartbeat.Fingerprint(h)
+	l.rangeFinisher.Fingerprint(h)
 }
 
 // String implements [sm.Machine].
@@ -381,7 +381,7 @@ func (l *Load) String() string {
 	case loadFlushing:
 		return text + ": " + l.flush.String()
 	case loadUndoing:
-		return text + ": " + l.area.String()
+		return text + ": " + l.rangeFinisher.String()
 	case loadIdle, loadResting, loadFinished:
 	}
 	return text

@@ -14,7 +14,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func learn(value any) ports.Event {
+func factEvent(value any) ports.Event {
 	return ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: value}}
 }
 
@@ -29,20 +29,20 @@ func newLoad(p LoadParams) (*Load, *smtest.Runner) {
 				return ports.Event{}, err
 			}
 		}
-		return learn(&Generation{View: b.View(), Deadline: r.Now.Add(20 * time.Second)}), nil
+		return factEvent(&Generation{View: b.View(), Deadline: r.Now.Add(20 * time.Second)}), nil
 	}
 	r.Commands["regions"] = func(ranges []string) (ports.Event, error) {
 		r.Env.Regions = regions(ranges)
 		return ports.Event{Kind: ports.EventSweep}, nil
 	}
-	r.Commands["closing"] = func([]string) (ports.Event, error) { return learn(&Closing{}), nil }
-	r.Commands["handover"] = func([]string) (ports.Event, error) { return learn(&Handover{}), nil }
-	r.Commands["abandon"] = func([]string) (ports.Event, error) { return learn(&Abandon{}), nil }
+	r.Commands["closing"] = func([]string) (ports.Event, error) { return factEvent(&Closing{}), nil }
+	r.Commands["handover"] = func([]string) (ports.Event, error) { return factEvent(&Handover{}), nil }
+	r.Commands["abandon"] = func([]string) (ports.Event, error) { return factEvent(&Abandon{}), nil }
 	r.Commands["flushed"] = func(args []string) (ports.Event, error) {
-		ev, err := prewritten(args)
+		ev, err := prewriteReply(args)
 		return reply(&ports.FlushReply{Errors: ev.Reply.(*ports.PrewriteReply).Errors}), err
 	}
-	// What the stores have of the transaction: "found #1 a=1 b=", where b is deleted.
+	// "found #1 a=1 b=" is a BufferBatchGet reply with the transaction's flushed writes; b is deleted.
 	r.Commands["found"] = func(args []string) (ports.Event, error) {
 		reply := &ports.BufferBatchGetReply{}
 		for _, kv := range args {
@@ -53,7 +53,7 @@ func newLoad(p LoadParams) (*Load, *smtest.Runner) {
 	}
 	r.Status = func() string {
 		s := fmt.Sprintf("= %s, %d flushed", loadStates[l.state], l.Flushed())
-		if l.beat.state == heartbeatResting || l.beat.state == heartbeatBeating {
+		if l.heartbeat.state == heartbeatResting || l.heartbeat.state == heartbeatBeating {
 			s += ", kept alive"
 		}
 		if l.failure.Failed() {
@@ -72,8 +72,8 @@ func newLoad(p LoadParams) (*Load, *smtest.Runner) {
 
 func loadParams() LoadParams { return LoadParams{StartTS: ms(1000), Began: began, Workers: 4} }
 
-// TestLoadConversations plays what a Load and the stores say to each other.
-func TestLoadConversations(t *testing.T) {
+// TestLoadTranscripts runs the scripts in testdata/load.
+func TestLoadTranscripts(t *testing.T) {
 	datadriven.Walk(t, "testdata/load", func(t *testing.T, path string) {
 		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
 			p := loadParams()
@@ -88,15 +88,15 @@ func TestLoadConversations(t *testing.T) {
 				}
 			}
 			_, r := newLoad(p)
-			text := legible(r.Play(d.Input))
+			text := shortenTimestamps(r.Play(d.Input))
 			require.NotContains(t, text, "script error")
 			return text
 		})
 	})
 }
 
-// TestLoadContracts: clones share nothing, and fingerprints cover every field.
-func TestLoadContracts(t *testing.T) {
+// In every state, a clone of a Load shares no memory and the fingerprint covers every field.
+func TestLoadKeepsMachineContract(t *testing.T) {
 	full := &Load{}
 	for name, script := range map[string]string{
 		"idle":      "",
@@ -111,7 +111,7 @@ func TestLoadContracts(t *testing.T) {
 			l, r := newLoad(loadParams())
 			require.NotContains(t, r.Play(script), "script error")
 			smtest.Contract(t, l)
-			l.CloneInto(full) // what an earlier clone left does not matter
+			l.CloneInto(full) // the destination still holds an earlier clone
 			require.Equal(t, fingerprint(l), fingerprint(full))
 			require.NotEmpty(t, l.String())
 		})

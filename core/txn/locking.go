@@ -7,37 +7,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// locking spreads keys that are to be locked over regions. Requests can meet locks of other transactions:
+// lockFanout sends the batches of a command that locks keys to their regions, and resolves the locks of other
+// transactions that block them. Each worker has these states:
 //
-//	calling ──locked by others──▶ resolving ──gone, or a pause──▶ calling
+//	calling ──locked by others──▶ resolving ──resolved, or a backoff──▶ calling
 //	   ├─ locked: free
 //	   └─ region changed: free, its keys are grouped again
 //
-// D is what its parent keeps for a batch.
-type locking[D printed] struct {
-	fanout.Engine[locker[D]]
+// D is the parent machine's state for one batch.
+type lockFanout[D fingerprinter] struct {
+	fanout.Engine[lockWorker[D]]
 }
 
-// printed is part of [sm.Machine], for values that can be copied.
-type printed interface{ fingerprint(h *sm.Hash) }
+// fingerprinter is the Fingerprint method of [sm.Machine], for batch states that are copied by value.
+type fingerprinter interface{ fingerprint(h *sm.Hash) }
 
-// locker is what a worker has beside its call.
-type locker[D printed] struct {
-	// resolving: the locks that the last request has met are being resolved.
+// lockWorker is a worker's state other than its call.
+type lockWorker[D fingerprinter] struct {
+	// resolving is set while the locks that blocked the last request are being resolved.
 	resolving bool
 	resolver  lock.Resolver
-	own       D
+	batch     D
 }
 
-// hopWorkers is the address of the first worker's call below a machine that spreads keys over regions, hopResolver that
-// of a resolver below the call of its worker.
+// hopWorkers is the address of the first worker's call within a machine that fans out over regions. hopResolver is the
+// address of a lock resolver within its worker.
 const (
 	hopWorkers  = 2
 	hopResolver = 1
 )
 
-// step hands an event to the child that it is meant for. It returns the worker that it was, -1 if there is none.
-func (l *locking[D]) step(env *sm.Env, ev *ports.Event, out *sm.Effects) int {
+// step dispatches an event to the call or resolver that it addresses. It returns the worker's index, or -1 if there is
+// none.
+func (l *lockFanout[D]) step(env *sm.Env, ev *ports.Event, out *sm.Effects) int {
 	if i := l.Step(env, ev, out); i >= 0 {
 		return i
 	}
@@ -49,7 +51,7 @@ func (l *locking[D]) step(env *sm.Env, ev *ports.Event, out *sm.Effects) int {
 	return i
 }
 
-func (l *locking[D]) stepResolver(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
+func (l *lockFanout[D]) stepResolver(env *sm.Env, ev *ports.Event, i int, out *sm.Effects) {
 	l.Enter(env, i)
 	env.Enter(hopResolver)
 	l.Worker(i).Data.resolver.Step(env, ev, out)
@@ -57,8 +59,8 @@ func (l *locking[D]) stepResolver(env *sm.Env, ev *ports.Event, i int, out *sm.E
 	env.Leave()
 }
 
-// resolve begins to resolve the locks that a worker has met. The worker waits for no other locks.
-func (l *locking[D]) resolve(env *sm.Env, now ports.Instant, i int, s lock.Spec, met []ports.Lock, out *sm.Effects) {
+// resolve starts to resolve the locks that have blocked worker i. The worker waits only for these locks.
+func (l *lockFanout[D]) resolve(env *sm.Env, now ports.Instant, i int, s lock.Spec, met []ports.Lock, out *sm.Effects) {
 	d := &l.Worker(i).Data
 	d.resolving, s.KeysFirst = true, true
 	l.Enter(env, i)
@@ -68,8 +70,8 @@ func (l *locking[D]) resolve(env *sm.Env, now ports.Instant, i int, s lock.Spec,
 	env.Leave()
 }
 
-// resolved returns what became of the locks that a worker has met, nil as long as they are being resolved.
-func (l *locking[D]) resolved(i int) *lock.Result {
+// resolved returns the result of worker i's lock resolution, or nil while that is in progress.
+func (l *lockFanout[D]) resolved(i int) *lock.Result {
 	d := &l.Worker(i).Data
 	if !d.resolver.Resolved() {
 		return nil
@@ -78,8 +80,8 @@ func (l *locking[D]) resolved(i int) *lock.Result {
 	return d.resolver.Result()
 }
 
-// cancel ends everything that is awaited. The failure says what was tried.
-func (l *locking[D]) cancel(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Failure {
+// cancel stops all calls and resolvers. The failure lists the attempts that were made.
+func (l *lockFanout[D]) cancel(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Failure {
 	f := sm.Failure{Code: sm.FailCancelled}
 	l.Cancel(env, cancel, &f, out)
 	busy := l.Busy()
@@ -94,28 +96,28 @@ func (l *locking[D]) cancel(env *sm.Env, cancel *ports.Event, out *sm.Effects) s
 }
 
 // CloneInto implements [sm.Cloneable].
-func (l *locking[D]) CloneInto(dst *locking[D]) {
+func (l *lockFanout[D]) CloneInto(dst *lockFanout[D]) {
 	l.Engine.CloneInto(&dst.Engine)
 	for i := range l.Workers() {
 		from, to := &l.Worker(i).Data, &dst.Worker(i).Data
-		to.resolving, to.own = from.resolving, from.own
+		to.resolving, to.batch = from.resolving, from.batch
 		from.resolver.CloneInto(&to.resolver)
 	}
 }
 
 // Fingerprint implements [sm.Machine].
-func (l *locking[D]) Fingerprint(h *sm.Hash) {
+func (l *lockFanout[D]) Fingerprint(h *sm.Hash) {
 	l.Engine.Fingerprint(h)
 	for i := range l.Workers() {
 		d := &l.Worker(i).Data
 		h.Bool(d.resolving)
 		d.resolver.Fingerprint(h)
-		d.own.fingerprint(h)
+		d.batch.fingerprint(h)
 	}
 }
 
-// String lists what is awaited, each behind "; ".
-func (l *locking[D]) String() string {
+// String lists the pending calls and resolvers, each after "; ".
+func (l *lockFanout[D]) String() string {
 	s, busy := l.Engine.String(), l.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		if d := &l.Worker(i).Data; d.resolving {

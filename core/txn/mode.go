@@ -8,86 +8,86 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Mode says what makes a transaction committed. A transaction begins in the fastest mode that suits it and falls back
-// to slower ones, never the other way.
+// Mode is the commit protocol. A transaction starts in the fastest mode that suits it and may fall back to a slower
+// one, never the other way.
 type Mode uint8
 
 // The modes, slowest first.
 const (
-	// TwoPhase: the commit of the primary, once every key is locked.
+	// TwoPhase commits the primary once every key is locked.
 	TwoPhase Mode = iota
-	// AsyncCommit: the lock on the last key. The stores choose the commit timestamp.
+	// AsyncCommit commits when the last key is locked. The stores choose commit_ts.
 	AsyncCommit
-	// OnePhase: the one request that has every key. The store chooses the commit timestamp.
+	// OnePhase commits with a single prewrite that has every key. The store chooses commit_ts.
 	OnePhase
 )
 
 var modes = [...]string{TwoPhase: "two-phase", AsyncCommit: "async", OnePhase: "one-phase"}
 
-// The limits of an async commit (client-go): a client that resolves its primary's lock has to check each other key.
+// The limits of an async commit, as in client-go. A client that resolves the primary's lock must check every secondary.
 const (
-	asyncKeys     = 256
-	asyncKeyBytes = 4 << 10
+	maxAsyncKeys     = 256
+	maxAsyncKeyBytes = 4 << 10
 )
 
-// fastest returns the fastest mode that the writes allow, wherever their keys lie.
-func (w *writes) fastest(env *sm.Env) Mode {
+// fastestMode returns the fastest mode that the writes allow, regardless of their regions.
+func (w *writes) fastestMode(env *sm.Env) Mode {
 	switch {
-	case w.shared:
-		return TwoPhase // stores refuse other modes for shared locks (tikv: src/storage/txn/actions/prewrite.rs)
-	case w.doubted:
-		// A store that refuses an assertion does not keep others from committing below the start of the transaction,
-		// as it does where a key must not exist (tikv: src/storage/txn/actions/prewrite.rs). So a lost request could
-		// still succeed.
+	case w.hasSharedLocks:
+		return TwoPhase // stores reject other modes for shared locks (tikv: src/storage/txn/actions/prewrite.rs)
+	case w.assertionMayFail:
+		// A failed assertion, unlike a failed existence check, does not stop other transactions from committing below
+		// start_ts (tikv: src/storage/txn/actions/prewrite.rs). A lost request could therefore still succeed.
 		return TwoPhase
 	case len(w.locked) < len(w.keys):
-		// A client that finds every lock takes the transaction for committed, whether or not its checks have been made.
+		// A client that finds every lock treats the transaction as committed, even if an existence check is pending.
 		return TwoPhase
 	case w.size <= env.Knobs.CommitBatchBytes:
 		return OnePhase
-	case w.async():
+	case w.fitsAsyncCommit():
 		return AsyncCommit
 	}
 	return TwoPhase
 }
 
-// async reports whether the writes are few enough for an async commit.
-func (w *writes) async() bool {
-	if len(w.locked) > asyncKeys {
+// fitsAsyncCommit reports whether the keys are within the limits of an async commit.
+func (w *writes) fitsAsyncCommit() bool {
+	if len(w.locked) > maxAsyncKeys {
 		return false
 	}
 	bytes := 0
 	for _, k := range w.locked {
 		bytes += len(k)
 	}
-	return bytes <= asyncKeyBytes
+	return bytes <= maxAsyncKeyBytes
 }
 
 const (
-	// fastTime is how long requests are sent that commit with the prewrites.
-	fastTime = time.Minute
-	// lateTime is how long after fastTime a store may execute such a request at most. Later it only locks: the records
-	// that show that the transaction was committed and its keys written since may have been collected as garbage.
-	lateTime = time.Minute
-	// SafeAge is the age up to which no garbage collector comes near a transaction (TiDB keeps ten minutes at least). A
-	// collector that keeps less waits for so long.
+	// fastCommitWindow is how long the client sends one-phase or async prewrites.
+	fastCommitWindow = time.Minute
+	// fastCommitGrace is how long after fastCommitWindow a store may still commit with such a prewrite. Later the store
+	// only writes locks, because GC may have removed the records of the transaction's commit and of later writes.
+	fastCommitGrace = time.Minute
+	// SafeAge is the transaction age below which GC is assumed not to pass start_ts (TiDB's GC life time is at least ten
+	// minutes). A collector with a shorter life time waits for this long.
 	SafeAge = 5 * time.Minute
 )
 
-// allowFast prepares for prewrites that commit the transaction: nothing can stop the commit once they are sent. It
-// returns false if garbage may be collected meanwhile that a conflict would be noticed by. Either PD's safe point is
-// valid for so long; or the transaction is young, also in comparison with what the collector has left alone, of which
-// it keeps half: it runs once within the time that it keeps. Stores choose commit timestamps above floor, up to
-// lateTime behind the last request.
-func (t *terms) allowFast(env *sm.Env, now ports.Instant, floor ports.Timestamp) bool {
-	until := min(t.deadline, now.Add(fastTime))
-	t.floor = floor
+// allowFastCommit sets the time limits of a fast commit, which nothing can stop once its prewrites are sent. The stores
+// choose commit_ts above floor, and at most fastCommitGrace after the last request.
+//
+// It returns false if GC may meanwhile remove a version that would reveal a write conflict. That is ruled out if the
+// cached safe point stays valid for long enough. It is also ruled out if the transaction's age stays within SafeAge and
+// within half of the safe point's age: GC runs once per GC life time, so it keeps at least that half.
+func (t *commonParams) allowFastCommit(env *sm.Env, now ports.Instant, floor ports.Timestamp) bool {
+	until := min(t.deadline, now.Add(fastCommitWindow))
+	t.floorTS = floor
 	p, age := &env.SafePoint, t.age(env, now)
-	life := age + until.Sub(now) + lateTime
-	if p.Checked && p.Until < until.Add(lateTime) && life > min(SafeAge, (age+ts.Sub(t.start, p.TS))/2) {
+	maxAge := age + until.Sub(now) + fastCommitGrace
+	if p.Checked && p.Until < until.Add(fastCommitGrace) && maxAge > min(SafeAge, (age+ts.Sub(t.startTS, p.TS))/2) {
 		return false
 	}
-	life = min(life, env.Knobs.MaxCommitAge)
-	t.fastUntil, t.ceiling = until, ports.ComposeTimestamp(t.start.Physical()+life.Milliseconds()-1, 0)
+	maxAge = min(maxAge, env.Knobs.MaxCommitAge)
+	t.fastUntil, t.maxCommitTS = until, ports.ComposeTimestamp(t.startTS.Physical()+maxAge.Milliseconds()-1, 0)
 	return true
 }

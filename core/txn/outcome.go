@@ -5,7 +5,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// OutcomeKind says what became of a commit.
+// OutcomeKind says whether a transaction is committed.
 type OutcomeKind uint8
 
 // The outcomes as callers see them.
@@ -22,12 +22,12 @@ type Outcome struct {
 	Kind OutcomeKind
 	// CommitTS is set when Committed, and 0 when there was nothing to write.
 	CommitTS ports.Timestamp
-	// Mode says what committed the transaction.
+	// Mode is the protocol that committed the transaction.
 	Mode Mode
-	// Failure says why when not Committed.
+	// Failure is the reason if Kind is not Committed.
 	Failure sm.Failure
-	// Pace is how many requests the next commit should begin with, if it needs more: fewer than otherwise after the
-	// stores could not take as many. It is that of [Params] if nothing was learnt.
+	// Pace is the initial concurrency limit for the client's next commit. It is below the default if the stores were
+	// overloaded, and equals [Params].Pace if this commit has measured nothing.
 	Pace int
 }
 

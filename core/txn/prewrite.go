@@ -11,73 +11,71 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// prewrite locks every key of a transaction (Percolator's first phase).
+// prewrite is the state machine that locks every key of a transaction (Percolator's first phase).
 //
 //	idle ──start──▶ working ──every key locked──▶ finished
 //	                   └──────first failure─────▶ finished
 //
-// After a failure nothing more is awaited: one key that cannot be locked is enough,
-// and what is under way runs into the rollback that follows.
+// After a failure the machine awaits no further response. One key that cannot be locked is enough, and the rollback
+// that follows makes the requests in flight fail.
 type prewrite struct {
-	prewriting
-	fan locking[prewriteBatch]
+	prewriteData
+	fan lockFanout[prewriteBatch]
 }
 
-// prewriting is what a prewrite is about: all but what has memory that the next one uses again.
-type prewriting struct {
-	terms terms
-	// mutations are those of all keys, primary is the index of the primary's.
+// prewriteData holds the fields that a reset clears. Reusable buffers are in prewrite.
+type prewriteData struct {
+	common commonParams
+	// mutations has all mutations of the transaction; primary is the primary's index in it.
 	mutations []ports.Mutation `fp:"shared"`
 	primary   int
-	// secondaries are the locked keys but for the primary.
+	// secondaries are the locked keys other than the primary.
 	secondaries [][]byte `fp:"shared"`
-	// actions and expected are those of the writes.
-	actions  []ports.PessimisticAction `fp:"shared"`
-	expected []ports.Timestamp         `fp:"shared"`
-	// primarySent is the instant at which a request with the primary was first sent;
-	// its lock lives from then on.
-	primarySent ports.Instant
-	// least is the greatest of the least commit timestamps that the locks demand, or the one that a store has committed
-	// the transaction at.
-	least   ports.Timestamp
-	failure sm.FailureRef
+	// actions and expectedTS are copied from [writes].
+	actions    []ports.PessimisticAction `fp:"shared"`
+	expectedTS []ports.Timestamp         `fp:"shared"`
+	// primarySentAt is when the first request with the primary was sent. The lock's TTL counts from then.
+	primarySentAt ports.Instant
+	// minCommitTS is the highest min_commit_ts that the stores have returned, or the commit_ts of a one-phase commit.
+	minCommitTS ports.Timestamp
+	failure     sm.FailureRef
 
 	state prewriteState
-	// primaryTaken: the batch with the primary has been given to a worker. It goes before the others, so that a client
-	// that meets one of their locks finds the primary's.
-	primaryTaken  bool
-	primaryLocked bool
-	// primaryFirst: no other batch is sent until the primary is locked. There are two reasons:
+	// primaryAssigned is set once a worker has the primary's batch. That batch goes first, so that a client that meets a
+	// secondary lock finds the primary's lock.
+	primaryAssigned bool
+	primaryLocked   bool
+	// primaryFirst holds back all other batches until the primary is locked. There are two reasons:
 	//   - Shared locks. TiKV returns no status while a primary has shared locks of others. If transactions had lost their
 	//     primaries and prewritten shared locks on each other's, none of these locks could be resolved.
 	//   - A blind transaction without locks, which may have to wait for a key (see [Contention]). Writers of the same
 	//     keys then queue for the first one instead of running into a deadlock, and heartbeats find the primary.
 	primaryFirst bool
-	// setAside are the batches that are left to a second commit; see [Contention].
-	setAside []span
-	// held: a batch that is no worker's any more has locked its keys, or may have.
-	held bool
-	// paid: a request was sent, for which the resource group has had tokens for all keys. The others wait for it, so that
-	// a transaction of which something was sent does not fail for a quota. Only set if there is one.
-	paid bool
-	// mode is the mode of the next request. fast: a request was sent that can commit the transaction together with
-	// others, and nothing has ruled that out since.
-	mode Mode
-	fast bool
-	// asserted is that of the writes. async: the secondaries are few enough for an async commit.
-	asserted, async bool
-	// disproof is what the failure proves although an earlier request may have locked the keys.
-	disproof disproof
+	// deferred are the batches that are left to a second commit; see [Contention].
+	deferred []mutationRange
+	// mayHoldLocks is set if a finished request has locked its keys, or may have.
+	mayHoldLocks bool
+	// tokensPaid is set once the first request was sent, which takes the resource group's tokens for all keys. The other
+	// batches wait for that, so a partly sent transaction never fails on a quota. It stays false without a quota.
+	tokensPaid bool
+	// mode is the mode of the next request. fastSent is set if a one-phase or async prewrite was sent, and the transaction
+	// has not fallen back to two-phase commit since.
+	mode     Mode
+	fastSent bool
+	// hasAssertions is copied from [writes]. fitsAsync is set if the keys are within the limits of an async commit.
+	hasAssertions, fitsAsync bool
+	// abortProof says whether failure proves the abort, although an earlier request may have locked the keys.
+	abortProof abortProof
 }
 
-// disproof says whether a failure proves that a transaction is not committed by its prewrites, and never will be.
-type disproof uint8
+// abortProof says whether a failure proves that the prewrites have not committed the transaction, and never will.
+type abortProof uint8
 
 const (
-	noDisproof disproof = iota
-	// unlessCollected: it does, unless the garbage collector has removed the record of the commit.
-	unlessCollected
-	disproved
+	noAbortProof abortProof = iota
+	// abortedUnlessGC: the abort is proven unless GC has removed the commit record.
+	abortedUnlessGC
+	abortProven
 )
 
 type prewriteState uint8
@@ -92,87 +90,86 @@ var prewriteStates = [...]string{
 	prewriteIdle: "idle", prewriteWorking: "working", prewriteFinished: "finished",
 }
 
-// reset forgets an earlier prewrite but for its memory.
+// reset clears the state of an earlier prewrite and keeps its buffers.
 func (p *prewrite) reset() {
 	if p.state != prewriteIdle {
 		p.fan.Forget()
-		p.prewriting = prewriting{}
+		p.prewriteData = prewriteData{}
 	}
 }
 
-// forget lets go of all that the memory refers to once the machine was reset.
+// forget drops the references that the buffers still hold after a reset.
 func (p *prewrite) forget() { p.fan.Shrink() }
 
-// begin starts to lock. mode is the fastest that is allowed.
-func (p *prewrite) begin(env *sm.Env, now ports.Instant, t *terms, w *writes, mode Mode, out *sm.Effects) {
+// begin starts the prewrite. mode is the fastest mode that is allowed.
+func (p *prewrite) begin(env *sm.Env, now ports.Instant, t *commonParams, w *writes, mode Mode, out *sm.Effects) {
 	p.reset()
-	p.terms = *t
+	p.common = *t
 	p.state, p.mutations, p.primary, p.mode = prewriteWorking, w.mutations, w.primary, mode
 	if mode != TwoPhase {
-		p.secondaries, p.async = without(w.locked, w.lead), w.async()
+		p.secondaries, p.fitsAsync = without(w.locked, w.primaryInLocked), w.fitsAsyncCommit()
 	}
-	p.actions, p.expected, p.asserted = w.actions, w.expected, w.asserted
-	p.primaryFirst = w.shared || t.blind && !w.holding
+	p.actions, p.expectedTS, p.hasAssertions = w.actions, w.expectedTS, w.hasAssertions
+	p.primaryFirst = w.hasSharedLocks || t.blind && !w.primaryLocked
 	p.fan.Start(w.keys, hopWorkers)
-	p.fan.SetPace(t.pace)
+	p.fan.SetPace(t.concurrency)
 	p.advance(env, now, out)
 }
 
-// Done reports that every key is locked, or that failure says why not.
+// Done reports whether every key is locked, or the prewrite has failed.
 func (p *prewrite) Done() bool { return p.state == prewriteFinished }
 
-// fate is what is known of the transaction by its prewrites alone.
-func (p *prewrite) fate() fateKind {
+// outcome returns whether the prewrites alone, as a fast commit, have committed the transaction or still may.
+func (p *prewrite) outcome() knownOutcomeKind {
 	switch {
-	case !p.fast || p.disproof == disproved:
-		return impossible
+	case !p.fastSent || p.abortProof == abortProven:
+		return outcomeImpossible
 	case p.state == prewriteFinished && !p.failure.Failed():
-		return committed
+		return outcomeCommitted
 	case p.fan.Untried():
-		return impossible
+		return outcomeImpossible
 	}
 	busy := p.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		if w := p.fan.Worker(i); !w.Call.Sending() && !w.Doubtful() {
-			return impossible // its keys are not locked, and nothing that could lock them is under way
+			return outcomeImpossible // this batch is not locked, and no request in flight can lock it
 		}
 	}
-	return maybe
+	return outcomeMaybe
 }
 
-// inTwoPhases falls back to the slowest mode: a key has a lock that only the commit of the primary can turn into a
-// version, or will have one.
-func (p *prewrite) inTwoPhases() { p.mode, p.fast = TwoPhase, false }
+// useTwoPhase falls back to two-phase commit, because a key has an ordinary two-phase lock or will get one.
+func (p *prewrite) useTwoPhase() { p.mode, p.fastSent = TwoPhase, false }
 
-// spread falls back from one phase when its keys lie in several regions. If an earlier request may have committed them,
-// the commit timestamps that the stores return for an async commit show it.
-func (p *prewrite) spread(doubt bool) {
-	if p.async || doubt {
+// leaveOnePhase falls back from one-phase commit when the keys lie in several regions. If an earlier request may have
+// committed them, it chooses async commit, whose responses then carry that commit_ts.
+func (p *prewrite) leaveOnePhase(mayBeApplied bool) {
+	if p.fitsAsync || mayBeApplied {
 		p.mode = AsyncCommit
 		return
 	}
-	p.inTwoPhases()
+	p.useTwoPhase()
 }
 
-// mayHold reports whether a lock of the transaction may be somewhere, now or later.
-// TiKV writes nothing of a request that it refuses.
-func (p *prewrite) mayHold() bool {
+// needsRollback reports whether a prewrite may have written a lock, or may still write one. TiKV writes nothing for a
+// request that it rejects.
+func (p *prewrite) needsRollback() bool {
 	busy := p.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
 		if call := &p.fan.Worker(i).Call; call.Sending() || call.MayBeApplied() {
 			return true
 		}
 	}
-	return p.held
+	return p.mayHoldLocks
 }
 
-// cancel ends the prewrite; its failure says what was tried.
+// cancel stops the prewrite. The failure lists the attempts that were made.
 func (p *prewrite) cancel(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	p.state, p.failure = prewriteFinished, sm.Refer(p.fan.cancel(env, ev, out))
 }
 
-// soFar returns a failure with which a request would end at this cancel. The requests themselves go on.
-func (p *prewrite) soFar(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Failure {
+// cancelFailure returns the failure with which a cancellation would end a request. The requests themselves continue.
+func (p *prewrite) cancelFailure(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Failure {
 	f := sm.Failure{Code: sm.FailCancelled}
 	busy := p.fan.Busy()
 	for i := busy.Next(0); i >= 0; i = busy.Next(i + 1) {
@@ -186,7 +183,7 @@ func (p *prewrite) soFar(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.F
 	return f
 }
 
-// Step moves the machine by one event.
+// Step implements [sm.Machine].
 func (p *prewrite) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("txn.prewrite", prewriteStates[p.state], ev.Kind)
 	switch p.state {
@@ -196,9 +193,8 @@ func (p *prewrite) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// late lets the region table learn from an answer that came after the end of the prewrite: the keys of its request lie
-// in other regions by now.
-func (p *prewrite) late(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+// onLateReply updates the region cache from an EpochNotMatch error that arrives after the prewrite has finished.
+func (p *prewrite) onLateReply(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind != ports.EventReply || ev.Reply == nil {
 		return
 	}
@@ -216,7 +212,7 @@ func (p *prewrite) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	p.advance(env, ev.Now, out)
 }
 
-// advance gives batches to free workers and finishes when nothing is left.
+// advance assigns batches to free workers, and finishes the prewrite after a failure or when no batch remains.
 func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	if !p.Done() && !p.fan.Distributed() {
 		p.distribute(env, now, out)
@@ -226,23 +222,23 @@ func (p *prewrite) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-// distribute gives batches to free workers.
+// distribute assigns batches to free workers.
 func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	rules := p.terms.rules(env, ports.VerbPrewrite)
+	rules := p.common.fanoutRules(env, ports.VerbPrewrite)
 	rules.Mutations, rules.Lead = p.mutations, p.primary
 	for !p.failure.Failed() && !p.Done() {
-		if limited := limits(env, &p.terms); limited && !p.paid {
+		if limited := needsTokens(env, &p.common); limited && !p.tokensPaid {
 			if busy := p.fan.Busy(); !busy.Empty() {
 				break
 			}
-			rules.Pays = p.terms.size
+			rules.Pays = p.common.size
 		} else {
 			rules.Pays, rules.Call.Paid = 0, limited
 		}
 		switch {
 		case p.primaryFirst && !p.primaryLocked:
 			rules.Leads = fanout.Alone
-		case !p.primaryTaken:
+		case !p.primaryAssigned:
 			rules.Leads = fanout.Early
 		default:
 			rules.Leads = fanout.NoLead
@@ -254,15 +250,15 @@ func (p *prewrite) distribute(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		}
 		b := &p.fan.Worker(i).Batch
 		if p.mode == OnePhase && len(b.Keys) < len(p.mutations) {
-			p.spread(b.Doubt)
+			p.leaveOnePhase(b.Doubt)
 		}
-		p.primaryTaken = p.primaryTaken || b.Holds(p.primary)
+		p.primaryAssigned = p.primaryAssigned || b.Holds(p.primary)
 		p.onWorker(env, now, i, out)
 	}
 }
 
-// limits reports whether the transaction needs tokens of its resource group.
-func limits(env *sm.Env, t *terms) bool {
+// needsTokens reports whether the transaction needs tokens from its resource group.
+func needsTokens(env *sm.Env, t *commonParams) bool {
 	a := &t.attributes
 	return a.ResourceGroup != "" && !a.Unlimited && limit.Limits(env, a.ResourceGroup)
 }
@@ -270,41 +266,41 @@ func limits(env *sm.Env, t *terms) bool {
 // CloneInto implements [sm.Cloneable].
 func (p *prewrite) CloneInto(dst *prewrite) {
 	p.fan.CloneInto(&dst.fan)
-	dst.prewriting = p.prewriting
-	dst.setAside = slices.Clone(p.setAside)
+	dst.prewriteData = p.prewriteData
+	dst.deferred = slices.Clone(p.deferred)
 }
 
 // Fingerprint implements [sm.Machine].
 func (p *prewrite) Fingerprint(h *sm.Hash) {
-	p.terms.fingerprint(h)
+	p.common.fingerprint(h)
 	h.Uint(uint64(p.state))
 	hashMutations(h, p.mutations)
 	h.Int(p.primary)
 	p.fan.Fingerprint(h)
-	h.Bool(p.primaryTaken)
-	h.Instant(p.primarySent)
+	h.Bool(p.primaryAssigned)
+	h.Instant(p.primarySentAt)
 	h.Bool(p.primaryLocked)
 	h.Bool(p.primaryFirst)
-	h.Int(len(p.setAside))
-	for _, s := range p.setAside {
+	h.Int(len(p.deferred))
+	for _, s := range p.deferred {
 		h.Int(s.from)
 		h.Int(s.to)
 	}
-	h.Bool(p.held)
-	h.Bool(p.paid)
+	h.Bool(p.mayHoldLocks)
+	h.Bool(p.tokensPaid)
 	p.failure.Fingerprint(h)
 	h.Uint(uint64(p.mode))
-	h.Bool(p.fast)
+	h.Bool(p.fastSent)
 	h.Keys(p.secondaries)
 	h.Int(len(p.actions))
 	for _, a := range p.actions {
 		h.Uint(uint64(a))
 	}
-	hashTimestamps(h, p.expected)
-	h.Bool(p.asserted)
-	h.Bool(p.async)
-	h.TS(p.least)
-	h.Uint(uint64(p.disproof))
+	hashTimestamps(h, p.expectedTS)
+	h.Bool(p.hasAssertions)
+	h.Bool(p.fitsAsync)
+	h.TS(p.minCommitTS)
+	h.Uint(uint64(p.abortProof))
 }
 
 // String implements [sm.Machine].

@@ -9,8 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestLockFailure: which locks are worth resolving.
-func TestLockFailure(t *testing.T) {
+func TestPrewriteResolvesOnlyEarlierLocks(t *testing.T) {
 	lock := func(start ports.Timestamp) ports.Lock { return ports.Lock{Key: []byte("k"), StartTS: start} }
 	for _, c := range []struct {
 		name string
@@ -25,8 +24,8 @@ func TestLockFailure(t *testing.T) {
 		{"shared, also by a later one", ports.Lock{Shared: []ports.Lock{lock(ms(1)), lock(ms(1001))}}, sm.FailConflict},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			p := prewrite{prewriting: prewriting{terms: terms{start: ms(1000)}}}
-			f := p.terms.lockFailure(&ports.KeyError{Kind: ports.KeyLocked, Lock: c.lock}, false)
+			p := prewrite{prewriteData: prewriteData{common: commonParams{startTS: ms(1000)}}}
+			f := p.common.unresolvable(&ports.KeyError{Kind: ports.KeyLocked, Lock: c.lock}, false)
 			require.Equal(t, c.want, f.Code)
 			if c.want == sm.FailConflict {
 				require.Equal(t, ports.KeyWriteConflict, f.KeyError.Kind)

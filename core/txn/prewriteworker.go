@@ -11,37 +11,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// prewriteBatch is what is known of a batch while its keys are locked.
+// prewriteBatch is the state of one batch of a prewrite.
 type prewriteBatch struct {
-	// barred is the instant since which locks were in the way that were taken before a prewrite, 0 if none are; bar is
-	// the conflict that one of them becomes. Refusals that leave a doubt bar the batch, too, without a conflict.
-	barred ports.Instant
-	bar    *ports.KeyError `fp:"shared"`
-	// request is filled in for each attempt anew.
+	// blockedSince is the start of a wait with a time limit, or 0. The batch waits for a lock that may be part of a
+	// deadlock, or retries errors that leave the outcome open. conflict is the write conflict to report for such a lock.
+	blockedSince ports.Instant
+	conflict     *ports.KeyError `fp:"shared"`
+	// request is rebuilt for each attempt.
 	request ports.PrewriteRequest `fp:"-"`
 }
 
 func (b prewriteBatch) fingerprint(h *sm.Hash) {
-	h.Instant(b.barred)
-	h.KeyError(b.bar)
+	h.Instant(b.blockedSince)
+	h.KeyError(b.conflict)
 }
 
-// barTime is how long a prewrite waits for a lock that was taken before a prewrite, when the transaction may hold other
-// keys: the one in its way may itself wait for those, and stores detect deadlocks among pessimistic transactions only.
-const barTime = 100 * time.Millisecond
+// prewriteLockWait is how long a prewrite waits for a pessimistic lock while its transaction may hold other locks. The
+// lock's owner may be waiting for those, and stores detect deadlocks only among pessimistic lock requests.
+const prewriteLockWait = 100 * time.Millisecond
 
-// doubtTime is the same for a prewrite that may have committed the transaction.
-const doubtTime = time.Second
+// undeterminedWait replaces prewriteLockWait for a prewrite that may have committed the transaction.
+const undeterminedWait = time.Second
 
-// patience returns how long a lock may bar the prewrite.
-func (t *terms) patience() time.Duration {
+// lockWaitLimit returns how long a prewrite waits for a lock that may be part of a deadlock.
+func (t *commonParams) lockWaitLimit() time.Duration {
 	if t.failOnLock {
 		return 0
 	}
-	return barTime
+	return prewriteLockWait
 }
 
-// onWorker acts on what has become of a worker's request, or of the locks that it has met.
+// onWorker handles the state of a worker's request, or of its lock resolution.
 func (p *prewrite) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := p.fan.Worker(i)
 	if w.Data.resolving {
@@ -57,7 +57,7 @@ func (p *prewrite) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 		case route.Replied:
 			p.onReply(env, now, i, w.Call.Reply(), out)
 		case route.Regroup:
-			p.held = p.held || w.Call.MayBeApplied()
+			p.mayHoldLocks = p.mayHoldLocks || w.Call.MayBeApplied()
 			p.fan.Regroup(i)
 		case route.Failed:
 			p.failure = w.Call.Failure()
@@ -67,51 +67,51 @@ func (p *prewrite) onWorker(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 
 func (p *prewrite) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := p.fan.Worker(i)
-	from, to, req := w.Batch.From, w.Batch.To(), &w.Data.own.request
+	from, to, req := w.Batch.From, w.Batch.To(), &w.Data.batch.request
 	hdr := w.Call.Header()
 	hdr.IsRetry = hdr.IsRetry || w.Batch.Resent
 	*req = ports.PrewriteRequest{
-		Mutations: p.mutations[from:to], Primary: p.terms.primary, StartTS: p.terms.start,
-		TTL: p.terms.ttl(env, now, p.terms.life(env)), TxnSize: w.Batch.Share, MinCommitTS: p.terms.floor + 1,
+		Mutations: p.mutations[from:to], Primary: p.common.primary, StartTS: p.common.startTS,
+		TTL: p.common.wireTTL(env, now, p.common.lockTTL(env)), TxnSize: w.Batch.Share, MinCommitTS: p.common.floorTS + 1,
 	}
 	if p.actions != nil {
-		req.ForUpdateTS, req.Actions = p.terms.forUpdate, p.actions[from:to]
+		req.ForUpdateTS, req.Actions = p.common.forUpdateTS, p.actions[from:to]
 		req.Constraints = p.constraints(from, to)
 	}
-	if p.asserted {
+	if p.hasAssertions {
 		req.AssertionLevel = ports.AssertionsStrict
 	}
-	if p.fallBack(env, now, i, out); p.failure.Failed() {
+	if p.checkFallback(env, now, i, out); p.failure.Failed() {
 		return
 	}
-	p.setFast(&w.Batch, req)
+	p.setFastCommit(&w.Batch, req)
 	p.fan.Send(env, now, i, req, out)
-	p.paid = p.paid || limits(env, &p.terms)
-	if p.primarySent == 0 && w.Batch.Holds(p.primary) {
-		p.primarySent = now
+	p.tokensPaid = p.tokensPaid || needsTokens(env, &p.common)
+	if p.primarySentAt == 0 && w.Batch.Holds(p.primary) {
+		p.primarySentAt = now
 	}
 }
 
-// fallBack chooses two phases where a store cannot choose timestamps, because a new leader has not reached PD yet, and
-// where the time is over in which prewrites may commit. If the transaction may be committed by now, the first is waited
-// for; that time is prolonged while it is safe, and then the outcome stays unknown. So it does when stores get no
-// snapshot of the region for too long.
-func (p *prewrite) fallBack(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+// checkFallback falls back to two-phase commit if a new leader has not synced its max_ts with PD, or if the fast commit
+// window has passed. A batch that may have been applied cannot fall back. It waits for max_ts, and extends the window
+// while that is safe; after that the outcome is unknown. The outcome is also unknown if ReadIndexNotReady persists.
+func (p *prewrite) checkFallback(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := p.fan.Worker(i)
-	late := now >= p.terms.fastUntil && !(w.Doubtful() && p.terms.allowFast(env, now, p.terms.floor))
+	late := now >= p.common.fastUntil && !(w.Doubtful() && p.common.allowFastCommit(env, now, p.common.floorTS))
 	switch {
-	case w.Call.Fault() == ports.FaultReadIndexNotReady && p.fate() == maybe && p.givesUp(now, &w.Data.own):
-		// Like a lasting refusal, this says nothing about the earlier request. The caller asks for the outcome.
+	case w.Call.Fault() == ports.FaultReadIndexNotReady && p.outcome() == outcomeMaybe &&
+		p.retriesExpired(now, &w.Data.batch):
+		// This error says nothing about the earlier request. The caller can query the transaction's status.
 		p.giveUp(env, now, i, out)
 	case p.mode == TwoPhase || !late && w.Call.Fault() != ports.FaultMaxTimestampNotSynced:
 	case !w.Doubtful():
-		p.inTwoPhases()
+		p.useTwoPhase()
 	case late:
 		p.giveUp(env, now, i, out)
 	}
 }
 
-// giveUp fails with what the call of a worker has tried, whose keys may be locked.
+// giveUp fails the prewrite with FailLost and the attempts of worker i, whose keys may be locked.
 func (p *prewrite) giveUp(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	call := &p.fan.Worker(i).Call
 	p.fan.Enter(env, i)
@@ -122,13 +122,13 @@ func (p *prewrite) giveUp(env *sm.Env, now ports.Instant, i int, out *sm.Effects
 	p.failure = sm.Refer(f)
 }
 
-// setFast sets the fields of a request whose mode commits with the prewrites.
-func (p *prewrite) setFast(b *fanout.Batch, req *ports.PrewriteRequest) {
+// setFastCommit sets the request fields for one-phase or async commit.
+func (p *prewrite) setFastCommit(b *fanout.Batch, req *ports.PrewriteRequest) {
 	if p.mode == TwoPhase {
 		return
 	}
-	p.fast = true
-	req.MaxCommitTS = p.terms.ceiling
+	p.fastSent = true
+	req.MaxCommitTS = p.common.maxCommitTS
 	if p.mode == OnePhase {
 		req.TryOnePC = true
 		return
@@ -144,59 +144,60 @@ func (p *prewrite) onReply(env *sm.Env, now ports.Instant, i int, reply ports.Re
 	r, ok := reply.(*ports.PrewriteReply)
 	switch {
 	case !ok:
-		w.Batch.Doubt = true // it says nothing of what was done
-		p.failure, p.held = sm.Refer(malformed()), true
+		w.Batch.Doubt = true // the request may have been applied
+		p.failure, p.mayHoldLocks = sm.Refer(wrongReplyType()), true
 	case len(r.Errors) > 0:
 		p.onErrors(env, now, i, r.Errors, out)
 	default:
-		p.held = true
+		p.mayHoldLocks = true
 		p.primaryLocked = p.primaryLocked || w.Batch.Holds(p.primary)
 		p.fan.Release(i)
 		p.onLocked(r)
 	}
 }
 
-// onLocked reads the commit timestamp that a store has chosen, or what the locks demand. A store that has chosen none
-// has written locks for two phases.
+// onLocked records the commit_ts or min_commit_ts that a store has chosen. A store that returns none has written
+// ordinary two-phase locks.
 func (p *prewrite) onLocked(r *ports.PrewriteReply) {
 	chosen := r.MinCommitTS
 	if p.mode == OnePhase {
 		chosen = r.OnePCCommitTS
 	}
-	p.least = max(p.least, chosen)
+	p.minCommitTS = max(p.minCommitTS, chosen)
 	switch {
 	case p.mode == TwoPhase:
 	case chosen == 0:
-		p.inTwoPhases()
-	case chosen <= p.terms.floor:
-		p.failure = sm.Refer(sm.Failure{Code: sm.FailProtocol, Text: "a commit timestamp that is too small was chosen"})
+		p.useTwoPhase()
+	case chosen <= p.common.floorTS:
+		p.failure = sm.Refer(sm.Failure{Code: sm.FailProtocol, Text: "the store chose too small a commit timestamp"})
 	}
 }
 
-// onErrors fails with the first error that is not a lock, or has the locks resolved.
+// onErrors handles the first key error that lock resolution cannot clear. If there is none, it resolves the locks.
 func (p *prewrite) onErrors(env *sm.Env, now ports.Instant, i int, errs []ports.KeyError, out *sm.Effects) {
 	w := p.fan.Worker(i)
 	locks := make([]ports.Lock, 0, len(errs))
 	for e := range errs {
-		f := p.terms.lockFailure(&errs[e], p.fast && w.Doubtful())
+		f := p.common.unresolvable(&errs[e], p.fastSent && w.Doubtful())
 		if f.Failed() {
-			p.onRefusal(env, now, i, &errs[e], f, out)
+			p.onKeyError(env, now, i, &errs[e], f, out)
 			return
 		}
 		locks = append(locks, errs[e].Lock)
 	}
-	if len(w.Batch.Keys) < len(p.mutations) || p.terms.pessimistic() || p.terms.failOnLock {
-		w.Data.own.bars(now, &p.terms, locks, p.fast && w.Doubtful())
+	if len(w.Batch.Keys) < len(p.mutations) || p.common.pessimistic() || p.common.failOnLock {
+		w.Data.batch.recordBlocking(now, &p.common, locks, p.fastSent && w.Doubtful())
 	}
 	p.fan.resolve(env, now, i, lock.Spec{
-		Purpose: lock.Write, CallerTS: p.terms.start, Attributes: p.terms.attributes, Deadline: p.terms.deadline,
+		Purpose: lock.Write, CallerTS: p.common.startTS, Attributes: p.common.attributes, Deadline: p.common.deadline,
 	}, locks, out)
 	p.onResolving(env, now, i, out)
 }
 
-// bars notes since when a lock is in the way whose owner may wait for this transaction: one that was taken before a
-// prewrite, in doubt that of a later transaction, and any lock if the transaction does not wait for them.
-func (b *prewriteBatch) bars(now ports.Instant, t *terms, locks []ports.Lock, doubt bool) {
+// recordBlocking starts the limited wait if one of the locks has an owner that may be waiting for this transaction, and
+// clears it otherwise. That applies to a pessimistic lock and, if the batch may have been applied, to a later
+// transaction's lock. With failOnLock it applies to every lock.
+func (b *prewriteBatch) recordBlocking(now ports.Instant, t *commonParams, locks []ports.Lock, mayBeApplied bool) {
 	for i := range locks {
 		owners := locks[i].Shared
 		if len(owners) == 0 {
@@ -204,32 +205,32 @@ func (b *prewriteBatch) bars(now ports.Instant, t *terms, locks []ports.Lock, do
 		}
 		for k := range owners {
 			l := &owners[k]
-			if !t.failOnLock && !l.Pessimistic() && (!doubt || l.StartTS < t.start) {
+			if !t.failOnLock && !l.Pessimistic() && (!mayBeApplied || l.StartTS < t.startTS) {
 				continue
 			}
-			if b.barred == 0 {
-				b.barred, b.bar = now, lockedByLater(t.start, &locks[i], l.StartTS).KeyError
+			if b.blockedSince == 0 {
+				b.blockedSince, b.conflict = now, conflictWithLock(t.startTS, &locks[i], l.StartTS).KeyError
 			}
 			return
 		}
 	}
-	b.barred, b.bar = 0, nil
+	b.blockedSince, b.conflict = 0, nil
 }
 
-// onRefusal fails with an error, unless the transaction may be committed in spite of it: what the error says is about
-// one request, and an earlier one with the same keys may have been applied. Then the request is repeated until an
-// answer gives the outcome, or the refusals have lasted for too long.
-func (p *prewrite) onRefusal(env *sm.Env, now ports.Instant, i int, e *ports.KeyError, f sm.Failure, out *sm.Effects) {
+// onKeyError fails the prewrite, unless the transaction may be committed despite the error. A key error concerns one
+// request, and an earlier request with the same keys may have been applied. The request is then retried until a
+// response proves the outcome, or the errors have lasted too long.
+func (p *prewrite) onKeyError(env *sm.Env, now ports.Instant, i int, e *ports.KeyError, f sm.Failure, out *sm.Effects) {
 	w := p.fan.Worker(i)
 	w.Batch.Doubt = w.Batch.Doubt || e.MayBeApplied()
-	p.held = p.held || e.MayBeApplied()
-	if f.Code == sm.FailConflict && p.putAside(i) {
+	p.mayHoldLocks = p.mayHoldLocks || e.MayBeApplied()
+	if f.Code == sm.FailConflict && p.deferBatch(i) {
 		return
 	}
-	if p.fast && w.Doubtful() {
-		if p.disproof = p.terms.disproofBy(e); p.disproof == noDisproof && !p.givesUp(now, &w.Data.own) {
+	if p.fastSent && w.Doubtful() {
+		if p.abortProof = p.common.abortProofOf(e); p.abortProof == noAbortProof && !p.retriesExpired(now, &w.Data.batch) {
 			pause := backoff.StaleCommand
-			if takenOver(e) {
+			if isLockReplaced(e) {
 				pause = backoff.TxnLock
 			}
 			p.fan.Pause(env, now, i, pause, 0, out)
@@ -240,39 +241,41 @@ func (p *prewrite) onRefusal(env *sm.Env, now ports.Instant, i int, e *ports.Key
 	p.failure = sm.Refer(f)
 }
 
-// givesUp reports whether a batch in doubt has been refused for so long that the outcome is left unknown. The reason
-// may never pass, and another transaction that has taken over a key may wait for keys that this one holds.
-func (p *prewrite) givesUp(now ports.Instant, b *prewriteBatch) bool {
-	if b.barred == 0 {
-		b.barred = now
+// retriesExpired reports whether a batch that may have been applied has failed for so long that the outcome is left
+// unknown. The error may be permanent, and a transaction that has taken over a key may be waiting for this one's locks.
+func (p *prewrite) retriesExpired(now ports.Instant, b *prewriteBatch) bool {
+	if b.blockedSince == 0 {
+		b.blockedSince = now
 	}
-	return now >= b.barred.Add(p.patience(true))
+	return now >= b.blockedSince.Add(p.lockWaitLimit(true))
 }
 
-// disproofBy says what an error proves about earlier requests. TiKV looks for the transaction's own commit before it
-// refuses a key for a newer version, which is there for good. But the version for which it does not replace a lost lock
-// can be one that the transaction had locked, also at start_ts: a store may have chosen that very commit timestamp. A
-// late request takes that lock again, and a late prewrite then succeeds.
-func (t *terms) disproofBy(e *ports.KeyError) disproof {
+// abortProofOf returns what a key error proves about earlier requests. TiKV looks for the transaction's own commit
+// record before it rejects a key for a newer version, and that version is permanent.
+//
+// A lost pessimistic lock is an exception. The version that keeps TiKV from replacing the lock can be one that the
+// transaction had locked, even at start_ts, since a store may have chosen exactly that commit_ts. A late lock request
+// can then acquire the lock again, and a late prewrite succeeds.
+func (t *commonParams) abortProofOf(e *ports.KeyError) abortProof {
 	switch {
-	case overwritten(e) && t.lateLocks:
-		return noDisproof
+	case isLockOverwritten(e) && t.lateLocks:
+		return noAbortProof
 	case e.Kind == ports.KeyWriteConflict && e.Reason == ports.ConflictSelfRolledBack:
-		return disproved
-	case e.Kind == ports.KeyWriteConflict, e.Kind == ports.KeyAlreadyExists, overwritten(e):
-		return unlessCollected
+		return abortProven
+	case e.Kind == ports.KeyWriteConflict, e.Kind == ports.KeyAlreadyExists, isLockOverwritten(e):
+		return abortedUnlessGC
 	}
-	return noDisproof
+	return noAbortProof
 }
 
-// lockFailure returns why an error cannot be mended by resolving locks; no failure
-// for the lock of an earlier transaction, and in doubt for every lock of another one: the answer that counts is the one
-// that comes when it is gone.
-func (t *terms) lockFailure(e *ports.KeyError, doubt bool) sm.Failure {
+// unresolvable returns the failure for a key error that lock resolution cannot clear. It returns no failure for an
+// earlier transaction's lock. If the batch may have been applied, it returns none for any other transaction's lock,
+// because only the response after that lock is gone shows the outcome.
+func (t *commonParams) unresolvable(e *ports.KeyError, mayBeApplied bool) sm.Failure {
 	if e.Kind != ports.KeyLocked {
 		return failureOf(e)
 	}
-	// The fields of a set of shared locks are without meaning but for its members.
+	// For a set of shared locks, only the members have meaningful fields.
 	newest := e.Lock.StartTS
 	if len(e.Lock.Shared) > 0 {
 		newest = 0
@@ -281,47 +284,46 @@ func (t *terms) lockFailure(e *ports.KeyError, doubt bool) sm.Failure {
 		}
 	}
 	switch {
-	case newest == t.start:
+	case newest == t.startTS:
 		return sm.Failure{Code: sm.FailProtocol, Text: "blocked by a lock of its own"}
-	case newest > t.start && !doubt:
-		return lockedByLater(t.start, &e.Lock, newest)
+	case newest > t.startTS && !mayBeApplied:
+		return conflictWithLock(t.startTS, &e.Lock, newest)
 	}
 	return sm.Failure{}
 }
 
-// patience is how long a prewrite waits for such a lock. If an earlier attempt may have committed the transaction, to
-// give up leaves the outcome unknown, so that it waits longer. It must not wait for ever, since the owner of the lock
-// can wait for this transaction.
-func (p *prewrite) patience(doubtful bool) time.Duration {
-	if p.fast && doubtful {
-		return max(p.terms.patience(), doubtTime)
+// lockWaitLimit returns how long a batch waits for a lock that may be part of a deadlock. It waits longer if an earlier
+// attempt may have committed the transaction, because giving up then leaves the outcome unknown. The wait must end,
+// since the lock's owner may be waiting for this transaction.
+func (p *prewrite) lockWaitLimit(mayBeApplied bool) time.Duration {
+	if p.fastSent && mayBeApplied {
+		return max(p.common.lockWaitLimit(), undeterminedWait)
 	}
-	return p.terms.patience()
+	return p.common.lockWaitLimit()
 }
 
-// onResolving sends the batch again as soon as its locks are gone, or after a pause
-// if their owner is alive.
+// onResolving resends the batch once the blocking locks are resolved, or after a backoff if their owner is alive.
 func (p *prewrite) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	r, w := p.fan.resolved(i), p.fan.Worker(i)
 	if r == nil {
 		return
 	}
-	b := &w.Data.own
+	b := &w.Data.batch
 	switch {
 	case r.Failure.Failed():
 		p.failure = sm.Refer(r.Failure)
 		return
-	case r.Wait > 0 && p.putAside(i):
+	case r.Wait > 0 && p.deferBatch(i):
 		return
-	case r.Wait > 0 && b.barred > 0 && now >= b.barred.Add(p.patience(w.Doubtful())):
-		p.failure = sm.Refer(sm.Failure{Code: sm.FailConflict, KeyError: b.bar, Wait: r.By})
+	case r.Wait > 0 && b.blockedSince > 0 && now >= b.blockedSince.Add(p.lockWaitLimit(w.Doubtful())):
+		p.failure = sm.Refer(sm.Failure{Code: sm.FailConflict, KeyError: b.conflict, Wait: r.By})
 		return
 	}
 	if r.Wait > 0 {
 		w.Call.Blocked(r.By)
-		pause := lockPause(r)
-		if left := b.barred.Add(p.patience(w.Doubtful())).Sub(now); b.barred > 0 && pause >= left {
-			// The key has been locked for long. One more request tells whether it is free when the time is over.
+		pause := maxLockBackoff(r)
+		if left := b.blockedSince.Add(p.lockWaitLimit(w.Doubtful())).Sub(now); b.blockedSince > 0 && pause >= left {
+			// The key has been locked for long. Check it only once more, when the wait limit is reached.
 			w.Call.Raise(backoff.TxnLock, 2*left)
 			pause = left
 		}

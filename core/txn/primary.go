@@ -11,43 +11,42 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// primary is the commit point: it commits the primary, and with it, in the same
-// request, the keys that follow it in its region.
+// primaryCommit is the state machine of the commit point. It commits the primary and, in the same request, the keys
+// that follow it in its region.
 //
 //	idle ──begin──▶ calling ──committed, gone, expired, or no more doubt──▶ decided
-//	                │     ▲ └──the deadline, or a lasting refusal─────────▶ decided
+//	                │     ▲ └──the deadline, or a permanent error─────────▶ decided
 //	       in doubt └─────┘
 //	                └──gone, and an earlier attempt is in doubt──▶ verifying ──safe point──▶ decided
 //
-// While an attempt is in doubt the same commit is sent again: its answer gives the outcome. That there is neither lock
-// nor commit record proves nothing once garbage collection has passed the transaction's start: it removes the records
-// of commits, too. Verifying therefore asks PD for the safe point after such an answer.
+// While an attempt may have been applied, the same request is resent, because its response shows the outcome. A missing
+// lock and commit record prove nothing once GC has passed start_ts, since GC removes commit records, too. Verifying
+// therefore fetches the GC safe point from PD after such a response.
 //
-// A refusal that every repetition would get, and that says nothing of earlier attempts, leaves the outcome unknown at
-// once, so that the caller has time to ask for the status of the transaction.
-type primary struct {
-	terms terms
-	state primaryState
-	// locked are the locked keys from the primary on, before those in front of it.
+// A permanent error that says nothing about earlier attempts makes the outcome unknown at once, so that the caller has
+// time to query the transaction's status.
+type primaryCommit struct {
+	common commonParams
+	state  primaryState
+	// locked are the locked keys from the primary on, and before are the locked keys that sort before it.
 	locked, before [][]byte `fp:"shared"`
 	commitTS       ports.Timestamp
-	// request is filled in for each attempt anew; its keys are the first taken of
-	// locked.
-	request ports.CommitRequest `fp:"-"`
-	taken   int
-	// flying: an attempt was submitted whose end has not been seen.
-	flying bool
-	fate   fate
-	// push is the CommitTSExpired that ended the attempts at this timestamp; the
-	// fate is impossible then, and another timestamp may be tried.
-	push *ports.KeyError `fp:"shared"`
-	// failure is final once decided.
+	// request is rebuilt for each attempt. Its keys are locked[:batchLen].
+	request  ports.CommitRequest `fp:"-"`
+	batchLen int
+	// inFlight is set while a submitted attempt has no result.
+	inFlight bool
+	outcome  knownOutcome
+	// expiredErr is the CommitTSExpired error that ended the attempts at this commit_ts. The outcome is then impossible,
+	// and a new commit_ts may be tried.
+	expiredErr *ports.KeyError `fp:"shared"`
+	// failure is final in the state decided.
 	failure   sm.FailureRef
 	safePoint gc.Check
 	call      route.Call
 }
 
-// hopCall is the address of the call below a machine that has one.
+// hopCall is the address of the routed call within a machine that has a single one.
 const hopCall = 1
 
 type primaryState uint8
@@ -63,34 +62,34 @@ var primaryStates = [...]string{
 	primaryIdle: "idle", primaryCalling: "calling", primaryVerifying: "verifying", primaryDecided: "decided",
 }
 
-// reset forgets an earlier commit.
-func (p *primary) reset() {
+// reset clears the state of an earlier commit.
+func (p *primaryCommit) reset() {
 	if p.state != primaryIdle {
-		*p = primary{}
+		*p = primaryCommit{}
 	}
 }
 
-// begin starts to commit at a timestamp; no attempt at another may be in doubt.
-func (p *primary) begin(env *sm.Env, now ports.Instant, t *terms, w *writes, commitTS ports.Timestamp,
+// begin starts to commit at commitTS. It must not be called while an attempt at another commit_ts may be applied.
+func (p *primaryCommit) begin(env *sm.Env, now ports.Instant, t *commonParams, w *writes, commitTS ports.Timestamp,
 	out *sm.Effects) {
 	p.reset()
-	p.terms = *t
+	p.common = *t
 	p.state, p.commitTS = primaryCalling, commitTS
-	p.locked, p.before = w.locked[w.lead:], w.locked[:w.lead]
+	p.locked, p.before = w.locked[w.primaryInLocked:], w.locked[:w.primaryInLocked]
 	env.Enter(hopCall)
 	p.call.Start(env, now, route.Spec{
-		Verb: ports.VerbCommit, By: route.ByKey, Key: t.primary, Deadline: t.deadline, Leaves: t.leaves,
+		Verb: ports.VerbCommit, By: route.ByKey, Key: t.primary, Deadline: t.deadline, Leaves: t.callerDeadline,
 		Attributes: t.attributes,
 	}, out)
 	env.Leave()
 	p.onCallState(env, now, out)
 }
 
-// Done reports that nothing more will be learnt about this commit timestamp.
-func (p *primary) Done() bool { return p.state == primaryDecided }
+// Done reports whether the attempts at this commit_ts have ended.
+func (p *primaryCommit) Done() bool { return p.state == primaryDecided }
 
-// Step moves the machine by one event.
-func (p *primary) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+// Step implements [sm.Machine].
+func (p *primaryCommit) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("txn.primary", primaryStates[p.state], ev.Kind)
 	switch p.state {
 	case primaryCalling:
@@ -101,7 +100,7 @@ func (p *primary) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-func (p *primary) onCalling(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (p *primaryCommit) onCalling(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if env.Hop(ev) != hopCall {
 		return
 	}
@@ -111,44 +110,44 @@ func (p *primary) onCalling(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	p.onCallState(env, ev.Now, out)
 }
 
-func (p *primary) onVerifying(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (p *primaryCommit) onVerifying(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if env.Hop(ev) != hopSafePoint {
 		return
 	}
 	env.Enter(hopSafePoint)
 	p.safePoint.Step(env, ev, out)
 	env.Leave()
-	p.verified()
+	p.afterVerifying()
 }
 
-// collected is the reason why the outcome of a transaction cannot be determined.
-const collected = "garbage collection may have removed the record of its commit"
+// commitRecordCollected is the failure text for an outcome that is unknown because of GC.
+const commitRecordCollected = "garbage collection may have removed the record of its commit"
 
-// verified ends with the transaction rolled back if the missing records prove that,
-// and otherwise with what was in doubt before.
-func (p *primary) verified() {
+// afterVerifying concludes that the transaction is rolled back if GC has not passed start_ts. If the check fails, the
+// outcome stays unknown.
+func (p *primaryCommit) afterVerifying() {
 	switch f := p.safePoint.Failure(); {
 	case !p.safePoint.Done():
 	case f.Failed():
-		f.Text = collected
-		p.decide(f)
+		f.Text = commitRecordCollected
+		p.fail(f)
 	default:
-		p.fate = p.fate.fold(gone)
+		p.outcome = p.outcome.fold(primaryRolledBack)
 		p.state = primaryDecided
 	}
 }
 
-// onCallState acts on the state of the call and folds the evidence that it gives.
-func (p *primary) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// onCallState handles the call's state, and folds the result of a finished attempt into the outcome.
+func (p *primaryCommit) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	replied := p.call.State() == route.Finished && p.call.ResultKind() == route.Replied
-	if p.flying && !p.call.Sending() {
-		p.flying = false
+	if p.inFlight && !p.call.Sending() {
+		p.inFlight = false
 		switch {
-		case replied: // its reply says what it proves
+		case replied: // onReply folds the evidence
 		case p.call.MayBeApplied():
-			p.fate = p.fate.fold(lost)
+			p.outcome = p.outcome.fold(attemptLost)
 		default:
-			p.fate = p.fate.fold(unapplied)
+			p.outcome = p.outcome.fold(attemptUnapplied)
 		}
 	}
 	switch p.call.State() {
@@ -164,21 +163,21 @@ func (p *primary) onCallState(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	}
 }
 
-func (p *primary) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	p.taken = p.reach(env)
+func (p *primaryCommit) send(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	p.batchLen = p.countBatchKeys(env)
 	p.request = ports.CommitRequest{
-		Keys: p.locked[:p.taken], Primary: p.terms.primary, StartTS: p.terms.start, CommitTS: p.commitTS,
+		Keys: p.locked[:p.batchLen], Primary: p.common.primary, StartTS: p.common.startTS, CommitTS: p.commitTS,
 		IsPrimary: true,
 	}
-	p.flying, p.fate = true, p.fate.fold(submitted)
+	p.inFlight, p.outcome = true, p.outcome.fold(attemptSubmitted)
 	env.Enter(hopCall)
 	p.call.Send(env, now, &p.request, out)
 	env.Leave()
 }
 
-// reach returns how many keys, from the primary on, go with it: those that lie in
-// its region, until the batch is full.
-func (p *primary) reach(env *sm.Env) int {
+// countBatchKeys returns the number of keys in the request: the primary and the following keys in its region, up to the
+// batch size.
+func (p *primaryCommit) countBatchKeys(env *sm.Env) int {
 	n, bytes, end := 1, len(p.locked[0]), p.call.Region().Range.End
 	for n < len(p.locked) && bytes < env.Knobs.CommitBatchBytes {
 		if len(end) > 0 && string(env.RegionKey(p.locked[n])) >= string(end) {
@@ -190,86 +189,86 @@ func (p *primary) reach(env *sm.Env) int {
 	return n
 }
 
-func (p *primary) onReply(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
+func (p *primaryCommit) onReply(env *sm.Env, now ports.Instant, reply ports.Reply, out *sm.Effects) {
 	r, _ := reply.(*ports.CommitReply)
 	if r == nil || r.Err != nil {
 		p.onError(env, now, r, out)
 		return
 	}
-	p.fate = p.fate.fold(applied)
+	p.outcome = p.outcome.fold(attemptApplied)
 	p.state, p.failure = primaryDecided, sm.FailureRef{}
 }
 
-// onError acts on a reply with an error; r is nil if it was the reply of another verb.
-func (p *primary) onError(env *sm.Env, now ports.Instant, r *ports.CommitReply, out *sm.Effects) {
+// onError handles a reply with a key error. r is nil if the reply belongs to another command.
+func (p *primaryCommit) onError(env *sm.Env, now ports.Instant, r *ports.CommitReply, out *sm.Effects) {
 	var failure sm.Failure
 	if r == nil {
 		// The attempt reached a server, and its effect is unknown.
-		p.fate, failure = p.fate.fold(lost), malformed()
+		p.outcome, failure = p.outcome.fold(attemptLost), wrongReplyType()
 	} else {
 		failure = failureOf(r.Err)
-		e := p.proves(r.Err)
-		if e == gone && p.fate.doubt {
+		e := p.evidenceOf(r.Err)
+		if e == primaryRolledBack && p.outcome.mayBeApplied {
 			p.state, p.failure = primaryVerifying, sm.Refer(failure)
 			env.Enter(hopSafePoint)
-			p.safePoint.StartAnew(env, p.terms.start, p.terms.deadline, out)
+			p.safePoint.StartAnew(env, p.common.startTS, p.common.deadline, out)
 			env.Leave()
-			p.verified()
+			p.afterVerifying()
 			return
 		}
-		p.fate = p.fate.fold(e)
-		if e == refused && p.fate.kind == maybe && lasting(r.Err) {
+		p.outcome = p.outcome.fold(e)
+		if e == attemptRejected && p.outcome.kind == outcomeMaybe && isPermanent(r.Err) {
 			failure.Code, failure.Text = sm.FailRejected, "the repeated commit was refused"
-			p.decide(failure)
+			p.fail(failure)
 			return
 		}
 	}
-	if p.fate.kind == maybe {
+	if p.outcome.kind == outcomeMaybe {
 		env.Enter(hopCall)
 		p.call.Pause(env, now, backoff.StaleCommand, 0, out)
 		env.Leave()
 		p.onCallState(env, now, out)
 		return
 	}
-	p.decide(failure)
+	p.fail(failure)
 }
 
-// proves says what an error of the commit shows. Only the primary's own errors say
-// anything about earlier attempts.
-func (p *primary) proves(e *ports.KeyError) evidence {
-	own := string(e.Key) == string(p.terms.primary)
+// evidenceOf classifies a key error of the commit. Only errors about the primary key say anything about earlier
+// attempts.
+func (p *primaryCommit) evidenceOf(e *ports.KeyError) evidence {
+	onPrimary := string(e.Key) == string(p.common.primary)
 	switch e.Kind {
 	case ports.KeyTxnLockNotFound:
-		if own {
-			return gone
+		if onPrimary {
+			return primaryRolledBack
 		}
 	case ports.KeyCommitTSExpired:
-		if own {
-			p.push = e.Clone()
-			return expired
+		if onPrimary {
+			p.expiredErr = e.Clone()
+			return commitTSExpired
 		}
 	case ports.KeyErrorNone, ports.KeyErrorOther, ports.KeyLocked, ports.KeyWriteConflict, ports.KeyAlreadyExists,
 		ports.KeyRetryable, ports.KeyAbort, ports.KeyDeadlock, ports.KeyTxnNotFound, ports.KeyCommitTSTooLarge,
 		ports.KeyAssertionFailed, ports.KeyPrimaryMismatch:
 	}
 	if e.MayBeApplied() {
-		return lost
+		return attemptLost
 	}
-	return refused
+	return attemptRejected
 }
 
-// lasting reports whether the same commit would be refused again: a lock is missing, and cannot come back. Stores
-// without the field txn_lock_not_found say so in the text for retryable errors alone, which does not name the key in a
-// stable form (tikv: src/storage/errors.rs, extract_key_error).
-func lasting(e *ports.KeyError) bool {
+// isPermanent reports whether a retry of the commit would fail again, because a lock is missing and cannot return.
+// Stores without the field txn_lock_not_found report that only as a retryable error, whose text does not name the key
+// in a stable form (tikv: src/storage/errors.rs, extract_key_error).
+func isPermanent(e *ports.KeyError) bool {
 	return e.Kind == ports.KeyRetryable || e.Kind == ports.KeyTxnLockNotFound
 }
 
-func (p *primary) decide(f sm.Failure) { p.state, p.failure = primaryDecided, sm.Refer(f) }
+func (p *primaryCommit) fail(f sm.Failure) { p.state, p.failure = primaryDecided, sm.Refer(f) }
 
-// soFar returns the failure with which the call would end at this cancel. The call
-// itself goes on: what is in doubt must be found out.
-func (p *primary) soFar(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Failure {
+// cancelFailure returns the failure with which a cancellation would end the call. The call itself continues, to find
+// out whether an attempt was applied.
+func (p *primaryCommit) cancelFailure(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Failure {
 	if p.state == primaryVerifying {
 		return p.safePoint.Failure()
 	}
@@ -279,16 +278,16 @@ func (p *primary) soFar(env *sm.Env, cancel *ports.Event, out *sm.Effects) sm.Fa
 	return call.Result().Failure
 }
 
-// rest returns the keys that were not committed with the primary.
-func (p *primary) rest() [][]byte {
+// remainingKeys returns the keys that were not committed with the primary.
+func (p *primaryCommit) remainingKeys() [][]byte {
 	if len(p.before) == 0 {
-		return p.locked[p.taken:]
+		return p.locked[p.batchLen:]
 	}
-	return slices.Concat(p.before, p.locked[p.taken:])
+	return slices.Concat(p.before, p.locked[p.batchLen:])
 }
 
 // CloneInto implements [sm.Cloneable].
-func (p *primary) CloneInto(dst *primary) {
+func (p *primaryCommit) CloneInto(dst *primaryCommit) {
 	call := dst.call
 	p.call.CloneInto(&call)
 	*dst = *p
@@ -296,22 +295,23 @@ func (p *primary) CloneInto(dst *primary) {
 }
 
 // Fingerprint implements [sm.Machine].
-func (p *primary) Fingerprint(h *sm.Hash) {
-	p.terms.fingerprint(h)
+func (p *primaryCommit) Fingerprint(h *sm.Hash) {
+	p.common.fingerprint(h)
 	h.Uint(uint64(p.state))
 	h.Keys(p.locked)
 	h.Keys(p.before)
 	h.TS(p.commitTS)
 	p.call.Fingerprint(h)
-	h.Int(p.taken)
-	h.Bool(p.flying)
-	p.fate.fingerprint(h)
-	h.KeyError(p.push)
+	h.Int(p.batchLen)
+	h.Bool(p.inFlight)
+	p.outcome.fingerprint(h)
+	h.KeyError(p.expiredErr)
 	p.failure.Fingerprint(h)
 	p.safePoint.Fingerprint(h)
 }
 
 // String implements [sm.Machine].
-func (p *primary) String() string {
-	return fmt.Sprintf("txn.primary %s, fate %s; %s", primaryStates[p.state], fateKinds[p.fate.kind], p.call.String())
+func (p *primaryCommit) String() string {
+	return fmt.Sprintf("txn.primary %s, fate %s; %s", primaryStates[p.state],
+		knownOutcomeKinds[p.outcome.kind], p.call.String())
 }

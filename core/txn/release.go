@@ -5,14 +5,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Release is the root machine that unlocks the keys of a pessimistic transaction that ends without a commit. The caller
-// is answered when that is done, at its deadline or at a cancel; the machine goes on then. Not safe for concurrent use.
+// Release is the root state machine that removes the pessimistic locks of a transaction that ends without a commit.
+//
+//	idle ──Start──▶ working ──every batch is done──▶ finished
+//
+// The caller is unblocked when the machine finishes, at the deadline, or when it cancels. In the last two cases the
+// machine continues in the background. Not safe for concurrent use.
 type Release struct {
-	sweep    sweep
+	finisher keyFinisher
 	params   ReleaseParams
 	answered bool
-	// alarm is the generation of the timer for the deadline.
-	alarm uint32
+	// deadlineTimer is the generation of the timer for Deadline.
+	deadlineTimer uint32
 }
 
 // ReleaseParams say which keys are unlocked.
@@ -21,9 +25,9 @@ type ReleaseParams struct {
 	Began   ports.Instant
 	// Keys are sorted and distinct, their memory is borrowed until the machine is Done.
 	Keys [][]byte `fp:"shared"`
-	// ForUpdateTS is the greatest timestamp at which one of them was locked.
+	// ForUpdateTS is the highest for_update_ts of the keys' locks.
 	ForUpdateTS ports.Timestamp
-	// Deadline is when the caller is answered at the latest.
+	// Deadline is the latest instant at which the caller is unblocked.
 	Deadline   ports.Instant
 	Attributes ports.Attributes
 }
@@ -32,11 +36,11 @@ type ReleaseParams struct {
 func (r *Release) Init(p ReleaseParams) { *r = Release{params: p} }
 
 // Done implements [sm.Machine].
-func (r *Release) Done() bool { return r.sweep.Done() }
+func (r *Release) Done() bool { return r.finisher.Done() }
 
-// Trouble returns why keys may still be locked; nil if none are. Their locks expire.
+// Trouble returns the reason why keys may still be locked, or nil if none are. Such locks expire with their TTL.
 func (r *Release) Trouble() *sm.Failure {
-	return r.sweep.failure.OrNil()
+	return r.finisher.failure.OrNil()
 }
 
 // Step implements [sm.Machine].
@@ -49,20 +53,20 @@ func (r *Release) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		return
 	case ev.Kind == ports.EventStart:
 		p := &r.params
-		t := terms{start: p.StartTS, began: p.Began, attributes: p.Attributes}
-		env.Enter(hopSweep)
-		r.sweep.release(env, ev.Now, &t, p.Keys, p.ForUpdateTS, out)
+		t := commonParams{startTS: p.StartTS, startedAt: p.Began, attributes: p.Attributes}
+		env.Enter(hopFinisher)
+		r.finisher.release(env, ev.Now, &t, p.Keys, p.ForUpdateTS, out)
 		env.Leave()
 		if !r.Done() {
 			tok := env.Token()
-			r.alarm = tok.Gen
+			r.deadlineTimer = tok.Gen
 			out.Arm(tok, p.Deadline, "release")
 		}
-	case ev.Kind == ports.EventTimer && ev.Tok.Gen == r.alarm:
+	case ev.Kind == ports.EventTimer && ev.Tok.Gen == r.deadlineTimer:
 		r.answer(out)
-	case env.Hop(ev) == hopSweep:
-		env.Enter(hopSweep)
-		r.sweep.Step(env, ev, out)
+	case env.Hop(ev) == hopFinisher:
+		env.Enter(hopFinisher)
+		r.finisher.Step(env, ev, out)
 		env.Leave()
 	}
 	if r.Done() {
@@ -79,15 +83,15 @@ func (r *Release) answer(out *sm.Effects) {
 
 // CloneInto implements [sm.Cloneable].
 func (r *Release) CloneInto(dst *Release) {
-	sweep := dst.sweep
-	r.sweep.CloneInto(&sweep)
+	finisher := dst.finisher
+	r.finisher.CloneInto(&finisher)
 	*dst = *r
-	dst.sweep = sweep
+	dst.finisher = finisher
 }
 
 // Fingerprint implements [sm.Machine].
 func (r *Release) Fingerprint(h *sm.Hash) {
-	r.sweep.Fingerprint(h)
+	r.finisher.Fingerprint(h)
 	p := &r.params
 	h.TS(p.StartTS)
 	h.Instant(p.Began)
@@ -96,8 +100,8 @@ func (r *Release) Fingerprint(h *sm.Hash) {
 	h.Instant(p.Deadline)
 	h.Attributes(&p.Attributes)
 	h.Bool(r.answered)
-	h.Gen(r.alarm)
+	h.Gen(r.deadlineTimer)
 }
 
 // String implements [sm.Machine].
-func (r *Release) String() string { return "txn.Release: " + r.sweep.String() }
+func (r *Release) String() string { return "txn.Release: " + r.finisher.String() }

@@ -7,23 +7,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// relock locks the primary of a pessimistic transaction again: stores keep such locks in memory, and lose them when
-// they fail. Other clients take a transaction without one for dead.
+// relock is the state machine that locks a pessimistic transaction's primary again. Stores keep pessimistic locks in
+// memory and lose them when they fail, and other clients treat a transaction without a primary lock as dead.
 //
 //	idle ──begin──▶ locking ──locked, or overwritten for good──▶ idle
 //	                  ▲  └─ held by another, or no answer ─▶ resting
 //	                  └──────────────Timer─────────────────────┘
 //
-// The lock has the timestamp of the first one, so that a version that was written since is found. A request that comes
-// late cannot lock a key of a committed transaction either: its commit is such a version.
+// The new lock has the original for_update_ts, so a version that was written since is a write conflict. For the same
+// reason a late request cannot lock the key after the transaction has committed.
 type relock struct {
 	state relockState
-	// acquire has one machine while it is needed: few transactions lose a lock.
+	// acquire has one element during an attempt. It is allocated on demand, because few transactions lose a lock.
 	acquire []Acquire
-	wait    uint32
-	// sent is the instant before which the lock was taken.
-	sent ports.Instant
-	// failure is why the transaction can never be committed.
+	timer   uint32
+	// sentAt is when the last attempt started. The new lock's TTL counts from then.
+	sentAt ports.Instant
+	// failure is the reason why the transaction can never commit.
 	failure sm.Failure
 }
 
@@ -37,10 +37,10 @@ const (
 
 var relockStates = [...]string{relockIdle: "idle", relockLocking: "locking again", relockResting: "resting"}
 
-// begin asks for the lock, and gives up after a time.
-func (l *relock) begin(env *sm.Env, now ports.Instant, p *KeepAliveParams, patience time.Duration, out *sm.Effects) {
-	end := now.Add(patience)
-	l.state, l.wait, l.sent, l.acquire = relockLocking, 0, now, make([]Acquire, 1)
+// begin starts an attempt to lock the primary, which may take up to timeout.
+func (l *relock) begin(env *sm.Env, now ports.Instant, p *KeepAliveParams, timeout time.Duration, out *sm.Effects) {
+	end := now.Add(timeout)
+	l.state, l.timer, l.sentAt, l.acquire = relockLocking, 0, now, make([]Acquire, 1)
 	l.acquire[0].Init(AcquireParams{
 		StartTS: p.StartTS, Began: p.Began, Primary: p.Primary, Keys: [][]byte{p.Primary}, ForUpdateTS: p.ForUpdateTS,
 		Leaves: end, Deadline: end, Attributes: p.Attributes,
@@ -48,7 +48,7 @@ func (l *relock) begin(env *sm.Env, now ports.Instant, p *KeepAliveParams, patie
 	l.step(env, &ports.Event{Kind: ports.EventStart, Now: now}, out)
 }
 
-// step moves the machine by one event. A cancel gives up what is locked since.
+// step handles one event. A cancellation releases the lock if the attempt has acquired it.
 func (l *relock) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if l.state == relockResting {
 		return
@@ -70,13 +70,13 @@ func (l *relock) step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	default:
 		l.state = relockResting
 		tok := env.Token()
-		l.wait = tok.Gen
-		out.Arm(tok, ev.Now.Add(relockPause), "")
+		l.timer = tok.Gen
+		out.Arm(tok, ev.Now.Add(relockBackoff), "")
 	}
 }
 
-// relockPause is the time between two attempts.
-const relockPause = 500 * time.Millisecond
+// relockBackoff is the time between two attempts to lock the primary again.
+const relockBackoff = 500 * time.Millisecond
 
 func (l *relock) cloneInto(dst *relock) {
 	*dst = *l
@@ -93,7 +93,7 @@ func (l *relock) fingerprint(h *sm.Hash) {
 	for i := range l.acquire {
 		l.acquire[i].Fingerprint(h)
 	}
-	h.Gen(l.wait)
-	h.Instant(l.sent)
+	h.Gen(l.timer)
+	h.Instant(l.sentAt)
 	l.failure.Fingerprint(h)
 }

@@ -10,8 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestPrimaryIsLockedAgain: a heartbeat finds no lock, and the primary is locked again at the timestamp of its first
-// lock.
+// A heartbeat finds no lock, and the primary is locked again with its original for_update_ts.
 func TestPrimaryIsLockedAgain(t *testing.T) {
 	for _, tt := range []struct {
 		name, script string
@@ -44,11 +43,11 @@ func TestPrimaryIsLockedAgain(t *testing.T) {
 			r.Commands["unlocked"] = func([]string) (ports.Event, error) {
 				return reply(&ports.PessimisticRollbackReply{}), nil
 			}
-			text := legible(r.Play("start\ntimer #1\nbeaten #2 notfound a"))
+			text := shortenTimestamps(r.Play("start\ntimer #1\nbeaten #2 notfound a"))
 			require.Contains(t, text, `Primary:"a" StartTS:T1000`)
 			require.Contains(t, text, "ForUpdateTS:T1010")
 			smtest.Contract(t, k)
-			text = legible(r.Play(tt.script))
+			text = shortenTimestamps(r.Play(tt.script))
 			require.NotContains(t, text, "script error")
 			require.Equal(t, tt.ends, k.Done(), text)
 			require.Equal(t, tt.state, k.heartbeat.state)

@@ -7,23 +7,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The pause before run n (from 1) is drawn from [0, base·2ⁿ⁻¹), at most from
-// [0, cap): transactions that met in a conflict must not meet again, and the winner
-// needs no time to speak of (TiDB: pkg/kv/txn.go). If another transaction has kept a key for long, the pause is between
-// a twentieth and a tenth of that time, at most [runPause]: it will hardly be over soon.
+// The backoff before retry n (from 1) is drawn from [0, min(retryBase·2ⁿ⁻¹, retryCap)). The jitter keeps conflicting
+// transactions from colliding again, and the winner needs very little time (TiDB: pkg/kv/txn.go). If the blocking
+// transaction is old, it is unlikely to finish soon: the backoff is then between a twentieth and a tenth of its age, at
+// most [maxRetryBackoff].
 const (
 	retryBase = time.Millisecond
 	retryCap  = 100 * time.Millisecond
 )
 
-// Retry is the policy of a transaction that is run again when it met a conflict.
-// The zero value is ready; one Retry serves all runs of one transaction.
+// Retry is the retry policy for a transaction that has met a conflict. The zero value is ready; one Retry serves all
+// runs of one transaction.
 type Retry struct {
 	runs int
 }
 
-// Next says whether a run that ended as o is worth another one, and after which
-// pause. Nothing is run again after Unknown, nor past the deadline.
+// Next reports whether a run with the outcome o should be retried, and after which backoff. There is no retry after
+// Unknown, or past the deadline.
 func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pause time.Duration, again bool) {
 	if o.Kind != Aborted || !Retryable(&o.Failure) {
 		return 0, false
@@ -34,7 +34,7 @@ func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pau
 	}
 	r.runs++
 	pause = time.Duration(rnd.Below(uint64(limit)))
-	if held := min(holdTime(&o.Failure.Wait)/10, runPause); held > limit {
+	if held := min(holderAge(&o.Failure.Wait)/10, maxRetryBackoff); held > limit {
 		pause = held/2 + time.Duration(rnd.Below(uint64(held/2)))
 	}
 	if now.Add(pause) >= deadline {
@@ -43,8 +43,7 @@ func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pau
 	return pause, true
 }
 
-// Retryable reports whether a failure is worth another run of the transaction
-// from its beginning. It says nothing of the outcome.
+// Retryable reports whether a new run of the whole transaction may succeed after f. It says nothing about the outcome.
 func Retryable(f *sm.Failure) bool {
 	switch f.Code {
 	case sm.FailConflict, sm.FailTxnAborted, sm.FailTxnTooOld, sm.FailTooOld, sm.FailDeadlock:

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestRetryable(t *testing.T) {
+func TestRetryableFailureCodes(t *testing.T) {
 	for code := sm.FailNone; code <= sm.FailTooOld; code++ {
 		want := code == sm.FailConflict || code == sm.FailTxnAborted || code == sm.FailTxnTooOld || code == sm.FailTooOld
 		require.Equal(t, want, Retryable(&sm.Failure{Code: code}), code)
@@ -18,7 +18,7 @@ func TestRetryable(t *testing.T) {
 	require.False(t, Retryable(&sm.Failure{Code: sm.FailTooOld + 1}))
 }
 
-func TestRetryNext(t *testing.T) {
+func TestRetryOnlyAbortedRunsBeforeDeadline(t *testing.T) {
 	rnd := sm.NewRand(1)
 	conflict := sm.Failure{Code: sm.FailConflict}
 	for _, c := range []struct {
@@ -42,8 +42,8 @@ func TestRetryNext(t *testing.T) {
 	}
 }
 
-// TestRetryPauses: pauses are spread below 1, 2, 4, … 100 ms.
-func TestRetryPauses(t *testing.T) {
+// The backoffs are spread below 1, 2, 4, … 100 ms.
+func TestRetryBackoffGrowsExponentially(t *testing.T) {
 	rnd := sm.NewRand(1)
 	o := Outcome{Kind: Aborted, Failure: sm.Failure{Code: sm.FailConflict}}
 	longest := [40]time.Duration{}
@@ -65,8 +65,8 @@ func TestRetryPauses(t *testing.T) {
 	}
 }
 
-// TestRetryPausesForHeldKeys: the longer another transaction has kept a key, the longer is the pause, up to a second.
-func TestRetryPausesForHeldKeys(t *testing.T) {
+// The older the blocking transaction, the longer the backoff, up to a second.
+func TestRetryBackoffGrowsWithHolderAge(t *testing.T) {
 	rnd := sm.NewRand(1)
 	for held, longest := range map[int64]time.Duration{2000: 200 * time.Millisecond, 60_000: time.Second} {
 		f := sm.Failure{Code: sm.FailConflict, Wait: sm.Wait{

@@ -10,136 +10,139 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Sweeps have budgets of their own: no caller waits for them (client-go: 41 s and 20 s).
+// A keyFinisher has its own timeouts, because no caller waits for it (client-go: 41 s and 20 s).
 const (
-	commitTime   = 41 * time.Second
-	rollbackTime = 20 * time.Second
+	commitTimeout   = 41 * time.Second
+	rollbackTimeout = 20 * time.Second
 )
 
-// attempts is how often a request of a sweep can be sent within its time, though every message is lost on a connection
-// that goes on serving: nothing else shows the loss, and every request of a sweep can be repeated.
-const attempts = 4
+// attemptsPerTimeout is the number of attempts that fit into a keyFinisher's timeout if none gets a response. Only a
+// timeout reveals a message that is lost on a healthy connection, and all of the requests are idempotent.
+const attemptsPerTimeout = 4
 
-// sweep commits or rolls back keys once the fate of the transaction is proven.
+// keyFinisher is the state machine that commits or rolls back keys once the transaction's outcome is proven. It also
+// removes pessimistic locks. Traces call it txn.sweep.
 //
 //	idle ──begin──▶ leading ──the first batch is done──▶ working ──all done──▶ finished
 //	          │        └────── it failed ───────────────────────────────────▶ finished
 //	          └─ commit ───────────────────────────────▶ working
 //
-// A rollback leads with the primary: as long as TiKV has not confirmed that it is rolled back, no other lock is
-// touched. Locks that a sweep leaves behind are resolved by the reads and writes that meet them.
-type sweep struct {
-	sweeping
-	fan fanout.Engine[sweepRequest]
+// A rollback starts with the primary: no secondary is touched until TiKV has confirmed the primary's rollback.
+// Remaining locks are resolved by the reads and writes that meet them.
+type keyFinisher struct {
+	finisherData
+	fan fanout.Engine[finisherRequest]
 }
 
-// sweeping is what a sweep is about: all but what has memory that the next one uses again.
-type sweeping struct {
-	terms terms
-	state sweepState
+// finisherData holds the fields that a reset clears. Reusable buffers are in keyFinisher.
+type finisherData struct {
+	common commonParams
+	state  finisherState
 	// verb is Commit, BatchRollback or PessimisticRollback.
-	verb ports.Verb
-	// keys is their number.
-	keys int
-	// commitTS is the timestamp of a commit, forUpdate that up to which pessimistic locks are removed.
-	commitTS, forUpdate ports.Timestamp
-	// lead is the index of the primary, with which a rollback begins.
-	lead int
-	// timeout is what one attempt may take.
+	verb     ports.Verb
+	keyCount int
+	// commitTS is set for a commit. forUpdateTS is set for a release, which removes pessimistic locks up to it.
+	commitTS, forUpdateTS ports.Timestamp
+	// primaryIndex is the index of the primary, with which a rollback starts.
+	primaryIndex int
+	// timeout limits one attempt.
 	timeout time.Duration
-	// failure is the first failure, also one that ends nothing.
+	// failure is the first failure, even if the other batches continue after it.
 	failure sm.FailureRef
 }
 
-type sweepState uint8
+type finisherState uint8
 
 const (
-	sweepIdle sweepState = iota
-	sweepLeading
-	sweepWorking
-	sweepFinished
+	finisherIdle finisherState = iota
+	finisherLeading
+	finisherWorking
+	finisherFinished
 )
 
-var sweepStates = [...]string{
-	sweepIdle: "idle", sweepLeading: "leading", sweepWorking: "working", sweepFinished: "finished",
+var finisherStates = [...]string{
+	finisherIdle: "idle", finisherLeading: "leading", finisherWorking: "working", finisherFinished: "finished",
 }
 
-// sweepRequest is memory for the request of each verb.
-type sweepRequest struct {
+// finisherRequest holds a worker's request; only the field for the machine's command is used.
+type finisherRequest struct {
 	commit   ports.CommitRequest              `fp:"-"`
 	rollback ports.BatchRollbackRequest       `fp:"-"`
 	unlock   ports.PessimisticRollbackRequest `fp:"-"`
 }
 
-// reset forgets an earlier sweep but for its memory.
-func (s *sweep) reset() {
-	if s.state != sweepIdle {
+// reset clears the state of an earlier run and keeps its buffers.
+func (s *keyFinisher) reset() {
+	if s.state != finisherIdle {
 		s.fan.Forget()
-		s.sweeping = sweeping{}
+		s.finisherData = finisherData{}
 	}
 }
 
-// forget lets go of all that the memory refers to once the machine was reset.
-func (s *sweep) forget() { s.fan.Shrink() }
+// forget drops the references that the buffers still hold after a reset.
+func (s *keyFinisher) forget() { s.fan.Shrink() }
 
 // commit starts to commit keys of a transaction whose primary is committed.
-func (s *sweep) commit(env *sm.Env, now ports.Instant, t *terms, keys [][]byte, commitTS ports.Timestamp,
+func (s *keyFinisher) commit(env *sm.Env, now ports.Instant, t *commonParams, keys [][]byte, commitTS ports.Timestamp,
 	out *sm.Effects) {
-	s.start(now, t, ports.VerbCommit, commitTime, keys)
-	s.state, s.commitTS = sweepWorking, commitTS
+	s.start(now, t, ports.VerbCommit, commitTimeout, keys)
+	s.state, s.commitTS = finisherWorking, commitTS
 	s.advance(env, now, out)
 }
 
 // rollback starts to roll back keys; primary is the index of the primary.
-func (s *sweep) rollback(env *sm.Env, now ports.Instant, t *terms, keys [][]byte, primary int, out *sm.Effects) {
-	s.start(now, t, ports.VerbBatchRollback, rollbackTime, keys)
-	s.state, s.lead = sweepLeading, primary
+func (s *keyFinisher) rollback(
+	env *sm.Env, now ports.Instant, t *commonParams, keys [][]byte, primary int, out *sm.Effects,
+) {
+	s.start(now, t, ports.VerbBatchRollback, rollbackTimeout, keys)
+	s.state, s.primaryIndex = finisherLeading, primary
 	s.advance(env, now, out)
 }
 
 // release starts to remove the pessimistic locks of keys that were not prewritten.
-func (s *sweep) release(env *sm.Env, now ports.Instant, t *terms, keys [][]byte, forUpdate ports.Timestamp,
-	out *sm.Effects) {
-	s.start(now, t, ports.VerbPessimisticRollback, rollbackTime, keys)
-	s.state, s.forUpdate = sweepWorking, forUpdate
+func (s *keyFinisher) release(
+	env *sm.Env, now ports.Instant, t *commonParams, keys [][]byte, forUpdateTS ports.Timestamp, out *sm.Effects,
+) {
+	s.start(now, t, ports.VerbPessimisticRollback, rollbackTimeout, keys)
+	s.state, s.forUpdateTS = finisherWorking, forUpdateTS
 	s.advance(env, now, out)
 }
 
-func (s *sweep) start(now ports.Instant, t *terms, verb ports.Verb, budget time.Duration, keys [][]byte) {
+func (s *keyFinisher) start(now ports.Instant, t *commonParams, verb ports.Verb, budget time.Duration, keys [][]byte) {
 	s.reset()
-	s.terms = *t
-	s.terms.deadline, s.terms.leaves = now.Add(budget), 0
-	s.verb, s.keys, s.timeout = verb, len(keys), budget/attempts
+	s.common = *t
+	s.common.deadline, s.common.callerDeadline = now.Add(budget), 0
+	s.verb, s.keyCount, s.timeout = verb, len(keys), budget/attemptsPerTimeout
 	s.fan.Start(keys, hopWorkers)
-	s.fan.SetPace(t.pace)
+	s.fan.SetPace(t.concurrency)
 }
 
-// Done reports that nothing is left to do, or that nothing more can be done.
-func (s *sweep) Done() bool { return s.state == sweepFinished }
+// Done reports whether the machine has finished, with or without a failure.
+func (s *keyFinisher) Done() bool { return s.state == finisherFinished }
 
-// Step moves the machine by one event.
-func (s *sweep) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	env.Visit("txn.sweep", sweepStates[s.state], ev.Kind)
+// Step implements [sm.Machine].
+func (s *keyFinisher) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Visit("txn.sweep", finisherStates[s.state], ev.Kind)
 	switch s.state {
-	case sweepLeading, sweepWorking:
-		s.onSweeping(env, ev, out)
-	case sweepIdle, sweepFinished:
+	case finisherLeading, finisherWorking:
+		s.onWorking(env, ev, out)
+	case finisherIdle, finisherFinished:
 	}
 }
 
-func (s *sweep) onSweeping(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (s *keyFinisher) onWorking(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if i := s.fan.Step(env, ev, out); i >= 0 {
 		s.onCallState(env, ev.Now, i, out)
 	}
 	s.advance(env, ev.Now, out)
 }
 
-// advance gives batches to free workers and finishes when nothing is left.
-func (s *sweep) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
+// advance assigns batches to free workers, and finishes when no batch remains.
+func (s *keyFinisher) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 	for !s.fan.Distributed() {
-		rules := s.terms.rules(env, s.verb)
-		rules.Call.Timeout, rules.Call.Background, rules.Lead = s.timeout, true, s.lead
-		if rules.Leads = fanout.NoLead; s.state == sweepLeading {
+		rules := s.common.fanoutRules(env, s.verb)
+		rules.Call.Timeout, rules.Call.Background, rules.Lead = s.timeout, true, s.primaryIndex
+		if rules.Leads = fanout.NoLead; s.state == finisherLeading {
 			rules.Leads = fanout.Alone
 		}
 		i := s.fan.Next(env, now, &rules, out)
@@ -149,15 +152,15 @@ func (s *sweep) advance(env *sm.Env, now ports.Instant, out *sm.Effects) {
 		s.onCallState(env, now, i, out)
 	}
 	if f := s.fan.Failure(); f.Failed() {
-		s.note(f)
+		s.recordFailure(f)
 	}
 	if s.fan.Done() {
-		s.state = sweepFinished
+		s.state = finisherFinished
 	}
 }
 
-// onCallState acts on the state of a worker's call.
-func (s *sweep) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
+// onCallState handles the state of worker i's call.
+func (s *keyFinisher) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 	w := s.fan.Worker(i)
 	switch w.Call.State() {
 	case route.Idle, route.Waiting:
@@ -177,21 +180,21 @@ func (s *sweep) onCallState(env *sm.Env, now ports.Instant, i int, out *sm.Effec
 	}
 }
 
-func (s *sweep) request(w *fanout.Worker[sweepRequest]) ports.Request {
+func (s *keyFinisher) request(w *fanout.Worker[finisherRequest]) ports.Request {
 	keys, r := w.Batch.Keys, &w.Data
 	switch s.verb {
 	case ports.VerbPessimisticRollback:
-		r.unlock = ports.PessimisticRollbackRequest{Keys: keys, StartTS: s.terms.start, ForUpdateTS: s.forUpdate}
+		r.unlock = ports.PessimisticRollbackRequest{Keys: keys, StartTS: s.common.startTS, ForUpdateTS: s.forUpdateTS}
 		return &r.unlock
 	case ports.VerbBatchRollback:
-		r.rollback = ports.BatchRollbackRequest{Keys: keys, StartTS: s.terms.start}
+		r.rollback = ports.BatchRollbackRequest{Keys: keys, StartTS: s.common.startTS}
 		return &r.rollback
 	}
-	r.commit = ports.CommitRequest{Keys: keys, Primary: s.terms.primary, StartTS: s.terms.start, CommitTS: s.commitTS}
+	r.commit = ports.CommitRequest{Keys: keys, Primary: s.common.primary, StartTS: s.common.startTS, CommitTS: s.commitTS}
 	return &r.commit
 }
 
-func (s *sweep) onReply(b *fanout.Batch, reply ports.Reply) {
+func (s *keyFinisher) onReply(b *fanout.Batch, reply ports.Reply) {
 	var err *ports.KeyError
 	switch r := reply.(type) {
 	case *ports.CommitReply:
@@ -203,55 +206,54 @@ func (s *sweep) onReply(b *fanout.Batch, reply ports.Reply) {
 			err = &r.Errors[0]
 		}
 	default:
-		s.fan.Fail(malformed())
+		s.fan.Fail(wrongReplyType())
 		return
 	}
 	switch {
-	case err != nil && s.state == sweepLeading:
+	case err != nil && s.state == finisherLeading:
 		s.fan.Fail(failureOf(err))
 	case err != nil:
-		// One key's trouble is no reason to leave the others locked. Above all it is
-		// none to commit them at another timestamp.
-		s.note(sm.Refer(failureOf(err)))
-	case b.Holds(s.lead):
-		s.state = sweepWorking
+		// An error on one key must not leave the other keys locked, and must never lead to a different commit_ts.
+		s.recordFailure(sm.Refer(failureOf(err)))
+	case b.Holds(s.primaryIndex):
+		s.state = finisherWorking
 	}
 }
 
-func (s *sweep) note(f sm.FailureRef) {
+func (s *keyFinisher) recordFailure(f sm.FailureRef) {
 	if !s.failure.Failed() {
 		s.failure = f
 	}
 }
 
 // CloneInto implements [sm.Cloneable].
-func (s *sweep) CloneInto(dst *sweep) {
+func (s *keyFinisher) CloneInto(dst *keyFinisher) {
 	s.fan.CloneInto(&dst.fan)
-	dst.sweeping = s.sweeping
+	dst.finisherData = s.finisherData
 }
 
 // Fingerprint implements [sm.Machine].
-func (s *sweep) Fingerprint(h *sm.Hash) {
-	s.terms.fingerprint(h)
+func (s *keyFinisher) Fingerprint(h *sm.Hash) {
+	s.common.fingerprint(h)
 	h.Uint(uint64(s.state))
 	h.Uint(uint64(s.verb))
-	h.Int(s.keys)
+	h.Int(s.keyCount)
 	h.TS(s.commitTS)
-	h.TS(s.forUpdate)
-	h.Int(s.lead)
+	h.TS(s.forUpdateTS)
+	h.Int(s.primaryIndex)
 	h.Int(int(s.timeout))
 	s.fan.Fingerprint(h)
 	s.failure.Fingerprint(h)
 }
 
 // String implements [sm.Machine].
-func (s *sweep) String() string {
+func (s *keyFinisher) String() string {
 	verb := "rollback"
 	switch {
 	case s.commitTS != 0:
 		verb = "commit"
-	case s.forUpdate != 0:
+	case s.forUpdateTS != 0:
 		verb = "release"
 	}
-	return fmt.Sprintf("txn.sweep %s: %s of %d keys%s", sweepStates[s.state], verb, s.keys, s.fan.String())
+	return fmt.Sprintf("txn.sweep %s: %s of %d keys%s", finisherStates[s.state], verb, s.keyCount, s.fan.String())
 }

@@ -11,94 +11,87 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// terms are what all requests of one commit have in common.
-type terms struct {
-	start ports.Timestamp
-	// began is the instant at which the oracle gave start, 0 when it came from
-	// elsewhere.
-	began    ports.Instant
-	deadline ports.Instant
-	// leaves is when the caller leaves; see [route.Spec].
-	leaves  ports.Instant
-	primary []byte `fp:"shared"`
-	// size is the bytes of all keys and values.
+// commonParams are the parameters that all requests of one transaction share.
+type commonParams struct {
+	startTS ports.Timestamp
+	// startedAt is the instant at which PD issued startTS, or 0 if the application supplied startTS.
+	startedAt ports.Instant
+	deadline  ports.Instant
+	// callerDeadline is the deadline of the caller's context; see [route.Spec].Leaves.
+	callerDeadline ports.Instant
+	primary        []byte `fp:"shared"`
+	// size is the total size of keys and values in bytes.
 	size       int
 	attributes ports.Attributes
-	// floor is what every commit timestamp exceeds, at least start. ceiling is the greatest one that a store may
-	// choose.
-	floor, ceiling ports.Timestamp
-	// forUpdate is the greatest timestamp at which a key was locked before the commit, 0 if the transaction is
-	// optimistic.
-	forUpdate ports.Timestamp
-	// lateLocks: a request for such a lock may still arrive.
+	// commit_ts must exceed floorTS, which is at least start_ts. maxCommitTS is the max_commit_ts of a fast commit.
+	floorTS, maxCommitTS ports.Timestamp
+	// forUpdateTS is the highest for_update_ts of the transaction's locks, or 0 if the transaction is optimistic.
+	forUpdateTS ports.Timestamp
+	// lateLocks is set if a pessimistic lock request may still arrive at a store.
 	lateLocks bool
-	// failOnLock: the lock of a transaction that is alive is a conflict.
+	// failOnLock treats a live transaction's lock as a write conflict.
 	failOnLock bool
-	// blind is that of [Locks].
+	// blind is set if the transaction has read nothing without a lock; see [Locks].Blind.
 	blind bool
-	// pipelined: the keys were locked by flushes, while the transaction grew.
+	// pipelined is set if flushes have locked the keys while the transaction grew.
 	pipelined bool
-	// patient: the time in which flushes wait for tokens of the resource group is added to the deadline.
-	patient bool
-	// timeout is that of [Generation].
-	timeout time.Duration
-	// fastUntil is until when requests are sent that can commit the transaction with its prewrites.
+	// excludeTokenWait extends the deadline by the time that flushes wait for resource group tokens.
+	excludeTokenWait bool
+	// progressTimeout, if not 0, extends a flush's deadline after each locked batch; see [Generation].Timeout.
+	progressTimeout time.Duration
+	// fastUntil is the end of the window in which one-phase and async prewrites are sent.
 	fastUntil ports.Instant
-	// pace is the number of requests under way with which the next machine begins; see [fanout.Engine.SetPace].
-	pace int
+	// concurrency is the initial concurrency limit of the next child machine; see [fanout.Engine.SetPace].
+	concurrency int
 }
 
-// pessimistic reports whether the transaction has locks on the stores from before its commit.
-func (t *terms) pessimistic() bool { return t.forUpdate != 0 }
+// pessimistic reports whether the transaction has acquired pessimistic locks.
+func (t *commonParams) pessimistic() bool { return t.forUpdateTS != 0 }
 
-// age returns how long ago the transaction began. Lives of locks are counted from
-// the start timestamp, so the oracle's time is what matters; the local clock alone
-// would give a transaction with an old start timestamp locks that are born
-// expired.
-func (t *terms) age(env *sm.Env, now ports.Instant) time.Duration {
+// age returns the time since the transaction started. TiKV counts a lock's TTL from start_ts, so PD's time matters.
+// With the local clock alone, a transaction with an old start_ts would write locks that have already expired.
+func (t *commonParams) age(env *sm.Env, now ports.Instant) time.Duration {
 	age := time.Duration(0)
-	if t.began != 0 {
-		age = now.Sub(t.began)
+	if t.startedAt != 0 {
+		age = now.Sub(t.startedAt)
 	}
 	if env.Clock.TS != 0 {
-		age = max(age, ts.Sub(env.Clock.TS, t.start)+max(now.Sub(env.Clock.At), 0))
+		age = max(age, ts.Sub(env.Clock.TS, t.startTS)+max(now.Sub(env.Clock.At), 0))
 	}
 	return max(age, 0)
 }
 
-// lifePerRootMiB is the life that a transaction's size adds to its locks, for each square root of a MiB (client-go:
-// txnLockTTL).
-const lifePerRootMiB = 6 * time.Second
+// ttlPerRootMiB is a lock's TTL per square root of the transaction's size in MiB (client-go: txnLockTTL).
+const ttlPerRootMiB = 6 * time.Second
 
-// life returns how long locks live after they are written.
-func (t *terms) life(env *sm.Env) time.Duration {
+// lockTTL returns how long a lock stays valid after it is written.
+func (t *commonParams) lockTTL(env *sm.Env) time.Duration {
 	if t.pipelined {
 		return max(env.Knobs.LockTTL, env.Knobs.MaxLockTTL)
 	}
-	earned := time.Duration(float64(lifePerRootMiB) * math.Sqrt(float64(t.size)/(1<<20)))
-	return max(env.Knobs.LockTTL, min(earned, env.Knobs.MaxLockTTL))
+	bySize := time.Duration(float64(ttlPerRootMiB) * math.Sqrt(float64(t.size)/(1<<20)))
+	return max(env.Knobs.LockTTL, min(bySize, env.Knobs.MaxLockTTL))
 }
 
-// lifetime returns the age at which the locks of a transaction that is not being committed are given up.
-func (t *terms) lifetime(env *sm.Env) time.Duration {
+// maxAge returns the transaction age at which heartbeats stop.
+func (t *commonParams) maxAge(env *sm.Env) time.Duration {
 	if t.pipelined {
 		return env.Knobs.MaxCommitAge
 	}
 	return env.Knobs.MaxTxnLife
 }
 
-// ttl returns the milliseconds after the start timestamp at which a lock that is
-// written now and lives for so long expires.
-func (t *terms) ttl(env *sm.Env, now ports.Instant, life time.Duration) uint64 {
-	return uint64((t.age(env, now) + life).Milliseconds())
+// wireTTL returns the TTL field, in milliseconds since start_ts, of a lock that is to stay valid for ttl from now.
+func (t *commonParams) wireTTL(env *sm.Env, now ports.Instant, ttl time.Duration) uint64 {
+	return uint64((t.age(env, now) + ttl).Milliseconds())
 }
 
-// rules are those of requests that write the transaction's keys.
-func (t *terms) rules(env *sm.Env, verb ports.Verb) fanout.Rules {
+// fanoutRules returns the batching and routing rules for requests that write the transaction's keys.
+func (t *commonParams) fanoutRules(env *sm.Env, verb ports.Verb) fanout.Rules {
 	rules := fanout.Rules{
-		Call:  route.Spec{Verb: verb, Deadline: t.deadline, Leaves: t.leaves, Attributes: t.attributes},
+		Call:  route.Spec{Verb: verb, Deadline: t.deadline, Leaves: t.callerDeadline, Attributes: t.attributes},
 		Bytes: env.Knobs.CommitBatchBytes,
-		// How long a store takes to lock a key says nothing: it may let the request wait.
+		// The latency of a pessimistic lock request includes the lock wait, so it does not indicate load.
 		Paced: verb != ports.VerbPessimisticLock,
 	}
 	if verb == ports.VerbPrewrite || verb == ports.VerbPessimisticLock || verb == ports.VerbFlush {
@@ -111,23 +104,23 @@ func (t *terms) rules(env *sm.Env, verb ports.Verb) fanout.Rules {
 // 1 MiB by default. A store writes the primary into each lock, and all locks of a request into one Raft entry.
 const primaryBytesFactor = 64
 
-func (t *terms) fingerprint(h *sm.Hash) {
-	h.TS(t.start)
-	h.Instant(t.began)
+func (t *commonParams) fingerprint(h *sm.Hash) {
+	h.TS(t.startTS)
+	h.Instant(t.startedAt)
 	h.Instant(t.deadline)
-	h.Instant(t.leaves)
+	h.Instant(t.callerDeadline)
 	h.Bytes(t.primary)
 	h.Int(t.size)
 	h.Attributes(&t.attributes)
-	h.TS(t.floor)
-	h.TS(t.ceiling)
-	h.TS(t.forUpdate)
+	h.TS(t.floorTS)
+	h.TS(t.maxCommitTS)
+	h.TS(t.forUpdateTS)
 	h.Bool(t.lateLocks)
 	h.Bool(t.failOnLock)
 	h.Bool(t.blind)
 	h.Instant(t.fastUntil)
-	h.Int(t.pace)
+	h.Int(t.concurrency)
 	h.Bool(t.pipelined)
-	h.Bool(t.patient)
-	h.Int(int(t.timeout))
+	h.Bool(t.excludeTokenWait)
+	h.Int(int(t.progressTimeout))
 }

@@ -13,53 +13,52 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// toy is a cluster of the dumbest kind: one map, regions that only split, an oracle
-// that counts. Requests to it are pending until the test decides what becomes of
-// them.
-type toy struct {
+// fakeCluster is a minimal model of TiKV and PD: locks and records in maps, regions that only split, and a timestamp
+// counter. A request stays pending until the test delivers or drops it.
+type fakeCluster struct {
 	c   *Commit
 	env sm.Env
 	now ports.Instant
 	out sm.Effects
 
 	regions []ports.Region
-	locks   map[string]toyLock
-	// commits and rollbacks are the records of each key, by start timestamp.
+	locks   map[string]fakeLock
+	// commits and rollbacks are the write records of each key, by start_ts.
 	commits   map[string]map[ports.Timestamp]ports.Timestamp
 	rollbacks map[string]map[ports.Timestamp]bool
 	lastTS    ports.Timestamp
-	// maxTS is the newest read; stores choose greater commit timestamps.
+	// maxTS is the stores' max_ts. A commit_ts that a store chooses is above it.
 	maxTS ports.Timestamp
-	// plain: locks are written for two phases, whatever a request asks for. TiKV does so where the timestamp that it
-	// would have to choose is too great.
-	plain bool
-	// safePoint is PD's; stores find no record of transactions that began below it.
+	// forceTwoPhase makes the stores write two-phase locks for every prewrite, as TiKV does if commit_ts would exceed
+	// max_commit_ts.
+	forceTwoPhase bool
+	// safePoint is the GC safe point. The stores find no commit record of a transaction with a lower start_ts.
 	safePoint ports.Timestamp
 
-	pending []toyPending
+	pending []pendingEffect
 	// late are requests that were reported as lost, but arrive later.
-	late []toyPending
-	// answers counts how often the caller was released. inDoubt: a request that can
-	// decide the commit was lost, or its caller left.
-	answers int
-	inDoubt bool
-	broken  string
-	// deaf: requests that can decide the commit are executed and never answered.
-	deaf bool
+	late []pendingEffect
+	// answers counts how often the caller was unblocked. mayBeUnknown is set if a request that can commit the transaction
+	// was lost, or the caller cancelled during one.
+	answers      int
+	mayBeUnknown bool
+	violation    string
+	// dropCommitReplies drops the replies to all requests that can commit the transaction, after executing them.
+	dropCommitReplies bool
 }
 
-type toyLock struct {
-	start, least ports.Timestamp
-	ttl          uint64
-	primary      string
-	// async: the lock on the last key commits the transaction. The primary's lock has the others.
+type fakeLock struct {
+	start, minCommitTS ports.Timestamp
+	ttl                uint64
+	primary            string
+	// async marks an async-commit lock. The primary's lock lists the secondaries.
 	async       bool
 	secondaries [][]byte
-	// before: it was taken before the prewrite.
-	before bool
+	// pessimistic marks a pessimistic lock.
+	pessimistic bool
 }
 
-type toyPending struct {
+type pendingEffect struct {
 	kind    sm.EffectKind
 	tok     ports.Tok
 	at      ports.Instant
@@ -67,12 +66,12 @@ type toyPending struct {
 	request ports.Request
 }
 
-func newToy(p Params, batch int) *toy {
+func newFakeCluster(p Params, batch int) *fakeCluster {
 	knobs := sm.DefaultKnobs()
 	knobs.CommitBatchBytes, knobs.Workers = batch, 2
-	w := &toy{
+	w := &fakeCluster{
 		c: &Commit{}, now: began, lastTS: ms(1000),
-		locks: map[string]toyLock{}, commits: map[string]map[ports.Timestamp]ports.Timestamp{},
+		locks: map[string]fakeLock{}, commits: map[string]map[ports.Timestamp]ports.Timestamp{},
 		rollbacks: map[string]map[ports.Timestamp]bool{},
 	}
 	w.env = sm.Env{
@@ -91,15 +90,15 @@ func newToy(p Params, batch int) *toy {
 	return w
 }
 
-// lockBefore gives the transaction the locks that it has taken before its commit.
-func (w *toy) lockBefore(p *Params) {
+// addPessimisticLocks writes the pessimistic locks that the transaction holds before its commit.
+func (w *fakeCluster) addPessimisticLocks(p *Params) {
 	for _, k := range p.Locks.Keys {
-		w.locks[string(k)] = toyLock{start: p.StartTS, ttl: 3000, primary: string(p.Locks.Primary), before: true}
+		w.locks[string(k)] = fakeLock{start: p.StartTS, ttl: 3000, primary: string(p.Locks.Primary), pessimistic: true}
 	}
 }
 
-// refresh shows the machine the regions as they are.
-func (w *toy) refresh() {
+// refresh updates the machine's region cache to the current regions.
+func (w *fakeCluster) refresh() {
 	var v smtest.Regions
 	for _, r := range w.regions {
 		e := &sm.Region{Region: r, Expiry: ports.Never}
@@ -108,8 +107,8 @@ func (w *toy) refresh() {
 	w.env.Regions = v
 }
 
-// split cuts the region that holds a key.
-func (w *toy) split(at string) {
+// split splits the region that contains a key at that key.
+func (w *fakeCluster) split(at string) {
 	for i := range w.regions {
 		r := &w.regions[i]
 		if !r.Range.Contains([]byte(at)) || string(r.Range.Start) == at {
@@ -127,25 +126,25 @@ func (w *toy) split(at string) {
 	}
 }
 
-func (w *toy) timestamp() ports.Timestamp {
+func (w *fakeCluster) timestamp() ports.Timestamp {
 	physical := 1000 + w.now.Sub(began).Milliseconds()
 	w.lastTS = max(w.lastTS+1, ms(physical))
 	return w.lastTS
 }
 
 // feed steps the machine and collects its effects.
-func (w *toy) feed(ev ports.Event) {
+func (w *fakeCluster) feed(ev ports.Event) {
 	ev.Now = w.now
 	w.out.Reset()
 	w.c.Step(&w.env, &ev, &w.out)
 	for i := range w.out.List {
 		e := &w.out.List[i]
-		p := toyPending{kind: e.Kind, tok: e.Tok, at: e.At}
+		p := pendingEffect{kind: e.Kind, tok: e.Tok, at: e.At}
 		switch e.Kind {
 		case sm.EffectSend:
 			p.region, p.request = e.Header.Region, copyRequest(e.Request)
-			w.mayRollBack(p.request)
-			w.mayCommit(p.request)
+			w.checkRollback(p.request)
+			w.checkCommitAge(p.request)
 		case sm.EffectTimestamp, sm.EffectArm, sm.EffectAsk:
 		case sm.EffectAnswer:
 			w.answers++
@@ -185,20 +184,20 @@ func copyRequest(r ports.Request) ports.Request {
 	panic(fmt.Sprintf("unexpected request %T", r))
 }
 
-func (w *toy) fail(format string, args ...any) {
-	if w.broken == "" {
-		w.broken = fmt.Sprintf(format, args...)
+func (w *fakeCluster) fail(format string, args ...any) {
+	if w.violation == "" {
+		w.violation = fmt.Sprintf(format, args...)
 	}
 }
 
-// mayRollBack checks that a rollback is only begun while no commit of the
-// transaction can succeed any more, and that the primary's comes first.
-func (w *toy) mayRollBack(r ports.Request) {
+// checkRollback checks that a rollback is sent only when no commit of the transaction can still succeed, and that the
+// primary is rolled back first.
+func (w *fakeCluster) checkRollback(r ports.Request) {
 	rb, ok := r.(*ports.BatchRollbackRequest)
 	if !ok {
 		return
 	}
-	primary := string(w.c.terms.primary)
+	primary := string(w.c.common.primary)
 	if string(rb.Keys[0]) != primary && !w.rollbacks[primary][rb.StartTS] {
 		w.fail("%q is rolled back before the primary", rb.Keys[0])
 	}
@@ -211,32 +210,31 @@ func (w *toy) mayRollBack(r ports.Request) {
 	}) {
 		w.fail("rolled back although its locks commit it")
 	}
-	for _, p := range append(append([]toyPending{}, w.pending...), w.late...) {
+	for _, p := range append(append([]pendingEffect{}, w.pending...), w.late...) {
 		c, ok := p.request.(*ports.CommitRequest)
-		if ok && c.IsPrimary && locked && lock.start == c.StartTS && c.CommitTS >= lock.least && w.serves(&p) {
-			w.fail("rolled back although a commit is under way")
+		if ok && c.IsPrimary && locked && lock.start == c.StartTS && c.CommitTS >= lock.minCommitTS && w.epochMatches(&p) {
+			w.fail("rolled back although a commit is in flight")
 		}
-		if pre, ok := p.request.(*ports.PrewriteRequest); ok && pre.TryOnePC && w.serves(&p) && w.canCommit(pre) {
-			w.fail("rolled back although a request is under way that can commit in one phase")
+		if pre, ok := p.request.(*ports.PrewriteRequest); ok && pre.TryOnePC && w.epochMatches(&p) && w.canCommit(pre) {
+			w.fail("rolled back although a request is in flight that can commit in one phase")
 		}
 	}
 }
 
-// mayCommit checks that no commit is asked for at a timestamp at which the transaction is too old.
-func (w *toy) mayCommit(r ports.Request) {
+// checkCommitAge checks that no Commit request has a commit_ts more than MaxCommitAge after start_ts.
+func (w *fakeCluster) checkCommitAge(r ports.Request) {
 	c, ok := r.(*ports.CommitRequest)
 	if ok && c.IsPrimary && ts.Sub(c.CommitTS, c.StartTS) >= w.env.Knobs.MaxCommitAge {
 		w.fail("committed at an age of %v", ts.Sub(c.CommitTS, c.StartTS))
 	}
 }
 
-// canCommit reports whether a one-phase commit can succeed, once the locks of others that have written nothing are
-// gone.
-func (w *toy) canCommit(r *ports.PrewriteRequest) bool {
+// canCommit reports whether a one-phase prewrite can succeed once other transactions' locks are rolled back.
+func (w *fakeCluster) canCommit(r *ports.PrewriteRequest) bool {
 	for _, m := range r.Mutations {
 		k := string(m.Key)
-		lock, newest := w.locks[k], w.newest(k)
-		if lock.start == r.StartTS && !lock.before && !lock.async || w.rollbacks[k][r.StartTS] || newest >= r.StartTS ||
+		lock, newest := w.locks[k], w.newestCommitTS(k)
+		if lock.start == r.StartTS && !lock.pessimistic && !lock.async || w.rollbacks[k][r.StartTS] || newest >= r.StartTS ||
 			newest > 0 && m.Kind == ports.KindInsert {
 			return false
 		}
@@ -244,7 +242,7 @@ func (w *toy) canCommit(r *ports.PrewriteRequest) bool {
 	return true
 }
 
-func (w *toy) serves(p *toyPending) bool {
+func (w *fakeCluster) epochMatches(p *pendingEffect) bool {
 	for i := range w.regions {
 		if w.regions[i].RegionVersion == p.region {
 			return true
@@ -253,24 +251,23 @@ func (w *toy) serves(p *toyPending) bool {
 	return false
 }
 
-// collect removes the records of the transaction as garbage if it is committed. A
-// collector resolves all locks first, and nothing is under way for so long that it
-// comes afterwards, but the commit that a client repeats.
-func (w *toy) collect() {
-	if w.commits[string(w.c.terms.primary)][w.c.terms.start] == 0 {
+// runGC removes the transaction's commit records if it is committed. Like a real collector, it resolves all locks
+// first. It does nothing while a prewrite is in flight, because only a retried Commit request can arrive after GC.
+func (w *fakeCluster) runGC() {
+	if w.commits[string(w.c.common.primary)][w.c.common.startTS] == 0 {
 		return
 	}
-	for _, p := range append(append([]toyPending{}, w.pending...), w.late...) {
+	for _, p := range append(append([]pendingEffect{}, w.pending...), w.late...) {
 		if _, ok := p.request.(*ports.PrewriteRequest); ok {
 			return
 		}
 	}
 	w.resolve()
-	w.safePoint = w.c.terms.start + 1
+	w.safePoint = w.c.common.startTS + 1
 }
 
-// record returns when a store says that a key was committed.
-func (w *toy) record(k string, start ports.Timestamp) (at ports.Timestamp, done bool) {
+// commitRecord returns the commit_ts that a store finds for a key and start_ts, unless GC has removed the record.
+func (w *fakeCluster) commitRecord(k string, start ports.Timestamp) (at ports.Timestamp, done bool) {
 	if start < w.safePoint {
 		return 0, false
 	}
@@ -279,8 +276,8 @@ func (w *toy) record(k string, start ports.Timestamp) (at ports.Timestamp, done 
 }
 
 // deliver executes a request and returns its reply.
-func (w *toy) deliver(p *toyPending) ports.Reply {
-	if !w.serves(p) {
+func (w *fakeCluster) deliver(p *pendingEffect) ports.Reply {
+	if !w.epochMatches(p) {
 		f := &ports.RegionFault{Kind: ports.FaultEpochNotMatch, Regions: w.regions}
 		return &ports.CommitReply{ReplyHeader: ports.ReplyHeader{Fault: f}}
 	}
@@ -300,7 +297,7 @@ func (w *toy) deliver(p *toyPending) ports.Reply {
 		w.locks[string(r.Primary)] = lock
 		return &ports.TxnHeartBeatReply{TTL: lock.ttl}
 	case *ports.CheckTxnStatusRequest:
-		return w.check(r)
+		return w.checkTxnStatus(r)
 	case *ports.ResolveLockRequest:
 		for _, k := range r.Keys {
 			if w.locks[string(k)].start == r.StartTS {
@@ -312,17 +309,17 @@ func (w *toy) deliver(p *toyPending) ports.Reply {
 	panic("unreachable")
 }
 
-func (w *toy) prewrite(r *ports.PrewriteRequest) *ports.PrewriteReply {
-	if errs := w.refuses(r); len(errs) > 0 {
+func (w *fakeCluster) prewrite(r *ports.PrewriteRequest) *ports.PrewriteReply {
+	if errs := w.prewriteErrors(r); len(errs) > 0 {
 		return &ports.PrewriteReply{Errors: errs}
 	}
-	// chosen is the timestamp for new locks, least the greatest of all.
-	chosen, least := max(r.MinCommitTS, w.maxTS+1), ports.Timestamp(0)
+	// chosen is the min_commit_ts of new locks, and minCommitTS the highest one among the request's keys.
+	chosen, minCommitTS := max(r.MinCommitTS, w.maxTS+1), ports.Timestamp(0)
 	fast := r.TryOnePC || r.UseAsyncCommit
 	for _, m := range r.Mutations {
 		lock, locked := w.locks[string(m.Key)]
-		if at, done := w.record(string(m.Key), r.StartTS); done {
-			// The transaction's own commit answers for all keys of the request.
+		if at, done := w.commitRecord(string(m.Key), r.StartTS); done {
+			// The transaction's own commit record decides the reply for all keys of the request.
 			switch {
 			case r.TryOnePC:
 				return &ports.PrewriteReply{OnePCCommitTS: at}
@@ -330,23 +327,23 @@ func (w *toy) prewrite(r *ports.PrewriteRequest) *ports.PrewriteReply {
 				return &ports.PrewriteReply{MinCommitTS: at}
 			}
 			return &ports.PrewriteReply{}
-		} else if locked && !lock.before {
-			fast, least = fast && lock.async, max(least, lock.least)
+		} else if locked && !lock.pessimistic {
+			fast, minCommitTS = fast && lock.async, max(minCommitTS, lock.minCommitTS)
 		} else {
-			fast, least = fast && chosen <= r.MaxCommitTS && !w.plain, max(least, chosen)
+			fast, minCommitTS = fast && chosen <= r.MaxCommitTS && !w.forceTwoPhase, max(minCommitTS, chosen)
 		}
 	}
 	for _, m := range r.Mutations {
 		k := string(m.Key)
-		_, done := w.record(k, r.StartTS)
+		_, done := w.commitRecord(k, r.StartTS)
 		lock, locked := w.locks[k]
 		switch {
-		case m.Kind == ports.KindCheckNotExists || done || locked && !lock.before:
+		case m.Kind == ports.KindCheckNotExists || done || locked && !lock.pessimistic:
 		case fast && r.TryOnePC:
-			w.finish(k, r.StartTS, least)
+			w.finish(k, r.StartTS, minCommitTS)
 		default:
-			w.locks[k] = toyLock{
-				start: r.StartTS, least: chosen, ttl: r.TTL, primary: string(r.Primary), async: fast,
+			w.locks[k] = fakeLock{
+				start: r.StartTS, minCommitTS: chosen, ttl: r.TTL, primary: string(r.Primary), async: fast,
 				secondaries: r.Secondaries,
 			}
 		}
@@ -355,34 +352,34 @@ func (w *toy) prewrite(r *ports.PrewriteRequest) *ports.PrewriteReply {
 	case !fast:
 		return &ports.PrewriteReply{}
 	case r.TryOnePC:
-		return &ports.PrewriteReply{OnePCCommitTS: least}
+		return &ports.PrewriteReply{OnePCCommitTS: minCommitTS}
 	}
-	return &ports.PrewriteReply{MinCommitTS: least}
+	return &ports.PrewriteReply{MinCommitTS: minCommitTS}
 }
 
-// refuses returns why keys cannot be locked.
-func (w *toy) refuses(r *ports.PrewriteRequest) []ports.KeyError {
+// prewriteErrors returns the key errors that prevent a prewrite.
+func (w *fakeCluster) prewriteErrors(r *ports.PrewriteRequest) []ports.KeyError {
 	var errs []ports.KeyError
 	for i, m := range r.Mutations {
 		k := string(m.Key)
 		lock, locked := w.locks[k]
-		_, done := w.record(k, r.StartTS)
+		_, done := w.commitRecord(k, r.StartTS)
 		switch guarded := r.Actions != nil && r.Actions[i] == ports.DoPessimisticCheck; {
 		case done, locked && lock.start == r.StartTS:
 		case guarded && locked:
 			return lockNotFound("LockTsMismatch")
-		case guarded && (w.rollbacks[k][r.StartTS] || w.newest(k) >= r.StartTS):
+		case guarded && (w.rollbacks[k][r.StartTS] || w.newestCommitTS(k) >= r.StartTS):
 			return lockNotFound("LockMissingAmendFail")
-		case guarded: // it was lost, and the prewrite replaces it
+		case guarded: // the pessimistic lock was lost, and the prewrite replaces it
 		case locked:
 			errs = append(errs, ports.KeyError{Kind: ports.KeyLocked, Lock: ports.Lock{
 				Key: m.Key, Primary: []byte(lock.primary), StartTS: lock.start, TTL: lock.ttl, TxnSize: 1,
 			}})
 		case w.rollbacks[k][r.StartTS]:
 			return []ports.KeyError{{Kind: ports.KeyWriteConflict, Key: m.Key, Reason: ports.ConflictSelfRolledBack}}
-		case w.newest(k) > r.StartTS:
+		case w.newestCommitTS(k) > r.StartTS:
 			return []ports.KeyError{{Kind: ports.KeyWriteConflict, Key: m.Key, Reason: ports.ConflictOptimistic}}
-		case m.Kind == ports.KindInsert && w.newest(k) > 0:
+		case m.Kind == ports.KindInsert && w.newestCommitTS(k) > 0:
 			return []ports.KeyError{{Kind: ports.KeyAlreadyExists, Key: m.Key}}
 		}
 	}
@@ -393,34 +390,34 @@ func lockNotFound(reason string) []ports.KeyError {
 	return []ports.KeyError{{Kind: ports.KeyAbort, Text: "PessimisticLockNotFound { reason: " + reason + " }"}}
 }
 
-// decided finds out what became of the transaction, as a client does that meets one of its expired locks, and returns
-// when it is committed, 0 if it is rolled back.
-func (w *toy) decided() ports.Timestamp {
-	start := w.c.terms.start
-	primary := w.c.terms.primary
+// resolveOutcome determines the transaction's outcome like a client that meets one of its expired locks. It returns
+// commit_ts, or 0 for a rollback.
+func (w *fakeCluster) resolveOutcome() ports.Timestamp {
+	start := w.c.common.startTS
+	primary := w.c.common.primary
 	l, locked := w.locks[string(primary)]
 	if at := w.commits[string(primary)][start]; at != 0 || !locked || l.start != start || !l.async {
 		return at
 	}
-	at := l.least
+	at := l.minCommitTS
 	for _, k := range l.secondaries {
 		other, locked := w.locks[string(k)]
-		// TiKV's CheckSecondaryLocks rolls back a lock that was taken before the prewrite, like a key without one.
-		switch own := locked && other.start == start && !other.before; {
+		// TiKV's CheckSecondaryLocks rolls back a key with a pessimistic lock, like a key without a lock.
+		switch own := locked && other.start == start && !other.pessimistic; {
 		case w.commits[string(k)][start] != 0:
 			return w.commits[string(k)][start]
 		case own && !other.async:
-			return 0 // the primary decides, and it is not committed
+			return 0 // two-phase commit: the primary decides, and it is not committed
 		case !own:
 			w.finish(string(k), start, 0)
 			return 0
 		}
-		at = max(at, other.least)
+		at = max(at, other.minCommitTS)
 	}
 	return at
 }
 
-func (w *toy) newest(k string) ports.Timestamp {
+func (w *fakeCluster) newestCommitTS(k string) ports.Timestamp {
 	newest := ports.Timestamp(0)
 	for _, at := range w.commits[k] {
 		newest = max(newest, at)
@@ -428,14 +425,14 @@ func (w *toy) newest(k string) ports.Timestamp {
 	return newest
 }
 
-func (w *toy) commit(r *ports.CommitRequest) *ports.KeyError {
+func (w *fakeCluster) commit(r *ports.CommitRequest) *ports.KeyError {
 	for _, k := range r.Keys {
 		lock, locked := w.locks[string(k)]
-		_, done := w.record(string(k), r.StartTS)
+		_, done := w.commitRecord(string(k), r.StartTS)
 		switch {
-		case locked && lock.start == r.StartTS && r.CommitTS < lock.least:
+		case locked && lock.start == r.StartTS && r.CommitTS < lock.minCommitTS:
 			return &ports.KeyError{
-				Kind: ports.KeyCommitTSExpired, Key: k, AttemptedCommitTS: r.CommitTS, MinCommitTS: lock.least,
+				Kind: ports.KeyCommitTSExpired, Key: k, AttemptedCommitTS: r.CommitTS, MinCommitTS: lock.minCommitTS,
 			}
 		case (!locked || lock.start != r.StartTS) && !done:
 			return &ports.KeyError{Kind: ports.KeyTxnLockNotFound, Key: k}
@@ -449,9 +446,9 @@ func (w *toy) commit(r *ports.CommitRequest) *ports.KeyError {
 	return nil
 }
 
-func (w *toy) rollback(r *ports.BatchRollbackRequest) *ports.KeyError {
+func (w *fakeCluster) rollback(r *ports.BatchRollbackRequest) *ports.KeyError {
 	for _, k := range r.Keys {
-		if _, done := w.record(string(k), r.StartTS); done {
+		if _, done := w.commitRecord(string(k), r.StartTS); done {
 			return &ports.KeyError{Kind: ports.KeyAbort, Text: "committed"}
 		}
 	}
@@ -461,8 +458,9 @@ func (w *toy) rollback(r *ports.BatchRollbackRequest) *ports.KeyError {
 	return nil
 }
 
-// finish removes a transaction's lock, if there is one, and leaves a record.
-func (w *toy) finish(k string, start, commitTS ports.Timestamp) {
+// finish removes a transaction's lock, if there is one, and writes a commit record, or a rollback record for commitTS
+// 0.
+func (w *fakeCluster) finish(k string, start, commitTS ports.Timestamp) {
 	if w.locks[k].start == start {
 		delete(w.locks, k)
 	}
@@ -479,9 +477,9 @@ func (w *toy) finish(k string, start, commitTS ports.Timestamp) {
 	w.commits[k][start] = commitTS
 }
 
-func (w *toy) check(r *ports.CheckTxnStatusRequest) ports.Reply {
+func (w *fakeCluster) checkTxnStatus(r *ports.CheckTxnStatusRequest) ports.Reply {
 	k := string(r.Primary)
-	if at, done := w.record(k, r.LockTS); done {
+	if at, done := w.commitRecord(k, r.LockTS); done {
 		return &ports.CheckTxnStatusReply{CommitTS: at}
 	}
 	if lock, locked := w.locks[k]; locked && lock.start == r.LockTS && !ts.Expired(lock.start, lock.ttl, r.CurrentTS) {
@@ -491,23 +489,23 @@ func (w *toy) check(r *ports.CheckTxnStatusRequest) ports.Reply {
 	return &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback}
 }
 
-// kill rolls the transaction's primary back as a resolver may once its lock is
-// expired.
-func (w *toy) kill() {
-	primary := string(w.c.terms.primary)
-	if l, ok := w.locks[primary]; ok && l.start == w.c.terms.start && ts.Expired(l.start, l.ttl, w.timestamp()) {
-		w.finish(primary, l.start, w.decided())
+// resolveExpiredPrimary commits or rolls back the primary, as another client may once its lock has expired.
+func (w *fakeCluster) resolveExpiredPrimary() {
+	primary := string(w.c.common.primary)
+	if l, ok := w.locks[primary]; ok && l.start == w.c.common.startTS && ts.Expired(l.start, l.ttl, w.timestamp()) {
+		w.finish(primary, l.start, w.resolveOutcome())
 	}
 }
 
-// compete lets a later transaction lock a key, or give it up again: then requests arrive that were late.
-func (w *toy) compete() {
+// toggleCompetingLock makes a later transaction lock the last key, or release it. After a release the late requests
+// arrive.
+func (w *fakeCluster) toggleCompetingLock() {
 	k := string(w.c.writes.keys[len(w.c.writes.keys)-1])
-	w.lastTS = max(w.lastTS, ms(1002)) // those up to here may belong to others
+	w.lastTS = max(w.lastTS, ms(1002)) // drawForeign uses the timestamps up to T1002
 	switch l, locked := w.locks[k]; {
 	case !locked:
-		w.locks[k] = toyLock{start: w.timestamp(), ttl: 1000, primary: k}
-	case l.start > w.c.terms.start:
+		w.locks[k] = fakeLock{start: w.timestamp(), ttl: 1000, primary: k}
+	case l.start > w.c.common.startTS:
 		w.finish(k, l.start, 0)
 		for i := range w.late {
 			w.deliver(&w.late[i])
@@ -516,45 +514,45 @@ func (w *toy) compete() {
 	}
 }
 
-// lose takes the lock on the last key away if it was taken before the prewrite, since such locks are in the memory of
-// their store, and lets a later transaction have it.
-func (w *toy) lose() {
+// losePessimisticLock drops the pessimistic lock on the last key, as a store may with in-memory locks, and lets a later
+// transaction lock that key.
+func (w *fakeCluster) losePessimisticLock() {
 	k := string(w.c.writes.keys[len(w.c.writes.keys)-1])
-	if l := w.locks[k]; l.before && l.start == w.c.terms.start {
+	if l := w.locks[k]; l.pessimistic && l.start == w.c.common.startTS {
 		delete(w.locks, k)
-		w.compete()
+		w.toggleCompetingLock()
 	}
 }
 
-// push raises the least commit timestamp of the primary as a reader may.
-func (w *toy) push() {
-	primary := string(w.c.terms.primary)
+// pushMinCommitTS raises max_ts and the primary's min_commit_ts, as a reader does.
+func (w *fakeCluster) pushMinCommitTS() {
+	primary := string(w.c.common.primary)
 	w.maxTS = w.timestamp()
-	if l, ok := w.locks[primary]; ok && l.start == w.c.terms.start && !l.async {
-		l.least = max(l.least, w.timestamp()+1)
+	if l, ok := w.locks[primary]; ok && l.start == w.c.common.startTS && !l.async {
+		l.minCommitTS = max(l.minCommitTS, w.timestamp()+1)
 		w.locks[primary] = l
 	}
 }
 
-// own returns how many keys the transaction has locked.
-func (w *toy) own() int {
+// countOwnLocks returns the number of keys that the transaction has locked.
+func (w *fakeCluster) countOwnLocks() int {
 	n := 0
 	for _, l := range w.locks {
-		if l.start == w.c.terms.start {
+		if l.start == w.c.common.startTS {
 			n++
 		}
 	}
 	return n
 }
 
-// resolve finishes every lock that the transaction left, as clients do that meet it.
-func (w *toy) resolve() {
-	start := w.c.terms.start
-	if w.own() == 0 {
+// resolve commits or rolls back every lock that the transaction has left, as other clients would.
+func (w *fakeCluster) resolve() {
+	start := w.c.common.startTS
+	if w.countOwnLocks() == 0 {
 		return
 	}
-	at := w.decided()
-	w.finish(string(w.c.terms.primary), start, at)
+	at := w.resolveOutcome()
+	w.finish(string(w.c.common.primary), start, at)
 	for _, k := range w.c.writes.locked {
 		if l, ok := w.locks[string(k)]; ok && l.start == start {
 			w.finish(string(k), start, at)
@@ -562,22 +560,22 @@ func (w *toy) resolve() {
 	}
 }
 
-// remove takes a pending effect out, in order.
-func (w *toy) remove(i int) toyPending {
+// remove removes and returns pending effect i, keeping the order of the others.
+func (w *fakeCluster) remove(i int) pendingEffect {
 	p := w.pending[i]
 	w.pending = append(w.pending[:i], w.pending[i+1:]...)
 	return p
 }
 
 // answer performs a pending effect on the simulated cluster.
-func (w *toy) answer(i int) {
+func (w *fakeCluster) answer(i int) {
 	p := w.remove(i)
 	ev := ports.Event{Tok: p.tok}
 	switch p.kind {
 	case sm.EffectSend:
 		ev.Kind, ev.Reply = ports.EventReply, w.deliver(&p)
-		if w.deaf && p.decides() {
-			w.inDoubt, ev.Kind, ev.Reply = true, ports.EventLost, nil
+		if w.dropCommitReplies && p.canDecide() {
+			w.mayBeUnknown, ev.Kind, ev.Reply = true, ports.EventLost, nil
 			ev.Cause.Kind = ports.CauseConnection
 		}
 	case sm.EffectTimestamp:
@@ -594,8 +592,8 @@ func (w *toy) answer(i int) {
 	w.feed(ev)
 }
 
-// decides reports whether a pending request can decide the commit.
-func (p *toyPending) decides() bool {
+// canDecide reports whether a pending request can commit the transaction.
+func (p *pendingEffect) canDecide() bool {
 	switch r := p.request.(type) {
 	case *ports.CommitRequest:
 		return r.IsPrimary
@@ -605,9 +603,9 @@ func (p *toyPending) decides() bool {
 	return false
 }
 
-// settle lets everything happen as it should until the machine is done: what is not
-// a timer first.
-func (w *toy) settle() bool {
+// runToEnd performs pending effects without faults, timers last, until the machine is done. It returns false if the
+// machine is stuck.
+func (w *fakeCluster) runToEnd() bool {
 	for range 2000 {
 		if w.c.Done() {
 			return true

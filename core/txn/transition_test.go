@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// visits counts transitions.
+// visits counts the events that each machine has received in each state.
 type visits map[string]int
 
 func (v visits) Visit(machine, state string, kind ports.EventKind) {
@@ -26,27 +26,25 @@ func (v visits) seen(machine, state string, kind ports.EventKind) bool {
 	return v[machine+" "+state+" "+string(rune('a'+kind))] > 0
 }
 
-// TestTransitions goes through all conversations. After each line it feeds every
-// kind of event to every address, awaited or not, to a copy of the machine, and
-// then lets everything else fail: whatever happens, the caller is answered exactly
-// once, a commit that may have been submitted is not called aborted, and the machine
-// comes to its end.
-func TestTransitions(t *testing.T) {
+// After each line of each script, this test feeds every kind of event to every address of a copy of the machine, and
+// then fails all remaining effects. The machine must finish and unblock its caller exactly once, and must not report as
+// aborted a commit that may have been submitted.
+func TestCommitSurvivesAnyEvent(t *testing.T) {
 	seen, known := visits{}, map[uint64]bool{}
 	for _, script := range scripts(t) {
 		params := params(script.view)
 		params.Fast, params.Causal, params.Locks.Claims = script.fast, script.causal, script.claims
 		params.Check = script.check
-		p := newPlay(params)
+		p := newCommitRunner(params)
 		p.Env.Visitor = seen
 		for _, line := range script.lines {
 			p.Play(line)
 			before := fingerprint(p.c)
 			if known[before] {
-				continue // conversations begin alike
+				continue // scripts share their first steps
 			}
 			known[before] = true
-			everyEvent(t, p)
+			feedEveryEvent(t, p)
 			require.Equal(t, before, fingerprint(p.c), "the copies shared memory")
 		}
 	}
@@ -60,7 +58,7 @@ func TestTransitions(t *testing.T) {
 		} {
 			for _, state := range states {
 				if ports.EventKind(kind) == ports.EventCancel {
-					continue // the root keeps it to itself
+					continue // Commit does not forward a cancel to its child machines
 				}
 				require.True(t, seen.seen(machine, state, ports.EventKind(kind)), "%s %s, event %d", machine, state, kind)
 			}
@@ -68,13 +66,13 @@ func TestTransitions(t *testing.T) {
 	}
 }
 
-// TestIdleAndDone: what has not begun or has ended does nothing.
-func TestIdleAndDone(t *testing.T) {
+func TestIdleAndFinishedMachinesIgnoreEvents(t *testing.T) {
 	for _, m := range []sm.Machine{
-		&prewrite{}, &primary{}, &sweep{}, &heartbeat{}, &prewrite{prewriting: prewriting{state: prewriteFinished}},
-		&primary{state: primaryDecided}, &sweep{sweeping: sweeping{state: sweepFinished}},
-		&heartbeat{beating: beating{state: heartbeatStopped}},
-		&Commit{commit: commit{state: commitFinished}},
+		&prewrite{}, &primaryCommit{}, &keyFinisher{}, &heartbeat{},
+		&prewrite{prewriteData: prewriteData{state: prewriteFinished}},
+		&primaryCommit{state: primaryDecided}, &keyFinisher{finisherData: finisherData{state: finisherFinished}},
+		&heartbeat{heartbeatData: heartbeatData{state: heartbeatStopped}},
+		&Commit{commitData: commitData{state: commitFinished}},
 	} {
 		r := newRunner(m)
 		before, done := fingerprint(m), m.Done()
@@ -93,22 +91,22 @@ func fingerprint(m sm.Machine) uint64 {
 	return h.Sum()
 }
 
-type conversation struct {
+type commitScript struct {
 	view, claims buffer.View
 	fast, causal bool
 	check        bool
 	lines        []string
 }
 
-// scripts reads the conversations in testdata/commit.
-func scripts(t *testing.T) []conversation {
+// scripts reads the scripts in testdata/commit.
+func scripts(t *testing.T) []commitScript {
 	files, err := filepath.Glob("testdata/commit/*.txt")
 	require.NoError(t, err)
-	var list []conversation
+	var list []commitScript
 	for _, f := range files {
 		text, err := os.ReadFile(f)
 		require.NoError(t, err)
-		var c conversation
+		var c commitScript
 		for _, block := range strings.Split(string(text), "\n\n") {
 			input, _, _ := strings.Cut(block, "\n----")
 			lines := strings.Split(strings.TrimSpace(input), "\n")
@@ -118,11 +116,11 @@ func scripts(t *testing.T) []conversation {
 			switch {
 			case len(lines) == 0:
 			case strings.HasPrefix(lines[0], "txn"):
-				c = conversation{
+				c = commitScript{
 					fast: strings.Contains(lines[0], " fast"), causal: strings.Contains(lines[0], " causal"),
 					check: strings.Contains(lines[0], " check"),
 				}
-				c.view, c.claims = writesAndClaims(t, lines[1:])
+				c.view, c.claims = parseWrites(t, lines[1:])
 			case lines[0] == "play":
 				c.lines = lines[1:]
 				list = append(list, c)
@@ -133,7 +131,7 @@ func scripts(t *testing.T) []conversation {
 	return list
 }
 
-// fork is a copy of a commit with what it waits for.
+// fork is a copy of a commit and its pending effects.
 type fork struct {
 	c       Commit
 	env     sm.Env
@@ -143,7 +141,7 @@ type fork struct {
 	answers int
 }
 
-func newFork(p *play) *fork {
+func newFork(p *commitRunner) *fork {
 	f := &fork{env: p.Env, now: p.Now}
 	f.env.Scratch = nil
 	p.c.CloneInto(&f.c)
@@ -161,7 +159,7 @@ func (f *fork) feed(ev ports.Event) {
 	for i := range f.out.List {
 		switch e := &f.out.List[i]; e.Kind {
 		case sm.EffectAnswer:
-			if f.c.state != commitAsking { // which is a question
+			if f.c.state != commitAsking { // in asking, the answer only requests a decision on commit_ts
 				f.answers++
 			}
 		case sm.EffectSend, sm.EffectTimestamp, sm.EffectArm, sm.EffectQuery, sm.EffectProbe, sm.EffectAsk:
@@ -171,9 +169,9 @@ func (f *fork) feed(ev ports.Event) {
 	}
 }
 
-// end lets everything that is awaited fail with a cause, as late as it can, until
-// the machine is done. The caller refuses every commit timestamp.
-func (f *fork) end(cause ports.CauseKind) bool {
+// failAll fails every pending effect with a cause, at its deadline, until the machine is done. The caller rejects every
+// commit_ts.
+func (f *fork) failAll(cause ports.CauseKind) bool {
 	for n := 0; (len(f.waits) > 0 || f.c.state == commitAsking) && n < 1000; n++ {
 		if f.c.Done() {
 			return true
@@ -201,8 +199,8 @@ func (f *fork) end(cause ports.CauseKind) bool {
 	return f.c.Done()
 }
 
-// addresses are those of every machine that there is, and some that there are not.
-func addresses(p *play) []ports.Tok {
+// addresses returns tokens for every child machine, and for some addresses that do not exist.
+func addresses(p *commitRunner) []ports.Tok {
 	toks := []ports.Tok{{}, {Gen: 1 << 30}}
 	for n := 1; n <= p.Pending(); n++ {
 		sent, _ := p.Sent(n)
@@ -219,13 +217,13 @@ func addresses(p *play) []ports.Tok {
 	return toks
 }
 
-func everyEvent(t *testing.T, p *play) {
+func feedEveryEvent(t *testing.T, p *commitRunner) {
 	t.Helper()
 	started := p.c.state != commitIdle
 	for _, tok := range addresses(p) {
 		for kind := range ports.EventKinds {
 			f := newFork(p)
-			told := f.c.Outcome()
+			reported := f.c.Outcome()
 			ev := ports.Event{
 				Kind: ports.EventKind(kind), Tok: tok, TS: ms(1500), Cause: ports.Cause{Kind: ports.CauseConnection},
 			}
@@ -233,26 +231,26 @@ func everyEvent(t *testing.T, p *play) {
 			if !started && f.c.state == commitIdle {
 				continue
 			}
-			finish(t, p, f, ev, told)
+			finish(t, p, f, ev, reported)
 		}
 	}
 }
 
-// finish lets a copy fail to its end and checks the outcome that its caller gets.
-func finish(t *testing.T, p *play, f *fork, ev ports.Event, told Outcome) {
+// finish runs a fork to its end with failures only, and checks the outcome that its caller gets.
+func finish(t *testing.T, p *commitRunner, f *fork, ev ports.Event, reported Outcome) {
 	t.Helper()
-	inDoubt := f.c.state == commitDeciding && f.c.primary.fate.kind == maybe
+	inDoubt := f.c.state == commitDeciding && f.c.primary.outcome.kind == outcomeMaybe
 	cause := ports.CauseTimeout
 	if ev.Kind == ports.EventCancel {
 		cause = ports.CauseClosed
 	}
-	if !f.end(cause) {
+	if !f.failAll(cause) {
 		t.Fatalf("not done after event %d: %s", ev.Kind, f.c.String())
 	}
 	want := 1
 	if p.c.Answered() {
 		want = 0
-		require.Equal(t, told, f.c.Outcome(), "an answer changed")
+		require.Equal(t, reported, f.c.Outcome(), "an answer changed")
 	}
 	require.Equal(t, want, f.answers, "answers after event %d in %s", ev.Kind, p.c)
 	if inDoubt && want == 1 {

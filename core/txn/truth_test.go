@@ -14,19 +14,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestOutcomeIsTrue runs commits against a store that loses, delays and refuses as
-// it likes, and compares what the caller was told with what the store holds after
-// everything that was under way has arrived.
-func TestOutcomeIsTrue(t *testing.T) {
-	told, modes, pessimistic := map[OutcomeKind]int{}, map[Mode]int{}, map[Mode]int{}
+// This test runs commits against a cluster that randomly drops, delays and rejects requests. Once all requests have
+// arrived, the reported outcome must match the stored data.
+func TestReportedOutcomeMatchesStoredData(t *testing.T) {
+	outcomes, modes, pessimistic := map[OutcomeKind]int{}, map[Mode]int{}, map[Mode]int{}
 	for range 10 {
 		rapid.Check(t, func(t *rapid.T) {
-			c := oneCommit(t)
+			c := runRandomCommit(t)
 			o := c.Outcome()
-			told[o.Kind]++
+			outcomes[o.Kind]++
 			switch {
 			case o.Kind != Committed:
-			case c.terms.pessimistic():
+			case c.common.pessimistic():
 				pessimistic[o.Mode]++
 			default:
 				modes[o.Mode]++
@@ -34,7 +33,7 @@ func TestOutcomeIsTrue(t *testing.T) {
 		})
 	}
 	for kind := Unknown; kind <= Aborted; kind++ {
-		if told[kind] == 0 {
+		if outcomes[kind] == 0 {
 			t.Errorf("no caller got outcome %d: the test shows nothing about it", kind)
 		}
 	}
@@ -45,9 +44,9 @@ func TestOutcomeIsTrue(t *testing.T) {
 	}
 }
 
-// TestResolverPrecedesLastPrewrite: the primary of an async commit expires while another key has only its pessimistic
-// lock. The prewrite of that key comes afterwards, and must not commit the transaction.
-func TestResolverPrecedesLastPrewrite(t *testing.T) {
+// The primary of an async commit expires while another key has only its pessimistic lock. That key's prewrite arrives
+// after the lock resolution, and must not commit the transaction.
+func TestPrewriteAfterResolutionDoesNotCommit(t *testing.T) {
 	var b buffer.Buffer
 	first, last := []byte("a"), []byte("d")
 	b.Put(first, []byte("v"))
@@ -55,39 +54,39 @@ func TestResolverPrecedesLastPrewrite(t *testing.T) {
 	p := params(b.View())
 	p.Fast, p.Causal, p.Deadline = true, true, began.Add(time.Minute)
 	p.Locks = Locks{Keys: [][]byte{first, last}, Primary: first, ForUpdateTS: ms(1000)}
-	w := newToy(p, 100)
-	w.lockBefore(&p)
+	w := newFakeCluster(p, 100)
+	w.addPessimisticLocks(&p)
 	w.feed(ports.Event{Kind: ports.EventStart})
 	for !w.locks["a"].async {
-		w.answer(slices.IndexFunc(w.pending, func(p toyPending) bool { return p.kind != sm.EffectArm }))
+		w.answer(slices.IndexFunc(w.pending, func(p pendingEffect) bool { return p.kind != sm.EffectArm }))
 	}
-	require.True(t, w.locks["d"].before)
+	require.True(t, w.locks["d"].pessimistic)
 	w.now = w.now.Add(4 * time.Second)
-	w.kill()
-	require.True(t, w.settle())
+	w.resolveExpiredPrimary()
+	require.True(t, w.runToEnd())
 	require.Equal(t, Aborted, w.c.Outcome().Kind)
 	require.Empty(t, w.commits)
 }
 
-func oneCommit(t *rapid.T) *Commit {
+func runRandomCommit(t *rapid.T) *Commit {
 	p := drawParams(t)
-	w := newToy(p, rapid.SampledFrom([]int{3, 100}).Draw(t, "batch"))
-	w.lockBefore(&p)
+	w := newFakeCluster(p, rapid.SampledFrom([]int{3, 100}).Draw(t, "batch"))
+	w.addPessimisticLocks(&p)
 	w.env.Knobs.MaxCommitAge = rapid.SampledFrom([]time.Duration{24 * time.Hour, 3 * time.Second}).Draw(t, "greatest age")
 	drawForeign(t, w)
-	w.deaf = rapid.IntRange(0, 7).Draw(t, "deaf") == 0
+	w.dropCommitReplies = rapid.IntRange(0, 7).Draw(t, "deaf") == 0
 	w.feed(ports.Event{Kind: ports.EventStart})
 	cancelled := false
 	for range rapid.IntRange(0, 40).Draw(t, "steps") {
 		if w.c.Done() {
 			break
 		}
-		disturb(t, w, &cancelled)
+		randomStep(t, w, &cancelled)
 	}
-	if !w.settle() {
+	if !w.runToEnd() {
 		t.Fatalf("not done: %s, %d pending", w.c, len(w.pending))
 	}
-	if own := w.own(); own > 0 && w.c.Outcome().Kind != Unknown && w.c.Trouble() == nil && len(w.late) == 0 {
+	if own := w.countOwnLocks(); own > 0 && w.c.Outcome().Kind != Unknown && w.c.Trouble() == nil && len(w.late) == 0 {
 		t.Fatalf("%d locks were left behind", own)
 	}
 	for i := range w.pending {
@@ -125,7 +124,7 @@ func drawParams(t *rapid.T) Params {
 	return p
 }
 
-// drawLocks locks some of the keys that are written, and one that is not.
+// drawLocks draws pessimistic locks on some written keys, and on one key that is not written.
 func drawLocks(t *rapid.T, v *buffer.View) Locks {
 	keys := [][]byte{[]byte("a")}
 	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
@@ -137,45 +136,45 @@ func drawLocks(t *rapid.T, v *buffer.View) Locks {
 }
 
 // drawForeign sometimes leaves a lock or a record of another transaction on one of the keys.
-func drawForeign(t *rapid.T, w *toy) {
+func drawForeign(t *rapid.T, w *fakeCluster) {
 	k := string(w.c.writes.keys[len(w.c.writes.keys)-1])
 	if _, locked := w.locks[k]; locked {
 		return
 	}
 	switch rapid.IntRange(0, 5).Draw(t, "foreign") {
-	case 0: // dead
-		w.locks[k] = toyLock{start: ms(500), ttl: 100, primary: "p"}
-	case 1: // alive for a while
-		w.locks[k] = toyLock{start: ms(900), ttl: 1000, primary: "p"}
+	case 0: // an expired lock
+		w.locks[k] = fakeLock{start: ms(500), ttl: 100, primary: "p"}
+	case 1: // a live lock that expires later
+		w.locks[k] = fakeLock{start: ms(900), ttl: 1000, primary: "p"}
 		w.locks["p"] = w.locks[k]
-	case 2: // committed, but not on this key yet
-		w.locks[k] = toyLock{start: ms(900), ttl: 1000, primary: "p"}
+	case 2: // a secondary lock of a committed transaction
+		w.locks[k] = fakeLock{start: ms(900), ttl: 1000, primary: "p"}
 		w.finish("p", ms(900), ms(950))
-	case 3: // a version that this transaction did not see
+	case 3: // a version after start_ts
 		w.finish(k, ms(1001), ms(1002))
 	default:
 	}
 }
 
-// disturb lets one thing happen, good or bad.
-func disturb(t *rapid.T, w *toy, cancelled *bool) {
+// randomStep performs one random event: a fault, another client's action, or a response.
+func randomStep(t *rapid.T, w *fakeCluster, cancelled *bool) {
 	switch rapid.IntRange(0, 13).Draw(t, "what") {
 	case 13:
-		w.lose()
+		w.losePessimisticLock()
 	case 12:
-		w.compete()
+		w.toggleCompetingLock()
 	case 11:
-		w.plain = !w.plain
+		w.forceTwoPhase = !w.forceTwoPhase
 	case 10:
-		w.collect()
+		w.runGC()
 	case 0:
 		w.now = w.now.Add(time.Duration(rapid.IntRange(1, 2000).Draw(t, "ms")) * time.Millisecond)
 	case 1:
 		w.split(string(rune('a' + rapid.IntRange(1, 7).Draw(t, "at"))))
 	case 2:
-		w.push()
+		w.pushMinCommitTS()
 	case 3:
-		w.kill()
+		w.resolveExpiredPrimary()
 	case 4:
 		if n := len(w.late); n > 0 {
 			i := rapid.IntRange(0, n-1).Draw(t, "late")
@@ -185,7 +184,7 @@ func disturb(t *rapid.T, w *toy, cancelled *bool) {
 	case 5:
 		if !*cancelled && rapid.IntRange(0, 3).Draw(t, "cancel") == 0 {
 			*cancelled = true
-			w.inDoubt = w.inDoubt || w.c.Committing()
+			w.mayBeUnknown = w.mayBeUnknown || w.c.Committing()
 			w.feed(ports.Event{Kind: ports.EventCancel})
 		}
 	default:
@@ -195,8 +194,8 @@ func disturb(t *rapid.T, w *toy, cancelled *bool) {
 	}
 }
 
-// respond decides what becomes of a pending effect.
-func respond(t *rapid.T, w *toy, i int) {
+// respond completes pending effect i, normally or with a random fault.
+func respond(t *rapid.T, w *fakeCluster, i int) {
 	p := w.pending[i]
 	if p.kind != sm.EffectSend {
 		if p.kind == sm.EffectTimestamp && rapid.IntRange(0, 9).Draw(t, "refused") == 9 {
@@ -209,12 +208,12 @@ func respond(t *rapid.T, w *toy, i int) {
 	}
 	lost := ports.Event{Kind: ports.EventLost, Tok: p.tok, Cause: ports.Cause{Kind: ports.CauseConnection}}
 	fault := rapid.IntRange(0, 11).Draw(t, "fault")
-	if w.inDoubt && p.decides() && rapid.Bool().Draw(t, "refused") {
-		fault = 10 // what is refused after a loss must not hide it
+	if w.mayBeUnknown && p.canDecide() && rapid.Bool().Draw(t, "refused") {
+		fault = 10 // an error after a lost request must not hide that it may have been applied
 	}
 	switch fault {
-	case 10: // TiKV is not well for a moment
-		if p.decides() {
+	case 10: // TiKV returns a transient Abort error
+		if p.canDecide() {
 			w.remove(i)
 			abort := ports.KeyError{Kind: ports.KeyAbort}
 			var r ports.Reply = &ports.CommitReply{Err: &abort}
@@ -226,16 +225,16 @@ func respond(t *rapid.T, w *toy, i int) {
 		}
 		w.answer(i)
 	case 0: // the request is lost
-		w.inDoubt = w.inDoubt || p.decides()
+		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
 		w.remove(i)
 		w.feed(lost)
 	case 1: // the reply is lost
-		w.inDoubt = w.inDoubt || p.decides()
+		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
 		w.remove(i)
 		w.deliver(&p)
 		w.feed(lost)
-	case 2: // the request comes late
-		w.inDoubt = w.inDoubt || p.decides()
+	case 2: // the request arrives late
+		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
 		w.remove(i)
 		w.late = append(w.late, p)
 		w.feed(lost)
@@ -244,30 +243,30 @@ func respond(t *rapid.T, w *toy, i int) {
 		w.feed(ports.Event{Kind: ports.EventUnsent, Tok: p.tok, Cause: ports.Cause{Kind: ports.CauseConnection}})
 	case 4:
 		w.remove(i)
-		w.feedFault(p.tok, ports.FaultMaxTimestampNotSynced)
-	case 5: // the proposal was dropped from the books, and is applied later
-		w.inDoubt = w.inDoubt || p.decides()
+		w.feedRegionError(p.tok, ports.FaultMaxTimestampNotSynced)
+	case 5: // the leader stopped tracking the proposal, which is applied later
+		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
 		w.remove(i)
 		w.late = append(w.late, p)
-		w.feedFault(p.tok, ports.FaultStaleCommand)
+		w.feedRegionError(p.tok, ports.FaultStaleCommand)
 	case 6:
-		w.inDoubt = w.inDoubt || p.decides()
+		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
 		w.remove(i)
 		w.deliver(&p)
-		w.feedFault(p.tok, ports.FaultUndeterminedResult)
-	case 11: // the peer was destroyed, and the others have committed the proposal, or have not
-		w.inDoubt = w.inDoubt || p.decides()
+		w.feedRegionError(p.tok, ports.FaultUndeterminedResult)
+	case 11: // the peer was destroyed, and the other peers may have committed the proposal
+		w.mayBeUnknown = w.mayBeUnknown || p.canDecide()
 		w.remove(i)
 		if rapid.Bool().Draw(t, "applied") {
 			w.deliver(&p)
 		}
-		w.feedFault(p.tok, ports.FaultRegionNotFound)
+		w.feedRegionError(p.tok, ports.FaultRegionNotFound)
 	default:
 		w.answer(i)
 	}
 }
 
-func (w *toy) feedFault(tok ports.Tok, kind ports.FaultKind) {
+func (w *fakeCluster) feedRegionError(tok ports.Tok, kind ports.FaultKind) {
 	f := &ports.RegionFault{Kind: kind}
 	w.feed(ports.Event{
 		Kind: ports.EventReply, Tok: tok, Reply: &ports.CommitReply{ReplyHeader: ports.ReplyHeader{Fault: f}},
@@ -275,10 +274,10 @@ func (w *toy) feedFault(tok ports.Tok, kind ports.FaultKind) {
 }
 
 // verify compares the outcome that the caller got with the state of the store.
-func verify(t *rapid.T, w *toy) {
-	o, start := w.c.Outcome(), w.c.terms.start
-	if w.broken != "" {
-		t.Fatal(w.broken)
+func verify(t *rapid.T, w *fakeCluster) {
+	o, start := w.c.Outcome(), w.c.common.startTS
+	if w.violation != "" {
+		t.Fatal(w.violation)
 	}
 	if w.answers != 1 || !w.c.Answered() {
 		t.Fatalf("answered %d times", w.answers)
@@ -305,7 +304,7 @@ func verify(t *rapid.T, w *toy) {
 			t.Fatalf("reported as aborted (%s), is committed", failureText(&o.Failure))
 		}
 	case Unknown:
-		if !w.inDoubt {
+		if !w.mayBeUnknown {
 			t.Fatalf("reported as unknown (%s), though no request that decides was lost", failureText(&o.Failure))
 		}
 	}
