@@ -52,7 +52,7 @@ func Open(ctx context.Context, dial Dial, opts ...ClientOption) (*Client, error)
 	if err != nil {
 		return nil, dialError(ctx, op, err)
 	}
-	c, err := start(ctx, p, s)
+	c, err := startClient(ctx, p, s)
 	if err != nil && p.Close != nil {
 		p.Close()
 	}
@@ -71,7 +71,7 @@ func New(p Ports, opts ...ClientOption) (*Client, error) {
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), s.timeout)
 	defer cancel()
-	return start(ctx, p, s)
+	return startClient(ctx, p, s)
 }
 
 // Connection holds the client options that a [Dial] function needs to connect the ports.
@@ -187,8 +187,8 @@ func dialError(ctx context.Context, op string, err error) error {
 	return e
 }
 
-// start validates the ports, looks up the keyspace and starts the driver.
-func start(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
+// startClient validates the ports, looks up the keyspace and starts the driver.
+func startClient(ctx context.Context, p Ports, s clientSettings) (*Client, error) {
 	if p.Network == nil || p.Oracle == nil || p.Placement == nil || p.Timers == nil {
 		return nil, misuse("open", "ports", "a port is missing")
 	}
