@@ -245,7 +245,7 @@ type flashback struct {
 	report   RangeReport
 	// resumed is set if an earlier call started the job. cancelling is set if this call cancels it.
 	resumed, cancelling bool
-	// barrier is the name of the GC barrier that marks this call as the job's owner; see barrierOf.
+	// barrier is the name of the GC barrier that marks this call as the job's owner; see admin_flashback_barrier.go.
 	barrier string
 }
 

@@ -11,6 +11,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
+// A flashback's GC barrier protects the old versions, and also identifies the call that owns the job. To take a job
+// over, a call sets a barrier with a new name and deletes the current one. PD reports a successful deletion to exactly
+// one caller, so only one of several competing calls gets the job. A finished job has no barrier, so a call that finds
+// none must stop, however long it was suspended.
+
 // flashbackStartTTL is the TTL of a flashback's barrier before any region is closed. Later barriers never expire,
 // because the job cannot finish without the old versions.
 const flashbackStartTTL = time.Hour
