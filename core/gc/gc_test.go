@@ -252,8 +252,10 @@ func (c *cluster) read() {
 func TestIncompleteReadNeverPasses(t *testing.T) {
 	knobs := sm.DefaultKnobs()
 	rapid.Check(t, func(t *rapid.T) {
-		c := &cluster{t: t, txnSafePoint: 10, legacyPD: rapid.Bool().Draw(t, "collected"), lag: rapid.IntRange(0,
-			30).Draw(t, "lag")}
+		c := &cluster{
+			t: t, txnSafePoint: 10, legacyPD: rapid.Bool().Draw(t, "collected"),
+			lag: rapid.IntRange(0, 30).Draw(t, "lag"),
+		}
 		// An unsafe collector is detected if it has run before, and is harmless to a client that checks each read.
 		knobs.CheckEachRead = rapid.Bool().Draw(t, "check")
 		if c.unsafeGC = c.legacyPD && rapid.Bool().Draw(t, "hasty"); c.unsafeGC && !knobs.CheckEachRead {

@@ -18,8 +18,8 @@ func (s *Session) CloneInto(dst *Session) {
 		l.add(&own)
 	}
 	st.reservedKeys, st.granted = slices.Clone(st.reservedKeys), slices.Clone(st.granted)
-	c.targets, c.reservedKeys, dst.statementReads =
-		slices.Clone(c.targets), slices.Clone(c.reservedKeys), slices.Clone(s.statementReads)
+	c.targets, c.reservedKeys = slices.Clone(c.targets), slices.Clone(c.reservedKeys)
+	dst.statementReads = slices.Clone(s.statementReads)
 
 	// A buffer cannot be copied, so versions is rebuilt: first the keys that were visible before the statement, then,
 	// after a savepoint, the rest.

@@ -14,7 +14,7 @@
 //  3. Any other exclusive lock is then a write conflict if the key has any record above the read timestamp. The
 //     check compares versions, never values.
 //  4. A shared lock is taken at a new timestamp. Without values it is a conflict if the commit timestamp of the value,
-//     or its existence, differs at the read timestamp. A written key gets an exclusive lock instead.
+//     or its existence, differs from the version that the transaction reads. A written key is locked exclusively.
 //  5. A run of a statement reads at one timestamp, and is repeated if it has read and then locks a newer version.
 //  6. A call that fails reveals no version to the application, and releases its locks.
 //  7. The commit timestamp is above every timestamp at which the transaction has read.

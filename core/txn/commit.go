@@ -49,7 +49,7 @@ type Params struct {
 //	preparing ─────────┼──┘               ▼        ▼
 //	    │              ├─failed, cancel▶ rolling back ─────────────────────────────▶ finished
 //	    └─failed       ├─committed by the prewrites ──▶ sweeping
-//	                   └─in doubt──▶ verifying ──▶ rolling back, or unknown
+//	                   └─write conflict after a lost fast prewrite──▶ verifying ──▶ rolling back, or unknown
 //
 // With Params.Check, fetching leads to asking, where the caller accepts or rejects commit_ts.
 //

@@ -4,16 +4,16 @@ import "github.com/tikvx/tikvx/core/sm"
 
 // CloneInto implements [sm.Cloneable].
 func (c *Commit) CloneInto(dst *Commit) {
-	prewrite, primary, finisher, heartbeat, ranges :=
-		dst.prewrite, dst.primary, dst.finisher, dst.heartbeat, dst.rangeFinisher
+	prewrite, primary, heartbeat := dst.prewrite, dst.primary, dst.heartbeat
+	finisher, ranges := dst.finisher, dst.rangeFinisher
 	c.prewrite.CloneInto(&prewrite)
 	c.primary.CloneInto(&primary)
 	c.finisher.CloneInto(&finisher)
 	c.heartbeat.CloneInto(&heartbeat)
 	c.rangeFinisher.CloneInto(&ranges)
 	*dst = *c
-	dst.prewrite, dst.primary, dst.finisher, dst.heartbeat, dst.rangeFinisher =
-		prewrite, primary, finisher, heartbeat, ranges
+	dst.prewrite, dst.primary, dst.heartbeat = prewrite, primary, heartbeat
+	dst.finisher, dst.rangeFinisher = finisher, ranges
 }
 
 // Fingerprint implements [sm.Machine].

@@ -18,7 +18,7 @@
 // locked, a heartbeat (heartbeat.go) is scheduled at half of the lock's TTL, so that a long commit does not lose its
 // locks.
 //
-// 4. Commit timestamp. Only when every key is locked is commit_ts requested from PD. The checks are repeated with it.
+// 4. Commit timestamp. commit_ts is requested from PD only after every key is locked. The checks then run again.
 //
 // 5. Commit point (commit_primary.go). The commit point is the submission of the request that commits the primary and
 // the keys that follow it in its region. From here on one value, the [knownOutcome] (commit_outcome.go), summarizes the

@@ -13,7 +13,7 @@ import (
 // again, and each later one doubles it, up to [sm.Knobs].HeartbeatTTL. A crashed client's locks thus block others for
 // the initial TTL, or for at most three times the time that its transaction had run.
 //
-//	idle ──begin──▶ resting ──Timer──▶ beating ──answered, or no answer──▶ resting
+//	idle ──begin──▶ resting ──Timer──▶ beating ──response, or timeout──▶ resting
 //	                    └─ too old ─▶ stopped ◀─ the lock is gone ─┘
 //
 // Only the primary needs heartbeats, since its lock decides for all keys. A failed heartbeat is retried, because the

@@ -14,10 +14,10 @@ import (
 // primaryCommit is the state machine of the commit point. It commits the primary and, in the same request, the keys
 // that follow it in its region.
 //
-//	idle ──begin──▶ calling ──committed, gone, expired, or no more doubt──▶ decided
-//	                │     ▲ └──the deadline, or a permanent error─────────▶ decided
-//	       in doubt └─────┘
-//	                └──gone, and an earlier attempt is in doubt──▶ verifying ──safe point──▶ decided
+//	idle ──begin──▶ calling ──committed, rolled back, CommitTSExpired, or certainly not applied──▶ decided
+//	                  ├──the deadline, or a permanent error──▶ decided
+//	                  ├──an attempt may have been applied──▶ calling
+//	                  └──TxnLockNotFound after such an attempt──▶ verifying ──safe point──▶ decided
 //
 // While an attempt may have been applied, the same request is resent, because its response shows the outcome. A missing
 // lock and commit record prove nothing once GC has passed start_ts, since GC removes commit records, too. Verifying

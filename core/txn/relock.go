@@ -10,8 +10,8 @@ import (
 // relock is the state machine that locks a pessimistic transaction's primary again. Stores keep pessimistic locks in
 // memory and lose them when they fail, and other clients treat a transaction without a primary lock as dead.
 //
-//	idle ──begin──▶ locking ──locked, or overwritten for good──▶ idle
-//	                  ▲  └─ held by another, or no answer ─▶ resting
+//	idle ──begin──▶ locking ──locked, or write conflict──▶ idle
+//	                  ▲  └─ locked by another, or timeout ─▶ resting
 //	                  └──────────────Timer─────────────────────┘
 //
 // The new lock has the original for_update_ts, so a version that was written since is a write conflict. For the same
