@@ -9,37 +9,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Params describe the transaction to commit.
-type Params struct {
-	StartTS ports.Timestamp
-	// Began is the instant at which PD issued StartTS, or 0 if the application supplied StartTS.
-	Began ports.Instant
-	// View holds the writes; its memory is borrowed until the machine is Done.
-	View buffer.View
-	// Locks are the keys that were locked before the commit; their memory is borrowed, too.
-	Locks Locks
-	// Deadline bounds the time until the outcome is reported. Leaves is the caller's deadline if that is earlier, else 0.
-	Deadline   ports.Instant
-	Leaves     ports.Instant
-	Attributes ports.Attributes
-	// Fast allows one-phase and async commit. Causal skips the timestamp that these modes fetch first. The transaction is
-	// then ordered after the transactions that it has read from or overwritten, but not after all earlier commits.
-	Fast, Causal bool
-	// CommitAfter is a timestamp that commit_ts must exceed, or 0.
-	CommitAfter ports.Timestamp
-	// Check lets the caller reject a commit_ts; see [Commit.Asks].
-	Check bool
-	// FailOnLock treats a live transaction's lock as a write conflict instead of waiting for it.
-	FailOnLock bool
-	// Abort rolls the transaction back instead of committing it. This removes the prewrites that a [Contention] has left.
-	Abort bool
-	// Pace is the initial concurrency limit: [Outcome].Pace of the client's previous commit, or 0 if there was none.
-	Pace int
-	// Flushed describes the locks of a pipelined transaction, and is nil for others. A [Load] has flushed all writes, so
-	// View must be empty.
-	Flushed *Flushed
-}
-
 // Commit is the root state machine that commits one transaction.
 //
 //	idle ──Start──▶ prewriting ──▶ fetching ──▶ deciding ──committed──▶ sweeping ──▶ finished
@@ -136,6 +105,71 @@ const (
 	hopSafePoint
 	hopFlushed
 )
+
+// Params describe the transaction to commit.
+type Params struct {
+	StartTS ports.Timestamp
+	// Began is the instant at which PD issued StartTS, or 0 if the application supplied StartTS.
+	Began ports.Instant
+	// View holds the writes; its memory is borrowed until the machine is Done.
+	View buffer.View
+	// Locks are the keys that were locked before the commit; their memory is borrowed, too.
+	Locks Locks
+	// Deadline bounds the time until the outcome is reported. Leaves is the caller's deadline if that is earlier, else 0.
+	Deadline   ports.Instant
+	Leaves     ports.Instant
+	Attributes ports.Attributes
+	// Fast allows one-phase and async commit. Causal skips the timestamp that these modes fetch first. The transaction is
+	// then ordered after the transactions that it has read from or overwritten, but not after all earlier commits.
+	Fast, Causal bool
+	// CommitAfter is a timestamp that commit_ts must exceed, or 0.
+	CommitAfter ports.Timestamp
+	// Check lets the caller reject a commit_ts; see [Commit.Asks].
+	Check bool
+	// FailOnLock treats a live transaction's lock as a write conflict instead of waiting for it.
+	FailOnLock bool
+	// Abort rolls the transaction back instead of committing it. This removes the prewrites that a [Contention] has left.
+	Abort bool
+	// Pace is the initial concurrency limit: [Outcome].Pace of the client's previous commit, or 0 if there was none.
+	Pace int
+	// Flushed describes the locks of a pipelined transaction, and is nil for others. A [Load] has flushed all writes, so
+	// View must be empty.
+	Flushed *Flushed
+}
+
+// OutcomeKind says whether a transaction is committed.
+type OutcomeKind uint8
+
+// The outcomes as callers see them.
+const (
+	// Unknown: the transaction may be committed, now or later, or not at all.
+	Unknown OutcomeKind = iota
+	Committed
+	// Aborted: the transaction took no effect and never will.
+	Aborted
+)
+
+// Outcome is the result that a commit returns to its caller.
+type Outcome struct {
+	Kind OutcomeKind
+	// CommitTS is set when Committed, and 0 when there was nothing to write.
+	CommitTS ports.Timestamp
+	// Mode is the protocol that committed the transaction.
+	Mode Mode
+	// Failure is the reason if Kind is not Committed.
+	Failure sm.Failure
+	// Pace is the initial concurrency limit for the client's next commit. It is below the default if the stores were
+	// overloaded, and equals [Params].Pace if this commit has measured nothing.
+	Pace int
+}
+
+func (o *Outcome) fingerprint(h *sm.Hash) {
+	h.Uint(uint64(o.Kind))
+	h.TS(o.CommitTS)
+	h.Uint(uint64(o.Mode))
+	o.Failure.Fingerprint(h)
+	h.Int(o.Pace)
+}
 
 // Init prepares a commit; EventStart starts it. The buffers of an earlier commit are reused.
 func (c *Commit) Init(p Params) {
@@ -322,284 +356,67 @@ func (c *Commit) answerUnknown(f sm.Failure, out *sm.Effects) {
 	c.heartbeat.stop()
 }
 
-func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if len(c.writes.keys) == 0 {
-		c.answerCommitted(0, TwoPhase, out)
-		c.finish()
-		return
-	}
-	if c.abortOnly {
-		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
-		return
-	}
-	if f := checkStart(env, now, &c.common); f.Failed() {
-		c.abort(env, now, f, out)
-		return
-	}
-	if c.common.pipelined {
-		c.startPipelined(env, now, out)
-		return
-	}
-	if c.common.pessimistic() {
-		// The primary is already locked, and its last heartbeat was at most half a TTL ago.
-		env.Enter(hopHeartbeat)
-		c.heartbeat.begin(env, now, &c.common, now.Add(-c.common.lockTTL(env)/4), out)
-		env.Leave()
-	}
-	if c.mayBeFast(env) || c.commitAfter > c.common.startTS {
-		c.prepare(env, now, out)
-		return
-	}
-	c.startPrewrite(env, now, TwoPhase, out)
+// CloneInto implements [sm.Cloneable].
+func (c *Commit) CloneInto(dst *Commit) {
+	prewrite, primary, heartbeat := dst.prewrite, dst.primary, dst.heartbeat
+	finisher, ranges := dst.finisher, dst.rangeFinisher
+	c.prewrite.CloneInto(&prewrite)
+	c.primary.CloneInto(&primary)
+	c.finisher.CloneInto(&finisher)
+	c.heartbeat.CloneInto(&heartbeat)
+	c.rangeFinisher.CloneInto(&ranges)
+	*dst = *c
+	dst.prewrite, dst.primary, dst.heartbeat = prewrite, primary, heartbeat
+	dst.finisher, dst.rangeFinisher = finisher, ranges
 }
 
-// mayBeFast reports whether one-phase or async commit is possible. Params.Check rules them out, because the application
-// cannot check a commit_ts that the stores choose.
-func (c *Commit) mayBeFast(env *sm.Env) bool {
-	return c.fast && !c.checkTS && c.writes.fastestMode(env) != TwoPhase
+// Fingerprint implements [sm.Machine].
+func (c *Commit) Fingerprint(h *sm.Hash) {
+	c.common.fingerprint(h)
+	c.writes.fingerprint(h)
+	h.Uint(uint64(c.state))
+	h.Bool(c.answered)
+	c.outcome.fingerprint(h)
+	c.cleanupFailure.Fingerprint(h)
+	h.TS(c.minCommitTS)
+	h.Gen(c.lagTimer)
+	h.Bool(c.fast)
+	h.Bool(c.causal)
+	h.TS(c.commitAfter)
+	h.Bool(c.checkTS)
+	h.Bool(c.allowed)
+	h.Bool(c.abortOnly)
+	h.Bool(c.contended)
+	c.lagBackoff.Fingerprint(h)
+	c.prewrite.Fingerprint(h)
+	c.fetch.Fingerprint(h)
+	c.safePoint.Fingerprint(h)
+	c.primary.Fingerprint(h)
+	c.finisher.Fingerprint(h)
+	c.heartbeat.Fingerprint(h)
+	c.rangeFinisher.Fingerprint(h)
+	c.flushed.fingerprint(h)
 }
 
-// prepare fetches a timestamp and checks the GC safe point before the prewrites of a fast commit. A transaction with
-// Params.CommitAfter also waits here, before it prewrites, until PD has reached that timestamp.
-func (c *Commit) prepare(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state = commitPreparing
-	if c.causal {
-		c.checkSafePoint(env, now, out)
-		c.afterPreparing(env, now, out)
-		return
-	}
-	c.startFetch(env, now, out)
-	c.afterPreparing(env, now, out)
-}
-
-func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	floor := c.common.floorTS
-	if !c.causal {
-		failure := c.fetch.Failure().Get()
-		switch {
-		case failure.Failed():
-			c.abort(env, now, failure, out)
-			return
-		case !c.fetch.Done():
-			return
-		}
-		floor = c.fetch.TS()
-	}
-	if !c.safePoint.Done() {
-		return
-	}
-	failure := c.safePoint.Failure()
-	if !failure.Failed() {
-		failure = checkCommitTS(env, &c.common, floor+1)
-	}
-	if failure.Failed() {
-		c.abort(env, now, failure, out)
-		return
-	}
-	if floor < c.commitAfter {
-		c.awaitTimestamp(env, now, floor, c.commitAfter, out)
-		return
-	}
-	mode := TwoPhase
-	if c.mayBeFast(env) && c.common.allowFastCommit(env, now, floor) {
-		mode = c.writes.fastestMode(env)
-	}
-	c.startPrewrite(env, now, mode, out)
-}
-
-func (c *Commit) startPrewrite(env *sm.Env, now ports.Instant, mode Mode, out *sm.Effects) {
-	c.state = commitPrewriting
-	env.Enter(hopPrewrite)
-	c.prewrite.begin(env, now, &c.common, &c.writes, mode, out)
-	env.Leave()
-	c.afterPrewrite(env, now, out)
-}
-
-func (c *Commit) onPrewriting(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	env.Enter(hopPrewrite)
-	c.prewrite.Step(env, ev, out)
-	env.Leave()
-	c.afterPrewrite(env, ev.Now, out)
-}
-
-func (c *Commit) afterPrewrite(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	p := &c.prewrite
-	c.common.concurrency = p.fan.Pace()
-	switch {
-	case p.failure.Failed():
-		c.afterPrewriteFailure(env, now, out)
-		return
-	case p.Done() && len(p.deferred) > 0:
-		c.afterContention(env, now, out)
-		return
-	case p.Done() && len(c.writes.locked) == 0:
-		// All mutations were existence checks, and they have passed.
-		c.answerCommitted(0, TwoPhase, out)
-		c.finish()
-		return
-	case p.Done() && p.mode == OnePhase:
-		c.onCommitted(env, now, p.minCommitTS, OnePhase, nil, out)
-		return
-	case p.Done() && p.mode == AsyncCommit:
-		c.onCommitted(env, now, p.minCommitTS, AsyncCommit, c.writes.locked, out)
-		return
-	}
-	if !c.answered && p.primaryLocked && c.heartbeat.state == heartbeatIdle && len(c.writes.locked) > 0 {
-		env.Enter(hopHeartbeat)
-		c.heartbeat.begin(env, now, &c.common, p.primarySentAt, out)
-		env.Leave()
-	}
-	if p.Done() {
-		c.minCommitTS = max(c.minCommitTS, p.minCommitTS)
-		c.fetchCommitTS(env, now, out)
-	}
-}
-
-// afterPrewriteFailure ends a transaction whose prewrite has failed. In a fast commit, a write conflict proves the
-// abort only if GC has not passed start_ts, so the GC safe point is fetched from PD first.
-func (c *Commit) afterPrewriteFailure(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	p := &c.prewrite
-	if p.outcome() == outcomeMaybe && p.abortProof == abortedUnlessGC {
-		c.state = commitVerifying
-		env.Enter(hopSafePoint)
-		c.safePoint.StartAnew(env, c.common.startTS, c.common.deadline, out)
-		env.Leave()
-		c.afterVerifying(env, now, out)
-		return
-	}
-	c.endUncommitted(env, now, p.outcome(), p.failure.Get(), out)
-}
-
-func (c *Commit) afterVerifying(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	switch f := c.safePoint.Failure(); {
-	case !c.safePoint.Done():
-	case f.Failed():
-		f.Text = commitRecordCollected
-		c.endUncommitted(env, now, outcomeMaybe, f, out)
-	default:
-		c.endUncommitted(env, now, outcomeAborted, c.prewrite.failure.Get(), out)
-	}
-}
-
-// fetchCommitTS requests commit_ts and, if the cached GC safe point is unusable, a fresh one concurrently. It must not
-// be called while an earlier attempt to commit may still be applied.
-func (c *Commit) fetchCommitTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state, c.lagTimer = commitFetching, 0
-	c.startFetch(env, now, out)
-	c.afterFetch(env, now, out)
-}
-
-func (c *Commit) startFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	env.Enter(hopFetch)
-	c.fetch.Start(env, now, c.common.deadline, out)
-	env.Leave()
-	c.checkSafePoint(env, now, out)
-}
-
-func (c *Commit) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	env.Enter(hopSafePoint)
-	c.safePoint.Start(env, now, c.common.startTS, c.common.deadline, out)
-	env.Leave()
-}
-
-func (c *Commit) onFetching(env *sm.Env, ev *ports.Event, hop uint8, out *sm.Effects) {
-	env.Enter(hop)
-	if hop == hopFetch {
-		c.fetch.Step(env, ev, out)
-	} else {
-		c.safePoint.Step(env, ev, out)
-	}
-	env.Leave()
+// String implements [sm.Machine].
+func (c *Commit) String() string {
+	s := "txn.Commit " + commitStates[c.state]
 	switch c.state {
-	case commitPreparing:
-		c.afterPreparing(env, ev.Now, out)
-	case commitVerifying:
-		c.afterVerifying(env, ev.Now, out)
-	case commitFetching:
-		c.afterFetch(env, ev.Now, out)
-	case commitIdle, commitPrewriting, commitLagging, commitAsking, commitDeciding, commitSweeping, commitRollingBack,
-		commitFinished:
+	case commitPrewriting:
+		s += "; " + c.prewrite.String()
+	case commitPreparing, commitVerifying, commitFetching:
+		s += "; " + c.fetch.String() + "; " + c.safePoint.String()
+	case commitDeciding:
+		s += "; " + c.primary.String()
+	case commitSweeping, commitRollingBack:
+		if c.common.pipelined {
+			return s + "; " + c.rangeFinisher.String()
+		}
+		s += "; " + c.finisher.String()
+	case commitIdle, commitLagging, commitAsking, commitFinished:
 	}
-}
-
-func (c *Commit) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.fetch.Failure().Failed() || c.fetch.Done() && c.safePoint.Done() {
-		c.onFetched(env, now, out)
+	if !c.heartbeat.Done() {
+		s += "; " + c.heartbeat.String()
 	}
-}
-
-// onFetched continues once commit_ts and the GC safe point are both known, or one of the requests has failed.
-func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	var failure sm.Failure
-	switch {
-	case c.fetch.Failure().Failed():
-		failure = c.fetch.Failure().Get()
-	case !c.safePoint.Passed():
-		failure = c.safePoint.Failure()
-	default:
-		failure = checkCommitTS(env, &c.common, c.fetch.TS())
-	}
-	switch {
-	case failure.Failed():
-		c.abort(env, now, failure, out)
-	case c.fetch.TS() < c.minCommitTS:
-		c.awaitTimestamp(env, now, c.fetch.TS(), c.minCommitTS, out)
-	case c.checkTS && c.answered:
-		// The caller has cancelled and cannot accept a new commit_ts. The previous one can never succeed.
-		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
-	case c.checkTS:
-		c.state, c.allowed = commitAsking, false
-		out.Answer()
-	default:
-		c.commitPrimary(env, now, out)
-	}
-}
-
-// onAsked continues after the caller has accepted or rejected commit_ts.
-func (c *Commit) onAsked(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if !c.allowed {
-		c.abort(env, now, sm.Failure{Code: sm.FailAssertion, Text: "the commit timestamp was refused"}, out)
-		return
-	}
-	c.commitPrimary(env, now, out)
-}
-
-// commitPrimary starts the commit of the primary, which is the commit point.
-func (c *Commit) commitPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	c.state = commitDeciding
-	env.Enter(hopPrimary)
-	c.primary.begin(env, now, &c.common, &c.writes, c.fetch.TS(), out)
-	env.Leave()
-	c.afterPrimary(env, now, out)
-}
-
-// awaitTimestamp backs off because PD's timestamp, current, is still below target. It aborts at once if PD cannot reach
-// target before the deadline.
-func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target ports.Timestamp, out *sm.Effects) {
-	if now.Add(ts.Sub(target, current)) > c.common.deadline {
-		c.abort(env, now, sm.Failure{
-			Code: sm.FailDeadline, Text: "the deadline comes before", Wait: sm.Wait{PD: sm.WaitLater},
-		}, out)
-		return
-	}
-	c.state = commitLagging
-	tok := env.Token()
-	c.lagTimer = tok.Gen
-	pause := c.lagBackoff.Next(backoff.CommitTSLag, &env.Rand, 0)
-	out.Arm(tok, backoff.Until(now, pause, c.common.deadline), backoff.CommitTSLag.String())
-}
-
-func (c *Commit) onLagging(env *sm.Env, now ports.Instant, out *sm.Effects) {
-	if c.prewrite.state == prewriteIdle && !c.common.pipelined {
-		c.prepare(env, now, out)
-		return
-	}
-	c.fetchCommitTS(env, now, out)
-}
-
-func (c *Commit) onDeciding(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	env.Enter(hopPrimary)
-	c.primary.Step(env, ev, out)
-	env.Leave()
-	c.afterPrimary(env, ev.Now, out)
+	return s
 }

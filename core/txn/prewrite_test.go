@@ -5,6 +5,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -33,4 +34,51 @@ func TestPrewriteResolvesOnlyEarlierLocks(t *testing.T) {
 			}
 		})
 	}
+}
+
+// The prewrite has a for_update_ts constraint for each forced lock, indexed by the mutation's position in its batch.
+func TestForcedLocksGetForUpdateTSConstraints(t *testing.T) {
+	var b buffer.Buffer
+	for _, k := range []string{"a", "c", "x"} {
+		require.Equal(t, buffer.Accepted, b.Put([]byte(k), []byte("1")))
+	}
+	v := b.View()
+	w := collectWrites(&v, &Locks{
+		Keys: [][]byte{[]byte("b"), []byte("c"), []byte("d")}, Primary: []byte("b"), ForUpdateTS: ms(9),
+		Expected: map[string]ports.Timestamp{"c": ms(7), "d": ms(8), "x": ms(5)},
+	})
+	p := prewrite{prewriteData: prewriteData{mutations: w.mutations, expectedTS: w.expectedTS}}
+	require.Len(t, w.mutations, 5)
+	c, d := ms(7), ms(8)
+	require.Equal(t, []ports.ForUpdateTSConstraint{{Index: 2, ForUpdateTS: c}, {Index: 3, ForUpdateTS: d}},
+		p.constraints(0, 5), "x is not locked any more")
+	require.Equal(t, []ports.ForUpdateTSConstraint{{Index: 0, ForUpdateTS: d}}, p.constraints(3, 5))
+	require.Empty(t, p.constraints(0, 2))
+	require.Empty(t, p.constraints(4, 5))
+}
+
+// Batches are cut at the size limit, which counts keys and values in a prewrite and only keys in a commit. At most
+// Workers requests are in flight, and the primary's batch goes first.
+func TestBatchesRespectLimits(t *testing.T) {
+	p := newCommitRunner(params(view(t, "put a 12345678", "put b 12345678", "put c 12345678", "put n 1")))
+	knobs := *p.Env.Knobs
+	knobs.CommitBatchBytes, knobs.Workers = 12, 2
+	p.Env.Knobs = &knobs
+	p.script(t, "start")
+	require.Equal(t, []int{2, 1}, mutationsSent(p.Effects))
+	p.script(t, "prewritten #1")
+	require.Equal(t, []int{1}, mutationsSent(p.Effects))
+	p.script(t, "prewritten #2\nprewritten #3")
+	transcript := p.script(t, "present #5 T1010")
+	require.Contains(t, transcript, `CommitRequest{Keys:["a" "b" "c"]`)
+}
+
+func mutationsSent(effects []sm.Effect) []int {
+	var n []int
+	for i := range effects {
+		if r, ok := effects[i].Request.(*ports.PrewriteRequest); ok {
+			n = append(n, len(r.Mutations))
+		}
+	}
+	return n
 }

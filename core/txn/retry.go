@@ -54,3 +54,6 @@ func Retryable(f *sm.Failure) bool {
 	}
 	return false
 }
+
+// maxRetryBackoff is the maximum backoff between two runs of a transaction that is blocked by a lock.
+const maxRetryBackoff = time.Second

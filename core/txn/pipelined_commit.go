@@ -12,27 +12,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Flushed describes the locks that a pipelined transaction has written.
-type Flushed struct {
-	// Primary is locked before all other keys. Range covers all keys.
-	Primary []byte         `fp:"shared"`
-	Range   ports.KeyRange `fp:"shared"`
-	// Stores have peers of the regions with locks.
-	Stores []ports.StoreID `fp:"shared"`
-	// Alive is the earliest instant at which the primary's lock can expire.
-	Alive ports.Instant
-}
-
-func (f *Flushed) fingerprint(h *sm.Hash) {
-	h.Bytes(f.Primary)
-	h.Range(f.Range)
-	h.Int(len(f.Stores))
-	for _, id := range f.Stores {
-		h.Uint(uint64(id))
-	}
-	h.Instant(f.Alive)
-}
-
 // rangeFinisher is the state machine that commits or rolls back all of a transaction's locks in a key range, region by
 // region, and broadcasts the outcome to the stores. It serves pipelined transactions, which are too large to remember
 // their keys. Traces call it txn.rangeFinisher.
@@ -288,4 +267,81 @@ func (s *rangeFinisher) String() string {
 		}
 	}
 	return text
+}
+
+// Flushed describes the locks that a pipelined transaction has written.
+type Flushed struct {
+	// Primary is locked before all other keys. Range covers all keys.
+	Primary []byte         `fp:"shared"`
+	Range   ports.KeyRange `fp:"shared"`
+	// Stores have peers of the regions with locks.
+	Stores []ports.StoreID `fp:"shared"`
+	// Alive is the earliest instant at which the primary's lock can expire.
+	Alive ports.Instant
+}
+
+func (f *Flushed) fingerprint(h *sm.Hash) {
+	h.Bytes(f.Primary)
+	h.Range(f.Range)
+	h.Int(len(f.Stores))
+	for _, id := range f.Stores {
+		h.Uint(uint64(id))
+	}
+	h.Instant(f.Alive)
+}
+
+// initPipelined prepares the commit of a transaction whose keys a [Load] has locked. The primary is the only key that
+// the commit knows.
+func (c *Commit) initPipelined(f *Flushed, after ports.Timestamp) {
+	c.flushed = *f
+	c.writes = writes{keys: [][]byte{f.Primary}, locked: [][]byte{f.Primary}}
+	c.common.primary, c.common.pipelined = f.Primary, true
+	if after > c.common.startTS {
+		c.minCommitTS = after + 1
+	}
+}
+
+// startPipelined takes over the primary's heartbeat from the Load and fetches commit_ts.
+func (c *Commit) startPipelined(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	env.Enter(hopHeartbeat)
+	c.heartbeat.begin(env, now, &c.common, c.flushed.Alive.Add(-c.common.lockTTL(env)), out)
+	env.Leave()
+	c.fetchCommitTS(env, now, out)
+}
+
+// commitFlushed commits the secondaries of a pipelined transaction whose primary is committed.
+func (c *Commit) commitFlushed(env *sm.Env, now ports.Instant, commitTS ports.Timestamp, out *sm.Effects) {
+	c.state = commitSweeping
+	env.Enter(hopFlushed)
+	c.rangeFinisher.commit(env, now, c.common, &c.flushed, commitTS, out)
+	env.Leave()
+	c.afterRangeFinisher(env, now, out)
+}
+
+// rollBackFlushed rolls back the primary, then the secondaries. No flush may be in flight.
+func (c *Commit) rollBackFlushed(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.state = commitRollingBack
+	env.Enter(hopFlushed)
+	c.rangeFinisher.rollback(env, now, c.common, &c.flushed, out)
+	env.Leave()
+	c.afterRangeFinisher(env, now, out)
+}
+
+func (c *Commit) onRangeFinisher(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Enter(hopFlushed)
+	c.rangeFinisher.Step(env, ev, out)
+	env.Leave()
+	c.afterRangeFinisher(env, ev.Now, out)
+}
+
+func (c *Commit) afterRangeFinisher(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.rangeFinisher.state == rangeLed {
+		env.Enter(hopFlushed)
+		c.rangeFinisher.finishSecondaries(env, now, out)
+		env.Leave()
+	}
+	if c.rangeFinisher.Done() {
+		c.cleanupFailure = c.rangeFinisher.failure
+		c.finish()
+	}
 }

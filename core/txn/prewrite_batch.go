@@ -333,3 +333,14 @@ func (p *prewrite) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	}
 	p.onWorker(env, now, i, out)
 }
+
+// constraints returns the for_update_ts constraints of the mutations in [from, to).
+func (p *prewrite) constraints(from, to int) []ports.ForUpdateTSConstraint {
+	var list []ports.ForUpdateTSConstraint
+	for i, at := range p.expectedTS[min(from, len(p.expectedTS)):min(to, len(p.expectedTS))] {
+		if at != 0 {
+			list = append(list, ports.ForUpdateTSConstraint{Index: uint32(i), ForUpdateTS: at})
+		}
+	}
+	return list
+}

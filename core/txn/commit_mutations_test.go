@@ -2,6 +2,8 @@ package txn
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -118,4 +120,39 @@ func TestMutationsMatchModel(t *testing.T) {
 			t.Fatalf("size %d, want %d; %d locked, want %d", w.size, size, len(w.locked), locked)
 		}
 	})
+}
+
+// Locked keys get mutations together with the written keys.
+func TestLockedKeysGetMutations(t *testing.T) {
+	v := view(t, "put b 1", "insert c 1", "insert e 1", "delete e", "put f 1")
+	l := &Locks{Keys: [][]byte{[]byte("a"), []byte("c"), []byte("d"), []byte("f")}}
+	kinds := func(w *writes) string {
+		var s []string
+		for i := range w.mutations {
+			m := &w.mutations[i]
+			text := fmt.Sprintf("%s%d", m.Key, m.Kind)
+			if m.Assertion == ports.AssertNotExist {
+				text += "!"
+			}
+			if w.actions != nil {
+				text += fmt.Sprintf("/%d", w.actions[i])
+			}
+			s = append(s, text)
+		}
+		return strings.Join(s, " ")
+	}
+	put, insert, check, guard := ports.KindPut, ports.KindInsert, ports.KindCheckNotExists, ports.KindLock
+	w := collectWrites(&v, l)
+	require.Equal(t, fmt.Sprintf("a%d b%d c%d d%d e%d f%d", guard, put, insert, guard, check, put), kinds(&w))
+	require.Equal(t, 0, w.primary)
+	require.False(t, w.hasAssertions)
+
+	// In a pessimistic transaction, locked keys get DoPessimisticCheck and all others DoConstraintCheck.
+	l.Primary, l.ForUpdateTS = []byte("d"), ms(1010)
+	w = collectWrites(&v, l)
+	require.Equal(t, fmt.Sprintf("a%d/1 b%d/2 c%d!/1 d%d/1 e%d!/2 f%d/1", guard, put, put, guard, guard, put), kinds(&w))
+	require.Equal(t, []int{3, 3}, []int{w.primary, w.primaryInLocked})
+	require.True(t, w.hasAssertions)
+	require.True(t, slices.IsSortedFunc(w.locked, func(a, b []byte) int { return strings.Compare(string(a), string(b)) }))
+	require.Equal(t, [][]byte{{'a'}, {'b'}}, without([][]byte{{'a'}, {'x'}, {'b'}}, 1))
 }

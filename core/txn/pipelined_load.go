@@ -11,18 +11,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// LoadParams describe a pipelined transaction.
-type LoadParams struct {
-	StartTS ports.Timestamp
-	// Began is the instant at which PD issued StartTS.
-	Began      ports.Instant
-	Attributes ports.Attributes
-	// Workers is the maximum number of requests in flight.
-	Workers int
-	// FailOnLock treats a live transaction's lock as a write conflict.
-	FailOnLock bool
-}
-
 // Load is the root state machine that flushes a pipelined transaction's writes to the stores while the transaction
 // grows, and sends its heartbeats. It runs in the background, and gets its commands as facts (EventLearn):
 //
@@ -86,6 +74,18 @@ const (
 	hopLoadHeartbeat
 	hopRangeFinisher
 )
+
+// LoadParams describe a pipelined transaction.
+type LoadParams struct {
+	StartTS ports.Timestamp
+	// Began is the instant at which PD issued StartTS.
+	Began      ports.Instant
+	Attributes ports.Attributes
+	// Workers is the maximum number of requests in flight.
+	Workers int
+	// FailOnLock treats a live transaction's lock as a write conflict.
+	FailOnLock bool
+}
 
 // Generation tells a resting [Load] to flush writes. All memory is borrowed until the machine has flushed them, or has
 // failed and is Done.

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -59,4 +60,31 @@ func TestPrimaryIsLockedAgain(t *testing.T) {
 			smtest.Contract(t, k)
 		})
 	}
+}
+
+// KeepAlive sends heartbeats until it is cancelled. Release sends PessimisticRollback and continues after a cancel.
+func TestKeepAliveAndRelease(t *testing.T) {
+	k := &KeepAlive{}
+	k.Init(KeepAliveParams{StartTS: ms(1000), Began: began, Locked: began, Primary: []byte("a")})
+	r := newRunner(k)
+	text := shortenTimestamps(r.Play("start\ntimer #1\nbeaten #2\ncancel"))
+	require.Contains(t, text, "answer")
+	require.Contains(t, text, `TxnHeartBeatRequest{Primary:"a" StartTS:T1000`)
+	require.True(t, k.Done())
+	smtest.Contract(t, k)
+
+	release := &Release{}
+	release.Init(ReleaseParams{
+		StartTS: ms(1000), Began: began, Keys: [][]byte{[]byte("a"), []byte("z")}, ForUpdateTS: ms(1010),
+	})
+	r = newRunner(release)
+	r.Commands["unlocked"] = func([]string) (ports.Event, error) { return reply(&ports.PessimisticRollbackReply{}), nil }
+	text = shortenTimestamps(r.Play("start\nunlocked #1\ncancel"))
+	require.Contains(t, text, `PessimisticRollbackRequest{Keys:["a"] StartTS:T1000 ForUpdateTS:T1010}`)
+	require.Equal(t, 1, strings.Count(text, "answer"), "a cancel answers the caller")
+	smtest.Contract(t, release)
+	require.False(t, release.Done())
+	r.Play("unlocked #2")
+	require.True(t, release.Done())
+	require.Nil(t, release.Trouble())
 }

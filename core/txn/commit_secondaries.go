@@ -10,16 +10,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A keyFinisher has its own timeouts, because no caller waits for it (client-go: 41 s and 20 s).
-const (
-	commitTimeout   = 41 * time.Second
-	rollbackTimeout = 20 * time.Second
-)
-
-// attemptsPerTimeout is the number of attempts that fit into a keyFinisher's timeout if none gets a response. Only a
-// timeout reveals a message that is lost on a healthy connection, and all of the requests are idempotent.
-const attemptsPerTimeout = 4
-
 // keyFinisher is the state machine that commits or rolls back keys once the transaction's outcome is proven. It also
 // removes pessimistic locks. Traces call it txn.sweep.
 //
@@ -70,6 +60,16 @@ type finisherRequest struct {
 	rollback ports.BatchRollbackRequest       `fp:"-"`
 	unlock   ports.PessimisticRollbackRequest `fp:"-"`
 }
+
+// A keyFinisher has its own timeouts, because no caller waits for it (client-go: 41 s and 20 s).
+const (
+	commitTimeout   = 41 * time.Second
+	rollbackTimeout = 20 * time.Second
+)
+
+// attemptsPerTimeout is the number of attempts that fit into a keyFinisher's timeout if none gets a response. Only a
+// timeout reveals a message that is lost on a healthy connection, and all of the requests are idempotent.
+const attemptsPerTimeout = 4
 
 // reset clears the state of an earlier run and keeps its buffers.
 func (s *keyFinisher) reset() {

@@ -1,9 +1,12 @@
 package txn
 
 import (
+	"time"
+
 	"github.com/tikvx/tikvx/core/fanout"
 	"github.com/tikvx/tikvx/core/lock"
 	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/ts"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -125,4 +128,21 @@ func (l *lockFanout[D]) String() string {
 		}
 	}
 	return s
+}
+
+// youngLockBackoff is a writer's maximum backoff for the lock of a transaction that has just started.
+const youngLockBackoff = 20 * time.Millisecond
+
+// holderAge returns the age that the lock's owner had when its status was checked.
+func holderAge(by *sm.Wait) time.Duration {
+	if by.Holder == 0 || by.Seen <= by.Holder {
+		return 0
+	}
+	return ts.Sub(by.Seen, by.Holder)
+}
+
+// maxLockBackoff returns a writer's maximum backoff for a lock: a tenth of the age of the lock's owner. Most
+// transactions finish soon, and the longer a writer backs off, the longer others wait for its own locks.
+func maxLockBackoff(r *lock.Result) time.Duration {
+	return min(r.Wait, max(holderAge(&r.By)/10, youngLockBackoff))
 }

@@ -10,55 +10,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// AcquireParams say which keys a pessimistic transaction locks, and how.
-type AcquireParams struct {
-	StartTS ports.Timestamp
-	// Began is the instant at which PD issued StartTS.
-	Began ports.Instant
-	// Primary is the transaction's primary key. It is one of Keys if the transaction holds no lock yet.
-	Primary []byte `fp:"shared"`
-	// Keys are sorted and distinct, and not locked yet.
-	Keys [][]byte `fp:"shared"`
-	// First is set if the transaction holds no lock yet.
-	First bool
-	// ForUpdateTS is the timestamp at which the locked versions are read; 0 fetches one from PD. Move retries with a newer
-	// for_update_ts if a key was written after it.
-	ForUpdateTS ports.Timestamp
-	Move        bool
-	// Force locks the newest version even if it is above ForUpdateTS (WakeUpModeForceLock), so that a waiting request gets
-	// the lock as soon as it is woken. It needs a single key, and Move.
-	Force bool
-	// Ended is the start_ts of a finished transaction whose locks the previous call met; see [Acquire.Ended].
-	Ended ports.Timestamp
-	// Values requests the values of the keys.
-	Values bool
-	// Absent says by index which keys must have no value; the call fails otherwise. It may be shorter than Keys.
-	Absent []bool `fp:"shared"`
-	// OnlyIfExists leaves absent keys unlocked. It needs Values, and for the first lock of a transaction a single key.
-	OnlyIfExists bool
-	// Shared acquires shared locks. The transaction must already hold an exclusive lock, because a shared lock cannot be
-	// the primary. Values are not requested, since a store that gets the request twice returns none.
-	Shared bool
-	// Brief limits the lock wait to one lock TTL, and to almost nothing if a later transaction is committing the key. Then
-	// the call fails with a write conflict. A commit that has prewritten other keys needs this (see [Contention]): reads
-	// and prewrites may wait for those keys, and no store detects a deadlock through such a wait.
-	Brief bool
-	// Patience is the lock wait deadline; 0 does not wait.
-	Patience ports.Instant
-	// Leaves is the caller's deadline. Requests that are in flight then may complete until Deadline.
-	Leaves     ports.Instant
-	Deadline   ports.Instant
-	Attributes ports.Attributes
-}
-
-// Held describes the version of a key that was locked.
-type Held struct {
-	Value  []byte
-	Exists bool
-	// TS is the for_update_ts of the lock. The key has no newer record.
-	TS ports.Timestamp
-}
-
 // Acquire is the root state machine that locks keys for a pessimistic transaction.
 //
 //	idle ──Start──▶ fetching ──▶ locking ──every key is locked──▶ finished
@@ -127,6 +78,55 @@ const (
 	hopForUpdateTS      = hopRelease + 1
 	hopAcquireHeartbeat = hopRelease + 2
 )
+
+// AcquireParams say which keys a pessimistic transaction locks, and how.
+type AcquireParams struct {
+	StartTS ports.Timestamp
+	// Began is the instant at which PD issued StartTS.
+	Began ports.Instant
+	// Primary is the transaction's primary key. It is one of Keys if the transaction holds no lock yet.
+	Primary []byte `fp:"shared"`
+	// Keys are sorted and distinct, and not locked yet.
+	Keys [][]byte `fp:"shared"`
+	// First is set if the transaction holds no lock yet.
+	First bool
+	// ForUpdateTS is the timestamp at which the locked versions are read; 0 fetches one from PD. Move retries with a newer
+	// for_update_ts if a key was written after it.
+	ForUpdateTS ports.Timestamp
+	Move        bool
+	// Force locks the newest version even if it is above ForUpdateTS (WakeUpModeForceLock), so that a waiting request gets
+	// the lock as soon as it is woken. It needs a single key, and Move.
+	Force bool
+	// Ended is the start_ts of a finished transaction whose locks the previous call met; see [Acquire.Ended].
+	Ended ports.Timestamp
+	// Values requests the values of the keys.
+	Values bool
+	// Absent says by index which keys must have no value; the call fails otherwise. It may be shorter than Keys.
+	Absent []bool `fp:"shared"`
+	// OnlyIfExists leaves absent keys unlocked. It needs Values, and for the first lock of a transaction a single key.
+	OnlyIfExists bool
+	// Shared acquires shared locks. The transaction must already hold an exclusive lock, because a shared lock cannot be
+	// the primary. Values are not requested, since a store that gets the request twice returns none.
+	Shared bool
+	// Brief limits the lock wait to one lock TTL, and to almost nothing if a later transaction is committing the key. Then
+	// the call fails with a write conflict. A commit that has prewritten other keys needs this (see [Contention]): reads
+	// and prewrites may wait for those keys, and no store detects a deadlock through such a wait.
+	Brief bool
+	// Patience is the lock wait deadline; 0 does not wait.
+	Patience ports.Instant
+	// Leaves is the caller's deadline. Requests that are in flight then may complete until Deadline.
+	Leaves     ports.Instant
+	Deadline   ports.Instant
+	Attributes ports.Attributes
+}
+
+// Held describes the version of a key that was locked.
+type Held struct {
+	Value  []byte
+	Exists bool
+	// TS is the for_update_ts of the lock. The key has no newer record.
+	TS ports.Timestamp
+}
 
 // Init prepares the machine; EventStart begins it. Keys must not be empty; all memory is borrowed until it is Done.
 func (a *Acquire) Init(p AcquireParams) {

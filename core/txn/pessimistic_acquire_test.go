@@ -216,64 +216,22 @@ func drawResponse(t *rapid.T, e *sm.Effect) ports.Event {
 	return reply(&ports.PessimisticLockReply{Values: values, NotFounds: make([]bool, len(values))})
 }
 
-// KeepAlive sends heartbeats until it is cancelled. Release sends PessimisticRollback and continues after a cancel.
-func TestKeepAliveAndRelease(t *testing.T) {
-	k := &KeepAlive{}
-	k.Init(KeepAliveParams{StartTS: ms(1000), Began: began, Locked: began, Primary: []byte("a")})
-	r := newRunner(k)
-	text := shortenTimestamps(r.Play("start\ntimer #1\nbeaten #2\ncancel"))
-	require.Contains(t, text, "answer")
-	require.Contains(t, text, `TxnHeartBeatRequest{Primary:"a" StartTS:T1000`)
-	require.True(t, k.Done())
-	smtest.Contract(t, k)
-
-	release := &Release{}
-	release.Init(ReleaseParams{
-		StartTS: ms(1000), Began: began, Keys: [][]byte{[]byte("a"), []byte("z")}, ForUpdateTS: ms(1010),
-	})
-	r = newRunner(release)
-	r.Commands["unlocked"] = func([]string) (ports.Event, error) { return reply(&ports.PessimisticRollbackReply{}), nil }
-	text = shortenTimestamps(r.Play("start\nunlocked #1\ncancel"))
-	require.Contains(t, text, `PessimisticRollbackRequest{Keys:["a"] StartTS:T1000 ForUpdateTS:T1010}`)
-	require.Equal(t, 1, strings.Count(text, "answer"), "a cancel answers the caller")
-	smtest.Contract(t, release)
-	require.False(t, release.Done())
-	r.Play("unlocked #2")
-	require.True(t, release.Done())
-	require.Nil(t, release.Trouble())
-}
-
-// Locked keys get mutations together with the written keys.
-func TestLockedKeysGetMutations(t *testing.T) {
-	v := view(t, "put b 1", "insert c 1", "insert e 1", "delete e", "put f 1")
-	l := &Locks{Keys: [][]byte{[]byte("a"), []byte("c"), []byte("d"), []byte("f")}}
-	kinds := func(w *writes) string {
-		var s []string
-		for i := range w.mutations {
-			m := &w.mutations[i]
-			text := fmt.Sprintf("%s%d", m.Key, m.Kind)
-			if m.Assertion == ports.AssertNotExist {
-				text += "!"
-			}
-			if w.actions != nil {
-				text += fmt.Sprintf("/%d", w.actions[i])
-			}
-			s = append(s, text)
-		}
-		return strings.Join(s, " ")
+// forcedReply builds the reply to a WakeUpModeForceLock request: "forced #1 2" has the value 2, and "-" is an absent
+// key. "forced #1 2 T1010" adds the commit_ts of a conflicting version.
+func forcedReply(args []string) (ports.Event, error) {
+	if len(args) == 0 {
+		return ports.Event{}, fmt.Errorf("no value")
 	}
-	put, insert, check, guard := ports.KindPut, ports.KindInsert, ports.KindCheckNotExists, ports.KindLock
-	w := collectWrites(&v, l)
-	require.Equal(t, fmt.Sprintf("a%d b%d c%d d%d e%d f%d", guard, put, insert, guard, check, put), kinds(&w))
-	require.Equal(t, 0, w.primary)
-	require.False(t, w.hasAssertions)
-
-	// In a pessimistic transaction, locked keys get DoPessimisticCheck and all others DoConstraintCheck.
-	l.Primary, l.ForUpdateTS = []byte("d"), ms(1010)
-	w = collectWrites(&v, l)
-	require.Equal(t, fmt.Sprintf("a%d/1 b%d/2 c%d!/1 d%d/1 e%d!/2 f%d/1", guard, put, put, guard, guard, put), kinds(&w))
-	require.Equal(t, []int{3, 3}, []int{w.primary, w.primaryInLocked})
-	require.True(t, w.hasAssertions)
-	require.True(t, slices.IsSortedFunc(w.locked, func(a, b []byte) int { return strings.Compare(string(a), string(b)) }))
-	require.Equal(t, [][]byte{{'a'}, {'b'}}, without([][]byte{{'a'}, {'x'}, {'b'}}, 1))
+	result := ports.LockResult{Existence: args[0] != "-"}
+	if result.Existence {
+		result.Value = []byte(args[0])
+	}
+	if len(args) > 1 {
+		var at int64
+		if _, err := fmt.Sscanf(args[1], "T%d", &at); err != nil {
+			return ports.Event{}, err
+		}
+		result.Kind, result.ConflictTS = ports.LockResultWithConflict, ms(at)
+	}
+	return reply(&ports.PessimisticLockReply{Results: []ports.LockResult{result}}), nil
 }

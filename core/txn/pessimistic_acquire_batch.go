@@ -261,3 +261,30 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 	}
 	a.onWorker(env, now, i, out)
 }
+
+// onForced records the result of a request with WakeUpModeForceLock. If the key was written after for_update_ts, the
+// lock's for_update_ts is that version's commit_ts. The returned value belongs to the locked version.
+func (a *Acquire) onForced(worker int, results []ports.LockResult) {
+	r, held := &results[0], &a.found[0]
+	switch {
+	case len(results) == 1 && r.Kind == ports.LockResultNormal:
+	case len(results) == 1 && r.Kind == ports.LockResultWithConflict && r.ConflictTS > a.forUpdateTS:
+		a.forUpdateTS = r.ConflictTS
+	default: // a store reports a key that it has not locked as a key error
+		a.failure, a.mayHoldLocks = sm.Failure{Code: sm.FailProtocol, Text: "not the result of a forced lock"}, true
+		return
+	}
+	if held.Exists = r.Existence; held.Exists && a.params.Values {
+		held.Value = bytes.Clone(r.Value)
+	}
+	a.markLocked(worker)
+}
+
+// releaseTS returns the for_update_ts up to which a failed call's locks are removed. An unanswered forced request may
+// have locked at the commit_ts of a version that the client does not know.
+func (a *Acquire) releaseTS() ports.Timestamp {
+	if a.params.Force {
+		return ports.MaxTimestamp
+	}
+	return a.forUpdateTS
+}

@@ -1,15 +1,155 @@
 package txn
 
 import (
+	"fmt"
+	"strings"
 	"testing"
 	"time"
 
+	"github.com/cockroachdb/datadriven"
 	"github.com/stretchr/testify/require"
 
+	"github.com/tikvx/tikvx/core/buffer"
 	"github.com/tikvx/tikvx/core/sm"
 	"github.com/tikvx/tikvx/core/sm/smtest"
 	"github.com/tikvx/tikvx/ports"
 )
+
+// TestCommitTranscripts runs the scripts in testdata/commit. Each gives a transaction's writes and the events of its
+// commit.
+func TestCommitTranscripts(t *testing.T) {
+	datadriven.Walk(t, "testdata/commit", func(t *testing.T, path string) {
+		var p *commitRunner
+		datadriven.RunTest(t, path, func(t *testing.T, d *datadriven.TestData) string {
+			switch d.Cmd {
+			case "txn":
+				p = newCommitRunner(parseTxn(t, d))
+				return writesText(p.c)
+			case "play":
+				transcript := p.script(t, d.Input)
+				// A reset skips the child machines that have not run. It must still clear all state, wherever the commit ends.
+				var used Commit
+				p.c.CloneInto(&used)
+				used.Forget()
+				require.Equal(t, fingerprint(&Commit{}), fingerprint(&used), d.Pos)
+				return transcript
+			default:
+				d.Fatalf(t, "unknown command")
+			}
+			return ""
+		})
+	})
+}
+
+// parseTxn parses a "txn" command: the transaction's writes, assertions, options and deadline.
+func parseTxn(t *testing.T, d *datadriven.TestData) Params {
+	written, claims := parseWrites(t, strings.Split(d.Input, "\n"))
+	params := params(written)
+	params.Locks.Claims = claims
+	for _, arg := range d.CmdArgs {
+		switch arg.Key {
+		case "fast":
+			params.Fast = true
+		case "causal":
+			params.Causal = true
+		case "flushed": // a Load has locked the keys from a to x
+			params.Flushed = &Flushed{
+				Primary: []byte("a"), Range: ports.KeyRange{Start: []byte("a"), End: []byte("x\x00")},
+				Stores: []ports.StoreID{1, 2}, Alive: began.Add(20 * time.Second),
+			}
+		case "check":
+			params.Check = true
+		case "locked": // keys locked at T1100, the primary first; a value or "-" gives the locked version
+			params.Locks = heldLocks(arg.Vals, claims)
+		case "after":
+			ts, err := parseTS(arg.Vals[0])
+			if err != nil {
+				d.Fatalf(t, "%v", err)
+			}
+			params.CommitAfter = ts
+		case "deadline":
+			after, err := time.ParseDuration(arg.Vals[0])
+			if err != nil {
+				d.Fatalf(t, "%v", err)
+			}
+			params.Deadline = began.Add(after)
+		default:
+			d.Fatalf(t, "unknown argument %q", arg.Key)
+		}
+	}
+	return params
+}
+
+func heldLocks(keys []string, claims buffer.View) Locks {
+	l := Locks{ForUpdateTS: ms(1100), Claims: claims}
+	var held, seen buffer.Buffer
+	for _, k := range keys {
+		k, value, known := strings.Cut(k, ":")
+		if l.Primary == nil {
+			l.Primary = []byte(k)
+		}
+		held.Delete([]byte(k))
+		switch {
+		case value == "-":
+			seen.Delete([]byte(k))
+		case known:
+			seen.Put([]byte(k), []byte(value))
+		}
+	}
+	v := held.View()
+	for c := v.Ascend(ports.KeyRange{}); c.Valid(); c.Next() {
+		l.Keys = append(l.Keys, c.Key())
+	}
+	l.Seen = seen.View()
+	return l
+}
+
+func writesText(c *Commit) string {
+	return fmt.Sprintf("%d to prewrite, %d to lock, primary %q", len(c.writes.keys), len(c.writes.locked),
+		c.common.primary)
+}
+
+// An expired context arrives as a cancel event, so the failure must say what the time was spent on.
+func TestCancelFailureListsAttempts(t *testing.T) {
+	for name, c := range map[string]struct {
+		script string
+		kind   OutcomeKind
+		fault  ports.FaultKind
+		tried  int
+		wait   sm.Wait
+	}{
+		"while grouping": {"regions none\nstart", Aborted, 0, 0, sm.Wait{PD: sm.WaitRegion}},
+		"while prewriting": {"start\nprewritten #2\nfault #1 MaxTimestampNotSynced", Aborted,
+			ports.FaultMaxTimestampNotSynced, 1, sm.Wait{}},
+		"while a lock is in the way": {
+			"start\nprewritten #1 locked a<p@T10\npresent #3 T20\nfault #4 MaxTimestampNotSynced", Aborted,
+			ports.FaultMaxTimestampNotSynced, 1,
+			sm.Wait{Holder: ports.ComposeTimestamp(10, 0), Seen: ports.ComposeTimestamp(20, 0)},
+		},
+		"while the oracle is silent": {
+			"start\nprewritten #1\nprewritten #2\nrefused #4 connection", Aborted, 0, 0, sm.Wait{PD: sm.WaitTimestamp},
+		},
+		"before the commit point": {
+			"start\nprewritten #1\nprewritten #2\npresent #4 T1010\nfault #5 MaxTimestampNotSynced", Aborted,
+			ports.FaultMaxTimestampNotSynced, 1, sm.Wait{},
+		},
+		"after the commit point": {
+			"start\nprewritten #1\nprewritten #2\npresent #4 T1010\nfault #5 StaleCommand\ntimer #6", Unknown,
+			ports.FaultStaleCommand, 1, sm.Wait{},
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			p := newCommitRunner(params(view(t, "put a 1", "put z 2")))
+			p.script(t, c.script+"\ncancel")
+			o := p.c.Outcome()
+			require.Equal(t, c.kind, o.Kind)
+			require.Equal(t, sm.FailCancelled, o.Failure.Code)
+			require.Equal(t, c.fault, o.Failure.Fault)
+			require.Equal(t, c.tried, o.Failure.History.Count)
+			require.Equal(t, c.wait, o.Failure.Wait)
+		})
+	}
+}
 
 // In every state, a clone of a Commit shares no memory and the fingerprint covers every field.
 func TestCommitKeepsMachineContract(t *testing.T) {
@@ -166,32 +306,6 @@ func BenchmarkCommitOneKey(b *testing.B) {
 	}
 }
 
-// Batches are cut at the size limit, which counts keys and values in a prewrite and only keys in a commit. At most
-// Workers requests are in flight, and the primary's batch goes first.
-func TestBatchesRespectLimits(t *testing.T) {
-	p := newCommitRunner(params(view(t, "put a 12345678", "put b 12345678", "put c 12345678", "put n 1")))
-	knobs := *p.Env.Knobs
-	knobs.CommitBatchBytes, knobs.Workers = 12, 2
-	p.Env.Knobs = &knobs
-	p.script(t, "start")
-	require.Equal(t, []int{2, 1}, mutationsSent(p.Effects))
-	p.script(t, "prewritten #1")
-	require.Equal(t, []int{1}, mutationsSent(p.Effects))
-	p.script(t, "prewritten #2\nprewritten #3")
-	transcript := p.script(t, "present #5 T1010")
-	require.Contains(t, transcript, `CommitRequest{Keys:["a" "b" "c"]`)
-}
-
-func mutationsSent(effects []sm.Effect) []int {
-	var n []int
-	for i := range effects {
-		if r, ok := effects[i].Request.(*ports.PrewriteRequest); ok {
-			n = append(n, len(r.Mutations))
-		}
-	}
-	return n
-}
-
 // The requests that commit the secondaries get the same timeout with and without a caller's deadline.
 func TestSecondariesIgnoreCallerDeadline(t *testing.T) {
 	last := func(leaves ports.Instant) sm.Effect {
@@ -204,21 +318,4 @@ func TestSecondariesIgnoreCallerDeadline(t *testing.T) {
 	stays, leaves := last(0), last(began.Add(4*time.Second))
 	require.Equal(t, sm.EffectSend, stays.Kind)
 	require.Equal(t, stays.At, leaves.At)
-}
-
-// No heartbeat is sent for a transaction that is older than MaxTxnLife, or after the commit's deadline.
-func TestHeartbeatStopsAtMaxAgeOrDeadline(t *testing.T) {
-	for name, shape := range map[string]func(p *Params){
-		"too old":  func(p *Params) { p.Began = began.Add(-time.Hour) },
-		"too late": func(p *Params) { p.Deadline = began.Add(time.Second) },
-	} {
-		t.Run(name, func(t *testing.T) {
-			p := params(view(t, "put a 1", "put z 2"))
-			shape(&p)
-			play := newCommitRunner(p)
-			transcript := play.script(t, "start\nprewritten #1\ntimer #3")
-			require.NotContains(t, transcript, "HeartBeat")
-			require.True(t, play.c.heartbeat.Done())
-		})
-	}
 }

@@ -1,0 +1,407 @@
+package txn
+
+import (
+	"github.com/tikvx/tikvx/core/backoff"
+	"github.com/tikvx/tikvx/core/fanout"
+	"github.com/tikvx/tikvx/core/sm"
+	"github.com/tikvx/tikvx/core/ts"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func (c *Commit) onStart(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if len(c.writes.keys) == 0 {
+		c.answerCommitted(0, TwoPhase, out)
+		c.finish()
+		return
+	}
+	if c.abortOnly {
+		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
+		return
+	}
+	if f := checkStart(env, now, &c.common); f.Failed() {
+		c.abort(env, now, f, out)
+		return
+	}
+	if c.common.pipelined {
+		c.startPipelined(env, now, out)
+		return
+	}
+	if c.common.pessimistic() {
+		// The primary is already locked, and its last heartbeat was at most half a TTL ago.
+		env.Enter(hopHeartbeat)
+		c.heartbeat.begin(env, now, &c.common, now.Add(-c.common.lockTTL(env)/4), out)
+		env.Leave()
+	}
+	if c.mayBeFast(env) || c.commitAfter > c.common.startTS {
+		c.prepare(env, now, out)
+		return
+	}
+	c.startPrewrite(env, now, TwoPhase, out)
+}
+
+// mayBeFast reports whether one-phase or async commit is possible. Params.Check rules them out, because the application
+// cannot check a commit_ts that the stores choose.
+func (c *Commit) mayBeFast(env *sm.Env) bool {
+	return c.fast && !c.checkTS && c.writes.fastestMode(env) != TwoPhase
+}
+
+// prepare fetches a timestamp and checks the GC safe point before the prewrites of a fast commit. A transaction with
+// Params.CommitAfter also waits here, before it prewrites, until PD has reached that timestamp.
+func (c *Commit) prepare(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.state = commitPreparing
+	if c.causal {
+		c.checkSafePoint(env, now, out)
+		c.afterPreparing(env, now, out)
+		return
+	}
+	c.startFetch(env, now, out)
+	c.afterPreparing(env, now, out)
+}
+
+func (c *Commit) afterPreparing(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	floor := c.common.floorTS
+	if !c.causal {
+		failure := c.fetch.Failure().Get()
+		switch {
+		case failure.Failed():
+			c.abort(env, now, failure, out)
+			return
+		case !c.fetch.Done():
+			return
+		}
+		floor = c.fetch.TS()
+	}
+	if !c.safePoint.Done() {
+		return
+	}
+	failure := c.safePoint.Failure()
+	if !failure.Failed() {
+		failure = checkCommitTS(env, &c.common, floor+1)
+	}
+	if failure.Failed() {
+		c.abort(env, now, failure, out)
+		return
+	}
+	if floor < c.commitAfter {
+		c.awaitTimestamp(env, now, floor, c.commitAfter, out)
+		return
+	}
+	mode := TwoPhase
+	if c.mayBeFast(env) && c.common.allowFastCommit(env, now, floor) {
+		mode = c.writes.fastestMode(env)
+	}
+	c.startPrewrite(env, now, mode, out)
+}
+
+func (c *Commit) startPrewrite(env *sm.Env, now ports.Instant, mode Mode, out *sm.Effects) {
+	c.state = commitPrewriting
+	env.Enter(hopPrewrite)
+	c.prewrite.begin(env, now, &c.common, &c.writes, mode, out)
+	env.Leave()
+	c.afterPrewrite(env, now, out)
+}
+
+func (c *Commit) onPrewriting(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Enter(hopPrewrite)
+	c.prewrite.Step(env, ev, out)
+	env.Leave()
+	c.afterPrewrite(env, ev.Now, out)
+}
+
+func (c *Commit) afterPrewrite(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	p := &c.prewrite
+	c.common.concurrency = p.fan.Pace()
+	switch {
+	case p.failure.Failed():
+		c.afterPrewriteFailure(env, now, out)
+		return
+	case p.Done() && len(p.deferred) > 0:
+		c.afterContention(env, now, out)
+		return
+	case p.Done() && len(c.writes.locked) == 0:
+		// All mutations were existence checks, and they have passed.
+		c.answerCommitted(0, TwoPhase, out)
+		c.finish()
+		return
+	case p.Done() && p.mode == OnePhase:
+		c.onCommitted(env, now, p.minCommitTS, OnePhase, nil, out)
+		return
+	case p.Done() && p.mode == AsyncCommit:
+		c.onCommitted(env, now, p.minCommitTS, AsyncCommit, c.writes.locked, out)
+		return
+	}
+	if !c.answered && p.primaryLocked && c.heartbeat.state == heartbeatIdle && len(c.writes.locked) > 0 {
+		env.Enter(hopHeartbeat)
+		c.heartbeat.begin(env, now, &c.common, p.primarySentAt, out)
+		env.Leave()
+	}
+	if p.Done() {
+		c.minCommitTS = max(c.minCommitTS, p.minCommitTS)
+		c.fetchCommitTS(env, now, out)
+	}
+}
+
+// afterPrewriteFailure ends a transaction whose prewrite has failed. In a fast commit, a write conflict proves the
+// abort only if GC has not passed start_ts, so the GC safe point is fetched from PD first.
+func (c *Commit) afterPrewriteFailure(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	p := &c.prewrite
+	if p.outcome() == outcomeMaybe && p.abortProof == abortedUnlessGC {
+		c.state = commitVerifying
+		env.Enter(hopSafePoint)
+		c.safePoint.StartAnew(env, c.common.startTS, c.common.deadline, out)
+		env.Leave()
+		c.afterVerifying(env, now, out)
+		return
+	}
+	c.endUncommitted(env, now, p.outcome(), p.failure.Get(), out)
+}
+
+func (c *Commit) afterVerifying(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	switch f := c.safePoint.Failure(); {
+	case !c.safePoint.Done():
+	case f.Failed():
+		f.Text = commitRecordCollected
+		c.endUncommitted(env, now, outcomeMaybe, f, out)
+	default:
+		c.endUncommitted(env, now, outcomeAborted, c.prewrite.failure.Get(), out)
+	}
+}
+
+// fetchCommitTS requests commit_ts and, if the cached GC safe point is unusable, a fresh one concurrently. It must not
+// be called while an earlier attempt to commit may still be applied.
+func (c *Commit) fetchCommitTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.state, c.lagTimer = commitFetching, 0
+	c.startFetch(env, now, out)
+	c.afterFetch(env, now, out)
+}
+
+func (c *Commit) startFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	env.Enter(hopFetch)
+	c.fetch.Start(env, now, c.common.deadline, out)
+	env.Leave()
+	c.checkSafePoint(env, now, out)
+}
+
+func (c *Commit) checkSafePoint(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	env.Enter(hopSafePoint)
+	c.safePoint.Start(env, now, c.common.startTS, c.common.deadline, out)
+	env.Leave()
+}
+
+func (c *Commit) onFetching(env *sm.Env, ev *ports.Event, hop uint8, out *sm.Effects) {
+	env.Enter(hop)
+	if hop == hopFetch {
+		c.fetch.Step(env, ev, out)
+	} else {
+		c.safePoint.Step(env, ev, out)
+	}
+	env.Leave()
+	switch c.state {
+	case commitPreparing:
+		c.afterPreparing(env, ev.Now, out)
+	case commitVerifying:
+		c.afterVerifying(env, ev.Now, out)
+	case commitFetching:
+		c.afterFetch(env, ev.Now, out)
+	case commitIdle, commitPrewriting, commitLagging, commitAsking, commitDeciding, commitSweeping, commitRollingBack,
+		commitFinished:
+	}
+}
+
+func (c *Commit) afterFetch(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.fetch.Failure().Failed() || c.fetch.Done() && c.safePoint.Done() {
+		c.onFetched(env, now, out)
+	}
+}
+
+// onFetched continues once commit_ts and the GC safe point are both known, or one of the requests has failed.
+func (c *Commit) onFetched(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	var failure sm.Failure
+	switch {
+	case c.fetch.Failure().Failed():
+		failure = c.fetch.Failure().Get()
+	case !c.safePoint.Passed():
+		failure = c.safePoint.Failure()
+	default:
+		failure = checkCommitTS(env, &c.common, c.fetch.TS())
+	}
+	switch {
+	case failure.Failed():
+		c.abort(env, now, failure, out)
+	case c.fetch.TS() < c.minCommitTS:
+		c.awaitTimestamp(env, now, c.fetch.TS(), c.minCommitTS, out)
+	case c.checkTS && c.answered:
+		// The caller has cancelled and cannot accept a new commit_ts. The previous one can never succeed.
+		c.abort(env, now, sm.Failure{Code: sm.FailCancelled}, out)
+	case c.checkTS:
+		c.state, c.allowed = commitAsking, false
+		out.Answer()
+	default:
+		c.commitPrimary(env, now, out)
+	}
+}
+
+// onAsked continues after the caller has accepted or rejected commit_ts.
+func (c *Commit) onAsked(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !c.allowed {
+		c.abort(env, now, sm.Failure{Code: sm.FailAssertion, Text: "the commit timestamp was refused"}, out)
+		return
+	}
+	c.commitPrimary(env, now, out)
+}
+
+// commitPrimary starts the commit of the primary, which is the commit point.
+func (c *Commit) commitPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	c.state = commitDeciding
+	env.Enter(hopPrimary)
+	c.primary.begin(env, now, &c.common, &c.writes, c.fetch.TS(), out)
+	env.Leave()
+	c.afterPrimary(env, now, out)
+}
+
+// awaitTimestamp backs off because PD's timestamp, current, is still below target. It aborts at once if PD cannot reach
+// target before the deadline.
+func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target ports.Timestamp, out *sm.Effects) {
+	if now.Add(ts.Sub(target, current)) > c.common.deadline {
+		c.abort(env, now, sm.Failure{
+			Code: sm.FailDeadline, Text: "the deadline comes before", Wait: sm.Wait{PD: sm.WaitLater},
+		}, out)
+		return
+	}
+	c.state = commitLagging
+	tok := env.Token()
+	c.lagTimer = tok.Gen
+	pause := c.lagBackoff.Next(backoff.CommitTSLag, &env.Rand, 0)
+	out.Arm(tok, backoff.Until(now, pause, c.common.deadline), backoff.CommitTSLag.String())
+}
+
+func (c *Commit) onLagging(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if c.prewrite.state == prewriteIdle && !c.common.pipelined {
+		c.prepare(env, now, out)
+		return
+	}
+	c.fetchCommitTS(env, now, out)
+}
+
+func (c *Commit) onDeciding(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Enter(hopPrimary)
+	c.primary.Step(env, ev, out)
+	env.Leave()
+	c.afterPrimary(env, ev.Now, out)
+}
+
+// afterPrimary acts on the outcome of the primary's commit, once that machine is done.
+func (c *Commit) afterPrimary(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if !c.primary.Done() {
+		return
+	}
+	switch p := &c.primary; {
+	case p.outcome.kind == outcomeCommitted:
+		c.onCommitted(env, now, p.commitTS, TwoPhase, p.remainingKeys(), out)
+	case p.outcome.kind == outcomeImpossible && p.expiredErr != nil:
+		c.renewCommitTS(env, now, out)
+	default:
+		c.endUncommitted(env, now, p.outcome.kind, p.failure.Get(), out)
+	}
+}
+
+// endUncommitted ends a transaction that is not known to be committed. It rolls back only if no attempt can succeed.
+func (c *Commit) endUncommitted(env *sm.Env, now ports.Instant, kind knownOutcomeKind, f sm.Failure, out *sm.Effects) {
+	if kind == outcomeMaybe || kind == outcomeCommitted {
+		c.answer(Outcome{Kind: Unknown, Failure: f}, out)
+		c.finish()
+		return
+	}
+	c.abort(env, now, f, out)
+}
+
+// renewCommitTS fetches a new commit_ts after TiKV has rejected the previous one with CommitTSExpired.
+func (c *Commit) renewCommitTS(env *sm.Env, now ports.Instant, out *sm.Effects) {
+	if f := checkMinCommitTS(c.primary.expiredErr, c.primary.commitTS); f.Failed() {
+		c.abort(env, now, f, out)
+		return
+	}
+	c.minCommitTS = max(c.minCommitTS, c.primary.expiredErr.MinCommitTS)
+	c.fetchCommitTS(env, now, out)
+}
+
+// onCommitted reports success to the caller and starts to commit the remaining keys.
+func (c *Commit) onCommitted(env *sm.Env, now ports.Instant, commitTS ports.Timestamp, mode Mode, rest [][]byte,
+	out *sm.Effects) {
+	c.answerCommitted(commitTS, mode, out)
+	c.heartbeat.stop()
+	if c.common.pipelined {
+		c.commitFlushed(env, now, commitTS, out)
+		return
+	}
+	if len(rest) == 0 {
+		c.finish()
+		return
+	}
+	c.state = commitSweeping
+	env.Enter(hopFinisher)
+	c.finisher.commit(env, now, &c.common, rest, commitTS, out)
+	env.Leave()
+	c.afterFinisher()
+}
+
+// abort reports the failure to the caller and starts the rollback. The known outcome must be impossible or aborted.
+func (c *Commit) abort(env *sm.Env, now ports.Instant, f sm.Failure, out *sm.Effects) {
+	c.writes.classifyAssertion(&f)
+	c.answer(Outcome{Kind: Aborted, Failure: f}, out)
+	c.heartbeat.stop()
+	if c.common.pipelined {
+		c.rollBackFlushed(env, now, out)
+		return
+	}
+	if !c.common.pessimistic() && !c.prewrite.needsRollback() || len(c.writes.locked) == 0 {
+		c.finish()
+		return
+	}
+	c.state = commitRollingBack
+	env.Enter(hopFinisher)
+	c.finisher.rollback(env, now, &c.common, c.writes.locked, c.writes.primaryInLocked, out)
+	env.Leave()
+	c.afterFinisher()
+}
+
+func (c *Commit) onFinisher(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	env.Enter(hopFinisher)
+	c.finisher.Step(env, ev, out)
+	env.Leave()
+	c.afterFinisher()
+}
+
+func (c *Commit) afterFinisher() {
+	if c.finisher.Done() {
+		c.cleanupFailure = c.finisher.failure
+		c.finish()
+	}
+}
+
+// answer reports the outcome to the caller, unless one was reported already.
+func (c *Commit) answer(o Outcome, out *sm.Effects) {
+	if !c.answered {
+		c.outcome = o
+		c.publishOutcome(out)
+	}
+}
+
+// answerCommitted is like answer for a successful commit. It avoids copying an Outcome.
+func (c *Commit) answerCommitted(commitTS ports.Timestamp, mode Mode, out *sm.Effects) {
+	if !c.answered {
+		c.outcome.Kind, c.outcome.CommitTS, c.outcome.Mode = Committed, commitTS, mode
+		c.publishOutcome(out)
+	}
+}
+
+// publishOutcome makes the outcome final and unblocks the caller.
+func (c *Commit) publishOutcome(out *sm.Effects) {
+	c.answered, c.outcome.Pace = true, min(c.common.concurrency, fanout.FirstPace)
+	out.Answer()
+}
+
+func (c *Commit) finish() {
+	c.state = commitFinished
+	c.heartbeat.stop()
+}
