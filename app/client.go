@@ -37,14 +37,14 @@ type Client struct {
 	keyspace *ports.Keyspace
 	// keyKind holds the kind of keys that the client was first used for.
 	keyKind atomic.Uint32
-	// holders tracks the open transactions whose locks Close must release.
-	holders    txnRegistry
+	// openTxns tracks the open transactions whose locks Close must release.
+	openTxns   txnRegistry
 	lockQueues lockQueues
-	// holds tracks the timestamps that the client protects from GC.
-	holds  gcHolds
-	starts recentStartTS
-	// resolved caches the resolved timestamps that stale reads use.
-	resolved resolvedTS
+	// gcHolds tracks the timestamps that the client protects from GC.
+	gcHolds      gcHolds
+	recentStarts recentStartTS
+	// resolvedTS caches the resolved timestamps that stale reads use.
+	resolvedTS resolvedTS
 	// features checks the stores' versions. It is nil if the stores are assumed to support all features.
 	features ports.FeatureSource
 	// cluster provides the cluster ID. It is nil if the ports do not know the ID.
@@ -103,9 +103,9 @@ func (c *Client) Close(ctx context.Context) error {
 	// A cancelled context makes each transaction release its locks in the background: its stores may be unresponsive.
 	cancelled, cancel := context.WithCancel(context.WithoutCancel(ctx)) // WithoutCancel avoids a goroutine
 	cancel()
-	c.holders.abortIdle(cancelled)
+	c.openTxns.abortIdle(cancelled)
 	if c.driver.Drain(ctx) == nil {
-		c.holders.abortAll(cancelled)
+		c.openTxns.abortAll(cancelled)
 		_ = c.driver.Drain(ctx) // wait for calls that release their own locks
 		c.releaseShares(ctx)
 	}

@@ -69,14 +69,14 @@ func (h *Hold) Release(ctx context.Context) (err error) {
 		return misuse(op, "context", "nil")
 	}
 	c := h.client
-	waiter := c.holds.beginRelease(h)
+	waiter := c.gcHolds.beginRelease(h)
 	if waiter == nil {
 		return nil
 	}
 	deadline := c.deadline(ctx)
-	c.holds.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts, Awaited: true})
+	c.gcHolds.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts, Awaited: true})
 	c.driver.Nap(ctx, waiter, deadline)
-	if v, decided := c.holds.verdictOf(h); !decided {
+	if v, decided := c.gcHolds.verdictOf(h); !decided {
 		return holdError(ctx, op, &v)
 	}
 	return nil
@@ -102,13 +102,13 @@ func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) e
 	if err := c.startBarrier(); err != nil {
 		return driverError(ctx, op, NotApplied, err)
 	}
-	waiter := c.holds.register(h)
+	waiter := c.gcHolds.register(h)
 	if waiter == nil {
 		return newError(op, ErrClosed, "", "")
 	}
-	c.holds.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
+	c.gcHolds.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
 	c.driver.Nap(ctx, waiter, deadline)
-	v, decided := c.holds.verdictOf(h)
+	v, decided := c.gcHolds.verdictOf(h)
 	if decided && v.State == gc.HolderHeld {
 		return nil
 	}
@@ -120,14 +120,14 @@ func (h *Hold) acquire(ctx context.Context, op string, deadline ports.Instant) e
 
 // acquireAsync registers the hold without waiting for the GC barrier.
 func (h *Hold) acquireAsync() {
-	if c := h.client; c.startBarrier() == nil && c.holds.register(h) != nil {
+	if c := h.client; c.startBarrier() == nil && c.gcHolds.register(h) != nil {
 		h.notifyBarrier()
 	}
 }
 
 // notifyBarrier notifies the barrier machine of a registered hold. The hold may be released concurrently.
 func (h *Hold) notifyBarrier() {
-	set := &h.client.holds
+	set := &h.client.gcHolds
 	set.machine.Learn(&gc.Need{ID: h.id, TS: h.ts})
 	if set.isReleased(h) { // the release may have reached the machine first
 		set.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts})
@@ -167,7 +167,7 @@ func (h *Hold) releaseAsync() {
 // unregister removes the hold from the barrier machine. Unlike releaseAsync, it does not cancel the lateHold machine,
 // which can therefore call it.
 func (h *Hold) unregister() {
-	if set := &h.client.holds; set.beginRelease(h) != nil {
+	if set := &h.client.gcHolds; set.beginRelease(h) != nil {
 		set.remove(h)
 		set.machine.Learn(&gc.Leave{ID: h.id, TS: h.ts})
 	}
@@ -205,7 +205,7 @@ func (b *barrierMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 
 // startBarrier starts the barrier machine, unless it is already running.
 func (c *Client) startBarrier() error {
-	set := &c.holds
+	set := &c.gcHolds
 	if set.started.Load() {
 		return nil
 	}

@@ -35,7 +35,7 @@ func TestHoldReleasedDuringAcquireStopsRequests(t *testing.T) {
 		defer func() { require.NoError(t, db.Close(t.Context())) }()
 		h := &Hold{client: db, ts: 1}
 		require.NoError(t, db.startBarrier())
-		require.NotNil(t, db.holds.register(h))
+		require.NotNil(t, db.gcHolds.register(h))
 		h.releaseAsync()
 		h.notifyBarrier()
 		time.Sleep(time.Hour)

@@ -27,7 +27,6 @@ import (
 //     and its return, or at any time after its call if it is Unknown. A write that may have been applied is not
 //     retried, and is Unknown unless its response arrives. This holds among the writes of Atomic views; plain writes
 //     and range deletions of the same keys break it.
-//     ones and range deletions of the same keys break it.
 type Raw struct {
 	client   *Client
 	settings rawSettings

@@ -153,8 +153,8 @@ func (c *Client) StaleTimestamp(ctx context.Context) (_ ports.Timestamp, err err
 	switch {
 	case ts != 0 && fromPD:
 		// Use the minimum of all stores: an ignored store may lead a region in which a commit at ts is still possible.
-		storeMax(&c.resolved.zone, zone.oldest)
-		storeMax(&c.resolved.cluster, all.oldest)
+		storeMax(&c.resolvedTS.zone, zone.oldest)
+		storeMax(&c.resolvedTS.cluster, all.oldest)
 		return ts, nil
 	case ts != 0:
 		// PD is unresponsive, and a read above the client's newest timestamp would have to validate it with PD.
@@ -244,7 +244,7 @@ func (c *Client) storesForSafeTS(ctx context.Context, op string) (stores []ports
 	}
 	switch stores, err := a.rowStores(ctx, op); {
 	case err == nil:
-		c.resolved.stores.Store(&stores)
+		c.resolvedTS.stores.Store(&stores)
 		return stores, true, nil
 	case len(known) == 0 || ctx.Err() != nil:
 		return nil, false, err
@@ -264,7 +264,7 @@ func (c *Client) knownStores() []ports.Store {
 			}
 		}
 	}
-	if last := c.resolved.stores.Load(); last != nil {
+	if last := c.resolvedTS.stores.Load(); last != nil {
 		for _, s := range *last {
 			if cache.Store(s.ID) == nil {
 				known = append(known, s)
@@ -319,8 +319,8 @@ func (c *Client) warnOfLag(ts ports.Timestamp, s safeTimestamps) {
 	if c.settings.logger == nil || s.oldest == 0 || !lags(s.oldest, current) {
 		return
 	}
-	due := c.resolved.nextWarning.Load()
-	if int64(now) < due || !c.resolved.nextWarning.CompareAndSwap(due, int64(now.Add(lagWarningInterval))) {
+	due := c.resolvedTS.nextWarning.Load()
+	if int64(now) < due || !c.resolvedTS.nextWarning.CompareAndSwap(due, int64(now.Add(lagWarningInterval))) {
 		return
 	}
 	text := "a store is far behind, and does not count for the stale timestamp"
@@ -371,7 +371,7 @@ func (s *Snapshot) readOptions(withTS bool) read.Options {
 		return o
 	}
 	adjusted := *r
-	if uint64(s.ts) <= s.client.resolved.zone.Load() {
+	if uint64(s.ts) <= s.client.resolvedTS.zone.Load() {
 		adjusted.StaleOn = []ports.Label{zoneLabel(s.client.settings.zone)}
 	} else {
 		adjusted.Stale = false
@@ -382,7 +382,7 @@ func (s *Snapshot) readOptions(withTS bool) read.Options {
 
 // resolvedEverywhere reports whether ts is resolved on all stores, so that no transaction can commit at or below it.
 func (c *Client) resolvedEverywhere(ts ports.Timestamp) bool {
-	if uint64(ts) <= c.resolved.cluster.Load() {
+	if uint64(ts) <= c.resolvedTS.cluster.Load() {
 		return true
 	}
 	clock := c.driver.Views().Clock

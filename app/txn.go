@@ -311,7 +311,7 @@ func (t *Txn) assignStartTS(ctx context.Context, op string, deadline ports.Insta
 	if !t.explicitStart {
 		ts, err := c.timestamp(ctx, op, deadline)
 		t.startTS, t.began = ts, c.driver.Now()
-		c.starts.add(ts)
+		c.recentStarts.add(ts)
 		return err
 	}
 	if err := c.checkNotFuture(ctx, op, t.startTS, deadline); err != nil {
@@ -320,7 +320,7 @@ func (t *Txn) assignStartTS(ctx context.Context, op string, deadline ports.Insta
 	// The current instant is an upper bound of the real start. It keeps the locks' TTL long enough even if PD's clock has
 	// jumped.
 	t.began = c.driver.Now()
-	if !c.starts.add(t.startTS) {
+	if !c.recentStarts.add(t.startTS) {
 		return misuse(op, "StartAt", "another transaction has begun at this timestamp")
 	}
 	return nil

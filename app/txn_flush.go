@@ -227,7 +227,7 @@ func (p *flusher) startFlush(callCtx context.Context, deadline ports.Instant) {
 		finishing := p.finishing
 		p.mu.Unlock()
 		c.recordFirstLock(t)
-		c.holders.add(t)
+		c.openTxns.add(t)
 		if finishing || p.ctx.Err() != nil { // cancel may have run before the machine existed
 			machine.End()
 		}
@@ -309,7 +309,7 @@ func (p *flusher) finalFlush(ctx context.Context, op string, o *txn.Outcome) (*t
 	if err == nil && !flushed {
 		err = p.waitError(ctx, op)
 	}
-	if err == nil && !p.txn.snapshot.client.holders.remove(p.txn) {
+	if err == nil && !p.txn.snapshot.client.openTxns.remove(p.txn) {
 		err = p.checkCommittable(op) // the machine has just rolled the transaction back
 	}
 	if err == nil {
@@ -333,7 +333,7 @@ func (p *flusher) rollback(ctx context.Context) {
 	p.beginFinish()
 	defer p.chargeCall(ctx)
 	c := p.txn.snapshot.client
-	if !c.holders.remove(p.txn) {
+	if !c.openTxns.remove(p.txn) {
 		return // nothing was flushed, or the commit has taken over
 	}
 	p.txn.recordOutcome(Aborted, 0)
@@ -498,7 +498,7 @@ func (p *flusher) releaseResources(machineDone bool) {
 	t := p.txn
 	t.gcHold.releaseAsync()
 	p.stopWatch()
-	if machineDone && t.snapshot.client.holders.remove(t) {
+	if machineDone && t.snapshot.client.openTxns.remove(t) {
 		t.recordOutcome(Aborted, 0)
 	}
 }

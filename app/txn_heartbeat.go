@@ -99,7 +99,7 @@ func (t *Txn) startHeartbeat(ctx context.Context, primary []byte, forUpdateTS po
 	c.recordFirstLock(t)
 	l.mu.Lock()
 	l.heartbeat = h
-	c.holders.add(t)
+	c.openTxns.add(t)
 	finished := l.finished
 	l.mu.Unlock()
 	if finished {
@@ -115,7 +115,7 @@ func (t *Txn) stopHeartbeat() {
 	l.mu.Lock()
 	h := l.heartbeat
 	l.heartbeat = nil
-	t.snapshot.client.holders.remove(t)
+	t.snapshot.client.openTxns.remove(t)
 	l.mu.Unlock()
 	if h != nil {
 		h.stop()

@@ -113,7 +113,7 @@ func (c *Client) recordFirstLock(t *Txn) {
 		runtime.Callers(2, s.callers[:])
 		t.locks.firstLock = s
 	}
-	if c.holders.checkDue(now) {
+	if c.openTxns.checkDue(now) {
 		c.reportUnfinished(now)
 	}
 }
@@ -123,7 +123,7 @@ func (c *Client) reportUnfinished(now ports.Instant) {
 	if c.settings.logger == nil {
 		return
 	}
-	for _, t := range c.holders.takeUnfinished(now) {
+	for _, t := range c.openTxns.takeUnfinished(now) {
 		s := t.locks.firstLock
 		c.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, "a transaction has locks and was not ended",
 			slog.Uint64("start", uint64(t.startTS)), slog.Duration("locked for", now.Sub(s.at)),
