@@ -1518,8 +1518,9 @@ type Wait = app.Wait
 // [app.FailedAttempt.String] implements [fmt.Stringer].
 type FailedAttempt = app.FailedAttempt
 
-// FaultKind names a region error of TiKV (errorpb.Error). [ports.RegionFault.MayBeApplied]
-// says which of them prove that the attempt was not applied.
+// FaultKind is the type of a TiKV region error (errorpb.Error).
+// [ports.RegionFault.MayBeApplied] reports whether a write that failed with the error may
+// have been applied.
 //
 // [ports.FaultKind] is declared as:
 //
@@ -1532,10 +1533,10 @@ type FailedAttempt = app.FailedAttempt
 // [ports.FaultKind.Text] says what the error is, in a few words.
 type FaultKind = ports.FaultKind
 
-// Every region error that TiKV can answer with.
+// The region errors that TiKV can return.
 const (
 	FaultNone FaultKind = ports.FaultNone
-	// FaultOther is a region error without a known variant; Text says more.
+	// FaultOther is a region error of unknown type. Text has the details.
 	FaultOther                 FaultKind = ports.FaultOther
 	FaultNotLeader             FaultKind = ports.FaultNotLeader
 	FaultRegionNotFound        FaultKind = ports.FaultRegionNotFound
@@ -1560,7 +1561,7 @@ const (
 	FaultUndeterminedResult    FaultKind = ports.FaultUndeterminedResult
 )
 
-// CauseKind says why an effect was not answered by its server.
+// CauseKind is the reason why a request got no response from its server.
 //
 // [ports.CauseKind] is declared as:
 //
@@ -1573,28 +1574,29 @@ const (
 // [ports.CauseKind.Text] says why there is no answer, in a few words.
 type CauseKind = ports.CauseKind
 
-// The causes of Lost, Unsent and Refused.
+// The causes of [ports.EventLost], [ports.EventUnsent] and [ports.EventRefused].
 const (
 	CauseNone CauseKind = ports.CauseNone
-	// CauseTimeout: the effect's deadline passed first.
+	// CauseTimeout means that the request's deadline passed.
 	CauseTimeout CauseKind = ports.CauseTimeout
-	// CauseConnection: the connection could not be made or broke.
+	// CauseConnection means that the connection could not be established, or broke.
 	CauseConnection CauseKind = ports.CauseConnection
-	// CauseClosed: the adapter was closed.
+	// CauseClosed means that the adapter was closed.
 	CauseClosed CauseKind = ports.CauseClosed
-	// CauseMalformed: the answer could not be decoded.
+	// CauseMalformed means that the response could not be decoded.
 	CauseMalformed CauseKind = ports.CauseMalformed
-	// CauseRejected: the server refused the call as such (authentication, unimplemented,
-	// another cluster).
+	// CauseRejected means that the server rejected the RPC itself, for example because
+	// authentication failed.
 	CauseRejected CauseKind = ports.CauseRejected
-	// CauseNotFound: PD knows no such store or region.
+	// CauseNotFound means that PD does not know the store or region.
 	CauseNotFound CauseKind = ports.CauseNotFound
-	// CauseHung: the connection made no progress and a probe failed.
+	// CauseHung means that the connection made no progress and a liveness probe failed.
 	CauseHung CauseKind = ports.CauseHung
-	// CauseUnimplemented: the server does not know the command, and so has not applied it.
+	// CauseUnimplemented means that the server does not implement the command. The request was
+	// not applied.
 	CauseUnimplemented CauseKind = ports.CauseUnimplemented
-	// CauseOtherCluster: the server belongs to another cluster, and so has not applied the
-	// request. Text names that cluster if the answer did.
+	// CauseOtherCluster means that the server belongs to another cluster. The request was not
+	// applied. Text names that cluster if the response did.
 	CauseOtherCluster CauseKind = ports.CauseOtherCluster
 )
 
@@ -1913,8 +1915,8 @@ const (
 //	}
 type Keyspace = app.Keyspace
 
-// KeyspaceID identifies a keyspace, a share of the key space that one application has to
-// itself; PD allocates it, in 24 bits.
+// KeyspaceID identifies a keyspace: a part of the key space that is reserved for one
+// application. PD allocates the 24-bit ID.
 //
 // [ports.KeyspaceID] is declared as:
 //
@@ -1935,11 +1937,11 @@ const NullKeyspace KeyspaceID = ports.NullKeyspace
 //
 //	func (KeyspaceState) String() string
 //
-// [ports.KeyspaceState.String] returns the name that PD has for the state, in small
-// letters.
+// [ports.KeyspaceState.String] returns PD's name for the state, in lower case.
 type KeyspaceState = app.KeyspaceState
 
-// The states of a keyspace. Only an enabled one may be used; a tombstone never comes back.
+// The states of a keyspace. Only an enabled keyspace may be used. The tombstone state is
+// final.
 const (
 	KeyspaceEnabled   KeyspaceState = ports.KeyspaceEnabled
 	KeyspaceDisabled  KeyspaceState = ports.KeyspaceDisabled
@@ -2766,7 +2768,7 @@ type Observer = ports.Observer
 // [ports.Attempt.Failure] says why an attempt has failed; "" if it was served.
 type Attempt = ports.Attempt
 
-// Verb names a request of TiKV.
+// Verb is the command type of a TiKV request, such as Get or Prewrite.
 //
 // [ports.Verb] is declared as:
 //
@@ -2776,40 +2778,38 @@ type Attempt = ports.Attempt
 //
 //	func (Verb) Raw() bool
 //
-// [ports.Verb.Raw] reports whether a verb reads or writes raw data.
+// [ports.Verb.Raw] reports whether the command reads or writes raw data.
 //
 //	func (Verb) ReadsSnapshot() bool
 //
-// [ports.Verb.ReadsSnapshot] reports whether requests of a verb read a snapshot, which any
+// [ports.Verb.ReadsSnapshot] reports whether the command is a snapshot read, which any
 // replica can serve.
 //
 //	func (Verb) Proposes() bool
 //
-// [ports.Verb.Proposes] reports whether requests of a verb change data by a proposal to
-// Raft.
+// [ports.Verb.Proposes] reports whether the command changes data through a Raft proposal.
 //
 //	func (Verb) Once() bool
 //
-// [ports.Verb.Once] reports whether a request of a verb must not be repeated when it may
+// [ports.Verb.Once] reports whether a request of the command must not be retried if it may
 // have been applied.
 //
 //	func (Verb) Long() bool
 //
-// [ports.Verb.Long] reports whether an attempt of a verb's requests may take longer than
-// that of others.
+// [ports.Verb.Long] reports whether the command's attempts get a longer timeout.
 //
 //	func (Verb) StoreLevel() bool
 //
-// [ports.Verb.StoreLevel] reports whether requests of a verb address a store, and not one
-// of its regions.
+// [ports.Verb.StoreLevel] reports whether the command addresses a store rather than a
+// region.
 //
 //	func (Verb) Upkeep() bool
 //
-// [ports.Verb.Upkeep] reports whether requests of a verb end transactions or keep locks
-// alive.
+// [ports.Verb.Upkeep] reports whether the command finishes transactions or extends lock
+// TTLs.
 type Verb = ports.Verb
 
-// The verbs in use, each with one request and one reply struct.
+// The supported command types. Each has a request struct and a reply struct.
 const (
 	VerbNone                      Verb = ports.VerbNone
 	VerbGet                       Verb = ports.VerbGet

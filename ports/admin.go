@@ -5,22 +5,21 @@ import (
 	"time"
 )
 
-// KeyspaceID identifies a keyspace, a share of the key space that one application
-// has to itself; PD allocates it, in 24 bits.
+// KeyspaceID identifies a keyspace: a part of the key space that is reserved for one application. PD allocates the
+// 24-bit ID.
 type KeyspaceID uint32
 
-// The keyspaces that have names of their own: that of a cluster without keyspaces,
-// and the one that PD makes at the beginning (PD: pkg/keyspace/constant).
+// The reserved keyspace IDs. NullKeyspace stands for data outside any keyspace. DefaultKeyspace is the keyspace that PD
+// creates at bootstrap (PD: pkg/keyspace/constant).
 const (
 	NullKeyspace    KeyspaceID = math.MaxUint32
 	DefaultKeyspace KeyspaceID = 0
 )
 
-// KeyspaceState is what may be done with a keyspace (keyspacepb.KeyspaceState).
+// KeyspaceState is the lifecycle state of a keyspace (keyspacepb.KeyspaceState).
 type KeyspaceState uint8
 
-// The states of a keyspace. Only an enabled one may be used; a tombstone never
-// comes back.
+// The states of a keyspace. Only an enabled keyspace may be used. The tombstone state is final.
 const (
 	KeyspaceEnabled KeyspaceState = iota
 	KeyspaceDisabled
@@ -28,7 +27,7 @@ const (
 	KeyspaceTombstone
 )
 
-// String returns the name that PD has for the state, in small letters.
+// String returns PD's name for the state, in lower case.
 func (s KeyspaceState) String() string {
 	switch s {
 	case KeyspaceEnabled:
@@ -43,17 +42,16 @@ func (s KeyspaceState) String() string {
 	return "unknown"
 }
 
-// KeyspaceUser is told for which keyspace a client works. A [Placement] may implement it, too: then the answers of an
-// [Oracle] and a [SafePointSource] that belong to it are those for the keyspace. The safe point is the greater one of
-// the cluster's, by which stores drop data, and that of a keyspace with [Keyspace.OwnGC].
+// KeyspaceUser is notified of the keyspace that a client uses. A [Placement] may implement it; its [Oracle] and
+// [SafePointSource] then respond for that keyspace. Stores drop data by the cluster's safe point, so for a keyspace
+// with [Keyspace.OwnGC] the reported safe point is the maximum of the cluster's and the keyspace's.
 type KeyspaceUser interface {
-	// UseKeyspace is called once, before anything is asked but for the keyspace itself.
+	// UseKeyspace is called once, before any request other than the lookup of the keyspace itself.
 	UseKeyspace(k Keyspace)
 }
 
-// Keyspace describes a keyspace. OwnGC: its garbage is collected by itself (PD:
-// gc_management_type is keyspace_level); otherwise it shares the states of
-// [NullKeyspace].
+// Keyspace describes a keyspace. OwnGC is true if the keyspace has its own GC state (PD: gc_management_type is
+// keyspace_level). Otherwise the keyspace shares the GC state of [NullKeyspace].
 type Keyspace struct {
 	ID    KeyspaceID
 	Name  string
@@ -61,78 +59,77 @@ type Keyspace struct {
 	OwnGC bool
 }
 
-// Forever is the life of a barrier that never expires.
+// Forever is the TTL of a GC barrier that never expires.
 const Forever time.Duration = math.MaxInt64
 
-// Barrier keeps the txn safe point at or below TS for TTL from now on. PD rounds
-// what is left of a life down to seconds.
+// Barrier is a GC barrier. It keeps the txn safe point at or below TS until TTL has elapsed. PD rounds the remaining
+// TTL down to seconds.
 type Barrier struct {
 	Name string
 	TS   Timestamp
 	TTL  time.Duration
 }
 
-// GCState is how far the garbage of a keyspace is collected (PD: pkg/gc). Snapshots
-// at TxnSafePoint and later may be read; versions that no snapshot at GCSafePoint or
-// later sees may be dropped. Both only grow, and GCSafePoint <= TxnSafePoint, except
-// between an upgrade from a PD without GC states and the next collection.
+// GCState is the progress of garbage collection in a keyspace (PD: pkg/gc). Snapshots at or after TxnSafePoint may be
+// read. Versions that are invisible to all snapshots at or after GCSafePoint may be dropped. Neither safe point ever
+// decreases. GCSafePoint <= TxnSafePoint, except between an upgrade from a PD without GC states and the next GC round.
 type GCState struct {
-	// Keyspace is whose state it is: [NullKeyspace] for one without a GC of its own.
+	// Keyspace is the owner of this state. It is [NullKeyspace] for a keyspace without its own GC.
 	Keyspace                  KeyspaceID
 	TxnSafePoint, GCSafePoint Timestamp
-	// Barriers are those of the keyspace, by name, and Global those of all keyspaces; expired ones have no TTL.
+	// Barriers are the keyspace's GC barriers, sorted by name. Global are the barriers that apply to all keyspaces. An
+	// expired barrier has a TTL of 0.
 	Barriers, Global []Barrier
 }
 
-// AdminKind says what PD is asked to return or to do.
+// AdminKind is the type of an [AdminRequest].
 type AdminKind uint8
 
-// The requests. What is not named by a request is ignored.
+// The types of administrative requests. Each names the fields of [AdminRequest] that it uses; the other fields are
+// ignored.
 const (
-	// AdminGCState asks for the GC state of Keyspace, its barriers only with Barriers.
+	// AdminGCState requests the GC state of Keyspace. The GC barriers are included only if Barriers is set.
 	AdminGCState AdminKind = iota
-	// AdminAdvanceTxnSafePoint moves the txn safe point of Keyspace to TS, or as far
-	// as barriers let it.
+	// AdminAdvanceTxnSafePoint advances the txn safe point of Keyspace to TS, or as far as the GC barriers allow.
 	AdminAdvanceTxnSafePoint
-	// AdminAdvanceGCSafePoint moves the GC safe point of Keyspace to TS.
+	// AdminAdvanceGCSafePoint advances the GC safe point of Keyspace to TS.
 	AdminAdvanceGCSafePoint
-	// AdminSetBarrier makes or replaces the barrier Name of Keyspace, at TS for TTL,
-	// which is rounded up to seconds; AdminDeleteBarrier removes it.
+	// AdminSetBarrier creates or replaces the GC barrier Name of Keyspace, with TS and TTL. The TTL is rounded up to
+	// seconds. AdminDeleteBarrier deletes the barrier.
 	AdminSetBarrier
 	AdminDeleteBarrier
-	// AdminSetGlobalBarrier and AdminDeleteGlobalBarrier do the same with barriers that
-	// hold in all keyspaces.
+	// AdminSetGlobalBarrier and AdminDeleteGlobalBarrier set and delete a GC barrier that applies to all keyspaces.
 	AdminSetGlobalBarrier
 	AdminDeleteGlobalBarrier
-	// AdminKeyspace asks for the keyspace with Name, AdminKeyspaceByID the one that is Keyspace.
+	// AdminKeyspace looks up a keyspace by Name. AdminKeyspaceByID looks it up by the ID in Keyspace.
 	AdminKeyspace
 	AdminKeyspaceByID
-	// AdminScatter begins to spread leaders and peers of Regions over the stores;
-	// regions of one Group are spread evenly among themselves.
+	// AdminScatter starts to spread the leaders and peers of Regions over the stores. Regions with the same Group are
+	// balanced among themselves.
 	AdminScatter
 	// AdminScattering asks whether Region is being scattered.
 	AdminScattering
 	// AdminFindTiDB asks whether a TiDB server uses the cluster.
 	AdminFindTiDB
-	// AdminKeyspaces asks for all keyspaces, AdminCreateKeyspace makes one with Name, and AdminSetKeyspaceState gives
-	// the one that is Keyspace the state State.
+	// AdminKeyspaces lists all keyspaces. AdminCreateKeyspace creates the keyspace Name. AdminSetKeyspaceState changes the
+	// state of Keyspace to State.
 	AdminKeyspaces
 	AdminCreateKeyspace
 	AdminSetKeyspaceState
-	// AdminExternalTimestamp asks for the external timestamp, 0 if it was never set. AdminSetExternalTimestamp raises
-	// it to TS, which PD must have reached.
+	// AdminExternalTimestamp requests the external timestamp, which is 0 if it was never set. AdminSetExternalTimestamp
+	// raises it to TS, which must not be ahead of PD's current timestamp.
 	AdminExternalTimestamp
 	AdminSetExternalTimestamp
-	// AdminResourceGroup asks for the resource group of Keyspace with Name. AdminAcquireTokens reports what the group
-	// has consumed, and asks for Tokens. Both are for clients, not for administrators.
+	// AdminResourceGroup looks up the resource group Name of Keyspace. AdminAcquireTokens reports the group's consumption
+	// and requests Tokens. Ordinary clients send both for resource control.
 	AdminResourceGroup
 	AdminAcquireTokens
-	// AdminStoreSpace asks for the space that Store has reported last, and when it did.
+	// AdminStoreSpace requests the disk space that Store last reported, and the time of that heartbeat.
 	AdminStoreSpace
 )
 
-// Wait returns how long PD may wait for the stores before it answers a request of the kind. It creates a keyspace only
-// when its regions are split (PD: keyspace.wait-region-split-timeout).
+// Wait returns how long PD may wait for the stores before it responds to this type of request. PD creates a keyspace
+// only after the keyspace's regions are split (PD: keyspace.wait-region-split-timeout).
 func (k AdminKind) Wait() time.Duration {
 	if k == AdminCreateKeyspace {
 		return 30 * time.Second
@@ -140,7 +137,7 @@ func (k AdminKind) Wait() time.Duration {
 	return 0
 }
 
-// AdminRequest is what PD is asked.
+// AdminRequest is an administrative request to PD. Kind determines which fields are used.
 type AdminRequest struct {
 	Kind     AdminKind
 	Keyspace KeyspaceID
@@ -156,85 +153,85 @@ type AdminRequest struct {
 	Store    StoreID
 }
 
-// AdminRefusal is why PD did not do what it was asked to. Nothing has changed then.
+// AdminRefusal is the reason why PD rejected an [AdminRequest]. A rejected request has changed nothing.
 type AdminRefusal uint8
 
-// The refusals (PD: pkg/errs/errno.go).
+// The reasons for a rejection (PD: pkg/errs/errno.go).
 const (
 	AdminAccepted AdminRefusal = iota
-	// AdminRefusedOther is a refusal without a known reason.
+	// AdminRefusedOther is a rejection for an unknown reason.
 	AdminRefusedOther
-	// AdminRefusedArgument: the request makes no sense: a life of a barrier that is not
-	// above 0, a barrier without a name.
+	// AdminRefusedArgument means that an argument is invalid, such as a GC barrier without a name or without a positive
+	// TTL.
 	AdminRefusedArgument
-	// AdminRefusedReserved: the name of the barrier, or the keyspace, is PD's own.
+	// AdminRefusedReserved means that PD reserves the GC barrier's name or the keyspace for itself.
 	AdminRefusedReserved
-	// AdminRefusedDecreasing: a safe point or the external timestamp would go back.
+	// AdminRefusedDecreasing means that a safe point or the external timestamp would decrease.
 	AdminRefusedDecreasing
-	// AdminRefusedBeyondTxn: the GC safe point would pass the txn safe point.
+	// AdminRefusedBeyondTxn means that the GC safe point would exceed the txn safe point.
 	AdminRefusedBeyondTxn
-	// AdminRefusedBehindTxn: a safe point has passed the barrier already.
+	// AdminRefusedBehindTxn means that a safe point has already passed the GC barrier's timestamp.
 	AdminRefusedBehindTxn
-	// AdminRefusedSharedGC: the keyspace has no GC of its own to be managed.
+	// AdminRefusedSharedGC means that the keyspace has no GC state of its own.
 	AdminRefusedSharedGC
-	// AdminRefusedNoKeyspace: PD knows no such keyspace.
+	// AdminRefusedNoKeyspace means that the keyspace does not exist.
 	AdminRefusedNoKeyspace
-	// AdminRefusedNoRegion: PD knows no such region.
+	// AdminRefusedNoRegion means that PD does not know the region.
 	AdminRefusedNoRegion
-	// AdminRefusedKeyspaceExists: there is a keyspace with the name.
+	// AdminRefusedKeyspaceExists means that a keyspace with this name already exists.
 	AdminRefusedKeyspaceExists
-	// AdminRefusedKeyspaceState: the keyspace cannot go from its present state to that one.
+	// AdminRefusedKeyspaceState means that the keyspace cannot change from its current state to the requested state.
 	AdminRefusedKeyspaceState
-	// AdminRefusedFuture: PD has not reached the timestamp.
+	// AdminRefusedFuture means that the timestamp is ahead of PD's current timestamp.
 	AdminRefusedFuture
-	// AdminRefusedNoGroup: PD knows no such resource group.
+	// AdminRefusedNoGroup means that the resource group does not exist.
 	AdminRefusedNoGroup
-	// AdminRefusedNoEtcd: PD has no GC states, and its etcd cannot be used in their place.
+	// AdminRefusedNoEtcd means that PD has no GC states, and that its etcd cannot be used instead.
 	AdminRefusedNoEtcd
-	// AdminRefusedGCStates: a PD with GC states has written some, so the txn safe point in etcd is its own.
+	// AdminRefusedGCStates means that a newer PD has written GC states, and so owns the txn safe point in etcd.
 	AdminRefusedGCStates
 )
 
-// AdminReply is PD's answer. Only what the request asked for is set, and with a
-// refusal nothing else. Immutable once posted.
+// AdminReply is PD's reply to an [AdminRequest]. Only the fields for the request's Kind are set. If the request was
+// rejected, only Refusal is set. The reply is immutable once posted.
 type AdminReply struct {
 	Refusal AdminRefusal
-	// GC answers AdminGCState.
+	// GC is the result of AdminGCState.
 	GC GCState
-	// NoGCStates: PD has no GC states, and the request was carried out with [ServiceGC].
+	// NoGCStates is true if PD has no GC states, and the request was carried out through [ServiceGC].
 	NoGCStates bool
-	// Old and New are a safe point before and after it was to be advanced; Blocker is
-	// PD's description of what kept it from getting to where it should. New is also the external timestamp.
+	// Old and New are the safe point before and after a request to advance it. Blocker is PD's description of why the safe
+	// point did not reach its target. New also returns the external timestamp.
 	Old, New Timestamp
 	Blocker  string
-	// Barrier is the one that was set, or deleted; Found is false where there was none
-	// to delete. Found also answers AdminFindTiDB, and says that the external timestamp was TS already.
+	// Barrier is the GC barrier that was set or deleted. Found is false if there was no barrier to delete. Found is also
+	// the result of AdminFindTiDB, and reports that the external timestamp was already equal to TS.
 	Barrier Barrier
 	Found   bool
-	// Keyspace answers all requests about one keyspace, Keyspaces AdminKeyspaces, by ID.
+	// Keyspace is the result of every request for a single keyspace. Keyspaces is the result of AdminKeyspaces, sorted by
+	// ID.
 	Keyspace  Keyspace
 	Keyspaces []Keyspace
-	// Failed are the regions that PD does not scatter.
+	// Failed lists the regions that PD could not scatter.
 	Failed []RegionID
-	// Scattering answers AdminScattering.
+	// Scattering is the result of AdminScattering.
 	Scattering bool
-	// Resources answers AdminResourceGroup, and Tokens AdminAcquireTokens.
+	// Resources is the result of AdminResourceGroup. Tokens is the result of AdminAcquireTokens.
 	Resources ResourceGroup
 	Tokens    TokenGrant
-	// Costs answers AdminResourceGroup, too. It is nil if PD's configuration does not have them or cannot be read.
+	// Costs is also returned for AdminResourceGroup. It is nil if PD's configuration has no unit costs or cannot be read.
 	Costs *UnitCosts
-	// Space answers AdminStoreSpace. It is zero if the store has not reported since PD's leader began.
+	// Space is the result of AdminStoreSpace. It is zero if the store has not reported to the current PD leader.
 	Space Space
-	// Heartbeat answers AdminStoreSpace, too: when PD heard of the store last, 0 if it does not know.
+	// Heartbeat is also returned for AdminStoreSpace. It is the time of the store's last heartbeat, or 0 if unknown.
 	Heartbeat Timestamp
 }
 
-// Admin is PD as an administrator uses it. Every call is answered by exactly one
-// [EventPlaced] with Admin set, or [EventRefused], with its token. The request is
-// borrowed until the call returns.
+// Admin sends administrative requests to PD. Every call results in exactly one event with the call's token:
+// [EventPlaced] with Admin set, or [EventRefused]. The request is borrowed until the call returns.
 //
-// A change that ends with [EventRefused] may have been made. All changes can be asked
-// for again: they lead to the same state, or are refused by PD.
+// A change that ends with [EventRefused] may have been applied. Every change is safe to retry: the retry leads to the
+// same state, or PD rejects it.
 type Admin interface {
 	Administer(req *AdminRequest, deadline Instant, tok Tok, sink Sink)
 }

@@ -1,16 +1,15 @@
 package ports
 
-// The verbs of this file are those of administrators, and others that applications
-// seldom need. Ranges are [Start, End) in the key space of users.
+// This file has the administrative commands, and other commands that applications rarely need. All ranges are [Start,
+// End) in user keys.
 
 // RawChecksumRequest asks for a checksum of the raw pairs in ranges of one region.
 type RawChecksumRequest struct {
 	Ranges []KeyRange
 }
 
-// RawBatchScanRequest reads at most EachLimit raw pairs of each of some ranges of one
-// region. An open bound at which a scan would end is where the next range begins, if
-// there is one.
+// RawBatchScanRequest reads at most EachLimit raw pairs from each of several ranges in one region. If a range has no
+// bound in the direction of the scan, its scan stops where the next range begins, if there is a next range.
 type RawBatchScanRequest struct {
 	Ranges    []KeyRange
 	EachLimit uint32
@@ -19,95 +18,90 @@ type RawBatchScanRequest struct {
 	CF        string
 }
 
-// RawCoprocessorRequest runs a plug-in of the store on raw ranges of one region. Version is a requirement in the form
-// of Rust's semver, such as "^1.2" or "*".
+// RawCoprocessorRequest runs a store's plug-in on raw ranges of one region. Version is a version requirement in the
+// syntax of Rust's semver, such as "^1.2" or "*".
 type RawCoprocessorRequest struct {
 	Plugin, Version string
 	Ranges          []KeyRange
 	Data            []byte
 }
 
-// DeleteRangeRequest deletes all versions and locks of a range inside one region, which must have an end. NotifyOnly
-// deletes nothing; TiKV then notifies the observers of the range that it is about to be destroyed.
+// DeleteRangeRequest deletes all versions and locks of a range inside one region. The range must have an end. With
+// NotifyOnly nothing is deleted; TiKV only notifies its observers that the range is about to be destroyed.
 type DeleteRangeRequest struct {
 	Range      KeyRange
 	NotifyOnly bool
 }
 
-// UnsafeDestroyRangeRequest deletes all versions and locks of a range on one store,
-// whatever regions it holds, behind Raft's back. The range must have both bounds.
-// It is about a store: the header names no region.
+// UnsafeDestroyRangeRequest deletes all versions and locks of a range on one store, across regions and bypassing Raft.
+// The range must have both bounds. The request addresses a store, so its header has no region.
 type UnsafeDestroyRangeRequest struct {
 	Range KeyRange
 }
 
-// PrepareFlashbackToVersionRequest locks a region for a flashback by the transaction
-// StartTS to what was there at Version: only reads below StartTS are served from
-// then on.
+// PrepareFlashbackToVersionRequest locks a region for a flashback to Version by the transaction StartTS. From then on
+// the region serves only reads below StartTS.
 type PrepareFlashbackToVersionRequest struct {
 	Range            KeyRange
 	StartTS, Version Timestamp
 }
 
-// FlashbackToVersionRequest writes what was there at Version as of CommitTS, and
-// unlocks the region. Version and StartTS are those of its preparation.
+// FlashbackToVersionRequest rewrites the data of the snapshot at Version with the commit_ts CommitTS, and unlocks the
+// region. Version and StartTS must match the [PrepareFlashbackToVersionRequest].
 type FlashbackToVersionRequest struct {
 	Range                      KeyRange
 	StartTS, CommitTS, Version Timestamp
 }
 
-// SplitRegionRequest cuts a region at keys that lie in it, none of them its start.
-// Raw says that they are raw keys.
+// SplitRegionRequest splits a region at Keys. Every key must be inside the region and differ from its start key. Raw is
+// true for raw keys.
 type SplitRegionRequest struct {
 	Keys [][]byte
 	Raw  bool
 }
 
-// LockWaitInfoRequest asks a store which of its requests wait for locks. It is about
-// a store: the header names no region.
+// LockWaitInfoRequest lists the requests that wait for locks on a store. It addresses a store, so its header has no
+// region.
 type LockWaitInfoRequest struct{}
 
-// LockWaitInfoReply answers [LockWaitInfoRequest]. WaitForTxn is 0 where the lock is
-// shared.
+// LockWaitInfoReply is the reply to [LockWaitInfoRequest]. In a wait for a shared lock, WaitForTxn is 0.
 type LockWaitInfoReply struct {
 	ReplyHeader
 	Text  string
 	Waits []WaitFor
 }
 
-// RawChecksumReply answers [RawChecksumRequest]: an exclusive or of the pairs'
-// CRC-64s (ECMA), their number and the bytes of keys and values.
+// RawChecksumReply is the reply to [RawChecksumRequest]. Checksum is the XOR of the pairs' CRC-64 (ECMA) values, Pairs
+// is the number of pairs, and Bytes is the total size of their keys and values.
 type RawChecksumReply struct {
 	ReplyHeader
 	Text                   string
 	Checksum, Pairs, Bytes uint64
 }
 
-// RawBatchScanReply answers [RawBatchScanRequest] with the pairs of one range after
-// the other.
+// RawBatchScanReply is the reply to [RawBatchScanRequest]. It has the pairs of all ranges, in the order of the ranges.
 type RawBatchScanReply struct {
 	ReplyHeader
 	Pairs []Pair
 }
 
-// RawCoprocessorReply answers [RawCoprocessorRequest] with what the plug-in has returned.
+// RawCoprocessorReply is the reply to [RawCoprocessorRequest]. Data is the plug-in's result.
 type RawCoprocessorReply struct {
 	ReplyHeader
 	Text string
 	Data []byte
 }
 
-// RangeReply answers what changes a range. Text is TiKV's error, empty when none. Of
-// is the verb that it answers.
+// RangeReply is the reply to DeleteRange, UnsafeDestroyRange and both flashback commands. Of is the request's verb.
+// Text is TiKV's error message, or empty on success.
 type RangeReply struct {
 	ReplyHeader
 	Of   Verb
 	Text string
 }
 
-// SplitRegionReply answers [SplitRegionRequest] with the regions that there are now
-// in the place of the old one, in key order. The last has its id, or the first, where
-// stores are configured so (raftstore.right-derive-when-split).
+// SplitRegionReply is the reply to [SplitRegionRequest]. It lists the resulting regions in key order. The last region
+// keeps the original region's ID, or the first if the stores are configured so (raftstore.right-derive-when-split).
 type SplitRegionReply struct {
 	ReplyHeader
 	Regions []Region

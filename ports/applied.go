@@ -2,15 +2,16 @@ package ports
 
 import "strings"
 
-// This file says what an answer proves about a write. All rules follow TiKV's source: a write is certain not to be
-// applied if its store answers before it proposes the write to Raft, or if every replica refuses the entry. Each rule
-// is about one attempt; what an earlier, lost attempt did remains open. In doubt a write may be applied.
+// This file decides whether a failed write may have been applied. All rules follow TiKV's source: a write is certainly
+// not applied if the store responds before it proposes the write to Raft, or if every replica rejects the entry. Each
+// rule covers one attempt only, and says nothing about an earlier attempt that was lost. Unknown errors count as "may
+// have been applied".
 
-// MayBeApplied reports whether a write that was answered with the fault may nevertheless take effect. StaleCommand,
-// UndeterminedResult and RegionNotFound can follow a proposal: a peer that no longer leads, or that is destroyed,
-// answers its open proposals with them, and the other peers may commit these proposals (tikv: components/raftstore
-// store/peer.rs: ready_to_destroy; store/fsm/apply.rs: ApplyDelegate::destroy). The texts of RegionNotFound distinguish
-// an outdated route from a destroyed peer.
+// MayBeApplied reports whether a write that failed with this region error may still take effect. StaleCommand,
+// UndeterminedResult and RegionNotFound can follow a proposal: a peer that loses leadership or is destroyed fails its
+// pending proposals with these errors, but the other peers may still commit them (tikv: components/raftstore
+// store/peer.rs: ready_to_destroy; store/fsm/apply.rs: ApplyDelegate::destroy). The message of RegionNotFound
+// distinguishes a stale route from a destroyed peer.
 func (f *RegionFault) MayBeApplied() bool {
 	switch f.Kind {
 	case FaultStaleCommand, FaultUndeterminedResult:
@@ -30,17 +31,17 @@ func (f *RegionFault) MayBeApplied() bool {
 	return true
 }
 
-// missingRegion reports whether the text of a RegionNotFound says that the store had no such peer when the request
-// came. "region 7 is missing" is the answer of the snapshot that precedes a write (store/worker/read.rs), "region is
-// not found" that of commands that a peer has not yet looked at (store/fsm/peer.rs: PeerFsm::drop). Proposals are
-// answered with "region 7 not found", but not they alone.
+// missingRegion reports whether a RegionNotFound message proves that the request was not proposed. "region 7 is
+// missing" comes from the snapshot that precedes a write (store/worker/read.rs). "region is not found" is returned for
+// commands that the peer has not processed yet (store/fsm/peer.rs: PeerFsm::drop). "region 7 not found" proves nothing,
+// because TiKV returns it both before and after a proposal.
 func missingRegion(text string) bool {
 	return text == "region is not found" ||
 		strings.HasPrefix(text, "region ") && strings.HasSuffix(text, " is missing")
 }
 
-// beforeProposal reports whether the text of a region error without a variant is one that TiKV gives before it proposes
-// anything.
+// beforeProposal reports whether TiKV returns this message of an untyped region error only before it proposes the
+// write.
 func beforeProposal(text string) bool {
 	return strings.Contains(text, "peer is applying snapshot") ||
 		strings.Contains(text, "proposal dropped") ||
@@ -48,8 +49,8 @@ func beforeProposal(text string) bool {
 		strings.Contains(text, "async snapshot callback is dropped")
 }
 
-// MayBeApplied reports whether a write that was answered with the error may nevertheless take effect. A transactional
-// command that fails for a reason that this client knows has written nothing.
+// MayBeApplied reports whether a write that failed with this key error may still take effect. A transactional command
+// that fails with a known kind of error has written nothing.
 func (e *KeyError) MayBeApplied() bool {
 	switch e.Kind {
 	case KeyLocked, KeyWriteConflict, KeyAlreadyExists, KeyDeadlock, KeyCommitTSExpired, KeyTxnNotFound,
@@ -62,40 +63,40 @@ func (e *KeyError) MayBeApplied() bool {
 	return true
 }
 
-// afterProposal reports whether a text is one that TiKV gives when it has lost sight of a write that it has proposed
+// afterProposal reports whether an error message means that TiKV proposed the write and does not know its outcome
 // (src/server/raftkv: drop_on_applied_callback; src/storage/mod.rs).
 func afterProposal(text string) bool {
 	return strings.Contains(text, "undetermined write result") || strings.Contains(text, "stale command") ||
 		strings.HasPrefix(innermost(text), "Undetermined(")
 }
 
-// RawTextMayBeApplied reports whether a raw write or a range deletion that was answered with a text, in place of a
-// result, may nevertheless take effect: only texts that name a refused argument, or an outage before the write began
-// (see [FaultOf]), prove that it does not.
+// RawTextMayBeApplied reports whether a raw write or a range deletion that failed with this error message may still
+// take effect. Only two kinds of message prove that it does not: an invalid argument, and an outage before the write
+// began (see [FaultOf]).
 func RawTextMayBeApplied(text string) bool {
 	if f := outage(text); f != nil {
 		return f.MayBeApplied()
 	}
-	return !isRefusal(text)
+	return !isInvalidRequest(text)
 }
 
-// isRefusal reports whether a text is one of the refusals.
-func isRefusal(text string) bool {
-	for _, beginning := range refusals {
-		if strings.HasPrefix(text, beginning) {
+// isInvalidRequest reports whether an error message starts with one of invalidRequestPrefixes.
+func isInvalidRequest(text string) bool {
+	for _, prefix := range invalidRequestPrefixes {
+		if strings.HasPrefix(text, prefix) {
 			return true
 		}
 	}
 	return false
 }
 
-// RawTextIsLost reports whether TiKV answered a raw write or a range deletion with a text that says no more than a lost
-// answer: it has lost sight of a write that it had proposed, and the same request can be sent again.
+// RawTextIsLost reports whether the error message of a raw write or a range deletion is equivalent to a lost response:
+// TiKV proposed the write and does not know its outcome. The same request can be sent again.
 func RawTextIsLost(text string) bool { return afterProposal(text) }
 
-// refusals are the beginnings of TiKV's texts for raw commands that it refuses as such (src/storage/errors.rs,
+// invalidRequestPrefixes are the prefixes of TiKV's error messages for invalid raw requests (src/storage/errors.rs,
 // components/tikv_kv/src/lib.rs).
-var refusals = [...]string{
+var invalidRequestPrefixes = [...]string{
 	"ttl is not enabled",
 	"invalid cf name",
 	"cf is deprecated",
@@ -105,9 +106,9 @@ var refusals = [...]string{
 	"Key mode mismatched",
 }
 
-// MayBeApplied reports whether a write that was lost for the cause may take effect. A server that does not know the
-// command, or that belongs to another cluster, has not executed it; any other refusal of a call can end the stream on
-// which the answer to an executed write was on its way (src/server/service/kv.rs: batch_commands).
+// MayBeApplied reports whether a write that was lost for this cause may still take effect. A server that does not
+// implement the command, or belongs to another cluster, has not executed the write. Any other gRPC error can close a
+// stream that still had to deliver the response to an executed write (src/server/service/kv.rs: batch_commands).
 func (c *Cause) MayBeApplied() bool {
 	return c.Kind != CauseUnimplemented && c.Kind != CauseOtherCluster
 }

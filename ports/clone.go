@@ -33,7 +33,7 @@ func (e *KeyError) Clone() *KeyError {
 	return &c
 }
 
-// Clone returns a copy of what is kept for a key that shares no memory with it.
+// Clone returns a copy of the MVCC information that shares no memory with it.
 func (i *MvccInfo) Clone() MvccInfo {
 	c := MvccInfo{Writes: slices.Clone(i.Writes), Values: slices.Clone(i.Values)}
 	if i.Lock != nil {

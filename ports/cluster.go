@@ -1,7 +1,7 @@
 package ports
 
-// ClusterSource says to which cluster a client is connected. A [Placement] may implement it, too.
+// ClusterSource identifies the cluster that a client is connected to. A [Placement] may implement it.
 type ClusterSource interface {
-	// ClusterID returns the number that PD gave the cluster when it began. Safe for concurrent use.
+	// ClusterID returns the ID that PD assigned to the cluster at bootstrap. It is safe for concurrent use.
 	ClusterID() uint64
 }

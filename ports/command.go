@@ -1,9 +1,9 @@
 package ports
 
-// Verb names a request of TiKV.
+// Verb is the command type of a TiKV request, such as Get or Prewrite.
 type Verb uint8
 
-// The verbs in use, each with one request and one reply struct.
+// The supported command types. Each has a request struct and a reply struct.
 const (
 	VerbNone Verb = iota
 	VerbGet
@@ -52,35 +52,35 @@ const Verbs = int(verbs)
 
 // Command holds the properties that all requests of a TiKV command share. [Verb.Command] returns them.
 type Command struct {
-	// Name is the name of the command in traces and scripts, that of its verb.
+	// Name is the command's name in traces and scripts: the name of its constant without the prefix "Verb".
 	Name string
-	// Method is the name of its method in TiKV's gRPC service, Batch the number of its field in the requests and
-	// responses of BatchCommands, 0 if it has none and is sent alone.
+	// Method is the command's method in TiKV's gRPC service. Batch is its field number in the requests and responses of
+	// BatchCommands, or 0 if the command is only sent as a unary call.
 	Method string
 	Batch  uint32
-	// Effect says what a request that is not answered may have changed.
+	// Effect is the kind of change that a request may have made if its response is lost.
 	Effect Effect
 	// Raw commands read or write raw data.
 	Raw bool
 	// StoreLevel commands address a store, and not one of its regions.
 	StoreLevel bool
-	// Long commands are about many keys. An attempt may take longer than that of others (client-go: 60 s, not 30 s).
+	// Long commands process many keys, so their attempts get a longer timeout (client-go: 60 s instead of 30 s).
 	Long bool
-	// Once marks commands that have another result when they are applied again. A request that may have been applied is
-	// not repeated.
+	// Once commands are not idempotent. Their requests are not retried if they may have been applied.
 	Once bool
-	// Several: a request can write more than once. An error of the region can come after the first write.
+	// Several is true if one request can write more than once, so that a region error can follow a successful write.
 	Several bool
-	// Upkeep commands end transactions and keep locks alive. Other transactions wait until they are done.
+	// Upkeep commands finish transactions or extend lock TTLs. Other transactions may be blocked until they complete.
 	Upkeep bool
-	// Snapshot commands read a snapshot: any replica can serve them.
+	// Snapshot commands read at a timestamp. Any replica can serve them.
 	Snapshot bool
 }
 
 // Effect is the kind of change that a command can make.
 type Effect uint8
 
-// The effects: none; a change that a region's leader proposes to Raft; a change of one store, without Raft.
+// The effects of commands. EffectNone changes nothing. EffectProposed is a change that the region leader proposes to
+// Raft. EffectLocal changes a single store and bypasses Raft.
 const (
 	EffectNone Effect = iota
 	EffectProposed
@@ -277,7 +277,7 @@ var commands = [verbs]commandEntry{
 		func(*StoreSafeTSRequest) requestFields { return requestFields{} }),
 }
 
-// Command returns the description of the verb's command, the zero value for an invalid verb.
+// Command returns the properties of the verb's command, or the zero value for an invalid verb.
 func (v Verb) Command() Command {
 	if v >= verbs {
 		return Command{}
@@ -285,25 +285,25 @@ func (v Verb) Command() Command {
 	return commands[v].Command
 }
 
-// Raw reports whether a verb reads or writes raw data.
+// Raw reports whether the command reads or writes raw data.
 func (v Verb) Raw() bool { return v < verbs && commands[v].Raw }
 
-// Proposes reports whether requests of a verb change data by a proposal to Raft.
+// Proposes reports whether the command changes data through a Raft proposal.
 func (v Verb) Proposes() bool { return v < verbs && commands[v].Effect == EffectProposed }
 
-// Long reports whether an attempt of a verb's requests may take longer than that of others.
+// Long reports whether the command's attempts get a longer timeout.
 func (v Verb) Long() bool { return v < verbs && commands[v].Long }
 
-// Once reports whether a request of a verb must not be repeated when it may have been applied.
+// Once reports whether a request of the command must not be retried if it may have been applied.
 func (v Verb) Once() bool { return v < verbs && commands[v].Once }
 
-// Upkeep reports whether requests of a verb end transactions or keep locks alive.
+// Upkeep reports whether the command finishes transactions or extends lock TTLs.
 func (v Verb) Upkeep() bool { return v < verbs && commands[v].Upkeep }
 
-// ReadsSnapshot reports whether requests of a verb read a snapshot, which any replica can serve.
+// ReadsSnapshot reports whether the command is a snapshot read, which any replica can serve.
 func (v Verb) ReadsSnapshot() bool { return v < verbs && commands[v].Snapshot }
 
-// StoreLevel reports whether requests of a verb address a store, and not one of its regions.
+// StoreLevel reports whether the command addresses a store rather than a region.
 func (v Verb) StoreLevel() bool { return v < verbs && commands[v].StoreLevel }
 
 // NewRequest returns an empty request of the verb's command, or nil for [VerbNone] and for an invalid verb.

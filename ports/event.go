@@ -2,62 +2,58 @@ package ports
 
 import "time"
 
-// Addr is the path from an operation's root machine to the machine that waits:
-// up to eight hops of eight bits, the first hop in the lowest byte.
+// Addr is the path from an operation's root state machine to the nested state machine that waits for an event. It has
+// up to eight hops of eight bits, with the first hop in the lowest byte.
 type Addr uint64
 
-// MaxHops is the depth to which machines can nest.
+// MaxHops is the maximum nesting depth of state machines.
 const MaxHops = 8
 
 // Hop returns the hop at the given depth.
 func (a Addr) Hop(depth int) uint8 { return uint8(a >> (8 * depth)) }
 
-// With returns a with the hop at the given depth set; the hop must be zero before.
+// With returns a copy of a with the hop at the given depth set. That hop must be zero in a.
 func (a Addr) With(depth int, hop uint8) Addr { return a | Addr(hop)<<(8*depth) }
 
-// Tok comes back with the answer to an effect. Gen names one wait of the operation:
-// it is never 0 and comes again only after 2^32-1 others, so that late and duplicate
-// answers are ignored.
+// Tok is a token that matches a response to the effect that requested it. Gen identifies one wait of the operation, so
+// that late and duplicate responses are ignored. Gen is never 0, and repeats only after 2^32-1 other waits.
 type Tok struct {
 	Addr Addr
 	Gen  uint32
 }
 
-// EventKind says what happened.
+// EventKind is the type of an [Event].
 type EventKind uint8
 
-// The kinds of events. Each is legal in every state of every machine.
+// The kinds of events. Every state machine must accept each kind in every state.
 const (
 	// EventStart begins an operation.
 	EventStart EventKind = iota
-	// EventReply carries a server's answer, region errors included.
+	// EventReply carries a store's reply, which may be a region error.
 	EventReply
-	// EventLost: bytes were handed to the wire and no answer came; a write may
-	// have been applied.
+	// EventLost reports that a request was written to the connection and got no response. A write may have been applied.
 	EventLost
-	// EventUnsent: nothing was handed to the wire; a write was surely not applied.
+	// EventUnsent reports that a request was never written to the connection. A write was certainly not applied.
 	EventUnsent
-	// EventTimer: the instant of an armed timer has come.
+	// EventTimer reports that a timer has fired.
 	EventTimer
-	// EventTimestamp carries a timestamp of the oracle.
+	// EventTimestamp carries a timestamp from the [Oracle].
 	EventTimestamp
-	// EventPlaced carries PD's answer: Regions or Stores to a query, Admin to an
-	// administrator.
+	// EventPlaced carries PD's response: Regions or Stores for a [Query], Admin for an [AdminRequest].
 	EventPlaced
-	// EventRefused: oracle or placement gave no answer; Cause says why.
+	// EventRefused reports that a request to PD has failed. Cause has the reason.
 	EventRefused
-	// EventProbed: the answer to a liveness probe; Cause is CauseNone if alive.
+	// EventProbed carries the result of a liveness probe. Cause is CauseNone if the store is alive.
 	EventProbed
-	// EventCancel: the caller no longer waits. Delivered at most once.
+	// EventCancel reports that the caller has stopped waiting for the operation. It is delivered at most once.
 	EventCancel
-	// EventAsk puts a question to a table.
+	// EventAsk delivers a lookup to a table: a state machine that owns shared state, such as the region cache.
 	EventAsk
-	// EventTell is a table's answer: what was asked for is in the view, or Cause
-	// says why it could not be had.
+	// EventTell completes a lookup. Either the table's published view now has the requested entry, or Cause has the error.
 	EventTell
-	// EventLearn gives a fact to a table.
+	// EventLearn delivers a [Fact] that updates a table, such as the region cache.
 	EventLearn
-	// EventSweep starts the periodic work of a table. Marks says which regions were used.
+	// EventSweep starts a table's periodic maintenance. Marks has the access bits of the cached regions.
 	EventSweep
 	eventKinds
 )
@@ -65,26 +61,26 @@ const (
 // EventKinds is the number of event kinds, for tables and transition tests.
 const EventKinds = int(eventKinds)
 
-// Event is what a machine steps on. It is a tagged struct: only the fields that
-// its kind names are set. Now is always set; machines have no other clock.
+// Event is the input of a state machine's Step. Only the fields that belong to Kind are set. Now is always set, because
+// state machines have no other clock.
 type Event struct {
 	Kind EventKind
-	// Collected belongs to the answer of a [SafePointSource].
+	// Collected is set in the response of a [SafePointSource], which documents it.
 	Collected bool
-	// KeyspaceGroup is the group of PD's timestamp service that has allocated TS; 0 without that service.
+	// KeyspaceGroup is the keyspace group of PD's timestamp service that allocated TS, or 0 without that service.
 	KeyspaceGroup uint32
 	Tok           Tok
 	Now           Instant
 	TS            Timestamp
-	// Reply is valid during Step only; Lease, when set, is released after it.
+	// Reply is valid only during Step. Lease, if set, is released after Step.
 	Reply Reply
 	Lease Lease
 	Cause Cause
 	// Regions and Stores are immutable and may be kept.
 	Regions []Region
 	Stores  []Store
-	// Buckets are those of Regions, one for one, if the query wanted them; nil
-	// where PD knows none. Immutable, too.
+	// Buckets has one immutable entry for each of Regions, if the query requested buckets. An entry is nil if PD has no
+	// buckets for the region.
 	Buckets []*Buckets
 	Admin   *AdminReply
 	Ask     *Ask
@@ -92,45 +88,47 @@ type Event struct {
 	Marks   []uint64
 }
 
-// Lease gives a reply's memory back to its owner.
+// Lease returns a reply's memory to its owner.
 type Lease interface{ Release() }
 
 // Sink receives events. Post may be called from any goroutine, keeps a copy of
 // the event, and never blocks on the operation that receives it.
 type Sink interface{ Post(Event) }
 
-// Waiter names an operation and the token under which it waits. It is a value,
-// so that machines that hold waiters can be copied and compared.
+// Waiter identifies a waiting operation and the token of its wait. It is a value type, so that state machines that hold
+// waiters can be copied and compared.
 type Waiter struct {
 	Op  uint64
 	Tok Tok
 }
 
-// AskKind says what is asked of a table.
+// AskKind is the type of an [Ask].
 type AskKind uint8
 
-// The questions.
+// The types of lookups.
 const (
-	// AskRegion asks for the region that holds Key (PD's key space).
+	// AskRegion looks up the region that contains Key, which is in PD's key space.
 	AskRegion AskKind = iota
-	// AskRegionByEnd asks for the region whose keys lie just below Key; an empty Key means the last region.
+	// AskRegionByEnd looks up the region that contains the keys just below Key. An empty Key selects the last region.
 	AskRegionByEnd
-	// AskStore asks for the metadata of Store.
+	// AskStore looks up the metadata of Store.
 	AskStore
-	// AskSafePoint asks for the safe point from a question to PD that is put after this one. When PD gives no answer,
-	// the table says so, and does not ask again by itself.
+	// AskSafePoint requests a fresh safe point: the request to PD must be sent after this lookup. If that request fails,
+	// the table reports the error and does not retry.
 	AskSafePoint
-	// AskStoreAgain asks for the metadata that PD has of Store now.
+	// AskStoreAgain reloads the metadata of Store from PD.
 	AskStoreAgain
-	// AskValue asks what Value says. It goes to the table that answers values of this type.
+	// AskValue is a custom lookup, described by Value. It is routed to the table that handles Value's type.
 	AskValue
-	// AskStoreBack asks to be told when Store answers again. There is no answer before that, nor after Deadline.
+	// AskStoreBack requests a notification when Store responds again. No notification is sent after Deadline.
 	AskStoreBack
 )
 
-// Ask is a question to a table. Until is the end of the range that the caller will need next, so that one load can
-// serve it all; nil asks for one region only, and an Until that is empty but not nil is unbounded. Newer, when set, is
-// the region version that failed: only something newer answers.
+// Ask is a lookup in a table, which is a state machine that owns shared state such as the region cache.
+//
+// Until is the end of the range that the caller needs next, so that one PD request can load all its regions. A nil
+// Until requests one region; an empty, non-nil Until is unbounded. Newer, if set, is a region version that has failed,
+// and only a newer version satisfies the lookup.
 type Ask struct {
 	Kind   AskKind
 	Key    []byte
@@ -138,50 +136,50 @@ type Ask struct {
 	Newer  RegionVersion
 	Store  StoreID
 	Waiter Waiter
-	// Deadline is the instant at which the asker gives up.
+	// Deadline is the time at which the caller stops waiting.
 	Deadline Instant
-	// Value belongs to AskValue: a pointer to a type that the table's package declares. Immutable once sent.
+	// Value is the argument of AskValue: a pointer to a type that the table's package declares. It is immutable once sent.
 	Value any `fp:"-"`
 }
 
-// FactKind says what was learnt.
+// FactKind is the type of a [Fact].
 type FactKind uint8
 
-// The facts that operations and adapters learn.
+// The types of updates that operations and adapters report.
 const (
-	// FactLeader: Peer leads Region (a NotLeader hint or a served request).
+	// FactLeader reports that Peer is the leader of Region, according to a NotLeader hint or a served request.
 	FactLeader FactKind = iota
-	// FactEpoch: the answering store knows Regions in place of Region; Store answered, and its peers are taken for the
-	// leaders.
+	// FactEpoch reports an EpochNotMatch from Store: Regions have replaced Region. Their peers on Store are assumed to be
+	// the leaders.
 	FactEpoch
-	// FactRegionGone: Peer did not know Region, which has changed: PD has to be asked.
+	// FactRegionGone reports that Peer did not know Region. The region has changed and must be reloaded from PD.
 	FactRegionGone
-	// FactStoreFailed: a request to Store was Lost or Unsent.
+	// FactStoreFailed reports that a request to Store ended as Lost or Unsent.
 	FactStoreFailed
-	// FactStoreAlive: Store answered a request. If Peer is set, it has served Region there.
+	// FactStoreAlive reports that Store responded to a request. If Peer is set, that peer served Region.
 	FactStoreAlive
-	// FactStoreMismatch: another store answers at the address of Store.
+	// FactStoreMismatch reports that a different store responds at the address of Store.
 	FactStoreMismatch
-	// FactStoreBusy: Store estimated that a new request would wait for Wait.
+	// FactStoreBusy reports Store's estimate, Wait, of how long a new request would be queued.
 	FactStoreBusy
-	// FactTxn: the transaction StartTS was committed at CommitTS, or, with
-	// CommitTS 0, rolled back. Only final statuses are facts.
+	// FactTxn reports that the transaction StartTS was committed at CommitTS, or rolled back if CommitTS is 0. Only final
+	// statuses are reported.
 	FactTxn
-	// FactTimestamp: the oracle has allocated CommitTS.
+	// FactTimestamp reports that the oracle has allocated the timestamp CommitTS.
 	FactTimestamp
-	// FactStoreScore: Store reports how slow it finds itself: Score is 1 when it is
-	// well and 100 at worst (TiKV: health_controller, slow_score).
+	// FactStoreScore reports Store's slow score. Score ranges from 1 (healthy) to 100 (TiKV: health_controller,
+	// slow_score).
 	FactStoreScore
-	// FactUnserved: a call has asked Peer for Region, and was not served: there was no
-	// answer in the call's time, or the store was busy, or the peer does not lead.
+	// FactUnserved reports that Peer did not serve a request for Region: the request timed out, the store was busy, or the
+	// peer is not the leader.
 	FactUnserved
-	// FactLocksLeft: reads have met the locks Left of the transaction StartTS, which has
-	// ended as FactTxn says, unless Left.ExpiredAt is set.
+	// FactLocksLeft reports leftover locks, Left, that reads have met. Their transaction StartTS has finished, with
+	// CommitTS as in FactTxn, unless Left.ExpiredAt is set.
 	FactLocksLeft
-	// FactValue: what Value says. It goes to the table that learns values of this type.
+	// FactValue is a custom update, described by Value. It is routed to the table that handles Value's type.
 	FactValue
-	// FactSilent: Peer has not served a read of Region that another peer can serve as well. Store is its store if that
-	// has not answered at all, and 0 otherwise.
+	// FactSilent reports that Peer did not serve a read of Region that another peer can also serve. Store is the peer's
+	// store if the store did not respond at all, and 0 otherwise.
 	FactSilent
 	factKinds
 )
@@ -189,40 +187,40 @@ const (
 // FactKinds is the number of fact kinds.
 const FactKinds = int(factKinds)
 
-// Fact is something that a table should know. Immutable once sent.
+// Fact is an update for a table, which is a state machine that owns shared state such as the region cache. It is
+// immutable once sent.
 type Fact struct {
 	Kind FactKind
-	// Region is what the fact is about; Key lies in it (PD's key space), so that
-	// the table finds its entry.
+	// Region is the region that the update applies to. Key is a key of that region in PD's key space, by which the region
+	// cache finds its entry.
 	Region  RegionVersion
 	Key     []byte
 	Peer    Peer
 	Regions []Region
 	Store   StoreID
-	// Via is the store that passed the request on to Store, 0 if it was sent directly.
+	// Via is the proxy store that forwarded the request to Store, or 0 if the request was sent directly.
 	Via StoreID
-	// FailEpoch is the one under which the request that taught the fact was sent;
-	// a store's failure counts once.
+	// FailEpoch is the store's failure epoch at the time the request was sent. It ensures that one store failure is
+	// counted only once.
 	FailEpoch uint32
 	Wait      time.Duration
 	StartTS   Timestamp
 	CommitTS  Timestamp
 	Score     uint8
 	Left      *LeftLocks
-	// Value belongs to FactValue: a pointer to a type that the table's package declares.
+	// Value is the argument of FactValue: a pointer to a type that the table's package declares.
 	Value any
 }
 
-// LeftLocks are the locks that a transaction has left behind on some of its keys, to be
-// removed. Immutable once sent.
+// LeftLocks lists a transaction's leftover locks that are to be resolved. It is immutable once sent.
 type LeftLocks struct {
 	// Keys are sorted and distinct.
 	Keys [][]byte
-	// ByRegion: everything that the transaction has locked in the keys' regions goes.
+	// ByRegion resolves all locks of the transaction in the regions of Keys, not only the locks on Keys.
 	ByRegion   bool
 	IsTxnFile  bool
 	Attributes Attributes
-	// ExpiredAt is not 0 if the outcome of the transaction has to be found first. It is an async commit whose primary
-	// lock, on the only key in Keys, had expired at this timestamp.
+	// ExpiredAt is non-zero if the transaction's outcome must be determined first. The transaction then uses async commit,
+	// Keys holds only its primary, and the primary lock had expired at this timestamp.
 	ExpiredAt Timestamp
 }

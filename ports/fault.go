@@ -2,14 +2,14 @@ package ports
 
 import "time"
 
-// FaultKind names a region error of TiKV (errorpb.Error). [RegionFault.MayBeApplied]
-// says which of them prove that the attempt was not applied.
+// FaultKind is the type of a TiKV region error (errorpb.Error). [RegionFault.MayBeApplied] reports whether a write that
+// failed with the error may have been applied.
 type FaultKind uint8
 
-// Every region error that TiKV can answer with.
+// The region errors that TiKV can return.
 const (
 	FaultNone FaultKind = iota
-	// FaultOther is a region error without a known variant; Text says more.
+	// FaultOther is a region error of unknown type. Text has the details.
 	FaultOther
 	FaultNotLeader
 	FaultRegionNotFound
@@ -38,45 +38,45 @@ const (
 // FaultKinds is the number of fault kinds, for tables indexed by kind.
 const FaultKinds = int(faultKinds)
 
-// RegionFault is a region error. Only the fields that its kind names are set.
+// RegionFault is a region error. Only the fields that belong to Kind are set.
 type RegionFault struct {
 	Kind FaultKind
 	// Text is TiKV's message. It may contain keys: never show it unredacted.
 	Text string
-	// Leader is the hint of NotLeader; zero when the answering peer knows none.
+	// Leader is the leader hint of NotLeader. It is zero if the responding peer knows no leader.
 	Leader Peer
 	// Regions are the current regions of EpochNotMatch, in PD's key space.
 	Regions []Region
 	// Wait is ServerIsBusy's estimated wait, 0 when the store gave none.
 	Wait time.Duration
-	// Backoff is ServerIsBusy's demanded pause, 0 when the store gave none.
+	// Backoff is the backoff that ServerIsBusy requests, or 0 if the store gave none.
 	Backoff time.Duration
-	// Deadline is set on ServerIsBusy, ReadIndexNotReady and FaultOther when the store gave up
-	// because the request's own execution deadline had passed.
+	// Deadline is set on ServerIsBusy, ReadIndexNotReady and FaultOther if the store aborted the request because its
+	// execution deadline had passed.
 	Deadline bool
 	// Store is the store that StoreNotMatch or DiskFull names.
 	Store StoreID
-	// SafeTS is the timestamp up to which a peer that answers DataIsNotReady could have served a stale read.
+	// SafeTS is set for DataIsNotReady. It is the maximum timestamp at which the peer could have served a stale read.
 	SafeTS Timestamp
 	// BucketVersion and BucketKeys belong to BucketVersionNotMatch.
 	BucketVersion uint64
 	BucketKeys    [][]byte
 }
 
-// KeyErrorKind names an error of a single key (kvrpcpb.KeyError).
+// KeyErrorKind is the type of a key error (kvrpcpb.KeyError).
 type KeyErrorKind uint8
 
 // The errors that TiKV reports for a key.
 const (
 	KeyErrorNone KeyErrorKind = iota
-	// KeyErrorOther is an error without a known variant; Text says more.
+	// KeyErrorOther is a key error of unknown type. Text has the details.
 	KeyErrorOther
 	KeyLocked
 	KeyWriteConflict
 	KeyAlreadyExists
-	// KeyRetryable asks for a retry of the whole transaction; Text says why.
+	// KeyRetryable asks for a retry of the whole transaction. Text has the reason.
 	KeyRetryable
-	// KeyAbort is TiKV's free-text abort of the transaction.
+	// KeyAbort aborts the transaction. Text has TiKV's free-form reason.
 	KeyAbort
 	KeyDeadlock
 	KeyCommitTSExpired
@@ -101,75 +101,71 @@ const (
 	ConflictNotLockedKeyConflict
 )
 
-// KeyError is an error of one key. Only the fields that its kind names are set.
+// KeyError is a TiKV key error. Only the fields that belong to Kind are set.
 type KeyError struct {
 	Kind KeyErrorKind
 	// Text is TiKV's message. It may contain keys: never show it unredacted.
 	Text string
-	// Lock belongs to Locked and PrimaryMismatch.
+	// Lock is set for Locked and PrimaryMismatch.
 	Lock Lock
-	// Key belongs to WriteConflict, AlreadyExists, CommitTSExpired,
-	// AssertionFailed and TxnLockNotFound; Primary to WriteConflict and TxnNotFound.
+	// Key is set for WriteConflict, AlreadyExists, CommitTSExpired, AssertionFailed and TxnLockNotFound. Primary is set
+	// for WriteConflict and TxnNotFound.
 	Key, Primary []byte
-	// StartTS is the transaction that met the error.
+	// StartTS is the start_ts of the transaction that got the error.
 	StartTS Timestamp
-	// ConflictTS and ConflictCommitTS are start and commit of the transaction
-	// that a WriteConflict met; Reason is the check that found it.
+	// ConflictTS and ConflictCommitTS are the start_ts and commit_ts of the conflicting transaction in a WriteConflict.
+	// Reason is the check that found the conflict.
 	ConflictTS, ConflictCommitTS Timestamp
 	Reason                       ConflictReason
-	// Assertion belongs to AssertionFailed, whose ConflictTS and ConflictCommitTS
-	// are start and commit of the version that exists.
+	// Assertion is set for AssertionFailed. ConflictTS and ConflictCommitTS are then the start_ts and commit_ts of the
+	// existing version.
 	Assertion Assertion
-	// AttemptedCommitTS and MinCommitTS belong to CommitTSExpired, MinCommitTS also
-	// to CommitTSTooLarge.
+	// AttemptedCommitTS is set for CommitTSExpired. MinCommitTS is set for CommitTSExpired and CommitTSTooLarge.
 	AttemptedCommitTS, MinCommitTS Timestamp
-	// LockTS, DeadlockKeyHash and WaitChain belong to Deadlock, as does Key, the
-	// key that was to be locked.
+	// LockTS, DeadlockKeyHash and WaitChain are set for Deadlock. Key is then the key that the request tried to lock.
 	LockTS          Timestamp
 	DeadlockKeyHash uint64
 	WaitChain       []WaitFor
 }
 
-// WaitFor is one transaction that waits for the lock of another one on Key
+// WaitFor is an edge of the wait-for graph: the transaction Txn waits for the lock that WaitForTxn holds on Key
 // (deadlock.WaitForEntry).
 type WaitFor struct {
 	Txn, WaitForTxn Timestamp
 	KeyHash         uint64
 	Key             []byte
-	// ResourceGroupTag is that of the request that waits.
+	// ResourceGroupTag is the tag of the waiting request.
 	ResourceGroupTag []byte
 }
 
-// CauseKind says why an effect was not answered by its server.
+// CauseKind is the reason why a request got no response from its server.
 type CauseKind uint8
 
-// The causes of Lost, Unsent and Refused.
+// The causes of [EventLost], [EventUnsent] and [EventRefused].
 const (
 	CauseNone CauseKind = iota
-	// CauseTimeout: the effect's deadline passed first.
+	// CauseTimeout means that the request's deadline passed.
 	CauseTimeout
-	// CauseConnection: the connection could not be made or broke.
+	// CauseConnection means that the connection could not be established, or broke.
 	CauseConnection
-	// CauseClosed: the adapter was closed.
+	// CauseClosed means that the adapter was closed.
 	CauseClosed
-	// CauseMalformed: the answer could not be decoded.
+	// CauseMalformed means that the response could not be decoded.
 	CauseMalformed
-	// CauseRejected: the server refused the call as such (authentication,
-	// unimplemented, another cluster).
+	// CauseRejected means that the server rejected the RPC itself, for example because authentication failed.
 	CauseRejected
-	// CauseNotFound: PD knows no such store or region.
+	// CauseNotFound means that PD does not know the store or region.
 	CauseNotFound
-	// CauseHung: the connection made no progress and a probe failed.
+	// CauseHung means that the connection made no progress and a liveness probe failed.
 	CauseHung
-	// CauseUnimplemented: the server does not know the command, and so has not
-	// applied it.
+	// CauseUnimplemented means that the server does not implement the command. The request was not applied.
 	CauseUnimplemented
-	// CauseOtherCluster: the server belongs to another cluster, and so has not
-	// applied the request. Text names that cluster if the answer did.
+	// CauseOtherCluster means that the server belongs to another cluster. The request was not applied. Text names that
+	// cluster if the response did.
 	CauseOtherCluster
 )
 
-// Cause is the reason of a transport or PD failure. Text is short and free of keys.
+// Cause is the reason for a transport or PD failure. Text is short and contains no keys.
 type Cause struct {
 	Kind CauseKind
 	Text string

@@ -2,41 +2,43 @@ package ports
 
 import "context"
 
-// Features is a set of things that stores which are too old for them ignore instead of refusing them: they know nothing
-// of the fields of requests that ask for them, and would do something else.
+// Features is a set of capabilities that old TiKV versions lack. An old store does not reject a request that needs one:
+// it ignores the unknown request fields and does something else.
 type Features uint16
 
-// Features of commands on raw keys, of commits, and of locks.
+// The features of raw commands, commits and locks.
 const (
-	// FeatureRawLife: a key that is put or swapped has a time to live.
+	// FeatureRawLife is support for a TTL in a raw put or compare-and-swap.
 	FeatureRawLife Features = 1 << iota
-	// FeatureRawLives: the keys of a batch have times to live.
+	// FeatureRawLives is support for per-key TTLs in a raw batch put.
 	FeatureRawLives
-	// FeatureRawAtomic: writes take turns with compare-and-swap.
+	// FeatureRawAtomic is support for raw writes that are serialized with compare-and-swap.
 	FeatureRawAtomic
-	// FeatureRawCompareAndDelete: a swap can delete.
+	// FeatureRawCompareAndDelete is support for a compare-and-swap that deletes the key.
 	FeatureRawCompareAndDelete
-	// FeatureFastCommits: a commit with fewer requests than two phases need can be sent again. Stores without the
-	// feature may answer the second request with a write conflict although the first has committed the transaction.
+	// FeatureFastCommits means that the prewrite of an async commit or 1PC is safe to retry. A store without the feature
+	// may return a write conflict for the retry although the first request has committed the transaction.
 	FeatureFastCommits
-	// FeatureSharedLocks: several transactions can lock a key at the same time. Stores without the feature fail at the
-	// request.
+	// FeatureSharedLocks means that several transactions can lock a key at the same time. A store without the feature
+	// fails on the request.
 	FeatureSharedLocks
-	// FeatureForcedLocks: a lock that is taken whatever the newest version is harms nothing when its request arrives
-	// late or twice. Stores without the feature may write over newer versions then, or take a transaction that has
-	// committed for one that was rolled back.
+	// FeatureForcedLocks means that a late or duplicate request to lock with conflict (WakeUpModeForceLock) is harmless.
+	// On such a request, a store without the feature may overwrite newer versions, or treat a committed transaction as
+	// rolled back.
 	FeatureForcedLocks
-	// FeaturePessimisticLocks: a pessimistic transaction can write keys that it has not locked, and lock only keys that
-	// exist. Stores without the feature let an insertion overwrite a value, and lock absent keys.
+	// FeaturePessimisticLocks means that a pessimistic transaction can write keys that it has not locked, and can lock
+	// keys only if they exist. A store without the feature lets an insert overwrite a value, and locks absent keys.
 	FeaturePessimisticLocks
-	// FeatureAssertions: a prewrite checks whether keys exist. Stores without the feature commit in either case.
+	// FeatureAssertions means that a prewrite checks assertions on the existence of keys. A store without the feature
+	// ignores the assertions.
 	FeatureAssertions
 )
 
-// FeatureSource reports features for which stores are too old. A [Placement] may implement it, too; where it does not,
-// all stores have all features.
+// FeatureSource reports the features that the cluster's stores are too old for. A [Placement] may implement it. If it
+// does not, all stores are assumed to have all features.
 type FeatureSource interface {
-	// Lacking returns which of the features some store lacks, in a few words with its version, and "" when all stores
-	// have them, which stays so. It waits for PD until ctx ends. Safe for concurrent use.
+	// Lacking returns a short description of a feature in f that some store lacks, with the store's version. It returns ""
+	// if all stores have the features, and that result is final. It waits for PD until ctx ends, and is safe for
+	// concurrent use.
 	Lacking(ctx context.Context, f Features) (string, error)
 }

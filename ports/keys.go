@@ -46,7 +46,7 @@ type Keys struct {
 	pairs     []KV
 }
 
-// All reports whether a condition holds for each of the keys, as it does if there are none.
+// All reports whether a condition holds for every key. It returns true if there are no keys.
 func (k *Keys) All(holds func(key []byte) bool) bool {
 	if k.single && !holds(k.one) {
 		return false
@@ -69,7 +69,8 @@ func (k *Keys) All(holds func(key []byte) bool) bool {
 	return true
 }
 
-// Repeat reports whether one of the keys is there twice. Most requests have their keys in order, which costs least.
+// Repeat reports whether any key occurs twice. It does not allocate if the keys are sorted, as they are in most
+// requests.
 func (k *Keys) Repeat() bool {
 	n := len(k.list) + len(k.mutations) + len(k.pairs)
 	ascending := true
@@ -89,7 +90,7 @@ func (k *Keys) Repeat() bool {
 	return false
 }
 
-// at returns one of several keys. Only one of the lists has any.
+// at returns the i-th key of a request with a list of keys. Only one of the three lists is non-empty.
 func (k *Keys) at(i int) []byte {
 	switch {
 	case len(k.list) > 0:

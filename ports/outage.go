@@ -27,7 +27,7 @@ func FaultOf(reply Reply) *RegionFault {
 func outage(text string) *RegionFault {
 	f := &RegionFault{Text: text}
 	switch cause := innermost(text); {
-	case isRefusal(text): // these may quote the request
+	case isInvalidRequest(text): // these may quote the request
 		return nil
 	case hasAnyPrefix(cause, "Timeout(", "timeout after "):
 		// components/tikv_kv/src/lib.rs: snapshot
