@@ -1923,9 +1923,13 @@ type Keyspace = app.Keyspace
 //	type KeyspaceID uint32
 type KeyspaceID = ports.KeyspaceID
 
-const DefaultKeyspace KeyspaceID = ports.DefaultKeyspace
-
-const NullKeyspace KeyspaceID = ports.NullKeyspace
+// The reserved keyspace IDs. NullKeyspace stands for data outside any keyspace.
+// DefaultKeyspace is the keyspace that PD creates at bootstrap (PD:
+// pkg/keyspace/constant).
+const (
+	NullKeyspace    KeyspaceID = ports.NullKeyspace
+	DefaultKeyspace KeyspaceID = ports.DefaultKeyspace
+)
 
 // KeyspaceState is the life cycle state of a keyspace; see [app.Admin.SetKeyspaceState].
 //

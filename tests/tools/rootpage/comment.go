@@ -27,10 +27,10 @@ func (p *page) typeDoc(d *declaration) (string, error) {
 		doc += "\n" + p.link(original.symbol) + " is declared as:\n\n" + indent(code)
 	}
 	for _, group := range methodGroups[d.name] {
-		if group.use == "" {
+		if group.title == "" {
 			doc += "\nMethods:\n"
 		} else {
-			doc += "\n# " + d.name + " methods: " + group.use + "\n"
+			doc += "\n# " + d.name + " methods: " + group.title + "\n"
 		}
 		for name := range strings.FieldsSeq(group.names) {
 			method := p.decls[symbol{original.pkg, original.name + "." + name}]

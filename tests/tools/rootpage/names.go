@@ -36,7 +36,7 @@ var subjects = []subject{
 	{"Administration", `
 		Admin RangeOption RangeReport OnProgress Parallel DeleteOnFullDisk DestroyOption UnusedSince
 		Lock ports.LockKind ports.KindPut...
-		Keyspace ports.KeyspaceID ports.DefaultKeyspace ports.NullKeyspace KeyspaceState ports.KeyspaceEnabled...
+		Keyspace ports.KeyspaceID ports.DefaultKeyspace... KeyspaceState ports.KeyspaceEnabled...
 		FlashbackJob FlashbackPhase FlashbackBegun... SaveFlashback`},
 	{"Regions and stores", `
 		Region ports.RegionID ports.RegionVersion ports.Epoch Bucket SplitOption Scatter ScatterWithoutWaiting
@@ -54,8 +54,8 @@ var subjects = []subject{
 
 // A methodGroup is a set of methods with a common use.
 type methodGroup struct {
-	// use is the group's heading. It is empty if the type has a single group.
-	use string
+	// title names the common use. It is empty if the type has a single group.
+	title string
 	// names are separated by white space, in the order in which the page shows them.
 	names string
 }
