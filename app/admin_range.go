@@ -160,7 +160,7 @@ func (a *Admin) checkUnused(ctx context.Context, op string, since ports.Timestam
 		return err
 	}
 	return newError(op, ErrBlocked, "", "snapshots can still read the range; call again with UnusedSince("+
-		strconv.FormatUint(uint64(since), 10)+") after GC has passed that timestamp")
+		strconv.FormatUint(uint64(since), 10)+") when GC has passed that timestamp")
 }
 
 // rollbackRangeLocks rolls back the pessimistic locks in a range. Leaders keep these locks in memory, where TiKV's
