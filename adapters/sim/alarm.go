@@ -2,17 +2,17 @@ package sim
 
 import "time"
 
-// alarm wakes one goroutine at a time that others may change.
+// alarm wakes one goroutine at a time that other goroutines can change.
 type alarm interface {
-	// set lets wait return after d, in place of what was set before. Only one call is made at a time.
+	// set makes wait return after d. It replaces the previous setting. Calls must not be concurrent.
 	set(d time.Duration)
-	// wait returns true once the time has come, and false after close.
+	// wait blocks until the alarm fires and returns true. It returns false after close.
 	wait() bool
 	close()
 }
 
-// timerAlarm is as precise as Go's timers are. It is the only one that works in a bubble of [testing/synctest], where
-// time does not pass while something outside Go is waited for.
+// timerAlarm is an alarm based on a Go timer. It is the only alarm that works in a [testing/synctest] bubble, where
+// time does not advance while a goroutine is blocked outside the Go runtime.
 type timerAlarm struct {
 	timer *time.Timer
 	quit  chan struct{}

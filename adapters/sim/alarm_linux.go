@@ -8,10 +8,10 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// newAlarm returns one that is precise to some ten microseconds, where that is possible. An idle process of Go's sleeps
-// in epoll_wait, whose timeout has whole milliseconds, but a descriptor that becomes readable wakes it at once.
+// newAlarm returns an alarm with a precision of tens of microseconds, where possible. An idle Go process sleeps in
+// epoll_wait, whose timeout is in whole milliseconds, but a readable descriptor wakes the process at once.
 func newAlarm() alarm {
-	if virtualTime() {
+	if usesVirtualTime() {
 		return newTimerAlarm()
 	}
 	fd, err := unix.TimerfdCreate(unix.CLOCK_MONOTONIC, unix.TFD_NONBLOCK|unix.TFD_CLOEXEC)
@@ -24,11 +24,12 @@ func newAlarm() alarm {
 		_ = file.Close()
 		return newTimerAlarm()
 	}
-	return &fileAlarm{file: file, raw: raw}
+	return &timerfdAlarm{file: file, raw: raw}
 }
 
-// virtualTime reports whether the caller runs in a bubble of [testing/synctest]: its clock stands still meanwhile.
-func virtualTime() bool {
+// usesVirtualTime reports whether the caller runs in a [testing/synctest] bubble. The clock of a bubble does not
+// advance during a system call.
+func usesVirtualTime() bool {
 	began := time.Now()
 	for {
 		pause := unix.NsecToTimespec(int64(time.Microsecond))
@@ -38,23 +39,23 @@ func virtualTime() bool {
 	}
 }
 
-// fileAlarm is a timer of the kernel's that is read like a file.
-type fileAlarm struct {
+// timerfdAlarm is an alarm based on a Linux timerfd.
+type timerfdAlarm struct {
 	file *os.File
 	raw  syscall.RawConn
 }
 
-func (a *fileAlarm) set(d time.Duration) {
+func (a *timerfdAlarm) set(d time.Duration) {
 	// A value of zero would switch the timer off.
 	value := unix.ItimerSpec{Value: unix.NsecToTimespec(int64(max(d, 1)))}
-	// It fails only once the alarm is closed.
+	// Control fails only after the alarm is closed.
 	_ = a.raw.Control(func(fd uintptr) { _ = unix.TimerfdSettime(int(fd), 0, &value, nil) })
 }
 
-func (a *fileAlarm) wait() bool {
+func (a *timerfdAlarm) wait() bool {
 	var expirations [8]byte
 	_, err := a.file.Read(expirations[:])
 	return err == nil
 }
 
-func (a *fileAlarm) close() { _ = a.file.Close() }
+func (a *timerfdAlarm) close() { _ = a.file.Close() }

@@ -6,41 +6,41 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 )
 
-// The choosers of a world, and what they choose: package choose says more of each.
+// These aliases name the choosers and their decisions. Package choose has the full documentation.
 type (
-	// Chooser resolves what can happen in more than one way.
+	// Chooser makes all nondeterministic decisions of a simulation.
 	Chooser = choose.Chooser
-	// ChooserFunc makes a function a [Chooser].
+	// ChooserFunc adapts a function to a [Chooser].
 	ChooserFunc = choose.ChooserFunc
-	// Boring is the chooser of a run in which nothing goes wrong.
+	// Boring is a chooser that injects no faults.
 	Boring = choose.Boring
-	// Seeded chooses at random from a seed.
+	// Seeded makes pseudorandom decisions from a seed.
 	Seeded = choose.Seeded
 	// PCT deviates from a run without faults at a few points, as probabilistic concurrency testing does.
 	PCT = choose.PCT
-	// Exhaustive chooses everything within [Bounds], one run after the other.
+	// Exhaustive enumerates all decisions within [Bounds], one run after the other.
 	Exhaustive = choose.Exhaustive
-	// Bounds say what an [Exhaustive] varies.
+	// Bounds limit the decisions that an [Exhaustive] chooser varies.
 	Bounds = choose.Bounds
-	// Bytes chooses by a string of bytes, as fuzzers make them.
+	// Bytes reads its decisions from a byte string, such as a fuzzer's input.
 	Bytes = choose.Bytes
-	// Recorder keeps a log of what another chooser has chosen, and Replay repeats a log.
+	// Recorder logs the decisions of another chooser. Replay repeats the decisions of a log.
 	Recorder = choose.Recorder
 	Replay   = choose.Replay
-	// Decisions is such a log.
+	// Decisions is the log that a [Recorder] writes.
 	Decisions = choose.Decisions
-	// Trail keeps everything that was asked of a chooser, to compare runs.
+	// Trail records every call to a chooser, so that runs can be compared.
 	Trail = choose.Trail
 	// Site names one kind of decision.
 	Site = choose.Site
-	// Fault is a class of things that go wrong.
+	// Fault is a class of injected faults.
 	Fault = choose.Fault
-	// FaultSet is a set of them, and Counts how often each has happened.
+	// FaultSet is a set of fault classes. Counts holds the number of injected faults of each class.
 	FaultSet = choose.FaultSet
 	Counts   = choose.Counts
 )
 
-// The sites.
+// The decision sites.
 const (
 	SiteDelay       = choose.SiteDelay
 	SiteExecute     = choose.SiteExecute
@@ -120,42 +120,42 @@ const (
 
 	// NumFaults is the number of fault classes.
 	NumFaults = choose.NumFaults
-	// AllFaults allows every class, OptimisticFaults those that clients without pessimistic locks can meet.
+	// AllFaults allows every class. OptimisticFaults allows the classes that affect clients without pessimistic locks.
 	AllFaults        = choose.AllFaults
 	OptimisticFaults = choose.OptimisticFaults
 )
 
-// ErrDecisions is the error of a text that is no log of decisions.
+// ErrDecisions is returned for a text that is not a valid decision log.
 var ErrDecisions = choose.ErrDecisions
 
-// NewSeeded returns the chooser of a seed at the usual rates; of the fault classes only the allowed ones happen.
+// NewSeeded returns a seeded chooser with the default fault rates. It injects only the allowed fault classes.
 func NewSeeded(seed uint64, allowed FaultSet) *Seeded { return choose.NewSeeded(seed, allowed) }
 
-// NewSwarm is NewSeeded for many short runs: the seed also decides which of the allowed classes a run has, and how
-// often.
+// NewSwarm is like NewSeeded, but meant for many short runs. The seed also selects which of the allowed fault classes
+// are enabled, and their rates.
 func NewSwarm(seed uint64, allowed FaultSet) *Seeded { return choose.NewSwarm(seed, allowed) }
 
-// NewPCT returns a chooser that deviates at depth points, each among the first length questions of a site.
+// NewPCT returns a chooser that deviates at depth points, each among the first length decisions of a site.
 func NewPCT(seed uint64, depth, length int, allowed FaultSet) *PCT {
 	return choose.NewPCT(seed, depth, length, allowed)
 }
 
-// NewExhaustive returns a chooser within bounds, before its first run, in which nothing goes wrong.
+// NewExhaustive returns a chooser that enumerates the decisions within b. Its first run has no faults.
 func NewExhaustive(b Bounds) *Exhaustive { return choose.NewExhaustive(b) }
 
-// NewBytes returns a chooser that reads the bytes.
+// NewBytes returns a chooser that reads its decisions from bytes.
 func NewBytes(bytes []byte) *Bytes { return choose.NewBytes(bytes) }
 
-// NewRecorder returns a recorder in front of a chooser.
+// NewRecorder returns a chooser that logs the decisions of inner.
 func NewRecorder(inner Chooser) *Recorder { return choose.NewRecorder(inner) }
 
 // NewReplay returns a chooser that repeats a log from its start.
 func NewReplay(log *Decisions) *Replay { return choose.NewReplay(log) }
 
-// ReadDecisions reads what [Decisions.WriteTo] wrote.
+// ReadDecisions parses a log written by [Decisions.WriteTo].
 func ReadDecisions(r io.Reader) (*Decisions, error) { return choose.ReadDecisions(r) }
 
-// NewTrail returns a chooser that passes on what is asked of it, and keeps it.
+// NewTrail returns a chooser that forwards each call to inner and records it.
 func NewTrail(inner Chooser) *Trail { return choose.NewTrail(inner) }
 
 // FaultsOf returns the set of the given classes.

@@ -5,31 +5,32 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/network"
 )
 
-// Client is one process that uses the cluster: the ports that its core is driven on. It shares the World's goroutine.
-// Sinks are called inside [World.Step] only.
+// Client is one client process of the cluster. It implements the ports that the client's state machines run on. It
+// shares the World's goroutine, and calls sinks only inside [World.Step].
 type Client = network.Client
 
-// Client adds a client process; the name appears in traces. Processes that have ended, and await nothing, are
-// forgotten.
+// Client adds a client process. The name appears in traces. The world drops a process that has ended and has no pending
+// responses.
 func (w *World) Client(name string) *Client { return w.network.Client(name) }
 
-// ClusterID is the number of every simulated cluster.
+// ClusterID is the ID of every simulated cluster.
 const ClusterID = network.ClusterID
 
 type (
-	// Monitor watches a world from inside, each event as it happens. It is called by the world's goroutine, changes
-	// nothing, and keeps nothing of what it is shown.
+	// Monitor observes each event of a world as it happens. It is called on the world's goroutine. It must not modify the
+	// world or retain its arguments.
 	Monitor = network.Monitor
-	// SafePointMonitor is a [Monitor] that is also called when PD has moved a safe point, or was asked to and left it.
+	// SafePointMonitor is a [Monitor] that is also notified of each request to advance a safe point, whether or not PD
+	// advanced it.
 	SafePointMonitor = network.SafePointMonitor
-	// Attempt is one request of a client, as monitors are shown it.
+	// Attempt describes one client request to a monitor.
 	Attempt = network.Attempt
-	// Caller distinguishes the routed calls of a client by where their answers go.
+	// Caller identifies a routed call of a client by the destination of its responses.
 	Caller = network.Caller
 )
 
-// Watch lets a monitor see everything from now on, and no other.
+// Watch installs m as the world's only monitor.
 func (w *World) Watch(m Monitor) { w.network.Monitor = m }
 
-// Lock returns the lock on a transactional key, nil when there is none. It must not be kept or changed.
+// Lock returns the lock on a transactional key, or nil. The caller must not retain or modify it.
 func (w *World) Lock(key []byte) *mvcc.Lock { return w.engine.Lock(key) }

@@ -342,7 +342,7 @@ func TestSplitsHappenWhereKeysAre(t *testing.T) {
 	for i := range 4 {
 		rawKeys, configured := i&1 != 0, i&2 != 0
 		s := newStation(t, Config{Chooser: Boring{}, RawKeys: configured})
-		s.w.splitSomewhere()
+		s.w.injectSplit()
 		require.Len(t, s.w.Regions(), 1, "nothing is there to split at")
 		for i := range 200 {
 			key := fmt.Sprintf("key-%03d", i)
@@ -354,7 +354,7 @@ func TestSplitsHappenWhereKeysAre(t *testing.T) {
 		}
 		s.w.kernel.Chooser = NewSeeded(1, 0)
 		for range 200 {
-			s.w.splitSomewhere()
+			s.w.injectSplit()
 		}
 		regions := s.w.Regions()
 		require.Len(t, regions, maxRegions)
@@ -371,7 +371,7 @@ func TestSplitsAmongKeysOfBothKinds(t *testing.T) {
 		s := newStation(t, Config{Chooser: Boring{}, RawKeys: rawKeys})
 		s.await(s.send(put("raw", "1")))
 		s.await(s.send(prewriteOf(10, "txn", "txn")))
-		s.w.splitSomewhere()
+		s.w.injectSplit()
 		want := mvcc.AppendEncoded(nil, []byte("txn"))
 		if rawKeys {
 			want = []byte("raw")

@@ -12,98 +12,101 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Config says what a world is made of. The zero value is a usable cluster of three stores and one region, without
-// faults, from seed 0.
+// Config describes a simulated cluster. The zero value is a cluster with three stores and one region, no faults, and
+// seed 0.
 type Config struct {
-	// Seed makes the chooser when Chooser is nil; it is part of nothing else.
+	// Seed seeds the default chooser. It is ignored if Chooser is set.
 	Seed uint64
-	// Chooser decides whatever can happen in more than one way. Nil: [NewSeeded] with Seed and Faults.
+	// Chooser makes all nondeterministic decisions. If nil, [NewSeeded] is called with Seed and Faults.
 	Chooser Chooser
 	// Stores is the number of TiKV stores, 3 when zero. A region has peers on at most three of them.
 	Stores int
-	// Splits are the first bounds between regions, in ascending order: plain keys of transactions, or, when RawKeys is
-	// set, of raw key-value data.
+	// Splits are the initial region boundaries, in ascending order. They are unencoded transactional keys, or raw keys if
+	// RawKeys is set.
 	Splits [][]byte
-	// RawKeys says that Splits are raw keys: bounds of regions are then plain, not memcomparable. Faults split regions
-	// at the keys that are stored, raw or transactional; if there are both, at those that RawKeys names.
+	// RawKeys marks Splits as raw keys, so that region boundaries are not memcomparable-encoded. Injected splits use
+	// stored keys, raw or transactional. If both kinds are stored, RawKeys selects the kind.
 	RawKeys bool
-	// API says which requests stores accept. By default these are more than one real TiKV accepts: see [APIAny].
+	// API selects the requests that stores accept. The default, [APIAny], accepts more than any real TiKV does.
 	API API
-	// Keyspaces are those that exist beside the default one, whose id is 0. Their transactional keys lie in regions of
-	// their own from the beginning.
+	// Keyspaces lists the keyspaces in addition to the default keyspace, whose ID is 0. The transactional keys of each
+	// keyspace start in regions of their own.
 	Keyspaces []ports.Keyspace
-	// GCLife, when set, lets a collector remove garbage until [World.Heal]: every half of it, the txn safe point of the
-	// null keyspace is moved to where the clock was GCLife ago, and a sixth of it later, at most 100 s, the GC safe
-	// point follows; both less far when a barrier or a lock is in the way. A life of up to nine minutes leaves less
-	// time than clients store safe points for, and PD answers them like one whose collector publishes none
-	// ([ports.SafePointSource]). It is no class of faults, because a client that does not ask for safe points is
-	// wronged by it. At least [MinInterval].
+	// GCLife, if set, is the GC life time of a simulated GC worker that runs until [World.Heal]. Every GCLife/2, the
+	// worker advances the null keyspace's txn safe point to the current time minus GCLife. The GC safe point follows
+	// GCLife/6 later, or after 100 s at most. GC barriers and locks hold both safe points back. The minimum is
+	// [MinInterval].
+	//
+	// With a GCLife of up to nine minutes, that delay is shorter than the time for which clients cache safe points. PD
+	// then responds as if the GC worker published no safe point ([ports.SafePointSource]). GC is not a fault class,
+	// because a client that does not check safe points gets wrong results from it.
 	GCLife time.Duration
-	// NoGCStates makes PD one of release 8.5, which has service safe points and keys in its etcd in place of GC states
-	// ([ports.ServiceGC]). [World.SetGCStates] upgrades it.
+	// NoGCStates simulates PD 8.5, which has service safe points and etcd keys instead of GC states ([ports.ServiceGC]).
+	// [World.SetGCStates] upgrades PD.
 	NoGCStates bool
-	// LeftDerive lets the lower half of a region that is split keep its id, not the upper one (TiKV:
+	// LeftDerive makes the lower half of a split region keep the region ID, instead of the upper half (TiKV:
 	// raftstore.right-derive-when-split is false).
 	LeftDerive bool
-	// BucketKeys, when set, is about how many keys a bucket of a region holds (TiKV: coprocessor.region-bucket-size, in
-	// bytes): until [World.Heal], leaders work out their regions' buckets now and then, and report them to PD. Regions
-	// have none when zero (coprocessor.enable-region-bucket, false by default).
+	// BucketKeys, if set, is the approximate number of keys per region bucket (TiKV: coprocessor.region-bucket-size, in
+	// bytes). Until [World.Heal], leaders periodically compute their regions' buckets and report them to PD. Zero disables
+	// buckets (coprocessor.enable-region-bucket, false by default).
 	BucketKeys int
-	// Faults are the classes of faults that may happen; the zero set allows none. They begin at once and end at
+	// Faults are the fault classes that may be injected. The zero set allows none. Injection starts at once and stops at
 	// [World.Heal].
 	Faults FaultSet
-	// Disturbance is the mean time between two disturbances of the cluster (splits, transfers, crashes, …), 200 ms
-	// when zero, at least [MinInterval]. Irrelevant without faults.
+	// Disturbance is the mean interval between cluster-level faults (splits, leader transfers, crashes, …). The default is
+	// 200 ms and the minimum is [MinInterval]. It is ignored without faults.
 	Disturbance time.Duration
-	// SafeTSInterval is the time between two ticks at which leaders work out up to where stale reads are safe, TiKV's
-	// 20 s when zero (resolved-ts.advance-ts-interval).
+	// SafeTSInterval is the interval at which leaders advance the safe timestamp for stale reads. The default is TiKV's 20
+	// s (resolved-ts.advance-ts-interval).
 	SafeTSInterval time.Duration
-	// RaftEntryMaxSize is how many bytes of keys and values a write may have, TiKV's 8 MiB when zero
+	// RaftEntryMaxSize limits the bytes of keys and values in one write. The default is TiKV's 8 MiB
 	// (raftstore.raft-entry-max-size). The primary key counts once for each lock.
 	RaftEntryMaxSize int
-	// ResolveTime is how long a store takes for each lock when it resolves all that a transaction has left in a region.
-	// It stops at the request's execution limit, and keeps what it has done. Zero takes no time.
+	// ResolveTime is the time that a store takes per lock when it resolves all of a transaction's locks in a region. The
+	// store stops at the request's execution limit, and the locks resolved so far stay resolved.
 	ResolveTime time.Duration
-	// MaxReplicas, when set, lets PD refuse to scatter regions with fewer peers (PD: replication.max-replicas, 3 by
+	// MaxReplicas, if set, makes PD reject the scattering of regions with fewer peers (PD: replication.max-replicas, 3 by
 	// default). It adds no peers.
 	MaxReplicas int
-	// HotTime, when set, lets PD refuse to scatter a region for so long after it has served a write.
+	// HotTime, if set, is how long PD rejects the scattering of a region after a write to that region.
 	HotTime time.Duration
-	// KeyspaceSplitTime is how long after the start PD lists keyspaces, but does not find them by name: its master
-	// branch does so until their regions are split.
+	// KeyspaceSplitTime is the initial period in which PD lists keyspaces but does not find them by name. PD's master
+	// branch behaves this way until a keyspace's regions are split.
 	KeyspaceSplitTime time.Duration
 	// Quotas says how PD divides the tokens of a resource group among its clients, [QuotaEven] when zero.
 	Quotas QuotaRule
-	// StoreTimes lets stores report how long requests have waited and were worked on, and the bytes that they have
-	// read, as TiKV does. Resource groups pay for the work. Without it they report only waits for locks.
+	// StoreTimes makes stores report each request's wait time, processing time and bytes read, as TiKV does. Resource
+	// groups are charged for the processing time. If false, stores report only lock wait times.
 	StoreTimes bool
-	// SnapshotTimeouts lets a store bound the wait for a snapshot by the request's own time limit, as TiKV does after
-	// 8.5: a replica that is behind or has no leader, and a leader without a quorum whose lease has ended, answer with
-	// the error text "Timeout". Without it such a request waits until the client gives it up.
+	// SnapshotTimeouts limits a store's wait for a snapshot to the request's time limit, as in TiKV after 8.5. The error
+	// text "Timeout" is then returned by a replica that lags or has no leader, and by a leader without a quorum whose
+	// lease has expired. If false, such a request waits until the client abandons it.
 	SnapshotTimeouts bool
 	// StrictColumnFamilies makes each raw write to the column families "write" and "lock" a [Violation]. TiKV panics at
 	// some of them, unless its resolved-ts.enable is false.
 	StrictColumnFamilies bool
-	// TimestampService lets PD's separate timestamp service allocate timestamps (microservice mode). Clients of another
-	// keyspace group, which is 20 ms ahead, read from all stores: the commit timestamps that stores choose are ahead of
-	// those of group 0. See [World.SetKeyspaceGroup].
+	// TimestampService makes PD's separate timestamp service allocate timestamps (microservice mode). Clients of another
+	// keyspace group, which is 20 ms ahead, are assumed to read from all stores. The commit timestamps that stores
+	// calculate are therefore ahead of group 0. See [World.SetKeyspaceGroup].
 	TimestampService bool
-	// Trace receives one line for each event. Nil: none is formatted; the hash is the same.
+	// Trace receives one line for each event. If nil, no lines are formatted. Tracing does not affect the hash.
 	Trace io.Writer
 	// Epoch is the physical part of the oracle at instant 0, in milliseconds since 1970; zero means 2026-01-01.
 	Epoch int64
 }
 
-// MinInterval is the least time between two things that a cluster does again and again. With less, it would be busy
-// with nothing else: a call takes some hundred microseconds.
+// MinInterval is the minimum interval of a periodic activity of the cluster. A shorter interval would starve requests,
+// which take a few hundred microseconds each.
 const MinInterval = 100 * time.Microsecond
 
 const defaultEpoch = 1767225600000 // 2026-01-01T00:00:00Z
 
-// ErrConfig is the error of [New] for a configuration that makes no cluster.
+// ErrConfig is returned by [New] for an invalid configuration.
 var ErrConfig = errors.New("sim: configuration")
 
-func (c *Config) complete() error {
+// applyDefaults fills in the defaults and validates the configuration.
+func (c *Config) applyDefaults() error {
 	if c.Stores == 0 {
 		c.Stores = 3
 	}

@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The methods below do to the cluster what faults do, for tests and for people at a command line. They work whether or
-// not faults are allowed, and are counted like faults.
+// The methods below inject faults directly, for tests and the command line. They work regardless of [Config.Faults],
+// and their faults are counted.
 
-// Crash stops a store: what is in flight is gone, and what is not applied is lost.
+// Crash stops a store. Requests in flight and writes that are not yet applied are lost.
 func (w *World) Crash(id ports.StoreID) {
 	s := w.store(id)
 	if !s.Up {
@@ -54,8 +54,8 @@ func (w *World) Restart(id ports.StoreID, address string) {
 		return
 	}
 	if address != "" && address != s.Address {
-		if !slices.Contains(w.abandoned, s.Address) {
-			w.abandoned = append(w.abandoned, s.Address)
+		if !slices.Contains(w.formerAddresses, s.Address) {
+			w.formerAddresses = append(w.formerAddresses, s.Address)
 		}
 		s.Address = address
 	}
@@ -67,8 +67,8 @@ func (w *World) Restart(id ports.StoreID, address string) {
 	w.regions.Rearrange()
 }
 
-// Occupy lets a store of another cluster listen at an address, from the next connection on. It answers probes and
-// refuses all requests. A store of this cluster that starts at the address takes its place.
+// Occupy makes a store of another cluster listen at an address, starting with the next connection. That store responds
+// to probes and rejects all requests. A store of this cluster that starts at the address replaces it.
 func (w *World) Occupy(address string) { w.network.Strangers = append(w.network.Strangers, address) }
 
 // Hang stops a store with its connections open; requests pile up until [World.Resume] or [World.Crash].
@@ -89,7 +89,7 @@ func (w *World) Hang(id ports.StoreID) {
 	w.regions.Rearrange()
 }
 
-// Resume lets a hanging store go on, with what has piled up.
+// Resume continues a hanging store, which then processes its backlog.
 func (w *World) Resume(id ports.StoreID) {
 	s := w.store(id)
 	if !s.Hung {
@@ -109,8 +109,8 @@ func (w *World) Resume(id ports.StoreID) {
 	w.regions.Rearrange()
 }
 
-// Heal ends all faults: stores and PD are up, connections can be made, and nothing goes wrong any more. Messages that
-// are on their way, late duplicates included, still arrive.
+// Heal ends all faults and stops fault injection. Afterwards the stores and PD are up and reachable. Messages in flight
+// still arrive, including late duplicates.
 func (w *World) Heal() {
 	w.kernel.Healed = true
 	w.network.Rules.End()

@@ -19,7 +19,7 @@ func waitFor(waiter, holder ports.Timestamp, key string) ports.WaitFor {
 
 // sendKey submits a lock request to the region of its key.
 func (s *station) sendKey(q *ports.PessimisticLockRequest) uint32 {
-	r := s.w.regions.Ordered[s.w.regions.At(s.w.bound(q.Mutations[0].Key))]
+	r := s.w.regions.Ordered[s.w.regions.At(s.w.encodeBound(q.Mutations[0].Key))]
 	to, hdr := s.address(r, 0)
 	return s.sendTo(to, &hdr, q)
 }
@@ -140,7 +140,7 @@ func TestDetectorForgets(t *testing.T) {
 			w.Transfer(r.ID, r.Peers[1].Store)
 			w.Transfer(r.ID, r.Peers[0].Store)
 		},
-		"split": func(w *World, _ *region.Region) { w.Split(w.bound([]byte("a"))) },
+		"split": func(w *World, _ *region.Region) { w.Split(w.encodeBound([]byte("a"))) },
 		"crash": func(w *World, r *region.Region) {
 			leader, _ := r.Leading()
 			w.Crash(leader.Store)

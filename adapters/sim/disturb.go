@@ -11,21 +11,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// disturbLater plans the next disturbance.
-func (w *World) disturbLater() {
+// scheduleFault schedules the next cluster-level fault.
+func (w *World) scheduleFault() {
 	if w.kernel.Healed || w.config.Faults&choose.Disturbances == 0 {
 		return
 	}
-	pause := ports.Instant(w.config.Disturbance) / 4 * ports.Instant(1+w.choose(SiteOutage, 7))
-	w.After(w.Now()+pause, w.disturb)
+	delay := ports.Instant(w.config.Disturbance) / 4 * ports.Instant(1+w.choose(SiteOutage, 7))
+	w.After(w.Now()+delay, w.injectFault)
 }
 
-// disturb lets one of the allowed things happen to the cluster.
-func (w *World) disturb() {
+// injectFault injects one of the allowed cluster-level faults, or none, and schedules the next.
+func (w *World) injectFault() {
 	if w.kernel.Healed {
 		return
 	}
-	defer w.disturbLater()
+	defer w.scheduleFault()
 	var allowed [NumFaults]Fault
 	n := 0
 	for f := range Fault(NumFaults) {
@@ -40,45 +40,48 @@ func (w *World) disturb() {
 	}
 	switch allowed[i-1] {
 	case FaultSplit:
-		w.splitSomewhere()
+		w.injectSplit()
 	case FaultTransfer:
 		r := w.regions.Ordered[w.choose(SiteVictim, len(w.regions.Ordered))]
 		w.Transfer(r.ID, r.Peers[w.choose(SiteCandidate, len(r.Peers))].Store)
 	case FaultMerge:
 		w.regions.MergeSomewhere()
 	case FaultLag:
-		w.lagSomewhere()
+		w.injectLag()
 	case FaultMovePeer:
 		w.regions.MovePeerSomewhere()
 	case FaultDiskFull:
-		w.fillSomewhere()
+		w.injectDiskFull()
 	case FaultDisconnect, FaultFreeze:
-		w.blockSomewhere(allowed[i-1])
+		w.injectConnectionFault(allowed[i-1])
 	case FaultCrash, FaultMove, FaultHang, FaultPartition, FaultOverload:
-		w.strike(allowed[i-1])
+		w.injectStoreFault(allowed[i-1])
 	case FaultSilentPD:
-		w.SilencePD(w.outage())
+		w.SilencePD(w.outageDuration())
 	case FaultRestartPD:
-		w.RestartPD(w.outage())
+		w.RestartPD(w.outageDuration())
 	case FaultLagPD:
-		w.LagPD(longer * w.outage())
+		w.LagPD(slowFaultFactor * w.outageDuration())
 	default:
 	}
 }
 
-// longer is how much longer lasts what only makes its clients slow, if they wait for it to end.
-const longer = 4
+// slowFaultFactor multiplies the duration of faults that only slow down the clients that wait for them to end.
+const slowFaultFactor = 4
 
-// outageTime is how long what a fault takes away is away at least.
-const outageTime = 250 * time.Millisecond
+// minOutage is the minimum duration of an injected outage.
+const minOutage = 250 * time.Millisecond
 
-func (w *World) outage() time.Duration { return outageTime * time.Duration(1+w.choose(SiteOutage, 8)) }
+func (w *World) outageDuration() time.Duration {
+	return minOutage * time.Duration(1+w.choose(SiteOutage, 8))
+}
 
-// maxRegions bounds how far a run is split, unless it begins with so many regions: then their number may double.
+// maxRegions is the region count at which injected splits stop. A cluster that starts with at least this many regions
+// may double its count.
 const maxRegions = 64
 
-// splitSomewhere cuts a region at a key that it holds.
-func (w *World) splitSomewhere() {
+// injectSplit splits a region at a stored key.
+func (w *World) injectSplit() {
 	n, first := len(w.regions.Ordered), len(w.config.Splits)+1
 	if n >= maxRegions && (first < maxRegions || n >= 2*first) {
 		return
@@ -88,53 +91,55 @@ func (w *World) splitSomewhere() {
 	}
 }
 
-// strike takes a store out for a while, if all are well: a region needs a majority of its peers.
-func (w *World) strike(f Fault) {
+// injectStoreFault takes one store out of service temporarily. It does nothing unless all stores are healthy, because a
+// region needs a majority of its peers.
+func (w *World) injectStoreFault(f Fault) {
 	for _, s := range w.stores {
 		if !s.Up || s.Hung || s.Alone() || s.Overloaded {
 			return
 		}
 	}
 	s := w.stores[w.choose(SiteVictim, len(w.stores))]
-	lasts := w.outage()
-	ends := func() { w.Restart(s.ID, s.Address) }
+	duration := w.outageDuration()
+	endFault := func() { w.Restart(s.ID, s.Address) }
 	switch f {
 	case FaultPartition:
 		w.Isolate(s.ID)
-		w.After(w.Now().Add(w.outage()), func() { w.Rejoin(s.ID) })
+		w.After(w.Now().Add(w.outageDuration()), func() { w.Rejoin(s.ID) })
 		return
 	case FaultHang:
 		w.Hang(s.ID)
-		ends = func() { w.goOn(s) }
+		endFault = func() { w.recoverStore(s) }
 	case FaultOverload:
 		w.Overload(s.ID)
-		ends = func() { w.goOn(s) }
-		lasts *= longer
+		endFault = func() { w.recoverStore(s) }
+		duration *= slowFaultFactor
 	case FaultMove:
 		w.count(FaultMove)
 		w.Crash(s.ID)
-		ends = func() { w.Restart(s.ID, w.newAddress(s)) }
+		endFault = func() { w.Restart(s.ID, w.newAddress(s)) }
 	default:
 		w.Crash(s.ID)
 	}
 	incarnation := s.Incarnation
-	w.After(w.Now().Add(lasts), func() {
-		if s.Incarnation == incarnation { // otherwise it has ended already
-			ends()
+	w.After(w.Now().Add(duration), func() {
+		if s.Incarnation == incarnation { // otherwise the fault has already ended
+			endFault()
 		}
 	})
 }
 
-// goOn ends whatever keeps a running store from answering.
-func (w *World) goOn(s *store.Store) {
+// recoverStore ends a store's hang or overload.
+func (w *World) recoverStore(s *store.Store) {
 	w.Resume(s.ID)
 	w.Relieve(s.ID)
 }
 
-// newAddress returns an address for a store that moves: one where another store once was, if the chooser wants that.
+// newAddress returns the new address of a store that moves. The chooser may pick a vacant address that a store used
+// before.
 func (w *World) newAddress(s *store.Store) string {
 	var vacant []string
-	for _, a := range w.abandoned {
+	for _, a := range w.formerAddresses {
 		if !slices.ContainsFunc(w.stores, func(o *store.Store) bool { return o.Address == a }) {
 			vacant = append(vacant, a)
 		}
@@ -145,35 +150,35 @@ func (w *World) newAddress(s *store.Store) string {
 	return fmt.Sprintf("store-%d:%d", s.ID, 20160+s.Incarnation)
 }
 
-// lagSomewhere lets a follower fall behind for a while.
-func (w *World) lagSomewhere() {
+// injectLag makes a follower lag temporarily.
+func (w *World) injectLag() {
 	r := w.regions.Ordered[w.choose(SiteVictim, len(w.regions.Ordered))]
 	p := r.Peers[w.choose(SiteCandidate, len(r.Peers))]
-	w.Lag(r.ID, p.Store, w.outage())
+	w.Lag(r.ID, p.Store, w.outageDuration())
 }
 
-// fillSomewhere lets the disk of a store be full for a while, one at a time.
-func (w *World) fillSomewhere() {
+// injectDiskFull fills a store's disk temporarily. At most one disk is full at a time.
+func (w *World) injectDiskFull() {
 	if w.regions.Full > 0 {
 		return
 	}
 	id := w.stores[w.choose(SiteVictim, len(w.stores))].ID
 	w.SetDisk(id, DiskAlmostFull+DiskUsage(w.choose(SiteCandidate, 2)))
-	w.After(w.Now().Add(w.outage()), func() { w.SetDisk(id, DiskNormal) })
+	w.After(w.Now().Add(w.outageDuration()), func() { w.SetDisk(id, DiskNormal) })
 }
 
-// blockSomewhere stops the messages between one client and one store for a while.
-func (w *World) blockSomewhere(f Fault) {
-	living := w.network.Living()
-	if len(living) == 0 {
+// injectConnectionFault temporarily blocks the messages between one client and one store.
+func (w *World) injectConnectionFault(f Fault) {
+	clients := w.network.Living()
+	if len(clients) == 0 {
 		return
 	}
-	c := living[w.choose(SiteVictim, len(living))]
+	c := clients[w.choose(SiteVictim, len(clients))]
 	id := w.stores[w.choose(SiteVictim, len(w.stores))].ID
 	way := Way(w.choose(SiteCandidate, network.Ways))
 	if f == FaultFreeze {
-		w.Freeze(c, id, way, w.outage())
+		w.Freeze(c, id, way, w.outageDuration())
 	} else {
-		w.Disconnect(c, id, way, w.outage())
+		w.Disconnect(c, id, way, w.outageDuration())
 	}
 }

@@ -4,7 +4,7 @@ import "github.com/tikvx/tikvx/ports"
 
 // RegionOf returns the region of a transactional key.
 func (w *World) RegionOf(key []byte) ports.Region {
-	return w.regions.Ordered[w.regions.At(w.bound(key))].Region
+	return w.regions.Ordered[w.regions.At(w.encodeBound(key))].Region
 }
 
 // AddressOf returns the address of a store.

@@ -38,7 +38,7 @@ var provocations = map[ports.FaultKind]func(s *station) *ports.RegionFault{
 	},
 	ports.FaultEpochNotMatch: func(s *station) *ports.RegionFault {
 		gen := s.send(get(5))
-		require.True(s.t, s.w.Split(s.w.bound([]byte("c"))))
+		require.True(s.t, s.w.Split(s.w.encodeBound([]byte("c"))))
 		return s.fault(gen)
 	},
 	ports.FaultServerIsBusy: func(s *station) *ports.RegionFault {
@@ -129,7 +129,7 @@ var provocations = map[ports.FaultKind]func(s *station) *ports.RegionFault{
 
 // mergeFirst cuts the first region, and begins to merge the lower part with the upper one.
 func (s *station) mergeFirst() *region.Region {
-	require.True(s.t, s.w.Split(s.w.bound([]byte("l"))))
+	require.True(s.t, s.w.Split(s.w.encodeBound([]byte("l"))))
 	first := s.w.regions.Ordered[0]
 	require.True(s.t, s.w.Merge(first.ID, s.w.regions.Ordered[1].ID))
 	return first

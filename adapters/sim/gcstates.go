@@ -2,18 +2,18 @@ package sim
 
 import "github.com/tikvx/tikvx/ports"
 
-// SetGCStates gives PD the GC states of its master branch, as an upgrade does, or takes them away, as when a member of
-// release 8.5 becomes the leader. Safe points and barriers stay. See [Config.NoGCStates].
+// SetGCStates enables the GC states of PD's master branch, as an upgrade does, or disables them, as when a PD 8.5
+// member becomes the leader. Safe points and barriers are kept. See [Config.NoGCStates].
 func (w *World) SetGCStates(present bool) { w.pd.SetGCStates(present) }
 
 // GCStatesWritten reports whether PD has changed a GC state. From then on no client may publish a txn safe point in
 // PD's etcd.
 func (w *World) GCStatesWritten() bool { return w.pd.Revised() }
 
-// SetTiDBMinStartTS lets a TiDB server report the start timestamp of its oldest transaction, which holds garbage
-// collection back. 0 removes the report.
+// SetTiDBMinStartTS simulates a TiDB server that reports the start_ts of its oldest transaction, which holds GC back.
+// Zero removes the report.
 func (w *World) SetTiDBMinStartTS(ts ports.Timestamp) { w.pd.SetMinStartTS(ts) }
 
-// SaveTiDBSafePoint lets the collector of a TiDB 8.5 publish its safe point in PD's etcd. It does not look at the
-// former one, which may be greater.
+// SaveTiDBSafePoint simulates TiDB 8.5's GC worker, which publishes its safe point in PD's etcd. It overwrites the
+// previous safe point, even a greater one.
 func (w *World) SaveTiDBSafePoint(ts ports.Timestamp) { w.pd.SaveSafePoint(ts) }

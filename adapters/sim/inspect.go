@@ -5,10 +5,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The methods below return the true state of the cluster, with which checkers compare the answers that clients got.
-// They change nothing.
+// The methods below return the true state of the cluster, which checkers compare with the responses that clients
+// received. They do not modify the world.
 
-// Stores returns the stores as they are.
+// Stores returns the current stores.
 func (w *World) Stores() []ports.Store {
 	list := make([]ports.Store, 0, len(w.stores))
 	for _, s := range w.stores {
@@ -17,7 +17,7 @@ func (w *World) Stores() []ports.Store {
 	return list
 }
 
-// Regions returns the regions as they are, in key order, with their leaders.
+// Regions returns the current regions in key order, with their leaders.
 func (w *World) Regions() []ports.Region {
 	list := make([]ports.Region, 0, len(w.regions.Ordered))
 	for _, r := range w.regions.Ordered {
@@ -26,7 +26,7 @@ func (w *World) Regions() []ports.Region {
 	return list
 }
 
-// Region returns a region as it is; false when there is none. Its slices must not be changed.
+// Region returns the current state of a region, or false if it does not exist. Its slices must not be modified.
 func (w *World) Region(id ports.RegionID) (ports.Region, bool) {
 	r := w.regions.Find(id)
 	if r == nil {
@@ -35,7 +35,8 @@ func (w *World) Region(id ports.RegionID) (ports.Region, bool) {
 	return r.Region, true
 }
 
-// RegionInPlace is [World.Region] without a copy: nil when there is none. The region must not be kept or changed.
+// RegionInPlace is like [World.Region], but makes no copy. It returns nil if the region does not exist. The caller must
+// not retain or modify the result.
 func (w *World) RegionInPlace(id ports.RegionID) *ports.Region {
 	if r := w.regions.Find(id); r != nil {
 		return &r.Region
@@ -43,19 +44,18 @@ func (w *World) RegionInPlace(id ports.RegionID) *ports.Region {
 	return nil
 }
 
-// MaxTS returns the greatest timestamp that was read on a store since it started.
+// MaxTS returns a store's max_ts: the maximum read timestamp since the store started.
 func (w *World) MaxTS(id ports.StoreID) ports.Timestamp { return w.store(id).MaxTS }
 
 // Version is one committed version of a transactional key. Value must not be changed.
 type Version struct {
 	StartTS, CommitTS ports.Timestamp
-	// Deleted: the version is a deletion.
+	// Deleted is true if the version is a deletion.
 	Deleted bool
 	Value   []byte
 }
 
-// Versions returns the committed versions of a transactional key, the newest first; records that change no data are
-// left out.
+// Versions returns the committed versions of a transactional key, newest first. It omits Lock and Rollback records.
 func (w *World) Versions(key []byte) []Version {
 	var list []Version
 	writes := w.engine.Writes(key)
@@ -83,13 +83,14 @@ func (w *World) Locks() []ports.Lock {
 	return list
 }
 
-// Ambiguous reports whether a request that could decide the commit of a transaction was answered with Lost, or with a
-// fault after which it may be applied, or was under way at a call of [World.CallerLeft].
+// Ambiguous reports whether the client may be unable to know a transaction's outcome. That is so if a request that
+// could commit it ended as Lost, got a region error after which it may have been applied, or was in flight when
+// [World.CallerLeft] was called.
 func (w *World) Ambiguous(start ports.Timestamp) bool { return w.network.Ambiguous(start) }
 
-// CallerLeft records that the caller of a commit no longer waits for its outcome. The answer to a request that is under
-// way does not reach it.
+// CallerLeft records that the caller of a commit has stopped waiting for the outcome. Responses to requests in flight
+// do not reach that caller.
 func (w *World) CallerLeft(start ports.Timestamp) { w.network.CallerLeft(start) }
 
-// Engine returns the data itself, for tests that look closer, or plant what a client cannot write.
+// Engine returns the storage engine, so that tests can inspect it or insert data that a client cannot write.
 func (w *World) Engine() *mvcc.Engine { return &w.engine }

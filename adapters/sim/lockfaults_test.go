@@ -28,7 +28,7 @@ func (c *contention) choose(n int) int { return c.w.choose(SiteWorkload, n) }
 
 // submit sends a request to the leader of the region of a key, or to where one was.
 func (c *contention) submit(key string, req ports.Request) {
-	r := c.w.regions.Ordered[c.w.regions.At(c.w.bound([]byte(key)))]
+	r := c.w.regions.Ordered[c.w.regions.At(c.w.encodeBound([]byte(key)))]
 	to, hdr := c.address(r, r.Peers[0].Store)
 	if _, led := r.Leading(); led {
 		to, hdr = c.address(r, 0)
@@ -142,7 +142,7 @@ func (f *freedom) look() string {
 			delete(f.since, key)
 			continue
 		}
-		leader, _ := f.w.regions.Ordered[f.w.regions.At(f.w.bound([]byte(key)))].Leading()
+		leader, _ := f.w.regions.Ordered[f.w.regions.At(f.w.encodeBound([]byte(key)))].Leading()
 		waiting := len(f.w.server.Waits.At(f.w.store(leader.Store)).Queues.At([]byte(key))) > 0
 		if f.since[key] == 0 {
 			f.since[key] = f.w.Now()

@@ -227,7 +227,7 @@ func TestForcedRequestMeetsAnotherRegion(t *testing.T) {
 	s := newStation(t, Config{Chooser: Boring{}})
 	s.hold(lockOf(10, "k"))
 	gens := s.wait(forced(lockOf(20, "k")))
-	require.True(t, s.w.Split(s.w.bound([]byte("a"))))
+	require.True(t, s.w.Split(s.w.encodeBound([]byte("a"))))
 	to, hdr := s.address(s.w.regions.Ordered[1], 0)
 	s.await(s.sendTo(to, &hdr, &ports.PessimisticRollbackRequest{StartTS: 10, ForUpdateTS: 10}))
 	require.Equal(t, ports.FaultEpochNotMatch, s.fault(gens[0]).Kind)

@@ -108,9 +108,9 @@ func TestLagPD(t *testing.T) {
 	require.NotEqual(t, before, after)
 	require.Equal(t, before, ask(false))
 	require.Equal(t, after, ask(true))
-	s.w.LagPD(outageTime) // goes on, but not for ever
+	s.w.LagPD(minOutage) // goes on, but not for ever
 	require.Equal(t, before, ask(false))
-	s.w.Run(s.w.Now().Add(outageTime), nil)
+	s.w.Run(s.w.Now().Add(minOutage), nil)
 	require.Equal(t, after, ask(false))
 }
 
@@ -122,7 +122,7 @@ func TestLeftDerive(t *testing.T) {
 		r := s.w.regions.Ordered[0]
 		to, hdr := s.address(r, 0)
 		for _, k := range []string{"m", "g", "t"} {
-			require.True(t, s.w.Split(s.w.bound([]byte(k))))
+			require.True(t, s.w.Split(s.w.encodeBound([]byte(k))))
 		}
 		require.Len(t, s.w.regions.Ordered, 4)
 		for i := range 3 {

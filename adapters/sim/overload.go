@@ -7,9 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Overload lets a store answer every request with ServerIsBusy, before it checks which peer leads (src/read_pool.rs:
-// check_busy_threshold; src/storage/txn/scheduler.rs: too_busy), until [World.Relieve]. Raft goes on all the same:
-// leaders on that store hand over (PD: pkg/schedule/schedulers/evict_slow_store.go), and clients get no message.
+// Overload makes a store reject every request with ServerIsBusy until [World.Relieve], before it checks leadership
+// (src/read_pool.rs: check_busy_threshold; src/storage/txn/scheduler.rs: too_busy). Raft keeps running: the store's
+// leaders transfer their leadership (PD: pkg/schedule/schedulers/evict_slow_store.go), and clients are not notified.
 func (w *World) Overload(id ports.StoreID) {
 	s := w.store(id)
 	if !s.Up || s.Overloaded {
@@ -25,7 +25,7 @@ func (w *World) Overload(id ports.StoreID) {
 	}
 }
 
-// Relieve ends what [World.Overload] began.
+// Relieve ends a store's overload. See [World.Overload].
 func (w *World) Relieve(id ports.StoreID) {
 	s := w.store(id)
 	if s.Overloaded {
@@ -34,9 +34,9 @@ func (w *World) Relieve(id ports.StoreID) {
 	}
 }
 
-// QueueReads lets each read wait in a store for a time, an hour at most, as when its read pool has much to do. Reads
-// with a shorter busy threshold are refused at once, with that time as the estimate. It lasts until the store crashes,
-// the world is healed, or the time is set to 0.
+// QueueReads simulates a busy read pool: each read waits in the store for the given time, an hour at most. A read with
+// a shorter busy threshold is rejected at once, with that time as the estimated wait. The setting lasts until the store
+// crashes, the world is healed, or the time is set to 0.
 func (w *World) QueueReads(id ports.StoreID, wait time.Duration) {
 	w.store(id).ReadQueue = min(max(wait, 0), time.Hour)
 	w.kernel.Printf("-- reads wait for %v in store %d", wait, id)

@@ -13,19 +13,19 @@ type DiskUsage = store.DiskUsage
 // The states of a disk.
 const (
 	DiskNormal = store.DiskNormal
-	// DiskAlmostFull: writes that do not allow it are refused.
+	// DiskAlmostFull rejects writes unless the request allows an almost full disk.
 	DiskAlmostFull = store.DiskAlmostFull
-	// DiskAlreadyFull: all writes are.
+	// DiskAlreadyFull rejects all writes.
 	DiskAlreadyFull = store.DiskAlreadyFull
 )
 
 // PeerChange is one change of a region's peers (raft_cmdpb.ChangePeerRequest).
 type PeerChange = region.PeerChange
 
-// PeerChangeKind says what becomes of the peer on a store.
+// PeerChangeKind is the new role of the peer on a store.
 type PeerChangeKind = region.PeerChangeKind
 
-// The changes. A learner that is to vote is promoted, a voter that is to learn is demoted.
+// The kinds of peer change. ChangeToVoter promotes an existing learner, and ChangeToLearner demotes an existing voter.
 const (
 	ChangeToVoter   = region.ChangeToVoter
 	ChangeToLearner = region.ChangeToLearner
@@ -37,26 +37,26 @@ type API = execute.API
 
 // The APIs of a cluster.
 const (
-	// APIAny accepts transactions and raw keys with a time to live side by side, which no TiKV does.
+	// APIAny accepts both transactions and raw keys with a TTL, unlike any real TiKV.
 	APIAny = execute.APIAny
-	// APIV1 is what TiKV does by default: it refuses raw writes with a time to live. A store that is asked for the time
-	// to live of a key refuses this, too; a real one ends its process (src/storage/raw/store.rs: raw_get_key_ttl).
+	// APIV1 is TiKV's default, which rejects raw writes with a TTL. A simulated store also rejects a query of a key's TTL,
+	// whereas a real store exits (src/storage/raw/store.rs: raw_get_key_ttl).
 	APIV1 = execute.APIV1
-	// APIV1TTL is API version 1 with enable-ttl: raw keys can have a time to live, and transactions are refused.
+	// APIV1TTL is API version 1 with enable-ttl. Raw keys can have a TTL, and transactions are rejected.
 	APIV1TTL = execute.APIV1TTL
-	// APIV2 is API version 2, with keyspaces and a time to live of raw keys: the first byte of a key says to whom it
-	// belongs. It also accepts the transactions of TiDB, which have version 1.
+	// APIV2 is API version 2, with keyspaces and TTLs for raw keys. The first byte of a key is its mode prefix. TiDB's
+	// transactions, which use version 1, are also accepted.
 	APIV2 = execute.APIV2
 )
 
-// Violation is a request that ends the process of a real store, which no correct client sends. The simulated store goes
-// on, and answers it as well as it can.
+// Violation is a request that makes a real store exit, and that a correct client never sends. The simulated store keeps
+// running and responds on a best-effort basis.
 type Violation = execute.Violation
 
-// RaisesMaxTS returns the timestamp to which a request raises max_ts, the greatest that a store has seen, 0 when to
-// none. One that PD has not reached, [ports.MaxTimestamp] excepted, ends the store's process by default.
+// RaisesMaxTS returns the timestamp to which a request raises the store's max_ts, or 0 if it does not. By default a
+// store exits if that timestamp is ahead of PD, unless it is [ports.MaxTimestamp].
 func RaisesMaxTS(req ports.Request) ports.Timestamp { return execute.RaisesMaxTS(req) }
 
-// Plugin is a coprocessor plug-in that reads: it gets the raw pairs of a request's ranges in one region, which it must
-// not change, and the data of the request. An error is answered as TiKV answers those of plug-ins.
+// Plugin is a read-only coprocessor plug-in. It receives the request's data and the raw pairs of the request's ranges
+// in one region. It must not modify the pairs. Its error is reported the way TiKV reports plug-in errors.
 type Plugin = execute.Plugin

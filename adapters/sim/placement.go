@@ -7,26 +7,26 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The methods below do something to PD, or ask it without a client. Package pd does the work.
+// The methods below control or query PD without a client. Package pd implements them.
 
-// SilencePD lets PD answer nothing for a time, or, when it is [ports.Forever], until [World.ResumePD].
+// SilencePD makes PD unresponsive for d, or until [World.ResumePD] if d is [ports.Forever].
 func (w *World) SilencePD(d time.Duration) { w.pd.Silence(d) }
 
-// RestartPD lets PD refuse everything for a time, or, when it is [ports.Forever], until [World.ResumePD].
+// RestartPD makes PD reject all requests for d, or until [World.ResumePD] if d is [ports.Forever].
 func (w *World) RestartPD(d time.Duration) { w.pd.Restart(d) }
 
-// LagPD stops the updates of PD's followers for a time, or, when it is [ports.Forever], until [World.ResumePD]. They
-// answer with their old state, unless a request asks for fresh answers (pkg/syncer/client.go).
+// LagPD stops updating PD's followers for d, or until [World.ResumePD] if d is [ports.Forever]. They respond with stale
+// data, unless a request demands fresh data (pkg/syncer/client.go).
 func (w *World) LagPD(d time.Duration) { w.pd.Lag(d) }
 
 // ResumePD ends an outage of PD.
 func (w *World) ResumePD() { w.pd.Resume() }
 
-// StoreRecord is what PD keeps of a store beside its address. The zero record is that of a store that serves.
+// StoreRecord is PD's metadata of a store, apart from its address. The zero value describes a serving store.
 type StoreRecord = pd.StoreRecord
 
-// SetStoreRecord changes what PD keeps of a store; the process itself goes on as before. PD's answers have it at once,
-// except in an old answer. A tombstone is left out of the list of all stores (PD: server/grpc_service.go:
+// SetStoreRecord changes PD's metadata of a store, without affecting the store's process. PD's responses reflect the
+// change at once, except for stale responses. The list of all stores omits tombstones (PD: server/grpc_service.go:
 // GetAllStores).
 func (w *World) SetStoreRecord(id ports.StoreID, record StoreRecord) {
 	w.pd.SetStoreRecord(w.store(id).ID, record)
@@ -42,32 +42,32 @@ func (w *World) Allocated() ports.Timestamp { return w.pd.Last() }
 // GCStates returns the GC states that PD keeps, without barriers.
 func (w *World) GCStates() []ports.GCState { return w.pd.GCStates() }
 
-// Compact lets the stores drop all garbage at once, deletions included, as after a compaction of everything.
+// Compact makes the stores drop all garbage at once, including deletions, as a full compaction does.
 func (w *World) Compact() { w.pd.Compact() }
 
-// OldRawVersions returns how many versions of raw keys of keyspaces the stores keep that no read sees any more. They
-// are dropped when the GC safe point has passed them and the data is compacted.
+// OldRawVersions returns the number of superseded raw key versions that the stores keep in keyspaces. A version is
+// dropped when the GC safe point has passed it and the data is compacted.
 func (w *World) OldRawVersions() int { return w.engine.Outdated() }
 
 // RegisterTiDB registers a TiDB server with PD, or removes it. TiDB collects the garbage of its cluster by itself.
 func (w *World) RegisterTiDB(present bool) { w.pd.TiDB = present }
 
-// Keyspace returns a keyspace by its name, false when there is none.
+// Keyspace returns the keyspace with the given name, or false if it does not exist.
 func (w *World) Keyspace(name string) (ports.Keyspace, bool) { return w.pd.Keyspace(name) }
 
-// SetResourceGroup makes a resource group, or changes its settings, as an operator does. With [QuotaEven] the burst
-// limit of one without is its fill rate.
+// SetResourceGroup creates or updates a resource group, as an operator does. With [QuotaEven], the burst limit defaults
+// to the fill rate.
 func (w *World) SetResourceGroup(g ports.ResourceGroup) { w.pd.SetResourceGroup(g) }
 
-// DeleteResourceGroup deletes a resource group. The default one stays.
+// DeleteResourceGroup deletes a resource group. The default group cannot be deleted.
 func (w *World) DeleteResourceGroup(name string) { w.pd.DeleteResourceGroup(name) }
 
-// Consumed returns what clients have reported of a resource group, and the tokens that they were granted.
+// Consumed returns the consumption that clients have reported for a resource group, and the tokens granted to them.
 func (w *World) Consumed(name string) (used ports.Consumption, granted float64) {
 	return w.pd.Consumed(name)
 }
 
-// ErrKeyspace is the error of a change that a keyspace does not allow.
+// ErrKeyspace is returned for a state change that a keyspace does not allow.
 var ErrKeyspace = pd.ErrKeyspace
 
 // SetKeyspaceState changes the state of a keyspace, as an operator does to take it out of service. The default keyspace
@@ -76,8 +76,8 @@ func (w *World) SetKeyspaceState(id ports.KeyspaceID, state ports.KeyspaceState)
 	return w.pd.SetKeyspaceState(id, state)
 }
 
-// ReportedRange returns the bounds that PD knows of a region, false if it does not know the region. They must not be
-// changed.
+// ReportedRange returns a region's key range according to PD, or false if PD has no record of the region. The range
+// must not be modified.
 func (w *World) ReportedRange(id ports.RegionID) (ports.KeyRange, bool) {
 	if r := w.pd.Record(id); r != nil {
 		return r.Range, true

@@ -12,24 +12,24 @@ type QuotaRule = pd.QuotaRule
 const (
 	// QuotaEven is a simplification: the clients share one bucket, and borrow from it in equal parts.
 	QuotaEven = pd.QuotaEven
-	// QuotaByRequests is the rule of PD 8.5: a client that has asked for more than others gets a smaller part.
+	// QuotaByRequests is the rule of PD 8.5: a client that has requested more tokens than others gets a smaller share.
 	QuotaByRequests = pd.QuotaByRequests
-	// QuotaByDemand is the rule of PD's master branch: a client gets what it has asked for lately, up to an equal
-	// part, and clients that ask for more get the rest.
+	// QuotaByDemand is the rule of PD's master branch: a client gets its recent demand, up to an equal share. Clients with
+	// a higher demand get the remainder.
 	QuotaByDemand = pd.QuotaByDemand
 )
 
-// SetServiceLimit limits all resource groups of a keyspace together, also those without a quota, to so many request
-// units in a second, as an operator of PD's master branch does. 0 removes the limit. Clients without a keyspace are in
-// [ports.NullKeyspace].
+// SetServiceLimit limits the total rate of all resource groups in a keyspace, including groups without a quota, as an
+// operator of PD's master branch can. The rate is in request units per second, and 0 removes the limit. Clients without
+// a keyspace are in [ports.NullKeyspace].
 func (w *World) SetServiceLimit(keyspace ports.KeyspaceID, rate float64) {
 	w.pd.SetServiceLimit(keyspace, rate)
 }
 
-// SetUnitCosts sets in PD's configuration how many request units requests cost.
+// SetUnitCosts sets the cost of requests, in request units, in PD's configuration.
 func (w *World) SetUnitCosts(c ports.UnitCosts) { w.pd.SetUnitCosts(c) }
 
-// UnitCosts returns what [World.SetUnitCosts] has set, false if it was not called.
+// UnitCosts returns the costs set by [World.SetUnitCosts], or false if it was not called.
 func (w *World) UnitCosts() (ports.UnitCosts, bool) {
 	if c := w.pd.UnitCosts(); c != nil {
 		return *c, true

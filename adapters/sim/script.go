@@ -8,36 +8,42 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/store"
 )
 
-// ErrScript is the error of a script that makes no sense.
+// ErrScript is returned for an invalid script.
 var ErrScript = script.ErrScript
 
-// Script adds rules that make chosen things go wrong, whatever the chooser says, until [World.Heal]; one rule a line:
+// Script adds fault injection rules, one per line. They apply regardless of the chooser, until [World.Heal]:
 //
 //	lose-reply verb=Commit primary
 //	lose-request verb=Prewrite store=2 nth=3
 //	busy verb=Get times=5
 //	crash verb=Prewrite
 //
-// A line is an action followed by conditions, which all must hold: verb, store, client, primary (the request is about
-// the primary key); nth is the first request that is hit (1), times how many are (1). Actions are lose-request,
-// lose-reply, busy (ServerIsBusy), and those that strike the store, or its peer of the region, that has just executed
-// the request, before it answers: crash, hang, isolate (it is cut off from all other stores), transfer (leadership goes
-// to the next peer), merge (the region becomes part of the next one, the last region of the one before) and move-peer
-// (to a store without one, or another peer on the same). With destroy the peer that executes a write is removed from
-// its region before it answers, and says that the region is not found.
+// A line is an action followed by conditions, which must all hold: verb (the command type), store, client and primary
+// (the request includes the primary key). nth is the first matching request that is affected, and times is the number
+// of affected requests. Both default to 1.
 //
-// A line that matches no request does nothing; [World.ScriptLines] says which ones have.
+// The actions lose-request, lose-reply and busy (ServerIsBusy) affect the request itself. These actions affect the
+// store or its peer after it has executed the request and before it responds:
+//
+//   - crash and hang stop the store;
+//   - isolate cuts the store off from all other stores;
+//   - transfer moves leadership to the next peer;
+//   - merge merges the region into the next region, or the last region into the previous one;
+//   - move-peer moves the peer to a store without one, or replaces it on the same store;
+//   - destroy removes the peer that executes a write from its region, so that it responds with RegionNotFound.
+//
+// A line that matches no request has no effect. [World.ScriptLines] reports which lines have matched.
 func (w *World) Script(text string) error { return w.network.Rules.Add(text) }
 
-// ScriptLine is what has become of one line of a script.
+// ScriptLine is the status of one line of a script.
 type ScriptLine = script.Line
 
-// ScriptLines returns the lines of all scripts so far, comments left out, in the order in which they were given. Those
-// that [World.Heal] has ended are among them.
+// ScriptLines returns the lines of all scripts in the order in which they were added, without comments. It includes the
+// lines that [World.Heal] has disabled.
 func (w *World) ScriptLines() []ScriptLine { return w.network.Rules.Lines(len(w.stores)) }
 
-// executed lets rules strike after a request has taken effect.
-func (w *World) executed(c *network.Call, s *store.Store) {
+// onExecuted applies the script rules that fire after a request has been executed.
+func (w *World) onExecuted(c *network.Call, s *store.Store) {
 	if w.config.HotTime > 0 && c.Verb.Proposes() {
 		w.pd.Written(c.Header.Region.ID)
 	}
@@ -53,13 +59,13 @@ func (w *World) executed(c *network.Call, s *store.Store) {
 		w.Isolate(s.ID)
 	default:
 		if i := slices.Index(w.regions.Ordered, w.regions.ByID[c.Header.Region.ID]); i >= 0 {
-			w.executedIn(c, s, i)
+			w.applyRegionRules(c, s, i)
 		}
 	}
 }
 
-// executedIn lets rules strike the region at an index.
-func (w *World) executedIn(c *network.Call, s *store.Store, i int) {
+// applyRegionRules applies the script rules that change the request's region, which is at index i.
+func (w *World) applyRegionRules(c *network.Call, s *store.Store, i int) {
 	r := w.regions.Ordered[i]
 	switch {
 	case w.network.Scripted(c, script.Merge):

@@ -1,12 +1,11 @@
 package sim
 
-// OnViolation calls a function with each violation as soon as there is one. It replaces the function of an earlier
-// call. Without a function the world panics at the first violation, unless it runs in real time: programs that are
-// served by a [Wall] go on.
+// OnViolation sets the function that is called at each violation, replacing any previous one. Without such a function
+// the world panics at the first violation, unless a [Wall] runs it in real time.
 func (w *World) OnViolation(f func(Violation)) { w.server.Violated = f }
 
-// InstallPlugin puts a plug-in on all stores, in the place of an earlier one with its name. Requests may ask for any of
-// its versions.
+// InstallPlugin installs a plug-in on all stores, replacing any plug-in of the same name. It matches every version that
+// a request asks for.
 func (w *World) InstallPlugin(name string, p Plugin) {
 	if w.server.Plugins == nil {
 		w.server.Plugins = map[string]Plugin{}

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// describeNote returns the line of what is not about a call.
+// describeNote returns the trace line of an event other than a store request.
 func (w *World) describeNote(n kernel.Note, a, b, c uint64) string {
 	switch n {
 	case kernel.NoteFault:
@@ -48,7 +48,7 @@ func (w *World) describeNote(n kernel.Note, a, b, c uint64) string {
 	}
 }
 
-// describeChange returns the line of what becomes of regions and their peers.
+// describeChange returns the trace line of a change to a region, a peer or a store.
 func (w *World) describeChange(n kernel.Note, a, b uint64) string {
 	switch n {
 	case kernel.NoteMerging:
@@ -85,7 +85,8 @@ func (w *World) describeChange(n kernel.Note, a, b uint64) string {
 // Logf writes a line of the trace, for workloads and checkers. It does not change the hash.
 func (w *World) Logf(format string, args ...any) { w.kernel.Printf(format, args...) }
 
-// Note adds a fact of a workload to the hash, so that runs which differ only in what a workload saw differ.
+// Note adds a value that a workload observed to the hash, so that runs with different observations have different
+// hashes.
 func (w *World) Note(v uint64) { w.note(kernel.NoteWorkload, v, 0, 0) }
 
 // formatPeers prints the peers of a region: "11@s1 14@s4(learner)".

@@ -57,7 +57,7 @@ func rawScene(s *station) {
 func clusterScene(s *station) {
 	s.await(s.send(&ports.GetRequest{Key: []byte("a"), TS: 1}))
 	s.ask(ports.Query{Kind: ports.QueryStores})
-	s.w.Split(s.w.bound([]byte("f")))
+	s.w.Split(s.w.encodeBound([]byte("f")))
 	inFlight := s.send(&ports.GetRequest{Key: []byte("a"), TS: 1})
 	s.w.Crash(1)
 	s.await(inFlight)

@@ -8,26 +8,26 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Wall runs a world in real time: one goroutine lets each event happen when its instant has come. On Linux that is some
-// ten microseconds late, elsewhere as late as Go's timers are. Safe for concurrent use.
+// Wall runs a world in real time: one goroutine executes each event when it is due. Events are tens of microseconds
+// late on Linux, and as late as Go's timers elsewhere. A Wall is safe for concurrent use.
 //
-// Sinks of a [WallClient] are called by that goroutine, with no lock held. Tasks and each [Client] of the world itself
-// go on as part of its steps.
+// That goroutine calls the sinks of a [WallClient] with no lock held. Tasks and each [Client] of the world run inside
+// the world's steps.
 type Wall struct {
-	start  time.Time
-	origin ports.Instant
-	alarm  alarm
-	done   chan struct{}
-	closed sync.Once
+	start     time.Time
+	origin    ports.Instant
+	alarm     alarm
+	done      chan struct{}
+	closeOnce sync.Once
 
 	mu    sync.Mutex
 	world *World
-	// asleep is the instant for which the alarm is set, 0 while the goroutine is awake.
-	asleep ports.Instant
+	// wakeAt is the instant for which the alarm is set, or 0 while the goroutine is awake.
+	wakeAt ports.Instant
 	posts  []network.Posting
 }
 
-// NewWall starts the goroutine. From now on the world is used through [Wall.Do] only.
+// NewWall starts running w in real time. Afterwards w may be used only through [Wall.Do].
 func NewWall(w *World) *Wall {
 	l := &Wall{
 		start: time.Now(), origin: w.Now(), alarm: newAlarm(), done: make(chan struct{}), world: w,
@@ -42,7 +42,7 @@ func NewWall(w *World) *Wall {
 
 func (l *Wall) now() ports.Instant { return l.origin.Add(time.Since(l.start)) }
 
-// loop lets events happen until the wall is closed.
+// loop executes events until the Wall is closed.
 func (l *Wall) loop() {
 	defer close(l.done)
 	for {
@@ -56,8 +56,8 @@ func (l *Wall) loop() {
 	}
 }
 
-// advance lets everything happen whose instant has come, and returns what is to be posted. When that is nothing, the
-// alarm is set for the next event.
+// advance executes all events that are due, and returns the events to post to sinks. If there are none to post, it sets
+// the alarm for the next event.
 func (l *Wall) advance() []network.Posting {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -67,34 +67,34 @@ func (l *Wall) advance() []network.Posting {
 	}
 	w.kernel.Advance(now)
 	l.posts = w.network.Outbox(l.posts)
-	l.asleep = 0
+	l.wakeAt = 0
 	if len(l.posts) == 0 {
-		l.sleep()
+		l.setAlarm()
 	}
 	return l.posts
 }
 
-// sleep sets the alarm for the next event.
-func (l *Wall) sleep() {
-	l.asleep = l.world.Next()
-	l.alarm.set(min(l.asleep.Sub(l.now()), time.Hour))
+// setAlarm sets the alarm for the next event.
+func (l *Wall) setAlarm() {
+	l.wakeAt = l.world.Next()
+	l.alarm.set(min(l.wakeAt.Sub(l.now()), time.Hour))
 }
 
-// Do calls f on the world while nothing else happens to it. f must not wait.
+// Do calls f with exclusive access to the world. f must not block.
 func (l *Wall) Do(f func(w *World)) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.world.kernel.Advance(l.now())
 	f(l.world)
-	if l.world.Next() < l.asleep {
-		l.sleep()
+	if l.world.Next() < l.wakeAt {
+		l.setAlarm()
 	}
 }
 
-// Close ends the goroutine and closes the world. What is in flight is not answered any more, so clients come first.
-// Only the first call does anything; the others wait for it.
+// Close stops the goroutine and closes the world. Requests in flight get no response, so close the clients first.
+// Further calls only wait for the first call to finish.
 func (l *Wall) Close() {
-	l.closed.Do(func() {
+	l.closeOnce.Do(func() {
 		l.alarm.close()
 		<-l.done
 		l.world.Close()
@@ -170,8 +170,8 @@ func (c *WallClient) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.wall.Do(func(*World) { c.client.Arm(at, tok, sink) })
 }
 
-// Close ends the process: what is in flight is Lost, and everything later is Unsent or Refused. Timers that have not
-// fired are dropped, so that nothing of the process is kept until then.
+// Close ends the client process. Requests in flight end as Lost, and later requests as Unsent or Refused. Pending
+// timers are dropped, so that they do not keep the client's memory alive.
 func (c *WallClient) Close() {
 	c.wall.Do(func(w *World) {
 		c.client.Close()

@@ -15,11 +15,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// World is a simulated cluster with everything in it. One goroutine owns it: nothing of it is safe for concurrent use,
-// except through [Wall].
+// World is a simulated cluster. One goroutine owns it: it is not safe for concurrent use, except through [Wall].
 //
-// Stores are numbered from 1. A method that takes the number of a store panics when there is no such store, unless it
-// can return false. For a region that is not there, as after a merge, methods return false or nil.
+// Store IDs start at 1. A method panics on an unknown store ID, unless it can return false. Methods return false or nil
+// for a region that does not exist, as after a merge.
 type World struct {
 	config Config
 	kernel *kernel.Kernel
@@ -30,13 +29,13 @@ type World struct {
 	pd      *pd.Driver
 	network *network.Network
 	server  *execute.Server
-	// abandoned are addresses at which a store once listened.
-	abandoned []string
+	// formerAddresses are the addresses that stores have moved away from.
+	formerAddresses []string
 }
 
-// New makes a cluster: stores are up, regions have leaders, and PD has records of them.
+// New returns a cluster in which all stores are up, all regions have leaders, and PD has records of both.
 func New(config Config) (*World, error) {
-	if err := config.complete(); err != nil {
+	if err := config.applyDefaults(); err != nil {
 		return nil, err
 	}
 	w := &World{config: config, kernel: kernel.New(config.Chooser, config.Faults)}
@@ -62,54 +61,54 @@ func New(config Config) (*World, error) {
 		StoreTimes: config.StoreTimes, SnapshotTimeouts: config.SnapshotTimeouts,
 		StrictColumnFamilies: config.StrictColumnFamilies,
 	})
-	w.server.Executed = w.executed
+	w.server.Executed = w.onExecuted
 	w.pd.Regions, w.pd.Moved = w.regions, w.network.SafePointMoved
-	w.regions.Populate(w.bounds())
+	w.regions.Populate(w.initialBounds())
 	w.pd.Learn()
-	w.disturbLater()
+	w.scheduleFault()
 	w.pd.CollectLater()
 	w.regions.BucketsLater()
 	return w, nil
 }
 
-// store returns a store, and panics when there is none with that number.
+// store returns the store with the given ID, and panics if it does not exist.
 func (w *World) store(id ports.StoreID) *store.Store { return w.stores.Get(id) }
 
-// bounds returns the first bounds between regions, in order.
-func (w *World) bounds() [][]byte {
+// initialBounds returns the initial region boundaries, in order.
+func (w *World) initialBounds() [][]byte {
 	bounds := pd.KeyspaceBounds(w.config.Keyspaces)
 	for _, key := range w.config.Splits {
-		bounds = append(bounds, w.bound(key))
+		bounds = append(bounds, w.encodeBound(key))
 	}
 	slices.SortFunc(bounds, bytes.Compare)
 	return slices.CompactFunc(bounds, bytes.Equal)
 }
 
-// bound returns a key in the form that PD uses.
-func (w *World) bound(key []byte) []byte {
+// encodeBound converts a split key to PD's key space.
+func (w *World) encodeBound(key []byte) []byte {
 	if w.config.RawKeys {
 		return bytes.Clone(key)
 	}
 	return mvcc.AppendEncoded(nil, key)
 }
 
-// Now returns the present instant; it starts above 0.
+// Now returns the current virtual time, which starts above 0.
 func (w *World) Now() ports.Instant { return w.kernel.Now() }
 
 // Next returns the instant of the next event, [ports.Never] when there is none.
 func (w *World) Next() ports.Instant { return w.kernel.Next() }
 
-// Step lets the next event happen and reports whether there was one.
+// Step executes the next event and reports whether there was one.
 func (w *World) Step() bool { return w.kernel.Step() }
 
-// Run steps until done reports true, at most until the given instant, and returns what done said last. A nil done
-// never is.
+// Run executes events until done returns true or the instant until is reached. It returns the last result of done. A
+// nil done counts as always false.
 func (w *World) Run(until ports.Instant, done func() bool) bool { return w.kernel.Run(until, done) }
 
 // After calls f at the given instant, as an event of its own.
 func (w *World) After(at ports.Instant, f func()) { w.kernel.After(at, f) }
 
-// Choose asks the world's chooser, for workloads that belong to the run.
+// Choose gets a decision from the world's chooser, so that a workload's decisions are part of the run.
 func (w *World) Choose(site Site, n int) int { return w.kernel.Choose(site, n) }
 
 func (w *World) choose(site Site, n int) int        { return w.kernel.Choose(site, n) }
@@ -117,24 +116,24 @@ func (w *World) choice(site Site, n int) int        { return w.kernel.Choice(sit
 func (w *World) count(f Fault)                      { w.kernel.Count(f) }
 func (w *World) note(n kernel.Note, a, b, c uint64) { w.kernel.Note(n, a, b, c) }
 
-// Counts returns how often each fault has happened.
+// Counts returns the number of injected faults of each class.
 func (w *World) Counts() Counts { return w.kernel.Counts() }
 
-// Hash returns the running hash over everything that happened. Two runs with equal hashes were the same run.
+// Hash returns a running hash of all events. Runs with equal hashes are identical.
 func (w *World) Hash() uint64 { return uint64(*w.kernel.Hash()) }
 
 // Events returns the number of events that happened.
 func (w *World) Events() uint64 { return w.kernel.Events() }
 
-// Task runs ordinary blocking code inside the world, on a coroutine: whenever the code has to wait, the task is parked
-// and the world goes on. Only one task runs at a time, in an order that the world decides, so that runs repeat.
+// Task runs ordinary blocking code inside the world, on a coroutine. When the code has to wait, the task is parked and
+// the world continues. Only one task runs at a time, in an order that the world decides, so runs are repeatable.
 type Task = kernel.Task
 
-// Go starts f as a task, as an event at the present instant. The names of tasks appear in traces.
+// Go starts f as a task, as an event at the current instant. The names of tasks appear in traces.
 func (w *World) Go(name string, f func(t *Task)) *Task { return w.kernel.Go(name, f) }
 
 // Current returns the task that runs now, nil outside tasks.
 func (w *World) Current() *Task { return w.kernel.Current() }
 
-// Close unwinds all tasks. Nothing of the world may be used afterwards.
+// Close unwinds all tasks. The world must not be used afterwards.
 func (w *World) Close() { w.kernel.Close() }
