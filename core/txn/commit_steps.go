@@ -271,8 +271,8 @@ func (c *Commit) awaitTimestamp(env *sm.Env, now ports.Instant, current, target 
 	c.state = commitLagging
 	tok := env.Token()
 	c.lagTimer = tok.Gen
-	pause := c.lagBackoff.Next(backoff.CommitTSLag, &env.Rand, 0)
-	out.Arm(tok, backoff.Until(now, pause, c.common.deadline), backoff.CommitTSLag.String())
+	delay := c.lagBackoff.Next(backoff.CommitTSLag, &env.Rand, 0)
+	out.Arm(tok, backoff.Until(now, delay, c.common.deadline), backoff.CommitTSLag.String())
 }
 
 func (c *Commit) onLagging(env *sm.Env, now ports.Instant, out *sm.Effects) {

@@ -43,9 +43,9 @@ func TestCommitTranscripts(t *testing.T) {
 
 // parseTxn parses a "txn" command: the transaction's writes, assertions, options and deadline.
 func parseTxn(t *testing.T, d *datadriven.TestData) Params {
-	written, claims := parseWrites(t, strings.Split(d.Input, "\n"))
+	written, assertions := parseWrites(t, strings.Split(d.Input, "\n"))
 	params := params(written)
-	params.Locks.Claims = claims
+	params.Locks.Claims = assertions
 	for _, arg := range d.CmdArgs {
 		switch arg.Key {
 		case "fast":
@@ -60,7 +60,7 @@ func parseTxn(t *testing.T, d *datadriven.TestData) Params {
 		case "check":
 			params.Check = true
 		case "locked": // keys locked at T1100, the primary first; a value or "-" gives the locked version
-			params.Locks = heldLocks(arg.Vals, claims)
+			params.Locks = heldLocks(arg.Vals, assertions)
 		case "after":
 			ts, err := parseTS(arg.Vals[0])
 			if err != nil {
@@ -80,8 +80,8 @@ func parseTxn(t *testing.T, d *datadriven.TestData) Params {
 	return params
 }
 
-func heldLocks(keys []string, claims buffer.View) Locks {
-	l := Locks{ForUpdateTS: ms(1100), Claims: claims}
+func heldLocks(keys []string, assertions buffer.View) Locks {
+	l := Locks{ForUpdateTS: ms(1100), Claims: assertions}
 	var held, seen buffer.Buffer
 	for _, k := range keys {
 		k, value, known := strings.Cut(k, ":")

@@ -33,7 +33,7 @@ func TestCommitSurvivesAnyEvent(t *testing.T) {
 	seen, known := visits{}, map[uint64]bool{}
 	for _, script := range scripts(t) {
 		params := params(script.view)
-		params.Fast, params.Causal, params.Locks.Claims = script.fast, script.causal, script.claims
+		params.Fast, params.Causal, params.Locks.Claims = script.fast, script.causal, script.assertions
 		params.Check = script.check
 		p := newCommitRunner(params)
 		p.Env.Visitor = seen
@@ -92,10 +92,10 @@ func fingerprint(m sm.Machine) uint64 {
 }
 
 type commitScript struct {
-	view, claims buffer.View
-	fast, causal bool
-	check        bool
-	lines        []string
+	view, assertions buffer.View
+	fast, causal     bool
+	check            bool
+	lines            []string
 }
 
 // scripts reads the scripts in testdata/commit.
@@ -120,7 +120,7 @@ func scripts(t *testing.T) []commitScript {
 					fast: strings.Contains(lines[0], " fast"), causal: strings.Contains(lines[0], " causal"),
 					check: strings.Contains(lines[0], " check"),
 				}
-				c.view, c.claims = parseWrites(t, lines[1:])
+				c.view, c.assertions = parseWrites(t, lines[1:])
 			case lines[0] == "play":
 				c.lines = lines[1:]
 				list = append(list, c)

@@ -1,6 +1,10 @@
 // Package txn commits transactions: with Percolator's two-phase commit as TiKV implements it, or with one-phase or
 // async commit where that is safe. It also acquires the locks of pessimistic transactions and flushes pipelined ones.
 //
+// Read the files in this order: commit.go and commit_steps.go (the root state machine), prewrite*.go, the other
+// commit_*.go, heartbeat.go, pessimistic_*.go and pipelined_*.go. All machines share request_*.go. retry.go decides
+// whether a whole transaction runs again.
+//
 // # How a commit proceeds
 //
 // 1. Mutations (commit_mutations.go). [Commit.Init] turns the write buffer into mutations in key order: a put, an

@@ -75,17 +75,17 @@ func write(b *buffer.Buffer, line string) error {
 // parseWrites parses a transaction's writes and its assertions ("exists a", "absent b").
 func parseWrites(t testing.TB, lines []string) (written, claimed buffer.View) {
 	t.Helper()
-	var b, claims buffer.Buffer
+	var b, assertions buffer.Buffer
 	for _, line := range lines {
 		if k, claim := strings.CutPrefix(line, "exists "); claim {
-			claims.Put([]byte(k), []byte("yes"))
+			assertions.Put([]byte(k), []byte("yes"))
 		} else if k, claim := strings.CutPrefix(line, "absent "); claim {
-			claims.Delete([]byte(k))
+			assertions.Delete([]byte(k))
 		} else if line != "" {
 			require.NoError(t, write(&b, line))
 		}
 	}
-	return b.View(), claims.View()
+	return b.View(), assertions.View()
 }
 
 // view applies the lines to a new write buffer and returns its view.

@@ -102,17 +102,17 @@ func (a *Acquire) send(env *sm.Env, now ports.Instant, i int, out *sm.Effects) {
 // before the attempt's timeout, so that a store that is suspected to be unresponsive shows that it is alive.
 func (a *Acquire) waitTimeout(i int, now ports.Instant) int64 {
 	w := a.fan.Worker(i)
-	longest := min(min(w.Call.Allowance(now), a.params.Leaves.Sub(now))/2, LockWait)
+	maxWait := min(min(w.Call.Allowance(now), a.params.Leaves.Sub(now))/2, LockWait)
 	if !a.params.First || a.firstLocked {
 		blockedFor := time.Duration(0)
 		if b := &w.Data.batch; b.blockedSince != 0 {
 			blockedFor = now.Sub(b.blockedSince)
 		}
-		longest = min(longest, max(blockedFor/10, deadlockCheckInterval))
+		maxWait = min(maxWait, max(blockedFor/10, deadlockCheckInterval))
 	}
-	left := min(a.params.Patience.Sub(now), longest).Milliseconds()
-	if left > 0 && !w.Data.batch.noWait {
-		return left
+	remaining := min(a.params.Patience.Sub(now), maxWait).Milliseconds()
+	if remaining > 0 && !w.Data.batch.noWait {
+		return remaining
 	}
 	return -1
 }
@@ -157,9 +157,9 @@ func (a *Acquire) recordValues(b *fanout.Batch, r *ports.PessimisticLockReply) b
 		return false
 	}
 	for i := range n {
-		held := &a.found[b.From+i]
-		if held.Exists = !r.NotFounds[i]; held.Exists {
-			held.Value = bytes.Clone(r.Values[i])
+		version := &a.found[b.From+i]
+		if version.Exists = !r.NotFounds[i]; version.Exists {
+			version.Value = bytes.Clone(r.Values[i])
 		}
 	}
 	return true
@@ -253,8 +253,8 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 	}
 	w.Call.Blocked(r.By)
 	if r.Wait > 0 && !b.noWait && now.Sub(b.sentAt) < minQueuedTime {
-		pause := min(maxLockBackoff(r), max(a.params.Patience.Sub(now), time.Millisecond))
-		a.fan.Pause(env, now, i, backoff.TxnLock, pause, out)
+		delay := min(maxLockBackoff(r), max(a.params.Patience.Sub(now), time.Millisecond))
+		a.fan.Pause(env, now, i, backoff.TxnLock, delay, out)
 	} else {
 		b.noWait = r.Wait == 0
 		a.fan.Again(env, now, i, out)
@@ -265,7 +265,7 @@ func (a *Acquire) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Eff
 // onForced records the result of a request with WakeUpModeForceLock. If the key was written after for_update_ts, the
 // lock's for_update_ts is that version's commit_ts. The returned value belongs to the locked version.
 func (a *Acquire) onForced(worker int, results []ports.LockResult) {
-	r, held := &results[0], &a.found[0]
+	r, version := &results[0], &a.found[0]
 	switch {
 	case len(results) == 1 && r.Kind == ports.LockResultNormal:
 	case len(results) == 1 && r.Kind == ports.LockResultWithConflict && r.ConflictTS > a.forUpdateTS:
@@ -274,8 +274,8 @@ func (a *Acquire) onForced(worker int, results []ports.LockResult) {
 		a.failure, a.mayHoldLocks = sm.Failure{Code: sm.FailProtocol, Text: "not the result of a forced lock"}, true
 		return
 	}
-	if held.Exists = r.Existence; held.Exists && a.params.Values {
-		held.Value = bytes.Clone(r.Value)
+	if version.Exists = r.Existence; version.Exists && a.params.Values {
+		version.Value = bytes.Clone(r.Value)
 	}
 	a.markLocked(worker)
 }

@@ -229,11 +229,11 @@ func (p *prewrite) onKeyError(env *sm.Env, now ports.Instant, i int, e *ports.Ke
 	}
 	if p.fastSent && w.Doubtful() {
 		if p.abortProof = p.common.abortProofOf(e); p.abortProof == noAbortProof && !p.retriesExpired(now, &w.Data.batch) {
-			pause := backoff.StaleCommand
+			backoffKind := backoff.StaleCommand
 			if isLockReplaced(e) {
-				pause = backoff.TxnLock
+				backoffKind = backoff.TxnLock
 			}
-			p.fan.Pause(env, now, i, pause, 0, out)
+			p.fan.Pause(env, now, i, backoffKind, 0, out)
 			p.onWorker(env, now, i, out)
 			return
 		}
@@ -321,13 +321,13 @@ func (p *prewrite) onResolving(env *sm.Env, now ports.Instant, i int, out *sm.Ef
 	}
 	if r.Wait > 0 {
 		w.Call.Blocked(r.By)
-		pause := maxLockBackoff(r)
-		if left := b.blockedSince.Add(p.lockWaitLimit(w.Doubtful())).Sub(now); b.blockedSince > 0 && pause >= left {
+		delay := maxLockBackoff(r)
+		if remaining := b.blockedSince.Add(p.lockWaitLimit(w.Doubtful())).Sub(now); b.blockedSince > 0 && delay >= remaining {
 			// The key has been locked for long. Check it only once more, when the wait limit is reached.
-			w.Call.Raise(backoff.TxnLock, 2*left)
-			pause = left
+			w.Call.Raise(backoff.TxnLock, 2*remaining)
+			delay = remaining
 		}
-		p.fan.Pause(env, now, i, backoff.TxnLock, pause, out)
+		p.fan.Pause(env, now, i, backoff.TxnLock, delay, out)
 	} else {
 		p.fan.Again(env, now, i, out)
 	}

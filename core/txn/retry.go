@@ -34,8 +34,8 @@ func (r *Retry) Next(o *Outcome, now, deadline ports.Instant, rnd *sm.Rand) (pau
 	}
 	r.runs++
 	pause = time.Duration(rnd.Below(uint64(limit)))
-	if held := min(holderAge(&o.Failure.Wait)/10, maxRetryBackoff); held > limit {
-		pause = held/2 + time.Duration(rnd.Below(uint64(held/2)))
+	if byAge := min(holderAge(&o.Failure.Wait)/10, maxRetryBackoff); byAge > limit {
+		pause = byAge/2 + time.Duration(rnd.Below(uint64(byAge/2)))
 	}
 	if now.Add(pause) >= deadline {
 		return 0, false
