@@ -358,8 +358,8 @@ func PrefixRange(prefix []byte) KeyRange { return app.PrefixRange(prefix) }
 //
 //	func (Timestamp) Time() time.Time
 //
-// [ports.Timestamp.Time] returns the moment of PD's clock at which a timestamp was given
-// out, to the millisecond.
+// [ports.Timestamp.Time] returns the time on PD's clock at which the timestamp was
+// allocated, to the millisecond.
 //
 //	func (Timestamp) Physical() int64
 //
@@ -378,8 +378,9 @@ type Timestamp = ports.Timestamp
 // MaxTimestamp asks a point read for the newest committed version.
 const MaxTimestamp Timestamp = ports.MaxTimestamp
 
-// TimestampAt returns the first timestamp of a moment of PD's clock, for instance to read
-// the data as they were ten minutes ago. It is 0, which is no timestamp, before 1970.
+// TimestampAt returns the first timestamp at time t on PD's clock, for example to read the
+// data as of ten minutes ago. For a time before 1970 it returns 0, which is not a valid
+// timestamp.
 func TimestampAt(t time.Time) Timestamp { return ports.TimestampAt(t) }
 
 // ---- Transactions ----
@@ -1530,7 +1531,7 @@ type FailedAttempt = app.FailedAttempt
 //
 //	func (FaultKind) Text() string
 //
-// [ports.FaultKind.Text] says what the error is, in a few words.
+// [ports.FaultKind.Text] returns a short description of the region error.
 type FaultKind = ports.FaultKind
 
 // The region errors that TiKV can return.
@@ -1571,7 +1572,7 @@ const (
 //
 //	func (CauseKind) Text() string
 //
-// [ports.CauseKind.Text] says why there is no answer, in a few words.
+// [ports.CauseKind.Text] returns a short description of the cause.
 type CauseKind = ports.CauseKind
 
 // The causes of [ports.EventLost], [ports.EventUnsent] and [ports.EventRefused].
@@ -1855,7 +1856,7 @@ func UnusedSince(ts Timestamp) DestroyOption { return app.UnusedSince(ts) }
 //		Key     []byte
 //		Primary []byte
 //		StartTS Timestamp
-//		// TTL is the life of the lock in milliseconds after StartTS.
+//		// TTL is the lock's time to live, in milliseconds after StartTS.
 //		TTL uint64
 //		// TxnSize is the number of keys that the transaction locked in the region.
 //		TxnSize        uint64
@@ -1864,11 +1865,12 @@ func UnusedSince(ts Timestamp) DestroyOption { return app.UnusedSince(ts) }
 //		UseAsyncCommit bool
 //		MinCommitTS    Timestamp
 //		Secondaries    [][]byte
-//		// DurationToLastUpdate is the age of the lock's last update in ms, 0 unknown.
+//		// DurationToLastUpdate is the time since the lock's last update in milliseconds, or 0 if
+//		// unknown.
 //		DurationToLastUpdate uint64
 //		IsTxnFile            bool
-//		// Shared lists the members when the lock is a set of shared locks; the fields of the
-//		// wrapper itself are then without meaning.
+//		// Shared lists the individual locks if this is a set of shared locks. The other fields are
+//		// then meaningless.
 //		Shared []Lock
 //	}
 //
@@ -1876,7 +1878,8 @@ func UnusedSince(ts Timestamp) DestroyOption { return app.UnusedSince(ts) }
 //
 //	func (*Lock) Pessimistic() bool
 //
-// [ports.Lock.Pessimistic] reports whether the lock was taken before prewrite.
+// [ports.Lock.Pessimistic] reports whether this is a pessimistic lock, exclusive or
+// shared, that has not been prewritten yet.
 //
 //	func (*Lock) Clone() Lock
 //
@@ -2013,7 +2016,7 @@ func SaveFlashback(save func(FlashbackJob) error) RangeOption { return app.SaveF
 //		RegionVersion
 //		Range KeyRange
 //		Peers []Peer
-//		// Leader is the leading peer as far as the source knows, 0 when unknown.
+//		// Leader is the leader's peer ID as known to the sender, or 0 if unknown.
 //		Leader PeerID
 //		// Down lists peers that PD reports as down.
 //		Down []PeerID
@@ -2038,7 +2041,7 @@ type Region = app.Region
 //	type RegionID uint64
 type RegionID = ports.RegionID
 
-// RegionVersion names a region as it was at one epoch.
+// RegionVersion identifies a region at one epoch.
 //
 // [ports.RegionVersion] is declared as:
 //
@@ -2109,14 +2112,14 @@ type Peer = ports.Peer
 //	type PeerID uint64
 type PeerID = ports.PeerID
 
-// PeerRole is the part that a peer plays in its Raft group.
+// PeerRole is a peer's role in its Raft group.
 //
 // [ports.PeerRole] is declared as:
 //
 //	type PeerRole uint8
 type PeerRole = ports.PeerRole
 
-// The roles that route leader requests.
+// The roles of peers (metapb.PeerRole).
 const (
 	RoleVoter         PeerRole = ports.RoleVoter
 	RoleLearner       PeerRole = ports.RoleLearner
@@ -2133,12 +2136,12 @@ const (
 //		Address string
 //		State   StoreState
 //		Labels  []Label
-//		// Space is that on the disk of the store. It is zero in answers to a Query; see
+//		// Space is the store's disk space. It is zero in the result of a Query; see
 //		// AdminStoreSpace.
 //		Space Space
-//		// LastHeartbeat is when PD heard of the store last, 0 if it does not know; an answer to a
-//		// Query does not tell it either. Stores report every 10 seconds: one that has been silent
-//		// for a minute is down, or cannot reach PD.
+//		// LastHeartbeat is the time of the store's last heartbeat to PD. It is 0 if unknown, and
+//		// in the result of a Query. Stores send a heartbeat every 10 seconds, so a store without
+//		// one for a minute is down or cannot reach PD.
 //		LastHeartbeat Timestamp
 //	}
 type Store = app.Store
@@ -2157,7 +2160,7 @@ type StoreID = ports.StoreID
 //	type StoreState uint8
 type StoreState = ports.StoreState
 
-// The states of a store. A tombstone never comes back.
+// The states of a store. The tombstone state is final.
 const (
 	StoreUp        StoreState = ports.StoreUp
 	StoreOffline   StoreState = ports.StoreOffline
@@ -2173,13 +2176,13 @@ const (
 //	}
 type Label = ports.Label
 
-// Space is how much room a disk has, in bytes.
+// Space is a store's disk space, in bytes.
 //
 // [ports.Space] is declared as:
 //
 //	type Space struct {
-//		// Capacity is all of it, or the part that the store may use, Used what the data of the
-//		// store takes, and Available what is left for more.
+//		// Capacity is the size of the disk, or the store's quota on it. Used is the size of the
+//		// store's data. Available is the remaining free space.
 //		Capacity, Used, Available uint64
 //	}
 type Space = ports.Space
@@ -2595,7 +2598,8 @@ type CommitEnd = app.CommitEnd
 // [ports.RequestHook] is declared as:
 //
 //	type RequestHook interface {
-//		// OnRequestStart returns the context for OnRequestEnd, nil for an unchanged one.
+//		// OnRequestStart returns the context for OnRequestEnd, or nil to leave the context
+//		// unchanged.
 //		OnRequestStart(ctx context.Context, r RequestStart) context.Context
 //		OnRequestEnd(ctx context.Context, r RequestEnd)
 //	}
@@ -2609,12 +2613,12 @@ type RequestHook = app.RequestHook
 //		Verb   Verb
 //		Store  StoreID
 //		Region RegionID
-//		// Txn is the start timestamp of the transaction that the request is about, or the
-//		// timestamp at which it reads; 0 for raw keys.
+//		// Txn is the start_ts of the request's transaction, or its read timestamp. It is 0 for raw
+//		// requests.
 //		Txn Timestamp
-//		// Cleanup says that the request is sent in the background, after its operation has
-//		// answered the call: to finish a commit or a rollback, for example. It is not part of the
-//		// call's cost.
+//		// Cleanup is true if the request is sent in the background after the API call has
+//		// returned, for example to finish a commit or a rollback. Such a request is not part of
+//		// the call's cost.
 //		Cleanup bool
 //	}
 type RequestStart = app.RequestStart
@@ -2626,12 +2630,12 @@ type RequestStart = app.RequestStart
 //	type RequestEnd struct {
 //		Attempt Attempt
 //		Expense Expense
-//		// Txn is that of RequestStart.
+//		// Txn has the same value as in RequestStart.
 //		Txn Timestamp
-//		// Abandoned: the call has ended before the request was answered, and has not waited
-//		// longer.
+//		// Abandoned is true if the API call ended before the response arrived, and the client
+//		// stopped waiting for it.
 //		Abandoned bool
-//		// OtherZone: the store is in another zone than the client, as far as both are known.
+//		// OtherZone is true if the store and the client are known to be in different zones.
 //		OtherZone bool
 //	}
 type RequestEnd = app.RequestEnd
@@ -2642,14 +2646,15 @@ type RequestEnd = app.RequestEnd
 // [ports.Expense] is declared as:
 //
 //	type Expense struct {
-//		// Sent and Received are the bytes of request and reply, without those of the transport.
+//		// Sent and Received are the sizes of the request and the reply in bytes, without transport
+//		// overhead.
 //		Sent, Received int
-//		// Queued is the time for which the store let the request wait, and Served the time in
-//		// which it worked on it. Stores report both for most commands. For gets that a loaded
-//		// store has executed as a batch it reports only the sum, which counts as Queued. Locked is
-//		// the time for which the request waited there for the locks of other transactions.
+//		// Queued is the time that the request waited in the store's queues, and Served is the time
+//		// that the store spent processing it. Stores report both for most commands. For gets that
+//		// a loaded store executed as a batch, only the sum is reported, and it counts as Queued.
+//		// Locked is the time that the request waited in the store for other transactions' locks.
 //		Queued, Served, Locked time.Duration
-//		// Read is the bytes of the versions that the store has read, which it reports for most
+//		// Read is the size in bytes of the versions that the store read. Stores report it for most
 //		// commands.
 //		Read int
 //	}
@@ -2669,13 +2674,14 @@ type LockHook = app.LockHook
 // [ports.LockMet] is declared as:
 //
 //	type LockMet struct {
-//		// Holder is the start timestamp of the transaction that has locked the key, 0 if the store
-//		// does not say it.
+//		// Holder is the start_ts of the transaction that holds the lock, or 0 if the store did not
+//		// report it.
 //		Holder Timestamp
-//		// Waited is how long the call has waited because the transaction is alive, 0 if it did
-//		// not.
+//		// Waited is how long the call waited because that transaction was still alive, or 0 if it
+//		// did not wait.
 //		Waited time.Duration
-//		// Resolved: the transaction has ended, and its lock is no obstacle any more.
+//		// Resolved is true if that transaction has finished, so that its lock no longer blocks the
+//		// call.
 //		Resolved bool
 //	}
 type LockMet = app.LockMet
@@ -2716,10 +2722,10 @@ type BackgroundHook = app.BackgroundHook
 //	type Background struct {
 //		// Job is one of a small number of names, such as "load regions" and "finish commit".
 //		Job string
-//		// Items is how many regions, keys or locks it was about, 0 if that is not known.
+//		// Items is the number of regions, keys or locks that the job processed, or 0 if unknown.
 //		Items   int
 //		Elapsed time.Duration
-//		// Err is why it failed.
+//		// Err is the job's error, or nil on success.
 //		Err error
 //	}
 type Background = app.Background
@@ -2730,26 +2736,26 @@ type Background = app.Background
 // methods is recovered and logged.
 func WithObserver(o Observer) ClientOption { return app.WithObserver(o) }
 
-// Observer watches a client. Implementations must not block and must not call back into
-// the client; methods are called from many goroutines. Telemetry only: nothing that an
-// observer does changes what the client does.
+// Observer receives telemetry from a client, and cannot change the client's behaviour. Its
+// methods are called from many goroutines, must not block, and must not call back into the
+// client.
 //
 // [ports.Observer] is declared as:
 //
 //	type Observer interface {
-//		// OnAttempt is called for every answered or abandoned request.
+//		// OnAttempt is called for every request that got a response, failed or was abandoned.
 //		OnAttempt(Attempt)
 //		// OnBackoff is called when an operation starts to wait before a retry.
 //		OnBackoff(kind string, wait time.Duration)
 //		// OnRegionLoad is called when a region was loaded from PD.
 //		OnRegionLoad(regions int, elapsed time.Duration)
-//		// OnCommit is called when a commit is answered; outcome is "committed", "aborted" or
+//		// OnCommit is called when a commit returns. The outcome is "committed", "aborted" or
 //		// "unknown".
 //		OnCommit(outcome string, keys int, elapsed time.Duration)
 //	}
 type Observer = ports.Observer
 
-// Attempt describes one request that was answered or given up.
+// Attempt describes one request that got a response, failed or was abandoned.
 //
 // [ports.Attempt] is declared as:
 //
@@ -2759,9 +2765,9 @@ type Observer = ports.Observer
 //		Region RegionID
 //		// Fault is the region error, FaultNone when the region served the request.
 //		Fault FaultKind
-//		// Cause is set when no answer came.
+//		// Cause is set if no response arrived.
 //		Cause CauseKind
-//		// Elapsed is the time from submission to answer.
+//		// Elapsed is the time from submitting the request to its result.
 //		Elapsed time.Duration
 //	}
 //
@@ -2769,7 +2775,8 @@ type Observer = ports.Observer
 //
 //	func (*Attempt) Failure() string
 //
-// [ports.Attempt.Failure] says why an attempt has failed; "" if it was served.
+// [ports.Attempt.Failure] returns a short description of the attempt's region error or
+// transport failure, or "" if the attempt was served.
 type Attempt = ports.Attempt
 
 // Verb is the command type of a TiKV request, such as Get or Prewrite.

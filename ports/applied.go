@@ -67,14 +67,14 @@ func (e *KeyError) MayBeApplied() bool {
 // (src/server/raftkv: drop_on_applied_callback; src/storage/mod.rs).
 func afterProposal(text string) bool {
 	return strings.Contains(text, "undetermined write result") || strings.Contains(text, "stale command") ||
-		strings.HasPrefix(innermost(text), "Undetermined(")
+		strings.HasPrefix(innermostError(text), "Undetermined(")
 }
 
 // RawTextMayBeApplied reports whether a raw write or a range deletion that failed with this error message may still
 // take effect. Only two kinds of message prove that it does not: an invalid argument, and an outage before the write
 // began (see [FaultOf]).
 func RawTextMayBeApplied(text string) bool {
-	if f := outage(text); f != nil {
+	if f := parseOutage(text); f != nil {
 		return f.MayBeApplied()
 	}
 	return !isInvalidRequest(text)

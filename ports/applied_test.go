@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A region error proves that its write is not applied, unless TiKV can give it after the write was proposed.
+// A region error proves that the write was not applied, unless TiKV can return that error after the proposal.
 func TestRegionFaultMayBeApplied(t *testing.T) {
 	after := map[ports.FaultKind]bool{
 		ports.FaultOther: true, ports.FaultRegionNotFound: true, ports.FaultStaleCommand: true,
@@ -19,7 +19,7 @@ func TestRegionFaultMayBeApplied(t *testing.T) {
 		f := ports.RegionFault{Kind: ports.FaultKind(kind)}
 		require.Equal(t, after[f.Kind], f.MayBeApplied(), "kind %d", kind)
 	}
-	require.True(t, (&ports.RegionFault{Kind: ports.FaultKind(ports.FaultKinds)}).MayBeApplied(), "of a later TiKV")
+	require.True(t, (&ports.RegionFault{Kind: ports.FaultKind(ports.FaultKinds)}).MayBeApplied(), "an unknown kind")
 
 	for _, c := range []struct {
 		kind     ports.FaultKind
@@ -45,7 +45,7 @@ func TestRegionFaultMayBeApplied(t *testing.T) {
 	}
 }
 
-// A key error that this client knows is given before anything is written.
+// TiKV returns every known kind of key error before it writes anything.
 func TestKeyErrorMayBeApplied(t *testing.T) {
 	for kind := ports.KeyErrorNone; kind <= ports.KeyTxnLockNotFound+1; kind++ {
 		known := kind > ports.KeyErrorOther && kind <= ports.KeyTxnLockNotFound

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// fill sets every field that v reaches, lists to one element, down to a depth.
+// fill sets every field that is reachable from v. Lists get one element, down to the given nesting depth.
 func fill(v reflect.Value, depth int) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -30,7 +30,7 @@ func fill(v reflect.Value, depth int) {
 	}
 }
 
-// wipe sets every element of every list that v reaches to zero.
+// wipe zeroes every list element that is reachable from v.
 func wipe(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
@@ -46,7 +46,7 @@ func wipe(v reflect.Value) {
 	}
 }
 
-func TestClonesShareNothing(t *testing.T) {
+func TestKeyErrorCloneSharesNoMemory(t *testing.T) {
 	var want, e ports.KeyError
 	fill(reflect.ValueOf(&want).Elem(), 3)
 	fill(reflect.ValueOf(&e).Elem(), 3)
@@ -57,7 +57,7 @@ func TestClonesShareNothing(t *testing.T) {
 	require.NotEqual(t, want, e)
 }
 
-func TestClonesOfVersionsShareNothing(t *testing.T) {
+func TestMvccInfoCloneSharesNoMemory(t *testing.T) {
 	make := func() ports.MvccInfo {
 		info := ports.MvccInfo{Lock: &ports.MvccLock{}}
 		fill(reflect.ValueOf(info.Lock).Elem(), 3)

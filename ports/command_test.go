@@ -36,7 +36,7 @@ func TestEveryCommandIsDescribed(t *testing.T) {
 	require.False(t, invalid.Raw() || invalid.Proposes() || invalid.StoreLevel() || invalid.Long() || invalid.Once())
 }
 
-// A request whose fields name keys is about these keys. The keys of a split are bounds.
+// KeysOf returns the keys in a request's key field. Split keys are region bounds, and are not returned.
 func TestKeysOfEveryRequest(t *testing.T) {
 	for _, req := range requests {
 		name, v := reflect.TypeOf(req).Elem().Name(), reflect.New(reflect.TypeOf(req).Elem())
@@ -58,7 +58,7 @@ func TestKeysOfEveryRequest(t *testing.T) {
 	}
 }
 
-// keyField returns the field of a request that holds its keys. That of a command for one transaction is the primary.
+// keyField returns the field of a request that holds its keys. Primary counts only if there is no other key field.
 func keyField(v reflect.Value) reflect.Value {
 	for _, name := range []string{"Key", "Keys", "Mutations", "Pairs", "Primary"} {
 		if f := v.FieldByName(name); f.IsValid() {
@@ -83,7 +83,7 @@ func setKeys(f reflect.Value) []string {
 	return []string{"a", "b"}
 }
 
-// Requests that read a snapshot are those with a field TS.
+// The snapshot reads are exactly the requests with a field TS.
 func TestReadTSOfEveryRequest(t *testing.T) {
 	for _, req := range requests {
 		v := reflect.New(reflect.TypeOf(req).Elem())

@@ -5,101 +5,99 @@ import (
 	"time"
 )
 
-// Hooks receive what a client does. A hook implements those of these interfaces that it needs. Its methods are called
-// from many goroutines, must not block and must not call back into the client. Of a context that a hook returns only
-// the values count: nothing that a hook does changes what the client does.
+// Hooks observe a client. A hook implements any subset of the interfaces in this file. Its methods are called from many
+// goroutines, must not block, and must not call back into the client. A hook can add values to the context; the
+// deadline and cancellation of a returned context are ignored. A hook cannot change the client's behaviour.
 //
-// The context is that of the call of the API for which the client works, also when that has returned. It may have
-// ended. Work that belongs to no call has a context without values.
+// A hook receives the context of the API call that caused the work, even after that call has returned, so the context
+// may already be cancelled. Work that belongs to no call gets a context without values.
 
 // RequestHook receives every request to a store.
 type RequestHook interface {
-	// OnRequestStart returns the context for OnRequestEnd, nil for an unchanged one.
+	// OnRequestStart returns the context for OnRequestEnd, or nil to leave the context unchanged.
 	OnRequestStart(ctx context.Context, r RequestStart) context.Context
 	OnRequestEnd(ctx context.Context, r RequestEnd)
 }
 
-// RequestStart is a request that is about to be sent.
+// RequestStart describes a request that is about to be sent.
 type RequestStart struct {
 	Verb   Verb
 	Store  StoreID
 	Region RegionID
-	// Txn is the start timestamp of the transaction that the request is about, or the timestamp
-	// at which it reads; 0 for raw keys.
+	// Txn is the start_ts of the request's transaction, or its read timestamp. It is 0 for raw requests.
 	Txn Timestamp
-	// Cleanup says that the request is sent in the background, after its operation has answered
-	// the call: to finish a commit or a rollback, for example. It is not part of the call's cost.
+	// Cleanup is true if the request is sent in the background after the API call has returned, for example to finish a
+	// commit or a rollback. Such a request is not part of the call's cost.
 	Cleanup bool
 }
 
-// RequestEnd is a request that was answered or given up.
+// RequestEnd describes a request that got a response, failed or was abandoned.
 type RequestEnd struct {
 	Attempt Attempt
 	Expense Expense
-	// Txn is that of [RequestStart].
+	// Txn has the same value as in [RequestStart].
 	Txn Timestamp
-	// Abandoned: the call has ended before the request was answered, and has not waited longer.
+	// Abandoned is true if the API call ended before the response arrived, and the client stopped waiting for it.
 	Abandoned bool
-	// OtherZone: the store is in another zone than the client, as far as both are known.
+	// OtherZone is true if the store and the client are known to be in different zones.
 	OtherZone bool
 }
 
-// Expense is what an answered request has cost. It is zero where the network does not know it.
+// Expense is the size and the store-side time of a single request. A field is zero if the transport does not know it.
 type Expense struct {
-	// Sent and Received are the bytes of request and reply, without those of the transport.
+	// Sent and Received are the sizes of the request and the reply in bytes, without transport overhead.
 	Sent, Received int
-	// Queued is the time for which the store let the request wait, and Served the time in which
-	// it worked on it. Stores report both for most commands. For gets that a loaded store has executed as a
-	// batch it reports only the sum, which counts as Queued. Locked is the time for which the request waited there for
-	// the locks of other transactions.
+	// Queued is the time that the request waited in the store's queues, and Served is the time that the store spent
+	// processing it. Stores report both for most commands. For gets that a loaded store executed as a batch, only the sum
+	// is reported, and it counts as Queued. Locked is the time that the request waited in the store for other
+	// transactions' locks.
 	Queued, Served, Locked time.Duration
-	// Read is the bytes of the versions that the store has read, which it reports for most commands.
+	// Read is the size in bytes of the versions that the store read. Stores report it for most commands.
 	Read int
 }
 
 // Metered is implemented by the [Lease] of a reply whose expense is known.
 type Metered interface{ Expense() Expense }
 
-// LockHook receives the locks of other transactions that calls meet.
+// LockHook is notified when a call meets another transaction's lock.
 type LockHook interface {
 	OnLockMet(ctx context.Context, l LockMet)
 }
 
-// LockMet is a lock that was in the way of a call.
+// LockMet describes a lock that blocked a call.
 type LockMet struct {
-	// Holder is the start timestamp of the transaction that has locked the key, 0 if the store
-	// does not say it.
+	// Holder is the start_ts of the transaction that holds the lock, or 0 if the store did not report it.
 	Holder Timestamp
-	// Waited is how long the call has waited because the transaction is alive, 0 if it did not.
+	// Waited is how long the call waited because that transaction was still alive, or 0 if it did not wait.
 	Waited time.Duration
-	// Resolved: the transaction has ended, and its lock is no obstacle any more.
+	// Resolved is true if that transaction has finished, so that its lock no longer blocks the call.
 	Resolved bool
 }
 
-// PauseHook receives the pauses before calls try again.
+// PauseHook is notified of each backoff before a retry.
 type PauseHook interface {
 	OnPause(ctx context.Context, p Pause)
 }
 
-// Pause is a pause that has ended.
+// Pause describes a completed backoff.
 type Pause struct {
 	// Reason is one of a small number of names, such as "txnLock" and "regionMiss".
 	Reason  string
 	Elapsed time.Duration
 }
 
-// BackgroundHook receives work for which no call waits.
+// BackgroundHook is notified of background jobs, which no call waits for.
 type BackgroundHook interface {
 	OnBackground(ctx context.Context, b Background)
 }
 
-// Background is a piece of work that has ended.
+// Background describes a finished background job.
 type Background struct {
 	// Job is one of a small number of names, such as "load regions" and "finish commit".
 	Job string
-	// Items is how many regions, keys or locks it was about, 0 if that is not known.
+	// Items is the number of regions, keys or locks that the job processed, or 0 if unknown.
 	Items   int
 	Elapsed time.Duration
-	// Err is why it failed.
+	// Err is the job's error, or nil on success.
 	Err error
 }

@@ -2,7 +2,8 @@ package ports
 
 import "testing"
 
-// What FarmHash's own Fingerprint64 says of the first n bytes of a sequence, for each way in which it hashes.
+// fingerprints are the results of FarmHash's own Fingerprint64 for the first n bytes of the test key. The lengths cover
+// every branch of the algorithm.
 var fingerprints = []struct {
 	n    int
 	want uint64
@@ -28,7 +29,7 @@ var fingerprints = []struct {
 	{300, 0xa46094244ec194ea},
 }
 
-func TestKeyHash(t *testing.T) {
+func TestKeyHashMatchesFarmHash(t *testing.T) {
 	key := make([]byte, 300)
 	for i := range key {
 		key[i] = byte(i*i*7 + i*31 + 3)

@@ -10,11 +10,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// keyFields says for every byte-string field of the vocabulary in which key space it lives: "user" keys are what users
-// write and are translated by core/key once, on the way out and on the way in; "pd" keys are region bounds; "value" is
-// no key. A field that is added to ports must be added here, so that its translation is not forgotten.
+// keyFields classifies every byte-string field of this package. "user" is a user key, which core/key encodes in
+// requests and decodes in replies. "pd" is a region bound in PD's key space. "value" is not a key. A new field must be
+// added here, so that its encoding is not forgotten.
 var keyFields = map[string]string{
-	"KeyRange.Start": "owner", "KeyRange.End": "owner", // as the struct that holds it
+	"KeyRange.Start": "owner", "KeyRange.End": "owner", // the enclosing struct determines the key space
 	"KV.Key": "user", "KV.Value": "value",
 	"Pair.Key": "user", "Pair.Value": "value",
 	"Mutation.Key": "user", "Mutation.Value": "value",
@@ -72,7 +72,7 @@ func TestEveryKeyFieldIsClassified(t *testing.T) {
 	for _, v := range []any{ports.Region{}, ports.Ask{}, ports.Query{}, ports.Fact{}, ports.Event{}, ports.Header{}} {
 		collectKeyFields(reflect.TypeOf(v), seen, found)
 	}
-	var missing, gone []string
+	var missing, obsolete []string
 	for f := range found {
 		if keyFields[f] == "" {
 			missing = append(missing, f)
@@ -80,13 +80,13 @@ func TestEveryKeyFieldIsClassified(t *testing.T) {
 	}
 	for f := range keyFields {
 		if !found[f] {
-			gone = append(gone, f)
+			obsolete = append(obsolete, f)
 		}
 	}
 	slices.Sort(missing)
-	slices.Sort(gone)
+	slices.Sort(obsolete)
 	require.Empty(t, missing, "fields without a key space")
-	require.Empty(t, gone, "classified fields that do not exist")
+	require.Empty(t, obsolete, "classified fields that do not exist")
 }
 
 func collectKeyFields(typ reflect.Type, seen map[reflect.Type]bool, found map[string]bool) {
@@ -97,13 +97,13 @@ func collectKeyFields(typ reflect.Type, seen map[reflect.Type]bool, found map[st
 		return
 	}
 	seen[typ] = true
-	holders := []reflect.Type{
+	keyTypes := []reflect.Type{
 		reflect.TypeFor[[]byte](), reflect.TypeFor[[][]byte](), reflect.TypeFor[ports.KeyRange](),
 		reflect.TypeFor[[]ports.KeyRange](),
 	}
 	for i := range typ.NumField() {
 		f := typ.Field(i)
-		if slices.Contains(holders, f.Type) {
+		if slices.Contains(keyTypes, f.Type) {
 			found[typ.Name()+"."+f.Name] = true
 		}
 		collectKeyFields(f.Type, seen, found)
@@ -111,18 +111,18 @@ func collectKeyFields(typ reflect.Type, seen map[reflect.Type]bool, found map[st
 }
 
 func TestEveryVerbHasItsRequestAndReply(t *testing.T) {
-	asked, answered := map[ports.Verb]bool{}, map[ports.Verb]bool{}
+	hasRequest, hasReply := map[ports.Verb]bool{}, map[ports.Verb]bool{}
 	for _, r := range requests {
-		require.False(t, asked[r.Verb()], "two requests of verb %d", r.Verb())
-		asked[r.Verb()] = true
+		require.False(t, hasRequest[r.Verb()], "two requests of verb %d", r.Verb())
+		hasRequest[r.Verb()] = true
 	}
 	for _, r := range replies {
-		answered[r.Verb()] = true
+		hasReply[r.Verb()] = true
 		require.Nil(t, r.Region())
 	}
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
-		require.True(t, asked[v], "no request of verb %d", v)
-		require.True(t, answered[v], "no reply of verb %d", v)
+		require.True(t, hasRequest[v], "no request of verb %d", v)
+		require.True(t, hasReply[v], "no reply of verb %d", v)
 		require.Equal(t, v, ports.NewRequest(v).Verb())
 		require.Equal(t, v, ports.NewReply(v).Verb())
 	}

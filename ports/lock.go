@@ -21,7 +21,7 @@ type Lock struct {
 	Key     []byte
 	Primary []byte
 	StartTS Timestamp
-	// TTL is the life of the lock in milliseconds after StartTS.
+	// TTL is the lock's time to live, in milliseconds after StartTS.
 	TTL uint64
 	// TxnSize is the number of keys that the transaction locked in the region.
 	TxnSize        uint64
@@ -30,15 +30,14 @@ type Lock struct {
 	UseAsyncCommit bool
 	MinCommitTS    Timestamp
 	Secondaries    [][]byte
-	// DurationToLastUpdate is the age of the lock's last update in ms, 0 unknown.
+	// DurationToLastUpdate is the time since the lock's last update in milliseconds, or 0 if unknown.
 	DurationToLastUpdate uint64
 	IsTxnFile            bool
-	// Shared lists the members when the lock is a set of shared locks; the
-	// fields of the wrapper itself are then without meaning.
+	// Shared lists the individual locks if this is a set of shared locks. The other fields are then meaningless.
 	Shared []Lock
 }
 
-// Pessimistic reports whether the lock was taken before prewrite.
+// Pessimistic reports whether this is a pessimistic lock, exclusive or shared, that has not been prewritten yet.
 func (l *Lock) Pessimistic() bool {
 	return l.Kind == KindPessimisticLock || l.Kind == KindSharedPessimisticLock
 }

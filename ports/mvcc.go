@@ -1,27 +1,24 @@
 package ports
 
-// MvccGetByKeyRequest asks for everything that a store keeps for a key.
+// MvccGetByKeyRequest requests the lock and all stored versions of a key.
 type MvccGetByKeyRequest struct {
 	Key []byte
 }
 
-// MvccGetByKeyReply answers [MvccGetByKeyRequest]. Text is TiKV's error, empty when
-// none.
+// MvccGetByKeyReply is the reply to [MvccGetByKeyRequest]. Text is TiKV's error message, or empty on success.
 type MvccGetByKeyReply struct {
 	ReplyHeader
 	Text string
 	Info MvccInfo
 }
 
-// MvccGetByStartTSRequest asks for a key of the region that the transaction has
-// locked or written.
+// MvccGetByStartTSRequest searches a region for a key that the transaction StartTS has locked or written.
 type MvccGetByStartTSRequest struct {
 	StartTS Timestamp
 }
 
-// MvccGetByStartTSReply answers [MvccGetByStartTSRequest] with one key and what is
-// kept for it; without one, Key and Info are empty. Text is TiKV's error, empty when
-// none.
+// MvccGetByStartTSReply is the reply to [MvccGetByStartTSRequest]. It has one key and its MVCC information; both are
+// empty if no key was found. Text is TiKV's error message, or empty on success.
 type MvccGetByStartTSReply struct {
 	ReplyHeader
 	Text string
@@ -29,16 +26,16 @@ type MvccGetByStartTSReply struct {
 	Info MvccInfo
 }
 
-// MvccInfo is what a store keeps for a key (kvrpcpb.MvccInfo): its lock, nil when
-// there is none, its records, the newest first, and those values that are too long
-// to lie in a lock or record, the newest first.
+// MvccInfo is the stored MVCC data of a key (kvrpcpb.MvccInfo). Lock is nil if the key is not locked. Writes are the
+// write records, newest first. Values are the values that are too long to be inlined in a lock or write record, newest
+// first.
 type MvccInfo struct {
 	Lock   *MvccLock
 	Writes []MvccWrite
 	Values []MvccValue
 }
 
-// MvccLock is a lock as it is kept (kvrpcpb.MvccLock).
+// MvccLock is a lock as it is stored (kvrpcpb.MvccLock).
 type MvccLock struct {
 	Kind           LockKind
 	StartTS        Timestamp
@@ -49,14 +46,14 @@ type MvccLock struct {
 	TxnSize        uint64
 	UseAsyncCommit bool
 	Secondaries    [][]byte
-	// Rollbacks are protected rollbacks that committing the lock might overwrite.
+	// Rollbacks are the timestamps of protected rollbacks that committing the lock might overwrite.
 	Rollbacks            []Timestamp
 	LastChangeTS         Timestamp
 	VersionsToLastChange uint64
 }
 
-// MvccWrite is a version of a key, or a rollback (kvrpcpb.MvccWrite). GCFence is
-// there if HasGCFence is set.
+// MvccWrite is a write record: a committed version of a key, or a rollback (kvrpcpb.MvccWrite). GCFence is valid only
+// if HasGCFence is set.
 type MvccWrite struct {
 	Kind                  LockKind
 	StartTS, CommitTS     Timestamp
@@ -68,7 +65,7 @@ type MvccWrite struct {
 	VersionsToLastChange  uint64
 }
 
-// MvccValue is a long value and the transaction that wrote it.
+// MvccValue is a long value with the start_ts of the transaction that wrote it.
 type MvccValue struct {
 	StartTS Timestamp
 	Value   []byte

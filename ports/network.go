@@ -2,54 +2,53 @@ package ports
 
 import "time"
 
-// SilenceLimit is how long an endpoint to which requests are in flight may be
-// silent before it is doubted, and how long its probe may then take. A request to a
-// hung store is therefore given up after about twice this time, well before the
-// region's other peers elect a leader (TiKV: raft-store.raft-election-timeout-ticks,
-// 10 s by default).
+// SilenceLimit is how long an endpoint with requests in flight may send nothing before it is probed. It is also the
+// timeout of that probe. A request to a hung store therefore fails after about twice this time, well before the
+// region's other peers elect a new leader (TiKV: raft-store.raft-election-timeout-ticks, 10 s by default).
 const SilenceLimit = time.Second
 
-// Network carries requests to stores.
+// Network sends requests to stores.
 //
-// Every Submit and every Probe is answered by exactly one event with its token:
-// [EventReply], [EventLost] or [EventUnsent] for Submit, [EventProbed] for Probe.
-// The answer may be posted before the call returns. Implementations do not retry.
+// Every Submit and every Probe results in exactly one event with the call's token: [EventReply], [EventLost] or
+// [EventUnsent] for Submit, and [EventProbed] for Probe. The event may be posted before the call returns.
+// Implementations do not retry.
 //
-// A store that has stopped but keeps its connections (a stopped process, a stalled machine, a network that drops
-// packets) must not hold requests until their deadlines, and only the implementation sees that nothing comes. When
-// something was asked of an endpoint and nothing has come from it for [SilenceLimit], the implementation probes it as
-// Probe does; if the probe is not answered within [SilenceLimit] either, everything in flight there is answered at
-// once: Lost with [CauseHung], or Unsent where nothing was handed to the wire. Requests that reach their deadlines, and
-// new ones that follow them, do not prolong this. Time during which the client's own process does not run is no
-// silence. After such a pause, Lost and Probed may come up to [SilenceLimit] later than their deadlines are noticed, so
-// that answers that have arrived are read.
+// A hung store keeps its connections open, as with a stopped process, a stalled machine or a network that drops
+// packets. Only the implementation can detect this, and it must not let requests wait until their deadlines. If an
+// endpoint has sent nothing for [SilenceLimit] after a request, the implementation probes it as Probe does. If the
+// probe also gets no response within [SilenceLimit], all requests in flight to the endpoint fail at once: as Lost with
+// [CauseHung], or as Unsent if they were never written to the connection. Requests that time out, and new requests
+// after them, do not delay the detection.
 //
-// An endpoint that answers the probe, but nothing on the connection that carries the requests, not even its keepalive
-// pings, gets a new connection: what was in flight is Lost with [CauseConnection]. A store that is busy with a request
-// for long is left alone as long as its connection is alive.
+// Time during which the client's own process is paused does not count as silence. After such a pause, Lost and Probed
+// may be posted up to [SilenceLimit] after their deadlines are noticed, so that responses that have already arrived are
+// read first.
 //
-// Safe for concurrent use unless the host says otherwise.
+// If the probe succeeds but the connection that carries the requests does not even acknowledge keepalive pings, that
+// connection is replaced. Its requests in flight are Lost with [CauseConnection]. A slow request does not fail as long
+// as its connection is alive.
+//
+// A Network is safe for concurrent use unless its host documents otherwise.
 type Network interface {
-	// Submit sends req under hdr. Both are borrowed until Submit returns. When no
-	// answer has come at deadline, Lost is posted if bytes were handed to the
-	// wire and Unsent if not; a reply that comes later is dropped.
+	// Submit sends req with the header hdr. Both are borrowed until Submit returns. If no reply has arrived by the
+	// deadline, Submit posts Lost if the request was written to the connection, and Unsent otherwise. A later reply is
+	// dropped.
 	Submit(to Endpoint, hdr *Header, req Request, deadline Instant, tok Tok, sink Sink)
-	// Probe asks whether the store serves, on a path of its own so that a stuck
-	// stream cannot answer for it.
+	// Probe checks whether the store is serving. It does not use the request stream, so a stuck stream does not affect the
+	// result.
 	Probe(to Endpoint, deadline Instant, tok Tok, sink Sink)
-	// Watch names the sink for facts that no operation asked for (EventLearn).
-	// Called at most once, before the first Submit.
+	// Watch sets the sink for unsolicited updates ([EventLearn]). It is called at most once, before the first Submit.
 	Watch(sink Sink)
-	// Forget closes the connections to an endpoint whose store moved away;
-	// requests in flight on them are Lost.
+	// Forget closes the connections to an endpoint whose store has changed its address. Requests in flight on them are
+	// Lost.
 	Forget(to Endpoint)
 }
 
-// Forwarder is a [Network] that can reach a store through another one, the proxy (tikv: src/server/proxy.rs). Its
-// Submit heeds Via of the header. Each pair of store and proxy has a connection of its own, to which all rules of
-// Network apply; Forget closes those to an endpoint and those through it. A request that was handed to the wire is Lost
-// if it has no answer, whichever hop has failed. TiKV does not forward all commands that are [Verb.StoreLevel].
+// Forwarder is a [Network] that can reach a store through a proxy store (tikv: src/server/proxy.rs). Its Submit sends a
+// request through the proxy in [Header.Via]. Each pair of store and proxy has its own connection, to which all rules of
+// Network apply. Forget closes the connections both to and through an endpoint. A request that was written to the
+// connection and got no response is Lost, whichever hop failed. TiKV does not forward every [Verb.StoreLevel] command.
 type Forwarder interface {
-	// ProbeVia asks whether a store answers through a proxy. It is answered by one [EventProbed].
+	// ProbeVia checks whether a store responds through a proxy. It results in exactly one [EventProbed].
 	ProbeVia(to, via Endpoint, deadline Instant, tok Tok, sink Sink)
 }

@@ -2,32 +2,32 @@ package ports
 
 import "strings"
 
-// TiKV reports some outages without a region error, as a text in place of the result: in KeyError.abort, which has the
-// debug form of the error, or in the error string of a raw command, which has its readable form (tikv:
-// src/storage/errors.rs: extract_region_error_from_error, extract_key_error). This file maps such texts to the region
-// errors with the same meaning. All other texts are about the request or the data, and a retry would get them again.
+// TiKV reports some outages as an error message instead of a region error. The message is in KeyError.abort, in Rust's
+// debug format, or in the error string of a raw command, in display format (tikv: src/storage/errors.rs:
+// extract_region_error_from_error, extract_key_error). This file maps such messages to equivalent region errors. All
+// other messages concern the request or the data, so a retry would fail in the same way.
 
-// FaultOf returns the region error of a reply, or the one that its error text stands for; nil if the region has served
-// or rejected the request.
+// FaultOf returns the region error of a reply, or the region error that is equivalent to its error message. It returns
+// nil if the region served the request or rejected it as invalid.
 //
-// A store that got no snapshot of the region within the request's MaxExecution is [FaultReadIndexNotReady] with
-// Deadline set: its peer has waited for a leader, a quorum or its log. The snapshot precedes the proposal of a write,
-// so that the attempt is not applied.
+// If the store got no region snapshot within the request's MaxExecution, the result is [FaultReadIndexNotReady] with
+// Deadline set. The peer was then waiting for a leader, a quorum or its log. A write takes its snapshot before it is
+// proposed, so the attempt was not applied.
 func FaultOf(reply Reply) *RegionFault {
 	if f := reply.Region(); f != nil {
 		return f
 	}
 	if text := errorText(reply); text != "" {
-		return outage(text)
+		return parseOutage(text)
 	}
 	return nil
 }
 
-// outage returns the region error that an error text stands for, nil if there is none.
-func outage(text string) *RegionFault {
+// parseOutage returns the region error that is equivalent to an error message, or nil if there is none.
+func parseOutage(text string) *RegionFault {
 	f := &RegionFault{Text: text}
-	switch cause := innermost(text); {
-	case isInvalidRequest(text): // these may quote the request
+	switch cause := innermostError(text); {
+	case isInvalidRequest(text): // these messages may quote the request
 		return nil
 	case hasAnyPrefix(cause, "Timeout(", "timeout after "):
 		// components/tikv_kv/src/lib.rs: snapshot
@@ -37,11 +37,11 @@ func outage(text string) *RegionFault {
 	case hasAnyPrefix(cause, "SchedTooBusy", "scheduler is too busy", "GcWorkerTooBusy", "gc worker is too busy"):
 		f.Kind = FaultServerIsBusy
 	case strings.Contains(cause, "]: Fail to get ts: "):
-		// With API version 2 a raw write needs a timestamp first, and the store has got none from PD
-		// (src/storage/mod.rs: get_causal_ts).
+		// With API version 2 a raw write needs a timestamp, and the store could not get one from PD (src/storage/mod.rs:
+		// get_causal_ts).
 		f.Kind = FaultMaxTimestampNotSynced
 	case strings.Contains(cause, "]: oneshot canceled") && strings.Contains(cause, "/raftkv/"):
-		// The store shuts down, and has dropped the wait for a snapshot (src/server/raftkv/mod.rs: async_snapshot).
+		// The store is shutting down and has cancelled the wait for a snapshot (src/server/raftkv/mod.rs: async_snapshot).
 		f.Kind = FaultReadIndexNotReady
 	case strings.Contains(cause, "]: oneshot canceled"), afterProposal(cause),
 		hasAnyPrefix(cause, "Closed", "storage is closed"):
@@ -53,9 +53,9 @@ func outage(text string) *RegionFault {
 	return f
 }
 
-// innermost removes the layers from the debug form of an error: "Error(Kv(Error(Timeout(1s))))" becomes
+// innermostError strips the wrappers from an error in Rust's debug format: "Error(Kv(Error(Timeout(1s))))" becomes
 // "Timeout(1s))))".
-func innermost(text string) string {
+func innermostError(text string) string {
 	for hasAnyPrefix(text, "Error(", "Txn(", "Mvcc(", "Engine(", "Kv(") {
 		_, text, _ = strings.Cut(text, "(")
 	}
@@ -71,8 +71,8 @@ func hasAnyPrefix(text string, prefixes ...string) bool {
 	return false
 }
 
-// errorText returns the text with which a region has answered a request as a whole, "" if there is none. The text of a
-// coprocessor plug-in is the plug-in's own, and is left out.
+// errorText returns the error message of a request that failed as a whole, or "" if there is none. The message in a
+// RawCoprocessor reply is ignored, because it may come from the plug-in.
 func errorText(reply Reply) string {
 	switch r := reply.(type) {
 	case *GetReply:
@@ -84,13 +84,13 @@ func errorText(reply Reply) string {
 	case *BufferBatchGetReply:
 		return pairsText(r.Err, r.Pairs)
 	case *PrewriteReply:
-		return onlyText(r.Errors)
+		return singleErrorText(r.Errors)
 	case *PessimisticLockReply:
-		return onlyText(r.Errors)
+		return singleErrorText(r.Errors)
 	case *PessimisticRollbackReply:
-		return onlyText(r.Errors)
+		return singleErrorText(r.Errors)
 	case *FlushReply:
-		return onlyText(r.Errors)
+		return singleErrorText(r.Errors)
 	case *CommitReply:
 		return r.Err.text()
 	case *BatchRollbackReply:
@@ -109,7 +109,7 @@ func errorText(reply Reply) string {
 	return rawErrorText(reply)
 }
 
-// rawErrorText is errorText for raw commands, and for those of administration.
+// rawErrorText is errorText for raw and administrative commands.
 func rawErrorText(reply Reply) string {
 	switch r := reply.(type) {
 	case *RawGetReply:
@@ -138,7 +138,7 @@ func rawErrorText(reply Reply) string {
 	return ""
 }
 
-// text returns the text of an error that has nothing else, "" for nil and for all others.
+// text returns the message of an Abort or untyped key error. It returns "" for nil and for all other kinds.
 func (e *KeyError) text() string {
 	if e == nil || e.Kind != KeyAbort && e.Kind != KeyErrorOther {
 		return ""
@@ -146,16 +146,17 @@ func (e *KeyError) text() string {
 	return e.Text
 }
 
-// onlyText returns the text of the only error. A command that fails as a whole has one (extract_key_errors).
-func onlyText(errs []KeyError) string {
+// singleErrorText returns the message of errs if it has exactly one error, as it does for a command that failed as a
+// whole (extract_key_errors).
+func singleErrorText(errs []KeyError) string {
 	if len(errs) != 1 {
 		return ""
 	}
 	return errs[0].text()
 }
 
-// pairsText returns the text of a reply with pairs: TiKV puts it into the reply, into the only pair, or into both
-// (extract_kv_pairs).
+// pairsText returns the error message of a reply with pairs. TiKV puts the error into the reply, into its only pair, or
+// into both (extract_kv_pairs).
 func pairsText(err *KeyError, pairs []Pair) string {
 	if err == nil && len(pairs) == 1 {
 		err = pairs[0].Err

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// repliesWith returns a reply of each command of a region that has nothing but an error text.
+// repliesWith returns a reply of each region-level command that contains only the given error message.
 func repliesWith(text string) []ports.Reply {
 	err := &ports.KeyError{Kind: ports.KeyAbort, Text: text}
 	errs, pairs := []ports.KeyError{*err}, []ports.Pair{{Err: err}}
@@ -27,7 +27,7 @@ func repliesWith(text string) []ports.Reply {
 	}
 }
 
-func TestTextsOfOutagesAreRegionErrors(t *testing.T) {
+func TestOutageMessagesMapToRegionErrors(t *testing.T) {
 	const noTimestamp = `"[src/storage/mod.rs:3472]: Fail to get ts: TSO batch is used up"`
 	for _, c := range []struct {
 		text              string
@@ -65,7 +65,7 @@ func TestTextsOfOutagesAreRegionErrors(t *testing.T) {
 	}
 }
 
-func TestOtherTextsAreNoRegionErrors(t *testing.T) {
+func TestOtherMessagesAreNotRegionErrors(t *testing.T) {
 	for _, text := range []string{
 		"", "Error(KeyTooLarge { size: 9000, limit: 8192 })", "ttl is not enabled, but get put request with ttl",
 		"Error(Txn(Error(Mvcc(Error(PessimisticLockNotFound { start_ts: TimeStamp(5), key: [84] })))))",

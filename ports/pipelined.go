@@ -1,9 +1,8 @@
 package ports
 
-// FlushRequest locks the keys of one batch of a pipelined transaction while it still
-// grows. A key can be flushed again by a later Generation, which counts from 1;
-// earlier ones that arrive late are ignored. TTL is in milliseconds after StartTS. TiKV
-// takes StartTS + 1 for MinCommitTS, whatever it is.
+// FlushRequest locks one batch of keys of a pipelined transaction that is still running. Generation counts the flushes
+// from 1. A later generation can flush a key again, and a late request of an earlier generation is ignored. TTL is in
+// milliseconds after StartTS. TiKV ignores MinCommitTS and uses StartTS + 1.
 type FlushRequest struct {
 	Mutations      []Mutation
 	Primary        []byte
@@ -14,44 +13,43 @@ type FlushRequest struct {
 	AssertionLevel AssertionLevel
 }
 
-// FlushReply answers [FlushRequest]; keys that no error names are locked, unless the
-// error is none of a lock: then no key is.
+// FlushReply is the reply to [FlushRequest]. If all errors are Locked errors, the keys that they do not name were
+// locked. After any other error, no key was locked.
 type FlushReply struct {
 	ReplyHeader
 	Errors []KeyError
 }
 
-// BufferBatchGetRequest reads what a pipelined transaction has flushed itself.
+// BufferBatchGetRequest reads the writes that the pipelined transaction StartTS has flushed.
 type BufferBatchGetRequest struct {
 	Keys    [][]byte
 	StartTS Timestamp
 }
 
-// BufferBatchGetReply answers [BufferBatchGetRequest] in key order. Keys that are not
-// flushed have no pair; a deleted one has an empty value. Err is a response-level
-// error: no pair can be used then.
+// BufferBatchGetReply is the reply to [BufferBatchGetRequest], with pairs in key order. A key that was not flushed has
+// no pair, and a deleted key has an empty value. If Err is set, the whole request failed and Pairs must not be used.
 type BufferBatchGetReply struct {
 	ReplyHeader
 	Pairs []Pair
 	Err   *KeyError
 }
 
-// TxnStatus is what is known of a transaction: committed when CommitTS is set, else
-// rolled back or, if that is not set either, alive.
+// TxnStatus is the status of a transaction. The transaction is committed if CommitTS is set, rolled back if RolledBack
+// is set, and alive otherwise.
 type TxnStatus struct {
 	StartTS, MinCommitTS, CommitTS Timestamp
 	RolledBack                     bool
-	// Completed: no key of it is locked any more.
+	// Completed is true if the transaction has no locks left.
 	Completed bool
 }
 
-// BroadcastTxnStatusRequest sends the status of transactions to a store. It belongs to no region; of the header only
-// the peer's store counts.
+// BroadcastTxnStatusRequest sends transaction statuses to a store. It addresses no region; only the store ID in the
+// header's peer is used.
 type BroadcastTxnStatusRequest struct {
 	Statuses []TxnStatus
 }
 
-// BroadcastTxnStatusReply answers [BroadcastTxnStatusRequest]. It never fails.
+// BroadcastTxnStatusReply is the reply to [BroadcastTxnStatusRequest]. It never has an error.
 type BroadcastTxnStatusReply struct {
 	ReplyHeader
 }

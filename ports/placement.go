@@ -1,26 +1,26 @@
 package ports
 
-// QueryKind says what PD is asked.
+// QueryKind is the type of a [Query].
 type QueryKind uint8
 
-// The queries.
+// The types of queries.
 const (
-	// QueryRegion asks for the region that holds Key.
+	// QueryRegion looks up the region that contains Key.
 	QueryRegion QueryKind = iota
-	// QueryRegionByEnd asks for the region whose keys lie just below Key; an empty Key means the last region.
+	// QueryRegionByEnd looks up the region that contains the keys just below Key. An empty Key selects the last region.
 	QueryRegionByEnd
-	// QueryRegions asks for up to Limit consecutive regions that overlap [Key, End).
+	// QueryRegions lists up to Limit consecutive regions that overlap [Key, End).
 	QueryRegions
-	// QueryStore asks for one store; a store that PD does not know is refused with [CauseNotFound], a removed one is
-	// answered as a tombstone.
+	// QueryStore looks up one store. An unknown store fails with [CauseNotFound]. A removed store is returned as a
+	// tombstone.
 	QueryStore
-	// QueryStores asks for all stores but tombstones.
+	// QueryStores lists all stores except tombstones.
 	QueryStores
 )
 
-// Query is a question to PD. Keys are in PD's key space. Fresh rules out answers from PD followers and caches. Buckets
-// asks for the regions' buckets too, which PD's followers do not return, and for [QueryRegions] only a PD that has
-// batch scans.
+// Query is a request to PD for region or store metadata. Keys are in PD's key space. Fresh rules out responses from PD
+// followers and caches. Buckets also requests the regions' buckets. PD followers do not return buckets, and
+// [QueryRegions] returns them only if PD supports BatchScanRegions.
 type Query struct {
 	Kind    QueryKind
 	Key     []byte
@@ -31,9 +31,9 @@ type Query struct {
 	Buckets bool
 }
 
-// Placement answers where data lives (PD's metadata). Every call is answered by
-// exactly one [EventPlaced] or [EventRefused] with its token. The query is
-// borrowed until the call returns. Answers may be stale and have gaps.
+// Placement looks up region and store metadata in PD. Every call results in exactly one [EventPlaced] or [EventRefused]
+// with the call's token. The query is borrowed until the call returns. Results may be stale, and a list of regions may
+// have gaps.
 type Placement interface {
 	Ask(q *Query, deadline Instant, tok Tok, sink Sink)
 }

@@ -7,12 +7,12 @@ import (
 	"unicode/utf8"
 )
 
-// maxRedacted is the length in bytes at which [Redact] cuts a text.
+// maxRedacted is the length in bytes at which [Redact] truncates a message.
 const maxRedacted = 300
 
-// Redact makes the text of a server fit to be shown: keys and values become "?", control characters are escaped, and a
-// long text is cut. TiKV and PD write keys as lists of bytes, in hexadecimal and in quotes, mostly behind a word that
-// announces them (tikv: components/log_wrappers, src/storage/errors.rs). What could be a key is taken for one.
+// Redact makes a server's error message safe to display: keys and values become "?", control characters are escaped,
+// and a long message is truncated. TiKV and PD print keys as byte lists, in hexadecimal or in quotes, usually after a
+// label such as "key" (tikv: components/log_wrappers, src/storage/errors.rs). Anything that could be a key is redacted.
 func Redact(text string) string {
 	r := redactor{rest: text}
 	for r.rest != "" {
@@ -25,29 +25,29 @@ func Redact(text string) string {
 	return r.out.String()
 }
 
-// redactor copies a text piece by piece, without what could be a key.
+// redactor copies a message token by token, and replaces everything that could be a key.
 type redactor struct {
 	rest string
 	out  strings.Builder
-	// announced: what follows is a key. It was said at the depth of brackets from; in brackets that open after it, all
-	// that could be a key is one.
-	announced   bool
-	depth, from int
-	// assigned: a colon or an equals sign stands between the announcement and what follows.
-	assigned bool
+	// afterLabel is true after a label such as "key", so the next token is treated as a key. labelDepth is the bracket
+	// depth of that label. In brackets that open after the label, every token that could be a key is redacted.
+	afterLabel        bool
+	depth, labelDepth int
+	// afterAssignment is true if a colon or an equals sign has followed the label.
+	afterAssignment bool
 }
 
-// next copies one piece.
+// next copies or redacts one token.
 func (r *redactor) next() {
 	switch c := r.rest[0]; {
-	case word(r.rest) > 0:
-		r.word(r.take(word(r.rest)))
-	case quote(r.rest) > 0:
-		r.quoted(r.take(quote(r.rest)))
-	case bytesList(r.rest) > 0:
-		r.take(bytesList(r.rest))
+	case wordLen(r.rest) > 0:
+		r.copyWord(r.take(wordLen(r.rest)))
+	case quoteLen(r.rest) > 0:
+		r.quoted(r.take(quoteLen(r.rest)))
+	case byteListLen(r.rest) > 0:
+		r.take(byteListLen(r.rest))
 		r.hide("[?]")
-	case strings.HasPrefix(r.rest, "‹"): // TiKV marks data so if configured to (security.redact-info-log = "marker")
+	case strings.HasPrefix(r.rest, "‹"): // TiKV puts these markers around user data if security.redact-info-log = "marker"
 		_, r.rest, _ = strings.Cut(r.rest, "›")
 		r.hide("?")
 	case strings.IndexByte("([{", c) >= 0:
@@ -55,10 +55,10 @@ func (r *redactor) next() {
 		r.out.WriteString(r.take(1))
 	case strings.IndexByte(")]}", c) >= 0:
 		r.depth--
-		r.announced = r.announced && r.depth > r.from
+		r.afterLabel = r.afterLabel && r.depth > r.labelDepth
 		r.out.WriteString(r.take(1))
 	default:
-		r.sign()
+		r.copyRune()
 	}
 }
 
@@ -69,38 +69,38 @@ func (r *redactor) take(n int) string {
 	return piece
 }
 
-// hide writes a sign in the place of a key.
-func (r *redactor) hide(sign string) {
-	r.out.WriteString(sign)
-	r.announced = r.announced && r.depth > r.from
+// hide writes a placeholder instead of a key.
+func (r *redactor) hide(placeholder string) {
+	r.out.WriteString(placeholder)
+	r.afterLabel = r.afterLabel && r.depth > r.labelDepth
 }
 
-func (r *redactor) word(w string) {
+func (r *redactor) copyWord(w string) {
 	switch {
 	case w == "Some" || w == "None":
 		r.out.WriteString(w)
-	case hexadecimal(w, r.announced), r.announced && r.assigned && !announces(w):
+	case isHexKey(w, r.afterLabel), r.afterLabel && r.afterAssignment && !isKeyLabel(w):
 		r.hide("?")
 	default:
 		r.out.WriteString(w)
-		if announces(w) {
-			r.announced, r.assigned, r.from = true, false, r.depth
+		if isKeyLabel(w) {
+			r.afterLabel, r.afterAssignment, r.labelDepth = true, false, r.depth
 			return
 		}
-		r.announced = r.announced && r.depth > r.from
+		r.afterLabel = r.afterLabel && r.depth > r.labelDepth
 	}
 }
 
-// quoted hides a quotation that is a key, and goes on inside of any other. In a text that was quoted more than once the
-// quotation marks have backslashes. The end of a quotation has as many as its beginning, and those that end what is
-// quoted.
+// quoted handles a quotation mark. If the quoted string follows a label, it is redacted; otherwise its content is
+// scanned like other text. In nested quotations the marks are escaped with backslashes. The closing mark has as many
+// backslashes as the opening mark, plus any escaped backslashes at the end of the content.
 func (r *redactor) quoted(mark string) {
-	if !r.announced {
+	if !r.afterLabel {
 		r.out.WriteString(mark)
 		return
 	}
 	for r.rest != "" {
-		n := quote(r.rest)
+		n := quoteLen(r.rest)
 		r.take(max(n, 1))
 		if n%(2*len(mark)) == len(mark) {
 			break
@@ -109,8 +109,8 @@ func (r *redactor) quoted(mark string) {
 	r.hide(mark + "?" + mark)
 }
 
-// sign copies a character that is no part of a word.
-func (r *redactor) sign() {
+// copyRune copies a character that is not part of a word, and escapes it if it is not printable.
+func (r *redactor) copyRune() {
 	c, size := utf8.DecodeRuneInString(r.rest)
 	piece := r.take(size)
 	switch {
@@ -124,14 +124,14 @@ func (r *redactor) sign() {
 	}
 	switch c {
 	case ':', '=':
-		r.assigned = true
+		r.afterAssignment = true
 	case ',', ';', '.':
-		r.announced = r.announced && r.depth > r.from
+		r.afterLabel = r.afterLabel && r.depth > r.labelDepth
 	}
 }
 
-// word returns the length of the word with which a text begins.
-func word(text string) int {
+// wordLen returns the length of the word at the start of text, or 0.
+func wordLen(text string) int {
 	n := 0
 	for n < len(text) && (text[n] == '_' ||
 		'0' <= text[n] && text[n] <= '9' || 'a' <= text[n]|0x20 && text[n]|0x20 <= 'z') {
@@ -140,16 +140,16 @@ func word(text string) int {
 	return n
 }
 
-// quote returns the length of the quotation mark with which a text begins, its backslashes included.
-func quote(text string) int {
+// quoteLen returns the length of the quotation mark at the start of text, including its backslashes, or 0.
+func quoteLen(text string) int {
 	if n := len(text) - len(strings.TrimLeft(text, `\`)); n < len(text) && text[n] == '"' {
 		return n + 1
 	}
 	return 0
 }
 
-// bytesList returns the length of the list of numbers with which a text begins.
-func bytesList(text string) int {
+// byteListLen returns the length of the byte list, such as "[97, 98]", at the start of text, or 0.
+func byteListLen(text string) int {
 	if text[0] != '[' {
 		return 0
 	}
@@ -160,8 +160,8 @@ func bytesList(text string) int {
 	return min(n+1, len(text))
 }
 
-// announces reports whether a word says that a key or value follows.
-func announces(w string) bool {
+// isKeyLabel reports whether a word usually precedes a key or a value.
+func isKeyLabel(w string) bool {
 	w = strings.ToLower(w)
 	for _, end := range [...]string{
 		"key", "keys", "range", "start", "end", "bound", "primary", "secondaries", "value", "values",
@@ -173,12 +173,12 @@ func announces(w string) bool {
 	return false
 }
 
-// hexadecimal reports whether a word can be bytes in hexadecimal. Without an announcement it must be long, and more
-// than a number.
-func hexadecimal(w string, announced bool) bool {
+// isHexKey reports whether a word could be a key in hexadecimal. Unless it follows a label, it must have at least 8
+// characters and must not be a decimal number.
+func isHexKey(w string, afterLabel bool) bool {
 	const digits = "0123456789"
 	if len(w)%2 != 0 || strings.Trim(w, digits+"abcdefABCDEF") != "" {
 		return false
 	}
-	return announced || len(w) >= 8 && strings.Trim(w, digits) != ""
+	return afterLabel || len(w) >= 8 && strings.Trim(w, digits) != ""
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// What says why a request was refused is kept; texts of TiKV and PD.
+// Error messages of TiKV and PD that contain no keys are not changed.
 func TestRedactKeepsReasons(t *testing.T) {
 	for _, text := range []string{
 		"",
@@ -64,7 +64,7 @@ func TestRedactHidesKeys(t *testing.T) {
 	require.Equal(t, strings.Repeat("a ", 150)+"…", ports.Redact(strings.Repeat("a ", 1000)))
 }
 
-// No form in which servers write a key lets it through, nor what a terminal would obey.
+// Redact hides a key in every format that servers print, and lets no terminal control character through.
 func FuzzRedact(f *testing.F) {
 	f.Add([]byte("secret"), "")
 	f.Add([]byte{0}, "Error(Other(\"")
@@ -86,7 +86,7 @@ func FuzzRedact(f *testing.F) {
 			"start_key: " + quoted + " end_key: " + quoted, fmt.Sprintf("Error(Other(%q))", "key: "+quoted),
 		} {
 			hidden := ports.Redact(text)
-			// What is left does not depend on the key.
+			// The redacted message does not depend on the key.
 			require.Equal(t, ports.Redact(strings.NewReplacer(
 				upper, "AB", list, "[171]", quoted, `"\xab"`, fmt.Sprintf("%q", "key: "+quoted), `"key: \"\\xab\""`,
 			).Replace(text)), hidden, "%q", text)

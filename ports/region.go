@@ -11,16 +11,16 @@ func (e Epoch) Newer(o Epoch) bool {
 	return e != o && e.ConfVer >= o.ConfVer && e.Version >= o.Version
 }
 
-// RegionVersion names a region as it was at one epoch.
+// RegionVersion identifies a region at one epoch.
 type RegionVersion struct {
 	ID    RegionID
 	Epoch Epoch
 }
 
-// PeerRole is the part that a peer plays in its Raft group.
+// PeerRole is a peer's role in its Raft group.
 type PeerRole uint8
 
-// The roles that route leader requests.
+// The roles of peers (metapb.PeerRole).
 const (
 	RoleVoter PeerRole = iota
 	RoleLearner
@@ -36,27 +36,26 @@ type Peer struct {
 	Witness bool
 }
 
-// Region describes a region in PD's key space: Range holds the bounds as PD and
-// TiKV keep them, encoded where the client's codec encodes. A Region is immutable
-// once it has been posted in an event.
+// Region describes a region. Range is in PD's key space: it has the bounds as PD and TiKV store them, which are
+// memcomparable-encoded if the client's codec encodes keys. A Region is immutable once it has been posted in an event.
 type Region struct {
 	RegionVersion
 	Range KeyRange
 	Peers []Peer
-	// Leader is the leading peer as far as the source knows, 0 when unknown.
+	// Leader is the leader's peer ID as known to the sender, or 0 if unknown.
 	Leader PeerID
 	// Down lists peers that PD reports as down.
 	Down []PeerID
 }
 
-// Buckets divide a region into parts for parallel scans (TiKV: metapb.Buckets). Leaders compute them periodically and
-// report them apart from the region itself, so that both ends may lie inside or outside the region's range after a
-// split or a merge. Immutable once posted.
+// Buckets divide a region into parts for parallel scans (TiKV: metapb.Buckets). Leaders compute buckets periodically
+// and report them separately from the region. After a split or a merge, the outer bounds may therefore differ from the
+// region's range in either direction. Buckets are immutable once posted.
 type Buckets struct {
-	// Version grows whenever the bounds change, and with every leader.
+	// Version increases whenever the bounds or the leader change.
 	Version uint64
-	// Keys are the bounds in PD's key space, ascending, two at least: the first and the last are those of the region as it
-	// was then, and one that is empty stands for no bound.
+	// Keys are the bucket bounds in PD's key space, in ascending order. There are at least two. The first and the last are
+	// the region's bounds when the buckets were computed. An empty key means unbounded.
 	Keys [][]byte
 }
 
@@ -83,7 +82,7 @@ func (r *Region) PeerOn(store StoreID) (Peer, bool) {
 // StoreState is PD's view of a store.
 type StoreState uint8
 
-// The states of a store. A tombstone never comes back.
+// The states of a store. The tombstone state is final.
 const (
 	StoreUp StoreState = iota
 	StoreOffline
@@ -101,22 +100,21 @@ type Store struct {
 	Address string
 	State   StoreState
 	Labels  []Label
-	// Space is that on the disk of the store. It is zero in answers to a [Query]; see [AdminStoreSpace].
+	// Space is the store's disk space. It is zero in the result of a [Query]; see [AdminStoreSpace].
 	Space Space
-	// LastHeartbeat is when PD heard of the store last, 0 if it does not know; an answer to a [Query] does not tell it
-	// either. Stores report every 10 seconds: one that has been silent for a minute is down, or cannot reach PD.
+	// LastHeartbeat is the time of the store's last heartbeat to PD. It is 0 if unknown, and in the result of a [Query].
+	// Stores send a heartbeat every 10 seconds, so a store without one for a minute is down or cannot reach PD.
 	LastHeartbeat Timestamp
 }
 
-// Space is how much room a disk has, in bytes.
+// Space is a store's disk space, in bytes.
 type Space struct {
-	// Capacity is all of it, or the part that the store may use, Used what the data of the store takes, and Available what
-	// is left for more.
+	// Capacity is the size of the disk, or the store's quota on it. Used is the size of the store's data. Available is the
+	// remaining free space.
 	Capacity, Used, Available uint64
 }
 
-// Endpoint is where a request goes: the store and the address at which it was
-// last known.
+// Endpoint is the destination of a request: a store and its last known address.
 type Endpoint struct {
 	Store   StoreID
 	Address string

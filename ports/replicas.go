@@ -2,34 +2,35 @@ package ports
 
 import "time"
 
-// ReplicaPolicy says which replicas of a region serve reads.
+// ReplicaPolicy selects the replicas of a region that serve reads.
 type ReplicaPolicy uint8
 
-// The policies. Whatever the policy is, the leader serves what the others cannot.
+// The replica read policies. Under every policy, a read falls back to the leader if no other replica can serve it.
 const (
-	// ReplicaLeader is the leader alone, the default.
+	// ReplicaLeader reads only from the leader. It is the default.
 	ReplicaLeader ReplicaPolicy = iota
-	// ReplicaFollower is any replica but the leader.
+	// ReplicaFollower reads from any replica except the leader.
 	ReplicaFollower
-	// ReplicaMixed is any replica, the leader among them.
+	// ReplicaMixed reads from any replica, including the leader.
 	ReplicaMixed
-	// ReplicaPreferLeader is the leader, unless its store is slow or busy by its own account, or does not answer.
+	// ReplicaPreferLeader reads from the leader, unless its store is unresponsive or reports that it is slow or busy.
 	ReplicaPreferLeader
-	// ReplicaLearner is any learner: a replica that has no vote.
+	// ReplicaLearner reads from any learner, which is a non-voting replica.
 	ReplicaLearner
-	// ReplicaClosest is any replica, those in the zone of the client before others.
+	// ReplicaClosest reads from any replica, and prefers replicas in the client's zone.
 	ReplicaClosest
 )
 
-// Replicas say which replicas of a region serve reads, and how. Immutable.
+// Replicas configures replica reads and stale reads. It is immutable.
 type Replicas struct {
 	Policy ReplicaPolicy
-	// Stale reads are served from what a replica has applied, without a question to the leader.
+	// Stale enables stale reads: a replica serves its applied data without requesting a read index from the leader.
 	Stale bool
-	// StaleOn are the labels of the stores that are asked for stale reads, none if all are. The others ask the leader.
+	// StaleOn restricts stale reads to stores with these labels; other stores request a read index from the leader. An
+	// empty list allows stale reads on all stores.
 	StaleOn []Label
-	// Labels are those of the stores that are asked before others; none if all stores are alike.
+	// Labels selects the preferred stores. An empty list means no preference.
 	Labels []Label
-	// BusyThreshold is how long a read may wait in the queue of a store while another one can serve it; 0 is no limit.
+	// BusyThreshold is how long a read may be queued in a store if another replica can serve it. 0 means no limit.
 	BusyThreshold time.Duration
 }

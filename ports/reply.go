@@ -1,64 +1,62 @@
 package ports
 
-// Reply is one of the reply structs of this package, passed by pointer. It is
-// lent to the machine for the duration of one Step; what is to be kept is copied,
-// apart from the keys and values of a reply that is Owned.
+// Reply is a pointer to one of this package's reply structs. A state machine borrows the reply for one Step and must
+// copy any data that it keeps. The keys and values of an Owned reply need no copy.
 type Reply interface {
 	Verb() Verb
-	// Region returns the region error, nil when the region served the request.
-	// With a region error the other fields are without meaning.
+	// Region returns the region error, or nil if the region served the request. If there is a region error, the other
+	// fields are meaningless.
 	Region() *RegionFault
 }
 
-// ReplyHeader is the part that every reply shares.
+// ReplyHeader holds the fields that all replies have.
 type ReplyHeader struct {
 	Fault *RegionFault
-	// Owned: the bytes of the reply's keys and values belong to its receiver, which may keep them without a copy. The
-	// network never uses them again, and they share their memory with little else. Structs and lists are lent all the
-	// same.
+	// Owned is true if the receiver may keep the reply's keys and values without copying them. The network never reuses
+	// their memory, and keeping them retains little other memory. The reply's structs and lists are still borrowed.
 	Owned bool
 }
 
 // Region implements [Reply].
 func (h *ReplyHeader) Region() *RegionFault { return h.Fault }
 
-// Pair is one key of a batch get or scan, with its own error.
+// Pair is one result of a batch get or scan: a key with its value or its key error.
 type Pair struct {
 	Key, Value []byte
 	Err        *KeyError
-	// CommitTS is the commit timestamp of the value, 0 unless a [BatchGetRequest] needs it.
+	// CommitTS is the value's commit_ts. It is 0 unless NeedCommitTS was set in a [BatchGetRequest].
 	CommitTS Timestamp
 }
 
-// GetReply answers [GetRequest]. An empty Value of a found key is not nil.
+// GetReply is the reply to [GetRequest]. If the key was found, Value is non-nil even if it is empty.
 type GetReply struct {
 	ReplyHeader
 	Value    []byte
 	NotFound bool
 	Err      *KeyError
-	// CommitTS is the commit timestamp of the value, 0 unless the request needs it.
+	// CommitTS is the value's commit_ts. It is 0 unless the request set NeedCommitTS.
 	CommitTS Timestamp
 }
 
-// BatchGetReply answers [BatchGetRequest]; absent keys have no pair. Err is a
-// response-level error: no pair can be used then.
+// BatchGetReply is the reply to [BatchGetRequest]. Absent keys have no pair. If Err is set, the whole request failed
+// and Pairs must not be used.
 type BatchGetReply struct {
 	ReplyHeader
 	Pairs []Pair
 	Err   *KeyError
 }
 
-// ScanReply answers [ScanRequest] with pairs in the order of the scan. Err is a
-// response-level error: no pair can be used then.
+// ScanReply is the reply to [ScanRequest], with pairs in scan order. If Err is set, the whole request failed and Pairs
+// must not be used.
 type ScanReply struct {
 	ReplyHeader
 	Pairs []Pair
 	Err   *KeyError
 }
 
-// PrewriteReply answers [PrewriteRequest]; no errors means that every key is locked.
-// MinCommitTS is 0 unless the locks are async-commit locks, OnePCCommitTS unless
-// the transaction is committed.
+// PrewriteReply is the reply to [PrewriteRequest]. If Errors is empty, every key is locked. MinCommitTS is non-zero
+// only if the store wrote async commit locks. OnePCCommitTS is non-zero only if the store committed the transaction
+// with 1PC.
 type PrewriteReply struct {
 	ReplyHeader
 	Errors        []KeyError
@@ -76,8 +74,8 @@ const (
 	LockResultFailed
 )
 
-// LockResult is what became of one key of a force-lock request. ConflictTS is the
-// commit timestamp of the version in spite of which the key is locked.
+// LockResult is the result for one key of a force-lock request. If the key was locked despite a newer version,
+// ConflictTS is that version's commit_ts.
 type LockResult struct {
 	Kind              LockResultKind
 	Value             []byte
@@ -86,8 +84,8 @@ type LockResult struct {
 	SkipResolvingLock bool
 }
 
-// PessimisticLockReply answers [PessimisticLockRequest]: with Values and NotFounds
-// as the request wanted them, or, in force-lock mode, with Results.
+// PessimisticLockReply is the reply to [PessimisticLockRequest]. Values and NotFounds are set if the request asked for
+// them. In force-lock mode, Results is set instead.
 type PessimisticLockReply struct {
 	ReplyHeader
 	Errors    []KeyError
@@ -96,15 +94,15 @@ type PessimisticLockReply struct {
 	Results   []LockResult
 }
 
-// ScanLockReply answers [ScanLockRequest] with locks in key order.
+// ScanLockReply is the reply to [ScanLockRequest], with locks in key order.
 type ScanLockReply struct {
 	ReplyHeader
 	Err   *KeyError
 	Locks []Lock
 }
 
-// CheckSecondaryLocksReply answers [CheckSecondaryLocksRequest]: the locks if every
-// key is locked, else the commit timestamp, which is 0 of what is rolled back.
+// CheckSecondaryLocksReply is the reply to [CheckSecondaryLocksRequest]. If every key is locked, it has the locks.
+// Otherwise CommitTS is the transaction's commit_ts, or 0 if the transaction was rolled back.
 type CheckSecondaryLocksReply struct {
 	ReplyHeader
 	Err      *KeyError
@@ -112,21 +110,21 @@ type CheckSecondaryLocksReply struct {
 	CommitTS Timestamp
 }
 
-// CommitReply answers [CommitRequest]. Without an error the keys are committed,
-// though not necessarily at the requested timestamp.
+// CommitReply is the reply to [CommitRequest]. Without an error the keys are committed, though not necessarily at the
+// requested timestamp.
 type CommitReply struct {
 	ReplyHeader
 	Err      *KeyError
 	CommitTS Timestamp
 }
 
-// BatchRollbackReply answers [BatchRollbackRequest].
+// BatchRollbackReply is the reply to [BatchRollbackRequest].
 type BatchRollbackReply struct {
 	ReplyHeader
 	Err *KeyError
 }
 
-// TxnAction says what CheckTxnStatus did (kvrpcpb.Action).
+// TxnAction is the action that CheckTxnStatus took (kvrpcpb.Action).
 type TxnAction uint8
 
 // The actions of CheckTxnStatus.
@@ -139,8 +137,8 @@ const (
 	ActionLockNotExistDoNothing
 )
 
-// CheckTxnStatusReply answers [CheckTxnStatusRequest]. Lock is the primary's lock
-// while it lives, nil otherwise, TTL its life in milliseconds.
+// CheckTxnStatusReply is the reply to [CheckTxnStatusRequest]. While the transaction is alive, Lock is its primary lock
+// and TTL is that lock's TTL in milliseconds. Otherwise Lock is nil.
 type CheckTxnStatusReply struct {
 	ReplyHeader
 	Err      *KeyError
@@ -150,26 +148,26 @@ type CheckTxnStatusReply struct {
 	Lock     *Lock
 }
 
-// ResolveLockReply answers [ResolveLockRequest].
+// ResolveLockReply is the reply to [ResolveLockRequest].
 type ResolveLockReply struct {
 	ReplyHeader
 	Err *KeyError
 }
 
-// TxnHeartBeatReply answers [TxnHeartBeatRequest] with the lock's life in ms.
+// TxnHeartBeatReply is the reply to [TxnHeartBeatRequest]. TTL is the primary lock's resulting TTL in milliseconds.
 type TxnHeartBeatReply struct {
 	ReplyHeader
 	Err *KeyError
 	TTL uint64
 }
 
-// PessimisticRollbackReply answers [PessimisticRollbackRequest].
+// PessimisticRollbackReply is the reply to [PessimisticRollbackRequest].
 type PessimisticRollbackReply struct {
 	ReplyHeader
 	Errors []KeyError
 }
 
-// RawGetReply answers [RawGetRequest]. Text is TiKV's error, empty when none.
+// RawGetReply is the reply to [RawGetRequest]. Text is TiKV's error message, or empty on success.
 type RawGetReply struct {
 	ReplyHeader
 	Text     string
@@ -177,27 +175,28 @@ type RawGetReply struct {
 	NotFound bool
 }
 
-// RawBatchGetReply answers [RawBatchGetRequest]; absent keys have no pair.
+// RawBatchGetReply is the reply to [RawBatchGetRequest]. Absent keys have no pair.
 type RawBatchGetReply struct {
 	ReplyHeader
 	Pairs []Pair
 }
 
-// RawWriteReply answers every raw write but compare-and-swap. Text is TiKV's
-// error, empty when none. Of is the verb that it answers.
+// RawWriteReply is the reply to every raw write except compare-and-swap. Of is the request's verb. Text is TiKV's error
+// message, or empty on success.
 type RawWriteReply struct {
 	ReplyHeader
 	Of   Verb
 	Text string
 }
 
-// RawScanReply answers [RawScanRequest] with pairs in the order of the scan.
+// RawScanReply is the reply to [RawScanRequest], with pairs in scan order.
 type RawScanReply struct {
 	ReplyHeader
 	Pairs []Pair
 }
 
-// RawGetKeyTTLReply answers [RawGetKeyTTLRequest]: seconds left, 0 for ever.
+// RawGetKeyTTLReply is the reply to [RawGetKeyTTLRequest]. TTL is the remaining time in seconds, or 0 if the key never
+// expires.
 type RawGetKeyTTLReply struct {
 	ReplyHeader
 	Text     string
@@ -205,7 +204,7 @@ type RawGetKeyTTLReply struct {
 	NotFound bool
 }
 
-// RawCompareAndSwapReply answers [RawCompareAndSwapRequest] with the value found.
+// RawCompareAndSwapReply is the reply to [RawCompareAndSwapRequest]. Previous is the value that the store found.
 type RawCompareAndSwapReply struct {
 	ReplyHeader
 	Text           string

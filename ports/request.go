@@ -2,8 +2,8 @@ package ports
 
 import "time"
 
-// Request is one of the request structs of this package, passed by pointer. It is borrowed: the receiver reads it
-// before it returns, and keeps no reference.
+// Request is a pointer to one of this package's request structs. A function that takes a Request borrows it, and keeps
+// no reference after it returns.
 type Request interface{ Verb() Verb }
 
 // Priority is the scheduling class of a request at the store.
@@ -19,91 +19,92 @@ const (
 // Isolation selects the locks and versions that a read takes into account (kvrpcpb.IsolationLevel).
 type Isolation uint8
 
-// The isolation levels: a snapshot, the default; whatever is committed, locks
-// aside; the same, where anything newer than the timestamp is an error.
+// The isolation levels. IsolationSI, the default, reads a snapshot. IsolationRC reads committed data and ignores locks.
+// IsolationRCCheckTS fails if the data is newer than the read timestamp.
 const (
 	IsolationSI Isolation = iota
 	IsolationRC
 	IsolationRCCheckTS
 )
 
-// Attributes are what is chosen for an operation as a whole: every request that it sends has them in its [Header].
+// Attributes are the settings of a whole operation. They apply to the [Header] of every request that the operation
+// sends.
 type Attributes struct {
 	// Priority is the scheduling class, normal by default.
 	Priority Priority
-	// Unlimited requests wait for no tokens of the resource group.
+	// Unlimited lets the requests bypass the resource group's rate limit.
 	Unlimited bool
-	// AllowedOnAlmostFull lets stores write that have hardly any space left.
+	// AllowedOnAlmostFull allows writes on stores whose disks are almost full.
 	AllowedOnAlmostFull bool
 	// RequestSource is the label under which TiKV accounts the requests.
 	RequestSource string
-	// ResourceGroupTag labels requests in the stores' statistics of statements, and waits for locks in their reports.
+	// ResourceGroupTag labels the requests in the stores' per-statement statistics and in their lock wait reports.
 	ResourceGroupTag string
-	// ResourceGroup is the resource group to which the requests belong; "" is none.
+	// ResourceGroup is the name of the requests' resource group, or "" for none.
 	ResourceGroup string
-	// TxnSource is written into the change log beside what a transaction writes.
+	// TxnSource is stored with a transaction's writes, where change data capture can read it.
 	TxnSource uint64
-	// Replicas say which replicas serve gets, batch gets and scans; nil is the leader.
+	// Replicas selects the replicas that serve gets, batch gets and scans. If it is nil, the leader serves them.
 	Replicas *Replicas
 }
 
-// Header is what travels with every request (TiKV: kvrpcpb.Context). The cluster's id is filled in by the adapter.
+// Header is the context that is sent with every request (TiKV: kvrpcpb.Context). The adapter adds the cluster ID.
 type Header struct {
-	// Region and Peer are the region that the request is about, at the version that its sender knows, and the peer that
-	// is asked.
+	// Region is the target region, with the epoch that the client has cached. Peer is the target peer.
 	Region RegionVersion
 	Peer   Peer
-	// Via is the store that passes the request on; zero if it is sent directly. Only a [Forwarder] gets one.
+	// Via is the proxy store that forwards the request, or zero for a direct request. It is set only for a [Forwarder].
 	Via Endpoint
 	// Priority is the scheduling class, normal by default.
 	Priority Priority
-	// Isolation is the level of a read.
+	// Isolation is the isolation level of a read.
 	Isolation Isolation
-	// MaxExecution bounds the execution at the store; 0 sends none.
+	// MaxExecution limits the request's execution time in the store. 0 sends no limit.
 	MaxExecution time.Duration
-	// IsRetry marks a request that may have reached a store before (TiKV uses it
-	// to tell a late duplicate from a fresh prewrite).
+	// IsRetry marks a request that may have reached a store before. TiKV uses it to distinguish a duplicate prewrite from
+	// a new one.
 	IsRetry bool
 	// NotFillCache keeps the read out of the store's block cache.
 	NotFillCache bool
-	// ReplicaRead lets a follower answer after a read index.
+	// ReplicaRead lets a follower serve the read after it has obtained a read index from the leader.
 	ReplicaRead bool
-	// StaleRead lets any peer answer from what it has applied, without asking its leader, if nothing can be committed
-	// at the read's timestamp any more; else it answers DataIsNotReady. It wins over ReplicaRead.
+	// StaleRead lets any peer serve the read from its applied data, without contacting the leader. The peer returns
+	// DataIsNotReady if a transaction can still commit at or below the read timestamp. StaleRead takes precedence over
+	// ReplicaRead.
 	StaleRead bool
-	// BusyThreshold lets the store refuse a read that it expects to wait for longer, with ServerIsBusy and its estimate;
-	// 0 does not.
+	// BusyThreshold lets the store reject a read whose estimated queue time is longer. The store then returns ServerIsBusy
+	// with the estimate. 0 disables the check.
 	BusyThreshold time.Duration
-	// ResolvedLocks are transactions whose locks the read may ignore;
-	// CommittedLocks are those whose locked value it may return.
+	// ResolvedLocks lists the transactions whose locks the read may ignore. CommittedLocks lists the committed
+	// transactions whose values the read may take from their locks.
 	ResolvedLocks, CommittedLocks []Timestamp
-	// AllowedOnAlmostFull lets a write be done by a store that has hardly any space left (kvrpcpb.DiskFullOpt).
+	// AllowedOnAlmostFull allows the write on a store whose disk is almost full (kvrpcpb.DiskFullOpt).
 	AllowedOnAlmostFull bool
 	// FromTiDB names TiDB as the origin of the request (kvrpcpb.RequestOrigin). The store then lets the timestamps of
 	// CheckTxnStatus, CheckSecondaryLocks and ScanLock be a minute ahead of PD, instead of asking PD.
 	FromTiDB bool
 	// RequestSource is the label under which TiKV accounts the request.
 	RequestSource string
-	// TxnSource labels what a prewrite writes for readers of the change log (tikv: components/txn_types/src/write.rs).
+	// TxnSource is stored with a prewrite's mutations, for change data capture (tikv: components/txn_types/src/write.rs).
 	TxnSource uint64
-	// ResourceGroupTag labels a statement; it comes back in the reports of waits for locks.
+	// ResourceGroupTag labels the request's statement. Stores return it in lock wait reports.
 	ResourceGroupTag []byte
-	// ResourceGroup is the resource group by whose priority the store schedules the request; "" is the default group.
+	// ResourceGroup is the resource group under which the store schedules the request. "" is the default group.
 	ResourceGroup string
-	// GroupPriority is that priority, 0 if the client does not know it, and Penalty what the group has used on other
-	// stores.
+	// GroupPriority is the resource group's priority, or 0 if the client does not know it. Penalty is the group's
+	// consumption on other stores.
 	GroupPriority uint32
 	Penalty       Penalty
-	// API is the version of the API to which the keys belong, and Keyspace, with API2, the keyspace.
+	// API is the API version of the request's keys. Keyspace is their keyspace, if API is API2.
 	API      APIVersion
 	Keyspace KeyspaceID
 }
 
-// APIVersion says what the keys of a request look like (kvrpcpb.APIVersion). A store accepts those of its own version,
-// and, with version 2, also TiDB's of version 1.
+// APIVersion is the key format of a request (kvrpcpb.APIVersion). A store accepts requests of its own API version. A
+// version 2 store also accepts version 1 requests for TiDB's keys.
 type APIVersion uint8
 
-// The versions of the API: the first, the same with a time to live of raw keys, and the one with keyspaces.
+// The API versions. API1TTL is version 1 with TTLs for raw keys. API2 has keyspaces.
 const (
 	API1 APIVersion = iota
 	API1TTL
@@ -123,7 +124,7 @@ type GetRequest struct {
 type BatchGetRequest struct {
 	Keys [][]byte
 	TS   Timestamp
-	// NeedCommitTS is that of [GetRequest], for each value.
+	// NeedCommitTS requests the commit timestamp of each value, as in [GetRequest].
 	NeedCommitTS bool
 }
 
@@ -135,7 +136,7 @@ type ScanRequest struct {
 	TS      Timestamp
 	KeyOnly bool
 	Reverse bool
-	// SampleStep, if not 0, returns one of so many keys, and every lock.
+	// SampleStep, if non-zero, returns only every SampleStep-th key. All locks are still returned.
 	SampleStep uint32
 }
 
@@ -144,12 +145,12 @@ type Mutation struct {
 	Kind  LockKind
 	Key   []byte
 	Value []byte
-	// Assertion is a condition on the last version of the key. In a [PessimisticLockRequest], AssertNotExist demands
-	// that there is no value.
+	// Assertion is a condition on the key's latest version. In a [PessimisticLockRequest], AssertNotExist requires that
+	// the key has no value.
 	Assertion Assertion
 }
 
-// Assertion is a condition on the last version of a key (kvrpcpb.Assertion).
+// Assertion is a condition on the latest version of a key (kvrpcpb.Assertion).
 type Assertion uint8
 
 // The assertions of a mutation.
@@ -159,31 +160,31 @@ const (
 	AssertNotExist
 )
 
-// AssertionLevel says which assertions a store checks (kvrpcpb.AssertionLevel):
-// none, those that cost no further read, or all.
+// AssertionLevel selects the assertions that a store checks (kvrpcpb.AssertionLevel).
 type AssertionLevel uint8
 
-// The levels of assertions.
+// The assertion levels. AssertionsOff checks nothing. AssertionsFast checks only assertions that need no extra read.
+// AssertionsStrict checks all assertions.
 const (
 	AssertionsOff AssertionLevel = iota
 	AssertionsFast
 	AssertionsStrict
 )
 
-// PessimisticAction says what the prewrite of a pessimistic transaction demands of
-// a key (kvrpcpb.PrewriteRequest.PessimisticAction).
+// PessimisticAction selects the check that a pessimistic transaction's prewrite makes on a key
+// (kvrpcpb.PrewriteRequest.PessimisticAction).
 type PessimisticAction uint8
 
-// The pessimistic actions: the key was not locked; it was locked and must still
-// be; its checks were put off until prewrite.
+// The pessimistic actions. SkipPessimisticCheck is for a key that the transaction has not locked. DoPessimisticCheck
+// requires that the pessimistic lock still exists. DoConstraintCheck makes the conflict and constraint checks that were
+// deferred to the prewrite.
 const (
 	SkipPessimisticCheck PessimisticAction = iota
 	DoPessimisticCheck
 	DoConstraintCheck
 )
 
-// ForUpdateTSConstraint demands that the pessimistic lock of the mutation at Index
-// has exactly this for_update_ts.
+// ForUpdateTSConstraint requires that the pessimistic lock of the mutation at Index has exactly this for_update_ts.
 type ForUpdateTSConstraint struct {
 	Index       uint32
 	ForUpdateTS Timestamp
@@ -194,26 +195,26 @@ type PrewriteRequest struct {
 	Mutations []Mutation
 	Primary   []byte
 	StartTS   Timestamp
-	// TTL is the life of the locks in milliseconds after StartTS, TxnSize the number of keys that the transaction locks
-	// in the region.
+	// TTL is the locks' time to live, in milliseconds after StartTS. TxnSize is the number of keys that the transaction
+	// locks in the region.
 	TTL, TxnSize uint64
-	// MinCommitTS is the least timestamp at which the locks may be committed.
+	// MinCommitTS is the minimum commit_ts of the locks.
 	MinCommitTS Timestamp
 	// SkipConstraintCheck omits the check for newer versions in an optimistic prewrite.
 	SkipConstraintCheck bool
-	// ForUpdateTS is 0 for optimistic transactions. Actions belong to the mutations
-	// of pessimistic ones, by index; Constraints to some of them.
+	// ForUpdateTS is 0 for an optimistic transaction. In a pessimistic transaction, Actions has one entry for each
+	// mutation, and Constraints has entries for some mutations.
 	ForUpdateTS Timestamp
 	Actions     []PessimisticAction
 	Constraints []ForUpdateTSConstraint
-	// UseAsyncCommit lets the locks decide the commit timestamp; the primary's lock
-	// then lists Secondaries, all other keys of the transaction.
+	// UseAsyncCommit enables async commit, in which the locks' min_commit_ts values determine the commit_ts. The primary
+	// lock then stores Secondaries, which are all other keys of the transaction.
 	UseAsyncCommit bool
 	Secondaries    [][]byte
-	// TryOnePC commits the batch, which is the whole transaction, at once.
+	// TryOnePC asks the store to commit in one phase. The batch must be the whole transaction.
 	TryOnePC bool
-	// MaxCommitTS bounds what the store may choose, 0 being no bound; beyond it, the
-	// store falls back to plain locks.
+	// MaxCommitTS is the maximum commit_ts that the store may choose for async commit or 1PC, or 0 for no limit. If it
+	// would be exceeded, the store falls back to ordinary 2PC locks.
 	MaxCommitTS    Timestamp
 	AssertionLevel AssertionLevel
 }
@@ -223,36 +224,36 @@ type PessimisticLockRequest struct {
 	Mutations []Mutation
 	Primary   []byte
 	StartTS   Timestamp
-	// TTL is the life of the locks in milliseconds after StartTS.
+	// TTL is the locks' time to live, in milliseconds after StartTS.
 	TTL uint64
-	// ForUpdateTS is the timestamp that the statement reads at: a newer version is a conflict.
+	// ForUpdateTS is the statement's read timestamp. A newer version of a key is a write conflict.
 	ForUpdateTS Timestamp
-	// IsFirstLock: the transaction holds no lock yet, so that it cannot be part of a deadlock.
+	// IsFirstLock is true if the transaction holds no lock yet, so that it cannot be part of a deadlock.
 	IsFirstLock bool
-	// WaitTimeout is how long to wait for a lock, in ms: 0 as long as the store is
-	// configured to, below 0 not at all.
+	// WaitTimeout is the lock wait timeout in milliseconds. 0 selects the store's default, and a negative value disables
+	// waiting.
 	WaitTimeout int64
-	// ReturnValues asks for the values of the keys, CheckExistence only whether they have any.
+	// ReturnValues requests the keys' values. CheckExistence requests only whether the keys exist.
 	ReturnValues   bool
 	MinCommitTS    Timestamp
 	CheckExistence bool
 	// LockOnlyIfExists leaves keys without a value unlocked; it needs ReturnValues.
 	LockOnlyIfExists bool
-	// ForceLock takes the lock in spite of a newer version, and lets a waiting
-	// request go on when it is woken (kvrpcpb: WakeUpModeForceLock).
+	// ForceLock acquires the lock even if there is a newer version, and lets a waiting request acquire the lock when it is
+	// woken (kvrpcpb: WakeUpModeForceLock).
 	ForceLock bool
 }
 
-// ScanLockRequest asks for the locks in a range of transactions that began at MaxTS
-// or earlier, at most Limit, 0 being no bound.
+// ScanLockRequest lists the locks in Range whose start_ts is at most MaxTS. It returns at most Limit locks; 0 means no
+// limit.
 type ScanLockRequest struct {
 	Range KeyRange
 	MaxTS Timestamp
 	Limit uint32
 }
 
-// CheckSecondaryLocksRequest asks what became of secondaries of an async-commit
-// transaction, and rolls back those that are not locked.
+// CheckSecondaryLocksRequest checks the status of an async commit transaction's secondaries. It rolls back the keys
+// that are neither locked nor committed.
 type CheckSecondaryLocksRequest struct {
 	Keys    [][]byte
 	StartTS Timestamp
@@ -273,30 +274,32 @@ type BatchRollbackRequest struct {
 	StartTS Timestamp
 }
 
-// CheckTxnStatusRequest asks the primary what became of a transaction, and rolls it back if its lock has expired.
+// CheckTxnStatusRequest checks a transaction's status on its primary key, and rolls the transaction back if the primary
+// lock has expired.
 type CheckTxnStatusRequest struct {
 	Primary []byte
-	// LockTS is the start of the transaction that is asked for.
+	// LockTS is the start_ts of the transaction to check.
 	LockTS Timestamp
-	// CallerStartTS is the start of the transaction that asks, above which min_commit_ts is pushed; 0 and
-	// [MaxTimestamp] push nothing.
+	// CallerStartTS is the caller's start_ts. The store pushes the lock's min_commit_ts above it, unless it is 0 or
+	// [MaxTimestamp].
 	CallerStartTS Timestamp
-	// CurrentTS is what the life of the lock is held against.
+	// CurrentTS is the current timestamp, against which the store checks the lock's TTL.
 	CurrentTS Timestamp
-	// RollbackIfNotExist rolls back a transaction of which nothing is there; otherwise that is TxnNotFound.
+	// RollbackIfNotExist rolls back a transaction that has neither a lock nor a write record on the primary. Without it,
+	// the store returns TxnNotFound.
 	RollbackIfNotExist bool
-	// ForceSyncCommit treats a lock with async commit as one without.
+	// ForceSyncCommit treats an async commit lock as an ordinary 2PC lock.
 	ForceSyncCommit bool
-	// ResolvingPessimisticLock says that the lock that was met is pessimistic.
+	// ResolvingPessimisticLock is true if the lock that blocked the caller is pessimistic.
 	ResolvingPessimisticLock bool
-	// VerifyIsPrimary makes a lock on the key that names another primary an error.
+	// VerifyIsPrimary makes the store return an error if the lock on Primary names a different primary.
 	VerifyIsPrimary bool
 	IsTxnFile       bool
 }
 
-// ResolveLockRequest commits (CommitTS > 0) or rolls back a transaction's locks:
-// the given keys, or, with no keys, every lock of it in the region. With StartTS 0 it
-// is about every lock of all Txns in the region, and has no keys.
+// ResolveLockRequest commits a transaction's locks if CommitTS > 0, and otherwise rolls them back. It resolves the
+// locks on Keys, or all of the transaction's locks in the region if Keys is empty. If StartTS is 0, Keys is empty and
+// the request resolves all locks of Txns in the region.
 type ResolveLockRequest struct {
 	StartTS   Timestamp
 	CommitTS  Timestamp
@@ -305,15 +308,14 @@ type ResolveLockRequest struct {
 	IsTxnFile bool
 }
 
-// TxnInfo is a transaction that is committed, or, with CommitTS 0, rolled back.
+// TxnInfo is the outcome of a transaction: committed at CommitTS, or rolled back if CommitTS is 0.
 type TxnInfo struct {
 	StartTS, CommitTS Timestamp
 	IsTxnFile         bool
 }
 
-// TxnHeartBeatRequest prolongs the life of a primary lock to AdviseLockTTL, in
-// milliseconds after StartTS; it is never shortened. MinCommitTS raises the
-// min_commit_ts of a flushed lock, 0 leaving it alone.
+// TxnHeartBeatRequest extends a primary lock's TTL to AdviseLockTTL, in milliseconds after StartTS. It never shortens
+// the TTL. A non-zero MinCommitTS raises the min_commit_ts of a pipelined transaction's lock.
 type TxnHeartBeatRequest struct {
 	Primary       []byte
 	StartTS       Timestamp
@@ -321,8 +323,8 @@ type TxnHeartBeatRequest struct {
 	MinCommitTS   Timestamp
 }
 
-// PessimisticRollbackRequest removes pessimistic locks whose for_update_ts is at most
-// ForUpdateTS: the given keys, or, with no keys, all of the transaction in the region.
+// PessimisticRollbackRequest removes a transaction's pessimistic locks whose for_update_ts is at most ForUpdateTS. It
+// covers Keys, or the whole region if Keys is empty.
 type PessimisticRollbackRequest struct {
 	Keys        [][]byte
 	StartTS     Timestamp
@@ -341,8 +343,8 @@ type RawBatchGetRequest struct {
 	CF   string
 }
 
-// RawPutRequest writes one raw key. ForCAS takes the latch that
-// compare-and-swap takes. TTL is in seconds, 0 meaning for ever.
+// RawPutRequest writes one raw key. With ForCAS the write takes the same latch as compare-and-swap. TTL is in seconds,
+// and 0 means that the key never expires.
 type RawPutRequest struct {
 	Key, Value []byte
 	TTL        uint64
@@ -387,15 +389,15 @@ type RawScanRequest struct {
 	CF      string
 }
 
-// RawGetKeyTTLRequest asks for the remaining life of a raw key.
+// RawGetKeyTTLRequest requests the remaining TTL of a raw key.
 type RawGetKeyTTLRequest struct {
 	Key []byte
 	CF  string
 }
 
-// RawCompareAndSwapRequest writes Value, or deletes the key, if the current value
-// is Previous (or the key is absent, when PreviousAbsent). TTL is in seconds, 0 meaning
-// for ever.
+// RawCompareAndSwapRequest writes Value, or deletes the key if Delete is set. It does so only if the current value
+// equals Previous or, with PreviousAbsent, if the key is absent. TTL is in seconds, and 0 means that the key never
+// expires.
 type RawCompareAndSwapRequest struct {
 	Key, Value     []byte
 	Previous       []byte

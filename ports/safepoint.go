@@ -2,20 +2,21 @@ package ports
 
 import "time"
 
-// SafePointAge is how long a client may rely on a txn safe point after PD has returned it. Collectors wait longer than
-// this between the txn and the GC safe point (TiDB: 100 s).
+// SafePointAge is how long a client may rely on a cached txn safe point. A GC worker waits longer than this between
+// advancing the txn safe point and advancing the GC safe point (TiDB: 100 s).
 const SafePointAge = 90 * time.Second
 
-// SafePointSource reports how far garbage is collected. A [Placement] may implement it, too; reads and commits of old
-// transactions are checked only where it does.
+// SafePointSource reports the progress of garbage collection. A [Placement] may implement it. If it does not, the
+// client does not check reads and commits against the safe point.
 //
-// Every call is answered by exactly one [EventPlaced] or [EventRefused] with its
-// token. The event's TS is the timestamp below which nothing may be read any more.
+// Every call results in exactly one [EventPlaced] or [EventRefused] with the call's token. The event's TS is the safe
+// point: reads below it are no longer allowed.
 //
-// Collected says which kind of safe point PD has. When it is false, TS is PD's txn safe point: stores keep what lies
-// below it for a while longer, so that a stored answer stays valid for [SafePointAge]. When it is true, PD has no GC
-// states (8.5), and stores may already have dropped what lies below TS: only a request that was sent after a read
-// proves that the read was complete. [ServiceGC] then has the txn safe point.
+// The event's Collected field gives the kind of safe point. If it is false, TS is PD's txn safe point. Stores keep
+// older versions for a while longer, so a cached value stays valid for [SafePointAge]. If it is true, PD has no GC
+// states (8.5) and TS is the GC safe point, so stores may already have dropped older versions. Only a safe point that
+// was requested after a read then proves that the read was complete. [ServiceGC] provides the txn safe point in that
+// case.
 type SafePointSource interface {
 	SafePoint(deadline Instant, tok Tok, sink Sink)
 }

@@ -1,14 +1,14 @@
 package ports
 
-// StoreSafeTSRequest asks a store for the least timestamp up to which its peers serve
-// stale reads, of those whose regions touch Range, which is in PD's key space; the
-// empty range means all of them. It belongs to no region: the header is not sent.
+// StoreSafeTSRequest requests the minimum safe-ts of a store's peers whose regions overlap Range. A peer serves stale
+// reads up to its safe-ts. Range is in PD's key space, and an empty range selects all regions. The request addresses a
+// store, so the header is not sent.
 type StoreSafeTSRequest struct {
 	Range KeyRange
 }
 
-// StoreSafeTSReply answers [StoreSafeTSRequest]. SafeTS is 0 when no peer knows one. It
-// never fails.
+// StoreSafeTSReply is the reply to [StoreSafeTSRequest]. SafeTS is 0 if no peer has a safe-ts. The reply never has an
+// error.
 type StoreSafeTSReply struct {
 	ReplyHeader
 	SafeTS Timestamp

@@ -1,43 +1,43 @@
 package ports
 
-// GCWorker is the service safe point of garbage collectors. It never expires, and no barrier may have its name (PD:
-// pkg/utils/keypath, GCWorkerServiceSafePointID).
+// GCWorker is the name of the GC worker's service safe point. That safe point never expires, and no GC barrier may use
+// the name (PD: pkg/utils/keypath, GCWorkerServiceSafePointID).
 const GCWorker = "gc_worker"
 
-// ServiceGC offers the calls with which garbage is collected on a PD without GC states, such as that of release 8.5:
-// service safe points, the GC safe point, and the keys that TiDB keeps in PD's etcd. A [Placement] may implement it,
-// too; without it, barriers and garbage collection need a PD with GC states.
+// ServiceGC provides the calls for garbage collection on a PD without GC states, such as release 8.5. They cover
+// service safe points, the GC safe point, and the keys that TiDB keeps in PD's etcd. A [Placement] may implement it. If
+// it does not, GC barriers and garbage collection need a PD with GC states.
 //
-// It takes the requests for which [AdminKind.ServiceGC] holds, and answers as [Admin] does. Each is one atomic step at
-// PD. None is safe by itself: core/gc decides their order.
+// ServiceGC takes the requests for which [AdminKind.ServiceGC] is true, and responds like [Admin]. Each request is one
+// atomic step in PD. The steps are safe only in the order in which core/gc sends them.
 type ServiceGC interface {
 	AdministerServiceGC(req *AdminRequest, deadline Instant, tok Tok, sink Sink)
 }
 
-// The requests of [ServiceGC]. Those that use etcd end with [CauseUnimplemented] or [CauseRejected] where clients have
-// no access to it.
+// The request types of [ServiceGC]. The requests that use etcd fail with [CauseUnimplemented] or [CauseRejected] if
+// clients have no access to etcd.
 const (
-	// AdminGetGCSafePoint asks for the cluster's GC safe point, which is New.
+	// AdminGetGCSafePoint returns the cluster's GC safe point in New.
 	AdminGetGCSafePoint AdminKind = firstServiceGC + iota
-	// AdminUpdateGCSafePoint raises the GC safe point to TS. New is where it is afterwards.
+	// AdminUpdateGCSafePoint raises the GC safe point to TS, and returns the resulting safe point in New.
 	AdminUpdateGCSafePoint
-	// AdminUpdateService sets the service safe point Name to TS for TTL, which is rounded up to seconds, unless TS is
-	// below the lowest service safe point; a TTL of 0 deletes it. PD reports no refusal: Barrier is the lowest one
-	// afterwards, without its TTL.
+	// AdminUpdateService sets the service safe point Name to TS, unless TS is below the minimum service safe point. TTL is
+	// rounded up to seconds, and a TTL of 0 deletes the safe point. PD does not report a rejection. The reply's Barrier is
+	// the resulting minimum service safe point, without its TTL.
 	AdminUpdateService
-	// AdminDeleteService deletes the service safe point Name in etcd. Found says whether it was there.
+	// AdminDeleteService deletes the service safe point Name in etcd. Found reports whether it existed.
 	AdminDeleteService
-	// AdminServices lists the service safe points in etcd, but for [GCWorker], as GC.Barriers. Their TTLs count from
-	// TS, a current timestamp.
+	// AdminServices lists the service safe points in etcd, except [GCWorker], in GC.Barriers. Their TTLs are relative to
+	// TS, which must be a current timestamp.
 	AdminServices
-	// AdminSavedSafePoint asks etcd for the txn safe point that collectors have published for the cluster, or for a
-	// Keyspace with a GC of its own. It is New, 0 if there is none.
+	// AdminSavedSafePoint reads from etcd the txn safe point that GC workers have published for the cluster, or for a
+	// Keyspace with its own GC. It returns the safe point in New, or 0 if there is none.
 	AdminSavedSafePoint
-	// AdminPublishSafePoint raises the cluster's txn safe point in etcd to TS. New is where it is afterwards. It is
-	// [AdminRefusedGCStates] once a PD with GC states has written any of them.
+	// AdminPublishSafePoint raises the cluster's txn safe point in etcd to TS, and returns the resulting safe point in
+	// New. It is rejected with [AdminRefusedGCStates] once a newer PD has written any GC state.
 	AdminPublishSafePoint
-	// AdminTiDBMinStartTS asks etcd for the lowest start timestamp that a TiDB server has reported. If one is Found,
-	// Barrier has it and the key of the report.
+	// AdminTiDBMinStartTS reads from etcd the minimum start_ts that TiDB servers have reported. If Found is true, Barrier
+	// has that timestamp and the etcd key of the report.
 	AdminTiDBMinStartTS
 )
 

@@ -26,7 +26,7 @@ var faultTexts = [FaultKinds]string{
 	FaultUndeterminedResult:    "undetermined result",
 }
 
-// Text says what the error is, in a few words.
+// Text returns a short description of the region error.
 func (f FaultKind) Text() string {
 	if int(f) < len(faultTexts) {
 		return faultTexts[f]
@@ -34,7 +34,7 @@ func (f FaultKind) Text() string {
 	return faultTexts[FaultOther]
 }
 
-// Text says why there is no answer, in a few words.
+// Text returns a short description of the cause.
 func (c CauseKind) Text() string {
 	switch c {
 	case CauseNone:
@@ -61,7 +61,8 @@ func (c CauseKind) Text() string {
 	return "unknown cause"
 }
 
-// Failure says why an attempt has failed; "" if it was served.
+// Failure returns a short description of the attempt's region error or transport failure, or "" if the attempt was
+// served.
 func (a *Attempt) Failure() string {
 	switch {
 	case a.Fault != FaultNone:

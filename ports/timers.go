@@ -2,9 +2,9 @@ package ports
 
 // Timers is the host's clock.
 type Timers interface {
-	// Now returns the present instant; it never goes back.
+	// Now returns the current instant. It never decreases.
 	Now() Instant
-	// Arm posts one [EventTimer] with the token at the given instant or soon after. A timer cannot be disarmed: the
-	// receiver ignores a token that it no longer waits for.
+	// Arm posts one [EventTimer] with the token at the given instant or soon after. A timer cannot be cancelled; the
+	// receiver ignores the token if it no longer waits for it.
 	Arm(at Instant, tok Tok, sink Sink)
 }

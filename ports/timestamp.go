@@ -20,13 +20,13 @@ func ComposeTimestamp(physical int64, logical int64) Timestamp {
 	return Timestamp(uint64(physical)<<LogicalBits + uint64(logical))
 }
 
-// TimestampAt returns the first timestamp of a moment of PD's clock, for instance to read the data as they were ten
-// minutes ago. It is 0, which is no timestamp, before 1970.
+// TimestampAt returns the first timestamp at time t on PD's clock, for example to read the data as of ten minutes ago.
+// For a time before 1970 it returns 0, which is not a valid timestamp.
 func TimestampAt(t time.Time) Timestamp {
 	return ComposeTimestamp(min(max(t.UnixMilli(), 0), math.MaxInt64>>LogicalBits), 0)
 }
 
-// Time returns the moment of PD's clock at which a timestamp was given out, to the millisecond.
+// Time returns the time on PD's clock at which the timestamp was allocated, to the millisecond.
 func (t Timestamp) Time() time.Time { return time.UnixMilli(t.Physical()) }
 
 // Physical returns the milliseconds since the Unix epoch.

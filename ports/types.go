@@ -1,15 +1,13 @@
-// Package ports is the vocabulary of tikvx and the driven interfaces through which it reaches the cluster.
+// Package ports defines the basic types of tikvx and the interfaces through which the client reaches the cluster.
 //
-// The vocabulary is small value types named after TiKV's own nouns: regions,
-// stores, locks, timestamps, one request and one reply struct for each verb, the
-// faults that TiKV answers with, and the events that drive the state machines in
-// core. The interfaces ([Network], [Oracle], [Placement], [Admin], [Timers],
-// [Observer]) are asynchronous: a call hands over a token and a [Sink], returns at once, and
-// is answered by exactly one posted [Event] that carries the token back. Real
-// transports and the deterministic simulator implement the same interfaces and
-// must pass the suite in ports/porttest.
+// The types are small values named after TiKV's concepts: regions, stores, locks, timestamps, a request and a reply
+// struct for each command, region errors and key errors, and the events that drive the state machines in core. The
+// interfaces to the cluster and the clock ([Network], [Oracle], [Placement], [Admin], [Timers]) are asynchronous. A
+// call takes a token and a [Sink] and returns at once. The implementation then posts exactly one [Event] with that
+// token. An [Observer] receives telemetry. The real transports and the deterministic simulator implement the same
+// interfaces, and must pass the contract suite in ports/porttest.
 //
-// Package ports imports the standard library only, and nothing of tikvx.
+// Package ports imports only the standard library.
 package ports
 
 import (
@@ -26,7 +24,7 @@ type Instant int64
 // Never is later than every instant that a clock returns.
 const Never Instant = math.MaxInt64
 
-// Add returns the instant d later, and Never instead of overflowing.
+// Add returns t+d, or Never if the sum overflows.
 func (t Instant) Add(d time.Duration) Instant {
 	if d > 0 && t > Never-Instant(d) {
 		return Never
@@ -67,8 +65,7 @@ func (r KeyRange) Empty() bool {
 	return len(r.End) > 0 && bytes.Compare(r.Start, r.End) >= 0
 }
 
-// KV is one key with its value. TTL is used by raw writes only: the remaining
-// life in seconds, 0 meaning for ever.
+// KV is a key with its value. TTL is used only by raw writes. It is in seconds, and 0 means that the key never expires.
 type KV struct {
 	Key, Value []byte
 	TTL        uint64

@@ -18,7 +18,7 @@ func TestInstantDoesNotOverflow(t *testing.T) {
 	require.Equal(t, 7*time.Nanosecond, ports.Instant(10).Sub(3))
 }
 
-func TestKeyRange(t *testing.T) {
+func TestKeyRangeIsHalfOpen(t *testing.T) {
 	tests := []struct {
 		name       string
 		start, end string
@@ -47,7 +47,7 @@ func TestKeyRange(t *testing.T) {
 	}
 }
 
-func TestTimestampParts(t *testing.T) {
+func TestTimestampSplitsIntoPhysicalAndLogical(t *testing.T) {
 	ts := ports.ComposeTimestamp(1_700_000_000_123, 77)
 	require.Equal(t, int64(1_700_000_000_123), ts.Physical())
 	require.EqualValues(t, 77, ts.Logical())
@@ -59,7 +59,7 @@ func TestTimestampParts(t *testing.T) {
 	require.Greater(t, ports.TimestampAt(time.Date(9999, 1, 1, 0, 0, 0, 0, time.UTC)), ts)
 }
 
-func TestReadableTimestamps(t *testing.T) {
+func TestReservedTimestampsAreNotReadable(t *testing.T) {
 	for ts, readable := range map[ports.Timestamp]bool{
 		0: false, 1: true, math.MaxInt64 - 1: true, math.MaxInt64: false,
 		math.MaxUint64 - 1: false, ports.MaxTimestamp: true,
@@ -68,7 +68,7 @@ func TestReadableTimestamps(t *testing.T) {
 	}
 }
 
-func TestEpochOrder(t *testing.T) {
+func TestNewerEpochIsBehindInNoPart(t *testing.T) {
 	old := ports.Epoch{ConfVer: 2, Version: 5}
 	require.True(t, ports.Epoch{ConfVer: 3, Version: 5}.Newer(old))
 	require.True(t, ports.Epoch{ConfVer: 2, Version: 6}.Newer(old))
@@ -76,7 +76,7 @@ func TestEpochOrder(t *testing.T) {
 	require.False(t, ports.Epoch{ConfVer: 3, Version: 4}.Newer(old), "ahead in one part and behind in the other")
 }
 
-func TestPeersOfRegion(t *testing.T) {
+func TestRegionFindsPeersByIDAndStore(t *testing.T) {
 	r := ports.Region{Peers: []ports.Peer{{ID: 11, Store: 1}, {ID: 12, Store: 2}}}
 	p, ok := r.Peer(12)
 	require.True(t, ok)
@@ -100,7 +100,7 @@ func TestAddressHoldsEightHops(t *testing.T) {
 	}
 }
 
-func TestPessimisticLocks(t *testing.T) {
+func TestOnlyPessimisticKindsArePessimistic(t *testing.T) {
 	for k := ports.KindPut; k <= ports.KindSharedPessimisticLock; k++ {
 		want := k == ports.KindPessimisticLock || k == ports.KindSharedPessimisticLock
 		require.Equal(t, want, (&ports.Lock{Kind: k}).Pessimistic(), "kind %d", k)
