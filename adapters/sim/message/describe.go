@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Describe prints a request to a store for the trace, with its keys.
+// Describe formats a request, including its keys, for the trace.
 func Describe(to ports.StoreID, hdr *ports.Header, req ports.Request) string {
 	head := fmt.Sprintf("s%d %s r%d.%d", to, req.Verb().Command().Name, hdr.Region.ID, hdr.Region.Epoch.Version)
 	if hdr.Via.Store != 0 {
@@ -67,13 +67,13 @@ func describeRaw(req ports.Request) string {
 	case *ports.RawScanRequest:
 		return fmt.Sprintf(" [%q, %q) limit %d", r.Range.Start, r.Range.End, r.Limit)
 	}
-	return describeRare(reflect.ValueOf(req).Elem())
+	return describeFields(reflect.ValueOf(req).Elem())
 }
 
-// DescribeReply prints a reply for the trace.
+// DescribeReply formats a reply for the trace.
 func DescribeReply(reply ports.Reply) string {
 	if f := reply.Region(); f != nil {
-		return describeFault(f)
+		return describeRegionError(f)
 	}
 	head := reply.Verb().Command().Name
 	switch r := reply.(type) {
@@ -106,7 +106,7 @@ func DescribeReply(reply ports.Reply) string {
 	case *ports.RawCompareAndSwapReply:
 		return fmt.Sprintf("%s swapped %t found %q%s", head, r.Succeeded, r.Previous, r.Text)
 	}
-	return head + describeRare(reflect.ValueOf(reply).Elem())
+	return head + describeFields(reflect.ValueOf(reply).Elem())
 }
 
 func describeErrors(list []ports.KeyError) string {
@@ -127,8 +127,8 @@ func describeError(e *ports.KeyError) string {
 	return fmt.Sprintf(" %s %q", keyErrorNames[e.Kind], e.Key)
 }
 
-func describeFault(f *ports.RegionFault) string {
-	text := faultKindNames[f.Kind]
+func describeRegionError(f *ports.RegionFault) string {
+	text := regionErrorNames[f.Kind]
 	if f.Leader.ID != 0 {
 		text += fmt.Sprintf(", s%d leads", f.Leader.Store)
 	}
@@ -158,15 +158,15 @@ var keyErrorNames = [...]string{
 	ports.KeyPrimaryMismatch: "primary mismatch", ports.KeyTxnLockNotFound: "txn lock not found",
 }
 
-var faultKindNames = [ports.FaultKinds]string{
+var regionErrorNames = [ports.FaultKinds]string{
 	"none", "other", "NotLeader", "RegionNotFound", "KeyNotInRegion", "EpochNotMatch", "ServerIsBusy", "StaleCommand",
 	"StoreNotMatch", "RaftEntryTooLarge", "MaxTimestampNotSynced", "ReadIndexNotReady", "ProposalInMergingMode",
 	"DataIsNotReady", "RegionNotInitialized", "DiskFull", "RecoveryInProgress", "FlashbackInProgress",
 	"FlashbackNotPrepared", "IsWitness", "MismatchPeerID", "BucketVersionNotMatch", "UndeterminedResult",
 }
 
-// describeRare prints the fields of a struct that say something.
-func describeRare(v reflect.Value) string {
+// describeFields formats the non-zero fields of a struct by reflection.
+func describeFields(v reflect.Value) string {
 	text := ""
 	for i := range v.NumField() {
 		if f := v.Field(i); !f.IsZero() {
@@ -191,7 +191,7 @@ func describeValue(v reflect.Value) string {
 	case reflect.Pointer:
 		return describeValue(v.Elem())
 	case reflect.Struct:
-		return " (" + strings.TrimPrefix(describeRare(v), " ") + ")"
+		return " (" + strings.TrimPrefix(describeFields(v), " ") + ")"
 	case reflect.Slice:
 		var text strings.Builder
 		for i := range v.Len() {
@@ -202,7 +202,8 @@ func describeValue(v reflect.Value) string {
 	return fmt.Sprintf(" %v", v.Interface())
 }
 
-// FormatTS prints a timestamp for the trace: its milliseconds and its counter.
+// FormatTS formats a timestamp for the trace as "physical.logical". Only the last seven digits of the physical part are
+// shown.
 func FormatTS(ts ports.Timestamp) string {
 	if ts == ports.MaxTimestamp {
 		return "max"

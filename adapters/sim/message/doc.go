@@ -1,3 +1,3 @@
-// Package message has the requests and replies that travel through the simulated network: copies, because their senders
-// use the memory again. It also prints and hashes them.
+// Package message copies, formats and hashes the requests and replies of the simulated network. Messages are copied
+// because their senders reuse the memory.
 package message

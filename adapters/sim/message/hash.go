@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Hash adds what a reply says.
+// Hash adds the content of a reply to the digest.
 func Hash(d *kernel.Digest, reply ports.Reply) {
 	d.Add(uint64(reply.Verb()))
 	if f := reply.Region(); f != nil {
@@ -35,7 +35,7 @@ func Hash(d *kernel.Digest, reply ports.Reply) {
 	}
 }
 
-// hashOther adds what the reply to a less frequent command says.
+// hashOther is Hash for the less frequent commands.
 func hashOther(d *kernel.Digest, reply ports.Reply) {
 	switch r := reply.(type) {
 	case *ports.BatchGetReply:
@@ -62,7 +62,7 @@ func hashOther(d *kernel.Digest, reply ports.Reply) {
 		d.Bytes(r.Previous)
 	case *ports.RawWriteReply:
 	default:
-		hashRare(d, reflect.ValueOf(r).Elem())
+		hashValue(d, reflect.ValueOf(r).Elem())
 	}
 }
 
@@ -76,7 +76,7 @@ func hashPairs(d *kernel.Digest, pairs []ports.Pair) {
 	}
 }
 
-// hashCommitTS adds the commit timestamp of a value, which only some requests need.
+// hashCommitTS adds a value's commit_ts to the digest if it is set. Only requests with NeedCommitTS return it.
 func hashCommitTS(d *kernel.Digest, ts ports.Timestamp) {
 	if ts != 0 {
 		d.Add(uint64(ts))
@@ -90,8 +90,9 @@ func hashError(d *kernel.Digest, e *ports.KeyError) {
 	}
 }
 
-// hashRare adds what the reply to a rare command says, its error last, as frequent ones do.
-func hashRare(d *kernel.Digest, v reflect.Value) {
+// hashValue adds a value to the digest by reflection. It visits struct fields in reverse order, so that a reply's error
+// comes last, as it does for the frequent commands.
+func hashValue(d *kernel.Digest, v reflect.Value) {
 	switch x := v.Interface().(type) {
 	case *ports.KeyError:
 		hashError(d, x)
@@ -103,16 +104,16 @@ func hashRare(d *kernel.Digest, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := v.NumField() - 1; i >= 0; i-- {
-			hashRare(d, v.Field(i))
+			hashValue(d, v.Field(i))
 		}
 	case reflect.Pointer:
 		if !v.IsNil() {
-			hashRare(d, v.Elem())
+			hashValue(d, v.Elem())
 		}
 	case reflect.Slice:
 		d.Add(uint64(v.Len()))
 		for i := range v.Len() {
-			hashRare(d, v.Index(i))
+			hashValue(d, v.Index(i))
 		}
 	case reflect.String:
 		d.Bytes([]byte(v.String()))

@@ -2,17 +2,19 @@ package message
 
 import "github.com/tikvx/tikvx/ports"
 
-// Pool has replies that were released, to be used again.
+// Pool is a free list of reply buffers.
 type Pool struct {
-	// Owned: the last reply that could be Owned was.
+	// Owned is the value of [ports.ReplyHeader].Owned in the last reply that supports it.
 	Owned bool
 
-	free []*Reply
-	rare func(ports.Verb) ports.Reply
+	free         []*Reply
+	newRareReply func(ports.Verb) ports.Reply
 }
 
-// NewPool returns an empty pool. rare returns an empty reply to a command that has no place in [Reply].
-func NewPool(rare func(ports.Verb) ports.Reply) *Pool { return &Pool{rare: rare} }
+// NewPool returns an empty pool. newRareReply must return an empty reply for a command that has no field in [Reply].
+func NewPool(newRareReply func(ports.Verb) ports.Reply) *Pool {
+	return &Pool{newRareReply: newRareReply}
+}
 
 // New returns an empty reply.
 func (p *Pool) New() *Reply {
@@ -24,8 +26,8 @@ func (p *Pool) New() *Reply {
 	return &Reply{pool: p}
 }
 
-// alternate reports for every other reply that its receiver owns its keys and values.
-func (p *Pool) alternate() bool {
+// nextOwned alternates between true and false, so that the client is tested with both owned and borrowed replies.
+func (p *Pool) nextOwned() bool {
 	p.Owned = !p.Owned
 	return p.Owned
 }

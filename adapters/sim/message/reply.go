@@ -8,23 +8,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Reply holds one reply from its making until its receiver has released it. Everything that the reply points to
-// lies in the buffer, and is spoilt when the buffer is released: a machine that keeps a part of a reply is found out.
+// Reply is a pooled buffer that holds one reply until its receiver releases it. All data of the reply is stored in the
+// buffer and is poisoned on release. This exposes a state machine that keeps part of a reply.
 type Reply struct {
-	// What each reply needs comes first, so that most replies touch a few lines of the cache only.
+	// The fields that every reply needs come first, so that most replies touch few cache lines.
 	pool  *Pool
 	Reply ports.Reply
-	// memory holds the bytes of the reply, full what did not fit any more.
+	// memory holds the reply's byte strings. When it is full, it moves to fullChunks and a larger chunk replaces it.
 	memory []byte
-	// Locked is for how long the request has waited for a lock.
+	// Locked is how long the request waited for a lock.
 	Locked time.Duration
-	// Queued, Served and Read are those of [ports.Expense], if the store reports them.
+	// Queued, Served and Read are the fields of [ports.Expense]. They are zero unless the store reports them.
 	Queued, Served time.Duration
 	Read           int
-	// sealed: nothing of the reply belongs to the engine or to the cluster any more.
-	sealed bool
-	full   [][]byte
-	errors []ports.KeyError
+	// sealed is true once the reply shares no memory with the engine or the cluster.
+	sealed     bool
+	fullChunks [][]byte
+	errors     []ports.KeyError
 
 	Commit   ports.CommitReply
 	Prewrite ports.PrewriteReply
@@ -42,7 +42,7 @@ type Reply struct {
 	RawWrite ports.RawWriteReply
 	RawScan  ports.RawScanReply
 	RawSwap  ports.RawCompareAndSwapReply
-	// Rare is the reply to a verb that has no place above.
+	// Rare is the reply to a command that has no field above.
 	Rare ports.Reply
 }
 
@@ -51,7 +51,8 @@ func (b *Reply) Expense() ports.Expense {
 	return ports.Expense{Queued: b.Queued, Served: b.Served, Locked: b.Locked, Read: b.Read}
 }
 
-// Reported is the lease of a reply that stays valid, and with which the store has reported an expense.
+// Reported is a [ports.Lease] that only carries the expense that the store reported. Its reply stays valid after
+// Release.
 type Reported ports.Expense
 
 // Release implements [ports.Lease].
@@ -62,17 +63,17 @@ func (r Reported) Expense() ports.Expense { return ports.Expense(r) }
 
 // Release implements [ports.Lease].
 func (b *Reply) Release() {
-	spoil(b.memory)
-	if !b.clearPlain() {
+	poison(b.memory)
+	if !b.clearFrequent() {
 		b.clearAll()
 	}
 	b.pool.free = append(b.pool.free, b)
 }
 
-// clearPlain empties a buffer that holds one of the most frequent replies and little else, and reports whether it is
-// one. Most of a buffer is for other replies, and is left alone.
-func (b *Reply) clearPlain() bool {
-	if b.Fault.Kind != ports.FaultNone || len(b.full) > 0 || len(b.errors) > 0 {
+// clearFrequent is the fast path of Release. It clears only the fields that a simple Get, Prewrite or Commit reply
+// uses, and returns false for any other reply.
+func (b *Reply) clearFrequent() bool {
+	if b.Fault.Kind != ports.FaultNone || len(b.fullChunks) > 0 || len(b.errors) > 0 {
 		return false
 	}
 	switch r := b.Reply.(type) {
@@ -90,10 +91,10 @@ func (b *Reply) clearPlain() bool {
 	return true
 }
 
-// clearAll empties any buffer.
+// clearAll clears the whole buffer, but keeps its slices for reuse.
 func (b *Reply) clearAll() {
-	for _, m := range b.full {
-		spoil(m)
+	for _, m := range b.fullChunks {
+		poison(m)
 	}
 	clear(b.pairs)
 	clear(b.errors)
@@ -108,69 +109,69 @@ func (b *Reply) clearAll() {
 	b.pool, b.memory, b.pairs, b.errors = pool, memory, pairs, errors
 }
 
-func spoil(memory []byte) {
+func poison(memory []byte) {
 	for i := range memory {
 		memory[i] = 0xdb
 	}
 }
 
-// Header returns the header of the reply to a verb, having made that reply the buffer's.
+// Header makes the buffer hold an empty reply for verb, and returns that reply's header.
 func (b *Reply) Header(verb ports.Verb) *ports.ReplyHeader {
 	switch verb {
 	case ports.VerbGet:
-		return b.as(&b.Get, &b.Get.ReplyHeader)
+		return b.setReply(&b.Get, &b.Get.ReplyHeader)
 	case ports.VerbBatchGet:
 		b.BatchGet.Pairs = b.pairs
-		return b.as(&b.BatchGet, &b.BatchGet.ReplyHeader)
+		return b.setReply(&b.BatchGet, &b.BatchGet.ReplyHeader)
 	case ports.VerbScan:
 		b.Scan.Pairs = b.pairs
-		return b.as(&b.Scan, &b.Scan.ReplyHeader)
+		return b.setReply(&b.Scan, &b.Scan.ReplyHeader)
 	case ports.VerbPrewrite:
 		b.Prewrite.Errors = b.errors
-		return b.as(&b.Prewrite, &b.Prewrite.ReplyHeader)
+		return b.setReply(&b.Prewrite, &b.Prewrite.ReplyHeader)
 	case ports.VerbCommit:
-		return b.as(&b.Commit, &b.Commit.ReplyHeader)
+		return b.setReply(&b.Commit, &b.Commit.ReplyHeader)
 	case ports.VerbBatchRollback:
-		return b.as(&b.Rollback, &b.Rollback.ReplyHeader)
+		return b.setReply(&b.Rollback, &b.Rollback.ReplyHeader)
 	case ports.VerbCheckTxnStatus:
-		return b.as(&b.Status, &b.Status.ReplyHeader)
+		return b.setReply(&b.Status, &b.Status.ReplyHeader)
 	case ports.VerbResolveLock:
-		return b.as(&b.Resolve, &b.Resolve.ReplyHeader)
+		return b.setReply(&b.Resolve, &b.Resolve.ReplyHeader)
 	case ports.VerbRawGet:
-		return b.as(&b.RawGet, &b.RawGet.ReplyHeader)
+		return b.setReply(&b.RawGet, &b.RawGet.ReplyHeader)
 	case ports.VerbRawBatchGet:
 		b.RawBatch.Pairs = b.pairs
-		return b.as(&b.RawBatch, &b.RawBatch.ReplyHeader)
+		return b.setReply(&b.RawBatch, &b.RawBatch.ReplyHeader)
 	case ports.VerbRawScan:
 		b.RawScan.Pairs = b.pairs
-		return b.as(&b.RawScan, &b.RawScan.ReplyHeader)
+		return b.setReply(&b.RawScan, &b.RawScan.ReplyHeader)
 	case ports.VerbRawCompareAndSwap:
-		return b.as(&b.RawSwap, &b.RawSwap.ReplyHeader)
+		return b.setReply(&b.RawSwap, &b.RawSwap.ReplyHeader)
 	case ports.VerbRawPut, ports.VerbRawBatchPut, ports.VerbRawDelete, ports.VerbRawBatchDelete, ports.VerbRawDeleteRange:
 		b.RawWrite.Of = verb
-		return b.as(&b.RawWrite, &b.RawWrite.ReplyHeader)
+		return b.setReply(&b.RawWrite, &b.RawWrite.ReplyHeader)
 	default:
-		b.Rare = b.pool.rare(verb)
-		return b.as(b.Rare, headerOf(b.Rare))
+		b.Rare = b.pool.newRareReply(verb)
+		return b.setReply(b.Rare, headerOf(b.Rare))
 	}
 }
 
-func (b *Reply) as(reply ports.Reply, header *ports.ReplyHeader) *ports.ReplyHeader {
+func (b *Reply) setReply(reply ports.Reply, header *ports.ReplyHeader) *ports.ReplyHeader {
 	b.Reply = reply
 	return header
 }
 
-// Seal copies what the reply has borrowed from the engine into the buffer.
+// Seal copies all data that the reply shares with the engine into the buffer.
 func (b *Reply) Seal() {
 	b.sealed = true
 	if b.Reply.Region() != nil {
-		own(reflect.ValueOf(&b.Fault).Elem(), b.bytes) // regions are those of the cluster
+		deepCopy(reflect.ValueOf(&b.Fault).Elem(), b.copyBytes) // the error refers to the cluster's own regions
 		return
 	}
 	switch r := b.Reply.(type) {
 	case *ports.GetReply:
-		r.Owned = b.pool.alternate()
-		r.Value, r.Err = b.value(r.Value, r.Owned), b.keyError(r.Err)
+		r.Owned = b.pool.nextOwned()
+		r.Value, r.Err = b.copyValue(r.Value, r.Owned), b.keyError(r.Err)
 	case *ports.PrewriteReply:
 		b.sealErrors(r.Errors)
 	case *ports.CommitReply:
@@ -184,63 +185,63 @@ func (b *Reply) Seal() {
 func (b *Reply) sealOther() {
 	switch r := b.Reply.(type) {
 	case *ports.BatchGetReply:
-		r.Owned, r.Err = b.pool.alternate(), b.keyError(r.Err)
+		r.Owned, r.Err = b.pool.nextOwned(), b.keyError(r.Err)
 		b.sealPairs(r.Pairs, r.Owned)
 	case *ports.ScanReply:
-		r.Owned, r.Err = b.pool.alternate(), b.keyError(r.Err)
+		r.Owned, r.Err = b.pool.nextOwned(), b.keyError(r.Err)
 		b.sealPairs(r.Pairs, r.Owned)
 	case *ports.BatchRollbackReply:
 		r.Err = b.keyError(r.Err)
 	case *ports.CheckTxnStatusReply:
 		r.Err = b.keyError(r.Err)
 		if r.Lock != nil {
-			lock := b.lock(r.Lock)
+			lock := b.copyLock(r.Lock)
 			r.Lock = &lock
 		}
 	case *ports.ResolveLockReply:
 		r.Err = b.keyError(r.Err)
 	case *ports.RawGetReply:
-		r.Owned = b.pool.alternate()
-		r.Value = b.value(r.Value, r.Owned)
+		r.Owned = b.pool.nextOwned()
+		r.Value = b.copyValue(r.Value, r.Owned)
 	case *ports.RawBatchGetReply:
-		r.Owned = b.pool.alternate()
+		r.Owned = b.pool.nextOwned()
 		b.sealPairs(r.Pairs, r.Owned)
 	case *ports.RawScanReply:
-		r.Owned = b.pool.alternate()
+		r.Owned = b.pool.nextOwned()
 		b.sealPairs(r.Pairs, r.Owned)
 	case *ports.RawCompareAndSwapReply:
-		r.Previous = b.bytes(r.Previous)
+		r.Previous = b.copyBytes(r.Previous)
 	case *ports.RawWriteReply:
 	default:
-		own(reflect.ValueOf(r).Elem(), b.bytes)
+		deepCopy(reflect.ValueOf(r).Elem(), b.copyBytes)
 	}
 }
 
-func (b *Reply) bytes(v []byte) []byte {
+func (b *Reply) copyBytes(v []byte) []byte {
 	if v == nil {
 		return nil
 	}
 	start := len(b.memory)
 	if start+len(v) > cap(b.memory) {
-		b.full = append(b.full, b.memory)
+		b.fullChunks = append(b.fullChunks, b.memory)
 		b.memory, start = make([]byte, 0, 2*cap(b.memory)+max(len(v), 256)), 0
 	}
 	b.memory = append(b.memory, v...)
 	return b.memory[start:len(b.memory):len(b.memory)]
 }
 
-// value copies a key or a value, into memory of its own if the receiver owns it.
-func (b *Reply) value(v []byte, owned bool) []byte {
+// copyValue copies a key or a value into the buffer, or to the heap if the receiver will own it.
+func (b *Reply) copyValue(v []byte, owned bool) []byte {
 	if owned {
 		return bytes.Clone(v)
 	}
-	return b.bytes(v)
+	return b.copyBytes(v)
 }
 
 func (b *Reply) sealPairs(pairs []ports.Pair, owned bool) {
 	for i := range pairs {
 		p := &pairs[i]
-		p.Key, p.Value, p.Err = b.value(p.Key, owned), b.value(p.Value, owned), b.keyError(p.Err)
+		p.Key, p.Value, p.Err = b.copyValue(p.Key, owned), b.copyValue(p.Value, owned), b.keyError(p.Err)
 	}
 	b.pairs = pairs
 }
@@ -252,7 +253,8 @@ func (b *Reply) sealErrors(errors []ports.KeyError) {
 	b.errors = errors
 }
 
-// keyError copies an error; its struct is thrown away after use, its bytes are the buffer's.
+// keyError returns a deep copy of e, or nil. The struct is newly allocated, and its byte strings are stored in the
+// buffer.
 func (b *Reply) keyError(e *ports.KeyError) *ports.KeyError {
 	if e == nil {
 		return nil
@@ -260,28 +262,28 @@ func (b *Reply) keyError(e *ports.KeyError) *ports.KeyError {
 	return b.copyError(e)
 }
 
-// copyError is apart from keyError so that the test for nil, which is all that most replies need, is inlined.
+// copyError is separate from keyError so that the nil check, which is the common case, can be inlined.
 func (b *Reply) copyError(e *ports.KeyError) *ports.KeyError {
 	c := *e
-	c.Key, c.Primary, c.Lock = b.bytes(e.Key), b.bytes(e.Primary), b.lock(&e.Lock)
+	c.Key, c.Primary, c.Lock = b.copyBytes(e.Key), b.copyBytes(e.Primary), b.copyLock(&e.Lock)
 	c.WaitChain = nil
 	for _, wait := range e.WaitChain {
-		wait.Key, wait.ResourceGroupTag = b.bytes(wait.Key), b.bytes(wait.ResourceGroupTag)
+		wait.Key, wait.ResourceGroupTag = b.copyBytes(wait.Key), b.copyBytes(wait.ResourceGroupTag)
 		c.WaitChain = append(c.WaitChain, wait)
 	}
 	return &c
 }
 
-func (b *Reply) lock(l *ports.Lock) ports.Lock {
+func (b *Reply) copyLock(l *ports.Lock) ports.Lock {
 	c := *l
-	c.Key, c.Primary = b.bytes(l.Key), b.bytes(l.Primary)
+	c.Key, c.Primary = b.copyBytes(l.Key), b.copyBytes(l.Primary)
 	c.Secondaries = nil
 	for _, k := range l.Secondaries {
-		c.Secondaries = append(c.Secondaries, b.bytes(k))
+		c.Secondaries = append(c.Secondaries, b.copyBytes(k))
 	}
 	c.Shared = nil
 	for i := range l.Shared {
-		c.Shared = append(c.Shared, b.lock(&l.Shared[i]))
+		c.Shared = append(c.Shared, b.copyLock(&l.Shared[i]))
 	}
 	return c
 }

@@ -6,10 +6,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Request holds a request while it travels: requests are borrowed, so whatever is sent is copied. One copy has room
-// for each hot kind, so that its memory can be used again.
+// Request is a reusable buffer for a request in flight. The network only borrows a submitted request, so it copies the
+// request here. The buffer has a field for each frequent command, to avoid allocations.
 type Request struct {
-	// What the most frequent requests need comes first, so that they touch few lines of the cache.
+	// The fields for the most frequent requests come first, so that these requests touch few cache lines.
 	memory    []byte
 	keys      [][]byte
 	mutations []ports.Mutation
@@ -38,8 +38,8 @@ type rawRequests struct {
 	swap     ports.RawCompareAndSwapRequest
 }
 
-// bytes copies b; nil stays nil.
-func (c *Request) bytes(b []byte) []byte {
+// copyBytes copies b into the buffer. It returns nil for nil.
+func (c *Request) copyBytes(b []byte) []byte {
 	if b == nil {
 		return nil
 	}
@@ -48,44 +48,44 @@ func (c *Request) bytes(b []byte) []byte {
 	return c.memory[start:len(c.memory):len(c.memory)]
 }
 
-func (c *Request) list(keys [][]byte) [][]byte {
+func (c *Request) copyKeys(keys [][]byte) [][]byte {
 	if keys == nil {
 		return nil
 	}
 	c.keys = c.keys[:0]
 	for _, k := range keys {
-		c.keys = append(c.keys, c.bytes(k))
+		c.keys = append(c.keys, c.copyBytes(k))
 	}
 	return c.keys
 }
 
-func (c *Request) mutationList(list []ports.Mutation) []ports.Mutation {
+func (c *Request) copyMutations(list []ports.Mutation) []ports.Mutation {
 	if list == nil {
 		return nil
 	}
 	c.mutations = append(c.mutations[:0], list...)
 	for i := range c.mutations {
 		m := &c.mutations[i]
-		m.Key, m.Value = c.bytes(m.Key), c.bytes(m.Value)
+		m.Key, m.Value = c.copyBytes(m.Key), c.copyBytes(m.Value)
 	}
 	return c.mutations
 }
 
-func (c *Request) pairList(list []ports.KV) []ports.KV {
+func (c *Request) copyPairs(list []ports.KV) []ports.KV {
 	if list == nil {
 		return nil
 	}
 	c.pairs = c.pairs[:0]
 	for _, p := range list {
-		c.pairs = append(c.pairs, ports.KV{Key: c.bytes(p.Key), Value: c.bytes(p.Value), TTL: p.TTL})
+		c.pairs = append(c.pairs, ports.KV{Key: c.copyBytes(p.Key), Value: c.copyBytes(p.Value), TTL: p.TTL})
 	}
 	return c.pairs
 }
 
-// Size returns how many bytes of keys and values the request has.
+// Size returns the total size of the request's keys and values in bytes.
 func (c *Request) Size() int { return len(c.memory) }
 
-// Header copies a header.
+// Header returns a deep copy of hdr.
 func (c *Request) Header(hdr *ports.Header) ports.Header {
 	h := *hdr
 	c.resolved = append(c.resolved[:0], hdr.ResolvedLocks...)
@@ -95,29 +95,30 @@ func (c *Request) Header(hdr *ports.Header) ports.Header {
 	return h
 }
 
-// SetHeader copies a header into a place. Most headers have no lists, and are copied once only.
-func (c *Request) SetHeader(place, hdr *ports.Header) {
+// SetHeader stores a deep copy of hdr in dst. A header without lists, which is the common case, needs only one struct
+// copy.
+func (c *Request) SetHeader(dst, hdr *ports.Header) {
 	if len(hdr.ResolvedLocks) > 0 || len(hdr.CommittedLocks) > 0 || hdr.ResourceGroupTag != nil {
-		*place = c.Header(hdr)
+		*dst = c.Header(hdr)
 		return
 	}
-	*place = *hdr
-	place.ResolvedLocks, place.CommittedLocks = nil, nil
+	*dst = *hdr
+	dst.ResolvedLocks, dst.CommittedLocks = nil, nil
 }
 
-// Set copies a request and returns the copy, nil for one that is none of ports.
+// Set copies a request into the buffer and returns the copy. It returns nil if req is nil.
 func (c *Request) Set(req ports.Request) ports.Request {
 	c.memory = c.memory[:0]
 	switch r := req.(type) {
 	case *ports.GetRequest:
 		c.get = *r
-		c.get.Key = c.bytes(r.Key)
+		c.get.Key = c.copyBytes(r.Key)
 		return &c.get
 	case *ports.PrewriteRequest:
 		return c.setPrewrite(r)
 	case *ports.CommitRequest:
 		c.commit = *r
-		c.commit.Primary, c.commit.Keys = c.bytes(r.Primary), c.list(r.Keys)
+		c.commit.Primary, c.commit.Keys = c.copyBytes(r.Primary), c.copyKeys(r.Keys)
 		return &c.commit
 	}
 	return c.setOther(req)
@@ -126,9 +127,9 @@ func (c *Request) Set(req ports.Request) ports.Request {
 func (c *Request) setPrewrite(r *ports.PrewriteRequest) *ports.PrewriteRequest {
 	q := &c.prewrite
 	*q = *r
-	q.Primary, q.Mutations = c.bytes(r.Primary), c.mutationList(r.Mutations)
+	q.Primary, q.Mutations = c.copyBytes(r.Primary), c.copyMutations(r.Mutations)
 	if r.Secondaries != nil || r.Actions != nil || r.Constraints != nil {
-		q.Secondaries = c.list(r.Secondaries)
+		q.Secondaries = c.copyKeys(r.Secondaries)
 		q.Actions, q.Constraints = slices.Clone(r.Actions), slices.Clone(r.Constraints)
 	}
 	return q
@@ -137,18 +138,18 @@ func (c *Request) setPrewrite(r *ports.PrewriteRequest) *ports.PrewriteRequest {
 func (c *Request) setOther(req ports.Request) ports.Request {
 	switch r := req.(type) {
 	case *ports.BatchGetRequest:
-		put(c, &c.batchGet, r).Keys = c.list(r.Keys)
+		copyInto(c, &c.batchGet, r).Keys = c.copyKeys(r.Keys)
 		return &c.batchGet
 	case *ports.ScanRequest:
-		return put(c, &c.scan, r, &c.scan.Range.Start, &c.scan.Range.End)
+		return copyInto(c, &c.scan, r, &c.scan.Range.Start, &c.scan.Range.End)
 	case *ports.BatchRollbackRequest:
-		put(c, &c.rollback, r).Keys = c.list(r.Keys)
+		copyInto(c, &c.rollback, r).Keys = c.copyKeys(r.Keys)
 		return &c.rollback
 	case *ports.CheckTxnStatusRequest:
-		return put(c, &c.status, r, &c.status.Primary)
+		return copyInto(c, &c.status, r, &c.status.Primary)
 	case *ports.ResolveLockRequest:
-		q := put(c, &c.resolve, r)
-		q.Keys, q.Txns = c.list(r.Keys), slices.Clone(r.Txns)
+		q := copyInto(c, &c.resolve, r)
+		q.Keys, q.Txns = c.copyKeys(r.Keys), slices.Clone(r.Txns)
 		return q
 	}
 	return c.setRaw(req)
@@ -158,30 +159,30 @@ func (c *Request) setRaw(req ports.Request) ports.Request {
 	raw := &c.raw
 	switch r := req.(type) {
 	case *ports.RawGetRequest:
-		return put(c, &raw.get, r, &raw.get.Key)
+		return copyInto(c, &raw.get, r, &raw.get.Key)
 	case *ports.RawBatchGetRequest:
-		put(c, &raw.batchGet, r).Keys = c.list(r.Keys)
+		copyInto(c, &raw.batchGet, r).Keys = c.copyKeys(r.Keys)
 		return &raw.batchGet
 	case *ports.RawPutRequest:
-		return put(c, &raw.put, r, &raw.put.Key, &raw.put.Value)
+		return copyInto(c, &raw.put, r, &raw.put.Key, &raw.put.Value)
 	case *ports.RawBatchPutRequest:
-		put(c, &raw.batchPut, r).Pairs = c.pairList(r.Pairs)
+		copyInto(c, &raw.batchPut, r).Pairs = c.copyPairs(r.Pairs)
 		return &raw.batchPut
 	case *ports.RawDeleteRequest:
-		return put(c, &raw.delete, r, &raw.delete.Key)
+		return copyInto(c, &raw.delete, r, &raw.delete.Key)
 	case *ports.RawScanRequest:
-		return put(c, &raw.scan, r, &raw.scan.Range.Start, &raw.scan.Range.End)
+		return copyInto(c, &raw.scan, r, &raw.scan.Range.Start, &raw.scan.Range.End)
 	case *ports.RawCompareAndSwapRequest:
-		return put(c, &raw.swap, r, &raw.swap.Key, &raw.swap.Value, &raw.swap.Previous)
+		return copyInto(c, &raw.swap, r, &raw.swap.Key, &raw.swap.Value, &raw.swap.Previous)
 	}
 	return copyRare(req)
 }
 
-// put copies a request into its place, together with the byte strings of these fields of the place.
-func put[R any](c *Request, place, r *R, fields ...*[]byte) *R {
-	*place = *r
+// copyInto copies r to dst, and then replaces each of the given fields of dst with a copy in the buffer.
+func copyInto[R any](c *Request, dst, r *R, fields ...*[]byte) *R {
+	*dst = *r
 	for _, f := range fields {
-		*f = c.bytes(*f)
+		*f = c.copyBytes(*f)
 	}
-	return place
+	return dst
 }

@@ -7,14 +7,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// copyRare copies the request of a rare command.
+// copyRare returns a deep copy of a rare command's request.
 func copyRare(req ports.Request) ports.Request {
 	if req == nil {
 		return nil
 	}
 	c := reflect.New(reflect.TypeOf(req).Elem())
 	c.Elem().Set(reflect.ValueOf(req).Elem())
-	own(c.Elem(), slices.Clone[[]byte])
+	deepCopy(c.Elem(), slices.Clone[[]byte])
 	return c.Interface().(ports.Request)
 }
 
@@ -23,13 +23,13 @@ func headerOf(reply ports.Reply) *ports.ReplyHeader {
 	return reflect.ValueOf(reply).Elem().FieldByName("ReplyHeader").Addr().Interface().(*ports.ReplyHeader)
 }
 
-// own replaces whatever can be reached from a value by copies: lists and structs by new ones, byte strings by what
-// clone makes of them. nil stays nil.
-func own(v reflect.Value, clone func([]byte) []byte) {
+// deepCopy replaces every list and pointer that is reachable from v with a copy. Byte strings are copied with clone.
+// Nil values stay nil.
+func deepCopy(v reflect.Value, clone func([]byte) []byte) {
 	switch v.Kind() {
 	case reflect.Struct:
 		for i := range v.NumField() {
-			own(v.Field(i), clone)
+			deepCopy(v.Field(i), clone)
 		}
 	case reflect.Pointer:
 		if v.IsNil() {
@@ -37,7 +37,7 @@ func own(v reflect.Value, clone func([]byte) []byte) {
 		}
 		c := reflect.New(v.Type().Elem())
 		c.Elem().Set(v.Elem())
-		own(c.Elem(), clone)
+		deepCopy(c.Elem(), clone)
 		v.Set(c)
 	case reflect.Slice:
 		if v.IsNil() {
@@ -50,15 +50,15 @@ func own(v reflect.Value, clone func([]byte) []byte) {
 		c := reflect.MakeSlice(v.Type(), v.Len(), v.Len())
 		reflect.Copy(c, v)
 		for i := range c.Len() {
-			own(c.Index(i), clone)
+			deepCopy(c.Index(i), clone)
 		}
 		v.Set(c)
-	default: // numbers, and strings, which are immutable
+	default: // numbers and strings need no copy
 	}
 }
 
-// wipe sets to zero whatever can be reached from a value that was owned, byte strings aside: they lie in memory that is
-// spoilt as one.
+// wipe zeroes everything that is reachable from a deep copy. It skips the contents of byte strings, because Release
+// poisons their buffer as a whole.
 func wipe(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:

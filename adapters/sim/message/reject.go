@@ -2,9 +2,10 @@ package message
 
 import "github.com/tikvx/tikvx/ports"
 
-// Refuse makes an error the whole reply to a request with which raw access or a transaction begins, and reports whether
-// it is one. TiKV checks no others: without these there is nothing that they could find. Some replies have an abort
-// with one text, others a text alone (src/storage/errors.rs: ErrorInner).
+// Refuse sets the error for a request that fails the API version checks. It returns false, and changes nothing, for a
+// command that TiKV does not check. TiKV checks only raw commands and the commands that can start a transaction,
+// because the other commands depend on these. A reply with a key error gets abort as its message, and a reply with an
+// error string gets text (src/storage/errors.rs: ErrorInner).
 func (b *Reply) Refuse(abort, text string) bool {
 	err := ports.KeyError{Kind: ports.KeyAbort, Text: abort}
 	switch r := b.Reply.(type) {
@@ -23,7 +24,7 @@ func (b *Reply) Refuse(abort, text string) bool {
 	case *ports.FlushReply:
 		r.Errors = append(r.Errors, err)
 	case *ports.RangeReply:
-		if r.Of != ports.VerbDeleteRange { // a flashback is not checked (src/server/service/kv.rs)
+		if r.Of != ports.VerbDeleteRange { // TiKV does not check flashback commands (src/server/service/kv.rs)
 			return false
 		}
 		r.Text = text
@@ -33,7 +34,7 @@ func (b *Reply) Refuse(abort, text string) bool {
 	return true
 }
 
-// RefuseRaw is Refuse for raw access.
+// RefuseRaw is Refuse for raw commands.
 func (b *Reply) RefuseRaw(abort *ports.KeyError, text string) bool {
 	switch r := b.Reply.(type) {
 	case *ports.RawBatchGetReply:
@@ -60,7 +61,7 @@ func (b *Reply) RefuseRaw(abort *ports.KeyError, text string) bool {
 	return true
 }
 
-// Abort is Refuse for an error that any command with a snapshot can meet.
+// Abort is like Refuse, but for an error that any command can get while it takes a region snapshot.
 func (b *Reply) Abort(abort, text string) bool {
 	err := ports.KeyError{Kind: ports.KeyAbort, Text: abort}
 	switch r := b.Reply.(type) {
