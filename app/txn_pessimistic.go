@@ -33,9 +33,6 @@ type txnLocks struct {
 	// cleanups has the machines that are releasing keys in the background, by ID. lastCleanupID is the last ID assigned.
 	cleanups      map[int]*cleanup
 	lastCleanupID int
-	// firstLock records when and where the first key was locked, for reportUnfinished. It is nil if the transaction is
-	// exempt from that warning.
-	firstLock *lockSite
 
 	// lost is the reason why the transaction can no longer commit: it is too old, or another transaction has written a key
 	// whose lock was lost. The heartbeat sets this field and the next two.

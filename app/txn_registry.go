@@ -111,7 +111,7 @@ func (c *Client) recordFirstLock(t *Txn) {
 	if !t.managed {
 		s := &lockSite{at: now}
 		runtime.Callers(2, s.callers[:])
-		t.locks.firstLock = s
+		t.firstLock = s
 	}
 	if c.openTxns.checkDue(now) {
 		c.reportUnfinished(now)
@@ -124,7 +124,7 @@ func (c *Client) reportUnfinished(now ports.Instant) {
 		return
 	}
 	for _, t := range c.openTxns.takeUnfinished(now) {
-		s := t.locks.firstLock
+		s := t.firstLock
 		c.settings.logger.LogAttrs(context.Background(), slog.LevelWarn, "a transaction has locks and was not ended",
 			slog.Uint64("start", uint64(t.startTS)), slog.Duration("locked for", now.Sub(s.at)),
 			slog.String("locked at", s.location()))
@@ -148,7 +148,7 @@ func (r *txnRegistry) takeUnfinished(now ports.Instant) []*Txn {
 	defer r.mu.Unlock()
 	var old []*Txn
 	for t := range r.txns {
-		if s := t.locks.firstLock; s != nil && !s.reported && now.Sub(s.at) >= unfinishedAge {
+		if s := t.firstLock; s != nil && !s.reported && now.Sub(s.at) >= unfinishedAge {
 			s.reported = true
 			old = append(old, t)
 		}

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
@@ -105,6 +106,9 @@ func newPlayer(s *setup, trace io.Writer) (*player, error) {
 	}
 	for i := range p.dbs {
 		opts := []app.ClientOption{app.WithDefaultTimeout(patience), app.WithKnobs(s.knobs()), app.WithHooks(&p.costs)}
+		if i == 0 { // a logger enables code of its own, which must not change any result
+			opts = append(opts, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))))
+		}
 		if s.fast {
 			opts = append(opts, app.FastCommits())
 		}

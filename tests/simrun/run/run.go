@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"log/slog"
 	"slices"
 	"time"
 
@@ -598,6 +599,11 @@ func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 	opts := []app.ClientOption{app.WithKnobs(r.knobs), app.WithVisitor(&r.triples), app.WithHooks(r.calls)}
 	record := &bytes.Buffer{}
 	opts = append(opts, app.WithRecord(record, 1))
+	if r.report.Seed%4 == 1 {
+		// A logger and a flight recorder enable code of their own, which must not change the run.
+		opts = append(opts, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))),
+			app.WithFlightRecorder(64, func(io.Reader) {}))
+	}
 	if r.fast() {
 		opts = append(opts, app.FastCommits())
 	}
