@@ -7,45 +7,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// calls makes calls to a port that PD serves. It holds the clauses that the contracts of these ports share.
-type calls struct {
+// pdCalls abstracts the calls of a port that PD serves, for the tests that all these ports share.
+type pdCalls struct {
 	Host
-	// silence makes PD take requests without answering them until resume. close closes the adapter; it is nil for an
-	// adapter that cannot be closed.
+	// silence makes PD accept requests without responding, until resume is called. close closes the adapter; it is nil if
+	// the adapter cannot be closed.
 	silence, resume, close func()
-	// submit makes one call. PD answers it with an event of the kind answer.
-	submit func(deadline ports.Instant, tok ports.Tok, sink ports.Sink)
-	answer ports.EventKind
-	// served makes a call and fails the test unless PD answers it.
-	served func()
+	// submit makes one call. If the call succeeds, its event has the kind successKind.
+	submit      func(deadline ports.Instant, tok ports.Tok, sink ports.Sink)
+	successKind ports.EventKind
+	// mustSucceed makes a call, and fails the test unless the call succeeds.
+	mustSucceed func()
 }
 
-// endAtDeadline checks that calls without an answer from PD are refused at their deadline, once each.
-func (c *calls) endAtDeadline(t *testing.T) {
+// checkDeadline checks that each call to an unresponsive PD fails exactly once, at its deadline.
+func (c *pdCalls) checkDeadline(t *testing.T) {
 	box := newInbox(t, c.Host)
-	c.served()
+	c.mustSucceed()
 	c.silence()
-	deadline := c.Clock.Now().Add(short)
+	deadline := c.Clock.Now().Add(shortTimeout)
 	const n = 20
 	for i := range n {
 		c.submit(deadline, tok(i), box)
 	}
 	for i := range n {
 		ev := box.awaitTok(tok(i))
-		refused(t, ev, ports.CauseTimeout)
+		expectFailure(t, ev, ports.CauseTimeout)
 		if late := ev.Now.Sub(deadline); late < 0 || late > time.Second {
-			t.Fatalf("refused %s after the deadline", late)
+			t.Fatalf("the call failed %s after its deadline", late)
 		}
 	}
 	c.resume()
-	c.served()
+	c.mustSucceed()
 	if got := len(box.all()); got != n {
-		t.Fatalf("%d answers to %d calls that were refused", got, n)
+		t.Fatalf("%d events for %d failed calls", got, n)
 	}
 }
 
-// endAtClose checks that closing the adapter ends the calls that wait for PD, and that later calls are refused.
-func (c *calls) endAtClose(t *testing.T) {
+// checkClose checks that closing the adapter fails the calls in flight and all later calls.
+func (c *pdCalls) checkClose(t *testing.T) {
 	if c.close == nil {
 		t.Log("this adapter cannot be closed")
 		return
@@ -54,15 +54,15 @@ func (c *calls) endAtClose(t *testing.T) {
 	box := newInbox(t, c.Host)
 	c.silence()
 	for i := range n {
-		c.submit(c.Clock.Now().Add(long), tok(i), box)
+		c.submit(c.Clock.Now().Add(longTimeout), tok(i), box)
 	}
 	c.close()
 	for i := range n {
-		if ev := box.awaitTok(tok(i)); ev.Kind != c.answer {
-			refused(t, ev, ports.CauseClosed)
+		if ev := box.awaitTok(tok(i)); ev.Kind != c.successKind {
+			expectFailure(t, ev, ports.CauseClosed)
 		}
 	}
-	c.submit(c.Clock.Now().Add(long), tok(n), box)
-	refused(t, box.awaitTok(tok(n)), ports.CauseClosed)
+	c.submit(c.Clock.Now().Add(longTimeout), tok(n), box)
+	expectFailure(t, box.awaitTok(tok(n)), ports.CauseClosed)
 	c.resume()
 }

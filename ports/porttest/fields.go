@@ -8,58 +8,58 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// fieldsArrive: a request in which one field differs is another request for the store, also when the sender has used
-// the memory of the request for something else since.
-func fieldsArrive(t *testing.T, r *NetworkRig) {
+// checkAllFieldsArrive checks that a change to any field of a request or header reaches the store, even if the caller
+// overwrites the request's memory right after Submit.
+func checkAllFieldsArrive(t *testing.T, r *NetworkRig) {
 	if r.Received == nil {
-		t.Log("this rig does not show requests")
+		t.Log("this fixture does not record requests")
 		return
 	}
 	s := &sender{t: t, rig: r, box: newInbox(t, r.Host)}
 	for verb := ports.VerbNone + 1; int(verb) < ports.Verbs; verb++ {
-		if req := ports.NewRequest(verb); way(verb.Command().Batch == 0) == r.way {
+		if req := ports.NewRequest(verb); rpcMode(verb.Command().Batch == 0) == r.mode {
 			s.checkFields(reflect.TypeOf(req).Elem(), func(v reflect.Value) string {
 				return s.send(&ports.Header{}, v.Interface().(ports.Request), v)
 			})
 		}
 	}
 	s.checkFields(reflect.TypeFor[ports.Header](), func(v reflect.Value) string {
-		return s.send(v.Interface().(*ports.Header), r.way.read("porttest/header"), v)
+		return s.send(v.Interface().(*ports.Header), r.mode.read("porttest/header"), v)
 	})
 }
 
-// sender sends one request after the other.
+// sender sends one request at a time and waits for its reply.
 type sender struct {
 	t    *testing.T
 	rig  *NetworkRig
 	box  *inbox
 	sent int
-	// reuse: the memory of what is sent is overwritten before the answer comes.
-	reuse bool
+	// overwrite makes send overwrite the request's memory before the reply arrives.
+	overwrite bool
 }
 
-// send sends a request, of which part is the header or the body, and returns what the store has received.
+// send sends a request and returns the store's description of it. part is the value under test, either hdr or req.
 func (s *sender) send(hdr *ports.Header, req ports.Request, part reflect.Value) string {
 	s.sent++
-	s.rig.Network.Submit(s.rig.Endpoint, hdr, req, s.rig.Clock.Now().Add(long), tok(s.sent), s.box)
-	if s.reuse {
+	s.rig.Network.Submit(s.rig.Endpoint, hdr, req, s.rig.Clock.Now().Add(longTimeout), tok(s.sent), s.box)
+	if s.overwrite {
 		wipe(part.Elem())
 	}
 	if ev := s.box.awaitTok(tok(s.sent)); ev.Kind != ports.EventReply {
-		s.t.Fatalf("%T: got %s", req, kinds([]ports.Event{ev}))
+		s.t.Fatalf("%T: got %s", req, describeEvents([]ports.Event{ev}))
 	}
 	return s.rig.Received()
 }
 
-// checkFields changes each field of a type, while all others are zero and while none is. Some fields have a meaning
-// only together with others, so that the store must see one of the two changes.
+// checkFields toggles each field of typ twice: once with all other fields zero, and once with all of them set. Some
+// fields matter only together with others, so the store must see at least one of the two changes.
 func (s *sender) checkFields(typ reflect.Type, send func(reflect.Value) string) {
-	filled := func(f filling) (string, filling) {
+	filled := func(f filler) (string, filler) {
 		v := reflect.New(typ)
 		f.fill(v.Elem(), typ.Name())
 		return send(v), f
 	}
-	zero, all := filling{changed: -1}, filling{set: true, changed: -1}
+	zero, all := filler{changed: -1}, filler{set: true, changed: -1}
 	seenZero, last := filled(zero)
 	seenAll, _ := filled(all)
 	for i := range last.fields {
@@ -69,28 +69,28 @@ func (s *sender) checkFields(typ reflect.Type, send func(reflect.Value) string) 
 		if one == seenZero && others == seenAll {
 			s.t.Errorf("%s does not reach the store", f.name)
 		}
-		s.reuse = true
+		s.overwrite = true
 		if again, _ := filled(all); again != others {
 			s.t.Errorf("%s: the store has received memory that was used again:\n%s\ninstead of\n%s", typ, again, others)
 		}
-		s.reuse = false
+		s.overwrite = false
 	}
 }
 
-// filling fills a value so that each field is set, or none. It inverts this for the field with the number changed,
-// whose name it keeps. Lists get one element.
-type filling struct {
+// filler sets all fields of a value if set is true, and none otherwise. It does the opposite for the field with the
+// index changed, and records that field's name. Lists get one element.
+type filler struct {
 	set     bool
 	changed int
 	name    string
-	// fields counts those that were filled.
+	// fields counts the fields visited so far.
 	fields int
 }
 
-func (f *filling) fill(v reflect.Value, name string) {
+func (f *filler) fill(v reflect.Value, name string) {
 	switch {
 	case name == "Header.Via":
-		return // it selects the connection, and does not reach the store
+		return // Via selects the connection, and is not sent to the store
 	case v.Kind() == reflect.Struct:
 		for i := range v.NumField() {
 			f.fill(v.Field(i), name+"."+v.Type().Field(i).Name)
@@ -123,7 +123,7 @@ func (f *filling) fill(v reflect.Value, name string) {
 	}
 }
 
-// wipe overwrites everything that v reaches.
+// wipe overwrites all memory that is reachable from v.
 func wipe(v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:

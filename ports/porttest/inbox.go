@@ -10,28 +10,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// patience is how long the suite waits for a rig that runs by itself, and maxSteps how often it steps one that does
-// not.
+// waitTimeout limits a wait for an adapter that runs on its own goroutines. maxSteps limits a wait in a simulation.
 const (
-	patience = 20 * time.Second
-	maxSteps = 1_000_000
+	waitTimeout = 20 * time.Second
+	maxSteps    = 1_000_000
 )
 
-// short is a deadline that a test waits for.
-const short = 60 * time.Millisecond
+// shortTimeout is a timeout that tests let expire.
+const shortTimeout = 60 * time.Millisecond
 
-// long is a deadline that no test reaches.
-const long = time.Minute
+// longTimeout is a timeout that never expires in a test.
+const longTimeout = time.Minute
 
-// inbox is a sink that keeps what is posted to it. A reply is given back at once, so what a test checks of it is copied
-// first, unless the inbox holds its leases.
+// inbox is a sink that records all events. Unless keepLeases is set, it copies each reply and releases its lease at
+// once.
 type inbox struct {
 	t    *testing.T
 	host Host
-	// holds keeps leases until release is called.
-	holds bool
-	// then, when set, runs within Post, on whatever goroutine posts.
-	then func(ports.Event)
+	// keepLeases leaves it to the test to release the leases.
+	keepLeases bool
+	// onPost, if set, is called inside Post, on the posting goroutine.
+	onPost func(ports.Event)
 
 	mu     sync.Mutex
 	events []ports.Event
@@ -44,13 +43,13 @@ func newInbox(t *testing.T, host Host) *inbox {
 
 // Post implements [ports.Sink].
 func (b *inbox) Post(ev ports.Event) {
-	if ev.Lease != nil && !b.holds {
+	if ev.Lease != nil && !b.keepLeases {
 		ev.Reply = copyReply(ev.Reply)
 		ev.Lease.Release()
 		ev.Lease = nil
 	}
-	if b.then != nil {
-		b.then(ev)
+	if b.onPost != nil {
+		b.onPost(ev)
 	}
 	b.mu.Lock()
 	b.events = append(b.events, ev)
@@ -61,15 +60,15 @@ func (b *inbox) Post(ev ports.Event) {
 	}
 }
 
-// all returns what was posted so far.
+// all returns the events posted so far.
 func (b *inbox) all() []ports.Event {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return slices.Clone(b.events)
 }
 
-// answers returns what was posted under a token.
-func (b *inbox) answers(tok ports.Tok) []ports.Event {
+// eventsFor returns the events posted with the given token.
+func (b *inbox) eventsFor(tok ports.Tok) []ports.Event {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	var found []ports.Event
@@ -84,23 +83,23 @@ func (b *inbox) answers(tok ports.Tok) []ports.Event {
 // await waits until n events were posted.
 func (b *inbox) await(n int) []ports.Event {
 	b.t.Helper()
-	b.until(func() bool { return len(b.all()) >= n })
+	b.waitUntil(func() bool { return len(b.all()) >= n })
 	return b.all()
 }
 
-// awaitTok waits for the answer with a token and fails if there is more than one.
+// awaitTok waits for the event with the given token, and fails the test if there is more than one.
 func (b *inbox) awaitTok(tok ports.Tok) ports.Event {
 	b.t.Helper()
-	b.until(func() bool { return len(b.answers(tok)) > 0 })
-	got := b.answers(tok)
+	b.waitUntil(func() bool { return len(b.eventsFor(tok)) > 0 })
+	got := b.eventsFor(tok)
 	if len(got) != 1 {
-		b.t.Fatalf("%d answers with the token %v", len(got), tok)
+		b.t.Fatalf("%d events with the token %v", len(got), tok)
 	}
 	return got[0]
 }
 
-// until steps the rig, or waits for it, until done.
-func (b *inbox) until(done func() bool) {
+// waitUntil steps the simulation, or waits for more events, until done returns true.
+func (b *inbox) waitUntil(done func() bool) {
 	b.t.Helper()
 	if b.host.Step != nil {
 		for range maxSteps {
@@ -112,23 +111,23 @@ func (b *inbox) until(done func() bool) {
 			}
 		}
 		if !done() {
-			b.t.Fatalf("the world has come to rest; so far: %s", kinds(b.all()))
+			b.t.Fatalf("the simulation has stopped; events so far: %s", describeEvents(b.all()))
 		}
 		return
 	}
-	giveUp := time.NewTimer(patience)
-	defer giveUp.Stop()
+	timeout := time.NewTimer(waitTimeout)
+	defer timeout.Stop()
 	for !done() {
 		select {
 		case <-b.posted:
-		case <-giveUp.C:
-			b.t.Fatalf("no answer within %s; so far: %s", patience, kinds(b.all()))
+		case <-timeout.C:
+			b.t.Fatalf("timed out after %s; events so far: %s", waitTimeout, describeEvents(b.all()))
 		}
 	}
 }
 
-// kinds lists the kinds of events for a failure's text.
-func kinds(events []ports.Event) string {
+// describeEvents lists the kinds and causes of events for a failure message.
+func describeEvents(events []ports.Event) string {
 	names := map[ports.EventKind]string{
 		ports.EventReply: "Reply", ports.EventLost: "Lost", ports.EventUnsent: "Unsent", ports.EventTimer: "Timer",
 		ports.EventTimestamp: "Timestamp", ports.EventPlaced: "Placed", ports.EventRefused: "Refused",

@@ -5,8 +5,8 @@ import (
 	"testing"
 )
 
-// Refusing returns an address on this machine that refuses connections. It is that of a client, which holds it until
-// the test ends, so that no other program can take it.
+// Refusing returns a loopback address that refuses connections. It is the local address of a client socket that stays
+// open until the test ends, so no other program can listen on it.
 func Refusing(t testing.TB) string {
 	t.Helper()
 	server, err := net.Listen("tcp", "127.0.0.1:0")

@@ -6,17 +6,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SafePointRig is a [ports.SafePointSource] with a PD behind it whose safe point only the test moves.
+// SafePointRig is the fixture for a [ports.SafePointSource]. Only the test advances the safe point of its PD.
 type SafePointRig struct {
 	Host
 	Source ports.SafePointSource
-	// Collected is the kind of safe point that this PD has.
+	// Collected is the expected value of [ports.Event].Collected: true if this PD has no GC states.
 	Collected bool
-	// Advance moves that safe point.
+	// Advance sets PD's safe point.
 	Advance func(to ports.Timestamp)
-	// Silence makes PD take requests and give no answers until Continue.
+	// Silence makes PD accept requests without responding, until Continue is called.
 	Silence, Continue func()
-	// Close closes the adapter; nil for an adapter that cannot be closed.
+	// Close closes the adapter. It is nil if the adapter cannot be closed.
 	Close func()
 }
 
@@ -26,60 +26,60 @@ func SafePoints(t *testing.T, open func(t *testing.T) *SafePointRig) {
 	run(t, safePointContract, open)
 }
 
-var safePointContract = []clause[*SafePointRig]{
-	{"the safe point is that of this moment", safePointFollows},
-	{"every question has one answer", safePointUnique},
-	{"a question ends at its deadline", func(t *testing.T, r *SafePointRig) { r.calls(t).endAtDeadline(t) }},
-	{"close answers everything", func(t *testing.T, r *SafePointRig) { r.calls(t).endAtClose(t) }},
+var safePointContract = []testCase[*SafePointRig]{
+	{"the safe point is that of this moment", checkSafePointIsFresh},
+	{"every question has one answer", checkOneSafePointPerCall},
+	{"a question ends at its deadline", func(t *testing.T, r *SafePointRig) { r.calls(t).checkDeadline(t) }},
+	{"close answers everything", func(t *testing.T, r *SafePointRig) { r.calls(t).checkClose(t) }},
 }
 
-func (r *SafePointRig) calls(t *testing.T) *calls {
+func (r *SafePointRig) calls(t *testing.T) *pdCalls {
 	const ts = 1 << 20
 	r.Advance(ts)
-	return &calls{
+	return &pdCalls{
 		Host: r.Host, silence: r.Silence, resume: r.Continue, close: r.Close,
-		submit: r.Source.SafePoint, answer: ports.EventPlaced,
-		served: func() {
+		submit: r.Source.SafePoint, successKind: ports.EventPlaced,
+		mustSucceed: func() {
 			t.Helper()
-			r.ask(t, ts)
+			r.fetchAndExpect(t, ts)
 		},
 	}
 }
 
-// ask expects a safe point.
-func (r *SafePointRig) ask(t *testing.T, want ports.Timestamp) {
+// fetchAndExpect requests the safe point and checks that it equals want.
+func (r *SafePointRig) fetchAndExpect(t *testing.T, want ports.Timestamp) {
 	t.Helper()
 	box := newInbox(t, r.Host)
-	r.Source.SafePoint(r.Clock.Now().Add(long), tok(1), box)
-	r.safePoint(t, box.awaitTok(tok(1)), want)
+	r.Source.SafePoint(r.Clock.Now().Add(longTimeout), tok(1), box)
+	r.expectSafePoint(t, box.awaitTok(tok(1)), want)
 }
 
-func (r *SafePointRig) safePoint(t *testing.T, ev ports.Event, want ports.Timestamp) {
+func (r *SafePointRig) expectSafePoint(t *testing.T, ev ports.Event, want ports.Timestamp) {
 	t.Helper()
 	if ev.Kind != ports.EventPlaced || ev.TS != want || ev.Collected != r.Collected {
 		t.Fatalf("got %s %d collected=%t instead of %d collected=%t",
-			kinds([]ports.Event{ev}), ev.TS, ev.Collected, want, r.Collected)
+			describeEvents([]ports.Event{ev}), ev.TS, ev.Collected, want, r.Collected)
 	}
 }
 
-// safePointFollows: an answer is never older than its question.
-func safePointFollows(t *testing.T, r *SafePointRig) {
+// checkSafePointIsFresh checks that a response never has an older safe point than PD had when the request was sent.
+func checkSafePointIsFresh(t *testing.T, r *SafePointRig) {
 	for _, ts := range []ports.Timestamp{1 << 20, 2 << 20, 1 << 40} {
 		r.Advance(ts)
-		r.ask(t, ts)
-		r.ask(t, ts)
+		r.fetchAndExpect(t, ts)
+		r.fetchAndExpect(t, ts)
 	}
 }
 
-func safePointUnique(t *testing.T, r *SafePointRig) {
+func checkOneSafePointPerCall(t *testing.T, r *SafePointRig) {
 	const n = 100
 	r.Advance(1 << 20)
 	box := newInbox(t, r.Host)
 	for i := range n {
-		r.Source.SafePoint(r.Clock.Now().Add(long), tok(i), box)
+		r.Source.SafePoint(r.Clock.Now().Add(longTimeout), tok(i), box)
 	}
 	box.await(n)
 	for i := range n {
-		r.safePoint(t, box.awaitTok(tok(i)), 1<<20)
+		r.expectSafePoint(t, box.awaitTok(tok(i)), 1<<20)
 	}
 }

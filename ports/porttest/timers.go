@@ -7,14 +7,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-var timersContract = []clause[Host]{
-	{"the clock never goes back", clockMonotone},
-	{"each alarm is posted once, and not too early", alarms},
-	{"an instant that has passed", alarmPassed},
-	{"a sink may arm", armWithinPost},
+var timersContract = []testCase[Host]{
+	{"the clock never goes back", checkClockMonotonic},
+	{"each alarm is posted once, and not too early", checkTimersFireOnce},
+	{"an instant that has passed", checkPastInstant},
+	{"a sink may arm", checkArmWithinPost},
 }
 
-func clockMonotone(t *testing.T, h Host) {
+func checkClockMonotonic(t *testing.T, h Host) {
 	last := h.Clock.Now()
 	if last == 0 {
 		t.Fatal("the zero instant means not set")
@@ -28,7 +28,7 @@ func clockMonotone(t *testing.T, h Host) {
 	}
 }
 
-func alarms(t *testing.T, h Host) {
+func checkTimersFireOnce(t *testing.T, h Host) {
 	const n = 100
 	box := newInbox(t, h)
 	now := h.Clock.Now()
@@ -39,35 +39,35 @@ func alarms(t *testing.T, h Host) {
 	for i := range n {
 		ev := box.awaitTok(tok(i))
 		if ev.Kind != ports.EventTimer || ev.Now < at(i) {
-			t.Fatalf("got %s %s early", kinds([]ports.Event{ev}), at(i).Sub(ev.Now))
+			t.Fatalf("got %s %s early", describeEvents([]ports.Event{ev}), at(i).Sub(ev.Now))
 		}
 		if late := ev.Now.Sub(at(i)); late > time.Second {
-			t.Fatalf("an alarm is %s late", late)
+			t.Fatalf("a timer is %s late", late)
 		}
 	}
-	pause(t, h, time.Millisecond)
+	sleep(t, h, time.Millisecond)
 	if got := len(box.all()); got != n {
-		t.Fatalf("%d events of %d alarms", got, n)
+		t.Fatalf("%d events for %d timers", got, n)
 	}
 }
 
-func alarmPassed(t *testing.T, h Host) {
+func checkPastInstant(t *testing.T, h Host) {
 	box := newInbox(t, h)
 	h.Clock.Arm(h.Clock.Now().Add(-time.Second), tok(1), box)
 	if ev := box.awaitTok(tok(1)); ev.Kind != ports.EventTimer {
-		t.Fatalf("got %s", kinds([]ports.Event{ev}))
+		t.Fatalf("got %s", describeEvents([]ports.Event{ev}))
 	}
 	h.Clock.Arm(ports.Never, tok(2), box)
-	pause(t, h, time.Millisecond)
-	if len(box.answers(tok(2))) != 0 {
-		t.Fatal("an alarm that never comes has come")
+	sleep(t, h, time.Millisecond)
+	if len(box.eventsFor(tok(2))) != 0 {
+		t.Fatal("a timer that was armed for Never has fired")
 	}
 }
 
-func armWithinPost(t *testing.T, h Host) {
+func checkArmWithinPost(t *testing.T, h Host) {
 	const n = 5
 	box := newInbox(t, h)
-	box.then = func(ev ports.Event) {
+	box.onPost = func(ev ports.Event) {
 		if next := int(ev.Tok.Gen) + 1; next < n {
 			h.Clock.Arm(ev.Now.Add(time.Millisecond), tok(next), box)
 		}

@@ -8,17 +8,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// way is how gRPC carries the requests of a clause: together with others on the BatchCommands stream, or each in a call
-// of its own, as commands without a form for batches are.
-type way bool
+// rpcMode is how gRPC sends a test's requests: batched on the BatchCommands stream, or as unary calls. Commands that
+// BatchCommands does not support are always unary.
+type rpcMode bool
 
 const (
-	onStream way = false
-	alone    way = true
+	batched rpcMode = false
+	unary   rpcMode = true
 )
 
-func (w way) String() string {
-	if w == alone {
+func (w rpcMode) String() string {
+	if w == unary {
 		return "alone"
 	}
 	return "on the stream"
@@ -27,17 +27,19 @@ func (w way) String() string {
 // noValue is a value that no key has.
 var noValue = []byte("porttest: no value")
 
-// write returns a request that writes a key. A key is written once on its own way only.
-func (w way) write(key, value string) ports.Request {
-	if w == alone {
+// write returns a request that writes a key. In unary mode it is a compare-and-swap that succeeds only if the key is
+// absent.
+func (w rpcMode) write(key, value string) ports.Request {
+	if w == unary {
 		return &ports.RawCompareAndSwapRequest{Key: []byte(key), Value: []byte(value), PreviousAbsent: true}
 	}
 	return &ports.RawPutRequest{Key: []byte(key), Value: []byte(value)}
 }
 
-// read returns a request that reads a key. Alone it is a swap that never succeeds, whose reply has the value.
-func (w way) read(key string) ports.Request {
-	if w == alone {
+// read returns a request that reads a key. In unary mode it is a compare-and-swap that always fails and returns the
+// current value.
+func (w rpcMode) read(key string) ports.Request {
+	if w == unary {
 		return &ports.RawCompareAndSwapRequest{Key: []byte(key), Value: noValue, Previous: noValue}
 	}
 	return &ports.RawGetRequest{Key: []byte(key)}
@@ -48,15 +50,15 @@ func (r *NetworkRig) submit(req ports.Request, deadline time.Duration, tok ports
 }
 
 func (r *NetworkRig) put(key, value string, deadline time.Duration, tok ports.Tok, sink ports.Sink) {
-	r.submit(r.way.write("porttest/"+key, value), deadline, tok, sink)
+	r.submit(r.mode.write("porttest/"+key, value), deadline, tok, sink)
 }
 
 func (r *NetworkRig) get(key string, deadline time.Duration, tok ports.Tok, sink ports.Sink) {
-	r.submit(r.way.read("porttest/"+key), deadline, tok, sink)
+	r.submit(r.mode.read("porttest/"+key), deadline, tok, sink)
 }
 
-// value expects a reply to a get and returns the value, "" when there is none.
-func value(t *testing.T, ev ports.Event) string {
+// expectValue checks that ev is a successful reply to a read, and returns the value, or "" if the key is absent.
+func expectValue(t *testing.T, ev ports.Event) string {
 	t.Helper()
 	if ev.Kind == ports.EventReply && ev.Reply.Region() == nil {
 		switch reply := ev.Reply.(type) {
@@ -70,12 +72,12 @@ func value(t *testing.T, ev ports.Event) string {
 			}
 		}
 	}
-	t.Fatalf("not a value but %s %T", kinds([]ports.Event{ev}), ev.Reply)
+	t.Fatalf("not a value but %s %T", describeEvents([]ports.Event{ev}), ev.Reply)
 	return ""
 }
 
-// written expects a reply to a put.
-func written(t *testing.T, ev ports.Event) {
+// expectWritten checks that ev is a successful reply to a write.
+func expectWritten(t *testing.T, ev ports.Event) {
 	t.Helper()
 	if ev.Kind == ports.EventReply && ev.Reply.Region() == nil {
 		switch reply := ev.Reply.(type) {
@@ -89,10 +91,10 @@ func written(t *testing.T, ev ports.Event) {
 			}
 		}
 	}
-	t.Fatalf("not written but %s %T", kinds([]ports.Event{ev}), ev.Reply)
+	t.Fatalf("not written but %s %T", describeEvents([]ports.Event{ev}), ev.Reply)
 }
 
-// copyReply copies what the suite looks at in a reply.
+// copyReply copies the reply types that the suite inspects, and returns other replies unchanged.
 func copyReply(r ports.Reply) ports.Reply {
 	switch r := r.(type) {
 	case *ports.RawGetReply:
