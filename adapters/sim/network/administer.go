@@ -8,6 +8,12 @@ import (
 
 // Administer implements [ports.Admin].
 func (c *Client) Administer(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	if !c.intercepted(Submission{Admin: req, Deadline: deadline, Tok: tok, Sink: sink}) {
+		c.submitAdmin(req, deadline, tok, sink)
+	}
+}
+
+func (c *Client) submitAdmin(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	q := c.detailedQuestion(deadline, tok, sink)
 	kept := *req
 	kept.Regions = slices.Clone(req.Regions)

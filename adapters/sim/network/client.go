@@ -81,6 +81,10 @@ func (n *Network) ClientName(id uint64) string {
 func (c *Client) Submit(
 	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
 ) {
+	if c.network.Interceptor != nil &&
+		c.intercepted(Submission{To: to, Header: hdr, Request: req, Deadline: deadline, Tok: tok, Sink: sink}) {
+		return
+	}
 	c.network.submit(c, to, hdr, req, deadline, tok, sink)
 }
 
@@ -138,6 +142,12 @@ func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sin
 
 // Ask implements [ports.Placement].
 func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+	if !c.intercepted(Submission{Query: query, Deadline: deadline, Tok: tok, Sink: sink}) {
+		c.submitQuery(query, deadline, tok, sink)
+	}
+}
+
+func (c *Client) submitQuery(query *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.network.Monitor.Asked(c, query)
 	q := c.detailedQuestion(deadline, tok, sink)
 	q.placement, q.query = true, *query
@@ -170,6 +180,9 @@ func (c *Client) Crash() {
 // still fire.
 func (c *Client) Close() {
 	c.closed = true
+	if c.network.Interceptor != nil {
+		c.network.Interceptor.ClientClosed(c)
+	}
 	for _, l := range c.links {
 		c.network.reset(l, true, ports.CauseClosed)
 	}

@@ -23,6 +23,8 @@ type Network struct {
 	Server  Server
 	Monitor Monitor
 	Replies *message.Pool
+	// Interceptor is nil unless a test intercepts requests.
+	Interceptor Interceptor
 	// Strangers are the addresses at which stores of other clusters listen, unless one of this cluster does.
 	Strangers []string
 	// Clients are the processes that live, or await something.
@@ -101,7 +103,7 @@ func (n *Network) Outbox(next []Posting) []Posting {
 // post brings an event to a sink of a client. Sinks of clients that are not concurrent use the world directly, so
 // they are called within the step.
 func (n *Network) post(to *Client, sink ports.Sink, ev *ports.Event) {
-	if to.concurrent {
+	if _, inline := sink.(InlineSink); to.concurrent && !inline {
 		n.outbox = append(n.outbox, Posting{sink, *ev})
 		return
 	}
