@@ -2,54 +2,38 @@ package client_test
 
 import (
 	"context"
-	"sync/atomic"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
-	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// commitNetwork delays the requests that commit secondary keys, beyond their deadlines if it has to.
-type commitNetwork struct {
-	ports.Network
-	// delay returns how long the nth such request waits, counted from 1.
-	delay   func(nth int64) time.Duration
-	commits atomic.Int64
-}
-
-func (n *commitNetwork) Submit(
-	to ports.Endpoint, h *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if commit, ok := req.(*ports.CommitRequest); !ok || string(commit.Keys[0]) == "a" {
-		n.Network.Submit(to, h, req, deadline, tok, sink)
-		return
-	}
-	time.AfterFunc(n.delay(n.commits.Add(1)), func() {
-		sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Reply: &ports.CommitReply{}})
-	})
-}
-
-// closeAfterCommit commits a primary and three secondary keys in a region each, and closes the client under a context
-// without a deadline, in virtual time.
-func closeAfterCommit(t *testing.T, network *commitNetwork, timeout time.Duration) (took time.Duration, err error) {
+// closeAfterCommit commits a primary and three secondary keys, each in its own region, and then closes the client with
+// a context without a deadline. The nth request that commits a secondary key, counted from 1, is answered after
+// delay(nth), even beyond its deadline.
+func closeAfterCommit(
+	t *testing.T, delay func(nth int) time.Duration, timeout time.Duration,
+) (took time.Duration, err error) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		keys := [][]byte{b("a"), b("secret1"), b("secret2"), b("secret3")}
-		world, failed := sim.New(sim.Config{Splits: keys[1:]})
-		require.NoError(t, failed)
-		wall := sim.NewWall(world)
-		defer wall.Close()
-		p := wall.Client("client")
-		network.Network = p
-		db, failed := app.New(app.Ports{Network: network, Oracle: p, Placement: p, Timers: p},
-			tikvx.WithDefaultTimeout(timeout))
+	keys, commits := [][]byte{b("a"), b("secret1"), b("secret2"), b("secret3")}, 0
+	runOnWall(t, sim.Config{Splits: keys[1:]}, func(t *testing.T, wall *sim.Wall, _ *tikvx.Client) {
+		wall.Do(func(w *sim.World) {
+			w.Intercept(ports.VerbCommit, func(x *sim.Exchange) {
+				if string(x.Request.(*ports.CommitRequest).Keys[0]) != "a" {
+					commits++
+					x.IgnoreDeadline()
+					x.Hold()
+					w.After(w.Now().Add(delay(commits)), func() { x.Answer(&ports.CommitReply{}) })
+				}
+			})
+		})
+		db, failed := embed.Client(wall, "closing", tikvx.WithDefaultTimeout(timeout))
 		require.NoError(t, failed)
 		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *tikvx.Txn) error { return putAll(tx, keys) }))
 		begin := time.Now()
@@ -63,8 +47,8 @@ func TestCloseGivesUpCleanupWithoutProgress(t *testing.T) {
 	for timeout, want := range map[time.Duration]time.Duration{
 		time.Second: tikvx.DefaultTimeout, tikvx.DefaultTimeout: tikvx.DefaultTimeout, time.Hour: time.Hour,
 	} {
-		mute := &commitNetwork{delay: func(int64) time.Duration { return 24 * time.Hour }}
-		took, err := closeAfterCommit(t, mute, timeout)
+		never := func(int) time.Duration { return 24 * time.Hour }
+		took, err := closeAfterCommit(t, never, timeout)
 		require.Equal(t, want, took)
 		require.ErrorIs(t, err, tikvx.ErrUnavailable)
 		require.ErrorContains(t, err, "no progress for "+want.String()+"; gave up txn.Commit")
@@ -74,8 +58,8 @@ func TestCloseGivesUpCleanupWithoutProgress(t *testing.T) {
 
 func TestCloseWaitsForCleanupThatMakesProgress(t *testing.T) {
 	const gap = tikvx.DefaultTimeout - time.Second
-	network := &commitNetwork{delay: func(nth int64) time.Duration { return time.Duration(nth) * gap }}
-	took, err := closeAfterCommit(t, network, tikvx.DefaultTimeout)
+	delay := func(nth int) time.Duration { return time.Duration(nth) * gap }
+	took, err := closeAfterCommit(t, delay, tikvx.DefaultTimeout)
 	require.NoError(t, err)
 	require.Equal(t, 3*gap, took)
 }

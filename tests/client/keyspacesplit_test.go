@@ -10,7 +10,6 @@ import (
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
-	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
 
@@ -41,33 +40,24 @@ func TestOpenWaitsUntilAKeyspaceIsSplit(t *testing.T) {
 	}
 }
 
-// unbootstrappedPD has no keyspaces until an instant, like a PD whose first store has not started.
-type unbootstrappedPD struct {
-	*sim.WallClient
-	until ports.Instant
-}
-
-// Administer implements [ports.Admin].
-func (p unbootstrappedPD) Administer(r *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	if p.Now() >= p.until {
-		p.WallClient.Administer(r, deadline, tok, sink)
-		return
-	}
-	reply := &ports.AdminReply{}
-	if r.Kind == ports.AdminKeyspace {
-		reply.Refusal = ports.AdminRefusedNoKeyspace
-	}
-	sink.Post(ports.Event{Kind: ports.EventPlaced, Tok: tok, Admin: reply})
-}
-
 func TestOpenWaitsUntilPDHasKeyspaces(t *testing.T) {
 	runOnWall(t, sim.Config{}, func(t *testing.T, wall *sim.Wall, _ *tikvx.Client) {
-		p := wall.Client("early")
-		pd := unbootstrappedPD{WallClient: p, until: p.Now().Add(5 * time.Second)}
-		db, err := app.New(app.Ports{Network: p, Oracle: p, Placement: pd, Timers: p, Close: p.Close},
-			tikvx.WithKeyspace("DEFAULT"))
+		bootstrap := time.Now().Add(5 * time.Second) // PD has no keyspaces until its first store has started
+		wall.Do(func(w *sim.World) {
+			w.InterceptPD(func(x *sim.PDExchange) {
+				if x.Admin == nil || !time.Now().Before(bootstrap) {
+					return
+				}
+				reply := &ports.AdminReply{}
+				if x.Admin.Kind == ports.AdminKeyspace {
+					reply.Refusal = ports.AdminRefusedNoKeyspace
+				}
+				x.Answer(sim.PDReply{Admin: reply})
+			})
+		})
+		db, err := embed.Client(wall, "early", tikvx.WithKeyspace("DEFAULT"))
 		require.NoError(t, err)
-		require.GreaterOrEqual(t, p.Now(), pd.until)
+		require.GreaterOrEqual(t, time.Now(), bootstrap)
 		require.NoError(t, db.Close(t.Context()))
 	})
 }

@@ -3,13 +3,13 @@ package client_test
 import (
 	"context"
 	"testing"
-	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx"
 	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
@@ -35,8 +35,11 @@ func TestOnlyUnknownOutcomesHaveATxnID(t *testing.T) {
 
 // The same holds when the commit has found out by itself that it was rolled back.
 func TestCommitThatLearnsItsAbortHasNoTxnID(t *testing.T) {
-	network := &garblingNetwork{dropPrewrites: true}
-	_, err := commitThrough(t, network)
+	_, err := commitThrough(t, func(x *sim.Exchange) {
+		if x.Request.Verb() == ports.VerbPrewrite {
+			x.AnswerMalformed() // the store never sees the prewrite, but the client cannot know that
+		}
+	})
 	require.ErrorIs(t, err, tikvx.ErrTxnAborted)
 	_, unknown := tikvx.TxnIDOf(err)
 	require.False(t, unknown)
@@ -44,12 +47,22 @@ func TestCommitThatLearnsItsAbortHasNoTxnID(t *testing.T) {
 
 // A commit with an unknown outcome does not repeat a rejected inquiry until its deadline.
 func TestRejectedInquiryIsSoonGivenUp(t *testing.T) {
-	for name, status := range map[string]ports.Reply{
-		"rejected":  &ports.CheckTxnStatusReply{Err: &ports.KeyError{Kind: ports.KeyAbort}},
-		"malformed": &ports.GetReply{},
+	rejection := &ports.CheckTxnStatusReply{Err: &ports.KeyError{Kind: ports.KeyAbort}}
+	for name, answerStatus := range map[string]func(*sim.Exchange){
+		"rejected":  func(x *sim.Exchange) { x.Answer(rejection) },
+		"malformed": (*sim.Exchange).AnswerMalformed,
 	} {
 		t.Run(name, func(t *testing.T) {
-			took, err := commitThrough(t, &garblingNetwork{status: status})
+			took, err := commitThrough(t, func(x *sim.Exchange) {
+				x.OnReply(func(reply ports.Reply) {
+					switch reply.(type) {
+					case *ports.PrewriteReply:
+						x.AnswerMalformed() // the outcome of the one-phase commit is now unknown
+					case *ports.CheckTxnStatusReply:
+						answerStatus(x)
+					}
+				})
+			})
 			require.Equal(t, tikvx.Unknown, tikvx.OutcomeOf(err))
 			require.Less(t, took, 2*time.Second)
 			_, unknown := tikvx.TxnIDOf(err)
@@ -58,55 +71,12 @@ func TestRejectedInquiryIsSoonGivenUp(t *testing.T) {
 	}
 }
 
-// garblingNetwork answers prewrites with a reply of another command, which leaves the outcome of a one-phase commit
-// unknown.
-type garblingNetwork struct {
-	ports.Network
-	// dropPrewrites: prewrites do not reach the store.
-	dropPrewrites bool
-	// status, if set, replaces the replies to CheckTxnStatus.
-	status ports.Reply
-}
-
-func (n *garblingNetwork) Submit(
-	to ports.Endpoint, h *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	switch verb := req.Verb(); {
-	case verb == ports.VerbPrewrite && n.dropPrewrites:
-		sink.Post(ports.Event{Kind: ports.EventReply, Tok: tok, Reply: &ports.GetReply{}})
-		return
-	case verb == ports.VerbPrewrite:
-		sink = replacingSink{sink, &ports.GetReply{}}
-	case verb == ports.VerbCheckTxnStatus && n.status != nil:
-		sink = replacingSink{sink, n.status}
-	}
-	n.Network.Submit(to, h, req, deadline, tok, sink)
-}
-
-// replacingSink posts another reply in place of the one that has come.
-type replacingSink struct {
-	to    ports.Sink
-	reply ports.Reply
-}
-
-func (s replacingSink) Post(ev ports.Event) {
-	if ev.Kind == ports.EventReply {
-		ev.Reply = s.reply
-	}
-	s.to.Post(ev)
-}
-
-// commitThrough commits one key with fast commits, in virtual time.
-func commitThrough(t *testing.T, network *garblingNetwork) (took time.Duration, err error) {
+// commitThrough commits one key with fast commits, while f intercepts all requests.
+func commitThrough(t *testing.T, f func(*sim.Exchange)) (took time.Duration, err error) {
 	t.Helper()
-	synctest.Test(t, func(t *testing.T) {
-		world, failed := sim.New(sim.Config{})
-		require.NoError(t, failed)
-		wall := sim.NewWall(world)
-		defer wall.Close()
-		p := wall.Client("client")
-		network.Network = p
-		db, failed := app.New(app.Ports{Network: network, Oracle: p, Placement: p, Timers: p}, app.FastCommits())
+	runOnWall(t, sim.Config{}, func(t *testing.T, wall *sim.Wall, _ *tikvx.Client) {
+		wall.Do(func(w *sim.World) { w.Intercept(ports.VerbNone, f) })
+		db, failed := embed.Client(wall, "fast", app.FastCommits())
 		require.NoError(t, failed)
 		tx, failed := db.Begin(t.Context())
 		require.NoError(t, failed)

@@ -3,7 +3,6 @@ package embed_test
 import (
 	"context"
 	"errors"
-	"reflect"
 	"testing"
 	"time"
 
@@ -15,30 +14,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// distant is a network whose requests take 20 ms longer.
-type distant struct {
-	*sim.Client
-	world *sim.World
-}
-
-// Submit implements [ports.Network].
-func (n *distant) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	own, header := clone(reflect.ValueOf(req)).Interface().(ports.Request), *hdr
-	n.world.After(n.Now().Add(20*time.Millisecond), func() { n.Client.Submit(to, &header, own, deadline, tok, sink) })
-}
-
 // TestBlindCommitOnHotKeyEnds: "z" has a newer version whenever a request of the distant client arrives. Its commit
 // gets a single key by a forced lock, and gives up on several before its prewrite of "a" has blocked readers for long.
 func TestBlindCommitOnHotKeyEnds(t *testing.T) {
 	for hot, want := range map[string]error{"z": nil, "yz": app.ErrConflict} {
 		w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
-		network, fast := &distant{Client: w.Client("far"), world: w}, []app.ClientOption{app.FastCommits()}
-		far, err := embed.TasksThrough(w, network.Client, network, 1, fast)
+		intercept(w, "far", ports.VerbNone, func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
+		far, _, err := embed.Tasks(w, "far", 1, app.FastCommits())
 		require.NoError(t, err)
-		near, _, err := embed.Tasks(w, "near", 2, fast...)
+		near, _, err := embed.Tasks(w, "near", 2, app.FastCommits())
 		require.NoError(t, err)
 		ctx, ended := context.Background(), false
 		writer := w.Go("writer", func(task *sim.Task) {

@@ -19,12 +19,12 @@ import (
 // alone plays f with a client of its own on a cluster in which nothing collects garbage but what f does.
 func alone(
 	t require.TestingT, cfg sim.Config,
-	f func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World),
+	f func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World), opts ...app.ClientOption,
 ) {
 	w, err := sim.New(cfg)
 	require.NoError(t, err)
 	defer w.Close()
-	db, _, err := embed.Tasks(w, "collector", cfg.Seed)
+	db, _, err := embed.Tasks(w, "collector", cfg.Seed, opts...)
 	require.NoError(t, err)
 	done := false
 	w.Go("collector", func(task *sim.Task) {
@@ -134,9 +134,9 @@ func TestGCResolvesLocks(t *testing.T) {
 			opts = append(opts, app.FastCommits())
 		}
 		alone(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-			network := newDistorted(w, "writer", cfg.Seed)
-			network.share = 0.5
-			writer, err := embed.TasksThrough(w, network.Client, network, cfg.Seed, opts)
+			faults := injectWriteFaults(w, "writer", cfg.Seed)
+			faults.rate = 0.5
+			writer, _, err := embed.Tasks(w, "writer", cfg.Seed, opts...)
 			require.NoError(t, err)
 			committed := map[string]string{}
 			for i := range 20 {

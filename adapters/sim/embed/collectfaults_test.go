@@ -155,51 +155,15 @@ func TestSharedLocksOnThePrimary(t *testing.T) {
 	}
 }
 
-// changedPD changes answers of PD to administrative requests.
-type changedPD struct {
-	*sim.Client
-	change func(req ports.AdminRequest, ev *ports.Event)
-	asked  int
-}
-
-// Administer implements [ports.Admin].
-func (l *changedPD) Administer(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	kept := *req
-	l.asked++
-	l.Client.Administer(req, deadline, tok, sinkFunc(func(ev ports.Event) {
-		l.change(kept, &ev)
-		sink.Post(ev)
-	}))
-}
-
-// beside plays f with a client whose PD answers as change says.
-func beside(
-	t *testing.T, change func(ports.AdminRequest, *ports.Event),
-	f func(db *app.Client, task *sim.Task, w *sim.World, pd *changedPD),
-) {
-	w, err := sim.New(sim.Config{})
-	require.NoError(t, err)
-	defer w.Close()
-	pd := &changedPD{Client: w.Client("client"), change: change}
-	db, err := embed.TasksPlaced(w, pd.Client, pd, 1)
-	require.NoError(t, err)
-	done := false
-	w.Go("client", func(task *sim.Task) {
-		f(db, task, w, pd)
-		done = true
-	})
-	w.Run(w.Now().Add(1000*time.Hour), func() bool { return done })
-	require.True(t, done)
-}
-
 // TestGCWhereTiDBIsNotFound: a collection has to be told to run if PD does not say whether a TiDB does the same.
 func TestGCWhereTiDBIsNotFound(t *testing.T) {
 	for _, kind := range []ports.CauseKind{ports.CauseUnimplemented, ports.CauseRejected} {
-		beside(t, func(req ports.AdminRequest, ev *ports.Event) {
-			if req.Kind == ports.AdminFindTiDB {
-				*ev = ports.Event{Kind: ports.EventRefused, Tok: ev.Tok, Now: ev.Now, Cause: ports.Cause{Kind: kind}}
-			}
-		}, func(db *app.Client, task *sim.Task, w *sim.World, _ *changedPD) {
+		alone(t, sim.Config{}, func(_ context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+			onAdminReply(w, func(x *sim.PDExchange, _ *ports.AdminReply) {
+				if x.Admin.Kind == ports.AdminFindTiDB {
+					x.Fail(kind)
+				}
+			})
 			ctx, cancel := embed.Context(w, 24*time.Hour)
 			defer cancel()
 			task.Sleep(time.Hour)
@@ -218,18 +182,18 @@ func TestGCWhereTiDBIsNotFound(t *testing.T) {
 // storage was slow is asked for again.
 func TestBarriersOfUnknownOutcome(t *testing.T) {
 	refusals := 0
-	beside(t, func(req ports.AdminRequest, ev *ports.Event) {
-		switch {
-		case req.Name == "lost":
-			lost := ports.Cause{Kind: ports.CauseTimeout}
-			*ev = ports.Event{Kind: ports.EventRefused, Tok: ev.Tok, Now: ev.Now, Cause: lost}
-		case req.Name == "refused" && refusals < 2:
-			refusals++
-			ev.Admin = &ports.AdminReply{Refusal: ports.AdminRefusedOther}
-		case req.Name == "never":
-			ev.Admin = &ports.AdminReply{Refusal: ports.AdminRefusedOther}
-		}
-	}, func(db *app.Client, _ *sim.Task, w *sim.World, _ *changedPD) {
+	alone(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
+			switch {
+			case x.Admin.Name == "lost":
+				x.Fail(ports.CauseTimeout)
+			case x.Admin.Name == "refused" && refusals < 2:
+				refusals++
+				*reply = ports.AdminReply{Refusal: ports.AdminRefusedOther}
+			case x.Admin.Name == "never":
+				*reply = ports.AdminReply{Refusal: ports.AdminRefusedOther}
+			}
+		})
 		for name, want := range map[string]app.Outcome{
 			"lost": app.Unknown, "refused": app.Committed, "never": app.Unknown,
 		} {
@@ -251,7 +215,7 @@ func TestBarriersOfUnknownOutcome(t *testing.T) {
 
 // TestCloseEndsRequestsToPD: a call that waits for PD says that the client was closed.
 func TestCloseEndsRequestsToPD(t *testing.T) {
-	beside(t, func(ports.AdminRequest, *ports.Event) {}, func(db *app.Client, task *sim.Task, w *sim.World, _ *changedPD) {
+	alone(t, sim.Config{}, func(_ context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		w.SilencePD(time.Hour)
 		ended := false
 		w.Go("caller", func(*sim.Task) {
@@ -273,23 +237,21 @@ func TestCloseEndsRequestsToPD(t *testing.T) {
 // TestServeGCGoesOn: once it has begun, nothing but its caller ends the service, and it does not flood a PD that
 // refuses.
 func TestServeGCGoesOn(t *testing.T) {
-	denied := ports.Cause{Kind: ports.CauseRejected, Text: "permission denied"}
-	for name, spoil := range map[string]func(ev *ports.Event){
-		"denied": func(ev *ports.Event) {
-			*ev = ports.Event{Kind: ports.EventRefused, Tok: ev.Tok, Now: ev.Now, Cause: denied}
-		},
-		"refused": func(ev *ports.Event) { ev.Admin = &ports.AdminReply{Refusal: ports.AdminRefusedOther} },
-		"TiDB there": func(ev *ports.Event) {
-			ev.Admin = &ports.AdminReply{Found: true, Refusal: ev.Admin.Refusal, GC: ev.Admin.GC}
+	for name, spoil := range map[string]func(*sim.PDExchange, *ports.AdminReply){
+		"denied":  func(x *sim.PDExchange, _ *ports.AdminReply) { x.Fail(ports.CauseRejected) },
+		"refused": func(_ *sim.PDExchange, r *ports.AdminReply) { *r = ports.AdminReply{Refusal: ports.AdminRefusedOther} },
+		"TiDB there": func(_ *sim.PDExchange, r *ports.AdminReply) {
+			*r = ports.AdminReply{Found: true, Refusal: r.Refusal, GC: r.GC}
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			ill := false
-			beside(t, func(_ ports.AdminRequest, ev *ports.Event) {
-				if ill {
-					spoil(ev)
-				}
-			}, func(db *app.Client, _ *sim.Task, w *sim.World, pd *changedPD) {
+			alone(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+				ill, requests := false, 0
+				onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
+					if requests++; ill {
+						spoil(x, reply)
+					}
+				})
 				w.After(w.Now().Add(2*time.Hour), func() { ill = true })
 				w.After(w.Now().Add(12*time.Hour), func() { ill = false })
 				ctx, cancel := embed.Context(w, 24*time.Hour)
@@ -297,7 +259,7 @@ func TestServeGCGoesOn(t *testing.T) {
 				err := db.Admin().ServeGC(ctx, 10*time.Minute)
 				require.ErrorIs(t, err, context.DeadlineExceeded)
 				require.Less(t, behind(w), time.Hour)
-				require.Less(t, pd.asked, 10*60*6)
+				require.Less(t, requests, 10*60*6)
 			})
 		})
 	}
@@ -306,11 +268,12 @@ func TestServeGCGoesOn(t *testing.T) {
 // TestFailedRoundIsRepeatedSoon: the service does not wait for the next interval.
 func TestFailedRoundIsRepeatedSoon(t *testing.T) {
 	refused := false
-	beside(t, func(r ports.AdminRequest, ev *ports.Event) {
-		if r.Kind == ports.AdminAdvanceTxnSafePoint && !refused {
-			ev.Admin, refused = &ports.AdminReply{Refusal: ports.AdminRefusedOther}, true
-		}
-	}, func(db *app.Client, _ *sim.Task, w *sim.World, _ *changedPD) {
+	alone(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
+			if x.Admin.Kind == ports.AdminAdvanceTxnSafePoint && !refused {
+				*reply, refused = ports.AdminReply{Refusal: ports.AdminRefusedOther}, true
+			}
+		})
 		ctx, cancel := embed.Context(w, 3*time.Minute)
 		defer cancel()
 		require.ErrorIs(t, db.Admin().ServeGC(ctx, 10*time.Minute), context.DeadlineExceeded)

@@ -3,178 +3,143 @@ package embed_test
 import (
 	"fmt"
 	"math/rand/v2"
-	"reflect"
+	"slices"
 	"time"
 
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// distorted is a network that does not deliver every answer to a write. It refuses writes before they reach a store,
-// and answers others, which are applied at once or later, with errors that can follow a proposal.
-type distorted struct {
-	*sim.Client
+// maxDetour is the maximum extra delay of a request that takes another connection.
+const maxDetour = 100 * time.Millisecond
+
+// faultyVerbs are the command types that writeFaults affects: writes, and reads of a transaction's own locks.
+var faultyVerbs = []ports.Verb{
+	ports.VerbFlush, ports.VerbBufferBatchGet, ports.VerbPrewrite, ports.VerbPessimisticLock,
+	ports.VerbPessimisticRollback, ports.VerbCommit, ports.VerbBatchRollback, ports.VerbCheckTxnStatus,
+	ports.VerbResolveLock, ports.VerbTxnHeartBeat, ports.VerbRawCompareAndSwap,
+}
+
+// rawWriteVerbs are the command types whose reply is a [ports.RawWriteReply]. writeFaults affects them too.
+var rawWriteVerbs = []ports.Verb{
+	ports.VerbRawPut, ports.VerbRawBatchPut, ports.VerbRawDelete, ports.VerbRawBatchDelete, ports.VerbRawDeleteRange,
+}
+
+// writeFaults injects random faults into one client's writes. It rejects some writes before they reach a store. Others
+// are applied, at once or later, while the client gets an error that can follow a Raft proposal.
+type writeFaults struct {
 	world  *sim.World
 	random *rand.Rand
-	// share of the writes is disturbed; what is delivered late is so by at most late.
-	share float64
-	late  time.Duration
-	// detours is the share of the other writes that travel over another connection, where those that are sent after them
-	// overtake them.
-	detours float64
-	// breaks: the distorted answers are broken connections, and their requests are applied.
-	breaks bool
-	// call is the user's call that is under way, applied the raw keys that stores have written for each call.
-	call    int
+	// rate is the fraction of writes that get a fault.
+	rate float64
+	// maxDelay is the maximum time until a write with a fault reaches its store.
+	maxDelay time.Duration
+	// detourRate is the fraction of the remaining writes that take another connection, so later requests overtake them.
+	detourRate float64
+	// onlyResets makes every fault a broken connection, with a request that is applied at once.
+	onlyResets bool
+	// call is the number of the application's current call. The test sets it.
+	call int
+	// applied holds the raw keys that stores have written, by call.
 	applied map[int]map[string]bool
 }
 
-func newDistorted(w *sim.World, name string, seed uint64) *distorted {
-	return &distorted{
-		Client: w.Client(name), world: w, random: rand.New(rand.NewPCG(seed, 1)),
-		share: 0.3, late: time.Minute, applied: map[int]map[string]bool{},
+// injectWriteFaults starts to inject faults into the writes of a client.
+func injectWriteFaults(w *sim.World, client string, seed uint64) *writeFaults {
+	f := &writeFaults{
+		world: w, random: rand.New(rand.NewPCG(seed, 1)),
+		rate: 0.3, maxDelay: time.Minute, applied: map[int]map[string]bool{},
 	}
+	for _, verb := range slices.Concat(faultyVerbs, rawWriteVerbs) {
+		intercept(w, client, verb, f.onWrite)
+	}
+	return f
 }
 
-// longestDetour is how much later a request can arrive that takes another connection.
-const longestDetour = 100 * time.Millisecond
-
-type sinkFunc func(ports.Event)
-
-func (f sinkFunc) Post(ev ports.Event) { f(ev) }
-
-// Submit implements [ports.Network].
-func (d *distorted) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	own, call := clone(reflect.ValueOf(req)).Interface().(ports.Request), d.call
-	if withFault(req.Verb(), nil) == nil || d.random.Float64() >= d.share {
-		answered := sinkFunc(func(ev ports.Event) {
-			d.record(call, own, &ev)
-			sink.Post(ev)
-		})
-		if d.detours == 0 || withFault(req.Verb(), nil) == nil || d.random.Float64() >= d.detours {
-			d.Client.Submit(to, hdr, req, deadline, tok, answered)
-			return
+func (f *writeFaults) onWrite(x *sim.Exchange) {
+	call := f.call
+	x.OnReply(func(reply ports.Reply) { f.record(call, x.Request, reply) })
+	if f.random.Float64() >= f.rate {
+		if f.detourRate != 0 && f.random.Float64() < f.detourRate {
+			f.detour(x)
 		}
-		header, after := *hdr, time.Duration(d.random.IntN(int(longestDetour)))
-		d.world.After(d.world.Now().Add(after), func() { d.Client.Submit(to, &header, own, deadline, tok, answered) })
 		return
 	}
-	soon := d.world.Now().Add(time.Duration(d.random.IntN(int(20 * time.Millisecond))))
-	if !d.breaks && d.random.IntN(4) == 0 {
-		d.answer(d.refusal(req.Verb(), hdr), soon, tok, sink)
+	latency := time.Duration(f.random.IntN(int(20 * time.Millisecond)))
+	if !f.onlyResets && f.random.IntN(4) == 0 {
+		holdFor(f.world, x, latency, f.rejection(x))
 		return
 	}
-	header, after := *hdr, 0*time.Second
-	if !d.breaks && d.random.IntN(3) > 0 {
-		after = time.Duration(float64(d.late) * d.random.Float64() * d.random.Float64())
+	var delay time.Duration
+	if !f.onlyResets && f.random.IntN(3) > 0 {
+		delay = time.Duration(float64(f.maxDelay) * f.random.Float64() * f.random.Float64())
 	}
-	d.world.After(d.world.Now().Add(after), func() {
-		until := d.world.Now().Add(20 * time.Second)
-		d.Client.Submit(to, &header, own, until, ports.Tok{Gen: 1}, sinkFunc(func(ev ports.Event) {
-			d.record(call, own, &ev)
-			if ev.Lease != nil {
-				ev.Lease.Release()
-			}
-		}))
-	})
-	answer := ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseConnection}}
-	if !d.breaks {
-		answer = d.doubt(req.Verb(), hdr)
-	}
-	d.answer(answer, soon, tok, sink)
+	x.OnReply(func(ports.Reply) { x.Drop() })
+	x.IgnoreDeadline()
+	x.Delay(delay)
+	f.world.After(f.world.Now().Add(latency), f.ambiguousError(x))
 }
 
-func (d *distorted) answer(ev ports.Event, at ports.Instant, tok ports.Tok, sink ports.Sink) {
-	d.world.After(at, func() {
-		ev.Tok, ev.Now = tok, d.world.Now()
-		sink.Post(ev)
-	})
+// detour delays a request. Like a real transport, it does not send the request after its deadline.
+func (f *writeFaults) detour(x *sim.Exchange) {
+	delay := time.Duration(f.random.IntN(int(maxDetour)))
+	if f.world.Now().Add(delay) < x.Deadline() {
+		x.Delay(delay)
+		return
+	}
+	holdFor(f.world, x, delay, func() { x.FailUnsent(ports.CauseTimeout) })
 }
 
-// refusal returns an answer that proves that a write is not applied.
-func (d *distorted) refusal(verb ports.Verb, hdr *ports.Header) ports.Event {
+// rejection returns a function that ends the exchange with an error which proves that the write was not applied.
+func (f *writeFaults) rejection(x *sim.Exchange) func() {
 	faults := []ports.RegionFault{
 		{Kind: ports.FaultNotLeader}, {Kind: ports.FaultServerIsBusy}, {Kind: ports.FaultServerIsBusy, Deadline: true},
-		{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d is missing", hdr.Region.ID)},
+		{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d is missing", x.Header.Region.ID)},
 		{Kind: ports.FaultProposalInMergingMode}, {Kind: ports.FaultRegionNotInitialized}, {Kind: ports.FaultDiskFull},
 		{Kind: ports.FaultKeyNotInRegion}, {Kind: ports.FaultOther, Text: "raft: proposal dropped"},
 		{Kind: ports.FaultRaftEntryTooLarge}, {Kind: ports.FaultFlashbackInProgress},
 	}
-	i := d.random.IntN(len(faults) + 1)
+	i := f.random.IntN(len(faults) + 1)
 	if i == len(faults) {
-		return ports.Event{Kind: ports.EventUnsent, Cause: ports.Cause{Kind: ports.CauseConnection}}
+		return func() { x.FailUnsent(ports.CauseConnection) }
 	}
-	return ports.Event{Kind: ports.EventReply, Reply: withFault(verb, &faults[i])}
+	return func() { x.AnswerRegionError(faults[i]) }
 }
 
-// doubt returns an answer that can follow a write that is applied.
-func (d *distorted) doubt(verb ports.Verb, hdr *ports.Header) ports.Event {
+// ambiguousError returns a function that ends the exchange with an error after which the write may have been applied.
+func (f *writeFaults) ambiguousError(x *sim.Exchange) func() {
+	if f.onlyResets {
+		return func() { x.Fail(ports.CauseConnection) }
+	}
 	faults := []ports.RegionFault{
 		{Kind: ports.FaultStaleCommand}, {Kind: ports.FaultUndeterminedResult},
-		{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d not found", hdr.Region.ID)},
+		{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d not found", x.Header.Region.ID)},
 		{Kind: ports.FaultOther, Text: "TiKV is Closing"},
 	}
 	causes := []ports.CauseKind{
 		ports.CauseTimeout, ports.CauseConnection, ports.CauseHung, ports.CauseMalformed, ports.CauseRejected,
 	}
 	texts := []string{"stale command", "undetermined write result", "storage is closed"}
-	n := len(faults) + len(causes)
-	if _, plain := withFault(verb, nil).(*ports.RawWriteReply); plain {
+	verb, n := x.Request.Verb(), len(faults)+len(causes)
+	if slices.Contains(rawWriteVerbs, verb) {
 		n += len(texts)
 	}
-	switch i := d.random.IntN(n); {
+	switch i := f.random.IntN(n); {
 	case i < len(faults):
-		return ports.Event{Kind: ports.EventReply, Reply: withFault(verb, &faults[i])}
+		return func() { x.AnswerRegionError(faults[i]) }
 	case i < len(faults)+len(causes):
-		return ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: causes[i-len(faults)]}}
+		return func() { x.Fail(causes[i-len(faults)]) }
 	default:
-		text := texts[i-len(faults)-len(causes)]
-		return ports.Event{Kind: ports.EventReply, Reply: &ports.RawWriteReply{Of: verb, Text: text}}
+		return func() { x.Answer(&ports.RawWriteReply{Of: verb, Text: texts[i-len(faults)-len(causes)]}) }
 	}
 }
 
-// withFault returns a reply to a write, or to a read of own locks, with a region error; nil for other verbs.
-func withFault(verb ports.Verb, f *ports.RegionFault) ports.Reply {
-	h := ports.ReplyHeader{Fault: f}
-	switch verb {
-	case ports.VerbFlush:
-		return &ports.FlushReply{ReplyHeader: h}
-	case ports.VerbBufferBatchGet:
-		return &ports.BufferBatchGetReply{ReplyHeader: h}
-	case ports.VerbPrewrite:
-		return &ports.PrewriteReply{ReplyHeader: h}
-	case ports.VerbPessimisticLock:
-		return &ports.PessimisticLockReply{ReplyHeader: h}
-	case ports.VerbPessimisticRollback:
-		return &ports.PessimisticRollbackReply{ReplyHeader: h}
-	case ports.VerbCommit:
-		return &ports.CommitReply{ReplyHeader: h}
-	case ports.VerbBatchRollback:
-		return &ports.BatchRollbackReply{ReplyHeader: h}
-	case ports.VerbCheckTxnStatus:
-		return &ports.CheckTxnStatusReply{ReplyHeader: h}
-	case ports.VerbResolveLock:
-		return &ports.ResolveLockReply{ReplyHeader: h}
-	case ports.VerbTxnHeartBeat:
-		return &ports.TxnHeartBeatReply{ReplyHeader: h}
-	case ports.VerbRawCompareAndSwap:
-		return &ports.RawCompareAndSwapReply{ReplyHeader: h}
-	case ports.VerbRawPut, ports.VerbRawBatchPut, ports.VerbRawDelete, ports.VerbRawBatchDelete,
-		ports.VerbRawDeleteRange:
-		return &ports.RawWriteReply{ReplyHeader: h, Of: verb}
-	default:
-		return nil
-	}
-}
-
-// record notes the raw keys that a store has written; a range counts as its first key.
-func (d *distorted) record(call int, req ports.Request, ev *ports.Event) {
-	if ev.Kind != ports.EventReply || ev.Reply.Region() != nil {
+// record saves the raw keys that a store has written. A range counts as its first key.
+func (f *writeFaults) record(call int, req ports.Request, reply ports.Reply) {
+	if reply.Region() != nil {
 		return
 	}
-	if r, ok := ev.Reply.(*ports.RawCompareAndSwapReply); ok && !r.Succeeded {
+	if r, ok := reply.(*ports.RawCompareAndSwapReply); ok && !r.Succeeded {
 		return
 	}
 	var keys [][]byte
@@ -194,31 +159,10 @@ func (d *distorted) record(call int, req ports.Request, ev *ports.Event) {
 			keys = append(keys, r.Pairs[i].Key)
 		}
 	}
-	if d.applied[call] == nil {
-		d.applied[call] = map[string]bool{}
+	if f.applied[call] == nil {
+		f.applied[call] = map[string]bool{}
 	}
 	for _, k := range keys {
-		d.applied[call][string(k)] = true
+		f.applied[call][string(k)] = true
 	}
-}
-
-// clone copies a request with everything that it refers to.
-func clone(v reflect.Value) reflect.Value {
-	c := reflect.New(v.Type()).Elem()
-	c.Set(v)
-	switch {
-	case v.Kind() == reflect.Pointer && !v.IsNil():
-		c.Set(reflect.New(v.Type().Elem()))
-		c.Elem().Set(clone(v.Elem()))
-	case v.Kind() == reflect.Slice && !v.IsNil():
-		c.Set(reflect.MakeSlice(v.Type(), v.Len(), v.Len()))
-		for i := range v.Len() {
-			c.Index(i).Set(clone(v.Index(i)))
-		}
-	case v.Kind() == reflect.Struct:
-		for i := range v.NumField() {
-			c.Field(i).Set(clone(v.Field(i)))
-		}
-	}
-	return c
 }

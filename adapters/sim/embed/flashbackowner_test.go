@@ -71,41 +71,27 @@ func TestFlashbackThatStoodStill(t *testing.T) {
 	})
 }
 
-// haltingNetwork calls a function before it sends the first request to prepare a region for a flashback.
-type haltingNetwork struct {
-	*sim.Client
-	halt func(resume func())
-}
-
-// Submit implements [ports.Network].
-func (n *haltingNetwork) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	prepare, is := req.(*ports.PrepareFlashbackToVersionRequest)
-	if !is || n.halt == nil {
-		n.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
-	}
-	header, kept, halt := *hdr, *prepare, n.halt
-	n.halt = nil
-	halt(func() { n.Client.Submit(to, &header, &kept, ports.Never, tok, sink) })
-}
-
 // TestFlashbackOpensWhatItLockedTooLate: a process that stands still while it locks regions locks some after another
 // one has finished the job. It opens them, and no value changes.
 func TestFlashbackOpensWhatItLockedTooLate(t *testing.T) {
 	w, err := sim.New(sim.Config{Splits: keyList("c", "g")})
 	require.NoError(t, err)
 	defer w.Close()
-	network := &haltingNetwork{Client: w.Client("first")}
-	first, err := embed.TasksThrough(w, network.Client, network, 1, nil)
+	first, _, err := embed.Tasks(w, "first", 1)
 	require.NoError(t, err)
 	other, _, err := embed.Tasks(w, "other", 2)
 	require.NoError(t, err)
 	var job app.FlashbackJob
 	var to ports.Timestamp
 	ended := 0
-	network.halt = func(resume func()) {
+	halted := false
+	intercept(w, "first", ports.VerbPrepareFlashbackToVersion, func(x *sim.Exchange) {
+		if halted {
+			return
+		}
+		halted = true
+		x.IgnoreDeadline()
+		x.Hold()
 		stored := job
 		w.Go("other", func(*sim.Task) {
 			ctx, cancel := embed.Context(w, time.Hour)
@@ -115,10 +101,10 @@ func TestFlashbackOpensWhatItLockedTooLate(t *testing.T) {
 			for _, k := range []string{"a", "d", "h"} {
 				require.NoError(t, put(ctx, other, k, "precious"))
 			}
-			resume()
+			x.Release()
 			ended++
 		})
-	}
+	})
 	w.Go("first", func(*sim.Task) {
 		ctx, cancel := embed.Context(w, time.Hour)
 		defer cancel()

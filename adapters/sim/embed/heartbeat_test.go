@@ -10,73 +10,24 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
-
-// beats is a network that counts heartbeats, and notes the least commit timestamp that stores were told.
-type beats struct {
-	*sim.Client
-	n    int
-	told ports.Timestamp
-	// doubt is the text with which the first heartbeat is answered although it is applied, "" for none.
-	doubt string
-}
-
-// Submit implements [ports.Network].
-func (b *beats) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	switch r := req.(type) {
-	case *ports.TxnHeartBeatRequest:
-		if b.n++; b.n == 1 && b.doubt != "" {
-			sink = doubtful{sink, b.doubt}
-		}
-	case *ports.BroadcastTxnStatusRequest:
-		b.told = max(b.told, r.Statuses[0].MinCommitTS)
-	}
-	b.Client.Submit(to, hdr, req, deadline, tok, sink)
-}
-
-// doubtful answers a heartbeat like a store that has lost sight of the write that it has proposed.
-type doubtful struct {
-	ports.Sink
-	text string
-}
-
-// Post implements [ports.Sink].
-func (d doubtful) Post(ev ports.Event) {
-	ev.Reply = &ports.TxnHeartBeatReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: d.text}}
-	d.Sink.Post(ev)
-}
-
-// through runs a test with a client on such a network.
-func (b *beats) through(t *testing.T, test func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World)) {
-	w, err := sim.New(sim.Config{})
-	require.NoError(t, err)
-	defer w.Close()
-	b.Client = w.Client("holder")
-	db, err := embed.TasksThrough(w, b.Client, b, 1, nil)
-	require.NoError(t, err)
-	done := false
-	w.Go("holder", func(task *sim.Task) {
-		ctx, cancel := embed.Context(w, time.Hour)
-		defer cancel()
-		test(ctx, db, task, w)
-		done = true
-	})
-	w.Run(w.Now().Add(2*time.Hour), func() bool { return done })
-	require.True(t, done)
-}
 
 // TestDoubtfulHeartbeat: a heartbeat whose effect is unknown is followed by others, and the locks live on.
 func TestDoubtfulHeartbeat(t *testing.T) {
 	for _, text := range []string{"undetermined write result", "stale command"} {
 		for name, opt := range map[string]app.TxnOption{"pipelined": app.Pipelined(), "pessimistic": app.Pessimistic()} {
 			t.Run(name+" "+text, func(t *testing.T) {
-				network := beats{doubt: text}
-				network.through(t, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
+				alone(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+					heartbeats := 0
+					w.Intercept(ports.VerbTxnHeartBeat, func(x *sim.Exchange) {
+						if heartbeats++; heartbeats == 1 { // it is applied, but the store loses track of its proposal
+							x.OnReply(func(ports.Reply) {
+								x.Answer(&ports.TxnHeartBeatReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: text}})
+							})
+						}
+					})
 					tx, err := db.Begin(ctx, opt)
 					require.NoError(t, err)
 					if name == "pessimistic" {
@@ -87,7 +38,7 @@ func TestDoubtfulHeartbeat(t *testing.T) {
 						require.NoError(t, tx.Flush(ctx))
 					}
 					task.Sleep(time.Minute)
-					require.Greater(t, network.n, 4)
+					require.Greater(t, heartbeats, 4)
 					require.NoError(t, second(tx.Commit(ctx)))
 				})
 			})
@@ -100,8 +51,11 @@ func TestDoubtfulHeartbeat(t *testing.T) {
 func TestLoadsHoldNothingBack(t *testing.T) {
 	for _, again := range []string{"first key", "other key"} {
 		t.Run(again, func(t *testing.T) {
-			network := beats{}
-			network.through(t, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+			alone(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+				var minCommitTS ports.Timestamp
+				w.Intercept(ports.VerbBroadcastTxnStatus, func(x *sim.Exchange) {
+					minCommitTS = max(minCommitTS, x.Request.(*ports.BroadcastTxnStatusRequest).Statuses[0].MinCommitTS)
+				})
 				tx, err := db.Begin(ctx, app.Pipelined())
 				require.NoError(t, err)
 				require.NoError(t, errors.Join(tx.Put([]byte("first key"), []byte("0")), tx.Flush(ctx)))
@@ -109,7 +63,7 @@ func TestLoadsHoldNothingBack(t *testing.T) {
 					require.NoError(t, errors.Join(tx.Put([]byte(again), fmt.Append(nil, i)), tx.Flush(ctx)))
 					task.Sleep(5 * time.Second)
 				}
-				behind := time.Duration(w.Allocated().Physical()-network.told.Physical()) * time.Millisecond
+				behind := time.Duration(w.Allocated().Physical()-minCommitTS.Physical()) * time.Millisecond
 				require.Less(t, behind, 20*time.Second)
 				require.NoError(t, second(tx.Commit(ctx)))
 			})

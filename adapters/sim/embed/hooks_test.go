@@ -15,34 +15,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// counted is a network that counts requests, and never answers those of one verb.
-type counted struct {
-	ports.Network
-	hangs ports.Verb
-	mu    sync.Mutex
-	sent  map[ports.Verb]int
-}
-
-func (n *counted) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	n.mu.Lock()
-	n.sent[req.Verb()]++
-	n.mu.Unlock()
-	if n.hangs == 0 || req.Verb() != n.hangs {
-		n.Network.Submit(to, hdr, req, deadline, tok, sink)
-	}
-}
-
-func (n *counted) all() (sum int) {
-	n.mu.Lock()
-	defer n.mu.Unlock()
-	for _, times := range n.sent {
-		sum += times
-	}
-	return sum
-}
-
 // seenEvents keeps what a client reports.
 type seenEvents struct {
 	mu       sync.Mutex
@@ -81,18 +53,15 @@ func (e *seenEvents) OnLockMet(_ context.Context, l ports.LockMet) {
 }
 
 // watched runs a test with a client whose requests are counted, on a calm cluster.
-func watched(
-	t *testing.T, hangs ports.Verb, test func(t *testing.T, db, other *app.Client, n *counted, seen *seenEvents),
-) {
+func watched(t *testing.T, test func(t *testing.T, db, other *app.Client, n *requestCounter, seen *seenEvents)) {
 	synctest.Test(t, func(t *testing.T) {
 		other, wall, err := embed.Open(sim.Config{Chooser: sim.Boring{}, Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
 		defer other.Close(context.Background())
-		process, seen := wall.Client("app"), &seenEvents{}
-		n := &counted{Network: process, hangs: hangs, sent: map[ports.Verb]int{}}
-		db, err := app.New(app.Ports{
-			Network: n, Oracle: process, Placement: process, Timers: process, Close: process.Close,
-		}, app.WithHooks(seen))
+		var n *requestCounter
+		wall.Do(func(w *sim.World) { n = countRequests(w, "app") })
+		seen := &seenEvents{}
+		db, err := embed.Client(wall, "app", app.WithHooks(seen))
 		require.NoError(t, err)
 		defer db.Close(context.Background())
 		test(t, db, other, n, seen)
@@ -101,7 +70,7 @@ func watched(
 
 // A call that waits five seconds for a lock has met one, and waited for it.
 func TestLockWait(t *testing.T) {
-	watched(t, 0, func(t *testing.T, db, other *app.Client, _ *counted, seen *seenEvents) {
+	watched(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *seenEvents) {
 		tx, err := other.Begin(t.Context(), app.Pessimistic())
 		require.NoError(t, err)
 		_, err = tx.Lock(t.Context(), [][]byte{[]byte("k")})
@@ -118,7 +87,7 @@ func TestLockWait(t *testing.T) {
 
 // Calls of one client take turns at a lock. Their cost says where that time went.
 func TestTurns(t *testing.T) {
-	watched(t, 0, func(t *testing.T, db, _ *app.Client, _ *counted, _ *seenEvents) {
+	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, _ *seenEvents) {
 		const held = 900 * time.Millisecond
 		var costs [4]app.Cost
 		var wait sync.WaitGroup
@@ -141,7 +110,7 @@ func TestTurns(t *testing.T) {
 
 // A flush ends when its store has answered, not when the transaction is committed.
 func TestFlushEndsOnce(t *testing.T) {
-	watched(t, 0, func(t *testing.T, db, _ *app.Client, _ *counted, seen *seenEvents) {
+	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *seenEvents) {
 		require.NoError(t, write(t.Context(), db, "x", "v")) // the region is known from then on
 		usual := seen.requests[0].Attempt.Elapsed
 		tx, err := db.Begin(t.Context(), app.Pipelined(), app.BufferSize(10))
@@ -161,7 +130,7 @@ func TestFlushEndsOnce(t *testing.T) {
 
 // Where nothing fails, no request counts as failed.
 func TestCalmHasNoFailures(t *testing.T) {
-	watched(t, 0, func(t *testing.T, db, _ *app.Client, _ *counted, seen *seenEvents) {
+	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *seenEvents) {
 		for range 5 {
 			require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
 				return fill(tx, 50)
@@ -180,7 +149,7 @@ func TestCalmHasNoFailures(t *testing.T) {
 
 // A load that meets a conflict is a commit that has failed.
 func TestCommitHookOfPipelined(t *testing.T) {
-	watched(t, 0, func(t *testing.T, db, other *app.Client, _ *counted, seen *seenEvents) {
+	watched(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *seenEvents) {
 		tx, err := db.Begin(t.Context(), app.Pipelined(), app.BufferSize(10))
 		require.NoError(t, err)
 		require.NoError(t, write(t.Context(), other, "x", "other"))
@@ -193,12 +162,12 @@ func TestCommitHookOfPipelined(t *testing.T) {
 
 // A load has cost the requests that carried it.
 func TestCostOfPipelined(t *testing.T) {
-	watched(t, 0, func(t *testing.T, db, _ *app.Client, n *counted, _ *seenEvents) {
+	watched(t, func(t *testing.T, db, _ *app.Client, n *requestCounter, _ *seenEvents) {
 		var cost app.Cost
 		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
 			return fill(tx, 500)
 		}, app.Pipelined(), app.BufferSize(400), app.ReportCost(&cost)))
-		require.Greater(t, cost.Requests, n.all()/2, "of %v", n.sent)
+		require.Greater(t, cost.Requests, n.total()/2, "of %v", n.byVerb)
 	})
 }
 
@@ -218,11 +187,16 @@ func TestCloseEndsCleaning(t *testing.T) {
 		defer cancel()
 		_ = dead.Close(short)
 
-		process, seen := wall.Client("app"), &seenEvents{}
-		n := &counted{Network: process, hangs: ports.VerbResolveLock, sent: map[ports.Verb]int{}}
-		db, err := app.New(app.Ports{
-			Network: n, Oracle: process, Placement: process, Timers: process, Close: process.Close,
-		}, app.WithHooks(seen))
+		var n *requestCounter
+		wall.Do(func(w *sim.World) {
+			n = countRequests(w, "app")
+			intercept(w, "app", ports.VerbResolveLock, func(x *sim.Exchange) {
+				x.IgnoreDeadline()
+				x.Drop()
+			})
+		})
+		seen := &seenEvents{}
+		db, err := embed.Client(wall, "app", app.WithHooks(seen))
 		require.NoError(t, err)
 		s, err := db.Snapshot(t.Context())
 		require.NoError(t, err)
@@ -230,7 +204,7 @@ func TestCloseEndsCleaning(t *testing.T) {
 		require.NoError(t, err)
 		time.Sleep(100 * time.Millisecond)
 		require.NoError(t, db.Close(context.Background()))
-		require.Equal(t, 1, n.sent[ports.VerbResolveLock])
-		require.Len(t, seen.requests, n.all(), "requests that have ended")
+		require.Equal(t, 1, n.count(ports.VerbResolveLock))
+		require.Len(t, seen.requests, n.total(), "requests that have ended")
 	})
 }

@@ -8,60 +8,42 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
 
-// interceptor is a network that answers one request itself: the nth of the reply's verb.
-type interceptor struct {
-	*sim.Client
-	world     *sim.World
-	reply     ports.Reply
-	nth, seen int
-}
-
-// Submit implements [ports.Network].
-func (n *interceptor) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if n.reply != nil && req.Verb() == n.reply.Verb() {
-		if n.seen++; n.seen == n.nth {
-			ev := ports.Event{Kind: ports.EventReply, Tok: tok, Now: n.Now(), Reply: n.reply}
-			n.world.After(n.Now(), func() { sink.Post(ev) })
-			return
+// answerNth answers the nth request of the reply's command type in place of the store. It returns the number of these
+// requests so far.
+func answerNth(w *sim.World, nth int, reply ports.Reply) *int {
+	seen := new(int)
+	w.Intercept(reply.Verb(), func(x *sim.Exchange) {
+		if *seen++; *seen == nth {
+			x.Answer(reply)
 		}
-	}
-	n.Client.Submit(to, hdr, req, deadline, tok, sink)
+	})
+	return seen
 }
 
-// run gives a test a transaction in a keyspace that has written a key.
-func (n *interceptor) run(t *testing.T, opt app.TxnOption, test func(context.Context, *sim.Task, *app.Txn)) {
-	w, err := sim.New(sim.Config{Keyspaces: []ports.Keyspace{{ID: 7, Name: "app"}}})
-	require.NoError(t, err)
-	defer w.Close()
-	n.Client, n.world = w.Client("client"), w
-	db, err := embed.TasksThrough(w, n.Client, n, 1, []app.ClientOption{app.FastCommits(), app.WithKeyspace("app")})
-	require.NoError(t, err)
-	task := w.Go("test", func(task *sim.Task) {
-		ctx, cancel := embed.Context(w, 2*time.Hour)
-		defer cancel()
+// withKeyspaceTxn runs a test with a transaction that has written one key in a keyspace.
+func withKeyspaceTxn(t *testing.T, opt app.TxnOption, test func(context.Context, *app.Txn, *sim.Task, *sim.World)) {
+	cfg := sim.Config{Keyspaces: []ports.Keyspace{{ID: 7, Name: "app"}}}
+	alone(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		tx, err := db.Begin(ctx, opt)
 		require.NoError(t, err)
 		require.NoError(t, tx.Put([]byte("k"), []byte("v")))
-		test(ctx, task, tx)
-	})
-	require.True(t, w.Run(w.Now().Add(3*time.Hour), task.Done))
+		test(ctx, tx, task, w)
+	}, app.FastCommits(), app.WithKeyspace("app"))
 }
 
 // A commit whose answer is lost, and whose next attempt is refused, asks for its outcome also in a keyspace.
 func TestCommitAsksInKeyspace(t *testing.T) {
-	n := &interceptor{nth: 2, reply: withFault(ports.VerbPrewrite, &ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge})}
-	n.run(t, nil, func(ctx context.Context, _ *sim.Task, tx *app.Txn) {
-		require.NoError(t, n.world.Script("lose-reply verb=Prewrite"))
+	withKeyspaceTxn(t, nil, func(ctx context.Context, tx *app.Txn, _ *sim.Task, w *sim.World) {
+		tooLarge := ports.ReplyHeader{Fault: &ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge}}
+		prewrites := answerNth(w, 2, &ports.PrewriteReply{ReplyHeader: tooLarge})
+		require.NoError(t, w.Script("lose-reply verb=Prewrite"))
 		_, err := tx.Commit(ctx)
 		require.NoError(t, err)
-		require.Equal(t, 2, n.seen)
+		require.Equal(t, 2, *prewrites)
 	})
 }
 
@@ -69,15 +51,15 @@ func TestCommitAsksInKeyspace(t *testing.T) {
 func TestRefusedHeartbeat(t *testing.T) {
 	refusal := &ports.TxnHeartBeatReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: "Error(Kv(Error(Timeout(5s))))"}}
 	for pipelined, opt := range map[bool]app.TxnOption{false: app.Pessimistic(), true: app.Pipelined()} {
-		n := &interceptor{nth: 1, reply: refusal}
-		n.run(t, opt, func(ctx context.Context, task *sim.Task, tx *app.Txn) {
+		withKeyspaceTxn(t, opt, func(ctx context.Context, tx *app.Txn, task *sim.Task, w *sim.World) {
+			heartbeats := answerNth(w, 1, refusal)
 			if pipelined {
 				require.NoError(t, tx.Flush(ctx))
 			} else {
 				require.NoError(t, lock(ctx, tx, "k"))
 			}
 			task.Sleep(30 * time.Second)
-			require.Greater(t, n.seen, n.nth)
+			require.Greater(t, *heartbeats, 1)
 			_, err := tx.Commit(ctx)
 			require.NoError(t, err)
 		})
@@ -86,7 +68,7 @@ func TestRefusedHeartbeat(t *testing.T) {
 
 // A transaction whose locks are not kept alive any more says so at each call.
 func TestExpiredLocksAreReported(t *testing.T) {
-	new(interceptor).run(t, app.Pessimistic(), func(ctx context.Context, task *sim.Task, tx *app.Txn) {
+	withKeyspaceTxn(t, app.Pessimistic(), func(ctx context.Context, tx *app.Txn, task *sim.Task, _ *sim.World) {
 		require.NoError(t, lock(ctx, tx, "k"))
 		task.Sleep(61 * time.Minute)
 		for call, err := range everyCall(ctx, tx) {

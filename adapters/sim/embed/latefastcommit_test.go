@@ -3,7 +3,6 @@ package embed_test
 import (
 	"context"
 	"errors"
-	"reflect"
 	"testing"
 	"time"
 
@@ -15,31 +14,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// held is a network on which one connection stands still: the first prewrite arrives late, the others never.
-type held struct {
-	*sim.Client
-	world *sim.World
-	late  time.Duration
-	sent  int
-}
-
-func (h *held) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if req.Verb() != ports.VerbPrewrite {
-		h.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
-	}
-	if h.sent++; h.sent == 1 {
-		own, header := clone(reflect.ValueOf(req)).Interface().(ports.Request), *hdr
-		h.world.After(h.world.Now().Add(h.late), func() {
-			h.world.Compact()
-			until, ignored := h.world.Now().Add(20*time.Second), sinkFunc(func(ports.Event) {})
-			h.Client.Submit(to, &header, own, until, ports.Tok{Gen: 1}, ignored)
-		})
-	}
-	h.world.After(h.world.Now().Add(time.Second), func() {
-		sink.Post(ports.Event{Kind: ports.EventLost, Tok: tok, Now: h.world.Now(), Cause: ports.Cause{Kind: ports.CauseHung}})
+// stallPrewrites simulates a hung connection of the client "writer". Each prewrite fails after a second. The first one
+// reaches its store after delay, right after a compaction, and the others never do.
+func stallPrewrites(w *sim.World, delay time.Duration) {
+	sent := 0
+	intercept(w, "writer", ports.VerbPrewrite, func(x *sim.Exchange) {
+		if sent++; sent == 1 {
+			w.After(w.Now().Add(delay), func() {
+				w.Compact()
+				x.Release()
+			})
+		}
+		holdFor(w, x, time.Second, func() { x.Fail(ports.CauseHung) })
 	})
 }
 
@@ -61,8 +47,8 @@ func TestLateCommitBehindTheCollector(t *testing.T) {
 			w, err := sim.New(sim.Config{Chooser: sim.Boring{}, GCLife: c.life})
 			require.NoError(t, err)
 			defer w.Close()
-			n := &held{Client: w.Client("writer"), world: w, late: c.late}
-			writer, err := embed.TasksThrough(w, n.Client, n, 1, []app.ClientOption{app.FastCommits()})
+			stallPrewrites(w, c.late)
+			writer, _, err := embed.Tasks(w, "writer", 1, app.FastCommits())
 			require.NoError(t, err)
 			other, _, err := embed.Tasks(w, "other", 1)
 			require.NoError(t, err)

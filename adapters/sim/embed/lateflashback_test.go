@@ -15,34 +15,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// slowNetwork keeps the first request to prepare a region for a flashback, and says that it was lost.
-type slowNetwork struct {
-	*sim.Client
-	deliver func()
-}
-
-// Submit implements [ports.Network].
-func (n *slowNetwork) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	prepare, is := req.(*ports.PrepareFlashbackToVersionRequest)
-	if !is || n.deliver != nil {
-		n.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
-	}
-	header, kept := *hdr, *prepare
-	n.deliver = func() { n.Client.Submit(to, &header, &kept, ports.Never, tok, sinkFunc(func(ports.Event) {})) }
-	sink.Post(ports.Event{Kind: ports.EventLost, Tok: tok, Cause: ports.Cause{Kind: ports.CauseTimeout}})
-}
-
 // TestLateFlashbackRequest: a request to prepare a region that a store gets after the end of the flashback has no
 // effect.
 func TestLateFlashbackRequest(t *testing.T) {
 	w, err := sim.New(sim.Config{Splits: keyList("c", "g")})
 	require.NoError(t, err)
 	defer w.Close()
-	network := &slowNetwork{Client: w.Client("client")}
-	db, err := embed.TasksThrough(w, network.Client, network, 1, nil)
+	var late *sim.Exchange
+	w.Intercept(ports.VerbPrepareFlashbackToVersion, func(x *sim.Exchange) {
+		if late == nil {
+			late = x
+			x.Fail(ports.CauseTimeout)
+		}
+	})
+	db, _, err := embed.Tasks(w, "client", 1)
 	require.NoError(t, err)
 	done := false
 	w.Go("client", func(task *sim.Task) {
@@ -60,8 +46,8 @@ func TestLateFlashbackRequest(t *testing.T) {
 		})
 		require.NoError(t, err)
 		require.Empty(t, last.Late)
-		require.NotNil(t, network.deliver)
-		network.deliver()
+		require.NotNil(t, late)
+		late.Release()
 		task.Sleep(time.Second)
 		for _, k := range []string{"a", "d", "h"} {
 			require.NoError(t, put(ctx, db, k, "new"))

@@ -1,7 +1,6 @@
 package embed_test
 
 import (
-	"reflect"
 	"testing"
 	"time"
 
@@ -14,31 +13,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// withholding is a network that reports the next request of a verb as lost, and keeps it for later.
-type withholding struct {
-	*sim.Client
-	world *sim.World
-	next  map[ports.Verb]bool
-	// kept deliver the requests.
-	kept []func()
+// lateRequests holds chosen requests, and reports them to the client as lost.
+type lateRequests struct {
+	// next is true for the command types whose next request is held.
+	next map[ports.Verb]bool
+	held []*sim.Exchange
 }
 
-// Submit implements [ports.Network].
-func (n *withholding) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if !n.next[req.Verb()] {
-		n.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
+func (l *lateRequests) intercept(x *sim.Exchange) {
+	if verb := x.Request.Verb(); l.next[verb] {
+		delete(l.next, verb)
+		l.held = append(l.held, x)
+		x.Fail(ports.CauseConnection)
 	}
-	delete(n.next, req.Verb())
-	own, header := clone(reflect.ValueOf(req)).Interface().(ports.Request), *hdr
-	n.kept = append(n.kept, func() {
-		n.Client.Submit(to, &header, own, n.Now().Add(time.Second), ports.Tok{Gen: 1}, sinkFunc(func(ports.Event) {}))
-	})
-	n.world.After(n.Now(), func() {
-		sink.Post(ports.Event{Kind: ports.EventLost, Tok: tok, Now: n.Now(), Cause: ports.Cause{Kind: ports.CauseConnection}})
-	})
 }
 
 // TestLateLockBeforeLatePrewrite: a key is locked at a version that is newer than the transaction, and the lock is
@@ -50,8 +37,9 @@ func TestLateLockBeforeLatePrewrite(t *testing.T) {
 			w, err := sim.New(sim.Config{})
 			require.NoError(t, err)
 			defer w.Close()
-			n := &withholding{Client: w.Client("client"), world: w, next: map[ports.Verb]bool{}}
-			db, err := embed.TasksThrough(w, n.Client, n, 1, []app.ClientOption{app.FastCommits()})
+			late := &lateRequests{next: map[ports.Verb]bool{}}
+			w.Intercept(ports.VerbNone, late.intercept)
+			db, _, err := embed.Tasks(w, "client", 1, app.FastCommits())
 			require.NoError(t, err)
 			key := []byte("k")
 			task := w.Go("test", func(task *sim.Task) {
@@ -67,23 +55,23 @@ func TestLateLockBeforeLatePrewrite(t *testing.T) {
 				require.NoError(t, write(ctx, db, "k", "old"))
 				_, err = tx.Get(ctx, key) // so that the first request for the lock has a new timestamp
 				require.ErrorIs(t, err, app.ErrNotFound)
-				n.next[ports.VerbPessimisticLock] = lost == "first lock"
+				late.next[ports.VerbPessimisticLock] = lost == "first lock"
 				_, err = tx.GetForUpdate(ctx, key)
 				require.NoError(t, err)
 				if lost == "renewed lock" {
-					n.next[ports.VerbPessimisticLock] = true
+					late.next[ports.VerbPessimisticLock] = true
 					loseLock()
 					task.Sleep(2500 * time.Millisecond)
 				}
 				loseLock()
 				require.NoError(t, tx.Put(key, []byte("new")))
-				n.next[ports.VerbPrewrite] = true
+				late.next[ports.VerbPrewrite] = true
 				require.NoError(t, w.Script("lose-request verb=BatchRollback"))
 				_, err = tx.Commit(ctx)
 				require.Equal(t, app.Aborted, app.OutcomeOf(err), "%v", err)
-				require.Len(t, n.kept, 2)
-				for _, deliver := range n.kept {
-					deliver()
+				require.Len(t, late.held, 2)
+				for _, x := range late.held {
+					x.Release()
 					task.Sleep(50 * time.Millisecond)
 				}
 				value, err := db.SnapshotAt(ports.MaxTimestamp).Get(ctx, key)

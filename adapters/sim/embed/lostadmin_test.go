@@ -12,35 +12,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// mute loses PD's first answer to an administrative request of a kind, which PD has executed.
-type mute struct {
-	*sim.Client
-	kind ports.AdminKind
-	lost int
-}
-
-func (m *mute) Administer(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	if req.Kind != m.kind || m.lost > 0 {
-		m.Client.Administer(req, deadline, tok, sink)
-		return
-	}
-	m.lost++
-	m.Client.Administer(req, deadline, tok, sinkFunc(func(ev ports.Event) {
-		sink.Post(ports.Event{
-			Kind: ports.EventRefused, Tok: ev.Tok, Now: ev.Now, Cause: ports.Cause{Kind: ports.CauseConnection},
-		})
-	}))
-}
-
 // The answer to the creation of a keyspace is lost, and the client asks again: the keyspace exists then, because this
 // call has made it.
 func TestKeyspaceWhoseCreationWasNotAnswered(t *testing.T) {
 	alone(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, other *app.Client, _ *sim.Task, w *sim.World) {
-		pd := &mute{Client: w.Client("admin"), kind: ports.AdminCreateKeyspace}
-		db, err := embed.TasksPlaced(w, pd.Client, pd, 1)
+		lost := 0
+		onAdminReply(w, func(x *sim.PDExchange, _ *ports.AdminReply) {
+			if x.Admin.Kind == ports.AdminCreateKeyspace && lost == 0 {
+				lost++
+				x.Fail(ports.CauseConnection)
+			}
+		})
+		db, _, err := embed.Tasks(w, "admin", 1)
 		require.NoError(t, err)
 		_, err = db.Admin().CreateKeyspace(ctx, "mine")
-		require.Equal(t, 1, pd.lost)
+		require.Equal(t, 1, lost)
 		list, failure := other.Admin().Keyspaces(ctx)
 		require.NoError(t, failure)
 		require.Equal(t, "mine", list[len(list)-1].Name, "it was made")

@@ -1,7 +1,6 @@
 package embed_test
 
 import (
-	"bytes"
 	"context"
 	"testing"
 	"time"
@@ -14,30 +13,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// broken is a network whose connection breaks under the first prewrite of a key, which does not arrive.
-type broken struct {
-	*sim.Client
-	w    *sim.World
-	key  string
-	done bool
-}
-
-// Submit implements [ports.Network].
-func (n *broken) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if p, ok := req.(*ports.PrewriteRequest); ok && !n.done && bytes.Equal(p.Mutations[0].Key, []byte(n.key)) {
-		n.done = true
-		n.w.After(n.w.Now().Add(10*time.Millisecond), func() {
-			sink.Post(ports.Event{
-				Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseConnection}, Tok: tok, Now: n.w.Now(),
-			})
-		})
-		return
-	}
-	n.Client.Submit(to, hdr, req, deadline, tok, sink)
-}
-
 // TestLostPrewriteClosesNoCircle: two commits of the same keys do not wait for each other until their deadlines when a
 // prewrite of the older one gets lost.
 func TestLostPrewriteClosesNoCircle(t *testing.T) {
@@ -46,8 +21,14 @@ func TestLostPrewriteClosesNoCircle(t *testing.T) {
 			w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("c"), []byte("m")}})
 			require.NoError(t, err)
 			defer w.Close()
-			n := &broken{Client: w.Client("older"), w: w, key: "z"}
-			older, err := embed.TasksThrough(w, n.Client, n, 1, opts)
+			lost := false
+			intercept(w, "older", ports.VerbPrewrite, func(x *sim.Exchange) {
+				if !lost && string(x.Request.(*ports.PrewriteRequest).Mutations[0].Key) == "z" {
+					lost = true
+					holdFor(w, x, 10*time.Millisecond, func() { x.Fail(ports.CauseConnection) })
+				}
+			})
+			older, _, err := embed.Tasks(w, "older", 1, opts...)
 			require.NoError(t, err)
 			younger, _, err := embed.Tasks(w, "younger", 2, opts...)
 			require.NoError(t, err)

@@ -11,32 +11,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 	"github.com/tikvx/tikvx/app"
-	"github.com/tikvx/tikvx/ports"
 )
-
-// late is a network on which the answers of one store come late.
-type late struct {
-	*sim.Client
-	w     *sim.World
-	store ports.StoreID
-	by    time.Duration
-}
-
-// Submit implements [ports.Network].
-func (n *late) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if to.Store == n.store && n.by > 0 {
-		answer := sink
-		sink = sinkFunc(func(ev ports.Event) {
-			n.w.After(n.w.Now().Add(n.by), func() {
-				ev.Now = n.w.Now()
-				answer.Post(ev)
-			})
-		})
-	}
-	n.Client.Submit(to, hdr, req, deadline, tok, sink)
-}
 
 // TestFewQuickAnswersSlowNothingDown: a large commit on a slow store takes no longer because a few of its regions lie
 // on a quick one.
@@ -50,8 +25,8 @@ func TestFewQuickAnswersSlowNothingDown(t *testing.T) {
 		w, err := sim.New(sim.Config{Splits: keys})
 		require.NoError(t, err)
 		defer w.Close()
-		n := &late{Client: w.Client("client"), w: w, store: 1, by: 400 * time.Millisecond}
-		db, err := embed.TasksThrough(w, n.Client, n, 1, nil)
+		delayReplies(w, 1, 400*time.Millisecond)
+		db, _, err := embed.Tasks(w, "client", 1)
 		require.NoError(t, err)
 		for i, r := range w.Regions() {
 			if w.Transfer(r.ID, 1); i%quick == quick-1 {

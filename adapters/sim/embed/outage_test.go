@@ -13,41 +13,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// interrupted is a network that loses the answer to the first write of a transaction that may commit it, and on which
-// stores are busy then.
-type interrupted struct {
-	*sim.Client
-	w     *sim.World
-	busy  time.Duration
-	since ports.Instant
-}
-
-// Submit implements [ports.Network].
-func (n *interrupted) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	p, ok := req.(*ports.PrewriteRequest)
-	answer := func(ev ports.Event) {
-		ev.Tok, ev.Now = tok, n.w.Now()
-		sink.Post(ev)
-	}
-	switch decides := req.Verb() == ports.VerbCommit || ok && (p.TryOnePC || p.UseAsyncCommit); {
-	case decides && n.since == 0:
-		n.since = n.w.Now()
-		n.Client.Submit(to, hdr, req, deadline, tok, sinkFunc(func(ev ports.Event) {
-			if ev.Lease != nil {
-				ev.Lease.Release()
-			}
-			answer(ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseConnection}})
-		}))
-	case decides && n.w.Now() < n.since.Add(n.busy):
-		fault := &ports.RegionFault{Kind: ports.FaultServerIsBusy}
-		n.w.After(n.w.Now().Add(time.Millisecond), func() {
-			answer(ports.Event{Kind: ports.EventReply, Reply: withFault(req.Verb(), fault)})
-		})
-	default:
-		n.Client.Submit(to, hdr, req, deadline, tok, sink)
-	}
+// loseCommitReply loses the reply to the first request that can commit a transaction. For the duration of the outage,
+// the stores then answer all such requests with ServerIsBusy.
+func loseCommitReply(w *sim.World, outage time.Duration) {
+	var since ports.Instant
+	w.Intercept(ports.VerbNone, func(x *sim.Exchange) {
+		p, ok := x.Request.(*ports.PrewriteRequest)
+		switch canCommit := x.Request.Verb() == ports.VerbCommit || ok && (p.TryOnePC || p.UseAsyncCommit); {
+		case canCommit && since == 0:
+			since = w.Now()
+			x.OnReply(func(ports.Reply) { x.Fail(ports.CauseConnection) })
+		case canCommit && w.Now() < since.Add(outage):
+			holdFor(w, x, time.Millisecond, func() { x.AnswerRegionError(ports.RegionFault{Kind: ports.FaultServerIsBusy}) })
+		}
+	})
 }
 
 // TestOutageAfterLostAnswer: whichever way a transaction commits, the caller learns its outcome after an outage if
@@ -57,8 +36,8 @@ func TestOutageAfterLostAnswer(t *testing.T) {
 		for _, keys := range []string{"a", "az"} {
 			w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("m")}})
 			require.NoError(t, err)
-			n := &interrupted{Client: w.Client("client"), w: w, busy: 70 * time.Second}
-			db, err := embed.TasksThrough(w, n.Client, n, 1, opts)
+			loseCommitReply(w, 70*time.Second)
+			db, _, err := embed.Tasks(w, "client", 1, opts...)
 			require.NoError(t, err)
 			var failure error
 			done := false

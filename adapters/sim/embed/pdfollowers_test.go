@@ -12,39 +12,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// laggingPD is a PD whose followers never answer with a region, and whose leader does from an instant on.
-type laggingPD struct {
-	*sim.Client
-	world *sim.World
-	from  ports.Instant
-	// vain is the answer without a region.
-	vain ports.Event
-}
-
-// Ask implements [ports.Placement].
-func (p *laggingPD) Ask(q *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	if q.Kind == ports.QueryStore || q.Kind == ports.QueryStores || q.Fresh && p.Now() >= p.from {
-		p.Client.Ask(q, deadline, tok, sink)
-		return
-	}
-	ev := p.vain
-	ev.Tok, ev.Now = tok, p.Now().Add(time.Millisecond)
-	p.world.After(ev.Now, func() { sink.Post(ev) })
+// lagPD makes region lookups fail: always at PD's followers, and before an instant also at the PD leader. With
+// [ports.CauseNone] they get an empty reply.
+func lagPD(w *sim.World, until ports.Instant, cause ports.CauseKind) {
+	w.InterceptPD(func(x *sim.PDExchange) {
+		q := x.Query
+		if q == nil || q.Kind == ports.QueryStore || q.Kind == ports.QueryStores || q.Fresh && w.Now() >= until {
+			return
+		}
+		x.Hold()
+		w.After(w.Now().Add(time.Millisecond), func() {
+			if cause == ports.CauseNone {
+				x.Answer(sim.PDReply{})
+			} else {
+				x.Fail(cause)
+			}
+		})
+	})
 }
 
 // A call is served soon after PD's leader knows its region, whatever the followers answer.
 func TestFollowersOfPDLag(t *testing.T) {
-	answers := rapid.SampledFrom([]ports.Event{
-		{Kind: ports.EventPlaced}, {Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseConnection}},
-		{Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseNotFound}},
-	})
+	answers := rapid.SampledFrom([]ports.CauseKind{ports.CauseNone, ports.CauseConnection, ports.CauseNotFound})
 	rapid.Check(t, func(t *rapid.T) {
 		w, err := sim.New(sim.Config{})
 		require.NoError(t, err)
 		defer w.Close()
 		late := time.Duration(rapid.IntRange(0, 5000).Draw(t, "milliseconds")) * time.Millisecond
-		pd := &laggingPD{Client: w.Client("c"), world: w, from: w.Now().Add(late), vain: answers.Draw(t, "answer")}
-		db, err := embed.TasksPlaced(w, pd.Client, pd, rapid.Uint64().Draw(t, "seed"))
+		lagPD(w, w.Now().Add(late), answers.Draw(t, "answer"))
+		db, _, err := embed.Tasks(w, "c", rapid.Uint64().Draw(t, "seed"))
 		require.NoError(t, err)
 		task := w.Go("writer", func(*sim.Task) {
 			ctx, cancel := embed.Context(w, late+4*time.Second)

@@ -24,10 +24,10 @@ func TestPipelinedOutcomes(t *testing.T) {
 		w, err := sim.New(sim.Config{Seed: seed, Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
 		defer w.Close()
-		network := newDistorted(w, "writer", seed)
-		network.share = rapid.SampledFrom([]float64{0, 0.05, 0.2}).Draw(t, "share of distorted answers")
-		network.detours = rapid.SampledFrom([]float64{0, 0.1, 0.5}).Draw(t, "share of late requests")
-		writer, err := embed.TasksThrough(w, network.Client, network, seed, nil)
+		faults := injectWriteFaults(w, "writer", seed)
+		faults.rate = rapid.SampledFrom([]float64{0, 0.05, 0.2}).Draw(t, "share of distorted answers")
+		faults.detourRate = rapid.SampledFrom([]float64{0, 0.1, 0.5}).Draw(t, "share of late requests")
+		writer, _, err := embed.Tasks(w, "writer", seed)
 		require.NoError(t, err)
 		other, _, err := embed.Tasks(w, "other", seed)
 		require.NoError(t, err)
@@ -40,7 +40,7 @@ func TestPipelinedOutcomes(t *testing.T) {
 				outcome := loadOnce(task, w, writer, round, n, patience, leaves)
 				told[outcome]++
 				task.Sleep(2 * time.Minute) // until no request is late any more
-				if network.share == 0 {
+				if faults.rate == 0 {
 					require.Empty(t, w.Locks(), "its caller has left after %v", patience)
 				}
 				found := countKeys(t, w, other, round)

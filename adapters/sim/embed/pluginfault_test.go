@@ -12,29 +12,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// halfway runs each plug-in, and then answers the first request with the region error of a later write of the plug-in.
-type halfway struct {
-	*sim.Client
-	fault *ports.RegionFault
-}
-
-func (h *halfway) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	fault := h.fault
-	if req.Verb() != ports.VerbRawCoprocessor || fault == nil {
-		h.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
-	}
-	h.fault = nil
-	h.Client.Submit(to, hdr, req, deadline, tok, sinkFunc(func(ev ports.Event) {
-		if ev.Kind == ports.EventReply {
-			ev.Reply = &ports.RawCoprocessorReply{ReplyHeader: ports.ReplyHeader{Fault: fault}}
-		}
-		sink.Post(ev)
-	}))
-}
-
 // A plug-in writes one key, and the write of its next key meets a region error: TiKV answers the whole request with
 // that region error (src/coprocessor_v2/endpoint.rs: handle_request_impl, extract_region_error). The plug-in must not
 // run again.
@@ -47,8 +24,13 @@ func TestPluginsRegionErrorIsNoProof(t *testing.T) {
 			func(ctx context.Context, _ *app.Client, _ *sim.Task, w *sim.World) {
 				runs := 0
 				w.InstallPlugin("writes", func([]ports.Pair, []byte) ([]byte, error) { runs++; return nil, nil })
-				n := &halfway{Client: w.Client("user"), fault: &ports.RegionFault{Kind: kind}}
-				db, err := embed.TasksThrough(w, n.Client, n, 1, nil)
+				requests := 0
+				w.Intercept(ports.VerbRawCoprocessor, func(x *sim.Exchange) {
+					if requests++; requests == 1 {
+						x.OnReply(func(ports.Reply) { x.AnswerRegionError(ports.RegionFault{Kind: kind}) })
+					}
+				})
+				db, _, err := embed.Tasks(w, "user", 1)
 				require.NoError(t, err)
 				var failure error
 				for _, err := range db.Raw().Coprocessor(ctx, "writes", "*", app.KeyRange{}, nil) {

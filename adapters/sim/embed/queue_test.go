@@ -17,22 +17,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lockCounter is a network that counts the requests for locks.
-type lockCounter struct {
-	*sim.Client
-	requests int
-}
-
-// Submit implements [ports.Network].
-func (c *lockCounter) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if _, ok := req.(*ports.PessimisticLockRequest); ok {
-		c.requests++
-	}
-	c.Client.Submit(to, hdr, req, deadline, tok, sink)
-}
-
 // TestManyWaitForOneLock: transactions that wait for a lock get it in the order in which they came, with a few requests
 // and a few kilobytes of memory each.
 func TestManyWaitForOneLock(t *testing.T) {
@@ -46,8 +30,8 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()
-	network := &lockCounter{Client: w.Client("client")}
-	db, err := embed.TasksThrough(w, network.Client, network, 1, nil)
+	requests := countRequests(w, "client")
+	db, _, err := embed.Tasks(w, "client", 1)
 	require.NoError(t, err)
 	var order, want []int
 	var failure error
@@ -78,8 +62,9 @@ func manyWait(t *testing.T, waiters int, holders bool) {
 	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
 	require.NoError(t, failure)
 	require.Equal(t, want, order)
-	require.LessOrEqual(t, network.requests, 4*waiters) // also those for other keys
-	if waiters > 1000 {                                 // the client itself needs some memory, too
+	require.LessOrEqual(t, requests.count(ports.VerbPessimisticLock), 4*waiters) // also those for other keys
+
+	if waiters > 1000 { // the client itself needs some memory, too
 		require.Less(t, waiting, before+uint64(waiters)*waiterBytes)
 	}
 }

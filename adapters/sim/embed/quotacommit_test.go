@@ -25,8 +25,8 @@ func TestQuotaIsForAllOfACommit(t *testing.T) {
 	require.NoError(t, err)
 	defer w.Close()
 	w.SetResourceGroup(ports.ResourceGroup{Name: "small", FillRate: 100})
-	network := &requestCounter{Client: w.Client("client"), verb: ports.VerbPrewrite}
-	db, err := embed.TasksThrough(w, network.Client, network, 1, []app.ClientOption{app.WithResourceGroup("small")})
+	requests := countRequests(w, "client")
+	db, _, err := embed.Tasks(w, "client", 1, app.WithResourceGroup("small"))
 	require.NoError(t, err)
 	commit := func(patience time.Duration) error {
 		ctx, cancel := embed.Context(w, patience)
@@ -43,10 +43,10 @@ func TestQuotaIsForAllOfACommit(t *testing.T) {
 	throttled, done := 0, false
 	w.Go("test", func(*sim.Task) {
 		for range 10 {
-			before := network.requests
+			before := requests.count(ports.VerbPrewrite)
 			if err := commit(5 * time.Second); err != nil {
 				require.ErrorIs(t, err, app.ErrThrottled)
-				require.Equal(t, before, network.requests)
+				require.Equal(t, before, requests.count(ports.VerbPrewrite))
 				throttled++
 			}
 		}

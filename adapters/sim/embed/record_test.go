@@ -18,62 +18,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// untrue is a network behind which a store does not do what it should: spoil changes a request, or answers it.
-type untrue struct {
-	*sim.Client
-	world *sim.World
-	spoil func(ports.Request) (ports.Request, ports.Reply)
-}
-
-// Submit implements [ports.Network].
-func (u *untrue) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	var reply ports.Reply
-	if u.spoil != nil {
-		req, reply = u.spoil(req)
-	}
-	if reply == nil {
-		u.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
-	}
-	u.world.After(u.world.Now()+1, func() {
-		sink.Post(ports.Event{Kind: ports.EventReply, Reply: reply, Tok: tok, Now: u.world.Now()})
-	})
-}
-
 // TestAuditFindsWrongStores plants mistakes of stores, which the records of two clients must show.
 func TestAuditFindsWrongStores(t *testing.T) {
 	var old ports.Timestamp
 	for _, c := range []struct {
 		name  string
 		want  audit.Kind
-		spoil func(ports.Request) (ports.Request, ports.Reply)
+		spoil func(*sim.Exchange)
 	}{
-		{"nothing", "", nil},
-		{"an old version", audit.OldVersion, func(req ports.Request) (ports.Request, ports.Reply) {
-			if r, ok := req.(*ports.GetRequest); ok {
-				return &ports.GetRequest{Key: r.Key, TS: old}, nil
+		{"nothing", "", func(*sim.Exchange) {}},
+		{"an old version", audit.OldVersion, func(x *sim.Exchange) {
+			if r, ok := x.Request.(*ports.GetRequest); ok {
+				*r = ports.GetRequest{Key: r.Key, TS: old}
 			}
-			return req, nil
 		}},
-		{"a lost commit", audit.OldVersion, func(req ports.Request) (ports.Request, ports.Reply) {
-			switch req.(type) {
+		{"a lost commit", audit.OldVersion, func(x *sim.Exchange) {
+			switch x.Request.(type) {
 			case *ports.PrewriteRequest:
-				return req, &ports.PrewriteReply{}
+				x.Answer(&ports.PrewriteReply{})
 			case *ports.CommitRequest:
-				return req, &ports.CommitReply{}
+				x.Answer(&ports.CommitReply{})
 			}
-			return req, nil
 		}},
-		{"aborted data", audit.AbortedRead, func(req ports.Request) (ports.Request, ports.Reply) {
-			if _, ok := req.(*ports.GetRequest); ok {
-				return req, &ports.GetReply{Value: []byte("aborted")}
+		{"aborted data", audit.AbortedRead, func(x *sim.Exchange) {
+			if _, ok := x.Request.(*ports.GetRequest); ok {
+				x.Answer(&ports.GetReply{Value: []byte("aborted")})
 			}
-			return req, nil
 		}},
 	} {
-		report := spoiled(t, func(ctx context.Context, db *app.Client, n *untrue) {
+		report := spoiled(t, func(ctx context.Context, db *app.Client, w *sim.World) {
 			require.NoError(t, put(ctx, db, "k", "1"))
 			var err error
 			old, err = db.Timestamp(ctx)
@@ -85,7 +58,7 @@ func TestAuditFindsWrongStores(t *testing.T) {
 			require.NoError(t, put(ctx, db, "k", "3"))
 			_, err = tx.Commit(ctx)
 			require.ErrorIs(t, err, app.ErrConflict)
-			n.spoil = c.spoil
+			intercept(w, "writer", ports.VerbNone, c.spoil)
 			require.NoError(t, put(ctx, db, "k", "4"))
 		})
 		require.Positive(t, report.Calls)
@@ -99,16 +72,15 @@ func TestAuditFindsWrongStores(t *testing.T) {
 }
 
 // spoiled lets one client write, and then both read, and audits their records.
-func spoiled(t *testing.T, write func(context.Context, *app.Client, *untrue)) audit.Report {
+func spoiled(t *testing.T, write func(context.Context, *app.Client, *sim.World)) audit.Report {
 	t.Helper()
 	var records [2]bytes.Buffer
 	alone(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, _ *app.Client, _ *sim.Task, w *sim.World) {
-		n := &untrue{Client: w.Client("writer"), world: w}
-		writer, err := embed.TasksThrough(w, n.Client, n, 1, []app.ClientOption{app.WithRecord(&records[0], 1)})
+		writer, _, err := embed.Tasks(w, "writer", 1, app.WithRecord(&records[0], 1))
 		require.NoError(t, err)
 		reader, _, err := embed.Tasks(w, "reader", 1, app.WithRecord(&records[1], 1))
 		require.NoError(t, err)
-		write(ctx, writer, n)
+		write(ctx, writer, w)
 		for _, db := range []*app.Client{writer, reader} {
 			require.NoError(t, db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
 				_, err := s.Get(ctx, []byte("k"))
@@ -240,7 +212,7 @@ func flushes(ctx context.Context, tx *app.Txn) error {
 
 // TestAuditKnowsDeletedRanges: what is missing after a range was deleted without a transaction is no anomaly.
 func TestAuditKnowsDeletedRanges(t *testing.T) {
-	report := spoiled(t, func(ctx context.Context, db *app.Client, _ *untrue) {
+	report := spoiled(t, func(ctx context.Context, db *app.Client, _ *sim.World) {
 		require.NoError(t, errors.Join(put(ctx, db, "j", "1"), put(ctx, db, "k", "1")))
 		_, err := db.Admin().DeleteRange(ctx, app.KeyRange{Start: []byte("j"), End: []byte("k")})
 		require.NoError(t, err)

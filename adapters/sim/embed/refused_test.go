@@ -2,6 +2,7 @@ package embed_test
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"testing"
 	"testing/synctest"
@@ -14,30 +15,6 @@ import (
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
-
-// refusing is a network to a cluster whose stores answer some requests with an error that the simulator never has.
-type refusing struct {
-	ports.Network
-	change func(ports.Reply)
-}
-
-type changed struct {
-	ports.Sink
-	change func(ports.Reply)
-}
-
-func (c changed) Post(ev ports.Event) {
-	if ev.Reply != nil && ev.Reply.Region() == nil {
-		c.change(ev.Reply)
-	}
-	c.Sink.Post(ev)
-}
-
-func (r refusing) Submit(
-	to ports.Endpoint, h *ports.Header, req ports.Request, d ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	r.Network.Submit(to, h, req, d, tok, changed{sink, r.change})
-}
 
 // refuse makes a reply the error that TiKV answers its request with when it has no more than a text.
 func refuse(r ports.Reply, text string) {
@@ -72,13 +49,17 @@ func refuse(r ports.Reply, text string) {
 // refusedBy returns a client whose requests of some verbs are refused by every store with a text, or all requests when
 // no verb is given.
 func refusedBy(t *testing.T, wall *sim.Wall, text string, verbs ...ports.Verb) *app.Client {
-	p := wall.Client("refused")
-	network := refusing{p, func(r ports.Reply) {
-		if len(verbs) == 0 || slices.Contains(verbs, r.Verb()) {
-			refuse(r, text)
-		}
-	}}
-	db, err := app.New(app.Ports{Network: network, Oracle: p, Placement: p, Timers: p, Close: p.Close})
+	name := fmt.Sprint("refused", verbs)
+	wall.Do(func(w *sim.World) {
+		intercept(w, name, ports.VerbNone, func(x *sim.Exchange) {
+			x.OnReply(func(r ports.Reply) {
+				if r.Region() == nil && (len(verbs) == 0 || slices.Contains(verbs, r.Verb())) {
+					refuse(r, text)
+				}
+			})
+		})
+	})
+	db, err := embed.Client(wall, name)
 	require.NoError(t, err)
 	return db
 }

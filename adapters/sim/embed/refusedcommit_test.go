@@ -1,7 +1,6 @@
 package embed_test
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"testing"
@@ -15,42 +14,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lostCommit is a network that loses the first commit of a primary. It answers when the function lost has returned,
-// and reports missing locks as stores without the field txn_lock_not_found do.
-type lostCommit struct {
-	*sim.Client
-	world *sim.World
-	lost  func(*ports.CommitRequest)
-	// commits counts the commits of primaries, refusals those that have found no lock.
-	commits, refusals int
-}
-
-// Submit implements [ports.Network].
-func (n *lostCommit) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	commit, ok := req.(*ports.CommitRequest)
-	if !ok || !commit.IsPrimary {
-		n.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
-	}
-	if n.commits++; n.commits == 1 {
-		own := &ports.CommitRequest{Primary: bytes.Clone(commit.Primary), StartTS: commit.StartTS}
-		n.world.Go("interruption", func(*sim.Task) {
-			n.lost(own)
-			sink.Post(ports.Event{
-				Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseConnection}, Tok: tok, Now: n.world.Now(),
-			})
-		})
-		return
-	}
-	n.Client.Submit(to, hdr, req, deadline, tok, sinkFunc(func(ev ports.Event) {
-		if r, ok := ev.Reply.(*ports.CommitReply); ok && r.Err != nil && r.Err.Kind == ports.KeyTxnLockNotFound {
-			n.refusals++
-			*r.Err = ports.KeyError{Kind: ports.KeyRetryable, Text: "lock not found"}
+// loseFirstCommit drops the first commit of a primary key, and reports it as lost once meanwhile has returned. Later
+// commits report a missing lock like stores without the field txn_lock_not_found. The result counts these reports.
+func loseFirstCommit(w *sim.World, meanwhile func(*ports.CommitRequest)) (refusals *int) {
+	commits, refusals := 0, new(int)
+	intercept(w, "writer", ports.VerbCommit, func(x *sim.Exchange) {
+		commit := x.Request.(*ports.CommitRequest)
+		if !commit.IsPrimary {
+			return
 		}
-		sink.Post(ev)
-	}))
+		if commits++; commits == 1 {
+			x.Drop()
+			w.Go("interruption", func(*sim.Task) {
+				meanwhile(commit)
+				x.Fail(ports.CauseConnection)
+			})
+			return
+		}
+		x.OnReply(func(reply ports.Reply) {
+			if r := reply.(*ports.CommitReply); r.Err != nil && r.Err.Kind == ports.KeyTxnLockNotFound {
+				*refusals++
+				*r.Err = ports.KeyError{Kind: ports.KeyRetryable, Text: "lock not found"}
+			}
+		})
+	})
+	return refusals
 }
 
 // TestRepeatedCommitIsRefused: a transaction is rolled back by another client while its commit is lost, as in a long
@@ -68,11 +56,11 @@ func TestRepeatedCommitIsRefused(t *testing.T) {
 			require.NoError(t, err)
 			ctx, cancel := embed.Context(w, time.Minute)
 			defer cancel()
-			network := &lostCommit{Client: w.Client("writer"), world: w, lost: func(r *ports.CommitRequest) {
+			refusals := loseFirstCommit(w, func(r *ports.CommitRequest) {
 				_, err := other.AbortTxn(ctx, app.TxnID{StartTS: r.StartTS, Primary: r.Primary})
 				require.ErrorIs(t, err, app.ErrTxnAborted)
-			}}
-			db, err := embed.TasksThrough(w, network.Client, network, 1, []app.ClientOption{app.FastCommits()})
+			})
+			db, _, err := embed.Tasks(w, "writer", 1, app.FastCommits())
 			require.NoError(t, err)
 			runs, done := 0, false
 			w.Go("writer", func(*sim.Task) {
@@ -89,7 +77,7 @@ func TestRepeatedCommitIsRefused(t *testing.T) {
 			})
 			require.True(t, w.Run(w.Now().Add(2*time.Second), func() bool { return done }))
 			require.Equal(t, 2, runs)
-			require.Equal(t, 1, network.refusals)
+			require.Equal(t, 1, *refusals)
 		})
 	}
 }

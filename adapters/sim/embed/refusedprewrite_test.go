@@ -13,34 +13,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// aborting is a network that loses the first prewrite, or its answer, and answers all others with an abort.
-type aborting struct {
-	*sim.Client
-	world   *sim.World
-	text    string
-	applied bool
-	sent    int
-}
-
-// Submit implements [ports.Network].
-func (n *aborting) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if req.Verb() != ports.VerbPrewrite {
-		n.Client.Submit(to, hdr, req, deadline, tok, sink)
-		return
-	}
-	ev := ports.Event{
-		Kind: ports.EventReply, Tok: tok, Now: n.Now().Add(10 * time.Millisecond),
-		Reply: &ports.PrewriteReply{Errors: []ports.KeyError{{Kind: ports.KeyAbort, Text: n.text}}},
-	}
-	if n.sent++; n.sent == 1 {
-		ev.Kind, ev.Reply, ev.Cause = ports.EventLost, nil, ports.Cause{Kind: ports.CauseConnection}
-		if n.applied {
-			n.Client.Submit(to, hdr, req, deadline, tok, sinkFunc(func(ports.Event) {}))
+// abortPrewrites loses the first prewrite, or only its reply if applied is set. It answers all later prewrites with an
+// abort error that has the given text.
+func abortPrewrites(w *sim.World, text string, applied bool) {
+	const latency = 10 * time.Millisecond
+	abort, sent := &ports.PrewriteReply{Errors: []ports.KeyError{{Kind: ports.KeyAbort, Text: text}}}, 0
+	w.Intercept(ports.VerbPrewrite, func(x *sim.Exchange) {
+		if sent++; sent > 1 {
+			holdFor(w, x, latency, func() { x.Answer(abort) })
+			return
 		}
-	}
-	n.world.After(ev.Now, func() { sink.Post(ev) })
+		x.OnReply(func(ports.Reply) { x.Drop() })
+		if !applied {
+			x.Drop()
+		}
+		w.After(w.Now().Add(latency), func() { x.Fail(ports.CauseConnection) })
+	})
 }
 
 // TestLastingRefusalInDoubt: a prewrite that can commit is lost, and its repetitions are refused for a reason that
@@ -57,8 +45,8 @@ func TestLastingRefusalInDoubt(t *testing.T) {
 	} {
 		w, err := sim.New(sim.Config{})
 		require.NoError(t, err)
-		n := &aborting{Client: w.Client("client"), world: w, text: c.text, applied: c.outcome == app.Committed}
-		db, err := embed.TasksThrough(w, n.Client, n, 1, []app.ClientOption{app.FastCommits()})
+		abortPrewrites(w, c.text, c.outcome == app.Committed)
+		db, _, err := embed.Tasks(w, "client", 1, app.FastCommits())
 		require.NoError(t, err)
 		var told error
 		task := w.Go("test", func(*sim.Task) {

@@ -27,9 +27,9 @@ func TestResolveOutcome(t *testing.T) {
 		w, err := sim.New(sim.Config{Seed: seed, Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
 		defer w.Close()
-		network := newDistorted(w, "writer", seed)
-		network.share = 0.6
-		writer, err := embed.TasksThrough(w, network.Client, network, seed, opts)
+		faults := injectWriteFaults(w, "writer", seed)
+		faults.rate = 0.6
+		writer, _, err := embed.Tasks(w, "writer", seed, opts...)
 		require.NoError(t, err)
 		other, _, err := embed.Tasks(w, "other", seed)
 		require.NoError(t, err)
@@ -67,9 +67,9 @@ func TestCommitAsksForItsOutcome(t *testing.T) {
 	for seed := range uint64(60) {
 		w, err := sim.New(sim.Config{Seed: seed, Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
-		network := newDistorted(w, "writer", seed)
-		network.share = 0.2
-		db, err := embed.TasksThrough(w, network.Client, network, seed, []app.ClientOption{app.FastCommits()})
+		faults := injectWriteFaults(w, "writer", seed)
+		faults.rate = 0.2
+		db, _, err := embed.Tasks(w, "writer", seed, app.FastCommits())
 		require.NoError(t, err)
 		done := false
 		w.Go("writer", func(task *sim.Task) {
@@ -83,14 +83,14 @@ func TestCommitAsksForItsOutcome(t *testing.T) {
 				cancel()
 				outcome := app.OutcomeOf(err)
 				outcomes[outcome]++
-				network.share = 0
+				faults.rate = 0
 				task.Sleep(2 * time.Minute) // until no request is late any more
 				found, err := pairs(w, db, keys)
 				require.NoError(t, err)
 				if outcome != app.Unknown {
 					require.Len(t, found, map[app.Outcome]int{app.Committed: 2}[outcome], "it is %v", outcome)
 				}
-				network.share = 0.2
+				faults.rate = 0.2
 			}
 			done = true
 		})

@@ -12,7 +12,6 @@ import (
 	"pgregory.net/rapid"
 
 	"github.com/tikvx/tikvx/adapters/sim"
-	"github.com/tikvx/tikvx/adapters/sim/network"
 	"github.com/tikvx/tikvx/app"
 	"github.com/tikvx/tikvx/ports"
 )
@@ -57,8 +56,10 @@ func TestSample(t *testing.T) {
 				return nil
 			}))
 			task.Sleep(time.Second) // until no lock is left
-			var pages pageLimits
-			w.Watch(&pages)
+			maxLimit := 0
+			w.Intercept(ports.VerbScan, func(x *sim.Exchange) {
+				maxLimit = max(maxLimit, int(x.Request.(*ports.ScanRequest).Limit))
+			})
 			snap, err := db.Snapshot(ctx)
 			require.NoError(t, err)
 			var got []string
@@ -68,19 +69,7 @@ func TestSample(t *testing.T) {
 				got = append(got, string(kv.Key))
 			}
 			require.Equal(t, want, got)
-			require.LessOrEqual(t, pages.greatest, page+min(step-1, 1))
+			require.LessOrEqual(t, maxLimit, page+min(step-1, 1))
 		})
 	})
-}
-
-// pageLimits finds the greatest number of pairs that a scan has asked for.
-type pageLimits struct {
-	network.Unwatched
-	greatest int
-}
-
-func (p *pageLimits) Submitted(a *sim.Attempt) {
-	if r, ok := a.Request.(*ports.ScanRequest); ok {
-		p.greatest = max(p.greatest, int(r.Limit))
-	}
 }

@@ -17,8 +17,7 @@ func TestLaterRangesHideNoPairs(t *testing.T) {
 	w, err := sim.New(sim.Config{RawKeys: true, Splits: [][]byte{[]byte("m")}})
 	require.NoError(t, err)
 	defer w.Close()
-	n := &late{Client: w.Client("client"), w: w}
-	db, err := embed.TasksThrough(w, n.Client, n, 1, nil)
+	db, _, err := embed.Tasks(w, "client", 1)
 	require.NoError(t, err)
 	regions := w.Regions()
 	w.Transfer(regions[0].ID, 1)
@@ -32,7 +31,7 @@ func TestLaterRangesHideNoPairs(t *testing.T) {
 		raw := db.Raw()
 		require.NoError(t, raw.Put(ctx, []byte("a"), []byte("1")))
 		require.NoError(t, raw.Put(ctx, []byte("z"), []byte("1")))
-		n.store, n.by = 2, time.Hour // answers nothing
+		delayReplies(w, 2, time.Hour) // answers nothing
 		ranges := []app.KeyRange{{Start: []byte("a"), End: []byte("b")}, {Start: []byte("y")}}
 		read := func(scan func(ctx context.Context, yield func(app.KV, error) bool)) (pairs int, first time.Duration) {
 			ctx, cancel := embed.Context(w, 2*time.Second)

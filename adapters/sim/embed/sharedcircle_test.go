@@ -75,8 +75,8 @@ func shareLostPrimaries(ctx context.Context, h *holdingTest, keys ...string) ([]
 func TestSharedLocksOnLostPrimaries(t *testing.T) {
 	for _, commit := range []bool{false, true} {
 		holding(t, nil, func(ctx context.Context, h *holdingTest) error {
-			network := &requestCounter{Client: h.w.Client("waiter")}
-			db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
+			requests := countRequests(h.w, "waiter")
+			db, _, err := embed.Tasks(h.w, "waiter", 3)
 			txns, sharing := shareLostPrimaries(ctx, h, "a", "z")
 			if err := errors.Join(err, sharing); err != nil {
 				return err
@@ -92,8 +92,8 @@ func TestSharedLocksOnLostPrimaries(t *testing.T) {
 			h.process.Crash()
 			limited, cancel := embed.Context(h.w, time.Minute)
 			defer cancel()
-			if err := write(limited, db, "a", "1"); err != nil || network.requests > 600 {
-				return errors.Join(err, fmt.Errorf("the writer has sent %d requests", network.requests))
+			if err := write(limited, db, "a", "1"); err != nil || requests.total() > 600 {
+				return errors.Join(err, fmt.Errorf("the writer has sent %d requests", requests.total()))
 			}
 			return nil
 		})

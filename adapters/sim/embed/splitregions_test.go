@@ -90,35 +90,20 @@ func TestManySplits(t *testing.T) {
 		for i := range 3000 {
 			keys = append(keys, fmt.Appendf(nil, "k%04d", i))
 		}
-		var sent splitSizes
-		w.Watch(&sent)
+		requests, maxKeys := 0, 0
+		w.Intercept(ports.VerbSplitRegion, func(x *sim.Exchange) {
+			requests, maxKeys = requests+1, max(maxKeys, len(x.Request.(*ports.SplitRegionRequest).Keys))
+		})
 		regions, err := db.Admin().SplitRegions(ctx, keys, app.Scatter())
 		require.NoError(t, err)
 		require.Len(t, regions, 3000)
-		require.LessOrEqual(t, sent.largest, 256)
-		require.Less(t, sent.requests, 20)
+		require.LessOrEqual(t, maxKeys, 256)
+		require.Less(t, requests, 20)
 		for i, r := range regions {
 			require.Equal(t, string(keys[i]), string(r.Range.Start))
 		}
 	})
 }
-
-// splitSizes counts the requests that split regions, and the keys of the largest one.
-type splitSizes struct {
-	sim.Monitor
-	requests, largest int
-}
-
-func (s *splitSizes) Submitted(a *sim.Attempt) {
-	if r, ok := a.Request.(*ports.SplitRegionRequest); ok {
-		s.requests, s.largest = s.requests+1, max(s.largest, len(r.Keys))
-	}
-}
-
-func (*splitSizes) Executed(*ports.Header, ports.Request, ports.Reply) {}
-func (*splitSizes) Answered(*sim.Attempt, ports.Reply)                 {}
-func (*splitSizes) Unanswered(*sim.Attempt, ports.CauseKind)           {}
-func (*splitSizes) Asked(*sim.Client, *ports.Query)                    {}
 
 // TestSplitsUnderFaults splits at random keys while regions are split, merged and moved by others, and while requests
 // and answers are lost. Each call that succeeds has returned regions that begin at its keys.
@@ -159,34 +144,22 @@ func TestSplitsUnderFaults(t *testing.T) {
 		})
 }
 
-// hotRegion is a PD that never scatters the first region for which it is asked.
-type hotRegion struct {
-	*sim.Client
-	hot   ports.RegionID
-	asked map[ports.RegionID]bool
-}
-
-// Administer implements [ports.Admin].
-func (h *hotRegion) Administer(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	for _, id := range req.Regions {
-		h.hot, h.asked[id] = cmp.Or(h.hot, id), true
-	}
-	refused := slices.Contains(req.Regions, h.hot)
-	h.Client.Administer(req, deadline, tok, sinkFunc(func(ev ports.Event) {
-		if refused && ev.Admin != nil && !slices.Contains(ev.Admin.Failed, h.hot) {
-			ev.Admin.Failed = append(ev.Admin.Failed, h.hot)
-		}
-		sink.Post(ev)
-	}))
-}
-
 // TestScatterBesideHotRegion: a region that PD does not scatter is reported, and keeps no other one in place.
 func TestScatterBesideHotRegion(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()
-	pd := &hotRegion{Client: w.Client("client"), asked: map[ports.RegionID]bool{}}
-	db, err := embed.TasksPlaced(w, pd.Client, pd, 1)
+	var hot ports.RegionID // the first region that PD is asked to scatter; it never does
+	asked := map[ports.RegionID]bool{}
+	onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
+		for _, id := range x.Admin.Regions {
+			hot, asked[id] = cmp.Or(hot, id), true
+		}
+		if slices.Contains(x.Admin.Regions, hot) && !slices.Contains(reply.Failed, hot) {
+			reply.Failed = append(reply.Failed, hot)
+		}
+	})
+	db, _, err := embed.Tasks(w, "client", 1)
 	require.NoError(t, err)
 	var keys [][]byte
 	for i := range 200 {
@@ -199,5 +172,5 @@ func TestScatterBesideHotRegion(t *testing.T) {
 	})
 	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
 	require.ErrorIs(t, err, app.ErrRejected)
-	require.Len(t, pd.asked, len(keys))
+	require.Len(t, asked, len(keys))
 }

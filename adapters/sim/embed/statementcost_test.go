@@ -18,8 +18,8 @@ import (
 func TestManyStatements(t *testing.T) {
 	const n, most = 200, 5
 	holding(t, nil, func(ctx context.Context, h *holdingTest) error {
-		network := &requestCounter{Client: h.w.Client("counted")}
-		db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
+		requests := countRequests(h.w, "counted")
+		db, _, err := embed.Tasks(h.w, "counted", 3)
 		if err != nil {
 			return err
 		}
@@ -39,8 +39,8 @@ func TestManyStatements(t *testing.T) {
 			}
 			return nil
 		}, app.Pessimistic())
-		if err == nil && network.requests > n*most {
-			err = fmt.Errorf("%d statements have sent %d requests", n, network.requests)
+		if err == nil && requests.total() > n*most {
+			err = fmt.Errorf("%d statements have sent %d requests", n, requests.total())
 		}
 		return err
 	})

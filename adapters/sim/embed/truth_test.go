@@ -37,13 +37,13 @@ func TestCommitsAreToldTruly(t *testing.T) {
 		require.NoError(t, err)
 		outcomes := map[string]app.Outcome{}
 		counted := map[string]bool{}
-		networks := make([]*distorted, 4)
-		clients := make([]*app.Client, len(networks))
-		running := len(networks)
-		for c := range networks {
+		faults := make([]*writeFaults, 4)
+		clients := make([]*app.Client, len(faults))
+		running := len(faults)
+		for c := range faults {
 			name := strconv.Itoa(c)
-			networks[c] = newDistorted(w, name, seed*10+uint64(c))
-			clients[c], err = embed.TasksThrough(w, networks[c].Client, networks[c], seed, nil)
+			faults[c] = injectWriteFaults(w, name, seed*10+uint64(c))
+			clients[c], _, err = embed.Tasks(w, name, seed)
 			require.NoError(t, err)
 			random := rand.New(rand.NewPCG(seed, uint64(c)))
 			w.Go(name, func(task *sim.Task) {
@@ -73,10 +73,10 @@ func TestCommitsAreToldTruly(t *testing.T) {
 			})
 		}
 		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return running == 0 }))
-		for _, n := range networks {
-			n.share = 0
+		for _, f := range faults {
+			f.rate = 0
 		}
-		w.Run(w.Now().Add(2*networks[0].late), nil)
+		w.Run(w.Now().Add(2*faults[0].maxDelay), nil)
 		w.Heal()
 		w.Go("judge", func(*sim.Task) {
 			ctx, cancel := embed.Context(w, time.Minute)
@@ -139,15 +139,15 @@ func TestRawWritesAreToldTruly(t *testing.T) {
 	for seed := range uint64(distortedSeeds) {
 		w, err := sim.New(sim.Config{Seed: seed, RawKeys: true, Splits: keys[1:]})
 		require.NoError(t, err)
-		network := newDistorted(w, "writer", seed)
-		db, err := embed.TasksThrough(w, network.Client, network, seed, nil)
+		faults := injectWriteFaults(w, "writer", seed)
+		db, _, err := embed.Tasks(w, "writer", seed)
 		require.NoError(t, err)
 		random := rand.New(rand.NewPCG(seed, 2))
 		outcomes := make([]map[string]app.Outcome, 50)
 		ended := false
 		w.Go("writer", func(task *sim.Task) {
 			for i := range outcomes {
-				network.call = i
+				faults.call = i
 				w.Split(fmt.Append(nil, string(keys[i%len(keys)]), i)) // parts of batches are grouped anew
 				ctx, cancel := hurried(w, random)
 				outcomes[i] = writeRaw(ctx, db, random.IntN(11), keys, fmt.Append(nil, i))
@@ -157,8 +157,8 @@ func TestRawWritesAreToldTruly(t *testing.T) {
 				}
 				task.Sleep(time.Duration(random.IntN(int(time.Second))))
 			}
-			network.share = 0
-			task.Sleep(2 * network.late)
+			faults.rate = 0
+			task.Sleep(2 * faults.maxDelay)
 			require.NoError(t, db.Close(context.Background()))
 			ended = true
 		})
@@ -167,7 +167,7 @@ func TestRawWritesAreToldTruly(t *testing.T) {
 		for i, call := range outcomes {
 			for k, o := range call {
 				if o != app.Unknown {
-					require.Equal(t, o == app.Applied, network.applied[i][k], "seed %d, call %d, key %s", seed, i, k)
+					require.Equal(t, o == app.Applied, faults.applied[i][k], "seed %d, call %d, key %s", seed, i, k)
 				}
 			}
 		}

@@ -25,9 +25,9 @@ func TestUnfinishedLocks(t *testing.T) {
 		w, err := sim.New(sim.Config{Seed: seed, Splits: keyList("c", "e")})
 		require.NoError(t, err)
 		defer w.Close()
-		network := newDistorted(w, "locker", seed)
-		network.share, network.breaks = 0, true
-		db, err := embed.TasksThrough(w, network.Client, network, seed, nil)
+		faults := injectWriteFaults(w, "locker", seed)
+		faults.rate, faults.onlyResets = 0, true
+		db, _, err := embed.Tasks(w, "locker", seed)
 		require.NoError(t, err)
 		done := false
 		w.Go("locker", func(task *sim.Task) {
@@ -38,7 +38,7 @@ func TestUnfinishedLocks(t *testing.T) {
 			require.NoError(t, err)
 			_, err = tx.Lock(ctx, keyList("a"))
 			require.NoError(t, err)
-			network.share, network.detours = share, detours
+			faults.rate, faults.detourRate = share, detours
 			if lockSome(w, tx, keys, patience) != nil {
 				failed++
 				task.Sleep(time.Minute)

@@ -15,23 +15,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// requestCounter is a network that counts requests: those of one verb, or all.
-type requestCounter struct {
-	*sim.Client
-	verb     ports.Verb
-	requests int
-}
-
-// Submit implements [ports.Network].
-func (c *requestCounter) Submit(
-	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
-) {
-	if c.verb == ports.VerbNone || c.verb == req.Verb() {
-		c.requests++
-	}
-	c.Client.Submit(to, hdr, req, deadline, tok, sink)
-}
-
 // waitingCalls are the ways in which an Update can wait for the key k.
 func waitingCalls() map[string]func(ctx context.Context, db *app.Client) error {
 	write := func(keys ...string) func(context.Context, *app.Txn) error {
@@ -122,8 +105,8 @@ func TestWaitsSendFewRequests(t *testing.T) {
 	for held, keep := range keepers() {
 		for name, call := range waitingCalls() {
 			holding(t, nil, func(ctx context.Context, h *holdingTest) error {
-				network := &requestCounter{Client: h.w.Client("waiter")}
-				db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
+				requests := countRequests(h.w, "waiter")
+				db, _, err := embed.Tasks(h.w, "waiter", 3)
 				if err := errors.Join(err, keep(ctx, h)); err != nil {
 					return err
 				}
@@ -133,8 +116,8 @@ func TestWaitsSendFewRequests(t *testing.T) {
 				if err := call(limited, db); err == nil {
 					return fmt.Errorf("%s: %s has got the key", held, name)
 				}
-				if limit := most * int(wait/time.Second); network.requests > limit {
-					return fmt.Errorf("%s: %s has sent %d requests", held, name, network.requests)
+				if limit := most * int(wait/time.Second); requests.total() > limit {
+					return fmt.Errorf("%s: %s has sent %d requests", held, name, requests.total())
 				}
 				return nil
 			})
@@ -166,15 +149,15 @@ func TestSharedPrimaryEndsWaitAtTTL(t *testing.T) {
 	const wait, most = 30 * time.Second, 15
 	for name, call := range waitingCalls() {
 		holding(t, nil, func(ctx context.Context, h *holdingTest) error {
-			network := &requestCounter{Client: h.w.Client("waiter")}
-			db, err := embed.TasksThrough(h.w, network.Client, network, 3, nil)
+			requests := countRequests(h.w, "waiter")
+			db, _, err := embed.Tasks(h.w, "waiter", 3)
 			if err := errors.Join(err, dieWithSharedPrimary(ctx, h)); err != nil {
 				return err
 			}
 			limited, cancel := embed.Context(h.w, wait)
 			defer cancel()
-			if err := call(limited, db); err != nil || network.requests > most*int(wait/time.Second) {
-				return errors.Join(err, fmt.Errorf("%s has sent %d requests", name, network.requests))
+			if err := call(limited, db); err != nil || requests.total() > most*int(wait/time.Second) {
+				return errors.Join(err, fmt.Errorf("%s has sent %d requests", name, requests.total()))
 			}
 			return nil
 		})
