@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// region returns the region that a request is about.
+// region returns the request's region.
 func (at execution) region() *region.Region { return at.Regions.ByID[at.hdr.Region.ID] }
 
 func (at execution) deleteRange(q *ports.DeleteRangeRequest, reply *ports.RangeReply) {
@@ -19,9 +19,9 @@ func (at execution) deleteRange(q *ports.DeleteRangeRequest, reply *ports.RangeR
 	}
 }
 
-// destroyRange deletes data without Raft (src/server/gc_worker/gc_worker.rs: unsafe_destroy_range). TiKV deletes the
-// data of one store. Here all stores share theirs, so that one request deletes it for all. A range without one of its
-// bounds ends the process of a TiKV (server/service/kv.rs) and is an error here.
+// destroyRange deletes a range without Raft (src/server/gc_worker/gc_worker.rs: unsafe_destroy_range). TiKV deletes
+// only the receiving store's data. The simulated stores share one engine, so one request deletes the range on all of
+// them. A range with a missing bound crashes TiKV (server/service/kv.rs); here it returns an error.
 func (at execution) destroyRange(q *ports.UnsafeDestroyRangeRequest, reply *ports.RangeReply) {
 	if len(q.Range.Start) == 0 || len(q.Range.End) == 0 {
 		reply.Text = "a range to be destroyed must have both bounds"
@@ -30,8 +30,8 @@ func (at execution) destroyRange(q *ports.UnsafeDestroyRangeRequest, reply *port
 	at.Engine.DeleteRange(q.Range, mvcc.Extent{})
 }
 
-// prepareFlashback puts a region in flashback, and discards the locks in the memory of its leader (raftstore:
-// store/fsm/apply.rs: exec_flashback; store/fsm/peer.rs: on_set_flashback_state).
+// prepareFlashback puts a region into the flashback state and discards the leader's in-memory pessimistic locks
+// (raftstore: store/fsm/apply.rs: exec_flashback; store/fsm/peer.rs: on_set_flashback_state).
 func (at execution) prepareFlashback(q *ports.PrepareFlashbackToVersionRequest, _ *ports.RangeReply) {
 	r := at.region()
 	r.InFlashback, r.FlashbackStart = true, q.StartTS
@@ -40,7 +40,8 @@ func (at execution) prepareFlashback(q *ports.PrepareFlashbackToVersionRequest, 
 	at.Engine.PrepareFlashback(q, r.Extent())
 }
 
-// flashback ends the region's flashback once the data is as it was (server/service/kv.rs: future_flashback_to_version).
+// flashback restores the region's data and, on success, clears its flashback state (server/service/kv.rs:
+// future_flashback_to_version).
 func (at execution) flashback(q *ports.FlashbackToVersionRequest, reply *ports.RangeReply) {
 	r := at.region()
 	text, prepared := at.Engine.Flashback(q, r.Extent(), r.InFlashback)

@@ -9,42 +9,43 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// API says which requests stores accept (TiKV: storage.api-version and storage.enable-ttl).
+// API is the stores' API configuration, which determines the requests that they accept (TiKV: storage.api-version and
+// storage.enable-ttl).
 type API uint8
 
-// The APIs of a cluster.
+// The API configurations of a cluster.
 const (
-	// APIAny accepts transactions and raw keys with a time to live side by side, which no TiKV does.
+	// APIAny accepts both transactions and raw keys with a TTL. No real TiKV configuration does this.
 	APIAny API = iota
-	// APIV1 is what TiKV does by default: it refuses raw writes with a time to live. A store that is asked for the time
-	// to live of a key refuses this, too; a real one ends its process (src/storage/raw/store.rs: raw_get_key_ttl).
+	// APIV1 is TiKV's default. It rejects raw writes with a TTL. The simulated store also rejects RawGetKeyTTL, which
+	// crashes a real store (src/storage/raw/store.rs: raw_get_key_ttl).
 	APIV1
-	// APIV1TTL is API version 1 with enable-ttl: raw keys can have a time to live, and transactions are refused.
+	// APIV1TTL is API version 1 with enable-ttl. Raw keys can have a TTL, and transactions are rejected.
 	APIV1TTL
-	// APIV2 is API version 2, with keyspaces and a time to live of raw keys: the first byte of a key says to whom it
-	// belongs. It also accepts the transactions of TiDB, which have version 1.
+	// APIV2 is API version 2, with keyspaces and TTLs for raw keys. The first byte of a key is its key mode. APIV2 also
+	// accepts TiDB's transactions, which use version 1.
 	APIV2
 	// APIs is the number of APIs.
 	APIs
 )
 
-// refuses answers a request that the API of the cluster does not accept, and reports whether it has. Stores check this
-// before they look at the region (src/storage/mod.rs: check_api_version, TtlNotEnabled).
-func (a API) refuses(version ports.APIVersion, req ports.Request, b *message.Reply) bool {
+// rejectIfUnsupported sets an error in b if the API configuration does not allow the request, and reports whether it
+// did. Stores check this before the region (src/storage/mod.rs: check_api_version, TtlNotEnabled).
+func (a API) rejectIfUnsupported(version ports.APIVersion, req ports.Request, b *message.Reply) bool {
 	verb := req.Verb()
 	switch {
 	case a == APIAny:
-	case !a.speaks(version, verb.Raw()):
-		name, asked := verb.Command().Name, versionNames[min(version, ports.API2)]
+	case !a.acceptsVersion(version, verb.Raw()):
+		name, requested := verb.Command().Name, versionNames[min(version, ports.API2)]
 		return b.Refuse(
 			fmt.Sprintf("Error(ApiVersionNotMatched { cmd: %s, storage_api_version: %s, req_api_version: %s })",
-				name, apiNames[a], asked),
+				name, apiNames[a], requested),
 			fmt.Sprintf("Api version in request does not match with TiKV storage, cmd: %s, storage: %s, request: %s",
-				name, apiNames[a], asked))
-	case a == APIV2 && !ofMode(version, req):
+				name, apiNames[a], requested))
+	case a == APIV2 && !matchesKeyMode(version, req):
 		return b.Refuse(fmt.Sprintf("Error(InvalidKeyMode { cmd: %s, storage_api_version: V2 })", verb.Command().Name),
 			fmt.Sprintf("Key mode mismatched with the request mode, cmd: %s, storage: V2", verb.Command().Name))
-	case a == APIV1 && wantsTTL(req):
+	case a == APIV1 && setsTTL(req):
 		return b.Refuse("", "ttl is not enabled, but get put request with ttl")
 	case a == APIV1 && verb == ports.VerbRawGetKeyTTL:
 		return b.Refuse("", "get ttl on non-ttl store")
@@ -57,8 +58,8 @@ var (
 	versionNames = [...]string{ports.API1: "V1", ports.API1TTL: "V1ttl", ports.API2: "V2"}
 )
 
-// speaks reports whether a store accepts requests of a version for raw keys or for transactions.
-func (a API) speaks(version ports.APIVersion, raw bool) bool {
+// acceptsVersion reports whether a store accepts raw or transactional requests with the given API version.
+func (a API) acceptsVersion(version ports.APIVersion, raw bool) bool {
 	switch version {
 	case ports.API1:
 		return a == APIV1 || a == APIV1TTL && raw || a == APIV2 && !raw
@@ -69,10 +70,10 @@ func (a API) speaks(version ports.APIVersion, raw bool) bool {
 	return false
 }
 
-// ofMode reports whether all keys of a request begin as those of its kind do in API v2: with "r" if they are raw, with
-// "x" in transactions, and with "m" or "t" in those of TiDB, which have the first version
-// (components/api_version/src/api_v2.rs: parse_key_mode, parse_range_mode).
-func ofMode(version ports.APIVersion, req ports.Request) bool {
+// matchesKeyMode reports whether all keys and ranges of a request have the prefix that API v2 requires: "r" for raw
+// keys, "x" for transactional keys, and "m" or "t" for TiDB's version 1 requests (components/api_version/src/api_v2.rs:
+// parse_key_mode, parse_range_mode).
+func matchesKeyMode(version ports.APIVersion, req ports.Request) bool {
 	prefixes := "x"
 	switch {
 	case req.Verb().Raw():
@@ -88,8 +89,8 @@ func ofMode(version ports.APIVersion, req ports.Request) bool {
 	return keys.All(fits) && ports.RangesOf(req).All(within)
 }
 
-// wantsTTL reports whether a request gives raw keys a time to live.
-func wantsTTL(req ports.Request) bool {
+// setsTTL reports whether a request writes a raw key with a TTL.
+func setsTTL(req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.RawPutRequest:
 		return q.TTL != 0

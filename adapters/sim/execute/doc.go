@@ -1,3 +1,4 @@
-// Package execute has what stores do with the requests that arrive: which ones they refuse, and what the others do to
-// data, locks, regions and the memory of a store. Commands on data themselves are those of package mvcc.
+// Package execute simulates how a store handles a request. It decides whether the store rejects the request, and
+// applies the request's effects to data, locks, regions and the store's memory. The commands on the data itself are
+// implemented in package mvcc.
 package execute

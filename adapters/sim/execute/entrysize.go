@@ -5,8 +5,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// entrySize returns the bytes of keys and values in the Raft entry of a request. Each lock repeats the primary key
-// (components/txn_types/src/lock.rs: Lock::to_bytes), which the request has once. A one-phase commit writes no locks.
+// entrySize returns the size of the keys and values in a request's Raft entry. The request has the primary key once,
+// but every lock repeats it (components/txn_types/src/lock.rs: Lock::to_bytes). A 1PC prewrite writes no locks.
 func entrySize(c *network.Call) int {
 	var primary []byte
 	locks := 0

@@ -13,36 +13,37 @@ import (
 // maxDrift is how far a timestamp may be ahead of PD's (storage.max-ts.max-drift).
 const maxDrift = 60 * time.Second
 
-// RaisesMaxTS returns the timestamp to which a request raises max_ts, the greatest that a store has seen, 0 when to
-// none. One that PD has not reached, [ports.MaxTimestamp] excepted, ends the store's process by default.
+// RaisesMaxTS returns the timestamp to which a request raises the store's max_ts, or 0 if it does not. By default TiKV
+// crashes if that timestamp is ahead of PD, unless it is [ports.MaxTimestamp].
 func RaisesMaxTS(req ports.Request) ports.Timestamp {
-	ts, _ := raises(req)
+	ts, _ := maxTSUpdate(req)
 	return ts
 }
 
-// raises returns the timestamp to which a request raises max_ts, 0 when to none. exact: it must not be ahead of PD at
-// all, unless TiDB has sent it (components/concurrency_manager: require_request_origin_check).
-func raises(req ports.Request) (ts ports.Timestamp, exact bool) {
+// maxTSUpdate returns the timestamp to which a request raises max_ts, or 0 if it does not. If exact is true, the
+// timestamp must not be ahead of PD at all, unless TiDB sent the request (components/concurrency_manager:
+// require_request_origin_check).
+func maxTSUpdate(req ports.Request) (ts ports.Timestamp, exact bool) {
 	switch q := req.(type) {
 	case *ports.GetRequest:
 		return q.TS, false
 	case *ports.PrewriteRequest:
-		return insertsAt(q.Mutations, q.StartTS), false
+		return existenceCheckTS(q.Mutations, q.StartTS), false
 	case *ports.CommitRequest:
 		return 0, false
 	}
-	return otherRaises(req)
+	return otherMaxTSUpdate(req)
 }
 
-// otherRaises is raises for the commands that are less frequent.
-func otherRaises(req ports.Request) (ts ports.Timestamp, exact bool) {
+// otherMaxTSUpdate is maxTSUpdate for the less frequent commands.
+func otherMaxTSUpdate(req ports.Request) (ts ports.Timestamp, exact bool) {
 	switch q := req.(type) {
 	case *ports.BufferBatchGetRequest:
 		return q.StartTS, false
 	case *ports.ScanLockRequest:
 		return q.MaxTS, true
 	case *ports.FlushRequest:
-		return insertsAt(q.Mutations, q.StartTS), false
+		return existenceCheckTS(q.Mutations, q.StartTS), false
 	case *ports.PessimisticLockRequest:
 		return mvcc.ReadTS(q), false
 	case *ports.CheckTxnStatusRequest:
@@ -53,29 +54,29 @@ func otherRaises(req ports.Request) (ts ports.Timestamp, exact bool) {
 	return ports.ReadTS(req), false
 }
 
-// insertsAt returns the start of a transaction whose prewrite reads, because a key must not exist
-// (txn/actions/prewrite.rs: prewrite_with_generation).
-func insertsAt(list []ports.Mutation, start ports.Timestamp) ports.Timestamp {
+// existenceCheckTS returns startTS if a mutation requires that its key does not exist, and 0 otherwise. That check is a
+// read at start_ts (txn/actions/prewrite.rs: prewrite_with_generation).
+func existenceCheckTS(list []ports.Mutation, startTS ports.Timestamp) ports.Timestamp {
 	for i := range list {
 		if k := list[i].Kind; k == ports.KindInsert || k == ports.KindCheckNotExists {
-			return start
+			return startTS
 		}
 	}
 	return 0
 }
 
-// ahead raises max_ts to the timestamp of a request, and reports whether that is out of PD's reach, so that the request
-// is refused (concurrency_manager: update_max_ts; src/storage/errors.rs: extract_region_error). Stale reads raise
-// nothing.
+// raiseMaxTSOrReject raises the store's max_ts to the request's timestamp. If the timestamp is too far ahead of PD, it
+// sets a region error instead and returns true (concurrency_manager: update_max_ts; src/storage/errors.rs:
+// extract_region_error). Stale reads do not raise max_ts.
 //
-// TiKV's default is to end its process: the request is a [Violation]. The answer is that of a TiKV with
-// storage.max-ts.action-on-invalid-update = "error". A store that cannot ask PD lets the timestamp pass.
-func (srv *Server) ahead(s *store.Store, c *network.Call, f *ports.RegionFault) bool {
+// By default TiKV crashes on such a request, so it is reported as a [Violation]. The reply matches a TiKV with
+// storage.max-ts.action-on-invalid-update = "error". A store that cannot reach PD accepts the timestamp.
+func (srv *Server) raiseMaxTSOrReject(s *store.Store, c *network.Call, f *ports.RegionFault) bool {
 	if srv.Service.On {
-		// Clients of another keyspace group read from the store all the time.
+		// Simulate clients of another keyspace group, whose reads keep raising max_ts.
 		s.MaxTS = max(s.MaxTS, network.InOtherGroup(srv.PD.Last()))
 	}
-	ts, exact := raises(c.Request)
+	ts, exact := maxTSUpdate(c.Request)
 	if ts == ports.MaxTimestamp || c.Header.StaleRead {
 		return false
 	}
@@ -88,7 +89,7 @@ func (srv *Server) ahead(s *store.Store, c *network.Call, f *ports.RegionFault) 
 		if ts > limit {
 			text := fmt.Sprintf("invalid max_ts update: %d exceeds the limit %d", ts, limit)
 			*f = ports.RegionFault{Kind: ports.FaultOther, Text: text}
-			srv.violation(c, "a timestamp is ahead of PD")
+			srv.reportViolation(c, "a timestamp is ahead of PD")
 			return true
 		}
 	}

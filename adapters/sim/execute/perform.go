@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// perform executes a request that was admitted.
+// perform executes a request that has passed the region checks.
 func (srv *Server) perform(s *store.Store, hdr *ports.Header, req ports.Request, b *message.Reply) {
 	r := srv.Regions.Find(hdr.Region.ID)
 	plain := r != nil && len(r.Late) == 0 && !srv.Regions.Outside && !hdr.ReplicaRead
@@ -17,8 +17,8 @@ func (srv *Server) perform(s *store.Store, hdr *ports.Header, req ports.Request,
 	}
 }
 
-// performFrequent executes the commands that most requests have, which need nothing of their region, and reports
-// whether a request is one of them.
+// performFrequent is the fast path for Get, Prewrite and Commit, which need no region state. It returns false for any
+// other command.
 func (srv *Server) performFrequent(
 	e *mvcc.Engine, s *store.Store, hdr *ports.Header, req ports.Request, b *message.Reply,
 ) bool {
@@ -28,12 +28,12 @@ func (srv *Server) performFrequent(
 		view.CommitTS = q.NeedCommitTS
 		e.Get(q.Key, view, &b.Get)
 	case *ports.PrewriteRequest:
-		e.PrewriteOn(srv.stateFor(s, hdr, q), q, &b.Prewrite)
-		srv.knows(s, q.StartTS, b.Prewrite.OnePCCommitTS)
+		e.PrewriteOn(srv.prewriteState(s, hdr, q), q, &b.Prewrite)
+		srv.cacheCommit(s, q.StartTS, b.Prewrite.OnePCCommitTS)
 	case *ports.CommitRequest:
 		e.Commit(q, &b.Commit)
 		if b.Commit.Err == nil {
-			srv.knows(s, q.StartTS, q.CommitTS)
+			srv.cacheCommit(s, q.StartTS, q.CommitTS)
 		}
 	default:
 		return false
@@ -41,7 +41,7 @@ func (srv *Server) performFrequent(
 	return true
 }
 
-// performAny is perform for all commands, and for all states of a region.
+// performAny executes any command in any region state.
 func (srv *Server) performAny(
 	r *region.Region, s *store.Store, hdr *ports.Header, req ports.Request, b *message.Reply,
 ) {
@@ -57,7 +57,7 @@ func (srv *Server) performAny(
 		e.Confine(&region)
 		defer e.Confine(nil)
 	}
-	if hdr.ReplicaRead && hdr.Peer.ID != r.Leader && srv.indexed(r, hdr, req, b) {
+	if hdr.ReplicaRead && hdr.Peer.ID != r.Leader && srv.checkReadIndex(r, hdr, req, b) {
 		return
 	}
 	if len(r.Late) > 0 && req.Verb().Proposes() {
@@ -77,10 +77,10 @@ func (srv *Server) performAny(
 		e.BatchRollback(q, &b.Rollback)
 	case *ports.CheckTxnStatusRequest:
 		e.CheckTxnStatus(q, &b.Status)
-		srv.knows(s, q.LockTS, b.Status.CommitTS)
+		srv.cacheCommit(s, q.LockTS, b.Status.CommitTS)
 	case *ports.ResolveLockRequest:
 		for _, t := range e.ResolveLock(q, x, &b.Resolve) {
-			srv.knows(s, t.StartTS, t.CommitTS)
+			srv.cacheCommit(s, t.StartTS, t.CommitTS)
 		}
 	default:
 		if b.Rare != nil {
@@ -92,7 +92,7 @@ func (srv *Server) performAny(
 	}
 }
 
-// raw is the raw data as it is now.
+// raw returns a view of the raw data at the current time, against which TTLs are checked.
 func (srv *Server) raw(e *mvcc.Engine) mvcc.Raw {
 	return e.Raw(uint64(srv.PD.Clock().Unix()))
 }
@@ -121,11 +121,11 @@ func (srv *Server) performRaw(data *mvcc.Engine, req ports.Request, x mvcc.Exten
 	}
 }
 
-// indexed raises max_ts of the leader to the timestamp of a read that a follower serves, so that nothing is committed
-// below it any more. If the read meets a lock in the leader's memory, indexed sets the error and returns true, even if
-// the read may ignore the transaction (src/server/raftkv/mod.rs: ReplicaReadLockChecker). Only reads that check locks
-// send their timestamp (src/storage/mod.rs: need_check_locks_in_replica_read).
-func (srv *Server) indexed(r *region.Region, hdr *ports.Header, req ports.Request, b *message.Reply) bool {
+// checkReadIndex simulates the leader's side of a replica read. It raises the leader's max_ts to the read timestamp, so
+// that no later commit gets a lower commit_ts. If the read meets an in-memory lock on the leader, it sets the error and
+// returns true, even if the read may ignore that transaction (src/server/raftkv/mod.rs: ReplicaReadLockChecker). Only
+// reads that check locks send their timestamp (src/storage/mod.rs: need_check_locks_in_replica_read).
+func (srv *Server) checkReadIndex(r *region.Region, hdr *ports.Header, req ports.Request, b *message.Reply) bool {
 	leader, ok := r.Leading()
 	ts := ports.ReadTS(req)
 	if !ok || hdr.StaleRead || hdr.Isolation != ports.IsolationSI {

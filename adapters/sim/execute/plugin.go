@@ -9,8 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Plugin is a coprocessor plug-in that reads: it gets the raw pairs of a request's ranges in one region, which it must
-// not change, and the data of the request. An error is answered as TiKV answers those of plug-ins.
+// Plugin is a read-only raw coprocessor plug-in. It receives the request's data and the raw pairs of the request's
+// ranges in one region, and must not modify the pairs. The store returns its error in the same way as TiKV returns a
+// plug-in's error.
 type Plugin func(pairs []ports.Pair, data []byte) ([]byte, error)
 
 // runPlugin executes a plug-in (src/coprocessor_v2/endpoint.rs: handle_request_impl).
@@ -18,7 +19,8 @@ func (srv *Server) runPlugin(
 	q *ports.RawCoprocessorRequest, data mvcc.Raw, x mvcc.Extent, reply *ports.RawCoprocessorReply,
 ) {
 	if len(srv.Plugins) == 0 {
-		reply.Text = "Coprocessor plugin is disabled!" // as without coprocessor-v2.coprocessor-plugin-directory
+		// TiKV's message if coprocessor-v2.coprocessor-plugin-directory is not set
+		reply.Text = "Coprocessor plugin is disabled!"
 		return
 	}
 	run := srv.Plugins[q.Plugin]
@@ -32,8 +34,8 @@ func (srv *Server) runPlugin(
 		data.Scan(&ports.RawScanRequest{Range: r, Limit: math.MaxUint32}, x, &part)
 		found.Pairs = append(found.Pairs, part.Pairs...)
 	}
-	answer, err := run(found.Pairs, slices.Clone(q.Data))
-	if reply.Data = answer; err != nil {
+	result, err := run(found.Pairs, slices.Clone(q.Data))
+	if reply.Data = result; err != nil {
 		reply.Data, reply.Text = nil, err.Error()
 	}
 }

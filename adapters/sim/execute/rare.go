@@ -8,18 +8,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Commands are frequent or rare. Frequent ones have a place of their own in [message.Request] and in [message.Reply],
-// whose memory is used again. Rare ones are copied, printed and hashed by reflection, so that one line in rareCommands
-// makes one more.
+// A command is either frequent or rare. A frequent command has its own reusable fields in [message.Request] and
+// [message.Reply]. A rare command is copied, printed and hashed by reflection, so it needs only an entry in
+// rareCommands.
 
-// rareCommand is what stores do for a rare command.
+// rareCommand is the store's handler for a rare command.
 type rareCommand interface {
-	// perform executes a request that was admitted.
+	// perform executes a request that has passed the region checks.
 	perform(at execution, req ports.Request, reply ports.Reply)
 }
 
-// execution is where a request is executed. x and data are what the peer has of the region, all data for a command that
-// addresses a store.
+// execution is the context in which a rare command runs. x is the peer's view of the region's range, and data is its
+// view of the data. For a store-level command they cover all data.
 type execution struct {
 	*Server
 	store *store.Store
@@ -28,31 +28,34 @@ type execution struct {
 	data  *mvcc.Engine
 }
 
-// command is a rare command with requests Q and replies A.
-type command[Q, A any] func(at execution, q *Q, reply *A)
+// handlerFunc is a rareCommand for the request type Q and the reply type A.
+type handlerFunc[Q, A any] func(at execution, q *Q, reply *A)
 
-// rare returns a command that is done by a function.
-func rare[Q, A any](do func(at execution, q *Q, reply *A)) rareCommand { return command[Q, A](do) }
+// newHandler converts a function to a rareCommand.
+func newHandler[Q, A any](do func(at execution, q *Q, reply *A)) rareCommand {
+	return handlerFunc[Q, A](do)
+}
 
-func (do command[Q, A]) perform(at execution, req ports.Request, reply ports.Reply) {
+func (do handlerFunc[Q, A]) perform(at execution, req ports.Request, reply ports.Reply) {
 	do(at, any(req).(*Q), any(reply).(*A))
 }
 
-// onData and onExtent return commands that concern data alone, or data within a region.
+// onData adapts an engine method to a rareCommand. onExtent does the same for a method that also takes the region's
+// range.
 func onData[Q, A any](do func(e *mvcc.Engine, q *Q, reply *A)) rareCommand {
-	return rare(func(at execution, q *Q, reply *A) { do(at.data, q, reply) })
+	return newHandler(func(at execution, q *Q, reply *A) { do(at.data, q, reply) })
 }
 
 func onExtent[Q, A any](do func(e *mvcc.Engine, q *Q, x mvcc.Extent, reply *A)) rareCommand {
-	return rare(func(at execution, q *Q, reply *A) { do(at.data, q, at.x, reply) })
+	return newHandler(func(at execution, q *Q, reply *A) { do(at.data, q, at.x, reply) })
 }
 
 // onRaw is onExtent for raw data.
 func onRaw[Q, A any](do func(e mvcc.Raw, q *Q, x mvcc.Extent, reply *A)) rareCommand {
-	return rare(func(at execution, q *Q, reply *A) { do(at.raw(at.data), q, at.x, reply) })
+	return newHandler(func(at execution, q *Q, reply *A) { do(at.raw(at.data), q, at.x, reply) })
 }
 
-// rareCommands has the rare commands by their verbs, nil for frequent ones.
+// rareCommands has the handlers of the rare commands, indexed by verb. The entries of frequent commands are nil.
 var rareCommands = [ports.Verbs]rareCommand{
 	ports.VerbTxnHeartBeat:        onData((*mvcc.Engine).TxnHeartBeat),
 	ports.VerbPessimisticRollback: onExtent((*mvcc.Engine).PessimisticRollback),
@@ -64,40 +67,40 @@ var rareCommands = [ports.Verbs]rareCommand{
 	ports.VerbRawChecksum:         onRaw(mvcc.Raw.Checksum),
 	ports.VerbRawBatchScan:        onRaw(mvcc.Raw.BatchScan),
 
-	ports.VerbCheckSecondaryLocks: rare(
+	ports.VerbCheckSecondaryLocks: newHandler(
 		func(at execution, q *ports.CheckSecondaryLocksRequest, reply *ports.CheckSecondaryLocksReply) {
 			at.data.CheckSecondaryLocks(q, reply)
-			at.knows(at.store, q.StartTS, reply.CommitTS)
+			at.cacheCommit(at.store, q.StartTS, reply.CommitTS)
 		}),
-	ports.VerbPessimisticLock: rare(
+	ports.VerbPessimisticLock: newHandler(
 		func(at execution, q *ports.PessimisticLockRequest, reply *ports.PessimisticLockReply) {
 			at.Waits.At(at.store).Meet(at.data.PessimisticLockKept(at.Waits.Keeps(), q, reply) && q.WaitTimeout >= 0)
 		}),
-	ports.VerbBroadcastTxnStatus: rare(
+	ports.VerbBroadcastTxnStatus: newHandler(
 		func(at execution, q *ports.BroadcastTxnStatusRequest, _ *ports.BroadcastTxnStatusReply) {
 			at.Broadcast(at.store, q)
 		}),
-	ports.VerbRawGetKeyTTL: rare(func(at execution, q *ports.RawGetKeyTTLRequest, reply *ports.RawGetKeyTTLReply) {
+	ports.VerbRawGetKeyTTL: newHandler(func(at execution, q *ports.RawGetKeyTTLRequest, reply *ports.RawGetKeyTTLReply) {
 		at.raw(at.data).GetKeyTTL(q, reply)
 	}),
-	ports.VerbRawCoprocessor: rare(
+	ports.VerbRawCoprocessor: newHandler(
 		func(at execution, q *ports.RawCoprocessorRequest, reply *ports.RawCoprocessorReply) {
 			at.runPlugin(q, at.raw(at.data), at.x, reply)
 		}),
-	ports.VerbLockWaitInfo: rare(func(at execution, _ *ports.LockWaitInfoRequest, reply *ports.LockWaitInfoReply) {
+	ports.VerbLockWaitInfo: newHandler(func(at execution, _ *ports.LockWaitInfoRequest, reply *ports.LockWaitInfoReply) {
 		reply.Waits = at.Waits.At(at.store).Info()
 	}),
-	ports.VerbStoreSafeTS: rare(func(at execution, q *ports.StoreSafeTSRequest, reply *ports.StoreSafeTSReply) {
+	ports.VerbStoreSafeTS: newHandler(func(at execution, q *ports.StoreSafeTSRequest, reply *ports.StoreSafeTSReply) {
 		reply.SafeTS = at.Regions.SafeTSOn(at.store, q.Range)
 	}),
 
-	ports.VerbSplitRegion: rare(func(at execution, q *ports.SplitRegionRequest, reply *ports.SplitRegionReply) {
+	ports.VerbSplitRegion: newHandler(func(at execution, q *ports.SplitRegionRequest, reply *ports.SplitRegionReply) {
 		at.Regions.SplitAt(q, at.region(), q.Raw && at.hdr.API != ports.API2, reply)
 	}),
-	ports.VerbDeleteRange:               rare(execution.deleteRange),
-	ports.VerbUnsafeDestroyRange:        rare(execution.destroyRange),
-	ports.VerbPrepareFlashbackToVersion: rare(execution.prepareFlashback),
-	ports.VerbFlashbackToVersion:        rare(execution.flashback),
+	ports.VerbDeleteRange:               newHandler(execution.deleteRange),
+	ports.VerbUnsafeDestroyRange:        newHandler(execution.destroyRange),
+	ports.VerbPrepareFlashbackToVersion: newHandler(execution.prepareFlashback),
+	ports.VerbFlashbackToVersion:        newHandler(execution.flashback),
 }
 
 // RareReply returns an empty reply to a rare command.

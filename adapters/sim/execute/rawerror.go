@@ -8,43 +8,43 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// rawTexts are errors that every raw command can be answered with in place of a result: one that the store gives before
-// it begins (src/storage/mod.rs: check deadline), and those of a write of which it has lost sight, or whose engine has
-// failed (src/server/raftkv/mod.rs; components/tikv_kv/src/lib.rs; src/storage/mod.rs: a closed channel). DeleteRange
-// can be answered with those of the engine.
-var rawTexts = [...]string{
+// rawErrorTexts are the error messages that any raw command can return instead of a result. The first is returned
+// before execution starts (src/storage/mod.rs: check deadline). The others report a write with an unknown outcome or an
+// engine failure (src/server/raftkv/mod.rs; components/tikv_kv/src/lib.rs; src/storage/mod.rs: a closed channel).
+// DeleteRange can return only the engine's messages.
+var rawErrorTexts = [...]string{
 	"Deadline is exceeded", "undetermined write result", "Engine Error: EngineTraits(Engine(Status { state: \"io\" }))",
 	"stale command",
 }
 
-// These are the bounds of those of rawTexts that the engine gives.
+// firstEngineText and lastEngineText are the indexes of the first and last engine message in rawErrorTexts.
 const firstEngineText, lastEngineText = 1, 2
 
-// RawTexts is the number of these texts.
-const RawTexts = len(rawTexts)
+// RawTexts is the number of error messages that can be injected into raw commands.
+const RawTexts = len(rawErrorTexts)
 
-// RawText returns one of them.
-func RawText(i int) string { return rawTexts[i] }
+// RawText returns the i-th error message that can be injected into raw commands.
+func RawText(i int) string { return rawErrorTexts[i] }
 
-// failRaw answers a raw command, or DeleteRange, with an error text, as the chooser decides, and reports whether it
-// has. A write may be applied all the same, unless the text says that it was never begun.
-func (srv *Server) failRaw(s *store.Store, c *network.Call, b *message.Reply) bool {
-	removal := c.Verb == ports.VerbDeleteRange
-	if !c.Verb.Raw() && !removal {
+// injectRawError fails a raw command or a DeleteRange with an error message if the chooser decides so, and reports
+// whether it did. The write may still be applied, unless the message means that it never started.
+func (srv *Server) injectRawError(s *store.Store, c *network.Call, b *message.Reply) bool {
+	isDeleteRange := c.Verb == ports.VerbDeleteRange
+	if !c.Verb.Raw() && !isDeleteRange {
 		return false
 	}
-	choice := srv.Choice(choose.SiteRawError, 2*len(rawTexts))
+	choice := srv.Choice(choose.SiteRawError, 2*len(rawErrorTexts))
 	if choice == 0 || !srv.Faults.Has(choose.FaultRawError) ||
-		removal && (choice/2 < firstEngineText || choice/2 > lastEngineText) {
+		isDeleteRange && (choice/2 < firstEngineText || choice/2 > lastEngineText) {
 		return false
 	}
-	text := rawTexts[choice/2]
+	text := rawErrorTexts[choice/2]
 	if choice%2 == 1 && choice > 1 && c.Verb.Proposes() {
-		unseen := srv.Replies.New()
-		unseen.Header(c.Verb)
-		srv.perform(s, &c.Header, c.Request, unseen)
-		srv.Monitor.Executed(&c.Header, c.Request, unseen.Reply)
-		srv.Drop(unseen)
+		discarded := srv.Replies.New()
+		discarded.Header(c.Verb)
+		srv.perform(s, &c.Header, c.Request, discarded)
+		srv.Monitor.Executed(&c.Header, c.Request, discarded.Reply)
+		srv.Drop(discarded)
 	}
 	err := ports.KeyError{Kind: ports.KeyErrorOther, Text: text}
 	if r, ok := b.Reply.(*ports.RangeReply); ok {

@@ -8,9 +8,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// enqueue returns how long a request waits in the read pool of a store, or the estimate with which it is refused
-// (src/read_pool.rs: check_busy_threshold).
-func enqueue(s *store.Store, c *network.Call) (wait, refused time.Duration) {
+// readPoolWait returns how long a request waits in a store's read pool. If the wait exceeds the request's busy
+// threshold, it is returned as rejectedWait instead (src/read_pool.rs: check_busy_threshold).
+func readPoolWait(s *store.Store, c *network.Call) (wait, rejectedWait time.Duration) {
 	switch threshold := c.Header.BusyThreshold; {
 	case s.ReadQueue == 0 || c.Verb.Proposes() || c.Verb.StoreLevel():
 		return 0, 0
@@ -20,7 +20,7 @@ func enqueue(s *store.Store, c *network.Call) (wait, refused time.Duration) {
 	return s.ReadQueue, 0
 }
 
-// overThreshold is the refusal of a read that would wait for too long.
-func overThreshold(estimate time.Duration) ports.RegionFault {
+// busyThresholdError returns the region error for a read whose estimated wait exceeds its busy threshold.
+func busyThresholdError(estimate time.Duration) ports.RegionFault {
 	return ports.RegionFault{Kind: ports.FaultServerIsBusy, Wait: estimate, Text: "estimated wait time exceeds threshold"}
 }

@@ -13,26 +13,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// onExecute lets a store do what a request asks for.
-func (srv *Server) onExecute(h *accepted) {
+// onExecute runs when a request is due for execution. It drops, postpones or serves the request.
+func (srv *Server) onExecute(h *pendingRequest) {
 	c, s := h.call, h.store
 	if !s.Up || s.Incarnation != h.incarnation {
 		c.Underway = c.Underway && h.duplicate
-		return // lost with the process, before it took effect
+		return // the store crashed or restarted before the request took effect
 	}
 	if s.Hung {
-		srv.PileUp(c, s, h.kept())
+		srv.PileUp(c, s, h.retain())
 		return
 	}
 	if h.duplicate && c.Underway {
-		srv.Add(max(srv.Now(), c.Arrival())+8*kernel.ExecuteTime, h.kept())
+		srv.Add(max(srv.Now(), c.Arrival())+8*kernel.ExecuteTime, h.retain())
 		return
 	}
 	if h.duplicate && c.Decided ||
-		h.refused == 0 && (c.Header.ReplicaRead && srv.waits(h) || srv.Regions.Cut > 0 && srv.stalls(h)) {
+		h.rejectedWait == 0 &&
+			(c.Header.ReplicaRead && srv.waitForReadIndex(h) || srv.Regions.Cut > 0 && srv.waitForQuorum(h)) {
 		return
 	}
-	if len(s.Memory) > 0 && srv.latched(h) {
+	if len(s.Memory) > 0 && srv.waitForLatches(h) {
 		return
 	}
 	c.Underway = c.Underway && h.duplicate
@@ -51,18 +52,19 @@ func (srv *Server) onExecute(h *accepted) {
 	srv.Conclude(c, b, h.duplicate)
 }
 
-// latched lets a request wait for keys whose locks are in the store's memory, and reports whether it does.
-func (srv *Server) latched(h *accepted) bool {
+// waitForLatches postpones a write whose keys are latched by another prewrite's in-memory locks, and reports whether it
+// did.
+func (srv *Server) waitForLatches(h *pendingRequest) bool {
 	until := h.store.Memory.Latched(h.call, h.call.Request)
 	if until != 0 {
-		srv.Add(max(srv.Now(), until)+kernel.ExecuteTime, h.kept())
+		srv.Add(max(srv.Now(), until)+kernel.ExecuteTime, h.retain())
 	}
 	return until != 0
 }
 
-// serve executes a request, or finds out why not, and reports whether it waits, for a lock or to be applied: there is
-// no reply then.
-func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
+// serve executes a request or rejects it, and fills in the reply b. It returns true if the request instead waits for a
+// lock or to be applied; b is then unused.
+func (srv *Server) serve(h *pendingRequest, b *message.Reply) (parked bool) {
 	c, s := h.call, h.store
 	header := b.Header(c.Verb)
 	f, proposes := &b.Fault, c.Verb.Proposes()
@@ -71,49 +73,49 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 		s.Release(c)
 	}
 	switch {
-	case h.refused > 0:
-		*f = overThreshold(h.refused)
-	case h.deposed:
-		if srv.onDeposed(h, f) {
+	case h.rejectedWait > 0:
+		*f = busyThresholdError(h.rejectedWait)
+	case h.awaitingMerge:
+		if srv.checkMerge(h, f) {
 			return true
 		}
-	case srv.Config.API != APIAny && srv.Config.API.refuses(c.Header.API, c.Request, b):
+	case srv.Config.API != APIAny && srv.Config.API.rejectIfUnsupported(c.Header.API, c.Request, b):
 		srv.Seal(b)
 		return false
-	case !s.Applying && (s.Overloaded || !srv.Calm()) && srv.busy(c, s, f):
+	case !s.Applying && (s.Overloaded || !srv.Calm()) && srv.rejectIfBusy(c, s, f):
 	case c.Header.MaxExecution > 0 && srv.Now().Sub(h.arrived) > c.Header.MaxExecution:
-		// src/storage/errors.rs: an exceeded deadline is answered as ServerIsBusy.
+		// TiKV reports an exceeded deadline as ServerIsBusy (src/storage/errors.rs).
 		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Deadline: true, Text: "deadline is exceeded"}
-	case srv.deposed(h):
-		srv.stale(h, f, !h.stalled && srv.Choose(choose.SiteCandidate, 2) == 1)
-		if srv.destroyed(&c.Header) {
+	case srv.lostLeadership(h):
+		srv.failStaleCommand(h, f, !h.stalled && srv.Choose(choose.SiteCandidate, 2) == 1)
+		if srv.peerDestroyed(&c.Header) {
 			region.NotFound(&c.Header, f)
 		}
-	case !proposes && srv.ahead(s, c, f):
+	case !proposes && srv.raiseMaxTSOrReject(s, c, f):
 	case len(s.Memory) > 0 && s.Memory.Meets(&c.Header, c.Request, b.Reply):
-		srv.executedOn(s, c, b)
+		srv.finishExecution(s, c, b)
 		return false
 	case !srv.Regions.Admit(s, &c.Header, c.Request, f):
-	case proposes && srv.ahead(s, c, f):
+	case proposes && srv.raiseMaxTSOrReject(s, c, f):
 	case proposes && entrySize(c) > srv.Config.RaftEntryMaxSize:
-		// store/peer.rs: propose_normal.
+		// TiKV checks the entry size when it proposes the write (store/peer.rs: propose_normal).
 		*f = ports.RegionFault{Kind: ports.FaultRaftEntryTooLarge, Text: fmt.Sprintf(
 			"raft entry is too large, region %d, entry size %d", c.Header.Region.ID, entrySize(c))}
 	default:
 		if !srv.Calm() {
-			if lost, parked := srv.loseTrack(h, f); parked {
+			if lost, parked := srv.injectUnknownOutcome(h, f); parked {
 				return true
 			} else if lost {
 				break
 			}
 		}
-		if srv.hold(h) || srv.Config.ResolveTime > 0 && srv.resolveStep(h) {
+		if srv.holdMemoryLocks(h) || srv.Config.ResolveTime > 0 && srv.resolveStep(h) {
 			return true
 		}
-		if reason := srv.forbiddenHere(&c.Header, c.Request); reason != "" {
-			srv.violation(c, reason)
+		if reason := srv.lockCrashReason(&c.Header, c.Request); reason != "" {
+			srv.reportViolation(c, reason)
 		}
-		if !srv.Faultless() && srv.failRaw(s, c, b) {
+		if !srv.Faultless() && srv.injectRawError(s, c, b) {
 			return false
 		}
 		srv.perform(s, &c.Header, c.Request, b)
@@ -122,7 +124,7 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 			srv.Executed(c, s)
 			return true
 		}
-		srv.executedOn(s, c, b)
+		srv.finishExecution(s, c, b)
 		return false
 	}
 	header.Fault = f
@@ -133,8 +135,9 @@ func (srv *Server) serve(h *accepted, b *message.Reply) (parked bool) {
 	return false
 }
 
-// busy reports whether a store refuses a request because of its load, and sets the error.
-func (srv *Server) busy(c *network.Call, s *store.Store, f *ports.RegionFault) bool {
+// rejectIfBusy sets a ServerIsBusy error if the store is overloaded or the fault is injected, and reports whether it
+// did.
+func (srv *Server) rejectIfBusy(c *network.Call, s *store.Store, f *ports.RegionFault) bool {
 	switch {
 	case srv.Scripted(c, script.Busy) || srv.Fault(choose.SiteBusy, choose.FaultBusy):
 		*f = ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "scheduler is busy"}
@@ -146,8 +149,9 @@ func (srv *Server) busy(c *network.Call, s *store.Store, f *ports.RegionFault) b
 	return true
 }
 
-// executedOn ends the execution of a request that has a reply of its own.
-func (srv *Server) executedOn(s *store.Store, c *network.Call, b *message.Reply) {
+// finishExecution completes a request that was executed: it notifies the monitor, seals the reply and wakes lock
+// waiters.
+func (srv *Server) finishExecution(s *store.Store, c *network.Call, b *message.Reply) {
 	srv.CallNote(kernel.NoteExecute, c, uint64(s.ID))
 	srv.Monitor.Executed(&c.Header, c.Request, b.Reply)
 	srv.Seal(b)
@@ -155,8 +159,8 @@ func (srv *Server) executedOn(s *store.Store, c *network.Call, b *message.Reply)
 	srv.Executed(c, s)
 }
 
-// deposed reports whether the store has lost the leadership under which it has accepted a write.
-func (srv *Server) deposed(h *accepted) bool {
+// lostLeadership reports whether the region's term has changed since its leader accepted a write or a stalled read.
+func (srv *Server) lostLeadership(h *pendingRequest) bool {
 	if h.term == 0 || !h.stalled && !h.call.Verb.Proposes() {
 		return false
 	}
@@ -164,11 +168,11 @@ func (srv *Server) deposed(h *accepted) bool {
 	return r == nil || h.term != r.Term
 }
 
-// loseTrack lets a store lose track of a write, as the chooser or a script decides: the store answers StaleCommand or
-// UndeterminedResult, its peer is destroyed, or the write is given up after a part of it. No TiKV answers
-// UndeterminedResult yet: when a write's callback is dropped, it ends its process (src/storage/txn/scheduler.rs:
+// injectUnknownOutcome makes a write's outcome unknown if the chooser or a script decides so. The store then returns
+// StaleCommand or UndeterminedResult, its peer is destroyed, or the write is interrupted between two proposals. No TiKV
+// release returns UndeterminedResult yet: TiKV panics if a write's callback is dropped (src/storage/txn/scheduler.rs:
 // is_undetermined_error).
-func (srv *Server) loseTrack(h *accepted, f *ports.RegionFault) (lost, parked bool) {
+func (srv *Server) injectUnknownOutcome(h *pendingRequest, f *ports.RegionFault) (lost, parked bool) {
 	if h.call.Verb.Proposes() && srv.Scripted(h.call, script.Destroy) {
 		return srv.destroyProposer(h, f, true, false)
 	}
@@ -176,13 +180,13 @@ func (srv *Server) loseTrack(h *accepted, f *ports.RegionFault) (lost, parked bo
 	if allowed.Has(choose.FaultDestroyPeer) {
 		choices = 9
 	}
-	whole := choices
-	if srv.breaksOff(h.call.Request) {
+	interruptChoice := choices
+	if srv.canInterrupt(h.call.Request) {
 		choices++
 	}
 	choice := srv.Choice(choose.SiteStale, choices)
-	if choice == whole {
-		return srv.breakOff(h, f), false
+	if choice == interruptChoice {
+		return srv.interrupt(h, f), false
 	}
 	applied, second := choice%2 == 0, (choice-1)/2%2 == 1
 	switch {
@@ -195,7 +199,7 @@ func (srv *Server) loseTrack(h *accepted, f *ports.RegionFault) (lost, parked bo
 		}
 		return srv.destroyProposer(h, f, applied, merges)
 	}
-	srv.stale(h, f, applied)
+	srv.failStaleCommand(h, f, applied)
 	class := choose.FaultStaleCommand
 	if second && allowed.Has(choose.FaultUndetermined) || !allowed.Has(choose.FaultStaleCommand) {
 		class, f.Kind = choose.FaultUndetermined, ports.FaultUndeterminedResult
@@ -204,28 +208,28 @@ func (srv *Server) loseTrack(h *accepted, f *ports.RegionFault) (lost, parked bo
 	return true, false
 }
 
-// stale answers StaleCommand to a proposal of an earlier term, which may be applied nevertheless (raftstore:
-// store/peer.rs: proposals of an earlier term are cleared).
-func (srv *Server) stale(h *accepted, f *ports.RegionFault, applied bool) {
+// failStaleCommand sets StaleCommand for a proposal of an earlier term, and still executes the write if applied is true
+// (raftstore: store/peer.rs: proposals of an earlier term are cleared).
+func (srv *Server) failStaleCommand(h *pendingRequest, f *ports.RegionFault, applied bool) {
 	c := h.call
 	*f = ports.RegionFault{Kind: ports.FaultStaleCommand}
 	if !applied {
 		return
 	}
-	unseen := srv.Replies.New()
-	unseen.Header(c.Verb)
+	discarded := srv.Replies.New()
+	discarded.Header(c.Verb)
 	hdr := c.Header
 	if r := srv.Regions.ByID[hdr.Region.ID]; r != nil && r.Leader != 0 && r.Epoch.Version == hdr.Region.Epoch.Version {
 		c.Decided = c.Decided || c.Verb.Raw()
-		on := h.store
+		target := h.store
 		if leader, ok := r.Peer(r.Leader); ok {
-			on = srv.Stores.Get(leader.Store) // its reads may have raised the least commit timestamp
+			target = srv.Stores.Get(leader.Store) // reads on the new leader may have raised its max_ts
 		}
-		srv.perform(on, &hdr, c.Request, unseen)
-		srv.Waits.At(on).TakeMet() // what has met a lock was never proposed
-		srv.CallNote(kernel.NoteExecute, c, uint64(on.ID))
-		srv.Monitor.Executed(&hdr, c.Request, unseen.Reply)
-		srv.Waits.Wake(on, false)
+		srv.perform(target, &hdr, c.Request, discarded)
+		srv.Waits.At(target).TakeMet() // a request that met a lock was never proposed, so it does not wait
+		srv.CallNote(kernel.NoteExecute, c, uint64(target.ID))
+		srv.Monitor.Executed(&hdr, c.Request, discarded.Reply)
+		srv.Waits.Wake(target, false)
 	}
-	srv.Drop(unseen)
+	srv.Drop(discarded)
 }

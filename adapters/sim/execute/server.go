@@ -21,18 +21,19 @@ type Server struct {
 	Regions *region.Groups
 	Waits   *lockwait.Waits
 	Config  Config
-	// Executed is called after a request has taken effect, before it is answered.
+	// Executed is called after a request has taken effect and before its reply is sent.
 	Executed func(c *network.Call, s *store.Store)
-	// Violated is called with each [Violation]. The simulator panics instead when it is nil.
+	// Violated is called with each [Violation]. If it is nil, the simulator panics instead.
 	Violated func(Violation)
-	// Plugins are those of the stores' coprocessor.
+	// Plugins are the stores' raw coprocessor plug-ins, by name.
 	Plugins map[string]Plugin
 
-	// accepted are events that have happened and were emptied, to be used again.
-	accepted kernel.Spare[accepted]
+	// freeRequests is a free list of pendingRequest objects.
+	freeRequests kernel.Spare[pendingRequest]
 }
 
-// Config is what stores need of the configuration of a cluster, whose fields have the same meaning.
+// Config is the part of the cluster's configuration that stores need. Its fields have the same meaning as in package
+// sim.
 type Config struct {
 	API              API
 	RaftEntryMaxSize int
@@ -42,7 +43,7 @@ type Config struct {
 	ResolveTime                            time.Duration
 }
 
-// New returns the server of a cluster, and lets the network use it. Its Executed is still to be set.
+// New returns a cluster's server and registers it with the network. The caller must set Executed.
 func New(n *network.Network, data *mvcc.Engine, regions *region.Groups, config Config) *Server {
 	srv := &Server{
 		Network: n, Engine: data, Regions: regions, Waits: lockwait.New(n, data, regions), Config: config,
@@ -53,19 +54,19 @@ func New(n *network.Network, data *mvcc.Engine, regions *region.Groups, config C
 
 // Check implements [network.Server].
 func (srv *Server) Check(c *network.Call) {
-	if reason := srv.forbidden(c.Request); reason != "" {
-		srv.violation(c, reason)
+	if reason := srv.crashReason(c.Request); reason != "" {
+		srv.reportViolation(c, reason)
 	}
 }
 
 // Accept implements [network.Server].
 func (srv *Server) Accept(c *network.Call, s *store.Store, duplicate bool, fault choose.Fault) {
 	c.Keep()
-	h := srv.accepted.Take()
+	h := srv.freeRequests.Take()
 	h.server, h.call, h.store, h.incarnation = srv, c, s, s.Incarnation
 	h.arrived, h.duplicate, h.fault = srv.Now(), duplicate, fault
-	wait, refused := enqueue(s, c)
-	if h.refused = refused; wait > 0 {
+	wait, rejectedWait := readPoolWait(s, c)
+	if h.rejectedWait = rejectedWait; wait > 0 {
 		srv.Limit(c)
 	}
 	srv.Add(srv.Now().Add(wait)+kernel.ExecuteTime*ports.Instant(1+srv.Choose(choose.SiteExecute, 8)), h)

@@ -9,23 +9,23 @@ import (
 )
 
 // coarseTick is the resolution of the clock from which a store computes deadlines
-// (components/tikv_util/src/deadline.rs: now_coarse). A deadline is early by up to a tick, so that the answer races
-// with the client's own timeout.
+// (components/tikv_util/src/deadline.rs: now_coarse). A deadline can be up to one tick early, so the store's reply
+// races with the client's own timeout.
 const coarseTick = ports.Instant(4 * time.Millisecond)
 
-// boundsWait reports whether a request's wait for a snapshot ends with its MaxExecution
-// (components/tikv_kv/src/lib.rs: snapshot). A request that may have been proposed has its snapshot already.
-func (srv *Server) boundsWait(h *accepted) bool {
-	return srv.Config.SnapshotTimeouts && h.call.Header.MaxExecution > 0 && !h.duplicate && !h.stalled && !h.deposed &&
-		!h.store.Memory.Has(h.call)
+// snapshotCanTimeOut reports whether MaxExecution limits the request's wait for a region snapshot
+// (components/tikv_kv/src/lib.rs: snapshot). A request that may have been proposed already has its snapshot.
+func (srv *Server) snapshotCanTimeOut(h *pendingRequest) bool {
+	return srv.Config.SnapshotTimeouts && h.call.Header.MaxExecution > 0 && !h.duplicate && !h.stalled &&
+		!h.awaitingMerge && !h.store.Memory.Has(h.call)
 }
 
-// awaitSnapshot lets a request try again for its snapshot soon, or answers it with a timeout if its time is over.
-// TiKV has no region error for that (src/storage/errors.rs: extract_key_error).
-func (srv *Server) awaitSnapshot(h *accepted) {
+// awaitSnapshot schedules another attempt to get the request's snapshot, or fails the request if its deadline has
+// passed. TiKV reports that timeout as a key error, not as a region error (src/storage/errors.rs: extract_key_error).
+func (srv *Server) awaitSnapshot(h *pendingRequest) {
 	c, now := h.call, srv.Now()
 	if deadline := (h.arrived - h.arrived%coarseTick).Add(c.Header.MaxExecution); now < deadline {
-		srv.Add(min(now+max(kernel.HeartbeatTime, (now-h.arrived)/16), deadline), h.kept())
+		srv.Add(min(now+max(kernel.HeartbeatTime, (now-h.arrived)/16), deadline), h.retain())
 		srv.Limit(c)
 		return
 	}
@@ -45,7 +45,7 @@ func (srv *Server) awaitSnapshot(h *accepted) {
 }
 
 // takesSnapshot reports whether a store gets a snapshot of the region before it executes a request. Plain raw writes
-// and changes of whole ranges are proposed without one (src/storage/mod.rs).
+// and range commands are proposed without one (src/storage/mod.rs).
 func takesSnapshot(req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.RawPutRequest:

@@ -5,8 +5,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Broadcast adds the statuses that a client has sent (src/storage/mod.rs: update_txn_status_cache). TiKV crashes when
-// a status says that a transaction is completed and yet alive; here it is alive.
+// Broadcast adds the statuses of a BroadcastTxnStatus request to the store's transaction status cache
+// (src/storage/mod.rs: update_txn_status_cache). TiKV crashes on a status that is completed but neither committed nor
+// rolled back; the simulator treats that transaction as alive.
 func (srv *Server) Broadcast(s *store.Store, q *ports.BroadcastTxnStatusRequest) {
 	for _, status := range q.Statuses {
 		if !status.RolledBack && status.CommitTS == 0 {
@@ -16,15 +17,16 @@ func (srv *Server) Broadcast(s *store.Store, q *ports.BroadcastTxnStatusRequest)
 	}
 }
 
-// knows adds a transaction to the cache if it is committed (txn/scheduler.rs: known_txn_status).
-func (srv *Server) knows(s *store.Store, start, commit ports.Timestamp) {
-	if commit != 0 {
-		s.Statuses.Hear(ports.TxnStatus{StartTS: start, CommitTS: commit}, srv.Now())
+// cacheCommit adds a transaction to the store's transaction status cache if it is committed (txn/scheduler.rs:
+// known_txn_status).
+func (srv *Server) cacheCommit(s *store.Store, startTS, commitTS ports.Timestamp) {
+	if commitTS != 0 {
+		s.Statuses.Hear(ports.TxnStatus{StartTS: startTS, CommitTS: commitTS}, srv.Now())
 	}
 }
 
-// knownCommitted reports whether a prewrite is that of a pessimistic transaction that is known to be committed
-// (txn/commands/prewrite.rs: Prewriter::process_write).
+// knownCommitted reports whether a prewrite belongs to a pessimistic transaction that the status cache lists as
+// committed (txn/commands/prewrite.rs: Prewriter::process_write).
 func (srv *Server) knownCommitted(s *store.Store, q *ports.PrewriteRequest) bool {
 	if q.ForUpdateTS == 0 {
 		return false

@@ -8,10 +8,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// reportTimes puts into a reply how long its request has waited and was worked on, and the bytes that were read. TiKV
-// does so for transactional commands other than scans (src/server/service/kv.rs: set_time_detail, txn_command_future).
-// It executes gets as a batch when they queue up, and then reports no time of work (src/server/service/batch.rs).
-func (srv *Server) reportTimes(h *accepted, b *message.Reply) {
+// reportTimes adds the request's queue time, processing time and bytes read to its reply. TiKV reports them for
+// transactional commands other than scans (src/server/service/kv.rs: set_time_detail, txn_command_future). It batches
+// gets that queue up, and then reports no processing time for them (src/server/service/batch.rs).
+func (srv *Server) reportTimes(h *pendingRequest, b *message.Reply) {
 	verb, total := h.call.Verb, srv.Now().Sub(h.arrived)
 	if verb.Raw() || verb.StoreLevel() || verb == ports.VerbScan || b.Reply.Region() != nil {
 		return

@@ -9,22 +9,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Violation is a request that ends the process of a real store, which no correct client sends. The simulated store goes
-// on, and answers it as well as it can.
+// Violation is a request that would crash a real TiKV, and that a correct client never sends. The simulated store keeps
+// running and responds as well as it can.
 type Violation struct {
 	// Client is the name of the process that has sent the request.
 	Client string
-	// Request describes the request, Reason says what is wrong with it.
+	// Request describes the request. Reason explains why it would crash TiKV.
 	Request, Reason string
 }
 
-// String returns all of it in one line.
+// String describes the violation in one line.
 func (v Violation) String() string {
 	return "client " + v.Client + " has sent a request that ends the process of a TiKV: " + v.Reason + ": " + v.Request
 }
 
-// violation reports a request of a client, and panics when there is no function for it.
-func (srv *Server) violation(c *network.Call, reason string) {
+// reportViolation passes a [Violation] to Violated, or panics if Violated is nil.
+func (srv *Server) reportViolation(c *network.Call, reason string) {
 	v := Violation{Client: c.Client.Name(), Request: message.Describe(c.To.Store, &c.Header, c.Request), Reason: reason}
 	srv.Printf("!! %s", v)
 	if srv.Violated == nil {
@@ -33,21 +33,21 @@ func (srv *Server) violation(c *network.Call, reason string) {
 	srv.Violated(v)
 }
 
-// forbidden returns what is wrong with a request that no store survives, whatever it keeps; "" if nothing is.
-func (srv *Server) forbidden(req ports.Request) string {
+// crashReason returns why a request would crash TiKV regardless of the stored data, or "" if it would not.
+func (srv *Server) crashReason(req ports.Request) string {
 	if srv.Config.StrictColumnFamilies && WritesTxnFamily(req) {
 		return "a raw write goes to a column family of transactions"
 	}
 	switch q := req.(type) {
 	case *ports.PrewriteRequest:
 		if len(q.Mutations) > 1 {
-			return keyTwice(req)
+			return duplicateKeyReason(req)
 		}
 	case *ports.PessimisticLockRequest, *ports.FlushRequest, *ports.BatchRollbackRequest, *ports.ResolveLockRequest:
-		return keyTwice(req)
+		return duplicateKeyReason(req)
 	case *ports.RawBatchPutRequest:
 		if q.CF == "lock" {
-			return keyTwice(req)
+			return duplicateKeyReason(req)
 		}
 	case *ports.ScanLockRequest:
 		// components/raftstore/src/store/txn_ext.rs: scan_locks
@@ -75,9 +75,9 @@ func (srv *Server) forbidden(req ports.Request) string {
 	return ""
 }
 
-// WritesTxnFamily reports whether a request is a raw write to the column family "write" or "lock". A store's resolved
-// timestamp takes what is written there for records of transactions, and panics at some keys
-// (components/resolved_ts/src/cmd.rs: group_row_changes; endpoint.rs: track_change_log).
+// WritesTxnFamily reports whether a request is a raw write to the column family "write" or "lock". TiKV's resolved-ts
+// component parses such writes as transaction records, and panics on some keys (components/resolved_ts/src/cmd.rs:
+// group_row_changes; endpoint.rs: track_change_log).
 func WritesTxnFamily(req ports.Request) bool {
 	var family string
 	switch q := req.(type) {
@@ -97,17 +97,17 @@ func WritesTxnFamily(req ports.Request) bool {
 	return family == "write" || family == "lock"
 }
 
-// keyTwice says that a write has a key twice: its changes cannot be decoded for the resolved timestamp
-// (components/resolved_ts/src/cmd.rs: group_row_changes).
-func keyTwice(req ports.Request) string {
+// duplicateKeyReason returns a crash reason if a write contains a key twice, and "" otherwise. TiKV's resolved-ts
+// component cannot decode such a write (components/resolved_ts/src/cmd.rs: group_row_changes).
+func duplicateKeyReason(req ports.Request) string {
 	if keys := ports.KeysOf(req); keys.Repeat() {
 		return "a key is there twice"
 	}
 	return ""
 }
 
-// forbiddenHere returns what is wrong with a request that a store does not survive because of a lock that it has.
-func (srv *Server) forbiddenHere(hdr *ports.Header, req ports.Request) string {
+// lockCrashReason returns why a request would crash TiKV given the existing locks, or "" if it would not.
+func (srv *Server) lockCrashReason(hdr *ports.Header, req ports.Request) string {
 	switch q := req.(type) {
 	case *ports.BufferBatchGetRequest:
 		// src/storage/mod.rs: buffer_batch_get
@@ -118,19 +118,19 @@ func (srv *Server) forbiddenHere(hdr *ports.Header, req ports.Request) string {
 			}
 		}
 	case *ports.BatchRollbackRequest:
-		return srv.sharedPrimary(q.Keys, q.StartTS)
+		return srv.sharedPrimaryReason(q.Keys, q.StartTS)
 	case *ports.ResolveLockRequest:
-		return srv.resolvesSharedPrimary(hdr, q)
+		return srv.resolveCrashReason(hdr, q)
 	}
 	return ""
 }
 
-// sharedPrimary says that a transaction that is rolled back has a shared lock that is its own primary
-// (src/storage/txn/actions/check_txn_status.rs: rollback_shared_lock).
-func (srv *Server) sharedPrimary(keys [][]byte, start ports.Timestamp) string {
+// sharedPrimaryReason returns a crash reason if a rollback of keys covers a shared lock that is its own primary, and ""
+// otherwise (src/storage/txn/actions/check_txn_status.rs: rollback_shared_lock).
+func (srv *Server) sharedPrimaryReason(keys [][]byte, startTS ports.Timestamp) string {
 	for _, key := range keys {
 		for _, l := range srv.Engine.Lock(key).Shared() {
-			if l.StartTS == start && bytes.Equal(l.Primary, key) {
+			if l.StartTS == startTS && bytes.Equal(l.Primary, key) {
 				return "a shared lock is its own primary"
 			}
 		}
@@ -138,8 +138,9 @@ func (srv *Server) sharedPrimary(keys [][]byte, start ports.Timestamp) string {
 	return ""
 }
 
-// resolvesSharedPrimary is sharedPrimary for a request that may name no keys, and several transactions.
-func (srv *Server) resolvesSharedPrimary(hdr *ports.Header, q *ports.ResolveLockRequest) (reason string) {
+// resolveCrashReason applies sharedPrimaryReason to a ResolveLock, which may cover a whole region and several
+// transactions.
+func (srv *Server) resolveCrashReason(hdr *ports.Header, q *ports.ResolveLockRequest) (reason string) {
 	keys := q.Keys
 	if len(keys) == 0 && q.CommitTS == 0 {
 		var found ports.ScanLockReply
@@ -153,7 +154,7 @@ func (srv *Server) resolvesSharedPrimary(hdr *ports.Header, q *ports.ResolveLock
 	}
 	for _, t := range append([]ports.TxnInfo{{StartTS: q.StartTS, CommitTS: q.CommitTS}}, q.Txns...) {
 		if t.CommitTS == 0 && reason == "" {
-			reason = srv.sharedPrimary(keys, t.StartTS)
+			reason = srv.sharedPrimaryReason(keys, t.StartTS)
 		}
 	}
 	return reason

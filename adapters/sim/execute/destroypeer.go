@@ -7,16 +7,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A peer that is destroyed answers the proposals that are under way in it with RegionNotFound, and the other peers may
-// have committed them (raftstore: store/peer.rs: ready_to_destroy; store/fsm/apply.rs: ApplyDelegate::destroy).
+// A peer that is destroyed fails its pending proposals with RegionNotFound, although the other peers may have committed
+// them (raftstore: store/peer.rs: ready_to_destroy; store/fsm/apply.rs: ApplyDelegate::destroy).
 //
 //	proposed ──▶ committed, or not ──▶ another peer leads ──┬─▶ the proposer's peer is removed ─────▶ RegionNotFound
 //	                                                        └─▶ its region merges into a neighbour ─▶ RegionNotFound
 
-// destroyProposer lets the peer that has accepted a write be destroyed before it answers: removed from its region, or
-// with the region, which is merged into a neighbour. lost: the write has no reply of its own; parked: its answer comes
-// later. Both are false if no other peer can lead.
-func (srv *Server) destroyProposer(h *accepted, f *ports.RegionFault, applied, merges bool) (lost, parked bool) {
+// destroyProposer destroys the peer that proposed a write, before the peer responds. The peer is either removed from
+// its region, or the region is merged into a neighbour. lost is true if the write's reply is replaced by the region
+// error f. parked is true if the reply is postponed. Both are false if no other peer can become the leader.
+func (srv *Server) destroyProposer(h *pendingRequest, f *ports.RegionFault, applied, merges bool) (lost, parked bool) {
 	hdr := &h.call.Header
 	r := srv.Regions.ByID[hdr.Region.ID]
 	if r == nil || r.Leader != hdr.Peer.ID || r.Moving != nil || r.Merging != nil || r.Joint() || r.InFlashback {
@@ -26,11 +26,11 @@ func (srv *Server) destroyProposer(h *accepted, f *ports.RegionFault, applied, m
 	if next == 0 {
 		return false, false
 	}
-	srv.stale(h, f, applied)
+	srv.failStaleCommand(h, f, applied)
 	srv.Regions.ForgetLocks(r, true)
 	srv.Regions.Lead(r, next)
 	if merges {
-		if parked = srv.mergeAway(h, r); !parked {
+		if parked = srv.mergeIntoNeighbour(h, r); !parked {
 			srv.Count(choose.FaultDestroyPeer)
 		}
 		return true, parked
@@ -38,15 +38,15 @@ func (srv *Server) destroyProposer(h *accepted, f *ports.RegionFault, applied, m
 	srv.Count(choose.FaultDestroyPeer)
 	if srv.Regions.ChangePeers(r.ID, region.PeerChange{Store: hdr.Peer.Store, Kind: region.ChangeToNothing}) {
 		region.NotFound(hdr, f)
-		r.Moving = &region.Mover{Old: hdr.Peer.ID, To: hdr.Peer.Store, Same: true} // PD replaces it
+		r.Moving = &region.Mover{Old: hdr.Peer.ID, To: hdr.Peer.Store, Same: true} // PD replaces the removed peer
 		srv.Regions.MoveLater(r)
 	}
 	return true, false
 }
 
-// mergeAway merges the region of a proposal into a neighbour, and reports whether that has begun: the proposer, which
-// leads no more, answers when it is known what becomes of its peer.
-func (srv *Server) mergeAway(h *accepted, r *region.Region) bool {
+// mergeIntoNeighbour starts to merge a proposal's region into a neighbour, and reports whether the merge has started.
+// The former leader responds to the proposal once the merge has finished or failed.
+func (srv *Server) mergeIntoNeighbour(h *pendingRequest, r *region.Region) bool {
 	i := srv.Regions.At(r.Range.Start)
 	for _, n := range [...]int{i + 1, i - 1} {
 		if n >= 0 && n < len(srv.Regions.Ordered) && srv.Regions.Merge(r.ID, srv.Regions.Ordered[n].ID) {
@@ -57,17 +57,18 @@ func (srv *Server) mergeAway(h *accepted, r *region.Region) bool {
 	return false
 }
 
-func (srv *Server) awaitMerge(h *accepted) {
-	later := h.kept()
-	later.deposed = true
+func (srv *Server) awaitMerge(h *pendingRequest) {
+	later := h.retain()
+	later.awaitingMerge = true
 	srv.Add(srv.Now()+kernel.MergeTime, later)
 	if !h.call.Answered() {
 		srv.Limit(h.call)
 	}
 }
 
-// onDeposed answers a proposal of a peer whose region was about to merge, and reports whether it goes on waiting.
-func (srv *Server) onDeposed(h *accepted, f *ports.RegionFault) (parked bool) {
+// checkMerge sets the region error of a proposal that waits for its region's merge. It returns true, and schedules the
+// request again, if the merge is still in progress.
+func (srv *Server) checkMerge(h *pendingRequest, f *ports.RegionFault) (parked bool) {
 	switch r := srv.Regions.ByID[h.call.Header.Region.ID]; {
 	case r == nil:
 		srv.Count(choose.FaultDestroyPeer)
@@ -81,12 +82,12 @@ func (srv *Server) onDeposed(h *accepted, f *ports.RegionFault) (parked bool) {
 	return false
 }
 
-// destroyed reports whether the peer to which a request was sent is there no more.
-func (srv *Server) destroyed(hdr *ports.Header) bool {
+// peerDestroyed reports whether the request's target peer no longer exists.
+func (srv *Server) peerDestroyed(hdr *ports.Header) bool {
 	r := srv.Regions.ByID[hdr.Region.ID]
 	if r == nil {
 		return true
 	}
-	_, there := r.Peer(hdr.Peer.ID)
-	return !there
+	_, exists := r.Peer(hdr.Peer.ID)
+	return !exists
 }

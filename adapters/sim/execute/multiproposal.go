@@ -7,13 +7,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Stores execute some requests in several proposals, each admitted by itself: ResolveLock without keys
-// (txn/commands/resolve_lock.rs: NextCommand), and FlashbackToVersion (flashback_to_version.rs). When a later one is
-// refused, the answer is a region error, although the earlier ones are applied. TiKV begins another proposal after 256
-// keys; here one key can be enough.
+// A store executes two commands as several proposals, each of which passes the region checks separately: ResolveLock
+// without keys (txn/commands/resolve_lock.rs: NextCommand), and FlashbackToVersion (flashback_to_version.rs). If a
+// later proposal is rejected, the reply is a region error although the earlier proposals were applied. TiKV starts a
+// new proposal after 256 keys; the simulator can start one after a single key.
 
-// breaksOff reports whether a request can be given up after its first proposal.
-func (srv *Server) breaksOff(req ports.Request) bool {
+// canInterrupt reports whether fault injection may fail a request after its first proposal.
+func (srv *Server) canInterrupt(req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.ResolveLockRequest:
 		return len(q.Keys) == 0 && srv.Faults.Has(choose.FaultSplit)
@@ -23,9 +23,9 @@ func (srv *Server) breaksOff(req ports.Request) bool {
 	return false
 }
 
-// breakOff executes the first part of a request, and lets the region split before the others, or the request's time end
-// where it is in flashback. It returns false if there is only one part.
-func (srv *Server) breakOff(h *accepted, f *ports.RegionFault) bool {
+// interrupt executes the first proposal of a request and fails the rest. A ResolveLock fails because its region splits,
+// and a FlashbackToVersion because its deadline passes. interrupt returns false if the request needs only one proposal.
+func (srv *Server) interrupt(h *pendingRequest, f *ports.RegionFault) bool {
 	c, s := h.call, h.store
 	r := srv.Regions.ByID[c.Header.Region.ID]
 	if len(r.Late) > 0 {
@@ -53,9 +53,10 @@ func (srv *Server) breakOff(h *accepted, f *ports.RegionFault) bool {
 	return true
 }
 
-// resolveStep executes one proposal of a ResolveLock without keys, and reports whether another one follows after
-// [Config].ResolveTime. That one is admitted anew, and refused if the request's execution limit has passed.
-func (srv *Server) resolveStep(h *accepted) bool {
+// resolveStep executes one proposal of a ResolveLock without keys, and reports whether another follows after
+// [Config].ResolveTime. The next proposal goes through the region checks again, and fails if the request's MaxExecution
+// has passed.
+func (srv *Server) resolveStep(h *pendingRequest) bool {
 	c, s := h.call, h.store
 	q, ok := c.Request.(*ports.ResolveLockRequest)
 	if !ok || len(q.Keys) > 0 || h.duplicate {
@@ -69,8 +70,8 @@ func (srv *Server) resolveStep(h *accepted) bool {
 		r.Miss()
 	}
 	rest := r.Extent()
-	if h.resume != nil {
-		rest.Start = h.resume
+	if h.resumeKey != nil {
+		rest.Start = h.resumeKey
 	}
 	bound := srv.resolveFirst(h, q, rest)
 	if bound == nil {
@@ -78,8 +79,8 @@ func (srv *Server) resolveStep(h *accepted) bool {
 	}
 	srv.CallNote(kernel.NoteExecute, c, uint64(s.ID))
 	srv.Waits.Wake(s, true)
-	next := h.kept()
-	next.resume, c.Underway = bound, true
+	next := h.retain()
+	next.resumeKey, c.Underway = bound, true
 	srv.Add(srv.Now().Add(srv.Config.ResolveTime), next)
 	if !c.Answered() {
 		srv.Limit(c)
@@ -87,18 +88,18 @@ func (srv *Server) resolveStep(h *accepted) bool {
 	return true
 }
 
-// resolveFirst resolves the first lock of an extent, and returns the region bound of the second. Without a second one
-// it does nothing, and returns nil.
-func (srv *Server) resolveFirst(h *accepted, q *ports.ResolveLockRequest, x mvcc.Extent) (bound []byte) {
+// resolveFirst resolves the first lock in x and returns the encoded key of the second lock. If there is no second lock,
+// it does nothing and returns nil.
+func (srv *Server) resolveFirst(h *pendingRequest, q *ports.ResolveLockRequest, x mvcc.Extent) (bound []byte) {
 	second := srv.Engine.SecondResolved(q, x)
 	if second == nil {
 		return nil
 	}
 	x.End = mvcc.AppendEncoded(nil, second)
-	var unseen ports.ResolveLockReply
-	for _, t := range srv.Engine.ResolveLock(q, x, &unseen) {
-		srv.knows(h.store, t.StartTS, t.CommitTS)
+	var discarded ports.ResolveLockReply
+	for _, t := range srv.Engine.ResolveLock(q, x, &discarded) {
+		srv.cacheCommit(h.store, t.StartTS, t.CommitTS)
 	}
-	srv.Monitor.Executed(&h.call.Header, q, &unseen)
+	srv.Monitor.Executed(&h.call.Header, q, &discarded)
 	return x.End
 }

@@ -8,8 +8,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// hold keeps the locks of a prewrite in memory for a while, and reports whether it does.
-func (srv *Server) hold(h *accepted) bool {
+// holdMemoryLocks delays an async commit or 1PC prewrite, if the chooser decides so, and keeps its locks in the store's
+// memory meanwhile. It reports whether it did.
+func (srv *Server) holdMemoryLocks(h *pendingRequest) bool {
 	c, s := h.call, h.store
 	q, ok := c.Request.(*ports.PrewriteRequest)
 	if !ok || h.duplicate || srv.Regions.Outside || s.Applying || !q.UseAsyncCommit && !q.TryOnePC {
@@ -19,19 +20,20 @@ func (srv *Server) hold(h *accepted) bool {
 	if n == 0 {
 		return false
 	}
-	locks := srv.Engine.Prepare(srv.stateFor(s, &c.Header, q), q)
+	locks := srv.Engine.Prepare(srv.prewriteState(s, &c.Header, q), q)
 	if len(locks) == 0 {
 		return false
 	}
 	until := srv.Now() + kernel.ExecuteTime<<n
 	s.Keep(c, locks, until)
 	c.Underway = true
-	srv.Add(until, h.kept())
+	srv.Add(until, h.retain())
 	return true
 }
 
-// stateFor returns what a prewrite finds at a store; one that is applied now found it earlier.
-func (srv *Server) stateFor(s *store.Store, hdr *ports.Header, q *ports.PrewriteRequest) mvcc.StoreState {
+// prewriteState returns the store state that a prewrite sees. A prewrite that was delayed with in-memory locks sees the
+// max_ts from when it took them.
+func (srv *Server) prewriteState(s *store.Store, hdr *ports.Header, q *ports.PrewriteRequest) mvcc.StoreState {
 	maxTS := s.MaxTS
 	if s.Applying {
 		maxTS = s.Chosen
