@@ -9,6 +9,6 @@ import (
 func Clone[T any](m T) T {
 	c := reflect.New(reflect.TypeOf(m)).Elem()
 	c.Set(reflect.ValueOf(m))
-	own(c, slices.Clone[[]byte])
+	deepCopy(c, slices.Clone[[]byte])
 	return c.Interface().(T)
 }
