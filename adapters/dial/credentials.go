@@ -7,33 +7,34 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// WrapConns returns credentials that pass each connection through wrap after its handshake, where HTTP/2 can be read.
+// WrapConns returns credentials that pass each connection through wrap after the handshake, so that the wrapper sees
+// unencrypted HTTP/2.
 func WrapConns(c credentials.TransportCredentials, wrap func(net.Conn) net.Conn) credentials.TransportCredentials {
-	return wrapping{TransportCredentials: c, secured: wrap}
+	return wrappingCredentials{TransportCredentials: c, afterHandshake: wrap}
 }
 
-// wrapping passes a connection through plain before its handshake, and through secured after it. Each may be nil.
-type wrapping struct {
+// wrappingCredentials passes a connection through beforeHandshake and afterHandshake. Either function may be nil.
+type wrappingCredentials struct {
 	credentials.TransportCredentials
-	plain, secured func(net.Conn) net.Conn
+	beforeHandshake, afterHandshake func(net.Conn) net.Conn
 }
 
 // ClientHandshake implements credentials.TransportCredentials.
-func (w wrapping) ClientHandshake(
+func (w wrappingCredentials) ClientHandshake(
 	ctx context.Context, authority string, conn net.Conn,
 ) (net.Conn, credentials.AuthInfo, error) {
-	if w.plain != nil {
-		conn = w.plain(conn)
+	if w.beforeHandshake != nil {
+		conn = w.beforeHandshake(conn)
 	}
 	conn, info, err := w.TransportCredentials.ClientHandshake(ctx, authority, conn)
-	if err == nil && w.secured != nil {
-		conn = w.secured(conn)
+	if err == nil && w.afterHandshake != nil {
+		conn = w.afterHandshake(conn)
 	}
 	return conn, info, err
 }
 
 // Clone implements credentials.TransportCredentials.
-func (w wrapping) Clone() credentials.TransportCredentials {
+func (w wrappingCredentials) Clone() credentials.TransportCredentials {
 	w.TransportCredentials = w.TransportCredentials.Clone()
 	return w
 }

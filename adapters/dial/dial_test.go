@@ -140,8 +140,7 @@ func resolve(message []byte) []byte {
 	return answer
 }
 
-// TestReasons: Reason returns a short text for each kind of failed connection.
-func TestReasons(t *testing.T) {
+func TestReasonExplainsEachConnectionFailure(t *testing.T) {
 	authority, other := certs.New(t), certs.New(t)
 	plain := serve(t)
 	encrypted := serve(t, grpc.Creds(credentials.NewTLS(authority.Server(tls.NoClientCert))))
@@ -182,7 +181,7 @@ func TestReasons(t *testing.T) {
 	require.True(t, dial.Silent(status.FromContextError(context.DeadlineExceeded).Err()))
 }
 
-// requireReason checks that a call has no connection, and that the reason contains a text and nothing of gRPC's layers.
+// requireReason checks that a call fails to connect, and that the reason contains text and none of gRPC's prefixes.
 func requireReason(t *testing.T, address string, s dial.Security, text string) {
 	t.Helper()
 	err := call(t, address, s)
@@ -195,29 +194,30 @@ func requireReason(t *testing.T, address string, s dial.Security, text string) {
 	require.Equal(t, strings.Contains(text, "client certificate"), strings.Contains(reason, "client certificate"))
 }
 
-// TestReasonsOfTLS: a server without HTTP/2 is called that, and a missing client certificate is the reason only if the
-// server says so, in either version of TLS.
-func TestReasonsOfTLS(t *testing.T) {
+// A server without HTTP/2 is reported as such. A missing client certificate is reported only if the server's alert says
+// so, in TLS 1.2 and 1.3.
+func TestReasonExplainsTLSFailures(t *testing.T) {
 	authority := certs.New(t)
 	trust := dial.Security{TLS: &tls.Config{RootCAs: authority.Pool()}}
 	plain, webServer := authority.Server(tls.NoClientCert), authority.Server(tls.NoClientCert)
 	webServer.NextProtos = []string{"http/1.1"}
 	strict, lenient := authority.Server(tls.RequireAndVerifyClientCert), authority.Server(tls.VerifyClientCertIfGiven)
 	strict.MaxVersion, lenient.NextProtos = tls.VersionTLS12, []string{"h2"}
-	dies := func(c *tls.Conn) error { return c.NetConn().(*net.TCPConn).CloseWrite() }
+	closeTCP := func(c *tls.Conn) error { return c.NetConn().(*net.TCPConn).CloseWrite() }
 	for name, c := range map[string]struct{ address, text string }{
-		"without ALPN": {serveTLS(t, plain, dies), "the server speaks TLS, but not HTTP/2"},
-		"for HTTP/1.1": {serveTLS(t, webServer, dies), "the server speaks TLS, but not HTTP/2"},
+		"without ALPN": {serveTLS(t, plain, closeTCP), "the server speaks TLS, but not HTTP/2"},
+		"for HTTP/1.1": {serveTLS(t, webServer, closeTCP), "the server speaks TLS, but not HTTP/2"},
 		"TLS 1.2":      {serve(t, grpc.Creds(credentials.NewTLS(strict))), "requires a client certificate"},
 		"closes":       {serveTLS(t, lenient, (*tls.Conn).CloseWrite), "the server closed the connection"},
-		"dies":         {serveTLS(t, lenient, dies), "the server closed the connection"},
+		"dies":         {serveTLS(t, lenient, closeTCP), "the server closed the connection"},
 	} {
 		t.Run(name, func(t *testing.T) { requireReason(t, c.address, trust, c.text) })
 	}
 }
 
-// TestServerName: the server's certificate must be valid for the configured name, not for the name in the address.
-func TestServerName(t *testing.T) {
+// The server's certificate must be valid for the configured ServerName, if there is one, instead of the host in the
+// address.
+func TestConfiguredServerNameIsVerified(t *testing.T) {
 	authority := certs.New(t)
 	useTestResolver(t)
 	// The certificate is for 127.0.0.1.
@@ -231,28 +231,27 @@ func TestServerName(t *testing.T) {
 	require.NoError(t, call(t, byName, named("127.0.0.1")))
 }
 
-// TestFiles: an error contains the path of the unusable file once.
-func TestFiles(t *testing.T) {
+func TestErrorNamesUnusableFileOnce(t *testing.T) {
 	authority := certs.New(t)
 	files := certs.In(t.TempDir())
 	s := dial.Security{CA: files.CA, Cert: files.Cert, Key: files.Key}
-	wrong := func(path string) {
+	requireErrorNames := func(path string) {
 		t.Helper()
 		_, err := s.Config()
 		require.ErrorContains(t, err, path)
 		require.Equal(t, 1, strings.Count(err.Error(), path))
 	}
-	wrong(files.CA)
+	requireErrorNames(files.CA)
 	require.NoError(t, os.WriteFile(files.CA, []byte("text"), 0o600))
-	wrong(files.CA)
+	requireErrorNames(files.CA)
 	authority.WriteCA(files)
-	wrong(files.Cert)
+	requireErrorNames(files.Cert)
 	authority.WritePair(files)
 	cfg, err := s.Config()
 	require.NoError(t, err)
 	require.Len(t, cfg.Certificates, 1)
 	s.Key = files.CA
-	wrong(files.Cert)
+	requireErrorNames(files.Cert)
 
 	s.Key = files.Key
 	for _, path := range []string{files.CA, files.Cert, files.Key} {

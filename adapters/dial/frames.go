@@ -1,19 +1,19 @@
 package dial
 
-// Frames follows the frames of one direction of an HTTP/2 connection (RFC 9113).
+// Frames tracks the frame boundaries in one direction of an HTTP/2 connection (RFC 9113).
 type Frames struct {
-	// Type and Stream are those of the last frame whose header was complete.
+	// Type and Stream are the frame type and the stream ID in the last complete frame header.
 	Type   byte
 	Stream uint32
 
-	// header contains the first headerLen bytes of the next frame's header. payloadLeft is the number of bytes that are
-	// missing of the current frame's payload.
+	// header contains the first headerLen bytes of the next frame's header. payloadLeft is the number of bytes that remain
+	// of the current frame's payload.
 	header      [headerLength]byte
 	headerLen   int
 	payloadLeft int
 }
 
-// Types of frames.
+// HTTP/2 frame types.
 const (
 	DataFrame   = 0
 	pingFrame   = 6
@@ -23,8 +23,8 @@ const (
 // headerLength is the length of a frame's header: payload length, type, flags and stream.
 const headerLength = 9
 
-// Next parses the first bytes of b, which must not be empty, and returns their number. They are either a part of the
-// last frame's payload or a part of the next header.
+// Next parses a prefix of b, which must not be empty, and returns the prefix's length. The prefix is part of the
+// current frame's payload if payload is true, and part of the next header otherwise.
 func (f *Frames) Next(b []byte) (n int, payload bool) {
 	if f.payloadLeft > 0 {
 		n = min(f.payloadLeft, len(b))
@@ -41,5 +41,5 @@ func (f *Frames) Next(b []byte) (n int, payload bool) {
 	return n, false
 }
 
-// between reports whether the last frame is complete.
-func (f *Frames) between() bool { return f.headerLen == 0 && f.payloadLeft == 0 }
+// atBoundary reports whether the last frame is complete and the next frame has not started.
+func (f *Frames) atBoundary() bool { return f.headerLen == 0 && f.payloadLeft == 0 }

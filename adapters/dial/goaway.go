@@ -6,27 +6,27 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// RewordGoAway returns credentials on whose connections servers say "too many pings" instead of "too_many_pings" when
-// they end a connection.
+// RewordGoAway returns credentials whose connections rewrite "too_many_pings" to "too many pings" in a server's GOAWAY
+// frame.
 //
-// gRPC prints an error for the second text, to the standard error output of the process unless the application has
-// chosen another logger. That choice holds for the whole process and cannot be looked up, so that a library can neither
-// change it for its own connections nor put it back. The text also makes gRPC ping half as often from then on, which
-// few of the servers that complain would accept either. Calls fail with the server's reason in both cases.
+// gRPC logs an error for the original text, to standard error unless the application has set another logger. That
+// logger is process-wide and cannot be read back, so a library can neither change it for its own connections nor
+// restore it. The original text also makes gRPC double its ping interval, which would still be too short for most
+// servers that enforce a limit. Calls fail with the server's reason in either case.
 func RewordGoAway(c credentials.TransportCredentials) credentials.TransportCredentials {
 	return WrapConns(c, func(conn net.Conn) net.Conn { return &rewordingConn{Conn: conn} })
 }
 
-// rewordingConn changes underscores in the texts of GOAWAY frames to spaces. One goroutine reads it.
+// rewordingConn replaces underscores with spaces in the debug text of GOAWAY frames. Only one goroutine may call Read.
 type rewordingConn struct {
 	net.Conn
 	frames Frames
-	// read is the number of bytes that were read of the current frame's payload.
-	read int
+	// payloadRead is the number of bytes of the current frame's payload that have been read.
+	payloadRead int
 }
 
-// goAwayText is where the text begins in the payload of a GOAWAY frame, behind the last stream and the error code.
-const goAwayText = 8
+// goAwayTextOffset is the offset of the debug text in a GOAWAY payload, after the last stream ID and the error code.
+const goAwayTextOffset = 8
 
 // Read implements net.Conn.
 func (c *rewordingConn) Read(b []byte) (int, error) {
@@ -35,7 +35,7 @@ func (c *rewordingConn) Read(b []byte) (int, error) {
 		parsed, payload := c.frames.Next(rest)
 		switch {
 		case !payload:
-			c.read = 0
+			c.payloadRead = 0
 		case c.frames.Type == goAwayFrame:
 			c.reword(rest[:parsed])
 		}
@@ -44,10 +44,10 @@ func (c *rewordingConn) Read(b []byte) (int, error) {
 	return n, err
 }
 
-// reword changes the next part of a frame's payload.
+// reword rewrites the next part of a GOAWAY payload in place.
 func (c *rewordingConn) reword(part []byte) {
 	for i := range part {
-		if c.read++; c.read > goAwayText && part[i] == '_' {
+		if c.payloadRead++; c.payloadRead > goAwayTextOffset && part[i] == '_' {
 			part[i] = ' '
 		}
 	}

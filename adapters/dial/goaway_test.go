@@ -18,16 +18,16 @@ import (
 	"pgregory.net/rapid"
 )
 
-// received is a connection on which something has arrived.
-type received struct {
+// readerConn is a connection that reads from an io.Reader.
+type readerConn struct {
 	net.Conn
 	io.Reader
 }
 
-func (r received) Read(b []byte) (int, error) { return r.Reader.Read(b) }
+func (r readerConn) Read(b []byte) (int, error) { return r.Reader.Read(b) }
 
 // TestOnlyTextsOfGoAwayAreReworded reads frames in pieces of any size. Nothing but the text of a GOAWAY frame changes,
-// whatever its stream and its error code look like.
+// even if its stream ID or error code contains an underscore byte.
 func TestOnlyTextsOfGoAwayAreReworded(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var sent, want []byte
@@ -44,20 +44,20 @@ func TestOnlyTextsOfGoAwayAreReworded(t *testing.T) {
 		if rapid.Bool().Draw(t, "in pieces") {
 			from = iotest.OneByteReader(from)
 		}
-		got, err := io.ReadAll(&rewordingConn{Conn: received{Reader: from}})
+		got, err := io.ReadAll(&rewordingConn{Conn: readerConn{Reader: from}})
 		require.NoError(t, err)
 		require.Equal(t, want, got)
 	})
 }
 
-// quietEnv is set in the process whose output TestTooManyPingsPrintNothing looks at.
+// quietEnv is set in the child process whose output TestTooManyPingsPrintNothing checks.
 const quietEnv = "TIKVX_TEST_QUIET"
 
-// TestTooManyPingsPrintNothing: a server ends a connection since it was pinged too often. The call fails with that
-// reason, and the process prints nothing. gRPC takes the standard error output that a process begins with.
+// A server closes a connection because of too many pings. The call must fail with that reason, and nothing may be
+// printed. The call runs in a child process, because gRPC binds its logger to standard error at startup.
 func TestTooManyPingsPrintNothing(t *testing.T) {
 	if os.Getenv(quietEnv) != "" {
-		callUnderPressure(t)
+		callGoAwayServer(t)
 		return
 	}
 	cmd := exec.Command(os.Args[0], "-test.run=^"+t.Name()+"$")
@@ -69,26 +69,26 @@ func TestTooManyPingsPrintNothing(t *testing.T) {
 	require.Empty(t, stderr.String())
 }
 
-// callUnderPressure calls a server that complains about pings.
-func callUnderPressure(t *testing.T) {
+// callGoAwayServer calls a server that responds with GOAWAY "too_many_pings".
+func callGoAwayServer(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	served := make(chan error, 1)
-	go func() { served <- complain(listener) }()
+	go func() { served <- serveGoAway(listener) }()
 	conn, err := grpc.NewClient("passthrough:///"+listener.Addr().String(), grpc.WithDisableRetry(),
 		grpc.WithTransportCredentials(DelayPingReplies(RewordGoAway(insecure.NewCredentials()))))
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	defer cancel()
 	var in, out []byte
-	err = conn.Invoke(ctx, "/s/m", &in, &out, grpc.ForceCodec(nothing{}))
+	err = conn.Invoke(ctx, "/s/m", &in, &out, grpc.ForceCodec(emptyCodec{}))
 	require.Contains(t, status.Convert(err).Message(), "too many pings")
 	require.NoError(t, conn.Close())
 	require.NoError(t, <-served)
 }
 
-// complain accepts one connection and ends it with the first request.
-func complain(listener net.Listener) error {
+// serveGoAway accepts one connection, and responds to its first request with GOAWAY "too_many_pings".
+func serveGoAway(listener net.Listener) error {
 	conn, err := listener.Accept()
 	if err != nil {
 		return err
@@ -116,15 +116,15 @@ func complain(listener net.Listener) error {
 	return err
 }
 
-// Types of frames that only the test's server looks at.
+// HTTP/2 frame types that only the test server uses.
 const (
 	headersFrame  = 1
 	settingsFrame = 4
 )
 
-// nothing is a codec of empty messages.
-type nothing struct{}
+// emptyCodec is a gRPC codec for empty messages.
+type emptyCodec struct{}
 
-func (nothing) Marshal(any) ([]byte, error) { return nil, nil }
-func (nothing) Unmarshal([]byte, any) error { return nil }
-func (nothing) Name() string                { return "nothing" }
+func (emptyCodec) Marshal(any) ([]byte, error) { return nil, nil }
+func (emptyCodec) Unmarshal([]byte, any) error { return nil }
+func (emptyCodec) Name() string                { return "nothing" }

@@ -13,17 +13,18 @@ import (
 )
 
 const (
-	// ListenInterval is how often a [ListeningClock] must be read while an answer is awaited.
+	// ListenInterval is how often a [ListeningClock] must be read while a response is outstanding.
 	ListenInterval = 100 * time.Millisecond
-	// maxGap is the most that the time between two readings counts. The rest of it is a pause.
+	// maxGap is the longest interval between two clock readings that counts in full. Any excess counts as a process pause.
 	maxGap = ListenInterval + ListenInterval/2
-	// maxExtension is the listening time by which pauses can extend a [Limit] beyond its deadline.
+	// maxExtension is the maximum listening time by which process pauses can extend a [Limit] beyond its deadline.
 	maxExtension = ports.SilenceLimit
 )
 
-// ListeningClock measures listening time: the time during which the process has run, and could have received an answer.
-// It stands still while the process is stopped, frozen or starved of CPU time, which it detects by late readings. The
-// silence of a server is measured on it, since answers may wait unread in a socket during such a pause.
+// ListeningClock measures listening time: the time during which the process was running and could have received a
+// response. The clock stands still while the process is stopped, frozen or starved of CPU time; it detects such a pause
+// from a late call to Read. Server timeouts use this clock, because responses may wait unread in a socket during a
+// pause.
 //
 // The zero value is ready for use. Not safe for concurrent use.
 type ListeningClock struct {
@@ -31,7 +32,7 @@ type ListeningClock struct {
 	paused time.Duration
 }
 
-// Read returns the listening time at now, an instant of the ordinary clock. It never goes back.
+// Read returns the listening time at now, an instant of the ordinary clock. The result never decreases.
 func (c *ListeningClock) Read(now ports.Instant) ports.Instant {
 	if gap := now.Sub(c.last); gap > maxGap && c.last != 0 {
 		c.paused += gap - maxGap
@@ -40,30 +41,31 @@ func (c *ListeningClock) Read(now ports.Instant) ports.Instant {
 	return c.last.Add(-c.paused)
 }
 
-// Limit is the time limit for one answer. It passes at its deadline, unless the process has paused before. Then it is
-// extended by the pauses, but by one second of listening time at most, in which answers that have arrived are read.
+// Limit is the timeout for one response. It expires at its deadline, unless the process has paused. Pauses extend the
+// timeout by at most one second of listening time, so that responses that have already arrived can be read.
 type Limit struct {
 	deadline ports.Instant
-	// listened is the listening time at which the limit passes.
-	listened ports.Instant
+	// listeningDeadline is the listening time at which the limit expires.
+	listeningDeadline ports.Instant
 }
 
 // Limit returns a limit that begins at the last reading of the clock.
 func (c *ListeningClock) Limit(deadline ports.Instant) Limit {
-	return Limit{deadline: deadline, listened: deadline.Add(-c.paused)}
+	return Limit{deadline: deadline, listeningDeadline: deadline.Add(-c.paused)}
 }
 
-// Left returns the listening time from the last reading of the clock until a limit passes, at most; 0 if it has passed.
+// Left returns an upper bound of the listening time from the clock's last reading until l expires, or 0 if l has
+// expired.
 func (c *ListeningClock) Left(l *Limit) time.Duration {
 	if c.last < l.deadline {
 		return l.deadline.Sub(c.last)
 	}
 	now := c.Read(c.last)
-	l.listened = min(l.listened, now.Add(maxExtension))
-	return max(l.listened.Sub(now), 0)
+	l.listeningDeadline = min(l.listeningDeadline, now.Add(maxExtension))
+	return max(l.listeningDeadline.Sub(now), 0)
 }
 
-// AfterLimit calls f on a goroutine of its own when a [Limit] of length d has passed, unless stop was called before.
+// AfterLimit calls f in its own goroutine when a [Limit] of length d expires, unless stop is called first.
 func AfterLimit(clock ports.Timers, d time.Duration, f func()) (stop func()) {
 	var (
 		mu        sync.Mutex
@@ -79,12 +81,12 @@ func AfterLimit(clock ports.Timers, d time.Duration, f func()) (stop func()) {
 	timer = time.AfterFunc(min(d, ListenInterval), func() {
 		mu.Lock()
 		listening.Read(clock.Now())
-		left, wanted := listening.Left(&limit), !stopped
-		if wanted && left > 0 {
+		left, active := listening.Left(&limit), !stopped
+		if active && left > 0 {
 			timer.Reset(min(left, ListenInterval))
 		}
 		mu.Unlock()
-		if wanted && left == 0 {
+		if active && left == 0 {
 			f()
 		}
 	})
@@ -96,14 +98,14 @@ func AfterLimit(clock ports.Timers, d time.Duration, f func()) (stop func()) {
 	}
 }
 
-// errLimitPassed is the error of a call that [Within] has cancelled.
-var errLimitPassed = status.FromContextError(context.DeadlineExceeded).Err()
+// errLimitExpired is the error of a call that [Within] has cancelled.
+var errLimitExpired = status.FromContextError(context.DeadlineExceeded).Err()
 
-// Within makes a call, and cancels it when a [Limit] of length d has passed. The error then has gRPC's code
+// Within runs call, and cancels its context when a [Limit] of length d expires. The error then has the gRPC code
 // DeadlineExceeded.
 func Within(ctx context.Context, clock ports.Timers, d time.Duration, call func(context.Context) error) error {
 	if d <= 0 {
-		return errLimitPassed
+		return errLimitExpired
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
@@ -111,7 +113,7 @@ func Within(ctx context.Context, clock ports.Timers, d time.Duration, call func(
 	err := call(ctx)
 	cancelled := status.Code(err) == codes.Canceled || errors.Is(err, context.Canceled)
 	if cancelled && errors.Is(context.Cause(ctx), context.DeadlineExceeded) {
-		return errLimitPassed
+		return errLimitExpired
 	}
 	return err
 }

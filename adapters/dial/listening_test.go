@@ -27,7 +27,8 @@ func TestListeningClockStandsStillInPauses(t *testing.T) {
 	require.Less(t, c.Read(now.Add(time.Hour)).Sub(began), 52*dial.ListenInterval)
 }
 
-// A limit passes on time without a pause. A pause extends it by what is left of it, and by a second at most.
+// Without a process pause, a limit expires on time. After a pause, the limit's remaining time still applies, but at
+// most one second beyond the deadline.
 func TestPausesExtendLimits(t *testing.T) {
 	for _, c := range []struct{ limit, pause, runs time.Duration }{
 		{30 * time.Millisecond, 0, 30 * time.Millisecond},

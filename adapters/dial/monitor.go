@@ -8,19 +8,19 @@ import (
 const (
 	// monitorPeriod is twice the time after which the runtime preempts a goroutine.
 	monitorPeriod = 20 * time.Millisecond
-	// busyCalls is the least number of calls in a period for which the timer is set again.
+	// busyCalls is the minimum number of system calls in a period for which the timer is rearmed.
 	busyCalls = 16
 )
 
-// monitorTimer limits how long the runtime's monitor thread sleeps while raw system calls are made.
+// monitorTimer limits how long the Go runtime's monitor thread (sysmon) sleeps while raw system calls are in use.
 //
-// That thread preempts goroutines that run for long. When the program is idle, it sleeps until the next ordinary system
-// call or the next timer. Without both, goroutines that an answer has woken could compute for a minute while others
-// wait for their turn. All connections of an adapter share one timer.
+// sysmon preempts long-running goroutines. When the program is idle, sysmon sleeps until the next ordinary system call
+// or timer. Without either, goroutines woken by a response could run for a minute and starve other goroutines. All
+// connections of an adapter share one timer.
 type monitorTimer struct {
 	timer *time.Timer
-	// set: the timer fires within monitorPeriod. calls counts the system calls since it was set.
-	set   atomic.Bool
+	// armed is true if the timer will fire within monitorPeriod. calls counts the system calls since the timer was armed.
+	armed atomic.Bool
 	calls atomic.Int32
 }
 
@@ -31,10 +31,10 @@ func newMonitorTimer() *monitorTimer {
 	return m
 }
 
-// allowsRaw reports whether the next system call may be a raw one. If not, the timer has just been set, and an ordinary
-// call must follow, which wakes the thread so that it sees the timer.
+// allowsRaw reports whether the next system call may be raw. It returns false when it has just armed the timer: the
+// caller must then make an ordinary system call, which wakes sysmon so that it sees the timer.
 func (m *monitorTimer) allowsRaw() bool {
-	if !m.set.Load() && m.set.CompareAndSwap(false, true) {
+	if !m.armed.Load() && m.armed.CompareAndSwap(false, true) {
 		m.timer.Reset(monitorPeriod)
 		return false
 	}
@@ -46,6 +46,6 @@ func (m *monitorTimer) fire() {
 	if m.calls.Swap(0) >= busyCalls {
 		m.timer.Reset(monitorPeriod)
 	} else {
-		m.set.Store(false)
+		m.armed.Store(false)
 	}
 }

@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestRawCallsNeedATimer shows that the first call after a pause is an ordinary one, that a busy connection makes no
-// further ones, and that an idle one has no timer.
+// The first system call after an idle period must be an ordinary call. A busy connection then makes only raw calls, and
+// an idle connection keeps no timer armed.
 func TestRawCallsNeedATimer(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		m := newMonitorTimer()

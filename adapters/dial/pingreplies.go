@@ -8,31 +8,32 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// DelayPingReplies returns credentials whose connections answer the HTTP/2 pings of a server after pingReplyDelay.
+// DelayPingReplies returns credentials whose connections acknowledge the HTTP/2 pings of a server after pingReplyDelay.
 //
-// To measure the bandwidth, PD and other servers that are written with grpc-go ping when they receive a message, unless
-// an earlier ping is still unanswered. If each of them were answered at once, short requests would cost twice the
-// system calls. A server waits for seconds before it takes a missing answer for a broken connection.
+// To estimate the bandwidth, PD and other grpc-go servers send a ping whenever they receive a message and no earlier
+// ping is outstanding. Acknowledging each ping at once would double the system calls of short requests. The delay is
+// safe, because a server waits for seconds before it treats the connection as broken.
 func DelayPingReplies(c credentials.TransportCredentials) credentials.TransportCredentials {
 	return WrapConns(c, func(conn net.Conn) net.Conn { return newDelayingConn(conn) })
 }
 
 const pingReplyDelay = 50 * time.Millisecond
 
-// delayingConn is the client's side of an HTTP/2 connection that sends replies to pings late.
+// delayingConn is the client side of an HTTP/2 connection that delays ping acknowledgements.
 type delayingConn struct {
 	net.Conn
 
 	mu     sync.Mutex
 	frames Frames
-	// replies are sent when timer fires, or after the frame that is incomplete at that moment: due is set then.
+	// replies holds the delayed acknowledgements, which are sent when timer fires. If a frame is partly written at that
+	// time, due is set and they are sent after the frame.
 	replies []byte
 	timer   *time.Timer
 	due     bool
 }
 
 const (
-	// clientPreface is the length of what a client sends before its first frame.
+	// clientPreface is the length of the HTTP/2 connection preface, which precedes the client's first frame.
 	clientPreface = 24
 	pingLength    = headerLength + 8
 	ackFlag       = 1
@@ -42,11 +43,12 @@ func newDelayingConn(conn net.Conn) *delayingConn {
 	return &delayingConn{Conn: conn, frames: Frames{payloadLeft: clientPreface}}
 }
 
-// Write implements net.Conn. gRPC writes the reply to a ping by itself when it has nothing else to send.
+// Write implements net.Conn. It only delays an acknowledgement that fills the whole write, as it does when gRPC has
+// nothing else to send.
 func (c *delayingConn) Write(b []byte) (int, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.frames.between() && len(b) == pingLength && b[3] == pingFrame && b[4]&ackFlag != 0 {
+	if c.frames.atBoundary() && len(b) == pingLength && b[3] == pingFrame && b[4]&ackFlag != 0 {
 		c.delay(b)
 		return len(b), nil
 	}
@@ -55,13 +57,13 @@ func (c *delayingConn) Write(b []byte) (int, error) {
 		parsed, _ := c.frames.Next(rest)
 		rest = rest[parsed:]
 	}
-	if err == nil && c.due && c.frames.between() {
+	if err == nil && c.due && c.frames.atBoundary() {
 		err = c.sendReplies()
 	}
 	return n, err
 }
 
-// delay keeps a reply. The lock is held.
+// delay buffers a ping acknowledgement and arms the timer. c.mu must be held.
 func (c *delayingConn) delay(reply []byte) {
 	if len(c.replies) == 0 {
 		if c.timer == nil {
@@ -76,15 +78,15 @@ func (c *delayingConn) delay(reply []byte) {
 func (c *delayingConn) onTimer() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if !c.frames.between() {
+	if !c.frames.atBoundary() {
 		c.due = true
 		return
 	}
-	// gRPC gets the error at its next write, and when it reads.
+	// gRPC sees a connection error on its next read or write.
 	_ = c.sendReplies()
 }
 
-// sendReplies is called between two frames. The lock is held.
+// sendReplies writes the delayed acknowledgements. It must be called at a frame boundary, with c.mu held.
 func (c *delayingConn) sendReplies() error {
 	_, err := c.Conn.Write(c.replies)
 	c.replies, c.due = c.replies[:0], false
@@ -93,7 +95,7 @@ func (c *delayingConn) sendReplies() error {
 
 // Close implements net.Conn.
 func (c *delayingConn) Close() error {
-	err := c.Conn.Close() // first, because it ends a write that holds the lock
+	err := c.Conn.Close() // before locking, because Close interrupts a blocked Write that holds c.mu
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.timer != nil {

@@ -12,15 +12,15 @@ import (
 	"pgregory.net/rapid"
 )
 
-// written is a connection that keeps what is written and when.
-type written struct {
+// recordingConn is a connection that records the written bytes and their times.
+type recordingConn struct {
 	net.Conn
 	start time.Time
 	data  []byte
-	at    []time.Duration // of each byte
+	at    []time.Duration // the write time of each byte
 }
 
-func (w *written) Write(b []byte) (int, error) {
+func (w *recordingConn) Write(b []byte) (int, error) {
 	for range b {
 		w.at = append(w.at, time.Since(w.start))
 	}
@@ -28,19 +28,20 @@ func (w *written) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-func (w *written) Close() error { return nil }
+func (w *recordingConn) Close() error { return nil }
 
 func frame(kind, flags byte, payload []byte) []byte {
 	n := len(payload)
 	return append([]byte{byte(n >> 16), byte(n >> 8), byte(n), kind, flags, 0, 0, 0, 0}, payload...)
 }
 
-// TestPingRepliesAreDelayed writes frames in pieces, with replies to pings between them. All frames arrive whole and at
-// once, and each reply exactly once, late, between two frames. The payloads look like replies.
+// TestPingRepliesAreDelayed writes data frames in pieces, with ping acknowledgements between the frames. Data frames
+// must arrive intact and without delay. Each acknowledgement must arrive exactly once, delayed, at a frame boundary.
+// The data payloads imitate acknowledgements.
 func TestPingRepliesAreDelayed(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
 		synctest.Test(t, func(t *testing.T) {
-			w := &written{start: time.Now()}
+			w := &recordingConn{start: time.Now()}
 			c := newDelayingConn(w)
 			write := func(b []byte) {
 				n, err := c.Write(b)

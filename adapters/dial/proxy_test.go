@@ -28,23 +28,23 @@ func TestProxy(t *testing.T) {
 		fmt.Println("reason:", dial.Reason(address, call(t, address, dial.Security{})))
 		_, err := pd.Open(t.Context(), pd.Config{Endpoints: []string{address}, Clock: clock.New()})
 		fmt.Println("open:", err)
-		os.Exit(0) // without putting the resolver back, which connections may still be using
+		os.Exit(0) // skip the cleanup that restores the resolver, which connections may still be using
 	}
-	asked := make(chan string, 100)
+	requests := make(chan string, 100)
 	proxy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		asked <- r.Method + " " + r.RequestURI
+		requests <- r.Method + " " + r.RequestURI
 		http.Error(w, "refused", http.StatusForbidden)
 	}))
 	defer proxy.Close()
-	at := strings.TrimPrefix(proxy.URL, "http://")
+	proxyAddress := strings.TrimPrefix(proxy.URL, "http://")
 
 	child := exec.Command(os.Args[0], "-test.run=^TestProxy$", "-test.v")
-	child.Env = append(os.Environ(), childEnv+"=1", "HTTPS_PROXY=http://user:secret@"+at, "NO_PROXY=")
+	child.Env = append(os.Environ(), childEnv+"=1", "HTTPS_PROXY=http://user:secret@"+proxyAddress, "NO_PROXY=")
 	out, err := child.CombinedOutput()
 	require.NoError(t, err, string(out))
-	reason := "through the proxy " + at + " (HTTPS_PROXY): the proxy answers HTTP/1.1 403 Forbidden\n"
+	reason := "through the proxy " + proxyAddress + " (HTTPS_PROXY): the proxy answers HTTP/1.1 403 Forbidden\n"
 	require.Contains(t, string(out), "reason: "+reason)
 	require.Contains(t, string(out), "open: PD endpoint "+address+": "+reason)
 	require.NotContains(t, string(out), "secret")
-	require.Equal(t, "CONNECT "+address, <-asked)
+	require.Equal(t, "CONNECT "+address, <-requests)
 }

@@ -6,16 +6,16 @@ import (
 	"google.golang.org/grpc/credentials"
 )
 
-// rawCalls returns credentials whose TCP connections read and write with raw system calls while they are busy. It
-// changes nothing on other systems than Linux, nor with the race detector, which learns from ordinary calls that a read
-// follows a write.
+// rawCalls returns credentials whose TCP connections read and write with raw system calls while they are busy. It has
+// no effect outside Linux. It also has none under the race detector, which relies on ordinary system calls to order a
+// read after a write.
 //
-// The sockets never block, so that Go's scheduler need not know of these calls. An ordinary call that follows an idle
-// moment wakes the runtime's monitor thread, which then polls every 20 µs. A client that mostly waits for answers
-// spends a fifth of its CPU time on that.
+// The sockets are non-blocking, so the Go scheduler need not know about these calls. An ordinary system call after an
+// idle period wakes the runtime's monitor thread (sysmon), which then polls every 20 µs. This polling costs a mostly
+// idle client a fifth of its CPU time.
 func rawCalls(c credentials.TransportCredentials) credentials.TransportCredentials {
 	monitor := newMonitorTimer()
-	return wrapping{TransportCredentials: c, plain: func(conn net.Conn) net.Conn {
+	return wrappingCredentials{TransportCredentials: c, beforeHandshake: func(conn net.Conn) net.Conn {
 		if tcp, ok := conn.(*net.TCPConn); ok && !raceDetector {
 			return newSocket(tcp, monitor)
 		}

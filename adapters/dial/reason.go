@@ -14,8 +14,8 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// Reason returns a short text why a connection to address could not be made. err is the error of a call on it. The
-// text comes from the operating system, from TLS or from a proxy.
+// Reason returns a short explanation of why connecting to address failed, given the error of a gRPC call on that
+// connection. The text comes from the operating system, from TLS or from a proxy.
 func Reason(address string, err error) string {
 	text := strings.TrimPrefix(Text(err), address+": ")
 	if proxy := ProxyOf(address); proxy != "" {
@@ -29,8 +29,8 @@ func Reason(address string, err error) string {
 	return text
 }
 
-// Text returns the text of a call's error. If the connection could not be made, it is the text of the operating system
-// or of TLS, without the prefixes of the layers above.
+// Text returns the message of a gRPC call's error. If connecting failed, it returns the message of the operating system
+// or of TLS, without the prefixes that gRPC and package net add.
 func Text(err error) string {
 	text := status.Convert(err).Message()
 	if _, after, found := strings.Cut(text, "desc = "); found {
@@ -55,8 +55,8 @@ func Text(err error) string {
 	return text
 }
 
-// Unconnected returns the reason why a call had no connection, or "" if it failed for another reason. It contains the
-// address only if the operating system's text does.
+// Unconnected returns the reason why a call could not connect, or "" if the call failed in another way. The result
+// contains the address only if the operating system's message does.
 func Unconnected(err error) string {
 	if !strings.Contains(status.Convert(err).Message(), "connection error: desc = ") {
 		return ""

@@ -1,5 +1,5 @@
-// Package dial contains what connections to PD and to TiKV have in common: transport security, cheap reads and
-// writes, and the reasons of failed connections.
+// Package dial contains the code shared by connections to PD and to TiKV: transport security, low-overhead socket I/O,
+// and explanations of connection failures.
 package dial
 
 import (
@@ -91,7 +91,7 @@ type fileCredentials struct {
 	security Security
 }
 
-// Errors of handshakes. A server without TLS answers in plain text.
+// Handshake errors. errNoTLS is returned if the server responds in plain text.
 var (
 	errNoTLS   = errors.New("the server does not speak TLS")
 	errNoHTTP2 = errors.New("the server speaks TLS, but not HTTP/2")
@@ -112,7 +112,7 @@ func (r fileCredentials) ClientHandshake(
 			return new(tls.Certificate), nil
 		}
 	}
-	// gRPC replaces the ServerName of the configuration by the name that it gets here.
+	// gRPC overwrites cfg.ServerName with the name that is passed to ClientHandshake.
 	name := cmp.Or(cfg.ServerName, authority)
 	secured, info, err := credentials.NewTLS(cfg).ClientHandshake(ctx, name, conn)
 	var other tls.RecordHeaderError
@@ -121,7 +121,7 @@ func (r fileCredentials) ClientHandshake(
 		return nil, nil, errNoTLS
 	case err != nil && lacksHTTP2(err):
 		return nil, nil, errNoHTTP2
-	case requested && refusesClient(err):
+	case requested && isClientCertAlert(err):
 		return nil, nil, errNoClientCert
 	case err != nil:
 		return nil, nil, err
@@ -136,7 +136,7 @@ func (r fileCredentials) Clone() credentials.TransportCredentials {
 	return fileCredentials{TransportCredentials: r.TransportCredentials.Clone(), security: r.security}
 }
 
-// alertOf returns the text of the TLS alert with which the server has ended a connection, "" if there was none.
+// alertOf returns the text of the TLS alert with which the server closed a connection, or "" if there was no alert.
 func alertOf(err error) string {
 	var op *net.OpError
 	if errors.As(err, &op) && op.Op == "remote error" {
@@ -145,15 +145,15 @@ func alertOf(err error) string {
 	return ""
 }
 
-// lacksHTTP2 reports whether a handshake failed because the server has not chosen HTTP/2. gRPC's own text is about its
-// former versions.
+// lacksHTTP2 reports whether a handshake failed because the server did not negotiate HTTP/2. gRPC's own message for
+// this case is about older gRPC versions, and does not help users.
 func lacksHTTP2(err error) bool {
 	return alertOf(err) == "tls: no application protocol" ||
 		strings.Contains(err.Error(), "missing selected ALPN property")
 }
 
-// refusesClient reports whether an alert is one with which servers answer a client that has no certificate.
-func refusesClient(err error) bool {
+// isClientCertAlert reports whether err is a TLS alert that servers send to a client without a certificate.
+func isClientCertAlert(err error) bool {
 	switch alertOf(err) {
 	case "tls: certificate required", "tls: bad certificate", "tls: handshake failure":
 		return true
@@ -161,9 +161,8 @@ func refusesClient(err error) bool {
 	return false
 }
 
-// withoutClientCert is a connection to a server that has requested a client certificate and got none. Since TLS 1.3
-// the client's handshake ends before the server refuses this, and the server's alert may be lost when the connection is
-// reset.
+// withoutClientCert is a connection to a server that requested a client certificate and got none. In TLS 1.3 the client
+// finishes its handshake before the server rejects it, and a connection reset may discard the server's alert.
 type withoutClientCert struct {
 	net.Conn
 	received atomic.Bool
@@ -189,15 +188,15 @@ func (c *withoutClientCert) Write(data []byte) (int, error) {
 	return n, c.explain(err)
 }
 
-// explain replaces an error before the first received data if it is due to the missing certificate, or may be. A server
-// that has nothing against the client can also close the connection, or not answer in time.
+// explain replaces an error that occurs before any data is received, if the missing certificate is or may be its cause.
+// EOF and timeouts are kept, because they also occur with servers that accept the client.
 func (c *withoutClientCert) explain(err error) error {
 	var network net.Error
 	switch {
 	case err == nil, c.received.Load(), errors.Is(err, net.ErrClosed), errors.Is(err, io.EOF),
 		errors.Is(err, io.ErrUnexpectedEOF), errors.As(err, &network) && network.Timeout():
 		return err
-	case refusesClient(err):
+	case isClientCertAlert(err):
 		return errNoClientCert
 	case alertOf(err) != "":
 		return err

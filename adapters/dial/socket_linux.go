@@ -9,11 +9,12 @@ import (
 	"unsafe"
 )
 
-// maxRaw limits the bytes of a raw system call, during which the garbage collector cannot stop the program.
+// maxRaw is the maximum number of bytes in one raw system call. The garbage collector cannot stop the world during such
+// a call.
 const maxRaw = 64 << 10
 
-// socket is a TCP connection that reads and writes with raw system calls; see [rawCalls]. Its results and errors are
-// those of a [net.TCPConn].
+// socket is a TCP connection that reads and writes with raw system calls; see [rawCalls]. It returns the same results
+// and errors as a [net.TCPConn].
 type socket struct {
 	net.Conn
 	poller  syscall.RawConn
@@ -24,7 +25,8 @@ type socket struct {
 // transfer is the state of a socket's reads, or of its writes.
 type transfer struct {
 	mu sync.Mutex
-	// attempt makes one system call with data, and reports whether the transfer is over. It is allocated once.
+	// attempt makes one system call with data, and reports whether the transfer is finished. The closure is allocated once
+	// per socket.
 	attempt func(fd uintptr) bool
 	data    []byte
 	n       int
@@ -74,16 +76,16 @@ func (s *socket) Read(b []byte) (int, error) {
 	t.data = nil
 	switch {
 	case err != nil:
-		return 0, rename(err, "read")
+		return 0, withOp(err, "read")
 	case t.errno != 0:
-		return 0, s.failure("read", t.errno)
+		return 0, s.opError("read", t.errno)
 	case t.n == 0:
 		return 0, io.EOF
 	}
 	return t.n, nil
 }
 
-// Write implements net.Conn. What the kernel does not take at once is written in the ordinary way.
+// Write implements net.Conn. Bytes that the kernel does not accept at once are written through the wrapped connection.
 func (s *socket) Write(b []byte) (int, error) {
 	t := &s.out
 	t.mu.Lock()
@@ -96,9 +98,9 @@ func (s *socket) Write(b []byte) (int, error) {
 	t.data = nil
 	switch {
 	case err != nil:
-		return 0, rename(err, "write")
+		return 0, withOp(err, "write")
 	case t.errno != 0 && t.errno != syscall.EAGAIN:
-		return 0, s.failure("write", t.errno)
+		return 0, s.opError("write", t.errno)
 	case t.n == len(b):
 		return t.n, nil
 	}
@@ -106,16 +108,16 @@ func (s *socket) Write(b []byte) (int, error) {
 	return t.n + n, err
 }
 
-// failure returns the error of a system call.
-func (s *socket) failure(op string, errno syscall.Errno) error {
+// opError wraps the errno of a system call as package net does.
+func (s *socket) opError(op string, errno syscall.Errno) error {
 	local := s.LocalAddr()
 	return &net.OpError{
 		Op: op, Net: local.Network(), Source: local, Addr: s.RemoteAddr(), Err: os.NewSyscallError(op, errno),
 	}
 }
 
-// rename replaces the operation in an error of the poller, such as "raw-read".
-func rename(err error, op string) error {
+// withOp sets the operation name in a poller error, which would otherwise be "raw-read" or "raw-write".
+func withOp(err error, op string) error {
 	if e, ok := err.(*net.OpError); ok {
 		e.Op = op
 	}

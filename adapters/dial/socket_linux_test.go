@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// connected returns both ends of a TCP connection.
-func connected(t *testing.T) (near, far *net.TCPConn) {
+// tcpPair returns both ends of a new TCP connection.
+func tcpPair(t *testing.T) (near, far *net.TCPConn) {
 	listener, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
 	require.NoError(t, err)
 	defer listener.Close()
@@ -28,7 +28,7 @@ func connected(t *testing.T) (near, far *net.TCPConn) {
 // TestSocketsTransferAllBytes writes and reads pieces of all sizes through a kernel buffer that is smaller than many of
 // them.
 func TestSocketsTransferAllBytes(t *testing.T) {
-	near, far := connected(t)
+	near, far := tcpPair(t)
 	require.NoError(t, near.SetWriteBuffer(16<<10))
 	monitor := newMonitorTimer()
 	writer, reader := newSocket(near, monitor), newSocket(far, monitor)
@@ -68,7 +68,7 @@ func TestSocketsFailAsTCPConnections(t *testing.T) {
 		_, err := c.Read(make([]byte, 10))
 		return err
 	}
-	// write fills the kernel's buffers, unless it fails before.
+	// write writes until an error occurs. It blocks once the kernel's buffers are full.
 	write := func(c net.Conn) (err error) {
 		for data := make([]byte, maxRaw); err == nil; {
 			_, err = c.Write(data)
@@ -94,7 +94,7 @@ func TestSocketsFailAsTCPConnections(t *testing.T) {
 		"deadline of a write":  {expiring, write},
 	} {
 		outcome := func(wrap func(*net.TCPConn) net.Conn) (string, error) {
-			near, far := connected(t)
+			near, far := tcpPair(t)
 			conn := wrap(near)
 			c.fault(conn, far)
 			err := c.use(conn)
@@ -111,11 +111,10 @@ func TestSocketsFailAsTCPConnections(t *testing.T) {
 	}
 }
 
-// TestClientsUseSockets: the connections of a client make raw calls, unless they are switched off or the race detector
-// runs.
+// A client's connections use raw system calls, unless NoRawSyscalls is set or the race detector is enabled.
 func TestClientsUseSockets(t *testing.T) {
 	for _, off := range []bool{false, true} {
-		near, _ := connected(t)
+		near, _ := tcpPair(t)
 		var handshaken net.Conn
 		security := WrapConns(Security{}.Credentials(), func(conn net.Conn) net.Conn {
 			handshaken = conn

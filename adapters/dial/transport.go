@@ -16,16 +16,16 @@ type Dialer interface {
 	DialContext(ctx context.Context, network, address string) (net.Conn, error)
 }
 
-// Transport says how the connections of a client are made, read and written. The zero value is the default.
+// Transport configures how a client's connections are dialed, read and written. The zero value is the default.
 type Transport struct {
 	// Dialer, if set, replaces the operating system's resolver and network, and the proxy of HTTPS_PROXY.
 	Dialer Dialer
-	// NoRawSyscalls leaves all reads and writes to package net.
+	// NoRawSyscalls disables raw system calls, so that package net does all reads and writes.
 	NoRawSyscalls bool
 }
 
-// Credentials adds to transport security what all connections of a client have: [DelayPingReplies], [RewordGoAway], and
-// raw system calls on Linux unless they are switched off.
+// Credentials wraps security with the behaviour common to all of a client's connections: [DelayPingReplies],
+// [RewordGoAway], and raw system calls on Linux unless they are disabled.
 func (t Transport) Credentials(security credentials.TransportCredentials) credentials.TransportCredentials {
 	if !t.NoRawSyscalls {
 		security = rawCalls(security)
@@ -33,7 +33,7 @@ func (t Transport) Credentials(security credentials.TransportCredentials) creden
 	return DelayPingReplies(RewordGoAway(security))
 }
 
-// Option returns the option with which gRPC uses the dialer, if there is one.
+// Option returns the gRPC dial option that installs t.Dialer, or an empty option if t.Dialer is nil.
 func (t Transport) Option() grpc.DialOption {
 	if t.Dialer == nil {
 		return grpc.EmptyDialOption{}
@@ -45,8 +45,8 @@ func (t Transport) Option() grpc.DialOption {
 
 var errNoConn = errors.New("the dialer returned neither a connection nor an error")
 
-// DialContext calls the dialer, which must be set. Its panic is an error: it runs on goroutines of gRPC, where the
-// program could not recover.
+// DialContext calls t.Dialer, which must be set. It converts a panic of the dialer to an error, because the dialer runs
+// on gRPC's goroutines, where the application could not recover.
 func (t Transport) DialContext(ctx context.Context, network, address string) (conn net.Conn, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -60,7 +60,7 @@ func (t Transport) DialContext(ctx context.Context, network, address string) (co
 	return conn, err
 }
 
-// Reason is [Reason] for a connection of this transport: with a dialer, it names no proxy.
+// Reason is like the function [Reason], but does not mention a proxy if t.Dialer is set.
 func (t Transport) Reason(address string, err error) string {
 	if t.Dialer != nil {
 		return strings.TrimPrefix(Text(err), address+": ")

@@ -11,7 +11,7 @@ import (
 type Clock struct {
 	mu    sync.Mutex
 	start time.Time
-	// timers are those that have not fired, with their instants.
+	// timers maps each pending timer to the instant at which it is due.
 	timers map[*time.Timer]ports.Instant
 }
 
@@ -43,8 +43,8 @@ func (c *Clock) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.timers[timer] = at
 }
 
-// Pause advances the clock by d at once, as a process finds it that was stopped for that time. Timers that have become
-// due fire late.
+// Pause advances the clock by d at once, as if the process had been stopped for that time. Timers that became due
+// during the pause fire late.
 func (c *Clock) Pause(d time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

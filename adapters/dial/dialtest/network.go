@@ -1,6 +1,6 @@
-// Package dialtest makes tests of the adapters independent of the load of the machine. For the virtual time of
-// [testing/synctest] it has a network in memory, and a clock that simulates pauses of the process; for real sockets, a
-// clock that leaves such pauses out.
+// Package dialtest makes adapter tests independent of the machine's load. For tests in the virtual time of
+// [testing/synctest], it provides an in-memory network and a clock that simulates process pauses. For tests with real
+// sockets, it provides a clock that excludes such pauses.
 package dialtest
 
 import (
@@ -19,7 +19,7 @@ type Network struct {
 	listeners map[string]listener
 }
 
-// listener has an address of the form host:port.
+// listener is an in-memory listener with an address of the form host:port.
 type listener struct {
 	*bufconn.Listener
 	address net.Addr

@@ -11,7 +11,7 @@ import (
 const (
 	// tick is the precision of a [RunningClock].
 	tick = 5 * time.Millisecond
-	// maxStep is the most by which it advances at once.
+	// maxStep is the maximum by which a [RunningClock] advances between two readings.
 	maxStep = 2 * tick
 )
 
@@ -21,10 +21,10 @@ type RunningClock struct {
 	quit chan struct{}
 	done sync.WaitGroup
 
-	mu     sync.Mutex
-	now    ports.Instant
-	read   time.Time
-	alarms []alarm
+	mu       sync.Mutex
+	now      ports.Instant
+	lastRead time.Time
+	alarms   []alarm
 }
 
 type alarm struct {
@@ -35,7 +35,7 @@ type alarm struct {
 
 // NewRunningClock starts a clock.
 func NewRunningClock() *RunningClock {
-	c := &RunningClock{quit: make(chan struct{}), now: ports.Instant(time.Second), read: time.Now()}
+	c := &RunningClock{quit: make(chan struct{}), now: ports.Instant(time.Second), lastRead: time.Now()}
 	c.done.Go(func() {
 		for {
 			select {
@@ -54,7 +54,7 @@ func (c *RunningClock) Now() ports.Instant {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	wall := time.Now()
-	c.now, c.read = c.now.Add(min(wall.Sub(c.read), maxStep)), wall
+	c.now, c.lastRead = c.now.Add(min(wall.Sub(c.lastRead), maxStep)), wall
 	return c.now
 }
 
@@ -81,7 +81,7 @@ func (c *RunningClock) postDue() {
 	}
 }
 
-// Close ends the clock's goroutine and waits for it.
+// Close stops the clock's goroutine and waits for it to exit.
 func (c *RunningClock) Close() {
 	close(c.quit)
 	c.done.Wait()
