@@ -18,7 +18,7 @@ type Clock struct {
 
 	mu     sync.Mutex
 	alarms heap
-	// sleepsUntil is the instant until which the goroutine sleeps, 0 while it is awake.
+	// sleepsUntil is the instant at which the goroutine will wake up, or 0 while it is awake.
 	sleepsUntil ports.Instant
 	closed      bool
 }
@@ -60,7 +60,7 @@ func (c *Clock) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	}
 }
 
-// Close ends the clock's goroutine and waits for it. Remaining alarms are dropped.
+// Close stops the clock's goroutine and waits for it to exit. Pending alarms are dropped.
 func (c *Clock) Close() {
 	c.mu.Lock()
 	closed := c.closed
@@ -72,7 +72,7 @@ func (c *Clock) Close() {
 	<-c.done
 }
 
-// maxSleep is how long the goroutine sleeps at most.
+// maxSleep is the maximum time for which the goroutine sleeps.
 const maxSleep = 24 * time.Hour
 
 // run posts alarms until the clock is closed.
@@ -101,8 +101,8 @@ func (c *Clock) run() {
 	}
 }
 
-// takeDue removes the alarms whose instant has come and appends them to due. If there are none, it returns the time
-// until the next alarm.
+// takeDue removes the expired alarms and appends them to due. If there are none, it also returns the time until the
+// next alarm.
 func (c *Clock) takeDue(due []alarm) ([]alarm, time.Duration) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -65,7 +65,7 @@ func TestAnEarlierAlarmWakesTheClock(t *testing.T) {
 	})
 }
 
-func TestClose(t *testing.T) {
+func TestClosedClockPostsNoAlarms(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		c := clock.New()
 		got := make(sink, 2)

@@ -2,7 +2,7 @@ package clock
 
 import "github.com/tikvx/tikvx/ports"
 
-// alarm is one call of Arm.
+// alarm is a pending timer that [Clock.Arm] has set.
 type alarm struct {
 	at   ports.Instant
 	tok  ports.Tok

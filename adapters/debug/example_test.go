@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// The page is a hook for the client that it shows.
+// The page must be installed as a hook of the client that it shows.
 func Example() {
 	world, err := sim.New(sim.Config{})
 	if err != nil {
@@ -39,9 +39,9 @@ func Example() {
 	if err != nil {
 		panic(err)
 	}
-	answer := httptest.NewRecorder()
-	mux.ServeHTTP(answer, httptest.NewRequest(http.MethodGet, "/debug/tikvx", nil))
-	for _, found := range regexp.MustCompile(`<h2>(.*)</h2>|<td>(update)<`).FindAllSubmatch(answer.Body.Bytes(), -1) {
+	response := httptest.NewRecorder()
+	mux.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "/debug/tikvx", nil))
+	for _, found := range regexp.MustCompile(`<h2>(.*)</h2>|<td>(update)<`).FindAllSubmatch(response.Body.Bytes(), -1) {
 		fmt.Printf("%s%s\n", found[1], found[2])
 	}
 	// Output:

@@ -1,11 +1,11 @@
-// Package debug shows a running client in a browser: its stores, the regions that it knows, what it holds in
-// memory, and its slowest calls.
+// Package debug serves a web page about a running client: its stores, its region cache, its memory usage, and its
+// slowest calls.
 //
 //	page := debug.New()
 //	db, err := tikvx.Open(ctx, pd, tikvx.WithHooks(page))
 //	http.Handle("/debug/tikvx", page.Handler(db))
 //
-// The page has no keys or values, but addresses and errors: serve it where only operators can see it.
+// The page shows no keys or values, but it does show addresses and errors. Serve it only to operators.
 package debug
 
 import (
@@ -24,22 +24,23 @@ import (
 )
 
 const (
-	// slowCalls is the number of calls that a page shows, and slowAge the time for which it remembers them.
+	// slowCalls is the number of slow calls that the page shows. slowAge is how long they are kept.
 	slowCalls = 50
 	slowAge   = time.Hour
-	// slotTime: the slowest calls of each ten minutes are kept, so that one incident does not hide the next.
-	slotTime = slowAge / 6
+	// windowLength is the length of a timeWindow. Each window keeps its own slowest calls, so that one incident does not
+	// hide the next.
+	windowLength = slowAge / 6
 )
 
-// Page is a hook that remembers the slowest calls of the last hour. Safe for concurrent use.
+// Page is a hook that records the slowest calls of the last hour. Safe for concurrent use.
 type Page struct {
 	mu sync.Mutex
-	// slots are the calls of the last ten minutes each, newest last.
-	slots []slot
+	// windows holds the slowest calls of each ten-minute window, newest window last.
+	windows []timeWindow
 }
 
-// slot has the slowest calls that have ended in its time, longest first.
-type slot struct {
+// timeWindow holds the slowest calls that finished within windowLength after begin, slowest first.
+type timeWindow struct {
 	begin time.Time
 	slow  []slowCall
 }
@@ -50,10 +51,10 @@ type slowCall struct {
 	Cost       app.Cost
 }
 
-// New returns the page of one client.
+// New returns an empty page. Use one page per client.
 func New() *Page { return &Page{} }
 
-// Handler returns a handler that shows a client without its slow calls: see [New].
+// Handler returns a handler that shows db without its slow calls. To show them too, use [New].
 func Handler(db *app.Client) http.Handler { return New().Handler(db) }
 
 // OnCallStart implements [app.CallHook].
@@ -64,37 +65,37 @@ func (p *Page) OnCallEnd(_ context.Context, c app.CallEnd) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	now := time.Now()
-	if len(p.slots) == 0 || now.Sub(p.slots[len(p.slots)-1].begin) >= slotTime {
-		p.slots = slices.DeleteFunc(p.slots, func(s slot) bool { return now.Sub(s.begin) > slowAge })
-		p.slots = append(p.slots, slot{begin: now})
+	if len(p.windows) == 0 || now.Sub(p.windows[len(p.windows)-1].begin) >= windowLength {
+		p.windows = slices.DeleteFunc(p.windows, func(s timeWindow) bool { return now.Sub(s.begin) > slowAge })
+		p.windows = append(p.windows, timeWindow{begin: now})
 	}
-	s := &p.slots[len(p.slots)-1]
+	s := &p.windows[len(p.windows)-1]
 	if len(s.slow) == slowCalls && c.Cost.Elapsed <= s.slow[slowCalls-1].Cost.Elapsed {
 		return
 	}
-	call := slowCall{Op: c.Op, Result: result(c.Err), End: now, Cost: c.Cost}
-	i, _ := slices.BinarySearchFunc(s.slow, call, slowest)
+	call := slowCall{Op: c.Op, Result: resultText(c.Err), End: now, Cost: c.Cost}
+	i, _ := slices.BinarySearchFunc(s.slow, call, slowestFirst)
 	s.slow = slices.Insert(s.slow, i, call)
 	s.slow = s.slow[:min(len(s.slow), slowCalls)]
 }
 
-func slowest(a, b slowCall) int { return cmp.Compare(b.Cost.Elapsed, a.Cost.Elapsed) }
+func slowestFirst(a, b slowCall) int { return cmp.Compare(b.Cost.Elapsed, a.Cost.Elapsed) }
 
-// slow returns the slowest calls of the last hour.
-func (p *Page) slow() (all []slowCall) {
+// slowestCalls returns the slowest calls of the last hour.
+func (p *Page) slowestCalls() (all []slowCall) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for _, s := range p.slots {
+	for _, s := range p.windows {
 		all = append(all, s.slow...)
 	}
 	now := time.Now()
 	all = slices.DeleteFunc(all, func(c slowCall) bool { return now.Sub(c.End) >= slowAge })
-	slices.SortStableFunc(all, slowest)
+	slices.SortStableFunc(all, slowestFirst)
 	return all[:min(len(all), slowCalls)]
 }
 
-// result describes how a call has ended. What an application's own error says is its own business.
-func result(err error) string {
+// resultText describes a call's result. It hides the text of an application's own error, which may be confidential.
+func resultText(err error) string {
 	var e *app.Error
 	switch {
 	case err == nil:
@@ -108,33 +109,34 @@ func result(err error) string {
 }
 
 //go:embed page.html
-var source string
+var pageTemplate string
 
-// view is what the template shows.
-type view struct {
+// pageData is the input of the HTML template.
+type pageData struct {
 	Health  app.Health
 	Usage   app.Usage
 	Regions []app.CachedRegion
 	Slow    []slowCall
 }
 
-// shownRegions is the number of regions that a page lists.
+// shownRegions is the maximum number of regions that the page lists.
 const shownRegions = 100
 
-// Handler returns a handler that shows a client, and with the query "events" the text of its flight recorder.
+// Handler returns a handler that shows the state of db. With the query parameter "events", it serves the client's
+// flight record as text.
 func (p *Page) Handler(db *app.Client) http.Handler {
-	page := template.Must(template.New("page").Parse(source))
+	page := template.Must(template.New("page").Parse(pageTemplate))
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Cache-Control", "no-store")
 		w.Header().Set("X-Content-Type-Options", "nosniff")
 		if r.URL.Query().Has("events") {
 			w.Header().Set("Content-Type", "text/plain; charset=utf-8")
-			_, _ = io.Copy(w, db.FlightRecord()) // the browser has left
+			_, _ = io.Copy(w, db.FlightRecord()) // fails only if the browser has disconnected
 			return
 		}
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
-		_ = page.Execute(w, view{ // as above
-			Health: db.Health(), Usage: db.Usage(), Regions: db.CachedRegions(shownRegions), Slow: p.slow(),
+		_ = page.Execute(w, pageData{ // fails only if the browser has disconnected
+			Health: db.Health(), Usage: db.Usage(), Regions: db.CachedRegions(shownRegions), Slow: p.slowestCalls(),
 		})
 	})
 }

@@ -25,7 +25,7 @@ func get(db *tikvx.Client, p *debug.Page, url string) string {
 	return w.Body.String()
 }
 
-func TestPage(t *testing.T) {
+func TestPageShowsClientStateWithoutSecrets(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, wall, err := embed.Open(sim.Config{})
 		require.NoError(t, err)
@@ -64,7 +64,7 @@ func TestPage(t *testing.T) {
 }
 
 // An hour after an incident, the page shows the slow calls of the last hour.
-func TestAfterAnIncident(t *testing.T) {
+func TestIncidentDoesNotHideLaterSlowCalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		first, wall, err := embed.Open(sim.Config{})
 		require.NoError(t, err)

@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// Calls become spans in the span of the context that they are given.
+// Each call becomes a child span of the span in its context.
 func Example() {
 	world, err := sim.New(sim.Config{})
 	if err != nil {
@@ -25,7 +25,7 @@ func Example() {
 	}
 	defer cluster.Close()
 	ctx, pd := context.Background(), []string{cluster.PD()}
-	spans := tracetest.NewSpanRecorder() // a program has an exporter instead
+	spans := tracetest.NewSpanRecorder() // a real application would use an exporter
 	provider := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))
 
 	db, err := tikvx.Open(ctx, pd, tikvx.WithHooks(tikvxotel.New(provider)))

@@ -1,9 +1,9 @@
-// Package otel records what clients do as spans of OpenTelemetry:
+// Package otel records a client's calls and requests as OpenTelemetry spans:
 //
 //	db, err := tikvx.Open(ctx, pd, tikvx.WithHooks(otel.New(otelapi.GetTracerProvider())))
 //
-// Each call is a span, inside the span of the context that it was given. Its requests are spans in it, and its pauses
-// and the locks that it met are events. Keys and values are not recorded.
+// Each call is a child span of the span in its context. The call's requests are child spans of the call. Backoffs and
+// encountered locks are span events. Keys and values are not recorded.
 package otel
 
 import (
@@ -18,10 +18,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Tracer is a hook for clients. Safe for concurrent use.
+// Tracer is a client hook that creates spans. Safe for concurrent use.
 type Tracer struct{ tracer trace.Tracer }
 
-// New returns a hook whose spans go to a provider.
+// New returns a hook that creates its spans with provider.
 func New(provider trace.TracerProvider) *Tracer {
 	return &Tracer{provider.Tracer("github.com/tikvx/tikvx")}
 }
@@ -39,7 +39,7 @@ func (t *Tracer) OnCallStart(ctx context.Context, c app.CallStart) context.Conte
 	return context.WithValue(ctx, spanKey{t, false}, span)
 }
 
-// spanKey is the key of a span that a Tracer has begun, for a call or for a request.
+// spanKey is the context key of a span that a Tracer has started for a call or for a request.
 type spanKey struct {
 	tracer  *Tracer
 	request bool
@@ -59,11 +59,12 @@ func (t *Tracer) OnCallEnd(ctx context.Context, c app.CallEnd) {
 		attribute.Int("tikvx.requests", c.Cost.Requests), attribute.Int("tikvx.retries", c.Cost.Retries),
 		attribute.Int64("tikvx.paused_ms", c.Cost.Paused.Milliseconds()),
 	)
-	fail(span, c.Err)
+	recordError(span, c.Err)
 }
 
-// fail marks a span as failed. An absent key is an answer, and the text of an application's own error may be secret.
-func fail(span trace.Span, err error) {
+// recordError marks a span as failed, unless err is nil or ErrNotFound. It hides the text of an application's own
+// error, which may be confidential.
+func recordError(span trace.Span, err error) {
 	var e *app.Error
 	switch {
 	case err == nil || errors.Is(err, app.ErrNotFound):
@@ -89,7 +90,8 @@ func (*Tracer) OnCommitEnd(ctx context.Context, c app.CommitEnd) {
 	}
 }
 
-// OnRequestStart implements [ports.RequestHook]. Requests of the background that no span contains are left out.
+// OnRequestStart implements [ports.RequestHook]. Requests without a parent span, such as background requests, are not
+// traced.
 func (t *Tracer) OnRequestStart(ctx context.Context, r ports.RequestStart) context.Context {
 	if !trace.SpanFromContext(ctx).SpanContext().IsValid() {
 		return ctx
@@ -109,8 +111,8 @@ func (t *Tracer) OnRequestEnd(ctx context.Context, r ports.RequestEnd) {
 		return
 	}
 	defer span.End()
-	if why := r.Attempt.Failure(); why != "" {
-		span.SetStatus(codes.Error, why)
+	if reason := r.Attempt.Failure(); reason != "" {
+		span.SetStatus(codes.Error, reason)
 	}
 	if span.IsRecording() {
 		span.SetAttributes(

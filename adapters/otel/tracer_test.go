@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 )
 
-func TestSpans(t *testing.T) {
+func TestCallAndRequestSpansAreNested(t *testing.T) {
 	first, wall, err := embed.Open(sim.Config{})
 	require.NoError(t, err)
 	defer first.Close(context.Background())
@@ -48,7 +48,7 @@ func TestSpans(t *testing.T) {
 		found[s.Name()] = s
 	}
 	require.Equal(t, map[string]string{
-		"tikvx update": "request", "tikvx get": "request", // the last one
+		"tikvx update": "request", "tikvx get": "request", // the parent of the last Get call
 		"tikv Get": "tikvx get", "tikv Prewrite": "tikvx update", "tikv Commit": "tikvx update",
 	}, parents)
 	require.Contains(t, found["failed"].Status().Description, "misuse")

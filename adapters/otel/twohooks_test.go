@@ -26,43 +26,41 @@ func open(t *testing.T, hooks ...tikvx.Hook) (db, other *tikvx.Client) {
 	return db, other
 }
 
-// ownSpans is a hook of an application that begins spans of its own.
-type ownSpans struct{ tracer trace.Tracer }
+// appSpanHook is an application hook that starts its own spans.
+type appSpanHook struct{ tracer trace.Tracer }
 
-type ownKey struct{}
+type appSpanKey struct{}
 
-func (h ownSpans) OnCallStart(ctx context.Context, c tikvx.CallStart) context.Context {
+func (h appSpanHook) OnCallStart(ctx context.Context, c tikvx.CallStart) context.Context {
 	ctx, span := h.tracer.Start(ctx, "own "+c.Op)
-	return context.WithValue(ctx, ownKey{}, span)
+	return context.WithValue(ctx, appSpanKey{}, span)
 }
 
-func (h ownSpans) OnCallEnd(ctx context.Context, _ tikvx.CallEnd) {
-	ctx.Value(ownKey{}).(trace.Span).End()
+func (h appSpanHook) OnCallEnd(ctx context.Context, _ tikvx.CallEnd) {
+	ctx.Value(appSpanKey{}).(trace.Span).End()
 }
 
-// Another hook begins spans, too. Each span ends.
-func TestSpansOfTwoHooks(t *testing.T) {
+func TestAllSpansEndWithTwoTracingHooks(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	provider := sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))
-	db, _ := open(t, otel.New(provider), ownSpans{provider.Tracer("own")})
+	db, _ := open(t, otel.New(provider), appSpanHook{provider.Tracer("own")})
 	require.NoError(t, db.Ping(t.Context()))
 	require.Len(t, spans.Ended(), len(spans.Started()))
 }
 
-type brokenSampler struct{ sdk.Sampler }
+type panickingSampler struct{ sdk.Sampler }
 
-func (brokenSampler) ShouldSample(sdk.SamplingParameters) sdk.SamplingResult { panic("sampler") }
+func (panickingSampler) ShouldSample(sdk.SamplingParameters) sdk.SamplingResult { panic("sampler") }
 
-// A tracer that panics does not end the span of the application.
-func TestBrokenTracer(t *testing.T) {
-	db, _ := open(t, otel.New(sdk.NewTracerProvider(sdk.WithSampler(brokenSampler{sdk.AlwaysSample()}))))
+func TestPanickingTracerLeavesParentSpanOpen(t *testing.T) {
+	db, _ := open(t, otel.New(sdk.NewTracerProvider(sdk.WithSampler(panickingSampler{sdk.AlwaysSample()}))))
 	ctx, request := sdk.NewTracerProvider().Tracer("application").Start(t.Context(), "request")
 	require.NoError(t, db.Ping(ctx))
 	require.True(t, request.IsRecording(), "the hook has ended it")
 }
 
-// What was aborted had something to commit.
-func TestModeOfAbortedCommit(t *testing.T) {
+// The commit event of an aborted transaction must not have the mode "nothing to commit".
+func TestAbortedCommitIsNotReportedAsEmpty(t *testing.T) {
 	spans := tracetest.NewSpanRecorder()
 	db, other := open(t, otel.New(sdk.NewTracerProvider(sdk.WithSpanProcessor(spans))))
 	put := func(_ context.Context, tx *tikvx.Txn) error { return tx.Put([]byte("k"), []byte("v")) }

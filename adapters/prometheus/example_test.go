@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// The metrics are a hook for clients and a collector for a registry.
+// Metrics is installed as a client hook and registered as a collector.
 func Example() {
 	world, err := sim.New(sim.Config{})
 	if err != nil {

@@ -1,12 +1,12 @@
-// Package prometheus measures what clients do, for a Prometheus server:
+// Package prometheus exports client metrics to Prometheus:
 //
 //	metrics := prometheus.New()
 //	registry.MustRegister(metrics)
 //	db, err := tikvx.Open(ctx, pd, tikvx.WithHooks(metrics))
-//	stop := metrics.Watch(db) // what the client holds in memory
+//	stop := metrics.Watch(db) // adds gauges for the client's in-memory state
 //
-// Several clients can share their metrics. To tell them apart, make one for each, and register it with
-// [prometheus.WrapRegistererWith] and a label. dashboard.json is a Grafana dashboard for them.
+// Several clients can share one Metrics. To distinguish clients, create one Metrics for each, and register it with
+// [prometheus.WrapRegistererWith] and a label. dashboard.json is a Grafana dashboard for these metrics.
 package prometheus
 
 import (
@@ -22,12 +22,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Metrics is a hook for clients and a collector for a registry. Safe for concurrent use.
+// Metrics is both a client hook and a Prometheus collector. Safe for concurrent use.
 type Metrics struct {
 	calls, requests                        *prometheus.HistogramVec
 	failures                               *storeFailures
 	bytes, times, units                    *prometheus.CounterVec
-	pauses, pauseTime                      *prometheus.CounterVec
+	backoffs, backoffTime                  *prometheus.CounterVec
 	locks, commits, jobs, jobErrors        *prometheus.CounterVec
 	lockWait, keysCommitted, bytesWritten  prometheus.Counter
 	operations, regions, txns, lockCleanup *prometheus.Desc
@@ -36,7 +36,7 @@ type Metrics struct {
 	clients map[*app.Client]struct{}
 }
 
-// buckets are the bounds of all durations: 0.25 ms to 65 s.
+// buckets are the bucket bounds of all duration histograms: 0.25 ms to 65 s.
 var buckets = prometheus.ExponentialBuckets(0.00025, 4, 10)
 
 // New returns metrics that are all zero.
@@ -54,39 +54,40 @@ func New() *Metrics {
 	gauge := func(name, help string) *prometheus.Desc { return prometheus.NewDesc("tikvx_"+name, help, nil, nil) }
 	return &Metrics{
 		calls: histogram("call_duration_seconds",
-			"Duration of calls by their name and result, which is ok or the kind of the error.", "call", "result"),
+			"Duration of calls, by call name and result (ok or the error kind).", "call", "result"),
 		units: counters("request_units_total",
-			"What calls have cost their resource groups, by their name. That of update and view includes calls inside them.",
+			"Request units consumed, by call name. The values for update and view include their nested calls.",
 			"call"),
 		requests: histogram("request_duration_seconds",
-			"Duration of requests to stores, from submission to answer.", "command"),
+			"Duration of requests to stores, from submission to response.", "command"),
 		failures: &storeFailures{CounterVec: counters("request_failures_total",
 			"Requests that a store did not serve, by store and reason.", "store", "reason")},
 		bytes: counters("request_bytes_total", "Bytes of requests (sent) and replies (received).", "direction"),
 		times: counters("request_seconds_total",
-			"Time of requests by where it went: network, or in the store queued, locked out and served.", "part"),
-		pauses:    counters("pauses_total", "Pauses before something was tried again, by reason.", "reason"),
-		pauseTime: counters("pause_seconds_total", "Time that calls have paused, by reason.", "reason"),
+			"Request time by part: on the network, or in the store (queued, waiting for locks, being served).", "part"),
+		backoffs:    counters("pauses_total", "Backoffs before retries, by reason.", "reason"),
+		backoffTime: counters("pause_seconds_total", "Time that calls spent in backoff, by reason.", "reason"),
 		locks: counters("locks_met_total",
-			"Locks of other transactions that were in the way, by what was done: waited, resolved, passed.",
+			"Encountered locks of other transactions, by result: waited, resolved or passed (bypassed).",
 			"result"),
-		lockWait: counter("lock_wait_seconds_total", "Time that calls have waited for locks of living transactions."),
+		lockWait: counter("lock_wait_seconds_total", "Time that calls have waited for locks of live transactions."),
 		commits: counters("commits_total",
-			"Commits that had something to write, by outcome (committed, aborted, unknown) and mode.", "outcome", "mode"),
+			"Commits of non-empty transactions, by outcome (committed, aborted, unknown) and mode.", "outcome", "mode"),
 		keysCommitted: counter("committed_keys_total", "Keys that committed transactions have written."),
 		bytesWritten:  counter("committed_bytes_total", "Bytes of keys and values that committed transactions have written."),
-		jobs:          counters("background_seconds_total", "Time of work for which no call waits, by kind.", "work"),
-		jobErrors:     counters("background_failures_total", "Failures of work for which no call waits, by kind.", "work"),
+		jobs:          counters("background_seconds_total", "Time spent on background work, by kind.", "work"),
+		jobErrors:     counters("background_failures_total", "Failures of background work, by kind.", "work"),
 
-		operations:  gauge("operations", "Running operations of the clients that are watched."),
-		regions:     gauge("cached_regions", "Regions in the tables of the clients that are watched."),
-		txns:        gauge("cached_transactions", "Statuses of ended transactions that the clients remember."),
-		lockCleanup: gauge("lock_cleanups", "Ended transactions whose locks are being removed."),
+		operations:  gauge("operations", "Running operations of the watched clients."),
+		regions:     gauge("cached_regions", "Regions in the region caches of the watched clients."),
+		txns:        gauge("cached_transactions", "Entries in the clients' transaction status caches."),
+		lockCleanup: gauge("lock_cleanups", "Finished transactions whose locks are being removed."),
 		clients:     map[*app.Client]struct{}{},
 	}
 }
 
-// Watch adds what a client holds in memory to the metrics, until stop is called.
+// Watch includes db in the gauges of running operations, cached regions, cached transaction statuses and lock cleanups,
+// until stop is called.
 func (m *Metrics) Watch(db *app.Client) (stop func()) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -100,7 +101,7 @@ func (m *Metrics) Watch(db *app.Client) (stop func()) {
 
 func (m *Metrics) collectors() []prometheus.Collector {
 	return []prometheus.Collector{
-		m.calls, m.units, m.requests, m.failures, m.bytes, m.times, m.pauses, m.pauseTime, m.locks, m.lockWait, m.commits,
+		m.calls, m.units, m.requests, m.failures, m.bytes, m.times, m.backoffs, m.backoffTime, m.locks, m.lockWait, m.commits,
 		m.keysCommitted, m.bytesWritten, m.jobs, m.jobErrors,
 	}
 }
@@ -147,14 +148,15 @@ func (*Metrics) OnCallStart(context.Context, app.CallStart) context.Context { re
 
 // OnCallEnd implements [app.CallHook].
 func (m *Metrics) OnCallEnd(_ context.Context, c app.CallEnd) {
-	m.calls.WithLabelValues(c.Op, result(c.Err)).Observe(c.Cost.Elapsed.Seconds())
+	m.calls.WithLabelValues(c.Op, resultLabel(c.Err)).Observe(c.Cost.Elapsed.Seconds())
 	if c.Cost.RequestUnits > 0 {
 		m.units.WithLabelValues(c.Op).Add(c.Cost.RequestUnits)
 	}
 }
 
-// result names the kind of an error. It is one of few texts, whatever functions of the user return.
-func result(err error) string {
+// resultLabel returns the "result" label for an error. The set of labels is small and fixed, even for errors that the
+// application's functions return.
+func resultLabel(err error) string {
 	var e *app.Error
 	var code app.Code
 	switch {
@@ -185,13 +187,13 @@ func (m *Metrics) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
 		r.Attempt.Elapsed - r.Expense.Queued - r.Expense.Locked - r.Expense.Served))
 }
 
-// seconds returns a duration for a counter, which can only grow.
+// seconds converts d to seconds for a counter. Negative durations become 0, because a counter cannot decrease.
 func seconds(d time.Duration) float64 { return max(d, 0).Seconds() }
 
 // OnPause implements [ports.PauseHook].
 func (m *Metrics) OnPause(_ context.Context, p ports.Pause) {
-	m.pauses.WithLabelValues(p.Reason).Inc()
-	m.pauseTime.WithLabelValues(p.Reason).Add(seconds(p.Elapsed))
+	m.backoffs.WithLabelValues(p.Reason).Inc()
+	m.backoffTime.WithLabelValues(p.Reason).Add(seconds(p.Elapsed))
 }
 
 // OnLockMet implements [ports.LockHook].

@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// gather returns the sum of the values of each series, by metric and labels.
+// gather returns the value of each time series (the sample count for a histogram), keyed by metric name and labels.
 func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	families, err := registry.Gather()
 	require.NoError(t, err)
@@ -41,7 +41,7 @@ func gather(t *testing.T, registry *prometheus.Registry) map[string]float64 {
 	return values
 }
 
-func TestMetrics(t *testing.T) {
+func TestMetricsCountCallsRequestsAndCommits(t *testing.T) {
 	ctx := t.Context()
 	first, wall, err := embed.Open(sim.Config{})
 	require.NoError(t, err)
@@ -85,7 +85,7 @@ func TestMetrics(t *testing.T) {
 	require.Zero(t, gather(t, registry)["tikvx_cached_regions"])
 }
 
-func TestRequestUnits(t *testing.T) {
+func TestRequestUnitsAreCounted(t *testing.T) {
 	first, wall, err := embed.Open(sim.Config{})
 	require.NoError(t, err)
 	defer first.Close(context.Background())
@@ -104,8 +104,8 @@ func TestRequestUnits(t *testing.T) {
 	require.EqualValues(t, 1, values["tikvx_pauses_total reason=tokens"])
 }
 
-// Commits are counted by their mode. What follows an answer is background work.
-func TestCommitModes(t *testing.T) {
+// Commits are counted by commit mode. Work that continues after a commit has returned counts as background work.
+func TestCommitsAreCountedByMode(t *testing.T) {
 	first, wall, err := embed.Open(sim.Config{})
 	require.NoError(t, err)
 	defer first.Close(context.Background())
@@ -135,8 +135,8 @@ func TestCommitModes(t *testing.T) {
 	require.Positive(t, values["tikvx_background_seconds_total work=finish commit"])
 }
 
-// A Prometheus server has its own labels job and instance, and renames those of the metrics.
-func TestLabelsOfTheServer(t *testing.T) {
+// A Prometheus server sets the labels "job" and "instance" itself, and would rename a metric's label of the same name.
+func TestNoMetricHasAJobLabel(t *testing.T) {
 	descriptions := make(chan *prometheus.Desc, 100)
 	metrics.New().Describe(descriptions)
 	close(descriptions)

@@ -10,8 +10,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// storeSeriesTTL is how long the series of a store are kept after its last request, unless a watched client still knows
-// the store. PD never reuses the ID of a store, so that series would pile up as stores are replaced.
+// storeSeriesTTL is how long a store's time series are kept after its last request, unless the store is still in a
+// watched client's store cache. PD never reuses a store ID, so without a TTL series would accumulate as stores are
+// replaced.
 const storeSeriesTTL = time.Hour
 
 // storeFailures counts failed requests by store and reason. Safe for concurrent use.
@@ -19,11 +20,11 @@ type storeFailures struct {
 	*prometheus.CounterVec
 
 	mu sync.Mutex
-	// lastRequest has the time of the last request to each store that has series.
+	// lastRequest holds the time of the last request to each store that has a time series.
 	lastRequest map[ports.StoreID]time.Time
 }
 
-// observe takes the end of a request; reason is empty if it was served.
+// observe records a finished request. reason is empty if the store served the request.
 func (f *storeFailures) observe(store ports.StoreID, reason string) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -39,7 +40,7 @@ func (f *storeFailures) observe(store ports.StoreID, reason string) {
 	}
 }
 
-// expire deletes the series of the stores that are not known, and whose TTL is over.
+// expire deletes the time series of stores that are not in known and whose TTL has expired.
 func (f *storeFailures) expire(known map[ports.StoreID]bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
