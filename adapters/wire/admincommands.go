@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// adminCodecs are those of administrative commands. They are rare: kvproto's generated code encodes and decodes them.
+// adminCodecs are the codecs of the administrative commands. These are rare, so they use kvproto's generated code.
 var adminCodecs = codecTable{
 	ports.VerbDeleteRange: {
 		encodeRequest: requestTo(func(_ *Encoder, c *kvrpcpb.Context, r *ports.DeleteRangeRequest) message {
@@ -69,7 +69,7 @@ var adminCodecs = codecTable{
 			return &kvrpcpb.SplitRegionRequest{Context: c, SplitKeys: r.Keys, IsRawKv: r.Raw}
 		}),
 		decodeRequest: requestFrom(func(m *kvrpcpb.SplitRegionRequest) ports.Request {
-			if len(m.SplitKey) > 0 { // the old form, which TiKV prefers (server/service/kv.rs: split_region)
+			if len(m.SplitKey) > 0 { // the deprecated single key takes precedence in TiKV (server/service/kv.rs: split_region)
 				return &ports.SplitRegionRequest{Keys: [][]byte{m.SplitKey}, Raw: m.IsRawKv}
 			}
 			return &ports.SplitRegionRequest{Keys: m.SplitKeys, Raw: m.IsRawKv}
@@ -86,7 +86,7 @@ var adminCodecs = codecTable{
 		}),
 		decodeReply: replyFrom(nestedSplit, "split region reply", func(m *kvrpcpb.SplitRegionResponse) ports.Reply {
 			r := &ports.SplitRegionReply{}
-			r.Fault = faultPartFromProto(m.RegionError)
+			r.Fault = regionErrorOrNil(m.RegionError)
 			for _, region := range m.Regions {
 				r.Regions = append(r.Regions, Region(region))
 			}
@@ -105,13 +105,13 @@ var adminCodecs = codecTable{
 		}),
 		decodeReply: replyFrom(nestedNone, "lock wait info reply", func(m *kvrpcpb.GetLockWaitInfoResponse) ports.Reply {
 			r := &ports.LockWaitInfoReply{Text: m.Error, Waits: waitsFromProto(m.Entries)}
-			r.Fault = faultPartFromProto(m.RegionError)
+			r.Fault = regionErrorOrNil(m.RegionError)
 			return r
 		}),
 	},
 	ports.VerbStoreSafeTS: {
 		encodeRequest: requestTo(func(_ *Encoder, _ *kvrpcpb.Context, r *ports.StoreSafeTSRequest) message {
-			return &kvrpcpb.StoreSafeTSRequest{ // has no Context
+			return &kvrpcpb.StoreSafeTSRequest{ // this message has no Context
 				KeyRange: &kvrpcpb.KeyRange{StartKey: r.Range.Start, EndKey: r.Range.End},
 			}
 		}),
@@ -129,7 +129,7 @@ var adminCodecs = codecTable{
 	},
 }
 
-// rangeReplyToProto returns the message of a reply about a range. All of them have the same encoding.
+// rangeReplyToProto converts a RangeReply. The responses of all range commands have the same wire format.
 func rangeReplyToProto(fault *errorpb.Error, r *ports.RangeReply) message {
 	return &kvrpcpb.DeleteRangeResponse{RegionError: fault, Error: r.Text}
 }
@@ -137,7 +137,7 @@ func rangeReplyToProto(fault *errorpb.Error, r *ports.RangeReply) message {
 func rangeReplyFrom(verb ports.Verb) func(*Decoder, []byte) (ports.Reply, error) {
 	return replyFrom(nestedNone, "range reply", func(m *kvrpcpb.DeleteRangeResponse) ports.Reply {
 		r := &ports.RangeReply{Of: verb, Text: m.Error}
-		r.Fault = faultPartFromProto(m.RegionError)
+		r.Fault = regionErrorOrNil(m.RegionError)
 		return r
 	})
 }

@@ -54,8 +54,8 @@ func TestFrequentVerbsAllocateNothing(t *testing.T) {
 	}
 }
 
-// TestEncoderKeepsNothing: an encoder has no reference to the memory of a request that it has encoded.
-func TestEncoderKeepsNothing(t *testing.T) {
+// After Append, the encoder holds no reference to the request's memory.
+func TestEncoderDoesNotRetainRequests(t *testing.T) {
 	encoder := &Encoder{}
 	for _, req := range frequentRequests {
 		encoder.Append(nil, 1, &benchHeader, req)
@@ -77,7 +77,7 @@ func TestDecoderDropsLongLists(t *testing.T) {
 	require.Zero(t, cap(decoder.pairs))
 }
 
-// TestDecoderForgetsAllReplies: after replies of several verbs, Forget clears the whole decoder.
+// After replies of several commands, Forget clears the whole decoder.
 func TestDecoderForgetsAllReplies(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		decoder := &Decoder{}

@@ -16,15 +16,15 @@ type codec struct {
 	decodeReply   func(d *Decoder, body []byte) (ports.Reply, error)
 }
 
-// codecTable has the codecs of some commands by verb.
+// codecTable holds codecs, indexed by verb.
 type codecTable [ports.Verbs]codec
 
-// codecs are the codecs of all commands. Each table is in the file that is about its commands.
-var codecs = join(
+// codecs has the codecs of all commands. Each partial table is in the file of its commands.
+var codecs = mergeCodecTables(
 	readCodecs, writeCodecs, lockCodecs, pipelinedCodecs, rawReadCodecs, rawWriteCodecs, adminCodecs, mvccCodecs,
 )
 
-func join(tables ...codecTable) codecTable {
+func mergeCodecTables(tables ...codecTable) codecTable {
 	var all codecTable
 	for _, table := range tables {
 		for v := range table {
@@ -36,7 +36,7 @@ func join(tables ...codecTable) codecTable {
 	return all
 }
 
-// codecOf returns the codec of a verb, the zero codec for an invalid verb.
+// codecOf returns the codec of a verb, or the zero codec for an invalid verb.
 func codecOf(v ports.Verb) codec {
 	if int(v) >= len(codecs) {
 		return codec{}
@@ -44,8 +44,8 @@ func codecOf(v ports.Verb) codec {
 	return codecs[v]
 }
 
-// requestTo makes the encoder of a command's requests from a function for their type. For any other type it returns
-// nil.
+// requestTo adapts a conversion function for the request type R to codec.encodeRequest. The result returns nil for any
+// other request type.
 func requestTo[R ports.Request](
 	convert func(e *Encoder, c *kvrpcpb.Context, r R) message,
 ) func(*Encoder, *kvrpcpb.Context, ports.Request) message {
@@ -57,7 +57,8 @@ func requestTo[R ports.Request](
 	}
 }
 
-// replyTo makes the encoder of a command's replies from a function for their type. For any other type it returns nil.
+// replyTo adapts a conversion function for the reply type R to codec.encodeReply. The result returns nil for any other
+// reply type.
 func replyTo[R ports.Reply](
 	convert func(fault *errorpb.Error, r R) message,
 ) func(*errorpb.Error, ports.Reply) message {
@@ -69,14 +70,15 @@ func replyTo[R ports.Reply](
 	}
 }
 
-// pointer is a pointer to a message.
-type pointer[T any] interface {
+// messagePointer constrains a type to *T, where *T is a kvproto message.
+type messagePointer[T any] interface {
 	*T
 	message
 }
 
-// requestFrom makes the decoder of a command's requests, which unmarshals them with kvproto's code.
-func requestFrom[M pointer[T], T any](
+// requestFrom returns a codec.decodeRequest function that unmarshals with kvproto's generated code and then calls
+// convert.
+func requestFrom[M messagePointer[T], T any](
 	convert func(m M) ports.Request,
 ) func([]byte) (*kvrpcpb.Context, ports.Request, error) {
 	return func(body []byte) (*kvrpcpb.Context, ports.Request, error) {
@@ -92,15 +94,15 @@ func requestFrom[M pointer[T], T any](
 	}
 }
 
-// replyFrom makes the decoder of a command's replies, which unmarshals them with kvproto's code. kind says which parts
-// of them can contain locks, what names them in errors.
-func replyFrom[M pointer[T], T any](
-	kind nested, what string, convert func(m M) ports.Reply,
+// replyFrom returns a codec.decodeReply function that unmarshals with kvproto's generated code and then calls convert.
+// kind selects the fields whose lock nesting is checked. name describes the reply in errors.
+func replyFrom[M messagePointer[T], T any](
+	kind nestingKind, name string, convert func(m M) ports.Reply,
 ) func(*Decoder, []byte) (ports.Reply, error) {
 	return func(_ *Decoder, body []byte) (ports.Reply, error) {
 		m := M(new(T))
 		if !unmarshalNested(m, kind, body) {
-			return nil, malformed(what)
+			return nil, malformed(name)
 		}
 		return convert(m), nil
 	}

@@ -7,8 +7,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Decoder decodes one reply at a time into memory that it reuses. A decoded reply is valid until the next call of
-// Decode or Forget. Its values refer to the bytes that it was decoded from. Not safe for concurrent use.
+// Decoder decodes one reply at a time into reusable memory. A decoded reply is valid until the next call of Decode or
+// Forget. Its keys and values alias the input bytes. A Decoder is not safe for concurrent use.
 type Decoder struct {
 	get            ports.GetReply
 	batchGet       ports.BatchGetReply
@@ -31,18 +31,18 @@ type Decoder struct {
 	rawCAS         ports.RawCompareAndSwapReply
 
 	pairs []ports.Pair
-	// last is the verb of the valid reply, VerbNone if there is none.
-	last ports.Verb
+	// lastVerb is the verb of the current reply, or VerbNone if there is none.
+	lastVerb ports.Verb
 }
 
-// maxKeptPairs is the length of the longest list of pairs whose memory is reused.
+// maxKeptPairs is the maximum capacity of a pair list that the decoder keeps for reuse.
 const maxKeptPairs = 1024
 
 // Forget removes all references to the last reply's memory.
 func (d *Decoder) Forget() {
-	// For the most frequent replies, only their own fields are cleared.
-	last := d.last
-	d.last = ports.VerbNone
+	// Fast path: for the most frequent replies, clear only their own struct.
+	last := d.lastVerb
+	d.lastVerb = ports.VerbNone
 	switch last {
 	case ports.VerbNone:
 		return
@@ -71,17 +71,17 @@ func (d *Decoder) Forget() {
 // Decode decodes the reply to a request of the given verb. The error is [ErrMalformed].
 func (d *Decoder) Decode(verb ports.Verb, body []byte) (ports.Reply, error) {
 	d.Forget()
-	d.last = verb
+	d.lastVerb = verb
 	if decode := codecOf(verb).decodeReply; decode != nil {
 		return decode(d, body)
 	}
 	return nil, malformed("reply to an unknown command")
 }
 
-// Own marks the last reply as Owned, if it is one of those whose keys and values are kept by machines. The bytes that
-// it was decoded from must not be used again.
+// Own marks the last reply as Owned if it is the reply to a get, a batch get or a scan, whose keys and values the
+// client keeps. The caller must then not reuse the input bytes.
 func (d *Decoder) Own() {
-	switch d.last {
+	switch d.lastVerb {
 	case ports.VerbGet:
 		d.get.Owned = true
 	case ports.VerbBatchGet:
@@ -113,7 +113,7 @@ func (d *Decoder) decodePairs(body []byte, hdr *ports.ReplyHeader, keyErr **port
 	var f field
 	var ok bool
 	for len(body) > 0 {
-		if rest := d.cutPair(body); rest != nil {
+		if rest := d.decodePlainPair(body); rest != nil {
 			body = rest
 			continue
 		}
@@ -122,7 +122,7 @@ func (d *Decoder) decodePairs(body []byte, hdr *ports.ReplyHeader, keyErr **port
 		}
 		switch {
 		case f.is(fieldRegionError):
-			if err := setFault(hdr, f.bytes); err != nil {
+			if err := setRegionError(hdr, f.bytes); err != nil {
 				return err
 			}
 		case f.is(fieldPairs):
@@ -141,12 +141,12 @@ func (d *Decoder) decodePairs(body []byte, hdr *ports.ReplyHeader, keyErr **port
 	return nil
 }
 
-// cutPair decodes the first field of a reply with pairs, if it is a pair that consists of a key and a value. It returns
-// the rest of the reply, nil if it is anything else.
-func (d *Decoder) cutPair(body []byte) (rest []byte) {
-	pair, rest, _ := cut(body, fieldPairs<<3|typeBytes)
-	key, pair, _ := cut(pair, 2<<3|typeBytes)
-	value, pair, plain := cut(pair, 3<<3|typeBytes)
+// decodePlainPair is the fast path for a pair that has only a key and a value. It decodes the first field of body and
+// returns the rest. It returns nil if the first field is anything else.
+func (d *Decoder) decodePlainPair(body []byte) (rest []byte) {
+	pair, rest, _ := cutBytesField(body, fieldPairs<<3|typeBytes)
+	key, pair, _ := cutBytesField(pair, 2<<3|typeBytes)
+	value, pair, plain := cutBytesField(pair, 3<<3|typeBytes)
 	if !plain || key == nil || len(pair) > 0 {
 		return nil
 	}
@@ -182,15 +182,16 @@ func decodePair(p *ports.Pair, body []byte) error {
 	return nil
 }
 
-// numbers are the numbers of a reply's varint fields and the variables for their values. Unused elements have the
+// varints maps the field numbers of a reply's varint fields to their destination variables. Unused entries have the
 // field number 0.
-type numbers [2]struct {
+type varints [2]struct {
 	number uint32
 	to     *uint64
 }
 
-// take stores the value of a varint field. It returns false if the field has the wrong type.
-func (n *numbers) take(f *field) bool {
+// store saves the value of f if f is one of the listed fields. It returns false if a listed field has the wrong wire
+// type.
+func (n *varints) store(f *field) bool {
 	for i := range n {
 		if n[i].number == f.number {
 			if f.kind != typeVarint {
@@ -202,18 +203,19 @@ func (n *numbers) take(f *field) bool {
 	return true
 }
 
-// decodeTxn decodes a reply that consists of a region error, one or several key errors, and numbers.
-func decodeTxn(body []byte, hdr *ports.ReplyHeader, one **ports.KeyError, many *[]ports.KeyError, n numbers) error {
+// decodeTxn decodes a reply that consists of a region error, key errors and varint fields. A single key error is stored
+// in one. If one is nil, key errors are appended to many.
+func decodeTxn(body []byte, hdr *ports.ReplyHeader, one **ports.KeyError, many *[]ports.KeyError, n varints) error {
 	var f field
 	var ok bool
 	for len(body) > 0 {
-		if body, ok = f.next(body); !ok || !n.take(&f) {
+		if body, ok = f.next(body); !ok || !n.store(&f) {
 			return malformed("reply")
 		}
 		var err error
 		switch {
 		case f.is(fieldRegionError):
-			err = setFault(hdr, f.bytes)
+			err = setRegionError(hdr, f.bytes)
 		case f.is(fieldError) && one != nil:
 			err = setKeyError(one, f.bytes)
 		case f.is(fieldError):
@@ -231,7 +233,7 @@ func decodeTxn(body []byte, hdr *ports.ReplyHeader, one **ports.KeyError, many *
 	return nil
 }
 
-func setFault(hdr *ports.ReplyHeader, body []byte) error {
+func setRegionError(hdr *ports.ReplyHeader, body []byte) error {
 	var e errorpb.Error
 	if e.Unmarshal(body) != nil {
 		return malformed("region error")
@@ -250,14 +252,14 @@ func setKeyError(to **ports.KeyError, body []byte) error {
 	return nil
 }
 
-func faultPartFromProto(e *errorpb.Error) *ports.RegionFault {
+func regionErrorOrNil(e *errorpb.Error) *ports.RegionFault {
 	if e == nil {
 		return nil
 	}
 	return faultFromProto(e)
 }
 
-func errorPartFromProto(e *kvrpcpb.KeyError) *ports.KeyError {
+func keyErrorOrNil(e *kvrpcpb.KeyError) *ports.KeyError {
 	if e == nil {
 		return nil
 	}

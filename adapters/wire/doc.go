@@ -4,10 +4,10 @@
 //
 // Each command has a codec, which converts its requests and replies in both directions.
 //
-// An [Encoder] puts requests into kvproto messages, which it reuses, and marshals them with kvproto's own code. A
-// [Decoder] reads replies field by field without such messages: values refer to the received bytes, and fields that
-// the client does not use, such as execution details, are skipped. Rare parts, such as region errors and key errors,
-// are decoded by kvproto's code. A property test compares both ways of decoding.
+// An [Encoder] fills reusable kvproto messages and marshals them with kvproto's generated code. A [Decoder] parses
+// replies field by field, without kvproto messages: values alias the received bytes, and fields that the client does
+// not use, such as execution details, are skipped. Rare parts, such as region errors and key errors, are decoded by the
+// generated code. A property test checks that both ways of decoding agree.
 //
 // Malformed input never causes a panic: functions that cannot decode it return [ErrMalformed].
 package wire

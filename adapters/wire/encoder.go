@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// nullKeyspace is the keyspace id of clients without a keyspace (TiKV: API v1).
+// nullKeyspace is the keyspace ID that a client without a keyspace sends (TiKV: API v1).
 const nullKeyspace = 0xFFFFFFFF
 
 // message is implemented by kvproto's generated types.
@@ -44,9 +44,9 @@ type Encoder struct {
 	rawGet         kvrpcpb.RawGetRequest
 	rawPut         kvrpcpb.RawPutRequest
 
-	mutations []kvrpcpb.Mutation
-	mutation  []*kvrpcpb.Mutation
-	actions   []kvrpcpb.PrewriteRequest_PessimisticAction
+	mutations    []kvrpcpb.Mutation
+	mutationPtrs []*kvrpcpb.Mutation
+	actions      []kvrpcpb.PrewriteRequest_PessimisticAction
 }
 
 // Append appends an encoded request to dst and returns the result.
@@ -73,8 +73,8 @@ func appendMessage(dst []byte, m message) []byte {
 	return dst
 }
 
-// header returns the context that every request contains.
-func (e *Encoder) header(cluster uint64, hdr *ports.Header) *kvrpcpb.Context {
+// fillContext fills the encoder's reusable kvrpcpb.Context from a header, and returns it.
+func (e *Encoder) fillContext(cluster uint64, hdr *ports.Header) *kvrpcpb.Context {
 	e.epoch = metapb.RegionEpoch{ConfVer: hdr.Region.Epoch.ConfVer, Version: hdr.Region.Epoch.Version}
 	e.peer = peerToProto(hdr.Peer)
 	e.keyspace.KeyspaceId = nullKeyspace
@@ -128,35 +128,35 @@ func appendTimestamps(dst []uint64, list []ports.Timestamp) []uint64 {
 	return dst
 }
 
-// fill returns the message of a request, nil for a type without one.
+// fill returns the kvproto message for a request, or nil if the request's type has no codec.
 func (e *Encoder) fill(cluster uint64, hdr *ports.Header, req ports.Request) message {
 	if req == nil {
 		return nil
 	}
 	if encode := codecOf(req.Verb()).encodeRequest; encode != nil {
-		return encode(e, e.header(cluster, hdr), req)
+		return encode(e, e.fillContext(cluster, hdr), req)
 	}
 	return nil
 }
 
-// fillMutations fills messages of mutations, which are reused.
+// fillMutations converts mutations to kvproto messages, reusing the encoder's memory.
 func (e *Encoder) fillMutations(list []ports.Mutation) []*kvrpcpb.Mutation {
 	n := len(list)
 	if cap(e.mutations) < n {
 		e.mutations = make([]kvrpcpb.Mutation, n)
-		e.mutation = make([]*kvrpcpb.Mutation, n)
+		e.mutationPtrs = make([]*kvrpcpb.Mutation, n)
 		for i := range e.mutations {
-			e.mutation[i] = &e.mutations[i]
+			e.mutationPtrs[i] = &e.mutations[i]
 		}
 	}
-	e.mutations, e.mutation = e.mutations[:n], e.mutation[:n]
+	e.mutations, e.mutationPtrs = e.mutations[:n], e.mutationPtrs[:n]
 	for i := range list {
 		m := &list[i]
 		e.mutations[i] = kvrpcpb.Mutation{
 			Op: kvrpcpb.Op(m.Kind), Key: m.Key, Value: m.Value, Assertion: kvrpcpb.Assertion(m.Assertion),
 		}
 	}
-	return e.mutation
+	return e.mutationPtrs
 }
 
 // forget removes all references to the request's memory.

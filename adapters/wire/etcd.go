@@ -2,11 +2,11 @@ package wire
 
 import "strconv"
 
-// The part of etcd's protocol with which clients write to the etcd inside PD (etcd: api/etcdserverpb/rpc.proto). It is
-// declared here because etcd's own module must match the version of gRPC, and would constrain every program that
-// imports this one. A member of a oneof is an optional field, which is the same on the wire.
+// This file declares the part of etcd's protocol that the client needs to write to PD's embedded etcd (etcd:
+// api/etcdserverpb/rpc.proto). etcd's own module is not imported, because it pins the gRPC version of every program
+// that depends on it. Members of a oneof are declared as optional fields, which have the same wire format.
 
-// EtcdService and EtcdTxnMethod name the gRPC method of transactions.
+// EtcdService and EtcdTxnMethod name the gRPC method for etcd transactions.
 const (
 	EtcdService   = "etcdserverpb.KV"
 	EtcdTxnMethod = "Txn"
@@ -27,7 +27,7 @@ type EtcdCompare struct {
 	Value          []byte `protobuf:"bytes,7,opt,name=value"`
 }
 
-// EtcdOp is one operation of a transaction. One field is set.
+// EtcdOp is one operation of a transaction. Exactly one field is set.
 type EtcdOp struct {
 	Put    *EtcdPut    `protobuf:"bytes,2,opt,name=request_put"`
 	Delete *EtcdDelete `protobuf:"bytes,3,opt,name=request_delete_range"`
@@ -44,20 +44,20 @@ type EtcdDelete struct {
 	Key []byte `protobuf:"bytes,1,opt,name=key"`
 }
 
-// EtcdTxnResponse says whether the comparisons of a transaction held.
+// EtcdTxnResponse reports whether all comparisons of a transaction succeeded.
 type EtcdTxnResponse struct {
 	Succeeded *bool `protobuf:"varint,2,opt,name=succeeded"`
 }
 
 // The values of EtcdCompare.Result and EtcdCompare.Target.
 const (
-	etcdEqual, etcdGreater  = 0, 1
-	etcdCreate, etcdOfValue = 1, 3
+	etcdEqual, etcdGreater            = 0, 1
+	etcdTargetCreate, etcdTargetValue = 1, 3
 )
 
 // EtcdExists returns the condition that a key exists, or that it does not.
 func EtcdExists(key string, exists bool) *EtcdCompare {
-	c := &EtcdCompare{Result: etcdEqual, Target: etcdCreate, Key: []byte(key), CreateRevision: new(int64)}
+	c := &EtcdCompare{Result: etcdEqual, Target: etcdTargetCreate, Key: []byte(key), CreateRevision: new(int64)}
 	if exists {
 		c.Result = etcdGreater
 	}
@@ -66,7 +66,7 @@ func EtcdExists(key string, exists bool) *EtcdCompare {
 
 // EtcdEquals returns the condition that a key has a value.
 func EtcdEquals(key string, value []byte) *EtcdCompare {
-	return &EtcdCompare{Result: etcdEqual, Target: etcdOfValue, Key: []byte(key), Value: append([]byte{}, value...)}
+	return &EtcdCompare{Result: etcdEqual, Target: etcdTargetValue, Key: []byte(key), Value: append([]byte{}, value...)}
 }
 
 // Reset implements the interface by which gRPC recognizes a message.
@@ -75,7 +75,7 @@ func (m *EtcdTxn) Reset() { *m = EtcdTxn{} }
 // String returns the name of the message.
 func (*EtcdTxn) String() string { return "etcd transaction" }
 
-// ProtoMessage marks a message.
+// ProtoMessage marks the type as a protobuf message.
 func (*EtcdTxn) ProtoMessage() {}
 
 // Reset implements the interface by which gRPC recognizes a message.
@@ -84,23 +84,25 @@ func (m *EtcdTxnResponse) Reset() { *m = EtcdTxnResponse{} }
 // String returns the name of the message.
 func (*EtcdTxnResponse) String() string { return "response to an etcd transaction" }
 
-// ProtoMessage marks a message.
+// ProtoMessage marks the type as a protobuf message.
 func (*EtcdTxnResponse) ProtoMessage() {}
 
-// Keys of garbage collection in PD's etcd (PD: pkg/utils/keypath/absolute_key_path.go). Timestamps are decimal.
+// The GC keys in PD's etcd (PD: pkg/utils/keypath/absolute_key_path.go). Their values are decimal timestamps.
 const (
-	// SavedSafePointKey has the txn safe point.
+	// SavedSafePointKey stores the txn safe point.
 	SavedSafePointKey = "/tidb/store/gcworker/saved_safe_point"
-	// MinStartTSPrefix begins a key for each TiDB server, with the start timestamp of its oldest transaction.
+	// MinStartTSPrefix is the prefix of one key per TiDB server, which stores the start_ts of that server's oldest
+	// transaction.
 	MinStartTSPrefix = "/tidb/server/minstartts/"
-	// TiDBKeyspacesPrefix and the id of a keyspace stand before both for a keyspace.
+	// TiDBKeyspacesPrefix, followed by a keyspace ID, is prepended to the two keys above for a keyspace.
 	TiDBKeyspacesPrefix = "/keyspaces/tidb/"
 )
 
-// GCRevisionKey returns the key that a PD with GC states writes with every change of them.
+// GCRevisionKey returns the key that PD writes whenever it changes a GC state.
 func GCRevisionKey(cluster uint64) string { return gcPrefix(cluster) + "gc_state_revision" }
 
-// ServicePrefix returns what stands before the name in the key of a [ServiceSafePoint].
+// ServicePrefix returns the key prefix of service safe points. The key of a [ServiceSafePoint] is the prefix followed
+// by its name.
 func ServicePrefix(cluster uint64) string { return gcPrefix(cluster) + "safe_point/service/" }
 
 func gcPrefix(cluster uint64) string { return "/pd/" + strconv.FormatUint(cluster, 10) + "/gc/" }
@@ -108,7 +110,7 @@ func gcPrefix(cluster uint64) string { return "/pd/" + strconv.FormatUint(cluste
 // ServiceSafePoint is a service safe point as PD stores it, in JSON (PD: pkg/storage/endpoint/gc_safe_point.go).
 type ServiceSafePoint struct {
 	Name string `json:"service_id"`
-	// Expires is the last second, since 1970, during which it holds.
+	// Expires is the last second in which the safe point is valid, in Unix time.
 	Expires int64  `json:"expired_at"`
 	TS      uint64 `json:"safe_point"`
 }

@@ -13,8 +13,8 @@ const (
 	typeFixed4 = 5
 )
 
-// field is one field of an encoded message. value is set for varints, bytes for byte strings; bytes is a part of the
-// message.
+// field is one field of an encoded protobuf message. value is set for a varint. bytes is set for a length-delimited
+// field, and aliases the message.
 type field struct {
 	number uint32
 	kind   uint8
@@ -22,7 +22,8 @@ type field struct {
 	bytes  []byte
 }
 
-// next reads the first field of a message and returns the rest. Groups, which are deprecated, are malformed.
+// next parses the first field of b into f and returns the rest of b. It treats the deprecated group wire types as
+// malformed.
 func (f *field) next(b []byte) (rest []byte, ok bool) {
 	tag, n := binary.Uvarint(b)
 	if n <= 0 || tag>>3 == 0 || tag>>3 > math.MaxInt32 {
@@ -53,9 +54,9 @@ func (f *field) next(b []byte) (rest []byte, ok bool) {
 	return nil, false
 }
 
-// cut splits the content of the first field off a message, if that is a byte string whose tag is one byte and whose
-// length one or two. Any other message is for next. It is the fast path of long lists.
-func cut(b []byte, tag byte) (content, rest []byte, ok bool) {
+// cutBytesField is a fast path for long lists. It returns the content of the first field of b and the rest, if that
+// field has the given one-byte tag and a length of one or two bytes. Otherwise the caller must use field.next.
+func cutBytesField(b []byte, tag byte) (content, rest []byte, ok bool) {
 	if len(b) < 3 || b[0] != tag {
 		return nil, b, false
 	}
@@ -69,7 +70,7 @@ func cut(b []byte, tag byte) (content, rest []byte, ok bool) {
 	return nil, b, false
 }
 
-// skip returns b without its first n bytes, false if it is shorter.
+// skip returns b without its first n bytes, or false if b is shorter.
 func skip(b []byte, n int) ([]byte, bool) {
 	if len(b) < n {
 		return nil, false
@@ -77,7 +78,7 @@ func skip(b []byte, n int) ([]byte, bool) {
 	return b[n:], true
 }
 
-// is reports whether the field has a certain number and contains a byte string.
+// is reports whether f is a length-delimited field with the given number.
 func (f *field) is(number uint32) bool { return f.number == number && f.kind == typeBytes }
 
 // appendTag appends the tag of a field.

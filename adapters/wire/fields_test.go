@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// exchange has the request and the response of one verb. requestBase, if set, returns a request in which every field
-// can be set.
+// exchange has the kvproto request and response types of one command. requestBase, if set, returns the request to start
+// from when a test sets a single field.
 type exchange struct {
 	verb        ports.Verb
 	request     message
@@ -233,7 +233,7 @@ func checkFields(
 			met[step.name] = true
 		}
 		if names[0] == "RawBatchPutRequest.Pairs" && (names[1] == "KvPair.Error" || names[1] == "KvPair.CommitTs") {
-			continue // pairs of requests are keys and values
+			continue // the pairs of a request have only keys and values
 		}
 		last := names[len(names)-1]
 		sent := base()
@@ -262,12 +262,12 @@ type step struct {
 	index int
 }
 
-// leafPaths returns the paths to all fields that are no messages, and to all messages without converted fields.
-func leafPaths(typ reflect.Type, path []step, above []reflect.Type) [][]step {
-	if slices.Contains(above, typ) {
+// leafPaths returns the paths to all scalar fields, and to all submessages that have no converted field.
+func leafPaths(typ reflect.Type, path []step, ancestors []reflect.Type) [][]step {
+	if slices.Contains(ancestors, typ) {
 		return nil
 	}
-	above = append(slices.Clone(above), typ)
+	ancestors = append(slices.Clone(ancestors), typ)
 	var all [][]step
 	for i := range typ.NumField() {
 		f := typ.Field(i)
@@ -276,11 +276,11 @@ func leafPaths(typ reflect.Type, path []step, above []reflect.Type) [][]step {
 		}
 		here := append(slices.Clone(path), step{name: typ.Name() + "." + f.Name, index: i})
 		inner := messageType(f.Type)
-		if inner == nil || unused[typ.Name()+"."+f.Name] != "" || len(above) > 4 {
+		if inner == nil || unused[typ.Name()+"."+f.Name] != "" || len(ancestors) > 4 {
 			all = append(all, here)
 			continue
 		}
-		deeper := leafPaths(inner, here, above)
+		deeper := leafPaths(inner, here, ancestors)
 		if !slices.ContainsFunc(deeper, func(p []step) bool { return unused[p[len(p)-1].name] == "" }) {
 			deeper = append(deeper, here)
 		}
@@ -289,7 +289,7 @@ func leafPaths(typ reflect.Type, path []step, above []reflect.Type) [][]step {
 	return all
 }
 
-// messageType returns the type of the message, or of the list of messages, in a field; nil for other fields.
+// messageType returns the message type of a singular or repeated message field, and nil for any other field.
 func messageType(typ reflect.Type) reflect.Type {
 	if typ.Kind() == reflect.Slice {
 		typ = typ.Elem()

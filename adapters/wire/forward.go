@@ -1,5 +1,5 @@
 package wire
 
-// ForwardedHost is the key of gRPC metadata that makes a store pass a call or a stream on. Its value is the address of
-// the store that is to serve it (tikv: src/server/proxy.rs).
+// ForwardedHost is the gRPC metadata key that makes a store forward a call or a stream. Its value is the address of the
+// target store (tikv: src/server/proxy.rs).
 const ForwardedHost = "tikv-forwarded-host"

@@ -13,13 +13,13 @@ const (
 	fieldCommands = 1
 	fieldIDs      = 2
 	fieldFeedback = 4
-	// fieldEmpty is the field of a command without content, which a server answers at once.
+	// fieldEmpty is the field of the Empty command, to which a server responds at once.
 	fieldEmpty = 255
 )
 
-// AppendCommand appends one command, a request or a reply, to a frame of BatchCommands. A frame consists of all
-// commands and then their ids, which [AppendIDs] appends. For a verb without a batch form the command is empty, as
-// TiKV's response to an unknown command.
+// AppendCommand appends one request or reply to a BatchCommands frame. A frame consists of all its commands followed by
+// their IDs, which [AppendIDs] appends. If BatchCommands does not support the verb, AppendCommand appends a command
+// without fields, which is how TiKV responds to an unknown command.
 func AppendCommand(dst []byte, verb ports.Verb, body []byte) []byte {
 	number := verb.Command().Batch
 	if number == 0 {
@@ -30,7 +30,7 @@ func AppendCommand(dst []byte, verb ports.Verb, body []byte) []byte {
 	return appendBytes(dst, number, body)
 }
 
-// AppendEmpty appends a command without content. A server answers it at once, even while it executes other requests.
+// AppendEmpty appends an Empty command. A server responds to it at once, even while it executes other requests.
 func AppendEmpty(dst []byte) []byte {
 	dst = append(appendTag(dst, fieldCommands, typeBytes), 3)
 	return append(appendTag(dst, fieldEmpty, typeBytes), 0)
@@ -49,7 +49,7 @@ func AppendIDs(dst []byte, ids []uint64) []byte {
 	return dst
 }
 
-// Command is one command of a received frame. Its body refers to the memory of the frame.
+// Command is one command of a received frame. Its body aliases the memory of the frame.
 type Command struct {
 	ID uint64
 	// Known is false if this package has no verb for the command.
@@ -61,15 +61,15 @@ type Command struct {
 // Empty reports whether the command has no field at all. Servers respond in this way to unknown commands.
 func (c *Command) Empty() bool { return !c.Known && c.Body == nil }
 
-// Frame is a received frame of BatchCommands. Parse reuses its memory. It refers to the parsed bytes until the next
-// call of Forget or Parse.
+// Frame is a received BatchCommands message. It aliases the parsed bytes until the next call of Forget or Parse. Parse
+// reuses the Frame's memory.
 type Frame struct {
 	Commands []Command
-	// Feedback is the store's report about its own health, nil if the frame has none.
+	// Feedback is the store's health feedback, or nil if the frame has none.
 	Feedback *kvrpcpb.HealthFeedback
 }
 
-// maxKeptCommands is the length of the longest list of commands whose memory is reused.
+// maxKeptCommands is the maximum capacity of a command list that a Frame keeps for reuse.
 const maxKeptCommands = 1024
 
 // Forget removes all references to the parsed bytes.
@@ -136,8 +136,8 @@ func (fr *Frame) setID(ids *int, id uint64) bool {
 	return true
 }
 
-// Leads reports whether the first command takes at least half of a frame of the given length, of which b is the
-// beginning.
+// Leads reports whether the first command fills at least half of a frame. length is the frame's total length, and b is
+// a prefix of the frame.
 func Leads(b []byte, length int) bool {
 	if len(b) == 0 || b[0] != fieldCommands<<3|typeBytes {
 		return false

@@ -6,10 +6,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxSharedDepth limits how deeply shared locks may be nested. Those of TiKV are not nested.
+// maxSharedDepth limits the nesting depth of shared locks. TiKV sends only one level.
 const maxSharedDepth = 2
 
-// keyErrorFromProto converts the error of one key. The result shares memory with e.
+// keyErrorFromProto converts a key error. The result shares memory with e.
 func keyErrorFromProto(e *kvrpcpb.KeyError) ports.KeyError {
 	switch {
 	case e.Locked != nil:
@@ -32,10 +32,10 @@ func keyErrorFromProto(e *kvrpcpb.KeyError) ports.KeyError {
 			AttemptedCommitTS: ports.Timestamp(x.GetAttemptedCommitTs()), MinCommitTS: ports.Timestamp(x.GetMinCommitTs()),
 		}
 	}
-	return keyErrorRare(e)
+	return rareKeyErrorFromProto(e)
 }
 
-func keyErrorRare(e *kvrpcpb.KeyError) ports.KeyError {
+func rareKeyErrorFromProto(e *kvrpcpb.KeyError) ports.KeyError {
 	switch {
 	case e.TxnNotFound != nil:
 		return ports.KeyError{

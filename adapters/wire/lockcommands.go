@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lockCodecs are those of the commands that find and resolve the locks of other transactions.
+// lockCodecs are the codecs of the commands that find and resolve other transactions' locks.
 var lockCodecs = codecTable{
 	ports.VerbCheckTxnStatus: {
 		encodeRequest: requestTo(func(e *Encoder, c *kvrpcpb.Context, r *ports.CheckTxnStatusRequest) message {
@@ -30,7 +30,7 @@ var lockCodecs = codecTable{
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.CheckTxnStatusReply) message {
 			m := &kvrpcpb.CheckTxnStatusResponse{
-				RegionError: fault, Error: errorPart(r.Err), LockTtl: r.TTL, CommitVersion: uint64(r.CommitTS),
+				RegionError: fault, Error: keyErrorPtrToProto(r.Err), LockTtl: r.TTL, CommitVersion: uint64(r.CommitTS),
 				Action: kvrpcpb.Action(r.Action),
 			}
 			if r.Lock != nil {
@@ -49,7 +49,8 @@ var lockCodecs = codecTable{
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.CheckSecondaryLocksReply) message {
 			return &kvrpcpb.CheckSecondaryLocksResponse{
-				RegionError: fault, Error: errorPart(r.Err), Locks: locksToProto(r.Locks), CommitTs: uint64(r.CommitTS),
+				RegionError: fault, Error: keyErrorPtrToProto(r.Err),
+				Locks: locksToProto(r.Locks), CommitTs: uint64(r.CommitTS),
 			}
 		}),
 		decodeReply: (*Decoder).decodeSecondaries,
@@ -79,12 +80,12 @@ var lockCodecs = codecTable{
 			return r
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.ResolveLockReply) message {
-			return &kvrpcpb.ResolveLockResponse{RegionError: fault, Error: errorPart(r.Err)}
+			return &kvrpcpb.ResolveLockResponse{RegionError: fault, Error: keyErrorPtrToProto(r.Err)}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			r := &d.resolveLock
 			*r = ports.ResolveLockReply{}
-			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, numbers{})
+			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, varints{})
 		},
 	},
 	ports.VerbScanLock: {
@@ -99,7 +100,9 @@ var lockCodecs = codecTable{
 			}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.ScanLockReply) message {
-			return &kvrpcpb.ScanLockResponse{RegionError: fault, Error: errorPart(r.Err), Locks: locksToProto(r.Locks)}
+			return &kvrpcpb.ScanLockResponse{
+				RegionError: fault, Error: keyErrorPtrToProto(r.Err), Locks: locksToProto(r.Locks),
+			}
 		}),
 		decodeReply: (*Decoder).decodeScanLock,
 	},
@@ -117,7 +120,7 @@ func (d *Decoder) decodeCheckTxnStatus(body []byte) (ports.Reply, error) {
 		return nil, malformed("transaction status reply with an unknown action")
 	}
 	r.Action = ports.TxnAction(m.Action)
-	r.Fault, r.Err = faultPartFromProto(m.RegionError), errorPartFromProto(m.Error)
+	r.Fault, r.Err = regionErrorOrNil(m.RegionError), keyErrorOrNil(m.Error)
 	if m.LockInfo != nil {
 		l := lockFromProto(m.LockInfo, 0)
 		r.Lock = &l
@@ -133,7 +136,7 @@ func (d *Decoder) decodeSecondaries(body []byte) (ports.Reply, error) {
 	}
 	r := &d.secondaries
 	r.CommitTS = ports.Timestamp(m.CommitTs)
-	r.Fault, r.Err = faultPartFromProto(m.RegionError), errorPartFromProto(m.Error)
+	r.Fault, r.Err = regionErrorOrNil(m.RegionError), keyErrorOrNil(m.Error)
 	for _, l := range m.Locks {
 		r.Locks = append(r.Locks, lockFromProto(l, 0))
 	}
@@ -147,7 +150,7 @@ func (d *Decoder) decodeScanLock(body []byte) (ports.Reply, error) {
 		return nil, malformed("locks")
 	}
 	r := &d.scanLock
-	r.Fault, r.Err = faultPartFromProto(m.RegionError), errorPartFromProto(m.Error)
+	r.Fault, r.Err = regionErrorOrNil(m.RegionError), keyErrorOrNil(m.Error)
 	for _, l := range m.Locks {
 		r.Locks = append(r.Locks, lockFromProto(l, 0))
 	}

@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestFramesReleaseMemory parses frames, each with fewer commands than the previous one. The memory of each is
-// released by Forget or by the next Parse.
+// TestFramesReleaseMemory parses frames with decreasing numbers of commands. After Forget or the next Parse, the Frame
+// must hold no reference to the previous input.
 func TestFramesReleaseMemory(t *testing.T) {
 	var frame Frame
 	freed := make(chan int, 20)
@@ -46,7 +46,7 @@ func TestFramesReleaseMemory(t *testing.T) {
 	runtime.KeepAlive(&frame)
 }
 
-// TestLongFramesAreNotKept: the memory of very long frames is not reused.
+// A Frame does not keep a very long command list for reuse.
 func TestLongFramesAreNotKept(t *testing.T) {
 	var body []byte
 	ids := make([]uint64, 2*maxKeptCommands)

@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// mvccCodecs are those of the commands that show all versions of a key.
+// mvccCodecs are the codecs of the commands that list all versions of a key.
 var mvccCodecs = codecTable{
 	ports.VerbMvccGetByKey: {
 		encodeRequest: requestTo(func(_ *Encoder, c *kvrpcpb.Context, r *ports.MvccGetByKeyRequest) message {
@@ -21,7 +21,7 @@ var mvccCodecs = codecTable{
 		}),
 		decodeReply: replyFrom(nestedNone, "MVCC reply for a key", func(m *kvrpcpb.MvccGetByKeyResponse) ports.Reply {
 			r := &ports.MvccGetByKeyReply{Text: m.Error, Info: mvccInfoFromProto(m.Info)}
-			r.Fault = faultPartFromProto(m.RegionError)
+			r.Fault = regionErrorOrNil(m.RegionError)
 			return r
 		}),
 	},
@@ -40,7 +40,7 @@ var mvccCodecs = codecTable{
 		decodeReply: replyFrom(
 			nestedNone, "MVCC reply for a start timestamp", func(m *kvrpcpb.MvccGetByStartTsResponse) ports.Reply {
 				r := &ports.MvccGetByStartTSReply{Text: m.Error, Key: m.Key, Info: mvccInfoFromProto(m.Info)}
-				r.Fault = faultPartFromProto(m.RegionError)
+				r.Fault = regionErrorOrNil(m.RegionError)
 				return r
 			},
 		),

@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// pipelinedCodecs are those of the commands that only pipelined transactions need.
+// pipelinedCodecs are the codecs of the commands that only pipelined transactions use.
 var pipelinedCodecs = codecTable{
 	ports.VerbFlush: {
 		encodeRequest: requestTo(func(e *Encoder, c *kvrpcpb.Context, r *ports.FlushRequest) message {
@@ -25,11 +25,11 @@ var pipelinedCodecs = codecTable{
 			}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.FlushReply) message {
-			return &kvrpcpb.FlushResponse{RegionError: fault, Errors: errorList(r.Errors)}
+			return &kvrpcpb.FlushResponse{RegionError: fault, Errors: keyErrorsToProto(r.Errors)}
 		}),
 		decodeReply: func(_ *Decoder, body []byte) (ports.Reply, error) {
 			r := &ports.FlushReply{}
-			return r, decodeTxn(body, &r.ReplyHeader, nil, &r.Errors, numbers{})
+			return r, decodeTxn(body, &r.ReplyHeader, nil, &r.Errors, varints{})
 		},
 	},
 	ports.VerbBufferBatchGet: {
@@ -40,14 +40,16 @@ var pipelinedCodecs = codecTable{
 			return &ports.BufferBatchGetRequest{Keys: m.Keys, StartTS: ports.Timestamp(m.Version)}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.BufferBatchGetReply) message {
-			return &kvrpcpb.BufferBatchGetResponse{RegionError: fault, Pairs: pairList(r.Pairs), Error: errorPart(r.Err)}
+			return &kvrpcpb.BufferBatchGetResponse{
+				RegionError: fault, Pairs: pairsToProto(r.Pairs), Error: keyErrorPtrToProto(r.Err),
+			}
 		}),
 		decodeReply: replyFrom(nestedFlushed, "buffer batch get reply", func(m *kvrpcpb.BufferBatchGetResponse) ports.Reply {
-			r := &ports.BufferBatchGetReply{Err: errorPartFromProto(m.Error)}
-			r.Fault = faultPartFromProto(m.RegionError)
+			r := &ports.BufferBatchGetReply{Err: keyErrorOrNil(m.Error)}
+			r.Fault = regionErrorOrNil(m.RegionError)
 			for _, p := range m.Pairs {
 				pair := ports.Pair{
-					Key: p.GetKey(), Value: p.GetValue(), Err: errorPartFromProto(p.GetError()),
+					Key: p.GetKey(), Value: p.GetValue(), Err: keyErrorOrNil(p.GetError()),
 					CommitTS: ports.Timestamp(p.GetCommitTs()),
 				}
 				if pair.Value == nil && pair.Err == nil {
@@ -80,7 +82,7 @@ var pipelinedCodecs = codecTable{
 			return r
 		}),
 		encodeReply: replyTo(func(*errorpb.Error, *ports.BroadcastTxnStatusReply) message {
-			return &kvrpcpb.BroadcastTxnStatusResponse{} // has no error field
+			return &kvrpcpb.BroadcastTxnStatusResponse{} // this message has no error field
 		}),
 		decodeReply: replyFrom(
 			nestedNone, "broadcast transaction status reply",

@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// rawReadCodecs are those of the commands that read raw data.
+// rawReadCodecs are the codecs of the commands that read raw data.
 var rawReadCodecs = codecTable{
 	ports.VerbRawGet: {
 		encodeRequest: requestTo(func(e *Encoder, c *kvrpcpb.Context, r *ports.RawGetRequest) message {
@@ -30,7 +30,7 @@ var rawReadCodecs = codecTable{
 			return &ports.RawBatchGetRequest{Keys: m.Keys, CF: m.Cf}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.RawBatchGetReply) message {
-			return &kvrpcpb.RawBatchGetResponse{RegionError: fault, Pairs: pairList(r.Pairs)}
+			return &kvrpcpb.RawBatchGetResponse{RegionError: fault, Pairs: pairsToProto(r.Pairs)}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			d.rawBatchGet = ports.RawBatchGetReply{}
@@ -53,7 +53,7 @@ var rawReadCodecs = codecTable{
 			}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.RawScanReply) message {
-			return &kvrpcpb.RawScanResponse{RegionError: fault, Kvs: pairList(r.Pairs)}
+			return &kvrpcpb.RawScanResponse{RegionError: fault, Kvs: pairsToProto(r.Pairs)}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			d.rawScan = ports.RawScanReply{}
@@ -81,7 +81,7 @@ var rawReadCodecs = codecTable{
 			return r
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.RawBatchScanReply) message {
-			return &kvrpcpb.RawBatchScanResponse{RegionError: fault, Kvs: pairList(r.Pairs)}
+			return &kvrpcpb.RawBatchScanResponse{RegionError: fault, Kvs: pairsToProto(r.Pairs)}
 		}),
 		decodeReply: func(_ *Decoder, body []byte) (ports.Reply, error) {
 			var d Decoder
@@ -105,7 +105,7 @@ var rawReadCodecs = codecTable{
 			r := &d.rawTTL
 			*r = ports.RawGetKeyTTLReply{}
 			var absent uint64
-			err := decodeRawFields(body, &r.ReplyHeader, &r.Text, numbers{{3, &r.TTL}, {4, &absent}}, nil)
+			err := decodeRawFields(body, &r.ReplyHeader, &r.Text, varints{{3, &r.TTL}, {4, &absent}}, nil)
 			r.NotFound = absent != 0
 			return r, err
 		},
@@ -126,7 +126,7 @@ var rawReadCodecs = codecTable{
 		}),
 		decodeReply: replyFrom(nestedNone, "coprocessor reply", func(m *kvrpcpb.RawCoprocessorResponse) ports.Reply {
 			r := &ports.RawCoprocessorReply{Text: m.Error, Data: m.Data}
-			r.Fault = faultPartFromProto(m.RegionError)
+			r.Fault = regionErrorOrNil(m.RegionError)
 			return r
 		}),
 	},
@@ -146,7 +146,7 @@ var rawReadCodecs = codecTable{
 		}),
 		decodeReply: replyFrom(nestedNone, "checksum reply", func(m *kvrpcpb.RawChecksumResponse) ports.Reply {
 			r := &ports.RawChecksumReply{Text: m.Error, Checksum: m.Checksum, Pairs: m.TotalKvs, Bytes: m.TotalBytes}
-			r.Fault = faultPartFromProto(m.RegionError)
+			r.Fault = regionErrorOrNil(m.RegionError)
 			return r
 		}),
 	},
@@ -166,7 +166,7 @@ func rangesFromProto(ranges []*kvrpcpb.KeyRange) (list []ports.KeyRange) {
 	return list
 }
 
-// rawWriteCodecs are those of the commands that change raw data.
+// rawWriteCodecs are the codecs of the commands that write raw data.
 var rawWriteCodecs = codecTable{
 	ports.VerbRawPut: {
 		encodeRequest: requestTo(func(e *Encoder, c *kvrpcpb.Context, r *ports.RawPutRequest) message {
@@ -239,15 +239,14 @@ var rawWriteCodecs = codecTable{
 			r := &d.rawCAS
 			*r = ports.RawCompareAndSwapReply{}
 			var succeeded, absent uint64
-			err := decodeRawFields(body, &r.ReplyHeader, &r.Text, numbers{{3, &succeeded}, {4, &absent}}, &r.Previous)
+			err := decodeRawFields(body, &r.ReplyHeader, &r.Text, varints{{3, &succeeded}, {4, &absent}}, &r.Previous)
 			r.Succeeded, r.PreviousAbsent = succeeded != 0, absent != 0
 			return r, err
 		},
 	},
 }
 
-// rawWriteReplyToProto returns the message of a reply to a raw write. The replies to all of them have the same
-// encoding.
+// rawWriteReplyToProto converts a RawWriteReply. The responses of all raw writes have the same wire format.
 func rawWriteReplyToProto(fault *errorpb.Error, r *ports.RawWriteReply) message {
 	return &kvrpcpb.RawPutResponse{RegionError: fault, Error: r.Text}
 }
@@ -256,12 +255,12 @@ func rawWriteReplyFrom(verb ports.Verb) func(*Decoder, []byte) (ports.Reply, err
 	return func(d *Decoder, body []byte) (ports.Reply, error) {
 		r := &d.rawWrite
 		*r = ports.RawWriteReply{Of: verb}
-		return r, decodeRawFields(body, &r.ReplyHeader, &r.Text, numbers{}, nil)
+		return r, decodeRawFields(body, &r.ReplyHeader, &r.Text, varints{}, nil)
 	}
 }
 
-// rawBatchPutToProto sends a time to live for each pair, or none at all. TiKV refuses any other number, except that it
-// applies a single one to every pair (src/server/service/kv.rs, future_raw_batch_put).
+// rawBatchPutToProto sends either one TTL per pair or no TTLs. TiKV rejects any other number of TTLs, except a single
+// TTL, which it applies to every pair (src/server/service/kv.rs, future_raw_batch_put).
 func rawBatchPutToProto(_ *Encoder, c *kvrpcpb.Context, r *ports.RawBatchPutRequest) message {
 	m := &kvrpcpb.RawBatchPutRequest{Context: c, Cf: r.CF, ForCas: r.ForCAS}
 	pairs := make([]kvrpcpb.KvPair, len(r.Pairs))
@@ -281,7 +280,7 @@ func rawBatchPutToProto(_ *Encoder, c *kvrpcpb.Context, r *ports.RawBatchPutRequ
 	return m
 }
 
-// decodeRawBatchPut applies a single time to live to every pair, as TiKV does.
+// decodeRawBatchPut decodes a RawBatchPut request. Like TiKV, it applies a single TTL to every pair.
 func decodeRawBatchPut(body []byte) (*kvrpcpb.Context, ports.Request, error) {
 	m := new(kvrpcpb.RawBatchPutRequest)
 	if !unmarshalNested(m, nestedPairsToPut, body) {
@@ -312,7 +311,7 @@ func (d *Decoder) decodeRawGet(body []byte) error {
 		}
 		switch {
 		case f.is(fieldRegionError):
-			if err := setFault(&r.ReplyHeader, f.bytes); err != nil {
+			if err := setRegionError(&r.ReplyHeader, f.bytes); err != nil {
 				return err
 			}
 		case f.is(fieldError):
@@ -331,17 +330,18 @@ func (d *Decoder) decodeRawGet(body []byte) error {
 	return nil
 }
 
-// decodeRawFields decodes a reply that consists of a region error, an error text, numbers, and a value in field 5.
-func decodeRawFields(body []byte, hdr *ports.ReplyHeader, text *string, n numbers, value *[]byte) error {
+// decodeRawFields decodes a reply that consists of a region error, an error message, varint fields, and a value in
+// field 5.
+func decodeRawFields(body []byte, hdr *ports.ReplyHeader, text *string, n varints, value *[]byte) error {
 	var f field
 	var ok bool
 	for len(body) > 0 {
-		if body, ok = f.next(body); !ok || !n.take(&f) {
+		if body, ok = f.next(body); !ok || !n.store(&f) {
 			return malformed("raw reply")
 		}
 		switch {
 		case f.is(fieldRegionError):
-			if err := setFault(hdr, f.bytes); err != nil {
+			if err := setRegionError(hdr, f.bytes); err != nil {
 				return err
 			}
 		case f.is(fieldError):

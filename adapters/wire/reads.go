@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// readCodecs are those of the commands that read a snapshot.
+// readCodecs are the codecs of the snapshot reads.
 var readCodecs = codecTable{
 	ports.VerbGet: {
 		encodeRequest: requestTo(func(e *Encoder, c *kvrpcpb.Context, r *ports.GetRequest) message {
@@ -21,7 +21,8 @@ var readCodecs = codecTable{
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.GetReply) message {
 			return &kvrpcpb.GetResponse{
-				RegionError: fault, Error: errorPart(r.Err), Value: r.Value, NotFound: r.NotFound, CommitTs: uint64(r.CommitTS),
+				RegionError: fault, Error: keyErrorPtrToProto(r.Err),
+				Value: r.Value, NotFound: r.NotFound, CommitTs: uint64(r.CommitTS),
 			}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) { return &d.get, d.decodeGet(body) },
@@ -36,7 +37,9 @@ var readCodecs = codecTable{
 			return &ports.BatchGetRequest{Keys: m.Keys, TS: ports.Timestamp(m.Version), NeedCommitTS: m.NeedCommitTs}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.BatchGetReply) message {
-			return &kvrpcpb.BatchGetResponse{RegionError: fault, Pairs: pairList(r.Pairs), Error: errorPart(r.Err)}
+			return &kvrpcpb.BatchGetResponse{
+				RegionError: fault, Pairs: pairsToProto(r.Pairs), Error: keyErrorPtrToProto(r.Err),
+			}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			const errorField = 5
@@ -61,7 +64,9 @@ var readCodecs = codecTable{
 			}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.ScanReply) message {
-			return &kvrpcpb.ScanResponse{RegionError: fault, Pairs: pairList(r.Pairs), Error: errorPart(r.Err)}
+			return &kvrpcpb.ScanResponse{
+				RegionError: fault, Pairs: pairsToProto(r.Pairs), Error: keyErrorPtrToProto(r.Err),
+			}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			const errorField = 3
@@ -103,7 +108,7 @@ func scanRange(start, end []byte, reverse bool) ports.KeyRange {
 	return ports.KeyRange{Start: end, End: start}
 }
 
-// fieldCommitTS is the number of the commit timestamp in the reply to a get.
+// fieldCommitTS is the field number of commit_ts in GetResponse.
 const fieldCommitTS = 7
 
 func (d *Decoder) decodeGet(body []byte) error {
@@ -117,7 +122,7 @@ func (d *Decoder) decodeGet(body []byte) error {
 		}
 		switch {
 		case f.is(fieldRegionError):
-			if err := setFault(&r.ReplyHeader, f.bytes); err != nil {
+			if err := setRegionError(&r.ReplyHeader, f.bytes); err != nil {
 				return err
 			}
 		case f.is(fieldError):

@@ -17,9 +17,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-var rewrite = flag.Bool("rewrite", false, "record the messages of testdata anew")
+var rewrite = flag.Bool("rewrite", false, "record the messages in testdata again")
 
-// recordedFile has messages of every command, each in these lines:
+// recordedFile has recorded messages of every command. Each message has these lines:
 //
 //	what it is
 //	  bytes  the message as kvproto's own code has encoded it
@@ -28,7 +28,7 @@ var rewrite = flag.Bool("rewrite", false, "record the messages of testdata anew"
 //	  again  what becomes of that when it is encoded, if these are not the same bytes
 const recordedFile = "testdata/messages.txt"
 
-// recording is one message of the file.
+// recording is one message in recordedFile.
 type recording struct {
 	verb    ports.Verb
 	request bool
@@ -48,8 +48,8 @@ func (r *recording) name() string {
 	return r.verb.Command().Name + " reply"
 }
 
-// TestRecordedMessages decodes recorded bytes and encodes the result. Other tests compare the encoder with the decoder;
-// this one finds changes that both make alike, and changes of kvproto.
+// TestRecordedMessages decodes recorded bytes and encodes the result again. Other tests compare the encoder with the
+// decoder. This test also detects a change that affects both in the same way, and a change in kvproto.
 func TestRecordedMessages(t *testing.T) {
 	recorded := map[string][]byte{}
 	if !*rewrite {
@@ -107,8 +107,8 @@ func (r *recording) describe(t *testing.T, text *strings.Builder) {
 		require.NoError(t, err, r.name())
 		value, again = got, AppendReply(nil, got)
 	}
-	fmt.Fprintf(text, "%s\n  bytes  %x\n  proto  %s\n  ports  %s\n", r.name(), r.body, show(reflect.ValueOf(m)),
-		show(reflect.ValueOf(value)))
+	fmt.Fprintf(text, "%s\n  bytes  %x\n  proto  %s\n  ports  %s\n", r.name(), r.body, formatNonZero(reflect.ValueOf(m)),
+		formatNonZero(reflect.ValueOf(value)))
 	if string(again) != string(r.body) {
 		fmt.Fprintf(text, "  again  %x\n", again)
 	}
@@ -125,7 +125,7 @@ func withoutContext(t *testing.T, typ reflect.Type, body []byte) []byte {
 }
 
 // samples returns a request and a reply of every command, one request with a Context, and a reply with each error.
-// Every field that the codec converts has a value of its own.
+// Every converted field has a distinct value.
 func samples(t *testing.T) []*recording {
 	var all []*recording
 	for _, x := range exchanges() {
@@ -161,21 +161,21 @@ func samples(t *testing.T) []*recording {
 	return all
 }
 
-// sampler gives each field of a message another value.
+// sampler sets each field of a message to a distinct value.
 type sampler struct {
 	context bool
 	last    uint64
-	// above are the types of the messages that contain the field.
-	above []reflect.Type
+	// ancestors are the types of the messages that enclose the current field.
+	ancestors []reflect.Type
 }
 
 func (s *sampler) fill(v reflect.Value) {
 	typ := v.Type()
-	if slices.Contains(s.above, typ) {
+	if slices.Contains(s.ancestors, typ) {
 		return
 	}
-	s.above = append(s.above, typ)
-	defer func() { s.above = s.above[:len(s.above)-1] }()
+	s.ancestors = append(s.ancestors, typ)
+	defer func() { s.ancestors = s.ancestors[:len(s.ancestors)-1] }()
 	for i := range typ.NumField() {
 		f := typ.Field(i)
 		switch inner := messageType(f.Type); {
@@ -220,16 +220,16 @@ func (s *sampler) set(f reflect.Value) {
 	}
 }
 
-// show returns the fields of a value that are not zero.
-func show(v reflect.Value) string {
+// formatNonZero formats the non-zero fields of a value.
+func formatNonZero(v reflect.Value) string {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
-		return show(v.Elem())
+		return formatNonZero(v.Elem())
 	case reflect.Struct:
 		var fields []string
 		for i := range v.NumField() {
 			if name := v.Type().Field(i).Name; !v.Field(i).IsZero() && !strings.HasPrefix(name, "XXX_") {
-				fields = append(fields, name+": "+show(v.Field(i)))
+				fields = append(fields, name+": "+formatNonZero(v.Field(i)))
 			}
 		}
 		return "{" + strings.Join(fields, ", ") + "}"
@@ -239,7 +239,7 @@ func show(v reflect.Value) string {
 		}
 		var list []string
 		for i := range v.Len() {
-			list = append(list, show(v.Index(i)))
+			list = append(list, formatNonZero(v.Index(i)))
 		}
 		return "[" + strings.Join(list, ", ") + "]"
 	case reflect.String:

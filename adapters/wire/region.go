@@ -6,7 +6,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Region converts a region of PD or TiKV. metapb.Region does not contain the leader. The bounds share memory with m.
+// Region converts a metapb.Region. The result has no leader, because the message has none. Its bounds share memory with
+// m.
 func Region(m *metapb.Region) ports.Region {
 	region := ports.Region{
 		RegionVersion: ports.RegionVersion{
@@ -34,7 +35,7 @@ func RegionMeta(r *ports.Region) *metapb.Region {
 	return m
 }
 
-// PeerMeta converts a peer to the message of PD and TiKV.
+// PeerMeta converts a peer to a metapb.Peer.
 func PeerMeta(p ports.Peer) *metapb.Peer {
 	m := peerToProto(p)
 	return &m
@@ -66,7 +67,7 @@ func roleFromProto(role metapb.PeerRole) ports.PeerRole {
 	return ports.RoleLearner
 }
 
-// Store converts a store of PD.
+// Store converts a metapb.Store.
 func Store(m *metapb.Store) ports.Store {
 	store := ports.Store{ID: ports.StoreID(m.GetId()), Address: m.GetAddress()}
 	switch m.GetState() {

@@ -109,7 +109,7 @@ func fillKind(t *rapid.T, v reflect.Value, depth int) {
 			switch v.Type().Field(i).Name {
 			case "Leader", "Down": // metapb.Region does not contain them
 				continue
-			case "Owned": // is about the memory of the receiver
+			case "Owned": // describes the receiver's memory, and is not sent
 				continue
 			}
 			fill(t, v.Field(i), depth+1)
@@ -237,8 +237,8 @@ func TestRequestRoundTrip(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		req, hdr := drawRequest(t), ports.Header{}
 		fill(t, reflect.ValueOf(&hdr).Elem(), 0)
-		hdr.Via = ports.Endpoint{} // it belongs to the stream, not to the message
-		// Its amounts are not negative, and are sent as floating-point numbers.
+		hdr.Via = ports.Endpoint{} // Via is sent as stream metadata, not in the message
+		// Penalty amounts are non-negative, and must be exact as floating-point numbers.
 		hdr.Penalty.CPU, hdr.Penalty.WriteBytes = hdr.Penalty.CPU&(1<<40-1), hdr.Penalty.WriteBytes&(1<<40-1)
 		if hdr.API != ports.API2 {
 			hdr.Keyspace = 0 // the null keyspace is sent
@@ -249,7 +249,7 @@ func TestRequestRoundTrip(t *testing.T) {
 		got, err := DecodeRequest(req.Verb(), body[6:])
 		require.NoError(t, err)
 		if req.Verb() == ports.VerbStoreSafeTS {
-			cluster, hdr = 0, ports.Header{} // its message has no Context
+			cluster, hdr = 0, ports.Header{} // this command's message has no Context
 		}
 		require.Equal(t, cluster, got.Cluster)
 		requireSame(t, &hdr, &got.Header)
@@ -375,7 +375,7 @@ func TestFrameRoundTrip(t *testing.T) {
 	})
 }
 
-func TestMalformed(t *testing.T) {
+func TestMalformedMessagesAreRejected(t *testing.T) {
 	frames := map[string][]byte{
 		"a command without an id":          AppendCommand(nil, ports.VerbGet, nil),
 		"an id without a command":          AppendIDs(nil, []uint64{1}),
@@ -453,8 +453,8 @@ func TestSingleTTLAppliesToAllPairs(t *testing.T) {
 	}
 }
 
-// TestErrorsRecognizedByText covers region errors for which TiKV has no field of their own, and limits of their
-// values.
+// TestErrorsRecognizedByText covers the region errors that TiKV identifies only by their message, and the limits on
+// their values.
 func TestErrorsRecognizedByText(t *testing.T) {
 	busy := faultFromProto(&errorpb.Error{ServerIsBusy: &errorpb.ServerIsBusy{Reason: "Deadline is exceeded"}})
 	require.True(t, busy.Deadline && !busy.MayBeApplied())
@@ -469,7 +469,7 @@ func TestErrorsRecognizedByText(t *testing.T) {
 	require.Equal(t, time.Hour, wait.Backoff, "the backoff is limited")
 }
 
-// TestReverseScansHaveAnUpperBound: TiKV finds no key if the upper bound of a reverse scan is empty.
+// TiKV returns no keys for a reverse scan with an empty upper bound, so the encoder must send a bound.
 func TestReverseScansHaveAnUpperBound(t *testing.T) {
 	open := &ports.ScanRequest{Range: ports.KeyRange{Start: []byte("a")}, Reverse: true}
 	var m kvrpcpb.ScanRequest
@@ -483,8 +483,8 @@ func TestReverseScansHaveAnUpperBound(t *testing.T) {
 	require.True(t, got.Request.(*ports.ScanRequest).Range.Empty())
 }
 
-// TestUnknownEnums: values that only newer versions of TiKV send are converted to defaults.
-func TestUnknownEnums(t *testing.T) {
+// Enum values that only newer TiKV versions send are converted to defaults.
+func TestUnknownEnumsBecomeDefaults(t *testing.T) {
 	require.Equal(t, ports.KindLock, kindFromProto(99))
 	require.Equal(t, ports.KindLock, kindFromProto(-1))
 	require.Equal(t, ports.ConflictUnknown, reasonFromProto(99))
@@ -505,19 +505,19 @@ func TestNestingOfSharedLocksIsLimited(t *testing.T) {
 
 func TestOtherTypesEncodeToNothing(t *testing.T) {
 	require.Empty(t, new(Encoder).Append(nil, 1, &ports.Header{}, nil))
-	require.Empty(t, new(Encoder).Append(nil, 1, &ports.Header{}, otherType{verb: ports.VerbGet}))
+	require.Empty(t, new(Encoder).Append(nil, 1, &ports.Header{}, foreignMessage{verb: ports.VerbGet}))
 	for _, verb := range []ports.Verb{ports.VerbNone, ports.VerbGet, 255} {
-		require.Empty(t, AppendReply(nil, otherType{verb: verb}))
+		require.Empty(t, AppendReply(nil, foreignMessage{verb: verb}))
 	}
 }
 
-// otherType is a request and a reply that is not one of ports.
-type otherType struct{ verb ports.Verb }
+// foreignMessage implements ports.Request and ports.Reply, but is not a type of package ports.
+type foreignMessage struct{ verb ports.Verb }
 
-func (o otherType) Verb() ports.Verb         { return o.verb }
-func (otherType) Region() *ports.RegionFault { return nil }
+func (o foreignMessage) Verb() ports.Verb         { return o.verb }
+func (foreignMessage) Region() *ports.RegionFault { return nil }
 
-// TestSharedRepliesNeedNoVerb: a reply type of several commands has the same encoding for each.
+// A reply type that several commands share has the same encoding for each of them.
 func TestSharedRepliesNeedNoVerb(t *testing.T) {
 	for _, verb := range []ports.Verb{ports.VerbRawPut, ports.VerbRawBatchDelete, ports.VerbRawDeleteRange} {
 		want := AppendReply(nil, &ports.RawWriteReply{Of: verb, Text: "refused"})
@@ -531,8 +531,8 @@ func TestSharedRepliesNeedNoVerb(t *testing.T) {
 	}
 }
 
-// decodeAnything passes the same bytes to every decoder. None may panic, and every error must be ErrMalformed. What
-// was decoded must be the same after another round trip.
+// decodeAnything passes the same bytes to every decoder. No decoder may panic, and every error must be ErrMalformed. A
+// decoded message must be unchanged by another round trip.
 func decodeAnything(t require.TestingT, verb ports.Verb, body []byte) {
 	var frame Frame
 	if err := frame.Parse(body); err != nil {
@@ -563,8 +563,7 @@ func FuzzDecode(f *testing.F) {
 	f.Fuzz(func(t *testing.T, v uint8, body []byte) { decodeAnything(t, ports.Verb(v), body) })
 }
 
-// TestDamagedMessages decodes messages after changes of a few bytes: some are removed, repeated, or replaced by long
-// and large numbers.
+// TestDamagedMessages decodes messages in which a few bytes were removed, repeated, or replaced by oversized varints.
 func TestDamagedMessages(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var verb ports.Verb

@@ -50,8 +50,8 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 	if control := c.GetResourceControlContext(); control != nil {
 		h.GroupPriority = uint32(control.GetOverridePriority())
 		h.Penalty = ports.Penalty{
-			CPU:        time.Duration(bounded(control.GetPenalty().GetTotalCpuTimeMs() * float64(time.Millisecond))),
-			WriteBytes: bounded(control.GetPenalty().GetWriteBytes()),
+			CPU:        time.Duration(roundAmount(control.GetPenalty().GetTotalCpuTimeMs() * float64(time.Millisecond))),
+			WriteBytes: roundAmount(control.GetPenalty().GetWriteBytes()),
 		}
 	}
 	if h.API == ports.API2 {
@@ -74,7 +74,7 @@ func headerFromProto(c *kvrpcpb.Context) ports.Header {
 	return h
 }
 
-// AppendReply appends an encoded reply to dst, nothing if its type is not one of ports.
+// AppendReply appends an encoded reply to dst. It appends nothing if the reply is not a type of package ports.
 func AppendReply(dst []byte, reply ports.Reply) []byte {
 	if m := replyToProto(reply); m != nil {
 		return appendMessage(dst, m)
@@ -83,11 +83,12 @@ func AppendReply(dst []byte, reply ports.Reply) []byte {
 }
 
 func replyToProto(reply ports.Reply) message {
-	fault := faultPart(reply)
+	fault := regionErrorOf(reply)
 	if encode := codecOf(reply.Verb()).encodeReply; encode != nil {
 		return encode(fault, reply)
 	}
-	// The verb can be missing in a reply type that several commands share. They encode it in the same way.
+	// A reply type that several commands share may have no verb set. All these commands encode it in the same way, so any
+	// matching codec will do.
 	for v := range codecs {
 		if encode := codecs[v].encodeReply; encode != nil {
 			if m := encode(fault, reply); m != nil {
@@ -98,21 +99,21 @@ func replyToProto(reply ports.Reply) message {
 	return nil
 }
 
-func faultPart(r ports.Reply) *errorpb.Error {
+func regionErrorOf(r ports.Reply) *errorpb.Error {
 	if f := r.Region(); f != nil {
 		return faultToProto(f)
 	}
 	return nil
 }
 
-func errorPart(k *ports.KeyError) *kvrpcpb.KeyError {
+func keyErrorPtrToProto(k *ports.KeyError) *kvrpcpb.KeyError {
 	if k == nil {
 		return nil
 	}
 	return keyErrorToProto(k)
 }
 
-func errorList(list []ports.KeyError) []*kvrpcpb.KeyError {
+func keyErrorsToProto(list []ports.KeyError) []*kvrpcpb.KeyError {
 	var errs []*kvrpcpb.KeyError
 	for i := range list {
 		errs = append(errs, keyErrorToProto(&list[i]))
@@ -120,19 +121,19 @@ func errorList(list []ports.KeyError) []*kvrpcpb.KeyError {
 	return errs
 }
 
-func pairList(list []ports.Pair) []*kvrpcpb.KvPair {
+func pairsToProto(list []ports.Pair) []*kvrpcpb.KvPair {
 	var pairs []*kvrpcpb.KvPair
 	for i := range list {
 		p := &list[i]
 		pairs = append(pairs, &kvrpcpb.KvPair{
-			Error: errorPart(p.Err), Key: p.Key, Value: p.Value, CommitTs: uint64(p.CommitTS),
+			Error: keyErrorPtrToProto(p.Err), Key: p.Key, Value: p.Value, CommitTs: uint64(p.CommitTS),
 		})
 	}
 	return pairs
 }
 
-// bounded rounds an amount from the wire. One that is negative, absurd or not a number is 0.
-func bounded(amount float64) int64 {
+// roundAmount rounds a received floating-point amount. It returns 0 for a negative value, for NaN, and from 2^50 on.
+func roundAmount(amount float64) int64 {
 	if amount > 0 && amount < 1<<50 {
 		return int64(amount + 0.5)
 	}

@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Each reply that has times is asked for them: exchanges knows the types of all replies.
-func TestStoreTimes(t *testing.T) {
+// StoreTimes must read the execution details of every kvproto response that has them.
+func TestStoreTimesAreReadFromEveryReply(t *testing.T) {
 	times := &kvrpcpb.ExecDetailsV2{
 		ScanDetailV2: &kvrpcpb.ScanDetailV2{ProcessedVersions: 1, ProcessedVersionsSize: 50},
 		WriteDetail:  &kvrpcpb.WriteDetail{PessimisticLockWaitNanos: 100},
@@ -38,7 +38,7 @@ func TestStoreTimes(t *testing.T) {
 			require.Equal(t, sent, e)
 		}
 		for cut := range body {
-			StoreTimes(x.verb, body[:cut], &e) // does not panic
+			StoreTimes(x.verb, body[:cut], &e) // must not panic
 		}
 	}
 	require.GreaterOrEqual(t, found, 14)
@@ -47,8 +47,8 @@ func TestStoreTimes(t *testing.T) {
 	require.Zero(t, e)
 }
 
-// A loaded store executes gets as a batch, and reports only their total time, most of which they have waited.
-func TestTimeOfABatchedGetIsNoWork(t *testing.T) {
+// A loaded store executes gets as a batch and reports only their total time, which is mostly queue time.
+func TestBatchedGetTimeCountsAsQueued(t *testing.T) {
 	var e ports.Expense
 	StoreTimes(ports.VerbGet, marshal(t, &kvrpcpb.GetResponse{ExecDetailsV2: &kvrpcpb.ExecDetailsV2{
 		TimeDetailV2: &kvrpcpb.TimeDetailV2{TotalRpcWallTimeNs: 64e6},
@@ -56,7 +56,8 @@ func TestTimeOfABatchedGetIsNoWork(t *testing.T) {
 	require.Equal(t, ports.Expense{Queued: 64e6}, e)
 }
 
-// Resource groups pay for what a store says it has read. One absurd number would use up their tokens for years.
+// Resource groups are charged for the bytes that a store reports. One absurd number would use up their tokens for
+// years.
 func TestAbsurdExpensesAreIgnored(t *testing.T) {
 	for _, n := range []uint64{1 << 50, 1 << 63, 1<<64 - 1} {
 		var e ports.Expense

@@ -6,11 +6,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// UnitCostsKey is the key in PD's etcd of the configuration for clients of resource groups (PD:
+// UnitCostsKey is the etcd key under which PD stores the resource control configuration for clients (PD:
 // pkg/mcs/resourcemanager/server/config.go, ControllerConfig).
 const UnitCostsKey = "resource_group/controller"
 
-// controllerConfig is the part of that configuration that has the costs.
+// controllerConfig is the part of PD's resource control configuration that has the request unit costs.
 type controllerConfig struct {
 	Units struct {
 		Read       float64 `json:"read-base-cost"`
@@ -23,12 +23,12 @@ type controllerConfig struct {
 	} `json:"request-unit"`
 }
 
-// batchShare is how much of the cost of a batch each request pays (PD: client/resource_group/controller,
+// batchShare is the fraction of the per-batch cost that each request pays (PD: client/resource_group/controller,
 // defaultAvgBatchProportion).
 const batchShare = 0.7
 
-// ParseUnitCosts returns the costs in the value of [UnitCostsKey], with PD's defaults for those that it lacks. It
-// returns nil if the value is malformed or a cost is negative.
+// ParseUnitCosts parses the value of [UnitCostsKey]. Missing costs get PD's defaults. It returns nil if the value is
+// malformed or a cost is negative.
 func ParseUnitCosts(value []byte) *ports.UnitCosts {
 	var config controllerConfig
 	u, defaults := &config.Units, ports.DefaultUnitCosts()
@@ -44,7 +44,7 @@ func ParseUnitCosts(value []byte) *ports.UnitCosts {
 	}
 }
 
-// FormatUnitCosts returns a value of [UnitCostsKey] with these costs, nil if one of them is not finite.
+// FormatUnitCosts encodes costs as a value for [UnitCostsKey]. It returns nil if a cost is not finite.
 func FormatUnitCosts(c ports.UnitCosts) []byte {
 	var config controllerConfig
 	u := &config.Units

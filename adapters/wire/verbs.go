@@ -8,7 +8,7 @@ const service = "/tikvpb.Tikv/"
 // BatchCommands is the method of the stream on which most requests are sent.
 const BatchCommands = service + "BatchCommands"
 
-// methods are the full names of the methods by verb. They are built once, so that a call does not allocate.
+// methods has the full gRPC method name of each verb. The names are built once, so that a call does not allocate.
 var methods = func() (names [ports.Verbs]string) {
 	for v := range names {
 		if method := ports.Verb(v).Command().Method; method != "" {
@@ -18,10 +18,10 @@ var methods = func() (names [ports.Verbs]string) {
 	return names
 }()
 
-// Method returns the full name of the method for unary calls of a verb.
+// Method returns the full gRPC method name for a unary call of the verb.
 func Method(v ports.Verb) string { return methods[v] }
 
-// VerbOf returns the verb of a method, false if there is none.
+// VerbOf returns the verb of a full gRPC method name, or false if there is none.
 func VerbOf(method string) (ports.Verb, bool) {
 	for v, name := range methods {
 		if name == method && name != "" {
@@ -34,8 +34,8 @@ func VerbOf(method string) (ports.Verb, bool) {
 // Batchable reports whether BatchCommands has a command for the verb.
 func Batchable(v ports.Verb) bool { return v.Command().Batch != 0 }
 
-// byField are the verbs by their field numbers in BatchCommands.
-var byField = func() (verbs [64]ports.Verb) {
+// verbsByField maps BatchCommands field numbers to verbs.
+var verbsByField = func() (verbs [64]ports.Verb) {
 	for v := range ports.Verb(ports.Verbs) {
 		if number := v.Command().Batch; number != 0 {
 			verbs[number] = v
@@ -44,10 +44,10 @@ var byField = func() (verbs [64]ports.Verb) {
 	return verbs
 }()
 
-// verbOfField returns the verb of a field in BatchCommands, false if there is none.
+// verbOfField returns the verb of a BatchCommands field number, or false if there is none.
 func verbOfField(field uint32) (ports.Verb, bool) {
-	if int(field) >= len(byField) || byField[field] == ports.VerbNone {
+	if int(field) >= len(verbsByField) || verbsByField[field] == ports.VerbNone {
 		return ports.VerbNone, false
 	}
-	return byField[field], true
+	return verbsByField[field], true
 }

@@ -7,21 +7,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// writeCodecs are those of the commands with which a transaction locks, commits and rolls back its keys.
+// writeCodecs are the codecs of the commands with which a transaction locks, commits and rolls back its keys.
 var writeCodecs = codecTable{
 	ports.VerbPrewrite: {
 		encodeRequest: requestTo((*Encoder).prewriteRequest),
 		decodeRequest: requestFrom(prewriteFromProto),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.PrewriteReply) message {
 			return &kvrpcpb.PrewriteResponse{
-				RegionError: fault, Errors: errorList(r.Errors), MinCommitTs: uint64(r.MinCommitTS),
+				RegionError: fault, Errors: keyErrorsToProto(r.Errors), MinCommitTs: uint64(r.MinCommitTS),
 				OnePcCommitTs: uint64(r.OnePCCommitTS),
 			}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			r := &d.prewrite
 			*r = ports.PrewriteReply{}
-			n := numbers{{3, (*uint64)(&r.MinCommitTS)}, {4, (*uint64)(&r.OnePCCommitTS)}}
+			n := varints{{3, (*uint64)(&r.MinCommitTS)}, {4, (*uint64)(&r.OnePCCommitTS)}}
 			return r, decodeTxn(body, &r.ReplyHeader, nil, &r.Errors, n)
 		},
 	},
@@ -43,12 +43,14 @@ var writeCodecs = codecTable{
 			}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.CommitReply) message {
-			return &kvrpcpb.CommitResponse{RegionError: fault, Error: errorPart(r.Err), CommitVersion: uint64(r.CommitTS)}
+			return &kvrpcpb.CommitResponse{
+				RegionError: fault, Error: keyErrorPtrToProto(r.Err), CommitVersion: uint64(r.CommitTS),
+			}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			r := &d.commit
 			*r = ports.CommitReply{}
-			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, numbers{{3, (*uint64)(&r.CommitTS)}})
+			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, varints{{3, (*uint64)(&r.CommitTS)}})
 		},
 	},
 	ports.VerbBatchRollback: {
@@ -61,12 +63,12 @@ var writeCodecs = codecTable{
 			return &ports.BatchRollbackRequest{Keys: m.Keys, StartTS: ports.Timestamp(m.StartVersion)}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.BatchRollbackReply) message {
-			return &kvrpcpb.BatchRollbackResponse{RegionError: fault, Error: errorPart(r.Err)}
+			return &kvrpcpb.BatchRollbackResponse{RegionError: fault, Error: keyErrorPtrToProto(r.Err)}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			r := &d.batchRollback
 			*r = ports.BatchRollbackReply{}
-			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, numbers{})
+			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, varints{})
 		},
 	},
 	ports.VerbTxnHeartBeat: {
@@ -83,12 +85,12 @@ var writeCodecs = codecTable{
 			}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.TxnHeartBeatReply) message {
-			return &kvrpcpb.TxnHeartBeatResponse{RegionError: fault, Error: errorPart(r.Err), LockTtl: r.TTL}
+			return &kvrpcpb.TxnHeartBeatResponse{RegionError: fault, Error: keyErrorPtrToProto(r.Err), LockTtl: r.TTL}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			r := &d.heartBeat
 			*r = ports.TxnHeartBeatReply{}
-			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, numbers{{3, &r.TTL}})
+			return r, decodeTxn(body, &r.ReplyHeader, &r.Err, nil, varints{{3, &r.TTL}})
 		},
 	},
 	ports.VerbPessimisticLock: {
@@ -96,7 +98,7 @@ var writeCodecs = codecTable{
 		decodeRequest: requestFrom(pessimisticLockFromProto),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.PessimisticLockReply) message {
 			return &kvrpcpb.PessimisticLockResponse{
-				RegionError: fault, Errors: errorList(r.Errors), Values: r.Values, NotFounds: r.NotFounds,
+				RegionError: fault, Errors: keyErrorsToProto(r.Errors), Values: r.Values, NotFounds: r.NotFounds,
 				Results: lockResultsToProto(r.Results),
 			}
 		}),
@@ -114,12 +116,12 @@ var writeCodecs = codecTable{
 			}
 		}),
 		encodeReply: replyTo(func(fault *errorpb.Error, r *ports.PessimisticRollbackReply) message {
-			return &kvrpcpb.PessimisticRollbackResponse{RegionError: fault, Errors: errorList(r.Errors)}
+			return &kvrpcpb.PessimisticRollbackResponse{RegionError: fault, Errors: keyErrorsToProto(r.Errors)}
 		}),
 		decodeReply: func(d *Decoder, body []byte) (ports.Reply, error) {
 			r := &d.pessimistic
 			*r = ports.PessimisticRollbackReply{}
-			return r, decodeTxn(body, &r.ReplyHeader, nil, &r.Errors, numbers{})
+			return r, decodeTxn(body, &r.ReplyHeader, nil, &r.Errors, varints{})
 		},
 	},
 }
@@ -193,7 +195,7 @@ func (d *Decoder) decodePessimisticLock(body []byte) (ports.Reply, error) {
 		return nil, malformed("pessimistic lock")
 	}
 	r := &d.lock
-	r.Fault = faultPartFromProto(m.RegionError)
+	r.Fault = regionErrorOrNil(m.RegionError)
 	for _, e := range m.Errors {
 		r.Errors = append(r.Errors, keyErrorFromProto(e))
 	}

@@ -10,11 +10,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// deadlineText is a part of TiKV's error texts for a request whose own execution deadline had passed. There is no
-// field for it (components/tikv_util/src/deadline.rs, src/storage/errors.rs).
+// deadlineText is the substring of TiKV's error messages that means that the request's execution deadline had passed.
+// The protocol has no field for this (components/tikv_util/src/deadline.rs, src/storage/errors.rs).
 const deadlineText = "deadline is exceeded"
 
-// raftDeadlineText is the text of raftstore, the message of an error without a kind
+// raftDeadlineText is raftstore's message for a passed deadline. It comes in a region error without a variant
 // (components/raftstore/src/errors.rs: Error::DeadlineExceeded).
 const raftDeadlineText = "Deadline is exceeded"
 
@@ -34,7 +34,7 @@ func faultFromProto(e *errorpb.Error) *ports.RegionFault {
 		b := e.ServerIsBusy
 		f.Wait, f.Backoff = boundedMillis(uint64(b.GetEstimatedWaitMs())), boundedMillis(b.GetBackoffMs())
 		f.Deadline = isDeadlineText(b.GetReason()) || isDeadlineText(f.Text)
-		f.Text = firstText(f.Text, b.GetReason())
+		f.Text = firstNonEmpty(f.Text, b.GetReason())
 	case ports.FaultStoreNotMatch:
 		f.Store = ports.StoreID(e.StoreNotMatch.GetActualStoreId())
 	case ports.FaultRaftEntryTooLarge:
@@ -45,22 +45,22 @@ func faultFromProto(e *errorpb.Error) *ports.RegionFault {
 		if ids := e.DiskFull.GetStoreId(); len(ids) > 0 {
 			f.Store = ports.StoreID(ids[0])
 		}
-		f.Text = firstText(f.Text, e.DiskFull.GetReason())
+		f.Text = firstNonEmpty(f.Text, e.DiskFull.GetReason())
 	case ports.FaultDataIsNotReady:
 		f.SafeTS = ports.Timestamp(e.DataIsNotReady.GetSafeTs())
 	case ports.FaultBucketVersionNotMatch:
 		f.BucketVersion, f.BucketKeys = e.BucketVersionNotMatch.GetVersion(), e.BucketVersionNotMatch.GetKeys()
 	case ports.FaultUndeterminedResult:
-		f.Text = firstText(f.Text, e.UndeterminedResult.GetMessage())
+		f.Text = firstNonEmpty(f.Text, e.UndeterminedResult.GetMessage())
 	case ports.FaultReadIndexNotReady:
-		f.Text = firstText(f.Text, e.ReadIndexNotReady.GetReason())
+		f.Text = firstNonEmpty(f.Text, e.ReadIndexNotReady.GetReason())
 	default: // the client uses no fields of the other kinds
 	}
 	return f
 }
 
-// faultKind returns the kind of a region error. If several variants are set, those that leave the outcome of a write
-// open take precedence.
+// faultKind returns the kind of a region error. If several variants are set, a variant after which a write may have
+// been applied takes precedence.
 func faultKind(e *errorpb.Error) ports.FaultKind {
 	switch {
 	case e.UndeterminedResult != nil:
@@ -88,10 +88,10 @@ func faultKind(e *errorpb.Error) ports.FaultKind {
 	case e.ProposalInMergingMode != nil:
 		return ports.FaultProposalInMergingMode
 	}
-	return faultKindRare(e)
+	return rareFaultKind(e)
 }
 
-func faultKindRare(e *errorpb.Error) ports.FaultKind {
+func rareFaultKind(e *errorpb.Error) ports.FaultKind {
 	switch {
 	case e.DataIsNotReady != nil:
 		return ports.FaultDataIsNotReady
@@ -117,14 +117,14 @@ func faultKindRare(e *errorpb.Error) ports.FaultKind {
 
 func isDeadlineText(text string) bool { return strings.Contains(strings.ToLower(text), deadlineText) }
 
-func firstText(a, b string) string {
+func firstNonEmpty(a, b string) string {
 	if a != "" {
 		return a
 	}
 	return b
 }
 
-// boundedMillis converts milliseconds that a store has sent to a duration of an hour at most, which cannot overflow.
+// boundedMillis converts a store's milliseconds to a duration. It caps the result at one hour to prevent an overflow.
 func boundedMillis(ms uint64) time.Duration {
 	return time.Duration(min(ms, uint64(time.Hour/time.Millisecond))) * time.Millisecond
 }

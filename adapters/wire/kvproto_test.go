@@ -10,9 +10,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRequestsMeanWhatTheySay: kvproto's own code finds each value of a request in the field of that meaning. A round
-// trip would not see two fields that are exchanged in both directions.
-func TestRequestsMeanWhatTheySay(t *testing.T) {
+// The test decodes encoded requests with kvproto's generated code and compares each field. A round trip would miss two
+// fields that are swapped in both the encoder and the decoder.
+func TestRequestFieldsMatchKvproto(t *testing.T) {
 	key, primary := []byte("k"), []byte("p")
 	for _, c := range []struct {
 		request ports.Request
@@ -55,8 +55,8 @@ func TestRequestsMeanWhatTheySay(t *testing.T) {
 	}
 }
 
-// TestRepliesMeanWhatTheySay decodes bytes that kvproto's own code has made.
-func TestRepliesMeanWhatTheySay(t *testing.T) {
+// The test decodes responses that kvproto's generated code has encoded, and compares each field.
+func TestReplyFieldsMatchKvproto(t *testing.T) {
 	for _, c := range []struct {
 		sent message
 		want ports.Reply

@@ -48,9 +48,9 @@ func TestMalformedAdminMessages(t *testing.T) {
 	}
 }
 
-// TestOldFormOfSplits: clients may name one key in the field that was there before the list, and read the two regions
-// from the fields that were.
-func TestOldFormOfSplits(t *testing.T) {
+// Older clients send a single split key in the deprecated field split_key, and read the resulting regions from the
+// deprecated fields left and right.
+func TestDeprecatedSplitFieldsWork(t *testing.T) {
 	old := kvrpcpb.SplitRegionRequest{SplitKey: []byte("m")}
 	body, err := old.Marshal()
 	require.NoError(t, err)
