@@ -18,35 +18,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-var requestTypes = []ports.Request{
-	&ports.GetRequest{}, &ports.BatchGetRequest{}, &ports.ScanRequest{}, &ports.PrewriteRequest{},
-	&ports.CommitRequest{}, &ports.BatchRollbackRequest{}, &ports.CheckTxnStatusRequest{}, &ports.ResolveLockRequest{},
-	&ports.TxnHeartBeatRequest{}, &ports.PessimisticRollbackRequest{}, &ports.RawGetRequest{},
-	&ports.RawBatchGetRequest{}, &ports.RawPutRequest{}, &ports.RawBatchPutRequest{}, &ports.RawDeleteRequest{},
-	&ports.RawBatchDeleteRequest{}, &ports.RawDeleteRangeRequest{}, &ports.RawScanRequest{},
-	&ports.RawGetKeyTTLRequest{}, &ports.RawCompareAndSwapRequest{},
-	&ports.CheckSecondaryLocksRequest{}, &ports.PessimisticLockRequest{}, &ports.ScanLockRequest{},
-	&ports.RawCoprocessorRequest{}, &ports.RawChecksumRequest{}, &ports.RawBatchScanRequest{},
-	&ports.DeleteRangeRequest{}, &ports.UnsafeDestroyRangeRequest{},
-	&ports.PrepareFlashbackToVersionRequest{}, &ports.FlashbackToVersionRequest{}, &ports.SplitRegionRequest{},
-	&ports.LockWaitInfoRequest{},
-	&ports.FlushRequest{}, &ports.BufferBatchGetRequest{}, &ports.BroadcastTxnStatusRequest{},
-	&ports.StoreSafeTSRequest{},
-	&ports.MvccGetByKeyRequest{}, &ports.MvccGetByStartTSRequest{},
-}
-
-// replyTypes has all replies except those of raw writes and about ranges, which need a verb, and that of
-// BroadcastTxnStatus, which is empty.
-var replyTypes = []ports.Reply{
-	&ports.GetReply{}, &ports.BatchGetReply{}, &ports.ScanReply{}, &ports.PrewriteReply{}, &ports.CommitReply{},
-	&ports.BatchRollbackReply{}, &ports.CheckTxnStatusReply{}, &ports.ResolveLockReply{}, &ports.TxnHeartBeatReply{},
-	&ports.PessimisticRollbackReply{}, &ports.RawGetReply{}, &ports.RawBatchGetReply{}, &ports.RawScanReply{},
-	&ports.RawGetKeyTTLReply{}, &ports.RawCompareAndSwapReply{},
-	&ports.CheckSecondaryLocksReply{}, &ports.PessimisticLockReply{}, &ports.ScanLockReply{},
-	&ports.RawChecksumReply{}, &ports.RawBatchScanReply{}, &ports.SplitRegionReply{},
-	&ports.LockWaitInfoReply{},
-	&ports.FlushReply{}, &ports.BufferBatchGetReply{}, &ports.MvccGetByKeyReply{}, &ports.MvccGetByStartTSReply{},
-}
+// requestTypes and replyTypes have an empty request and an empty reply of each command. drawReply handles the reply
+// types that several commands share. Replies without a field for a region error are left out.
+var requestTypes, replyTypes = func() (requests []ports.Request, replies []ports.Reply) {
+	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
+		requests = append(requests, ports.NewRequest(v))
+		switch reply := ports.NewReply(v); reply.(type) {
+		case *ports.RawWriteReply, *ports.RangeReply, *ports.BroadcastTxnStatusReply, *ports.StoreSafeTSReply:
+		default:
+			replies = append(replies, reply)
+		}
+	}
+	return requests, replies
+}()
 
 // fill draws a value of any type in ports. Durations are whole milliseconds, as in the protocol.
 func fill(t *rapid.T, v reflect.Value, depth int) {
