@@ -1,20 +1,20 @@
-// Package record has the records that clients write of their calls, for audits: the lines, and the [Log] that writes
-// them without holding a call up. Package audit reads them.
+// Package record defines the records that clients write of their calls: the line format, and the [Log] that writes
+// lines without blocking a call. Package audit checks the records.
 //
-// A record is text. Each line has a letter for its kind, and numbers of 16 hexadecimal digits:
+// A record is text. Each line has a letter for its kind, followed by numbers of 16 hexadecimal digits:
 //
-//	o VERSION CLUSTER SHARE TS     a client has begun; the oracle has given TS, and keys below SHARE are recorded
+//	o VERSION CLUSTER SHARE TS     a client started; TS is its newest timestamp, and hashes below SHARE are sampled
 //	r TS KEY VALUE …               a read at TS has returned; a scan also lists known keys that it did not find
 //	g START TS KEY VALUE …         a transaction has locked keys at TS, and read them
-//	w START KEY VALUE …            a transaction is about to commit what it has written, and the locks that it still has
+//	w START KEY VALUE …            a transaction is about to commit these writes, and the locks that it still holds
 //	c START TS                     it is committed at TS
 //	a START                        it is aborted
-//	u START TS                     its outcome is unknown, after the oracle has given TS
+//	u START TS                     its outcome is unknown; TS is the client's newest timestamp
 //	x TS                           until TS a range was deleted or flashed back without a transaction
-//	l TS                           what follows is missing, all of it later than TS
-//	e CALLS                        the client was closed; so many calls were left out, since no rule covers them
+//	l TS                           the rest of the record is lost; all lost lines are later than TS
+//	e CALLS                        the client was closed; CALLS calls were omitted because the audit cannot check them
 //
-// START is the start timestamp of a transaction, and names it. KEY is [Hash] of a key, in a keyspace behind its prefix,
-// VALUE a [Value]. A record is always the beginning of what its client did. Empty lines mean nothing: one precedes each
-// record, so that it can follow another in the same file which ends within a line.
+// START is a transaction's start_ts, which identifies it. KEY is the [Hash] of a key, including its keyspace prefix.
+// VALUE is a [Value]. A record always covers a prefix of its client's history, without holes. Empty lines are ignored.
+// Each record starts with one, so that it can be appended to a file that ends in a truncated line.
 package record

@@ -8,40 +8,42 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// knownKeys are the sampled keys that a client has used lately, in key order. An audit cannot tell from a hash whether
-// a key lies in the range of a scan, and a record that could tell would disclose the keys. So the client itself finds
-// the known keys that a page lacks, and records them as absent. Safe for concurrent use.
+// knownKeys holds the sampled keys that a client has used recently, in key order. An audit cannot tell from a hash
+// whether a key lies in a scan's range, and recording more would disclose the keys. The client therefore finds the
+// known keys that a scan page lacks, and records them as absent. It is safe for concurrent use.
 type knownKeys struct {
 	mu     sync.Mutex
 	sorted []*knownKey
 	byHash map[uint64]*knownKey
-	// size is the cost of all keys, and clock the sum of the costs of all uses.
+	// size is the total cost of the keys. clock is a logical clock that advances by a key's cost at each use.
 	size, clock uint64
-	// committing has the keys of the commits in flight, by start timestamp.
+	// committing maps the start_ts of each commit in flight to its keys.
 	committing map[ports.Timestamp][]*knownKey
 }
 
 type knownKey struct {
 	key  []byte
 	hash uint64
-	// used is the clock at the last use.
-	used uint64
-	// newest is the greatest timestamp at which the key is known to have been used, and commits the number of commits
-	// in flight that write it. A page that is older than either may lack a key that later pages must have.
+	// lastUse is the value of knownKeys.clock at the key's last use.
+	lastUse uint64
+	// newest is the highest timestamp at which the key is known to have been used. commits counts the commits in flight
+	// that write the key. A scan page may lack a key that later pages must have if it is older than newest, or if a commit
+	// is in flight.
 	newest  ports.Timestamp
 	commits int
 }
 
 const (
-	// maxKnown bounds the cost of the known keys. When it is reached, those of the latest uses stay, at most half of it.
-	maxKnown = 2 << 20
-	// keyOverhead is the cost of a key beyond its length.
+	// maxKnownSize limits the total cost of the known keys. When it is exceeded, only the most recently used keys are
+	// kept, up to half the limit.
+	maxKnownSize = 2 << 20
+	// keyOverhead is added to a key's length to estimate its memory use in bytes.
 	keyOverhead = 128
 )
 
 func (k *knownKey) cost() uint64 { return uint64(len(k.key)) + keyOverhead }
 
-// use notes that the client reads or writes a key, after the oracle has given a timestamp.
+// use records that the client reads or writes a key. now is the client's newest timestamp.
 func (s *knownKeys) use(key []byte, hash uint64, now ports.Timestamp) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -55,24 +57,24 @@ func (s *knownKeys) use(key []byte, hash uint64, now ports.Timestamp) {
 		s.size += k.cost()
 	}
 	s.clock += k.cost()
-	k.used, k.newest = s.clock, max(k.newest, now)
-	if s.size > maxKnown {
-		s.forget(0, len(s.sorted), func(k *knownKey) bool { return s.clock-k.used >= maxKnown/2 })
-		clear(s.committing) // or a transaction whose outcome is never recorded would stay for ever
+	k.lastUse, k.newest = s.clock, max(k.newest, now)
+	if s.size > maxKnownSize {
+		s.removeIf(0, len(s.sorted), func(k *knownKey) bool { return s.clock-k.lastUse >= maxKnownSize/2 })
+		clear(s.committing) // otherwise a commit whose outcome is never recorded would leak
 		for _, k := range s.sorted {
 			k.commits = 0
 		}
 	}
 }
 
-// search returns the index of the first key that is not less than a given one.
+// search returns the index of the first known key that is not less than key.
 func (s *knownKeys) search(key []byte) int {
 	i, _ := slices.BinarySearchFunc(s.sorted, key, func(k *knownKey, key []byte) int { return bytes.Compare(k.key, key) })
 	return i
 }
 
-// forget calls drop for each key of sorted[from:to], and removes those for which it returns true.
-func (s *knownKeys) forget(from, to int, drop func(*knownKey) bool) {
+// removeIf calls drop for each key of sorted[from:to], and removes the keys for which it returns true.
+func (s *knownKeys) removeIf(from, to int, drop func(*knownKey) bool) {
 	kept := from
 	for _, k := range s.sorted[from:to] {
 		if drop(k) {
@@ -86,8 +88,8 @@ func (s *knownKeys) forget(from, to int, drop func(*knownKey) bool) {
 	s.sorted = slices.Delete(s.sorted, kept, to)
 }
 
-// follow notes the beginning or the end of a commit.
-func (s *knownKeys) follow(l *Line, pairs []Pair) {
+// trackCommit updates the commits in flight for a line that starts or ends a commit.
+func (s *knownKeys) trackCommit(l *Line, pairs []Pair) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	start := l.TS(0)
@@ -109,8 +111,8 @@ func (s *knownKeys) follow(l *Line, pairs []Pair) {
 	}
 }
 
-// missing appends the known keys of a range that a page at a timestamp lacks. It forgets those of which the page has
-// the latest state, so that a deleted key is not recorded by every later scan.
+// missing appends, as absent, the known keys in the covered range that a scan page at ts lacks. It removes such a key
+// if the page reflects its latest state, so that later scans do not record a deleted key again.
 func (s *knownKeys) missing(pairs []Pair, covered ports.KeyRange, ts ports.Timestamp) []Pair {
 	found := make(map[uint64]bool, len(pairs))
 	for _, p := range pairs {
@@ -122,7 +124,7 @@ func (s *knownKeys) missing(pairs []Pair, covered ports.KeyRange, ts ports.Times
 	if len(covered.End) > 0 {
 		to = max(from, s.search(covered.End))
 	}
-	s.forget(from, to, func(k *knownKey) bool {
+	s.removeIf(from, to, func(k *knownKey) bool {
 		if found[k.hash] {
 			return false
 		}

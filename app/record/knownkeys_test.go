@@ -16,8 +16,8 @@ func pairOf(l *record.Log, key string, v record.Value) []record.Pair {
 	return []record.Pair{{Key: h, Value: v}}
 }
 
-func TestMissingKeysAreThoseOfTheRange(t *testing.T) {
-	l := open(io.Discard, new([]error))
+func TestOnlyKeysInRangeAreMissing(t *testing.T) {
+	l := newLog(io.Discard, new([]error))
 	pairOf(l, "d", record.Absent)
 	want, found := pairOf(l, "b", record.Absent), pairOf(l, "c", record.Present)
 	pairOf(l, "a", record.Absent)
@@ -27,9 +27,9 @@ func TestMissingKeysAreThoseOfTheRange(t *testing.T) {
 	require.Len(t, l.Missing(nil, ports.KeyRange{}, 9), 3)
 }
 
-// A scan rightly lacks a key before its commit. The key must still be known to the scans after it.
+// A scan before a key's commit correctly lacks the key. The key must stay known for the scans after the commit.
 func TestKeyIsKnownUntilAScanFollowsItsCommit(t *testing.T) {
-	l := open(io.Discard, new([]error)) // its newest timestamp is 7
+	l := newLog(io.Discard, new([]error)) // the client's newest timestamp is 7
 	written := pairOf(l, "k", record.Present)
 	require.Len(t, l.Missing(nil, ports.KeyRange{}, 6), 1)
 	l.Add(record.Written, written, 7)
@@ -41,7 +41,7 @@ func TestKeyIsKnownUntilAScanFollowsItsCommit(t *testing.T) {
 }
 
 func TestKnownKeysAreBounded(t *testing.T) {
-	l := open(io.Discard, new([]error))
+	l := newLog(io.Discard, new([]error))
 	const keys, latest = 50_000, 7000
 	name := func(i int) []byte { return fmt.Appendf(nil, "account/%08d", i) }
 	for i := range keys {
@@ -52,7 +52,7 @@ func TestKnownKeysAreBounded(t *testing.T) {
 }
 
 func BenchmarkNewKeyInTheSample(b *testing.B) {
-	l := open(io.Discard, new([]error))
+	l := newLog(io.Discard, new([]error))
 	var key []byte
 	for i := uint64(0); b.Loop(); i++ {
 		key = fmt.Appendf(key[:0], "%016x", i*0x9e3779b97f4a7c15)

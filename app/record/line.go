@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Version is that of the format.
+// Version is the version of the record format.
 const Version = 1
 
 // Kind is the first letter of a line.
@@ -29,8 +29,9 @@ const (
 	Ended     Kind = 'e'
 )
 
-// numbers returns how many numbers a line has before its pairs, and whether it has pairs; -1 for what is no kind.
-func (k Kind) numbers() (n int, pairs bool) {
+// layout returns how many numbers precede the pairs in a line of this kind, and whether the line has pairs. n is -1 for
+// an invalid kind.
+func (k Kind) layout() (n int, pairs bool) {
 	switch k {
 	case Opened:
 		return 4, false
@@ -46,44 +47,46 @@ func (k Kind) numbers() (n int, pairs bool) {
 	return -1, false
 }
 
-// Value stands for a value: its hash, or one of the constants.
+// Value represents a key's value in a record: either the value's hash or one of the constants below.
 type Value uint64
 
 const (
-	// Absent is that of a key without a value.
+	// Absent means that the key does not exist.
 	Absent Value = iota
-	// Present is that of a key whose value was not read.
+	// Present means that the key exists, but its value was not read.
 	Present
-	// Unseen says nothing: the key was locked, and neither read nor written.
+	// Unseen means that the key was locked, but neither read nor written.
 	Unseen
-	hashes
+	minHashValue
 )
 
 // ValueOf returns the hash of a value.
 func ValueOf(value []byte) Value {
 	v := Value(Hash(value))
-	if v < hashes {
-		v += hashes
+	if v < minHashValue {
+		v += minHashValue
 	}
 	return v
 }
 
-// Hash returns the first 8 bytes of SHA-256. All clients select keys by it, so that they select the same.
+// Hash returns the first 8 bytes of the SHA-256 of text. Clients sample keys by this hash, so all of them sample the
+// same keys.
 func Hash(text []byte) uint64 {
 	sum := sha256.Sum256(text)
 	return binary.BigEndian.Uint64(sum[:])
 }
 
-// Share is the sample of keys that a record has: those whose hash is less, or all.
+// Share defines the sample of keys in a record: the keys whose hash is less than the Share, or all keys for [All].
 type Share uint64
 
 // All is the sample that has every key.
 const All Share = math.MaxUint64
 
-// ShareOf returns the sample that has a part of the keys, from 0 to 1. It reports whether there is one.
+// ShareOf returns the sample that has the given fraction of all keys. ok is false unless the fraction is between 0 and
+// 1.
 func ShareOf(part float64) (s Share, ok bool) {
 	switch {
-	case !(part >= 0 && part <= 1): // NaN, too
+	case !(part >= 0 && part <= 1): // also rejects NaN
 		return 0, false
 	case part == 1:
 		return All, true
@@ -91,10 +94,10 @@ func ShareOf(part float64) (s Share, ok bool) {
 	return Share(part * (1 << 64)), true
 }
 
-// Has reports whether the sample has a key with a hash.
+// Has reports whether the key with the given hash is in the sample.
 func (s Share) Has(key uint64) bool { return key < uint64(s) || s == All }
 
-// Pair is a key with what it had, or was given.
+// Pair is a key's hash with the value that was read or written.
 type Pair struct {
 	Key   uint64
 	Value Value
@@ -103,27 +106,27 @@ type Pair struct {
 // Line is a line of a record.
 type Line struct {
 	Kind Kind
-	// Numbers are those before the pairs; a kind without so many leaves the rest 0.
+	// Numbers has the numbers that precede the pairs. The elements that Kind does not use are 0.
 	Numbers [4]uint64
 	Pairs   []Pair
 }
 
-// TS returns a number as a timestamp.
+// TS returns Numbers[i] as a timestamp.
 func (l *Line) TS(i int) ports.Timestamp { return ports.Timestamp(l.Numbers[i]) }
 
-const digits = "0123456789abcdef"
+const hexDigits = "0123456789abcdef"
 
 func appendNumber(to []byte, n uint64) []byte {
 	to = append(to, ' ')
 	for shift := 60; shift >= 0; shift -= 4 {
-		to = append(to, digits[n>>shift&15])
+		to = append(to, hexDigits[n>>shift&15])
 	}
 	return to
 }
 
 // Append appends the text of the line.
 func (l *Line) Append(to []byte) []byte {
-	n, _ := l.Kind.numbers()
+	n, _ := l.Kind.layout()
 	to = append(to, byte(l.Kind))
 	for _, number := range l.Numbers[:max(n, 0)] {
 		to = appendNumber(to, number)
@@ -134,27 +137,27 @@ func (l *Line) Append(to []byte) []byte {
 	return append(to, '\n')
 }
 
-// Parse reads a line without its end. It reuses the memory of the pairs. It reports whether the text is a line.
+// Parse parses a line without its newline, and reports whether it is valid. It reuses the memory of l.Pairs.
 func (l *Line) Parse(text []byte) bool {
 	if len(text) == 0 {
 		return false
 	}
 	l.Kind, l.Numbers, l.Pairs = Kind(text[0]), [4]uint64{}, l.Pairs[:0]
-	n, pairs := l.Kind.numbers()
+	n, pairs := l.Kind.layout()
 	text = text[1:]
-	if n < 0 || len(text) < n*width || !pairs && len(text) != n*width {
+	if n < 0 || len(text) < n*fieldWidth || !pairs && len(text) != n*fieldWidth {
 		return false
 	}
 	for i := range l.Numbers[:n] {
 		var ok bool
-		if l.Numbers[i], ok = number(text[i*width:]); !ok {
+		if l.Numbers[i], ok = parseNumber(text[i*fieldWidth:]); !ok {
 			return false
 		}
 	}
-	for text = text[n*width:]; len(text) >= 2*width; text = text[2*width:] {
-		key, one := number(text)
-		value, two := number(text[width:])
-		if !one || !two {
+	for text = text[n*fieldWidth:]; len(text) >= 2*fieldWidth; text = text[2*fieldWidth:] {
+		key, keyOK := parseNumber(text)
+		value, valueOK := parseNumber(text[fieldWidth:])
+		if !keyOK || !valueOK {
 			return false
 		}
 		l.Pairs = append(l.Pairs, Pair{key, Value(value)})
@@ -162,7 +165,7 @@ func (l *Line) Parse(text []byte) bool {
 	return len(text) == 0
 }
 
-// Truncated reports whether a text is the beginning of a line, as a process leaves it that is killed while it writes.
+// Truncated reports whether text is an incomplete line, such as a process leaves if it is killed during a write.
 func Truncated(text []byte) bool {
 	var l Line
 	if len(text) == 0 || l.Parse(text) {
@@ -171,19 +174,19 @@ func Truncated(text []byte) bool {
 	const zero = " 0000000000000000"
 	text = slices.Clone(text)
 	for range len(l.Numbers) {
-		if text = append(text, zero[(len(text)-1)%width:]...); l.Parse(text) {
+		if text = append(text, zero[(len(text)-1)%fieldWidth:]...); l.Parse(text) {
 			return true
 		}
 	}
 	return false
 }
 
-// width is the length of a number and the space before it.
-const width = 17
+// fieldWidth is the length of a number including the space before it.
+const fieldWidth = 17
 
-// number reads the number at the beginning of a text that is long enough.
-func number(text []byte) (n uint64, ok bool) {
-	for _, c := range text[1:width] {
+// parseNumber parses the space and number at the start of text, which must have at least fieldWidth bytes.
+func parseNumber(text []byte) (n uint64, ok bool) {
+	for _, c := range text[1:fieldWidth] {
 		switch {
 		case c >= '0' && c <= '9':
 			c -= '0'

@@ -13,55 +13,57 @@ import (
 )
 
 const (
-	// maxPending bounds the bytes that wait for the writer, maxSpare the memory that is kept for later ones.
+	// maxPending limits the bytes that are buffered for the writer. maxSpare limits the capacity of a buffer that is kept
+	// for reuse.
 	maxPending, maxSpare = 16 << 20, 1 << 20
-	// maxPairs bounds a line.
+	// maxPairs is the maximum number of pairs in one line.
 	maxPairs = 1000
-	// patience is how long Close waits for the writer.
-	patience = 5 * time.Second
+	// closeTimeout is how long Close waits for the writer.
+	closeTimeout = 5 * time.Second
 )
 
-// ErrSlow says that a writer did not keep up.
+// ErrSlow reports that the writer did not keep up, so the record is incomplete.
 var ErrSlow = errors.New("the writer is too slow")
 
-// Config is what a log needs.
+// Config configures a [Log].
 type Config struct {
 	To    io.Writer
 	Share Share
-	// Prefix is what the stores have before each key, so that keys of different keyspaces have different hashes.
+	// Prefix is the keyspace prefix. It is hashed with each key, so that equal keys of different keyspaces have different
+	// hashes.
 	Prefix []byte
-	// Newest returns the greatest timestamp that the oracle has given, Cluster the number of the cluster, 0 if it is
-	// not known.
+	// Newest returns the highest timestamp that the client has received. Cluster returns the cluster ID, or 0 if it is
+	// unknown.
 	Newest  func() ports.Timestamp
 	Cluster func() uint64
-	// Failed is told why the record is incomplete.
+	// Failed is called with the cause when the record becomes incomplete.
 	Failed func(error)
-	// Direct lets each call write its lines itself, as simulated clusters need it.
+	// Direct makes each call write its lines synchronously, as simulations require.
 	Direct bool
 }
 
-// Log writes a record. Its methods only append to memory; a goroutine writes while there is something. When the writer
-// fails or is too slow, the record ends there. Safe for concurrent use.
+// Log writes a record. Its methods only append to a buffer, and a goroutine writes the buffer whenever it is not empty.
+// If the writer fails or is too slow, the record ends at that point. A Log is safe for concurrent use.
 type Log struct {
 	config  Config
 	skipped atomic.Uint64
 	known   knownKeys
 
 	mu sync.Mutex
-	// pending waits for the writer; spare is the memory of what was written before.
+	// pending has the bytes that have not been passed to the writer yet. spare is a written buffer that is kept for reuse.
 	pending, spare []byte
-	begun, over    bool
-	// idle is closed when everything is written, nil if nothing is being written.
+	begun, ended   bool
+	// idle is closed when all pending bytes have been written. It is nil while no write is in progress.
 	idle chan struct{}
 }
 
 // NewLog returns a log. Nothing is written before the first line.
 func NewLog(c Config) *Log { return &Log{config: c} }
 
-// Skip counts a call that no rule covers.
+// Skip counts a call that is not recorded because the audit cannot check it.
 func (l *Log) Skip() { l.skipped.Add(1) }
 
-// Selects returns the hash of a key, and whether the sample has the key. If so, the key is remembered for
+// Selects returns the hash of a key, and whether the key is in the sample. A sampled key is remembered for
 // [Log.Missing].
 func (l *Log) Selects(key []byte) (hash uint64, selected bool) {
 	if len(l.config.Prefix) == 0 {
@@ -76,21 +78,21 @@ func (l *Log) Selects(key []byte) (hash uint64, selected bool) {
 	return hash, selected
 }
 
-// Missing appends to the pairs of a scan's page, which has read a range at a timestamp, the keys that it lacks, as
-// absent. It knows the keys that [Log.Selects] has selected lately: at least the last MiB, counting 128 bytes more
-// for each.
+// Missing appends the known keys that a scan page lacks to the page's pairs, as absent. The page has read the range
+// covered at ts. Known keys are those that [Log.Selects] has sampled recently: at least the last MiB of keys, counting
+// 128 bytes of overhead for each.
 func (l *Log) Missing(pairs []Pair, covered ports.KeyRange, ts ports.Timestamp) []Pair {
 	return l.known.missing(pairs, covered, ts)
 }
 
-// Add writes a line, or several if it has many pairs.
+// Add appends a line to the record, or several lines if there are many pairs.
 func (l *Log) Add(kind Kind, pairs []Pair, numbers ...ports.Timestamp) {
 	line := Line{Kind: kind}
 	for i, n := range numbers {
 		line.Numbers[i] = uint64(n)
 	}
 	if kind == Written || kind == Committed || kind == Aborted || kind == Unknown {
-		l.known.follow(&line, pairs)
+		l.known.trackCommit(&line, pairs)
 	}
 	idle, slow := l.add(&line, pairs)
 	switch {
@@ -104,12 +106,12 @@ func (l *Log) Add(kind Kind, pairs []Pair, numbers ...ports.Timestamp) {
 	}
 }
 
-// add appends the lines. It reports whether nothing is being written, and whether the record ends because the writer
-// does not keep up.
+// add appends the lines to pending. idle is true if no write was in progress, so the caller must start one. slow is
+// true if the record ends because the writer does not keep up.
 func (l *Log) add(line *Line, pairs []Pair) (idle, slow bool) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.over {
+	if l.ended {
 		return false, false
 	}
 	if !l.begun {
@@ -128,19 +130,19 @@ func (l *Log) add(line *Line, pairs []Pair) (idle, slow bool) {
 		line.Pairs, pairs = pairs[:n], pairs[n:]
 		l.pending = line.Append(l.pending)
 	}
-	l.over = slow || line.Kind == Ended
+	l.ended = slow || line.Kind == Ended
 	if idle = l.idle == nil; idle {
 		l.idle = make(chan struct{})
 	}
 	return idle, slow
 }
 
-// write writes until nothing is pending.
+// write passes pending bytes to the writer until there are none left.
 func (l *Log) write() {
 	err := errors.New("the writer has ended its goroutine")
 	defer func() {
-		if what := recover(); what != nil {
-			err = fmt.Errorf("panic in the writer: %v", what)
+		if panicValue := recover(); panicValue != nil {
+			err = fmt.Errorf("panic in the writer: %v", panicValue)
 		}
 		if err != nil {
 			l.stop()
@@ -148,7 +150,7 @@ func (l *Log) write() {
 		}
 	}()
 	var batch []byte
-	for l.next(&batch) {
+	for l.nextBatch(&batch) {
 		n, failure := l.config.To.Write(batch)
 		if failure == nil && n < len(batch) {
 			failure = io.ErrShortWrite
@@ -161,42 +163,42 @@ func (l *Log) write() {
 	err = nil
 }
 
-// next takes what is pending, and gives back the memory of the batch before. It returns false if there is nothing; the
-// goroutine must then end.
-func (l *Log) next(batch *[]byte) bool {
+// nextBatch recycles the previous batch and replaces it with the pending bytes. If there are none it returns false, and
+// the caller must stop writing.
+func (l *Log) nextBatch(batch *[]byte) bool {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if cap(*batch) <= maxSpare {
 		l.spare = (*batch)[:0]
 	}
 	if len(l.pending) == 0 {
-		l.rest()
+		l.setIdle()
 		return false
 	}
 	*batch, l.pending, l.spare = l.pending, l.spare, nil
 	return true
 }
 
-// rest notes that no goroutine writes. The mutex is held.
-func (l *Log) rest() {
+// setIdle records that no write is in progress. l.mu must be held.
+func (l *Log) setIdle() {
 	close(l.idle)
 	l.idle = nil
 }
 
-// stop ends the record after a failure of the writer.
+// stop ends the record after the writer has failed.
 func (l *Log) stop() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	l.over, l.pending, l.spare = true, nil, nil
-	l.rest()
+	l.ended, l.pending, l.spare = true, nil, nil
+	l.setIdle()
 }
 
-// Close ends the record and waits until everything is written, for some seconds at most. A writer that takes longer is
-// left alone with its goroutine.
+// Close ends the record and waits until it has been written, for at most five seconds or until ctx is done. After that
+// it reports [ErrSlow] and returns, although the writer's goroutine may still be running.
 func (l *Log) Close(ctx context.Context) {
 	skipped := l.skipped.Load()
 	l.mu.Lock()
-	l.over = l.over || !l.begun && skipped == 0 // an empty record stays empty
+	l.ended = l.ended || !l.begun && skipped == 0 // an empty record stays empty
 	l.mu.Unlock()
 	l.Add(Ended, nil, ports.Timestamp(skipped))
 	l.mu.Lock()
@@ -205,13 +207,13 @@ func (l *Log) Close(ctx context.Context) {
 	if idle == nil {
 		return
 	}
-	late := time.NewTimer(patience)
-	defer late.Stop()
+	timeout := time.NewTimer(closeTimeout)
+	defer timeout.Stop()
 	select {
 	case <-idle:
 		return
 	case <-ctx.Done():
-	case <-late.C:
+	case <-timeout.C:
 	}
 	l.config.Failed(ErrSlow)
 }

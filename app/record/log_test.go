@@ -18,7 +18,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func open(to io.Writer, failures *[]error) *record.Log {
+func newLog(to io.Writer, failures *[]error) *record.Log {
 	var mu sync.Mutex
 	return record.NewLog(record.Config{
 		To: to, Share: record.All, Newest: func() ports.Timestamp { return 7 }, Cluster: func() uint64 { return 3 },
@@ -34,7 +34,7 @@ type writerFunc func([]byte) (int, error)
 
 func (f writerFunc) Write(p []byte) (int, error) { return f(p) }
 
-func TestLinesSurviveTheirText(t *testing.T) {
+func TestLinesRoundTrip(t *testing.T) {
 	for _, want := range []record.Line{
 		{Kind: record.Opened, Numbers: [4]uint64{1, 2, math.MaxUint64, 4}},
 		{Kind: record.Read, Numbers: [4]uint64{5}, Pairs: []record.Pair{{Key: 1, Value: 2}, {Key: 3, Value: math.MaxUint64}}},
@@ -71,7 +71,7 @@ func FuzzParse(f *testing.F) {
 	})
 }
 
-func TestShares(t *testing.T) {
+func TestShareSelectsItsFraction(t *testing.T) {
 	for _, wrong := range []float64{math.NaN(), -0.1, 1.1, math.Inf(1), math.Inf(-1)} {
 		_, ok := record.ShareOf(wrong)
 		require.False(t, ok, wrong)
@@ -94,11 +94,11 @@ func TestShares(t *testing.T) {
 	require.True(t, all.Has(math.MaxUint64))
 }
 
-// Calls from many goroutines are written as whole lines, and Close waits for them.
+// Concurrent calls are written as whole lines, and Close waits for them.
 func TestLogWritesEverything(t *testing.T) {
 	var to bytes.Buffer
 	var failures []error
-	l := open(&to, &failures)
+	l := newLog(&to, &failures)
 	var calls sync.WaitGroup
 	for range 8 {
 		calls.Go(func() {
@@ -120,18 +120,17 @@ func TestLogWritesEverything(t *testing.T) {
 	require.Empty(t, failures)
 }
 
-// Nothing is written for a client that does nothing.
-func TestLogOfNothing(t *testing.T) {
+func TestUnusedLogWritesNothing(t *testing.T) {
 	var to bytes.Buffer
-	open(&to, nil).Close(t.Context())
+	newLog(&to, nil).Close(t.Context())
 	require.Zero(t, to.Len())
 }
 
-// A call can still be on its way out when Close returns and the program closes the file.
+// A call may still be finishing after Close has returned and the application has closed the file.
 func TestNothingIsWrittenAfterClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var to bytes.Buffer
-		l := open(&to, nil)
+		l := newLog(&to, nil)
 		l.Close(t.Context())
 		l.Add(record.Read, []record.Pair{{Key: 1, Value: 2}}, 5)
 		synctest.Wait()
@@ -139,13 +138,13 @@ func TestNothingIsWrittenAfterClose(t *testing.T) {
 	})
 }
 
-// A writer that hangs holds no call up. What it misses is dropped, and the record says so.
-func TestSlowWriter(t *testing.T) {
+// A blocked writer blocks no call. Lines beyond the buffer limit are dropped, and the record ends with a Lost line.
+func TestSlowWriterBlocksNoCall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var to bytes.Buffer
 		var failures []error
 		free := make(chan struct{})
-		l := open(writerFunc(func(p []byte) (int, error) {
+		l := newLog(writerFunc(func(p []byte) (int, error) {
 			<-free
 			return to.Write(p)
 		}), &failures)
@@ -153,7 +152,7 @@ func TestSlowWriter(t *testing.T) {
 			l.Add(record.Read, make([]record.Pair, 1000), 5)
 		}
 		require.Equal(t, []error{record.ErrSlow}, failures)
-		l.Close(t.Context()) // ends after some seconds
+		l.Close(t.Context()) // times out after five seconds
 		ended, cancel := context.WithCancel(t.Context())
 		cancel()
 		l.Close(ended)
@@ -161,12 +160,12 @@ func TestSlowWriter(t *testing.T) {
 		close(free)
 		synctest.Wait()
 		require.True(t, strings.HasSuffix(to.String(), "\nl 0000000000000007\n"))
-		require.Less(t, to.Len(), 33<<20) // one part is being written, one waits
+		require.Less(t, to.Len(), 33<<20) // one batch is being written, and one is pending
 	})
 }
 
-// Whatever a writer does, the record ends there, and the client goes on.
-func TestWritersThatFail(t *testing.T) {
+// If the writer fails, panics or calls runtime.Goexit, the record ends and the client is not affected.
+func TestWriterFailureEndsRecord(t *testing.T) {
 	for want, write := range map[string]writerFunc{
 		"no space":                           func([]byte) (int, error) { return 0, errors.New("no space") },
 		"short write":                        func([]byte) (int, error) { return 1, nil },
@@ -176,7 +175,7 @@ func TestWritersThatFail(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var failures []error
 			n := 0
-			l := open(writerFunc(func(p []byte) (int, error) {
+			l := newLog(writerFunc(func(p []byte) (int, error) {
 				n++
 				return write(p)
 			}), &failures)
@@ -193,7 +192,7 @@ func TestWritersThatFail(t *testing.T) {
 }
 
 func BenchmarkRead(b *testing.B) {
-	l := open(io.Discard, new([]error))
+	l := newLog(io.Discard, new([]error))
 	key, value := []byte("account/00042"), make([]byte, 100)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -203,7 +202,7 @@ func BenchmarkRead(b *testing.B) {
 }
 
 func BenchmarkKeyOutsideTheSample(b *testing.B) {
-	l := open(io.Discard, new([]error))
+	l := newLog(io.Discard, new([]error))
 	key := []byte("account/00042")
 	for b.Loop() {
 		l.Selects(key)
