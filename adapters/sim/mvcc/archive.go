@@ -1,52 +1,52 @@
 package mvcc
 
-// archive is where an engine keeps byte strings, many in one piece: they are never changed, and few are ever let go of.
-// The pieces begin small, since exhaustive searches copy engines of a few keys.
-type archive struct {
-	piece []byte
-	// Each new key takes an entry and room for its first record.
-	entries supply[entry[columns]]
-	writes  supply[Write]
+// arena allocates an engine's byte strings from shared blocks, since the strings are immutable and rarely freed. Blocks
+// start small, because the model checker copies engines with only a few keys.
+type arena struct {
+	block []byte
+	// entries and writes provide each new key's entry and the space for its first write record.
+	entries slab[entry[columns]]
+	writes  slab[Write]
 }
 
-// supply hands out zero values, which it allocates many at a time.
-type supply[T any] struct {
-	left []T
+// slab allocates zero values of T in batches.
+type slab[T any] struct {
+	free []T
 	size int
 }
 
-const largestSupply = 32
+const maxSlabSize = 32
 
-// one returns a list of one value, with no room for another.
-func (s *supply[T]) one() []T {
-	if len(s.left) == 0 {
-		s.size = min(max(1, 2*s.size), largestSupply)
-		s.left = make([]T, s.size)
+// alloc returns a slice with length and capacity 1.
+func (s *slab[T]) alloc() []T {
+	if len(s.free) == 0 {
+		s.size = min(max(1, 2*s.size), maxSlabSize)
+		s.free = make([]T, s.size)
 	}
-	first := s.left[:1:1]
-	s.left = s.left[1:]
+	first := s.free[:1:1]
+	s.free = s.free[1:]
 	return first
 }
 
-const largestPiece = 1 << 14
+const maxBlockSize = 1 << 14
 
-// keep copies b; nil stays nil.
-func (a *archive) keep(b []byte) []byte {
+// clone copies b into the arena. It returns nil for nil.
+func (a *arena) clone(b []byte) []byte {
 	if b == nil {
 		return nil
 	}
-	if len(b) > cap(a.piece)-len(a.piece) {
-		a.piece = make([]byte, 0, max(len(b), min(2*cap(a.piece), largestPiece)))
+	if len(b) > cap(a.block)-len(a.block) {
+		a.block = make([]byte, 0, max(len(b), min(2*cap(a.block), maxBlockSize)))
 	}
-	start := len(a.piece)
-	a.piece = append(a.piece, b...)
-	return a.piece[start:len(a.piece):len(a.piece)]
+	start := len(a.block)
+	a.block = append(a.block, b...)
+	return a.block[start:len(a.block):len(a.block)]
 }
 
-func (a *archive) keepAll(list [][]byte) [][]byte {
-	var kept [][]byte
+func (a *arena) cloneAll(list [][]byte) [][]byte {
+	var copies [][]byte
 	for _, b := range list {
-		kept = append(kept, a.keep(b))
+		copies = append(copies, a.clone(b))
 	}
-	return kept
+	return copies
 }

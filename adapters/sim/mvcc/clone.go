@@ -7,69 +7,72 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Clone returns a copy, at little cost: what neither of the engines changes stays in the memory of both.
+// Clone returns a copy-on-write copy of the engine. Both engines share the data that neither has modified.
 func (e *Engine) Clone() *Engine {
-	c := &Engine{memory: e.memory, keys: e.keys.clone(), outdated: slices.Clip(e.outdated)}
+	c := &Engine{hadMemoryLocks: e.hadMemoryLocks, keys: e.keys.clone(), supersededAt: slices.Clip(e.supersededAt)}
 	for i := range e.raw {
 		c.raw[i] = e.raw[i].clone()
 	}
 	return c
 }
 
-// owner is an identity.
+// owner identifies, by its address, the map that may modify an entry in place.
 type owner struct{ _ byte }
 
-// clone returns a copy of the map. From now on, entries are changed through own only.
-func (o *ordered[T]) clone() ordered[T] {
+// clone returns a copy-on-write copy of the map. Afterwards both maps must modify entries only through mutable.
+func (o *orderedMap[T]) clone() orderedMap[T] {
 	if o.size == 0 {
-		return ordered[T]{}
+		return orderedMap[T]{}
 	}
-	if !o.undivided {
-		o.undivided = true
+	if !o.listShared {
+		o.listShared = true
 	}
-	return ordered[T]{chunks: o.chunks, size: o.size, undivided: true}
+	return orderedMap[T]{chunks: o.chunks, size: o.size, listShared: true}
 }
 
-// divide comes before each change: a map that shares all of its chunks gets a list of its own, in which all are lent.
-func (o *ordered[T]) divide() {
-	if !o.undivided {
+// unshare must be called before each modification. If the map still shares its chunk list with a clone, unshare copies
+// the list and marks every chunk as shared.
+func (o *orderedMap[T]) unshare() {
+	if !o.listShared {
 		return
 	}
-	o.undivided, o.owner, o.chunks, o.lent = false, new(owner), slices.Clone(o.chunks), make([]bool, len(o.chunks))
-	for i := range o.lent {
-		o.lent[i] = true
+	o.listShared, o.owner, o.chunks, o.chunkShared = false, new(owner), slices.Clone(o.chunks), make([]bool, len(o.chunks))
+	for i := range o.chunkShared {
+		o.chunkShared[i] = true
 	}
 }
 
-// take returns the slots of a chunk, which may be changed.
-func (o *ordered[T]) take(i int) []slot[T] {
+// mutableSlots returns the slots of chunk i for modification. It copies them first if they are shared.
+func (o *orderedMap[T]) mutableSlots(i int) []slot[T] {
 	c := &o.chunks[i]
-	if o.lent != nil && o.lent[i] {
-		c.slots, o.lent[i] = slices.Clone(c.slots), false
+	if o.chunkShared != nil && o.chunkShared[i] {
+		c.slots, o.chunkShared[i] = slices.Clone(c.slots), false
 	}
 	return c.slots
 }
 
-// own returns an entry that may be changed, in the place of one that is in the map.
-func (o *ordered[T]) own(e *entry[T], value func(T) T) *entry[T] {
-	o.divide()
+// mutable returns a modifiable version of e, which must be in the map. A shared entry is replaced by a copy.
+func (o *orderedMap[T]) mutable(e *entry[T], cloneValue func(T) T) *entry[T] {
+	o.unshare()
 	if e.owner == o.owner {
 		return e
 	}
 	at, _ := o.seek(e.key)
-	if now := o.at(at); now.owner == o.owner {
-		return now
+	if current := o.at(at); current.owner == o.owner {
+		return current
 	}
-	mine := &entry[T]{key: e.key, value: value(e.value), kept: true, owner: o.owner}
-	slots := o.take(at.chunk)
-	slots[at.index].entry = mine
+	copied := &entry[T]{key: e.key, value: cloneValue(e.value), inMap: true, owner: o.owner}
+	slots := o.mutableSlots(at.chunk)
+	slots[at.index].entry = copied
 	o.chunks[at.chunk] = chunkOf(slots)
-	o.remember(slots[at.index], e.key)
-	return mine
+	o.cache(slots[at.index], e.key)
+	return copied
 }
 
-// own returns the entry of a key that may be changed.
-func (e *Engine) own(at *entry[columns]) *entry[columns] { return e.keys.own(at, columns.clone) }
+// mutable returns a modifiable version of a key's entry.
+func (e *Engine) mutable(at *entry[columns]) *entry[columns] {
+	return e.keys.mutable(at, columns.clone)
+}
 
 func (c columns) clone() columns {
 	if c.lock != nil {
@@ -80,8 +83,8 @@ func (c columns) clone() columns {
 	return c
 }
 
-// AppendState appends the transactional data in a form in which two engines are equal exactly if all commands have the
-// same answers on both.
+// AppendState appends an encoding of the transactional data. Two engines have equal encodings if and only if all
+// commands have the same results on both.
 func (e *Engine) AppendState(dst []byte) []byte {
 	e.Walk(func(key []byte, lock *Lock, writes []Write) bool {
 		if lock == nil && len(writes) == 0 {
@@ -109,7 +112,7 @@ func (l *Lock) appendState(dst []byte) []byte {
 	dst = binary.AppendUvarint(dst, l.TxnSize)
 	dst = binary.AppendUvarint(dst, l.generation)
 	dst = appendBytes(dst, l.Value)
-	dst = appendFlags(dst, l.AsyncCommit, l.WithConflict, l.memory, l.ShrinkOnly())
+	dst = appendFlags(dst, l.AsyncCommit, l.WithConflict, l.inMemory, l.ShrinkOnly())
 	dst = binary.AppendUvarint(dst, uint64(len(l.Shared())))
 	for i := range l.Shared() {
 		dst = l.Shared()[i].appendState(dst)
@@ -124,9 +127,9 @@ func (l *Lock) appendState(dst []byte) []byte {
 
 func (w *Write) appendState(dst []byte) []byte {
 	dst = append(dst, byte(w.Kind))
-	dst = appendTimestamps(dst, w.CommitTS, w.StartTS, w.fence)
+	dst = appendTimestamps(dst, w.CommitTS, w.StartTS, w.gcFence)
 	dst = appendBytes(dst, w.Value)
-	return appendFlags(dst, w.Protected, w.OverlappedRollback, w.fenced)
+	return appendFlags(dst, w.Protected, w.OverlappedRollback, w.hasGCFence)
 }
 
 func appendBytes(dst, b []byte) []byte {

@@ -155,7 +155,7 @@ func TestStateHoldsEverything(t *testing.T) {
 		"size": func(l *Lock) { l.TxnSize = 2 }, "value": func(l *Lock) { l.Value = []byte("w") },
 		"async": func(l *Lock) { l.AsyncCommit = true }, "conflict": func(l *Lock) { l.WithConflict = true },
 		"secondaries": func(l *Lock) { l.Secondaries = [][]byte{[]byte("b")} },
-		"memory":      func(l *Lock) { l.memory = true },
+		"memory":      func(l *Lock) { l.inMemory = true },
 		"generation":  func(l *Lock) { l.generation = 1 },
 		"shared":      func(l *Lock) { l.shared = l.shared.with(Lock{StartTS: 9}) },
 		"rollbacks":   func(l *Lock) { l.rollbacks = []ports.Timestamp{4} },
@@ -174,14 +174,14 @@ func TestStateHoldsEverything(t *testing.T) {
 	shared := (*sharedLocks)(nil).with(Lock{StartTS: 9})
 	closed := *shared
 	closed.shrinkOnly = true
-	require.NotEqual(t, state(shared.set()), state(closed.set()))
-	require.NotEqual(t, state(shared.set()), state(shared.with(Lock{StartTS: 8}).set()))
+	require.NotEqual(t, state(shared.asLock()), state(closed.asLock()))
+	require.NotEqual(t, state(shared.asLock()), state(shared.with(Lock{StartTS: 8}).asLock()))
 	record := Write{CommitTS: 6, StartTS: 5, Value: []byte("v")}
 	records := map[string]func(w *Write){
 		"commit": func(w *Write) { w.CommitTS = 7 }, "start": func(w *Write) { w.StartTS = 4 },
 		"kind": func(w *Write) { w.Kind = ports.KindDelete }, "value": func(w *Write) { w.Value = nil },
 		"protected": func(w *Write) { w.Protected = true }, "mark": func(w *Write) { w.OverlappedRollback = true },
-		"fenced": func(w *Write) { w.fenced = true }, "fence": func(w *Write) { w.fence = 9 },
+		"fenced": func(w *Write) { w.hasGCFence = true }, "fence": func(w *Write) { w.gcFence = 9 },
 	}
 	require.Len(t, records, reflect.TypeFor[Write]().NumField(), "a field is not tested")
 	for name, change := range records {

@@ -10,7 +10,7 @@ const (
 	marker    = 0xff
 )
 
-// AppendEncoded appends the memcomparable form of a transactional key, which PD and the bounds of regions use. TiKV:
+// AppendEncoded appends the memcomparable form of a transactional key, as used by PD and in region boundaries. TiKV:
 // components/codec/src/byte.rs.
 func AppendEncoded(dst, key []byte) []byte {
 	for {
@@ -27,11 +27,11 @@ func AppendEncoded(dst, key []byte) []byte {
 	}
 }
 
-// compareEncoded compares the memcomparable form of a key with a bound, without writing it down. A bound may end
-// anywhere, also inside a group.
+// compareEncoded compares the memcomparable form of key with bound, without encoding the key. The bound may end
+// anywhere, even inside a group.
 func compareEncoded(key, bound []byte) int {
 	for len(bound) > groupSize {
-		if a, b := word(key), binary.BigEndian.Uint64(bound); a != b {
+		if a, b := firstWord(key), binary.BigEndian.Uint64(bound); a != b {
 			return cmp.Compare(a, b)
 		}
 		n := min(groupSize, len(key))
@@ -43,8 +43,8 @@ func compareEncoded(key, bound []byte) int {
 			return cmp.Compare(0, len(bound))
 		}
 	}
-	// The rest of the bound is shorter than a group, so that the two are not equal.
-	if len(bound) > 0 && word(key) < word(bound) {
+	// The rest of the bound is shorter than a group, so the key and the bound cannot be equal.
+	if len(bound) > 0 && firstWord(key) < firstWord(bound) {
 		return -1
 	}
 	return 1

@@ -7,22 +7,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Commit commits keys, all or none (txn/commands/commit.rs). Keys that are committed already are fine, whatever
-// timestamp is asked for.
+// Commit commits all keys or none (txn/commands/commit.rs). A key that is already committed succeeds, regardless of the
+// request's commit_ts.
 func (e *Engine) Commit(req *ports.CommitRequest, reply *ports.CommitReply) {
 	if req.CommitTS <= req.StartTS {
 		reply.Err = invalidTxnTSO(req.StartTS, req.CommitTS)
 		return
 	}
-	b, ascending := e.begin(), ascend(req.Keys)
+	b, ascending := e.begin(), strictlyAscending(req.Keys)
 	for i, key := range req.Keys {
 		at := e.entry(key)
-		if !ascending && contains(req.Keys[:i], key) && own(at, req.StartTS) != nil {
-			// The request itself has removed the lock, and its record cannot be read yet (actions/commit.rs: commit).
+		if !ascending && contains(req.Keys[:i], key) && txnLock(at, req.StartTS) != nil {
+			// The key is a duplicate. This request has already removed its lock, and the write record is not readable yet
+			// (actions/commit.rs: commit).
 			reply.Err = txnLockNotFound(at.key)
 			return
 		}
-		if reply.Err = e.unreadable(key); reply.Err == nil {
+		if reply.Err = e.checkInRegion(key); reply.Err == nil {
 			reply.Err = commitKey(b, at, req.StartTS, req.CommitTS)
 		}
 		if reply.Err != nil {
@@ -33,8 +34,8 @@ func (e *Engine) Commit(req *ports.CommitRequest, reply *ports.CommitReply) {
 	reply.CommitTS = req.CommitTS
 }
 
-// ascend reports whether keys are in order, as those of nearly all requests are, and none is there twice.
-func ascend(keys [][]byte) bool {
+// strictlyAscending reports whether keys are sorted and free of duplicates, as in nearly all requests.
+func strictlyAscending(keys [][]byte) bool {
 	for i := 1; i < len(keys); i++ {
 		if bytes.Compare(keys[i-1], keys[i]) >= 0 {
 			return false
@@ -49,9 +50,9 @@ func contains(keys [][]byte, key []byte) bool {
 
 // commitKey commits one key (txn/actions/commit.rs: commit).
 func commitKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *ports.KeyError {
-	l := own(at, start)
+	l := txnLock(at, start)
 	if l == nil {
-		if fate := at.value.fate(start); fate.committed() {
+		if record := at.value.commitRecord(start); record.committed() {
 			return nil
 		}
 		return txnLockNotFound(at.key)
@@ -60,7 +61,7 @@ func commitKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *por
 		return commitTSExpired(at.key, start, commit, l.MinCommitTS)
 	}
 	if l.pessimistic() {
-		// A lock that the transaction took and did not need after all: it is released, not committed.
+		// A pessimistic lock that was never prewritten is released without a write record.
 		b.unlock(at, start, 0)
 		return nil
 	}

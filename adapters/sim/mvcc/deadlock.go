@@ -8,23 +8,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// WaitLimit is how long a store lets a request wait for a lock that asks for no time of its own, and the longest that
-// it lets any wait (src/server/lock_manager/config.rs: wait_for_lock_timeout).
+// WaitLimit is a store's default and maximum lock wait timeout (src/server/lock_manager/config.rs:
+// wait_for_lock_timeout).
 const WaitLimit = time.Second
 
-// Detector records which transactions wait for which, and finds cycles (src/server/lock_manager/deadlock.rs:
-// DetectTable). A cluster has one that counts. The zero Detector is empty.
+// Detector is a deadlock detector: it keeps the wait-for graph and finds cycles in it
+// (src/server/lock_manager/deadlock.rs: DetectTable). A cluster has one active detector. The zero Detector is empty.
 type Detector struct {
-	// edges are the waits of each transaction, the oldest first.
+	// edges maps a waiting transaction's start_ts to its outgoing edges, oldest first.
 	edges map[ports.Timestamp][]edge
 }
 
-// edge is a transaction that waits for locks of another (deadlock.rs: Locks). keys has at least one.
+// edge records that one transaction waits for the locks of another (deadlock.rs: Locks). keys is never empty.
 type edge struct {
 	waiter, holder ports.Timestamp
 	keys           []lockedKey
-	reported       ports.Instant
-	// tag is that of the request that has added the last key.
+	reportedAt     ports.Instant
+	// tag is the resource group tag of the request that added the last key.
 	tag []byte
 }
 
@@ -33,28 +33,28 @@ type lockedKey struct {
 	key  []byte
 }
 
-func (e *edge) expired(now ports.Instant) bool { return now.Sub(e.reported) >= WaitLimit }
+func (e *edge) expired(now ports.Instant) bool { return now.Sub(e.reportedAt) >= WaitLimit }
 
-// report returns the edge in the form that errors have.
-func (e *edge) report() ports.WaitFor {
+// waitFor returns the edge as an entry of a deadlock error's wait chain.
+func (e *edge) waitFor() ports.WaitFor {
 	return ports.WaitFor{
 		Txn: e.waiter, WaitForTxn: e.holder, KeyHash: e.keys[0].hash, Key: e.keys[0].key, ResourceGroupTag: e.tag,
 	}
 }
 
-// Detect adds the wait of a transaction for another. When that closes a cycle, it returns the waits that make it, from
-// the holder of the lock back to the waiter, the new one last, and forgets the new one; else it remembers it and
-// returns nothing (DetectTable::detect). A wait between two transactions that is recorded already closes no cycle.
+// Detect adds a wait to the graph and returns nil, unless the wait would close a cycle (DetectTable::detect). In that
+// case it does not add the wait, and returns the cycle: from the lock holder back to the waiter, with the new wait
+// last. A wait between two transactions that already have an edge is not checked for a cycle.
 func (d *Detector) Detect(now ports.Instant, wait ports.WaitFor) []ports.WaitFor {
 	if e := d.find(wait.Txn, wait.WaitForTxn); e != nil {
 		e.add(wait)
-		e.reported = now
+		e.reportedAt = now
 		return nil
 	}
 	if chain := d.path(now, wait.WaitForTxn, wait.Txn); chain != nil {
 		return append(chain, wait)
 	}
-	e := edge{waiter: wait.Txn, holder: wait.WaitForTxn, reported: now}
+	e := edge{waiter: wait.Txn, holder: wait.WaitForTxn, reportedAt: now}
 	e.add(wait)
 	if d.edges == nil {
 		d.edges = map[ports.Timestamp][]edge{}
@@ -70,16 +70,16 @@ func (e *edge) add(wait ports.WaitFor) {
 	}
 }
 
-// path returns the waits that lead from one transaction to another, nil when none do. It drops what has expired on its
-// way (DetectTable::do_detect).
+// path returns a chain of waits from one transaction to another, or nil. It drops the expired edges that it visits
+// (DetectTable::do_detect).
 func (d *Detector) path(now ports.Instant, from, to ports.Timestamp) []ports.WaitFor {
-	// reached are the transactions that were found, each with the wait by which it was.
+	// A step is a visited transaction, the wait that led to it, and the index of the previous step.
 	type step struct {
-		txn   ports.Timestamp
-		wait  ports.WaitFor
-		after int
+		txn  ports.Timestamp
+		wait ports.WaitFor
+		prev int
 	}
-	reached := []step{{txn: from, after: -1}}
+	reached := []step{{txn: from, prev: -1}}
 	for stack := []int{0}; len(stack) > 0; {
 		at := stack[len(stack)-1]
 		stack = stack[:len(stack)-1]
@@ -87,8 +87,8 @@ func (d *Detector) path(now ports.Instant, from, to ports.Timestamp) []ports.Wai
 		d.drop(txn, func(e edge) bool { return e.expired(now) })
 		for _, e := range d.edges[txn] {
 			if e.holder == to {
-				chain := []ports.WaitFor{e.report()}
-				for ; reached[at].after >= 0; at = reached[at].after {
+				chain := []ports.WaitFor{e.waitFor()}
+				for ; reached[at].prev >= 0; at = reached[at].prev {
 					chain = append(chain, reached[at].wait)
 				}
 				slices.Reverse(chain)
@@ -96,14 +96,14 @@ func (d *Detector) path(now ports.Instant, from, to ports.Timestamp) []ports.Wai
 			}
 			if !slices.ContainsFunc(reached, func(s step) bool { return s.txn == e.holder }) {
 				stack = append(stack, len(reached))
-				reached = append(reached, step{txn: e.holder, wait: e.report(), after: at})
+				reached = append(reached, step{txn: e.holder, wait: e.waitFor(), prev: at})
 			}
 		}
 	}
 	return nil
 }
 
-// Forget removes a wait that is over (DetectTable::clean_up_wait_for).
+// Forget removes a finished wait (DetectTable::clean_up_wait_for).
 func (d *Detector) Forget(wait ports.WaitFor) {
 	e := d.find(wait.Txn, wait.WaitForTxn)
 	if e == nil {
@@ -115,17 +115,16 @@ func (d *Detector) Forget(wait ports.WaitFor) {
 	}
 }
 
-// drop removes some waits of a transaction.
-func (d *Detector) drop(waiter ports.Timestamp, which func(edge) bool) {
-	if left := slices.DeleteFunc(d.edges[waiter], which); len(left) > 0 {
+// drop removes the edges of waiter for which match returns true.
+func (d *Detector) drop(waiter ports.Timestamp, match func(edge) bool) {
+	if left := slices.DeleteFunc(d.edges[waiter], match); len(left) > 0 {
 		d.edges[waiter] = left
 	} else {
 		delete(d.edges, waiter)
 	}
 }
 
-// Clear forgets everything, as a detector does whose store begins or ends to lead, or that loses its process
-// (Detector::reset).
+// Clear removes all waits, as when the detector's store gains or loses leadership, or crashes (Detector::reset).
 func (d *Detector) Clear() { d.edges = nil }
 
 // Waits returns every recorded wait, with one of its keys, in the order of the waiting transactions.
@@ -133,7 +132,7 @@ func (d *Detector) Waits() []ports.WaitFor {
 	var list []ports.WaitFor
 	for _, waiter := range slices.Sorted(maps.Keys(d.edges)) {
 		for _, e := range d.edges[waiter] {
-			list = append(list, e.report())
+			list = append(list, e.waitFor())
 		}
 	}
 	return list
@@ -148,9 +147,9 @@ func (d *Detector) find(waiter, holder ports.Timestamp) *edge {
 	return &edges[i]
 }
 
-// Deadlock is the error of a request whose wait would close a cycle. Its hash is that of the key for which the wait
-// before the new one waits: the key of the transaction itself by which another can go on once it is let go
-// (deadlock.rs: do_detect; src/storage/errors.rs: extract_key_error).
+// Deadlock returns the error for a request whose wait would close a cycle. The deadlock key hash comes from the second
+// to last wait in chain. It identifies the key that the requesting transaction must release to unblock another
+// transaction (deadlock.rs: do_detect; src/storage/errors.rs: extract_key_error).
 func Deadlock(chain []ports.WaitFor) *ports.KeyError {
 	last := &chain[len(chain)-1]
 	return &ports.KeyError{

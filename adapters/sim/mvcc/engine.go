@@ -4,39 +4,38 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Engine holds data. The zero Engine is empty. Not safe for concurrent use.
+// Engine stores transactional and raw data. The zero Engine is empty. It is not safe for concurrent use.
 //
-// Keys and values that it hands out in replies are its own: they are never changed, and must not be by others.
+// The keys and values in replies belong to the engine. It never modifies them, and callers must not either.
 type Engine struct {
-	keys ordered[columns]
-	raw  [rawFamilies]ordered[rawValue]
-	// outdated are the seconds in which old versions of raw keys were replaced, in their order.
-	outdated []uint64
-	batch    batch
-	// prewriting is the prewrite that is executed, or was last.
-	prewriting prewrite
-	archive    archive
-	// spare are locks that were released, to be used again.
-	spare []*Lock
-	// released and acquired are the changes of locks that [Engine.Released] and [Engine.Acquired] have not returned
-	// yet.
+	keys orderedMap[columns]
+	raw  [rawFamilies]orderedMap[rawValue]
+	// supersededAt holds the Unix time in seconds at which each old version of a raw key was replaced, oldest first.
+	supersededAt []uint64
+	batch        batch
+	// scratchPrewrite is the state of the current or last prewrite. It is reused to avoid an allocation.
+	scratchPrewrite prewrite
+	arena           arena
+	// freeLocks is a free list of released locks.
+	freeLocks []*Lock
+	// released and acquired are the lock changes that [Engine.Released] and [Engine.Acquired] have not returned yet.
 	released []Release
 	acquired [][]byte
-	// memory: there have been locks in the memory of a leader.
-	memory bool
-	// confined is the region whose keys can be read, nil for all.
-	confined *Extent
+	// hadMemoryLocks is true once an in-memory pessimistic lock has been written.
+	hadMemoryLocks bool
+	// readableExtent is the region whose keys can be read. If nil, all keys can be read.
+	readableExtent *Extent
 }
 
-// Release is a key that is not locked any more (mvcc/txn.rs: ReleasedLock).
+// Release describes the unlocking of a key (mvcc/txn.rs: ReleasedLock).
 type Release struct {
 	Key []byte
-	// StartTS is the transaction that held the lock, of several the last; CommitTS is 0 unless it has committed the
-	// key.
+	// StartTS identifies the lock's holder, or the last holder of a shared lock. CommitTS is 0 unless that transaction
+	// committed the key.
 	StartTS, CommitTS ports.Timestamp
 }
 
-// batch is what a command is about to change (mvcc/txn.rs: MvccTxn). It reads the keys as they were before.
+// batch holds a command's pending changes (mvcc/txn.rs: MvccTxn). The command's reads do not see them.
 type batch struct {
 	changes []change
 }
@@ -46,7 +45,7 @@ type changeKind uint8
 const (
 	putLock changeKind = iota
 	deleteLock
-	// A lock of a set of shared locks is put, or the set closed.
+	// putShared adds a member to a shared lock. closeShared makes a shared lock shrink-only.
 	putShared
 	closeShared
 	putWrite
@@ -55,13 +54,13 @@ const (
 
 type change struct {
 	kind  changeKind
-	at    *entry[columns]
+	entry *entry[columns]
 	lock  Lock
 	write Write
 	ts    ports.Timestamp
 }
 
-// begin empties the batch of the last command.
+// begin resets the engine's batch for a new command and returns it.
 func (e *Engine) begin() *batch {
 	clear(e.batch.changes)
 	e.batch.changes = e.batch.changes[:0]
@@ -69,32 +68,33 @@ func (e *Engine) begin() *batch {
 	return &e.batch
 }
 
-// entry returns what is kept for a key; for one that is unknown, an entry that [Engine.apply] adds when it is changed.
+// entry returns a key's entry. For an unknown key it returns a new entry, which [Engine.apply] inserts if the command
+// modifies it.
 func (e *Engine) entry(key []byte) *entry[columns] {
 	if found := e.keys.get(key); found != nil {
 		return found
 	}
-	for i := range e.batch.changes { // a key twice in one request
-		if at := e.batch.changes[i].at; string(at.key) == string(key) {
+	for i := range e.batch.changes { // a request may contain a key twice
+		if at := e.batch.changes[i].entry; string(at.key) == string(key) {
 			return at
 		}
 	}
-	at := &e.archive.entries.one()[0]
-	at.key = e.archive.keep(key)
+	at := &e.arena.entries.alloc()[0]
+	at.key = e.arena.clone(key)
 	return at
 }
 
-// apply lets the command take effect.
+// apply applies a command's changes.
 func (e *Engine) apply(b *batch) {
 	for i := range b.changes {
 		c := &b.changes[i]
-		if !c.at.kept {
-			e.keys.insert(c.at)
+		if !c.entry.inMap {
+			e.keys.insert(c.entry)
 		}
-		if c.at.owner != e.keys.owner || e.keys.undivided {
-			c.at = e.own(c.at)
+		if c.entry.owner != e.keys.owner || e.keys.listShared {
+			c.entry = e.mutable(c.entry)
 		}
-		columns := &c.at.value
+		columns := &c.entry.value
 		switch c.kind {
 		case putLock, putShared, closeShared:
 			e.lock(c)
@@ -102,7 +102,7 @@ func (e *Engine) apply(b *batch) {
 			e.unlock(c)
 		case putWrite:
 			if columns.writes == nil {
-				columns.writes = e.archive.writes.one()[:0]
+				columns.writes = e.arena.writes.alloc()[:0]
 			}
 			columns.put(&c.write)
 		case deleteWrite:
@@ -111,72 +111,72 @@ func (e *Engine) apply(b *batch) {
 	}
 }
 
-// lock lets a key have the lock that a command gives it.
+// lock applies a change that writes a lock.
 func (e *Engine) lock(c *change) {
-	columns := &c.at.value
+	columns := &c.entry.value
 	if columns.lock == nil {
 		columns.lock = e.newLock()
-		e.acquired = append(e.acquired, c.at.key)
+		e.acquired = append(e.acquired, c.entry.key)
 	}
 	if c.kind != putLock {
-		c.share(columns.lock.shared)
+		c.mergeShared(columns.lock.shared)
 	}
 	*columns.lock = c.lock
-	e.memory = e.memory || c.lock.memory
+	e.hadMemoryLocks = e.hadMemoryLocks || c.lock.inMemory
 }
 
-// share replaces the lock of a change to shared locks by the set that results.
-func (c *change) share(before *sharedLocks) {
+// mergeShared sets c.lock to the shared lock that results from applying c to before.
+func (c *change) mergeShared(before *sharedLocks) {
 	if c.kind == putShared {
-		c.lock = before.with(c.lock).set()
+		c.lock = before.with(c.lock).asLock()
 		return
 	}
 	closed := *before
 	closed.shrinkOnly = true
-	c.lock = closed.set()
+	c.lock = closed.asLock()
 }
 
-// newLock returns memory for a lock, of one that was released if there is any.
+// newLock allocates a lock, from the free list if possible.
 func (e *Engine) newLock() *Lock {
-	last := len(e.spare) - 1
+	last := len(e.freeLocks) - 1
 	if last < 0 {
 		return &Lock{}
 	}
-	l := e.spare[last]
-	e.spare = e.spare[:last]
+	l := e.freeLocks[last]
+	e.freeLocks = e.freeLocks[:last]
 	return l
 }
 
-// clear takes the lock from a key that is locked.
-func (e *Engine) clear(c *columns) {
+// freeLock removes the lock of a locked key and puts it on the free list.
+func (e *Engine) freeLock(c *columns) {
 	*c.lock = Lock{}
-	e.spare, c.lock = append(e.spare, c.lock), nil
+	e.freeLocks, c.lock = append(e.freeLocks, c.lock), nil
 }
 
-// unlock takes a transaction's lock from a key, which is released with the last one.
+// unlock applies a change that removes a transaction's lock. A key with a shared lock is released with its last holder.
 func (e *Engine) unlock(c *change) {
-	columns := &c.at.value
+	columns := &c.entry.value
 	start := columns.lock.StartTS
 	if shared := columns.lock.shared; shared != nil {
 		start = c.lock.StartTS
 		if left := shared.without(start); left != nil {
-			*columns.lock = left.set()
+			*columns.lock = left.asLock()
 			return
 		}
 	}
-	e.clear(columns)
-	e.released = append(e.released, Release{Key: c.at.key, StartTS: start, CommitTS: c.ts})
+	e.freeLock(columns)
+	e.released = append(e.released, Release{Key: c.entry.key, StartTS: start, CommitTS: c.ts})
 }
 
-// Released returns the keys that commands have released since it was last called or the last of them began, in the
-// order in which that happened (txn/commands: ReleasedLocks). It is valid until the next command.
+// Released returns the keys that the last command released, in order, and clears the list (txn/commands:
+// ReleasedLocks). The result is valid until the next command.
 func (e *Engine) Released() []Release {
 	list := e.released
 	e.released = e.released[:0]
 	return list
 }
 
-// Acquired is Released for keys that were locked (mvcc/txn.rs: new_locks).
+// Acquired is like Released, but returns the newly locked keys (mvcc/txn.rs: new_locks).
 func (e *Engine) Acquired() [][]byte {
 	list := e.acquired
 	e.acquired = e.acquired[:0]
@@ -194,61 +194,61 @@ func (b *batch) add() *change {
 
 func (b *batch) putLock(at *entry[columns], l *Lock) {
 	c := b.add()
-	c.kind, c.at, c.lock = putLock, at, *l
+	c.kind, c.entry, c.lock = putLock, at, *l
 }
 
-// putShared adds a lock to the shared locks of a key, in the place of the transaction's own if there is one.
+// putShared adds l to a key's shared lock. It replaces an existing member of the same transaction.
 func (b *batch) putShared(at *entry[columns], l *Lock) {
 	c := b.add()
-	c.kind, c.at, c.lock = putShared, at, *l
+	c.kind, c.entry, c.lock = putShared, at, *l
 }
 
 // closeShared keeps other transactions from joining the shared locks of a key.
 func (b *batch) closeShared(at *entry[columns]) *batch {
 	c := b.add()
-	c.kind, c.at = closeShared, at
+	c.kind, c.entry = closeShared, at
 	return b
 }
 
-// unlock takes a transaction's lock from a key; commit is 0 unless that commits it.
+// unlock removes a transaction's lock from a key. commit is the commit_ts, or 0 if the key is not committed.
 func (b *batch) unlock(at *entry[columns], start, commit ports.Timestamp) {
 	c := b.add()
-	c.kind, c.at, c.lock.StartTS, c.ts = deleteLock, at, start, commit
+	c.kind, c.entry, c.lock.StartTS, c.ts = deleteLock, at, start, commit
 }
 
 func (b *batch) putWrite(at *entry[columns], w Write) {
 	c := b.add()
-	c.kind, c.at, c.write = putWrite, at, w
+	c.kind, c.entry, c.write = putWrite, at, w
 }
 
 func (b *batch) deleteWrite(at *entry[columns], ts ports.Timestamp) {
 	c := b.add()
-	c.kind, c.at, c.ts = deleteWrite, at, ts
+	c.kind, c.entry, c.ts = deleteWrite, at, ts
 }
 
-// own returns the lock that a transaction holds on a key, alone or with others, nil when it holds none.
-func own(at *entry[columns], start ports.Timestamp) *Lock {
+// txnLock returns a transaction's exclusive or shared lock on a key, or nil.
+func txnLock(at *entry[columns], start ports.Timestamp) *Lock {
 	switch l := at.value.lock; {
 	case l == nil:
 	case l.shared != nil:
-		return l.shared.of(start)
+		return l.shared.member(start)
 	case l.StartTS == start:
 		return l
 	}
 	return nil
 }
 
-// PutLock plants a lock on a key, as another kind of client could have left it.
+// PutLock inserts a lock on a key, to simulate a lock left by another kind of client.
 func (e *Engine) PutLock(key []byte, l Lock) {
 	b := e.begin()
 	b.putLock(e.entry(key), &l)
 	e.apply(b)
 }
 
-// Walk calls f for every transactional key in key order with its lock, nil when it has none, and its records, which
-// ascend by commit timestamp; f returns false to stop. Nothing may be kept or changed.
+// Walk calls f for each transactional key in order, until f returns false. f receives the key's lock or nil, and its
+// write records in ascending order of commit_ts. f must not retain or modify its arguments.
 func (e *Engine) Walk(f func(key []byte, lock *Lock, writes []Write) bool) {
-	for at := (place{}); e.keys.at(at) != nil; at = e.keys.next(at) {
+	for at := (position{}); e.keys.at(at) != nil; at = e.keys.next(at) {
 		entry := e.keys.at(at)
 		if !f(entry.key, entry.value.lock, entry.value.writes) {
 			return
@@ -265,10 +265,10 @@ func (e *Engine) KeyAt(i int) []byte { return e.keys.nth(i).key }
 // RawLen returns the number of keys in the default family of raw data, expired ones included.
 func (e *Engine) RawLen() int { return e.raw[0].size }
 
-// RawKeyAt returns the i-th of them.
+// RawKeyAt returns the i-th key in the default column family of raw data.
 func (e *Engine) RawKeyAt(i int) []byte { return e.raw[0].nth(i).key }
 
-// Writes returns the records of a key, which ascend by commit timestamp. They must not be kept or changed.
+// Writes returns a key's write records in ascending order of commit_ts. The caller must not retain or modify them.
 func (e *Engine) Writes(key []byte) []Write {
 	if at := e.keys.get(key); at != nil {
 		return at.value.writes

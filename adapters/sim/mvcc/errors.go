@@ -49,27 +49,28 @@ func abort(format string, args ...any) *ports.KeyError {
 	return &ports.KeyError{Kind: ports.KeyAbort, Text: fmt.Sprintf(format, args...)}
 }
 
-// mvccError is an abort with the debug form of TiKV's error: its name, the transaction, the key as a list of bytes, and
-// what else it says.
-func mvccError(name string, start ports.Timestamp, key []byte, more string) *ports.KeyError {
-	return abort("Error(Txn(Error(Mvcc(Error(%s { start_ts: TimeStamp(%d), key: %s%s })))))", name, start, list(key), more)
+// mvccError returns an abort in the Rust debug format of a TiKV MVCC error: the name, start_ts, the key as a byte list,
+// and any extra fields.
+func mvccError(name string, start ports.Timestamp, key []byte, extraFields string) *ports.KeyError {
+	return abort("Error(Txn(Error(Mvcc(Error(%s { start_ts: TimeStamp(%d), key: %s%s })))))",
+		name, start, debugBytes(key), extraFields)
 }
 
-// list is the debug form of bytes.
-func list(key []byte) string { return strings.ReplaceAll(fmt.Sprint(key), " ", ", ") }
+// debugBytes formats key like Rust's debug output of a byte vector.
+func debugBytes(key []byte) string { return strings.ReplaceAll(fmt.Sprint(key), " ", ", ") }
 
-func committed(key []byte, start, commit ports.Timestamp) *ports.KeyError {
+func alreadyCommitted(key []byte, start, commit ports.Timestamp) *ports.KeyError {
 	return abort(
 		"Error(Txn(Error(Mvcc(Error(Committed { start_ts: TimeStamp(%d), commit_ts: TimeStamp(%d), key: %s })))))",
-		start, commit, list(key))
+		start, commit, debugBytes(key))
 }
 
 func invalidTxnTSO(start, commit ports.Timestamp) *ports.KeyError {
 	return abort("Error(Txn(Error(InvalidTxnTso { start_ts: TimeStamp(%d), commit_ts: TimeStamp(%d) })))", start, commit)
 }
 
-// keyTooLarge refuses transactional writes with a key whose encoded form is too long, whatever else is in them; nil if
-// there is none (src/storage/mod.rs: check_key_size).
+// keyTooLarge returns an error if the encoded key of any mutation exceeds maxKeySize, and nil otherwise
+// (src/storage/mod.rs: check_key_size).
 func keyTooLarge(mutations []ports.Mutation) *ports.KeyError {
 	for i := range mutations {
 		if size := (len(mutations[i].Key)/8 + 1) * 9; size > maxKeySize {

@@ -6,24 +6,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Extent is the part of the key space that a region holds: [Start, End) in PD's key space, an empty End being open.
+// Extent is a region's key range: [Start, End) in PD's key space. An empty End is unbounded.
 type Extent struct {
 	Start, End []byte
-	// EncodedRaw: raw keys have their places by their memcomparable form, too, as with API v2.
+	// EncodedRaw is true if raw keys are also compared in their memcomparable form, as with API v2.
 	EncodedRaw bool
 }
 
 // Contains reports whether the extent holds a transactional key.
 func (x Extent) Contains(key []byte) bool {
 	// The first group of a key decides most comparisons.
-	first := word(key)
-	return (len(x.Start) == 0 || first > word(x.Start) || compareEncoded(key, x.Start) >= 0) &&
-		(len(x.End) == 0 || first < word(x.End) || compareEncoded(key, x.End) < 0)
+	first := firstWord(key)
+	return (len(x.Start) == 0 || first > firstWord(x.Start) || compareEncoded(key, x.Start) >= 0) &&
+		(len(x.End) == 0 || first < firstWord(x.End) || compareEncoded(key, x.End) < 0)
 }
 
 // ContainsRaw reports whether the extent holds a raw key.
 func (x Extent) ContainsRaw(key []byte) bool {
-	return x.rawStart(key) && !x.rawEnd(key)
+	return x.rawReachesStart(key) && !x.rawReachesEnd(key)
 }
 
 // compareRaw compares a raw key with a bound.
@@ -34,13 +34,15 @@ func (x Extent) compareRaw(key, bound []byte) int {
 	return bytes.Compare(key, bound)
 }
 
-func (x Extent) rawStart(key []byte) bool { return x.compareRaw(key, x.Start) >= 0 }
+func (x Extent) rawReachesStart(key []byte) bool { return x.compareRaw(key, x.Start) >= 0 }
 
-func (x Extent) rawEnd(key []byte) bool { return len(x.End) > 0 && x.compareRaw(key, x.End) >= 0 }
+func (x Extent) rawReachesEnd(key []byte) bool {
+	return len(x.End) > 0 && x.compareRaw(key, x.End) >= 0
+}
 
-// Exceeded reports whether a scan of transactional keys reaches beyond the extent, which TiKV refuses
-// (src/storage/txn/store.rs: verify_range). A bound that the range leaves open is the extent's own, except the end of a
-// reverse scan, which is sent as the greatest key.
+// Exceeded reports whether a transactional scan reaches outside the extent, which TiKV rejects
+// (src/storage/txn/store.rs: verify_range). An empty bound stands for the extent's bound. The exception is the end of a
+// reverse scan, which is sent as the maximum key.
 func (x Extent) Exceeded(r ports.KeyRange, reverse bool) bool {
 	if len(r.Start) > 0 && compareEncoded(r.Start, x.Start) < 0 {
 		return true
@@ -51,11 +53,11 @@ func (x Extent) Exceeded(r ports.KeyRange, reverse bool) bool {
 	return len(r.End) == 0 && reverse || len(r.End) > 0 && compareEncoded(r.End, x.End) > 0
 }
 
-// Touches reports whether a scan may start at a transactional key: in the extent, or at its end. An empty key is the
-// extent's own bound: its end when upper is set, else its start.
+// Touches reports whether a scan may start at a transactional key, that is, whether the key is in the extent or equals
+// its end. An empty key is the end of the key space if upper is set, and its start otherwise.
 func (x Extent) Touches(key []byte, upper bool) bool {
 	if len(key) == 0 {
-		return x.open(upper)
+		return x.isUnbounded(upper)
 	}
 	return compareEncoded(key, x.Start) >= 0 && (len(x.End) == 0 || compareEncoded(key, x.End) <= 0)
 }
@@ -63,12 +65,12 @@ func (x Extent) Touches(key []byte, upper bool) bool {
 // TouchesRaw is Touches for raw keys.
 func (x Extent) TouchesRaw(key []byte, upper bool) bool {
 	if len(key) == 0 {
-		return x.open(upper)
+		return x.isUnbounded(upper)
 	}
-	return x.rawStart(key) && (len(x.End) == 0 || x.compareRaw(key, x.End) <= 0)
+	return x.rawReachesStart(key) && (len(x.End) == 0 || x.compareRaw(key, x.End) <= 0)
 }
 
-func (x Extent) open(upper bool) bool {
+func (x Extent) isUnbounded(upper bool) bool {
 	if upper {
 		return len(x.End) == 0
 	}

@@ -6,13 +6,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// PrepareFlashback rolls back every lock in the range and in the extent but the flashback's own, and then locks the
-// first key that has a newer version than the one to go back to, with the value that it shall have. The lock keeps the
-// resolved timestamp of the region from advancing (txn/actions/flashback_to_version.rs: rollback_locks,
-// prewrite_flashback_key; txn/commands/flashback_to_version_read_phase.rs).
+// PrepareFlashback rolls back all locks in the range and extent, except the flashback's own lock. It then prewrites the
+// first key that changed after the target version, with that version's value. This lock keeps the region's resolved
+// timestamp from advancing (txn/actions/flashback_to_version.rs: rollback_locks, prewrite_flashback_key;
+// txn/commands/flashback_to_version_read_phase.rs).
 func (e *Engine) PrepareFlashback(q *ports.PrepareFlashbackToVersionRequest, x Extent) {
 	b := e.begin()
-	e.locked(x, func(at *entry[columns]) {
+	e.forEachLock(x, func(at *entry[columns]) {
 		if !q.Range.Contains(at.key) {
 			return
 		}
@@ -29,7 +29,7 @@ func (e *Engine) PrepareFlashback(q *ports.PrepareFlashbackToVersionRequest, x E
 	if first == nil || first.value.lock != nil {
 		return
 	}
-	// TiKV names the primary in its stored form, so that no key is the primary, and a rollback of the lock unprotected.
+	// TiKV uses the encoded key as the primary. No key matches it, so a rollback of this lock is unprotected.
 	l := Lock{Kind: ports.KindDelete, Primary: AppendEncoded(nil, first.key), StartTS: q.StartTS, TxnSize: 1}
 	if w := first.value.visible(q.Version); w != nil {
 		l.Kind, l.Value = ports.KindPut, w.Value
@@ -39,10 +39,10 @@ func (e *Engine) PrepareFlashback(q *ports.PrepareFlashbackToVersionRequest, x E
 	e.apply(b)
 }
 
-// Flashback writes, for every key that has changed since a version, what it was then, and commits the lock of the
-// preparation. It answers with an error text, or with false when there was no preparation: neither is its lock there,
-// nor its commit, or the region is not in the state that it brings (flashback_to_version_write, commit_flashback_key,
-// check_flashback_commit). Once it is finished, it may be asked for again.
+// Flashback restores every key that changed after the target version, and commits the lock of [Engine.PrepareFlashback]
+// (flashback_to_version_write, commit_flashback_key, check_flashback_commit). text is an error message or empty.
+// prepared is false if neither that lock nor its commit record exists, or if the lock exists but the region is not in
+// flashback. A finished flashback may be repeated.
 func (e *Engine) Flashback(
 	q *ports.FlashbackToVersionRequest, x Extent, inFlashback bool,
 ) (text string, prepared bool) {
@@ -54,7 +54,7 @@ func (e *Engine) Flashback(
 		return "", true
 	}
 	if first.value.lock == nil {
-		return "", first.value.holds(q.StartTS, q.CommitTS)
+		return "", first.value.hasCommit(q.StartTS, q.CommitTS)
 	}
 	l := first.value.lock
 	if l.shared != nil || l.StartTS != q.StartTS || !inFlashback {
@@ -68,8 +68,8 @@ func (e *Engine) Flashback(
 	return "", true
 }
 
-// BeginFlashback writes the first key that a flashback changes, apart from the one that the preparation has locked. It
-// returns false if there is no such key, or no preparation.
+// BeginFlashback simulates a partial flashback: it restores only the first changed key after the key that
+// [Engine.PrepareFlashback] locked. It returns false if there is no such key or the flashback is not prepared.
 func (e *Engine) BeginFlashback(q *ports.FlashbackToVersionRequest, x Extent, inFlashback bool) bool {
 	first := e.firstChanged(q.Range, x, q.Version)
 	if first == nil || first.value.lock == nil || first.value.lock.StartTS != q.StartTS || !inFlashback ||
@@ -84,13 +84,13 @@ func (e *Engine) BeginFlashback(q *ports.FlashbackToVersionRequest, x Extent, in
 	return true
 }
 
-// restore writes for the keys that have changed since a version what they were then, except for the first one. one: it
-// ends after a key. It reports whether there was any.
+// restore writes the target version's value for each key that changed after that version, except for first. If onlyOne
+// is set, it stops after one key. It reports whether it wrote any key.
 func (e *Engine) restore(
-	b *batch, q *ports.FlashbackToVersionRequest, x Extent, first *entry[columns], one bool,
-) (any bool) {
-	e.changed(q.Range, x, q.Version, func(at *entry[columns]) bool {
-		if at == first || at.value.changed() >= q.CommitTS {
+	b *batch, q *ports.FlashbackToVersionRequest, x Extent, first *entry[columns], onlyOne bool,
+) (wrote bool) {
+	e.scanChanged(q.Range, x, q.Version, func(at *entry[columns]) bool {
+		if at == first || at.value.lastChangeTS() >= q.CommitTS {
 			return true
 		}
 		w := Write{CommitTS: q.CommitTS, StartTS: q.StartTS, Kind: ports.KindDelete}
@@ -98,48 +98,47 @@ func (e *Engine) restore(
 			w.Kind, w.Value = ports.KindPut, old.Value
 		}
 		b.putWrite(at, w)
-		any = true
-		return !one
+		wrote = true
+		return !onlyOne
 	})
-	return any
+	return wrote
 }
 
-// holds reports whether there is a record of a transaction at a commit timestamp.
-func (c *columns) holds(start, commit ports.Timestamp) bool {
+// hasCommit reports whether the key has a write record with the given start_ts and commit_ts.
+func (c *columns) hasCommit(start, commit ports.Timestamp) bool {
 	i := c.newest(commit)
 	return i >= 0 && c.writes[i].CommitTS == commit && c.writes[i].StartTS == start
 }
 
-// changed is when the data of a key changed last, 0 if it never did.
-func (c *columns) changed() ports.Timestamp {
+// lastChangeTS returns the commit_ts of the key's newest Put or Delete, or 0.
+func (c *columns) lastChangeTS() ports.Timestamp {
 	for i := len(c.writes) - 1; i >= 0; i-- {
-		if c.writes[i].data() {
+		if c.writes[i].changesData() {
 			return c.writes[i].CommitTS
 		}
 	}
 	return 0
 }
 
-// changed walks the keys whose data has changed since a version, until f returns false (mvcc/reader/reader.rs:
+// scanChanged calls f for each key whose data changed after since, until f returns false (mvcc/reader/reader.rs:
 // scan_latest_user_keys).
-func (e *Engine) changed(r ports.KeyRange, x Extent, since ports.Timestamp, f func(*entry[columns]) bool) {
-	scanUp(&e.keys, r, x.Contains, x.txnStart, func(at *entry[columns]) bool {
-		return at.value.changed() <= since || f(at)
+func (e *Engine) scanChanged(r ports.KeyRange, x Extent, since ports.Timestamp, f func(*entry[columns]) bool) {
+	scanForward(&e.keys, r, x.Contains, x.reachesStart, func(at *entry[columns]) bool {
+		return at.value.lastChangeTS() <= since || f(at)
 	})
 }
 
-// firstChanged returns the first of them, nil when there is none (get_first_user_key).
+// firstChanged returns the first key whose data changed after since, or nil (get_first_user_key).
 func (e *Engine) firstChanged(r ports.KeyRange, x Extent, since ports.Timestamp) (first *entry[columns]) {
-	e.changed(r, x, since, func(at *entry[columns]) bool {
+	e.scanChanged(r, x, since, func(at *entry[columns]) bool {
 		first = at
 		return false
 	})
 	return first
 }
 
-// DeleteRange removes all locks and records of the keys that lie in the range and in the extent, without a trace
-// (src/storage/mod.rs: delete_range; raftstore: store/fsm/apply.rs: handle_delete_range). Locks that are in the memory
-// of a leader only stay.
+// DeleteRange physically removes all locks and write records of the keys in the range and extent (src/storage/mod.rs:
+// delete_range; raftstore: store/fsm/apply.rs: handle_delete_range). In-memory pessimistic locks are kept.
 func (e *Engine) DeleteRange(r ports.KeyRange, x Extent) {
 	at, _ := e.keys.seek(r.Start)
 	for {
@@ -150,8 +149,8 @@ func (e *Engine) DeleteRange(r ports.KeyRange, x Extent) {
 		switch l := entry.value.lock; {
 		case !x.Contains(entry.key):
 			at = e.keys.next(at)
-		case l != nil && l.memory:
-			e.own(entry).value.writes = nil
+		case l != nil && l.inMemory:
+			e.mutable(entry).value.writes = nil
 			at = e.keys.next(at)
 		default:
 			at = e.keys.remove(at)

@@ -96,7 +96,7 @@ func TestFlashbackRange(t *testing.T) {
 		e.PutLock([]byte(key), Lock{StartTS: 25, Kind: ports.KindPut, Primary: []byte(key)})
 	}
 	shared := (*sharedLocks)(nil).with(Lock{StartTS: 26, Kind: ports.KindPessimisticLock, Primary: []byte("p")})
-	e.PutLock([]byte("c"), shared.set())
+	e.PutLock([]byte("c"), shared.asLock())
 	x := Extent{End: AppendEncoded(nil, []byte("d"))}
 	q := &ports.PrepareFlashbackToVersionRequest{Range: ports.KeyRange{Start: []byte("b")}, StartTS: 40, Version: 15}
 	e.PrepareFlashback(q, x)
@@ -118,7 +118,7 @@ func TestFlashbackRange(t *testing.T) {
 // TestFlashbackNotPrepared: check_flashback_commit.
 func TestFlashbackNotPrepared(t *testing.T) {
 	q := &ports.FlashbackToVersionRequest{StartTS: 40, CommitTS: 50, Version: 15}
-	shared := (&sharedLocks{members: []Lock{{StartTS: 40}}}).set()
+	shared := (&sharedLocks{members: []Lock{{StartTS: 40}}}).asLock()
 	for name, c := range map[string]struct {
 		lock        *Lock
 		inFlashback bool
@@ -189,7 +189,7 @@ func TestDeleteRange(t *testing.T) {
 // TestDeletedRangesKeepMemory: a lock that is in the memory of a leader only is no data.
 func TestDeletedRangesKeepMemory(t *testing.T) {
 	e := written("a 1 x")
-	e.PutLock([]byte("a"), Lock{StartTS: 5, Kind: ports.KindPessimisticLock, memory: true})
+	e.PutLock([]byte("a"), Lock{StartTS: 5, Kind: ports.KindPessimisticLock, inMemory: true})
 	e.DeleteRange(ports.KeyRange{}, Extent{})
 	require.Empty(t, e.Writes([]byte("a")))
 	require.EqualValues(t, 5, e.Lock([]byte("a")).StartTS)

@@ -8,9 +8,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Flush locks the keys of one batch of a pipelined transaction (txn/commands/flush.rs). Keys that others have locked
-// are errors, and the rest is locked all the same; any other error leaves the whole batch undone. A key that was
-// flushed in the same generation or a later one stays as it is.
+// Flush locks the keys of one batch of a pipelined transaction (txn/commands/flush.rs). Keys that other transactions
+// have locked are reported as errors, but the remaining keys are still locked. After any other error nothing is
+// written. A key that was flushed in the same or a later generation is left unchanged.
 func (e *Engine) Flush(req *ports.FlushRequest, reply *ports.FlushReply) {
 	if req.Generation == 0 {
 		reply.Errors = append(reply.Errors, *abort("generation should be greater than 0 for Flush requests"))
@@ -21,47 +21,47 @@ func (e *Engine) Flush(req *ports.FlushRequest, reply *ports.FlushReply) {
 		return
 	}
 	p := prewrite{
-		batch: e.begin(), archive: &e.archive, generation: req.Generation,
-		// The size is not known yet: the greatest one keeps others from resolving key by key. And the timestamp of the
-		// request is not heeded.
+		batch: e.begin(), arena: &e.arena, generation: req.Generation,
+		// The transaction's size is not known yet. The maximum TxnSize keeps other clients from resolving key by key. The
+		// request's min_commit_ts is ignored.
 		req: &ports.PrewriteRequest{
 			Mutations: req.Mutations, Primary: req.Primary, StartTS: req.StartTS, TTL: req.TTL, TxnSize: math.MaxUint64,
 			MinCommitTS: req.StartTS + 1, AssertionLevel: req.AssertionLevel,
 		},
 	}
 	for i := range req.Mutations {
-		if p.fatal = e.unreadable(req.Mutations[i].Key); p.fatal != nil {
+		if p.fatalErr = e.checkInRegion(req.Mutations[i].Key); p.fatalErr != nil {
 			break
 		}
 		at := e.entry(req.Mutations[i].Key)
-		if l := own(at, req.StartTS); l != nil && !l.pessimistic() && l.generation >= req.Generation {
+		if l := txnLock(at, req.StartTS); l != nil && !l.pessimistic() && l.generation >= req.Generation {
 			continue // prewrite.rs: check_lock: GenerationOutOfOrder
 		}
-		if p.mutation(at, i) {
+		if p.prewriteMutation(at, i) {
 			break
 		}
 	}
 	switch {
-	case p.fatal != nil:
-		reply.Errors = append(reply.Errors, *p.fatal)
+	case p.fatalErr != nil:
+		reply.Errors = append(reply.Errors, *p.fatalErr)
 	case p.committed:
-	case p.failed != nil:
-		reply.Errors = append(reply.Errors, *p.failed)
+	case p.assertionErr != nil:
+		reply.Errors = append(reply.Errors, *p.assertionErr)
 	default:
-		reply.Errors = p.locks
+		reply.Errors = p.lockErrs
 		e.apply(p.batch)
 	}
 }
 
-// BufferBatchGet reads what a transaction has flushed itself, in key order: other locks and all versions are not looked
-// at, and a deleted key is found with an empty value (src/storage/mod.rs: buffer_batch_get).
+// BufferBatchGet reads a transaction's own flushed writes, in key order. It ignores other locks and all committed
+// versions. A deleted key is returned with an empty value (src/storage/mod.rs: buffer_batch_get).
 //
-// Locks that no flush makes bring TiKV down when they are read so. They count for nothing here.
+// TiKV crashes if this command reads a kind of lock that a flush never writes. The engine ignores such locks.
 func (e *Engine) BufferBatchGet(req *ports.BufferBatchGetRequest, reply *ports.BufferBatchGetReply) {
 	keys := slices.Clone(req.Keys)
 	slices.SortFunc(keys, bytes.Compare)
 	for _, key := range slices.CompactFunc(keys, bytes.Equal) {
-		if err := e.unreadable(key); err != nil {
+		if err := e.checkInRegion(key); err != nil {
 			reply.Pairs = append(reply.Pairs, ports.Pair{Err: err})
 			continue
 		}

@@ -6,24 +6,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Collect drops records at or below the safe point inside the extent, and returns how many
-// (src/server/gc_worker/compaction_filter.rs: do_filter). Of each key the newest version stays, unless it is a
-// deletion and deletions are to be dropped as well, which TiKV does later, once nothing lies below them
-// (txn/actions/gc.rs). What carries no data, that is committed locks and rollbacks, protected ones included, is dropped
-// as long as it is newer than that version; so is whatever is older. Locks stay.
+// Collect drops the extent's obsolete write records at or below the safe point, and returns their number
+// (src/server/gc_worker/compaction_filter.rs: do_filter). It keeps each key's newest version at or below the safe
+// point. If deletions is set, it also drops that version if it is a Delete. TiKV does so later, once no older version
+// remains (txn/actions/gc.rs). Lock and Rollback records are dropped, even protected ones. Locks are kept.
 //
-// After it, a read below the safe point sees holes, and a late request of a transaction that old finds no evidence of
-// conflicts and rollbacks any more.
+// Afterwards a read below the safe point may miss versions. A late request of a transaction that old no longer detects
+// write conflicts or its own rollback.
 func (e *Engine) Collect(x Extent, safePoint ports.Timestamp, deletions bool) int {
 	e.collectRaw(safePoint)
 	dropped := 0
-	for at := e.keys.seekFunc(x.txnStart); ; {
+	for at := e.keys.seekFunc(x.reachesStart); ; {
 		entry := e.keys.at(at)
 		if entry == nil || !x.Contains(entry.key) {
 			return dropped
 		}
 		if first, last, newest := entry.value.garbage(safePoint, deletions); first+newest-last > 0 {
-			entry = e.own(entry)
+			entry = e.mutable(entry)
 			writes := slices.Delete(entry.value.writes, last+1, newest+1)
 			entry.value.writes = slices.Delete(writes, 0, first)
 			dropped += first + newest - last
@@ -36,11 +35,11 @@ func (e *Engine) Collect(x Extent, safePoint ports.Timestamp, deletions bool) in
 	}
 }
 
-// garbage returns which records of a key are to be dropped: those before first, and those behind last up to newest.
+// garbage returns the indexes of the write records to drop: [0, first) and (last, newest].
 func (c *columns) garbage(safePoint ports.Timestamp, deletions bool) (first, last, newest int) {
 	newest = c.newest(safePoint)
 	last = newest
-	for last >= 0 && !c.writes[last].data() {
+	for last >= 0 && !c.writes[last].changesData() {
 		last--
 	}
 	if last < 0 || c.writes[last].Kind != ports.KindPut && deletions {

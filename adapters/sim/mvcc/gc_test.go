@@ -130,7 +130,7 @@ func TestCollectAgainstReads(t *testing.T) {
 		for _, w := range e.Writes(key) {
 			if w.CommitTS <= safePoint {
 				below++
-				require.True(t, w.data())
+				require.True(t, w.changesData())
 			}
 		}
 		require.LessOrEqual(t, below, 1)

@@ -5,26 +5,26 @@ import (
 	"encoding/binary"
 )
 
-// head is the beginning of a key as two numbers: its first 15 bytes, filled up with zeros, and then its length, or
-// longKey if it has more. Keys with different heads are in the order of these. A search that compares heads reads no
-// entries and no keys, which lie all over the memory.
-type head struct{ hi, lo uint64 }
+// keyPrefix packs the start of a key into two integers: the first 15 bytes, padded with zeros, and then the key's
+// length, capped at longKey. Keys with different prefixes sort like their prefixes. A search that compares prefixes
+// avoids the cache misses of reading entries and keys.
+type keyPrefix struct{ hi, lo uint64 }
 
 const longKey = 16
 
-func headOf(key []byte) head {
+func prefixOf(key []byte) keyPrefix {
 	switch n := len(key); {
 	case n >= longKey:
-		return head{binary.BigEndian.Uint64(key), binary.BigEndian.Uint64(key[8:])&^0xff | longKey}
+		return keyPrefix{binary.BigEndian.Uint64(key), binary.BigEndian.Uint64(key[8:])&^0xff | longKey}
 	case n >= 8:
-		return head{binary.BigEndian.Uint64(key), binary.BigEndian.Uint64(key[n-8:])<<(8*uint(16-n)) | uint64(n)}
+		return keyPrefix{binary.BigEndian.Uint64(key), binary.BigEndian.Uint64(key[n-8:])<<(8*uint(16-n)) | uint64(n)}
 	default:
-		return head{word(key), uint64(n)}
+		return keyPrefix{firstWord(key), uint64(n)}
 	}
 }
 
-// word returns the first 8 bytes of b, filled up with zeros, as a number.
-func word(b []byte) uint64 {
+// firstWord returns the first 8 bytes of b, padded with zeros, as a big-endian integer.
+func firstWord(b []byte) uint64 {
 	n := uint(len(b))
 	if n >= 8 {
 		return binary.BigEndian.Uint64(b)
@@ -39,27 +39,27 @@ func word(b []byte) uint64 {
 	return w
 }
 
-// whole reports whether no other key has the same head.
-func (h head) whole() bool { return byte(h.lo) < longKey }
+// isWholeKey reports whether the prefix contains the entire key, so that no other key has the same prefix.
+func (h keyPrefix) isWholeKey() bool { return byte(h.lo) < longKey }
 
-// slot is an entry with the head of its key.
+// slot is an entry together with its key's prefix.
 type slot[T any] struct {
-	head  head
-	entry *entry[T]
+	prefix keyPrefix
+	entry  *entry[T]
 }
 
-// holds reports whether the slot is that of a key, whose head is h.
-func (s *slot[T]) holds(h head, key []byte) bool {
-	return s.head == h && s.entry != nil && (h.whole() || bytes.Equal(s.entry.key, key))
+// matches reports whether the slot holds key. h must be the prefix of key.
+func (s *slot[T]) matches(h keyPrefix, key []byte) bool {
+	return s.prefix == h && s.entry != nil && (h.isWholeKey() || bytes.Equal(s.entry.key, key))
 }
 
-// above reports whether the key of the slot is above another, whose head is h.
-func (s *slot[T]) above(h head, key []byte) bool {
-	if s.head.hi != h.hi {
-		return s.head.hi > h.hi
+// greaterThan reports whether the slot's key is greater than key. h must be the prefix of key.
+func (s *slot[T]) greaterThan(h keyPrefix, key []byte) bool {
+	if s.prefix.hi != h.hi {
+		return s.prefix.hi > h.hi
 	}
-	if s.head.lo != h.lo {
-		return s.head.lo > h.lo
+	if s.prefix.lo != h.lo {
+		return s.prefix.lo > h.lo
 	}
-	return !h.whole() && string(s.entry.key) > string(key)
+	return !h.isWholeKey() && string(s.entry.key) > string(key)
 }

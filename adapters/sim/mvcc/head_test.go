@@ -18,9 +18,9 @@ func TestHeadsOrderKeys(t *testing.T) {
 		for n := range common {
 			a := slices.Concat(common[:n], rapid.SliceOfN(letter, 0, 3).Draw(t, "a"))
 			b := slices.Concat(common[:n], rapid.SliceOfN(letter, 0, 3).Draw(t, "b"))
-			s := slot[int]{headOf(a), &entry[int]{key: a}}
-			require.Equal(t, bytes.Compare(a, b) > 0, s.above(headOf(b), b), "%x %x", a, b)
-			require.Equal(t, bytes.Equal(a, b), s.holds(headOf(b), b), "%x %x", a, b)
+			s := slot[int]{prefixOf(a), &entry[int]{key: a}}
+			require.Equal(t, bytes.Compare(a, b) > 0, s.greaterThan(prefixOf(b), b), "%x %x", a, b)
+			require.Equal(t, bytes.Equal(a, b), s.matches(prefixOf(b), b), "%x %x", a, b)
 		}
 	})
 }
@@ -29,7 +29,7 @@ func TestHeadsOrderKeys(t *testing.T) {
 // have one head.
 func TestCopiesOfSlotsFollowChanges(t *testing.T) {
 	for _, format := range []string{"%04d", "a long common beginning/%04d"} {
-		var o ordered[int]
+		var o orderedMap[int]
 		const n = 3 * recentEntries
 		for i := range n {
 			o.insert(&entry[int]{key: fmt.Appendf(nil, format, i*7%n), value: i * 7 % n})
@@ -38,7 +38,7 @@ func TestCopiesOfSlotsFollowChanges(t *testing.T) {
 		for i := range n {
 			key := fmt.Appendf(nil, format, i)
 			require.Nil(t, o.get(nil))
-			o.own(o.get(key), func(v int) int { return v }).value += n
+			o.mutable(o.get(key), func(v int) int { return v }).value += n
 			require.Equal(t, i+n, o.get(key).value)
 			if at, _ := o.seek(key); i%3 == 0 {
 				o.remove(at)

@@ -6,21 +6,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// shortValue is the length up to which a value lies in its lock and record (components/txn_types/src/types.rs:
-// SHORT_VALUE_MAX_LEN).
-const shortValue = 255
+// shortValueMaxLen is the maximum length of a value that is stored inline in its lock and write record
+// (components/txn_types/src/types.rs: SHORT_VALUE_MAX_LEN).
+const shortValueMaxLen = 255
 
-// MvccGetByKey returns everything that is kept for a key (txn/commands/mvcc_by_key.rs).
+// MvccGetByKey returns a key's lock, write records and values (txn/commands/mvcc_by_key.rs).
 func (e *Engine) MvccGetByKey(req *ports.MvccGetByKeyRequest, reply *ports.MvccGetByKeyReply) {
 	if at := e.keys.get(req.Key); at != nil {
 		reply.Info = at.value.info()
 	}
 }
 
-// MvccGetByStartTS returns what is kept for the first key of the extent that has a record of the transaction, without
-// the records that are newer than that; locks do not count (txn/commands/mvcc_by_start_ts.rs; reader.rs: seek_ts).
+// MvccGetByStartTS returns the MVCC information of the extent's first key that has a write record of the transaction.
+// Newer records are omitted, and locks are not searched (txn/commands/mvcc_by_start_ts.rs; reader.rs: seek_ts).
 func (e *Engine) MvccGetByStartTS(req *ports.MvccGetByStartTSRequest, x Extent, reply *ports.MvccGetByStartTSReply) {
-	scanUp(&e.keys, ports.KeyRange{}, x.Contains, x.txnStart, func(at *entry[columns]) bool {
+	scanForward(&e.keys, ports.KeyRange{}, x.Contains, x.reachesStart, func(at *entry[columns]) bool {
 		own := slices.IndexFunc(at.value.writes, func(w Write) bool { return w.StartTS == req.StartTS })
 		if own < 0 {
 			return true
@@ -31,8 +31,9 @@ func (e *Engine) MvccGetByStartTS(req *ports.MvccGetByStartTSRequest, x Extent, 
 	})
 }
 
-// info is TiKV's answer about a key; of the lock it has no more than this, of shared locks the first one, and of
-// records never the last change (src/storage/types.rs: into_proto; txn/actions/mvcc.rs).
+// info returns a key's MVCC information as TiKV reports it. TiKV reports only some fields of a lock, only the first
+// member of a shared lock, and never a write record's last change (src/storage/types.rs: into_proto;
+// txn/actions/mvcc.rs).
 func (c *columns) info() ports.MvccInfo {
 	var info ports.MvccInfo
 	if l := c.lock; l != nil {
@@ -40,7 +41,7 @@ func (c *columns) info() ports.MvccInfo {
 			l = &l.shared.members[0]
 		}
 		info.Lock = &ports.MvccLock{Kind: l.Kind, StartTS: l.StartTS, Primary: l.Primary}
-		info.Lock.ShortValue = keep(&info, l.StartTS, l.Value)
+		info.Lock.ShortValue = placeValue(&info, l.StartTS, l.Value)
 		if l.pessimistic() || l.Kind == ports.KindLock {
 			info.Lock.LastChangeTS, info.Lock.VersionsToLastChange = c.lastChange()
 		}
@@ -49,7 +50,7 @@ func (c *columns) info() ports.MvccInfo {
 		w := &c.writes[i]
 		record := ports.MvccWrite{
 			Kind: w.Kind, StartTS: w.StartTS, CommitTS: w.CommitTS, HasOverlappedRollback: w.OverlappedRollback,
-			HasGCFence: w.fenced, GCFence: w.fence, ShortValue: keep(&info, w.StartTS, w.Value),
+			HasGCFence: w.hasGCFence, GCFence: w.gcFence, ShortValue: placeValue(&info, w.StartTS, w.Value),
 		}
 		if w.Protected {
 			record.ShortValue = []byte("p") // components/txn_types/src/write.rs: PROTECTED_ROLLBACK_SHORT_VALUE
@@ -65,20 +66,21 @@ func (c *columns) info() ports.MvccInfo {
 	return info
 }
 
-// lastChange returns the newest version of data, and how many records it takes to find it: 0 and 1 if there is none
-// (components/txn_types/src/types.rs: LastChange). TiKV keeps in a lock what it has found when it made the lock.
+// lastChange returns the commit_ts of the newest Put or Delete, and the number of records read to find it. It returns 0
+// and 1 if there is none (components/txn_types/src/types.rs: LastChange). TiKV stores these values in a lock when it
+// creates the lock.
 func (c *columns) lastChange() (ports.Timestamp, uint64) {
 	for i := len(c.writes) - 1; i >= 0; i-- {
-		if c.writes[i].data() {
+		if c.writes[i].changesData() {
 			return c.writes[i].CommitTS, uint64(len(c.writes) - i)
 		}
 	}
 	return 0, 1
 }
 
-// keep returns a short value; a long one it puts where those are.
-func keep(info *ports.MvccInfo, start ports.Timestamp, v []byte) []byte {
-	if len(v) <= shortValue {
+// placeValue returns v if it is a short value. Otherwise it appends v to info.Values and returns nil.
+func placeValue(info *ports.MvccInfo, start ports.Timestamp, v []byte) []byte {
+	if len(v) <= shortValueMaxLen {
 		return v
 	}
 	info.Values = append(info.Values, ports.MvccValue{StartTS: start, Value: v})

@@ -1,49 +1,50 @@
 package mvcc
 
-// Keep is the way in which a store keeps a pessimistic lock once it has answered the request
-// (src/storage/txn/scheduler.rs: PessimisticLockMode). The answer does not show it. The prewrite makes that sound,
-// since it fails for locks that are missing.
+// Keep says how a store keeps a pessimistic lock after it has responded (src/storage/txn/scheduler.rs:
+// PessimisticLockMode). The response does not reveal the mode. Losing a lock is safe, because prewrite checks for
+// missing locks.
 type Keep uint8
 
-// The ways to keep a lock: replicated, as all others are; in the memory of the leader only, until it leads no more,
-// which shared locks are not; or not at all, since the proposal that was answered was lost.
+// The modes of a pessimistic lock. KeepReplicated replicates it like any other lock. KeepInMemory keeps it only in the
+// leader's memory until leadership changes, and does not apply to shared locks. KeepNothing simulates a pipelined lock
+// whose proposal was lost after the response.
 const (
 	KeepReplicated Keep = iota
 	KeepInMemory
 	KeepNothing
 )
 
-// LoseLocks removes the locks that were in the memory of a region's leader when it stops leading, and returns their
-// number. The transactions that held them get no message (components/raftstore/src/store/peer.rs: on_leader_changed,
-// which clears the table).
+// LoseLocks removes a region's in-memory pessimistic locks, as when its leader steps down, and returns their number.
+// Their transactions are not notified (components/raftstore/src/store/peer.rs: on_leader_changed, which clears the
+// table).
 func (e *Engine) LoseLocks(x Extent) int {
 	n := 0
-	e.inMemory(x, func(at *entry[columns]) {
-		e.clear(&e.own(at).value)
+	e.forEachInMemoryLock(x, func(at *entry[columns]) {
+		e.freeLock(&e.mutable(at).value)
 		n++
 	})
 	return n
 }
 
-// ReplicateLocks writes those locks down, as a leader does before it hands over, and before a region merges
+// ReplicateLocks persists a region's in-memory pessimistic locks, as a leader does before a leader transfer or a merge
 // (components/raftstore/src/store/fsm/peer.rs: propose_locks_before_transfer_leader; store/peer.rs:
 // propose_locks_before_prepare_merge).
 func (e *Engine) ReplicateLocks(x Extent) {
-	e.inMemory(x, func(at *entry[columns]) { e.own(at).value.lock.memory = false })
+	e.forEachInMemoryLock(x, func(at *entry[columns]) { e.mutable(at).value.lock.inMemory = false })
 }
 
-// InMemory reports whether there are such locks in an extent.
+// InMemory reports whether the extent has in-memory pessimistic locks.
 func (e *Engine) InMemory(x Extent) (found bool) {
-	e.inMemory(x, func(*entry[columns]) { found = true })
+	e.forEachInMemoryLock(x, func(*entry[columns]) { found = true })
 	return found
 }
 
-func (e *Engine) inMemory(x Extent, f func(at *entry[columns])) {
-	if !e.memory {
+func (e *Engine) forEachInMemoryLock(x Extent, f func(at *entry[columns])) {
+	if !e.hadMemoryLocks {
 		return
 	}
-	e.locked(x, func(at *entry[columns]) {
-		if at.value.lock.memory {
+	e.forEachLock(x, func(at *entry[columns]) {
+		if at.value.lock.inMemory {
 			f(at)
 		}
 	})

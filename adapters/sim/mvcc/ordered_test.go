@@ -13,7 +13,7 @@ import (
 // The ordered map is held against a sorted list. Keys come in bursts, so that chunks fill, split and empty.
 func TestOrderedAgainstSortedList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var o ordered[int]
+		var o orderedMap[int]
 		var list []string
 		insert := func(key string) {
 			if i, found := slices.BinarySearch(list, key); !found {
@@ -31,7 +31,7 @@ func TestOrderedAgainstSortedList(t *testing.T) {
 			"clone": func(*rapid.T) { _ = o.clone() },
 			"remove all": func(*rapid.T) {
 				for ; len(list) > 0; list = list[1:] {
-					o.remove(place{})
+					o.remove(position{})
 				}
 			},
 			"remove": func(t *rapid.T) {
@@ -71,7 +71,7 @@ func TestOrderedAgainstSortedList(t *testing.T) {
 			"": func(t *rapid.T) {
 				require.Equal(t, len(list), o.size)
 				i := 0
-				for at := (place{}); o.at(at) != nil; at = o.next(at) {
+				for at := (position{}); o.at(at) != nil; at = o.next(at) {
 					require.Equal(t, list[i], string(o.at(at).key))
 					i++
 				}
@@ -84,30 +84,30 @@ func TestOrderedAgainstSortedList(t *testing.T) {
 // Chunks grow with their list, and are split again when it has become short. A copy keeps what it had.
 func TestChunksFollowTheirList(t *testing.T) {
 	const keys, left = 200_050, 200
-	var o ordered[int]
+	var o orderedMap[int]
 	insert := func(from, to int) {
 		for i := from; i < to; i++ {
 			o.insert(&entry[int]{key: fmt.Appendf(nil, "%06d", i), value: i})
 		}
 	}
-	holds := func(o *ordered[int], from, to int) {
-		for at := (place{}); o.at(at) != nil && o.at(at).value == from; at = o.next(at) {
+	holds := func(o *orderedMap[int], from, to int) {
+		for at := (position{}); o.at(at) != nil && o.at(at).value == from; at = o.next(at) {
 			from++
 		}
 		require.Equal(t, to, from)
 	}
 	insert(0, keys)
-	require.Less(t, len(o.chunks), keys/smallChunk)
+	require.Less(t, len(o.chunks), keys/minChunkSize)
 	copied := o.clone()
 	for o.size > left {
-		o.remove(place{})
+		o.remove(position{})
 	}
 	require.Greater(t, len(o.chunks[len(o.chunks)-1].slots), o.chunkSize())
-	insert(keys, keys+4*largeChunk)
+	insert(keys, keys+4*maxChunkSize)
 	for _, c := range o.chunks {
-		require.Less(t, len(c.slots), largeChunk)
+		require.Less(t, len(c.slots), maxChunkSize)
 	}
-	holds(&o, keys-left, keys+4*largeChunk)
+	holds(&o, keys-left, keys+4*maxChunkSize)
 	holds(&copied, 0, keys)
 }
 

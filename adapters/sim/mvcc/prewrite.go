@@ -6,11 +6,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// StoreState is what a prewrite finds at its store besides the data.
+// StoreState is the state of a store that a prewrite depends on, apart from the data.
 type StoreState struct {
-	// MaxTS is the greatest timestamp that was read there (components/concurrency_manager).
+	// MaxTS is the store's max_ts, its maximum read timestamp (components/concurrency_manager).
 	MaxTS ports.Timestamp
-	// Retry: the request says that it may have been there before, or its transaction is known to be committed.
+	// Retry is true if the request is marked as a retry, or if the store knows that its transaction is committed.
 	Retry bool
 }
 
@@ -19,30 +19,30 @@ type StoreState struct {
 // Deprecated: use [StoreState].
 type Terms = StoreState
 
-// Prewrite is [Engine.PrewriteOn] on a store on which nothing was read.
+// Prewrite calls [Engine.PrewriteOn] with the state of a store that has served no reads.
 func (e *Engine) Prewrite(req *ports.PrewriteRequest, reply *ports.PrewriteReply) {
 	e.PrewriteOn(StoreState{}, req, reply)
 }
 
-// PrewriteOn locks the keys of one batch, or, when any of them is locked, nothing; with 1PC it commits them
-// (txn/commands/prewrite.rs: Prewriter::prewrite, write_result).
+// PrewriteOn locks the keys of one batch, or commits them with 1PC. It writes nothing if another transaction has locked
+// any of the keys (txn/commands/prewrite.rs: Prewriter::prewrite, write_result).
 //
-// A batch whose transaction is found to be committed already is answered without errors: it is a late duplicate.
+// If the transaction is already committed, the batch is a late duplicate and succeeds without any change.
 func (e *Engine) PrewriteOn(state StoreState, req *ports.PrewriteRequest, reply *ports.PrewriteReply) {
 	p := e.prepare(state, req, reply)
 	if p == nil {
 		return
 	}
 	if p.onePC {
-		reply.OnePCCommitTS = p.minCommit
-		p.batch.commitLocks(p.minCommit)
+		reply.OnePCCommitTS = p.minCommitTS
+		p.batch.commitLocks(p.minCommitTS)
 	}
 	if !p.committed {
 		e.apply(p.batch)
 	}
 }
 
-// prepare finds out what a prewrite changes; nil when it is refused.
+// prepare computes a prewrite's changes without applying them. It returns nil if the prewrite is rejected.
 func (e *Engine) prepare(state StoreState, req *ports.PrewriteRequest, reply *ports.PrewriteReply) *prewrite {
 	mutations := req.Mutations
 	if err := keyTooLarge(mutations); err != nil {
@@ -50,7 +50,7 @@ func (e *Engine) prepare(state StoreState, req *ports.PrewriteRequest, reply *po
 		return nil
 	}
 	if req.ForUpdateTS != 0 {
-		// Mutations are paired with their actions, and one that has none is left out (txn/commands/mod.rs:
+		// TiKV pairs mutations with their pessimistic actions, and drops mutations without an action (txn/commands/mod.rs:
 		// From<PrewriteRequest>; prewrite.rs: into_prewriter).
 		mutations = mutations[:min(len(mutations), len(req.Actions))]
 		for _, c := range req.Constraints {
@@ -60,37 +60,38 @@ func (e *Engine) prepare(state StoreState, req *ports.PrewriteRequest, reply *po
 			}
 		}
 	}
-	p := &e.prewriting
+	p := &e.scratchPrewrite
 	*p = prewrite{
-		req: req, state: state, batch: e.begin(), archive: &e.archive, locks: reply.Errors[:0],
+		req: req, state: state, batch: e.begin(), arena: &e.arena, lockErrs: reply.Errors[:0],
 		async: req.UseAsyncCommit, onePC: req.TryOnePC,
 	}
 	reply.Errors = nil
 	for i := range mutations {
-		if p.fatal = e.unreadable(mutations[i].Key); p.fatal != nil || p.mutation(e.entry(mutations[i].Key), i) {
+		p.fatalErr = e.checkInRegion(mutations[i].Key)
+		if p.fatalErr != nil || p.prewriteMutation(e.entry(mutations[i].Key), i) {
 			break
 		}
 	}
 	switch {
-	case p.fatal != nil:
-		reply.Errors = append(p.locks[:0], *p.fatal)
+	case p.fatalErr != nil:
+		reply.Errors = append(p.lockErrs[:0], *p.fatalErr)
 		return nil
 	case p.committed:
-		p.locks = p.locks[:0]
-	case p.failed != nil:
-		reply.Errors = append(p.locks[:0], *p.failed)
+		p.lockErrs = p.lockErrs[:0]
+	case p.assertionErr != nil:
+		reply.Errors = append(p.lockErrs[:0], *p.assertionErr)
 		return nil
 	}
 	if p.async {
-		reply.MinCommitTS = p.minCommit
+		reply.MinCommitTS = p.minCommitTS
 	}
-	if reply.Errors = p.locks; len(p.locks) > 0 {
+	if reply.Errors = p.lockErrs; len(p.lockErrs) > 0 {
 		return nil
 	}
 	return p
 }
 
-// commitLocks turns the locks that a command was about to write into records (prewrite.rs: handle_1pc_locks).
+// commitLocks turns the batch's pending locks into write records, for 1PC (prewrite.rs: handle_1pc_locks).
 func (b *batch) commitLocks(commit ports.Timestamp) {
 	for i := range b.changes {
 		c := &b.changes[i]
@@ -100,7 +101,7 @@ func (b *batch) commitLocks(commit ports.Timestamp) {
 		c.kind = putWrite
 		c.write = Write{CommitTS: commit, StartTS: c.lock.StartTS, Kind: c.lock.Kind, Value: c.lock.Value}
 		c.lock = Lock{}
-		if at := c.at; at.value.lock != nil { // only the transaction's own pessimistic lock can be there
+		if at := c.entry; at.value.lock != nil { // only the transaction's own pessimistic lock can be there
 			b.unlock(at, c.write.StartTS, commit)
 		}
 	}
@@ -110,46 +111,46 @@ type prewrite struct {
 	req   *ports.PrewriteRequest
 	state StoreState
 	batch *batch
-	// archive is where the lock's byte strings go.
-	archive *archive
-	// async and onePC are the request's wishes until the batch has fallen back.
+	// arena holds the byte strings of the new locks.
+	arena *arena
+	// async and onePC start as the request's commit mode. Both are cleared when the batch falls back to 2PC.
 	async, onePC bool
-	minCommit    ports.Timestamp
-	// generation is that of a flush, 0 in a prewrite.
+	minCommitTS  ports.Timestamp
+	// generation is the generation of a flush, or 0 in a prewrite.
 	generation uint64
-	// committed: the transaction is, at minCommit. locks are those of others, failed is the first assertion that does
-	// not hold: whatever else is wrong goes first. fatal ends the batch.
-	committed     bool
-	locks         []ports.KeyError
-	failed, fatal *ports.KeyError
-	// primary is the request's, copied once for all locks.
+	// committed is true if the transaction is already committed, at minCommitTS. lockErrs reports other transactions'
+	// locks. assertionErr is the first failed assertion. fatalErr ends the batch, and takes precedence over assertionErr.
+	committed              bool
+	lockErrs               []ports.KeyError
+	assertionErr, fatalErr *ports.KeyError
+	// primary is a copy of the request's primary key, shared by all new locks.
 	primary []byte
 }
 
-// mutation prewrites one mutation and reports whether the batch ends with it.
-func (p *prewrite) mutation(at *entry[columns], i int) (done bool) {
-	k := keyPrewrite{prewrite: p, at: at, mutation: &p.req.Mutations[i]}
-	k.take(i)
+// prewriteMutation prewrites the i-th mutation and reports whether the batch ends with it.
+func (p *prewrite) prewriteMutation(at *entry[columns], i int) (done bool) {
+	k := keyPrewrite{prewrite: p, entry: at, mutation: &p.req.Mutations[i]}
+	k.init(i)
 	ts, err := k.run()
 	switch {
 	case err == nil && (p.async || p.onePC) && ts == 0:
 		p.fallBack()
 		return false
 	case err == nil:
-		p.minCommit = max(p.minCommit, ts)
+		p.minCommitTS = max(p.minCommitTS, ts)
 		return false
 	case err.Kind == ports.KeyAssertionFailed:
-		if p.failed == nil {
-			p.failed = err
+		if p.assertionErr == nil {
+			p.assertionErr = err
 		}
 		return false
 	}
 	tooLarge := err.Kind == ports.KeyCommitTSTooLarge
-	retried := err.Kind == ports.KeyLocked || tooLarge || k.lost ||
+	mayBeRetry := err.Kind == ports.KeyLocked || tooLarge || k.lockMissing ||
 		err.Kind == ports.KeyWriteConflict && err.ConflictCommitTS > p.req.StartTS
-	if fate := at.value.fate(p.req.StartTS); retried && fate.committed() {
+	if record := at.value.commitRecord(p.req.StartTS); mayBeRetry && record.committed() {
 		// txn/actions/common.rs: check_committed_record_on_err
-		p.committed, p.minCommit = true, fate.own.CommitTS
+		p.committed, p.minCommitTS = true, record.write.CommitTS
 		p.batch.changes = p.batch.changes[:0]
 		return true
 	}
@@ -157,63 +158,63 @@ func (p *prewrite) mutation(at *entry[columns], i int) (done bool) {
 	case tooLarge:
 		p.fallBack()
 	case err.Kind == ports.KeyLocked:
-		p.locks = append(p.locks, *err)
+		p.lockErrs = append(p.lockErrs, *err)
 	default:
-		p.fatal = err
+		p.fatalErr = err
 		return true
 	}
 	return false
 }
 
-// fallBack gives async commit and 1PC up for the keys that follow; async-commit locks that the batch has made stay.
-func (p *prewrite) fallBack() { p.async, p.onePC, p.minCommit = false, false, 0 }
+// fallBack switches the remaining keys from async commit or 1PC to 2PC. The batch's earlier async-commit locks stay.
+func (p *prewrite) fallBack() { p.async, p.onePC, p.minCommitTS = false, false, 0 }
 
 func (p *prewrite) pessimistic() bool { return p.req.ForUpdateTS != 0 }
 
 // keyPrewrite is the prewrite of one key (txn/actions/prewrite.rs: PrewriteMutation).
 type keyPrewrite struct {
 	*prewrite
-	at       *entry[columns]
+	entry    *entry[columns]
 	mutation *ports.Mutation
 	action   ports.PessimisticAction
-	// expected is the for_update_ts that the pessimistic lock must have, if constrained.
-	constrained bool
-	expected    ports.Timestamp
-	// ttl, least and forUpdate are the request's, raised by those of the pessimistic lock.
-	ttl              uint64
-	least, forUpdate ports.Timestamp
-	// lost: the error is that the pessimistic lock is not there.
-	lost bool
+	// If constrained is true, the pessimistic lock's for_update_ts must equal expectedForUpdateTS.
+	constrained         bool
+	expectedForUpdateTS ports.Timestamp
+	// ttl, lockMinCommitTS and forUpdateTS are the maximum of the request's and the pessimistic lock's values.
+	ttl                          uint64
+	lockMinCommitTS, forUpdateTS ports.Timestamp
+	// lockMissing is true if the error is PessimisticLockNotFound.
+	lockMissing bool
 }
 
-// take sets what the request says about the i-th mutation.
-func (k *keyPrewrite) take(i int) {
-	k.ttl, k.least, k.forUpdate = k.req.TTL, k.req.MinCommitTS, k.req.ForUpdateTS
+// init loads the request's parameters for the i-th mutation.
+func (k *keyPrewrite) init(i int) {
+	k.ttl, k.lockMinCommitTS, k.forUpdateTS = k.req.TTL, k.req.MinCommitTS, k.req.ForUpdateTS
 	if !k.pessimistic() {
 		return
 	}
 	k.action = k.req.Actions[i]
 	for _, c := range k.req.Constraints {
 		if int(c.Index) == i {
-			k.constrained, k.expected = true, c.ForUpdateTS
+			k.constrained, k.expectedForUpdateTS = true, c.ForUpdateTS
 		}
 	}
 }
 
-// run checks the mutation and adds its lock to the batch; it returns the least commit timestamp of the lock if that is
-// an async-commit lock, or is to be committed at once (prewrite.rs: prewrite).
+// run checks the mutation and adds its lock to the batch. With async commit or 1PC, it returns the lock's min_commit_ts
+// (prewrite.rs: prewrite).
 func (k *keyPrewrite) run() (ports.Timestamp, *ports.KeyError) {
-	if err := k.admit(); err != nil {
+	if err := k.checkKind(); err != nil {
 		return 0, err
 	}
-	amended, again := false, false
+	amended, reflushed := false, false
 	switch {
-	case k.at.value.lock != nil:
-		own, err := k.locked(k.at.value.lock)
+	case k.entry.value.lock != nil:
+		own, err := k.checkLock(k.entry.value.lock)
 		if err != nil || own != nil && k.generation == 0 {
-			return own.duplicate(), err
+			return own.asyncMinCommitTS(), err
 		}
-		again = own != nil
+		reflushed = own != nil
 	case k.action == ports.DoPessimisticCheck && k.mutation.Kind == ports.KindSharedLock:
 		return 0, k.lockNotFound("LockMissingAmendFail")
 	case k.action == ports.DoPessimisticCheck:
@@ -223,15 +224,15 @@ func (k *keyPrewrite) run() (ports.Timestamp, *ports.KeyError) {
 		amended = true
 	}
 	var newest *Write
-	skipped := k.skipsCheck()
+	skipped := k.skipsConstraintCheck()
 	if !skipped {
 		var err *ports.KeyError
-		if newest, err = k.newerVersion(); err != nil {
+		if newest, err = k.checkNewerVersion(); err != nil {
 			return 0, err
 		}
 	}
-	if !amended && !again { // each key of a transaction is asserted once
-		if err := k.assert(newest, !skipped); err != nil {
+	if !amended && !reflushed { // each key of a transaction is asserted once
+		if err := k.checkAssertion(newest, !skipped); err != nil {
 			return 0, err
 		}
 	}
@@ -241,11 +242,11 @@ func (k *keyPrewrite) run() (ports.Timestamp, *ports.KeyError) {
 		}
 		return 0, nil
 	}
-	return k.write()
+	return k.writeLock()
 }
 
-// admit refuses mutations that no prewrite has.
-func (k *keyPrewrite) admit() *ports.KeyError {
+// checkKind rejects mutation kinds that are invalid in a prewrite.
+func (k *keyPrewrite) checkKind() *ports.KeyError {
 	switch k.mutation.Kind {
 	case ports.KindPut, ports.KindDelete, ports.KindLock, ports.KindInsert, ports.KindSharedLock:
 		return nil
@@ -259,69 +260,71 @@ func (k *keyPrewrite) admit() *ports.KeyError {
 	return abort("mismatch Op in prewrite mutations: %d", k.mutation.Kind)
 }
 
-// fresh reports whether the key must not exist.
-func (k *keyPrewrite) fresh() bool {
+// mustNotExist reports whether the mutation requires that the key does not exist.
+func (k *keyPrewrite) mustNotExist() bool {
 	return k.mutation.Kind == ports.KindInsert || k.mutation.Kind == ports.KindCheckNotExists
 }
 
-// duplicate is what a prewrite answers that finds its own lock.
-func (l *Lock) duplicate() ports.Timestamp {
+// asyncMinCommitTS returns the min_commit_ts of an async-commit lock, and 0 otherwise. A duplicate prewrite responds
+// with this value.
+func (l *Lock) asyncMinCommitTS() ports.Timestamp {
 	if l == nil || !l.AsyncCommit {
 		return 0
 	}
 	return l.MinCommitTS
 }
 
-// locked looks at the lock of the key; it returns the lock if the key is prewritten already (prewrite.rs: check_lock).
-func (k *keyPrewrite) locked(l *Lock) (*Lock, *ports.KeyError) {
-	l, err := k.concerned(l)
+// checkLock checks the key's existing lock. It returns the lock if the transaction has already prewritten the key
+// (prewrite.rs: check_lock).
+func (k *keyPrewrite) checkLock(l *Lock) (*Lock, *ports.KeyError) {
+	l, err := k.lockToCheck(l)
 	switch {
 	case err != nil:
 		return nil, err
 	case l.StartTS != k.req.StartTS && k.action == ports.DoPessimisticCheck:
 		return nil, k.lockNotFound("LockTsMismatch")
 	case l.StartTS != k.req.StartTS:
-		err := keyIsLocked(k.at.key, l)
+		err := keyIsLocked(k.entry.key, l)
 		if k.pessimistic() {
-			// The lock of the row protects keys that the transaction does not lock themselves. A TTL of 0 lets the
-			// client resolve the lock in the way at once.
+			// In a pessimistic transaction, the row's lock protects the keys that have no pessimistic lock. A TTL of 0 lets the
+			// client resolve the blocking lock at once.
 			err.Lock.TTL = 0
 		}
 		return nil, err
-	case l.generation > 0 && l.Kind == ports.KindPut && k.fresh():
-		return nil, alreadyExists(k.at.key)
+	case l.generation > 0 && l.Kind == ports.KindPut && k.mustNotExist():
+		return nil, alreadyExists(k.entry.key)
 	case !l.pessimistic():
-		return l, nil // a duplicate: the lock stays as it is, unless it is flushed
+		return l, nil // a duplicate prewrite keeps the lock; a flush rewrites it
 	case !k.pessimistic():
-		return nil, mvccError("LockTypeNotMatch", l.StartTS, k.at.key, ", pessimistic: true")
-	case k.constrained && l.ForUpdateTS != k.expected:
+		return nil, mvccError("LockTypeNotMatch", l.StartTS, k.entry.key, ", pessimistic: true")
+	case k.constrained && l.ForUpdateTS != k.expectedForUpdateTS:
 		return nil, k.lockNotFound("LockForUpdateTsMismatch")
 	}
-	k.ttl, k.least = max(k.ttl, l.TTL), max(k.least, l.MinCommitTS)
-	k.forUpdate = max(k.forUpdate, l.ForUpdateTS)
+	k.ttl, k.lockMinCommitTS = max(k.ttl, l.TTL), max(k.lockMinCommitTS, l.MinCommitTS)
+	k.forUpdateTS = max(k.forUpdateTS, l.ForUpdateTS)
 	return nil, nil
 }
 
-// amend stands in for a pessimistic lock that was lost, if nothing has been committed since the transaction began
+// amend lets the prewrite proceed despite a lost pessimistic lock, if the key has no write record at or after start_ts
 // (prewrite.rs: amend_pessimistic_lock).
 func (k *keyPrewrite) amend() *ports.KeyError {
 	var newest *Write
-	if n := len(k.at.value.writes); n > 0 {
-		if newest = &k.at.value.writes[n-1]; newest.CommitTS >= k.req.StartTS {
+	if n := len(k.entry.value.writes); n > 0 {
+		if newest = &k.entry.value.writes[n-1]; newest.CommitTS >= k.req.StartTS {
 			return k.lockNotFound("LockMissingAmendFail")
 		}
 	}
-	return k.assert(newest, true)
+	return k.checkAssertion(newest, true)
 }
 
 func (k *keyPrewrite) lockNotFound(reason string) *ports.KeyError {
-	k.lost = true
-	return mvccError("PessimisticLockNotFound", k.req.StartTS, k.at.key, ", reason: "+reason)
+	k.lockMissing = true
+	return mvccError("PessimisticLockNotFound", k.req.StartTS, k.entry.key, ", reason: "+reason)
 }
 
-// skipsCheck reports whether newer versions do not matter. A retried prewrite of a key that was never locked looks for
-// them, lest it writes again what is committed (prewrite.rs: skip_constraint_check).
-func (k *keyPrewrite) skipsCheck() bool {
+// skipsConstraintCheck reports whether the check for newer versions is skipped. A retried prewrite of a key without a
+// pessimistic lock does check, so that it does not rewrite a committed key (prewrite.rs: skip_constraint_check).
+func (k *keyPrewrite) skipsConstraintCheck() bool {
 	switch {
 	case !k.pessimistic():
 		return k.req.SkipConstraintCheck
@@ -333,57 +336,58 @@ func (k *keyPrewrite) skipsCheck() bool {
 	return !k.state.Retry
 }
 
-// newerVersion looks for newer versions, for the transaction's own rollback, and for values that must not exist; it
-// returns the newest record that counts (prewrite.rs: check_for_newer_version; check_data_constraint.rs).
-func (k *keyPrewrite) newerVersion() (*Write, *ports.KeyError) {
-	c, start := &k.at.value, k.req.StartTS
+// checkNewerVersion checks for newer versions, the transaction's own rollback, and a value that must not exist. It
+// returns the newest write record that it does not skip (prewrite.rs: check_for_newer_version;
+// check_data_constraint.rs).
+func (k *keyPrewrite) checkNewerVersion() (*Write, *ports.KeyError) {
+	c, start := &k.entry.value, k.req.StartTS
 	for i := len(c.writes) - 1; i >= 0; i-- {
 		w := &c.writes[i]
 		switch {
 		case w.CommitTS == start && (w.Kind == ports.KindRollback || w.OverlappedRollback):
-			return nil, writeConflict(k.at.key, k.ownPrimary(), start, w, ports.ConflictSelfRolledBack)
+			return nil, writeConflict(k.entry.key, k.primaryCopy(), start, w, ports.ConflictSelfRolledBack)
 		case !k.pessimistic() && w.CommitTS > start:
-			return nil, writeConflict(k.at.key, k.ownPrimary(), start, w, ports.ConflictOptimistic)
+			return nil, writeConflict(k.entry.key, k.primaryCopy(), start, w, ports.ConflictOptimistic)
 		case k.action == ports.DoConstraintCheck && w.CommitTS > start:
-			return nil, writeConflict(k.at.key, k.ownPrimary(), start, w, ports.ConflictLazyUniquenessCheck)
+			return nil, writeConflict(k.entry.key, k.primaryCopy(), start, w, ports.ConflictLazyUniquenessCheck)
 		case k.pessimistic() && w.CommitTS > k.req.ForUpdateTS && w.Kind == ports.KindRollback:
-			continue // rollbacks are no conflict: the row's lock does not keep them out
+			continue // a rollback is not a conflict: the row's lock does not prevent rollback records
 		case k.pessimistic() && w.CommitTS > k.req.ForUpdateTS:
 			return nil, k.lockNotFound("NonLockKeyConflict")
 		}
-		if k.fresh() && c.visible(w.CommitTS) != nil {
-			return nil, alreadyExists(k.at.key)
+		if k.mustNotExist() && c.visible(w.CommitTS) != nil {
+			return nil, alreadyExists(k.entry.key)
 		}
 		return w, nil
 	}
 	return nil, nil
 }
 
-// assert holds the mutation's assertion against the newest record, if that was read or all assertions are wanted
-// (prewrite.rs: check_assertion).
-func (k *keyPrewrite) assert(w *Write, read bool) *ports.KeyError {
+// checkAssertion checks the mutation's assertion against the newest write record w. If that record was not read, it
+// checks only at the strict assertion level (prewrite.rs: check_assertion).
+func (k *keyPrewrite) checkAssertion(w *Write, read bool) *ports.KeyError {
 	wanted, level := k.mutation.Assertion, k.req.AssertionLevel
 	if wanted == ports.AssertNothing || level == ports.AssertionsOff || level != ports.AssertionsStrict && !read {
 		return nil
 	}
 	switch {
 	case !read:
-		w = k.at.value.visible(ports.MaxTimestamp)
-	case w != nil && !w.data():
-		w = k.at.value.visible(w.CommitTS)
+		w = k.entry.value.visible(ports.MaxTimestamp)
+	case w != nil && !w.changesData():
+		w = k.entry.value.visible(w.CommitTS)
 	}
 	exists := w != nil && w.Kind == ports.KindPut
 	if exists == (wanted == ports.AssertExist) {
 		return nil
 	}
-	if k.skipsCheck() {
-		// The shadow of a rollback or of a conflict is reported as what it is.
-		if _, err := k.newerVersion(); err != nil {
+	if k.skipsConstraintCheck() {
+		// If a rollback or a write conflict caused the assertion failure, report that cause instead.
+		if _, err := k.checkNewerVersion(); err != nil {
 			return err
 		}
 	}
 	err := &ports.KeyError{
-		Kind: ports.KeyAssertionFailed, Key: k.at.key, StartTS: k.req.StartTS, Assertion: k.mutation.Assertion,
+		Kind: ports.KeyAssertionFailed, Key: k.entry.key, StartTS: k.req.StartTS, Assertion: k.mutation.Assertion,
 	}
 	if w != nil {
 		err.ConflictTS, err.ConflictCommitTS = w.StartTS, w.CommitTS
@@ -391,12 +395,12 @@ func (k *keyPrewrite) assert(w *Write, read bool) *ports.KeyError {
 	return err
 }
 
-// write makes the lock of the mutation (prewrite.rs: write_lock).
-func (k *keyPrewrite) write() (ports.Timestamp, *ports.KeyError) {
+// writeLock builds the mutation's lock and adds it to the batch (prewrite.rs: write_lock).
+func (k *keyPrewrite) writeLock() (ports.Timestamp, *ports.KeyError) {
 	m := k.mutation
 	l := Lock{
-		Kind: m.Kind, Primary: k.ownPrimary(), StartTS: k.req.StartTS, TTL: k.ttl, TxnSize: k.req.TxnSize,
-		MinCommitTS: k.least, ForUpdateTS: k.forUpdate, generation: k.generation,
+		Kind: m.Kind, Primary: k.primaryCopy(), StartTS: k.req.StartTS, TTL: k.ttl, TxnSize: k.req.TxnSize,
+		MinCommitTS: k.lockMinCommitTS, ForUpdateTS: k.forUpdateTS, generation: k.generation,
 	}
 	switch m.Kind {
 	case ports.KindInsert:
@@ -406,40 +410,41 @@ func (k *keyPrewrite) write() (ports.Timestamp, *ports.KeyError) {
 	default:
 	}
 	if l.Kind == ports.KindPut {
-		l.Value = k.archive.keep(m.Value)
+		l.Value = k.arena.clone(m.Value)
 	}
 	var ts ports.Timestamp
 	var err *ports.KeyError
 	if k.async || k.onePC {
-		if ts, err = k.commitTS(); err == nil {
+		if ts, err = k.calculateMinCommitTS(); err == nil {
 			l.MinCommitTS = ts
 		}
 	}
 	if k.async && err == nil {
 		l.AsyncCommit = true
 		if bytes.Equal(m.Key, k.req.Primary) {
-			l.Secondaries = k.archive.keepAll(k.req.Secondaries)
+			l.Secondaries = k.arena.cloneAll(k.req.Secondaries)
 		}
 	}
-	if refused := k.keep(&l, err == nil); refused != nil {
-		return 0, refused
+	if putErr := k.putLock(&l, err == nil); putErr != nil {
+		return 0, putErr
 	}
 	return ts, err
 }
 
-// commitTS chooses the least commit timestamp: above everything that was read on the store, and above the request's
-// for_update_ts, which can be less than that of a lock taken with conflict (prewrite.rs: async_commit_timestamps).
-func (k *keyPrewrite) commitTS() (ports.Timestamp, *ports.KeyError) {
-	ts := max(k.least, max(k.state.MaxTS, k.req.StartTS, k.req.ForUpdateTS)+1)
+// calculateMinCommitTS returns the lock's min_commit_ts. It is above the store's max_ts and the request's
+// for_update_ts, which can be lower than the for_update_ts of a lock taken with conflict (prewrite.rs:
+// async_commit_timestamps).
+func (k *keyPrewrite) calculateMinCommitTS() (ports.Timestamp, *ports.KeyError) {
+	ts := max(k.lockMinCommitTS, max(k.state.MaxTS, k.req.StartTS, k.req.ForUpdateTS)+1)
 	if k.req.MaxCommitTS != 0 && ts > k.req.MaxCommitTS {
 		return 0, &ports.KeyError{Kind: ports.KeyCommitTSTooLarge, MinCommitTS: ts}
 	}
 	return ts, nil
 }
 
-func (p *prewrite) ownPrimary() []byte {
+func (p *prewrite) primaryCopy() []byte {
 	if p.primary == nil {
-		p.primary = p.archive.keep(p.req.Primary)
+		p.primary = p.arena.clone(p.req.Primary)
 	}
 	return p.primary
 }

@@ -14,54 +14,55 @@ const rawFamilies = 3
 
 type rawValue struct {
 	value []byte
-	// expires is the second since 1970 from which on the value is gone, 0 for never.
+	// expires is the Unix time in seconds at which the value expires, or 0 for never.
 	expires uint64
 }
 
-// clone returns the value: its bytes never change.
+// clone returns a shallow copy, which suffices because the bytes are immutable.
 func (v rawValue) clone() rawValue { return v }
 
 func (v *rawValue) alive(now uint64) bool { return v.expires == 0 || v.expires > now }
 
-// Raw is the raw half of an engine at one moment: raw data has a clock of its own, the store's, in seconds since 1970
-// (components/api_version/src/api_v1ttl.rs, components/engine_traits/src/raw_ttl.rs). Of API v1 it is the variant with
-// TTL. API v2 keeps timestamps and writes tombstones, which reads do not show; and it has only the default family,
-// which requests do not name.
+// Raw is a view of an engine's raw data at one time. TTLs use the store's clock, in Unix seconds
+// (components/api_version/src/api_v1ttl.rs, components/engine_traits/src/raw_ttl.rs). Raw implements API v1 with TTL.
+// API v2 also keeps timestamps and writes tombstones, which reads do not show. It has only the default column family,
+// which its requests do not name.
 type Raw struct {
 	engine *Engine
 	now    uint64
-	// versioned: the keys are those of API v2, of which the old versions stay until garbage is collected.
+	// versioned is true for API v2 keys, whose old versions are kept until GC.
 	versioned bool
 }
 
-// Raw returns the raw half at the given second.
+// Raw returns the view of the raw data at the Unix time now, in seconds.
 func (e *Engine) Raw(now uint64) Raw { return Raw{engine: e, now: now} }
 
-// Versioned returns the raw half for keys of API v2 (true) or of API v1.
+// Versioned returns the view for API v2 keys if v is true, and for API v1 keys otherwise.
 func (r Raw) Versioned(v bool) Raw {
 	r.versioned = v
 	return r
 }
 
-// outdate counts a version that no read sees any more.
-func (r Raw) outdate() {
+// recordSuperseded records that a version was overwritten or deleted.
+func (r Raw) recordSuperseded() {
 	if r.versioned {
-		r.engine.outdated = append(r.engine.outdated, r.now)
+		r.engine.supersededAt = append(r.engine.supersededAt, r.now)
 	}
 }
 
 // Outdated returns the number of old versions of raw keys.
-func (e *Engine) Outdated() int { return len(e.outdated) }
+func (e *Engine) Outdated() int { return len(e.supersededAt) }
 
 // collectRaw drops the old versions of raw keys that the safe point has passed (src/server/gc_worker:
 // rawkv_compaction_filter.rs).
 func (e *Engine) collectRaw(safePoint ports.Timestamp) {
-	i, _ := slices.BinarySearch(e.outdated, uint64(safePoint.Physical()/1000))
-	e.outdated = e.outdated[i:]
+	i, _ := slices.BinarySearch(e.supersededAt, uint64(safePoint.Physical()/1000))
+	e.supersededAt = e.supersededAt[i:]
 }
 
-// family returns a column family by name (src/storage/mod.rs: rawkv_cf), and the error text of an unknown one.
-func (r Raw) family(cf string) (*ordered[rawValue], string) {
+// family returns a column family by name (src/storage/mod.rs: rawkv_cf), or nil and an error text if the name is
+// unknown.
+func (r Raw) family(cf string) (*orderedMap[rawValue], string) {
 	switch cf {
 	case "", "default":
 		return &r.engine.raw[0], ""
@@ -73,14 +74,14 @@ func (r Raw) family(cf string) (*ordered[rawValue], string) {
 	return nil, "invalid cf name: " + cf
 }
 
-func (r Raw) find(family *ordered[rawValue], key []byte) *rawValue {
+func (r Raw) find(family *orderedMap[rawValue], key []byte) *rawValue {
 	if e := family.get(key); e != nil && e.value.alive(r.now) {
 		return &e.value
 	}
 	return nil
 }
 
-func (r Raw) put(family *ordered[rawValue], key, value []byte, ttl uint64) {
+func (r Raw) put(family *orderedMap[rawValue], key, value []byte, ttl uint64) {
 	v := rawValue{value: append(make([]byte, 0, len(value)), value...)}
 	switch {
 	case ttl > math.MaxUint64-r.now:
@@ -89,8 +90,8 @@ func (r Raw) put(family *ordered[rawValue], key, value []byte, ttl uint64) {
 		v.expires = r.now + ttl
 	}
 	if e := family.get(key); e != nil {
-		r.outdate()
-		family.own(e, rawValue.clone).value = v
+		r.recordSuperseded()
+		family.mutable(e, rawValue.clone).value = v
 		return
 	}
 	family.insert(&entry[rawValue]{key: slices.Clone(key), value: v})
@@ -99,18 +100,18 @@ func (r Raw) put(family *ordered[rawValue], key, value []byte, ttl uint64) {
 // maxKeySize is TiKV's default (src/storage/config.rs: DEFAULT_MAX_KEY_SIZE).
 const maxKeySize = 8 << 10
 
-// tooLarge is the error text of a key that is too long for a write that is not atomic (src/storage/mod.rs:
-// check_key_size).
-func tooLarge(key []byte, atomic bool) string {
+// checkRawKeySize returns an error text if key is too long, and "" otherwise. Atomic writes are not checked
+// (src/storage/mod.rs: check_key_size).
+func checkRawKeySize(key []byte, atomic bool) string {
 	if atomic || len(key) <= maxKeySize {
 		return ""
 	}
 	return fmt.Sprintf("max key size exceeded, size: %d, limit: %d", len(key), maxKeySize)
 }
 
-func (r Raw) remove(family *ordered[rawValue], key []byte) {
+func (r Raw) remove(family *orderedMap[rawValue], key []byte) {
 	if at, found := family.seek(key); found {
-		r.outdate()
+		r.recordSuperseded()
 		family.remove(at)
 	}
 }
@@ -127,7 +128,7 @@ func (r Raw) Get(req *ports.RawGetRequest, reply *ports.RawGetReply) {
 	}
 }
 
-// BatchGet reads keys; absent ones have no pair. An unknown family is one pair with an error
+// BatchGet reads keys and omits missing ones. An unknown column family yields a single pair with an error
 // (src/storage/errors.rs: extract_kv_pairs).
 func (r Raw) BatchGet(req *ports.RawBatchGetRequest, reply *ports.RawBatchGetReply) {
 	family, text := r.family(req.CF)
@@ -136,7 +137,7 @@ func (r Raw) BatchGet(req *ports.RawBatchGetRequest, reply *ports.RawBatchGetRep
 		return
 	}
 	for _, key := range req.Keys {
-		if err := r.unreadable(key); err != nil {
+		if err := r.checkInRegion(key); err != nil {
 			reply.Pairs = append(reply.Pairs, ports.Pair{Err: err})
 		} else if e := family.get(key); e != nil && e.value.alive(r.now) {
 			reply.Pairs = append(reply.Pairs, ports.Pair{Key: e.key, Value: e.value.value})
@@ -146,7 +147,7 @@ func (r Raw) BatchGet(req *ports.RawBatchGetRequest, reply *ports.RawBatchGetRep
 
 // Put writes one key.
 func (r Raw) Put(req *ports.RawPutRequest, reply *ports.RawWriteReply) {
-	if reply.Text = tooLarge(req.Key, req.ForCAS); reply.Text != "" {
+	if reply.Text = checkRawKeySize(req.Key, req.ForCAS); reply.Text != "" {
 		return
 	}
 	family, text := r.family(req.CF)
@@ -162,7 +163,7 @@ func (r Raw) BatchPut(req *ports.RawBatchPutRequest, reply *ports.RawWriteReply)
 		return
 	}
 	for i := range req.Pairs {
-		if reply.Text = tooLarge(req.Pairs[i].Key, req.ForCAS); reply.Text != "" {
+		if reply.Text = checkRawKeySize(req.Pairs[i].Key, req.ForCAS); reply.Text != "" {
 			return
 		}
 	}
@@ -173,7 +174,7 @@ func (r Raw) BatchPut(req *ports.RawBatchPutRequest, reply *ports.RawWriteReply)
 
 // Delete deletes one key.
 func (r Raw) Delete(req *ports.RawDeleteRequest, reply *ports.RawWriteReply) {
-	if reply.Text = tooLarge(req.Key, req.ForCAS); reply.Text != "" {
+	if reply.Text = checkRawKeySize(req.Key, req.ForCAS); reply.Text != "" {
 		return
 	}
 	family, text := r.family(req.CF)
@@ -189,7 +190,7 @@ func (r Raw) BatchDelete(req *ports.RawBatchDeleteRequest, reply *ports.RawWrite
 		return
 	}
 	for _, key := range req.Keys {
-		if reply.Text = tooLarge(key, req.ForCAS); reply.Text != "" {
+		if reply.Text = checkRawKeySize(key, req.ForCAS); reply.Text != "" {
 			return
 		}
 	}
@@ -198,11 +199,11 @@ func (r Raw) BatchDelete(req *ports.RawBatchDeleteRequest, reply *ports.RawWrite
 	}
 }
 
-// DeleteRange deletes the keys of a range, which lies in the extent; with an empty end, all up to the extent's. A range
-// that cannot hold a key is refused (raftstore: store/fsm/apply.rs: handle_delete_range).
+// DeleteRange deletes the keys of a range inside the extent. An empty end stands for the extent's end. An empty range
+// is rejected (raftstore: store/fsm/apply.rs: handle_delete_range).
 func (r Raw) DeleteRange(req *ports.RawDeleteRangeRequest, x Extent, reply *ports.RawWriteReply) {
 	for _, bound := range [...][]byte{req.Range.Start, req.Range.End} {
-		if reply.Text = tooLarge(bound, false); reply.Text != "" {
+		if reply.Text = checkRawKeySize(bound, false); reply.Text != "" {
 			return
 		}
 	}
@@ -231,7 +232,7 @@ func (r Raw) Scan(req *ports.RawScanRequest, x Extent, reply *ports.RawScanReply
 		reply.Pairs = append(reply.Pairs, ports.Pair{Err: abort("%s", text)})
 		return
 	}
-	take := func(e *entry[rawValue]) bool {
+	visit := func(e *entry[rawValue]) bool {
 		if !e.value.alive(r.now) {
 			return true
 		}
@@ -245,15 +246,15 @@ func (r Raw) Scan(req *ports.RawScanRequest, x Extent, reply *ports.RawScanReply
 	if req.Limit == 0 {
 		return
 	}
-	family = r.withRecords(family, req, x)
+	family = r.withWriteRecords(family, req, x)
 	if req.Reverse {
-		scanDown(family, req.Range, x.ContainsRaw, x.rawEnd, take)
+		scanBackward(family, req.Range, x.ContainsRaw, x.rawReachesEnd, visit)
 	} else {
-		scanUp(family, req.Range, x.ContainsRaw, x.rawStart, take)
+		scanForward(family, req.Range, x.ContainsRaw, x.rawReachesStart, visit)
 	}
 }
 
-// GetKeyTTL returns the seconds that a key has left, 0 for ever (src/storage/raw/raw_mvcc.rs).
+// GetKeyTTL returns a key's remaining TTL in seconds, or 0 if it never expires (src/storage/raw/raw_mvcc.rs).
 func (r Raw) GetKeyTTL(req *ports.RawGetKeyTTLRequest, reply *ports.RawGetKeyTTLReply) {
 	family, text := r.family(req.CF)
 	if reply.Text = text; family == nil {

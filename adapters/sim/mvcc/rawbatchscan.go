@@ -6,8 +6,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BatchScan reads pairs of one range after the other, at most EachLimit of each. Ranges of which one holds nothing are
-// an error of all (src/storage/mod.rs: raw_batch_scan, check_key_ranges).
+// BatchScan scans the ranges in order, and reads at most EachLimit pairs from each. One empty range fails the whole
+// request (src/storage/mod.rs: raw_batch_scan, check_key_ranges).
 func (r Raw) BatchScan(req *ports.RawBatchScanRequest, x Extent, reply *ports.RawBatchScanReply) {
 	switch family, text := r.family(req.CF); {
 	case family == nil:
@@ -20,14 +20,15 @@ func (r Raw) BatchScan(req *ports.RawBatchScanRequest, x Extent, reply *ports.Ra
 	for i := range req.Ranges {
 		var part ports.RawScanReply
 		r.Scan(&ports.RawScanRequest{
-			Range: spanOf(req, i), Limit: req.EachLimit, KeyOnly: req.KeyOnly, Reverse: req.Reverse, CF: req.CF,
+			Range: effectiveRange(req, i), Limit: req.EachLimit, KeyOnly: req.KeyOnly, Reverse: req.Reverse, CF: req.CF,
 		}, x, &part)
 		reply.Pairs = append(reply.Pairs, part.Pairs...)
 	}
 }
 
-// spanOf returns what is scanned of a range: an open bound at which the scan would end is where the next one begins.
-func spanOf(req *ports.RawBatchScanRequest, i int) ports.KeyRange {
+// effectiveRange returns the i-th range to scan. If the range is unbounded in the scan's direction, it ends where the
+// next range begins.
+func effectiveRange(req *ports.RawBatchScanRequest, i int) ports.KeyRange {
 	span := req.Ranges[i]
 	switch last := i+1 == len(req.Ranges); {
 	case last:
@@ -39,13 +40,13 @@ func spanOf(req *ports.RawBatchScanRequest, i int) ports.KeyRange {
 	return span
 }
 
-// Ordered reports whether each range of a scan can hold a key.
+// Ordered reports whether every range of a batch scan is non-empty.
 func Ordered(req *ports.RawBatchScanRequest) bool {
 	for i, r := range req.Ranges {
-		span := spanOf(req, i)
-		// Downwards, a next range that begins at the end of all keys leaves nothing.
-		nothing := req.Reverse && len(r.Start) == 0 && i+1 < len(req.Ranges) && len(req.Ranges[i+1].End) == 0
-		if nothing || len(span.End) > 0 && bytes.Compare(span.Start, span.End) >= 0 {
+		span := effectiveRange(req, i)
+		// In a reverse scan, the range is empty if it extends to a next range that begins at the end of the key space.
+		empty := req.Reverse && len(r.Start) == 0 && i+1 < len(req.Ranges) && len(req.Ranges[i+1].End) == 0
+		if empty || len(span.End) > 0 && bytes.Compare(span.Start, span.End) >= 0 {
 			return false
 		}
 	}

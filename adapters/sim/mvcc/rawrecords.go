@@ -6,19 +6,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxShortValue is the longest value that stands in its record (components/txn_types/src/types.rs).
+// maxShortValue is the maximum length of a value that is inlined in its write record
+// (components/txn_types/src/types.rs).
 const maxShortValue = 255
 
-// withRecords adds to the family "write" what a scan also meets there in a store with API version 1: the records of
-// transactions, each under its key's memcomparable form and the inverted commit timestamp (types.rs: append_ts). Other
-// commands do not see them here. Upwards, no more than the scan can take are added.
-func (r Raw) withRecords(family *ordered[rawValue], req *ports.RawScanRequest, x Extent) *ordered[rawValue] {
+// withWriteRecords returns family plus the transactional write records that a raw scan of the "write" column family
+// sees with API v1. A record's key is the memcomparable user key followed by the inverted commit_ts (types.rs:
+// append_ts). Other raw commands of this engine do not see the records. For a forward scan, records are added only
+// until the scan's limit is reached.
+func (r Raw) withWriteRecords(family *orderedMap[rawValue], req *ports.RawScanRequest, x Extent) *orderedMap[rawValue] {
 	keys := &r.engine.keys
 	if req.CF != "write" || keys.size == 0 {
 		return family
 	}
-	all := new(ordered[rawValue])
-	for at := (place{}); family.at(at) != nil; at = family.next(at) {
+	all := new(orderedMap[rawValue])
+	for at := (position{}); family.at(at) != nil; at = family.next(at) {
 		e := *family.at(at)
 		all.insert(&e)
 	}
@@ -35,7 +37,7 @@ func (r Raw) withRecords(family *ordered[rawValue], req *ports.RawScanRequest, x
 			w := &e.value.writes[i]
 			key := binary.BigEndian.AppendUint64(AppendEncoded(nil, e.key), ^uint64(w.CommitTS))
 			if req.Range.Contains(key) {
-				all.insert(&entry[rawValue]{key: key, value: rawValue{value: w.record()}})
+				all.insert(&entry[rawValue]{key: key, value: rawValue{value: w.encode()}})
 				added++
 			}
 		}
@@ -43,9 +45,9 @@ func (r Raw) withRecords(family *ordered[rawValue], req *ports.RawScanRequest, x
 	return all
 }
 
-// record is a write as TiKV stores it (components/txn_types/src/write.rs: to_bytes), without what was added for
-// overlapping rollbacks.
-func (w *Write) record() []byte {
+// encode returns the write record in TiKV's storage format (components/txn_types/src/write.rs: to_bytes), without the
+// fields for overlapped rollbacks.
+func (w *Write) encode() []byte {
 	kinds := map[ports.LockKind]byte{
 		ports.KindPut: 'P', ports.KindDelete: 'D', ports.KindLock: 'L', ports.KindRollback: 'R',
 	}

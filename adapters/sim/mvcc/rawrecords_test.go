@@ -14,7 +14,7 @@ func TestRecordsInRawScans(t *testing.T) {
 	for _, k := range []string{"a", "b"} {
 		b, at := e.begin(), e.entry([]byte(k))
 		for _, ts := range []ports.Timestamp{10, 20} {
-			b.changes = append(b.changes, change{kind: putWrite, at: at, write: Write{
+			b.changes = append(b.changes, change{kind: putWrite, entry: at, write: Write{
 				CommitTS: ts + 1, StartTS: ts, Kind: ports.KindPut, Value: []byte("v"),
 			}})
 		}

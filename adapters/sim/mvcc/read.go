@@ -7,77 +7,79 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Snapshot is what a read sees: the versions at TS, without the locks of the Resolved transactions and with those of
-// the Committed ones.
+// Snapshot describes a read at timestamp TS. The read ignores the locks of Resolved transactions, and reads through the
+// locks of Committed transactions.
 type Snapshot struct {
 	TS                  ports.Timestamp
 	Resolved, Committed []ports.Timestamp
 	Isolation           ports.Isolation
-	// CommitTS: the commit timestamps of values are returned. Locks have none, so that those of the Committed
-	// transactions are in the way like others (mvcc/reader/point_getter.rs: get_entry).
+	// CommitTS requests each value's commit_ts. A lock has no commit_ts, so the locks of Committed transactions then block
+	// the read like any other lock (mvcc/reader/point_getter.rs: get_entry).
 	CommitTS bool
 }
 
-// uses reports whether a read returns the value of a transaction's lock that is in its way.
-func (s *Snapshot) uses(l *Lock) bool { return !s.CommitTS && slices.Contains(s.Committed, l.StartTS) }
+// readsThrough reports whether the read returns the value of l instead of being blocked by it.
+func (s *Snapshot) readsThrough(l *Lock) bool {
+	return !s.CommitTS && slices.Contains(s.Committed, l.StartTS)
+}
 
-// read returns the value of a key and, if the snapshot demands it, its commit timestamp, or the error of a lock that is
-// in the way (mvcc/reader/point_getter.rs: get_entry).
-func (e *Engine) read(s *Snapshot, at *entry[columns], reverse bool) (v value, found bool, err *ports.KeyError) {
+// read returns a key's value, with its commit_ts if the snapshot requests it. It returns an error if a lock blocks the
+// read (mvcc/reader/point_getter.rs: get_entry).
+func (e *Engine) read(s *Snapshot, at *entry[columns], reverse bool) (v readResult, found bool, err *ports.KeyError) {
 	if l := at.value.lock; l != nil {
-		switch effect, err := s.meets(at.key, l); effect {
+		switch effect, err := s.checkLock(at.key, l); effect {
 		case ignoreLock:
-		case useLock:
+		case readThroughLock:
 			// load_data_from_lock: locks that carry no data were ignored already.
-			return value{data: l.Value}, l.Kind == ports.KindPut, nil
+			return readResult{data: l.Value}, l.Kind == ports.KindPut, nil
 		case blockedByLock:
-			return value{}, false, err
+			return readResult{}, false, err
 		}
 	}
 	if n := len(at.value.writes); s.Isolation == ports.IsolationRCCheckTS && n > 0 {
-		// A record of any kind will do (point_getter.rs: load_data). TiKV names the key in its stored form.
+		// A newer write record of any kind is a conflict (point_getter.rs: load_data). TiKV reports the encoded key.
 		if at.value.writes[n-1].CommitTS > s.TS {
-			met := at.value.writes[n-1].CommitTS
-			if reverse { // records are read upwards then (mvcc/reader/scanner/backward.rs: reverse_get)
-				met = at.value.writes[at.value.newest(s.TS)+1].CommitTS
+			conflictTS := at.value.writes[n-1].CommitTS
+			if reverse { // a reverse scan meets the oldest newer record first (mvcc/reader/scanner/backward.rs: reverse_get)
+				conflictTS = at.value.writes[at.value.newest(s.TS)+1].CommitTS
 			}
-			stored := binary.BigEndian.AppendUint64(AppendEncoded(nil, at.key), ^uint64(met))
-			err := writeConflict(stored, nil, s.TS, &Write{CommitTS: met}, ports.ConflictRCCheckTS)
-			return value{}, false, err
+			stored := binary.BigEndian.AppendUint64(AppendEncoded(nil, at.key), ^uint64(conflictTS))
+			err := writeConflict(stored, nil, s.TS, &Write{CommitTS: conflictTS}, ports.ConflictRCCheckTS)
+			return readResult{}, false, err
 		}
 	}
 	if w := at.value.visible(s.TS); w != nil {
 		v.data = w.Value
 		if s.CommitTS {
-			v.commit = w.CommitTS
+			v.commitTS = w.CommitTS
 		}
 		return v, true, nil
 	}
-	return value{}, false, nil
+	return readResult{}, false, nil
 }
 
-// value is a value with its commit timestamp, 0 if that is not wanted.
-type value struct {
-	data   []byte
-	commit ports.Timestamp
+// readResult is a value and its commit_ts, which is 0 unless requested.
+type readResult struct {
+	data     []byte
+	commitTS ports.Timestamp
 }
 
-// meets returns the effect of a lock on a read, and the error if it is in the way. A read that fails on locks of any
-// age also uses the value of a lock if it lists its transaction as committed (point_getter.rs: load_and_check_lock).
-func (s *Snapshot) meets(key []byte, l *Lock) (lockEffect, *ports.KeyError) {
+// checkLock returns a lock's effect on the read, and an error if the lock blocks it. An RCCheckTS read also reads
+// through the lock of a transaction that it lists as committed (point_getter.rs: load_and_check_lock).
+func (s *Snapshot) checkLock(key []byte, l *Lock) (lockEffect, *ports.KeyError) {
 	switch s.Isolation {
 	case ports.IsolationSI:
-		effect := s.conflict(key, l)
+		effect := s.lockEffectSI(key, l)
 		if effect == blockedByLock {
 			return effect, keyIsLocked(key, l)
 		}
 		return effect, nil
 	case ports.IsolationRCCheckTS:
-		err := s.lockedAnew(key, l)
+		err := s.checkLockRCCheckTS(key, l)
 		switch {
 		case err == nil:
-		case s.uses(l):
-			return useLock, nil
+		case s.readsThrough(l):
+			return readThroughLock, nil
 		default:
 			return blockedByLock, err
 		}
@@ -86,9 +88,9 @@ func (s *Snapshot) meets(key []byte, l *Lock) (lockEffect, *ports.KeyError) {
 	return ignoreLock, nil
 }
 
-// lockedAnew is the error of a read that fails if there is anything newer than its timestamp: here, a lock that may
-// carry data, whenever its transaction began (components/txn_types/src/lock.rs: check_ts_conflict_rc_check_ts).
-func (s *Snapshot) lockedAnew(key []byte, l *Lock) *ports.KeyError {
+// checkLockRCCheckTS returns a write conflict if an RCCheckTS read meets an unresolved lock that may change data,
+// regardless of the lock's start_ts (components/txn_types/src/lock.rs: check_ts_conflict_rc_check_ts).
+func (s *Snapshot) checkLockRCCheckTS(key []byte, l *Lock) *ports.KeyError {
 	if !l.mayWrite() || slices.Contains(s.Resolved, l.StartTS) {
 		return nil
 	}
@@ -99,12 +101,13 @@ type lockEffect uint8
 
 const (
 	ignoreLock lockEffect = iota
-	useLock
+	readThroughLock
 	blockedByLock
 )
 
-// conflict says what a lock means to a read (components/txn_types/src/lock.rs: check_ts_conflict_si).
-func (s *Snapshot) conflict(key []byte, l *Lock) lockEffect {
+// lockEffectSI returns a lock's effect on a read under snapshot isolation (components/txn_types/src/lock.rs:
+// check_ts_conflict_si).
+func (s *Snapshot) lockEffectSI(key []byte, l *Lock) lockEffect {
 	switch {
 	case l.StartTS > s.TS || !l.mayWrite():
 		return ignoreLock
@@ -114,8 +117,8 @@ func (s *Snapshot) conflict(key []byte, l *Lock) lockEffect {
 		return ignoreLock
 	case s.TS == ports.MaxTimestamp && string(key) == string(l.Primary) && !l.AsyncCommit:
 		return ignoreLock
-	case s.uses(l):
-		return useLock
+	case s.readsThrough(l):
+		return readThroughLock
 	}
 	return blockedByLock
 }
@@ -128,13 +131,14 @@ func (e *Engine) Get(key []byte, s *Snapshot, reply *ports.GetReply) {
 		return
 	}
 	v, found, err := e.read(s, at, false)
-	reply.Value, reply.CommitTS, reply.NotFound, reply.Err = v.data, v.commit, !found && err == nil, err
+	reply.Value, reply.CommitTS, reply.NotFound, reply.Err = v.data, v.commitTS, !found && err == nil, err
 }
 
-// BatchGet reads keys; each has an answer of its own, and one without a value has none (src/storage/mod.rs: batch_get).
+// BatchGet reads keys and returns a value or an error for each. It omits keys without a value (src/storage/mod.rs:
+// batch_get).
 func (e *Engine) BatchGet(keys [][]byte, s *Snapshot, reply *ports.BatchGetReply) {
 	for _, key := range keys {
-		if err := e.unreadable(key); err != nil {
+		if err := e.checkInRegion(key); err != nil {
 			reply.Pairs = append(reply.Pairs, ports.Pair{Err: err})
 			continue
 		}
@@ -143,21 +147,22 @@ func (e *Engine) BatchGet(keys [][]byte, s *Snapshot, reply *ports.BatchGetReply
 			continue
 		}
 		if v, found, err := e.read(s, at, false); found || err != nil {
-			reply.Pairs = append(reply.Pairs, pair(at.key, v, err))
+			reply.Pairs = append(reply.Pairs, toPair(at.key, v, err))
 		}
 	}
 }
 
-// pair is what became of one key; an error names it itself (src/storage/errors.rs: entry_result_to_kv_pair).
-func pair(key []byte, v value, err *ports.KeyError) ports.Pair {
+// toPair converts one key's result to a pair. An error pair has no key, because the error contains it
+// (src/storage/errors.rs: entry_result_to_kv_pair).
+func toPair(key []byte, v readResult, err *ports.KeyError) ports.Pair {
 	if err != nil {
 		return ports.Pair{Err: err}
 	}
-	return ports.Pair{Key: key, Value: v.data, CommitTS: v.commit}
+	return ports.Pair{Key: key, Value: v.data, CommitTS: v.commitTS}
 }
 
-// Scan reads at most Limit pairs inside the extent; a key whose lock is in the way is a pair with an error and counts
-// (txn/store.rs: Scanner::scan).
+// Scan reads at most Limit pairs inside the extent. A key that is blocked by a lock yields an error pair, which counts
+// toward Limit (txn/store.rs: Scanner::scan).
 func (e *Engine) Scan(req *ports.ScanRequest, x Extent, s *Snapshot, reply *ports.ScanReply) {
 	if x.Exceeded(req.Range, req.Reverse) {
 		reply.Err = abort("Error(Txn(Error(InvalidReqRange)))")
@@ -165,7 +170,7 @@ func (e *Engine) Scan(req *ports.ScanRequest, x Extent, s *Snapshot, reply *port
 		return
 	}
 	values := uint32(0)
-	take := func(at *entry[columns]) bool {
+	visit := func(at *entry[columns]) bool {
 		v, found, err := e.read(s, at, req.Reverse)
 		if found && req.SampleStep > 0 {
 			values++
@@ -174,7 +179,7 @@ func (e *Engine) Scan(req *ports.ScanRequest, x Extent, s *Snapshot, reply *port
 			}
 		}
 		if err != nil && err.Kind != ports.KeyLocked {
-			// Of the errors of a key only locks leave the others readable (server/service/kv.rs: future_scan).
+			// Any key error other than a lock fails the whole scan (server/service/kv.rs: future_scan).
 			reply.Err = err
 			reply.Pairs = append(reply.Pairs[:0], ports.Pair{Err: err})
 			return false
@@ -183,7 +188,7 @@ func (e *Engine) Scan(req *ports.ScanRequest, x Extent, s *Snapshot, reply *port
 			v.data = nil
 		}
 		if found || err != nil {
-			reply.Pairs = append(reply.Pairs, pair(at.key, v, err))
+			reply.Pairs = append(reply.Pairs, toPair(at.key, v, err))
 		}
 		return len(reply.Pairs) < int(req.Limit)
 	}
@@ -191,39 +196,41 @@ func (e *Engine) Scan(req *ports.ScanRequest, x Extent, s *Snapshot, reply *port
 		return
 	}
 	if req.Reverse {
-		scanDown(&e.keys, req.Range, x.Contains, x.txnEnd, take)
+		scanBackward(&e.keys, req.Range, x.Contains, x.reachesEnd, visit)
 	} else {
-		scanUp(&e.keys, req.Range, x.Contains, x.txnStart, take)
+		scanForward(&e.keys, req.Range, x.Contains, x.reachesStart, visit)
 	}
 }
 
-// txnStart and txnEnd report whether a transactional key is not below the extent's start, or its end.
-func (x Extent) txnStart(key []byte) bool { return compareEncoded(key, x.Start) >= 0 }
+// reachesStart reports whether a transactional key is at or after the extent's start.
+func (x Extent) reachesStart(key []byte) bool { return compareEncoded(key, x.Start) >= 0 }
 
-func (x Extent) txnEnd(key []byte) bool { return len(x.End) > 0 && compareEncoded(key, x.End) >= 0 }
+// reachesEnd reports whether a transactional key is at or after the extent's end.
+func (x Extent) reachesEnd(key []byte) bool { return len(x.End) > 0 && compareEncoded(key, x.End) >= 0 }
 
-// scanUp walks the entries that lie in the range and in the region, upwards, until take returns false. from is true
-// from the region's start on.
-func scanUp[T any](
-	o *ordered[T], r ports.KeyRange, inRegion func([]byte) bool, from func([]byte) bool, take func(*entry[T]) bool,
+// scanForward calls visit for the entries in the range and the region, in ascending order, until it returns false.
+// atStart must report whether a key is at or after the region's start.
+func scanForward[T any](
+	o *orderedMap[T], r ports.KeyRange, inRegion func([]byte) bool, atStart func([]byte) bool, visit func(*entry[T]) bool,
 ) {
-	at := o.seekFunc(from)
+	at := o.seekFunc(atStart)
 	if first, _ := o.seek(r.Start); first.chunk > at.chunk || first.chunk == at.chunk && first.index > at.index {
 		at = first
 	}
 	for ; ; at = o.next(at) {
 		e := o.at(at)
-		if e == nil || !r.Contains(e.key) || !inRegion(e.key) || !take(e) {
+		if e == nil || !r.Contains(e.key) || !inRegion(e.key) || !visit(e) {
 			return
 		}
 	}
 }
 
-// scanDown is scanUp downwards. beyond is true from the region's end on.
-func scanDown[T any](
-	o *ordered[T], r ports.KeyRange, inRegion func([]byte) bool, beyond func([]byte) bool, take func(*entry[T]) bool,
+// scanBackward is like scanForward, in descending order. atEnd must report whether a key is at or after the region's
+// end.
+func scanBackward[T any](
+	o *orderedMap[T], r ports.KeyRange, inRegion func([]byte) bool, atEnd func([]byte) bool, visit func(*entry[T]) bool,
 ) {
-	at := o.seekFunc(beyond)
+	at := o.seekFunc(atEnd)
 	if len(r.End) > 0 {
 		if last, _ := o.seek(r.End); last.chunk < at.chunk || last.chunk == at.chunk && last.index < at.index {
 			at = last
@@ -235,7 +242,7 @@ func scanDown[T any](
 			return
 		}
 		e := o.at(at)
-		if !r.Contains(e.key) || !inRegion(e.key) || !take(e) {
+		if !r.Contains(e.key) || !inRegion(e.key) || !visit(e) {
 			return
 		}
 	}

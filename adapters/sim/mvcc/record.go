@@ -8,40 +8,40 @@ import (
 
 // Lock is the lock of one key (components/txn_types/src/lock.rs).
 type Lock struct {
-	// The small fields lie together: a lock is copied several times on its way to its key.
+	// The small fields are adjacent to keep the struct compact, because each command copies a lock several times.
 	Kind        ports.LockKind
 	AsyncCommit bool
-	// WithConflict: a pessimistic lock that was taken in spite of a newer version.
+	// WithConflict marks a pessimistic lock that was acquired despite a newer version.
 	WithConflict bool
-	// memory: the lock is nowhere but in the leader's memory.
-	memory bool
+	// forEachInMemoryLock marks an in-memory pessimistic lock, which is not replicated.
+	inMemory bool
 
 	Primary                           []byte
 	StartTS, ForUpdateTS, MinCommitTS ports.Timestamp
 	TTL, TxnSize                      uint64
 	Value                             []byte
 	Secondaries                       [][]byte
-	// generation counts the flushes of a pipelined transaction; 0: the lock is no flushed one.
+	// generation is the number of the pipelined flush that wrote the lock, or 0 for other locks.
 	generation uint64
-	// shared are the locks of a key that is shared.
+	// shared holds the members of a shared lock. It is nil for an exclusive lock.
 	shared *sharedLocks
-	// rollbacks are protected rollbacks of other transactions that a commit of this one could overwrite.
+	// rollbacks holds the start_ts of other transactions' protected rollbacks that this lock's commit could overwrite.
 	rollbacks []ports.Timestamp
 }
 
 func (l *Lock) pessimistic() bool { return l.Kind == ports.KindPessimisticLock }
 
-// mayWrite reports whether a lock may stand for a change of data that a read could have to see.
+// mayWrite reports whether committing the lock may change the key's value.
 func (l *Lock) mayWrite() bool {
 	return l.shared == nil && l.Kind != ports.KindLock && !l.pessimistic()
 }
 
-// expired is TiKV's one rule, strict, on milliseconds.
+// expired reports whether the lock's TTL has passed at current. Like TiKV, it compares physical milliseconds strictly.
 func (l *Lock) expired(current ports.Timestamp) bool {
 	return uint64(l.StartTS.Physical())+l.TTL < uint64(current.Physical())
 }
 
-// Info is the lock as TiKV reports it.
+// Info returns the lock as TiKV reports it.
 func (l *Lock) Info(key []byte) ports.Lock {
 	if l.shared != nil {
 		info := ports.Lock{Key: key, Kind: l.Kind}
@@ -62,23 +62,25 @@ type Write struct {
 	CommitTS, StartTS ports.Timestamp
 	// Kind is KindPut, KindDelete, KindLock or KindRollback.
 	Kind ports.LockKind
-	// Protected rollbacks stay; others are collapsed by newer ones.
+	// Protected marks a rollback that a newer rollback must not collapse.
 	Protected bool
-	// OverlappedRollback: a protected rollback of the transaction that began at CommitTS is kept in this record.
+	// OverlappedRollback is true if this record also stands for the protected rollback of the transaction whose start_ts
+	// equals CommitTS.
 	OverlappedRollback bool
-	// fenced: the record was written again for that, when the next version was at fence, 0 for none.
-	fenced bool
-	fence  ports.Timestamp
-	Value  []byte
+	// hasGCFence is true if the record was rewritten for an overlapped rollback. gcFence is the commit_ts of the next
+	// version at that time, or 0 if there was none.
+	hasGCFence bool
+	gcFence    ports.Timestamp
+	Value      []byte
 }
 
-func (w *Write) data() bool { return w.Kind == ports.KindPut || w.Kind == ports.KindDelete }
+func (w *Write) changesData() bool { return w.Kind == ports.KindPut || w.Kind == ports.KindDelete }
 
-// columns are what is kept for one transactional key.
+// columns holds one transactional key's data in the lock and write column families.
 type columns struct {
 	// lock is nil when the key is not locked; [Engine.lock] and [Engine.unlock] set it.
 	lock *Lock
-	// writes ascend by CommitTS; there is at most one for each.
+	// writes is sorted by ascending CommitTS, without duplicates.
 	writes []Write
 }
 
@@ -91,10 +93,10 @@ func (c *columns) newest(ts ports.Timestamp) int {
 	return i
 }
 
-// visible returns the newest data record at or below ts, nil when there is none (reader.rs: get_write).
+// visible returns the Put that a read at ts sees, or nil if the key is missing or deleted (reader.rs: get_write).
 func (c *columns) visible(ts ports.Timestamp) *Write {
 	for i := c.newest(ts); i >= 0; i-- {
-		if w := &c.writes[i]; w.data() {
+		if w := &c.writes[i]; w.changesData() {
 			if w.Kind == ports.KindDelete {
 				return nil
 			}
@@ -104,11 +106,10 @@ func (c *columns) visible(ts ports.Timestamp) *Write {
 	return nil
 }
 
-// after returns the commit timestamp of the version that follows ts, 0 when there is none (reader.rs:
-// get_txn_commit_record).
-func (c *columns) after(ts ports.Timestamp) ports.Timestamp {
+// nextVersionTS returns the commit_ts of the first Put or Delete after ts, or 0 (reader.rs: get_txn_commit_record).
+func (c *columns) nextVersionTS(ts ports.Timestamp) ports.Timestamp {
 	for i := range c.writes {
-		if w := &c.writes[i]; w.CommitTS > ts && w.data() {
+		if w := &c.writes[i]; w.CommitTS > ts && w.changesData() {
 			return w.CommitTS
 		}
 	}
@@ -132,32 +133,32 @@ func (c *columns) drop(ts ports.Timestamp) {
 	}
 }
 
-// fate is the record of a transaction in the write column of one key (reader.rs: TxnCommitRecord).
-type fate struct {
-	// own is the transaction's record, nil when there is none.
-	own *Write
-	// rolledBack: its rollback is kept in another transaction's record.
+// commitRecord is the result of looking up a transaction in one key's write records (reader.rs: TxnCommitRecord).
+type commitRecord struct {
+	// write is the transaction's own write record, or nil.
+	write *Write
+	// rolledBack is true if the transaction's rollback is a flag in another transaction's record.
 	rolledBack bool
-	// overlapped is another transaction's record where the rollback of this one would be.
+	// overlapped is another transaction's record whose commit_ts equals this transaction's start_ts.
 	overlapped *Write
 }
 
-func (f *fate) committed() bool { return f.own != nil && f.own.Kind != ports.KindRollback }
+func (f *commitRecord) committed() bool { return f.write != nil && f.write.Kind != ports.KindRollback }
 
-// fate looks a transaction up (reader.rs: get_txn_commit_record).
-func (c *columns) fate(start ports.Timestamp) fate {
+// commitRecord looks up a transaction's commit or rollback on the key (reader.rs: get_txn_commit_record).
+func (c *columns) commitRecord(start ports.Timestamp) commitRecord {
 	for i := len(c.writes) - 1; i >= 0; i-- {
 		w := &c.writes[i]
 		switch {
 		case w.StartTS == start:
-			return fate{own: w}
+			return commitRecord{write: w}
 		case w.CommitTS == start && w.OverlappedRollback:
-			return fate{rolledBack: true}
+			return commitRecord{rolledBack: true}
 		case w.CommitTS == start:
-			return fate{overlapped: w}
+			return commitRecord{overlapped: w}
 		case w.CommitTS < start:
-			return fate{}
+			return commitRecord{}
 		}
 	}
-	return fate{}
+	return commitRecord{}
 }

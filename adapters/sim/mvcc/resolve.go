@@ -2,16 +2,16 @@ package mvcc
 
 import "github.com/tikvx/tikvx/ports"
 
-// ResolveLock commits (CommitTS > 0) or rolls back the locks of a transaction: the given keys, or, with no keys, all in
-// the extent, also those of several transactions (txn/commands/resolve_lock_lite.rs; resolve_lock_readphase.rs and
-// resolve_lock.rs). It returns the transactions that are committed according to it, since stores remember them.
+// ResolveLock commits (CommitTS > 0) or rolls back a transaction's locks on the given keys. Without keys, it resolves
+// all locks of one or more transactions in the extent (txn/commands/resolve_lock_lite.rs; resolve_lock_readphase.rs and
+// resolve_lock.rs). It returns the committed transactions, for the store's transaction status cache.
 func (e *Engine) ResolveLock(
 	req *ports.ResolveLockRequest, x Extent, reply *ports.ResolveLockReply,
 ) (known []ports.TxnInfo) {
 	b := e.begin()
 	if len(req.Keys) > 0 {
 		for _, key := range req.Keys {
-			if reply.Err = e.unreadable(key); reply.Err == nil {
+			if reply.Err = e.checkInRegion(key); reply.Err == nil {
 				reply.Err = resolveKey(b, e.entry(key), req.StartTS, req.CommitTS)
 			}
 			if reply.Err != nil {
@@ -19,22 +19,22 @@ func (e *Engine) ResolveLock(
 			}
 		}
 		e.apply(b)
-		return remember(nil, req.StartTS, req.CommitTS)
+		return appendCommitted(nil, req.StartTS, req.CommitTS)
 	}
 	resolve := func(at *entry[columns], l *Lock) {
 		start := l.StartTS
-		commit, concerned := decision(req, start)
+		commit, listed := requestedStatus(req, start)
 		switch {
-		case !concerned || l.memory || reply.Err != nil:
-			// What is only in memory is not looked for (resolve_lock_readphase.rs: scan_locks_from_storage).
+		case !listed || l.inMemory || reply.Err != nil:
+			// The scan does not see in-memory locks (resolve_lock_readphase.rs: scan_locks_from_storage).
 		case commit != 0 && commit <= start:
 			reply.Err = invalidTxnTSO(start, commit)
 		default:
 			reply.Err = resolveKey(b, at, start, commit)
-			known = remember(known, start, commit)
+			known = appendCommitted(known, start, commit)
 		}
 	}
-	e.locked(x, func(at *entry[columns]) {
+	e.forEachLock(x, func(at *entry[columns]) {
 		if at.value.lock.shared == nil {
 			resolve(at, at.value.lock)
 			return
@@ -54,9 +54,9 @@ func (e *Engine) ResolveLock(
 // none.
 func (e *Engine) SecondResolved(req *ports.ResolveLockRequest, x Extent) (second []byte) {
 	n := 0
-	e.lockedWhile(x, func(at *entry[columns]) bool {
+	e.scanLocks(x, func(at *entry[columns]) bool {
 		l := at.value.lock
-		if _, concerned := decision(req, l.StartTS); !concerned || l.shared != nil || l.memory {
+		if _, listed := requestedStatus(req, l.StartTS); !listed || l.shared != nil || l.inMemory {
 			return true
 		}
 		if n++; n == 2 {
@@ -67,17 +67,17 @@ func (e *Engine) SecondResolved(req *ports.ResolveLockRequest, x Extent) (second
 	return second
 }
 
-// remember adds a transaction to a list if it is committed, unless it was added last.
-func remember(known []ports.TxnInfo, start, commit ports.Timestamp) []ports.TxnInfo {
+// appendCommitted appends a transaction to known if it is committed and is not already the last element.
+func appendCommitted(known []ports.TxnInfo, start, commit ports.Timestamp) []ports.TxnInfo {
 	if n := len(known); commit == 0 || n > 0 && known[n-1].StartTS == start {
 		return known
 	}
 	return append(known, ports.TxnInfo{StartTS: start, CommitTS: commit})
 }
 
-// decision is what a request says of a transaction, if anything; of two answers it takes the last
-// (txn/commands/mod.rs: From<ResolveLockRequest>).
-func decision(req *ports.ResolveLockRequest, start ports.Timestamp) (commit ports.Timestamp, concerned bool) {
+// requestedStatus returns the commit_ts that the request gives a transaction, 0 for a rollback, and whether the request
+// lists the transaction. The last of several entries wins (txn/commands/mod.rs: From<ResolveLockRequest>).
+func requestedStatus(req *ports.ResolveLockRequest, start ports.Timestamp) (commit ports.Timestamp, listed bool) {
 	if req.StartTS != 0 {
 		return req.CommitTS, start == req.StartTS
 	}
@@ -96,16 +96,16 @@ func resolveKey(b *batch, at *entry[columns], start, commit ports.Timestamp) *po
 	return cleanup(b, at, start)
 }
 
-// locked calls f for every locked key of an extent, in key order. f must not change the order of keys.
-func (e *Engine) locked(x Extent, f func(at *entry[columns])) {
-	e.lockedWhile(x, func(at *entry[columns]) bool {
+// forEachLock calls f for every locked key of an extent, in key order. f must not insert or remove keys.
+func (e *Engine) forEachLock(x Extent, f func(at *entry[columns])) {
+	e.scanLocks(x, func(at *entry[columns]) bool {
 		f(at)
 		return true
 	})
 }
 
-// lockedWhile is locked until f returns false.
-func (e *Engine) lockedWhile(x Extent, f func(at *entry[columns]) bool) {
+// scanLocks is like forEachLock, but stops when f returns false.
+func (e *Engine) scanLocks(x Extent, f func(at *entry[columns]) bool) {
 	at := e.keys.seekFunc(func(key []byte) bool { return compareEncoded(key, x.Start) >= 0 })
 	for ; ; at = e.keys.next(at) {
 		entry := e.keys.at(at)

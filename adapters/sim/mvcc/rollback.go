@@ -6,12 +6,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BatchRollback rolls keys back, all or none (txn/commands/rollback.rs). Where there is nothing to roll back it leaves
-// a record, so that a late prewrite of the transaction fails; a key that is committed is an error.
+// BatchRollback rolls back all keys or none (txn/commands/rollback.rs). A key without the transaction's lock also gets
+// a rollback record, so that a late prewrite fails. A committed key is an error.
 func (e *Engine) BatchRollback(req *ports.BatchRollbackRequest, reply *ports.BatchRollbackReply) {
 	b := e.begin()
 	for _, key := range req.Keys {
-		if reply.Err = e.unreadable(key); reply.Err == nil {
+		if reply.Err = e.checkInRegion(key); reply.Err == nil {
 			reply.Err = cleanup(b, e.entry(key), req.StartTS)
 		}
 		if reply.Err != nil {
@@ -21,35 +21,37 @@ func (e *Engine) BatchRollback(req *ports.BatchRollbackRequest, reply *ports.Bat
 	e.apply(b)
 }
 
-// cleanup rolls one key back whatever its lock's life (txn/actions/cleanup.rs with current_ts 0, unprotected).
+// cleanup rolls back one key regardless of its lock's TTL (txn/actions/cleanup.rs with current_ts 0, unprotected).
 func cleanup(b *batch, at *entry[columns], start ports.Timestamp) *ports.KeyError {
-	if l := own(at, start); l != nil {
+	if l := txnLock(at, start); l != nil {
 		rollbackLock(b, at, l)
 		return nil
 	}
-	fate := at.value.fate(start)
+	record := at.value.commitRecord(start)
 	switch {
-	case fate.committed():
-		return committed(at.key, start, fate.own.CommitTS)
-	case fate.own != nil || fate.rolledBack:
+	case record.committed():
+		return alreadyCommitted(at.key, start, record.write.CommitTS)
+	case record.write != nil || record.rolledBack:
 		return nil
 	}
-	rollbackMissing(b, at, start, fate.overlapped, false)
+	rollbackMissing(b, at, start, record.overlapped, false)
 	return nil
 }
 
 // rollbackLock replaces a transaction's own lock by a rollback record, which is protected on the primary and on flushed
 // keys (txn/actions/check_txn_status.rs: rollback_lock).
 func rollbackLock(b *batch, at *entry[columns], l *Lock) {
-	fate := at.value.fate(l.StartTS)
-	if fate.committed() {
-		panic(fmt.Sprintf("mvcc: transaction %d is committed at %d and still holds a lock", l.StartTS, fate.own.CommitTS))
+	record := at.value.commitRecord(l.StartTS)
+	if record.committed() {
+		panic(fmt.Sprintf("mvcc: transaction %d is committed at %d and still holds a lock",
+			l.StartTS, record.write.CommitTS))
 	}
-	if fate.own == nil && !fate.rolledBack {
-		// No shared lock is a primary (rollback_shared_lock).
+	if record.write == nil && !record.rolledBack {
+		// A shared lock is never a primary (rollback_shared_lock).
 		primary := !at.value.lock.isShared() && string(at.key) == string(l.Primary)
-		// A flushed lock may come again, and be held against what others have written meanwhile.
-		writeRollback(b, at, l.StartTS, primary || l.generation > 0, fate.overlapped)
+		// A flushed key is protected too: a late flush could lock it again, and be checked against other transactions' newer
+		// writes.
+		writeRollback(b, at, l.StartTS, primary || l.generation > 0, record.overlapped)
 		collapse(b, at, l.StartTS)
 	}
 	b.unlock(at, l.StartTS, 0)
@@ -67,8 +69,8 @@ func rollbackMissing(b *batch, at *entry[columns], start ports.Timestamp, overla
 	writeRollback(b, at, start, protected, overlapped)
 }
 
-// writeRollback writes a rollback record; in the place of another transaction's record it becomes a mark of that
-// record, if it has to be kept at all (check_txn_status.rs: make_rollback).
+// writeRollback writes a rollback record. If another transaction's record has the same timestamp, a protected rollback
+// becomes a flag in that record, and an unprotected rollback is dropped (check_txn_status.rs: make_rollback).
 func writeRollback(b *batch, at *entry[columns], start ports.Timestamp, protected bool, overlapped *Write) {
 	if overlapped == nil {
 		b.putWrite(at, Write{CommitTS: start, StartTS: start, Kind: ports.KindRollback, Protected: protected})
@@ -76,7 +78,7 @@ func writeRollback(b *batch, at *entry[columns], start ports.Timestamp, protecte
 	}
 	if protected {
 		w := *overlapped
-		w.OverlappedRollback, w.fenced, w.fence = true, true, at.value.after(start)
+		w.OverlappedRollback, w.hasGCFence, w.gcFence = true, true, at.value.nextVersionTS(start)
 		b.putWrite(at, w)
 	}
 }
@@ -111,15 +113,15 @@ func (e *Engine) PessimisticRollback(
 ) {
 	b := e.begin()
 	release := func(at *entry[columns]) {
-		if l := own(at, req.StartTS); l != nil && l.pessimistic() && l.ForUpdateTS <= req.ForUpdateTS {
+		if l := txnLock(at, req.StartTS); l != nil && l.pessimistic() && l.ForUpdateTS <= req.ForUpdateTS {
 			b.unlock(at, req.StartTS, 0)
 		}
 	}
 	if len(req.Keys) == 0 {
-		e.locked(x, release)
+		e.forEachLock(x, release)
 	}
 	for _, key := range req.Keys {
-		if err := e.unreadable(key); err != nil {
+		if err := e.checkInRegion(key); err != nil {
 			reply.Errors = append(reply.Errors, *err)
 			return
 		}

@@ -6,12 +6,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ScanLock lists locks of every kind in a range, of transactions that began at MaxTS or earlier
-// (src/storage/mod.rs: scan_lock; mvcc/reader/reader.rs: scan_locks_from_storage). Of shared locks each counts, and
-// only those that were asked for are listed.
+// ScanLock lists the locks of all kinds in a range whose start_ts is at most MaxTS (src/storage/mod.rs: scan_lock;
+// mvcc/reader/reader.rs: scan_locks_from_storage). Each member of a shared lock is filtered separately and counts
+// toward the limit.
 func (e *Engine) ScanLock(req *ports.ScanLockRequest, x Extent, reply *ports.ScanLockReply) {
 	count := 0
-	scanUp(&e.keys, req.Range, x.Contains, x.txnStart, func(at *entry[columns]) bool {
+	scanForward(&e.keys, req.Range, x.Contains, x.reachesStart, func(at *entry[columns]) bool {
 		if at.value.lock == nil {
 			return true
 		}

@@ -377,7 +377,7 @@ func (s *script) show() string {
 
 func showLock(b *strings.Builder, l *Lock) {
 	fmt.Fprintf(b, " lock %s %s primary %s", number(l.StartTS), kindName(l.Kind), l.Primary)
-	if l.memory {
+	if l.inMemory {
 		b.WriteString(" in memory")
 	}
 	if l.MinCommitTS != 0 {

@@ -9,15 +9,15 @@ import (
 // sharedLocks are the locks on a key that several transactions hold at once (components/txn_types/src/lock.rs:
 // SharedLocks). The [Lock] that carries them has KindSharedLock and nothing else.
 type sharedLocks struct {
-	// members ascend by StartTS. They are pessimistic locks, or, once they are prewritten, locks of KindLock. The list is
-	// never changed in place.
+	// members is sorted by StartTS. A member is a pessimistic lock, or a KindLock lock after its prewrite. The slice is
+	// never modified in place.
 	members []Lock
-	// shrinkOnly: an exclusive request has met these locks, and no other transaction may join them.
+	// shrinkOnly is true after an exclusive request has met these locks. No other transaction may then join them.
 	shrinkOnly bool
 }
 
-// Shared returns the locks of which a set of shared locks consists, nil when it is no set, or no lock. They must not be
-// kept or changed.
+// Shared returns the members of a shared lock, or nil if l is nil or exclusive. The caller must not retain or modify
+// them.
 func (l *Lock) Shared() []Lock {
 	if !l.isShared() {
 		return nil
@@ -42,15 +42,15 @@ func (s *sharedLocks) index(start ports.Timestamp) (int, bool) {
 	})
 }
 
-// of returns the lock of a transaction, nil when it holds none.
-func (s *sharedLocks) of(start ports.Timestamp) *Lock {
+// member returns a transaction's lock in the set, or nil.
+func (s *sharedLocks) member(start ports.Timestamp) *Lock {
 	if i, ok := s.index(start); ok {
 		return &s.members[i]
 	}
 	return nil
 }
 
-// with returns the set with the lock of one transaction, in the place of the one that it had.
+// with returns a copy of the set that contains l, replacing any member of the same transaction.
 func (s *sharedLocks) with(l Lock) *sharedLocks {
 	if s == nil {
 		return &sharedLocks{members: []Lock{l}}
@@ -66,7 +66,7 @@ func (s *sharedLocks) with(l Lock) *sharedLocks {
 	return &n
 }
 
-// without returns the set without the lock of one transaction, nil when nothing is left.
+// without returns a copy of the set without a transaction's lock, or nil if the copy would be empty.
 func (s *sharedLocks) without(start ports.Timestamp) *sharedLocks {
 	n := *s
 	n.members = slices.DeleteFunc(slices.Clone(s.members), func(l Lock) bool { return l.StartTS == start })
@@ -76,44 +76,43 @@ func (s *sharedLocks) without(start ports.Timestamp) *sharedLocks {
 	return &n
 }
 
-// set is the lock that carries a set.
-func (s *sharedLocks) set() Lock { return Lock{Kind: ports.KindSharedLock, shared: s} }
+// asLock wraps the set in a Lock.
+func (s *sharedLocks) asLock() Lock { return Lock{Kind: ports.KindSharedLock, shared: s} }
 
-// concerned returns the lock that a mutation has to do with: that of the key, or, when that is a set, the transaction's
-// own in it (txn/actions/prewrite.rs: prewrite_with_generation).
-func (k *keyPrewrite) concerned(l *Lock) (*Lock, *ports.KeyError) {
+// lockToCheck returns the lock that the mutation is checked against: l itself, or the transaction's own member if l is
+// a shared lock (txn/actions/prewrite.rs: prewrite_with_generation).
+func (k *keyPrewrite) lockToCheck(l *Lock) (*Lock, *ports.KeyError) {
 	shared := k.mutation.Kind == ports.KindSharedLock
 	if l.shared == nil {
 		if shared {
-			return nil, keyIsLocked(k.at.key, l)
+			return nil, keyIsLocked(k.entry.key, l)
 		}
 		return l, nil
 	}
-	own := l.shared.of(k.req.StartTS)
+	own := l.shared.member(k.req.StartTS)
 	switch {
 	case own == nil && shared:
 		return nil, k.lockNotFound("LockMissingAmendFail")
 	case own == nil:
-		return nil, keyIsLocked(k.at.key, l)
+		return nil, keyIsLocked(k.entry.key, l)
 	case !shared:
 		return nil, abort("use Op::SharedLock to prewrite on a shared lock")
 	}
 	return own, nil
 }
 
-// keep adds a mutation's lock to the batch: to a set that has a lock of the transaction already, else as the key's own.
-// Shared locks are neither committed at once nor asynchronously, unless the batch has just given that up
-// (prewrite.rs: write_lock).
-func (k *keyPrewrite) keep(l *Lock, asWished bool) *ports.KeyError {
+// putLock adds the mutation's lock to the batch, as a member if the key has a shared lock. A shared lock rejects 1PC
+// and async commit, unless this key has made the batch fall back to 2PC (prewrite.rs: write_lock).
+func (k *keyPrewrite) putLock(l *Lock, noFallback bool) *ports.KeyError {
 	switch {
-	case !k.at.value.lock.isShared():
-		k.batch.putLock(k.at, l)
-	case k.onePC && asWished:
+	case !k.entry.value.lock.isShared():
+		k.batch.putLock(k.entry, l)
+	case k.onePC && noFallback:
 		return abort("shared lock prewrite is incompatible with one-phase commit")
-	case k.async && asWished:
+	case k.async && noFallback:
 		return abort("shared lock prewrite cannot use async-commit, falling back to 2PC")
 	default:
-		k.batch.putShared(k.at, l)
+		k.batch.putShared(k.entry, l)
 	}
 	return nil
 }

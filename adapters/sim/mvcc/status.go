@@ -14,75 +14,77 @@ func MaxTS(req *ports.CheckTxnStatusRequest) ports.Timestamp {
 	return ts
 }
 
-// CheckTxnStatus returns the status of a transaction according to its primary key, and decides it where nothing else
-// can (txn/commands/check_txn_status.rs).
+// CheckTxnStatus returns a transaction's status according to its primary key. It may roll the transaction back if the
+// primary lock is expired or missing (txn/commands/check_txn_status.rs).
 func (e *Engine) CheckTxnStatus(req *ports.CheckTxnStatusRequest, reply *ports.CheckTxnStatusReply) {
 	b := e.begin()
-	s := status{req: req, reply: reply, batch: b, at: e.entry(req.Primary)}
-	switch l := own(s.at, req.LockTS); {
-	case s.at.value.lock.isShared():
+	s := statusCheck{req: req, reply: reply, batch: b, entry: e.entry(req.Primary)}
+	switch l := txnLock(s.entry, req.LockTS); {
+	case s.entry.value.lock.isShared():
 		// A key with shared locks is never a primary, whichever transactions hold them.
-		reply.Err = primaryMismatch(s.at.key, s.at.value.lock)
+		reply.Err = primaryMismatch(s.entry.key, s.entry.value.lock)
 	case l != nil:
-		s.locked(l)
+		s.handleLock(l)
 	default:
-		s.missing()
+		s.handleMissingLock()
 	}
 	if reply.Err == nil {
 		e.apply(b)
 	}
 }
 
-type status struct {
+type statusCheck struct {
 	req   *ports.CheckTxnStatusRequest
 	reply *ports.CheckTxnStatusReply
 	batch *batch
-	at    *entry[columns]
+	entry *entry[columns]
 }
 
-// locked handles a primary that the transaction still holds
-// (txn/actions/check_txn_status.rs: check_txn_status_lock_exists).
-func (s *status) locked(l *Lock) {
-	if s.req.VerifyIsPrimary && string(l.Primary) != string(s.at.key) {
-		s.mismatch(l)
+// handleLock handles a primary key that the transaction still has locked (txn/actions/check_txn_status.rs:
+// check_txn_status_lock_exists).
+func (s *statusCheck) handleLock(l *Lock) {
+	if s.req.VerifyIsPrimary && string(l.Primary) != string(s.entry.key) {
+		s.handlePrimaryMismatch(l)
 		return
 	}
 	if l.AsyncCommit && !s.req.ForceSyncCommit {
-		s.alive(l, false)
+		s.reportAlive(l, false)
 		return
 	}
 	if l.pessimistic() {
-		if s.pessimistic(l) {
+		if s.handlePessimistic(l) {
 			return
 		}
 	} else if l.expired(s.req.CurrentTS) {
-		rollbackLock(s.batch, s.at, l)
+		rollbackLock(s.batch, s.entry, l)
 		s.reply.Action = ports.ActionTTLExpireRollback
 		return
 	}
-	s.push(l)
+	s.pushMinCommitTS(l)
 }
 
-// mismatch handles a lock whose primary is another key: the one that was asked about is no primary, or no longer.
-func (s *status) mismatch(l *Lock) {
+// handlePrimaryMismatch handles a lock that names another key as its primary. The requested key is not, or no longer,
+// the primary.
+func (s *statusCheck) handlePrimaryMismatch(l *Lock) {
 	if !l.pessimistic() || s.req.ResolvingPessimisticLock {
-		s.reply.Err = primaryMismatch(s.at.key, l)
+		s.reply.Err = primaryMismatch(s.entry.key, l)
 		return
 	}
-	// A prewrite lock names this key as its primary, and prewrite locks are right: the pessimistic lock is stale.
-	s.rollMissing(false)
+	// The caller met a prewrite lock that names this key as its primary. Prewrite locks always name the true primary, so
+	// this pessimistic lock is stale.
+	s.checkWriteRecord(false)
 	if s.reply.Err == nil {
-		s.batch.unlock(s.at, l.StartTS, 0)
+		s.batch.unlock(s.entry, l.StartTS, 0)
 	}
 }
 
-// pessimistic handles a pessimistic primary lock and reports whether the question is answered
+// handlePessimistic handles a pessimistic primary lock and reports whether the reply is complete
 // (check_txn_status_from_pessimistic_primary_lock).
-func (s *status) pessimistic(l *Lock) bool {
+func (s *statusCheck) handlePessimistic(l *Lock) bool {
 	if l.WithConflict {
-		if fate := s.at.value.fate(s.req.LockTS); fate.own != nil || fate.rolledBack {
-			s.decided(&fate)
-			s.batch.unlock(s.at, l.StartTS, 0)
+		if record := s.entry.value.commitRecord(s.req.LockTS); record.write != nil || record.rolledBack {
+			s.reportFinished(&record)
+			s.batch.unlock(s.entry, l.StartTS, 0)
 			return true
 		}
 	}
@@ -90,31 +92,32 @@ func (s *status) pessimistic(l *Lock) bool {
 	case !l.expired(s.req.CurrentTS):
 		return false
 	case s.req.ResolvingPessimisticLock:
-		// The transaction may be alive and have changed its primary: nothing final may be said.
-		s.batch.unlock(s.at, l.StartTS, 0)
+		// The transaction may be alive with a different primary, so no rollback record is written.
+		s.batch.unlock(s.entry, l.StartTS, 0)
 		s.reply.Action = ports.ActionTTLExpirePessimisticRollback
 	default:
-		rollbackLock(s.batch, s.at, l)
+		rollbackLock(s.batch, s.entry, l)
 		s.reply.Action = ports.ActionTTLExpireRollback
 	}
 	return true
 }
 
-// push moves min_commit_ts beyond the caller, so that its reads need not wait for this lock.
-func (s *status) push(l *Lock) {
+// pushMinCommitTS raises the lock's min_commit_ts above the caller's start_ts, so that the caller's reads can bypass
+// the lock.
+func (s *statusCheck) pushMinCommitTS(l *Lock) {
 	caller := s.req.CallerStartTS
 	pushed := *l
 	if l.MinCommitTS != 0 && caller != ports.MaxTimestamp && caller >= l.MinCommitTS {
-		pushed.memory = false // whatever is written is replicated
+		pushed.inMemory = false // a rewritten lock is replicated
 		pushed.MinCommitTS = max(caller+1, s.req.CurrentTS)
-		s.batch.putLock(s.at, &pushed)
+		s.batch.putLock(s.entry, &pushed)
 	}
-	beyond := caller != 0 && pushed.MinCommitTS > caller || caller == ports.MaxTimestamp
-	s.alive(&pushed, beyond)
+	canBypass := caller != 0 && pushed.MinCommitTS > caller || caller == ports.MaxTimestamp
+	s.reportAlive(&pushed, canBypass)
 }
 
-// alive reports a lock (server/service/kv.rs: future_check_txn_status).
-func (s *status) alive(l *Lock, pushed bool) {
+// reportAlive fills in the reply for a transaction that is still alive (server/service/kv.rs: future_check_txn_status).
+func (s *statusCheck) reportAlive(l *Lock, pushed bool) {
 	if pushed {
 		s.reply.Action = ports.ActionMinCommitTSPushed
 	}
@@ -123,43 +126,45 @@ func (s *status) alive(l *Lock, pushed bool) {
 	s.reply.Lock = &info
 }
 
-// missing handles a primary that the transaction does not hold (check_txn_status_missing_lock).
-func (s *status) missing() { s.rollMissing(true) }
+// handleMissingLock handles a primary key that the transaction has not locked (check_txn_status_missing_lock).
+func (s *statusCheck) handleMissingLock() { s.checkWriteRecord(true) }
 
-// rollMissing looks the transaction up in the write column; one that left nothing is rolled back if the caller asks for
-// that. marks says whether the reply mentions another transaction's lock on the key.
-func (s *status) rollMissing(marks bool) {
-	fate := s.at.value.fate(s.req.LockTS)
+// checkWriteRecord looks the transaction up in the write column. A transaction without a record is rolled back if the
+// request asks for that. If markLock is set, the rollback is also recorded in another transaction's async-commit lock
+// on the key.
+func (s *statusCheck) checkWriteRecord(markLock bool) {
+	record := s.entry.value.commitRecord(s.req.LockTS)
 	switch {
-	case fate.own != nil || fate.rolledBack:
-		s.decided(&fate)
+	case record.write != nil || record.rolledBack:
+		s.reportFinished(&record)
 	case !s.req.RollbackIfNotExist:
-		s.reply.Err = txnNotFound(s.at.key, s.req.LockTS)
+		s.reply.Err = txnNotFound(s.entry.key, s.req.LockTS)
 	case s.req.ResolvingPessimisticLock:
 		s.reply.Action = ports.ActionLockNotExistDoNothing
 	default:
-		if marks {
-			rollbackMissing(s.batch, s.at, s.req.LockTS, fate.overlapped, true)
+		if markLock {
+			rollbackMissing(s.batch, s.entry, s.req.LockTS, record.overlapped, true)
 		} else {
-			writeRollback(s.batch, s.at, s.req.LockTS, true, fate.overlapped)
+			writeRollback(s.batch, s.entry, s.req.LockTS, true, record.overlapped)
 		}
 		s.reply.Action = ports.ActionLockNotExistRollback
 	}
 }
 
-// decided reports a record; a rollback has neither life nor commit timestamp, and no action.
-func (s *status) decided(f *fate) {
+// reportFinished fills in the reply for a finished transaction. The reply for a rollback has no TTL, commit_ts or
+// action.
+func (s *statusCheck) reportFinished(f *commitRecord) {
 	if f.committed() {
-		s.reply.CommitTS = f.own.CommitTS
+		s.reply.CommitTS = f.write.CommitTS
 	}
 }
 
-// TxnHeartBeat prolongs the life of a lock (txn/commands/txn_heart_beat.rs), and raises the min_commit_ts of a flushed
-// one. It never shortens or lowers them.
+// TxnHeartBeat extends a lock's TTL (txn/commands/txn_heart_beat.rs), and raises a flushed lock's min_commit_ts. It
+// never lowers either.
 func (e *Engine) TxnHeartBeat(req *ports.TxnHeartBeatRequest, reply *ports.TxnHeartBeatReply) {
 	b := e.begin()
 	at := e.entry(req.Primary)
-	l := own(at, req.StartTS)
+	l := txnLock(at, req.StartTS)
 	if l == nil {
 		reply.Err = txnNotFound(at.key, req.StartTS)
 		return
@@ -168,14 +173,14 @@ func (e *Engine) TxnHeartBeat(req *ports.TxnHeartBeatRequest, reply *ports.TxnHe
 		reply.Err = primaryMismatch(at.key, at.value.lock)
 		return
 	}
-	prolonged := *l
-	if prolonged.TTL < req.AdviseLockTTL {
-		prolonged.TTL, prolonged.memory = req.AdviseLockTTL, false
+	extended := *l
+	if extended.TTL < req.AdviseLockTTL {
+		extended.TTL, extended.inMemory = req.AdviseLockTTL, false
 	}
 	if !l.AsyncCommit && l.generation > 0 {
-		prolonged.MinCommitTS = max(l.MinCommitTS, req.MinCommitTS)
+		extended.MinCommitTS = max(l.MinCommitTS, req.MinCommitTS)
 	}
-	b.putLock(at, &prolonged)
+	b.putLock(at, &extended)
 	e.apply(b)
-	reply.TTL = prolonged.TTL
+	reply.TTL = extended.TTL
 }

@@ -4,9 +4,9 @@ import "github.com/tikvx/tikvx/ports"
 
 // Pessimistic reports whether a key of the extent has a pessimistic lock.
 func (e *Engine) Pessimistic(x Extent) bool {
-	for at := e.keys.seekFunc(x.txnStart); ; at = e.keys.next(at) {
+	for at := e.keys.seekFunc(x.reachesStart); ; at = e.keys.next(at) {
 		entry := e.keys.at(at)
-		if entry == nil || x.txnEnd(entry.key) {
+		if entry == nil || x.reachesEnd(entry.key) {
 			return false
 		}
 		if entry.value.lock != nil && entry.value.lock.pessimistic() {
@@ -15,15 +15,15 @@ func (e *Engine) Pessimistic(x Extent) bool {
 	}
 }
 
-// Oldest returns the start of the oldest transaction that has locked data of the extent, [ports.MaxTimestamp] when
-// there is none. Pessimistic locks and those that lock only do not count (components/resolved_ts/src/cmd.rs:
-// decode_lock). For a transaction whose locks were flushed, large returns from which timestamp on it may be committed,
-// and whether it still may (resolver.rs: oldest_transaction).
+// Oldest returns the minimum start_ts of the extent's Put and Delete locks, or [ports.MaxTimestamp] if there are none
+// (components/resolved_ts/src/cmd.rs: decode_lock). For a flushed lock it calls large, which returns the transaction's
+// min_commit_ts and whether the transaction is still running. A running transaction counts as min_commit_ts minus one,
+// and a finished one is ignored (resolver.rs: oldest_transaction).
 func (e *Engine) Oldest(x Extent, large func(start ports.Timestamp) (ports.Timestamp, bool)) ports.Timestamp {
 	oldest := ports.MaxTimestamp
-	for at := e.keys.seekFunc(x.txnStart); ; at = e.keys.next(at) {
+	for at := e.keys.seekFunc(x.reachesStart); ; at = e.keys.next(at) {
 		entry := e.keys.at(at)
-		if entry == nil || x.txnEnd(entry.key) {
+		if entry == nil || x.reachesEnd(entry.key) {
 			return oldest
 		}
 		l := entry.value.lock

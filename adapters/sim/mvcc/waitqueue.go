@@ -7,22 +7,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// WakeDelay is the time from the last release of a key until the requests that it did not wake are answered
+// WakeDelay is the delay between a key's last release and the wake-up of its remaining waiters
 // (src/server/lock_manager/config.rs: wake_up_delay_duration).
 const WakeDelay = 20 * time.Millisecond
 
 // Waiter is a request that waits for the lock of one key (src/storage/lock_manager/lock_waiting_queue.rs:
 // LockWaitEntry).
 type Waiter struct {
-	// Token names the waiter; no two have the same.
+	// Token identifies the waiter uniquely.
 	Token   uint64
 	Key     []byte
 	StartTS ports.Timestamp
-	// Resumable waiters go on when they are woken; the others are answered with an error, so that their clients begin
-	// again. Shared ones want to share the lock.
+	// A Resumable waiter continues when it is woken. Any other waiter gets an error, so that its client retries. A Shared
+	// waiter requests a shared lock.
 	Resumable, Shared bool
 
-	// round is how often others had been woken when the waiter came, once it has come.
+	// round is the queue's round when the waiter was first pushed. It is valid if queued is true.
 	round  int
 	queued bool
 }
@@ -30,20 +30,20 @@ type Waiter struct {
 // WaitQueues are the queues of one store, one for each key (lock_waiting_queue.rs: LockWaitQueues). The transaction
 // that began first is woken first. The zero value has no waiters.
 type WaitQueues struct {
-	queues map[string]*waitQueue
-	alarms uint64
-	count  int
+	queues      map[string]*waitQueue
+	lastAlarmID uint64
+	count       int
 }
 
 // waitQueue is the queue of one key (lock_waiting_queue.rs: KeyLockWaitState).
 type waitQueue struct {
 	// waiters ascend by StartTS; requests of one transaction stay in the order of their arrival.
 	waiters []Waiter
-	// round counts the requests that were woken and have to begin again.
+	// round counts the non-resumable waiters that releases have woken.
 	round int
-	// last is what has released the key last.
+	// last is the key's most recent release.
 	last Release
-	// alarm is the id of the alarm that is set, 0 for none, due when it goes off.
+	// alarm is the ID of the pending alarm, or 0. due is the time at which it fires.
 	alarm uint64
 	due   ports.Instant
 }
@@ -58,7 +58,7 @@ type Alarm struct {
 // Len returns the number of waiters.
 func (q *WaitQueues) Len() int { return q.count }
 
-// Push lets a request wait (push_lock_wait).
+// Push adds a waiter to its key's queue (push_lock_wait).
 func (q *WaitQueues) Push(w Waiter) {
 	if q.queues == nil {
 		q.queues = map[string]*waitQueue{}
@@ -79,9 +79,9 @@ func (q *WaitQueues) Push(w Waiter) {
 	q.count++
 }
 
-// Release takes the requests from the queue that are woken when a key is released: the first, and with one that shares
-// the lock all that follow it and would share it, too. If others are left, and one of the woken has to begin again, an
-// alarm has to be set, unless one is that now goes off later (pop_for_waking_up).
+// Release dequeues the waiters that a key's release wakes: the first waiter and, if it is shared, the shared waiters
+// directly behind it (pop_for_waking_up). If a woken waiter is not resumable and others remain, Release returns an
+// alarm for the caller to set. If an alarm is already pending, Release postpones it instead.
 func (q *WaitQueues) Release(r Release, now ports.Instant) (woken []Waiter, alarm Alarm) {
 	k := q.queues[string(r.Key)]
 	if k == nil {
@@ -103,18 +103,18 @@ func (q *WaitQueues) Release(r Release, now ports.Instant) (woken []Waiter, alar
 	if restarted && len(k.waiters) > 0 {
 		k.due = now.Add(WakeDelay)
 		if k.alarm == 0 {
-			q.alarms++
-			k.alarm = q.alarms
+			q.lastAlarmID++
+			k.alarm = q.lastAlarmID
 			alarm = Alarm{Key: r.Key, At: k.due, id: k.alarm}
 		}
 	}
-	q.tidy(r.Key, k)
+	q.deleteIfEmpty(r.Key, k)
 	return woken, alarm
 }
 
-// Ring is called when an alarm goes off. It takes those waiters from the queue that were there when the key was
-// released last, up to the first that is resumable; all but that one have to begin again. If the alarm was put off
-// meanwhile, it takes none and returns the alarm with its new time (async_delayed_notify_all, delayed_notify_all).
+// Ring handles an alarm that fires. It dequeues the waiters that were already queued at the key's last release, up to
+// and including the first resumable one. The non-resumable waiters must retry. If the alarm was postponed, Ring
+// dequeues nothing and returns the alarm with its new time (async_delayed_notify_all, delayed_notify_all).
 func (q *WaitQueues) Ring(a Alarm, now ports.Instant) (woken []Waiter, last Release, again Alarm) {
 	k := q.queues[string(a.Key)]
 	switch {
@@ -131,7 +131,7 @@ func (q *WaitQueues) Ring(a Alarm, now ports.Instant) (woken []Waiter, last Rele
 			break
 		}
 	}
-	q.tidy(a.Key, k)
+	q.deleteIfEmpty(a.Key, k)
 	return woken, k.last, Alarm{}
 }
 
@@ -144,10 +144,10 @@ func (q *WaitQueues) Remove(key []byte, token uint64) {
 	n := len(k.waiters)
 	k.waiters = slices.DeleteFunc(k.waiters, func(w Waiter) bool { return w.Token == token })
 	q.count -= n - len(k.waiters)
-	q.tidy(key, k)
+	q.deleteIfEmpty(key, k)
 }
 
-// At returns those that wait for a key, the next to be woken first. It is valid until the next change.
+// At returns a key's waiters in wake-up order. The result is valid until the next modification.
 func (q *WaitQueues) At(key []byte) []Waiter {
 	if k := q.queues[string(key)]; k != nil {
 		return k.waiters
@@ -162,8 +162,8 @@ func (q *WaitQueues) pop(k *waitQueue) Waiter {
 	return first
 }
 
-// tidy removes a queue without waiters, with its rounds and its alarm.
-func (q *WaitQueues) tidy(key []byte, k *waitQueue) {
+// deleteIfEmpty deletes a queue that has no waiters, which also resets its round and cancels its alarm.
+func (q *WaitQueues) deleteIfEmpty(key []byte, k *waitQueue) {
 	if len(k.waiters) == 0 {
 		delete(q.queues, string(key))
 	}
