@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BenchmarkTransaction locks and commits a key that is there and one that is new, and looks at both each time, among
-// twenty thousand others.
+// BenchmarkTransaction prewrites and commits one existing and one new key among 20,000 others, and looks both keys up
+// after each step.
 func BenchmarkTransaction(b *testing.B) {
 	var e Engine
 	var prewritten ports.PrewriteReply

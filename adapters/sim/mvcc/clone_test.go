@@ -17,7 +17,7 @@ func prewriteOne(e *Engine, key string, start ports.Timestamp) {
 	}, &ports.PrewriteReply{})
 }
 
-func populated() *Engine {
+func populatedEngine() *Engine {
 	e := &Engine{}
 	prewriteOne(e, "a", 10)
 	prewriteOne(e, "b", 10)
@@ -26,7 +26,7 @@ func populated() *Engine {
 	return e
 }
 
-// Whatever happens to a clone, the original stays as it was, and the other way round.
+// A command on a clone does not affect the original, and vice versa.
 func TestCloneIsIndependent(t *testing.T) {
 	changes := map[string]func(e *Engine){
 		"commit": func(e *Engine) {
@@ -48,7 +48,7 @@ func TestCloneIsIndependent(t *testing.T) {
 		},
 	}
 	for name, change := range changes {
-		e := populated()
+		e := populatedEngine()
 		before := e.AppendState(nil)
 		c := e.Clone()
 		require.Equal(t, before, c.AppendState(nil), name)
@@ -62,8 +62,8 @@ func TestCloneIsIndependent(t *testing.T) {
 	}
 }
 
-// Engines that come from one another stay apart: each command changes one of them, and of the others nothing.
-func TestClonesStayApart(t *testing.T) {
+// In a family of clones, a random command on one engine never changes another engine.
+func TestRandomCommandsAffectOneClone(t *testing.T) {
 	first := &Engine{}
 	for i := range 400 { // several chunks
 		key := fmt.Appendf(nil, "%03d", i)
@@ -75,7 +75,7 @@ func TestClonesStayApart(t *testing.T) {
 		}
 		first.Raw(0).Put(&ports.RawPutRequest{Key: key, Value: key}, &ports.RawWriteReply{})
 	}
-	state := whole(first)
+	state := dumpState(first)
 	rapid.Check(t, func(t *rapid.T) {
 		engines, states := []*Engine{first.Clone()}, []string{state}
 		for ts := ports.Timestamp(10); ts < 160; ts += 10 {
@@ -83,18 +83,18 @@ func TestClonesStayApart(t *testing.T) {
 			if rapid.IntRange(0, 3).Draw(t, "clone") == 0 {
 				engines, states = append(engines, engines[i].Clone()), append(states, states[i])
 			} else {
-				alter(t, engines[i], ts)
-				states[i] = whole(engines[i])
+				mutate(t, engines[i], ts)
+				states[i] = dumpState(engines[i])
 			}
 			for j := range engines {
-				require.Equal(t, states[j], whole(engines[j]), "engine %d, after a change of %d", j, i)
+				require.Equal(t, states[j], dumpState(engines[j]), "engine %d, after a change of %d", j, i)
 			}
 		}
 	})
 }
 
-// alter lets a command, or what a leader or a compaction does, change an engine.
-func alter(t *rapid.T, e *Engine, ts ports.Timestamp) {
+// mutate applies a random command, leader change or GC to an engine.
+func mutate(t *rapid.T, e *Engine, ts ports.Timestamp) {
 	from := rapid.IntRange(0, 399).Draw(t, "from")
 	key, end := fmt.Appendf(nil, "%03d", from), fmt.Appendf(nil, "%03d", from+rapid.IntRange(1, 300).Draw(t, "keys"))
 	r, x := ports.KeyRange{Start: key, End: end}, Extent{Start: AppendEncoded(nil, key), End: AppendEncoded(nil, end)}
@@ -125,8 +125,8 @@ func alter(t *rapid.T, e *Engine, ts ports.Timestamp) {
 	}
 }
 
-// whole is everything that an engine keeps.
-func whole(e *Engine) string {
+// dumpState encodes an engine's transactional and raw data.
+func dumpState(e *Engine) string {
 	state := e.AppendState(nil)
 	for i := range e.RawLen() {
 		state = append(append(state, e.RawKeyAt(i)...), e.raw[0].nth(i).value.value...)
@@ -135,7 +135,7 @@ func whole(e *Engine) string {
 }
 
 func TestCloneKeepsRawData(t *testing.T) {
-	e := populated()
+	e := populatedEngine()
 	c := e.Clone()
 	c.Raw(0).Put(&ports.RawPutRequest{Key: []byte("r"), Value: []byte("2")}, &ports.RawWriteReply{})
 	for engine, want := range map[*Engine]string{e: "1", c: "2"} {
@@ -145,8 +145,8 @@ func TestCloneKeepsRawData(t *testing.T) {
 	}
 }
 
-// Every field of a lock and of a record is part of the state; a key on which nothing is left is not.
-func TestStateHoldsEverything(t *testing.T) {
+// Every field of a lock and of a write record affects the encoded state. A key without a lock or records does not.
+func TestAppendStateCoversEveryField(t *testing.T) {
 	lock := Lock{Primary: []byte("a"), StartTS: 5, TTL: 3, Value: []byte("v")}
 	locks := map[string]func(l *Lock){
 		"kind": func(l *Lock) { l.Kind = ports.KindLock }, "primary": func(l *Lock) { l.Primary = []byte("b") },

@@ -16,13 +16,13 @@ func wait(waiter, holder ports.Timestamp, key string) ports.WaitFor {
 	}
 }
 
-// deadlock.rs: test_detector, whose answers these are.
-func TestDetector(t *testing.T) {
+// The expected results are those of TiKV's deadlock.rs: test_detector.
+func TestDetectorFindsCycles(t *testing.T) {
 	var d Detector
 	require.Nil(t, d.Detect(1, wait(1, 2, "a")), "1 waits for 2")
 	chain := d.Detect(2, wait(2, 1, "b"))
 	require.Equal(t, []ports.WaitFor{wait(1, 2, "a"), wait(2, 1, "b")}, chain)
-	require.Equal(t, []ports.WaitFor{wait(1, 2, "a")}, d.Waits(), "the wait that failed is no wait")
+	require.Equal(t, []ports.WaitFor{wait(1, 2, "a")}, d.Waits(), "the rejected wait is not recorded")
 
 	require.Nil(t, d.Detect(3, wait(2, 3, "c")))
 	require.Nil(t, d.Detect(3, wait(2, 3, "d")), "for a second key of the same transaction")
@@ -39,44 +39,45 @@ func TestDetector(t *testing.T) {
 	require.Empty(t, d.Waits())
 }
 
-// A wait that is not reported again stays in the table for as long as a store lets requests wait.
+// A wait that is not reported again expires after the lock wait timeout.
 func TestWaitsExpire(t *testing.T) {
-	life := ports.Instant(time.Second)
+	timeout := ports.Instant(time.Second)
 	var d Detector
 	require.Nil(t, d.Detect(0, wait(1, 2, "a")))
-	require.NotNil(t, d.Detect(life-1, wait(2, 1, "b")))
-	require.Nil(t, d.Detect(life, wait(2, 1, "b")))
-	require.NotNil(t, d.Detect(life, wait(1, 2, "a")), "the first wait is gone")
+	require.NotNil(t, d.Detect(timeout-1, wait(2, 1, "b")))
+	require.Nil(t, d.Detect(timeout, wait(2, 1, "b")))
+	require.NotNil(t, d.Detect(timeout, wait(1, 2, "a")), "the first wait is gone")
 
-	require.Nil(t, d.Detect(2*life-1, wait(2, 1, "b")), "known already, and known anew")
-	require.NotNil(t, d.Detect(3*life-2, wait(1, 2, "a")))
+	require.Nil(t, d.Detect(2*timeout-1, wait(2, 1, "b")), "an existing wait is refreshed")
+	require.NotNil(t, d.Detect(3*timeout-2, wait(1, 2, "a")))
 }
 
-func TestDeadlockError(t *testing.T) {
+func TestDeadlockErrorNamesKeyToRelease(t *testing.T) {
 	chain := []ports.WaitFor{wait(3, 2, "x"), wait(2, 1, "a"), wait(1, 3, "c")}
 	require.Equal(t, &ports.KeyError{
 		Kind: ports.KeyDeadlock, LockTS: 3, Key: []byte("c"), DeadlockKeyHash: ports.KeyHash([]byte("a")), WaitChain: chain,
-	}, Deadlock(chain), "transaction 1 waits for 3, which another keeps from going on that waits for a")
+	}, Deadlock(chain), "the hash is that of key a, which transaction 1 holds")
 }
 
-// waiting is one transaction that waits for another: since when it was last said, and for which keys.
-type waiting struct {
+// waitEdge says that one transaction waits for another.
+type waitEdge struct {
 	waiter, holder ports.Timestamp
 }
 
-// waitGraph is a detector that keeps a plain list of its waits and looks at every way through them.
+// waitGraph is a reference model of the detector. It keeps a plain set of waits and searches all paths.
 type waitGraph struct {
-	reported map[waiting]ports.Instant
-	keys     map[waiting]map[string]bool
+	reported map[waitEdge]ports.Instant
+	keys     map[waitEdge]map[string]bool
 }
 
-func (g *waitGraph) live(now ports.Instant, e waiting) bool {
+func (g *waitGraph) live(now ports.Instant, e waitEdge) bool {
 	at, known := g.reported[e]
 	return known && now-at < ports.Instant(WaitLimit)
 }
 
-// leads reports whether live waits lead from one transaction to another, by closing the relation step by step.
-func (g *waitGraph) leads(now ports.Instant, from, to ports.Timestamp) bool {
+// reaches reports whether a chain of unexpired waits leads from one transaction to another. It computes the transitive
+// closure.
+func (g *waitGraph) reaches(now ports.Instant, from, to ports.Timestamp) bool {
 	seen := map[ports.Timestamp]bool{from: true}
 	for range len(g.reported) {
 		for e := range g.reported {
@@ -88,16 +89,16 @@ func (g *waitGraph) leads(now ports.Instant, from, to ports.Timestamp) bool {
 	return seen[to]
 }
 
-func (g *waitGraph) forget(e waiting) {
+func (g *waitGraph) forget(e waitEdge) {
 	delete(g.reported, e)
 	delete(g.keys, e)
 }
 
-// lose forgets the waits that the detector has dropped, which must have expired.
-func (g *waitGraph) lose(t *rapid.T, now ports.Instant, d *Detector) {
-	kept := map[waiting]bool{}
+// syncExpired removes the waits that the detector has dropped, and checks that they had expired.
+func (g *waitGraph) syncExpired(t *rapid.T, now ports.Instant, d *Detector) {
+	kept := map[waitEdge]bool{}
 	for _, w := range d.Waits() {
-		kept[waiting{w.Txn, w.WaitForTxn}] = true
+		kept[waitEdge{w.Txn, w.WaitForTxn}] = true
 	}
 	for e := range g.reported {
 		if !kept[e] {
@@ -108,15 +109,15 @@ func (g *waitGraph) lose(t *rapid.T, now ports.Instant, d *Detector) {
 	require.Len(t, kept, len(g.reported))
 }
 
-// A deadlock is a cycle in the graph of waits, and the chain is one that is there.
+// The detector reports a deadlock exactly when a new wait closes a cycle, and the reported chain exists in the graph.
 func TestDetectorAgainstGraph(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var d Detector
-		g := waitGraph{map[waiting]ports.Instant{}, map[waiting]map[string]bool{}}
+		g := waitGraph{map[waitEdge]ports.Instant{}, map[waitEdge]map[string]bool{}}
 		now := ports.Instant(1)
-		draw := func(t *rapid.T) (waiting, string) {
+		draw := func(t *rapid.T) (waitEdge, string) {
 			pair := rapid.SliceOfNDistinct(rapid.IntRange(1, 6), 2, 2, rapid.ID[int]).Draw(t, "waiter and holder")
-			return waiting{ports.Timestamp(pair[0]), ports.Timestamp(pair[1])},
+			return waitEdge{ports.Timestamp(pair[0]), ports.Timestamp(pair[1])},
 				rapid.SampledFrom([]string{"a", "b", "c"}).Draw(t, "key")
 		}
 		t.Repeat(map[string]func(*rapid.T){
@@ -124,7 +125,7 @@ func TestDetectorAgainstGraph(t *testing.T) {
 				now += ports.Instant(rapid.IntRange(0, 300).Draw(t, "ms")) * ports.Instant(time.Millisecond)
 				e, key := draw(t)
 				_, known := g.reported[e]
-				cycle := g.leads(now, e.holder, e.waiter)
+				cycle := g.reaches(now, e.holder, e.waiter)
 				chain := d.Detect(now, wait(e.waiter, e.holder, key))
 				require.Equal(t, cycle && !known, chain != nil, "cycle %t, known %t", cycle, known)
 				if chain == nil {
@@ -132,18 +133,18 @@ func TestDetectorAgainstGraph(t *testing.T) {
 						g.keys[e] = map[string]bool{}
 					}
 					g.reported[e], g.keys[e][key] = now, true
-					g.lose(t, now, &d)
+					g.syncExpired(t, now, &d)
 					return
 				}
 				at := e.holder
 				for _, w := range chain[:len(chain)-1] {
 					require.Equal(t, at, w.Txn)
 					at = w.WaitForTxn
-					require.True(t, g.live(now, waiting{w.Txn, at}))
-					require.True(t, g.keys[waiting{w.Txn, at}][string(w.Key)])
+					require.True(t, g.live(now, waitEdge{w.Txn, at}))
+					require.True(t, g.keys[waitEdge{w.Txn, at}][string(w.Key)])
 				}
 				require.Equal(t, wait(at, e.holder, key), chain[len(chain)-1])
-				g.lose(t, now, &d)
+				g.syncExpired(t, now, &d)
 			},
 			"forget": func(t *rapid.T) {
 				e, key := draw(t)

@@ -8,8 +8,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestEmptiedCopy: an engine that was copied can be emptied, and filled again.
-func TestEmptiedCopy(t *testing.T) {
+func TestClonedEngineCanBeEmptiedAndRefilled(t *testing.T) {
 	var e Engine
 	put := func(key string) {
 		var reply ports.RawWriteReply

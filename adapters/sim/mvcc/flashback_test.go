@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// written is an engine with the given records: a key, a commit timestamp, and a value or nothing for a deletion. The
-// transaction of each began one earlier.
-func written(records ...string) *Engine {
+// engineWith returns an engine with the given write records. A record is "key commit_ts value", or "key commit_ts" for
+// a deletion. Its start_ts is commit_ts minus one.
+func engineWith(records ...string) *Engine {
 	e := &Engine{}
 	b := e.begin()
 	for _, r := range records {
@@ -30,7 +30,7 @@ func written(records ...string) *Engine {
 	return e
 }
 
-// contents lists the keys that a reader sees, and their values.
+// contents formats the keys and values that a read at ts sees.
 func (e *Engine) contents(ts ports.Timestamp) string {
 	var reply ports.ScanReply
 	e.Scan(&ports.ScanRequest{Limit: 99}, Extent{}, &Snapshot{TS: ts}, &reply)
@@ -41,9 +41,9 @@ func (e *Engine) contents(ts ports.Timestamp) string {
 	return text
 }
 
-// TestFlashback: what changed since the version is written anew, what did not is left alone; locks go first.
-func TestFlashback(t *testing.T) {
-	e := written("a 10 one", "a 20 two", "b 10 one", "c 20 new", "d 10 one", "d 20", "e 5 one", "e 20", "e 30 two")
+// Flashback rolls back locks, rewrites the keys that changed after the target version, and leaves other keys alone.
+func TestFlashbackRestoresChangedKeys(t *testing.T) {
+	e := engineWith("a 10 one", "a 20 two", "b 10 one", "c 20 new", "d 10 one", "d 20", "e 5 one", "e 20", "e 30 two")
 	e.PutLock([]byte("b"), Lock{StartTS: 25, Kind: ports.KindPut, Primary: []byte("b")})
 	prepare := &ports.PrepareFlashbackToVersionRequest{StartTS: 40, Version: 15}
 	e.PrepareFlashback(prepare, Extent{})
@@ -52,7 +52,7 @@ func TestFlashback(t *testing.T) {
 	require.Equal(t, &Lock{
 		StartTS: 40, Kind: ports.KindPut, Primary: AppendEncoded(nil, []byte("a")), Value: []byte("one"), TxnSize: 1,
 	}, e.Lock([]byte("a")), "the first key that has changed")
-	e.PrepareFlashback(prepare, Extent{}) // once more
+	e.PrepareFlashback(prepare, Extent{}) // a repeated request is harmless
 	require.NotNil(t, e.Lock([]byte("a")))
 
 	flashback := &ports.FlashbackToVersionRequest{StartTS: 40, CommitTS: 50, Version: 15}
@@ -70,9 +70,9 @@ func TestFlashback(t *testing.T) {
 	require.Nil(t, e.Lock([]byte("a")))
 }
 
-// TestFlashbackOfDeletions: the first key may be one that was not there.
-func TestFlashbackOfDeletions(t *testing.T) {
-	e := written("c 20 new")
+// The first changed key may not have existed at the target version.
+func TestFlashbackDeletesNewKeys(t *testing.T) {
+	e := engineWith("c 20 new")
 	e.PrepareFlashback(&ports.PrepareFlashbackToVersionRequest{StartTS: 40, Version: 15}, Extent{})
 	require.Equal(t, ports.KindDelete, e.Lock([]byte("c")).Kind)
 	_, prepared := e.Flashback(&ports.FlashbackToVersionRequest{StartTS: 40, CommitTS: 50, Version: 15}, Extent{}, true)
@@ -80,18 +80,18 @@ func TestFlashbackOfDeletions(t *testing.T) {
 	require.Equal(t, "50:delete 20:put", history(e.Writes([]byte("c"))))
 }
 
-// TestFlashbackLeavesNewerVersions: what lies behind its commit is not its to change; TiKV asserts that there is none.
+// Flashback does not change versions that are newer than its commit_ts. TiKV asserts that none exist.
 func TestFlashbackLeavesNewerVersions(t *testing.T) {
-	e := written("a 20 new", "b 60 newer")
+	e := engineWith("a 20 new", "b 60 newer")
 	e.PrepareFlashback(&ports.PrepareFlashbackToVersionRequest{StartTS: 40, Version: 15}, Extent{})
 	_, prepared := e.Flashback(&ports.FlashbackToVersionRequest{StartTS: 40, CommitTS: 50, Version: 15}, Extent{}, true)
 	require.True(t, prepared)
 	require.Equal(t, "60:put", history(e.Writes([]byte("b"))))
 }
 
-// TestFlashbackRange: keys outside the range or the region are none of its business, nor are shared locks spared.
-func TestFlashbackRange(t *testing.T) {
-	e := written("a 20 new", "b 20 new", "c 20 new", "d 20 new")
+// Flashback ignores keys outside the range or the region. Inside them it also rolls back shared locks.
+func TestFlashbackStaysInRangeAndRegion(t *testing.T) {
+	e := engineWith("a 20 new", "b 20 new", "c 20 new", "d 20 new")
 	for _, key := range []string{"a", "b", "d"} {
 		e.PutLock([]byte(key), Lock{StartTS: 25, Kind: ports.KindPut, Primary: []byte(key)})
 	}
@@ -115,8 +115,8 @@ func TestFlashbackRange(t *testing.T) {
 	}
 }
 
-// TestFlashbackNotPrepared: check_flashback_commit.
-func TestFlashbackNotPrepared(t *testing.T) {
+// The cases follow TiKV's check_flashback_commit.
+func TestFlashbackRequiresPreparation(t *testing.T) {
 	q := &ports.FlashbackToVersionRequest{StartTS: 40, CommitTS: 50, Version: 15}
 	shared := (&sharedLocks{members: []Lock{{StartTS: 40}}}).asLock()
 	for name, c := range map[string]struct {
@@ -127,7 +127,7 @@ func TestFlashbackNotPrepared(t *testing.T) {
 		"the region is not in flashback": {&Lock{StartTS: 40}, false},
 		"a set of shared locks":          {&shared, true},
 	} {
-		e := written("a 20 new")
+		e := engineWith("a 20 new")
 		if c.lock != nil {
 			e.PutLock([]byte("a"), *c.lock)
 		}
@@ -135,13 +135,13 @@ func TestFlashbackNotPrepared(t *testing.T) {
 		require.Empty(t, text, name)
 		require.False(t, prepared, name)
 	}
-	e := written("a 50 by another")
+	e := engineWith("a 50 by another")
 	_, prepared := e.Flashback(q, Extent{}, true)
 	require.False(t, prepared, "a commit at the same time is not its own")
-	e = written("a 60 newer")
+	e = engineWith("a 60 newer")
 	_, prepared = e.Flashback(q, Extent{}, true)
 	require.False(t, prepared, "nor is a later one")
-	e = written("a 10 old")
+	e = engineWith("a 10 old")
 	_, prepared = e.Flashback(q, Extent{}, false)
 	require.True(t, prepared, "nothing has changed")
 	bad := *q
@@ -150,7 +150,7 @@ func TestFlashbackNotPrepared(t *testing.T) {
 	require.Equal(t, "Invalid transaction tso with start_ts:40, commit_ts:40", text)
 }
 
-// TestFlashbackAgainstReads: whatever was written, afterwards everything is as it was.
+// For any history, a read after the flashback equals a read at the target version.
 func TestFlashbackAgainstReads(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var records []string
@@ -162,7 +162,7 @@ func TestFlashbackAgainstReads(t *testing.T) {
 				}
 			}
 		}
-		e := written(records...)
+		e := engineWith(records...)
 		version := ports.Timestamp(rapid.IntRange(0, 30).Draw(t, "version"))
 		before := e.contents(version)
 		e.PrepareFlashback(&ports.PrepareFlashbackToVersionRequest{StartTS: 40, Version: version}, Extent{})
@@ -175,29 +175,27 @@ func TestFlashbackAgainstReads(t *testing.T) {
 	})
 }
 
-func TestDeleteRange(t *testing.T) {
-	e := written("a 1 x", "b 1 x", "c 1 x", "d 1 x")
+func TestDeleteRangeRemovesLocksAndRecords(t *testing.T) {
+	e := engineWith("a 1 x", "b 1 x", "c 1 x", "d 1 x")
 	e.PutLock([]byte("b"), Lock{StartTS: 5, Kind: ports.KindPut})
 	r := ports.KeyRange{Start: []byte("b"), End: []byte("d")}
 	e.DeleteRange(r, Extent{Start: AppendEncoded(nil, []byte("c"))})
-	require.Equal(t, "a=xfalse =true d=xfalse ", e.contents(9), "a lock names itself")
+	require.Equal(t, "a=xfalse =true d=xfalse ", e.contents(9), "an error pair has no key")
 	e.DeleteRange(r, Extent{})
 	require.Equal(t, "a=xfalse d=xfalse ", e.contents(9))
 	require.Nil(t, e.Lock([]byte("b")))
 }
 
-// TestDeletedRangesKeepMemory: a lock that is in the memory of a leader only is no data.
-func TestDeletedRangesKeepMemory(t *testing.T) {
-	e := written("a 1 x")
+func TestDeleteRangeKeepsInMemoryLocks(t *testing.T) {
+	e := engineWith("a 1 x")
 	e.PutLock([]byte("a"), Lock{StartTS: 5, Kind: ports.KindPessimisticLock, inMemory: true})
 	e.DeleteRange(ports.KeyRange{}, Extent{})
 	require.Empty(t, e.Writes([]byte("a")))
 	require.EqualValues(t, 5, e.Lock([]byte("a")).StartTS)
 }
 
-// TestRawChecksum: the checksum of a pair is that of key and value without anything between, by the polynomial of
-// CRC-64/XZ, whose check value is well known.
-func TestRawChecksum(t *testing.T) {
+// A pair's checksum is the CRC-64/XZ of its key followed by its value. The test uses that CRC's standard check value.
+func TestRawChecksumIsXOROfPairCRCs(t *testing.T) {
 	require.EqualValues(t, uint64(0x995dc9bbdf1939fa), crc64.Checksum([]byte("123456789"), ecma))
 	var e Engine
 	r := e.Raw(100)
@@ -217,7 +215,7 @@ func TestRawChecksum(t *testing.T) {
 	require.Equal(t, ports.RawChecksumReply{
 		Checksum: 0x995dc9bbdf1939fa ^ crc64.Checksum([]byte("5"), ecma), Pairs: 2, Bytes: 10,
 	}, sum(100, all))
-	require.Equal(t, ports.RawChecksumReply{Pairs: 2, Bytes: 18}, sum(101, all, all), "twice is nothing")
+	require.Equal(t, ports.RawChecksumReply{Pairs: 2, Bytes: 18}, sum(101, all, all), "repeats cancel")
 	require.Zero(t, sum(100, ports.KeyRange{Start: []byte("2"), End: []byte("4")}, ports.KeyRange{Start: []byte("6")}))
 	require.Zero(t, sum(100))
 }

@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// history writes the records of a key, and collected what is left of them.
+// history formats a key's write records, newest first.
 func history(writes []Write) string {
 	var b strings.Builder
 	names := map[ports.LockKind]string{
@@ -23,9 +23,8 @@ func history(writes []Write) string {
 	return strings.TrimSpace(b.String())
 }
 
-// TestCollect is TiKV's own example (txn/actions/gc.rs: test_gc_imp), with a protected rollback and a rolled-back
-// transaction below it.
-func TestCollect(t *testing.T) {
+// The history is TiKV's own example (txn/actions/gc.rs: test_gc_imp), plus a protected and an unprotected rollback.
+func TestCollectDropsObsoleteRecords(t *testing.T) {
 	records := []Write{
 		{CommitTS: 10, StartTS: 5, Kind: ports.KindPut}, {CommitTS: 12, StartTS: 12, Kind: ports.KindRollback},
 		{CommitTS: 20, StartTS: 15, Kind: ports.KindPut}, {CommitTS: 30, StartTS: 25, Kind: ports.KindDelete},
@@ -59,8 +58,8 @@ func TestCollect(t *testing.T) {
 	}
 }
 
-// TestCollectedKeys: a key of which nothing is left is gone, one that is locked or lies in another region is not.
-func TestCollectedKeys(t *testing.T) {
+// GC removes a key without remaining records, unless the key is locked or in another region.
+func TestCollectRemovesEmptyKeys(t *testing.T) {
 	var e Engine
 	b := e.begin()
 	for _, key := range []string{"a", "b", "c", "z"} {
@@ -74,9 +73,9 @@ func TestCollectedKeys(t *testing.T) {
 	require.Len(t, e.Writes([]byte("z")), 1)
 }
 
-// TestEvidenceIsCollected: a prewrite that comes after the evidence against it has been dropped succeeds, which is why
-// no transaction may commit below a safe point.
-func TestEvidenceIsCollected(t *testing.T) {
+// A late prewrite succeeds after GC has dropped its rollback record. This is why no transaction may commit below a safe
+// point.
+func TestLatePrewriteSucceedsAfterGC(t *testing.T) {
 	for _, collected := range []bool{false, true} {
 		var e Engine
 		key := []byte("k")
@@ -92,7 +91,7 @@ func TestEvidenceIsCollected(t *testing.T) {
 	}
 }
 
-// TestCollectAgainstReads: a read at the safe point or later returns the same as before, and newer versions stay.
+// GC does not change reads at or after the safe point, and keeps all newer versions.
 func TestCollectAgainstReads(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var e Engine

@@ -10,8 +10,8 @@ import (
 	"pgregory.net/rapid"
 )
 
-// Heads order keys as their bytes do, whatever their lengths are and wherever they differ.
-func TestHeadsOrderKeys(t *testing.T) {
+// Comparing prefixes orders keys like bytes.Compare, for all key lengths and positions of the first difference.
+func TestPrefixesOrderKeys(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		letter := rapid.SampledFrom([]byte{0, 0, 1, longKey, 0xff})
 		common := rapid.SliceOfN(letter, 2*longKey, 2*longKey).Draw(t, "common")
@@ -25,9 +25,9 @@ func TestHeadsOrderKeys(t *testing.T) {
 	})
 }
 
-// The recent entries and the first slots of chunks follow when entries are replaced and removed, also among keys that
-// have one head.
-func TestCopiesOfSlotsFollowChanges(t *testing.T) {
+// The recent cache and each chunk's first slot stay consistent when entries are replaced or removed, even if keys share
+// a prefix.
+func TestCachedSlotsStayConsistent(t *testing.T) {
 	for _, format := range []string{"%04d", "a long common beginning/%04d"} {
 		var o orderedMap[int]
 		const n = 3 * recentEntries

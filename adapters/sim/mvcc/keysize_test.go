@@ -9,9 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Nothing of a request is done that would write a key of more than 8 KiB in encoded form.
-func TestLongKeysAreRefused(t *testing.T) {
-	for size, refused := range map[int]bool{7279: false, 7280: true} {
+// A request has no effect if any of its keys exceeds 8 KiB in encoded form.
+func TestLongKeysAreRejected(t *testing.T) {
+	for size, rejected := range map[int]bool{7279: false, 7280: true} {
 		mutations := []ports.Mutation{
 			{Key: []byte("a"), Value: []byte("v")}, {Key: bytes.Repeat([]byte("k"), size), Value: []byte("v")},
 		}
@@ -35,9 +35,9 @@ func TestLongKeysAreRefused(t *testing.T) {
 		} {
 			e := new(Engine)
 			errs := write(e)
-			require.Equal(t, refused, len(errs) > 0, "%s of %d bytes: %v", name, size, errs)
+			require.Equal(t, rejected, len(errs) > 0, "%s of %d bytes: %v", name, size, errs)
 			at := e.keys.get([]byte("a"))
-			require.Equal(t, !refused, at != nil && at.value.lock != nil, "%s of %d bytes", name, size)
+			require.Equal(t, !rejected, at != nil && at.value.lock != nil, "%s of %d bytes", name, size)
 		}
 	}
 }

@@ -11,10 +11,10 @@ import (
 type lockRequest = ports.PessimisticLockRequest
 
 var lockCases = map[string]struct {
-	change func(r *lockRequest)
-	plant  *Lock
-	err    ports.KeyErrorKind
-	// forUpdate is that of the lock which is then there, 0 for none of this transaction.
+	change   func(r *lockRequest)
+	existing *Lock
+	err      ports.KeyErrorKind
+	// forUpdate is the expected for_update_ts of the transaction's lock afterwards, or 0 if it has no lock.
 	forUpdate ports.Timestamp
 	reply     ports.PessimisticLockReply
 }{
@@ -22,14 +22,14 @@ var lockCases = map[string]struct {
 	"value":         {change: func(r *lockRequest) { r.ReturnValues = true }, forUpdate: 25, reply: found("v")},
 	"newer version": {change: func(r *lockRequest) { r.ForUpdateTS = 19 }, err: ports.KeyWriteConflict},
 	"newer version, by force": {
-		change: func(r *lockRequest) { r.ForUpdateTS, r.ForceLock = 19, true }, forUpdate: 20, reply: withConflict(20),
+		change: func(r *lockRequest) { r.ForUpdateTS, r.ForceLock = 19, true }, forUpdate: 20, reply: conflictReply(20),
 	},
 	"same version": {change: func(r *lockRequest) { r.ForUpdateTS = 20 }, forUpdate: 20},
 	"must not exist": {
 		change: func(r *lockRequest) { r.Mutations[0].Assertion = ports.AssertNotExist }, err: ports.KeyAlreadyExists,
 	},
 	"locked by another": {
-		change: func(*lockRequest) {}, plant: &Lock{StartTS: 11, Kind: ports.KindPessimisticLock}, err: ports.KeyLocked,
+		change: func(*lockRequest) {}, existing: &Lock{StartTS: 11, Kind: ports.KindPessimisticLock}, err: ports.KeyLocked,
 	},
 	"if it exists": {
 		change: func(r *lockRequest) { r.LockOnlyIfExists, r.ReturnValues = true, true }, forUpdate: 25, reply: found("v"),
@@ -43,36 +43,35 @@ var lockCases = map[string]struct {
 		},
 		err: ports.KeyAbort,
 	},
-	"prewritten by itself": {change: func(*lockRequest) {}, plant: &Lock{StartTS: 15}, err: ports.KeyAbort},
+	"prewritten by itself": {change: func(*lockRequest) {}, existing: &Lock{StartTS: 15}, err: ports.KeyAbort},
 	"held": {
-		change: func(*lockRequest) {}, plant: &Lock{StartTS: 15, ForUpdateTS: 21, Kind: ports.KindPessimisticLock},
+		change: func(*lockRequest) {}, existing: &Lock{StartTS: 15, ForUpdateTS: 21, Kind: ports.KindPessimisticLock},
 		forUpdate: 25,
 	},
 	"held for a newer version": {
-		change: func(*lockRequest) {}, plant: &Lock{StartTS: 15, ForUpdateTS: 30, Kind: ports.KindPessimisticLock},
+		change: func(*lockRequest) {}, existing: &Lock{StartTS: 15, ForUpdateTS: 30, Kind: ports.KindPessimisticLock},
 		forUpdate: 30,
 	},
 	"held, and asked for again by force": {
-		change: func(r *lockRequest) { r.ForUpdateTS, r.ForceLock = 19, true }, forUpdate: 20, reply: withConflict(20),
-		plant: &Lock{StartTS: 15, ForUpdateTS: 20, Kind: ports.KindPessimisticLock, WithConflict: true},
+		change: func(r *lockRequest) { r.ForUpdateTS, r.ForceLock = 19, true }, forUpdate: 20, reply: conflictReply(20),
+		existing: &Lock{StartTS: 15, ForUpdateTS: 20, Kind: ports.KindPessimisticLock, WithConflict: true},
 	},
 	"held, and must not exist": {
 		change: func(r *lockRequest) { r.Mutations[0].Assertion = ports.AssertNotExist }, err: ports.KeyAlreadyExists,
-		plant:     &Lock{StartTS: 15, ForUpdateTS: 21, Kind: ports.KindPessimisticLock},
+		existing:  &Lock{StartTS: 15, ForUpdateTS: 21, Kind: ports.KindPessimisticLock},
 		forUpdate: 21,
 	},
 	"held for a newer version, and must not exist": {
 		change: func(r *lockRequest) {
 			r.ForUpdateTS, r.ForceLock, r.Mutations[0].Assertion = 19, true, ports.AssertNotExist
 		},
-		plant: &Lock{StartTS: 15, ForUpdateTS: 20, Kind: ports.KindPessimisticLock}, err: ports.KeyWriteConflict,
+		existing: &Lock{StartTS: 15, ForUpdateTS: 20, Kind: ports.KindPessimisticLock}, err: ports.KeyWriteConflict,
 		forUpdate: 20,
 	},
 }
 
-// One key with a value that was committed at 20 by the transaction of 10, and a request of the transaction of 15 to
-// lock it.
-func TestPessimisticLock(t *testing.T) {
+// In each case, the transaction with start_ts 15 locks a key whose value has start_ts 10 and commit_ts 20.
+func TestPessimisticLockFollowsTiKV(t *testing.T) {
 	for name, c := range lockCases {
 		t.Run(name, func(t *testing.T) {
 			var e Engine
@@ -80,8 +79,8 @@ func TestPessimisticLock(t *testing.T) {
 				Mutations: []ports.Mutation{{Key: []byte("k"), Value: []byte("v")}}, Primary: []byte("k"), StartTS: 10,
 			})
 			e.Commit(&ports.CommitRequest{Keys: [][]byte{[]byte("k")}, StartTS: 10, CommitTS: 20}, &ports.CommitReply{})
-			if c.plant != nil {
-				e.PutLock([]byte("k"), *c.plant)
+			if c.existing != nil {
+				e.PutLock([]byte("k"), *c.existing)
 			}
 			req := &lockRequest{
 				Mutations: []ports.Mutation{{Kind: ports.KindPessimisticLock, Key: []byte("k")}}, Primary: []byte("k"),
@@ -93,7 +92,7 @@ func TestPessimisticLock(t *testing.T) {
 			e.PessimisticLock(req, &reply)
 			if c.err != ports.KeyErrorNone {
 				require.Equal(t, c.err, reply.Errors[0].Kind)
-				require.Equal(t, before, e.AppendState(nil), "what fails changes nothing")
+				require.Equal(t, before, e.AppendState(nil), "a failed request changes nothing")
 			} else {
 				require.Equal(t, c.reply, reply)
 			}
@@ -109,15 +108,15 @@ func found(value string) ports.PessimisticLockReply {
 	return ports.PessimisticLockReply{Values: [][]byte{[]byte(value)}, NotFounds: []bool{false}}
 }
 
-func withConflict(ts ports.Timestamp) ports.PessimisticLockReply {
+func conflictReply(ts ports.Timestamp) ports.PessimisticLockReply {
 	return ports.PessimisticLockReply{Results: []ports.LockResult{
 		{Kind: ports.LockResultWithConflict, Value: []byte("v"), Existence: true, ConflictTS: ts},
 	}}
 }
 
-// A lock that was lost is made good exactly if nothing was committed since the transaction began; the lock of another
-// transaction proves the loss.
-func TestPrewriteOfLostLocks(t *testing.T) {
+// A prewrite amends a lost pessimistic lock if and only if the key has no commit at or after the transaction's
+// start_ts.
+func TestPrewriteAmendsLostLocks(t *testing.T) {
 	for start, want := range map[ports.Timestamp]ports.KeyErrorKind{
 		19: ports.KeyAbort, 20: ports.KeyAbort, 21: ports.KeyErrorNone,
 	} {
@@ -139,9 +138,9 @@ func TestPrewriteOfLostLocks(t *testing.T) {
 	}
 }
 
-// Each command says which keys it has let go: those whose last lock is gone, and nothing that was not locked
-// (mvcc/txn.rs: unlock_key; txn/commands: ReleasedLocks).
-func TestReleased(t *testing.T) {
+// Each command reports exactly the keys whose last lock it removed (mvcc/txn.rs: unlock_key; txn/commands:
+// ReleasedLocks).
+func TestCommandsReportReleasedKeys(t *testing.T) {
 	k := []byte("k")
 	keys := [][]byte{k}
 	for name, c := range map[string]struct {
@@ -197,7 +196,7 @@ func TestReleased(t *testing.T) {
 			c.lock.StartTS, c.lock.Primary = 15, k
 			e.PutLock(k, c.lock)
 			require.Equal(t, [][]byte{k}, e.Acquired())
-			require.Empty(t, e.Acquired(), "said once")
+			require.Empty(t, e.Acquired(), "reported once")
 			c.command(&e)
 			require.Empty(t, e.Acquired())
 			if c.stays {
@@ -205,13 +204,12 @@ func TestReleased(t *testing.T) {
 				return
 			}
 			require.Equal(t, []Release{{Key: k, StartTS: 15, CommitTS: c.commit}}, e.Released())
-			require.Empty(t, e.Released(), "said once")
+			require.Empty(t, e.Released(), "reported once")
 		})
 	}
 }
 
-// A shared key is released by the last transaction that holds it.
-func TestReleasedByTheLast(t *testing.T) {
+func TestSharedLockIsReleasedByLastHolder(t *testing.T) {
 	var e Engine
 	share := func(start ports.Timestamp) {
 		req := &lockRequest{

@@ -9,11 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// What a prewrite keeps in memory is what it writes when it is applied, whatever is there; and to keep it changes
-// nothing.
-func TestWhatIsPreparedIsApplied(t *testing.T) {
+// After any history, the memory locks from Prepare match the result of applying the prewrite. Prepare changes no data.
+func TestMemoryLocksMatchAppliedPrewrite(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &twin{model: model{facts: map[string]map[ports.Timestamp]*fact{}}}
+		w := &comparison{model: model{states: map[string]map[ports.Timestamp]*txnKeyState{}}}
 		for range rapid.IntRange(0, 8).Draw(t, "past") {
 			rapid.SampledFrom([]func(*rapid.T){w.prewrite, w.commit, w.rollback, w.check}).Draw(t, "command")(t)
 		}

@@ -9,29 +9,29 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// flush is prewrite for a transaction that comes again: later generations replace its locks, others are ignored, and
-// what is not in the way of others is locked in spite of them.
+// flush is the model of a pipelined flush. Unlike a prewrite, it replaces the transaction's locks of earlier
+// generations, and locks the free keys even if other keys are locked.
 func (m *model) flush(req *ports.FlushRequest) string {
 	var locked []string
 	var locks []func()
 	for i := range req.Mutations {
 		mu := &req.Mutations[i]
 		key := string(mu.Key)
-		own := m.of(key)[req.StartTS]
-		fresh := mu.Kind == ports.KindInsert
+		own := m.statesOf(key)[req.StartTS]
+		mustNotExist := mu.Kind == ports.KindInsert
 		if own != nil && own.locked {
 			if own.generation >= req.Generation {
 				continue
 			}
-			if own.generation > 0 && own.kind == ports.KindPut && fresh {
+			if own.generation > 0 && own.kind == ports.KindPut && mustNotExist {
 				return "exists " + key
 			}
-			// Its lock keeps others out, but not their rollbacks.
-			if r := m.records(key); len(r) > 0 && r[0].place() > req.StartTS {
+			// The transaction's lock prevents other commits, but not other transactions' rollback records.
+			if r := m.records(key); len(r) > 0 && r[0].recordTS() > req.StartTS {
 				return "conflict " + key
 			}
 		} else {
-			answer, done := m.obstacle(key, req.StartTS)
+			answer, done := m.checkConflict(key, req.StartTS)
 			switch {
 			case done:
 				return "ok"
@@ -43,7 +43,7 @@ func (m *model) flush(req *ports.FlushRequest) string {
 			}
 		}
 		kind, value := mu.Kind, string(mu.Value)
-		if fresh {
+		if mustNotExist {
 			if _, live := m.visible(key, ports.MaxTimestamp); live {
 				return "exists " + key
 			}
@@ -53,8 +53,8 @@ func (m *model) flush(req *ports.FlushRequest) string {
 			value = ""
 		}
 		locks = append(locks, func() {
-			m.of(key)[req.StartTS] = &fact{
-				start: req.StartTS, kind: kind, value: value, locked: true, min: req.StartTS + 1, ttl: req.TTL,
+			m.statesOf(key)[req.StartTS] = &txnKeyState{
+				start: req.StartTS, kind: kind, value: value, locked: true, minCommitTS: req.StartTS + 1, ttl: req.TTL,
 				primary: string(req.Primary), generation: req.Generation,
 			}
 		})
@@ -68,7 +68,7 @@ func (m *model) flush(req *ports.FlushRequest) string {
 	return "ok"
 }
 
-func (w *twin) flush(t *rapid.T) {
+func (w *comparison) flush(t *rapid.T) {
 	keys := drawKeys(t)
 	req := &ports.FlushRequest{
 		Primary: []byte(keys[0]), StartTS: drawTS(t, "start"), TTL: uint64(rapid.IntRange(0, 4).Draw(t, "ttl")),
@@ -81,11 +81,11 @@ func (w *twin) flush(t *rapid.T) {
 	}
 	var reply ports.FlushReply
 	w.engine.Flush(req, &reply)
-	require.Equal(t, w.model.flush(req), refused(t, reply.Errors))
+	require.Equal(t, w.model.flush(req), formatWriteErrors(t, reply.Errors))
 	for _, k := range modelKeys {
 		var own ports.BufferBatchGetReply
 		w.engine.BufferBatchGet(&ports.BufferBatchGetRequest{Keys: asBytes([]string{k}), StartTS: req.StartTS}, &own)
-		f := w.model.of(k)[req.StartTS]
+		f := w.model.statesOf(k)[req.StartTS]
 		visible := f != nil && f.locked && f.kind != ports.KindLock
 		require.Equal(t, visible, len(own.Pairs) == 1)
 		if visible {
@@ -94,8 +94,8 @@ func (w *twin) flush(t *rapid.T) {
 	}
 }
 
-// refused prints the errors of a prewrite or flush.
-func refused(t *rapid.T, errors []ports.KeyError) string {
+// formatWriteErrors formats the errors of a prewrite or flush.
+func formatWriteErrors(t *rapid.T, errors []ports.KeyError) string {
 	if len(errors) == 0 {
 		return "ok"
 	}

@@ -11,17 +11,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lockModel is the model of a store for pessimistic transactions, which lock keys alone or with others before they
-// write them. Their primary is elsewhere, so that no rollback is kept.
+// lockModel is a reference model for pessimistic transactions, which take exclusive or shared locks before they write.
+// Their primary is another key, so no rollback is protected.
 type lockModel struct {
 	model
-	// held is what a transaction holds on a key, besides the fact of the model; closed are the keys whose shared locks no
-	// other transaction may join.
-	held   map[string]map[ports.Timestamp]*holding
+	// held holds the locks by key and start_ts. closed marks the keys whose shared lock is shrink-only.
+	held   map[string]map[ports.Timestamp]*modelLock
 	closed map[string]bool
 }
 
-type holding struct {
+type modelLock struct {
 	start, forUpdate    ports.Timestamp
 	shared, pessimistic bool
 	kind                ports.LockKind
@@ -29,33 +28,33 @@ type holding struct {
 }
 
 // holders returns the locks on a key, the oldest first.
-func (m *lockModel) holders(key string) []*holding {
-	var list []*holding
+func (m *lockModel) holders(key string) []*modelLock {
+	var list []*modelLock
 	for _, h := range m.held[key] {
 		list = append(list, h)
 	}
-	slices.SortFunc(list, func(a, b *holding) int { return int(a.start.Physical() - b.start.Physical()) })
+	slices.SortFunc(list, func(a, b *modelLock) int { return int(a.start.Physical() - b.start.Physical()) })
 	return list
 }
 
-func (m *lockModel) hold(key string, h *holding) string {
+func (m *lockModel) hold(key string, h *modelLock) string {
 	if m.held[key] == nil {
-		m.held[key] = map[ports.Timestamp]*holding{}
+		m.held[key] = map[ports.Timestamp]*modelLock{}
 	}
 	m.held[key][h.start] = h
 	return "ok"
 }
 
-func (m *lockModel) letGo(key string, start ports.Timestamp) {
+func (m *lockModel) unlock(key string, start ports.Timestamp) {
 	delete(m.held[key], start)
 	if len(m.held[key]) == 0 {
 		delete(m.closed, key)
 	}
 }
 
-func (m *lockModel) newest(key string) ports.Timestamp {
+func (m *lockModel) newestRecordTS(key string) ports.Timestamp {
 	if r := m.records(key); len(r) > 0 {
-		return r[0].place()
+		return r[0].recordTS()
 	}
 	return 0
 }
@@ -81,13 +80,13 @@ func (m *lockModel) lock(key string, start, forUpdate ports.Timestamp, shared bo
 	case !shared || m.closed[key]:
 		return "waits"
 	}
-	switch f := m.of(key)[start]; {
-	case m.newest(key) > forUpdate:
+	switch f := m.statesOf(key)[start]; {
+	case m.newestRecordTS(key) > forUpdate:
 		return "conflict"
-	case f != nil && f.rolled:
+	case f != nil && f.rolledBack:
 		return "abort"
 	}
-	return m.hold(key, &holding{start: start, forUpdate: forUpdate, shared: shared, pessimistic: true})
+	return m.hold(key, &modelLock{start: start, forUpdate: forUpdate, shared: shared, pessimistic: true})
 }
 
 func (m *lockModel) write(key string, start, forUpdate ports.Timestamp, kind ports.LockKind, value string) string {
@@ -98,10 +97,10 @@ func (m *lockModel) write(key string, start, forUpdate ports.Timestamp, kind por
 		kind = ports.KindLock
 	}
 	switch {
-	case len(holders) == 0 && (shared || m.newest(key) >= start):
+	case len(holders) == 0 && (shared || m.newestRecordTS(key) >= start):
 		return "abort"
 	case len(holders) == 0:
-		return m.hold(key, &holding{start: start, forUpdate: forUpdate, kind: kind, value: value})
+		return m.hold(key, &modelLock{start: start, forUpdate: forUpdate, kind: kind, value: value})
 	case shared && !holders[0].shared:
 		return "locked"
 	case !shared && holders[0].shared && own == nil:
@@ -114,58 +113,59 @@ func (m *lockModel) write(key string, start, forUpdate ports.Timestamp, kind por
 	return "ok"
 }
 
-func (m *lockModel) settle(key string, start, commit ports.Timestamp) string {
+func (m *lockModel) commitKey(key string, start, commit ports.Timestamp) string {
 	h := m.held[key][start]
 	switch {
 	case h == nil:
 		return m.commit([]string{key}, start, commit)
 	case !h.pessimistic:
-		m.of(key)[start] = &fact{start: start, commit: commit, kind: h.kind, value: h.value}
-		m.overwrite(key, m.of(key)[start])
+		m.statesOf(key)[start] = &txnKeyState{start: start, commit: commit, kind: h.kind, value: h.value}
+		m.overwrite(key, m.statesOf(key)[start])
 	}
-	m.letGo(key, start)
+	m.unlock(key, start)
 	return "ok"
 }
 
-func (m *lockModel) undo(key string, start ports.Timestamp) string {
-	f := m.of(key)[start]
+func (m *lockModel) rollbackKey(key string, start ports.Timestamp) string {
+	f := m.statesOf(key)[start]
 	if f != nil && f.commit != 0 {
 		return "committed"
 	}
-	m.letGo(key, start)
-	if f == nil || !f.rolled {
-		m.roll(key, start, false, true)
+	m.unlock(key, start)
+	if f == nil || !f.rolledBack {
+		m.writeRollback(key, start, false, true)
 	}
 	return "ok"
 }
 
-// lockTwin runs every command on both.
-type lockTwin struct {
+// lockComparison runs every command on both the engine and the model, and compares the results.
+type lockComparison struct {
 	engine Engine
 	model  lockModel
-	// were are the keys that were held before the command.
-	were map[string]bool
+	// wasLocked marks the keys that were locked before the command.
+	wasLocked map[string]bool
 }
 
-type locking struct {
+type lockParams struct {
 	key              string
 	start, forUpdate ports.Timestamp
 }
 
-// draw chooses the transaction of a command. One that has committed the key sends nothing but what may come late.
-func (w *lockTwin) draw(t *rapid.T) (l locking, committed bool) {
-	l = locking{key: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key"), start: drawTS(t, "start")}
+// draw picks a command's key and transaction. committed is true if the transaction has committed the key, after which
+// it sends no lock or prewrite requests.
+func (w *lockComparison) draw(t *rapid.T) (l lockParams, committed bool) {
+	l = lockParams{key: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "key"), start: drawTS(t, "start")}
 	l.forUpdate = l.start + ports.ComposeTimestamp(int64(rapid.IntRange(0, 8).Draw(t, "for update")), 0)
-	w.were = map[string]bool{}
+	w.wasLocked = map[string]bool{}
 	for _, key := range []string{"a", "b"} {
-		w.were[key] = len(w.model.held[key]) > 0
+		w.wasLocked[key] = len(w.model.held[key]) > 0
 	}
 	w.engine.Released()
-	f := w.model.of(l.key)[l.start]
+	f := w.model.statesOf(l.key)[l.start]
 	return l, f != nil && f.commit != 0
 }
 
-func (w *lockTwin) lock(t *rapid.T) {
+func (w *lockComparison) lock(t *rapid.T) {
 	l, committed := w.draw(t)
 	shared := rapid.Bool().Draw(t, "shared")
 	if committed {
@@ -193,7 +193,7 @@ func (w *lockTwin) lock(t *rapid.T) {
 	require.Equal(t, w.model.lock(l.key, l.start, l.forUpdate, shared), got)
 }
 
-func (w *lockTwin) prewrite(t *rapid.T) {
+func (w *lockComparison) prewrite(t *rapid.T) {
 	l, committed := w.draw(t)
 	kind := rapid.SampledFrom([]ports.LockKind{
 		ports.KindPut, ports.KindDelete, ports.KindLock, ports.KindSharedLock,
@@ -219,34 +219,34 @@ func (w *lockTwin) prewrite(t *rapid.T) {
 	require.Equal(t, w.model.write(l.key, l.start, l.forUpdate, kind, value), got)
 }
 
-func (w *lockTwin) commit(t *rapid.T) {
+func (w *lockComparison) commit(t *rapid.T) {
 	l, _ := w.draw(t)
 	commit := l.start + ports.ComposeTimestamp(int64(rapid.IntRange(1, 5).Draw(t, "after")), 0)
 	if f := w.model.commitAt(l.key, commit); f != nil && f.start != l.start {
-		return // timestamps of commits come from the oracle
+		return // commit timestamps from PD are unique
 	}
-	want := w.model.settle(l.key, l.start, commit)
+	want := w.model.commitKey(l.key, l.start, commit)
 	keys := asBytes([]string{l.key})
 	if rapid.Bool().Draw(t, "resolve") {
 		var reply ports.ResolveLockReply
 		w.engine.ResolveLock(&ports.ResolveLockRequest{StartTS: l.start, CommitTS: commit, Keys: keys}, Extent{}, &reply)
-		require.Equal(t, want, settled(t, reply.Err))
+		require.Equal(t, want, formatResolveError(t, reply.Err))
 		return
 	}
 	var reply ports.CommitReply
 	w.engine.Commit(&ports.CommitRequest{StartTS: l.start, CommitTS: commit, Keys: keys}, &reply)
-	require.Equal(t, want, settled(t, reply.Err))
+	require.Equal(t, want, formatResolveError(t, reply.Err))
 }
 
-func (w *lockTwin) rollback(t *rapid.T) {
+func (w *lockComparison) rollback(t *rapid.T) {
 	l, _ := w.draw(t)
 	var reply ports.BatchRollbackReply
 	w.engine.BatchRollback(&ports.BatchRollbackRequest{StartTS: l.start, Keys: asBytes([]string{l.key})}, &reply)
-	require.Equal(t, w.model.undo(l.key, l.start), settled(t, reply.Err))
+	require.Equal(t, w.model.rollbackKey(l.key, l.start), formatResolveError(t, reply.Err))
 }
 
-// release lets go what was locked and not written, of one key or of all.
-func (w *lockTwin) release(t *rapid.T) {
+// release rolls back a transaction's pessimistic locks, on one key or on all.
+func (w *lockComparison) release(t *rapid.T) {
 	l, _ := w.draw(t)
 	keys := rapid.SampledFrom([][]string{{l.key}, nil}).Draw(t, "keys")
 	w.engine.PessimisticRollback(&ports.PessimisticRollbackRequest{
@@ -257,13 +257,14 @@ func (w *lockTwin) release(t *rapid.T) {
 	}
 	for _, key := range keys {
 		if h := w.model.held[key][l.start]; h != nil && h.pessimistic && h.forUpdate <= l.forUpdate {
-			w.model.letGo(key, l.start)
+			w.model.unlock(key, l.start)
 		}
 	}
 }
 
-// ask asks about a transaction, or prolongs its life; a key with shared locks is never a primary.
-func (w *lockTwin) ask(t *rapid.T) {
+// checkStatus sends CheckTxnStatus and TxnHeartBeat to a key with a shared lock. Both must fail, because such a key is
+// never a primary.
+func (w *lockComparison) checkStatus(t *rapid.T) {
 	l, _ := w.draw(t)
 	holders := w.model.holders(l.key)
 	if len(holders) == 0 || !holders[0].shared {
@@ -276,25 +277,25 @@ func (w *lockTwin) ask(t *rapid.T) {
 	}, &status)
 	require.Equal(t, ports.KeyPrimaryMismatch, status.Err.Kind)
 	require.Len(t, status.Err.Lock.Shared, len(holders))
-	var beat ports.TxnHeartBeatReply
-	w.engine.TxnHeartBeat(&ports.TxnHeartBeatRequest{Primary: []byte(l.key), StartTS: l.start}, &beat)
+	var heartbeat ports.TxnHeartBeatReply
+	w.engine.TxnHeartBeat(&ports.TxnHeartBeatRequest{Primary: []byte(l.key), StartTS: l.start}, &heartbeat)
 	want := ports.KeyTxnNotFound
 	if w.model.held[l.key][l.start] != nil {
 		want = ports.KeyPrimaryMismatch
 	}
-	require.Equal(t, want, beat.Err.Kind)
+	require.Equal(t, want, heartbeat.Err.Kind)
 	require.Equal(t, before, w.engine.AppendState(nil))
 }
 
-// same holds the locks of every key, what was let go, and what reads see, against the model.
-func (w *lockTwin) same(t *rapid.T) {
+// checkState compares every key's locks, the released keys and the results of reads with the model.
+func (w *lockComparison) checkState(t *rapid.T) {
 	released := map[string]bool{}
 	for _, r := range w.engine.Released() {
 		released[string(r.Key)] = true
 	}
 	for _, key := range []string{"a", "b"} {
 		holders := w.model.holders(key)
-		require.Equal(t, w.were[key] && len(holders) == 0, released[key], key)
+		require.Equal(t, w.wasLocked[key] && len(holders) == 0, released[key], key)
 		require.Equal(t, describeHolders(holders, w.model.closed[key]), describeLock(w.engine.Lock([]byte(key))), key)
 		for ms := range int64(24) {
 			ts := ports.ComposeTimestamp(ms, 5)
@@ -309,12 +310,12 @@ func (w *lockTwin) same(t *rapid.T) {
 			}
 			var reply ports.GetReply
 			w.engine.Get([]byte(key), &Snapshot{TS: ts}, &reply)
-			require.Equal(t, want, outcome(reply.Value, !reply.NotFound, reply.Err))
+			require.Equal(t, want, formatRead(reply.Value, !reply.NotFound, reply.Err))
 		}
 	}
 }
 
-func describeHolders(list []*holding, closed bool) string {
+func describeHolders(list []*modelLock, closed bool) string {
 	text := ""
 	for _, h := range list {
 		kind := h.kind
@@ -345,13 +346,14 @@ func describeLock(l *Lock) string {
 
 func TestLocksAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &lockTwin{were: map[string]bool{}, model: lockModel{
-			model: model{facts: map[string]map[ports.Timestamp]*fact{}}, held: map[string]map[ports.Timestamp]*holding{},
+		w := &lockComparison{wasLocked: map[string]bool{}, model: lockModel{
+			model:  model{states: map[string]map[ports.Timestamp]*txnKeyState{}},
+			held:   map[string]map[ports.Timestamp]*modelLock{},
 			closed: map[string]bool{},
 		}}
 		t.Repeat(map[string]func(*rapid.T){
 			"lock": w.lock, "lock more": w.lock, "prewrite": w.prewrite, "commit": w.commit, "rollback": w.rollback,
-			"release": w.release, "ask": w.ask, "": w.same,
+			"release": w.release, "ask": w.checkStatus, "": w.checkState,
 		})
 	})
 }

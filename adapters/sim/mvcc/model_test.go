@@ -13,37 +13,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// model is the same store written down as rules over facts: what happened to each (transaction, key), without columns,
-// batches or overlapping records. It covers optimistic transactions only.
+// model is a reference model of the engine for optimistic transactions. It keeps one state per transaction and key, and
+// has no column families, batches or overlapped records.
 type model struct {
-	// facts by key, then by start timestamp.
-	facts map[string]map[ports.Timestamp]*fact
+	// states is indexed by key, then by start_ts.
+	states map[string]map[ports.Timestamp]*txnKeyState
 }
 
-// fact is what became of one transaction on one key.
-type fact struct {
+// txnKeyState is the state of one transaction on one key.
+type txnKeyState struct {
 	start, commit ports.Timestamp
 	kind          ports.LockKind
 	value         string
 	locked        bool
-	min           ports.Timestamp
+	minCommitTS   ports.Timestamp
 	ttl           uint64
 	primary       string
-	// generation is that of the flush that locked the key, 0 after a prewrite.
+	// generation is the generation of the flush that locked the key, or 0 after a prewrite.
 	generation uint64
-	// rolled: a record keeps the transaction from coming back. Some are erased by newer ones, others kept.
-	rolled, kept bool
+	// rolledBack is true if a rollback record exists. protected is true if newer rollbacks must not collapse it.
+	rolledBack, protected bool
 }
 
-func (m *model) of(key string) map[ports.Timestamp]*fact {
-	if m.facts[key] == nil {
-		m.facts[key] = map[ports.Timestamp]*fact{}
+func (m *model) statesOf(key string) map[ports.Timestamp]*txnKeyState {
+	if m.states[key] == nil {
+		m.states[key] = map[ports.Timestamp]*txnKeyState{}
 	}
-	return m.facts[key]
+	return m.states[key]
 }
 
-func (m *model) holder(key string) *fact {
-	for _, f := range m.of(key) {
+func (m *model) holder(key string) *txnKeyState {
+	for _, f := range m.statesOf(key) {
 		if f.locked {
 			return f
 		}
@@ -51,36 +51,35 @@ func (m *model) holder(key string) *fact {
 	return nil
 }
 
-// records returns the committed and rolled-back facts of a key by the timestamp at which they stand, newest first. A
-// commit hides a rollback that would stand in the same place.
-func (m *model) records(key string) []*fact {
-	at := map[ports.Timestamp]*fact{}
-	for _, f := range m.of(key) {
-		if f.rolled && at[f.start] == nil {
+// records returns a key's commits and rollbacks, newest first. A commit hides a rollback with the same timestamp.
+func (m *model) records(key string) []*txnKeyState {
+	at := map[ports.Timestamp]*txnKeyState{}
+	for _, f := range m.statesOf(key) {
+		if f.rolledBack && at[f.start] == nil {
 			at[f.start] = f
 		}
 		if f.commit != 0 {
 			at[f.commit] = f
 		}
 	}
-	var list []*fact
+	var list []*txnKeyState
 	for _, f := range at {
 		list = append(list, f)
 	}
-	sort.Slice(list, func(i, j int) bool { return list[i].place() > list[j].place() })
+	sort.Slice(list, func(i, j int) bool { return list[i].recordTS() > list[j].recordTS() })
 	return list
 }
 
-func (f *fact) place() ports.Timestamp {
+func (f *txnKeyState) recordTS() ports.Timestamp {
 	if f.commit != 0 {
 		return f.commit
 	}
 	return f.start
 }
 
-// commitAt returns the fact that was committed at a timestamp.
-func (m *model) commitAt(key string, ts ports.Timestamp) *fact {
-	for _, f := range m.of(key) {
+// commitAt returns the state of the transaction that committed the key at ts, or nil.
+func (m *model) commitAt(key string, ts ports.Timestamp) *txnKeyState {
+	for _, f := range m.statesOf(key) {
 		if f.commit == ts {
 			return f
 		}
@@ -109,15 +108,15 @@ func (m *model) prewrite(req *ports.PrewriteRequest) string {
 	for i := range req.Mutations {
 		mu := &req.Mutations[i]
 		key := string(mu.Key)
-		own := m.of(key)[req.StartTS]
-		fresh := mu.Kind == ports.KindInsert || mu.Kind == ports.KindCheckNotExists
+		own := m.statesOf(key)[req.StartTS]
+		mustNotExist := mu.Kind == ports.KindInsert || mu.Kind == ports.KindCheckNotExists
 		if own != nil && own.locked {
-			if own.generation > 0 && own.kind == ports.KindPut && fresh {
+			if own.generation > 0 && own.kind == ports.KindPut && mustNotExist {
 				return "exists " + key
 			}
 			continue
 		}
-		answer, done := m.obstacle(key, req.StartTS)
+		answer, done := m.checkConflict(key, req.StartTS)
 		switch {
 		case done:
 			return "ok"
@@ -128,7 +127,7 @@ func (m *model) prewrite(req *ports.PrewriteRequest) string {
 			return answer
 		}
 		kind, value := mu.Kind, string(mu.Value)
-		if fresh {
+		if mustNotExist {
 			if _, live := m.visible(key, ports.MaxTimestamp); live {
 				return "exists " + key
 			}
@@ -141,8 +140,8 @@ func (m *model) prewrite(req *ports.PrewriteRequest) string {
 			value = ""
 		}
 		locks = append(locks, func() {
-			m.of(key)[req.StartTS] = &fact{
-				start: req.StartTS, kind: kind, value: value, locked: true, min: req.MinCommitTS, ttl: req.TTL,
+			m.statesOf(key)[req.StartTS] = &txnKeyState{
+				start: req.StartTS, kind: kind, value: value, locked: true, minCommitTS: req.MinCommitTS, ttl: req.TTL,
 				primary: string(req.Primary),
 			}
 		})
@@ -156,37 +155,38 @@ func (m *model) prewrite(req *ports.PrewriteRequest) string {
 	return "ok"
 }
 
-// obstacle says what is in the way of a transaction that has not locked a key. done: it has committed the key before.
-func (m *model) obstacle(key string, start ports.Timestamp) (answer string, done bool) {
-	own := m.of(key)[start]
+// checkConflict returns the lock or write conflict that stops a transaction from locking a key, or "". done is true if
+// the transaction has already committed the key.
+func (m *model) checkConflict(key string, start ports.Timestamp) (answer string, done bool) {
+	own := m.statesOf(key)[start]
 	done = own != nil && own.commit != 0
 	if h := m.holder(key); h != nil {
 		return "locked " + key, done
 	}
-	if own != nil && own.rolled {
-		if r := m.records(key); r[0].place() == start {
+	if own != nil && own.rolledBack {
+		if r := m.records(key); r[0].recordTS() == start {
 			return "conflict " + key, false
 		}
 	}
-	if r := m.records(key); len(r) > 0 && r[0].place() > start {
+	if r := m.records(key); len(r) > 0 && r[0].recordTS() > start {
 		return "conflict " + key, done
 	}
 	return "", false
 }
 
-// commit returns what committing keys answers, having done it if that is "ok".
+// commit returns the expected result of committing keys, and applies the commit if that result is "ok".
 func (m *model) commit(keys []string, start, commit ports.Timestamp) string {
 	for _, key := range keys {
-		switch f := m.of(key)[start]; {
+		switch f := m.statesOf(key)[start]; {
 		case f != nil && f.commit != 0:
 		case f == nil || !f.locked:
 			return "no lock " + key
-		case commit < f.min:
+		case commit < f.minCommitTS:
 			return "too early " + key
 		}
 	}
 	for _, key := range keys {
-		if f := m.of(key)[start]; f.locked {
+		if f := m.statesOf(key)[start]; f.locked {
 			f.locked, f.commit = false, commit
 			m.overwrite(key, f)
 		}
@@ -194,80 +194,81 @@ func (m *model) commit(keys []string, start, commit ports.Timestamp) string {
 	return "ok"
 }
 
-// overwrite forgets a rollback whose place a commit takes.
-func (m *model) overwrite(key string, f *fact) {
-	if old := m.of(key)[f.commit]; old != nil && old.rolled && old != f {
-		delete(m.of(key), f.commit)
+// overwrite drops a rollback record that has the same timestamp as the commit f.
+func (m *model) overwrite(key string, f *txnKeyState) {
+	if old := m.statesOf(key)[f.commit]; old != nil && old.rolledBack && old != f {
+		delete(m.statesOf(key), f.commit)
 	}
 }
 
 func (m *model) rollback(keys []string, start ports.Timestamp) string {
 	for _, key := range keys {
-		if f := m.of(key)[start]; f != nil && f.commit != 0 {
+		if f := m.statesOf(key)[start]; f != nil && f.commit != 0 {
 			return "committed " + key
 		}
 	}
 	for _, key := range keys {
-		f := m.of(key)[start]
+		f := m.statesOf(key)[start]
 		switch {
-		case f != nil && f.rolled:
+		case f != nil && f.rolledBack:
 		case f != nil:
-			m.roll(key, start, key == f.primary || f.generation > 0, true)
+			m.writeRollback(key, start, key == f.primary || f.generation > 0, true)
 		default:
-			m.roll(key, start, false, true)
+			m.writeRollback(key, start, false, true)
 		}
 	}
 	return "ok"
 }
 
-// roll leaves a rollback record, which erases the one before it unless that is kept.
-func (m *model) roll(key string, start ports.Timestamp, keep, erase bool) {
+// writeRollback writes a rollback record. If erase is set, it removes the previous record if that is an unprotected
+// rollback.
+func (m *model) writeRollback(key string, start ports.Timestamp, protected, erase bool) {
 	if erase {
 		for _, f := range m.records(key) {
-			if f.place() < start || f.place() == start && f.commit != 0 {
-				if f.commit == 0 && !f.kept {
-					delete(m.of(key), f.start)
+			if f.recordTS() < start || f.recordTS() == start && f.commit != 0 {
+				if f.commit == 0 && !f.protected {
+					delete(m.statesOf(key), f.start)
 				}
 				break
 			}
 		}
 	}
-	delete(m.of(key), start)
-	if m.commitAt(key, start) != nil && !keep {
-		return // there is no room for a record that need not be kept
+	delete(m.statesOf(key), start)
+	if m.commitAt(key, start) != nil && !protected {
+		return // an unprotected rollback does not overlap a commit record
 	}
-	m.of(key)[start] = &fact{start: start, rolled: true, kept: keep}
+	m.statesOf(key)[start] = &txnKeyState{start: start, rolledBack: true, protected: protected}
 }
 
 func (m *model) check(req *ports.CheckTxnStatusRequest) string {
 	key, start := string(req.Primary), req.LockTS
-	f := m.of(key)[start]
+	f := m.statesOf(key)[start]
 	switch {
 	case f != nil && f.locked:
 		if f.primary != key {
 			return "mismatch"
 		}
 		if uint64(start.Physical())+f.ttl < uint64(req.CurrentTS.Physical()) {
-			m.roll(key, start, true, true)
+			m.writeRollback(key, start, true, true)
 			return "expired"
 		}
-		if f.min != 0 && req.CallerStartTS >= f.min {
-			f.min = max(req.CallerStartTS+1, req.CurrentTS)
+		if f.minCommitTS != 0 && req.CallerStartTS >= f.minCommitTS {
+			f.minCommitTS = max(req.CallerStartTS+1, req.CurrentTS)
 		}
-		return fmt.Sprint("alive ", f.min)
+		return fmt.Sprint("alive ", f.minCommitTS)
 	case f != nil && f.commit != 0:
 		return fmt.Sprint("committed ", f.commit)
-	case f != nil && f.rolled:
+	case f != nil && f.rolledBack:
 		return "rolled back"
 	case !req.RollbackIfNotExist:
 		return "unknown"
 	}
-	m.roll(key, start, true, false)
+	m.writeRollback(key, start, true, false)
 	return "now rolled back"
 }
 
 func (m *model) get(key string, ts ports.Timestamp) string {
-	if h := m.holder(key); h != nil && h.start <= ts && h.kind != ports.KindLock && h.min <= ts {
+	if h := m.holder(key); h != nil && h.start <= ts && h.kind != ports.KindLock && h.minCommitTS <= ts {
 		return "locked " + key
 	}
 	if v, ok := m.visible(key, ts); ok {
@@ -276,8 +277,8 @@ func (m *model) get(key string, ts ports.Timestamp) string {
 	return "none"
 }
 
-// twin runs every command on both.
-type twin struct {
+// comparison runs every command on both the engine and the model, and compares the results.
+type comparison struct {
 	engine Engine
 	model  model
 }
@@ -300,7 +301,7 @@ func asBytes(keys []string) [][]byte {
 	return list
 }
 
-func (w *twin) prewrite(t *rapid.T) {
+func (w *comparison) prewrite(t *rapid.T) {
 	keys := drawKeys(t)
 	start := drawTS(t, "start")
 	ttl := uint64(rapid.IntRange(0, 4).Draw(t, "ttl"))
@@ -317,11 +318,11 @@ func (w *twin) prewrite(t *rapid.T) {
 	}
 	var reply ports.PrewriteReply
 	w.engine.Prewrite(req, &reply)
-	require.Equal(t, w.model.prewrite(req), refused(t, reply.Errors))
+	require.Equal(t, w.model.prewrite(req), formatWriteErrors(t, reply.Errors))
 }
 
-// settled prints an error of commit, rollback or resolve.
-func settled(t *rapid.T, e *ports.KeyError) string {
+// formatResolveError formats the error of a commit, rollback or ResolveLock.
+func formatResolveError(t *rapid.T, e *ports.KeyError) string {
 	switch {
 	case e == nil:
 		return "ok"
@@ -336,11 +337,11 @@ func settled(t *rapid.T, e *ports.KeyError) string {
 	return ""
 }
 
-func (w *twin) commit(t *rapid.T) {
+func (w *comparison) commit(t *rapid.T) {
 	keys, start := drawKeys(t), drawTS(t, "start")
 	commit := start + ports.ComposeTimestamp(int64(rapid.IntRange(1, 5).Draw(t, "after")), 0)
 	for _, k := range keys {
-		// Timestamps of commits come from the oracle: no two are the same.
+		// Commit timestamps come from PD, so they are unique.
 		if f := w.model.commitAt(k, commit); f != nil && f.start != start {
 			return
 		}
@@ -350,34 +351,34 @@ func (w *twin) commit(t *rapid.T) {
 		var reply ports.ResolveLockReply
 		req := &ports.ResolveLockRequest{StartTS: start, CommitTS: commit, Keys: asBytes(keys)}
 		w.engine.ResolveLock(req, Extent{}, &reply)
-		require.Equal(t, want, settled(t, reply.Err))
+		require.Equal(t, want, formatResolveError(t, reply.Err))
 		return
 	}
 	var reply ports.CommitReply
 	w.engine.Commit(&ports.CommitRequest{StartTS: start, CommitTS: commit, Keys: asBytes(keys)}, &reply)
-	require.Equal(t, want, settled(t, reply.Err))
+	require.Equal(t, want, formatResolveError(t, reply.Err))
 }
 
-func (w *twin) rollback(t *rapid.T) {
+func (w *comparison) rollback(t *rapid.T) {
 	keys, start := drawKeys(t), drawTS(t, "start")
 	want, _, _ := strings.Cut(w.model.rollback(keys, start), " ")
 	if rapid.Bool().Draw(t, "resolve") {
 		var reply ports.ResolveLockReply
 		w.engine.ResolveLock(&ports.ResolveLockRequest{StartTS: start, Keys: asBytes(keys)}, Extent{}, &reply)
-		require.Equal(t, want, settled(t, reply.Err))
+		require.Equal(t, want, formatResolveError(t, reply.Err))
 		return
 	}
 	var reply ports.BatchRollbackReply
 	w.engine.BatchRollback(&ports.BatchRollbackRequest{StartTS: start, Keys: asBytes(keys)}, &reply)
-	require.Equal(t, want, settled(t, reply.Err))
+	require.Equal(t, want, formatResolveError(t, reply.Err))
 }
 
-// resolveAll resolves the locks of a transaction wherever they are.
-func (w *twin) resolveAll(t *rapid.T) {
+// resolveAll rolls back all of a transaction's locks with a ResolveLock request without keys.
+func (w *comparison) resolveAll(t *rapid.T) {
 	start := drawTS(t, "start")
 	var keys []string
 	for _, k := range modelKeys {
-		if f := w.model.of(k)[start]; f != nil && f.locked {
+		if f := w.model.statesOf(k)[start]; f != nil && f.locked {
 			keys = append(keys, k)
 		}
 	}
@@ -387,7 +388,7 @@ func (w *twin) resolveAll(t *rapid.T) {
 	require.Nil(t, reply.Err)
 }
 
-func (w *twin) check(t *rapid.T) {
+func (w *comparison) check(t *rapid.T) {
 	req := &ports.CheckTxnStatusRequest{
 		Primary: []byte(rapid.SampledFrom(modelKeys).Draw(t, "key")), LockTS: drawTS(t, "start"),
 		CallerStartTS: drawTS(t, "caller"), CurrentTS: drawTS(t, "current"),
@@ -417,8 +418,8 @@ func (w *twin) check(t *rapid.T) {
 	require.Equal(t, w.model.check(req), got)
 }
 
-// same holds every key, read at every timestamp, against the model.
-func (w *twin) same(t *rapid.T) {
+// checkState reads every key at every timestamp and compares the results with the model.
+func (w *comparison) checkState(t *rapid.T) {
 	for ms := range int64(20) {
 		s := &Snapshot{TS: ports.ComposeTimestamp(ms, 5)}
 		var scanned ports.ScanReply
@@ -430,12 +431,12 @@ func (w *twin) same(t *rapid.T) {
 			i := slices.IndexFunc(scanned.Pairs, func(p ports.Pair) bool {
 				return string(p.Key) == k || p.Err != nil && string(p.Err.Lock.Key) == k
 			})
-			require.Equal(t, want, outcome(reply.Value, !reply.NotFound, reply.Err))
+			require.Equal(t, want, formatRead(reply.Value, !reply.NotFound, reply.Err))
 			if i < 0 {
 				require.Equal(t, want, "none")
 				continue
 			}
-			require.Equal(t, want, outcome(scanned.Pairs[i].Value, true, scanned.Pairs[i].Err))
+			require.Equal(t, want, formatRead(scanned.Pairs[i].Value, true, scanned.Pairs[i].Err))
 		}
 	}
 	w.engine.Walk(func(key []byte, l *Lock, writes []Write) bool {
@@ -448,7 +449,7 @@ func (w *twin) same(t *rapid.T) {
 	})
 }
 
-func outcome(value []byte, found bool, e *ports.KeyError) string {
+func formatRead(value []byte, found bool, e *ports.KeyError) string {
 	switch {
 	case e != nil:
 		return "locked " + string(e.Lock.Key)
@@ -460,10 +461,10 @@ func outcome(value []byte, found bool, e *ports.KeyError) string {
 
 func TestEngineAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &twin{model: model{facts: map[string]map[ports.Timestamp]*fact{}}}
+		w := &comparison{model: model{states: map[string]map[ports.Timestamp]*txnKeyState{}}}
 		t.Repeat(map[string]func(*rapid.T){
 			"prewrite": w.prewrite, "commit": w.commit, "rollback": w.rollback, "resolve": w.resolveAll,
-			"check": w.check, "flush": w.flush, "": w.same,
+			"check": w.check, "flush": w.flush, "": w.checkState,
 		})
 	})
 }

@@ -10,7 +10,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// The ordered map is held against a sorted list. Keys come in bursts, so that chunks fill, split and empty.
+// The ordered map behaves like a sorted list. Keys are inserted in bursts, so that chunks fill, split and empty.
 func TestOrderedAgainstSortedList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var o orderedMap[int]
@@ -81,8 +81,8 @@ func TestOrderedAgainstSortedList(t *testing.T) {
 	})
 }
 
-// Chunks grow with their list, and are split again when it has become short. A copy keeps what it had.
-func TestChunksFollowTheirList(t *testing.T) {
+// Chunks grow with the chunk list, and are split again after the list has shrunk. A clone keeps its contents.
+func TestChunkSizeFollowsMapSize(t *testing.T) {
 	const keys, left = 200_050, 200
 	var o orderedMap[int]
 	insert := func(from, to int) {
@@ -90,7 +90,7 @@ func TestChunksFollowTheirList(t *testing.T) {
 			o.insert(&entry[int]{key: fmt.Appendf(nil, "%06d", i), value: i})
 		}
 	}
-	holds := func(o *orderedMap[int], from, to int) {
+	requireValues := func(o *orderedMap[int], from, to int) {
 		for at := (position{}); o.at(at) != nil && o.at(at).value == from; at = o.next(at) {
 			from++
 		}
@@ -107,11 +107,11 @@ func TestChunksFollowTheirList(t *testing.T) {
 	for _, c := range o.chunks {
 		require.Less(t, len(c.slots), maxChunkSize)
 	}
-	holds(&o, keys-left, keys+4*maxChunkSize)
-	holds(&copied, 0, keys)
+	requireValues(&o, keys-left, keys+4*maxChunkSize)
+	requireValues(&copied, 0, keys)
 }
 
-func TestCompareEncoded(t *testing.T) {
+func TestCompareEncodedMatchesEncoding(t *testing.T) {
 	require.Equal(t, "a\x00\x00\x00\x00\x00\x00\x00\xf8", string(AppendEncoded(nil, []byte("a"))))
 	require.Equal(t, "\x00\x00\x00\x00\x00\x00\x00\x00\xf7", string(AppendEncoded(nil, nil)))
 	require.Equal(t, "12345678\xff\x00\x00\x00\x00\x00\x00\x00\x00\xf7", string(AppendEncoded(nil, []byte("12345678"))))

@@ -16,7 +16,7 @@ func puts(keys ...string) []ports.Mutation {
 	return list
 }
 
-// prewriteOn adds the actions of a pessimistic prewrite that the request does not name.
+// prewriteOn runs a prewrite. In a pessimistic request, it first fills in missing actions with SkipPessimisticCheck.
 func prewriteOn(e *Engine, t StoreState, req *ports.PrewriteRequest) ports.PrewriteReply {
 	var reply ports.PrewriteReply
 	for req.ForUpdateTS != 0 && len(req.Actions) < len(req.Mutations) {
@@ -34,9 +34,9 @@ func lockOf(e *Engine, key string) *Lock {
 	return at.value.lock
 }
 
-// The least commit timestamp is above the request's for_update_ts and what was read, not above the for_update_ts of a
+// min_commit_ts exceeds the request's for_update_ts and the store's max_ts. It need not exceed the for_update_ts of a
 // lock that was taken with conflict.
-func TestLeastCommitTS(t *testing.T) {
+func TestMinCommitTSExceedsMaxTSAndForUpdateTS(t *testing.T) {
 	request := func() *ports.PrewriteRequest {
 		return &ports.PrewriteRequest{Mutations: puts("a"), Primary: []byte("a"), StartTS: 10, UseAsyncCommit: true}
 	}
@@ -68,13 +68,12 @@ func TestLeastCommitTS(t *testing.T) {
 		require.Equal(t, c.want != 0, l.AsyncCommit, name)
 		require.Equal(t, max(req.ForUpdateTS, c.plant), l.ForUpdateTS, name)
 		if c.plant != 0 {
-			require.EqualValues(t, 77, l.TTL, "a longer life is kept")
+			require.EqualValues(t, 77, l.TTL, "the longer TTL is kept")
 		}
 	}
 }
 
-// The primary's lock lists the secondaries, the others none.
-func TestSecondariesAreListedOnce(t *testing.T) {
+func TestOnlyPrimaryLockListsSecondaries(t *testing.T) {
 	var e Engine
 	reply := prewriteOn(&e, StoreState{}, &ports.PrewriteRequest{
 		Mutations: puts("a", "b"), Primary: []byte("a"), StartTS: 10, UseAsyncCommit: true,
@@ -86,9 +85,9 @@ func TestSecondariesAreListedOnce(t *testing.T) {
 	require.Empty(t, lockOf(&e, "b").Secondaries)
 }
 
-// A lock of an earlier attempt that has fallen back makes the whole request fall back; what it has locked before that
-// key stays an async-commit lock.
-func TestFallBackHalfway(t *testing.T) {
+// A 2PC lock from an earlier attempt makes the whole request fall back to 2PC. The keys before it keep their
+// async-commit locks.
+func TestPrewriteFallsBackMidBatch(t *testing.T) {
 	var e Engine
 	prewriteOn(&e, StoreState{}, &ports.PrewriteRequest{Mutations: puts("b"), Primary: []byte("a"), StartTS: 10})
 	reply := prewriteOn(&e, StoreState{}, &ports.PrewriteRequest{
@@ -103,11 +102,12 @@ func TestFallBackHalfway(t *testing.T) {
 		Mutations: puts("x", "b"), Primary: []byte("x"), StartTS: 10, TryOnePC: true,
 	})
 	require.Zero(t, reply.OnePCCommitTS)
-	require.NotNil(t, lockOf(&e, "x"), "what was to be committed at once is locked")
+	require.NotNil(t, lockOf(&e, "x"), "1PC falls back to a lock")
 }
 
-// 1PC replaces pessimistic locks by records, writes none for checks, and changes nothing when it fails.
-func TestOnePC(t *testing.T) {
+// 1PC replaces pessimistic locks with write records and changes nothing when it fails. An existence check writes
+// nothing.
+func TestOnePCCommitsAtomically(t *testing.T) {
 	var e Engine
 	e.PutLock([]byte("a"), Lock{Kind: ports.KindPessimisticLock, StartTS: 10, ForUpdateTS: 12})
 	reply := prewriteOn(&e, StoreState{}, &ports.PrewriteRequest{
@@ -131,11 +131,11 @@ func TestOnePC(t *testing.T) {
 	reply = prewriteOn(&e, StoreState{MaxTS: 50}, &ports.PrewriteRequest{
 		Mutations: check, Primary: []byte("n"), StartTS: 20, UseAsyncCommit: true,
 	})
-	require.EqualValues(t, 21, reply.MinCommitTS, "a check is no write: what was read does not matter")
+	require.EqualValues(t, 21, reply.MinCommitTS, "an existence check does not depend on max_ts")
 	require.Nil(t, lockOf(&e, "n"))
 }
 
-func TestConstraintOfNoMutation(t *testing.T) {
+func TestConstraintIndexOutOfRangeIsRejected(t *testing.T) {
 	var e Engine
 	reply := prewriteOn(&e, StoreState{}, &ports.PrewriteRequest{
 		Mutations: puts("a"), Primary: []byte("a"), StartTS: 10, ForUpdateTS: 10,
@@ -145,9 +145,9 @@ func TestConstraintOfNoMutation(t *testing.T) {
 	require.Nil(t, lockOf(&e, "a"))
 }
 
-// A pessimistic lock of a secondary is released, its rollback protected; another transaction's async-commit lock
-// records the rollback, which its commit could overwrite.
-func TestSecondaryThatIsNotPrewritten(t *testing.T) {
+// CheckSecondaryLocks releases a secondary's pessimistic lock and writes a protected rollback. The rollback is also
+// recorded in another transaction's async-commit lock, whose commit could overwrite it.
+func TestUnprewrittenSecondaryIsRolledBack(t *testing.T) {
 	var e Engine
 	check := func(key string, start ports.Timestamp) ports.CheckSecondaryLocksReply {
 		var reply ports.CheckSecondaryLocksReply
@@ -164,17 +164,18 @@ func TestSecondaryThatIsNotPrewritten(t *testing.T) {
 	check("b", 30)
 	e.Commit(&ports.CommitRequest{Keys: [][]byte{[]byte("b")}, StartTS: 20, CommitTS: 30}, &ports.CommitReply{})
 	require.True(t, e.Writes([]byte("b"))[0].OverlappedRollback)
-	require.Zero(t, check("b", 30).CommitTS, "rolled back it stays")
+	require.Zero(t, check("b", 30).CommitTS, "the transaction stays rolled back")
 	require.EqualValues(t, 30, check("b", 20).CommitTS)
 
-	// A stale lock of a committed transaction is removed, and the answer has the commit timestamp.
+	// A stale lock of a committed transaction is removed, and the response has the commit_ts.
 	e.PutLock([]byte("b"), Lock{Kind: ports.KindPessimisticLock, StartTS: 20, WithConflict: true})
 	require.EqualValues(t, 30, check("b", 20).CommitTS)
 	require.Nil(t, lockOf(&e, "b"))
 }
 
-// Mutations without an action are not prewritten, and constraints are those of pessimistic transactions only.
-func TestActionsAndConstraints(t *testing.T) {
+// A mutation without a pessimistic action is not prewritten. for_update_ts constraints apply only to pessimistic
+// transactions.
+func TestMutationWithoutActionIsSkipped(t *testing.T) {
 	var e Engine
 	req := &ports.PrewriteRequest{
 		Mutations: puts("a", "b"), Primary: []byte("a"), StartTS: 10, ForUpdateTS: 10,

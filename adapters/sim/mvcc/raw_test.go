@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// rawTwin holds the raw half of an engine against a map.
-type rawTwin struct {
+// rawComparison runs raw commands on both an engine and a map, and compares the results.
+type rawComparison struct {
 	engine Engine
 	now    uint64
 	model  map[string]rawValue
@@ -22,10 +22,10 @@ type rawTwin struct {
 
 var rawKeys = []string{"a", "ab", "b", "c\x00", "d", "e"}
 
-func (w *rawTwin) raw() Raw { return w.engine.Raw(w.now) }
+func (w *rawComparison) raw() Raw { return w.engine.Raw(w.now) }
 
 // live returns the keys of the model that have not expired, in order.
-func (w *rawTwin) live(r ports.KeyRange) []string {
+func (w *rawComparison) live(r ports.KeyRange) []string {
 	var keys []string
 	for k, v := range w.model {
 		if r.Contains([]byte(k)) && (v.expires == 0 || v.expires > w.now) {
@@ -36,12 +36,12 @@ func (w *rawTwin) live(r ports.KeyRange) []string {
 	return keys
 }
 
-func (w *rawTwin) find(key string) (rawValue, bool) {
+func (w *rawComparison) find(key string) (rawValue, bool) {
 	v, ok := w.model[key]
 	return v, ok && (v.expires == 0 || v.expires > w.now)
 }
 
-func (w *rawTwin) store(key, value string, ttl uint64) {
+func (w *rawComparison) store(key, value string, ttl uint64) {
 	v := rawValue{value: []byte(value)}
 	if ttl > 0 {
 		v.expires = w.now + min(ttl, math.MaxUint64-w.now)
@@ -54,13 +54,13 @@ func drawRaw(t *rapid.T) (key, value string, ttl uint64) {
 		rapid.SampledFrom([]uint64{0, 0, 1, 3, math.MaxUint64}).Draw(t, "ttl")
 }
 
-func (w *rawTwin) put(t *rapid.T) {
+func (w *rawComparison) put(t *rapid.T) {
 	key, value, ttl := drawRaw(t)
 	w.raw().Put(&ports.RawPutRequest{Key: []byte(key), Value: []byte(value), TTL: ttl}, &ports.RawWriteReply{})
 	w.store(key, value, ttl)
 }
 
-func (w *rawTwin) batchPut(t *rapid.T) {
+func (w *rawComparison) batchPut(t *rapid.T) {
 	req := &ports.RawBatchPutRequest{CF: "default"}
 	for range rapid.IntRange(0, 4).Draw(t, "count") {
 		key, value, ttl := drawRaw(t)
@@ -70,7 +70,7 @@ func (w *rawTwin) batchPut(t *rapid.T) {
 	w.raw().BatchPut(req, &ports.RawWriteReply{})
 }
 
-func (w *rawTwin) remove(t *rapid.T) {
+func (w *rawComparison) remove(t *rapid.T) {
 	keys := rapid.SliceOfN(rapid.SampledFrom(rawKeys), 1, 3).Draw(t, "keys")
 	if len(keys) == 1 {
 		w.raw().Delete(&ports.RawDeleteRequest{Key: []byte(keys[0])}, &ports.RawWriteReply{})
@@ -91,7 +91,7 @@ func drawRange(t *rapid.T) ports.KeyRange {
 	return r
 }
 
-func (w *rawTwin) deleteRange(t *rapid.T) {
+func (w *rawComparison) deleteRange(t *rapid.T) {
 	r, x := drawRange(t), Extent{End: []byte("e")}
 	w.raw().DeleteRange(&ports.RawDeleteRangeRequest{Range: r}, x, &ports.RawWriteReply{})
 	for _, k := range rawKeys {
@@ -101,7 +101,7 @@ func (w *rawTwin) deleteRange(t *rapid.T) {
 	}
 }
 
-func (w *rawTwin) swap(t *rapid.T) {
+func (w *rawComparison) swap(t *rapid.T) {
 	key, value, ttl := drawRaw(t)
 	req := &ports.RawCompareAndSwapRequest{
 		Key: []byte(key), Value: []byte(value), TTL: ttl, PreviousAbsent: rapid.Bool().Draw(t, "absent"),
@@ -125,7 +125,7 @@ func (w *rawTwin) swap(t *rapid.T) {
 	}
 }
 
-func (w *rawTwin) scan(t *rapid.T) {
+func (w *rawComparison) scan(t *rapid.T) {
 	req := &ports.RawScanRequest{
 		Range: drawRange(t), Limit: uint32(rapid.IntRange(0, 4).Draw(t, "limit")),
 		Reverse: rapid.Bool().Draw(t, "reverse"), KeyOnly: rapid.Bool().Draw(t, "keys only"),
@@ -147,23 +147,23 @@ func (w *rawTwin) scan(t *rapid.T) {
 	}
 }
 
-func (w *rawTwin) batchScan(t *rapid.T) {
+func (w *rawComparison) batchScan(t *rapid.T) {
 	req := &ports.RawBatchScanRequest{
 		Ranges: []ports.KeyRange{drawRange(t), drawRange(t)}, EachLimit: uint32(rapid.IntRange(0, 3).Draw(t, "limit")),
 		Reverse: rapid.Bool().Draw(t, "reverse"),
 	}
 	var want []string
 	a, b := req.Ranges[0], req.Ranges[1]
-	sound := true
+	valid := true
 	for i, r := range []ports.KeyRange{a, b} {
 		switch first := i == 0; {
 		case first && req.Reverse && len(a.Start) == 0:
 			r.Start = b.End
-			sound = sound && len(b.End) > 0 // the end of all keys
+			valid = valid && len(b.End) > 0 // an empty End is the end of the key space
 		case first && !req.Reverse && len(a.End) == 0:
 			r.End = b.Start
 		}
-		sound = sound && (len(r.End) == 0 || string(r.Start) < string(r.End))
+		valid = valid && (len(r.End) == 0 || string(r.Start) < string(r.End))
 		keys := w.live(r)
 		if req.Reverse {
 			slices.Reverse(keys)
@@ -172,7 +172,7 @@ func (w *rawTwin) batchScan(t *rapid.T) {
 	}
 	var reply ports.RawBatchScanReply
 	w.raw().BatchScan(req, Extent{}, &reply)
-	if !sound {
+	if !valid {
 		require.Len(t, reply.Pairs, 1)
 		require.Contains(t, reply.Pairs[0].Err.Text, "Invalid KeyRanges")
 		return
@@ -185,7 +185,7 @@ func (w *rawTwin) batchScan(t *rapid.T) {
 	require.Equal(t, want, got)
 }
 
-func (w *rawTwin) checksum(t *rapid.T) {
+func (w *rawComparison) checksum(t *rapid.T) {
 	req := &ports.RawChecksumRequest{Ranges: []ports.KeyRange{drawRange(t), drawRange(t)}}
 	var want, got ports.RawChecksumReply
 	for _, r := range req.Ranges {
@@ -201,8 +201,8 @@ func (w *rawTwin) checksum(t *rapid.T) {
 	require.Equal(t, want, got)
 }
 
-// same reads every key in each way that there is.
-func (w *rawTwin) same(t *rapid.T) {
+// checkState reads every key with BatchGet, Get and GetKeyTTL, and compares the results with the model.
+func (w *rawComparison) checkState(t *rapid.T) {
 	var batch ports.RawBatchGetReply
 	w.raw().BatchGet(&ports.RawBatchGetRequest{Keys: asBytes(rawKeys)}, &batch)
 	var keys []string
@@ -229,16 +229,16 @@ func (w *rawTwin) same(t *rapid.T) {
 
 func TestRawAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		w := &rawTwin{now: 100, model: map[string]rawValue{}}
+		w := &rawComparison{now: 100, model: map[string]rawValue{}}
 		t.Repeat(map[string]func(*rapid.T){
 			"put": w.put, "batch put": w.batchPut, "delete": w.remove, "delete range": w.deleteRange, "swap": w.swap,
 			"scan": w.scan, "checksum": w.checksum, "batch scan": w.batchScan,
-			"": w.same, "wait": func(t *rapid.T) { w.now += uint64(rapid.IntRange(0, 2).Draw(t, "s")) },
+			"": w.checkState, "wait": func(t *rapid.T) { w.now += uint64(rapid.IntRange(0, 2).Draw(t, "s")) },
 		})
 	})
 }
 
-func TestRawFamilies(t *testing.T) {
+func TestRawColumnFamiliesAreSeparate(t *testing.T) {
 	var e Engine
 	r := e.Raw(1)
 	key := []byte("k")

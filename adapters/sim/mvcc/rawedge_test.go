@@ -11,9 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRawLivesSaturate: a life that ends after the last second is one without an end
-// (components/engine_traits/src/raw_ttl.rs: ttl_to_expire_ts).
-func TestRawLivesSaturate(t *testing.T) {
+// An expiry time that overflows is clamped to the maximum (components/engine_traits/src/raw_ttl.rs: ttl_to_expire_ts).
+func TestRawTTLSaturates(t *testing.T) {
 	var e Engine
 	r := e.Raw(100)
 	key := []byte("k")
@@ -25,9 +24,9 @@ func TestRawLivesSaturate(t *testing.T) {
 	}
 }
 
-// TestRawKeysThatAreTooLarge: plain writes check the length of keys, before or after the family; atomic ones and reads
-// do not (src/storage/mod.rs: check_key_size).
-func TestRawKeysThatAreTooLarge(t *testing.T) {
+// Non-atomic writes check the key size, some before and some after the column family. Atomic writes do not check it
+// (src/storage/mod.rs: check_key_size).
+func TestRawWritesRejectLongKeys(t *testing.T) {
 	var e Engine
 	r := e.Raw(1)
 	short, long := bytes.Repeat([]byte("k"), 8192), bytes.Repeat([]byte("k"), 8193)
@@ -82,9 +81,9 @@ func TestRawKeysThatAreTooLarge(t *testing.T) {
 	require.Zero(t, e.RawLen(), "all of a batch, or nothing")
 }
 
-// TestRawSwapDeletes: of two absences nothing is written, and a key that has expired is absent
+// A compare-and-swap that deletes a missing key writes nothing. An expired key counts as missing
 // (txn/commands/compare_and_swap.rs).
-func TestRawSwapDeletes(t *testing.T) {
+func TestRawCompareAndSwapDeletes(t *testing.T) {
 	var e Engine
 	key := []byte("k")
 	swap := func(now uint64, req ports.RawCompareAndSwapRequest) ports.RawCompareAndSwapReply {
@@ -107,9 +106,9 @@ func TestRawSwapDeletes(t *testing.T) {
 	require.Zero(t, e.RawLen())
 }
 
-// TestRawRangesThatHoldNothing: a scan finds nothing in them (src/storage/raw/store.rs), a range deletion is refused
+// A scan of an empty range returns nothing (src/storage/raw/store.rs). A deletion of an empty range is rejected
 // (raftstore: store/fsm/apply.rs: handle_delete_range).
-func TestRawRangesThatHoldNothing(t *testing.T) {
+func TestRawEmptyRangeHasNoEffect(t *testing.T) {
 	var e Engine
 	r := e.Raw(1)
 	r.Put(&ports.RawPutRequest{Key: []byte("k")}, &ports.RawWriteReply{})

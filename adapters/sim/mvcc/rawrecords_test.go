@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Raw scans of the family "write" show the records of transactions, newest first, among raw keys.
-func TestRecordsInRawScans(t *testing.T) {
+// A raw scan of the "write" column family returns transactional write records, newest first, among the raw keys.
+func TestRawScanSeesWriteRecords(t *testing.T) {
 	var e Engine
 	for _, k := range []string{"a", "b"} {
 		b, at := e.begin(), e.entry([]byte(k))

@@ -29,11 +29,11 @@ func (s *script) mutations() []ports.Mutation {
 	return list
 }
 
-// answers prints errors, "ok" when there is none.
-func answers(errors []ports.KeyError) string {
+// formatErrors formats key errors, or returns "ok" if there are none.
+func formatErrors(errors []ports.KeyError) string {
 	var lines []string
 	for i := range errors {
-		lines = append(lines, answer("", &errors[i]))
+		lines = append(lines, formatResult("", &errors[i]))
 	}
 	return cmp.Or(strings.Join(lines, "\n"), "ok")
 }
@@ -44,10 +44,10 @@ func (s *script) flush() string {
 		Mutations: s.mutations(), Primary: s.key("primary"), StartTS: s.ts("start"), MinCommitTS: s.ts("min"),
 		Generation: uint64(s.number("generation")), TTL: uint64(s.number("ttl")), AssertionLevel: ports.AssertionsFast,
 	}, &reply)
-	return answers(reply.Errors)
+	return formatErrors(reply.Errors)
 }
 
-func (s *script) flushed() string {
+func (s *script) bufferBatchGet() string {
 	var reply ports.BufferBatchGetReply
 	s.e.BufferBatchGet(&ports.BufferBatchGetRequest{Keys: s.keys("keys"), StartTS: s.ts("start")}, &reply)
 	var b strings.Builder
@@ -57,7 +57,7 @@ func (s *script) flushed() string {
 	return cmp.Or(b.String(), "nothing")
 }
 
-// inspect prints what the store tells of a key, or of a transaction.
+// inspect formats the MVCC information of a key or a transaction.
 func (s *script) inspect() string {
 	var b strings.Builder
 	var info ports.MvccInfo
@@ -72,17 +72,17 @@ func (s *script) inspect() string {
 		fmt.Fprintf(&b, "key %q\n", reply.Key)
 	}
 	if l := info.Lock; l != nil {
-		fmt.Fprintf(&b, "lock %s %s primary %s value %q\n", number(l.StartTS), kindName(l.Kind), l.Primary, l.ShortValue)
+		fmt.Fprintf(&b, "lock %s %s primary %s value %q\n", formatTS(l.StartTS), kindName(l.Kind), l.Primary, l.ShortValue)
 	}
 	for _, w := range info.Writes {
-		fmt.Fprintf(&b, "%s←%s %s value %q", number(w.CommitTS), number(w.StartTS), kindName(w.Kind), w.ShortValue)
+		fmt.Fprintf(&b, "%s←%s %s value %q", formatTS(w.CommitTS), formatTS(w.StartTS), kindName(w.Kind), w.ShortValue)
 		if w.HasOverlappedRollback {
-			fmt.Fprintf(&b, " +rollback fenced %t by %s", w.HasGCFence, number(w.GCFence))
+			fmt.Fprintf(&b, " +rollback fenced %t by %s", w.HasGCFence, formatTS(w.GCFence))
 		}
 		b.WriteString("\n")
 	}
 	for _, v := range info.Values {
-		fmt.Fprintf(&b, "value of %s: %d bytes\n", number(v.StartTS), len(v.Value))
+		fmt.Fprintf(&b, "value of %s: %d bytes\n", formatTS(v.StartTS), len(v.Value))
 	}
 	return cmp.Or(b.String(), "nothing")
 }

@@ -11,14 +11,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// queue is a WaitQueues with one key, seen through the transactions that wait.
-type queue struct {
+// testQueue wraps a WaitQueues with one key, and identifies waiters by start_ts.
+type testQueue struct {
 	WaitQueues
 	now    ports.Instant
 	alarms []Alarm
 }
 
-func (q *queue) push(starts ...ports.Timestamp) {
+func (q *testQueue) push(starts ...ports.Timestamp) {
 	for _, start := range starts {
 		q.Push(Waiter{Token: uint64(start), Key: []byte("k"), StartTS: start})
 	}
@@ -32,7 +32,7 @@ func startsOf(list []Waiter) []ports.Timestamp {
 	return starts
 }
 
-func (q *queue) release(by ports.Timestamp) []ports.Timestamp {
+func (q *testQueue) release(by ports.Timestamp) []ports.Timestamp {
 	woken, alarm := q.Release(Release{Key: []byte("k"), StartTS: by}, q.now)
 	if alarm.At != 0 {
 		q.alarms = append(q.alarms, alarm)
@@ -40,8 +40,8 @@ func (q *queue) release(by ports.Timestamp) []ports.Timestamp {
 	return startsOf(woken)
 }
 
-// ring lets time pass until the alarm that was set first goes off, as often as it was put off.
-func (q *queue) ring() ([]ports.Timestamp, Release) {
+// ring advances time until the oldest alarm fires, following any postponements.
+func (q *testQueue) ring() ([]ports.Timestamp, Release) {
 	a := q.alarms[0]
 	q.alarms = q.alarms[1:]
 	for {
@@ -56,9 +56,9 @@ func (q *queue) ring() ([]ports.Timestamp, Release) {
 
 type starts = []ports.Timestamp
 
-// The example of lock_waiting_queue.rs: KeyLockWaitState.
-func TestThoseWhoComeLaterAreLeftAlone(t *testing.T) {
-	q := &queue{now: 1}
+// The scenario is the example in lock_waiting_queue.rs: KeyLockWaitState.
+func TestAlarmSkipsLaterWaiters(t *testing.T) {
+	q := &testQueue{now: 1}
 	q.push(40, 20, 30)
 	require.Equal(t, starts{20}, q.release(10), "the transaction that began first is first")
 	q.push(60, 50)
@@ -71,9 +71,9 @@ func TestThoseWhoComeLaterAreLeftAlone(t *testing.T) {
 	require.Equal(t, 2, q.Len())
 }
 
-// An alarm stops at a waiter that came after the release, even if those behind it were there before.
-func TestWhoCameLaterShieldsTheRest(t *testing.T) {
-	q := &queue{now: 1}
+// An alarm stops at a waiter that arrived after the release, even if the waiters behind it arrived earlier.
+func TestAlarmStopsAtLaterWaiter(t *testing.T) {
+	q := &testQueue{now: 1}
 	q.push(20, 30)
 	require.Equal(t, starts{20}, q.release(10))
 	q.push(25)
@@ -82,9 +82,9 @@ func TestWhoCameLaterShieldsTheRest(t *testing.T) {
 	require.Equal(t, starts{25, 30}, startsOf(q.At([]byte("k"))))
 }
 
-// Every release puts the alarm off, and is the one that the alarm returns.
-func TestAlarmIsPutOff(t *testing.T) {
-	q := &queue{now: 1}
+// Every release postpones the alarm, and the alarm reports the latest release.
+func TestReleasePostponesAlarm(t *testing.T) {
+	q := &testQueue{now: 1}
 	q.push(20, 30, 40)
 	q.release(10)
 	q.now = q.now.Add(15 * time.Millisecond)
@@ -96,9 +96,9 @@ func TestAlarmIsPutOff(t *testing.T) {
 	require.Equal(t, ports.Instant(1).Add(35*time.Millisecond), q.now)
 }
 
-// The alarm of a queue that has become empty does not ring for the next queue of the same key.
-func TestAlarmOfAnotherQueue(t *testing.T) {
-	q := &queue{now: 1}
+// The alarm of a queue that became empty does not wake waiters in a new queue of the same key.
+func TestStaleAlarmIsIgnored(t *testing.T) {
+	q := &testQueue{now: 1}
 	q.push(20, 30)
 	q.release(10)
 	q.Remove([]byte("k"), 30)
@@ -115,9 +115,9 @@ func TestAlarmOfAnotherQueue(t *testing.T) {
 	require.Empty(t, q.alarms)
 }
 
-// A resumable request is woken alone and sets no alarm; an alarm ends with the first of them.
-func TestResumableWaiters(t *testing.T) {
-	q := &queue{now: 1}
+// A resumable waiter is woken alone and sets no alarm. An alarm stops after the first resumable waiter.
+func TestResumableWaiterIsWokenAlone(t *testing.T) {
+	q := &testQueue{now: 1}
 	force := func(start ports.Timestamp) {
 		q.Push(Waiter{Token: uint64(start), Key: []byte("k"), StartTS: start, Resumable: true})
 	}
@@ -133,9 +133,8 @@ func TestResumableWaiters(t *testing.T) {
 	require.Equal(t, starts{50}, startsOf(q.At([]byte("k"))))
 }
 
-// Requests for a shared lock are woken together.
-func TestSharedWaiters(t *testing.T) {
-	q := &queue{now: 1}
+func TestSharedWaitersAreWokenTogether(t *testing.T) {
+	q := &testQueue{now: 1}
 	share := func(start ports.Timestamp) {
 		q.Push(Waiter{Token: uint64(start), Key: []byte("k"), StartTS: start, Shared: true})
 	}
@@ -149,15 +148,16 @@ func TestSharedWaiters(t *testing.T) {
 	require.Equal(t, starts{50}, q.release(10))
 }
 
-// line is the model of a key's queue: its waiters, and those of them that were there when another had to begin again.
-type line struct {
+// queueModel is a reference model of one key's queue. early marks the waiters that were queued when a non-resumable
+// waiter was woken.
+type queueModel struct {
 	waiters []Waiter
 	early   map[uint64]bool
 	due     ports.Instant
 	armed   bool
 }
 
-func (l *line) first() Waiter {
+func (l *queueModel) first() Waiter {
 	return slices.MinFunc(l.waiters, func(a, b Waiter) int {
 		if a.StartTS != b.StartTS {
 			return int(a.StartTS) - int(b.StartTS)
@@ -166,16 +166,16 @@ func (l *line) first() Waiter {
 	})
 }
 
-func (l *line) take() Waiter {
+func (l *queueModel) pop() Waiter {
 	w := l.first()
 	l.waiters = slices.DeleteFunc(l.waiters, func(o Waiter) bool { return o.Token == w.Token })
 	return w
 }
 
-func (l *line) release(now ports.Instant) (tokens []uint64) {
+func (l *queueModel) release(now ports.Instant) (tokens []uint64) {
 	restarted := false
 	for again := true; again && len(l.waiters) > 0; {
-		w := l.take()
+		w := l.pop()
 		tokens = append(tokens, w.Token)
 		if !w.Resumable {
 			restarted = true
@@ -192,10 +192,10 @@ func (l *line) release(now ports.Instant) (tokens []uint64) {
 	return tokens
 }
 
-func (l *line) ring() (tokens []uint64) {
+func (l *queueModel) ring() (tokens []uint64) {
 	l.armed = false
 	for len(l.waiters) > 0 && l.early[l.first().Token] {
-		w := l.take()
+		w := l.pop()
 		tokens = append(tokens, w.Token)
 		if w.Resumable {
 			break
@@ -212,10 +212,10 @@ func tokensOf(list []Waiter) []uint64 {
 	return tokens
 }
 
-func TestWaitQueuesAgainstLine(t *testing.T) {
+func TestWaitQueuesAgainstModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var q WaitQueues
-		l := &line{early: map[uint64]bool{}}
+		l := &queueModel{early: map[uint64]bool{}}
 		var alarms []Alarm
 		now, token := ports.Instant(1), uint64(0)
 		key := []byte("k")
