@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Every method that takes a store or a region says that there is none of that number: it panics with a text for a
-// store, or returns false or nil.
-func TestAbsentStoresAndRegions(t *testing.T) {
+// Every method that takes a store or region ID reports an unknown ID. It returns false or nil, or panics with a clear
+// message for a store.
+func TestUnknownIDsAreReported(t *testing.T) {
 	methods := reflect.TypeFor[*sim.World]()
 	for i := range methods.NumMethod() {
 		m := methods.Method(i)
@@ -22,14 +22,14 @@ func TestAbsentStoresAndRegions(t *testing.T) {
 				if reflect.TypeOf(number) != m.Type.In(at) {
 					continue
 				}
-				t.Run(fmt.Sprintf("%s %d %d", m.Name, at, number), func(t *testing.T) { callAbsent(t, m, at, number) })
+				t.Run(fmt.Sprintf("%s %d %d", m.Name, at, number), func(t *testing.T) { callWithUnknownID(t, m, at, number) })
 			}
 		}
 	}
 }
 
-// callAbsent calls a method with a number that there is not, and with others that there are.
-func callAbsent(t *testing.T, m reflect.Method, at int, number any) {
+// callWithUnknownID calls a method with an unknown ID as argument at, and with valid IDs elsewhere.
+func callWithUnknownID(t *testing.T, m reflect.Method, at int, id any) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	args := []reflect.Value{reflect.ValueOf(w)}
@@ -37,7 +37,7 @@ func callAbsent(t *testing.T, m reflect.Method, at int, number any) {
 		arg := reflect.Zero(m.Type.In(i))
 		switch {
 		case i == at:
-			arg = reflect.ValueOf(number)
+			arg = reflect.ValueOf(id)
 		case arg.Type() == reflect.TypeFor[ports.StoreID]():
 			arg = reflect.ValueOf(ports.StoreID(1))
 		case arg.Type() == reflect.TypeFor[ports.RegionID]():
@@ -49,12 +49,12 @@ func callAbsent(t *testing.T, m reflect.Method, at int, number any) {
 	}
 	defer func() {
 		if r := recover(); r != nil {
-			require.IsType(t, ports.StoreID(0), number, r)
-			require.Equal(t, fmt.Sprintf("sim: there is no store %d: the cluster has stores 1 to 3", number), r)
+			require.IsType(t, ports.StoreID(0), id, r)
+			require.Equal(t, fmt.Sprintf("sim: there is no store %d: the cluster has stores 1 to 3", id), r)
 		}
 	}()
 	results := m.Func.Call(args)
-	require.NotEmpty(t, results, "nothing is said")
+	require.NotEmpty(t, results, "the method neither panics nor returns a result")
 	for _, r := range results {
 		require.True(t, r.IsZero(), "%v", r)
 	}

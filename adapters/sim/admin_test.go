@@ -14,22 +14,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func (s *station) administer(req ports.AdminRequest) ports.Event {
+func (s *harness) administer(req ports.AdminRequest) ports.Event {
 	s.t.Helper()
 	tok := s.tok()
 	s.c.Administer(&req, s.w.Now().Add(3*time.Second), tok, s)
 	return s.await(tok.Gen)
 }
 
-// TestBarriersExpire: a barrier holds during the second in which it ends, which is rounded up twice, and is listed
-// after that until the safe point is advanced (PD: pkg/storage/endpoint/gc_states.go: NewGCBarrier, IsExpired).
+// A barrier's TTL and its expiry time are both rounded up to whole seconds. An expired barrier stays listed until the
+// safe point is advanced (PD: pkg/storage/endpoint/gc_states.go: NewGCBarrier, IsExpired).
 func TestBarriersExpire(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+	s := newHarness(t, Config{Chooser: Boring{}})
 	s.w.kernel.Advance(ports.Instant(1300 * time.Millisecond))
 	set := ports.AdminRequest{
 		Kind: ports.AdminSetBarrier, Keyspace: ports.NullKeyspace, Name: "b", TS: 10, TTL: 1500 * time.Millisecond,
 	}
-	// Until 1.3 s + 2 s = 3.3 s, and so until 4 s.
+	// The barrier expires at 1.3 s + 2 s = 3.3 s, which is rounded up to 4 s.
 	require.Equal(t, 2*time.Second, s.w.pd.Administer(&set).Barrier.TTL)
 	global := set
 	global.Kind, global.TS = ports.AdminSetGlobalBarrier, 20
@@ -58,9 +58,8 @@ func TestBarriersExpire(t *testing.T) {
 	require.Contains(t, s.w.pd.Administer(advance).Blocker, `GlobalGCBarrier { BarrierID: "b", BarrierTS: 45`)
 }
 
-// TestChangesOutliveTheirAnswers: PD may have made a change although its answer is lost.
-func TestChangesOutliveTheirAnswers(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteOracleDelay: {0, 15}}})
+func TestAdminChangeSurvivesLostResponse(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteOracleDelay: {0, 15}}})
 	tok := s.tok()
 	advance := ports.AdminRequest{Kind: ports.AdminAdvanceTxnSafePoint, Keyspace: ports.NullKeyspace, TS: 30}
 	s.c.Administer(&advance, s.w.Now()+8*kernel.TravelTime, tok, s)
@@ -72,9 +71,9 @@ func TestChangesOutliveTheirAnswers(t *testing.T) {
 	require.EqualValues(t, 30, s.w.GCStates()[0].TxnSafePoint, "a silent PD does nothing")
 }
 
-func TestKeyspaces(t *testing.T) {
+func TestKeyspacesFollowPDRules(t *testing.T) {
 	spaces := []ports.Keyspace{{ID: 0xFFFFFF, Name: "z"}, {ID: 2, Name: "a"}}
-	s := newStation(t, Config{Chooser: Boring{}, Keyspaces: spaces})
+	s := newHarness(t, Config{Chooser: Boring{}, Keyspaces: spaces})
 	byName := func(name string) *ports.AdminReply {
 		return s.administer(ports.AdminRequest{Kind: ports.AdminKeyspace, Name: name}).Admin
 	}
@@ -118,18 +117,18 @@ func TestKeyspaces(t *testing.T) {
 	}
 }
 
-// TestGreatestKeyspace: the ids behind it are the null keyspace's.
-func TestGreatestKeyspace(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Keyspaces: []ports.Keyspace{{ID: 0xFFFFFF, Name: "z", OwnGC: true}}})
+// An ID above the maximum keyspace ID refers to the null keyspace.
+func TestIDAboveMaximumIsNullKeyspace(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Keyspaces: []ports.Keyspace{{ID: 0xFFFFFF, Name: "z", OwnGC: true}}})
 	for id, want := range map[ports.KeyspaceID]ports.KeyspaceID{0xFFFFFF: 0xFFFFFF, 0x1000000: ports.NullKeyspace} {
 		got := s.w.pd.Administer(&ports.AdminRequest{Kind: ports.AdminGCState, Keyspace: id})
 		require.Equal(t, want, got.GC.Keyspace)
 	}
 }
 
-// TestDisabledKeyspacesCountForNothing: a global barrier may lie behind the safe point of a keyspace out of service.
-func TestDisabledKeyspacesCountForNothing(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Keyspaces: []ports.Keyspace{{ID: 2, Name: "a", OwnGC: true}}})
+// A global barrier may be set below the safe point of a disabled keyspace.
+func TestGlobalBarrierIgnoresDisabledKeyspaces(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Keyspaces: []ports.Keyspace{{ID: 2, Name: "a", OwnGC: true}}})
 	s.w.pd.Administer(&ports.AdminRequest{Kind: ports.AdminAdvanceTxnSafePoint, Keyspace: 2, TS: 30})
 	set := &ports.AdminRequest{Kind: ports.AdminSetGlobalBarrier, Name: "b", TS: 20, TTL: ports.Forever}
 	require.Equal(t, ports.AdminRefusedBehindTxn, s.w.pd.Administer(set).Refusal)
@@ -137,8 +136,8 @@ func TestDisabledKeyspacesCountForNothing(t *testing.T) {
 	require.Equal(t, ports.AdminAccepted, s.w.pd.Administer(set).Refusal)
 }
 
-func TestScatter(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteScatter: {1}}, Splits: [][]byte{[]byte("m")}})
+func TestScatterTransfersLeader(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteScatter: {1}}, Splits: [][]byte{[]byte("m")}})
 	r := s.w.regions.Ordered[0]
 	scatter := func(group string, regions ...ports.RegionID) *ports.AdminReply {
 		return s.w.pd.Administer(&ports.AdminRequest{Kind: ports.AdminScatter, Group: group, Regions: regions})
@@ -149,19 +148,19 @@ func TestScatter(t *testing.T) {
 	led := r.Leader
 	require.Empty(t, scatter("g", r.ID).Failed)
 	require.True(t, scattering())
-	require.Empty(t, scatter("g", r.ID).Failed, "once more for the same reason")
-	require.Equal(t, []ports.RegionID{r.ID}, scatter("h", r.ID).Failed, "it is being scattered for another reason")
+	require.Empty(t, scatter("g", r.ID).Failed, "the same group may scatter it again")
+	require.Equal(t, []ports.RegionID{r.ID}, scatter("h", r.ID).Failed, "another group is scattering it")
 	r.Epoch.Version++
 	require.Empty(t, scatter("g", r.ID).Failed, "PD has not heard of the change")
 	s.w.regions.Change(r)
 	s.w.pd.Learn()
 	require.Equal(t, []ports.RegionID{r.ID}, scatter("g", r.ID).Failed, "the region has changed meanwhile")
 	require.Equal(t, led, r.Leader)
-	s.rest()
+	s.drain()
 	require.False(t, scattering())
 	require.Equal(t, r.Peers[1].ID, r.Leader, "the next peer leads")
 	require.Empty(t, scatter("g", r.ID).Failed)
-	require.False(t, scattering(), "it lies well now")
+	require.False(t, scattering(), "the region is already well placed")
 
 	s.w.Crash(r.Peers[1].Store)
 	require.Zero(t, r.Leader)
@@ -171,54 +170,53 @@ func TestScatter(t *testing.T) {
 	require.Equal(t, ports.AdminRefusedOther, scatter("", 998, 999).Refusal)
 }
 
-// TestScatterOfNewRegion: PD scatters no region of which it has not heard.
-func TestScatterOfNewRegion(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+func TestScatterRejectsUnreportedRegion(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}})
 	require.True(t, s.w.Split(encoded("m")))
 	fresh := s.w.regions.Ordered[0].ID
 	scatter := &ports.AdminRequest{Kind: ports.AdminScatter, Regions: []ports.RegionID{fresh}}
 	require.Equal(t, ports.AdminRefusedNoRegion, s.w.pd.Administer(scatter).Refusal)
-	s.rest()
+	s.drain()
 	require.Zero(t, *s.w.pd.Administer(scatter))
 }
 
-func TestStoreRecords(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+func TestPDReturnsStoreRecords(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}})
 	labels := []ports.Label{{Key: "zone", Value: "z1"}}
 	s.w.SetStoreRecord(1, StoreRecord{State: ports.StoreOffline, Labels: labels})
 	s.w.SetStoreRecord(2, StoreRecord{NoAddress: true})
 	s.w.SetStoreRecord(3, StoreRecord{State: ports.StoreTombstone})
 	offline := ports.Store{ID: 1, Address: "store-1:20160", State: ports.StoreOffline, Labels: labels}
-	require.Equal(t, []ports.Store{offline, {ID: 2}}, s.ask(ports.Query{Kind: ports.QueryStores}).Stores)
-	tombstone := s.ask(ports.Query{Kind: ports.QueryStore, Store: 3}).Stores
+	require.Equal(t, []ports.Store{offline, {ID: 2}}, s.query(ports.Query{Kind: ports.QueryStores}).Stores)
+	tombstone := s.query(ports.Query{Kind: ports.QueryStore, Store: 3}).Stores
 	require.Equal(t, []ports.Store{{ID: 3, Address: "store-3:20160", State: ports.StoreTombstone}}, tombstone)
 	s.w.SetStoreRecord(2, StoreRecord{})
-	require.Equal(t, "store-2:20160", s.ask(ports.Query{Kind: ports.QueryStore, Store: 2}).Stores[0].Address)
+	require.Equal(t, "store-2:20160", s.query(ports.Query{Kind: ports.QueryStore, Store: 2}).Stores[0].Address)
 }
 
-// gcModel is what PD does about GC, in as few words as possible: one map for each thing.
+// gcModel is a minimal reference model of PD's GC states.
 type gcModel struct {
 	txn, gc map[ports.KeyspaceID]ports.Timestamp
-	// held is by keyspace and name; global barriers belong to everyKeyspace.
-	held map[modelBarrier]modelHold
+	// barriers is indexed by keyspace and name. Global barriers use everyKeyspace.
+	barriers map[barrierKey]barrierState
 }
 
-type modelBarrier struct {
+type barrierKey struct {
 	keyspace ports.KeyspaceID
 	name     string
 }
 
-type modelHold struct {
+type barrierState struct {
 	ts    ports.Timestamp
-	until int64 // the last second of its life
+	until int64 // expiry time in Unix seconds, inclusive
 }
 
 const everyKeyspace ports.KeyspaceID = 1 << 30
 
-// limit is the lowest timestamp that a keyspace is held at.
-func (m *gcModel) limit(k ports.KeyspaceID, nanos int64) ports.Timestamp {
+// minBarrierTS returns the minimum timestamp of the unexpired barriers that apply to a keyspace.
+func (m *gcModel) minBarrierTS(k ports.KeyspaceID, nanos int64) ports.Timestamp {
 	limit := ports.MaxTimestamp
-	for b, h := range m.held {
+	for b, h := range m.barriers {
 		if (b.keyspace == k || b.keyspace == everyKeyspace) && nanos <= h.until*1e9 {
 			limit = min(limit, h.ts)
 		}
@@ -226,8 +224,7 @@ func (m *gcModel) limit(k ports.KeyspaceID, nanos int64) ports.Timestamp {
 	return limit
 }
 
-// TestGCStatesAgainstModel: whatever is asked of PD, in whatever order and however late, its safe points and what it
-// refuses are those of the model.
+// For any sequence and timing of requests, PD's safe points and errors match the model.
 func TestGCStatesAgainstModel(t *testing.T) {
 	spaces := []ports.Keyspace{
 		{ID: 1, Name: "own", OwnGC: true}, {ID: 2, Name: "other", OwnGC: true}, {ID: 3, Name: "not"},
@@ -237,7 +234,7 @@ func TestGCStatesAgainstModel(t *testing.T) {
 		require.NoError(t, err)
 		m := &gcModel{
 			txn: map[ports.KeyspaceID]ports.Timestamp{}, gc: map[ports.KeyspaceID]ports.Timestamp{},
-			held: map[modelBarrier]modelHold{},
+			barriers: map[barrierKey]barrierState{},
 		}
 		for range rapid.IntRange(1, 40).Draw(t, "steps") {
 			pause := 700 * time.Millisecond * time.Duration(rapid.IntRange(0, 3).Draw(t, "pause"))
@@ -248,8 +245,8 @@ func TestGCStatesAgainstModel(t *testing.T) {
 }
 
 func (m *gcModel) step(t *rapid.T, w *World) {
-	asked := rapid.SampledFrom([]ports.KeyspaceID{1, 2, 3, ports.NullKeyspace, 0x1000000}).Draw(t, "keyspace")
-	k := asked
+	requested := rapid.SampledFrom([]ports.KeyspaceID{1, 2, 3, ports.NullKeyspace, 0x1000000}).Draw(t, "keyspace")
+	k := requested
 	if k > 2 {
 		k = ports.NullKeyspace
 	}
@@ -258,32 +255,32 @@ func (m *gcModel) step(t *rapid.T, w *World) {
 			ports.AdminGCState, ports.AdminAdvanceTxnSafePoint, ports.AdminAdvanceGCSafePoint, ports.AdminSetBarrier,
 			ports.AdminDeleteBarrier, ports.AdminSetGlobalBarrier, ports.AdminDeleteGlobalBarrier,
 		}).Draw(t, "kind"),
-		Keyspace: asked, Name: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "name"),
+		Keyspace: requested, Name: rapid.SampledFrom([]string{"a", "b"}).Draw(t, "name"),
 		TS: ports.Timestamp(rapid.IntRange(0, 20).Draw(t, "ts")), TTL: 2 * time.Second,
 	}
 	nanos := w.config.Epoch*1e6 + int64(w.Now())
 	got := w.pd.Administer(req)
-	why := ports.AdminAccepted
+	want := ports.AdminAccepted
 	switch req.Kind {
 	case ports.AdminAdvanceTxnSafePoint:
 		switch {
-		case asked == 3:
-			why = ports.AdminRefusedSharedGC
+		case requested == 3:
+			want = ports.AdminRefusedSharedGC
 		case req.TS < m.txn[k]:
-			why = ports.AdminRefusedDecreasing
+			want = ports.AdminRefusedDecreasing
 		default:
-			m.txn[k] = max(m.txn[k], min(req.TS, m.limit(k, nanos)))
+			m.txn[k] = max(m.txn[k], min(req.TS, m.minBarrierTS(k, nanos)))
 			require.Equal(t, m.txn[k], got.New)
-			require.Equal(t, got.Blocker != "", m.limit(k, nanos) < req.TS)
+			require.Equal(t, got.Blocker != "", m.minBarrierTS(k, nanos) < req.TS)
 		}
 	case ports.AdminAdvanceGCSafePoint:
 		switch {
-		case asked == 3:
-			why = ports.AdminRefusedSharedGC
+		case requested == 3:
+			want = ports.AdminRefusedSharedGC
 		case req.TS < m.gc[k]:
-			why = ports.AdminRefusedDecreasing
+			want = ports.AdminRefusedDecreasing
 		case req.TS > m.txn[k]:
-			why = ports.AdminRefusedBeyondTxn
+			want = ports.AdminRefusedBeyondTxn
 		default:
 			m.gc[k] = req.TS
 		}
@@ -293,27 +290,27 @@ func (m *gcModel) step(t *rapid.T, w *World) {
 			k, behind = everyKeyspace, slices.Max(append(slices.Collect(maps.Values(m.txn)), 0))
 		}
 		if req.TS < behind {
-			why = ports.AdminRefusedBehindTxn
+			want = ports.AdminRefusedBehindTxn
 			break
 		}
-		m.held[modelBarrier{k, req.Name}] = modelHold{req.TS, (nanos + 2e9 + 1e9 - 1) / 1e9}
+		m.barriers[barrierKey{k, req.Name}] = barrierState{req.TS, (nanos + 2e9 + 1e9 - 1) / 1e9}
 	case ports.AdminDeleteBarrier, ports.AdminDeleteGlobalBarrier:
 		if req.Kind == ports.AdminDeleteGlobalBarrier {
 			k = everyKeyspace
 		}
-		delete(m.held, modelBarrier{k, req.Name})
+		delete(m.barriers, barrierKey{k, req.Name})
 	default:
 		require.Equal(t, ports.GCState{Keyspace: k, TxnSafePoint: m.txn[k], GCSafePoint: m.gc[k]}, got.GC)
 	}
-	require.Equal(t, why, got.Refusal)
+	require.Equal(t, want, got.Refusal)
 	for _, s := range w.GCStates() {
 		require.LessOrEqual(t, s.GCSafePoint, s.TxnSafePoint)
 	}
 }
 
-// TestScatterMovesPeers: where there are more stores than peers, one of them moves, and that takes its time.
+// With more stores than peers, scattering moves a peer, which takes time.
 func TestScatterMovesPeers(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteScatter: {3}}, Stores: 4})
+	s := newHarness(t, Config{Chooser: choiceMap{SiteScatter: {3}}, Stores: 4})
 	r := s.w.regions.Ordered[0]
 	scatter := &ports.AdminRequest{Kind: ports.AdminScatter, Regions: []ports.RegionID{r.ID}}
 	scattering := func() bool {
@@ -323,7 +320,7 @@ func TestScatterMovesPeers(t *testing.T) {
 	require.True(t, scattering())
 	_, there := r.PeerOn(4)
 	require.False(t, there)
-	s.rest()
+	s.drain()
 	require.False(t, scattering())
 	_, there = r.PeerOn(4)
 	require.True(t, there)
@@ -331,5 +328,5 @@ func TestScatterMovesPeers(t *testing.T) {
 	require.False(t, there, "the peer behind the leader has gone")
 
 	require.True(t, s.w.MovePeer(r.ID, 4, 2))
-	require.Equal(t, scatter.Regions, s.w.pd.Administer(scatter).Failed, "PD moves a peer for a reason of its own")
+	require.Equal(t, scatter.Regions, s.w.pd.Administer(scatter).Failed, "another operator is moving a peer")
 }

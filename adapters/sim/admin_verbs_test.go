@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// do sends a request to the leader of the first region and awaits its reply.
-func (s *station) do(req ports.Request) ports.Reply {
+// call sends a request to the leader of the first region and awaits its reply.
+func (s *harness) call(req ports.Request) ports.Reply {
 	s.t.Helper()
 	ev := s.await(s.send(req))
 	require.Equal(s.t, ports.EventReply, ev.Kind)
@@ -19,18 +19,18 @@ func (s *station) do(req ports.Request) ports.Reply {
 
 func encoded(key string) []byte { return mvcc.AppendEncoded(nil, []byte(key)) }
 
-// faultOf is the kind of the region error of a reply.
-func faultOf(r ports.Reply) ports.FaultKind {
+// errorKind returns the kind of a reply's region error, or FaultNone.
+func errorKind(r ports.Reply) ports.FaultKind {
 	if f := r.Region(); f != nil {
 		return f.Kind
 	}
 	return ports.FaultNone
 }
 
-func TestSplitRegion(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
+func TestSplitRegionSplitsAtValidKeys(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
 	r := s.w.regions.Ordered[0]
-	reply := s.do(&ports.SplitRegionRequest{Keys: [][]byte{[]byte("g"), []byte("c")}}).(*ports.SplitRegionReply)
+	reply := s.call(&ports.SplitRegionRequest{Keys: [][]byte{[]byte("g"), []byte("c")}}).(*ports.SplitRegionReply)
 	require.Len(t, reply.Regions, 3)
 	for i, want := range []ports.KeyRange{
 		{End: encoded("c")}, {Start: encoded("c"), End: encoded("g")}, {Start: encoded("g"), End: encoded("m")},
@@ -44,7 +44,7 @@ func TestSplitRegion(t *testing.T) {
 	require.Equal(t, r.ID, reply.Regions[2].ID, "the old region keeps the upper end")
 	old := ports.Header{Region: r.RegionVersion, Peer: r.Peers[0]}
 	old.Region.Epoch.Version = 1
-	late := s.fault(s.sendTo(ports.Endpoint{Store: 1, Address: "store-1:20160"}, &old, &ports.SplitRegionRequest{
+	late := s.regionErr(s.sendTo(ports.Endpoint{Store: 1, Address: "store-1:20160"}, &old, &ports.SplitRegionRequest{
 		Keys: [][]byte{[]byte("h")},
 	}))
 	require.Equal(t, ports.FaultEpochNotMatch, late.Kind)
@@ -59,24 +59,24 @@ func TestSplitRegion(t *testing.T) {
 		for _, k := range c.keys {
 			req.Keys = append(req.Keys, []byte(k))
 		}
-		require.Equal(t, c.want, faultOf(s.do(req)), name)
+		require.Equal(t, c.want, errorKind(s.call(req)), name)
 	}
 	require.Len(t, s.w.Regions(), 4)
 	s.w.SilencePD(ports.Forever)
-	require.Equal(t, ports.FaultOther, faultOf(s.do(&ports.SplitRegionRequest{Keys: [][]byte{[]byte("b")}})))
+	require.Equal(t, ports.FaultOther, errorKind(s.call(&ports.SplitRegionRequest{Keys: [][]byte{[]byte("b")}})))
 	require.Len(t, s.w.Regions(), 4, "PD has no ids for new regions")
 
-	s = newStation(t, raw(Boring{}, 0, "m"))
-	split := s.do(&ports.SplitRegionRequest{Keys: [][]byte{[]byte("c")}, Raw: true}).(*ports.SplitRegionReply)
+	s = newHarness(t, rawConfig(Boring{}, 0, "m"))
+	split := s.call(&ports.SplitRegionRequest{Keys: [][]byte{[]byte("c")}, Raw: true}).(*ports.SplitRegionReply)
 	require.Equal(t, "c", string(split.Regions[0].Range.End))
 	s.w.Transfer(split.Regions[0].ID, 2)
-	start := s.do(&ports.SplitRegionRequest{Keys: [][]byte{{}}, Raw: true})
-	require.Equal(t, ports.FaultOther, faultOf(start), "the start of the region")
-	s = newStation(t, raw(Boring{}, 0, "m"))
-	twice := s.do(&ports.SplitRegionRequest{Keys: keysOf("", "d", "d"), Raw: true}).(*ports.SplitRegionReply)
+	start := s.call(&ports.SplitRegionRequest{Keys: [][]byte{{}}, Raw: true})
+	require.Equal(t, ports.FaultOther, errorKind(start), "the start of the region")
+	s = newHarness(t, rawConfig(Boring{}, 0, "m"))
+	twice := s.call(&ports.SplitRegionRequest{Keys: keysOf("", "d", "d"), Raw: true}).(*ports.SplitRegionReply)
 	require.Len(t, twice.Regions, 2, "a key where the region begins, or that is there twice, does not count")
-	s = newStation(t, raw(Boring{}, 0, "m"))
-	looks := s.do(&ports.SplitRegionRequest{Keys: [][]byte{append(encoded("k"), "cut off"...)}, Raw: true})
+	s = newHarness(t, rawConfig(Boring{}, 0, "m"))
+	looks := s.call(&ports.SplitRegionRequest{Keys: [][]byte{append(encoded("k"), "cut off"...)}, Raw: true})
 	require.Equal(t, encoded("k"), looks.(*ports.SplitRegionReply).Regions[1].Range.Start)
 }
 
@@ -87,28 +87,28 @@ func keysOf(keys ...string) (list [][]byte) {
 	return list
 }
 
-func TestDeleteRangeOfRegions(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
+func TestDeleteRangeStaysInRegion(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
 	ts := s.write("b", "1")
 	remove := func(from, to string, notify bool) ports.FaultKind {
 		r := ports.KeyRange{Start: []byte(from), End: []byte(to)}
-		return faultOf(s.do(&ports.DeleteRangeRequest{Range: r, NotifyOnly: notify}))
+		return errorKind(s.call(&ports.DeleteRangeRequest{Range: r, NotifyOnly: notify}))
 	}
 	require.Equal(t, ports.FaultNone, remove("a", "c", true))
-	require.Equal(t, "1", s.see("b", ts))
+	require.Equal(t, "1", s.getAt("b", ts))
 	require.Equal(t, ports.FaultKeyNotInRegion, remove("a", "n", false))
 	require.Equal(t, ports.FaultKeyNotInRegion, remove("n", "o", false))
 	require.Equal(t, ports.FaultOther, remove("a", "", false), "no end is the empty key")
 	require.Equal(t, ports.FaultOther, remove("c", "b", false))
 	require.Equal(t, ports.FaultOther, remove("b", "b", false))
-	require.Equal(t, "1", s.see("b", ts))
+	require.Equal(t, "1", s.getAt("b", ts))
 	require.Equal(t, ports.FaultNone, remove("", "m", false))
-	require.Empty(t, s.see("b", ts))
+	require.Empty(t, s.getAt("b", ts))
 }
 
-// TestDestroyRange: a store is asked, whatever regions the range touches and the header says.
-func TestDestroyRange(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("b")}}).tolerate()
+// UnsafeDestroyRange addresses a store, regardless of the header and of the regions in the range.
+func TestDestroyRangeIgnoresRegions(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("b")}}).allowViolations()
 	s.write("a", "1")
 	s.w.engine.PutLock([]byte("c"), mvcc.Lock{StartTS: 5, Kind: ports.KindPut})
 	destroy := func(r ports.KeyRange) *ports.RangeReply {
@@ -123,29 +123,29 @@ func TestDestroyRange(t *testing.T) {
 	require.Zero(t, s.w.engine.Len())
 }
 
-func TestFlashbackOfRegions(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
+func TestFlashbackBlocksRegionUntilFinished(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Splits: [][]byte{[]byte("m")}})
 	r := s.w.regions.Ordered[0]
 	old := s.write("a", "old")
 	s.write("a", "new")
 	start := s.w.pd.Allocate()
 	finish := &ports.FlashbackToVersionRequest{StartTS: start, CommitTS: start + 1, Version: old}
-	require.Equal(t, ports.FaultFlashbackNotPrepared, faultOf(s.do(finish)))
+	require.Equal(t, ports.FaultFlashbackNotPrepared, errorKind(s.call(finish)))
 	prepare := &ports.PrepareFlashbackToVersionRequest{StartTS: start, Version: old}
-	require.Equal(t, ports.FaultNone, faultOf(s.do(prepare)))
+	require.Equal(t, ports.FaultNone, errorKind(s.call(prepare)))
 
-	require.Equal(t, "new", s.see("a", start-1), "reads below the flashback are served")
+	require.Equal(t, "new", s.getAt("a", start-1), "reads below the flashback are served")
 	for _, req := range []ports.Request{
 		&ports.GetRequest{Key: []byte("a"), TS: start}, &ports.BatchGetRequest{TS: ports.MaxTimestamp},
 		&ports.ScanRequest{TS: start + 1}, &ports.PrewriteRequest{}, &ports.TxnHeartBeatRequest{Primary: []byte("a")},
 		&ports.SplitRegionRequest{Keys: [][]byte{[]byte("b")}},
 	} {
-		require.Equal(t, ports.FaultFlashbackInProgress, faultOf(s.do(req)), "%T", req)
+		require.Equal(t, ports.FaultFlashbackInProgress, errorKind(s.call(req)), "%T", req)
 	}
 	for _, req := range []ports.Request{
 		&ports.BatchGetRequest{TS: old}, &ports.ScanRequest{TS: old},
 	} {
-		require.Equal(t, ports.FaultNone, faultOf(s.do(req)), "%T", req)
+		require.Equal(t, ports.FaultNone, errorKind(s.call(req)), "%T", req)
 	}
 	require.False(t, s.w.Split(encoded("b")))
 	require.False(t, s.w.Transfer(r.ID, r.Peers[1].Store))
@@ -154,26 +154,26 @@ func TestFlashbackOfRegions(t *testing.T) {
 
 	wrong := *finish
 	wrong.CommitTS = start
-	require.NotEmpty(t, s.do(&wrong).(*ports.RangeReply).Text)
+	require.NotEmpty(t, s.call(&wrong).(*ports.RangeReply).Text)
 	require.True(t, r.InFlashback)
 	for range 2 {
-		require.Equal(t, ports.FaultNone, faultOf(s.do(finish)))
+		require.Equal(t, ports.FaultNone, errorKind(s.call(finish)))
 	}
-	require.Equal(t, "old", s.see("a", ports.MaxTimestamp))
+	require.Equal(t, "old", s.getAt("a", ports.MaxTimestamp))
 	require.True(t, s.w.Split(encoded("b")))
 	out := ports.KeyRange{Start: []byte("x")}
 	for _, req := range []ports.Request{
 		&ports.PrepareFlashbackToVersionRequest{Range: out}, &ports.FlashbackToVersionRequest{Range: out},
 	} {
-		require.Equal(t, ports.FaultKeyNotInRegion, faultOf(s.do(req)))
+		require.Equal(t, ports.FaultKeyNotInRegion, errorKind(s.call(req)))
 	}
 }
 
-// TestFlashbackForgetsLocksInMemory: they leave no rollback behind, as those in the data do.
-func TestFlashbackForgetsLocksInMemory(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteKeep: {0, 1}}, Faults: FaultsOf(FaultLostLock)})
+// Flashback drops in-memory locks without a rollback record, whereas replicated locks get one.
+func TestFlashbackDropsInMemoryLocks(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteKeep: {0, 1}}, Faults: FaultsOf(FaultLostLock)})
 	lock := func(key string, start ports.Timestamp) {
-		require.Empty(t, s.do(&ports.PessimisticLockRequest{
+		require.Empty(t, s.call(&ports.PessimisticLockRequest{
 			Mutations: []ports.Mutation{{Kind: ports.KindPessimisticLock, Key: []byte(key)}}, Primary: []byte(key),
 			StartTS: start, ForUpdateTS: start, TTL: 1000,
 		}).(*ports.PessimisticLockReply).Errors)
@@ -181,33 +181,33 @@ func TestFlashbackForgetsLocksInMemory(t *testing.T) {
 	lock("a", 10)
 	lock("b", 10)
 	require.True(t, s.w.engine.InMemory(mvcc.Extent{}))
-	s.do(&ports.PrepareFlashbackToVersionRequest{StartTS: 20, Version: 5})
+	s.call(&ports.PrepareFlashbackToVersionRequest{StartTS: 20, Version: 5})
 	require.Empty(t, s.w.Locks())
 	require.Equal(t, [2]int{1, 0}, [2]int{len(s.w.engine.Writes([]byte("a"))), len(s.w.engine.Writes([]byte("b")))})
 }
 
-func TestChecksumOfRegions(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0, "m"))
-	s.do(put("a", "1"))
+func TestChecksumStaysInRegion(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0, "m"))
+	s.call(put("a", "1"))
 	sum := func(starts ...string) ports.Reply {
 		req := &ports.RawChecksumRequest{}
 		for _, k := range starts {
 			req.Ranges = append(req.Ranges, ports.KeyRange{Start: []byte(k)})
 		}
-		return s.do(req)
+		return s.call(req)
 	}
 	require.EqualValues(t, 1, sum("").(*ports.RawChecksumReply).Pairs)
 	require.Zero(t, sum("b").(*ports.RawChecksumReply).Pairs)
-	require.Equal(t, ports.FaultKeyNotInRegion, faultOf(sum("", "n")))
+	require.Equal(t, ports.FaultKeyNotInRegion, errorKind(sum("", "n")))
 }
 
-func TestBatchScanOfRegions(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0, "m"))
-	s.do(put("a", "1"))
-	s.do(put("b", "2"))
+func TestBatchScanStaysInRegion(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0, "m"))
+	s.call(put("a", "1"))
+	s.call(put("b", "2"))
 	span := func(from, to string) ports.KeyRange { return ports.KeyRange{Start: []byte(from), End: []byte(to)} }
 	scan := func(req ports.RawBatchScanRequest) *ports.RawBatchScanReply {
-		return s.do(&req).(*ports.RawBatchScanReply)
+		return s.call(&req).(*ports.RawBatchScanReply)
 	}
 	pairs := scan(ports.RawBatchScanRequest{EachLimit: 9, Ranges: []ports.KeyRange{span("b", "c"), span("a", "")}}).Pairs
 	require.Equal(t, []string{"b", "a", "b"}, []string{string(pairs[0].Key), string(pairs[1].Key), string(pairs[2].Key)})
@@ -224,7 +224,7 @@ func TestBatchScanOfRegions(t *testing.T) {
 		{1, []ports.KeyRange{span("o", "n")}, false, ports.FaultNone},
 	} {
 		reply := scan(ports.RawBatchScanRequest{EachLimit: c.limit, Ranges: c.ranges, Reverse: c.reverse})
-		require.Equal(t, c.want, faultOf(reply), "%v", c)
+		require.Equal(t, c.want, errorKind(reply), "%v", c)
 	}
 	unknown := scan(ports.RawBatchScanRequest{CF: "raft"})
 	require.Equal(t, "invalid cf name: raft", unknown.Pairs[0].Err.Text)

@@ -10,13 +10,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Each API refuses what a real TiKV with its settings refuses, and does nothing of it.
-func TestAPIs(t *testing.T) {
+// Each API rejects the same requests as a real TiKV with those settings, and a rejected request has no effect.
+func TestAPIVersionRejectsUnsupportedRequests(t *testing.T) {
 	k := []byte("k")
 	write := prewriteOf(10, "k", "k")
 	for _, c := range []struct {
-		refusing API // APIAny: none refuses
-		requests []ports.Request
+		rejectedBy API // the API v1 variant that rejects the requests, or APIAny for neither
+		requests   []ports.Request
 	}{
 		{APIAny, []ports.Request{
 			put("k", "v"), &ports.RawGetRequest{Key: k}, &ports.RawBatchPutRequest{Pairs: []ports.KV{{Key: k}}},
@@ -35,12 +35,12 @@ func TestAPIs(t *testing.T) {
 	} {
 		for _, req := range c.requests {
 			for api := range execute.APIs {
-				s := newStation(t, Config{Chooser: Boring{}, API: api}).tolerate()
+				s := newHarness(t, Config{Chooser: Boring{}, API: api}).allowViolations()
 				reply := s.await(s.send(req)).Reply
 				require.Nil(t, reply.Region())
-				refused := api != APIAny && api == c.refusing || api == APIV2
-				require.Equal(t, refused, refusal(reply) != "", "%T with API %d: %s", req, api, refusal(reply))
-				require.True(t, !refused || s.w.Engine().Len()+s.w.Engine().RawLen() == 0)
+				rejected := api != APIAny && api == c.rejectedBy || api == APIV2
+				require.Equal(t, rejected, errorText(reply) != "", "%T with API %d: %s", req, api, errorText(reply))
+				require.True(t, !rejected || s.w.Engine().Len()+s.w.Engine().RawLen() == 0)
 			}
 		}
 	}
@@ -48,8 +48,8 @@ func TestAPIs(t *testing.T) {
 	require.ErrorIs(t, err, ErrConfig)
 }
 
-// With API version 2, the first byte of every key belongs to what a request is.
-func TestKeyModes(t *testing.T) {
+// With API v2, the first byte of every key must match the request's key mode.
+func TestKeyModeMustMatchRequest(t *testing.T) {
 	for _, c := range []struct {
 		api      API
 		version  ports.APIVersion
@@ -67,22 +67,22 @@ func TestKeyModes(t *testing.T) {
 				&ports.RawGetRequest{Key: key}, &ports.RawDeleteRangeRequest{Range: r}, &ports.GetRequest{Key: key, TS: 5},
 				&ports.ScanRequest{Range: r, TS: 5, Limit: 1},
 			} {
-				s := newStation(t, Config{Chooser: Boring{}, API: c.api})
+				s := newHarness(t, Config{Chooser: Boring{}, API: c.api})
 				to, hdr := s.address(s.w.regions.Ordered[0], 0)
 				hdr.API = c.version
 				accepted := c.txn
 				if req.Verb().Raw() {
 					accepted = c.raw
 				}
-				refused := refusal(s.await(s.sendTo(to, &hdr, req)).Reply) != ""
-				require.Equal(t, !strings.ContainsRune(accepted, first), refused, "%+v %T %q", c, req, key)
+				rejected := errorText(s.await(s.sendTo(to, &hdr, req)).Reply) != ""
+				require.Equal(t, !strings.ContainsRune(accepted, first), rejected, "%+v %T %q", c, req, key)
 			}
 		}
 	}
 }
 
-// refusal returns the text with which a request was refused.
-func refusal(reply ports.Reply) string {
+// errorText returns the error text of a reply, or "" if it has none.
+func errorText(reply ports.Reply) string {
 	var err *ports.KeyError
 	var list []ports.KeyError
 	switch r := reply.(type) {

@@ -13,22 +13,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestBucketVersion: store/util.rs: gen_bucket_version.
-func TestBucketVersion(t *testing.T) {
+// The cases follow TiKV's store/util.rs: gen_bucket_version.
+func TestBucketVersionGrowsWithTerm(t *testing.T) {
 	for _, c := range []struct{ term, last, next uint64 }{
-		{5, 0, 5 << 32},             // the first
-		{5, 5 << 32, 5<<32 + 1},     // the same leader goes on
+		{5, 0, 5 << 32},             // the first version
+		{5, 5 << 32, 5<<32 + 1},     // the same leader increments it
 		{5, 5<<32 + 7, 5<<32 + 8},   //
-		{6, 5<<32 + 7, 6 << 32},     // the next one begins anew, above
+		{6, 5<<32 + 7, 6 << 32},     // a new term starts a higher sequence
 		{1 << 20, 3 << 32, 1 << 52}, //
 	} {
 		require.Equal(t, c.next, region.NextBucketVersion(c.term, c.last), "term %d after %d", c.term, c.last)
 	}
 }
 
-// TestCutBuckets: store/worker/split_check.rs: init_buckets, update_buckets, with buckets of 3 keys between b and y.
-// Single letters are keys, bounds are set off by bars.
-func TestCutBuckets(t *testing.T) {
+// The cases follow TiKV's store/worker/split_check.rs: init_buckets, update_buckets. The region is [b, y) and a bucket
+// holds 3 keys. Each letter is a key, and bars separate bucket boundaries.
+func TestBucketsSplitAndMergeBySize(t *testing.T) {
 	for _, c := range []struct{ name, before, data, after string }{
 		{"none yet, no data", "", "", "b|y"},
 		{"none yet, less than two parts", "", "cdefg", "b|y"},
@@ -82,8 +82,8 @@ func joinKeys(keys [][]byte) string {
 	return strings.Join(list, "|")
 }
 
-// TestBucketsAscend: whatever becomes of the data, bounds ascend from the region's start to its end, and have changed
-// exactly if that is said.
+// For any data, bucket boundaries ascend from the region's start to its end. CutBuckets reports a change exactly when
+// they differ.
 func TestBucketsAscend(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		bounds := ports.KeyRange{Start: []byte("b")}
@@ -104,39 +104,40 @@ func TestBucketsAscend(t *testing.T) {
 	})
 }
 
-// bucketStation is a station with buckets of two keys and the keys a to h, which only the test reads.
-func bucketStation(t *testing.T, bounds ...string) *station {
-	config := raw(chosen{}, 0, bounds...)
+// newBucketHarness returns a harness with the raw keys a to h and two keys per bucket. Buckets are refreshed only when
+// the test asks.
+func newBucketHarness(t *testing.T, bounds ...string) *harness {
+	config := rawConfig(choiceMap{}, 0, bounds...)
 	config.BucketKeys = 2
-	s := newStation(t, config)
-	s.fill("abcdefgh")
+	s := newHarness(t, config)
+	s.putRawKeys("abcdefgh")
 	s.w.kernel.Healed = true
-	s.rest()
+	s.drain()
 	return s
 }
 
-func (s *station) fill(keys string) {
+func (s *harness) putRawKeys(keys string) {
 	for _, k := range splitKeys(keys, "") {
 		s.w.engine.Raw(1).Put(&ports.RawPutRequest{Key: k}, &ports.RawWriteReply{})
 	}
 }
 
-// look lets the leader of the i-th region look at its buckets, and returns them; reported also lets the report reach
-// PD.
-func (s *station) look(i int) *ports.Buckets {
+// refreshBuckets makes the leader of the i-th region recompute its buckets, and returns them.
+func (s *harness) refreshBuckets(i int) *ports.Buckets {
 	id := s.w.regions.Ordered[i].ID
 	require.True(s.t, s.w.RefreshBuckets(id))
 	return s.w.Buckets(id)
 }
 
-func (s *station) reported(i int) *ports.Buckets {
-	b := s.look(i)
-	s.rest()
+// reportBuckets is like refreshBuckets, but also waits until the report has reached PD.
+func (s *harness) reportBuckets(i int) *ports.Buckets {
+	b := s.refreshBuckets(i)
+	s.drain()
 	return b
 }
 
-// told returns the buckets in PD's answer about the region that holds a key.
-func (s *station) told(key string, fresh bool) *ports.Buckets {
+// pdBuckets returns the buckets that PD reports for the region that contains key.
+func (s *harness) pdBuckets(key string, fresh bool) *ports.Buckets {
 	tok := s.tok()
 	q := ports.Query{Kind: ports.QueryRegion, Key: []byte(key), Fresh: fresh, Buckets: true}
 	s.c.Ask(&q, s.w.Now().Add(time.Second), tok, s)
@@ -146,92 +147,91 @@ func (s *station) told(key string, fresh bool) *ports.Buckets {
 	return ev.Buckets[0]
 }
 
-// TestBucketsAreReported: they are absent at first, the leader has them before PD, and PD has the old ones while they
-// change.
+// A region starts without buckets. The leader has new buckets before PD does, and PD returns the old ones meanwhile.
 func TestBucketsAreReported(t *testing.T) {
-	s := bucketStation(t)
+	s := newBucketHarness(t)
 	require.Nil(t, s.w.Buckets(s.w.regions.Ordered[0].ID))
-	require.Nil(t, s.told("a", true))
-	first := s.look(0)
+	require.Nil(t, s.pdBuckets("a", true))
+	first := s.refreshBuckets(0)
 	require.Equal(t, "|c|e|g|", joinKeys(first.Keys))
 	require.Equal(t, uint64(1<<32), first.Version)
-	require.Nil(t, s.told("a", true), "the report takes time to reach PD")
-	s.rest()
-	require.Equal(t, first, s.told("a", true))
-	require.Same(t, first, s.reported(0), "nothing has changed")
-	s.fill("ijkl")
-	second := s.look(0)
+	require.Nil(t, s.pdBuckets("a", true), "the report takes time to reach PD")
+	s.drain()
+	require.Equal(t, first, s.pdBuckets("a", true))
+	require.Same(t, first, s.reportBuckets(0), "nothing has changed")
+	s.putRawKeys("ijkl")
+	second := s.refreshBuckets(0)
 	require.Equal(t, "|c|e|g|i|k|", joinKeys(second.Keys))
 	require.Equal(t, uint64(1<<32+1), second.Version)
-	require.Equal(t, first, s.told("a", true))
-	s.rest()
-	require.Equal(t, second, s.told("a", true))
+	require.Equal(t, first, s.pdBuckets("a", true))
+	s.drain()
+	require.Equal(t, second, s.pdBuckets("a", true))
 	require.Nil(t, s.w.Buckets(99))
 	require.False(t, s.w.RefreshBuckets(99))
 }
 
-// TestBucketsAfterSplit: the region that keeps its id has none until its leader looks, and PD tells the old ones, which
-// are wider than the region; the other one has none.
-func TestBucketsAfterSplit(t *testing.T) {
-	s := bucketStation(t)
-	old := s.reported(0)
+// After a split, both regions have no buckets until their leaders refresh them. For the region that kept its ID, PD
+// returns the old buckets, which are wider than the region.
+func TestSplitResetsBuckets(t *testing.T) {
+	s := newBucketHarness(t)
+	old := s.reportBuckets(0)
 	require.True(t, s.w.Split([]byte("d")))
-	s.rest()
+	s.drain()
 	for i, r := range s.w.regions.Ordered {
 		require.Nil(t, s.w.Buckets(r.ID), "region %d", i)
 	}
-	require.Nil(t, s.told("a", true))
-	require.Equal(t, old, s.told("f", true), "from before a to behind h, while the region begins at d")
-	upper := s.reported(1)
+	require.Nil(t, s.pdBuckets("a", true))
+	require.Equal(t, old, s.pdBuckets("f", true), "from before a to behind h, while the region begins at d")
+	upper := s.reportBuckets(1)
 	require.Equal(t, "d|f|", joinKeys(upper.Keys))
 	require.Equal(t, old.Version+1, upper.Version, "versions go on where they were")
-	require.Equal(t, upper, s.told("f", true))
-	lower := s.reported(0)
+	require.Equal(t, upper, s.pdBuckets("f", true))
+	lower := s.reportBuckets(0)
 	require.Equal(t, "|d", joinKeys(lower.Keys))
-	require.Equal(t, lower, s.told("a", true))
+	require.Equal(t, lower, s.pdBuckets("a", true))
 }
 
-// TestBucketsAfterMerge: the region that is left has none, and PD tells its old ones, which are narrower.
-func TestBucketsAfterMerge(t *testing.T) {
-	s := bucketStation(t, "e")
-	lower, upper := s.reported(0), s.reported(1)
+// After a merge, the surviving region has no buckets. PD returns its old buckets, which are narrower than the region.
+func TestMergeResetsBuckets(t *testing.T) {
+	s := newBucketHarness(t, "e")
+	lower, upper := s.reportBuckets(0), s.reportBuckets(1)
 	require.Equal(t, "|c|e", joinKeys(lower.Keys))
 	require.Equal(t, "e|g|", joinKeys(upper.Keys))
 	source, target := s.w.regions.Ordered[0].ID, s.w.regions.Ordered[1].ID
 	require.True(t, s.w.Merge(source, target))
-	s.rest()
+	s.drain()
 	require.Len(t, s.w.regions.Ordered, 1)
 	require.Nil(t, s.w.Buckets(target))
-	require.Equal(t, upper, s.told("a", true))
-	whole := s.reported(0)
+	require.Equal(t, upper, s.pdBuckets("a", true))
+	whole := s.reportBuckets(0)
 	require.Equal(t, "|c|e|g|", joinKeys(whole.Keys))
-	require.Equal(t, whole, s.told("a", true))
+	require.Equal(t, whole, s.pdBuckets("a", true))
 	require.Nil(t, s.w.pd.Buckets(source), "PD has forgotten those of the region that is gone")
 }
 
-// TestBucketsOfANewLeader: it has none at first, and those that it works out are above all before, so that PD takes
-// them although they are the same.
-func TestBucketsOfANewLeader(t *testing.T) {
-	s := bucketStation(t)
-	old := s.reported(0)
+// A new leader starts without buckets. The buckets that it computes have a higher version, so PD accepts them even
+// though the boundaries are the same.
+func TestNewLeaderRaisesBucketVersion(t *testing.T) {
+	s := newBucketHarness(t)
+	old := s.reportBuckets(0)
 	require.True(t, s.w.Transfer(s.w.regions.Ordered[0].ID, 2))
-	s.rest()
+	s.drain()
 	require.Nil(t, s.w.Buckets(s.w.regions.Ordered[0].ID))
-	require.Equal(t, old, s.told("a", true))
-	fresh := s.reported(0)
+	require.Equal(t, old, s.pdBuckets("a", true))
+	fresh := s.reportBuckets(0)
 	require.Equal(t, joinKeys(old.Keys), joinKeys(fresh.Keys))
 	require.Equal(t, uint64(2<<32), fresh.Version)
-	require.Equal(t, fresh, s.told("a", true))
+	require.Equal(t, fresh, s.pdBuckets("a", true))
 }
 
-// TestLostReports: what is not reported to PD is not known, and the next report makes up for it.
-func TestLostReports(t *testing.T) {
-	for name, lose := range map[string]func(s *station){
-		"PD is silent":  func(s *station) { s.w.SilencePD(ports.Forever) },
-		"PD restarts":   func(s *station) { s.w.RestartPD(ports.Forever) },
-		"another leads": func(s *station) { s.w.Transfer(s.w.regions.Ordered[0].ID, 2) },
-		"no leader":     func(s *station) { s.w.Hang(1) },
-		"PD has no such region": func(s *station) {
+// PD has no buckets after a lost report, until the next report arrives.
+func TestNextBucketReportReplacesLostOne(t *testing.T) {
+	for name, lose := range map[string]func(s *harness){
+		"PD is silent":  func(s *harness) { s.w.SilencePD(ports.Forever) },
+		"PD restarts":   func(s *harness) { s.w.RestartPD(ports.Forever) },
+		"another leads": func(s *harness) { s.w.Transfer(s.w.regions.Ordered[0].ID, 2) },
+		"no leader":     func(s *harness) { s.w.Hang(1) },
+		"PD has no such region": func(s *harness) {
 			records := s.w.pd.Known().All()
 			records[0].ID = 99
 			s.w.pd.Begin(records)
@@ -239,27 +239,27 @@ func TestLostReports(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := bucketStation(t)
-			s.look(0)
+			s := newBucketHarness(t)
+			s.refreshBuckets(0)
 			lose(s)
 			s.w.Run(s.w.Now()+region.BucketTime, nil)
 			require.Nil(t, s.w.pd.Buckets(s.w.regions.Ordered[0].ID))
 			s.w.ResumePD()
 			s.w.Resume(1)
-			s.rest()
+			s.drain()
 			s.w.pd.Learn()
-			b := s.reported(0)
-			require.Equal(t, b, s.told("a", true))
+			b := s.reportBuckets(0)
+			require.Equal(t, b, s.pdBuckets("a", true))
 		})
 	}
 }
 
-// TestRegionsThatAreGoneReportNothing: not even while PD still has them.
-func TestRegionsThatAreGoneReportNothing(t *testing.T) {
-	s := bucketStation(t, "e")
-	s.look(0)
+// A merged region's pending report is dropped, even while PD still has a record of the region.
+func TestMergedRegionReportsNoBuckets(t *testing.T) {
+	s := newBucketHarness(t, "e")
+	s.refreshBuckets(0)
 	source := s.w.regions.Ordered[0].ID
-	s.w.kernel.Chooser = chosen{SiteDelay: {15}}
+	s.w.kernel.Chooser = choiceMap{SiteDelay: {15}}
 	require.True(t, s.w.Merge(source, s.w.regions.Ordered[1].ID))
 	s.w.Run(s.w.Now()+region.BucketTime, nil)
 	require.Len(t, s.w.regions.Ordered, 1)
@@ -268,48 +268,47 @@ func TestRegionsThatAreGoneReportNothing(t *testing.T) {
 	require.Nil(t, s.w.pd.Buckets(s.w.regions.Ordered[0].ID))
 }
 
-// TestStaleReport: PD keeps newer buckets than those that are reported.
-func TestStaleReport(t *testing.T) {
-	s := bucketStation(t)
-	newer := s.reported(0)
+func TestPDIgnoresStaleBucketReport(t *testing.T) {
+	s := newBucketHarness(t)
+	newer := s.reportBuckets(0)
 	s.w.pd.HearBuckets(s.w.regions.Ordered[0].ID, &ports.Buckets{Version: newer.Version})
 	s.w.pd.HearBuckets(s.w.regions.Ordered[0].ID, &ports.Buckets{Version: newer.Version - 1})
-	require.Equal(t, newer, s.told("a", true))
+	require.Equal(t, newer, s.pdBuckets("a", true))
 }
 
-// TestFollowersOfPDTellNoBuckets: PD: server/grpc_service.go: GetRegion.
-func TestFollowersOfPDTellNoBuckets(t *testing.T) {
-	s := bucketStation(t)
-	b := s.reported(0)
+// The behaviour follows PD's server/grpc_service.go: GetRegion.
+func TestPDFollowersReturnNoBuckets(t *testing.T) {
+	s := newBucketHarness(t)
+	b := s.reportBuckets(0)
 	s.w.pd.Learn()
 	s.w.kernel.Healed = false
 	s.w.kernel.Faults = FaultsOf(FaultStalePD)
 	for _, age := range []int{0, 1} {
-		s.w.kernel.Chooser = chosen{SiteStalePD: {age, age}}
-		require.Equal(t, age == 0, s.told("a", false) != nil)
-		require.Equal(t, b, s.told("a", true))
+		s.w.kernel.Chooser = choiceMap{SiteStalePD: {age, age}}
+		require.Equal(t, age == 0, s.pdBuckets("a", false) != nil)
+		require.Equal(t, b, s.pdBuckets("a", true))
 	}
 }
 
-// TestBucketsNowAndThen: leaders look by themselves until the world heals, if buckets are wanted at all.
-func TestBucketsNowAndThen(t *testing.T) {
-	config := raw(NewSeeded(1, 0), 0, "d")
-	require.False(t, newStation(t, config).w.RefreshBuckets(4), "no buckets are wanted")
+// If buckets are enabled, leaders refresh them periodically until the world is healed.
+func TestBucketsAreRefreshedPeriodically(t *testing.T) {
+	config := rawConfig(NewSeeded(1, 0), 0, "d")
+	require.False(t, newHarness(t, config).w.RefreshBuckets(4), "no buckets are wanted")
 	config.BucketKeys = 2
 	var trace strings.Builder
 	config.Trace = &trace
-	s := newStation(t, config)
-	s.fill("abcdefgh")
+	s := newHarness(t, config)
+	s.putRawKeys("abcdefgh")
 	s.w.Run(s.w.Now().Add(2*time.Second), nil)
-	require.Equal(t, "|d", joinKeys(s.told("a", true).Keys))
-	require.Equal(t, "d|f|", joinKeys(s.told("d", true).Keys))
+	require.Equal(t, "|d", joinKeys(s.pdBuckets("a", true).Keys))
+	require.Equal(t, "d|f|", joinKeys(s.pdBuckets("d", true).Keys))
 	for _, r := range s.w.regions.Ordered {
-		require.Equal(t, s.w.Buckets(r.ID), s.told(string(r.Range.Start), true))
+		require.Equal(t, s.w.Buckets(r.ID), s.pdBuckets(string(r.Range.Start), true))
 	}
 	require.Contains(t, trace.String(), "has buckets of version 1.0")
 	require.Contains(t, trace.String(), "PD knows the buckets of region")
 	s.w.Heal()
-	s.rest()
+	s.drain()
 	require.Equal(t, ports.Never, s.w.Next())
 	config.BucketKeys = -1
 	_, err := New(config)

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// TestChoosersStayInBounds lets each kind of chooser decide a world in which only faults happen.
+// Each kind of chooser drives a world that has faults but no workload.
 func TestChoosersStayInBounds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		choosers := []sim.Chooser{

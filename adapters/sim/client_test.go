@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Processes that have ended do not stay in memory, nor do they draw the partitions that are meant for the living: a
-// served cluster makes one for each stream that connects.
+// Ended client processes are freed, and are not chosen as targets of partitions. This matters because a served cluster
+// creates a process for each stream.
 func TestClosedClientsAreForgotten(t *testing.T) {
-	s := newStation(t, Config{Seed: 7, Faults: AllFaults})
+	s := newHarness(t, Config{Seed: 7, Faults: AllFaults})
 	for i := range 1000 {
 		ended := s.w.Client("ended")
 		ended.Timestamp(s.w.Now().Add(time.Second), ports.Tok{}, s)
@@ -23,6 +23,6 @@ func TestClosedClientsAreForgotten(t *testing.T) {
 		}
 		s.w.Run(s.w.Now().Add(2*time.Second), nil)
 	}
-	require.LessOrEqual(t, len(s.w.network.Clients), 2, "this one, and the last that has ended")
-	require.Equal(t, []*Client{s.c}, s.w.network.Living(), "partitions are those of this process")
+	require.LessOrEqual(t, len(s.w.network.Clients), 2, "the live client and the last ended one")
+	require.Equal(t, []*Client{s.c}, s.w.network.Living(), "only the live client can be partitioned")
 }

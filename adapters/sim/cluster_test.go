@@ -13,13 +13,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// wrongs is a request with one thing wrong in its header, and the region error that it gets. A header with two wrongs
-// gets the first that TiKV looks for.
-var wrongs = []struct {
-	name  string
-	key   string
-	spoil func(hdr *ports.Header)
-	want  ports.FaultKind
+// badHeaderCases lists invalid request headers and the region errors that they cause. A header with two defects gets
+// the error that TiKV checks first.
+var badHeaderCases = []struct {
+	name    string
+	key     string
+	corrupt func(hdr *ports.Header)
+	want    ports.FaultKind
 }{
 	{"store not match", "n", func(h *ports.Header) { h.Peer.Store++; h.Region.ID = 99 }, ports.FaultStoreNotMatch},
 	{"region not found", "n", func(h *ports.Header) { h.Region.ID = 99; h.Peer.ID = 98 }, ports.FaultRegionNotFound},
@@ -30,85 +30,85 @@ var wrongs = []struct {
 	{"the version of peers does not matter", "n", func(h *ports.Header) { h.Region.Epoch.ConfVer = 77 }, ports.FaultNone},
 }
 
-func TestRegionErrors(t *testing.T) {
-	for _, c := range wrongs {
+func TestBadHeaderCausesRegionError(t *testing.T) {
+	for _, c := range badHeaderCases {
 		t.Run(c.name, func(t *testing.T) {
-			s := newStation(t, raw(Boring{}, 0, "m"))
+			s := newHarness(t, rawConfig(Boring{}, 0, "m"))
 			to, hdr := s.address(s.w.regions.Ordered[1], 0)
-			c.spoil(&hdr)
+			c.corrupt(&hdr)
 			f := s.await(s.sendTo(to, &hdr, put(c.key, "1"))).Reply.Region()
 			if c.want == ports.FaultNone {
 				require.Nil(t, f)
-				require.Equal(t, "1", s.value(c.key))
+				require.Equal(t, "1", s.rawValue(c.key))
 				return
 			}
 			require.Equal(t, c.want, f.Kind)
-			require.Empty(t, s.value(c.key))
+			require.Empty(t, s.rawValue(c.key))
 			require.Equal(t, c.want == ports.FaultStoreNotMatch, f.Store == s.w.regions.Ordered[1].Peers[0].Store)
 			require.Equal(t, c.want == ports.FaultEpochNotMatch, len(f.Regions) == 1)
 		})
 	}
 }
 
-func TestNotLeader(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+func TestFollowerReturnsNotLeader(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	leader, _ := r.Leading()
 	to, hdr := s.address(r, r.Peers[1].Store)
-	hdr.Region.Epoch.Version = 7 // looked at later
-	f := s.fault(s.sendTo(to, &hdr, put("n", "1")))
+	hdr.Region.Epoch.Version = 7 // the epoch is checked after leadership
+	f := s.regionErr(s.sendTo(to, &hdr, put("n", "1")))
 	require.Equal(t, ports.FaultNotLeader, f.Kind)
 	require.Equal(t, leader, f.Leader)
 
-	s.w.kernel.Chooser = chosen{SiteHint: {1}}
-	f = s.fault(s.sendTo(to, &hdr, put("n", "1")))
+	s.w.kernel.Chooser = choiceMap{SiteHint: {1}}
+	f = s.regionErr(s.sendTo(to, &hdr, put("n", "1")))
 	require.Equal(t, ports.FaultNotLeader, f.Kind)
 	require.Zero(t, f.Leader, "the peer may name none")
 }
 
-func TestServerIsBusy(t *testing.T) {
-	s := newStation(t, raw(chosen{SiteBusy: {1}}, FaultsOf(FaultBusy)))
+func TestBusyCheckPrecedesHeaderChecks(t *testing.T) {
+	s := newHarness(t, rawConfig(choiceMap{SiteBusy: {1}}, FaultsOf(FaultBusy)))
 	to, hdr := s.address(s.w.regions.Ordered[0], 0)
-	hdr.Peer.Store++ // a store can be too busy to look
-	f := s.fault(s.sendTo(to, &hdr, put("n", "1")))
+	hdr.Peer.Store++ // the busy check precedes the header checks
+	f := s.regionErr(s.sendTo(to, &hdr, put("n", "1")))
 	require.Equal(t, ports.FaultServerIsBusy, f.Kind)
 	require.Zero(t, f.Wait, "TiKV estimates it only for requests that limit it")
 	require.False(t, f.MayBeApplied())
 }
 
-func TestStaleCommand(t *testing.T) {
+func TestStaleCommandMayBeApplied(t *testing.T) {
 	for choice, want := range map[int]string{1: "", 2: "1"} {
-		s := newStation(t, raw(chosen{SiteStale: {choice}}, FaultsOf(FaultStaleCommand)))
-		f := s.fault(s.send(put("k", "1")))
+		s := newHarness(t, rawConfig(choiceMap{SiteStale: {choice}}, FaultsOf(FaultStaleCommand)))
+		f := s.regionErr(s.send(put("k", "1")))
 		require.Equal(t, ports.FaultStaleCommand, f.Kind)
 		require.True(t, f.MayBeApplied())
-		require.Equal(t, want, s.value("k"))
+		require.Equal(t, want, s.rawValue("k"))
 	}
 }
 
-// A leader that is deposed while it executes a write answers StaleCommand; the write is applied, or not.
-func TestDeposedLeader(t *testing.T) {
+// A leader that is deposed while it executes a write responds with StaleCommand. The write may have been applied.
+func TestDeposedLeaderReturnsStaleCommand(t *testing.T) {
 	for choice, want := range map[int]string{0: "", 1: "1"} {
-		s := newStation(t, raw(chosen{SiteExecute: {7}, SiteCandidate: {choice}}, 0))
+		s := newHarness(t, rawConfig(choiceMap{SiteExecute: {7}, SiteCandidate: {choice}}, 0))
 		gen := s.send(put("k", "1"))
 		s.w.Run(s.w.Now()+4*kernel.TravelTime, nil)
 		r := s.w.regions.Ordered[0]
 		require.True(t, s.w.Transfer(r.ID, r.Peers[1].Store))
-		f := s.fault(gen)
+		f := s.regionErr(gen)
 		require.Equal(t, ports.FaultStaleCommand, f.Kind)
-		require.Equal(t, want, s.value("k"))
+		require.Equal(t, want, s.rawValue("k"))
 	}
 
-	s := newStation(t, raw(chosen{SiteExecute: {7}}, 0))
+	s := newHarness(t, rawConfig(choiceMap{SiteExecute: {7}}, 0))
 	gen := s.send(&ports.RawGetRequest{Key: []byte("k")})
 	s.w.Run(s.w.Now()+4*kernel.TravelTime, nil)
 	r := s.w.regions.Ordered[0]
 	require.True(t, s.w.Transfer(r.ID, r.Peers[1].Store))
-	require.Equal(t, ports.FaultNotLeader, s.fault(gen).Kind, "a read just finds another leader")
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(gen).Kind, "a read just finds another leader")
 }
 
-func TestTransfer(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+func TestTransferRequiresHealthyPeers(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	require.False(t, s.w.Transfer(99, 1))
 	require.False(t, s.w.Transfer(r.ID, r.Peers[0].Store), "leads already")
@@ -123,8 +123,8 @@ func TestTransfer(t *testing.T) {
 	require.Equal(t, r.Peers[1].ID, s.w.Regions()[0].Leader)
 }
 
-func TestSplit(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+func TestSplitUpdatesRangesAndEpochs(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	old := s.w.regions.Ordered[0].Region
 	require.True(t, s.w.Split([]byte("m")))
 	require.False(t, s.w.Split([]byte("m")), "a bound already")
@@ -148,28 +148,28 @@ func TestSplit(t *testing.T) {
 		require.Equal(t, old.Peers[0].Store, leader.Store)
 	}
 
-	// A request for the region as it was is answered with all of its parts.
+	// A request with the old epoch gets an error that lists all the new regions.
 	to, _ := s.address(s.w.regions.Ordered[2], 0)
-	f := s.fault(s.sendTo(to, &ports.Header{Region: old.RegionVersion, Peer: old.Peers[0]}, put("a", "1")))
+	f := s.regionErr(s.sendTo(to, &ports.Header{Region: old.RegionVersion, Peer: old.Peers[0]}, put("a", "1")))
 	require.Equal(t, ports.FaultEpochNotMatch, f.Kind)
 	require.Len(t, f.Regions, 3)
 	require.Equal(t, regions[2].ID, f.Regions[0].ID)
 }
 
-func TestSplitWithoutLeader(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+func TestSplitRequiresLeader(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	s.w.Crash(s.w.regions.Ordered[0].Peers[0].Store)
 	require.False(t, s.w.Split([]byte("m")), "a leader proposes it")
-	s.rest()
+	s.drain()
 	require.True(t, s.w.Split([]byte("m")))
 	for _, r := range s.w.Regions() {
 		require.NotZero(t, r.Leader)
 	}
 }
 
-// A store that moved leaves an address at which another may be found.
-func TestMovedStores(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0, "m"))
+// After a store has moved, another store may take its old address.
+func TestReusedAddressReturnsStoreNotMatch(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0, "m"))
 	r := s.w.regions.Ordered[0]
 	to, hdr := s.address(r, r.Peers[0].Store)
 	first, second := r.Peers[0].Store, r.Peers[1].Store
@@ -178,13 +178,13 @@ func TestMovedStores(t *testing.T) {
 	require.Equal(t, ports.EventUnsent, s.await(s.sendTo(to, &hdr, put("a", "1"))).Kind)
 	s.w.Crash(second)
 	s.w.Restart(second, to.Address)
-	require.Equal(t, ports.FaultStoreNotMatch, s.fault(s.sendTo(to, &hdr, put("a", "1"))).Kind)
+	require.Equal(t, ports.FaultStoreNotMatch, s.regionErr(s.sendTo(to, &hdr, put("a", "1"))).Kind)
 	require.Equal(t, "store-1b:20160", s.w.Stores()[first-1].Address)
 	require.Equal(t, to.Address, s.w.Stores()[second-1].Address)
 }
 
-func TestNewAddress(t *testing.T) {
-	s := newStation(t, raw(chosen{SiteVictim: {1, 9, 0}}, 0))
+func TestMovedStoreMayTakeVacantAddress(t *testing.T) {
+	s := newHarness(t, rawConfig(choiceMap{SiteVictim: {1, 9, 0}}, 0))
 	s.w.Crash(1)
 	s.w.Restart(1, "one-b:1")
 	s.w.Crash(2)
@@ -195,74 +195,74 @@ func TestNewAddress(t *testing.T) {
 	require.Equal(t, "store-3:20162", s.w.newAddress(s.w.store(3)), "a fresh one")
 }
 
-func TestMaxTS(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+func TestReadsRaiseMaxTS(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}})
 	leader, _ := s.w.regions.Ordered[0].Leading()
-	high := func() ports.Timestamp { return s.w.MaxTS(leader.Store) }
+	maxTS := func() ports.Timestamp { return s.w.MaxTS(leader.Store) }
 	s.await(s.send(&ports.GetRequest{Key: []byte("a"), TS: 10}))
-	require.EqualValues(t, 10, high())
+	require.EqualValues(t, 10, maxTS())
 	s.await(s.send(&ports.ScanRequest{TS: 12, Limit: 1}))
 	s.await(s.send(&ports.BatchGetRequest{TS: 11}))
-	require.EqualValues(t, 12, high())
+	require.EqualValues(t, 12, maxTS())
 	s.await(s.send(&ports.GetRequest{Key: []byte("a"), TS: ports.MaxTimestamp}))
-	require.EqualValues(t, 12, high())
+	require.EqualValues(t, 12, maxTS())
 	insert := []ports.Mutation{{Kind: ports.KindInsert, Key: []byte("a")}}
 	s.await(s.send(&ports.PrewriteRequest{Mutations: insert, Primary: []byte("a"), StartTS: 13}))
-	require.EqualValues(t, 13, high())
+	require.EqualValues(t, 13, maxTS())
 	s.await(s.send(&ports.CheckTxnStatusRequest{
 		Primary: []byte("a"), LockTS: 13, CallerStartTS: ports.MaxTimestamp, CurrentTS: 15,
 	}))
-	require.EqualValues(t, 15, high())
+	require.EqualValues(t, 15, maxTS())
 	lock := []ports.Mutation{{Kind: ports.KindPessimisticLock, Key: []byte("b")}}
 	s.await(s.send(&ports.PessimisticLockRequest{Mutations: lock, Primary: []byte("b"), StartTS: 16, ForUpdateTS: 16}))
-	require.EqualValues(t, 15, high(), "a lock alone reads nothing")
+	require.EqualValues(t, 15, maxTS(), "a lock alone reads nothing")
 	for i, req := range []*ports.PessimisticLockRequest{{ReturnValues: true}, {CheckExistence: true}, {}} {
 		req.Mutations, req.StartTS, req.ForUpdateTS = lock, 16, ports.Timestamp(17+i)
 		if i == 2 {
 			req.Mutations = []ports.Mutation{{Key: []byte("b"), Assertion: ports.AssertNotExist}}
 		}
 		s.await(s.send(req))
-		require.EqualValues(t, 17+i, high())
+		require.EqualValues(t, 17+i, maxTS())
 	}
 	s.await(s.send(&ports.CheckSecondaryLocksRequest{Keys: [][]byte{[]byte("c")}, StartTS: 20}))
-	require.EqualValues(t, 20, high())
+	require.EqualValues(t, 20, maxTS())
 	s.await(s.send(&ports.ScanLockRequest{MaxTS: 21}))
 	s.await(s.send(&ports.ScanLockRequest{MaxTS: ports.MaxTimestamp}))
-	require.EqualValues(t, 21, high())
+	require.EqualValues(t, 21, maxTS())
 	s.w.Crash(leader.Store)
-	require.Zero(t, high())
+	require.Zero(t, maxTS())
 }
 
-// A new leader does not have the timestamps of reads on the last one: it waits for a timestamp that is above all of
-// them.
+// A new leader does not know the old leader's max_ts. It rejects async commit and 1PC until it has synced max_ts with
+// PD.
 func TestMaxTSIsLostWithTheLeader(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+	s := newHarness(t, Config{Chooser: Boring{}})
 	r := s.w.regions.Ordered[0]
 	read := s.w.pd.Allocate()
 	start := s.w.pd.Allocate() - 2
 	s.await(s.send(&ports.GetRequest{Key: []byte("a"), TS: read}))
 	require.True(t, s.w.Transfer(r.ID, r.Peers[1].Store))
-	once := &ports.PrewriteRequest{
+	onePC := &ports.PrewriteRequest{
 		Mutations: []ports.Mutation{{Key: []byte("a")}}, Primary: []byte("a"), StartTS: start, TryOnePC: true,
 	}
-	async := *once
+	async := *onePC
 	async.TryOnePC, async.UseAsyncCommit = false, true
 	plain := async
 	plain.UseAsyncCommit, plain.StartTS = false, start-1
 	plain.Mutations = []ports.Mutation{{Key: []byte("b")}}
-	gens := []uint32{s.send(once), s.send(&async)}
+	gens := []uint32{s.send(onePC), s.send(&async)}
 	unaffected := s.send(&plain)
 	for _, gen := range gens {
-		require.Equal(t, ports.FaultMaxTimestampNotSynced, s.fault(gen).Kind)
+		require.Equal(t, ports.FaultMaxTimestampNotSynced, s.regionErr(gen).Kind)
 	}
 	require.Nil(t, s.await(unaffected).Reply.Region())
 	s.w.Run(r.Synced, nil)
-	reply := s.await(s.send(once)).Reply.(*ports.PrewriteReply)
+	reply := s.await(s.send(onePC)).Reply.(*ports.PrewriteReply)
 	require.Nil(t, reply.Region())
 	require.Greater(t, reply.OnePCCommitTS, read)
 }
 
-func TestExtentTouches(t *testing.T) {
+func TestExtentTouchesIncludesEnd(t *testing.T) {
 	x := mvcc.Extent{Start: mvcc.AppendEncoded(nil, []byte("b")), End: mvcc.AppendEncoded(nil, []byte("d"))}
 	for key, want := range map[string]bool{"a": false, "b": true, "c": true, "d": true, "e": false} {
 		require.Equal(t, want, x.Touches([]byte(key), false), key)
@@ -277,9 +277,8 @@ func TestExtentTouches(t *testing.T) {
 	}
 }
 
-// Each request is checked for the keys that it is about.
-func TestKeysOfRequests(t *testing.T) {
-	s := newStation(t, Config{Splits: [][]byte{[]byte("m")}, Chooser: Boring{}})
+func TestEveryRequestKeyIsCheckedAgainstRegion(t *testing.T) {
+	s := newHarness(t, Config{Splits: [][]byte{[]byte("m")}, Chooser: Boring{}})
 	r := s.w.regions.Ordered[0]
 	keys := [][]byte{[]byte("a"), []byte("x")}
 	for _, req := range []ports.Request{
@@ -298,7 +297,7 @@ func TestKeysOfRequests(t *testing.T) {
 	}
 	beyond := &ports.ScanRequest{Range: ports.KeyRange{End: keys[1]}, Reverse: true}
 	require.True(t, region.InRegion(r.Extent(), beyond), "the scan itself refuses it")
-	s = newStation(t, raw(Boring{}, 0, "m"))
+	s = newHarness(t, rawConfig(Boring{}, 0, "m"))
 	r = s.w.regions.Ordered[0]
 	for _, req := range []ports.Request{
 		&ports.RawGetRequest{Key: keys[1]}, &ports.RawBatchGetRequest{Keys: keys}, &ports.RawPutRequest{Key: keys[1]},
@@ -310,7 +309,7 @@ func TestKeysOfRequests(t *testing.T) {
 	} {
 		require.False(t, region.InRegion(r.Extent(), req), "%T", req)
 	}
-	// What seeks nothing is nowhere, and what makes no sense is refused for that reason.
+	// A scan with limit 0 reads no key, and an inverted range is rejected later as invalid. Both pass the region check.
 	for _, req := range []ports.Request{
 		&ports.RawScanRequest{Range: ports.KeyRange{Start: keys[1]}},
 		&ports.RawDeleteRangeRequest{Range: ports.KeyRange{Start: keys[1], End: keys[0]}},
@@ -319,8 +318,8 @@ func TestKeysOfRequests(t *testing.T) {
 	}
 }
 
-func TestClosedClientsAskNothing(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+func TestCloseFailsPDRequests(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}})
 	s.c.Watch(s)
 	passed := s.tok()
 	s.c.Timestamp(s.w.Now(), passed, s)
@@ -328,7 +327,7 @@ func TestClosedClientsAskNothing(t *testing.T) {
 	s.w.SilencePD(ports.Forever)
 	unanswered := s.tok()
 	s.c.Timestamp(ports.Never, unanswered, s)
-	s.rest()
+	s.drain()
 	require.Empty(t, s.events[unanswered.Gen], "without a deadline there is no end")
 	s.c.Close()
 	require.Equal(t, ports.CauseClosed, s.await(unanswered.Gen).Cause.Kind)
@@ -338,10 +337,10 @@ func TestClosedClientsAskNothing(t *testing.T) {
 	require.True(t, s.w.Healed())
 }
 
-func TestSplitsHappenWhereKeysAre(t *testing.T) {
+func TestInjectedSplitsUseStoredKeys(t *testing.T) {
 	for i := range 4 {
 		rawKeys, configured := i&1 != 0, i&2 != 0
-		s := newStation(t, Config{Chooser: Boring{}, RawKeys: configured})
+		s := newHarness(t, Config{Chooser: Boring{}, RawKeys: configured})
 		s.w.injectSplit()
 		require.Len(t, s.w.Regions(), 1, "nothing is there to split at")
 		for i := range 200 {
@@ -365,10 +364,10 @@ func TestSplitsHappenWhereKeysAre(t *testing.T) {
 	}
 }
 
-// Of two kinds of keys, the configuration says at which regions are split.
-func TestSplitsAmongKeysOfBothKinds(t *testing.T) {
+// With both raw and transactional keys, Config.RawKeys selects the kind of key at which regions split.
+func TestRawKeysSelectsSplitKeys(t *testing.T) {
 	for _, rawKeys := range []bool{false, true} {
-		s := newStation(t, Config{Chooser: Boring{}, RawKeys: rawKeys})
+		s := newHarness(t, Config{Chooser: Boring{}, RawKeys: rawKeys})
 		s.await(s.send(put("raw", "1")))
 		s.await(s.send(prewriteOf(10, "txn", "txn")))
 		s.w.injectSplit()
@@ -381,7 +380,7 @@ func TestSplitsAmongKeysOfBothKinds(t *testing.T) {
 }
 
 func TestEveryRawVerbIsServed(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	keys := [][]byte{[]byte("a"), []byte("b")}
 	pairs := []ports.KV{{Key: keys[0], Value: []byte("1"), TTL: 5}, {Key: keys[1]}}
 	s.await(s.send(&ports.RawBatchPutRequest{Pairs: pairs}))
@@ -398,9 +397,9 @@ func TestEveryRawVerbIsServed(t *testing.T) {
 	require.Empty(t, scan.Pairs)
 }
 
-// A store that is down restarts on its address, so that no other store may move there.
-func TestNewAddressLeavesThatOfACrashedStore(t *testing.T) {
-	s := newStation(t, raw(chosen{SiteVictim: {1}}, 0))
+// A crashed store will restart on its address, so no other store may move there.
+func TestCrashedStoreKeepsItsAddress(t *testing.T) {
+	s := newHarness(t, rawConfig(choiceMap{SiteVictim: {1}}, 0))
 	s.w.Crash(1)
 	s.w.Restart(1, "one-b:1")
 	s.w.Crash(2)

@@ -14,15 +14,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// requests has one request of each kind, empty.
-func requests() (list []ports.Request) {
+// emptyRequests returns one empty request of each command type.
+func emptyRequests() (list []ports.Request) {
 	for v := ports.VerbNone + 1; int(v) < ports.Verbs; v++ {
 		list = append(list, ports.NewRequest(v))
 	}
 	return list
 }
 
-// fill sets everything that can be reached to something.
+// fill sets every field reachable from v to a non-zero value.
 func fill(v reflect.Value, n *int) {
 	*n++
 	switch v.Kind() {
@@ -58,7 +58,7 @@ func fill(v reflect.Value, n *int) {
 	}
 }
 
-// byteSlices collects every []byte that can be reached.
+// byteSlices collects every []byte reachable from v.
 func byteSlices(v reflect.Value, found *[][]byte) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:
@@ -81,38 +81,38 @@ func byteSlices(v reflect.Value, found *[][]byte) {
 	}
 }
 
-// places collects the addresses of all lists and structs that can be reached.
-func places(v reflect.Value, found map[uintptr]reflect.Type) {
+// collectAddresses collects the addresses of all slices and pointer targets reachable from v.
+func collectAddresses(v reflect.Value, found map[uintptr]reflect.Type) {
 	switch v.Kind() {
 	case reflect.Pointer:
 		if !v.IsNil() {
-			if v.Elem().Type().Size() > 0 { // what has no size has no memory of its own
+			if v.Elem().Type().Size() > 0 { // zero-size values may share an address
 				found[v.Pointer()] = v.Type()
 			}
-			places(v.Elem(), found)
+			collectAddresses(v.Elem(), found)
 		}
 	case reflect.Interface:
-		places(v.Elem(), found)
+		collectAddresses(v.Elem(), found)
 	case reflect.Struct:
 		for i := range v.NumField() {
-			places(v.Field(i), found)
+			collectAddresses(v.Field(i), found)
 		}
 	case reflect.Slice:
 		if v.Len() > 0 {
 			found[v.Pointer()] = v.Type()
 		}
 		for i := range v.Len() {
-			places(v.Index(i), found)
+			collectAddresses(v.Index(i), found)
 		}
 	default:
 	}
 }
 
-// shared returns what can be reached from both of two values.
-func shared(a, b any) []reflect.Type {
+// sharedMemory returns the types of the memory that is reachable from both a and b.
+func sharedMemory(a, b any) []reflect.Type {
 	one, other := map[uintptr]reflect.Type{}, map[uintptr]reflect.Type{}
-	places(reflect.ValueOf(a), one)
-	places(reflect.ValueOf(b), other)
+	collectAddresses(reflect.ValueOf(a), one)
+	collectAddresses(reflect.ValueOf(b), other)
 	var common []reflect.Type
 	for at, typ := range one {
 		if other[at] != nil {
@@ -123,14 +123,14 @@ func shared(a, b any) []reflect.Type {
 }
 
 func TestCopiesOfRequestsAreComplete(t *testing.T) {
-	require.Len(t, requests(), ports.Verbs-1, "a verb is missing")
+	require.Len(t, emptyRequests(), ports.Verbs-1, "a verb is missing")
 	var c message.Request
-	for _, req := range requests() {
+	for _, req := range emptyRequests() {
 		n := 0
 		fill(reflect.ValueOf(req).Elem(), &n)
 		copied := c.Set(req)
 		require.Equal(t, req, copied)
-		require.Empty(t, shared(req, copied), "%T shares memory with its copy", req)
+		require.Empty(t, sharedMemory(req, copied), "%T shares memory with its copy", req)
 
 		empty := reflect.New(reflect.TypeOf(req).Elem()).Interface().(ports.Request)
 		require.Equal(t, empty, c.Set(empty), "nil stays nil")
@@ -143,7 +143,7 @@ func TestSealedRepliesOwnTheirMemory(t *testing.T) {
 	require.NoError(t, err)
 	owned := 0
 	for verb := ports.VerbNone + 1; verb < ports.Verb(ports.Verbs); verb++ {
-		for _, w.network.Replies.Owned = range []bool{false, true} { // the reply has the opposite
+		for _, w.network.Replies.Owned = range []bool{false, true} { // the pool flips the flag for each reply
 			owned += sealAndRelease(t, w, verb)
 		}
 	}
@@ -191,8 +191,8 @@ func sealAndRelease(t *testing.T, w *World, verb ports.Verb) (owned int) {
 	return owned
 }
 
-// Hot replies are filled into lists of their buffer. Those of rare ones may refer to the memory of others until they
-// are sealed: sealing copies everything, and a part that is kept is empty once the reply is released.
+// Frequent replies use their buffer's own slices. A rare reply may refer to other memory until it is sealed. Sealing
+// copies everything, and releasing the reply clears the copy.
 func TestSealedRareRepliesShareNothing(t *testing.T) {
 	w, err := New(Config{Chooser: Boring{}})
 	require.NoError(t, err)
@@ -211,7 +211,7 @@ func TestSealedRareRepliesShareNothing(t *testing.T) {
 		before.Elem().Set(reflect.ValueOf(b.Rare).Elem())
 		b.Seal()
 		require.Equal(t, before.Interface(), b.Rare)
-		require.Empty(t, shared(before.Interface(), b.Rare), "verb %s is not sealed", verb.Command().Name)
+		require.Empty(t, sharedMemory(before.Interface(), b.Rare), "verb %s is not sealed", verb.Command().Name)
 
 		kept := reflect.New(reflect.TypeOf(b.Rare).Elem()).Elem()
 		kept.Set(reflect.ValueOf(b.Rare).Elem())
@@ -232,7 +232,8 @@ func TestSealedRareRepliesShareNothing(t *testing.T) {
 	require.Panics(t, func() { execute.RareReply(ports.VerbNone) })
 }
 
-// A reply that is not delivered was never sealed. What it refers to is the engine's, and stays as it is.
+// An undelivered reply was never sealed, so it still refers to the engine's memory. Dropping it must not modify that
+// memory.
 func TestDroppedRepliesLeaveTheEngineAlone(t *testing.T) {
 	w, err := New(Config{Chooser: Boring{}})
 	require.NoError(t, err)
@@ -256,8 +257,8 @@ func TestDroppedRepliesLeaveTheEngineAlone(t *testing.T) {
 	}
 }
 
-// A region error tells of the world's own regions.
-func TestSealedFaultsShareNothing(t *testing.T) {
+// A region error refers to the world's own regions, so sealing must copy them.
+func TestSealedRegionErrorsShareNothing(t *testing.T) {
 	w, err := New(Config{Chooser: Boring{}})
 	require.NoError(t, err)
 	b := w.network.Replies.New()
@@ -268,8 +269,8 @@ func TestSealedFaultsShareNothing(t *testing.T) {
 	header.Fault = &b.Fault
 	b.Seal()
 	require.Equal(t, before, b.Fault)
-	require.Empty(t, shared(&before.Regions, &b.Fault.Regions))
-	require.Empty(t, shared(&before.BucketKeys, &b.Fault.BucketKeys))
+	require.Empty(t, sharedMemory(&before.Regions, &b.Fault.Regions))
+	require.Empty(t, sharedMemory(&before.BucketKeys, &b.Fault.BucketKeys))
 	kept := b.Fault
 	b.Release()
 	require.NotZero(t, before.Regions[0].Peers[0])
@@ -277,7 +278,7 @@ func TestSealedFaultsShareNothing(t *testing.T) {
 	require.Nil(t, kept.BucketKeys[0])
 }
 
-// What a reply says is in the hash: no two of these are the same run.
+// A reply's contents are part of the hash, so all of these replies hash differently.
 func TestRepliesAreInTheHash(t *testing.T) {
 	seen := map[kernel.Digest]string{}
 	for verb := ports.VerbNone + 1; verb < ports.Verb(ports.Verbs); verb++ {
@@ -312,7 +313,7 @@ func TestRepliesAreInTheHash(t *testing.T) {
 	}
 }
 
-// A header's lists are copied, whichever of them it has.
+// Each slice in a header is copied, even if it is the only field that is set.
 func TestCopiesOfHeadersAreComplete(t *testing.T) {
 	var c message.Request
 	var copied ports.Header
@@ -322,14 +323,15 @@ func TestCopiesOfHeadersAreComplete(t *testing.T) {
 		fill(reflect.ValueOf(&hdr).Elem().Field(i), &n)
 		c.SetHeader(&copied, &hdr)
 		require.Equal(t, fmt.Sprint(hdr), fmt.Sprint(copied))
-		require.Empty(t, shared(&hdr, &copied))
+		require.Empty(t, sharedMemory(&hdr, &copied))
 	}
 }
 
-// Frequent requests skip the lists that they seldom have. Any one field is copied all the same.
+// Copying a frequent request skips its rarely used slices if they are empty. Each field must still be copied when it is
+// the only one set.
 func TestCopiesOfSparseRequestsAreComplete(t *testing.T) {
 	var c message.Request
-	for _, req := range requests() {
+	for _, req := range emptyRequests() {
 		v := reflect.ValueOf(req).Elem()
 		for i := range v.NumField() {
 			n := 0
@@ -337,16 +339,16 @@ func TestCopiesOfSparseRequestsAreComplete(t *testing.T) {
 			fill(v.Field(i), &n)
 			copied := c.Set(req)
 			require.Equal(t, req, copied)
-			require.Empty(t, shared(req, copied), "%T shares %s with its copy", req, v.Type().Field(i).Name)
+			require.Empty(t, sharedMemory(req, copied), "%T shares %s with its copy", req, v.Type().Field(i).Name)
 		}
 	}
 }
 
-// Release clears only what a frequent reply has used. Whatever that was, nothing of it is left for the next one.
+// Release clears only the fields that a frequent reply has used. No data may remain for the next reply.
 func TestReleasedRepliesAreEmpty(t *testing.T) {
 	pool := message.NewPool(execute.RareReply)
 	for verb := ports.VerbNone + 1; verb < ports.Verb(ports.Verbs); verb++ {
-		for _, state := range []string{"filled", "filled", "empty", "fault"} { // the first may outgrow its memory
+		for _, state := range []string{"filled", "filled", "empty", "fault"} { // the first reply may have to grow the buffer
 			b, n := pool.New(), 0
 			header := b.Header(verb)
 			switch state {

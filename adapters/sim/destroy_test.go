@@ -9,31 +9,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// destroyed sends a write to a peer that is destroyed before it answers, and returns its answer.
-func destroyed(t *testing.T, choice int, splits ...[]byte) (*station, *ports.RegionFault) {
+// writeToDestroyedPeer sends a write to a peer that is destroyed before it responds, and returns the region error.
+func writeToDestroyedPeer(t *testing.T, choice int, splits ...[]byte) (*harness, *ports.RegionFault) {
 	t.Helper()
-	config := raw(chosen{SiteStale: {choice}}, FaultsOf(FaultStaleCommand, FaultDestroyPeer, FaultMovePeer, FaultMerge))
+	config := rawConfig(choiceMap{SiteStale: {choice}},
+		FaultsOf(FaultStaleCommand, FaultDestroyPeer, FaultMovePeer, FaultMerge))
 	config.Splits = splits
-	s := newStation(t, config)
+	s := newHarness(t, config)
 	old := s.w.regions.Ordered[0]
 	peer := old.Leader
-	f := s.fault(s.send(put("a", "1")))
+	f := s.regionErr(s.send(put("a", "1")))
 	_, there := old.Peer(peer)
 	require.True(t, !there || s.w.regions.ByID[old.ID] == nil, "it is gone")
 	return s, f
 }
 
-// What a destroyed peer has proposed is committed by the others, or never.
-func TestDestroyedPeers(t *testing.T) {
+// The remaining peers may or may not commit a destroyed peer's proposal.
+func TestDestroyedPeerWriteMayBeApplied(t *testing.T) {
 	for choice, want := range map[int]string{5: "", 6: "1", 7: "", 8: "1"} {
 		var splits [][]byte
 		if choice > 6 {
 			splits = [][]byte{[]byte("m")}
 		}
-		s, f := destroyed(t, choice, splits...)
+		s, f := writeToDestroyedPeer(t, choice, splits...)
 		require.Equal(t, ports.FaultRegionNotFound, f.Kind)
 		require.True(t, f.MayBeApplied(), f.Text)
-		require.Equal(t, want, s.value("a"), "choice %d", choice)
+		require.Equal(t, want, s.rawValue("a"), "choice %d", choice)
 		require.EqualValues(t, 1, s.w.Counts()[FaultDestroyPeer])
 		s.w.Run(s.w.Now().Add(time.Minute), nil)
 		for _, r := range s.w.regions.Ordered {
@@ -42,13 +43,13 @@ func TestDestroyedPeers(t *testing.T) {
 	}
 }
 
-// A request that comes on an outdated route is answered otherwise: nothing was proposed.
-func TestOutdatedRoutesProveSomething(t *testing.T) {
-	s := newStation(t, Config{})
+// A request with a stale route gets a RegionNotFound error that proves that nothing was proposed.
+func TestStaleRouteErrorProvesNotApplied(t *testing.T) {
+	s := newHarness(t, Config{})
 	r := s.w.regions.Ordered[0]
 	hdr := ports.Header{Region: r.RegionVersion, Peer: r.Peers[0]}
 	hdr.Region.ID = 99
-	f := s.fault(s.sendTo(ports.Endpoint{Store: 1, Address: s.w.stores[0].Address}, &hdr, prewriteOf(10, "a", "a")))
+	f := s.regionErr(s.sendTo(ports.Endpoint{Store: 1, Address: s.w.stores[0].Address}, &hdr, prewriteOf(10, "a", "a")))
 	require.Equal(t, ports.FaultRegionNotFound, f.Kind)
 	require.False(t, f.MayBeApplied(), f.Text)
 }

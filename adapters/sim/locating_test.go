@@ -10,11 +10,11 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// A client is locating from its first question about regions until the last one is answered or refused.
-func TestLocating(t *testing.T) {
+// Client.Locating is true from the first region lookup until the last one succeeds or fails.
+func TestLocatingIsTrueDuringRegionLookups(t *testing.T) {
 	w := newWorld(t)
 	c, box := w.Client("c"), make(porttest.Mailbox, 8)
-	ask := func(q ports.Query, patience time.Duration) { c.Ask(&q, w.Now().Add(patience), ports.Tok{}, box) }
+	ask := func(q ports.Query, timeout time.Duration) { c.Ask(&q, w.Now().Add(timeout), ports.Tok{}, box) }
 	wait := func(d time.Duration) { w.Run(w.Now().Add(d), nil) }
 
 	ask(ports.Query{Kind: ports.QueryStore, Store: 1}, time.Second)

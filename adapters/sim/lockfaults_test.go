@@ -11,22 +11,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// contention sends many requests for few keys, and does not react to the answers.
+// contention is a workload that sends many lock requests for a few keys and ignores the responses.
 type contention struct {
-	*station
+	*harness
 	start ports.Timestamp
-	// began are the transactions that have asked for locks.
-	began []ports.Timestamp
-	sent  map[uint32]ports.Instant
-	// gentle: locks are let go, but no transaction is rolled back.
-	gentle bool
+	// txns holds the start_ts of the transactions that have requested locks.
+	txns []ports.Timestamp
+	sent map[uint32]ports.Instant
+	// releaseOnly restricts the workload to PessimisticRollback, so that no transaction is rolled back.
+	releaseOnly bool
 }
 
-var contended = []string{"a", "k", "x"}
+var hotKeys = []string{"a", "k", "x"}
 
 func (c *contention) choose(n int) int { return c.w.choose(SiteWorkload, n) }
 
-// submit sends a request to the leader of the region of a key, or to where one was.
+// submit sends a request to the leader of a key's region, or to its first peer if it has no leader.
 func (c *contention) submit(key string, req ports.Request) {
 	r := c.w.regions.Ordered[c.w.regions.At(c.w.encodeBound([]byte(key)))]
 	to, hdr := c.address(r, r.Peers[0].Store)
@@ -38,15 +38,15 @@ func (c *contention) submit(key string, req ports.Request) {
 	c.c.Submit(to, &hdr, req, c.w.Now().Add(time.Duration(1+c.choose(20))*100*time.Millisecond), tok, c)
 }
 
-// act sends one request: mostly for a lock, else to let go what a transaction may hold.
-func (c *contention) act() {
-	key := contended[c.choose(len(contended))]
-	if len(c.began) == 0 || c.choose(5) < 3 {
-		if len(c.began) == 0 || c.choose(2) == 0 {
+// step usually sends one lock request. Otherwise it releases all locks of one transaction.
+func (c *contention) step() {
+	key := hotKeys[c.choose(len(hotKeys))]
+	if len(c.txns) == 0 || c.choose(5) < 3 {
+		if len(c.txns) == 0 || c.choose(2) == 0 {
 			c.start += ports.ComposeTimestamp(1, 0)
-			c.began = append(c.began, c.start)
+			c.txns = append(c.txns, c.start)
 		}
-		q := lockOf(c.began[c.choose(len(c.began))], key)
+		q := lockOf(c.txns[c.choose(len(c.txns))], key)
 		q.ForUpdateTS = c.start
 		switch c.choose(4) {
 		case 1, 2:
@@ -57,12 +57,12 @@ func (c *contention) act() {
 		c.submit(key, q)
 		return
 	}
-	i := c.choose(len(c.began))
-	start := c.began[i]
-	c.began = append(c.began[:i:i], c.began[i+1:]...)
-	for _, key := range contended {
+	i := c.choose(len(c.txns))
+	start := c.txns[i]
+	c.txns = append(c.txns[:i:i], c.txns[i+1:]...)
+	for _, key := range hotKeys {
 		keys := [][]byte{[]byte(key)}
-		if c.choose(2) == 0 && !c.gentle {
+		if c.choose(2) == 0 && !c.releaseOnly {
 			c.submit(key, &ports.BatchRollbackRequest{Keys: keys, StartTS: start})
 		} else {
 			c.submit(key, &ports.PessimisticRollbackRequest{Keys: keys, StartTS: start, ForUpdateTS: ports.MaxTimestamp})
@@ -70,18 +70,19 @@ func (c *contention) act() {
 	}
 }
 
-// contend runs a crowd for a while, heals the cluster and lets it come to rest.
-func contend(t *testing.T, seed uint64) (*contention, map[string]int) {
+// runContention runs the workload under faults, then heals and drains the cluster. It returns the number of responses
+// of each kind.
+func runContention(t *testing.T, seed uint64) (*contention, map[string]int) {
 	config := Config{Chooser: NewSwarm(seed, AllFaults), Faults: AllFaults, Splits: [][]byte{[]byte("m")}}
-	s := newStation(t, config).tolerate() // shared locks are their own primaries here
-	c := &contention{station: s, sent: map[uint32]ports.Instant{}}
+	s := newHarness(t, config).allowViolations() // shared locks are their own primaries here
+	c := &contention{harness: s, sent: map[uint32]ports.Instant{}}
 	for range 400 {
-		c.act()
-		c.pass(time.Duration(c.choose(30)) * time.Millisecond)
+		c.step()
+		c.runFor(time.Duration(c.choose(30)) * time.Millisecond)
 	}
 	c.w.Heal()
-	c.rest()
-	told := map[string]int{}
+	c.drain()
+	results := map[string]int{}
 	for gen := range c.sent {
 		require.Len(t, s.events[gen], 1, "seed %d: every request has one answer", seed)
 		ev := &s.events[gen][0]
@@ -89,32 +90,32 @@ func contend(t *testing.T, seed uint64) (*contention, map[string]int) {
 		switch {
 		case !ok || reply.Region() != nil:
 		case len(reply.Errors) > 0:
-			told[fmt.Sprint("error ", reply.Errors[0].Kind)]++
+			results[fmt.Sprint("error ", reply.Errors[0].Kind)]++
 		case len(reply.Results) > 0:
-			told[fmt.Sprint("forced ", reply.Results[0].Kind)]++
+			results[fmt.Sprint("forced ", reply.Results[0].Kind)]++
 		default:
-			told["locked"]++
+			results["locked"]++
 		}
 	}
-	return c, told
+	return c, results
 }
 
-// However much goes wrong, every request that waits is answered, lost or forgotten with its store, and none waits when
-// all is over. The run repeats.
-func TestWaitsUnderFaults(t *testing.T) {
+// Under any faults, every waiting request gets exactly one result, and no waiters remain at the end. The run is
+// deterministic.
+func TestEveryWaitEndsUnderFaults(t *testing.T) {
 	seen := map[string]int{}
 	var counts Counts
 	for seed := range uint64(40) {
-		c, told := contend(t, seed)
+		c, results := runContention(t, seed)
 		hash := c.w.Hash()
-		c.noWaits()
+		c.requireNoWaits()
 		happened := c.w.Counts()
 		counts.Add(&happened)
-		for what, n := range told {
+		for what, n := range results {
 			seen[what] += n
 		}
 		if seed < 4 {
-			again, _ := contend(t, seed)
+			again, _ := runContention(t, seed)
 			require.Equal(t, hash, again.w.Hash(), "seed %d", seed)
 		}
 	}
@@ -127,51 +128,52 @@ func TestWaitsUnderFaults(t *testing.T) {
 	require.NotZero(t, counts[FaultLostLock])
 }
 
-// freedom measures how long keys are free while requests wait for them.
-type freedom struct {
+// freeKeyChecker measures how long keys stay unlocked while requests wait for them.
+type freeKeyChecker struct {
 	*contention
-	since map[string]ports.Instant
-	// woken counts the times that a key was released for which a request waited.
+	freeSince map[string]ports.Instant
+	// woken counts the releases of keys that had waiters.
 	woken int
 }
 
-// look returns a key that has been free for longer than it takes to wake all requests that wait for it.
-func (f *freedom) look() string {
-	for _, key := range contended {
+// overdueKey returns a key that still has waiters although it has been unlocked for longer than the wake-up delay, or
+// "".
+func (f *freeKeyChecker) overdueKey() string {
+	for _, key := range hotKeys {
 		if f.w.Lock([]byte(key)) != nil {
-			delete(f.since, key)
+			delete(f.freeSince, key)
 			continue
 		}
 		leader, _ := f.w.regions.Ordered[f.w.regions.At(f.w.encodeBound([]byte(key)))].Leading()
 		waiting := len(f.w.server.Waits.At(f.w.store(leader.Store)).Queues.At([]byte(key))) > 0
-		if f.since[key] == 0 {
-			f.since[key] = f.w.Now()
+		if f.freeSince[key] == 0 {
+			f.freeSince[key] = f.w.Now()
 			if waiting {
 				f.woken++
 			}
 		}
-		if waiting && f.w.Now().Sub(f.since[key]) > mvcc.WakeDelay+time.Millisecond {
+		if waiting && f.w.Now().Sub(f.freeSince[key]) > mvcc.WakeDelay+time.Millisecond {
 			return key
 		}
 	}
 	return ""
 }
 
-// As long as messages are only lost, late or doubled, no request waits for a free key: those that are not woken by its
-// release are woken soon after.
-func TestNobodyWaitsForAFreeKey(t *testing.T) {
+// With only message faults, no request keeps waiting for an unlocked key. Waiters that the release does not wake at
+// once are woken after the wake-up delay.
+func TestNoRequestWaitsForUnlockedKey(t *testing.T) {
 	messages := FaultsOf(FaultRequestLost, FaultReplyLost, FaultDuplicate, FaultLateDuplicate, FaultSlow, FaultReset,
 		FaultDial, FaultBusy)
 	woken := 0
 	for seed := range uint64(30) {
-		s := newStation(t, Config{Chooser: NewSwarm(seed, messages), Faults: messages, Splits: [][]byte{[]byte("m")}})
-		c := &contention{station: s, sent: map[uint32]ports.Instant{}, gentle: true}
-		f := &freedom{contention: c, since: map[string]ports.Instant{}}
+		s := newHarness(t, Config{Chooser: NewSwarm(seed, messages), Faults: messages, Splits: [][]byte{[]byte("m")}})
+		c := &contention{harness: s, sent: map[uint32]ports.Instant{}, releaseOnly: true}
+		f := &freeKeyChecker{contention: c, freeSince: map[string]ports.Instant{}}
 		for range 300 {
-			c.act()
+			c.step()
 			late := ""
 			s.w.Run(s.w.Now().Add(time.Duration(c.choose(30))*time.Millisecond), func() bool {
-				late = f.look()
+				late = f.overdueKey()
 				return late != ""
 			})
 			require.Empty(t, late, "seed %d at %s", seed, time.Duration(s.w.Now()))

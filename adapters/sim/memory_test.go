@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// asyncPrewrite is a prewrite of keys "m" and "n" that chooses its own commit timestamp.
+// asyncPrewrite returns an async-commit prewrite of the keys "m" and "n".
 func asyncPrewrite(start ports.Timestamp) *ports.PrewriteRequest {
 	return &ports.PrewriteRequest{
 		Mutations: []ports.Mutation{{Key: []byte("m"), Value: []byte("1")}, {Key: []byte("n"), Value: []byte("1")}},
@@ -18,10 +18,9 @@ func asyncPrewrite(start ports.Timestamp) *ports.PrewriteRequest {
 	}
 }
 
-// holding lets a station send a prewrite whose locks stand in memory for a while, and waits until they do. The store
-// was read at 20 before.
-func holding(t *testing.T, q *ports.PrewriteRequest) (*station, *store.Store, uint32) {
-	s := newStation(t, Config{Chooser: chosen{SiteMemoryLock: {7}}})
+// startSlowPrewrite raises the store's max_ts to 20, sends a prewrite, and returns while its memory locks are held.
+func startSlowPrewrite(t *testing.T, q *ports.PrewriteRequest) (*harness, *store.Store, uint32) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteMemoryLock: {7}}})
 	leader, _ := s.w.regions.Ordered[0].Leading()
 	store := s.w.store(leader.Store)
 	s.await(s.send(&ports.GetRequest{Key: []byte("m"), TS: 20}))
@@ -30,10 +29,11 @@ func holding(t *testing.T, q *ports.PrewriteRequest) (*station, *store.Store, ui
 	return s, store, gen
 }
 
-// What a read meets while a prewrite has chosen its commit timestamp, 21, and is not applied: all of it fails
-// (src/storage/mod.rs: prepare_snap_ctx, scan, scan_lock; server/service/kv.rs: future_get, future_batch_get).
-func TestReadsMeetLocksInMemory(t *testing.T) {
-	s, store, gen := holding(t, asyncPrewrite(10))
+// A prewrite has calculated min_commit_ts 21 and is not applied yet. Its memory locks block every kind of read that
+// could see its commit (src/storage/mod.rs: prepare_snap_ctx, scan, scan_lock; server/service/kv.rs: future_get,
+// future_batch_get).
+func TestMemoryLocksBlockReads(t *testing.T) {
+	s, store, gen := startSlowPrewrite(t, asyncPrewrite(10))
 	require.Nil(t, s.w.engine.Lock([]byte("m")), "nothing is applied")
 	locked := func(err *ports.KeyError, key string) {
 		t.Helper()
@@ -83,7 +83,7 @@ func TestReadsMeetLocksInMemory(t *testing.T) {
 	locked(s.await(buffer).Reply.(*ports.BufferBatchGetReply).Err, "n")
 	require.EqualValues(t, 10, store.Memory.Oldest())
 
-	// Applied, it has the timestamp that the readers' errors had, though they have raised max_ts meanwhile.
+	// The applied prewrite keeps the min_commit_ts that the readers saw, although they have raised max_ts since.
 	reply := s.await(gen).Reply.(*ports.PrewriteReply)
 	require.EqualValues(t, 21, reply.MinCommitTS)
 	require.EqualValues(t, 30, store.MaxTS)
@@ -92,21 +92,21 @@ func TestReadsMeetLocksInMemory(t *testing.T) {
 	require.EqualValues(t, 21, s.w.engine.Lock([]byte("n")).MinCommitTS)
 }
 
-// The lock of a one-phase commit is never written, and no read of the newest version passes by it.
-func TestReadsMeetOnePhaseCommits(t *testing.T) {
+// A 1PC lock is never persisted, but it blocks even a read at the maximum timestamp.
+func TestOnePCMemoryLockBlocksReads(t *testing.T) {
 	q := asyncPrewrite(10)
 	q.UseAsyncCommit, q.Secondaries, q.TryOnePC = false, nil, true
-	s, _, gen := holding(t, q)
+	s, _, gen := startSlowPrewrite(t, q)
 	read := s.send(&ports.GetRequest{Key: []byte("m"), TS: ports.MaxTimestamp})
 	err := s.await(read).Reply.(*ports.GetReply).Err
 	require.Equal(t, ports.KeyLocked, err.Kind)
 	require.False(t, err.Lock.UseAsyncCommit)
 	require.EqualValues(t, 21, s.await(gen).Reply.(*ports.PrewriteReply).OnePCCommitTS)
-	require.Equal(t, "1", string(answer[*ports.GetReply](s, &ports.GetRequest{Key: []byte("m"), TS: 21}).Value))
+	require.Equal(t, "1", string(mustCall[*ports.GetReply](s, &ports.GetRequest{Key: []byte("m"), TS: 21}).Value))
 }
 
-// Other commands wait for the keys (txn/latch.rs).
-func TestCommandsWaitForKeysInMemory(t *testing.T) {
+// Write commands wait for the latches of an in-flight prewrite (txn/latch.rs).
+func TestCommandsWaitForLatches(t *testing.T) {
 	keys := [][]byte{[]byte("m")}
 	mutations := []ports.Mutation{{Key: keys[0]}}
 	for _, req := range []ports.Request{
@@ -118,37 +118,37 @@ func TestCommandsWaitForKeysInMemory(t *testing.T) {
 		&ports.PessimisticRollbackRequest{Keys: keys, StartTS: 10, ForUpdateTS: 10},
 		&ports.CheckTxnStatusRequest{Primary: keys[0], LockTS: 10}, &ports.TxnHeartBeatRequest{Primary: keys[0], StartTS: 10},
 	} {
-		s, store, gen := holding(t, asyncPrewrite(10))
+		s, store, gen := startSlowPrewrite(t, asyncPrewrite(10))
 		writer := s.send(req)
 		s.await(writer)
 		require.NotEmpty(t, s.events[gen], "%T overtook", req)
 		require.EqualValues(t, 21, s.await(gen).Reply.(*ports.PrewriteReply).MinCommitTS, "%T", req)
 		require.Empty(t, store.Memory)
 	}
-	s, _, gen := holding(t, asyncPrewrite(10))
+	s, _, gen := startSlowPrewrite(t, asyncPrewrite(10))
 	s.await(s.send(&ports.BatchRollbackRequest{Keys: [][]byte{[]byte("o")}, StartTS: 10}))
 	require.Empty(t, s.events[gen], "another key is free")
 }
 
-// The memory of a store is lost with its process, and proposals under way are dropped when their peer stops leading.
-func TestLocksInMemoryAreLost(t *testing.T) {
-	s, store, gen := holding(t, asyncPrewrite(10))
+// Memory locks are dropped when the store crashes, and when the peer loses leadership before the prewrite is applied.
+func TestMemoryLocksAreLostWithLeader(t *testing.T) {
+	s, store, gen := startSlowPrewrite(t, asyncPrewrite(10))
 	s.w.Crash(store.ID)
 	require.Empty(t, store.Memory)
 	require.Equal(t, ports.EventLost, s.await(gen).Kind)
-	s.rest()
+	s.drain()
 	require.Nil(t, s.w.engine.Lock([]byte("m")))
 
-	s, store, gen = holding(t, asyncPrewrite(10))
+	s, store, gen = startSlowPrewrite(t, asyncPrewrite(10))
 	require.True(t, s.w.Transfer(s.w.regions.Ordered[0].ID, store.ID%3+1))
-	require.Equal(t, ports.FaultStaleCommand, s.fault(gen).Kind)
+	require.Equal(t, ports.FaultStaleCommand, s.regionErr(gen).Kind)
 	require.Empty(t, store.Memory)
 	require.Nil(t, s.w.engine.Lock([]byte("m")))
 }
 
-// Prewrites that are refused, or that fall back, hold nothing.
-func TestNothingIsHeldForPlainLocks(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteMemoryLock: {7, 7, 7}}})
+// A prewrite that is rejected or falls back to 2PC holds no memory locks.
+func TestFallbackHoldsNoMemoryLocks(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteMemoryLock: {7, 7, 7}}})
 	leader, _ := s.w.regions.Ordered[0].Leading()
 	s.await(s.send(&ports.GetRequest{Key: []byte("m"), TS: 20}))
 	late := asyncPrewrite(10)
@@ -162,10 +162,10 @@ func TestNothingIsHeldForPlainLocks(t *testing.T) {
 	require.Empty(t, s.w.store(leader.Store).Memory)
 }
 
-// A follower asks its leader, which checks its memory even if the reader sends the transaction as committed
+// For a replica read, the leader checks its memory locks even if the reader lists the transaction as resolved
 // (src/server/raftkv/mod.rs: ReplicaReadLockChecker).
-func TestFollowersMeetLocksOfTheirLeader(t *testing.T) {
-	s, store, _ := holding(t, asyncPrewrite(10))
+func TestLeaderMemoryLocksBlockReplicaReads(t *testing.T) {
+	s, store, _ := startSlowPrewrite(t, asyncPrewrite(10))
 	to, hdr := s.address(s.w.regions.Ordered[0], store.ID%3+1)
 	hdr.ReplicaRead, hdr.ResolvedLocks = true, []ports.Timestamp{10}
 	ev := s.await(s.sendTo(to, &hdr, &ports.GetRequest{Key: []byte("m"), TS: 30}))
@@ -174,10 +174,10 @@ func TestFollowersMeetLocksOfTheirLeader(t *testing.T) {
 	require.EqualValues(t, 30, store.MaxTS)
 }
 
-// A timestamp that PD cannot have given out does not raise max_ts (concurrency_manager: update_max_ts). Reads may be a
-// minute ahead, what decides transactions must not.
-func TestInvalidMaxTS(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}}).tolerate()
+// A timestamp that PD cannot have allocated does not raise max_ts (concurrency_manager: update_max_ts). A read may be
+// up to a minute ahead of PD. A command that resolves transactions may not be ahead.
+func TestFutureTimestampIsRejected(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}}).allowViolations()
 	leader, _ := s.w.regions.Ordered[0].Leading()
 	now := s.w.pd.Allocate()
 	beyond := func(d time.Duration) ports.Timestamp {
@@ -195,23 +195,23 @@ func TestInvalidMaxTS(t *testing.T) {
 		&ports.ScanLockRequest{MaxTS: near}, &ports.CheckSecondaryLocksRequest{Keys: [][]byte{key}, StartTS: near},
 		&ports.CheckTxnStatusRequest{Primary: key, LockTS: 5, CurrentTS: near},
 	} {
-		f := s.fault(s.send(req))
+		f := s.regionErr(s.send(req))
 		require.Equal(t, ports.FaultOther, f.Kind, "%T", req)
 		require.Regexp(t, `^invalid max_ts update: \d+ exceeds the limit \d+$`, f.Text)
 		require.Less(t, s.w.MaxTS(leader.Store), near)
 	}
 	require.Nil(t, s.w.engine.Lock(key))
 
-	// Reads come before the store looks whether it leads at all.
+	// For a read, the store checks the timestamp before it checks leadership.
 	r := s.w.regions.Ordered[0]
 	to, hdr := s.address(r, leader.Store%3+1)
-	require.Equal(t, ports.FaultOther, s.fault(s.sendTo(to, &hdr, &ports.GetRequest{Key: key, TS: far})).Kind)
+	require.Equal(t, ports.FaultOther, s.regionErr(s.sendTo(to, &hdr, &ports.GetRequest{Key: key, TS: far})).Kind)
 	status := &ports.CheckTxnStatusRequest{Primary: key, LockTS: 5, CurrentTS: far}
-	require.Equal(t, ports.FaultNotLeader, s.fault(s.sendTo(to, &hdr, status)).Kind)
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(s.sendTo(to, &hdr, status)).Kind)
 
 	s.await(s.send(&ports.GetRequest{Key: key, TS: near}))
 	require.Equal(t, near, s.w.MaxTS(leader.Store), "drift is allowed")
 	s.w.SilencePD(ports.Forever)
-	require.Nil(t, s.await(s.send(&ports.GetRequest{Key: key, TS: far})).Reply.Region(), "PD does not tell")
+	require.Nil(t, s.await(s.send(&ports.GetRequest{Key: key, TS: far})).Reply.Region(), "PD is unresponsive")
 	require.Equal(t, far, s.w.MaxTS(leader.Store))
 }

@@ -10,26 +10,26 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// counter is a monitor that counts.
-type counter struct {
+// countingMonitor counts the events of each kind.
+type countingMonitor struct {
 	submitted, executed, answered, unanswered, asked, waits, probing, probed int
 }
 
-func (c *counter) Submitted(*Attempt)                                 { c.submitted++ }
-func (c *counter) Executed(*ports.Header, ports.Request, ports.Reply) { c.executed++ }
-func (c *counter) Answered(*Attempt, ports.Reply)                     { c.answered++ }
-func (c *counter) Unanswered(a *Attempt, cause ports.CauseKind) {
+func (c *countingMonitor) Submitted(*Attempt)                                 { c.submitted++ }
+func (c *countingMonitor) Executed(*ports.Header, ports.Request, ports.Reply) { c.executed++ }
+func (c *countingMonitor) Answered(*Attempt, ports.Reply)                     { c.answered++ }
+func (c *countingMonitor) Unanswered(a *Attempt, cause ports.CauseKind) {
 	if cause == ports.CauseTimeout && a.Sent < a.Deadline {
 		c.unanswered++
 	}
 }
-func (c *counter) Probing(*Client, ports.Endpoint) { c.probing++ }
-func (c *counter) Probed(_ *Client, _ ports.Endpoint, cause ports.CauseKind) {
+func (c *countingMonitor) Probing(*Client, ports.Endpoint) { c.probing++ }
+func (c *countingMonitor) Probed(_ *Client, _ ports.Endpoint, cause ports.CauseKind) {
 	if cause == ports.CauseNone {
 		c.probed++
 	}
 }
-func (c *counter) Asked(client *Client, query *ports.Query) {
+func (c *countingMonitor) Asked(client *Client, query *ports.Query) {
 	c.asked++
 	if client.Waits(query) {
 		c.waits++
@@ -37,28 +37,28 @@ func (c *counter) Asked(client *Client, query *ports.Query) {
 }
 
 func TestMonitorSeesEverything(t *testing.T) {
-	s := newStation(t, Config{})
-	seen := &counter{}
+	s := newHarness(t, Config{})
+	seen := &countingMonitor{}
 	s.w.Watch(seen)
 	to, hdr := s.address(s.w.regions.Ordered[0], 0)
 	deadline := s.w.Now().Add(time.Minute)
 	s.c.Submit(to, &hdr, &ports.GetRequest{Key: []byte("k"), TS: 1}, deadline, s.tok(), s)
-	hdr.Region.Epoch.Version++ // refused before it is executed
+	hdr.Region.Epoch.Version++ // rejected before execution
 	s.c.Submit(to, &hdr, &ports.GetRequest{Key: []byte("k"), TS: 1}, deadline, s.tok(), s)
 	s.c.Timestamp(deadline, s.tok(), s)
 	where := &ports.Query{Kind: ports.QueryRegion}
-	s.c.Ask(where, deadline, s.tok(), s) // a question for a timestamp is not this one
+	s.c.Ask(where, deadline, s.tok(), s) // does not count as a duplicate of the timestamp request
 	s.c.Ask(where, deadline, s.tok(), s)
 	s.c.Ask(&ports.Query{Kind: ports.QueryRegion, Key: []byte("k")}, deadline, s.tok(), s)
 	require.Equal(t, 6, s.c.Pending())
 	s.w.Run(deadline, func() bool { return s.c.Pending() == 0 })
 	require.Zero(t, s.c.Pending())
-	s.c.Timestamp(deadline, s.tok(), s) // of what was asked before nothing is left
+	s.c.Timestamp(deadline, s.tok(), s) // no earlier request is still pending
 	s.c.Ask(where, deadline, s.tok(), s)
 	s.c.Probe(to, deadline, s.tok(), s)
 	s.c.Submit(to, &hdr, &ports.GetRequest{Key: []byte("k"), TS: 1}, s.w.Now()+1, s.tok(), s)
 	s.w.Run(deadline, func() bool { return s.c.Pending() == 0 })
-	require.Equal(t, &counter{
+	require.Equal(t, &countingMonitor{
 		submitted: 3, executed: 1, answered: 2, unanswered: 1, asked: 4, waits: 1, probing: 1, probed: 1,
 	}, seen)
 	require.NotZero(t, s.w.Allocated())

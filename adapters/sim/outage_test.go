@@ -10,38 +10,38 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestOverload shows a store that is busy before it checks which peer leads, while its regions are led by others.
-func TestOverload(t *testing.T) {
-	s := newStation(t, Config{})
+// An overloaded store returns ServerIsBusy before it checks leadership, and its leaders move to other stores.
+func TestOverloadedStoreIsBusy(t *testing.T) {
+	s := newHarness(t, Config{})
 	r := s.w.regions.Ordered[0]
 	to, hdr := s.address(r, 0)
 	s.w.Overload(to.Store)
-	s.w.Overload(to.Store) // no more than it is
+	s.w.Overload(to.Store) // a second call has no effect
 	require.Equal(t, uint64(1), s.w.Counts()[FaultOverload])
 	leader, ok := r.Leading()
 	require.True(t, ok)
 	require.NotEqual(t, to.Store, leader.Store, "leaders move away")
 	require.False(t, s.w.Transfer(r.ID, to.Store), "and leadership cannot be moved there")
 	get := &ports.GetRequest{Key: []byte("k"), TS: 1}
-	fault := s.fault(s.sendTo(to, &hdr, get))
+	fault := s.regionErr(s.sendTo(to, &hdr, get))
 	busy := ports.RegionFault{Kind: ports.FaultServerIsBusy, Text: "raftstore is busy"}
 	require.Equal(t, busy, *fault, "the error names no leader and no duration")
 	s.w.Relieve(to.Store)
 	s.w.Relieve(to.Store)
-	require.Equal(t, ports.FaultNotLeader, s.fault(s.sendTo(to, &hdr, get)).Kind)
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(s.sendTo(to, &hdr, get)).Kind)
 
 	s.w.Overload(to.Store)
 	s.w.Crash(to.Store)
 	s.w.Overload(to.Store) // the store has stopped
 	s.w.Restart(to.Store, "")
-	require.Equal(t, ports.FaultNotLeader, s.fault(s.sendTo(to, &hdr, get)).Kind, "a restart ends it")
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(s.sendTo(to, &hdr, get)).Kind, "a restart ends it")
 	s.w.Overload(to.Store)
 	s.w.Heal()
-	require.Equal(t, ports.FaultNotLeader, s.fault(s.sendTo(to, &hdr, get)).Kind, "healing does, too")
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(s.sendTo(to, &hdr, get)).Kind, "healing does, too")
 }
 
-// TestUndetermined shows that a store that says so has applied a write, or has not, by what the chooser wants.
-func TestUndetermined(t *testing.T) {
+// After StaleCommand or UndeterminedResult, the chooser decides whether the write was applied.
+func TestUndeterminedWriteMayBeApplied(t *testing.T) {
 	for _, c := range []struct {
 		choice  int
 		faults  FaultSet
@@ -55,22 +55,22 @@ func TestUndetermined(t *testing.T) {
 		{4, FaultsOf(FaultStaleCommand), ports.FaultStaleCommand, true},
 		{2, FaultsOf(FaultUndetermined), ports.FaultUndeterminedResult, true},
 	} {
-		s := newStation(t, raw(chosen{SiteStale: {c.choice}}, c.faults))
+		s := newHarness(t, rawConfig(choiceMap{SiteStale: {c.choice}}, c.faults))
 		to, hdr := s.address(s.w.regions.Ordered[0], 0)
-		fault := s.fault(s.sendTo(to, &hdr, &ports.RawPutRequest{Key: []byte("k"), Value: []byte("v")}))
+		fault := s.regionErr(s.sendTo(to, &hdr, &ports.RawPutRequest{Key: []byte("k"), Value: []byte("v")}))
 		require.Equal(t, c.kind, fault.Kind, c)
 		require.True(t, fault.MayBeApplied())
 		require.Equal(t, c.applied, s.w.Engine().RawLen() == 1, c)
 	}
 }
 
-// TestBlankPD shows what PD may leave out of its answers, which its own knowledge keeps.
-func TestBlankPD(t *testing.T) {
+// PD may omit leaders, addresses or whole records from a response without losing its own data.
+func TestPDMayOmitData(t *testing.T) {
 	region := ports.Query{Kind: ports.QueryRegion, Key: []byte("k")}
 	where := ports.Query{Kind: ports.QueryStore, Store: 1}
 	for choice := range 3 {
-		s := newStation(t, Config{Chooser: chosen{SiteBlankPD: {choice, choice}}, Faults: FaultsOf(FaultBlankPD)})
-		regions, stores := s.ask(region).Regions, s.ask(where).Stores
+		s := newHarness(t, Config{Chooser: choiceMap{SiteBlankPD: {choice, choice}}, Faults: FaultsOf(FaultBlankPD)})
+		regions, stores := s.query(region).Regions, s.query(where).Stores
 		switch choice {
 		case 0:
 			require.NotZero(t, regions[0].Leader)
@@ -85,17 +85,17 @@ func TestBlankPD(t *testing.T) {
 		}
 		require.Equal(t, uint64(2*min(choice, 1)), s.w.Counts()[FaultBlankPD])
 		s.w.Heal()
-		require.NotZero(t, s.ask(region).Regions[0].Leader)
-		require.NotEmpty(t, s.ask(where).Stores[0].Address)
+		require.NotZero(t, s.query(region).Regions[0].Leader)
+		require.NotEmpty(t, s.query(where).Stores[0].Address)
 	}
 }
 
-// TestLagPD shows followers of PD that answer with their old state until they get updates again.
-func TestLagPD(t *testing.T) {
-	s := newStation(t, Config{})
+// Lagging PD followers respond with stale data until they receive updates again.
+func TestLaggingPDFollowersAreStale(t *testing.T) {
+	s := newHarness(t, Config{})
 	before := s.w.Regions()[0].Leader
 	ask := func(fresh bool) ports.PeerID {
-		return s.ask(ports.Query{Kind: ports.QueryRegion, Key: []byte("k"), Fresh: fresh}).Regions[0].Leader
+		return s.query(ports.Query{Kind: ports.QueryRegion, Key: []byte("k"), Fresh: fresh}).Regions[0].Leader
 	}
 	move := func() ports.PeerID {
 		r := s.w.regions.Ordered[0]
@@ -108,17 +108,17 @@ func TestLagPD(t *testing.T) {
 	require.NotEqual(t, before, after)
 	require.Equal(t, before, ask(false))
 	require.Equal(t, after, ask(true))
-	s.w.LagPD(minOutage) // goes on, but not for ever
+	s.w.LagPD(minOutage) // the lag continues, but now has an end
 	require.Equal(t, before, ask(false))
 	s.w.Run(s.w.Now().Add(minOutage), nil)
 	require.Equal(t, after, ask(false))
 }
 
-// TestLeftDerive shows a split after which the lower half is the old region, and the answer to a client with the old
-// version.
-func TestLeftDerive(t *testing.T) {
+// With LeftDerive, the lower half of a split keeps the region ID. A request with the old epoch gets an error that lists
+// the adjacent new regions.
+func TestLeftDeriveKeepsIDInLowerHalf(t *testing.T) {
 	for _, left := range []bool{false, true} {
-		s := newStation(t, Config{LeftDerive: left})
+		s := newHarness(t, Config{LeftDerive: left})
 		r := s.w.regions.Ordered[0]
 		to, hdr := s.address(r, 0)
 		for _, k := range []string{"m", "g", "t"} {
@@ -133,7 +133,7 @@ func TestLeftDerive(t *testing.T) {
 			at = 0
 		}
 		require.Same(t, r, s.w.regions.Ordered[at])
-		fault := s.fault(s.sendTo(to, &hdr, &ports.GetRequest{Key: []byte("k"), TS: 1}))
+		fault := s.regionErr(s.sendTo(to, &hdr, &ports.GetRequest{Key: []byte("k"), TS: 1}))
 		require.Equal(t, ports.FaultEpochNotMatch, fault.Kind)
 		require.Equal(t, r.ID, fault.Regions[0].ID)
 		require.GreaterOrEqual(t, len(fault.Regions), 2)
@@ -147,9 +147,9 @@ func TestLeftDerive(t *testing.T) {
 	}
 }
 
-// A leader that hangs splits nothing: the new region would never elect another one.
+// A hanging leader does not split, because the new region would never elect another leader.
 func TestHungLeaderDoesNotSplit(t *testing.T) {
-	s := newStation(t, Config{})
+	s := newHarness(t, Config{})
 	s.w.Hang(1)
 	require.False(t, s.w.Split([]byte("m")))
 	s.w.Resume(1)
@@ -158,7 +158,7 @@ func TestHungLeaderDoesNotSplit(t *testing.T) {
 
 // The lag of PD's followers does not prolong an outage.
 func TestOutageEndsBeforeLag(t *testing.T) {
-	s := newStation(t, Config{})
+	s := newHarness(t, Config{})
 	s.w.RestartPD(time.Second)
 	s.w.LagPD(time.Hour)
 	s.w.Run(s.w.Now().Add(2*time.Second), nil)

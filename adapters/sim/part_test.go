@@ -9,22 +9,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestPartOfResolveLock: the region splits behind the first lock that is removed, so that the request is refused.
-func TestPartOfResolveLock(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteStale: {5}}, Faults: FaultsOf(FaultStaleCommand, FaultSplit)})
+// The region splits after ResolveLock has removed the first lock, so the request fails although it had an effect.
+func TestResolveLockMayBePartlyApplied(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteStale: {5}}, Faults: FaultsOf(FaultStaleCommand, FaultSplit)})
 	for _, k := range []string{"a", "b", "c"} {
 		s.w.engine.PutLock([]byte(k), mvcc.Lock{Kind: ports.KindPut, Primary: []byte("a"), StartTS: 5})
 	}
-	reply := s.do(&ports.ResolveLockRequest{StartTS: 5})
-	require.Equal(t, ports.FaultEpochNotMatch, faultOf(reply))
+	reply := s.call(&ports.ResolveLockRequest{StartTS: 5})
+	require.Equal(t, ports.FaultEpochNotMatch, errorKind(reply))
 	require.Nil(t, s.w.Lock([]byte("a")))
 	require.Len(t, s.w.Locks(), 2)
 	require.Len(t, s.w.Regions(), 2)
 }
 
-// TestPartOfFlashback: a key is what it was, and the region stays in flashback until the request is repeated.
-func TestPartOfFlashback(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Faults: FaultsOf(FaultStaleCommand, FaultBusy)})
+// A failed flashback has restored one key. The region stays in flashback until the request is repeated.
+func TestFlashbackMayBePartlyApplied(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Faults: FaultsOf(FaultStaleCommand, FaultBusy)})
 	for _, k := range []string{"a", "b", "c"} {
 		s.write(k, "old")
 	}
@@ -34,15 +34,15 @@ func TestPartOfFlashback(t *testing.T) {
 	}
 	start := s.w.pd.Allocate()
 	finish := &ports.FlashbackToVersionRequest{StartTS: start, CommitTS: start + 1, Version: old}
-	s.do(&ports.PrepareFlashbackToVersionRequest{StartTS: start, Version: old})
-	s.w.kernel.Chooser = chosen{SiteStale: {5}}
-	require.Equal(t, ports.FaultServerIsBusy, faultOf(s.do(finish)))
+	s.call(&ports.PrepareFlashbackToVersionRequest{StartTS: start, Version: old})
+	s.w.kernel.Chooser = choiceMap{SiteStale: {5}}
+	require.Equal(t, ports.FaultServerIsBusy, errorKind(s.call(finish)))
 	require.True(t, s.w.regions.Ordered[0].InFlashback)
 	require.Len(t, s.w.Versions([]byte("b")), 3)
 	require.Len(t, s.w.Versions([]byte("c")), 2)
-	require.Equal(t, ports.FaultNone, faultOf(s.do(finish)))
+	require.Equal(t, ports.FaultNone, errorKind(s.call(finish)))
 	for _, k := range []string{"a", "b", "c"} {
-		require.Equal(t, "old", s.see(k, ports.MaxTimestamp))
+		require.Equal(t, "old", s.getAt(k, ports.MaxTimestamp))
 		require.Len(t, s.w.Versions([]byte(k)), 3)
 	}
 }

@@ -12,9 +12,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// An isolated leader reads for the rest of its lease and commits nothing; when another leads, it names no leader.
-func TestIsolatedLeader(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+// An isolated leader serves reads for the rest of its lease and commits nothing. After another peer is elected, its
+// NotLeader errors have no leader hint.
+func TestIsolatedLeaderServesOnlyLeaseReads(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	read := &ports.RawGetRequest{Key: []byte("k")}
 	s.await(s.send(put("k", "old")))
@@ -32,29 +33,29 @@ func TestIsolatedLeader(t *testing.T) {
 	s.w.Run(s.w.Now()+20*kernel.TravelTime, nil)
 	require.Empty(t, s.events[late], "without a lease, the read waits")
 
-	f := s.fault(write)
+	f := s.regionErr(write)
 	require.Equal(t, ports.FaultStaleCommand, f.Kind)
-	require.Equal(t, ports.FaultStaleCommand, s.fault(late).Kind)
-	require.Equal(t, "old", s.value("k"), "no other peer had the entry")
+	require.Equal(t, ports.FaultStaleCommand, s.regionErr(late).Kind)
+	require.Equal(t, "old", s.rawValue("k"), "no other peer had the entry")
 	leader, _ := r.Leading()
 	require.Equal(t, ports.StoreID(2), leader.Store)
 	s.await(s.send(put("k", "new")))
 
-	f = s.fault(s.sendTo(to, &hdr, read))
+	f = s.regionErr(s.sendTo(to, &hdr, read))
 	require.Equal(t, ports.FaultNotLeader, f.Kind)
 	require.Zero(t, f.Leader)
 	hdr.StaleRead = true
 	require.Equal(t, "old", string(s.await(s.sendTo(to, &hdr, read)).Reply.(*ports.RawGetReply).Value))
 	s.w.Rejoin(1)
-	s.rest()
+	s.drain()
 	require.Equal(t, "new", string(s.await(s.sendTo(to, &hdr, read)).Reply.(*ports.RawGetReply).Value))
 	hdr.StaleRead = false
-	require.Equal(t, leader, s.fault(s.sendTo(to, &hdr, read)).Leader)
+	require.Equal(t, leader, s.regionErr(s.sendTo(to, &hdr, read)).Leader)
 }
 
-// A partition that ends soon costs nothing but time.
-func TestShortPartition(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+// A short partition delays a write, but causes no error and no election.
+func TestShortPartitionOnlyDelays(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	s.w.Isolate(1)
 	write := s.send(put("k", "1"))
@@ -62,26 +63,26 @@ func TestShortPartition(t *testing.T) {
 	s.w.Rejoin(1)
 	s.w.Rejoin(1)
 	require.Nil(t, s.await(write).Reply.Region())
-	require.Equal(t, "1", s.value("k"))
-	s.rest()
+	require.Equal(t, "1", s.rawValue("k"))
+	s.drain()
 	require.EqualValues(t, 1, r.Term)
 	require.Empty(t, r.Late)
 }
 
-// An isolated follower falls behind, and after a while names no leader.
-func TestIsolatedFollower(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+// An isolated follower falls behind. After the election timeout, its NotLeader errors have no leader hint.
+func TestIsolatedFollowerFallsBehind(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	leader, _ := r.Leading()
 	s.w.Isolate(3)
 	s.await(s.send(put("k", "1")))
 	read := &ports.RawGetRequest{Key: []byte("k")}
-	require.Equal(t, leader, s.fault(s.read(3, ports.Header{}, read)).Leader)
+	require.Equal(t, leader, s.regionErr(s.read(3, ports.Header{}, read)).Leader)
 	waiting := s.read(3, replica, read)
 	s.w.Run(s.w.Now()+kernel.ElectionTime, nil)
 	require.Empty(t, s.events[waiting])
-	require.Zero(t, s.fault(s.read(3, ports.Header{}, read)).Leader)
-	require.Equal(t, ports.FaultNotLeader, s.fault(s.read(3, replica, read)).Kind)
+	require.Zero(t, s.regionErr(s.read(3, ports.Header{}, read)).Leader)
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(s.read(3, replica, read)).Kind)
 	require.Equal(t, r.Leader, leader.ID)
 	s.w.Rejoin(3)
 	require.Equal(t, "1", string(s.await(waiting).Reply.(*ports.RawGetReply).Value))
@@ -89,7 +90,7 @@ func TestIsolatedFollower(t *testing.T) {
 
 // A follower that is reachable again while its region has no leader catches up with the next leader.
 func TestFollowerRejoinsWithoutLeader(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	s.w.Isolate(3)
 	s.await(s.send(put("k", "1")))
@@ -97,28 +98,28 @@ func TestFollowerRejoinsWithoutLeader(t *testing.T) {
 	s.w.Rejoin(3)
 	s.w.Restart(1, "")
 	require.Zero(t, r.Leader)
-	s.rest()
+	s.drain()
 	require.NotZero(t, r.Leader)
 	require.Empty(t, r.Late)
 }
 
-// Without any majority there is no leader, until there is one again.
-func TestNoMajority(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+// A region has no leader while it has no majority.
+func TestNoLeaderWithoutMajority(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	s.w.Isolate(1)
 	s.w.Isolate(2)
 	write := s.send(put("k", "1"))
-	require.Equal(t, ports.FaultStaleCommand, s.fault(write).Kind)
+	require.Equal(t, ports.FaultStaleCommand, s.regionErr(write).Kind)
 	require.Zero(t, r.Leader)
 	s.w.Run(s.w.Now()+4*kernel.ElectionTime, nil)
 	require.Zero(t, r.Leader)
 	s.w.Heal()
-	s.rest()
+	s.drain()
 	require.NotZero(t, r.Leader)
 
-	// Crashed and hanging stores are no majority either.
-	s = newStation(t, raw(Boring{}, 0))
+	// Crashed and hanging stores do not count toward a majority.
+	s = newHarness(t, rawConfig(Boring{}, 0))
 	s.w.Crash(2)
 	s.w.Hang(3)
 	write = s.send(put("k", "1"))
@@ -128,9 +129,9 @@ func TestNoMajority(t *testing.T) {
 	require.Nil(t, s.await(write).Reply.Region())
 }
 
-// A peer that was cut off lacks entries, and is not elected before those that have them.
+// A peer that was partitioned lacks log entries, so an up-to-date peer is elected instead.
 func TestCutOffPeersAreNotElected(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	s.w.Isolate(2)
 	s.await(s.send(put("k", "1")))
@@ -149,9 +150,9 @@ func TestCutOffPeersAreNotElected(t *testing.T) {
 	require.True(t, s.w.stores.Reach(2, 3))
 }
 
-// A peer whose time to lag is over goes on lagging while it is cut off.
-func TestLagThroughPartition(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+// A peer keeps lagging past its lag duration while it is partitioned.
+func TestPartitionProlongsLag(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	r := s.w.regions.Ordered[0]
 	require.True(t, s.w.Lag(r.ID, 3, time.Millisecond))
 	s.w.Isolate(3)
@@ -162,13 +163,13 @@ func TestLagThroughPartition(t *testing.T) {
 	s.w.Run(s.w.Now().Add(time.Second), nil)
 	require.NotEmpty(t, r.Late, "cut off again before it could catch up")
 	s.w.Rejoin(3)
-	s.rest()
+	s.drain()
 	require.Empty(t, r.Late)
 }
 
-// A region that is gone answers the requests that waited for its majority.
-func TestMergeOfAStalledRegion(t *testing.T) {
-	s := newStation(t, raw(chosen{SiteMerge: {4}}, 0, "m"))
+// A merging region responds to the requests that were waiting for its majority.
+func TestStalledMergingRegionResponds(t *testing.T) {
+	s := newHarness(t, rawConfig(choiceMap{SiteMerge: {4}}, 0, "m"))
 	source, target := s.w.regions.Ordered[0], s.w.regions.Ordered[1]
 	s.w.regions.Lead(target, target.Peers[2].ID)
 	require.True(t, s.w.Merge(source.ID, target.ID))
@@ -177,13 +178,13 @@ func TestMergeOfAStalledRegion(t *testing.T) {
 	s.w.Run(s.w.Now()+20*kernel.TravelTime, nil)
 	require.Empty(t, s.events[gen])
 	s.w.Rejoin(1)
-	require.NotNil(t, s.fault(gen))
+	require.NotNil(t, s.regionErr(gen))
 }
 
-func TestFreeze(t *testing.T) {
+func TestFreezeDelaysMessages(t *testing.T) {
 	const d = ports.Instant(300 * time.Millisecond)
 	for _, way := range []Way{BothWays, ToStore, ToClient} {
-		s := newStation(t, raw(Boring{}, 0))
+		s := newHarness(t, rawConfig(Boring{}, 0))
 		s.await(s.send(put("k", "0")))
 		begun := s.w.Now()
 		s.w.Freeze(s.c, 1, way, time.Duration(d))
@@ -191,7 +192,7 @@ func TestFreeze(t *testing.T) {
 		probe := s.tok()
 		s.c.Probe(ports.Endpoint{Store: 1, Address: s.w.stores[0].Address}, s.w.Now()+d/2, probe, s)
 		s.w.Run(begun+d/2, nil)
-		require.Equal(t, way == ToClient, s.value("k") == "1")
+		require.Equal(t, way == ToClient, s.rawValue("k") == "1")
 		require.Equal(t, ports.CauseNone, s.events[probe.Gen][0].Cause.Kind, "it seems to live")
 		require.Nil(t, s.await(gen).Reply.Region())
 		require.GreaterOrEqual(t, s.w.Now(), begun+d)
@@ -199,8 +200,8 @@ func TestFreeze(t *testing.T) {
 	}
 }
 
-func TestDisconnect(t *testing.T) {
-	s := newStation(t, raw(Boring{}, 0))
+func TestDisconnectAffectsOneClient(t *testing.T) {
+	s := newHarness(t, rawConfig(Boring{}, 0))
 	s.await(s.send(put("k", "0")))
 	before := s.send(put("k", "1"))
 	s.w.Disconnect(s.c, 1, BothWays, time.Minute)
@@ -213,7 +214,7 @@ func TestDisconnect(t *testing.T) {
 	require.Equal(t, ports.CauseHung, ev.Cause.Kind)
 	require.Equal(t, ports.CauseTimeout, s.events[probe.Gen][0].Cause.Kind)
 	require.Equal(t, ports.EventUnsent, s.await(s.send(put("k", "3"))).Kind)
-	require.Equal(t, "1", s.value("k"))
+	require.Equal(t, "1", s.rawValue("k"))
 	other := s.w.Client("other")
 	tok := s.tok()
 	to, hdr := s.address(s.w.regions.Ordered[0], 0)
@@ -221,11 +222,11 @@ func TestDisconnect(t *testing.T) {
 	require.Equal(t, ports.EventReply, s.await(tok.Gen).Kind, "the store answers other clients")
 }
 
-func TestPartitionsSomewhere(t *testing.T) {
+func TestPartitionsAreInjected(t *testing.T) {
 	for f, text := range map[Fault]string{
 		FaultPartition: "partition", FaultDisconnect: "disconnect", FaultFreeze: "freeze",
 	} {
-		s := newStation(t, raw(chosen{SiteDisturb: {1}}, FaultsOf(f)))
+		s := newHarness(t, rawConfig(choiceMap{SiteDisturb: {1}}, FaultsOf(f)))
 		s.w.Run(s.w.Now().Add(100*time.Millisecond), nil)
 		counts := s.w.Counts()
 		require.Equal(t, text+"=1", counts.String())
@@ -233,7 +234,7 @@ func TestPartitionsSomewhere(t *testing.T) {
 		s.w.Run(s.w.Now().Add(300*time.Millisecond), nil)
 		require.Zero(t, s.w.regions.Severed)
 	}
-	w, err := New(raw(chosen{SiteDisturb: {1}}, FaultsOf(FaultFreeze)))
+	w, err := New(rawConfig(choiceMap{SiteDisturb: {1}}, FaultsOf(FaultFreeze)))
 	require.NoError(t, err)
 	w.Run(w.Now().Add(100*time.Millisecond), nil)
 	require.Zero(t, w.Counts()[FaultFreeze], "there is no client")
@@ -242,14 +243,14 @@ func TestPartitionsSomewhere(t *testing.T) {
 func TestScriptIsolates(t *testing.T) {
 	s := scripted(t, "isolate verb=Prewrite\nmerge times=2\ntransfer times=2")
 	to, hdr := s.address(s.w.regions.Ordered[0], 0)
-	s.await(s.sendTo(to, &ports.Header{}, &ports.StoreSafeTSRequest{})) // strikes no region, since it is about none
+	s.await(s.sendTo(to, &ports.Header{}, &ports.StoreSafeTSRequest{})) // this request has no region, so no rule fires
 	require.Nil(t, s.await(s.sendTo(to, &hdr, prewriteOf(10, "a", "a"))).Reply.Region(), "it has taken effect")
 	require.False(t, s.w.stores.Reach(1, 2))
 	s.w.Heal()
 	require.True(t, s.w.stores.Reach(1, 2))
 }
 
-// Processes that have ended take no memory, and no partition that is meant for the living.
+// Ended client processes are freed, and are not chosen as targets of connection faults.
 func TestEndedClientsAreForgotten(t *testing.T) {
 	w, err := New(Config{Seed: 7, Faults: AllFaults})
 	require.NoError(t, err)
@@ -272,13 +273,13 @@ func TestEndedClientsAreForgotten(t *testing.T) {
 	require.EqualValues(t, 1, w.Counts()[FaultFreeze])
 }
 
-// A process that has ended is known until everything that it awaits has been answered.
+// An ended client process keeps its name in traces until all of its requests have finished.
 func TestEndedClientsKeepTheirNames(t *testing.T) {
 	var trace bytes.Buffer
 	w, err := New(Config{Trace: &trace})
 	require.NoError(t, err)
 	c := w.Client("leaving")
-	c.Timestamp(w.Now()+ports.Instant(time.Second), ports.Tok{Gen: 1}, &station{events: map[uint32][]ports.Event{}})
+	c.Timestamp(w.Now()+ports.Instant(time.Second), ports.Tok{Gen: 1}, &harness{events: map[uint32][]ports.Event{}})
 	c.Close()
 	w.Client("next")
 	w.Run(w.Now().Add(time.Second), nil)

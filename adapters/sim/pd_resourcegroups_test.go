@@ -12,9 +12,9 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// However many clients ask, and whatever for, a group gives away no more than it has saved, what comes in the time, and
-// what it lends for the periods that have begun.
-func TestResourceGroupsGrantWhatTheyGet(t *testing.T) {
+// For any clients and demand, a group grants at most its saved tokens, plus the refill, plus loans for the periods that
+// have started.
+func TestGrantsStayWithinQuota(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		const period = 5 * time.Second
 		rate := float64(rapid.IntRange(1, 10_000).Draw(t, "rate"))
@@ -37,7 +37,7 @@ func TestResourceGroupsGrantWhatTheyGet(t *testing.T) {
 			return (<-box).Admin.Tokens
 		}
 		for client := range n {
-			ask(client, 1) // ends the time of the initial tokens
+			ask(client, 1) // discards the group's initial tokens
 		}
 		_, before := w.Consumed("g")
 		rounds := rapid.IntRange(1, 10).Draw(t, "rounds")
@@ -57,7 +57,7 @@ func TestResourceGroupsGrantWhatTheyGet(t *testing.T) {
 	})
 }
 
-func TestResourceGroupsChange(t *testing.T) {
+func TestResourceGroupsCanBeUpdatedAndDeleted(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()
@@ -83,8 +83,10 @@ func TestResourceGroupsChange(t *testing.T) {
 	require.Zero(t, granted)
 }
 
-// tokenAsker asks PD for tokens of the group "g", and then lets some time pass.
-func tokenAsker(t *testing.T, rule sim.QuotaRule, burst float64) func(uint64, float64, time.Duration) ports.TokenGrant {
+// newTokenRequester returns a function that requests tokens of the group "g" from PD, and then advances time.
+func newTokenRequester(
+	t *testing.T, rule sim.QuotaRule, burst float64,
+) func(uint64, float64, time.Duration) ports.TokenGrant {
 	w, err := sim.New(sim.Config{Quotas: rule})
 	require.NoError(t, err)
 	t.Cleanup(w.Close)
@@ -107,11 +109,11 @@ func tokenAsker(t *testing.T, rule sim.QuotaRule, burst float64) func(uint64, fl
 	}
 }
 
-// A group without a burst limit is never refilled. Its loans end at half of what a period brings, for each client
-// that has a slot.
-func TestLoansOfAGroupWithoutBurstLimit(t *testing.T) {
+// A group without a burst limit is never refilled. Its loans level off at half of one period's tokens, divided among
+// the clients that have a slot.
+func TestLoansLevelOffWithoutBurstLimit(t *testing.T) {
 	for _, rule := range []sim.QuotaRule{sim.QuotaByRequests, sim.QuotaByDemand} {
-		ask := tokenAsker(t, rule, 0)
+		ask := newTokenRequester(t, rule, 0)
 		for _, units := range []float64{1000, 500, 250, 250} {
 			require.Equal(t, ports.TokenGrant{Units: units, Over: 5 * time.Second}, ask(1, 1e6, time.Minute))
 		}
@@ -122,11 +124,11 @@ func TestLoansOfAGroupWithoutBurstLimit(t *testing.T) {
 	}
 }
 
-// Of two clients that want more than they get, PD 8.5 gives a quarter to the one that asks for much more than the
-// other. Its master branch gives half to each.
-func TestPartsOfAQuota(t *testing.T) {
+// Two clients both request more than they can get. PD 8.5 gives a quarter of the quota to the client with the much
+// higher demand. PD's master branch gives half to each.
+func TestQuotaRuleDecidesShares(t *testing.T) {
 	for rule, part := range map[sim.QuotaRule]float64{sim.QuotaByRequests: 0.25, sim.QuotaByDemand: 0.5} {
-		ask := tokenAsker(t, rule, 100)
+		ask := newTokenRequester(t, rule, 100)
 		var greedy, modest float64
 		for range 20 {
 			greedy, modest = ask(1, 1e6, 2*time.Second).Units, ask(2, 1000, 2*time.Second).Units

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The roles and epochs are those of apply.rs: exec_change_peer_v2, the refusals those of util.rs: check_conf_change.
-func TestChangePeers(t *testing.T) {
+// The roles and epochs follow TiKV's apply.rs: exec_change_peer_v2. The rejections follow util.rs: check_conf_change.
+func TestChangePeersFollowsTiKV(t *testing.T) {
 	voter := func(id ports.StoreID) PeerChange {
 		return PeerChange{Store: id, Kind: ChangeToVoter}
 	}
@@ -26,10 +26,10 @@ func TestChangePeers(t *testing.T) {
 	for _, c := range []struct {
 		name  string
 		steps [][]PeerChange
-		// refused: the last step is.
-		refused bool
-		conf    uint64
-		want    string
+		// rejected is true if the last step must fail.
+		rejected bool
+		conf     uint64
+		want     string
 	}{
 		{"add a learner", steps(one(learner(4))), false, 2, "7@s1 8@s2 9@s3 10@s4(learner)"},
 		{"promote it", steps(one(learner(4)), one(voter(4))), false, 3, "7@s1 8@s2 9@s3 10@s4"},
@@ -63,14 +63,14 @@ func TestChangePeers(t *testing.T) {
 		{"no store", steps(one(learner(0))), true, 0, ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			s := newStation(t, Config{Chooser: Boring{}, Stores: 5, RawKeys: true})
+			s := newHarness(t, Config{Chooser: Boring{}, Stores: 5, RawKeys: true})
 			r := s.w.regions.Ordered[0]
 			for i, changes := range c.steps {
 				last := i == len(c.steps)-1
-				require.Equal(t, !last || !c.refused, s.w.ChangePeers(r.ID, changes...))
+				require.Equal(t, !last || !c.rejected, s.w.ChangePeers(r.ID, changes...))
 				s.w.Run(s.w.Now()+20*kernel.HeartbeatTime, nil) // until new peers have their data
 			}
-			if !c.refused {
+			if !c.rejected {
 				require.Equal(t, c.want, formatPeers(r.Peers))
 				require.Equal(t, ports.Epoch{ConfVer: c.conf, Version: 1}, r.Epoch)
 				require.Empty(t, r.Late)
@@ -80,8 +80,8 @@ func TestChangePeers(t *testing.T) {
 	}
 }
 
-func TestChangePeersDemandsALeader(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteMerge: {8}}, Stores: 4, RawKeys: true, Splits: [][]byte{[]byte("m")}})
+func TestChangePeersRequiresLeader(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteMerge: {8}}, Stores: 4, RawKeys: true, Splits: [][]byte{[]byte("m")}})
 	r, other := s.w.regions.Ordered[0], s.w.regions.Ordered[1]
 	add := PeerChange{Store: 4, Kind: ChangeToLearner}
 	require.False(t, s.w.ChangePeers(99, add))
@@ -95,14 +95,14 @@ func TestChangePeersDemandsALeader(t *testing.T) {
 	require.True(t, s.w.ChangePeers(r.ID, add))
 }
 
-// A peer is made, and has its data, some time after it is a member.
-func TestFreshPeer(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
+// A new member's peer is created, and receives its data, only after a delay.
+func TestNewPeerCannotLeadUntilReady(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
 	r := s.w.regions.Ordered[0]
 	require.True(t, s.w.ChangePeers(r.ID, PeerChange{Store: 4, Kind: ChangeToVoter}))
 	ask := func() *ports.RegionFault {
 		to, hdr := s.address(r, 4)
-		return s.fault(s.sendTo(to, &hdr, put("a", "1")))
+		return s.regionErr(s.sendTo(to, &hdr, put("a", "1")))
 	}
 	require.Equal(t, ports.FaultRegionNotFound, ask().Kind, "its store has not created it")
 	s.w.Run(s.w.Now()+kernel.HeartbeatTime/2, nil)
@@ -119,16 +119,16 @@ func TestFreshPeer(t *testing.T) {
 	require.True(t, s.w.Transfer(r.ID, 4))
 }
 
-// The halves of a split are as late, and as much on their way, as the whole.
-func TestSplitOfLatePeers(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
+// Both halves of a split inherit the region's uninitialized peers and its peer move in progress.
+func TestSplitInheritsPendingPeers(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
 	r := s.w.regions.Ordered[0]
 	require.True(t, s.w.MovePeer(r.ID, 2, 4))
 	s.w.Run(s.w.Now()+kernel.OperatorTime/4, nil)
 	require.True(t, s.w.Split([]byte("m")))
 	lower := s.w.regions.Ordered[0]
 	require.True(t, lower.Absent(lower.Peers[3].ID))
-	s.rest()
+	s.drain()
 	for _, r := range s.w.regions.Ordered {
 		require.Equal(t, []ports.StoreID{1, 3, 4}, []ports.StoreID{r.Peers[0].Store, r.Peers[1].Store, r.Peers[2].Store})
 		require.False(t, r.Joint())
@@ -136,15 +136,15 @@ func TestSplitOfLatePeers(t *testing.T) {
 	}
 }
 
-// A split at any moment leaves no half without a peer, or with one that only learns.
-func TestSplitOfMovedPeers(t *testing.T) {
+// A split at any stage of a peer move leaves both halves with three voters.
+func TestSplitDuringPeerMoveKeepsVoters(t *testing.T) {
 	for to := ports.StoreID(2); to <= 4; to += 2 {
 		for steps := range 8 {
-			s := newStation(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
+			s := newHarness(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
 			require.True(t, s.w.MovePeer(s.w.regions.Ordered[0].ID, 2, to))
 			s.w.Run(s.w.Now()+kernel.OperatorTime/4*ports.Instant(steps), nil)
 			require.True(t, s.w.Split([]byte("m")))
-			s.rest()
+			s.drain()
 			for _, r := range s.w.regions.Ordered {
 				require.Nil(t, r.Moving)
 				require.Len(t, r.Peers, 3)
@@ -156,9 +156,9 @@ func TestSplitOfMovedPeers(t *testing.T) {
 	}
 }
 
-func TestMovePeer(t *testing.T) {
+func TestMovePeerReplacesOldPeer(t *testing.T) {
 	for name, c := range map[string]struct {
-		chooser  chosen
+		chooser  choiceMap
 		from, to ports.StoreID
 		want     string
 		leader   ports.StoreID
@@ -166,33 +166,33 @@ func TestMovePeer(t *testing.T) {
 	}{
 		"a follower":         {nil, 2, 4, "6@s1 8@s3 9@s4", 1, 7},
 		"a leader":           {nil, 1, 4, "7@s2 8@s3 9@s4", 2, 7},
-		"a leader, jointly":  {chosen{SiteMovePeer: {0, 0, 0, 0, 1, 0, 0, 0}}, 1, 4, "7@s2 8@s3 9@s4", 2, 7},
+		"a leader, jointly":  {choiceMap{SiteMovePeer: {0, 0, 0, 0, 1, 0, 0, 0}}, 1, 4, "7@s2 8@s3 9@s4", 2, 7},
 		"replace a follower": {nil, 2, 2, "6@s1 8@s3 9@s2", 1, 4},
 		"replace a leader":   {nil, 1, 1, "7@s2 8@s3 9@s1", 2, 4},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s := newStation(t, Config{Chooser: c.chooser, Stores: 4, RawKeys: true})
+			s := newHarness(t, Config{Chooser: c.chooser, Stores: 4, RawKeys: true})
 			r := s.w.regions.Ordered[0]
 			to, hdr := s.address(r, c.from)
 			require.True(t, s.w.MovePeer(r.ID, c.from, c.to))
 			require.False(t, s.w.MovePeer(r.ID, c.from, c.to), "one at a time")
-			s.rest()
+			s.drain()
 			require.Equal(t, c.want, formatPeers(r.Peers))
 			leader, _ := r.Leading()
 			require.Equal(t, c.leader, leader.Store)
 			require.Equal(t, c.conf, r.Epoch.ConfVer)
-			// A request for the old peer fails because it is gone, or is another one.
+			// A request for the old peer fails, because that peer was removed or replaced.
 			want := ports.FaultRegionNotFound
 			if c.from == c.to {
 				want = ports.FaultMismatchPeerID
 			}
-			require.Equal(t, want, s.fault(s.sendTo(to, &hdr, put("a", "1"))).Kind)
+			require.Equal(t, want, s.regionErr(s.sendTo(to, &hdr, put("a", "1"))).Kind)
 		})
 	}
 }
 
-func TestMovePeerDemands(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true, Splits: [][]byte{[]byte("m")}})
+func TestMovePeerChecksPreconditions(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true, Splits: [][]byte{[]byte("m")}})
 	a, b := s.w.regions.Ordered[0], s.w.regions.Ordered[1]
 	require.False(t, s.w.MovePeer(99, 1, 4))
 	require.False(t, s.w.MovePeer(a.ID, 4, 1), "no peer there")
@@ -203,24 +203,24 @@ func TestMovePeerDemands(t *testing.T) {
 	require.True(t, s.w.MovePeer(b.ID, 4, 1))
 	s.w.Run(s.w.Now()+kernel.OperatorTime/4, nil)
 	require.False(t, s.w.Merge(a.ID, b.ID), "a peer is late")
-	s.rest()
+	s.drain()
 	s.w.regions.Remove(0)
-	s.w.regions.Move(a) // a region that is gone is not moved
+	s.w.regions.Move(a) // a removed region is not moved
 	s.w.regions.CatchUp(b, 99)
 }
 
-func TestWitness(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
+func TestWitnessNeverLeads(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}, Stores: 4, RawKeys: true})
 	r := s.w.regions.Ordered[0]
 	require.True(t, s.w.ChangePeers(r.ID, PeerChange{Store: 4, Kind: ChangeToVoter, Witness: true}))
-	s.rest()
+	s.drain()
 	require.False(t, s.w.Transfer(r.ID, 4), "a witness does not lead")
 	to, hdr := s.address(r, 4)
 	get := &ports.RawGetRequest{Key: []byte("a")}
-	require.Equal(t, ports.FaultIsWitness, s.fault(s.sendTo(to, &hdr, get)).Kind)
-	require.Equal(t, ports.FaultNotLeader, s.fault(s.sendTo(to, &hdr, put("a", "1"))).Kind, "it reads nothing first")
+	require.Equal(t, ports.FaultIsWitness, s.regionErr(s.sendTo(to, &hdr, get)).Kind)
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(s.sendTo(to, &hdr, put("a", "1"))).Kind, "it reads nothing first")
 	hdr.Region.Epoch.Version++
-	require.Equal(t, ports.FaultNotLeader, s.fault(s.sendTo(to, &hdr, get)).Kind)
+	require.Equal(t, ports.FaultNotLeader, s.regionErr(s.sendTo(to, &hdr, get)).Kind)
 	s.w.Crash(1)
 	s.w.Crash(2)
 	s.w.Run(s.w.Now()+10*kernel.ElectionTime, nil)
@@ -232,8 +232,8 @@ func TestWitness(t *testing.T) {
 	require.False(t, leader.Witness)
 }
 
-func TestMovePeerSomewhere(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteDisturb: {1}, SiteCandidate: {1}}, Stores: 4, RawKeys: true,
+func TestPeerMoveIsInjected(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteDisturb: {1}, SiteCandidate: {1}}, Stores: 4, RawKeys: true,
 		Faults: FaultsOf(FaultMovePeer)})
 	s.w.Run(s.w.Now().Add(200e6), nil)
 	require.Equal(t, "6@s1 8@s3 9@s4", formatPeers(s.w.regions.Ordered[0].Peers))
@@ -245,7 +245,7 @@ func TestScriptMovesPeers(t *testing.T) {
 	r := s.w.regions.Ordered[0]
 	old := r.Leader
 	require.Nil(t, s.await(s.send(prewriteOf(10, "a", "a"))).Reply.Region())
-	s.rest()
+	s.drain()
 	_, there := r.Peer(old)
 	require.False(t, there)
 	fresh, _ := r.PeerOn(1)

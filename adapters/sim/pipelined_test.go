@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// answer awaits the reply to a request, which must be no region error.
-func answer[R ports.Reply](s *station, req ports.Request) R {
+// mustCall sends a request and returns its reply, which must not be a region error.
+func mustCall[R ports.Reply](s *harness, req ports.Request) R {
 	s.t.Helper()
 	ev := s.await(s.send(req))
 	require.Equal(s.t, ports.EventReply, ev.Kind)
@@ -20,31 +20,31 @@ func answer[R ports.Reply](s *station, req ports.Request) R {
 }
 
 func TestPipelinedVerbsAreServed(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
-	flush := answer[*ports.FlushReply](s, &ports.FlushRequest{
+	s := newHarness(t, Config{Chooser: Boring{}})
+	flush := mustCall[*ports.FlushReply](s, &ports.FlushRequest{
 		Mutations: []ports.Mutation{{Key: []byte("a"), Value: []byte("1")}, {Kind: ports.KindInsert, Key: []byte("b")}},
 		Primary:   []byte("a"), StartTS: 10, Generation: 1, TTL: 10,
 	})
 	require.Empty(t, flush.Errors)
 	leader, _ := s.w.regions.Ordered[0].Leading()
 	require.EqualValues(t, 10, s.w.MaxTS(leader.Store), "an insert reads")
-	read := answer[*ports.BufferBatchGetReply](s, &ports.BufferBatchGetRequest{
+	read := mustCall[*ports.BufferBatchGetReply](s, &ports.BufferBatchGetRequest{
 		Keys: [][]byte{[]byte("b"), []byte("a")}, StartTS: 10,
 	})
 	require.Len(t, read.Pairs, 2)
 	require.Equal(t, "1", string(read.Pairs[0].Value))
-	key := answer[*ports.MvccGetByKeyReply](s, &ports.MvccGetByKeyRequest{Key: []byte("a")})
+	key := mustCall[*ports.MvccGetByKeyReply](s, &ports.MvccGetByKeyRequest{Key: []byte("a")})
 	require.Equal(t, "a", string(key.Info.Lock.Primary))
-	committed := answer[*ports.CommitReply](s, &ports.CommitRequest{
+	committed := mustCall[*ports.CommitReply](s, &ports.CommitRequest{
 		Keys: [][]byte{[]byte("a")}, StartTS: 10, CommitTS: 12,
 	})
 	require.Nil(t, committed.Err)
-	txn := answer[*ports.MvccGetByStartTSReply](s, &ports.MvccGetByStartTSRequest{StartTS: 10})
+	txn := mustCall[*ports.MvccGetByStartTSReply](s, &ports.MvccGetByStartTSRequest{StartTS: 10})
 	require.Equal(t, "a", string(txn.Key))
 	require.Len(t, txn.Info.Writes, 1)
 }
 
-// indexPrewrite writes a key that a pessimistic transaction has not locked, as TiDB does with the keys of indexes.
+// indexPrewrite returns a pessimistic prewrite of a key without a pessimistic lock, as TiDB sends for index keys.
 func indexPrewrite(start ports.Timestamp) *ports.PrewriteRequest {
 	return &ports.PrewriteRequest{
 		Mutations: []ports.Mutation{{Key: []byte("i"), Value: []byte("1")}}, Primary: []byte("p"), StartTS: start,
@@ -52,50 +52,51 @@ func indexPrewrite(start ports.Timestamp) *ports.PrewriteRequest {
 	}
 }
 
-// lockedAgain reports whether a late prewrite of a committed transaction locks its key once more.
-func (s *station) lockedAgain(start ports.Timestamp) bool {
-	reply := answer[*ports.PrewriteReply](s, indexPrewrite(start))
+// latePrewriteLocks reports whether a late prewrite of a committed transaction locks its key again.
+func (s *harness) latePrewriteLocks(start ports.Timestamp) bool {
+	reply := mustCall[*ports.PrewriteReply](s, indexPrewrite(start))
 	require.Empty(s.t, reply.Errors)
 	return s.w.engine.Lock([]byte("i")) != nil
 }
 
-// The late prewrite of a pessimistic transaction looks at no version, unless the store has it in its cache as
-// committed: then it finds itself, and does nothing (txn/commands/prewrite.rs: Prewriter::process_write).
-func TestStoresRememberWhatIsCommitted(t *testing.T) {
+// A late pessimistic prewrite skips the version check, unless the transaction status cache has the transaction as
+// committed. In that case it finds its own commit and does nothing (txn/commands/prewrite.rs:
+// Prewriter::process_write).
+func TestStatusCacheStopsLatePrewrite(t *testing.T) {
 	commit := &ports.CommitRequest{Keys: [][]byte{[]byte("i")}, StartTS: 10, CommitTS: 12}
-	prepare := func() *station {
-		s := newStation(t, Config{Chooser: Boring{}})
-		require.Empty(t, answer[*ports.PrewriteReply](s, indexPrewrite(10)).Errors)
+	prepare := func() *harness {
+		s := newHarness(t, Config{Chooser: Boring{}})
+		require.Empty(t, mustCall[*ports.PrewriteReply](s, indexPrewrite(10)).Errors)
 		return s
 	}
-	learn := map[string]func(s *station){
-		"commit": func(s *station) { s.await(s.send(commit)) },
-		"status": func(s *station) {
+	sources := map[string]func(s *harness){
+		"commit": func(s *harness) { s.await(s.send(commit)) },
+		"status": func(s *harness) {
 			s.w.engine.Commit(commit, &ports.CommitReply{})
 			require.True(t, s.w.engine.Lock([]byte("i")) == nil)
 			s.await(s.send(&ports.CheckTxnStatusRequest{Primary: []byte("i"), LockTS: 10, CallerStartTS: 13}))
 		},
-		"secondaries": func(s *station) {
+		"secondaries": func(s *harness) {
 			s.w.engine.Commit(commit, &ports.CommitReply{})
 			s.await(s.send(&ports.CheckSecondaryLocksRequest{Keys: commit.Keys, StartTS: 10}))
 		},
-		"broadcast": func(s *station) {
+		"broadcast": func(s *harness) {
 			s.w.engine.Commit(commit, &ports.CommitReply{})
-			answer[*ports.BroadcastTxnStatusReply](s, &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{
+			mustCall[*ports.BroadcastTxnStatusReply](s, &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{
 				{StartTS: 10, MinCommitTS: 11}, {StartTS: 10, CommitTS: 12, Completed: true},
 			}})
 		},
 	}
-	for name, learned := range learn {
+	for name, fillCache := range sources {
 		s := prepare()
-		learned(s)
-		require.False(t, s.lockedAgain(10), name)
+		fillCache(s)
+		require.False(t, s.latePrewriteLocks(10), name)
 	}
 	s := prepare()
 	s.w.engine.Commit(commit, &ports.CommitReply{})
-	require.True(t, s.lockedAgain(10), "unknown")
+	require.True(t, s.latePrewriteLocks(10), "unknown")
 
-	// A restart forgets, and so does time, when there is something new to remember.
+	// A restart clears the cache. Old entries are evicted when a new entry is added.
 	s = prepare()
 	s.await(s.send(commit))
 	leader, _ := s.w.regions.Ordered[0].Leading()
@@ -109,16 +110,16 @@ func TestStoresRememberWhatIsCommitted(t *testing.T) {
 	require.Empty(t, cached.Statuses.Of(50))
 }
 
-// A broadcast belongs to no region, and whatever its header says, a store that gets it takes it.
+// A store accepts BroadcastTxnStatus regardless of the region in its header.
 func TestBroadcastsNeedNoRegion(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+	s := newHarness(t, Config{Chooser: Boring{}})
 	gen := s.sendTo(ports.Endpoint{Store: 2, Address: s.w.store(2).Address}, &ports.Header{},
 		&ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{{StartTS: 5, CommitTS: 6}}})
 	require.Nil(t, s.await(gen).Reply.Region())
 	require.EqualValues(t, 6, s.w.store(2).Statuses.Of(5).CommitTS)
 }
 
-// What is final stays, what runs grows (txn_status_cache.rs: upsert).
+// A final status never changes, and a running transaction's min_commit_ts only grows (txn_status_cache.rs: upsert).
 func TestStatusesAreFinal(t *testing.T) {
 	committed, rolledBack := ports.TxnStatus{StartTS: 5, CommitTS: 6}, ports.TxnStatus{StartTS: 5, RolledBack: true}
 	running := func(ts ports.Timestamp) ports.TxnStatus { return ports.TxnStatus{StartTS: 5, MinCommitTS: ts} }
@@ -127,35 +128,35 @@ func TestStatusesAreFinal(t *testing.T) {
 		{running(7), rolledBack, rolledBack}, {committed, running(9), committed},
 		{running(7), running(9), running(9)}, {running(9), running(7), running(9)}, {running(9), running(0), running(5)},
 	} {
-		s := newStation(t, Config{Chooser: Boring{}})
+		s := newHarness(t, Config{Chooser: Boring{}})
 		s.w.server.Broadcast(s.w.store(1), &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{c.old, c.new}})
 		require.Equal(t, c.want, s.w.store(1).Statuses.Of(5))
 	}
 }
 
-// The locks of a large transaction hold the safe timestamp back: to its start as long as the store has no status of it,
-// then to its least commit timestamp, and not at all once it has ended (components/resolved_ts/src/resolver.rs:
-// oldest_transaction).
-func TestSafeTimestampsKnowLargeTransactions(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+// A pipelined transaction's locks hold the safe timestamp below its start_ts while the store has no status for it.
+// After a broadcast the limit is its min_commit_ts, and after it has finished there is no limit
+// (components/resolved_ts/src/resolver.rs: oldest_transaction).
+func TestSafeTSFollowsPipelinedTxnStatus(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}})
 	r := s.w.regions.Ordered[0]
 	start := s.w.pd.Allocate()
-	answer[*ports.FlushReply](s, &ports.FlushRequest{
+	mustCall[*ports.FlushReply](s, &ports.FlushRequest{
 		Mutations: []ports.Mutation{{Key: []byte("a")}}, Primary: []byte("a"), StartTS: start, Generation: 1, TTL: 10,
 	})
 	safe := func() ports.Timestamp {
 		s.w.regions.Resolve(r)
 		return r.Safe.TS
 	}
-	tell := func(status ports.TxnStatus) {
+	broadcast := func(status ports.TxnStatus) {
 		status.StartTS = start
-		answer[*ports.BroadcastTxnStatusReply](s, &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{status}})
+		mustCall[*ports.BroadcastTxnStatusReply](s, &ports.BroadcastTxnStatusRequest{Statuses: []ports.TxnStatus{status}})
 	}
 	require.Equal(t, start-1, safe())
-	least := s.w.pd.Allocate()
-	tell(ports.TxnStatus{MinCommitTS: least})
-	require.Equal(t, least-1, safe())
-	tell(ports.TxnStatus{RolledBack: true, Completed: true})
-	require.Greater(t, safe(), least)
+	minCommitTS := s.w.pd.Allocate()
+	broadcast(ports.TxnStatus{MinCommitTS: minCommitTS})
+	require.Equal(t, minCommitTS-1, safe())
+	broadcast(ports.TxnStatus{RolledBack: true, Completed: true})
+	require.Greater(t, safe(), minCommitTS)
 	require.NotNil(t, s.w.engine.Lock([]byte("a")), "in spite of its lock")
 }

@@ -15,7 +15,7 @@ import (
 func TestNetwork(t *testing.T) {
 	porttest.Network(t, func(t *testing.T) *porttest.NetworkRig {
 		w, c := oneClient(t, sim.Config{RawKeys: true})
-		w.OnViolation(func(sim.Violation) {}) // a clause fills every field, whatever a store makes of it
+		w.OnViolation(func(sim.Violation) {}) // one contract check fills every field with arbitrary values
 		r := w.Regions()[0]
 		leader, _ := r.Peer(r.Leader)
 		last := &lastRequest{}
@@ -56,7 +56,7 @@ func TestOracle(t *testing.T) {
 
 func TestPlacement(t *testing.T) {
 	porttest.Placement(t, func(t *testing.T) *porttest.PlacementRig {
-		w, buckets := divided(t)
+		w, buckets := worldWithBuckets(t)
 		t.Cleanup(w.Close)
 		c := w.Client("client")
 		return &porttest.PlacementRig{
@@ -92,7 +92,7 @@ func TestTimers(t *testing.T) {
 
 func TestWallNetwork(t *testing.T) {
 	porttest.Network(t, func(t *testing.T) *porttest.NetworkRig {
-		t.Parallel() // clauses mostly wait
+		t.Parallel() // the contract checks mostly wait
 		w, err := sim.New(sim.Config{RawKeys: true})
 		require.NoError(t, err)
 		r := w.Regions()[0]
@@ -136,7 +136,7 @@ func TestWallOracleAndTimers(t *testing.T) {
 
 func TestWallPlacement(t *testing.T) {
 	porttest.Placement(t, func(t *testing.T) *porttest.PlacementRig {
-		w, buckets := divided(t)
+		w, buckets := worldWithBuckets(t)
 		regions, stores := w.Regions(), w.Stores()
 		wall := sim.NewWall(w)
 		t.Cleanup(wall.Close)
@@ -150,8 +150,8 @@ func TestWallPlacement(t *testing.T) {
 	})
 }
 
-// divided returns a world with three regions, the first two with several buckets, and the buckets.
-func divided(t *testing.T) (*sim.World, []*ports.Buckets) {
+// worldWithBuckets returns a world with three regions, and their buckets. The first two regions have several buckets.
+func worldWithBuckets(t *testing.T) (*sim.World, []*ports.Buckets) {
 	w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("f"), []byte("m")}, RawKeys: true, BucketKeys: 1})
 	require.NoError(t, err)
 	for _, key := range "abcghi" {
@@ -178,7 +178,7 @@ func endpoint(w *sim.World, id ports.StoreID) ports.Endpoint {
 	return ports.Endpoint{Store: id, Address: w.Stores()[id-1].Address}
 }
 
-// spaces are two keyspaces, one with a GC of its own.
+// spaces are two test keyspaces. The first has keyspace-level GC.
 var spaces = []ports.Keyspace{{ID: 7, Name: "own", OwnGC: true}, {ID: 3, Name: "shared"}}
 
 func regionIDs(w *sim.World) []ports.RegionID {

@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRawErrors: every raw command can be answered with a text, after which a write may be there or not.
-func TestRawErrors(t *testing.T) {
+// A raw command can fail with an error text. A write that fails this way may have been applied.
+func TestFailedRawWriteMayBeApplied(t *testing.T) {
 	for choice := 1; choice < 2*execute.RawTexts; choice++ {
-		s := newStation(t, raw(chosen{SiteRawError: {0, choice, choice}}, FaultsOf(FaultRawError)))
+		s := newHarness(t, rawConfig(choiceMap{SiteRawError: {0, choice, choice}}, FaultsOf(FaultRawError)))
 		ask := func(req ports.Request) ports.Reply { return s.await(s.send(req)).Reply }
 		require.Empty(t, ask(put("k", "1")).(*ports.RawWriteReply).Text)
 		require.Equal(t, execute.RawText(choice/2), ask(&ports.RawGetRequest{Key: []byte("k")}).(*ports.RawGetReply).Text)
@@ -21,18 +21,17 @@ func TestRawErrors(t *testing.T) {
 		if choice == 3 || choice == 5 || choice == 7 {
 			want = "2"
 		}
-		require.Equal(t, want, s.value("k"))
+		require.Equal(t, want, s.rawValue("k"))
 		require.EqualValues(t, 2, s.w.Counts()[FaultRawError])
 	}
 }
 
-// TestErrorsOfRemovals: DeleteRange can be answered with the texts of the engine, after which the data may be there or
-// not.
-func TestErrorsOfRemovals(t *testing.T) {
+// DeleteRange can fail with an engine error text, and may then have been applied.
+func TestFailedDeleteRangeMayBeApplied(t *testing.T) {
 	for choice, want := range []string{"", "", "undetermined write result", "undetermined write result"} {
-		s := newStation(t, Config{Chooser: chosen{SiteRawError: {choice}}, Faults: FaultsOf(FaultRawError)})
+		s := newHarness(t, Config{Chooser: choiceMap{SiteRawError: {choice}}, Faults: FaultsOf(FaultRawError)})
 		s.write("k", "v")
-		reply := s.do(&ports.DeleteRangeRequest{Range: ports.KeyRange{Start: []byte("k"), End: []byte("l")}})
+		reply := s.call(&ports.DeleteRangeRequest{Range: ports.KeyRange{Start: []byte("k"), End: []byte("l")}})
 		require.Equal(t, want, reply.(*ports.RangeReply).Text)
 		require.Equal(t, choice == 2, s.w.engine.Len() == 1)
 	}

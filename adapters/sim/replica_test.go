@@ -15,22 +15,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// replicaReader reads keys from any peer, one after the other, and records the answers. It takes its routes from the
-// world itself.
+// replicaReader reads keys sequentially from random peers and records the results. It takes its routes directly from
+// the world.
 type replicaReader struct {
-	w      *sim.World
-	client *sim.Client
-	left   int
-	key    []byte
-	ts     ports.Timestamp
-	hdr    ports.Header
-	seen   []observed
-	// served counts answers of other peers than leaders, refused stale reads that came too early.
-	replica, stale, refused int
+	w         *sim.World
+	client    *sim.Client
+	remaining int
+	key       []byte
+	ts        ports.Timestamp
+	hdr       ports.Header
+	seen      []observedRead
+	// replica and stale count the reads of each kind that followers served. notReady counts DataIsNotReady errors.
+	replica, stale, notReady int
 }
 
-// observed is the answer to a read of a key at a timestamp; an empty value is none.
-type observed struct {
+// observedRead is the result of reading a key at a timestamp. An empty value means not found.
+type observedRead struct {
 	key   string
 	ts    ports.Timestamp
 	value string
@@ -38,18 +38,18 @@ type observed struct {
 }
 
 func (r *replicaReader) next() {
-	if r.left == 0 {
+	if r.remaining == 0 {
 		return
 	}
-	r.left--
-	if r.left%16 == 0 {
-		// One peer always lags.
+	r.remaining--
+	if r.remaining%16 == 0 {
+		// Make a random peer lag, so that some follower is usually behind.
 		regions := r.w.Regions()
 		region := regions[r.w.Choose(sim.SiteWorkload, len(regions))]
 		r.w.Lag(region.ID, region.Peers[r.w.Choose(sim.SiteWorkload, len(region.Peers))].Store, 2e8)
 	}
 	choose := func(n int) int { return r.w.Choose(sim.SiteWorkload, n) }
-	r.key = fmt.Appendf(nil, "k%d", choose(keys))
+	r.key = fmt.Appendf(nil, "k%d", choose(numKeys))
 	region := r.w.RegionOf(r.key)
 	peer := region.Peers[choose(len(region.Peers))]
 	r.hdr = ports.Header{Region: region.RegionVersion, Peer: peer, ReplicaRead: true}
@@ -71,9 +71,9 @@ func (r *replicaReader) Post(ev ports.Event) {
 	if reply, ok := ev.Reply.(*ports.GetReply); ok {
 		switch f := reply.Region(); {
 		case f != nil && f.Kind == ports.FaultDataIsNotReady:
-			r.refused++
+			r.notReady++
 		case f == nil && reply.Err == nil:
-			r.seen = append(r.seen, observed{string(r.key), r.ts, string(reply.Value), r.hdr})
+			r.seen = append(r.seen, observedRead{string(r.key), r.ts, string(reply.Value), r.hdr})
 			if region := r.w.RegionOf(r.key); region.Leader != r.hdr.Peer.ID {
 				r.replica += btoi(r.hdr.ReplicaRead)
 				r.stale += btoi(r.hdr.StaleRead)
@@ -93,11 +93,10 @@ func btoi(b bool) int {
 	return 0
 }
 
-const keys = 8
+const numKeys = 8
 
-// Whatever happens to regions, peers and stores, a read that any peer serves sees what is committed at its timestamp,
-// then and for ever after.
-func TestAnyPeerReadsTheTruth(t *testing.T) {
+// Under any faults, a read that any peer serves matches the final committed history at its timestamp.
+func TestEveryPeerReadsCommittedData(t *testing.T) {
 	var replica, stale, refused int
 	for seed := range uint64(30) {
 		chooser := sim.NewSwarm(seed, sim.AllFaults)
@@ -110,12 +109,12 @@ func TestAnyPeerReadsTheTruth(t *testing.T) {
 		require.NoError(t, err)
 		var tasks []*sim.Task
 		for n := range 3 {
-			tasks = append(tasks, w.Go("writer", func(task *sim.Task) { write(w, db, n, task) }))
+			tasks = append(tasks, w.Go("writer", func(task *sim.Task) { runWriter(w, db, n, task) }))
 		}
-		r := &replicaReader{w: w, client: w.Client("reader"), left: 500}
+		r := &replicaReader{w: w, client: w.Client("reader"), remaining: 500}
 		r.next()
 		done := func() bool {
-			ended := r.left == 0
+			ended := r.remaining == 0
 			for _, task := range tasks {
 				ended = ended && task.Done()
 			}
@@ -125,9 +124,9 @@ func TestAnyPeerReadsTheTruth(t *testing.T) {
 		w.Heal()
 		w.Run(w.Now().Add(time.Minute), done)
 		for _, o := range r.seen {
-			require.Equal(t, committed(w, o.key, o.ts), o.value, "seed %d: %q at %d, by %+v", seed, o.key, o.ts, o.hdr)
+			require.Equal(t, committedValue(w, o.key, o.ts), o.value, "seed %d: %q at %d, by %+v", seed, o.key, o.ts, o.hdr)
 		}
-		replica, stale, refused = replica+r.replica, stale+r.stale, refused+r.refused
+		replica, stale, refused = replica+r.replica, stale+r.stale, refused+r.notReady
 		w.Close()
 	}
 	require.Greater(t, replica, 500)
@@ -135,11 +134,11 @@ func TestAnyPeerReadsTheTruth(t *testing.T) {
 	require.Greater(t, refused, 100)
 }
 
-// write commits numbers, whatever becomes of each.
-func write(w *sim.World, db *app.Client, n int, task *sim.Task) {
+// runWriter commits distinct numbers to random keys and ignores the outcomes.
+func runWriter(w *sim.World, db *app.Client, n int, task *sim.Task) {
 	for i := range 200 {
 		ctx, cancel := embed.Context(w, time.Second)
-		key := fmt.Appendf(nil, "k%d", w.Choose(sim.SiteWorkload, keys))
+		key := fmt.Appendf(nil, "k%d", w.Choose(sim.SiteWorkload, numKeys))
 		_ = db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			return tx.Put(key, []byte(strconv.Itoa(1000*n+i)))
 		})
@@ -148,8 +147,8 @@ func write(w *sim.World, db *app.Client, n int, task *sim.Task) {
 	}
 }
 
-// committed returns the value of a key at a timestamp.
-func committed(w *sim.World, key string, ts ports.Timestamp) string {
+// committedValue returns a key's committed value at a timestamp.
+func committedValue(w *sim.World, key string, ts ports.Timestamp) string {
 	for _, v := range w.Versions([]byte(key)) {
 		if v.CommitTS <= ts {
 			return string(v.Value)

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestReserve: batches of timestamps do not overlap, and none crosses a millisecond.
-func TestReserve(t *testing.T) {
+// Batches of timestamps do not overlap, and no batch spans two milliseconds.
+func TestReservedBatchesAreDisjoint(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()

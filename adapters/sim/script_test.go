@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func scripted(t *testing.T, text string) *station {
-	s := newStation(t, Config{Chooser: Boring{}})
+func scripted(t *testing.T, text string) *harness {
+	s := newHarness(t, Config{Chooser: Boring{}})
 	require.NoError(t, s.w.Script(text))
 	return s
 }
@@ -46,7 +46,7 @@ func TestScriptLosesTheReplyOfAPrimaryCommit(t *testing.T) {
 	require.Empty(t, s.w.Locks())
 }
 
-func TestScriptCounts(t *testing.T) {
+func TestScriptHonoursNthAndTimes(t *testing.T) {
 	s := scripted(t, "lose-request verb=Prewrite nth=2 times=2 client=c")
 	for i, want := range []ports.EventKind{ports.EventReply, ports.EventLost, ports.EventLost, ports.EventReply} {
 		require.Equal(t, want, s.await(s.send(prewriteOf(10, "a", "a"))).Kind, i)
@@ -54,17 +54,17 @@ func TestScriptCounts(t *testing.T) {
 	require.False(t, s.w.Ambiguous(10), "a prewrite decides nothing")
 }
 
-func TestScriptBusy(t *testing.T) {
+func TestScriptMatchesStoreAndClient(t *testing.T) {
 	s := scripted(t, "busy store=2 times=9\nbusy verb=TxnHeartBeat client=other")
 	heartbeat := &ports.TxnHeartBeatRequest{Primary: []byte("a"), StartTS: 10}
 	require.Nil(t, s.await(s.send(heartbeat)).Reply.Region())
 	require.True(t, s.w.Transfer(s.w.regions.Ordered[0].ID, 2))
-	require.Equal(t, ports.FaultServerIsBusy, s.fault(s.send(heartbeat)).Kind)
+	require.Equal(t, ports.FaultServerIsBusy, s.regionErr(s.send(heartbeat)).Kind)
 	s.w.Heal()
 	require.Nil(t, s.await(s.send(heartbeat)).Reply.Region(), "healed worlds have no script")
 }
 
-func TestScriptStrikesTheStoreThatExecuted(t *testing.T) {
+func TestScriptFiresAfterExecution(t *testing.T) {
 	s := scripted(t, "crash verb=Prewrite primary")
 	ev := s.await(s.send(prewriteOf(10, "a", "a", "b")))
 	require.Equal(t, ports.EventLost, ev.Kind)
@@ -82,8 +82,8 @@ func TestScriptStrikesTheStoreThatExecuted(t *testing.T) {
 	require.Equal(t, s.w.regions.Ordered[0].Peers[1], leader)
 }
 
-func TestMalformedScripts(t *testing.T) {
-	s := newStation(t, Config{})
+func TestMalformedScriptsAreRejected(t *testing.T) {
+	s := newHarness(t, Config{})
 	for _, text := range []string{
 		"explode", "busy verb=Frobnicate", "busy verb=None", "busy nth=0", "busy times=x", "busy often", "crash store=",
 	} {
@@ -92,21 +92,21 @@ func TestMalformedScripts(t *testing.T) {
 	}
 }
 
-func TestAmbiguousAfterFaults(t *testing.T) {
-	s := newStation(t, Config{Chooser: chosen{SiteStale: {0, 1}}, Faults: FaultsOf(FaultStaleCommand)})
+func TestOnlySentCommitIsAmbiguous(t *testing.T) {
+	s := newHarness(t, Config{Chooser: choiceMap{SiteStale: {0, 1}}, Faults: FaultsOf(FaultStaleCommand)})
 	s.await(s.send(prewriteOf(10, "a", "a")))
-	s.fault(s.send(commitOf(10, "a", "a")))
+	s.regionErr(s.send(commitOf(10, "a", "a")))
 	require.True(t, s.w.Ambiguous(10))
 
-	s = newStation(t, Config{Chooser: Boring{}})
+	s = newHarness(t, Config{Chooser: Boring{}})
 	to, hdr := s.address(s.w.regions.Ordered[0], 0)
 	to.Address = "nowhere:1"
 	require.Equal(t, ports.EventUnsent, s.await(s.sendTo(to, &hdr, commitOf(10, "a", "a"))).Kind)
 	require.False(t, s.w.Ambiguous(10), "it was not sent")
 }
 
-func TestInspection(t *testing.T) {
-	s := newStation(t, Config{Chooser: Boring{}})
+func TestVersionsAndLocksShowStoredData(t *testing.T) {
+	s := newHarness(t, Config{Chooser: Boring{}})
 	s.await(s.send(prewriteOf(10, "a", "a", "b")))
 	s.await(s.send(commitOf(10, "a", "a")))
 	drop := &ports.PrewriteRequest{
@@ -126,7 +126,7 @@ func TestInspection(t *testing.T) {
 	require.Positive(t, s.w.Events())
 }
 
-func TestConfig(t *testing.T) {
+func TestInvalidConfigIsRejected(t *testing.T) {
 	for _, c := range []Config{
 		{Stores: -1}, {Stores: 65}, {Disturbance: -time.Second}, {Epoch: -1},
 		{Splits: [][]byte{[]byte("b"), []byte("a")}}, {Splits: [][]byte{nil}},
@@ -149,13 +149,13 @@ func TestConfig(t *testing.T) {
 	require.NotEqual(t, w.Regions()[0].Peers[0].Store, w.Regions()[1].Peers[0].Store, "leaders take turns")
 }
 
-// A chooser that answers out of bounds is a bug of the chooser.
-func TestChooserOutOfBounds(t *testing.T) {
-	s := newStation(t, raw(wild{}, FaultsOf(FaultBusy)))
+// A choice out of bounds is a bug in the chooser, so the world panics.
+func TestChoiceOutOfBoundsPanics(t *testing.T) {
+	s := newHarness(t, rawConfig(outOfBoundsChooser{}, FaultsOf(FaultBusy)))
 	require.Panics(t, func() { s.w.Choose(SiteWorkload, 3) })
 }
 
-type wild struct{}
+type outOfBoundsChooser struct{}
 
 // Choose implements [Chooser].
-func (wild) Choose(_ Site, n int) int { return n }
+func (outOfBoundsChooser) Choose(_ Site, n int) int { return n }

@@ -8,10 +8,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Each line of a script says what it has struck, also after the cluster was healed.
-func TestScriptLines(t *testing.T) {
+// Each script line counts its matches and injected faults, even after the world is healed.
+func TestScriptLinesCountMatches(t *testing.T) {
 	s := scripted(t, "# comment\nbusy  verb=Prewrite nth=2 times=2\n\nlose-reply verb=Commit")
-	require.Nil(t, newStation(t, Config{}).w.ScriptLines())
+	require.Nil(t, newHarness(t, Config{}).w.ScriptLines())
 	for range 5 {
 		s.await(s.send(prewriteOf(10, "a", "a")))
 	}
@@ -26,7 +26,7 @@ func TestScriptLines(t *testing.T) {
 	require.EqualValues(t, 2, s.w.Counts()[FaultBusy])
 }
 
-func TestScriptLinesThatNeverMatch(t *testing.T) {
+func TestUnmatchableScriptLinesSayWhy(t *testing.T) {
 	for text, why := range map[string]string{
 		"crash store=4":               "there is no store 4, only 1 to 3",
 		"crash store=3":               "",
@@ -40,7 +40,7 @@ func TestScriptLinesThatNeverMatch(t *testing.T) {
 	}
 }
 
-func TestFaultsOfSites(t *testing.T) {
+func TestSitesListTheirFaults(t *testing.T) {
 	require.Equal(t, FaultsOf(FaultRequestLost), SiteRequestLost.Faults())
 	require.Zero(t, SiteDelay.Faults())
 	require.Zero(t, Site(Sites).Faults())

@@ -32,13 +32,13 @@ func cluster(b *testing.B, regions int) *sim.World {
 
 func keyIn(region, i int) []byte { return fmt.Appendf(nil, "%05d/%d", region, i) }
 
-// ignore is a sink.
-type ignore struct{}
+// discardSink drops all events.
+type discardSink struct{}
 
-func (ignore) Post(ports.Event) {}
+func (discardSink) Post(ports.Event) {}
 
-// BenchmarkSize shows how the cost of what happens to one region, to PD and to one store depends on the number of
-// regions.
+// BenchmarkSize measures how the cost of a region lookup, a leader transfer and a store partition depends on the number
+// of regions.
 func BenchmarkSize(b *testing.B) {
 	for _, regions := range []int{10, 100, 1000} {
 		run := func(name string, f func(w *sim.World, c *sim.Client, i int)) {
@@ -55,10 +55,10 @@ func BenchmarkSize(b *testing.B) {
 		}
 		run("lookup", func(_ *sim.World, c *sim.Client, i int) {
 			query := ports.Query{Kind: ports.QueryRegion, Key: keyIn(i*37%regions, 5)}
-			c.Ask(&query, ports.Never, ports.Tok{}, ignore{})
+			c.Ask(&query, ports.Never, ports.Tok{}, discardSink{})
 		})
 		run("report", func(w *sim.World, _ *sim.Client, i int) {
-			// The ids of regions and peers follow those of the five stores.
+			// Region and peer IDs are allocated after the five store IDs.
 			r, _ := w.Region(ports.RegionID(6 + 4*(i*37%regions)))
 			w.Transfer(r.ID, r.Peers[i%3].Store)
 		})

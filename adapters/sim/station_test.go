@@ -10,39 +10,40 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// station is a client that sends single requests and keeps what comes back.
-type station struct {
+// harness is a world with one client, which sends single requests and records the resulting events.
+type harness struct {
 	t *testing.T
 	w *World
 	c *Client
-	// events by generation of the token; leases are given back when the test has looked.
-	events map[uint32][]ports.Event
-	next   uint32
+	// events holds the received events by token generation. Their leases are not released, so that tests can inspect the
+	// replies.
+	events  map[uint32][]ports.Event
+	lastGen uint32
 }
 
-func newStation(t *testing.T, config Config) *station {
+func newHarness(t *testing.T, config Config) *harness {
 	w, err := New(config)
 	require.NoError(t, err)
 	t.Cleanup(w.Close)
-	return &station{t: t, w: w, c: w.Client("c"), events: map[uint32][]ports.Event{}}
+	return &harness{t: t, w: w, c: w.Client("c"), events: map[uint32][]ports.Event{}}
 }
 
-// tolerate lets requests pass that end the process of a real store.
-func (s *station) tolerate() *station {
+// allowViolations keeps the world from panicking on requests that would make a real store exit.
+func (s *harness) allowViolations() *harness {
 	s.w.OnViolation(func(Violation) {})
 	return s
 }
 
 // Post implements [ports.Sink].
-func (s *station) Post(ev ports.Event) { s.events[ev.Tok.Gen] = append(s.events[ev.Tok.Gen], ev) }
+func (s *harness) Post(ev ports.Event) { s.events[ev.Tok.Gen] = append(s.events[ev.Tok.Gen], ev) }
 
-func (s *station) tok() ports.Tok {
-	s.next++
-	return ports.Tok{Gen: s.next}
+func (s *harness) tok() ports.Tok {
+	s.lastGen++
+	return ports.Tok{Gen: s.lastGen}
 }
 
-// address returns where a region's peer on a store is reached, or, with store 0, its leader.
-func (s *station) address(r *region.Region, id ports.StoreID) (ports.Endpoint, ports.Header) {
+// address returns the endpoint and header for a region's peer on a store, or for its leader if id is 0.
+func (s *harness) address(r *region.Region, id ports.StoreID) (ports.Endpoint, ports.Header) {
 	peer, _ := r.Leading()
 	if id != 0 {
 		peer, _ = r.PeerOn(id)
@@ -52,26 +53,26 @@ func (s *station) address(r *region.Region, id ports.StoreID) (ports.Endpoint, p
 }
 
 // send submits a request to the leader of the first region.
-func (s *station) send(req ports.Request) uint32 {
+func (s *harness) send(req ports.Request) uint32 {
 	to, hdr := s.address(s.w.regions.Ordered[0], 0)
 	return s.sendTo(to, &hdr, req)
 }
 
-func (s *station) sendTo(to ports.Endpoint, hdr *ports.Header, req ports.Request) uint32 {
+func (s *harness) sendTo(to ports.Endpoint, hdr *ports.Header, req ports.Request) uint32 {
 	tok := s.tok()
 	s.c.Submit(to, hdr, req, s.w.Now().Add(10*time.Second), tok, s)
 	return tok.Gen
 }
 
-// await lets the world go on until a request is answered.
-func (s *station) await(gen uint32) ports.Event {
+// await runs the world until a request has a result, and returns that event.
+func (s *harness) await(gen uint32) ports.Event {
 	s.t.Helper()
 	require.True(s.t, s.w.Run(s.w.Now().Add(time.Minute), func() bool { return len(s.events[gen]) > 0 }), "no answer")
 	return s.events[gen][0]
 }
 
-// fault awaits a region error.
-func (s *station) fault(gen uint32) *ports.RegionFault {
+// regionErr awaits a request's region error.
+func (s *harness) regionErr(gen uint32) *ports.RegionFault {
 	s.t.Helper()
 	ev := s.await(gen)
 	require.Equal(s.t, ports.EventReply, ev.Kind)
@@ -83,21 +84,21 @@ func put(key, value string) *ports.RawPutRequest {
 	return &ports.RawPutRequest{Key: []byte(key), Value: []byte(value)}
 }
 
-// value returns what the engine holds for a raw key.
-func (s *station) value(key string) string {
+// rawValue returns a raw key's value directly from the engine.
+func (s *harness) rawValue(key string) string {
 	var reply ports.RawGetReply
 	s.w.engine.Raw(1).Get(&ports.RawGetRequest{Key: []byte(key)}, &reply)
 	return string(reply.Value)
 }
 
-// rest lets everything happen that is on its way.
-func (s *station) rest() { s.w.Run(s.w.Now().Add(time.Minute), nil) }
+// drain runs the world for a minute, so that everything in flight finishes.
+func (s *harness) drain() { s.w.Run(s.w.Now().Add(time.Minute), nil) }
 
-// chosen is a chooser for tests: it answers what is set for a site, in turn, and 0 afterwards.
-type chosen map[Site][]int
+// choiceMap is a chooser for tests. It returns the listed choices for each site in order, and then 0.
+type choiceMap map[Site][]int
 
 // Choose implements [Chooser].
-func (c chosen) Choose(site Site, n int) int {
+func (c choiceMap) Choose(site Site, n int) int {
 	list := c[site]
 	if len(list) == 0 {
 		return 0
@@ -106,8 +107,8 @@ func (c chosen) Choose(site Site, n int) int {
 	return min(list[0], n-1)
 }
 
-// raw is a cluster for raw data whose regions are bounded by the keys.
-func raw(chooser Chooser, faults FaultSet, bounds ...string) Config {
+// rawConfig returns the configuration of a raw cluster with the given region boundaries.
+func rawConfig(chooser Chooser, faults FaultSet, bounds ...string) Config {
 	c := Config{RawKeys: true, Chooser: chooser, Faults: faults}
 	for _, b := range bounds {
 		c.Splits = append(c.Splits, []byte(b))

@@ -39,14 +39,14 @@ func TestTasksTakeTurns(t *testing.T) {
 	}, log)
 }
 
-func TestParkAndUnpark(t *testing.T) {
+func TestUnparkResumesTaskOnce(t *testing.T) {
 	w := newWorld(t)
 	steps := 0
 	task := w.Go("t", func(tk *sim.Task) {
 		tk.Park()
 		steps++
 		tk.Unpark()
-		tk.Unpark() // twice is once
+		tk.Unpark() // a second Unpark has no further effect
 		tk.Park()   // returns at once
 		steps++
 		tk.Park()
@@ -56,7 +56,7 @@ func TestParkAndUnpark(t *testing.T) {
 	require.Zero(t, steps)
 	task.Unpark()
 	task.Unpark()
-	require.Zero(t, steps, "going on is an event")
+	require.Zero(t, steps, "resuming is an event")
 	w.Run(ports.Never, nil)
 	require.Equal(t, 2, steps)
 	require.False(t, task.Done())
@@ -105,7 +105,7 @@ func TestCloseUnwindsTasks(t *testing.T) {
 	require.Equal(t, 3, unwound)
 }
 
-func TestAbandonedTasksStayWhereTheyAre(t *testing.T) {
+func TestAbandonedTaskNeverResumes(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	unwound, went := false, false
@@ -124,7 +124,7 @@ func TestAbandonedTasksStayWhereTheyAre(t *testing.T) {
 	require.False(t, went)
 }
 
-func TestPanicsOfTasksReachWhoStepsTheWorld(t *testing.T) {
+func TestTaskPanicReachesCallerOfRun(t *testing.T) {
 	w := newWorld(t)
 	w.Go("t", func(*sim.Task) { panic("broken") })
 	require.PanicsWithValue(t, "broken", func() { w.Run(ports.Never, nil) })
@@ -134,7 +134,7 @@ func TestRunStopsInTime(t *testing.T) {
 	w := newWorld(t)
 	var at []ports.Instant
 	w.After(w.Now().Add(5*time.Second), func() { at = append(at, w.Now()) })
-	w.After(0, func() { at = append(at, w.Now()) }) // an instant that has passed is now
+	w.After(0, func() { at = append(at, w.Now()) }) // an instant in the past means now
 	require.False(t, w.Run(ports.Instant(3*time.Second), nil))
 	require.Equal(t, ports.Instant(3*time.Second), w.Now())
 	require.Equal(t, []ports.Instant{ports.Instant(time.Second)}, at)
@@ -153,11 +153,11 @@ func TestNotesAreInTheHash(t *testing.T) {
 	b.Logf("nothing listens")
 }
 
-// ParkWhile does what a loop around Park does, at the same events, however the task is unparked, and also if its
+// ParkWhile behaves like a loop around Park and resumes at the same events, even if the task is unparked early or its
 // function panics.
-func TestParkWhile(t *testing.T) {
+func TestParkWhileMatchesParkLoop(t *testing.T) {
 	rapid.Check(t, func(rt *rapid.T) {
-		// Each turn says whether the task is unparked before it parks, and whether it waits for another turn.
+		// For each iteration, draw whether the task is unparked early, whether it parks again, and whether it panics.
 		early := rapid.SliceOfN(rapid.Bool(), 1, 20).Draw(rt, "unparked early")
 		again := rapid.SliceOfN(rapid.Bool(), len(early), len(early)).Draw(rt, "again")
 		panics := rapid.SliceOfN(rapid.Bool(), len(early), len(early)).Draw(rt, "panics")

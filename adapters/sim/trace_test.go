@@ -11,23 +11,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A trace is read by people: the file shows what it looks like, and fails when it changes.
+// Traces are meant for people to read. The golden file shows their format, and the test fails when the format changes.
 func TestTraces(t *testing.T) {
-	scenes := map[string]func(s *station){"commit": commitScene, "raw": rawScene, "cluster": clusterScene}
+	scenes := map[string]func(s *harness){"commit": commitScenario, "raw": rawScenario, "cluster": clusterScenario}
 	datadriven.RunTest(t, "testdata/traces", func(t *testing.T, d *datadriven.TestData) string {
 		var trace strings.Builder
 		config := Config{Chooser: Boring{}, Trace: &trace, Splits: [][]byte{[]byte("m")}}
 		if d.Cmd == "raw" {
 			config.RawKeys = true
 		}
-		s := newStation(t, config)
+		s := newHarness(t, config)
 		require.NoError(t, s.w.Script(d.Input))
 		scenes[d.Cmd](s)
 		return trace.String()
 	})
 }
 
-func commitScene(s *station) {
+func commitScenario(s *harness) {
 	start := s.timestamp().TS
 	s.await(s.send(prewriteOf(start, "a", "a", "b")))
 	s.await(s.send(prewriteOf(start+1, "c", "c", "b")))
@@ -43,7 +43,7 @@ func commitScene(s *station) {
 	s.await(s.send(&ports.TxnHeartBeatRequest{Primary: []byte("c"), StartTS: start}))
 }
 
-func rawScene(s *station) {
+func rawScenario(s *harness) {
 	key := []byte("k")
 	s.await(s.send(put("k", "1")))
 	s.await(s.send(&ports.RawCompareAndSwapRequest{Key: key, Previous: []byte("1"), Value: []byte("2")}))
@@ -54,9 +54,9 @@ func rawScene(s *station) {
 	s.await(s.send(&ports.RawGetKeyTTLRequest{Key: key}))
 }
 
-func clusterScene(s *station) {
+func clusterScenario(s *harness) {
 	s.await(s.send(&ports.GetRequest{Key: []byte("a"), TS: 1}))
-	s.ask(ports.Query{Kind: ports.QueryStores})
+	s.query(ports.Query{Kind: ports.QueryStores})
 	s.w.Split(s.w.encodeBound([]byte("f")))
 	inFlight := s.send(&ports.GetRequest{Key: []byte("a"), TS: 1})
 	s.w.Crash(1)

@@ -7,37 +7,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// traffic is a crude client that keeps a number of transactions going: timestamp, one prewrite for each key, timestamp,
-// one commit for each key. It gives up whatever does not work and begins the next. It shows what the world does with
-// requests, not what a good client makes of it.
+// traffic is a minimal client that keeps a fixed number of transactions in flight. Each gets start_ts, prewrites each
+// key, gets commit_ts, and commits each key. After any error it abandons the transaction and starts the next. It
+// exercises the world, and is not a correct client.
 type traffic struct {
-	world  *sim.World
-	client *sim.Client
-	slots  []slot
-	left   int
-	// committed counts the transactions that went well, answered and submitted all requests.
+	world     *sim.World
+	client    *sim.Client
+	slots     []txnSlot
+	remaining int
+	// committed counts successful transactions. answered and submitted count store requests.
 	committed, answered, submitted int
 	timeout                        ports.Instant
 }
 
-// slot is one transaction that is under way.
-type slot struct {
-	traffic       *traffic
-	id            int
-	keys          [2][]byte
-	start, commit ports.Timestamp
-	state, open   int
-	failed        bool
-	prewrite      ports.PrewriteRequest
-	mutation      [1]ports.Mutation
-	commits       ports.CommitRequest
-	rollback      ports.BatchRollbackRequest
-	commitKeys    [1][]byte
+// txnSlot is one transaction in flight.
+type txnSlot struct {
+	traffic         *traffic
+	id              int
+	keys            [2][]byte
+	start, commit   ports.Timestamp
+	state, inFlight int
+	failed          bool
+	prewrite        ports.PrewriteRequest
+	mutation        [1]ports.Mutation
+	commitReq       ports.CommitRequest
+	rollback        ports.BatchRollbackRequest
+	commitKeys      [1][]byte
 }
 
 func newTraffic(w *sim.World, concurrency, transactions int) *traffic {
-	t := &traffic{world: w, client: w.Client("traffic"), left: transactions, timeout: 1e9}
-	t.slots = make([]slot, concurrency)
+	t := &traffic{world: w, client: w.Client("traffic"), remaining: transactions, timeout: 1e9}
+	t.slots = make([]txnSlot, concurrency)
 	for i := range t.slots {
 		t.slots[i].traffic, t.slots[i].id = t, i
 		t.begin(&t.slots[i])
@@ -45,16 +45,16 @@ func newTraffic(w *sim.World, concurrency, transactions int) *traffic {
 	return t
 }
 
-func (t *traffic) begin(s *slot) {
-	if t.left == 0 {
+func (t *traffic) begin(s *txnSlot) {
+	if t.remaining == 0 {
 		s.state = idle
 		return
 	}
-	t.left--
-	if t.left%16 == 0 {
-		t.client.Ask(&ports.Query{Kind: ports.QueryRegions, Limit: 8}, t.world.Now()+t.timeout, ports.Tok{}, ignored{})
+	t.remaining--
+	if t.remaining%16 == 0 {
+		t.client.Ask(&ports.Query{Kind: ports.QueryRegions, Limit: 8}, t.world.Now()+t.timeout, ports.Tok{}, nopSink{})
 	}
-	// Keys are a slot's own, except for every eighth transaction.
+	// A slot uses its own keys, except in about one transaction of eight.
 	owner := s.id
 	if t.world.Choose(sim.SiteWorkload, 8) == 1 {
 		owner = t.world.Choose(sim.SiteWorkload, len(t.slots))
@@ -64,84 +64,84 @@ func (t *traffic) begin(s *slot) {
 		s.keys[i] = fmt.Appendf(s.keys[i][:0], "key-%04d", 2*n+i)
 	}
 	s.failed = false
-	s.state, s.open = asksStart, 1
+	s.state, s.inFlight = fetchingStartTS, 1
 	t.client.Timestamp(t.world.Now()+t.timeout, ports.Tok{}, s)
 }
 
-// ignored is a sink that drops events which the test does not need.
-type ignored struct{}
+// nopSink drops the events that the test does not need.
+type nopSink struct{}
 
 // Post implements [ports.Sink].
-func (ignored) Post(ports.Event) {}
+func (nopSink) Post(ports.Event) {}
 
 const (
 	idle = iota
-	asksStart
-	prewrites
-	asksCommit
-	commits
-	rollsBack
-	pauses
+	fetchingStartTS
+	prewriting
+	fetchingCommitTS
+	committing
+	rollingBack
+	backingOff
 )
 
 // Post implements [ports.Sink].
-func (s *slot) Post(ev ports.Event) {
+func (s *txnSlot) Post(ev ports.Event) {
 	t := s.traffic
-	s.open--
-	s.failed = s.failed || !fine(&ev)
+	s.inFlight--
+	s.failed = s.failed || !succeeded(&ev)
 	if ev.Lease != nil {
 		ev.Lease.Release()
 	}
 	switch s.state {
-	case asksStart:
+	case fetchingStartTS:
 		if !s.failed {
 			s.start = ev.TS
-			s.state = prewrites
+			s.state = prewriting
 			s.send()
 			return
 		}
-		s.failed, s.open = false, 1
+		s.failed, s.inFlight = false, 1
 		t.client.Arm(t.world.Now()+1e8, ports.Tok{}, s)
-		s.state = pauses
+		s.state = backingOff
 		return
-	case pauses:
-	case prewrites, commits:
+	case backingOff:
+	case prewriting, committing:
 		t.answered++
-		if s.open > 0 {
+		if s.inFlight > 0 {
 			return
 		}
-		if !s.failed && s.state == prewrites {
-			s.state, s.open = asksCommit, 1
+		if !s.failed && s.state == prewriting {
+			s.state, s.inFlight = fetchingCommitTS, 1
 			t.client.Timestamp(t.world.Now()+t.timeout, ports.Tok{}, s)
 			return
 		}
 		if s.failed {
-			s.state = rollsBack
+			s.state = rollingBack
 			s.send()
 			return
 		}
 		t.committed++
-	case rollsBack:
+	case rollingBack:
 		t.answered++
-		if s.open > 0 {
+		if s.inFlight > 0 {
 			return
 		}
-	case asksCommit:
+	case fetchingCommitTS:
 		if !s.failed {
 			s.commit = ev.TS
-			s.state = commits
+			s.state = committing
 			s.send()
 			return
 		}
-		s.state = rollsBack
+		s.state = rollingBack
 		s.send()
 		return
 	}
 	t.begin(s)
 }
 
-// fine reports whether an answer is what the client hoped for.
-func fine(ev *ports.Event) bool {
+// succeeded reports whether an event is a timestamp or a successful prewrite or commit.
+func succeeded(ev *ports.Event) bool {
 	switch ev.Kind {
 	case ports.EventTimestamp:
 		return true
@@ -160,15 +160,15 @@ func fine(ev *ports.Event) bool {
 	return false
 }
 
-// send submits the requests of the state, one for each key.
-func (s *slot) send() {
+// send submits the current state's request for each key.
+func (s *txnSlot) send() {
 	t := s.traffic
-	s.open = len(s.keys)
+	s.inFlight = len(s.keys)
 	for i, key := range s.keys {
 		to, hdr := t.route(key)
 		deadline := t.world.Now() + t.timeout
 		t.submitted++
-		if s.state == prewrites {
+		if s.state == prewriting {
 			s.mutation[0] = ports.Mutation{Kind: ports.KindPut, Key: key, Value: s.keys[0]}
 			s.prewrite = ports.PrewriteRequest{
 				Mutations: s.mutation[:], Primary: s.keys[0], StartTS: s.start, TTL: 3000, TxnSize: 2,
@@ -177,19 +177,19 @@ func (s *slot) send() {
 			continue
 		}
 		s.commitKeys[0] = key
-		if s.state == rollsBack {
+		if s.state == rollingBack {
 			s.rollback = ports.BatchRollbackRequest{Keys: s.commitKeys[:], StartTS: s.start}
 			t.client.Submit(to, &hdr, &s.rollback, deadline, ports.Tok{Gen: uint32(i)}, s)
 			continue
 		}
-		s.commits = ports.CommitRequest{
+		s.commitReq = ports.CommitRequest{
 			Keys: s.commitKeys[:], Primary: s.keys[0], StartTS: s.start, CommitTS: s.commit, IsPrimary: i == 0,
 		}
-		t.client.Submit(to, &hdr, &s.commits, deadline, ports.Tok{Gen: uint32(i)}, s)
+		t.client.Submit(to, &hdr, &s.commitReq, deadline, ports.Tok{Gen: uint32(i)}, s)
 	}
 }
 
-// route finds a key's region by looking behind the scenes, a little out of date.
+// route looks up a key's region and leader directly in the world. The result may be stale when the request arrives.
 func (t *traffic) route(key []byte) (ports.Endpoint, ports.Header) {
 	r := t.world.RegionOf(key)
 	leader, ok := r.Peer(r.Leader)

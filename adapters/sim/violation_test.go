@@ -9,9 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestViolations: what ends the process of a real store is reported when it is sent, or when it meets the lock that
-// makes it so. The probes "ends-…" on a real TiKV are among these requests.
-func TestViolations(t *testing.T) {
+// A request that makes a real store exit is reported when it is sent, or when it meets the lock that makes it fatal.
+// The requests include those of the "ends-…" probes, which run on a real TiKV.
+func TestFatalRequestsAreViolations(t *testing.T) {
 	a, b := []byte("a"), []byte("b")
 	twice := [][]byte{b, a, b}
 	mutations := []ports.Mutation{{Key: a}, {Key: a}}
@@ -38,7 +38,7 @@ func TestViolations(t *testing.T) {
 		},
 	} {
 		for _, req := range list {
-			s := newStation(t, Config{Chooser: Boring{}})
+			s := newHarness(t, Config{Chooser: Boring{}})
 			s.w.engine.PutLock(b, mvcc.Lock{Kind: ports.KindPessimisticLock, Primary: b, StartTS: 7})
 			var seen []Violation
 			s.w.OnViolation(func(v Violation) { seen = append(seen, v) })
@@ -54,14 +54,14 @@ func TestViolations(t *testing.T) {
 	}
 }
 
-// TestViolationOfSharedLock: no shared lock is its own primary, as the rollback of one would end a real store.
-func TestViolationOfSharedLock(t *testing.T) {
+// A shared lock must not be its own primary, because rolling it back makes a real store exit.
+func TestSharedPrimaryRollbackIsViolation(t *testing.T) {
 	k := []byte("k")
 	for _, rollback := range []ports.Request{
 		&ports.BatchRollbackRequest{Keys: [][]byte{k}, StartTS: 5}, &ports.ResolveLockRequest{Keys: [][]byte{k}, StartTS: 5},
 		&ports.ResolveLockRequest{StartTS: 5}, &ports.ResolveLockRequest{Txns: []ports.TxnInfo{{StartTS: 5}}},
 	} {
-		s := newStation(t, Config{Chooser: Boring{}})
+		s := newHarness(t, Config{Chooser: Boring{}})
 		var seen []Violation
 		s.w.OnViolation(func(v Violation) { seen = append(seen, v) })
 		s.await(s.send(&ports.PessimisticLockRequest{
@@ -75,7 +75,7 @@ func TestViolationOfSharedLock(t *testing.T) {
 	}
 }
 
-// TestViolationsPassInRealTime: programs that a world serves in real time go on, whatever they send.
+// A world that runs in real time does not panic on a violation.
 func TestViolationsPassInRealTime(t *testing.T) {
 	w, err := New(Config{Chooser: Boring{}})
 	require.NoError(t, err)
@@ -84,9 +84,9 @@ func TestViolationsPassInRealTime(t *testing.T) {
 	wall.Do(func(w *World) { require.NotPanics(t, func() { w.server.Violated(Violation{}) }) })
 }
 
-// TestViolationsPanic: no violation passes in a world that has no function for them.
+// A world without a violation handler panics on the first violation.
 func TestViolationsPanic(t *testing.T) {
-	s, a := newStation(t, Config{Chooser: Boring{}}), []byte("a")
+	s, a := newHarness(t, Config{Chooser: Boring{}}), []byte("a")
 	require.PanicsWithValue(t, "sim: client c has sent a request that ends the process of a TiKV: a key is there twice: "+
 		`s1 Prewrite r4.1 start 0.5 primary "a" keys "a" "a"`, func() {
 		s.send(&ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: a}, {Key: a}}, Primary: a, StartTS: 5})

@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestWallLetsThingsHappenInTime(t *testing.T) {
+func TestWallRunsEventsInRealTime(t *testing.T) {
 	defer goleak.VerifyNone(t)
 	faults := sim.FaultsOf(sim.FaultCrash, sim.FaultMove, sim.FaultHang, sim.FaultTransfer, sim.FaultOracleGap)
 	w, err := sim.New(sim.Config{Faults: faults, Seed: 1, Disturbance: 2 * time.Millisecond})
@@ -33,7 +33,7 @@ func TestWallLetsThingsHappenInTime(t *testing.T) {
 			c := wall.Client("c")
 			defer c.Close()
 			for range 50 {
-				answer := make(answers, 1)
+				answer := make(eventChan, 1)
 				c.Timestamp(c.Now().Add(time.Second), ports.Tok{}, answer)
 				<-answer
 			}
@@ -45,8 +45,8 @@ func TestWallLetsThingsHappenInTime(t *testing.T) {
 	wall.Close()
 }
 
-// In a bubble the wall follows the bubble's clock, which stands still while anything runs.
-func TestWallInABubble(t *testing.T) {
+// In a synctest bubble, a Wall follows the bubble's virtual clock.
+func TestWallFollowsSynctestClock(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		w, err := sim.New(sim.Config{})
 		require.NoError(t, err)
@@ -59,17 +59,17 @@ func TestWallInABubble(t *testing.T) {
 	})
 }
 
-// answers is a sink that hands events over.
-type answers chan ports.Event
+// eventChan is a sink that sends events to a channel.
+type eventChan chan ports.Event
 
 // Post implements [ports.Sink].
-func (a answers) Post(ev ports.Event) { a <- ev }
+func (a eventChan) Post(ev ports.Event) { a <- ev }
 
-// A client of the world itself uses the world without a lock, so that its sink must not run beside Do.
-func TestWallStepsOwnClientsAlone(t *testing.T) {
+// A plain Client uses the world without locking, so its sink must not run concurrently with Do.
+func TestWallPostsToPlainClientsInsideStep(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
-	c, posted := w.Client("past"), make(answers, 1)
+	c, posted := w.Client("past"), make(eventChan, 1)
 	at := w.Now().Add(time.Millisecond)
 	c.Arm(at, ports.Tok{}, posted)
 	seen := make(chan int, 1)

@@ -12,17 +12,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// run lets traffic go until it is through.
+// run runs the traffic workload until all of its transactions have finished.
 func run(t testing.TB, config sim.Config, concurrency, transactions int) (*sim.World, *traffic) {
 	w, err := sim.New(config)
 	require.NoError(t, err)
 	tr := newTraffic(w, concurrency, transactions)
-	done := func() bool { return tr.left == 0 && tr.answered == tr.submitted && tr.quiet() }
+	done := func() bool { return tr.remaining == 0 && tr.answered == tr.submitted && tr.allIdle() }
 	require.True(t, w.Run(ports.Instant(1e15), done), "the traffic does not end")
 	return w, tr
 }
 
-func (t *traffic) quiet() bool {
+func (t *traffic) allIdle() bool {
 	for i := range t.slots {
 		if t.slots[i].state != idle {
 			return false
@@ -52,11 +52,11 @@ func splits(keys ...string) [][]byte {
 	return list
 }
 
-var stormy = sim.Config{Faults: sim.AllFaults, Splits: splits("key-0300", "key-0600")}
+var faultyConfig = sim.Config{Faults: sim.AllFaults, Splits: splits("key-0300", "key-0600")}
 
 func TestSameSeedSameRun(t *testing.T) {
 	for seed := range uint64(5) {
-		config := stormy
+		config := faultyConfig
 		config.Seed = seed
 		first, tr := run(t, config, 8, 500)
 		second, _ := run(t, config, 8, 500)
@@ -70,7 +70,7 @@ func TestSameSeedSameRun(t *testing.T) {
 }
 
 func TestTheTraceChangesNothing(t *testing.T) {
-	config := stormy
+	config := faultyConfig
 	quiet, _ := run(t, config, 8, 200)
 	var trace bytes.Buffer
 	config.Trace = &trace
@@ -79,8 +79,8 @@ func TestTheTraceChangesNothing(t *testing.T) {
 	require.Contains(t, trace.String(), "Prewrite")
 }
 
-func TestALogOfDecisionsIsTheRun(t *testing.T) {
-	config := stormy
+func TestDecisionLogReplaysRun(t *testing.T) {
+	config := faultyConfig
 	recorder := sim.NewRecorder(sim.NewSeeded(7, sim.AllFaults))
 	config.Chooser = recorder
 	first, _ := run(t, config, 8, 300)
@@ -103,7 +103,7 @@ func TestALogOfDecisionsIsTheRun(t *testing.T) {
 	require.NotZero(t, tr.committed)
 }
 
-func TestMalformedLogs(t *testing.T) {
+func TestMalformedLogsAreRejected(t *testing.T) {
 	for _, text := range []string{"no-such-site 1=1", "delay x=1", "delay 1=0", "delay 5=1 3=1", "delay 1"} {
 		_, err := sim.ReadDecisions(bytes.NewReader([]byte(text)))
 		require.ErrorIs(t, err, sim.ErrDecisions, text)
@@ -114,7 +114,7 @@ func TestEveryFaultHappens(t *testing.T) {
 	var total sim.Counts
 	for seed := range uint64(20) {
 		chooser := sim.NewSwarm(seed, sim.AllFaults)
-		config := stormy
+		config := faultyConfig
 		config.Chooser, config.Faults = chooser, chooser.Faults()
 		w, _ := run(t, config, 8, 300)
 		counts := w.Counts()
@@ -133,12 +133,12 @@ func TestEveryFaultHappens(t *testing.T) {
 	t.Log(total.String())
 }
 
-func TestHealedWorldsAreBoring(t *testing.T) {
-	config := stormy
+func TestHealedWorldInjectsNoFaults(t *testing.T) {
+	config := faultyConfig
 	config.Seed = 3
 	w, _ := run(t, config, 8, 1000)
 	w.Heal()
-	w.Run(w.Now()+ports.Instant(10e9), nil) // PD ends the moves of peers that it has begun
+	w.Run(w.Now()+ports.Instant(10e9), nil) // PD finishes the peer moves that it has started
 	before := w.Counts()
 	w.Run(w.Now()+ports.Instant(100e9), nil)
 	after := w.Counts()
@@ -151,13 +151,13 @@ func TestHealedWorldsAreBoring(t *testing.T) {
 		require.NotZero(t, r.Leader)
 	}
 	tr := newTraffic(w, 1, 20)
-	w.Run(w.Now()+ports.Instant(60e9), tr.quiet)
+	w.Run(w.Now()+ports.Instant(60e9), tr.allIdle)
 	require.NotZero(t, tr.committed)
 	require.Equal(t, fmt.Sprint(len(w.Stores())), fmt.Sprint(3))
 }
 
-// A log may have been saved by an editor, and errors name the line.
-func TestSavedLogs(t *testing.T) {
+// A decision log may have a byte order mark and CRLF line ends. Parse errors include the line number.
+func TestEditedLogsAreParsed(t *testing.T) {
 	log, err := sim.ReadDecisions(strings.NewReader("\uFEFFdelay 1=1 5=2\r\n\r\nrequest-lost 7=1"))
 	require.NoError(t, err)
 	require.Equal(t, 3, log.Len())
