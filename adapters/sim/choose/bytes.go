@@ -1,8 +1,8 @@
 package choose
 
-// Bytes chooses by a string of bytes, as fuzzers make them: each decision takes what it needs, and after the last byte
-// everything is 0, so that shorter strings are calmer runs. Sites of faults need a byte that says so before they take
-// another to choose from what can go wrong; others take one byte, two where there is much to choose from.
+// Bytes is a chooser that reads its decisions from a fuzzer's input. After the last byte every choice is 0, so shorter
+// inputs inject fewer faults. A fault site reads one byte to decide whether to inject a fault and, if it does, another
+// to select the fault. Other sites read one byte, or two if there are more than 256 alternatives.
 type Bytes struct {
 	rest []byte
 }
@@ -25,7 +25,7 @@ func (b *Bytes) Choose(site Site, n int) int {
 	return x % n
 }
 
-// next returns the next byte, 0 behind the last.
+// next returns the next byte, or 0 after the end of the input.
 func (b *Bytes) next() int {
 	if len(b.rest) == 0 {
 		return 0

@@ -1,23 +1,23 @@
 package choose
 
-// Chooser resolves what can happen in more than one way. The result is at least 0 and below n. 0 always
-// means that nothing goes wrong: no fault, the shortest time, the first of a list. n is at least 2. One goroutine asks
-// a Chooser.
+// Chooser makes the nondeterministic decisions of a simulation. Choose returns a value in [0, n), where n is at least
+// 2. The value 0 always selects the fault-free alternative: no fault, the shortest delay, or the first element of a
+// list. A Chooser is called from one goroutine.
 type Chooser interface {
 	Choose(site Site, n int) int
 }
 
-// Boring is the chooser of a run in which nothing goes wrong.
+// Boring is a chooser that always returns 0 and therefore injects no faults.
 type Boring struct{}
 
 // Choose implements [Chooser].
 func (Boring) Choose(Site, int) int { return 0 }
 
-// ChooserFunc makes a function a [Chooser], for choices that come from another source. A property draws them with
+// ChooserFunc adapts a function to a [Chooser]. For example, a property test can draw the decisions with
 //
 //	choose.ChooserFunc(func(site choose.Site, n int) int { return rapid.IntRange(0, n-1).Draw(t, site.String()) })
 //
-// and what it finds shrinks to few decisions.
+// so that a failing run shrinks to a few decisions.
 type ChooserFunc func(site Site, n int) int
 
 // Choose implements [Chooser].

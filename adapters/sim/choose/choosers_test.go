@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/choose"
 )
 
-func TestBytesAreCalmBehindTheLast(t *testing.T) {
+func TestBytesChoosesZeroAfterEndOfInput(t *testing.T) {
 	b := choose.NewBytes([]byte{0xff, 2, 7, 1, 2})
 	require.Equal(t, 1+2%4, b.Choose(choose.SiteDuplicate, 5)) // one byte to decide, one to choose
 	require.Equal(t, 7, b.Choose(choose.SiteWorkload, 100))
@@ -19,7 +19,7 @@ func TestBytesAreCalmBehindTheLast(t *testing.T) {
 	require.Zero(t, choose.NewBytes([]byte{0xef, 1}).Choose(choose.SiteDuplicate, 5))
 }
 
-func TestTrailsDiverge(t *testing.T) {
+func TestTrailReportsFirstDivergence(t *testing.T) {
 	a, b := choose.NewTrail(choose.NewBytes([]byte{1, 2})), choose.NewTrail(choose.NewBytes([]byte{1, 3}))
 	for _, trail := range []*choose.Trail{a, b} {
 		trail.Choose(choose.SiteDelay, 16)
@@ -31,7 +31,8 @@ func TestTrailsDiverge(t *testing.T) {
 	require.Equal(t, "decision 1: execute 2 of 8, then execute 3 of 8", a.Diverges(b))
 }
 
-// A point is a delay as long as can be, or a fault; inputs are drawn all the time, and the same seed is the same run.
+// PCT deviates only at its points, each with a maximal delay or a fault. Inputs are always random, and equal seeds give
+// equal runs.
 func TestPCTDeviatesAtItsPoints(t *testing.T) {
 	for seed := range uint64(100) {
 		faults := choose.FaultsOf(choose.FaultReplyLost)
@@ -61,9 +62,9 @@ func TestPCTDeviatesAtItsPoints(t *testing.T) {
 	}
 }
 
-// Two messages of eight must be overtaken by those behind them, and nothing else may happen: a bug of depth 2. Seeds
-// find it at least as often as PCT promises.
-func TestPCTFindsOrdersAsOftenAsPromised(t *testing.T) {
+// The simulated bug has depth 2: exactly two given messages out of eight must be overtaken by their successors. Random
+// seeds find it at least as often as PCT's bound predicts.
+func TestPCTMeetsItsProbabilityBound(t *testing.T) {
 	const runs = 300_000
 	found := 0
 	for seed := range uint64(runs) {
@@ -82,7 +83,7 @@ func TestPCTFindsOrdersAsOftenAsPromised(t *testing.T) {
 			found++
 		}
 	}
-	const sites = 6 // five that take time, and hints
+	const sites = 6 // five delay sites and SiteHint
 	p := func(i float64) float64 { return 1 / (2 * sites * (1 + 8) * (i + 1)) }
 	require.Greater(t, float64(found)/runs, 2*p(1)*p(4))
 }
@@ -90,7 +91,7 @@ func TestPCTFindsOrdersAsOftenAsPromised(t *testing.T) {
 func TestExhaustiveChoosesEverything(t *testing.T) {
 	run := func(e *choose.Exhaustive) [3]int {
 		r := [3]int{e.Choose(choose.SiteReplyLost, 2), e.Choose(choose.SiteDelay, 9)}
-		if r[0] == 1 { // what is asked depends on what was chosen before
+		if r[0] == 1 { // the third decision depends on the first
 			r[2] = e.Choose(choose.SiteDuplicate, 3)
 		}
 		return r

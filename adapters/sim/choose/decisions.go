@@ -9,29 +9,29 @@ import (
 	"strings"
 )
 
-// Decisions is a log of what a chooser chose, by site. Only choices other than 0 are kept, so that a run in which
-// nothing goes wrong has an empty log. A log outlives changes of the code as long as its sites are asked as often.
+// Decisions is a log of a chooser's decisions, by site. It stores only nonzero choices, so a fault-free run has an
+// empty log. A log stays valid across code changes that keep the number of decisions at its sites.
 type Decisions struct {
-	sites [numSites]track
+	sites [numSites]siteLog
 }
 
-type track struct {
-	asked   int
-	chosen  []decision
-	replays int
+type siteLog struct {
+	calls    int
+	chosen   []decision
+	replayed int
 }
 
 type decision struct {
 	index, value int
 }
 
-// Recorder passes questions on to another chooser and keeps a log of its answers.
+// Recorder is a chooser that delegates to another chooser and logs the decisions.
 type Recorder struct {
 	inner Chooser
 	log   Decisions
 }
 
-// NewRecorder returns a recorder in front of a chooser.
+// NewRecorder returns a recorder that wraps inner.
 func NewRecorder(inner Chooser) *Recorder { return &Recorder{inner: inner} }
 
 // Choose implements [Chooser].
@@ -39,16 +39,16 @@ func (r *Recorder) Choose(site Site, n int) int {
 	t := &r.log.sites[site]
 	value := r.inner.Choose(site, n)
 	if value != 0 {
-		t.chosen = append(t.chosen, decision{t.asked, value})
+		t.chosen = append(t.chosen, decision{t.calls, value})
 	}
-	t.asked++
+	t.calls++
 	return value
 }
 
-// Log returns what was chosen so far; it grows on.
+// Log returns the recorder's log. Later decisions are appended to the same log.
 func (r *Recorder) Log() *Decisions { return &r.log }
 
-// Replay answers from a log, and with 0 where the log has nothing or what it has is out of bounds.
+// Replay is a chooser that repeats a log. It returns 0 for a decision that is missing from the log or out of range.
 type Replay struct {
 	log Decisions
 }
@@ -57,7 +57,7 @@ type Replay struct {
 func NewReplay(log *Decisions) *Replay {
 	r := &Replay{log: *log}
 	for i := range r.log.sites {
-		r.log.sites[i].asked, r.log.sites[i].replays = 0, 0
+		r.log.sites[i].calls, r.log.sites[i].replayed = 0, 0
 	}
 	return r
 }
@@ -65,13 +65,13 @@ func NewReplay(log *Decisions) *Replay {
 // Choose implements [Chooser].
 func (r *Replay) Choose(site Site, n int) int {
 	t := &r.log.sites[site]
-	index := t.asked
-	t.asked++
-	if t.replays == len(t.chosen) || t.chosen[t.replays].index != index {
+	index := t.calls
+	t.calls++
+	if t.replayed == len(t.chosen) || t.chosen[t.replayed].index != index {
 		return 0
 	}
-	value := t.chosen[t.replays].value
-	t.replays++
+	value := t.chosen[t.replayed].value
+	t.replayed++
 	if value >= n {
 		return 0
 	}
@@ -105,11 +105,11 @@ func (d *Decisions) WriteTo(w io.Writer) (int64, error) {
 	return int64(n), err
 }
 
-// ErrDecisions is the error of a text that is no log of decisions.
+// ErrDecisions is returned for text that is not a valid decision log.
 var ErrDecisions = errors.New("sim: malformed log of decisions")
 
-// ReadDecisions reads what [Decisions.WriteTo] wrote, also after an editor has saved it with a byte-order mark or empty
-// lines. An error names the line.
+// ReadDecisions parses the output of [Decisions.WriteTo]. It ignores a byte-order mark and empty lines, which an editor
+// may add. An error includes the line number.
 func ReadDecisions(r io.Reader) (*Decisions, error) {
 	d := &Decisions{}
 	lines := bufio.NewScanner(r)

@@ -1,10 +1,10 @@
-// Package choose has the choosers of simulated clusters: what decides wherever something can happen in more than one
-// way.
+// Package choose provides choosers, which make the nondeterministic decisions of a simulated cluster.
 //
-// A cluster asks its [Chooser] at a [Site], which says what is decided: the time that a message takes, the peer that is
-// elected, whether a reply is lost. 0 is always the choice in which nothing goes wrong. Each [Fault] is a class of
-// things that go wrong; a run allows a [FaultSet].
+// A cluster calls its [Chooser] with a [Site] that identifies the kind of decision, such as a message's latency, the
+// winner of an election, or the loss of a reply. Choice 0 is always the fault-free alternative. A [Fault] is a class of
+// injected faults, and a [FaultSet] holds the classes that a run allows.
 //
-// [Seeded] chooses at random, [PCT] deviates at a few points, [Exhaustive] chooses everything, [Bytes] obeys a fuzzer,
-// and [Replay] repeats what a [Recorder] has kept. Package sim has all of these names, too.
+// [Seeded] chooses at random, [PCT] deviates from the fault-free run at a few points, [Exhaustive] enumerates all
+// choices, [Bytes] reads a fuzzer's input, and [Replay] repeats the log of a [Recorder]. Package sim has aliases for
+// all of these names.
 package choose

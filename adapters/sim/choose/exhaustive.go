@@ -5,31 +5,31 @@ import (
 	"strings"
 )
 
-// Exhaustive chooses everything that can be chosen, one run after the other, by running anew each time: for plans that
-// are tiny, and for programs whose state cannot be hashed, as that of a user's application. (Machines are searched
-// faster, by state, in package explore.) After each run [Exhaustive.Next] prepares the next one, like an odometer.
+// Exhaustive enumerates all sequences of choices, one per run. It suits very small scenarios, and programs whose state
+// cannot be hashed, such as a user's application. (The model checker in package explore is faster for state machines.)
+// After each run, [Exhaustive.Next] advances to the next sequence like an odometer.
 type Exhaustive struct {
 	bounds Bounds
 	varied [numSites]bool
-	path   []crossing
-	at     int
+	path   []branchPoint
+	pos    int
 }
 
-// Bounds say what an [Exhaustive] varies; the rest is boring.
+// Bounds limit the decisions that an [Exhaustive] varies. All other choices are 0.
 type Bounds struct {
-	// Sites are varied; all when empty.
+	// Sites lists the sites to vary. If it is empty, all sites are varied.
 	Sites []Site
 	// Depth is the number of decisions, from the first, that are varied.
 	Depth int
-	// Most is how many of them may be other than boring in one run; 0 means all. What two faults cannot break together
-	// is found, as a rule, to be unbroken by three.
+	// Most is the maximum number of nonzero choices in one run; 0 means no limit. Code that survives every pair of faults
+	// usually survives three faults as well.
 	Most int
 }
 
-// crossing is a decision: what was chosen, of how many.
-type crossing struct{ value, n int }
+// branchPoint is one decision of the current run: the chosen value and the number of alternatives.
+type branchPoint struct{ value, n int }
 
-// NewExhaustive returns a chooser within bounds, before its first run, in which everything is boring.
+// NewExhaustive returns a chooser with the given bounds. All choices of its first run are 0.
 func NewExhaustive(b Bounds) *Exhaustive {
 	e := &Exhaustive{bounds: b}
 	for site := range numSites {
@@ -43,18 +43,18 @@ func NewExhaustive(b Bounds) *Exhaustive {
 
 // Choose implements [Chooser].
 func (e *Exhaustive) Choose(site Site, n int) int {
-	if !e.varied[site] || e.at == e.bounds.Depth {
+	if !e.varied[site] || e.pos == e.bounds.Depth {
 		return 0
 	}
-	if e.at == len(e.path) {
-		e.path = append(e.path, crossing{n: n})
+	if e.pos == len(e.path) {
+		e.path = append(e.path, branchPoint{n: n})
 	}
-	c := e.path[e.at]
-	e.at++
+	c := e.path[e.pos]
+	e.pos++
 	return min(c.value, n-1)
 }
 
-// String prints the decisions of the present run that are not boring, by their place: "one of every 3=1 7=2".
+// String prints the nonzero choices of the current run with their indexes: "one of every 3=1 7=2".
 func (e *Exhaustive) String() string {
 	var b strings.Builder
 	for i, c := range e.path {
@@ -67,7 +67,7 @@ func (e *Exhaustive) String() string {
 
 // Next prepares the next run, and reports whether there is one.
 func (e *Exhaustive) Next() bool {
-	e.path, e.at = e.path[:e.at], 0
+	e.path, e.pos = e.path[:e.pos], 0
 	deviations := 0
 	for _, c := range e.path {
 		deviations += min(c.value, 1)

@@ -5,7 +5,7 @@ import (
 	"strings"
 )
 
-// Fault is a class of things that go wrong. Each can be allowed or not, and each is counted.
+// Fault is a class of injected faults. Each class is enabled and counted separately.
 type Fault uint8
 
 // The classes of faults.
@@ -13,7 +13,7 @@ const (
 	// FaultRequestLost and FaultReplyLost: one message disappears.
 	FaultRequestLost Fault = iota
 	FaultReplyLost
-	// FaultDuplicate: a request arrives twice; FaultLateDuplicate: the second time long after its client gave up.
+	// FaultDuplicate: a request arrives twice. FaultLateDuplicate: the duplicate arrives long after the client gave up.
 	FaultDuplicate
 	FaultLateDuplicate
 	// FaultSlow: one message takes very long.
@@ -21,52 +21,51 @@ const (
 	// FaultReset: a connection breaks and everything in flight on it is Lost; FaultDial: a connection cannot be made.
 	FaultReset
 	FaultDial
-	// FaultBusy and FaultStaleCommand are region errors out of the blue.
+	// FaultBusy and FaultStaleCommand inject the region errors ServerIsBusy and StaleCommand at random.
 	FaultBusy
 	FaultStaleCommand
-	// FaultSplit: a region is cut in two; FaultTransfer: another peer leads.
+	// FaultSplit: a region splits in two. FaultTransfer: leadership moves to another peer.
 	FaultSplit
 	FaultTransfer
-	// FaultCrash: a store loses what is in flight and restarts later; FaultMove: it restarts on another address;
-	// FaultHang: it stands still with its connections open.
+	// FaultCrash: a store loses its in-flight requests and restarts later. FaultMove: the store restarts on another
+	// address. FaultHang: the store stops responding but keeps its connections open.
 	FaultCrash
 	FaultMove
 	FaultHang
-	// FaultOracleGap and FaultOracleSlow: timestamps are skipped, or late.
+	// FaultOracleGap: the TSO skips timestamps. FaultOracleSlow: the TSO responds late.
 	FaultOracleGap
 	FaultOracleSlow
-	// FaultStalePD and FaultGapPD: PD answers with old regions, or leaves some out.
+	// FaultStalePD: PD returns outdated regions. FaultGapPD: PD omits a region from a response.
 	FaultStalePD
 	FaultGapPD
-	// FaultSilentPD: PD does not answer; FaultRestartPD: it refuses, then is back.
+	// FaultSilentPD: PD does not respond. FaultRestartPD: PD refuses connections until it has restarted.
 	FaultSilentPD
 	FaultRestartPD
-	// FaultMerge: a region becomes part of its neighbour.
+	// FaultMerge: a region merges into its neighbour.
 	FaultMerge
 	// FaultMovePeer: the peers of a region change.
 	FaultMovePeer
 	// FaultLag: a follower applies nothing for a while.
 	FaultLag
-	// FaultLostLock: a pessimistic lock that was answered is not there any more, since it was in its leader's memory
-	// only.
+	// FaultLostLock: an acknowledged pessimistic lock is lost, because it was stored only in the leader's memory.
 	FaultLostLock
-	// FaultPartition: a store gets no messages from the others. FaultDisconnect: a client gets none from a store, or a
-	// store from a client; FaultFreeze: one connection stands still.
+	// FaultPartition: a store is partitioned from the other stores. FaultDisconnect: messages between a client and a store
+	// are blocked in one or both directions. FaultFreeze: one connection stalls.
 	FaultPartition
 	FaultDisconnect
 	FaultFreeze
-	// FaultDiskFull: a store has hardly any space left, or none.
+	// FaultDiskFull: a store's disk is almost or completely full.
 	FaultDiskFull
 	// FaultOverload: a store is so busy that it answers everything with ServerIsBusy, before it checks which peer
 	// leads.
 	FaultOverload
 	// FaultUndetermined: a store reports that a write may or may not have been applied.
 	FaultUndetermined
-	// FaultBlankPD: an answer of PD is incomplete: it has no address, no leader, or nothing at all.
+	// FaultBlankPD: a PD response lacks addresses and leaders, or is empty.
 	FaultBlankPD
-	// FaultLagPD: PD's followers get no updates for a while, and answer with what they had before.
+	// FaultLagPD: PD followers get no updates for a while and serve stale data.
 	FaultLagPD
-	// FaultDestroyPeer: a peer is removed, or merged away, while a write is under way in it.
+	// FaultDestroyPeer: a peer is removed, or its region is merged away, while a write is in flight on it.
 	FaultDestroyPeer
 	// FaultRawError: a raw command is answered with an error text in place of a result.
 	FaultRawError
@@ -101,7 +100,7 @@ const AllFaults FaultSet = 1<<numFaults - 1
 // OptimisticFaults are the classes of faults that clients without pessimistic locks can meet.
 const OptimisticFaults = AllFaults &^ (1 << FaultLostLock)
 
-// Disturbances are the classes of faults that happen to the cluster and not to a message.
+// Disturbances are the fault classes that affect the cluster rather than a single message.
 const Disturbances FaultSet = 1<<FaultSplit | 1<<FaultTransfer | 1<<FaultCrash | 1<<FaultMove | 1<<FaultHang |
 	1<<FaultSilentPD | 1<<FaultRestartPD | 1<<FaultMerge | 1<<FaultMovePeer |
 	1<<FaultLag | 1<<FaultPartition | 1<<FaultDisconnect | 1<<FaultFreeze | 1<<FaultDiskFull | 1<<FaultOverload |
@@ -119,7 +118,7 @@ func FaultsOf(list ...Fault) FaultSet {
 // Has reports whether the set allows f.
 func (s FaultSet) Has(f Fault) bool { return s&(1<<f) != 0 }
 
-// Counts is how often each fault happened.
+// Counts holds the number of injected faults per class.
 type Counts [numFaults]uint64
 
 // Add adds the counts of another run.

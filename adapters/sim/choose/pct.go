@@ -8,42 +8,44 @@ import (
 	"strings"
 )
 
-// PCT chooses as probabilistic concurrency testing does (Burckhardt et al., A Randomized Scheduler with Probabilistic
-// Guarantees of Finding Bugs, ASPLOS 2010). Few bugs need more than a few things to happen in an unusual order; a
-// chooser that errs everywhere drowns them in others. The paper's scheduler therefore lets threads run by priority,
-// which settles the order of everything, but for a few points, drawn before the run, at which a priority drops. Here
-// the boring run takes the place of that order: all choices are 0 but at depth points, each of which is one question at
-// one site. There a delay is as long as it can be, so that whatever is under way overtakes; and a fault happens.
+// PCT is a chooser based on probabilistic concurrency testing (Burckhardt et al., A Randomized Scheduler with
+// Probabilistic Guarantees of Finding Bugs, ASPLOS 2010). Most bugs need only a few events in an unusual order, and
+// injecting faults everywhere masks them. The paper's scheduler therefore runs threads by priority, and lowers a
+// priority at a few points that are drawn before the run. Here the fault-free run replaces the priority order: all
+// choices are 0, except at depth points. Each point is one decision at one site. At a point, either a fault is injected
+// or a delay takes its maximum, so that other in-flight messages overtake the delayed event.
 //
-// For every site a point is equally likely, and so is every power of two that bounds its place in the order of that
-// site's questions; the length of a run need not be known. The i-th question (from 0) of one of S sites is therefore a
-// given point with a probability of at least
+// The site of a point is drawn uniformly, and so is the power of two that bounds its index among that site's decisions.
+// The length of the run need not be known. The i-th decision (from 0) of one of S sites is therefore a given point with
+// a probability of at least
 //
 //	p(i) = 1 / (2·S·(1+log₂(length))·(i+1))
 //
-// and a bug that d such deviations bring about, in a run that is boring otherwise, is found with a probability of at
-// least d!·p(i₁)·…·p(i_d), times 1/(n-1) for each fault that can happen in n-1 ways, whatever else the program does.
+// A bug that needs d such deviations in an otherwise fault-free run is found with a probability of at least
+// d!·p(i₁)·…·p(i_d), times 1/(n-1) for each fault that has n-1 variants. The bound holds for any program.
 //
-// Inputs are chosen evenly: what workloads do, which store is hit, where a region is cut. None of them is uneventful.
+// Inputs have no fault-free alternative and are chosen uniformly: workload operations, the store that a fault hits, and
+// split keys.
 type PCT struct {
 	random *rand.Rand
 	seed   uint64
-	// points are the questions of each site at which the run deviates, in ascending order; asked counts questions.
+	// points holds, for each site, the ascending indexes of the decisions at which the run deviates. calls counts each
+	// site's decisions.
 	points [numSites][]int
-	asked  [numSites]int
+	calls  [numSites]int
 }
 
-// timed are the sites that pick how long something takes.
-var timed = [numSites]bool{
+// isDelaySite marks the sites that choose a duration.
+var isDelaySite = [numSites]bool{
 	SiteDelay: true, SiteExecute: true, SiteOracleDelay: true, SiteElection: true, SiteMerge: true,
 	SiteCatchUp: true,
 }
 
-// NewPCT returns a chooser that deviates at depth points, each among the first length questions of a site; of the fault
-// classes only the allowed ones happen.
+// NewPCT returns a chooser that deviates at depth points, each among the first length decisions of a site. It injects
+// only the allowed fault classes.
 func NewPCT(seed uint64, depth, length int, allowed FaultSet) *PCT {
-	p := &PCT{random: rand.New(rand.NewPCG(seed, spread)), seed: seed}
-	open := deviating(allowed)
+	p := &PCT{random: rand.New(rand.NewPCG(seed, pcgStream)), seed: seed}
+	open := deviationSites(allowed)
 	for range depth {
 		site := open[p.random.IntN(len(open))]
 		place := p.random.IntN(1 << p.random.IntN(bits.Len(uint(max(length-1, 0)))+1))
@@ -56,11 +58,11 @@ func NewPCT(seed uint64, depth, length int, allowed FaultSet) *PCT {
 	return p
 }
 
-// deviating returns the sites at which a run can deviate.
-func deviating(allowed FaultSet) []Site {
+// deviationSites returns the sites at which a run can deviate.
+func deviationSites(allowed FaultSet) []Site {
 	var open []Site
 	for site := range numSites {
-		if timed[site] || siteRates[site] != 0 && (siteFaults[site] == 0 || siteFaults[site]&allowed != 0) {
+		if isDelaySite[site] || siteRates[site] != 0 && (siteFaults[site] == 0 || siteFaults[site]&allowed != 0) {
 			open = append(open, site)
 		}
 	}
@@ -69,16 +71,16 @@ func deviating(allowed FaultSet) []Site {
 
 // Choose implements [Chooser].
 func (p *PCT) Choose(site Site, n int) int {
-	if !timed[site] && siteRates[site] == 0 {
+	if !isDelaySite[site] && siteRates[site] == 0 {
 		return p.random.IntN(n)
 	}
-	at := p.asked[site]
-	p.asked[site]++
+	at := p.calls[site]
+	p.calls[site]++
 	if len(p.points[site]) == 0 || p.points[site][0] != at {
 		return 0
 	}
 	p.points[site] = p.points[site][1:]
-	if timed[site] {
+	if isDelaySite[site] {
 		return n - 1
 	}
 	return 1 + p.random.IntN(n-1)

@@ -6,20 +6,21 @@ import (
 	"strings"
 )
 
-// Seeded chooses at random from a seed. Sites of faults choose something else than 0 at a rate of their own; the other
-// sites choose evenly.
+// Seeded makes pseudorandom decisions from a seed. Each fault site returns a nonzero choice at its own rate. The other
+// sites choose uniformly.
 type Seeded struct {
 	random rand.PCG
 	seed   uint64
 	faults FaultSet
-	// rates are the chances of a fault in 1/2^32; sites without one choose evenly.
+	// rates holds each site's fault probability in units of 1/2^32.
 	rates [numSites]uint32
 }
 
-// spread is the second half of the seeds of generators.
-const spread = 0x9e3779b97f4a7c15
+// pcgStream is the second seed word of the PCG generators.
+const pcgStream = 0x9e3779b97f4a7c15
 
-// siteRates are the usual chances of faults, in 1 of 2^32. Some sites serve several classes.
+// siteRates holds the default probability of a nonzero choice at each site. Sites without an entry choose uniformly.
+// Some sites serve several fault classes.
 var siteRates = [numSites]float64{
 	SiteHint:        0.2,
 	SiteRequestLost: 0.003, SiteReplyLost: 0.003, SiteDuplicate: 0.01, SiteSlow: 0.003, SiteReset: 0.0005, SiteDial: 0.1,
@@ -28,7 +29,7 @@ var siteRates = [numSites]float64{
 	SiteDisturb: 0.9, SiteKeep: 0.2, SiteHandOver: 0.5, SiteRawError: 0.002,
 }
 
-// siteFaults are the classes without which a site is quiet.
+// siteFaults holds the fault classes of each site. A fault site returns 0 unless one of its classes is allowed.
 var siteFaults = [numSites]FaultSet{
 	SiteRequestLost: 1 << FaultRequestLost, SiteReplyLost: 1 << FaultReplyLost,
 	SiteDuplicate: 1<<FaultDuplicate | 1<<FaultLateDuplicate, SiteSlow: 1 << FaultSlow,
@@ -40,49 +41,50 @@ var siteFaults = [numSites]FaultSet{
 	SiteRawError: 1 << FaultRawError,
 }
 
-// NewSeeded returns the chooser of a seed at the usual rates; of the fault classes only the allowed ones happen.
+// NewSeeded returns a chooser with the default fault rates. It injects only the allowed fault classes.
 func NewSeeded(seed uint64, allowed FaultSet) *Seeded {
-	s := &Seeded{seed: seed, faults: allowed, random: *rand.NewPCG(seed, spread)}
+	s := &Seeded{seed: seed, faults: allowed, random: *rand.NewPCG(seed, pcgStream)}
 	for site := range numSites {
 		if siteFaults[site] == 0 || siteFaults[site]&allowed != 0 {
-			s.rates[site] = rate(siteRates[site])
+			s.rates[site] = scaleRate(siteRates[site])
 		}
 	}
 	return s
 }
 
-func rate(chance float64) uint32 { return uint32(min(chance, 1) * (1<<32 - 1)) }
+func scaleRate(chance float64) uint32 { return uint32(min(chance, 1) * (1<<32 - 1)) }
 
-// NewSwarm is NewSeeded for many short runs: the seed first decides which of the allowed classes this run has, and how
-// often, so that combinations are met that a run with everything on would never show.
+// NewSwarm is like NewSeeded, but for swarm testing with many short runs. The seed first selects a subset of the
+// allowed classes and scales their rates. This reaches combinations that a run with all classes enabled would never
+// show.
 func NewSwarm(seed uint64, allowed FaultSet) *Seeded {
-	draw := rand.New(rand.NewPCG(seed, ^uint64(spread)))
-	var dealt FaultSet
+	draw := rand.New(rand.NewPCG(seed, ^uint64(pcgStream)))
+	var enabled FaultSet
 	for f := range numFaults {
 		if allowed.Has(f) && draw.IntN(3) > 0 {
-			dealt |= 1 << f
+			enabled |= 1 << f
 		}
 	}
-	s := NewSeeded(seed, dealt)
+	s := NewSeeded(seed, enabled)
 	for site := range numSites {
 		if siteFaults[site] != 0 && site != SiteDisturb {
 			weights := [...]float64{0.25, 1, 1, 4}
-			s.rates[site] = rate(float64(s.rates[site]) / (1 << 32) * weights[draw.IntN(len(weights))])
+			s.rates[site] = scaleRate(float64(s.rates[site]) / (1 << 32) * weights[draw.IntN(len(weights))])
 		}
 	}
 	return s
 }
 
-// traffic are the sites that are asked for each message or timestamp.
-var traffic = [...]Site{
+// trafficSites are the fault sites that are consulted for every message or timestamp.
+var trafficSites = [...]Site{
 	SiteRequestLost, SiteReplyLost, SiteDuplicate, SiteSlow, SiteReset, SiteBusy, SiteStale, SiteOracleGap, SiteOracleSlow,
 }
 
-// Rarer divides the rates of the faults that messages and timestamps meet, and returns s; 0 counts as 1. The usual
-// rates are for short runs with little traffic: many callers that share a few connections stand behind each other's
-// late messages.
+// Rarer divides the rates of per-message and per-timestamp faults by divisor, and returns s. A divisor of 0 counts as
+// 1. The default rates suit short runs with little traffic. When many callers share a few connections, each delayed
+// message also delays the others.
 func (s *Seeded) Rarer(divisor uint32) *Seeded {
-	for _, site := range traffic {
+	for _, site := range trafficSites {
 		s.rates[site] /= max(divisor, 1)
 	}
 	return s
@@ -107,7 +109,7 @@ func (s *Seeded) Choose(site Site, n int) int {
 	return 1 + int((x>>32)*uint64(n-1)>>32)
 }
 
-// String prints the seed and what the run was dealt, so that a reader sees which faults to expect.
+// String prints the seed and the run's fault rates, which show the faults to expect.
 func (s *Seeded) String() string {
 	var b strings.Builder
 	fmt.Fprintf(&b, "seed=%d", s.seed)

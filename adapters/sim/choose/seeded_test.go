@@ -30,8 +30,8 @@ func TestSeededFaultsAreRare(t *testing.T) {
 	require.InDelta(t, 500, seen[2], 150)
 }
 
-// What messages meet is rarer, but not gone; what happens to the cluster and to PD is as usual.
-func TestRarer(t *testing.T) {
+// Rarer reduces the rates of per-message faults without disabling them. The rate of cluster faults is unchanged.
+func TestRarerReducesOnlyMessageFaults(t *testing.T) {
 	s := choose.NewSeeded(1, choose.AllFaults).Rarer(10)
 	duplicates, disturbances := 0, 0
 	for range 100000 {
@@ -44,8 +44,8 @@ func TestRarer(t *testing.T) {
 	require.Equal(t, usual, choose.NewSeeded(1, choose.AllFaults).Rarer(0).String())
 }
 
-func TestSwarmsDiffer(t *testing.T) {
-	var dealt [choose.NumFaults]int
+func TestSwarmSeedsEnableDifferentFaults(t *testing.T) {
+	var enabled [choose.NumFaults]int
 	texts := map[string]bool{}
 	const seeds = 300
 	for seed := range uint64(seeds) {
@@ -53,13 +53,13 @@ func TestSwarmsDiffer(t *testing.T) {
 		texts[s.String()] = true
 		for f := range choose.Fault(choose.NumFaults) {
 			if s.Faults().Has(f) {
-				dealt[f]++
+				enabled[f]++
 			}
 		}
 		require.Equal(t, s.String(), choose.NewSwarm(seed, choose.AllFaults).String())
 	}
 	require.Len(t, texts, seeds)
-	for f, n := range dealt {
+	for f, n := range enabled {
 		require.InDelta(t, seeds*2/3, n, 50, choose.Fault(f).String())
 	}
 	require.Zero(t, choose.NewSwarm(1, choose.FaultsOf(choose.FaultBusy)).Faults()&^choose.FaultsOf(choose.FaultBusy))

@@ -3,17 +3,17 @@ package choose
 // Site names one kind of decision. The names are stable: logs of decisions refer to them.
 type Site uint8
 
-// The sites. Those of faults are asked only while faults are on; the others always.
+// The sites. Fault sites are consulted only while fault injection is on; the other sites are always consulted.
 const (
-	// SiteDelay picks the time that a message travels, SiteExecute the time that a store needs for a request.
+	// SiteDelay picks a message's latency. SiteExecute picks a request's execution time at the store.
 	SiteDelay Site = iota
 	SiteExecute
-	// SiteOracleDelay picks the time that an answer of PD takes.
+	// SiteOracleDelay picks the latency of a message to or from PD.
 	SiteOracleDelay
-	// SiteElection picks the time until a region without a leader has one, SiteCandidate the peer that is elected.
+	// SiteElection picks the duration of a leader election. SiteCandidate picks the peer that wins it.
 	SiteElection
 	SiteCandidate
-	// SiteHint: a peer that does not lead answers without naming the leader.
+	// SiteHint omits the leader hint from a NotLeader error.
 	SiteHint
 
 	// SiteRequestLost and SiteReplyLost lose one message.
@@ -21,52 +21,53 @@ const (
 	SiteReplyLost
 	// SiteDuplicate delivers a request twice: 1 soon, 2 very late.
 	SiteDuplicate
-	// SiteSlow delays one message by more than the network ever needs.
+	// SiteSlow delays one message far beyond the normal latency.
 	SiteSlow
-	// SiteReset breaks a connection with all that is in flight on it; SiteDial fails a new one.
+	// SiteReset breaks a connection and fails its in-flight requests. SiteDial fails a connection attempt.
 	SiteReset
 	SiteDial
-	// SiteBusy answers ServerIsBusy, SiteStale StaleCommand, with 2 for a proposal that is applied all the same; 3 and
-	// 4 are these with UndeterminedResult, 5 and 6 with a peer that is removed, 7 and 8 with one that is merged away.
-	// The last choice gives a request up after its first proposal, if it can have several.
+	// SiteBusy injects ServerIsBusy. SiteStale injects StaleCommand: with choice 1 the proposal is dropped, and with 2 it
+	// is applied. Choices 3 and 4 do the same with UndeterminedResult, 5 and 6 with a removed peer, and 7 and 8 with a
+	// merged region. The last choice aborts a request after its first proposal, if it can have several.
 	SiteBusy
 	SiteStale
-	// SiteOracleGap lets the oracle skip timestamps, SiteOracleSlow delays its answer.
+	// SiteOracleGap makes the TSO skip timestamps. SiteOracleSlow delays its response.
 	SiteOracleGap
 	SiteOracleSlow
-	// SiteStalePD answers with an older state of PD, SiteGapPD leaves regions out.
+	// SiteStalePD makes PD respond from an older state. SiteGapPD omits a region from the response.
 	SiteStalePD
 	SiteGapPD
-	// SiteDisturb picks what happens to the cluster next, SiteVictim the part that it hits, SiteOutage its duration.
+	// SiteDisturb picks the next cluster fault, SiteVictim its target, and SiteOutage its duration.
 	SiteDisturb
 	SiteVictim
 	SiteOutage
-	// SiteSplit picks where a region is cut.
+	// SiteSplit picks a split key.
 	SiteSplit
-	// SiteWorkload belongs to workloads: keys, amounts, pauses.
+	// SiteWorkload makes a workload's decisions, such as keys, amounts and delays.
 	SiteWorkload
-	// SiteScatter picks the peer that shall lead a region that is scattered.
+	// SiteScatter picks the new leader of a scattered region.
 	SiteScatter
 	// SiteMerge picks the time until the next step of a merge.
 	SiteMerge
-	// SiteMovePeer picks which peer is moved, and the time until the next step; SiteCatchUp picks the time until a peer
-	// has more of what it lacks.
+	// SiteMovePeer picks the peer to move and the delay of the move's next step. SiteCatchUp picks the delay of a lagging
+	// peer's next catch-up step.
 	SiteMovePeer
 	SiteCatchUp
-	// SiteCompaction picks what of a region's garbage is dropped: 0 nothing yet, 1 versions, 2 deletions, too.
+	// SiteCompaction picks the garbage that a region's compaction drops: 0 for none, 1 for old versions, 2 for old
+	// versions and deletions.
 	SiteCompaction
-	// SiteKeep lets a pessimistic lock live in its leader's memory only, or, with 2, be answered and lost. SiteHandOver
-	// lets a leader hand over without having written down what is in its memory.
+	// SiteKeep keeps a pessimistic lock only in the leader's memory (choice 1), or acknowledges and loses it (2).
+	// SiteHandOver makes a leader transfer leadership without persisting its in-memory locks.
 	SiteKeep
 	SiteHandOver
-	// SiteMemoryLock picks how long locks stand in memory only, before they are applied.
+	// SiteMemoryLock picks how long locks stay only in memory before they are applied.
 	SiteMemoryLock
-	// SiteBlankPD leaves out of an answer of PD: 1 what a client needs most, 2 everything.
+	// SiteBlankPD makes a PD response incomplete: choice 1 omits leaders and addresses, and 2 omits everything.
 	SiteBlankPD
-	// SiteBuckets picks the time until a leader looks at its buckets, and until its report reaches PD.
+	// SiteBuckets picks the delay until a leader refreshes its buckets, and until its report reaches PD.
 	SiteBuckets
-	// SiteRawError answers a raw command with an error text: 1 before it begins, 2 and 4 without effect, 3 and 5 with
-	// it.
+	// SiteRawError fails a raw command with an error text. With choice 1 the command does not start, with 2 and 4 it has
+	// no effect, and with 3 and 5 it takes effect.
 	SiteRawError
 	numSites
 )
@@ -89,7 +90,8 @@ func (s Site) String() string {
 	return "no-site"
 }
 
-// Faults returns the classes of faults about which the site decides: none if it decides about times, places or order.
+// Faults returns the fault classes that the site injects. The set is empty for a site that picks a delay, a target or
+// an order.
 func (s Site) Faults() FaultSet {
 	if s < numSites {
 		return siteFaults[s]

@@ -2,40 +2,40 @@ package choose
 
 import "fmt"
 
-// Trail is everything that was asked of a chooser, in order, with its answers: two runs that must be the same are if
-// their trails are.
+// Trail is a chooser that records every decision in order. Comparing two trails shows whether two runs made the same
+// decisions.
 type Trail struct {
-	inner Chooser
-	steps []step
+	inner   Chooser
+	entries []trailEntry
 }
 
-type step struct {
+type trailEntry struct {
 	site     Site
 	n, value int
 }
 
-// NewTrail returns a chooser that passes on what is asked of it, and keeps it.
+// NewTrail returns a trail that delegates to inner.
 func NewTrail(inner Chooser) *Trail { return &Trail{inner: inner} }
 
 // Choose implements [Chooser].
 func (t *Trail) Choose(site Site, n int) int {
 	value := t.inner.Choose(site, n)
-	t.steps = append(t.steps, step{site, n, value})
+	t.entries = append(t.entries, trailEntry{site, n, value})
 	return value
 }
 
-// Diverges describes the first decision in which another trail differs from this one; empty when it does not.
+// Diverges describes the first decision at which other differs from t. It returns "" if the trails are equal.
 func (t *Trail) Diverges(other *Trail) string {
-	for i := range min(len(t.steps), len(other.steps)) {
-		if a, b := t.steps[i], other.steps[i]; a != b {
+	for i := range min(len(t.entries), len(other.entries)) {
+		if a, b := t.entries[i], other.entries[i]; a != b {
 			return fmt.Sprintf("decision %d: %s, then %s", i, a, b)
 		}
 	}
-	if a, b := len(t.steps), len(other.steps); a != b {
+	if a, b := len(t.entries), len(other.entries); a != b {
 		return fmt.Sprintf("decision %d: %d decisions, then %d", min(a, b), a, b)
 	}
 	return ""
 }
 
 // String prints "delay 3 of 16".
-func (s step) String() string { return fmt.Sprintf("%s %d of %d", s.site, s.value, s.n) }
+func (s trailEntry) String() string { return fmt.Sprintf("%s %d of %d", s.site, s.value, s.n) }
