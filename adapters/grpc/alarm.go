@@ -7,11 +7,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// minCheckInterval is the least time between two checks of a connection.
+// minCheckInterval is the minimum time between two timer checks of a connection.
 const minCheckInterval = 5 * time.Millisecond
 
-// setAlarm reports whether a timer must be set for an instant because none is set for an earlier one, and records it.
-// The lock is held; the caller sets the timer after it has released the lock.
+// setAlarm records at as the time of the next check and returns true, unless a timer is already set for that time or
+// earlier. c.mu must be held. On true, the caller arms the timer after releasing c.mu.
 func (c *conn) setAlarm(at ports.Instant) bool {
 	if c.alarm != 0 && c.alarm <= at {
 		return false
@@ -20,7 +20,8 @@ func (c *conn) setAlarm(at ports.Instant) bool {
 	return true
 }
 
-// Post implements [ports.Sink] for the connection's timer: it checks deadlines, silence and idleness.
+// Post implements [ports.Sink] for the connection's timer. It checks call deadlines, stream liveness and the idle
+// timeout.
 func (c *conn) Post(ev ports.Event) {
 	now := ev.Now
 	c.mu.Lock()
@@ -49,11 +50,11 @@ func (c *conn) Post(ev ports.Event) {
 	}
 }
 
-// expire removes the calls whose deadlines have passed, and returns the earliest deadline of the others. After a pause
-// of the process, sent calls stay until their answers could be read. The lock is held.
+// expire removes the calls whose deadlines have passed, and returns the earliest remaining deadline. After a process
+// pause, sent calls get extra time so that responses waiting in the socket can be read. c.mu must be held.
 func (c *conn) expire(now ports.Instant) (failed []failure, next ports.Instant) {
 	next = ports.Never
-	late := func(cl *call) bool {
+	deadlineReached := func(cl *call) bool {
 		if cl.deadline <= now {
 			return true
 		}
@@ -62,14 +63,14 @@ func (c *conn) expire(now ports.Instant) (failed []failure, next ports.Instant) 
 	}
 	for _, queue := range []*[]*call{&c.urgent, &c.queue} {
 		*queue = slices.DeleteFunc(*queue, func(cl *call) bool {
-			if !late(cl) {
+			if !deadlineReached(cl) {
 				return false
 			}
 			failed = append(failed, failure{cl, ports.EventUnsent})
 			return true
 		})
 	}
-	unanswered := func(cl *call) bool {
+	limitExpired := func(cl *call) bool {
 		left := c.listening.Left(&cl.limit)
 		if left > 0 {
 			next = min(next, now.Add(left))
@@ -77,14 +78,14 @@ func (c *conn) expire(now ports.Instant) (failed []failure, next ports.Instant) 
 		return left == 0
 	}
 	if c.link != nil {
-		c.link.slots.takeIf(unanswered, func(cl *call) { failed = append(failed, failure{cl, ports.EventLost}) })
+		c.link.slots.takeIf(limitExpired, func(cl *call) { failed = append(failed, failure{cl, ports.EventLost}) })
 		c.onSlotsFreed()
 	}
 	return failed, next
 }
 
-// isIdle reports whether the link has been unused for the idle timeout, and owes no answer, however long ago its caller
-// has left. The lock is held.
+// isIdle reports whether the link has been unused for the idle timeout. A link that has been silent since a request was
+// submitted is not idle, even if that call has expired. c.mu must be held.
 func (c *conn) isIdle(now ports.Instant) bool {
-	return c.link != nil && c.inFlight() == 0 && c.link.silentSince == 0 && now >= c.used.Add(c.network.idle)
+	return c.link != nil && c.inFlight() == 0 && c.link.silentSince == 0 && now >= c.lastUsed.Add(c.network.idleTimeout)
 }

@@ -22,11 +22,11 @@ import (
 	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
-// asStore is an environment variable. If it is set, the test binary runs a store in place of tests.
-const asStore = "TIKVX_TEST_STORE"
+// storeEnv names an environment variable. If it is set, the test binary runs a fake store instead of the tests.
+const storeEnv = "TIKVX_TEST_STORE"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asStore) != "" {
+	if os.Getenv(storeEnv) != "" {
 		runStore()
 		return
 	}
@@ -49,7 +49,7 @@ func runStore() {
 // startStoreProcess starts a store in another process.
 func startStoreProcess(t testing.TB) (address string, pid int) {
 	cmd := exec.Command(os.Args[0])
-	cmd.Env = append(os.Environ(), asStore+"=1")
+	cmd.Env = append(os.Environ(), storeEnv+"=1")
 	in, err := cmd.StdinPipe()
 	require.NoError(t, err)
 	out, err := cmd.StdoutPipe()
@@ -82,8 +82,8 @@ func (w *waiter) Post(ev ports.Event) {
 	w.wake <- struct{}{}
 }
 
-// BenchmarkGet measures this adapter's part of a snapshot get from a store in another process: the time, and the CPU
-// time of this process.
+// BenchmarkGet measures the adapter's share of a snapshot get from a store in another process. It reports latency and
+// this process's CPU time.
 func BenchmarkGet(b *testing.B) {
 	for _, callers := range []int{1, 32, 256} {
 		b.Run(fmt.Sprint("callers=", callers), func(b *testing.B) { benchmarkGet(b, callers) })

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// call is one request from Submit to its answer: queued, then in a slot, then answered. The decoded reply uses its
-// memory, which returns to the pool when the reply is released.
+// call tracks one request from Submit until it completes: first in a queue, then in a slot while it is in flight. The
+// decoded reply uses the call's memory, so the call returns to the pool only when the reply is released.
 type call struct {
 	network  *Network
 	verb     ports.Verb
@@ -17,33 +17,33 @@ type call struct {
 	tok      ports.Tok
 	sink     ports.Sink
 	deadline ports.Instant
-	// limit replaces the deadline once the request is sent.
+	// limit replaces deadline once the request is sent. Unlike deadline, it is extended by process pauses.
 	limit dial.Limit
-	// body is the encoded request. It is kept until the answer comes: if the server has no batch form of the command,
+	// body is the encoded request. It is kept until the response arrives: if the server has no batch form of the command,
 	// the request is sent again as a unary call.
 	body []byte
 
 	decoder wire.Decoder
-	// answer is the encoded reply, a part of received, which holds the bytes that the decoded reply refers to.
-	answer   []byte
+	// response is the encoded reply, a slice of received. The decoded reply refers to the bytes in received.
+	response []byte
 	received mem.Buffer
 }
 
-// maxKeptBody is the capacity of the largest body whose memory is reused.
+// maxKeptBody is the maximum capacity of a body buffer that is kept for reuse.
 const maxKeptBody = 64 << 10
 
-// reply decodes an answer and posts it. body is a part of the message.
+// reply decodes a response and posts it to the call's sink. body is a slice of the message in.
 func (c *call) reply(body []byte, in *incoming, now ports.Instant) {
 	reply, err := c.decoder.Decode(c.verb, body)
 	if err != nil {
-		c.fail(ports.EventLost, now, malformedAnswer)
+		c.fail(ports.EventLost, now, malformedResponse)
 		return
 	}
 	if in.owns(body) {
 		c.decoder.Own()
 	}
 	in.buffer.Ref()
-	c.answer, c.received = body, in.buffer
+	c.response, c.received = body, in.buffer
 	c.sink.Post(ports.Event{Kind: ports.EventReply, Tok: c.tok, Now: now, Reply: reply, Lease: c})
 }
 
@@ -55,14 +55,14 @@ func (c *call) Release() {
 
 // Expense implements [ports.Metered].
 func (c *call) Expense() ports.Expense {
-	e := ports.Expense{Sent: len(c.body), Received: len(c.answer)}
-	wire.StoreTimes(c.verb, c.answer, &e)
+	e := ports.Expense{Sent: len(c.body), Received: len(c.response)}
+	wire.StoreTimes(c.verb, c.response, &e)
 	return e
 }
 
-// fail posts that the call has no answer.
+// fail posts an event that the call ended without a response, and recycles the call.
 func (c *call) fail(kind ports.EventKind, now ports.Instant, cause ports.Cause) {
-	sink, ev := c.sink, unanswered(kind, c.tok, now, cause)
+	sink, ev := c.sink, failureEvent(kind, c.tok, now, cause)
 	c.recycle()
 	sink.Post(ev)
 }
@@ -70,18 +70,18 @@ func (c *call) fail(kind ports.EventKind, now ports.Instant, cause ports.Cause) 
 // recycle returns the call to the pool.
 func (c *call) recycle() {
 	c.decoder.Forget()
-	c.answer, c.received, c.sink = nil, nil, nil
+	c.response, c.received, c.sink = nil, nil, nil
 	if cap(c.body) > maxKeptBody {
 		c.body = nil
 	}
 	c.network.calls.Put(c)
 }
 
-func unanswered(kind ports.EventKind, tok ports.Tok, now ports.Instant, cause ports.Cause) ports.Event {
+func failureEvent(kind ports.EventKind, tok ports.Tok, now ports.Instant, cause ports.Cause) ports.Event {
 	return ports.Event{Kind: kind, Tok: tok, Now: now, Cause: cause}
 }
 
-// failure is a call that ends without an answer. Failures are collected under a lock and posted after its release.
+// failure is a call that ends without a response. Failures are collected under conn.mu and posted after it is released.
 type failure struct {
 	call *call
 	kind ports.EventKind

@@ -12,22 +12,23 @@ import (
 
 // Causes that do not come from gRPC.
 var (
-	networkClosed    = ports.Cause{Kind: ports.CauseClosed, Text: "closed"}
-	storeMoved       = ports.Cause{Kind: ports.CauseConnection, Text: "the store has moved"}
-	storeHung        = ports.Cause{Kind: ports.CauseHung, Text: "the store answers neither requests nor health checks"}
-	streamStuck      = ports.Cause{Kind: ports.CauseConnection, Text: "the store answers health checks, but no requests"}
-	deadlinePassed   = ports.Cause{Kind: ports.CauseTimeout, Text: "the deadline passed"}
-	malformedAnswer  = ports.Cause{Kind: ports.CauseMalformed, Text: "the answer is malformed"}
-	malformedAddress = ports.Cause{Kind: ports.CauseConnection, Text: "the address is malformed"}
-	unknownCommand   = ports.Cause{Kind: ports.CauseConnection, Text: "the store did not know a command on the stream"}
-	brokenStream     = ports.Cause{Kind: ports.CauseConnection, Text: "the stream is broken"}
+	networkClosed     = ports.Cause{Kind: ports.CauseClosed, Text: "closed"}
+	storeMoved        = ports.Cause{Kind: ports.CauseConnection, Text: "the store has moved"}
+	storeHung         = ports.Cause{Kind: ports.CauseHung, Text: "the store answers neither requests nor health checks"}
+	streamStuck       = ports.Cause{Kind: ports.CauseConnection, Text: "the store answers health checks, but no requests"}
+	deadlinePassed    = ports.Cause{Kind: ports.CauseTimeout, Text: "the deadline passed"}
+	malformedResponse = ports.Cause{Kind: ports.CauseMalformed, Text: "the answer is malformed"}
+	malformedAddress  = ports.Cause{Kind: ports.CauseConnection, Text: "the address is malformed"}
+	unknownCommand    = ports.Cause{Kind: ports.CauseConnection, Text: "the store did not know a command on the stream"}
+	brokenStream      = ports.Cause{Kind: ports.CauseConnection, Text: "the stream is broken"}
 )
 
-// causeOf converts the error of a call or a stream. The text is that of the store, without anything that may be a key.
+// causeOf converts the error of a gRPC call or stream to a cause. The cause has the store's message, with possible keys
+// redacted.
 func causeOf(err error) ports.Cause {
 	code := status.Code(err)
 	if code == codes.InvalidArgument {
-		if cause, ok := otherCluster(status.Convert(err).Message()); ok {
+		if cause, ok := parseClusterMismatch(status.Convert(err).Message()); ok {
 			return cause
 		}
 	}
@@ -38,11 +39,11 @@ func causeOf(err error) ports.Cause {
 	return cause
 }
 
-// otherCluster recognizes the errors with which TiKV refuses a request for another cluster. Other errors with the same
-// code do not prove that nothing was executed. The error of a stream contains the id of TiKV's cluster, that of a
-// unary call does not (src/server/service/kv.rs: reject_if_cluster_id_mismatch; src/server/errors.rs:
+// parseClusterMismatch recognizes the errors with which TiKV rejects a request for another cluster. Other errors with
+// the same gRPC code do not prove that nothing was executed. A stream's error contains TiKV's cluster ID, but a unary
+// call's error does not (src/server/service/kv.rs: reject_if_cluster_id_mismatch; src/server/errors.rs:
 // ClusterIDMisMatch).
-func otherCluster(text string) (ports.Cause, bool) {
+func parseClusterMismatch(text string) (ports.Cause, bool) {
 	const name = "cluster id"
 	at := strings.LastIndex(text, name)
 	if at < 0 {
@@ -61,7 +62,8 @@ func otherCluster(text string) (ports.Cause, bool) {
 	return cause, true
 }
 
-// dialCause converts the error of a failed attempt to connect. The text names the address, which comes from PD.
+// dialCause converts the error of a failed connection attempt to a cause. The text includes the store address that PD
+// provided.
 func (n *Network) dialCause(address string, err error) ports.Cause {
 	cause := causeOf(err)
 	if cause.Kind == ports.CauseConnection {

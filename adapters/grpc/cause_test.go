@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCauseOf converts errors of calls and streams. Only some of them prove that nothing was executed.
-func TestCauseOf(t *testing.T) {
+// gRPC errors map to cause kinds. Only some kinds, such as CauseOtherCluster, prove that nothing was executed.
+func TestGRPCErrorsMapToCauses(t *testing.T) {
 	for _, tt := range []struct {
 		code       codes.Code
 		text, want string

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/wire"
 )
 
-// codec passes encoded messages through gRPC unchanged. Package wire encodes the requests, and decodes the answers
+// codec passes encoded messages through gRPC unchanged. Package wire encodes the requests, and decodes the responses
 // without copying them.
 type codec struct{}
 
@@ -23,20 +23,20 @@ type outgoing struct {
 // incoming is a received message. The receiver frees the buffer.
 type incoming struct {
 	buffer mem.Buffer
-	// alone: the message is one reply, not a frame of them.
-	alone bool
-	// unpooled: the buffer does not come from a pool, and is not used again after it was freed.
+	// unary is true if the message is a single reply to a unary call, not a BatchCommands frame.
+	unary bool
+	// unpooled is true if the buffer does not come from a pool, so that it is not reused after Free.
 	unpooled bool
-	// parts is memory for Unmarshal.
+	// parts is scratch space for join.
 	parts [][]byte
 }
 
 const (
-	// minOwned is the length of the shortest message whose replies can be Owned. To copy a shorter one costs less than
-	// to take new memory for each message.
+	// minOwned is the minimum length of a message whose replies can be marked Owned, which lets the application keep their
+	// values without a copy. For shorter messages, copying is cheaper than allocating.
 	minOwned = 4 << 10
-	// maxPooled is the length of the longest message that is put into a buffer of a pool. A longer one would get a
-	// buffer of 1 MiB, and gRPC would clear it first.
+	// maxPooled is the maximum length of a message that gets a pooled buffer. A longer message would get a 1 MiB buffer,
+	// which gRPC would zero first.
 	maxPooled = 32 << 10
 )
 
@@ -59,7 +59,7 @@ func (codec) Unmarshal(data mem.BufferSlice, v any) error {
 	}
 	length := data.Len()
 	m.unpooled = length > maxPooled ||
-		length >= minOwned && (m.alone || wire.Leads(data[0].ReadOnlyData(), length))
+		length >= minOwned && (m.unary || wire.Leads(data[0].ReadOnlyData(), length))
 	if m.unpooled {
 		m.buffer = mem.SliceBuffer(m.join(data))
 	} else {
@@ -73,14 +73,14 @@ func (m *incoming) join(data mem.BufferSlice) []byte {
 	for _, part := range data {
 		m.parts = append(m.parts, part.ReadOnlyData())
 	}
-	joined := bytes.Join(m.parts, nil) // does not clear the memory first
+	joined := bytes.Join(m.parts, nil) // unlike make, Join does not zero the memory first
 	clear(m.parts)
 	m.parts = m.parts[:0]
 	return joined
 }
 
-// owns reports whether a reply in the message can be Owned. If a program keeps a part of it, no more than twice the
-// reply's memory stays in use.
+// owns reports whether a reply in the message can be marked Owned. The reply must fill at least half of an unpooled
+// buffer, so that a value kept by the application pins at most twice the reply's size.
 func (m *incoming) owns(reply []byte) bool { return m.unpooled && len(reply) >= m.buffer.Len()/2 }
 
 // Name implements encoding.CodecV2; it becomes the content type's suffix.
@@ -89,7 +89,7 @@ func (codec) Name() string { return "proto" }
 // framePool reuses the memory of frames. It implements mem.BufferPool.
 type framePool struct{ sync.Pool }
 
-// minFrame is the least capacity of a frame: gRPC does not return buffers of less than 1 KiB to their pool.
+// minFrame is the minimum capacity of a frame buffer. gRPC does not return buffers smaller than 1 KiB to their pool.
 const minFrame = 4 << 10
 
 // Get implements mem.BufferPool.

@@ -9,7 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// conn is the connection to one store: the queued calls, and the link on which they are sent, if there is one.
+// conn is the logical connection to one store. It holds the queued calls and the current link (a gRPC connection), if
+// there is one.
 //
 //	no link ──submit──▶ link ──error, silence, idle timeout──▶ no link
 //	   any ──close──▶ closed
@@ -18,34 +19,35 @@ type conn struct {
 	path
 
 	mu sync.Mutex
-	// work is signalled when something is queued, when queued calls may have got slots, and when the link has ended.
+	// work wakes the writer when a call is queued, when slots are freed, and when the link ends.
 	work sync.Cond
-	// urgent calls are sent before those in queue.
+	// urgent and queue hold the unsent calls. The high-priority calls in urgent are sent first.
 	urgent, queue []*call
 	link          *link
 	closed        bool
-	// failures counts the links in a row that failed before the store answered. Until retryAt no new link is made, and
-	// calls fail with reason.
-	failures int
-	retryAt  ports.Instant
-	reason   ports.Cause
-	// unbatched are the verbs that the next link sends as unary calls.
+	// failures counts consecutive links that failed before the store responded. Until retryAt no new link is opened, and
+	// calls fail with lastCause.
+	failures  int
+	retryAt   ports.Instant
+	lastCause ports.Cause
+	// unbatched marks the command types that the next link sends as unary calls.
 	unbatched [ports.Verbs]bool
-	// score is the health score of the store that was reported last, 0 if none was; scoredAt is when.
+	// score is the store's last reported slow score, or 0 if none was reported. scoredAt is the time of that report.
 	score    uint8
 	scoredAt ports.Instant
-	// used is the instant of the last request or answer.
-	used ports.Instant
-	// alarm is the instant of the earliest timer that is set, 0 if none is.
+	// lastUsed is the time of the last request or response.
+	lastUsed ports.Instant
+	// alarm is the time of the earliest armed timer, or 0 if no timer is armed.
 	alarm ports.Instant
-	// listening measures silences and the limits of sent calls. The timer reads it while an answer is missing.
+	// listening is the clock for stream silence and for the timeouts of sent calls; it excludes process pauses. The timer
+	// reads it regularly while a response is outstanding.
 	listening dial.ListeningClock
 }
 
-// Bounds of the pause between two links when the first has failed.
+// Bounds of the reconnect backoff after a link has failed.
 const (
-	minPause = 50 * time.Millisecond
-	maxPause = time.Second
+	minBackoff = 50 * time.Millisecond
+	maxBackoff = time.Second
 )
 
 // submit queues a call. It returns false if the connection is closed; the caller must then look up the endpoint again.
@@ -57,7 +59,7 @@ func (c *conn) submit(cl *call, now ports.Instant) bool {
 	}
 	if c.link == nil {
 		if now < c.retryAt {
-			cause := c.reason
+			cause := c.lastCause
 			c.mu.Unlock()
 			cl.fail(ports.EventUnsent, now, cause)
 			return true
@@ -70,7 +72,7 @@ func (c *conn) submit(cl *call, now ports.Instant) bool {
 	if listened := c.listening.Read(now); c.link.silentSince == 0 {
 		c.link.silentSince = listened
 	}
-	c.used, cl.limit = now, c.listening.Limit(cl.deadline)
+	c.lastUsed, cl.limit = now, c.listening.Limit(cl.deadline)
 	if cl.urgent {
 		c.urgent = append(c.urgent, cl)
 	} else {
@@ -86,14 +88,14 @@ func (c *conn) submit(cl *call, now ports.Instant) bool {
 	return true
 }
 
-// onSlotsFreed wakes the writer if calls are queued: it may have waited for a slot. The lock is held.
+// onSlotsFreed wakes the writer if calls are queued, because it may be waiting for a slot. c.mu must be held.
 func (c *conn) onSlotsFreed() {
 	if len(c.urgent)+len(c.queue) > 0 {
 		c.work.Signal()
 	}
 }
 
-// inFlight returns the number of calls without an answer. The lock is held.
+// inFlight returns the number of unfinished calls, both queued and sent. c.mu must be held.
 func (c *conn) inFlight() int {
 	n := len(c.urgent) + len(c.queue)
 	if c.link != nil {
@@ -102,7 +104,7 @@ func (c *conn) inFlight() int {
 	return n
 }
 
-// open makes a link. It returns false after the network's Close. The lock is held.
+// open creates a link and starts its goroutine. It returns false if the network is closed. c.mu must be held.
 func (c *conn) open(now ports.Instant) bool {
 	l := newLink(c, now)
 	if !c.network.start(l.run) {
@@ -113,7 +115,7 @@ func (c *conn) open(now ports.Instant) bool {
 	return true
 }
 
-// close ends the link and refuses all later calls.
+// close ends the link and rejects all later calls.
 func (c *conn) close(cause ports.Cause) {
 	c.mu.Lock()
 	c.closed = true
@@ -122,9 +124,9 @@ func (c *conn) close(cause ports.Cause) {
 	postFailures(failed, c.network.clock.Now(), cause)
 }
 
-// drop ends the link, if there is one, and returns the calls that fail: queued ones are Unsent, sent ones are Lost.
-// Calls of a frame that is being sent are not among them: the writer ends them when gRPC has accepted or refused the
-// frame. The lock is held.
+// drop ends the current link, if any, and returns the calls that fail: queued calls as Unsent, sent calls as Lost. It
+// skips the calls in the frame that is being sent; the writer fails them once gRPC has accepted or rejected the frame.
+// c.mu must be held.
 func (c *conn) drop(cause ports.Cause) []failure {
 	var failed []failure
 	for _, list := range [][]*call{c.urgent, c.queue} {
@@ -149,7 +151,7 @@ func (c *conn) drop(cause ports.Cause) []failure {
 	return failed
 }
 
-// fail ends a link because of an error, unless it has ended already, and delays the next one.
+// fail ends l because of an error and starts the reconnect backoff. It does nothing if l has already ended.
 func (c *conn) fail(l *link, cause ports.Cause) {
 	now := c.network.clock.Now()
 	c.mu.Lock()
@@ -157,7 +159,7 @@ func (c *conn) fail(l *link, cause ports.Cause) {
 		c.mu.Unlock()
 		return
 	}
-	c.pause(l, cause)
+	c.backOff(l, cause)
 	c.unbatched = [ports.Verbs]bool{}
 	if cause == unknownCommand {
 		c.unbatched = l.possiblyUnknown()
@@ -167,15 +169,15 @@ func (c *conn) fail(l *link, cause ports.Cause) {
 	postFailures(failed, now, cause)
 }
 
-// pause sets the earliest instant of the next link, counted from the creation of the one that has failed. There is no
-// pause if the store has answered on that link. The lock is held.
-func (c *conn) pause(l *link, cause ports.Cause) {
-	if l.served {
+// backOff sets the earliest time for the next link, counted from the creation of the failed link l. There is no backoff
+// if the store has responded on l. c.mu must be held.
+func (c *conn) backOff(l *link, cause ports.Cause) {
+	if l.responded {
 		c.failures = 0
 		return
 	}
 	c.failures++
-	limit := min(minPause<<min(c.failures, 10), maxPause)
+	limit := min(minBackoff<<min(c.failures, 10), maxBackoff)
 	c.retryAt = l.createdAt.Add(limit/2 + rand.N(limit/2))
-	c.reason = cause
+	c.lastCause = cause
 }

@@ -13,24 +13,24 @@ import (
 type connModel struct {
 	conn *conn
 	box  *inbox
-	// links are all links that the connection has had. The last one is in use if alive is set.
+	// links holds every link that the connection has opened. The last link is current if alive is set.
 	links []*link
 	alive bool
 	calls uint32
-	// queued are the calls that no frame contains. For each link, sending are the calls of the frame that is being
-	// passed to gRPC, and sent those of earlier frames.
+	// queued holds the calls that are in no frame yet. For each link, sending holds the calls in the frame that is being
+	// passed to gRPC, and sent holds the calls in earlier frames.
 	queued        []uint32
 	sending, sent map[*link][]uint32
-	answers       map[uint32]ports.EventKind
+	expected      map[uint32]ports.EventKind
 }
 
-func (m *connModel) answer(kind ports.EventKind, calls []uint32) {
+func (m *connModel) expect(kind ports.EventKind, calls []uint32) {
 	for _, gen := range calls {
-		m.answers[gen] = kind
+		m.expected[gen] = kind
 	}
 }
 
-// connect gives the connection a link without a goroutine that writes.
+// connect gives the connection a link that has no writer goroutine.
 func (m *connModel) connect(*rapid.T) {
 	if !m.alive {
 		m.conn.link = newLink(m.conn, 1000)
@@ -47,7 +47,7 @@ func (m *connModel) submit(t *rapid.T) {
 	m.queued = append(m.queued, m.calls)
 }
 
-// startSending takes a frame, whose sending lasts until finishSending.
+// startSending builds the next frame, which counts as being sent until finishSending.
 func (m *connModel) startSending(t *rapid.T) {
 	if !m.alive || len(m.queued) == 0 {
 		return
@@ -67,11 +67,11 @@ func (m *connModel) finishSending(t *rapid.T) {
 		return
 	}
 	link := rapid.SampledFrom(m.links).Draw(t, "link")
-	link.sent()
+	link.onFrameAccepted()
 	if m.alive && link == m.conn.link {
 		m.sent[link] = append(m.sent[link], m.sending[link]...)
 	} else {
-		m.answer(ports.EventLost, m.sending[link])
+		m.expect(ports.EventLost, m.sending[link])
 	}
 	delete(m.sending, link)
 }
@@ -86,8 +86,8 @@ func (m *connModel) fail(t *rapid.T) {
 	m.conn.fail(link, brokenStream)
 	if m.alive && link == current {
 		m.alive = false
-		m.answer(ports.EventUnsent, m.queued)
-		m.answer(ports.EventLost, m.sent[link])
+		m.expect(ports.EventUnsent, m.queued)
+		m.expect(ports.EventLost, m.sent[link])
 		m.queued = nil
 	}
 }
@@ -99,17 +99,17 @@ func (m *connModel) check(t *rapid.T) {
 		require.NotContains(t, seen, ev.Tok.Gen, "answered twice")
 		seen[ev.Tok.Gen] = ev.Kind
 	}
-	require.Equal(t, m.answers, seen)
+	require.Equal(t, m.expected, seen)
 }
 
-// TestLinkFailures compares a connection whose links fail, in any order and more than once, with a model.
-func TestLinkFailures(t *testing.T) {
+// Links fail in any order and more than once. Each call must fail exactly as the model predicts.
+func TestLinkFailuresMatchModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		n := New(Config{ClusterID: 1, Clock: stoppedClock{}})
 		defer n.Close()
 		m := &connModel{
 			conn: n.conn(path{to: ports.Endpoint{Store: 1, Address: "nowhere"}}), box: &inbox{},
-			sending: map[*link][]uint32{}, sent: map[*link][]uint32{}, answers: map[uint32]ports.EventKind{},
+			sending: map[*link][]uint32{}, sent: map[*link][]uint32{}, expected: map[uint32]ports.EventKind{},
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"connect": m.connect, "submit": m.submit, "start sending": m.startSending,

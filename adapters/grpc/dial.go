@@ -14,15 +14,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Settings of a connection. The windows are as large as client-go's, so that flow control does not slow down a store's
-// answers. With fixed windows gRPC does not measure the bandwidth.
+// Connection settings. The flow control windows are as large as client-go's, so that they do not throttle a store's
+// responses. Fixed windows also turn off gRPC's bandwidth estimation.
 const (
 	window           = 128 << 20
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 3 * time.Second
-	// dialTimeout is the time limit for connecting, with the handshakes of TLS and HTTP/2.
+	// dialTimeout is the timeout for connecting, including the TLS and HTTP/2 handshakes.
 	dialTimeout = 2 * ports.SilenceLimit
-	// maxWait replaces no time limit. gRPC gets it for connecting, since its timer would count pauses of the process.
+	// maxWait is an effectively infinite timeout. It disables gRPC's own connect timeout, which would count process
+	// pauses.
 	maxWait = 24 * time.Hour
 )
 
@@ -37,11 +38,11 @@ func dialOptions(transport dial.Transport) []grpc.DialOption {
 	}
 }
 
-// dial creates a client connection. gRPC connects when it is first used; the operating system resolves the address at
-// each attempt. What is received on the connection's first stream counts as progress. written is called after each
-// write to the socket.
-func (n *Network) dial(address string, progress *readProgress, written func()) (*grpc.ClientConn, error) {
-	track := func(conn net.Conn) net.Conn { return &trackedConn{Conn: conn, progress: progress, written: written} }
+// dial creates a gRPC client connection, which connects on first use. The operating system resolves the address on each
+// attempt. Data received on the connection's first stream increments progress. onWrite is called after each write to
+// the socket.
+func (n *Network) dial(address string, progress *readProgress, onWrite func()) (*grpc.ClientConn, error) {
+	track := func(conn net.Conn) net.Conn { return &trackedConn{Conn: conn, progress: progress, onWrite: onWrite} }
 	security := grpc.WithTransportCredentials(dial.WrapConns(n.security, track))
 	return grpc.NewClient("passthrough:///"+address, append(slices.Clip(n.options), security)...)
 }

@@ -1,17 +1,19 @@
 // Package grpc sends requests to TiKV over gRPC. It implements [ports.Network].
 //
-// Each store has one connection with one BatchCommands stream. It is made when it is first needed and closed when it
-// is idle. Submit encodes its request at once and queues it. A writer sends all queued requests as one frame as soon
-// as gRPC writes the previous frame to the socket; it never waits for more. A reader decodes replies and posts them.
-// Commands that BatchCommands does not support, and those that a server answers there with an empty response, are sent
-// as unary calls. gRPC's own retries are off.
+// Each store has one connection with one BatchCommands stream. The connection is opened on first use and closed when
+// idle. Submit encodes its request at once and queues it. A writer goroutine sends all queued requests as one frame as
+// soon as gRPC writes the previous frame to the socket; it never waits for more. A reader goroutine decodes replies and
+// posts them. Commands that BatchCommands does not support, or for which the server returns an empty batch response,
+// are sent as unary calls. gRPC's own retries are off.
 //
-// A request is Unsent until gRPC has accepted its frame, and Lost if no answer comes after that. When a connection
-// ends, all its requests are answered in this way. It ends after an error of the stream, when the store hangs or the
-// stream is stuck (see liveness.go), by Forget and by Close. The next request makes a new connection. After failures
-// there is a pause before that, which grows with their number.
+// A failed request is Unsent if gRPC has not accepted its frame, and Lost otherwise. When a connection ends, all its
+// requests fail in one of these two ways. A connection ends on a stream error, when the store hangs or the stream is
+// stuck (see liveness.go), and on Forget and Close. The next request opens a new connection, after a backoff that grows
+// with the number of consecutive failures.
 //
-// Requests that another store passes on have a connection of their own for each pair of stores (forward.go).
+// Requests that are forwarded through a proxy store use a separate connection for each pair of proxy and target
+// (forward.go).
 //
-// One timer for each connection checks deadlines, silence and idleness. Pauses of the process do not count as silence.
+// One timer per connection checks deadlines, stream liveness and the idle timeout. Process pauses do not count against
+// a store's liveness.
 package grpc

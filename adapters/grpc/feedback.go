@@ -13,17 +13,17 @@ import (
 const (
 	minScore = 1
 	maxScore = 100
-	// scoreStep is the least change that is reported, except for the return to minScore.
+	// scoreStep is the minimum score change that is reported. A return to minScore is always reported.
 	scoreStep = 10
 	// scoreRepeat is the time after which a score above minScore is reported again, since reports expire.
 	scoreRepeat = 10 * time.Second
 )
 
-// onFeedback handles the health feedback that a store sends about once a second while it answers requests. It reports
-// a score that has changed, and a store that is not the one that was expected at the address.
+// onFeedback handles the health feedback that a store sends about once a second while it serves requests. It notifies
+// the Watch sink of a changed slow score, or of a store ID that differs from the expected ID.
 func (c *conn) onFeedback(f *kvrpcpb.HealthFeedback, now ports.Instant) {
 	if f.StoreId != 0 && f.StoreId != uint64(c.to.Store) {
-		c.network.learn(&ports.Fact{Kind: ports.FactStoreMismatch, Store: c.to.Store})
+		c.network.notify(&ports.Fact{Kind: ports.FactStoreMismatch, Store: c.to.Store})
 		return
 	}
 	score := uint8(min(max(f.SlowScore, minScore), maxScore))
@@ -34,11 +34,12 @@ func (c *conn) onFeedback(f *kvrpcpb.HealthFeedback, now ports.Instant) {
 	}
 	c.mu.Unlock()
 	if changed {
-		c.network.learn(&ports.Fact{Kind: ports.FactStoreScore, Store: c.to.Store, Score: score})
+		c.network.notify(&ports.Fact{Kind: ports.FactStoreScore, Store: c.to.Store, Score: score})
 	}
 }
 
-// scoreChanged reports whether a score differs enough from the one that was reported last, 0 if none was.
+// scoreChanged reports whether score differs enough from last, the last reported score. last is 0 before the first
+// report.
 func scoreChanged(last, score uint8) bool {
 	switch {
 	case last == 0, score == minScore:

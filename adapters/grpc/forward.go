@@ -12,12 +12,12 @@ import (
 
 var _ ports.Forwarder = (*Network)(nil)
 
-// path is a store, and the proxy through which it is reached; via is zero if there is none.
+// path is the route to a store: the target store to, and the proxy store via, which is zero for a direct connection.
 type path struct{ to, via ports.Endpoint }
 
 func (p path) forwarded() bool { return p.via.Address != "" }
 
-// address is where the connection goes.
+// address returns the address to dial: the proxy's if requests are forwarded, otherwise the target's.
 func (p path) address() string {
 	if p.forwarded() {
 		return p.via.Address
@@ -25,7 +25,7 @@ func (p path) address() string {
 	return p.to.Address
 }
 
-// context returns the context for calls and streams on the path. Its metadata tells the proxy where they go.
+// context returns the context for calls and streams on the path. With a proxy, its metadata holds the target's address.
 func (p path) context(parent context.Context) context.Context {
 	if !p.forwarded() {
 		return parent
@@ -33,13 +33,13 @@ func (p path) context(parent context.Context) context.Context {
 	return metadata.AppendToOutgoingContext(parent, wire.ForwardedHost, p.to.Address)
 }
 
-// ProbeVia implements [ports.Forwarder], over a connection of its own.
+// ProbeVia implements [ports.Forwarder], over a separate connection.
 func (n *Network) ProbeVia(to, via ports.Endpoint, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	n.startProbe(path{to: to, via: via}, deadline, tok, sink)
 }
 
-// ping sends a command without content on a new stream, and waits for the answer. It is the probe of a forwarded path:
-// a proxy answers health checks itself.
+// ping sends an empty command on a new stream and waits for the response. Forwarded paths are probed this way, because
+// a proxy answers gRPC health checks itself instead of forwarding them.
 func (n *Network) ping(ctx context.Context, cc *grpc.ClientConn) error {
 	stream, err := openBatchStream(ctx, cc)
 	if err != nil {
@@ -47,7 +47,7 @@ func (n *Network) ping(ctx context.Context, cc *grpc.ClientConn) error {
 	}
 	data := n.frames.Get(0)
 	*data = wire.AppendIDs(wire.AppendEmpty(*data), []uint64{0})
-	_ = stream.SendMsg(&outgoing{data: data, pool: &n.frames}) // RecvMsg returns the reason of a failure
+	_ = stream.SendMsg(&outgoing{data: data, pool: &n.frames}) // if the send fails, RecvMsg returns the error
 	var in incoming
 	if err := stream.RecvMsg(&in); err != nil {
 		return err

@@ -16,10 +16,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// proxy is a server that passes calls on to the stores behind it, and answers health checks itself, as TiKV does.
+// proxy is a server that forwards calls to other stores and answers health checks itself, as TiKV does.
 type proxy struct {
 	ports.Endpoint
-	behind map[string]*grpcgo.ClientConn
+	targets map[string]*grpcgo.ClientConn
 }
 
 func newProxy(t *testing.T, stores ...*store) *proxy {
@@ -30,7 +30,7 @@ func newProxy(t *testing.T, stores ...*store) *proxy {
 		cc, err := grpcgo.NewClient(s.address, grpcgo.WithTransportCredentials(insecure.NewCredentials()))
 		require.NoError(t, err)
 		t.Cleanup(func() { cc.Close() })
-		p.behind[s.address] = cc
+		p.targets[s.address] = cc
 	}
 	server := grpcgo.NewServer(grpcgo.ForceServerCodecV2(bytesCodec{}), grpcgo.UnknownServiceHandler(p.handle))
 	go server.Serve(listener)
@@ -44,21 +44,21 @@ func (p *proxy) handle(_ any, in grpcgo.ServerStream) error {
 		return in.SendMsg(&answer)
 	}
 	hosts := metadata.ValueFromIncomingContext(in.Context(), "tikv-forwarded-host")
-	if len(hosts) != 1 || p.behind[hosts[0]] == nil {
+	if len(hosts) != 1 || p.targets[hosts[0]] == nil {
 		return status.Error(codes.Canceled, "no connection")
 	}
 	both := &grpcgo.StreamDesc{ServerStreams: true, ClientStreams: true}
-	out, err := p.behind[hosts[0]].NewStream(in.Context(), both, method, grpcgo.ForceCodecV2(bytesCodec{}))
+	out, err := p.targets[hosts[0]].NewStream(in.Context(), both, method, grpcgo.ForceCodecV2(bytesCodec{}))
 	if err != nil {
 		return err
 	}
-	go pass(in.RecvMsg, out.SendMsg)
-	pass(out.RecvMsg, in.SendMsg)
+	go copyMessages(in.RecvMsg, out.SendMsg)
+	copyMessages(out.RecvMsg, in.SendMsg)
 	return nil
 }
 
-// pass copies messages until a stream ends.
-func pass(receive, send func(any) error) {
+// copyMessages copies messages from receive to send until either fails.
+func copyMessages(receive, send func(any) error) {
 	for {
 		var body []byte
 		if receive(&body) != nil || send(&body) != nil {
@@ -67,31 +67,31 @@ func pass(receive, send func(any) error) {
 	}
 }
 
-// result takes one event.
-type result chan ports.Event
+// eventChan is a sink that sends events to a channel.
+type eventChan chan ports.Event
 
-func (r result) Post(ev ports.Event) { r <- ev }
+func (r eventChan) Post(ev ports.Event) { r <- ev }
 
 // forward submits a request that goes through a proxy.
-func (r *rig) forward(p *proxy, s *store, req ports.Request) result {
-	hdr, got := header, make(result, 1)
+func (r *fixture) forward(p *proxy, s *store, req ports.Request) eventChan {
+	hdr, got := header, make(eventChan, 1)
 	hdr.Via = p.Endpoint
 	r.network.Submit(s.endpoint(), &hdr, req, r.clock.Now().Add(time.Minute), ports.Tok{}, got)
 	return got
 }
 
-func (r *rig) probeVia(p *proxy, s *store, limit time.Duration) ports.CauseKind {
-	got := make(result, 1)
+func (r *fixture) probeVia(p *proxy, s *store, limit time.Duration) ports.CauseKind {
+	got := make(eventChan, 1)
 	r.network.ProbeVia(s.endpoint(), p.Endpoint, r.clock.Now().Add(limit), ports.Tok{}, got)
 	return (<-got).Cause.Kind
 }
 
 func (s *store) endpoint() ports.Endpoint { return ports.Endpoint{Store: 1, Address: s.address} }
 
-// Requests on the stream and outside it reach the store that they name, and each store has one stream.
-func TestForwardedRequests(t *testing.T) {
+// Forwarded batch and unary requests reach their target store, and each target gets one stream.
+func TestForwardedRequestsReachTheirTarget(t *testing.T) {
 	a, b, unknown := newStore(t), newStore(t), newStore(t)
-	p, r := newProxy(t, a, b), newRig(t, grpc.Config{})
+	p, r := newProxy(t, a, b), newFixture(t, grpc.Config{})
 	get, unary := &ports.RawGetRequest{Key: []byte("k")}, &ports.RawGetKeyTTLRequest{Key: []byte("k")}
 	for _, req := range []ports.Request{get, unary, get} {
 		require.Equal(t, ports.EventReply, (<-r.forward(p, a, req)).Kind)
@@ -105,17 +105,17 @@ func TestForwardedRequests(t *testing.T) {
 	require.Equal(t, ports.CauseConnection, r.probeVia(p, unknown, time.Minute))
 }
 
-// A store that hangs behind a healthy proxy is given up like any other, and others behind the proxy go on.
-func TestHungStoreBehindProxy(t *testing.T) {
+// Requests to a hung store behind a healthy proxy fail with CauseHung. Other stores behind the proxy stay reachable.
+func TestHungStoreBehindProxyIsDetected(t *testing.T) {
 	t.Parallel()
-	hung, well := newStore(t), newStore(t)
-	p, r := newProxy(t, hung, well), newRig(t, grpc.Config{})
+	hung, healthy := newStore(t), newStore(t)
+	p, r := newProxy(t, hung, healthy), newFixture(t, grpc.Config{})
 	get := &ports.RawGetRequest{Key: []byte("k")}
 	require.Equal(t, ports.EventReply, (<-r.forward(p, hung, get)).Kind)
 	hung.hang()
 	waiting := r.forward(p, hung, get)
 	require.NotEqual(t, ports.CauseNone, r.probeVia(p, hung, 100*time.Millisecond))
-	require.Equal(t, ports.EventReply, (<-r.forward(p, well, get)).Kind)
+	require.Equal(t, ports.EventReply, (<-r.forward(p, healthy, get)).Kind)
 	ev := <-waiting
 	require.Equal(t, ports.EventLost, ev.Kind)
 	require.Equal(t, ports.CauseHung, ev.Cause.Kind)

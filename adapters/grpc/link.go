@@ -12,7 +12,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// link is one gRPC connection with one BatchCommands stream, a writer and a reader. They end together.
+// link is one gRPC connection with one BatchCommands stream, a writer goroutine and a reader goroutine. All of them end
+// together.
 type link struct {
 	conn     *conn
 	ctx      context.Context
@@ -22,33 +23,33 @@ type link struct {
 	client *grpc.ClientConn
 	stream grpc.ClientStream
 
-	// The connection's lock guards the fields below.
+	// conn.mu guards the fields below.
 
 	slots slots
-	// sending are the request ids of the frame that is being passed to gRPC.
+	// sending holds the request IDs of the frame that is being passed to gRPC.
 	sending []uint64
-	// unwritten: gRPC has not written to the socket since it got the last frame.
-	unwritten bool
-	// unary counts the unary calls without an answer, unaryBytes the bytes of their requests.
+	// awaitingWrite is true if gRPC has not written to the socket since it got the last frame.
+	awaitingWrite bool
+	// unary counts the unary calls in flight. unaryBytes is the total size of their requests.
 	unary, unaryBytes int
-	// unbatched are the verbs that are sent as unary calls, because the server has no batch form of them.
-	// answeredVerbs are those that the server has answered on the stream, sentVerbs those that were sent on it;
-	// VerbNone is a ping.
+	// unbatched marks the command types that are sent as unary calls, because the server does not support them in
+	// BatchCommands. answeredVerbs and sentVerbs mark the command types that were answered and sent on the stream.
+	// VerbNone stands for a ping.
 	unbatched, answeredVerbs, sentVerbs [ports.Verbs]bool
 	createdAt                           ports.Instant
-	// silentSince is the instant since which nothing has been received although requests have no answer, 0 if none is
-	// missing. pingedAt is the instant of the ping during this silence, 0 if there was none. These and probedAt are
-	// instants of the connection's listening clock.
+	// silentSince is the time since which the link has waited for a response without receiving anything, or 0 if it is not
+	// waiting. pingedAt is the time of the ping during this silence, or 0. Both, and probedAt, are times on
+	// conn.listening.
 	silentSince, pingedAt ports.Instant
-	// pingNext: the next frame contains a ping. probing: a probe of the store is in flight; the last one ended at
-	// probedAt.
+	// pingNext is true if the next frame must contain a ping. probing is true while a probe of the store is in flight.
+	// probedAt is the time at which the last probe finished.
 	pingNext, probing bool
 	probedAt          ports.Instant
-	// seenProgress is the value of progress when something was last received.
+	// seenProgress is the value of progress when received data was last noticed.
 	seenProgress uint64
-	// served: something has been received from the store. ended: the link has ended, because of cause.
-	served, ended bool
-	cause         ports.Cause
+	// responded is true once the store has sent any response. ended is true once the link has ended; cause is the reason.
+	responded, ended bool
+	cause            ports.Cause
 }
 
 // Limits of one frame: the number of commands, and the size in bytes. A single request may be larger than maxFrame.
@@ -57,7 +58,7 @@ const (
 	maxFrame = 256 << 10
 )
 
-// newLink returns a link that run has to open.
+// newLink returns an unconnected link. Its run method connects it.
 func newLink(c *conn, now ports.Instant) *link {
 	l := &link{conn: c, createdAt: now, unbatched: c.unbatched}
 	l.ctx, l.cancel = context.WithCancel(c.context(c.network.ctx))
@@ -75,9 +76,9 @@ func (l *link) run() {
 	}
 	defer client.Close()
 	l.client = client
-	connected := dial.AfterLimit(c.network.clock, dialTimeout, func() { c.fail(l, dialTimedOut(c.address())) })
+	stopDialTimer := dial.AfterLimit(c.network.clock, dialTimeout, func() { c.fail(l, dialTimedOut(c.address())) })
 	l.stream, err = openBatchStream(l.ctx, client)
-	connected()
+	stopDialTimer()
 	if err != nil {
 		c.fail(l, c.network.dialCause(c.address(), err))
 		return
@@ -89,12 +90,12 @@ func (l *link) run() {
 }
 
 func openBatchStream(ctx context.Context, cc *grpc.ClientConn) (grpc.ClientStream, error) {
-	both := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
-	return cc.NewStream(ctx, both, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
+	desc := &grpc.StreamDesc{ServerStreams: true, ClientStreams: true}
+	return cc.NewStream(ctx, desc, wire.BatchCommands, grpc.ForceCodecV2(codec{}))
 }
 
-// write sends frames until the link has ended. A frame has the calls that were queued until gRPC began to write the
-// last one to the socket: a lone call is sent at once, and the calls of a busy client share frames.
+// write sends frames until the link ends. Calls accumulate only until gRPC writes the previous frame to the socket. A
+// single call is therefore sent at once, and the calls of a busy client share frames.
 func (l *link) write() {
 	for l.awaitWork() {
 		frame, unary := l.nextFrame()
@@ -105,11 +106,11 @@ func (l *link) write() {
 			continue
 		}
 		if err := l.stream.SendMsg(&frame); err != nil {
-			l.unsent()
+			l.onFrameRejected()
 			// The reader receives the error that has ended the stream.
 			continue
 		}
-		l.sent()
+		l.onFrameAccepted()
 	}
 }
 
@@ -118,33 +119,33 @@ func (l *link) awaitWork() bool {
 	c := l.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	for !l.ended && !l.pingNext && (l.unwritten || !l.canSend(c.urgent) && !l.canSend(c.queue)) {
+	for !l.ended && !l.pingNext && (l.awaitingWrite || !l.canSend(c.urgent) && !l.canSend(c.queue)) {
 		c.work.Wait()
 	}
 	return !l.ended
 }
 
-// onWritten lets the writer send the next frame, after a write to the socket.
+// onWritten is called after each write to the socket, and lets the writer send the next frame.
 func (l *link) onWritten() {
 	c := l.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if l.unwritten && len(c.urgent)+len(c.queue) > 0 {
+	if l.awaitingWrite && len(c.urgent)+len(c.queue) > 0 {
 		c.work.Signal()
 	}
-	l.unwritten = false
+	l.awaitingWrite = false
 }
 
-// canSend reports whether the first call of a queue can be sent: on the stream it needs a slot. The lock is held.
+// canSend reports whether the first call in queue can be sent. A batched call needs a free slot. conn.mu must be held.
 func (l *link) canSend(queue []*call) bool {
 	return len(queue) > 0 && (!l.slots.full() || !l.batchable(queue[0].verb))
 }
 
-// batchable reports whether calls of a verb are sent on the stream. The lock is held.
+// batchable reports whether a command type is sent on the BatchCommands stream. conn.mu must be held.
 func (l *link) batchable(verb ports.Verb) bool { return wire.Batchable(verb) && !l.unbatched[verb] }
 
-// nextFrame builds a frame of queued calls, urgent ones first, and of the ping if one is due. Calls that cannot be
-// sent on the stream are returned as unary.
+// nextFrame builds a frame from the queued calls, urgent calls first, and adds a ping if one is due. Calls that cannot
+// be sent on the stream are returned in unary.
 func (l *link) nextFrame() (frame outgoing, unary []*call) {
 	c := l.conn
 	c.mu.Lock()
@@ -181,30 +182,31 @@ func (l *link) nextFrame() (frame outgoing, unary []*call) {
 	if l.pingNext {
 		l.pingNext = false
 		*data = wire.AppendEmpty(*data)
-		ids = append(ids, 0) // no call has the id 0
+		ids = append(ids, 0) // ID 0 is reserved for pings
 		l.sentVerbs[ports.VerbNone] = true
 	}
 	if len(ids) == 0 {
 		pool.Put(data)
 		return outgoing{}, unary
 	}
-	*data, l.unwritten = wire.AppendIDs(*data, ids), true
+	*data, l.awaitingWrite = wire.AppendIDs(*data, ids), true
 	return outgoing{data: data, pool: pool}, unary
 }
 
-// isSending reports whether a call is part of the frame that is being passed to gRPC. The lock is held.
+// isSending reports whether a call is part of the frame that is being passed to gRPC. conn.mu must be held.
 func (l *link) isSending(cl *call) bool {
 	return slices.ContainsFunc(l.sending, func(id uint64) bool { return l.slots.peek(id) == cl })
 }
 
-// sent records that gRPC has accepted the frame. If the link has ended meanwhile, the calls of the frame are Lost.
-func (l *link) sent() { l.finishFrame(ports.EventLost) }
+// onFrameAccepted records that gRPC has accepted the frame. If the link has ended in the meantime, the frame's calls
+// fail as Lost.
+func (l *link) onFrameAccepted() { l.finishFrame(ports.EventLost) }
 
-// unsent answers the calls of a frame that gRPC has refused. gRPC refuses a frame before it has written any byte of it
-// (internal/transport, http2Client.write).
-func (l *link) unsent() { l.finishFrame(ports.EventUnsent) }
+// onFrameRejected fails the calls of a frame that gRPC has rejected as Unsent. gRPC only rejects a frame before it has
+// written any of its bytes (internal/transport, http2Client.write).
+func (l *link) onFrameRejected() { l.finishFrame(ports.EventUnsent) }
 
-// finishFrame ends the sending of a frame. Its calls fail if it was not sent, or if the link has ended.
+// finishFrame clears l.sending. The frame's calls fail with kind if the frame was not sent or the link has ended.
 func (l *link) finishFrame(kind ports.EventKind) {
 	c := l.conn
 	var failed []failure
@@ -239,20 +241,20 @@ func (l *link) read() {
 		if err == nil {
 			calls = l.deliver(&frame, &in, calls[:0])
 		}
-		// Posted replies have references of their own to the buffer. The reader keeps none while it waits.
+		// Posted replies hold their own references to the buffer. The reader releases its reference before it blocks again.
 		frame.Forget()
 		in.buffer.Free()
 		in.buffer = nil
 		if err != nil {
-			l.conn.fail(l, malformedAnswer)
+			l.conn.fail(l, malformedResponse)
 			return
 		}
 	}
 }
 
-// onStreamEnd ends the link because of an error of the stream. Some servers end the stream when they do not support one
-// command on it, while they execute the others. It is certain that nothing was executed only if the stream has
-// answered nothing, and all commands on it had the same verb.
+// onStreamEnd ends the link after a stream error. Some servers end the stream on an unsupported command, but still
+// execute the other commands. CauseUnimplemented promises that nothing was executed, so it is kept only if the stream
+// has delivered no reply and carried only one command type.
 func (l *link) onStreamEnd(err error) {
 	cause := causeOf(err)
 	if cause.Kind == ports.CauseUnimplemented {
@@ -265,7 +267,7 @@ func (l *link) onStreamEnd(err error) {
 	l.conn.fail(l, cause)
 }
 
-// countVerbs returns the number of verbs in a set.
+// countVerbs returns the number of command types in a set.
 func countVerbs(set *[ports.Verbs]bool) int {
 	n := 0
 	for _, has := range set {
@@ -276,20 +278,21 @@ func countVerbs(set *[ports.Verbs]bool) int {
 	return n
 }
 
-// possiblyUnknown returns the verbs that the server may not support on the stream: those in flight that it has never
-// answered there, and those that are not sent there already. The lock is held.
+// possiblyUnknown returns the command types that the server may not support on the stream: the types in flight that
+// were never answered on it, and the types that are already unbatched. conn.mu must be held.
 func (l *link) possiblyUnknown() [ports.Verbs]bool {
 	verbs := l.unbatched
 	l.slots.each(func(cl *call) { verbs[cl.verb] = verbs[cl.verb] || !l.answeredVerbs[cl.verb] })
 	return verbs
 }
 
-// deliver posts the answers in a frame. Request ids that are not in use belong to calls that have already ended.
+// deliver posts the replies in a frame. It ignores unknown request IDs, which belong to calls that have already
+// finished.
 func (l *link) deliver(frame *wire.Frame, in *incoming, calls []*call) []*call {
 	c := l.conn
 	now := c.network.clock.Now()
 	c.mu.Lock()
-	c.used = now
+	c.lastUsed = now
 	for i := range frame.Commands {
 		cl := l.slots.take(frame.Commands[i].ID)
 		if cl != nil && frame.Commands[i].Empty() && !l.ended {
@@ -312,7 +315,7 @@ func (l *link) deliver(frame *wire.Frame, in *incoming, calls []*call) []*call {
 		switch {
 		case cl == nil:
 		case !command.Known || command.Verb != cl.verb:
-			cl.fail(ports.EventLost, now, malformedAnswer)
+			cl.fail(ports.EventLost, now, malformedResponse)
 		default:
 			cl.reply(command.Body, in, now)
 		}

@@ -22,7 +22,7 @@ type stoppedClock struct{}
 func (stoppedClock) Now() ports.Instant                       { return 1000 }
 func (stoppedClock) Arm(ports.Instant, ports.Tok, ports.Sink) {}
 
-// inbox is a sink that keeps all answers.
+// inbox is a sink that records all events.
 type inbox struct {
 	mu     sync.Mutex
 	events []ports.Event
@@ -34,7 +34,7 @@ func (b *inbox) Post(ev ports.Event) {
 	b.events = append(b.events, ev)
 }
 
-// kinds returns the kind of each answer by the generation of its token.
+// kinds returns the kind of each recorded event, keyed by its token's generation.
 func (b *inbox) kinds(t *testing.T) map[uint32]ports.EventKind {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -46,8 +46,7 @@ func (b *inbox) kinds(t *testing.T) map[uint32]ports.EventKind {
 	return m
 }
 
-// scriptedStream is a stream whose SendMsg is a function of the test, and which receives nothing until its context
-// ends.
+// scriptedStream is a stream whose SendMsg calls send, and whose RecvMsg blocks until ctx is cancelled.
 type scriptedStream struct {
 	grpc.ClientStream
 	ctx  context.Context
@@ -129,9 +128,9 @@ func TestFramesAreBounded(t *testing.T) {
 	require.Equal(t, 2*maxBatch+6, c.inFlight())
 }
 
-// TestNoSlots: while every slot is in use, the writer waits until a call is answered or has reached its deadline. Calls
-// that need no slot are sent.
-func TestNoSlots(t *testing.T) {
+// While every slot is in use, the writer waits until a call gets its response or expires. Unary calls need no slot and
+// are still sent.
+func TestWriterWaitsForFreeSlot(t *testing.T) {
 	for name, free := range map[string]func(l *link, id uint64){
 		"answer": func(l *link, id uint64) {
 			l.deliver(&wire.Frame{Commands: []wire.Command{{ID: id, Known: true, Verb: ports.VerbNone}}}, nil, nil)
@@ -145,7 +144,7 @@ func TestNoSlots(t *testing.T) {
 				sent := c.network.testCall(1, &inbox{}, 1)
 				sent.deadline = 2000
 				id := l.slots.put(sent)
-				l.slots.used = maxSlots // without the memory of as many calls
+				l.slots.used = maxSlots // pretend to be full, without allocating that many calls
 				c.submit(c.network.testCall(2, &inbox{}, 1), 1000)
 				woken := make(chan bool, 1)
 				go func() { woken <- l.awaitWork() }()
@@ -160,9 +159,9 @@ func TestNoSlots(t *testing.T) {
 	}
 }
 
-// TestFrameThatIsBeingSent ends a link while gRPC accepts or refuses a frame. That decides whether the calls of this
-// frame are Lost or Unsent. Calls of earlier frames are Lost, queued ones Unsent.
-func TestFrameThatIsBeingSent(t *testing.T) {
+// The link ends while a frame is being passed to gRPC. The frame's calls are Lost if gRPC accepts it, and Unsent if
+// gRPC rejects it. Calls in earlier frames are Lost, and queued calls are Unsent.
+func TestSendResultDecidesLostOrUnsent(t *testing.T) {
 	for name, refused := range map[string]error{"accepted": nil, "refused": io.EOF} {
 		t.Run(name, func(t *testing.T) {
 			sending, finish := make(chan int), make(chan struct{})
@@ -202,8 +201,8 @@ func TestFrameThatIsBeingSent(t *testing.T) {
 	}
 }
 
-// TestRefusedFrameIsUnsent refuses a frame as gRPC does on a broken stream, before the reader receives the error.
-func TestRefusedFrameIsUnsent(t *testing.T) {
+// TestRejectedFrameIsUnsent rejects a frame as gRPC does on a broken stream, before the reader receives the error.
+func TestRejectedFrameIsUnsent(t *testing.T) {
 	refused := make(chan struct{})
 	c, l := newLinkedConn(t, func([]byte) error {
 		defer close(refused)
@@ -222,26 +221,27 @@ func TestRefusedFrameIsUnsent(t *testing.T) {
 	require.Equal(t, map[uint32]ports.EventKind{1: ports.EventUnsent}, box.kinds(t))
 }
 
-// TestPauses checks the pause after links that have failed. There is none if the store had answered on the link.
-func TestPauses(t *testing.T) {
+// The reconnect backoff grows with each failed link up to maxBackoff. There is no backoff if the store had responded on
+// the link.
+func TestReconnectBackoffIsBounded(t *testing.T) {
 	c, l := newLinkedConn(t, nil)
 	now := ports.Instant(1000)
 	last := time.Duration(0)
 	for range 12 {
-		c.pause(l, brokenStream)
-		pause := c.retryAt.Sub(now)
-		require.Greater(t, pause, minPause/2)
-		require.LessOrEqual(t, pause, maxPause)
-		last = pause
+		c.backOff(l, brokenStream)
+		backoff := c.retryAt.Sub(now)
+		require.Greater(t, backoff, minBackoff/2)
+		require.LessOrEqual(t, backoff, maxBackoff)
+		last = backoff
 	}
-	require.GreaterOrEqual(t, last, maxPause/2)
-	l.served = true
-	c.pause(l, brokenStream)
+	require.GreaterOrEqual(t, last, maxBackoff/2)
+	l.responded = true
+	c.backOff(l, brokenStream)
 	require.Zero(t, c.failures)
 
 	box := &inbox{}
 	c.drop(ports.Cause{})
-	c.retryAt, c.reason = now.Add(time.Second), brokenStream
+	c.retryAt, c.lastCause = now.Add(time.Second), brokenStream
 	require.True(t, c.submit(c.network.testCall(1, box, 1), now))
 	require.Equal(t, brokenStream, box.events[0].Cause)
 	require.Equal(t, ports.EventUnsent, box.events[0].Kind)
@@ -262,8 +262,7 @@ func TestFramePoolDropsLargeFrames(t *testing.T) {
 	require.LessOrEqual(t, cap(*n.frames.Get(1)), 2*maxFrame)
 }
 
-// TestQueuedCallsShareAFrame: a lone call is sent at once. Those that are submitted until it is written share the
-// next frame.
+// A single call is sent at once. Calls that are submitted before its frame is written share the next frame.
 func TestQueuedCallsShareAFrame(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var frames []int

@@ -7,39 +7,40 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A link is checked when its stream is silent although requests on it have no answer:
+// A link's liveness is checked when requests are outstanding and its stream is silent, that is, receives no data:
 //
 //	receiving ──silent for pingAfter──▶ pinged ──still silent──▶ probed ──▶ ended
 //	    ▲                                 │                        │
 //	    └────────── anything is received on the stream ────────────┘
 //
-// The ping is a command without content on the stream itself. TiKV answers it at once, even during a long scan or while
-// its disk is stuck. The probe is a health check over another connection. Its result decides why the link ends: if the
-// store answers the probe, the stream is stuck, otherwise the store hangs. Calls that end at their deadlines do not end
-// the silence, because the stream still has to answer them.
+// The ping is an empty command on the stream itself. TiKV responds to it at once, even during a long scan or while its
+// disk is stuck. The probe is a health check over another connection. Its result decides why the link ends: the stream
+// is stuck if the store responds to the probe, and otherwise the store hangs. Calls that expire do not reset the
+// silence, because their responses are still due.
 //
-// All these times are listening time ([dial.ListeningClock]): a pause of the client's process is not a silence.
+// All these durations are measured on a [dial.ListeningClock], so a pause of the client process does not count as
+// silence.
 
 // pingAfter is how long a stream may be silent before it is pinged, and then how long until the store is probed. The
 // probe thus begins after ports.SilenceLimit.
 const pingAfter = ports.SilenceLimit / 2
 
-// stuckAfter is how long a stream may be silent after the ping if its store answers probes. A connection may lose a
-// few packets in a row, and needs this time to send them again.
+// stuckAfter is how long a stream may stay silent after the ping while its store responds to probes. It leaves TCP time
+// to retransmit a few consecutive lost packets.
 const stuckAfter = ports.SilenceLimit + pingAfter
 
 // minUploadRate is the lowest rate, in bytes a second, at which requests are expected to reach a store.
 const minUploadRate = 256 << 10
 
 // checkSilence pings a silent stream, or returns the link if its store must be probed. due is the instant of the next
-// check. The lock is held.
+// check. c.mu must be held.
 func (c *conn) checkSilence(now ports.Instant) (silent *link, due ports.Instant) {
 	l := c.link
 	switch {
 	case l == nil:
 		return nil, ports.Never
 	case l.silentSince == 0 && !l.probing:
-		return nil, c.used.Add(c.network.idle)
+		return nil, c.lastUsed.Add(c.network.idleTimeout)
 	case l.probing:
 		return nil, now.Add(dial.ListenInterval)
 	}
@@ -60,23 +61,23 @@ func (c *conn) checkSilence(now ports.Instant) (silent *link, due ports.Instant)
 	return l, now.Add(dial.ListenInterval)
 }
 
-// checkProgress lets the silence begin anew if a part of an answer has been received. The lock is held.
+// checkProgress restarts the silence period if part of a response has been received. conn.mu must be held.
 func (l *link) checkProgress(listened ports.Instant) {
 	if progress := l.progress.Load(); progress != l.seenProgress {
 		l.seenProgress, l.silentSince, l.pingedAt = progress, listened, 0
 	}
 }
 
-// onFrame records that a frame has been received at now, in listening time. The lock is held.
+// onFrame records that a frame was received at now, a time on conn.listening. conn.mu must be held.
 func (l *link) onFrame(now ports.Instant) {
-	l.served, l.seenProgress, l.pingedAt, l.silentSince = true, l.progress.Load(), 0, 0
+	l.responded, l.seenProgress, l.pingedAt, l.silentSince = true, l.progress.Load(), 0, 0
 	if l.conn.inFlight() > 0 {
 		l.silentSince = now
 	}
 }
 
-// uploadTime returns how long the requests in flight may take to reach the store. Those of unary calls count, too:
-// a ping waits behind them in the buffers of the connection. The lock is held.
+// uploadTime returns how long the requests in flight may take to reach the store. Unary requests count too, because a
+// ping waits behind them in the connection's buffers. conn.mu must be held.
 func (l *link) uploadTime() time.Duration {
 	bytes := l.unaryBytes
 	l.slots.each(func(cl *call) { bytes += len(cl.body) })
@@ -87,14 +88,14 @@ func (l *link) uploadTime() time.Duration {
 func (c *conn) probe(l *link) {
 	n := c.network
 	cause := storeHung
-	if answered(n.probe(c.path, ports.SilenceLimit)) {
+	if probeAnswered(n.probe(c.path, ports.SilenceLimit)) {
 		cause = streamStuck
 	}
 	c.finishProbe(l, cause, n.clock.Now())
 }
 
-// finishProbe ends a link according to the result of the probe, unless something has been received on its stream
-// meanwhile. If the store answers and requests may still be on their way to it, the link is checked again later.
+// finishProbe ends a link according to the probe's result, unless its stream has received data in the meantime. If the
+// store responded to the probe and requests may still be uploading, the link is kept and checked again later.
 func (c *conn) finishProbe(l *link, cause ports.Cause, now ports.Instant) {
 	c.mu.Lock()
 	if c.link != l {
@@ -104,8 +105,8 @@ func (c *conn) finishProbe(l *link, cause ports.Cause, now ports.Instant) {
 	listened := c.listening.Read(now)
 	l.probing, l.probedAt = false, listened
 	l.checkProgress(listened)
-	gone := cause == storeHung || listened >= l.pingedAt.Add(stuckAfter+l.uploadTime())
-	if l.pingedAt != 0 && gone {
+	dead := cause == storeHung || listened >= l.pingedAt.Add(stuckAfter+l.uploadTime())
+	if l.pingedAt != 0 && dead {
 		failed := c.drop(cause)
 		c.mu.Unlock()
 		postFailures(failed, now, cause)

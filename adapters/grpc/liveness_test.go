@@ -11,12 +11,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// second returns an instant, in seconds.
+// second returns the instant s seconds after the start of the test.
 func second(s float64) ports.Instant {
 	return ports.Instant(1).Add(time.Duration(s * float64(time.Second)))
 }
 
-// listenUntil reads the listening clock as the timer of a process without pauses does.
+// listenUntil reads the listening clock at regular intervals up to at, so that the clock sees no process pause.
 func listenUntil(c *conn, at ports.Instant) {
 	for now := second(0); now < at; now = now.Add(dial.ListenInterval) {
 		c.listening.Read(now)
@@ -29,7 +29,8 @@ func submitAt(c *conn, at ports.Instant) {
 	c.submit(c.network.testCall(1, &inbox{}, 1), at)
 }
 
-// requireCheck checks a link, and expects whether its store must be probed. It returns the instant of the next check.
+// requireCheck runs checkSilence at the given time, and asserts that it starts a probe if and only if probes is true.
+// It returns the time of the next check.
 func requireCheck(t *testing.T, c *conn, at ports.Instant, probes bool) ports.Instant {
 	t.Helper()
 	listenUntil(c, at)
@@ -55,8 +56,7 @@ func requireProbe(t *testing.T, c *conn, at ports.Instant) {
 	requireCheck(t, c, at, true)
 }
 
-// TestSilentStream checks a link whose store is silent, at instants of virtual time.
-func TestSilentStream(t *testing.T) {
+func TestSilentStreamIsPingedThenProbed(t *testing.T) {
 	t.Run("silence", func(t *testing.T) {
 		c, _ := newLinkedConn(t, nil)
 		submitAt(c, second(0))
@@ -96,7 +96,7 @@ func TestSilentStream(t *testing.T) {
 		requirePing(t, c, second(1.2))
 		c.expire(ports.Never)
 		l.onFrame(second(1.3))
-		require.Equal(t, c.used.Add(c.network.idle), requireCheck(t, c, second(1.4), false))
+		require.Equal(t, c.lastUsed.Add(c.network.idleTimeout), requireCheck(t, c, second(1.4), false))
 	})
 	t.Run("a large request", func(t *testing.T) {
 		c, l := newLinkedConn(t, nil)
@@ -117,8 +117,8 @@ func TestSilentStream(t *testing.T) {
 	})
 }
 
-// TestPing sends a ping with a request, and without one.
-func TestPing(t *testing.T) {
+// A ping has request ID 0, and is sent both in a frame with a request and in a frame of its own.
+func TestPingIsSentWithOrWithoutRequests(t *testing.T) {
 	c, l := newLinkedConn(t, nil)
 	submitAt(c, second(0))
 	for _, want := range []int{2, 1} {
@@ -130,14 +130,13 @@ func TestPing(t *testing.T) {
 		require.Zero(t, frame.Commands[want-1].ID)
 		require.False(t, frame.Commands[want-1].Known)
 		require.False(t, frame.Commands[want-1].Empty())
-		l.sent()
+		l.onFrameAccepted()
 	}
 	data, _ := l.nextFrame()
 	require.Nil(t, data.data)
 }
 
-// TestProbeResults ends or keeps a link according to the probe of its store.
-func TestProbeResults(t *testing.T) {
+func TestProbeResultEndsOrKeepsLink(t *testing.T) {
 	for _, tt := range []struct {
 		name  string
 		bytes int
@@ -159,7 +158,7 @@ func TestProbeResults(t *testing.T) {
 			box := &inbox{}
 			c.submit(c.network.testCall(1, box, tt.bytes), second(0))
 			l.nextFrame()
-			l.sent()
+			l.onFrameAccepted()
 			requirePing(t, c, second(0.5))
 			requireProbe(t, c, second(1))
 			listenUntil(c, second(tt.at))

@@ -16,7 +16,7 @@ import (
 
 // Config describes the cluster and the connections to it.
 type Config struct {
-	// ClusterID is sent with every request; TiKV refuses requests for another cluster. PD provides it.
+	// ClusterID is sent with every request; TiKV rejects requests for another cluster. PD provides it.
 	ClusterID uint64
 	// CA, Cert and Key are paths of PEM files: the certificates that the stores' certificates are verified with, and
 	// the certificate and key of the client. TLS is off if CA is empty; the client presents no certificate if Cert is
@@ -28,35 +28,35 @@ type Config struct {
 	Clock ports.Timers
 	// IdleTimeout is how long a connection without requests is kept; 0 means a minute.
 	IdleTimeout time.Duration
-	// Dialer, if set, makes all connections, to the addresses that the stores advertise. Certificates are verified for
-	// these addresses, wherever the connections lead. HTTPS_PROXY is then ignored.
+	// Dialer, if set, makes all connections. It is given the addresses that the stores advertise, and certificates are
+	// verified against these addresses even if the dialer connects elsewhere. HTTPS_PROXY is then ignored.
 	Dialer Dialer
-	// NoRawSyscalls leaves all reads and writes of sockets to package net.
+	// NoRawSyscalls disables raw system calls, so that package net does all socket reads and writes.
 	NoRawSyscalls bool
 }
 
-// Dialer makes connections. It has the method DialContext of a net.Dialer, and gets the network "tcp".
+// Dialer makes connections. Its DialContext method works like that of net.Dialer, and is called with the network "tcp".
 type Dialer = dial.Dialer
 
 // Network implements [ports.Network]. Safe for concurrent use.
 type Network struct {
-	cluster uint64
-	clock   ports.Timers
-	idle    time.Duration
+	clusterID   uint64
+	clock       ports.Timers
+	idleTimeout time.Duration
 	// transport, options and security apply to every connection.
 	transport dial.Transport
 	options   []grpc.DialOption
 	security  credentials.TransportCredentials
-	// ctx ends with Close, which waits for all goroutines.
+	// Close cancels ctx, and then waits for goroutines.
 	ctx        context.Context
 	cancel     context.CancelFunc
 	goroutines sync.WaitGroup
 
 	mu    sync.RWMutex
 	conns map[path]*conn
-	// facts is the sink that Watch has set.
-	facts  ports.Sink
-	closed bool
+	// watcher receives store health notifications. Watch sets it.
+	watcher ports.Sink
+	closed  bool
 
 	encoders sync.Pool
 	calls    sync.Pool
@@ -70,11 +70,11 @@ func New(cfg Config) *Network {
 	transport := dial.Transport{Dialer: cfg.Dialer, NoRawSyscalls: cfg.NoRawSyscalls}
 	security := dial.Security{CA: cfg.CA, Cert: cfg.Cert, Key: cfg.Key, TLS: cfg.TLS}
 	n := &Network{
-		cluster: cfg.ClusterID, clock: cfg.Clock, idle: cfg.IdleTimeout, conns: map[path]*conn{},
+		clusterID: cfg.ClusterID, clock: cfg.Clock, idleTimeout: cfg.IdleTimeout, conns: map[path]*conn{},
 		transport: transport, options: dialOptions(transport), security: transport.Credentials(security.Credentials()),
 	}
-	if n.idle <= 0 {
-		n.idle = time.Minute
+	if n.idleTimeout <= 0 {
+		n.idleTimeout = time.Minute
 	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.encoders.New = func() any { return new(wire.Encoder) }
@@ -94,14 +94,14 @@ func (n *Network) Submit(
 ) {
 	now := n.clock.Now()
 	if deadline <= now {
-		sink.Post(unanswered(ports.EventUnsent, tok, now, deadlinePassed))
+		sink.Post(failureEvent(ports.EventUnsent, tok, now, deadlinePassed))
 		return
 	}
 	c := n.calls.Get().(*call)
 	c.verb, c.tok, c.sink, c.deadline = req.Verb(), tok, sink, deadline
 	c.urgent = hdr.Priority == ports.PriorityHigh
 	encoder := n.encoders.Get().(*wire.Encoder)
-	c.body = encoder.Append(c.body[:0], n.cluster, hdr, req)
+	c.body = encoder.Append(c.body[:0], n.clusterID, hdr, req)
 	n.encoders.Put(encoder)
 	for {
 		conn := n.conn(path{to: to, via: hdr.Via})
@@ -115,7 +115,7 @@ func (n *Network) Submit(
 	}
 }
 
-// conn returns the connection of a path, nil after Close.
+// conn returns the connection for a path, and creates it if needed. It returns nil after Close.
 func (n *Network) conn(p path) *conn {
 	n.mu.RLock()
 	c, closed := n.conns[p], n.closed
@@ -140,13 +140,13 @@ func (n *Network) conn(p path) *conn {
 func (n *Network) Watch(sink ports.Sink) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	n.facts = sink
+	n.watcher = sink
 }
 
-// learn posts a fact to the sink of Watch.
-func (n *Network) learn(fact *ports.Fact) {
+// notify posts a fact about a store to the sink that Watch has set, if any.
+func (n *Network) notify(fact *ports.Fact) {
 	n.mu.RLock()
-	sink := n.facts
+	sink := n.watcher
 	n.mu.RUnlock()
 	if sink != nil {
 		sink.Post(ports.Event{Kind: ports.EventLearn, Now: n.clock.Now(), Fact: fact})
@@ -169,7 +169,7 @@ func (n *Network) Forget(to ports.Endpoint) {
 	}
 }
 
-// Close answers all calls in flight, closes all connections and waits until every goroutine has ended.
+// Close fails all calls in flight, closes all connections and waits until every goroutine has exited.
 func (n *Network) Close() {
 	n.mu.Lock()
 	conns := n.conns

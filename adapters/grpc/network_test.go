@@ -26,21 +26,21 @@ import (
 
 var header = ports.Header{Region: ports.RegionVersion{ID: 1}, Peer: ports.Peer{ID: 1, Store: 1}}
 
-func TestContract(t *testing.T) { porttest.VirtualNetwork(t, stores(grpc.Config{})) }
+func TestContract(t *testing.T) { porttest.VirtualNetwork(t, contractSetup(grpc.Config{})) }
 
-// TestContractOfShortIdleTimes: connections that are closed as soon as they are idle change nothing.
-func TestContractOfShortIdleTimes(t *testing.T) {
-	porttest.VirtualNetwork(t, stores(grpc.Config{IdleTimeout: time.Millisecond}))
+// The contract also holds if connections are closed as soon as they are idle.
+func TestContractHoldsWithShortIdleTimeout(t *testing.T) {
+	porttest.VirtualNetwork(t, contractSetup(grpc.Config{IdleTimeout: time.Millisecond}))
 }
 
-// stores returns how the contract opens a network and the stores behind it.
-func stores(cfg grpc.Config) func(t *testing.T) *porttest.NetworkRig {
+// contractSetup returns the function that creates a network and its fake stores for the contract suite.
+func contractSetup(cfg grpc.Config) func(t *testing.T) *porttest.NetworkRig {
 	return func(t *testing.T) *porttest.NetworkRig {
 		memory := new(dialtest.Network)
 		cfg.Dialer = memory
-		s, r := storeIn(t, memory), newRig(t, cfg)
+		s, r := newMemoryStore(t, memory), newFixture(t, cfg)
 		t.Cleanup(s.resume)
-		foreign := storeIn(t, memory)
+		foreign := newMemoryStore(t, memory)
 		foreign.do(func() {
 			foreign.rewrite = func(*wire.Frame, []byte) ([]byte, error) {
 				return nil, status.Error(codes.InvalidArgument, "cluster of request=1 does not match TiKV cluster id=2")
@@ -55,7 +55,7 @@ func stores(cfg grpc.Config) func(t *testing.T) *porttest.NetworkRig {
 			Hang:     s.hang, Continue: s.resume, Stall: func() { s.do(func() { s.stalled = ports.VerbRawGetKeyTTL }) },
 			Clog: func() { s.do(func() { s.clogged = true }) },
 			Received: func() (last string) {
-				s.do(func() { last = s.received })
+				s.do(func() { last = s.lastRequest })
 				return last
 			},
 			Close: r.network.Close,
@@ -63,21 +63,21 @@ func stores(cfg grpc.Config) func(t *testing.T) *porttest.NetworkRig {
 	}
 }
 
-// rig is a network that sends one request after the other.
-type rig struct {
+// fixture is a Network under test, with its clock.
+type fixture struct {
 	t       *testing.T
 	clock   *clock.Clock
 	network *grpc.Network
 }
 
-// networks counts the open networks of all tests, some of which run in parallel. Opening one needs the lock, so that
-// the test that closes the last network can look for remaining goroutines.
+// networks counts the open networks of all tests, some of which run in parallel. newFixture takes the lock, so that the
+// test that closes the last network can check for leaked goroutines.
 var networks struct {
 	sync.Mutex
 	open int
 }
 
-func newRig(t *testing.T, cfg grpc.Config) *rig {
+func newFixture(t *testing.T, cfg grpc.Config) *fixture {
 	c := clock.New()
 	cfg.ClusterID, cfg.Clock = 1, c
 	networks.Lock()
@@ -91,33 +91,34 @@ func newRig(t *testing.T, cfg grpc.Config) *rig {
 		networks.Lock()
 		defer networks.Unlock()
 		if networks.open--; networks.open == 0 {
-			requireEnded(t)
+			requireNoLeaks(t)
 		}
 	})
-	return &rig{t: t, clock: c, network: n}
+	return &fixture{t: t, clock: c, network: n}
 }
 
-// virtual runs a test with a store in memory, in virtual time.
-func virtual(t *testing.T, test func(t *testing.T, s *store, r *rig)) {
+// inVirtualTime runs a test against an in-memory store, in virtual time.
+func inVirtualTime(t *testing.T, test func(t *testing.T, s *store, r *fixture)) {
 	synctest.Test(t, func(t *testing.T) {
 		memory := new(dialtest.Network)
-		test(t, storeIn(t, memory), newRig(t, grpc.Config{Dialer: memory}))
+		test(t, newMemoryStore(t, memory), newFixture(t, grpc.Config{Dialer: memory}))
 	})
 }
 
-// requireEnded expects that no goroutine runs code of a network. Its Close and that of its clock have waited for them.
-func requireEnded(t *testing.T) {
+// requireNoLeaks asserts that no goroutine runs Network code. Network.Close and Clock.Close must have waited for all
+// such goroutines.
+func requireNoLeaks(t *testing.T) {
 	for stack := range strings.SplitSeq(stacks(), "\n\n") {
 		running, creator, _ := strings.Cut(stack, "\ncreated by ")
 		if strings.HasPrefix(creator, "google.golang.org/grpc") {
-			continue // gRPC's reader of a closed connection ends a moment later, which goleak checks
+			continue // gRPC's reader exits shortly after its connection is closed; goleak checks it
 		}
 		require.NotContains(t, running, "tikvx/adapters/grpc.(*")
 	}
 }
 
-// ask sends a request and waits for the answer.
-func (r *rig) ask(address string, req ports.Request, deadline time.Duration) ports.Event {
+// send submits a request and waits for its result.
+func (r *fixture) send(address string, req ports.Request, deadline time.Duration) ports.Event {
 	r.t.Helper()
 	box := make(porttest.Mailbox, 1)
 	to := ports.Endpoint{Store: 1, Address: address}
@@ -142,33 +143,34 @@ func requireFailed(t *testing.T, ev ports.Event, kind ports.EventKind, cause por
 }
 
 func TestVerbsWithoutBatchFormAreUnary(t *testing.T) {
-	virtual(t, func(t *testing.T, s *store, r *rig) {
-		ev := r.ask(s.address, &ports.RawGetKeyTTLRequest{Key: []byte("k")}, time.Minute)
+	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
+		ev := r.send(s.address, &ports.RawGetKeyTTLRequest{Key: []byte("k")}, time.Minute)
 		require.Equal(t, ports.EventReply, ev.Kind)
 		require.EqualValues(t, 7, ev.Reply.(*ports.RawGetKeyTTLReply).TTL)
 		require.Equal(t, 1, s.unary)
 
-		s.do(func() { s.refuse = status.Error(codes.PermissionDenied, "no") })
-		requireFailed(t, r.ask(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute), ports.EventLost, ports.CauseRejected)
-		s.do(func() { s.refuse = nil })
+		s.do(func() { s.unaryErr = status.Error(codes.PermissionDenied, "no") })
+		requireFailed(t, r.send(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute), ports.EventLost, ports.CauseRejected)
+		s.do(func() { s.unaryErr = nil })
 		s.hang()
-		ev = r.ask(s.address, &ports.RawGetKeyTTLRequest{}, 50*time.Millisecond)
+		ev = r.send(s.address, &ports.RawGetKeyTTLRequest{}, 50*time.Millisecond)
 		requireFailed(t, ev, ports.EventLost, ports.CauseTimeout)
-		ev = r.ask(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute)
+		ev = r.send(s.address, &ports.RawGetKeyTTLRequest{}, time.Minute)
 		requireFailed(t, ev, ports.EventLost, ports.CauseHung)
 		s.resume()
-		ev = r.ask("nowhere:1", &ports.RawGetKeyTTLRequest{}, time.Minute)
+		ev = r.send("nowhere:1", &ports.RawGetKeyTTLRequest{}, time.Minute)
 		requireFailed(t, ev, ports.EventUnsent, ports.CauseConnection)
 	})
 }
 
-// Replies say how many bytes they and their requests have, on the stream and outside it.
-func TestExpense(t *testing.T) {
+// A reply's Expense has the request and response sizes, for batched and for unary calls.
+func TestRepliesReportTheirSize(t *testing.T) {
 	t.Parallel()
-	s, r := newStore(t), newRig(t, grpc.Config{})
+	s, r := newStore(t), newFixture(t, grpc.Config{})
 	s.data["k"] = make([]byte, 1000)
 	for _, ev := range []ports.Event{
-		r.ask(s.address, get("k"), time.Minute), r.ask(s.address, &ports.RawGetKeyTTLRequest{Key: []byte("k")}, time.Minute),
+		r.send(s.address, get("k"), time.Minute),
+		r.send(s.address, &ports.RawGetKeyTTLRequest{Key: []byte("k")}, time.Minute),
 	} {
 		require.Equal(t, ports.EventReply, ev.Kind)
 		e := ev.Lease.(ports.Metered).Expense()
@@ -181,10 +183,10 @@ func TestExpense(t *testing.T) {
 	}
 }
 
-// TestServerWithoutABatchForm: some servers send an empty response to a command that they do not support on the
-// stream. It is sent again as a unary call.
-func TestServerWithoutABatchForm(t *testing.T) {
-	virtual(t, func(t *testing.T, s *store, r *rig) {
+// Some servers send an empty response to a command that they do not support in BatchCommands. The command is then
+// resent as a unary call.
+func TestEmptyBatchResponseFallsBackToUnary(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
 		s.rewrite = func(received *wire.Frame, _ []byte) ([]byte, error) {
 			var answer []byte
 			var ids []uint64
@@ -202,14 +204,15 @@ func TestServerWithoutABatchForm(t *testing.T) {
 			requireServed(t, box.Next(t))
 		}
 		frames := s.frames
-		requireServed(t, r.ask(s.address, get("k"), time.Minute))
+		requireServed(t, r.send(s.address, get("k"), time.Minute))
 		require.Equal(t, frames, s.frames, "the command is not sent on the stream again")
 		require.Equal(t, 11, s.unary)
 	})
 }
 
-// TestInvalidReplies sends malformed answers and errors in place of replies.
-func TestInvalidReplies(t *testing.T) {
+// The store sends malformed responses or errors. The request must be Lost with the matching cause, and later requests
+// must succeed.
+func TestInvalidResponsesFailTheRequest(t *testing.T) {
 	frame := func(id uint64, verb ports.Verb, body string) []byte {
 		return wire.AppendIDs(wire.AppendCommand(nil, verb, []byte(body)), []uint64{id})
 	}
@@ -241,11 +244,11 @@ func TestInvalidReplies(t *testing.T) {
 	}
 	for _, tt := range tests {
 		t.Run(tt.name, func(t *testing.T) {
-			s, r := newStore(t), newRig(t, grpc.Config{})
+			s, r := newStore(t), newFixture(t, grpc.Config{})
 			s.rewrite = func(received *wire.Frame, _ []byte) ([]byte, error) { return tt.answer(received.Commands[0].ID) }
-			requireFailed(t, r.ask(s.address, get("k"), time.Minute), ports.EventLost, tt.cause)
+			requireFailed(t, r.send(s.address, get("k"), time.Minute), ports.EventLost, tt.cause)
 			s.do(func() { s.rewrite = nil })
-			r.untilServed(s.address)
+			r.retryUntilServed(s.address)
 		})
 	}
 }
@@ -253,11 +256,11 @@ func TestInvalidReplies(t *testing.T) {
 // TestUnknownCommandEndsAStreamOnce: if a server ends the stream because of an unknown command, the command is not sent
 // on the next stream, where it would make other requests fail.
 func TestUnknownCommandEndsAStreamOnce(t *testing.T) {
-	virtual(t, func(t *testing.T, s *store, r *rig) {
-		requireServed(t, r.ask(s.address, get("k"), time.Minute))
+	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
+		requireServed(t, r.send(s.address, get("k"), time.Minute))
 		unknown := status.Error(codes.Unimplemented, "no such command")
 		s.do(func() {
-			s.refuse = unknown
+			s.unaryErr = unknown
 			s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
 				if received.Commands[0].Verb == ports.VerbRawPut {
 					return nil, unknown
@@ -266,10 +269,10 @@ func TestUnknownCommandEndsAStreamOnce(t *testing.T) {
 			}
 		})
 		put := &ports.RawPutRequest{Key: []byte("other"), Value: []byte("v")}
-		requireFailed(t, r.ask(s.address, put, time.Minute), ports.EventLost, ports.CauseConnection)
+		requireFailed(t, r.send(s.address, put, time.Minute), ports.EventLost, ports.CauseConnection)
 		for range 3 {
-			requireFailed(t, r.ask(s.address, put, time.Minute), ports.EventLost, ports.CauseUnimplemented)
-			requireServed(t, r.ask(s.address, get("k"), time.Minute))
+			requireFailed(t, r.send(s.address, put, time.Minute), ports.EventLost, ports.CauseUnimplemented)
+			requireServed(t, r.send(s.address, get("k"), time.Minute))
 		}
 		s.do(func() {
 			require.Equal(t, 2, s.streams)
@@ -278,12 +281,12 @@ func TestUnknownCommandEndsAStreamOnce(t *testing.T) {
 	})
 }
 
-// TestUnknownCommand: TiKV sends an empty response to an unknown command, and refuses the unary call that follows.
-// Other requests on the stream are not affected.
-func TestUnknownCommand(t *testing.T) {
-	virtual(t, func(t *testing.T, s *store, r *rig) {
+// TiKV sends an empty response to an unknown command, and rejects the unary call that follows. Other requests on the
+// stream are not affected.
+func TestUnknownCommandDoesNotAffectOthers(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
 		s.do(func() {
-			s.refuse = status.Error(codes.Unimplemented, "no such command")
+			s.unaryErr = status.Error(codes.Unimplemented, "no such command")
 			s.rewrite = func(received *wire.Frame, _ []byte) ([]byte, error) {
 				var answer []byte
 				var ids []uint64
@@ -311,15 +314,15 @@ func TestUnknownCommand(t *testing.T) {
 	})
 }
 
-// TestUnknownCommandLeavesOthersInDoubt: a server that ends a new stream because of an unknown command may have
-// executed other requests, on the stream and in unary calls.
-func TestUnknownCommandLeavesOthersInDoubt(t *testing.T) {
+// A server that ends a new stream because of an unknown command may have executed other requests, both batched and
+// unary.
+func TestRequestsMayBeAppliedAfterUnknownCommand(t *testing.T) {
 	for name, write := range map[string]ports.Request{
 		"on the stream":   &ports.RawPutRequest{Key: []byte("k"), Value: []byte("v")},
 		"in a unary call": &ports.RawGetKeyTTLRequest{Key: []byte("k")},
 	} {
 		t.Run(name, func(t *testing.T) {
-			s, r := newStore(t), newRig(t, grpc.Config{})
+			s, r := newStore(t), newFixture(t, grpc.Config{})
 			executed := make(chan struct{}, 1)
 			s.do(func() {
 				s.stalled, s.executed = write.Verb(), executed
@@ -336,7 +339,7 @@ func TestUnknownCommandLeavesOthersInDoubt(t *testing.T) {
 			box := make(porttest.Mailbox, 1)
 			r.network.Submit(to, &header, write, r.clock.Now().Add(time.Minute), ports.Tok{}, box)
 			<-executed
-			require.Equal(t, ports.EventLost, r.ask(s.address, get("k"), time.Minute).Kind)
+			require.Equal(t, ports.EventLost, r.send(s.address, get("k"), time.Minute).Kind)
 			ev := box.Next(t)
 			require.Equal(t, ports.EventLost, ev.Kind)
 			require.True(t, ev.Cause.MayBeApplied(), "%+v", ev.Cause)
@@ -344,11 +347,11 @@ func TestUnknownCommandLeavesOthersInDoubt(t *testing.T) {
 	}
 }
 
-// untilServed sends requests until the store answers one.
-func (r *rig) untilServed(address string) {
+// retryUntilServed sends requests until the store replies to one.
+func (r *fixture) retryUntilServed(address string) {
 	r.t.Helper()
 	for end := time.Now().Add(20 * time.Second); ; {
-		ev := r.ask(address, get("k"), time.Minute)
+		ev := r.send(address, get("k"), time.Minute)
 		if ev.Kind == ports.EventReply {
 			return
 		}
@@ -359,9 +362,8 @@ func (r *rig) untilServed(address string) {
 	}
 }
 
-// TestUnusedRequestIDs: answers whose request ids are not in use are ignored.
-func TestUnusedRequestIDs(t *testing.T) {
-	virtual(t, func(t *testing.T, s *store, r *rig) {
+func TestResponsesWithUnknownIDsAreIgnored(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
 		s.rewrite = func(received *wire.Frame, answer []byte) ([]byte, error) {
 			id := received.Commands[0].ID
 			body := wire.AppendReply(nil, &ports.RawGetReply{NotFound: true})
@@ -370,15 +372,14 @@ func TestUnusedRequestIDs(t *testing.T) {
 			return wire.AppendIDs(twice, []uint64{id + 1<<40, id, id}), nil
 		}
 		for range 20 {
-			requireServed(t, r.ask(s.address, get("k"), time.Minute))
+			requireServed(t, r.send(s.address, get("k"), time.Minute))
 		}
 	})
 }
 
-// TestAnotherStoreAnswers: the health feedback contains the id of the store, which shows that another one has the
-// address.
-func TestAnotherStoreAnswers(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
+// The store ID in the health feedback shows that a different store now listens at the address.
+func TestStoreIDMismatchIsReported(t *testing.T) {
+	s, r := newStore(t), newFixture(t, grpc.Config{})
 	facts := make(porttest.Mailbox, 1)
 	r.network.Watch(facts)
 	s.rewrite = func(_ *wire.Frame, answer []byte) ([]byte, error) {
@@ -386,7 +387,7 @@ func TestAnotherStoreAnswers(t *testing.T) {
 		tail, err := feedback.Marshal()
 		return append(answer, tail...), err
 	}
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
+	requireServed(t, r.send(s.address, get("k"), time.Minute))
 	ev := facts.Next(t)
 	require.Equal(t, ports.EventLearn, ev.Kind)
 	require.Equal(t, &ports.Fact{Kind: ports.FactStoreMismatch, Store: 1}, ev.Fact)
@@ -394,7 +395,7 @@ func TestAnotherStoreAnswers(t *testing.T) {
 
 // TestStoresReportTheirHealth: a store's health score is reported when it has changed by more than a few points.
 func TestStoresReportTheirHealth(t *testing.T) {
-	virtual(t, func(t *testing.T, s *store, r *rig) {
+	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
 		reports := []int32{1, 1, 2, 9, 11, 20, 21, 40, 101, 95, 90, 12, 1, 0}
 		facts := make(porttest.Mailbox, len(reports))
 		r.network.Watch(facts)
@@ -406,24 +407,23 @@ func TestStoresReportTheirHealth(t *testing.T) {
 					return append(answer, tail...), err
 				}
 			})
-			requireServed(t, r.ask(s.address, get("k"), time.Minute))
+			requireServed(t, r.send(s.address, get("k"), time.Minute))
 		}
 		r.network.Close()
 		close(facts)
-		var told []uint8
+		var reported []uint8
 		for ev := range facts {
 			require.Equal(t, &ports.Fact{Kind: ports.FactStoreScore, Store: 1, Score: ev.Fact.Score}, ev.Fact)
-			told = append(told, ev.Fact.Score)
+			reported = append(reported, ev.Fact.Score)
 		}
-		require.Equal(t, []uint8{1, 11, 21, 40, 100, 90, 12, 1}, told)
+		require.Equal(t, []uint8{1, 11, 21, 40, 100, 90, 12, 1}, reported)
 	})
 }
 
-// TestStoreRestarts: requests that were sent before a restart are lost, and the client connects to the same address
-// again.
-func TestStoreRestarts(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
+// Requests that were sent before a store restart are Lost, and the client reconnects to the same address.
+func TestReconnectsAfterStoreRestart(t *testing.T) {
+	s, r := newStore(t), newFixture(t, grpc.Config{})
+	requireServed(t, r.send(s.address, get("k"), time.Minute))
 	s.hang()
 	box := make(porttest.Mailbox, 1)
 	to := ports.Endpoint{Store: 1, Address: s.address}
@@ -434,19 +434,19 @@ func TestStoreRestarts(t *testing.T) {
 	s.stop()
 	ev := box.Next(t)
 	require.Equal(t, ports.EventLost, ev.Kind)
-	requireFailed(t, r.ask(s.address, get("k"), time.Minute), ports.EventUnsent, ports.CauseConnection)
+	requireFailed(t, r.send(s.address, get("k"), time.Minute), ports.EventUnsent, ports.CauseConnection)
 
 	listener, err := net.Listen("tcp", s.address)
 	require.NoError(t, err)
 	again := serveOn(listener)
 	defer again.stop()
-	r.untilServed(s.address)
+	r.retryUntilServed(s.address)
 }
 
-// TestSlowRequestsAreNotGivenUp: a request may take long as long as the store answers pings on the stream.
-func TestSlowRequestsAreNotGivenUp(t *testing.T) {
-	virtual(t, func(t *testing.T, s *store, r *rig) {
-		requireServed(t, r.ask(s.address, get("k"), time.Minute))
+// A request may be slow as long as the store responds to pings on the stream.
+func TestSlowRequestsAreNotAborted(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
+		requireServed(t, r.send(s.address, get("k"), time.Minute))
 		var slow []byte
 		pings := 0
 		s.do(func() {
@@ -462,24 +462,23 @@ func TestSlowRequestsAreNotGivenUp(t *testing.T) {
 			}
 		})
 		before := r.clock.Now()
-		ev := r.ask(s.address, get("k"), time.Minute)
+		ev := r.send(s.address, get("k"), time.Minute)
 		requireServed(t, ev)
 		require.Greater(t, ev.Now.Sub(before), 5*ports.SilenceLimit/2)
 		s.do(func() { require.Equal(t, 1, s.streams) })
 	})
 }
 
-// TestStuckStreamIsReplaced: a stream without answers is replaced if the store answers probes, for callers with long
-// deadlines and for those with short ones.
+// A silent stream is replaced if the store responds to probes, whether the callers' deadlines are long or short.
 func TestStuckStreamIsReplaced(t *testing.T) {
 	deadlines := map[string]time.Duration{"long deadline": time.Minute, "short deadlines": 300 * time.Millisecond}
 	for name, deadline := range deadlines {
 		t.Run(name, func(t *testing.T) {
-			virtual(t, func(t *testing.T, s *store, r *rig) {
-				s.do(func() { s.mute = 1 })
+			inVirtualTime(t, func(t *testing.T, s *store, r *fixture) {
+				s.do(func() { s.mutedStreams = 1 })
 				limit := r.clock.Now().Add(5 * ports.SilenceLimit)
 				for lost := 0; ; lost++ {
-					ev := r.ask(s.address, get("k"), deadline)
+					ev := r.send(s.address, get("k"), deadline)
 					if ev.Kind == ports.EventReply {
 						require.Positive(t, lost)
 						break
@@ -494,25 +493,25 @@ func TestStuckStreamIsReplaced(t *testing.T) {
 	}
 }
 
-// TestIdleConnections: an idle connection leaves no goroutine, and the next request makes a new one.
-func TestIdleConnections(t *testing.T) {
+// An idle connection is closed without leaving a goroutine, and the next request reconnects.
+func TestIdleConnectionIsClosed(t *testing.T) {
 	before := runtime.NumGoroutine()
 	s := newStore(t)
-	r := newRig(t, grpc.Config{IdleTimeout: 20 * time.Millisecond})
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
+	r := newFixture(t, grpc.Config{IdleTimeout: 20 * time.Millisecond})
+	requireServed(t, r.send(s.address, get("k"), time.Minute))
 	s.do(func() {})
 	// The clock, the server's listener, and the server's end of the connection may remain.
 	requireGoroutines(t, before+3)
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
+	requireServed(t, r.send(s.address, get("k"), time.Minute))
 }
 
-// TestGoroutinesOfAConnection limits the number of goroutines that a connection keeps. The goroutine on which gRPC has
-// connected may still be ending when the first reply arrives.
-func TestGoroutinesOfAConnection(t *testing.T) {
+// An open connection keeps a bounded number of goroutines. gRPC's dialing goroutine may still be exiting when the first
+// reply arrives.
+func TestGoroutinesPerConnectionAreBounded(t *testing.T) {
 	address, _ := startStoreProcess(t)
-	r := newRig(t, grpc.Config{})
+	r := newFixture(t, grpc.Config{})
 	before := runtime.NumGoroutine()
-	requireServed(t, r.ask(address, get("x"), time.Minute))
+	requireServed(t, r.send(address, get("x"), time.Minute))
 	requireGoroutines(t, before+9)
 	require.Contains(t, stacks(), "adapters/grpc.(*link).read", "the connection is still open")
 }
@@ -532,8 +531,8 @@ func stacks() string {
 	return string(buf[:runtime.Stack(buf, true)])
 }
 
-func TestProbes(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
+func TestProbeReportsHealthStatus(t *testing.T) {
+	s, r := newStore(t), newFixture(t, grpc.Config{})
 	probe := func(address string) ports.Event {
 		box := make(porttest.Mailbox, 1)
 		r.network.Probe(ports.Endpoint{Store: 1, Address: address}, r.clock.Now().Add(time.Minute), ports.Tok{}, box)
@@ -548,12 +547,11 @@ func TestProbes(t *testing.T) {
 	require.Equal(t, ports.CauseNone, probe(s.address).Cause.Kind, "an answer without a status counts as serving")
 	require.Equal(t, ports.CauseConnection, probe(porttest.Refusing(t)).Cause.Kind)
 	require.Equal(t, ports.CauseConnection, probe("\x7f").Cause.Kind)
-	requireFailed(t, r.ask("\x7f", get("k"), time.Minute), ports.EventUnsent, ports.CauseConnection)
+	requireFailed(t, r.send("\x7f", get("k"), time.Minute), ports.EventUnsent, ports.CauseConnection)
 }
 
-// TestCloseDuringSubmit: every request is answered, also when the network closes meanwhile.
-func TestCloseDuringSubmit(t *testing.T) {
-	s, r := newStore(t), newRig(t, grpc.Config{})
+func TestEveryRequestFinishesDuringClose(t *testing.T) {
+	s, r := newStore(t), newFixture(t, grpc.Config{})
 	ctx, cancel := context.WithCancel(context.Background())
 	var done sync.WaitGroup
 	for range 4 {
@@ -573,7 +571,7 @@ func TestCloseDuringSubmit(t *testing.T) {
 	}
 	for range 3 {
 		r.network.Forget(ports.Endpoint{Store: 1, Address: s.address})
-		requireAnswered(t, r.ask(s.address, get("k"), time.Minute))
+		requireAnswered(t, r.send(s.address, get("k"), time.Minute))
 	}
 	r.network.Close()
 	cancel()

@@ -24,18 +24,18 @@ func receive(t *testing.T, frame []byte, part int) []ports.Event {
 	data.Free()
 	var parsed wire.Frame
 	require.NoError(t, parsed.Parse(in.buffer.ReadOnlyData()))
-	var answers answers
+	var events eventList
 	for i := range parsed.Commands {
-		c := &call{network: &Network{}, verb: parsed.Commands[i].Verb, sink: &answers}
+		c := &call{network: &Network{}, verb: parsed.Commands[i].Verb, sink: &events}
 		c.reply(parsed.Commands[i].Body, &in, 1)
 	}
 	in.buffer.Free()
-	return answers
+	return events
 }
 
-type answers []ports.Event
+type eventList []ports.Event
 
-func (a *answers) Post(ev ports.Event) { *a = append(*a, ev) }
+func (a *eventList) Post(ev ports.Event) { *a = append(*a, ev) }
 
 // frameOf encodes replies with values of the given lengths.
 func frameOf(lengths ...int) []byte {
@@ -48,9 +48,9 @@ func frameOf(lengths ...int) []byte {
 	return wire.AppendIDs(frame, ids)
 }
 
-// TestOwnedReplies: a reply is Owned if it is long and takes at least half of its frame. A value that a program keeps
-// never holds much more memory than its own.
-func TestOwnedReplies(t *testing.T) {
+// A reply is Owned only if it is long and fills at least half of its frame. A value that the application keeps
+// therefore never pins much more memory than its own size.
+func TestOnlyLargeRepliesAreOwned(t *testing.T) {
 	for _, c := range []struct {
 		lengths []int
 		owned   []bool
@@ -60,8 +60,8 @@ func TestOwnedReplies(t *testing.T) {
 		{[]int{minOwned}, []bool{true}},
 		{[]int{maxPooled * 3}, []bool{true}},
 		{[]int{5000, 3000}, []bool{true, false}},
-		{[]int{100, 8000}, []bool{false, false}},     // the frame is in a buffer of a pool
-		{[]int{100, maxPooled}, []bool{false, true}}, // the frame is too long for that
+		{[]int{100, 8000}, []bool{false, false}},     // the frame is in a pooled buffer
+		{[]int{100, maxPooled}, []bool{false, true}}, // the frame is too long for a pooled buffer
 		{[]int{5000, 5000, 5000}, []bool{false, false, false}},
 		{[]int{20000, 20000, 20000}, []bool{false, false, false}},
 	} {
@@ -77,7 +77,7 @@ func TestOwnedReplies(t *testing.T) {
 				if !c.owned[i] {
 					continue
 				}
-				for range 10 { // the pools must not have the memory of the value
+				for range 10 { // reuse pooled buffers, which must not overwrite the value
 					receive(t, frameOf(c.lengths[0]+1000, 0), part)
 				}
 				require.Equal(t, bytes.Repeat([]byte{byte('a' + i)}, c.lengths[i]), value)
@@ -86,13 +86,13 @@ func TestOwnedReplies(t *testing.T) {
 	}
 }
 
-// TestOwnedUnaryReplies: a unary reply has its message alone.
-func TestOwnedUnaryReplies(t *testing.T) {
+// A unary reply fills its whole message, so only its length decides whether it is Owned.
+func TestLargeUnaryRepliesAreOwned(t *testing.T) {
 	for _, length := range []int{minOwned / 2, minOwned, maxPooled * 2} {
 		body := wire.AppendReply(nil, &ports.GetReply{Value: make([]byte, length)})
-		in := incoming{alone: true}
+		in := incoming{unary: true}
 		require.NoError(t, codec{}.Unmarshal(mem.BufferSlice{mem.SliceBuffer(body)}, &in))
-		var got answers
+		var got eventList
 		c := &call{network: &Network{}, verb: ports.VerbGet, sink: &got}
 		c.reply(in.buffer.ReadOnlyData(), &in, 1)
 		require.Equal(t, length >= minOwned, got[0].Reply.(*ports.GetReply).Owned)

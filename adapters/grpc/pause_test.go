@@ -16,9 +16,9 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// pausedRig is a network whose process pauses, with a store that withholds its answers until it resumes: as if they
-// waited in the socket.
-type pausedRig struct {
+// pauseFixture is a Network with a clock that simulates process pauses. Its store withholds responses until resume is
+// called, as if they were waiting unread in the socket.
+type pauseFixture struct {
 	dialtest.Network
 	clock   *dialtest.Clock
 	network *grpc.Network
@@ -26,10 +26,10 @@ type pausedRig struct {
 	box     porttest.Mailbox
 }
 
-func withPauses(t *testing.T, test func(t *testing.T, r *pausedRig)) {
+func withPauses(t *testing.T, test func(t *testing.T, r *pauseFixture)) {
 	synctest.Test(t, func(t *testing.T) {
-		r := &pausedRig{clock: dialtest.NewClock(), box: make(porttest.Mailbox, 1)}
-		r.store = storeIn(t, &r.Network)
+		r := &pauseFixture{clock: dialtest.NewClock(), box: make(porttest.Mailbox, 1)}
+		r.store = newMemoryStore(t, &r.Network)
 		r.network = grpc.New(grpc.Config{ClusterID: 1, Clock: r.clock, Dialer: r})
 		defer r.network.Close()
 		r.store.hang()
@@ -40,17 +40,17 @@ func withPauses(t *testing.T, test func(t *testing.T, r *pausedRig)) {
 const connectTime = 10 * time.Millisecond
 
 // DialContext implements [grpc.Dialer].
-func (r *pausedRig) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
+func (r *pauseFixture) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
 	time.Sleep(connectTime)
 	return r.Network.DialContext(ctx, network, address)
 }
 
-func (r *pausedRig) submit(req ports.Request, deadline time.Duration) {
+func (r *pauseFixture) submit(req ports.Request, deadline time.Duration) {
 	r.network.Submit(r.store.endpoint(), &header, req, r.clock.Now().Add(deadline), ports.Tok{}, r.box)
 }
 
-// run lets the process run for some time in all, with a long pause after each slice of it.
-func (r *pausedRig) run(total, slice time.Duration) {
+// run advances running time by total, with a 5 s process pause after each slice.
+func (r *pauseFixture) run(total, slice time.Duration) {
 	for range total / slice {
 		time.Sleep(slice)
 		r.clock.Pause(5 * time.Second)
@@ -58,7 +58,7 @@ func (r *pausedRig) run(total, slice time.Duration) {
 	}
 }
 
-func TestPausesAreNoSilence(t *testing.T) {
+func TestProcessPausesDoNotFailRequests(t *testing.T) {
 	for _, req := range []ports.Request{get("k"), &ports.RawGetKeyTTLRequest{Key: []byte("k")}} {
 		for name, c := range map[string]struct{ deadline, total, slice time.Duration }{
 			"while connecting":    {time.Hour, connectTime / 2, connectTime / 2},
@@ -69,7 +69,7 @@ func TestPausesAreNoSilence(t *testing.T) {
 			"beyond the deadline": {2 * time.Second, 200 * time.Millisecond, 200 * time.Millisecond},
 		} {
 			t.Run(fmt.Sprintf("%T/%s", req, name), func(t *testing.T) {
-				withPauses(t, func(t *testing.T, r *pausedRig) {
+				withPauses(t, func(t *testing.T, r *pauseFixture) {
 					r.submit(req, c.deadline)
 					r.run(c.total, c.slice)
 					time.Sleep(300 * time.Millisecond)
@@ -83,7 +83,7 @@ func TestPausesAreNoSilence(t *testing.T) {
 }
 
 func TestPauseDoesNotFailAProbe(t *testing.T) {
-	withPauses(t, func(t *testing.T, r *pausedRig) {
+	withPauses(t, func(t *testing.T, r *pauseFixture) {
 		r.network.Probe(r.store.endpoint(), r.clock.Now().Add(time.Second), ports.Tok{}, r.box)
 		r.run(100*time.Millisecond, 100*time.Millisecond)
 		time.Sleep(300 * time.Millisecond)
@@ -92,7 +92,7 @@ func TestPauseDoesNotFailAProbe(t *testing.T) {
 	})
 }
 
-// However often the process pauses, a store that hangs is given up, and a request is lost soon after its deadline.
+// Even with frequent process pauses, a hung store is detected, and a request is Lost soon after its deadline.
 func TestSilenceCountsBetweenPauses(t *testing.T) {
 	for deadline, c := range map[time.Duration]struct {
 		runs  time.Duration
@@ -101,7 +101,7 @@ func TestSilenceCountsBetweenPauses(t *testing.T) {
 		time.Hour:       {2 * ports.SilenceLimit, ports.CauseHung},
 		2 * time.Second: {ports.SilenceLimit, ports.CauseTimeout},
 	} {
-		withPauses(t, func(t *testing.T, r *pausedRig) {
+		withPauses(t, func(t *testing.T, r *pauseFixture) {
 			r.submit(get("k"), deadline)
 			r.run(c.runs, 50*time.Millisecond)
 			require.Len(t, r.box, 1)

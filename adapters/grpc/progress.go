@@ -7,24 +7,26 @@ import (
 	"github.com/tikvx/tikvx/adapters/dial"
 )
 
-// readProgress changes whenever a part of an answer is read on a link's BatchCommands stream. gRPC delivers whole
-// messages only, and the time to receive a large one can exceed the limits of silence. The value has no unit.
+// readProgress is a counter that grows whenever part of a response is read on a link's BatchCommands stream. gRPC only
+// delivers whole messages, and receiving a large message can take longer than the liveness timeouts. The value has no
+// unit.
 type readProgress struct{ atomic.Uint64 }
 
-// batchStream is BatchCommands, the first stream of its connection.
+// batchStream is the HTTP/2 stream ID of BatchCommands, which is the first stream on its connection.
 const batchStream = 1
 
-// trackedConn follows the HTTP/2 frames that are read from a connection, and reports writes. One goroutine reads it.
+// trackedConn parses the HTTP/2 frames that are read from a connection to update progress, and calls onWrite after each
+// write. Only one goroutine may call Read.
 type trackedConn struct {
 	net.Conn
 	progress *readProgress
 	frames   dial.Frames
-	written  func()
+	onWrite  func()
 }
 
 // Write implements net.Conn.
 func (c *trackedConn) Write(b []byte) (int, error) {
-	defer c.written()
+	defer c.onWrite()
 	return c.Conn.Write(b)
 }
 

@@ -15,14 +15,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// source is a connection from which bytes are read in pieces whose lengths the test draws.
-type source struct {
+// chunkedConn is a connection whose reads return chunks of the lengths that next chooses.
+type chunkedConn struct {
 	net.Conn
 	left []byte
 	next func(limit int) int
 }
 
-func (s *source) Read(b []byte) (int, error) {
+func (s *chunkedConn) Read(b []byte) (int, error) {
 	if len(s.left) == 0 {
 		return 0, io.EOF
 	}
@@ -31,9 +31,9 @@ func (s *source) Read(b []byte) (int, error) {
 	return n, nil
 }
 
-// TestReadProgressOfFirstStream reads frames of several streams in pieces. The value changes with every part of a data
-// payload on the first stream, and with nothing else.
-func TestReadProgressOfFirstStream(t *testing.T) {
+// Frames of several streams are read in pieces. The progress counter must change with every piece of a DATA payload on
+// the first stream, and with nothing else.
+func TestReadProgressCountsOnlyFirstStream(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var all []byte
 		var counted []bool
@@ -49,7 +49,7 @@ func TestReadProgressOfFirstStream(t *testing.T) {
 			}
 		}
 		var p readProgress
-		c := &trackedConn{progress: &p, Conn: &source{left: all, next: func(limit int) int {
+		c := &trackedConn{progress: &p, Conn: &chunkedConn{left: all, next: func(limit int) int {
 			return rapid.IntRange(1, limit).Draw(t, "piece")
 		}}}
 		for buf := make([]byte, 700); ; {
@@ -69,9 +69,9 @@ func TestReadProgressOfFirstStream(t *testing.T) {
 	})
 }
 
-// TestReadProgressOfGRPC checks the assumption that gRPC numbers the streams of a connection in the order in which
-// they are opened: only the first one counts.
-func TestReadProgressOfGRPC(t *testing.T) {
+// readProgress assumes that gRPC numbers a connection's streams in the order in which they are opened. This test checks
+// the assumption against a real server.
+func TestFirstGRPCStreamIsTheBatchStream(t *testing.T) {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	echo := func(_ any, stream grpc.ServerStream) error {

@@ -1,7 +1,7 @@
 package grpc
 
-// slots holds the calls that were sent on one stream, by request id. An id consists of the number of a slot and the
-// number of earlier uses of the slot. The id of a late answer thus differs from that of the next call in the slot.
+// slots holds the calls in flight on one stream, indexed by request ID. An ID combines a slot number with the slot's
+// use count, so a late response cannot match the next call in the same slot.
 type slots struct {
 	list []slot
 	free []uint32
@@ -10,12 +10,12 @@ type slots struct {
 
 type slot struct {
 	call *call
-	// uses counts the calls that have left the slot.
+	// uses counts the calls that have been removed from the slot.
 	uses uint64
 }
 
-// indexBits is the number of bits of an id that contain the number of the slot, which begins with 1. The other bits
-// contain the number of earlier uses.
+// indexBits is the number of low bits of a request ID that hold the slot number, starting at 1. The remaining bits hold
+// the slot's use count.
 const indexBits = 22
 
 // maxSlots limits the calls in flight on one stream.

@@ -7,23 +7,23 @@ import (
 	"pgregory.net/rapid"
 )
 
-// TestSlots compares slots with a map of all ids that were returned.
-func TestSlots(t *testing.T) {
+// The model is a map from each issued request ID to its call.
+func TestSlotsMatchModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var s slots
-		held, gone := map[uint64]*call{}, []uint64{}
+		inUse, released := map[uint64]*call{}, []uint64{}
 		ids := []uint64{}
 		t.Repeat(map[string]func(*rapid.T){
 			"put": func(t *rapid.T) {
 				c := &call{}
 				id := s.put(c)
 				require.NotZero(t, id)
-				require.NotContains(t, held, id)
-				require.NotContains(t, gone, id, "an id is never used twice")
+				require.NotContains(t, inUse, id)
+				require.NotContains(t, released, id, "an id is never used twice")
 				if len(ids) == 0 {
 					require.EqualValues(t, 1, id, "ids begin with 1")
 				}
-				held[id] = c
+				inUse[id] = c
 				ids = append(ids, id)
 				require.Same(t, c, s.peek(id))
 			},
@@ -32,15 +32,15 @@ func TestSlots(t *testing.T) {
 					return
 				}
 				id := rapid.SampledFrom(ids).Draw(t, "id")
-				require.Equal(t, held[id], s.take(id))
-				if held[id] != nil {
-					gone = append(gone, id)
+				require.Equal(t, inUse[id], s.take(id))
+				if inUse[id] != nil {
+					released = append(released, id)
 				}
-				delete(held, id)
+				delete(inUse, id)
 			},
 			"take a random id": func(t *rapid.T) {
 				id := rapid.Uint64().Draw(t, "id")
-				if held[id] == nil {
+				if inUse[id] == nil {
 					require.Nil(t, s.take(id))
 				}
 			},
@@ -49,14 +49,14 @@ func TestSlots(t *testing.T) {
 				n := 0
 				s.takeIf(func(*call) bool { return want }, func(c *call) { n++ })
 				if want {
-					require.Equal(t, len(held), n)
-					for id := range held {
-						gone = append(gone, id)
+					require.Equal(t, len(inUse), n)
+					for id := range inUse {
+						released = append(released, id)
 					}
-					clear(held)
+					clear(inUse)
 				}
 			},
-			"": func(t *rapid.T) { require.Equal(t, len(held), s.used) },
+			"": func(t *rapid.T) { require.Equal(t, len(inUse), s.used) },
 		})
 	})
 }

@@ -18,28 +18,27 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// TestStoppedProcess stops a store's process with SIGSTOP: its sockets stay open, and the kernel still accepts data
-// for them.
-func TestStoppedProcess(t *testing.T) {
+// The store's process is stopped with SIGSTOP. Its sockets stay open, and the kernel still accepts data for them.
+func TestStoppedStoreIsDetectedAsHung(t *testing.T) {
 	t.Parallel()
 	address, pid := startStoreProcess(t)
-	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) }) // before the process is asked to end
-	r := newRig(t, grpc.Config{})
-	requireServed(t, r.ask(address, get("x"), time.Minute))
+	t.Cleanup(func() { _ = syscall.Kill(pid, syscall.SIGCONT) }) // runs before the cleanup that makes the process exit
+	r := newFixture(t, grpc.Config{})
+	requireServed(t, r.send(address, get("x"), time.Minute))
 	stopProcess(t, pid)
-	ev, listened := r.listen(address, get("x"))
+	ev, listened := r.sendTimed(address, get("x"))
 	requireFailed(t, ev, ports.EventLost, ports.CauseHung)
 	require.Less(t, listened, 2*ports.SilenceLimit+ports.SilenceLimit/2)
-	ev, listened = r.listen(address, get("x"))
+	ev, listened = r.sendTimed(address, get("x"))
 	require.Equal(t, ports.EventUnsent, ev.Kind, "the handshake of a new connection is not answered either")
 	require.Less(t, listened, 2*ports.SilenceLimit+ports.SilenceLimit/2)
 	require.NoError(t, syscall.Kill(pid, syscall.SIGCONT))
-	r.untilServed(address)
+	r.retryUntilServed(address)
 }
 
-// listen sends a request, and returns the answer with the time until then. Whenever this process is late, only the time
-// that it meant to wait counts.
-func (r *rig) listen(address string, req ports.Request) (ports.Event, time.Duration) {
+// sendTimed sends a request, and returns its result and the waiting time. The time is counted in fixed steps, so that
+// scheduling delays of this process are excluded.
+func (r *fixture) sendTimed(address string, req ports.Request) (ports.Event, time.Duration) {
 	const step = 20 * time.Millisecond
 	box := make(porttest.Mailbox, 1)
 	to := ports.Endpoint{Store: 1, Address: address}
@@ -53,8 +52,8 @@ func (r *rig) listen(address string, req ports.Request) (ports.Event, time.Durat
 	}
 }
 
-// stopped reports whether all threads of a process have stopped, which takes a moment after the signal.
-func stopped(t *testing.T, pid int) bool {
+// isStopped reports whether a process is in the stopped state, which it reaches shortly after SIGSTOP.
+func isStopped(t *testing.T, pid int) bool {
 	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	require.NoError(t, err)
 	_, state, ok := bytes.Cut(stat, []byte(") "))
@@ -62,20 +61,21 @@ func stopped(t *testing.T, pid int) bool {
 	return state[0] == 'T'
 }
 
-// asClient is set, to the address of a store, in the environment of the client process of TestStoppedClient.
-const asClient = "TIKVX_TEST_CLIENT_OF"
+// clientEnv names the environment variable that passes the store address to the child process of TestStoppedClient.
+const clientEnv = "TIKVX_TEST_CLIENT_OF"
 
 // TestStoppedClient stops a client's process with SIGSTOP while its requests are in flight, for longer than their
-// deadlines and than a store may be silent. The store answers meanwhile. After SIGCONT the client has all answers.
+// deadlines and the liveness timeout. The store responds in the meantime. After SIGCONT the client must receive all
+// replies.
 func TestStoppedClient(t *testing.T) {
 	const deadline = 3 * ports.SilenceLimit
 	requests := []ports.Request{
 		&ports.RawPutRequest{Key: []byte("k"), Value: []byte("v")},
 		&ports.RawCompareAndSwapRequest{Key: []byte("other"), Value: []byte("v"), PreviousAbsent: true},
 	}
-	if address := os.Getenv(asClient); address != "" {
-		r, box := newRig(t, grpc.Config{}), make(porttest.Mailbox, len(requests))
-		r.untilServed(address)
+	if address := os.Getenv(clientEnv); address != "" {
+		r, box := newFixture(t, grpc.Config{}), make(porttest.Mailbox, len(requests))
+		r.retryUntilServed(address)
 		end := r.clock.Now().Add(deadline)
 		for _, req := range requests {
 			r.network.Submit(ports.Endpoint{Store: 1, Address: address}, &header, req, end, ports.Tok{}, box)
@@ -104,7 +104,7 @@ func TestStoppedClient(t *testing.T) {
 	})
 	var out bytes.Buffer
 	client := exec.CommandContext(t.Context(), os.Args[0], "-test.run=^TestStoppedClient$")
-	client.Env, client.Stdout = append(os.Environ(), asClient+"="+s.address), &out
+	client.Env, client.Stdout = append(os.Environ(), clientEnv+"="+s.address), &out
 	require.NoError(t, client.Start())
 	ended := make(chan error, 1)
 	go func() { ended <- client.Wait() }()
@@ -119,7 +119,7 @@ func TestStoppedClient(t *testing.T) {
 	stopProcess(t, client.Process.Pid)
 	close(stop)
 	s.resume()
-	<-time.After(deadline) // the pause of a real process cannot be virtual
+	<-time.After(deadline) // a real process cannot be paused in virtual time
 	require.NoError(t, client.Process.Signal(syscall.SIGCONT))
 	require.NoError(t, <-ended, &out)
 	s.do(func() { require.Equal(t, 1, s.streams, "the connection has stayed") })
@@ -128,7 +128,7 @@ func TestStoppedClient(t *testing.T) {
 // stopProcess sends SIGSTOP, and waits until the process has stopped.
 func stopProcess(t *testing.T, pid int) {
 	require.NoError(t, syscall.Kill(pid, syscall.SIGSTOP))
-	for !stopped(t, pid) {
+	for !isStopped(t, pid) {
 		runtime.Gosched()
 	}
 }

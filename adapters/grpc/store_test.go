@@ -37,38 +37,38 @@ const (
 	healthCheck = "/grpc.health.v1.Health/Check"
 	serving     = "\x08\x01"
 	notServing  = "\x08\x02"
-	// serviceUnknown is a status that a server reports, unlike an empty answer.
+	// serviceUnknown encodes the health status SERVICE_UNKNOWN, which differs from an empty response.
 	serviceUnknown = "\x08\x03"
 )
 
-// store is a gRPC server that implements RawGet, RawPut, KvGet, RawCompareAndSwap and RawGetKeyTTL of TiKV, with
-// failures that tests set. It answers all other commands with an empty reply.
+// store is a fake TiKV gRPC server that implements RawGet, RawPut, KvGet, RawCompareAndSwap and RawGetKeyTTL, with
+// fault injection. All other commands get an empty reply.
 type store struct {
 	address string
 	server  *grpc.Server
 
-	mu     sync.Mutex
-	free   sync.Cond
-	hung   bool
-	quit   bool
-	health string
-	data   map[string][]byte
-	// frames counts the received frames, requests the executed requests, unary the calls outside the stream.
+	mu      sync.Mutex
+	changed sync.Cond
+	hung    bool
+	quit    bool
+	health  string
+	data    map[string][]byte
+	// frames counts received frames, requests counts executed requests, and unary counts unary calls.
 	frames, requests, unary int
-	// streams counts the BatchCommands streams. The first mute of them receive requests and answer nothing.
-	streams, mute int
-	// rewrite, when set, replaces the answer to a received frame. No answer is sent if it is empty, and an error ends
-	// the stream.
+	// streams counts the BatchCommands streams. The first mutedStreams streams receive requests but never respond.
+	streams, mutedStreams int
+	// rewrite, if set, replaces the response to a received frame. An empty response is not sent, and an error ends the
+	// stream.
 	rewrite func(received *wire.Frame, answer []byte) ([]byte, error)
-	// refuse, when set, is the error of calls outside the stream.
-	refuse error
-	// stalled, when set, is a command that is executed outside the stream, but not answered until the store resumes or
+	// unaryErr, if set, is returned for all unary calls except health checks.
+	unaryErr error
+	// stalled, if set, is a command type whose unary calls are executed, but get no response until the store resumes or
 	// stops.
 	stalled ports.Verb
-	// clogged: requests other than health checks are not read until the store resumes or stops.
+	// clogged blocks all requests except health checks until the store resumes or stops.
 	clogged bool
-	// received is the last request.
-	received string
+	// lastRequest is the command type and the encoded body of the last executed request.
+	lastRequest string
 	// executed, when set, receives a value for each executed request, unless it is full.
 	executed chan<- struct{}
 }
@@ -81,8 +81,8 @@ func newStore(t testing.TB, options ...grpc.ServerOption) *store {
 	return s
 }
 
-// storeIn starts a store in a network in memory.
-func storeIn(t *testing.T, memory *dialtest.Network) *store {
+// newMemoryStore starts a store on an in-memory network.
+func newMemoryStore(t *testing.T, memory *dialtest.Network) *store {
 	s := serveOn(memory.Listen())
 	t.Cleanup(s.stop)
 	return s
@@ -90,7 +90,7 @@ func storeIn(t *testing.T, memory *dialtest.Network) *store {
 
 func serveOn(listener net.Listener, options ...grpc.ServerOption) *store {
 	s := &store{address: listener.Addr().String(), data: map[string][]byte{}, health: serving}
-	s.free.L = &s.mu
+	s.changed.L = &s.mu
 	options = append(options, grpc.ForceServerCodecV2(bytesCodec{}), grpc.UnknownServiceHandler(s.handle))
 	s.server = grpc.NewServer(options...)
 	go s.server.Serve(listener)
@@ -100,7 +100,7 @@ func serveOn(listener net.Listener, options ...grpc.ServerOption) *store {
 func (s *store) stop() {
 	s.mu.Lock()
 	s.quit = true
-	s.free.Broadcast()
+	s.changed.Broadcast()
 	s.mu.Unlock()
 	s.server.Stop()
 }
@@ -115,7 +115,7 @@ func (s *store) resume() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.hung, s.stalled, s.clogged = false, ports.VerbNone, false
-	s.free.Broadcast()
+	s.changed.Broadcast()
 }
 
 // do calls a function under the store's lock.
@@ -125,10 +125,10 @@ func (s *store) do(f func()) {
 	f()
 }
 
-// wait waits while the store hangs. It returns false when the store stops. The lock is held.
+// wait waits while the store hangs. It returns false when the store stops. s.mu must be held.
 func (s *store) wait() bool {
 	for s.hung && !s.quit {
-		s.free.Wait()
+		s.changed.Wait()
 	}
 	return !s.quit
 }
@@ -150,11 +150,11 @@ func (s *store) handle(_ any, stream grpc.ServerStream) error {
 	answer := []byte(s.health)
 	if method != healthCheck {
 		for s.clogged && !s.quit {
-			s.free.Wait()
+			s.changed.Wait()
 		}
 		s.unary++
-		if s.refuse != nil {
-			return s.refuse
+		if s.unaryErr != nil {
+			return s.unaryErr
 		}
 		verb, ok := wire.VerbOf(method)
 		if !ok {
@@ -162,7 +162,7 @@ func (s *store) handle(_ any, stream grpc.ServerStream) error {
 		}
 		answer = s.execute(verb, body)
 		for s.stalled == verb && !s.quit {
-			s.free.Wait()
+			s.changed.Wait()
 		}
 	}
 	return stream.SendMsg(&answer)
@@ -173,7 +173,7 @@ func (s *store) batch(stream grpc.ServerStream) error {
 	var mute bool
 	s.do(func() {
 		s.streams++
-		mute = s.streams <= s.mute
+		mute = s.streams <= s.mutedStreams
 	})
 	for {
 		var body []byte
@@ -185,13 +185,13 @@ func (s *store) batch(stream grpc.ServerStream) error {
 		}
 		s.do(func() {
 			for s.clogged && !s.quit {
-				s.free.Wait()
+				s.changed.Wait()
 			}
 		})
 		if err := frame.Parse(body); err != nil {
 			return err
 		}
-		answer, err := s.answer(&frame)
+		answer, err := s.respond(&frame)
 		if err != nil {
 			return err
 		}
@@ -204,7 +204,7 @@ func (s *store) batch(stream grpc.ServerStream) error {
 	}
 }
 
-func (s *store) answer(frame *wire.Frame) ([]byte, error) {
+func (s *store) respond(frame *wire.Frame) ([]byte, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.frames++
@@ -234,7 +234,7 @@ func (s *store) execute(verb ports.Verb, body []byte) []byte {
 	if err != nil {
 		panic(err)
 	}
-	s.received = fmt.Sprintf("%v %x", verb, body)
+	s.lastRequest = fmt.Sprintf("%v %x", verb, body)
 	if r.Cluster != 1 && verb != ports.VerbStoreSafeTS {
 		panic("a request has no cluster id")
 	}

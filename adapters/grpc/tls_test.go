@@ -21,11 +21,11 @@ func TestTLSReadsItsFilesAtEachHandshake(t *testing.T) {
 	s := newStore(t, grpclib.Creds(credentials.NewTLS(right.Server(tls.RequireAndVerifyClientCert))))
 	files := certs.In(t.TempDir())
 
-	r := newRig(t, grpc.Config{CA: files.CA, Cert: files.Cert, Key: files.Key})
+	r := newFixture(t, grpc.Config{CA: files.CA, Cert: files.Cert, Key: files.Key})
 	refused := func(why, text string) {
 		t.Helper()
 		r.network.Forget(ports.Endpoint{Store: 1, Address: s.address})
-		ev := r.ask(s.address, get("k"), time.Minute)
+		ev := r.send(s.address, get("k"), time.Minute)
 		require.Equal(t, ports.EventUnsent, ev.Kind, why)
 		require.Equal(t, ports.CauseConnection, ev.Cause.Kind, why)
 		require.Contains(t, ev.Cause.Text, s.address)
@@ -40,13 +40,12 @@ func TestTLSReadsItsFilesAtEachHandshake(t *testing.T) {
 	refused("another CA has signed the store's certificate", "unknown authority")
 	right.WriteCA(files)
 	r.network.Forget(ports.Endpoint{Store: 1, Address: s.address})
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
+	requireServed(t, r.send(s.address, get("k"), time.Minute))
 }
 
-// TestTLSConfig uses a tls.Config in place of files.
-func TestTLSConfig(t *testing.T) {
+func TestTLSConfigReplacesFiles(t *testing.T) {
 	authority := certs.New(t)
 	s := newStore(t, grpclib.Creds(credentials.NewTLS(authority.Server(tls.NoClientCert))))
-	r := newRig(t, grpc.Config{TLS: &tls.Config{RootCAs: authority.Pool()}})
-	requireServed(t, r.ask(s.address, get("k"), time.Minute))
+	r := newFixture(t, grpc.Config{TLS: &tls.Config{RootCAs: authority.Pool()}})
+	requireServed(t, r.send(s.address, get("k"), time.Minute))
 }

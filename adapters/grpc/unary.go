@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// callUnary makes a call outside the stream, on a goroutine of its own.
+// callUnary sends cl as a unary RPC in a new goroutine.
 func (l *link) callUnary(cl *call) {
-	if l.conn.network.start(func() { l.finishUnary(cl) }) {
+	if l.conn.network.start(func() { l.runUnary(cl) }) {
 		return
 	}
 	now := l.conn.network.clock.Now()
@@ -21,9 +21,9 @@ func (l *link) callUnary(cl *call) {
 	cl.fail(ports.EventUnsent, now, networkClosed)
 }
 
-// finishUnary sends the request of a unary call and posts the result.
-func (l *link) finishUnary(cl *call) {
-	in := incoming{alone: true}
+// runUnary sends the request of a unary call and posts the result.
+func (l *link) runUnary(cl *call) {
+	in := incoming{unary: true}
 	kind := ports.EventUnsent
 	n := l.conn.network
 	err := n.call(l.ctx, cl.deadline.Sub(n.clock.Now()), func(ctx context.Context) (err error) {
@@ -43,8 +43,8 @@ func (l *link) finishUnary(cl *call) {
 	}
 }
 
-// exchange sends a request outside the stream and waits for the reply. Nothing is sent unless NewStream succeeds;
-// after that gRPC does not report whether the request was sent.
+// exchange sends a unary request and waits for the reply. It returns the event kind to post on error: Unsent if
+// NewStream fails, and Lost after that, because gRPC does not report whether the request was sent.
 func (l *link) exchange(ctx context.Context, cl *call, in *incoming) (ports.EventKind, error) {
 	n := l.conn.network
 	stream, err := l.client.NewStream(ctx, &grpc.StreamDesc{}, wire.Method(cl.verb), grpc.ForceCodecV2(codec{}))
@@ -59,7 +59,7 @@ func (l *link) exchange(ctx context.Context, cl *call, in *incoming) (ports.Even
 	return ports.EventLost, stream.RecvMsg(in)
 }
 
-// answeredByStore reports whether a unary call ended with an answer of the store, which may be an error.
+// answeredByStore reports whether a unary call ended with a response from the store, which may be an error.
 func answeredByStore(err error) bool {
 	switch status.Code(err) {
 	case codes.Canceled, codes.DeadlineExceeded, codes.Unavailable:
@@ -69,17 +69,18 @@ func answeredByStore(err error) bool {
 	}
 }
 
-// endUnary records the end of a unary call, and returns the cause if the link has ended. A server that ended the
-// stream with CauseUnimplemented may have executed unary calls, so that their cause is unknownCommand.
+// endUnary records the end of a unary call, and returns the link's cause if the link has ended. It replaces
+// CauseUnimplemented with unknownCommand, because a server that rejected the stream may still have executed unary
+// calls.
 func (l *link) endUnary(cl *call, now ports.Instant, answered bool) ports.Cause {
 	c := l.conn
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	l.unary--
 	l.unaryBytes -= len(cl.body)
-	c.used = now
+	c.lastUsed = now
 	if answered {
-		l.served = true
+		l.responded = true
 	}
 	if l.cause.Kind == ports.CauseUnimplemented {
 		return unknownCommand
