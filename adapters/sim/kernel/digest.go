@@ -2,18 +2,18 @@ package kernel
 
 import "encoding/binary"
 
-// Digest is a running hash over what happens. It is cheap, the same on every machine, and no protection against malice.
+// Digest is a running hash of a simulation's events. It is cheap and platform-independent, but not cryptographic.
 type Digest uint64
 
-// Start is the digest of nothing.
+// Start is the initial value of a digest.
 const Start Digest = 0xcbf29ce484222325
 
 const prime = 0x9e3779b97f4a7c15
 
 // Add adds a number.
-func (d *Digest) Add(v uint64) { *d = d.with(v) }
+func (d *Digest) Add(v uint64) { *d = d.mix(v) }
 
-func (d Digest) with(v uint64) Digest {
+func (d Digest) mix(v uint64) Digest {
 	x := (uint64(d) ^ v) * prime
 	return Digest(x ^ x>>29)
 }

@@ -1,5 +1,5 @@
-// Package kernel runs a simulation, whatever is simulated: events on an agenda in virtual time, tasks on coroutines, a
-// chooser for what can happen in more than one way, and a hash and a trace of what has happened.
+// Package kernel is a generic discrete-event simulator. It provides an event queue in virtual time, tasks that run on
+// coroutines, a chooser for nondeterministic decisions, and a hash and a trace of each run.
 //
-// An [Event] is opaque here. Packages that simulate something plan events of their own with [Kernel.Add].
+// An [Event] is opaque to the kernel. Other packages define their own events and schedule them with [Kernel.Add].
 package kernel

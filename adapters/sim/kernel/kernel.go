@@ -9,15 +9,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Kernel lets events happen, one after the other, in virtual time. It asks the chooser, counts faults, and hashes and
-// traces what happens. One goroutine uses it.
+// Kernel runs events one at a time in virtual time. It consults the chooser, counts injected faults, and hashes and
+// traces the run. It is not safe for concurrent use.
 type Kernel struct {
-	// Chooser decides what can happen in more than one way. Faults are the classes of faults that it may choose.
+	// Chooser makes the nondeterministic decisions. Faults holds the fault classes that it may inject.
 	Chooser choose.Chooser
 	Faults  choose.FaultSet
-	// Healed: no fault begins any more.
+	// Healed stops the injection of new faults.
 	Healed bool
-	// Trace receives a line for each note that Describe has a text for; with nil, none is made.
+	// Trace receives a line for each note for which Describe returns text. A nil Trace disables tracing.
 	Trace    io.Writer
 	Describe func(n Note, a, b, c uint64) string
 
@@ -25,73 +25,73 @@ type Kernel struct {
 	events  uint64
 	hash    Digest
 	running *Task
-	agenda  agenda
+	queue   eventQueue
 	counts  choose.Counts
 	tasks   []*Task
 }
 
-// New returns a kernel. Its time begins above 0.
+// New returns a kernel. Its clock starts above 0.
 func New(chooser choose.Chooser, faults choose.FaultSet) *Kernel {
 	return &Kernel{Chooser: chooser, Faults: faults, now: ports.Instant(time.Second), hash: Start}
 }
 
-// Now returns the present instant.
+// Now returns the current virtual time.
 func (k *Kernel) Now() ports.Instant { return k.now }
 
-// Advance lets time pass until an instant at least, without an event.
+// Advance moves the clock forward to the given time without running events. It never moves the clock back.
 func (k *Kernel) Advance(to ports.Instant) { k.now = max(k.now, to) }
 
-// Next returns the instant of the next event, [ports.Never] when there is none.
-func (k *Kernel) Next() ports.Instant { return k.agenda.next() }
+// Next returns the time of the next event, or [ports.Never] if there is none.
+func (k *Kernel) Next() ports.Instant { return k.queue.next() }
 
-// Add plans an event. One whose instant has passed happens next.
-func (k *Kernel) Add(at ports.Instant, e Event) { k.agenda.add(at, e) }
+// Add schedules an event. An event whose time has passed runs next.
+func (k *Kernel) Add(at ports.Instant, e Event) { k.queue.add(at, e) }
 
-// After plans a call of f.
-func (k *Kernel) After(at ports.Instant, f func()) { k.agenda.add(max(at, k.now), call(f)) }
+// After schedules a call of f at the given time.
+func (k *Kernel) After(at ports.Instant, f func()) { k.queue.add(max(at, k.now), funcEvent(f)) }
 
-// call is an event that is a function.
-type call func()
+// funcEvent adapts a function to an [Event].
+type funcEvent func()
 
 // Happen implements [Event].
-func (f call) Happen() { f() }
+func (f funcEvent) Happen() { f() }
 
-// Planned calls f with each event that has not happened yet, in no order.
-func (k *Kernel) Planned(f func(Event)) { k.agenda.each(f) }
+// Planned calls f for every pending event, in unspecified order.
+func (k *Kernel) Planned(f func(Event)) { k.queue.each(f) }
 
-// Step lets the next event happen and reports whether there was one.
+// Step runs the next event and reports whether there was one.
 func (k *Kernel) Step() bool {
-	e, at := k.agenda.pop(ports.Never)
+	e, at := k.queue.pop(ports.Never)
 	if e != nil {
-		k.happen(e, at)
+		k.runEvent(e, at)
 	}
 	return e != nil
 }
 
-// happen lets an event happen that was taken from the agenda.
-func (k *Kernel) happen(e Event, at ports.Instant) {
+// runEvent advances the clock and runs an event that was removed from the queue.
+func (k *Kernel) runEvent(e Event, at ports.Instant) {
 	k.now = max(k.now, at)
 	k.events++
 	e.Happen()
 }
 
-// Run steps until done reports true, at most until the given instant, and returns what done said last. A nil done never
-// is.
+// Run runs events until done returns true or the clock reaches until. It reports whether done returned true. A nil done
+// is never true.
 func (k *Kernel) Run(until ports.Instant, done func() bool) bool {
 	for {
 		if done != nil && done() {
 			return true
 		}
-		e, at := k.agenda.pop(until)
+		e, at := k.queue.pop(until)
 		if e == nil {
 			k.now = max(k.now, until)
 			return false
 		}
-		k.happen(e, at)
+		k.runEvent(e, at)
 	}
 }
 
-// Choose asks the chooser, unless there is nothing to choose from.
+// Choose returns the chooser's decision among n alternatives. It returns 0 without consulting the chooser if n < 2.
 func (k *Kernel) Choose(site choose.Site, n int) int {
 	if n < 2 {
 		return 0
@@ -103,10 +103,10 @@ func (k *Kernel) Choose(site choose.Site, n int) int {
 	return value
 }
 
-// Faultless reports whether no fault can begin, so that no site of faults needs to be asked.
+// Faultless reports whether fault injection is off, so that fault sites can be skipped.
 func (k *Kernel) Faultless() bool { return k.Healed || k.Faults == 0 }
 
-// Choice asks a site of faults: 0 when faults are over, or not allowed.
+// Choice is Choose for a fault site. It returns 0 if the cluster is healed or none of the site's faults is allowed.
 func (k *Kernel) Choice(site choose.Site, n int) int {
 	if k.Healed || k.Faults&site.Faults() == 0 {
 		return 0
@@ -114,7 +114,7 @@ func (k *Kernel) Choice(site choose.Site, n int) int {
 	return k.Choose(site, n)
 }
 
-// Fault asks a site whether a fault happens now, and counts it.
+// Fault reports whether to inject a fault at a site now. It counts the fault if so.
 func (k *Kernel) Fault(site choose.Site, f choose.Fault) bool {
 	if k.Choice(site, 2) == 0 {
 		return false
@@ -123,19 +123,19 @@ func (k *Kernel) Fault(site choose.Site, f choose.Fault) bool {
 	return true
 }
 
-// Count counts a fault that happens now.
+// Count records that a fault was injected.
 func (k *Kernel) Count(f choose.Fault) {
 	k.counts[f]++
 	k.Note(NoteFault, uint64(f), 0, 0)
 }
 
-// Counts returns how often each fault has happened.
+// Counts returns the number of injected faults per class.
 func (k *Kernel) Counts() choose.Counts { return k.counts }
 
-// Events returns the number of events that happened.
+// Events returns the number of events that have run.
 func (k *Kernel) Events() uint64 { return k.events }
 
-// Travel returns the time that a message needs.
+// Travel chooses the latency of a message.
 func (k *Kernel) Travel() ports.Instant {
 	return TravelTime * ports.Instant(1+k.Chooser.Choose(choose.SiteDelay, 16))
 }

@@ -1,9 +1,9 @@
 package kernel
 
-// Note is one kind of fact about a run. Its number is a part of the hashes of runs.
+// Note is a kind of record in the hash and trace of a run. Its numeric value is part of the hash.
 type Note uint8
 
-// The notes, in the order in which they came to be: new ones are appended.
+// The notes. Append new notes at the end, because renumbering changes the hashes of runs.
 const (
 	NoteSubmit Note = iota
 	NoteArrive

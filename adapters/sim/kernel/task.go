@@ -6,25 +6,26 @@ import (
 	"time"
 )
 
-// Task runs ordinary blocking code inside the world, on a coroutine: whenever the code has to wait, the task is parked
-// and the world goes on. Only one task runs at a time, in an order that the world decides, so that runs repeat.
+// Task runs ordinary blocking code on a coroutine inside the simulation. When the code has to wait, the task parks and
+// the simulation continues. Only one task runs at a time, in an order that the kernel determines, so runs are
+// reproducible.
 type Task struct {
 	kernel *Kernel
 	name   string
-	place  int
+	index  int
 	next   func() (struct{}, bool)
 	stop   func()
 	yield  func(struct{}) bool
-	// due: a resumption is on the agenda, or the task was unparked while it ran.
-	due, parked, abandoned, done bool
+	// wakePending is set if a resume event is scheduled, or if the task was unparked while running.
+	wakePending, parked, abandoned, done bool
 }
 
-// errStopped unwinds a task whose world was closed.
+// errStopped is the panic value that unwinds a task when the simulation is closed.
 var errStopped = errors.New("sim: the world was closed")
 
-// Go starts f as a task, as an event at the present instant. The names of tasks appear in traces.
+// Go schedules f to start as a task at the current time. The name appears in traces.
 func (k *Kernel) Go(name string, f func(t *Task)) *Task {
-	t := &Task{kernel: k, name: name, place: len(k.tasks), parked: true}
+	t := &Task{kernel: k, name: name, index: len(k.tasks), parked: true}
 	k.tasks = append(k.tasks, t)
 	t.next, t.stop = iter.Pull(func(yield func(struct{}) bool) {
 		t.yield = yield
@@ -39,47 +40,47 @@ func (k *Kernel) Go(name string, f func(t *Task)) *Task {
 	return t
 }
 
-// resumption is the event with which a task goes on.
-type resumption struct{ task *Task }
+// resumeEvent is the event that resumes a task.
+type resumeEvent struct{ task *Task }
 
 // Happen implements [Event].
-func (r resumption) Happen() { r.task.kernel.resume(r.task) }
+func (r resumeEvent) Happen() { r.task.kernel.resume(r.task) }
 
 // resume runs a task until it parks or returns.
 func (k *Kernel) resume(t *Task) {
 	if t.done || t.abandoned {
 		return
 	}
-	k.Note(NoteTask, uint64(t.place), 0, 0)
-	t.due, t.parked = false, false
+	k.Note(NoteTask, uint64(t.index), 0, 0)
+	t.wakePending, t.parked = false, false
 	before := k.running
 	k.running = t
 	_, alive := t.next()
 	k.running = before
 	if !alive {
-		t.end()
+		t.finish()
 	}
 }
 
-// end takes a task off the world's list.
-func (t *Task) end() {
+// finish marks the task as done and removes it from the kernel's task list.
+func (t *Task) finish() {
 	t.done = true
 	tasks := t.kernel.tasks
 	last := len(tasks) - 1
-	tasks[t.place] = tasks[last]
-	tasks[t.place].place = t.place
+	tasks[t.index] = tasks[last]
+	tasks[t.index].index = t.index
 	tasks[last] = nil
 	t.kernel.tasks = tasks[:last]
 }
 
-// Current returns the task that runs now, nil outside tasks.
+// Current returns the running task, or nil if no task is running.
 func (k *Kernel) Current() *Task { return k.running }
 
-// Park suspends the task until Unpark. Called by the task itself; when the world is closed meanwhile, Park does not
-// return: it unwinds the task with a panic that [Kernel.Go] catches.
+// Park suspends the task until Unpark is called. Only the task itself may call it. If the simulation is closed in the
+// meantime, Park does not return: it unwinds the task with a panic that [Kernel.Go] recovers.
 func (t *Task) Park() {
-	if t.due {
-		t.due = false
+	if t.wakePending {
+		t.wakePending = false
 		return
 	}
 	t.parked = true
@@ -97,31 +98,32 @@ func (t *Task) ParkWhile(f func() bool) {
 	}
 }
 
-// Unpark lets a parked task go on, as an event of its own at the present instant. Unparking a task that runs makes its
-// next Park return at once; more than once is once.
+// Unpark schedules a parked task to resume at the current time. If the task is running, its next Park returns
+// immediately. Repeated calls have the same effect as one.
 func (t *Task) Unpark() {
-	if t.due || t.done {
+	if t.wakePending || t.done {
 		return
 	}
-	t.due = true
+	t.wakePending = true
 	if t.parked {
-		t.kernel.agenda.add(t.kernel.now, resumption{t})
+		t.kernel.queue.add(t.kernel.now, resumeEvent{t})
 	}
 }
 
-// Sleep parks the task for a time.
+// Sleep parks the task for d of virtual time.
 func (t *Task) Sleep(d time.Duration) {
-	over := false
+	elapsed := false
 	t.kernel.After(t.kernel.now.Add(d), func() {
-		over = true
+		elapsed = true
 		t.Unpark()
 	})
-	for !over {
+	for !elapsed {
 		t.Park()
 	}
 }
 
-// Abandon never resumes the task again: its process has crashed. It is unwound when the world is closed.
+// Abandon prevents the task from resuming, as if its process had crashed. The task is unwound when the simulation is
+// closed.
 func (t *Task) Abandon() { t.abandoned = true }
 
 // Done reports whether the task has returned.
@@ -130,7 +132,7 @@ func (t *Task) Done() bool { return t.done }
 // Name returns the task's name.
 func (t *Task) Name() string { return t.name }
 
-// Close unwinds all tasks. Nothing may happen afterwards.
+// Close unwinds all tasks. No event may run afterwards.
 func (k *Kernel) Close() {
 	for len(k.tasks) > 0 {
 		t := k.tasks[len(k.tasks)-1]
@@ -138,6 +140,6 @@ func (k *Kernel) Close() {
 		k.running = t
 		t.stop()
 		k.running = before
-		t.end()
+		t.finish()
 	}
 }

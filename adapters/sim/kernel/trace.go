@@ -5,13 +5,13 @@ import (
 	"time"
 )
 
-// Hash returns the running hash over everything that happened. Two runs with equal hashes were the same run.
+// Hash returns the running hash of the run. Runs with equal hashes had the same events.
 func (k *Kernel) Hash() *Digest { return &k.hash }
 
-// Note adds to the hash, and to the trace, what happens now.
+// Note adds a record with the current time to the hash and the trace.
 func (k *Kernel) Note(n Note, a, b, c uint64) {
-	hash := k.hash.with(uint64(n)<<56 ^ uint64(k.now))
-	k.hash = hash.with(a ^ b<<20 ^ b>>44).with(c)
+	hash := k.hash.mix(uint64(n)<<56 ^ uint64(k.now))
+	k.hash = hash.mix(a ^ b<<20 ^ b>>44).mix(c)
 	if k.Trace != nil {
 		k.traceNote(n, a, b, c)
 	}
@@ -23,7 +23,7 @@ func (k *Kernel) traceNote(n Note, a, b, c uint64) {
 	}
 }
 
-// Printf writes a line of the trace. Callers check that there is one when arguments cost something.
+// Printf writes a line to the trace, if tracing is on. Callers check Trace first if the arguments are expensive.
 func (k *Kernel) Printf(format string, args ...any) {
 	if k.Trace == nil {
 		return

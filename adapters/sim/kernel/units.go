@@ -6,10 +6,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// OperatorTime is the unit of time that PD needs to have something done by a region.
+// OperatorTime is the unit of time that a PD operator takes to run on a region.
 const OperatorTime = 4 * HeartbeatTime
 
-// The units of time. Choosers multiply them.
+// The units of simulated delays. A delay is a unit multiplied by a factor from the chooser.
 const (
 	TravelTime    = ports.Instant(50 * time.Microsecond)
 	ExecuteTime   = ports.Instant(20 * time.Microsecond)

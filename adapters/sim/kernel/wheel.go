@@ -6,43 +6,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// wheel holds what happens within two milliseconds, by the time at which it happens: each spoke is for 8 µs, and most
-// have nothing or one thing. The spokes are lists through one array, in which the place that was freed last is used
-// next, so that the few events under way stay in the same few lines of the cache.
+// wheel is a timing wheel for events that are due within two milliseconds. Each bucket covers 8 µs and usually holds at
+// most one event. The buckets are linked lists in one array. The most recently freed entry is reused first, so the few
+// pending events stay in the same cache lines.
 type wheel struct {
-	// now is the latest instant from which on nothing was missed: what is added lies behind it.
+	// now is the start of the wheel's time window. No event in the wheel is earlier.
 	now ports.Instant
-	// entries are numbered from 1; 0 ends a list. free begins the list of those without an event.
-	entries []entry
+	// entries are numbered from 1, and 0 ends a list. free is the head of the list of unused entries.
+	entries []wheelEntry
 	free    uint32
-	// taken has a bit for each spoke that is not empty. spokes begin the lists, each in the order in which it happens.
-	taken  [spokes / 64]uint64
-	spokes [spokes]uint32
+	// occupied has one bit per nonempty bucket. heads holds the first entry of each bucket's list, which is sorted by
+	// time.
+	occupied [numBuckets / 64]uint64
+	heads    [numBuckets]uint32
 }
 
-type entry struct {
-	slot
+type wheelEntry struct {
+	queuedEvent
 	next uint32
 }
 
 const (
-	spokes     = 256
-	spokeShift = 13
-	// maxWalk is how many entries of a spoke a new one may pass, so that the time for a crowd of events is not quadratic.
+	numBuckets  = 256
+	bucketShift = 13
+	// maxWalk limits the entries that an insertion scans, so that inserting many events into one bucket is not quadratic.
 	maxWalk = 16
 )
 
-func spokeOf(at ports.Instant) uint { return uint(at>>spokeShift) % spokes }
+func bucketOf(at ports.Instant) uint { return uint(at>>bucketShift) % numBuckets }
 
-// near reports whether the wheel has a spoke for an instant.
-func (w *wheel) near(at ports.Instant) bool {
-	return at >= w.now && at>>spokeShift-w.now>>spokeShift < spokes
+// covers reports whether a time is within the wheel's window.
+func (w *wheel) covers(at ports.Instant) bool {
+	return at >= w.now && at>>bucketShift-w.now>>bucketShift < numBuckets
 }
 
-// place returns the link at which an event that is near belongs, behind the others of its instant; nil if the way there
-// is too long.
-func (w *wheel) place(at ports.Instant) *uint32 {
-	link := &w.spokes[spokeOf(at)]
+// findLink returns the link at which to insert an event, after other events with the same time. The time must be within
+// the window. It returns nil after scanning maxWalk entries.
+func (w *wheel) findLink(at ports.Instant) *uint32 {
+	link := &w.heads[bucketOf(at)]
 	for range maxWalk {
 		if *link == 0 || w.entries[*link-1].at > at {
 			return link
@@ -52,45 +53,45 @@ func (w *wheel) place(at ports.Instant) *uint32 {
 	return nil
 }
 
-// grow adds a free entry when there is none.
+// grow adds one free entry. The free list must be empty.
 func (w *wheel) grow() {
-	w.entries = append(w.entries, entry{})
+	w.entries = append(w.entries, wheelEntry{})
 	w.free = uint32(len(w.entries))
 }
 
-// insert puts an event into a free entry, at its place.
+// insert stores an event in a free entry and inserts the entry at link.
 func (w *wheel) insert(link *uint32, at ports.Instant, order uint64, e Event) {
-	added, i := &w.entries[w.free-1], spokeOf(at)
+	added, i := &w.entries[w.free-1], bucketOf(at)
 	added.at, added.order, added.event = at, order, e
 	w.free, added.next, *link = added.next, *link, w.free
-	w.taken[i/64] |= 1 << (i % 64)
+	w.occupied[i/64] |= 1 << (i % 64)
 }
 
-// first returns the first spoke that has an entry, spokes when there is none.
+// first returns the earliest nonempty bucket, or numBuckets if the wheel is empty.
 func (w *wheel) first() uint {
-	from := spokeOf(w.now)
-	// The word with which the search begins comes again at its end, for the spokes before from.
-	for i := from; i < from+spokes; i = i&^63 + 64 {
-		if ahead := w.taken[i%spokes/64] >> (i % 64); ahead != 0 {
-			return (i + uint(bits.TrailingZeros64(ahead))) % spokes
+	from := bucketOf(w.now)
+	// The search wraps around and visits its first bitmap word again, to cover the buckets before from.
+	for i := from; i < from+numBuckets; i = i&^63 + 64 {
+		if ahead := w.occupied[i%numBuckets/64] >> (i % 64); ahead != 0 {
+			return (i + uint(bits.TrailingZeros64(ahead))) % numBuckets
 		}
 	}
-	return spokes
+	return numBuckets
 }
 
-// head returns the first entry of a spoke that has one.
-func (w *wheel) head(spoke uint) *entry { return &w.entries[w.spokes[spoke]-1] }
+// head returns the first entry of a nonempty bucket.
+func (w *wheel) head(bucket uint) *wheelEntry { return &w.entries[w.heads[bucket]-1] }
 
-// pop removes the first entry, which is the head of a spoke, and lets the wheel begin at its instant.
-func (w *wheel) pop(spoke uint, first *entry) Event {
+// pop removes first, which must be the head of the bucket, and advances the window to its time.
+func (w *wheel) pop(bucket uint, first *wheelEntry) Event {
 	e := first.event
 	if first.next == 0 {
-		w.taken[spoke/64] &^= 1 << (spoke % 64)
+		w.occupied[bucket/64] &^= 1 << (bucket % 64)
 	}
-	w.spokes[spoke], first.next, w.free = first.next, w.free, w.spokes[spoke]
+	w.heads[bucket], first.next, w.free = first.next, w.free, w.heads[bucket]
 	first.event, w.now = nil, first.at
 	return e
 }
 
-// turn lets the wheel begin at an instant before which there is nothing on it.
-func (w *wheel) turn(at ports.Instant) { w.now = max(w.now, at) }
+// advance moves the start of the window forward to at. The wheel must hold no earlier event.
+func (w *wheel) advance(at ports.Instant) { w.now = max(w.now, at) }

@@ -11,27 +11,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// numbered is an event that has the place in which it was added.
-type numbered uint64
+// numberedEvent is an event that carries its insertion order.
+type numberedEvent uint64
 
-func (numbered) Happen() {}
+func (numberedEvent) Happen() {}
 
-// The agenda is held against a list: the earliest first, and of those the one that was added first.
-func TestAgendaAgainstList(t *testing.T) {
+// The queue is compared with a plain list: the earliest event comes first, and ties keep their insertion order.
+func TestEventQueueMatchesList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var a agenda
-		var list []slot
+		var a eventQueue
+		var list []queuedEvent
 		now, added := ports.Instant(1e6), uint64(0)
 		at := rapid.OneOf(rapid.Int64Range(-1000, 1000), rapid.Int64Range(0, 3e6), rapid.Int64Range(0, 2e9),
 			rapid.Just(int64(ports.Never)))
 		add := func(when ports.Instant) {
 			added++
-			a.add(when, numbered(added))
-			list = append(list, slot{at: when, order: added, event: numbered(added)})
+			a.add(when, numberedEvent(added))
+			list = append(list, queuedEvent{at: when, order: added, event: numberedEvent(added)})
 		}
 		t.Repeat(map[string]func(*rapid.T){
 			"add": func(t *rapid.T) { add(now.Add(time.Duration(at.Draw(t, "at")))) },
-			// One instant can have events in the heap and on the wheel.
+			// Events with the same time can be in both the heap and the wheel.
 			"add to an instant": func(t *rapid.T) {
 				if len(list) > 0 {
 					add(rapid.SampledFrom(list).Draw(t, "slot").at)
@@ -72,39 +72,39 @@ func TestAgendaAgainstList(t *testing.T) {
 	})
 }
 
-// An event that was planned from afar comes before one that is added to its instant when that is near.
-func TestAgendaKeepsOrderOfAnInstant(t *testing.T) {
-	var a agenda
+// An event in the heap runs before an event with the same time that was later added to the wheel.
+func TestEventQueueKeepsInsertionOrderOfTies(t *testing.T) {
+	var a eventQueue
 	far := ports.Instant(time.Second)
-	a.add(far, numbered(1))
-	a.add(far-1, numbered(0))
-	for i := range numbered(3) {
+	a.add(far, numberedEvent(1))
+	a.add(far-1, numberedEvent(0))
+	for i := range numberedEvent(3) {
 		e, _ := a.pop(far)
 		require.Equal(t, i, e)
 		a.add(far, i+2)
 	}
 }
 
-// Events of one instant do not make a list of the wheel long, which each of them would have to pass, and keep their
-// order when the list has room again.
-func TestAgendaWithCrowd(t *testing.T) {
-	const crowd = 1000
-	var a agenda
-	for i := range numbered(crowd) {
+// Many events with the same time overflow into the heap instead of making a bucket long. They keep their order when the
+// bucket has room again.
+func TestEventQueueOverflowsFullBucketInOrder(t *testing.T) {
+	const count = 1000
+	var a eventQueue
+	for i := range numberedEvent(count) {
 		a.add(1, i)
 	}
-	require.Len(t, a.slots, crowd-maxWalk)
-	for i := range numbered(3 * crowd) {
+	require.Len(t, a.heap, count-maxWalk)
+	for i := range numberedEvent(3 * count) {
 		e, _ := a.pop(1)
 		require.Equal(t, i, e)
-		a.add(1, crowd+i)
+		a.add(1, count+i)
 	}
 }
 
-// BenchmarkAgenda adds a message and a timer that is far away for each message that happens.
-func BenchmarkAgenda(b *testing.B) {
-	var a agenda
-	now, e := ports.Instant(0), numbered(0)
+// BenchmarkEventQueue replaces each popped event with a message, and adds a distant timer for every 16th.
+func BenchmarkEventQueue(b *testing.B) {
+	var a eventQueue
+	now, e := ports.Instant(0), numberedEvent(0)
 	for range 64 {
 		a.add(now, e)
 	}
