@@ -8,18 +8,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// detection is the deadlock detector of the cluster: that of the store which leads the region of the empty key. Other
-// stores send it their waits (src/server/lock_manager/deadlock.rs: Detector, LEADER_KEY).
-type detection struct {
+// detectorState is the state of the cluster's deadlock detector. The detector runs on the store that leads the first
+// region, and other stores send it their waits (src/server/lock_manager/deadlock.rs: Detector, LEADER_KEY).
+type detectorState struct {
 	table mvcc.Detector
-	// epoch and term are the region's, leader and incarnation those of the store, when the table was last used: with
-	// any change of them it is lost.
+	// These fields identify the first region and its leader when the table was last used. The table is cleared if any of
+	// them changes.
 	region            ports.RegionVersion
 	term, incarnation uint64
 	leader            ports.StoreID
 }
 
-// detector returns the store whose detector counts, nil when there is none, with an empty table if it has just begun.
+// detector returns the store that runs the deadlock detector, or nil if the first region has no leader. It clears the
+// wait-for table if the region or its leader has changed.
 func (w *Waits) detector() *store.Store {
 	r := w.Regions.Ordered[0]
 	leader, ok := r.Leading()
@@ -27,7 +28,7 @@ func (w *Waits) detector() *store.Store {
 		return nil
 	}
 	s := w.Stores.Get(leader.Store)
-	now := detection{region: r.RegionVersion, term: r.Term, incarnation: s.Incarnation, leader: s.ID}
+	now := detectorState{region: r.RegionVersion, term: r.Term, incarnation: s.Incarnation, leader: s.ID}
 	if d := &w.deadlocks; d.region != now.region || d.term != now.term || d.incarnation != now.incarnation ||
 		d.leader != now.leader {
 		*d = now
@@ -35,9 +36,10 @@ func (w *Waits) detector() *store.Store {
 	return s
 }
 
-// tellDetector brings something to the detector. It is lost when there is none, when it is not reached, or when there
-// is another by the time that it is there: the wait then just ends with its time (Detector::handle_detect).
-func (w *Waits) tellDetector(s *store.Store, f func(to *store.Store)) {
+// sendToDetector delivers a message from s to the deadlock detector and runs f there. The message is lost if there is
+// no detector, if it is unreachable, or if it moves before the message arrives. The wait then ends by timeout
+// (Detector::handle_detect).
+func (w *Waits) sendToDetector(s *store.Store, f func(to *store.Store)) {
 	to := w.detector()
 	if to == nil || !w.Stores.Reach(s.ID, to.ID) {
 		return
@@ -56,8 +58,8 @@ func (w *Waits) tellDetector(s *store.Store, f func(to *store.Store)) {
 
 // detect reports to the detector that a request waits (Detector::handle_detect_locally, handle_detect_rpc).
 func (w *Waits) detect(s *store.Store, l *Wait) {
-	waits := l.waits()
-	w.tellDetector(s, func(to *store.Store) {
+	waits := l.waitForEdges()
+	w.sendToDetector(s, func(to *store.Store) {
 		for _, wait := range waits {
 			chain := w.deadlocks.table.Detect(w.Now(), wait)
 			switch {
@@ -76,18 +78,18 @@ func (w *Waits) detect(s *store.Store, l *Wait) {
 	})
 }
 
-// Forget reports to the detector that a wait is over.
+// Forget removes a finished wait from the deadlock detector.
 func (w *Waits) Forget(s *store.Store, l *Wait) {
-	waits := l.waits()
-	w.tellDetector(s, func(*store.Store) {
+	waits := l.waitForEdges()
+	w.sendToDetector(s, func(*store.Store) {
 		for _, wait := range waits {
 			w.deadlocks.table.Forget(wait)
 		}
 	})
 }
 
-// onDeadlock ends the wait that has closed a cycle: of the same transaction and key, the last that has begun
-// (waiter_manager.rs: handle_deadlock, WaitTable).
+// onDeadlock fails the wait that closed a deadlock cycle. If several waits have the same transaction and key, it fails
+// the newest (waiter_manager.rs: handle_deadlock, WaitTable).
 func (w *Waits) onDeadlock(s *store.Store, chain []ports.WaitFor) {
 	closing := &chain[len(chain)-1]
 	for _, l := range slices.Backward(w.At(s).List) {

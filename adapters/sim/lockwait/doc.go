@@ -1,3 +1,3 @@
-// Package lockwait has the requests that wait for pessimistic locks, each at the store that has the lock, and the
-// deadlock detector to which stores report them.
+// Package lockwait simulates TiKV's lock manager: the per-store queues of requests that wait for pessimistic locks, and
+// the deadlock detector to which the stores report them.
 package lockwait

@@ -5,7 +5,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 )
 
-// Keeps decides what becomes of the pessimistic locks of a request.
+// Keeps chooses whether a request's pessimistic locks are persisted, kept only in memory, or lost.
 func (w *Waits) Keeps() mvcc.Keep {
 	keep := mvcc.Keep(w.Choice(choose.SiteKeep, 3))
 	if keep == mvcc.KeepNothing {

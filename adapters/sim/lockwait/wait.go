@@ -13,22 +13,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// AtStore are the requests that wait for locks at one store. Only that store wakes them: when it does not lead their
-// region any more, they wait until their time is over (src/server/lock_manager/waiter_manager.rs: Waiter).
+// AtStore holds the requests that wait for locks at one store. Only that store wakes them. If it loses the leadership
+// of their region, they wait until they time out (src/server/lock_manager/waiter_manager.rs: Waiter).
 type AtStore struct {
 	Queues mvcc.WaitQueues
-	// met: the request that was executed last has met a lock for which it waits.
-	met bool
+	// blocked is set if the most recently executed request must wait for a lock.
+	blocked bool
 	// List is in the order in which the waits began.
 	List []*Wait
-	// Reported is when the last message to the detector arrives; they keep their order.
+	// Reported is the arrival time of the store's last message to the deadlock detector. It keeps these messages in order.
 	Reported ports.Instant
 }
 
 // At returns the requests that wait at a store.
 func (w *Waits) At(s *store.Store) *AtStore { return &w.stores[s.ID-1] }
 
-// Wait is one of them.
+// Wait is a request that waits for a lock.
 //
 //	            ┌─ released ──▶ WriteConflict, or, by force, the lock
 //	waiting ────┼─ cycle ─────▶ Deadlock
@@ -38,20 +38,20 @@ type Wait struct {
 	waiter mvcc.Waiter
 	call   *network.Call
 	since  ports.Instant
-	// duplicate: the request is the copy of one that arrived twice, and its answer is dropped.
+	// duplicate is set for the injected copy of a request. Its reply is dropped.
 	duplicate bool
-	// lock is the lock that the request waits for; updated is when another one took its place.
+	// lock is the lock that the request waits for. updated is the last time that the key was locked again during the wait.
 	lock    ports.Lock
 	updated ports.Instant
 }
 
-// Meet says whether the request that a store executes has met a lock for which it waits.
-func (l *AtStore) Meet(met bool) { l.met = met }
+// Meet records whether the request that the store is executing must wait for a lock.
+func (l *AtStore) Meet(met bool) { l.blocked = met }
 
-// TakeMet reports once that it has.
+// TakeMet returns and clears the flag that [AtStore.Meet] set.
 func (l *AtStore) TakeMet() bool {
-	met := l.met
-	l.met = false
+	met := l.blocked
+	l.blocked = false
 	return met
 }
 
@@ -59,8 +59,8 @@ func (l *Wait) request() *ports.PessimisticLockRequest {
 	return l.call.Request.(*ports.PessimisticLockRequest)
 }
 
-// waits are the reports to the detector: one for each transaction that holds the lock.
-func (l *Wait) waits() []ports.WaitFor {
+// waitForEdges returns the edges to report to the deadlock detector, one per lock holder.
+func (l *Wait) waitForEdges() []ports.WaitFor {
 	holders := l.lock.Shared
 	if l.lock.Kind != ports.KindSharedLock {
 		holders = []ports.Lock{l.lock}
@@ -75,15 +75,15 @@ func (l *Wait) waits() []ports.WaitFor {
 	return list
 }
 
-// Park lets a request wait for the lock that it has met (src/storage/txn/scheduler.rs: on_wait_for_lock). The store
-// gets no message when the client gives the request up.
+// Park makes a request wait for the lock on key (src/storage/txn/scheduler.rs: on_wait_for_lock). The store is not
+// notified if the client abandons the request.
 func (w *Waits) Park(c *network.Call, s *store.Store, duplicate bool, key []byte) {
-	w.last++
+	w.lastToken++
 	q := c.Request.(*ports.PessimisticLockRequest)
 	i := slices.IndexFunc(q.Mutations, func(m ports.Mutation) bool { return bytes.Equal(m.Key, key) })
 	lock := w.Engine.Lock(key).Info(key)
 	l := &Wait{call: c, since: w.Now(), duplicate: duplicate, lock: lock, waiter: mvcc.Waiter{
-		Token: w.last, Key: key, StartTS: q.StartTS, Resumable: q.ForceLock,
+		Token: w.lastToken, Key: key, StartTS: q.StartTS, Resumable: q.ForceLock,
 		Shared: q.Mutations[i].Kind == ports.KindSharedPessimisticLock,
 	}}
 	c.Keep()
@@ -93,22 +93,23 @@ func (w *Waits) Park(c *network.Call, s *store.Store, duplicate bool, key []byte
 	w.CallNote(kernel.NoteWait, c, uint64(s.ID))
 	w.At(s).List = append(w.At(s).List, l)
 	w.At(s).Queues.Push(l.waiter)
-	s.Plan(w.Kernel, w.Now().Add(patience(q)), func() { w.onWaitTimeout(s, l) })
+	s.Plan(w.Kernel, w.Now().Add(waitTimeout(q)), func() { w.onWaitTimeout(s, l) })
 	if !q.IsFirstLock {
 		// The first lock of a transaction cannot be part of a cycle.
 		w.detect(s, l)
 	}
 }
 
-// patience is how long a store lets a request wait (src/storage/lock_manager/mod.rs: WaitTimeout).
-func patience(q *ports.PessimisticLockRequest) time.Duration {
+// waitTimeout returns the lock wait timeout that the store applies to a request (src/storage/lock_manager/mod.rs:
+// WaitTimeout).
+func waitTimeout(q *ports.PessimisticLockRequest) time.Duration {
 	if q.WaitTimeout == 0 || q.WaitTimeout > mvcc.WaitLimit.Milliseconds() {
 		return mvcc.WaitLimit
 	}
 	return time.Duration(q.WaitTimeout) * time.Millisecond
 }
 
-// endWait takes a wait from its store, and reports that to the detector. False: it has ended already.
+// endWait removes a wait from its store and from the deadlock detector. It returns false if the wait has already ended.
 func (w *Waits) endWait(s *store.Store, l *Wait) bool {
 	i := slices.Index(w.At(s).List, l)
 	if i < 0 {
@@ -131,7 +132,7 @@ func (w *Waits) failWait(s *store.Store, l *Wait, err *ports.KeyError) {
 	w.answerWait(s, l, b)
 }
 
-// answerWait answers a request that has waited.
+// answerWait sends the reply to a request whose wait has ended.
 func (w *Waits) answerWait(s *store.Store, l *Wait, b *message.Reply) {
 	c := l.call
 	if b.Reply.Region() == nil {
@@ -144,7 +145,7 @@ func (w *Waits) answerWait(s *store.Store, l *Wait, b *message.Reply) {
 	w.Leave(c)
 }
 
-// onWaitTimeout ends a wait that has lasted long enough (waiter_manager.rs: cancel_for_timeout).
+// onWaitTimeout fails a timed-out wait with KeyIsLocked (waiter_manager.rs: cancel_for_timeout).
 func (w *Waits) onWaitTimeout(s *store.Store, l *Wait) {
 	lock := l.lock
 	if l.updated != 0 {
@@ -153,8 +154,8 @@ func (w *Waits) onWaitTimeout(s *store.Store, l *Wait) {
 	w.failWait(s, l, &ports.KeyError{Kind: ports.KeyLocked, Lock: lock})
 }
 
-// Wake ends or changes the waits at a store for keys that a command there has released or locked. tracked is false for
-// a command that is proposed and whose result does not reach the proposer: then no request resumes (scheduler.rs:
+// Wake wakes or updates a store's waiters for the keys that the last command released or locked. tracked is false if
+// the command was proposed but its result does not reach the proposer. In that case no request resumes (scheduler.rs:
 // on_release_locks, on_write_finished).
 func (w *Waits) Wake(s *store.Store, tracked bool) {
 	acquired, released := w.Engine.Acquired(), w.Engine.Released()
@@ -164,11 +165,11 @@ func (w *Waits) Wake(s *store.Store, tracked bool) {
 	var resumed []*Wait
 	for _, r := range slices.Clone(released) {
 		woken, alarm := w.At(s).Queues.Release(r, w.Now())
-		w.setAlarm(s, alarm)
+		w.scheduleDelayedWakeUp(s, alarm)
 		for _, waiter := range woken {
 			switch l := w.At(s).find(waiter.Token); {
 			case !waiter.Resumable:
-				w.tellToBeginAgain(s, l, r)
+				w.failWithRetry(s, l, r)
 			case tracked:
 				resumed = append(resumed, l)
 			default:
@@ -177,7 +178,7 @@ func (w *Waits) Wake(s *store.Store, tracked bool) {
 		}
 	}
 	for _, key := range slices.Clone(acquired) {
-		w.waitForAnother(s, key)
+		w.updateLockHolder(s, key)
 	}
 	w.resumeWaits(s, resumed)
 }
@@ -187,9 +188,9 @@ func (l *AtStore) find(token uint64) *Wait {
 	return l.List[i]
 }
 
-// tellToBeginAgain answers a request in normal mode whose lock is released: the key that it is to lock may have changed
-// (scheduler.rs: wake_up_legacy_pessimistic_locks).
-func (w *Waits) tellToBeginAgain(s *store.Store, l *Wait, r mvcc.Release) {
+// failWithRetry wakes a normal-mode waiter whose lock was released. It returns a write conflict that makes the client
+// retry, because the key may have changed (scheduler.rs: wake_up_legacy_pessimistic_locks).
+func (w *Waits) failWithRetry(s *store.Store, l *Wait, r mvcc.Release) {
 	q := l.request()
 	w.failWait(s, l, &ports.KeyError{
 		Kind: ports.KeyWriteConflict, Key: l.waiter.Key, Primary: q.Primary, StartTS: q.StartTS,
@@ -197,22 +198,22 @@ func (w *Waits) tellToBeginAgain(s *store.Store, l *Wait, r mvcc.Release) {
 	})
 }
 
-// resumeWaits lets requests that lock by force go on: one command, admitted by the region of the first
+// resumeWaits resumes ForceLock requests as one command, which is checked against the first request's region
 // (txn/commands/acquire_pessimistic_lock_resumed.rs: from_lock_wait_entries).
 func (w *Waits) resumeWaits(s *store.Store, list []*Wait) {
 	if len(list) == 0 {
 		return
 	}
-	if until := latched(s, list); until > w.Now() {
+	if until := latchedUntil(s, list); until > w.Now() {
 		s.Plan(w.Kernel, until, func() {
-			over := func(l *Wait) bool { return !slices.Contains(w.At(s).List, l) }
-			w.resumeWaits(s, slices.DeleteFunc(list, over))
+			ended := func(l *Wait) bool { return !slices.Contains(w.At(s).List, l) }
+			w.resumeWaits(s, slices.DeleteFunc(list, ended))
 		})
 		return
 	}
 	first := list[0].call
 	if r := w.Regions.ByID[first.Header.Region.ID]; r != nil && r.Cut != 0 {
-		// Nothing is committed without a majority: they wait on.
+		// The region cannot commit without a quorum, so the requests keep waiting.
 		for _, l := range list {
 			w.At(s).Queues.Push(l.waiter)
 		}
@@ -245,13 +246,13 @@ func (w *Waits) resumeWaits(s *store.Store, list []*Wait) {
 		w.endWait(s, l)
 		w.answerWait(s, l, b)
 		for _, key := range acquired {
-			w.waitForAnother(s, key)
+			w.updateLockHolder(s, key)
 		}
 	}
 }
 
-// latched returns when the keys that requests want to lock will be free of what is being written there.
-func latched(s *store.Store, list []*Wait) ports.Instant {
+// latchedUntil returns the time at which in-flight writes release the latches on the waiters' keys.
+func latchedUntil(s *store.Store, list []*Wait) ports.Instant {
 	var until ports.Instant
 	for _, l := range list {
 		until = max(until, s.Memory.Latched(l.call, l.call.Request))
@@ -259,28 +260,28 @@ func latched(s *store.Store, list []*Wait) ports.Instant {
 	return until
 }
 
-// setAlarm schedules the later message about a release to the waiters that it did not wake.
-func (w *Waits) setAlarm(s *store.Store, a mvcc.Alarm) {
+// scheduleDelayedWakeUp schedules the delayed wake-up of the waiters that a lock release did not wake immediately.
+func (w *Waits) scheduleDelayedWakeUp(s *store.Store, a mvcc.Alarm) {
 	if a.At == 0 {
 		return
 	}
 	s.Plan(w.Kernel, a.At, func() {
 		woken, last, again := w.At(s).Queues.Ring(a, w.Now())
-		w.setAlarm(s, again)
+		w.scheduleDelayedWakeUp(s, again)
 		for _, waiter := range woken {
 			if l := w.At(s).find(waiter.Token); waiter.Resumable {
 				w.resumeWaits(s, []*Wait{l})
 			} else {
-				w.tellToBeginAgain(s, l, last)
+				w.failWithRetry(s, l, last)
 			}
 		}
 	})
 }
 
-// waitForAnother updates the waits for a key that another transaction has locked. Only requests that lock by force look
-// for deadlocks anew: the others will have to begin again (lock_waiting_queue.rs: update_lock_wait; waiter_manager.rs:
-// handle_update_wait_for).
-func (w *Waits) waitForAnother(s *store.Store, key []byte) {
+// updateLockHolder updates the waiters on a key that another transaction has locked. Only ForceLock requests repeat
+// deadlock detection, because the clients of the others will retry (lock_waiting_queue.rs: update_lock_wait;
+// waiter_manager.rs: handle_update_wait_for).
+func (w *Waits) updateLockHolder(s *store.Store, key []byte) {
 	lock := w.Engine.Lock(key)
 	if lock == nil {
 		return
@@ -317,7 +318,7 @@ func (l *AtStore) Info() []ports.WaitFor {
 	return list
 }
 
-// Lose ends the waits of a store whose process ends; their connections answer for them.
+// Lose drops the waits of a store whose process has stopped. The requests fail when their connections break.
 func (w *Waits) Lose(s *store.Store) {
 	for _, l := range w.At(s).List {
 		w.Leave(l.call)
@@ -325,7 +326,7 @@ func (w *Waits) Lose(s *store.Store) {
 	*w.At(s) = AtStore{}
 }
 
-// Silence lets clients give up the requests that wait at a store which hangs.
+// Silence schedules the clients' silence timeout for the requests that wait at a hung store.
 func (w *Waits) Silence(s *store.Store) {
 	for _, l := range w.At(s).List {
 		if !l.call.Answered() {

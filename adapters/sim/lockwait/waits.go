@@ -7,22 +7,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Waits are all requests of a cluster that wait for locks.
+// Waits holds all lock waits of a cluster.
 type Waits struct {
 	*network.Network
 	Engine  *mvcc.Engine
 	Regions *region.Groups
 
 	stores    []AtStore
-	deadlocks detection
-	// last is the token of the newest wait.
-	last uint64
+	deadlocks detectorState
+	// lastToken is the token of the newest wait.
+	lastToken uint64
 }
 
-// New returns the waits of a cluster, of which there are none yet.
+// New returns an empty set of lock waits for a cluster.
 func New(n *network.Network, data *mvcc.Engine, regions *region.Groups) *Waits {
 	return &Waits{Network: n, Engine: data, Regions: regions, stores: make([]AtStore, len(n.Stores))}
 }
 
-// Detected returns what the deadlock detector knows.
+// Detected returns the edges of the deadlock detector's wait-for graph.
 func (w *Waits) Detected() []ports.WaitFor { return w.deadlocks.table.Waits() }
