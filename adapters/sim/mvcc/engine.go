@@ -1,8 +1,6 @@
 package mvcc
 
-import (
-	"github.com/tikvx/tikvx/ports"
-)
+import "github.com/tikvx/tikvx/ports"
 
 // Engine stores transactional and raw data. The zero Engine is empty. It is not safe for concurrent use.
 //
@@ -274,4 +272,13 @@ func (e *Engine) Writes(key []byte) []Write {
 		return at.value.writes
 	}
 	return nil
+}
+
+// Lock returns the lock on a transactional key, or nil. The caller must not retain or modify it.
+func (e *Engine) Lock(key []byte) *Lock {
+	at := e.keys.get(key)
+	if at == nil {
+		return nil
+	}
+	return at.value.lock
 }
