@@ -6,12 +6,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Administer does at once what PD is asked to.
+// Administer executes an admin request immediately and returns the reply.
 func (d *Driver) Administer(req *ports.AdminRequest) *ports.AdminReply {
 	a := &ports.AdminReply{}
 	switch req.Kind {
 	case ports.AdminGCState:
-		d.tellGCState(req, a)
+		d.getGCState(req, a)
 	case ports.AdminAdvanceTxnSafePoint:
 		d.advanceTxnSafePoint(req, a)
 	case ports.AdminAdvanceGCSafePoint:
@@ -25,13 +25,13 @@ func (d *Driver) Administer(req *ports.AdminRequest) *ports.AdminReply {
 	case ports.AdminDeleteGlobalBarrier:
 		d.deleteGlobalBarrier(req, a)
 	case ports.AdminKeyspace:
-		d.tellKeyspace(a, func(k *ports.Keyspace) bool { return k.Name == req.Name })
+		d.loadKeyspace(a, func(k *ports.Keyspace) bool { return k.Name == req.Name })
 	case ports.AdminKeyspaceByID:
-		d.tellKeyspace(a, func(k *ports.Keyspace) bool { return k.ID == req.Keyspace })
+		d.loadKeyspace(a, func(k *ports.Keyspace) bool { return k.ID == req.Keyspace })
 	case ports.AdminScatter:
 		d.scatter(req, a)
 	case ports.AdminScattering:
-		d.tellScattering(req, a)
+		d.getOperator(req, a)
 	case ports.AdminFindTiDB:
 		a.Found = d.TiDB
 	case ports.AdminKeyspaces:
@@ -39,22 +39,22 @@ func (d *Driver) Administer(req *ports.AdminRequest) *ports.AdminReply {
 	case ports.AdminCreateKeyspace:
 		d.createKeyspace(req.Name, a)
 	case ports.AdminSetKeyspaceState:
-		d.changeKeyspace(req, a)
+		d.updateKeyspaceState(req, a)
 	case ports.AdminExternalTimestamp:
 		a.New = d.external
 	case ports.AdminSetExternalTimestamp:
 		d.setExternalTimestamp(req.TS, a)
 	case ports.AdminResourceGroup:
-		d.tellResourceGroup(req, a)
+		d.getResourceGroup(req, a)
 	case ports.AdminAcquireTokens:
 		d.acquireTokens(req, a)
 	case ports.AdminStoreSpace:
-		a.Space, a.Heartbeat = d.space(req.Store), d.heartbeat(req.Store)
+		a.Space, a.Heartbeat = d.diskSpace(req.Store), d.lastHeartbeat(req.Store)
 	default:
 		d.administerServiceGC(req, a)
 	}
 	return a
 }
 
-// refused says why PD does not do what it is asked to, and nothing else.
-func refused(a *ports.AdminReply, why ports.AdminRefusal) { *a = ports.AdminReply{Refusal: why} }
+// reject replaces the reply with a rejection for the given reason.
+func reject(a *ports.AdminReply, reason ports.AdminRefusal) { *a = ports.AdminReply{Refusal: reason} }

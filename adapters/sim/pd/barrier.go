@@ -9,23 +9,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// barriers are ordered by name.
+// barriers is a list of GC barriers, sorted by name.
 type barriers []barrier
 
 type barrier struct {
 	name string
 	ts   ports.Timestamp
-	// expires is a second since 1970; the barrier holds during all of it.
+	// expires is the expiration time, rounded up to a whole second. The barrier is still valid at that time.
 	expires time.Time
 	forever bool
 }
 
-// reservedBarrier is PD's own (pkg/utils/keypath: GCWorkerServiceSafePointID).
+// reservedBarrier is the barrier name that PD reserves for the GC worker (pkg/utils/keypath:
+// GCWorkerServiceSafePointID).
 const reservedBarrier = "gc_worker"
 
 func (b *barrier) expired(now time.Time) bool { return !b.forever && now.After(b.expires) }
 
-// describe names what is in the way as PD does (pkg/storage/endpoint/gc_states.go: String).
+// describe formats a blocking barrier as PD does (pkg/storage/endpoint/gc_states.go: String).
 func (b *barrier) describe(kind string) string {
 	expires := "<nil>"
 	if !b.forever {
@@ -34,7 +35,7 @@ func (b *barrier) describe(kind string) string {
 	return fmt.Sprintf("%s { BarrierID: %+q, BarrierTS: %d, ExpirationTime: %+q }", kind, b.name, b.ts, expires)
 }
 
-// info returns a barrier as PD's answers have it: with the rest of its life, in whole seconds (server/gc_service.go:
+// info returns the barrier as PD reports it, with the remaining TTL in whole seconds (server/gc_service.go:
 // gcBarrierToProto).
 func (b *barrier) info(now time.Time) ports.Barrier {
 	barrier := ports.Barrier{Name: b.name, TS: b.ts, TTL: ports.Forever}
@@ -48,7 +49,7 @@ func (l *barriers) find(name string) (int, bool) {
 	return slices.BinarySearchFunc(*l, name, func(b barrier, name string) int { return strings.Compare(b.name, name) })
 }
 
-// set adds the barrier that a request asks for, or changes it, and adds it to the answer.
+// set creates or updates the requested barrier and returns it in the reply.
 func (l *barriers) set(req *ports.AdminRequest, now time.Time, a *ports.AdminReply) {
 	b := newBarrier(req, now)
 	a.Found, a.Barrier = true, b.info(now)
@@ -60,7 +61,7 @@ func (l *barriers) set(req *ports.AdminRequest, now time.Time, a *ports.AdminRep
 	*l = slices.Insert(*l, i, b)
 }
 
-// remove takes a barrier out and adds it to the answer.
+// remove deletes a barrier and returns it in the reply.
 func (l *barriers) remove(name string, now time.Time, a *ports.AdminReply) {
 	i, found := l.find(name)
 	if !found {
@@ -70,13 +71,13 @@ func (l *barriers) remove(name string, now time.Time, a *ports.AdminReply) {
 	*l = slices.Delete(*l, i, i+1)
 }
 
-// maxExpired is the number of expired barriers that one transaction of etcd deletes: it takes 128 operations (etcd:
-// max-txn-ops), of which two write the safe point and the revision (pkg/storage/endpoint/gc_states.go:
-// RunInGCStateTransaction).
+// maxExpired is the maximum number of expired barriers that one etcd transaction can delete. A transaction allows 128
+// operations (etcd: max-txn-ops), and two of them write the safe point and the revision
+// (pkg/storage/endpoint/gc_states.go: RunInGCStateTransaction).
 const maxExpired = 126
 
-// expired counts the barriers that have expired.
-func (l *barriers) expired(now time.Time) int {
+// countExpired returns the number of expired barriers.
+func (l *barriers) countExpired(now time.Time) int {
 	n := 0
 	for i := range *l {
 		if (*l)[i].expired(now) {
@@ -86,7 +87,7 @@ func (l *barriers) expired(now time.Time) int {
 	return n
 }
 
-// lowest returns the barrier that is in the way of a target, the first of several, and forgets those that have expired.
+// lowest deletes the expired barriers and returns the lowest barrier below target, or nil. Ties go to the first name.
 func (l *barriers) lowest(target ports.Timestamp, now time.Time) *barrier {
 	*l = slices.DeleteFunc(*l, func(b barrier) bool { return b.expired(now) })
 	var found *barrier
@@ -98,8 +99,8 @@ func (l *barriers) lowest(target ports.Timestamp, now time.Time) *barrier {
 	return found
 }
 
-// newBarrier is what a request asks for; its end is rounded up to a second (NewGCBarrier), as is its life on the way to
-// PD (pd/client: roundUpDurationToSeconds).
+// newBarrier builds the requested barrier. The TTL is rounded up to a second, as in PD's client (pd/client:
+// roundUpDurationToSeconds), and so is the expiration time (NewGCBarrier).
 func newBarrier(req *ports.AdminRequest, now time.Time) barrier {
 	ttl := roundTTL(req.TTL)
 	b := barrier{name: req.Name, ts: req.TS, forever: ttl == ports.Forever}

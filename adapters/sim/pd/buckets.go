@@ -5,9 +5,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// HearBuckets implements [region.PD]: the newest buckets of each region of which PD has a record stay.
+// HearBuckets implements [region.PD]. PD keeps the newest buckets of each region that it has a record of.
 func (d *Driver) HearBuckets(id ports.RegionID, b *ports.Buckets) {
-	if !d.present[id] {
+	if !d.hasRecord[id] {
 		return
 	}
 	if old := d.buckets[id]; old == nil || old.Version < b.Version {
@@ -16,15 +16,15 @@ func (d *Driver) HearBuckets(id ports.RegionID, b *ports.Buckets) {
 	}
 }
 
-// Buckets returns those of a region that PD's leader has, nil when it has none.
+// Buckets returns the PD leader's buckets for a region, or nil if it has none.
 func (d *Driver) Buckets(id ports.RegionID) *ports.Buckets { return d.buckets[id] }
 
-// bucketsOf returns the buckets of regions as PD's leader has them; its followers return none (PD:
+// bucketsOf returns the buckets of each region. Only the PD leader returns buckets; followers return none (PD:
 // server/grpc_service.go: GetRegion).
-func (d *Driver) bucketsOf(regions []ports.Region, leads bool) []*ports.Buckets {
+func (d *Driver) bucketsOf(regions []ports.Region, isLeader bool) []*ports.Buckets {
 	list := make([]*ports.Buckets, len(regions))
 	for i := range list {
-		if leads {
+		if isLeader {
 			list[i] = d.buckets[regions[i].ID]
 		}
 	}

@@ -1,3 +1,3 @@
-// Package pd is the simulated placement driver: its oracle, its records of regions and stores, GC states, keyspaces,
-// and what it does to regions. How questions reach it, and answers the clients, is the matter of package sim.
+// Package pd simulates the placement driver: the TSO, region and store metadata, GC states, keyspaces and region
+// scheduling. Package network carries the requests and responses between clients and PD.
 package pd

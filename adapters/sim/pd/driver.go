@@ -9,66 +9,66 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Driver is the placement driver with its oracle. It implements [region.PD].
+// Driver is the simulated placement driver, including the TSO. It implements [region.PD].
 type Driver struct {
 	*kernel.Kernel
-	// Regions are those of the cluster. They are set before anything happens.
+	// Regions holds the cluster's regions. It must be set before the first event.
 	Regions *region.Groups
-	// Moved, when set, is called when a safe point has moved, or was asked to and stayed, with the GC state of the
-	// keyspace without its barriers.
+	// Moved, if set, is called after each safe point update, even if the value is unchanged. It receives the keyspace's GC
+	// state without barriers.
 	Moved func(ports.GCState)
-	// TiDB: a TiDB server is registered.
+	// TiDB is set if a TiDB server is registered in PD.
 	TiDB   bool
 	config Config
 
-	// records are what PD has of each store beside its address.
-	records []StoreRecord
-	// last is the greatest timestamp that was allocated (PD: pkg/tso).
-	last ports.Timestamp
-	// known are the states of regions and stores that PD has had, newest last.
-	known []knowledge
-	// silent: PD answers nothing. refusing: it restarts and has no leader.
-	silent, refusing bool
-	// lagging is the state of PD's followers, nil when they are up to date.
-	lagging *knowledge
-	// outage and lag count outages and lags, so that the end of an earlier one does not end a later one.
-	outage, lag uint64
-	// reporting: a heartbeat is on its way.
-	reporting bool
-	// states are the GC states of keyspaces, global the barriers of all of them.
-	states []*gcState
-	global barriers
-	old    serviceGC
+	// storeRecords holds PD's metadata for each store, except the address.
+	storeRecords []StoreRecord
+	// lastTS is the highest allocated timestamp (PD: pkg/tso).
+	lastTS ports.Timestamp
+	// snapshots holds the recent versions of PD's region and store metadata, newest last.
+	snapshots []metaSnapshot
+	// unresponsive makes PD ignore requests. restarting makes PD refuse them, because it has no leader.
+	unresponsive, restarting bool
+	// followerSnapshot is the metadata of lagging PD followers, or nil if they are up to date.
+	followerSnapshot *metaSnapshot
+	// outageGen and lagGen number the outages and lags, so that an earlier one's timer does not end a later one.
+	outageGen, lagGen uint64
+	// heartbeatPending is set while a region heartbeat is in flight.
+	heartbeatPending bool
+	// gcStates holds the per-keyspace GC states. globalBarriers apply to all keyspaces.
+	gcStates       []*gcState
+	globalBarriers barriers
+	legacyGC       serviceGC
 	// external is the external timestamp.
 	external ports.Timestamp
 	resourceManager
-	// compacting: stores are about to drop garbage.
-	compacting bool
-	// present are the regions of which PD has a record now, buckets those that were reported of them.
-	present map[ports.RegionID]bool
-	buckets map[ports.RegionID]*ports.Buckets
-	// operators are what is being done to regions.
+	// compactionScheduled is set while a compaction of the stores is pending.
+	compactionScheduled bool
+	// hasRecord holds the regions that PD currently has a record of. buckets holds their reported buckets.
+	hasRecord map[ports.RegionID]bool
+	buckets   map[ports.RegionID]*ports.Buckets
+	// operators holds the running scatter operator of each region.
 	operators map[ports.RegionID]*operator
-	// hotUntil is when each region that has served a write stops being hot.
+	// hotUntil holds the time until which each recently written region counts as hot.
 	hotUntil map[ports.RegionID]ports.Instant
 }
 
-// Config is what PD needs of the configuration of a cluster, whose fields have the same meaning.
+// Config is the part of the cluster configuration that PD uses. The fields have the same meaning as there.
 type Config struct {
 	Epoch                      int64
 	GCLife                     time.Duration
 	MaxReplicas                int
 	HotTime, KeyspaceSplitTime time.Duration
 	Quotas                     QuotaRule
-	// Keyspaces are all of them, in the order of their ids ([CompleteKeyspaces]).
+	// Keyspaces lists all keyspaces, sorted by ID ([CompleteKeyspaces]).
 	Keyspaces []ports.Keyspace
 }
 
 // New returns the PD of a cluster with these stores.
 func New(k *kernel.Kernel, stores store.Set, config Config) *Driver {
 	return &Driver{
-		Kernel: k, config: config, records: make([]StoreRecord, len(stores)),
-		present: map[ports.RegionID]bool{}, buckets: map[ports.RegionID]*ports.Buckets{},
+		Kernel: k, config: config, storeRecords: make([]StoreRecord, len(stores)),
+		hasRecord: map[ports.RegionID]bool{}, buckets: map[ports.RegionID]*ports.Buckets{},
 		operators: map[ports.RegionID]*operator{}, hotUntil: map[ports.RegionID]ports.Instant{},
 	}
 }

@@ -6,18 +6,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The rules of this file are those of PD: pkg/gc/gc_state_manager.go. The calls that came before GC states are in
-// servicegc.go.
+// This file follows PD: pkg/gc/gc_state_manager.go. The older service safe point API is in servicegc.go.
 
-// gcState is how far the garbage of one keyspace is collected.
+// gcState holds one keyspace's txn safe point, GC safe point and GC barriers.
 type gcState struct {
 	keyspace ports.KeyspaceID
 	txn, gc  ports.Timestamp
 	barriers barriers
 }
 
-// stateFor returns the state of a keyspace, nil with the reason when there is none: one without a GC of its own shares
-// that of the null keyspace, as long as it is not to manage it (redirectKeyspace).
+// stateFor returns the GC state that applies to a keyspace, or nil and the reason for the rejection. A keyspace without
+// keyspace-level GC uses the null keyspace's state, but may not manage it (redirectKeyspace).
 func (d *Driver) stateFor(id ports.KeyspaceID, manage bool) (*gcState, ports.AdminRefusal) {
 	if id <= maxKeyspace {
 		switch k := d.keyspaceByID(id); {
@@ -33,32 +32,33 @@ func (d *Driver) stateFor(id ports.KeyspaceID, manage bool) (*gcState, ports.Adm
 }
 
 func (d *Driver) gcState(id ports.KeyspaceID) *gcState {
-	for _, s := range d.states {
+	for _, s := range d.gcStates {
 		if s.keyspace == id {
 			return s
 		}
 	}
 	s := &gcState{keyspace: id}
-	d.states = append(d.states, s)
+	d.gcStates = append(d.gcStates, s)
 	return s
 }
 
-// State returns the GC state of a keyspace that has its own, or of the null keyspace, without barriers.
+// State returns the GC state, without barriers, of the null keyspace or of a keyspace with keyspace-level GC.
 func (d *Driver) State(id ports.KeyspaceID) ports.GCState { return d.gcState(id).info() }
 
 func (s *gcState) info() ports.GCState {
 	return ports.GCState{Keyspace: s.keyspace, TxnSafePoint: s.txn, GCSafePoint: s.gc}
 }
 
-// SafePoint returns the txn safe point that holds for a client with a keyspace, or, where that runs ahead of the GC
-// safe point for less time than clients cache it, the GC safe point, like a PD without GC states.
+// SafePoint returns the txn safe point for a client in keyspace k. It returns the GC safe point instead, with collected
+// set, if PD has no GC states or if the GC safe point follows the txn safe point sooner than clients refresh their
+// cache.
 func (d *Driver) SafePoint(k *ports.Keyspace) (ts ports.Timestamp, collected bool) {
 	s := d.gcState(ports.NullKeyspace)
-	if d.old.noStates {
+	if d.legacyGC.noStates {
 		return s.gc, true
 	}
-	ts = max(d.visible(s).TxnSafePoint, s.gc)
-	if d.hastyCollector() {
+	ts = max(d.cachedState(s).TxnSafePoint, s.gc)
+	if d.gcOutpacesClients() {
 		ts, collected = s.gc, true
 	}
 	if k != nil && k.OwnGC {
@@ -67,18 +67,19 @@ func (d *Driver) SafePoint(k *ports.Keyspace) (ts ports.Timestamp, collected boo
 	return ts, collected
 }
 
-// hastyCollector reports whether the collector of GCLife waits for less time than clients cache a txn safe point.
-func (d *Driver) hastyCollector() bool {
-	return d.config.GCLife > 0 && d.collectorWait() <= ports.SafePointAge
+// gcOutpacesClients reports whether the GC worker that GCLife enables advances the GC safe point before a client's
+// cached txn safe point expires.
+func (d *Driver) gcOutpacesClients() bool {
+	return d.config.GCLife > 0 && d.gcSafePointDelay() <= ports.SafePointAge
 }
 
-func (d *Driver) tellGCState(req *ports.AdminRequest, a *ports.AdminReply) {
-	s, refusal := d.stateFor(req.Keyspace, false)
+func (d *Driver) getGCState(req *ports.AdminRequest, a *ports.AdminReply) {
+	s, rejection := d.stateFor(req.Keyspace, false)
 	if s == nil {
-		refused(a, refusal)
+		reject(a, rejection)
 		return
 	}
-	a.GC = d.visible(s)
+	a.GC = d.cachedState(s)
 	if !req.Barriers {
 		return
 	}
@@ -86,148 +87,151 @@ func (d *Driver) tellGCState(req *ports.AdminRequest, a *ports.AdminReply) {
 	for i := range s.barriers {
 		a.GC.Barriers = append(a.GC.Barriers, s.barriers[i].info(now))
 	}
-	for i := range d.global {
-		a.GC.Global = append(a.GC.Global, d.global[i].info(now))
+	for i := range d.globalBarriers {
+		a.GC.Global = append(a.GC.Global, d.globalBarriers[i].info(now))
 	}
 }
 
-// advanceTxnSafePoint moves the txn safe point as far as it may go: not beyond a barrier, and never back, also when a
-// barrier lies behind it.
+// advanceTxnSafePoint advances the txn safe point towards req.TS, up to the lowest barrier. The safe point never
+// decreases, even if a barrier is below it.
 func (d *Driver) advanceTxnSafePoint(req *ports.AdminRequest, a *ports.AdminReply) {
-	s, refusal := d.stateFor(req.Keyspace, true)
+	s, rejection := d.stateFor(req.Keyspace, true)
 	switch {
 	case s == nil:
-		refused(a, refusal)
+		reject(a, rejection)
 		return
 	case req.TS < s.txn:
-		refused(a, ports.AdminRefusedDecreasing)
-		d.reload(s)
+		reject(a, ports.AdminRefusedDecreasing)
+		d.invalidateCache(s)
 		return
 	}
 	now, target := d.Clock(), req.TS
-	if s.barriers.expired(now)+d.global.expired(now) > maxExpired {
-		refused(a, ports.AdminRefusedOther)
+	if s.barriers.countExpired(now)+d.globalBarriers.countExpired(now) > maxExpired {
+		reject(a, ports.AdminRefusedOther)
 		return
 	}
 	if b := s.barriers.lowest(target, now); b != nil {
 		target, a.Blocker = b.ts, b.describe("GCBarrier")
 	}
-	if start := d.old.minStartTS; start != 0 && start < target && s.keyspace == ports.NullKeyspace {
+	if start := d.legacyGC.minStartTS; start != 0 && start < target && s.keyspace == ports.NullKeyspace {
 		target, a.Blocker = start, fmt.Sprintf(`TiDBMinStartTS { Key: "simulated", MinStartTS: %d }`, start)
 	}
-	if b := d.global.lowest(target, now); b != nil {
+	if b := d.globalBarriers.lowest(target, now); b != nil {
 		target, a.Blocker = b.ts, b.describe("GlobalGCBarrier")
 	}
 	a.Old = s.txn
 	s.txn = max(s.txn, target)
 	a.New = s.txn
 	if s.keyspace == ports.NullKeyspace {
-		d.old.worker, d.old.caches = s.txn, false
+		d.legacyGC.workerSafePoint, d.legacyGC.cacheValid = s.txn, false
 	}
-	d.revise()
+	d.markStateModified()
 	d.safePointMoved(s)
 }
 
-// reload drops the cached state, as every failed change does. Clients then see what was written around the cache.
-func (d *Driver) reload(s *gcState) {
-	if s.keyspace == ports.NullKeyspace && d.old.caches {
-		if d.old.caches = false; d.old.cached != s.txn {
+// invalidateCache drops the cached GC state, as PD does after every failed update. Clients then see values that were
+// written directly to etcd.
+func (d *Driver) invalidateCache(s *gcState) {
+	if s.keyspace == ports.NullKeyspace && d.legacyGC.cacheValid {
+		if d.legacyGC.cacheValid = false; d.legacyGC.cachedTxnSafePoint != s.txn {
 			d.safePointMoved(s)
 		}
 	}
 }
 
 func (d *Driver) advanceGCSafePoint(req *ports.AdminRequest, a *ports.AdminReply) {
-	s, refusal := d.stateFor(req.Keyspace, true)
+	s, rejection := d.stateFor(req.Keyspace, true)
 	switch {
 	case s == nil:
-		refused(a, refusal)
+		reject(a, rejection)
 	case req.TS < s.gc:
-		refused(a, ports.AdminRefusedDecreasing)
+		reject(a, ports.AdminRefusedDecreasing)
 	case req.TS > s.txn:
-		refused(a, ports.AdminRefusedBeyondTxn)
+		reject(a, ports.AdminRefusedBeyondTxn)
 	default:
 		a.Old, a.New = s.gc, req.TS
-		s.gc, d.old.caches = req.TS, d.old.caches && s.keyspace != ports.NullKeyspace
-		d.revise()
+		s.gc, d.legacyGC.cacheValid = req.TS, d.legacyGC.cacheValid && s.keyspace != ports.NullKeyspace
+		d.markStateModified()
 		d.safePointMoved(s)
 	}
 }
 
-// setBarrier checks in the order in which PD does.
+// setBarrier sets a GC barrier. It validates the request in the same order as PD.
 func (d *Driver) setBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 	if req.TTL <= 0 {
-		refused(a, ports.AdminRefusedArgument)
+		reject(a, ports.AdminRefusedArgument)
 		return
 	}
-	s, refusal := d.stateFor(req.Keyspace, false)
+	s, rejection := d.stateFor(req.Keyspace, false)
 	switch {
 	case s == nil:
-		refused(a, refusal)
+		reject(a, rejection)
 	case req.Name == reservedBarrier:
-		refused(a, ports.AdminRefusedReserved)
+		reject(a, ports.AdminRefusedReserved)
 	case req.Name == "":
-		refused(a, ports.AdminRefusedArgument)
+		reject(a, ports.AdminRefusedArgument)
 	case req.TS < max(s.txn, s.gc): // the adapter of a real PD adds the comparison with the GC safe point
-		refused(a, ports.AdminRefusedBehindTxn)
+		reject(a, ports.AdminRefusedBehindTxn)
 	default:
 		s.barriers.set(req, d.Clock(), a)
-		d.revise()
+		d.markStateModified()
 	}
 }
 
 func (d *Driver) deleteBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
-	s, refusal := d.stateFor(req.Keyspace, false)
+	s, rejection := d.stateFor(req.Keyspace, false)
 	switch {
 	case s == nil:
-		refused(a, refusal)
+		reject(a, rejection)
 	case req.Name == reservedBarrier:
-		refused(a, ports.AdminRefusedReserved)
+		reject(a, ports.AdminRefusedReserved)
 	case req.Name == "":
-		refused(a, ports.AdminRefusedArgument)
+		reject(a, ports.AdminRefusedArgument)
 	default:
 		s.barriers.remove(req.Name, d.Clock(), a)
-		d.revise()
+		d.markStateModified()
 	}
 }
 
-// setGlobalBarrier sets a barrier that no keyspace in service has passed; its name may be any.
+// setGlobalBarrier sets a global GC barrier, unless the txn safe point of an enabled keyspace has passed it. No name is
+// reserved.
 func (d *Driver) setGlobalBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 	switch {
 	case req.TTL <= 0 || req.Name == "":
-		refused(a, ports.AdminRefusedArgument)
-	case req.TS < d.greatestTxnSafePoint():
-		refused(a, ports.AdminRefusedBehindTxn)
+		reject(a, ports.AdminRefusedArgument)
+	case req.TS < d.maxTxnSafePoint():
+		reject(a, ports.AdminRefusedBehindTxn)
 	default:
-		d.global.set(req, d.Clock(), a)
-		d.revise()
+		d.globalBarriers.set(req, d.Clock(), a)
+		d.markStateModified()
 	}
 }
 
 func (d *Driver) deleteGlobalBarrier(req *ports.AdminRequest, a *ports.AdminReply) {
 	if req.Name == "" {
-		refused(a, ports.AdminRefusedArgument)
+		reject(a, ports.AdminRefusedArgument)
 		return
 	}
-	d.global.remove(req.Name, d.Clock(), a)
+	d.globalBarriers.remove(req.Name, d.Clock(), a)
 }
 
-// greatestTxnSafePoint is that of the enabled keyspaces and of the null keyspace (getMaxTxnSafePointAmongAllKeyspaces).
-func (d *Driver) greatestTxnSafePoint() ports.Timestamp {
-	var greatest ports.Timestamp
-	for _, s := range d.states {
+// maxTxnSafePoint returns the highest txn safe point among the enabled keyspaces and the null keyspace
+// (getMaxTxnSafePointAmongAllKeyspaces).
+func (d *Driver) maxTxnSafePoint() ports.Timestamp {
+	var highest ports.Timestamp
+	for _, s := range d.gcStates {
 		k := d.keyspaceByID(s.keyspace)
 		if s.keyspace == ports.NullKeyspace || k != nil && k.State == ports.KeyspaceEnabled {
-			greatest = max(greatest, s.txn)
+			highest = max(highest, s.txn)
 		}
 	}
-	return greatest
+	return highest
 }
 
 // GCStates returns the GC states that PD keeps, without barriers.
 func (d *Driver) GCStates() []ports.GCState {
 	var list []ports.GCState
-	for _, s := range d.states {
+	for _, s := range d.gcStates {
 		list = append(list, s.info())
 	}
 	return list

@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestBarrierBehindTheSafePoint: a barrier that PD would not take any more keeps the safe point where it is.
-func TestBarrierBehindTheSafePoint(t *testing.T) {
+// A barrier below the txn safe point keeps the safe point from advancing, but does not move it back.
+func TestBarrierBelowSafePointBlocksAdvance(t *testing.T) {
 	d := New(kernel.New(choose.Boring{}, 0), nil, Config{})
 	state := d.gcState(ports.NullKeyspace)
 	state.txn = 30

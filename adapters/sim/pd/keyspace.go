@@ -10,18 +10,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxKeyspace is the greatest keyspace (PD: pkg/keyspace/constant: MaxValidKeyspaceID).
+// maxKeyspace is the highest valid keyspace ID (PD: pkg/keyspace/constant: MaxValidKeyspaceID).
 const maxKeyspace ports.KeyspaceID = 0xFFFFFF
 
-// keyspaceName is what a keyspace can be called (PD: pkg/keyspace/util.go: namePattern).
-var keyspaceName = regexp.MustCompile(`^[-A-Za-z0-9_]{1,20}$`)
+// keyspaceNamePattern matches valid keyspace names (PD: pkg/keyspace/util.go: namePattern).
+var keyspaceNamePattern = regexp.MustCompile(`^[-A-Za-z0-9_]{1,20}$`)
 
-// CompleteKeyspaces adds the default keyspace to others, and says what is wrong with those.
+// CompleteKeyspaces returns others and the default keyspace, sorted by ID. It returns an error if an ID or a name is
+// invalid or repeated.
 func CompleteKeyspaces(others []ports.Keyspace) ([]ports.Keyspace, error) {
 	list := []ports.Keyspace{{ID: ports.DefaultKeyspace, Name: "DEFAULT"}}
 	for _, k := range others {
 		switch {
-		case k.ID == ports.DefaultKeyspace || k.ID > maxKeyspace || !keyspaceName.MatchString(k.Name):
+		case k.ID == ports.DefaultKeyspace || k.ID > maxKeyspace || !keyspaceNamePattern.MatchString(k.Name):
 			return nil, fmt.Errorf("keyspace %d %q", k.ID, k.Name)
 		case slices.ContainsFunc(list, func(o ports.Keyspace) bool { return o.ID == k.ID || o.Name == k.Name }):
 			return nil, fmt.Errorf("keyspace %d %q twice", k.ID, k.Name)
@@ -32,8 +33,8 @@ func CompleteKeyspaces(others []ports.Keyspace) ([]ports.Keyspace, error) {
 	return list, nil
 }
 
-// KeyspaceBounds returns the bounds of regions that PD makes with a keyspace, in its key space: those of its
-// transactional keys (PD: pkg/keyspace/util.go: MakeRegionBound). The default keyspace has none here.
+// KeyspaceBounds returns the encoded split keys that PD creates for the keyspaces: the bounds of their transactional
+// key ranges (PD: pkg/keyspace/util.go: MakeRegionBound). The simulator creates none for the default keyspace.
 func KeyspaceBounds(list []ports.Keyspace) [][]byte {
 	var bounds [][]byte
 	for _, k := range list {
@@ -51,46 +52,46 @@ func KeyspaceBounds(list []ports.Keyspace) [][]byte {
 	return bounds
 }
 
-// keyspace returns a keyspace of PD, nil when there is none.
-func (d *Driver) keyspace(is func(*ports.Keyspace) bool) *ports.Keyspace {
+// findKeyspace returns the first matching keyspace, or nil.
+func (d *Driver) findKeyspace(match func(*ports.Keyspace) bool) *ports.Keyspace {
 	for i := range d.config.Keyspaces {
-		if k := &d.config.Keyspaces[i]; is(k) {
+		if k := &d.config.Keyspaces[i]; match(k) {
 			return k
 		}
 	}
 	return nil
 }
 
-// Keyspace returns a keyspace by its name, false when there is none.
+// Keyspace returns the keyspace with the given name and reports whether it exists.
 func (d *Driver) Keyspace(name string) (ports.Keyspace, bool) {
-	if k := d.keyspace(func(k *ports.Keyspace) bool { return k.Name == name }); k != nil {
+	if k := d.findKeyspace(func(k *ports.Keyspace) bool { return k.Name == name }); k != nil {
 		return *k, true
 	}
 	return ports.Keyspace{}, false
 }
 
 func (d *Driver) keyspaceByID(id ports.KeyspaceID) *ports.Keyspace {
-	return d.keyspace(func(k *ports.Keyspace) bool { return k.ID == id })
+	return d.findKeyspace(func(k *ports.Keyspace) bool { return k.ID == id })
 }
 
-// tellKeyspace answers with a keyspace, whatever its state. PD's master branch does not find one by its name until its
-// regions are split (PD: server/keyspace_service.go: LoadKeyspace). Here that also holds for its id, which a client
-// has only from the name.
-func (d *Driver) tellKeyspace(a *ports.AdminReply, is func(*ports.Keyspace) bool) {
-	k := d.keyspace(is)
+// loadKeyspace replies with the matching keyspace, in any state. PD's master branch does not find a keyspace by name
+// until its regions are split (PD: server/keyspace_service.go: LoadKeyspace). The simulator treats lookups by ID the
+// same way, because a client gets the ID from the name.
+func (d *Driver) loadKeyspace(a *ports.AdminReply, match func(*ports.Keyspace) bool) {
+	k := d.findKeyspace(match)
 	if k == nil || d.Now().Sub(0) < d.config.KeyspaceSplitTime {
-		refused(a, ports.AdminRefusedNoKeyspace)
+		reject(a, ports.AdminRefusedNoKeyspace)
 		return
 	}
 	a.Keyspace = *k
 }
 
-// ErrKeyspace is the error of a change that a keyspace does not allow.
+// ErrKeyspace is returned for an invalid change of a keyspace's state.
 var ErrKeyspace = errors.New("sim: keyspace")
 
-// nextStates are the states that a keyspace can be given, by its present one; every state can be given again
-// (PD: pkg/keyspace/util.go: stateTransitionTable).
-var nextStates = [...][]ports.KeyspaceState{
+// stateTransitions lists the allowed next states for each keyspace state. Setting the current state again is always
+// allowed (PD: pkg/keyspace/util.go: stateTransitionTable).
+var stateTransitions = [...][]ports.KeyspaceState{
 	ports.KeyspaceEnabled:   {ports.KeyspaceEnabled, ports.KeyspaceDisabled},
 	ports.KeyspaceDisabled:  {ports.KeyspaceDisabled, ports.KeyspaceEnabled, ports.KeyspaceArchived},
 	ports.KeyspaceArchived:  {ports.KeyspaceArchived, ports.KeyspaceTombstone},
@@ -98,7 +99,7 @@ var nextStates = [...][]ports.KeyspaceState{
 }
 
 // SetKeyspaceState changes the state of a keyspace, as an operator does to take it out of service. The default keyspace
-// stays as it is (PD: pkg/keyspace/keyspace.go: UpdateKeyspaceStateByID).
+// cannot be changed (PD: pkg/keyspace/keyspace.go: UpdateKeyspaceStateByID).
 func (d *Driver) SetKeyspaceState(id ports.KeyspaceID, state ports.KeyspaceState) error {
 	k := d.keyspaceByID(id)
 	switch {
@@ -106,22 +107,22 @@ func (d *Driver) SetKeyspaceState(id ports.KeyspaceID, state ports.KeyspaceState
 		return fmt.Errorf("%w: there is no %d", ErrKeyspace, id)
 	case id == ports.DefaultKeyspace:
 		return fmt.Errorf("%w: the default one cannot be changed", ErrKeyspace)
-	case !slices.Contains(nextStates[k.State], state):
+	case !slices.Contains(stateTransitions[k.State], state):
 		return fmt.Errorf("%w: %d cannot go from state %d to state %d", ErrKeyspace, id, k.State, state)
 	}
 	k.State = state
 	return nil
 }
 
-// createKeyspace makes a keyspace with the next number, and cuts its regions (PD: pkg/keyspace/keyspace.go:
+// createKeyspace creates a keyspace with the next ID and splits regions at its bounds (PD: pkg/keyspace/keyspace.go:
 // CreateKeyspace, splitKeyspaceRegion).
 func (d *Driver) createKeyspace(name string, a *ports.AdminReply) {
-	switch _, there := d.Keyspace(name); {
-	case there:
-		refused(a, ports.AdminRefusedKeyspaceExists)
+	switch _, exists := d.Keyspace(name); {
+	case exists:
+		reject(a, ports.AdminRefusedKeyspaceExists)
 		return
-	case !keyspaceName.MatchString(name):
-		refused(a, ports.AdminRefusedArgument)
+	case !keyspaceNamePattern.MatchString(name):
+		reject(a, ports.AdminRefusedArgument)
 		return
 	}
 	k := ports.Keyspace{ID: d.config.Keyspaces[len(d.config.Keyspaces)-1].ID + 1, Name: name}
@@ -132,15 +133,15 @@ func (d *Driver) createKeyspace(name string, a *ports.AdminReply) {
 	a.Keyspace = k
 }
 
-func (d *Driver) changeKeyspace(req *ports.AdminRequest, a *ports.AdminReply) {
+func (d *Driver) updateKeyspaceState(req *ports.AdminRequest, a *ports.AdminReply) {
 	k := d.keyspaceByID(req.Keyspace)
 	switch {
 	case k == nil:
-		refused(a, ports.AdminRefusedNoKeyspace)
+		reject(a, ports.AdminRefusedNoKeyspace)
 	case k.ID == ports.DefaultKeyspace:
-		refused(a, ports.AdminRefusedReserved)
+		reject(a, ports.AdminRefusedReserved)
 	case d.SetKeyspaceState(k.ID, req.State) != nil:
-		refused(a, ports.AdminRefusedKeyspaceState)
+		reject(a, ports.AdminRefusedKeyspaceState)
 	default:
 		a.Keyspace = *k
 	}

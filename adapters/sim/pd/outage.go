@@ -7,35 +7,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Down returns why PD does not answer, [ports.CauseNone] when it does.
+// Down returns the reason why PD is unavailable, or [ports.CauseNone] if it is serving.
 func (d *Driver) Down() ports.CauseKind {
 	switch {
-	case d.silent:
+	case d.unresponsive:
 		return ports.CauseTimeout
-	case d.refusing:
+	case d.restarting:
 		return ports.CauseConnection
 	}
 	return ports.CauseNone
 }
 
-// Serves reports whether PD answers.
-func (d *Driver) Serves() bool { return !d.silent && !d.refusing }
+// Serves reports whether PD is serving requests.
+func (d *Driver) Serves() bool { return !d.unresponsive && !d.restarting }
 
-// Silence lets PD answer nothing for a time, or, when it is [ports.Forever], until [Driver.Resume].
+// Silence makes PD unresponsive for length. With [ports.Forever], the outage lasts until [Driver.Resume].
 func (d *Driver) Silence(length time.Duration) {
 	d.Count(choose.FaultSilentPD)
-	d.silent = true
-	d.endAfter(length, &d.outage, d.serve)
+	d.unresponsive = true
+	d.endAfter(length, &d.outageGen, d.endOutage)
 }
 
-// Restart lets PD refuse everything for a time, or, when it is [ports.Forever], until [Driver.Resume].
+// Restart makes PD refuse all requests for length. With [ports.Forever], the outage lasts until [Driver.Resume].
 func (d *Driver) Restart(length time.Duration) {
 	d.Count(choose.FaultRestartPD)
-	d.refusing = true
-	d.endAfter(length, &d.outage, d.serve)
+	d.restarting = true
+	d.endAfter(length, &d.outageGen, d.endOutage)
 }
 
-// endAfter ends a condition after a time, unless it has begun anew by then.
+// endAfter calls end after length, unless a newer outage or lag has incremented count by then.
 func (d *Driver) endAfter(length time.Duration, count *uint64, end func()) {
 	*count++
 	own := *count
@@ -51,27 +51,27 @@ func (d *Driver) endAfter(length time.Duration, count *uint64, end func()) {
 
 // Resume ends an outage of PD, and the lag of its followers.
 func (d *Driver) Resume() {
-	d.serve()
-	d.lagging = nil
+	d.endOutage()
+	d.followerSnapshot = nil
 }
 
-func (d *Driver) serve() {
-	if d.refusing {
-		d.succeed()
+func (d *Driver) endOutage() {
+	if d.restarting {
+		d.electNewLeader()
 	}
-	if d.silent || d.refusing {
+	if d.unresponsive || d.restarting {
 		d.Hear()
 	}
-	d.silent, d.refusing = false, false
+	d.unresponsive, d.restarting = false, false
 }
 
-// Lag stops the updates of PD's followers for a time, or, when it is [ports.Forever], until [Driver.Resume]. They
-// answer with their old state, unless a request asks for fresh answers (pkg/syncer/client.go).
+// Lag stops updates to PD's followers for length. With [ports.Forever], the lag lasts until [Driver.Resume]. The
+// followers serve stale metadata, unless a query requires a fresh response (pkg/syncer/client.go).
 func (d *Driver) Lag(length time.Duration) {
 	d.Count(choose.FaultLagPD)
-	if d.lagging == nil {
-		known := d.known[len(d.known)-1]
-		d.lagging = &known
+	if d.followerSnapshot == nil {
+		known := d.snapshots[len(d.snapshots)-1]
+		d.followerSnapshot = &known
 	}
-	d.endAfter(length, &d.lag, func() { d.lagging = nil })
+	d.endAfter(length, &d.lagGen, func() { d.followerSnapshot = nil })
 }

@@ -8,61 +8,61 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// knowledge is a state of PD from which it can answer.
-type knowledge struct {
+// metaSnapshot is one version of PD's region and store metadata.
+type metaSnapshot struct {
 	regions Regions
 	stores  []ports.Store
 }
 
-// Known returns the records of regions that PD's leader has.
-func (d *Driver) Known() Regions { return d.known[len(d.known)-1].regions }
+// Known returns the PD leader's region records.
+func (d *Driver) Known() Regions { return d.snapshots[len(d.snapshots)-1].regions }
 
-// remembered bounds how old an answer can be.
-const remembered = 5
+// maxSnapshots is the number of metadata versions that are kept. It bounds the staleness of a response.
+const maxSnapshots = 5
 
-// Hear implements [region.PD]: it brings PD up to date some time later.
+// Hear implements [region.PD]. It schedules a heartbeat that updates PD's metadata.
 func (d *Driver) Hear() {
-	if d.reporting {
+	if d.heartbeatPending {
 		return
 	}
-	d.reporting = true
+	d.heartbeatPending = true
 	d.After(d.Now()+kernel.HeartbeatTime*ports.Instant(1+d.Choose(choose.SiteDelay, 16)), d.Learn)
 }
 
-// Learn brings PD up to date.
+// Learn updates PD's metadata immediately.
 func (d *Driver) Learn() {
-	d.reporting = false
-	k := knowledge{stores: d.registered()}
-	if n := len(d.known); n > 0 {
-		k.regions = d.known[n-1].regions
+	d.heartbeatPending = false
+	k := metaSnapshot{stores: d.registeredStores()}
+	if n := len(d.snapshots); n > 0 {
+		k.regions = d.snapshots[n-1].regions
 	}
 	if d.Serves() {
-		k.regions = d.hear(k.regions, d.Regions.Reported())
+		k.regions = d.applyHeartbeats(k.regions, d.Regions.Reported())
 	}
-	d.remember(k)
+	d.addSnapshot(k)
 }
 
-// hear returns the records of PD after reports, and forgets the buckets of regions that are gone. Those that are there
-// keep theirs, even with other bounds (PD: pkg/core/region.go: Inherit).
-func (d *Driver) hear(known Regions, reported []ports.Region) Regions {
+// applyHeartbeats returns the region records with the reported regions applied, and drops the buckets of removed
+// regions. The other regions keep their buckets even if their bounds have changed (PD: pkg/core/region.go: Inherit).
+func (d *Driver) applyHeartbeats(known Regions, reported []ports.Region) Regions {
 	known, gone := known.Report(reported)
 	for _, id := range gone {
 		delete(d.buckets, id)
-		delete(d.present, id)
+		delete(d.hasRecord, id)
 	}
 	for i := range reported {
-		d.present[reported[i].ID] = true
+		d.hasRecord[reported[i].ID] = true
 	}
 	return known
 }
 
-// succeed makes another member of PD its leader after a restart. It has what it received as a follower, which may be
-// old, and, if it has loaded its records from disk, no leaders (PD: pkg/syncer/client.go,
-// pkg/storage/region_storage.go). Leaders of regions reconnect and send their heartbeats soon.
-func (d *Driver) succeed() {
+// electNewLeader makes another PD member the leader after a restart. The new leader has the possibly stale records that
+// it received as a follower. If it loaded them from disk, they name no region leaders (PD: pkg/syncer/client.go,
+// pkg/storage/region_storage.go). The region leaders reconnect and send heartbeats soon after.
+func (d *Driver) electNewLeader() {
 	regions := d.Known()
-	if d.lagging != nil {
-		regions = d.lagging.regions
+	if d.followerSnapshot != nil {
+		regions = d.followerSnapshot.regions
 	}
 	records := regions.All()
 	if d.Choice(choose.SiteBlankPD, 2) == 1 {
@@ -77,29 +77,30 @@ func (d *Driver) succeed() {
 	}
 }
 
-// remember adds a state of PD to those that answers can come from.
-func (d *Driver) remember(k knowledge) {
-	if len(d.known) == remembered {
-		d.known = slices.Delete(d.known, 0, 1)
+// addSnapshot appends a metadata version and drops the oldest beyond maxSnapshots.
+func (d *Driver) addSnapshot(k metaSnapshot) {
+	if len(d.snapshots) == maxSnapshots {
+		d.snapshots = slices.Delete(d.snapshots, 0, 1)
 	}
-	d.known = append(d.known, k)
+	d.snapshots = append(d.snapshots, k)
 }
 
-// Begin lets PD have these records of regions, and of the buckets only those that belong to them.
+// Begin replaces PD's region records. It keeps only the buckets of the given regions.
 func (d *Driver) Begin(records []ports.Region) {
 	buckets := d.buckets
-	d.present, d.buckets = map[ports.RegionID]bool{}, map[ports.RegionID]*ports.Buckets{}
-	k := d.known[len(d.known)-1]
-	k.regions = d.hear(Regions{}, records)
-	d.remember(k)
+	d.hasRecord, d.buckets = map[ports.RegionID]bool{}, map[ports.RegionID]*ports.Buckets{}
+	k := d.snapshots[len(d.snapshots)-1]
+	k.regions = d.applyHeartbeats(Regions{}, records)
+	d.addSnapshot(k)
 	for id, b := range buckets {
-		if d.present[id] {
+		if d.hasRecord[id] {
 			d.buckets[id] = b
 		}
 	}
 }
 
-// Record returns what PD knows of a region, nil if nothing. The record is mostly where the region is now.
+// Record returns PD's record of a region, or nil. It first looks at the region's current start key, where the record
+// usually is.
 func (d *Driver) Record(id ports.RegionID) *ports.Region {
 	if r := d.Regions.ByID[id]; r != nil {
 		if found := d.Known().Find(r.Range.Start); len(found) > 0 && found[0].ID == id {

@@ -8,24 +8,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Regions are the records of regions that PD has at one moment, in key order. They do not overlap, and there may be
-// gaps between them. They never change: a report leads to new ones, which share with the old what it does not touch.
+// Regions is an immutable snapshot of PD's region records, in key order. The records do not overlap, but may have gaps
+// between them. An update returns a new snapshot that shares the unchanged chunks.
 type Regions struct{ chunks [][]ports.Region }
 
-// chunkSize is about how many records a change copies.
+// chunkSize is the approximate number of records that an update copies.
 const chunkSize = 32
 
-// Report returns the records after leaders have reported regions, which are in key order and do not overlap. An old
-// record goes when a region that is reported covers a part of it (pkg/core/region.go: PutRegion, RemoveOverlaps). gone
-// are the regions that have none any more.
+// Report returns the records with the reported regions applied. The reported regions must be in key order and must not
+// overlap. An old record is removed if a reported region overlaps it (pkg/core/region.go: PutRegion, RemoveOverlaps).
+// gone lists the regions that no longer have a record.
 func (s Regions) Report(reported []ports.Region) (next Regions, gone []ports.RegionID) {
 	if len(reported) == 0 {
 		return s, nil
 	}
 	left := reported
-	first, last := max(s.chunkBehind(reported[0].Range.Start)-1, 0), len(s.chunks)
+	first, last := max(s.seekChunk(reported[0].Range.Start)-1, 0), len(s.chunks)
 	if end := reported[len(reported)-1].Range.End; len(end) > 0 {
-		last = min(s.chunkBehind(end)+1, last)
+		last = min(s.seekChunk(end)+1, last)
 	}
 	next.chunks = append(make([][]ports.Region, 0, len(s.chunks)+1), s.chunks[:first]...)
 	for i := first; i < last; i++ {
@@ -37,39 +37,40 @@ func (s Regions) Report(reported []ports.Region) (next Regions, gone []ports.Reg
 		fresh := left[:n]
 		left = left[n:]
 		span := ports.KeyRange{Start: chunk[0].Range.Start, End: chunk[len(chunk)-1].Range.End}
-		if n == 0 && !covers(reported, span) {
+		if n == 0 && !overlapsAny(reported, span) {
 			next.chunks = append(next.chunks, chunk)
 			continue
 		}
-		merged, covered := merge(chunk, fresh, reported)
+		merged, covered := mergeChunk(chunk, fresh, reported)
 		next.add(merged)
 		gone = append(gone, covered...)
 	}
-	next.add(left) // without chunks, nothing was taken
+	next.add(left) // left is nonempty only if there were no chunks
 	next.chunks = append(next.chunks, s.chunks[last:]...)
-	return next, unreported(gone, reported)
+	return next, withoutReported(gone, reported)
 }
 
-// unreported removes the regions that are reported from a list of ids.
-func unreported(ids []ports.RegionID, reported []ports.Region) []ports.RegionID {
+// withoutReported removes the IDs of the reported regions from ids.
+func withoutReported(ids []ports.RegionID, reported []ports.Region) []ports.RegionID {
 	if len(ids) == 0 {
 		return nil
 	}
-	there := make(map[ports.RegionID]bool, len(reported))
+	isReported := make(map[ports.RegionID]bool, len(reported))
 	for i := range reported {
-		there[reported[i].ID] = true
+		isReported[reported[i].ID] = true
 	}
-	return slices.DeleteFunc(ids, func(id ports.RegionID) bool { return there[id] })
+	return slices.DeleteFunc(ids, func(id ports.RegionID) bool { return isReported[id] })
 }
 
-// merge returns the records of a chunk that no reported region covers, together with the fresh ones, and the regions
-// that are covered.
-func merge(chunk, fresh, reported []ports.Region) (merged []ports.Region, covered []ports.RegionID) {
+// mergeChunk merges fresh into a chunk and drops the old records that a reported region overlaps. covered lists the IDs
+// of the dropped records.
+func mergeChunk(chunk, fresh, reported []ports.Region) (merged []ports.Region, covered []ports.RegionID) {
 	merged = make([]ports.Region, 0, len(chunk)+len(fresh))
 	for i := range chunk {
 		old := &chunk[i]
-		if covers(reported, old.Range) {
-			if by := behind(reported, old.Range.Start); reported[by].ID != old.ID { // most are reported themselves
+		if overlapsAny(reported, old.Range) {
+			// usually the same region was reported again
+			if by := firstEndingAfter(reported, old.Range.Start); reported[by].ID != old.ID {
 				covered = append(covered, old.ID)
 			}
 			continue
@@ -82,21 +83,21 @@ func merge(chunk, fresh, reported []ports.Region) (merged []ports.Region, covere
 	return append(merged, fresh...), covered
 }
 
-// covers reports whether one of the regions, which are in order, overlaps a range.
-func covers(regions []ports.Region, r ports.KeyRange) bool {
-	i := behind(regions, r.Start)
+// overlapsAny reports whether any of the sorted regions overlaps r.
+func overlapsAny(regions []ports.Region, r ports.KeyRange) bool {
+	i := firstEndingAfter(regions, r.Start)
 	return i < len(regions) && regions[i].Range.Overlaps(r)
 }
 
-// behind returns the index of the first region that ends behind a key.
-func behind(regions []ports.Region, key []byte) int {
+// firstEndingAfter returns the index of the first region whose end key is greater than key.
+func firstEndingAfter(regions []ports.Region, key []byte) int {
 	return sort.Search(len(regions), func(i int) bool {
 		end := regions[i].Range.End
 		return len(end) == 0 || bytes.Compare(end, key) > 0
 	})
 }
 
-// add appends records, in chunks that are not too large.
+// add appends records in chunks of at most 2*chunkSize.
 func (s *Regions) add(list []ports.Region) {
 	for len(list) > 0 {
 		n := len(list)
@@ -123,15 +124,16 @@ func (s Regions) ByID(id ports.RegionID) *ports.Region {
 	return nil
 }
 
-// Find returns the record of the region that holds a key of PD's key space, none when there is a gap.
+// Find returns the record of the region that contains an encoded key, or nil if the key is in a gap.
 func (s Regions) Find(key []byte) []ports.Region {
-	if chunk, i := s.behind(key); chunk != nil && chunk[i].Range.Contains(key) {
+	if chunk, i := s.seek(key); chunk != nil && chunk[i].Range.Contains(key) {
 		return chunk[i : i+1 : i+1]
 	}
 	return nil
 }
 
-// FindByEnd returns the record of the region that holds what comes before a key; the empty key is behind all others.
+// FindByEnd returns the record of the region that contains the keys just before key, or nil. The empty key means the
+// end of the key space.
 func (s Regions) FindByEnd(key []byte) []ports.Region {
 	if len(s.chunks) == 0 {
 		return nil
@@ -154,12 +156,12 @@ func (s Regions) FindByEnd(key []byte) []ports.Region {
 	return chunk[i : i+1 : i+1]
 }
 
-// Scan returns at most limit records from a key up to an end, which may be open. One that begins in a gap goes on
-// behind it (pkg/core/region_tree.go: scanRange).
+// Scan returns at most limit records that overlap [key, end). An empty end is unbounded. A scan that starts in a gap
+// continues after it (pkg/core/region_tree.go: scanRange).
 func (s Regions) Scan(key, end []byte, limit int) []ports.Region {
 	var list []ports.Region
-	chunk, i := s.behind(key)
-	for at := s.chunkBehind(key); chunk != nil; i++ {
+	chunk, i := s.seek(key)
+	for at := s.seekChunk(key); chunk != nil; i++ {
 		if i == len(chunk) {
 			if at++; at == len(s.chunks) {
 				break
@@ -174,16 +176,17 @@ func (s Regions) Scan(key, end []byte, limit int) []ports.Region {
 	return list
 }
 
-// behind returns the first record that ends behind a key, as a chunk and an index; nil when there is none.
-func (s Regions) behind(key []byte) ([]ports.Region, int) {
-	at := s.chunkBehind(key)
+// seek returns the chunk and index of the first record whose end key is greater than key. The chunk is nil if there is
+// no such record.
+func (s Regions) seek(key []byte) ([]ports.Region, int) {
+	at := s.seekChunk(key)
 	if at == len(s.chunks) {
 		return nil, 0
 	}
-	return s.chunks[at], behind(s.chunks[at], key)
+	return s.chunks[at], firstEndingAfter(s.chunks[at], key)
 }
 
-func (s Regions) chunkBehind(key []byte) int {
+func (s Regions) seekChunk(key []byte) int {
 	return sort.Search(len(s.chunks), func(i int) bool {
 		end := s.chunks[i][len(s.chunks[i])-1].Range.End
 		return len(end) == 0 || bytes.Compare(end, key) > 0

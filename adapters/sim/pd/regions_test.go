@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// model is what PD has as a plain list.
+// model is the reference implementation of pd.Regions: a plain list.
 type model []ports.Region
 
 func (m model) report(reported []ports.Region) model {
@@ -46,8 +46,8 @@ func (m model) scan(key, end []byte, limit int) []ports.Region {
 	return list
 }
 
-// The records are held against a plain list; earlier ones never change.
-func TestRegionsAgainstList(t *testing.T) {
+// Regions behaves like a plain list, and updates never change earlier snapshots.
+func TestRegionsMatchPlainList(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		key := rapid.Custom(func(t *rapid.T) []byte {
 			if n := rapid.IntRange(0, 200).Draw(t, "key"); n > 0 {
@@ -83,7 +83,7 @@ func TestRegionsAgainstList(t *testing.T) {
 			m = m.report(reported)
 			require.Equal(t, len(before)+len(reported)-len(gone), len(m))
 			for i := range earlier {
-				require.True(t, slices.EqualFunc(lists[i], earlier[i].All(), same), "state %d", i)
+				require.True(t, slices.EqualFunc(lists[i], earlier[i].All(), sameID), "state %d", i)
 			}
 			for range 5 {
 				k, end, limit := key.Draw(t, "key"), key.Draw(t, "end"), rapid.IntRange(0, 50).Draw(t, "limit")
@@ -100,10 +100,10 @@ func TestRegionsAgainstList(t *testing.T) {
 	})
 }
 
-func same(a, b ports.Region) bool { return a.ID == b.ID }
+func sameID(a, b ports.Region) bool { return a.ID == b.ID }
 
-// Of many regions that are reported at once, those that were split stay, and those that were merged are gone.
-func TestManyRegionsChange(t *testing.T) {
+// In a large report, split regions keep their records, and regions that were merged away are returned as gone.
+func TestLargeReportRemovesOnlyMergedRegions(t *testing.T) {
 	const regions = 30_000
 	region := func(id, start, end int) (r ports.Region) {
 		r.ID = ports.RegionID(id)

@@ -14,15 +14,15 @@ type QuotaRule uint8
 const (
 	// QuotaEven is a simplification: the clients share one bucket, and borrow from it in equal parts.
 	QuotaEven QuotaRule = iota
-	// QuotaByRequests is the rule of PD 8.5: a client that has asked for more than others gets a smaller part.
+	// QuotaByRequests is the rule of PD 8.5: a client that has requested more tokens than others gets a smaller share.
 	QuotaByRequests
-	// QuotaByDemand is the rule of PD's master branch: a client gets what it has asked for lately, up to an equal
-	// part, and clients that ask for more get the rest.
+	// QuotaByDemand is the rule of PD's master branch: each client gets its recent demand, up to an equal share. Clients
+	// with higher demand get the rest.
 	QuotaByDemand
 	QuotaRules
 )
 
-// resourceManager is the state of PD's service of that name. Groups belong to the whole cluster here.
+// resourceManager is the state of PD's resource manager. In the simulator, resource groups are cluster-wide.
 type resourceManager struct {
 	groups []*resourceGroup
 	// costs are nil unless an operator has configured them.
@@ -30,48 +30,48 @@ type resourceManager struct {
 	limits []*serviceLimit
 }
 
-// resourceGroup is a quota with its bucket.
+// resourceGroup holds a resource group's settings and its token bucket.
 type resourceGroup struct {
 	ports.ResourceGroup
-	// tokens were left at the instant at. Below 0, future ones were granted.
-	tokens float64
-	at     ports.Instant
-	used   ports.Consumption
-	// clients have asked for tokens lately.
+	// tokens is the balance at updatedAt. A negative balance means that future tokens were lent.
+	tokens    float64
+	updatedAt ports.Instant
+	used      ports.Consumption
+	// clients lists the clients that have recently requested tokens.
 	clients []groupClient
 	// granted is the sum of all tokens that clients were granted.
 	granted float64
-	// divided takes the place of tokens and clients, unless the rule is QuotaEven.
-	divided dividedBucket
+	// slotted replaces tokens and clients for all rules except QuotaEven.
+	slotted slottedBucket
 }
 
 type groupClient struct {
-	id    uint64
-	asked ports.Instant
+	id          uint64
+	lastRequest ports.Instant
 }
 
 const (
 	// defaultGroup always exists, and has no quota unless it is given one.
 	defaultGroup = "default"
-	// initialTokens are those of a new group (defaultInitialTokens). What exceeds the burst limit is lost when the
-	// second request comes.
+	// initialTokens is the balance of a new group (defaultInitialTokens). The second request caps the balance at the burst
+	// limit.
 	initialTokens = 100_000
-	// clientExpires is how long a client that asks for nothing keeps its part (slotExpireTimeout).
-	clientExpires = 10 * time.Minute
+	// slotExpiry is how long an idle client keeps its share (slotExpireTimeout).
+	slotExpiry = 10 * time.Minute
 )
 
-// SetResourceGroup makes a resource group, or changes its settings, as an operator does. With [QuotaEven] the burst
-// limit of one without is its fill rate.
+// SetResourceGroup creates a resource group or changes its settings, as an operator does. With [QuotaEven], a burst
+// limit of 0 defaults to the fill rate.
 func (d *Driver) SetResourceGroup(g ports.ResourceGroup) {
 	if g.BurstLimit == 0 && d.config.Quotas == QuotaEven {
 		g.BurstLimit = g.FillRate
 	}
 	if old := d.resourceGroup(g.Name); old != nil {
 		old.ResourceGroup, old.tokens = g, max(old.tokens, 0)
-		old.divided.changed = true
+		old.slotted.settingsChanged = true
 		return
 	}
-	d.groups = append(d.groups, &resourceGroup{ResourceGroup: g, tokens: initialTokens, at: d.Now()})
+	d.groups = append(d.groups, &resourceGroup{ResourceGroup: g, tokens: initialTokens, updatedAt: d.Now()})
 }
 
 // DeleteResourceGroup deletes a resource group. The default one stays.
@@ -81,13 +81,14 @@ func (d *Driver) DeleteResourceGroup(name string) {
 	})
 }
 
-// SetUnitCosts configures what requests cost.
+// SetUnitCosts configures the request unit costs.
 func (d *Driver) SetUnitCosts(c ports.UnitCosts) { d.costs = &c }
 
 // UnitCosts returns the costs that were configured, nil if none were. They must not be changed.
 func (d *Driver) UnitCosts() *ports.UnitCosts { return d.costs }
 
-// Consumed returns what clients have reported of a resource group, and the tokens that they were granted.
+// Consumed returns the consumption that clients have reported for a resource group, and the tokens that they were
+// granted.
 func (d *Driver) Consumed(name string) (used ports.Consumption, granted float64) {
 	if g := d.resourceGroup(name); g != nil {
 		return g.used, g.granted
@@ -108,10 +109,10 @@ func (d *Driver) resourceGroup(name string) *resourceGroup {
 	return nil
 }
 
-func (d *Driver) tellResourceGroup(req *ports.AdminRequest, a *ports.AdminReply) {
+func (d *Driver) getResourceGroup(req *ports.AdminRequest, a *ports.AdminReply) {
 	g := d.resourceGroup(req.Name)
 	if g == nil {
-		refused(a, ports.AdminRefusedNoGroup)
+		reject(a, ports.AdminRefusedNoGroup)
 		return
 	}
 	a.Resources, a.Costs = g.ResourceGroup, d.costs
@@ -120,7 +121,7 @@ func (d *Driver) tellResourceGroup(req *ports.AdminRequest, a *ports.AdminReply)
 func (d *Driver) acquireTokens(req *ports.AdminRequest, a *ports.AdminReply) {
 	g := d.resourceGroup(req.Name)
 	if g == nil {
-		refused(a, ports.AdminRefusedNoGroup)
+		reject(a, ports.AdminRefusedNoGroup)
 		return
 	}
 	g.used.Add(&req.Tokens.Used)
@@ -134,22 +135,22 @@ func (d *Driver) acquireTokens(req *ports.AdminRequest, a *ports.AdminReply) {
 	case d.config.Quotas == QuotaEven:
 		a.Tokens = g.grant(d.Now(), &quota, &req.Tokens)
 	default:
-		a.Tokens = g.divided.grant(d.Now(), d.config.Quotas, &quota, &req.Tokens)
+		a.Tokens = g.slotted.grant(d.Now(), d.config.Quotas, &quota, &req.Tokens)
 	}
 	if limit != nil {
-		g.divided.returned += limit.cut(d.Now(), &a.Tokens)
+		g.slotted.returned += limit.throttle(d.Now(), &a.Tokens)
 	}
 	g.granted += a.Tokens.Units
 }
 
-// grant gives a client what is there, and lends it what its part of the fill rate brings within the period (request,
-// assignSlotTokens).
+// grant gives a client the available tokens. It lends the shortfall, up to the client's share of the fill rate over one
+// period (request, assignSlotTokens).
 func (g *resourceGroup) grant(now ports.Instant, quota *ports.ResourceGroup, req *ports.TokenRequest) ports.TokenGrant {
-	if g.granted > 0 { // the first request meets all initial tokens
-		g.tokens = min(g.tokens+g.FillRate*now.Sub(g.at).Seconds(), quota.BurstLimit)
+	if g.granted > 0 { // the first request can use all initial tokens
+		g.tokens = min(g.tokens+g.FillRate*now.Sub(g.updatedAt).Seconds(), quota.BurstLimit)
 	}
-	g.at = now
-	clients := g.share(now, req)
+	g.updatedAt = now
+	clients := g.updateClients(now, req)
 	switch {
 	case req.Units <= 0:
 		return ports.TokenGrant{}
@@ -157,24 +158,24 @@ func (g *resourceGroup) grant(now ports.Instant, quota *ports.ResourceGroup, req
 		g.tokens -= req.Units
 		return ports.TokenGrant{Units: req.Units}
 	}
-	there, debt := max(g.tokens, 0), max(-g.tokens, 0)
+	available, debt := max(g.tokens, 0), max(-g.tokens, 0)
 	rate := g.FillRate / clients
-	coming := rate * req.Period.Seconds()
-	units := there + min(req.Units-there, max(coming-debt/clients, 0))
-	units = max(units, min(req.Units, coming/2)) // defaultReserveRatio
+	perPeriod := rate * req.Period.Seconds()
+	units := available + min(req.Units-available, max(perPeriod-debt/clients, 0))
+	units = max(units, min(req.Units, perPeriod/2)) // defaultReserveRatio
 	g.tokens -= units
 	over := req.Period
-	if there > 0 && rate > 0 {
-		over = min(over, time.Duration((units-there)/rate*float64(time.Second)))
+	if available > 0 && rate > 0 {
+		over = min(over, time.Duration((units-available)/rate*float64(time.Second)))
 	}
 	return ports.TokenGrant{Units: units, Over: max(over, time.Millisecond).Truncate(time.Millisecond)}
 }
 
-// share notes that a client needs tokens, or needs none any more, and returns among how many they are divided
+// updateClients records whether the client still needs tokens, and returns the number of clients that share the bucket
 // (balanceSlotTokens).
-func (g *resourceGroup) share(now ports.Instant, req *ports.TokenRequest) float64 {
+func (g *resourceGroup) updateClients(now ports.Instant, req *ports.TokenRequest) float64 {
 	g.clients = slices.DeleteFunc(g.clients, func(c groupClient) bool {
-		return c.id == req.Client || now.Sub(c.asked) >= clientExpires
+		return c.id == req.Client || now.Sub(c.lastRequest) >= slotExpiry
 	})
 	if req.Units > 0 {
 		g.clients = append(g.clients, groupClient{req.Client, now})

@@ -8,21 +8,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// operator is a scatter of one region that runs (PD: pkg/schedule/scatter): another peer shall lead, or a peer moves to
-// a store that has none.
+// operator is a running scatter of one region (PD: pkg/schedule/scatter). It either transfers leadership or moves a
+// peer to a store that has no peer of the region.
 type operator struct {
 	epoch ports.Epoch
 	group string
-	// moves: it runs as long as the region's peers move.
-	moves bool
+	// movesPeer is set if the operator moves a peer. It then runs until the move has finished.
+	movesPeer bool
 }
 
-// scatter begins to spread regions, as far as PD has records of them. A single region without a record is refused,
-// several are reported as failed, as is one without a leader, with too few peers, with an operator for another
-// purpose, or that is hot (PD: pkg/schedule/scatter/region_scatterer.go: ScatterRegionsByID, scatterWithOptions).
+// scatter starts to scatter the requested regions. A request for a single unknown region is rejected. Otherwise a
+// region is reported as failed if it is unknown, has no leader, has too few peers, has an operator for another purpose,
+// or is hot (PD: pkg/schedule/scatter/region_scatterer.go: ScatterRegionsByID, scatterWithOptions).
 func (d *Driver) scatter(req *ports.AdminRequest, a *ports.AdminReply) {
 	if len(req.Regions) == 0 || len(req.Regions) == 1 && d.Record(req.Regions[0]) == nil {
-		refused(a, ports.AdminRefusedNoRegion)
+		reject(a, ports.AdminRefusedNoRegion)
 		return
 	}
 	known := false
@@ -34,16 +34,16 @@ func (d *Driver) scatter(req *ports.AdminRequest, a *ports.AdminReply) {
 		}
 	}
 	if !known {
-		refused(a, ports.AdminRefusedOther)
+		reject(a, ports.AdminRefusedOther)
 	}
 }
 
-// scatterRegion lets a region begin, and reports whether PD has nothing against it. Choice 0 is that it lies well
-// already, as most regions do. PD judges by its record; that the region has gone since, or has lost its leader, only
-// keeps it from moving.
+// scatterRegion starts to scatter one region and reports whether PD accepts it. Choice 0 means that the region is
+// already well placed, as most are. PD decides from its record. If the region has since been removed or lost its
+// leader, it is accepted but does not move.
 func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	r := d.Regions.ByID[record.ID]
-	switch running := d.scattering(record.ID); {
+	switch running := d.runningScatter(record.ID); {
 	case len(record.Peers) < d.config.MaxReplicas:
 		return false
 	case running != nil:
@@ -60,11 +60,11 @@ func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 	vacant := d.Regions.Vacant(r, next)
 	vacant = vacant[:len(vacant)-1]
 	choice := d.Choose(choose.SiteScatter, len(r.Peers)+len(vacant))
-	op := &operator{epoch: record.Epoch, group: group, moves: choice >= len(r.Peers)}
+	op := &operator{epoch: record.Epoch, group: group, movesPeer: choice >= len(r.Peers)}
 	switch {
 	case choice == 0:
 		return true
-	case op.moves:
+	case op.movesPeer:
 		if !d.Regions.MovePeer(r.ID, next, vacant[choice-len(r.Peers)]) {
 			return true
 		}
@@ -83,18 +83,18 @@ func (d *Driver) scatterRegion(record *ports.Region, group string) bool {
 // split stays hot (PD: pkg/statistics/hot_peer_cache.go).
 func (d *Driver) Written(id ports.RegionID) { d.hotUntil[id] = d.Now().Add(d.config.HotTime) }
 
-// scattering returns the operator that scatters a region, nil when there is none, or no more.
-func (d *Driver) scattering(id ports.RegionID) *operator {
+// runningScatter returns the region's running scatter operator, or nil.
+func (d *Driver) runningScatter(id ports.RegionID) *operator {
 	op := d.operators[id]
-	if r := d.Regions.ByID[id]; op != nil && op.moves && (r == nil || r.Moving == nil) {
+	if r := d.Regions.ByID[id]; op != nil && op.movesPeer && (r == nil || r.Moving == nil) {
 		delete(d.operators, id)
 		return nil
 	}
 	return op
 }
 
-// tellScattering says whether the operator of a region is a scatter that runs; for one without an operator PD says that
-// it was not found, which is the same to a client (PD: server/grpc_service.go: GetOperator).
-func (d *Driver) tellScattering(req *ports.AdminRequest, a *ports.AdminReply) {
-	a.Scattering = d.scattering(req.Region) != nil
+// getOperator reports whether a scatter operator is running on the region. For a region without an operator, PD returns
+// "not found", which a client treats as finished (PD: server/grpc_service.go: GetOperator).
+func (d *Driver) getOperator(req *ports.AdminRequest, a *ports.AdminReply) {
+	a.Scattering = d.runningScatter(req.Region) != nil
 }

@@ -6,65 +6,70 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The rules of this file are those of PD v8.5.7 (pkg/gc/safepoint.go, pkg/storage/endpoint/gc_safe_point.go), and of
-// the same calls on a PD with GC states (pkg/gc/gc_state_manager.go). Both keep their data in the same keys of etcd:
-// service safe points are the barriers of the null keyspace, and the saved safe point is its txn safe point.
+// This file follows the service safe point API of PD v8.5.7 (pkg/gc/safepoint.go,
+// pkg/storage/endpoint/gc_safe_point.go) and of a PD with GC states (pkg/gc/gc_state_manager.go). Both versions use the
+// same etcd keys. Service safe points are the null keyspace's barriers, and the saved safe point is its txn safe point.
 
-// serviceGC is the state of garbage collection that GC states do not have.
+// serviceGC holds the state of the service safe point API that is not part of a gcState.
 type serviceGC struct {
-	// noStates: PD has no GC states.
+	// noStates is set if PD does not support GC states.
 	noStates bool
-	// worker is the service safe point gc_worker.
-	worker ports.Timestamp
-	// revised: a PD with GC states has changed one.
-	revised bool
-	// cached is the txn safe point in the cache of a PD with GC states, if caches is set. A write to etcd bypasses it.
-	cached ports.Timestamp
-	caches bool
-	// minStartTS is what a TiDB has reported, 0 for nothing.
+	// workerSafePoint is the service safe point of gc_worker.
+	workerSafePoint ports.Timestamp
+	// stateModified is set once a GC state has been changed through a PD that supports GC states.
+	stateModified bool
+	// cachedTxnSafePoint is the value that a PD with GC states has cached, if cacheValid is set. A direct write to etcd
+	// bypasses the cache.
+	cachedTxnSafePoint ports.Timestamp
+	cacheValid         bool
+	// minStartTS is the minimum start_ts that TiDB has reported, or 0.
 	minStartTS ports.Timestamp
 }
 
-// SetGCStates makes PD one with or without GC states.
-func (d *Driver) SetGCStates(present bool) { d.old.noStates, d.old.caches = !present, false }
+// SetGCStates sets whether PD supports GC states.
+func (d *Driver) SetGCStates(present bool) {
+	d.legacyGC.noStates, d.legacyGC.cacheValid = !present, false
+}
 
-// Revised reports whether a PD with GC states has changed one.
-func (d *Driver) Revised() bool { return d.old.revised }
+// Revised reports whether a GC state has been changed through a PD that supports GC states.
+func (d *Driver) Revised() bool { return d.legacyGC.stateModified }
 
-// SetMinStartTS sets what a TiDB reports of its oldest transaction.
-func (d *Driver) SetMinStartTS(ts ports.Timestamp) { d.old.minStartTS = ts }
+// SetMinStartTS sets the start_ts that TiDB reports for its oldest transaction.
+func (d *Driver) SetMinStartTS(ts ports.Timestamp) { d.legacyGC.minStartTS = ts }
 
 // SaveSafePoint overwrites the saved safe point, as TiDB 8.5 does (pkg/store/gcworker/gc_worker.go: saveSafePoint).
 func (d *Driver) SaveSafePoint(ts ports.Timestamp) { d.gcState(ports.NullKeyspace).txn = ts }
 
-// Implements reports whether PD knows a request of a client. With a collector that does not wait for clients, the saved
-// safe point is not readable: they must not rely on it.
+// Implements reports whether PD supports a kind of admin request. If the GC worker does not wait for clients' caches to
+// expire, the saved safe point is unreadable, because clients must not rely on it.
 func (d *Driver) Implements(kind ports.AdminKind) bool {
 	switch kind {
 	case ports.AdminGCState, ports.AdminAdvanceTxnSafePoint, ports.AdminAdvanceGCSafePoint, ports.AdminSetBarrier,
 		ports.AdminDeleteBarrier, ports.AdminSetGlobalBarrier, ports.AdminDeleteGlobalBarrier:
-		return !d.old.noStates
+		return !d.legacyGC.noStates
 	case ports.AdminSavedSafePoint:
-		return !d.hastyCollector()
+		return !d.gcOutpacesClients()
 	default:
 		return true
 	}
 }
 
-// visible returns the GC state of a keyspace as PD's calls show it, and lets PD cache it.
-func (d *Driver) visible(s *gcState) ports.GCState {
+// cachedState returns a keyspace's GC state as PD's API reports it. It fills PD's cache if necessary.
+func (d *Driver) cachedState(s *gcState) ports.GCState {
 	state := s.info()
-	if s.keyspace == ports.NullKeyspace && !d.old.noStates {
-		if !d.old.caches {
-			d.old.cached, d.old.caches = s.txn, true
+	if s.keyspace == ports.NullKeyspace && !d.legacyGC.noStates {
+		if !d.legacyGC.cacheValid {
+			d.legacyGC.cachedTxnSafePoint, d.legacyGC.cacheValid = s.txn, true
 		}
-		state.TxnSafePoint = d.old.cached
+		state.TxnSafePoint = d.legacyGC.cachedTxnSafePoint
 	}
 	return state
 }
 
-// revise notes a change of a GC state through PD's own calls.
-func (d *Driver) revise() { d.old.revised = d.old.revised || !d.old.noStates }
+// markStateModified records that a GC state was changed through PD's API.
+func (d *Driver) markStateModified() {
+	d.legacyGC.stateModified = d.legacyGC.stateModified || !d.legacyGC.noStates
+}
 
 func (d *Driver) administerServiceGC(req *ports.AdminRequest, a *ports.AdminReply) {
 	s := d.gcState(ports.NullKeyspace)
@@ -74,7 +79,7 @@ func (d *Driver) administerServiceGC(req *ports.AdminRequest, a *ports.AdminRepl
 	case ports.AdminUpdateGCSafePoint:
 		d.updateGCSafePoint(s, req.TS, a)
 	case ports.AdminUpdateService:
-		if d.old.noStates {
+		if d.legacyGC.noStates {
 			d.updateService(s, req, a)
 		} else {
 			d.updateServiceAsBarrier(s, req, a)
@@ -89,21 +94,22 @@ func (d *Driver) administerServiceGC(req *ports.AdminRequest, a *ports.AdminRepl
 	case ports.AdminSavedSafePoint:
 		a.New = d.gcState(req.Keyspace).txn
 	case ports.AdminPublishSafePoint:
-		d.publish(s, req.TS, a)
+		d.publishSafePoint(s, req.TS, a)
 	case ports.AdminTiDBMinStartTS:
-		if a.Found = d.old.minStartTS != 0; a.Found {
-			a.Barrier = ports.Barrier{Name: "simulated", TS: d.old.minStartTS}
+		if a.Found = d.legacyGC.minStartTS != 0; a.Found {
+			a.Barrier = ports.Barrier{Name: "simulated", TS: d.legacyGC.minStartTS}
 		}
 	default:
-		refused(a, ports.AdminRefusedArgument)
+		reject(a, ports.AdminRefusedArgument)
 	}
 }
 
-// updateGCSafePoint heeds no service. Only a PD with GC states compares with the txn safe point.
+// updateGCSafePoint advances the GC safe point and ignores service safe points. Only a PD with GC states checks it
+// against the txn safe point.
 func (d *Driver) updateGCSafePoint(s *gcState, ts ports.Timestamp, a *ports.AdminReply) {
 	switch {
 	case ts <= s.gc:
-	case d.old.noStates:
+	case d.legacyGC.noStates:
 		s.gc = ts
 		d.safePointMoved(s)
 	default:
@@ -114,38 +120,40 @@ func (d *Driver) updateGCSafePoint(s *gcState, ts ports.Timestamp, a *ports.Admi
 	}
 }
 
-// updateService compares with the other services only, and refuses without an error.
+// updateService updates a service safe point on a PD without GC states. A value below the minimum service safe point is
+// ignored without an error. No other safe point is checked.
 func (d *Driver) updateService(s *gcState, req *ports.AdminRequest, a *ports.AdminReply) {
 	switch worker := req.Name == ports.GCWorker; {
 	case req.Name == "" || worker && req.TTL != ports.Forever:
-		refused(a, ports.AdminRefusedArgument)
+		reject(a, ports.AdminRefusedArgument)
 		return
 	case req.TTL <= 0:
 		s.barriers.remove(req.Name, d.Clock(), a)
-	case req.TS < d.lowestService(s).TS:
+	case req.TS < d.minServiceSafePoint(s).TS:
 	case worker:
-		d.old.worker = req.TS
+		d.legacyGC.workerSafePoint = req.TS
 	default:
 		s.barriers.set(req, d.Clock(), a)
 	}
-	*a = ports.AdminReply{Barrier: d.lowestService(s)}
+	*a = ports.AdminReply{Barrier: d.minServiceSafePoint(s)}
 }
 
-// lowestService also deletes the expired ones.
-func (d *Driver) lowestService(s *gcState) ports.Barrier {
-	if b := s.barriers.lowest(d.old.worker, d.Clock()); b != nil {
+// minServiceSafePoint deletes the expired service safe points and returns the lowest remaining one.
+func (d *Driver) minServiceSafePoint(s *gcState) ports.Barrier {
+	if b := s.barriers.lowest(d.legacyGC.workerSafePoint, d.Clock()); b != nil {
 		return ports.Barrier{Name: b.name, TS: b.ts}
 	}
-	return ports.Barrier{Name: ports.GCWorker, TS: d.old.worker}
+	return ports.Barrier{Name: ports.GCWorker, TS: d.legacyGC.workerSafePoint}
 }
 
-// updateServiceAsBarrier is the call on a PD with GC states, which names the txn safe point as the lowest service.
+// updateServiceAsBarrier updates a service safe point on a PD with GC states. The reply gives the txn safe point as the
+// minimum service safe point.
 func (d *Driver) updateServiceAsBarrier(s *gcState, req *ports.AdminRequest, a *ports.AdminReply) {
 	own := *req
 	own.Keyspace = ports.NullKeyspace
 	switch {
 	case req.Name == ports.GCWorker && req.TTL != ports.Forever:
-		refused(a, ports.AdminRefusedArgument)
+		reject(a, ports.AdminRefusedArgument)
 	case req.Name == ports.GCWorker:
 		d.advanceTxnSafePoint(&own, a)
 	case req.TTL <= 0:
@@ -159,17 +167,17 @@ func (d *Driver) updateServiceAsBarrier(s *gcState, req *ports.AdminRequest, a *
 	*a = ports.AdminReply{Barrier: ports.Barrier{Name: ports.GCWorker, TS: s.txn}}
 }
 
-// publish is the transaction of etcd that raises the saved safe point. Clients of a PD that has cached the former value
-// do not learn of it.
-func (d *Driver) publish(s *gcState, ts ports.Timestamp, a *ports.AdminReply) {
+// publishSafePoint simulates the etcd transaction that raises the saved safe point. If PD has cached the previous
+// value, its clients do not see the new one.
+func (d *Driver) publishSafePoint(s *gcState, ts ports.Timestamp, a *ports.AdminReply) {
 	switch {
 	case ts <= s.txn:
-	case d.old.revised:
-		refused(a, ports.AdminRefusedGCStates)
+	case d.legacyGC.stateModified:
+		reject(a, ports.AdminRefusedGCStates)
 		return
 	default:
 		s.txn = ts
-		if !d.old.caches {
+		if !d.legacyGC.cacheValid {
 			d.safePointMoved(s)
 		}
 	}

@@ -7,23 +7,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// serviceLimit bounds the tokens that all resource groups of a keyspace get together (PD master:
-// pkg/mcs/resourcemanager/server/service_limit.go). Left out is that PD then divides it by the groups' priorities.
+// serviceLimit limits the total tokens of a keyspace's resource groups (PD master:
+// pkg/mcs/resourcemanager/server/service_limit.go). Unlike PD, the simulator does not divide the limit by group
+// priority.
 type serviceLimit struct {
 	keyspace ports.KeyspaceID
-	// rate tokens come in a second; tokens were left at the instant at.
+	// rate is in tokens per second. tokens is the balance at updatedAt.
 	rate, tokens float64
-	at           ports.Instant
+	updatedAt    ports.Instant
 }
 
-// serviceBurst is for how long a service limit saves tokens (serviceLimiterBurstFactor).
+// serviceBurst is the longest period over which a service limit accumulates tokens (serviceLimiterBurstFactor).
 const serviceBurst = 5 * time.Second
 
-// SetServiceLimit limits a keyspace to so many request units in a second. 0 removes the limit.
+// SetServiceLimit limits a keyspace to rate request units per second. A rate of 0 removes the limit.
 func (d *Driver) SetServiceLimit(keyspace ports.KeyspaceID, rate float64) {
 	d.limits = slices.DeleteFunc(d.limits, func(l *serviceLimit) bool { return l.keyspace == keyspace })
 	if rate > 0 {
-		d.limits = append(d.limits, &serviceLimit{keyspace: keyspace, rate: rate, at: d.Now()})
+		d.limits = append(d.limits, &serviceLimit{keyspace: keyspace, rate: rate, updatedAt: d.Now()})
 	}
 }
 
@@ -35,12 +36,12 @@ func (d *Driver) serviceLimit(keyspace ports.KeyspaceID) *serviceLimit {
 	return nil
 }
 
-// cut reduces and slows a grant to what the limit allows, and returns the tokens that it has held back.
-func (l *serviceLimit) cut(now ports.Instant, g *ports.TokenGrant) float64 {
-	l.tokens, l.at = min(l.tokens+l.rate*now.Sub(l.at).Seconds(), l.rate*serviceBurst.Seconds()), now
-	asked := g.Units
-	g.Units = min(asked, l.tokens)
+// throttle reduces and slows a grant to fit the limit. It returns the number of withheld tokens.
+func (l *serviceLimit) throttle(now ports.Instant, g *ports.TokenGrant) float64 {
+	l.tokens, l.updatedAt = min(l.tokens+l.rate*now.Sub(l.updatedAt).Seconds(), l.rate*serviceBurst.Seconds()), now
+	requested := g.Units
+	g.Units = min(requested, l.tokens)
 	g.Over = max(g.Over, time.Duration(g.Units/l.rate*float64(time.Second)).Round(time.Millisecond))
 	l.tokens -= g.Units
-	return asked - g.Units
+	return requested - g.Units
 }

@@ -8,54 +8,54 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// StoreRecord is what PD keeps of a store beside its address. The zero record is that of a store that serves.
+// StoreRecord is PD's metadata for a store, except the address. The zero value describes a store that is up.
 type StoreRecord struct {
 	State  ports.StoreState
 	Labels []ports.Label
-	// NoAddress: PD answers without one, as it does for a store that has not started yet.
+	// NoAddress makes PD omit the address, as it does for a store that has not started yet.
 	NoAddress bool
-	// Unknown: PD has no record of the store, as after it was rebuilt, until the store has registered again
-	// (PD: server/grpc_service.go: GetStore).
+	// Unknown means that PD has no record of the store, as between a rebuild of PD and the store's next registration (PD:
+	// server/grpc_service.go: GetStore).
 	Unknown bool
 }
 
-// SetStoreRecord changes what PD keeps of a store; the process itself goes on as before. PD's answers have it at once,
-// except in an old answer. A tombstone is left out of the list of all stores (PD: server/grpc_service.go:
+// SetStoreRecord changes PD's metadata for a store without affecting the store's process. All but stale responses
+// reflect the change immediately. A tombstone store is omitted from the list of all stores (PD: server/grpc_service.go:
 // GetAllStores).
 func (d *Driver) SetStoreRecord(id ports.StoreID, record StoreRecord) {
 	record.Labels = slices.Clone(record.Labels)
-	d.records[id-1] = record
+	d.storeRecords[id-1] = record
 	d.Learn()
 }
 
-// registered returns the stores as PD has them on record.
-func (d *Driver) registered() []ports.Store {
-	list := make([]ports.Store, 0, len(d.records))
-	for i, record := range d.records {
+// registeredStores returns the stores that PD has a record of.
+func (d *Driver) registeredStores() []ports.Store {
+	list := make([]ports.Store, 0, len(d.storeRecords))
+	for i, record := range d.storeRecords {
 		s := d.Regions.Stores[i]
 		list = append(list, ports.Store{ID: s.ID, Address: s.Address, State: record.State, Labels: record.Labels})
 		if record.NoAddress {
 			list[i].Address = ""
 		}
 	}
-	return slices.DeleteFunc(list, func(s ports.Store) bool { return d.records[s.ID-1].Unknown })
+	return slices.DeleteFunc(list, func(s ports.Store) bool { return d.storeRecords[s.ID-1].Unknown })
 }
 
-// living returns the stores that are no tombstones.
-func living(stores []ports.Store) []ports.Store {
-	buried := func(s ports.Store) bool { return s.State == ports.StoreTombstone }
-	if !slices.ContainsFunc(stores, buried) {
+// withoutTombstones returns the stores that are not tombstones.
+func withoutTombstones(stores []ports.Store) []ports.Store {
+	isTombstone := func(s ports.Store) bool { return s.State == ports.StoreTombstone }
+	if !slices.ContainsFunc(stores, isTombstone) {
 		return stores
 	}
-	return slices.DeleteFunc(slices.Clone(stores), buried)
+	return slices.DeleteFunc(slices.Clone(stores), isTombstone)
 }
 
 // diskSize is the capacity of each store's disk.
 const diskSize = 1 << 40
 
-// space returns what a store reports of its disk. TiKV takes it for almost full below 5 % (storage.reserve-space), and
-// for full below half of that.
-func (d *Driver) space(id ports.StoreID) ports.Space {
+// diskSpace returns the disk usage that a store reports. TiKV considers a disk almost full below 5 % free space
+// (storage.reserve-space), and full below half of that.
+func (d *Driver) diskSpace(id ports.StoreID) ports.Space {
 	free := uint64(0)
 	if !d.Regions.Stores.Has(id) {
 		return ports.Space{}
@@ -71,11 +71,11 @@ func (d *Driver) space(id ports.StoreID) ports.Space {
 	return ports.Space{Capacity: diskSize, Used: diskSize - free, Available: free}
 }
 
-// heartbeatInterval is the time between two reports of a store (TiKV: raftstore.pd-store-heartbeat-tick-interval).
+// heartbeatInterval is the interval between store heartbeats (TiKV: raftstore.pd-store-heartbeat-tick-interval).
 const heartbeatInterval = 10 * time.Second
 
-// heartbeat returns when a store has reported last.
-func (d *Driver) heartbeat(id ports.StoreID) ports.Timestamp {
+// lastHeartbeat returns the time of a store's last heartbeat.
+func (d *Driver) lastHeartbeat(id ports.StoreID) ports.Timestamp {
 	if !d.Regions.Stores.Has(id) {
 		return 0
 	}

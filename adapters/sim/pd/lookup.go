@@ -7,22 +7,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Answer is what PD knows of a [ports.Query].
+// Answer is PD's response to a [ports.Query].
 type Answer struct {
 	Regions []ports.Region
 	Buckets []*ports.Buckets
 	Stores  []ports.Store
 }
 
-// Answer answers a question about regions or stores, perhaps from an old state; false: there is no such store.
+// Answer serves a region or store lookup, possibly from stale metadata. found is false if the requested store does not
+// exist.
 func (d *Driver) Answer(query *ports.Query) (q Answer, found bool) {
-	k := &d.known[len(d.known)-1]
-	switch age := d.Choice(choose.SiteStalePD, min(len(d.known), remembered)); {
+	k := &d.snapshots[len(d.snapshots)-1]
+	switch age := d.Choice(choose.SiteStalePD, min(len(d.snapshots), maxSnapshots)); {
 	case query.Fresh:
-	case d.lagging != nil:
-		k = d.lagging
+	case d.followerSnapshot != nil:
+		k = d.followerSnapshot
 	case age > 0:
-		k = &d.known[len(d.known)-1-age]
+		k = &d.snapshots[len(d.snapshots)-1-age]
 		d.Count(choose.FaultStalePD)
 	}
 	switch query.Kind {
@@ -35,17 +36,17 @@ func (d *Driver) Answer(query *ports.Query) (q Answer, found bool) {
 		}
 		q.Stores = k.stores[i : i+1 : i+1]
 	case ports.QueryStores:
-		q.Stores = living(k.stores)
+		q.Stores = withoutTombstones(k.stores)
 	}
-	d.blank(&q)
+	d.injectBlankResponse(&q)
 	if query.Buckets {
-		q.Buckets = d.bucketsOf(q.Regions, k == &d.known[len(d.known)-1])
+		q.Buckets = d.bucketsOf(q.Regions, k == &d.snapshots[len(d.snapshots)-1])
 	}
 	return q, true
 }
 
-// findRegions answers a question about regions. PD leaves out those of which no heartbeat has arrived: there may be
-// gaps.
+// findRegions serves a region lookup. The result may have gaps, because PD omits regions that have not sent a
+// heartbeat.
 func (d *Driver) findRegions(query *ports.Query, known Regions) []ports.Region {
 	var list []ports.Region
 	switch query.Kind {
@@ -63,10 +64,10 @@ func (d *Driver) findRegions(query *ports.Query, known Regions) []ports.Region {
 	return list
 }
 
-// blank takes something out of an answer of PD: leaders and addresses, which are missing after a restart, since what PD
-// keeps on disk has none (pkg/core/region.go, pkg/storage/endpoint/meta.go), or everything, as when no heartbeat of a
-// region has arrived (server/grpc_service.go: GetRegion, whose answer is then empty).
-func (d *Driver) blank(q *Answer) {
+// injectBlankResponse may make a response incomplete in one of two ways. It removes leaders and addresses, which PD
+// does not persist and lacks after a restart (pkg/core/region.go, pkg/storage/endpoint/meta.go). Or it empties the
+// response, as for a region that has not sent a heartbeat (server/grpc_service.go: GetRegion).
+func (d *Driver) injectBlankResponse(q *Answer) {
 	switch d.Choice(choose.SiteBlankPD, 3) {
 	case 0:
 		return
