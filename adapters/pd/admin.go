@@ -25,9 +25,9 @@ func (c *Client) Administer(req *ports.AdminRequest, deadline ports.Instant, tok
 	kept := *req
 	kept.Regions = slices.Clone(req.Regions)
 	c.calls.add(&unaryCall{
-		deadline: deadline, wait: req.Kind.Wait(), tok: tok, sink: sink,
+		deadline: deadline, extraTimeout: req.Kind.Wait(), tok: tok, sink: sink,
 		invoke: func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error {
-			a := admin{header: c.calls.header, pd: pdpb.NewPDClient(conn), conn: conn, req: &kept, client: c}
+			a := adminCall{header: c.calls.header, pd: pdpb.NewPDClient(conn), conn: conn, req: &kept, client: c}
 			var err error
 			ev.Admin, err = a.administer(ctx)
 			return err
@@ -35,8 +35,8 @@ func (c *Client) Administer(req *ports.AdminRequest, deadline ports.Instant, tok
 	})
 }
 
-// admin is one administrative request to PD.
-type admin struct {
+// adminCall is one administrative request to PD.
+type adminCall struct {
 	header header
 	pd     pdpb.PDClient
 	conn   *grpc.ClientConn
@@ -44,33 +44,33 @@ type admin struct {
 	client *Client
 }
 
-// administer sends the request. A refusal by PD is an answer, not an error.
-func (a *admin) administer(ctx context.Context) (*ports.AdminReply, error) {
+// administer sends the request. If PD rejects it, the reason is returned in the reply and the error is nil.
+func (a *adminCall) administer(ctx context.Context) (*ports.AdminReply, error) {
 	reply := &ports.AdminReply{}
 	err := a.send(ctx, reply)
 	if err == nil {
 		return reply, nil
 	}
-	if why := refusalOf(err); why != ports.AdminAccepted {
-		return &ports.AdminReply{Refusal: why}, nil
+	if reason := rejectionReason(err); reason != ports.AdminAccepted {
+		return &ports.AdminReply{Refusal: reason}, nil
 	}
 	return nil, err
 }
 
-func (a *admin) send(ctx context.Context, reply *ports.AdminReply) error {
+func (a *adminCall) send(ctx context.Context, reply *ports.AdminReply) error {
 	req := a.req
 	switch req.Kind {
 	case ports.AdminKeyspace:
 		r, err := keyspacepb.NewKeyspaceClient(a.conn).LoadKeyspace(ctx, &keyspacepb.LoadKeyspaceRequest{
 			Header: a.header, Name: req.Name,
 		})
-		reply.Keyspace = keyspace(r.GetKeyspace())
+		reply.Keyspace = convertKeyspace(r.GetKeyspace())
 		return responseError(err, r)
 	case ports.AdminKeyspaceByID:
 		r, err := keyspacepb.NewKeyspaceClient(a.conn).LoadKeyspaceByID(ctx, &keyspacepb.LoadKeyspaceByIDRequest{
 			Header: a.header, Keyspace: &keyspacepb.LoadKeyspaceByIDRequest_Id{Id: uint32(req.Keyspace)},
 		})
-		reply.Keyspace = keyspace(r.GetKeyspace())
+		reply.Keyspace = convertKeyspace(r.GetKeyspace())
 		return responseError(err, r)
 	case ports.AdminKeyspaces:
 		return a.listKeyspaces(ctx, reply)
@@ -79,14 +79,14 @@ func (a *admin) send(ctx context.Context, reply *ports.AdminReply) error {
 			Header: a.header, Keyspace: &keyspacepb.UpdateKeyspaceStateRequest_Id{Id: uint32(req.Keyspace)},
 			State: keyspacepb.KeyspaceState(req.State),
 		})
-		reply.Keyspace = keyspace(r.GetKeyspace())
+		reply.Keyspace = convertKeyspace(r.GetKeyspace())
 		return responseError(err, r)
 	case ports.AdminCreateKeyspace:
 		return a.createKeyspace(ctx, reply)
 	case ports.AdminScatter:
 		return a.scatter(ctx, reply)
 	case ports.AdminScattering:
-		// PD reports an unknown region if the region has no operator.
+		// The header is ignored, because PD reports "region not found" there if the region has no operator.
 		r, err := a.pd.GetOperator(ctx, &pdpb.GetOperatorRequest{Header: a.header, RegionId: uint64(req.Region)})
 		reply.Scattering = string(r.GetDesc()) == scatterRegion && r.GetStatus() == pdpb.OperatorStatus_RUNNING
 		return err
@@ -113,15 +113,15 @@ func (a *admin) send(ctx context.Context, reply *ports.AdminReply) error {
 		if req.Kind.ServiceGC() {
 			return a.serviceGC(ctx, reply)
 		}
-		return a.askGC(ctx, reply)
+		return a.sendGCRequest(ctx, reply)
 	}
 }
 
-// TiDB servers register in PD's etcd while they run, those of a keyspace below a prefix of their own (tidb:
-// pkg/domain/infosync, ServerInformationPath; pkg/keyspace, MakeKeyspaceEtcdNamespace).
+// tidbServers is the etcd prefix under which running TiDB servers register. The servers of a keyspace use it below the
+// keyspace's own prefix (tidb: pkg/domain/infosync, ServerInformationPath; pkg/keyspace, MakeKeyspaceEtcdNamespace).
 const tidbServers = "/tidb/server/info/"
 
-func (a *admin) findTiDB(ctx context.Context, reply *ports.AdminReply) error {
+func (a *adminCall) findTiDB(ctx context.Context, reply *ports.AdminReply) error {
 	for _, prefix := range []string{tidbServers, wire.TiDBKeyspacesPrefix} {
 		pairs, err := a.etcdPrefix(ctx, prefix)
 		if err != nil {
@@ -137,7 +137,7 @@ func (a *admin) findTiDB(ctx context.Context, reply *ports.AdminReply) error {
 // scatterRegion is the name of PD's operators that scatter a region on demand (pkg/schedule/scatter).
 const scatterRegion = "scatter-region"
 
-func (a *admin) scatter(ctx context.Context, reply *ports.AdminReply) error {
+func (a *adminCall) scatter(ctx context.Context, reply *ports.AdminReply) error {
 	ids := make([]uint64, len(a.req.Regions))
 	for i, id := range a.req.Regions {
 		ids[i] = uint64(id)
@@ -152,9 +152,10 @@ func (a *admin) scatter(ctx context.Context, reply *ports.AdminReply) error {
 	return a.findUnscattered(ctx, reply)
 }
 
-// findUnscattered reports the regions that no operator scatters or has scattered. Before 8.5.5 PD says only which share
-// has failed. Regions that need no move have no operator either; they count as failed while others do.
-func (a *admin) findUnscattered(ctx context.Context, reply *ports.AdminReply) error {
+// findUnscattered adds the regions without a running or successful scatter operator to reply.Failed. It is needed
+// because PD before 8.5.5 only reports the percentage of finished regions. Regions that need no move have no operator
+// either, so they are reported as failed whenever any other region fails.
+func (a *adminCall) findUnscattered(ctx context.Context, reply *ports.AdminReply) error {
 	for _, id := range a.req.Regions {
 		r, err := a.pd.GetOperator(ctx, &pdpb.GetOperatorRequest{Header: a.header, RegionId: uint64(id)})
 		if err != nil {
@@ -169,8 +170,8 @@ func (a *admin) findUnscattered(ctx context.Context, reply *ports.AdminReply) er
 	return nil
 }
 
-// askGC sends requests that read or change GC states.
-func (a *admin) askGC(ctx context.Context, reply *ports.AdminReply) error {
+// sendGCRequest sends a request that reads or changes PD's GC state.
+func (a *adminCall) sendGCRequest(ctx context.Context, reply *ports.AdminReply) error {
 	req, scope := a.req, scopeOf(a.req.Keyspace)
 	switch req.Kind {
 	case ports.AdminAdvanceTxnSafePoint:
@@ -189,54 +190,54 @@ func (a *admin) askGC(ctx context.Context, reply *ports.AdminReply) error {
 	case ports.AdminSetBarrier:
 		r, err := a.pd.SetGCBarrier(ctx, &pdpb.SetGCBarrierRequest{
 			Header: a.header, KeyspaceScope: scope, BarrierId: req.Name, BarrierTs: uint64(req.TS),
-			TtlSeconds: secondsOf(req.TTL),
+			TtlSeconds: ttlSeconds(req.TTL),
 		})
-		reply.Barrier, reply.Found = barrier(r.GetNewBarrierInfo())
+		reply.Barrier, reply.Found = convertBarrier(r.GetNewBarrierInfo())
 		return responseError(err, r)
 	case ports.AdminDeleteBarrier:
 		r, err := a.pd.DeleteGCBarrier(ctx, &pdpb.DeleteGCBarrierRequest{
 			Header: a.header, KeyspaceScope: scope, BarrierId: req.Name,
 		})
-		reply.Barrier, reply.Found = barrier(r.GetDeletedBarrierInfo())
+		reply.Barrier, reply.Found = convertBarrier(r.GetDeletedBarrierInfo())
 		return responseError(err, r)
 	case ports.AdminSetGlobalBarrier:
 		r, err := a.pd.SetGlobalGCBarrier(ctx, &pdpb.SetGlobalGCBarrierRequest{
-			Header: a.header, BarrierId: req.Name, BarrierTs: uint64(req.TS), TtlSeconds: secondsOf(req.TTL),
+			Header: a.header, BarrierId: req.Name, BarrierTs: uint64(req.TS), TtlSeconds: ttlSeconds(req.TTL),
 		})
-		reply.Barrier, reply.Found = barrier(r.GetNewBarrierInfo())
+		reply.Barrier, reply.Found = convertBarrier(r.GetNewBarrierInfo())
 		return responseError(err, r)
 	case ports.AdminDeleteGlobalBarrier:
 		r, err := a.pd.DeleteGlobalGCBarrier(ctx, &pdpb.DeleteGlobalGCBarrierRequest{
 			Header: a.header, BarrierId: req.Name,
 		})
-		reply.Barrier, reply.Found = barrier(r.GetDeletedBarrierInfo())
+		reply.Barrier, reply.Found = convertBarrier(r.GetDeletedBarrierInfo())
 		return responseError(err, r)
 	default:
 		r, err := a.pd.GetGCState(ctx, &pdpb.GetGCStateRequest{
 			Header: a.header, KeyspaceScope: scope, ExcludeGcBarriers: !req.Barriers,
 		})
-		reply.GC = gcState(r.GetGcState())
+		reply.GC = convertGCState(r.GetGcState())
 		if err = responseError(err, r); err != nil || !req.Barriers {
 			return err
 		}
-		return a.askGlobalBarriers(ctx, reply)
+		return a.loadGlobalBarriers(ctx, reply)
 	}
 }
 
-// askGlobalBarriers adds the barriers of all keyspaces to a GC state.
-func (a *admin) askGlobalBarriers(ctx context.Context, reply *ports.AdminReply) error {
+// loadGlobalBarriers adds the global GC barriers, which apply to all keyspaces, to reply.GC.
+func (a *adminCall) loadGlobalBarriers(ctx context.Context, reply *ports.AdminReply) error {
 	r, err := a.pd.GetAllKeyspacesGCStates(ctx, &pdpb.GetAllKeyspacesGCStatesRequest{
 		Header: a.header, ExcludeGcBarriers: true,
 	})
 	for _, info := range r.GetGlobalGcBarriers() {
-		if b, ok := barrier(info); ok {
+		if b, ok := convertBarrier(info); ok {
 			reply.GC.Global = append(reply.GC.Global, b)
 		}
 	}
 	return responseError(err, r)
 }
 
-// barrierInfo is PD's message for a barrier of one keyspace or of all keyspaces.
+// barrierInfo is PD's message for a keyspace's GC barrier or for a global GC barrier.
 type barrierInfo interface {
 	comparable
 	GetBarrierId() string
@@ -244,19 +245,19 @@ type barrierInfo interface {
 	GetTtlSeconds() int64
 }
 
-// barrier converts a barrier. It returns false if there is none.
-func barrier[B barrierInfo](b B) (ports.Barrier, bool) {
+// convertBarrier converts a GC barrier from PD's message. It returns false if b is nil.
+func convertBarrier[B barrierInfo](b B) (ports.Barrier, bool) {
 	var none B
 	if b == none {
 		return ports.Barrier{}, false
 	}
 	return ports.Barrier{
-		Name: b.GetBarrierId(), TS: ports.Timestamp(b.GetBarrierTs()), TTL: ttlOf(b.GetTtlSeconds()),
+		Name: b.GetBarrierId(), TS: ports.Timestamp(b.GetBarrierTs()), TTL: ttlFromSeconds(b.GetTtlSeconds()),
 	}, true
 }
 
-// secondsOf rounds a time to live up to seconds. For PD the greatest number of seconds means forever.
-func secondsOf(ttl time.Duration) int64 {
+// ttlSeconds rounds a TTL up to seconds. PD treats math.MaxInt64 as no expiry.
+func ttlSeconds(ttl time.Duration) int64 {
 	if ttl == ports.Forever {
 		return math.MaxInt64
 	}
@@ -267,15 +268,15 @@ func secondsOf(ttl time.Duration) int64 {
 	return seconds
 }
 
-// ttlOf converts a time to live. Ones that exceed a Duration are forever.
-func ttlOf(seconds int64) time.Duration {
+// ttlFromSeconds converts a TTL from seconds. A TTL that overflows a Duration becomes ports.Forever.
+func ttlFromSeconds(seconds int64) time.Duration {
 	if seconds > int64(ports.Forever/time.Second) {
 		return ports.Forever
 	}
 	return time.Duration(max(seconds, 0)) * time.Second
 }
 
-func gcState(s *pdpb.GCState) ports.GCState {
+func convertGCState(s *pdpb.GCState) ports.GCState {
 	state := ports.GCState{
 		Keyspace: ports.NullKeyspace, TxnSafePoint: ports.Timestamp(s.GetTxnSafePoint()),
 		GCSafePoint: ports.Timestamp(s.GetGcSafePoint()),
@@ -284,41 +285,41 @@ func gcState(s *pdpb.GCState) ports.GCState {
 		state.Keyspace = ports.KeyspaceID(s.GetKeyspaceScope().GetKeyspaceId())
 	}
 	for _, b := range s.GetGcBarriers() {
-		if one, ok := barrier(b); ok {
-			state.Barriers = append(state.Barriers, one)
+		if barrier, ok := convertBarrier(b); ok {
+			state.Barriers = append(state.Barriers, barrier)
 		}
 	}
 	return state
 }
 
-// keyspace converts a keyspace. One of a later API version has no number, and must not pass for the default one, which
-// has number 0.
-func keyspace(meta *keyspacepb.KeyspaceMeta) ports.Keyspace {
+// convertKeyspace converts PD's keyspace metadata. A keyspace of a later API version has no numeric ID. It gets
+// NullKeyspace, so that it is not mistaken for the default keyspace, whose ID is 0.
+func convertKeyspace(meta *keyspacepb.KeyspaceMeta) ports.Keyspace {
 	id := ports.KeyspaceID(meta.GetId())
 	if _, later := meta.GetKeyspace().(*keyspacepb.KeyspaceMeta_KeyspaceIdentity); later || meta == nil {
 		id = ports.NullKeyspace
 	}
 	return ports.Keyspace{
 		ID: id, Name: meta.GetName(), State: ports.KeyspaceState(meta.GetState()),
-		OwnGC: ownGC(meta.GetConfig()),
+		OwnGC: hasKeyspaceGC(meta.GetConfig()),
 	}
 }
 
-// ownGC reports whether a keyspace has garbage collection of its own. Keyspaces of older versions have the setting
-// safe_point_version instead (PD: client/keyspace_client.go).
-func ownGC(config map[string]string) bool {
+// hasKeyspaceGC reports whether a keyspace's config enables keyspace-level GC. Older PD versions use the setting
+// safe_point_version instead of gc_management_type (PD: client/keyspace_client.go).
+func hasKeyspaceGC(config map[string]string) bool {
 	if kind, ok := config["gc_management_type"]; ok {
 		return kind == "keyspace_level"
 	}
 	return config["safe_point_version"] == "v2"
 }
 
-// refusals maps the codes of PD's errors (PD: pkg/errs/errno.go) to reasons. The code is at the beginning of an
-// error's text; PD's messages have no field for it. Errors that have no code in some release are known by their texts.
-// The first match counts.
-var refusals = []struct {
-	code string
-	why  ports.AdminRefusal
+// rejectionReasons maps PD's error codes (PD: pkg/errs/errno.go) to reasons. PD's messages have no field for the code;
+// it is a prefix of the error text. Errors that have no code in some releases are matched by their text. The first
+// match wins.
+var rejectionReasons = []struct {
+	code   string
+	reason ports.AdminRefusal
 }{
 	{"PD:common:ErrInvalidArgument", ports.AdminRefusedArgument},
 	{"PD:gc:ErrReservedGCBarrierID", ports.AdminRefusedReserved},
@@ -328,7 +329,8 @@ var refusals = []struct {
 	{"PD:gc:ErrGCBarrierTSBehindTxnSafePoint", ports.AdminRefusedBehindTxn},
 	{"PD:gc:ErrGlobalGCBarrierTSBehindTxnSafePoint", ports.AdminRefusedBehindTxn},
 	{"PD:gc:ErrGCOnInvalidKeyspace", ports.AdminRefusedSharedGC},
-	// The resource manager knows only keyspaces that have a group (manager.go: accessKeyspaceResourceGroupManager).
+	// The resource manager only knows keyspaces that have a resource group (manager.go:
+	// accessKeyspaceResourceGroupManager).
 	{"PD:resourcemanager:ErrKeyspaceNotExists", ports.AdminRefusedNoGroup},
 	{"PD:keyspace:ErrKeyspaceNotFound", ports.AdminRefusedNoKeyspace},
 	{"keyspace does not exist", ports.AdminRefusedNoKeyspace},
@@ -345,21 +347,21 @@ var refusals = []struct {
 	{"external timestamp should not be larger", ports.AdminRefusedFuture},
 }
 
-// refusalOf returns PD's reason for refusing a request, and AdminAccepted if the error does not come from PD.
-func refusalOf(err error) ports.AdminRefusal {
+// rejectionReason returns the reason why PD rejected a request, or AdminAccepted if err is not a rejection by PD.
+func rejectionReason(err error) ports.AdminRefusal {
 	var header headerError
 	text := status.Convert(err).Message()
 	inHeader := errors.As(err, &header)
 	if inHeader {
 		text = header.pb.GetMessage()
 	}
-	// Some errors of PD are the status of the call.
+	// PD returns errors in the response header, or as a gRPC status with the code Unknown.
 	if !inHeader && status.Code(err) != codes.Unknown {
 		return ports.AdminAccepted
 	}
-	for _, r := range refusals {
+	for _, r := range rejectionReasons {
 		if strings.Contains(text, r.code) {
-			return r.why
+			return r.reason
 		}
 	}
 	switch {

@@ -24,13 +24,13 @@ var (
 // errNoLeader reports that no leader is known.
 var errNoLeader = status.Error(codes.Unavailable, "no leader")
 
-// headerError is an error in the header of an answer.
+// headerError is an error in the header of a PD response.
 type headerError struct{ pb *pdpb.Error }
 
 // Error implements error.
 func (e headerError) Error() string { return e.pb.GetMessage() }
 
-// responseError returns the error of a call, or the error in the header of its answer.
+// responseError returns err if it is not nil, and otherwise the error in the response header, if any.
 func responseError(err error, r interface{ GetHeader() *pdpb.ResponseHeader }) error {
 	if err != nil {
 		return err
@@ -41,8 +41,8 @@ func responseError(err error, r interface{ GetHeader() *pdpb.ResponseHeader }) e
 	return nil
 }
 
-// causeOf converts an error. The cause has PD's text without anything that may be a key. PD has no code for an unknown
-// store, so this error is recognized by its text.
+// causeOf converts an error to a cause. The cause has PD's message, with possible keys redacted. PD has no error code
+// for an unknown store, so that error is recognized by its text.
 func causeOf(err error) ports.Cause {
 	var other *otherClusterError
 	var header headerError
@@ -56,8 +56,8 @@ func causeOf(err error) ports.Cause {
 		return ports.Cause{Kind: ports.CauseConnection, Text: errorText("PD", header.pb.GetType(), header.pb.GetMessage())}
 	case errors.Is(err, errNoLeader):
 		return noLeader
-	case errors.Is(err, errCount):
-		return ports.Cause{Kind: ports.CauseMalformed, Text: errCount.Error()}
+	case errors.Is(err, errTimestampCount):
+		return ports.Cause{Kind: ports.CauseMalformed, Text: errTimestampCount.Error()}
 	case errors.Is(err, context.DeadlineExceeded):
 		return timedOut
 	}
@@ -79,7 +79,7 @@ func causeOf(err error) ports.Cause {
 	return cause
 }
 
-// errorText returns the text of an error, or its code if there is none.
+// errorText returns prefix followed by the redacted text, or by the code if text is empty.
 func errorText(prefix string, code fmt.Stringer, text string) string {
 	if text == "" {
 		text = code.String()
@@ -98,7 +98,7 @@ func otherMemberMayServe(err error) bool {
 	}
 }
 
-// postRefused posts that a call has no answer.
-func postRefused(sink ports.Sink, tok ports.Tok, clock ports.Timers, cause ports.Cause) {
+// postFailure posts an EventRefused event, which reports that a call failed with cause.
+func postFailure(sink ports.Sink, tok ports.Tok, clock ports.Timers, cause ports.Cause) {
 	sink.Post(ports.Event{Kind: ports.EventRefused, Tok: tok, Now: clock.Now(), Cause: cause})
 }

@@ -1,13 +1,13 @@
 // Package pd is the client of the Placement Driver. It implements [ports.Oracle], [ports.Placement], [ports.Admin],
 // [ports.SafePointSource] and [ports.FeatureSource].
 //
-// The package servicediscovery of PD's own client library finds the members and the leader, over connections that this
-// package makes. This package gets timestamps over a stream of its own, and everything else by unary calls on those
-// connections. It does not use the library's complete client, which ends the process when PD's clock goes back.
+// The package servicediscovery of PD's client library finds PD's members and leader, over connections that this package
+// creates. This package gets timestamps over its own TSO stream, and everything else with unary calls on those
+// connections. It does not use the library's full client, which terminates the process when PD's clock goes backwards.
 //
-// One effect is process-wide: the library logs through pingcap/log's global logger, which writes to standard output
-// unless the program has set another one. While a client is open, a filter in front of it sends the library's lines to
-// [Config.Logger].
+// The package has one process-wide effect. The library logs through pingcap/log's global logger, which writes to
+// standard output unless the application has replaced it. While a client is open, a filter in front of that logger
+// redirects the library's log lines to [Config.Logger].
 package pd
 
 import (
@@ -35,21 +35,21 @@ type Config struct {
 	TLS *tls.Config
 	// Clock is the clock that deadlines refer to.
 	Clock ports.Timers
-	// Timeout is how long PD may leave a request unanswered. After that the client looks for the leader again, over
-	// new connections. 0 means 3 s.
+	// Timeout is how long the client waits for PD to respond to a request. After that it looks for the PD leader again,
+	// over new connections. 0 means 3 s.
 	Timeout time.Duration
-	// Keyspace is the keyspace of timestamps and safe points; nil means none.
+	// Keyspace is the keyspace for which timestamps and safe points are requested; nil means no keyspace.
 	Keyspace *ports.KeyspaceID
-	// Logger receives what PD's library logs, and a warning for each version of PD or TiKV that is too old for some
-	// feature. If it is nil, these lines are dropped. Lines whose handler panics are lost.
+	// Logger receives the log lines of PD's client library, and a warning for each TiKV version in the cluster that is too
+	// old for some feature. If Logger is nil, these lines are dropped. If its handler panics, the line is lost.
 	Logger *slog.Logger
-	// Metrics registers the library's Prometheus metrics, process-wide. It must be set for the first client of a
-	// process, or for none.
+	// Metrics registers the Prometheus metrics of PD's client library, process-wide. To use them, set it for the first
+	// client that the process opens.
 	Metrics bool
-	// Dialer, if set, makes all connections, to the addresses that are configured or advertised. Certificates are
-	// verified for these addresses, wherever the connections lead. HTTPS_PROXY is then ignored.
+	// Dialer, if set, makes all connections. It is given the configured or advertised addresses, and certificates are
+	// verified against these addresses even if the dialer connects elsewhere. HTTPS_PROXY is then ignored.
 	Dialer Dialer
-	// NoRawSyscalls leaves all reads and writes of sockets to package net.
+	// NoRawSyscalls disables raw system calls, so that package net does all socket reads and writes.
 	NoRawSyscalls bool
 	// RouterClient has no effect: PD's leader answers all requests.
 	//
@@ -57,7 +57,7 @@ type Config struct {
 	RouterClient bool
 }
 
-// Dialer makes connections. It has the method DialContext of a net.Dialer, and gets the network "tcp".
+// Dialer makes connections. Its DialContext method works like that of net.Dialer, and is called with the network "tcp".
 type Dialer = dial.Dialer
 
 // Client implements [ports.Oracle], [ports.Placement], [ports.Admin],
@@ -65,11 +65,11 @@ type Dialer = dial.Dialer
 type Client struct {
 	members    *members
 	cancel     context.CancelFunc
-	tso        timestamps
+	tso        tsoClient
 	calls      unaryCalls
 	releaseLog func()
-	// secure and transport are for requests over HTTP.
-	secure    dial.Security
+	// security and transport are used for requests to PD's HTTP API.
+	security  dial.Security
 	transport dial.Transport
 	closeOnce sync.Once
 }
@@ -83,9 +83,9 @@ var (
 	_ ports.KeyspaceUser    = (*Client)(nil)
 )
 
-// Open connects to PD. It returns within ctx, with an [EndpointError] if an endpoint is malformed, if PD's leader
-// cannot be found through any of them, or if they belong to different clusters. If all of them refuse connections, it
-// returns after about a second.
+// Open connects to PD, and gives up when ctx is done. It returns an [EndpointError] if an endpoint is malformed, if the
+// PD leader cannot be found through any endpoint, or if the endpoints belong to different clusters. If all endpoints
+// refuse connections, it returns after about a second.
 func Open(ctx context.Context, cfg Config) (*Client, error) {
 	addresses, err := addressesOf(cfg.Endpoints, cfg.security().Encrypted())
 	if err != nil {
@@ -105,7 +105,9 @@ func Open(ctx context.Context, cfg Config) (*Client, error) {
 		releaseLog()
 		return nil, unreachable(cfg.Endpoints, err)
 	}
-	c := &Client{members: m, cancel: cancel, releaseLog: releaseLog, secure: cfg.security(), transport: cfg.transport()}
+	c := &Client{
+		members: m, cancel: cancel, releaseLog: releaseLog, security: cfg.security(), transport: cfg.transport(),
+	}
 	c.tso.start(m, cfg)
 	c.calls.start(m, cfg)
 	c.reportVersions(ctx, cfg.Logger)
@@ -135,7 +137,7 @@ func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sin
 	c.tso.request(deadline, tok, sink)
 }
 
-// Close answers all calls in flight and ends every goroutine.
+// Close fails all calls in flight and stops the client's goroutines.
 func (c *Client) Close() {
 	c.closeOnce.Do(func() {
 		recapture()

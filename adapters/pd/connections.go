@@ -18,63 +18,62 @@ import (
 	"google.golang.org/grpc/keepalive"
 )
 
-// Settings of a connection, equal to client-go's. PD closes a connection on which pings are less than 5 s apart, or
-// which is pinged without a stream.
+// Keepalive settings, equal to client-go's. PD closes a connection that is pinged more often than every 5 s, or that is
+// pinged without an open stream.
 const (
 	keepaliveTime    = 10 * time.Second
 	keepaliveTimeout = 3 * time.Second
 )
 
-// connectTimeout is how long a server may take to accept a connection, with the handshakes.
+// connectTimeout is how long a server may take to accept a connection, including the handshakes.
 const connectTimeout = 10 * time.Second
 
-// connections are the connections to PD's servers, or to those of PD's timestamp service. They are made as soon as an
-// answer names a server, before PD's library looks for them in its list. The library would give a server only 1 to 3 s
-// to accept a connection, and would verify all servers with the CA certificates that were read when the client was
-// opened.
+// connections holds the gRPC connections to PD's members or to the TSO service's servers. A connection is created as
+// soon as a response names its server, so that PD's client library never dials. The library would allow only 1 to 3 s
+// for connecting, and would keep using the CA certificates that were read when the client was opened.
 type connections struct {
-	// options are those of all connections in the list; plain lacks the interceptors.
-	options, plain []grpc.DialOption
-	// relayed, if set, is the answer to the next GetMembers call, which is then not sent.
+	// options are the dial options of the connections in list. baseOptions are the same without the interceptors.
+	options, baseOptions []grpc.DialOption
+	// relayed, if set, is returned as the response to the next GetMembers call, which is then not sent.
 	relayed atomic.Pointer[pdpb.GetMembersResponse]
-	// scheme is the beginning of the URLs: "https://" if connections are encrypted.
+	// scheme is the URL prefix: "https://" with TLS, otherwise "http://".
 	scheme string
-	// tsoService are the connections to the timestamp service, nil if it is not in use.
+	// tsoService holds the connections to the TSO service, or nil if that service is not in use.
 	tsoService atomic.Pointer[connections]
 
 	mu sync.Mutex
-	// list has a *grpc.ClientConn for each URL. After moveTo it is the library's own list.
+	// list maps each URL to its *grpc.ClientConn. After moveTo it is the map that PD's client library uses.
 	list   *sync.Map
 	closed bool
 }
 
-// window is the size of the receive windows. With a size of its own, gRPC does not measure the bandwidth, for which it
-// would send a ping for nearly every timestamp.
+// window is the size of the flow control windows. A fixed size turns off gRPC's bandwidth estimation, which would send
+// a ping for nearly every timestamp.
 const window = 1 << 20
 
 func newConnections(cfg *Config, list *sync.Map, watch grpc.UnaryClientInterceptor) *connections {
-	pauses := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
+	delays := backoff.Config{BaseDelay: 100 * time.Millisecond, Multiplier: 1.6, Jitter: 0.2, MaxDelay: time.Second}
 	c := &connections{list: list, scheme: "http://"}
 	if cfg.security().Encrypted() {
 		c.scheme = "https://"
 	}
-	c.plain = []grpc.DialOption{
+	c.baseOptions = []grpc.DialOption{
 		grpc.WithTransportCredentials(cfg.transport().Credentials(cfg.security().Credentials())),
 		cfg.transport().Option(),
-		grpc.WithConnectParams(grpc.ConnectParams{Backoff: pauses, MinConnectTimeout: connectTimeout}),
+		grpc.WithConnectParams(grpc.ConnectParams{Backoff: delays, MinConnectTimeout: connectTimeout}),
 		grpc.WithKeepaliveParams(keepalive.ClientParameters{Time: keepaliveTime, Timeout: keepaliveTimeout}),
 		grpc.WithDefaultCallOptions(grpc.MaxCallRecvMsgSize(math.MaxInt32)),
 		grpc.WithDisableRetry(), grpc.WithDisableServiceConfig(), grpc.WithIdleTimeout(0),
 		grpc.WithInitialWindowSize(window), grpc.WithInitialConnWindowSize(window),
 	}
-	c.options = append(slices.Clip(c.plain), grpc.WithChainUnaryInterceptor(watch, c.intercept, c.relay))
+	c.options = append(slices.Clip(c.baseOptions), grpc.WithChainUnaryInterceptor(watch, c.intercept, c.relay))
 	return c
 }
 
 // targetPrefix precedes the address in the target of a connection, so that the operating system resolves it.
 const targetPrefix = "passthrough:///"
 
-// get returns the connection to a URL, and makes it if there is none. It returns nil after close, and if the URL is
+// get returns the connection to a URL, and creates it if needed. It returns nil after close, or if the URL is
 // malformed.
 func (c *connections) get(at string) *grpc.ClientConn {
 	c.mu.Lock()
@@ -82,18 +81,18 @@ func (c *connections) get(at string) *grpc.ClientConn {
 	if conn, ok := c.list.Load(at); ok {
 		return conn.(*grpc.ClientConn)
 	}
-	made := c.dial(at)
-	if made == nil {
+	created := c.dial(at)
+	if created == nil {
 		return nil
 	}
-	conn, loaded := c.list.LoadOrStore(at, made)
+	conn, loaded := c.list.LoadOrStore(at, created)
 	if loaded {
-		_ = made.Close()
+		_ = created.Close()
 	}
 	return conn.(*grpc.ClientConn)
 }
 
-// dial creates a client connection; gRPC connects when it is first used. The lock is held.
+// dial creates a client connection; gRPC connects when it is first used. c.mu must be held.
 func (c *connections) dial(at string) *grpc.ClientConn {
 	u, err := url.Parse(at)
 	if err != nil || c.closed {
@@ -106,7 +105,7 @@ func (c *connections) dial(at string) *grpc.ClientConn {
 	return conn
 }
 
-// url returns the library's URL of a server from its address, or from a URL with any scheme.
+// url returns a server's URL in the form that PD's client library uses, given its address or a URL with any scheme.
 func (c *connections) url(address string) string {
 	if _, host, found := strings.Cut(address, "://"); found {
 		address = host
@@ -114,7 +113,7 @@ func (c *connections) url(address string) string {
 	return c.scheme + address
 }
 
-// leader returns the URL that the library uses for PD's leader, "" if the answer has no leader.
+// leader returns the URL that PD's client library uses for the PD leader, or "" if the response names no leader.
 func (c *connections) leader(r *pdpb.GetMembersResponse) string {
 	urls := r.GetLeader().GetClientUrls()
 	if i := slices.IndexFunc(urls, func(at string) bool { return c.url(at) == at }); i >= 0 {
@@ -126,7 +125,7 @@ func (c *connections) leader(r *pdpb.GetMembersResponse) string {
 	return c.url(urls[0])
 }
 
-// intercept implements [grpc.UnaryClientInterceptor]. It makes connections to the servers that an answer contains.
+// intercept implements [grpc.UnaryClientInterceptor]. It creates connections to the servers that a response names.
 func (c *connections) intercept(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption,
@@ -148,7 +147,7 @@ func (c *connections) intercept(
 				service.get(at)
 			}
 			if len(r.GetTsoUrls()) > 0 {
-				service.closeOthers(r.GetTsoUrls(), true) // a server that PD does not list may still allocate
+				service.closeOthers(r.GetTsoUrls(), true) // an unlisted server may still allocate timestamps
 			}
 		}
 	case *tsopb.FindGroupByKeyspaceIDResponse:
@@ -159,8 +158,8 @@ func (c *connections) intercept(
 	return nil
 }
 
-// replace closes a connection without answers and makes a new one. It does nothing while the connection is being
-// established, which has a time limit of its own.
+// replace closes an unresponsive connection and creates a new connection to the same URL. It does nothing while conn is
+// still connecting, because connectTimeout covers that case.
 func (c *connections) replace(conn *grpc.ClientConn) {
 	if conn == nil || conn.GetState() == connectivity.Connecting {
 		return
@@ -187,7 +186,7 @@ func (c *connections) replaceAll() {
 	})
 }
 
-// moveTo moves the connections to another list, which is used from then on.
+// moveTo copies the connections into the given map, which replaces c.list.
 func (c *connections) moveTo(to *sync.Map) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -198,7 +197,7 @@ func (c *connections) moveTo(to *sync.Map) {
 	c.list = to
 }
 
-// close closes all connections. No new ones are made after that.
+// close closes all connections and prevents new connections.
 func (c *connections) close() {
 	c.mu.Lock()
 	defer c.mu.Unlock()

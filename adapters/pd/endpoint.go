@@ -18,16 +18,16 @@ var ErrNoEndpoint = errors.New("no PD endpoint given")
 type EndpointError struct {
 	// Endpoint is the malformed endpoint, or all endpoints joined by commas. It contains no user name and no password.
 	Endpoint string
-	// Malformed reports that the client has not tried to connect.
+	// Malformed is true if Endpoint could not be parsed, in which case the client has not tried to connect.
 	Malformed bool
 	Err       error
 }
 
 // Error implements error.
 func (e *EndpointError) Error() string {
-	var each *failures
-	if errors.As(e.Err, &each) && len(each.reasons) > 1 {
-		return "PD endpoints: " + each.Error()
+	var search *searchError
+	if errors.As(e.Err, &search) && len(search.reasons) > 1 {
+		return "PD endpoints: " + search.Error()
 	}
 	return fmt.Sprintf("PD endpoint %s: %v", printable(e.Endpoint), e.Err)
 }
@@ -54,22 +54,22 @@ func addressesOf(endpoints []string, encrypted bool) ([]string, error) {
 		if at := strings.LastIndexByte(element, '@'); at >= 0 {
 			return nil, malformed(withoutUser(element), errors.New("an endpoint has no user"))
 		}
-		named := false
-		for one := range strings.SplitSeq(element, ",") {
-			one = strings.TrimSpace(one)
-			if one == "" {
+		hasEndpoint := false
+		for endpoint := range strings.SplitSeq(element, ",") {
+			endpoint = strings.TrimSpace(endpoint)
+			if endpoint == "" {
 				continue
 			}
-			address, err := addressOf(one, encrypted)
+			address, err := addressOf(endpoint, encrypted)
 			if err != nil {
-				return nil, malformed(one, err)
+				return nil, malformed(endpoint, err)
 			}
-			named = true
+			hasEndpoint = true
 			if !slices.Contains(addresses, address) {
 				addresses = append(addresses, address)
 			}
 		}
-		if !named {
+		if !hasEndpoint {
 			return nil, malformed(element, errors.New("empty"))
 		}
 	}
@@ -94,14 +94,14 @@ func addressOf(endpoint string, encrypted bool) (string, error) {
 		return "", errors.New("an endpoint has no path")
 	}
 	host, port, err := net.SplitHostPort(address)
-	if ip, wrong := netip.ParseAddr(strings.Trim(address, "[]")); err != nil && wrong == nil && ip.Is6() {
+	if ip, ipErr := netip.ParseAddr(strings.Trim(address, "[]")); err != nil && ipErr == nil && ip.Is6() {
 		return "", errors.New("not of the form [address]:port, as IPv6 addresses are written")
 	}
 	if err != nil || port == "" && host != "" {
 		return "", errors.New("not of the form host:port; the usual port of PD is 2379")
 	}
-	if _, wrong := netip.ParseAddr(host); host == "" || strings.ContainsFunc(host, invalidInHost) ||
-		strings.Contains(host, ":") && wrong != nil {
+	if _, ipErr := netip.ParseAddr(host); host == "" || strings.ContainsFunc(host, invalidInHost) ||
+		strings.Contains(host, ":") && ipErr != nil {
 		return "", errors.New("not of the form host:port")
 	}
 	n, err := strconv.ParseUint(port, 10, 16)

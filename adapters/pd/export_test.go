@@ -18,4 +18,4 @@ func (f dialFunc) DialContext(ctx context.Context, _, address string) (net.Conn,
 }
 
 // KeyspaceOf converts a keyspace that PD describes.
-var KeyspaceOf = keyspace
+var KeyspaceOf = convertKeyspace

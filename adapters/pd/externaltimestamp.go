@@ -11,13 +11,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func (a *admin) externalTimestamp(ctx context.Context, reply *ports.AdminReply) error {
+func (a *adminCall) externalTimestamp(ctx context.Context, reply *ports.AdminReply) error {
 	r, err := a.pd.GetExternalTimestamp(ctx, &pdpb.GetExternalTimestampRequest{Header: a.header})
 	if err = responseError(err, r); err != nil {
 		return err
 	}
-	// A leader that has not read its storage yet answers with the greatest number (PD: server/cluster/cluster.go:
-	// GetExternalTS).
+	// A PD leader that has not yet loaded the timestamp from storage returns math.MaxUint64 (PD:
+	// server/cluster/cluster.go: GetExternalTS).
 	if r.GetTimestamp() == math.MaxUint64 {
 		return status.Error(codes.Unavailable, "PD has not loaded the external timestamp yet")
 	}
@@ -25,19 +25,19 @@ func (a *admin) externalTimestamp(ctx context.Context, reply *ports.AdminReply) 
 	return nil
 }
 
-// setExternalTimestamp accepts a timestamp that PD has already, which PD refuses: the answer to an earlier request may
-// have been lost.
-func (a *admin) setExternalTimestamp(ctx context.Context, reply *ports.AdminReply) error {
+// setExternalTimestamp sets PD's external timestamp. PD rejects a value equal to the current value, but this method
+// treats that as success, because the response to an earlier attempt may have been lost.
+func (a *adminCall) setExternalTimestamp(ctx context.Context, reply *ports.AdminReply) error {
 	r, err := a.pd.SetExternalTimestamp(ctx, &pdpb.SetExternalTimestampRequest{
 		Header: a.header, Timestamp: uint64(a.req.TS),
 	})
-	refusal := responseError(err, r)
-	if refusal == nil {
+	setErr := responseError(err, r)
+	if setErr == nil {
 		reply.New = a.req.TS
 		return nil
 	}
-	if refusalOf(refusal) != ports.AdminRefusedDecreasing {
-		return refusal
+	if rejectionReason(setErr) != ports.AdminRefusedDecreasing {
+		return setErr
 	}
 	if err := a.externalTimestamp(ctx, reply); err != nil {
 		return err
@@ -46,8 +46,8 @@ func (a *admin) setExternalTimestamp(ctx context.Context, reply *ports.AdminRepl
 	case reply.New == a.req.TS:
 		reply.Found = true
 		return nil
-	case reply.New < a.req.TS: // PD had not loaded its own one when it refused
+	case reply.New < a.req.TS: // PD had not loaded its timestamp when it rejected the request
 		return status.Error(codes.Unavailable, "PD had not loaded the external timestamp yet")
 	}
-	return refusal
+	return setErr
 }

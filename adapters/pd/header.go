@@ -21,10 +21,10 @@ func newHeader(cluster uint64) header {
 	}
 }
 
-// scope is the keyspace of a request about garbage collection. Immutable.
+// scope is the keyspace scope of a GC request. Immutable.
 type scope = *pdpb.KeyspaceScope
 
-// keyspaceOf returns the keyspace of a configuration.
+// keyspaceOf returns the configured keyspace, or NullKeyspace if there is none.
 func keyspaceOf(cfg *Config) ports.KeyspaceID {
 	if cfg.Keyspace != nil {
 		return *cfg.Keyspace
@@ -36,16 +36,16 @@ func scopeOf(id ports.KeyspaceID) scope {
 	return &pdpb.KeyspaceScope{Keyspace: &pdpb.KeyspaceScope_KeyspaceId{KeyspaceId: uint32(id)}}
 }
 
-// unsupported remembers the connection to a server that does not implement a method. A new connection is tried again,
-// since the server may have been upgraded.
-type unsupported struct {
+// unsupportedMethod records the connection whose server does not implement an RPC method. The method is tried again on
+// a new connection, because the server may have been upgraded.
+type unsupportedMethod struct {
 	conn atomic.Pointer[grpc.ClientConn]
 }
 
-func (l *unsupported) by(conn *grpc.ClientConn) bool { return l.conn.Load() == conn }
+func (l *unsupportedMethod) appliesTo(conn *grpc.ClientConn) bool { return l.conn.Load() == conn }
 
 // record reports whether err says that the server does not implement the method, and remembers the connection if so.
-func (l *unsupported) record(conn *grpc.ClientConn, err error) bool {
+func (l *unsupportedMethod) record(conn *grpc.ClientConn, err error) bool {
 	if status.Code(err) != codes.Unimplemented {
 		return false
 	}

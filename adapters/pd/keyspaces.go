@@ -15,11 +15,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// keyspacePage is the number of keyspaces that PD is asked for at a time. PD reads them in one transaction of etcd,
-// which fails with more than 128 (pkg/keyspace/keyspace.go: LoadRangeKeyspace).
+// keyspacePage is the number of keyspaces requested from PD at a time. PD reads them in one etcd transaction, which
+// fails with more than 128 (pkg/keyspace/keyspace.go: LoadRangeKeyspace).
 const keyspacePage = 100
 
-func (a *admin) listKeyspaces(ctx context.Context, reply *ports.AdminReply) error {
+func (a *adminCall) listKeyspaces(ctx context.Context, reply *ports.AdminReply) error {
 	for next := uint32(0); ; {
 		r, err := keyspacepb.NewKeyspaceClient(a.conn).GetAllKeyspaces(ctx, &keyspacepb.GetAllKeyspacesRequest{
 			Header: a.header, StartKeyspace: &keyspacepb.GetAllKeyspacesRequest_StartId{StartId: next}, Limit: keyspacePage,
@@ -28,7 +28,7 @@ func (a *admin) listKeyspaces(ctx context.Context, reply *ports.AdminReply) erro
 			return err
 		}
 		for _, meta := range r.GetKeyspaces() {
-			reply.Keyspaces = append(reply.Keyspaces, keyspace(meta))
+			reply.Keyspaces = append(reply.Keyspaces, convertKeyspace(meta))
 			next = meta.GetId() + 1
 		}
 		if len(r.GetKeyspaces()) < keyspacePage {
@@ -37,16 +37,16 @@ func (a *admin) listKeyspaces(ctx context.Context, reply *ports.AdminReply) erro
 	}
 }
 
-// maxWebAnswer bounds what is read of an answer.
-const maxWebAnswer = 64 << 10
+// maxHTTPResponse is the maximum number of bytes that are read from an HTTP response body.
+const maxHTTPResponse = 64 << 10
 
-// createKeyspace uses PD's HTTP API, since gRPC has no request for it.
-func (a *admin) createKeyspace(ctx context.Context, reply *ports.AdminReply) error {
-	secure, err := a.client.secure.Config()
+// createKeyspace uses PD's HTTP API, because PD has no gRPC method for creating a keyspace.
+func (a *adminCall) createKeyspace(ctx context.Context, reply *ports.AdminReply) error {
+	tlsConfig, err := a.client.security.Config()
 	if err != nil {
 		return err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: secure, DisableKeepAlives: true}
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: tlsConfig, DisableKeepAlives: true}
 	defer transport.CloseIdleConnections() // also cancels a dial or a handshake, which would outlive the request
 	if own := a.client.transport; own.Dialer != nil {
 		transport.Proxy, transport.DialContext = nil, own.DialContext
@@ -66,21 +66,21 @@ func (a *admin) createKeyspace(ctx context.Context, reply *ports.AdminReply) err
 		return status.Error(codes.Unavailable, err.Error())
 	}
 	defer func() { _ = r.Body.Close() }()
-	answer, err := io.ReadAll(io.LimitReader(r.Body, maxWebAnswer))
+	respBody, err := io.ReadAll(io.LimitReader(r.Body, maxHTTPResponse))
 	if err != nil {
 		return status.Error(codes.Unavailable, err.Error())
 	}
-	return created(r.StatusCode, answer, &reply.Keyspace)
+	return parseCreatedKeyspace(r.StatusCode, respBody, &reply.Keyspace)
 }
 
-// created reads PD's answer to the creation of a keyspace.
-func created(code int, answer []byte, k *ports.Keyspace) error {
+// parseCreatedKeyspace parses PD's HTTP response to a keyspace creation into k.
+func parseCreatedKeyspace(code int, body []byte, k *ports.Keyspace) error {
 	switch code {
 	case http.StatusOK:
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
 		return status.Error(codes.Unimplemented, "PD creates no keyspaces")
 	default:
-		return status.Error(codes.Unknown, "[PD:"+string(answer))
+		return status.Error(codes.Unknown, "[PD:"+string(body))
 	}
 	var meta struct {
 		ID     uint32
@@ -88,11 +88,11 @@ func created(code int, answer []byte, k *ports.Keyspace) error {
 		State  string
 		Config map[string]string
 	}
-	if err := json.Unmarshal(answer, &meta); err != nil {
+	if err := json.Unmarshal(body, &meta); err != nil {
 		return status.Error(codes.Internal, "PD has described no keyspace")
 	}
 	*k = ports.Keyspace{
-		ID: ports.KeyspaceID(meta.ID), Name: meta.Name, OwnGC: ownGC(meta.Config),
+		ID: ports.KeyspaceID(meta.ID), Name: meta.Name, OwnGC: hasKeyspaceGC(meta.Config),
 		State: ports.KeyspaceState(keyspacepb.KeyspaceState_value[meta.State]),
 	}
 	return nil

@@ -15,57 +15,58 @@ import (
 	"github.com/tikvx/tikvx/adapters/dial"
 )
 
-// leaderSearch finds PD's leader before PD's library is started. It polls all endpoints at once, and the servers that
-// these name as leaders, until a leader answers or all of them have refused for a while.
+// leaderSearch finds the PD leader before PD's client library is started. It concurrently polls all endpoints and the
+// leaders that they name. It stops when a leader responds, or when all of them have failed for gracePeriod.
 type leaderSearch struct {
 	conns     *connections
 	transport dial.Transport
-	// endpoints are the URLs that were configured.
+	// endpoints holds the configured URLs.
 	endpoints []string
-	// detectTLS: if a server does not answer in plain text, check whether it expects TLS.
+	// detectTLS enables a check whether a server that fails in plain text expects TLS.
 	detectTLS  bool
-	answers    chan answer
+	results    chan pollResult
 	goroutines sync.WaitGroup
-	// servers are the polled servers by their URLs.
-	servers map[string]*server
+	// servers holds the state of each polled server, by URL.
+	servers map[string]*polledServer
 }
 
-// server is the result of the last GetMembers call to a server.
-type server struct {
+// polledServer holds the result of the last GetMembers call to a server.
+type polledServer struct {
 	// members is nil if the call has failed.
 	members *pdpb.GetMembersResponse
 	reason  string
-	// refusedSince is the instant since which all calls have been refused; zero if the last one was not.
-	refusedSince time.Time
+	// failingSince is the time since which every call has failed with a definite error. It is zero if the last call
+	// succeeded or was inconclusive.
+	failingSince time.Time
 }
 
-// answer is the result of one GetMembers call: members, or the reason why there are none.
-type answer struct {
+// pollResult is the result of one GetMembers call: the members, or the reason for the failure.
+type pollResult struct {
 	from    string
 	members *pdpb.GetMembersResponse
 	reason  string
-	// silent: the server has neither answered nor refused the call.
-	silent bool
+	// inconclusive is true if the server did not respond in time or has no cluster yet. The search keeps waiting for such
+	// a server.
+	inconclusive bool
 }
 
 const (
 	// pollInterval is the time between two calls to a server.
 	pollInterval = 100 * time.Millisecond
-	// gracePeriod is how long a server that refuses calls is polled, since it may be restarting. It is also how long
-	// the search waits for the other endpoints once the leader has answered, to check that they belong to the same
-	// cluster.
+	// gracePeriod is how long a failing server is still polled, because it may be restarting. It is also how long the
+	// search waits for the other endpoints if the leader responds first, to check that they belong to the same cluster.
 	gracePeriod = time.Second
 )
 
 // errDifferentClusters reports endpoints of several clusters.
 var errDifferentClusters = errors.New("the endpoints belong to different clusters")
 
-// run returns the endpoints that have answered.
+// run polls until the leader responds, and returns the endpoints that have responded.
 func (l *leaderSearch) run(ctx context.Context) ([]string, error) {
 	pollCtx, stop := context.WithCancel(ctx)
 	defer l.goroutines.Wait()
 	defer stop()
-	l.answers, l.servers = make(chan answer), map[string]*server{}
+	l.results, l.servers = make(chan pollResult), map[string]*polledServer{}
 	for _, at := range l.endpoints {
 		l.poll(pollCtx, at)
 	}
@@ -73,7 +74,7 @@ func (l *leaderSearch) run(ctx context.Context) ([]string, error) {
 	waited := false
 	for {
 		select {
-		case a := <-l.answers:
+		case a := <-l.results:
 			l.servers[a.from].record(a)
 		case <-grace:
 			waited = true
@@ -83,39 +84,39 @@ func (l *leaderSearch) run(ctx context.Context) ([]string, error) {
 		if l.clustersDiffer() {
 			return nil, errDifferentClusters
 		}
-		led, allKnown, allRefuse := false, true, true
+		leaderFound, allKnown, allFailing := false, true, true
 		for _, at := range l.endpoints {
 			s := l.servers[at]
 			last := s
 			if leader := l.conns.leader(s.members); leader != "" {
 				l.poll(pollCtx, leader)
 				last = l.servers[leader]
-				led = led || last.members != nil
+				leaderFound = leaderFound || last.members != nil
 			}
-			allKnown = allKnown && (s.members != nil || !s.refusedSince.IsZero())
-			allRefuse = allRefuse && !last.refusedSince.IsZero() && time.Since(last.refusedSince) >= gracePeriod
+			allKnown = allKnown && (s.members != nil || !s.failingSince.IsZero())
+			allFailing = allFailing && !last.failingSince.IsZero() && time.Since(last.failingSince) >= gracePeriod
 		}
 		switch {
-		case led && (allKnown || waited):
-			return l.answeredEndpoints(), nil
-		case allRefuse:
+		case leaderFound && (allKnown || waited):
+			return l.respondingEndpoints(), nil
+		case allFailing:
 			return nil, l.failure(nil)
 		}
 	}
 }
 
 // record stores the result of the last call.
-func (s *server) record(a answer) {
+func (s *polledServer) record(a pollResult) {
 	s.members, s.reason = a.members, a.reason
 	switch {
-	case a.members != nil || a.silent:
-		s.refusedSince = time.Time{}
-	case s.refusedSince.IsZero():
-		s.refusedSince = time.Now()
+	case a.members != nil || a.inconclusive:
+		s.failingSince = time.Time{}
+	case s.failingSince.IsZero():
+		s.failingSince = time.Now()
 	}
 }
 
-// clustersDiffer reports whether servers of different clusters have answered.
+// clustersDiffer reports whether servers of different clusters have responded.
 func (l *leaderSearch) clustersDiffer() bool {
 	var cluster uint64
 	for _, s := range l.servers {
@@ -128,8 +129,8 @@ func (l *leaderSearch) clustersDiffer() bool {
 	return false
 }
 
-// answeredEndpoints returns the endpoints that have answered.
-func (l *leaderSearch) answeredEndpoints() []string {
+// respondingEndpoints returns the endpoints whose last call succeeded.
+func (l *leaderSearch) respondingEndpoints() []string {
 	var list []string
 	for _, at := range l.endpoints {
 		if l.servers[at].members != nil {
@@ -139,18 +140,19 @@ func (l *leaderSearch) answeredEndpoints() []string {
 	return list
 }
 
-// poll calls a server at intervals until ctx ends, unless it is polled already.
+// poll starts a goroutine that calls a server periodically until ctx is done. It does nothing if the server is already
+// being polled.
 func (l *leaderSearch) poll(ctx context.Context, at string) {
 	if l.servers[at] != nil {
 		return
 	}
-	l.servers[at] = new(server)
+	l.servers[at] = new(polledServer)
 	l.goroutines.Go(func() {
 		for ctx.Err() == nil {
-			// An error after the end of ctx says nothing about the server.
+			// An error after ctx is done is not the server's failure, and is dropped.
 			if a := l.getMembers(ctx, at); a.from != "" && ctx.Err() == nil {
 				select {
-				case l.answers <- a:
+				case l.results <- a:
 				case <-ctx.Done():
 				}
 			}
@@ -162,9 +164,9 @@ func (l *leaderSearch) poll(ctx context.Context, at string) {
 	})
 }
 
-// getMembers asks a server for PD's members. The result is empty if ctx has ended.
-func (l *leaderSearch) getMembers(ctx context.Context, at string) answer {
-	a := answer{from: at}
+// getMembers calls GetMembers on a server. It returns the zero result if the call was cancelled or its deadline passed.
+func (l *leaderSearch) getMembers(ctx context.Context, at string) pollResult {
+	a := pollResult{from: at}
 	conn := l.conns.get(at)
 	if conn == nil {
 		a.reason = "the address is malformed"
@@ -177,13 +179,13 @@ func (l *leaderSearch) getMembers(ctx context.Context, at string) answer {
 		a.reason = errorText("PD", r.Header.Error.Type, r.Header.Error.Message)
 	case err == nil && r.GetHeader().GetClusterId() == 0:
 		a.reason = "PD has no cluster yet"
-		a.silent = true
+		a.inconclusive = true
 	case err == nil:
 		a.members = r
 	case code == codes.DeadlineExceeded || code == codes.Canceled:
-		return answer{}
+		return pollResult{}
 	case dial.Silent(err):
-		a.reason, a.silent = noAnswer, true
+		a.reason, a.inconclusive = noAnswer, true
 	case code == codes.Unimplemented:
 		a.reason = "the server is not PD"
 	case code != codes.Unavailable:
@@ -200,10 +202,10 @@ func (l *leaderSearch) getMembers(ctx context.Context, at string) answer {
 
 const noAnswer = "no answer"
 
-// failure returns the reason of each endpoint. ended is the error that ended the search, nil if all servers have
-// refused.
-func (l *leaderSearch) failure(ended error) error {
-	f := &failures{ended: ended}
+// failure returns an error with the reason for each endpoint. ctxErr is the context error that stopped the search, or
+// nil if all servers failed.
+func (l *leaderSearch) failure(ctxErr error) error {
+	f := &searchError{ctxErr: ctxErr}
 	for _, at := range l.endpoints {
 		f.endpoints = append(f.endpoints, hostOf(at))
 		f.reasons = append(f.reasons, l.explain(at))
@@ -240,14 +242,14 @@ func hostOf(at string) string {
 	return host
 }
 
-// failures is the error of a search, with a reason for each endpoint.
-type failures struct {
+// searchError is the error of a failed leader search, with a reason for each endpoint.
+type searchError struct {
 	endpoints, reasons []string
-	ended              error
+	ctxErr             error
 }
 
 // Error implements error.
-func (f *failures) Error() string {
+func (f *searchError) Error() string {
 	if len(f.reasons) == 1 {
 		return f.reasons[0]
 	}
@@ -259,4 +261,4 @@ func (f *failures) Error() string {
 }
 
 // Unwrap returns the error that ended the search.
-func (f *failures) Unwrap() error { return f.ended }
+func (f *searchError) Unwrap() error { return f.ctxErr }

@@ -20,20 +20,20 @@ var libraryLogger = log.L()
 // logCapture is the state of the filter in front of the global logger.
 type logCapture struct {
 	sync.Mutex
-	// clients has the logger of each client, nil for a client without one.
+	// clients holds the logger of each open client; the entry is nil for a client without a logger.
 	clients []*slog.Logger
-	// filter is nil while the program uses a global logger of its own.
+	// filter is nil while the application uses its own global logger.
 	filter  *filter
 	logger  *zap.Logger
 	restore func()
 }
 
-// capture is shared by all clients of the process, as the global logger is.
+// capture is shared by all clients in the process, because the logger that it filters is global.
 var capture logCapture
 
-// captureLog sends the lines of PD's library to l, or drops them if l is nil, until release is called. All other lines
-// go to the logger that was there before. A global logger that the program has set itself is not changed, and receives
-// the library's lines as well.
+// captureLog redirects the log lines of PD's client library to l until release is called, or drops them if l is nil.
+// All other lines still go to the previous logger. If the application has set its own global logger, that logger is
+// left in place and also receives the library's lines.
 func captureLog(l *slog.Logger) (release func()) {
 	c := &capture
 	c.Lock()
@@ -43,7 +43,7 @@ func captureLog(l *slog.Logger) (release func()) {
 	return func() { c.release(l) }
 }
 
-// recapture installs the filter again if the program has set libraryLogger again.
+// recapture reinstalls the filter if the application has restored libraryLogger as the global logger.
 func recapture() {
 	c := &capture
 	c.Lock()
@@ -55,25 +55,27 @@ func recapture() {
 	c.install()
 }
 
-// install puts the filter in front of libraryLogger if that is the global logger. The lock is held.
+// install puts the filter in front of libraryLogger if that is the global logger. c must be locked.
 func (c *logCapture) install() {
 	if c.filter == nil && (log.L() == libraryLogger || isFilter(log.L())) {
 		level := zap.NewAtomicLevelAt(log.GetLevel())
-		c.filter = &filter{shared: &shared{level: level, start: level.Level()}, next: libraryLogger.Core()}
+		c.filter = &filter{
+			filterState: &filterState{level: level, initialLevel: level.Level()}, next: libraryLogger.Core(),
+		}
 		c.logger = libraryLogger.WithOptions(zap.WrapCore(func(zapcore.Core) zapcore.Core { return c.filter }))
 		c.restore = log.ReplaceGlobals(c.logger, &log.ZapProperties{Core: c.filter, Level: level})
 	}
 	c.updateLoggers()
 }
 
-// isFilter reports whether a logger has a filter. The program may have restored a logger that it got while a client
-// was open.
+// isFilter reports whether a logger's core is a filter. This happens if the application restores a logger that it saved
+// while a client was open.
 func isFilter(l *zap.Logger) bool {
 	_, ok := l.Core().(*filter)
 	return ok
 }
 
-// updateLoggers passes the clients' loggers to the filter, without duplicates. The lock is held.
+// updateLoggers passes the clients' loggers to the filter, without duplicates. c must be locked.
 func (c *logCapture) updateLoggers() {
 	if c.filter == nil {
 		return
@@ -87,8 +89,8 @@ func (c *logCapture) updateLoggers() {
 	c.filter.loggers.Store(&loggers)
 }
 
-// release removes a client, and after the last one the filter. A level that was set while the filter was there is
-// kept.
+// release unregisters a client's logger, and removes the filter after the last client. A log level that was set while
+// the filter was installed stays in effect.
 func (c *logCapture) release(l *slog.Logger) {
 	c.Lock()
 	defer c.Unlock()
@@ -100,7 +102,7 @@ func (c *logCapture) release(l *slog.Logger) {
 	}
 	if log.L() == c.logger {
 		c.restore()
-		if level := c.filter.level.Level(); level != c.filter.start {
+		if level := c.filter.level.Level(); level != c.filter.initialLevel {
 			log.SetLevel(level)
 		}
 	}
@@ -110,40 +112,40 @@ func (c *logCapture) release(l *slog.Logger) {
 
 // filter is a [zapcore.Core] that sends the lines of PD's library to the clients' loggers, and all others to next.
 type filter struct {
-	*shared
+	*filterState
 	next zapcore.Core
 	// fields are the fields that With has added.
 	fields []zapcore.Field
 }
 
-// shared is the state that a filter shares with those that With has derived from it.
-type shared struct {
-	// level is changed by log.SetLevel; start is its initial value.
-	level   zap.AtomicLevel
-	start   zapcore.Level
-	loggers atomic.Pointer[[]*slog.Logger]
-	// removed is set when the filter is no part of the global logger. Loggers that the program has kept may still use
-	// it.
+// filterState is shared by a filter and the filters that With derives from it.
+type filterState struct {
+	// level is the current log level, which log.SetLevel changes. initialLevel is its value when the filter was installed.
+	level        zap.AtomicLevel
+	initialLevel zapcore.Level
+	loggers      atomic.Pointer[[]*slog.Logger]
+	// removed is set once the filter has been uninstalled. Loggers that the application has saved may still use the
+	// filter.
 	removed atomic.Bool
-	repeats repeats
+	deduper logDeduper
 }
 
 // Enabled implements [zapcore.Core].
 func (f *filter) Enabled(level zapcore.Level) bool {
-	return f.passes(level) || !f.removed.Load() && f.wanted(level)
+	return f.appEnabled(level) || !f.removed.Load() && f.clientEnabled(level)
 }
 
-// passes reports whether the program logs its own lines of a level. log.SetLevel changes the level of the filter only,
-// not that of next.
-func (f *filter) passes(level zapcore.Level) bool {
+// appEnabled reports whether the application's own lines are logged at a level. log.SetLevel changes only the filter's
+// level, not the level of f.next.
+func (f *filter) appEnabled(level zapcore.Level) bool {
 	if f.removed.Load() {
 		return f.next.Enabled(level)
 	}
-	return f.level.Enabled(level) && (level < f.start || f.next.Enabled(level))
+	return f.level.Enabled(level) && (level < f.initialLevel || f.next.Enabled(level))
 }
 
-// wanted reports whether the logger of some client accepts lines of a level.
-func (f *filter) wanted(level zapcore.Level) bool {
+// clientEnabled reports whether any client's logger is enabled for a level.
+func (f *filter) clientEnabled(level zapcore.Level) bool {
 	return slices.ContainsFunc(*f.loggers.Load(), func(l *slog.Logger) bool {
 		return enabled(l, slogLevel(level))
 	})
@@ -151,7 +153,7 @@ func (f *filter) wanted(level zapcore.Level) bool {
 
 // With implements [zapcore.Core].
 func (f *filter) With(fields []zapcore.Field) zapcore.Core {
-	return &filter{shared: f.shared, next: f.next.With(fields), fields: slices.Concat(f.fields, fields)}
+	return &filter{filterState: f.filterState, next: f.next.With(fields), fields: slices.Concat(f.fields, fields)}
 }
 
 // Check implements [zapcore.Core]. Only Write can see whether a line comes from the library.
@@ -162,7 +164,7 @@ func (f *filter) Check(e zapcore.Entry, to *zapcore.CheckedEntry) *zapcore.Check
 	return to.AddCore(e, f)
 }
 
-// libraryPackage is the beginning of the names of the library's functions.
+// libraryPackage is the prefix of the function names in PD's client library.
 const libraryPackage = "github.com/tikv/pd/client"
 
 // Write implements [zapcore.Core].
@@ -171,7 +173,7 @@ func (f *filter) Write(e zapcore.Entry, fields []zapcore.Field) error {
 		f.forward(e, fields)
 		return nil
 	}
-	if !f.passes(e.Level) {
+	if !f.appEnabled(e.Level) {
 		return nil
 	}
 	if to := f.next.Check(e, nil); to != nil {
@@ -187,20 +189,20 @@ func (f *filter) Write(e zapcore.Entry, fields []zapcore.Field) error {
 // Sync implements [zapcore.Core].
 func (f *filter) Sync() error { return f.next.Sync() }
 
-// forward sends a line of the library to the clients' loggers, unless it has been logged shortly before.
+// forward sends a library log line to the clients' loggers, unless the same line was logged recently.
 func (f *filter) forward(e zapcore.Entry, fields []zapcore.Field) {
 	level := slogLevel(e.Level)
 	var attrs []slog.Attr
-	var more string
+	var attrText string
 	for _, l := range *f.loggers.Load() {
 		if !enabled(l, level) {
 			continue
 		}
 		if attrs == nil {
 			attrs = append(attrsOf(f.fields), attrsOf(fields)...)
-			more = fmt.Sprint(attrs)
+			attrText = fmt.Sprint(attrs)
 		}
-		if !f.repeats.isRepeat(line{l, e.Message, more}, e.Time) {
+		if !f.deduper.isRepeat(logLine{l, e.Message, attrText}, e.Time) {
 			logTo(l, level, e.Message, attrs)
 		}
 	}

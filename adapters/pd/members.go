@@ -20,59 +20,59 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// members are the servers of PD, or of its separate timestamp service. PD's library has a connection to each, and asks
-// for the leader once a minute; a request that fails or gets no answer makes it ask at once.
+// members tracks the servers of PD or of the TSO service. PD's client library keeps a connection to each server and
+// refreshes the leader once a minute. A failed or timed-out request triggers a refresh at once.
 type members struct {
 	sd    servicediscovery.ServiceDiscovery
 	conns *connections
 	clock ports.Timers
 	ctx   context.Context
-	// loops counts the library's goroutines, and that of askEndpoints.
+	// loops waits for the goroutines of PD's client library and of queryEndpoints.
 	loops   sync.WaitGroup
 	cluster uint64
-	limit   time.Duration
-	// hasTSOService reports that PD's separate timestamp service allocates timestamps.
+	timeout time.Duration
+	// hasTSOService is true if PD's separate TSO service allocates timestamps.
 	hasTSOService atomic.Bool
-	// lastAnswer is the instant of a leader's last answer.
-	lastAnswer atomic.Int64
+	// lastResponse is the time of the last response from a leader.
+	lastResponse atomic.Int64
 
-	// searching contains a token while a search for the leader is under way. searchesBegun and searchesEnded count the
-	// searches; searchErr is the error of the last one.
+	// searching is a semaphore that is held during a leader search. searchesBegun and searchesEnded count the searches.
+	// searchErr is the error of the last search.
 	searching                    chan struct{}
 	searchesBegun, searchesEnded atomic.Uint64
 	searchErr                    error
 
-	reported  clusterIDs
-	bootstrap bootstrap
-	// down has the targets of the followers that could not be reached.
+	clusterIDs clusterIDs
+	bootstrap  bootstrap
+	// down holds the gRPC targets of unreachable followers.
 	down sync.Map
-	// started is set once sd and cluster are.
+	// started is true once sd and cluster have been set.
 	started atomic.Bool
 }
 
-func options(cfg *Config, c *connections) *opt.Option {
+func discoveryOptions(cfg *Config, c *connections) *opt.Option {
 	option := opt.NewOption()
 	option.Timeout = cfg.Timeout
 	option.MaxRetryTimes = math.MaxInt32
-	// The library uses the options for connections that are missing in its list, and appends to them from several
-	// goroutines.
+	// PD's client library dials with these options if a connection is missing from its map. It appends to the slice from
+	// several goroutines, so the slice must have no spare capacity.
 	option.GRPCDialOptions = slices.Clip(c.options)
 	return option
 }
 
-// openMembers finds the leader of PD through the addresses, and starts the library's service discovery. It returns
-// within ctx. The members exist until memberCtx ends, whose cancel function is given.
+// openMembers finds the PD leader through addresses, and starts the service discovery of PD's client library. ctx
+// limits the call. memberCtx, which cancel cancels, is the lifetime of the returned members.
 func openMembers(
 	ctx, memberCtx context.Context, cancel context.CancelFunc, addresses []string, cfg Config,
 ) (*members, error) {
-	secure, err := cfg.security().Config()
+	tlsConfig, err := cfg.security().Config()
 	if err != nil {
 		return nil, err
 	}
-	m := &members{clock: cfg.Clock, ctx: memberCtx, limit: cfg.Timeout, searching: make(chan struct{}, 1)}
-	m.reported.clusters = map[string]uint64{}
+	m := &members{clock: cfg.Clock, ctx: memberCtx, timeout: cfg.Timeout, searching: make(chan struct{}, 1)}
+	m.clusterIDs.clusters = map[string]uint64{}
 	m.conns = newConnections(&cfg, new(sync.Map), m.intercept)
-	search := leaderSearch{conns: m.conns, transport: cfg.transport(), detectTLS: secure == nil}
+	search := leaderSearch{conns: m.conns, transport: cfg.transport(), detectTLS: tlsConfig == nil}
 	for _, address := range addresses {
 		search.endpoints = append(search.endpoints, m.conns.url(address))
 	}
@@ -82,7 +82,7 @@ func openMembers(
 		return nil, err
 	}
 	m.sd = servicediscovery.NewServiceDiscovery(memberCtx, cancel, &m.loops, m.onMode, nil,
-		constants.NullKeyspaceID, answered, secure, options(&cfg, m.conns))
+		constants.NullKeyspaceID, answered, tlsConfig, discoveryOptions(&cfg, m.conns))
 	m.conns.moveTo(m.sd.GetClientConns())
 	stop := context.AfterFunc(ctx, cancel)
 	err = m.sd.Init()
@@ -92,7 +92,7 @@ func openMembers(
 	if err != nil {
 		cancel()
 		m.close()
-		return nil, &failures{reasons: []string{"PD has stopped answering"}, ended: context.Cause(ctx)}
+		return nil, &searchError{reasons: []string{"PD has stopped answering"}, ctxErr: context.Cause(ctx)}
 	}
 	m.cluster, m.bootstrap.endpoints = m.sd.GetClusterID(), search.endpoints
 	m.started.Store(true)
@@ -106,26 +106,24 @@ func (m *members) onMode(mode pdpb.ServiceMode) {
 // leader returns the connection to the leader, nil if none is known.
 func (m *members) leader() *grpc.ClientConn { return m.sd.GetServingEndpointClientConn() }
 
-// recordAnswer records that a leader has answered.
-func (m *members) recordAnswer(now ports.Instant) { m.lastAnswer.Store(int64(now)) }
+// recordResponse records that a leader has responded.
+func (m *members) recordResponse(now ports.Instant) { m.lastResponse.Store(int64(now)) }
 
-// silent reports whether no leader has answered anything for as long as a request may take, since a request that was
-// sent at sent.
-func (m *members) silent(sent ports.Instant) bool {
-	return m.clock.Now().Sub(max(sent, ports.Instant(m.lastAnswer.Load()))) >= m.limit
+// unresponsive reports whether the request timeout has passed since both sent and the last response from a leader.
+func (m *members) unresponsive(sent ports.Instant) bool {
+	return m.clock.Now().Sub(max(sent, ports.Instant(m.lastResponse.Load()))) >= m.timeout
 }
 
-// drop replaces a connection without answers.
-func (m *members) drop(conn *grpc.ClientConn) { m.conns.replace(conn) }
+// reconnect replaces an unresponsive connection.
+func (m *members) reconnect(conn *grpc.ClientConn) { m.conns.replace(conn) }
 
-// findLeader looks for the leader after a call on a connection has failed. Concurrent callers share a search that
-// begins after their calls. The result of a search that began earlier counts only if it is another connection than the
-// failed one.
-func (m *members) findLeader(failed *grpc.ClientConn) error {
+// findLeader refreshes the leader after a call on failedConn has failed. Concurrent callers share one search, which
+// must start after their calls. The result of an earlier search is accepted only if it found a different connection.
+func (m *members) findLeader(failedConn *grpc.ClientConn) error {
 	next, before := m.searchesBegun.Load()+1, m.searchesEnded.Load()
 	m.searching <- struct{}{}
 	defer func() { <-m.searching }()
-	if conn := m.leader(); m.searchesEnded.Load() > before && m.searchErr == nil && conn != nil && conn != failed {
+	if conn := m.leader(); m.searchesEnded.Load() > before && m.searchErr == nil && conn != nil && conn != failedConn {
 		return nil
 	}
 	if m.searchesBegun.Load() < next {
@@ -133,8 +131,8 @@ func (m *members) findLeader(failed *grpc.ClientConn) error {
 		defer m.searchesEnded.Add(1)
 		m.searchErr = m.sd.CheckMemberChanged()
 		if m.searchErr != nil {
-			m.askEndpoints()
-			if other := m.reported.otherCluster(m.sd.GetServiceURLs(), m.cluster); other != 0 {
+			m.queryEndpoints()
+			if other := m.clusterIDs.otherCluster(m.sd.GetServiceURLs(), m.cluster); other != 0 {
 				m.searchErr = &otherClusterError{other}
 			}
 		}
@@ -156,10 +154,10 @@ func (e *otherClusterError) Error() string {
 	return fmt.Sprintf("the servers at PD's addresses belong to cluster %d", e.cluster)
 }
 
-// clusterIDs records the cluster ids in the answers to GetMembers.
+// clusterIDs records the cluster IDs in GetMembers responses.
 type clusterIDs struct {
 	mu sync.Mutex
-	// clusters has the cluster id of each address, 0 if the last GetMembers call has failed.
+	// clusters maps each address to its cluster ID, or to 0 if its last GetMembers call failed.
 	clusters map[string]uint64
 }
 
@@ -181,8 +179,8 @@ func (w *clusterIDs) intercept(
 	return err
 }
 
-// otherCluster returns the cluster of the last address if the servers at all addresses belong to other clusters than
-// own. It returns 0 if one of them has not answered or belongs to own.
+// otherCluster returns the last address's cluster ID if every address belongs to a cluster other than own. It returns 0
+// if any address has not responded or belongs to own.
 func (w *clusterIDs) otherCluster(addresses []string, own uint64) uint64 {
 	w.mu.Lock()
 	defer w.mu.Unlock()

@@ -15,23 +15,25 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// PD's library replaces the configured endpoints by the URLs that the members advertise, and never closes a connection.
-// This file makes up for both when the members change.
+// PD's client library replaces the configured endpoints with the URLs that the members advertise, and never closes a
+// connection. When the membership changes, this file falls back to the configured endpoints and closes stale
+// connections.
 
-// bootstrapInterval is the least time between two rounds of calls to the configured endpoints.
+// bootstrapInterval is the minimum time between two rounds of calls to the configured endpoints.
 const bootstrapInterval = time.Second
 
 // bootstrap is the state of the search through the configured endpoints.
 type bootstrap struct {
-	// endpoints are their URLs; there are none for the timestamp service.
+	// endpoints holds the configured URLs. It is empty for the TSO service.
 	endpoints []string
-	// running is set during a round and the pause after it.
+	// running is true during a round of calls and the bootstrapInterval that follows it.
 	running atomic.Bool
 }
 
-// askEndpoints asks the configured endpoints for the members, after none of the known ones has named a leader: all of
-// them may have been replaced. It does not wait, so that a silent endpoint does not delay an ordinary failover.
-func (m *members) askEndpoints() {
+// queryEndpoints calls GetMembers on the configured endpoints. It is used when no known member has named a leader,
+// because all members may have been replaced. It does not wait for the calls, so that an unresponsive endpoint does not
+// delay an ordinary failover.
+func (m *members) queryEndpoints() {
 	known := m.sd.GetServiceURLs()
 	others := slices.DeleteFunc(slices.Clone(m.bootstrap.endpoints), func(at string) bool {
 		return slices.Contains(known, at)
@@ -43,7 +45,7 @@ func (m *members) askEndpoints() {
 		defer m.bootstrap.running.Store(false)
 		var calls sync.WaitGroup
 		for _, at := range others {
-			calls.Go(func() { m.askEndpoint(at) })
+			calls.Go(func() { m.queryEndpoint(at) })
 		}
 		calls.Wait()
 		select {
@@ -53,10 +55,10 @@ func (m *members) askEndpoints() {
 	})
 }
 
-// askEndpoint calls an endpoint over a new connection, which a load balancer may lead to another server. The library
-// takes members from no other source than its own calls, so the answer is kept for the next one of these.
-func (m *members) askEndpoint(at string) {
-	conn, err := grpc.NewClient(targetPrefix+hostOf(at), m.conns.plain...)
+// queryEndpoint calls GetMembers over a new connection, which a load balancer may route to a different server. PD's
+// client library only accepts members from its own calls, so the response is saved and relayed to its next call.
+func (m *members) queryEndpoint(at string) {
+	conn, err := grpc.NewClient(targetPrefix+hostOf(at), m.conns.baseOptions...)
 	if err != nil {
 		return
 	}
@@ -70,7 +72,8 @@ func (m *members) askEndpoint(at string) {
 	}
 }
 
-// relay implements [grpc.UnaryClientInterceptor]. It answers a GetMembers call with the answer of an endpoint, once.
+// relay implements [grpc.UnaryClientInterceptor]. It serves one GetMembers call from the response that queryEndpoint
+// has saved.
 func (c *connections) relay(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption,
@@ -84,7 +87,7 @@ func (c *connections) relay(
 	return invoke(ctx, method, req, reply, conn, opts...)
 }
 
-// namesLeader reports whether an answer is from the client's cluster, and has a leader.
+// namesLeader reports whether a response comes from the client's cluster and names a leader.
 func (m *members) namesLeader(r *pdpb.GetMembersResponse) bool {
 	return r.GetHeader().GetError() == nil && r.GetHeader().GetClusterId() == m.cluster && m.conns.leader(r) != ""
 }
@@ -94,19 +97,19 @@ func (m *members) intercept(
 	ctx context.Context, method string, req, reply any, conn *grpc.ClientConn, invoke grpc.UnaryInvoker,
 	opts ...grpc.CallOption,
 ) error {
-	if method == healthpb.Health_Check_FullMethodName && m.resting(conn) {
+	if method == healthpb.Health_Check_FullMethodName && m.isParked(conn) {
 		return status.Error(codes.Unavailable, "the member is down")
 	}
-	err := m.reported.intercept(ctx, method, req, reply, conn, invoke, opts...)
+	err := m.clusterIDs.intercept(ctx, method, req, reply, conn, invoke, opts...)
 	if r, ok := reply.(*pdpb.GetMembersResponse); ok && err == nil && m.started.Load() && m.namesLeader(r) {
 		m.prune(r)
 	}
 	return err
 }
 
-// resting reports whether a connection has replaced one to a follower that was down, and was not used since. The
-// library's health checks, one a second, do not count as a use: nothing depends on their result.
-func (m *members) resting(conn *grpc.ClientConn) bool {
+// isParked reports whether conn is the idle replacement that prune created for an unreachable follower. The health
+// checks that PD's client library sends every second must not wake such a connection; nothing depends on their result.
+func (m *members) isParked(conn *grpc.ClientConn) bool {
 	state := conn.GetState()
 	if state == connectivity.Ready {
 		m.down.Delete(conn.Target())
@@ -115,9 +118,9 @@ func (m *members) resting(conn *grpc.ClientConn) bool {
 	return down && state == connectivity.Idle
 }
 
-// prune closes the connections to servers that are neither in an answer nor in the library's list, which is that of the
-// answer before. Unless calls look for the leader, it also ends gRPC's attempts to reconnect to followers that are
-// down: the new connection stays idle until it is used.
+// prune closes the connections to servers that are neither in r nor in the library's URL list, which reflects the
+// previous response. Unless a leader search is running, it also stops gRPC from reconnecting to unreachable followers:
+// their connections are replaced with new connections, which stay idle until they are used.
 func (m *members) prune(r *pdpb.GetMembersResponse) {
 	leader := m.conns.leader(r)
 	current := append(slices.Clone(m.sd.GetServiceURLs()), leader, m.sd.GetServingURL())
@@ -125,7 +128,7 @@ func (m *members) prune(r *pdpb.GetMembersResponse) {
 		current = append(current, member.GetClientUrls()...)
 	}
 	for _, at := range m.conns.closeOthers(current, false) {
-		m.reported.forget(hostOf(at))
+		m.clusterIDs.forget(hostOf(at))
 		m.down.Delete(targetPrefix + hostOf(at))
 	}
 	if len(m.searching) > 0 {
@@ -140,8 +143,8 @@ func (m *members) prune(r *pdpb.GetMembersResponse) {
 	})
 }
 
-// closeOthers closes the connections to all servers but some, and returns their URLs. With keepReady it leaves those
-// that are established.
+// closeOthers closes all connections except those to servers, and returns the closed URLs. If keepReady is set, it also
+// keeps established connections.
 func (c *connections) closeOthers(servers []string, keepReady bool) (closed []string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -158,7 +161,7 @@ func (c *connections) closeOthers(servers []string, keepReady bool) (closed []st
 	return closed
 }
 
-// forget drops the record of an address.
+// forget deletes the cluster ID recorded for an address.
 func (w *clusterIDs) forget(address string) {
 	w.mu.Lock()
 	defer w.mu.Unlock()

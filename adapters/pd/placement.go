@@ -14,28 +14,28 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Ask implements [ports.Placement]. All queries go to PD's leader, because followers may return old regions.
+// Ask implements [ports.Placement]. All queries go to PD's leader, because followers may return stale regions.
 func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	kept := *query
 	kept.Key, kept.End = slices.Clone(query.Key), slices.Clone(query.End)
 	c.calls.add(&unaryCall{
 		deadline: deadline, tok: tok, sink: sink,
 		invoke: func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error {
-			p := placement{unaryCalls: &c.calls, pd: pdpb.NewPDClient(conn), conn: conn, query: &kept}
+			p := placementCall{unaryCalls: &c.calls, pd: pdpb.NewPDClient(conn), conn: conn, query: &kept}
 			return p.send(ctx, ev)
 		},
 	})
 }
 
-// placement is one query about regions or stores.
-type placement struct {
+// placementCall is one query to PD about regions or stores.
+type placementCall struct {
 	*unaryCalls
 	pd    pdpb.PDClient
 	conn  *grpc.ClientConn
 	query *ports.Query
 }
 
-func (p *placement) send(ctx context.Context, ev *ports.Event) (err error) {
+func (p *placementCall) send(ctx context.Context, ev *ports.Event) (err error) {
 	var found []*pdpb.Region
 	switch p.query.Kind {
 	case ports.QueryRegion:
@@ -66,7 +66,7 @@ type getRegion func(
 	ctx context.Context, req *pdpb.GetRegionRequest, opts ...grpc.CallOption,
 ) (*pdpb.GetRegionResponse, error)
 
-func (p *placement) getRegions(ctx context.Context, get getRegion, key []byte) ([]*pdpb.Region, error) {
+func (p *placementCall) getRegions(ctx context.Context, get getRegion, key []byte) ([]*pdpb.Region, error) {
 	r, err := get(ctx, &pdpb.GetRegionRequest{Header: p.header, RegionKey: key, NeedBuckets: p.query.Buckets})
 	if err = responseError(err, r); err != nil || r.GetRegion() == nil {
 		return nil, err
@@ -74,13 +74,13 @@ func (p *placement) getRegions(ctx context.Context, get getRegion, key []byte) (
 	return []*pdpb.Region{{Region: r.Region, Leader: r.Leader, DownPeers: r.DownPeers, Buckets: r.Buckets}}, nil
 }
 
-// regionByEnd returns the region whose keys lie directly below the key. That is the region that contains the key, or
-// the previous one if the region begins with the key. The empty key is the end of the key space: PD has no request for
-// the last region, so greatest is used.
-func (p *placement) regionByEnd(ctx context.Context) ([]*pdpb.Region, error) {
+// regionByEnd returns the region with the keys just below the query's key. This is the region that contains the key, or
+// the previous region if the key is a region's start key. An empty key means the end of the key space; PD has no
+// request for the last region, so maxKey is looked up instead.
+func (p *placementCall) regionByEnd(ctx context.Context) ([]*pdpb.Region, error) {
 	key := p.query.Key
 	if len(key) == 0 {
-		return p.getRegions(ctx, p.pd.GetRegion, greatest)
+		return p.getRegions(ctx, p.pd.GetRegion, maxKey)
 	}
 	regions, err := p.getRegions(ctx, p.pd.GetRegion, key)
 	if err == nil && len(regions) > 0 && bytes.Equal(regions[0].Region.StartKey, key) {
@@ -89,12 +89,12 @@ func (p *placement) regionByEnd(ctx context.Context) ([]*pdpb.Region, error) {
 	return regions, err
 }
 
-// greatest is greater than the bounds of all regions. Bounds are keys of users, which TiKV limits to a much smaller
-// length, and a memcomparable key has no two groups that end in 0xFF.
-var greatest = []byte(strings.Repeat("\xff", 16<<10))
+// maxKey is greater than every region boundary. Boundaries are user keys, which TiKV limits to a much smaller length,
+// and a memcomparable key does not end in a group with the marker 0xFF.
+var maxKey = []byte(strings.Repeat("\xff", 16<<10))
 
-func (p *placement) scan(ctx context.Context) ([]*pdpb.Region, error) {
-	if !p.noBatchScans.by(p.conn) {
+func (p *placementCall) scan(ctx context.Context) ([]*pdpb.Region, error) {
+	if !p.noBatchScans.appliesTo(p.conn) {
 		r, err := p.pd.BatchScanRegions(ctx, &pdpb.BatchScanRegionsRequest{
 			Header: p.header, NeedBuckets: p.query.Buckets, Limit: int32(p.query.Limit),
 			Ranges: []*pdpb.KeyRange{{StartKey: p.query.Key, EndKey: p.query.End}},
@@ -110,7 +110,7 @@ func (p *placement) scan(ctx context.Context) ([]*pdpb.Region, error) {
 	return r.GetRegions(), responseError(err, r)
 }
 
-func (p *placement) store(ctx context.Context) ([]ports.Store, error) {
+func (p *placementCall) store(ctx context.Context) ([]ports.Store, error) {
 	r, err := p.pd.GetStore(ctx, &pdpb.GetStoreRequest{Header: p.header, StoreId: uint64(p.query.Store)})
 	if err = responseError(err, r); err != nil {
 		return nil, err
@@ -121,7 +121,7 @@ func (p *placement) store(ctx context.Context) ([]ports.Store, error) {
 	return []ports.Store{wire.Store(r.GetStore())}, nil
 }
 
-func (p *placement) stores(ctx context.Context) ([]ports.Store, error) {
+func (p *placementCall) stores(ctx context.Context) ([]ports.Store, error) {
 	r, err := p.pd.GetAllStores(ctx, &pdpb.GetAllStoresRequest{Header: p.header, ExcludeTombstoneStores: true})
 	if err = responseError(err, r); err != nil {
 		return nil, err

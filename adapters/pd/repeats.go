@@ -6,18 +6,18 @@ import (
 	"time"
 )
 
-// repeats finds lines that were logged shortly before. While no leader can be reached, the library logs the same lines
-// several times a second for each server.
-type repeats struct {
+// logDeduper detects log lines that were logged recently. While no leader is reachable, PD's client library logs the
+// same lines several times a second for each server.
+type logDeduper struct {
 	mu sync.Mutex
 	// logged has the time at which each line was last logged.
-	logged map[line]time.Time
+	logged map[logLine]time.Time
 }
 
-// line is a line and the logger that has received it.
-type line struct {
-	to         *slog.Logger
-	text, more string
+// logLine identifies a log line by its logger, message and formatted attributes.
+type logLine struct {
+	logger      *slog.Logger
+	text, attrs string
 }
 
 const (
@@ -27,14 +27,14 @@ const (
 )
 
 // isRepeat reports whether a line was logged less than repeatAfter ago, and remembers it if not.
-func (r *repeats) isRepeat(l line, now time.Time) bool {
+func (r *logDeduper) isRepeat(l logLine, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if last, ok := r.logged[l]; ok && now.Sub(last) < repeatAfter {
 		return true
 	}
 	if r.logged == nil || len(r.logged) == maxLines {
-		r.logged = map[line]time.Time{}
+		r.logged = map[logLine]time.Time{}
 	}
 	r.logged[l] = now
 	return false

@@ -13,14 +13,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func (a *admin) groupKeyspace() *manager.KeyspaceIDValue {
+func (a *adminCall) groupKeyspace() *manager.KeyspaceIDValue {
 	return &manager.KeyspaceIDValue{
 		Keyspace: &manager.KeyspaceIDValue_Value{Value: uint32(a.req.Keyspace)},
 	}
 }
 
-// resourceGroup reads a resource group, and what requests cost.
-func (a *admin) resourceGroup(ctx context.Context, reply *ports.AdminReply) error {
+// resourceGroup reads a resource group's settings and the request unit costs.
+func (a *adminCall) resourceGroup(ctx context.Context, reply *ports.AdminReply) error {
 	r, err := manager.NewResourceManagerClient(a.conn).GetResourceGroup(
 		ctx, &manager.GetResourceGroupRequest{ResourceGroupName: a.req.Name, KeyspaceId: a.groupKeyspace()},
 	)
@@ -35,15 +35,16 @@ func (a *admin) resourceGroup(ctx context.Context, reply *ports.AdminReply) erro
 		Name: r.GetGroup().GetName(), FillRate: float64(settings.GetFillRate()),
 		BurstLimit: float64(settings.GetBurstLimit()), Priority: r.GetGroup().GetPriority(),
 	}
-	if settings.GetBurstLimit() == moderate {
-		reply.Resources.BurstLimit = reply.Resources.FillRate + moderateBurst
+	if settings.GetBurstLimit() == burstModerated {
+		reply.Resources.BurstLimit = reply.Resources.FillRate + moderatedExtraBurst
 	}
 	reply.Costs = a.unitCosts(ctx)
 	return nil
 }
 
-// unitCosts reads the costs from PD's etcd. It returns nil if that fails: the group can be used without them.
-func (a *admin) unitCosts(ctx context.Context) *ports.UnitCosts {
+// unitCosts reads the request unit costs from PD's etcd. It returns nil on failure, because the group can be used
+// without them.
+func (a *adminCall) unitCosts(ctx context.Context) *ports.UnitCosts {
 	ctx, cancel := context.WithTimeout(ctx, costsTimeout)
 	defer cancel()
 	r, err := meta_storagepb.NewMetaStorageClient(a.conn).Get(ctx, &meta_storagepb.GetRequest{
@@ -55,26 +56,29 @@ func (a *admin) unitCosts(ctx context.Context) *ports.UnitCosts {
 	return wire.ParseUnitCosts(r.GetKvs()[0].GetValue())
 }
 
-// costsTimeout bounds the read of etcd, which can be slow while the resource manager answers from its memory.
+// costsTimeout limits the etcd read, which can be slow even when the resource manager responds quickly from memory.
 const costsTimeout = time.Second
 
-// Burst limits below 0 have meanings of their own (PD: pkg/mcs/resourcemanager/server/token_buckets.go).
+// Negative burst limits select a burst mode (PD: pkg/mcs/resourcemanager/server/token_buckets.go). In moderated mode
+// the limit is the fill rate plus moderatedExtraBurst.
 const (
-	unlimited     = -1
-	moderate      = -2
-	moderateBurst = 10_000
+	burstUnlimited      = -1
+	burstModerated      = -2
+	moderatedExtraBurst = 10_000
 )
 
-// resourceError returns the error of a call, or the one in its answer. PD's resource manager uses no common header.
-func resourceError(err error, inside *manager.Error) error {
-	if err == nil && inside != nil {
-		return status.Error(codes.Unknown, "[PD:resourcemanager]"+inside.GetMessage())
+// resourceError returns err if it is not nil, and otherwise the error in the response. The resource manager's responses
+// do not have PD's common header.
+func resourceError(err error, respErr *manager.Error) error {
+	if err == nil && respErr != nil {
+		return status.Error(codes.Unknown, "[PD:resourcemanager]"+respErr.GetMessage())
 	}
 	return err
 }
 
-// acquireTokens sends one request on a stream of its own: clients ask every few seconds.
-func (a *admin) acquireTokens(ctx context.Context, reply *ports.AdminReply) error {
+// acquireTokens sends one token request on a new stream. The stream is not kept, because a client only requests tokens
+// every few seconds.
+func (a *adminCall) acquireTokens(ctx context.Context, reply *ports.AdminReply) error {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	stream, err := manager.NewResourceManagerClient(a.conn).AcquireTokenBuckets(ctx)
@@ -82,14 +86,14 @@ func (a *admin) acquireTokens(ctx context.Context, reply *ports.AdminReply) erro
 		return err
 	}
 	if err := stream.Send(a.tokenRequest()); err != nil {
-		_, err = stream.Recv() // which returns the reason
+		_, err = stream.Recv() // Recv returns the reason why Send failed
 		return err
 	}
 	r, err := stream.Recv()
 	if err = resourceError(err, r.GetError()); err != nil {
 		return err
 	}
-	if len(r.GetResponses()) == 0 { // PD leaves out groups that it does not know
+	if len(r.GetResponses()) == 0 { // PD omits unknown resource groups
 		reply.Refusal = ports.AdminRefusedNoGroup
 		return nil
 	}
@@ -97,12 +101,12 @@ func (a *admin) acquireTokens(ctx context.Context, reply *ports.AdminReply) erro
 		reply.Tokens.Units += granted.GetGrantedTokens().GetTokens()
 		reply.Tokens.Over = max(reply.Tokens.Over, time.Duration(granted.GetTrickleTimeMs())*time.Millisecond)
 		burst := granted.GetGrantedTokens().GetSettings().GetBurstLimit()
-		reply.Tokens.Unlimited = reply.Tokens.Unlimited || burst == unlimited
+		reply.Tokens.Unlimited = reply.Tokens.Unlimited || burst == burstUnlimited
 	}
 	return nil
 }
 
-func (a *admin) tokenRequest() *manager.TokenBucketsRequest {
+func (a *adminCall) tokenRequest() *manager.TokenBucketsRequest {
 	t := &a.req.Tokens
 	units := &manager.RequestUnitItem{Type: manager.RequestUnitType_RU, Value: t.Units}
 	items := &manager.TokenBucketRequest_RequestRU{RequestRU: []*manager.RequestUnitItem{units}}

@@ -17,10 +17,10 @@ func (c *Client) SafePoint(deadline ports.Instant, tok ports.Tok, sink ports.Sin
 
 func (q *unaryCalls) safePoint(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error {
 	pd := pdpb.NewPDClient(conn)
-	if !q.noGCStates.by(conn) {
-		for _, of := range *q.scopes.Load() {
+	if !q.noGCStates.appliesTo(conn) {
+		for _, keyspaceScope := range *q.scopes.Load() {
 			r, err := pd.GetGCState(ctx, &pdpb.GetGCStateRequest{
-				Header: q.header, KeyspaceScope: of, ExcludeGcBarriers: true,
+				Header: q.header, KeyspaceScope: keyspaceScope, ExcludeGcBarriers: true,
 			})
 			if q.noGCStates.record(conn, err) {
 				break
@@ -32,7 +32,7 @@ func (q *unaryCalls) safePoint(ctx context.Context, conn *grpc.ClientConn, ev *p
 				return err
 			}
 		}
-		if !q.noGCStates.by(conn) {
+		if !q.noGCStates.appliesTo(conn) {
 			return nil
 		}
 	}
@@ -41,10 +41,10 @@ func (q *unaryCalls) safePoint(ctx context.Context, conn *grpc.ClientConn, ev *p
 	return responseError(err, r)
 }
 
-// setBarrier refuses a barrier below the cluster's GC safe point. PD compares barriers with the txn safe point only
-// (pkg/gc/gc_state_manager.go: setGCBarrierImpl), which is the smaller one from an upgrade until the next collection.
-// The GC safe point does not move during that time, so that it can be read first.
-func (a *admin) setBarrier(ctx context.Context, reply *ports.AdminReply) error {
+// setBarrier sets a GC barrier, but rejects a barrier below the cluster's GC safe point. PD only compares barriers with
+// the txn safe point (pkg/gc/gc_state_manager.go: setGCBarrierImpl), which is lower than the GC safe point between an
+// upgrade and the next GC round. The GC safe point does not move during that time, so reading it first is not a race.
+func (a *adminCall) setBarrier(ctx context.Context, reply *ports.AdminReply) error {
 	if ordered := &a.client.calls.orderedSafePoints; !ordered.Load() {
 		r, err := a.pd.GetGCState(ctx, &pdpb.GetGCStateRequest{
 			Header: a.header, KeyspaceScope: scopeOf(ports.NullKeyspace), ExcludeGcBarriers: true,
@@ -52,7 +52,7 @@ func (a *admin) setBarrier(ctx context.Context, reply *ports.AdminReply) error {
 		if err = responseError(err, r); err != nil {
 			return err
 		}
-		switch state := gcState(r.GetGcState()); {
+		switch state := convertGCState(r.GetGcState()); {
 		case state.GCSafePoint <= state.TxnSafePoint:
 			ordered.Store(true)
 		case a.req.TS < state.GCSafePoint:
@@ -60,5 +60,5 @@ func (a *admin) setBarrier(ctx context.Context, reply *ports.AdminReply) error {
 			return nil
 		}
 	}
-	return a.askGC(ctx, reply)
+	return a.sendGCRequest(ctx, reply)
 }

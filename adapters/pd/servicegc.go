@@ -24,7 +24,7 @@ func (c *Client) AdministerServiceGC(req *ports.AdminRequest, deadline ports.Ins
 }
 
 // serviceGC sends a request of [ports.ServiceGC].
-func (a *admin) serviceGC(ctx context.Context, reply *ports.AdminReply) (err error) {
+func (a *adminCall) serviceGC(ctx context.Context, reply *ports.AdminReply) (err error) {
 	switch req := a.req; req.Kind {
 	case ports.AdminGetGCSafePoint:
 		r, err := a.pd.GetGCSafePoint(ctx, &pdpb.GetGCSafePointRequest{Header: a.header})
@@ -36,12 +36,13 @@ func (a *admin) serviceGC(ctx context.Context, reply *ports.AdminReply) (err err
 		return responseError(err, r)
 	case ports.AdminUpdateService:
 		r, err := a.pd.UpdateServiceGCSafePoint(ctx, &pdpb.UpdateServiceGCSafePointRequest{
-			Header: a.header, ServiceId: []byte(req.Name), TTL: secondsOf(req.TTL), SafePoint: uint64(req.TS),
+			Header: a.header, ServiceId: []byte(req.Name), TTL: ttlSeconds(req.TTL), SafePoint: uint64(req.TS),
 		})
 		reply.Barrier = ports.Barrier{Name: string(r.GetServiceId()), TS: ports.Timestamp(r.GetMinSafePoint())}
 		return responseError(err, r)
 	case ports.AdminDeleteService:
-		// PD's own call does not say whether there was one. PD does not cache these keys.
+		// Delete the etcd key directly, because PD's RPC does not report whether the service safe point existed. This is safe
+		// because PD does not cache these keys.
 		key := wire.ServicePrefix(a.header.GetClusterId()) + req.Name
 		op := &wire.EtcdOp{Delete: &wire.EtcdDelete{Key: []byte(key)}}
 		reply.Found, err = a.etcdTxn(ctx, op, wire.EtcdExists(key, true))
@@ -56,7 +57,7 @@ func (a *admin) serviceGC(ctx context.Context, reply *ports.AdminReply) (err err
 		reply.New, _, err = a.savedSafePoint(ctx, key)
 		return err
 	case ports.AdminPublishSafePoint:
-		return a.publish(ctx, reply)
+		return a.publishSafePoint(ctx, reply)
 	case ports.AdminTiDBMinStartTS:
 		return a.minStartTS(ctx, reply)
 	default:
@@ -64,25 +65,26 @@ func (a *admin) serviceGC(ctx context.Context, reply *ports.AdminReply) (err err
 	}
 }
 
-func (a *admin) listServices(ctx context.Context, reply *ports.AdminReply) error {
+func (a *adminCall) listServices(ctx context.Context, reply *ports.AdminReply) error {
 	pairs, err := a.etcdPrefix(ctx, wire.ServicePrefix(a.header.GetClusterId()))
 	now := a.req.TS.Physical() / 1000
 	for _, pair := range pairs {
 		var s wire.ServiceSafePoint
 		if json.Unmarshal(pair.GetValue(), &s) != nil {
-			return unreadable("a service safe point")
+			return etcdFormatError("a service safe point")
 		}
 		if s.Name != ports.GCWorker {
 			reply.GC.Barriers = append(reply.GC.Barriers, ports.Barrier{
-				Name: s.Name, TS: ports.Timestamp(s.TS), TTL: ttlOf(max(s.Expires, 0) - now),
+				Name: s.Name, TS: ports.Timestamp(s.TS), TTL: ttlFromSeconds(max(s.Expires, 0) - now),
 			})
 		}
 	}
 	return err
 }
 
-// savedSafePoint reads a txn safe point. It also returns the condition that the key is unchanged.
-func (a *admin) savedSafePoint(ctx context.Context, key string) (ports.Timestamp, *wire.EtcdCompare, error) {
+// savedSafePoint reads a txn safe point from etcd. It also returns an etcd condition that holds while the key is
+// unchanged.
+func (a *adminCall) savedSafePoint(ctx context.Context, key string) (ports.Timestamp, *wire.EtcdCompare, error) {
 	pairs, err := a.etcdGet(ctx, key, nil)
 	if err != nil || len(pairs) == 0 {
 		return 0, wire.EtcdExists(key, false), err
@@ -91,8 +93,9 @@ func (a *admin) savedSafePoint(ctx context.Context, key string) (ports.Timestamp
 	return ts, wire.EtcdEquals(key, pairs[0].GetValue()), err
 }
 
-// publish raises the txn safe point by compare-and-swap: etcd compares values as bytes, not as numbers.
-func (a *admin) publish(ctx context.Context, reply *ports.AdminReply) error {
+// publishSafePoint raises the txn safe point in etcd. It uses a compare-and-swap loop, because etcd compares values as
+// bytes, not as numbers.
+func (a *adminCall) publishSafePoint(ctx context.Context, reply *ports.AdminReply) error {
 	revision := wire.GCRevisionKey(a.header.GetClusterId())
 	put := &wire.EtcdOp{Put: &wire.EtcdPut{
 		Key: []byte(wire.SavedSafePointKey), Value: strconv.AppendUint(nil, uint64(a.req.TS), 10),
@@ -112,8 +115,9 @@ func (a *admin) publish(ctx context.Context, reply *ports.AdminReply) error {
 	}
 }
 
-// minStartTS includes the TiDB servers of keyspaces, since stores drop their versions by the cluster's safe point.
-func (a *admin) minStartTS(ctx context.Context, reply *ports.AdminReply) error {
+// minStartTS finds the minimum start_ts that any TiDB server has registered. It includes the TiDB servers of keyspaces,
+// because stores garbage-collect their data by the cluster's safe point too.
+func (a *adminCall) minStartTS(ctx context.Context, reply *ports.AdminReply) error {
 	for _, prefix := range []string{wire.MinStartTSPrefix, wire.TiDBKeyspacesPrefix} {
 		pairs, err := a.etcdPrefix(ctx, prefix)
 		if err != nil {
@@ -136,27 +140,28 @@ func (a *admin) minStartTS(ctx context.Context, reply *ports.AdminReply) error {
 	return nil
 }
 
-// decimalTimestamp parses the value of a key. An empty one is 0, as for TiDB.
+// decimalTimestamp parses an etcd value as a decimal timestamp. An empty value is 0, as in TiDB.
 func decimalTimestamp(value []byte) (ports.Timestamp, error) {
 	ts, err := strconv.ParseUint(cmp.Or(string(value), "0"), 10, 64)
 	if err != nil {
-		return 0, unreadable("a timestamp")
+		return 0, etcdFormatError("a timestamp")
 	}
 	return ports.Timestamp(ts), nil
 }
 
-// unreadable is the error for a value in etcd that is not what its key promises. A retry would not help.
-func unreadable(what string) error {
+// etcdFormatError returns the error for an etcd value with an unknown format. The code is Unimplemented, because a
+// retry would not help.
+func etcdFormatError(what string) error {
 	return status.Error(codes.Unimplemented, what+" in etcd has an unknown format")
 }
 
 // etcdPrefix reads the keys with a prefix that ends in a slash.
-func (a *admin) etcdPrefix(ctx context.Context, prefix string) ([]*meta_storagepb.KeyValue, error) {
+func (a *adminCall) etcdPrefix(ctx context.Context, prefix string) ([]*meta_storagepb.KeyValue, error) {
 	return a.etcdGet(ctx, prefix, []byte(prefix[:len(prefix)-1]+"0")) // "0" follows "/"
 }
 
-// etcdGet reads a key, or those up to end, through PD's leader. The read is linearizable.
-func (a *admin) etcdGet(ctx context.Context, key string, end []byte) ([]*meta_storagepb.KeyValue, error) {
+// etcdGet reads key, or the range from key to end, through the PD leader. The read is linearizable.
+func (a *adminCall) etcdGet(ctx context.Context, key string, end []byte) ([]*meta_storagepb.KeyValue, error) {
 	r, err := meta_storagepb.NewMetaStorageClient(a.conn).Get(ctx, &meta_storagepb.GetRequest{
 		Header: &meta_storagepb.RequestHeader{ClusterId: a.header.GetClusterId()}, Key: []byte(key), RangeEnd: end,
 	})
@@ -166,8 +171,11 @@ func (a *admin) etcdGet(ctx context.Context, key string, end []byte) ([]*meta_st
 	return r.GetKvs(), err
 }
 
-// etcdTxn executes an operation if all conditions hold. PD's own API for etcd has no conditions.
-func (a *admin) etcdTxn(ctx context.Context, op *wire.EtcdOp, conditions ...*wire.EtcdCompare) (done bool, err error) {
+// etcdTxn executes op if all conditions hold. It calls etcd's Txn method directly, because PD's meta storage API has no
+// conditional writes.
+func (a *adminCall) etcdTxn(
+	ctx context.Context, op *wire.EtcdOp, conditions ...*wire.EtcdCompare,
+) (done bool, err error) {
 	var r wire.EtcdTxnResponse
 	err = a.conn.Invoke(ctx, "/"+wire.EtcdService+"/"+wire.EtcdTxnMethod,
 		&wire.EtcdTxn{Compare: conditions, Success: []*wire.EtcdOp{op}}, &r)

@@ -14,38 +14,38 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// stream sends requests for timestamps to PD's leader or to PD's separate timestamp service. The requests of both
-// differ only in the header, which is the same for all requests on a stream.
-type stream struct {
+// tsoStream is a gRPC stream for timestamp requests to the PD leader or to the TSO service. Requests to the two differ
+// only in the header, which is the same for all requests on a stream.
+type tsoStream struct {
 	grpc grpc.ClientStream
-	// fromService: the stream leads to the separate timestamp service.
+	// fromService is true if the stream is connected to the TSO service.
 	fromService bool
-	// sending: a goroutine is writing a request. ended: no more requests are sent.
+	// sending is true while a goroutine writes a request. ended is true once no more requests may be sent.
 	sending, ended bool
 	// header is the encoded header field, with which every request begins.
 	header []byte
-	// encoded has the requests for small numbers of timestamps. Each is encoded once.
-	encoded [32]mem.BufferSlice
-	answer  timestampAnswer
+	// encoded caches the encoded requests for small timestamp counts, indexed by count.
+	encoded  [32]mem.BufferSlice
+	response tsoResponse
 }
 
-// timestampAnswer is an answer of PD or of the separate service. They differ only in the header.
-type timestampAnswer struct {
+// tsoResponse is a response from PD or from the TSO service. The two differ only in the header.
+type tsoResponse struct {
 	pdpb.TsoResponse
-	// fromService is that of the stream.
+	// fromService is true if the response comes from the TSO service.
 	fromService bool
-	// group is the keyspace group that has allocated the timestamps. The service answers from the keyspace's current
-	// group, whichever the request names (PD: pkg/tso/keyspace_group_manager.go: getKeyspaceGroupMetaWithCheck).
+	// group is the keyspace group that allocated the timestamps. The TSO service uses the keyspace's current group, even
+	// if the request names another group (PD: pkg/tso/keyspace_group_manager.go: getKeyspaceGroupMetaWithCheck).
 	group uint32
 }
 
-// Methods of PD and of the separate timestamp service.
+// gRPC method names of the TSO stream on PD and on the TSO service.
 const (
 	methodPD      = "/pdpb.PD/Tso"
 	methodService = "/tsopb.TSO/Tso"
 )
 
-// Tags of the fields of a request.
+// Protobuf tags of the TsoRequest fields.
 const (
 	tagHeader = 1<<3 | 2
 	tagCount  = 2 << 3
@@ -54,7 +54,7 @@ const (
 // marshaler is implemented by the messages of kvproto.
 type marshaler interface{ Marshal() ([]byte, error) }
 
-func openStream(ctx context.Context, conn *grpc.ClientConn, method string, header marshaler) (*stream, error) {
+func openStream(ctx context.Context, conn *grpc.ClientConn, method string, header marshaler) (*tsoStream, error) {
 	desc := &grpc.StreamDesc{StreamName: "Tso", ServerStreams: true, ClientStreams: true}
 	open, err := conn.NewStream(ctx, desc, method, grpc.ForceCodecV2(codec{}))
 	if err != nil {
@@ -64,13 +64,13 @@ func openStream(ctx context.Context, conn *grpc.ClientConn, method string, heade
 	if err != nil {
 		return nil, err
 	}
-	s := &stream{grpc: open}
+	s := &tsoStream{grpc: open}
 	s.header = append(binary.AppendUvarint([]byte{tagHeader}, uint64(len(encoded))), encoded...)
 	return s, nil
 }
 
-// serviceHeader returns the header of requests to the separate timestamp service. It contains the keyspace group that
-// the keyspace belongs to.
+// serviceHeader returns the header of requests to the TSO service. It contains the keyspace group that the keyspace
+// belongs to.
 func serviceHeader(cluster uint64, keyspace ports.KeyspaceID, group uint32, server string) marshaler {
 	h := &tsopb.RequestHeader{
 		ClusterId: cluster, KeyspaceGroupId: group,
@@ -83,7 +83,7 @@ func serviceHeader(cluster uint64, keyspace ports.KeyspaceID, group uint32, serv
 }
 
 // send sends a request for count timestamps. It must not be called concurrently.
-func (s *stream) send(count int) error {
+func (s *tsoStream) send(count int) error {
 	if count >= len(s.encoded) {
 		return s.grpc.SendMsg(s.request(count))
 	}
@@ -93,33 +93,34 @@ func (s *stream) send(count int) error {
 	return s.grpc.SendMsg(s.encoded[count])
 }
 
-func (s *stream) request(count int) mem.BufferSlice {
+func (s *tsoStream) request(count int) mem.BufferSlice {
 	data := make([]byte, 0, len(s.header)+1+binary.MaxVarintLen32)
 	data = append(append(data, s.header...), tagCount)
 	return mem.BufferSlice{mem.SliceBuffer(binary.AppendUvarint(data, uint64(count)))}
 }
 
-// errCount reports an answer that does not match its request.
-var errCount = errors.New("PD allocated a wrong number of timestamps")
+// errTimestampCount reports a response whose timestamps do not match the request.
+var errTimestampCount = errors.New("PD allocated a wrong number of timestamps")
 
-// receive returns the greatest timestamp of the next answer, and their number. It must not be called concurrently.
-func (s *stream) receive() (last ports.Timestamp, count int, err error) {
-	s.answer.fromService = s.fromService
-	if err := s.grpc.RecvMsg(&s.answer); err != nil {
+// receive reads the next response, and returns its highest timestamp and the number of timestamps. It must not be
+// called concurrently.
+func (s *tsoStream) receive() (last ports.Timestamp, count int, err error) {
+	s.response.fromService = s.fromService
+	if err := s.grpc.RecvMsg(&s.response); err != nil {
 		return 0, 0, err
 	}
-	if e := s.answer.GetHeader().GetError(); e != nil {
+	if e := s.response.GetHeader().GetError(); e != nil {
 		return 0, 0, headerError{e}
 	}
-	ts := s.answer.GetTimestamp()
-	count = int(s.answer.GetCount())
+	ts := s.response.GetTimestamp()
+	count = int(s.response.GetCount())
 	if ts.GetPhysical() <= 0 || ts.GetLogical() < int64(count)-1 || ts.GetLogical() >= 1<<ports.LogicalBits {
-		return 0, 0, errCount
+		return 0, 0, errTimestampCount
 	}
 	return ports.ComposeTimestamp(ts.GetPhysical(), ts.GetLogical()), count, nil
 }
 
-// codec passes encoded requests through gRPC unchanged, and decodes all answers into the same memory.
+// codec passes encoded requests through gRPC unchanged, and decodes all responses into the same memory.
 type codec struct{}
 
 var errMessageType = errors.New("codec: unexpected type of message")
@@ -135,7 +136,7 @@ func (codec) Marshal(v any) (mem.BufferSlice, error) {
 
 // Unmarshal implements encoding.CodecV2.
 func (codec) Unmarshal(data mem.BufferSlice, v any) error {
-	a, ok := v.(*timestampAnswer)
+	a, ok := v.(*tsoResponse)
 	if !ok {
 		return errMessageType
 	}

@@ -12,13 +12,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// timestamps gets timestamps over one stream. Calls that wait while a request is in flight share the next request. It
-// is sent when the answer has been posted, or earlier if the answer is late. When a stream ends, the timestamps of
-// unanswered requests are requested again on the next one.
+// tsoClient batches timestamp requests over one TSO stream. Calls that arrive while a request is in flight share the
+// next request. That request is sent once the response has been posted, or earlier if the response is late. When a
+// stream ends, the calls of its unanswered requests are retried on the next stream.
 //
-// A request is sent by the goroutine of the first call that waits, if no other request is in flight. One goroutine
-// opens streams and receives answers. One timer serves all deadlines.
-type timestamps struct {
+// If no request is in flight, the calling goroutine sends the request itself. One background goroutine opens streams
+// and receives responses. One timer serves all deadlines.
+type tsoClient struct {
 	members *members
 	clock   ports.Timers
 	service tsoService
@@ -27,84 +27,88 @@ type timestamps struct {
 	done sync.WaitGroup
 
 	mu sync.Mutex
-	// waiting are the calls that no request includes yet; requests are in flight. Both are in the order of arrival.
-	waiting  []call
-	requests []request
-	// spare is memory of answered calls, for reuse.
-	spare [][]call
-	// stream is nil until the first answer on it.
-	stream *stream
-	// stop ends the current stream, or the attempt to open it.
+	// waiting holds the calls that are in no request yet. requests holds the requests in flight. Both are in arrival
+	// order.
+	waiting  []tsoCall
+	requests []tsoRequest
+	// spare holds the call slices of finished requests, for reuse.
+	spare [][]tsoCall
+	// stream is the current stream. It stays nil until the first response arrives on that stream.
+	stream *tsoStream
+	// stop cancels the current stream, or the attempt to open it.
 	stop   context.CancelCauseFunc
 	closed bool
-	// alarm is the instant of the earliest timer that is set, 0 if none is. No call has a deadline before earliest.
+	// alarm is the time of the earliest armed timer, or 0 if no timer is armed. No call expires before earliest.
 	alarm, earliest ports.Instant
-	// listening measures how long requests have been unanswered.
+	// listening is the clock for request timeouts; it excludes process pauses.
 	listening dial.ListeningClock
-	// newest is the greatest timestamp that was received.
-	newest ports.Timestamp
-	// avgLatency is a moving average of the time until an answer.
+	// maxTS is the highest timestamp received so far.
+	maxTS ports.Timestamp
+	// avgLatency is a moving average of the request latency.
 	avgLatency time.Duration
-	// failure is the reason why there is no stream; the zero cause if there is one.
+	// failure is the cause of the last stream failure. The next response resets it to the zero cause.
 	failure ports.Cause
 }
 
-// call is one call of Timestamp. Its sink is nil once it is answered.
-type call struct {
+// tsoCall is one call of [Client.Timestamp]. Its sink is nil once the call has been answered.
+type tsoCall struct {
 	deadline ports.Instant
-	// report is the instant from which on the call is refused if it is known why there is no stream; 0 while there is
-	// one. It precedes the deadline, at which a caller gives up without waiting for a reason.
-	report ports.Instant
-	tok    ports.Tok
-	sink   ports.Sink
+	// earlyDeadline is the time from which the call fails with the cause of a stream failure, if a cause is known. It is 0
+	// unless the call has waited without a stream. It precedes deadline, because at its deadline the caller gives up and
+	// would not see the cause.
+	earlyDeadline ports.Instant
+	tok           ports.Tok
+	sink          ports.Sink
 }
 
-// maxReportLead is how long before its deadline a call is refused with the reason, at most.
-const maxReportLead = 20 * time.Millisecond
+// maxDeadlineLead is the maximum time by which a call's earlyDeadline precedes its deadline.
+const maxDeadlineLead = 20 * time.Millisecond
 
-// reportBefore sets the instant for the reason. Of a short time the call waits for the most part.
-func (c *call) reportBefore(now ports.Instant) {
-	if left := c.deadline.Sub(now); c.report == 0 && left > 0 {
-		c.report = c.deadline.Add(-min(maxReportLead, left/4))
+// setEarlyDeadline sets earlyDeadline, unless it is already set. The call still waits for at least three quarters of
+// its remaining time.
+func (c *tsoCall) setEarlyDeadline(now ports.Instant) {
+	if left := c.deadline.Sub(now); c.earlyDeadline == 0 && left > 0 {
+		c.earlyDeadline = c.deadline.Add(-min(maxDeadlineLead, left/4))
 	}
 }
 
-// next returns the instant after now at which the call may have to be refused.
-func (c *call) next(now ports.Instant) ports.Instant {
-	if c.report > now {
-		return c.report
+// nextCheck returns the next time at which the call may have to fail: earlyDeadline if it is after now, otherwise
+// deadline.
+func (c *tsoCall) nextCheck(now ports.Instant) ports.Instant {
+	if c.earlyDeadline > now {
+		return c.earlyDeadline
 	}
 	return c.deadline
 }
 
-// request is one request to PD. Its calls get the timestamps in order.
-type request struct {
-	calls []call
+// tsoRequest is one batched timestamp request to PD. Its calls get the timestamps in order.
+type tsoRequest struct {
+	calls []tsoCall
 	sent  ports.Instant
-	// limit is the time that PD has to answer.
+	// limit is the timeout for PD's response.
 	limit dial.Limit
-	// newestBefore is the greatest timestamp that was received before the request was sent.
-	newestBefore ports.Timestamp
+	// maxTSBefore is the highest timestamp received before the request was sent.
+	maxTSBefore ports.Timestamp
 }
 
 const (
-	// maxCount limits the timestamps of one request. PD can allocate 2^18 in a millisecond.
+	// maxCount is the maximum number of timestamps in one request. PD can allocate 2^18 per millisecond.
 	maxCount = 10_000
 	// maxRequests limits the requests in flight.
 	maxRequests = 8
-	// minLateAfter is the least time after which an answer is late.
+	// minLateAfter is the minimum time after which a response counts as late.
 	minLateAfter = 10 * time.Millisecond
-	// minCheckInterval is the least time between two checks of the deadlines.
+	// minCheckInterval is the minimum time between two checks of the deadlines.
 	minCheckInterval = time.Millisecond
 )
 
-// Pauses between attempts to open a stream.
+// Bounds of the backoff between attempts to open a stream.
 const (
-	minPause = 10 * time.Millisecond
-	maxPause = 250 * time.Millisecond
+	minBackoff = 10 * time.Millisecond
+	maxBackoff = 250 * time.Millisecond
 )
 
-func (t *timestamps) start(m *members, cfg Config) {
+func (t *tsoClient) start(m *members, cfg Config) {
 	t.members, t.clock, t.earliest = m, cfg.Clock, ports.Never
 	t.service.pd, t.service.cfg = m, cfg
 	t.service.keyspace.Store(uint32(keyspaceOf(&cfg)))
@@ -113,31 +117,31 @@ func (t *timestamps) start(m *members, cfg Config) {
 	go t.run()
 }
 
-func (t *timestamps) request(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (t *tsoClient) request(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	t.mu.Lock()
 	if t.closed {
 		t.mu.Unlock()
-		postRefused(sink, tok, t.clock, clientClosed)
+		postFailure(sink, tok, t.clock, clientClosed)
 		return
 	}
-	c := call{deadline: deadline, tok: tok, sink: sink}
+	c := tsoCall{deadline: deadline, tok: tok, sink: sink}
 	if t.stream == nil {
-		c.reportBefore(t.clock.Now())
+		c.setEarlyDeadline(t.clock.Now())
 		select {
 		case t.wake <- struct{}{}:
 		default:
 		}
 	}
-	check := c.next(0)
+	check := c.nextCheck(0)
 	t.waiting = append(t.waiting, c)
 	t.earliest = min(t.earliest, check)
 	t.sendAndUnlock(check)
 }
 
-// sendAndUnlock sends a request if one is due, and releases the lock. It makes sure that the timer fires by check, and
-// when the answer to the last request is late: a timer that has fired while none was in flight was set again only for
-// the deadlines.
-func (t *timestamps) sendAndUnlock(check ports.Instant) {
+// sendAndUnlock sends a request if one is due, and releases t.mu. It ensures that the timer fires by check, and also
+// when the last request's response becomes late. The latter is needed because a timer that fired with no request in
+// flight was only rearmed for the deadlines.
+func (t *tsoClient) sendAndUnlock(check ports.Instant) {
 	t.send(t.stream)
 	if n := len(t.requests); n > 0 {
 		check = min(check, t.requests[n-1].sent.Add(t.checkInterval()))
@@ -149,9 +153,9 @@ func (t *timestamps) sendAndUnlock(check ports.Instant) {
 	}
 }
 
-// setAlarm reports whether a timer must be set for an instant because none is set for an earlier one, and records it.
-// The lock is held.
-func (t *timestamps) setAlarm(at ports.Instant) bool {
+// setAlarm records at as the time of the next check and returns true, unless a timer is already set for that time or
+// earlier. On true, the caller arms the timer. t.mu must be held.
+func (t *tsoClient) setAlarm(at ports.Instant) bool {
 	if t.alarm != 0 && t.alarm <= at {
 		return false
 	}
@@ -160,7 +164,7 @@ func (t *timestamps) setAlarm(at ports.Instant) bool {
 }
 
 // Post implements [ports.Sink] for the timer.
-func (t *timestamps) Post(ev ports.Event) {
+func (t *tsoClient) Post(ev ports.Event) {
 	t.mu.Lock()
 	if t.alarm == 0 || t.alarm > ev.Now {
 		t.mu.Unlock() // the timer was replaced by an earlier one
@@ -174,7 +178,7 @@ func (t *timestamps) Post(ev ports.Event) {
 	expired := t.expire(ev.Now)
 	t.listening.Read(ev.Now)
 	if len(t.requests) > 0 && t.listening.Left(&t.requests[0].limit) == 0 && t.stop != nil {
-		t.stop(errNoAnswer)
+		t.stop(errNoResponse)
 	}
 	t.send(t.stream)
 	check := max(t.earliest, ev.Now.Add(minCheckInterval))
@@ -184,16 +188,16 @@ func (t *timestamps) Post(ev ports.Event) {
 	arm := check < ports.Never && t.setAlarm(check)
 	t.mu.Unlock()
 	for i := range expired {
-		postRefused(expired[i].sink, expired[i].tok, t.clock, cause)
+		postFailure(expired[i].sink, expired[i].tok, t.clock, cause)
 	}
 	if arm {
 		t.clock.Arm(check, ports.Tok{}, t)
 	}
 }
 
-// expire removes and returns the calls whose deadlines have passed, and those that get the reason why there is no
-// stream. The lock is held.
-func (t *timestamps) expire(now ports.Instant) []call {
+// expire removes and returns the calls whose deadline has passed. After a stream failure, it also returns the calls
+// whose earlyDeadline has passed. t.mu must be held.
+func (t *tsoClient) expire(now ports.Instant) []tsoCall {
 	if len(t.waiting) == 0 && len(t.requests) == 0 {
 		t.earliest = ports.Never
 	}
@@ -201,20 +205,20 @@ func (t *timestamps) expire(now ports.Instant) []call {
 		return nil
 	}
 	t.earliest = ports.Never
-	var expired []call
+	var expired []tsoCall
 	failed := t.failure.Kind != ports.CauseNone
-	over := func(c call) bool {
-		if c.deadline <= now || failed && c.report != 0 && c.report <= now {
+	checkExpired := func(c tsoCall) bool {
+		if c.deadline <= now || failed && c.earlyDeadline != 0 && c.earlyDeadline <= now {
 			expired = append(expired, c)
 			return true
 		}
-		t.earliest = min(t.earliest, c.next(now))
+		t.earliest = min(t.earliest, c.nextCheck(now))
 		return false
 	}
-	t.waiting = slices.DeleteFunc(t.waiting, over)
+	t.waiting = slices.DeleteFunc(t.waiting, checkExpired)
 	for _, r := range t.requests {
 		for i, c := range r.calls {
-			if c.sink != nil && over(c) {
+			if c.sink != nil && checkExpired(c) {
 				r.calls[i].sink = nil
 			}
 		}
@@ -222,19 +226,19 @@ func (t *timestamps) expire(now ports.Instant) []call {
 	return expired
 }
 
-// send sends requests for the waiting calls as long as one must be sent. The lock is held, except while a request is
-// written.
-func (t *timestamps) send(s *stream) {
+// send sends requests for the waiting calls while mustSend reports true. t.mu must be held; it is released while a
+// request is written.
+func (t *tsoClient) send(s *tsoStream) {
 	for s != nil && !s.sending && !s.ended && t.mustSend() {
 		calls := t.nextCalls()
 		count := len(calls)
 		now := t.clock.Now()
 		t.listening.Read(now)
-		limit := t.listening.Limit(now.Add(t.members.limit))
-		t.requests = append(t.requests, request{calls: calls, sent: now, limit: limit, newestBefore: t.newest})
+		limit := t.listening.Limit(now.Add(t.members.timeout))
+		t.requests = append(t.requests, tsoRequest{calls: calls, sent: now, limit: limit, maxTSBefore: t.maxTS})
 		s.sending = true
 		t.mu.Unlock()
-		// The goroutine that receives gets the error that has ended the stream.
+		// If the send fails, the receiving goroutine gets the stream's error.
 		err := s.send(count)
 		t.mu.Lock()
 		s.sending = false
@@ -244,8 +248,9 @@ func (t *timestamps) send(s *stream) {
 	}
 }
 
-// mustSend reports whether calls wait, and no request is in flight or the answer to the last one is late.
-func (t *timestamps) mustSend() bool {
+// mustSend reports whether a request is due: calls are waiting, and either no request is in flight or the last response
+// is late.
+func (t *tsoClient) mustSend() bool {
 	n := len(t.requests)
 	switch {
 	case len(t.waiting) == 0 || n == maxRequests:
@@ -256,14 +261,15 @@ func (t *timestamps) mustSend() bool {
 	return t.clock.Now().Sub(t.requests[n-1].sent) >= t.lateAfter()
 }
 
-// lateAfter returns the time after which an answer is late: twice the average, because the network to PD may be slow.
-func (t *timestamps) lateAfter() time.Duration { return max(minLateAfter, 2*t.avgLatency) }
+// lateAfter returns the time after which a response counts as late. It is twice the average latency, so that it adapts
+// to a slow network.
+func (t *tsoClient) lateAfter() time.Duration { return max(minLateAfter, 2*t.avgLatency) }
 
 // checkInterval returns the time between two checks while a request is in flight.
-func (t *timestamps) checkInterval() time.Duration { return min(t.lateAfter(), dial.ListenInterval) }
+func (t *tsoClient) checkInterval() time.Duration { return min(t.lateAfter(), dial.ListenInterval) }
 
 // nextCalls removes and returns the calls of the next request.
-func (t *timestamps) nextCalls() []call {
+func (t *tsoClient) nextCalls() []tsoCall {
 	if len(t.waiting) > maxCount {
 		calls := slices.Clone(t.waiting[:maxCount])
 		t.waiting = slices.Delete(t.waiting, 0, maxCount)
@@ -277,35 +283,35 @@ func (t *timestamps) nextCalls() []call {
 	return calls
 }
 
-// reuse keeps the memory of answered calls.
-func (t *timestamps) reuse(calls []call) {
+// reuse keeps the call slice of a finished request for a later request.
+func (t *tsoClient) reuse(calls []tsoCall) {
 	if cap(calls) > 0 && cap(calls) <= 1024 && len(t.spare) < 2 {
 		clear(calls)
 		t.spare = append(t.spare, calls[:0])
 	}
 }
 
-func (t *timestamps) close() {
+func (t *tsoClient) close() {
 	t.mu.Lock()
 	t.closed = true
 	t.mu.Unlock()
 	t.done.Wait()
-	t.refuseAll(clientClosed)
+	t.failWaiting(clientClosed)
 }
 
-// refuseAll answers all waiting calls with a cause. It is called while no stream is open.
-func (t *timestamps) refuseAll(cause ports.Cause) {
+// failWaiting fails all waiting calls with cause. It is called while no stream is open.
+func (t *tsoClient) failWaiting(cause ports.Cause) {
 	t.mu.Lock()
 	calls := t.waiting
 	t.waiting = nil
 	t.mu.Unlock()
 	for _, c := range calls {
-		postRefused(c.sink, c.tok, t.clock, cause)
+		postFailure(c.sink, c.tok, t.clock, cause)
 	}
 }
 
-// run opens streams as long as calls wait.
-func (t *timestamps) run() {
+// run opens a stream whenever calls are waiting, and backs off between failed attempts.
+func (t *tsoClient) run() {
 	defer t.done.Done()
 	defer t.service.close()
 	ctx := t.members.ctx
@@ -315,62 +321,61 @@ func (t *timestamps) run() {
 			return
 		case <-t.wake:
 		}
-		for pause := time.Duration(0); t.hasWaiting(); pause = min(max(2*pause, minPause), maxPause) {
+		for delay := time.Duration(0); t.hasWaiting(); delay = min(max(2*delay, minBackoff), maxBackoff) {
 			select {
 			case <-ctx.Done():
 				return
-			case <-time.After(pause):
+			case <-time.After(delay):
 			}
 			if t.serve() {
-				pause = 0
+				delay = 0
 			}
 		}
 	}
 }
 
-// hasWaiting reports whether calls wait.
-func (t *timestamps) hasWaiting() bool {
+func (t *tsoClient) hasWaiting() bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return len(t.waiting) > 0
 }
 
-// errNoAnswer ends a stream on which PD does not answer.
-var errNoAnswer = errors.New("PD does not answer")
+// errNoResponse is the cause with which a stream is cancelled when PD does not respond in time.
+var errNoResponse = errors.New("PD does not answer")
 
-// serve opens a stream and receives on it until it ends. Then it looks for the leader, unless the stream has ended
-// without an error. It reports whether PD has answered.
-func (t *timestamps) serve() bool {
+// serve opens a stream and receives on it until it ends. If the stream failed, serve then refreshes the leader. It
+// reports whether PD responded on the stream.
+func (t *tsoClient) serve() bool {
 	ctx, stop := context.WithCancelCause(t.members.ctx)
 	defer stop(nil)
 	t.mu.Lock()
 	t.stop = stop
 	t.mu.Unlock()
-	opened := dial.AfterLimit(t.clock, t.members.limit, func() { stop(errNoAnswer) })
+	stopTimer := dial.AfterLimit(t.clock, t.members.timeout, func() { stop(errNoResponse) })
 	from, conn, s, err := t.service.open(ctx)
-	opened()
+	stopTimer()
 	answered := false
 	if err == nil {
 		answered, err = t.receive(s)
 	}
 	t.requeue(s)
-	if t.members.ctx.Err() != nil || err == nil || errors.Is(err, errMoved) {
+	if t.members.ctx.Err() != nil || err == nil || errors.Is(err, errModeChanged) {
 		return answered
 	}
-	if errors.Is(context.Cause(ctx), errNoAnswer) {
-		err = errNoAnswer
-		t.service.drop(from, conn)
+	if errors.Is(context.Cause(ctx), errNoResponse) {
+		err = errNoResponse
+		t.service.reconnect(from, conn)
 	}
 	searchErr := from.findLeader(conn)
 	t.fail(clusterErrorOr(searchErr, err))
 	return answered
 }
 
-// fail records why there is no stream: calls get this cause at their deadlines. They are refused at once if waiting
-// cannot help.
-func (t *timestamps) fail(err error) {
+// fail records the cause of a stream failure. Waiting calls fail with this cause shortly before their deadlines, or at
+// once if a retry cannot help.
+func (t *tsoClient) fail(err error) {
 	cause := timedOut
-	if !errors.Is(err, errNoAnswer) {
+	if !errors.Is(err, errNoResponse) {
 		cause = causeOf(err)
 	}
 	t.mu.Lock()
@@ -378,44 +383,44 @@ func (t *timestamps) fail(err error) {
 	t.mu.Unlock()
 	switch cause.Kind {
 	case ports.CauseRejected, ports.CauseUnimplemented, ports.CauseOtherCluster:
-		t.refuseAll(cause)
+		t.failWaiting(cause)
 	default:
 	}
 }
 
-// requeue ends a stream. The calls of unanswered requests wait again, before all others.
-func (t *timestamps) requeue(s *stream) {
+// requeue marks a stream as ended, and moves the calls of its unanswered requests to the front of t.waiting.
+func (t *tsoClient) requeue(s *tsoStream) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.stream, t.stop = nil, nil
 	if s != nil {
 		s.ended = true
 	}
-	var again []call
+	var retry []tsoCall
 	for _, r := range t.requests {
 		for _, c := range r.calls {
 			if c.sink != nil {
-				again = append(again, c)
+				retry = append(retry, c)
 			}
 		}
 	}
 	clear(t.requests)
 	t.requests = t.requests[:0]
-	t.waiting = append(again, t.waiting...)
+	t.waiting = append(retry, t.waiting...)
 	now := t.clock.Now()
 	for i := range t.waiting {
-		t.waiting[i].reportBefore(now)
-		t.earliest = min(t.earliest, t.waiting[i].next(now))
+		t.waiting[i].setEarlyDeadline(now)
+		t.earliest = min(t.earliest, t.waiting[i].nextCheck(now))
 	}
 }
 
 // receive sends the first request on a stream and answers calls until the stream ends. If no call waits, it returns at
 // once without an error.
-func (t *timestamps) receive(s *stream) (answered bool, err error) {
+func (t *tsoClient) receive(s *tsoStream) (answered bool, err error) {
 	t.mu.Lock()
 	t.send(s)
 	idle := len(t.requests) == 0
-	// So far there may only be a timer for the deadlines. A missing answer must be detected earlier.
+	// The armed timer may only cover the calls' deadlines. A missing response must be detected earlier.
 	check := t.clock.Now().Add(t.checkInterval())
 	arm := !idle && t.setAlarm(check)
 	t.mu.Unlock()
@@ -425,45 +430,45 @@ func (t *timestamps) receive(s *stream) (answered bool, err error) {
 	if arm {
 		t.clock.Arm(check, ports.Tok{}, t)
 	}
-	var done []call
+	var done []tsoCall
 	for {
 		last, count, err := s.receive()
 		if err != nil {
 			return answered, err
 		}
 		now := t.clock.Now()
-		t.members.recordAnswer(now)
+		t.members.recordResponse(now)
 		t.mu.Lock()
 		if len(t.requests) == 0 || len(t.requests[0].calls) != count {
 			t.mu.Unlock()
-			return answered, errCount
+			return answered, errTimestampCount
 		}
 		r := t.requests[0]
 		t.requests = slices.Delete(t.requests, 0, 1)
 		t.reuse(done)
 		t.avgLatency += (now.Sub(r.sent) - t.avgLatency) / 8
-		t.stream, t.failure, t.newest = s, ports.Cause{}, max(t.newest, last)
+		t.stream, t.failure, t.maxTS = s, ports.Cause{}, max(t.maxTS, last)
 		t.mu.Unlock()
 		answered = true
-		t.postTimestamps(r, last, s.answer.group, now)
+		t.postTimestamps(r, last, s.response.group, now)
 		t.mu.Lock()
 		t.sendAndUnlock(ports.Never)
 		done = r.calls
 		if s.fromService != t.members.hasTSOService.Load() {
-			return answered, errMoved
+			return answered, errModeChanged
 		}
 	}
 }
 
-// postTimestamps answers the calls of a request. last is the greatest of its timestamps.
-func (t *timestamps) postTimestamps(r request, last ports.Timestamp, group uint32, now ports.Instant) {
+// postTimestamps posts one timestamp to each call of r. last is the highest timestamp in the response.
+func (t *tsoClient) postTimestamps(r tsoRequest, last ports.Timestamp, group uint32, now ports.Instant) {
 	ts := last - ports.Timestamp(len(r.calls)-1)
 	for i := range r.calls {
 		c := &r.calls[i]
 		switch {
 		case c.sink == nil:
-		case ts <= r.newestBefore:
-			postRefused(c.sink, c.tok, t.clock, clockSetBack(r.newestBefore, ts))
+		case ts <= r.maxTSBefore:
+			postFailure(c.sink, c.tok, t.clock, clockSetBack(r.maxTSBefore, ts))
 		default:
 			c.sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: c.tok, Now: now, TS: ts, KeyspaceGroup: group})
 		}
@@ -471,9 +476,9 @@ func (t *timestamps) postTimestamps(r request, last ports.Timestamp, group uint3
 	}
 }
 
-// clockSetBack returns the cause for a timestamp that is not greater than an earlier one: PD's clock was set back, or
-// its data were restored. If the difference is less than a second, the call can be repeated until PD has passed the
-// earlier timestamp.
+// clockSetBack returns the cause for a timestamp that is not greater than an earlier timestamp, which means that PD's
+// clock was set back or its data was restored. If the gap is less than a second, the cause is retryable, so that the
+// call can wait for PD to catch up.
 func clockSetBack(newest, ts ports.Timestamp) ports.Cause {
 	behind := time.Duration(newest.Physical()-ts.Physical()) * time.Millisecond
 	kind := ports.CauseRejected

@@ -16,23 +16,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// tsoService opens streams to the servers that allocate timestamps: PD's leader, or PD's separate timestamp service.
-// One goroutine uses it.
+// tsoService opens streams to the timestamp allocator: the PD leader, or PD's separate TSO service. Only the goroutine
+// of tsoClient.run calls its methods.
 type tsoService struct {
 	pd  *members
 	cfg Config
-	// keyspace is that of the client.
+	// keyspace is the client's keyspace ID.
 	keyspace atomic.Uint32
-	// servers are those of the separate timestamp service, nil while PD's leader allocates.
+	// servers tracks the TSO service's servers. It is nil while the PD leader allocates timestamps.
 	servers *members
 }
 
-// errMoved reports that timestamps are allocated by PD's leader instead of the separate service, or the other way
-// round.
-var errMoved = errors.New("timestamps are allocated by another service")
+// errModeChanged reports that timestamp allocation has moved between the PD leader and the TSO service.
+var errModeChanged = errors.New("timestamps are allocated by another service")
 
-// open opens a stream, and returns it with its members and its connection.
-func (s *tsoService) open(ctx context.Context) (*members, *grpc.ClientConn, *stream, error) {
+// open opens a TSO stream. It also returns the members and the connection that it used, even on failure.
+func (s *tsoService) open(ctx context.Context) (*members, *grpc.ClientConn, *tsoStream, error) {
 	if !s.pd.hasTSOService.Load() {
 		s.close()
 		conn := s.pd.leader()
@@ -60,18 +59,18 @@ func (s *tsoService) open(ctx context.Context) (*members, *grpc.ClientConn, *str
 	return s.servers, conn, opened, err
 }
 
-// discover gets the servers of the separate service from PD, and asks one of them which server is responsible for the
-// keyspace. If it fails, the next search asks another one.
+// discover gets the TSO service's servers from PD, and queries one of them for the server that serves the keyspace. If
+// that query fails, the next leader search tries another server.
 func (s *tsoService) discover() error {
-	secure, err := s.cfg.security().Config()
+	tlsConfig, err := s.cfg.security().Config()
 	if err != nil {
 		return err
 	}
-	conns := newConnections(&s.cfg, new(sync.Map), s.pd.reported.intercept)
+	conns := newConnections(&s.cfg, new(sync.Map), s.pd.clusterIDs.intercept)
 	s.servers = &members{
 		sd: servicediscovery.NewTSOServiceDiscovery(
-			s.pd.ctx, noStorage{}, s.pd.sd, s.keyspace.Load(), nil, secure, options(&s.cfg, conns)),
-		conns: conns, clock: s.cfg.Clock, ctx: s.pd.ctx, cluster: s.pd.cluster, limit: s.pd.limit,
+			s.pd.ctx, noStorage{}, s.pd.sd, s.keyspace.Load(), nil, tlsConfig, discoveryOptions(&s.cfg, conns)),
+		conns: conns, clock: s.cfg.Clock, ctx: s.pd.ctx, cluster: s.pd.cluster, timeout: s.pd.timeout,
 		searching: make(chan struct{}, 1),
 	}
 	conns.moveTo(s.servers.sd.GetClientConns())
@@ -82,19 +81,19 @@ func (s *tsoService) discover() error {
 	return nil
 }
 
-// drop replaces a connection without answers. With a separate service, it also replaces the connections to the other
-// servers, and the one to PD's leader if that is silent: they may be lost as well, and each lost connection would
-// delay the search for the servers.
-func (s *tsoService) drop(from *members, conn *grpc.ClientConn) {
-	from.drop(conn)
+// reconnect replaces an unresponsive connection. With a TSO service, it also replaces the connections to the service's
+// other servers, and to the PD leader if the leader is unresponsive. They may be broken too, and each broken connection
+// would delay discovery.
+func (s *tsoService) reconnect(from *members, conn *grpc.ClientConn) {
+	from.reconnect(conn)
 	if !s.pd.hasTSOService.Load() {
 		return
 	}
 	if s.servers != nil {
 		s.servers.conns.replaceAll()
 	}
-	if s.pd.silent(0) {
-		s.pd.drop(s.pd.leader())
+	if s.pd.unresponsive(0) {
+		s.pd.reconnect(s.pd.leader())
 	}
 }
 
@@ -106,8 +105,8 @@ func (s *tsoService) close() {
 	}
 }
 
-// noStorage implements the storage in which the library looks for the servers of the timestamp service if PD does not
-// return them.
+// noStorage is a [metastorage.Client] that always fails. PD's client library falls back to meta storage if PD returns
+// no TSO servers.
 type noStorage struct{}
 
 var errNoStorage = errors.New("PD has returned no servers of its timestamp service")

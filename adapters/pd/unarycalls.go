@@ -14,15 +14,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// unaryCalls sends all requests to PD except those for timestamps. The calls block, so up to maxWorkers goroutines
-// make them, which are started when calls are queued and end when none is left. A call is answered at its deadline at
-// the latest. The request continues until the limit of [Config.Timeout], so that a leader that does not answer is
-// detected even if all deadlines are shorter.
+// unaryCalls sends all requests to PD except timestamp requests. The RPCs block, so they run on up to maxWorkers
+// goroutines, which start on demand and exit when the queue is empty. A call is answered by its deadline at the latest.
+// Its RPC continues until [Config.Timeout], so that an unresponsive leader is detected even if all deadlines are
+// shorter.
 type unaryCalls struct {
 	members *members
 	clock   ports.Timers
 	header  header
-	// scopes are the keyspaces whose safe points count.
+	// scopes holds the keyspaces whose safe points apply to the client. SafePoint returns their maximum.
 	scopes atomic.Pointer[[]scope]
 
 	mu    sync.Mutex
@@ -33,19 +33,20 @@ type unaryCalls struct {
 	done    sync.WaitGroup
 
 	// noBatchScans and noGCStates are set for a PD without batch scans or GC states.
-	noBatchScans, noGCStates unsupported
-	// orderedSafePoints: the GC safe point was seen at or below the txn safe point, where PD keeps it from then on.
+	noBatchScans, noGCStates unsupportedMethod
+	// orderedSafePoints is true once the GC safe point has been seen at or below the txn safe point. PD maintains this
+	// order from then on.
 	orderedSafePoints atomic.Bool
 }
 
-// unaryCall is one call. It is the sink of the timer for its deadline.
+// unaryCall is one queued or running request to PD. It is also the sink of its deadline timer.
 type unaryCall struct {
 	queue    *unaryCalls
 	deadline ports.Instant
 	tok      ports.Tok
-	// wait is how much longer than for other requests PD may take.
-	wait time.Duration
-	// invoke sends the request and puts the answer into ev.
+	// extraTimeout is added to [Config.Timeout] for requests that PD is slow to serve.
+	extraTimeout time.Duration
+	// invoke sends the request and stores the response in ev.
 	invoke func(ctx context.Context, conn *grpc.ClientConn, ev *ports.Event) error
 
 	mu sync.Mutex
@@ -66,7 +67,7 @@ func (q *unaryCalls) add(c *unaryCall) {
 	q.mu.Lock()
 	if q.closed {
 		q.mu.Unlock()
-		c.refuse(clientClosed)
+		c.fail(clientClosed)
 		return
 	}
 	q.queue = append(q.queue, c)
@@ -115,21 +116,21 @@ func (q *unaryCalls) execute(c *unaryCall) {
 		conn, sent := m.leader(), q.clock.Now()
 		err := errNoLeader
 		if conn != nil {
-			err = dial.Within(m.ctx, q.clock, m.limit+c.wait, func(ctx context.Context) error {
+			err = dial.Within(m.ctx, q.clock, m.timeout+c.extraTimeout, func(ctx context.Context) error {
 				return c.invoke(ctx, conn, &ev)
 			})
 		}
 		if m.ctx.Err() != nil {
-			c.refuse(clientClosed)
+			c.fail(clientClosed)
 			return
 		}
 		if err == nil || !otherMemberMayServe(err) {
-			m.recordAnswer(q.clock.Now())
+			m.recordResponse(q.clock.Now())
 			c.finish(&ev, err)
 			return
 		}
-		if status.Code(err) == codes.DeadlineExceeded && m.silent(sent) {
-			m.drop(conn)
+		if status.Code(err) == codes.DeadlineExceeded && m.unresponsive(sent) {
+			m.reconnect(conn)
 		}
 		if searchErr := m.findLeader(conn); searchErr != nil || m.leader() == conn || !c.waiting() {
 			c.finish(&ev, clusterErrorOr(searchErr, err))
@@ -138,8 +139,8 @@ func (q *unaryCalls) execute(c *unaryCall) {
 	}
 }
 
-// clusterErrorOr returns the error of a search for the leader if all members belong to another cluster, and otherwise
-// the error of the call before the search.
+// clusterErrorOr returns searchErr if the leader search found that all members belong to another cluster. Otherwise it
+// returns err, the error of the call that triggered the search.
 func clusterErrorOr(searchErr, err error) error {
 	if _, ok := searchErr.(*otherClusterError); ok {
 		return searchErr
@@ -147,7 +148,7 @@ func clusterErrorOr(searchErr, err error) error {
 	return err
 }
 
-// waiting reports whether the call has no answer yet.
+// waiting reports whether the call has not been answered yet.
 func (c *unaryCall) waiting() bool {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -164,19 +165,19 @@ func (c *unaryCall) takeSink() ports.Sink {
 }
 
 // Post implements [ports.Sink] for the timer at the deadline.
-func (c *unaryCall) Post(ports.Event) { c.refuse(timedOut) }
+func (c *unaryCall) Post(ports.Event) { c.fail(timedOut) }
 
-// refuse posts that the call has no answer.
-func (c *unaryCall) refuse(cause ports.Cause) {
+// fail posts that the call failed with cause, unless it has already been answered.
+func (c *unaryCall) fail(cause ports.Cause) {
 	if sink := c.takeSink(); sink != nil {
-		postRefused(sink, c.tok, c.queue.clock, cause)
+		postFailure(sink, c.tok, c.queue.clock, cause)
 	}
 }
 
-// finish posts the answer or the error.
+// finish posts the response in ev, or err if it is not nil.
 func (c *unaryCall) finish(ev *ports.Event, err error) {
 	if err != nil {
-		c.refuse(causeOf(err))
+		c.fail(causeOf(err))
 		return
 	}
 	if sink := c.takeSink(); sink != nil {

@@ -29,7 +29,7 @@ func ParseURL(s string) (URL, error) {
 	if s = strings.TrimSpace(s); !IsURL(s) {
 		return URL{}, errors.New("does not begin with " + urlScheme)
 	}
-	// Package net/url takes a list of endpoints for one host, and fails if it has several IPv6 addresses.
+	// Split the URL by hand: net/url parses an endpoint list as one host, and fails on several IPv6 addresses.
 	hosts, query, _ := strings.Cut(s[len(urlScheme):], "?")
 	hosts, path, _ := strings.Cut(hosts, "/")
 	endpoints, err := addressesOf([]string{hosts}, false)
@@ -52,7 +52,7 @@ func ParseURL(s string) (URL, error) {
 	return u, nil
 }
 
-// parseQuery sets the parameters.
+// parseQuery parses the URL's query parameters into u, and checks that they are consistent.
 func (u *URL) parseQuery(query string) error {
 	given := map[string]string{}
 	for pair := range strings.SplitSeq(query, "&") {
@@ -87,8 +87,8 @@ func (u *URL) parseQuery(query string) error {
 	return nil
 }
 
-// set checks one parameter and stores it. An empty value is an error, since an unset variable of a shell must not
-// switch off TLS or leave a keyspace; client-go's parameters may be empty.
+// set validates and stores one parameter. An empty value is an error, so that an unset shell variable cannot silently
+// disable TLS or drop the keyspace. Only client-go's parameters may be empty.
 func (u *URL) set(name, value string) error {
 	switch name {
 	case "keyspace":

@@ -23,16 +23,16 @@ type version [4]int
 // feature is a feature that older versions of TiKV do not have.
 type feature struct {
 	since version
-	// patch is the first patch release with the feature of an earlier minor version, zero if there is none.
+	// patch is the first release of an earlier minor version to which the feature was backported, or zero.
 	patch version
 	text  string
-	// flag is set for a feature that older stores ignore instead of refusing the request.
+	// flag is set only for features that older stores would ignore instead of rejecting the request.
 	flag ports.Features
 }
 
-// features returns the features that the client uses and that TiKV has got since version 3 (tikv:
-// src/server/service/kv.rs of each release). The last one came after 8.5, when the next version was called
-// 9.0.0-beta.2.
+// features returns the TiKV features that the client uses and that were added after version 3 (tikv:
+// src/server/service/kv.rs of each release). Features added after 8.5 are dated 9.0.0-beta.2, the name of the next
+// version at that time.
 func features() []feature {
 	return []feature{
 		{since: version{4, 0, 0}, text: "transactions"},
@@ -79,21 +79,21 @@ func prerelease(text string) int {
 	for i, stage := range [...]string{"alpha", "beta", "rc"} {
 		if after, found := strings.CutPrefix(text, stage); found {
 			n := 0
-			_, _ = fmt.Sscanf(after, ".%d", &n) // "beta" alone is the first
+			_, _ = fmt.Sscanf(after, ".%d", &n) // a suffix without a number ranks first
 			return i<<16 + n
 		}
 	}
 	return math.MaxInt32
 }
 
-// lacking returns the features that a version of TiKV does not have, none if the version cannot be parsed.
-func lacking(text string) []feature {
+// missingFeatures returns the features that a TiKV version lacks. It returns none if the version cannot be parsed.
+func missingFeatures(text string) []feature {
 	v, ok := parseVersion(text)
-	return slices.DeleteFunc(features(), func(f feature) bool { return !ok || f.in(v) })
+	return slices.DeleteFunc(features(), func(f feature) bool { return !ok || f.supportedBy(v) })
 }
 
-// in reports whether a version has the feature.
-func (f *feature) in(v version) bool {
+// supportedBy reports whether version v has the feature.
+func (f *feature) supportedBy(v version) bool {
 	patched := f.patch != version{} && slices.Equal(v[:2], f.patch[:2]) && slices.Compare(v[:], f.patch[:]) >= 0
 	return patched || slices.Compare(v[:], f.since[:]) >= 0
 }
@@ -117,11 +117,11 @@ func (c *Client) Lacking(ctx context.Context, f ports.Features) (string, error) 
 	}
 }
 
-// ignoredFeature returns a text about the first of the features that a store of one of the versions would ignore, ""
-// if there is none.
+// ignoredFeature returns a message about the first feature in f that a store with one of the versions would ignore, or
+// "" if all versions support f.
 func ignoredFeature(versions []string, f ports.Features) string {
 	for _, v := range versions {
-		for _, old := range lacking(v) {
+		for _, old := range missingFeatures(v) {
 			if old.flag&f != 0 {
 				return "TiKV " + v + " is too old for " + old.text
 			}
@@ -130,25 +130,25 @@ func ignoredFeature(versions []string, f ports.Features) string {
 	return ""
 }
 
-// callAndWait sends one request to PD's leader and waits for the answer. If there is none, it returns the cause.
+// callAndWait sends one request to the PD leader and waits for the response. On failure it returns the cause.
 func callAndWait[T any](
-	ctx context.Context, c *Client, ask func(context.Context, *grpc.ClientConn) (T, error),
+	ctx context.Context, c *Client, invoke func(context.Context, *grpc.ClientConn) (T, error),
 ) (T, ports.Cause) {
-	wait := c.members.limit
+	wait := c.members.timeout
 	if end, ok := ctx.Deadline(); ok {
 		wait = min(wait, time.Until(end))
 	}
 	var found, none T
-	answer := make(reply, 1)
+	result := make(eventChan, 1)
 	c.calls.add(&unaryCall{
-		deadline: c.calls.clock.Now().Add(wait), sink: answer,
+		deadline: c.calls.clock.Now().Add(wait), sink: result,
 		invoke: func(ctx context.Context, conn *grpc.ClientConn, _ *ports.Event) (err error) {
-			found, err = ask(ctx, conn)
+			found, err = invoke(ctx, conn)
 			return err
 		},
 	})
 	select {
-	case ev := <-answer:
+	case ev := <-result:
 		if ev.Kind == ports.EventPlaced {
 			return found, ports.Cause{}
 		}
@@ -158,11 +158,11 @@ func callAndWait[T any](
 	}
 }
 
-// reply is the sink of one answer.
-type reply chan ports.Event
+// eventChan is a sink that sends events to a channel.
+type eventChan chan ports.Event
 
 // Post implements [ports.Sink].
-func (r reply) Post(ev ports.Event) { r <- ev }
+func (r eventChan) Post(ev ports.Event) { r <- ev }
 
 // versions returns the versions of all TiKV stores, without duplicates.
 func (q *unaryCalls) versions(ctx context.Context, conn *grpc.ClientConn) ([]string, error) {
@@ -184,8 +184,8 @@ func isTiFlash(l *metapb.StoreLabel) bool {
 	return l.GetKey() == "engine" && strings.HasPrefix(l.GetValue(), "tiflash")
 }
 
-// reportVersions logs which stores are too old for some feature. Stores that do not return their version are left
-// out.
+// reportVersions logs a warning for each TiKV version in the cluster that lacks a feature. Stores that report no
+// version are skipped.
 func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 	if l == nil || !enabled(l, slog.LevelWarn) {
 		return
@@ -195,7 +195,7 @@ func (c *Client) reportVersions(ctx context.Context, l *slog.Logger) {
 	versions, _ := callAndWait(ctx, c, c.calls.versions)
 	for _, v := range versions {
 		var missing []string
-		for _, f := range lacking(v) {
+		for _, f := range missingFeatures(v) {
 			missing = append(missing, f.text)
 		}
 		if missing != nil {
