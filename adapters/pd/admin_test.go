@@ -18,8 +18,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// administer sends a request and expects an answer, which can be a refusal.
-func (r *rig) administer(req ports.AdminRequest) *ports.AdminReply {
+// administer sends a request and returns PD's reply, which may be a rejection.
+func (r *fixture) administer(req ports.AdminRequest) *ports.AdminReply {
 	r.t.Helper()
 	box := make(porttest.Mailbox, 1)
 	r.client.Administer(&req, r.clock.Now().Add(time.Minute), ports.Tok{}, box)
@@ -39,7 +39,7 @@ func TestAdminContract(t *testing.T) {
 		cluster, err := serve.Start(w, serve.Config{})
 		require.NoError(t, err)
 		t.Cleanup(cluster.Close)
-		r := &rig{t: t, clock: clock.New()}
+		r := &fixture{t: t, clock: clock.New()}
 		r.client, err = pd.Open(t.Context(), pd.Config{Endpoints: []string{cluster.PD()}, Clock: r.clock})
 		require.NoError(t, err)
 		t.Cleanup(func() {
@@ -57,9 +57,9 @@ func TestAdminContract(t *testing.T) {
 	})
 }
 
-// TestRefusedByPD: a refusal by PD is an answer, an error that keeps the request from PD is not.
-func TestRefusedByPD(t *testing.T) {
-	r := newRig(t)
+// A rejection by PD is delivered as a reply. An error that prevents the request from reaching PD fails the call.
+func TestAdminRejectionIsAReply(t *testing.T) {
+	r := newFixture(t)
 	ask := func() ports.Event {
 		box := make(porttest.Mailbox, 1)
 		deadline := r.clock.Now().Add(5 * time.Second)
@@ -76,14 +76,14 @@ func TestRefusedByPD(t *testing.T) {
 		require.Equal(t, &ports.AdminReply{Refusal: want}, ev.Admin)
 	}
 	r.pd.do(func() {
-		r.pd.refuse = status.Error(codes.Unknown, "[PD:etcd:ErrEtcdTxnConflict]etcd transaction failed")
+		r.pd.requestErr = status.Error(codes.Unknown, "[PD:etcd:ErrEtcdTxnConflict]etcd transaction failed")
 	})
 	require.Equal(t, ports.AdminRefusedOther, ask().Admin.Refusal)
 	for code, cause := range map[codes.Code]ports.CauseKind{
 		codes.PermissionDenied: ports.CauseRejected, codes.Unavailable: ports.CauseConnection,
 		codes.DeadlineExceeded: ports.CauseTimeout,
 	} {
-		r.pd.do(func() { r.pd.refuse = status.Error(code, "[PD:x:Err]region not found, key: 5345435245") })
+		r.pd.do(func() { r.pd.requestErr = status.Error(code, "[PD:x:Err]region not found, key: 5345435245") })
 		ev := ask()
 		require.Equal(t, ports.EventRefused, ev.Kind)
 		require.Equal(t, cause, ev.Cause.Kind)
@@ -94,10 +94,9 @@ func TestRefusedByPD(t *testing.T) {
 	}
 }
 
-// TestRefusalsWithoutCodes: releases of PD up to 8.5 have no codes for some errors, and later ones have several codes
-// for one reason.
-func TestRefusalsWithoutCodes(t *testing.T) {
-	r := newRig(t)
+// PD releases up to 8.5 have no codes for some errors, and later releases have several codes for one reason.
+func TestRejectionsAreRecognizedAcrossVersions(t *testing.T) {
+	r := newFixture(t)
 	ask := func() ports.AdminRefusal { return r.administer(ports.AdminRequest{Kind: ports.AdminGCState}).Refusal }
 	for _, c := range []struct {
 		text string
@@ -115,13 +114,13 @@ func TestRefusalsWithoutCodes(t *testing.T) {
 	for _, text := range []string{
 		"[PD:resourcemanager:ErrKeyspaceNotExists]the keyspace does not exist with id 7", "resource group not found",
 	} {
-		r.pd.do(func() { r.pd.refuse = status.Error(codes.Unknown, text) })
+		r.pd.do(func() { r.pd.requestErr = status.Error(codes.Unknown, text) })
 		assert.Equal(t, ports.AdminRefusedNoGroup, ask(), text)
 	}
 }
 
-// TestScatterGroups: while PD scatters a region for one group, it refuses to do so for another.
-func TestScatterGroups(t *testing.T) {
+// While PD scatters a region for one group, it rejects scattering that region for another group.
+func TestScatterForSecondGroupFails(t *testing.T) {
 	slow := sim.ChooserFunc(func(site sim.Site, n int) int {
 		switch site {
 		case sim.SiteScatter:
@@ -138,7 +137,7 @@ func TestScatterGroups(t *testing.T) {
 	cluster, err := serve.Start(w, serve.Config{})
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
-	r := &rig{t: t, clock: clock.New()}
+	r := &fixture{t: t, clock: clock.New()}
 	r.client, err = pd.Open(t.Context(), pd.Config{Endpoints: []string{cluster.PD()}, Clock: r.clock})
 	require.NoError(t, err)
 	t.Cleanup(func() {

@@ -23,9 +23,9 @@ func (s signal) Post(ports.Event) { s <- struct{}{} }
 func BenchmarkTimestamp(b *testing.B) {
 	for _, callers := range []int{1, 32, 256} {
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			p, ticks := newFakePD(b), clock.New()
-			defer ticks.Close()
-			c, err := pd.Open(b.Context(), pd.Config{Endpoints: []string{p.address}, Clock: ticks})
+			p, clk := newFakePD(b), clock.New()
+			defer clk.Close()
+			c, err := pd.Open(b.Context(), pd.Config{Endpoints: []string{p.address}, Clock: clk})
 			require.NoError(b, err)
 			defer c.Close()
 			b.ReportAllocs()
@@ -35,7 +35,7 @@ func BenchmarkTimestamp(b *testing.B) {
 				all.Go(func() {
 					s := make(signal, 1)
 					for range (b.N + i) / callers {
-						c.Timestamp(ticks.Now().Add(time.Minute), ports.Tok{}, s)
+						c.Timestamp(clk.Now().Add(time.Minute), ports.Tok{}, s)
 						<-s
 					}
 				})

@@ -24,14 +24,14 @@ import (
 
 func TestMain(m *testing.M) {
 	if address := os.Getenv(programEnv); address != "" {
-		program(address)
+		runLoggingProgram(address)
 		return
 	}
 	goleak.VerifyTestMain(m)
 }
 
-// rig is a client of a fake PD.
-type rig struct {
+// fixture is a Client connected to a fake PD.
+type fixture struct {
 	t      *testing.T
 	pd     *fakePD
 	clock  *clock.Clock
@@ -39,8 +39,8 @@ type rig struct {
 	closed bool
 }
 
-func newRig(t *testing.T) *rig {
-	r := &rig{t: t, pd: newFakePD(t), clock: clock.New()}
+func newFixture(t *testing.T) *fixture {
+	r := &fixture{t: t, pd: newFakePD(t), clock: clock.New()}
 	var err error
 	r.client, err = pd.Open(t.Context(), pd.Config{Endpoints: []string{r.pd.address}, Clock: r.clock})
 	require.NoError(t, err)
@@ -52,18 +52,18 @@ func newRig(t *testing.T) *rig {
 	return r
 }
 
-func (r *rig) close() {
+func (r *fixture) close() {
 	if !r.closed {
 		r.closed = true
 		r.client.Close()
 	}
 }
 
-func (r *rig) host() porttest.Host { return porttest.Host{Clock: r.clock} }
+func (r *fixture) host() porttest.Host { return porttest.Host{Clock: r.clock} }
 
 func TestOracleContract(t *testing.T) {
 	porttest.Oracle(t, func(t *testing.T) *porttest.OracleRig {
-		r := newRig(t)
+		r := newFixture(t)
 		return &porttest.OracleRig{
 			Host: r.host(), Oracle: r.client, Silence: r.pd.silence, Continue: r.pd.resume, Close: r.close,
 			Rewind: func(n int) { r.pd.do(func() { r.pd.logical -= int64(n) }) },
@@ -75,11 +75,11 @@ func TestPlacementContract(t *testing.T) {
 	for name, batchScans := range map[string]bool{"batch scans": true, "plain scans": false} {
 		t.Run(name, func(t *testing.T) {
 			porttest.Placement(t, func(t *testing.T) *porttest.PlacementRig {
-				r := newRig(t)
+				r := newFixture(t)
 				r.pd.batchScans = batchScans
 				stores := []ports.Store{wire.Store(r.pd.stores[0]), wire.Store(r.pd.stores[1])}
 				return &porttest.PlacementRig{
-					Host: r.host(), Placement: r.client, Regions: cluster(), Buckets: buckets(), Stores: stores,
+					Host: r.host(), Placement: r.client, Regions: testRegions(), Buckets: buckets(), Stores: stores,
 					PlainScans: !batchScans,
 					Silence:    r.pd.silence, Continue: r.pd.resume, Close: r.close,
 				}
@@ -88,23 +88,23 @@ func TestPlacementContract(t *testing.T) {
 	}
 }
 
-func (r *rig) ask(q ports.Query, deadline time.Duration) ports.Event {
+func (r *fixture) query(q ports.Query, deadline time.Duration) ports.Event {
 	r.t.Helper()
 	box := make(porttest.Mailbox, 1)
 	r.client.Ask(&q, r.clock.Now().Add(deadline), ports.Tok{}, box)
 	return box.Next(r.t)
 }
 
-func TestClusterID(t *testing.T) {
-	require.EqualValues(t, clusterID, newRig(t).client.ClusterID())
+func TestClusterIDComesFromPD(t *testing.T) {
+	require.EqualValues(t, clusterID, newFixture(t).client.ClusterID())
 }
 
-// TestScansAreTriedOnce: a PD without batch scans gets only one request for them.
-func TestScansAreTriedOnce(t *testing.T) {
-	r := newRig(t)
+// A PD that does not implement BatchScanRegions gets only one such request; later scans use ScanRegions directly.
+func TestBatchScanIsTriedOnlyOnce(t *testing.T) {
+	r := newFixture(t)
 	r.pd.batchScans = false
 	for range 3 {
-		ev := r.ask(ports.Query{Kind: ports.QueryRegions, Limit: 2}, time.Minute)
+		ev := r.query(ports.Query{Kind: ports.QueryRegions, Limit: 2}, time.Minute)
 		require.Len(t, ev.Regions, 2)
 	}
 	r.pd.do(func() {
@@ -114,31 +114,31 @@ func TestScansAreTriedOnce(t *testing.T) {
 }
 
 func TestRemovedStoreIsATombstone(t *testing.T) {
-	ev := newRig(t).ask(ports.Query{Kind: ports.QueryStore, Store: 3}, time.Minute)
+	ev := newFixture(t).query(ports.Query{Kind: ports.QueryStore, Store: 3}, time.Minute)
 	require.Equal(t, []ports.Store{{ID: 3, State: ports.StoreTombstone}}, ev.Stores)
 }
 
-// TestAnswersAreWhatPDSays: the client returns old regions unchanged, and an answer without regions if PD has none.
-func TestAnswersAreWhatPDSays(t *testing.T) {
-	r := newRig(t)
-	old := cluster()[0]
+// The client passes stale regions through unchanged, and returns no regions if PD has none.
+func TestRegionsArePassedThroughUnchanged(t *testing.T) {
+	r := newFixture(t)
+	old := testRegions()[0]
 	old.Epoch.Version--
 	old.Leader = 0
 	r.pd.do(func() { r.pd.regions = []ports.Region{old} })
-	ev := r.ask(ports.Query{Kind: ports.QueryRegion, Key: []byte("a")}, time.Minute)
+	ev := r.query(ports.Query{Kind: ports.QueryRegion, Key: []byte("a")}, time.Minute)
 	require.Equal(t, ports.EventPlaced, ev.Kind)
 	require.Equal(t, old.RegionVersion, ev.Regions[0].RegionVersion)
 	require.Zero(t, ev.Regions[0].Leader)
-	ev = r.ask(ports.Query{Kind: ports.QueryRegion, Key: []byte("x")}, time.Minute)
+	ev = r.query(ports.Query{Kind: ports.QueryRegion, Key: []byte("x")}, time.Minute)
 	require.Equal(t, ports.EventPlaced, ev.Kind)
 	require.Empty(t, ev.Regions)
 	r.pd.do(func() { r.pd.regions[0].Range.End = nil })
-	ev = r.ask(ports.Query{Kind: ports.QueryRegionByEnd}, time.Minute)
+	ev = r.query(ports.Query{Kind: ports.QueryRegionByEnd}, time.Minute)
 	require.Len(t, ev.Regions, 1)
 }
 
-func TestRefusals(t *testing.T) {
-	r := newRig(t)
+func TestGRPCErrorsMapToRedactedCauses(t *testing.T) {
+	r := newFixture(t)
 	queries := []ports.QueryKind{
 		ports.QueryRegion, ports.QueryRegionByEnd, ports.QueryRegions, ports.QueryStore, ports.QueryStores,
 	}
@@ -146,9 +146,9 @@ func TestRefusals(t *testing.T) {
 		codes.PermissionDenied: ports.CauseRejected, codes.Unauthenticated: ports.CauseRejected,
 		codes.Internal: ports.CauseConnection, codes.DeadlineExceeded: ports.CauseTimeout,
 	} {
-		r.pd.do(func() { r.pd.refuse = status.Error(code, "no region with key 5345435245") })
+		r.pd.do(func() { r.pd.requestErr = status.Error(code, "no region with key 5345435245") })
 		for _, kind := range queries {
-			ev := r.ask(ports.Query{Kind: kind, Key: []byte("k"), Limit: 1, Store: 1}, 5*time.Second)
+			ev := r.query(ports.Query{Kind: kind, Key: []byte("k"), Limit: 1, Store: 1}, 5*time.Second)
 			require.Equal(t, ports.EventRefused, ev.Kind)
 			require.Equal(t, cause, ev.Cause.Kind, "%s: %s", code, ev.Cause.Text)
 			require.NotContains(t, ev.Cause.Text, "5345435245", "PD's texts can contain keys")
@@ -159,9 +159,9 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// TestQueuedCalls: calls that wait because too many others are in flight are refused at their own deadlines.
-func TestQueuedCalls(t *testing.T) {
-	r := newRig(t)
+// Calls that are queued because all workers are busy fail at their own deadlines.
+func TestQueuedCallsExpireOnTime(t *testing.T) {
+	r := newFixture(t)
 	r.pd.silence()
 	slow, quick := make(porttest.Mailbox, 8), make(porttest.Mailbox, 1)
 	for range 8 {
@@ -179,9 +179,9 @@ func TestQueuedCalls(t *testing.T) {
 	}
 }
 
-// TestQueuedTimestamps: calls for timestamps are refused at their own deadlines while an earlier call waits.
-func TestQueuedTimestamps(t *testing.T) {
-	r := newRig(t)
+// Timestamp calls fail at their own deadlines while an earlier call is still waiting.
+func TestQueuedTimestampsExpireOnTime(t *testing.T) {
+	r := newFixture(t)
 	r.pd.silence()
 	slow, quick := make(porttest.Mailbox, 1), make(porttest.Mailbox, 3)
 	r.client.Timestamp(r.clock.Now().Add(time.Minute), ports.Tok{}, slow)
@@ -199,7 +199,7 @@ func TestQueuedTimestamps(t *testing.T) {
 	require.Equal(t, ports.EventTimestamp, slow.Next(t).Kind)
 }
 
-func TestOpenRefusesEndpoints(t *testing.T) {
+func TestOpenRejectsMalformedEndpoints(t *testing.T) {
 	c := clock.New()
 	defer c.Close()
 	_, err := pd.Open(t.Context(), pd.Config{Clock: c})
@@ -215,10 +215,10 @@ func TestOpenRefusesEndpoints(t *testing.T) {
 		"[fe80::1%eth0]:1": "host:port", "host:1:2": "host:port",
 	} {
 		_, err := pd.Open(t.Context(), pd.Config{Endpoints: []string{"pd:1", endpoint}, Clock: c}.WithDial(noDial(t)))
-		var wrong *pd.EndpointError
-		require.ErrorAs(t, err, &wrong, "%q", endpoint)
-		require.True(t, wrong.Malformed)
-		require.Equal(t, endpoint, wrong.Endpoint)
+		var endpointErr *pd.EndpointError
+		require.ErrorAs(t, err, &endpointErr, "%q", endpoint)
+		require.True(t, endpointErr.Malformed)
+		require.Equal(t, endpoint, endpointErr.Endpoint)
 		require.ErrorContains(t, err, endpoint)
 		require.ErrorContains(t, errors.Unwrap(err), reason, "%q", endpoint)
 	}
@@ -226,8 +226,8 @@ func TestOpenRefusesEndpoints(t *testing.T) {
 	require.ErrorContains(t, err, `"a\x1b[2J:2"`, "the error contains the malformed endpoint, quoted")
 }
 
-// TestEndpointsWithSecrets: endpoints with a password are refused, and the error does not contain it.
-func TestEndpointsWithSecrets(t *testing.T) {
+// Endpoints with a password are rejected, and the error does not contain the password.
+func TestEndpointErrorsHidePasswords(t *testing.T) {
 	for _, endpoint := range []string{
 		"http://root:secret@host:1", "root:secret@host:1", "ftp://root:secret@host:1", "http://root:secret,x@host:1",
 		"http://root:x,secret@host:1", "http://root:secret@a:1,http://root:secret@host:1", "root:secret://x@host:1",
@@ -240,15 +240,14 @@ func TestEndpointsWithSecrets(t *testing.T) {
 	}
 }
 
-// TestFormsOfEndpoints opens clients with all notations of one address.
-func TestFormsOfEndpoints(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+func TestOpenAcceptsAllEndpointForms(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
-		ticks := clock.New()
-		defer ticks.Close()
+		clk := clock.New()
+		defer clk.Close()
 		for _, form := range []string{"%s", "http://%s", "HTTP://%s/", "%s/", " %s\n", "%[1]s, %[1]s", "%s,"} {
 			c, err := pd.Open(t.Context(), pd.Config{
-				Endpoints: []string{fmt.Sprintf(form, p.address)}, Clock: ticks,
+				Endpoints: []string{fmt.Sprintf(form, p.address)}, Clock: clk,
 			}.WithDial(n.dial))
 			require.NoError(t, err, "%q", form)
 			c.Close()
@@ -256,32 +255,31 @@ func TestFormsOfEndpoints(t *testing.T) {
 	})
 }
 
-// TestStatesOfStores: stores have the state that PD returns.
-func TestStatesOfStores(t *testing.T) {
-	r := newRig(t)
+func TestStoreStateAndLabelsComeFromPD(t *testing.T) {
+	r := newFixture(t)
 	r.pd.do(func() { r.pd.stores[0].State = metapb.StoreState_Tombstone })
-	ev := r.ask(ports.Query{Kind: ports.QueryStore, Store: 1}, time.Minute)
+	ev := r.query(ports.Query{Kind: ports.QueryStore, Store: 1}, time.Minute)
 	require.Equal(t, ports.StoreTombstone, ev.Stores[0].State)
 	require.Equal(t, []ports.Label{{Key: "zone", Value: "a"}}, ev.Stores[0].Labels)
 }
 
-// TestGoroutines: an idle client has no more goroutines than the complete client of PD's library.
-func TestGoroutines(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// An idle client has no more goroutines than the full client of PD's client library.
+func TestIdleClientHasFewGoroutines(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
-		stacks := func() int {
+		goroutines := func() int {
 			synctest.Wait()
 			return runtime.NumGoroutine()
 		}
-		before := stacks()
+		before := goroutines()
 		r := n.open(t, p)
 		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 		time.Sleep(time.Minute)
-		const server = 5 // for one connection, in the same process
-		require.LessOrEqual(t, stacks()-before, 16+server)
+		const server = 5 // goroutines of the in-process fake PD for one connection
+		require.LessOrEqual(t, goroutines()-before, 16+server)
 		r.close()
 		r.clock.Close()
 		p.stop()
-		require.LessOrEqual(t, stacks(), before)
+		require.LessOrEqual(t, goroutines(), before)
 	})
 }

@@ -16,9 +16,9 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// Package net/http goes on dialling after a request has ended, unless it is told to stop.
+// net/http keeps dialing after a request is cancelled, unless its transport is told to stop.
 func TestDialForKeyspaceCreationEndsWithTheCall(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		var hang atomic.Bool
 		var begun, ended atomic.Int32
 		dial := func(ctx context.Context, address string) (net.Conn, error) {
@@ -33,7 +33,7 @@ func TestDialForKeyspaceCreationEndsWithTheCall(t *testing.T) {
 			}
 			return nil, context.Canceled
 		}
-		r := &rig{t: t, pd: n.pd(t), clock: clock.New()}
+		r := &fixture{t: t, pd: n.pd(t), clock: clock.New()}
 		defer r.clock.Close()
 		var err error
 		r.client, err = pd.Open(t.Context(), pd.Config{Endpoints: []string{r.pd.address}, Clock: r.clock}.WithDial(dial))

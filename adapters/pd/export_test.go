@@ -5,7 +5,7 @@ import (
 	"net"
 )
 
-// WithDial returns the configuration of a client whose connections dial makes.
+// WithDial returns a copy of c that makes its connections with dial.
 func (c Config) WithDial(dial func(context.Context, string) (net.Conn, error)) Config {
 	c.Dialer = dialFunc(dial)
 	return c
@@ -17,5 +17,5 @@ func (f dialFunc) DialContext(ctx context.Context, _, address string) (net.Conn,
 	return f(ctx, address)
 }
 
-// KeyspaceOf converts a keyspace that PD describes.
+// KeyspaceOf exposes convertKeyspace to the external tests.
 var KeyspaceOf = convertKeyspace

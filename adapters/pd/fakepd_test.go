@@ -25,26 +25,26 @@ import (
 
 const clusterID = 4711
 
-// fakePD is one member of PD, which tests can make silent or let fail.
+// fakePD is one PD member. Tests can make it unresponsive or make its requests fail.
 type fakePD struct {
 	pdpb.UnimplementedPDServer
 	address string
 	server  *grpc.Server
 
-	mu     sync.Mutex
-	free   sync.Cond
-	silent bool
-	quit   bool
-	// refuse, when set, is the error of all requests except GetMembers and GetClusterInfo.
-	refuse error
-	// upgraded: only the GC safe point is set, as after an upgrade from a PD without GC states.
+	mu      sync.Mutex
+	changed sync.Cond
+	silent  bool
+	quit    bool
+	// requestErr, if set, is returned for all requests except GetMembers and GetClusterInfo.
+	requestErr error
+	// upgraded is true if only the GC safe point is set, as after an upgrade from a PD without GC states.
 	upgraded bool
-	// barriers are the timestamps of the barriers that were set; stateReads counts the answers to GetGCState.
+	// barriers holds the timestamps of the GC barriers that were set. stateReads counts the GetGCState responses.
 	barriers   []uint64
 	stateReads int
-	// gcError is the error in the header of GetGCState's answers.
+	// gcError is returned in the header of GetGCState responses.
 	gcError *pdpb.Error
-	// batchScans: BatchScanRegions is implemented.
+	// batchScans is true if BatchScanRegions is implemented.
 	batchScans bool
 	regions    []ports.Region
 	stores     []*metapb.Store
@@ -52,21 +52,21 @@ type fakePD struct {
 	logical    int64
 	// scans and batches count the requests for plain and for batch scans.
 	scans, batches int
-	// requests has the number of timestamps of each request. PD allocates extra timestamps more than requested.
+	// requests holds the timestamp count of each TSO request. The fake allocates extra more timestamps than were
+	// requested.
 	requests []uint32
 	extra    int64
-	// delay is the time that requests for timestamps take on the network.
+	// delay is the simulated network latency of TSO requests.
 	delay time.Duration
-	// member is the address of the only member in the answers to GetMembers. If others is set, it has the addresses of
-	// all members, and leader is one of them.
+	// member is the address of the only member in GetMembers responses. If allMembers is set, the responses list these
+	// addresses instead, with leader as the leader.
 	member, leader string
-	others         []string
-	// silentMembers: while the PD is silent, it does not answer GetMembers either. slowStores: GetAllStores is not
-	// answered.
+	allMembers     []string
+	// silentMembers makes GetMembers block too while the PD is silent. slowStores makes GetAllStores block.
 	silentMembers, slowStores bool
 	// cluster is the PD's cluster id.
 	cluster uint64
-	// service has the addresses of the separate timestamp service, nil if there is none.
+	// service holds the addresses of the TSO service, or nil if there is none.
 	service []string
 	// version is the PD's version.
 	version string
@@ -85,24 +85,24 @@ func newFakePD(t testing.TB, options ...grpc.ServerOption) *fakePD {
 func startPD(t testing.TB, listener net.Listener, address string, options ...grpc.ServerOption) *fakePD {
 	p := &fakePD{
 		address: address, member: address, cluster: clusterID, batchScans: true, gcStates: true,
-		physical: 1_700_000_000_000, regions: cluster(), stores: []*metapb.Store{
+		physical: 1_700_000_000_000, regions: testRegions(), stores: []*metapb.Store{
 			{Id: 1, Address: "store-1:20160", Labels: []*metapb.StoreLabel{{Key: "zone", Value: "a"}}},
 			{Id: 2, Address: "store-2:20160", State: metapb.StoreState_Offline},
 			{Id: 3, Address: "store-3:20160", State: metapb.StoreState_Tombstone, NodeState: metapb.NodeState_Removed},
 		},
 	}
-	p.free.L = &p.mu
+	p.changed.L = &p.mu
 	// PD accepts one ping every 5 s.
-	calm := grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second})
-	p.server = grpc.NewServer(append(options, calm)...)
+	pingPolicy := grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: 5 * time.Second})
+	p.server = grpc.NewServer(append(options, pingPolicy)...)
 	pdpb.RegisterPDServer(p.server, p)
 	go p.server.Serve(listener)
 	t.Cleanup(p.stop)
 	return p
 }
 
-// cluster returns three regions on two stores.
-func cluster() []ports.Region {
+// testRegions returns three regions on two stores.
+func testRegions() []ports.Region {
 	region := func(id uint64, start, end string) ports.Region {
 		return ports.Region{
 			RegionVersion: ports.RegionVersion{ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 2, Version: id}},
@@ -118,8 +118,8 @@ func cluster() []ports.Region {
 	return regions
 }
 
-// buckets returns the buckets of the cluster's regions. The second region was split after it had reported them; the
-// third has none.
+// buckets returns the buckets of testRegions. The second region has split since it reported its buckets. The third
+// region has none.
 func buckets() []*ports.Buckets {
 	return []*ports.Buckets{
 		{Version: 5<<32 | 1, Keys: [][]byte{nil, []byte("c"), []byte("e"), []byte("g")}},
@@ -133,7 +133,7 @@ func (p *fakePD) do(f func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	f()
-	p.free.Broadcast()
+	p.changed.Broadcast()
 }
 
 func (p *fakePD) silence() { p.do(func() { p.silent = true }) }
@@ -144,10 +144,11 @@ func (p *fakePD) stop() {
 	p.server.Stop()
 }
 
-// enter waits while the PD is silent, and returns the error of the request. The lock is held.
-func (p *fakePD) enter() error {
+// admit blocks while the PD is silent, and returns the error that the request must fail with, if any. p.mu must be
+// held.
+func (p *fakePD) admit() error {
 	for p.silent && !p.quit {
-		p.free.Wait()
+		p.changed.Wait()
 	}
 	if p.quit {
 		return io.EOF
@@ -155,7 +156,7 @@ func (p *fakePD) enter() error {
 	if p.cluster != clusterID {
 		return status.Error(codes.FailedPrecondition, "mismatch cluster id")
 	}
-	return p.refuse
+	return p.requestErr
 }
 
 func (p *fakePD) header() *pdpb.ResponseHeader { return &pdpb.ResponseHeader{ClusterId: p.cluster} }
@@ -164,10 +165,10 @@ func (p *fakePD) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.Get
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for p.silentMembers && p.silent && !p.quit {
-		p.free.Wait()
+		p.changed.Wait()
 	}
 	r := &pdpb.GetMembersResponse{Header: p.header()}
-	addresses := p.others
+	addresses := p.allMembers
 	if addresses == nil {
 		addresses = []string{p.member}
 	}
@@ -175,7 +176,7 @@ func (p *fakePD) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.Get
 		m := &pdpb.Member{Name: "pd", MemberId: uint64(i + 1), ClientUrls: []string{"http://" + address}}
 		m.BinaryVersion = p.version
 		r.Members = append(r.Members, m)
-		if p.others == nil || address == p.leader {
+		if p.allMembers == nil || address == p.leader {
 			r.Leader, r.EtcdLeader = m, m
 		}
 	}
@@ -217,8 +218,8 @@ func (p *fakePD) networkDelay() time.Duration {
 	return p.delay
 }
 
-// sizes returns the number of timestamps of each request.
-func (p *fakePD) sizes() []uint32 {
+// batchSizes returns the timestamp count of each TSO request.
+func (p *fakePD) batchSizes() []uint32 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return slices.Clone(p.requests)
@@ -227,7 +228,7 @@ func (p *fakePD) sizes() []uint32 {
 func (p *fakePD) allocate(count int64) (*pdpb.TsoResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	p.requests = append(p.requests, uint32(count))
@@ -242,7 +243,7 @@ func (p *fakePD) allocate(count int64) (*pdpb.TsoResponse, error) {
 	}, nil
 }
 
-func (p *fakePD) answerRegion(i int, wanted bool) *pdpb.GetRegionResponse {
+func (p *fakePD) regionResponse(i int, withBuckets bool) *pdpb.GetRegionResponse {
 	r := &p.regions[i]
 	answer := &pdpb.GetRegionResponse{Header: p.header(), Region: wire.RegionMeta(r)}
 	for _, peer := range r.Peers {
@@ -253,7 +254,7 @@ func (p *fakePD) answerRegion(i int, wanted bool) *pdpb.GetRegionResponse {
 			answer.DownPeers = append(answer.DownPeers, &pdpb.PeerStats{Peer: wire.PeerMeta(peer)})
 		}
 	}
-	if b := buckets()[i]; b != nil && wanted {
+	if b := buckets()[i]; b != nil && withBuckets {
 		answer.Buckets = &metapb.Buckets{RegionId: uint64(r.ID), Version: b.Version, Keys: b.Keys}
 	}
 	return answer
@@ -264,12 +265,12 @@ func (p *fakePD) find(
 ) (*pdpb.GetRegionResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	for i := range p.regions {
 		if want(i, &p.regions[i]) {
-			return p.answerRegion(i, buckets), nil
+			return p.regionResponse(i, buckets), nil
 		}
 	}
 	return &pdpb.GetRegionResponse{Header: p.header()}, nil
@@ -295,7 +296,7 @@ func (p *fakePD) overlapping(start, end []byte, limit int, buckets bool) []*pdpb
 		if before || behind || limit > 0 && len(list) == limit {
 			continue
 		}
-		a := p.answerRegion(i, buckets)
+		a := p.regionResponse(i, buckets)
 		list = append(list, &pdpb.Region{
 			Region: a.Region, Leader: a.Leader, DownPeers: a.DownPeers, Buckets: a.Buckets,
 		})
@@ -306,7 +307,7 @@ func (p *fakePD) overlapping(start, end []byte, limit int, buckets bool) []*pdpb
 func (p *fakePD) ScanRegions(_ context.Context, req *pdpb.ScanRegionsRequest) (*pdpb.ScanRegionsResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	p.scans++
@@ -324,7 +325,7 @@ func (p *fakePD) BatchScanRegions(
 	if !p.batchScans {
 		return nil, status.Error(codes.Unimplemented, "unknown method BatchScanRegions")
 	}
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	r := req.Ranges[0]
@@ -336,7 +337,7 @@ func (p *fakePD) BatchScanRegions(
 func (p *fakePD) GetStore(_ context.Context, req *pdpb.GetStoreRequest) (*pdpb.GetStoreResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	for _, s := range p.stores {
@@ -356,11 +357,11 @@ func (p *fakePD) GetAllStores(
 ) (*pdpb.GetAllStoresResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	for p.slowStores && !p.quit {
-		p.free.Wait()
+		p.changed.Wait()
 	}
 	answer := &pdpb.GetAllStoresResponse{Header: p.header()}
 	for _, s := range p.stores {

@@ -18,8 +18,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// TestKeyspaceWithoutNumber: what has no number is not taken for the default keyspace.
-func TestKeyspaceWithoutNumber(t *testing.T) {
+// A keyspace without a numeric ID must not be mistaken for the default keyspace.
+func TestKeyspaceWithoutIDIsNotDefault(t *testing.T) {
 	identity := &keyspacepb.KeyspaceMeta_KeyspaceIdentity{
 		KeyspaceIdentity: &apipb.KeyspaceIdentity{NamespaceId: 1, KeyspaceId: 2},
 	}
@@ -28,7 +28,7 @@ func TestKeyspaceWithoutNumber(t *testing.T) {
 		want ports.KeyspaceID
 	}{
 		{&keyspacepb.KeyspaceMeta{Keyspace: &keyspacepb.KeyspaceMeta_Id{Id: 7}}, 7},
-		{&keyspacepb.KeyspaceMeta{Name: "DEFAULT"}, ports.DefaultKeyspace}, // older versions of PD leave 0 out
+		{&keyspacepb.KeyspaceMeta{Name: "DEFAULT"}, ports.DefaultKeyspace}, // older PD versions omit the ID 0
 		{&keyspacepb.KeyspaceMeta{Keyspace: identity}, ports.NullKeyspace},
 		{nil, ports.NullKeyspace},
 	} {
@@ -36,8 +36,8 @@ func TestKeyspaceWithoutNumber(t *testing.T) {
 	}
 }
 
-// TestManyKeyspaces: all keyspaces are listed, although PD returns only 128 at a time.
-func TestManyKeyspaces(t *testing.T) {
+// All keyspaces are listed, although PD returns at most 128 at a time.
+func TestKeyspacesAreListedInPages(t *testing.T) {
 	all := []ports.Keyspace{{ID: ports.DefaultKeyspace, Name: "DEFAULT"}}
 	for id := ports.KeyspaceID(1); id < 200; id++ {
 		all = append(all, ports.Keyspace{ID: id, Name: fmt.Sprint("k", id)})
@@ -47,7 +47,7 @@ func TestManyKeyspaces(t *testing.T) {
 	cluster, err := serve.Start(w, serve.Config{})
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
-	r := &rig{t: t, clock: clock.New()}
+	r := &fixture{t: t, clock: clock.New()}
 	r.client, err = pd.Open(t.Context(), pd.Config{Endpoints: []string{cluster.PD()}, Clock: r.clock})
 	require.NoError(t, err)
 	t.Cleanup(func() {
@@ -59,11 +59,11 @@ func TestManyKeyspaces(t *testing.T) {
 	require.Equal(t, all, reply.Keyspaces)
 }
 
-// TestSlowCreation: PD answers the creation of a keyspace when its regions are split, for which it waits up to 30 s.
-func TestSlowCreation(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// PD responds to a keyspace creation only after splitting its regions, which it waits for up to 30 s.
+func TestSlowKeyspaceCreationSucceeds(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		r := n.open(t, n.pd(t))
-		// The connection for gRPC exists. New ones reach the HTTP server.
+		// The gRPC connection already exists. Redirect new connections to the HTTP server.
 		listener, address := n.listen()
 		n.mu.Lock()
 		n.listeners[r.pd.address] = n.listeners[address]

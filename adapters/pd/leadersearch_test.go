@@ -22,10 +22,10 @@ import (
 
 // tryOpen opens and closes a client, and returns how long opening took.
 func (n *network) tryOpen(ctx context.Context, endpoints ...string) (time.Duration, error) {
-	ticks := clock.New()
-	defer ticks.Close()
+	clk := clock.New()
+	defer clk.Close()
 	began := time.Now()
-	c, err := pd.Open(ctx, pd.Config{Endpoints: endpoints, Clock: ticks}.WithDial(n.dial))
+	c, err := pd.Open(ctx, pd.Config{Endpoints: endpoints, Clock: clk}.WithDial(n.dial))
 	took := time.Since(began)
 	if err == nil {
 		c.Close()
@@ -33,9 +33,9 @@ func (n *network) tryOpen(ctx context.Context, endpoints ...string) (time.Durati
 	return took, err
 }
 
-// TestAllRefuse: if every endpoint refuses connections, Open fails after a second with the reason of each.
-func TestAllRefuse(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// If every endpoint refuses connections, Open fails after a second and reports the reason for each endpoint.
+func TestOpenFailsIfAllEndpointsRefuse(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		took, err := n.tryOpen(t.Context(), "a:1", "b:2")
 		require.ErrorContains(t, err, "PD endpoints: a:1: no server at a:1; b:2: no server at b:2")
 		require.Less(t, took, 2*time.Second)
@@ -44,9 +44,9 @@ func TestAllRefuse(t *testing.T) {
 	})
 }
 
-// TestRestart: Open succeeds if a PD refuses connections for a moment.
-func TestRestart(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// Open succeeds if PD refuses connections briefly, as during a restart.
+func TestOpenSurvivesPDRestart(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		listener := n.listeners[p.address]
 		delete(n.listeners, p.address)
@@ -61,9 +61,9 @@ func TestRestart(t *testing.T) {
 	})
 }
 
-// TestOneEndpointOfThree: endpoints that refuse or do not answer delay Open by a second at most.
-func TestOneEndpointOfThree(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// Endpoints that refuse connections or do not respond delay Open by at most a second.
+func TestOpenNeedsOnlyOneWorkingEndpoint(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p, mute := n.pd(t), n.pd(t)
 		mute.do(func() { mute.silentMembers, mute.silent = true, true })
 		took, err := n.tryOpen(t.Context(), "a:1", mute.address, p.address)
@@ -72,9 +72,9 @@ func TestOneEndpointOfThree(t *testing.T) {
 	})
 }
 
-// TestSilentEndpoint: if a server accepts connections but does not answer, Open waits until the context ends.
-func TestSilentEndpoint(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// If a server accepts connections but does not respond, Open waits until its context is done.
+func TestOpenWaitsForUnresponsiveEndpoint(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		p.do(func() { p.silentMembers, p.silent = true, true })
 		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
@@ -86,16 +86,15 @@ func TestSilentEndpoint(t *testing.T) {
 
 		ctx, cancel = context.WithTimeout(t.Context(), time.Minute)
 		defer cancel()
-		n.slow = time.Hour
+		n.acceptDelay = time.Hour
 		_, err = n.tryOpen(ctx, "a:1")
 		require.EqualError(t, err, "PD endpoint a:1: no answer")
 	})
 }
 
-// TestAdvertisedAddress: PD answers, but advertises an address for its leader that cannot be reached. The error
-// contains that address.
-func TestAdvertisedAddress(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// PD responds, but advertises an unreachable leader address. The error must contain that address.
+func TestOpenReportsUnreachableLeaderAddress(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		p.do(func() { p.member = "pd0:2379" })
 		took, err := n.tryOpen(t.Context(), p.address)
@@ -105,9 +104,9 @@ func TestAdvertisedAddress(t *testing.T) {
 	})
 }
 
-// TestAnotherService: the server at the endpoint speaks gRPC but is not PD, a TiKV store for example.
-func TestAnotherService(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// The server at the endpoint speaks gRPC but is not PD. It could be a TiKV store, for example.
+func TestOpenDetectsServerThatIsNotPD(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		listener, address := n.listen()
 		server := grpc.NewServer()
 		go server.Serve(listener)
@@ -117,24 +116,23 @@ func TestAnotherService(t *testing.T) {
 	})
 }
 
-// refusingPD answers GetMembers with an error, in the header or as a status.
-type refusingPD struct {
+// failingPD responds to GetMembers with an error, in the header or as a gRPC status.
+type failingPD struct {
 	pdpb.UnimplementedPDServer
 	header *pdpb.Error
 	status error
 }
 
-func (p *refusingPD) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.GetMembersResponse, error) {
+func (p *failingPD) GetMembers(context.Context, *pdpb.GetMembersRequest) (*pdpb.GetMembersResponse, error) {
 	return &pdpb.GetMembersResponse{Header: &pdpb.ResponseHeader{ClusterId: clusterID, Error: p.header}}, p.status
 }
 
-// TestRefusedOpening: the error of Open contains the text of PD's error.
-func TestRefusedOpening(t *testing.T) {
-	for _, p := range []*refusingPD{
+func TestOpenErrorContainsPDMessage(t *testing.T) {
+	for _, p := range []*failingPD{
 		{header: &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: "etcd is busy"}},
 		{status: status.Error(codes.Unknown, "etcd is busy")},
 	} {
-		virtual(t, func(t *testing.T, n *network) {
+		inVirtualTime(t, func(t *testing.T, n *network) {
 			listener, address := n.listen()
 			server := grpc.NewServer()
 			pdpb.RegisterPDServer(server, p)
@@ -148,9 +146,8 @@ func TestRefusedOpening(t *testing.T) {
 	}
 }
 
-// TestNoLeader: Open waits while the members elect a leader.
-func TestNoLeader(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+func TestOpenWaitsForLeaderElection(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)
 		elect := func(leader string) {
 			for _, p := range []*fakePD{first, second} {
@@ -169,28 +166,27 @@ func TestNoLeader(t *testing.T) {
 	})
 }
 
-// TestSlowAccept: a PD that takes five seconds to accept a connection is reached over the first one, by Open and after
-// a lost connection.
-func TestSlowAccept(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// PD takes five seconds to accept a connection. The first attempt must succeed, both in Open and after a lost
+// connection.
+func TestSlowAcceptDoesNotTimeOut(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
-		n.slow = 5 * time.Second
+		n.acceptDelay = 5 * time.Second
 		took, err := n.tryOpen(t.Context(), p.address)
 		require.NoError(t, err)
 		require.Less(t, took, 6*time.Second)
 		require.Equal(t, 1, n.connections())
 
 		r := n.open(t, p)
-		r.served(r.askAll(time.Minute))
-		n.drop()
+		r.requireServed(r.requestAll(time.Minute))
+		n.blackhole()
 		lost := r.clock.Now()
 		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 		require.Less(t, r.clock.Now().Sub(lost), 10*time.Second)
 	})
 }
 
-// TestReasonsOfTLS: the error of Open says what is wrong with TLS or with the server's certificate.
-func TestReasonsOfTLS(t *testing.T) {
+func TestOpenExplainsTLSFailures(t *testing.T) {
 	authority := certs.New(t)
 	encrypted := grpc.Creds(credentials.NewTLS(authority.Server(tls.NoClientCert)))
 	expired := grpc.Creds(credentials.NewTLS(&tls.Config{
@@ -210,9 +206,9 @@ func TestReasonsOfTLS(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			p := newFakePD(t, c.server...)
-			ticks := clock.New()
-			defer ticks.Close()
-			c.cfg.Endpoints, c.cfg.Clock = []string{p.address}, ticks
+			clk := clock.New()
+			defer clk.Close()
+			c.cfg.Endpoints, c.cfg.Clock = []string{p.address}, clk
 			_, err := pd.Open(t.Context(), c.cfg)
 			require.ErrorContains(t, err, "PD endpoint "+p.address+": ")
 			require.ErrorContains(t, err, c.text)
@@ -220,9 +216,8 @@ func TestReasonsOfTLS(t *testing.T) {
 	}
 }
 
-// TestReplacedCertificates: new connections to PD use the current contents of the files, for the CA and for the
-// client's certificate.
-func TestReplacedCertificates(t *testing.T) {
+// New connections to PD use the current contents of the CA and client certificate files.
+func TestReplacedCertificatesAreReloaded(t *testing.T) {
 	files := certs.In(t.TempDir())
 	start := func(address string) *fakePD {
 		authority := certs.New(t)
@@ -234,18 +229,18 @@ func TestReplacedCertificates(t *testing.T) {
 			grpc.Creds(credentials.NewTLS(authority.Server(tls.RequireAndVerifyClientCert))))
 	}
 	p := start("127.0.0.1:0")
-	ticks := clock.New()
-	defer ticks.Close()
+	clk := clock.New()
+	defer clk.Close()
 	client, err := pd.Open(t.Context(), pd.Config{
-		Endpoints: []string{p.address}, CA: files.CA, Cert: files.Cert, Key: files.Key, Clock: ticks,
+		Endpoints: []string{p.address}, CA: files.CA, Cert: files.Cert, Key: files.Key, Clock: clk,
 	})
 	require.NoError(t, err)
 	defer client.Close()
-	r := &rig{t: t, pd: p, clock: ticks, client: client}
+	r := &fixture{t: t, pd: p, clock: clk, client: client}
 	require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 	p.stop()
 	next := start(p.address)
 	next.do(func() { next.physical = p.physical + 1000 })
 	require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
-	require.Equal(t, ports.EventPlaced, r.ask(ports.Query{Kind: ports.QueryRegion}, time.Minute).Kind)
+	require.Equal(t, ports.EventPlaced, r.query(ports.Query{Kind: ports.QueryRegion}, time.Minute).Kind)
 }

@@ -20,18 +20,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// programEnv is an environment variable with the address of a PD. If it is set, the test binary runs program in place
-// of tests, because the global logger writes to the standard output that a process starts with.
+// programEnv names an environment variable that holds a PD address. If it is set, the test binary runs
+// runLoggingProgram instead of the tests. A child process is needed because the global logger binds to standard output
+// at startup.
 const programEnv = "TIKVX_TEST_PROGRAM"
 
-// program writes log lines before, while and after it has clients, and changes the level and the global logger in
-// between.
-func program(address string) {
-	ticks := clock.New()
-	defer ticks.Close()
+// runLoggingProgram logs before, while and after clients are open. In between it changes the log level and the global
+// logger.
+func runLoggingProgram(address string) {
+	clk := clock.New()
+	defer clk.Close()
 	to := slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelDebug}))
 	open := func(l *slog.Logger) *pd.Client {
-		c, err := pd.Open(context.Background(), pd.Config{Endpoints: []string{address}, Clock: ticks, Logger: l})
+		c, err := pd.Open(context.Background(), pd.Config{Endpoints: []string{address}, Clock: clk, Logger: l})
 		if err != nil {
 			panic(err)
 		}
@@ -45,7 +46,7 @@ func program(address string) {
 	log.Debug("hidden")
 	log.L().With(zap.Int("n", 2)).Error("with fields")
 	derived := log.L().With(zap.Int("n", 3))
-	second := open(slog.New(panicking{}))
+	second := open(slog.New(panickingHandler{}))
 	log.SetLevel(zap.ErrorLevel)
 	log.Info("hidden")
 	log.SetLevel(zap.DebugLevel)
@@ -81,14 +82,14 @@ func program(address string) {
 	fmt.Println("end")
 }
 
-// panicking is a handler that panics.
-type panicking struct{ slog.Handler }
+// panickingHandler is a slog handler that panics on every record.
+type panickingHandler struct{ slog.Handler }
 
 // Enabled implements [slog.Handler].
-func (panicking) Enabled(context.Context, slog.Level) bool { return true }
+func (panickingHandler) Enabled(context.Context, slog.Level) bool { return true }
 
 // Handle implements [slog.Handler].
-func (panicking) Handle(context.Context, slog.Record) error { panic("broken") }
+func (panickingHandler) Handle(context.Context, slog.Record) error { panic("broken") }
 
 // syncer is a buffer with an empty Sync method.
 type syncer struct{ *bytes.Buffer }
@@ -96,8 +97,9 @@ type syncer struct{ *bytes.Buffer }
 // Sync implements zapcore.WriteSyncer.
 func (syncer) Sync() error { return nil }
 
-// TestLog: a program's log is the same with and without clients, and the library's lines are in the log of the client.
-func TestLog(t *testing.T) {
+// The application's log is the same with and without clients. The lines of PD's client library go to the client's
+// logger.
+func TestOnlyLibraryLogLinesAreRedirected(t *testing.T) {
 	p := newFakePD(t)
 	var stdout, stderr bytes.Buffer
 	cmd := exec.Command(os.Args[0])
@@ -124,18 +126,17 @@ func TestLog(t *testing.T) {
 	require.NotContains(t, stderr.String(), "log_test")
 }
 
-// TestRepeatedLogLines: while PD cannot be reached, each of the library's lines is logged every ten seconds, to each
-// logger.
-func TestRepeatedLogLines(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// While PD is unreachable, each line of PD's client library is logged once every ten seconds to each logger.
+func TestRepeatedLogLinesAreRateLimited(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
-		ticks := clock.New()
-		defer ticks.Close()
+		clk := clock.New()
+		defer clk.Close()
 		var logs [2]bytes.Buffer
 		var clients []*pd.Client
 		for i := range logs {
 			c, err := pd.Open(t.Context(), pd.Config{
-				Endpoints: []string{p.address}, Clock: ticks, Logger: slog.New(slog.NewTextHandler(&logs[i], nil)),
+				Endpoints: []string{p.address}, Clock: clk, Logger: slog.New(slog.NewTextHandler(&logs[i], nil)),
 			}.WithDial(n.dial))
 			require.NoError(t, err)
 			clients = append(clients, c)
@@ -143,8 +144,8 @@ func TestRepeatedLogLines(t *testing.T) {
 		delete(n.listeners, p.address)
 		p.stop()
 		for range 300 {
-			r := &rig{t: t, pd: p, clock: ticks, client: clients[0]}
-			require.Equal(t, ports.EventRefused, r.ask(ports.Query{Kind: ports.QueryRegion}, 200*time.Millisecond).Kind)
+			r := &fixture{t: t, pd: p, clock: clk, client: clients[0]}
+			require.Equal(t, ports.EventRefused, r.query(ports.Query{Kind: ports.QueryRegion}, 200*time.Millisecond).Kind)
 			time.Sleep(200 * time.Millisecond) // in virtual time
 		}
 		for i, c := range clients {

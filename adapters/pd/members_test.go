@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// askAll requests a timestamp, a region and a safe point.
-func (r *rig) askAll(deadline time.Duration) porttest.Mailbox {
+// requestAll requests a timestamp, a region and a safe point.
+func (r *fixture) requestAll(deadline time.Duration) porttest.Mailbox {
 	box := make(porttest.Mailbox, 3)
 	at := r.clock.Now().Add(deadline)
 	r.client.Timestamp(at, ports.Tok{}, box)
@@ -24,8 +24,8 @@ func (r *rig) askAll(deadline time.Duration) porttest.Mailbox {
 	return box
 }
 
-// served expects answers to all requests.
-func (r *rig) served(box porttest.Mailbox) {
+// requireServed asserts that all requests posting to box succeed.
+func (r *fixture) requireServed(box porttest.Mailbox) {
 	r.t.Helper()
 	for range cap(box) {
 		ev := box.Next(r.t)
@@ -33,32 +33,32 @@ func (r *rig) served(box porttest.Mailbox) {
 	}
 }
 
-// TestLostConnection: requests on a lost connection are sent again over a new one after three seconds.
-func TestLostConnection(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// Requests on a lost connection are resent over a new connection after three seconds.
+func TestLostConnectionIsReplaced(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		r := n.open(t, n.pd(t))
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		require.Equal(t, 1, n.connections())
-		n.drop()
+		n.blackhole()
 		lost := r.clock.Now()
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		require.Greater(t, n.connections(), 1)
 		require.Less(t, r.clock.Now().Sub(lost), 4*time.Second)
 	})
 }
 
-// TestStoppedPD: if PD refuses connections, the cause contains its address and the reason.
-func TestStoppedPD(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// If PD refuses connections, the cause contains its address and the reason.
+func TestStoppedPDIsReportedWithAddress(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		delete(n.listeners, p.address)
 		p.stop()
-		for box := r.askAll(5 * time.Second); len(box) < cap(box); { // these may fail with the old connection
+		for box := r.requestAll(5 * time.Second); len(box) < cap(box); { // these may fail with the old connection
 			time.Sleep(time.Second)
 		}
-		box := r.askAll(5 * time.Second)
+		box := r.requestAll(5 * time.Second)
 		for range cap(box) {
 			ev := box.Next(t)
 			require.Equal(t, ports.CauseConnection, ev.Cause.Kind, ev.Cause.Text)
@@ -67,29 +67,29 @@ func TestStoppedPD(t *testing.T) {
 	})
 }
 
-// TestIdleConnection: a connection that is lost while no request is in flight is replaced before the next one.
-func TestIdleConnection(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// A connection that is lost while no request is in flight is replaced before the next request.
+func TestLostIdleConnectionIsReplaced(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		r := n.open(t, n.pd(t))
-		r.served(r.askAll(time.Minute))
-		n.drop()
+		r.requireServed(r.requestAll(time.Minute))
+		n.blackhole()
 		time.Sleep(20 * time.Second)
-		asked := r.clock.Now()
-		r.served(r.askAll(time.Minute))
-		require.Less(t, r.clock.Now().Sub(asked), time.Second)
+		start := r.clock.Now()
+		r.requireServed(r.requestAll(time.Minute))
+		require.Less(t, r.clock.Now().Sub(start), time.Second)
 	})
 }
 
-// TestShortDeadlines: a lost connection is detected even if all deadlines are shorter than PD's time limit.
-func TestShortDeadlines(t *testing.T) {
-	for name, ask := range map[string]func(*rig, ports.Instant, ports.Sink){
-		"timestamps": func(r *rig, at ports.Instant, s ports.Sink) { r.client.Timestamp(at, ports.Tok{}, s) },
-		"regions": func(r *rig, at ports.Instant, s ports.Sink) {
+// A lost connection is detected even if all deadlines are shorter than Config.Timeout.
+func TestLostConnectionIsDetectedWithShortDeadlines(t *testing.T) {
+	for name, ask := range map[string]func(*fixture, ports.Instant, ports.Sink){
+		"timestamps": func(r *fixture, at ports.Instant, s ports.Sink) { r.client.Timestamp(at, ports.Tok{}, s) },
+		"regions": func(r *fixture, at ports.Instant, s ports.Sink) {
 			r.client.Ask(&ports.Query{Kind: ports.QueryRegion}, at, ports.Tok{}, s)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtual(t, func(t *testing.T, n *network) {
+			inVirtualTime(t, func(t *testing.T, n *network) {
 				r := n.open(t, n.pd(t))
 				box := make(porttest.Mailbox, 1)
 				once := func(deadline time.Duration) ports.EventKind {
@@ -97,7 +97,7 @@ func TestShortDeadlines(t *testing.T) {
 					return box.Next(t).Kind
 				}
 				require.NotEqual(t, ports.EventRefused, once(time.Minute))
-				n.drop()
+				n.blackhole()
 				lost := r.clock.Now()
 				for once(20*time.Millisecond) == ports.EventRefused {
 					require.Less(t, r.clock.Now().Sub(lost), 4*time.Second)
@@ -108,41 +108,40 @@ func TestShortDeadlines(t *testing.T) {
 	}
 }
 
-// TestNewLeader: the leader stops answering, and another member becomes the leader.
-func TestNewLeader(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// The leader stops responding, and another member becomes the leader.
+func TestFailoverFromUnresponsiveLeader(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)
 		r := n.open(t, first)
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		first.do(func() { first.silent, first.silentMembers = true, true })
 		second.do(func() { second.leader, second.physical = second.address, second.physical+1000 })
 		stopped := r.clock.Now()
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		require.Less(t, r.clock.Now().Sub(stopped), 5*time.Second)
-		require.NotEmpty(t, second.sizes())
+		require.NotEmpty(t, second.batchSizes())
 	})
 }
 
-// TestMovedLeader: a member refuses a request because it has lost the leadership. The request is sent to the new
-// leader.
-func TestMovedLeader(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// A member rejects a request because it has lost the leadership. The request is resent to the new leader.
+func TestRequestsFollowLeaderTransfer(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)
 		r := n.open(t, first)
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		for _, p := range []*fakePD{first, second} {
 			p.do(func() { p.leader, p.physical = second.address, p.physical+1000 })
 		}
-		first.do(func() { first.refuse = status.Error(codes.Unavailable, "not leader") })
-		asked := r.clock.Now()
-		r.served(r.askAll(time.Minute))
-		require.Less(t, r.clock.Now().Sub(asked), 100*time.Millisecond)
+		first.do(func() { first.requestErr = status.Error(codes.Unavailable, "not leader") })
+		start := r.clock.Now()
+		r.requireServed(r.requestAll(time.Minute))
+		require.Less(t, r.clock.Now().Sub(start), 100*time.Millisecond)
 	})
 }
 
-// TestSlowRequest: a request that takes long does not end a connection on which others are answered.
-func TestSlowRequest(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// A slow request does not close a connection on which other requests get responses.
+func TestSlowRequestKeepsConnection(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		p.do(func() { p.slowStores = true })
@@ -159,44 +158,41 @@ func TestSlowRequest(t *testing.T) {
 	})
 }
 
-// TestOtherCluster: the PD of another cluster gets the address of the only member. Requests fail at once, until the
-// right PD has the address again.
-func TestOtherCluster(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// Another cluster's PD takes over the address of the only member. Requests fail at once until the right PD is back.
+func TestClusterMismatchFailsFast(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		p.do(func() { p.cluster = 99 })
-		asked := r.clock.Now()
-		box := r.askAll(time.Minute)
+		start := r.clock.Now()
+		box := r.requestAll(time.Minute)
 		for range cap(box) {
 			ev := box.Next(t)
 			require.Equal(t, ports.CauseOtherCluster, ev.Cause.Kind, ev.Cause.Text)
 			require.Contains(t, ev.Cause.Text, "99")
 		}
-		require.Less(t, r.clock.Now().Sub(asked), time.Second)
+		require.Less(t, r.clock.Now().Sub(start), time.Second)
 		p.do(func() { p.cluster = clusterID })
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 	})
 }
 
-// TestOtherClusterAndSilentMember: if one member belongs to another cluster and the second does not answer, the cause
-// is one for which requests are repeated.
-func TestOtherClusterAndSilentMember(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// If one member belongs to another cluster and the second does not respond, the cause is retryable.
+func TestPartialClusterMismatchIsRetryable(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)
 		r := n.open(t, first)
-		r.served(r.askAll(time.Minute))
+		r.requireServed(r.requestAll(time.Minute))
 		first.do(func() { first.cluster = 99 })
 		second.do(func() { second.silentMembers, second.silent = true, true })
-		ev := r.ask(ports.Query{Kind: ports.QueryRegion}, time.Minute)
+		ev := r.query(ports.Query{Kind: ports.QueryRegion}, time.Minute)
 		require.Equal(t, ports.CauseConnection, ev.Cause.Kind, ev.Cause.Text)
 	})
 }
 
-// TestClustersOfEndpoints: Open refuses endpoints of two clusters at once.
-func TestClustersOfEndpoints(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+func TestOpenRejectsEndpointsOfTwoClusters(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pd(t), n.pd(t)
 		second.do(func() { second.cluster = 99 })
 		c := clock.New()
@@ -210,18 +206,18 @@ func TestClustersOfEndpoints(t *testing.T) {
 	})
 }
 
-// TestSilentFromTheStart: if the first request on a new stream is not answered, the leader is given up after three
-// seconds, even if only one call with a long deadline waits.
-func TestSilentFromTheStart(t *testing.T) {
+// If the first request on a new stream gets no response, the client refreshes the leader after three seconds, even if
+// the only waiting call has a long deadline.
+func TestUnresponsiveNewStreamTimesOut(t *testing.T) {
 	for name, served := range map[string]bool{"first stream": false, "later stream": true} {
 		t.Run(name, func(t *testing.T) {
-			virtual(t, func(t *testing.T, n *network) {
+			inVirtualTime(t, func(t *testing.T, n *network) {
 				first, second := n.pair(t)
 				r := n.open(t, first)
 				if served {
 					require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
-					first.do(func() { first.refuse = status.Error(codes.Unavailable, "not ready") })
-					time.AfterFunc(time.Second, func() { first.do(func() { first.silent, first.refuse = true, nil }) })
+					first.do(func() { first.requestErr = status.Error(codes.Unavailable, "not ready") })
+					time.AfterFunc(time.Second, func() { first.do(func() { first.silent, first.requestErr = true, nil }) })
 				} else {
 					first.silence()
 				}
@@ -230,10 +226,10 @@ func TestSilentFromTheStart(t *testing.T) {
 						p.do(func() { p.leader, p.physical = second.address, p.physical+1000 })
 					}
 				})
-				asked := r.clock.Now()
+				start := r.clock.Now()
 				ev := r.timestamp()
 				require.Equal(t, ports.EventTimestamp, ev.Kind, ev.Cause.Text)
-				require.Less(t, r.clock.Now().Sub(asked), 5*time.Second)
+				require.Less(t, r.clock.Now().Sub(start), 5*time.Second)
 			})
 		})
 	}

@@ -15,11 +15,11 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// balancer is a network in which one stable address leads to some member of PD.
+// balancer is a network with a load balancer, which routes stableAddress to one PD member.
 type balancer struct {
 	*network
-	mu     sync.Mutex
-	behind string
+	mu      sync.Mutex
+	backend string
 	// dials counts the attempts to connect, by address.
 	dials map[string]int
 }
@@ -30,20 +30,20 @@ func (b *balancer) dial(ctx context.Context, address string) (net.Conn, error) {
 	b.mu.Lock()
 	b.dials[address]++
 	if address == stableAddress {
-		address = b.behind
+		address = b.backend
 	}
 	b.mu.Unlock()
 	return b.network.dial(ctx, address)
 }
 
-func (b *balancer) leadTo(p *fakePD) {
+func (b *balancer) routeTo(p *fakePD) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	b.behind = p.address
+	b.backend = p.address
 }
 
-// dialsIn waits, and returns the attempts to connect in that time.
-func (b *balancer) dialsIn(d time.Duration) map[string]int {
+// dialsDuring sleeps for d, and returns the connection attempts made in that time, by address.
+func (b *balancer) dialsDuring(d time.Duration) map[string]int {
 	b.mu.Lock()
 	clear(b.dials)
 	b.mu.Unlock()
@@ -56,9 +56,9 @@ func (b *balancer) dialsIn(d time.Duration) map[string]int {
 }
 
 // openBalanced opens a client with the stable address.
-func openBalanced(t *testing.T, n *network, p *fakePD) (*rig, *balancer) {
-	b := &balancer{network: n, behind: p.address, dials: map[string]int{}}
-	r := &rig{t: t, pd: p, clock: clock.New()}
+func openBalanced(t *testing.T, n *network, p *fakePD) (*fixture, *balancer) {
+	b := &balancer{network: n, backend: p.address, dials: map[string]int{}}
+	r := &fixture{t: t, pd: p, clock: clock.New()}
 	var err error
 	r.client, err = pd.Open(t.Context(), pd.Config{Endpoints: []string{stableAddress}, Clock: r.clock}.WithDial(b.dial))
 	require.NoError(t, err)
@@ -66,7 +66,7 @@ func openBalanced(t *testing.T, n *network, p *fakePD) (*rig, *balancer) {
 		r.close()
 		r.clock.Close()
 	})
-	r.served(r.askAll(time.Minute))
+	r.requireServed(r.requestAll(time.Minute))
 	return r, b
 }
 
@@ -76,48 +76,48 @@ func TestEndpointsAreAskedAgainWhenAllMembersAreReplaced(t *testing.T) {
 		"silent":  func(p *fakePD) { p.do(func() { p.silent, p.silentMembers = true, true }) },
 	} {
 		t.Run(name, func(t *testing.T) {
-			virtual(t, func(t *testing.T, n *network) {
+			inVirtualTime(t, func(t *testing.T, n *network) {
 				first, second := n.pair(t)
 				r, b := openBalanced(t, n, first)
 				next := n.pd(t)
 				next.do(func() { next.physical += 1000 })
-				b.leadTo(next)
+				b.routeTo(next)
 				remove(first)
 				remove(second)
 				removed := r.clock.Now()
 				require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 				require.Less(t, r.clock.Now().Sub(removed), 8*time.Second)
-				r.served(r.askAll(time.Minute))
+				r.requireServed(r.requestAll(time.Minute))
 
 				time.Sleep(time.Minute)
-				require.Empty(t, b.dialsIn(5*time.Minute), "former members are forgotten")
+				require.Empty(t, b.dialsDuring(5*time.Minute), "former members are forgotten")
 			})
 		})
 	}
 }
 
 func TestEndpointThatLeadsToAnotherClusterIsIgnored(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		own, other := n.pd(t), n.pd(t)
 		other.do(func() { other.cluster = 99 })
 		r, b := openBalanced(t, n, own)
-		b.leadTo(other)
+		b.routeTo(other)
 		own.stop()
 		box := make(porttest.Mailbox, 1)
 		r.client.Timestamp(r.clock.Now().Add(5*time.Second), ports.Tok{}, box)
 		require.Equal(t, ports.EventRefused, box.Next(t).Kind)
-		require.Empty(t, other.sizes())
-		require.NotContains(t, b.dialsIn(time.Minute), other.address)
+		require.Empty(t, other.batchSizes())
+		require.NotContains(t, b.dialsDuring(time.Minute), other.address)
 	})
 }
 
 func TestFollowerThatIsDownIsDialledRarely(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)
 		r, b := openBalanced(t, n, first)
 		second.stop()
 		time.Sleep(2 * time.Minute)
-		require.LessOrEqual(t, b.dialsIn(10 * time.Minute)[second.address], 10)
-		r.served(r.askAll(time.Minute))
+		require.LessOrEqual(t, b.dialsDuring(10 * time.Minute)[second.address], 10)
+		r.requireServed(r.requestAll(time.Minute))
 	})
 }

@@ -24,12 +24,12 @@ type network struct {
 	mu        sync.Mutex
 	listeners map[string]*bufconn.Listener
 	conns     []*conn
-	// slow is how long servers take to accept a connection.
-	slow time.Duration
+	// acceptDelay is how long servers take to accept a connection.
+	acceptDelay time.Duration
 }
 
-// virtual runs a test in virtual time.
-func virtual(t *testing.T, test func(t *testing.T, n *network)) {
+// inVirtualTime runs a test with an in-memory network, in virtual time.
+func inVirtualTime(t *testing.T, test func(t *testing.T, n *network)) {
 	t.Helper()
 	synctest.Test(t, func(t *testing.T) { test(t, &network{listeners: map[string]*bufconn.Listener{}}) })
 }
@@ -54,14 +54,14 @@ func (n *network) pd(t *testing.T) *fakePD {
 func (n *network) pair(t *testing.T) (first, second *fakePD) {
 	first, second = n.pd(t), n.pd(t)
 	for _, p := range []*fakePD{first, second} {
-		p.do(func() { p.others, p.leader = []string{first.address, second.address}, first.address })
+		p.do(func() { p.allMembers, p.leader = []string{first.address, second.address}, first.address })
 	}
 	return first, second
 }
 
 // open opens a client of a PD.
-func (n *network) open(t *testing.T, p *fakePD) *rig {
-	r := &rig{t: t, pd: p, clock: clock.New()}
+func (n *network) open(t *testing.T, p *fakePD) *fixture {
+	r := &fixture{t: t, pd: p, clock: clock.New()}
 	var err error
 	r.client, err = pd.Open(t.Context(), pd.Config{Endpoints: []string{p.address}, Clock: r.clock}.WithDial(n.dial))
 	require.NoError(t, err)
@@ -75,10 +75,10 @@ func (n *network) open(t *testing.T, p *fakePD) *rig {
 
 func (n *network) dial(ctx context.Context, address string) (net.Conn, error) {
 	n.mu.Lock()
-	listener, slow := n.listeners[address], n.slow
+	listener, delay := n.listeners[address], n.acceptDelay
 	n.mu.Unlock()
 	select {
-	case <-time.After(slow):
+	case <-time.After(delay):
 	case <-ctx.Done():
 		return nil, ctx.Err()
 	}
@@ -111,8 +111,8 @@ func (n *network) connections() int {
 	return len(n.conns)
 }
 
-// drop discards the data of all existing connections from now on, as a firewall does that has lost its state.
-func (n *network) drop() {
+// blackhole silently discards all further data on the existing connections, like a firewall that has lost its state.
+func (n *network) blackhole() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	for _, c := range n.conns {

@@ -13,11 +13,11 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// After a pause of the process, answers that have waited in the socket are read: the connection stays. It is replaced
-// if PD is silent for another second.
-func TestPauseIsNoSilenceOfPD(t *testing.T) {
+// After a process pause, the client reads the responses that waited in the socket and keeps the connection. It replaces
+// the connection only if PD does not respond for another second.
+func TestProcessPauseDoesNotTimeOutPD(t *testing.T) {
 	for silence, replaced := range map[time.Duration]bool{500 * time.Millisecond: false, 1500 * time.Millisecond: true} {
-		virtual(t, func(t *testing.T, n *network) {
+		inVirtualTime(t, func(t *testing.T, n *network) {
 			p, clock := n.pd(t), dialtest.NewClock()
 			client, err := pd.Open(t.Context(), pd.Config{Endpoints: []string{p.address}, Clock: clock}.WithDial(n.dial))
 			require.NoError(t, err)

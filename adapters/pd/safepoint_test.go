@@ -21,7 +21,7 @@ func (p *fakePD) GetGCState(context.Context, *pdpb.GetGCStateRequest) (*pdpb.Get
 	if !p.gcStates {
 		return nil, status.Error(codes.Unimplemented, "unknown method GetGCState")
 	}
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	p.stateReads++
@@ -40,7 +40,7 @@ func (p *fakePD) GetGCSafePoint(
 ) (*pdpb.GetGCSafePointResponse, error) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if err := p.enter(); err != nil {
+	if err := p.admit(); err != nil {
 		return nil, err
 	}
 	r := &pdpb.GetGCSafePointResponse{Header: p.header(), SafePoint: 1}
@@ -63,9 +63,9 @@ func (p *fakePD) SetGCBarrier(_ context.Context, req *pdpb.SetGCBarrierRequest) 
 	return r, nil
 }
 
-// TestBarrierAfterUpgrade: no barrier is set at a timestamp whose garbage was collected before PD had GC states.
-func TestBarrierAfterUpgrade(t *testing.T) {
-	r := newRig(t)
+// After an upgrade to a PD with GC states, a GC barrier below the old GC safe point is rejected.
+func TestBarrierBelowOldGCSafePointIsRejected(t *testing.T) {
+	r := newFixture(t)
 	set := func(kind ports.AdminKind, ts ports.Timestamp) ports.AdminRefusal {
 		return r.administer(ports.AdminRequest{
 			Kind: kind, Keyspace: ports.NullKeyspace, Name: "b", TS: ts, TTL: time.Hour,
@@ -92,7 +92,7 @@ func TestSafePointContract(t *testing.T) {
 		states := c.states
 		t.Run(name, func(t *testing.T) {
 			porttest.SafePoints(t, func(t *testing.T) *porttest.SafePointRig {
-				r := newRig(t)
+				r := newFixture(t)
 				r.pd.do(func() { r.pd.gcStates, r.pd.upgraded = states, c.upgraded })
 				return &porttest.SafePointRig{
 					Host: r.host(), Source: r.client, Collected: !states,

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// operators are those of the fake PD, by region.
+// operators holds the fake PD's operators, by region ID.
 var operators = map[uint64]*pdpb.GetOperatorResponse{
 	1: {Desc: []byte("scatter-region"), Status: pdpb.OperatorStatus_RUNNING},
 	2: {Desc: []byte("scatter-region"), Status: pdpb.OperatorStatus_SUCCESS},
@@ -21,7 +21,7 @@ var operators = map[uint64]*pdpb.GetOperatorResponse{
 // needsNoMove is a region that is scattered without an operator.
 const needsNoMove = 6
 
-// ScatterRegion answers as PD does before 8.5.5: with a percentage, and without the regions that have failed.
+// ScatterRegion responds like PD before 8.5.5: with the finished percentage, and without the failed regions.
 func (p *fakePD) ScatterRegion(_ context.Context, req *pdpb.ScatterRegionRequest) (*pdpb.ScatterRegionResponse, error) {
 	failed := 0
 	for _, id := range req.GetRegionsId() {
@@ -34,7 +34,7 @@ func (p *fakePD) ScatterRegion(_ context.Context, req *pdpb.ScatterRegionRequest
 	}, nil
 }
 
-// GetOperator returns the present or the last operator of a region.
+// GetOperator returns the current or the last operator of a region.
 func (p *fakePD) GetOperator(_ context.Context, req *pdpb.GetOperatorRequest) (*pdpb.GetOperatorResponse, error) {
 	op := operators[req.GetRegionId()]
 	r := &pdpb.GetOperatorResponse{Header: p.header(), Desc: op.GetDesc(), Status: op.GetStatus()}
@@ -44,9 +44,9 @@ func (p *fakePD) GetOperator(_ context.Context, req *pdpb.GetOperatorRequest) (*
 	return r, nil
 }
 
-// TestScatterWithoutFailedRegions: regions that PD has not scattered are reported, also if PD does not name them.
-func TestScatterWithoutFailedRegions(t *testing.T) {
-	r := newRig(t)
+// Regions that PD has not scattered are reported, even if PD's response does not list them.
+func TestScatterFindsFailedRegionsOnOldPD(t *testing.T) {
+	r := newFixture(t)
 	failed := func(ids ...ports.RegionID) []ports.RegionID {
 		return r.administer(ports.AdminRequest{Kind: ports.AdminScatter, Regions: ids, Group: "g"}).Failed
 	}

@@ -19,16 +19,17 @@ import (
 )
 
 // timestamp requests one timestamp.
-func (r *rig) timestamp() ports.Event {
+func (r *fixture) timestamp() ports.Event {
 	r.t.Helper()
 	box := make(porttest.Mailbox, 1)
 	r.client.Timestamp(r.clock.Now().Add(time.Minute), ports.Tok{}, box)
 	return box.Next(r.t)
 }
 
-// TestReasonBeforeDeadline: a caller gives up at its deadline. If PD cannot be reached, it gets the reason before.
-func TestReasonBeforeDeadline(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// A caller gives up at its deadline, so if PD is unreachable the call must fail with the cause shortly before the
+// deadline.
+func TestCauseIsReportedBeforeDeadline(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
@@ -50,10 +51,10 @@ func TestReasonBeforeDeadline(t *testing.T) {
 	})
 }
 
-// TestSharedRequests: while one request is in flight, calls wait and share the next one, which is sent earlier if the
-// answer is late.
-func TestSharedRequests(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// Calls that arrive while a request is in flight share the next request. That request is sent early if the response is
+// late.
+func TestTimestampCallsAreBatched(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
@@ -71,7 +72,7 @@ func TestSharedRequests(t *testing.T) {
 		for range calls {
 			require.Equal(t, ports.EventTimestamp, box.Next(t).Kind)
 		}
-		require.Equal(t, []uint32{1, 1, calls - 1}, p.sizes())
+		require.Equal(t, []uint32{1, 1, calls - 1}, p.batchSizes())
 
 		p.silence()
 		ask()
@@ -83,21 +84,21 @@ func TestSharedRequests(t *testing.T) {
 		for range 2 * calls {
 			require.Equal(t, ports.EventTimestamp, box.Next(t).Kind)
 		}
-		sizes := p.sizes()[3:]
+		sizes := p.batchSizes()[3:]
 		require.Equal(t, []uint32{1, calls - 1, 1, calls - 1}, sizes)
 	})
 }
 
-// TestSlowNetwork: an answer that takes as long as most others is not late.
-func TestSlowNetwork(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// A response with the usual latency is not late, even on a slow network, so calls are still batched.
+func TestBatchingAdaptsToSlowNetwork(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		p.do(func() { p.delay = 100 * time.Millisecond })
 		for range 30 {
 			require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 		}
-		before := len(p.sizes())
+		before := len(p.batchSizes())
 		const calls = 50
 		box := make(porttest.Mailbox, calls)
 		for range calls {
@@ -107,13 +108,12 @@ func TestSlowNetwork(t *testing.T) {
 		for range calls {
 			require.Equal(t, ports.EventTimestamp, box.Next(t).Kind)
 		}
-		require.LessOrEqual(t, len(p.sizes())-before, 6)
+		require.LessOrEqual(t, len(p.batchSizes())-before, 6)
 	})
 }
 
-// TestManyCalls: the number of timestamps of one request is limited.
-func TestManyCalls(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+func TestTimestampBatchSizeIsLimited(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		const calls = 25_000
@@ -130,15 +130,15 @@ func TestManyCalls(t *testing.T) {
 			require.False(t, seen[ev.TS])
 			seen[ev.TS] = true
 		}
-		for _, n := range p.sizes() {
+		for _, n := range p.batchSizes() {
 			require.LessOrEqual(t, n, uint32(10_000))
 		}
 	})
 }
 
-// TestClockSetBack: PD allocates old timestamps again. Calls fail until it has passed the last one.
-func TestClockSetBack(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// PD allocates old timestamps again. Calls fail until PD has passed the highest earlier timestamp.
+func TestTimestampsNeverGoBackwards(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		newest := r.timestamp().TS
@@ -162,21 +162,21 @@ func TestClockSetBack(t *testing.T) {
 			require.Greater(t, ts, newest)
 			newest = ts
 		}
-		// The same from a new leader, over another stream.
-		p.do(func() { p.refuse = status.Error(codes.Unavailable, "not leader") })
-		box := r.askAll(100 * time.Millisecond)
+		// The check also applies to a new leader, on a new stream.
+		p.do(func() { p.requestErr = status.Error(codes.Unavailable, "not leader") })
+		box := r.requestAll(100 * time.Millisecond)
 		for range cap(box) {
 			require.Equal(t, ports.CauseConnection, box.Next(t).Cause.Kind)
 		}
-		p.do(func() { p.refuse = nil })
+		p.do(func() { p.requestErr = nil })
 		back(5000)
 		require.Equal(t, ports.CauseRejected, r.timestamp().Cause.Kind)
 	})
 }
 
-// TestMalformedAnswers: if an answer has a wrong number of timestamps, none of them is used.
-func TestMalformedAnswers(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// If a response has the wrong number of timestamps, none of them is used.
+func TestWrongTimestampCountIsRejected(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
@@ -190,21 +190,21 @@ func TestMalformedAnswers(t *testing.T) {
 	})
 }
 
-// TestRefusedTimestamps: calls fail at once if waiting cannot help.
-func TestRefusedTimestamps(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// Calls fail at once if a retry cannot help.
+func TestRejectedTimestampsFailFast(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
-		p.do(func() { p.refuse = status.Error(codes.PermissionDenied, "no right to read key 5345435245") })
-		asked := r.clock.Now()
+		p.do(func() { p.requestErr = status.Error(codes.PermissionDenied, "no right to read key 5345435245") })
+		start := r.clock.Now()
 		ev := r.timestamp()
 		require.Equal(t, ports.CauseRejected, ev.Cause.Kind)
 		require.Equal(t, "PD refused: no right to read key ?", ev.Cause.Text)
-		require.Less(t, r.clock.Now().Sub(asked), time.Second)
+		require.Less(t, r.clock.Now().Sub(start), time.Second)
 	})
 }
 
-// timestampService is a server of PD's separate timestamp service.
+// timestampService is a fake server of PD's TSO service.
 type timestampService struct {
 	tsopb.UnimplementedTSOServer
 	pd      *fakePD
@@ -254,13 +254,12 @@ func (s *timestampService) Tso(stream tsopb.TSO_TsoServer) error {
 	}
 }
 
-// TestTimestampService: the client uses the separate timestamp service with its keyspace, and PD's leader once that
-// allocates timestamps again.
-func TestTimestampService(t *testing.T) {
+// The client uses the TSO service with its keyspace, and returns to the PD leader when PD leaves that service mode.
+func TestClientFollowsTSOServiceMode(t *testing.T) {
 	seven := ports.KeyspaceID(7)
 	for name, keyspace := range map[string]*ports.KeyspaceID{"no keyspace": nil, "a keyspace": &seven} {
 		t.Run(name, func(t *testing.T) {
-			virtual(t, func(t *testing.T, n *network) {
+			inVirtualTime(t, func(t *testing.T, n *network) {
 				p := n.pd(t)
 				listener, address := n.listen()
 				s := &timestampService{pd: p, address: address, keyspaces: make(chan uint32, 1)}
@@ -269,7 +268,7 @@ func TestTimestampService(t *testing.T) {
 				go server.Serve(listener)
 				t.Cleanup(server.Stop)
 				p.do(func() { p.service = []string{"http://" + address} })
-				r := &rig{t: t, pd: p, clock: clock.New()}
+				r := &fixture{t: t, pd: p, clock: clock.New()}
 				var err error
 				r.client, err = pd.Open(t.Context(), pd.Config{
 					Endpoints: []string{p.address}, Clock: r.clock, Keyspace: keyspace,
@@ -302,8 +301,8 @@ func TestTimestampService(t *testing.T) {
 	}
 }
 
-// services starts three servers of the timestamp service. The first one serves requests. PD lists them after others.
-func (n *network) services(t *testing.T, p *fakePD, others ...string) {
+// startTSOServers starts three TSO servers, of which the first serves requests. PD lists them after the URLs in others.
+func (n *network) startTSOServers(t *testing.T, p *fakePD, others ...string) {
 	urls := others
 	var serving string
 	for range 3 {
@@ -320,35 +319,34 @@ func (n *network) services(t *testing.T, p *fakePD, others ...string) {
 	p.do(func() { p.service = urls })
 }
 
-// TestLostConnectionsToTimestampService: lost connections to the separate timestamp service and to PD are replaced
-// after three seconds.
-func TestLostConnectionsToTimestampService(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// Lost connections to the TSO service and to PD are replaced after three seconds.
+func TestLostTSOConnectionsAreReplaced(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
-		n.services(t, p)
+		n.startTSOServers(t, p)
 		r := n.open(t, p)
 		for range 4 {
-			asked := r.clock.Now()
+			start := r.clock.Now()
 			require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
-			require.Less(t, r.clock.Now().Sub(asked), 4*time.Second)
-			n.drop()
+			require.Less(t, r.clock.Now().Sub(start), 4*time.Second)
+			n.blackhole()
 		}
 	})
 }
 
-// TestDeadServerOfTimestampService: the first server in PD's list cannot be reached. The client uses the others.
-func TestDeadServerOfTimestampService(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// The first TSO server in PD's list is unreachable. The client uses the other servers.
+func TestDeadTSOServerIsSkipped(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
-		n.services(t, p, "http://gone:2379")
+		n.startTSOServers(t, p, "http://gone:2379")
 		r := n.open(t, p)
-		asked := r.clock.Now()
+		start := r.clock.Now()
 		require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
-		require.Less(t, r.clock.Now().Sub(asked), 4*time.Second)
+		require.Less(t, r.clock.Now().Sub(start), 4*time.Second)
 	})
 }
 
-// lateClock holds its timers back until released is closed, as a busy scheduler does.
+// lateClock delays its timers until released is closed, like an overloaded scheduler.
 type lateClock struct {
 	*clock.Clock
 	released chan struct{}
@@ -367,26 +365,26 @@ type sinkFunc func(ports.Event)
 // Post implements [ports.Sink].
 func (f sinkFunc) Post(ev ports.Event) { f(ev) }
 
-// TestTimerBetweenRequests: the timer fires after an answer and before the next request, which the leader does not
-// answer. The call gets its timestamp from the next leader, long before its deadline.
-func TestTimerBetweenRequests(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// The timer fires between a response and the next request, to which the leader does not respond. The call must get its
+// timestamp from the new leader, long before its deadline.
+func TestTimerIsRearmedForNextRequest(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		first, second := n.pair(t)
-		ticks := lateClock{clock.New(), make(chan struct{})}
-		defer ticks.Close()
-		cfg := pd.Config{Endpoints: []string{first.address}, Clock: ticks, Timeout: time.Second}
+		clk := lateClock{clock.New(), make(chan struct{})}
+		defer clk.Close()
+		cfg := pd.Config{Endpoints: []string{first.address}, Clock: clk, Timeout: time.Second}
 		client, err := pd.Open(t.Context(), cfg.WithDial(n.dial))
 		require.NoError(t, err)
 		defer client.Close()
 		first.do(func() { first.delay = 20 * time.Millisecond })
 		second.do(func() { second.physical++ })
-		start := ticks.Now()
+		start := clk.Now()
 		client.Timestamp(start.Add(time.Minute), ports.Tok{}, sinkFunc(func(ports.Event) {
 			first.silence()
 			for _, p := range []*fakePD{first, second} {
 				p.do(func() { p.leader = second.address })
 			}
-			close(ticks.released)
+			close(clk.released)
 			time.Sleep(time.Millisecond) // the timer fires before the next request is sent
 		}))
 		synctest.Wait()

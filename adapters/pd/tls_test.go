@@ -17,14 +17,14 @@ import (
 	"github.com/tikvx/tikvx/tests/support/certs"
 )
 
-// TestTLS: connections are encrypted if a CA is set. The client presents a certificate if it has one.
-func TestTLS(t *testing.T) {
+// Connections are encrypted if a CA is set. The client presents a certificate if it has one.
+func TestConnectionsUseConfiguredTLS(t *testing.T) {
 	authority := certs.New(t)
 	files := certs.In(t.TempDir())
 	authority.WriteCA(files)
 	authority.WritePair(files)
-	ticks := clock.New()
-	defer ticks.Close()
+	clk := clock.New()
+	defer clk.Close()
 
 	for name, c := range map[string]struct {
 		shown tls.ClientAuthType
@@ -36,11 +36,11 @@ func TestTLS(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			p := newFakePD(t, grpc.Creds(credentials.NewTLS(authority.Server(c.shown))))
-			c.cfg.Endpoints, c.cfg.Clock = []string{"https://" + p.address}, ticks
+			c.cfg.Endpoints, c.cfg.Clock = []string{"https://" + p.address}, clk
 			client, err := pd.Open(t.Context(), c.cfg)
 			require.NoError(t, err)
 			defer client.Close()
-			r := &rig{t: t, pd: p, clock: ticks, client: client}
+			r := &fixture{t: t, pd: p, clock: clk, client: client}
 			require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 		})
 	}
@@ -49,7 +49,7 @@ func TestTLS(t *testing.T) {
 	for _, cfg := range []pd.Config{
 		{CA: empty}, {CA: empty + "none"}, {CA: files.CA, Cert: files.Cert, Key: files.Cert},
 	} {
-		cfg.Endpoints, cfg.Clock = []string{porttest.Refusing(t)}, ticks
+		cfg.Endpoints, cfg.Clock = []string{porttest.Refusing(t)}, clk
 		_, err := pd.Open(t.Context(), cfg.WithDial(noDial(t)))
 		require.Error(t, err)
 	}

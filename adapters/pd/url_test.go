@@ -66,7 +66,7 @@ func TestParseURLSaysWhatIsWrong(t *testing.T) {
 	}
 }
 
-// urlText writes a URL with the encoder of the standard library.
+// urlText formats a URL with the standard library's query encoder.
 func urlText(u pd.URL) string {
 	query := url.Values{}
 	for name, value := range map[string]string{"keyspace": u.Keyspace, "ca": u.CA, "cert": u.Cert, "key": u.Key} {
@@ -77,7 +77,8 @@ func urlText(u pd.URL) string {
 	return "tikv://" + strings.Join(u.Endpoints, ",") + "?" + query.Encode()
 }
 
-// Any URL is parsed to what was written. After random edits it is refused, or has a meaning that can be written again.
+// Parsing a formatted URL returns the original. After random edits, the text is either rejected or parsed to a URL that
+// also round-trips.
 func TestURLsRoundTrip(t *testing.T) {
 	endpoint := rapid.Custom(func(t *rapid.T) string {
 		host := rapid.SampledFrom([]string{"pd", "pd-0.pd.svc", "10.0.0.1", "::1", "fd00::a:1"}).Draw(t, "host")

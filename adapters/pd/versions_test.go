@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestVersions: each version that is too old for some feature is logged once, and the client works.
-func TestVersions(t *testing.T) {
+// Each TiKV version that lacks a feature is logged once, and the client still works.
+func TestOldVersionsAreLoggedOnce(t *testing.T) {
 	for _, c := range []struct {
 		gcStates      bool
 		first, second string
@@ -35,19 +35,19 @@ func TestVersions(t *testing.T) {
 			`version=3.0.1 missing="[transactions time`, "version=8.5.4-20260812-784eac0 missing",
 		}},
 	} {
-		virtual(t, func(t *testing.T, n *network) {
+		inVirtualTime(t, func(t *testing.T, n *network) {
 			p := n.pd(t)
 			p.do(func() {
 				p.version, p.gcStates, p.stores[0].Version, p.stores[1].Version = "v8.5.7", c.gcStates, c.first, c.second
 			})
 			var out bytes.Buffer
-			ticks := clock.New()
-			defer ticks.Close()
+			clk := clock.New()
+			defer clk.Close()
 			client, err := pd.Open(t.Context(), pd.Config{
-				Endpoints: []string{p.address}, Clock: ticks, Logger: slog.New(slog.NewTextHandler(&out, nil)),
+				Endpoints: []string{p.address}, Clock: clk, Logger: slog.New(slog.NewTextHandler(&out, nil)),
 			}.WithDial(n.dial))
 			require.NoError(t, err)
-			r := &rig{t: t, pd: p, clock: ticks, client: client}
+			r := &fixture{t: t, pd: p, clock: clk, client: client}
 			require.Equal(t, ports.EventTimestamp, r.timestamp().Kind)
 			client.Close()
 			require.Equal(t, len(c.want), strings.Count(out.String(), "too old"), out.String())
@@ -58,9 +58,9 @@ func TestVersions(t *testing.T) {
 	}
 }
 
-// TestLacking: the answer depends on the oldest TiKV store, and not on TiFlash.
-func TestLacking(t *testing.T) {
-	virtual(t, func(t *testing.T, n *network) {
+// The result of Lacking depends on the oldest TiKV store. TiFlash stores are ignored.
+func TestLackingChecksOldestTiKVStore(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, n *network) {
 		p := n.pd(t)
 		r := n.open(t, p)
 		lacking := func(version string, f ports.Features) string {
