@@ -1,6 +1,6 @@
-// Command simrun runs workloads on the simulated cluster, one seed after the other,
-// with every fault, and holds what the clients were told against what the stores
-// kept. A failing seed is printed, and run again with its trace.
+// Command simrun runs workloads on the simulated cluster, one run per seed, with all kinds of injected faults. It
+// checks the results that the clients got against the data in the stores. It prints each failing seed, which -replay
+// runs again with a trace.
 package main
 
 import (
@@ -38,7 +38,7 @@ func main() {
 	runSeeds(*first, *seeds, *triples)
 }
 
-// replaySeed prints a run as it goes; the trace goes to standard output.
+// replaySeed runs one seed and writes its trace to standard output.
 func replaySeed(seed uint64) {
 	report := run.Seed(seed, os.Stdout)
 	fmt.Fprintf(os.Stderr, "sim: seed=%d %s\n", seed, report.Dealt)
@@ -52,11 +52,11 @@ func replaySeed(seed uint64) {
 	}
 }
 
-// runTwice looks for seeds that do not repeat.
+// runTwice runs each seed twice and fails if a run is not deterministic.
 func runTwice(first uint64, seeds int) {
 	for seed := first; seed < first+uint64(seeds); seed++ {
-		if parted := run.Twice(seed); parted != "" {
-			fail("seed=%d does not repeat: %s", seed, parted)
+		if divergence := run.Twice(seed); divergence != "" {
+			fail("seed=%d does not repeat: %s", seed, divergence)
 		}
 	}
 	fmt.Printf("sim: ok seeds=%d repeated\n", seeds)
@@ -66,7 +66,7 @@ func runSeeds(first uint64, seeds int, triples string) {
 	began := time.Now()
 	var sum run.Report
 	var wrong int
-	for report := range all(first, seeds) {
+	for report := range runParallel(first, seeds) {
 		sum.Add(report)
 		if len(report.Wrong) == 0 {
 			continue
@@ -113,9 +113,8 @@ func runSeeds(first uint64, seeds int, triples string) {
 		float64(sum.Tally.Committed)/elapsed, float64(sum.Events)/elapsed, marks, run.NumMarks)
 }
 
-// all runs the seeds on every processor and yields the reports in the order of the
-// seeds.
-func all(first uint64, seeds int) func(yield func(run.Report) bool) {
+// runParallel runs the seeds on all processors and yields the reports in seed order.
+func runParallel(first uint64, seeds int) func(yield func(run.Report) bool) {
 	return func(yield func(run.Report) bool) {
 		reports := make([]chan run.Report, seeds)
 		for i := range reports {
