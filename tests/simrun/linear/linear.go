@@ -1,10 +1,11 @@
-// Package linear checks whether calls that overlap in time can be put into one order, as package porcupine does, whose
-// models and operations it takes. It needs memory for the calls that are under way at one time, not for all that came
-// before, so that a history can be long.
+// Package linear checks histories for linearizability. It accepts the models and operations of package porcupine. Its
+// search state grows with the number of concurrent calls, not with the number of earlier calls, so a history can be
+// long.
 //
-// The search follows time. A call takes effect at the latest when it returns: then it is put into the order, behind
-// others that are under way if need be. What is left is a set of situations: the state, and the calls that have taken
-// effect and not returned yet. (Lowe, Testing for linearizability, 2017: just-in-time linearization.)
+// The search processes events in time order. A call takes effect no later than its return. At that point it is
+// linearized, after other in-flight calls if necessary. The search keeps a set of configurations, each with the model's
+// state and the calls that have taken effect but not yet returned. (Lowe, Testing for linearizability, 2017:
+// just-in-time linearization.)
 package linear
 
 import (
@@ -20,8 +21,8 @@ import (
 type (
 	// Model is the sequential specification. Its states must be comparable.
 	Model = porcupine.Model
-	// Operation is a call. One that returns at the greatest int64 has no answer: it takes effect at any time after it
-	// was called, or not at all.
+	// Operation is a call. A Return of math.MaxInt64 means that the call got no response: it takes effect at any time
+	// after it was made, or never.
 	Operation = porcupine.Operation
 )
 
@@ -31,13 +32,13 @@ const (
 	Illegal = porcupine.Illegal
 )
 
-// Orders has, for each part of a history, the longest order that was found.
+// Orders holds the longest linearization found for each partition of a history.
 type Orders [][][]Operation
 
-// PartialLinearizationsOperations returns them.
+// PartialLinearizationsOperations returns the linearizations, like porcupine's method of the same name.
 func (o Orders) PartialLinearizationsOperations() [][][]Operation { return o }
 
-// CheckOperationsVerbose checks each part of a history by itself. There is no limit to its time.
+// CheckOperationsVerbose checks each partition of a history independently. It ignores the timeout.
 func CheckOperationsVerbose(m Model, history []Operation, _ time.Duration) (porcupine.CheckResult, Orders) {
 	result, orders := Ok, Orders{}
 	for _, part := range m.Partition(history) {
@@ -54,69 +55,70 @@ func CheckOperationsVerbose(m Model, history []Operation, _ time.Duration) (porc
 type search struct {
 	model *Model
 	calls []Operation
-	// open are the calls that have not returned.
-	open []int
+	// inFlight lists the calls that have started and not returned.
+	inFlight []int
 }
 
-// situation is what can be the case at a time.
-type situation struct {
+// configuration is one possible state of the search at a point in time.
+type configuration struct {
 	state any
-	// done are the calls that have taken effect and will return; used those that have, and have no answer. Both ascend.
+	// done lists the calls that have taken effect and will return. used lists the calls that have taken effect and get no
+	// response. Both are sorted.
 	done, used []int
-	// last is the end of the order that led here.
-	last *placed
+	// last is the last call of the linearization that led to this configuration.
+	last *linearizedCall
 }
 
-// placed is a call in an order.
-type placed struct {
+// linearizedCall is an element of a linearization, which is a linked list from the last call to the first.
+type linearizedCall struct {
 	call, length int
-	before       *placed
+	prev         *linearizedCall
 }
 
-// event is the begin or the end of a call.
+// event is the start (ends is 0) or the return (ends is 1) of a call.
 type event struct {
 	at   int64
 	ends int
 	call int
 }
 
-// run returns an order of all calls, or the longest one that was found.
+// run returns all calls if they are linearizable, and otherwise the longest linearization that it found.
 func (s *search) run() (order []Operation, ok bool) {
 	var events []event
 	for i := range s.calls {
 		events = append(events, event{s.calls[i].Call, 0, i})
-		if s.answered(i) {
+		if s.hasResponse(i) {
 			events = append(events, event{s.calls[i].Return, 1, i})
 		}
 	}
 	slices.SortStableFunc(events, func(a, b event) int { return cmp.Or(cmp.Compare(a.at, b.at), a.ends-b.ends) })
-	now := []situation{{state: s.model.Init()}}
+	now := []configuration{{state: s.model.Init()}}
 	for _, e := range events {
 		if e.ends == 0 {
-			s.open = append(s.open, e.call)
+			s.inFlight = append(s.inFlight, e.call)
 			continue
 		}
-		next := s.end(now, e.call)
+		next := s.onReturn(now, e.call)
 		if len(next) == 0 {
 			return s.longest(now), false
 		}
 		now = next
-		s.open = slices.DeleteFunc(s.open, func(call int) bool { return call == e.call })
+		s.inFlight = slices.DeleteFunc(s.inFlight, func(call int) bool { return call == e.call })
 	}
 	return s.calls, true
 }
 
-func (s *search) answered(call int) bool { return s.calls[call].Return != math.MaxInt64 }
+func (s *search) hasResponse(call int) bool { return s.calls[call].Return != math.MaxInt64 }
 
-// end returns the situations in which a call has taken effect and returned.
-func (s *search) end(now []situation, call int) []situation {
-	met, next := known{}, known{}
-	var ended []situation
+// onReturn returns the configurations in which call has taken effect and returned.
+func (s *search) onReturn(now []configuration, call int) []configuration {
+	visited, next := visitedSet{}, visitedSet{}
+	var ended []configuration
 	for _, from := range now {
-		met.add(&from)
+		visited.add(&from)
 	}
 	for todo := now; len(todo) > 0; {
-		var further []situation
+		var further []configuration
 		for i := range todo {
 			from := &todo[i]
 			if at, found := slices.BinarySearch(from.done, call); found {
@@ -127,8 +129,8 @@ func (s *search) end(now []situation, call int) []situation {
 				}
 				continue
 			}
-			for _, other := range s.open {
-				if to, ok := s.take(from, other); ok && met.add(&to) {
+			for _, other := range s.inFlight {
+				if to, ok := s.linearize(from, other); ok && visited.add(&to) {
 					further = append(further, to)
 				}
 			}
@@ -138,12 +140,12 @@ func (s *search) end(now []situation, call int) []situation {
 	return ended
 }
 
-// take lets a call take effect, if it has not, can, and need not wait: one without an answer that changes nothing need
-// not take effect at all.
-func (s *search) take(from *situation, call int) (situation, bool) {
+// linearize applies a call to a configuration. It fails if the call has already taken effect or the model rejects it.
+// It also skips a call without a response that leaves the state unchanged, because that call need not take effect.
+func (s *search) linearize(from *configuration, call int) (configuration, bool) {
 	to := *from
 	list := &to.done
-	if !s.answered(call) {
+	if !s.hasResponse(call) {
 		list = &to.used
 	}
 	at, found := slices.BinarySearch(*list, call)
@@ -151,44 +153,45 @@ func (s *search) take(from *situation, call int) (situation, bool) {
 		return to, false
 	}
 	ok, state := s.model.Step(from.state, s.calls[call].Input, s.calls[call].Output)
-	if !ok || !s.answered(call) && s.model.Equal(state, from.state) {
+	if !ok || !s.hasResponse(call) && s.model.Equal(state, from.state) {
 		return to, false
 	}
 	*list = slices.Insert(slices.Clone(*list), at, call)
-	to.state, to.last = state, &placed{call: call, length: 1, before: from.last}
+	to.state, to.last = state, &linearizedCall{call: call, length: 1, prev: from.last}
 	if from.last != nil {
 		to.last.length += from.last.length
 	}
 	return to, true
 }
 
-// longest returns the longest order that led to one of the situations.
-func (s *search) longest(list []situation) []Operation {
-	length := func(at *placed) int {
+// longest returns the longest linearization that led to one of the configurations.
+func (s *search) longest(list []configuration) []Operation {
+	length := func(at *linearizedCall) int {
 		if at == nil {
 			return 0
 		}
 		return at.length
 	}
 	var order []Operation
-	best := slices.MaxFunc(list, func(a, b situation) int { return length(a.last) - length(b.last) })
-	for at := best.last; at != nil; at = at.before {
+	best := slices.MaxFunc(list, func(a, b configuration) int { return length(a.last) - length(b.last) })
+	for at := best.last; at != nil; at = at.prev {
 		order = append(order, s.calls[at.call])
 	}
 	slices.Reverse(order)
 	return order
 }
 
-// known are situations that were met: by state and done calls, the sets of calls without an answer that were used.
-type known map[key][][]int
+// visitedSet records visited configurations. For each state and set of done calls it holds the sets of used calls.
+type visitedSet map[key][][]int
 
 type key struct {
 	state any
 	done  string
 }
 
-// add returns false if as good a situation is known: an equal one that has used no other calls.
-func (k known) add(s *situation) bool {
+// add records s. It returns false if s is redundant: a known configuration has the same state and done calls, and has
+// used only a subset of the calls that s has used.
+func (k visitedSet) add(s *configuration) bool {
 	var done []byte
 	for _, call := range s.done {
 		done = binary.AppendUvarint(done, uint64(call))

@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/tests/simrun/linear"
 )
 
-// access is a write, or a read and what it has found.
+// access is a write and its value, or a read and its result.
 type access struct {
 	write bool
 	value int
@@ -27,8 +27,8 @@ var register = linear.Model{
 	Equal: func(a, b any) bool { return a == b },
 }
 
-// Short histories, right and wrong ones, with and without calls that have no answer, are judged as porcupine judges
-// them.
+// TestAgainstPorcupine expects the same result as porcupine for short histories: legal and illegal, with and without
+// calls that get no response.
 func TestAgainstPorcupine(t *testing.T) {
 	verdicts := map[porcupine.CheckResult]int{}
 	rapid.Check(t, func(t *rapid.T) {
@@ -57,12 +57,12 @@ func TestAgainstPorcupine(t *testing.T) {
 	require.Greater(t, verdicts[linear.Illegal], 10)
 }
 
-// A long history takes no more memory for each call than a short one: a search that remembers which of all calls have
-// taken effect, once for each call, would need gigabytes here.
+// TestLongHistory checks that memory per call does not grow with the history. A search that stored a set of all
+// linearized calls for each call would need gigabytes here.
 func TestLongHistory(t *testing.T) {
 	var history []linear.Operation
 	for i := range int64(100_000) {
-		// Each write overlaps the read of the value before, and the write after it.
+		// Each write overlaps a read of the previous value, and the next write.
 		history = append(history,
 			linear.Operation{Input: access{true, int(i + 1)}, Call: 10 * i, Return: 10*i + 12},
 			linear.Operation{ClientId: 1, Input: access{false, int(i)}, Call: 10*i + 3, Return: 10*i + 5})
