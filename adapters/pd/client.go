@@ -43,8 +43,8 @@ type Config struct {
 	// Logger receives the log lines of PD's client library, and a warning for each TiKV version in the cluster that is too
 	// old for some feature. If Logger is nil, these lines are dropped. If its handler panics, the line is lost.
 	Logger *slog.Logger
-	// Metrics registers the Prometheus metrics of PD's client library, process-wide. To use them, set it for the first
-	// client that the process opens.
+	// Metrics registers the Prometheus metrics of PD's client library, process-wide. It must be set either for the first
+	// client that the process opens or for no client.
 	Metrics bool
 	// Dialer, if set, makes all connections. It is given the configured or advertised addresses, and certificates are
 	// verified against these addresses even if the dialer connects elsewhere. HTTPS_PROXY is then ignored.

@@ -52,7 +52,7 @@ func addressesOf(endpoints []string, encrypted bool) ([]string, error) {
 		}
 		// A password may contain commas.
 		if at := strings.LastIndexByte(element, '@'); at >= 0 {
-			return nil, malformed(withoutUser(element), errors.New("an endpoint has no user"))
+			return nil, malformed(withoutUser(element), errors.New("no user is allowed in an endpoint"))
 		}
 		hasEndpoint := false
 		for endpoint := range strings.SplitSeq(element, ",") {
@@ -91,7 +91,7 @@ func addressOf(endpoint string, encrypted bool) (string, error) {
 	}
 	address = strings.TrimRight(address, "/")
 	if strings.ContainsAny(address, "/?#") {
-		return "", errors.New("an endpoint has no path")
+		return "", errors.New("no path is allowed in an endpoint")
 	}
 	host, port, err := net.SplitHostPort(address)
 	if ip, ipErr := netip.ParseAddr(strings.Trim(address, "[]")); err != nil && ipErr == nil && ip.Is6() {

@@ -52,10 +52,9 @@ type fakePD struct {
 	logical    int64
 	// scans and batches count the requests for plain and for batch scans.
 	scans, batches int
-	// requests holds the timestamp count of each TSO request. The fake allocates extra more timestamps than were
-	// requested.
-	requests []uint32
-	extra    int64
+	// requests holds the timestamp count of each TSO request. extraCount is added to the count in each response.
+	requests   []uint32
+	extraCount int64
 	// delay is the simulated network latency of TSO requests.
 	delay time.Duration
 	// member is the address of the only member in GetMembers responses. If allMembers is set, the responses list these
@@ -232,7 +231,7 @@ func (p *fakePD) allocate(count int64) (*pdpb.TsoResponse, error) {
 		return nil, err
 	}
 	p.requests = append(p.requests, uint32(count))
-	count += p.extra
+	count += p.extraCount
 	if p.logical+count >= 1<<ports.LogicalBits {
 		p.physical, p.logical = p.physical+1, 0
 	}

@@ -78,7 +78,7 @@ func parseCreatedKeyspace(code int, body []byte, k *ports.Keyspace) error {
 	switch code {
 	case http.StatusOK:
 	case http.StatusNotFound, http.StatusMethodNotAllowed:
-		return status.Error(codes.Unimplemented, "PD creates no keyspaces")
+		return status.Error(codes.Unimplemented, "PD does not support creating keyspaces")
 	default:
 		return status.Error(codes.Unknown, "[PD:"+string(body))
 	}
@@ -89,7 +89,7 @@ func parseCreatedKeyspace(code int, body []byte, k *ports.Keyspace) error {
 		Config map[string]string
 	}
 	if err := json.Unmarshal(body, &meta); err != nil {
-		return status.Error(codes.Internal, "PD has described no keyspace")
+		return status.Error(codes.Internal, "PD returned a malformed keyspace")
 	}
 	*k = ports.Keyspace{
 		ID: ports.KeyspaceID(meta.ID), Name: meta.Name, OwnGC: hasKeyspaceGC(meta.Config),

@@ -60,7 +60,7 @@ func runLoggingProgram(address string) {
 		panic("the initial logger was not restored")
 	}
 
-	// The program's own logger is not replaced, and receives the library's lines.
+	// The application's own logger is not replaced, and receives the lines of PD's client library.
 	var own bytes.Buffer
 	logger, properties, err := log.InitLoggerWithWriteSyncer(&log.Config{Level: "info"}, syncer{&own}, syncer{&own})
 	if err != nil {

@@ -38,13 +38,13 @@ func features() []feature {
 		{since: version{4, 0, 0}, text: "transactions"},
 		{since: version{5, 0, 0}, text: "time to live of raw keys", flag: ports.FeatureRawLife},
 		{since: version{5, 0, 0}, text: "atomic writes of raw keys", flag: ports.FeatureRawAtomic},
-		{since: version{5, 0, 0}, text: "commits with fewer requests"},
+		{since: version{5, 0, 0}, text: "async commit and 1PC"},
 		{since: version{5, 0, 1}, text: "compare-and-swap of raw keys"},
 		{ // src/storage/txn/commands/prewrite.rs: no conflict is reported if the transaction has committed
-			since: version{5, 1, 1}, patch: version{5, 0, 4}, text: "sure outcomes of commits with fewer requests",
+			since: version{5, 1, 1}, patch: version{5, 0, 4}, text: "reliable outcomes of async commit and 1PC",
 			flag: ports.FeatureFastCommits,
 		},
-		{since: version{5, 3, 0}, text: "times to live in batches of raw keys", flag: ports.FeatureRawLives},
+		{since: version{5, 3, 0}, text: "per-key TTLs in raw batches", flag: ports.FeatureRawLives},
 		{since: version{5, 4, 0}, text: "assertions", flag: ports.FeatureAssertions},
 		{ // src/storage/txn/actions/prewrite.rs: a key without a lock can be checked as in an optimistic transaction
 			since: version{6, 3, 0}, text: "pessimistic transactions", flag: ports.FeaturePessimisticLocks,

@@ -30,7 +30,7 @@ func TestOldVersionsAreLoggedOnce(t *testing.T) {
 		{false, "", "", nil}, // PD 8.5 lacks nothing
 		{true, "8.5.7", "8.5.7", []string{`version=8.5.7 missing="[compare-and-delete of raw keys]"`}},
 		{true, "9.0.0-beta.1", "v9.0.0-alpha", []string{"version=9.0.0-beta.1", "version=v9.0.0-alpha"}},
-		{true, "5.0.0", "", []string{`missing="[compare-and-swap of raw keys sure outcomes of`}},
+		{true, "5.0.0", "", []string{`missing="[compare-and-swap of raw keys reliable outcomes of`}},
 		{false, "3.0.1", "8.5.4-20260812-784eac0", []string{
 			`version=3.0.1 missing="[transactions time`, "version=8.5.4-20260812-784eac0 missing",
 		}},
