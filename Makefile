@@ -35,7 +35,7 @@ below     = $(filter $(foreach l,$1,$(ROOT)/$l $(ROOT)/$l/%),$(PACKAGES))
 
 SERIAL    = $(filter-out %/serve,$(call below,ports core adapters/sim proptest \
             $(addprefix examples/,counter jobqueue receipt transfer) \
-            $(addprefix tests/,arch client conform guarantees mutants parity simrun tools/cover tools/platforms tools/rootpage)))
+            $(addprefix tests/,arch client conform mutants parity simrun tools/cover tools/platforms tools/rootpage)))
 RACED     = $(filter-out $(SERIAL),$(PACKAGES))
 
 comma    := ,

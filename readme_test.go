@@ -61,9 +61,7 @@ func TestPagesHaveNoBrokenLinks(t *testing.T) {
 // Every test that docs/guarantees.md names exists.
 func TestGuaranteesAreTested(t *testing.T) {
 	var tests string
-	for _, folder := range []string{
-		"tests/client", "tests/guarantees", "tests/parity", "app", "app/audit", "examples/transfer", "adapters/sim/embed",
-	} {
+	for _, folder := range []string{"tests/client", "app", "app/audit", "examples/transfer"} {
 		files, err := filepath.Glob(folder + "/*_test.go")
 		require.NoError(t, err)
 		for _, file := range files {

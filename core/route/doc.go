@@ -25,5 +25,5 @@
 // unresponsive PD does no harm.
 //
 // Guarantee: once PD or a responsive voter reports a healthy leader, at most three consecutive calls are not served, or
-// calls fail for at most two seconds, whatever their deadlines are (adapters/sim/embed: TestCallersOfEveryPatience).
+// calls fail for at most two seconds, whatever their deadlines are (tests/client: TestCallersOfEveryPatience).
 package route

@@ -23,6 +23,10 @@ func openWall(t *testing.T, config sim.Config) (*app.Client, *sim.Wall) {
 	return db, wall
 }
 
+func put(ctx context.Context, db *app.Client, key, value string) error {
+	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte(key), []byte(value)) })
+}
+
 // A cluster in real time refuses the transactional keys that TiKV refuses: those that take more than 8 KiB in the form
 // in which TiKV writes them.
 func TestLongKeysAreRefused(t *testing.T) {

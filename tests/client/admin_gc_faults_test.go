@@ -1,0 +1,328 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// foreign sends the requests of a client of another kind.
+type foreign struct {
+	t     *testing.T
+	world *sim.World
+	task  *sim.Task
+	*sim.Client
+}
+
+// call sends a request to the region of a key and returns the answer.
+func (o *foreign) call(key string, req ports.Request) ports.Reply {
+	for _, r := range o.world.Regions() {
+		if !r.Range.Contains([]byte(key)) {
+			continue
+		}
+		leader, _ := r.Peer(r.Leader)
+		to := ports.Endpoint{Store: leader.Store, Address: o.world.Stores()[leader.Store-1].Address}
+		var reply ports.Reply
+		o.Submit(to, &ports.Header{Region: r.RegionVersion, Peer: leader}, req, ports.Never, ports.Tok{},
+			sinkFunc(func(ev ports.Event) { reply = ev.Reply }))
+		for reply == nil {
+			o.task.Sleep(time.Millisecond)
+		}
+		return reply
+	}
+	panic("no region")
+}
+
+// share locks keys for share, and its own primary alone, and leaves them.
+func (o *foreign) share(primary string, keys ...string) {
+	start := o.world.Reserve(1)
+	lock := func(kind ports.LockKind, keys ...string) {
+		req := &ports.PessimisticLockRequest{
+			Primary: []byte(primary), StartTS: start, ForUpdateTS: start, TTL: 3000, WaitTimeout: -1,
+		}
+		for _, k := range keys {
+			req.Mutations = append(req.Mutations, ports.Mutation{Kind: kind, Key: []byte(k)})
+		}
+		require.Empty(o.t, o.call(keys[0], req).(*ports.PessimisticLockReply).Errors)
+	}
+	lock(ports.KindPessimisticLock, primary)
+	lock(ports.KindSharedPessimisticLock, keys...)
+}
+
+// commitPrimary commits a transaction, and leaves the lock on its secondary key.
+func (o *foreign) commitPrimary(primary, secondary string) {
+	start := o.world.Reserve(1)
+	prewrite := o.call(primary, &ports.PrewriteRequest{
+		Mutations: []ports.Mutation{
+			{Key: []byte(primary), Value: []byte("new")}, {Key: []byte(secondary), Value: []byte("new")},
+		},
+		Primary: []byte(primary), StartTS: start, TTL: 3000, TxnSize: 2,
+	}).(*ports.PrewriteReply)
+	require.Empty(o.t, prewrite.Errors)
+	commit := o.call(primary, &ports.CommitRequest{
+		Keys: [][]byte{[]byte(primary)}, Primary: []byte(primary), StartTS: start, CommitTS: o.world.Reserve(1),
+		IsPrimary: true,
+	}).(*ports.CommitReply)
+	require.Nil(o.t, commit.Err)
+}
+
+// TestGCResolvesSharedLocks: a page of locks ends where TiKV's limit is reached, which counts everyone that shares a
+// lock. The locks behind it are resolved, too, before the records are dropped that say how.
+func TestGCResolvesSharedLocks(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		o := &foreign{t, w, task, w.Client("other")}
+		keys := make([]string, 600)
+		for i := range keys {
+			keys[i] = fmt.Sprintf("m%03d", i)
+		}
+		o.share("p1", keys...)
+		o.share("p2", keys...)
+		o.commitPrimary("a", "z")
+		require.NoError(t, put(ctx, db, "a", "newer"))
+		task.Sleep(time.Hour)
+		_, err := db.Admin().GC(ctx, 10*time.Minute)
+		require.NoError(t, err)
+		require.Empty(t, w.Locks())
+		w.Compact()
+		require.Equal(t, "new", valueText(ctx, db.SnapshotAt(ports.MaxTimestamp), "z"))
+	})
+}
+
+// TestGCOfFallenBackCommits: a collection rolls back a transaction whose primary says that it commits asynchronously,
+// while another region has prewritten it for two phases.
+func TestGCOfFallenBackCommits(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{Splits: keyList("m")}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		o := &foreign{t, w, task, w.Client("other")}
+		start := w.Reserve(1)
+		for _, key := range []string{"a", "z"} {
+			req := &ports.PrewriteRequest{
+				Mutations: []ports.Mutation{{Key: []byte(key), Value: []byte("v")}}, Primary: []byte("a"), StartTS: start,
+				TTL: 3000, TxnSize: 2,
+			}
+			if key == "a" {
+				req.UseAsyncCommit, req.Secondaries, req.MinCommitTS = true, keyList("z"), start+1
+			}
+			require.Empty(t, o.call(key, req).(*ports.PrewriteReply).Errors)
+		}
+		require.True(t, w.Locks()[0].UseAsyncCommit)
+		task.Sleep(time.Hour)
+		_, err := db.Admin().GC(ctx, 10*time.Minute)
+		require.NoError(t, err)
+		require.Empty(t, w.Locks())
+		s, err := db.Snapshot(ctx)
+		require.NoError(t, err)
+		text, err := contents(ctx, s)
+		require.NoError(t, err)
+		require.Empty(t, text)
+	})
+}
+
+// TestSharedLocksOnThePrimary: TiKV does not say what became of a transaction while others share a lock on its primary.
+// These locks are resolved first.
+func TestSharedLocksOnThePrimary(t *testing.T) {
+	t.Parallel()
+	for name, do := range map[string]func(ctx context.Context, db *app.Client) error{
+		"GC": func(ctx context.Context, db *app.Client) error {
+			_, err := db.Admin().GC(ctx, 10*time.Minute)
+			return err
+		},
+		"get": func(ctx context.Context, db *app.Client) error {
+			s, err := db.Snapshot(ctx)
+			if err == nil {
+				_, err = s.Get(ctx, []byte("a"))
+			}
+			return err
+		},
+		"put": func(ctx context.Context, db *app.Client) error { return put(ctx, db, "a", "new") },
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+				o := &foreign{t, w, task, w.Client("other")}
+				o.commitPrimary("z", "a")
+				o.share("p", "z")
+				task.Sleep(time.Hour)
+				require.NoError(t, do(ctx, db))
+				require.Equal(t, "new", valueText(ctx, db.SnapshotAt(ports.MaxTimestamp), "a"))
+			})
+		})
+	}
+}
+
+// TestGCWhereTiDBIsNotFound: a collection has to be told to run if PD does not say whether a TiDB does the same.
+func TestGCWhereTiDBIsNotFound(t *testing.T) {
+	t.Parallel()
+	for _, kind := range []ports.CauseKind{ports.CauseUnimplemented, ports.CauseRejected} {
+		runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+			onAdminReply(w, func(x *sim.PDExchange, _ *ports.AdminReply) {
+				if x.Admin.Kind == ports.AdminFindTiDB {
+					x.Fail(kind)
+				}
+			})
+			ctx, cancel := embed.Context(w, 24*time.Hour)
+			defer cancel()
+			task.Sleep(time.Hour)
+			_, err := db.Admin().GC(ctx, 10*time.Minute)
+			require.ErrorIs(t, err, app.ErrBlocked)
+			require.ErrorIs(t, db.Admin().ServeGC(ctx, 10*time.Minute), app.ErrBlocked)
+			require.Zero(t, w.GCStates()[0].TxnSafePoint)
+			_, err = db.Admin().GC(ctx, 10*time.Minute, app.BesideTiDB())
+			require.NoError(t, err)
+			require.NotZero(t, w.GCStates()[0].GCSafePoint)
+		})
+	}
+}
+
+// TestBarriersOfUnknownOutcome: a barrier may be there although PD's answer was lost. What PD refuses because its own
+// storage was slow is asked for again.
+func TestBarriersOfUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	refusals := 0
+	runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
+			switch {
+			case x.Admin.Name == "lost":
+				x.Fail(ports.CauseTimeout)
+			case x.Admin.Name == "refused" && refusals < 2:
+				refusals++
+				*reply = ports.AdminReply{Refusal: ports.AdminRefusedOther}
+			case x.Admin.Name == "never":
+				*reply = ports.AdminReply{Refusal: ports.AdminRefusedOther}
+			}
+		})
+		for name, want := range map[string]app.Outcome{
+			"lost": app.Unknown, "refused": app.Committed, "never": app.Unknown,
+		} {
+			for _, change := range []func(context.Context) error{
+				func(ctx context.Context) error {
+					return db.Admin().SetBarrier(ctx, app.Barrier{Name: name, TS: w.Reserve(1), TTL: app.Forever})
+				},
+				func(ctx context.Context) error { return db.Admin().DeleteBarrier(ctx, name) },
+			} {
+				ctx, cancel := embed.Context(w, 10*time.Second)
+				err := change(ctx)
+				cancel()
+				require.Equal(t, want, app.OutcomeOf(err), "%s: %v", name, err)
+				refusals = 0
+			}
+		}
+	})
+}
+
+// TestServeGCGoesOn: once it has begun, nothing but its caller ends the service, and it does not flood a PD that
+// refuses.
+func TestServeGCGoesOn(t *testing.T) {
+	t.Parallel()
+	for name, spoil := range map[string]func(*sim.PDExchange, *ports.AdminReply){
+		"denied":  func(x *sim.PDExchange, _ *ports.AdminReply) { x.Fail(ports.CauseRejected) },
+		"refused": func(_ *sim.PDExchange, r *ports.AdminReply) { *r = ports.AdminReply{Refusal: ports.AdminRefusedOther} },
+		"TiDB there": func(_ *sim.PDExchange, r *ports.AdminReply) {
+			*r = ports.AdminReply{Found: true, Refusal: r.Refusal, GC: r.GC}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+				ill, requests := false, 0
+				onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
+					if requests++; ill {
+						spoil(x, reply)
+					}
+				})
+				w.After(w.Now().Add(2*time.Hour), func() { ill = true })
+				w.After(w.Now().Add(12*time.Hour), func() { ill = false })
+				ctx, cancel := embed.Context(w, 24*time.Hour)
+				defer cancel()
+				err := db.Admin().ServeGC(ctx, 10*time.Minute)
+				require.ErrorIs(t, err, context.DeadlineExceeded)
+				require.Less(t, behind(w), time.Hour)
+				require.Less(t, requests, 10*60*6)
+			})
+		})
+	}
+}
+
+// TestFailedRoundIsRepeatedSoon: the service does not wait for the next interval.
+func TestFailedRoundIsRepeatedSoon(t *testing.T) {
+	t.Parallel()
+	refused := false
+	runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
+			if x.Admin.Kind == ports.AdminAdvanceTxnSafePoint && !refused {
+				*reply, refused = ports.AdminReply{Refusal: ports.AdminRefusedOther}, true
+			}
+		})
+		ctx, cancel := embed.Context(w, 3*time.Minute)
+		defer cancel()
+		require.ErrorIs(t, db.Admin().ServeGC(ctx, 10*time.Minute), context.DeadlineExceeded)
+		require.True(t, refused)
+		require.Less(t, behind(w), 15*time.Minute)
+	})
+}
+
+// behind returns how old the GC safe point is.
+func behind(w *sim.World) time.Duration {
+	return time.Duration(w.Allocated().Physical()-w.GCStates()[0].GCSafePoint.Physical()) * time.Millisecond
+}
+
+// TestServeGCOfShortProcesses: a process that lives no longer than the time between two rounds starts the ones that are
+// due.
+func TestServeGCOfShortProcesses(t *testing.T) {
+	t.Parallel()
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	ended := false
+	w.Go("service", func(*sim.Task) {
+		for i := range 5 {
+			db, _, err := embed.Tasks(w, fmt.Sprint("service", i), uint64(i))
+			require.NoError(t, err)
+			ctx, cancel := embed.Context(w, 24*time.Hour)
+			require.ErrorIs(t, db.Admin().ServeGC(ctx, 10*time.Minute, app.Every(24*time.Hour)), context.DeadlineExceeded)
+			cancel()
+			ctx, cancel = embed.Context(w, time.Minute)
+			require.NoError(t, db.Close(ctx))
+			cancel()
+		}
+		ended = true
+	})
+	w.Run(w.Now().Add(6*24*time.Hour), func() bool { return ended })
+	require.True(t, ended)
+	require.Less(t, behind(w), 32*time.Hour)
+}
+
+// TestCloseEndsServeGC: Close does not wait for the next round, nor for the end of the present one.
+func TestCloseEndsServeGC(t *testing.T) {
+	t.Parallel()
+	for _, after := range []time.Duration{time.Minute, time.Hour} {
+		w, err := sim.New(sim.Config{})
+		require.NoError(t, err)
+		db, _, err := embed.Tasks(w, "service", 1)
+		require.NoError(t, err)
+		ended := 0
+		w.Go("service", func(*sim.Task) {
+			ctx, cancel := embed.Context(w, 100*time.Hour)
+			defer cancel()
+			require.ErrorIs(t, db.Admin().ServeGC(ctx, time.Hour, app.Every(6*time.Hour)), app.ErrClosed)
+			ended++
+		})
+		w.Go("close", func(task *sim.Task) {
+			task.Sleep(after)
+			ctx, cancel := embed.Context(w, time.Second)
+			defer cancel()
+			require.NoError(t, db.Close(ctx))
+			ended++
+		})
+		w.Run(w.Now().Add(2*time.Hour), func() bool { return ended == 2 })
+		require.Equal(t, 2, ended)
+		w.Close()
+	}
+}

@@ -1,0 +1,137 @@
+package client_test
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// lockedKeys returns the keys of locks, and the transactions that have them.
+func lockedKeys(locks func(func(app.Lock, error) bool)) (keys []string, txns map[ports.Timestamp]int, err error) {
+	txns = map[ports.Timestamp]int{}
+	for l, err := range locks {
+		if err != nil {
+			return keys, txns, err
+		}
+		keys = append(keys, string(l.Key))
+		txns[l.StartTS]++
+	}
+	return keys, txns, nil
+}
+
+// TestLocks: all locks of a range are listed once, page by page, and stay.
+func TestLocks(t *testing.T) {
+	t.Parallel()
+	cfg := sim.Config{Splits: keyList("k0500", "k2000", "m")}
+	runTask(t, cfg, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
+		tx, err := db.Begin(ctx, app.Pessimistic())
+		require.NoError(t, err)
+		var want []string
+		for i := range 2500 {
+			want = append(want, fmt.Sprintf("k%04d", i))
+		}
+		_, err = tx.Lock(ctx, keyList(want...))
+		require.NoError(t, err)
+		admin := db.Admin()
+		for range 2 {
+			keys, txns, err := lockedKeys(admin.Locks(ctx, app.KeyRange{}, ports.MaxTimestamp))
+			require.NoError(t, err)
+			require.Equal(t, want, keys)
+			require.Equal(t, map[ports.Timestamp]int{tx.StartTS(): 2500}, txns)
+		}
+		keys, _, err := lockedKeys(admin.Locks(ctx, keyRange("k0498", "k0502"), tx.StartTS()))
+		require.NoError(t, err)
+		require.Equal(t, want[498:502], keys)
+		keys, _, err = lockedKeys(admin.Locks(ctx, app.KeyRange{}, tx.StartTS()-1))
+		require.NoError(t, err)
+		require.Empty(t, keys)
+		require.NoError(t, tx.Rollback(ctx))
+
+		future := ports.TimestampAt(time.Now().Add(100 * 365 * 24 * time.Hour))
+		for _, ts := range []ports.Timestamp{0, future} {
+			_, _, err = lockedKeys(admin.Locks(ctx, app.KeyRange{}, ts))
+			require.ErrorIs(t, err, app.ErrMisuse, "it would end the process of a store")
+			_, err = admin.ResolveLocks(ctx, app.KeyRange{}, ts)
+			require.ErrorIs(t, err, app.ErrMisuse)
+		}
+	})
+}
+
+// TestLockWaits: who waits for whom is told by the stores.
+func TestLockWaits(t *testing.T) {
+	t.Parallel()
+	w, err := sim.New(sim.Config{Splits: keyList("m")})
+	require.NoError(t, err)
+	defer w.Close()
+	db, _, err := embed.Tasks(w, "client", 1)
+	require.NoError(t, err)
+	var holder, waiter ports.Timestamp
+	done := 0
+	w.Go("holder", func(task *sim.Task) {
+		ctx, cancel := embed.Context(w, time.Hour)
+		defer cancel()
+		tx, err := db.Begin(ctx, app.Pessimistic())
+		require.NoError(t, err)
+		holder = tx.StartTS()
+		_, err = tx.Lock(ctx, keyList("z"))
+		require.NoError(t, err)
+		task.Sleep(500 * time.Millisecond)
+		waits, err := db.Admin().LockWaits(ctx)
+		require.NoError(t, err)
+		require.Equal(t, []app.Wait{{Waiter: waiter, Holder: holder, Key: []byte("z")}}, waits)
+		require.NoError(t, tx.Rollback(ctx))
+		done++
+	})
+	other, _, err := embed.Tasks(w, "other", 2)
+	require.NoError(t, err)
+	w.Go("waiter", func(task *sim.Task) {
+		ctx, cancel := embed.Context(w, time.Hour)
+		defer cancel()
+		task.Sleep(100 * time.Millisecond)
+		tx, err := other.Begin(ctx, app.Pessimistic())
+		require.NoError(t, err)
+		waiter = tx.StartTS()
+		_, err = tx.Lock(ctx, keyList("z"))
+		require.NoError(t, err)
+		require.NoError(t, tx.Rollback(ctx))
+		done++
+	})
+	w.Run(w.Now().Add(time.Minute), func() bool { return done == 2 })
+	require.Equal(t, 2, done)
+}
+
+// TestAdminVersionsListsAllRecordsNewestFirst: everything that the stores keep for a key is told, the newest first.
+func TestAdminVersionsListsAllRecordsNewestFirst(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
+		long := strings.Repeat("long", 100)
+		require.NoError(t, put(ctx, db, "k", "1"))
+		require.NoError(t, put(ctx, db, "k", long))
+		require.NoError(t, db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Delete([]byte("k")) }))
+		require.NoError(t, put(ctx, db, "k", "3"))
+		versions, err := db.Admin().Versions(ctx, []byte("k"))
+		require.NoError(t, err)
+		got, last := "", ports.MaxTimestamp
+		for _, v := range versions {
+			got += fmt.Sprintf(" %s %v", v.Value, v.Deleted)
+			require.Less(t, v.TS, last)
+			require.Less(t, v.StartTS, v.TS)
+			last = v.TS
+		}
+		require.Equal(t, " 3 false  true "+long+" false 1 false", got)
+		versions, err = db.Admin().Versions(ctx, []byte("none"))
+		require.NoError(t, err)
+		require.Empty(t, versions)
+		_, err = db.Admin().Versions(ctx, nil)
+		require.ErrorIs(t, err, app.ErrMisuse)
+	})
+}

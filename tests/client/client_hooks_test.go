@@ -1,0 +1,267 @@
+package client_test
+
+import (
+	"context"
+	"io"
+	"sync"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// seenEvents keeps what a client reports.
+type seenEvents struct {
+	mu       sync.Mutex
+	begun    map[ports.Verb]int
+	requests []ports.RequestEnd
+	commits  []app.CommitEnd
+	locks    []ports.LockMet
+}
+
+func (e *seenEvents) OnRequestStart(_ context.Context, r ports.RequestStart) context.Context {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	if e.begun == nil {
+		e.begun = map[ports.Verb]int{}
+	}
+	e.begun[r.Verb]++
+	return nil
+}
+
+func (e *seenEvents) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.requests = append(e.requests, r)
+}
+
+func (e *seenEvents) OnCommitEnd(_ context.Context, c app.CommitEnd) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.commits = append(e.commits, c)
+}
+
+func (e *seenEvents) OnLockMet(_ context.Context, l ports.LockMet) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.locks = append(e.locks, l)
+}
+
+// watched runs a test with a client whose requests are counted, on a calm cluster.
+func watched(t *testing.T, test func(t *testing.T, db, other *app.Client, n *requestCounter, seen *seenEvents)) {
+	synctest.Test(t, func(t *testing.T) {
+		other, wall, err := embed.Open(sim.Config{Chooser: sim.Boring{}, Splits: [][]byte{[]byte("m")}})
+		require.NoError(t, err)
+		defer other.Close(context.Background())
+		var n *requestCounter
+		wall.Do(func(w *sim.World) { n = countRequests(w, "app") })
+		seen := &seenEvents{}
+		db, err := embed.Client(wall, "app", app.WithHooks(seen))
+		require.NoError(t, err)
+		defer db.Close(context.Background())
+		test(t, db, other, n, seen)
+	})
+}
+
+// A call that waits five seconds for a lock has met one, and waited for it.
+func TestLockWait(t *testing.T) {
+	t.Parallel()
+	watched(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *seenEvents) {
+		tx, err := other.Begin(t.Context(), app.Pessimistic())
+		require.NoError(t, err)
+		_, err = tx.Lock(t.Context(), [][]byte{[]byte("k")})
+		require.NoError(t, err)
+		time.AfterFunc(5*time.Second, func() { _ = tx.Rollback(context.Background()) })
+		var cost app.Cost
+		require.NoError(t, db.Update(t.Context(), func(ctx context.Context, tx *app.Txn) error {
+			_, err := tx.Lock(ctx, [][]byte{[]byte("k")})
+			return err
+		}, app.Pessimistic(), app.ReportCost(&cost)))
+		require.NotEmpty(t, seen.locks, "%+v", cost)
+	})
+}
+
+// Calls of one client take turns at a lock. Their cost says where that time went.
+func TestTurns(t *testing.T) {
+	t.Parallel()
+	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, _ *seenEvents) {
+		const held = 900 * time.Millisecond
+		var costs [4]app.Cost
+		var wait sync.WaitGroup
+		for i := range costs {
+			wait.Go(func() {
+				time.Sleep(time.Duration(i) * time.Millisecond)
+				_ = db.Update(t.Context(), func(ctx context.Context, tx *app.Txn) error {
+					_, err := tx.Lock(ctx, [][]byte{[]byte("k")})
+					time.Sleep(held)
+					return err
+				}, app.Pessimistic(), app.ReportCost(&costs[i]))
+			})
+		}
+		wait.Wait()
+		last := costs[3]
+		explained := last.Network + last.Queued + last.Store + last.Paused
+		require.Greater(t, explained, (last.Elapsed-held)*9/10, "%+v", last)
+	})
+}
+
+// A flush ends when its store has answered, not when the transaction is committed.
+func TestFlushEndsOnce(t *testing.T) {
+	t.Parallel()
+	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *seenEvents) {
+		require.NoError(t, put(t.Context(), db, "x", "v")) // the region is known from then on
+		usual := seen.requests[0].Attempt.Elapsed
+		tx, err := db.Begin(t.Context(), app.Pipelined(), app.BufferSize(10))
+		require.NoError(t, err)
+		require.NoError(t, tx.Put([]byte("x"), []byte("more than half of the buffer")))
+		synctest.Wait()
+		time.Sleep(usual / 10)
+		_, err = tx.Commit(t.Context())
+		require.NoError(t, err)
+		for _, r := range seen.requests {
+			if r.Attempt.Verb == ports.VerbFlush {
+				require.GreaterOrEqual(t, r.Attempt.Elapsed, usual/2)
+			}
+		}
+	})
+}
+
+// Where nothing fails, no request counts as failed.
+func TestCalmHasNoFailures(t *testing.T) {
+	t.Parallel()
+	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *seenEvents) {
+		for range 5 {
+			require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
+				return fill(tx, 50)
+			}, app.Pipelined(), app.BufferSize(100)))
+		}
+		time.Sleep(time.Minute)
+		failures := map[string]int{}
+		for _, r := range seen.requests {
+			if why := r.Attempt.Failure(); why != "" {
+				failures[r.Attempt.Verb.Command().Name+": "+why]++
+			}
+		}
+		require.Empty(t, failures)
+	})
+}
+
+// A load that meets a conflict is a commit that has failed.
+func TestCommitHookOfPipelined(t *testing.T) {
+	t.Parallel()
+	watched(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *seenEvents) {
+		tx, err := db.Begin(t.Context(), app.Pipelined(), app.BufferSize(10))
+		require.NoError(t, err)
+		require.NoError(t, put(t.Context(), other, "x", "other"))
+		require.NoError(t, tx.Put([]byte("x"), []byte("more than half of the buffer")))
+		_, err = tx.Commit(t.Context())
+		require.ErrorIs(t, err, app.ErrConflict)
+		require.Len(t, seen.commits, 1)
+	})
+}
+
+// A load has cost the requests that carried it.
+func TestCostOfPipelined(t *testing.T) {
+	t.Parallel()
+	watched(t, func(t *testing.T, db, _ *app.Client, n *requestCounter, _ *seenEvents) {
+		var cost app.Cost
+		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
+			return fill(tx, 500)
+		}, app.Pipelined(), app.BufferSize(400), app.ReportCost(&cost)))
+		require.Greater(t, cost.Requests, n.total()/2, "of %v", n.byVerb)
+	})
+}
+
+// Close ends the requests of the background for hooks, too.
+func TestCloseEndsCleaning(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		first, wall, err := embed.Open(sim.Config{Chooser: sim.Boring{}, Splits: [][]byte{[]byte("m")}})
+		require.NoError(t, err)
+		defer first.Close(context.Background())
+		dead, err := embed.Client(wall, "dead") // it dies when its primary is committed
+		require.NoError(t, err)
+		wall.Do(func(w *sim.World) {
+			require.NoError(t, w.Script("lose-request client=dead verb=Commit nth=2 times=1000000"))
+		})
+		require.NoError(t, put(t.Context(), dead, "a", "1", "x", "1", "y", "1"))
+		short, cancel := context.WithTimeout(t.Context(), time.Millisecond)
+		defer cancel()
+		_ = dead.Close(short)
+
+		var n *requestCounter
+		wall.Do(func(w *sim.World) {
+			n = countRequests(w, "app")
+			intercept(w, "app", ports.VerbResolveLock, func(x *sim.Exchange) {
+				x.IgnoreDeadline()
+				x.Drop()
+			})
+		})
+		seen := &seenEvents{}
+		db, err := embed.Client(wall, "app", app.WithHooks(seen))
+		require.NoError(t, err)
+		s, err := db.Snapshot(t.Context())
+		require.NoError(t, err)
+		_, err = s.Get(t.Context(), []byte("x"))
+		require.NoError(t, err)
+		time.Sleep(100 * time.Millisecond)
+		require.NoError(t, db.Close(context.Background()))
+		require.Equal(t, 1, n.count(ports.VerbResolveLock))
+		require.Len(t, seen.requests, n.total(), "requests that have ended")
+	})
+}
+
+// tidy is a hook whose context ends with the call.
+type tidy struct{}
+
+type tidyKey struct{}
+
+func (tidy) OnCallStart(ctx context.Context, _ app.CallStart) context.Context {
+	ctx, cancel := context.WithCancel(ctx)
+	return context.WithValue(ctx, tidyKey{}, cancel)
+}
+
+func (tidy) OnCallEnd(ctx context.Context, _ app.CallEnd) {
+	ctx.Value(tidyKey{}).(context.CancelFunc)()
+}
+
+// A pipelined transaction lives as long as the context that Begin was given.
+func TestContextOfHookEnds(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		first, wall, err := embed.Open(sim.Config{Chooser: sim.Boring{}})
+		require.NoError(t, err)
+		defer first.Close(context.Background())
+		db, err := embed.Client(wall, "app", app.WithHooks(tidy{}))
+		require.NoError(t, err)
+		defer db.Close(context.Background())
+		for _, opts := range [][]app.TxnOption{nil, {app.Pessimistic()}, {app.Pipelined(), app.BufferSize(10)}} {
+			tx, err := db.Begin(t.Context(), opts...)
+			require.NoError(t, err)
+			err = tx.Put([]byte("x"), []byte("more than half of the buffer"))
+			if err == nil {
+				_, err = tx.Commit(t.Context())
+			}
+			require.NoError(t, err)
+		}
+	})
+}
+
+func TestUnknownRawWriteDumpsEvents(t *testing.T) {
+	t.Parallel()
+	c, dumps := newRawCluster(t), 0
+	db, _ := c.client("recorded", app.WithFlightRecorder(10, func(io.Reader) { dumps++ }))
+	require.NoError(t, c.w.Script("lose-reply verb=RawPut"))
+	for _, want := range []app.Outcome{app.Unknown, app.Applied} {
+		var err error
+		c.do(func(ctx context.Context) { err = db.Raw(app.Atomic()).Put(ctx, []byte("k"), []byte("v")) })
+		require.Equal(t, want, app.OutcomeOf(err))
+		require.Equal(t, 1, dumps)
+	}
+}

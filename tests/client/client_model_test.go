@@ -1,0 +1,251 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"iter"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// TestAgainstMap compares transactions, with their savepoints, and old snapshots with maps, while regions are split
+// at any bytes, merged and moved beside them.
+func TestAgainstMap(t *testing.T) {
+	t.Parallel()
+	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, _ *app.Client) {
+		// A read that has spent much of its time on faults has enough left for an unanswered request.
+		db := w.Client("patient", app.WithDefaultTimeout(2*time.Minute))
+		m := &mapped{w: w, db: db, rand: rand.New(rand.NewPCG(w.Seed(), 1)), now: map[string]string{}}
+		w.Go("user", func(ctx context.Context) error {
+			for range 40 {
+				m.reshape()
+				if err := errors.Join(m.transact(ctx), m.lookBack(ctx)); err != nil {
+					return err
+				}
+			}
+			return nil
+		})
+		w.WaitFor(20*time.Second, 3*time.Minute)
+	})
+}
+
+// mapped is a cluster with the map that it must agree with.
+type mapped struct {
+	w    *simtest.World
+	db   *app.Client
+	rand *rand.Rand
+	now  map[string]string
+	// past has the map as it was at timestamps.
+	past []moment
+}
+
+type moment struct {
+	ts    ports.Timestamp
+	state map[string]string
+}
+
+// reads is what a transaction and a snapshot have in common.
+type reads interface {
+	Get(ctx context.Context, key []byte) ([]byte, error)
+	BatchGet(ctx context.Context, keys [][]byte) (app.Pairs, error)
+	Scan(ctx context.Context, opts ...app.ScanOption) iter.Seq2[app.KV, error]
+	Iterator(ctx context.Context, opts ...app.ScanOption) *app.Iterator
+}
+
+// key draws a key; many have a common beginning, or lie at the ends of the groups in which TiKV encodes them.
+func (m *mapped) key() string {
+	parts := []string{
+		"\x00", "\xff", "a", "m", "\x00\x00\x00\x00\x00\x00\x00", "\xff\xff\xff\xff\xff\xff\xff\xff", "abcdefgh",
+	}
+	key := ""
+	for range 1 + m.rand.IntN(3) {
+		key += parts[m.rand.IntN(len(parts))]
+	}
+	return key
+}
+
+// reshape changes a region.
+func (m *mapped) reshape() {
+	m.w.Do(func(s *sim.World) {
+		regions := s.Regions()
+		i := m.rand.IntN(len(regions))
+		switch m.rand.IntN(6) {
+		case 0, 1:
+			s.Split([]byte(m.key()))
+		case 2:
+			s.Merge(regions[i].ID, regions[min(i+1, len(regions)-1)].ID)
+		case 3:
+			s.Transfer(regions[i].ID, ports.StoreID(1+m.rand.IntN(3)))
+		}
+	})
+}
+
+// transact runs a transaction, sometimes in too little time, and finds out what became of it.
+func (m *mapped) transact(ctx context.Context) error {
+	short := ctx
+	if m.rand.IntN(4) == 0 {
+		limited, cancel := context.WithTimeout(ctx, time.Duration(1+m.rand.IntN(60))*time.Millisecond)
+		defer cancel()
+		short = limited
+	}
+	tx, err := m.db.Begin(short)
+	if err != nil {
+		return unless(short, err)
+	}
+	next, err := m.write(short, tx)
+	if err != nil {
+		return errors.Join(unless(short, err), tx.Rollback(ctx))
+	}
+	_, err = tx.Commit(short)
+	if id, unknown := app.TxnIDOf(err); unknown { // a read would not tell: the commit can come after it
+		_, err = m.db.ResolveOutcome(ctx, id)
+	}
+	switch {
+	case app.OutcomeOf(err) == app.Aborted:
+		return nil
+	case err != nil:
+		return err
+	}
+	s, failed := m.db.Snapshot(ctx)
+	if failed != nil {
+		return failed
+	}
+	m.now = next
+	m.past = append(m.past, moment{s.TS(), m.now})
+	return m.compare(ctx, s, m.now)
+}
+
+// unless returns an error that the end of a context does not explain.
+func unless(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return nil
+	}
+	return err
+}
+
+// write changes and reads keys in a transaction, and returns the map as it is after them.
+func (m *mapped) write(ctx context.Context, tx *app.Txn) (map[string]string, error) {
+	type mark struct {
+		app.Savepoint
+		state map[string]string
+	}
+	state := maps.Clone(m.now)
+	marks := []mark{{tx.Savepoint(), maps.Clone(state)}}
+	for i := range 1 + m.rand.IntN(12) {
+		key, value, err := m.key(), fmt.Sprint(i), error(nil)
+		switch m.rand.IntN(7) {
+		case 0, 1:
+			state[key], err = value, tx.Put([]byte(key), []byte(value))
+		case 2:
+			delete(state, key)
+			err = tx.Delete([]byte(key))
+		case 3:
+			marks = append(marks, mark{tx.Savepoint(), maps.Clone(state)})
+		case 4:
+			marks = marks[:1+m.rand.IntN(len(marks))]
+			last := marks[len(marks)-1]
+			state, err = maps.Clone(last.state), last.Rollback()
+		case 5:
+			err = m.compare(ctx, tx, state)
+		case 6:
+			end := key + m.key()
+			maps.DeleteFunc(state, func(k, _ string) bool { return k >= key && k < end })
+			err = tx.DeleteRange(ctx, app.KeyRange{Start: []byte(key), End: []byte(end)})
+		}
+		if err != nil {
+			return nil, err
+		}
+	}
+	return state, nil
+}
+
+// lookBack reads an old snapshot.
+func (m *mapped) lookBack(ctx context.Context) error {
+	if len(m.past) == 0 {
+		return nil
+	}
+	then := m.past[m.rand.IntN(len(m.past))]
+	return m.compare(ctx, m.db.SnapshotAt(then.ts), then.state)
+}
+
+// compare reads everything, and a part of it in each way that there is.
+func (m *mapped) compare(ctx context.Context, r reads, state map[string]string) error {
+	start, end := m.key(), m.key()
+	start, end = min(start, end), max(start, end)
+	limit := 1 + m.rand.IntN(4)
+	part := app.Range([]byte(start), []byte(end))
+	return errors.Join(
+		agree(r.Scan(ctx), state, "", "", len(state), false),
+		agree(r.Scan(ctx, part, app.Limit(limit)), state, start, end, limit, false),
+		agree(r.Scan(ctx, part, app.Limit(limit), app.Reverse()), state, start, end, limit, true),
+		agree(walk(r.Iterator(ctx, part, app.Limit(limit))), state, start, end, limit, false),
+		agreeOn(ctx, r, state, start, end),
+	)
+}
+
+// walk returns what an iterator yields.
+func walk(it *app.Iterator) iter.Seq2[app.KV, error] {
+	return func(yield func(app.KV, error) bool) {
+		for it.Next() && yield(app.KV{Key: it.Key(), Value: it.Value()}, nil) {
+		}
+		if err := it.Close(); err != nil {
+			yield(app.KV{}, err)
+		}
+	}
+}
+
+// agree holds a scan against a map.
+func agree(pairs iter.Seq2[app.KV, error], state map[string]string, start, end string, limit int, reverse bool) error {
+	var want, got []string
+	for _, key := range slices.Sorted(maps.Keys(state)) {
+		if key >= start && (key < end || end == "") {
+			want = append(want, key+"="+state[key])
+		}
+	}
+	if reverse {
+		slices.Reverse(want)
+	}
+	for kv, err := range pairs {
+		if err != nil {
+			return err
+		}
+		got = append(got, string(kv.Key)+"="+string(kv.Value))
+	}
+	if want = want[:min(limit, len(want))]; !slices.Equal(want, got) {
+		return fmt.Errorf("scan of %q to %q, reverse %v: %q, not %q", start, end, reverse, got, want)
+	}
+	return nil
+}
+
+// agreeOn holds single keys against a map.
+func agreeOn(ctx context.Context, r reads, state map[string]string, keys ...string) error {
+	var asked [][]byte
+	for _, key := range keys {
+		asked = append(asked, []byte(key))
+	}
+	pairs, err := r.BatchGet(ctx, asked)
+	if err != nil {
+		return err
+	}
+	for _, key := range asked {
+		value, err := r.Get(ctx, key)
+		if err != nil && !errors.Is(err, app.ErrNotFound) {
+			return err
+		}
+		want, found := state[string(key)]
+		batched, missing := pairs.Get(key)
+		if found != (err == nil) || found != (missing == nil) || string(value) != want || string(batched) != want {
+			return fmt.Errorf("%q: get %q, batch get %q, not %q", key, value, batched, want)
+		}
+	}
+	return nil
+}

@@ -1,0 +1,369 @@
+package client_test
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"reflect"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+)
+
+// txnKinds are the kinds of transactions. A pipelined one has its earlier writes in the buffer, in flight, or on the
+// stores.
+var txnKinds = []struct {
+	kind, state string
+	opts        []tikvx.TxnOption
+}{
+	{"optimistic", "", nil},
+	{"pessimistic", "", []tikvx.TxnOption{tikvx.Pessimistic()}},
+	{"pipelined", "buffered", []tikvx.TxnOption{tikvx.Pipelined()}},
+	{"pipelined", "in flight", []tikvx.TxnOption{tikvx.Pipelined(), tikvx.BufferSize(1)}},
+	{"pipelined", "flushed", []tikvx.TxnOption{tikvx.Pipelined()}},
+}
+
+// txnMethods has a call of each method of Txn. The cluster has a=old, and the transaction has put b=own.
+var txnMethods = map[string]struct {
+	// refusedBy are the kinds of transactions in which the call is ErrMisuse and has no effect.
+	refusedBy string
+	// In the other kinds, returns is the call's result as text, and leaves the data after the commit. The default is
+	// "a=old b=own".
+	returns, leaves string
+	// afterFlush is the result once b is flushed, if that is another one.
+	afterFlush string
+	call       func(context.Context, *tikvx.Txn) (any, error)
+}{
+	"Get": {returns: "own", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) { return tx.Get(ctx, b("b")) }},
+	"BatchGet": {returns: "a=old b=own", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.BatchGet(ctx, [][]byte{b("a"), b("b"), b("c")})
+	}},
+	"Scan": {refusedBy: "pipelined", returns: "[a b]", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return loopedKeys(tx.Scan(ctx), func(kv tikvx.KV) []byte { return kv.Key })
+	}},
+	"Iterator": {refusedBy: "pipelined", returns: "[a b]", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return iteratedKeys(tx.Iterator(ctx))
+	}},
+
+	"Put": {leaves: "a=old b=new", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Put(b("b"), b("new"))
+	}},
+	"Insert": {leaves: "a=old b=own c=new", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Insert(b("c"), b("new"))
+	}},
+	"Delete": {leaves: "a=old", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Delete(b("b"))
+	}},
+	"DeleteRange": {leaves: "nothing", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.DeleteRange(ctx, tikvx.KeyRange{})
+	}},
+	"Flush": {refusedBy: "optimistic pessimistic", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Flush(ctx)
+	}},
+
+	"Lock": {refusedBy: "pipelined", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return "", errorOf(tx.Lock(ctx, [][]byte{b("a")}))
+	}},
+	"GetForUpdate": {refusedBy: "pipelined", returns: "old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.GetForUpdate(ctx, b("a"))
+	}},
+	"BatchGetForUpdate": {
+		refusedBy: "pipelined", returns: "a=old b=own",
+		call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+			return tx.BatchGetForUpdate(ctx, [][]byte{b("a"), b("b")})
+		},
+	},
+	"AssertExists": {refusedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.AssertExists(b("a"))
+	}},
+	"AssertAbsent": {refusedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.AssertAbsent(b("c"))
+	}},
+	"Savepoint": {refusedBy: "pipelined", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Savepoint().Rollback()
+	}},
+	"Statement": {
+		refusedBy: "optimistic pipelined", leaves: "a=old",
+		call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+			return "", tx.Statement(ctx, func(context.Context) error { return tx.Delete(b("b")) })
+		},
+	},
+
+	"ID": {returns: "true", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		_, _ = tx.Lock(ctx, [][]byte{b("b")}) // a pessimistic transaction needs a lock; a pipelined one refuses it
+		id, err := tx.ID()
+		return id.StartTS == tx.StartTS() && string(id.Primary) == "b", err
+	}},
+	"StartTS": {returns: "true", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.StartTS() > 0, nil
+	}},
+	"Len": {returns: "1", afterFlush: "0", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.Len(), nil
+	}},
+	"Size": {returns: "4", afterFlush: "0", call: func(_ context.Context, tx *tikvx.Txn) (any, error) {
+		return tx.Size(), nil
+	}},
+	"Commit": {call: func(ctx context.Context, tx *tikvx.Txn) (any, error) { return "", errorOf(tx.Commit(ctx)) }},
+	"Rollback": {leaves: "a=old", call: func(ctx context.Context, tx *tikvx.Txn) (any, error) {
+		return "", tx.Rollback(ctx)
+	}},
+}
+
+// resultText formats the result of a call.
+func resultText(result any) string {
+	switch r := result.(type) {
+	case []byte:
+		return string(r)
+	case tikvx.Pairs:
+		var pairs []string
+		for _, kv := range r {
+			pairs = append(pairs, fmt.Sprintf("%s=%s", kv.Key, kv.Value))
+		}
+		return cmp.Or(strings.Join(pairs, " "), "nothing")
+	}
+	return fmt.Sprint(result)
+}
+
+// committedText returns all committed pairs as text.
+func committedText(w *simtest.World, db *tikvx.Client) string {
+	snap, err := db.Snapshot(w.Context())
+	w.NoErr(err)
+	var pairs tikvx.Pairs
+	for kv, err := range snap.Scan(w.Context()) {
+		w.NoErr(err)
+		pairs = append(pairs, kv)
+	}
+	return resultText(pairs)
+}
+
+func TestEachKindOfTxnSupportsOrRefusesEachMethod(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, methodNames[*tikvx.Txn](), slices.Sorted(maps.Keys(txnMethods)), "each method needs a row")
+	for name, m := range txnMethods {
+		for _, k := range txnKinds {
+			t.Run(strings.TrimSpace(name+"/"+k.kind+" "+k.state), func(t *testing.T) {
+				run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+					ctx := w.Context()
+					w.NoErr(db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(b("a"), b("old")) }))
+					tx, err := db.Begin(ctx, k.opts...)
+					w.NoErr(err)
+					w.NoErr(tx.Put(b("b"), b("own")))
+					returns := m.returns
+					if k.state == "flushed" {
+						returns = cmp.Or(m.afterFlush, returns)
+						w.NoErr(tx.Flush(ctx))
+					}
+
+					result, err := m.call(ctx, tx)
+					leaves := "a=old b=own"
+					if strings.Contains(m.refusedBy, k.kind) {
+						if !errors.Is(err, tikvx.ErrMisuse) {
+							w.Errorf("the call: %v, want ErrMisuse", err)
+						}
+					} else if leaves = cmp.Or(m.leaves, leaves); err != nil || resultText(result) != returns {
+						w.Errorf("the call: %q, %v; want %q", resultText(result), err, returns)
+					}
+
+					if name != "Commit" && name != "Rollback" {
+						w.NoErr(errorOf(tx.Commit(ctx)))
+					}
+					if got := committedText(w, db); got != leaves {
+						w.Errorf("it leaves %q, want %q", got, leaves)
+					}
+				})
+			})
+		}
+	}
+}
+
+// The flushed keys fill more than one page of locks, in several regions of a keyspace or of the whole cluster. Another
+// transaction, which is older, has flushed a key into the range.
+func TestPipelinedDeleteRangeDeletesFlushedKeys(t *testing.T) {
+	t.Parallel()
+	for name, opts := range map[string][]tikvx.ClientOption{"cluster": nil, "keyspace": {tikvx.WithKeyspace("DEFAULT")}} {
+		t.Run(name, func(t *testing.T) {
+			run(t, sim.Config{}, func(w *simtest.World, _ *tikvx.Client) {
+				ctx, db := w.Context(), w.Client("loader", opts...)
+				w.NoErr(errorOf(db.Admin().SplitRegions(ctx, [][]byte{b("tmp/0100")})))
+				other, err := db.Begin(ctx, tikvx.Pipelined())
+				w.NoErr(err)
+				w.NoErr(errors.Join(other.Put(b("tmp/other"), b("stays")), other.Flush(ctx)))
+				w.NoErr(db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					w.NoErr(tx.Put(b("tmp0"), b("stays")))
+					for i := range 1500 {
+						w.NoErr(tx.Put(fmt.Appendf(nil, "tmp/%04d", i), b("scratch")))
+					}
+					return tx.DeleteRange(ctx, tikvx.PrefixRange(b("tmp/")))
+				}, tikvx.Pipelined(), tikvx.BufferSize(256)))
+				w.NoErr(errorOf(other.Commit(ctx)))
+				if got := committedText(w, db); got != "tmp/other=stays tmp0=stays" {
+					w.Errorf("it leaves %.200q", got)
+				}
+			})
+		})
+	}
+}
+
+func TestFailedPipelinedDeleteRangeDeletesNothing(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		ctx := w.Context()
+		w.NoErr(db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(b("a"), b("old")) }))
+		w.NoErr(db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+			w.NoErr(errors.Join(tx.Put(b("b"), b("own")), tx.Flush(ctx)))
+			w.Script("lose-reply verb=ScanLock times=1000")
+			brief, cancel := context.WithTimeout(ctx, time.Second)
+			defer cancel()
+			if err := tx.DeleteRange(brief, tikvx.KeyRange{}); !errors.Is(err, context.DeadlineExceeded) {
+				w.Errorf("DeleteRange: %v", err)
+			}
+			w.Do(func(world *sim.World) { world.Heal() })
+			return nil
+		}, tikvx.Pipelined()))
+		if got := committedText(w, db); got != "a=old b=own" {
+			w.Errorf("it leaves %q", got)
+		}
+	})
+}
+
+// A pipelined transaction commits the same data as an optimistic one with the same writes, whenever it flushes.
+func TestPipelinedWritesEqualOptimisticOnes(t *testing.T) {
+	t.Parallel()
+	type write struct {
+		Method   string
+		Key, End byte
+	}
+	letter := rapid.ByteRange('a', 'f')
+	writes := rapid.SliceOfN(rapid.Custom(func(t *rapid.T) write {
+		method := rapid.SampledFrom([]string{"Put", "Delete", "DeleteRange"}).Draw(t, "method")
+		x, y := letter.Draw(t, "key"), letter.Draw(t, "end")
+		return write{method, min(x, y), max(x, y) + 1}
+	}), 1, 20)
+	cfg := sim.Config{Splits: [][]byte{b("c")}}
+	rapid.Check(t, func(rt *rapid.T) {
+		list, size := writes.Draw(rt, "writes"), rapid.IntRange(1, 30).Draw(rt, "buffer size")
+		commit := func(opts ...tikvx.TxnOption) (data string) {
+			require.Empty(rt, simtest.Try(t, cfg, 0, func(w *simtest.World, db *tikvx.Client) {
+				w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
+					return errors.Join(tx.Put(b("b"), b("old")), tx.Put(b("e"), b("old")))
+				}))
+				w.NoErr(db.Update(w.Context(), func(ctx context.Context, tx *tikvx.Txn) error {
+					for i, c := range list {
+						switch key := []byte{c.Key}; c.Method {
+						case "Put":
+							w.NoErr(tx.Put(key, fmt.Append(nil, i)))
+						case "Delete":
+							w.NoErr(tx.Delete(key))
+						default:
+							w.NoErr(tx.DeleteRange(ctx, tikvx.KeyRange{Start: key, End: []byte{c.End}}))
+						}
+					}
+					return nil
+				}, opts...))
+				data = committedText(w, db)
+			}).Failures)
+			return data
+		}
+		require.Equal(rt, commit(), commit(tikvx.Pipelined(), tikvx.BufferSize(size)))
+	})
+}
+
+// txnCalls has a call of each method of a transaction, about one key.
+func txnCalls(ctx context.Context, key []byte) map[string]func(*app.Txn) error {
+	keys := [][]byte{key}
+	return map[string]func(*app.Txn) error{
+		"AssertAbsent":      func(tx *app.Txn) error { return tx.AssertAbsent(key) },
+		"AssertExists":      func(tx *app.Txn) error { return tx.AssertExists(key) },
+		"BatchGet":          func(tx *app.Txn) error { _, err := tx.BatchGet(ctx, keys); return err },
+		"BatchGetForUpdate": func(tx *app.Txn) error { _, err := tx.BatchGetForUpdate(ctx, keys); return err },
+		"Commit":            func(tx *app.Txn) error { _, err := tx.Commit(ctx); return err },
+		"Delete":            func(tx *app.Txn) error { return tx.Delete(key) },
+		"DeleteRange":       func(tx *app.Txn) error { return tx.DeleteRange(ctx, app.KeyRange{Start: key}) },
+		"Flush":             func(tx *app.Txn) error { return tx.Flush(ctx) },
+		"Get":               func(tx *app.Txn) error { _, err := tx.Get(ctx, key); return err },
+		"GetForUpdate":      func(tx *app.Txn) error { _, err := tx.GetForUpdate(ctx, key); return err },
+		"ID":                func(tx *app.Txn) error { _, err := tx.ID(); return err },
+		"Insert":            func(tx *app.Txn) error { return tx.Insert(key, key) },
+		"Iterator":          func(tx *app.Txn) error { it := tx.Iterator(ctx); it.Next(); it.Close(); return it.Err() },
+		"Len":               func(tx *app.Txn) error { tx.Len(); return nil },
+		"Lock":              func(tx *app.Txn) error { _, err := tx.Lock(ctx, keys); return err },
+		"Put":               func(tx *app.Txn) error { return tx.Put(key, key) },
+		"Rollback":          func(tx *app.Txn) error { return tx.Rollback(ctx) },
+		"Savepoint":         func(tx *app.Txn) error { return tx.Savepoint().Rollback() },
+		"Scan": func(tx *app.Txn) (err error) {
+			for _, err = range tx.Scan(ctx) {
+				tx.Len()
+			}
+			return err
+		},
+		"Size":      func(tx *app.Txn) error { tx.Size(); return nil },
+		"StartTS":   func(tx *app.Txn) error { tx.StartTS(); return nil },
+		"Statement": func(tx *app.Txn) error { return tx.Statement(ctx, func(context.Context) error { return nil }) },
+	}
+}
+
+// A transaction makes parts of its state when they are first needed. Any two calls and a commit, in each kind of
+// transaction, end without a panic or an internal error.
+func TestAnyTwoCallsOfATransaction(t *testing.T) {
+	t.Parallel()
+	kinds := map[string]app.TxnOption{"optimistic": nil, "pessimistic": app.Pessimistic(), "pipelined": app.Pipelined()}
+	for kind, option := range kinds {
+		runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
+			calls := txnCalls(ctx, []byte("k"))
+			names := slices.Sorted(maps.Keys(calls))
+			require.Len(t, names, reflect.TypeFor[*app.Txn]().NumMethod(), "a method has no call")
+			for _, first := range names {
+				for _, second := range names {
+					tx, err := db.Begin(ctx, option)
+					require.NoError(t, err)
+					for _, name := range []string{first, second, "Commit", "Rollback"} {
+						require.NotErrorIs(t, calls[name](tx), app.ErrInternal, "%s: %s, %s", kind, first, second)
+					}
+				}
+			}
+		})
+	}
+}
+
+// A transaction that keeps its locks because it was never ended is reported once, with the line that has locked its
+// first key: when another one locks a key later, or else when the client is closed. Those that were ended, and those
+// of Update, are not.
+func TestUnendedTransactionsAreReported(t *testing.T) {
+	t.Parallel()
+	for _, closing := range []bool{false, true} {
+		c := newCluster(t)
+		var log bytes.Buffer
+		db, _ := c.client("forgetful", app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		c.must(c.locker(db, "ended").Rollback)
+		c.locker(db, "forgotten")
+		c.w.Run(c.w.Now().Add(90*time.Second), nil)
+		if closing {
+			c.must(db.Close)
+		} else {
+			for _, k := range []string{"a", "b"} {
+				c.must(c.locker(db, k).Rollback)
+			}
+			c.must(func(ctx context.Context) error {
+				return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+					_, err := tx.Lock(ctx, keyList("c"))
+					return err
+				}, app.Pessimistic())
+			})
+		}
+		require.Equal(t, 1, strings.Count(log.String(), "was not ended"), log.String())
+		require.Contains(t, log.String(), "tests/client/txn_lock_test.go:")
+	}
+}

@@ -1,0 +1,323 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math/rand/v2"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// increase adds to the number under a key, in a transaction that reads it with get.
+func increase(tx *app.Txn, key string, n int, get func() ([]byte, error)) error {
+	value, err := get()
+	if err != nil && !errors.Is(err, app.ErrNotFound) {
+		return err
+	}
+	old, _ := strconv.Atoi(string(value)) // an absent key counts as 0
+	return tx.Put([]byte(key), []byte(strconv.Itoa(old+n)))
+}
+
+func read(ctx context.Context, tx *app.Txn, key string) func() ([]byte, error) {
+	return func() ([]byte, error) { return tx.Get(ctx, []byte(key)) }
+}
+
+func forUpdate(ctx context.Context, tx *app.Txn, key string) func() ([]byte, error) {
+	return func() ([]byte, error) { return tx.GetForUpdate(ctx, []byte(key)) }
+}
+
+// contention is a way in which clients change the same numbers.
+type contention struct {
+	change func(ctx context.Context, tx *app.Txn, own string) error
+	// again: some transactions have to run more than once.
+	again bool
+}
+
+func contentions() map[string]contention {
+	return map[string]contention{
+		"lock the newest version": {change: func(ctx context.Context, tx *app.Txn, _ string) error {
+			return increase(tx, "a", 1, forUpdate(ctx, tx, "a"))
+		}},
+		"write what was read, then lock": {again: true, change: func(ctx context.Context, tx *app.Txn, _ string) error {
+			if err := increase(tx, "a", 4, read(ctx, tx, "a")); err != nil {
+				return err
+			}
+			return increase(tx, "a", -3, forUpdate(ctx, tx, "a"))
+		}},
+		"lock the pairs that a scan has read": {change: increaseInScan},
+		"lock one key, change another": {change: func(ctx context.Context, tx *app.Txn, _ string) error {
+			return errors.Join(lock(ctx, tx, "a"), increase(tx, "z", 1, read(ctx, tx, "z")))
+		}},
+		// The lock record that each commit leaves on "a" is a conflict for a lock without values.
+		"read, lock another key, change a third":             {again: true, change: readLockChange()},
+		"read, lock another key with values, change a third": {change: readLockChange(app.ReturnValues())},
+	}
+}
+
+func readLockChange(opts ...app.LockOption) func(context.Context, *app.Txn, string) error {
+	return func(ctx context.Context, tx *app.Txn, own string) error {
+		if _, err := tx.Get(ctx, []byte("settings")); !errors.Is(err, app.ErrNotFound) {
+			return err
+		}
+		_, err := tx.Lock(ctx, [][]byte{[]byte("a")}, opts...)
+		return errors.Join(err, increase(tx, own, 1, read(ctx, tx, own)))
+	}
+}
+
+// increaseInScan locks "a" at the key before it, when its page has been read.
+func increaseInScan(ctx context.Context, tx *app.Txn, _ string) error {
+	for kv, err := range tx.Scan(ctx, app.Range(nil, []byte("b"))) {
+		if err != nil {
+			return err
+		}
+		if string(kv.Key) != "a" {
+			_, err = tx.GetForUpdate(ctx, []byte("a"))
+		} else {
+			err = increase(tx, "a", 1, func() ([]byte, error) { return kv.Value, nil })
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// TestContention: clients change the same numbers at once, in pessimistic transactions that lock in various ways. Every
+// change counts, and where one lock protects all that is read later, no transaction runs twice.
+func TestContention(t *testing.T) {
+	t.Parallel()
+	for name, c := range contentions() {
+		t.Run(name, func(t *testing.T) {
+			w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("m")}})
+			require.NoError(t, err)
+			defer w.Close()
+			const clients, changes = 12, 5
+			left, runs := clients, 0
+			first, _, err := embed.Tasks(w, "first", 0)
+			require.NoError(t, err)
+			var failure error
+			w.Go("first", func(*sim.Task) {
+				ctx, cancel := embed.Context(w, time.Minute)
+				defer cancel()
+				for _, k := range []string{"0", "a", "z"} {
+					failure = errors.Join(failure, put(ctx, first, k, "0"))
+				}
+			})
+			for i := range clients {
+				own := strconv.Itoa(i)
+				db, _, err := embed.Tasks(w, own, uint64(i))
+				require.NoError(t, err)
+				w.Go(own, func(task *sim.Task) {
+					defer func() { left-- }()
+					task.Sleep(time.Second)
+					ctx, cancel := embed.Context(w, time.Minute)
+					defer cancel()
+					for range changes {
+						failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+							runs++
+							return c.change(ctx, tx, own)
+						}, app.Pessimistic()))
+					}
+				})
+			}
+			require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+			w.Run(w.Now().Add(time.Second), func() bool { return false }) // commits end in the background
+			require.NoError(t, failure)
+			require.Equal(t, clients*changes, sum(t, w, clients))
+			if !c.again {
+				require.Equal(t, clients*changes, runs, "runs")
+			}
+		})
+	}
+}
+
+// sum adds up the newest numbers.
+func sum(t *testing.T, w *sim.World, clients int) int {
+	all := 0
+	for i := range clients + 2 {
+		key := strconv.Itoa(i)
+		if i >= clients {
+			key = []string{"a", "z"}[i-clients]
+		}
+		if versions := w.Versions([]byte(key)); len(versions) > 0 {
+			n, err := strconv.Atoi(string(versions[0].Value))
+			require.NoError(t, err)
+			all += n
+		}
+	}
+	return all
+}
+
+// hotKeys runs tasks for two seconds that write two of twenty keys in four regions, and returns the number of commits
+// and the locks that are left a second later.
+func hotKeys(t *testing.T, patience time.Duration, opts ...app.TxnOption) (int, int) {
+	w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("k05"), []byte("k10"), []byte("k15")}})
+	require.NoError(t, err)
+	defer w.Close()
+	db, _, err := embed.Tasks(w, "client", 1, app.FastCommits())
+	require.NoError(t, err)
+	end, commits, left := w.Now().Add(2*time.Second), 0, 20
+	for i := range left {
+		random := rand.New(rand.NewPCG(uint64(i), 0))
+		w.Go(fmt.Sprint(i), func(task *sim.Task) {
+			defer func() { left-- }()
+			for w.Now() < end {
+				ctx, cancel := embed.Context(w, patience)
+				err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+					for range 2 {
+						if err := tx.Put(fmt.Appendf(nil, "k%02d", random.IntN(20)), []byte("v")); err != nil {
+							return err
+						}
+					}
+					return nil
+				}, opts...)
+				cancel()
+				if err == nil {
+					commits++
+				}
+				task.Sleep(5 * time.Millisecond)
+			}
+		})
+	}
+	require.True(t, w.Run(w.Now().Add(time.Minute), func() bool { return left == 0 }))
+	w.Run(w.Now().Add(time.Second), func() bool { return false })
+	return commits, len(w.Locks())
+}
+
+// TestWritersOfHotKeys: commits that wait for locks, and hold others meanwhile, do not hold each other up for long.
+func TestWritersOfHotKeys(t *testing.T) {
+	t.Parallel()
+	commits, _ := hotKeys(t, time.Minute)
+	require.Greater(t, commits, 400)
+}
+
+// TestShortDeadlines: a commit whose caller leaves at its deadline leaves no lock behind, as after a cancel.
+func TestShortDeadlines(t *testing.T) {
+	t.Parallel()
+	for _, opts := range [][]app.TxnOption{nil, {app.TwoPhaseOnly()}, {app.Pessimistic()}} {
+		commits, left := hotKeys(t, 10*time.Millisecond, opts...)
+		require.Zero(t, left, "%v", opts)
+		require.Greater(t, commits, 400, "%v", opts)
+	}
+}
+
+// TestDeleteRangeWithHotKey: a key that others lock and change all the time does not hold up the deletion of its range.
+func TestDeleteRangeWithHotKey(t *testing.T) {
+	t.Parallel()
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	db, _, err := embed.Tasks(w, "client", 1)
+	require.NoError(t, err)
+	end, took, left := w.Now().Add(10*time.Second), time.Duration(0), 4
+	var failure error
+	for i := range left {
+		w.Go(fmt.Sprint(i), func(task *sim.Task) {
+			defer func() { left-- }()
+			ctx, cancel := embed.Context(w, time.Minute)
+			defer cancel()
+			if i == 3 {
+				task.Sleep(time.Second)
+				begin := w.Now()
+				_, failure = db.DeleteRange(ctx, app.KeyRange{})
+				took = w.Now().Sub(begin)
+				return
+			}
+			for w.Now() < end {
+				_ = db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+					if _, err := tx.Lock(ctx, [][]byte{[]byte("hot")}); err != nil {
+						return err
+					}
+					task.Sleep(5 * time.Millisecond)
+					return tx.Put([]byte("hot"), []byte("v"))
+				}, app.Pessimistic())
+			}
+		})
+	}
+	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+	require.NoError(t, failure)
+	require.Less(t, took, time.Second)
+}
+
+// TestDeleteRangeWaitsLong: after a conflict a deletion locks its keys. If that takes so long that it has to hold
+// garbage collection back, it succeeds without an internal error and leaves no barrier.
+func TestDeleteRangeWaitsLong(t *testing.T) {
+	t.Parallel()
+	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		for _, key := range []string{"a", "b", "c", "d"} { // after a conflict a batch has half of the keys
+			require.NoError(t, put(ctx, db, key, "1"))
+		}
+		lock := func(key string) *app.Txn {
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(t, err)
+			_, err = tx.Lock(ctx, [][]byte{[]byte(key)})
+			require.NoError(t, err)
+			require.NoError(t, tx.Put([]byte(key), []byte("2")))
+			return tx
+		}
+		var log strings.Builder
+		other, _, err := embed.Tasks(w, "deleter", 2, app.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
+		require.NoError(t, err)
+		first, second, failure := lock("a"), lock("b"), errors.New("not ended")
+		w.Go("deletion", func(*sim.Task) {
+			ctx, cancel := embed.Context(w, time.Hour)
+			defer cancel()
+			_, failure = other.DeleteRange(ctx, app.KeyRange{})
+		})
+		task.Sleep(time.Second)
+		_, err = first.Commit(ctx)
+		require.NoError(t, err)
+		task.Sleep(3 * time.Minute)
+		require.NoError(t, second.Rollback(ctx))
+		task.Sleep(time.Minute)
+		require.NoError(t, failure)
+		require.Empty(t, log.String())
+		require.Empty(t, barriersOf(ctx, t, db))
+	})
+}
+
+// TestBlindCommitOnHotKeyEnds: "z" has a newer version whenever a request of the distant client arrives. Its commit
+// gets a single key by a forced lock, and gives up on several before its prewrite of "a" has blocked readers for long.
+func TestBlindCommitOnHotKeyEnds(t *testing.T) {
+	t.Parallel()
+	for hot, want := range map[string]error{"z": nil, "yz": app.ErrConflict} {
+		w, err := sim.New(sim.Config{Splits: [][]byte{[]byte("m")}})
+		require.NoError(t, err)
+		intercept(w, "far", ports.VerbNone, func(x *sim.Exchange) { x.Delay(20 * time.Millisecond) })
+		far, _, err := embed.Tasks(w, "far", 1, app.FastCommits())
+		require.NoError(t, err)
+		near, _, err := embed.Tasks(w, "near", 2, app.FastCommits())
+		require.NoError(t, err)
+		ctx, ended := context.Background(), false
+		writer := w.Go("writer", func(task *sim.Task) {
+			for ; !ended; task.Sleep(10 * time.Millisecond) {
+				require.NoError(t, put(ctx, near, "z", "hot"))
+			}
+		})
+		w.Go("blind", func(*sim.Task) {
+			defer func() { ended = true }()
+			tx, err := far.Begin(ctx, app.Pessimistic())
+			require.NoError(t, err)
+			for _, k := range []byte("a" + hot) {
+				require.NoError(t, tx.Put([]byte{k}, []byte("v")))
+			}
+			begin := w.Now()
+			_, err = tx.Commit(ctx)
+			require.True(t, errors.Is(err, want), "%s: %v", hot, err)
+			require.Less(t, w.Now().Sub(begin), 4*time.Second)
+		})
+		require.True(t, w.Run(w.Now().Add(time.Hour), writer.Done))
+		w.Close()
+	}
+}

@@ -1,0 +1,168 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// TestDoubtfulHeartbeat: a heartbeat whose effect is unknown is followed by others, and the locks live on.
+func TestDoubtfulHeartbeat(t *testing.T) {
+	t.Parallel()
+	for _, text := range []string{"undetermined write result", "stale command"} {
+		for name, opt := range map[string]app.TxnOption{"pipelined": app.Pipelined(), "pessimistic": app.Pessimistic()} {
+			t.Run(name+" "+text, func(t *testing.T) {
+				runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+					heartbeats := 0
+					w.Intercept(ports.VerbTxnHeartBeat, func(x *sim.Exchange) {
+						if heartbeats++; heartbeats == 1 { // it is applied, but the store loses track of its proposal
+							x.OnReply(func(ports.Reply) {
+								x.Answer(&ports.TxnHeartBeatReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: text}})
+							})
+						}
+					})
+					tx, err := db.Begin(ctx, opt)
+					require.NoError(t, err)
+					if name == "pessimistic" {
+						require.NoError(t, lock(ctx, tx, "a"))
+					}
+					require.NoError(t, tx.Put([]byte("a"), []byte("1")))
+					if name == "pipelined" {
+						require.NoError(t, tx.Flush(ctx))
+					}
+					task.Sleep(time.Minute)
+					require.Greater(t, heartbeats, 4)
+					require.NoError(t, errorOf(tx.Commit(ctx)))
+				})
+			})
+		}
+	}
+}
+
+// TestLoadsHoldNothingBack: stores are told from when on a load may be committed, also if it writes its first key again
+// and again. Otherwise its locks would hold back stale reads and change feeds.
+func TestLoadsHoldNothingBack(t *testing.T) {
+	t.Parallel()
+	for _, again := range []string{"first key", "other key"} {
+		t.Run(again, func(t *testing.T) {
+			runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+				var minCommitTS ports.Timestamp
+				w.Intercept(ports.VerbBroadcastTxnStatus, func(x *sim.Exchange) {
+					minCommitTS = max(minCommitTS, x.Request.(*ports.BroadcastTxnStatusRequest).Statuses[0].MinCommitTS)
+				})
+				tx, err := db.Begin(ctx, app.Pipelined())
+				require.NoError(t, err)
+				require.NoError(t, errors.Join(tx.Put([]byte("first key"), []byte("0")), tx.Flush(ctx)))
+				for i := range 60 {
+					require.NoError(t, errors.Join(tx.Put([]byte(again), fmt.Append(nil, i)), tx.Flush(ctx)))
+					task.Sleep(5 * time.Second)
+				}
+				behind := time.Duration(w.Allocated().Physical()-minCommitTS.Physical()) * time.Millisecond
+				require.Less(t, behind, 20*time.Second)
+				require.NoError(t, errorOf(tx.Commit(ctx)))
+			})
+		})
+	}
+}
+
+// withKeyspaceTxn runs a test with a transaction that has written one key in a keyspace.
+func withKeyspaceTxn(t *testing.T, opt app.TxnOption, test func(context.Context, *app.Txn, *sim.Task, *sim.World)) {
+	cfg := sim.Config{Keyspaces: []ports.Keyspace{{ID: 7, Name: "app"}}}
+	runTask(t, cfg, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
+		tx, err := db.Begin(ctx, opt)
+		require.NoError(t, err)
+		require.NoError(t, tx.Put([]byte("k"), []byte("v")))
+		test(ctx, tx, task, w)
+	}, app.FastCommits(), app.WithKeyspace("app"))
+}
+
+// An error of the store says nothing about the lock, so that heartbeats go on.
+func TestRefusedHeartbeat(t *testing.T) {
+	t.Parallel()
+	refusal := &ports.TxnHeartBeatReply{Err: &ports.KeyError{Kind: ports.KeyAbort, Text: "Error(Kv(Error(Timeout(5s))))"}}
+	for pipelined, opt := range map[bool]app.TxnOption{false: app.Pessimistic(), true: app.Pipelined()} {
+		withKeyspaceTxn(t, opt, func(ctx context.Context, tx *app.Txn, task *sim.Task, w *sim.World) {
+			heartbeats := answerNth(w, 1, refusal)
+			if pipelined {
+				require.NoError(t, tx.Flush(ctx))
+			} else {
+				require.NoError(t, lock(ctx, tx, "k"))
+			}
+			task.Sleep(30 * time.Second)
+			require.Greater(t, *heartbeats, 1)
+			_, err := tx.Commit(ctx)
+			require.NoError(t, err)
+		})
+	}
+}
+
+// A transaction whose locks are not kept alive any more says so at each call.
+func TestExpiredLocksAreReported(t *testing.T) {
+	t.Parallel()
+	withKeyspaceTxn(t, app.Pessimistic(), func(ctx context.Context, tx *app.Txn, task *sim.Task, _ *sim.World) {
+		require.NoError(t, lock(ctx, tx, "k"))
+		task.Sleep(61 * time.Minute)
+		for call, err := range everyCall(ctx, tx) {
+			require.ErrorIs(t, err, app.ErrTxnTooOld, call)
+		}
+	})
+}
+
+// crashes are the ways in which a client works on "a" and "z" when its process ends. Each begins the work, and returns
+// how much later the process ends in the given one of 16 runs.
+var crashes = map[string]func(ctx context.Context, h *holderTest, run int) (time.Duration, error){
+	"short commit": func(ctx context.Context, h *holderTest, run int) (time.Duration, error) {
+		h.w.Go("holder", func(*sim.Task) { _ = put(ctx, h.holder, "a", "1", "z", "1") })
+		return time.Duration(run) * 200 * time.Microsecond, nil
+	},
+	"commit that waits for another": func(ctx context.Context, h *holderTest, run int) (time.Duration, error) {
+		_, err := beginAndLock(ctx, h.other, "zz")
+		h.w.Go("holder", func(*sim.Task) { _ = put(ctx, h.holder, "a", "1", "z", "1", "zz", "1") })
+		return time.Duration(run) * 190 * time.Millisecond, err
+	},
+	"locks": func(ctx context.Context, h *holderTest, run int) (time.Duration, error) {
+		tx, err := h.holder.Begin(ctx, app.Pessimistic())
+		if err == nil {
+			_, err = tx.Lock(ctx, [][]byte{[]byte("a"), []byte("z")})
+		}
+		return time.Duration(run) * 190 * time.Millisecond, err
+	},
+}
+
+// TestCrashedClientsBlockOthersBriefly ends a client's process while its transaction is younger than three seconds. A
+// write of another client that needs one of its keys has to wait for the life of a new lock, and little more.
+func TestCrashedClientsBlockOthersBriefly(t *testing.T) {
+	t.Parallel()
+	for name, begin := range crashes {
+		t.Run(name, func(t *testing.T) {
+			longest := time.Duration(0)
+			for run := range 32 {
+				needed := []string{"a", "z"}[run%2]
+				runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+					age, err := begin(ctx, h, run/2)
+					if err != nil {
+						return err
+					}
+					h.task.Sleep(age)
+					h.process.Crash()
+					crashed := h.w.Now()
+					err = put(ctx, h.other, needed, "w")
+					took := h.w.Now().Sub(crashed)
+					if longest = max(longest, took); err == nil && took > 4*time.Second {
+						err = fmt.Errorf("the process ended after %v: a write of %s then took %v", age, needed, took)
+					}
+					return err
+				})
+			}
+			require.Greater(t, longest, time.Second, "no lock was left")
+		})
+	}
+}

@@ -1,0 +1,371 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/core/txn"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// TestManyWaitForOneLock: transactions that wait for a lock get it in the order in which they came, with a few requests
+// and a few kilobytes of memory each.
+// It measures the heap, so it does not run in parallel with other tests.
+func TestManyWaitForOneLock(t *testing.T) {
+	for _, waiters := range []int{10, 300, 3000} {
+		t.Run(fmt.Sprint(waiters), func(t *testing.T) { manyWait(t, waiters, false) })
+		t.Run(fmt.Sprint(waiters, " with other locks"), func(t *testing.T) { manyWait(t, waiters, true) })
+	}
+}
+
+func manyWait(t *testing.T, waiters int, holders bool) {
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	requests := countRequests(w, "client")
+	db, _, err := embed.Tasks(w, "client", 1)
+	require.NoError(t, err)
+	var order, want []int
+	var failure error
+	left, before, waiting := waiters, heap(), uint64(0)
+	w.After(w.Now().Add(time.Second+time.Duration(waiters)*time.Millisecond), func() { waiting = heap() })
+	for i := range waiters {
+		want = append(want, i)
+		w.Go(fmt.Sprint(i), func(task *sim.Task) {
+			defer func() { left-- }()
+			task.Sleep(time.Second + time.Duration(i)*time.Millisecond)
+			begin := w.Now()
+			ctx, cancel := embed.Context(w, 10*time.Minute)
+			defer cancel()
+			failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				if holders {
+					require.NoError(t, lock(ctx, tx, fmt.Sprint("own", i)))
+					task.Sleep(begin.Add(time.Second).Sub(w.Now())) // whatever that lock has taken
+				}
+				if _, err := tx.Lock(ctx, [][]byte{[]byte("k")}); err != nil {
+					return err
+				}
+				order = append(order, i)
+				task.Sleep(20 * time.Millisecond)
+				return tx.Put([]byte("k"), []byte("v"))
+			}, app.Pessimistic()))
+		})
+	}
+	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+	require.NoError(t, failure)
+	require.Equal(t, want, order)
+	require.LessOrEqual(t, requests.count(ports.VerbPessimisticLock), 4*waiters) // also those for other keys
+
+	if waiters > 1000 { // the client itself needs some memory, too
+		require.Less(t, waiting, before+uint64(waiters)*waiterBytes)
+	}
+}
+
+// TestDeadlockInQueue: a deadlock is found soon, also if the transactions in it wait in their clients behind others.
+func TestDeadlockInQueue(t *testing.T) {
+	t.Parallel()
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	db, _, err := embed.Tasks(w, "client", 1)
+	require.NoError(t, err)
+	ctx, cancel := embed.Context(w, time.Minute)
+	defer cancel()
+	begin, deadlocks, left := w.Now().Add(time.Second), 0, 4
+	// The first two wait for "a" and "z", and the holders of these keys wait behind them for each other.
+	for i, keys := range [][2]string{{"1", "a"}, {"2", "z"}, {"z", "a"}, {"a", "z"}} {
+		w.Go(fmt.Sprint(i), func(task *sim.Task) {
+			defer func() { left-- }()
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(t, err)
+			require.NoError(t, lock(ctx, tx, keys[0]))
+			task.Sleep(begin.Sub(w.Now()) + time.Duration(i)*10*time.Millisecond)
+			if err := lock(ctx, tx, keys[1]); err != nil {
+				require.ErrorIs(t, err, app.ErrDeadlock)
+				deadlocks++
+			}
+			require.NoError(t, tx.Rollback(ctx))
+		})
+	}
+	require.True(t, w.Run(begin.Add(400*time.Millisecond), func() bool { return left == 0 }))
+	require.Equal(t, 1, deadlocks)
+}
+
+// waiterBytes is more than a waiting transaction may have in memory, its task in the simulator included.
+const waiterBytes = 8 << 10
+
+// heap returns the bytes that are in use.
+func heap() uint64 {
+	runtime.GC()
+	var m runtime.MemStats
+	runtime.ReadMemStats(&m)
+	return m.HeapAlloc
+}
+
+// TestImpatientWaiters: a call that leaves the queue at the end of its patience says whose lock it has waited for, and
+// the others go on.
+func TestImpatientWaiters(t *testing.T) {
+	t.Parallel()
+	w, err := sim.New(sim.Config{})
+	require.NoError(t, err)
+	defer w.Close()
+	db, _, err := embed.Tasks(w, "client", 1)
+	require.NoError(t, err)
+	var failure error
+	const callers = 40
+	left, served, unaware := callers, 0, 0
+	for i := range callers {
+		w.Go(fmt.Sprint(i), func(task *sim.Task) {
+			defer func() { left-- }()
+			task.Sleep(time.Duration(i) * time.Millisecond)
+			patience := time.Duration(1+i%4) * 500 * time.Millisecond
+			ctx, cancel := embed.Context(w, time.Minute)
+			if i%8 > 3 {
+				cancel()
+				ctx, cancel = embed.Context(w, patience)
+			}
+			defer cancel()
+			began := w.Now()
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			if err == nil {
+				_, err = tx.Lock(ctx, [][]byte{[]byte("k")}, app.WaitUpTo(patience))
+			}
+			took := w.Now().Sub(began)
+			var e *app.Error
+			switch {
+			case err == nil:
+				served++
+				task.Sleep(100 * time.Millisecond)
+				failure = errors.Join(failure, tx.Rollback(context.Background()))
+			case errors.As(err, &e) && e.Awaited.Holder == 0:
+				unaware++ // its turn has come too late
+			case took > patience+20*time.Millisecond:
+				failure = errors.Join(failure, fmt.Errorf("%d has waited for %v of %v: %w", i, took, patience, err))
+			}
+		})
+	}
+	require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+	require.NoError(t, failure)
+	require.Greater(t, served, 5)
+	require.Less(t, unaware, callers/10)
+}
+
+// TestFreeKeyIsNotAwaited: a call that waits for one of its keys does not keep others of the client from the rest.
+func TestFreeKeyIsNotAwaited(t *testing.T) {
+	t.Parallel()
+	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+		awaited, err := beginAndLock(ctx, h.other, "b")
+		if err != nil {
+			return err
+		}
+		h.run(func(ctx context.Context, _ *sim.Task) {
+			h.failure = errors.Join(h.failure, h.holder.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				_, err := tx.Lock(ctx, [][]byte{[]byte("a"), []byte("b")})
+				return err
+			}, app.Pessimistic()))
+		})
+		h.task.Sleep(time.Second)
+		begin := h.w.Now()
+		err = h.holder.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			return lock(ctx, tx, "a")
+		}, app.Pessimistic())
+		if took := h.w.Now().Sub(begin); took > time.Second {
+			err = errors.Join(err, fmt.Errorf("it took %v to lock a free key", took))
+		}
+		return errors.Join(err, awaited.Rollback(ctx))
+	})
+}
+
+// TestLostRequestDelaysOthersBriefly: other transactions that want the key do not wait for the answer to a request that
+// was lost.
+func TestLostRequestDelaysOthersBriefly(t *testing.T) {
+	t.Parallel()
+	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+		if err := h.w.Script("lose-request verb=PessimisticLock times=1"); err != nil {
+			return err
+		}
+		for i := range 5 {
+			h.run(func(ctx context.Context, task *sim.Task) {
+				task.Sleep(time.Duration(i) * 10 * time.Millisecond)
+				begin := h.w.Now()
+				err := h.holder.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+					return lock(ctx, tx, "k")
+				}, app.Pessimistic())
+				if took := h.w.Now().Sub(begin); i > 0 && took > 1100*time.Millisecond {
+					err = errors.Join(err, fmt.Errorf("caller %d has waited for %v", i, took))
+				}
+				h.failure = errors.Join(h.failure, err)
+			})
+		}
+		return nil
+	})
+}
+
+// TestWaitersOfACrashedClient: a process that ends while its calls wait for their turn does no harm to the rest.
+func TestWaitersOfACrashedClient(t *testing.T) {
+	t.Parallel()
+	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+		awaited, err := beginAndLock(ctx, h.other, "k")
+		if err != nil {
+			return err
+		}
+		for i := range 5 {
+			h.w.Go(fmt.Sprint("waiter ", i), func(*sim.Task) {
+				ctx, cancel := embed.Context(h.w, time.Minute)
+				defer cancel()
+				_ = h.holder.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+					return lock(ctx, tx, "k")
+				}, app.Pessimistic())
+			})
+		}
+		h.task.Sleep(time.Second / 2)
+		h.process.Crash()
+		h.task.Sleep(10 * time.Second)
+		return errors.Join(awaited.Rollback(ctx), h.free(ctx, "k"))
+	})
+}
+
+// TestFreeHotKeyIsNotAwaited: a call that wants a hot key and waits for another one does not hold up the others that
+// want the hot key, whether the other key is kept by one transaction or passes through many.
+func TestFreeHotKeyIsNotAwaited(t *testing.T) {
+	t.Parallel()
+	for _, holders := range []int{1, 100} {
+		t.Run(fmt.Sprint(holders), func(t *testing.T) {
+			w, err := sim.New(sim.Config{})
+			require.NoError(t, err)
+			defer w.Close()
+			db, _, err := embed.Tasks(w, "client", 1)
+			require.NoError(t, err)
+			ctx, cancel := embed.Context(w, time.Minute)
+			defer cancel()
+			var failure error
+			var longest time.Duration
+			left := 0
+			call := func(after, keep time.Duration, keys ...string) {
+				left++
+				w.Go(fmt.Sprint(left), func(task *sim.Task) {
+					defer func() { left-- }()
+					task.Sleep(after)
+					begin := w.Now()
+					err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+						_, err := tx.Lock(ctx, keyList(keys...))
+						task.Sleep(keep)
+						return err
+					}, app.Pessimistic())
+					if failure = errors.Join(failure, err); !slices.Contains(keys, "z") {
+						longest = max(longest, w.Now().Sub(begin))
+					}
+				})
+			}
+			for range holders {
+				call(0, 30*time.Second/time.Duration(holders), "z")
+			}
+			for i := range 100 {
+				other := fmt.Sprint("own", i)
+				if i == 50 {
+					other = "z"
+				}
+				call(time.Second+time.Duration(i)*100*time.Microsecond, 10*time.Millisecond, "k", other)
+			}
+			require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+			require.NoError(t, failure)
+			require.Less(t, longest, 3*time.Second)
+		})
+	}
+}
+
+// TestOrderOfWaiters: callers of one client get a lock in the order in which they have asked for it, however long each
+// of them keeps it, and whenever their transactions have begun.
+func TestOrderOfWaiters(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		w, err := sim.New(sim.Config{})
+		require.NoError(t, err)
+		defer w.Close()
+		db, _, err := embed.Tasks(w, "client", 1)
+		require.NoError(t, err)
+		waiters := rapid.IntRange(2, 12).Draw(t, "waiters")
+		asks := rapid.Permutation(slices.Collect(func(yield func(int) bool) {
+			for i := range waiters {
+				if !yield(i) {
+					return
+				}
+			}
+		})).Draw(t, "order of the calls")
+		var asked, served []int
+		var failure error
+		left := waiters
+		for i := range waiters {
+			hold := time.Duration(rapid.IntRange(0, 5000).Draw(t, "milliseconds")) * time.Millisecond
+			w.Go(fmt.Sprint(i), func(task *sim.Task) {
+				defer func() { left-- }()
+				task.Sleep(time.Duration(i) * 10 * time.Millisecond)
+				ctx, cancel := embed.Context(w, time.Hour)
+				defer cancel()
+				failure = errors.Join(failure, db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+					task.Sleep(time.Second + time.Duration(asks[i]-i)*10*time.Millisecond)
+					asked = append(asked, i)
+					if err := lock(ctx, tx, "k"); err != nil {
+						return err
+					}
+					served = append(served, i)
+					task.Sleep(hold)
+					return tx.Put([]byte("k"), []byte("v"))
+				}, app.Pessimistic()))
+			})
+		}
+		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return left == 0 }))
+		require.NoError(t, failure)
+		require.Equal(t, asked, served)
+	})
+}
+
+// lockOrder returns the order in which the clients a, b and c, which begin to wait in this order, get a key that is
+// released so long after a has begun.
+func lockOrder(t *testing.T, release time.Duration) (order string) {
+	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+		holder := beginLocking(w, db, "k")
+		for i, name := range []string{"a", "b", "c"} {
+			waiter := w.Client(name)
+			w.Go(name, func(ctx context.Context) error {
+				time.Sleep(time.Duration(i) * 200 * time.Millisecond)
+				return waiter.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
+					return tx.Statement(ctx, func(ctx context.Context) error {
+						err := lock(ctx, tx, "k")
+						order += name
+						time.Sleep(20 * time.Millisecond)
+						return err
+					})
+				}, tikvx.Pessimistic())
+			})
+		}
+		time.Sleep(release)
+		w.NoErr(holder.Rollback(w.Context()))
+		w.Wait()
+	})
+	return order
+}
+
+// A store keeps a waiting request for a second at most. A release before the next request arrives goes to the next
+// waiter, but the first one keeps its place for the release after that.
+func TestStatementKeepsItsPlaceWhenItsWaitIsRenewed(t *testing.T) {
+	t.Parallel()
+	for late := time.Duration(0); late < 10*time.Millisecond; late += 500 * time.Microsecond {
+		order := lockOrder(t, txn.LockWait+late)
+		require.Contains(t, []string{"abc", "bac"}, order, "released %v late", late)
+	}
+	require.Equal(t, "abc", lockOrder(t, txn.LockWait+20*time.Millisecond))
+}

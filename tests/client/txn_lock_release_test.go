@@ -1,0 +1,324 @@
+package client_test
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"pgregory.net/rapid"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// TestReleaseIsBounded: a transaction that is given up while no store answers returns after the default time of a call.
+func TestReleaseIsBounded(t *testing.T) {
+	t.Parallel()
+	hang := func(h *holderTest) ports.Instant {
+		for _, s := range h.w.Stores() {
+			h.w.Hang(s.ID)
+		}
+		return h.w.Now()
+	}
+	bounded := func(h *holderTest, since ports.Instant) error {
+		if took := h.w.Now().Sub(since); took > 1100*time.Millisecond {
+			return fmt.Errorf("it took %v to give the locks up", took)
+		}
+		return nil
+	}
+	opts := []app.ClientOption{app.WithDefaultTimeout(time.Second)}
+	keys := [][]byte{[]byte("a"), []byte("z")}
+	runWithHolder(t, opts, func(_ context.Context, h *holderTest) error {
+		ctx := context.Background()
+		tx, err := h.holder.Begin(ctx, app.Pessimistic())
+		if err != nil {
+			return err
+		}
+		if _, err = tx.Lock(ctx, keys); err != nil {
+			return err
+		}
+		since := hang(h)
+		return errors.Join(tx.Rollback(ctx), bounded(h, since))
+	})
+	runWithHolder(t, opts, func(_ context.Context, h *holderTest) error {
+		var since ports.Instant
+		enough := errors.New("enough")
+		err := h.holder.Update(context.Background(), func(ctx context.Context, tx *app.Txn) error {
+			if _, err := tx.Lock(ctx, keys); err != nil {
+				return err
+			}
+			since = hang(h)
+			return enough
+		}, app.Pessimistic())
+		if !errors.Is(err, enough) {
+			return fmt.Errorf("the update has returned %w", err)
+		}
+		return bounded(h, since)
+	})
+}
+
+// TestDeadLocksAreMetTogether: locks that a client has left when it died cost a waiting time once, not for each key.
+func TestDeadLocksAreMetTogether(t *testing.T) {
+	t.Parallel()
+	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+		var keys [][]byte
+		for i := range 100 {
+			keys = append(keys, fmt.Appendf(nil, "k%04d", i))
+		}
+		tx, err := h.holder.Begin(ctx, app.Pessimistic())
+		if err != nil {
+			return err
+		}
+		if _, err := tx.Lock(ctx, keys); err != nil {
+			return err
+		}
+		h.process.Crash()
+		h.task.Sleep(30 * time.Second)
+		begin := h.w.Now()
+		err = h.other.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			for _, k := range [][][]byte{keys[:50], keys[50:]} {
+				if _, err := tx.Lock(ctx, k); err != nil {
+					return err
+				}
+			}
+			return nil
+		}, app.Pessimistic())
+		if took := h.w.Now().Sub(begin); err == nil && took > 2*time.Second {
+			err = fmt.Errorf("it took %v to lock %d keys", took, len(keys))
+		}
+		return err
+	})
+}
+
+// TestPrimaryLivesWhileOthersAreAwaited: the first call that locks keys keeps those that it has while it waits for
+// others.
+func TestPrimaryLivesWhileOthersAreAwaited(t *testing.T) {
+	t.Parallel()
+	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+		h.run(func(ctx context.Context, task *sim.Task) {
+			err := h.other.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				_, err := tx.Lock(ctx, [][]byte{[]byte("z")})
+				task.Sleep(10 * time.Second)
+				return err
+			}, app.Pessimistic())
+			h.failure = errors.Join(h.failure, err)
+		})
+		h.task.Sleep(time.Second)
+		stolen := errors.New("the thief has not come")
+		h.run(func(ctx context.Context, task *sim.Task) {
+			task.Sleep(5 * time.Second)
+			stolen = put(ctx, h.other, "a", "stolen")
+		})
+		runs := 0
+		err := h.holder.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			if runs++; runs > 1 {
+				return errors.New("the transaction was run again")
+			}
+			if _, err := tx.BatchGetForUpdate(ctx, [][]byte{[]byte("a"), []byte("z")}); err != nil {
+				return err
+			}
+			h.task.Sleep(5 * time.Second)
+			return errors.Join(tx.Put([]byte("a"), []byte("1")), tx.Put([]byte("z"), []byte("1")))
+		}, app.Pessimistic())
+		h.task.Sleep(10 * time.Second)
+		return errors.Join(err, stolen)
+	})
+}
+
+// TestEndedTransactionHoldsNothing: a goroutine that still uses a transaction when the function of Update has returned
+// does not keep its locks.
+func TestEndedTransactionHoldsNothing(t *testing.T) {
+	t.Parallel()
+	key := []byte("k")
+	for _, locks := range []bool{false, true} {
+		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+			var late error
+			err := h.holder.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				if !locks {
+					if _, err := tx.Lock(ctx, [][]byte{key}); err != nil {
+						return err
+					}
+				}
+				h.run(func(ctx context.Context, _ *sim.Task) {
+					if locks {
+						_, late = tx.Lock(ctx, [][]byte{key})
+					} else {
+						_, late = tx.Get(ctx, []byte("other"))
+					}
+				})
+				h.task.Sleep(100 * time.Microsecond) // the other goroutine has begun its call
+				if locks {
+					return errors.New("the function has waited long enough")
+				}
+				return nil
+			}, app.Pessimistic())
+			if err == nil {
+				return errors.New("a transaction was committed while a call used it")
+			}
+			h.task.Sleep(time.Second)
+			if locks && !errors.Is(late, app.ErrFinished) {
+				return fmt.Errorf("the late call has returned %w", late)
+			}
+			return h.free(ctx, "k")
+		})
+	}
+}
+
+// TestFailedLockFreesKeys: a call that fails gives up what it has locked, at whatever timestamp, although its
+// transaction stays open.
+func TestFailedLockFreesKeys(t *testing.T) {
+	t.Parallel()
+	rapid.Check(t, func(t *rapid.T) {
+		any := rapid.SampledFrom([]string{"a", "b", "c", "x", "y", "z"})
+		keys := rapid.SliceOfNDistinct(any, 2, 6, rapid.ID).Draw(t, "keys")
+		newer := rapid.SliceOf(rapid.SampledFrom(keys[1:])).Draw(t, "newer")
+		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error { return h.fails(ctx, keys, newer) })
+	})
+}
+
+// fails locks keys of which another transaction has the first one, and some have been written since.
+func (h *holderTest) fails(ctx context.Context, keys, newer []string) error {
+	tx, err := h.holder.Begin(ctx, app.Pessimistic())
+	if err != nil {
+		return err
+	}
+	awaited, err := h.other.Begin(ctx, app.Pessimistic())
+	if err != nil {
+		return err
+	}
+	if _, err := awaited.Lock(ctx, [][]byte{[]byte(keys[0])}); err != nil {
+		return err
+	}
+	for _, k := range newer {
+		if err := put(ctx, h.other, k, "newer"); err != nil {
+			return err
+		}
+	}
+	all := make([][]byte, 0, len(keys))
+	for _, k := range keys {
+		all = append(all, []byte(k))
+	}
+	if _, err = tx.BatchGetForUpdate(ctx, all, app.NoWait()); !errors.Is(err, app.ErrLocked) {
+		return fmt.Errorf("the call has returned %w", err)
+	}
+	for _, k := range keys[1:] {
+		if err := h.free(ctx, k); err != nil {
+			return err
+		}
+	}
+	return errors.Join(awaited.Rollback(ctx), tx.Rollback(ctx))
+}
+
+// TestUnfinishedLocks: a call that locks keys and ends before it is done gives up what its requests lock, also those
+// whose answers are lost, and those that reach their store after the call has returned. Its transaction stays open.
+func TestUnfinishedLocks(t *testing.T) {
+	t.Parallel()
+	failed := 0
+	rapid.Check(t, func(t *rapid.T) {
+		seed := rapid.Uint64().Draw(t, "seed")
+		share := rapid.SampledFrom([]float64{0, 0.5}).Draw(t, "share of broken connections")
+		detours := rapid.SampledFrom([]float64{0, 0.5}).Draw(t, "share of late requests")
+		patience := time.Duration(rapid.IntRange(1, 100).Draw(t, "ms")) * time.Millisecond
+		keys := keyList("b", "c", "d", "e", "f")[:rapid.IntRange(1, 5).Draw(t, "keys")]
+		w, err := sim.New(sim.Config{Seed: seed, Splits: keyList("c", "e")})
+		require.NoError(t, err)
+		defer w.Close()
+		faults := injectWriteFaults(w, "locker", seed)
+		faults.rate, faults.onlyResets = 0, true
+		db, _, err := embed.Tasks(w, "locker", seed)
+		require.NoError(t, err)
+		done := false
+		w.Go("locker", func(task *sim.Task) {
+			defer func() { done = true }()
+			ctx, cancel := embed.Context(w, time.Hour)
+			defer cancel()
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(t, err)
+			_, err = tx.Lock(ctx, keyList("a"))
+			require.NoError(t, err)
+			faults.rate, faults.detourRate = share, detours
+			if lockSome(w, tx, keys, patience) != nil {
+				failed++
+				task.Sleep(time.Minute)
+				require.Len(t, w.Locks(), 1, "the call has failed after %v", patience)
+			}
+			require.NoError(t, tx.Rollback(ctx))
+		})
+		require.True(t, w.Run(w.Now().Add(time.Hour), func() bool { return done }))
+	})
+	require.Positive(t, failed)
+}
+
+// lockSome locks some keys, and gives up after a time.
+func lockSome(w *sim.World, tx *app.Txn, keys [][]byte, patience time.Duration) error {
+	short, cancel := embed.Context(w, patience)
+	defer cancel()
+	_, err := tx.Lock(short, keys)
+	return err
+}
+
+// TestLocksOfUnknownOutcome: a client removes the locks of a fast commit whose caller left in doubt, as soon as they
+// have expired, though nothing else meets them.
+func TestLocksOfUnknownOutcome(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"lose-reply", "lose-request", "lose-reply times=1000"} {
+		leaveInDoubt(t, fault+" verb=Prewrite client=holder", app.FastCommits())
+	}
+}
+
+// TestLostCommitIsRepeated: a client that commits in two phases sends a lost commit again when its caller has left, so
+// that the transaction leaves no locks.
+func TestLostCommitIsRepeated(t *testing.T) {
+	t.Parallel()
+	for _, fault := range []string{"lose-reply", "lose-request"} {
+		leaveInDoubt(t, fault+" verb=Commit client=holder")
+	}
+}
+
+// leaveInDoubt leaves a commit under a fault, so that its outcome is unknown, and waits until no lock is left.
+func leaveInDoubt(t *testing.T, script string, opts ...app.ClientOption) {
+	t.Helper()
+	runWithHolder(t, opts, func(_ context.Context, h *holderTest) error {
+		if err := h.w.Script(script); err != nil {
+			return err
+		}
+		limited, cancel := embed.Context(h.w, 300*time.Millisecond)
+		defer cancel()
+		err := h.holder.Update(limited, func(_ context.Context, tx *app.Txn) error {
+			return errors.Join(tx.Put([]byte("a"), []byte("1")), tx.Put([]byte("z"), []byte("1")))
+		})
+		if app.OutcomeOf(err) != app.Unknown || len(h.w.Locks()) == 0 {
+			return fmt.Errorf("%s: the update has returned %w, with %d locks", script, err, len(h.w.Locks()))
+		}
+		if h.task.Sleep(3 * time.Second); len(h.w.Locks()) > 0 {
+			return fmt.Errorf("%s: %d locks are left", script, len(h.w.Locks()))
+		}
+		return nil
+	})
+}
+
+// TestLocksBesideCheckedKey: a key that was inserted and deleted is only checked. That it has no lock does not keep the
+// locks of the other keys from being removed after an unknown outcome.
+func TestLocksBesideCheckedKey(t *testing.T) {
+	t.Parallel()
+	runWithHolder(t, []app.ClientOption{app.FastCommits()}, func(_ context.Context, h *holderTest) error {
+		if err := h.w.Script("lose-reply verb=Commit client=holder times=1000"); err != nil {
+			return err
+		}
+		limited, cancel := embed.Context(h.w, 300*time.Millisecond)
+		defer cancel()
+		err := h.holder.Update(limited, func(_ context.Context, tx *app.Txn) error {
+			return errors.Join(tx.Put([]byte("a"), []byte("1")), tx.Put([]byte("z"), []byte("1")),
+				tx.Insert([]byte("y"), []byte("1")), tx.Delete([]byte("y")))
+		})
+		if h.task.Sleep(3 * time.Second); app.OutcomeOf(err) != app.Unknown || len(h.w.Locks()) > 0 {
+			return fmt.Errorf("the update has returned %w, and %d locks are left", err, len(h.w.Locks()))
+		}
+		return nil
+	})
+}

@@ -1,0 +1,625 @@
+package client_test
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx"
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/embed"
+	"github.com/tikvx/tikvx/adapters/sim/mvcc"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+var parent = [][]byte{[]byte("parent")}
+
+// child begins a transaction that has inserted a key, and locks the parent with others.
+func child(ctx context.Context, w *simtest.World, db *app.Client, key string, opts ...app.LockOption) *app.Txn {
+	tx, err := db.Begin(ctx, app.Pessimistic())
+	require.NoError(w, err)
+	require.NoError(w, tx.Insert([]byte(key), []byte("child")))
+	_, err = tx.Lock(ctx, parent, append(opts, app.Shared())...)
+	require.NoError(w, err)
+	return tx
+}
+
+// sharers returns the kinds of the locks on the parent.
+func sharers(w *simtest.World) (kinds []ports.LockKind) {
+	w.Do(func(world *sim.World) {
+		for _, l := range world.Engine().Lock(parent[0]).Shared() {
+			kinds = append(kinds, l.Kind)
+		}
+	})
+	return kinds
+}
+
+// TestSharedLocks: transactions lock a key at the same time. One that wants it for itself waits for the last of them,
+// whether they are committed or not, and keeps others out while it waits.
+func TestSharedLocks(t *testing.T) {
+	t.Parallel()
+	for name, commits := range map[string]bool{"commit": true, "rollback": false} {
+		t.Run(name, func(t *testing.T) {
+			runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+				require.NoError(w, put(ctx, db, "parent", "1"))
+				txns := []*app.Txn{child(ctx, w, db, "a"), child(ctx, w, db, "b"), child(ctx, w, w.Client("other"), "z")}
+				require.Equal(w, slices.Repeat([]ports.LockKind{ports.KindPessimisticLock}, 3), sharers(w))
+				s, err := db.Snapshot(ctx)
+				require.NoError(w, err)
+				require.Equal(w, "parent=1", scanText(w, s.Scan(ctx)), "reads take no notice")
+
+				freed := time.Time{}
+				w.Go("owner", func(ctx context.Context) error {
+					return w.Client("owner").Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+						_, err := tx.GetForUpdate(ctx, parent[0])
+						freed = time.Now()
+						return cmp.Or(err, tx.Delete(parent[0]))
+					}, app.Pessimistic())
+				})
+				time.Sleep(30 * time.Second) // the locks are kept alive
+				late, err := db.Begin(ctx, app.Pessimistic())
+				require.NoError(w, err)
+				require.NoError(w, late.Put([]byte("late"), []byte("1")))
+				_, err = late.Lock(ctx, parent, app.Shared(), app.NoWait())
+				require.ErrorIs(w, err, app.ErrLocked, "no transaction joins the locks once they are waited for")
+				require.NoError(w, late.Rollback(ctx))
+				for i, tx := range txns {
+					require.Zero(w, freed)
+					require.Len(w, sharers(w), 3-i)
+					if !commits {
+						require.NoError(w, tx.Rollback(ctx))
+						continue
+					}
+					_, err := tx.Commit(ctx)
+					require.NoError(w, err)
+					time.Sleep(100 * time.Millisecond) // secondary keys are committed in the background
+				}
+				w.Wait()
+				require.NotZero(w, freed)
+				s, err = db.Snapshot(ctx)
+				require.NoError(w, err)
+				want := ""
+				if commits {
+					want = "a=child b=child z=child"
+				}
+				require.Equal(w, want, scanText(w, s.Scan(ctx)))
+			})
+		})
+	}
+}
+
+// TestSharedLockWaits: a shared lock waits for a transaction that has the key for itself, and finds what it has done.
+func TestSharedLockWaits(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+		require.NoError(w, put(ctx, db, "parent", "1"))
+		owner, err := db.Begin(ctx, app.Pessimistic())
+		require.NoError(w, err)
+		_, err = owner.Lock(ctx, parent)
+		require.NoError(w, err)
+		require.NoError(w, owner.Delete(parent[0]))
+		w.Go("child", func(ctx context.Context) error {
+			return w.Client("other").Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				require.NoError(w, tx.Put([]byte("child"), []byte("1")))
+				_, err := tx.GetForUpdate(ctx, parent[0], app.Shared(), app.NoWait())
+				require.ErrorIs(w, err, app.ErrLocked)
+				_, err = tx.GetForUpdate(ctx, parent[0], app.Shared())
+				require.ErrorIs(w, err, app.ErrNotFound)
+				return nil
+			}, app.Pessimistic())
+		})
+		time.Sleep(10 * time.Second)
+		_, err = owner.Commit(ctx)
+		require.NoError(w, err)
+		w.Wait()
+	})
+}
+
+// TestSharedLockReturnsValues: the locked version is returned, also when the answer to the request was lost. A store
+// says of a lock that the transaction has already that the key is absent.
+func TestSharedLockReturnsValues(t *testing.T) {
+	t.Parallel()
+	for _, script := range []string{"", "lose-reply verb=PessimisticLock"} {
+		runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+			require.NoError(w, put(ctx, db, "parent", "1", "z", "1"))
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(w, err)
+			_, err = tx.Get(ctx, []byte("z"))
+			require.NoError(w, err)
+			require.NoError(w, put(ctx, db, "parent", "2"))
+			_, err = tx.Lock(ctx, [][]byte{[]byte("a")})
+			require.NoError(w, err)
+			w.Script(script)
+			value, err := tx.GetForUpdate(ctx, parent[0], app.Shared())
+			require.NoError(w, err)
+			require.Equal(w, "2", string(value), "the newest one")
+			value, err = tx.Get(ctx, parent[0])
+			require.NoError(w, err)
+			require.Equal(w, "2", string(value))
+			exist, err := tx.Lock(ctx, [][]byte{parent[0], []byte("none")}, app.Shared(), app.CheckExistence())
+			require.NoError(w, err)
+			require.Equal(w, app.Pairs{{Key: parent[0]}}, exist.Pairs)
+			_, err = tx.Commit(ctx)
+			require.NoError(w, err)
+		})
+	}
+}
+
+// TestSharedLocksAreNoConflict: a committed shared lock leaves a version behind that has changed nothing. A transaction
+// that has read the key before can lock it nevertheless; one that is overtaken by a write cannot.
+func TestSharedLocksAreNoConflict(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+		require.NoError(w, put(ctx, db, "parent", "1"))
+		begin := func(key string) *app.Txn {
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(w, err)
+			_, err = tx.Get(ctx, parent[0])
+			require.NoError(w, err)
+			require.NoError(w, tx.Put([]byte(key), []byte("1")))
+			return tx
+		}
+		lucky, late := begin("b"), begin("c")
+		_, err := child(ctx, w, db, "a").Commit(ctx)
+		require.NoError(w, err)
+		time.Sleep(time.Second)
+		_, err = lucky.Lock(ctx, parent, app.Shared())
+		require.NoError(w, err)
+		_, err = lucky.Commit(ctx)
+		require.NoError(w, err)
+		require.NoError(w, put(ctx, db, "parent", "2"))
+		_, err = late.Lock(ctx, parent, app.Shared())
+		require.ErrorIs(w, err, app.ErrConflict)
+		require.NoError(w, late.Rollback(ctx))
+	})
+}
+
+// TestSharedLockOfDeadClient: the locks of a dead client are removed by the next writer of the key, while those of
+// others stay. If it had committed, the key is left as that says.
+func TestSharedLockOfDeadClient(t *testing.T) {
+	t.Parallel()
+	rivals := map[string]func(ctx context.Context, db *app.Client) error{
+		"optimistic": func(ctx context.Context, db *app.Client) error { return put(ctx, db, "parent", "2") },
+		"lock": func(ctx context.Context, db *app.Client) error {
+			return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				_, err := tx.Lock(ctx, parent)
+				return cmp.Or(err, tx.Put(parent[0], []byte("2")))
+			}, app.Pessimistic())
+		},
+		"statement": func(ctx context.Context, db *app.Client) error {
+			return db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+				return tx.Statement(ctx, func(ctx context.Context) error {
+					_, err := tx.GetForUpdate(ctx, parent[0])
+					return cmp.Or(err, tx.Put(parent[0], []byte("2")))
+				})
+			}, app.Pessimistic())
+		},
+	}
+	for name, rival := range rivals {
+		for _, commits := range []bool{false, true} {
+			t.Run(fmt.Sprint(name, " ", commits), func(t *testing.T) {
+				runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+					require.NoError(w, put(ctx, db, "parent", "1"))
+					dead, alive := child(ctx, w, w.Client("dead"), "a"), child(ctx, w, db, "b")
+					w.Script("lose-request client=dead verb=TxnHeartBeat times=1000000")
+					if commits {
+						w.Script("lose-request client=dead verb=Commit nth=2 times=1000000")
+						_, err := dead.Commit(ctx)
+						require.NoError(w, err)
+					}
+					written := false
+					w.Go("rival", func(ctx context.Context) error {
+						err := rival(ctx, w.Client("rival"))
+						written = err == nil
+						return err
+					})
+					time.Sleep(25 * time.Second)
+					require.False(w, written)
+					require.Len(w, sharers(w), 1)
+					_, err := alive.Commit(ctx)
+					require.NoError(w, err)
+					w.Wait()
+					s, err := db.Snapshot(ctx)
+					require.NoError(w, err)
+					want := "b=child parent=2"
+					if commits {
+						want = "a=child " + want
+					}
+					require.Equal(w, want, scanText(w, s.Scan(ctx)))
+				})
+			})
+		}
+	}
+}
+
+// TestOutcomeBehindSharedLocks: the outcome of a transaction is found although a dead client has left a shared lock on
+// its primary key, which keeps TiKV from answering.
+func TestOutcomeBehindSharedLocks(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+		tx, err := db.Begin(ctx)
+		require.NoError(w, err)
+		require.NoError(w, tx.Put(parent[0], []byte("1")))
+		id, err := tx.ID()
+		require.NoError(w, err)
+		want, err := tx.Commit(ctx)
+		require.NoError(w, err)
+		child(ctx, w, w.Client("dead"), "a")
+		w.Script("lose-request client=dead verb=TxnHeartBeat times=1000000")
+		asking, cancel := context.WithTimeout(ctx, time.Minute)
+		defer cancel()
+		commit, err := w.Client("other").ResolveOutcome(asking, id)
+		require.NoError(w, err)
+		require.Equal(w, want.TS, commit.TS)
+		require.Len(w, sharers(w), 1, "the lookup does not wait for the shared lock to go")
+	})
+}
+
+// TestSharedLockIsLost: a transaction whose shared lock is gone is not committed, since others may have changed the
+// key.
+func TestSharedLockIsLost(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+		tx := child(ctx, w, db, "a")
+		w.Do(func(world *sim.World) {
+			world.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
+				Keys: parent, StartTS: tx.StartTS(), ForUpdateTS: ports.MaxTimestamp,
+			}, mvcc.Extent{}, &ports.PessimisticRollbackReply{})
+		})
+		_, err := tx.Commit(ctx)
+		require.ErrorIs(w, err, app.ErrTxnAborted)
+		require.Equal(w, app.Aborted, app.OutcomeOf(err))
+		require.True(w, app.Retryable(err))
+	})
+}
+
+// TestSharedLocksCommitInTwoPhases, also if the client may commit with fewer requests.
+func TestSharedLocksCommitInTwoPhases(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, _ *app.Client) {
+		db := w.Client("fast", app.FastCommits())
+		for _, shares := range []bool{false, true} {
+			tx, err := db.Begin(ctx, app.Pessimistic())
+			require.NoError(w, err)
+			require.NoError(w, tx.Put([]byte("a"), []byte("1")))
+			_, err = tx.Lock(ctx, [][]byte{[]byte("a")})
+			require.NoError(w, err)
+			if shares {
+				_, err = tx.Lock(ctx, parent, app.Shared())
+				require.NoError(w, err)
+				require.NoError(w, tx.AssertAbsent(parent[0]))
+			}
+			commit, err := tx.Commit(ctx)
+			require.NoError(w, err)
+			require.Equal(w, shares, commit.Mode == app.TwoPhase, commit.Mode)
+		}
+	})
+}
+
+// TestSharedMisuse: what contradicts a shared lock is refused before anything is sent, and leaves the transaction as it
+// is.
+func TestSharedMisuse(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+		refused := func(err error, text string) {
+			require.ErrorIs(w, err, app.ErrMisuse)
+			require.ErrorContains(w, err, text)
+		}
+		begin := func(opts ...app.TxnOption) *app.Txn {
+			tx, err := db.Begin(ctx, opts...)
+			require.NoError(w, err)
+			return tx
+		}
+		lock := func(tx *app.Txn, opts ...app.LockOption) error {
+			_, err := tx.Lock(ctx, parent, append(opts, app.Shared())...)
+			return err
+		}
+		require.NoError(w, put(ctx, db, "parent", "1"))
+		refused(lock(begin()), "Shared without Pessimistic")
+		refused(lock(begin(app.Pipelined())), "Pipelined")
+		tx := begin(app.Pessimistic())
+		refused(lock(tx), "Shared before anything is written")
+		require.NoError(w, tx.Rollback(ctx))
+
+		tx = child(ctx, w, db, "a")
+		w.Script("lose-request times=1000000")
+		refused(tx.Put(parent[0], []byte("2")), "both locked with Shared and written")
+		refused(tx.Insert(parent[0], []byte("2")), "both locked with Shared and written")
+		refused(tx.Delete(parent[0]), "both locked with Shared and written")
+		refused(lock(tx, app.OnlyIfExists()), "both Shared and OnlyIfExists")
+		_, err := tx.Lock(ctx, parent)
+		refused(err, "locked both with Shared and without it")
+		refused(tx.Statement(ctx, func(context.Context) error { return lock(tx) }), "Shared in a Statement")
+		require.NoError(w, lock(tx), "it has the lock")
+		w.Do(func(world *sim.World) { world.Heal() })
+		refused(tx.DeleteRange(ctx, app.KeyRange{}), "both locked with Shared and written")
+		_, err = tx.Commit(ctx)
+		require.NoError(w, err)
+
+		// A lock that is not shared is enough, and stays.
+		tx = begin(app.Pessimistic())
+		_, err = tx.Lock(ctx, parent)
+		require.NoError(w, err)
+		require.NoError(w, lock(tx))
+		require.NoError(w, tx.Put(parent[0], []byte("2")))
+		_, err = tx.Commit(ctx)
+		require.NoError(w, err)
+	})
+}
+
+// holders returns the transactions that share the lock on the parent, up to a timestamp, as it is listed.
+func holders(ctx context.Context, w *simtest.World, db *app.Client, maxTS ports.Timestamp) (list []ports.Timestamp) {
+	for l, err := range db.Admin().Locks(ctx, app.KeyRange{Start: parent[0], End: []byte("parent0")}, maxTS) {
+		require.NoError(w, err)
+		for _, holder := range l.Shared {
+			list = append(list, holder.StartTS)
+		}
+	}
+	return list
+}
+
+// TestSharedLocksAreListedAndResolved: of a key that many have locked, all holders are listed, up to a timestamp, and
+// only the locks of dead clients are removed.
+func TestSharedLocksAreListedAndResolved(t *testing.T) {
+	t.Parallel()
+	runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) {
+		w.Script("lose-request client=dead verb=TxnHeartBeat times=1000000")
+		dead := w.Client("dead")
+		txns := []*app.Txn{child(ctx, w, dead, "a"), child(ctx, w, dead, "b"), child(ctx, w, db, "c")}
+		var want []ports.Timestamp
+		for _, tx := range txns {
+			want = append(want, tx.StartTS())
+			require.Equal(w, want, holders(ctx, w, db, tx.StartTS()))
+		}
+		time.Sleep(25 * time.Second)
+		now, err := db.Timestamp(ctx)
+		require.NoError(w, err)
+		report, err := db.Admin().ResolveLocks(ctx, app.KeyRange{Start: parent[0]}, now)
+		require.NoError(w, err)
+		require.EqualValues(w, 2, report.Items)
+		require.Equal(w, want[2:], holders(ctx, w, db, now))
+		_, err = txns[2].Commit(ctx)
+		require.NoError(w, err)
+	})
+}
+
+// TestMoreSharersThanAPage: all locks on a key are listed and removed, also if a page of locks is too short for them.
+func TestMoreSharersThanAPage(t *testing.T) {
+	t.Parallel()
+	const n = 1100
+	var listed, removed int
+	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+		for i := range n {
+			tx, err := beginAndLock(ctx, h.holder, fmt.Sprint("child", i))
+			if err == nil {
+				_, err = tx.Lock(ctx, parent, app.Shared())
+			}
+			if err != nil {
+				return err
+			}
+		}
+		h.process.Crash()
+		h.task.Sleep(time.Minute)
+		rest := app.KeyRange{Start: parent[0]}
+		for l, err := range h.other.Admin().Locks(ctx, rest, ports.MaxTimestamp) {
+			if err != nil {
+				return err
+			}
+			listed += len(l.Shared)
+		}
+		report, err := h.other.Admin().ResolveLocks(ctx, rest, ports.MaxTimestamp)
+		removed = report.Items
+		return err
+	})
+	require.Equal(t, []int{n, n}, []int{listed, removed})
+}
+
+// TestSharedLockClosesNoCircle: a commit that meets a lock whose owner waits for the commit gives way soon, whether the
+// lock is shared or not.
+func TestSharedLockClosesNoCircle(t *testing.T) {
+	t.Parallel()
+	for name, opts := range map[string][]app.LockOption{"exclusive": nil, "shared": {app.Shared()}} {
+		t.Run(name, func(t *testing.T) {
+			runOnTwoRegions(t, func(ctx context.Context, w *simtest.World, db *app.Client) { // regions begin at "" and "m"
+				holder, err := db.Begin(ctx, app.Pessimistic())
+				require.NoError(w, err)
+				_, err = holder.Lock(ctx, [][]byte{[]byte("a")})
+				require.NoError(w, err)
+				_, err = holder.Lock(ctx, [][]byte{[]byte("b")}, opts...)
+				require.NoError(w, err)
+				w.Go("writer", func(ctx context.Context) error { return put(ctx, db, "b", "1", "z", "1") })
+				time.Sleep(20 * time.Millisecond) // "z" is prewritten, "b" is awaited
+				began := time.Now()
+				_, err = holder.Lock(ctx, [][]byte{[]byte("z")})
+				require.NoError(w, err)
+				require.Less(w, time.Since(began), 2*time.Second)
+				_, err = holder.Commit(ctx)
+				require.NoError(w, err)
+				w.Wait()
+			})
+		})
+	}
+}
+
+// shareLostPrimaries begins a transaction for each key, which loses its lock there and takes shared locks on the
+// others.
+func shareLostPrimaries(ctx context.Context, h *holderTest, keys ...string) ([]*app.Txn, error) {
+	txns := make([]*app.Txn, len(keys))
+	for i, k := range keys {
+		var err error
+		if txns[i], err = beginAndLock(ctx, h.holder, k); err != nil {
+			return nil, err
+		}
+		h.w.Engine().PessimisticRollback(&ports.PessimisticRollbackRequest{
+			Keys: [][]byte{[]byte(k)}, StartTS: txns[i].StartTS(), ForUpdateTS: ports.MaxTimestamp,
+		}, mvcc.Extent{}, &ports.PessimisticRollbackReply{})
+	}
+	for i, tx := range txns {
+		for j, k := range keys {
+			if i == j {
+				continue
+			}
+			if _, err := tx.Lock(ctx, [][]byte{[]byte(k)}, app.Shared()); err != nil {
+				return nil, err
+			}
+		}
+	}
+	return txns, nil
+}
+
+// TestSharedLocksOnLostPrimaries: dead transactions that have shared locks on each other's primaries keep TiKV from
+// telling the status of any of them. A writer gets the key when the locks have expired, and pauses until then. The same
+// holds if they have died in their commits.
+func TestSharedLocksOnLostPrimaries(t *testing.T) {
+	t.Parallel()
+	for _, commit := range []bool{false, true} {
+		runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
+			requests := countRequests(h.w, "waiter")
+			db, _, err := embed.Tasks(h.w, "waiter", 3)
+			txns, sharing := shareLostPrimaries(ctx, h, "a", "z")
+			if err := errors.Join(err, sharing); err != nil {
+				return err
+			}
+			if commit {
+				require.NoError(t, h.w.Script("lose-request client=holder verb=BatchRollback times=1000"))
+				for i, tx := range txns {
+					require.NoError(t, tx.Put([]byte("az"[i:i+1]), []byte("1")))
+					h.w.Go("commit", func(*sim.Task) { _, _ = tx.Commit(ctx) }) // it fails, or its client does
+				}
+				h.task.Sleep(time.Second)
+			}
+			h.process.Crash()
+			limited, cancel := embed.Context(h.w, time.Minute)
+			defer cancel()
+			if err := put(limited, db, "a", "1"); err != nil || requests.total() > 600 {
+				return errors.Join(err, fmt.Errorf("the writer has sent %d requests", requests.total()))
+			}
+			return nil
+		})
+	}
+}
+
+// killLockOwner ends a client so that no further request of it reaches a store.
+func killLockOwner(w *simtest.World, name string, db *tikvx.Client) {
+	w.Script("lose-request client=" + name + " times=1000000")
+	ended, end := context.WithCancel(w.Context())
+	end()
+	_ = db.Close(ended)
+}
+
+// TiKV does not report the status of a transaction whose primary has shared locks, here outside the range.
+func TestResolveLocksRemovesLockWhosePrimaryIsShared(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{Splits: [][]byte{b("m")}}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, first, sharer := w.Context(), w.Client("first"), w.Client("sharer")
+		w.Script("lose-request client=first verb=Prewrite primary times=1000")
+		w.Go("commit", func(ctx context.Context) error {
+			_ = first.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+				return errors.Join(tx.Put(b("a"), b("v")), tx.Put(b("z"), b("v")))
+			})
+			return nil
+		})
+		time.Sleep(100 * time.Millisecond)
+		killLockOwner(w, "first", first)
+		tx, err := sharer.Begin(ctx, tikvx.Pessimistic())
+		w.NoErr(err)
+		w.NoErr(tx.Put(b("b"), b("v")))
+		_, err = tx.Lock(ctx, [][]byte{b("a")}, tikvx.Shared())
+		w.NoErr(err)
+		killLockOwner(w, "sharer", sharer)
+		time.Sleep(time.Minute)
+		report, err := db.Admin().ResolveLocks(ctx, tikvx.KeyRange{Start: b("m")}, tikvx.MaxTimestamp)
+		w.NoErr(err)
+		w.Do(func(s *sim.World) {
+			if s.Lock(b("z")) != nil || report.Items != 1 {
+				w.Errorf("ResolveLocks returned nil and %+v; the lock of the dead client: %+v", report, s.Lock(b("z")))
+			}
+		})
+	})
+}
+
+// prewriteSharedCycle leaves two transactions that have prewritten a shared lock on each other's primary. Another
+// client library can do that; this one prewrites its primary first.
+func prewriteSharedCycle(w *simtest.World, db *tikvx.Client) {
+	for _, k := range [][2]string{{"a", "z"}, {"z", "a"}} {
+		ts, err := db.Timestamp(w.Context())
+		w.NoErr(err)
+		w.Do(func(s *sim.World) {
+			s.Engine().PessimisticLock(&ports.PessimisticLockRequest{
+				Mutations: []ports.Mutation{{Kind: ports.KindSharedPessimisticLock, Key: b(k[1])}},
+				Primary:   b(k[0]), StartTS: ts, ForUpdateTS: ts, TTL: 3000, WaitTimeout: -1,
+			}, &ports.PessimisticLockReply{})
+			s.Engine().Prewrite(&ports.PrewriteRequest{
+				Mutations: []ports.Mutation{{Kind: ports.KindSharedLock, Key: b(k[1])}}, Primary: b(k[0]), StartTS: ts,
+				ForUpdateTS: ts, TTL: 3000, Actions: []ports.PessimisticAction{ports.DoPessimisticCheck},
+			}, &ports.PrewriteReply{})
+		})
+	}
+}
+
+func TestCycleOfPrewrittenSharedLocksIsResolved(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		call func(context.Context, *tikvx.Client) error
+		left int
+	}{
+		"writer": {func(ctx context.Context, db *tikvx.Client) error {
+			return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(b("a"), b("v")) })
+		}, 1},
+		"GC": {func(ctx context.Context, db *tikvx.Client) error {
+			_, err := db.Admin().GC(ctx, 10*time.Minute)
+			return err
+		}, 0},
+		"ResolveLocks": {func(ctx context.Context, db *tikvx.Client) error {
+			_, err := db.Admin().ResolveLocks(ctx, tikvx.KeyRange{}, tikvx.MaxTimestamp)
+			return err
+		}, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
+				prewriteSharedCycle(w, db)
+				time.Sleep(20 * time.Minute)
+				ctx, cancel := context.WithTimeout(w.Context(), 20*time.Minute)
+				defer cancel()
+				w.NoErr(c.call(ctx, db))
+				var left []ports.Lock
+				w.Do(func(s *sim.World) { left = s.Locks() })
+				require.Len(w, left, c.left)
+			})
+		})
+	}
+}
+
+// A transaction that keeps a shared lock on the primary of a committed one neither hides the commit nor is ended.
+func TestCommitIsFoundBeneathLiveSharedLock(t *testing.T) {
+	t.Parallel()
+	run(t, sim.Config{Splits: [][]byte{b("m")}}, func(w *simtest.World, db *tikvx.Client) {
+		ctx, first := w.Context(), w.Client("first")
+		w.Script("lose-request client=first verb=Commit nth=2 times=1000")
+		w.NoErr(first.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
+			return errors.Join(tx.Put(b("a"), b("v")), tx.Put(b("z"), b("v")))
+		}))
+		killLockOwner(w, "first", first)
+		sharer, err := w.Client("sharer").Begin(ctx, tikvx.Pessimistic())
+		w.NoErr(err)
+		w.NoErr(sharer.Put(b("b"), b("v")))
+		_, err = sharer.Lock(ctx, [][]byte{b("a")}, tikvx.Shared())
+		w.NoErr(err)
+
+		snapshot, err := db.Snapshot(ctx)
+		w.NoErr(err)
+		value, err := snapshot.Get(ctx, b("z"))
+		w.NoErr(err)
+		require.Equal(w, "v", string(value))
+		_, err = sharer.Commit(ctx)
+		w.NoErr(err)
+	})
+}
