@@ -10,11 +10,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// explained is how many anomalies of a key are explained; the others are counted.
-const explained = 3
+// maxExplained is the number of anomalies per key that the report describes. Further anomalies are only counted.
+const maxExplained = 3
 
-// Check reads all records of a cluster, and reports what snapshot isolation does not allow. Of the keys in the records
-// it looks at a share, which bounds the memory that it needs.
+// Check reads the records of all clients of a cluster, and reports violations of snapshot isolation. It checks only the
+// keys in share, which bounds its memory use.
 func Check(sources []Source, share record.Share) (Report, error) {
 	var r Report
 	h := history{share: share, report: &r}
@@ -25,13 +25,13 @@ func Check(sources []Source, share record.Share) (Report, error) {
 			return r, err
 		}
 	}
-	h.join()
-	a := audit{history: h, keys: map[uint64]*key{}, doubts: map[ports.Timestamp]*doubt{}}
+	h.consolidate()
+	a := checker{history: h, keys: map[uint64]*keyState{}, unknownTxns: map[ports.Timestamp]*unknownTxn{}}
 	a.index()
 	for i, s := range sources {
-		a.changedFrom = a.changesFor(i)
-		a.changed = a.changedFrom[0]
-		second := pass{Source: s, take: a.read, report: &Report{}} // the first pass has counted the unreadable lines
+		a.rangeChangesByLine = a.changesFor(i)
+		a.rangeChangedUntil = a.rangeChangesByLine[0]
+		second := pass{Source: s, handle: a.checkLine, report: &Report{}} // the first pass has counted the unreadable lines
 		size, err := second.run(sizes[i])
 		if err == nil && size < sizes[i] {
 			err = fmt.Errorf("%s was truncated or replaced during the audit", s.Name)
@@ -44,60 +44,61 @@ func Check(sources []Source, share record.Share) (Report, error) {
 	return r, nil
 }
 
-// audit compares reads with a history.
-type audit struct {
+// checker compares the recorded reads with the history of writes.
+type checker struct {
 	history
-	keys   map[uint64]*key
-	doubts map[ports.Timestamp]*doubt
-	// changed is the timestamp up to which changes explain the reads of the current line, changedFrom the result of
-	// changesFor for its source.
-	changed     ports.Timestamp
-	changedFrom map[int]ports.Timestamp
+	keys        map[uint64]*keyState
+	unknownTxns map[ports.Timestamp]*unknownTxn
+	// rangeChangedUntil is the timestamp up to which range changes can explain the reads of the current line.
+	// rangeChangesByLine is the result of changesFor for the current source.
+	rangeChangedUntil  ports.Timestamp
+	rangeChangesByLine map[int]ports.Timestamp
 }
 
-// key is what is known of a key.
-type key struct {
-	// committed are the versions in order, unsure the writes that may be committed, aborted those that are not.
-	committed, unsure, aborted []write
-	// longest is the longest time that a transaction of the unsure writes has taken.
-	longest ports.Timestamp
-	// ended are the committed transactions that have written the key, or had locked it.
-	ended []write
-	// before is what the key had before its first version, odd a read that would be wrong if it had something else
-	// then.
-	before, odd sight
-	// strange is a value that no transaction in the records has written.
-	strange sight
-	// foreign: a client without a record has written the key.
-	foreign bool
-	found   []Anomaly
-	more    int
-	// values are all that were written, once they are needed.
+// keyState has the recorded writes of one key, and the findings about its reads.
+type keyState struct {
+	// committed has the key's versions in commit order, unknown the writes with an unknown outcome, and aborted the writes
+	// of aborted transactions.
+	committed, unknown, aborted []write
+	// maxUnknownDuration is the longest duration of a transaction that has a write in unknown.
+	maxUnknownDuration ports.Timestamp
+	// commits has the committed writes and the committed locks of the key, in commit order.
+	commits []write
+	// initialRead is a read that shows the key's value before its first recorded version. suspectRead is a read before the
+	// first version that returned a recorded write; it is an anomaly if initialRead has another value.
+	initialRead, suspectRead keyRead
+	// unrecordedRead is a read of a value that no recorded transaction has written.
+	unrecordedRead keyRead
+	// foreign is set if a client without a record has written the key.
+	foreign     bool
+	anomalies   []Anomaly
+	unexplained int
+	// values is the set of all values written to the key. It is built on first use.
 	values map[record.Value]bool
 }
 
-// sight is a value that was read.
-type sight struct {
+// keyRead is one recorded read of a key.
+type keyRead struct {
 	ts    ports.Timestamp
 	value record.Value
 	at    Place
 }
 
-// read reports whether there was such a read.
-func (s sight) read() bool { return s.at.Line > 0 }
+// exists reports whether s is a read rather than the zero value.
+func (s keyRead) exists() bool { return s.at.Line > 0 }
 
-func (s sight) String() string { return fmt.Sprintf("the read at %s (%s)", moment(s.ts), s.at) }
+func (s keyRead) String() string { return fmt.Sprintf("the read at %s (%s)", formatTS(s.ts), s.at) }
 
-// same reports whether values are equal, as far as they are known.
-func same(a, b record.Value) bool {
+// sameValue reports whether two values may be equal. record.Present matches every value except record.Absent.
+func sameValue(a, b record.Value) bool {
 	if a == record.Present || b == record.Present {
 		return a != record.Absent && b != record.Absent
 	}
 	return a == b
 }
 
-// index sorts the writes of each key, and looks for lost updates.
-func (a *audit) index() {
+// index groups the writes by key, sorts them, and checks for lost updates.
+func (a *checker) index() {
 	order := func(w *write) int {
 		switch w.outcome {
 		case record.Committed:
@@ -109,29 +110,31 @@ func (a *audit) index() {
 		}
 	}
 	slices.SortFunc(a.writes, func(x, y write) int {
-		return cmp.Or(cmp.Compare(x.key, y.key), cmp.Compare(order(&x), order(&y)), cmp.Compare(x.at, y.at))
+		return cmp.Or(cmp.Compare(x.key, y.key), cmp.Compare(order(&x), order(&y)), cmp.Compare(x.endTS, y.endTS))
 	})
 	for rest := a.writes; len(rest) > 0; {
 		n := sort.Search(len(rest), func(i int) bool { return rest[i].key > rest[0].key })
 		list := rest[:n:n]
 		rest = rest[n:]
-		unsure := sort.Search(n, func(i int) bool { return order(&list[i]) > 0 })
+		unknown := sort.Search(n, func(i int) bool { return order(&list[i]) > 0 })
 		aborted := sort.Search(n, func(i int) bool { return order(&list[i]) > 1 })
-		a.keys[list[0].key] = &key{
-			ended: list[:unsure], committed: a.versions(list[:unsure]),
-			unsure: list[unsure:aborted:aborted], aborted: list[aborted:], longest: longest(list[unsure:aborted]),
+		a.keys[list[0].key] = &keyState{
+			commits: list[:unknown], committed: a.versions(list[:unknown]),
+			unknown: list[unknown:aborted:aborted], aborted: list[aborted:],
+			maxUnknownDuration: maxDuration(list[unknown:aborted]),
 		}
 	}
 }
 
-// versions looks for lost updates among the commits of a key, and returns those that changed it.
-func (a *audit) versions(list []write) []write {
+// versions checks the commits of a key for lost updates, and returns the commits that wrote the key.
+func (a *checker) versions(list []write) []write {
 	kept := make([]write, 0, len(list))
 	for _, w := range list {
-		if n := len(kept); n > 0 && w.since < kept[n-1].at {
+		if n := len(kept); n > 0 && w.conflictTS < kept[n-1].endTS {
 			a.report.add(Anomaly{LostUpdate, w.key, fmt.Sprintf(
 				"transaction %s, committed at %s, rests on the key as it was at %s, but transaction %s changed it at %s",
-				moment(w.start), moment(w.at), moment(w.since), moment(kept[n-1].start), moment(kept[n-1].at))})
+				formatTS(w.start), formatTS(w.endTS), formatTS(w.conflictTS),
+				formatTS(kept[n-1].start), formatTS(kept[n-1].endTS))})
 		}
 		if w.value != record.Unseen {
 			kept = append(kept, w)
@@ -143,8 +146,8 @@ func (a *audit) versions(list []write) []write {
 	return kept
 }
 
-// read judges the reads of a line.
-func (a *audit) read(l *record.Line, at Place) error {
+// checkLine checks the reads of one line.
+func (a *checker) checkLine(l *record.Line, at Place) error {
 	var by txn
 	ts := l.TS(0)
 	switch l.Kind {
@@ -155,89 +158,90 @@ func (a *audit) read(l *record.Line, at Place) error {
 			return nil
 		}
 	case record.Changed:
-		a.changed = max(a.changed, a.changedFrom[at.Line])
+		a.rangeChangedUntil = max(a.rangeChangedUntil, a.rangeChangesByLine[at.Line])
 		return nil
 	default:
 		return nil
 	}
 	for _, p := range l.Pairs {
-		if p.Value == record.Unseen || !a.share.Has(p.Key) || l.Kind == record.Locked && !a.confirmed(p.Key, &by, ts) {
+		if p.Value == record.Unseen || !a.share.Has(p.Key) || l.Kind == record.Locked && !a.lockConfirmed(p.Key, &by, ts) {
 			continue
 		}
-		a.judge(p.Key, sight{ts, p.Value, at})
+		a.checkRead(p.Key, keyRead{ts, p.Value, at})
 	}
 	return nil
 }
 
-// confirmed reports whether a commit proves that the lock of a key, taken at a timestamp, was there until then. A store
-// can lose locks: the commit is refused if it had to have them.
-func (a *audit) confirmed(hash uint64, by *txn, ts ports.Timestamp) bool {
+// lockConfirmed reports whether the transaction's commit proves that it held the key's lock from ts until the commit. A
+// store can lose pessimistic locks, but a commit that includes a lost lock fails.
+func (a *checker) lockConfirmed(hash uint64, by *txn, ts ports.Timestamp) bool {
 	k := a.keys[hash]
 	if k == nil {
 		return false
 	}
-	i := sort.Search(len(k.ended), func(i int) bool { return k.ended[i].at >= by.at })
-	return i < len(k.ended) && k.ended[i].start == by.start && k.ended[i].since == ts
+	i := sort.Search(len(k.commits), func(i int) bool { return k.commits[i].endTS >= by.endTS })
+	return i < len(k.commits) && k.commits[i].start == by.start && k.commits[i].conflictTS == ts
 }
 
-// judge compares what was read of a key with the last commit before.
-func (a *audit) judge(hash uint64, s sight) {
+// checkRead compares a read with the last version committed at or before its timestamp.
+func (a *checker) checkRead(hash uint64, s keyRead) {
 	k := a.keys[hash]
 	if k == nil {
-		k = &key{}
+		k = &keyState{}
 		a.keys[hash] = k
 	}
-	i := sort.Search(len(k.committed), func(i int) bool { return k.committed[i].at > s.ts }) - 1
+	i := sort.Search(len(k.committed), func(i int) bool { return k.committed[i].endTS > s.ts }) - 1
 	var last write
 	if i >= 0 {
 		last = k.committed[i]
 	}
-	missing := last.at < a.changed || a.missing(last.at, s.ts)
+	missing := last.endTS < a.rangeChangedUntil || a.hasGap(last.endTS, s.ts)
 	switch {
 	case k.foreign:
-	case i >= 0 && same(last.value, s.value):
+	case i >= 0 && sameValue(last.value, s.value):
 		if !missing {
-			a.hidden(k, last.at, s)
+			a.recordMissedWrites(k, last.endTS, s)
 		}
-	case a.shown(k, last.at, s, missing || i < 0):
+	case a.matchUnknownWrite(k, last.endTS, s, missing || i < 0):
 	case i < 0:
 		if !missing {
-			a.earlier(hash, k, s)
+			a.checkInitialRead(hash, k, s)
 		}
 	case missing:
 		a.report.Undecided++
-	case !k.wrote(s.value):
-		if k.strange.read() && k.strange.value != s.value {
-			k.foreign = true // the key had one of them at most before its first version
+	case !k.wasWritten(s.value):
+		if k.unrecordedRead.exists() && k.unrecordedRead.value != s.value {
+			k.foreign = true // at most one of the two values can be the key's initial value
 		}
-		k.strange = s
+		k.unrecordedRead = s
 	default:
-		k.wrong(hash, func() Anomaly { return k.explain(i, s) })
+		k.addAnomaly(hash, func() Anomaly { return k.explain(i, s) })
 	}
 }
 
-// earlier judges a read of a time before the first version of a key.
-func (a *audit) earlier(hash uint64, k *key, s sight) {
-	written := s.value != record.Absent && k.wrote(s.value)
+// checkInitialRead checks a read whose timestamp precedes the key's first recorded version.
+func (a *checker) checkInitialRead(hash uint64, k *keyState, s keyRead) {
+	written := s.value != record.Absent && k.wasWritten(s.value)
 	switch {
-	case !k.before.read() && written:
-		k.odd = s
-	case !k.before.read():
-		k.before = s
-	case same(k.before.value, s.value):
-		a.hidden(k, 0, s)
+	case !k.initialRead.exists() && written:
+		k.suspectRead = s
+	case !k.initialRead.exists():
+		k.initialRead = s
+	case sameValue(k.initialRead.value, s.value):
+		a.recordMissedWrites(k, 0, s)
 	case written:
-		k.wrong(hash, func() Anomaly { return k.explain(-1, s) })
+		k.addAnomaly(hash, func() Anomaly { return k.explain(-1, s) })
 	default:
 		k.foreign = true
 	}
 }
 
-// wrote reports whether a transaction in the records has written a value, or there is none, which needs no writer.
-func (k *key) wrote(v record.Value) bool {
+// wasWritten reports whether a recorded transaction has written v. It is always true for record.Absent and
+// record.Present, which identify no write.
+func (k *keyState) wasWritten(v record.Value) bool {
 	if k.values == nil {
 		k.values = map[record.Value]bool{record.Absent: true}
-		for _, list := range [][]write{k.committed, k.unsure, k.aborted} {
+		for _, list := range [][]write{k.committed, k.unknown, k.aborted} {
 			for i := range list {
 				k.values[list[i].value] = true
 			}
@@ -246,80 +250,79 @@ func (k *key) wrote(v record.Value) bool {
 	return v == record.Present || k.values[v]
 }
 
-// wrong counts an anomaly, and keeps the first ones.
-func (k *key) wrong(hash uint64, explain func() Anomaly) {
-	if len(k.found) == explained {
-		k.more++
+// addAnomaly records an anomaly. After maxExplained anomalies it only counts them.
+func (k *keyState) addAnomaly(hash uint64, explain func() Anomaly) {
+	if len(k.anomalies) == maxExplained {
+		k.unexplained++
 		return
 	}
 	found := explain()
 	found.Key = hash
-	k.found = append(k.found, found)
+	k.anomalies = append(k.anomalies, found)
 }
 
-// explain says what is wrong with a read that did not return version i, or, with -1, what was there before all
-// versions.
-func (k *key) explain(i int, s sight) Anomaly {
-	due := "what the key had before"
+// explain describes a read that should have returned version i, or the key's initial value if i is -1.
+func (k *keyState) explain(i int, s keyRead) Anomaly {
+	want := "what the key had before"
 	if i >= 0 {
 		w := &k.committed[i]
-		due = fmt.Sprintf("what transaction %s committed at %s", moment(w.start), moment(w.at))
+		want = fmt.Sprintf("what transaction %s committed at %s", formatTS(w.start), formatTS(w.endTS))
 	}
 	if s.value == record.Absent {
-		return Anomaly{Kind: LostCommit, Text: fmt.Sprintf("%v found nothing instead of %s", s, due)}
+		return Anomaly{Kind: LostCommit, Text: fmt.Sprintf("%v found nothing instead of %s", s, want)}
 	}
 	kind, got := OldVersion, "what the key had before all commits in the records"
-	matches := func(w write) bool { return same(w.value, s.value) }
+	matches := func(w write) bool { return sameValue(w.value, s.value) }
 	if n := slices.IndexFunc(k.committed[i+1:], matches); n >= 0 {
-		kind, got = LaterVersion, "what was committed only at "+moment(k.committed[i+1+n].at)
+		kind, got = LaterVersion, "what was committed only at "+formatTS(k.committed[i+1+n].endTS)
 	}
 	if n := slices.IndexFunc(k.aborted, matches); n >= 0 {
-		kind, got = AbortedRead, "what transaction "+moment(k.aborted[n].start)+" wrote, which is aborted"
+		kind, got = AbortedRead, "what transaction "+formatTS(k.aborted[n].start)+" wrote, which is aborted"
 	}
 	for n := i - 1; n >= 0; n-- {
 		if matches(k.committed[n]) {
-			kind, got = OldVersion, "what was committed at "+moment(k.committed[n].at)
+			kind, got = OldVersion, "what was committed at "+formatTS(k.committed[n].endTS)
 			break
 		}
 	}
-	return Anomaly{Kind: kind, Text: fmt.Sprintf("%v returned %s instead of %s", s, got, due)}
+	return Anomaly{Kind: kind, Text: fmt.Sprintf("%v returned %s instead of %s", s, got, want)}
 }
 
-// finish judges what needed all reads.
-func (a *audit) finish() {
+// finish runs the checks that need all reads, and completes the report.
+func (a *checker) finish() {
 	a.report.Keys = len(a.keys)
 	hashes := make([]uint64, 0, len(a.keys))
 	for hash, k := range a.keys {
-		a.settle(hash, k)
+		a.checkAgainstInitialValue(hash, k)
 		switch {
 		case k.foreign:
 			a.report.Foreign++
-		case len(k.found) > 0:
+		case len(k.anomalies) > 0:
 			hashes = append(hashes, hash)
 		}
 	}
 	slices.Sort(hashes)
 	for _, hash := range hashes {
 		k := a.keys[hash]
-		for _, found := range k.found {
+		for _, found := range k.anomalies {
 			a.report.add(found)
 		}
-		a.report.Anomalies += k.more
+		a.report.Anomalies += k.unexplained
 	}
-	a.checkDoubts()
+	a.checkUnknownTxns()
 }
 
-// settle judges reads of a key that depend on what it had before its first version.
-func (a *audit) settle(hash uint64, k *key) {
-	if s := k.odd; s.read() && k.before.read() && !same(s.value, k.before.value) {
-		k.wrong(hash, func() Anomaly { return k.explain(-1, s) })
+// checkAgainstInitialValue checks the reads that could not be decided until the key's initial value was known.
+func (a *checker) checkAgainstInitialValue(hash uint64, k *keyState) {
+	if s := k.suspectRead; s.exists() && k.initialRead.exists() && !sameValue(s.value, k.initialRead.value) {
+		k.addAnomaly(hash, func() Anomaly { return k.explain(-1, s) })
 	}
-	s := k.strange
+	s := k.unrecordedRead
 	switch {
-	case !s.read():
-	case k.before.read() && k.before.value == s.value:
-		i := sort.Search(len(k.committed), func(i int) bool { return k.committed[i].at > s.ts }) - 1
-		k.wrong(hash, func() Anomaly { return k.explain(i, s) })
+	case !s.exists():
+	case k.initialRead.exists() && k.initialRead.value == s.value:
+		i := sort.Search(len(k.committed), func(i int) bool { return k.committed[i].endTS > s.ts }) - 1
+		k.addAnomaly(hash, func() Anomaly { return k.explain(i, s) })
 	default:
 		k.foreign = true
 	}

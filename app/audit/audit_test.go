@@ -14,11 +14,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// second is the unit of the timestamps in scripts, so that gaps in records are shorter than it.
-const second = 1000_000 << ports.LogicalBits
+// timeUnit is the unit of the timestamps in scripts. It is 1,000 s, so that the audit's margin around gaps is
+// negligible.
+const timeUnit = 1000_000 << ports.LogicalBits
 
-// script turns words into a record: "open 1", "read 5 a=x b=", "write 5 a=x", "lock 5 7 a=x", "commit 5 8", "abort 5",
-// "unknown 5 9", "lost 9", "end". a=? is a locked key that was not read, a=! a value that was not read.
+// script builds a record from commands such as "open 1", "read 5 a=x b=", "write 5 a=x", "lock 5 7 a=x", "commit 5 8",
+// "abort 5", "unknown 5 9", "lost 9" and "end". a=? is a key that was locked but not read, and a=! is a key that exists
+// but whose value was not read.
 func script(t testing.TB, lines string) audit.Source {
 	var text []byte
 	for line := range strings.SplitSeq(lines, ";") {
@@ -45,7 +47,7 @@ func script(t testing.TB, lines string) audit.Source {
 			}
 			ts, err := strconv.ParseUint(w, 10, 32)
 			require.NoError(t, err)
-			l.Numbers[n] = ts * second
+			l.Numbers[n] = ts * timeUnit
 			n++
 		}
 		if l.Kind == record.Opened {
@@ -72,28 +74,28 @@ func check(t *testing.T, records ...string) audit.Report {
 	return report
 }
 
-const written = "open 1; write 10 a=1 b=1; commit 10 11; write 20 a=2; commit 20 21; "
+const twoCommits = "open 1; write 10 a=1 b=1; commit 10 11; write 20 a=2; commit 20 21; "
 
-func TestGoodRecords(t *testing.T) {
+func TestValidRecordsPass(t *testing.T) {
 	for name, r := range map[string]string{
-		"reads at both sides of commits": written +
+		"reads at both sides of commits": twoCommits +
 			"read 5 a= b=; read 11 a=1 b=1; read 20 a=1; read 21 a=2; read 30 a=2 b=1; end",
-		"only whether a key is there": written + "read 5 a=; read 11 a=! b=!; end",
-		"a deleted key":               written + "write 30 a=; commit 30 31; read 31 a= b=1; end",
-		"aborted, not read":           written + "write 30 a=3; abort 30; read 40 a=2; end",
-		"unknown, committed": written +
+		"only whether a key is there": twoCommits + "read 5 a=; read 11 a=! b=!; end",
+		"a deleted key":               twoCommits + "write 30 a=; commit 30 31; read 31 a= b=1; end",
+		"aborted, not read":           twoCommits + "write 30 a=3; abort 30; read 40 a=2; end",
+		"unknown, committed": twoCommits +
 			"write 30 a=3 b=3; unknown 30 33; read 31 a=2; read 32 a=3; read 40 a=3 b=3; end",
-		"unknown, not committed": written + "write 30 a=3 b=3; unknown 30 33; read 31 a=2; read 32 a=2 b=1; end",
-		"unknown, found out":     written + "write 30 a=3; unknown 30 33; commit 30 31; read 31 a=3; end",
-		"locked at a later time": written + "lock 12 25 a=2; write 12 a=3; commit 12 30; read 30 a=3; end",
-		"a lock that an abort makes void": written +
+		"unknown, not committed": twoCommits + "write 30 a=3 b=3; unknown 30 33; read 31 a=2; read 32 a=2 b=1; end",
+		"unknown, found out":     twoCommits + "write 30 a=3; unknown 30 33; commit 30 31; read 31 a=3; end",
+		"locked at a later time": twoCommits + "lock 12 25 a=2; write 12 a=3; commit 12 30; read 30 a=3; end",
+		"a lock that an abort makes void": twoCommits +
 			"lock 12 25 a=1; write 12 a=?; abort 12; read 30 a=2; end",
-		"a lock that was released": written + "lock 12 15 a=1; write 12 b=2; commit 12 30; read 30 b=2; end",
+		"a lock that was released": twoCommits + "lock 12 15 a=1; write 12 b=2; commit 12 30; read 30 b=2; end",
 		"unknown, and no change": "open 1; read 5 a=; write 10 a=; unknown 10 11; write 10 b=1; read 11 a=; " +
 			"read 30 b=; end",
-		"guarded":                      written + "write 22 a=3 b=?; commit 22 23; end",
+		"guarded":                      twoCommits + "write 22 a=3 b=?; commit 22 23; end",
 		"what no record begins with":   "open 1; read 2 a=0; write 10 a=1; commit 10 11; read 5 a=0; read 11 a=1; end",
-		"the same value written again": written + "write 30 a=1; commit 30 31; read 31 a=1; read 25 a=2; end",
+		"the same value written again": twoCommits + "write 30 a=1; commit 30 31; read 31 a=1; read 25 a=2; end",
 	} {
 		report := check(t, r)
 		require.Empty(t, report.Found, name)
@@ -102,31 +104,31 @@ func TestGoodRecords(t *testing.T) {
 	}
 }
 
-func TestAnomalies(t *testing.T) {
+func TestAnomaliesAreClassified(t *testing.T) {
 	for _, c := range []struct {
 		kind audit.Kind
 		r    string
 	}{
-		{audit.LostCommit, written + "read 30 b="},
-		{audit.LostCommit, written + "read 11 a="},
-		{audit.OldVersion, written + "read 21 a=1"},
+		{audit.LostCommit, twoCommits + "read 30 b="},
+		{audit.LostCommit, twoCommits + "read 11 a="},
+		{audit.OldVersion, twoCommits + "read 21 a=1"},
 		{audit.OldVersion, "open 1; read 30 a=0; read 5 a=0; write 10 a=1; commit 10 11"},
-		{audit.OldVersion, written + "write 30 a=; commit 30 31; read 40 a=!"},
-		{audit.LaterVersion, written + "read 15 a=2"},
-		{audit.LaterVersion, written + "read 9 a=1; read 8 a="},
-		{audit.AbortedRead, written + "write 30 a=3; abort 30; read 40 a=3"},
+		{audit.OldVersion, twoCommits + "write 30 a=; commit 30 31; read 40 a=!"},
+		{audit.LaterVersion, twoCommits + "read 15 a=2"},
+		{audit.LaterVersion, twoCommits + "read 9 a=1; read 8 a="},
+		{audit.AbortedRead, twoCommits + "write 30 a=3; abort 30; read 40 a=3"},
 		{audit.AbortedRead, "open 1; read 2 a=; write 10 a=1; abort 10; read 20 a=1"},
 		{audit.AbortedRead, "open 1; write 10 a=1; abort 10; read 20 a=1; read 30 a="},
-		{audit.LostUpdate, written + "write 15 a=3; commit 15 30"},
-		{audit.LostUpdate, written + "write 15 a=? b=2; commit 15 30"},
-		{audit.LostUpdate, written + "lock 12 15 a=1; write 12 a=3; commit 12 30"},
-		{audit.OldVersion, written + "lock 12 25 a=1; write 12 a=?; commit 12 30"},
-		{audit.Flickering, written + "write 30 a=3; unknown 30 33; read 40 a=3; read 50 a=2"},
-		{audit.Flickering, written + "write 30 a=3 b=3; unknown 30 33; read 40 a=3; read 50 b=1"},
-		{audit.Flickering, written + "write 30 a=3 b=3; unknown 30 39; write 35 b=4; commit 35 36; read 34 a=3; " +
+		{audit.LostUpdate, twoCommits + "write 15 a=3; commit 15 30"},
+		{audit.LostUpdate, twoCommits + "write 15 a=? b=2; commit 15 30"},
+		{audit.LostUpdate, twoCommits + "lock 12 15 a=1; write 12 a=3; commit 12 30"},
+		{audit.OldVersion, twoCommits + "lock 12 25 a=1; write 12 a=?; commit 12 30"},
+		{audit.Flickering, twoCommits + "write 30 a=3; unknown 30 33; read 40 a=3; read 50 a=2"},
+		{audit.Flickering, twoCommits + "write 30 a=3 b=3; unknown 30 33; read 40 a=3; read 50 b=1"},
+		{audit.Flickering, twoCommits + "write 30 a=3 b=3; unknown 30 39; write 35 b=4; commit 35 36; read 34 a=3; " +
 			"read 37 b=3"},
-		{audit.TwoOutcomes, written + "commit 10 12"},
-		{audit.TwoOutcomes, written + "abort 10"},
+		{audit.TwoOutcomes, twoCommits + "commit 10 12"},
+		{audit.TwoOutcomes, twoCommits + "abort 10"},
 	} {
 		report := check(t, c.r+"; end")
 		require.Equal(t, 1, report.Anomalies, "%s: %v", c.r, report)
@@ -135,18 +137,18 @@ func TestAnomalies(t *testing.T) {
 	}
 }
 
-// Two records are one history.
+// A read in one record is checked against the writes in another.
 func TestRecordsAreJoined(t *testing.T) {
-	report := check(t, "open 1; read 21 a=1; end", written+"end")
+	report := check(t, "open 1; read 21 a=1; end", twoCommits+"end")
 	require.Equal(t, 1, report.Anomalies)
 	require.Contains(t, report.Found[0].Text, "returned what was committed at")
 }
 
-// A value that no record has was written by a client without one: nothing is said of the key.
-func TestForeignKeys(t *testing.T) {
+// A value that is in no record was written by an unrecorded client, so the key is skipped.
+func TestForeignKeysAreSkipped(t *testing.T) {
 	for _, r := range []string{
-		written + "read 30 a=9; read 31 a=1",
-		written + "read 31 a=1; read 30 a=9",
+		twoCommits + "read 30 a=9; read 31 a=1",
+		twoCommits + "read 31 a=1; read 30 a=9",
 		"open 1; read 5 a=; read 6 a=9",
 	} {
 		report := check(t, r+"; end")
@@ -155,9 +157,10 @@ func TestForeignKeys(t *testing.T) {
 	}
 }
 
-// What a missing part of a record may explain is no anomaly. A later commit makes the key certain again.
-func TestIncompleteRecords(t *testing.T) {
-	for _, r := range []string{written, written + "lost 25; ", written + "read 25 a=2; "} {
+// A read that the missing part of a record may explain is not an anomaly. After a later recorded commit, the key is
+// checked again.
+func TestGapLeavesReadsUndecided(t *testing.T) {
+	for _, r := range []string{twoCommits, twoCommits + "lost 25; ", twoCommits + "read 25 a=2; "} {
 		report := check(t, strings.TrimSuffix(r, "; "), "open 1; read 30 a=1; end")
 		require.Zero(t, report.Anomalies, r)
 		require.Equal(t, 1, report.Undecided)
@@ -171,19 +174,19 @@ func TestIncompleteRecords(t *testing.T) {
 		report = check(t, r+"open 40; write 45 a=5; commit 45 46; end", "open 1; read 50 a=2; end")
 		require.Equal(t, 1, report.Anomalies, r)
 	}
-	report := check(t, strings.TrimSuffix(written, "; "), "open 1; read 21 a=1; read 11 a=; end")
+	report := check(t, strings.TrimSuffix(twoCommits, "; "), "open 1; read 21 a=1; read 11 a=; end")
 	require.Equal(t, 1, report.Anomalies, "a read before the end of the record")
 }
 
-// A record may end anywhere. Each beginning of a good one is good.
-func TestCutRecords(t *testing.T) {
+// A record may be truncated at any byte, so every prefix of a valid record must pass the audit.
+func TestTruncatedRecordsPass(t *testing.T) {
 	var text strings.Builder
-	file, err := script(t, written+"read 21 a=2 b=1; write 30 a=3 b=3; unknown 30 33; read 40 a=3 b=3; end").Open()
+	file, err := script(t, twoCommits+"read 21 a=2 b=1; write 30 a=3 b=3; unknown 30 33; read 40 a=3 b=3; end").Open()
 	require.NoError(t, err)
 	_, err = io.Copy(&text, file)
 	require.NoError(t, err)
 	first := strings.Index(text.String(), "\n") + 1
-	next := record.Line{Kind: record.Opened, Numbers: [4]uint64{record.Version, 1, uint64(record.All), 60 * second}}
+	next := record.Line{Kind: record.Opened, Numbers: [4]uint64{record.Version, 1, uint64(record.All), 60 * timeUnit}}
 	other := script(t, "open 1; read 11 a=1 b=1; read 21 a=2 b=1; read 30 a=2 b=1; read 40 a=3 b=3; end")
 	for n := first; n < text.Len(); n++ {
 		for _, after := range []string{"", "\n" + string(next.Append(nil))} {
@@ -194,7 +197,7 @@ func TestCutRecords(t *testing.T) {
 	}
 }
 
-func TestWrongFiles(t *testing.T) {
+func TestWrongFilesAreRejected(t *testing.T) {
 	newer := record.Line{Kind: record.Opened, Numbers: [4]uint64{record.Version + 1}}
 	cluster := record.Line{Kind: record.Opened, Numbers: [4]uint64{record.Version, 2}}
 	for text, want := range map[string]string{
@@ -203,7 +206,7 @@ func TestWrongFiles(t *testing.T) {
 		"\n" + string(newer.Append(nil)):   "x: a record of format 2, which this version does not know",
 		"\n" + string(cluster.Append(nil)): "x: the record of another cluster",
 	} {
-		_, err := audit.Check([]audit.Source{script(t, written+"end"), source("x", text)}, record.All)
+		_, err := audit.Check([]audit.Source{script(t, twoCommits+"end"), source("x", text)}, record.All)
 		require.EqualError(t, err, want)
 		require.ErrorAs(t, err, new(*audit.FormatError))
 	}
@@ -213,8 +216,8 @@ func TestWrongFiles(t *testing.T) {
 }
 
 // Only the first anomalies of a key are explained, and all are counted.
-func TestManyAnomalies(t *testing.T) {
-	r := written
+func TestAllAnomaliesAreCounted(t *testing.T) {
+	r := twoCommits
 	for i := range 10 {
 		r += fmt.Sprintf("read %d a=1;", 30+i)
 	}
@@ -223,11 +226,11 @@ func TestManyAnomalies(t *testing.T) {
 	require.Len(t, report.Found, 3)
 }
 
-// A client that records fewer keys than others is a client without a record for the rest of them.
-func TestRecordsWithDifferentShares(t *testing.T) {
-	few := record.Line{Kind: record.Opened, Numbers: [4]uint64{record.Version, 1, 0, second}}
+// A client that samples fewer keys counts as unrecorded for the other keys, so the audit uses the smallest share.
+func TestSmallestShareIsChecked(t *testing.T) {
+	few := record.Line{Kind: record.Opened, Numbers: [4]uint64{record.Version, 1, 0, timeUnit}}
 	end := record.Line{Kind: record.Ended}
-	wrong := script(t, written+"read 21 a=1; end")
+	wrong := script(t, twoCommits+"read 21 a=1; end")
 	for _, sources := range [][]audit.Source{
 		{wrong, source("few", string(end.Append(few.Append(nil))))},
 		{source("few", string(end.Append(few.Append(nil)))), wrong},
@@ -238,10 +241,9 @@ func TestRecordsWithDifferentShares(t *testing.T) {
 	}
 }
 
-// Ranges can be deleted and flashed back without transactions, which explains all that was read until then, and later
-// until the key is written again.
-func TestChangesWithoutTransactions(t *testing.T) {
-	changed := written + "change 30; write 40 a=5; commit 40 41; "
+// A non-transactional range deletion or flashback can explain any read of a key until the key is written again.
+func TestRangeChangeLeavesReadsUndecided(t *testing.T) {
+	changed := twoCommits + "change 30; write 40 a=5; commit 40 41; "
 	report := check(t, changed+"read 21 a=; read 35 a=1 b=; end")
 	require.Empty(t, report.Found)
 	require.Equal(t, 3, report.Undecided)

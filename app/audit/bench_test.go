@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 )
 
-// BenchmarkCheck audits a million calls: one write of a hundred thousand keys in turn, and nine reads of it.
+// BenchmarkCheck audits a million calls. Each of 100,000 keys is written once and read nine times.
 func BenchmarkCheck(b *testing.B) {
 	const calls, keys = 1_000_000, 100_000
 	text := (&record.Line{Kind: record.Opened, Numbers: [4]uint64{record.Version, 1, uint64(record.All), 1}}).Append(nil)

@@ -12,36 +12,40 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// doubt is a transaction whose outcome is unknown. Reads say when it can have been committed: each one that shows a
-// value of it, after one timestamp and up to another; each one that does not, at no such time.
-type doubt struct {
-	// shown and hidden are the first and the last of such reads after each version.
-	shown, hidden map[place]sight
+// unknownTxn collects the reads that constrain the commit_ts of a transaction whose outcome is unknown. A read that
+// returns the transaction's write places commit_ts between the key's previous version and the read timestamp. A read
+// that does not return the write excludes that interval.
+type unknownTxn struct {
+	// For each version, seen has the earliest read that returned the transaction's write, and missed has the latest read
+	// that did not.
+	seen, missed map[keyVersion]keyRead
 }
 
-// place is a key after one of its versions.
-type place struct {
+// keyVersion identifies a version of a key by its commit_ts. 0 stands for the initial value.
+type keyVersion struct {
 	key   uint64
 	after ports.Timestamp
 }
 
-// visible reports whether a write of unknown outcome can be what a read sees after a version.
-func (w *write) visible(after ports.Timestamp, s sight) bool {
-	return w.start < s.ts && (w.outcome == 0 || after < w.at+slack)
+// mayBeVisible reports whether the read s may see w, a write with an unknown outcome. after is the commit_ts of the
+// last version before the read.
+func (w *write) mayBeVisible(after ports.Timestamp, s keyRead) bool {
+	return w.start < s.ts && (w.outcome == 0 || after < w.endTS+gapMargin)
 }
 
-// near returns the writes of unknown outcome that are near enough in time to be visible to a read after a version. A
-// long record has many others.
-func (k *key) near(after ports.Timestamp, s sight) iter.Seq[*write] {
+// nearbyUnknown yields the writes with an unknown outcome that are close enough in time to be visible to the read s.
+// after is the commit_ts of the last version before the read. Skipping the other writes keeps the audit of a long
+// record fast.
+func (k *keyState) nearbyUnknown(after ports.Timestamp, s keyRead) iter.Seq[*write] {
 	return func(yield func(*write) bool) {
-		list := k.unsure
-		for ; len(list) > 0 && list[0].at == 0; list = list[1:] { // the record has no end of their transactions
+		list := k.unknown
+		for ; len(list) > 0 && list[0].endTS == 0; list = list[1:] { // transactions without a recorded outcome
 			if !yield(&list[0]) {
 				return
 			}
 		}
-		from := sort.Search(len(list), func(i int) bool { return after < list[i].at+slack })
-		for i := from; i < len(list) && list[i].at-min(list[i].at, k.longest) < s.ts; i++ {
+		from := sort.Search(len(list), func(i int) bool { return after < list[i].endTS+gapMargin })
+		for i := from; i < len(list) && list[i].endTS-min(list[i].endTS, k.maxUnknownDuration) < s.ts; i++ {
 			if !yield(&list[i]) {
 				return
 			}
@@ -49,104 +53,105 @@ func (k *key) near(after ports.Timestamp, s sight) iter.Seq[*write] {
 	}
 }
 
-// longest returns the longest time from the start of a transaction until its outcome was reported as unknown.
-func longest(unsure []write) (d ports.Timestamp) {
-	for i := range unsure {
-		w := &unsure[i]
-		d = max(d, w.at-min(w.at, w.start))
+// maxDuration returns the longest time from a transaction's start until its outcome was reported as unknown.
+func maxDuration(writes []write) (d ports.Timestamp) {
+	for i := range writes {
+		w := &writes[i]
+		d = max(d, w.endTS-min(w.endTS, w.start))
 	}
 	return d
 }
 
-// shown reports whether a read may have returned a write of unknown outcome. It is evidence for the commit unless the
-// value may have another origin.
-func (a *audit) shown(k *key, after ports.Timestamp, s sight, ambiguous bool) bool {
+// matchUnknownWrite reports whether a read may have returned a write with an unknown outcome. If the value has no other
+// possible origin, it records the read as evidence that the write was committed.
+func (a *checker) matchUnknownWrite(k *keyState, after ports.Timestamp, s keyRead, ambiguous bool) bool {
 	var by *write
 	n := 0
-	for w := range k.near(after, s) {
-		if w.visible(after, s) && same(w.value, s.value) {
+	for w := range k.nearbyUnknown(after, s) {
+		if w.mayBeVisible(after, s) && sameValue(w.value, s.value) {
 			by = w
 			n++
 		}
 	}
 	if n == 1 && !ambiguous && by.outcome == record.Unknown {
-		d := a.doubt(by.start)
-		at := place{by.key, after}
-		if old, ok := d.shown[at]; !ok || s.ts < old.ts {
-			d.shown[at] = s
+		d := a.unknownTxnOf(by.start)
+		at := keyVersion{by.key, after}
+		if old, ok := d.seen[at]; !ok || s.ts < old.ts {
+			d.seen[at] = s
 		}
 	}
 	return n > 0
 }
 
-// hidden notes that a read has returned an older version than writes of unknown outcome.
-func (a *audit) hidden(k *key, after ports.Timestamp, s sight) {
-	for w := range k.near(after, s) {
-		if w.visible(after, s) && same(w.value, s.value) {
-			return // which may be what was read
+// recordMissedWrites records that a read did not return the writes with an unknown outcome that it could have seen.
+func (a *checker) recordMissedWrites(k *keyState, after ports.Timestamp, s keyRead) {
+	for w := range k.nearbyUnknown(after, s) {
+		if w.mayBeVisible(after, s) && sameValue(w.value, s.value) {
+			return // the read may have returned this write
 		}
 	}
-	for w := range k.near(after, s) {
-		if !w.visible(after, s) || w.outcome != record.Unknown {
+	for w := range k.nearbyUnknown(after, s) {
+		if !w.mayBeVisible(after, s) || w.outcome != record.Unknown {
 			continue
 		}
-		d := a.doubt(w.start)
-		at := place{w.key, after}
-		if old, ok := d.hidden[at]; !ok || s.ts > old.ts {
-			d.hidden[at] = s
+		d := a.unknownTxnOf(w.start)
+		at := keyVersion{w.key, after}
+		if old, ok := d.missed[at]; !ok || s.ts > old.ts {
+			d.missed[at] = s
 		}
 	}
 }
 
-func (a *audit) doubt(start ports.Timestamp) *doubt {
-	d := a.doubts[start]
+func (a *checker) unknownTxnOf(start ports.Timestamp) *unknownTxn {
+	d := a.unknownTxns[start]
 	if d == nil {
-		d = &doubt{shown: map[place]sight{}, hidden: map[place]sight{}}
-		a.doubts[start] = d
+		d = &unknownTxn{seen: map[keyVersion]keyRead{}, missed: map[keyVersion]keyRead{}}
+		a.unknownTxns[start] = d
 	}
 	return d
 }
 
-// checkDoubts reports transactions for which there is no commit timestamp that all reads allow.
-func (a *audit) checkDoubts() {
-	for _, start := range slices.Sorted(maps.Keys(a.doubts)) {
-		a.checkDoubt(start, a.doubts[start])
+// checkUnknownTxns reports the transactions for which no commit_ts is consistent with all reads.
+func (a *checker) checkUnknownTxns() {
+	for _, start := range slices.Sorted(maps.Keys(a.unknownTxns)) {
+		a.checkUnknownTxn(start, a.unknownTxns[start])
 	}
 }
 
-func (a *audit) checkDoubt(start ports.Timestamp, d *doubt) {
-	foreign := func(p place, _ sight) bool { return a.keys[p.key].foreign }
-	maps.DeleteFunc(d.shown, foreign)
-	maps.DeleteFunc(d.hidden, foreign)
-	if len(d.shown) == 0 {
+func (a *checker) checkUnknownTxn(start ports.Timestamp, d *unknownTxn) {
+	foreign := func(p keyVersion, _ keyRead) bool { return a.keys[p.key].foreign }
+	maps.DeleteFunc(d.seen, foreign)
+	maps.DeleteFunc(d.missed, foreign)
+	if len(d.seen) == 0 {
 		return
 	}
-	after, until := start, sight{ts: ports.MaxTimestamp}
+	after, until := start, keyRead{ts: ports.MaxTimestamp}
 	var key uint64
-	for p, s := range d.shown {
+	for p, s := range d.seen {
 		after = max(after, p.after)
 		if s.ts < until.ts {
 			until, key = s, p.key
 		}
 	}
-	// From after on, the reads that do not show the transaction push its commit towards the end.
-	var last sight
-	hidden := slices.SortedFunc(maps.Keys(d.hidden), func(x, y place) int {
+	// Each read that missed the transaction raises the lower bound of its commit_ts, if the read's interval contains that
+	// bound.
+	var last keyRead
+	missed := slices.SortedFunc(maps.Keys(d.missed), func(x, y keyVersion) int {
 		return cmp.Or(cmp.Compare(x.after, y.after), cmp.Compare(x.key, y.key))
 	})
-	for _, p := range hidden {
-		if s := d.hidden[p]; p.after <= after && s.ts > after {
+	for _, p := range missed {
+		if s := d.missed[p]; p.after <= after && s.ts > after {
 			after, last = s.ts, s
 		}
 	}
 	if after < until.ts {
 		return
 	}
-	text := fmt.Sprintf("transaction %s, whose outcome was unknown, is committed for %v", moment(start), until)
-	if last.read() {
+	text := fmt.Sprintf("transaction %s, whose outcome was unknown, is committed for %v", formatTS(start), until)
+	if last.exists() {
 		text += fmt.Sprintf(", and not for %v", last)
 	} else {
-		text += ", although another key shows it only after " + moment(after)
+		text += ", although another key shows it only after " + formatTS(after)
 	}
 	a.report.add(Anomaly{Flickering, key, text})
 }

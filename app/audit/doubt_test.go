@@ -10,23 +10,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestReadsMeetFewDoubts: a read is compared with all writes of unknown outcome that it can see, and with few others.
-func TestReadsMeetFewDoubts(t *testing.T) {
+// A read is compared with every write of unknown outcome that it may see, and with only a few others.
+func TestReadIsComparedWithFewUnknownWrites(t *testing.T) {
 	const n = 500
-	a := audit{keys: map[uint64]*key{}}
-	a.writes = []write{{start: slack}} // its transaction has no outcome
+	a := checker{keys: map[uint64]*keyState{}}
+	a.writes = []write{{start: gapMargin}} // a write whose transaction has no recorded outcome
 	for i := range ports.Timestamp(n) {
-		start := (i+1)*slack + 1
-		a.writes = append(a.writes, write{start: start, txn: txn{start, record.Unknown, start + i%3*slack}})
+		start := (i+1)*gapMargin + 1
+		a.writes = append(a.writes, write{start: start, txn: txn{start, record.Unknown, start + i%3*gapMargin}})
 	}
 	a.index()
 	k := a.keys[0]
 	for i := range ports.Timestamp(2 * n) {
-		after, s := i*slack/2, sight{ts: i*slack/2 + 2}
-		near := slices.Collect(k.near(after, s))
+		after, s := i*gapMargin/2, keyRead{ts: i*gapMargin/2 + 2}
+		near := slices.Collect(k.nearbyUnknown(after, s))
 		require.Less(t, len(near), 8)
-		for j := range k.unsure {
-			if w := &k.unsure[j]; w.visible(after, s) {
+		for j := range k.unknown {
+			if w := &k.unknown[j]; w.mayBeVisible(after, s) {
 				require.True(t, slices.Contains(near, w), "read %d, write %d", i, j)
 			}
 		}

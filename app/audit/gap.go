@@ -8,85 +8,86 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// gap is a time in which data may have changed in a way that no record has.
+// gap is an interval of timestamps in which unrecorded writes may have happened.
 type gap struct{ from, to ports.Timestamp }
 
-// slack widens gaps. A causally consistent commit can have a timestamp that is older than some that were given before,
-// and requests of a process may be executed after its end.
-const slack = ports.Timestamp(10_000 << ports.LogicalBits)
+// gapMargin widens each gap by ten seconds. A causally consistent commit can have a commit_ts below timestamps that
+// were allocated earlier, and a store may execute a process's requests after the process has exited.
+const gapMargin = ports.Timestamp(10_000 << ports.LogicalBits)
 
-// change is a deletion or flashback of a range without a transaction. It explains reads of all keys that were last
-// written before a timestamp, except the reads that precede a line of its source.
-type change struct {
+// rangeChange is a non-transactional deletion or flashback of a range. It can explain any read of a key that was last
+// written before the timestamp to, except the reads that precede line in the same source.
+type rangeChange struct {
 	source, line int
 	to           ports.Timestamp
 }
 
-// section is what one client has written into a source.
+// section is the part of a source that one client has written.
 type section struct {
 	open bool
-	// newest is the greatest timestamp of the section, earlier that of the sections before it.
-	newest, earlier ports.Timestamp
-	// changed is the line where the first change of the section began, or 0. A record does not pair the beginnings and
-	// ends of changes, so that each may have begun there.
-	changed int
-	// concurrent: the client began before an earlier one of the source had ended, as in files that were joined.
+	// newest is the highest timestamp in this section, and previousNewest the highest in all earlier sections.
+	newest, previousNewest ports.Timestamp
+	// firstChangeLine is the line at which the section's first range change began, or 0. A record does not pair the starts
+	// and ends of range changes, so any of them may have begun at this line.
+	firstChangeLine int
+	// concurrent is set if the client started before an earlier client of the source had finished, as happens in
+	// concatenated files.
 	concurrent bool
 }
 
-// follow notes what a line of a source says about gaps and changes.
-func (h *history) follow(s *section, l *record.Line, source int, at Place) {
+// trackGaps updates the gaps and range changes for one line of a source.
+func (h *history) trackGaps(s *section, l *record.Line, source int, at Place) {
 	switch l.Kind {
 	case record.Opened:
-		began := l.TS(3) // 0 if the client had asked for none
+		began := l.TS(3) // 0 if the client had not fetched a timestamp
 		switch {
 		case !s.open:
 		case began == 0:
 			h.gaps = append(h.gaps, s.gap(ports.MaxTimestamp))
-		case began < s.newest: // not the next process of the same file, so that the other one may still run
-			h.leaveOpen(s, at.Source)
+		case began < s.newest: // the previous client ran concurrently, and may still be running
+			h.markUnclosed(s, at.Source)
 		default:
-			h.gaps = append(h.gaps, s.gap(began+slack))
+			h.gaps = append(h.gaps, s.gap(began+gapMargin))
 		}
-		*s = section{open: true, newest: began, earlier: max(s.earlier, s.newest)}
+		*s = section{open: true, newest: began, previousNewest: max(s.previousNewest, s.newest)}
 		s.concurrent = s.overlaps(began)
 	case record.Ended:
 		s.open = false
 	case record.Changed:
-		s.changed = cmp.Or(s.changed, at.Line)
-		c := change{source, s.changed, l.TS(0) + slack}
-		if s.concurrent || s.overlaps(l.TS(0)) { // the order of the lines is not that of the calls
+		s.firstChangeLine = cmp.Or(s.firstChangeLine, at.Line)
+		c := rangeChange{source, s.firstChangeLine, l.TS(0) + gapMargin}
+		if s.concurrent || s.overlaps(l.TS(0)) { // the lines are not in the order of the calls
 			c.line = 0
 		}
 		h.changes = append(h.changes, c)
 	case record.Lost:
 		s.newest, s.open = l.TS(0), true
 	case record.Read, record.Locked, record.Written, record.Committed, record.Aborted, record.Unknown:
-		s.open = true // also if its first line was unreadable
+		s.open = true // even if the section's first line was unreadable
 		for _, n := range l.Numbers[:2] {
 			s.newest = max(s.newest, ports.Timestamp(n))
 		}
-	default: // cut off
+	default: // a truncated line
 		s.open = true
 	}
 }
 
-// overlaps reports whether a client that had a timestamp ran concurrently with an earlier one of the source.
-func (s *section) overlaps(ts ports.Timestamp) bool { return ts != 0 && ts < s.earlier }
+// overlaps reports whether a client that saw the timestamp ts ran concurrently with an earlier client of the source.
+func (s *section) overlaps(ts ports.Timestamp) bool { return ts != 0 && ts < s.previousNewest }
 
-// gap returns the time from the end of the section to a timestamp.
-func (s *section) gap(to ports.Timestamp) gap { return gap{max(s.newest, slack) - slack, to} }
+// gap returns the interval from the end of the section to the given timestamp.
+func (s *section) gap(to ports.Timestamp) gap { return gap{max(s.newest, gapMargin) - gapMargin, to} }
 
-// leaveOpen notes a section whose client was not closed, and may still run.
-func (h *history) leaveOpen(s *section, source string) {
+// markUnclosed adds an unbounded gap for a section whose client was not closed and may still be running.
+func (h *history) markUnclosed(s *section, source string) {
 	h.gaps = append(h.gaps, s.gap(ports.MaxTimestamp))
 	if !slices.Contains(h.report.Open, source) {
 		h.report.Open = append(h.report.Open, source)
 	}
 }
 
-// changesFor returns up to which timestamp changes explain the reads of a source: for each line where that grows, and
-// under 0 for its beginning.
+// changesFor maps line numbers of a source to the timestamp up to which range changes can explain the reads from that
+// line on. The entry for line 0 applies to the whole source.
 func (h *history) changesFor(source int) map[int]ports.Timestamp {
 	from := map[int]ports.Timestamp{}
 	for _, c := range h.changes {

@@ -6,11 +6,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A client that began before the last line of an unclosed record is not its successor, and says nothing about its end.
-func TestJoinedRecordsOfConcurrentClients(t *testing.T) {
+// A client that started before the last line of an unclosed record ran concurrently with that record's client, so its
+// start does not bound the gap.
+func TestConcurrentClientDoesNotBoundGap(t *testing.T) {
 	const killed = "open 5; write 10 a=1; commit 10 11; write 20 a=2; commit 20 21"
 	for _, began := range []string{"1", "5", "15", "20"} {
-		reader := "open " + began + "; write 30 a=3; commit 30 31; read 40 a=1; end" // a=1 again, in the lost part
+		reader := "open " + began + "; write 30 a=3; commit 30 31; read 40 a=1; end" // the lost part may have written a=1
 		want := check(t, killed, reader)
 		require.True(t, want.OK())
 		require.Equal(t, 1, want.Undecided)
@@ -19,22 +20,22 @@ func TestJoinedRecordsOfConcurrentClients(t *testing.T) {
 	}
 }
 
-// A change explains every read except those that the source shows to be earlier.
+// A range change can explain every read except those that precede it in the same source.
 func TestReadsBeforeAChangeAreJudged(t *testing.T) {
-	const stale, deleter = written + "read 22 a=1; ", "open 0; change 0; change 30; end"
+	const stale, deleter = twoCommits + "read 22 a=1; ", "open 0; change 0; change 30; end"
 	for name, c := range map[string]struct {
 		records              []string
 		anomalies, undecided int
 	}{
 		"the same client":       {[]string{stale + "change 22; change 30; end"}, 1, 0},
 		"the next process":      {[]string{stale + "end;" + deleter}, 1, 0},
-		"before any version":    {[]string{written + "read 5 a=; read 6 a=1; end;" + deleter}, 1, 0},
+		"before any version":    {[]string{twoCommits + "read 5 a=; read 6 a=1; end;" + deleter}, 1, 0},
 		"between two processes": {[]string{"open 0; change 0; change 1; end;" + stale + "end;" + deleter}, 1, 0},
 		"during the change":     {[]string{"open 1; change 1;" + stale[len("open 1;"):] + "change 30; end"}, 0, 1},
-		"after the change":      {[]string{written + "end;" + deleter + "; open 40; read 22 a=1; end"}, 0, 1},
+		"after the change":      {[]string{twoCommits + "end;" + deleter + "; open 40; read 22 a=1; end"}, 0, 1},
 		"another source":        {[]string{stale + "end", deleter}, 0, 1},
 		"an earlier source":     {[]string{deleter, stale + "end"}, 0, 1},
-		"joined, concurrent":    {[]string{written + "read 35 a=; end;" + deleter}, 0, 1},
+		"joined, concurrent":    {[]string{twoCommits + "read 35 a=; end;" + deleter}, 0, 1},
 		"joined, began earlier": {[]string{stale + "end; open 2; change 29; change 30; end"}, 0, 1},
 	} {
 		r := check(t, c.records...)

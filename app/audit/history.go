@@ -10,48 +10,50 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// txn is what the records say of a transaction.
+// txn is the recorded outcome of a transaction.
 type txn struct {
 	start ports.Timestamp
-	// outcome is record.Committed, Aborted or Unknown, 0 if there is none.
+	// outcome is record.Committed, Aborted or Unknown, or 0 if no outcome was recorded.
 	outcome record.Kind
-	// at is when it was committed, or the greatest timestamp that was given when its outcome was unknown.
-	at ports.Timestamp
+	// endTS is the commit_ts. For an unknown outcome it is the highest timestamp that the client had seen when it reported
+	// the outcome.
+	endTS ports.Timestamp
 }
 
-// write is a key that a transaction has written, or locked.
+// write is a transaction's write or lock of one key.
 type write struct {
 	key   uint64
 	start ports.Timestamp
-	// since is the timestamp from which on no other transaction may have changed the key.
-	since ports.Timestamp
-	value record.Value
-	// held: the commit has written the key, or had its lock.
-	held bool
+	// conflictTS is the start_ts, or the for_update_ts of a locked key. No other transaction may have changed the key
+	// between conflictTS and the commit.
+	conflictTS ports.Timestamp
+	value      record.Value
+	// inCommit is set if the commit included the key, as a write or as a lock that was still held.
+	inCommit bool
 	txn
 }
 
-// history is what the records have of transactions.
+// history has the transactions, writes, gaps and range changes of all records.
 type history struct {
 	share   record.Share
 	cluster uint64
 	txns    []txn
 	writes  []write
 	gaps    []gap
-	changes []change
+	changes []rangeChange
 	report  *Report
 }
 
-// load reads a source for the first time, and returns its length.
+// load makes the first pass over a source, and returns its size in bytes.
 func (h *history) load(s Source, index int) (int64, error) {
 	var part section
-	first := pass{Source: s, report: h.report, take: func(l *record.Line, at Place) error {
-		h.follow(&part, l, index, at)
+	first := pass{Source: s, report: h.report, handle: func(l *record.Line, at Place) error {
+		h.trackGaps(&part, l, index, at)
 		return h.add(s.Name, l)
 	}}
 	size, err := first.run(math.MaxInt64)
 	if part.open {
-		h.leaveOpen(&part, s.Name)
+		h.markUnclosed(&part, s.Name)
 	}
 	return size, err
 }
@@ -70,11 +72,11 @@ func (h *history) add(source string, l *record.Line) error {
 	case record.Locked:
 		h.report.Calls++
 		for _, p := range l.Pairs {
-			h.write(write{key: p.Key, start: l.TS(0), since: l.TS(1), value: record.Unseen})
+			h.addWrite(write{key: p.Key, start: l.TS(0), conflictTS: l.TS(1), value: record.Unseen})
 		}
 	case record.Written:
 		for _, p := range l.Pairs {
-			h.write(write{key: p.Key, start: l.TS(0), since: l.TS(0), value: p.Value, held: true})
+			h.addWrite(write{key: p.Key, start: l.TS(0), conflictTS: l.TS(0), value: p.Value, inCommit: true})
 		}
 	case record.Committed, record.Aborted, record.Unknown:
 		h.report.Calls++
@@ -86,34 +88,35 @@ func (h *history) add(source string, l *record.Line) error {
 	return nil
 }
 
-func (h *history) write(w write) {
+func (h *history) addWrite(w write) {
 	if h.share.Has(w.key) {
 		h.writes = append(h.writes, w)
 	}
 }
 
-// join finds out what became of each transaction and write, and orders the gaps.
-func (h *history) join() {
+// consolidate merges the lines of each transaction, attaches the outcomes to the writes, and sorts and merges the gaps.
+func (h *history) consolidate() {
 	slices.SortStableFunc(h.txns, func(a, b txn) int { return cmp.Compare(a.start, b.start) })
-	h.txns = fold(h.txns, func(a, b *txn) bool { return a.start == b.start }, h.decide)
+	h.txns = mergeAdjacent(h.txns, func(a, b *txn) bool { return a.start == b.start }, h.mergeOutcomes)
 	slices.SortStableFunc(h.writes, func(a, b write) int {
 		return cmp.Or(cmp.Compare(a.key, b.key), cmp.Compare(a.start, b.start))
 	})
-	h.writes = fold(h.writes, func(a, b *write) bool { return a.key == b.key && a.start == b.start }, merge)
+	h.writes = mergeAdjacent(h.writes, func(a, b *write) bool { return a.key == b.key && a.start == b.start }, mergeWrites)
 	kept := h.writes[:0]
 	for _, w := range h.writes {
 		w.txn = h.find(w.start)
-		if w.held && h.share.Has(w.key) && (w.outcome == record.Committed || w.value != record.Unseen) {
+		if w.inCommit && h.share.Has(w.key) && (w.outcome == record.Committed || w.value != record.Unseen) {
 			kept = append(kept, w)
 		}
 	}
 	h.writes = kept
 	slices.SortFunc(h.gaps, func(a, b gap) int { return cmp.Compare(a.from, b.from) })
-	h.gaps = fold(h.gaps, func(a, b *gap) bool { return b.from <= a.to }, func(a, b *gap) { a.to = max(a.to, b.to) })
+	h.gaps = mergeAdjacent(h.gaps, func(a, b *gap) bool { return b.from <= a.to },
+		func(a, b *gap) { a.to = max(a.to, b.to) })
 }
 
-// fold joins neighbours that belong together into the first of them.
-func fold[T any](list []T, same func(a, b *T) bool, join func(to, with *T)) []T {
+// mergeAdjacent merges each run of matching elements into the run's first element, in place.
+func mergeAdjacent[T any](list []T, same func(a, b *T) bool, join func(to, with *T)) []T {
 	kept := list[:0]
 	for i := range list {
 		if n := len(kept); n > 0 && same(&kept[n-1], &list[i]) {
@@ -125,38 +128,39 @@ func fold[T any](list []T, same func(a, b *T) bool, join func(to, with *T)) []T 
 	return kept
 }
 
-// merge adds a later line about the same key of a transaction.
-func merge(to, with *write) {
-	to.since, to.held = max(to.since, with.since), to.held || with.held
+// mergeWrites merges a later line for the same key and transaction into an earlier one.
+func mergeWrites(to, with *write) {
+	to.conflictTS, to.inCommit = max(to.conflictTS, with.conflictTS), to.inCommit || with.inCommit
 	if with.value != record.Unseen {
 		to.value = with.value
 	}
 }
 
-// decide adds what another line says of a transaction. An unknown outcome may be followed by a certain one.
-func (h *history) decide(to, with *txn) {
+// mergeOutcomes merges a later outcome of a transaction into an earlier one. A known outcome replaces an unknown one;
+// two different known outcomes are an anomaly.
+func (h *history) mergeOutcomes(to, with *txn) {
 	switch {
 	case with.outcome == record.Unknown:
 	case to.outcome == record.Unknown:
 		*to = *with
-	case to.outcome != with.outcome || to.at != with.at:
-		h.report.add(Anomaly{Kind: TwoOutcomes, Text: "transaction " + moment(to.start) + " was reported as " +
-			to.became() + ", and as " + with.became()})
+	case to.outcome != with.outcome || to.endTS != with.endTS:
+		h.report.add(Anomaly{Kind: TwoOutcomes, Text: "transaction " + formatTS(to.start) + " was reported as " +
+			to.outcomeText() + ", and as " + with.outcomeText()})
 		if with.outcome == record.Committed {
 			*to = *with
 		}
 	}
 }
 
-// became says what became of a transaction.
-func (t *txn) became() string {
+// outcomeText describes a committed or aborted transaction's outcome for the report.
+func (t *txn) outcomeText() string {
 	if t.outcome == record.Committed {
-		return "committed at " + moment(t.at)
+		return "committed at " + formatTS(t.endTS)
 	}
 	return "aborted"
 }
 
-// find returns what is known of a transaction.
+// find returns the transaction with the given start_ts. Its outcome is 0 if none was recorded.
 func (h *history) find(start ports.Timestamp) txn {
 	i := sort.Search(len(h.txns), func(i int) bool { return h.txns[i].start >= start })
 	if i == len(h.txns) || h.txns[i].start != start {
@@ -165,9 +169,8 @@ func (h *history) find(start ports.Timestamp) txn {
 	return h.txns[i]
 }
 
-// missing reports whether a client may have written something after one timestamp and up to another that is in no
-// record.
-func (h *history) missing(after, to ports.Timestamp) bool {
+// hasGap reports whether an unrecorded write may have happened between two timestamps.
+func (h *history) hasGap(after, to ports.Timestamp) bool {
 	i := sort.Search(len(h.gaps), func(i int) bool { return h.gaps[i].to > after })
 	return i < len(h.gaps) && h.gaps[i].from < to
 }

@@ -11,17 +11,17 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 )
 
-// Source is a file with records. It is read twice; what is appended after the first time is left out.
+// Source is a file with records. It is read twice; data that is appended after the first pass is ignored.
 type Source struct {
-	// Name stands for it in reports.
+	// Name identifies the source in reports.
 	Name string
 	Open func() (io.ReadCloser, error)
-	// Log says that the records are part of a log: their lines may have prefixes, and lines that have nothing of a
-	// record belong to other programs.
+	// Log is set if the records are embedded in a log. Their lines may then have prefixes, and lines without any part of a
+	// record are skipped.
 	Log bool
 }
 
-// Place is a line of a source.
+// Place identifies a line of a source.
 type Place struct {
 	Source string
 	Line   int
@@ -30,35 +30,38 @@ type Place struct {
 // String implements [fmt.Stringer].
 func (p Place) String() string { return fmt.Sprintf("%s, line %d", p.Source, p.Line) }
 
-// FormatError is a source that has no record which this version can read.
+// FormatError reports a source that has no record that this version can read.
 type FormatError struct{ Source, Text string }
 
 // Error implements error.
 func (e *FormatError) Error() string { return e.Source + ": " + e.Text }
 
-// maxLine bounds a line. Clients write at most 34 KB, which is twice as much in UTF-16.
+// maxLine is the maximum length of a line in bytes. Clients write lines of at most 34 KB, or twice that after
+// conversion to UTF-16.
 const maxLine = 1 << 18
 
-// pass is one reading of a source.
+// pass reads a source once, line by line.
 type pass struct {
 	Source
-	// take gets each line of a record. A line that was cut off by the end of its process has no kind.
-	take func(l *record.Line, at Place) error
-	// report gets the lines that take does not.
+	// handle is called for each line of a record. For the truncated last line of a killed process, Kind is 0.
+	handle func(l *record.Line, at Place) error
+	// report counts the unreadable and skipped lines.
 	report *Report
 
 	line record.Line
-	// begun: take has got a line. open: the last record has not ended. damaged: a line was unreadable.
+	// begun is set once handle has been called, open while the current record has not ended, and damaged once a line was
+	// unreadable.
 	begun, open, damaged bool
-	// other: a line was skipped, since it is not one of a record.
-	other bool
-	// bareCR: a line had several of a record, with CR between them.
+	// skipped is set once a line was skipped because it is not part of a record.
+	skipped bool
+	// bareCR is set if lines of a record were found to be separated by CR alone.
 	bareCR bool
-	// cut is the number of an incomplete line, or 0. It is no fault if it is the last one of its record.
-	cut int
+	// incompleteLine is the number of a pending incomplete line, or 0. The line is tolerated if it turns out to be the
+	// last of its record.
+	incompleteLine int
 }
 
-// run reads the source up to a number of bytes, and returns how many it has read.
+// run reads at most limit bytes of the source, and returns the number of bytes read.
 func (p *pass) run(limit int64) (size int64, err error) {
 	file, err := p.Open()
 	if err != nil {
@@ -84,14 +87,14 @@ func (p *pass) run(limit int64) (size int64, err error) {
 	}
 }
 
-// onLong reads the rest of line n, which is longer than maxLine, and returns the error of the last read. If only zero
-// bytes make the line so long, it returns the beginning; otherwise it counts the line.
+// onLong reads the rest of line n, which is longer than maxLine, and returns the error of the last read. If the excess
+// consists of zero bytes, it returns the start of the line. Otherwise it counts the line as skipped or unreadable.
 func (p *pass) onLong(head []byte, from *bufio.Reader, n int) (text []byte, failure error) {
-	const overlap = 128 // of two parts of the line, more than a number in UTF-16
+	const overlap = 128 // bytes shared by consecutive chunks; longer than a number in UTF-16
 	head = bytes.Clone(head)
 	p.bareCR = p.bareCR || startAfterCR.Match(head)
 	_, zeros := cutZeros(head)
-	other, window := p.Log && !hasRemains(normalize(head)), head
+	other, window := p.Log && !hasRecordFragment(normalize(head)), head
 	for failure = bufio.ErrBufferFull; failure == bufio.ErrBufferFull; {
 		text, failure = from.ReadSlice('\n')
 		zeros = zeros && onlyZeros(text)
@@ -104,12 +107,12 @@ func (p *pass) onLong(head []byte, from *bufio.Reader, n int) (text []byte, fail
 	case other:
 		p.skip()
 	default:
-		p.unreadable(n, "it is longer than any line of a record")
+		p.markUnreadable(n, "it is longer than any line of a record")
 	}
 	return nil, failure
 }
 
-// onText handles line n.
+// onText parses and handles line n.
 func (p *pass) onText(text []byte, n int) error {
 	if text = trimEnd(text); p.line.Parse(text) {
 		return p.onLine(n, false)
@@ -117,10 +120,10 @@ func (p *pass) onText(text []byte, n int) error {
 	p.bareCR = p.bareCR || !p.begun && startAfterCR.Match(text)
 	text, zeros := cutZeros(text)
 	if text = normalize(text); len(text) == 0 {
-		if zeros && p.begun { // they may have been the beginning of the next record
-			return p.onCut(n, true)
+		if zeros && p.begun { // the zero bytes may have replaced the start of the next record
+			return p.onIncomplete(n, true)
 		}
-		p.other = p.other || zeros
+		p.skipped = p.skipped || zeros
 		return nil
 	}
 	if p.Log {
@@ -133,27 +136,27 @@ func (p *pass) onText(text []byte, n int) error {
 	case p.line.Parse(text):
 		return p.onLine(n, zeros)
 	case !record.Truncated(text):
-		p.unreadable(n, defect(text))
+		p.markUnreadable(n, unreadableReason(text))
 	case first || p.open:
-		return p.onCut(n, first)
+		return p.onIncomplete(n, first)
 	default:
-		p.unreadable(n, incomplete)
+		p.markUnreadable(n, reasonIncomplete)
 	}
 	return nil
 }
 
-// onCut handles line n, which is incomplete, and may be the first one of a record.
-func (p *pass) onCut(n int, first bool) error {
-	err := p.settleCut(first)
-	p.cut = n
+// onIncomplete handles the incomplete line n. first is set if the line may be the first of a record.
+func (p *pass) onIncomplete(n int, first bool) error {
+	err := p.resolveIncomplete(first)
+	p.incompleteLine = n
 	return err
 }
 
-// onLine handles line n, which has been parsed. It is incomplete all the same if zero bytes follow, or if it lacks the
-// pairs of its kind.
+// onLine handles line n, which has been parsed. The line is still incomplete if zero bytes follow it, or if its kind
+// requires pairs and it has none.
 func (p *pass) onLine(n int, zeros bool) error {
 	l := &p.line
-	if err := p.settleCut(l.Kind == record.Opened); err != nil {
+	if err := p.resolveIncomplete(l.Kind == record.Opened); err != nil {
 		return err
 	}
 	switch {
@@ -164,13 +167,13 @@ func (p *pass) onLine(n int, zeros bool) error {
 	}
 	p.begun, p.open = true, l.Kind != record.Ended
 	if zeros || len(l.Pairs) == 0 && (l.Kind == record.Read || l.Kind == record.Locked || l.Kind == record.Written) {
-		p.cut = n
+		p.incompleteLine = n
 	}
-	return p.take(l, Place{p.Name, n})
+	return p.handle(l, Place{p.Name, n})
 }
 
 func (p *pass) onEnd() error {
-	if err := p.settleCut(true); err != nil || p.begun || !p.damaged && !p.other {
+	if err := p.resolveIncomplete(true); err != nil || p.begun || !p.damaged && !p.skipped {
 		return err
 	}
 	if p.bareCR {
@@ -179,33 +182,34 @@ func (p *pass) onEnd() error {
 	return &FormatError{p.Name, "no record of a client"}
 }
 
-const incomplete = "it is incomplete, and not the last line of a record"
+const reasonIncomplete = "it is incomplete, and not the last line of a record"
 
-// settleCut decides what an incomplete line was, now that it is known whether its record ends after it.
-func (p *pass) settleCut(last bool) error {
-	n := p.cut
+// resolveIncomplete handles the pending incomplete line, if any. The line is tolerated if last is set, meaning that its
+// record ends with it. Otherwise it is unreadable.
+func (p *pass) resolveIncomplete(last bool) error {
+	n := p.incompleteLine
 	if n == 0 {
 		return nil
 	}
-	p.cut = 0
+	p.incompleteLine = 0
 	if !last {
-		p.unreadable(n, incomplete)
+		p.markUnreadable(n, reasonIncomplete)
 		return nil
 	}
 	p.begun = true
-	return p.take(&record.Line{}, Place{p.Name, n})
+	return p.handle(&record.Line{}, Place{p.Name, n})
 }
 
 // skip counts a line that another program has written to the log.
 func (p *pass) skip() {
-	p.other = true
+	p.skipped = true
 	p.report.OtherLines++
 }
 
-func (p *pass) unreadable(n int, reason string) {
-	if cut := p.cut; cut != 0 {
-		p.cut = 0
-		p.unreadable(cut, incomplete)
+func (p *pass) markUnreadable(n int, reason string) {
+	if cut := p.incompleteLine; cut != 0 {
+		p.incompleteLine = 0
+		p.markUnreadable(cut, reasonIncomplete)
 	}
 	p.damaged = true
 	p.report.addUnreadable(UnreadableLine{Place{p.Name, n}, reason})

@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 )
 
-// anomalous has one anomaly, in line 6.
-const anomalous = written + "read 21 a=1; end"
+// anomalous is a script with one anomaly, in line 6.
+const anomalous = twoCommits + "read 21 a=1; end"
 
 func textOf(t testing.TB, lines string) string {
 	file, err := script(t, lines).Open()
@@ -79,8 +79,8 @@ func TestResavedRecordsGiveTheSameReport(t *testing.T) {
 	}
 }
 
-// Whatever happens to one byte of the line with the anomaly, the result is not OK, unless the line is still one of a
-// record and says something else. An unreadable line is named.
+// The test inserts, replaces or deletes one byte of the line with the anomaly. The report must either still have the
+// anomaly or name the line as unreadable.
 func TestDamagedLineIsNeverOK(t *testing.T) {
 	lines := strings.SplitAfter(textOf(t, anomalous), "\n")
 	good := lines[5]
@@ -103,7 +103,7 @@ func TestDamagedLineIsNeverOK(t *testing.T) {
 }
 
 func TestUnreadableLinesAreNamed(t *testing.T) {
-	text := textOf(t, written+"end")
+	text := textOf(t, twoCommits+"end")
 	head, tail, _ := strings.Cut(text, "\n")
 	for _, c := range []struct {
 		text, reason string
@@ -130,10 +130,10 @@ func TestUnreadableLinesAreNamed(t *testing.T) {
 	require.Equal(t, 1, reportOf(t, "title\n"+textOf(t, anomalous), false).Anomalies, "it hides no other line")
 }
 
-// A process is killed at any byte, and so is the next one that appends to its file. No line is unreadable, also after
-// an editor has saved the file.
-func TestLastLineOfKilledProcessIsNoFault(t *testing.T) {
-	first, next := "\n"+textOf(t, written+"read 21 a=2 b=1; end"), "\n"+textOf(t, "open 60; read 61 a=2; end")
+// A process is killed at any byte of its record, and so is the next process that appends to the file. No line may be
+// unreadable, even after the file was converted to UTF-16 with CRLF.
+func TestLastLineOfKilledProcessIsTolerated(t *testing.T) {
+	first, next := "\n"+textOf(t, twoCommits+"read 21 a=2 b=1; end"), "\n"+textOf(t, "open 60; read 61 a=2; end")
 	for n := range len(first) {
 		for _, after := range []string{"", "\n", next, next[:9], next[:9] + next, next[:90] + next} {
 			text := first[:n] + after
@@ -146,7 +146,7 @@ func TestLastLineOfKilledProcessIsNoFault(t *testing.T) {
 	require.Equal(t, []string{"x"}, reportOf(t, next[:9], false).Open)
 }
 
-func TestRecordInLog(t *testing.T) {
+func TestRecordIsFoundInLog(t *testing.T) {
 	var log strings.Builder
 	for line := range strings.Lines(textOf(t, anomalous)) {
 		log.WriteString("2026-01-02T03:04:05Z host app[7]: served a request, span=4bf92f3577b34da6\n")
@@ -173,7 +173,7 @@ var logPrefixes = []string{
 }
 
 func TestPrefixesDoNotChangeTheReport(t *testing.T) {
-	text := "\n" + textOf(t, written+"write 30 a=3; abort 30; read 21 a=1; end")
+	text := "\n" + textOf(t, twoCommits+"write 30 a=3; abort 30; read 21 a=1; end")
 	want := reportOf(t, text, false)
 	require.Equal(t, 1, want.Anomalies)
 	for _, prefix := range logPrefixes {
@@ -185,7 +185,7 @@ func TestPrefixesDoNotChangeTheReport(t *testing.T) {
 }
 
 func TestDamagedLineOfLogIsNotSkipped(t *testing.T) {
-	head, end := textOf(t, written+"read 21 a=2"), textOf(t, "end")
+	head, end := textOf(t, twoCommits+"read 21 a=2"), textOf(t, "end")
 	good := strings.TrimSpace(textOf(t, "read 21 a=1"))
 	damaged := []string{good + " " + strings.TrimSpace(end), good + " done", good[:12] + " served a request"}
 	for n := len("r 0"); n < len(good); n++ {
@@ -203,7 +203,7 @@ func TestDamagedLineOfLogIsNotSkipped(t *testing.T) {
 			inconclusive(prefix + line)
 		}
 	}
-	for _, n := range []int{1<<18 - 10, 1 << 18, 1<<19 - 10} { // around the ends of the buffer
+	for _, n := range []int{1<<18 - 10, 1 << 18, 1<<19 - 10} { // around multiples of the buffer size
 		inconclusive(strings.Repeat("z", n) + " " + good[:18])
 	}
 	inconclusive(strings.Repeat("z", 1<<18) + " " + good + " " + strings.Repeat("z", 1<<19))
@@ -211,16 +211,16 @@ func TestDamagedLineOfLogIsNotSkipped(t *testing.T) {
 
 func TestLineWithoutPairsIsIncomplete(t *testing.T) {
 	for _, line := range []string{"read 30", "write 30", "lock 30 31"} {
-		require.Equal(t, []int{6}, unreadableLines(check(t, written+line+"; end")), line)
+		require.Equal(t, []int{6}, unreadableLines(check(t, twoCommits+line+"; end")), line)
 		for _, after := range []string{"", "; open 40; end"} {
-			require.Zero(t, check(t, written+line+after).Unreadable, line)
+			require.Zero(t, check(t, twoCommits+line+after).Unreadable, line)
 		}
 	}
 }
 
-// After a power loss a file can have zero bytes in place of its end, from any byte on.
-func TestZerosAtTheEndOfRecordAreNoFault(t *testing.T) {
-	text, next := textOf(t, written+"read 21 a=2 b=1; end"), "\n"+textOf(t, "open 60; read 61 a=2; end")
+// A power loss can replace the end of a file with zero bytes, starting at any offset.
+func TestTrailingZerosAreTolerated(t *testing.T) {
+	text, next := textOf(t, twoCommits+"read 21 a=2 b=1; end"), "\n"+textOf(t, "open 60; read 61 a=2; end")
 	lost := func(kept, zeros int) {
 		file := text[:kept] + strings.Repeat("\x00", zeros)
 		for _, inLog := range []bool{false, true} {
@@ -257,9 +257,9 @@ func TestLinesThatEndWithCRAreRejected(t *testing.T) {
 	}
 }
 
-// Both passes judge the same lines, although clients go on writing.
-func TestFileThatChangesDuringTheAudit(t *testing.T) {
-	text := textOf(t, written+"end")
+// Both passes check the same lines, even if clients keep appending. A file that shrinks is an error.
+func TestBothPassesReadTheSameLines(t *testing.T) {
+	text := textOf(t, twoCommits+"end")
 	changing := func(later string) (audit.Report, error) {
 		versions := []string{text, later}
 		return audit.Check([]audit.Source{{Name: "x", Open: func() (io.ReadCloser, error) {
@@ -275,7 +275,8 @@ func TestFileThatChangesDuringTheAudit(t *testing.T) {
 	require.EqualError(t, err, "x was truncated or replaced during the audit")
 }
 
-// Any input is judged or rejected, with the same result for CRLF. A damaged line is noticed after any of them.
+// Every input is either audited or rejected with a FormatError, with the same result for CRLF. A damaged line that is
+// appended to any input is detected.
 func FuzzCheck(f *testing.F) {
 	text := textOf(f, "open 1; write 2 a=1; unknown 2 3; read 4 a=")
 	f.Add(text, false)
