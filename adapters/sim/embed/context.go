@@ -7,36 +7,36 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// Context returns a context for calls of the present task, which ends after d of
-// virtual time, or when cancel is called.
+// Context returns a context for the calls of the current task. It is done after d of virtual time, or when cancel is
+// called.
 func Context(w *sim.World, d time.Duration) (ctx context.Context, cancel context.CancelFunc) {
-	c := &virtual{task: w.Current(), deadline: clockTime(w.Now().Add(d)), done: make(chan struct{})}
-	w.After(w.Now().Add(d), func() { c.end(context.DeadlineExceeded) })
-	return c, func() { c.end(context.Canceled) }
+	c := &virtualContext{task: w.Current(), deadline: clockTime(w.Now().Add(d)), done: make(chan struct{})}
+	w.After(w.Now().Add(d), func() { c.finish(context.DeadlineExceeded) })
+	return c, func() { c.finish(context.Canceled) }
 }
 
-// virtual is a context that ends at an instant of a world.
-type virtual struct {
-	task     *sim.Task
-	deadline time.Time
-	done     chan struct{}
-	err      error
-	after    []*afterFunc
+// virtualContext is a context whose deadline is an instant of a world's virtual time.
+type virtualContext struct {
+	task      *sim.Task
+	deadline  time.Time
+	done      chan struct{}
+	err       error
+	callbacks []*afterFunc
 }
 
-// afterFunc is something that is called when a context has ended.
+// afterFunc is a callback that runs when its context is done.
 type afterFunc struct {
 	f       func()
 	stopped bool
 }
 
-func (c *virtual) end(err error) {
+func (c *virtualContext) finish(err error) {
 	if c.err != nil {
 		return
 	}
 	c.err = err
 	close(c.done)
-	for _, a := range c.after {
+	for _, a := range c.callbacks {
 		if !a.stopped {
 			a.stopped = true
 			a.f()
@@ -47,15 +47,15 @@ func (c *virtual) end(err error) {
 	}
 }
 
-// AfterFunc lets contexts that are derived from this one end with it at once, where
-// package context would otherwise start a goroutine for each.
-func (c *virtual) AfterFunc(f func()) (stop func() bool) {
+// AfterFunc lets package context cancel derived contexts synchronously. Without this method it would start a goroutine
+// for each of them.
+func (c *virtualContext) AfterFunc(f func()) (stop func() bool) {
 	a := &afterFunc{f: f}
 	if c.err != nil {
 		a.stopped = true
 		f()
 	} else {
-		c.after = append(c.after, a)
+		c.callbacks = append(c.callbacks, a)
 	}
 	return func() bool {
 		stopped := !a.stopped
@@ -65,29 +65,29 @@ func (c *virtual) AfterFunc(f func()) (stop func() bool) {
 }
 
 // Deadline implements [context.Context].
-func (c *virtual) Deadline() (time.Time, bool) { return c.deadline, true }
+func (c *virtualContext) Deadline() (time.Time, bool) { return c.deadline, true }
 
 // Done implements [context.Context].
-func (c *virtual) Done() <-chan struct{} { return c.done }
+func (c *virtualContext) Done() <-chan struct{} { return c.done }
 
 // Err implements [context.Context].
-func (c *virtual) Err() error { return c.err }
+func (c *virtualContext) Err() error { return c.err }
 
-// virtualKey finds the virtual context from which another one is derived.
-type virtualKey struct{}
+// virtualContextKey is the context key under which a derived context finds its virtualContext.
+type virtualContextKey struct{}
 
 // Value implements [context.Context].
-func (c *virtual) Value(key any) any {
-	if key == (virtualKey{}) {
+func (c *virtualContext) Value(key any) any {
+	if key == (virtualContextKey{}) {
 		return c
 	}
 	return nil
 }
 
-// afterEnd calls f when the virtual context has ended from which ctx is derived. It does not notice that ctx was
-// cancelled by itself.
-func afterEnd(ctx context.Context, f func()) (stop func() bool) {
-	if c, ok := ctx.Value(virtualKey{}).(*virtual); ok {
+// afterDone calls f when the virtual context from which ctx is derived is done. It does not call f if only the derived
+// context is cancelled.
+func afterDone(ctx context.Context, f func()) (stop func() bool) {
+	if c, ok := ctx.Value(virtualContextKey{}).(*virtualContext); ok {
 		return c.AfterFunc(f)
 	}
 	return func() bool { return false }

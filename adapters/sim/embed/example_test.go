@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A client on a simulated cluster in the process. It is used like one of tikvx.Open.
+// This example opens a client on a simulated cluster in the same process. The client works like one from tikvx.Open.
 func ExampleOpen() {
 	ctx := context.Background()
 	db, wall, err := embed.Open(sim.Config{})
@@ -18,9 +18,9 @@ func ExampleOpen() {
 		fmt.Println(err)
 		return
 	}
-	defer db.Close(ctx) // ends the cluster, too
+	defer db.Close(ctx) // also stops the cluster
 
-	// The cluster itself: this makes two regions of one.
+	// Do gives access to the cluster itself. Here it splits the only region in two.
 	wall.Do(func(w *sim.World) { w.Split([]byte("user/m")) })
 
 	err = db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
@@ -33,7 +33,7 @@ func ExampleOpen() {
 	// Output: 2 regions, <nil>
 }
 
-// Two clients of one cluster, as two processes of an application would have.
+// This example opens two clients on one cluster, like two processes of an application.
 func ExampleClient() {
 	ctx := context.Background()
 	writer, wall, err := embed.Open(sim.Config{})
@@ -47,7 +47,7 @@ func ExampleClient() {
 		fmt.Println(err)
 		return
 	}
-	defer reader.Close(ctx) // before the client of embed.Open
+	defer reader.Close(ctx) // must be closed before the client from embed.Open
 
 	if err := writer.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 		return tx.Put([]byte("greeting"), []byte("hello"))

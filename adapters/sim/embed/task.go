@@ -11,35 +11,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Tasks opens a client that only the tasks of a world use, with contexts made by
-// [Context]. Everything that it does is decided by the world's chooser and by seed.
-// Broken invariants panic.
+// Tasks opens a client that only the tasks of a world may use, with contexts from [Context]. It also returns the
+// client's simulated process. The world's chooser and seed determine everything that the client does. The client panics
+// if one of its invariants is violated.
 func Tasks(w *sim.World, name string, seed uint64, opts ...app.ClientOption) (*app.Client, *sim.Client, error) {
 	process := w.Client(name)
-	db, err := tasks(w, process, process, process, seed, opts)
-	return db, process, err
-}
-
-// tasks opens a client of a process that reaches the stores through network, and PD through placement.
-func tasks(
-	w *sim.World, process *sim.Client, network ports.Network, placement ports.Placement, seed uint64,
-	opts []app.ClientOption,
-) (*app.Client, error) {
 	host := drive.Host{
 		NewWaiter: func() drive.Waiter { return &waiter{world: w} },
 		Direct:    true,
 		Until:     func(deadline time.Time) time.Duration { return until(deadline, w.Now()) },
-		AfterFunc: afterEnd,
+		AfterFunc: afterDone,
 		CanWait:   func() bool { return w.Current() != nil },
 	}
-	own := []app.ClientOption{app.WithHost(host), app.WithSeed(seed), app.WithPanics()}
-	return app.New(app.Ports{
-		Network: network, Oracle: process, Placement: placement, Timers: process, Keyspace: w.Keyspace,
+	defaults := []app.ClientOption{app.WithHost(host), app.WithSeed(seed), app.WithPanics()}
+	db, err := app.New(app.Ports{
+		Network: process, Oracle: process, Placement: process, Timers: process, Keyspace: w.Keyspace,
 		Close: process.Close,
-	}, append(own, opts...)...)
+	}, append(defaults, opts...)...)
+	return db, process, err
 }
 
-// waiter suspends the task that waits.
+// waiter parks the current task while its call waits for the driver.
 type waiter struct {
 	world *sim.World
 	task  *sim.Task
@@ -64,11 +56,11 @@ func (w *waiter) Wake() {
 	}
 }
 
-// clockTime is what a world's instant is in contexts; only differences matter.
+// clockTime converts an instant of the world to a context deadline. Only differences between such times are meaningful.
 func clockTime(at ports.Instant) time.Time { return time.Unix(0, int64(at)).UTC() }
 
-// until returns the time from an instant to a deadline. Each call of a client asks for it, and a difference of
-// nanoseconds costs less than one of times.
+// until returns the duration from now to a deadline. It subtracts nanoseconds, which is cheaper than Time.Sub, because
+// every client call needs the result.
 func until(deadline time.Time, now ports.Instant) time.Duration {
 	if s := deadline.Unix(); s < 0 || s > math.MaxUint32 { // nanoseconds may overflow
 		return deadline.Sub(clockTime(now))

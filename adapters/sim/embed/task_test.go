@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The time until a deadline is that of package time, also where nanoseconds overflow.
-func TestUntil(t *testing.T) {
+// until agrees with Time.Sub, even where the nanoseconds overflow.
+func TestUntilAgreesWithTimeSub(t *testing.T) {
 	for _, seconds := range []int64{-1 << 40, -1, 0, 1, math.MaxUint32, math.MaxUint32 + 1, 1 << 34, 1 << 40} {
 		for _, now := range []ports.Instant{0, 1_500_000_000, ports.Never} {
 			deadline := time.Unix(seconds, 7)

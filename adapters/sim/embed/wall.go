@@ -5,8 +5,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// Open starts a simulated cluster in real time and a client on it. Closing the
-// client ends the cluster, too. Safe for concurrent use, as every client.
+// Open starts a simulated cluster in real time and opens a client on it. Closing the client also stops the cluster.
+// Like every client, it is safe for concurrent use.
 func Open(cfg sim.Config, opts ...app.ClientOption) (*app.Client, *sim.Wall, error) {
 	world, err := sim.New(cfg)
 	if err != nil {
@@ -21,19 +21,19 @@ func Open(cfg sim.Config, opts ...app.ClientOption) (*app.Client, *sim.Wall, err
 	return db, wall, nil
 }
 
-// Client opens one more client on a running cluster. Closing it leaves the cluster
-// running; close it before the client that Open returned.
+// Client opens another client on a running cluster. Closing it leaves the cluster running. Close it before the client
+// that [Open] returned.
 func Client(wall *sim.Wall, name string, opts ...app.ClientOption) (*app.Client, error) {
 	return open(wall, name, func() {}, opts)
 }
 
-func open(wall *sim.Wall, name string, after func(), opts []app.ClientOption) (*app.Client, error) {
+func open(wall *sim.Wall, name string, onClose func(), opts []app.ClientOption) (*app.Client, error) {
 	process := wall.Client(name)
 	db, err := app.New(app.Ports{
 		Network: process, Oracle: process, Placement: process, Timers: process,
 		Close: func() {
 			process.Close()
-			after()
+			onClose()
 		},
 	}, opts...)
 	if err != nil {

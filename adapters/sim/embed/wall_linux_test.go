@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
-// A call on a cluster in real time takes at most 0.2 ms longer than in simulated time. Of many calls the fastest fourth
-// counts, since the machine may have other things to do.
+// A call takes at most 0.2 ms longer in real time than in simulated time. The test checks the 25th percentile of many
+// calls, because the machine may be busy.
 func TestCallsTakeSimulatedTime(t *testing.T) {
 	config := sim.Config{Chooser: sim.Boring{}}
 	calls := map[string]func(ctx context.Context, db *app.Client) error{
@@ -65,8 +65,7 @@ func TestCallsTakeSimulatedTime(t *testing.T) {
 	}
 }
 
-// A cluster to which nothing happens leaves the processor alone.
-func TestIdleClusterUsesNoProcessor(t *testing.T) {
+func TestIdleClusterUsesNoCPU(t *testing.T) {
 	db, wall := openWall(t, sim.Config{})
 	require.NoError(t, put(t.Context(), db, "k", "v"))
 	const idle = 500 * time.Millisecond

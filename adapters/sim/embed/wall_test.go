@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// openWall opens a cluster in real time that ends with the test.
+// openWall opens a cluster in real time. The cluster is closed when the test ends.
 func openWall(t *testing.T, config sim.Config) (*app.Client, *sim.Wall) {
 	db, wall, err := embed.Open(config)
 	require.NoError(t, err)
@@ -27,9 +27,8 @@ func put(ctx context.Context, db *app.Client, key, value string) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte(key), []byte(value)) })
 }
 
-// A cluster in real time refuses the transactional keys that TiKV refuses: those that take more than 8 KiB in the form
-// in which TiKV writes them.
-func TestLongKeysAreRefused(t *testing.T) {
+// Like TiKV, the simulated cluster rejects a transactional key whose encoded form exceeds 8 KiB.
+func TestLongKeysAreRejected(t *testing.T) {
 	db, _ := openWall(t, sim.Config{})
 	const longest = 7279
 	key := func(n int) string { return strings.Repeat("k", n) }
@@ -39,8 +38,8 @@ func TestLongKeysAreRefused(t *testing.T) {
 	}
 }
 
-// Calls end however often the cluster does what it does again and again.
-func TestCallsEndWithTheLeastIntervals(t *testing.T) {
+// Calls finish even if the cluster runs its periodic work at the minimum intervals.
+func TestCallsFinishWithMinimumIntervals(t *testing.T) {
 	for name, config := range map[string]sim.Config{
 		"safe timestamps": {SafeTSInterval: 1},
 		"disturbances":    {Disturbance: sim.MinInterval, Faults: sim.FaultsOf(sim.FaultSplit)},
@@ -55,7 +54,7 @@ func TestCallsEndWithTheLeastIntervals(t *testing.T) {
 	}
 }
 
-// What a client has used is free again once it is closed, though its timers have not fired.
+// The memory of a closed client is freed even though its timers have not fired.
 func TestClosedClientsAreFreed(t *testing.T) {
 	_, wall := openWall(t, sim.Config{})
 	const clients = 100
@@ -82,8 +81,8 @@ func TestClosedClientsAreFreed(t *testing.T) {
 	require.Less(t, after, before+clients*4<<10, "each client keeps some 28 KiB until its timers fire")
 }
 
-// TestCancelledLoadInRealTime: the end of an ordinary context ends a load, too, of which no call runs.
-func TestCancelledLoadInRealTime(t *testing.T) {
+// Cancelling an ordinary context rolls back a pipelined transaction, even if none of its calls is running.
+func TestCancelRollsBackIdlePipelinedTxn(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, _, err := embed.Open(sim.Config{})
 		require.NoError(t, err)
