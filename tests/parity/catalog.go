@@ -13,57 +13,59 @@ import (
 	"strings"
 )
 
-// catalog finds what the ledger names in the sources below a folder.
+// catalog looks up the tests that the ledger names, in the source tree below root.
 type catalog struct {
-	top     string
-	folders map[string]*sources
+	root    string
+	folders map[string]*testIndex
 }
 
-// sources is what the tests of one folder declare.
-type sources struct {
-	// tests are the names of tests, plays the folders of scripts that some of them play.
-	tests map[string]bool
-	plays map[string]string
-	// texts are all string literals, of which cases have their names.
-	texts map[string]bool
+// testIndex holds the declarations of one folder's test files.
+type testIndex struct {
+	// tests is the set of test names. scriptDirs maps a test to the folder of scripts that it runs, if any.
+	tests      map[string]bool
+	scriptDirs map[string]string
+	// literals is the set of all string literals, which includes the names of subtests.
+	literals map[string]bool
 }
 
-func newCatalog(top string) *catalog { return &catalog{top: top, folders: map[string]*sources{}} }
+func newCatalog(root string) *catalog { return &catalog{root: root, folders: map[string]*testIndex{}} }
 
-// nameForm is how the ledger names things: folder, test, and what belongs to it.
-var nameForm = regexp.MustCompile(`^\./([\w/-]*)\.((?:Test|Fuzz|Example|Benchmark)\w*)(?:/([^#]+))?(?:#(.+))?$`)
+// namePattern matches a test reference in the ledger: folder, test, subtest or script, and the opening words of a
+// conversation.
+var namePattern = regexp.MustCompile(`^\./([\w/-]*)\.((?:Test|Fuzz|Example|Benchmark)\w*)(?:/([^#]+))?(?:#(.+))?$`)
 
-// find says what is wrong with a name, or nothing.
-func (c *catalog) find(name string) string {
-	m := nameForm.FindStringSubmatch(name)
+// checkName returns an error message if a test reference does not resolve, and "" if it does.
+func (c *catalog) checkName(name string) string {
+	m := namePattern.FindStringSubmatch(name)
 	if m == nil {
 		return fmt.Sprintf("%q names nothing", name)
 	}
 	folder, test, part, opening := path.Clean(m[1]), m[2], m[3], m[4]
-	s, err := c.folder(folder)
+	s, err := c.index(folder)
 	switch {
 	case err != nil:
 		return err.Error()
 	case !s.tests[test]:
 		return fmt.Sprintf("./%s.%s does not exist", folder, test)
-	case s.plays[test] != "":
-		return findConversation(name, filepath.Join(c.top, folder, s.plays[test], part), opening)
+	case s.scriptDirs[test] != "":
+		return checkConversation(name, filepath.Join(c.root, folder, s.scriptDirs[test], part), opening)
 	case opening != "":
 		return name + ": the test plays no scripts"
-	case part != "" && !s.texts[part] && !c.sharedCase(part):
+	case part != "" && !s.literals[part] && !c.hasContractCase(part):
 		return name + ": no such case"
 	}
 	return ""
 }
 
-// sharedCase tells whether the contract suite of ports, which every adapter plays, has a case of that name.
-func (c *catalog) sharedCase(name string) bool {
-	s, err := c.folder("ports/porttest")
-	return err == nil && s.texts[name]
+// hasContractCase reports whether ports/porttest, the contract suite that every adapter runs, has a case with this
+// name.
+func (c *catalog) hasContractCase(name string) bool {
+	s, err := c.index("ports/porttest")
+	return err == nil && s.literals[name]
 }
 
-// findConversation looks for a conversation by the beginning of the comment above it.
-func findConversation(name, script, opening string) string {
+// checkConversation returns an error message unless exactly one comment of the script starts with opening.
+func checkConversation(name, script, opening string) string {
 	if opening == "" {
 		return name + " plays scripts: name a conversation"
 	}
@@ -86,31 +88,31 @@ func findConversation(name, script, opening string) string {
 // comments returns the comments of a script, each joined into one line.
 func comments(script string) []string {
 	var all []string
-	open := false
+	inComment := false
 	for line := range strings.Lines(script) {
-		words, is := strings.CutPrefix(strings.TrimSpace(line), "# ")
+		words, isComment := strings.CutPrefix(strings.TrimSpace(line), "# ")
 		switch {
-		case is && open:
+		case isComment && inComment:
 			all[len(all)-1] += " " + words
-		case is:
+		case isComment:
 			all = append(all, words)
 		}
-		open = is
+		inComment = isComment
 	}
 	return all
 }
 
-// folder reads the tests of a folder; one that is not there declares none.
-func (c *catalog) folder(name string) (*sources, error) {
+// index parses the test files of a folder, and caches the result. A missing folder has no tests.
+func (c *catalog) index(name string) (*testIndex, error) {
 	if s := c.folders[name]; s != nil {
 		return s, nil
 	}
-	s := &sources{tests: map[string]bool{}, plays: map[string]string{}, texts: map[string]bool{}}
+	s := &testIndex{tests: map[string]bool{}, scriptDirs: map[string]string{}, literals: map[string]bool{}}
 	pattern := "*_test.go"
 	if name == "ports/porttest" {
 		pattern = "*.go"
 	}
-	files, err := filepath.Glob(filepath.Join(c.top, name, pattern))
+	files, err := filepath.Glob(filepath.Join(c.root, name, pattern))
 	if err != nil {
 		return nil, err
 	}
@@ -119,7 +121,7 @@ func (c *catalog) folder(name string) (*sources, error) {
 		if err != nil {
 			return nil, err
 		}
-		s.read(parsed)
+		s.addFile(parsed)
 	}
 	c.folders[name] = s
 	return s, nil
@@ -127,21 +129,21 @@ func (c *catalog) folder(name string) (*sources, error) {
 
 var testName = regexp.MustCompile(`^(Test|Fuzz|Example|Benchmark)([^a-z]|$)`)
 
-// read notes what one file declares.
-func (s *sources) read(file *ast.File) {
+// addFile adds the tests and string literals of one file.
+func (s *testIndex) addFile(file *ast.File) {
 	for _, decl := range file.Decls {
 		fn, ok := decl.(*ast.FuncDecl)
 		if ok && fn.Recv == nil && testName.MatchString(fn.Name.Name) {
 			s.tests[fn.Name.Name] = true
-			s.plays[fn.Name.Name] = scriptsOf(fn)
+			s.scriptDirs[fn.Name.Name] = scriptsOf(fn)
 		}
 	}
-	literals(file, func(text string) { s.texts[text] = true })
+	forEachLiteral(file, func(text string) { s.literals[text] = true })
 }
 
-// scriptsOf returns the folder of scripts that a test names, "" if it names none.
+// scriptsOf returns the folder of scripts that a test refers to, or "" if there is none.
 func scriptsOf(fn *ast.FuncDecl) (folder string) {
-	literals(fn, func(text string) {
+	forEachLiteral(fn, func(text string) {
 		if (text == "testdata" || strings.HasPrefix(text, "testdata/")) && path.Ext(text) == "" {
 			folder = text
 		}
@@ -149,9 +151,9 @@ func scriptsOf(fn *ast.FuncDecl) (folder string) {
 	return folder
 }
 
-// literals calls f with every string literal of a part of a program.
-func literals(part ast.Node, f func(text string)) {
-	ast.Inspect(part, func(n ast.Node) bool {
+// forEachLiteral calls f with every string literal below a syntax node.
+func forEachLiteral(node ast.Node, f func(text string)) {
+	ast.Inspect(node, func(n ast.Node) bool {
 		if lit, ok := n.(*ast.BasicLit); ok && lit.Kind == token.STRING {
 			if text, err := strconv.Unquote(lit.Value); err == nil {
 				f(text)

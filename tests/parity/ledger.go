@@ -1,21 +1,21 @@
-// Package parity keeps the account with client-go's own test suite.
+// Package parity maps each test of client-go to the tests of this project that cover the same behaviour.
 //
 // upstream.tsv lists every test and benchmark of client-go at b75f6efa (August 2026) with the behaviour that it
-// verifies. ledger.tsv has the same rows in the same order and says of each what became of it here:
+// verifies. ledger.tsv has the same rows in the same order, and gives each a status:
 //
-//	tested  our_test names what shows the behaviour. note is empty, or says "differs: " and how we do it on purpose,
+//	tested  our_test names the tests of the behaviour. note is empty, or has "differs: " and a deliberate difference,
 //	        "rest n/a: " and why a part does not apply, or "rest waits: " and the capability that a part needs
 //	n/a     the behaviour does not apply; note says why
-//	waits   note names the capability that has to come first
+//	waits   note names the capability that must be implemented first
 //
 // Several names are separated by "; ". A name is one of
 //
 //	./folder.TestName                        a test, fuzz target, example or benchmark
 //	./folder.TestName/a case                 a subtest by the name that it has in the source
-//	./folder.TestName/script#Opening words   a conversation of a script, by how the comment above it begins
+//	./folder.TestName/script#Opening words   a conversation of a script, by the first words of the comment above it
 //
-// The tests of this package hold that no row is lost, added or judged twice, and that whatever is named exists. A
-// test that plays scripts is never named without the conversation, for it shows a hundred things.
+// The tests of this package check that no row is missing, added or duplicated, and that every named test exists. A
+// reference to a test that runs scripts must name a conversation, because such a test covers many behaviours.
 package parity
 
 import (
@@ -24,7 +24,7 @@ import (
 	"strings"
 )
 
-// capabilities are what a row may wait for. The row of a capability that exists names a test instead, or is wrong.
+// capabilities lists the missing features that a row may wait for. Once a feature exists, its rows must name tests.
 var capabilities = []string{
 	"concurrency limits", "PD followers",
 }
@@ -35,17 +35,17 @@ const (
 	ledgerHeader   = "file\tname\ttag\tour_test\tstatus\tnote"
 )
 
-// row is one line of a table, by column.
+// row holds the columns of one line of a table.
 type row []string
 
-// id is what a row of either table is about: file, name and tag.
+// id identifies a row in both tables by its file, name and tag.
 func (r row) id() string { return strings.Join(r[:3], " ") }
 
-// names returns what a row of the ledger names.
+// names returns the test references of a ledger row.
 func (r row) names() []string { return strings.Split(r[3], "; ") }
 
-// table splits a table into rows and checks that each has as many columns as the header.
-func table(text, header string) ([]row, error) {
+// parseTable splits a table into rows and checks that each has as many columns as the header.
+func parseTable(text, header string) ([]row, error) {
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	if lines[0] != header {
 		return nil, fmt.Errorf("header is %q, not %q", lines[0], header)
@@ -61,38 +61,39 @@ func table(text, header string) ([]row, error) {
 	return rows, nil
 }
 
-// audit returns what is wrong with the ledger. find says what is wrong with a name, or nothing.
-func audit(upstream, ledger []row, find func(name string) string) []string {
-	var wrong []string
+// checkLedger returns a sorted list of the ledger's errors. checkName returns an error message for a test reference, or
+// "" if it is valid.
+func checkLedger(upstream, ledger []row, checkName func(name string) string) []string {
+	var problems []string
 	seen := map[string]int{}
 	for _, r := range ledger {
 		seen[r.id()]++
-		if why := judge(r, find); why != "" {
-			wrong = append(wrong, r.id()+": "+why)
+		if why := checkRow(r, checkName); why != "" {
+			problems = append(problems, r.id()+": "+why)
 		}
 	}
 	for i, r := range upstream {
 		switch n := seen[r.id()]; {
 		case n != 1:
-			wrong = append(wrong, fmt.Sprintf("%s: %d rows, not 1", r.id(), n))
+			problems = append(problems, fmt.Sprintf("%s: %d rows, not 1", r.id(), n))
 		case len(ledger) > i && ledger[i].id() != r.id():
-			wrong = append(wrong, r.id()+": not in upstream's order")
+			problems = append(problems, r.id()+": not in upstream's order")
 		}
 		delete(seen, r.id())
 	}
 	for id := range seen {
-		wrong = append(wrong, id+": no such test upstream")
+		problems = append(problems, id+": no such test upstream")
 	}
-	slices.Sort(wrong)
-	return wrong
+	slices.Sort(problems)
+	return problems
 }
 
-// judge says what is wrong with one row of the ledger, or nothing.
-func judge(r row, find func(name string) string) string {
+// checkRow returns an error message for a ledger row, or "" if the row is valid.
+func checkRow(r row, checkName func(name string) string) string {
 	status, note := r[4], r[5]
 	switch status {
 	case "tested":
-		return judgeTested(r, find)
+		return checkTestedRow(r, checkName)
 	case "n/a":
 		if r[3] != "" || note == "" {
 			return "n/a needs a reason and no test"
@@ -107,13 +108,13 @@ func judge(r row, find func(name string) string) string {
 	return ""
 }
 
-func judgeTested(r row, find func(name string) string) string {
+func checkTestedRow(r row, checkName func(name string) string) string {
 	names := r.names()
 	for i, name := range names {
 		if slices.Contains(names[:i], name) {
 			return name + " is named twice"
 		}
-		if why := find(name); why != "" {
+		if why := checkName(name); why != "" {
 			return why
 		}
 	}
@@ -131,14 +132,14 @@ func judgeTested(r row, find func(name string) string) string {
 	return fmt.Sprintf("note %q", r[5])
 }
 
-// idle returns the capabilities that no row waits for any more.
-func idle(ledger []row) []string {
+// unusedCapabilities returns the capabilities that no row waits for.
+func unusedCapabilities(ledger []row) []string {
 	return slices.DeleteFunc(slices.Clone(capabilities), func(c string) bool {
 		return slices.ContainsFunc(ledger, func(r row) bool { return r[4] == "waits" && r[5] == c })
 	})
 }
 
-// summary counts the rows of a ledger in one line.
+// summary returns one line with the ledger's row counts by status.
 func summary(ledger []row) string {
 	var tested, differ, partly, waiting, other int
 	ours, wanted := map[string]bool{}, map[string]bool{}

@@ -9,26 +9,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func TestLedger(t *testing.T) {
-	upstream, ledger := read(t, "upstream.tsv", upstreamHeader), read(t, "ledger.tsv", ledgerHeader)
+func TestLedgerMatchesUpstreamAndNamesExistingTests(t *testing.T) {
+	upstream, ledger := readTable(t, "upstream.tsv", upstreamHeader), readTable(t, "ledger.tsv", ledgerHeader)
 	require.Len(t, upstream, 699)
-	for _, wrong := range audit(upstream, ledger, newCatalog("../..").find) {
+	for _, wrong := range checkLedger(upstream, ledger, newCatalog("../..").checkName) {
 		t.Error(wrong)
 	}
-	require.Empty(t, idle(ledger), "nothing waits for these")
+	require.Empty(t, unusedCapabilities(ledger), "nothing waits for these")
 	t.Log(summary(ledger))
 }
 
-func read(t *testing.T, file, header string) []row {
+func readTable(t *testing.T, file, header string) []row {
 	t.Helper()
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
-	rows, err := table(string(text), header)
+	rows, err := parseTable(string(text), header)
 	require.NoError(t, err, file)
 	return rows
 }
 
-func TestCatalog(t *testing.T) {
+func TestCatalogResolvesTestReferences(t *testing.T) {
 	top := t.TempDir()
 	write := func(name, text string) {
 		name = filepath.Join(top, name)
@@ -74,22 +74,22 @@ func TestCatalog(t *testing.T) {
 		"":                                                   "names nothing",
 		"./core/raw.TestThis,./core/raw.FuzzThat":            "names nothing",
 	} {
-		got := newCatalog(top).find(name)
+		got := newCatalog(top).checkName(name)
 		if want == "" {
 			require.Empty(t, got, name)
 		}
 		require.Contains(t, got, want, name)
 	}
 	write("core/bad/a_test.go", "no Go")
-	require.NotEmpty(t, newCatalog(top).find("./core/bad.TestThis"))
+	require.NotEmpty(t, newCatalog(top).checkName("./core/bad.TestThis"))
 }
 
-// of makes a row of the ledger about a test of upstream's two.
-func of(name, tests, status, note string) row {
+// ledgerRow returns a ledger row for a made-up upstream test.
+func ledgerRow(name, tests, status, note string) row {
 	return row{name + "_test.go", "Test" + strings.ToUpper(name), "raw", tests, status, note}
 }
 
-func TestAudit(t *testing.T) {
+func TestCheckLedgerReportsInvalidRows(t *testing.T) {
 	upstream := []row{{"a_test.go", "TestA", "raw", "does a"}, {"b_test.go", "TestB", "raw", "does b"}}
 	find := func(name string) string {
 		if name == "Get" || name == "Open" || name == "raw.BenchmarkGet" {
@@ -97,36 +97,38 @@ func TestAudit(t *testing.T) {
 		}
 		return name + " is missing"
 	}
-	good := of("b", "", "n/a", "no such thing here")
+	good := ledgerRow("b", "", "n/a", "no such thing here")
 	benchmark := row{"a_test.go", "BenchmarkA", "raw", "Get", "tested", ""}
 	for name, c := range map[string]struct {
 		ledger []row
 		want   string
 	}{
-		"tested":       {[]row{of("a", "Get", "tested", ""), good}, ""},
-		"two tests":    {[]row{of("a", "Get; Open", "tested", ""), good}, ""},
-		"waits":        {[]row{of("a", "", "waits", "PD followers"), good}, ""},
-		"differs":      {[]row{of("a", "Get", "tested", "differs: later"), good}, ""},
-		"rest waits":   {[]row{of("a", "Get", "tested", "rest waits: PD followers"), good}, ""},
-		"rest n/a":     {[]row{of("a", "Get", "tested", "rest n/a: no handles"), good}, ""},
-		"row missing":  {[]row{good}, "a_test.go TestA raw: 0 rows, not 1"},
-		"row twice":    {[]row{good, good, of("a", "", "n/a", "x")}, "b_test.go TestB raw: 2 rows, not 1"},
-		"row invented": {[]row{of("a", "", "n/a", "x"), good, of("c", "", "n/a", "x")}, "no such test upstream"},
-		"order":        {[]row{good, of("a", "", "n/a", "x")}, "not in upstream's order"},
-		"missing":      {[]row{of("a", "Get; Put", "tested", ""), good}, "a_test.go TestA raw: Put is missing"},
-		"twice":        {[]row{of("a", "Get; Get", "tested", ""), good}, "Get is named twice"},
-		"not named":    {[]row{of("a", "", "tested", ""), good}, " is missing"},
-		"benchmark":    {[]row{of("a", "raw.BenchmarkGet", "tested", ""), good}, "a test is not"},
+		"tested":      {[]row{ledgerRow("a", "Get", "tested", ""), good}, ""},
+		"two tests":   {[]row{ledgerRow("a", "Get; Open", "tested", ""), good}, ""},
+		"waits":       {[]row{ledgerRow("a", "", "waits", "PD followers"), good}, ""},
+		"differs":     {[]row{ledgerRow("a", "Get", "tested", "differs: later"), good}, ""},
+		"rest waits":  {[]row{ledgerRow("a", "Get", "tested", "rest waits: PD followers"), good}, ""},
+		"rest n/a":    {[]row{ledgerRow("a", "Get", "tested", "rest n/a: no handles"), good}, ""},
+		"row missing": {[]row{good}, "a_test.go TestA raw: 0 rows, not 1"},
+		"row twice":   {[]row{good, good, ledgerRow("a", "", "n/a", "x")}, "b_test.go TestB raw: 2 rows, not 1"},
+		"row invented": {
+			[]row{ledgerRow("a", "", "n/a", "x"), good, ledgerRow("c", "", "n/a", "x")}, "no such test upstream",
+		},
+		"order":        {[]row{good, ledgerRow("a", "", "n/a", "x")}, "not in upstream's order"},
+		"missing":      {[]row{ledgerRow("a", "Get; Put", "tested", ""), good}, "a_test.go TestA raw: Put is missing"},
+		"twice":        {[]row{ledgerRow("a", "Get; Get", "tested", ""), good}, "Get is named twice"},
+		"not named":    {[]row{ledgerRow("a", "", "tested", ""), good}, " is missing"},
+		"benchmark":    {[]row{ledgerRow("a", "raw.BenchmarkGet", "tested", ""), good}, "a test is not"},
 		"no benchmark": {[]row{benchmark, good}, "a benchmark is answered by a benchmark"},
-		"remark":       {[]row{of("a", "Get", "tested", "fine"), good}, `note "fine"`},
-		"empty remark": {[]row{of("a", "Get", "tested", "differs: "), good}, `note "differs: "`},
-		"rest unknown": {[]row{of("a", "Get", "tested", "rest waits: time"), good}, `note "rest waits: time"`},
-		"no reason":    {[]row{of("a", "", "n/a", ""), good}, "n/a needs a reason and no test"},
-		"unknown":      {[]row{of("a", "", "waits", "time"), good}, `waits needs a known capability, not "time"`},
-		"status":       {[]row{of("a", "", "done", ""), good}, `a_test.go TestA raw: status "done"`},
+		"remark":       {[]row{ledgerRow("a", "Get", "tested", "fine"), good}, `note "fine"`},
+		"empty remark": {[]row{ledgerRow("a", "Get", "tested", "differs: "), good}, `note "differs: "`},
+		"rest unknown": {[]row{ledgerRow("a", "Get", "tested", "rest waits: time"), good}, `note "rest waits: time"`},
+		"no reason":    {[]row{ledgerRow("a", "", "n/a", ""), good}, "n/a needs a reason and no test"},
+		"unknown":      {[]row{ledgerRow("a", "", "waits", "time"), good}, `waits needs a known capability, not "time"`},
+		"status":       {[]row{ledgerRow("a", "", "done", ""), good}, `a_test.go TestA raw: status "done"`},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got := strings.Join(audit(upstream, c.ledger, find), "; ")
+			got := strings.Join(checkLedger(upstream, c.ledger, find), "; ")
 			if c.want == "" {
 				require.Empty(t, got)
 			}
@@ -135,22 +137,23 @@ func TestAudit(t *testing.T) {
 	}
 }
 
-func TestSummary(t *testing.T) {
+func TestSummaryCountsRowsByStatus(t *testing.T) {
 	ledger := []row{
-		of("a", "Get; Open", "tested", ""), of("b", "Get", "tested", "differs: later"), of("c", "", "n/a", "x"),
-		of("d", "", "waits", "PD followers"), of("e", "Put", "tested", "rest waits: PD followers"),
+		ledgerRow("a", "Get; Open", "tested", ""), ledgerRow("b", "Get", "tested", "differs: later"),
+		ledgerRow("c", "", "n/a", "x"),
+		ledgerRow("d", "", "waits", "PD followers"), ledgerRow("e", "Put", "tested", "rest waits: PD followers"),
 	}
 	require.Equal(t, "parity: rows=5 tested=3 (differs=1 partly=1 ours=3) n/a=1 waits=1 (capabilities=1)", summary(ledger))
-	require.NotContains(t, idle(ledger), "PD followers")
-	require.Len(t, idle(ledger), len(capabilities)-1)
+	require.NotContains(t, unusedCapabilities(ledger), "PD followers")
+	require.Len(t, unusedCapabilities(ledger), len(capabilities)-1)
 }
 
-func TestTable(t *testing.T) {
-	rows, err := table("a\tb\n1\t2\n\t\n", "a\tb")
+func TestParseTableChecksHeaderAndColumns(t *testing.T) {
+	rows, err := parseTable("a\tb\n1\t2\n\t\n", "a\tb")
 	require.NoError(t, err)
 	require.Equal(t, []row{{"1", "2"}, {"", ""}}, rows)
-	_, err = table("a\tc\n", "a\tb")
+	_, err = parseTable("a\tc\n", "a\tb")
 	require.Error(t, err)
-	_, err = table("a\tb\n1\n", "a\tb")
+	_, err = parseTable("a\tb\n1\n", "a\tb")
 	require.Error(t, err)
 }
