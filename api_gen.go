@@ -2413,14 +2413,14 @@ type CachedRegion = app.CachedRegion
 // [github.com/tikvx/tikvx/app/drive.Usage] is declared as:
 //
 //	type Usage struct {
-//		// Operations is the number of running operations, including those that have answered their
-//		// callers.
+//		// Operations is the number of running operations, including those that continue in the
+//		// background.
 //		Operations int
-//		// Regions and Txns are the entries of the region table, and of the cache of final
-//		// transaction statuses.
+//		// Regions and Txns are the numbers of entries in the region cache and in the transaction
+//		// status cache.
 //		Regions, Txns int
-//		// Cleaning is the number of ended transactions whose locks, which reads have met, are
-//		// being removed.
+//		// Cleaning is the number of finished transactions whose locks are being resolved in the
+//		// background after reads met them.
 //		Cleaning int
 //	}
 type Usage = app.Usage
@@ -2478,20 +2478,21 @@ type Cost = app.Cost
 // [github.com/tikvx/tikvx/app/drive.Pauses] is declared as:
 //
 //	type Pauses struct {
-//		// Locks is the time for locks of other transactions, and for transactions whose end was
-//		// not decided yet.
+//		// Locks is the time spent waiting for other transactions' locks, and for transactions
+//		// whose outcome was still undecided.
 //		Locks time.Duration
-//		// Regions is the time for regions that had no leader, were moved, split, merged or
-//		// recovered, and Stores that for stores that were busy, full, or did not answer.
+//		// Regions is the backoff time for regions that had no leader or were being moved, split,
+//		// merged or recovered. Stores is the backoff time for stores that were busy, full or
+//		// unresponsive.
 //		Regions, Stores time.Duration
-//		// PD is the time before PD was asked again.
+//		// PD is the backoff time before requests to PD were retried.
 //		PD time.Duration
-//		// Txns is the time before a transaction began again after a conflict, and that for others
-//		// of the same client.
+//		// Txns is the backoff time before a transaction was retried after a conflict, plus the
+//		// time spent waiting for other transactions of the same client.
 //		Txns time.Duration
-//		// Tokens is the time for tokens of the resource group.
+//		// Tokens is the time spent waiting for the resource group's tokens.
 //		Tokens time.Duration
-//		// Other is the rest, as that for the flushes of a pipelined transaction.
+//		// Other is the remaining time, such as waiting for the flushes of a pipelined transaction.
 //		Other time.Duration
 //	}
 //
@@ -2499,11 +2500,11 @@ type Cost = app.Cost
 //
 //	func (*Pauses) Add(o *Pauses)
 //
-// [github.com/tikvx/tikvx/app/drive.Pauses.Add] adds other pauses.
+// [github.com/tikvx/tikvx/app/drive.Pauses.Add] adds o to p.
 //
 //	func (Pauses) Less(part *Pauses) Pauses
 //
-// [github.com/tikvx/tikvx/app/drive.Pauses.Less] returns what is left without a part.
+// [github.com/tikvx/tikvx/app/drive.Pauses.Less] returns p minus part.
 type Pauses = app.Pauses
 
 // WithHooks adds hooks, which follow individual calls with their contexts ([WithObserver]

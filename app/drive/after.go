@@ -2,8 +2,8 @@ package drive
 
 import "context"
 
-// AfterFunc calls f when ctx has ended, unless stop was called before: [context.AfterFunc] for functions that use the
-// driver.
+// AfterFunc calls f after ctx is done, unless stop was called first. Use it instead of [context.AfterFunc] if f uses
+// the driver.
 func (d *Driver) AfterFunc(ctx context.Context, f func()) (stop func() bool) {
 	if after := d.cfg.Host.AfterFunc; after != nil {
 		return after(ctx, f)

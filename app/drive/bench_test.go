@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// What the driver itself costs: one operation with one request that is answered at
-// once, and one that another goroutine answers.
+// BenchmarkRun measures the driver's overhead for an operation with one request. The response is posted either inline
+// or by another goroutine.
 func BenchmarkRun(b *testing.B) {
 	answers := make(chan request, 1)
 	go func() {
@@ -21,9 +21,9 @@ func BenchmarkRun(b *testing.B) {
 		"inline": request.reply, "across": func(r request) { answers <- r },
 	} {
 		b.Run(name, func(b *testing.B) {
-			d, f := start(func(cfg *Config) { cfg.LetPanic = false })
+			d, f := startDriver(func(cfg *Config) { cfg.LetPanic = false })
 			f.submit = submit
-			pool := NewPool[single](d, toys(d).codec)
+			pool := NewPool[singleRequest](d, fakePool(d).codec)
 			b.ReportAllocs()
 			for b.Loop() {
 				op := pool.Op()
@@ -40,14 +40,14 @@ func BenchmarkRun(b *testing.B) {
 	close(answers)
 }
 
-// single is a machine that sends one request.
-type single struct {
+// singleRequest is a state machine that sends one request.
+type singleRequest struct {
 	done    bool
 	header  ports.Header
 	request ports.RawGetRequest
 }
 
-func (m *single) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (m *singleRequest) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventStart {
 		out.Send(env.Token(), ports.Endpoint{Store: 1}, &m.header, &m.request, ports.Never)
 		return
@@ -56,6 +56,6 @@ func (m *single) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	out.Answer()
 }
 
-func (m *single) Done() bool           { return m.done }
-func (m *single) Fingerprint(*sm.Hash) {}
-func (m *single) String() string       { return "single" }
+func (m *singleRequest) Done() bool           { return m.done }
+func (m *singleRequest) Fingerprint(*sm.Hash) {}
+func (m *singleRequest) String() string       { return "single" }

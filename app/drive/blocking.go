@@ -2,15 +2,15 @@ package drive
 
 import "context"
 
-// blocking is production's waiter: it blocks the caller's goroutine.
-type blocking struct{ signal chan struct{} }
+// blockingWaiter is the default [Waiter]. It blocks the caller's goroutine.
+type blockingWaiter struct{ signal chan struct{} }
 
-func newBlocking() Waiter { return &blocking{signal: make(chan struct{}, 1)} }
+func newBlockingWaiter() Waiter { return &blockingWaiter{signal: make(chan struct{}, 1)} }
 
 // Wait implements [Waiter].
-func (b *blocking) Wait(ctx context.Context) {
+func (b *blockingWaiter) Wait(ctx context.Context) {
 	done := ctx.Done()
-	if done == nil { // cheaper than a select, and two of them are made in a transaction that reads one key
+	if done == nil { // a receive is cheaper than a select, and even a one-key read transaction waits twice
 		<-b.signal
 		return
 	}
@@ -21,7 +21,7 @@ func (b *blocking) Wait(ctx context.Context) {
 }
 
 // Wake implements [Waiter].
-func (b *blocking) Wake() {
+func (b *blockingWaiter) Wake() {
 	select {
 	case b.signal <- struct{}{}:
 	default:

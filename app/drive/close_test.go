@@ -18,8 +18,8 @@ import (
 
 func TestCloseWaitsForOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
-		pool := toys(d)
+		d, f := startDriver(nil)
+		pool := fakePool(d)
 		began := time.Now()
 		delay := time.Second
 		f.submit = func(r request) {
@@ -29,7 +29,7 @@ func TestCloseWaitsForOperations(t *testing.T) {
 		waits := make(chan error)
 		go func() {
 			op := pool.Op()
-			op.Machine.init(3, 2) // answers after two seconds, is done after three
+			op.Machine.init(3, 2) // returns after two seconds, and is done after three
 			err := op.Run(context.Background())
 			op.Release()
 			waits <- err
@@ -37,7 +37,7 @@ func TestCloseWaitsForOperations(t *testing.T) {
 		closed := make(chan time.Duration)
 		synctest.Wait()
 		go func() {
-			finish(t, d)
+			closeDriver(t, d)
 			closed <- time.Since(began)
 		}()
 		synctest.Wait()
@@ -50,11 +50,11 @@ func TestCloseWaitsForOperations(t *testing.T) {
 	})
 }
 
-// When Close may wait no longer, callers are released and hosted machines dropped.
-func TestCloseGivesUp(t *testing.T) {
+// When the context of Close expires, waiting callers get ErrClosed and background operations are abandoned.
+func TestCloseAbandonsOperationsAtItsDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
-		pool := toys(d)
+		d, f := startDriver(nil)
+		pool := fakePool(d)
 		var requests []request
 		hosted := pool.Op()
 		hosted.Machine.init(2, 1)
@@ -72,7 +72,7 @@ func TestCloseGivesUp(t *testing.T) {
 			op.Machine.init(1, 1)
 			err := op.Run(context.Background())
 			waits <- err
-			pass(time.Second)
+			advanceTime(time.Second)
 			op.Release()
 			close(released)
 		}()
@@ -90,7 +90,7 @@ func TestCloseGivesUp(t *testing.T) {
 			r.reply()
 		}
 		require.Equal(t, 1, hosted.Machine.replies)
-		require.Empty(t, pool.free, "what did not end by itself is not used again")
+		require.Empty(t, pool.free, "an abandoned operation is not reused")
 		f.sink.Post(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreAlive}})
 		for _, table := range d.tables.list {
 			require.Empty(t, table.op.events, "tables are closed, too")
@@ -98,9 +98,9 @@ func TestCloseGivesUp(t *testing.T) {
 	})
 }
 
-// A loop that never runs out of work ends nevertheless.
+// Close stops a loop even if its queue never becomes empty.
 func TestCloseEndsBusyLoops(t *testing.T) {
-	d, f := start(nil)
+	d, f := startDriver(nil)
 	f.submit = request.reply
 	op := NewPool[chain](d, key.Codec{}).Op()
 	op.Machine = chain{want: math.MaxInt}
@@ -111,10 +111,10 @@ func TestCloseEndsBusyLoops(t *testing.T) {
 	require.Equal(t, context.Canceled, d.Close(ctx))
 }
 
-// An operation that is handed over after Close has given up is dropped at once.
-func TestHandOverAfterClose(t *testing.T) {
+// An operation that moves to the background after Close has stopped waiting is dropped at once.
+func TestHandOverAfterCloseDropsOperation(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		answered := false
 		f.submit = func(r request) {
 			if !answered {
@@ -122,7 +122,7 @@ func TestHandOverAfterClose(t *testing.T) {
 				r.reply()
 			}
 		}
-		op := toys(d).Op()
+		op := fakePool(d).Op()
 		op.Machine.init(2, 1)
 		require.NoError(t, op.Run(context.Background()))
 		ctx, cancel := context.WithCancel(context.Background())
@@ -135,64 +135,63 @@ func TestHandOverAfterClose(t *testing.T) {
 	})
 }
 
-// Two drivers in one process share nothing.
-func TestTwoDrivers(t *testing.T) {
-	a, fa := start(nil)
-	b, fb := start(nil)
+func TestDriversShareNoState(t *testing.T) {
+	a, fa := startDriver(nil)
+	b, fb := startDriver(nil)
 	fa.submit, fb.submit = request.reply, request.reply
-	finish(t, a)
-	op := toys(b).Op()
+	closeDriver(t, a)
+	op := fakePool(b).Op()
 	op.Machine.init(1, 1)
 	require.NoError(t, op.Run(context.Background()))
 	op.Release()
 	require.Equal(t, a.draws.Load()+1, b.draws.Load())
-	finish(t, b)
+	closeDriver(t, b)
 }
 
-// saboteur panics when a machine is visited in the way that it waits for.
-type saboteur struct {
+// panicVisitor panics when the named state machine handles an event of the given kind.
+type panicVisitor struct {
 	machine string
 	kind    ports.EventKind
 }
 
-func (s *saboteur) Visit(machine, _ string, kind ports.EventKind) {
+func (s *panicVisitor) Visit(machine, _ string, kind ports.EventKind) {
 	if machine == s.machine && kind == s.kind {
 		panic("sabotage")
 	}
 }
 
-// sabotaged opens a driver whose machines' panics are caught.
-func sabotaged(s *saboteur) (*Driver, *fake, *sharedLog) {
+// startWithPanic starts a driver that has s as its visitor and recovers from panics.
+func startWithPanic(s *panicVisitor) (*Driver, *fakePorts, *sharedLog) {
 	var log sharedLog
-	d, f := start(func(cfg *Config) {
+	d, f := startDriver(func(cfg *Config) {
 		cfg.LetPanic, cfg.Visitor = false, s
 		cfg.Logger = slog.New(slog.NewTextHandler(&log, nil))
 	})
 	return d, f, &log
 }
 
-func TestBrokenOperation(t *testing.T) {
-	d, f, log := sabotaged(&saboteur{machine: "toy", kind: ports.EventLost})
-	told := &brokenLog{}
-	d.cfg.Hooks = told
+func TestPanicFailsOperation(t *testing.T) {
+	d, f, log := startWithPanic(&panicVisitor{machine: "toy", kind: ports.EventLost})
+	hooks := &brokenLog{}
+	d.cfg.Hooks = hooks
 	f.submit = func(r request) {
 		r.reply()
 		r.sink.Post(ports.Event{Kind: ports.EventLost, Tok: r.tok})
 	}
-	pool := toys(d)
+	pool := fakePool(d)
 	op := pool.Op()
 	op.Machine.init(2, 2)
 	err := op.Run(context.Background())
 	require.Equal(t, &BrokenError{Machine: "toy", Panic: "sabotage", Committing: true}, err)
 	require.EqualError(t, err, "internal error in toy: sabotage")
 	require.Contains(t, log.String(), "sabotage")
-	require.Equal(t, []*BrokenError{err.(*BrokenError)}, told.list)
+	require.Equal(t, []*BrokenError{err.(*BrokenError)}, hooks.list)
 	op.Release()
 	require.Empty(t, pool.free)
-	finish(t, d)
+	closeDriver(t, d)
 }
 
-// brokenLog notes the broken machines that hooks are told about.
+// brokenLog is a [Hooks] that records the errors passed to OnBroken.
 type brokenLog struct{ list []*BrokenError }
 
 func (*brokenLog) OnRequestStart(ctx context.Context, _ ports.RequestStart) context.Context {
@@ -205,8 +204,8 @@ func (*brokenLog) OnBackground(context.Context, ports.Background)               
 func (*brokenLog) OnHosted(context.Context, string, time.Duration, *sm.Failure) {}
 func (b *brokenLog) OnBroken(_ context.Context, err *BrokenError)               { b.list = append(b.list, err) }
 
-func TestBrokenHostedOperation(t *testing.T) {
-	d, f, log := sabotaged(&saboteur{machine: "toy", kind: ports.EventLost})
+func TestPanicInBackgroundIsLogged(t *testing.T) {
+	d, f, log := startWithPanic(&panicVisitor{machine: "toy", kind: ports.EventLost})
 	var requests []request
 	f.submit = func(r request) {
 		requests = append(requests, r)
@@ -214,37 +213,38 @@ func TestBrokenHostedOperation(t *testing.T) {
 			requests[0].reply()
 		}
 	}
-	pool := toys(d)
+	pool := fakePool(d)
 	op := pool.Op()
 	op.Machine.init(2, 1)
 	require.NoError(t, op.Run(context.Background()))
 	op.Release()
 	requests[1].sink.Post(ports.Event{Kind: ports.EventLost, Tok: requests[1].tok})
-	finish(t, d)
+	closeDriver(t, d)
 	require.Empty(t, pool.free)
 	require.Contains(t, log.String(), "sabotage")
 }
 
-// A machine that cannot even say what it is was committing for all we know.
-func TestBrokenBeyondWords(t *testing.T) {
-	require.Equal(t, &BrokenError{Machine: "a machine", Panic: "x", Committing: true}, diagnose(mute{}, "x"))
-	require.False(t, diagnose(&sleep{}, "x").Committing)
+// If a state machine's String method panics too, the error must assume that a commit was in progress.
+func TestUndescribableMachineCountsAsCommitting(t *testing.T) {
+	require.Equal(t, &BrokenError{Machine: "a machine", Panic: "x", Committing: true},
+		newBrokenError(panickingStringer{}, "x"))
+	require.False(t, newBrokenError(&sleep{}, "x").Committing)
 }
 
-type mute struct{ sm.Machine }
+type panickingStringer struct{ sm.Machine }
 
-func (mute) String() string { panic("no words") }
+func (panickingStringer) String() string { panic("no words") }
 
-// The answers of a broken table are unreliable: all operations end.
-func TestBrokenTable(t *testing.T) {
+// A table that has panicked is unreliable, so current and new operations fail.
+func TestPanicInTableFailsAllOperations(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f, _ := sabotaged(&saboteur{machine: "route.StoreTable", kind: ports.EventLearn})
+		d, f, _ := startWithPanic(&panicVisitor{machine: "route.StoreTable", kind: ports.EventLearn})
 		want := &BrokenError{
 			Machine: "route.StoreTable calm: 0 stores, 0 waiters", Panic: "sabotage",
 		}
 		waits := make(chan error)
 		go func() {
-			op := toys(d).Op()
+			op := fakePool(d).Op()
 			op.Machine.init(1, 1)
 			err := op.Run(context.Background())
 			op.Release()
@@ -253,26 +253,26 @@ func TestBrokenTable(t *testing.T) {
 		synctest.Wait()
 		f.sink.Post(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreAlive}})
 		require.Equal(t, want, <-waits)
-		require.Equal(t, want, toys(d).Op().Run(context.Background()))
-		finish(t, d)
+		require.Equal(t, want, fakePool(d).Op().Run(context.Background()))
+		closeDriver(t, d)
 	})
 }
 
-func TestLetPanic(t *testing.T) {
-	d, _ := start(func(cfg *Config) { cfg.Visitor = &saboteur{"toy", ports.EventStart} })
-	pool := toys(d)
+func TestLetPanicPropagatesPanic(t *testing.T) {
+	d, _ := startDriver(func(cfg *Config) { cfg.Visitor = &panicVisitor{"toy", ports.EventStart} })
+	pool := fakePool(d)
 	op := pool.Op()
 	require.PanicsWithValue(t, "sabotage", func() { _ = op.Run(context.Background()) })
-	finish(t, d) // although its caller has not released the operation
+	closeDriver(t, d) // returns although the operation has not been released
 	op.Release()
 	require.Empty(t, pool.free)
 }
 
-// A port that panics ends the operation that called it, on its caller's goroutine and on a
-// loop: its machine may have submitted a part of what it wanted.
-func TestPanicInAPort(t *testing.T) {
+// A panic in a port fails the calling operation, both on the caller's goroutine and on a loop, because only some of the
+// step's requests may have been sent.
+func TestPanicInPortFailsOperation(t *testing.T) {
 	for _, loop := range []bool{false, true} {
-		d, f, log := sabotaged(&saboteur{})
+		d, f, log := startWithPanic(&panicVisitor{})
 		f.submit = request.reply
 		pool := NewPool[chain](d, key.Codec{})
 		op := pool.Op()
@@ -291,15 +291,15 @@ func TestPanicInAPort(t *testing.T) {
 		} else {
 			require.ErrorContains(t, err, "sabotage")
 		}
-		finish(t, d)
+		closeDriver(t, d)
 		require.Empty(t, pool.free)
 		require.Contains(t, log.String(), "sabotage")
 	}
 }
 
-// Code that ends a loop's goroutine ends the driver, and Close still returns.
-func TestGoexitOnALoop(t *testing.T) {
-	d, f := start(nil)
+// runtime.Goexit on a loop's goroutine aborts the driver, and Close still returns.
+func TestGoexitOnLoopAbortsDriver(t *testing.T) {
+	d, f := startDriver(nil)
 	answered := false
 	f.submit = func(r request) {
 		if answered {
@@ -315,5 +315,5 @@ func TestGoexitOnALoop(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	require.NoError(t, d.Close(ctx))
-	require.ErrorContains(t, toys(d).Op().Run(context.Background()), "Goexit")
+	require.ErrorContains(t, fakePool(d).Op().Run(context.Background()), "Goexit")
 }

@@ -17,19 +17,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// world is a small simulated host: one goroutine, virtual time, callers that are
-// coroutines.
+// world is a minimal simulated host. It runs callers as coroutines on one goroutine, in virtual time.
 type world struct {
-	*fake
+	*fakePorts
 	rand     sm.Rand
 	now      ports.Instant
-	pending  []pending
+	pending  []scheduledEvent
 	running  *task
 	runnable []*task
 	trace    strings.Builder
 }
 
-type pending struct {
+type scheduledEvent struct {
 	at   ports.Instant
 	fire func()
 }
@@ -39,14 +38,14 @@ type task struct {
 	yield  func(struct{}) bool
 }
 
-// yielder is the waiter of a coroutine.
-type yielder struct {
+// coroutineWaiter is a [Waiter] that yields to the world's scheduler.
+type coroutineWaiter struct {
 	world *world
 	task  *task
 	ready bool
 }
 
-func (y *yielder) Wait(ctx context.Context) {
+func (y *coroutineWaiter) Wait(ctx context.Context) {
 	if !y.ready && ctx.Err() == nil {
 		y.task = y.world.running
 		y.task.yield(struct{}{})
@@ -54,7 +53,7 @@ func (y *yielder) Wait(ctx context.Context) {
 	y.task, y.ready = nil, false
 }
 
-func (y *yielder) Wake() {
+func (y *coroutineWaiter) Wake() {
 	y.ready = true
 	if y.task != nil {
 		y.world.runnable = append(y.world.runnable, y.task)
@@ -68,7 +67,7 @@ func (w *world) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	w.at(at, func() { sink.Post(ports.Event{Kind: ports.EventTimer, Tok: tok, Now: w.now}) })
 }
 
-// Submit answers after a random time, and sometimes at once or not at all.
+// Submit usually replies after a random delay. Sometimes it replies at once, or reports the request as unsent.
 func (w *world) Submit(_ ports.Endpoint, _ *ports.Header, _ ports.Request, _ ports.Instant, tok ports.Tok,
 	sink ports.Sink) {
 	fmt.Fprintf(&w.trace, "%d submit %x.%d\n", w.now, tok.Addr, tok.Gen)
@@ -89,10 +88,10 @@ func (w *world) Visit(machine, state string, kind ports.EventKind) {
 }
 
 func (w *world) at(at ports.Instant, fire func()) {
-	w.pending = append(w.pending, pending{max(at, w.now), fire})
+	w.pending = append(w.pending, scheduledEvent{max(at, w.now), fire})
 }
 
-// spawn begins a coroutine.
+// spawn starts a coroutine.
 func (w *world) spawn(f func()) {
 	t := &task{}
 	t.resume, _ = iter.Pull(func(yield func(struct{}) bool) {
@@ -102,7 +101,7 @@ func (w *world) spawn(f func()) {
 	w.runnable = append(w.runnable, t)
 }
 
-// run plays until nothing is runnable and stop says so.
+// run resumes coroutines and fires timers until no coroutine is runnable and stop returns true.
 func (w *world) run(stop func() bool) {
 	for {
 		for len(w.runnable) > 0 {
@@ -128,26 +127,26 @@ func (w *world) run(stop func() bool) {
 	}
 }
 
-// open opens a driver on the world.
+// open starts a driver with the world as its host and ports.
 func (w *world) open(seed uint64) *Driver {
-	w.fake, w.rand = &fake{}, sm.NewRand(seed)
+	w.fakePorts, w.rand = &fakePorts{}, sm.NewRand(seed)
 	knobs := sm.DefaultKnobs()
 	knobs.RegionTTL, knobs.RegionTTLJitter = time.Second, time.Second
 	return New(Config{
 		Network: w, Oracle: w, Placement: w, Timers: w, Knobs: knobs, Seed: seed, Visitor: w, LetPanic: true,
 		Host: Host{
-			NewWaiter: func() Waiter { return &yielder{world: w} },
+			NewWaiter: func() Waiter { return &coroutineWaiter{world: w} },
 			Direct:    true,
 			Until:     func(at time.Time) time.Duration { return at.Sub(time.Unix(0, int64(w.now))) },
 		},
 	})
 }
 
-// play runs a workload of coroutines to its end and returns the trace.
-func play(t *testing.T, seed uint64) string {
+// runWorkload runs five concurrent callers to completion and returns the trace.
+func runWorkload(t *testing.T, seed uint64) string {
 	w := &world{}
 	d := w.open(seed)
-	points, pool := points(d), toys(d)
+	points, pool := rawPool(d), fakePool(d)
 	left := 0
 	ctx, cancel := context.WithCancel(context.Background())
 	for i := range 5 {
@@ -171,7 +170,7 @@ func play(t *testing.T, seed uint64) string {
 	}
 	w.at(ports.Instant(4*time.Second), func() {
 		cancel()
-		d.abandon(false) // the world resumes the callers that wait under the context
+		d.abandon(false) // the host must resume callers whose context is cancelled
 	})
 	closed := false
 	w.run(func() bool { return left == 0 })
@@ -183,22 +182,22 @@ func play(t *testing.T, seed uint64) string {
 	return w.trace.String()
 }
 
-// On a direct host equal seeds give equal runs, to the last transition.
+// On a direct host, equal seeds give identical traces.
 func TestDirectIsDeterministic(t *testing.T) {
-	first := play(t, 7)
+	first := runWorkload(t, 7)
 	require.Contains(t, first, "route.RegionTable")
 	for _, kind := range []ports.EventKind{ports.EventCancel, ports.EventSweep, ports.EventUnsent, ports.EventTell} {
 		require.Contains(t, first, fmt.Sprintf(" %d\n", kind), "not seen: %d", kind)
 	}
-	require.Equal(t, first, play(t, 7))
-	require.NotEqual(t, first, play(t, 8))
+	require.Equal(t, first, runWorkload(t, 7))
+	require.NotEqual(t, first, runWorkload(t, 8))
 }
 
-// A post from inside a step waits for its turn, however deep it would nest.
+// An event that is posted during a step is queued, so 100,000 inline replies cause no recursion.
 func TestDirectDoesNotNest(t *testing.T) {
 	w := &world{}
 	d := w.open(1)
-	f := &fake{submit: request.reply}
+	f := &fakePorts{submit: request.reply}
 	d.cfg.Network = f
 	op := NewPool[chain](d, key.Codec{}).Op()
 	op.Machine = chain{want: 100_000}
@@ -208,11 +207,11 @@ func TestDirectDoesNotNest(t *testing.T) {
 	require.NoError(t, d.Close(context.Background()))
 }
 
-// A loop that runs does not run another machine within the step of one.
-func TestDirectTakesTurns(t *testing.T) {
+// A loop does not step one state machine during the step of another.
+func TestDirectStepsOneMachineAtATime(t *testing.T) {
 	w := &world{}
 	d := w.open(1)
-	f := &fake{}
+	f := &fakePorts{}
 	d.cfg.Network = f
 	pool := NewPool[chain](d, key.Codec{})
 	var ops []*Op[chain]
@@ -241,7 +240,7 @@ func TestDirectTakesTurns(t *testing.T) {
 	require.Equal(t, context.Canceled, d.Close(ctx))
 }
 
-// chain answers at once and then sends one request after the other.
+// chain is a state machine that returns to its caller at once, and then sends want requests sequentially.
 type chain struct {
 	want, replies int
 	stepping      bool
@@ -270,15 +269,14 @@ func (m *chain) Forget()              {}
 func (m *chain) Fingerprint(*sm.Hash) {}
 func (m *chain) String() string       { return "chain" }
 
-// Close on a direct host drops what is hosted, too.
-func TestDirectCloseGivesUp(t *testing.T) {
+func TestDirectCloseAbandonsOperations(t *testing.T) {
 	w := &world{}
 	d := w.open(1)
-	f := &fake{}
+	f := &fakePorts{}
 	d.cfg.Network = f
 	var got []error
 	w.spawn(func() {
-		op := toys(d).Op()
+		op := fakePool(d).Op()
 		op.Machine.init(1, 1)
 		got = append(got, op.Run(context.Background()))
 		op.Release()
@@ -294,5 +292,5 @@ func TestDirectCloseGivesUp(t *testing.T) {
 	})
 	w.run(func() bool { return len(got) == 2 })
 	require.Equal(t, []error{ErrClosed, context.Canceled}, got)
-	require.Zero(t, d.live.Load())
+	require.Zero(t, d.activeOps.Load())
 }

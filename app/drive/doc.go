@@ -1,11 +1,10 @@
-// Package drive runs the machines of core on the ports.
+// Package drive runs the state machines of core on the ports.
 //
-// An operation is a root machine with a mailbox. First the caller's goroutine runs it:
-// [Op.Run] steps the machine, performs its effects on the ports, and waits for the
-// events that answer them. No request, region or retry needs a goroutine. A machine
-// that continues after its answer (a commit with secondary keys) moves with its
-// mailbox to one of the driver's loops, which also run the tables that all operations
-// share.
+// An operation is a root state machine with a mailbox. It starts on the caller's goroutine: [Op.Run] steps the machine,
+// performs its effects on the ports, and waits for the resulting events. No request, region or retry needs its own
+// goroutine. A machine that continues after returning its result, such as a commit with secondary keys, moves with its
+// mailbox to one of the driver's background loops and is then called hosted. The loops also run the tables: the
+// machines that all operations share, such as the region cache.
 //
 // Usage, from the application layer:
 //
@@ -17,10 +16,9 @@
 //	value, ok := op.Machine.Value() // the machine is not stepped in between
 //	op.Release()                    // to a loop, or back to the pool
 //
-// The mutex of a mailbox is held to append or take events, and to change the goroutine
-// that runs the operation. No two mutexes of the driver are held together, and none
-// while a port is called or a machine is stepped, so that a port may post events while
-// it holds mutexes of its own.
+// A mailbox's mutex is held to append or take events, and to change the goroutine that runs the operation. The driver
+// never holds two of its mutexes at once, and holds none while it calls a port or steps a machine. A port may therefore
+// post events while it holds its own mutexes.
 //
 // The driver's only clock is [ports.Timers], and all its random numbers come from one
 // seed. With deterministic ports and a host with Direct set, the driver is deterministic.

@@ -14,68 +14,63 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ErrClosed is returned for operations on a driver that is closing, and for those
-// that Close gave up.
+// ErrClosed is returned for operations that start after Close was called, and for operations that Close abandoned.
 var ErrClosed = errors.New("client is closed")
 
-// BrokenError reports a machine that broke one of its own invariants: a bug. The
-// operation ends there; nothing is known about what it had sent.
+// BrokenError reports that a state machine violated one of its invariants, which is a bug. The operation stops, and the
+// outcome of the requests that it has sent is unknown.
 type BrokenError struct {
-	// Machine is what the machine said about itself, without keys or values.
+	// Machine describes the state machine and its state. It contains no keys or values.
 	Machine string
-	// Panic is what it panicked with.
+	// Panic is the panic value, formatted as text.
 	Panic string
-	// Committing: a request that can decide a commit had been submitted, so that
-	// the outcome of the transaction is unknown.
+	// Committing is set if a request that can commit the transaction had been sent. The transaction's outcome is then
+	// unknown.
 	Committing bool
 }
 
 // Error implements error.
 func (e *BrokenError) Error() string { return "internal error in " + e.Machine + ": " + e.Panic }
 
-// Config is what a driver needs. Ports must be safe for concurrent use unless the
-// host is direct.
+// Config configures a [Driver]. The ports must be safe for concurrent use unless Host.Direct is set.
 type Config struct {
 	Network ports.Network
 	Oracle  ports.Oracle
 	// Placement may also be a [ports.SafePointSource].
 	Placement ports.Placement
 	Timers    ports.Timers
-	// Observer watches; nil means none. If it panics, the operation that it was called for ends, as if a port had
-	// panicked.
+	// Observer, if not nil, is notified of requests, backoffs and region loads. A panic in the observer fails the
+	// operation that called it, like a panic in a port.
 	Observer ports.Observer
-	// Hooks receive more than the observer; nil means none.
+	// Hooks, if not nil, receives more detailed events than Observer.
 	Hooks Hooks
 	Knobs sm.Knobs
-	// TxnCodec is that of transactional keys, for the removal of locks that all reads share.
+	// TxnCodec encodes transactional keys for the background lock cleanup that all reads share.
 	TxnCodec key.Codec
-	// Seed is the origin of all randomness: equal seeds give equal sequences.
+	// Seed seeds all random numbers: equal seeds give equal sequences.
 	Seed uint64
-	// Zone is the location of the client: the value of the label "zone" of stores that are near. Empty: unknown.
+	// Zone is the client's zone, which is compared with the stores' "zone" label. It is empty if unknown.
 	Zone string
-	// Logger receives broken invariants, and one message if there is no source for the safe point of garbage
-	// collection; nil disables it.
+	// Logger, if not nil, logs violated invariants, and one warning if the GC safe point is not available.
 	Logger *slog.Logger
-	// Trouble, when set, is called once with the failure that a machine met after it had answered, and so could not
-	// return to its caller. It is called from every goroutine that runs machines, must not call back into the driver
-	// and must not panic.
+	// Trouble, if not nil, is called once for each operation that fails after it has returned its result to the caller. It
+	// is called from any goroutine that runs state machines. It must not call the driver or panic.
 	Trouble func(*sm.Failure)
-	// Visitor counts visited transitions; nil in production. It is called from
-	// every goroutine that runs machines. It may be an [sm.Inspector].
+	// Visitor counts state transitions, and is nil in production. It is called from any goroutine that runs state
+	// machines. It may be an [sm.Inspector].
 	Visitor sm.Visitor
 	Host    Host
-	// StallTimeout is how long Drain and Close wait without progress if their context has no deadline: see
-	// [StalledError]. 0 is for ever.
+	// StallTimeout is how long Drain and Close wait without progress if their context has no deadline: see [StalledError].
+	// 0 means no limit.
 	StallTimeout time.Duration
-	// LetPanic lets a machine's panic through, for tests and simulated runs.
+	// LetPanic disables recovery from a state machine's panic, for tests and simulations.
 	LetPanic bool
 }
 
-// operationLoops is the number of loops that host operations; the tables have one
-// of their own.
+// operationLoops is the number of loops that run background operations. The tables have an additional loop.
 const operationLoops = 2
 
-// Driver runs machines. Safe for concurrent use, unless the host is direct.
+// Driver runs state machines. It is safe for concurrent use unless Host.Direct is set.
 type Driver struct {
 	cfg        Config
 	safePoints ports.SafePointSource
@@ -83,60 +78,61 @@ type Driver struct {
 	serviceGC  ports.ServiceGC
 	inspector  sm.Inspector
 	registry   registry
-	tables     shared
+	tables     tableSet
 	views      atomic.Pointer[views]
-	marks      marks
-	notes      notes
+	accessBits accessBits
+	messages   messagePool
 	sleeps     *Pool[sleep]
 	draws      atomic.Uint64
-	// metered: some call has a meter.
+	// metered is set once a call has used a [Meter].
 	metered atomic.Bool
-	// reached is the greatest timestamp that the oracle has given to this client.
-	reached atomic.Uint64
+	// newestTS is the highest timestamp that this client has received from the oracle.
+	newestTS atomic.Uint64
 
-	// loops are those of operations, preceded by that of the tables.
-	loops []*loop
-	ended sync.WaitGroup
+	// loops has the tables' loop at index 0, followed by the loops for background operations.
+	loops     []*loop
+	loopsDone sync.WaitGroup
 
-	// live counts the operations that run, hosted ones included.
-	live atomic.Int64
-	// draining ends kept operations, closing also refuses new ones, aborted ends those that run; all for good.
+	// activeOps counts the running operations, including those in the background.
+	activeOps atomic.Int64
+	// draining cancels kept operations, closing also rejects new operations, and aborted stops the running ones. None of
+	// them is ever reset.
 	draining, closing, aborted atomic.Bool
-	// closer is where Close waits for live to fall to 0.
-	closer Waiter
-	// progressed is the instant of the last progress since Drain or Close began to watch for it; 0 before that.
-	progressed atomic.Int64
-	// givenUp describes the operations that Close has not waited for; nil until then.
-	givenUp atomic.Pointer[[]string]
-	// failure is why everything was aborted, when a table broke.
+	// closeWaiter blocks Drain and Close until activeOps is 0.
+	closeWaiter Waiter
+	// lastProgress is the time of the last progress. It is 0 until Drain or Close starts tracking progress.
+	lastProgress atomic.Int64
+	// abandonedOps describes the operations that Close stopped waiting for. It is nil until that happens.
+	abandonedOps atomic.Pointer[[]string]
+	// failure is the internal error of a table or loop that aborted the driver.
 	failure atomic.Pointer[BrokenError]
 }
 
-// New starts a driver. The network must not have been watched before.
+// New starts a driver. It calls Watch on the network, which must not have been called before.
 func New(cfg Config) *Driver {
 	d := build(cfg, tables.New())
-	d.launch()
+	d.startLoops()
 	if started := cfg.Host.Started; started != nil {
 		started(d)
 	}
 	return d
 }
 
-// launch begins the goroutines of the loops. On a direct host there are none.
-func (d *Driver) launch() {
+// startLoops starts a goroutine for each loop, unless the host is direct.
+func (d *Driver) startLoops() {
 	if d.cfg.Host.Direct {
 		return
 	}
 	for _, l := range d.loops {
-		d.ended.Add(1)
-		go l.run(&d.ended)
+		d.loopsDone.Add(1)
+		go l.run(&d.loopsDone)
 	}
 }
 
-// build makes a driver whose loops do not run yet.
+// build creates a driver without starting its loops.
 func build(cfg Config, list []sm.Table) *Driver {
 	if cfg.Host.NewWaiter == nil {
-		cfg.Host.NewWaiter = newBlocking
+		cfg.Host.NewWaiter = newBlockingWaiter
 	}
 	if cfg.Host.Until == nil {
 		cfg.Host.Until = time.Until
@@ -156,16 +152,16 @@ func build(cfg Config, list []sm.Table) *Driver {
 		d.serviceGC = calls
 	}
 	d.sleeps = NewPool[sleep](d, key.Codec{})
-	d.closer = cfg.Host.NewWaiter()
+	d.closeWaiter = cfg.Host.NewWaiter()
 	for range 1 + operationLoops {
 		d.loops = append(d.loops, newLoop(d))
 	}
-	cfg.Network.Watch(&watcher{d})
-	d.tables.open(d, d.loops[0], list)
+	cfg.Network.Watch(&networkSink{d})
+	d.tables.start(d, d.loops[0], list)
 	return d
 }
 
-// noSafePoints is the source of a driver whose placement is none.
+// noSafePoints is used if Config.Placement is not a [ports.SafePointSource]. It fails every request as unimplemented.
 type noSafePoints struct{}
 
 // SafePoint implements [ports.SafePointSource].
@@ -173,7 +169,8 @@ func (noSafePoints) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventRefused, Tok: tok, Cause: ports.Cause{Kind: ports.CauseUnimplemented}})
 }
 
-// noAdmin answers for a placement that is no [ports.Admin], or no [ports.ServiceGC].
+// noAdmin is used if Config.Placement is not a [ports.Admin] or a [ports.ServiceGC]. It fails every request as
+// unimplemented.
 type noAdmin struct{}
 
 // Administer implements [ports.Admin].
@@ -186,156 +183,156 @@ func (n noAdmin) AdministerServiceGC(r *ports.AdminRequest, deadline ports.Insta
 	n.Administer(r, deadline, tok, sink)
 }
 
-// Drain ends kept operations and waits until no operation runs, ctx is done, or it returns a [StalledError]. It refuses
-// none: its caller sees to it that few begin from now on, such as those that release what others have locked.
+// Drain cancels kept operations and waits until no operation is running. It returns early if ctx is done, or with a
+// [StalledError]. Drain does not reject new operations: the caller must limit them, for example to those that release
+// locks.
 func (d *Driver) Drain(ctx context.Context) error {
 	d.draining.Store(true)
-	return d.settle(ctx)
+	return d.drainOperations(ctx)
 }
 
-// settle ends kept operations and waits until none runs.
-func (d *Driver) settle(ctx context.Context) error {
+// drainOperations cancels kept operations and waits until no operation is running.
+func (d *Driver) drainOperations(ctx context.Context) error {
 	for _, o := range d.registry.all() {
 		o.mu.Lock()
-		kept, life := o.kept, o.past+1
+		kept, gen := o.kept, o.staleGen+1
 		o.mu.Unlock()
 		if kept {
-			Kept{o, life}.End()
+			Kept{o, gen}.End()
 		}
 	}
 	return d.awaitIdle(ctx)
 }
 
-// Close refuses new operations with [ErrClosed] and waits for those that run, also
-// those that were handed over. When ctx is done first, callers that still wait get
-// ErrClosed and hosted operations are dropped where they are; then Close returns
-// the context's error. The same happens with a [StalledError]. No goroutine of the
-// driver outlives Close. What the ports post afterwards is ignored. The ports are not
-// closed. A second Close returns ErrClosed at once.
+// Close rejects new operations with [ErrClosed] and waits for the running ones, including those in the background. If
+// ctx is done first, waiting callers get ErrClosed, background operations are abandoned, and Close returns the
+// context's error. If the operations stall, Close does the same and returns a [StalledError].
+//
+// No goroutine of the driver outlives Close. Events that the ports post afterwards are ignored. Close does not close
+// the ports. A second Close returns ErrClosed at once.
 func (d *Driver) Close(ctx context.Context) error {
 	if !d.closing.CompareAndSwap(false, true) {
 		return ErrClosed
 	}
-	err := d.settle(ctx)
+	err := d.drainOperations(ctx)
 	d.aborted.Store(true)
 	for _, l := range d.loops {
 		l.signal()
 	}
-	d.ended.Wait()
+	d.loopsDone.Wait()
 	if err != nil {
 		unfinished := d.Unfinished()
-		d.givenUp.Store(&unfinished)
+		d.abandonedOps.Store(&unfinished)
 	}
 	d.abandon(true)
-	for d.live.Load() > 0 {
-		d.closer.Wait(context.Background())
+	for d.activeOps.Load() > 0 {
+		d.closeWaiter.Wait(context.Background())
 	}
 	return err
 }
 
-// abandon wakes the callers that wait, after the driver was aborted. With the loops
-// at rest, it also drops the operations that they ran.
-func (d *Driver) abandon(atRest bool) {
+// abandon wakes the waiting callers after the driver was aborted. If loopsStopped is set, it also discards the
+// operations that ran on the loops.
+func (d *Driver) abandon(loopsStopped bool) {
 	for _, o := range d.registry.all() {
 		o.mu.Lock()
 		wake := o.waiting
 		o.waiting = false
-		mine := atRest && o.runner == hosted
+		discard := loopsStopped && o.runner == hosted
 		o.mu.Unlock()
 		switch {
 		case wake:
 			o.waiter.Wake()
-		case mine && o.owner != nil:
+		case discard && o.owner != nil:
 			o.closed = true
 			o.finish()
-		case mine:
-			o.silence()
+		case discard:
+			o.stopTable()
 		}
 	}
 }
 
-// Enter keeps Drain and Close waiting until Leave, while several operations that belong together run one after the
-// other. It returns [ErrClosed] when the driver is closed.
+// Enter makes Drain and Close wait until Leave is called. It brackets a sequence of operations that belong together. It
+// returns [ErrClosed] if the driver is closed.
 func (d *Driver) Enter() error { return d.enter() }
 
-// Leave ends what Enter has begun.
+// Leave ends the sequence that Enter started.
 func (d *Driver) Leave() { d.leave() }
 
-// enter counts an operation in, unless the driver is closed.
+// enter counts an operation as active, or fails if the driver is closed.
 func (d *Driver) enter() error {
-	d.live.Add(1)
+	d.activeOps.Add(1)
 	if d.closing.Load() || d.aborted.Load() {
 		d.leave()
-		return d.refusal()
+		return d.closedError()
 	}
 	return nil
 }
 
 func (d *Driver) leave() {
-	if d.live.Add(-1) == 0 && (d.draining.Load() || d.closing.Load()) {
-		d.closer.Wake()
+	if d.activeOps.Add(-1) == 0 && (d.draining.Load() || d.closing.Load()) {
+		d.closeWaiter.Wake()
 	}
 }
 
-// refusal says why the driver runs nothing any more.
-func (d *Driver) refusal() error {
+// closedError returns the reason why the driver rejects operations.
+func (d *Driver) closedError() error {
 	if broken := d.failure.Load(); broken != nil {
 		return broken
 	}
 	return ErrClosed
 }
 
-// fail ends everything because a table broke an invariant: its answers would be unreliable from then on. The loops stop
-// at once.
+// fail aborts all operations because a table violated an invariant and is no longer reliable. The loops stop at once.
 func (d *Driver) fail(broken *BrokenError) {
 	d.failure.Store(broken)
 	d.aborted.Store(true)
 	d.abandon(false)
 	if d.closing.Load() {
-		d.closer.Wake()
+		d.closeWaiter.Wake()
 	}
 }
 
-// admit lets the host block a caller before it touches shared state.
+// admit lets a simulated host block the caller before it accesses shared state: see Host.Enter.
 func (d *Driver) admit() {
 	if enter := d.cfg.Host.Enter; enter != nil {
 		enter()
 	}
 }
 
-// loopFor picks the loop that hosts an operation.
+// loopFor returns the loop that runs an operation in the background.
 func (d *Driver) loopFor(id uint64) *loop { return d.loops[1+id%operationLoops] }
 
-// Now returns the present instant of the host's clock.
+// Now returns the current time of the host's clock.
 func (d *Driver) Now() ports.Instant { return d.cfg.Timers.Now() }
 
-// Deadline returns the instant at which ctx ends, or, when it has no deadline, the
-// one that is fallback away.
+// Deadline returns the deadline of ctx on the host's clock. If ctx has no deadline, it returns the current time plus
+// fallback.
 func (d *Driver) Deadline(ctx context.Context, fallback time.Duration) ports.Instant {
 	d.admit()
 	left := fallback
 	if at, ok := ctx.Deadline(); ok {
 		left = d.cfg.Host.Until(at)
 	}
-	return max(d.Now().Add(left), 1) // 0 would mean that there is none
+	return max(d.Now().Add(left), 1) // 0 would mean no deadline
 }
 
-// Clock returns the client's low-resolution timestamp with the instant of its
-// arrival; zero before the first.
+// Clock returns the client's low-resolution timestamp and the time at which it was received. It is zero until the first
+// timestamp arrives.
 func (d *Driver) Clock() sm.Clock { return d.views.Load().Clock }
 
-// SafePoint returns the newest GC safe point that the client has learnt, 0 before the first.
+// SafePoint returns the cached GC safe point, or 0 if none has been loaded.
 func (d *Driver) SafePoint() ports.Timestamp { return d.views.Load().SafePoint.TS }
 
-// Reached returns the greatest timestamp that the oracle has given to the client, 0
-// before the first. The oracle is past it, wherever it came from.
-func (d *Driver) Reached() ports.Timestamp { return ports.Timestamp(d.reached.Load()) }
+// Reached returns the highest timestamp that the client has received from the oracle, or 0 if there is none. All future
+// timestamps of the oracle are higher.
+func (d *Driver) Reached() ports.Timestamp { return ports.Timestamp(d.newestTS.Load()) }
 
-// reach notes a timestamp of the oracle.
-func (d *Driver) reach(ts ports.Timestamp) {
+// recordTimestamp raises newestTS to a timestamp from the oracle.
+func (d *Driver) recordTimestamp(ts ports.Timestamp) {
 	for {
-		old := d.reached.Load()
-		if uint64(ts) <= old || d.reached.CompareAndSwap(old, uint64(ts)) {
+		old := d.newestTS.Load()
+		if uint64(ts) <= old || d.newestTS.CompareAndSwap(old, uint64(ts)) {
 			return
 		}
 	}
@@ -343,7 +340,7 @@ func (d *Driver) reach(ts ports.Timestamp) {
 
 // Draw returns the next number of the driver's seeded sequence.
 func (d *Driver) Draw() uint64 {
-	// The n-th number of a SplitMix64 sequence is that of the origin n steps on.
+	// SplitMix64 advances its state by a constant, so the n-th number can be computed from the seed without a lock.
 	r := sm.NewRand(d.cfg.Seed + d.draws.Add(1)*0x9e3779b97f4a7c15)
 	return r.Uint64()
 }

@@ -8,13 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Enter is called before a caller touches shared state: before it takes an operation from a pool, or reads the clock
-// for a deadline.
+// Host.Enter is called before a caller accesses shared state: before it takes an operation from a pool, and before it
+// reads the clock for a deadline.
 func TestEnterComesFirst(t *testing.T) {
 	entered := 0
-	d, _ := start(func(c *Config) { c.Host.Enter = func() { entered++ } })
-	defer finish(t, d)
-	pool := toys(d)
+	d, _ := startDriver(func(c *Config) { c.Host.Enter = func() { entered++ } })
+	defer closeDriver(t, d)
+	pool := fakePool(d)
 	require.Zero(t, entered)
 	op := pool.Op()
 	require.Equal(t, 1, entered)

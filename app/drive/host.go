@@ -5,11 +5,10 @@ import (
 	"time"
 )
 
-// Waiter is where the caller of one operation waits. It is used for many
-// operations, one after the other.
+// Waiter blocks the caller of an operation until an event arrives. It is reused for consecutive operations.
 type Waiter interface {
-	// Wait returns once Wake was called after the last Wait returned, at once if it
-	// was called already; and when ctx is done. It may return for no reason.
+	// Wait blocks until Wake is called or ctx is done. It returns at once if Wake was called since the previous Wait
+	// returned. It may also return spuriously.
 	Wait(ctx context.Context)
 	// Wake may be called from any goroutine that posts events. It never blocks and
 	// does not run the waiting caller.
@@ -21,40 +20,42 @@ type Waiter interface {
 // Deprecated: the driver never calls Await. Implement [Waiter].
 type InlineWaiter interface {
 	Waiter
-	// Await calls proceed whenever Wait would return, until it reports true, and returns its error. A panic of
-	// proceed goes on in the caller.
+	// Await calls proceed whenever Wait would return, until proceed reports true, and returns the error of proceed. A
+	// panic in proceed propagates to the caller.
 	Await(ctx context.Context, proceed func(context.Context) (bool, error)) error
 }
 
-// Host says how callers wait and where hosted machines are stepped. The zero Host is production's, also for tests in a
-// synctest bubble and for a simulated cluster that runs in real time: callers block their goroutines, and hosted
-// machines have a few goroutines of their own.
+// Host defines how callers wait and where background operations are stepped. With the zero Host, callers block their
+// goroutines, and background operations run on a few goroutines of the driver. It is used in production, in synctest
+// bubbles, and for a simulated cluster that runs in real time.
 //
-// A simulated host that owns the only running goroutine sets all fields. Its callers are coroutines, whose Wait yields
-// to the host's scheduler; Wake notes that the coroutine may be resumed. Its contexts must end at its own instants, and
-// the host then resumes the callers that wait under them. Close has to be called by a coroutine while operations run.
+// A simulated host that owns the only running goroutine sets all fields. Its callers are coroutines: Wait yields to the
+// host's scheduler, and Wake marks the coroutine as runnable. Its contexts must expire in simulated time, and the host
+// must then resume the callers that wait on them. While operations are running, Close must be called from a coroutine.
 type Host struct {
-	// NewWaiter makes a waiter; nil means one that blocks its goroutine. A waiter belongs to the caller that is in
-	// Wait, not to the one that made it.
+	// NewWaiter creates a waiter; nil means a waiter that blocks its goroutine. A waiter belongs to the caller of Wait,
+	// which need not be the caller that created it.
 	NewWaiter func() Waiter
-	// Direct makes each post to a hosted machine step it at once, on the poster's goroutine. Everything that reaches
-	// the driver must then come from one goroutine (or coroutines that run one at a time). A post from inside a step is
-	// queued, never nested.
+	// Direct makes Post step a background operation at once, on the posting goroutine. All calls into the driver must then
+	// come from one goroutine, or from coroutines that run one at a time. An event that is posted during a step is queued,
+	// so steps never nest.
 	Direct bool
 	// Until returns the time left until a context's deadline; nil means time.Until.
 	Until func(deadline time.Time) time.Duration
-	// Enter, when set, is called at the beginning of every use of the driver, before shared state is touched. A
-	// simulated host whose callers are ordinary goroutines blocks them there, to let them go on one at a time.
+	// Enter, if not nil, is called at the start of every use of the driver, before shared state is accessed. A simulated
+	// host whose callers are ordinary goroutines blocks them in Enter, and releases them one at a time.
 	Enter func()
-	// AfterFunc calls f when ctx has ended, unless stop was called before; nil means [context.AfterFunc]. On a
-	// simulated host whose callers are coroutines, f must not run on another goroutine.
+	// AfterFunc calls f after ctx is done, unless stop was called first; nil means [context.AfterFunc]. On a simulated
+	// host whose callers are coroutines, f must not run on another goroutine.
 	AfterFunc func(ctx context.Context, f func()) (stop func() bool)
-	// CanWait reports whether the present caller can wait; nil means that all can. A simulated host whose callers are
-	// coroutines cannot suspend the goroutine that runs them, which may nevertheless close an idle client.
+	// CanWait reports whether the current caller can block; nil means that every caller can. A simulated host whose
+	// callers are coroutines cannot suspend the goroutine that schedules them, but that goroutine may still close an idle
+	// client.
 	CanWait func() bool
-	// Started, when set, is given the new driver. A simulated host asks it for [Driver.Unfinished] when a run is stuck.
+	// Started, if not nil, is called with the new driver. A simulated host keeps it to call [Driver.Unfinished] when a run
+	// is stuck.
 	Started func(*Driver)
 }
 
-// CanWait reports whether the host can suspend the present caller.
+// CanWait reports whether the host can suspend the current caller.
 func (d *Driver) CanWait() bool { return d.cfg.Host.CanWait == nil || d.cfg.Host.CanWait() }

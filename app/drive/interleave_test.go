@@ -15,8 +15,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// schedule is one order in which things happen: a list of decisions, those beyond
-// its end being 0.
+// schedule is one interleaving, as a list of choices. Choices beyond the end of the list are 0.
 type schedule struct {
 	decisions, options []int
 	at                 int
@@ -31,7 +30,7 @@ func (s *schedule) choose(n int) int {
 	return s.decisions[s.at-1]
 }
 
-// next moves on to the next schedule in lexical order, false after the last.
+// next advances to the next schedule in lexical order. It returns false after the last one.
 func (s *schedule) next() bool {
 	for i := s.at - 1; i >= 0; i-- {
 		if s.decisions[i]+1 < s.options[i] {
@@ -43,17 +42,16 @@ func (s *schedule) next() bool {
 	return false
 }
 
-// stage plays one operation under one schedule. The caller, the loop and Close are
-// coroutines that pause inside steps, and between looking into the mailbox and
-// waiting; everything else happens in between.
-type stage struct {
+// scheduler runs one operation under one schedule. The caller, the loop and Close are coroutines. They yield inside
+// steps, and between checking the mailbox and waiting, so that replies and cancellation can happen at those points.
+type scheduler struct {
 	schedule  *schedule
 	actors    []*actor
 	current   *actor
 	cancelled bool
 }
 
-// actor is a coroutine; idle, when set, says that it would do nothing.
+// actor is a coroutine. idle, if not nil, reports whether the actor is blocked.
 type actor struct {
 	resume func() (struct{}, bool)
 	stop   func()
@@ -62,7 +60,7 @@ type actor struct {
 	ended  bool
 }
 
-func (s *stage) act(idle func() bool, f func()) {
+func (s *scheduler) spawn(idle func() bool, f func()) {
 	a := &actor{idle: idle}
 	a.resume, a.stop = iter.Pull(func(yield func(struct{}) bool) {
 		a.yield = yield
@@ -72,105 +70,105 @@ func (s *stage) act(idle func() bool, f func()) {
 	s.actors = append(s.actors, a)
 }
 
-// actLoop runs a loop of the driver. The result says whether it has ended.
-func (s *stage) actLoop(d *Driver, l *loop) *bool {
+// spawnLoop runs a loop of the driver as an actor. The returned flag is set when the loop has exited.
+func (s *scheduler) spawnLoop(d *Driver, l *loop) *bool {
 	busy, ended := false, false
-	s.act(func() bool { return !busy && len(l.queue) == 0 && !d.aborted.Load() }, func() {
+	s.spawn(func() bool { return !busy && len(l.queue) == 0 && !d.aborted.Load() }, func() {
 		for !d.aborted.Load() {
 			busy = true
-			l.round(nil)
+			l.runQueue(nil)
 			busy = false
-			s.pause()
+			s.yield()
 		}
 		ended = true
 	})
 	return &ended
 }
 
-// pause lets others go first.
-func (s *stage) pause() {
+// yield returns control to the scheduler, which may run another actor.
+func (s *scheduler) yield() {
 	if s.current != nil {
 		s.current.yield(struct{}{})
 	}
 }
 
-// play lets the actors take turns until none can go on.
-func (s *stage) play() {
+// run resumes actors in the order of the schedule until all are blocked or finished.
+func (s *scheduler) run() {
 	for {
-		var able []*actor
+		var runnable []*actor
 		for _, a := range s.actors {
 			if !a.ended && (a.idle == nil || !a.idle()) {
-				able = append(able, a)
+				runnable = append(runnable, a)
 			}
 		}
-		if len(able) == 0 {
+		if len(runnable) == 0 {
 			return
 		}
-		s.current = able[s.schedule.choose(len(able))]
+		s.current = runnable[s.schedule.choose(len(runnable))]
 		s.current.resume()
 		s.current = nil
 	}
 }
 
-// signal is a waiter, and the context of a caller.
-type signal struct {
-	stage          *stage
+// fakeWaiter is both a [Waiter] and the caller's context, so that the scheduler controls wake-ups and cancellation.
+type fakeWaiter struct {
+	sched          *scheduler
 	waiting, ready bool
 }
 
-func (w *signal) Wait(ctx context.Context) {
+func (w *fakeWaiter) Wait(ctx context.Context) {
 	w.waiting = true
-	for !w.ready && (ctx == context.Background() || !w.stage.cancelled) {
-		w.stage.pause()
+	for !w.ready && (ctx == context.Background() || !w.sched.cancelled) {
+		w.sched.yield()
 	}
 	w.waiting, w.ready = false, false
 }
 
-func (w *signal) Wake() { w.ready = true }
+func (w *fakeWaiter) Wake() { w.ready = true }
 
-// stuck reports whether the goroutine that waits here has no reason to go on.
-func (w *signal) stuck(cancellable bool) bool {
-	return w.waiting && !w.ready && (!cancellable || !w.stage.cancelled)
+// blocked reports whether the actor is in Wait and has been neither woken nor cancelled.
+func (w *fakeWaiter) blocked(cancellable bool) bool {
+	return w.waiting && !w.ready && (!cancellable || !w.sched.cancelled)
 }
 
-func (w *signal) Deadline() (time.Time, bool) { return time.Time{}, false }
-func (w *signal) Done() <-chan struct{}       { return nil }
-func (w *signal) Value(any) any               { return nil }
+func (w *fakeWaiter) Deadline() (time.Time, bool) { return time.Time{}, false }
+func (w *fakeWaiter) Done() <-chan struct{}       { return nil }
+func (w *fakeWaiter) Value(any) any               { return nil }
 
-func (w *signal) Err() error {
-	w.stage.pause()
-	if w.stage.cancelled {
+func (w *fakeWaiter) Err() error {
+	w.sched.yield()
+	if w.sched.cancelled {
 		return context.Canceled
 	}
 	return nil
 }
 
-// pausing is a toy that lets others go first in the middle of its steps.
-type pausing struct {
-	toy
-	stage *stage
-	got   []uint32
-	told  int
+// yieldingMachine is a fakeMachine that yields to the scheduler before and after each step.
+type yieldingMachine struct {
+	fakeMachine
+	sched     *scheduler
+	replyGens []uint32
+	cancels   int
 }
 
-func (m *pausing) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
-	m.stage.pause()
+func (m *yieldingMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+	m.sched.yield()
 	if m.Done() {
 		panic("stepped after its end")
 	}
 	if ev.Kind == ports.EventReply {
-		m.got = append(m.got, ev.Tok.Gen)
+		m.replyGens = append(m.replyGens, ev.Tok.Gen)
 	}
 	if ev.Kind == ports.EventCancel {
-		m.told++
+		m.cancels++
 	}
-	m.toy.Step(env, ev, out)
-	m.stage.pause()
+	m.fakeMachine.Step(env, ev, out)
+	m.sched.yield()
 }
 
-// TestInterleavings plays every order of two replies, a duplicate and one more thing
-// against an operation that answers after the first reply and is handed over.
-func TestInterleavings(t *testing.T) {
+// The operation returns after the first of two replies, and moves to the background. The test runs every interleaving
+// of the replies, a duplicate reply, and optionally a cancellation or Close.
+func TestHandOverIsSafeInAllInterleavings(t *testing.T) {
 	for _, tc := range []struct {
 		name          string
 		cancel, close bool
@@ -191,52 +189,52 @@ func TestInterleavings(t *testing.T) {
 }
 
 func interleave(t *testing.T, s *schedule, cancel, closing bool) {
-	st := &stage{schedule: s}
-	f := &fake{Timers: &clock{time.Now()}}
-	wait, closer := &signal{stage: st}, &signal{stage: st}
-	waiters := []*signal{closer, wait}
+	st := &scheduler{schedule: s}
+	f := &fakePorts{Timers: &clock{time.Now()}}
+	wait, closer := &fakeWaiter{sched: st}, &fakeWaiter{sched: st}
+	waiters := []*fakeWaiter{closer, wait}
 	d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f, Seed: 1, LetPanic: true, Host: Host{
 		NewWaiter: func() Waiter { w := waiters[0]; waiters = waiters[1:]; return w },
 	}}, tables.New())
-	pool := NewPool[pausing](d, key.Codec{})
+	pool := NewPool[yieldingMachine](d, key.Codec{})
 	op := pool.Op()
-	op.Machine = pausing{toy: toy{want: 2, answerAt: 1}, stage: st}
+	op.Machine = yieldingMachine{fakeMachine: fakeMachine{want: 2, answerAt: 1}, sched: st}
 	m := &op.Machine
 	var err error
-	st.act(func() bool { return wait.stuck(true) }, func() {
+	st.spawn(func() bool { return wait.blocked(true) }, func() {
 		err = op.Run(wait)
 		op.Release()
 	})
 	for i := range 2 {
-		st.act(func() bool { return len(f.held) < 2 }, func() { f.held[i].reply() })
+		st.spawn(func() bool { return len(f.held) < 2 }, func() { f.held[i].reply() })
 	}
-	st.act(func() bool { return len(f.held) < 2 }, func() { f.held[0].reply() })
-	ended := st.actLoop(d, d.loopFor(op.op.id))
+	st.spawn(func() bool { return len(f.held) < 2 }, func() { f.held[0].reply() })
+	ended := st.spawnLoop(d, d.loopFor(op.op.id))
 	if cancel {
-		st.act(nil, func() { st.cancelled = true })
+		st.spawn(nil, func() { st.cancelled = true })
 	}
-	if closing { // as Close does when its context is over
-		st.act(func() bool { return d.aborted.Load() && !*ended }, func() {
+	if closing { // imitates Close after its context is done
+		st.spawn(func() bool { return d.aborted.Load() && !*ended }, func() {
 			d.closing.Store(true)
 			d.aborted.Store(true)
-			st.pause()
+			st.yield()
 			d.abandon(true)
 		})
 	}
-	st.play()
-	d.aborted.Store(true) // ends the loop
+	st.run()
+	d.aborted.Store(true) // stops the loop
 	for _, a := range st.actors {
 		a.stop()
 	}
 
-	require.Zero(t, d.live.Load(), "operations are left")
-	if m.told > 1 || len(m.got) > 3 {
-		t.Errorf("told %d times, %d replies", m.told, len(m.got))
+	require.Zero(t, d.activeOps.Load(), "operations are left")
+	if m.cancels > 1 || len(m.replyGens) > 3 {
+		t.Errorf("cancelled %d times, %d replies", m.cancels, len(m.replyGens))
 	}
 	switch {
 	case errors.Is(err, ErrClosed):
 		require.True(t, closing)
-		require.Equal(t, len(m.seen) == 0, len(pool.free) == 1, "what was begun is not used again")
+		require.Equal(t, len(m.seen) == 0, len(pool.free) == 1, "a started operation is not reused")
 	case m.cancelled:
 		require.True(t, cancel)
 		require.Len(t, pool.free, 1)
@@ -245,11 +243,11 @@ func interleave(t *testing.T, s *schedule, cancel, closing bool) {
 		require.Empty(t, pool.free)
 	default:
 		require.NoError(t, err)
-		require.Equal(t, 2, m.replies, "no answer was lost")
+		require.Equal(t, 2, m.replies, "no reply was lost")
 		require.Len(t, pool.free, 1)
 	}
 	for _, r := range f.held {
-		r.reply() // late
+		r.reply() // a late reply must be dropped
 	}
 	require.Empty(t, op.op.events)
 }

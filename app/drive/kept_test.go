@@ -11,37 +11,36 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lasting answers at once, and lives until it is cancelled.
-type lasting struct {
-	ended func()
-	done  bool
+// keptMachine returns to its caller at once, and runs until it is cancelled.
+type keptMachine struct {
+	onCancel func()
+	done     bool
 }
 
-func (l *lasting) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (l *keptMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	switch ev.Kind {
 	case ports.EventStart:
 		out.Arm(env.Token(), ports.Never, "")
 		out.Answer()
 	case ports.EventCancel:
 		l.done = true
-		l.ended()
+		l.onCancel()
 	default:
 	}
 }
 
-func (l *lasting) Done() bool           { return l.done }
-func (l *lasting) Fingerprint(*sm.Hash) {}
-func (l *lasting) String() string       { return "lasting" }
+func (l *keptMachine) Done() bool           { return l.done }
+func (l *keptMachine) Fingerprint(*sm.Hash) {}
+func (l *keptMachine) String() string       { return "lasting" }
 
-// TestKeptOperations: what is kept lives until it is ended, and not longer than the driver.
-func TestKeptOperations(t *testing.T) {
+func TestKeptOperationRunsUntilEndOrClose(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := start(nil)
-		pool := NewPool[lasting](d, key.Codec{})
+		d, _ := startDriver(nil)
+		pool := NewPool[keptMachine](d, key.Codec{})
 		var ended []int
 		keep := func(n int) Kept {
 			o := pool.Op()
-			o.Machine.ended = func() { ended = append(ended, n) }
+			o.Machine.onCancel = func() { ended = append(ended, n) }
 			require.NoError(t, o.Run(t.Context()))
 			return o.Keep()
 		}
@@ -49,8 +48,8 @@ func TestKeptOperations(t *testing.T) {
 		first.End()
 		synctest.Wait()
 		require.Equal(t, []int{1}, ended)
-		second := keep(2) // in the same operation
-		first.End()       // which is none of its business any more
+		second := keep(2) // reuses the operation
+		first.End()       // the stale handle must not cancel it
 		synctest.Wait()
 		require.Equal(t, []int{1}, ended)
 		second.End()
@@ -58,7 +57,7 @@ func TestKeptOperations(t *testing.T) {
 		synctest.Wait()
 		require.Equal(t, []int{1, 2}, ended)
 		keep(3)
-		finish(t, d) // ends what is kept
+		closeDriver(t, d) // Close cancels kept operations
 		require.Equal(t, []int{1, 2, 3}, ended)
 		Kept{}.End()
 	})

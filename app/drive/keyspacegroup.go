@@ -6,11 +6,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// AdmitTimestamp reports whether the timestamp of an event may be used, and turns the event into a refusal if not.
-// Only those of keyspace group 0 may. The allocator of another group can be ahead of that one, against which a store
-// checks the timestamps of lock resolution: it ends its process for one that is ahead (tikv:
-// components/concurrency_manager: double_check; PD: server/forward.go). The check is made for each timestamp, since a
-// keyspace can be moved to another group at any time.
+// AdmitTimestamp reports whether the timestamp of an event may be used. If not, it replaces the event with an error
+// event.
+//
+// Only timestamps of keyspace group 0 may be used. A store checks the timestamps of lock resolution against the
+// allocator of group 0, and exits if a timestamp is ahead of it, as those of another group can be (tikv:
+// components/concurrency_manager: double_check; PD: server/forward.go). Every timestamp is checked, because a keyspace
+// can be moved to another group at any time.
 func AdmitTimestamp(ev *ports.Event) bool {
 	if ev.KeyspaceGroup == 0 {
 		return true

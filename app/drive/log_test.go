@@ -5,7 +5,7 @@ import (
 	"sync"
 )
 
-// sharedLog is a log that a test reads while the loops of a driver write to it.
+// sharedLog is a buffer that a test can read while the driver's loops log to it.
 type sharedLog struct {
 	mu   sync.Mutex
 	text strings.Builder

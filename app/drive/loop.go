@@ -2,8 +2,8 @@ package drive
 
 import "sync"
 
-// loop steps hosted operations, one after the other. In production it is a goroutine; on a direct host the caller that
-// adds to an idle loop runs it.
+// loop steps background operations one at a time. In production it has its own goroutine. On a direct host, it is run
+// by the caller that adds an operation to an idle loop.
 type loop struct {
 	driver *Driver
 	direct bool
@@ -11,7 +11,7 @@ type loop struct {
 
 	mu    sync.Mutex
 	queue []*operation
-	// running is used by direct loops: what is added meanwhile waits for its turn.
+	// running is set while a direct loop processes its queue. An operation that is added meanwhile is only queued.
 	running bool
 }
 
@@ -28,7 +28,7 @@ func (l *loop) add(o *operation) {
 	l.mu.Unlock()
 	switch {
 	case run:
-		l.round(nil)
+		l.runQueue(nil)
 	case !l.direct:
 		l.signal()
 	}
@@ -41,9 +41,8 @@ func (l *loop) signal() {
 	}
 }
 
-// run is the goroutine. It ends after the driver has been aborted. Code that calls
-// runtime.Goexit on it, as the FailNow of a test does in an observer, ends the driver:
-// what the loop was about to step is lost.
+// run is the loop's goroutine. It exits after the driver has been aborted. A call of runtime.Goexit on it, for example
+// by t.FailNow in an observer, aborts the driver, because the operations that the loop had dequeued are lost.
 func (l *loop) run(done *sync.WaitGroup) {
 	defer done.Done()
 	defer func() {
@@ -53,30 +52,31 @@ func (l *loop) run(done *sync.WaitGroup) {
 	}()
 	var spare []*operation
 	for range l.wake {
-		spare = l.round(spare)
+		spare = l.runQueue(spare)
 		if l.driver.aborted.Load() {
 			return
 		}
 	}
 }
 
-// round visits operations until the queue is empty; spare is memory to use.
-func (l *loop) round(spare []*operation) []*operation {
+// runQueue steps the queued operations until the queue is empty. It reuses spare as a buffer, and returns a buffer for
+// the next call.
+func (l *loop) runQueue(spare []*operation) []*operation {
 	for {
 		l.mu.Lock()
-		visits := l.queue
+		batch := l.queue
 		l.queue = spare[:0]
-		l.running = l.direct && len(visits) > 0
+		l.running = l.direct && len(batch) > 0
 		l.mu.Unlock()
-		if len(visits) == 0 {
-			return visits
+		if len(batch) == 0 {
+			return batch
 		}
-		for i, o := range visits {
-			visits[i] = nil
+		for i, o := range batch {
+			batch[i] = nil
 			if !l.driver.aborted.Load() {
-				o.turn()
+				o.stepHosted()
 			}
 		}
-		spare = visits
+		spare = batch
 	}
 }

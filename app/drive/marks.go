@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// sweepInterval separates two sweeps of the tables.
+// sweepInterval is the period of EventSweep, on which the tables evict expired entries.
 const sweepInterval = time.Second
 
 const (
@@ -17,17 +17,16 @@ const (
 	pageSlots = pageWords * 64
 )
 
-type markPage [pageWords]atomic.Uint64
+type accessPage [pageWords]atomic.Uint64
 
-// marks notes which entries of the region table were used: one bit for each slot.
-// Setting a bit that is set costs a load. Pages are added and never moved, so that
-// no bit is lost.
-type marks struct {
-	pages atomic.Pointer[[]*markPage]
-	mu    sync.Mutex // growth
+// accessBits records which entries of the region cache were used, with one bit per slot. Setting a bit that is already
+// set costs only a load. Pages are appended and never moved, so that growing loses no bit.
+type accessBits struct {
+	pages atomic.Pointer[[]*accessPage]
+	mu    sync.Mutex // serializes grow
 }
 
-func (m *marks) set(slot uint32) {
+func (m *accessBits) set(slot uint32) {
 	pages := m.pages.Load()
 	page := int(slot / pageSlots)
 	if pages == nil || page >= len(*pages) {
@@ -40,23 +39,22 @@ func (m *marks) set(slot uint32) {
 	}
 }
 
-func (m *marks) grow(page int) *[]*markPage {
+func (m *accessBits) grow(page int) *[]*accessPage {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	var grown []*markPage
+	var grown []*accessPage
 	if old := m.pages.Load(); old != nil {
 		grown = append(grown, *old...)
 	}
 	for len(grown) <= page {
-		grown = append(grown, new(markPage))
+		grown = append(grown, new(accessPage))
 	}
 	m.pages.Store(&grown)
 	return &grown
 }
 
-// collect returns the marks since the last time and clears them; nil when nothing
-// was used.
-func (m *marks) collect() []uint64 {
+// collect returns and clears the bits that were set since the previous call. It returns nil if no bit is set.
+func (m *accessBits) collect() []uint64 {
 	pages := m.pages.Load()
 	if pages == nil {
 		return nil
@@ -76,39 +74,39 @@ func (m *marks) collect() []uint64 {
 	return bits
 }
 
-// marked is a region view that notes what is found in it.
-type marked struct {
-	view  sm.RegionView
-	marks *marks
+// trackingView is a view of the region cache that sets the access bit of every region that a lookup finds.
+type trackingView struct {
+	view     sm.RegionView
+	accessed *accessBits
 }
 
 // Find implements [sm.RegionView].
-func (v *marked) Find(key []byte, now ports.Instant) *sm.Region {
+func (v *trackingView) Find(key []byte, now ports.Instant) *sm.Region {
 	r := v.view.Find(key, now)
 	if r != nil {
-		v.marks.set(r.Slot)
+		v.accessed.set(r.Slot)
 	}
 	return r
 }
 
 // FindByEnd implements [sm.RegionView].
-func (v *marked) FindByEnd(end []byte, now ports.Instant) *sm.Region {
+func (v *trackingView) FindByEnd(end []byte, now ports.Instant) *sm.Region {
 	r := v.view.FindByEnd(end, now)
 	if r != nil {
-		v.marks.set(r.Slot)
+		v.accessed.set(r.Slot)
 	}
 	return r
 }
 
-// First returns the first regions of the view, without notes.
-func (v *marked) First(n int) []*sm.Region {
+// First returns the first n regions of the view. It sets no access bits.
+func (v *trackingView) First(n int) []*sm.Region {
 	if all, ok := v.view.(interface{ First(n int) []*sm.Region }); ok {
 		return all.First(n)
 	}
 	return nil
 }
 
-// sweeper is the machine that lets the tables sweep at intervals.
+// sweeper is the state machine that sends EventSweep to the tables every sweepInterval.
 //
 //	asleep ──Timer──▶ asleep
 type sweeper struct {
@@ -128,14 +126,14 @@ func (s *sweeper) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-// forward posts the sweep that is due.
-func (s *sweeper) forward(d *Driver) {
+// postSweep posts EventSweep with the access bits to all tables, if the timer has fired.
+func (s *sweeper) postSweep(d *Driver) {
 	if !s.due {
 		return
 	}
-	marks := d.marks.collect()
+	accessed := d.accessBits.collect()
 	for _, t := range d.tables.list {
-		t.op.Post(ports.Event{Kind: ports.EventSweep, Now: s.now, Marks: marks})
+		t.op.Post(ports.Event{Kind: ports.EventSweep, Now: s.now, Marks: accessed})
 	}
 }
 

@@ -8,22 +8,23 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Spending is what operations have cost.
+// Spending is the cost of one or more operations.
 type Spending struct {
-	// Network is the time that requests have taken, without that of the stores, Queued and Served.
+	// Network is the request latency outside the stores. Queued is the time that requests waited in the stores, Served
+	// their processing time there, and Paused the time spent in backoffs and other client-side waits.
 	Network, Queued, Served, Paused time.Duration
-	// Pauses add up to Paused.
+	// Pauses breaks Paused down by cause.
 	Pauses Pauses
-	// Retries are requests that had to be repeated, Locks those of other transactions that were met, and Resolved the
-	// ones among them that are gone. Replicas are the peers of regions that were asked.
+	// Retries counts the requests that had to be repeated. Locks counts the locks of other transactions that were met, and
+	// Resolved those that were resolved. Replicas counts the distinct peers that requests were sent to.
 	Requests, Retries, Locks, Resolved, Replicas int
-	// OtherZone has the bytes of Sent and Received that were exchanged with stores of other zones.
+	// OtherZone is the number of bytes in Sent and Received that were exchanged with stores in other zones.
 	Sent, Received, OtherZone int64
-	// Units are request units of a resource group.
+	// Units is the number of request units charged to the resource group.
 	Units float64
 }
 
-// Add adds other expenses.
+// Add adds o to s.
 func (s *Spending) Add(o *Spending) {
 	s.Network += o.Network
 	s.Queued += o.Queued
@@ -41,13 +42,14 @@ func (s *Spending) Add(o *Spending) {
 	s.Units += o.Units
 }
 
-// Meter adds up what is spent for one call. Safe for concurrent use.
+// Meter accumulates the cost of one call. It is safe for concurrent use.
 type Meter struct {
 	mu  sync.Mutex
 	sum Spending
-	// asked are the peers to which the last requests went. The attempts for one region follow each other closely.
-	asked [32]peer
-	next  int
+	// recentPeers is a ring buffer of the peers that received the latest requests. A small buffer suffices because the
+	// attempts for one region follow each other closely.
+	recentPeers [32]peer
+	next        int
 }
 
 // peer is a region's peer on a store.
@@ -56,33 +58,33 @@ type peer struct {
 	store  ports.StoreID
 }
 
-// meet reports whether a peer was not asked before.
-func (m *Meter) meet(p peer) bool {
+// recordPeer adds p to recentPeers and reports whether it was new.
+func (m *Meter) recordPeer(p peer) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if slices.Contains(m.asked[:], p) {
+	if slices.Contains(m.recentPeers[:], p) {
 		return false
 	}
-	m.asked[m.next] = p
-	m.next = (m.next + 1) % len(m.asked)
+	m.recentPeers[m.next] = p
+	m.next = (m.next + 1) % len(m.recentPeers)
 	return true
 }
 
-// Add adds what was spent.
+// Add adds s to the total.
 func (m *Meter) Add(s Spending) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.sum.Add(&s)
 }
 
-// Read returns what was spent until now.
+// Read returns the total cost so far.
 func (m *Meter) Read() Spending {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return m.sum
 }
 
-// Take returns what was spent since it was called last.
+// Take returns the total cost and resets it to zero.
 func (m *Meter) Take() Spending {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -91,18 +93,18 @@ func (m *Meter) Take() Spending {
 	return sum
 }
 
-// MeterKey is the key under which a context has the [Meter] of its call, if [Driver.UseMeters] was called before.
+// MeterKey is the context key for a call's [Meter]. It is ignored until [Driver.UseMeters] has been called.
 type MeterKey struct{}
 
-// UseMeters lets operations look for meters from now on.
+// UseMeters makes operations look for a [Meter] in their context from now on.
 func (d *Driver) UseMeters() {
 	if !d.metered.Load() {
 		d.metered.Store(true)
 	}
 }
 
-// request adds a request that has ended.
-func (m *Meter) request(r *ports.RequestEnd) {
+// addRequest adds the cost of a finished request.
+func (m *Meter) addRequest(r *ports.RequestEnd) {
 	waited := r.Expense.Queued + r.Expense.Locked
 	s := Spending{
 		Network: max(r.Attempt.Elapsed-waited-r.Expense.Served, 0), Queued: waited, Served: r.Expense.Served,
@@ -114,7 +116,7 @@ func (m *Meter) request(r *ports.RequestEnd) {
 	if r.Attempt.Fault != ports.FaultNone || r.Attempt.Cause != ports.CauseNone {
 		s.Retries = 1
 	}
-	if m.meet(peer{r.Attempt.Region, r.Attempt.Store}) {
+	if m.recordPeer(peer{r.Attempt.Region, r.Attempt.Store}) {
 		s.Replicas = 1
 	}
 	m.Add(s)

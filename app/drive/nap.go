@@ -7,17 +7,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Nap is a wait on the host's clock that another goroutine can end. It is used once.
+// Nap is a sleep on the host's clock that another goroutine can interrupt. A Nap cannot be reused.
 type Nap struct {
 	mu    sync.Mutex
 	woken bool
-	// op sleeps, and is woken by a cancel with a token of its present life.
+	// op is the sleeping operation. Wake posts EventCancel to it with tok, so that a later reuse of op ignores the event.
 	op  *operation
 	tok ports.Tok
 }
 
-// Nap waits until an instant, until ctx is done, until n is woken, also when that was before, or until Drain or Close
-// of the driver. It reports whether n was woken by then.
+// Nap sleeps until the given time, until ctx is done, until n is woken, or until Drain or Close is called. It returns
+// at once if n was already woken. It reports whether n has been woken.
 func (d *Driver) Nap(ctx context.Context, n *Nap, until ports.Instant) bool {
 	op := d.sleeps.Op()
 	defer op.Release()
@@ -26,14 +26,14 @@ func (d *Driver) Nap(ctx context.Context, n *Nap, until ports.Instant) bool {
 	n.op = &op.op
 	n.mu.Unlock()
 	op.Endable()
-	_ = op.Run(ctx) // a closed driver ends the nap
+	_ = op.Run(ctx) // the sleep ends early if the driver is closed
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.op = nil
 	return n.woken
 }
 
-// Wake ends the nap. It does not wait.
+// Wake interrupts the sleep. It does not block.
 func (n *Nap) Wake() {
 	n.mu.Lock()
 	defer n.mu.Unlock()
@@ -43,8 +43,8 @@ func (n *Nap) Wake() {
 	}
 }
 
-// begin returns whether the nap is over before it has begun.
-func (n *Nap) begin(tok ports.Tok) bool {
+// register stores the token of the sleep and reports whether Wake was already called.
+func (n *Nap) register(tok ports.Tok) bool {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.tok = tok

@@ -11,11 +11,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestNaps: a nap ends when it is woken, at its instant, with its context, and when the driver is drained, also if it
-// begins after that.
-func TestNaps(t *testing.T) {
+// A Nap ends when it is woken, when its time is up, when its context is done, and when Drain is or has been called.
+func TestNapEndsOnWakeTimeoutOrDrain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := start(nil)
+		d, _ := startDriver(nil)
 		nap := func(ctx context.Context, n *Nap, length time.Duration) (woken bool, took time.Duration) {
 			began := time.Now()
 			until := ports.Never
@@ -44,6 +43,6 @@ func TestNaps(t *testing.T) {
 			require.False(t, woken)
 			require.Equal(t, left, took)
 		}
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }

@@ -10,89 +10,90 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Hooks receive what operations do. They must not panic.
+// Hooks receives the events of operations. Its methods must not panic.
 type Hooks interface {
 	ports.RequestHook
 	ports.LockHook
 	ports.PauseHook
 	ports.BackgroundHook
-	// OnHosted is called when a loop has ended an operation for which no call waits. trouble is the failure that its
-	// machine met after it had answered, nil if there was none.
+	// OnHosted is called when a background operation finishes. trouble is the failure that occurred after the operation
+	// had returned its result, or nil.
 	OnHosted(ctx context.Context, job string, elapsed time.Duration, trouble *sm.Failure)
-	// OnBroken is called when a machine has broken an invariant.
+	// OnBroken is called when a state machine has violated an invariant.
 	OnBroken(ctx context.Context, err *BrokenError)
 }
 
-// observation is what an operation reports to the observer, the hooks and the meter of its call.
+// observation is the state that an operation needs to report to the observer, the hooks and the call's meter.
 type observation struct {
-	// watched: an observer, a hook or a meter receives reports.
-	watched bool
-	// ctx is that of the call.
+	// observed is set if there is an observer, a hook or a meter to report to.
+	observed bool
+	// ctx is the call's context.
 	ctx   context.Context
 	meter *Meter
-	// parted: the call does not wait for the operation any more.
-	parted bool
-	// open are the requests, questions and pauses that have not ended.
-	open []flight
-	// since is when the operation has come to a loop.
-	since ports.Instant
+	// detached is set once the caller no longer waits for the operation.
+	detached bool
+	// inFlight has the requests, PD queries and backoffs that have not finished.
+	inFlight []activity
+	// hostedAt is the time at which the operation moved to a background loop.
+	hostedAt ports.Instant
 }
 
-// flight is a request, a question to PD or a pause that has not ended.
-type flight struct {
-	gen  uint32
-	kind flightKind
-	at   ports.Instant
+// activity is an unfinished request, PD query or backoff.
+type activity struct {
+	gen       uint32
+	kind      activityKind
+	startedAt ports.Instant
 
 	verb   ports.Verb
 	store  ports.StoreID
 	region ports.RegionID
 	txn    ports.Timestamp
-	// otherZone: the store is in another zone than the client.
+	// otherZone is set if the store is not in the client's zone.
 	otherZone bool
-	// until is when the request times out.
-	until ports.Instant
-	ctx   context.Context
+	// deadline is the time at which the request times out.
+	deadline ports.Instant
+	ctx      context.Context
 
-	// reason belongs to a pause, and holder to one for the lock of that transaction.
+	// reason is the reason for a backoff. If the backoff waits for a lock, holder is the start_ts of the lock's
+	// transaction.
 	reason string
 	holder ports.Timestamp
 }
 
-type flightKind uint8
+type activityKind uint8
 
 const (
-	requestFlight flightKind = iota
-	queryFlight
-	pauseFlight
+	requestActivity activityKind = iota
+	queryActivity
+	backoffActivity
 )
 
-// observe prepares the reports of an operation that works for a call with this context.
-func (o *operation) observe(ctx context.Context) {
+// startObserving sets up reporting for the call with the context ctx.
+func (o *operation) startObserving(ctx context.Context) {
 	cfg := &o.driver.cfg
 	if o.driver.metered.Load() {
 		o.meter, _ = ctx.Value(MeterKey{}).(*Meter)
 	}
-	o.watched = o.meter != nil || cfg.Observer != nil || cfg.Hooks != nil
-	o.env.NoteLocks, o.parted = o.watched, false
-	if o.watched {
+	o.observed = o.meter != nil || cfg.Observer != nil || cfg.Hooks != nil
+	o.env.NoteLocks, o.detached = o.observed, false
+	if o.observed {
 		o.ctx = ctx
 	}
 }
 
-// sent notes a request that is about to be submitted.
-func (o *operation) sent(e *sm.Effect) {
-	l := flight{
-		gen: e.Tok.Gen, verb: e.Request.Verb(), store: e.To.Store, region: e.Header.Region.ID, at: o.now, until: e.At,
-		ctx: o.ctx, otherZone: o.otherZone(e.To.Store) || o.otherZone(e.Header.Via.Store),
+// onSend records a request that is about to be sent.
+func (o *operation) onSend(e *sm.Effect) {
+	act := activity{
+		gen: e.Tok.Gen, verb: e.Request.Verb(), store: e.To.Store, region: e.Header.Region.ID, startedAt: o.now,
+		deadline: e.At, ctx: o.ctx, otherZone: o.otherZone(e.To.Store) || o.otherZone(e.Header.Via.Store),
 	}
 	if h := o.driver.cfg.Hooks; h != nil {
-		l.txn = ports.TxnOf(e.Request)
-		l.ctx = h.OnRequestStart(o.ctx, ports.RequestStart{
-			Verb: l.verb, Store: l.store, Region: l.region, Txn: l.txn, Cleanup: o.parted,
+		act.txn = ports.TxnOf(e.Request)
+		act.ctx = h.OnRequestStart(o.ctx, ports.RequestStart{
+			Verb: act.verb, Store: act.store, Region: act.region, Txn: act.txn, Cleanup: o.detached,
 		})
 	}
-	o.open = append(o.open, l)
+	o.inFlight = append(o.inFlight, act)
 }
 
 // otherZone reports whether a store is known to be in another zone than the client.
@@ -111,26 +112,26 @@ func (o *operation) otherZone(id ports.StoreID) bool {
 	return false
 }
 
-// queried notes a question to PD.
-func (o *operation) queried(e *sm.Effect) {
-	o.open = append(o.open, flight{gen: e.Tok.Gen, kind: queryFlight, at: o.now})
+// onQuery records the start of a PD query.
+func (o *operation) onQuery(e *sm.Effect) {
+	o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: queryActivity, startedAt: o.now})
 }
 
-// paused notes a pause.
-func (o *operation) paused(e *sm.Effect) {
+// onBackoffStart records the start of a backoff.
+func (o *operation) onBackoffStart(e *sm.Effect) {
 	if observer := o.driver.cfg.Observer; observer != nil {
 		observer.OnBackoff(e.Pause, e.At.Sub(o.now))
 	}
-	l := flight{gen: e.Tok.Gen, kind: pauseFlight, at: o.now, reason: e.Pause}
+	act := activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: e.Pause}
 	if e.Pause == backoff.TxnLock.String() || e.Pause == backoff.TxnLockFast.String() {
-		l.holder = o.env.TakeHolder()
+		act.holder = o.env.TakeHolder()
 	}
-	o.open = append(o.open, l)
+	o.inFlight = append(o.inFlight, act)
 }
 
-// metLocks reports the locks that the machine has met in its last step, without those for which it pauses: they are
-// reported when the pause has ended.
-func (o *operation) metLocks() {
+// reportLocks reports the locks that the state machine met in its last step. Locks that cause a backoff are reported to
+// the hooks when the backoff ends.
+func (o *operation) reportLocks() {
 	if o.meter != nil {
 		s := Spending{Locks: len(o.env.Locks)}
 		for _, l := range o.env.Locks {
@@ -149,25 +150,25 @@ func (o *operation) metLocks() {
 	}
 }
 
-// landed reports what an event ends. A second answer finds no flight.
-func (o *operation) landed(ev *ports.Event) {
+// finishActivity reports the request, PD query or backoff that ev completes. It ignores duplicate responses.
+func (o *operation) finishActivity(ev *ports.Event) {
 	switch ev.Kind {
 	case ports.EventReply, ports.EventLost, ports.EventUnsent, ports.EventPlaced, ports.EventRefused, ports.EventTimer,
 		ports.EventTell:
-	default: // its token may be that of a request by chance
+	default: // the token of another kind of event may match a request's by coincidence
 		return
 	}
-	i := slices.IndexFunc(o.open, func(l flight) bool { return l.gen == ev.Tok.Gen })
+	i := slices.IndexFunc(o.inFlight, func(act activity) bool { return act.gen == ev.Tok.Gen })
 	if i < 0 {
 		return
 	}
-	l := o.open[i]
-	last := len(o.open) - 1
-	o.open[i], o.open[last] = o.open[last], flight{}
-	o.open = o.open[:last]
-	switch l.kind {
-	case requestFlight:
-		r := ports.RequestEnd{Attempt: l.attempt(ev.Now, ev.Cause.Kind), OtherZone: l.otherZone}
+	act := o.inFlight[i]
+	last := len(o.inFlight) - 1
+	o.inFlight[i], o.inFlight[last] = o.inFlight[last], activity{}
+	o.inFlight = o.inFlight[:last]
+	switch act.kind {
+	case requestActivity:
+		r := ports.RequestEnd{Attempt: act.attempt(ev.Now, ev.Cause.Kind), OtherZone: act.otherZone}
 		if ev.Kind == ports.EventReply {
 			if fault := ports.FaultOf(ev.Reply); fault != nil {
 				r.Attempt.Fault = fault.Kind
@@ -176,43 +177,43 @@ func (o *operation) landed(ev *ports.Event) {
 				r.Expense = m.Expense()
 			}
 		}
-		o.requested(&l, &r)
-	case queryFlight:
-		o.loaded(&l, ev)
-	case pauseFlight:
-		o.rested(&l, ev.Now)
+		o.reportRequest(&act, &r)
+	case queryActivity:
+		o.reportRegionLoad(&act, ev)
+	case backoffActivity:
+		o.reportBackoff(&act, ev.Now)
 	}
 }
 
-func (l *flight) attempt(now ports.Instant, cause ports.CauseKind) ports.Attempt {
-	return ports.Attempt{Verb: l.verb, Store: l.store, Region: l.region, Cause: cause, Elapsed: now.Sub(l.at)}
+func (a *activity) attempt(now ports.Instant, cause ports.CauseKind) ports.Attempt {
+	return ports.Attempt{Verb: a.verb, Store: a.store, Region: a.region, Cause: cause, Elapsed: now.Sub(a.startedAt)}
 }
 
-// requested reports a request that has ended.
-func (o *operation) requested(l *flight, r *ports.RequestEnd) {
+// reportRequest reports a finished request.
+func (o *operation) reportRequest(act *activity, r *ports.RequestEnd) {
 	cfg := &o.driver.cfg
 	if cfg.Observer != nil {
 		a := r.Attempt
 		if r.Abandoned {
-			a.Cause = ports.CauseTimeout // observers know no other reason
+			a.Cause = ports.CauseTimeout // the Observer interface has no cause for abandoned requests
 		}
 		cfg.Observer.OnAttempt(a)
 	}
 	if cfg.Hooks != nil {
-		r.Txn = l.txn
-		cfg.Hooks.OnRequestEnd(l.ctx, *r)
+		r.Txn = act.txn
+		cfg.Hooks.OnRequestEnd(act.ctx, *r)
 	}
 	if o.meter != nil {
-		o.meter.request(r)
+		o.meter.addRequest(r)
 	}
 	if h := cfg.Hooks; h != nil && r.Expense.Locked > 0 {
 		h.OnLockMet(o.ctx, ports.LockMet{Waited: r.Expense.Locked})
 	}
 }
 
-// loaded reports regions that PD has returned.
-func (o *operation) loaded(l *flight, ev *ports.Event) {
-	cfg, elapsed := &o.driver.cfg, ev.Now.Sub(l.at)
+// reportRegionLoad reports the regions that a PD query has returned.
+func (o *operation) reportRegionLoad(act *activity, ev *ports.Event) {
+	cfg, elapsed := &o.driver.cfg, ev.Now.Sub(act.startedAt)
 	if len(ev.Regions) == 0 {
 		return
 	}
@@ -224,62 +225,63 @@ func (o *operation) loaded(l *flight, ev *ports.Event) {
 	}
 }
 
-// rested reports a pause that has ended.
-func (o *operation) rested(l *flight, now ports.Instant) {
-	elapsed := now.Sub(l.at)
+// reportBackoff reports a finished backoff.
+func (o *operation) reportBackoff(act *activity, now ports.Instant) {
+	elapsed := now.Sub(act.startedAt)
 	if o.meter != nil {
-		o.meter.Add(Pause(l.reason, elapsed))
+		o.meter.Add(Pause(act.reason, elapsed))
 	}
 	if h := o.driver.cfg.Hooks; h != nil {
-		h.OnPause(o.ctx, ports.Pause{Reason: l.reason, Elapsed: elapsed})
-		if l.holder != 0 {
-			h.OnLockMet(o.ctx, ports.LockMet{Holder: l.holder, Waited: elapsed})
+		h.OnPause(o.ctx, ports.Pause{Reason: act.reason, Elapsed: elapsed})
+		if act.holder != 0 {
+			h.OnLockMet(o.ctx, ports.LockMet{Holder: act.holder, Waited: elapsed})
 		}
 	}
 }
 
-// part ends what the call of an operation pays for, because it does not wait any longer. What goes on is counted until
-// now.
-func (o *operation) part() {
-	if o.parted = true; o.meter == nil {
+// detach stops charging the call's meter, because the caller no longer waits for the operation. Unfinished requests and
+// backoffs are charged up to now.
+func (o *operation) detach() {
+	if o.detached = true; o.meter == nil {
 		return
 	}
 	now := o.driver.cfg.Timers.Now()
-	for i := range o.open {
-		switch l := &o.open[i]; l.kind {
-		case requestFlight:
-			o.meter.Add(Spending{Requests: 1, Network: now.Sub(l.at)})
-		case pauseFlight:
-			o.meter.Add(Pause(l.reason, now.Sub(l.at)))
-		case queryFlight:
+	for i := range o.inFlight {
+		switch act := &o.inFlight[i]; act.kind {
+		case requestActivity:
+			o.meter.Add(Spending{Requests: 1, Network: now.Sub(act.startedAt)})
+		case backoffActivity:
+			o.meter.Add(Pause(act.reason, now.Sub(act.startedAt)))
+		case queryActivity:
 		}
 	}
 	o.meter = nil
 }
 
-// conclude reports what an operation leaves behind when it ends.
-func (o *operation) conclude(hosted bool) {
+// reportEnd reports the requests and backoffs that are unfinished when the operation ends. For a background operation
+// it also calls OnHosted.
+func (o *operation) reportEnd(hosted bool) {
 	now := max(o.now, o.driver.cfg.Timers.Now())
-	for i := range o.open {
-		switch l := &o.open[i]; l.kind {
-		case requestFlight:
-			r := ports.RequestEnd{Attempt: l.attempt(now, ports.CauseNone), Abandoned: now < l.until, OtherZone: l.otherZone}
+	for i := range o.inFlight {
+		switch a := &o.inFlight[i]; a.kind {
+		case requestActivity:
+			r := ports.RequestEnd{Attempt: a.attempt(now, ports.CauseNone), Abandoned: now < a.deadline, OtherZone: a.otherZone}
 			if !r.Abandoned {
 				r.Attempt.Cause = ports.CauseTimeout
 			}
-			o.requested(l, &r)
-		case pauseFlight:
-			o.rested(l, now)
-		case queryFlight:
+			o.reportRequest(a, &r)
+		case backoffActivity:
+			o.reportBackoff(a, now)
+		case queryActivity:
 		}
 	}
 	if h := o.driver.cfg.Hooks; h != nil && hosted && o.job != "" {
-		h.OnHosted(o.ctx, o.job, now.Sub(o.since), o.trouble())
+		h.OnHosted(o.ctx, o.job, now.Sub(o.hostedAt), o.lateFailure())
 	}
 }
 
-// forget removes references to the call that has ended.
-func (o *observation) forget() {
-	clear(o.open)
-	*o = observation{open: o.open[:0]}
+// resetObservation drops the references to the finished call.
+func (o *observation) resetObservation() {
+	clear(o.inFlight)
+	*o = observation{inFlight: o.inFlight[:0]}
 }

@@ -14,34 +14,36 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// notebook is an observer that writes down what it sees.
-type notebook struct {
+// recordingObserver is a [ports.Observer] that records each event as a line of text.
+type recordingObserver struct {
 	mu    sync.Mutex
 	lines []string
 }
 
-func (n *notebook) add(format string, args ...any) {
+func (n *recordingObserver) add(format string, args ...any) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	n.lines = append(n.lines, fmt.Sprintf(format, args...))
 }
 
-func (n *notebook) OnAttempt(a ports.Attempt) {
+func (n *recordingObserver) OnAttempt(a ports.Attempt) {
 	n.add("attempt store=%d region=%d fault=%d cause=%d %s", a.Store, a.Region, a.Fault, a.Cause, a.Elapsed)
 }
 
-func (n *notebook) OnBackoff(kind string, wait time.Duration) { n.add("backoff %s %v", kind, wait > 0) }
+func (n *recordingObserver) OnBackoff(kind string, wait time.Duration) {
+	n.add("backoff %s %v", kind, wait > 0)
+}
 
-func (n *notebook) OnRegionLoad(regions int, elapsed time.Duration) {
+func (n *recordingObserver) OnRegionLoad(regions int, elapsed time.Duration) {
 	n.add("load %d %s", regions, elapsed)
 }
 
-func (n *notebook) OnCommit(string, int, time.Duration) {}
+func (n *recordingObserver) OnCommit(string, int, time.Duration) {}
 
-func TestObserver(t *testing.T) {
+func TestObserverSeesEachAttemptOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		notes := &notebook{}
-		d, f := start(func(cfg *Config) { cfg.Observer = notes })
+		notes := &recordingObserver{}
+		d, f := startDriver(func(cfg *Config) { cfg.Observer = notes })
 		answers := []ports.Event{
 			{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseConnection}},
 			{Kind: ports.EventReply, Reply: &ports.RawGetReply{ReplyHeader: ports.ReplyHeader{
@@ -56,7 +58,7 @@ func TestObserver(t *testing.T) {
 				r.sink.Post(ev)
 			})
 		}
-		get(t, d, points(d), context.Background())
+		get(t, d, rawPool(d), context.Background())
 		require.Equal(t, []string{
 			"attempt store=1 region=2 fault=0 cause=2 1ms",
 			"attempt store=1 region=2 fault=6 cause=0 1ms",
@@ -65,16 +67,16 @@ func TestObserver(t *testing.T) {
 		require.Contains(t, notes.lines, "load 1 0s")
 		require.Contains(t, notes.lines, "backoff tikvServerBusy true")
 
-		// What an operation leaves behind is reported when it ends.
+		// A request that is still in flight is reported when the operation ends.
 		f.submit = func(request) {}
 		notes.lines = nil
-		op := toys(d).Op()
+		op := fakePool(d).Op()
 		op.Machine.init(1, 1)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		require.NoError(t, op.Run(ctx))
 		op.Release()
 		require.Equal(t, []string{"attempt store=1 region=0 fault=0 cause=1 1s"}, notes.lines)
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }

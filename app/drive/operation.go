@@ -11,20 +11,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// runner says where an operation's machine is stepped.
+// runner identifies the goroutine that steps an operation's state machine.
 type runner uint8
 
 const (
-	// unused: the operation has not begun or is finished; events that are posted to it are dropped.
+	// unused means that the operation has not started or has finished. Events posted to it are dropped.
 	unused runner = iota
-	// caller: the goroutine that called Run.
+	// caller is the goroutine that called Run.
 	caller
-	// hosted: a loop.
+	// hosted means that a background loop steps the operation.
 	hosted
 )
 
-// operation is a root machine with its mailbox. Everything but the mailbox belongs
-// to the runner, and goes over to the next one under the mailbox's lock.
+// operation is a root state machine with its mailbox. Only the current runner may access the fields outside the
+// mailbox. Ownership passes to the next runner under the mailbox's mutex.
 //
 //	unused ──run──▶ caller ──Release──▶ hosted ──Done──▶ unused
 //	  ▲               │ Done, broken, closed
@@ -35,75 +35,74 @@ type operation struct {
 	id      uint64
 	env     sm.Env
 	out     sm.Effects
-	// seen are the views that env holds.
-	seen *views
-	// now is the newest instant that the machine has seen.
+	// views is the snapshot of the tables that env currently uses.
+	views *views
+	// now is the latest time that the state machine has seen.
 	now ports.Instant
-	// due is the latest deadline of the effects since the operation was last idle.
-	due ports.Instant
-	// batch holds the events that were taken from the mailbox; those before next
-	// were stepped.
+	// latestDeadline is the latest deadline of all effects since the operation started.
+	latestDeadline ports.Instant
+	// batch holds the events taken from the mailbox. The events before index next have been processed.
 	batch []ports.Event
 	next  int
-	// entered: the operation counts as live, begun since it was last idle.
+	// entered is set while the operation is counted in Driver.activeOps.
 	entered, answered, cancelled, closed bool
-	// awaited: the machine has waited for a table ([sm.Effects.Await]).
-	awaited bool
-	// unseeded: the machine is a table that uses no random numbers.
+	// waitedForTable is set if the state machine has waited for a table with [sm.Effects.Await].
+	waitedForTable bool
+	// unseeded is set for a table that uses no random numbers.
 	unseeded bool
 
 	broken *BrokenError
 	waiter Waiter
 	loop   *loop
 	observation
-	// after, when set, runs between a step and its effects (tables publish there).
-	after func()
-	// owner takes the operation back when its machine is done; nil for tables.
+	// afterStep, if not nil, runs after each step and before its effects. Tables use it to publish their views.
+	afterStep func()
+	// owner recycles the operation when its state machine is done. It is nil for tables.
 	owner recycler
-	// job names what the operation does on a loop, for hooks; "" if that is not reported.
+	// job is the name under which hooks see the operation's background work. It is empty if that work is not reported.
 	job string
 
 	mailbox
 }
 
-// mailbox is what other goroutines may touch.
+// mailbox has the fields of an operation that other goroutines may access, under mu.
 type mailbox struct {
 	mu     sync.Mutex
 	runner runner
-	// events were posted and not yet taken, oldest first.
+	// events has the posted events that the runner has not taken yet, oldest first.
 	events []ports.Event
-	// waiting: the caller has found the mailbox empty and has to be woken by the next event.
+	// waiting is set if the caller found the mailbox empty. The next Post must wake the caller.
 	waiting bool
-	// waitsUntil is what due was when the caller began to wait.
-	waitsUntil ports.Instant
-	// queued: the operation is in the loop's queue, or is being stepped.
+	// waitDeadline is the operation's latestDeadline at the time when the caller started to wait.
+	waitDeadline ports.Instant
+	// queued is set while the operation is in its loop's queue or is being stepped by the loop.
 	queued bool
-	// past is the newest generation of the operation's previous uses.
-	past uint32
-	// kept: the operation lives until it is cancelled.
+	// staleGen is the last token generation of the operation's previous uses.
+	staleGen uint32
+	// kept is set if the operation runs until it is cancelled.
 	kept bool
 }
 
 type recycler interface{ recycle() }
 
-// prepare makes an operation for a machine; it is done once in its life.
-func (o *operation) prepare(d *Driver, machine sm.Machine, codec key.Codec) {
+// init binds a new operation to its state machine and registers it. It is not called again when the operation is
+// reused.
+func (o *operation) init(d *Driver, machine sm.Machine, codec key.Codec) {
 	o.driver, o.machine = d, machine
 	o.env.Codec, o.env.Knobs, o.env.Visitor = codec, &d.cfg.Knobs, d.cfg.Visitor
 	d.registry.add(o)
 	o.env.SetGen(firstGen(d.cfg.Seed, o.id))
 }
 
-// firstGen returns the generation after which the tokens of an operation begin: at most
-// 63 before the greatest one. Each operation thus passes the end of the generations early
-// in its life, in every test and simulated run, and not after days of service.
+// firstGen returns the initial token generation of an operation, which is at most 63 below math.MaxUint32. The counter
+// therefore wraps around early, in every test and simulation, instead of after days in production.
 func firstGen(seed, id uint64) uint32 {
 	r := sm.NewRand(seed ^ id<<32)
 	return math.MaxUint32 - uint32(r.Uint64()%64)
 }
 
-// Post implements [ports.Sink]. A late answer is dropped: here if the operation is finished or in use again, otherwise
-// by its machine.
+// Post implements [ports.Sink]. It drops a late response if the operation has finished or has been reused. The state
+// machine drops all other late responses.
 func (o *operation) Post(ev ports.Event) {
 	if ev.Now == 0 {
 		ev.Now = o.driver.cfg.Timers.Now()
@@ -129,29 +128,29 @@ func (o *operation) Post(ev ports.Event) {
 	}
 }
 
-// staleToken reports whether a token comes from a previous use of the operation. The machine would ignore such an
-// answer, but only after its caller was woken, and they are frequent: every commit arms a timer for its first
-// heartbeat, which cannot be disarmed and mostly fires when the operation is in use again. Tables are never reused. The
-// lock is held.
+// staleToken reports whether a token comes from a previous use of the operation. The state machine would ignore such an
+// event, but only after its caller was woken. These events are frequent: every commit arms a timer for its first
+// heartbeat, which cannot be stopped and usually fires after the operation has been reused. Tables are never reused.
+// o.mu must be held.
 func (o *operation) staleToken(tok ports.Tok) bool {
-	return o.owner != nil && int32(tok.Gen-o.past) <= 0
+	return o.owner != nil && int32(tok.Gen-o.staleGen) <= 0
 }
 
-// run begins the machine and steps it until it has answered.
+// run starts the state machine and steps it until it has a result for the caller.
 func (o *operation) run(ctx context.Context) error {
 	if err := o.driver.enter(); err != nil {
 		return err
 	}
 	o.entered = true
-	o.observe(ctx)
-	return o.guard(ctx, true)
+	o.startObserving(ctx)
+	return o.runGuarded(ctx, true)
 }
 
-// resume steps a machine that has answered in the middle of its work until it answers again. The machine gets another
-// EventStart, behind what was posted meanwhile, unless ctx has ended.
+// resume steps a state machine that has returned an intermediate result until it returns the next one. After the events
+// that were already taken from the mailbox, the machine gets another EventStart, or EventCancel if ctx is done.
 func (o *operation) resume(ctx context.Context) error {
 	o.answered = false
-	o.observe(ctx)
+	o.startObserving(ctx)
 	now := o.driver.cfg.Timers.Now()
 	if ctx.Err() != nil && !o.cancelled {
 		o.cancelled = true
@@ -159,12 +158,12 @@ func (o *operation) resume(ctx context.Context) error {
 	} else {
 		o.batch = append(o.batch, ports.Event{Kind: ports.EventStart, Now: now})
 	}
-	return o.guard(ctx, false)
+	return o.runGuarded(ctx, false)
 }
 
-// guard steps the machine until it has answered, after beginning it if it is new. It ends the operation if its caller
-// leaves by a panic or by runtime.Goexit.
-func (o *operation) guard(ctx context.Context, begin bool) error {
+// runGuarded steps the state machine until it has a result, and starts it first if begin is set. It finishes the
+// operation if a panic or runtime.Goexit unwinds the caller's goroutine.
+func (o *operation) runGuarded(ctx context.Context, begin bool) error {
 	returned := false
 	defer func() {
 		if !returned {
@@ -174,42 +173,45 @@ func (o *operation) guard(ctx context.Context, begin bool) error {
 	if begin {
 		o.begin(caller)
 	}
-	err := o.advance(ctx)
+	err := o.stepUntilResult(ctx)
 	returned = true
 	return err
 }
 
-// keep marks an operation that lives until it is cancelled, and returns a generation of its present life.
+// keep marks the operation as running until it is cancelled. It returns a token generation that is valid for the
+// current use.
 func (o *operation) keep() uint32 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.kept = true
-	return o.past + 1
+	return o.staleGen + 1
 }
 
-// hostKept begins an operation that is to be added to its loop, and returns a generation of its life.
+// hostKept starts a kept operation in the background. The caller must add it to its loop. It returns a token generation
+// that is valid for the current use.
 func (o *operation) hostKept(ctx context.Context) uint32 {
-	o.observe(ctx)
+	o.startObserving(ctx)
 	o.begin(hosted)
-	o.since = o.batch[0].Now
+	o.hostedAt = o.batch[0].Now
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.queued, o.kept = true, true
-	return o.past + 1
+	return o.staleGen + 1
 }
 
-// unwind ends an operation whose caller leaves run by a panic or by runtime.Goexit, and
-// may never call release: the program can recover, and Close must not wait for ever.
+// unwind finishes an operation after a panic or runtime.Goexit in run. The program may recover and never call release,
+// and Close must not wait for the operation forever.
 func (o *operation) unwind() {
 	o.closed = true
 	o.finish()
 }
 
-// advance steps the machine until it has answered, and waits for its events. After EventCancel, ctx is of no interest.
-func (o *operation) advance(ctx context.Context) error {
+// stepUntilResult steps the state machine and waits for events until the machine has a result. It ignores ctx once
+// EventCancel has been queued.
+func (o *operation) stepUntilResult(ctx context.Context) error {
 	for {
-		switch over, err := o.proceed(ctx); {
-		case over:
+		switch done, err := o.stepPosted(ctx); {
+		case done:
 			return err
 		case o.cancelled:
 			o.waiter.Wait(context.Background())
@@ -219,9 +221,9 @@ func (o *operation) advance(ctx context.Context) error {
 	}
 }
 
-// proceed steps the machine with what was posted. It returns false if the caller has to wait for more. When ctx has
-// ended, EventCancel comes behind what had been posted before.
-func (o *operation) proceed(ctx context.Context) (over bool, err error) {
+// stepPosted steps the state machine with the posted events. It returns false if the caller must wait for more. If ctx
+// is done, it queues EventCancel after the events that were already posted.
+func (o *operation) stepPosted(ctx context.Context) (done bool, err error) {
 	for {
 		for o.next < len(o.batch) {
 			o.step()
@@ -234,29 +236,29 @@ func (o *operation) proceed(ctx context.Context) (over bool, err error) {
 		}
 		if o.driver.aborted.Load() {
 			o.closed = true
-			return true, o.driver.refusal()
+			return true, o.driver.closedError()
 		}
 		switch posted := o.take(); {
 		case !o.cancelled && ctx.Err() != nil:
 			o.cancelled = true
 			o.batch = append(o.batch, ports.Event{Kind: ports.EventCancel, Now: o.driver.cfg.Timers.Now()})
-		case !posted && !o.driver.aborted.Load(): // set before the waiting callers are woken
+		case !posted && !o.driver.aborted.Load(): // aborted is set before waiting callers are woken, so check it again
 			return false, nil
 		}
 	}
 }
 
-// begin opens the mailbox and puts EventStart in front of everything. A kept operation is cancelled at once if Drain
-// has ended the others before.
+// begin opens the mailbox and queues EventStart as the first event. If Drain has already been called, a kept operation
+// is cancelled at once.
 func (o *operation) begin(by runner) {
 	if !o.unseeded {
 		o.env.Rand = sm.NewRand(o.driver.Draw())
 	}
-	o.batch = slices.Grow(o.batch[:0], 1)[:1] // events are cleared after their step
+	o.batch = slices.Grow(o.batch[:0], 1)[:1] // step clears each event, so the reused element is zero
 	o.batch[0].Kind, o.batch[0].Now = ports.EventStart, o.driver.cfg.Timers.Now()
 	o.next = 0
 	o.mu.Lock()
-	o.runner, o.past = by, o.env.Gen()
+	o.runner, o.staleGen = by, o.env.Gen()
 	kept := o.kept
 	o.mu.Unlock()
 	if kept && o.driver.draining.Load() {
@@ -264,22 +266,22 @@ func (o *operation) begin(by runner) {
 	}
 }
 
-// take moves what was posted into the batch, which must be stepped to its end. It
-// returns false when there is nothing: from then on a post wakes the caller.
+// take moves the posted events into batch, which must have been fully processed. It returns false if there are none;
+// the next Post then wakes the caller.
 func (o *operation) take() bool {
 	o.mu.Lock()
-	o.batch, o.events = o.events, o.batch[:0] // also if nothing came: the next event goes to memory that is in the cache
+	o.batch, o.events = o.events, o.batch[:0] // swap even if empty: the next event then reuses memory in the CPU cache
 	o.waiting = len(o.batch) == 0 && o.runner == caller
-	o.waitsUntil = o.due
+	o.waitDeadline = o.latestDeadline
 	o.mu.Unlock()
 	o.next = 0
 	return len(o.batch) > 0
 }
 
-// release gives the operation up for its caller.
+// release ends the caller's use of the operation. An unfinished state machine continues in the background.
 func (o *operation) release() {
 	switch {
-	case !o.entered && o.closed: // unwound
+	case !o.entered && o.closed: // unwind has already finished it
 	case !o.entered:
 		o.owner.recycle()
 	case o.broken == nil && !o.closed && !o.machine.Done():
@@ -289,17 +291,17 @@ func (o *operation) release() {
 	}
 }
 
-// handOver makes a loop the runner, with whatever was posted meanwhile.
+// handOver moves the operation and its pending events to a background loop.
 func (o *operation) handOver() {
-	o.part()
-	o.driver.progress()
-	o.loop, o.since = o.driver.loopFor(o.id), o.now
+	o.detach()
+	o.driver.recordProgress()
+	o.loop, o.hostedAt = o.driver.loopFor(o.id), o.now
 	if last := len(o.batch) - 1; o.next <= last && o.batch[last].Kind == ports.EventCancel {
 		o.batch[last] = ports.Event{}
-		o.batch = o.batch[:last] // the caller has its answer: nothing is left to cancel
+		o.batch = o.batch[:last] // the caller has its result, and the remaining work must not be cancelled
 	}
 	o.mu.Lock()
-	dropped := o.driver.aborted.Load() // set before Close looks for hosted operations
+	dropped := o.driver.aborted.Load() // Close sets aborted before it looks for background operations
 	if !dropped {
 		o.runner, o.waiting = hosted, false
 		o.queued = o.next < len(o.batch) || len(o.events) > 0
@@ -315,8 +317,8 @@ func (o *operation) handOver() {
 	}
 }
 
-// turn is a loop's visit: it steps what was posted before it came.
-func (o *operation) turn() {
+// stepHosted processes one batch of events on the loop, and requeues the operation if more have been posted.
+func (o *operation) stepHosted() {
 	if o.next == len(o.batch) {
 		o.take()
 	}
@@ -340,36 +342,36 @@ func (o *operation) turn() {
 	}
 }
 
-// finish closes the mailbox and gives the operation back. One whose machine did not
-// end by itself is never used again.
+// finish closes the mailbox and recycles the operation. An operation that was abandoned or has panicked is never
+// reused.
 func (o *operation) finish() {
 	o.mu.Lock()
 	onLoop := o.runner == hosted
 	o.runner, o.waiting, o.queued, o.kept = unused, false, false, false
-	left := o.events
+	pending := o.events
 	o.mu.Unlock()
-	drop(o.batch[o.next:])
-	drop(left)
-	o.batch, o.events, o.next = o.batch[:0], left[:0], 0
-	if o.awaited {
-		o.depart()
+	dropEvents(o.batch[o.next:])
+	dropEvents(pending)
+	o.batch, o.events, o.next = o.batch[:0], pending[:0], 0
+	if o.waitedForTable {
+		o.notifyDeparture()
 	}
-	// The functions that late failures are reported to may end the goroutine.
+	// Deferred, because the callbacks below may call runtime.Goexit.
 	defer o.retire()
 	o.reportLateFailure()
-	if o.watched {
-		o.conclude(onLoop)
+	if o.observed {
+		o.reportEnd(onLoop)
 	}
 }
 
-// retire counts the operation out. Close waits for that.
+// retire resets the operation and decrements the count of active operations, which Close waits for.
 func (o *operation) retire() {
 	reusable := o.broken == nil && !o.closed
-	if o.watched {
-		o.forget()
+	if o.observed {
+		o.resetObservation()
 	}
 	o.entered, o.answered, o.cancelled = false, false, false
-	o.seen, o.due = nil, 0
+	o.views, o.latestDeadline = nil, 0
 	o.env.SetViews(&sm.Views{})
 	if reusable {
 		o.owner.recycle()
@@ -379,41 +381,41 @@ func (o *operation) retire() {
 	o.driver.leave()
 }
 
-// reportLateFailure passes on the failure that the machine met after its answer. That of a broken machine is skipped:
-// its panic has been reported.
+// reportLateFailure passes the operation's lateFailure, if any, to Config.Trouble.
 func (o *operation) reportLateFailure() {
-	if tell := o.driver.cfg.Trouble; tell != nil {
-		if trouble := o.trouble(); trouble != nil {
-			tell(trouble)
+	if report := o.driver.cfg.Trouble; report != nil {
+		if failure := o.lateFailure(); failure != nil {
+			report(failure)
 		}
 	}
 }
 
-// trouble returns the failure that the machine met after its answer, nil if there was none.
-func (o *operation) trouble() *sm.Failure {
+// lateFailure returns the failure that occurred after the state machine had returned its result, or nil. It returns nil
+// for a machine that has panicked, because the panic was already reported.
+func (o *operation) lateFailure() *sm.Failure {
 	if m, ok := o.machine.(interface{ Trouble() *sm.Failure }); ok && o.broken == nil {
 		return m.Trouble()
 	}
 	return nil
 }
 
-// silence closes the mailbox of a table.
-func (o *operation) silence() {
-	if o.watched {
-		o.conclude(false)
-		o.forget()
+// stopTable closes the mailbox of a table and drops its pending events.
+func (o *operation) stopTable() {
+	if o.observed {
+		o.reportEnd(false)
+		o.resetObservation()
 	}
 	o.mu.Lock()
 	o.runner = unused
-	left := o.events
+	pending := o.events
 	o.events = nil
 	o.mu.Unlock()
-	drop(o.batch[o.next:])
-	drop(left)
+	dropEvents(o.batch[o.next:])
+	dropEvents(pending)
 }
 
-// drop releases what events of a finished operation lend.
-func drop(events []ports.Event) {
+// dropEvents releases the leases of events that will not be processed, and clears the events.
+func dropEvents(events []ports.Event) {
 	for i := range events {
 		if lease := events[i].Lease; lease != nil {
 			lease.Release()

@@ -15,10 +15,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestRunWithAnswersAtOnce(t *testing.T) {
-	d, f := start(nil)
+func TestRunHandlesInlineReplies(t *testing.T) {
+	d, f := startDriver(nil)
 	f.submit = request.reply
-	pool := toys(d)
+	pool := fakePool(d)
 	for range 3 {
 		op := pool.Op()
 		op.Machine.init(3, 3)
@@ -29,31 +29,31 @@ func TestRunWithAnswersAtOnce(t *testing.T) {
 		require.Same(t, op, pool.Op(), "a machine that is done goes back to its pool")
 		op.Release()
 	}
-	finish(t, d)
+	closeDriver(t, d)
 }
 
-func TestRunWaits(t *testing.T) {
+func TestRunWaitsForReplies(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		f.submit = func(r request) { time.AfterFunc(time.Second, r.reply) }
-		op := toys(d).Op()
+		op := fakePool(d).Op()
 		op.Machine.init(2, 2)
 		began := time.Now()
 		require.NoError(t, op.Run(context.Background()))
 		require.Equal(t, time.Second, time.Since(began))
 		op.Release()
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// The machine gets one event when its caller is gone, and only after what had been posted before: an answer that has
-// arrived beats the cancel.
-func TestCancel(t *testing.T) {
+// When the context is done, the state machine gets EventCancel after the events that were already posted. A reply that
+// has arrived therefore wins over the cancellation.
+func TestCancelFollowsPostedEvents(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		op := toys(d).Op()
+		op := fakePool(d).Op()
 		op.Machine.init(1, 1)
 		began := time.Now()
 		require.NoError(t, op.Run(ctx))
@@ -62,37 +62,37 @@ func TestCancel(t *testing.T) {
 		op.Release()
 
 		f.submit = func(r request) { r.reply(); cancel() }
-		op = toys(d).Op()
+		op = fakePool(d).Op()
 		op.Machine.init(1, 1)
 		require.NoError(t, op.Run(ctx))
 		require.Equal(t, []ports.EventKind{ports.EventStart, ports.EventReply}, op.Machine.seen)
 		op.Release()
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// A machine that does not end by a cancel gets no second one, and its caller waits.
-func TestCancelOnce(t *testing.T) {
+// A state machine that ignores EventCancel does not get a second one, and its caller keeps waiting.
+func TestCancelIsDeliveredOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		ctx, cancel := context.WithCancel(context.Background())
 		cancel()
-		op := NewPool[stubborn](d, toys(d).codec).Op()
+		op := NewPool[uncancellableMachine](d, fakePool(d).codec).Op()
 		op.Machine.init(1, 1)
 		time.AfterFunc(time.Second, func() { f.take()[0].reply() })
 		require.NoError(t, op.Run(ctx))
 		require.Equal(t, []ports.EventKind{ports.EventStart, ports.EventCancel, ports.EventReply}, op.Machine.seen)
 		op.Release()
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// A commit that has answered lives on: what arrives before, during and after the
-// hand-over reaches its machine, and only then is it used again.
-func TestHandOver(t *testing.T) {
+// A state machine continues after returning its result, as a commit does. It gets the replies that arrive before,
+// during and after the hand-over to a loop. The operation is reused only after the last reply.
+func TestHandOverLosesNoReply(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
-		pool := toys(d)
+		d, f := startDriver(nil)
+		pool := fakePool(d)
 		ctx, cancel := context.WithCancel(context.Background())
 		op := pool.Op()
 		op.Machine.init(5, 2)
@@ -102,49 +102,49 @@ func TestHandOver(t *testing.T) {
 			f.submit = request.reply
 			requests[0].reply()
 			requests[1].reply()
-			requests[2].reply() // maybe in the batch of the answer
+			requests[2].reply() // may be in the same batch as the previous reply
 			synctest.Wait()
-			requests[3].reply() // between answer and hand-over
-			pass(2 * time.Second)
-			requests[4].reply() // to the loop
+			requests[3].reply() // arrives between Run and Release
+			advanceTime(2 * time.Second)
+			requests[4].reply() // arrives after the hand-over
 		}()
 		require.NoError(t, op.Run(ctx))
 		require.Equal(t, 2, op.Machine.replies)
-		pass(time.Second)
+		advanceTime(time.Second)
 		require.Equal(t, 2, op.Machine.replies, "the machine is not stepped before Release")
 		cancel()
 		op.Release()
 		other := pool.Op()
 		require.NotSame(t, op, other, "it is still in use")
 		other.Release()
-		pass(2 * time.Second)
+		advanceTime(2 * time.Second)
 		synctest.Wait()
 		require.Equal(t, 5, op.Machine.replies)
 		require.NotContains(t, op.Machine.seen, ports.EventCancel)
 		require.Same(t, op, pool.Op())
 		op.Release()
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// troubled is a machine that fails after its answer.
-type troubled struct{ toy }
+// lateFailingMachine fails after it has returned its result.
+type lateFailingMachine struct{ fakeMachine }
 
-func (m *troubled) Trouble() *sm.Failure {
+func (m *lateFailingMachine) Trouble() *sm.Failure {
 	if m.Done() {
 		return &sm.Failure{Code: sm.FailDeadline}
 	}
 	return nil
 }
 
-// A failure that a hosted machine meets after its answer is reported once; without a listener it is dropped.
-func TestTrouble(t *testing.T) {
+// A failure in the background is passed to Config.Trouble once, or dropped if that is nil.
+func TestLateFailureIsReportedOnce(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var told []sm.FailureCode
-		listener := func(f *sm.Failure) { told = append(told, f.Code) }
-		for _, tell := range []func(*sm.Failure){nil, listener} {
-			d, f := start(func(cfg *Config) { cfg.Trouble = tell })
-			op := NewPool[troubled](d, key.Codec{}).Op()
+		var reported []sm.FailureCode
+		listener := func(f *sm.Failure) { reported = append(reported, f.Code) }
+		for _, callback := range []func(*sm.Failure){nil, listener} {
+			d, f := startDriver(func(cfg *Config) { cfg.Trouble = callback })
+			op := NewPool[lateFailingMachine](d, key.Codec{}).Op()
 			op.Machine.init(2, 1)
 			var requests []request
 			time.AfterFunc(time.Second, func() {
@@ -153,87 +153,83 @@ func TestTrouble(t *testing.T) {
 			})
 			require.NoError(t, op.Run(context.Background()))
 			op.Release()
-			require.Empty(t, told, "the machine lives on")
+			require.Empty(t, reported, "the machine is still running")
 			requests[1].reply()
-			finish(t, d)
+			closeDriver(t, d)
 		}
-		require.Equal(t, []sm.FailureCode{sm.FailDeadline}, told)
+		require.Equal(t, []sm.FailureCode{sm.FailDeadline}, reported)
 	})
 }
 
-// leaver answers when it is cancelled and lives on, as a commit does that may be
-// committed.
-type leaver struct{ toy }
+// detachingMachine returns to its caller on cancellation but keeps running, like a commit whose outcome is unknown.
+type detachingMachine struct{ fakeMachine }
 
-func (m *leaver) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (m *detachingMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventCancel {
 		out.Answer()
 		return
 	}
-	m.toy.Step(env, ev, out)
+	m.fakeMachine.Step(env, ev, out)
 }
 
-// The caller leaves without having met an event after the one that it waited for:
-// what comes then wakes the loop, not the caller.
-func TestHandOverAfterCancel(t *testing.T) {
+// The caller is cancelled while it waits on an empty mailbox. Later replies must wake the loop, not the caller.
+func TestReplyAfterCancelWakesLoop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
-		op := NewPool[leaver](d, key.Codec{}).Op()
+		op := NewPool[detachingMachine](d, key.Codec{}).Op()
 		op.Machine.init(2, 2)
 		require.NoError(t, op.Run(ctx))
 		op.Release()
 		for _, r := range f.take() {
 			r.reply()
 		}
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// scripted is a waiter that does something instead of waiting.
-type scripted func()
+// funcWaiter is a [Waiter] that calls a function instead of blocking.
+type funcWaiter func()
 
-func (s scripted) Wait(context.Context) { s() }
-func (s scripted) Wake()                {}
+func (s funcWaiter) Wait(context.Context) { s() }
+func (s funcWaiter) Wake()                {}
 
-// A cancel that comes in the batch of the answer is not for the rest of the
-// machine's life.
-func TestNoCancelAfterTheAnswer(t *testing.T) {
+// If EventCancel is in the same batch as the reply that produces the result, it must not cancel the background work.
+func TestNoCancelAfterResult(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	var requests []request
-	d, f := start(func(cfg *Config) {
+	d, f := startDriver(func(cfg *Config) {
 		cfg.Host.NewWaiter = func() Waiter {
-			return scripted(func() {
+			return funcWaiter(func() {
 				cancel()
 				requests[0].reply()
 			})
 		}
 	})
 	f.submit = func(r request) { requests = append(requests, r) }
-	op := toys(d).Op()
+	op := fakePool(d).Op()
 	op.Machine.init(2, 1)
 	require.NoError(t, op.Run(ctx))
 	require.Equal(t, ports.EventCancel, op.op.batch[op.op.next].Kind)
 	f.submit = nil
 	op.Release()
 	requests[1].reply()
-	finish(t, d)
+	closeDriver(t, d)
 	require.False(t, op.Machine.cancelled)
 	require.Equal(t, []ports.EventKind{ports.EventStart, ports.EventReply, ports.EventReply}, op.Machine.seen)
 }
 
-type counted struct{ releases atomic.Int64 }
+type countingLease struct{ releases atomic.Int64 }
 
-func (c *counted) Release() { c.releases.Add(1) }
+func (c *countingLease) Release() { c.releases.Add(1) }
 
-// Answers to a finished operation, and second answers, reach no machine; what they
-// lend is given back.
-func TestLateAndDuplicateAnswers(t *testing.T) {
+// Late and duplicate replies have no effect on a state machine, and their leases are released.
+func TestLateAndDuplicateRepliesAreDropped(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
-		pool := toys(d)
-		lease := &counted{}
+		d, f := startDriver(nil)
+		pool := fakePool(d)
+		lease := &countingLease{}
 		var requests []request
 		f.submit = func(r request) {
 			requests = append(requests, r)
@@ -264,28 +260,28 @@ func TestLateAndDuplicateAnswers(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
 		defer cancel()
 		require.NoError(t, again.Run(ctx))
-		require.Zero(t, again.Machine.replies, "generations go on from life to life")
-		require.Len(t, again.Machine.instants, 2, "stepped on the start and the cancel alone: the rest was no step worth")
+		require.Zero(t, again.Machine.replies, "generations continue when an operation is reused")
+		require.Len(t, again.Machine.instants, 2, "only start and cancel are stepped: stale replies are dropped")
 		require.EqualValues(t, 8, lease.releases.Load())
 		late()
 		again.Release()
 		require.EqualValues(t, 10, lease.releases.Load(), "those left in the mailbox at the end")
-		finish(t, d)
+		closeDriver(t, d)
 		late()
 		require.EqualValues(t, 12, lease.releases.Load())
 	})
 }
 
-// The instants that a machine sees never go back, and every event has one.
-func TestInstants(t *testing.T) {
-	d, f := start(nil)
+// Every event has a time, and the times that a state machine sees never go back.
+func TestEventTimesAreMonotonic(t *testing.T) {
+	d, f := startDriver(nil)
 	f.submit = func(r request) {
 		for _, now := range []ports.Instant{0, 1, ports.Never} {
 			r.sink.Post(ports.Event{Kind: ports.EventLost, Tok: ports.Tok{Gen: r.tok.Gen + 100}, Now: now})
 		}
 		r.reply()
 	}
-	op := toys(d).Op()
+	op := fakePool(d).Op()
 	op.Machine.init(1, 1)
 	require.NoError(t, op.Run(context.Background()))
 	seen := op.Machine.instants
@@ -296,45 +292,45 @@ func TestInstants(t *testing.T) {
 	require.NotZero(t, seen[0])
 	require.Equal(t, ports.Never, seen[4])
 	op.Release()
-	finish(t, d)
+	closeDriver(t, d)
 }
 
-// An idle operation holds nothing of its last user's.
+// An idle operation retains no data of its previous use.
 func TestIdleMachinesForget(t *testing.T) {
-	d, f := start(nil)
+	d, f := startDriver(nil)
 	f.submit = request.reply
-	op := NewPool[forgetful](d, key.Codec{}).Op()
+	op := NewPool[forgettingMachine](d, key.Codec{}).Op()
 	op.Machine.init(1, 1)
 	require.NoError(t, op.Run(context.Background()))
 	op.Release()
-	require.Equal(t, forgetful{forgot: 1}, op.Machine)
+	require.Equal(t, forgettingMachine{forgetCalls: 1}, op.Machine)
 	require.NoError(t, d.Sleep(context.Background(), 1))
 	require.Zero(t, d.sleeps.Op().Machine)
-	finish(t, d)
+	closeDriver(t, d)
 }
 
-type forgetful struct {
-	toy
-	forgot int
+type forgettingMachine struct {
+	fakeMachine
+	forgetCalls int
 }
 
-func (m *forgetful) Forget() { *m = forgetful{forgot: m.forgot + 1} }
+func (m *forgettingMachine) Forget() { *m = forgettingMachine{forgetCalls: m.forgetCalls + 1} }
 
-func TestReleaseWithoutRun(t *testing.T) {
-	d, _ := start(nil)
-	pool := toys(d)
+func TestReleaseWithoutRunRecycles(t *testing.T) {
+	d, _ := startDriver(nil)
+	pool := fakePool(d)
 	op := pool.Op()
 	op.Release()
 	require.Same(t, op, pool.Op())
-	finish(t, d)
+	closeDriver(t, d)
 }
 
-// A pool drops what is beyond its bound, and so does the registry.
+// Idle operations beyond maxIdle are dropped from the pool and from the registry.
 func TestPoolIsBounded(t *testing.T) {
-	d, _ := start(nil)
-	pool := toys(d)
+	d, _ := startDriver(nil)
+	pool := fakePool(d)
 	before := len(d.registry.all())
-	var ops []*Op[toy]
+	var ops []*Op[fakeMachine]
 	for range maxIdle + 5 {
 		ops = append(ops, pool.Op())
 	}
@@ -343,14 +339,13 @@ func TestPoolIsBounded(t *testing.T) {
 	}
 	require.Len(t, pool.free, maxIdle)
 	require.Len(t, d.registry.all(), before+maxIdle)
-	finish(t, d)
+	closeDriver(t, d)
 }
 
-// Many callers, each of whose operations is answered, cancelled and handed over by
-// goroutines that race; run with -race.
-func TestRaces(t *testing.T) {
-	d, f := start(nil)
-	pool := toys(d)
+// Replies, cancellations and hand-overs race in many concurrent operations. Run with -race.
+func TestConcurrentOperationsDoNotRace(t *testing.T) {
+	d, f := startDriver(nil)
+	pool := fakePool(d)
 	f.submit = func(r request) {
 		go func() {
 			r.reply()
@@ -379,17 +374,17 @@ func TestRaces(t *testing.T) {
 		})
 	}
 	done.Wait()
-	finish(t, d)
-	require.Zero(t, d.live.Load())
+	closeDriver(t, d)
+	require.Zero(t, d.activeOps.Load())
 }
 
-// stubborn ignores a cancel.
-type stubborn struct{ toy }
+// uncancellableMachine ignores EventCancel.
+type uncancellableMachine struct{ fakeMachine }
 
-func (m *stubborn) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (m *uncancellableMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventCancel {
 		m.seen = append(m.seen, ev.Kind)
 		return
 	}
-	m.toy.Step(env, ev, out)
+	m.fakeMachine.Step(env, ev, out)
 }

@@ -14,10 +14,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// quota is a table with a fact, a question and a view of its own types.
+// quota is a custom table. It defines its own types of fact, lookup and view.
 type quota struct {
 	left, sweeps int
-	// view is the one that was published last.
+	// view is the most recently published view.
 	view *quotaView
 }
 
@@ -60,7 +60,7 @@ func (q *quota) Done() bool             { return false }
 func (q *quota) Fingerprint(h *sm.Hash) { h.Int(q.left) }
 func (q *quota) String() string         { return "quota" }
 
-// spender is an operation that spends 3 units, asks for 10 and waits for them.
+// spender is a state machine that spends 3 units, requests 10 more and waits for the table's response.
 type spender struct {
 	gen   uint32
 	seen  *quotaView
@@ -86,17 +86,17 @@ func (s *spender) Done() bool             { return s.done }
 func (s *spender) Fingerprint(h *sm.Hash) { h.Gen(s.gen) }
 func (s *spender) String() string         { return "spender" }
 
-// The driver serves a table that it has never seen, and tells operations at once that a table is missing.
-func TestOwnTable(t *testing.T) {
+// The driver runs a custom table without knowing its type. A lookup for a missing table fails at once.
+func TestDriverRunsCustomTable(t *testing.T) {
 	for _, present := range []bool{true, false} {
 		synctest.Test(t, func(t *testing.T) {
-			f, mine := &fake{Timers: &clock{time.Now()}}, &quota{left: 5}
+			f, mine := &fakePorts{Timers: &clock{time.Now()}}, &quota{left: 5}
 			list := tables.New()
 			if present {
 				list = append(list, mine)
 			}
 			d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f, Knobs: sm.DefaultKnobs(), LetPanic: true}, list)
-			d.launch()
+			d.startLoops()
 			op := NewPool[spender](d, key.Codec{}).Op()
 			require.NoError(t, op.Run(context.Background()))
 			if present {
@@ -107,8 +107,8 @@ func TestOwnTable(t *testing.T) {
 				require.Equal(t, ports.CauseUnimplemented, op.Machine.cause)
 			}
 			op.Release()
-			pass(2 * sweepInterval)
-			finish(t, d)
+			advanceTime(2 * sweepInterval)
+			closeDriver(t, d)
 			require.Equal(t, present, mine.sweeps > 0)
 		})
 	}

@@ -6,24 +6,26 @@ import (
 	"github.com/tikvx/tikvx/core/backoff"
 )
 
-// Pauses are the times for which calls have waited, by what they have waited for.
+// Pauses is the time that calls have spent in backoffs and other client-side waits, by cause.
 type Pauses struct {
-	// Locks is the time for locks of other transactions, and for transactions whose end was not decided yet.
+	// Locks is the time spent waiting for other transactions' locks, and for transactions whose outcome was still
+	// undecided.
 	Locks time.Duration
-	// Regions is the time for regions that had no leader, were moved, split, merged or recovered, and Stores that for
-	// stores that were busy, full, or did not answer.
+	// Regions is the backoff time for regions that had no leader or were being moved, split, merged or recovered. Stores
+	// is the backoff time for stores that were busy, full or unresponsive.
 	Regions, Stores time.Duration
-	// PD is the time before PD was asked again.
+	// PD is the backoff time before requests to PD were retried.
 	PD time.Duration
-	// Txns is the time before a transaction began again after a conflict, and that for others of the same client.
+	// Txns is the backoff time before a transaction was retried after a conflict, plus the time spent waiting for other
+	// transactions of the same client.
 	Txns time.Duration
-	// Tokens is the time for tokens of the resource group.
+	// Tokens is the time spent waiting for the resource group's tokens.
 	Tokens time.Duration
-	// Other is the rest, as that for the flushes of a pipelined transaction.
+	// Other is the remaining time, such as waiting for the flushes of a pipelined transaction.
 	Other time.Duration
 }
 
-// Add adds other pauses.
+// Add adds o to p.
 func (p *Pauses) Add(o *Pauses) {
 	p.Locks += o.Locks
 	p.Regions += o.Regions
@@ -34,7 +36,7 @@ func (p *Pauses) Add(o *Pauses) {
 	p.Other += o.Other
 }
 
-// Less returns what is left without a part.
+// Less returns p minus part.
 func (p Pauses) Less(part *Pauses) Pauses {
 	return Pauses{
 		Locks: p.Locks - part.Locks, Regions: p.Regions - part.Regions, Stores: p.Stores - part.Stores, PD: p.PD - part.PD,
@@ -42,15 +44,15 @@ func (p Pauses) Less(part *Pauses) Pauses {
 	}
 }
 
-// Pause is what one pause has cost. The reason is that of [ports.Pause].
+// Pause returns the cost of one backoff or wait. reason is a Reason of [ports.Pause].
 func Pause(reason string, elapsed time.Duration) Spending {
 	s := Spending{Paused: elapsed}
-	*s.Pauses.of(reason) = elapsed
+	*s.Pauses.fieldFor(reason) = elapsed
 	return s
 }
 
-// of returns the time to which a pause is added.
-func (p *Pauses) of(reason string) *time.Duration {
+// fieldFor returns the field that accumulates the waits with the given reason.
+func (p *Pauses) fieldFor(reason string) *time.Duration {
 	switch reason {
 	case "txnRetry", "txnTurn":
 		return &p.Txns
@@ -61,13 +63,13 @@ func (p *Pauses) of(reason string) *time.Duration {
 	}
 	for kind := range backoff.Kind(backoff.Kinds) {
 		if kind.String() == reason {
-			return p.ofKind(kind)
+			return p.fieldForKind(kind)
 		}
 	}
 	return &p.Other
 }
 
-func (p *Pauses) ofKind(kind backoff.Kind) *time.Duration {
+func (p *Pauses) fieldForKind(kind backoff.Kind) *time.Duration {
 	switch x := kind; {
 	case x == backoff.TxnLock, x == backoff.TxnLockFast, x == backoff.TxnNotFound:
 		return &p.Locks

@@ -9,15 +9,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxIdle bounds the operations that a pool keeps.
+// maxIdle is the maximum number of idle operations in a pool.
 const maxIdle = 256
 
-// Pool is a free list of operations with root machines of type T. It belongs to
-// one driver. Safe for concurrent use.
+// Pool is a free list of operations whose root state machines have type T. It belongs to one driver, and is safe for
+// concurrent use.
 //
-// It is a plain list and not a sync.Pool, so that simulated runs reuse operations in the same order every time. What
-// waits in it holds no user's memory: a machine is zeroed, or, if it has a method Forget, that method drops its
-// parameters and results, and the machine may keep memory of its own.
+// It is a plain list instead of a sync.Pool, so that simulations reuse operations in a deterministic order. An idle
+// operation references no application memory: its machine is zeroed. If the machine has a Forget method, the pool calls
+// that instead; Forget must drop parameters and results, and may keep the machine's own buffers.
 type Pool[T any] struct {
 	driver  *Driver
 	codec   key.Codec
@@ -36,13 +36,13 @@ func NewPool[T any, P interface {
 	return &Pool[T]{driver: d, codec: codec, machine: func(t *T) sm.Machine { return P(t) }}
 }
 
-// As names what the pool's operations do while no call waits for them. Hooks are told about it.
+// As sets the job name under which hooks see the background work of the pool's operations.
 func (p *Pool[T]) As(job string) *Pool[T] {
 	p.job = job
 	return p
 }
 
-// Op returns an operation, whose Machine has to be initialised.
+// Op returns an idle operation. The caller must initialise its Machine.
 func (p *Pool[T]) Op() *Op[T] {
 	p.driver.admit()
 	return p.take()
@@ -59,17 +59,17 @@ func (p *Pool[T]) take() *Op[T] {
 	p.mu.Unlock()
 	o := &Op[T]{pool: p}
 	machine := p.machine(&o.Machine)
-	o.forgetful, _ = machine.(interface{ Forget() })
+	o.forgetter, _ = machine.(interface{ Forget() })
 	o.op.owner, o.op.waiter, o.op.job = o, p.driver.cfg.Host.NewWaiter(), p.job
-	o.op.prepare(p.driver, machine, p.codec)
+	o.op.init(p.driver, machine, p.codec)
 	return o
 }
 
-// Host runs a machine on a loop from the start, until it is cancelled or ends by itself. It waits for nothing, and so
-// can be called while another machine is stepped.
+// Host starts a state machine on a background loop, where it runs until it finishes or is cancelled. Host does not
+// block, so it can be called during another machine's step.
 func (p *Pool[T]) Host(init func(*T)) (Kept, error) { return p.HostFor(context.Background(), init) }
 
-// HostFor is Host for a machine that works for a call with this context. Only hooks and meters use it.
+// HostFor is like Host, for a state machine that works on behalf of a call. ctx is only used for hooks and meters.
 func (p *Pool[T]) HostFor(ctx context.Context, init func(*T)) (Kept, error) {
 	d, o := p.driver, p.take()
 	init(&o.Machine)
@@ -78,7 +78,7 @@ func (p *Pool[T]) HostFor(ctx context.Context, init func(*T)) (Kept, error) {
 		return Kept{}, err
 	}
 	o.op.entered, o.op.loop = true, d.loopFor(o.op.id)
-	k := Kept{op: &o.op, life: o.op.hostKept(ctx)}
+	k := Kept{op: &o.op, gen: o.op.hostKept(ctx)}
 	o.op.loop.add(&o.op)
 	if d.draining.Load() || d.closing.Load() {
 		k.End()
@@ -86,41 +86,39 @@ func (p *Pool[T]) HostFor(ctx context.Context, init func(*T)) (Kept, error) {
 	return k, nil
 }
 
-// Op is an operation: a root machine with a mailbox. From [Pool.Op] to
-// [Op.Release] it belongs to one caller.
+// Op is an operation: a root state machine with a mailbox. It belongs to one caller from [Pool.Op] until [Op.Release].
 type Op[T any] struct {
-	// Machine is the root machine. It may be touched before Run, and read between
-	// Run and Release.
+	// Machine is the root state machine. It may be modified before Run, and read between Run and Release.
 	Machine T
 
 	pool *Pool[T]
 	op   operation
-	// forgetful is the machine, if it drops by itself what it need not keep.
-	forgetful interface{ Forget() }
+	// forgetter is Machine if that has a Forget method, and nil otherwise.
+	forgetter interface{ Forget() }
 }
 
-// Run begins the machine and runs it on the calling goroutine until it has
-// answered. When ctx ends first, the machine is cancelled and still answers by
-// itself, soon. Run returns nil when the machine has answered, whatever the answer
-// is; otherwise [ErrClosed] or a [BrokenError]. Called once.
+// Run starts the state machine and steps it on the calling goroutine until it has a result. If ctx is done first, the
+// machine is cancelled and produces its result promptly. Run returns nil if the machine has a result, even if that
+// result is a failure. Otherwise it returns [ErrClosed] or a [BrokenError]. Run must be called only once.
 func (o *Op[T]) Run(ctx context.Context) error { return o.op.run(ctx) }
 
-// Resume runs a machine on that has answered only to ask its caller something, until it answers again. Between Run and
-// Resume the machine can be touched. Otherwise as Run.
+// Resume continues a state machine that has returned an intermediate result to get input from its caller, until it
+// returns the next result. The machine may be modified between Run and Resume. In all other respects Resume is like
+// Run.
 func (o *Op[T]) Resume(ctx context.Context) error { return o.op.resume(ctx) }
 
-// Endable lets Drain and Close of the driver cancel the machine while Run waits for it. Called before Run.
+// Endable allows Drain and Close to cancel the state machine while Run waits for it. It must be called before Run.
 func (o *Op[T]) Endable() { o.op.keep() }
 
-// Release returns the operation to its pool. A machine that is unfinished after its answer is first stepped to its end
-// by a hosted loop. Called once, also without Run, and in the same function as Run: until then the machine is not
-// stepped.
+// Release returns the operation to its pool. If the state machine has returned its result but is not done, a background
+// loop first runs it to completion. Release must be called exactly once, even if Run was not. Call it in the same
+// function as Run, because the machine is not stepped in between.
 func (o *Op[T]) Release() { o.op.release() }
 
-// Keep gives the operation up like Release, and returns what its machine is ended by. The machine must live on after
-// its answer until it is cancelled. Drain and Close of the driver cancel it, too.
+// Keep is like Release, but returns a handle that cancels the state machine. The machine must keep running after it has
+// returned its result, until it is cancelled. Drain and Close cancel it, too.
 func (o *Op[T]) Keep() Kept {
-	k := Kept{op: &o.op, life: o.op.keep()}
+	k := Kept{op: &o.op, gen: o.op.keep()}
 	o.op.release()
 	if d := o.pool.driver; d.draining.Load() || d.closing.Load() {
 		k.End()
@@ -128,29 +126,31 @@ func (o *Op[T]) Keep() Kept {
 	return k
 }
 
-// Kept is an operation that lives until it is ended. The zero value is none.
+// Kept is a handle to a background operation that runs until it is cancelled. The zero value refers to no operation.
 type Kept struct {
-	op   *operation
-	life uint32
+	op  *operation
+	gen uint32
 }
 
-// End cancels the machine, unless it has ended by itself. It does not wait, and may be called more than once.
+// End cancels the state machine, unless it has already finished. It does not block, and may be called more than once.
 func (k Kept) End() {
 	if k.op != nil {
-		k.op.Post(ports.Event{Kind: ports.EventCancel, Tok: ports.Tok{Gen: k.life}})
+		k.op.Post(ports.Event{Kind: ports.EventCancel, Tok: ports.Tok{Gen: k.gen}})
 	}
 }
 
-// Learn gives a fact to the machine, in the order of the calls. One that has ended learns nothing more.
+// Learn posts a value to the state machine as a fact. Values arrive in the order of the calls, and are dropped once the
+// machine has finished.
 func (k Kept) Learn(value any) {
 	fact := &ports.Fact{Kind: ports.FactValue, Value: value}
-	k.op.Post(ports.Event{Kind: ports.EventLearn, Tok: ports.Tok{Gen: k.life}, Fact: fact})
+	k.op.Post(ports.Event{Kind: ports.EventLearn, Tok: ports.Tok{Gen: k.gen}, Fact: fact})
 }
 
-// recycle puts the operation back. Its generations go on, so that late answers to its previous use are ignored.
+// recycle returns the operation to the pool. Its token generation is not reset, so that late responses to the previous
+// use are ignored.
 func (o *Op[T]) recycle() {
-	if o.forgetful != nil {
-		o.forgetful.Forget()
+	if o.forgetter != nil {
+		o.forgetter.Forget()
 	} else {
 		var zero T
 		o.Machine = zero

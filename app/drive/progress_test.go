@@ -17,11 +17,11 @@ const stallTimeout = 10 * time.Second
 
 func withStallTimeout(cfg *Config) { cfg.StallTimeout = stallTimeout }
 
-// Each reply to a hosted operation gives it the whole timeout again.
+// Each reply to a background operation restarts the stall timeout.
 func TestCloseGivesUpAfterTheLastProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(withStallTimeout)
-		_, err := toys(d).Host(func(m *toy) { m.init(4, 0) })
+		d, f := startDriver(withStallTimeout)
+		_, err := fakePool(d).Host(func(m *fakeMachine) { m.init(4, 0) })
 		require.NoError(t, err)
 		synctest.Wait()
 		const gap = stallTimeout - time.Second
@@ -36,38 +36,38 @@ func TestCloseGivesUpAfterTheLastProgress(t *testing.T) {
 	})
 }
 
-// A deadline replaces the timeout.
+// The stall timeout does not apply if the context has a deadline.
 func TestCloseWithADeadlineWaitsWithoutProgress(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(withStallTimeout)
-		_, err := toys(d).Host(func(m *toy) { m.init(1, 0) })
+		d, f := startDriver(withStallTimeout)
+		_, err := fakePool(d).Host(func(m *fakeMachine) { m.init(1, 0) })
 		require.NoError(t, err)
 		synctest.Wait()
 		time.AfterFunc(3*stallTimeout, f.take()[0].reply)
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// deaf is a machine with a bug: it arms a timer and ignores it.
-type deaf struct {
-	toy
+// stuckMachine simulates a bug: it arms a timer and ignores it.
+type stuckMachine struct {
+	fakeMachine
 	until ports.Instant
 }
 
-func (m *deaf) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (m *stuckMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	if ev.Kind == ports.EventStart {
 		out.Arm(env.Token(), m.until, "")
 	}
 }
 
-func (m *deaf) Done() bool { return false }
+func (m *stuckMachine) Done() bool { return false }
 
 func TestCloseGivesUpACallThatIsPastItsLimit(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := start(withStallTimeout)
+		d, _ := startDriver(withStallTimeout)
 		began, ended := time.Now(), make(chan error, 1)
 		go func() {
-			op := NewPool[deaf](d, key.Codec{}).Op()
+			op := NewPool[stuckMachine](d, key.Codec{}).Op()
 			defer op.Release()
 			op.Machine.until = d.Now().Add(time.Hour)
 			ended <- op.Run(context.Background())

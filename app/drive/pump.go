@@ -9,18 +9,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// step moves the machine by the next event of the batch and performs the effects.
+// step feeds the next event of the batch to the state machine and performs the resulting effects.
 func (o *operation) step() {
 	ev := &o.batch[o.next]
 	o.next++
-	if v := o.driver.views.Load(); v != o.seen {
-		o.seen = v
+	if v := o.driver.views.Load(); v != o.views {
+		o.views = v
 		o.env.SetViews(&v.Views)
 	}
-	// Events are posted from many goroutines; the machine's clock never goes back.
+	// Events from different goroutines can arrive out of order, but the state machine's clock must never go back.
 	o.now = max(o.now, ev.Now)
 	ev.Now = o.now
-	if o.driver.progressed.Load() != 0 {
+	if o.driver.lastProgress.Load() != 0 {
 		o.noteProgress(ev)
 	}
 	o.handle(ev)
@@ -30,58 +30,58 @@ func (o *operation) step() {
 	*ev = ports.Event{}
 }
 
-// handle steps the machine and performs its effects. A panic in the machine or in a port
-// ends this operation alone.
+// handle steps the state machine and performs its effects. A panic in the machine or in a port fails only this
+// operation.
 func (o *operation) handle(ev *ports.Event) {
 	if !o.driver.cfg.LetPanic {
-		defer o.rescue()
+		defer o.recoverPanic()
 	}
-	if len(o.open) > 0 {
-		o.landed(ev)
+	if len(o.inFlight) > 0 {
+		o.finishActivity(ev)
 	}
 	if ev.Kind == ports.EventTimestamp && AdmitTimestamp(ev) {
-		o.driver.reach(ev.TS)
+		o.driver.recordTimestamp(ev.TS)
 	}
 	o.env.Locks, o.env.Units = o.env.Locks[:0], 0
 	o.machine.Step(&o.env, ev, &o.out)
-	if o.after != nil {
-		o.after()
+	if o.afterStep != nil {
+		o.afterStep()
 	}
 	if inspector := o.driver.inspector; inspector != nil {
 		inspector.Inspect(o.machine, &o.env, ev, &o.out)
 	}
 	o.perform()
 	if len(o.env.Locks) > 0 {
-		o.metLocks()
+		o.reportLocks()
 	}
 	if o.env.Units > 0 && o.meter != nil {
 		o.meter.Add(Spending{Units: o.env.Units})
 	}
 }
 
-// perform carries out the machine's effects on the ports. Answers may be posted before
-// this returns; they wait in the mailbox.
+// perform executes the state machine's effects on the ports. Responses that are posted before it returns wait in the
+// mailbox.
 func (o *operation) perform() {
 	d := o.driver
 	for i := range o.out.List {
 		e := &o.out.List[i]
-		o.due = max(o.due, e.At)
+		o.latestDeadline = max(o.latestDeadline, e.At)
 		switch e.Kind {
 		case sm.EffectSend:
-			if o.watched {
-				o.sent(e)
+			if o.observed {
+				o.onSend(e)
 			}
 			d.cfg.Network.Submit(e.To, e.Header, e.Request, e.At, e.Tok, o)
 		case sm.EffectTimestamp:
 			d.cfg.Oracle.Timestamp(e.At, e.Tok, o)
 		case sm.EffectArm:
-			if o.watched && e.Pause != "" {
-				o.paused(e)
+			if o.observed && e.Pause != "" {
+				o.onBackoffStart(e)
 			}
 			d.cfg.Timers.Arm(e.At, e.Tok, o)
 		case sm.EffectQuery:
-			if o.watched {
-				o.queried(e)
+			if o.observed {
+				o.onQuery(e)
 			}
 			d.cfg.Placement.Ask(e.Query, e.At, e.Tok, o)
 		case sm.EffectSafePoint:
@@ -99,15 +99,15 @@ func (o *operation) perform() {
 				d.cfg.Network.Probe(e.To, e.At, e.Tok, o)
 			}
 		case sm.EffectAsk:
-			if o.watched && e.Pause != "" {
-				o.open = append(o.open, flight{gen: e.Tok.Gen, kind: pauseFlight, at: o.now, reason: e.Pause})
+			if o.observed && e.Pause != "" {
+				o.inFlight = append(o.inFlight, activity{gen: e.Tok.Gen, kind: backoffActivity, startedAt: o.now, reason: e.Pause})
 			}
-			o.awaited = o.awaited || e.Pause != ""
-			d.ask(e.Ask, ports.Waiter{Op: o.id, Tok: e.Tok}, o.now)
+			o.waitedForTable = o.waitedForTable || e.Pause != ""
+			d.postLookup(e.Ask, ports.Waiter{Op: o.id, Tok: e.Tok}, o.now)
 		case sm.EffectLearn:
-			d.learn(&o.env, e.Fact, o.now)
+			d.postFact(&o.env, e.Fact, o.now)
 		case sm.EffectTell:
-			d.tell(e.Waiter, e.Cause, o.now)
+			d.postLookupResult(e.Waiter, e.Cause, o.now)
 		case sm.EffectForget:
 			d.cfg.Network.Forget(e.To)
 		case sm.EffectAnswer:
@@ -117,13 +117,13 @@ func (o *operation) perform() {
 	o.out.Reset()
 }
 
-// rescue turns a panic into an error. Only a part of the step's effects may be carried out.
-func (o *operation) rescue() {
-	what := recover()
-	if what == nil {
+// recoverPanic converts a panic into a [BrokenError]. Some of the step's effects may not have been performed.
+func (o *operation) recoverPanic() {
+	panicValue := recover()
+	if panicValue == nil {
 		return
 	}
-	o.broken = diagnose(o.machine, what)
+	o.broken = newBrokenError(o.machine, panicValue)
 	if h := o.driver.cfg.Hooks; h != nil {
 		h.OnBroken(o.ctx, o.broken)
 	}
@@ -133,9 +133,10 @@ func (o *operation) rescue() {
 	}
 }
 
-// diagnose asks a machine that may be in any condition what it was about.
-func diagnose(m sm.Machine, what any) (err *BrokenError) {
-	err = &BrokenError{Machine: "a machine", Panic: fmt.Sprint(what), Committing: true}
+// newBrokenError describes a state machine that has panicked. The machine may be inconsistent, so its methods may panic
+// again; the error then assumes that a commit was in progress.
+func newBrokenError(m sm.Machine, panicValue any) (err *BrokenError) {
+	err = &BrokenError{Machine: "a machine", Panic: fmt.Sprint(panicValue), Committing: true}
 	defer func() { _ = recover() }()
 	err.Machine = m.String()
 	c, commits := m.(interface{ Committing() bool })

@@ -6,8 +6,8 @@ import (
 	"sync"
 )
 
-// registry finds operations by id, for the answers of tables. Ids are never used twice, so that an answer for an
-// operation that has ended is dropped.
+// registry maps IDs to operations, so that tables can respond to lookups. IDs are never reused, so a response to a
+// removed operation is dropped.
 type registry struct {
 	mu   sync.RWMutex
 	last uint64
@@ -37,7 +37,7 @@ func (r *registry) find(id uint64) *operation {
 	return r.ops[id]
 }
 
-// all returns every operation in the order of the ids.
+// all returns all operations, sorted by ID.
 func (r *registry) all() []*operation {
 	r.mu.RLock()
 	defer r.mu.RUnlock()

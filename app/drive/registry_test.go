@@ -6,7 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Close treats operations in a fixed order, or simulated runs would differ.
+// Close must visit operations in a fixed order, or simulations would not be deterministic.
 func TestRegistryIsOrdered(t *testing.T) {
 	var r registry
 	for range 100 {

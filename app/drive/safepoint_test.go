@@ -16,21 +16,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// source is a fake PD that returns safe points, a second after it was asked.
-type source struct {
-	*fake
-	answer ports.Event
-	asked  int
+// fakeSafePoints is a fake PD that responds to each safe point query after one second.
+type fakeSafePoints struct {
+	*fakePorts
+	response ports.Event
+	calls    int
 }
 
-func (s *source) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
-	s.fake.count(&s.asked)
-	ev := s.answer
+func (s *fakeSafePoints) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
+	s.fakePorts.count(&s.calls)
+	ev := s.response
 	ev.Tok = tok
 	time.AfterFunc(time.Second, func() { sink.Post(ev) })
 }
 
-// readAll reads at 5 in n operations at once, and returns their failures.
+// readAll runs n concurrent reads at timestamp 5, and counts their failure codes.
 func readAll(t *testing.T, d *Driver, n int) map[sm.FailureCode]int {
 	pool := NewPool[read.Get](d, key.Codec{Mode: key.Txn})
 	results := make(chan sm.FailureCode, n)
@@ -52,37 +52,36 @@ func readAll(t *testing.T, d *Driver, n int) map[sm.FailureCode]int {
 	return codes
 }
 
-// Where every read needs a question of its own, those that wait at the same time share
-// one.
-func TestSafePointQuestionsAreShared(t *testing.T) {
+// If every read needs a fresh GC safe point, concurrent reads share one query.
+func TestSafePointQueriesAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &fake{Timers: &clock{time.Now()}}
-		s := &source{fake: f, answer: ports.Event{Kind: ports.EventPlaced, TS: 5, Collected: true}}
+		f := &fakePorts{Timers: &clock{time.Now()}}
+		s := &fakeSafePoints{fakePorts: f, response: ports.Event{Kind: ports.EventPlaced, TS: 5, Collected: true}}
 		f.submit = func(r request) {
 			r.sink.Post(ports.Event{Kind: ports.EventReply, Tok: r.tok, Reply: &ports.GetReply{}})
 		}
 		d := New(Config{Network: f, Oracle: f, Placement: s, Timers: f, Knobs: sm.DefaultKnobs(), LetPanic: true})
 		time.Sleep(2 * time.Second)
 		require.Equal(t, map[sm.FailureCode]int{sm.FailNone: 50}, readAll(t, d, 50))
-		require.LessOrEqual(t, f.get(&s.asked), 3)
-		s.answer.TS = 6
+		require.LessOrEqual(t, f.get(&s.calls), 3)
+		s.response.TS = 6
 		require.Equal(t, map[sm.FailureCode]int{sm.FailTooOld: 50}, readAll(t, d, 50))
-		require.LessOrEqual(t, f.get(&s.asked), 5)
-		finish(t, d)
+		require.LessOrEqual(t, f.get(&s.calls), 5)
+		closeDriver(t, d)
 	})
 }
 
-// Where PD returns no safe points, the log says so once, and everything is read.
-func TestNoSourceIsLoggedOnce(t *testing.T) {
+// If PD provides no GC safe point, all reads succeed and one warning is logged.
+func TestMissingSafePointIsLoggedOnce(t *testing.T) {
 	for _, implemented := range []bool{false, true} {
 		synctest.Test(t, func(t *testing.T) {
-			f := &fake{Timers: &clock{time.Now()}}
+			f := &fakePorts{Timers: &clock{time.Now()}}
 			f.submit = func(r request) {
 				r.sink.Post(ports.Event{Kind: ports.EventReply, Tok: r.tok, Reply: &ports.GetReply{}})
 			}
 			cfg := Config{Network: f, Oracle: f, Placement: f, Timers: f, Knobs: sm.DefaultKnobs(), LetPanic: true}
 			if implemented {
-				cfg.Placement = &source{fake: f, answer: ports.Event{
+				cfg.Placement = &fakeSafePoints{fakePorts: f, response: ports.Event{
 					Kind: ports.EventRefused, Cause: ports.Cause{Kind: ports.CauseUnimplemented},
 				}}
 			}
@@ -92,7 +91,7 @@ func TestNoSourceIsLoggedOnce(t *testing.T) {
 			for range 3 {
 				require.Equal(t, map[sm.FailureCode]int{sm.FailNone: 4}, readAll(t, d, 4))
 			}
-			finish(t, d)
+			closeDriver(t, d)
 			require.Equal(t, 1, strings.Count(text.String(), "safe point"), text.String())
 		})
 	}

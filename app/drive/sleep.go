@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Sleep waits on the host's clock. It returns the context's error when ctx is done
-// first, and [ErrClosed] when the driver is closed first.
+// Sleep waits on the host's clock. It returns the context's error if ctx is done first, and [ErrClosed] if the driver
+// is closed first.
 func (d *Driver) Sleep(ctx context.Context, pause time.Duration) error {
 	op := d.sleeps.Op()
 	defer op.Release()
@@ -17,13 +17,13 @@ func (d *Driver) Sleep(ctx context.Context, pause time.Duration) error {
 	if err := op.Run(ctx); err != nil {
 		return err
 	}
-	if !op.Machine.over {
+	if !op.Machine.expired {
 		return ctx.Err()
 	}
 	return nil
 }
 
-// Await waits as Sleep does, but ends with [ErrClosed] as soon as the driver is drained.
+// Await is like Sleep, but returns [ErrClosed] as soon as Drain is called.
 func (d *Driver) Await(ctx context.Context, pause time.Duration) error {
 	op := d.sleeps.Op()
 	defer op.Release()
@@ -32,7 +32,7 @@ func (d *Driver) Await(ctx context.Context, pause time.Duration) error {
 	if d.draining.Load() {
 		return ErrClosed
 	}
-	if err := op.Run(ctx); err != nil || op.Machine.over {
+	if err := op.Run(ctx); err != nil || op.Machine.expired {
 		return err
 	}
 	if err := ctx.Err(); err != nil {
@@ -41,15 +41,15 @@ func (d *Driver) Await(ctx context.Context, pause time.Duration) error {
 	return ErrClosed
 }
 
-// sleep is the machine of [Driver.Sleep].
+// sleep is the state machine of [Driver.Sleep].
 //
 //	idle ──Start──▶ asleep ──Timer, Cancel──▶ done
 type sleep struct {
 	until ports.Instant
 	gen   uint32
-	// over: the time has come.
-	over, done bool
-	// nap can end the sleep, if it is not nil.
+	// expired is set if the timer fired before the sleep was cancelled.
+	expired, done bool
+	// nap, if not nil, can interrupt the sleep.
 	nap *Nap
 }
 
@@ -60,7 +60,7 @@ func (s *sleep) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	case ev.Kind == ports.EventStart:
 		tok := env.Token()
 		s.gen = tok.Gen
-		if s.nap != nil && s.nap.begin(tok) {
+		if s.nap != nil && s.nap.register(tok) {
 			s.done = true
 			out.Answer()
 			return
@@ -71,7 +71,7 @@ func (s *sleep) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 		s.done = true
 		out.Answer()
 	case ev.Kind == ports.EventTimer && ev.Tok.Gen == s.gen:
-		s.done, s.over = true, true
+		s.done, s.expired = true, true
 		out.Answer()
 	}
 }
@@ -83,7 +83,7 @@ func (s *sleep) Done() bool { return s.done }
 func (s *sleep) Fingerprint(h *sm.Hash) {
 	h.Instant(s.until)
 	h.Gen(s.gen)
-	h.Bool(s.over)
+	h.Bool(s.expired)
 	h.Bool(s.done)
 }
 

@@ -17,11 +17,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// pass lets virtual time pass. It is called inside synctest's bubbles only, whose clock moves on at once when all
-// goroutines wait: no test of this package waits in real time.
-func pass(d time.Duration) { time.Sleep(d) }
+// advanceTime advances virtual time. It is called only in synctest bubbles, whose clock jumps forward when all
+// goroutines are blocked, so it never waits in real time.
+func advanceTime(d time.Duration) { time.Sleep(d) }
 
-// clock is a host's clock on the runtime's timers, which a synctest bubble fakes.
+// clock implements [ports.Timers] with the runtime's timers, which are virtual in a synctest bubble.
 type clock struct{ origin time.Time }
 
 func (c *clock) Now() ports.Instant { return ports.Instant(time.Since(c.origin)) + 1 }
@@ -32,7 +32,7 @@ func (c *clock) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	})
 }
 
-// request is what the fake network was given.
+// request is a request that was submitted to the fake network.
 type request struct {
 	tok  ports.Tok
 	sink ports.Sink
@@ -42,11 +42,10 @@ func (r request) reply() {
 	r.sink.Post(ports.Event{Kind: ports.EventReply, Tok: r.tok, Reply: &ports.RawGetReply{Value: []byte("v")}})
 }
 
-// fake is network, oracle and placement. One store serves one region that holds
-// every key, unless a test says otherwise.
-type fake struct {
+// fakePorts implements the network, oracle and placement ports. By default one store serves one region with all keys.
+type fakePorts struct {
 	ports.Timers
-	// submit, when set, is given each request; otherwise it waits for take.
+	// submit, if not nil, handles each request. Otherwise requests are held until take is called.
 	submit func(request)
 
 	mu      sync.Mutex
@@ -60,7 +59,7 @@ type fake struct {
 	forgot []ports.Endpoint
 }
 
-func (f *fake) Submit(_ ports.Endpoint, _ *ports.Header, _ ports.Request, _ ports.Instant, tok ports.Tok,
+func (f *fakePorts) Submit(_ ports.Endpoint, _ *ports.Header, _ ports.Request, _ ports.Instant, tok ports.Tok,
 	sink ports.Sink) {
 	r := request{tok, sink}
 	if f.submit != nil {
@@ -72,8 +71,8 @@ func (f *fake) Submit(_ ports.Endpoint, _ *ports.Header, _ ports.Request, _ port
 	f.held = append(f.held, r)
 }
 
-// take returns what was submitted since the last call.
-func (f *fake) take() []request {
+// take returns the requests that were submitted since the last call.
+func (f *fakePorts) take() []request {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	held := f.held
@@ -81,20 +80,20 @@ func (f *fake) take() []request {
 	return held
 }
 
-func (f *fake) Probe(_ ports.Endpoint, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (f *fakePorts) Probe(_ ports.Endpoint, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	f.count(&f.probes)
 	sink.Post(ports.Event{Kind: ports.EventProbed, Tok: tok})
 }
 
-func (f *fake) Watch(sink ports.Sink) { f.sink = sink }
+func (f *fakePorts) Watch(sink ports.Sink) { f.sink = sink }
 
-func (f *fake) Forget(to ports.Endpoint) {
+func (f *fakePorts) Forget(to ports.Endpoint) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.forgot = append(f.forgot, to)
 }
 
-func (f *fake) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (f *fakePorts) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	f.mu.Lock()
 	f.ts += 1 << ports.LogicalBits
 	ts := f.ts
@@ -102,7 +101,7 @@ func (f *fake) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: ts})
 }
 
-func (f *fake) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (f *fakePorts) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	f.count(&f.queries)
 	if q.Kind != ports.QueryStore && q.Kind != ports.QueryStores {
 		f.count(&f.loads)
@@ -119,21 +118,21 @@ func (f *fake) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Si
 	sink.Post(ev)
 }
 
-func (f *fake) count(n *int) {
+func (f *fakePorts) count(n *int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	*n++
 }
 
-func (f *fake) get(n *int) int {
+func (f *fakePorts) get(n *int) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return *n
 }
 
-// start opens a driver on fake ports, which the test closes.
-func start(change func(*Config)) (*Driver, *fake) {
-	f := &fake{Timers: &clock{time.Now()}}
+// startDriver starts a driver on fake ports. The test must close it.
+func startDriver(change func(*Config)) (*Driver, *fakePorts) {
+	f := &fakePorts{Timers: &clock{time.Now()}}
 	cfg := Config{Network: f, Oracle: f, Placement: f, Timers: f, Knobs: sm.DefaultKnobs(), Seed: 1, LetPanic: true}
 	if change != nil {
 		change(&cfg)
@@ -141,17 +140,17 @@ func start(change func(*Config)) (*Driver, *fake) {
 	return New(cfg), f
 }
 
-// finish closes a driver that has nothing left to do.
-func finish(t *testing.T, d *Driver) {
+// closeDriver closes a driver and requires that all its operations finish.
+func closeDriver(t *testing.T, d *Driver) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	require.NoError(t, d.Close(ctx))
 }
 
-// toy is a machine that sends want requests at once, answers after answerAt replies
-// and is done after all of them. A cancel before the answer answers and ends it.
-type toy struct {
+// fakeMachine sends want requests at once, returns to its caller after answerAt replies, and is done after all replies.
+// If it is cancelled before it has returned, it returns and is done.
+type fakeMachine struct {
 	want, answerAt int
 
 	seen      []ports.EventKind
@@ -163,9 +162,9 @@ type toy struct {
 	request   ports.RawGetRequest
 }
 
-func (m *toy) init(want, answerAt int) { *m = toy{want: want, answerAt: answerAt} }
+func (m *fakeMachine) init(want, answerAt int) { *m = fakeMachine{want: want, answerAt: answerAt} }
 
-func (m *toy) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
+func (m *fakeMachine) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	env.Visit("toy", "any", ev.Kind)
 	m.seen, m.instants = append(m.seen, ev.Kind), append(m.instants, ev.Now)
 	i := slices.Index(m.gens, ev.Tok.Gen)
@@ -188,15 +187,15 @@ func (m *toy) Step(env *sm.Env, ev *ports.Event, out *sm.Effects) {
 	}
 }
 
-func (m *toy) Done() bool { return m.cancelled || m.replies == m.want }
+func (m *fakeMachine) Done() bool { return m.cancelled || m.replies == m.want }
 
-func (m *toy) Fingerprint(*sm.Hash) {}
+func (m *fakeMachine) Fingerprint(*sm.Hash) {}
 
-func (m *toy) String() string { return "toy" }
+func (m *fakeMachine) String() string { return "toy" }
 
-func (m *toy) Committing() bool { return m.replies > 0 }
+func (m *fakeMachine) Committing() bool { return m.replies > 0 }
 
-// Forget keeps everything, for tests that look at it afterwards.
-func (m *toy) Forget() {}
+// Forget keeps all fields, so that tests can inspect the machine after Release.
+func (m *fakeMachine) Forget() {}
 
-func toys(d *Driver) *Pool[toy] { return NewPool[toy](d, key.Codec{}) }
+func fakePool(d *Driver) *Pool[fakeMachine] { return NewPool[fakeMachine](d, key.Codec{}) }

@@ -9,32 +9,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// shared are the tables: the machines that all operations share. One loop steps all of them. The driver treats them
-// alike: see [sm.Table].
-type shared struct {
+// tableSet has the tables: the state machines that all operations share, such as the region cache. One loop steps all
+// of them. The driver accesses them only through [sm.Table].
+type tableSet struct {
 	list []*table
-	// views are what the tables have published. Operations see copies.
+	// views is the state that the tables have published. Operations read copies of it.
 	views sm.Views
 	sweep operation
 }
 
-// table is an operation whose machine is a table.
+// table is an [sm.Table] with the operation that runs it.
 type table struct {
 	sm.Table
 	op operation
 }
 
-// views are what operations see of the tables, immutable.
+// views is an immutable snapshot of the tables' published state, which operations read.
 type views struct {
 	sm.Views
-	regions marked
+	regions trackingView
 }
 
-// open begins the tables.
-func (t *shared) open(d *Driver, on *loop, list []sm.Table) {
+// start starts the tables and the sweeper on the given loop.
+func (t *tableSet) start(d *Driver, on *loop, list []sm.Table) {
 	host := func(o *operation, m sm.Machine, after func()) {
-		o.prepare(d, m, d.cfg.TxnCodec)
-		o.loop, o.after = on, after
+		o.init(d, m, d.cfg.TxnCodec)
+		o.loop, o.afterStep = on, after
 	}
 	for _, machine := range list {
 		h := &table{Table: machine}
@@ -43,86 +43,88 @@ func (t *shared) open(d *Driver, on *loop, list []sm.Table) {
 		machine.Publish(&t.views)
 		t.list = append(t.list, h)
 	}
-	t.show(d)
+	t.storeViews(d)
 	sweep := new(sweeper)
-	host(&t.sweep, sweep, func() { sweep.forward(d) })
+	host(&t.sweep, sweep, func() { sweep.postSweep(d) })
 	for _, h := range t.list {
-		h.op.host()
+		h.op.startHosted()
 	}
-	t.sweep.host()
+	t.sweep.startHosted()
 }
 
-// host begins an operation that a loop runs from the start.
-func (o *operation) host() {
-	o.observe(context.Background())
+// startHosted starts an operation directly on its loop.
+func (o *operation) startHosted() {
+	o.startObserving(context.Background())
 	o.begin(hosted)
 	o.queued = true
 	o.loop.add(o)
 }
 
-// publish shows operations what a table has changed. Only the loop of the tables calls it.
-func (t *shared) publish(d *Driver, h *table) {
+// publish makes a table's changes visible to operations. Only the tables' loop calls it.
+func (t *tableSet) publish(d *Driver, h *table) {
 	if h.Publish(&t.views) {
-		t.show(d)
+		t.storeViews(d)
 	}
 }
 
-// show replaces the views.
-func (t *shared) show(d *Driver) {
+// storeViews replaces the driver's snapshot of the views, and logs a table's warning if there is one.
+func (t *tableSet) storeViews(d *Driver) {
 	if log := d.cfg.Logger; log != nil && t.views.Warning != "" {
 		log.Warn(t.views.Warning)
 	}
 	t.views.Warning = ""
-	v := &views{Views: t.views, regions: marked{t.views.Regions, &d.marks}}
+	v := &views{Views: t.views, regions: trackingView{t.views.Regions, &d.accessBits}}
 	v.Regions = &v.regions
-	d.reach(v.Clock.TS)
+	d.recordTimestamp(v.Clock.TS)
 	d.views.Store(v)
 }
 
-// learn brings a fact to the tables that learn it. What a read proves can concern both its region and its store.
-func (d *Driver) learn(env *sm.Env, fact *ports.Fact, now ports.Instant) {
+// postFact posts a copy of a fact to every table that needs it. One response can update both the region cache and the
+// store cache.
+func (d *Driver) postFact(env *sm.Env, fact *ports.Fact, now ports.Instant) {
 	for _, t := range d.tables.list {
 		if t.Learns(env, now, fact) {
-			n := d.notes.get()
+			n := d.messages.get()
 			n.fact = *fact
 			t.op.Post(ports.Event{Kind: ports.EventLearn, Now: now, Fact: &n.fact, Lease: n})
 		}
 	}
 }
 
-// ask brings a question to the table that answers it.
-func (d *Driver) ask(ask *ports.Ask, from ports.Waiter, now ports.Instant) {
+// postLookup posts a copy of a lookup to the table that handles it. If there is no such table, the lookup fails as
+// unimplemented.
+func (d *Driver) postLookup(ask *ports.Ask, from ports.Waiter, now ports.Instant) {
 	for _, t := range d.tables.list {
 		if t.Answers(ask) {
-			n := d.notes.get()
+			n := d.messages.get()
 			n.ask = *ask
 			n.ask.Key, n.ask.Until, n.ask.Waiter = slices.Clone(ask.Key), slices.Clone(ask.Until), from
 			t.op.Post(ports.Event{Kind: ports.EventAsk, Now: now, Ask: &n.ask, Lease: n})
 			return
 		}
 	}
-	d.tell(from, ports.Cause{Kind: ports.CauseUnimplemented}, now)
+	d.postLookupResult(from, ports.Cause{Kind: ports.CauseUnimplemented}, now)
 }
 
-// depart tells the tables that an operation which has waited for one of them has ended. Its machine may have given up
-// the wait without a message: on a cancel, or after a failure of another request.
-func (o *operation) depart() {
-	o.awaited = false
-	o.driver.learn(&o.env, &ports.Fact{Kind: ports.FactValue, Value: &sm.Departure{Op: o.id}}, o.now)
+// notifyDeparture notifies the tables that an operation that has waited for a table has finished. The operation may
+// have stopped waiting without telling the table, after a cancellation or after another request failed.
+func (o *operation) notifyDeparture() {
+	o.waitedForTable = false
+	o.driver.postFact(&o.env, &ports.Fact{Kind: ports.FactValue, Value: &sm.Departure{Op: o.id}}, o.now)
 }
 
-// tell posts a table's answer to the operation that asked, if that is still registered.
-func (d *Driver) tell(to ports.Waiter, cause ports.Cause, now ports.Instant) {
+// postLookupResult posts a table's response to the operation that sent the lookup, if it is still registered.
+func (d *Driver) postLookupResult(to ports.Waiter, cause ports.Cause, now ports.Instant) {
 	if o := d.registry.find(to.Op); o != nil {
 		o.Post(ports.Event{Kind: ports.EventTell, Tok: to.Tok, Now: now, Cause: cause})
 	}
 }
 
-// watcher takes the facts that no operation asked for.
-type watcher struct{ driver *Driver }
+// networkSink receives the facts that the network reports on its own, and posts them to the tables.
+type networkSink struct{ driver *Driver }
 
 // Post implements [ports.Sink].
-func (w *watcher) Post(ev ports.Event) {
+func (w *networkSink) Post(ev ports.Event) {
 	if ev.Fact == nil {
 		return
 	}
@@ -131,30 +133,30 @@ func (w *watcher) Post(ev ports.Event) {
 	}
 	env := sm.Env{Knobs: &w.driver.cfg.Knobs}
 	env.SetViews(&w.driver.views.Load().Views)
-	w.driver.learn(&env, ev.Fact, ev.Now)
+	w.driver.postFact(&env, ev.Fact, ev.Now)
 }
 
-// note is the memory of a fact or a question between two machines. The event that
-// carries it lends it to the table.
-type note struct {
+// tableMessage holds a copy of a fact or lookup on its way to a table. It is the lease of the event that carries it,
+// and is recycled after the table's step.
+type tableMessage struct {
 	fact ports.Fact
 	ask  ports.Ask
-	home *notes
+	pool *messagePool
 }
 
 // Release implements [ports.Lease].
-func (n *note) Release() {
+func (n *tableMessage) Release() {
 	n.fact, n.ask = ports.Fact{}, ports.Ask{}
-	n.home.put(n)
+	n.pool.put(n)
 }
 
-// notes is a free list. It never holds more than were under way at once.
-type notes struct {
+// messagePool is a free list. Its size is bounded by the peak number of messages in flight.
+type messagePool struct {
 	mu   sync.Mutex
-	free []*note
+	free []*tableMessage
 }
 
-func (l *notes) get() *note {
+func (l *messagePool) get() *tableMessage {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if last := len(l.free) - 1; last >= 0 {
@@ -162,10 +164,10 @@ func (l *notes) get() *note {
 		l.free = l.free[:last]
 		return n
 	}
-	return &note{home: l}
+	return &tableMessage{pool: l}
 }
 
-func (l *notes) put(n *note) {
+func (l *messagePool) put(n *tableMessage) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	l.free = append(l.free, n)

@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// get reads a key through the real routed call and the real tables.
+// get reads a raw key, using the real request routing and the real region and store caches.
 func get(t *testing.T, d *Driver, pool *Pool[raw.Point], ctx context.Context) {
 	t.Helper()
 	op := pool.Op()
@@ -30,20 +30,20 @@ func get(t *testing.T, d *Driver, pool *Pool[raw.Point], ctx context.Context) {
 	require.Equal(t, "v", string(v))
 }
 
-func points(d *Driver) *Pool[raw.Point] { return NewPool[raw.Point](d, key.Codec{Mode: key.Raw}) }
+func rawPool(d *Driver) *Pool[raw.Point] { return NewPool[raw.Point](d, key.Codec{Mode: key.Raw}) }
 
-func TestTables(t *testing.T) {
+func TestCachesLoadOnceAndFollowFacts(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		f.submit = request.reply
-		pool := points(d)
+		pool := rawPool(d)
 		for range 3 {
 			get(t, d, pool, context.Background())
 		}
 		require.Equal(t, 2, f.get(&f.queries), "the region and its store, once")
 		require.NotNil(t, d.views.Load().Stores.Store(1))
 
-		// What the network learns by itself reaches the tables.
+		// Facts that the network reports on its own reach the tables.
 		f.sink.Post(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactStoreFailed, Store: 1}})
 		synctest.Wait()
 		require.Equal(t, 1, f.get(&f.probes))
@@ -57,18 +57,18 @@ func TestTables(t *testing.T) {
 		require.Equal(t, 4, f.get(&f.queries), "the region has changed")
 		get(t, d, pool, context.Background())
 		require.Equal(t, 4, f.get(&f.queries))
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// What a machine asks with is its own again as soon as the pump is done.
-func TestQuestionsAreCopied(t *testing.T) {
-	f := &fake{Timers: &clock{time.Now()}}
+// A state machine may reuse the memory of a lookup as soon as its effects have been performed.
+func TestLookupsAreCopied(t *testing.T) {
+	f := &fakePorts{Timers: &clock{time.Now()}}
 	d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f}, tables.New())
 	ask := ports.Ask{Kind: ports.AskRegion, Key: []byte("k"), Until: []byte("u")}
 	for _, until := range [][]byte{[]byte("u"), {}, nil} {
 		ask.Until = until
-		d.ask(&ask, ports.Waiter{Op: 7, Tok: ports.Tok{Gen: 8}}, 9)
+		d.postLookup(&ask, ports.Waiter{Op: 7, Tok: ports.Tok{Gen: 8}}, 9)
 	}
 	ask.Key[0] = 'x'
 	kept := d.tables.list[0].op.events
@@ -80,13 +80,13 @@ func TestQuestionsAreCopied(t *testing.T) {
 	}
 }
 
-// What a read proves about a peer and its store reaches the tables of both.
+// A fact about a peer and its store reaches both the region cache and the store cache.
 func TestFactsReachAllTablesThatLearnThem(t *testing.T) {
-	f := &fake{Timers: &clock{time.Now()}}
+	f := &fakePorts{Timers: &clock{time.Now()}}
 	d := build(Config{Network: f, Oracle: f, Placement: f, Timers: f}, tables.New())
 	for _, kind := range []ports.FactKind{ports.FactStoreAlive, ports.FactSilent} {
 		fact := ports.Fact{Kind: kind, Peer: ports.Peer{ID: 3, Store: 1}, Store: 1}
-		d.learn(&sm.Env{}, &fact, 9)
+		d.postFact(&sm.Env{}, &fact, 9)
 		for _, table := range d.tables.list[:2] {
 			events := table.op.events
 			require.NotEmpty(t, events, "%s learns fact %d", table, kind)
@@ -95,58 +95,60 @@ func TestFactsReachAllTablesThatLearnThem(t *testing.T) {
 	}
 }
 
-// Many operations that miss the same region cause one load.
-func TestLoadsAreShared(t *testing.T) {
+// Concurrent cache misses for the same region cause one PD query.
+func TestRegionLoadsAreShared(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		f.submit = request.reply
-		slow := &slowPlacement{fake: f}
+		slow := &slowPlacement{fakePorts: f}
 		d.cfg.Placement = slow
 		var done sync.WaitGroup
 		for range 20 {
-			done.Go(func() { get(t, d, points(d), context.Background()) })
+			done.Go(func() { get(t, d, rawPool(d), context.Background()) })
 		}
 		done.Wait()
 		require.Equal(t, 2, f.get(&f.queries))
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-type slowPlacement struct{ *fake }
+type slowPlacement struct{ *fakePorts }
 
 func (p *slowPlacement) Ask(q *ports.Query, at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	kept := *q
-	time.AfterFunc(time.Second, func() { p.fake.Ask(&kept, at, tok, sink) })
+	time.AfterFunc(time.Second, func() { p.fakePorts.Ask(&kept, at, tok, sink) })
 }
 
-// What is used lives on, what is not used is loaded anew after its time.
-func TestSweep(t *testing.T) {
+// A cached region stays while it is used. An unused region is evicted after its TTL, and loaded again on the next
+// access.
+func TestUnusedRegionIsEvicted(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		f.submit = request.reply
-		pool := points(d)
+		pool := rawPool(d)
 		get(t, d, pool, context.Background())
 		loads := f.get(&f.loads)
-		life := d.cfg.Knobs.RegionTTL + d.cfg.Knobs.RegionTTLJitter
+		ttl := d.cfg.Knobs.RegionTTL + d.cfg.Knobs.RegionTTLJitter
 		for range 10 {
-			pass(life / 2)
+			advanceTime(ttl / 2)
 			get(t, d, pool, context.Background())
 		}
-		require.Equal(t, loads, f.get(&f.loads), "access prolongs life")
+		require.Equal(t, loads, f.get(&f.loads), "access extends the TTL")
 		require.Equal(t, Usage{Regions: 1}, d.Usage())
-		pass(life + 2*time.Second)
+		advanceTime(ttl + 2*time.Second)
 		synctest.Wait()
 		require.Equal(t, Usage{}, d.Usage(), "unused entries are removed")
 		get(t, d, pool, context.Background())
 		require.Equal(t, loads+1, f.get(&f.loads))
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-// The clock ticks by itself, and learns newer timestamps when they are worth a step.
-func TestClock(t *testing.T) {
+// The low-resolution timestamp is refreshed periodically. A reported timestamp updates it only if it is newer and the
+// last update is not recent.
+func TestLowResolutionTimestampAdvances(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, f := start(nil)
+		d, f := startDriver(nil)
 		synctest.Wait()
 		first := d.Clock()
 		require.Equal(t, ports.ComposeTimestamp(1, 0), first.TS)
@@ -155,21 +157,21 @@ func TestClock(t *testing.T) {
 			synctest.Wait()
 		}
 		learn(ports.ComposeTimestamp(1, 1))
-		require.Equal(t, first, d.Clock(), "not worth a step")
-		pass(d.cfg.Knobs.ClockInterval / 2)
+		require.Equal(t, first, d.Clock(), "the last update is too recent")
+		advanceTime(d.cfg.Knobs.ClockInterval / 2)
 		learn(first.TS)
-		require.Equal(t, first, d.Clock(), "no news")
+		require.Equal(t, first, d.Clock(), "the timestamp is not newer")
 		learn(ports.ComposeTimestamp(1, 2))
 		require.Equal(t, ports.ComposeTimestamp(1, 2), d.Clock().TS)
 		require.Equal(t, ports.ComposeTimestamp(1, 2), d.Reached())
-		pass(2 * d.cfg.Knobs.ClockInterval)
+		advanceTime(2 * d.cfg.Knobs.ClockInterval)
 		require.LessOrEqual(t, d.Now().Sub(d.Clock().At), d.cfg.Knobs.ClockInterval)
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
 
-func TestMarks(t *testing.T) {
-	var m marks
+func TestAccessBitsAreCollectedOnce(t *testing.T) {
+	var m accessBits
 	require.Nil(t, m.collect())
 	for _, slot := range []uint32{0, 63, 64, pageSlots - 1, pageSlots, 3*pageSlots + 70, 0} {
 		m.set(slot)
@@ -185,9 +187,9 @@ func TestMarks(t *testing.T) {
 	require.Nil(t, m.collect(), "collecting clears")
 }
 
-// No mark is lost while others grow the pages; run with -race.
-func TestMarksRace(t *testing.T) {
-	var m marks
+// No access bit is lost while other goroutines add pages. Run with -race.
+func TestAccessBitsSurviveGrowth(t *testing.T) {
+	var m accessBits
 	var done sync.WaitGroup
 	for g := range uint32(4) {
 		done.Go(func() {
@@ -206,9 +208,9 @@ func TestMarksRace(t *testing.T) {
 	}
 }
 
-func TestDeadline(t *testing.T) {
+func TestDeadlineFollowsContext(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := start(nil)
+		d, _ := startDriver(nil)
 		now := d.Now()
 		require.Equal(t, now.Add(time.Minute), d.Deadline(context.Background(), time.Minute))
 		ctx, cancel := context.WithTimeout(context.Background(), time.Second)
@@ -216,14 +218,14 @@ func TestDeadline(t *testing.T) {
 		require.Equal(t, now.Add(time.Second), d.Deadline(ctx, time.Minute))
 		past, cancel := context.WithDeadline(context.Background(), time.Now().Add(-time.Hour))
 		defer cancel()
-		require.EqualValues(t, 1, d.Deadline(past, time.Minute), "an instant, and one that is over")
-		finish(t, d)
+		require.EqualValues(t, 1, d.Deadline(past, time.Minute), "a deadline in the past is not 0")
+		closeDriver(t, d)
 	})
 }
 
-func TestSleep(t *testing.T) {
+func TestSleepEndsAtTimerOrDeadline(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		d, _ := start(nil)
+		d, _ := startDriver(nil)
 		began := time.Now()
 		require.NoError(t, d.Sleep(context.Background(), time.Second))
 		require.Equal(t, time.Second, time.Since(began))
@@ -231,6 +233,6 @@ func TestSleep(t *testing.T) {
 		defer cancel()
 		require.Equal(t, context.DeadlineExceeded, d.Sleep(ctx, time.Minute))
 		require.Equal(t, 2*time.Second, time.Since(began))
-		finish(t, d)
+		closeDriver(t, d)
 	})
 }
