@@ -12,8 +12,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// refusals begin with PD's own codes (PD: pkg/errs/errno.go), by which clients distinguish them.
-var refusals = [...]string{
+// rejectionMessages holds PD's error messages. Most start with PD's error code (PD: pkg/errs/errno.go), by which
+// clients distinguish them.
+var rejectionMessages = [...]string{
 	ports.AdminRefusedOther:      "[PD:scatter:ErrEmptyRegion]empty region",
 	ports.AdminRefusedArgument:   "[PD:common:ErrInvalidArgument]invalid argument",
 	ports.AdminRefusedReserved:   "[PD:gc:ErrReservedGCBarrierID]the barrier ID is reserved",
@@ -33,13 +34,13 @@ var refusals = [...]string{
 	ports.AdminRefusedGCStates: "GC states have been written",
 }
 
-// administer asks the world's PD. A refusal goes into the header of the answer.
-func (d *driver) administer(
+// administer sends an admin request to the simulated PD. It reports a rejection in the response header.
+func (d *pdServer) administer(
 	ctx context.Context, req ports.AdminRequest,
 ) (*ports.AdminReply, *pdpb.ResponseHeader, error) {
-	ev := make(answer, 1)
+	ev := make(eventChan, 1)
 	d.cluster.caller.Administer(&req, d.cluster.deadline(ctx), ports.Tok{}, ev)
-	got, err := settle(ctx, ev)
+	got, err := awaitPD(ctx, ev)
 	if got.Cause.Kind == ports.CauseUnimplemented {
 		err = status.Error(codes.Unimplemented, "unknown method")
 	}
@@ -48,7 +49,7 @@ func (d *driver) administer(
 	}
 	h := header()
 	if why := got.Admin.Refusal; why != ports.AdminAccepted {
-		h.Error = &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: refusals[why]}
+		h.Error = &pdpb.Error{Type: pdpb.ErrorType_UNKNOWN, Message: rejectionMessages[why]}
 		if why == ports.AdminRefusedNoKeyspace {
 			h.Error.Type = pdpb.ErrorType_ENTRY_NOT_FOUND
 		}
@@ -56,7 +57,7 @@ func (d *driver) administer(
 	return got.Admin, h, nil
 }
 
-// keyspaceOf is the keyspace of a request; without one it is the null keyspace (PD: server/gc_service.go:
+// keyspaceOf returns a request's keyspace, or the null keyspace if it has no scope (PD: server/gc_service.go:
 // getKeyspaceID).
 func keyspaceOf(scope *pdpb.KeyspaceScope) ports.KeyspaceID {
 	if scope == nil {
@@ -65,7 +66,7 @@ func keyspaceOf(scope *pdpb.KeyspaceScope) ports.KeyspaceID {
 	return ports.KeyspaceID(scope.GetKeyspaceId())
 }
 
-// ttlOf is a life in seconds, as far as a Duration goes.
+// ttlOf converts a TTL in seconds to a Duration, clamped to the range from 0 to [ports.Forever].
 func ttlOf(seconds int64) time.Duration {
 	switch {
 	case seconds < 0:
@@ -91,8 +92,8 @@ func globalBarrierInfo(b *ports.Barrier) *pdpb.GlobalGCBarrierInfo {
 	return &pdpb.GlobalGCBarrierInfo{BarrierId: b.Name, BarrierTs: uint64(b.TS), TtlSeconds: secondsOf(b.TTL)}
 }
 
-// GetGCState returns how far the garbage of a keyspace is collected.
-func (d *driver) GetGCState(ctx context.Context, req *pdpb.GetGCStateRequest) (*pdpb.GetGCStateResponse, error) {
+// GetGCState returns a keyspace's safe points and GC barriers.
+func (d *pdServer) GetGCState(ctx context.Context, req *pdpb.GetGCStateRequest) (*pdpb.GetGCStateResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{
 		Kind: ports.AdminGCState, Keyspace: keyspaceOf(req.GetKeyspaceScope()), Barriers: !req.GetExcludeGcBarriers(),
 	})
@@ -112,8 +113,8 @@ func (d *driver) GetGCState(ctx context.Context, req *pdpb.GetGCStateRequest) (*
 	return &pdpb.GetGCStateResponse{Header: h, GcState: state}, nil
 }
 
-// GetAllKeyspacesGCStates returns the GC state of the cluster, and the barriers of all keyspaces.
-func (d *driver) GetAllKeyspacesGCStates(
+// GetAllKeyspacesGCStates returns the null keyspace's GC state and the global GC barriers.
+func (d *pdServer) GetAllKeyspacesGCStates(
 	ctx context.Context, req *pdpb.GetAllKeyspacesGCStatesRequest,
 ) (*pdpb.GetAllKeyspacesGCStatesResponse, error) {
 	state, err := d.GetGCState(ctx, &pdpb.GetGCStateRequest{ExcludeGcBarriers: req.GetExcludeGcBarriers()})
@@ -136,8 +137,8 @@ func (d *driver) GetAllKeyspacesGCStates(
 	return r, nil
 }
 
-// AdvanceTxnSafePoint moves a txn safe point as far as barriers let it.
-func (d *driver) AdvanceTxnSafePoint(
+// AdvanceTxnSafePoint advances a txn safe point, up to the lowest GC barrier.
+func (d *pdServer) AdvanceTxnSafePoint(
 	ctx context.Context, req *pdpb.AdvanceTxnSafePointRequest,
 ) (*pdpb.AdvanceTxnSafePointResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{
@@ -152,8 +153,8 @@ func (d *driver) AdvanceTxnSafePoint(
 	}, nil
 }
 
-// AdvanceGCSafePoint moves a GC safe point.
-func (d *driver) AdvanceGCSafePoint(
+// AdvanceGCSafePoint advances a GC safe point.
+func (d *pdServer) AdvanceGCSafePoint(
 	ctx context.Context, req *pdpb.AdvanceGCSafePointRequest,
 ) (*pdpb.AdvanceGCSafePointResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{
@@ -168,8 +169,8 @@ func (d *driver) AdvanceGCSafePoint(
 	}, nil
 }
 
-// SetGCBarrier makes or replaces a barrier.
-func (d *driver) SetGCBarrier(
+// SetGCBarrier creates or replaces a GC barrier.
+func (d *pdServer) SetGCBarrier(
 	ctx context.Context, req *pdpb.SetGCBarrierRequest,
 ) (*pdpb.SetGCBarrierResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{
@@ -186,8 +187,8 @@ func (d *driver) SetGCBarrier(
 	return r, nil
 }
 
-// DeleteGCBarrier removes a barrier.
-func (d *driver) DeleteGCBarrier(
+// DeleteGCBarrier deletes a GC barrier.
+func (d *pdServer) DeleteGCBarrier(
 	ctx context.Context, req *pdpb.DeleteGCBarrierRequest,
 ) (*pdpb.DeleteGCBarrierResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{
@@ -203,8 +204,8 @@ func (d *driver) DeleteGCBarrier(
 	return r, nil
 }
 
-// SetGlobalGCBarrier makes or replaces a barrier of all keyspaces.
-func (d *driver) SetGlobalGCBarrier(
+// SetGlobalGCBarrier creates or replaces a global GC barrier.
+func (d *pdServer) SetGlobalGCBarrier(
 	ctx context.Context, req *pdpb.SetGlobalGCBarrierRequest,
 ) (*pdpb.SetGlobalGCBarrierResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{
@@ -221,8 +222,8 @@ func (d *driver) SetGlobalGCBarrier(
 	return r, nil
 }
 
-// DeleteGlobalGCBarrier removes a barrier of all keyspaces.
-func (d *driver) DeleteGlobalGCBarrier(
+// DeleteGlobalGCBarrier deletes a global GC barrier.
+func (d *pdServer) DeleteGlobalGCBarrier(
 	ctx context.Context, req *pdpb.DeleteGlobalGCBarrierRequest,
 ) (*pdpb.DeleteGlobalGCBarrierResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{Kind: ports.AdminDeleteGlobalBarrier, Name: req.GetBarrierId()})
@@ -236,35 +237,35 @@ func (d *driver) DeleteGlobalGCBarrier(
 	return r, nil
 }
 
-// ScatterRegion begins to spread regions over the stores (PD: server/grpc_service.go: ScatterRegion).
-func (d *driver) ScatterRegion(
+// ScatterRegion starts to scatter regions across the stores (PD: server/grpc_service.go: ScatterRegion).
+func (d *pdServer) ScatterRegion(
 	ctx context.Context, req *pdpb.ScatterRegionRequest,
 ) (*pdpb.ScatterRegionResponse, error) {
-	order := ports.AdminRequest{Kind: ports.AdminScatter, Group: req.GetGroup()}
+	adminReq := ports.AdminRequest{Kind: ports.AdminScatter, Group: req.GetGroup()}
 	for _, id := range req.GetRegionsId() {
-		order.Regions = append(order.Regions, ports.RegionID(id))
+		adminReq.Regions = append(adminReq.Regions, ports.RegionID(id))
 	}
 	//lint:ignore SA1019 older clients name a single region
-	if id := req.GetRegionId(); id != 0 && len(order.Regions) == 0 {
-		order.Regions = []ports.RegionID{ports.RegionID(id)}
+	if id := req.GetRegionId(); id != 0 && len(adminReq.Regions) == 0 {
+		adminReq.Regions = []ports.RegionID{ports.RegionID(id)}
 	}
-	a, _, err := d.administer(ctx, order)
+	a, _, err := d.administer(ctx, adminReq)
 	switch {
 	case err != nil:
 		return nil, err
 	case a.Refusal != ports.AdminAccepted:
-		return nil, status.Error(codes.Unknown, refusals[a.Refusal])
+		return nil, status.Error(codes.Unknown, rejectionMessages[a.Refusal])
 	}
 	r := &pdpb.ScatterRegionResponse{Header: header()}
 	for _, id := range a.Failed {
 		r.FailedRegionsId = append(r.FailedRegionsId, uint64(id))
 	}
-	r.FinishedPercentage = uint64(100 - 100*len(a.Failed)/len(order.Regions))
+	r.FinishedPercentage = uint64(100 - 100*len(a.Failed)/len(adminReq.Regions))
 	return r, nil
 }
 
 // GetOperator returns the operator of a region.
-func (d *driver) GetOperator(ctx context.Context, req *pdpb.GetOperatorRequest) (*pdpb.GetOperatorResponse, error) {
+func (d *pdServer) GetOperator(ctx context.Context, req *pdpb.GetOperatorRequest) (*pdpb.GetOperatorResponse, error) {
 	id := ports.RegionID(req.GetRegionId())
 	a, h, err := d.administer(ctx, ports.AdminRequest{Kind: ports.AdminScattering, Region: id})
 	switch {

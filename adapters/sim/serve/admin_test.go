@@ -37,7 +37,7 @@ func TestAdminContract(t *testing.T) {
 			Regions:  []ports.RegionID{regions[0].ID, regions[1].ID},
 			Silence:  func() { c.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { c.Do(func(w *sim.World) { w.ResumePD() }) },
-			Close:    closing(t, client),
+			Close:    closeOnce(t, client),
 		}
 	})
 }
@@ -54,8 +54,8 @@ func dialPD(t *testing.T, c *serve.Cluster) (pdpb.PDClient, context.Context) {
 	return pdpb.NewPDClient(cc), ctx
 }
 
-// TestAdministration asks what the client library does not ask in the tests of the contract.
-func TestAdministration(t *testing.T) {
+// The test covers the admin requests and errors that the contract tests do not reach through the client library.
+func TestPDAdminRPCsValidateRequests(t *testing.T) {
 	c, _ := start(t, sim.Config{})
 	client, ctx := dialPD(t, c)
 
@@ -118,8 +118,7 @@ func TestAdministration(t *testing.T) {
 	}
 }
 
-// TestGarbageCollection: a client finds barriers of all keyspaces, and TiDB servers, also those of a keyspace.
-func TestGarbageCollection(t *testing.T) {
+func TestGCSeesGlobalBarriersAndTiDB(t *testing.T) {
 	c, _ := start(t, sim.Config{})
 	pd, ctx := dialPD(t, c)
 	db, err := tikvx.Open(ctx, []string{c.PD()})
@@ -144,14 +143,13 @@ func TestGarbageCollection(t *testing.T) {
 	require.ErrorIs(t, err, tikvx.ErrBlocked)
 }
 
-// TestOperator: while a region is being scattered, PD names its operator.
-func TestOperator(t *testing.T) {
-	c, w := start(t, sim.Config{Chooser: always{sim.SiteScatter: 1, sim.SiteDelay: 15}})
+func TestGetOperatorReportsRunningScatter(t *testing.T) {
+	c, w := start(t, sim.Config{Chooser: fixedChooser{sim.SiteScatter: 1, sim.SiteDelay: 15}})
 	var id uint64
 	c.Do(func(*sim.World) { id = uint64(w.Regions()[0].ID) })
 	client, ctx := dialPD(t, c)
 	op := &pdpb.GetOperatorResponse{}
-	for i := 0; op.Status != pdpb.OperatorStatus_RUNNING; i++ { // for 128 ms of real time
+	for i := 0; op.Status != pdpb.OperatorStatus_RUNNING; i++ { // the operator runs for 128 ms of real time
 		require.Less(t, i, 100)
 		r, err := client.ScatterRegion(ctx, &pdpb.ScatterRegionRequest{RegionsId: []uint64{id}})
 		require.NoError(t, err)
@@ -163,14 +161,13 @@ func TestOperator(t *testing.T) {
 	require.EqualValues(t, id, op.RegionId)
 }
 
-// always is a chooser that chooses the same at a site, and 0 elsewhere.
-type always map[sim.Site]int
+// fixedChooser returns a fixed choice at each listed site, and 0 elsewhere.
+type fixedChooser map[sim.Site]int
 
 // Choose implements [sim.Chooser].
-func (a always) Choose(site sim.Site, n int) int { return min(a[site], n-1) }
+func (a fixedChooser) Choose(site sim.Site, n int) int { return min(a[site], n-1) }
 
-// TestAdministrationOfStores: the verbs of administrators travel as the others do.
-func TestAdministrationOfStores(t *testing.T) {
+func TestStoresServeAdminCommands(t *testing.T) {
 	c, w := start(t, sim.Config{})
 	timers := newClock(t)
 	n := newNetwork(t, timers)

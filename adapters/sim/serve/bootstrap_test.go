@@ -24,7 +24,7 @@ type emptyPD struct {
 	address string
 }
 
-// openEmptyCluster opens a client of an emptyPD in memory, for a test in virtual time.
+// openEmptyCluster connects a client to an emptyPD over an in-memory network, so that the test can use virtual time.
 func openEmptyCluster(t *testing.T) *tikvx.Client {
 	var memory dialtest.Network
 	l := memory.Listen()
@@ -74,32 +74,32 @@ func (p *emptyPD) Tso(stream pdpb.PD_TsoServer) error {
 	}
 }
 
-func noCluster() *pdpb.ResponseHeader {
+func notBootstrappedHeader() *pdpb.ResponseHeader {
 	return &pdpb.ResponseHeader{
 		ClusterId: 7, Error: &pdpb.Error{Type: pdpb.ErrorType_NOT_BOOTSTRAPPED, Message: "cluster is not bootstrapped"},
 	}
 }
 
 func (*emptyPD) GetRegion(context.Context, *pdpb.GetRegionRequest) (*pdpb.GetRegionResponse, error) {
-	return &pdpb.GetRegionResponse{Header: noCluster()}, nil
+	return &pdpb.GetRegionResponse{Header: notBootstrappedHeader()}, nil
 }
 
 func (*emptyPD) GetPrevRegion(context.Context, *pdpb.GetRegionRequest) (*pdpb.GetRegionResponse, error) {
-	return &pdpb.GetRegionResponse{Header: noCluster()}, nil
+	return &pdpb.GetRegionResponse{Header: notBootstrappedHeader()}, nil
 }
 
 func (*emptyPD) BatchScanRegions(
 	context.Context, *pdpb.BatchScanRegionsRequest,
 ) (*pdpb.BatchScanRegionsResponse, error) {
-	return &pdpb.BatchScanRegionsResponse{Header: noCluster()}, nil
+	return &pdpb.BatchScanRegionsResponse{Header: notBootstrappedHeader()}, nil
 }
 
 func (*emptyPD) GetAllStores(context.Context, *pdpb.GetAllStoresRequest) (*pdpb.GetAllStoresResponse, error) {
-	return &pdpb.GetAllStoresResponse{Header: noCluster()}, nil
+	return &pdpb.GetAllStoresResponse{Header: notBootstrappedHeader()}, nil
 }
 
-// A call on a cluster whose stores have never started says so when its time is over.
-func TestClusterThatIsNotBootstrapped(t *testing.T) {
+// If no store has ever started, a call that times out reports that the cluster is not bootstrapped.
+func TestErrorsNameUnbootstrappedCluster(t *testing.T) {
 	synctest.Test(t, testEmptyCluster)
 }
 

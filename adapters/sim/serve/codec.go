@@ -6,29 +6,29 @@ import (
 	"google.golang.org/grpc/mem"
 )
 
-// codec passes encoded messages through as they are; package wire takes them apart.
-type codec struct{}
+// passthroughCodec is a gRPC codec that leaves messages encoded. Package wire decodes them.
+type passthroughCodec struct{}
 
-var errForeign = errors.New("not a message of this package")
+var errMessageType = errors.New("not a message of this package")
 
 // Marshal implements encoding.CodecV2.
-func (codec) Marshal(v any) (mem.BufferSlice, error) {
+func (passthroughCodec) Marshal(v any) (mem.BufferSlice, error) {
 	m, ok := v.(*[]byte)
 	if !ok {
-		return nil, errForeign
+		return nil, errMessageType
 	}
 	return mem.BufferSlice{mem.SliceBuffer(*m)}, nil
 }
 
 // Unmarshal implements encoding.CodecV2.
-func (codec) Unmarshal(data mem.BufferSlice, v any) error {
+func (passthroughCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	m, ok := v.(*[]byte)
 	if !ok {
-		return errForeign
+		return errMessageType
 	}
 	*m = data.Materialize()
 	return nil
 }
 
 // Name implements encoding.CodecV2.
-func (codec) Name() string { return "proto" }
+func (passthroughCodec) Name() string { return "proto" }

@@ -26,7 +26,7 @@ func openClient(t *testing.T, config sim.Config) (*tikvx.Client, *serve.Cluster)
 	return db, c
 }
 
-// collect returns what a scan yields, as key=value.
+// collect returns a scan's pairs as key=value strings.
 func collect(t *testing.T, pairs iter.Seq2[tikvx.KV, error]) []string {
 	var list []string
 	for kv, err := range pairs {
@@ -36,8 +36,7 @@ func collect(t *testing.T, pairs iter.Seq2[tikvx.KV, error]) []string {
 	return list
 }
 
-// What a client says when the API of the cluster refuses a call.
-func TestAPIs(t *testing.T) {
+func TestAPIVersionMismatchIsReported(t *testing.T) {
 	db, _ := openClient(t, sim.Config{API: sim.APIV1})
 	err := db.Raw().Put(t.Context(), []byte("k"), nil, tikvx.TTL(time.Hour))
 	require.ErrorContains(t, err, "ttl is not enabled")
@@ -53,8 +52,8 @@ func TestAPIs(t *testing.T) {
 	require.ErrorContains(t, err, "the cluster has API version V1ttl")
 }
 
-// TestRawKeys: every raw operation, over regions that are cut through the keys.
-func TestRawKeys(t *testing.T) {
+// The test runs every raw operation on keys that span several regions.
+func TestRawOperationsWorkAcrossRegions(t *testing.T) {
 	db, _ := openClient(t, sim.Config{RawKeys: true, Splits: [][]byte{[]byte("b"), []byte("d")}})
 	ctx, raw := t.Context(), db.Raw()
 	b := func(s string) []byte { return []byte(s) }
@@ -101,8 +100,7 @@ func TestRawKeys(t *testing.T) {
 	require.Empty(t, collect(t, raw.Scan(ctx)))
 }
 
-// TestTransactions: commits, conflicts and scans over regions.
-func TestTransactions(t *testing.T) {
+func TestTransactionsCommitScanAndConflictAcrossRegions(t *testing.T) {
 	db, _ := openClient(t, sim.Config{Splits: [][]byte{[]byte("b"), []byte("d")}})
 	ctx := t.Context()
 	err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
@@ -134,9 +132,9 @@ func TestTransactions(t *testing.T) {
 	require.Equal(t, tikvx.Aborted, tikvx.OutcomeOf(err))
 }
 
-// TestLostReplies: a reply that is lost on a connection that goes on is noticed at the deadline, and its write is
-// reported as unknown, though it took effect.
-func TestLostReplies(t *testing.T) {
+// A request or reply that is lost on a healthy connection is noticed at the deadline. The write's outcome is unknown,
+// whether or not it was applied.
+func TestLostRawWriteIsUnknown(t *testing.T) {
 	t.Parallel()
 	db, c := openClient(t, sim.Config{RawKeys: true})
 	raw := db.Raw(tikvx.Atomic())
@@ -165,9 +163,9 @@ func TestLostReplies(t *testing.T) {
 	require.NoError(t, err, "a delete that need not be linearizable is sent again to the next leader")
 }
 
-// TestLostCommit: the reply to the commit of the primary is lost; the transaction is then reported as unknown, or
-// found to be committed, and its locks are resolved by the next reader.
-func TestLostCommit(t *testing.T) {
+// The reply to the primary's commit is lost. Commit either succeeds or reports an unknown outcome, and the next reader
+// resolves the locks.
+func TestLostCommitReplyStillCommits(t *testing.T) {
 	t.Parallel()
 	db, c := openClient(t, sim.Config{})
 	c.Do(func(w *sim.World) { require.NoError(t, w.Script("lose-reply verb=Commit primary")) })
@@ -188,8 +186,8 @@ func TestLostCommit(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// TestHungLeader: calls go on with the new leader while the old one holds its connections open and says nothing.
-func TestHungLeader(t *testing.T) {
+// The old leader keeps its connections open but stops responding.
+func TestCallsFailOverFromHungLeader(t *testing.T) {
 	t.Parallel()
 	db, c := openClient(t, sim.Config{RawKeys: true})
 	raw := db.Raw()
@@ -207,9 +205,9 @@ func TestHungLeader(t *testing.T) {
 	require.Equal(t, "1", string(v))
 }
 
-// TestCounterUnderFaults: every swap that was reported as applied counts, none that was reported as not applied does,
-// and only those whose outcome is unknown are in doubt.
-func TestCounterUnderFaults(t *testing.T) {
+// The final counter includes every swap that was reported as applied, and no swap that was reported as not applied.
+// Swaps with an unknown outcome may or may not count.
+func TestCounterMatchesOutcomesUnderFaults(t *testing.T) {
 	t.Parallel()
 	faults := sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost, sim.FaultReset, sim.FaultBusy, sim.FaultSplit,
 		sim.FaultTransfer, sim.FaultSlow, sim.FaultStalePD)

@@ -19,17 +19,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The simulated PD has no etcd. This file shows its state as the keys that clients look for there.
+// The simulated PD has no etcd. This file presents its state under the etcd keys that clients read.
 
-// Get returns the keys of TiDB servers, garbage collection and unit costs. It finds no service that runs apart from PD.
-func (d *driver) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta_storagepb.GetResponse, error) {
+// Get returns the keys for TiDB servers, garbage collection and request unit costs. It lists no PD microservices.
+func (d *pdServer) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta_storagepb.GetResponse, error) {
 	r := &meta_storagepb.GetResponse{Header: &meta_storagepb.ResponseHeader{ClusterId: ClusterID}}
-	asked := ports.KeyRange{Start: req.GetKey(), End: req.GetRangeEnd()}
-	if len(asked.End) == 0 {
-		asked.End = append(slices.Clip(asked.Start), 0)
+	requested := ports.KeyRange{Start: req.GetKey(), End: req.GetRangeEnd()}
+	if len(requested.End) == 0 {
+		requested.End = append(slices.Clip(requested.Start), 0)
 	}
 	add := func(key, value string) {
-		if asked.Contains([]byte(key)) {
+		if requested.Contains([]byte(key)) {
 			r.Kvs, r.Count = append(r.Kvs, &meta_storagepb.KeyValue{Key: []byte(key), Value: []byte(value)}), r.Count+1
 		}
 	}
@@ -51,7 +51,7 @@ func (d *driver) Get(ctx context.Context, req *meta_storagepb.GetRequest) (*meta
 	return r, nil
 }
 
-func (d *driver) serviceKeys(ctx context.Context, add func(key, value string)) error {
+func (d *pdServer) serviceKeys(ctx context.Context, add func(key, value string)) error {
 	a, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminServices})
 	if err != nil {
 		return err
@@ -72,7 +72,7 @@ func (d *driver) serviceKeys(ctx context.Context, add func(key, value string)) e
 	return nil
 }
 
-func (d *driver) savedSafePoint(ctx context.Context, key string, add func(key, value string)) error {
+func (d *pdServer) savedSafePoint(ctx context.Context, key string, add func(key, value string)) error {
 	req := ports.AdminRequest{Kind: ports.AdminSavedSafePoint, Keyspace: ports.NullKeyspace}
 	if key != wire.SavedSafePointKey {
 		text := strings.TrimSuffix(strings.TrimPrefix(key, wire.TiDBKeyspacesPrefix), wire.SavedSafePointKey)
@@ -89,7 +89,7 @@ func (d *driver) savedSafePoint(ctx context.Context, key string, add func(key, v
 	return err
 }
 
-func (d *driver) otherKeys(ctx context.Context, add func(key, value string)) error {
+func (d *pdServer) otherKeys(ctx context.Context, add func(key, value string)) error {
 	written := false
 	if d.cluster.Do(func(w *sim.World) { written = w.GCStatesWritten() }); written {
 		add(wire.GCRevisionKey(ClusterID), "1")
@@ -108,8 +108,9 @@ func (d *driver) otherKeys(ctx context.Context, add func(key, value string)) err
 	return err
 }
 
-// registerEtcd serves the two transactions of etcd with which a client collects garbage without GC states.
-func (d *driver) registerEtcd(server *grpc.Server) {
+// registerEtcd registers an etcd service that supports the two transactions that a client uses for GC without GC
+// states.
+func (d *pdServer) registerEtcd(server *grpc.Server) {
 	handler := func(_ any, ctx context.Context, decode func(any) error, _ grpc.UnaryServerInterceptor) (any, error) {
 		var txn wire.EtcdTxn
 		if err := decode(&txn); err != nil {
@@ -123,8 +124,9 @@ func (d *driver) registerEtcd(server *grpc.Server) {
 	}, nil)
 }
 
-// etcdTxn tells the transactions by their operation, and applies the conditions that [ports.ServiceGC] gives them.
-func (d *driver) etcdTxn(ctx context.Context, txn *wire.EtcdTxn) (succeeded bool, err error) {
+// etcdTxn identifies a transaction by its operation, and applies the conditions that [ports.ServiceGC] specifies for
+// it.
+func (d *pdServer) etcdTxn(ctx context.Context, txn *wire.EtcdTxn) (succeeded bool, err error) {
 	if len(txn.Success) == 1 && txn.Success[0].Put != nil {
 		put := txn.Success[0].Put
 		ts, err := strconv.ParseUint(string(put.Value), 10, 64)

@@ -9,7 +9,7 @@ import (
 )
 
 // GetExternalTimestamp returns the external timestamp, 0 if it was never set.
-func (d *driver) GetExternalTimestamp(
+func (d *pdServer) GetExternalTimestamp(
 	ctx context.Context, _ *pdpb.GetExternalTimestampRequest,
 ) (*pdpb.GetExternalTimestampResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{Kind: ports.AdminExternalTimestamp})
@@ -19,9 +19,9 @@ func (d *driver) GetExternalTimestamp(
 	return &pdpb.GetExternalTimestampResponse{Header: h, Timestamp: uint64(a.New)}, nil
 }
 
-// SetExternalTimestamp raises the external timestamp. PD also refuses the one that it has (server/server.go:
+// SetExternalTimestamp raises the external timestamp. Like PD, it also rejects the current value (server/server.go:
 // SetExternalTS).
-func (d *driver) SetExternalTimestamp(
+func (d *pdServer) SetExternalTimestamp(
 	ctx context.Context, req *pdpb.SetExternalTimestampRequest,
 ) (*pdpb.SetExternalTimestampResponse, error) {
 	a, h, err := d.administer(ctx, ports.AdminRequest{

@@ -9,21 +9,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Disconnect lets the server of a store refuse everything that clients send, until [Cluster.Reconnect]. The store keeps
-// its leaders, and serves the requests that other stores forward to it. Nothing happens if there is no such store.
+// Disconnect makes a store's server reject all direct client requests until [Cluster.Reconnect]. The store keeps its
+// leaders and serves requests that other stores forward to it. Disconnect has no effect if the store does not exist.
 func (c *Cluster) Disconnect(id ports.StoreID) { c.disconnected.Store(id, true) }
 
-// Reconnect ends what [Cluster.Disconnect] began.
+// Reconnect undoes [Cluster.Disconnect].
 func (c *Cluster) Reconnect(id ports.StoreID) { c.disconnected.Delete(id) }
 
-func (s *station) disconnected() bool {
+func (s *storeServer) disconnected() bool {
 	_, ok := s.cluster.disconnected.Load(s.id)
 	return ok
 }
 
-// destination returns the store that serves a call or a stream, and this store if it forwards it there. Only stores of
-// the cluster can be named: no connection is made.
-func (s *station) destination(ctx context.Context) (to, via ports.Endpoint, err error) {
+// destination returns the target store of a call or stream. If the call is forwarded, via is this store. Forwarding is
+// simulated and opens no connection, so the target must be a store of this cluster.
+func (s *storeServer) destination(ctx context.Context) (to, via ports.Endpoint, err error) {
 	c := s.cluster
 	hosts := metadata.ValueFromIncomingContext(ctx, wire.ForwardedHost)
 	if len(hosts) == 0 || hosts[0] == "" {
@@ -34,5 +34,5 @@ func (s *station) destination(ctx context.Context) (to, via ports.Endpoint, err 
 			return c.endpoint(id), c.endpoint(s.id), nil
 		}
 	}
-	return to, via, errBroken
+	return to, via, errUnreachable
 }

@@ -12,8 +12,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Over gRPC, a leader whose server refuses the client serves it through another store, until it accepts it again.
-func TestForwarding(t *testing.T) {
+// While the leader's server rejects the client, requests are forwarded through another store. Forwarding stops after
+// the server accepts the client again.
+func TestRequestsAreForwardedWhileLeaderIsDisconnected(t *testing.T) {
 	c, _ := start(t, sim.Config{RawKeys: true})
 	var leader ports.Peer
 	c.Do(func(w *sim.World) { r := w.Regions()[0]; leader, _ = r.Peer(r.Leader) })
@@ -25,7 +26,7 @@ func TestForwarding(t *testing.T) {
 		return slices.ContainsFunc(db.Health().Stores, func(s tikvx.StoreHealth) bool { return s.Via != 0 })
 	}
 	require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v")))
-	sum, err := db.Raw().Checksum(t.Context(), tikvx.KeyRange{}) // a call outside the stream
+	sum, err := db.Raw().Checksum(t.Context(), tikvx.KeyRange{}) // a unary call
 	require.NoError(t, err)
 	require.EqualValues(t, 1, sum.Pairs)
 	require.True(t, forwards())

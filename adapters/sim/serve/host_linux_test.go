@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// The stores are where PD is: every address of 127.0.0.0/8 belongs to a Linux machine itself.
+// The stores listen on PD's host. The test relies on Linux treating all of 127.0.0.0/8 as loopback.
 func TestStoresHaveTheHostOfPD(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)

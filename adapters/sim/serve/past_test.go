@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// TestPast: what a client wrote an hour ago, in virtual time, is served with its age, and so is a lock that it left.
-func TestPast(t *testing.T) {
+// Versions and locks that a client wrote an hour ago in virtual time keep their age when the world is served.
+func TestServedWorldKeepsItsHistory(t *testing.T) {
 	epoch := time.Now().Add(-time.Hour)
 	w, err := sim.New(sim.Config{Epoch: epoch.UnixMilli()})
 	require.NoError(t, err)

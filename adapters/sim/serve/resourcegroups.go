@@ -14,18 +14,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// resourceManager is PD's service of that name. Groups belong to the whole cluster here, whatever keyspace a request
-// names.
+// resourceManager implements PD's ResourceManager service. Resource groups are cluster-wide in the simulator,
+// regardless of the keyspace in a request.
 type resourceManager struct {
 	resource_manager.UnimplementedResourceManagerServer
-	driver *driver
+	pd *pdServer
 }
 
-// administer returns a refusal as the status of the call, as this service does.
+// administer sends an admin request to the simulated PD. Like PD's resource manager, it reports a rejection as a gRPC
+// status.
 func (m *resourceManager) administer(ctx context.Context, req ports.AdminRequest) (*ports.AdminReply, error) {
-	a, _, err := m.driver.administer(ctx, req)
+	a, _, err := m.pd.administer(ctx, req)
 	if err == nil && a.Refusal != ports.AdminAccepted {
-		err = status.Error(codes.Unknown, refusals[a.Refusal])
+		err = status.Error(codes.Unknown, rejectionMessages[a.Refusal])
 	}
 	return a, err
 }
@@ -47,8 +48,8 @@ func (m *resourceManager) GetResourceGroup(
 	}}, nil
 }
 
-// unitCosts returns the entry of PD's etcd with the configured costs, if there is one.
-func (d *driver) unitCosts() (kvs []*meta_storagepb.KeyValue) {
+// unitCosts returns the etcd entry with the configured request unit costs, if there is one.
+func (d *pdServer) unitCosts() (kvs []*meta_storagepb.KeyValue) {
 	d.cluster.Do(func(w *sim.World) {
 		if c, ok := w.UnitCosts(); ok {
 			kvs = append(kvs, &meta_storagepb.KeyValue{Key: []byte(wire.UnitCostsKey), Value: wire.FormatUnitCosts(c)})
@@ -57,7 +58,7 @@ func (d *driver) unitCosts() (kvs []*meta_storagepb.KeyValue) {
 	return kvs
 }
 
-// AddResourceGroup makes a group.
+// AddResourceGroup creates a group.
 func (m *resourceManager) AddResourceGroup(
 	_ context.Context, req *resource_manager.PutResourceGroupRequest,
 ) (*resource_manager.PutResourceGroupResponse, error) {
@@ -65,7 +66,7 @@ func (m *resourceManager) AddResourceGroup(
 	if settings == nil || req.GetGroup().GetName() == "" {
 		return nil, status.Error(codes.Unknown, "[PD:resourcemanager:ErrInvalidGroup]invalid group settings")
 	}
-	m.driver.cluster.Do(func(w *sim.World) {
+	m.pd.cluster.Do(func(w *sim.World) {
 		w.SetResourceGroup(ports.ResourceGroup{
 			Name: req.GetGroup().GetName(), FillRate: float64(settings.GetFillRate()),
 			BurstLimit: float64(settings.GetBurstLimit()), Priority: req.GetGroup().GetPriority(),
@@ -90,7 +91,7 @@ func (m *resourceManager) ModifyResourceGroup(
 func (m *resourceManager) DeleteResourceGroup(
 	_ context.Context, req *resource_manager.DeleteResourceGroupRequest,
 ) (*resource_manager.DeleteResourceGroupResponse, error) {
-	m.driver.cluster.Do(func(w *sim.World) { w.DeleteResourceGroup(req.GetResourceGroupName()) })
+	m.pd.cluster.Do(func(w *sim.World) { w.DeleteResourceGroup(req.GetResourceGroupName()) })
 	return &resource_manager.DeleteResourceGroupResponse{Body: "Success!"}, nil
 }
 
@@ -105,7 +106,7 @@ func (m *resourceManager) AcquireTokenBuckets(
 		}
 		r := &resource_manager.TokenBucketsResponse{}
 		for _, one := range req.GetRequests() {
-			a, _, err := m.driver.administer(stream.Context(), tokenRequest(req, one))
+			a, _, err := m.pd.administer(stream.Context(), tokenRequest(req, one))
 			switch {
 			case err != nil:
 				return err

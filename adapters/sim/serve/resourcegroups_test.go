@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Over TiKV's and PD's protocols a get costs what PD's configuration says, and its time in a store's queue nothing.
+// Over gRPC, a Get is charged according to PD's unit costs. Its time in the store's read queue is not charged.
 func TestTimeInTheQueueIsNotCharged(t *testing.T) {
 	const wait = 30 * time.Millisecond
 	c, _ := start(t, sim.Config{Quotas: sim.QuotaByRequests, StoreTimes: true})

@@ -2,9 +2,9 @@
 // for the test suites of other clients. PD and each store listen on a port of their own, by default on 127.0.0.1. The
 // command tikvx serve does the same without a program.
 //
-// The network to the clients is real, and the faults of the world come on top. A request that the world loses is not
-// answered. A store that crashes or resets a connection ends the stream. A store that hangs answers nothing, not even
-// health checks.
+// Clients connect over the real network, and the simulated faults apply in addition. A request that the simulation
+// loses gets no response. A store crash or connection reset ends the stream. A hung store responds to nothing, not even
+// to health checks.
 package serve
 
 import (
@@ -34,40 +34,41 @@ import (
 // ClusterID is the identifier of every simulated cluster.
 const ClusterID = sim.ClusterID
 
-// patience is how long a question waits whose caller names no end.
-const patience = time.Minute
+// defaultTimeout is the timeout of a request that has no deadline.
+const defaultTimeout = time.Minute
 
 // Config says where and how the servers listen.
 type Config struct {
-	// PD is the address of PD, host:port; empty means a free port on 127.0.0.1. The stores have free ports of the same
-	// host, which must be one that clients can reach: PD's answers contain it.
+	// PD is PD's listen address as host:port. If it is empty, PD uses a free port on 127.0.0.1. The stores use free ports
+	// on the same host. Clients must be able to reach that host, because PD returns it in store addresses.
 	PD string
-	// TLS, when set, is what PD and the stores secure their connections with.
+	// TLS, if set, enables TLS on PD and the stores.
 	TLS *tls.Config
-	// Version is the version of TiKV in PD's answers, as "8.5.4"; empty means none, which clients take for the newest.
-	// The stores behave like the newest one whatever it is.
+	// Version is the TiKV version that PD reports, such as "8.5.4". If it is empty, PD reports none, and clients assume
+	// the newest. The stores always behave like the newest version.
 	Version string
 }
 
-// Cluster is a world that is served. Safe for concurrent use.
+// Cluster serves a simulated world over gRPC. It is safe for concurrent use.
 type Cluster struct {
 	wall    *sim.Wall
 	pd      string
 	secure  bool
 	servers []*grpc.Server
-	// addresses are those of the stores' servers, by store.
+	// addresses holds the address of each store's gRPC server.
 	addresses map[ports.StoreID]string
-	// disconnected has the ids of the stores whose servers refuse clients.
+	// disconnected holds the IDs of the stores whose servers reject clients.
 	disconnected sync.Map
-	// caller makes the calls that belong to no stream.
+	// caller is the simulated client for all requests outside BatchCommands streams.
 	caller     *sim.WallClient
 	goroutines sync.WaitGroup
 	closed     sync.Once
 }
 
-// Start serves a world, in real time from now on. The world is then reached through [Cluster.Do] only. It may have a
-// past: let clients of package embed write in virtual time, and [sim.World.Run] go on until today, for instance to test
-// what happens to old versions and to the locks of clients that died long ago.
+// Start serves a world, which runs in real time from then on. Afterwards, access the world only through [Cluster.Do].
+// The world may already have a history: write to it in virtual time with clients of package embed, then advance it to
+// the current time with [sim.World.Run]. This allows tests with old versions, or with locks of clients that crashed
+// long ago.
 func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	c := &Cluster{secure: cfg.TLS != nil, addresses: map[ports.StoreID]string{}}
 	stores := w.Stores()
@@ -82,7 +83,7 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 			return nil, fmt.Errorf("serve: %w", err)
 		}
 		listeners = append(listeners, l)
-		host, _, _ := net.SplitHostPort(l.Addr().String()) // every address of a listener has both
+		host, _, _ := net.SplitHostPort(l.Addr().String()) // a listener's address always has a host and a port
 		address = net.JoinHostPort(host, "0")
 	}
 	c.wall = sim.NewWall(w)
@@ -91,8 +92,8 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 	for i := range stores {
 		c.addresses[stores[i].ID] = listeners[i+1].Addr().String()
 	}
-	// Messages may have any size, and clients may ask as often as they like whether the connection lives (tikv:
-	// src/server/server.rs: max_receive_message_len, http2_max_ping_strikes).
+	// Like TiKV, the servers limit neither the message size nor the rate of keepalive pings (tikv: src/server/server.rs:
+	// max_receive_message_len, http2_max_ping_strikes).
 	options := []grpc.ServerOption{
 		grpc.WaitForHandlers(true), grpc.MaxRecvMsgSize(math.MaxInt32),
 		grpc.KeepaliveEnforcementPolicy(keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}),
@@ -101,22 +102,22 @@ func Start(w *sim.World, cfg Config) (*Cluster, error) {
 		options = append(options, grpc.Creds(credentials.NewTLS(cfg.TLS)))
 	}
 	pd := grpc.NewServer(options...)
-	driver := &driver{cluster: c, version: cfg.Version}
-	pdpb.RegisterPDServer(pd, driver)
-	meta_storagepb.RegisterMetaStorageServer(pd, driver)
-	driver.registerEtcd(pd)
-	spaces := &keyspaces{driver: driver}
+	pdService := &pdServer{cluster: c, version: cfg.Version}
+	pdpb.RegisterPDServer(pd, pdService)
+	meta_storagepb.RegisterMetaStorageServer(pd, pdService)
+	pdService.registerEtcd(pd)
+	spaces := &keyspaceServer{pd: pdService}
 	keyspacepb.RegisterKeyspaceServer(pd, spaces)
-	resource_manager.RegisterResourceManagerServer(pd, &resourceManager{driver: driver})
+	resource_manager.RegisterResourceManagerServer(pd, &resourceManager{pd: pdService})
 	if !c.secure {
 		web := http.NewServeMux()
 		web.Handle("POST /pd/api/v2/keyspaces", spaces)
-		listeners[0] = newTwoProtocols(listeners[0], web)
+		listeners[0] = newMuxListener(listeners[0], web)
 	}
 	c.serve(pd, listeners[0])
 	for i := range stores {
-		station := &station{cluster: c, id: stores[i].ID}
-		own := []grpc.ServerOption{grpc.ForceServerCodecV2(codec{}), grpc.UnknownServiceHandler(station.handle)}
+		service := &storeServer{cluster: c, id: stores[i].ID}
+		own := []grpc.ServerOption{grpc.ForceServerCodecV2(passthroughCodec{}), grpc.UnknownServiceHandler(service.handle)}
 		c.serve(grpc.NewServer(append(own, options...)...), listeners[i+1])
 	}
 	return c, nil
@@ -128,17 +129,17 @@ func (c *Cluster) serve(s *grpc.Server, l net.Listener) {
 	c.goroutines.Go(func() { _ = s.Serve(l) })
 }
 
-// PD returns the address that clients open.
+// PD returns PD's address, which clients connect to.
 func (c *Cluster) PD() string { return c.pd }
 
 // Store returns the address of a store's server, "" when there is no such store.
 func (c *Cluster) Store(id ports.StoreID) string { return c.addresses[id] }
 
-// Do calls f on the world while nothing else happens to it. f must not wait.
+// Do calls f with exclusive access to the world. f must not block.
 func (c *Cluster) Do(f func(w *sim.World)) { c.wall.Do(f) }
 
-// Close ends every stream, every server and the world, and waits for them. Only the first call does anything; the
-// others wait for it.
+// Close stops all streams, the servers and the world, and waits until they have finished. Later and concurrent calls
+// only wait for the first.
 func (c *Cluster) Close() {
 	c.closed.Do(func() {
 		for _, s := range c.servers {
@@ -150,7 +151,7 @@ func (c *Cluster) Close() {
 	})
 }
 
-// endpoint returns where the world has a store at this moment.
+// endpoint returns a store's current address in the simulated network.
 func (c *Cluster) endpoint(id ports.StoreID) ports.Endpoint {
 	to := ports.Endpoint{Store: id}
 	c.wall.Do(func(w *sim.World) {
@@ -163,17 +164,17 @@ func (c *Cluster) endpoint(id ports.StoreID) ports.Endpoint {
 	return to
 }
 
-// deadline is the instant at which a call's context ends.
+// deadline converts the deadline of ctx to simulated time. Without a deadline, it applies defaultTimeout.
 func (c *Cluster) deadline(ctx context.Context) ports.Instant {
 	now := c.caller.Now()
 	if end, ok := ctx.Deadline(); ok {
 		return now.Add(time.Until(end))
 	}
-	return now.Add(patience)
+	return now.Add(defaultTimeout)
 }
 
-// answer takes one event.
-type answer chan ports.Event
+// eventChan is a sink that receives the result of one request.
+type eventChan chan ports.Event
 
 // Post implements [ports.Sink].
-func (a answer) Post(ev ports.Event) { a <- ev }
+func (a eventChan) Post(ev ports.Event) { a <- ev }

@@ -49,14 +49,14 @@ func newNetwork(t *testing.T, timers *dialtest.RunningClock) *grpc.Network {
 
 func TestNetworkContract(t *testing.T) {
 	porttest.Network(t, func(t *testing.T) *porttest.NetworkRig {
-		t.Parallel() // clauses mostly wait
+		t.Parallel() // the contract's cases spend most of their time waiting
 		w, err := sim.New(sim.Config{RawKeys: true})
 		require.NoError(t, err)
 		region := w.Regions()[0]
 		leader, _ := region.Peer(region.Leader)
 		last := &lastRequest{}
 		w.Watch(last)
-		w.OnViolation(func(sim.Violation) {}) // a clause fills every field, whatever a store makes of it
+		w.OnViolation(func(sim.Violation) {}) // one case fills every request field, valid or not
 		c, err := serve.Start(w, serve.Config{})
 		require.NoError(t, err)
 		t.Cleanup(c.Close)
@@ -71,7 +71,7 @@ func TestNetworkContract(t *testing.T) {
 			Continue: func() {
 				c.Do(func(w *sim.World) {
 					w.Resume(leader.Store)
-					// While it hung the others have elected a leader.
+					// The other peers elected a new leader while the store hung.
 					w.Transfer(region.ID, leader.Store)
 				})
 			},
@@ -109,7 +109,7 @@ func TestOracleContract(t *testing.T) {
 		c, _ := start(t, sim.Config{})
 		timers := newClock(t)
 		client := openPD(t, c, timers)
-		closed := closing(t, client)
+		closed := closeOnce(t, client)
 		return &porttest.OracleRig{
 			Host: porttest.Host{Clock: timers}, Oracle: client, Close: closed,
 			Silence:  func() { c.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
@@ -124,7 +124,7 @@ func TestSafePointContract(t *testing.T) {
 		timers := newClock(t)
 		client := openPD(t, c, timers)
 		return &porttest.SafePointRig{
-			Host: porttest.Host{Clock: timers}, Source: client, Close: closing(t, client),
+			Host: porttest.Host{Clock: timers}, Source: client, Close: closeOnce(t, client),
 			Advance: func(to ports.Timestamp) {
 				box := make(porttest.Mailbox, 1)
 				client.Administer(&ports.AdminRequest{
@@ -164,13 +164,13 @@ func TestPlacementContract(t *testing.T) {
 			Host: porttest.Host{Clock: timers}, Placement: client, Regions: regions, Buckets: buckets, Stores: stores,
 			Silence:  func() { c.Do(func(w *sim.World) { w.SilencePD(ports.Forever) }) },
 			Continue: func() { c.Do(func(w *sim.World) { w.ResumePD() }) },
-			Close:    closing(t, client),
+			Close:    closeOnce(t, client),
 		}
 	})
 }
 
-// closing returns a function that closes a client once, which the end of the test calls as well.
-func closing(t *testing.T, client *pd.Client) func() {
+// closeOnce returns an idempotent function that closes the client. The test's cleanup also calls it.
+func closeOnce(t *testing.T, client *pd.Client) func() {
 	closed := false
 	end := func() {
 		if !closed {
@@ -182,8 +182,7 @@ func closing(t *testing.T, client *pd.Client) func() {
 	return end
 }
 
-// TestForeignRequests: what a store of TiKV refuses as such.
-func TestForeignRequests(t *testing.T) {
+func TestRequestsForOtherClusterAreRejected(t *testing.T) {
 	c, _ := start(t, sim.Config{RawKeys: true})
 	timers := newClock(t)
 	to := ports.Endpoint{Store: 1, Address: c.Store(1)}
@@ -200,8 +199,8 @@ func TestForeignRequests(t *testing.T) {
 	}
 }
 
-// TestCrashedStore: streams and calls end, and the store serves again when it is back.
-func TestCrashedStore(t *testing.T) {
+// While a store is down, its streams and calls fail. After a restart, it serves again.
+func TestCrashedStoreFailsCallsUntilRestart(t *testing.T) {
 	c, _ := start(t, sim.Config{RawKeys: true})
 	timers := newClock(t)
 	n := newNetwork(t, timers)
@@ -234,8 +233,8 @@ func TestCrashedStore(t *testing.T) {
 	require.Equal(t, ports.EventReply, ask(n, requests[1]).Kind)
 }
 
-// TestPD asks what the client library does not ask in the tests of the contract.
-func TestPD(t *testing.T) {
+// The test covers the PD requests and errors that the contract tests do not reach through the client library.
+func TestPDRegionAndTSORPCsHandleEdgeCases(t *testing.T) {
 	c, _ := start(t, sim.Config{Splits: [][]byte{[]byte("f"), []byte("m")}})
 	var regions []ports.Region
 	c.Do(func(w *sim.World) { regions = w.Regions() })
@@ -284,7 +283,7 @@ func TestPD(t *testing.T) {
 	require.ErrorContains(t, err, "leader")
 }
 
-func TestAddressInUse(t *testing.T) {
+func TestStartFailsIfAddressIsInUse(t *testing.T) {
 	c, _ := start(t, sim.Config{})
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
@@ -294,8 +293,8 @@ func TestAddressInUse(t *testing.T) {
 	require.Empty(t, c.Store(99))
 }
 
-// Close may be called again, and from several goroutines: each call returns once the cluster has ended.
-func TestCloseTwice(t *testing.T) {
+// Close may be called repeatedly and concurrently. Each call returns after the cluster has stopped.
+func TestCloseIsIdempotent(t *testing.T) {
 	c, _ := start(t, sim.Config{})
 	var calls sync.WaitGroup
 	for range 3 {

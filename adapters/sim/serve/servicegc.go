@@ -11,17 +11,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// serviceGC makes one of the calls that came before GC states. PD reports their errors as the status of the call.
-func (d *driver) serviceGC(ctx context.Context, req ports.AdminRequest) (*ports.AdminReply, error) {
+// serviceGC sends a request of the service safe point API, which predates GC states. Like PD, it reports a rejection as
+// a gRPC status.
+func (d *pdServer) serviceGC(ctx context.Context, req ports.AdminRequest) (*ports.AdminReply, error) {
 	a, _, err := d.administer(ctx, req)
 	if err == nil && a.Refusal != ports.AdminAccepted {
-		err = status.Error(codes.Unknown, refusals[a.Refusal])
+		err = status.Error(codes.Unknown, rejectionMessages[a.Refusal])
 	}
 	return a, err
 }
 
 // GetGCSafePoint returns the GC safe point of the cluster.
-func (d *driver) GetGCSafePoint(
+func (d *pdServer) GetGCSafePoint(
 	ctx context.Context, _ *pdpb.GetGCSafePointRequest,
 ) (*pdpb.GetGCSafePointResponse, error) {
 	a, err := d.serviceGC(ctx, ports.AdminRequest{Kind: ports.AdminGetGCSafePoint})
@@ -31,8 +32,8 @@ func (d *driver) GetGCSafePoint(
 	return &pdpb.GetGCSafePointResponse{Header: header(), SafePoint: uint64(a.New)}, nil
 }
 
-// UpdateGCSafePoint raises the GC safe point of the cluster, and returns where it is.
-func (d *driver) UpdateGCSafePoint(
+// UpdateGCSafePoint raises the cluster's GC safe point and returns the resulting value.
+func (d *pdServer) UpdateGCSafePoint(
 	ctx context.Context, req *pdpb.UpdateGCSafePointRequest,
 ) (*pdpb.UpdateGCSafePointResponse, error) {
 	a, err := d.serviceGC(ctx, ports.AdminRequest{
@@ -45,7 +46,7 @@ func (d *driver) UpdateGCSafePoint(
 }
 
 // UpdateServiceGCSafePoint sets or deletes a service safe point, and returns the lowest one.
-func (d *driver) UpdateServiceGCSafePoint(
+func (d *pdServer) UpdateServiceGCSafePoint(
 	ctx context.Context, req *pdpb.UpdateServiceGCSafePointRequest,
 ) (*pdpb.UpdateServiceGCSafePointResponse, error) {
 	a, err := d.serviceGC(ctx, ports.AdminRequest{

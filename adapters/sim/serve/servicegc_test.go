@@ -23,8 +23,8 @@ func TestServiceGCContract(t *testing.T) {
 	porttest.ServiceGC(t, rig)
 }
 
-// TestCollectionWithoutGCStates follows a collection through gRPC up to its wait for the clients.
-func TestCollectionWithoutGCStates(t *testing.T) {
+// The test runs a GC round over gRPC, up to the point at which it waits for the clients' cached safe points to expire.
+func TestGCWithoutGCStatesRespectsTiDBAndUpgrades(t *testing.T) {
 	c, _ := start(t, sim.Config{NoGCStates: true})
 	db, err := tikvx.Open(t.Context(), []string{c.PD()})
 	require.NoError(t, err)
@@ -49,7 +49,7 @@ func TestCollectionWithoutGCStates(t *testing.T) {
 	require.Equal(t, oldest, report.SafePoint)
 	require.Contains(t, report.BlockedBy, "TiDB")
 
-	// A member with GC states has been the leader for a while.
+	// Simulate a PD member with GC states that is the leader for a while.
 	c.Do(func(w *sim.World) {
 		w.SetTiDBMinStartTS(0)
 		w.SetGCStates(true)

@@ -19,9 +19,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// TestClientThatSendsNoMore: a client that ends its half of a stream still gets its answers, and then the end of the
-// other half.
-func TestClientThatSendsNoMore(t *testing.T) {
+// A client that half-closes its stream still gets its responses, followed by the end of the stream.
+func TestHalfClosedStreamGetsItsResponses(t *testing.T) {
 	c, _ := start(t, sim.Config{RawKeys: true})
 	cc, err := grpclib.NewClient("passthrough:///"+c.Store(1), grpclib.WithTransportCredentials(insecure.NewCredentials()))
 	require.NoError(t, err)
@@ -47,8 +46,7 @@ func TestClientThatSendsNoMore(t *testing.T) {
 	require.ElementsMatch(t, []uint64{1, 2}, ids)
 }
 
-// TestLargeRequest: what is larger than gRPC's own limit of a message is a request as any other.
-func TestLargeRequest(t *testing.T) {
+func TestRequestAboveDefaultGRPCLimitIsServed(t *testing.T) {
 	c, w := start(t, sim.Config{RawKeys: true})
 	timers := newClock(t)
 	n := newNetwork(t, timers)
@@ -72,8 +70,8 @@ func TestLargeRequest(t *testing.T) {
 	}
 }
 
-// TestImpatientClient asks again and again whether its connection lives, which TiKV minds as little as this.
-func TestImpatientClient(t *testing.T) {
+// Like TiKV, the server does not send GOAWAY to a client that pings rapidly.
+func TestRapidPingsAreAccepted(t *testing.T) {
 	c, _ := start(t, sim.Config{})
 	conn, err := net.Dial("tcp", c.Store(1))
 	require.NoError(t, err)

@@ -12,20 +12,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// zones is a hook that counts the bytes that were exchanged with stores of other zones.
-type zones struct{ other atomic.Int64 }
+// crossZoneCounter is a hook that counts the bytes exchanged with stores in other zones.
+type crossZoneCounter struct{ other atomic.Int64 }
 
-func (*zones) OnRequestStart(context.Context, tikvx.RequestStart) context.Context { return nil }
+func (*crossZoneCounter) OnRequestStart(context.Context, tikvx.RequestStart) context.Context {
+	return nil
+}
 
-func (z *zones) OnRequestEnd(_ context.Context, r tikvx.RequestEnd) {
+func (z *crossZoneCounter) OnRequestEnd(_ context.Context, r tikvx.RequestEnd) {
 	if r.OtherZone {
 		z.other.Add(int64(r.Expense.Sent + r.Expense.Received))
 	}
 }
 
-// TestTrafficWithOtherZones: the bytes of a call count as those of another zone if client and store are known to be in
-// different ones.
-func TestTrafficWithOtherZones(t *testing.T) {
+// A call's bytes count as cross-zone traffic only if the zones of the client and the store are both known and differ.
+func TestCrossZoneTrafficIsCounted(t *testing.T) {
 	c, _ := start(t, sim.Config{RawKeys: true})
 	c.Do(func(w *sim.World) {
 		for id, zone := range map[ports.StoreID]string{1: "a", 2: "b"} {
@@ -39,12 +40,12 @@ func TestTrafficWithOtherZones(t *testing.T) {
 		other  bool
 	}{{"a", 1, false}, {"a", 2, true}, {"a", 3, false}, {"b", 1, true}, {"", 1, false}, {"", 2, false}} {
 		c.Do(func(w *sim.World) { w.Transfer(w.Regions()[0].ID, x.leader) })
-		hook := &zones{}
+		hook := &crossZoneCounter{}
 		db, err := tikvx.Open(t.Context(), []string{c.PD()}, tikvx.WithZone(x.client), tikvx.WithHooks(hook))
 		require.NoError(t, err)
 		require.NoError(t, db.Raw().Put(t.Context(), []byte("k"), []byte("v"))) // finds the leader
 		var cost tikvx.Cost
-		for cost.Requests != 1 { // the region table learns the leader a moment after the call
+		for cost.Requests != 1 { // the region cache records the new leader shortly after the call
 			cost = tikvx.Cost{}
 			hook.other.Store(0)
 			_, err = db.Raw(tikvx.ReportCost(&cost)).Get(t.Context(), []byte("k"))

@@ -15,46 +15,46 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// station is TiKV's service at one store.
-type station struct {
+// storeServer implements TiKV's gRPC service for one store.
+type storeServer struct {
 	cluster *Cluster
 	id      ports.StoreID
 }
 
-// healthCheck is the method by which a store is asked whether it serves.
-const healthCheck = "/grpc.health.v1.Health/Check"
+// healthCheckMethod is the name of the gRPC health check method.
+const healthCheckMethod = "/grpc.health.v1.Health/Check"
 
-// serving is the encoded answer that it does.
-const serving = "\x08\x01"
+// servingResponse is the encoded health check response with status SERVING.
+const servingResponse = "\x08\x01"
 
-// errBroken ends what the world's network has broken.
-var errBroken = status.Error(codes.Unavailable, "the store cannot be reached")
+// errUnreachable fails a call or stream whose simulated connection is broken.
+var errUnreachable = status.Error(codes.Unavailable, "the store cannot be reached")
 
-func (s *station) handle(_ any, stream grpc.ServerStream) error {
+func (s *storeServer) handle(_ any, stream grpc.ServerStream) error {
 	if s.disconnected() {
-		return errBroken
+		return errUnreachable
 	}
 	method, _ := grpc.MethodFromServerStream(stream)
 	if method == wire.BatchCommands {
-		return s.batch(stream)
+		return s.serveBatch(stream)
 	}
 	var body []byte
 	if err := stream.RecvMsg(&body); err != nil {
 		return err
 	}
-	if method == healthCheck {
-		return s.health(stream)
+	if method == healthCheckMethod {
+		return s.serveHealthCheck(stream)
 	}
 	verb, ok := wire.VerbOf(method)
 	if !ok {
 		return status.Error(codes.Unimplemented, "the simulated store has no "+method)
 	}
-	return s.alone(stream, verb, body)
+	return s.serveUnary(stream, verb, body)
 }
 
-func (s *station) health(stream grpc.ServerStream) error {
+func (s *storeServer) serveHealthCheck(stream grpc.ServerStream) error {
 	c, ctx := s.cluster, stream.Context()
-	ev := make(answer, 1)
+	ev := make(eventChan, 1)
 	c.caller.Probe(c.endpoint(s.id), c.deadline(ctx), ports.Tok{}, ev)
 	got, err := ev.wait(ctx)
 	if err != nil {
@@ -62,17 +62,17 @@ func (s *station) health(stream grpc.ServerStream) error {
 	}
 	switch got.Cause.Kind {
 	case ports.CauseNone:
-		yes := []byte(serving)
+		yes := []byte(servingResponse)
 		return stream.SendMsg(&yes)
 	case ports.CauseTimeout, ports.CauseHung:
-		return silence(ctx)
+		return hangUntilDone(ctx)
 	default:
-		return errBroken
+		return errUnreachable
 	}
 }
 
 // wait returns the event, or the error of the context if that ends first.
-func (a answer) wait(ctx context.Context) (ports.Event, error) {
+func (a eventChan) wait(ctx context.Context) (ports.Event, error) {
 	select {
 	case ev := <-a:
 		return ev, nil
@@ -81,13 +81,14 @@ func (a answer) wait(ctx context.Context) (ports.Event, error) {
 	}
 }
 
-// silence answers nothing.
-func silence(ctx context.Context) error {
+// hangUntilDone sends no response and blocks until ctx is done.
+func hangUntilDone(ctx context.Context) error {
 	<-ctx.Done()
 	return ctx.Err()
 }
 
-// decode decodes a request; one for another cluster is refused as TiKV refuses it on its stream (src/server/errors.rs).
+// decode decodes a request. It rejects a request for another cluster with the error that TiKV uses on its stream
+// (src/server/errors.rs).
 func decode(verb ports.Verb, body []byte) (wire.Request, error) {
 	r, err := wire.DecodeRequest(verb, body)
 	switch {
@@ -100,7 +101,7 @@ func decode(verb ports.Verb, body []byte) (wire.Request, error) {
 	return r, nil
 }
 
-// encode returns the reply of an event, with the times that the store reports.
+// encode encodes an event's reply, including the store's time details.
 func encode(ev *ports.Event) []byte {
 	reply := wire.AppendReply(nil, ev.Reply)
 	if m, ok := ev.Lease.(ports.Metered); ok {
@@ -109,8 +110,8 @@ func encode(ev *ports.Event) []byte {
 	return reply
 }
 
-// alone answers a call outside the stream.
-func (s *station) alone(stream grpc.ServerStream, verb ports.Verb, body []byte) error {
+// serveUnary serves a unary call.
+func (s *storeServer) serveUnary(stream grpc.ServerStream, verb ports.Verb, body []byte) error {
 	r, err := decode(verb, body)
 	if err != nil {
 		return err
@@ -118,15 +119,15 @@ func (s *station) alone(stream grpc.ServerStream, verb ports.Verb, body []byte) 
 	c, ctx := s.cluster, stream.Context()
 	var got ports.Event
 	for again := true; again; {
-		ev := make(answer, 1)
+		ev := make(eventChan, 1)
 		var to ports.Endpoint
 		if to, r.Header.Via, err = s.destination(ctx); err != nil {
 			return err
 		}
 		c.caller.Submit(to, &r.Header, r.Request, c.deadline(ctx), ports.Tok{}, ev)
 		got, err = ev.wait(ctx)
-		// The request has reached the store, whether or not the world's client has a connection to it by now.
-		again = err == nil && got.Kind == ports.EventUnsent && !breaks(got.Cause.Kind)
+		// The real request has reached the server, so retry if the simulated client could not connect to a hung store.
+		again = err == nil && got.Kind == ports.EventUnsent && !breaksConnection(got.Cause.Kind)
 	}
 	switch {
 	case err != nil:
@@ -134,20 +135,20 @@ func (s *station) alone(stream grpc.ServerStream, verb ports.Verb, body []byte) 
 	case got.Kind == ports.EventReply:
 		reply := encode(&got)
 		return stream.SendMsg(&reply)
-	case breaks(got.Cause.Kind):
-		return errBroken
+	case breaksConnection(got.Cause.Kind):
+		return errUnreachable
 	}
-	return silence(ctx)
+	return hangUntilDone(ctx)
 }
 
-// breaks reports whether a connection ends with what the world says of a request; otherwise it stays, and the request
-// is not answered.
-func breaks(cause ports.CauseKind) bool {
+// breaksConnection reports whether a simulated failure closes the real connection. Otherwise the connection stays open
+// and the request gets no response.
+func breaksConnection(cause ports.CauseKind) bool {
 	return cause != ports.CauseTimeout && cause != ports.CauseHung
 }
 
-// batch serves one BatchCommands stream: a client of the world, whose answers go out as they come.
-func (s *station) batch(stream grpc.ServerStream) error {
+// serveBatch serves one BatchCommands stream through its own simulated client. It sends responses as they become ready.
+func (s *storeServer) serveBatch(stream grpc.ServerStream) error {
 	client := s.cluster.wall.Client("stream")
 	defer client.Close()
 	out := &outbox{wake: make(chan struct{}, 1)}
@@ -164,21 +165,21 @@ func (s *station) batch(stream grpc.ServerStream) error {
 		case <-stream.Context().Done():
 			return stream.Context().Err()
 		}
-		frame, open, err := out.take()
+		frame, inFlight, err := out.take()
 		if len(frame) > 0 {
 			if err := stream.SendMsg(&frame); err != nil {
 				return err
 			}
 		}
-		// A client that has ended its half of the stream still gets the answers to its requests.
-		if err != nil || ended && open == 0 {
+		// A client that has half-closed the stream still gets the responses to its requests.
+		if err != nil || ended && inFlight == 0 {
 			return err
 		}
 	}
 }
 
-// receive submits what comes on a stream, until the stream ends.
-func (s *station) receive(stream grpc.ServerStream, client *sim.WallClient, out *outbox) error {
+// receive submits the stream's requests to the simulation until the stream ends.
+func (s *storeServer) receive(stream grpc.ServerStream, client *sim.WallClient, out *outbox) error {
 	var frame wire.Frame
 	to, via, err := s.destination(stream.Context())
 	if err != nil {
@@ -190,17 +191,17 @@ func (s *station) receive(stream grpc.ServerStream, client *sim.WallClient, out 
 			return err
 		}
 		if s.disconnected() {
-			return errBroken
+			return errUnreachable
 		}
 		if err := frame.Parse(body); err != nil {
 			return status.Error(codes.InvalidArgument, err.Error())
 		}
 		for _, command := range frame.Commands {
-			out.await()
+			out.addInFlight()
 			tok := ports.Tok{Addr: ports.Addr(command.ID)}
 			if !command.Known {
-				// The answer is empty, and does not come while the store hangs.
-				if deadline := client.Now().Add(patience); via.Store != 0 {
+				// An unknown command gets an empty response. A probe withholds that response while the store hangs.
+				if deadline := client.Now().Add(defaultTimeout); via.Store != 0 {
 					client.ProbeVia(to, via, deadline, tok, out)
 				} else {
 					client.Probe(to, deadline, tok, out)
@@ -212,13 +213,13 @@ func (s *station) receive(stream grpc.ServerStream, client *sim.WallClient, out 
 				return err
 			}
 			r.Header.Via = via
-			(&accepted{client: client, to: to, request: r, tok: tok, out: out}).submit()
+			(&streamRequest{client: client, to: to, request: r, tok: tok, out: out}).submit()
 		}
 	}
 }
 
-// accepted is a request that has come on a stream.
-type accepted struct {
+// streamRequest is a request that was received on a BatchCommands stream.
+type streamRequest struct {
 	client  *sim.WallClient
 	to      ports.Endpoint
 	request wire.Request
@@ -226,35 +227,35 @@ type accepted struct {
 	out     *outbox
 }
 
-func (a *accepted) submit() {
-	a.client.Submit(a.to, &a.request.Header, a.request.Request, a.client.Now().Add(patience), a.tok, a)
+func (a *streamRequest) submit() {
+	a.client.Submit(a.to, &a.request.Header, a.request.Request, a.client.Now().Add(defaultTimeout), a.tok, a)
 }
 
-// Post implements [ports.Sink]. The request has reached the store, so that it is submitted again when the world's
-// client had no connection to a store that hung.
-func (a *accepted) Post(ev ports.Event) {
-	if ev.Kind == ports.EventUnsent && !breaks(ev.Cause.Kind) {
+// Post implements [ports.Sink]. The real request has reached the server, so Post resubmits it if the simulated client
+// could not connect to a hung store.
+func (a *streamRequest) Post(ev ports.Event) {
+	if ev.Kind == ports.EventUnsent && !breaksConnection(ev.Cause.Kind) {
 		a.submit()
 		return
 	}
 	a.out.Post(ev)
 }
 
-// outbox collects the answers of one stream.
+// outbox collects the responses of one stream.
 type outbox struct {
 	wake chan struct{}
 
 	mu       sync.Mutex
 	commands []byte
 	ids      []uint64
-	// open counts the commands that may yet be answered.
-	open int
-	err  error
+	// inFlight counts the commands that may still get a response.
+	inFlight int
+	err      error
 }
 
-func (o *outbox) await() {
+func (o *outbox) addInFlight() {
 	o.mu.Lock()
-	o.open++
+	o.inFlight++
 	o.mu.Unlock()
 }
 
@@ -265,17 +266,17 @@ func (o *outbox) Post(ev ports.Event) {
 		o.add(uint64(ev.Tok.Addr), ports.VerbNone, nil)
 	case ev.Kind == ports.EventReply:
 		o.add(uint64(ev.Tok.Addr), ev.Reply.Verb(), encode(&ev))
-	case breaks(ev.Cause.Kind):
-		o.end(errBroken)
+	case breaksConnection(ev.Cause.Kind):
+		o.drop(errUnreachable)
 	default:
-		o.end(nil)
+		o.drop(nil)
 	}
 }
 
-// end notes that one command is not answered, and why the stream ends if it does.
-func (o *outbox) end(err error) {
+// drop records that one command gets no response. A non-nil err ends the stream.
+func (o *outbox) drop(err error) {
 	o.mu.Lock()
-	o.open--
+	o.inFlight--
 	if err != nil {
 		o.err = err
 	}
@@ -287,7 +288,7 @@ func (o *outbox) add(id uint64, verb ports.Verb, reply []byte) {
 	o.mu.Lock()
 	o.commands = wire.AppendCommand(o.commands, verb, reply)
 	o.ids = append(o.ids, id)
-	o.open--
+	o.inFlight--
 	o.mu.Unlock()
 	o.signal()
 }
@@ -299,7 +300,8 @@ func (o *outbox) signal() {
 	}
 }
 
-// take returns a frame of the answers that have come, how many may come yet, and why the stream ends if it does.
+// take returns a frame with the collected responses, the number of in-flight commands, and the error that ends the
+// stream, if any.
 func (o *outbox) take() ([]byte, int, error) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
@@ -308,5 +310,5 @@ func (o *outbox) take() ([]byte, int, error) {
 		frame = wire.AppendIDs(o.commands, o.ids)
 		o.commands, o.ids = nil, o.ids[:0]
 	}
-	return frame, o.open, o.err
+	return frame, o.inFlight, o.err
 }
