@@ -1,3 +1,3 @@
-// Package script has scripts of faults: rules that make chosen things go wrong when a client sends a certain request.
-// It finds out which requests a rule is about; the packages that simulate the cluster do what it says.
+// Package script implements fault scripts: rules that inject a fault when a client sends a matching request. This
+// package parses and matches the rules. The packages that simulate the cluster carry out the actions.
 package script

@@ -6,38 +6,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Line is what has become of one line of a script.
+// Line reports how one line of a script has been applied.
 type Line struct {
-	// Line is its number in the text that [World.Script] was given, from 1; Text is the line itself.
+	// Line is the 1-based line number in the text passed to [World.Script]. Text is the line's text.
 	Line int
 	Text string
-	// Matched is the number of requests for which its conditions held, Struck how many of them were hit.
+	// Matched counts the requests that met the rule's conditions. Struck counts those to which the action was applied.
 	Matched, Struck int
-	// Never says why no request of this cluster can match; it is empty if some could.
+	// Never explains why no request in this cluster can match the rule. It is empty if a match is possible.
 	Never string
 }
 
-// Lines returns the lines of all scripts so far, comments left out, in the order in which they were given. The cluster
-// has as many stores as stores says.
+// Lines returns the lines of all scripts in the order in which they were added, without comments. stores is the number
+// of stores in the cluster.
 func (l *Rules) Lines(stores int) []Line {
 	var lines []Line
 	for _, rules := range [][]rule{l.ended, l.active} {
 		for i := range rules {
 			r := &rules[i]
 			lines = append(lines, Line{
-				Line: r.line, Text: r.text, Matched: r.seen, Struck: min(max(r.seen-r.nth+1, 0), r.times), Never: r.never(stores),
+				Line: r.line, Text: r.text, Matched: r.matched, Struck: min(max(r.matched-r.nth+1, 0), r.times),
+				Never: r.unmatchableReason(stores),
 			})
 		}
 	}
 	return lines
 }
 
-// never says why a rule cannot match.
-func (r *rule) never(stores int) string {
+// unmatchableReason explains why a rule can never match, or returns "" if it can.
+func (r *rule) unmatchableReason(stores int) string {
 	switch {
 	case int(r.store) > stores:
 		return fmt.Sprintf("there is no store %d, only 1 to %d", r.store, stores)
-	case r.primary && r.verb != ports.VerbNone && !primaryVerb(r.verb):
+	case r.primary && r.verb != ports.VerbNone && !canTargetPrimary(r.verb):
 		return fmt.Sprintf("no %s is about the primary key", r.verb.Command().Name)
 	case r.action == Destroy && r.verb != ports.VerbNone && !r.verb.Proposes():
 		return fmt.Sprintf("%s strikes writes only, and %s is none", actionNames[r.action], r.verb.Command().Name)
@@ -45,8 +46,8 @@ func (r *rule) never(stores int) string {
 	return ""
 }
 
-// primaryVerb reports whether requests of a kind can be about the primary key, as aboutPrimary finds out.
-func primaryVerb(v ports.Verb) bool {
+// canTargetPrimary reports whether targetsPrimary can be true for a command type.
+func canTargetPrimary(v ports.Verb) bool {
 	switch v {
 	case ports.VerbPrewrite, ports.VerbCommit, ports.VerbCheckTxnStatus, ports.VerbTxnHeartBeat:
 		return true

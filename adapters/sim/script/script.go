@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Action is what a rule of a script does.
+// Action is the fault that a script rule injects.
 type Action uint8
 
 // The actions.
@@ -47,28 +47,28 @@ type rule struct {
 	store   ports.StoreID
 	client  string
 	primary bool
-	// nth is the first matching request that is hit, times the number of those that are.
+	// The action applies to times consecutive matching requests, starting with the nth.
 	nth, times int
-	seen       int
-	// line and text are where the rule stands in its script.
+	matched    int
+	// line and text are the rule's line number and source text.
 	line int
 	text string
 }
 
-// ErrScript is the error of a script that makes no sense.
+// ErrScript is returned for an invalid script.
 var ErrScript = errors.New("sim: script")
 
-// Rules are the rules of a cluster.
+// Rules holds the script rules of a cluster.
 type Rules struct {
 	kernel *kernel.Kernel
-	// active are those that strike, ended those that [Rules.End] has ended.
+	// active holds the rules in effect. ended holds the rules that [Rules.End] has deactivated.
 	active, ended []rule
 }
 
 // New returns an empty set of rules.
 func New(k *kernel.Kernel) *Rules { return &Rules{kernel: k} }
 
-// Add adds the rules of a text, one a line.
+// Add parses text, which has one rule per line, and activates the rules.
 func (l *Rules) Add(text string) error {
 	for i, line := range strings.Split(text, "\n") {
 		words := strings.Fields(line)
@@ -85,10 +85,10 @@ func (l *Rules) Add(text string) error {
 	return nil
 }
 
-// End ends all rules.
+// End deactivates all rules.
 func (l *Rules) End() { l.ended, l.active = append(l.ended, l.active...), nil }
 
-// Empty reports whether no rule strikes.
+// Empty reports whether there are no active rules.
 func (l *Rules) Empty() bool { return len(l.active) == 0 }
 
 func parseRule(words []string) (rule, error) {
@@ -141,16 +141,17 @@ func verbNamed(name string) ports.Verb {
 	return ports.VerbNone
 }
 
-// Strikes reports whether a rule applies an action to a client's request to a store now, and counts the request.
+// Strikes reports whether a rule applies action a to a client's request now. It counts the request towards the matching
+// rules.
 func (l *Rules) Strikes(a Action, client string, to ports.StoreID, req ports.Request) bool {
 	for i := range l.active {
 		if r := &l.active[i]; r.action == a && r.matches(client, to, req) {
-			r.seen++
-			if r.seen >= r.nth && r.seen < r.nth+r.times {
+			r.matched++
+			if r.matched >= r.nth && r.matched < r.nth+r.times {
 				switch a {
 				case LoseRequest, LoseReply, Busy:
 					l.kernel.Count(actionFaults[a])
-				default: // counted where it is done
+				default: // counted by the code that carries out the action
 				}
 				return true
 			}
@@ -161,11 +162,11 @@ func (l *Rules) Strikes(a Action, client string, to ports.StoreID, req ports.Req
 
 func (r *rule) matches(client string, to ports.StoreID, req ports.Request) bool {
 	return (r.verb == ports.VerbNone || r.verb == req.Verb()) && (r.store == 0 || r.store == to) &&
-		(r.client == "" || r.client == client) && (!r.primary || aboutPrimary(req))
+		(r.client == "" || r.client == client) && (!r.primary || targetsPrimary(req))
 }
 
-// aboutPrimary reports whether a request is about a transaction's primary key.
-func aboutPrimary(req ports.Request) bool {
+// targetsPrimary reports whether a request operates on a transaction's primary key.
+func targetsPrimary(req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.PrewriteRequest:
 		for i := range q.Mutations {

@@ -6,8 +6,8 @@ type DiskUsage uint8
 // The states of a disk.
 const (
 	DiskNormal DiskUsage = iota
-	// DiskAlmostFull: writes that do not allow it are refused.
+	// DiskAlmostFull rejects writes, except those that are allowed on an almost full disk.
 	DiskAlmostFull
-	// DiskAlreadyFull: all writes are.
+	// DiskAlreadyFull rejects all writes.
 	DiskAlreadyFull
 )

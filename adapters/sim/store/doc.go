@@ -1,3 +1,3 @@
-// Package store has the stores of a simulated cluster as processes: whether they run, which others they reach, and what
-// they keep in memory beside the data, which is one engine for all of them.
+// Package store simulates TiKV stores as processes: their liveness, their connections to each other, and their
+// in-memory state. The data itself is in one engine that all stores share.
 package store

@@ -5,20 +5,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Plan lets something happen in the process of a store: later when that stands still, never when it has ended.
+// Plan schedules f to run in the store's process. It is deferred while the store hangs, and dropped if the store stops
+// or restarts first.
 func (s *Store) Plan(k *kernel.Kernel, at ports.Instant, f func()) {
-	k.Add(at, &inProcess{store: s, incarnation: s.Incarnation, run: f})
+	k.Add(at, &processEvent{store: s, incarnation: s.Incarnation, run: f})
 }
 
-// inProcess is something that happens in the process of a store, unless that has ended by then.
-type inProcess struct {
+// processEvent is an event that runs only in the store incarnation that scheduled it.
+type processEvent struct {
 	store       *Store
 	incarnation uint64
 	run         func()
 }
 
 // Happen implements [kernel.Event].
-func (p *inProcess) Happen() {
+func (p *processEvent) Happen() {
 	switch s := p.store; {
 	case !s.Up || s.Incarnation != p.incarnation:
 	case s.Hung:

@@ -7,32 +7,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// memoryLocks are the prewrites with async commit or 1PC that a store has accepted and not applied yet. Their locks are
-// in its memory: reads meet them, and no other command can write their keys (components/concurrency_manager;
-// txn/latch.rs). They are lost with the process.
+// memoryLocks holds the async commit and 1PC prewrites that a store has accepted but not applied yet. Their in-memory
+// locks block reads, and their latches block other writes to the keys (components/concurrency_manager; txn/latch.rs).
+// They are lost when the process stops.
 //
 //	prewrite ──▶ commit timestamp chosen, locks in memory ──▶ applied, locks in the data, memory free ──▶ answered
-type memoryLocks []heldPrewrite
+type memoryLocks []pendingPrewrite
 
-type heldPrewrite struct {
-	// of identifies the request.
-	of    any
-	locks []mvcc.MemoryLock
-	// maxTS is the timestamp above which the commit timestamp was chosen.
+type pendingPrewrite struct {
+	// request identifies the request.
+	request any
+	locks   []mvcc.MemoryLock
+	// maxTS is the store's max_ts when the prewrite was accepted. The commit timestamp was chosen above it.
 	maxTS ports.Timestamp
 	until ports.Instant
 }
 
 // Keep holds the locks of a request in memory until they are applied.
 func (s *Store) Keep(request any, locks []mvcc.MemoryLock, until ports.Instant) {
-	s.Memory = append(s.Memory, heldPrewrite{of: request, locks: locks, maxTS: s.MaxTS, until: until})
+	s.Memory = append(s.Memory, pendingPrewrite{request: request, locks: locks, maxTS: s.MaxTS, until: until})
 }
 
-// Release takes the locks of a request from memory, since it is applied now, or never.
+// Release removes a request's in-memory locks when the request is applied or dropped.
 func (s *Store) Release(request any) {
 	s.Applying, s.Chosen = false, 0
 	for i := range s.Memory {
-		if held := &s.Memory[i]; held.of == request {
+		if held := &s.Memory[i]; held.request == request {
 			s.Applying, s.Chosen = true, held.maxTS
 			s.Memory = append(s.Memory[:i], s.Memory[i+1:]...)
 			return
@@ -43,34 +43,35 @@ func (s *Store) Release(request any) {
 // Has reports whether the locks of a request are in memory.
 func (m memoryLocks) Has(request any) bool {
 	for i := range m {
-		if m[i].of == request {
+		if m[i].request == request {
 			return true
 		}
 	}
 	return false
 }
 
-// Latched returns when the keys that a request writes will be free, 0 when they are.
-func (m memoryLocks) Latched(of any, req ports.Request) ports.Instant {
+// Latched returns the time at which other requests release the latches on the keys that req writes, or 0 if the keys
+// are free.
+func (m memoryLocks) Latched(request any, req ports.Request) ports.Instant {
 	var until ports.Instant
 	for i := range m {
-		if held := &m[i]; held.of != of && writesAny(req, held.locks) {
+		if held := &m[i]; held.request != request && writesAny(req, held.locks) {
 			until = max(until, held.until)
 		}
 	}
 	return until
 }
 
-// writesAny reports whether a transactional command writes one of the keys.
+// writesAny reports whether req is a transactional command that writes one of the locked keys.
 func writesAny(req ports.Request, locks []mvcc.MemoryLock) bool {
 	if verb := req.Verb(); verb.Raw() || !verb.Proposes() {
 		return false
 	}
 	keys := ports.KeysOf(req)
-	return !keys.All(func(key []byte) bool { return !holds(locks, key) })
+	return !keys.All(func(key []byte) bool { return !locksKey(locks, key) })
 }
 
-func holds(locks []mvcc.MemoryLock, key []byte) bool {
+func locksKey(locks []mvcc.MemoryLock, key []byte) bool {
 	for i := range locks {
 		if bytes.Equal(locks[i].Key, key) {
 			return true
@@ -79,7 +80,7 @@ func holds(locks []mvcc.MemoryLock, key []byte) bool {
 	return false
 }
 
-// Oldest returns the start of the oldest transaction that has locks in memory.
+// Oldest returns the lowest start_ts of the in-memory locks, or [ports.MaxTimestamp] if there are none.
 func (m memoryLocks) Oldest() ports.Timestamp {
 	oldest := ports.MaxTimestamp
 	for i := range m {
@@ -90,7 +91,7 @@ func (m memoryLocks) Oldest() ports.Timestamp {
 	return oldest
 }
 
-// Meets answers a read that meets a lock in memory, and reports whether it does: the whole read fails
+// Meets reports whether an in-memory lock blocks a read. If so, it sets a key error in reply that fails the whole read
 // (src/storage/mod.rs: prepare_snap_ctx, scan, scan_lock).
 func (m memoryLocks) Meets(hdr *ports.Header, req ports.Request, reply ports.Reply) bool {
 	if len(m) == 0 {
@@ -101,28 +102,28 @@ func (m memoryLocks) Meets(hdr *ports.Header, req ports.Request, reply ports.Rep
 	case *ports.GetRequest:
 		view.TS = q.TS
 		r := reply.(*ports.GetReply)
-		r.Err = m.meetsKey(view, q.Key)
+		r.Err = m.checkKeys(view, q.Key)
 		return r.Err != nil
 	case *ports.BatchGetRequest:
 		view.TS = q.TS
 		r := reply.(*ports.BatchGetReply)
-		r.Err = m.meetsKey(view, q.Keys...)
-		r.Pairs = failed(r.Pairs, r.Err)
+		r.Err = m.checkKeys(view, q.Keys...)
+		r.Pairs = appendErrorPair(r.Pairs, r.Err)
 		return r.Err != nil
 	case *ports.ScanRequest:
 		view.TS = q.TS
 		r := reply.(*ports.ScanReply)
-		r.Err = m.meetsRange(q.Range, view.Meets)
-		r.Pairs = failed(r.Pairs, r.Err)
+		r.Err = m.checkRange(q.Range, view.Meets)
+		r.Pairs = appendErrorPair(r.Pairs, r.Err)
 		return r.Err != nil
 	case *ports.BufferBatchGetRequest:
 		view.TS, view.Resolved = q.StartTS, nil
 		r := reply.(*ports.BufferBatchGetReply)
-		r.Err = m.meetsKey(view, q.Keys...)
+		r.Err = m.checkKeys(view, q.Keys...)
 		return r.Err != nil
 	case *ports.ScanLockRequest:
 		r := reply.(*ports.ScanLockReply)
-		r.Err = m.meetsRange(q.Range, func(l *mvcc.MemoryLock) *ports.KeyError {
+		r.Err = m.checkRange(q.Range, func(l *mvcc.MemoryLock) *ports.KeyError {
 			if l.StartTS > q.MaxTS {
 				return nil
 			}
@@ -133,21 +134,22 @@ func (m memoryLocks) Meets(hdr *ports.Header, req ports.Request, reply ports.Rep
 	return false
 }
 
-// Snapshot is what a read sees.
+// Snapshot returns the MVCC snapshot for a read with the given header and read timestamp.
 func Snapshot(hdr *ports.Header, ts ports.Timestamp) *mvcc.Snapshot {
 	return &mvcc.Snapshot{TS: ts, Resolved: hdr.ResolvedLocks, Committed: hdr.CommittedLocks, Isolation: hdr.Isolation}
 }
 
-// failed are the pairs of a reply that has an error: one that says it again (server/service/kv.rs: future_batch_get).
-func failed(pairs []ports.Pair, err *ports.KeyError) []ports.Pair {
+// appendErrorPair appends a pair that repeats a reply's error, if there is one, as TiKV does (server/service/kv.rs:
+// future_batch_get).
+func appendErrorPair(pairs []ports.Pair, err *ports.KeyError) []ports.Pair {
 	if err == nil {
 		return pairs
 	}
 	return append(pairs, ports.Pair{Err: err})
 }
 
-// meetsKey returns the error of the first key that a read cannot read.
-func (m memoryLocks) meetsKey(view *mvcc.Snapshot, keys ...[]byte) *ports.KeyError {
+// checkKeys returns the error for the first key that an in-memory lock blocks, or nil.
+func (m memoryLocks) checkKeys(view *mvcc.Snapshot, keys ...[]byte) *ports.KeyError {
 	for _, key := range keys {
 		for i := range m {
 			for j := range m[i].locks {
@@ -164,8 +166,8 @@ func (m memoryLocks) meetsKey(view *mvcc.Snapshot, keys ...[]byte) *ports.KeyErr
 	return nil
 }
 
-// meetsRange returns the error of the least key of a range that has one.
-func (m memoryLocks) meetsRange(r ports.KeyRange, meets func(*mvcc.MemoryLock) *ports.KeyError) *ports.KeyError {
+// checkRange returns the error for the smallest key in r that an in-memory lock blocks, or nil.
+func (m memoryLocks) checkRange(r ports.KeyRange, meets func(*mvcc.MemoryLock) *ports.KeyError) *ports.KeyError {
 	var first *mvcc.MemoryLock
 	var err *ports.KeyError
 	for i := range m {

@@ -6,105 +6,105 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// StatusCache is what a store remembers of transactions without looking at its data
-// (src/storage/txn/txn_status_cache.rs). TiKV keeps two, so that the many small transactions do not drive out the large
-// ones; room is no concern here, and one does. A store that restarts has forgotten everything.
+// StatusCache is a store's transaction status cache (src/storage/txn/txn_status_cache.rs). TiKV keeps two caches, so
+// that small transactions do not evict large ones. The simulator has no capacity limit and needs only one. A restart
+// clears the cache.
 //
-// It is asked in two places: the prewrite of a pessimistic transaction that is known to be committed counts as a
-// retried one, and flushed locks hold the safe timestamp back no further than their transaction needs. Reads that meet
-// a lock do not ask it.
+// The cache has two uses. A pessimistic prewrite of a transaction that is known to be committed counts as a retry.
+// Flushed locks hold back safe-ts only to their transaction's min_commit_ts. A read that meets a lock does not use the
+// cache.
 type StatusCache struct {
-	known map[ports.Timestamp]knownStatus
-	// order are the transactions by the time at which they were added, the first being the next to be dropped.
+	entries map[ports.Timestamp]cachedStatus
+	// Order lists the cached transactions in insertion order. The first is evicted next.
 	Order []ports.Timestamp
-	// added are the entries since the cache was last read, which is seldom: they are taken over then.
-	// They lie in pieces, of which full are the earlier ones, so that none is copied as more come.
-	added []knownStatus
-	full  [][]knownStatus
+	// pending buffers new entries until the next read of the cache, which is rare. Full buffers move to pendingChunks, so
+	// that appending never copies entries.
+	pending       []cachedStatus
+	pendingChunks [][]cachedStatus
 }
 
 const (
-	// maxHeard bounds what waits to be taken over.
-	maxHeard = 1 << 20
-	// heardPiece is how many entries a full piece has.
-	heardPiece = 1 << 8
+	// maxPending limits the number of buffered entries.
+	maxPending = 1 << 20
+	// pendingChunkSize is the number of entries in a full buffer.
+	pendingChunkSize = 1 << 8
 )
 
-type knownStatus struct {
+type cachedStatus struct {
 	ports.TxnStatus
-	since ports.Instant
+	updatedAt ports.Instant
 }
 
-// StatusKept is how long a status is kept at least (CACHE_ITEMS_REQUIRED_KEEP_TIME).
+// StatusKept is the minimum time that a status stays in the cache (CACHE_ITEMS_REQUIRED_KEEP_TIME).
 const StatusKept = 30 * time.Second
 
-// Hear adds a status.
+// Hear adds a transaction status to the cache.
 func (c *StatusCache) Hear(status ports.TxnStatus, now ports.Instant) {
-	c.added = append(c.added, knownStatus{status, now})
-	if len(c.added) < heardPiece {
+	c.pending = append(c.pending, cachedStatus{status, now})
+	if len(c.pending) < pendingChunkSize {
 		return
 	}
-	c.full, c.added = append(c.full, c.added), make([]knownStatus, 0, heardPiece)
-	if len(c.full) == maxHeard/heardPiece {
-		c.settle()
+	c.pendingChunks, c.pending = append(c.pendingChunks, c.pending), make([]cachedStatus, 0, pendingChunkSize)
+	if len(c.pendingChunks) == maxPending/pendingChunkSize {
+		c.flushPending()
 	}
 }
 
-// Of returns what is known of a transaction, the zero status if nothing is.
+// Of returns a transaction's cached status, or the zero status if there is none.
 func (c *StatusCache) Of(start ports.Timestamp) ports.TxnStatus {
-	c.settle()
-	return c.known[start].TxnStatus
+	c.flushPending()
+	return c.entries[start].TxnStatus
 }
 
-func (c *StatusCache) settle() {
-	for _, piece := range c.full {
-		c.takeOver(piece)
+func (c *StatusCache) flushPending() {
+	for _, chunk := range c.pendingChunks {
+		c.upsertAll(chunk)
 	}
-	c.takeOver(c.added)
-	c.full, c.added = nil, c.added[:0]
+	c.upsertAll(c.pending)
+	c.pendingChunks, c.pending = nil, c.pending[:0]
 }
 
-func (c *StatusCache) takeOver(piece []knownStatus) {
-	for _, s := range piece {
-		c.upsert(s.TxnStatus, s.since)
+func (c *StatusCache) upsertAll(chunk []cachedStatus) {
+	for _, s := range chunk {
+		c.upsert(s.TxnStatus, s.updatedAt)
 	}
 }
 
-// Least returns the timestamp from which on a transaction may be committed, false when it has ended
+// Least returns a transaction's min_commit_ts, and false if the transaction has finished
 // (components/resolved_ts/src/resolver.rs: lookup_min_commit_ts).
 func (c *StatusCache) Least(start ports.Timestamp) (ports.Timestamp, bool) {
 	known := c.Of(start)
 	return max(start, known.MinCommitTS), !known.RolledBack && known.CommitTS == 0
 }
 
-// upsert takes a status over, unless something final is known (txn_status_cache.rs: upsert). What is known of a large
-// transaction that runs is not lowered.
+// upsert stores a status, unless a final status is already cached (txn_status_cache.rs: upsert). It does not lower the
+// min_commit_ts of a running large transaction.
 func (c *StatusCache) upsert(status ports.TxnStatus, now ports.Instant) {
-	old, found := c.known[status.StartTS]
+	old, found := c.entries[status.StartTS]
 	running := status.CommitTS == 0 && !status.RolledBack
 	switch {
 	case !found:
-		c.forget(now)
+		c.evictExpired(now)
 		c.Order = append(c.Order, status.StartTS)
 	case old.RolledBack || old.CommitTS != 0:
 		return
 	case running && status.MinCommitTS > status.StartTS && status.MinCommitTS <= old.MinCommitTS:
 		return
 	}
-	if c.known == nil {
-		c.known = map[ports.Timestamp]knownStatus{}
+	if c.entries == nil {
+		c.entries = map[ports.Timestamp]cachedStatus{}
 	}
-	c.known[status.StartTS] = knownStatus{status, now}
+	c.entries[status.StartTS] = cachedStatus{status, now}
 }
 
-// forget makes room.
-func (c *StatusCache) forget(now ports.Instant) {
+// evictExpired removes the oldest entries while they are older than StatusKept.
+func (c *StatusCache) evictExpired(now ports.Instant) {
 	for len(c.Order) > 0 {
 		first := c.Order[0]
-		if now.Sub(c.known[first].since) <= StatusKept {
+		if now.Sub(c.entries[first].updatedAt) <= StatusKept {
 			return
 		}
-		delete(c.known, first)
+		delete(c.entries, first)
 		c.Order = c.Order[1:]
 	}
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Statuses are taken over once each and in their order, however many pieces they fill between two reads.
-func TestStatusesAreTakenOverInOrder(t *testing.T) {
+// Buffered statuses enter the cache once each and in order, however many chunks they fill between two reads.
+func TestBufferedStatusesAreCachedInOrder(t *testing.T) {
 	var c StatusCache
 	var want []ports.Timestamp
-	for _, n := range []int{1, heardPiece - 1, heardPiece, 3*heardPiece + 1} {
+	for _, n := range []int{1, pendingChunkSize - 1, pendingChunkSize, 3*pendingChunkSize + 1} {
 		for range n {
 			start := ports.Timestamp(len(want) + 1)
 			c.Hear(ports.TxnStatus{StartTS: start, CommitTS: start + 1}, 1)
@@ -20,6 +20,6 @@ func TestStatusesAreTakenOverInOrder(t *testing.T) {
 		}
 		require.EqualValues(t, 2, c.Of(1).CommitTS)
 		require.Equal(t, want, c.Order)
-		require.Empty(t, c.full)
+		require.Empty(t, c.pendingChunks)
 	}
 }

@@ -8,49 +8,50 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Store is one TiKV process. The data of all stores is one engine.
+// Store is one TiKV process. All stores share one storage engine.
 type Store struct {
 	ID      ports.StoreID
 	Address string
 	Up      bool
-	// Hung: the process stands still, its sockets stay open.
+	// Hung is set while the process is frozen with its sockets open.
 	Hung bool
-	// Silent is when it crashed or began to hang, as long as it does.
+	// Silent is the time at which the store crashed or hung. It is meaningful only while the store is down or hung.
 	Silent ports.Instant
-	// Overloaded: it answers everything with ServerIsBusy.
+	// Overloaded makes the store reject all requests with ServerIsBusy.
 	Overloaded bool
 	// ReadQueue is how long reads wait until they are executed.
 	ReadQueue time.Duration
-	// severed are the stores to which it has no connection, a bit for each.
-	severed uint64
-	Disk    DiskUsage
-	// Incarnation counts starts: what was sent to an earlier one is gone.
+	// disconnected is a bit set of the stores that this store cannot reach.
+	disconnected uint64
+	Disk         DiskUsage
+	// Incarnation counts the store's starts. Requests that were sent to an earlier incarnation are lost.
 	Incarnation uint64
-	// Backlog holds what is to happen in the store while it hangs.
+	// Backlog holds the events that are deferred while the store hangs.
 	Backlog []kernel.Event
-	// Statuses is its cache of transaction statuses.
+	// Statuses is the store's transaction status cache.
 	Statuses StatusCache
-	// MaxTS is the greatest timestamp that was read here (components/concurrency_manager).
+	// MaxTS is the store's max_ts, the highest read timestamp that it has served (components/concurrency_manager).
 	MaxTS  ports.Timestamp
 	Memory memoryLocks
-	// Applying: a prewrite is applied that has chosen its commit timestamp above Chosen before.
+	// Applying is set while a prewrite with in-memory locks is being applied. Chosen is the max_ts from which that
+	// prewrite derived its commit timestamp.
 	Applying bool
 	Chosen   ports.Timestamp
 }
 
-// Alone reports whether the store has lost the connection to another one.
-func (s *Store) Alone() bool { return s.severed != 0 }
+// Alone reports whether the store is disconnected from at least one other store.
+func (s *Store) Alone() bool { return s.disconnected != 0 }
 
-// Toggle cuts the connection between two stores, or restores it.
+// Toggle disconnects two connected stores, or reconnects two disconnected ones.
 func (s *Store) Toggle(o *Store) {
-	s.severed ^= 1 << (o.ID - 1)
-	o.severed ^= 1 << (s.ID - 1)
+	s.disconnected ^= 1 << (o.ID - 1)
+	o.disconnected ^= 1 << (s.ID - 1)
 }
 
 // Set is all stores of a cluster, numbered from 1.
 type Set []*Store
 
-// Get returns a store, and panics when there is none with that number.
+// Get returns the store with the given ID. It panics if there is none.
 func (l Set) Get(id ports.StoreID) *Store {
 	if !l.Has(id) {
 		panic(fmt.Sprintf("sim: there is no store %d: the cluster has stores 1 to %d", id, len(l)))
@@ -58,7 +59,7 @@ func (l Set) Get(id ports.StoreID) *Store {
 	return l[id-1]
 }
 
-// Has reports whether there is a store with a number.
+// Has reports whether a store with the given ID exists.
 func (l Set) Has(id ports.StoreID) bool { return id-1 < ports.StoreID(len(l)) }
 
 // Listener returns the running store at an address, nil if there is none.
@@ -72,11 +73,11 @@ func (l Set) Listener(address string) *Store {
 }
 
 // Reach reports whether two stores are connected.
-func (l Set) Reach(a, b ports.StoreID) bool { return l.Get(a).severed&(1<<(b-1)) == 0 }
+func (l Set) Reach(a, b ports.StoreID) bool { return l.Get(a).disconnected&(1<<(b-1)) == 0 }
 
-// Request is an event of a backlog that belongs to a request.
+// Request is a backlog event that belongs to a client request.
 type Request interface {
 	kernel.Event
-	// Drop ends it: the process in which it was to happen has ended.
+	// Drop discards the event because the store's process has stopped.
 	Drop()
 }
