@@ -14,11 +14,11 @@ func (c *Client) Administer(req *ports.AdminRequest, deadline ports.Instant, tok
 }
 
 func (c *Client) submitAdmin(req *ports.AdminRequest, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	q := c.detailedQuestion(deadline, tok, sink)
+	q := c.newDetailedQuery(deadline, tok, sink)
 	kept := *req
 	kept.Regions = slices.Clone(req.Regions)
 	q.admin = &kept
-	c.network.ask(q, placementAsked)
+	c.network.sendToPD(q, stepPDRequest)
 }
 
 // AdministerServiceGC implements [ports.ServiceGC].
@@ -31,7 +31,7 @@ func (c *Client) UseKeyspace(k ports.Keyspace) { c.keyspace = &k }
 
 // SafePoint implements [ports.SafePointSource].
 func (c *Client) SafePoint(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	q := c.detailedQuestion(deadline, tok, sink)
-	q.safePoint = true
-	c.network.ask(q, placementAsked)
+	q := c.newDetailedQuery(deadline, tok, sink)
+	q.isSafePoint = true
+	c.network.sendToPD(q, stepPDRequest)
 }

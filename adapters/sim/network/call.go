@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Call is one request from its submission to its answer, and on until nothing of it is on its way any more.
+// Call is one request to a store. It lives from submission until the client has a result and no event refers to it.
 //
 //	submitted ──dial──▶ travelling ──▶ at the store ──▶ executed ──▶ answer travels ──▶ answered
 //	    │                   │               │                             │                ▲
@@ -18,52 +18,52 @@ type Call struct {
 	id     uint64
 	Client *Client
 	link   *link
-	// place is the call's index in the link's list, -1 once it is answered.
-	place int
-	// uses counts what still points here: the list, and things on the agenda.
-	uses int
-	// incarnation is that of the store to which the request was sent.
+	// index is the call's position in link.calls, or -1 after the client has a result.
+	index int
+	// refs counts the references to the call from link.calls and from scheduled events.
+	refs int
+	// incarnation is the target store's incarnation at the time that the request was sent.
 	incarnation uint64
 	deadline    ports.Instant
-	// Verb is that of the request.
+	// Verb is the request's command type.
 	Verb ports.Verb
-	// sent: bytes were handed to the wire.
+	// sent is set once the request has been written to the connection.
 	sent bool
-	// Underway: the request itself, not a duplicate, is yet to be executed. Duplicates come after it, because only the
-	// first execution is answered.
+	// Underway is set while the original request has not been executed yet. Duplicates run after it, because only the
+	// first execution sends a reply.
 	Underway bool
-	// Decided: duplicates have no effect any more.
+	// Decided is set once duplicates of the request must no longer take effect.
 	Decided bool
-	// limited: the deadline is on the agenda, or the silence limit of a hung store.
-	limited, silenced bool
-	// step is the room for one step of the call: most have one at a time.
-	step    step
-	Request ports.Request
-	To      ports.Endpoint
-	began   ports.Instant
-	tok     ports.Tok
-	sink    ports.Sink
-	Header  ports.Header
-	// copy comes last: it is large, and little of it is used.
-	copy message.Request
+	// These flags record that the deadline, or the silence timeout for a hung store, is scheduled.
+	deadlineScheduled, silenceScheduled bool
+	// step is inline storage for one scheduled step. Most calls have only one at a time.
+	step        step
+	Request     ports.Request
+	To          ports.Endpoint
+	submittedAt ports.Instant
+	tok         ports.Tok
+	sink        ports.Sink
+	Header      ports.Header
+	// requestBuf holds the copy of the request. It is the last field because it is large and mostly unused.
+	requestBuf message.Request
 }
 
-// Answered reports whether the client has an answer.
-func (c *Call) Answered() bool { return c.place < 0 }
+// Answered reports whether the call has ended for the client, with a reply or a failure.
+func (c *Call) Answered() bool { return c.index < 0 }
 
-// Size returns how many bytes of keys and values the request has.
-func (c *Call) Size() int { return c.copy.Size() }
+// Size returns the total size of the request's keys and values in bytes.
+func (c *Call) Size() int { return c.requestBuf.Size() }
 
-// Arrival returns the instant at which the last request on the connection arrives.
-func (c *Call) Arrival() ports.Instant { return c.link.there }
+// Arrival returns the time at which the last request on the call's connection arrives at the store.
+func (c *Call) Arrival() ports.Instant { return c.link.requestArrival }
 
-// Keep adds a use of a call, which [Network.Leave] ends.
-func (c *Call) Keep() { c.uses++ }
+// Keep adds a reference to the call. [Network.Leave] releases it.
+func (c *Call) Keep() { c.refs++ }
 
-// Leave ends one use of a call, which ends with the last one.
+// Leave releases one reference to a call. The call is recycled after its last reference.
 func (n *Network) Leave(c *Call) {
-	c.uses--
-	if c.uses == 0 && !n.shared {
+	c.refs--
+	if c.refs == 0 && !n.shared {
 		c.Client, c.link, c.sink = nil, nil, nil
 		n.calls.Give(c)
 	}
@@ -77,63 +77,63 @@ func (n *Network) submit(
 	c := n.calls.Take()
 	n.lastCall++
 	c.id, c.Client, c.To, c.deadline, c.tok, c.sink = n.lastCall, client, to, deadline, tok, sink
-	c.Request, c.Verb = c.copy.Set(req), req.Verb()
-	c.copy.SetHeader(&c.Header, hdr)
+	c.Request, c.Verb = c.requestBuf.Set(req), req.Verb()
+	c.requestBuf.SetHeader(&c.Header, hdr)
 	c.link = client.linkTo(to, hdr.Via.Address)
-	c.place = len(c.link.calls)
+	c.index = len(c.link.calls)
 	c.link.calls = append(c.link.calls, c)
-	c.uses, c.incarnation, c.sent, c.limited, c.silenced = 1, 0, false, false, false
+	c.refs, c.incarnation, c.sent, c.deadlineScheduled, c.silenceScheduled = 1, 0, false, false, false
 	c.Underway, c.Decided = false, false
 	n.CallNote(kernel.NoteSubmit, c, uint64(c.Verb))
-	c.began = n.Now()
+	c.submittedAt = n.Now()
 	n.Monitor.Submitted(n.attempt(c))
 	n.Server.Check(c)
 	switch {
 	case client.closed:
-		n.giveUp(c, n.Now(), ports.EventUnsent, ports.CauseClosed)
+		n.failCall(c, n.Now(), ports.EventUnsent, ports.CauseClosed)
 	case deadline <= n.Now():
-		n.giveUp(c, n.Now(), ports.EventUnsent, ports.CauseTimeout)
+		n.failCall(c, n.Now(), ports.EventUnsent, ports.CauseTimeout)
 	case !c.link.open && !n.dial(c):
 	default:
 		n.send(c)
 	}
 }
 
-// dial opens the connection for a call, or says that it stays unsent.
+// dial opens the call's connection. If that fails, it schedules the call's failure and returns false.
 func (n *Network) dial(c *Call) bool {
 	s := n.Stores.Listener(c.link.dialed())
 	switch {
-	case n.stranger(c.To.Address):
+	case n.isOtherCluster(c.To.Address):
 		// src/server/service/kv.rs: reject_if_cluster_id_mismatch
-		n.giveUp(c, n.Now()+2*n.Travel(), ports.EventLost, ports.CauseOtherCluster)
+		n.failCall(c, n.Now()+2*n.Travel(), ports.EventLost, ports.CauseOtherCluster)
 		return false
 	case s == nil || n.Fault(choose.SiteDial, choose.FaultDial):
-		n.giveUp(c, n.Now()+n.Travel(), ports.EventUnsent, ports.CauseConnection)
+		n.failCall(c, n.Now()+n.Travel(), ports.EventUnsent, ports.CauseConnection)
 		return false
-	case s.Hung || n.Now() < c.link.blocked:
-		// The kernel accepts, the process does not answer.
-		n.giveUp(c, min(c.deadline, n.Now().Add(2*ports.SilenceLimit)), ports.EventUnsent, ports.CauseHung)
+	case s.Hung || n.Now() < c.link.blockedUntil:
+		// The operating system accepts the connection, but the process does not respond.
+		n.failCall(c, min(c.deadline, n.Now().Add(2*ports.SilenceLimit)), ports.EventUnsent, ports.CauseHung)
 		return false
 	}
 	c.link.open = true
-	c.link.there = max(c.link.there, n.Now()+2*n.Travel())
+	c.link.requestArrival = max(c.link.requestArrival, n.Now()+2*n.Travel())
 	return true
 }
 
-// send puts a request on its way.
+// send schedules the request's arrival at the store.
 func (n *Network) send(c *Call) {
 	l := c.link
 	c.sent = true
 	var delay ports.Instant
 	if n.Calm() {
-		delay = n.travel(l)
-	} else if delay = n.endanger(c); delay == ports.Never {
+		delay = n.linkLatency(l)
+	} else if delay = n.injectSendFaults(c); delay == ports.Never {
 		n.Limit(c)
 		return
 	}
-	at := max(l.there, n.Now()+delay)
-	l.there = at
-	if n.Now() < l.blocked {
+	at := max(l.requestArrival, n.Now()+delay)
+	l.requestArrival = at
+	if n.Now() < l.blockedUntil {
 		n.Silence(c)
 	}
 	if at > c.deadline {
@@ -149,32 +149,32 @@ func (n *Network) send(c *Call) {
 	}
 }
 
-// endanger lets faults and scripts meet a request that is sent. It returns how long the request travels, [ports.Never]
-// if it is lost.
-func (n *Network) endanger(c *Call) ports.Instant {
+// injectSendFaults applies injected faults and script rules to a request that is being sent. It returns the request's
+// latency, or [ports.Never] if the request is lost.
+func (n *Network) injectSendFaults(c *Call) ports.Instant {
 	l := c.link
 	if broken := n.Choice(choose.SiteReset, 3); broken > 0 {
-		// What is on its way arrives all the same, or is lost with the connection.
+		// With choice 2, in-flight requests still reach the store. With choice 1, they are lost with the connection.
 		n.After(n.Now()+n.Travel(), func() {
 			n.Count(choose.FaultReset)
 			n.reset(l, broken == 2, ports.CauseConnection)
 		})
 	}
-	delay := n.travel(l)
+	delay := n.linkLatency(l)
 	if n.Fault(choose.SiteSlow, choose.FaultSlow) {
 		delay += kernel.SlowTime + kernel.SlowTime/4*ports.Instant(n.Choose(choose.SiteOutage, 8))
 	}
-	n.duplicate(c, n.Now()+delay)
+	n.maybeDuplicate(c, n.Now()+delay)
 	if n.Scripted(c, script.LoseRequest) || n.Fault(choose.SiteRequestLost, choose.FaultRequestLost) {
 		return ports.Never
 	}
 	return delay
 }
 
-// duplicate lets a request arrive once more: soon, or long after its client has given up. Prewrites that can commit
-// arrive once, as all requests do over gRPC: a client that was refused, and has rolled nothing back since nothing was
-// locked, would be wrong about a transaction that the copy commits.
-func (n *Network) duplicate(c *Call, at ports.Instant) {
+// maybeDuplicate may schedule a second arrival of the request, either soon or long after its client has given up. Async
+// commit and 1PC prewrites are never duplicated, just as gRPC never duplicates a request. A client whose prewrite was
+// rejected has no locks to roll back, so it would report the wrong outcome if a duplicate committed the transaction.
+func (n *Network) maybeDuplicate(c *Call, at ports.Instant) {
 	copies := n.Choice(choose.SiteDuplicate, 3)
 	if p, ok := c.Request.(*ports.PrewriteRequest); ok && (p.TryOnePC || p.UseAsyncCommit) {
 		return
@@ -189,72 +189,73 @@ func (n *Network) duplicate(c *Call, at ports.Instant) {
 	}
 }
 
-// Limit puts the deadline of a call on the agenda, once it is known that its answer may come too late.
+// Limit schedules the call's deadline. It is called only when the reply may arrive too late.
 func (n *Network) Limit(c *Call) {
-	if !c.limited && c.deadline != ports.Never {
-		c.limited = true
+	if !c.deadlineScheduled && c.deadline != ports.Never {
+		c.deadlineScheduled = true
 		n.schedule(c, c.deadline, stepDeadline)
 	}
 }
 
-// Silence plans the time at which the client gives up a store that does not answer (ports.SilenceLimit).
+// Silence schedules the timeout after which the client gives up on an unresponsive store (ports.SilenceLimit).
 func (n *Network) Silence(c *Call) {
-	if !c.silenced {
-		c.silenced = true
+	if !c.silenceScheduled {
+		c.silenceScheduled = true
 		n.schedule(c, n.Now().Add(2*ports.SilenceLimit), stepSilence)
 	}
 }
 
-// settle takes an answered call off its link.
-func (n *Network) settle(c *Call) {
+// finishCall marks a call as answered and removes it from its link.
+func (n *Network) finishCall(c *Call) {
 	calls := c.link.calls
 	last := len(calls) - 1
-	calls[c.place] = calls[last]
-	calls[c.place].place = c.place
+	calls[c.index] = calls[last]
+	calls[c.index].index = c.index
 	calls[last] = nil
 	c.link.calls = calls[:last]
-	c.place = -1
+	c.index = -1
 	n.Leave(c)
 }
 
 // onArrive hands a request to its store.
 func (n *Network) onArrive(arrival *step) {
 	c, duplicate := arrival.call, arrival.kind == stepDuplicate
-	if n.interrupted(c.link) {
-		n.onInterrupted(arrival)
+	if n.forwardingBlocked(c.link) {
+		n.onForwardingBlocked(arrival)
 		return
 	}
 	s := n.listener(c.link)
 	if s == nil || !duplicate && s.Incarnation != c.incarnation {
 		c.Underway = c.Underway && duplicate
-		return // lost with its connection, whose end answers the call
+		return // the request is lost, and the connection reset fails the call
 	}
 	if s.Hung {
-		n.PileUp(c, s, arrival.kept())
+		n.PileUp(c, s, arrival.clone())
 		return
 	}
 	n.CallNote(kernel.NoteArrive, c, uint64(s.ID))
 	n.Server.Accept(c, s, duplicate, arrival.fault)
 }
 
-// PileUp leaves what is to happen to a request to the time when its store hangs no more.
+// PileUp queues a request in the backlog of a hung store, which processes it after resuming.
 func (n *Network) PileUp(c *Call, s *store.Store, e store.Request) {
 	s.Backlog = append(s.Backlog, e)
-	n.expectSilence(c)
+	n.scheduleTimeouts(c)
 }
 
-// expectSilence plans the end of a call whose answer may not come.
-func (n *Network) expectSilence(c *Call) {
+// scheduleTimeouts schedules the deadline and the silence timeout of a call whose reply may never arrive.
+func (n *Network) scheduleTimeouts(c *Call) {
 	if !c.Answered() {
 		n.Limit(c)
 		n.Silence(c)
 	}
 }
 
-// Calm reports whether neither a fault nor a script can meet a call.
+// Calm reports whether fault injection is off and there are no script rules.
 func (n *Network) Calm() bool { return n.Faultless() && n.Rules.Empty() }
 
-// Scripted reports whether a rule of a script applies an action to a call now, and counts the call.
+// Scripted reports whether a script rule applies action a to the call now. It counts the call towards the matching
+// rules.
 func (n *Network) Scripted(c *Call, a script.Action) bool {
 	return !n.Rules.Empty() && n.Rules.Strikes(a, c.Client.name, c.To.Store, c.Request)
 }

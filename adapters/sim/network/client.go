@@ -8,28 +8,28 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Client is one process that uses the cluster: the ports that its core is driven on. It shares the World's goroutine.
-// Sinks are called inside [World.Step] only.
+// Client is a simulated client process. It implements the ports that drive the client's core. It runs on the World's
+// goroutine, and sinks are called only inside [World.Step].
 type Client struct {
 	network *Network
 	id      int
 	name    string
 	links   []*link
-	// recent has, for each remainder of the ids of stores, the link that a request took last.
-	recent [4]*link
-	// asked are the questions to PD, and the probes, that have no answer yet.
-	asked []*question
-	// lookups counts those of them that are about regions.
-	lookups int
-	// pdThere and pdBack are the instants at which the last messages to and from PD arrive.
-	pdThere, pdBack ports.Instant
-	closed, crashed bool
-	// concurrent: the process has goroutines of its own, and gets its events through the outbox.
+	// recentLinks caches the most recently used links, indexed by store ID modulo the array length.
+	recentLinks [4]*link
+	// queries holds the in-flight PD requests and store probes.
+	queries []*pendingQuery
+	// regionLookups is the number of in-flight region lookups.
+	regionLookups int
+	// pdRequestArrival and pdReplyArrival are the arrival times of the last messages to and from PD.
+	pdRequestArrival, pdReplyArrival ports.Instant
+	closed, crashed                  bool
+	// concurrent is set if the client has its own goroutines and receives its events through the outbox.
 	concurrent bool
-	// keyspace is that of the client, nil if it has none.
+	// keyspace is the client's keyspace, or nil.
 	keyspace *ports.Keyspace
-	// unlocated has, for each store, the instant of PD's last answer that did not contain its address.
-	unlocated map[ports.StoreID]ports.Instant
+	// addressMissingAt holds, for each store, the time of the last PD response that lacked the store's address.
+	addressMissingAt map[ports.StoreID]ports.Instant
 }
 
 var (
@@ -43,12 +43,12 @@ var (
 	_ ports.KeyspaceUser    = (*Client)(nil)
 )
 
-// Client adds a client process; the name appears in traces. Processes that have ended, and
-// await nothing, are forgotten.
+// Client adds a client process. The name appears in traces. Closed clients without in-flight requests are removed from
+// the network.
 func (n *Network) Client(name string) *Client {
-	n.Clients = slices.DeleteFunc(n.Clients, (*Client).gone)
+	n.Clients = slices.DeleteFunc(n.Clients, (*Client).finished)
 	n.lastClient++
-	c := &Client{network: n, id: n.lastClient, name: name, unlocated: map[ports.StoreID]ports.Instant{}}
+	c := &Client{network: n, id: n.lastClient, name: name, addressMissingAt: map[ports.StoreID]ports.Instant{}}
 	n.Clients = append(n.Clients, c)
 	return c
 }
@@ -64,8 +64,8 @@ func (n *Network) Living() []*Client {
 	return living
 }
 
-// gone reports whether nothing will happen to the process any more but its timers.
-func (c *Client) gone() bool { return c.closed && c.Pending() == 0 }
+// finished reports whether the client is closed and has no in-flight requests. Its timers may still fire.
+func (c *Client) finished() bool { return c.closed && c.Pending() == 0 }
 
 // ClientName returns the name of the client with an id.
 func (n *Network) ClientName(id uint64) string {
@@ -92,38 +92,38 @@ func (c *Client) Submit(
 func (c *Client) Probe(to ports.Endpoint, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	n := c.network
 	n.Monitor.Probing(c, to)
-	q := c.detailedQuestion(deadline, tok, sink)
-	q.probe, q.to = true, to
+	q := c.newDetailedQuery(deadline, tok, sink)
+	q.isProbe, q.to = true, to
 	switch s := n.Stores.Listener(to.Address); {
 	case c.closed:
-		n.refuse(q, n.Now(), ports.CauseClosed)
-	case n.stranger(to.Address):
-		n.tell(q, n.Now()+2*n.Travel())
+		n.failQuery(q, n.Now(), ports.CauseClosed)
+	case n.isOtherCluster(to.Address):
+		n.respond(q, n.Now()+2*n.Travel())
 	case s == nil:
-		n.refuse(q, n.Now()+2*n.Travel(), ports.CauseConnection)
-	case s.Hung || n.Now() < c.link(to.Address).blocked:
-		n.refuse(q, deadline, ports.CauseTimeout)
+		n.failQuery(q, n.Now()+2*n.Travel(), ports.CauseConnection)
+	case s.Hung || n.Now() < c.link(to.Address).blockedUntil:
+		n.failQuery(q, deadline, ports.CauseTimeout)
 	default:
-		n.tell(q, n.Now()+2*n.Travel())
+		n.respond(q, n.Now()+2*n.Travel())
 	}
 }
 
-// question begins something that is answered once.
-func (c *Client) question(deadline ports.Instant, tok ports.Tok, sink ports.Sink) *question {
-	q := c.network.questions.Take()
-	q.client, q.deadline, q.tok, q.sink, q.place, q.uses = c, deadline, tok, sink, len(c.asked), 1
-	c.asked = append(c.asked, q)
+// newQuery registers an in-flight query, which gets exactly one result.
+func (c *Client) newQuery(deadline ports.Instant, tok ports.Tok, sink ports.Sink) *pendingQuery {
+	q := c.network.queries.Take()
+	q.client, q.deadline, q.tok, q.sink, q.index, q.refs = c, deadline, tok, sink, len(c.queries), 1
+	c.queries = append(c.queries, q)
 	return q
 }
 
-// detailedQuestion begins a question for something else than a timestamp.
-func (c *Client) detailedQuestion(deadline ports.Instant, tok ports.Tok, sink ports.Sink) *question {
-	q := c.question(deadline, tok, sink)
-	q.details = &details{}
+// newDetailedQuery is newQuery for any request other than a timestamp request.
+func (c *Client) newDetailedQuery(deadline ports.Instant, tok ports.Tok, sink ports.Sink) *pendingQuery {
+	q := c.newQuery(deadline, tok, sink)
+	q.queryDetails = &queryDetails{}
 	return q
 }
 
-// Watch implements [ports.Network]. The simulated network has no facts of its own to report.
+// Watch implements [ports.Network]. The simulated network reports no connection events.
 func (c *Client) Watch(ports.Sink) {}
 
 // Forget implements [ports.Network].
@@ -137,7 +137,7 @@ func (c *Client) Forget(to ports.Endpoint) {
 
 // Timestamp implements [ports.Oracle].
 func (c *Client) Timestamp(deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
-	c.network.ask(c.question(deadline, tok, sink), timestampAsked)
+	c.network.sendToPD(c.newQuery(deadline, tok, sink), stepTimestampRequest)
 }
 
 // Ask implements [ports.Placement].
@@ -149,13 +149,13 @@ func (c *Client) Ask(query *ports.Query, deadline ports.Instant, tok ports.Tok, 
 
 func (c *Client) submitQuery(query *ports.Query, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.network.Monitor.Asked(c, query)
-	q := c.detailedQuestion(deadline, tok, sink)
-	q.placement, q.query = true, *query
-	if q.lookup() {
-		c.lookups++
+	q := c.newDetailedQuery(deadline, tok, sink)
+	q.isPlacement, q.query = true, *query
+	if q.isRegionLookup() {
+		c.regionLookups++
 	}
 	q.query.Key, q.query.End = slices.Clone(query.Key), slices.Clone(query.End)
-	c.network.ask(q, placementAsked)
+	c.network.sendToPD(q, stepPDRequest)
 }
 
 // Now implements [ports.Timers].
@@ -169,14 +169,14 @@ func (c *Client) Arm(at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	c.network.arm(c, max(at, c.network.Now()), tok, sink)
 }
 
-// Crash ends the process: its sinks get no more events, while what it has sent still arrives.
+// Crash stops the process. Its sinks get no more events, but the requests that it has sent still arrive.
 func (c *Client) Crash() {
 	c.network.Note(kernel.NoteClientCrash, uint64(c.id), 0, 0)
 	c.network.Printf("-- client %s crashes", c.name)
 	c.crashed, c.closed = true, true
 }
 
-// Close ends the process in good order: what is in flight is Lost, and everything later is Unsent or Refused. Timers
+// Close shuts the process down cleanly. In-flight requests are Lost, and later requests are Unsent or Refused. Timers
 // still fire.
 func (c *Client) Close() {
 	c.closed = true
@@ -186,7 +186,7 @@ func (c *Client) Close() {
 	for _, l := range c.links {
 		c.network.reset(l, true, ports.CauseClosed)
 	}
-	for _, q := range c.asked {
-		c.network.refuse(q, c.network.Now(), ports.CauseClosed)
+	for _, q := range c.queries {
+		c.network.failQuery(q, c.network.Now(), ports.CauseClosed)
 	}
 }

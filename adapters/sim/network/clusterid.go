@@ -2,7 +2,7 @@ package network
 
 import "github.com/tikvx/tikvx/ports"
 
-// ClusterID is the number of every simulated cluster.
+// ClusterID is the cluster ID of every simulated cluster.
 const ClusterID = 7_000_001
 
 var _ ports.ClusterSource = (*Client)(nil)

@@ -1,3 +1,3 @@
-// Package network connects the processes of clients with stores and with PD: what they send takes time, keeps its order
-// on a connection, and can be lost, late or doubled. [Server] is what executes the requests that arrive.
+// Package network connects simulated clients to stores and to PD. Messages have latency, keep their order on a
+// connection, and can be lost, delayed or duplicated. A [Server] executes the requests that arrive at stores.
 package network

@@ -5,14 +5,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// giveUp answers a call without a reply at an instant.
-func (n *Network) giveUp(c *Call, at ports.Instant, event ports.EventKind, cause ports.CauseKind) {
-	h := n.schedule(c, at, stepGiveUp)
+// failCall schedules the failure of a call with a Lost or Unsent event.
+func (n *Network) failCall(c *Call, at ports.Instant, event ports.EventKind, cause ports.CauseKind) {
+	h := n.schedule(c, at, stepFail)
 	h.event, h.cause = event, cause
 }
 
-// onGiveUp posts that a call has no answer, unless it has one by now.
-func (n *Network) onGiveUp(c *Call, event ports.EventKind, cause ports.CauseKind) {
+// onFailure posts the failure to the client, unless the call has already ended.
+func (n *Network) onFailure(c *Call, event ports.EventKind, cause ports.CauseKind) {
 	if c.Answered() {
 		return
 	}
@@ -27,23 +27,24 @@ func (n *Network) onGiveUp(c *Call, event ports.EventKind, cause ports.CauseKind
 	if !dead {
 		n.Monitor.Unanswered(n.attempt(c), cause)
 	}
-	n.settle(c)
+	n.finishCall(c)
 	if !dead {
 		n.post(client, sink, &ports.Event{Kind: event, Tok: tok, Now: n.Now(), Cause: causeOf(cause)})
 	}
 }
 
-// onSilence gives a hung store up: everything in flight there is Lost. That the caller has given up changes nothing,
-// unless something has come on the connection since the call began.
+// onSilence resets the connection to an unresponsive store, so that its in-flight requests are Lost. It does so even if
+// c has already ended, unless a reply has arrived on the connection since c was submitted.
 func (n *Network) onSilence(c *Call) {
-	if l := c.link; n.silent(l) && l.open && (!c.Answered() || l.back <= c.began || n.Now() < l.blocked) {
-		l.back = max(l.back, n.Now())
+	if l := c.link; n.unresponsive(l) && l.open &&
+		(!c.Answered() || l.replyArrival <= c.submittedAt || n.Now() < l.blockedUntil) {
+		l.replyArrival = max(l.replyArrival, n.Now())
 		n.reset(l, true, ports.CauseHung)
 	}
 }
 
-// reset breaks a connection: everything in flight on it is Lost, and what waits for it Unsent. When arrives is false,
-// what has not reached the store does not.
+// reset breaks a connection. Its sent requests are Lost, and its unsent requests are Unsent. If arrives is false,
+// requests that have not reached the store yet are dropped.
 func (n *Network) reset(l *link, arrives bool, cause ports.CauseKind) {
 	l.open = false
 	for _, c := range l.calls {
@@ -51,14 +52,14 @@ func (n *Network) reset(l *link, arrives bool, cause ports.CauseKind) {
 			c.incarnation = 0
 		}
 		if c.sent {
-			n.giveUp(c, n.Now(), ports.EventLost, cause)
+			n.failCall(c, n.Now(), ports.EventLost, cause)
 		} else {
-			n.giveUp(c, n.Now(), ports.EventUnsent, cause)
+			n.failCall(c, n.Now(), ports.EventUnsent, cause)
 		}
 	}
 }
 
-// Break resets the connections of all clients to an address, at which no process answers any more.
+// Break resets all clients' connections to an address whose process has stopped.
 func (n *Network) Break(address string) {
 	for _, c := range n.Clients {
 		for _, l := range c.links {
@@ -69,10 +70,10 @@ func (n *Network) Break(address string) {
 	}
 }
 
-// CauseText says why there is no answer.
+// CauseText returns the error text for a failure cause.
 func CauseText(kind ports.CauseKind) string { return causeTexts[kind] }
 
-// causeTexts say why there is no answer.
+// causeTexts holds the error text for each failure cause.
 var causeTexts = [...]string{
 	ports.CauseNone: "", ports.CauseTimeout: "no answer in time", ports.CauseConnection: "connection refused or broken",
 	ports.CauseClosed: "closed", ports.CauseMalformed: "malformed", ports.CauseRejected: "rejected",

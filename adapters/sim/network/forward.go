@@ -4,30 +4,30 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A proxy passes a whole stream on and looks at no request. It answers nothing while it cannot reach the store (tikv:
-// src/server/proxy.rs).
+// A proxy store forwards a whole stream without inspecting its requests. It sends no response while the target store is
+// unreachable (tikv: src/server/proxy.rs).
 
 var _ ports.Forwarder = (*Client)(nil)
 
-// ProbeVia implements [ports.Forwarder]. Monitors are not shown such probes.
+// ProbeVia implements [ports.Forwarder]. Forwarded probes are not reported to the monitor.
 func (c *Client) ProbeVia(to, via ports.Endpoint, deadline ports.Instant, tok ports.Tok, sink ports.Sink) {
 	n, l := c.network, c.linkVia(to.Address, via.Address)
-	q := c.detailedQuestion(deadline, tok, sink)
-	q.probe, q.forwarded, q.to = true, true, to
+	q := c.newDetailedQuery(deadline, tok, sink)
+	q.isProbe, q.forwarded, q.to = true, true, to
 	switch {
 	case c.closed:
-		n.refuse(q, n.Now(), ports.CauseClosed)
+		n.failQuery(q, n.Now(), ports.CauseClosed)
 	case n.Stores.Listener(via.Address) == nil:
-		n.refuse(q, n.Now()+2*n.Travel(), ports.CauseConnection)
-	case n.silent(l):
-		n.refuse(q, deadline, ports.CauseTimeout)
+		n.failQuery(q, n.Now()+2*n.Travel(), ports.CauseConnection)
+	case n.unresponsive(l):
+		n.failQuery(q, deadline, ports.CauseTimeout)
 	default:
-		n.tell(q, n.Now()+2*n.travel(l))
+		n.respond(q, n.Now()+2*n.linkLatency(l))
 	}
 }
 
-// travel returns how long a message takes on a link.
-func (n *Network) travel(l *link) ports.Instant {
+// linkLatency chooses the latency of a message on a link. A proxy doubles it.
+func (n *Network) linkLatency(l *link) ports.Instant {
 	t := n.Travel()
 	if l.via != "" {
 		t *= 2
@@ -35,21 +35,22 @@ func (n *Network) travel(l *link) ports.Instant {
 	return t
 }
 
-// interrupted reports whether a link has a proxy that passes nothing on.
-func (n *Network) interrupted(l *link) bool { return l.via != "" && n.proxyFails(l) }
+// forwardingBlocked reports whether the link goes through a proxy that cannot forward messages.
+func (n *Network) forwardingBlocked(l *link) bool { return l.via != "" && n.proxyFails(l) }
 
 func (n *Network) proxyFails(l *link) bool {
 	proxy, s := n.Stores.Listener(l.via), n.Stores.Listener(l.address)
 	return proxy == nil || s == nil || proxy.Hung || !n.Stores.Reach(proxy.ID, s.ID)
 }
 
-// onInterrupted handles a request that its proxy does not pass on. A proxy that hangs does so when it goes on.
-func (n *Network) onInterrupted(arrival *step) {
+// onForwardingBlocked handles a request that its proxy cannot forward. A hung proxy forwards the request after it
+// resumes.
+func (n *Network) onForwardingBlocked(arrival *step) {
 	c := arrival.call
 	if proxy := n.Stores.Listener(c.link.via); proxy != nil && proxy.Hung {
-		n.PileUp(c, proxy, arrival.kept())
+		n.PileUp(c, proxy, arrival.clone())
 		return
 	}
 	c.Underway = c.Underway && arrival.kind == stepDuplicate
-	n.expectSilence(c)
+	n.scheduleTimeouts(c)
 }

@@ -4,7 +4,7 @@ import "github.com/tikvx/tikvx/ports"
 
 // Interceptor sees the requests of open clients before the network does.
 type Interceptor interface {
-	// Intercept reports whether it takes over a request. If so, it must see to it that the sink gets one event. The
+	// Intercept reports whether it takes over a request. If so, it must deliver exactly one event to the sink. The
 	// request's memory is borrowed until Intercept returns.
 	Intercept(s Submission) bool
 	// ClientClosed is called when a client is closed.

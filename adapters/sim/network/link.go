@@ -13,33 +13,32 @@ import (
 type link struct {
 	client  *Client
 	address string
-	// via is the address of the store that passes the messages on, empty if there is none.
+	// via is the address of the proxy store, or empty for a direct connection.
 	via   string
 	open  bool
 	calls []*Call
-	// there and back are the instants at which the last message in each direction arrives.
-	there, back ports.Instant
-	// blocked is until when nothing gets through between the two machines.
-	blocked ports.Instant
-	// listener is the store that ran at the address when the network had counted so many turnovers; nil if none did.
-	listener  *store.Store
-	turnovers uint64
+	// requestArrival and replyArrival are the arrival times of the last message in each direction.
+	requestArrival, replyArrival ports.Instant
+	// blockedUntil is the end of a network partition between the client and the store.
+	blockedUntil ports.Instant
+	// listener caches the store that runs at the address, or nil. It is valid while topologyGen equals the network's.
+	listener    *store.Store
+	topologyGen uint64
 }
 
 // link returns the connection to an address.
 func (c *Client) link(address string) *link { return c.linkVia(address, "") }
 
-// linkTo is linkVia for a request. The id of its store says which link to try first, which saves comparing addresses
-// that differ.
+// linkTo is linkVia with a cache that is indexed by store ID, which avoids most address comparisons.
 func (c *Client) linkTo(to ports.Endpoint, via string) *link {
-	recent := &c.recent[uint(to.Store)%uint(len(c.recent))]
+	recent := &c.recentLinks[uint(to.Store)%uint(len(c.recentLinks))]
 	if l := *recent; l == nil || l.address != to.Address || l.via != via {
 		*recent = c.linkVia(to.Address, via)
 	}
 	return *recent
 }
 
-// linkVia returns the connection to an address through another one, or the direct one if via is empty.
+// linkVia returns the connection to address through the proxy via, or the direct connection if via is empty.
 func (c *Client) linkVia(address, via string) *link {
 	for _, l := range c.links {
 		if l.address == address && l.via == via {
@@ -48,7 +47,7 @@ func (c *Client) linkVia(address, via string) *link {
 	}
 	l := &link{client: c, address: address, via: via}
 	if via != "" {
-		l.blocked = c.link(via).blocked
+		l.blockedUntil = c.link(via).blockedUntil
 	}
 	c.links = append(c.links, l)
 	return l
@@ -57,36 +56,36 @@ func (c *Client) linkVia(address, via string) *link {
 // dialed returns the address to which the client connects.
 func (l *link) dialed() string { return cmp.Or(l.via, l.address) }
 
-// uses reports whether messages go to an address, or through it.
+// uses reports whether address is the link's target or its proxy.
 func (l *link) uses(address string) bool { return l.address == address || l.dialed() == address }
 
 // listener returns the running store at the address of a link, nil if there is none.
 func (n *Network) listener(l *link) *store.Store {
-	if l.listener == nil || l.turnovers != n.turnovers {
-		l.listener, l.turnovers = n.Stores.Listener(l.address), n.turnovers
+	if l.listener == nil || l.topologyGen != n.topologyGen {
+		l.listener, l.topologyGen = n.Stores.Listener(l.address), n.topologyGen
 	}
 	return l.listener
 }
 
-// silent reports whether nothing is answered on a link, although it does not break.
-func (n *Network) silent(l *link) bool {
+// unresponsive reports whether the link delivers no replies although it is not broken.
+func (n *Network) unresponsive(l *link) bool {
 	s := n.Stores.Listener(l.address)
-	return s != nil && s.Hung || n.Now() < l.blocked || n.interrupted(l)
+	return s != nil && s.Hung || n.Now() < l.blockedUntil || n.forwardingBlocked(l)
 }
 
 func (l *link) freeze(way Way, until ports.Instant) {
 	if way != ToClient {
-		l.there = max(l.there, until)
+		l.requestArrival = max(l.requestArrival, until)
 	}
 	if way != ToStore {
-		l.back = max(l.back, until)
+		l.replyArrival = max(l.replyArrival, until)
 	}
 }
 
 // Way is a direction of messages.
 type Way uint8
 
-// The ways of a message.
+// The directions of a connection.
 const (
 	BothWays Way = iota
 	ToStore
@@ -94,10 +93,10 @@ const (
 	ways
 )
 
-// Ways is the number of ways.
+// Ways is the number of Way values.
 const Ways = int(ways)
 
-// Freeze stops all messages on a client's connection to an address until an instant; they arrive afterwards.
+// Freeze stalls a client's connection to an address until the given time. The held messages arrive afterwards.
 func (n *Network) Freeze(c *Client, address string, way Way, until ports.Instant) {
 	c.link(address).freeze(way, until)
 }
@@ -112,10 +111,10 @@ func (n *Network) Disconnect(c *Client, address string, way Way, until ports.Ins
 	}
 }
 
-// block freezes a link, and keeps it from being opened.
+// block freezes a link and also blocks connection attempts on it.
 func (n *Network) block(l *link, way Way, until ports.Instant) {
 	l.freeze(way, until)
-	l.blocked = max(l.blocked, until)
+	l.blockedUntil = max(l.blockedUntil, until)
 	for _, waiting := range slices.Clone(l.calls) {
 		if waiting.sent {
 			n.Silence(waiting)

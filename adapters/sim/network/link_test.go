@@ -8,7 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A request takes the link to its address, also when its store has moved, or shares a place with another store.
+// linkTo returns the link for the requested address even if the store has moved or shares a cache slot with another
+// store.
 func TestLinkToFollowsAddresses(t *testing.T) {
 	c := &Client{}
 	for _, id := range []ports.StoreID{1, 2, 5, 1} {

@@ -4,52 +4,54 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Monitor watches a world from inside, each event as it happens. It is called by the world's goroutine, changes
-// nothing, and keeps nothing of what it is shown.
+// Monitor observes the events of a simulation as they happen. It is called on the simulation's goroutine. It must not
+// modify or retain its arguments.
 type Monitor interface {
-	// Submitted: a client has asked for a request to be sent.
+	// Submitted is called when a client submits a request.
 	Submitted(a *Attempt)
-	// Executed: a store has executed a request, whether or not its client gets the reply. The data is as it was left.
+	// Executed is called right after a store executes a request, before the data changes again. The client may or may not
+	// get the reply.
 	Executed(hdr *ports.Header, req ports.Request, reply ports.Reply)
-	// Answered: a reply, region errors included, reaches the client that waits for it. Unanswered: the client gets an
-	// event that there will be none.
+	// Answered is called when a reply, which may be a region error, reaches a waiting client. Unanswered is called when
+	// the client is notified that no reply will come.
 	Answered(a *Attempt, reply ports.Reply)
 	Unanswered(a *Attempt, cause ports.CauseKind)
-	// Asked: a client asks PD where data lives. What it asks now is not among what it waits for ([Client.Waits]) yet.
+	// Asked is called when a client looks up regions or stores in PD. [Client.Waits] does not include the new query yet.
 	Asked(client *Client, query *ports.Query)
-	// Probing: a client asks whether a store serves; Probed: it has the answer, CauseNone if so.
+	// Probing is called when a client starts a health probe of a store. Probed is called with the result, which is
+	// CauseNone for a healthy store.
 	Probing(client *Client, to ports.Endpoint)
 	Probed(client *Client, to ports.Endpoint, cause ports.CauseKind)
 }
 
-// Attempt is one request of a client, as monitors are shown it.
+// Attempt describes one request of a client to a [Monitor].
 type Attempt struct {
 	Client  *Client
 	To      ports.Endpoint
 	Header  *ports.Header
 	Request ports.Request
-	// Sent is when it was submitted, Deadline when it will be given up.
+	// Sent is the time of submission. Deadline is the time at which the request times out.
 	Sent, Deadline ports.Instant
 	// Caller identifies the routed call: it is the same for all attempts of one call, and differs between calls that
 	// run at the same time.
 	Caller Caller
 }
 
-// Caller distinguishes the routed calls of a client by where their answers go.
+// Caller identifies a client's routed call by the sink and address that receive its events.
 type Caller struct {
 	Sink ports.Sink
 	Addr ports.Addr
 }
 
-// attempt shows a call to the monitor.
+// attempt describes a call for the monitor. The result is valid until attempt is called again.
 func (n *Network) attempt(c *Call) *Attempt {
-	a := &n.shown // field by field: a literal is built elsewhere first, and then copied
+	a := &n.attemptBuf // assigned field by field, because a literal would be built on the stack and copied
 	a.Client, a.To, a.Header, a.Request = c.Client, c.To, &c.Header, c.Request
-	a.Sent, a.Deadline, a.Caller = c.began, c.deadline, Caller{c.sink, c.tok.Addr}
+	a.Sent, a.Deadline, a.Caller = c.submittedAt, c.deadline, Caller{c.sink, c.tok.Addr}
 	return a
 }
 
-// Unwatched is the monitor of a world that has none.
+// Unwatched is a [Monitor] that does nothing.
 type Unwatched struct{}
 
 func (Unwatched) Submitted(*Attempt)                                 {}
@@ -60,13 +62,14 @@ func (Unwatched) Asked(*Client, *ports.Query)                        {}
 func (Unwatched) Probing(*Client, ports.Endpoint)                    {}
 func (Unwatched) Probed(*Client, ports.Endpoint, ports.CauseKind)    {}
 
-// SafePointMonitor is a [Monitor] that is also called when PD has moved a safe point, or was asked to and left it.
+// SafePointMonitor is a [Monitor] that is also notified of safe point updates in PD, including updates that leave the
+// value unchanged.
 type SafePointMonitor interface {
-	// SafePointMoved shows the GC state of a keyspace, without its barriers, as it is now.
+	// SafePointMoved receives the current GC state of a keyspace, without its barriers.
 	SafePointMoved(state ports.GCState)
 }
 
-// SafePointMoved shows new safe points to the monitor.
+// SafePointMoved reports new safe points to the monitor.
 func (n *Network) SafePointMoved(s ports.GCState) {
 	if m, ok := n.Monitor.(SafePointMonitor); ok {
 		m.SafePointMoved(s)

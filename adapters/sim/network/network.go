@@ -12,96 +12,98 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Network has all clients of a cluster, their connections, and what is under way on them.
+// Network holds a cluster's clients, their connections and their in-flight requests.
 type Network struct {
 	*kernel.Kernel
 	Stores store.Set
 	PD     *pd.Driver
-	// Rules are those of scripts.
+	// Rules holds the scripted fault rules.
 	Rules *script.Rules
-	// Server executes requests, Monitor is shown what happens.
+	// Server executes requests. Monitor observes events.
 	Server  Server
 	Monitor Monitor
 	Replies *message.Pool
 	// Interceptor is nil unless a test intercepts requests.
 	Interceptor Interceptor
-	// Strangers are the addresses at which stores of other clusters listen, unless one of this cluster does.
+	// Strangers lists the addresses of stores that belong to other clusters. A store of this cluster at the same address
+	// takes precedence.
 	Strangers []string
-	// Clients are the processes that live, or await something.
+	// Clients holds the clients that are running or still have in-flight requests.
 	Clients []*Client
-	// Service is where timestamps come from.
+	// Service configures PD's separate timestamp service.
 	Service TimestampService
 
-	// shared: others than the world's goroutine see replies, so that none is used twice.
+	// shared is set if other goroutines can see replies. Replies and calls are then not recycled.
 	shared bool
-	// turnovers counts how often a store has stopped or started.
-	turnovers uint64
+	// topologyGen is incremented whenever a store stops or starts.
+	topologyGen uint64
 	// outbox has the events for concurrent clients.
 	outbox []Posting
-	// These are used again when they have happened, or have been answered.
-	steps     kernel.Spare[step]
-	timers    kernel.Spare[timer]
-	calls     kernel.Spare[Call]
-	questions kernel.Spare[question]
-	// shown is what the monitor is shown.
-	shown Attempt
-	// doubts are the transactions whose decisive request has no certain answer.
-	doubts map[ports.Timestamp]bool
-	// lastClient is the id of the newest client, lastCall that of the newest call.
+	// Free lists of finished objects.
+	steps   kernel.Spare[step]
+	timers  kernel.Spare[timer]
+	calls   kernel.Spare[Call]
+	queries kernel.Spare[pendingQuery]
+	// attemptBuf is reused for every Attempt that is passed to the monitor.
+	attemptBuf Attempt
+	// ambiguous holds the start_ts of each transaction whose committing request ended without a definite result.
+	ambiguous map[ports.Timestamp]bool
+	// lastClient and lastCall are the most recently assigned client ID and call ID.
 	lastClient int
 	lastCall   uint64
 }
 
-// Server is the side of the stores.
+// Server handles requests on behalf of the stores.
 type Server interface {
-	// Check looks at a request as soon as a client has sent it.
+	// Check validates a request as soon as a client submits it.
 	Check(c *Call)
-	// Accept takes a request that has arrived at a running store. A duplicate is there because of a fault.
+	// Accept handles a request that has arrived at a running store. For a duplicate, fault is the injected fault that
+	// caused it.
 	Accept(c *Call, s *store.Store, duplicate bool, fault choose.Fault)
 }
 
-// New returns a network without clients. Its Server and its Replies are still to be set.
+// New returns a network without clients. The caller must set Server and Replies.
 func New(k *kernel.Kernel, stores store.Set, pd *pd.Driver) *Network {
 	return &Network{
 		Kernel: k, Stores: stores, PD: pd, Rules: script.New(k), Monitor: Unwatched{},
-		doubts: map[ports.Timestamp]bool{},
+		ambiguous: map[ports.Timestamp]bool{},
 	}
 }
 
-// Posting is an event on its way to its sink.
+// Posting is an event that is waiting for delivery to its sink.
 type Posting struct {
 	Sink  ports.Sink
 	Event ports.Event
 }
 
-// stranger reports whether a store of another cluster listens at an address.
-func (n *Network) stranger(address string) bool {
+// isOtherCluster reports whether a store of another cluster listens at an address.
+func (n *Network) isOtherCluster(address string) bool {
 	return len(n.Strangers) > 0 && n.Stores.Listener(address) == nil && slices.Contains(n.Strangers, address)
 }
 
-// Turnover says that a store has stopped or started, so that another one than before, or none, may be at an address.
-func (n *Network) Turnover() { n.turnovers++ }
+// Turnover records that a store has stopped or started, which invalidates the links' cached listeners.
+func (n *Network) Turnover() { n.topologyGen++ }
 
-// Share lets others than the goroutine of the world see replies.
+// Share allows goroutines other than the simulation's to use replies.
 func (n *Network) Share() { n.shared = true }
 
-// ConcurrentClient adds a client process that runs beside the world. Its events are not posted, but returned by
-// [Network.Outbox].
+// ConcurrentClient adds a client that runs concurrently with the simulation. Its events are returned by
+// [Network.Outbox] instead of being posted.
 func (n *Network) ConcurrentClient(name string) *Client {
 	c := n.Client(name)
 	c.concurrent = true
 	return c
 }
 
-// Outbox returns the events that have waited since its last call, and takes over a list to be used again.
+// Outbox returns the events that were queued since its last call. It reuses next as the buffer for later events.
 func (n *Network) Outbox(next []Posting) []Posting {
 	list := n.outbox
 	n.outbox = next[:0]
 	return list
 }
 
-// post brings an event to a sink of a client. Sinks of clients that are not concurrent use the world directly, so
-// they are called within the step.
+// post delivers an event to a client's sink, or queues it in the outbox of a concurrent client. Other clients' sinks
+// access the simulation directly, so they are called within the current step.
 func (n *Network) post(to *Client, sink ports.Sink, ev *ports.Event) {
 	if _, inline := sink.(InlineSink); to.concurrent && !inline {
 		n.outbox = append(n.outbox, Posting{sink, *ev})

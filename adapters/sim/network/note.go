@@ -5,7 +5,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/message"
 )
 
-// CallNote adds what happened to a call.
+// CallNote records an event of a call in the hash and the trace.
 func (n *Network) CallNote(note kernel.Note, c *Call, detail uint64) {
 	n.Note(note, c.id, uint64(c.Client.id), detail)
 	if n.Trace != nil {
@@ -31,8 +31,8 @@ func (n *Network) traceCall(note kernel.Note, c *Call, detail uint64) {
 	}
 }
 
-// replyNote adds a reply, its content included.
-func (n *Network) replyNote(c *Call, b *message.Reply) {
+// noteReply records a reply and its content in the hash and the trace.
+func (n *Network) noteReply(c *Call, b *message.Reply) {
 	n.Note(kernel.NoteReply, c.id, uint64(c.Client.id), 0)
 	message.Hash(n.Hash(), b.Reply)
 	if n.Trace != nil {

@@ -9,9 +9,9 @@ import (
 
 // Conclude sends the reply of an executed request, unless the call has ended.
 func (n *Network) Conclude(c *Call, b *message.Reply, duplicate bool) {
-	// No duplicate may take effect after a region error which proves that its request is not applied. And no transport
-	// lets a store execute a request twice: TiKV's transactional commands bear that all the same. Raw writes have no
-	// such protection, nor has the refusal of a prewrite that can commit its transaction.
+	// A duplicate must not take effect after a region error that proves the request was not applied. Real transports never
+	// execute a request twice. TiKV's transactional commands are idempotent and tolerate duplicates anyway. Raw writes do
+	// not, and neither does a rejected async commit or 1PC prewrite.
 	f := b.Reply.Region()
 	once := c.Verb.Raw()
 	if q, ok := c.Request.(*ports.PrewriteRequest); ok && (q.UseAsyncCommit || q.TryOnePC) {
@@ -22,11 +22,10 @@ func (n *Network) Conclude(c *Call, b *message.Reply, duplicate bool) {
 		n.Drop(b)
 		return
 	}
-	n.answer(c, b)
+	n.sendReply(c, b)
 }
 
-// Seal seals a reply. If the memory of replies is not reused, the data that they refer to does not change, and no copy
-// is needed.
+// Seal copies the data that a reply refers to. With shared replies that data never changes, so no copy is made.
 func (n *Network) Seal(b *message.Reply) {
 	if !n.shared {
 		b.Seal()
@@ -40,15 +39,15 @@ func (n *Network) Drop(b *message.Reply) {
 	}
 }
 
-// answer sends a reply on its way back.
-func (n *Network) answer(c *Call, b *message.Reply) {
+// sendReply schedules the reply's arrival at the client.
+func (n *Network) sendReply(c *Call, b *message.Reply) {
 	if c.Answered() {
 		n.Drop(b)
 		return
 	}
-	if n.interrupted(c.link) {
+	if n.forwardingBlocked(c.link) {
 		n.Drop(b)
-		n.expectSilence(c)
+		n.scheduleTimeouts(c)
 		return
 	}
 	if !n.Calm() && (n.Scripted(c, script.LoseReply) || n.Fault(choose.SiteReplyLost, choose.FaultReplyLost)) {
@@ -56,30 +55,30 @@ func (n *Network) answer(c *Call, b *message.Reply) {
 		n.Limit(c)
 		return
 	}
-	at := max(c.link.back, n.Now()+n.travel(c.link))
-	c.link.back = at
+	at := max(c.link.replyArrival, n.Now()+n.linkLatency(c.link))
+	c.link.replyArrival = at
 	if at > c.deadline {
 		n.Limit(c)
 	}
-	n.schedule(c, at, stepAnswer).reply = b
+	n.schedule(c, at, stepReply).reply = b
 }
 
-// onAnswer posts a reply, unless the call was answered in another way.
-func (n *Network) onAnswer(c *Call, b *message.Reply) {
+// onReply posts a reply to the client, unless the call has already ended.
+func (n *Network) onReply(c *Call, b *message.Reply) {
 	if c.Answered() {
 		n.Drop(b)
 		return
 	}
 	if c.Client.crashed {
-		n.settle(c)
+		n.finishCall(c)
 		n.Drop(b)
 		return
 	}
-	n.replyNote(c, b)
+	n.noteReply(c, b)
 	n.Monitor.Answered(n.attempt(c), b.Reply)
 	client, sink, tok := c.Client, c.sink, c.tok
-	n.settle(c)
-	var ev ports.Event // a literal would be built elsewhere, and copied
+	n.finishCall(c)
+	var ev ports.Event // a literal would be built on the stack and copied
 	ev.Kind, ev.Tok, ev.Now, ev.Reply = ports.EventReply, tok, n.Now(), b.Reply
 	switch {
 	case !n.shared:

@@ -6,14 +6,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// step is the next thing that happens to a call on its way. Only the fields that its kind needs are set.
+// step is a scheduled event of a call. Only the fields that its kind needs are set.
 type step struct {
 	network *Network
 	call    *Call
 	kind    stepKind
 	event   ports.EventKind
 	cause   ports.CauseKind
-	// fault is the reason for a duplicate.
+	// fault is the injected fault that caused a duplicate.
 	fault choose.Fault
 	reply *message.Reply
 }
@@ -21,19 +21,20 @@ type step struct {
 type stepKind uint8
 
 const (
-	// A request arrives at a store, its answer at the client.
+	// These steps deliver a request to the store or a reply to the client.
 	stepArrive stepKind = iota
 	stepDuplicate
-	stepAnswer
-	// A call that has no answer by its deadline, or by the silence limit of a hung store, is given up.
+	stepReply
+	// These steps fail a call that has no reply: at its deadline, after the silence limit of a hung store, or for another
+	// cause.
 	stepDeadline
 	stepSilence
-	stepGiveUp
+	stepFail
 )
 
-// schedule plans a step of a call. It is filled in before the next call of schedule.
+// schedule schedules a step of a call. The caller must fill in the step before it calls schedule again.
 func (n *Network) schedule(c *Call, at ports.Instant, kind stepKind) *step {
-	c.uses++
+	c.refs++
 	h := &c.step
 	if h.call != nil {
 		h = n.steps.Take()
@@ -43,9 +44,9 @@ func (n *Network) schedule(c *Call, at ports.Instant, kind stepKind) *step {
 	return h
 }
 
-// kept returns a copy of a step that happens now, to be planned again.
-func (h *step) kept() *step {
-	h.call.uses++
+// clone returns a copy of the running step that can be scheduled again. The copy holds a reference to the call.
+func (h *step) clone() *step {
+	h.call.refs++
 	later := h.network.steps.Take()
 	*later = *h
 	return later
@@ -57,14 +58,14 @@ func (h *step) Happen() {
 	switch h.kind {
 	case stepArrive, stepDuplicate:
 		n.onArrive(h)
-	case stepAnswer:
-		n.onAnswer(c, h.reply)
+	case stepReply:
+		n.onReply(c, h.reply)
 	case stepDeadline:
-		n.onGiveUp(c, ports.EventLost, ports.CauseTimeout)
+		n.onFailure(c, ports.EventLost, ports.CauseTimeout)
 	case stepSilence:
 		n.onSilence(c)
-	case stepGiveUp:
-		n.onGiveUp(c, h.event, h.cause)
+	case stepFail:
+		n.onFailure(c, h.event, h.cause)
 	}
 	n.Leave(c)
 	*h = step{}

@@ -5,14 +5,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// timer is an event that a client has asked for.
+// timer is the event for a timer that a client has armed.
 type timer struct {
 	client *Client
 	tok    ports.Tok
 	sink   ports.Sink
 }
 
-// arm plans a timer.
+// arm schedules a timer.
 func (n *Network) arm(c *Client, at ports.Instant, tok ports.Tok, sink ports.Sink) {
 	t := n.timers.Take()
 	t.client, t.tok, t.sink = c, tok, sink
@@ -30,17 +30,17 @@ func (t *timer) Happen() {
 	n.timers.Give(t)
 }
 
-// DropTimers drops the events of timers whose process has ended. The timers themselves stay on the agenda.
+// DropTimers discards the events of a stopped client's timers. The timers stay in the event queue.
 func (n *Network) DropTimers(c *Client) {
 	n.Planned(func(e kernel.Event) {
 		if t, ok := e.(*timer); ok && t.client == c {
-			t.sink = dropped{}
+			t.sink = discardSink{}
 		}
 	})
 }
 
-// dropped is a sink that drops everything.
-type dropped struct{}
+// discardSink is a sink that ignores all events.
+type discardSink struct{}
 
 // Post implements [ports.Sink].
-func (dropped) Post(ports.Event) {}
+func (discardSink) Post(ports.Event) {}

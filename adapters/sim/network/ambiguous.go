@@ -5,15 +5,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Ambiguous reports whether a request that could decide the commit of a transaction has no certain answer.
-func (n *Network) Ambiguous(start ports.Timestamp) bool { return n.doubts[start] }
+// Ambiguous reports whether a request that can commit the transaction ended without a definite result.
+func (n *Network) Ambiguous(start ports.Timestamp) bool { return n.ambiguous[start] }
 
 // CallerLeft records that the caller of a commit no longer waits for its outcome.
 func (n *Network) CallerLeft(start ports.Timestamp) {
 	for _, client := range n.Clients {
 		for _, l := range client.links {
 			for _, c := range l.calls {
-				if startOf(c.Request) == start {
+				if startTSOf(c.Request) == start {
 					n.Doubt(c)
 				}
 			}
@@ -21,8 +21,8 @@ func (n *Network) CallerLeft(start ports.Timestamp) {
 	}
 }
 
-// startOf returns the transaction that a request may commit, 0 if it commits none.
-func startOf(req ports.Request) ports.Timestamp {
+// startTSOf returns the start_ts of a Prewrite or Commit request, and 0 for other requests.
+func startTSOf(req ports.Request) ports.Timestamp {
 	switch r := req.(type) {
 	case *ports.CommitRequest:
 		return r.StartTS
@@ -32,16 +32,17 @@ func startOf(req ports.Request) ports.Timestamp {
 	return 0
 }
 
-// Doubt records that a request which can decide a commit has no certain answer.
+// Doubt marks the call's transaction as ambiguous if the request can commit it. It is called when a request may have
+// been applied.
 func (n *Network) Doubt(c *Call) {
 	switch r := c.Request.(type) {
 	case *ports.CommitRequest:
 		if message.Decides(r) {
-			n.doubts[r.StartTS] = true
+			n.ambiguous[r.StartTS] = true
 		}
 	case *ports.PrewriteRequest:
 		if r.UseAsyncCommit || r.TryOnePC {
-			n.doubts[r.StartTS] = true
+			n.ambiguous[r.StartTS] = true
 		}
 	}
 }
