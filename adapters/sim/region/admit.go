@@ -7,9 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// barred reports whether a region that is in flashback takes no such request: it takes those of flashbacks, and reads
-// below the flashback's start (raftstore: store/util.rs: check_flashback_state).
-func (r *Region) barred(req ports.Request) bool {
+// blockedByFlashback reports whether the region rejects a request because of a flashback. A region in flashback accepts
+// only flashback requests and reads below the flashback's start_ts (raftstore: store/util.rs: check_flashback_state).
+func (r *Region) blockedByFlashback(req ports.Request) bool {
 	if !r.InFlashback {
 		return false
 	}
@@ -21,29 +21,30 @@ func (r *Region) barred(req ports.Request) bool {
 	return read == 0 || read >= r.FlashbackStart
 }
 
-// flashbackText is the reason for which a request is barred (raftstore: errors.rs).
+// flashbackText returns the message of a FlashbackInProgress error (raftstore: errors.rs).
 func (r *Region) flashbackText() string {
 	return fmt.Sprintf("region %d is in the flashback progress with start_ts %d", r.ID, uint64(r.FlashbackStart))
 }
 
-// Admit checks a request before its execution, and sets the error. The order of the checks is TiKV's (raftstore:
-// store/fsm/peer.rs: pre_propose_raft_command; store/util.rs).
+// Admit reports whether a store may execute a request. If not, it sets the region error f. The checks run in TiKV's
+// order (raftstore: store/fsm/peer.rs: pre_propose_raft_command; store/util.rs).
 func (g *Groups) Admit(s *store.Store, hdr *ports.Header, req ports.Request, f *ports.RegionFault) bool {
 	r := g.Find(hdr.Region.ID)
-	return r != nil && g.ordinary(r, s, hdr) && InRegion(r.extentFor(hdr), req) || g.examine(r, s, hdr, req, f)
+	return r != nil && g.canSkipChecks(r, s, hdr) && InRegion(r.extentFor(hdr), req) || g.admitSlow(r, s, hdr, req, f)
 }
 
-// ordinary reports whether a request has reached the leader of a region as it is, and nothing is going on there. Only
-// its keys can be a reason to refuse it then. Each other reason in examine needs a condition here.
-func (g *Groups) ordinary(r *Region, s *store.Store, hdr *ports.Header) bool {
+// canSkipChecks is the fast path of Admit. It reports whether the request has reached the leader of a healthy region
+// with the current epoch version, so that only its keys remain to be checked. Every other rejection in admitSlow needs
+// a condition here.
+func (g *Groups) canSkipChecks(r *Region, s *store.Store, hdr *ports.Header) bool {
 	own, _ := r.PeerOn(s.ID)
 	return own.ID != 0 && own.ID == r.Leader && own.ID == hdr.Peer.ID && hdr.Peer.Store == s.ID && !hdr.StaleRead &&
 		hdr.Region.Epoch.Version == r.Epoch.Version &&
 		len(r.Late) == 0 && !r.Recovering && r.Merging == nil && !r.InFlashback && g.Full == 0 && g.Now() >= r.Synced
 }
 
-// examine is Admit with all its checks. r is nil if there is no such region.
-func (g *Groups) examine(r *Region, s *store.Store, hdr *ports.Header, req ports.Request, f *ports.RegionFault) bool {
+// admitSlow is the slow path of Admit and runs all checks. r is nil if the region does not exist.
+func (g *Groups) admitSlow(r *Region, s *store.Store, hdr *ports.Header, req ports.Request, f *ports.RegionFault) bool {
 	if req.Verb().StoreLevel() {
 		return true
 	}
@@ -56,7 +57,7 @@ func (g *Groups) examine(r *Region, s *store.Store, hdr *ports.Header, req ports
 		own, _ = r.PeerOn(s.ID)
 	}
 	if own.ID == 0 || len(r.Late) > 0 && r.Absent(own.ID) {
-		noPeer(hdr, req, f)
+		setNoPeerError(hdr, req, f)
 		return false
 	}
 	if own.ID != hdr.Peer.ID {
@@ -69,7 +70,7 @@ func (g *Groups) examine(r *Region, s *store.Store, hdr *ports.Header, req ports
 	}
 	switch leads := own.ID == r.Leader; {
 	case !leads && !ReplicaReads(hdr, req):
-		g.notLeader(r, own, hdr, req, f)
+		g.setNotLeaderError(r, own, hdr, req, f)
 		return false
 	case !leads:
 		return g.AdmitReplica(r, own, hdr, req, f)
@@ -80,7 +81,7 @@ func (g *Groups) examine(r *Region, s *store.Store, hdr *ports.Header, req ports
 		if f.Kind != ports.FaultDataIsNotReady || !g.Leased(r) {
 			return false
 		}
-		// A leader serves a stale read that is not safe like any other (store/worker/read.rs: propose_raft_command).
+		// A leader serves a stale read above safe-ts as a normal read (store/worker/read.rs: propose_raft_command).
 		*f = ports.RegionFault{}
 	}
 	// Data commands compare the version only; peers may have changed (store/util.rs: check_region_epoch).
@@ -91,17 +92,17 @@ func (g *Groups) examine(r *Region, s *store.Store, hdr *ports.Header, req ports
 		}
 		return false
 	}
-	if r.Merging != nil && g.refusesMerging(r, req, f) {
+	if r.Merging != nil && g.rejectsWhileMerging(r, req, f) {
 		return false
 	}
-	if g.Full > 0 && req.Verb().Proposes() && g.refusesFull(r, s, hdr, req.Verb(), f) {
+	if g.Full > 0 && req.Verb().Proposes() && g.rejectsForDiskFull(r, s, hdr, req.Verb(), f) {
 		return false
 	}
-	if r.barred(req) {
+	if r.blockedByFlashback(req) {
 		*f = ports.RegionFault{Kind: ports.FaultFlashbackInProgress, Text: r.flashbackText()}
 		return false
 	}
-	if !g.accepts(r.extentFor(hdr), req) {
+	if !g.acceptsKeys(r.extentFor(hdr), req) {
 		*f = ports.RegionFault{Kind: ports.FaultKeyNotInRegion}
 		return false
 	}
@@ -113,27 +114,28 @@ func (g *Groups) examine(r *Region, s *store.Store, hdr *ports.Header, req ports
 	return true
 }
 
-// noPeer answers a request for a region of which the store has no peer. A command that reads before it proposes fails
-// at the read (store/worker/read.rs). Any other gets the text with which destroyed peers answer, too (raftstore:
-// router.rs: send_command).
-func noPeer(hdr *ports.Header, req ports.Request, f *ports.RegionFault) {
-	if proposesBlindly(req) {
+// setNoPeerError sets the error for a region that has no peer on the store. A command that reads before it proposes
+// fails at the read (store/worker/read.rs). Any other command gets the same message as from a destroyed peer
+// (raftstore: router.rs: send_command).
+func setNoPeerError(hdr *ports.Header, req ports.Request, f *ports.RegionFault) {
+	if proposesWithoutRead(req) {
 		NotFound(hdr, f)
 		return
 	}
 	*f = ports.RegionFault{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d is missing", hdr.Region.ID)}
 }
 
-// NotFound is the text that can follow a proposal (raftstore: errors.rs: RegionNotFound).
+// NotFound sets the RegionNotFound error that a store may also return after proposing the request (raftstore:
+// errors.rs: RegionNotFound).
 func NotFound(hdr *ports.Header, f *ports.RegionFault) {
 	*f = ports.RegionFault{Kind: ports.FaultRegionNotFound, Text: fmt.Sprintf("region %d not found", hdr.Region.ID)}
 }
 
-// maxSiblings bounds the regions that an epoch error brings (peer.rs: MAX_REGIONS_IN_ERROR).
+// maxSiblings limits the sibling regions in an EpochNotMatch error (peer.rs: MAX_REGIONS_IN_ERROR).
 const maxSiblings = 10
 
-// siblings returns the region and those that were cut off it since a version, which lie below it or, with LeftDerive,
-// above (peer.rs: collect_sibling_region).
+// siblings returns r and the regions that were split off it since the requested version. They precede r, or follow it
+// with LeftDerive (peer.rs: collect_sibling_region).
 func (g *Groups) siblings(r *Region, requested uint64) []ports.Region {
 	list := []ports.Region{Described(r.Region)}
 	newest := r.Epoch.Version
@@ -158,7 +160,8 @@ func (g *Groups) siblings(r *Region, requested uint64) []ports.Region {
 	return list
 }
 
-// Described is a region as stores describe it: the protocol has no place for its leader.
+// Described returns a region as a store reports it: without the leader and down peers, for which the protocol has no
+// fields.
 func Described(r ports.Region) ports.Region {
 	r.Leader, r.Down = 0, nil
 	return r

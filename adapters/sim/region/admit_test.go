@@ -12,14 +12,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// twoStores returns groups without regions.
+// twoStores returns the Groups of a cluster with two stores and no regions.
 func twoStores() *Groups {
 	stores := store.Set{{ID: 1, Up: true}, {ID: 2, Up: true}}
 	return New(kernel.New(choose.Boring{}, 0), &mvcc.Engine{}, stores, nil, Config{})
 }
 
-// What all checks refuse is not admitted as ordinary.
-func TestAdmitSkipsNoReason(t *testing.T) {
+// The fast path of Admit never accepts a request that the full checks reject.
+func TestAdmitFastPathAgreesWithFullChecks(t *testing.T) {
 	for name, change := range map[string]func(g *Groups, r *Region, hdr *ports.Header){
 		"":              func(*Groups, *Region, *ports.Header) {},
 		"another store": func(_ *Groups, _ *Region, hdr *ports.Header) { hdr.Peer.Store = 2 },
@@ -30,7 +30,7 @@ func TestAdmitSkipsNoReason(t *testing.T) {
 		"follower":      func(_ *Groups, r *Region, _ *ports.Header) { r.Leader = r.Peers[1].ID },
 		"absent":        func(_ *Groups, r *Region, _ *ports.Header) { r.Late = []Late{{Peer: r.Leader, Stage: lateAbsent}} },
 		"recovering":    func(_ *Groups, r *Region, _ *ports.Header) { r.Recovering = true },
-		"merging":       func(_ *Groups, r *Region, _ *ports.Header) { r.Merging = &merger{} },
+		"merging":       func(_ *Groups, r *Region, _ *ports.Header) { r.Merging = &mergeState{} },
 		"flashback":     func(_ *Groups, r *Region, _ *ports.Header) { r.InFlashback = true },
 		"not synced":    func(g *Groups, r *Region, _ *ports.Header) { r.Synced = g.Now() + 1 },
 		"disk full":     func(g *Groups, _ *Region, _ *ports.Header) { g.Full, g.Stores[0].Disk = 1, store.DiskAlreadyFull },
@@ -42,26 +42,26 @@ func TestAdmitSkipsNoReason(t *testing.T) {
 		change(g, r, &hdr)
 		req := &ports.PrewriteRequest{Mutations: []ports.Mutation{{Key: []byte("k")}}, TryOnePC: true}
 		var got, want ports.RegionFault
-		require.Equal(t, name == "", g.examine(g.ByID[r.ID], g.Stores[0], &hdr, req, &want), name)
+		require.Equal(t, name == "", g.admitSlow(g.ByID[r.ID], g.Stores[0], &hdr, req, &want), name)
 		require.Equal(t, name == "", g.Admit(g.Stores[0], &hdr, req, &got), name)
 		require.Equal(t, want, got, name)
 	}
 }
 
-// A stale read is examined at the leader, too: its timestamp may not be safe yet.
-func TestAdmitExaminesStaleReads(t *testing.T) {
+// A stale read takes the slow path even on the leader, because its timestamp may be above safe-ts.
+func TestStaleReadsSkipAdmitFastPath(t *testing.T) {
 	g := twoStores()
 	g.Populate(nil)
 	r := g.Ordered[0]
 	hdr := ports.Header{Region: r.RegionVersion, Peer: r.Peers[0]}
-	require.True(t, g.ordinary(r, g.Stores[0], &hdr))
+	require.True(t, g.canSkipChecks(r, g.Stores[0], &hdr))
 	hdr.StaleRead = true
-	require.False(t, g.ordinary(r, g.Stores[0], &hdr))
+	require.False(t, g.canSkipChecks(r, g.Stores[0], &hdr))
 }
 
-// Find agrees with ByID while regions with the same remainder come and go.
+// Find agrees with ByID while regions that share a cache slot are added and removed.
 func TestFindAgreesWithByID(t *testing.T) {
-	ids := []ports.RegionID{5, 5 + remainders, 6, 5 + 2*remainders}
+	ids := []ports.RegionID{5, 5 + idCacheSize, 6, 5 + 2*idCacheSize}
 	g := twoStores()
 	agree := func() {
 		for _, id := range ids {

@@ -11,36 +11,36 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// bucketing is how a region's leader cuts the region into buckets.
+// bucketState holds the buckets into which the leader has divided a region.
 //
-//	none ──▶ worked out ──▶ worked out under a higher version, if a bound has changed
+//	none ──▶ computed ──▶ computed with a higher version, if a bound has changed
 //	  ▲          │
-//	  └──────────┘ the region is split, takes a neighbour's range, or another peer leads
+//	  └──────────┘ the region is split, absorbs a neighbour, or gets a new leader
 //
-// PD gets reports of buckets apart from regions, and goes on returning the last one, whatever bounds the region has by
-// then.
-type bucketing struct {
-	// current is nil while there are none. It is never changed.
+// PD receives bucket reports separately from region heartbeats. It keeps returning the last report, even after the
+// region's bounds have changed.
+type bucketState struct {
+	// current is nil if the region has no buckets. The value that it points to is immutable.
 	current *ports.Buckets
-	// last is the version of those that were there last, so that versions never go back
-	// (raftstore: store/worker/split_check.rs: BucketStatsInfo).
-	last uint64
+	// lastVersion is the version of the most recent buckets. It keeps versions from decreasing (raftstore:
+	// store/worker/split_check.rs: BucketStatsInfo).
+	lastVersion uint64
 }
 
-// BucketTime is the unit of the time between two looks at a region's buckets, and until the report reaches PD. TiKV
-// takes 10 s for each (split-region-check-tick-interval, report-region-buckets-tick-interval).
+// BucketTime is the unit of the delay between bucket refreshes, and of the delay until a report reaches PD. TiKV uses
+// 10 s for each (split-region-check-tick-interval, report-region-buckets-tick-interval).
 const BucketTime = ports.Instant(5 * time.Millisecond)
 
-func (g *Groups) bucketPause() ports.Instant {
+func (g *Groups) bucketDelay() ports.Instant {
 	return BucketTime * ports.Instant(1+g.Choose(choose.SiteBuckets, 16))
 }
 
-// BucketsLater plans when a leader looks at its region's buckets next.
+// BucketsLater schedules periodic bucket refreshes, each for a randomly chosen region.
 func (g *Groups) BucketsLater() {
 	if g.Config.BucketKeys == 0 || g.Healed {
 		return
 	}
-	g.After(g.Now()+g.bucketPause(), func() {
+	g.After(g.Now()+g.bucketDelay(), func() {
 		if !g.Healed {
 			g.RefreshBuckets(g.Ordered[g.Choose(choose.SiteVictim, len(g.Ordered))].ID)
 			g.BucketsLater()
@@ -48,28 +48,28 @@ func (g *Groups) BucketsLater() {
 	})
 }
 
-// RefreshBuckets lets a region's leader work out the region's buckets now, and report them to PD some time later.
-// False: the cluster has none ([Config.BucketKeys]), or the region has no leader that could.
+// RefreshBuckets makes a region's leader compute the buckets now and report them to PD after a delay. It returns false
+// if buckets are disabled ([Config.BucketKeys]) or the region has no serving leader.
 func (g *Groups) RefreshBuckets(id ports.RegionID) bool {
 	r := g.ByID[id]
 	if r == nil || g.Config.BucketKeys == 0 {
 		return false
 	}
-	if _, led := g.Serving(r); !led {
+	if _, hasLeader := g.Serving(r); !hasLeader {
 		return false
 	}
 	b := &r.buckets
 	if keys, changed := CutBuckets(b.current, r.Range, g.keysIn(r.Range), g.Config.BucketKeys); changed {
-		b.last = NextBucketVersion(r.Term, b.last)
-		b.current = &ports.Buckets{Version: b.last, Keys: keys}
-		g.Note(kernel.NoteBuckets, uint64(r.ID), b.last, uint64(len(keys)))
+		b.lastVersion = NextBucketVersion(r.Term, b.lastVersion)
+		b.current = &ports.Buckets{Version: b.lastVersion, Keys: keys}
+		g.Note(kernel.NoteBuckets, uint64(r.ID), b.lastVersion, uint64(len(keys)))
 	}
-	g.After(g.Now()+g.bucketPause(), func() { g.reportBuckets(r) })
+	g.After(g.Now()+g.bucketDelay(), func() { g.reportBuckets(r) })
 	return true
 }
 
-// Buckets returns a region's buckets as its leader has them, nil when it has none; PD may have older ones. Nothing of
-// them may be changed.
+// Buckets returns the region leader's buckets, or nil if it has none. PD may have older ones. The caller must not
+// modify the result.
 func (g *Groups) Buckets(id ports.RegionID) *ports.Buckets {
 	if r := g.ByID[id]; r != nil {
 		return r.buckets.current
@@ -77,8 +77,8 @@ func (g *Groups) Buckets(id ports.RegionID) *ports.Buckets {
 	return nil
 }
 
-// NextBucketVersion returns the version that follows: the leader's term, and a counter that begins anew with each
-// (raftstore: store/util.rs: gen_bucket_version).
+// NextBucketVersion returns the bucket version after last. A version consists of the leader's term and a counter that
+// restarts in each term (raftstore: store/util.rs: gen_bucket_version).
 func NextBucketVersion(term, last uint64) uint64 {
 	if last>>32 == term {
 		return last + 1
@@ -86,14 +86,14 @@ func NextBucketVersion(term, last uint64) uint64 {
 	return term << 32
 }
 
-// CutBuckets returns the bounds of buckets that hold about size keys, given those that there are, and whether they are
-// others. Bounds stay where they are, but for two rules (raftstore: store/worker/split_check.rs: init_buckets,
-// update_buckets): a bucket of twice the size is cut evenly (coprocessor/split_check/mod.rs: approximate_bucket_keys),
-// and one of at most a third becomes part of the one before (region-bucket-merge-size-ratio), if the two are smaller
-// than twice the size. TiKV looks only at buckets that much was written to; here all are looked at.
+// CutBuckets returns the bounds of buckets with about size keys each, and reports whether they differ from old.
+// Existing bounds are kept, with two exceptions (raftstore: store/worker/split_check.rs: init_buckets, update_buckets).
+// A bucket with at least twice the size is split evenly (coprocessor/split_check/mod.rs: approximate_bucket_keys). A
+// bucket with at most a third of the size merges into its predecessor (region-bucket-merge-size-ratio), if together
+// they have less than twice the size. TiKV checks only heavily written buckets; the simulator checks all.
 func CutBuckets(old *ports.Buckets, bounds ports.KeyRange, data [][]byte, size int) (keys [][]byte, changed bool) {
 	if old == nil {
-		keys = append([][]byte{bounds.Start}, cuts(data, size)...)
+		keys = append([][]byte{bounds.Start}, evenSplitKeys(data, size)...)
 		return append(keys, bounds.End), true
 	}
 	inner := old.Keys[1 : len(old.Keys)-1]
@@ -105,7 +105,7 @@ func CutBuckets(old *ports.Buckets, bounds ports.KeyRange, data [][]byte, size i
 			end := sort.Search(len(data), func(n int) bool { return bytes.Compare(data[n], inner[i]) >= 0 })
 			held, data = data[:end], data[end:]
 		}
-		at := cuts(held, size)
+		at := evenSplitKeys(held, size)
 		if i > 0 && len(at) == 0 && 3*len(held) <= size && before+len(held) < 2*size {
 			before += len(held)
 			changed = true
@@ -121,8 +121,9 @@ func CutBuckets(old *ports.Buckets, bounds ports.KeyRange, data [][]byte, size i
 	return append(keys, bounds.End), changed
 }
 
-// cuts returns the keys at which data is cut into even parts of at least size keys, none if there is only one part.
-func cuts(data [][]byte, size int) [][]byte {
+// evenSplitKeys returns the keys that split data into equal parts of at least size keys. It returns nil if there is
+// only one part.
+func evenSplitKeys(data [][]byte, size int) [][]byte {
 	var at [][]byte
 	parts := len(data) / size
 	for i := 1; i < parts; i++ {
@@ -131,11 +132,11 @@ func cuts(data [][]byte, size int) [][]byte {
 	return at
 }
 
-// keysIn returns the keys in a range of PD's key space that hold data, in that space.
+// keysIn returns the stored keys in a range. The range and the result are in PD's key encoding.
 func (g *Groups) keysIn(r ports.KeyRange) [][]byte {
 	var list [][]byte
 	n, key := g.Stored()
-	add := func(from, to int) { // of keys that ascend
+	add := func(from, to int) { // the keys in [from, to) must be sorted
 		from += sort.Search(to-from, func(i int) bool { return bytes.Compare(key(from+i), r.Start) >= 0 })
 		for ; from < to; from++ {
 			k := key(from)
@@ -151,21 +152,21 @@ func (g *Groups) keysIn(r ports.KeyRange) [][]byte {
 	}
 	add(0, g.Engine.Len())
 	add(g.Engine.Len(), n)
-	slices.SortFunc(list, bytes.Compare) // raw keys lie between others
+	slices.SortFunc(list, bytes.Compare) // raw and transactional keys interleave
 	return list
 }
 
-// forgetBuckets takes away a region's buckets, because they do not fit it any more (raftstore: store/peer.rs:
-// post_split; store/fsm/peer.rs: on_ready_commit_merge), or because a peer leads that does not have them. That one may
-// have buckets of its own, but under a version of the term in which it came to be, which PD does not take.
-func (r *Region) forgetBuckets() { r.buckets.current = nil }
+// clearBuckets discards a region's buckets after its range has changed (raftstore: store/peer.rs: post_split;
+// store/fsm/peer.rs: on_ready_commit_merge) or its leader has changed. In TiKV, a new leader may have buckets from an
+// earlier term, but PD rejects their version.
+func (r *Region) clearBuckets() { r.buckets.current = nil }
 
-// reportBuckets brings a region's buckets to PD, which takes them if they are newer than those that it has, and if it
-// has the region (raftstore: store/fsm/peer.rs: on_report_region_buckets_tick; PD: server/cluster/cluster.go:
-// processRegionBuckets, pkg/core/region.go: CompareAndSetReportBuckets).
+// reportBuckets sends a region's buckets to PD. PD accepts them if it knows the region and they are newer than its own
+// (raftstore: store/fsm/peer.rs: on_report_region_buckets_tick; PD: server/cluster/cluster.go: processRegionBuckets,
+// pkg/core/region.go: CompareAndSetReportBuckets).
 func (g *Groups) reportBuckets(r *Region) {
-	_, led := g.Serving(r)
-	if b := r.buckets.current; led && b != nil && g.ByID[r.ID] == r && g.PD.Serves() {
+	_, hasLeader := g.Serving(r)
+	if b := r.buckets.current; hasLeader && b != nil && g.ByID[r.ID] == r && g.PD.Serves() {
 		g.PD.HearBuckets(r.ID, b)
 	}
 }

@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SetDisk says how full the disk of a store is.
+// SetDisk sets a store's disk usage.
 func (g *Groups) SetDisk(id ports.StoreID, usage store.DiskUsage) {
 	s := g.Stores.Get(id)
 	if s.Disk == usage {
@@ -23,10 +23,10 @@ func (g *Groups) SetDisk(id ports.StoreID, usage store.DiskUsage) {
 	g.Note(kernel.NoteDisk, uint64(id), uint64(usage), 0)
 }
 
-// refusesFull says whether a leader refuses a write for want of space: its own, or that of so many others that no
-// majority has some. A leader without space hands over to a peer that has some (raftstore: store/peer.rs:
-// check_normal_proposal_with_disk_full_opt, refill_disk_full_peers).
-func (g *Groups) refusesFull(
+// rejectsForDiskFull reports whether the leader rejects a write with DiskFull, and sets the error. It does so if its
+// own disk is full, or if no quorum has space. A leader with a full disk transfers leadership to a peer with space
+// (raftstore: store/peer.rs: check_normal_proposal_with_disk_full_opt, refill_disk_full_peers).
+func (g *Groups) rejectsForDiskFull(
 	r *Region, s *store.Store, hdr *ports.Header, verb ports.Verb, f *ports.RegionFault,
 ) bool {
 	allowed := hdr.AllowedOnAlmostFull || allowedOnAlmostFull(verb)
@@ -36,9 +36,9 @@ func (g *Groups) refusesFull(
 	switch {
 	case !fits(s.Disk):
 		*f = ports.RegionFault{Kind: ports.FaultDiskFull, Store: s.ID}
-		g.After(g.Now()+4*kernel.TravelTime, func() { g.leaveFull(r) })
+		g.After(g.Now()+4*kernel.TravelTime, func() { g.transferFromFullDisk(r) })
 		return true
-	case majority(r.Peers, func(p ports.Peer) bool { return p.Store == s.ID || fits(g.Stores.Get(p.Store).Disk) }):
+	case isQuorum(r.Peers, func(p ports.Peer) bool { return p.Store == s.ID || fits(g.Stores.Get(p.Store).Disk) }):
 		return false
 	}
 	*f = ports.RegionFault{Kind: ports.FaultDiskFull}
@@ -50,8 +50,8 @@ func (g *Groups) refusesFull(
 	return true
 }
 
-// allowedOnAlmostFull reports whether a command needs no permission to write to almost full disks: whatever ends
-// transactions, splits and merges of regions, and writes of raw keys (set_allowed_on_disk_almost_full in
+// allowedOnAlmostFull reports whether a command may always write to an almost full disk. This holds for commands that
+// finish transactions, for region splits and merges, and for raw writes (set_allowed_on_disk_almost_full in
 // src/storage/mod.rs and src/storage/txn/commands; raftstore: store/peer.rs: propose).
 func allowedOnAlmostFull(verb ports.Verb) bool {
 	switch x := verb; {
@@ -62,15 +62,15 @@ func allowedOnAlmostFull(verb ports.Verb) bool {
 	return true
 }
 
-// leaveFull transfers leadership to a peer with space, unless most have none.
-func (g *Groups) leaveFull(r *Region) {
-	space := func(p ports.Peer) bool { return g.Stores.Get(p.Store).Disk == store.DiskNormal }
-	leader, led := g.Serving(r)
-	if g.ByID[r.ID] != r || !led || space(leader) || !majority(r.Peers, space) {
+// transferFromFullDisk transfers leadership to a peer with disk space, if a quorum has space.
+func (g *Groups) transferFromFullDisk(r *Region) {
+	hasSpace := func(p ports.Peer) bool { return g.Stores.Get(p.Store).Disk == store.DiskNormal }
+	leader, hasLeader := g.Serving(r)
+	if g.ByID[r.ID] != r || !hasLeader || hasSpace(leader) || !isQuorum(r.Peers, hasSpace) {
 		return
 	}
 	for _, p := range r.Peers {
-		if id, ok := g.successor(r, p.Store); ok && space(p) {
+		if id, ok := g.transferTarget(r, p.Store); ok && hasSpace(p) {
 			g.Lead(r, id)
 			return
 		}

@@ -1,6 +1,6 @@
-// Package region has the regions of a simulated cluster, as Raft groups: their peers, leaders and elections, splits and
-// merges, what partitions and late peers do to them, and which requests they admit.
+// Package region simulates regions as Raft groups: peers, leader elections, splits, merges, partitions and lagging
+// peers. It also decides which requests a region accepts.
 //
-// Consensus itself is not simulated. What a leader has executed is in the data of the whole cluster at once. [Groups]
-// decide with the choices of a kernel when and whether things happen.
+// Consensus itself is not simulated. A write that a leader executes is immediately in the cluster's single storage
+// engine. [Groups] uses the kernel's chooser to decide whether and when a region changes.
 package region

@@ -8,44 +8,46 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ReadIndexGap is the number of entries that a follower may have to apply for a read; beyond it, the read fails
-// (follower-read-max-log-gap; raftstore: store/config.rs).
+// ReadIndexGap is the apply lag, in log entries, at which a follower read fails (follower-read-max-log-gap; raftstore:
+// store/config.rs).
 const ReadIndexGap = 100
 
-// ReplicaReads reports whether a request may be served by a peer that does not lead.
+// ReplicaReads reports whether a follower or learner may serve the request.
 func ReplicaReads(hdr *ports.Header, req ports.Request) bool {
 	return (hdr.ReplicaRead || hdr.StaleRead) && !req.Verb().Proposes()
 }
 
-// notLeader sets the answer of a peer that does not lead, with the leader if the peer has one. A witness has no data
-// and refuses a request that begins with a read, unless the epoch differs (store/worker/read.rs:
+// setNotLeaderError sets the error of a non-leader peer, with a leader hint if the peer knows the leader. A witness has
+// no data and returns IsWitness for a request that starts with a read, unless the epoch differs (store/worker/read.rs:
 // pre_propose_raft_command, which precedes store/fsm/peer.rs: pre_propose_raft_command).
-func (g *Groups) notLeader(r *Region, own ports.Peer, hdr *ports.Header, req ports.Request, f *ports.RegionFault) {
-	if own.Witness && !proposesBlindly(req) && hdr.Region.Epoch.Version == r.Epoch.Version {
+func (g *Groups) setNotLeaderError(
+	r *Region, own ports.Peer, hdr *ports.Header, req ports.Request, f *ports.RegionFault,
+) {
+	if own.Witness && !proposesWithoutRead(req) && hdr.Region.Epoch.Version == r.Epoch.Version {
 		*f = ports.RegionFault{Kind: ports.FaultIsWitness}
 		return
 	}
 	*f = ports.RegionFault{Kind: ports.FaultNotLeader}
-	if leader, ok := g.known(r, own); ok && g.Choose(choose.SiteHint, 2) == 0 {
+	if leader, ok := g.knownLeader(r, own); ok && g.Choose(choose.SiteHint, 2) == 0 {
 		f.Leader = leader
 	}
 }
 
-// known returns the leader that a peer follows. A peer that is cut off follows its last leader until the election
+// knownLeader returns the leader that a peer follows. A partitioned peer follows its last leader until the election
 // timeout.
-func (g *Groups) known(r *Region, own ports.Peer) (ports.Peer, bool) {
+func (g *Groups) knownLeader(r *Region, own ports.Peer) (ports.Peer, bool) {
 	l := r.Lateness(own.ID)
 	switch {
 	case l == nil || l.Stage == LateBehind && !l.Cut:
 		return r.Leading()
-	case l.Cut && l.since > 0 && g.Now() < l.since+kernel.ElectionTime:
-		return l.seen.Peer(l.seen.Leader)
+	case l.Cut && l.lastContact > 0 && g.Now() < l.lastContact+kernel.ElectionTime:
+		return l.appliedRegion.Peer(l.appliedRegion.Leader)
 	}
 	return ports.Peer{}, false
 }
 
-// AdmitReplica checks a read that any peer may serve, and sets the error. The order of the checks is that of
-// store/fsm/peer.rs: pre_propose_raft_command.
+// AdmitReplica reports whether a peer may serve a replica read or stale read. If not, it sets the region error f. The
+// checks run in the order of store/fsm/peer.rs: pre_propose_raft_command.
 func (g *Groups) AdmitReplica(
 	r *Region, own ports.Peer, hdr *ports.Header, req ports.Request, f *ports.RegionFault,
 ) bool {
@@ -63,7 +65,7 @@ func (g *Groups) AdmitReplica(
 		*f = ports.RegionFault{Kind: ports.FaultOther, Text: "peer is applying snapshot"}
 		return false
 	default:
-		seen = &Region{Region: l.seen}
+		seen = &Region{Region: l.appliedRegion}
 	}
 	if hdr.Region.Epoch.Version != seen.Epoch.Version {
 		// A follower that has not applied a split or a merge returns the region as it was before.
@@ -80,18 +82,18 @@ func (g *Groups) AdmitReplica(
 	} else if !g.admitReadIndex(r, own, f) {
 		return false
 	}
-	if !g.accepts(seen.extentFor(hdr), req) {
+	if !g.acceptsKeys(seen.extentFor(hdr), req) {
 		*f = ports.RegionFault{Kind: ports.FaultKeyNotInRegion}
 		return false
 	}
 	return true
 }
 
-// admitReadIndex returns the error of a follower that cannot ask its leader how far it has to apply (store/peer.rs:
-// read_index, pre_read_index, apply_reads).
+// admitReadIndex reports whether a follower can get a read index from its leader. If not, it sets the region error f
+// (store/peer.rs: read_index, pre_read_index, apply_reads).
 func (g *Groups) admitReadIndex(r *Region, own ports.Peer, f *ports.RegionFault) bool {
 	l := r.Lateness(own.ID)
-	_, known := g.known(r, own)
+	_, known := g.knownLeader(r, own)
 	switch {
 	case r.Merging != nil && r.Merging.Prepared:
 		*f = ports.RegionFault{Kind: ports.FaultReadIndexNotReady, Text: "can not read index due to merge"}
@@ -109,12 +111,12 @@ func (g *Groups) admitReadIndex(r *Region, own ports.Peer, f *ports.RegionFault)
 	return false
 }
 
-// Sees returns the part of the data that a read is served from, and its keys: what is there, or, for a stale read of a
-// peer that is behind, what it has applied.
+// Sees returns the key range and the engine that serve a read. A stale read on a lagging peer sees that peer's applied
+// state. Any other read sees the current data.
 func (r *Region) Sees(g *Groups, hdr *ports.Header) (mvcc.Extent, *mvcc.Engine) {
 	if hdr.StaleRead {
 		if l := r.Lateness(hdr.Peer.ID); l != nil {
-			return mvcc.Extent{Start: l.seen.Range.Start, End: l.seen.Range.End}, l.view
+			return mvcc.Extent{Start: l.appliedRegion.Range.Start, End: l.appliedRegion.Range.End}, l.appliedData
 		}
 	}
 	return r.Extent(), g.Engine

@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Groups are the Raft groups of a cluster: all regions, in key order and by id.
+// Groups holds the Raft groups of a cluster: all regions, in key order and by ID.
 type Groups struct {
 	*kernel.Kernel
 	Engine *mvcc.Engine
@@ -19,64 +19,65 @@ type Groups struct {
 
 	Ordered []*Region
 	ByID    map[ports.RegionID]*Region
-	// changed are the regions that have yet to be reported to PD.
-	changed []*Region
-	// Severed counts pairs of stores without a connection, Cut regions whose leader has no majority, and Full stores
-	// whose disk is not as it should be.
+	// unreported lists the regions whose changes have not been reported to PD yet.
+	unreported []*Region
+	// Severed counts the disconnected store pairs. Cut counts the regions whose leader has lost its quorum. Full counts
+	// the stores whose disk is almost or completely full.
 	Severed, Cut, Full int
-	// following has, for a peer that is behind, the regions that were split off meanwhile: a peer of each waits for
-	// its log.
-	following map[ports.PeerID][]*Region
-	// Outside: the request that was admitted last has keys of other regions.
+	// pendingSplits maps a lagging peer to the regions that were split off while it lagged. Each of them has a peer that
+	// is created only when the lagging peer applies the split.
+	pendingSplits map[ports.PeerID][]*Region
+	// Outside is set if the last admitted request has keys outside its region.
 	Outside bool
-	// lastID is the greatest id of a store, a region or a peer.
+	// lastID is the highest allocated store, region or peer ID.
 	lastID uint64
-	// newest has, for each remainder of ids, the region of ByID that was added last, if it is still there.
-	newest [remainders]*Region
+	// idCache is a direct-mapped cache in front of ByID. Each slot holds the most recently added region that maps to it,
+	// unless that region was removed.
+	idCache [idCacheSize]*Region
 }
 
-// remainders is a prime, because the ids of regions have even distances.
-const remainders = 61
+// idCacheSize is a prime, because region IDs are evenly spaced.
+const idCacheSize = 61
 
-// Find returns the region with an id, nil if there is none. Each request needs its region several times, and in a small
-// cluster this costs less than ByID.
+// Find returns the region with the given ID, or nil. Each request looks up its region several times, and in a small
+// cluster Find is faster than ByID.
 func (g *Groups) Find(id ports.RegionID) *Region {
-	if r := g.newest[id%remainders]; r != nil && r.ID == id {
+	if r := g.idCache[id%idCacheSize]; r != nil && r.ID == id {
 		return r
 	}
 	return g.ByID[id]
 }
 
-// index lets a new region be found by its id.
-func (g *Groups) index(r *Region) { g.ByID[r.ID], g.newest[r.ID%remainders] = r, r }
+// index adds a region to ByID and idCache.
+func (g *Groups) index(r *Region) { g.ByID[r.ID], g.idCache[r.ID%idCacheSize] = r, r }
 
-// unindex undoes index.
+// unindex removes a region from ByID and idCache.
 func (g *Groups) unindex(r *Region) {
 	delete(g.ByID, r.ID)
-	if g.newest[r.ID%remainders] == r {
-		g.newest[r.ID%remainders] = nil
+	if g.idCache[r.ID%idCacheSize] == r {
+		g.idCache[r.ID%idCacheSize] = nil
 	}
 }
 
-// Config is what regions need of the configuration of a cluster, whose fields have the same meaning.
+// Config is the part of the cluster configuration that regions use. The fields have the same meaning as there.
 type Config struct {
 	LeftDerive, RawKeys bool
-	// Mixed: raw keys and those of transactions have their places by their memcomparable form, as with API v2.
+	// Mixed places both raw and transactional keys in regions by their memcomparable encoding, as API v2 does.
 	Mixed          bool
 	BucketKeys     int
 	SafeTSInterval time.Duration
 }
 
-// PD is what regions need of the placement driver.
+// PD is the part of the placement driver that regions use.
 type PD interface {
-	// Hear lets PD receive some time later what has changed ([Groups.Reported]).
+	// Hear schedules a heartbeat in which PD receives the changed regions ([Groups.Reported]).
 	Hear()
-	// HearBuckets brings a region's buckets to PD.
+	// HearBuckets reports a region's buckets to PD.
 	HearBuckets(id ports.RegionID, b *ports.Buckets)
-	// Allocate returns the next timestamp, Last the greatest one so far.
+	// Allocate returns a new timestamp. Last returns the highest allocated timestamp.
 	Allocate() ports.Timestamp
 	Last() ports.Timestamp
-	// Serves reports whether PD answers.
+	// Serves reports whether PD is serving requests.
 	Serves() bool
 }
 
@@ -84,6 +85,6 @@ type PD interface {
 func New(k *kernel.Kernel, data *mvcc.Engine, stores store.Set, pd PD, config Config) *Groups {
 	return &Groups{
 		Kernel: k, Engine: data, Stores: stores, PD: pd, Config: config,
-		ByID: map[ports.RegionID]*Region{}, following: map[ports.PeerID][]*Region{}, lastID: uint64(len(stores)),
+		ByID: map[ports.RegionID]*Region{}, pendingSplits: map[ports.PeerID][]*Region{}, lastID: uint64(len(stores)),
 	}
 }

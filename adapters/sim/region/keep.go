@@ -2,8 +2,8 @@ package region
 
 import "github.com/tikvx/tikvx/adapters/sim/choose"
 
-// ForgetLocks drops the locks that were in the memory of a region's last leader. A leader that hands over has
-// replicated them before, unless new ones came in between (components/raftstore/src/store/fsm/peer.rs:
+// ForgetLocks drops the in-memory pessimistic locks of a region's previous leader. A leader that transfers leadership
+// replicates them first, unless new locks arrive in between (components/raftstore/src/store/fsm/peer.rs:
 // propose_locks_before_transfer_leader).
 func (g *Groups) ForgetLocks(r *Region, handedOver bool) {
 	x := r.Extent()

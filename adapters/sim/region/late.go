@@ -11,50 +11,51 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Late is a peer that does not have what its leader has. A region without any has an empty list, so that others pay
-// nothing for it.
+// Late is the state of a peer that lags behind its leader. Up-to-date peers have no entry, so healthy regions have no
+// overhead.
 //
-// Data is one engine, and what a leader has executed is there at once. A peer that falls behind keeps a copy of it
-// instead: the log is not simulated, only its end.
+// All stores share one engine, which has each write as soon as the leader executes it. The Raft log is not simulated.
+// Instead, a peer that falls behind keeps a copy of the engine.
 type Late struct {
 	Peer  ports.PeerID
 	Stage lateStage
-	// view, seen and safe are the data, the region and the safe timestamp at which a peer that is behind has stopped;
-	// Missed counts what it has not applied.
-	view   *mvcc.Engine
-	seen   ports.Region
-	safe   ports.Timestamp
-	Missed int
-	// Cut: it gets no messages from its leader; since is when it got the last one, 0 when it never did.
-	Cut   bool
-	since ports.Instant
-	// after is the peer whose log still has to bring the split from which this one comes.
-	after ports.PeerID
-	// Waiting are reads that wait for the peer to apply what was committed when they came.
+	// appliedData, appliedRegion and safeTS are the peer's state when it stopped applying. Missed counts the writes since
+	// then.
+	appliedData   *mvcc.Engine
+	appliedRegion ports.Region
+	safeTS        ports.Timestamp
+	Missed        int
+	// Cut is set if the peer is partitioned from its leader. lastContact is the time of the last message from a leader, or
+	// 0 if there was none.
+	Cut         bool
+	lastContact ports.Instant
+	// splitParent is the lagging peer that must apply a split before this peer exists.
+	splitParent ports.PeerID
+	// Waiting holds the reads that wait for the peer to apply up to their read index.
 	Waiting []kernel.Event
 }
 
-// lateStage says what a peer lacks.
+// lateStage is the progress of a lagging peer.
 type lateStage uint8
 
 const (
-	// lateAbsent: its store has not created it yet.
+	// lateAbsent: the store has not created the peer yet.
 	lateAbsent lateStage = iota
-	// lateEmpty: it waits for a snapshot; lateSnapshot: it applies one.
+	// lateEmpty: the peer is waiting for a snapshot. LateSnapshot: the peer is applying a snapshot.
 	lateEmpty
 	LateSnapshot
-	// LateBehind: it does not apply what its leader has committed.
+	// LateBehind: the peer has data, but does not apply newly committed entries.
 	LateBehind
 )
 
-// awaken brings a new peer into being: its store creates it, it waits for a snapshot, it applies it. The store has to
-// be there for each step.
-func (g *Groups) awaken(r *Region, peer ports.PeerID, stage lateStage) {
+// initPeer starts the initialization of a new peer at the given stage. The store creates the peer, which then waits for
+// a snapshot and applies it. Each step needs a running store.
+func (g *Groups) initPeer(r *Region, peer ports.PeerID, stage lateStage) {
 	r.Late = append(r.Late, Late{Peer: peer, Stage: stage})
-	g.catchUpLater(r, peer)
+	g.scheduleCatchUp(r, peer)
 }
 
-func (g *Groups) catchUpLater(r *Region, peer ports.PeerID) {
+func (g *Groups) scheduleCatchUp(r *Region, peer ports.PeerID) {
 	wait := kernel.HeartbeatTime / 2 * ports.Instant(1+g.Choose(choose.SiteCatchUp, 16))
 	g.After(g.Now()+wait, func() { g.CatchUp(r, peer) })
 }
@@ -66,29 +67,31 @@ func (g *Groups) CatchUp(r *Region, peer ports.PeerID) {
 	}
 	p, _ := r.Peer(peer)
 	s := g.Stores.Get(p.Store)
-	leader, led := g.Serving(r)
+	leader, hasLeader := g.Serving(r)
 	switch {
-	case !s.Up || s.Hung || !led || !g.Stores.Reach(leader.Store, p.Store):
+	case !s.Up || s.Hung || !hasLeader || !g.Stores.Reach(leader.Store, p.Store):
 	case l.Stage == LateSnapshot:
 		g.OnTime(r, peer)
 		return
 	default:
 		l.Stage++
 	}
-	g.catchUpLater(r, peer)
+	g.scheduleCatchUp(r, peer)
 }
 
-// fallBehind lets a peer apply nothing any more. False: it leads, or is late already.
+// fallBehind stops a peer from applying entries. It returns false if the peer is the leader or already lags.
 func (g *Groups) fallBehind(r *Region, peer ports.PeerID, view *mvcc.Engine) bool {
 	if peer == r.Leader || r.Lateness(peer) != nil {
 		return false
 	}
-	r.Late = append(r.Late, Late{Peer: peer, Stage: LateBehind, view: view, seen: r.Region, safe: r.Safe.TS})
+	r.Late = append(r.Late, Late{
+		Peer: peer, Stage: LateBehind, appliedData: view, appliedRegion: r.Region, safeTS: r.Safe.TS,
+	})
 	g.Note(kernel.NoteBehind, uint64(r.ID), uint64(peer), 0)
 	return true
 }
 
-// OnTime lets a peer have everything that its leader has, and with it those that were split from it.
+// OnTime brings a lagging peer up to date, along with the peers that were split from it.
 func (g *Groups) OnTime(r *Region, peer ports.PeerID) {
 	i := slices.IndexFunc(r.Late, func(l Late) bool { return l.Peer == peer })
 	if i < 0 {
@@ -97,46 +100,47 @@ func (g *Groups) OnTime(r *Region, peer ports.PeerID) {
 	l := r.Late[i]
 	r.Late = slices.Delete(r.Late, i, i+1)
 	g.Note(kernel.NoteReady, uint64(r.ID), uint64(peer), 0)
-	g.release(&l)
+	g.releaseWaiters(&l)
 }
 
-// release lets go what depends on a peer that is late no more: reads go on, whatever they find.
-func (g *Groups) release(l *Late) {
+// releaseWaiters resumes the reads that wait for a formerly lagging peer, and brings the peers that were split from it
+// up to date. The reads resume even if the peer was removed.
+func (g *Groups) releaseWaiters(l *Late) {
 	for _, e := range l.Waiting {
 		g.Kernel.Add(g.Now()+kernel.ExecuteTime*ports.Instant(1+g.Choose(choose.SiteExecute, 8)), e)
 	}
 	if l.Stage != LateBehind {
 		return
 	}
-	following := g.following[l.Peer]
-	delete(g.following, l.Peer)
+	following := g.pendingSplits[l.Peer]
+	delete(g.pendingSplits, l.Peer)
 	slices.SortFunc(following, func(a, b *Region) int { return bytes.Compare(a.Range.Start, b.Range.Start) })
 	for _, r := range following {
 		for i := len(r.Late) - 1; i >= 0; i-- {
-			if r.Late[i].after == l.Peer {
+			if r.Late[i].splitParent == l.Peer {
 				g.OnTime(r, r.Late[i].Peer)
 			}
 		}
 	}
 }
 
-// dismiss releases the late peers that are members no more.
-func (g *Groups) dismiss(r *Region) {
+// dropRemovedPeers clears the lag state of peers that are no longer members of the region.
+func (g *Groups) dropRemovedPeers(r *Region) {
 	for i := len(r.Late) - 1; i >= 0; i-- {
-		if _, there := r.Peer(r.Late[i].Peer); !there {
+		if _, exists := r.Peer(r.Late[i].Peer); !exists {
 			g.OnTime(r, r.Late[i].Peer)
 		}
 	}
 }
 
-// Miss counts a write that peers which are behind do not apply.
+// Miss records a write that the region's lagging peers have not applied.
 func (r *Region) Miss() {
 	for i := range r.Late {
 		r.Late[i].Missed++
 	}
 }
 
-// Lateness returns what a peer lacks, nil when it is up to date.
+// Lateness returns a peer's lag state, or nil if the peer is up to date.
 func (r *Region) Lateness(peer ports.PeerID) *Late {
 	for i := range r.Late {
 		if r.Late[i].Peer == peer {
@@ -152,40 +156,41 @@ func (r *Region) Absent(peer ports.PeerID) bool {
 	return l != nil && l.Stage == lateAbsent
 }
 
-// empty reports whether a peer has no data yet.
-func (r *Region) empty(peer ports.PeerID) bool {
+// uninitialized reports whether a peer has no data yet.
+func (r *Region) uninitialized(peer ports.PeerID) bool {
 	l := r.Lateness(peer)
 	return l != nil && l.Stage != LateBehind
 }
 
-// eligible reports whether a peer can be made leader: it votes, has data, and lacks none
-// (store/peer.rs: ready_to_transfer_leader).
-func (r *Region) eligible(p ports.Peer) bool {
+// canLead reports whether leadership can be transferred to a peer. The peer must be an up-to-date voter and not a
+// witness (store/peer.rs: ready_to_transfer_leader).
+func (r *Region) canLead(p ports.Peer) bool {
 	return p.Role != ports.RoleLearner && !p.Witness && r.Lateness(p.ID) == nil
 }
 
-// inherit lets a peer of the new region of a split be as late as the one that it was split from.
-func (g *Groups) inherit(lower, old *Region, i int) {
-	was, is := old.Peers[i].ID, lower.Peers[i].ID
-	switch l := old.Lateness(was); {
+// inheritLag gives the i-th peer of a newly split region the lag of the peer that it was split from.
+func (g *Groups) inheritLag(lower, old *Region, i int) {
+	oldPeer, newPeer := old.Peers[i].ID, lower.Peers[i].ID
+	switch l := old.Lateness(oldPeer); {
 	case l == nil:
 	case l.Stage == LateBehind:
-		g.follow(lower, is, was)
-	case l.after != 0:
-		g.follow(lower, is, l.after)
+		g.deferPeerCreation(lower, newPeer, oldPeer)
+	case l.splitParent != 0:
+		g.deferPeerCreation(lower, newPeer, l.splitParent)
 	default:
-		g.awaken(lower, is, l.Stage)
+		g.initPeer(lower, newPeer, l.Stage)
 	}
 }
 
-// follow lets a peer of a new region be absent until another peer is on time.
-func (g *Groups) follow(r *Region, peer, after ports.PeerID) {
-	r.Late = append(r.Late, Late{Peer: peer, Stage: lateAbsent, after: after})
-	g.following[after] = append(g.following[after], r)
+// deferPeerCreation keeps a peer of a newly split region absent until the peer parent has caught up.
+func (g *Groups) deferPeerCreation(r *Region, peer, parent ports.PeerID) {
+	r.Late = append(r.Late, Late{Peer: peer, Stage: lateAbsent, splitParent: parent})
+	g.pendingSplits[parent] = append(g.pendingSplits[parent], r)
 }
 
-// Lag lets the peer on a store apply nothing for a time: it gets the commit index of its leader, and serves stale reads
-// from what it has. False: there is no such peer, it leads, or is late already.
+// Lag stops the region's peer on a store from applying entries for d. The peer still receives the leader's commit
+// index, and serves stale reads from its applied state. Lag returns false if the peer does not exist, is the leader or
+// a witness, or already lags.
 func (g *Groups) Lag(id ports.RegionID, on ports.StoreID, d time.Duration) bool {
 	r := g.ByID[id]
 	if r == nil {
@@ -200,7 +205,7 @@ func (g *Groups) Lag(id ports.RegionID, on ports.StoreID, d time.Duration) bool 
 	return true
 }
 
-// endLag lets a peer catch up, unless it is cut off from its leader now.
+// endLag lets a peer catch up, unless it is now partitioned from its leader.
 func (g *Groups) endLag(r *Region, p ports.Peer) {
 	leader, ok := r.Leading()
 	l := r.Lateness(p.ID)

@@ -11,15 +11,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// deaf is a PD that hears no reports.
-type deaf struct{ PD }
+// noopPD is a PD that ignores heartbeats.
+type noopPD struct{ PD }
 
-func (deaf) Hear() {}
+func (noopPD) Hear() {}
 
-// A peer that catches up brings the peers that were split from it, in key order, and looks at no other region.
+// When a lagging peer catches up, so do the peers that were split from it, in key order. Other regions are unaffected.
 func TestSplitPeersCatchUp(t *testing.T) {
 	g := twoStores()
-	g.PD = deaf{}
+	g.PD = noopPD{}
 	g.Populate([][]byte{[]byte("m")})
 	lower, upper := g.Ordered[0], g.Ordered[1]
 	for _, r := range g.Ordered {
@@ -28,8 +28,8 @@ func TestSplitPeersCatchUp(t *testing.T) {
 	for _, key := range []string{"f", "c", "h", "a", "t"} {
 		require.True(t, g.Split([]byte(key)))
 	}
-	require.Len(t, g.following[lower.Peers[1].ID], 4)
-	require.Len(t, g.following[upper.Peers[1].ID], 1)
+	require.Len(t, g.pendingSplits[lower.Peers[1].ID], 4)
+	require.Len(t, g.pendingSplits[upper.Peers[1].ID], 1)
 
 	var ready []ports.RegionID
 	g.Trace, g.Describe = io.Discard, func(n kernel.Note, region, _, _ uint64) string {
@@ -46,7 +46,7 @@ func TestSplitPeersCatchUp(t *testing.T) {
 	require.Equal(t, want, ready)
 
 	g.OnTime(upper, upper.Peers[1].ID)
-	require.Empty(t, g.following)
+	require.Empty(t, g.pendingSplits)
 	for _, r := range g.Ordered {
 		require.Empty(t, r.Late, "region %d", r.ID)
 	}

@@ -8,32 +8,33 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// merger is how far a region has come that is to become part of its neighbour.
+// mergeState is the progress of a source region that is merging into its neighbour.
 //
-//	fenced ──▶ prepared ──▶ gone: the neighbour has taken its range
-//	                 └────▶ back: the neighbour has changed meanwhile
+//	fenced ──▶ prepared ──▶ committed: the target has taken over the range
+//	                 └────▶ rolled back: the target has changed in the meantime
 //
-// A region is fenced only if it has pessimistic locks, until all that was proposed before is applied
+// A region is fenced only if it has pessimistic locks. The fence lasts until all earlier proposals are applied
 // (raftstore: store/peer.rs: pre_propose_prepare_merge).
-type merger struct {
+type mergeState struct {
 	target *Region
-	// epoch is the neighbour's as the merge was proposed. A neighbour that has another one by then does not take the
-	// Region (store/fsm/peer.rs: validate_merge_peer).
+	// epoch is the target's epoch when the merge was proposed. The merge is rolled back if the target's epoch changes
+	// (store/fsm/peer.rs: validate_merge_peer).
 	epoch    ports.Epoch
 	Prepared bool
 }
 
-// Merge lets a region become part of its neighbour, in two steps and some time. False: they are no neighbours, have not
-// the same stores, or one of them is busy with another change (store/fsm/peer.rs: check_merge_proposal).
+// Merge starts to merge source into target. The merge is prepared and later committed. Merge returns false if the
+// regions are not adjacent, are not on the same stores, or have another change in progress (store/fsm/peer.rs:
+// check_merge_proposal).
 func (g *Groups) Merge(source, target ports.RegionID) bool {
 	s, t := g.ByID[source], g.ByID[target]
 	if s == nil || t == nil || !g.mergeable(s, t) {
 		return false
 	}
 	g.Count(choose.FaultMerge)
-	s.Merging = &merger{target: t, epoch: t.Epoch}
+	s.Merging = &mergeState{target: t, epoch: t.Epoch}
 	if g.Engine.Pessimistic(s.Extent()) {
-		g.mergeLater(s)
+		g.scheduleMergeStep(s)
 		return true
 	}
 	g.prepareMerge(s)
@@ -41,13 +42,13 @@ func (g *Groups) Merge(source, target ports.RegionID) bool {
 }
 
 func (g *Groups) mergeable(s, t *Region) bool {
-	_, led := g.Serving(s)
-	return led && s.Merging == nil && t.Merging == nil && !s.InFlashback && !t.InFlashback &&
-		len(s.Late)+len(t.Late) == 0 && !s.Joint() && s.besides(t) && SameStores(s.Peers, t.Peers)
+	_, hasLeader := g.Serving(s)
+	return hasLeader && s.Merging == nil && t.Merging == nil && !s.InFlashback && !t.InFlashback &&
+		len(s.Late)+len(t.Late) == 0 && !s.Joint() && s.adjacentTo(t) && SameStores(s.Peers, t.Peers)
 }
 
-// besides reports whether a bound of one region is the other's (store/util.rs: is_sibling_regions).
-func (r *Region) besides(o *Region) bool {
+// adjacentTo reports whether two regions share a boundary (store/util.rs: is_sibling_regions).
+func (r *Region) adjacentTo(o *Region) bool {
 	return len(r.Range.Start) > 0 && bytes.Equal(r.Range.Start, o.Range.End) ||
 		len(r.Range.End) > 0 && bytes.Equal(r.Range.End, o.Range.Start)
 }
@@ -70,8 +71,8 @@ func SameStores(a, b []ports.Peer) bool {
 	return true
 }
 
-// mergeLater plans the next step of a merge.
-func (g *Groups) mergeLater(s *Region) {
+// scheduleMergeStep schedules the next step of a merge.
+func (g *Groups) scheduleMergeStep(s *Region) {
 	m := s.Merging
 	g.After(g.Now()+kernel.MergeTime<<g.Choose(choose.SiteMerge, 9), func() {
 		if s.Merging == m {
@@ -80,39 +81,39 @@ func (g *Groups) mergeLater(s *Region) {
 	})
 }
 
-// continueMerge takes the next step of a merge, if there are leaders to take it.
+// continueMerge runs the next step of a merge, or retries later if the step lacks a serving leader.
 func (g *Groups) continueMerge(s *Region) {
 	m := s.Merging
-	_, led := g.Serving(s)
+	_, hasLeader := g.Serving(s)
 	switch {
-	case !m.Prepared && led:
+	case !m.Prepared && hasLeader:
 		g.prepareMerge(s)
 	case !m.Prepared:
-		g.mergeLater(s)
-	// TiKV completes no merge into a region in a flashback (store/util.rs: check_flashback_state). It goes on trying,
-	// while this merge is given up: see docs/decisions.
+		g.scheduleMergeStep(s)
+	// TiKV does not commit a merge into a region in flashback (store/util.rs: check_flashback_state). TiKV keeps retrying,
+	// whereas the simulator rolls the merge back: see docs/decisions.
 	case g.ByID[m.target.ID] != m.target || m.target.Epoch != m.epoch || m.target.InFlashback:
-		if !led {
-			g.mergeLater(s)
+		if !hasLeader {
+			g.scheduleMergeStep(s)
 			return
 		}
 		g.rollbackMerge(s)
-	case !g.takes(m.target) || len(s.Late)+len(m.target.Late) > 0:
-		// The neighbour's peers wait for what those of the region have yet to apply.
-		g.mergeLater(s)
+	case !g.canCommitMerge(m.target) || len(s.Late)+len(m.target.Late) > 0:
+		// The commit needs a serving target, and no lagging peers in either region.
+		g.scheduleMergeStep(s)
 	default:
 		g.commitMerge(s)
 	}
 }
 
-// takes reports whether a region can be given a neighbour's range now: the command is proposed like any other.
-func (g *Groups) takes(t *Region) bool {
-	_, led := g.Serving(t)
-	return led && t.Merging == nil
+// canCommitMerge reports whether the target region can propose CommitMerge now.
+func (g *Groups) canCommitMerge(t *Region) bool {
+	_, hasLeader := g.Serving(t)
+	return hasLeader && t.Merging == nil
 }
 
-// prepareMerge puts a region in the state in which it can only merge, with a new epoch: neither data nor peers change
-// (store/fsm/apply.rs: exec_prepare_merge).
+// prepareMerge puts the source region into the merging state and increments its epoch. In that state, neither its data
+// nor its peers can change (store/fsm/apply.rs: exec_prepare_merge).
 func (g *Groups) prepareMerge(s *Region) {
 	s.Merging.Prepared = true
 	g.Engine.ReplicateLocks(s.Extent())
@@ -120,12 +121,12 @@ func (g *Groups) prepareMerge(s *Region) {
 	s.Epoch.ConfVer++
 	g.Note(kernel.NoteMerging, uint64(s.ID), uint64(s.Merging.target.ID), 0)
 	g.Report(s)
-	g.mergeLater(s)
+	g.scheduleMergeStep(s)
 }
 
-// commitMerge gives a region's range to its neighbour, whose version is then above both
-// (store/fsm/apply.rs: exec_commit_merge). Reads of the region may have been served elsewhere, so that the neighbour's
-// leader needs a new max_ts, and stale reads are safe where both were (store/fsm/peer.rs: on_ready_commit_merge).
+// commitMerge adds the source's range to the target, whose new version exceeds both old versions (store/fsm/apply.rs:
+// exec_commit_merge). The target's leader must sync max_ts, because another store may have served the source's reads.
+// The merged safe-ts is the minimum of both regions' (store/fsm/peer.rs: on_ready_commit_merge).
 func (g *Groups) commitMerge(s *Region) {
 	t := s.Merging.target
 	t.Epoch.Version = max(s.Epoch.Version, t.Epoch.Version) + 1
@@ -139,12 +140,12 @@ func (g *Groups) commitMerge(s *Region) {
 	g.CutOff(s, 0)
 	g.syncMaxTS(t)
 	t.Safe.TS = min(t.Safe.TS, s.Safe.TS)
-	t.forgetBuckets()
+	t.clearBuckets()
 	g.Note(kernel.NoteMerged, uint64(s.ID), uint64(t.ID), 0)
 	g.Report(t)
 }
 
-// rollbackMerge ends the merge of a region, which gets a new version (store/fsm/apply.rs: exec_rollback_merge).
+// rollbackMerge cancels a merge and increments the source's version (store/fsm/apply.rs: exec_rollback_merge).
 func (g *Groups) rollbackMerge(s *Region) {
 	s.Merging = nil
 	s.Epoch.Version++
@@ -152,15 +153,15 @@ func (g *Groups) rollbackMerge(s *Region) {
 	g.Report(s)
 }
 
-// refusesMerging reports whether a region that merges refuses a request, and sets the error. A fenced region proposes
-// nothing. A prepared region serves no reads either, because its neighbour may have taken its range already: its lease
+// rejectsWhileMerging reports whether a merge's source region rejects a request, and sets the error. A fenced region
+// rejects all proposals. A prepared region also rejects reads, because the target may already own its range: its lease
 // is suspect, and there is no read index (store/peer.rs: propose_normal, on_leader_commit_idx_changed, pre_read_index).
-// Transactional writes begin with a read (storage/txn/scheduler.rs), plain raw ones do not (storage/mod.rs: raw_put).
-func (g *Groups) refusesMerging(r *Region, req ports.Request, f *ports.RegionFault) bool {
+// Transactional writes start with a read (storage/txn/scheduler.rs); plain raw writes do not (storage/mod.rs: raw_put).
+func (g *Groups) rejectsWhileMerging(r *Region, req ports.Request, f *ports.RegionFault) bool {
 	switch {
 	case !r.Merging.Prepared && !req.Verb().Proposes():
 		return false
-	case !r.Merging.Prepared || proposesBlindly(req):
+	case !r.Merging.Prepared || proposesWithoutRead(req):
 		*f = ports.RegionFault{Kind: ports.FaultProposalInMergingMode}
 	default:
 		*f = ports.RegionFault{Kind: ports.FaultReadIndexNotReady, Text: "can not read index due to merge"}
@@ -168,8 +169,9 @@ func (g *Groups) refusesMerging(r *Region, req ports.Request, f *ports.RegionFau
 	return true
 }
 
-// proposesBlindly reports whether a write does not read first: raw ones that need no latch.
-func proposesBlindly(req ports.Request) bool {
+// proposesWithoutRead reports whether a write is proposed without a prior read. This holds for raw writes that take no
+// latch.
+func proposesWithoutRead(req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.RawPutRequest:
 		return !q.ForCAS
@@ -190,8 +192,8 @@ func (g *Groups) MergeSomewhere() {
 	g.MergeAt(g.Choose(choose.SiteVictim, len(g.Ordered)), g.Choose(choose.SiteCandidate, 2) == 1)
 }
 
-// MergeAt merges the region at an index with the next one, or, if it is the last or below is set, with the one before.
-// Those that lie on other stores are moved there first.
+// MergeAt merges the region at index i into the next region. If below is set or the region is the last, it merges into
+// the previous region. If the merge cannot start, MergeAt moves a peer towards the neighbour's stores instead.
 func (g *Groups) MergeAt(i int, below bool) {
 	neighbour := i + 1
 	if neighbour == len(g.Ordered) || below && i > 0 {
@@ -201,13 +203,13 @@ func (g *Groups) MergeAt(i int, below bool) {
 		return
 	}
 	if s, t := g.Ordered[i], g.Ordered[neighbour]; !g.Merge(s.ID, t.ID) {
-		g.align(s, t)
+		g.alignPeers(s, t)
 	}
 }
 
-// align moves a peer to where the neighbour has one and the region does not, so that they can merge some day
-// (PD: pkg/schedule/operator/create_operator.go: CreateMergeRegionOperator).
-func (g *Groups) align(s, t *Region) {
+// alignPeers moves one peer of s to a store on which only t has a peer, so that the regions can merge later (PD:
+// pkg/schedule/operator/create_operator.go: CreateMergeRegionOperator).
+func (g *Groups) alignPeers(s, t *Region) {
 	for _, from := range s.Peers {
 		if _, both := t.PeerOn(from.Store); both {
 			continue

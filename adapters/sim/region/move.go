@@ -8,21 +8,22 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Mover is what PD does to bring a peer to another store, or to replace it on its own: one step after the other, each
-// looking at what the region has become by then (PD: pkg/schedule/operator/builder.go: buildStepsWithJointConsensus).
+// Mover is a PD operator that moves a peer to another store, or replaces it on the same store. Each step depends on the
+// region's current state (PD: pkg/schedule/operator/builder.go: buildStepsWithJointConsensus).
 //
 //	another store: add learner ─▶ promote it and demote the old one ─▶ leave joint consensus ─▶ remove the old one
 //	the same:      remove ─▶ add learner ─▶ promote it
 //
-// A peer that is to lose its vote does not lead by then: leadership is transferred before, or in joint consensus.
+// A leader never loses its vote. Leadership is transferred before or during joint consensus.
 type Mover struct {
 	Old  ports.PeerID
 	To   ports.StoreID
 	Same bool
 }
 
-// MovePeer brings a region's peer from one store to another, or, when they are the same, replaces it by a new one.
-// False: there is no such peer, there is one already, or the region is busy with another change.
+// MovePeer moves a region's peer from one store to another. If the stores are equal, it replaces the peer with a new
+// one. It returns false if from has no voter, if to already has another peer, or if the region has another change in
+// progress.
 func (g *Groups) MovePeer(id ports.RegionID, from, to ports.StoreID) bool {
 	r := g.ByID[id]
 	if r == nil || !g.Stores.Has(to) || r.Moving != nil || r.Merging != nil {
@@ -37,8 +38,8 @@ func (g *Groups) MovePeer(id ports.RegionID, from, to ports.StoreID) bool {
 	return true
 }
 
-// inheritMove lets the new region of a split be moved like the old one. The peer that is moved may be removed already:
-// then the one that takes its place still has to be added, or promoted.
+// inheritMove continues the parent's peer move in a newly split region. If the old peer has already been removed, its
+// replacement must still be added or promoted.
 func (g *Groups) inheritMove(half, old *Region) {
 	if old.Moving == nil {
 		return
@@ -58,47 +59,47 @@ func (g *Groups) MoveLater(r *Region) {
 	g.After(g.Now()+kernel.OperatorTime/4*ports.Instant(1+g.Choose(choose.SiteMovePeer, 16)), func() { g.Move(r) })
 }
 
-// Move takes the next step of a move, until there is none. A region that merges has other worries, one that is gone
-// has none.
+// Move runs the next step of a peer move and schedules the step after it. The move stalls while the region is merging,
+// and stops if the region no longer exists.
 func (g *Groups) Move(r *Region) {
 	if g.ByID[r.ID] != r {
 		return
 	}
-	if !g.moved(r, r.Moving) {
+	if !g.stepMove(r, r.Moving) {
 		g.MoveLater(r)
 		return
 	}
 	r.Moving = nil
 }
 
-// moved takes a step, and reports whether everything is done.
-func (g *Groups) moved(r *Region, m *Mover) bool {
-	old, before := r.Peer(m.Old)
-	fresh, there := r.PeerOn(m.To)
-	there = there && fresh.ID != m.Old
+// stepMove runs one step of a peer move and reports whether the move is complete.
+func (g *Groups) stepMove(r *Region, m *Mover) bool {
+	old, oldExists := r.Peer(m.Old)
+	fresh, exists := r.PeerOn(m.To)
+	exists = exists && fresh.ID != m.Old
 	switch {
 	case r.Joint():
 		if !g.ChangePeers(r.ID) {
-			g.relieve(r)
+			g.transferLeaderForMove(r)
 		}
-	case m.Same && before:
+	case m.Same && oldExists:
 		if r.Leader == old.ID {
-			g.relieve(r)
+			g.transferLeaderForMove(r)
 		} else {
 			g.ChangePeers(r.ID, PeerChange{Store: old.Store, Kind: ChangeToNothing})
 		}
-	case !there:
+	case !exists:
 		g.ChangePeers(r.ID, PeerChange{Store: m.To, Kind: ChangeToLearner})
 	case r.Lateness(fresh.ID) != nil:
-	case fresh.Role == ports.RoleLearner && before:
+	case fresh.Role == ports.RoleLearner && oldExists:
 		if r.Leader == old.ID && g.Choose(choose.SiteMovePeer, 2) == 0 {
-			g.relieve(r)
+			g.transferLeaderForMove(r)
 			return false
 		}
 		g.ChangePeers(r.ID, PeerChange{Store: m.To, Kind: ChangeToVoter}, PeerChange{Store: old.Store, Kind: ChangeToLearner})
 	case fresh.Role == ports.RoleLearner:
 		g.ChangePeers(r.ID, PeerChange{Store: m.To, Kind: ChangeToVoter})
-	case before:
+	case oldExists:
 		g.ChangePeers(r.ID, PeerChange{Store: old.Store, Kind: ChangeToNothing})
 	default:
 		return true
@@ -106,19 +107,19 @@ func (g *Groups) moved(r *Region, m *Mover) bool {
 	return false
 }
 
-// relieve lets another peer lead a region, one that will vote on.
-func (g *Groups) relieve(r *Region) {
-	able := slices.DeleteFunc(g.candidates(r, r.Peers), func(p ports.Peer) bool {
-		_, can := g.successor(r, p.Store)
+// transferLeaderForMove transfers leadership to a peer that remains a voter after the move.
+func (g *Groups) transferLeaderForMove(r *Region) {
+	electable := slices.DeleteFunc(g.candidates(r, r.Peers), func(p ports.Peer) bool {
+		_, can := g.transferTarget(r, p.Store)
 		return !can || p.ID == r.Moving.Old
 	})
-	if len(able) > 0 {
+	if len(electable) > 0 {
 		g.ForgetLocks(r, true)
-		g.Lead(r, able[g.Choose(choose.SiteCandidate, len(able))].ID)
+		g.Lead(r, electable[g.Choose(choose.SiteCandidate, len(electable))].ID)
 	}
 }
 
-// MovePeerSomewhere moves or replaces a peer of some region.
+// MovePeerSomewhere moves or replaces a peer of a randomly chosen region.
 func (g *Groups) MovePeerSomewhere() {
 	r := g.Ordered[g.Choose(choose.SiteVictim, len(g.Ordered))]
 	from := r.Peers[g.Choose(choose.SiteCandidate, len(r.Peers))].Store
@@ -126,7 +127,7 @@ func (g *Groups) MovePeerSomewhere() {
 	g.MovePeer(r.ID, from, stores[g.Choose(choose.SiteMovePeer, len(stores))])
 }
 
-// Vacant returns the stores to which a region's peer on a store can be moved; the last one is its own.
+// Vacant returns the stores to which the region's peer on from can move. The last element is from itself.
 func (g *Groups) Vacant(r *Region, from ports.StoreID) []ports.StoreID {
 	var list []ports.StoreID
 	for _, s := range g.Stores {

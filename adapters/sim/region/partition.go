@@ -7,48 +7,48 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// LeaseTime is how long a leader reads without a majority after the last message from one. A new leader is elected
-// later (raftstore: store/config.rs: raft-store-max-leader-lease < raft-election-timeout-ticks).
+// LeaseTime is how long a leader serves reads after its last contact with a quorum. It is shorter than the election
+// timeout (raftstore: store/config.rs: raft-store-max-leader-lease < raft-election-timeout-ticks).
 const LeaseTime = kernel.ElectionTime * 9 / 10
 
-// Sever cuts the connection between two stores until [Groups.Mend]; clients and PD reach both. A leader that reaches no
-// majority serves reads for the rest of its lease, then answers nothing, and steps down after the election timeout. A
-// follower that its leader does not reach falls behind.
+// Sever disconnects two stores until [Groups.Mend]. Clients and PD still reach both. A leader without a quorum serves
+// reads until its lease expires, then stops responding, and steps down after the election timeout. A follower that is
+// disconnected from its leader falls behind.
 func (g *Groups) Sever(a, b ports.StoreID) {
-	g.connect(a, b, false)
+	g.setConnected(a, b, false)
 	g.Rearrange()
 }
 
 // Mend restores the connection between two stores.
 func (g *Groups) Mend(a, b ports.StoreID) {
-	g.connect(a, b, true)
+	g.setConnected(a, b, true)
 	g.Rearrange()
 }
 
-// Isolate severs a store from all others.
+// Isolate disconnects a store from all other stores.
 func (g *Groups) Isolate(id ports.StoreID) {
 	g.Count(choose.FaultPartition)
 	for _, s := range g.Stores {
-		g.connect(id, s.ID, false)
+		g.setConnected(id, s.ID, false)
 	}
 	g.Rearrange()
 }
 
-// Rejoin mends what [Groups.Isolate] or [Groups.Sever] did to a store.
+// Rejoin reconnects a store to all other stores, undoing [Groups.Isolate] and [Groups.Sever].
 func (g *Groups) Rejoin(id ports.StoreID) {
 	for _, s := range g.Stores {
-		g.connect(id, s.ID, true)
+		g.setConnected(id, s.ID, true)
 	}
 	g.Rearrange()
 }
 
-// connect sets whether two stores are connected.
-func (g *Groups) connect(a, b ports.StoreID, hear bool) {
+// setConnected sets whether two stores are connected.
+func (g *Groups) setConnected(a, b ports.StoreID, connected bool) {
 	from, to := g.Stores.Get(a), g.Stores.Get(b)
 	switch {
-	case a == b || g.Stores.Reach(a, b) == hear:
+	case a == b || g.Stores.Reach(a, b) == connected:
 		return
-	case hear:
+	case connected:
 		g.Severed--
 		g.Note(kernel.NoteMended, uint64(a), uint64(b), 0)
 	default:
@@ -62,24 +62,24 @@ func (g *Groups) connect(a, b ports.StoreID, hear bool) {
 func (g *Groups) Rearrange() {
 	var view *mvcc.Engine
 	for _, r := range g.Ordered {
-		g.separate(r, &view, g.Now())
+		g.updateConnectivity(r, &view, g.Now())
 	}
 }
 
-// separate checks whether the leader of a region has a majority. If so, peers that it does not reach fall behind, and
-// those that it reaches again catch up. A peer that falls behind serves stale reads from a copy of the data, which view
-// keeps for the next peer. since is the time of its last message from a leader, 0 if there was none.
-func (g *Groups) separate(r *Region, view **mvcc.Engine, since ports.Instant) {
+// updateConnectivity checks whether a region's leader has a quorum. If so, unreachable peers fall behind, and
+// reconnected peers catch up. A peer that falls behind serves stale reads from a copy of the data, which view caches
+// for further peers. since is the time of that peer's last message from a leader, or 0 if there was none.
+func (g *Groups) updateConnectivity(r *Region, view **mvcc.Engine, since ports.Instant) {
 	leader, ok := r.Leading()
 	if !ok || g.Stores.Get(leader.Store).Hung || r.Recovering {
-		return // the next election calls separate again
+		return // the next election calls updateConnectivity again
 	}
-	switch alone := !g.elects(r, r.Peers, leader); {
-	case alone && r.Cut == 0:
+	switch noQuorum := !g.reachesQuorum(r, r.Peers, leader); {
+	case noQuorum && r.Cut == 0:
 		g.CutOff(r, g.Now())
 		g.Elect(r)
 		return
-	case alone:
+	case noQuorum:
 		return
 	case r.Cut != 0:
 		g.CutOff(r, 0)
@@ -94,37 +94,39 @@ func (g *Groups) separate(r *Region, view **mvcc.Engine, since ports.Instant) {
 			}
 			if g.fallBehind(r, p.ID, *view) {
 				l = r.Lateness(p.ID)
-				l.Cut, l.since = true, since
+				l.Cut, l.lastContact = true, since
 			}
 		case reached && l != nil && l.Cut:
-			g.After(g.Now()+kernel.HeartbeatTime*ports.Instant(1+g.Choose(choose.SiteCatchUp, 16)), func() { g.hearAgain(r, p) })
+			g.After(g.Now()+kernel.HeartbeatTime*ports.Instant(1+g.Choose(choose.SiteCatchUp, 16)),
+				func() { g.onReconnected(r, p) })
 		}
 	}
 }
 
-// hearAgain lets a peer that was cut off catch up, unless it is cut off again.
-func (g *Groups) hearAgain(r *Region, p ports.Peer) {
+// onReconnected lets a previously partitioned peer catch up, unless it is partitioned again.
+func (g *Groups) onReconnected(r *Region, p ports.Peer) {
 	leader, ok := r.Leading()
 	if l := r.Lateness(p.ID); ok && l != nil && l.Cut && g.Stores.Reach(leader.Store, p.Store) {
 		g.OnTime(r, p.ID)
 	}
 }
 
-// elects reports whether the peers that a candidate reaches are enough to elect it, or to keep it as leader.
-func (g *Groups) elects(r *Region, peers []ports.Peer, candidate ports.Peer) bool {
-	return majority(peers, func(p ports.Peer) bool { return g.runs(r, p) && g.Stores.Reach(candidate.Store, p.Store) })
+// reachesQuorum reports whether a candidate can reach a quorum of running peers, which it needs to become or remain the
+// leader.
+func (g *Groups) reachesQuorum(r *Region, peers []ports.Peer, candidate ports.Peer) bool {
+	return isQuorum(peers, func(p ports.Peer) bool { return g.isActive(r, p) && g.Stores.Reach(candidate.Store, p.Store) })
 }
 
-// majority reports whether the peers for which something holds are a majority: of those that voted before a change of
-// peers, and of those that will after it.
-func majority(peers []ports.Peer, holds func(ports.Peer) bool) bool {
-	var votes, voters [2]int // before, after
+// isQuorum reports whether the peers that satisfy holds form a quorum. In joint consensus, they must be a majority of
+// both the old and the new voters.
+func isQuorum(peers []ports.Peer, holds func(ports.Peer) bool) bool {
+	var votes, voters [2]int // old and new configuration
 	for _, p := range peers {
 		if p.Role == ports.RoleLearner {
 			continue
 		}
-		for side, leaves := range [...]ports.PeerRole{ports.RoleIncomingVoter, ports.RoleDemotingVoter} {
-			if p.Role != leaves {
+		for side, excluded := range [...]ports.PeerRole{ports.RoleIncomingVoter, ports.RoleDemotingVoter} {
+			if p.Role != excluded {
 				voters[side]++
 				if holds(p) {
 					votes[side]++
@@ -135,18 +137,18 @@ func majority(peers []ports.Peer, holds func(ports.Peer) bool) bool {
 	return votes[0] > voters[0]/2 && votes[1] > voters[1]/2
 }
 
-// runs reports whether a peer takes part in its region.
-func (g *Groups) runs(r *Region, p ports.Peer) bool {
+// isActive reports whether a peer is initialized and its store is running and not hung.
+func (g *Groups) isActive(r *Region, p ports.Peer) bool {
 	s := g.Stores.Get(p.Store)
-	return s.Up && !s.Hung && !r.empty(p.ID)
+	return s.Up && !s.Hung && !r.uninitialized(p.ID)
 }
 
 // Leased reports whether the leader of a region may serve reads without asking its followers.
 func (g *Groups) Leased(r *Region) bool { return r.Cut == 0 || g.Now() < r.Cut+LeaseTime }
 
-// unstall continues the requests that have waited for a majority: they are executed, or dropped if their proposer does
-// not lead any more (store/peer.rs: on_role_changed).
-func (g *Groups) unstall(r *Region) {
+// resumeStalled resumes the requests that were waiting for a quorum. They are executed, or dropped if their proposer is
+// no longer the leader (store/peer.rs: on_role_changed).
+func (g *Groups) resumeStalled(r *Region) {
 	stalled := r.Stalled
 	r.Stalled = nil
 	for _, e := range stalled {
@@ -154,7 +156,7 @@ func (g *Groups) unstall(r *Region) {
 	}
 }
 
-// stepDown ends the leadership of a peer without a majority; the region has no leader then (raft-rs: check_quorum).
+// stepDown makes a leader without a quorum step down, which leaves the region leaderless (raft-rs: check_quorum).
 func (g *Groups) stepDown(r *Region) {
 	r.Leader = 0
 	r.Term++
@@ -162,8 +164,8 @@ func (g *Groups) stepDown(r *Region) {
 	g.CutOff(r, 0)
 }
 
-// CutOff sets the time since which the leader of a region has no majority, 0 if it has one or does not lead any more.
-// Requests that wait for a majority then continue.
+// CutOff records the time at which the region's leader lost its quorum. A value of 0 means that the leader has a quorum
+// or has been replaced, and resumes the stalled requests.
 func (g *Groups) CutOff(r *Region, since ports.Instant) {
 	if (r.Cut == 0) != (since == 0) {
 		if since == 0 {
@@ -174,6 +176,6 @@ func (g *Groups) CutOff(r *Region, since ports.Instant) {
 	}
 	r.Cut = since
 	if since == 0 {
-		g.unstall(r)
+		g.resumeStalled(r)
 	}
 }

@@ -12,25 +12,27 @@ import (
 type PeerChange struct {
 	Store ports.StoreID
 	Kind  PeerChangeKind
-	// Witness: the peer that is added takes part in elections, but holds no data.
+	// Witness makes the added peer a witness, which votes but stores no data.
 	Witness bool
 }
 
-// PeerChangeKind says what becomes of the peer on a store.
+// PeerChangeKind is the role that a change gives to the peer on a store.
 type PeerChangeKind uint8
 
-// The changes. A learner that is to vote is promoted, a voter that is to learn is demoted.
+// The kinds of change. ChangeToVoter promotes a learner, ChangeToLearner demotes a voter, and both add the peer if it
+// is missing. ChangeToNothing removes the peer.
 const (
 	ChangeToVoter PeerChangeKind = iota
 	ChangeToLearner
 	ChangeToNothing
 )
 
-// ChangePeers changes the peers of a region: one change is made at once, several lead into joint consensus, and none
-// leads out of it. False: the changes make no sense, or it is not the time for them.
+// ChangePeers applies a configuration change to a region. A single change applies directly, several changes enter joint
+// consensus, and an empty list leaves it. It returns false if the changes are invalid or the region cannot accept them
+// now.
 func (g *Groups) ChangePeers(id ports.RegionID, changes ...PeerChange) bool {
 	r := g.ByID[id]
-	if r == nil || !g.changeable(r, changes) {
+	if r == nil || !g.canChangePeers(r, changes) {
 		return false
 	}
 	peers, conf := g.peersAfter(r, changes), len(changes)
@@ -45,10 +47,10 @@ func (g *Groups) ChangePeers(id ports.RegionID, changes ...PeerChange) bool {
 	r.Peers = peers
 	// store/fsm/apply.rs: apply_conf_change, apply_leave_joint
 	r.Epoch.ConfVer += uint64(conf)
-	g.dismiss(r)
+	g.dropRemovedPeers(r)
 	for _, p := range peers {
 		if !slices.ContainsFunc(before, func(o ports.Peer) bool { return o.ID == p.ID }) {
-			g.awaken(r, p.ID, lateAbsent)
+			g.initPeer(r, p.ID, lateAbsent)
 		}
 	}
 	g.Note(kernel.NotePeers, uint64(r.ID), r.Epoch.ConfVer, 0)
@@ -56,17 +58,18 @@ func (g *Groups) ChangePeers(id ports.RegionID, changes ...PeerChange) bool {
 	return true
 }
 
-// changeable reports whether a region's leader proposes changes of peers now (store/peer.rs: propose_conf_change).
-func (g *Groups) changeable(r *Region, changes []PeerChange) bool {
-	leader, led := g.Serving(r)
-	if !led || r.Merging != nil || r.InFlashback || r.Joint() != (len(changes) == 0) {
+// canChangePeers reports whether the region's leader can propose the configuration change now (store/peer.rs:
+// propose_conf_change).
+func (g *Groups) canChangePeers(r *Region, changes []PeerChange) bool {
+	leader, hasLeader := g.Serving(r)
+	if !hasLeader || r.Merging != nil || r.InFlashback || r.Joint() != (len(changes) == 0) {
 		return false
 	}
 	return len(changes) > 0 || leader.Role != ports.RoleDemotingVoter
 }
 
-// peersAfter returns the peers after changes, nil if they cannot be made (store/util.rs: check_conf_change;
-// store/fsm/apply.rs: apply_conf_change).
+// peersAfter returns the peers that result from the changes, or nil if the changes are invalid (store/util.rs:
+// check_conf_change; store/fsm/apply.rs: apply_conf_change).
 func (g *Groups) peersAfter(r *Region, changes []PeerChange) []ports.Peer {
 	peers, joint, votes := slices.Clone(r.Peers), len(changes) > 1, false
 	for n, c := range changes {
@@ -91,7 +94,7 @@ func (g *Groups) peersAfter(r *Region, changes []PeerChange) []ports.Peer {
 		votes = votes || p.Role == ports.RoleVoter || c.Kind == ChangeToVoter
 		role, remove, ok := p.Role, false, false
 		if p.ID != r.Leader || joint && c.Kind != ChangeToNothing {
-			role, remove, ok = become(p.Role, c.Kind, joint)
+			role, remove, ok = nextRole(p.Role, c.Kind, joint)
 		}
 		switch {
 		case !ok || !remove && p.Witness != c.Witness:
@@ -103,13 +106,13 @@ func (g *Groups) peersAfter(r *Region, changes []PeerChange) []ports.Peer {
 		}
 	}
 	if joint && !votes {
-		return nil // the roles would not show that consensus is joint
+		return nil // joint consensus needs a voter change to be visible in the roles
 	}
 	return peers
 }
 
-// become returns the role of a peer after a change, or that it is removed.
-func become(role ports.PeerRole, kind PeerChangeKind, joint bool) (now ports.PeerRole, remove, ok bool) {
+// nextRole returns a peer's role after a change, and whether the peer is removed. ok is false if the change is invalid.
+func nextRole(role ports.PeerRole, kind PeerChangeKind, joint bool) (next ports.PeerRole, remove, ok bool) {
 	switch {
 	case kind == ChangeToVoter && role == ports.RoleLearner && joint:
 		return ports.RoleIncomingVoter, false, true
@@ -125,7 +128,7 @@ func become(role ports.PeerRole, kind PeerChangeKind, joint bool) (now ports.Pee
 	return role, false, false
 }
 
-// leaveJoint returns the peers after joint consensus, and how many have another role then.
+// leaveJoint returns the peers after leaving joint consensus, and the number of changed roles.
 func leaveJoint(before []ports.Peer) (peers []ports.Peer, changed int) {
 	peers = slices.Clone(before)
 	for i := range peers {
@@ -149,15 +152,15 @@ func (r *Region) Joint() bool {
 	})
 }
 
-// candidates returns which of the peers can be elected. One that was cut off lacks entries, and loses against those
-// that have them.
+// candidates returns the peers that can win an election. A partitioned peer cannot, because its log is behind.
 func (g *Groups) candidates(r *Region, peers []ports.Peer) []ports.Peer {
-	var able []ports.Peer
+	var electable []ports.Peer
 	for _, p := range peers {
 		l := r.Lateness(p.ID)
-		if p.Role != ports.RoleLearner && !p.Witness && (l == nil || !l.Cut) && g.runs(r, p) && g.elects(r, peers, p) {
-			able = append(able, p)
+		if p.Role != ports.RoleLearner && !p.Witness && (l == nil || !l.Cut) &&
+			g.isActive(r, p) && g.reachesQuorum(r, peers, p) {
+			electable = append(electable, p)
 		}
 	}
-	return able
+	return electable
 }

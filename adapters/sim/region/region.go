@@ -11,46 +11,47 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Region is a Raft group. Consensus itself is not simulated: the leader has every committed entry, and what is applied
-// is applied everywhere.
+// Region is a Raft group. Consensus itself is not simulated: the leader has every committed entry, and all up-to-date
+// peers apply an entry at the same time.
 type Region struct {
-	// Region is the leader's view; its slices are never changed.
+	// Region is the leader's view of the region's metadata. Its slices are never modified in place.
 	ports.Region
-	// Term counts leaders.
+	// Term is the Raft term. It increases with each change of leader.
 	Term uint64
-	// Synced is the instant from which on the leader's store has a max_ts above all that other leaders have served
+	// Synced is the time from which the max_ts of the leader's store covers all reads that earlier leaders served
 	// (components/raftstore: store/txn_ext.rs: MaxTsSyncStatus).
 	Synced ports.Instant
-	// electing: an election is on its way.
+	// electing is set while an election is scheduled.
 	electing bool
-	// Recovering: the leader was made one by force, and does nothing yet.
+	// Recovering is set during unsafe recovery, while the forced leader rejects all requests.
 	Recovering bool
-	// InFlashback: only flashbacks and reads below FlashbackStart are served.
+	// InFlashback restricts the region to flashback requests and reads below FlashbackStart.
 	InFlashback    bool
 	FlashbackStart ports.Timestamp
-	// Merging is set while the region becomes part of a neighbour.
-	Merging *merger
-	// Moving is set while PD moves a peer; Late are the peers that lack something.
+	// Merging is set while the region is the source of a merge.
+	Merging *mergeState
+	// Moving is set while PD moves a peer. Late lists the lagging peers.
 	Moving *Mover
 	Late   []Late
-	Safe   safePoint
-	// Cut is when the leader has lost its majority, 0 when it has one; Stalled are requests that wait for one.
+	Safe   safeTSState
+	// Cut is the time at which the leader lost its quorum, or 0 if it has one. Stalled holds the requests that wait for a
+	// quorum.
 	Cut     ports.Instant
 	Stalled []kernel.Event
-	buckets bucketing
-	// changed: its leader has yet to report it to PD.
-	changed bool
+	buckets bucketState
+	// needsReport is set while the region has changes that the leader has not reported to PD.
+	needsReport bool
 }
 
-// Extent is what the region holds.
+// Extent returns the region's key range.
 func (r *Region) Extent() mvcc.Extent { return mvcc.Extent{Start: r.Range.Start, End: r.Range.End} }
 
-// extentFor is Extent for a request, whose API says where raw keys have their places (api_v2.rs: encode_raw_key).
+// extentFor is like Extent, but encodes raw keys as the request's API version requires (api_v2.rs: encode_raw_key).
 func (r *Region) extentFor(hdr *ports.Header) mvcc.Extent {
 	return mvcc.Extent{Start: r.Range.Start, End: r.Range.End, EncodedRaw: hdr.API == ports.API2}
 }
 
-// Leading returns the leading peer, false when there is none.
+// Leading returns the region's leader and reports whether it has one.
 func (r *Region) Leading() (ports.Peer, bool) {
 	if r.Leader == 0 {
 		return ports.Peer{}, false
@@ -58,7 +59,8 @@ func (r *Region) Leading() (ports.Peer, bool) {
 	return r.Peer(r.Leader)
 }
 
-// Serving returns the leading peer, false when there is none, its store does not run, or it has lost its majority.
+// Serving returns the region's leader and reports whether it can serve. It cannot if it is missing, its store is down
+// or hung, it has lost its quorum, or the region is in unsafe recovery.
 func (g *Groups) Serving(r *Region) (ports.Peer, bool) {
 	leader, ok := r.Leading()
 	if !ok {
@@ -68,28 +70,29 @@ func (g *Groups) Serving(r *Region) (ports.Peer, bool) {
 	return leader, s.Up && !s.Hung && r.Cut == 0 && !r.Recovering
 }
 
-// Change lets a region be reported.
+// Change marks a region for the next report to PD.
 func (g *Groups) Change(r *Region) {
-	if !r.changed {
-		r.changed = true
-		g.changed = append(g.changed, r)
+	if !r.needsReport {
+		r.needsReport = true
+		g.unreported = append(g.unreported, r)
 	}
 }
 
-// At returns the index of the region that holds a key of PD's key space.
+// At returns the index in Ordered of the region that contains an encoded key.
 func (g *Groups) At(key []byte) int {
 	return sort.Search(len(g.Ordered), func(i int) bool {
 		return bytes.Compare(g.Ordered[i].Range.Start, key) > 0
 	}) - 1
 }
 
-// Remove takes out the region at an index.
+// Remove deletes the region at index i of Ordered.
 func (g *Groups) Remove(i int) {
 	g.unindex(g.Ordered[i])
 	g.Ordered = slices.Delete(g.Ordered, i, i+1)
 }
 
-// Populate makes the regions of a new cluster. A region has peers on three stores; leaders take turns.
+// Populate creates the regions of a new cluster. Each region has peers on up to three stores, and leaders are assigned
+// round-robin.
 func (g *Groups) Populate(bounds [][]byte) {
 	var start []byte
 	for i := 0; i <= len(bounds); i++ {
@@ -113,7 +116,7 @@ func (g *Groups) Populate(bounds [][]byte) {
 	}
 }
 
-// Adopt adds regions as they are, in key order, and reports nothing.
+// Adopt adds existing regions, which must be in key order, without reporting them to PD.
 func (g *Groups) Adopt(regions []ports.Region) {
 	for i := range regions {
 		r := &Region{Region: regions[i], Term: 1}
@@ -127,9 +130,9 @@ func (g *Groups) newID() uint64 {
 	return g.lastID
 }
 
-// Split cuts a region, unless it merges or has no leader. The new region takes the lower half, the old one keeps the
-// upper; both get the next version (raftstore: store/fsm/apply.rs: exec_batch_split with right_derive, TiKV's
-// default), and the new one's leader is on the same store. See [Config.LeftDerive].
+// Split splits a region at key, unless it is merging or has no leader. The new region gets the lower half, and the old
+// region keeps the upper half. Both get the next version (raftstore: store/fsm/apply.rs: exec_batch_split with
+// right_derive, TiKV's default), and both have their leader on the same store. See [Config.LeftDerive].
 func (g *Groups) Split(key []byte) bool {
 	i := g.At(key)
 	old := g.Ordered[i]
@@ -145,12 +148,12 @@ func (g *Groups) Split(key []byte) bool {
 		if old.Peers[p].ID == old.Leader {
 			half.Leader = half.Peers[p].ID
 		}
-		g.inherit(half, old, p)
+		g.inheritLag(half, old, p)
 	}
 	g.inheritMove(half, old)
 	old.Epoch.Version++
 	half.Epoch.Version++
-	old.forgetBuckets()
+	old.clearBuckets()
 	at := bytes.Clone(key)
 	if g.Config.LeftDerive {
 		half.Range.Start, old.Range.End = at, at
@@ -183,16 +186,16 @@ func (g *Groups) Lead(r *Region, peer ports.PeerID) {
 	g.OnTime(r, peer)
 	if g.Severed > 0 || len(r.Late) > 0 {
 		var view *mvcc.Engine
-		g.separate(r, &view, 0)
+		g.updateConnectivity(r, &view, 0)
 	}
 	g.syncMaxTS(r)
-	r.forgetBuckets()
+	r.clearBuckets()
 	g.Note(kernel.NoteLeader, uint64(r.ID), uint64(peer), r.Term)
 	g.Report(r)
 }
 
-// syncMaxTS lets a new leader fetch a timestamp, because it does not have the newest one that the last leader has
-// served; until then, it takes neither async commit nor 1PC (raftstore: store/worker/pd.rs:
+// syncMaxTS raises a new leader's max_ts from PD, because it does not know the highest read timestamp that the previous
+// leader served. Until the sync finishes, the leader rejects async commit and 1PC (raftstore: store/worker/pd.rs:
 // handle_update_max_timestamp).
 func (g *Groups) syncMaxTS(r *Region) {
 	r.Synced = g.Now() + 16*kernel.TravelTime
@@ -202,7 +205,7 @@ func (g *Groups) syncMaxTS(r *Region) {
 	}
 }
 
-// Elect lets a region find a leader, after the time that its followers need to notice.
+// Elect schedules a leader election after the election timeout.
 func (g *Groups) Elect(r *Region) {
 	if r.electing {
 		return
@@ -214,11 +217,11 @@ func (g *Groups) Elect(r *Region) {
 
 func (g *Groups) onElection(r *Region) {
 	r.electing = false
-	if _, led := g.Serving(r); led || g.ByID[r.ID] != r || r.Recovering {
+	if _, hasLeader := g.Serving(r); hasLeader || g.ByID[r.ID] != r || r.Recovering {
 		return
 	}
-	able := g.candidates(r, r.Peers)
-	if len(able) == 0 {
+	electable := g.candidates(r, r.Peers)
+	if len(electable) == 0 {
 		if r.Cut != 0 {
 			g.stepDown(r)
 		}
@@ -226,5 +229,5 @@ func (g *Groups) onElection(r *Region) {
 		return
 	}
 	g.ForgetLocks(r, false)
-	g.Lead(r, able[g.Choose(choose.SiteCandidate, len(able))].ID)
+	g.Lead(r, electable[g.Choose(choose.SiteCandidate, len(electable))].ID)
 }

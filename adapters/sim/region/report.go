@@ -7,30 +7,30 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Report brings the change of a region to PD some time later (raftstore: store/worker/pd.rs).
+// Report schedules a heartbeat that reports a changed region to PD (raftstore: store/worker/pd.rs).
 func (g *Groups) Report(r *Region) {
 	g.Change(r)
 	g.PD.Hear()
 }
 
-// Reported returns the regions that have changed since their leaders' last heartbeats, in key order. One without a
-// leader is reported once it has one: until then PD keeps its last record, with the leader that it had.
+// Reported returns the regions that have changed since their last heartbeat, in key order. A region without a serving
+// leader is reported only once it has one. Until then, PD keeps the old record with the old leader.
 func (g *Groups) Reported() []ports.Region {
 	var list []ports.Region
-	silent := g.changed[:0]
-	for _, r := range g.changed {
+	leaderless := g.unreported[:0]
+	for _, r := range g.unreported {
 		if g.ByID[r.ID] != r {
 			continue
 		}
-		if _, led := g.Serving(r); !led {
-			silent = append(silent, r)
+		if _, hasLeader := g.Serving(r); !hasLeader {
+			leaderless = append(leaderless, r)
 			continue
 		}
-		r.changed = false
+		r.needsReport = false
 		list = append(list, r.Region)
 	}
-	clear(g.changed[len(silent):])
-	g.changed = silent
+	clear(g.unreported[len(leaderless):])
+	g.unreported = leaderless
 	slices.SortFunc(list, func(a, b ports.Region) int { return bytes.Compare(a.Range.Start, b.Range.Start) })
 	return list
 }

@@ -8,21 +8,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// safePoint is the timestamp up to which stale reads of a region are safe: nothing is committed at or below ts any
-// more. It is computed on demand, as the leader would have done at the last tick.
-type safePoint struct {
+// safeTSState holds a region's safe-ts, the highest timestamp that stale reads may use. No transaction can commit at or
+// below TS any more. It is computed lazily, in place of the leader's last tick.
+type safeTSState struct {
 	TS ports.Timestamp
 	At ports.Instant
-	// Advancing: a read was refused, so that the leader computes the timestamp before the next tick.
+	// Advancing is set after a rejected stale read has triggered an update of safe-ts before the next tick.
 	Advancing bool
 }
 
-// AdvanceGap is how much newer than the safe timestamp, in milliseconds, a refused stale read must be to make the
-// leader compute it before the next tick (raftstore: store/worker/read.rs: check_stale_read_safe).
+// AdvanceGap is how far a rejected stale read must be ahead of safe-ts, in milliseconds, to trigger an update before
+// the next tick (raftstore: store/worker/read.rs: check_stale_read_safe).
 const AdvanceGap = 200
 
-// admitStale reports whether a peer has all data up to the timestamp of a stale read, and sets the error if not. A
-// request without a timestamp reads the data as it is (src/server/raftkv/mod.rs: async_snapshot).
+// admitStale reports whether a stale read's timestamp is at most the peer's safe-ts. If not, it sets the region error
+// f. A request without a timestamp reads the peer's current data (src/server/raftkv/mod.rs: async_snapshot).
 func (g *Groups) admitStale(r *Region, own ports.Peer, req ports.Request, f *ports.RegionFault) bool {
 	ts, safe := ports.ReadTS(req), g.SafeTS(r, own.ID)
 	if ts <= safe {
@@ -39,11 +39,11 @@ func (g *Groups) admitStale(r *Region, own ports.Peer, req ports.Request, f *por
 	return false
 }
 
-// SafeTS returns a peer's safe timestamp. A peer that is behind keeps the one that it had, since the next one comes
-// with an index that it has to apply first.
+// SafeTS returns a peer's safe-ts. A lagging peer keeps its old value, because each new value requires a log index that
+// the peer has not applied.
 func (g *Groups) SafeTS(r *Region, peer ports.PeerID) ports.Timestamp {
 	if l := r.Lateness(peer); l != nil {
-		return l.safe
+		return l.safeTS
 	}
 	interval := ports.Instant(g.Config.SafeTSInterval / time.Nanosecond)
 	if r.Safe.At < g.Now()-g.Now()%interval {
@@ -52,13 +52,12 @@ func (g *Groups) SafeTS(r *Region, peer ports.PeerID) ports.Timestamp {
 	return r.Safe.TS
 }
 
-// Resolve computes the safe timestamp of a region: a fresh timestamp, or the start of the oldest transaction that may
-// still commit (components/resolved_ts/src/resolver.rs: resolve, advance.rs: advance_ts_for_regions). A read above
-// max_ts raises it, so that nothing is committed below the read. The safe timestamp of a region that merges does not
-// change (store/util.rs: discard).
+// Resolve advances a region's safe-ts to a fresh timestamp, but not beyond the oldest transaction that may still commit
+// (components/resolved_ts/src/resolver.rs: resolve, advance.rs: advance_ts_for_regions). It also raises max_ts, so that
+// no later commit falls below safe-ts. The safe-ts of a merging region does not change (store/util.rs: discard).
 func (g *Groups) Resolve(r *Region) {
-	leader, led := g.Serving(r)
-	if !led || r.Merging != nil && r.Merging.Prepared {
+	leader, hasLeader := g.Serving(r)
+	if !hasLeader || r.Merging != nil && r.Merging.Prepared {
 		return
 	}
 	r.Safe.At = g.Now()
@@ -68,21 +67,21 @@ func (g *Groups) Resolve(r *Region) {
 	r.Safe.TS = max(r.Safe.TS, min(fresh, s.Memory.Oldest(), g.Engine.Oldest(r.Extent(), s.Statuses.Least)))
 }
 
-// SafeTSOn returns the least safe timestamp of the peers on a store, of regions that touch a range of PD's key space;
-// those that have none yet do not count (raftstore: store/worker/check_leader.rs: get_range_safe_ts).
+// SafeTSOn returns the minimum safe-ts of a store's peers whose regions overlap an encoded key range. It ignores peers
+// that have no safe-ts yet (raftstore: store/worker/check_leader.rs: get_range_safe_ts).
 func (g *Groups) SafeTSOn(s *store.Store, keys ports.KeyRange) ports.Timestamp {
-	least := ports.MaxTimestamp
+	minTS := ports.MaxTimestamp
 	for _, r := range g.Ordered {
 		own, ok := r.PeerOn(s.ID)
 		if !ok || !r.Range.Overlaps(keys) {
 			continue
 		}
 		if ts := g.SafeTS(r, own.ID); ts != 0 {
-			least = min(least, ts)
+			minTS = min(minTS, ts)
 		}
 	}
-	if least == ports.MaxTimestamp {
+	if minTS == ports.MaxTimestamp {
 		return 0
 	}
-	return least
+	return minTS
 }

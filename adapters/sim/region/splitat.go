@@ -8,12 +8,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SplitAt cuts a region at keys, in one step: all regions that come of it have the same version, and the last of them
-// is the old one (raftstore: store/util.rs: validate_split_region; store/fsm/apply.rs: exec_batch_split). New regions
-// have ids of PD, without which nothing is cut.
+// SplitAt splits a region at several keys in one step. All resulting regions have the same version, and the last keeps
+// the old ID (raftstore: store/util.rs: validate_split_region; store/fsm/apply.rs: exec_batch_split). The split fails
+// if PD is unavailable, because PD allocates the new region IDs.
 func (g *Groups) SplitAt(q *ports.SplitRegionRequest, r *Region, plain bool, reply *ports.SplitRegionReply) {
 	fail := func(text string) { reply.Fault = &ports.RegionFault{Kind: ports.FaultOther, Text: text} }
-	keys := boundsOf(q, r, plain)
+	keys := splitKeys(q, r, plain)
 	switch {
 	case len(q.Keys) == 0:
 		fail("no split key is specified")
@@ -37,9 +37,9 @@ func (g *Groups) SplitAt(q *ports.SplitRegionRequest, r *Region, plain bool, rep
 	}
 }
 
-// boundsOf returns the keys at which a request splits a region, in the form of bounds. Those that do not lie inside the
-// region are left out, as are repeated ones (raftstore: coprocessor/split_observer.rs: on_split).
-func boundsOf(q *ports.SplitRegionRequest, r *Region, plain bool) [][]byte {
+// splitKeys returns a request's split keys, sorted and encoded as region bounds. It drops duplicates and keys that are
+// not strictly inside the region (raftstore: coprocessor/split_observer.rs: on_split).
+func splitKeys(q *ports.SplitRegionRequest, r *Region, plain bool) [][]byte {
 	keys := make([][]byte, 0, len(q.Keys))
 	for _, key := range q.Keys {
 		if !plain {
@@ -53,8 +53,8 @@ func boundsOf(q *ports.SplitRegionRequest, r *Region, plain bool) [][]byte {
 	})
 }
 
-// withoutTimestamp cuts off what follows an encoded key, because it may be a timestamp. A raw key can look like one
-// (strip_timestamp_if_exists).
+// withoutTimestamp strips the bytes that follow an encoded key, because they may be a timestamp. This also affects raw
+// keys that look encoded (strip_timestamp_if_exists).
 func withoutTimestamp(key []byte) []byte {
 	const group = 8
 	for at := 0; len(key) >= at+group+1; at += group + 1 {

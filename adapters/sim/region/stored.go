@@ -6,8 +6,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/mvcc"
 )
 
-// Stored returns the number of keys that hold data, and a function that returns the i-th of them in PD's key space. If
-// there are raw keys and transactional ones, Config.RawKeys says which kind counts.
+// Stored returns the number of stored keys, and a function that returns the i-th key in PD's key encoding. If both raw
+// and transactional keys exist and Config.Mixed is not set, Config.RawKeys selects the kind.
 func (g *Groups) Stored() (n int, key func(i int) []byte) {
 	keys, raws := g.Engine.Len(), g.Engine.RawLen()
 	if g.Config.Mixed {

@@ -5,14 +5,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Transfer makes the peer on a store lead a region. False: there is no such peer, it leads already, it cannot lead, or
-// its store is down.
+// Transfer transfers a region's leadership to its peer on a store. It returns false if the peer does not exist, is
+// already the leader or cannot lead, or if its store is down.
 func (g *Groups) Transfer(id ports.RegionID, to ports.StoreID) bool {
 	r := g.ByID[id]
 	if r == nil || r.InFlashback {
 		return false
 	}
-	p, ok := g.successor(r, to)
+	p, ok := g.transferTarget(r, to)
 	if !ok {
 		return false
 	}
@@ -22,30 +22,30 @@ func (g *Groups) Transfer(id ports.RegionID, to ports.StoreID) bool {
 	return true
 }
 
-// successor returns the peer on a store if leadership can be transferred to it.
-func (g *Groups) successor(r *Region, to ports.StoreID) (ports.PeerID, bool) {
+// transferTarget returns the peer on a store and reports whether leadership can be transferred to it.
+func (g *Groups) transferTarget(r *Region, to ports.StoreID) (ports.PeerID, bool) {
 	p, ok := r.PeerOn(to)
 	if !ok || p.ID == r.Leader {
 		return 0, false
 	}
-	if s := g.Stores.Get(to); !s.Up || s.Hung || s.Overloaded || !r.eligible(p) {
+	if s := g.Stores.Get(to); !s.Up || s.Hung || s.Overloaded || !r.canLead(p) {
 		return 0, false
 	}
 	leader, ok := g.Serving(r)
 	return p.ID, ok && g.Stores.Reach(leader.Store, to)
 }
 
-// Heir returns the first peer to which a region's leader can hand over, 0 when there is none.
+// Heir returns the first peer to which the region's leadership can be transferred, or 0 if there is none.
 func (g *Groups) Heir(r *Region) ports.PeerID {
 	for _, p := range r.Peers {
-		if next, ok := g.successor(r, p.Store); ok {
+		if next, ok := g.transferTarget(r, p.Store); ok {
 			return next
 		}
 	}
 	return 0
 }
 
-// HandOver lets the first peer lead that can.
+// HandOver transfers leadership to [Groups.Heir], if there is one.
 func (g *Groups) HandOver(r *Region) {
 	if next := g.Heir(r); next != 0 {
 		g.Lead(r, next)

@@ -8,10 +8,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// accepts reports whether a region serves a request with such keys or such a range. A batch that reads its keys finds
-// those of other regions one by one. Other requests are refused as a whole: TiKV answers a single key like a batch, but
-// clients of this cluster may rely on the region error.
-func (g *Groups) accepts(x mvcc.Extent, req ports.Request) bool {
+// acceptsKeys reports whether a region accepts a request's keys or range. A batch command is accepted even with keys
+// outside the region, and fails on those keys when it reads them. Other requests are rejected as a whole. TiKV treats a
+// single key like a batch, but clients of the simulator may rely on the region error.
+func (g *Groups) acceptsKeys(x mvcc.Extent, req ports.Request) bool {
 	if InRegion(x, req) {
 		return true
 	}
@@ -24,9 +24,10 @@ func (g *Groups) accepts(x mvcc.Extent, req ports.Request) bool {
 	return g.Outside
 }
 
-// InRegion reports whether a region has what a request is about: its keys, or, of a range, what the command demands.
+// InRegion reports whether a request's keys are in the region. For a range, it checks only the bounds that TiKV checks
+// for that command.
 func InRegion(x mvcc.Extent, req ports.Request) bool {
-	// The most frequent commands do not take the way through ports.KeysOf.
+	// The most frequent commands bypass ports.KeysOf for speed.
 	switch q := req.(type) {
 	case *ports.GetRequest:
 		return x.Contains(q.Key)
@@ -45,31 +46,31 @@ func InRegion(x mvcc.Extent, req ports.Request) bool {
 		}
 		return true
 	}
-	return holdsOther(x, req)
+	return inRegionSlow(x, req)
 }
 
-// holdsOther is InRegion for the other commands.
-func holdsOther(x mvcc.Extent, req ports.Request) bool {
+// inRegionSlow is InRegion for the less frequent commands.
+func inRegionSlow(x mvcc.Extent, req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.ScanRequest:
-		// What is out of bounds is refused before anything is sought.
-		return x.Exceeded(q.Range, q.Reverse) || begins(q.Range, q.Reverse, x.Touches)
+		// TiKV rejects bounds that exceed the region before it seeks.
+		return x.Exceeded(q.Range, q.Reverse) || seekKeyInRegion(q.Range, q.Reverse, x.Touches)
 	case *ports.RawScanRequest:
-		// Without a limit, nothing is sought (src/storage/raw/store.rs).
-		return q.Limit == 0 || begins(q.Range, q.Reverse, x.TouchesRaw)
+		// TiKV does not seek if the limit is 0 (src/storage/raw/store.rs).
+		return q.Limit == 0 || seekKeyInRegion(q.Range, q.Reverse, x.TouchesRaw)
 	case *ports.RawDeleteRangeRequest:
 		// apply.rs: handle_delete_range
 		return q.Range.Empty() || x.ContainsRaw(q.Range.Start) && x.TouchesRaw(q.Range.End, true)
 	case *ports.RawCoprocessorRequest, *ports.UnsafeDestroyRangeRequest:
 		return true // the region does not check their ranges
 	case *ports.DeleteRangeRequest:
-		return holdsRange(x, q)
+		return deleteRangeInRegion(x, q)
 	case *ports.SplitRegionRequest:
-		return holdsBounds(x, q)
+		return splitKeysInRegion(x, q)
 	case *ports.RawBatchScanRequest:
-		// TiKV answers some without a search.
+		// TiKV does not seek if the limit is 0 or the ranges are not in order.
 		return q.EachLimit == 0 || !mvcc.Ordered(q) ||
-			!slices.ContainsFunc(q.Ranges, func(r ports.KeyRange) bool { return !begins(r, q.Reverse, x.TouchesRaw) })
+			!slices.ContainsFunc(q.Ranges, func(r ports.KeyRange) bool { return !seekKeyInRegion(r, q.Reverse, x.TouchesRaw) })
 	}
 	return keysInRegion(x, req)
 }
@@ -85,28 +86,28 @@ func keysInRegion(x mvcc.Extent, req ports.Request) bool {
 	return keys.All(contains) && ports.RangesOf(req).All(func(r ports.KeyRange) bool { return touches(r.Start, false) })
 }
 
-// begins reports whether a region touches the bound at which the search of a range begins
-// (store/region_snapshot.rs: should_seekable, which allows the end).
-func begins(r ports.KeyRange, reverse bool, touches func(key []byte, upper bool) bool) bool {
+// seekKeyInRegion reports whether the key at which a scan starts is in the region or equals its end key
+// (store/region_snapshot.rs: should_seekable).
+func seekKeyInRegion(r ports.KeyRange, reverse bool, touches func(key []byte, upper bool) bool) bool {
 	if reverse {
 		return touches(r.End, true)
 	}
 	return touches(r.Start, false)
 }
 
-// holdsRange reports whether a region has all of a range that is deleted (raftstore: store/fsm/apply.rs:
-// handle_delete_range). A range without keys is refused for that reason.
-func holdsRange(x mvcc.Extent, q *ports.DeleteRangeRequest) bool {
+// deleteRangeInRegion reports whether the region contains the whole range to delete (raftstore: store/fsm/apply.rs:
+// handle_delete_range). An empty range passes, because it is rejected with a different error.
+func deleteRangeInRegion(x mvcc.Extent, q *ports.DeleteRangeRequest) bool {
 	return Backwards(q.Range) || x.Contains(q.Range.Start) && x.Touches(q.Range.End, true)
 }
 
-// holdsBounds reports whether the keys at which a region is split lie in it.
-func holdsBounds(x mvcc.Extent, q *ports.SplitRegionRequest) bool {
+// splitKeysInRegion reports whether all split keys are in the region.
+func splitKeysInRegion(x mvcc.Extent, q *ports.SplitRegionRequest) bool {
 	return !slices.ContainsFunc(q.Keys, func(key []byte) bool {
 		return !q.Raw && !x.Contains(key) || q.Raw && !x.ContainsRaw(key)
 	})
 }
 
-// Backwards reports whether a range of transactional keys holds none. It has an end, even if that is the empty key:
-// its encoded form is a key as any other (server/service/kv.rs: future_delete_range).
+// Backwards reports whether a range of transactional keys is empty. An empty end key does not mean unbounded here,
+// because TiKV encodes it like any other key (server/service/kv.rs: future_delete_range).
 func Backwards(r ports.KeyRange) bool { return bytes.Compare(r.Start, r.End) >= 0 }
