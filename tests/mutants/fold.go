@@ -11,38 +11,38 @@ import (
 	"strings"
 )
 
-// folded is one tree that has many mutants, of which an environment variable chooses one. So everything is compiled
-// and linked once, and not once for each mutant.
+// combined is a source tree that contains many mutants. An environment variable selects one at run time, so the code is
+// compiled and linked once instead of once per mutant.
 //
-// Each function that a mutant changes begins with the changed body, behind a condition. So a mutant may change nothing
-// but bodies of functions.
-type folded struct {
-	// files are the changed files and those that are added to each package, by their names in the tree.
+// Each mutated function begins with its mutated body, guarded by a condition. A mutant may therefore change only
+// function bodies.
+type combined struct {
+	// files maps paths in the tree to their contents, for the changed files and the file that is added to each package.
 	files map[string]string
-	// numbers are what chooses each mutant.
+	// numbers maps each mutant's name to the number that selects it.
 	numbers map[string]int
 }
 
-// chosen is the environment variable that chooses a mutant, active the variable that has its number.
+// mutantEnv is the environment variable that selects a mutant. mutantVar is the Go variable that holds its number.
 const (
-	chosen = "TIKVX_MUTANT"
-	active = "activeMutant"
+	mutantEnv = "TIKVX_MUTANT"
+	mutantVar = "activeMutant"
 )
 
-// choice is a file that is added to each package with a mutant.
-const choice = `package %s
+// selectorFile is the template of the file that is added to each mutated package.
+const selectorFile = `package %s
 
 import (
 	"os"
 	"strconv"
 )
 
-var ` + active + `, _ = strconv.Atoi(os.Getenv("` + chosen + `"))
+var ` + mutantVar + `, _ = strconv.Atoi(os.Getenv("` + mutantEnv + `"))
 `
 
-// fold puts mutants into the files that read reads.
-func fold(list []*entry, read func(string) ([]byte, error)) (*folded, error) {
-	f := &folded{files: map[string]string{}, numbers: map[string]int{}}
+// combine applies all mutants of list to the files that read returns.
+func combine(list []*entry, read func(string) ([]byte, error)) (*combined, error) {
+	f := &combined{files: map[string]string{}, numbers: map[string]int{}}
 	bodies := map[string][]body{}
 	for i, e := range list {
 		changed, err := e.apply(read)
@@ -71,21 +71,21 @@ func fold(list []*entry, read func(string) ([]byte, error)) (*folded, error) {
 			return nil, err
 		}
 		f.files[name] = insert(string(text), list)
-		f.files[path.Join(path.Dir(name), "activemutant.go")] = fmt.Sprintf(choice, list[0].pkg)
+		f.files[path.Join(path.Dir(name), "activemutant.go")] = fmt.Sprintf(selectorFile, list[0].pkg)
 	}
 	return f, nil
 }
 
-// body is a changed body of a function.
+// body is a mutated function body.
 type body struct {
 	mutant int
 	pkg    string
-	// at is the place behind the brace of the body that it replaces.
+	// at is the offset just after the opening brace of the original body.
 	at   int
 	text string
 }
 
-// changedBodies returns the bodies in which two versions of a file differ.
+// changedBodies returns the function bodies that differ between two versions of a file.
 func changedBodies(before, after string) ([]body, error) {
 	old, err := parseFunctions(before)
 	if err != nil {
@@ -104,10 +104,10 @@ func changedBodies(before, after string) ([]body, error) {
 		if was.text == fn.text {
 			continue
 		}
-		if fn.labels {
+		if fn.hasLabels {
 			return nil, errors.New("labels cannot be there twice")
 		}
-		if !fn.results {
+		if !fn.hasResults {
 			fn.text += "\nreturn\n"
 		}
 		list = append(list, body{pkg: old.pkg, at: was.at, text: fn.text})
@@ -118,25 +118,25 @@ func changedBodies(before, after string) ([]body, error) {
 	return list, nil
 }
 
-// insert puts bodies in front of those that they replace.
+// insert inserts each mutated body at the start of the original body.
 func insert(text string, list []body) string {
 	slices.SortFunc(list, func(a, b body) int { return b.at - a.at })
 	for _, b := range list {
-		text = fmt.Sprintf("%s\nif %s == %d {%s\n}\n%s", text[:b.at], active, b.mutant, b.text, text[b.at:])
+		text = fmt.Sprintf("%s\nif %s == %d {%s\n}\n%s", text[:b.at], mutantVar, b.mutant, b.text, text[b.at:])
 	}
 	return text
 }
 
-// functions are those of a file, skeleton is what is left of the file without their bodies.
+// functions lists the functions of a file. skeleton is the file's text without their bodies.
 type functions struct {
 	pkg, skeleton string
 	list          []function
 }
 
 type function struct {
-	at              int
-	text            string
-	results, labels bool
+	at                    int
+	text                  string
+	hasResults, hasLabels bool
 }
 
 func parseFunctions(text string) (*functions, error) {

@@ -13,49 +13,49 @@ import (
 	"time"
 )
 
-// bySeeds is the killer that runs one simulated seed after the other, byExplore what the name of one begins with that
-// searches every behaviour of small configurations. Every other killer is a general property: a package, the name of a
-// test of it that draws its cases at random, and how many it draws, 1000 if nothing is said.
+// A killer is a check that can detect a mutant. bySeeds runs simulator seeds in sequence. byExplore is the prefix of a
+// killer that runs the model checker on small configurations. Any other killer is a property test, written as a
+// package, a test name, and an optional number of cases (default 1000).
 const (
 	bySeeds   = "seeds"
 	byExplore = "explore "
 )
 
-// limit bounds the hunt for one mutant; the build is not counted.
+// limit is the time limit for testing one mutant, excluding the build.
 const limit = 60 * time.Second
 
-// hunter hunts mutants in one tree.
-type hunter struct {
+// runner tests the mutants of one tree.
+type runner struct {
 	tree  *tree
 	known kills
 }
 
-// verdict is what one killer achieved. by is empty when the mutant survived.
+// verdict is the result of one killer. by is empty if the mutant survived.
 type verdict struct {
-	by   kill
-	said string
-	took time.Duration
+	by      kill
+	summary string
+	took    time.Duration
 }
 
-// result is how a hunt ended.
+// result is the final verdict on a mutant.
 type result struct {
 	verdict
 	mutant *entry
 	err    error
 }
 
-// general reports whether the mutant was killed by something that was not written for one case.
+// general reports whether a general check killed the mutant, as opposed to a unit test written for one case.
 func (r *result) general() bool {
-	return r.by.what != "" && !slices.Contains(r.mutant.units, r.by.what)
+	return r.by.killer != "" && !slices.Contains(r.mutant.units, r.by.killer)
 }
 
-// hunt lets everything loose on the mutant that may kill it.
-func (h *hunter) hunt(ctx context.Context, e *entry) result {
+// test runs the mutant's killers in order, until one kills it or the time limit is reached.
+func (rn *runner) test(ctx context.Context, e *entry) result {
 	r := result{mutant: e}
 	left := limit
-	for _, killer := range h.killers(e) {
-		r.verdict, r.err = h.tree.try(ctx, killer, e.name, left)
-		if left -= r.took; r.err != nil || r.by.what != "" || left < time.Second {
+	for _, killer := range rn.killers(e) {
+		r.verdict, r.err = rn.tree.try(ctx, killer, e.name, left)
+		if left -= r.took; r.err != nil || r.by.killer != "" || left < time.Second {
 			break
 		}
 	}
@@ -63,30 +63,30 @@ func (h *hunter) hunt(ctx context.Context, e *entry) result {
 	return r
 }
 
-// killers returns what is tried, first of all what did it last time.
-func (h *hunter) killers(e *entry) []kill {
+// killers returns the killers to try, starting with the one that killed the mutant last time.
+func (rn *runner) killers(e *entry) []kill {
 	var list []kill
-	if last, ok := h.known[e.name]; ok {
+	if last, ok := rn.known[e.name]; ok {
 		list = append(list, last)
 	}
-	for _, what := range slices.Concat(e.kills, e.units) {
-		list = append(list, kill{what: what})
+	for _, killer := range slices.Concat(e.kills, e.units) {
+		list = append(list, kill{killer: killer})
 	}
 	return list
 }
 
-// try lets one killer loose on a mutant, or on the tree as it is if the mutant has no name.
+// try runs one killer on a mutant, or on the unmutated tree if mutant is empty.
 func (t *tree) try(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
 	switch {
-	case k.what == bySeeds:
+	case k.killer == bySeeds:
 		return t.seeds(ctx, k, mutant, left)
-	case strings.HasPrefix(k.what, byExplore):
+	case strings.HasPrefix(k.killer, byExplore):
 		return t.explore(ctx, k, mutant, left)
 	}
 	return t.property(ctx, k, mutant, left)
 }
 
-// seeds runs one seed, or all until the time is over.
+// seeds runs the killer's seed or, if it has none, successive seeds until the time is up.
 func (t *tree) seeds(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
 	p, err := t.program(ctx, "tests/mutants/hunt")
 	if err != nil {
@@ -97,32 +97,32 @@ func (t *tree) seeds(ctx context.Context, k kill, mutant string, left time.Durat
 		args = append(args, "-first", strconv.FormatUint(k.seed, 10), "-seeds", "1")
 	}
 	out, took, err := p.run(ctx, mutant, left+limit/2, args...)
-	v := verdict{said: lastLine(out), took: took}
+	v := verdict{summary: lastLine(out), took: took}
 	var seed uint64
-	if _, scanErr := fmt.Sscanf(v.said, "killed seed=%d", &seed); scanErr == nil {
+	if _, scanErr := fmt.Sscanf(v.summary, "killed seed=%d", &seed); scanErr == nil {
 		v.by = kill{bySeeds, seed}
 		return v, nil
 	}
 	if errors.Is(err, errKilled) {
-		// A stack overflow or the like ends the program without a word.
+		// A fatal error, such as a stack overflow, ends the program without a result line.
 		v.by, err = kill{bySeeds, max(k.seed, 1)}, nil
 	}
 	return v, err
 }
 
-// explore searches the configurations whose names contain a text. A search that takes longer than the limit finds
-// nothing.
+// explore runs the model checker on the configurations whose names contain the killer's text. If the search exceeds the
+// time limit, the mutant survives it.
 func (t *tree) explore(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
 	p, err := t.program(ctx, "tests/explore")
 	if err != nil {
 		return verdict{}, err
 	}
-	only := strings.TrimPrefix(k.what, byExplore)
+	only := strings.TrimPrefix(k.killer, byExplore)
 	out, took, err := p.run(ctx, mutant, left, "-quick", "-blind", "-only", only)
-	v := verdict{said: "survived " + k.what, took: took}
+	v := verdict{summary: "survived " + k.killer, took: took}
 	switch {
 	case errors.Is(err, errKilled) && bytes.Contains(out, []byte("\nexplore: FAILED")):
-		v.by, v.said = k, lastLine(out) // several configurations that fail have a line each
+		v.by, v.summary = k, lastLine(out) // each failing configuration prints one line
 		return v, nil
 	case errors.Is(err, errKilled) && took >= left:
 		return v, nil
@@ -132,32 +132,32 @@ func (t *tree) explore(ctx context.Context, k kill, mutant string, left time.Dur
 	return v, nil
 }
 
-// property runs a test that holds for every input. One that does not end has failed.
+// property runs a property test. A timeout counts as a failure of the test.
 func (t *tree) property(ctx context.Context, k kill, mutant string, left time.Duration) (verdict, error) {
-	words := append(strings.Fields(k.what), "1000")
+	words := append(strings.Fields(k.killer), "1000")
 	pkg, test, checks := words[0], words[1], words[2]
 	p, err := t.program(ctx, pkg+testProgram)
 	if err != nil {
 		return verdict{}, err
 	}
 	args := []string{"-test.run", "^" + test + "$", "-test.timeout", left.String()}
-	if t.draws(pkg) {
+	if t.usesRapid(pkg) {
 		args = append(args, "-rapid.seed=1", "-rapid.nofailfile", "-rapid.shrinktime=1ms", "-rapid.checks="+checks)
 	}
 	out, took, err := p.run(ctx, mutant, left+limit/2, args...)
-	v := verdict{said: "survived " + k.what, took: took}
+	v := verdict{summary: "survived " + k.killer, took: took}
 	switch {
 	case err == nil:
 		return v, nil
 	case !errors.Is(err, errKilled) || !bytes.Contains(out, []byte("--- FAIL")) && !bytes.Contains(out, []byte("panic: ")):
 		return v, fmt.Errorf("%w: %s", err, out)
 	}
-	v.by, v.said = k, "killed by "+k.what
+	v.by, v.summary = k, "killed by "+k.killer
 	return v, nil
 }
 
-// draws reports whether tests of a package know the flags of rapid.
-func (t *tree) draws(pkg string) bool {
+// usesRapid reports whether a package's tests import rapid, and so accept its flags.
+func (t *tree) usesRapid(pkg string) bool {
 	files, _ := filepath.Glob(filepath.Join(t.root, pkg, "*_test.go"))
 	return slices.ContainsFunc(files, func(name string) bool {
 		text, err := os.ReadFile(name)

@@ -7,21 +7,21 @@ import (
 	"strings"
 )
 
-// kill is what killed a mutant: a seed, or a property.
+// kill identifies the check that killed a mutant: a seed, a model checker search or a test.
 type kill struct {
-	what string
-	seed uint64
+	killer string
+	seed   uint64
 }
 
 func (k kill) String() string {
 	if k.seed != 0 {
-		return fmt.Sprintf("%s %d", k.what, k.seed)
+		return fmt.Sprintf("%s %d", k.killer, k.seed)
 	}
-	return k.what
+	return k.killer
 }
 
-// kills is what killed each mutant when the whole hunt was last run: kills.tsv. It only makes hunts shorter. A seed
-// that kills no more, because the simulator has changed since, is followed by all the others.
+// kills maps each mutant to its killer in the last full run; it is stored in kills.tsv. It only saves time. If a
+// recorded seed no longer kills because the simulator has changed, the other seeds are tried.
 type kills map[string]kill
 
 func readKills() (kills, error) {
@@ -31,22 +31,22 @@ func readKills() (kills, error) {
 	}
 	known := kills{}
 	for line := range strings.Lines(string(text)) {
-		name, what, ok := strings.Cut(strings.TrimSpace(line), "\t")
+		name, killer, ok := strings.Cut(strings.TrimSpace(line), "\t")
 		if !ok {
 			return nil, fmt.Errorf("kills.tsv: %q", line)
 		}
-		known[name] = parseKill(what)
+		known[name] = parseKill(killer)
 	}
 	return known, nil
 }
 
-func parseKill(what string) kill {
-	if number, ok := strings.CutPrefix(what, bySeeds+" "); ok {
+func parseKill(killer string) kill {
+	if number, ok := strings.CutPrefix(killer, bySeeds+" "); ok {
 		if seed, err := strconv.ParseUint(number, 10, 64); err == nil {
 			return kill{bySeeds, seed}
 		}
 	}
-	return kill{what: what}
+	return kill{killer: killer}
 }
 
 func (k kills) String() string {
@@ -58,10 +58,10 @@ func (k kills) String() string {
 	return strings.Join(lines, "")
 }
 
-// few returns the mutants of a quick hunt. One that only a late seed is known to kill is not among them.
-func (k kills) few(prey []*entry) []*entry {
+// quickSubset returns the mutants of a quick run. It omits mutants whose recorded seed is above quickSeeds.
+func (k kills) quickSubset(selected []*entry) []*entry {
 	var some []*entry
-	for _, e := range prey {
+	for _, e := range selected {
 		if k[e.name].seed <= quickSeeds {
 			some = append(some, e)
 		}

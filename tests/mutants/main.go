@@ -1,9 +1,9 @@
-// Command mutants runs the mutation tests: it puts bugs that other TiKV clients have had into this one, one at a time,
-// and runs the simulator and the general properties. A bug that they do not find shows that a test is missing.
+// Command mutants runs the mutation tests. It injects bugs that other TiKV clients have had into this client, one at a
+// time, and runs the simulator and the property tests. A mutant that survives shows that a test is missing.
 //
-// A mutant is a small patch of functions. All of them are compiled into the same programs with the go command's
-// -overlay, so that the files stay as they are, and an environment variable chooses one. The lists in bugs describe
-// each mutant, and the bugs for which there is none.
+// A mutant is a small patch to function bodies. All mutants are compiled into the same programs with the go command's
+// -overlay flag, so the source files are not modified, and an environment variable selects one mutant. The lists in
+// bugs describe each mutant, and the bugs that have no mutant.
 package main
 
 import (
@@ -23,12 +23,12 @@ import (
 
 func main() {
 	name := flag.String("run", "", "only mutants whose names or files contain one of these texts, separated by commas")
-	quick := flag.Bool("quick", os.Getenv("QUICK") != "", "only every eighth mutant that is known to be killed soon")
-	update := flag.Bool("update", false, "write what killed each into kills.tsv")
+	quick := flag.Bool("quick", os.Getenv("QUICK") != "", "test only every eighth of the mutants that are killed quickly")
+	update := flag.Bool("update", false, "write each mutant's killer to kills.tsv")
 	flag.Parse()
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt)
 	defer stop()
-	ok, err := hunt(ctx, *name, *quick, *update)
+	ok, err := runMutants(ctx, *name, *quick, *update)
 	if err != nil {
 		fmt.Println("mutants: FAILED", err)
 	}
@@ -37,13 +37,13 @@ func main() {
 	}
 }
 
-// quickStep is the distance of the mutants that a quick hunt takes, quickSeeds the greatest seed that it needs.
+// A quick run takes one mutant in quickStep, among those that need no seed above quickSeeds.
 const (
 	quickStep  = 8
 	quickSeeds = 100
 )
 
-func hunt(ctx context.Context, name string, quick, update bool) (ok bool, err error) {
+func runMutants(ctx context.Context, name string, quick, update bool) (ok bool, err error) {
 	began := time.Now()
 	list, err := readList()
 	if err != nil {
@@ -53,74 +53,75 @@ func hunt(ctx context.Context, name string, quick, update bool) (ok bool, err er
 	if err != nil {
 		return false, err
 	}
-	var prey, unseen []*entry
+	var selected, blind []*entry
 	for _, e := range mutants(list, name) {
 		if e.blind != "" && name != e.name {
-			unseen = append(unseen, e)
+			blind = append(blind, e)
 		} else {
-			prey = append(prey, e)
+			selected = append(selected, e)
 		}
 	}
-	all := len(prey) + len(unseen)
+	all := len(selected) + len(blind)
 	if quick {
-		prey = known.few(prey)
+		selected = known.quickSubset(selected)
 	}
-	t, err := prepare(ctx, prey)
+	t, err := prepare(ctx, selected)
 	if err != nil {
 		return false, err
 	}
 	defer func() { _ = os.RemoveAll(t.temp) }()
-	h := &hunter{tree: t, known: known}
+	rn := &runner{tree: t, known: known}
 	waiting := 0
 	for _, e := range list {
 		if e.waits != "" {
 			waiting++
 		}
 	}
-	killed, general, survivors, used := h.all(ctx, prey)
+	killed, general, survivors, used := rn.testAll(ctx, selected)
 	for _, s := range survivors {
-		fmt.Printf("mutants: SURVIVED %s: %s\n", s.mutant.name, s.mutant.what)
+		fmt.Printf("mutants: SURVIVED %s: %s\n", s.mutant.name, s.mutant.description)
 	}
-	if err := h.sound(ctx, used); err != nil {
+	if err := rn.checkBaseline(ctx, used); err != nil {
 		return false, err
 	}
 	if update {
-		if err := h.remember(used); err != nil {
+		if err := rn.saveKills(used); err != nil {
 			return false, err
 		}
 	}
-	for _, e := range unseen {
+	for _, e := range blind {
 		fmt.Printf("mutants: blind to %s: %s\n", e.name, e.blind)
 	}
 	result := tally{
-		killed: killed, general: general, hunted: len(prey), known: all, blind: len(unseen), waiting: waiting,
+		killed: killed, general: general, hunted: len(selected), known: all, blind: len(blind), waiting: waiting,
 		quick: quick,
 	}
 	fmt.Printf("mutants: %s in %.0f s\n", result, time.Since(began).Seconds())
 	return result.ok(), ctx.Err()
 }
 
-// tally is how a hunt ended: known mutants, those of them that are blind and were not hunted, those that were, and bugs
-// that wait for code that can have them. general are the killed ones without those that only a test for one case finds.
+// tally summarizes a run. known counts the selected mutants, hunted those that were tested, and blind those that were
+// skipped because no test detects them. waiting counts the bugs that need code that does not exist yet. general counts
+// the kills by general checks, which excludes unit tests.
 type tally struct {
 	killed, general, hunted, known, blind, waiting int
 	quick                                          bool
 }
 
-// ok reports whether the hunt has shown what it is for: that nothing survives. A mutant to which everything is blind
-// survives; only a quick hunt, which answers for nothing but what it hunts, says nothing about it.
+// ok reports whether no mutant survived. A blind mutant counts as a survivor, except in a quick run, which covers only
+// the mutants that it tests.
 func (t tally) ok() bool {
 	if t.quick {
 		return t.killed == t.hunted
 	}
-	return t.killed == t.known && (t.known < manyKnown || 100*t.general >= leastGeneral*t.known)
+	return t.killed == t.known && (t.known < fullRunSize || 100*t.general >= minGeneralPercent*t.known)
 }
 
-// leastGeneral is the share of the mutants, in percent, that general means kill at least. A hunt for fewer than
-// manyKnown is one for mutants that were named, and not judged by it.
+// minGeneralPercent is the minimum percentage of mutants that general checks must kill. It does not apply to runs of
+// fewer than fullRunSize mutants, which were selected by name.
 const (
-	leastGeneral = 95
-	manyKnown    = 100
+	minGeneralPercent = 95
+	fullRunSize       = 100
 )
 
 // String prints "killed 89 of 102, by general means 88 (blind 13, waiting 54)".
@@ -138,8 +139,8 @@ func (t tally) String() string {
 		verdict, t.killed, t.known, t.general, t.blind, t.waiting)
 }
 
-// prepare plants the mutants that are hunted into a copy of the tree.
-func prepare(ctx context.Context, prey []*entry) (*tree, error) {
+// prepare builds an overlay of the tree that contains the selected mutants.
+func prepare(ctx context.Context, selected []*entry) (*tree, error) {
 	root, err := exec.CommandContext(ctx, "go", "list", "-m", "-f", "{{.Dir}}").Output()
 	if err != nil {
 		return nil, fmt.Errorf("no module here: %w", err)
@@ -148,12 +149,13 @@ func prepare(ctx context.Context, prey []*entry) (*tree, error) {
 	if err != nil {
 		return nil, err
 	}
-	return plant(strings.TrimSpace(string(root)), temp, prey)
+	return newTree(strings.TrimSpace(string(root)), temp, selected)
 }
 
-// all hunts every mutant, as many at a time as there are processors.
-func (h *hunter) all(ctx context.Context, prey []*entry) (killed, general int, survivors []result, used kills) {
-	results := make([]chan result, len(prey))
+// testAll tests the mutants in parallel, one per processor.
+func (rn *runner) testAll(ctx context.Context, selected []*entry) (killed, general int, survivors []result,
+	used kills) {
+	results := make([]chan result, len(selected))
 	next := make(chan int)
 	var workers sync.WaitGroup
 	for i := range results {
@@ -162,13 +164,13 @@ func (h *hunter) all(ctx context.Context, prey []*entry) (killed, general int, s
 	for range runtime.GOMAXPROCS(0) {
 		workers.Go(func() {
 			for i := range next {
-				results[i] <- h.hunt(ctx, prey[i])
+				results[i] <- rn.test(ctx, selected[i])
 			}
 		})
 	}
 	go func() {
 		defer close(next)
-		for i := range prey {
+		for i := range selected {
 			next <- i
 		}
 	}()
@@ -179,11 +181,11 @@ func (h *hunter) all(ctx context.Context, prey []*entry) (killed, general int, s
 		case r.err != nil:
 			fmt.Printf("%-34s ERROR %v\n", r.mutant.name, r.err)
 			survivors = append(survivors, r)
-		case r.by.what == "":
-			fmt.Printf("%-34s survived, %.1f s, %s\n", r.mutant.name, r.took.Seconds(), r.said)
+		case r.by.killer == "":
+			fmt.Printf("%-34s survived, %.1f s, %s\n", r.mutant.name, r.took.Seconds(), r.summary)
 			survivors = append(survivors, r)
 		default:
-			fmt.Printf("%-34s %.1f s, %s\n", r.mutant.name, r.took.Seconds(), r.said)
+			fmt.Printf("%-34s %.1f s, %s\n", r.mutant.name, r.took.Seconds(), r.summary)
 			used[r.mutant.name] = r.by
 			killed++
 			if r.general() {
@@ -195,8 +197,8 @@ func (h *hunter) all(ctx context.Context, prey []*entry) (killed, general int, s
 	return killed, general, survivors, used
 }
 
-// sound runs everything that killed a mutant on the tree as it is, which must survive.
-func (h *hunter) sound(ctx context.Context, used kills) error {
+// checkBaseline runs every successful killer on the unmutated tree, where it must pass.
+func (rn *runner) checkBaseline(ctx context.Context, used kills) error {
 	killers := map[kill]bool{}
 	for _, k := range used {
 		killers[k] = true
@@ -206,9 +208,9 @@ func (h *hunter) sound(ctx context.Context, used kills) error {
 	for range runtime.GOMAXPROCS(0) {
 		go func() {
 			for k := range next {
-				v, err := h.tree.try(ctx, k, "", time.Hour)
-				if err == nil && v.by.what != "" {
-					err = errors.New(v.said)
+				v, err := rn.tree.try(ctx, k, "", time.Hour)
+				if err == nil && v.by.killer != "" {
+					err = errors.New(v.summary)
 				}
 				if err != nil {
 					err = fmt.Errorf("the tree as it is does not survive %s: %w", k, err)
@@ -229,10 +231,10 @@ func (h *hunter) sound(ctx context.Context, used kills) error {
 	return all
 }
 
-// remember writes what killed the mutants; of those that were not hunted it keeps what was known.
-func (h *hunter) remember(used kills) error {
+// saveKills writes kills.tsv. It keeps the existing lines of mutants that were not tested.
+func (rn *runner) saveKills(used kills) error {
 	for name, k := range used {
-		h.known[name] = k
+		rn.known[name] = k
 	}
-	return os.WriteFile(filepath.Join(h.tree.root, "tests/mutants/kills.tsv"), []byte(h.known.String()), 0o644)
+	return os.WriteFile(filepath.Join(rn.tree.root, "tests/mutants/kills.tsv"), []byte(rn.known.String()), 0o644)
 }

@@ -23,9 +23,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const top = "../.."
+const moduleRoot = "../.."
 
-func readTree(name string) ([]byte, error) { return os.ReadFile(filepath.Join(top, name)) }
+func readTree(name string) ([]byte, error) { return os.ReadFile(filepath.Join(moduleRoot, name)) }
 
 func entries(t *testing.T) []*entry {
 	t.Helper()
@@ -35,16 +35,16 @@ func entries(t *testing.T) []*entry {
 	return list
 }
 
-// record is the id of the record that the entry is about.
+// record returns the ID of the entry's bug record.
 func (e *entry) record() string {
 	id, _, _ := strings.Cut(e.name, "/")
 	return id
 }
 
-// invented reports whether the entry is about a slip that no client is known to have had.
+// invented reports whether the entry is a plausible bug that no client is known to have had.
 func (e *entry) invented() bool { return strings.HasPrefix(e.line, "plausible.diff:") }
 
-// readRecords returns the ids of all records.
+// readRecords returns the IDs of all bug records.
 func readRecords() ([]string, error) {
 	text, err := data.ReadFile("records.tsv")
 	if err != nil {
@@ -58,7 +58,7 @@ func readRecords() ([]string, error) {
 	return ids, nil
 }
 
-// TestEveryRecordHasItsEntry: no bug that clients of TiKV have had is forgotten.
+// TestEveryRecordHasItsEntry checks that every recorded bug of a TiKV client has an entry in the lists.
 func TestEveryRecordHasItsEntry(t *testing.T) {
 	records, err := readRecords()
 	require.NoError(t, err)
@@ -68,7 +68,7 @@ func TestEveryRecordHasItsEntry(t *testing.T) {
 		require.False(t, named[e.name], "%s: %s is there twice", e.line, e.name)
 		named[e.name], about[e.record()] = true, true
 		kinds := 0
-		for _, is := range []bool{e.mutant(), e.waits != "", e.moot != ""} {
+		for _, is := range []bool{e.isMutant(), e.waits != "", e.moot != ""} {
 			if is {
 				kinds++
 			}
@@ -76,22 +76,23 @@ func TestEveryRecordHasItsEntry(t *testing.T) {
 		require.Equal(t, 1, kinds, "%s: %s has hunks, or waits, or is moot", e.line, e.name)
 		known := slices.Contains(records, e.record()) || e.record() == "CLASSIC" || e.invented()
 		require.True(t, known, "%s: no record %s", e.line, e.record())
-		require.Equal(t, e.mutant(), strings.Contains(e.name, "/"), "%s: mutants have a name behind the record", e.line)
-		require.Equal(t, e.mutant(), e.what != "", "%s: mutants say what they are", e.line)
+		require.Equal(t, e.isMutant(), strings.Contains(e.name, "/"), "%s: mutants have a name behind the record", e.line)
+		require.Equal(t, e.isMutant(), e.description != "", "%s: mutants say what they are", e.line)
 	}
 	for _, id := range records {
 		require.True(t, about[id], "record %s has no entry", id)
 	}
 }
 
-// TestWaiting: what a bug needs is not there yet. Once it is, the bug needs its mutant.
-func TestWaiting(t *testing.T) {
+// TestWaitingBugsStillLackTheirCode checks that the code a waiting bug needs does not exist. Once it exists, the bug
+// needs a mutant.
+func TestWaitingBugsStillLackTheirCode(t *testing.T) {
 	for _, e := range entries(t) {
 		if e.waits == "" {
 			continue
 		}
 		folder, word, part := strings.Cut(e.waits, "#")
-		sources, err := filepath.Glob(filepath.Join(top, folder, "*.go"))
+		sources, err := filepath.Glob(filepath.Join(moduleRoot, folder, "*.go"))
 		require.NoError(t, err)
 		if !part {
 			require.Empty(t, sources, "%s: %s is there: %s needs its mutant", e.line, folder, e.name)
@@ -107,8 +108,8 @@ func TestWaiting(t *testing.T) {
 	}
 }
 
-// TestKillersAreGeneral: beside seeds and searches, only tests that draw their cases and contracts of ports may kill,
-// and what is said to have killed a mutant is what may kill it.
+// TestKillersAreGeneral checks that every kill line names seeds, a search, a property test or a contract test. It also
+// checks that kills.tsv names only killers that the mutant lists.
 func TestKillersAreGeneral(t *testing.T) {
 	known, err := readKills()
 	require.NoError(t, err)
@@ -119,13 +120,13 @@ func TestKillersAreGeneral(t *testing.T) {
 			}
 			words := strings.Fields(k)
 			require.Contains(t, []int{2, 3}, len(words), "%s: %s", e.line, k)
-			_, draws := drawsCases(t, filepath.Join(top, words[0]), words[1])
+			_, draws := drawsCases(t, filepath.Join(moduleRoot, words[0]), words[1])
 			require.True(t, draws, "%s: %s is no property", e.line, k)
 		}
 		for _, k := range e.units {
 			words := strings.Fields(k)
 			require.Len(t, words, 2, "%s: %s", e.line, k)
-			found, draws := drawsCases(t, filepath.Join(top, words[0]), words[1])
+			found, draws := drawsCases(t, filepath.Join(moduleRoot, words[0]), words[1])
 			require.True(t, found && !draws, "%s: %s is no test, or a general one", e.line, k)
 		}
 		by, ok := known[e.name]
@@ -134,14 +135,15 @@ func TestKillersAreGeneral(t *testing.T) {
 			continue
 		}
 		require.True(t, ok, "%s: nothing is known to have killed %s", e.line, e.name)
-		require.Contains(t, slices.Concat(e.kills, e.units), by.what, "%s: %s", e.line, e.name)
+		require.Contains(t, slices.Concat(e.kills, e.units), by.killer, "%s: %s", e.line, e.name)
 		delete(known, e.name)
 	}
 	require.Empty(t, known, "kills of mutants that are no more")
 }
 
-// drawsCases reports whether a folder has a test, and whether that draws its cases, plays every schedule of an
-// operation (app/drive), is the contract of a port or of all machines, or goes through all messages (core/key).
+// drawsCases reports whether folder has the test, and whether the test is general. A general test generates its cases,
+// runs every schedule of an operation (app/drive), checks the contract of a port or of all state machines, or covers
+// all messages (core/key).
 func drawsCases(t *testing.T, folder, test string) (found, draws bool) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(folder, "*_test.go"))
@@ -172,25 +174,25 @@ func drawsCases(t *testing.T, folder, test string) (found, draws bool) {
 	return found, draws
 }
 
-// TestMutantsApplyAndCompile: the text of each patch is found exactly once, changes bodies of functions, and compiles.
+// TestMutantsApplyAndCompile checks that each patch matches exactly once, changes only function bodies, and compiles.
 func TestMutantsApplyAndCompile(t *testing.T) {
 	list := mutants(entries(t), "")
-	f, err := fold(list, readTree)
+	f, err := combine(list, readTree)
 	require.NoError(t, err)
 	c := newCompiler(t, f)
 	if c.compile(f) == nil {
 		return
 	}
 	for _, e := range list {
-		f, err := fold([]*entry{e}, readTree)
+		f, err := combine([]*entry{e}, readTree)
 		require.NoError(t, err)
 		require.NoError(t, c.compile(f), "%s: %s", e.line, e.name)
 	}
 	t.Error("each mutant compiles, but not all of them together")
 }
 
-// folders are those of the packages that a tree with mutants changes.
-func (f *folded) folders() []string {
+// folders returns the directories of the mutated packages.
+func (f *combined) folders() []string {
 	folders := map[string]bool{}
 	for name := range f.files {
 		folders[path.Dir(name)] = true
@@ -198,19 +200,19 @@ func (f *folded) folders() []string {
 	return slices.Sorted(maps.Keys(folders))
 }
 
-// compiler checks the types of single packages, all of whose dependencies are compiled already.
+// compiler type-checks single packages against the export data of their dependencies.
 type compiler struct {
 	fset    *token.FileSet
 	imports types.Importer
 }
 
-func newCompiler(t *testing.T, f *folded) *compiler {
+func newCompiler(t *testing.T, f *combined) *compiler {
 	args := []string{"list", "-export", "-deps", "-f", "{{.ImportPath}}={{.Export}}"}
 	for _, folder := range f.folders() {
 		args = append(args, "./"+folder)
 	}
 	cmd := exec.Command("go", args...)
-	cmd.Dir = top
+	cmd.Dir = moduleRoot
 	out, err := cmd.Output()
 	require.NoError(t, err)
 	exports := map[string]string{}
@@ -224,9 +226,9 @@ func newCompiler(t *testing.T, f *folded) *compiler {
 	})}
 }
 
-func (c *compiler) compile(f *folded) error {
+func (c *compiler) compile(f *combined) error {
 	for _, folder := range f.folders() {
-		names, err := fs.Glob(os.DirFS(top), path.Join(folder, "*.go"))
+		names, err := fs.Glob(os.DirFS(moduleRoot), path.Join(folder, "*.go"))
 		if err != nil {
 			return err
 		}
@@ -270,13 +272,13 @@ func TestParseList(t *testing.T) {
 	require.Len(t, list, 3)
 	a := list[0]
 	require.Equal(t, "A-1", a.record())
-	require.Equal(t, "What it is, in two lines.", a.what)
+	require.Equal(t, "What it is, in two lines.", a.description)
 	require.Equal(t, []string{"seeds", "core/x TestX"}, a.kills)
 	require.Equal(t, []string{"core/x TestY"}, a.units)
 	require.Equal(t, []hunk{{"f.go", "\tkept\n\told\n", "\tkept\n\tnew\n"}, {"g.go", "gone\n", ""}}, a.hunks)
 	require.Equal(t, "core/y#Z", list[1].waits)
 	require.Equal(t, "no", list[2].moot)
-	require.False(t, list[1].mutant() || list[2].mutant())
+	require.False(t, list[1].isMutant() || list[2].isMutant())
 
 	for _, bad := range []string{"text\n== A", "== A/b\n--- f\nneither"} {
 		_, err := parseList("x", bad)
@@ -284,7 +286,7 @@ func TestParseList(t *testing.T) {
 	}
 }
 
-func TestApply(t *testing.T) {
+func TestHunkMustMatchExactlyOnce(t *testing.T) {
 	e := &entry{name: "A-1/word", hunks: []hunk{{"f", "a\n", "b\n"}, {"f", "b\nc\n", "d\n"}}}
 	read := func(text string) func(string) ([]byte, error) {
 		return func(string) ([]byte, error) { return []byte(text), nil }
@@ -298,16 +300,16 @@ func TestApply(t *testing.T) {
 	}
 }
 
-func TestKills(t *testing.T) {
-	k := kills{"b": {bySeeds, 7}, "a": {what: "core/x TestX"}}
+func TestKillsRoundTrip(t *testing.T) {
+	k := kills{"b": {bySeeds, 7}, "a": {killer: "core/x TestX"}}
 	require.Equal(t, "a\tcore/x TestX\nb\tseeds 7\n", k.String())
 	for _, by := range k {
 		require.Equal(t, by, parseKill(by.String()))
 	}
 }
 
-// TestTally shows that a mutant that nothing sees is not hidden: a full hunt fails for it.
-func TestTally(t *testing.T) {
+// TestBlindMutantsFailFullRun checks the summary line, and that a mutant that no test detects fails a full run.
+func TestBlindMutantsFailFullRun(t *testing.T) {
 	for _, c := range []struct {
 		tally tally
 		ok    bool
@@ -332,12 +334,13 @@ func TestTally(t *testing.T) {
 	}
 }
 
-// TestFold runs one function with two mutants, each by its number, and refuses what is no change of a body.
-func TestFold(t *testing.T) {
+// TestCombineGuardsEachMutant combines two mutants of one function and one of another. It also checks that patches
+// which do not change just a body are rejected.
+func TestCombineGuardsEachMutant(t *testing.T) {
 	const text = "package p\n\nfunc f(n int) int {\n\treturn n // same\n}\n\nfunc g() {\n\tprintln()\n}\n"
 	read := func(string) ([]byte, error) { return []byte(text), nil }
 	replace := func(old, new string) *entry { return &entry{name: old + new, hunks: []hunk{{"p/f.go", old, new}}} }
-	f, err := fold([]*entry{
+	f, err := combine([]*entry{
 		replace("\treturn n // same\n", "\treturn 2 * n\n"), replace("\treturn n // same\n", "\treturn 0 // none\n"),
 		replace("\tprintln()\n", ""),
 	}, read)
@@ -366,7 +369,7 @@ func g() {
 		replace("func g() {\n", "func h() {\n"), replace("func g() {\n", "func g() {\n"),
 		replace("\tprintln()\n", "again:\n\tgoto again\n"), replace("\tprintln()\n", "}\n"),
 	} {
-		_, err := fold([]*entry{bad}, read)
+		_, err := combine([]*entry{bad}, read)
 		require.Error(t, err, bad.name)
 	}
 }

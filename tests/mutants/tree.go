@@ -14,18 +14,18 @@ import (
 	"time"
 )
 
-// tree is the module with all mutants that are hunted, and the programs that were made of it.
+// tree is the module with the selected mutants overlaid, and the programs built from it.
 type tree struct {
 	root, temp string
-	folded     *folded
+	combined   *combined
 	overlay    string
 
-	// building is held while the go command compiles, which takes all processors.
+	// building serializes builds, because the go command uses all processors.
 	building sync.Mutex
 	programs map[string]*program
 }
 
-// program is a compiled command or, if its name ends with testProgram, the tests of a package.
+// program is a compiled command or, if its name ends with testProgram, a package's test binary.
 type program struct {
 	tree              *tree
 	name, binary, dir string
@@ -33,9 +33,9 @@ type program struct {
 
 const testProgram = ".test"
 
-// plant puts the mutants into a copy of the tree: a list of changed files that the go command takes.
-func plant(root, temp string, list []*entry) (*tree, error) {
-	f, err := fold(list, func(name string) ([]byte, error) { return os.ReadFile(filepath.Join(root, name)) })
+// newTree writes the mutated files to temp, together with the overlay file that the go command reads.
+func newTree(root, temp string, list []*entry) (*tree, error) {
+	f, err := combine(list, func(name string) ([]byte, error) { return os.ReadFile(filepath.Join(root, name)) })
 	if err != nil {
 		return nil, err
 	}
@@ -52,12 +52,12 @@ func plant(root, temp string, list []*entry) (*tree, error) {
 		return nil, err
 	}
 	t := &tree{
-		root: root, temp: temp, folded: f, overlay: filepath.Join(temp, "overlay.json"), programs: map[string]*program{},
+		root: root, temp: temp, combined: f, overlay: filepath.Join(temp, "overlay.json"), programs: map[string]*program{},
 	}
 	return t, os.WriteFile(t.overlay, text, 0o644)
 }
 
-// program returns a program of the tree, which is compiled when it is needed first.
+// program returns a program of the tree, and compiles it on first use.
 func (t *tree) program(ctx context.Context, name string) (*program, error) {
 	t.building.Lock()
 	defer t.building.Unlock()
@@ -80,16 +80,17 @@ func (t *tree) program(ctx context.Context, name string) (*program, error) {
 	return p, nil
 }
 
-var errKilled = errors.New("the program broke down")
+var errKilled = errors.New("the program failed")
 
-// run runs the program with a mutant, or with none if that has no name; an exit status other than 0 is errKilled.
+// run runs the program with the named mutant, or with none if mutant is empty. It returns errKilled for a non-zero exit
+// status.
 func (p *program) run(ctx context.Context, mutant string, limit time.Duration, args ...string) (
 	[]byte, time.Duration, error) {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, p.binary, args...)
 	cmd.Dir = p.dir
-	cmd.Env = append(os.Environ(), chosen+"="+strconv.Itoa(p.tree.folded.numbers[mutant]))
+	cmd.Env = append(os.Environ(), mutantEnv+"="+strconv.Itoa(p.tree.combined.numbers[mutant]))
 	began := time.Now()
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
