@@ -10,54 +10,54 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// attempt is a call that may have locked or written keys: a commit, whatever it has returned, or a lock. Others may
-// meet its locks and what it has written or rolled back, which TiKV reports as a conflict, too.
+// attempt is a call that may have locked or written keys: a commit with any outcome, or a lock call. Other transactions
+// may meet its locks, its writes and its rollback records; TiKV reports those records as conflicts, too.
 type attempt struct {
 	txn int
-	// until is the greatest timestamp that it can have used.
+	// until is the maximum timestamp that the call can have used.
 	until ports.Timestamp
 	has   func(key string) bool
 }
 
-// busy returns until when other calls can meet the locks of a call. One that has failed cleans up in the background,
-// where an async commit is made known to the stores, too.
-func (r *result) busy() ports.Timestamp {
+// locksGoneBy returns the timestamp until which other calls can meet this call's locks. A failed call removes its locks
+// in the background, and an async commit commits its keys in the background.
+func (r *result) locksGoneBy() ports.Timestamp {
 	if r.err == nil && r.commit.Mode != app.AsyncCommit {
 		return r.after + 1
 	}
 	return r.after + 10_000<<ports.LogicalBits // milliseconds
 }
 
-// attempt returns the attempt of the call that ends the transaction.
+// attempt returns the attempt for r, the call that finishes the transaction.
 func (tx *txnModel) attempt(r *result) attempt {
-	return attempt{tx.number, r.busy(), func(k string) bool { return slices.Contains(tx.keys(), k) }}
+	return attempt{tx.number, r.locksGoneBy(), func(k string) bool { return slices.Contains(tx.keys(), k) }}
 }
 
 // keys returns all keys that the transaction has written or locked, or made assertions about.
 func (tx *txnModel) keys() []string {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(tx.writes)), maps.Keys(tx.locks))
-	return slices.AppendSeq(keys, maps.Keys(tx.claims))
+	return slices.AppendSeq(keys, maps.Keys(tx.assertions))
 }
 
-// touched reports whether another transaction may have locked or written a key after a timestamp, or still holds it.
-// After faults that can be any that has had it.
-func (j *judge) touched(txn int, after ports.Timestamp, k string) bool {
-	return slices.ContainsFunc(j.attempts, func(a attempt) bool {
-		return a.txn != txn && a.has(k) && (a.until > after || j.txns[a.txn] != nil || j.faults)
+// touched reports whether another transaction may have locked or written k after the given timestamp, or still holds
+// its lock. With fault injection, every transaction that ever used k counts.
+func (ck *checker) touched(txn int, after ports.Timestamp, k string) bool {
+	return slices.ContainsFunc(ck.attempts, func(a attempt) bool {
+		return a.txn != txn && a.has(k) && (a.until > after || ck.txns[a.txn] != nil || ck.faults)
 	})
 }
 
-// decided judges a commit: what it returns, and what the stores have of it.
-func (j *judge) decided(r *result, tx *txnModel) string {
-	defer func() { j.attempts = append(j.attempts, tx.attempt(r)) }()
-	stored := j.history.of(r.ts)
+// checkCommit compares the result of a commit with the versions in the stores.
+func (ck *checker) checkCommit(r *result, tx *txnModel) string {
+	defer func() { ck.attempts = append(ck.attempts, tx.attempt(r)) }()
+	stored := ck.history.byStartTS(r.ts)
 	if stored != nil {
-		j.late[r.ts] = app.OutcomeOf(r.err) != app.Committed
-		j.committed[r.ts] = true
-		if wrong := stored.differs(tx.writes); wrong != "" {
+		ck.late[r.ts] = app.OutcomeOf(r.err) != app.Committed
+		ck.committed[r.ts] = true
+		if wrong := stored.diff(tx.writes); wrong != "" {
 			return wrong
 		}
-		if wrong := j.overtaken(tx, stored.ts); wrong != "" {
+		if wrong := ck.checkNoConflict(tx, stored.ts); wrong != "" {
 			return wrong
 		}
 	}
@@ -67,23 +67,24 @@ func (j *judge) decided(r *result, tx *txnModel) string {
 	case outcome == app.Committed && stored == nil && tx.leavesRecords():
 		return "committed, but the stores have nothing of it"
 	case outcome == app.Committed:
-		return j.accepted(r, tx, stored)
+		return ck.checkCommitted(r, tx, stored)
 	}
-	return j.refused(r, tx)
+	return ck.checkCommitError(r, tx)
 }
 
-// overtaken looks for commits that a transaction excludes up to its own: of keys that it has locked since the lock, and
-// of others that it has written since the moment at which it reads. If it has read nothing but what it has locked, the
-// others may be of any version: the commit locks them if the reads have moved on, or if they are plain writes.
-func (j *judge) overtaken(tx *txnModel, ts ports.Timestamp) string {
+// checkNoConflict looks for conflicting commits up to ts, the transaction's commit_ts. A locked key must not have
+// changed since it was locked, and any other written key not since the read timestamp. If the transaction has read only
+// locked keys, an unlocked key may have any version in two cases, because the commit locks it: the read timestamp has
+// advanced, or the key is a plain write.
+func (ck *checker) checkNoConflict(tx *txnModel, ts ports.Timestamp) string {
 	for _, k := range tx.keys() {
-		since := max(tx.start, tx.reads)
+		since := max(tx.start, tx.readTS)
 		if v, locked := tx.locks[k]; locked {
 			since = v.at
-		} else if !tx.read && (tx.reads > tx.start || tx.waitsFor(k)) {
+		} else if !tx.hasRead && (tx.readTS > tx.start || tx.lockedAtCommit(k)) {
 			continue
 		}
-		for _, c := range j.history {
+		for _, c := range ck.history {
 			if c.start != tx.start && c.has(k) && c.ts > since && c.ts <= ts {
 				return fmt.Sprintf("committed at %d, although %q was written at %d, after %d", ts, k, c.ts, since)
 			}
@@ -92,13 +93,14 @@ func (j *judge) overtaken(tx *txnModel, ts ports.Timestamp) string {
 	return ""
 }
 
-// waitsFor reports whether a key is a plain write of a pessimistic transaction.
-func (tx *txnModel) waitsFor(k string) bool {
-	_, asserted := tx.claims[k]
+// lockedAtCommit reports whether k is a plain write (neither inserted nor asserted) of a pessimistic transaction.
+func (tx *txnModel) lockedAtCommit(k string) bool {
+	_, asserted := tx.assertions[k]
 	return tx.begin != nil && tx.begin.pessimistic() && !asserted && !tx.writes[k].inserted
 }
 
-// leavesRecords: a key that was inserted and deleted is only checked.
+// leavesRecords reports whether the commit writes a version. A key that was inserted and then deleted is only checked
+// for existence.
 func (tx *txnModel) leavesRecords() bool {
 	for _, w := range tx.writes {
 		if !w.inserted || !w.deleted {
@@ -108,8 +110,8 @@ func (tx *txnModel) leavesRecords() bool {
 	return false
 }
 
-// differs says how what the stores have committed differs from what was written.
-func (c *commit) differs(writes map[string]write) string {
+// diff describes how the committed writes differ from the expected writes. It returns "" if they are equal.
+func (c *commit) diff(writes map[string]write) string {
 	for k, w := range writes {
 		got, found := c.writes[k]
 		if found == (w.inserted && w.deleted) || found && (got.deleted != w.deleted || got.value != w.value) {
@@ -124,9 +126,9 @@ func (c *commit) differs(writes map[string]write) string {
 	return ""
 }
 
-// accepted judges a commit that has succeeded.
-func (j *judge) accepted(r *result, tx *txnModel, stored *commit) string {
-	j.newest = max(j.newest, r.commit.TS)
+// checkCommitted checks a successful commit.
+func (ck *checker) checkCommitted(r *result, tx *txnModel, stored *commit) string {
+	ck.newest = max(ck.newest, r.commit.TS)
 	if (r.commit.Mode == app.NothingToCommit) != (len(tx.keys()) == 0) {
 		return fmt.Sprintf("%d keys were committed as %s", len(tx.keys()), r.commit.Mode)
 	}
@@ -140,44 +142,45 @@ func (j *judge) accepted(r *result, tx *txnModel, stored *commit) string {
 	if r.commit.TS != 0 && checked {
 		return fmt.Sprintf("committed as %s without a check of the timestamp", r.commit.Mode)
 	}
-	if r.commit.TS != 0 && r.commit.TS <= tx.later {
-		return fmt.Sprintf("committed at %d, not after %d", r.commit.TS, tx.later)
+	if r.commit.TS != 0 && r.commit.TS <= tx.commitAfter {
+		return fmt.Sprintf("committed at %d, not after %d", r.commit.TS, tx.commitAfter)
 	}
 	ts := r.commit.TS - 1
-	if r.commit.TS == 0 { // nothing but checks that keys are absent
+	if r.commit.TS == 0 { // the commit only checked that keys are absent
 		ts = tx.start
 	}
-	data := j.history.at(ts)
+	data := ck.history.at(ts)
 	for k, w := range tx.writes {
 		if _, found := data[k]; found && w.inserted {
 			return fmt.Sprintf("%q was inserted, but existed", k)
 		}
 	}
-	if wrong := tx.asserted(data); wrong != "" {
+	if wrong := tx.violatedAssertion(data); wrong != "" {
 		return wrong
 	}
-	return j.overtaken(tx, r.commit.TS)
+	return ck.checkNoConflict(tx, r.commit.TS)
 }
 
-// refused judges the error of a commit: a reason in the data must be true, and others need faults or a short context.
-func (j *judge) refused(r *result, tx *txnModel) string {
-	touched := slices.ContainsFunc(tx.keys(), func(k string) bool { return j.touched(tx.number, tx.start, k) })
+// checkCommitError checks a commit's error. An error that depends on the data must agree with the model. Any other
+// error requires fault injection or a short deadline.
+func (ck *checker) checkCommitError(r *result, tx *txnModel) string {
+	touched := slices.ContainsFunc(tx.keys(), func(k string) bool { return ck.touched(tx.number, tx.start, k) })
 	switch {
-	case errors.Is(r.err, app.ErrConflict) && touched, errors.Is(r.err, app.ErrKeyExists) && j.exists(tx),
-		errors.Is(r.err, app.ErrTxnAborted) && j.faults, errors.Is(r.err, app.ErrUnavailable) && touched,
-		errors.Is(r.err, app.ErrAssertion) && (j.wrongClaim(tx) || tx.begin.has("refuse-commit")):
+	case errors.Is(r.err, app.ErrConflict) && touched, errors.Is(r.err, app.ErrKeyExists) && ck.insertedKeyExisted(tx),
+		errors.Is(r.err, app.ErrTxnAborted) && ck.faults, errors.Is(r.err, app.ErrUnavailable) && touched,
+		errors.Is(r.err, app.ErrAssertion) && (ck.assertionMayFail(tx) || tx.begin.has("refuse-commit")):
 		return ""
 	}
-	return r.failed()
+	return r.checkError()
 }
 
-// exists reports whether an inserted key has existed since the transaction began.
-func (j *judge) exists(tx *txnModel) bool {
+// insertedKeyExisted reports whether an inserted key has existed at any time since start_ts.
+func (ck *checker) insertedKeyExisted(tx *txnModel) bool {
 	for k, w := range tx.writes {
-		if _, found := j.history.at(tx.start)[k]; found && w.inserted {
+		if _, found := ck.history.at(tx.start)[k]; found && w.inserted {
 			return true
 		}
-		for _, c := range j.history {
+		for _, c := range ck.history {
 			if got, found := c.writes[k]; w.inserted && found && c.ts > tx.start && !got.deleted {
 				return true
 			}
@@ -186,39 +189,39 @@ func (j *judge) exists(tx *txnModel) bool {
 	return false
 }
 
-// update judges the last run of an update. Those before it must have been aborted, which commits finds out.
-func (j *judge) update(r *result) string {
+// checkUpdate checks the last try of an Update. Earlier tries must have been aborted, which checkHistory verifies.
+func (ck *checker) checkUpdate(r *result) string {
 	from, to := r.step.args[0], r.step.args[1]
-	j.attempts = append(j.attempts, attempt{r.txn, r.busy(), r.step.names}) // of the runs before
+	ck.attempts = append(ck.attempts, attempt{r.txn, r.locksGoneBy(), r.step.hasArg}) // covers the earlier tries
 	if len(r.pairs) == 0 {
-		if errors.Is(r.err, app.ErrUnavailable) && (j.touched(r.txn, 0, from) || j.touched(r.txn, 0, to)) {
+		if errors.Is(r.err, app.ErrUnavailable) && (ck.touched(r.txn, 0, from) || ck.touched(r.txn, 0, to)) {
 			return ""
 		}
-		return r.failed()
+		return r.checkError()
 	}
-	value := j.history.at(r.ts)[from] + r.step.args[2]
+	value := ck.history.at(r.ts)[from] + r.step.args[2]
 	if got := string(r.pairs[0].Value); got != value {
 		return fmt.Sprintf("wrote %q, not %q", got, value)
 	}
 	w := write{value: value}
 	tx := newTxnModel(r)
 	tx.writes[from], tx.writes[to] = w, w
-	return j.decided(r, tx)
+	return ck.checkCommit(r, tx)
 }
 
-// commits judges what the stores have committed: each transaction as a whole, and none that no call has committed.
-func (j *judge) commits() {
-	for _, c := range j.history {
-		if !j.committed[c.start] {
-			if !j.deletedAll(&c) {
-				j.wrong = append(j.wrong, fmt.Sprintf("the stores have committed what no call has: %+v", c))
+// checkHistory checks that every transaction in the stores is atomic and was committed by one of the calls.
+func (ck *checker) checkHistory() {
+	for _, c := range ck.history {
+		if !ck.committed[c.start] {
+			if !ck.fromDeleteRange(&c) {
+				ck.violations = append(ck.violations, fmt.Sprintf("the stores have committed what no call has: %+v", c))
 			}
-			if wrong := j.overtaken(&txnModel{start: c.start, writes: c.writes}, c.ts); wrong != "" {
-				j.wrong = append(j.wrong, wrong)
+			if wrong := ck.checkNoConflict(&txnModel{start: c.start, writes: c.writes}, c.ts); wrong != "" {
+				ck.violations = append(ck.violations, wrong)
 			}
 		}
 		if c.torn {
-			j.wrong = append(j.wrong, fmt.Sprintf("the stores have committed at several timestamps: %+v", c))
+			ck.violations = append(ck.violations, fmt.Sprintf("the stores have committed at several timestamps: %+v", c))
 		}
 	}
 }

@@ -13,96 +13,96 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestConcurrent runs transactions of every kind at the same time on a few keys, and judges what their callers were
-// told by the versions in the stores.
+// TestConcurrent runs transactions of every kind concurrently on a few keys, and checks their results against the MVCC
+// versions in the stores.
 func TestConcurrent(t *testing.T) {
 	var failed *workload
 	defer func() {
 		if failed != nil {
-			failed.reduce(&failed.callers)
+			failed.shrink(&failed.callers)
 			r := runWorkload(failed)
-			t.Logf("reduced:\n%s\nin this history:\n%s", strings.Join(r.judge(), "\n"), r)
+			t.Logf("reduced:\n%s\nin this history:\n%s", strings.Join(r.check(), "\n"), r)
 		}
 	}()
 	rapid.Check(t, func(t *rapid.T) {
 		w := rapid.Custom(drawWorkload).Draw(t, "workload")
-		if wrong := runWorkload(w).judge(); len(wrong) > 0 {
+		if wrong := runWorkload(w).check(); len(wrong) > 0 {
 			failed = w
 			t.Fatal(strings.Join(wrong, "\n"))
 		}
 	})
 }
 
-// reduce removes callers and calls without which the workload still fails. rapid leaves many, since they are drawn in
-// groups. The calls of a recipe stay, and so does the end of a transaction.
-func (w *workload) reduce(list *[]action) {
+// shrink removes the callers and calls that the failure does not need. rapid leaves many of them, because they are
+// generated in groups. It keeps the calls of a recipe, and each commit or rollback.
+func (w *workload) shrink(list *[]action) {
 	for i := len(*list) - 1; i >= 0; i-- {
 		all := *list
 		if all[i].verb == "commit" || all[i].verb == "rollback" {
 			continue
 		}
-		if *list = slices.Delete(slices.Clone(all), i, i+1); len(runWorkload(w).judge()) > 0 {
+		if *list = slices.Delete(slices.Clone(all), i, i+1); len(runWorkload(w).check()) > 0 {
 			continue
 		}
 		if *list = all; w.recipe == nil {
-			w.reduce(&all[i].body)
+			w.shrink(&all[i].body)
 		}
 	}
 }
 
-// hotKeys are all keys of a workload.
+// hotKeys are the only keys that a workload uses.
 var hotKeys = []string{"a", "b", "c", "d"}
 
-// same is the value that keys have at first, and that many writes repeat.
-const same = "same"
+// initialValue is the value of every loaded key. Many writes write it again.
+const initialValue = "same"
 
 // workload is a cluster, and callers that run concurrently.
 type workload struct {
 	setup setup
-	// present are the keys that exist at first.
+	// present lists the keys that exist at the start.
 	present []string
 	// callers are transactions ("begin") and operators ("abort").
 	callers []action
-	// recipe is what all transactions follow, nil if they make any calls.
+	// recipe is the locking recipe that all transactions follow, or nil if their calls are arbitrary.
 	recipe *recipe
 }
 
-// GoString keeps rapid from printing the callers, which the history shows.
+// GoString stops rapid from printing the callers, because the history shows them.
 func (w *workload) GoString() string { return w.setup.String() }
 
-// action is a call after a pause. Beside options its flags are:
+// action is a call that is made after a delay. Its flags are the call's options, and these:
 //
-//	must             an error ends the statement or the transaction; without it the caller goes on
-//	present, absent  so does a read that finds its key otherwise
+//	must             an error ends the statement or the transaction; without it the caller continues
+//	present, absent  a read that contradicts the flag ends it, too
 //	first, again     the call is made only in the first run of its statement, or only in later ones
 //	fail             the function of the statement returns an error
 type action struct {
 	step
-	pause time.Duration
-	// body are the calls of a transaction or a statement.
+	delay time.Duration
+	// body holds the calls of a transaction or a statement.
 	body []action
 }
 
-// event is a call that has returned, or the beginning of a statement's run ("run").
+// event is a finished call, or the start of one run of a statement (verb "run").
 type event struct {
 	step
-	// txn is the start timestamp of the transaction that the call belongs to, or asks about.
+	// txn is the start_ts of the transaction that makes the call, or whose outcome the call queries.
 	txn          ports.Timestamp
 	began, ended ports.Instant
 	err          error
-	// pairs are what the call has returned. A key without a value has [exists].
+	// pairs are the pairs that the call returned. A key that was returned without its value maps to [unknownValue].
 	pairs  map[string]string
 	commit app.Commit
-	// reads is the read timestamp that the transaction reports after the call.
-	reads ports.Timestamp
-	// before and after are the commit timestamps of the newest stored versions of the call's keys.
+	// readTS is the transaction's read timestamp after the call.
+	readTS ports.Timestamp
+	// before and after hold the commit_ts of each key's newest stored version, at the start and the end of the call.
 	before, after map[string]ports.Timestamp
 }
 
-// exists stands for a value that a call has not returned.
-const exists = "?"
+// unknownValue is the placeholder for the value of a key that exists, when the call did not return the value.
+const unknownValue = "?"
 
-// String returns the history: a line for each call, in the order in which they returned, and the stores' records.
+// String returns the history: one line per call in order of completion, followed by the stores' write records.
 func (r *run) String() string {
 	lines := []string{fmt.Sprintf("%s; present %v", r.setup, r.present)}
 	reads := map[ports.Timestamp]ports.Timestamp{}
@@ -115,11 +115,11 @@ func (r *run) String() string {
 			line += fmt.Sprintf(" → %.110v", e.err)
 		}
 		if e.commit.TS != 0 {
-			line += fmt.Sprintf(" → %s at %s", e.commit.Mode, short(e.commit.TS))
+			line += fmt.Sprintf(" → %s at %s", e.commit.Mode, formatTS(e.commit.TS))
 		}
-		if e.reads != 0 && e.reads != reads[e.txn] {
-			line += ", reads at " + short(e.reads)
-			reads[e.txn] = e.reads
+		if e.readTS != 0 && e.readTS != reads[e.txn] {
+			line += ", reads at " + formatTS(e.readTS)
+			reads[e.txn] = e.readTS
 		}
 		lines = append(lines, line)
 	}
@@ -127,7 +127,7 @@ func (r *run) String() string {
 	for _, k := range hotKeys {
 		var records []string
 		for _, w := range r.records[k] {
-			records = append(records, fmt.Sprintf("%s %s by %s", short(w.CommitTS), kinds[w.Kind], r.names[w.StartTS]))
+			records = append(records, fmt.Sprintf("%s %s by %s", formatTS(w.CommitTS), kinds[w.Kind], r.names[w.StartTS]))
 		}
 		lines = append(lines, k+": "+strings.Join(records, ", "))
 	}
@@ -137,8 +137,8 @@ func (r *run) String() string {
 // epoch is the physical time of PD when a simulated cluster starts.
 var epoch = time.Date(2026, 1, 1, 0, 0, 0, 0, time.UTC).UnixMilli()
 
-// short returns a timestamp as milliseconds since the start of the cluster and its logical part.
-func short(ts ports.Timestamp) string {
+// formatTS formats a timestamp as milliseconds since the start of the cluster, followed by its logical part.
+func formatTS(ts ports.Timestamp) string {
 	if ts == 0 {
 		return "0"
 	}

@@ -14,12 +14,12 @@ import (
 
 const (
 	ms = time.Millisecond
-	// old is an age at which a transaction with locks has a GC barrier.
-	old = 61 * time.Second
+	// barrierAge is an age at which a transaction that holds locks has a GC barrier.
+	barrierAge = 61 * time.Second
 )
 
-// pick draws one of some values, and shrinks to the first. rapid prefers small numbers, which would make long patterns
-// of calls rare; the multiplication spreads them.
+// pick draws one of values, and shrinks towards the first. rapid prefers small numbers, which would make long call
+// patterns rare, so the multiplication spreads the draws evenly.
 func pick[V any](t *rapid.T, values ...V) V {
 	n := anyNumber.Draw(t, "choice") * 0x9E3779B97F4A7C15 >> 32
 	return values[n*uint64(len(values))>>32]
@@ -27,15 +27,15 @@ func pick[V any](t *rapid.T, values ...V) V {
 
 var anyNumber = rapid.Uint64()
 
-// oneIn is true once in n times.
+// oneIn returns true with probability 1/n.
 func oneIn(t *rapid.T, n int) bool { return pick(t, append(make([]bool, n-1), true)...) }
 
-// several draws up to most lists of actions, and joins them.
-func several(t *rapid.T, most int, draw func(*rapid.T) []action) []action {
-	return slices.Concat(rapid.SliceOfN(rapid.Custom(draw), 0, most).Draw(t, "actions")...)
+// drawUpTo draws at most limit lists of actions and concatenates them.
+func drawUpTo(t *rapid.T, limit int, draw func(*rapid.T) []action) []action {
+	return slices.Concat(rapid.SliceOfN(rapid.Custom(draw), 0, limit).Draw(t, "actions")...)
 }
 
-// act returns a call without a pause. Empty flags are left out.
+// act returns an action without a delay. It omits empty flags.
 func act(verb string, args []string, flags ...string) action {
 	flags = slices.DeleteFunc(flags, func(f string) bool { return f == "" })
 	return action{step: step{verb: verb, args: args, flags: flags}}
@@ -49,7 +49,7 @@ func drawWorkload(t *rapid.T) *workload {
 	if w.setup.seed != 0 {
 		w.setup.seed = rapid.Uint64Range(1, 1<<20).Draw(t, "seed")
 		messages := sim.AllFaults &^ choose.Disturbances
-		w.setup.faults = pick(t, 0, 0, 0, changes|sim.FaultsOf(sim.FaultLostLock), messages, sim.AllFaults)
+		w.setup.faults = pick(t, 0, 0, 0, regionChanges|sim.FaultsOf(sim.FaultLostLock), messages, sim.AllFaults)
 	}
 	w.present = pick(t, hotKeys, hotKeys, hotKeys[:3], hotKeys[1:], hotKeys[2:], nil)
 	if oneIn(t, 6) {
@@ -58,19 +58,19 @@ func drawWorkload(t *rapid.T) *workload {
 	}
 	spacing, draw := pick(t, 20*ms, 5*ms, 50*ms), func(t *rapid.T) []action { return []action{w.drawCaller(t)} }
 	if w.recipe == nil && oneIn(t, 2) {
-		spacing, draw = 150*ms, drawRivals
+		spacing, draw = 150*ms, drawLostUpdate
 	}
 	callers := func(t *rapid.T) []action {
 		start := pick[time.Duration](t, 0, 1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15)
 		group := draw(t)
 		for i := range group {
-			group[i].pause += start * spacing
+			group[i].delay += start * spacing
 			group[i].at = pick(t, 0, 1)
 		}
 		return group
 	}
-	for range 4 { // a drawn slice has few elements, however many it may have
-		w.callers = append(w.callers, several(t, 8, callers)...)
+	for range 4 { // rapid draws short slices, whatever the maximum length
+		w.callers = append(w.callers, drawUpTo(t, 8, callers)...)
 	}
 	for i := range w.callers {
 		w.callers[i].who += fmt.Sprint(i + 1)
@@ -78,7 +78,7 @@ func drawWorkload(t *rapid.T) *workload {
 	return w
 }
 
-// drawCaller draws an operator or a transaction. The name of a pessimistic one begins with p.
+// drawCaller draws an operator or a transaction. The name of a pessimistic transaction begins with p.
 func (w *workload) drawCaller(t *rapid.T) action {
 	if oneIn(t, 12) {
 		return drawOperator(t, pick(t, hotKeys...))
@@ -91,18 +91,18 @@ func (w *workload) drawCaller(t *rapid.T) action {
 	p := program{key: pick(t, "a", "a", "b", "b", "c"), busy: "d", pessimistic: a.pessimistic()}
 	switch kind := pick(t, "writer", "writer", "writer", "any", "any", "any", "any", "any", "any", "pipelined"); {
 	case w.recipe != nil:
-		a.body = w.recipe.follow(t, p)
+		a.body = w.recipe.drawCalls(t, p)
 	case kind == "writer":
-		a.body = append(p.write(t), several(t, 1, p.write)...)
+		a.body = append(p.write(t), drawUpTo(t, 1, p.write)...)
 	case kind == "pipelined":
 		a.who, a.flags = "o", append(a.flags, "pipelined")
-		a.body = several(t, 6, p.pipelined)
+		a.body = drawUpTo(t, 6, p.pipelined)
 	default:
 		a.body = p.any(t)
 	}
-	a.body = append(a.body, timed(t, act(pick(t, "commit", "commit", "commit", "commit", "commit", "rollback"), nil)))
+	a.body = append(a.body, withTiming(t, act(pick(t, "commit", "commit", "commit", "commit", "commit", "rollback"), nil)))
 	if oneIn(t, 20) {
-		a.body[0].pause = old
+		a.body[0].delay = barrierAge
 	}
 	return a
 }
@@ -110,60 +110,62 @@ func (w *workload) drawCaller(t *rapid.T) action {
 func drawOperator(t *rapid.T, key string) action {
 	a := act("abort", []string{key})
 	a.who, a.wait = "operator", pick(t, 0, 0, 10*ms, 50*ms, 300*ms)
-	a.pause = pick(t, 5*ms, 15*ms, 25*ms, 30*ms, 45*ms)
+	a.delay = pick(t, 5*ms, 15*ms, 25*ms, 30*ms, 45*ms)
 	return a
 }
 
-// drawRivals draws the callers of a possible lost update: a pessimistic transaction reads a key, tries to lock it, and
-// writes it. Meanwhile others write that key, and hold a second one; an operator may abort it.
-func drawRivals(t *rapid.T) []action {
+// drawLostUpdate draws callers that could cause a lost update: a pessimistic transaction reads a key, tries to lock it,
+// and writes it. Concurrently, other transactions write that key and lock a second key, and an operator may abort the
+// first transaction.
+func drawLostUpdate(t *rapid.T) []action {
 	keys := pick(t, "ab", "ac", "bc", "bd", "cd", "ca")
 	p := program{key: keys[:1], busy: keys[1:], pessimistic: true}
-	txn := func(who string, pause time.Duration, calls ...[]action) action {
+	txn := func(who string, delay time.Duration, calls ...[]action) action {
 		a := act("begin", nil, pick(t, "", "causal"))
-		a.who, a.pause, a.body = who, pause, append(slices.Concat(calls...), act("commit", nil))
+		a.who, a.delay, a.body = who, delay, append(slices.Concat(calls...), act("commit", nil))
 		return a
 	}
-	later := func(pause time.Duration, calls []action) []action {
-		calls[0].pause = pause
+	later := func(delay time.Duration, calls []action) []action {
+		calls[0].delay = delay
 		return calls
 	}
-	attempt := func(t *rapid.T) []action { return pick(t, p.both, p.lock, p.nested, p.nested, p.write)(t) }
+	attempt := func(t *rapid.T) []action { return pick(t, p.lockBoth, p.lock, p.nested, p.nested, p.write)(t) }
 	first := later(0, pick(t, p.read, p.read, p.read, p.lock, p.nested)(t))
 	second, third := later(20*ms, attempt(t)), later(pick(t, 0, 25*ms), attempt(t))
 	callers := []action{{}, txn("o", 8*ms, p.write(t))}
-	if oneIn(t, 3) { // the first value returns, perhaps after a statement has read the other one
-		callers = append(callers, txn("o", 35*ms, []action{act(pick(t, "put", "put", "delete"), []string{p.key}, same)}))
+	if oneIn(t, 3) { // ABA: the initial value is restored, perhaps after a statement read the other one
+		callers = append(callers, txn("o", 35*ms,
+			[]action{act(pick(t, "put", "put", "delete"), []string{p.key}, initialValue)}))
 		if oneIn(t, 2) {
-			second = []action{act("get-for-update", []string{p.busy}), act("statement", nil)} // which reads later
-			second[0].pause, second[1].body, third = 20*ms, p.read(t), later(25*ms, p.lock(t))
+			second = []action{act("get-for-update", []string{p.busy}), act("statement", nil)} // which reads at a later timestamp
+			second[0].delay, second[1].body, third = 20*ms, p.read(t), later(25*ms, p.lock(t))
 		}
 	}
 	last := p
-	if oneIn(t, 5) { // what it writes only depends on the key
+	if oneIn(t, 5) { // the transaction reads the key but writes another one
 		last.key = p.busy
 	}
-	callers[0] = txn("p", 0, first, second, third, several(t, 1, attempt), last.write(t))
+	callers[0] = txn("p", 0, first, second, third, drawUpTo(t, 1, attempt), last.write(t))
 	if oneIn(t, 2) {
 		holder := txn("p", 8*ms, []action{act("lock", []string{p.busy})})
-		holder.body[1].pause = 100 * ms
+		holder.body[1].delay = 100 * ms
 		callers = append(callers, holder)
 	}
-	if oneIn(t, 4) { // the transaction may go on with another primary
+	if oneIn(t, 4) { // the aborted transaction may continue with another primary
 		callers = append(callers, drawOperator(t, p.key))
 		q := program{key: pick(t, hotKeys...), pessimistic: true}
 		callers[0] = txn("p", 0, later(0, p.nested(t)), later(20*ms, attempt(t)), later(20*ms, q.lock(t)), q.write(t))
 	} else if oneIn(t, 10) {
-		callers[0].body[0].pause = old
+		callers[0].body[0].delay = barrierAge
 	}
 	return callers
 }
 
-// timed draws the pause before a call, and whether its caller gives up early.
-func timed(t *rapid.T, a action) action {
-	a.pause = pick(t, 0, 0, 0, 1*ms, 5*ms, 20*ms, 20*ms, 60*ms)
+// withTiming draws the delay before a call, and possibly a short deadline or an early cancellation.
+func withTiming(t *rapid.T, a action) action {
+	a.delay = pick(t, 0, 0, 0, 1*ms, 5*ms, 20*ms, 20*ms, 60*ms)
 	if oneIn(t, 300) {
-		a.pause = pick(t, 4*time.Second, old) // more than the first TTL of a lock
+		a.delay = pick(t, 4*time.Second, barrierAge) // longer than a lock's initial TTL
 	}
 	switch limit := pick(t, 20*ms, 20*ms, 50*ms, 200*ms, time.Second, ms); pick(t, "", "", "", "deadline", "cancel") {
 	case "deadline":
@@ -176,7 +178,7 @@ func timed(t *rapid.T, a action) action {
 
 // program draws the calls of one transaction.
 type program struct {
-	// key is in most calls, so that they depend on each other. busy is another one, which is often locked.
+	// key occurs in most calls, so that the calls depend on each other. busy is a second key, which is often locked.
 	key, busy              string
 	pessimistic, statement bool
 }
@@ -190,7 +192,7 @@ func (p program) someKeys(t *rapid.T) []string {
 	return slices.Compact(slices.Sorted(slices.Values(keys)))
 }
 
-// any draws any calls, but mostly reads before locks, and locks before writes.
+// any draws arbitrary calls, but mostly reads before locks, and locks before writes.
 func (p program) any(t *rapid.T) []action {
 	var first, last []action
 	if oneIn(t, 2) {
@@ -199,8 +201,9 @@ func (p program) any(t *rapid.T) []action {
 	if !oneIn(t, 4) {
 		last = p.write(t)
 	}
-	return slices.Concat(first, several(t, 4, func(t *rapid.T) []action {
-		calls := pick(t, p.lock, p.lock, p.lock, p.lock, p.nested, p.nested, p.nested, p.read, p.write, p.try, p.other)(t)
+	return slices.Concat(first, drawUpTo(t, 4, func(t *rapid.T) []action {
+		calls := pick(t, p.lock, p.lock, p.lock, p.lock, p.nested, p.nested, p.nested, p.read, p.write,
+			p.undoneWrite, p.other)(t)
 		if p.statement {
 			flags := strings.Fields(pick(t, "", "", "", "first", "again", "must"))
 			for i := range calls {
@@ -213,12 +216,12 @@ func (p program) any(t *rapid.T) []action {
 
 func (p program) read(t *rapid.T) []action {
 	one := act("get", p.oneKey(t))
-	return []action{timed(t, pick(t, one, one, act("batch-get", p.someKeys(t)), act("scan", nil)))}
+	return []action{withTiming(t, pick(t, one, one, act("batch-get", p.someKeys(t)), act("scan", nil)))}
 }
 
 func (p program) write(t *rapid.T) []action {
 	verb := pick(t, "put", "put", "put", "put", "put", "put", "delete", "delete", "insert")
-	return []action{act(verb, p.oneKey(t), pick(t, "", same))}
+	return []action{act(verb, p.oneKey(t), pick(t, "", initialValue))}
 }
 
 func (p program) lock(t *rapid.T) []action {
@@ -228,42 +231,44 @@ func (p program) lock(t *rapid.T) []action {
 	if mode == "if-exists" || mode == "shared" && p.pessimistic && !p.statement {
 		a.flags = append(a.flags, mode)
 	}
-	return []action{impatient(t, a)}
+	return []action{withLockWait(t, a)}
 }
 
-// both draws a call that returns values, and is likely to fail after it has locked the key.
-func (p program) both(t *rapid.T) []action {
+// lockBoth draws a call that locks p.key and p.busy and returns values. It is likely to fail on p.busy after it has
+// locked p.key.
+func (p program) lockBoth(t *rapid.T) []action {
 	keys := []string{p.key, p.busy}
 	return []action{act(pick(t, "batch-get-for-update", "lock"), keys, "values", "no-wait", pick(t, "", "if-exists"))}
 }
 
-// impatient draws how long a call waits for locks.
-func impatient(t *rapid.T, a action) action {
+// withLockWait draws the lock wait timeout of a call.
+func withLockWait(t *rapid.T, a action) action {
 	switch pick(t, "", "", "no-wait", "no-wait", "wait") {
 	case "no-wait":
 		a.flags = append(a.flags, "no-wait")
 	case "wait":
 		a.wait = pick(t, 20*ms, 100*ms, 1500*ms)
 	}
-	return timed(t, a)
+	return withTiming(t, a)
 }
 
-// nested draws a statement where there can be one.
+// nested draws a statement if the transaction can start one, and another call otherwise.
 func (p program) nested(t *rapid.T) []action {
 	if p.statement || !p.pessimistic {
 		return p.other(t)
 	}
-	a := timed(t, act("statement", nil, pick(t, "", "fail")))
+	a := withTiming(t, act("statement", nil, pick(t, "", "fail")))
 	p.statement = true
-	a.body = append(pick(t, p.lock, p.lock, p.lock, p.read, p.read, p.try, p.any, p.any)(t), several(t, 1, p.write)...)
+	a.body = append(pick(t, p.lock, p.lock, p.lock, p.read, p.read, p.undoneWrite, p.any, p.any)(t),
+		drawUpTo(t, 1, p.write)...)
 	return []action{a}
 }
 
-// try draws a write that is locked and undone.
-func (p program) try(t *rapid.T) []action {
+// undoneWrite draws a write that is locked and then rolled back to a savepoint.
+func (p program) undoneWrite(t *rapid.T) []action {
 	k := pick(t, p.busy, pick(t, hotKeys...))
-	write, lock := act(pick(t, "insert", "insert", "put"), []string{k}), pick(t, p.lock, p.both)(t)[0]
-	if lock.verb != "get-for-update" && !lock.names(k) {
+	write, lock := act(pick(t, "insert", "insert", "put"), []string{k}), pick(t, p.lock, p.lockBoth)(t)[0]
+	if lock.verb != "get-for-update" && !lock.hasArg(k) {
 		lock.args = append(lock.args, k)
 	}
 	return []action{act("savepoint", nil), write, lock, act("undo", nil)}
@@ -271,10 +276,11 @@ func (p program) try(t *rapid.T) []action {
 
 func (p program) other(t *rapid.T) []action {
 	id := act("id", nil)
-	return []action{pick(t, id, id, act("savepoint", nil), act("undo", nil), timed(t, act("delete-range", p.oneKey(t))))}
+	return []action{pick(t, id, id, act("savepoint", nil), act("undo", nil),
+		withTiming(t, act("delete-range", p.oneKey(t))))}
 }
 
 func (p program) pipelined(t *rapid.T) []action {
-	calls := []action{timed(t, act("get", p.oneKey(t))), timed(t, act("flush", nil)), act("id", nil)}
+	calls := []action{withTiming(t, act("get", p.oneKey(t))), withTiming(t, act("flush", nil)), act("id", nil)}
 	return append(pick(t, nil, calls[:1], calls[1:2], calls[1:]), p.write(t)...)
 }

@@ -8,26 +8,26 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// judge returns a line for each promise that a run has broken.
-func (r *run) judge() []string {
+// check returns one line for each guarantee that the run violated.
+func (r *run) check() []string {
 	var wrong []string
 	for i := range r.events {
 		if e := &r.events[i]; e.verb == "begin" {
-			wrong = append(wrong, r.judgeTxn(e)...)
+			wrong = append(wrong, r.checkTxn(e)...)
 		}
 	}
-	return slices.Concat(wrong, r.judgeRecipe(), r.wrong)
+	return slices.Concat(wrong, r.checkRecipe(), r.violations)
 }
 
-// judgeTxn judges the calls of a transaction, its outcome, and what it has committed.
-func (r *run) judgeTxn(begin *event) []string {
-	o := observer{
-		knowledge: knowledge{
-			writes: map[string]intent{}, locks: map[string]heldLock{}, told: map[string]ports.Timestamp{},
-			outdated: ports.MaxTimestamp,
+// checkTxn checks a transaction's calls, its outcome and its committed writes.
+func (r *run) checkTxn(begin *event) []string {
+	o := txnChecker{
+		callerView: callerView{
+			writes: map[string]intent{}, locks: map[string]heldLock{}, seen: map[string]ports.Timestamp{},
+			staleAt: ports.MaxTimestamp,
 		},
-		history: r.history, begin: begin, reads: begin.txn, perhapsLocked: map[string]bool{}, named: map[string]bool{},
-		disturbed: r.setup.faults != 0 ||
+		history: r.history, begin: begin, readTS: begin.txn, maybeLocked: map[string]bool{}, usedKeys: map[string]bool{},
+		mayLoseLocks: r.setup.faults != 0 ||
 			slices.ContainsFunc(r.events, func(e event) bool { return e.txn == begin.txn && e.verb == "abort-txn" }),
 	}
 	committed := r.commitTS(&o)
@@ -39,30 +39,30 @@ func (r *run) judgeTxn(begin *event) []string {
 		if e.who == begin.who {
 			o.observe(e)
 		}
-		o.judgeOutcome(e, committed)
+		o.checkOutcome(e, committed)
 	}
 	if committed == 0 {
-		return o.wrong
+		return o.violations
 	}
 	if committed <= o.newest {
-		o.fail("early commit: at %s, although it has read %s", short(committed), short(o.newest))
+		o.fail("early commit: at %s, although it has read %s", formatTS(committed), formatTS(o.newest))
 	}
 	for _, k := range hotKeys {
-		o.judgeKey(k, committed)
-		r.judgeGuard(&o, k, committed)
+		o.checkKey(k, committed)
+		r.checkGuard(&o, k, committed)
 	}
-	return o.wrong
+	return o.violations
 }
 
-// commitTS returns the timestamp at which the stores have committed a transaction, 0 if they have not.
-func (r *run) commitTS(o *observer) (ts ports.Timestamp) {
+// commitTS returns the commit_ts that the stores have for a transaction, or 0 if it is not committed.
+func (r *run) commitTS(o *txnChecker) (ts ports.Timestamp) {
 	for _, k := range hotKeys {
 		for _, w := range r.records[k] {
 			if w.StartTS != o.begin.txn {
 				continue
 			}
 			if ts != 0 && ts != w.CommitTS {
-				o.fail("torn commit: at %s and at %s", short(ts), short(w.CommitTS))
+				o.fail("torn commit: at %s and at %s", formatTS(ts), formatTS(w.CommitTS))
 			}
 			ts = w.CommitTS
 		}
@@ -70,8 +70,8 @@ func (r *run) commitTS(o *observer) (ts ports.Timestamp) {
 	return ts
 }
 
-// judgeOutcome compares the outcome that a call reports with what the stores have in the end: Aborted is final.
-func (o *observer) judgeOutcome(e *event, committed ports.Timestamp) {
+// checkOutcome compares the outcome that a call reported with the final state of the stores. Aborted must be final.
+func (o *txnChecker) checkOutcome(e *event, committed ports.Timestamp) {
 	outcome, right := app.OutcomeOf(e.err), true
 	switch {
 	case e.verb == "rollback":
@@ -80,23 +80,23 @@ func (o *observer) judgeOutcome(e *event, committed ports.Timestamp) {
 	case outcome == app.Aborted:
 		right = committed == 0
 	case outcome == app.Unknown:
-		right = e.verb != "resolve-outcome" // which is called when the cluster is healthy
+		right = e.verb != "resolve-outcome" // ResolveOutcome runs on a healthy cluster
 	case committed == 0:
-		right = e.verb == "commit" && len(o.locks) == 0 && !o.changes()
+		right = e.verb == "commit" && len(o.locks) == 0 && !o.hasWrites()
 	default:
 		right = committed == e.commit.TS
 	}
 	if !right {
-		o.fail("wrong outcome: %s reports %v, and the stores' commit timestamp is %s", e.verb, outcome, short(committed))
+		o.fail("wrong outcome: %s reports %v, and the stores' commit timestamp is %s", e.verb, outcome, formatTS(committed))
 	}
 }
 
-// judgeKey judges what a committed transaction has done to a key: the stores have its write, which replaces the version
-// that it rests on, and a locked key is still what the caller was told.
-func (o *observer) judgeKey(k string, committed ports.Timestamp) {
+// checkKey checks one key of a committed transaction. The stores must have the transaction's write, and the write must
+// replace the version that it was based on. A locked key must still have the version that the caller saw.
+func (o *txnChecker) checkKey(k string, committed ports.Timestamp) {
 	w, written := o.writes[k]
 	var stored write
-	if c := o.history.of(o.begin.txn); c != nil {
+	if c := o.history.byStartTS(o.begin.txn); c != nil {
 		stored = c.writes[k]
 	}
 	checkedOnly := w.inserted && w.deleted && stored == write{}
@@ -105,21 +105,22 @@ func (o *observer) judgeKey(k string, committed ports.Timestamp) {
 	}
 	previous, value := o.history.version(k, committed-1)
 	if written && !checkedOnly && !w.blind && w.basis != previous {
-		o.fail("lost update: its write of %s rests on version %s, and replaces %s", k, short(w.basis), short(previous))
+		o.fail("lost update: its write of %s rests on version %s, and replaces %s", k, formatTS(w.basis), formatTS(previous))
 	}
 	if w.inserted && !checkedOnly && value != "" {
-		o.fail("wrong write: %s is inserted over version %s", k, short(previous))
+		o.fail("wrong write: %s is inserted over version %s", k, formatTS(previous))
 	}
 	l, locked := o.locks[k]
-	told, known := o.told[k]
-	if _, was := o.history.version(k, told); locked && known && told != previous && (!l.shared || was+value != "") {
-		o.fail("stale lock: it was told version %s of %s, and commits after %s", short(told), k, short(previous))
+	seen, known := o.seen[k]
+	if _, was := o.history.version(k, seen); locked && known && seen != previous && (!l.shared || was+value != "") {
+		o.fail("stale lock: it was told version %s of %s, and commits after %s", formatTS(seen), k, formatTS(previous))
 	}
 }
 
-// judgeGuard judges what all recipes rest on: a transaction that writes a key, or has a lock that guards, has read
-// nothing that was outdated when an earlier holder of the key committed. A shared lock only follows changes of a value.
-func (r *run) judgeGuard(o *observer, k string, committed ports.Timestamp) {
+// checkGuard checks the guarantee that all recipes rely on. If a transaction writes k or holds a guarding lock on it,
+// none of its reads was already stale when an earlier holder of k committed. For a shared lock, only earlier holders
+// that changed the value count.
+func (r *run) checkGuard(o *txnChecker, k string, committed ports.Timestamp) {
 	w, written := o.writes[k]
 	l, locked := o.locks[k]
 	_, value := o.history.version(k, committed-1)
@@ -128,16 +129,16 @@ func (r *run) judgeGuard(o *observer, k string, committed ports.Timestamp) {
 	}
 	for _, earlier := range r.records[k] {
 		changed := earlier.Kind == ports.KindPut || earlier.Kind == ports.KindDelete
-		if earlier.CommitTS < committed && earlier.CommitTS >= o.outdated && (changed || !l.shared) {
+		if earlier.CommitTS < committed && earlier.CommitTS >= o.staleAt && (changed || !l.shared) {
 			o.fail("write skew: it holds %s after %s, but has read a version that was replaced at %s",
-				k, r.names[earlier.StartTS], short(o.outdated))
+				k, r.names[earlier.StartTS], formatTS(o.staleAt))
 			return
 		}
 	}
 }
 
-// judgeRecipe checks the rule of the workload after each commit.
-func (r *run) judgeRecipe() []string {
+// checkRecipe checks the recipe's invariant after each commit.
+func (r *run) checkRecipe() []string {
 	if r.recipe == nil {
 		return nil
 	}

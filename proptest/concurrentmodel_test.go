@@ -11,98 +11,101 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// knowledge is what the caller of a transaction has done and was told. Versions are named by their commit timestamps.
-type knowledge struct {
+// callerView is the caller's view of a transaction: its writes, its locks and the versions that it has seen. A version
+// is identified by its commit_ts.
+type callerView struct {
 	writes map[string]intent
 	locks  map[string]heldLock
-	// told is the version of each key that a call has returned last.
-	told map[string]ports.Timestamp
-	// newest is the greatest timestamp of a version that was returned, or at which the transaction has read. outdated is
-	// the first one at which such a version was replaced.
-	newest, outdated ports.Timestamp
-	// pinned is the read timestamp once the transaction, or the run of its statement, has read; 0 before.
+	// seen holds, for each key, the version that a call returned most recently.
+	seen map[string]ports.Timestamp
+	// newest is the maximum of the returned versions and of the timestamps at which the transaction has read. staleAt is
+	// the earliest commit_ts at which a returned version was overwritten.
+	newest, staleAt ports.Timestamp
+	// pinned is the read timestamp, fixed by the first read of the transaction or of the statement's current run. It is 0
+	// before that read.
 	pinned ports.Timestamp
-	// mayHaveRead is also set by reads that have failed.
+	// mayHaveRead is set by every read, including a failed one.
 	mayHaveRead bool
 }
 
-func (k knowledge) clone() knowledge {
-	k.writes, k.locks, k.told = maps.Clone(k.writes), maps.Clone(k.locks), maps.Clone(k.told)
+func (k callerView) clone() callerView {
+	k.writes, k.locks, k.seen = maps.Clone(k.writes), maps.Clone(k.locks), maps.Clone(k.seen)
 	return k
 }
 
-// intent is a write with the version that it rests on, unless it is blind.
+// intent is a buffered write. basis is the version that the caller saw before writing, unless the write is blind.
 type intent struct {
 	write
 	basis ports.Timestamp
 	blind bool
 }
 
-// heldLock is a lock that a call has taken.
+// heldLock is a lock that a call has acquired.
 type heldLock struct {
 	shared bool
-	// returned: a call has returned the locked version, which the transaction reads from then on.
-	// examined: a call has returned that version or its existence.
+	// returned is set once a call has returned the locked version; the transaction reads that version from then on.
+	// examined is set once a call has returned the version or its existence.
 	returned, examined bool
-	// guards: it was taken without values or before the first read, so that it protects all reads of the transaction.
+	// guards is set if the lock protects all reads of the transaction, because it was acquired without values or before
+	// the first read.
 	guards bool
 	// newest is the commit timestamp of the key's newest version when it was locked.
 	newest ports.Timestamp
 }
 
-// observer follows the calls of one transaction, and judges what each has returned.
-type observer struct {
-	knowledge
+// txnChecker replays the calls of one transaction and checks their results.
+type txnChecker struct {
+	callerView
 	history history
 	begin   *event
-	// outer is the knowledge before the statement that runs, nil outside of statements.
-	outer *knowledge
-	saved map[string]intent
-	reads ports.Timestamp
-	// perhapsLocked are written keys that a call may have locked without saying so.
-	perhapsLocked map[string]bool
-	// named are the keys that calls have written or tried to lock.
-	named   map[string]bool
-	inserts bool
-	// disturbed: faults or an operator can have removed locks.
-	disturbed bool
-	errs      []error
-	wrong     []string
+	// outer is the caller's view before the current statement began, or nil outside a statement.
+	outer           *callerView
+	savepointWrites map[string]intent
+	readTS          ports.Timestamp
+	// maybeLocked holds written keys that a call may have locked without reporting it.
+	maybeLocked map[string]bool
+	// usedKeys holds the keys that calls have written or tried to lock.
+	usedKeys   map[string]bool
+	hasInserts bool
+	// mayLoseLocks is set if an injected fault or an operator can have removed the transaction's locks.
+	mayLoseLocks bool
+	errs         []error
+	violations   []string
 }
 
-func (o *observer) fail(format string, args ...any) {
-	o.wrong = append(o.wrong, o.begin.who+": "+fmt.Sprintf(format, args...))
+func (o *txnChecker) fail(format string, args ...any) {
+	o.violations = append(o.violations, o.begin.who+": "+fmt.Sprintf(format, args...))
 }
 
-// observe judges a call, and adds it to the knowledge.
-func (o *observer) observe(e *event) {
+// observe checks a call and updates the caller's view.
+func (o *txnChecker) observe(e *event) {
 	if e.verb == "statement" {
 		o.endStatement(e)
 	}
 	if e.err != nil {
-		repeated := o.outer != nil && slices.Contains(o.errs, e.err) // by a statement that has failed
-		if !repeated && !o.explains(e) {
+		repeated := o.outer != nil && slices.Contains(o.errs, e.err) // a failed statement returns the same error again
+		if !repeated && !o.errorAllowed(e) {
 			o.fail("unexpected error: %s: %v", e.verb, e.err)
 		}
 		o.errs = append(o.errs, e.err)
 	}
 	moves := e.verb == "run" || o.pinned == 0 && (e.verb == "statement" || e.locks() && e.err == nil)
-	if want := cmp.Or(o.pinned, o.reads); e.reads != want && !moves || e.reads < e.txn {
-		o.fail("unrepeatable read: %s moves the read timestamp from %s to %s", e.verb, short(want), short(e.reads))
+	if want := cmp.Or(o.pinned, o.readTS); e.readTS != want && !moves || e.readTS < e.txn {
+		o.fail("unrepeatable read: %s moves the read timestamp from %s to %s", e.verb, formatTS(want), formatTS(e.readTS))
 	}
-	o.reads = e.reads
+	o.readTS = e.readTS
 	for _, k := range e.args {
 		if e.locks() {
-			o.named[k] = true
+			o.usedKeys[k] = true
 		}
 	}
 	switch {
 	case e.verb == "run":
 		if o.outer == nil {
-			outer := o.knowledge
+			outer := o.callerView
 			o.outer = &outer
 		}
-		o.knowledge = o.outer.clone() // the caller forgets earlier runs
+		o.callerView = o.outer.clone() // the caller forgets earlier runs
 		o.pinned = 0
 	case e.verb == "get", e.verb == "batch-get", e.verb == "scan", e.verb == "delete-range":
 		o.read(e)
@@ -114,14 +117,14 @@ func (o *observer) observe(e *event) {
 	case e.verb == "delete":
 		o.write(e.args[0], write{deleted: true})
 	case e.verb == "savepoint":
-		o.saved = maps.Clone(o.writes)
+		o.savepointWrites = maps.Clone(o.writes)
 	case e.verb == "undo":
-		o.writes = maps.Clone(o.saved)
+		o.writes = maps.Clone(o.savepointWrites)
 	}
 }
 
-// endStatement undoes a statement that has failed. The caller still knows what its last run was told.
-func (o *observer) endStatement(e *event) {
+// endStatement rolls back a failed statement. The caller keeps the versions that it saw in the statement's last run.
+func (o *txnChecker) endStatement(e *event) {
 	if o.outer == nil {
 		return
 	}
@@ -129,15 +132,15 @@ func (o *observer) endStatement(e *event) {
 		for k, l := range o.locks {
 			if _, stays := o.outer.locks[k]; !stays {
 				o.mayHaveRead = o.mayHaveRead || l.examined
-				if l.examined && !o.perhapsLocked[k] {
-					o.pinned = cmp.Or(o.pinned, o.reads)
+				if l.examined && !o.maybeLocked[k] {
+					o.pinned = cmp.Or(o.pinned, o.readTS)
 				}
 			}
 		}
 		o.writes, o.locks = o.outer.writes, o.outer.locks
-		// A value that was read under such a lock is that of the lock's timestamp, not of the read timestamp: the lock
-		// may have been lost, and a fast commit that has waited for it can come between the two.
-		o.outdated = o.outer.outdated
+		// A value read under a released lock belongs to the lock's for_update_ts, not to the read timestamp. The lock may
+		// have been lost, and a 1PC or async commit that waited for it can commit between the two timestamps.
+		o.staleAt = o.outer.staleAt
 	}
 	if o.outer.mayHaveRead { // the transaction returns to its earlier read timestamp
 		o.pinned = o.outer.pinned
@@ -145,16 +148,16 @@ func (o *observer) endStatement(e *event) {
 	o.outer = nil
 }
 
-func (o *observer) write(k string, w write) {
+func (o *txnChecker) write(k string, w write) {
 	before, written := o.writes[k]
-	o.inserts, o.named[k] = o.inserts || w.inserted, true
+	o.hasInserts, o.usedKeys[k] = o.hasInserts || w.inserted, true
 	w.inserted = before.inserted || w.inserted && !written
-	basis, told := o.told[k]
-	o.writes[k] = intent{write: w, basis: basis, blind: !told}
+	basis, seen := o.seen[k]
+	o.writes[k] = intent{write: w, basis: basis, blind: !seen}
 }
 
-// read judges a read without a lock. A scan that fails has returned the keys up to its last pair.
-func (o *observer) read(e *event) {
+// read checks a read that takes no lock. A failed scan covers the keys up to its last returned pair.
+func (o *txnChecker) read(e *event) {
 	ranged := e.verb == "scan" || e.verb == "delete-range"
 	last := slices.Max(append(slices.Collect(maps.Keys(e.pairs)), ""))
 	for _, k := range e.keys() {
@@ -164,18 +167,18 @@ func (o *observer) read(e *event) {
 		if e.err != nil && k > last {
 			continue
 		}
-		if ranged || !written && !locked && !o.perhapsLocked[k] {
-			o.pinned, o.newest = e.reads, max(o.newest, e.reads)
+		if ranged || !written && !locked && !o.maybeLocked[k] {
+			o.pinned, o.newest = e.readTS, max(o.newest, e.readTS)
 		}
 		if locked && !written {
 			l.examined = true
 			o.locks[k] = l
 		}
-		from, to := e.reads, e.reads
+		from, to := e.readTS, e.readTS
 		if l.returned {
-			from, to = o.told[k], o.told[k]
+			from, to = o.seen[k], o.seen[k]
 		} else if locked {
-			from = min(from, l.newest) // after a rollback, a writer that has waited can commit below the read
+			from = min(from, l.newest) // after a rollback, a waiting writer can commit below the read timestamp
 		}
 		switch {
 		case e.verb == "delete-range":
@@ -185,72 +188,73 @@ func (o *observer) read(e *event) {
 				o.writes[k] = intent{write: write{deleted: true}, basis: version}
 			}
 		case written:
-			o.ownWrite(e, k)
-		case o.disturbed && (locked || o.perhapsLocked[k]):
-			o.tell(e, k, e.txn, max(to, e.after[k]))
+			o.checkOwnWrite(e, k)
+		case o.mayLoseLocks && (locked || o.maybeLocked[k]):
+			o.matchVersion(e, k, e.txn, max(to, e.after[k]))
 		default:
-			o.tell(e, k, from, to)
+			o.matchVersion(e, k, from, to)
 		}
 	}
 }
 
-func (o *observer) ownWrite(e *event, k string) {
+func (o *txnChecker) checkOwnWrite(e *event, k string) {
 	if got, want := e.pairs[k], o.writes[k].value; got != want {
 		o.fail("wrong read: %s returns %s=%q, not the transaction's own write %q", e.verb, k, got, want)
 	}
 }
 
-// tell finds the version that a call has returned among those that a key had between two timestamps. If several have
-// that value, each judge gets the one that favours the client.
-func (o *observer) tell(e *event, k string, from, to ports.Timestamp) {
+// matchVersion finds the version of k that a call returned, among the versions visible between from and to. If several
+// have the returned value, each check uses the version that is most favourable to the client.
+func (o *txnChecker) matchVersion(e *event, k string, from, to ports.Timestamp) {
 	var fitting []ports.Timestamp
 	for ts := from; ts <= max(from, to); ts = o.history.next(k, ts) {
 		version, value := o.history.version(k, ts)
-		if got := e.pairs[k]; got == value || got == exists && value != "" && !e.wantsValues() {
+		if got := e.pairs[k]; got == value || got == unknownValue && value != "" && !e.wantsValues() {
 			fitting = append(fitting, version)
 		}
 	}
 	if len(fitting) == 0 {
-		o.fail("wrong read: %s returns %s=%q, which it was not from %s to %s", e.verb, k, e.pairs[k], short(from), short(to))
+		o.fail("wrong read: %s returns %s=%q, which it was not from %s to %s", e.verb, k, e.pairs[k], formatTS(from),
+			formatTS(to))
 		return
 	}
 	o.newest = max(o.newest, fitting[0])
 	if version := fitting[len(fitting)-1]; e.wantsValues() {
-		o.told[k], o.outdated = version, min(o.outdated, o.history.next(k, version))
+		o.seen[k], o.staleAt = version, min(o.staleAt, o.history.next(k, version))
 	}
 }
 
-// lock judges a call that has locked keys.
-func (o *observer) lock(e *event) {
+// lock checks a successful lock call.
+func (o *txnChecker) lock(e *event) {
 	hidden := func(k string) bool { _, written := o.writes[k]; return written && e.verb != "lock" }
 	missed := func(k string) bool {
 		_, locked := o.locks[k]
 		return e.has("if-exists") && !locked && (e.pairs[k] == "" || hidden(k))
 	}
 	hadRead, misses := o.mayHaveRead, slices.ContainsFunc(e.args, missed)
-	if o.outer != nil { // a run that has read is repeated
+	if o.outer != nil { // a statement that has already read is run again
 		hadRead = o.outer.mayHaveRead
 	}
 	o.mayHaveRead = o.mayHaveRead || misses
 	for k := range o.writes {
-		o.perhapsLocked[k] = o.perhapsLocked[k] || e.has("shared") || e.names(k) && missed(k)
+		o.maybeLocked[k] = o.maybeLocked[k] || e.has("shared") || e.hasArg(k) && missed(k)
 	}
 	for _, k := range e.args {
 		_, written := o.writes[k]
 		switch {
 		case hidden(k):
-			o.ownWrite(e, k)
+			o.checkOwnWrite(e, k)
 		case !e.wantsValues() && !e.has("existence"):
 		case !e.pessimistic():
-			o.tell(e, k, e.txn, e.txn)
-		case o.disturbed:
-			o.tell(e, k, min(e.txn, e.before[k]), e.after[k])
+			o.matchVersion(e, k, e.txn, e.txn)
+		case o.mayLoseLocks:
+			o.matchVersion(e, k, min(e.txn, e.before[k]), e.after[k])
 		default:
-			o.tell(e, k, e.before[k], e.after[k])
+			o.matchVersion(e, k, e.before[k], e.after[k])
 		}
 		if missed(k) {
-			if !hidden(k) && !o.perhapsLocked[k] {
-				o.pinned = e.reads
+			if !hidden(k) && !o.maybeLocked[k] {
+				o.pinned = e.readTS
 			}
 			continue
 		}
@@ -265,26 +269,27 @@ func (o *observer) lock(e *event) {
 	}
 }
 
-// outwaited reports whether a commit may have prewritten one key and waited for another one as long as it does then.
-func (o *observer) outwaited(e *event) bool {
-	return len(o.named) > 1 && e.ended.Sub(e.began) >= 100*ms
+// prewriteWaitExpired reports whether a commit may have prewritten one key and then reached its wait limit on another
+// key's lock.
+func (o *txnChecker) prewriteWaitExpired(e *event) bool {
+	return len(o.usedKeys) > 1 && e.ended.Sub(e.began) >= 100*ms
 }
 
-// explains reports whether a call may fail as it has.
-func (o *observer) explains(e *event) bool {
+// errorAllowed reports whether the call may fail with the error that it returned.
+func (o *txnChecker) errorAllowed(e *event) bool {
 	is := func(codes ...error) bool {
 		return slices.ContainsFunc(codes, func(code error) bool { return errors.Is(e.err, code) })
 	}
 	switch {
 	case is(errGivenUp, app.ErrUnavailable), is(app.ErrCancelled) && e.cancel > 0:
 		return true
-	case e.verb == "statement": // which returns the errors of its calls
+	case e.verb == "statement": // a statement returns the errors of its calls
 		return documented(e.err)
 	case is(app.ErrConflict): // a pessimistic transaction that has read nothing waits for its keys
-		return !e.pessimistic() || o.mayHaveRead || e.has("if-exists") || o.inserts || o.disturbed ||
-			e.verb == "commit" && (o.begin.has("fail-on-lock") || o.outwaited(e))
+		return !e.pessimistic() || o.mayHaveRead || e.has("if-exists") || o.hasInserts || o.mayLoseLocks ||
+			e.verb == "commit" && (o.begin.has("fail-on-lock") || o.prewriteWaitExpired(e))
 	case is(app.ErrKeyExists):
-		return o.inserts || e.verb == "insert"
+		return o.hasInserts || e.verb == "insert"
 	case is(app.ErrLocked):
 		return e.has("no-wait")
 	case is(app.ErrLockTimeout):
@@ -292,25 +297,26 @@ func (o *observer) explains(e *event) bool {
 	case is(app.ErrDeadlock):
 		return e.pessimistic()
 	case is(app.ErrTxnAborted):
-		// A commit that waits a whole TTL for its primary is rolled back by a transaction that meets its other locks.
-		return o.disturbed || e.verb == "commit" && e.ended.Sub(e.began) >= 3000*ms
+		// If a commit waits a whole TTL for its primary, a transaction that meets its other locks rolls it back.
+		return o.mayLoseLocks || e.verb == "commit" && e.ended.Sub(e.began) >= 3000*ms
 	case is(app.ErrMisuse):
-		return o.misused(e)
+		return o.misuseAllowed(e)
 	}
 	return false
 }
 
-// misused reports whether a call may be refused.
-func (o *observer) misused(e *event) bool {
+// misuseAllowed reports whether the call may fail with ErrMisuse.
+func (o *txnChecker) misuseAllowed(e *event) bool {
 	if !e.has("shared") {
 		shared := slices.ContainsFunc(e.args, func(k string) bool { return o.locks[k].shared })
 		return shared || e.verb == "undo" || e.verb == "id"
 	}
-	return len(o.locks) == 0 && !o.changes() // nothing can be the primary
+	return len(o.locks) == 0 && !o.hasWrites() // no key can be the primary
 }
 
-// changes reports whether the transaction has a write. A key that is inserted and deleted again is only checked.
-func (o *observer) changes() bool {
+// hasWrites reports whether the transaction writes a version. A key that is inserted and then deleted is only checked
+// for existence.
+func (o *txnChecker) hasWrites() bool {
 	for _, w := range o.writes {
 		if !w.inserted || !w.deleted {
 			return true

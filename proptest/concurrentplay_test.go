@@ -16,42 +16,42 @@ import (
 )
 
 const (
-	// unrest is how long faults happen to a workload.
-	unrest = 2 * time.Second
-	// persistence is the deadline of calls whose callers do not give up early.
-	persistence = 10 * time.Second
-	// settling is more than clients need to clean up after faults, and than the TTL of a GC barrier.
-	settling = 6 * time.Minute
+	// workloadFaultPeriod is how long faults are injected into a workload.
+	workloadFaultPeriod = 2 * time.Second
+	// workloadTimeout is the timeout of a workload's calls that have no short deadline.
+	workloadTimeout = 10 * time.Second
+	// settleTime exceeds both the time that clients need to clean up after faults and the TTL of a GC barrier.
+	settleTime = 6 * time.Minute
 )
 
-// run is a workload on a cluster, and what became of it.
+// run is one execution of a workload on a cluster, with its results.
 type run struct {
 	*player
 	present []string
 	recipe  *recipe
 	events  []event
-	// names has the transactions by their start timestamps, ids those that have told their IDs.
+	// names maps each start_ts to the transaction's name. ids holds the transaction IDs that callers have obtained.
 	names map[ports.Timestamp]string
 	ids   []app.TxnID
-	// records are the commit records of each key in the end, those of locks among them.
+	// records holds each key's final commit records, including records of kind Lock.
 	records map[string][]mvcc.Write
-	// wrong is what only the running cluster shows: requests that no client may send, and what is left in the end.
-	wrong []string
+	// violations holds the problems that only the running cluster shows: illegal requests, and leftovers at the end.
+	violations []string
 }
 
 // runWorkload runs a workload on a new cluster.
 func runWorkload(w *workload) *run {
 	p, err := newPlayer(&w.setup, nil)
 	if err != nil {
-		panic(err) // every setup that is drawn makes a cluster
+		panic(err) // every generated setup is valid
 	}
 	defer p.w.Close()
 	r := &run{
 		player: p, present: w.present, recipe: w.recipe, names: map[ports.Timestamp]string{},
 		records: map[string][]mvcc.Write{},
 	}
-	p.w.OnViolation(func(v sim.Violation) { r.wrong = append(r.wrong, v.String()) })
-	p.w.After(p.w.Now().Add(unrest), p.w.Heal)
+	p.w.OnViolation(func(v sim.Violation) { r.violations = append(r.violations, v.String()) })
+	p.w.After(p.w.Now().Add(workloadFaultPeriod), p.w.Heal)
 	p.w.Go("workload", func(task *sim.Task) {
 		if err = r.load(); err == nil {
 			r.runCallers(task, w.callers)
@@ -68,33 +68,33 @@ func runWorkload(w *workload) *run {
 			func(w mvcc.Write) bool { return w.Kind == ports.KindRollback })
 	}
 	if err != nil {
-		r.wrong = append(r.wrong, err.Error())
+		r.violations = append(r.violations, err.Error())
 	}
 	return r
 }
 
-// load writes the keys that exist at first.
+// load writes the keys that exist at the start.
 func (r *run) load() error {
-	ctx, cancel := embed.Context(r.w, patience)
+	ctx, cancel := embed.Context(r.w, defaultTimeout)
 	defer cancel()
 	return r.dbs[0].Update(ctx, func(_ context.Context, tx *app.Txn) (err error) {
 		r.names[tx.StartTS()] = "load"
 		for _, k := range r.present {
-			err = errors.Join(err, tx.Put([]byte(k), []byte(same)))
+			err = errors.Join(err, tx.Put([]byte(k), []byte(initialValue)))
 		}
 		return err
 	})
 }
 
-// runCallers gives each caller a task, and waits for all.
+// runCallers runs each caller in its own task and waits for all of them.
 func (r *run) runCallers(parent *sim.Task, callers []action) {
 	running := len(callers)
 	for _, a := range callers {
 		r.w.Go(a.who, func(task *sim.Task) {
-			if task.Sleep(a.pause); a.verb == "abort" {
-				r.operate(task, &a)
+			if task.Sleep(a.delay); a.verb == "abort" {
+				r.runOperator(task, &a)
 			} else {
-				r.transact(task, &a)
+				r.runTxn(task, &a)
 			}
 			running--
 			parent.Unpark()
@@ -105,34 +105,34 @@ func (r *run) runCallers(parent *sim.Task, callers []action) {
 	}
 }
 
-// finish notes what the callers have left, asks for outcomes, and closes the clients.
+// finish records leftovers, resolves the transactions' outcomes and closes the clients.
 func (r *run) finish(task *sim.Task) error {
 	r.w.Heal()
-	ctx, cancel := embed.Context(r.w, settling+patience)
+	ctx, cancel := embed.Context(r.w, settleTime+defaultTimeout)
 	defer cancel()
-	for _, db := range r.dbs { // starts the one operation that lasts as long as its client: that of the GC barrier
+	for _, db := range r.dbs { // start the GC barrier operation, the only one that lives as long as its client
 		if err := db.Update(ctx, func(context.Context, *app.Txn) error { return nil }, app.HoldGC()); err != nil {
 			return err
 		}
 	}
-	task.Sleep(settling)
+	task.Sleep(settleTime)
 	state, err := r.dbs[0].Admin().GCState(ctx)
 	if err != nil {
 		return err
 	}
-	r.wrong = append(r.wrong, r.leftovers(state.Barriers)...)
+	r.violations = append(r.violations, r.leftovers(state.Barriers)...)
 	for _, id := range r.ids {
-		r.inquire("resolve-outcome", id, r.dbs[1].ResolveOutcome)
+		r.queryOutcome("resolve-outcome", id, r.dbs[1].ResolveOutcome)
 	}
 	_, err = r.dbs[0].Admin().ResolveLocks(ctx, app.KeyRange{}, r.w.Allocated())
 	if n := len(r.w.Locks()); n > 0 {
-		r.wrong = append(r.wrong, fmt.Sprintf("%d locks are left after ResolveLocks", n))
+		r.violations = append(r.violations, fmt.Sprintf("%d locks are left after ResolveLocks", n))
 	}
 	return errors.Join(err, r.closeClients())
 }
 
-// leftovers lists operations, GC barriers and locks. After faults locks may be left to expire, and so may those of a
-// pipelined transaction whose outcome is unknown.
+// leftovers lists the remaining operations, GC barriers and locks. Locks may be left to expire after faults, or if a
+// pipelined transaction's outcome is unknown.
 func (r *run) leftovers(barriers []app.Barrier) (left []string) {
 	for i, db := range r.dbs {
 		if n := db.Usage().Operations - 1; n > 0 {
@@ -159,9 +159,9 @@ func (r *run) leftovers(barriers []app.Barrier) (left []string) {
 	return left
 }
 
-// operate aborts the transactions that have a lock on a key, at once or after a while.
-func (r *run) operate(task *sim.Task, a *action) {
-	ctx, cancel := embed.Context(r.w, persistence)
+// runOperator aborts the transactions that hold a lock on a key, immediately or after a delay.
+func (r *run) runOperator(task *sim.Task, a *action) {
+	ctx, cancel := embed.Context(r.w, workloadTimeout)
 	defer cancel()
 	var ids []app.TxnID
 	db := r.dbs[a.at]
@@ -178,13 +178,13 @@ func (r *run) operate(task *sim.Task, a *action) {
 	}
 	task.Sleep(a.wait)
 	for _, id := range ids {
-		r.inquire("abort-txn", id, db.AbortTxn)
+		r.queryOutcome("abort-txn", id, db.AbortTxn)
 	}
 }
 
-// inquire makes a call that returns the outcome of a transaction.
-func (r *run) inquire(verb string, id app.TxnID, ask func(context.Context, app.TxnID) (app.Commit, error)) {
-	ctx, cancel := embed.Context(r.w, patience)
+// queryOutcome makes and records a call that returns a transaction's outcome.
+func (r *run) queryOutcome(verb string, id app.TxnID, ask func(context.Context, app.TxnID) (app.Commit, error)) {
+	ctx, cancel := embed.Context(r.w, defaultTimeout)
 	defer cancel()
 	e := event{txn: id.StartTS, began: r.w.Now()}
 	e.step = step{who: "operator", verb: verb, args: []string{r.names[id.StartTS], string(id.Primary)}}
@@ -224,7 +224,7 @@ func (e *event) keys() []string {
 	return e.args
 }
 
-// scribble overwrites memory, as the program may that owns it.
+// scribble overwrites buffers, as the application that owns them may do.
 func scribble(owned ...[]byte) {
 	for _, b := range owned {
 		for i := range b {
@@ -234,7 +234,7 @@ func scribble(owned ...[]byte) {
 	clear(owned)
 }
 
-// take returns a copy of what a call has returned, and overwrites the original.
+// take copies a buffer that a call returned, and overwrites the original.
 func take(b []byte) string {
 	defer scribble(b)
 	return string(b)
@@ -247,47 +247,48 @@ type caller struct {
 	name      string
 	tx        *app.Txn
 	savepoint *app.Savepoint
-	reads     ports.Timestamp
+	readTS    ports.Timestamp
 }
 
-// errGivenUp ends a statement or a transaction by the caller's decision.
+// errGivenUp is the error with which the caller itself abandons a statement or a transaction.
 var errGivenUp = errors.New("given up")
 
-// transact runs a transaction to its end.
-func (r *run) transact(task *sim.Task, a *action) {
-	opts := flagged(&a.step, map[string]app.TxnOption{
+// runTxn runs a transaction until it commits or rolls back.
+func (r *run) runTxn(task *sim.Task, a *action) {
+	opts := optionsFromFlags(&a.step, map[string]app.TxnOption{
 		"causal": app.CausalConsistency(), "two-phase": app.TwoPhaseOnly(), "fail-on-lock": app.FailOnLock(),
 		"defer-uniqueness": app.DeferUniqueness(), "hold-gc": app.HoldGC(), "pipelined": app.Pipelined(),
 	})
 	if a.pessimistic() {
 		opts = append(opts, app.Pessimistic())
 	}
-	ctx, cancel := embed.Context(r.w, time.Hour) // a pipelined transaction ends with it
+	ctx, cancel := embed.Context(r.w, time.Hour) // a pipelined transaction ends when this context ends
 	defer cancel()
 	began := r.w.Now()
 	tx, err := r.dbs[a.at].Begin(ctx, append(opts, app.BufferSize(16))...)
 	if err != nil {
-		r.wrong = append(r.wrong, fmt.Sprintf("%s cannot begin: %v", a.who, err))
+		r.violations = append(r.violations, fmt.Sprintf("%s cannot begin: %v", a.who, err))
 		return
 	}
 	r.names[tx.StartTS()] = a.who
-	r.record(&event{step: a.step, txn: tx.StartTS(), began: began, reads: tx.StartTS()})
-	c := caller{run: r, task: task, name: a.who, tx: tx, reads: tx.StartTS()}
+	r.record(&event{step: a.step, txn: tx.StartTS(), began: began, readTS: tx.StartTS()})
+	c := caller{run: r, task: task, name: a.who, tx: tx, readTS: tx.StartTS()}
 	if c.perform(a.body, "") != nil {
 		_ = c.perform([]action{act("rollback", nil)}, "")
 	}
 }
 
-// perform makes calls, except those with the flag skip, until one of them ends the statement or the transaction.
+// perform makes the calls in order, omitting those that have the flag skip. It stops at the first call that ends the
+// statement or the transaction.
 func (c *caller) perform(calls []action, skip string) error {
 	for _, a := range calls {
 		if a.has(skip) {
 			continue
 		}
-		c.task.Sleep(a.pause)
+		c.task.Sleep(a.delay)
 		e := event{step: a.step, began: c.w.Now()}
 		e.before = c.newest(&e)
-		limits := step{within: cmp.Or(a.within, persistence), cancel: a.cancel}
+		limits := step{within: cmp.Or(a.within, workloadTimeout), cancel: a.cancel}
 		ctx, cancel := c.context(&limits)
 		e.err = c.call(ctx, &a, &e)
 		cancel()
@@ -305,12 +306,12 @@ func (c *caller) perform(calls []action, skip string) error {
 	return nil
 }
 
-// report records an event with the read timestamp, which a Lock of no keys returns.
+// report records an event together with the read timestamp, which it gets from a Lock call without keys.
 func (c *caller) report(e *event) {
 	if none, err := c.tx.Lock(context.Background(), nil); err == nil {
-		c.reads = none.TS
+		c.readTS = none.TS
 	}
-	e.who, e.txn, e.reads = c.name, c.tx.StartTS(), c.reads
+	e.who, e.txn, e.readTS = c.name, c.tx.StartTS(), c.readTS
 	c.record(e)
 }
 
@@ -319,14 +320,14 @@ func (c *caller) remember(id app.TxnID) {
 	c.ids = append(c.ids, id)
 }
 
-// call makes one call, and overwrites all that it has passed and received.
+// call makes one call, and then overwrites all buffers that it passed and received.
 func (c *caller) call(ctx context.Context, a *action, e *event) (err error) {
 	keys := bytesOf(a.args)
 	defer scribble(keys...)
 	switch a.verb {
 	case "put", "insert":
-		value := []byte(same)
-		if !a.has(same) {
+		value := []byte(initialValue)
+		if !a.has(initialValue) {
 			value = fmt.Appendf(nil, "v%d", len(c.events))
 		}
 		defer scribble(value)
@@ -381,11 +382,11 @@ func (c *caller) statement(ctx context.Context, a *action) error {
 	})
 }
 
-// fetch makes a call that reads or locks keys. An absent key is no error.
+// fetch makes a call that reads or locks keys. An absent key is not an error.
 func (c *caller) fetch(ctx context.Context, keys [][]byte, e *event) (err error) {
 	var pairs app.Pairs
 	var value []byte
-	note := func(kv app.KV) { e.pairs[take(kv.Key)] = cmp.Or(take(kv.Value), exists) }
+	note := func(kv app.KV) { e.pairs[take(kv.Key)] = cmp.Or(take(kv.Value), unknownValue) }
 	e.pairs = map[string]string{}
 	switch e.verb {
 	case "get":

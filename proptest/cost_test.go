@@ -8,45 +8,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// costs compares what calls say that they have cost with the requests that were sent for them and for the calls inside
-// them. It is a hook of every client.
-type costs struct{ wrong []string }
+// costChecker is a hook on every client. It compares the cost that a call reports with the number of requests sent for
+// the call and for its nested calls.
+type costChecker struct{ violations []string }
 
-// watched is a call that has not returned.
-type watched struct {
-	outer    *watched
+// activeCall counts the requests of a call that has not returned.
+type activeCall struct {
+	outer    *activeCall
 	requests int
 }
 
-type watchedKey struct{}
+type activeCallKey struct{}
 
-func watchedOf(ctx context.Context) *watched {
-	w, _ := ctx.Value(watchedKey{}).(*watched)
+func activeCallOf(ctx context.Context) *activeCall {
+	w, _ := ctx.Value(activeCallKey{}).(*activeCall)
 	return w
 }
 
 // OnCallStart implements [app.CallHook].
-func (*costs) OnCallStart(ctx context.Context, _ app.CallStart) context.Context {
-	return context.WithValue(ctx, watchedKey{}, &watched{outer: watchedOf(ctx)})
+func (*costChecker) OnCallStart(ctx context.Context, _ app.CallStart) context.Context {
+	return context.WithValue(ctx, activeCallKey{}, &activeCall{outer: activeCallOf(ctx)})
 }
 
 // OnCallEnd implements [app.CallHook].
-func (c *costs) OnCallEnd(ctx context.Context, e app.CallEnd) {
-	if sent := watchedOf(ctx).requests; e.Cost.Requests != sent {
-		c.wrong = append(c.wrong, fmt.Sprintf("%s has cost %d requests, not %d", e.Op, sent, e.Cost.Requests))
+func (c *costChecker) OnCallEnd(ctx context.Context, e app.CallEnd) {
+	if sent := activeCallOf(ctx).requests; e.Cost.Requests != sent {
+		c.violations = append(c.violations, fmt.Sprintf("%s has cost %d requests, not %d", e.Op, sent, e.Cost.Requests))
 	}
 }
 
 // OnRequestStart implements [app.RequestHook].
-func (*costs) OnRequestStart(ctx context.Context, r ports.RequestStart) context.Context {
+func (*costChecker) OnRequestStart(ctx context.Context, r ports.RequestStart) context.Context {
 	if r.Cleanup {
-		return nil // an outer call may still run, as one that begins its next transaction
+		return nil // not counted: an outer call may still be running its next transaction
 	}
-	for w := watchedOf(ctx); w != nil; w = w.outer {
+	for w := activeCallOf(ctx); w != nil; w = w.outer {
 		w.requests++
 	}
 	return nil
 }
 
 // OnRequestEnd implements [app.RequestHook].
-func (*costs) OnRequestEnd(context.Context, ports.RequestEnd) {}
+func (*costChecker) OnRequestEnd(context.Context, ports.RequestEnd) {}

@@ -9,30 +9,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// deleteAll judges [app.Client.DeleteRange]. Keys that are written while it runs may stay, and when it fails, those of
-// the rest that it reports.
-func (j *judge) deleteAll(r *result) string {
-	const others = -1 // its transactions are not those of any other call, whose number may be 0
-	defer func() { j.attempts = append(j.attempts, attempt{txn: others, until: r.busy(), has: r.step.covers}) }()
+// checkDeleteRange checks [app.Client.DeleteRange]. Keys that are written concurrently may remain. If the call fails,
+// keys in the ranges that it reports as Rest may remain, too.
+func (ck *checker) checkDeleteRange(r *result) string {
+	const others = -1 // differs from the transaction number of every other call, which may be 0
+	defer func() {
+		ck.attempts = append(ck.attempts, attempt{txn: others, until: r.locksGoneBy(), has: r.step.covers})
+	}()
 	if r.err != nil {
-		touched := slices.ContainsFunc(keysOf(j.player), func(k string) bool {
-			return r.step.covers(k) && j.touched(0, 0, k)
+		touched := slices.ContainsFunc(keysOf(ck.player), func(k string) bool {
+			return r.step.covers(k) && ck.touched(0, 0, k)
 		})
-		if r.step.misused() && errors.Is(r.err, app.ErrMisuse) || touched && errors.Is(r.err, app.ErrUnavailable) {
-			return j.reported(r)
+		if r.step.invertedRange() && errors.Is(r.err, app.ErrMisuse) || touched && errors.Is(r.err, app.ErrUnavailable) {
+			return ck.checkRangeReport(r)
 		}
-		if wrong := r.failed(); wrong != "" {
+		if wrong := r.checkError(); wrong != "" {
 			return wrong
 		}
 	}
-	return j.reported(r)
+	return ck.checkRangeReport(r)
 }
 
-// reported compares the report of a deletion with what the stores have.
-func (j *judge) reported(r *result) string {
+// checkRangeReport compares the report of a DeleteRange with the data in the stores.
+func (ck *checker) checkRangeReport(r *result) string {
 	report, deleted := &r.report, 0
-	for i := range j.history {
-		if c := &j.history[i]; j.deletedBy(r, c) {
+	for i := range ck.history {
+		if c := &ck.history[i]; ck.deletedBy(r, c) {
 			deleted += len(c.writes)
 		}
 	}
@@ -44,24 +46,24 @@ func (j *judge) reported(r *result) string {
 	case deleted > 0 && app.OutcomeOf(r.err) == app.Aborted:
 		return fmt.Sprintf("%d keys were deleted, although the outcome is aborted: %v", deleted, r.err)
 	}
-	for k := range j.history.at(r.after + 1) {
+	for k := range ck.history.at(r.after + 1) {
 		left := slices.ContainsFunc(report.Rest, func(rest ports.KeyRange) bool { return rest.Contains([]byte(k)) })
-		if r.step.covers(k) && !left && j.history.last(k, r.after+1).ts <= r.before+1 {
+		if r.step.covers(k) && !left && ck.history.last(k, r.after+1).ts <= r.before+1 {
 			return fmt.Sprintf("%q is still there", k)
 		}
 	}
 	return ""
 }
 
-// deletedAll reports whether a commit can be one of [app.Client.DeleteRange].
-func (j *judge) deletedAll(c *commit) bool {
-	return slices.ContainsFunc(j.results, func(r result) bool { return j.deletedBy(&r, c) })
+// fromDeleteRange reports whether any [app.Client.DeleteRange] call can have made commit c.
+func (ck *checker) fromDeleteRange(c *commit) bool {
+	return slices.ContainsFunc(ck.results, func(r result) bool { return ck.deletedBy(&r, c) })
 }
 
-// deletedBy reports whether a commit can be one of a call.
-func (j *judge) deletedBy(r *result, c *commit) bool {
+// deletedBy reports whether r is a DeleteRange call that can have made commit c.
+func (ck *checker) deletedBy(r *result, c *commit) bool {
 	if r.step.who != "all" || r.step.verb != "delete-range" || c.start <= r.before || c.start > r.after ||
-		slices.Contains(j.begun, c.start) {
+		slices.Contains(ck.begun, c.start) {
 		return false
 	}
 	for k, w := range c.writes {

@@ -10,18 +10,18 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// changes are the faults that only change in which regions and on which stores keys are.
-var changes = sim.FaultsOf(sim.FaultSplit, sim.FaultMerge, sim.FaultTransfer, sim.FaultMovePeer)
+// regionChanges are the faults that only change region boundaries, leaders and peers.
+var regionChanges = sim.FaultsOf(sim.FaultSplit, sim.FaultMerge, sim.FaultTransfer, sim.FaultMovePeer)
 
-// keys have common beginnings, the least and the greatest bytes, and lengths around that of the groups in which TiKV
-// encodes keys.
+// keys generates keys with common prefixes, the bytes 0x00 and 0xff, and lengths around the 8-byte group size of TiKV's
+// memcomparable encoding.
 var keys = rapid.SampledFrom([]string{
 	"a", "b", "\x00", "\xff", "a\x00", "a\xff", "\x00\x00", "\xff\xff", "abcdefgh", "abcdefgh\x00", "abcdefg\xff",
 	"\x00\x00\x00\x00\x00\x00\x00\x00", "\xff\xff\xff\xff\xff\xff\xff\xff", "\xff\xff\xff\xff\xff\xff\xff\xff\xff",
 })
 
-// setup draws a cluster, with one of three sets of faults: none, those that change regions, or any.
-func (d *drawing) setup(t *rapid.T, keys *rapid.Generator[string]) setup {
+// setup draws a cluster with no faults, region changes only, a random subset of d.faults, or all of d.faults.
+func (d *scriptGenerator) setup(t *rapid.T, keys *rapid.Generator[string]) setup {
 	s := setup{
 		fast: rapid.Bool().Draw(t, "fast"), splits: rapid.SliceOfNDistinct(keys, 0, 2, rapid.ID).Draw(t, "splits"),
 		page: rapid.IntRange(0, 4).Draw(t, "page"), batch: rapid.IntRange(0, 4).Draw(t, "batch"),
@@ -32,7 +32,7 @@ func (d *drawing) setup(t *rapid.T, keys *rapid.Generator[string]) setup {
 	case 0:
 		return s
 	case 1:
-		s.faults = changes
+		s.faults = regionChanges
 	case 2:
 		s.faults = sim.FaultSet(rapid.Uint64Range(1, uint64(sim.AllFaults)).Draw(t, "some")) & d.faults
 	case 3:
@@ -42,10 +42,10 @@ func (d *drawing) setup(t *rapid.T, keys *rapid.Generator[string]) setup {
 	return s
 }
 
-// call is a kind of call, with the letters of its operands: see [step.draw].
-type call struct{ who, verb, takes string }
+// call is a kind of call. Each letter of operands selects an operand or an option; see [step.draw].
+type call struct{ who, verb, operands string }
 
-// calls are those on transactional keys. Calls that stand here more than once are drawn more often.
+// calls lists the calls on transactional keys. A call that is listed more than once is drawn more often.
 var calls = []call{
 	{"txn", "put", "kv"}, {"txn", "put", "kv"}, {"txn", "put", "kv"}, {"txn", "insert", "kv"}, {"txn", "delete", "k"},
 	{"txn", "assert-exists", "k"}, {"txn", "assert-absent", "k"},
@@ -62,30 +62,30 @@ var calls = []call{
 	{"cluster", "transfer", "kn"}, {"cluster", "wait", "d"},
 }
 
-// lockCalls are those that lock keys.
+// lockCalls lists the calls that lock keys.
 var lockCalls = []call{
 	{"txn", "lock", "blp"}, {"txn", "lock", "blp"}, {"txn", "get-for-update", "klp"}, {"txn", "get-for-update", "klp"},
 	{"txn", "batch-get-for-update", "blp"},
 }
 
-// drawing is what a property draws scripts from.
-type drawing struct {
+// scriptGenerator generates the scripts of one property.
+type scriptGenerator struct {
 	calls []call
 	// txns are the names of transactions.
 	txns   []string
 	faults sim.FaultSet
-	// raw: the calls are on raw keys.
+	// raw is set if the calls use raw keys.
 	raw bool
 }
 
-// step draws one of some calls on some keys.
-func (d *drawing) step(t *rapid.T, calls []call, keys *rapid.Generator[string]) step {
+// step draws one of calls, with operands from keys.
+func (d *scriptGenerator) step(t *rapid.T, calls []call, keys *rapid.Generator[string]) step {
 	c := rapid.SampledFrom(calls).Draw(t, "call")
 	s := step{who: c.who, verb: c.verb}
 	if s.who == "txn" {
 		s.who = rapid.SampledFrom(d.txns).Draw(t, "txn")
 	}
-	for _, letter := range c.takes {
+	for _, letter := range c.operands {
 		s.draw(t, letter, keys)
 	}
 	return s
@@ -97,7 +97,7 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 	switch letter {
 	case 'k':
 		s.args = append(s.args, keys.Draw(t, "key"))
-	case 'v': // drawScript makes it unique
+	case 'v': // scriptGenerator.script makes the value unique
 		s.args = append(s.args, "value")
 	case 'b':
 		s.args = rapid.SliceOfN(keys, 0, 5).Draw(t, "batch")
@@ -109,9 +109,9 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 		}
 	case 't':
 		if rapid.IntRange(0, 3).Draw(t, "mortal") == 3 {
-			s.life = time.Duration(rapid.IntRange(1, 9000).Draw(t, "life")) * time.Millisecond
+			s.ttl = time.Duration(rapid.IntRange(1, 9000).Draw(t, "life")) * time.Millisecond
 		}
-	case 'o': // compare puts what the key may hold in its place
+	case 'o': // fillExpectedValues replaces it with the key's likely value
 		s.args = append(s.args, "old")
 	case 'r':
 		bounds := rapid.OneOf(keys, keys, rapid.Just(""))
@@ -148,9 +148,9 @@ func (s *step) draw(t *rapid.T, letter rune, keys *rapid.Generator[string]) {
 	case 'd':
 		s.within = time.Duration(rapid.IntRange(1, 6000).Draw(t, "wait")) * time.Millisecond
 	case 'u':
-		s.within = rapid.SampledFrom([]time.Duration{time.Second, 5 * time.Second, lasting}).Draw(t, "outage")
+		s.within = rapid.SampledFrom([]time.Duration{time.Second, 5 * time.Second, maxOutage}).Draw(t, "outage")
 	case 'p':
-		// One call of four has a short context, within which it may succeed or not.
+		// One call in four has a short deadline or is cancelled early, so it may succeed or fail.
 		short := 100 * time.Microsecond << rapid.IntRange(0, 12).Draw(t, "short")
 		switch rapid.IntRange(0, 7).Draw(t, "context") {
 		case 6:
@@ -186,18 +186,18 @@ func (s *step) drawFlag(t *rapid.T, names ...string) {
 	}
 }
 
-// script draws a cluster and calls. Values are unique, apart from the empty one of raw keys.
-func (d *drawing) script(t *rapid.T) *script {
-	// Few keys, so that calls meet what others have written.
+// script draws a cluster and calls. All values are unique, except the empty value of raw keys.
+func (d *scriptGenerator) script(t *rapid.T) *script {
+	// Use few keys, so that calls often read keys that other calls wrote.
 	some := rapid.SampledFrom(rapid.SliceOfNDistinct(keys, 2, 5, rapid.ID).Draw(t, "keys"))
 	s := &script{setup: d.setup(t, some)}
-	s.setup.raw, s.setup.space = d.raw, rapid.Bool().Draw(t, "keyspace")
+	s.setup.raw, s.setup.inKeyspace = d.raw, rapid.Bool().Draw(t, "keyspace")
 	calls := d.calls
 	if rapid.IntRange(0, 3).Draw(t, "outages") == 3 {
 		calls = slices.Concat(calls, outages)
 	}
 	step := rapid.Custom(func(t *rapid.T) step { return d.step(t, calls, some) })
-	// A drawn slice has few elements, however many it may have.
+	// rapid draws short slices, whatever the maximum length.
 	for range 6 {
 		s.steps = append(s.steps, rapid.SliceOfN(step, 0, 10).Draw(t, "steps")...)
 	}
@@ -206,14 +206,14 @@ func (d *drawing) script(t *rapid.T) *script {
 		if n := len(args); n > 0 && args[n-1] == "value" {
 			args[n-1] = fmt.Sprintf("v%d", i+1)
 			if d.raw && i%7 == 6 && s.steps[i].verb != "batch-put" {
-				args[n-1] = "" // the empty value is another thing than none
+				args[n-1] = "" // an empty value is different from an absent key
 			}
 		}
 		s.steps[i].args = args
-		if s.setup.space { // where raw keys have no families
+		if s.setup.inKeyspace { // a keyspace has no column families
 			s.steps[i].flags = slices.DeleteFunc(s.steps[i].flags, func(f string) bool { return f == "lock-family" })
 		}
 	}
-	s.compare()
+	s.fillExpectedValues()
 	return s
 }

@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// write is what a transaction does to a key.
+// write is a transaction's mutation of one key.
 type write struct {
 	value string
-	// deleted: the key is removed. inserted: it must have been absent before the transaction.
+	// deleted is set if the key is removed. inserted is set if the key must be absent before the transaction.
 	deleted, inserted bool
 }
 
@@ -20,18 +20,18 @@ type write struct {
 type commit struct {
 	start, ts ports.Timestamp
 	writes    map[string]write
-	// torn: not all keys were committed at the same timestamp.
+	// torn is set if the keys do not all have the same commit_ts.
 	torn bool
 }
 
-// history is a map with versions: all committed transactions in the order of their commits.
+// history is a multi-version map: all committed transactions, ordered by commit_ts.
 type history []commit
 
 // historyOf reads the history of some keys from the stores.
 func historyOf(p *player, keys []string) history {
 	byStart := map[ports.Timestamp]*commit{}
 	for _, k := range keys {
-		for _, v := range p.w.Versions(p.setup.stored(k)) {
+		for _, v := range p.w.Versions(p.setup.storedKey(k)) {
 			c := byStart[v.StartTS]
 			if c == nil {
 				c = &commit{start: v.StartTS, ts: v.CommitTS, writes: map[string]write{}}
@@ -51,7 +51,7 @@ func historyOf(p *player, keys []string) history {
 	return h
 }
 
-// keysOf returns each key that a script names, or that its loops can have written.
+// keysOf returns every key that a script uses as an operand, or that its scan loops can have written.
 func keysOf(p *player) []string {
 	keys := map[string]bool{}
 	for _, r := range p.results {
@@ -66,7 +66,7 @@ func keysOf(p *player) []string {
 	return slices.Sorted(maps.Keys(keys))
 }
 
-// at returns the data as they are at a timestamp.
+// at returns the data visible at ts.
 func (h history) at(ts ports.Timestamp) map[string]string {
 	data := map[string]string{}
 	for _, c := range h {
@@ -77,7 +77,7 @@ func (h history) at(ts ports.Timestamp) map[string]string {
 	return data
 }
 
-// last returns the last commit of a key up to a timestamp, nil if there is none.
+// last returns the last commit of k at or before ts, or nil if there is none.
 func (h history) last(k string, ts ports.Timestamp) *commit {
 	for i := len(h) - 1; i >= 0; i-- {
 		if h[i].ts <= ts && h[i].has(k) {
@@ -87,8 +87,8 @@ func (h history) last(k string, ts ports.Timestamp) *commit {
 	return nil
 }
 
-// version returns the commit timestamp and the value that a key has at a timestamp: 0 if it was never written, and no
-// value if it is absent.
+// version returns the commit_ts and the value of k's version at ts. The commit_ts is 0 if k has not been written, and
+// the value is empty if k is absent.
 func (h history) version(k string, ts ports.Timestamp) (ports.Timestamp, string) {
 	if c := h.last(k, ts); c != nil {
 		return c.ts, c.writes[k].value
@@ -96,7 +96,7 @@ func (h history) version(k string, ts ports.Timestamp) (ports.Timestamp, string)
 	return 0, ""
 }
 
-// next returns the commit timestamp of the first version of a key after a timestamp, the greatest one if there is none.
+// next returns the commit_ts of the first version of k after ts, or ports.MaxTimestamp if there is none.
 func (h history) next(k string, ts ports.Timestamp) ports.Timestamp {
 	for _, c := range h {
 		if c.ts > ts && c.has(k) {
@@ -116,8 +116,8 @@ func apply(data map[string]string, writes map[string]write) {
 	}
 }
 
-// of returns the commit of the transaction that began at a timestamp, nil if there is none.
-func (h history) of(start ports.Timestamp) *commit {
+// byStartTS returns the commit of the transaction with the given start_ts, or nil if there is none.
+func (h history) byStartTS(start ports.Timestamp) *commit {
 	for i := range h {
 		if h[i].start == start {
 			return &h[i]

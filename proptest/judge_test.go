@@ -13,54 +13,54 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// judge compares what the calls of a script have returned with a model: the history of what was committed, and what
-// each open transaction has written.
-type judge struct {
+// checker compares the results of a script's calls with a model: the history of committed transactions, and the writes
+// of each open transaction.
+type checker struct {
 	*player
-	faults bool
-	txns   map[int]*txnModel
-	wrong  []string
-	// newest is the greatest commit timestamp that a call has returned.
+	faults     bool
+	txns       map[int]*txnModel
+	violations []string
+	// newest is the maximum commit_ts that a call has returned.
 	newest ports.Timestamp
-	// attempts are the calls that may have locked or written keys, committed the transactions whose commits were
-	// judged.
+	// attempts lists the calls that may have locked or written keys. committed holds the start_ts of each committed
+	// transaction that has been checked.
 	attempts  []attempt
 	committed map[ports.Timestamp]bool
-	// late are the committed transactions whose commits have failed: they may have taken effect at any later time.
+	// late marks the transactions that committed although Commit failed. They may have taken effect at any later time.
 	late map[ports.Timestamp]bool
-	// chosen are the timestamps at which a transaction was to begin and has.
-	chosen map[ports.Timestamp]bool
+	// usedStartTS holds the timestamps at which a transaction has begun with StartAt.
+	usedStartTS map[ports.Timestamp]bool
 }
 
-// judgeAll returns a line for each call that has returned something wrong.
-func judgeAll(s *script, p *player) []string {
+// checkResults returns one line for each call that returned a wrong result.
+func checkResults(s *script, p *player) []string {
 	waits := !s.setup.raw && slices.ContainsFunc(s.steps, func(s step) bool { return s.pessimistic() })
-	if len(p.costs.wrong) > 0 && !waits { // for minutes, with thousands of requests of which some end with the call
-		return p.costs.wrong
+	if len(p.costs.violations) > 0 && !waits { // lock waits send thousands of requests, and some end with the call
+		return p.costs.violations
 	}
 	if s.setup.raw {
-		return judgeRaw(s, p)
+		return checkRawResults(s, p)
 	}
-	j := &judge{
+	ck := &checker{
 		player: p, faults: s.faulty(), txns: map[int]*txnModel{}, committed: map[ports.Timestamp]bool{},
-		late: map[ports.Timestamp]bool{}, chosen: map[ports.Timestamp]bool{},
+		late: map[ports.Timestamp]bool{}, usedStartTS: map[ports.Timestamp]bool{},
 	}
 	for i := range p.results {
 		r := &p.results[i]
-		if wrong := j.call(r); wrong != "" {
-			j.wrong = append(j.wrong, fmt.Sprintf("call %d, %s: %s", i+1, r.step, wrong))
+		if wrong := ck.checkCall(r); wrong != "" {
+			ck.violations = append(ck.violations, fmt.Sprintf("call %d, %s: %s", i+1, r.step, wrong))
 		}
 	}
-	j.commits()
-	return j.wrong
+	ck.checkHistory()
+	return ck.violations
 }
 
-// call judges a call, and returns what is wrong with it.
-func (j *judge) call(r *result) string {
+// checkCall checks a call. It returns a description of the violation, or "" if the result is correct.
+func (ck *checker) checkCall(r *result) string {
 	if r.err != nil && !documented(r.err) {
 		return fmt.Sprintf("an error that no call may return: %v", r.err)
 	}
-	if late := r.late(); late != "" {
+	if late := r.checkDeadline(); late != "" {
 		return late
 	}
 	switch r.step.who {
@@ -69,56 +69,56 @@ func (j *judge) call(r *result) string {
 	case "all":
 		switch r.step.verb {
 		case "delete-range":
-			return j.deleteAll(r)
+			return ck.checkDeleteRange(r)
 		case "draw":
 			if r.err != nil {
-				return r.failed()
+				return r.checkError()
 			}
 			return ""
 		}
-		return j.update(r)
+		return ck.checkUpdate(r)
 	case "newest", "old":
-		return j.snapshot(r)
+		return ck.checkSnapshotRead(r)
 	}
 	if r.ts == 0 {
-		if j.chosen[r.chosen] && errors.Is(r.err, app.ErrMisuse) {
+		if ck.usedStartTS[r.startAt] && errors.Is(r.err, app.ErrMisuse) {
 			return ""
 		}
-		return r.failed()
+		return r.checkError()
 	}
 	if r.step.verb == "commit" || r.step.verb == "rollback" || r.lockFailed() {
-		defer delete(j.txns, r.txn)
+		defer delete(ck.txns, r.txn)
 	}
-	if tx := j.txns[r.txn]; tx != nil {
-		if !r.step.locks() && r.lost() {
-			return j.judgeLost(r, tx)
+	if tx := ck.txns[r.txn]; tx != nil {
+		if !r.step.locks() && r.lockLost() {
+			return ck.checkLockLost(r, tx)
 		}
-		return cmp.Or(j.inTxn(r, tx), tx.measured(r))
+		return cmp.Or(ck.checkTxnCall(r, tx), tx.checkSize(r))
 	}
-	if r.chosen != 0 {
-		if r.ts != r.chosen || j.chosen[r.ts] {
-			return fmt.Sprintf("it begins at %d, not %d, or a second time", r.ts, r.chosen)
+	if r.startAt != 0 {
+		if r.ts != r.startAt || ck.usedStartTS[r.ts] {
+			return fmt.Sprintf("it begins at %d, not %d, or a second time", r.ts, r.startAt)
 		}
-		j.chosen[r.ts] = true
-	} else if r.ts <= r.before || r.ts < j.newest {
-		return fmt.Sprintf("it reads at %d, but %d was allocated and %d committed before", r.ts, r.before, j.newest)
+		ck.usedStartTS[r.ts] = true
+	} else if r.ts <= r.before || r.ts < ck.newest {
+		return fmt.Sprintf("it reads at %d, but %d was allocated and %d committed before", r.ts, r.before, ck.newest)
 	}
 	if r.step.who == "now" {
-		return j.snapshot(r)
+		return ck.checkSnapshotRead(r)
 	}
-	j.txns[r.txn] = newTxnModel(r)
-	return j.inTxn(r, j.txns[r.txn])
+	ck.txns[r.txn] = newTxnModel(r)
+	return ck.checkTxnCall(r, ck.txns[r.txn])
 }
 
-// documented reports whether an error can be returned by a client that works.
+// documented reports whether a correct client can return err.
 func documented(err error) bool {
 	var e *app.Error
 	return errors.Is(err, app.ErrNotFound) || errors.As(err, &e) && e.Code != app.ErrInternal && e.Code != app.ErrProtocol
 }
 
-// late says whether a call has returned after its context had ended.
-func (r *result) late() string {
-	allowed := r.step.allowed()
+// checkDeadline checks that the call returned no later than its deadline or cancellation.
+func (r *result) checkDeadline() string {
+	allowed := r.step.timeout()
 	if r.step.cancel > 0 {
 		allowed = min(allowed, r.step.cancel)
 	}
@@ -128,8 +128,8 @@ func (r *result) late() string {
 	return ""
 }
 
-// failed accepts errors of calls whose contexts were short, and no others.
-func (r *result) failed() string {
+// checkError accepts only the error of a call that had a short deadline or was cancelled early.
+func (r *result) checkError() string {
 	if r.step.within > 0 && errors.Is(r.err, app.ErrUnavailable) ||
 		r.step.cancel > 0 && errors.Is(r.err, app.ErrCancelled) {
 		return ""
@@ -137,10 +137,10 @@ func (r *result) failed() string {
 	return fmt.Sprintf("failed: %v", r.err)
 }
 
-// read compares a read with the data that it must have found.
-func (j *judge) read(r *result, data map[string]string) string {
+// checkRead compares the result of a read with data, the contents of its snapshot.
+func (ck *checker) checkRead(r *result, data map[string]string) string {
 	if r.step.verb == "scan" {
-		return r.scanned(data)
+		return r.checkScan(data)
 	}
 	var want []app.KV
 	for _, k := range slices.Compact(slices.Sorted(slices.Values(r.step.args))) {
@@ -151,15 +151,15 @@ func (j *judge) read(r *result, data map[string]string) string {
 	absent := errors.Is(r.err, app.ErrNotFound)
 	switch {
 	case r.err != nil && !absent:
-		return r.failed()
+		return r.checkError()
 	case r.step.verb == "get" && absent != (len(want) == 0):
-		return fmt.Sprintf("%v, not %s", r.err, textOf(want))
+		return fmt.Sprintf("%v, not %s", r.err, formatPairs(want))
 	}
-	return r.differs(want)
+	return r.diff(want)
 }
 
-// scanned judges a scan. One that fails has returned the first pairs.
-func (r *result) scanned(data map[string]string) string {
+// checkScan checks a scan. A failed scan must have returned a prefix of the expected pairs.
+func (r *result) checkScan(data map[string]string) string {
 	s := &r.step
 	var want []app.KV
 	for _, k := range slices.Sorted(maps.Keys(data)) {
@@ -179,27 +179,27 @@ func (r *result) scanned(data map[string]string) string {
 		want = want[:min(len(want), s.limit)]
 	}
 	switch {
-	case s.misused() && errors.Is(r.err, app.ErrMisuse):
+	case s.invertedRange() && errors.Is(r.err, app.ErrMisuse):
 		return ""
-	case s.misused() && r.err == nil:
+	case s.invertedRange() && r.err == nil:
 		return "the range ends before it starts"
 	case r.err != nil:
-		if wrong := r.failed(); wrong != "" {
+		if wrong := r.checkError(); wrong != "" {
 			return wrong
 		}
 		want = want[:min(len(want), len(r.pairs))]
 	}
-	return r.differs(want)
+	return r.diff(want)
 }
 
-func (r *result) differs(want []app.KV) string {
-	if got, want := textOf(r.pairs), textOf(want); got != want {
+func (r *result) diff(want []app.KV) string {
+	if got, want := formatPairs(r.pairs), formatPairs(want); got != want {
 		return fmt.Sprintf("%s, not %s", got, want)
 	}
 	return ""
 }
 
-func textOf(pairs []app.KV) string {
+func formatPairs(pairs []app.KV) string {
 	var list []string
 	for _, kv := range pairs {
 		list = append(list, fmt.Sprintf("%q=%q", kv.Key, kv.Value))
@@ -207,25 +207,26 @@ func textOf(pairs []app.KV) string {
 	return "[" + strings.Join(list, " ") + "]"
 }
 
-// before returns what calls before this one have committed. Their timestamps do not tell: a commit that asks PD for
-// none can have a smaller one than calls before it.
-func (j *judge) before(r *result) history {
+// committedBefore returns the commits of the calls that precede r. Timestamps cannot decide this: a commit that does
+// not fetch commit_ts from PD can have a smaller commit_ts than earlier calls.
+func (ck *checker) committedBefore(r *result) history {
 	var before history
-	for _, c := range j.history {
-		if j.committed[c.start] || c.start <= r.after && !slices.Contains(j.begun, c.start) {
+	for _, c := range ck.history {
+		if ck.committed[c.start] || c.start <= r.after && !slices.Contains(ck.begun, c.start) {
 			before = append(before, c)
 		}
 	}
 	return before
 }
 
-// readNewest judges a read of the greatest timestamp. A commit that goes on in the background can take effect after it.
-func (j *judge) readNewest(r *result) string {
-	before := j.before(r)
-	wrong := j.read(r, before.at(ports.MaxTimestamp))
+// checkReadNewest checks a read at the maximum timestamp. A commit that continues in the background can take effect
+// after the read.
+func (ck *checker) checkReadNewest(r *result) string {
+	before := ck.committedBefore(r)
+	wrong := ck.checkRead(r, before.at(ports.MaxTimestamp))
 	last := before.last(r.step.args[0], ports.MaxTimestamp)
-	if wrong != "" && last != nil && (j.late[last.start] || !j.committed[last.start]) {
-		return j.read(r, before.at(last.ts-1))
+	if wrong != "" && last != nil && (ck.late[last.start] || !ck.committed[last.start]) {
+		return ck.checkRead(r, before.at(last.ts-1))
 	}
 	return wrong
 }

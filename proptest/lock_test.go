@@ -18,14 +18,14 @@ func (s *step) lockOptions() []app.LockOption {
 	if s.wait > 0 {
 		opts = append(opts, app.WaitUpTo(s.wait))
 	}
-	return append(opts, flagged(s, map[string]app.LockOption{
+	return append(opts, optionsFromFlags(s, map[string]app.LockOption{
 		"no-wait": app.NoWait(), "values": app.ReturnValues(), "existence": app.CheckExistence(),
 		"if-exists": app.OnlyIfExists(), "shared": app.Shared(),
 	})...)
 }
 
-// flagged returns the options that the flags of a step name.
-func flagged[Option any](s *step, all map[string]Option) []Option {
+// optionsFromFlags returns the options that the step's flags select.
+func optionsFromFlags[Option any](s *step, all map[string]Option) []Option {
 	var opts []Option
 	for _, f := range s.flags {
 		if o, found := all[f]; found {
@@ -35,7 +35,7 @@ func flagged[Option any](s *step, all map[string]Option) []Option {
 	return opts
 }
 
-// lock makes a call that locks keys, and asks at which timestamp the transaction reads after it.
+// lock makes a call that locks keys, and then records the transaction's read timestamp.
 func (tx *openTxn) lock(ctx context.Context, r *result) {
 	s, opts := &r.step, r.step.lockOptions()
 	switch s.verb {
@@ -52,7 +52,7 @@ func (tx *openTxn) lock(ctx context.Context, r *result) {
 		r.pairs, r.err = tx.BatchGetForUpdate(ctx, bytesOf(s.args), opts...)
 	}
 	if none, err := tx.Lock(context.Background(), nil); err == nil {
-		r.reads = none.TS
+		r.readTS = none.TS
 	}
 }
 
@@ -61,58 +61,60 @@ func (s *step) locks() bool {
 	return s.verb == "lock" || s.verb == "get-for-update" || s.verb == "batch-get-for-update"
 }
 
-// lost reports whether the call says that a store has lost the first lock of the transaction, and its key was written.
-func (r *result) lost() bool {
+// lockLost reports whether the call's error means that a store lost the transaction's first lock and the key was then
+// written.
+func (r *result) lockLost() bool {
 	return r.step.pessimistic() && r.step.verb != "commit" &&
 		(errors.Is(r.err, app.ErrConflict) || errors.Is(r.err, app.ErrTxnAborted))
 }
 
-// judgeLost judges such a call.
-func (j *judge) judgeLost(r *result, tx *txnModel) string {
+// checkLockLost checks a call that reported a lost lock.
+func (ck *checker) checkLockLost(r *result, tx *txnModel) string {
 	for k := range tx.locks {
-		if j.faults && j.touched(r.txn, tx.start, k) {
-			j.attempts = append(j.attempts, tx.attempt(r))
+		if ck.faults && ck.touched(r.txn, tx.start, k) {
+			ck.attempts = append(ck.attempts, tx.attempt(r))
 			return ""
 		}
 	}
-	return r.failed()
+	return r.checkError()
 }
 
-// lockFailed reports whether the call has failed to lock keys, or a lock is lost. The transaction is rolled back then.
+// lockFailed reports whether the call failed to lock keys or reported a lost lock. The player then rolls the
+// transaction back.
 func (r *result) lockFailed() bool {
 	if r.step.locks() {
 		return r.err != nil && !errors.Is(r.err, app.ErrNotFound)
 	}
-	return r.lost()
+	return r.lockLost()
 }
 
-// version is what a transaction has locked: the version that a key had at a timestamp.
-type version struct {
+// lockedVersion is the version of a key at the time when a transaction locked it.
+type lockedVersion struct {
 	value string
 	found bool
 	at    ports.Timestamp
-	// known: the client has been told the value.
+	// known is set once a store has returned the value or its existence to the client.
 	known bool
 }
 
-// locked judges a call that locks keys, and applies it to the model.
-func (j *judge) locked(r *result, tx *txnModel) string {
+// checkLock checks a call that locks keys, and applies it to the model.
+func (ck *checker) checkLock(r *result, tx *txnModel) string {
 	s := &r.step
 	if s.pessimistic() {
-		j.attempts = append(j.attempts, attempt{txn: r.txn, until: r.busy(), has: s.names})
+		ck.attempts = append(ck.attempts, attempt{txn: r.txn, until: r.locksGoneBy(), has: s.hasArg})
 	}
-	before := tx.reads
-	if moved := tx.moved(r); moved != "" {
+	before := tx.readTS
+	if moved := tx.checkReadTS(r); moved != "" {
 		return moved
 	}
 	if r.err != nil && !errors.Is(r.err, app.ErrNotFound) {
-		return j.notLocked(r, tx)
+		return ck.checkLockError(r, tx)
 	}
 	for _, k := range s.args {
-		if tx.outdated(k, before, r, j) {
+		if tx.changedSinceRead(k, before, r, ck) {
 			return fmt.Sprintf("%q was locked, and has changed since the transaction read it", k)
 		}
-		tx.take(k, before, r, j)
+		tx.addLock(k, before, r, ck)
 	}
 	data := map[string]string{}
 	for _, k := range s.args {
@@ -130,23 +132,23 @@ func (j *judge) locked(r *result, tx *txnModel) string {
 	case !s.wantsValues():
 		clear(data)
 	}
-	return j.read(r, data)
+	return ck.checkRead(r, data)
 }
 
-// take adds a locked key to the model. A key that was locked without its value is read when a later call wants the
-// value, at the timestamp at which the transaction has read before that call.
-func (tx *txnModel) take(k string, reads ports.Timestamp, r *result, j *judge) {
+// addLock adds a locked key to the model. If a key was locked without its value, a later call that needs the value
+// reads it at the read timestamp that the transaction had before that call.
+func (tx *txnModel) addLock(k string, reads ports.Timestamp, r *result, ck *checker) {
 	s := &r.step
 	v, held := tx.locks[k]
 	if held && v.known {
 		return
 	}
-	at, data := r.ts, j.history
+	at, data := r.ts, ck.history
 	switch {
 	case held:
 		at = reads
 	case s.pessimistic():
-		at, data = r.after, j.before(r)
+		at, data = r.after, ck.committedBefore(r)
 	}
 	v.known = s.wantsValues() || s.has("existence")
 	if !held {
@@ -163,38 +165,38 @@ func (tx *txnModel) take(k string, reads ports.Timestamp, r *result, j *judge) {
 // wantsValues reports whether a call that locks keys returns their values.
 func (s *step) wantsValues() bool { return s.verb != "lock" || s.has("values") || s.has("if-exists") }
 
-// outdated reports whether a key that is locked now has got a version between the reads of the transaction and the
-// lock, whatever its value, although the call does not return it or the transaction has written the key.
-func (tx *txnModel) outdated(k string, reads ports.Timestamp, r *result, j *judge) bool {
+// changedSinceRead reports whether the newly locked key k got a new version, with any value, between the read timestamp
+// and the lock. This matters only if the call does not return the value or the transaction has written k.
+func (tx *txnModel) changedSinceRead(k string, reads ports.Timestamp, r *result, ck *checker) bool {
 	_, written := tx.writes[k]
-	if _, held := tx.locks[k]; held || !written && r.step.wantsValues() || !tx.read || !r.step.pessimistic() {
+	if _, held := tx.locks[k]; held || !written && r.step.wantsValues() || !tx.hasRead || !r.step.pessimistic() {
 		return false
 	}
-	newest, value := j.before(r).version(k, r.after)
+	newest, value := ck.committedBefore(r).version(k, r.after)
 	return newest > reads && (value != "" || !r.step.has("if-exists"))
 }
 
-// names reports whether a key is one of the operands.
-func (s *step) names(k string) bool {
+// hasArg reports whether k is one of the step's operands.
+func (s *step) hasArg(k string) bool {
 	return slices.Contains(s.args, k)
 }
 
-// moved judges the timestamp at which a transaction reads after it has locked keys: a later one only if it was
-// pessimistic, and had read nothing.
-func (tx *txnModel) moved(r *result) string {
-	if r.reads == tx.reads {
+// checkReadTS checks the read timestamp after a lock call. It may advance only in a pessimistic transaction that has
+// not read yet.
+func (tx *txnModel) checkReadTS(r *result) string {
+	if r.readTS == tx.readTS {
 		return ""
 	}
-	if !r.step.pessimistic() || tx.read || r.reads < tx.reads || r.reads > r.after {
-		return fmt.Sprintf("it reads at %d, not %d", r.reads, tx.reads)
+	if !r.step.pessimistic() || tx.hasRead || r.readTS < tx.readTS || r.readTS > r.after {
+		return fmt.Sprintf("it reads at %d, not %d", r.readTS, tx.readTS)
 	}
-	tx.reads = r.reads
+	tx.readTS = r.readTS
 	return ""
 }
 
-// notLocked judges the error of a call that has locked nothing.
-func (j *judge) notLocked(r *result, tx *txnModel) string {
-	touched := slices.ContainsFunc(r.step.args, func(k string) bool { return j.touched(r.txn, tx.reads, k) })
+// checkLockError checks the error of a failed lock call.
+func (ck *checker) checkLockError(r *result, tx *txnModel) string {
+	touched := slices.ContainsFunc(r.step.args, func(k string) bool { return ck.touched(r.txn, tx.readTS, k) })
 	waits := touched && r.step.pessimistic()
 	written := slices.ContainsFunc(r.step.args, func(k string) bool { _, w := tx.writes[k]; return w })
 	switch {
@@ -203,11 +205,11 @@ func (j *judge) notLocked(r *result, tx *txnModel) string {
 		errors.Is(r.err, app.ErrLockTimeout) && waits && r.step.wait > 0,
 		errors.Is(r.err, app.ErrUnavailable) && waits,
 		errors.Is(r.err, app.ErrDeadlock) && waits,
-		errors.Is(r.err, app.ErrKeyExists) && r.step.pessimistic() && written && j.exists(tx),
-		errors.Is(r.err, app.ErrTxnAborted) && j.faults:
+		errors.Is(r.err, app.ErrKeyExists) && r.step.pessimistic() && written && ck.insertedKeyExisted(tx),
+		errors.Is(r.err, app.ErrTxnAborted) && ck.faults:
 		return ""
-	case r.lost():
-		return j.judgeLost(r, tx)
+	case r.lockLost():
+		return ck.checkLockLost(r, tx)
 	}
-	return r.failed()
+	return r.checkError()
 }

@@ -8,11 +8,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lasting is the longest outage. It is much shorter than patience, so that patient calls succeed after it.
-const lasting = 40 * time.Second
+// maxOutage is the longest outage. It is much shorter than defaultTimeout, so calls with that timeout outlast it.
+const maxOutage = 40 * time.Second
 
-// outages are steps after which a store, PD or a connection does not serve for some time, whatever calls are made
-// meanwhile. Several of them can overlap.
+// outages are the steps that make a store, PD or a connection unavailable for some time, while the script continues.
+// Outages can overlap.
 var outages = []call{
 	{"cluster", "crash", "nu"}, {"cluster", "hang", "nu"}, {"cluster", "isolate", "nu"}, {"cluster", "overload", "nu"},
 	{"cluster", "disconnect", "nu"}, {"cluster", "silence-pd", "u"}, {"cluster", "refuse-pd", "u"},
@@ -23,7 +23,7 @@ func (s *step) isOutage() bool {
 	return s.who == "cluster" && slices.ContainsFunc(outages, func(c call) bool { return c.verb == s.verb })
 }
 
-// outage begins an outage, and plans its end.
+// outage starts an outage and schedules its end.
 func (p *player) outage(s *step) {
 	id := ports.StoreID(1 + s.at%len(p.w.Stores()))
 	var end func(ports.StoreID)

@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// word is a word of a line; quoted words are always keys or values.
+// word is a token of a script line. A quoted word is always a key or a value.
 type word struct {
 	text   string
 	quoted bool
@@ -38,7 +38,7 @@ func wordsOf(line string) ([]word, error) {
 	return words, nil
 }
 
-// parseScript reads a script. Empty lines and those that begin with # are left out.
+// parseScript parses a script. It skips empty lines and lines that begin with #.
 func parseScript(text string) (*script, error) {
 	s := &script{}
 	for i, line := range strings.Split(text, "\n") {
@@ -72,7 +72,7 @@ func (s *setup) parse(words []word) error {
 		case w.text == "raw":
 			s.raw, err = true, nil
 		case w.text == "keyspace":
-			s.space, err = true, nil
+			s.inKeyspace, err = true, nil
 		case name == "seed":
 			s.seed, err = strconv.ParseUint(value, 10, 64)
 		case name == "page":
@@ -146,7 +146,7 @@ func (s *step) operand(w word) (err error) {
 	case "cancel":
 		s.cancel, err = time.ParseDuration(value)
 	case "life":
-		s.life, err = time.ParseDuration(value)
+		s.ttl, err = time.ParseDuration(value)
 	case "wait":
 		s.wait, err = time.ParseDuration(value)
 	default:

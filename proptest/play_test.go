@@ -17,46 +17,47 @@ import (
 )
 
 const (
-	// turmoil is how long faults happen. patience exceeds it by enough for calls that have met them to succeed.
-	turmoil  = 20 * time.Second
-	patience = 2 * time.Minute
-	// cleanup is more than clients need in the background after the last call.
-	cleanup = 5 * time.Second
-	// longest is more than all calls of a script can take.
-	longest = 12 * time.Hour
+	// scriptFaultPeriod is how long faults are injected into a script. defaultTimeout is so much longer that the affected
+	// calls still succeed.
+	scriptFaultPeriod = 20 * time.Second
+	defaultTimeout    = 2 * time.Minute
+	// cleanupTime exceeds the time that the clients' background work needs after the last call.
+	cleanupTime = 5 * time.Second
+	// maxScriptTime exceeds the total duration of any script.
+	maxScriptTime = 12 * time.Hour
 )
 
-// result is what a call has returned.
+// result is the result of one call.
 type result struct {
 	step step
-	// began and ended are the instants of the call, before and after the greatest timestamps that PD had allocated
-	// then.
+	// began and ended are the start and end times of the call. before and after are the last timestamps that PD had
+	// allocated at those times.
 	began, ended  ports.Instant
 	before, after ports.Timestamp
-	// txn numbers the transaction of the call, from 1; ts is the timestamp at which it began, or that of a snapshot.
+	// txn is the number of the call's transaction, counted from 1. ts is its start_ts, or the snapshot's timestamp.
 	txn int
 	ts  ports.Timestamp
-	// chosen and after are the timestamps at which the transaction was to begin, and after which to commit; 0 for none.
-	chosen, later ports.Timestamp
-	// reads is the timestamp at which the transaction reads after the call, keys and bytes are what it has written.
-	reads       ports.Timestamp
+	// startAt and commitAfter are the arguments of the options StartAt and CommitAfter, or 0 if unused.
+	startAt, commitAfter ports.Timestamp
+	// readTS is the transaction's read timestamp after the call. keys and bytes are the size of its write buffer.
+	readTS      ports.Timestamp
 	keys, bytes int
 	err         error
-	// pairs are what a read has returned, or what an update has written.
+	// pairs are the pairs that a read returned or an update wrote.
 	pairs []app.KV
-	// dates are the commit timestamps of the pairs, if the read returns them.
-	dates  []ports.Timestamp
-	commit app.Commit
-	// report is that of a deletion of the client.
+	// commitTSs are the commit timestamps of the pairs, if the read returns them.
+	commitTSs []ports.Timestamp
+	commit    app.Commit
+	// report is the report of a Client.DeleteRange.
 	report app.RangeReport
-	// swap and life are the results of calls on raw keys.
+	// swap and ttl are the results of calls on raw keys.
 	swap app.Swap
-	life time.Duration
-	// received is how many raw pairs scans have got from stores for it.
+	ttl  time.Duration
+	// received is the number of pairs that stores returned to the call's raw scans.
 	received int
 }
 
-// player makes the calls of a script.
+// player executes the calls of a script.
 type player struct {
 	w         *sim.World
 	dbs       [2]*app.Client
@@ -64,13 +65,13 @@ type player struct {
 	setup     *setup
 	txns      map[string]*openTxn
 	cached    map[ports.Timestamp]*app.Snapshot
-	// begun has the start of each transaction, times all timestamps at which was read, and drawn those at which a
-	// transaction can begin.
-	begun, times, drawn []ports.Timestamp
-	results             []result
-	traffic             traffic
-	costs               costs
-	// history is what the stores have committed in the end.
+	// begun holds the start_ts of each transaction, readTimestamps the timestamp of each snapshot and transaction, and
+	// allocated the timestamps that were fetched for use with StartAt.
+	begun, readTimestamps, allocated []ports.Timestamp
+	results                          []result
+	traffic                          traffic
+	costs                            costChecker
+	// history holds the transactions that are committed when the script ends.
 	history history
 	ended   bool
 }
@@ -78,8 +79,8 @@ type player struct {
 // openTxn is a transaction that has not ended.
 type openTxn struct {
 	*app.Txn
-	number int
-	saves  []app.Savepoint
+	number     int
+	savepoints []app.Savepoint
 }
 
 // newPlayer starts a cluster and its clients. The caller closes the world.
@@ -91,11 +92,11 @@ func newPlayer(s *setup, trace io.Writer) (*player, error) {
 	if s.seed != 0 {
 		cfg.Chooser = sim.NewSeeded(s.seed, s.faults)
 	}
-	if s.space {
-		cfg.API, cfg.RawKeys, cfg.Keyspaces = sim.APIV2, false, []ports.Keyspace{{ID: space, Name: "app"}}
+	if s.inKeyspace {
+		cfg.API, cfg.RawKeys, cfg.Keyspaces = sim.APIV2, false, []ports.Keyspace{{ID: keyspaceID, Name: "app"}}
 	}
 	for _, k := range s.splits {
-		cfg.Splits = append(cfg.Splits, s.stored(k))
+		cfg.Splits = append(cfg.Splits, s.storedKey(k))
 	}
 	w, err := sim.New(cfg)
 	if err != nil {
@@ -105,14 +106,14 @@ func newPlayer(s *setup, trace io.Writer) (*player, error) {
 		w: w, setup: s, txns: map[string]*openTxn{}, cached: map[ports.Timestamp]*app.Snapshot{},
 	}
 	for i := range p.dbs {
-		opts := []app.ClientOption{app.WithDefaultTimeout(patience), app.WithKnobs(s.knobs()), app.WithHooks(&p.costs)}
+		opts := []app.ClientOption{app.WithDefaultTimeout(defaultTimeout), app.WithKnobs(s.knobs()), app.WithHooks(&p.costs)}
 		if i == 0 { // a logger enables code of its own, which must not change any result
 			opts = append(opts, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))))
 		}
 		if s.fast {
 			opts = append(opts, app.FastCommits())
 		}
-		if s.space {
+		if s.inKeyspace {
 			opts = append(opts, app.WithKeyspace("app"))
 		}
 		if p.dbs[i], p.processes[i], err = embed.Tasks(w, fmt.Sprintf("c%d", i+1), s.seed, opts...); err != nil {
@@ -123,7 +124,7 @@ func newPlayer(s *setup, trace io.Writer) (*player, error) {
 	return p, nil
 }
 
-// play makes the calls of a script on a new cluster, reads everything at the end, and closes the clients.
+// play runs a script on a new cluster, finally reads all keys, and closes the clients.
 func play(s *script, trace io.Writer) (*player, error) {
 	p, err := newPlayer(&s.setup, trace)
 	if err != nil {
@@ -132,7 +133,7 @@ func play(s *script, trace io.Writer) (*player, error) {
 	w := p.w
 	defer w.Close()
 	w.Watch(&p.traffic)
-	w.After(w.Now().Add(turmoil), w.Heal)
+	w.After(w.Now().Add(scriptFaultPeriod), w.Heal)
 	w.Go("script", func(task *sim.Task) {
 		for i := range s.steps {
 			p.step(task, &s.steps[i])
@@ -140,7 +141,7 @@ func play(s *script, trace io.Writer) (*player, error) {
 		err = p.finish(task, s.setup.reader())
 		p.ended = true
 	})
-	if !w.Run(w.Now().Add(longest), func() bool { return p.ended }) {
+	if !w.Run(w.Now().Add(maxScriptTime), func() bool { return p.ended }) {
 		return nil, fmt.Errorf("call %d does not return", len(p.results)+1)
 	}
 	if !s.setup.raw {
@@ -149,13 +150,13 @@ func play(s *script, trace io.Writer) (*player, error) {
 	return p, err
 }
 
-// space is the keyspace of scripts that have one.
-const space = 0x0102FF
+// keyspaceID is the ID of the keyspace that scripts use.
+const keyspaceID = 0x0102FF
 
-// stored returns a key as the stores keep it.
-func (s *setup) stored(k string) []byte {
+// storedKey returns k as the stores keep it, with the keyspace prefix if there is one.
+func (s *setup) storedKey(k string) []byte {
 	switch {
-	case !s.space:
+	case !s.inKeyspace:
 		return []byte(k)
 	case s.raw:
 		return []byte("r\x01\x02\xff" + k)
@@ -163,26 +164,26 @@ func (s *setup) stored(k string) []byte {
 	return []byte("x\x01\x02\xff" + k)
 }
 
-// finish reads everything in a healthy cluster, waits until the locks that it has met are resolved, and closes the
+// finish heals the cluster, scans all keys, waits until the locks that the scan met are resolved, and closes the
 // clients.
 func (p *player) finish(task *sim.Task, reader string) error {
 	p.w.Heal()
 	p.step(task, &step{who: reader, verb: "scan"})
-	task.Sleep(cleanup)
+	task.Sleep(cleanupTime)
 	return p.closeClients()
 }
 
 func (p *player) closeClients() error {
 	var errs []error
 	for _, db := range p.dbs {
-		ctx, cancel := embed.Context(p.w, patience)
+		ctx, cancel := embed.Context(p.w, defaultTimeout)
 		errs = append(errs, db.Close(ctx))
 		cancel()
 	}
 	return errors.Join(errs...)
 }
 
-// reader returns who reads everything at the end.
+// reader returns the step.who of the final scan.
 func (s *setup) reader() string {
 	if s.raw {
 		return "plain"
@@ -190,7 +191,7 @@ func (s *setup) reader() string {
 	return "now"
 }
 
-// knobs make pages and batches so small that few keys fill several.
+// knobs returns knobs with pages and batches so small that a few keys fill several of them.
 func (s *setup) knobs() sm.Knobs {
 	k := sm.DefaultKnobs()
 	set := func(n int, knobs ...*int) {
@@ -213,7 +214,7 @@ func (p *player) step(task *sim.Task, s *step) {
 	ctx, cancel := p.context(s)
 	switch s.who {
 	case "cluster":
-		p.change(task, s)
+		p.changeCluster(task, s)
 	case "now", "old", "newest":
 		p.readSnapshot(ctx, s, &r)
 	case "all":
@@ -230,23 +231,23 @@ func (p *player) step(task *sim.Task, s *step) {
 
 // context returns the context of a call.
 func (p *player) context(s *step) (context.Context, context.CancelFunc) {
-	ctx, cancel := embed.Context(p.w, s.allowed())
+	ctx, cancel := embed.Context(p.w, s.timeout())
 	if s.cancel > 0 {
 		p.w.After(p.w.Now().Add(s.cancel), cancel)
 	}
 	return ctx, cancel
 }
 
-// allowed is the time until the deadline of a call.
-func (s *step) allowed() time.Duration {
+// timeout returns the call's timeout.
+func (s *step) timeout() time.Duration {
 	if s.within > 0 {
 		return s.within
 	}
-	return patience
+	return defaultTimeout
 }
 
-// change changes the cluster.
-func (p *player) change(task *sim.Task, s *step) {
+// changeCluster executes a cluster step: a wait, an outage, a split, a merge or a leader transfer.
+func (p *player) changeCluster(task *sim.Task, s *step) {
 	if s.verb == "wait" {
 		task.Sleep(s.within)
 		return
@@ -255,8 +256,8 @@ func (p *player) change(task *sim.Task, s *step) {
 		p.outage(s)
 		return
 	}
-	bound := p.setup.stored(s.args[0])
-	if s.verb != "split-at-bytes" && (!p.setup.raw || p.setup.space) {
+	bound := p.setup.storedKey(s.args[0])
+	if s.verb != "split-at-bytes" && (!p.setup.raw || p.setup.inKeyspace) {
 		bound = key.Codec{}.RegionKey(nil, bound)
 	}
 	if s.verb == "split" || s.verb == "split-at-bytes" {
@@ -277,33 +278,33 @@ func (p *player) change(task *sim.Task, s *step) {
 	}
 }
 
-// readSnapshot reads a snapshot: one of the present, an earlier one, or that of the greatest timestamp.
+// readSnapshot reads at the current timestamp, at an earlier timestamp, or at the maximum timestamp.
 func (p *player) readSnapshot(ctx context.Context, s *step, r *result) {
 	var snapshot *app.Snapshot
 	switch {
 	case s.who == "newest":
 		snapshot = p.dbs[0].SnapshotAt(ports.MaxTimestamp)
-	case s.who == "old" && len(p.times) > 0:
-		snapshot = p.dbs[1].SnapshotAt(p.times[len(p.times)-1-s.at%len(p.times)])
+	case s.who == "old" && len(p.readTimestamps) > 0:
+		snapshot = p.dbs[1].SnapshotAt(p.readTimestamps[len(p.readTimestamps)-1-s.at%len(p.readTimestamps)])
 	default:
 		if snapshot, r.err = p.dbs[0].Snapshot(ctx); r.err != nil {
 			return
 		}
-		p.times = append(p.times, snapshot.TS())
+		p.readTimestamps = append(p.readTimestamps, snapshot.TS())
 	}
 	r.ts, snapshot = snapshot.TS(), p.view(snapshot, s)
 	if s.has("dated") {
-		readVersions(ctx, snapshot, r, p.inLoop(s, nil))
+		readVersions(ctx, snapshot, r, p.scanLoopBody(s, nil))
 		return
 	}
-	read(ctx, snapshot, r, p.inLoop(s, nil))
+	read(ctx, snapshot, r, p.scanLoopBody(s, nil))
 }
 
-// callClient makes the calls that begin and end transactions themselves.
+// callClient makes a call of the Client itself: Timestamp, DeleteRange or Update.
 func (p *player) callClient(ctx context.Context, s *step, r *result) {
 	if s.verb == "draw" {
 		if r.ts, r.err = p.dbs[0].Timestamp(ctx); r.err == nil {
-			p.drawn = append(p.drawn, r.ts)
+			p.allocated = append(p.allocated, r.ts)
 		}
 		return
 	}
@@ -311,7 +312,7 @@ func (p *player) callClient(ctx context.Context, s *step, r *result) {
 		r.report, r.err = p.dbs[0].DeleteRange(ctx, s.keyRange())
 		return
 	}
-	// An update appends to the value of a key, and writes the result under another one, too.
+	// The update appends to one key's value, and writes the result to that key and to a second key.
 	r.err = p.dbs[1].Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		p.begun = append(p.begun, tx.StartTS())
 		r.txn, r.ts, r.pairs = len(p.begun), tx.StartTS(), nil
@@ -325,26 +326,26 @@ func (p *player) callClient(ctx context.Context, s *step, r *result) {
 	}, app.ReportCommit(&r.commit))
 }
 
-// timestamps returns the options of a transaction that are about timestamps.
-func (p *player) timestamps(ctx context.Context, s *step, r *result) []app.TxnOption {
+// timestampOptions returns the step's StartAt and CommitAfter options.
+func (p *player) timestampOptions(ctx context.Context, s *step, r *result) []app.TxnOption {
 	var opts []app.TxnOption
-	if s.has("start-at") && len(p.drawn) > 0 {
-		r.chosen = p.drawn[s.at%len(p.drawn)]
-		opts = append(opts, app.StartAt(r.chosen))
+	if s.has("start-at") && len(p.allocated) > 0 {
+		r.startAt = p.allocated[s.at%len(p.allocated)]
+		opts = append(opts, app.StartAt(r.startAt))
 	}
 	if !s.has("commit-after") {
 		return opts
 	}
 	if now, err := p.dbs[1].Timestamp(ctx); err == nil {
-		r.later = ports.ComposeTimestamp(now.Physical()+s.wait.Milliseconds(), 0)
-		opts = append(opts, app.CommitAfter(r.later))
+		r.commitAfter = ports.ComposeTimestamp(now.Physical()+s.wait.Milliseconds(), 0)
+		opts = append(opts, app.CommitAfter(r.commitAfter))
 	}
 	return opts
 }
 
 // begin begins the transaction of a step.
 func (p *player) begin(ctx context.Context, s *step, r *result) (*openTxn, error) {
-	opts, db := p.timestamps(ctx, s, r), p.dbs[len(p.begun)%2]
+	opts, db := p.timestampOptions(ctx, s, r), p.dbs[len(p.begun)%2]
 	if s.has("causal") {
 		opts = append(opts, app.CausalConsistency())
 	}
@@ -357,21 +358,21 @@ func (p *player) begin(ctx context.Context, s *step, r *result) (*openTxn, error
 	if s.pessimistic() {
 		opts = append(opts, app.Pessimistic())
 	}
-	if r.chosen != 0 {
-		db = p.dbs[0] // which refuses a timestamp that it has used
+	if r.startAt != 0 {
+		db = p.dbs[0] // a client rejects only a start_ts that it has used itself
 	}
 	begun, err := db.Begin(ctx, opts...)
 	if err != nil {
 		return nil, err
 	}
 	p.begun = append(p.begun, begun.StartTS())
-	p.times = append(p.times, begun.StartTS())
+	p.readTimestamps = append(p.readTimestamps, begun.StartTS())
 	tx := &openTxn{Txn: begun, number: len(p.begun)}
 	p.txns[s.who] = tx
 	return tx, nil
 }
 
-// callTxn makes a call of a transaction, which it begins if there is none of that name.
+// callTxn makes a call on a transaction. It first begins the transaction if none of that name is open.
 func (p *player) callTxn(ctx context.Context, s *step, r *result) {
 	tx := p.txns[s.who]
 	if tx == nil {
@@ -396,10 +397,10 @@ func (p *player) callTxn(ctx context.Context, s *step, r *result) {
 	case "delete-range":
 		r.err = tx.DeleteRange(ctx, s.keyRange())
 	case "savepoint":
-		tx.saves = append(tx.saves, tx.Savepoint())
+		tx.savepoints = append(tx.savepoints, tx.Savepoint())
 	case "undo":
-		if len(tx.saves) > 0 {
-			r.err = tx.saves[s.at%len(tx.saves)].Rollback()
+		if len(tx.savepoints) > 0 {
+			r.err = tx.savepoints[s.at%len(tx.savepoints)].Rollback()
 		}
 	case "lock", "get-for-update", "batch-get-for-update":
 		tx.lock(ctx, r)
@@ -410,7 +411,7 @@ func (p *player) callTxn(ctx context.Context, s *step, r *result) {
 		r.err = tx.Rollback(ctx)
 		delete(p.txns, s.who)
 	default:
-		read(ctx, tx, r, p.inLoop(s, tx))
+		read(ctx, tx, r, p.scanLoopBody(s, tx))
 	}
 	if r.lockFailed() {
 		_ = tx.Rollback(ctx)
@@ -418,13 +419,13 @@ func (p *player) callTxn(ctx context.Context, s *step, r *result) {
 	}
 }
 
-// inLoop returns what a loop over a scan does with each pair. It can change the region of the pair; in a transaction it
-// can delete the pair, or copy it to the next key.
-func (p *player) inLoop(s *step, tx *openTxn) func(app.KV) error {
+// scanLoopBody returns the function that a scan loop calls for each pair. The function can change the pair's region. In
+// a transaction it can also delete the pair or write the next key.
+func (p *player) scanLoopBody(s *step, tx *openTxn) func(app.KV) error {
 	return func(kv app.KV) error {
 		for _, verb := range []string{"split", "merge", "transfer"} {
 			if s.has(verb + "-each") {
-				p.change(nil, &step{who: "cluster", verb: verb, args: []string{string(kv.Key)}, at: len(kv.Key)})
+				p.changeCluster(nil, &step{who: "cluster", verb: verb, args: []string{string(kv.Key)}, at: len(kv.Key)})
 			}
 		}
 		switch {
@@ -437,5 +438,5 @@ func (p *player) inLoop(s *step, tx *openTxn) func(app.KV) error {
 	}
 }
 
-// copied is the value that a loop writes.
+// copied is the value that a scan loop writes.
 const copied = "copy"

@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// rawCalls are calls on raw keys: of plain views, and of those with [app.Atomic].
+// rawCalls lists the calls on raw keys, through plain views and views with [app.Atomic].
 var rawCalls = []call{
 	{"plain", "put", "fckvtp"}, {"plain", "put", "fckvtp"}, {"plain", "delete", "fckp"}, {"plain", "batch-put", "fcbvtp"},
 	{"plain", "batch-delete", "fcbp"}, {"plain", "delete-range", "fcrp"}, {"plain", "get", "fckp"},
@@ -20,8 +20,8 @@ var rawCalls = []call{
 	{"cluster", "split", "k"}, {"cluster", "merge", "k"}, {"cluster", "transfer", "kn"}, {"cluster", "wait", "d"},
 }
 
-// compare lets calls that compare expect the last value that was written, as far as there is one.
-func (s *script) compare() {
+// fillExpectedValues sets the expected value of each compare-and-swap to the key's last written value, if any.
+func (s *script) fillExpectedValues() {
 	last := map[string]string{}
 	for _, st := range s.steps {
 		switch st.verb {
@@ -52,10 +52,10 @@ func (p *player) callRaw(ctx context.Context, s *step, r *result) {
 		opts = append(opts, app.ColumnFamily("lock"))
 	}
 	view := p.dbs[s.at%2].Raw(opts...)
-	life := app.TTL(s.life)
+	ttl := app.TTL(s.ttl)
 	switch s.verb {
 	case "put":
-		r.err = view.Put(ctx, []byte(s.args[0]), []byte(s.args[1]), life)
+		r.err = view.Put(ctx, []byte(s.args[0]), []byte(s.args[1]), ttl)
 	case "delete":
 		r.err = view.Delete(ctx, []byte(s.args[0]))
 	case "batch-put":
@@ -66,29 +66,29 @@ func (p *player) callRaw(ctx context.Context, s *step, r *result) {
 		start, end := s.bounds()
 		r.err = view.DeleteRange(ctx, []byte(start), []byte(end))
 	case "ttl":
-		r.life, r.err = view.TTL(ctx, []byte(s.args[0]))
+		r.ttl, r.err = view.TTL(ctx, []byte(s.args[0]))
 	case "swap":
-		r.swap, r.err = view.CompareAndSwap(ctx, []byte(s.args[0]), []byte(s.args[1]), []byte(s.args[2]), life)
+		r.swap, r.err = view.CompareAndSwap(ctx, []byte(s.args[0]), []byte(s.args[1]), []byte(s.args[2]), ttl)
 	case "put-if-absent":
-		r.swap, r.err = view.PutIfAbsent(ctx, []byte(s.args[0]), []byte(s.args[1]), life)
+		r.swap, r.err = view.PutIfAbsent(ctx, []byte(s.args[0]), []byte(s.args[1]), ttl)
 	case "swap-out":
 		r.swap, r.err = view.CompareAndDelete(ctx, []byte(s.args[0]), []byte(s.args[1]))
 	default:
-		read(ctx, view, r, p.inLoop(s, nil))
+		read(ctx, view, r, p.scanLoopBody(s, nil))
 	}
 }
 
-// batch returns the pairs that a batch writes. The last operand is the beginning of their values, which differ.
+// batch returns the pairs that a batch put writes. The last operand is the common prefix of their distinct values.
 func (s *step) batch() []app.KV {
 	keys, value := s.args[:len(s.args)-1], s.args[len(s.args)-1]
 	var pairs []app.KV
 	for i, k := range keys {
-		pairs = append(pairs, app.KV{Key: []byte(k), Value: fmt.Appendf(nil, "%s.%d", value, i), TTL: s.life})
+		pairs = append(pairs, app.KV{Key: []byte(k), Value: fmt.Appendf(nil, "%s.%d", value, i), TTL: s.ttl})
 	}
 	return pairs
 }
 
-// seconds returns a life in what TiKV counts in.
-func seconds(life time.Duration) second {
-	return second((life + time.Second - 1) / time.Second)
+// seconds rounds a TTL up to seconds, TiKV's unit.
+func seconds(ttl time.Duration) second {
+	return second((ttl + time.Second - 1) / time.Second)
 }

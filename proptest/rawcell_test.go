@@ -9,15 +9,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// second is a second of the stores' clocks, by which they end the lives of raw keys.
+// second is a time or a duration on the stores' clocks, which expire raw keys.
 type second int64
 
-// never ends the life of a key that stays.
+// never is the expiry time of a key without a TTL.
 const never second = math.MaxInt64
 
 func secondOf(at ports.Instant) second { return second(at / 1e9) }
 
-// cell is what a raw key can hold: nothing, or a value that is gone from some second between min and max on.
+// cell is the content of a raw key: absent, or a value that expires at some second between min and max.
 type cell struct {
 	value    string
 	found    bool
@@ -28,76 +28,78 @@ type cell struct {
 type rawWrite struct {
 	value   string
 	deleted bool
-	life    second
+	ttl     second
 	began   second
-	// compares: it takes effect only if the key holds old, or if absent is set, nothing.
+	// compares is set for a compare-and-swap. It takes effect only if the key holds old or, if absent is set, does not
+	// exist.
 	compares, absent bool
 	old              string
-	// repeated: it can take effect more than once.
+	// repeated is set if the write can take effect more than once.
 	repeated bool
 }
 
-// matches reports whether a comparison holds.
+// matches reports whether the write's comparison, if any, succeeds on c.
 func (w *rawWrite) matches(c cell) bool {
 	return !w.compares || c.found == !w.absent && (w.absent || c.value == w.old)
 }
 
-// cell returns what the key holds after the write, which takes effect until a given second.
+// cell returns the key's content after the write, given that the write takes effect no later than until.
 func (w *rawWrite) cell(until second) cell {
 	switch {
 	case w.deleted:
 		return cell{}
-	case w.life == 0:
+	case w.ttl == 0:
 		return cell{value: w.value, found: true, min: never, max: never}
 	}
-	return cell{value: w.value, found: true, min: w.began + w.life, max: until + w.life}
+	return cell{value: w.value, found: true, min: w.began + w.ttl, max: until + w.ttl}
 }
 
-// possibility is a cell, with the writes that may still take effect: bits that number the writes of the key.
-type possibility struct {
+// possibleState is one possible state of a raw key. pending is a bit set of the writes that may still take effect,
+// indexed like rawKey.writes.
+type possibleState struct {
 	cell
-	late uint64
+	pending uint64
 }
 
-// covers reports whether everything that can follow from another possibility can follow from this one, too.
-func (p possibility) covers(o possibility) bool {
-	return p.value == o.value && p.found == o.found && p.min <= o.min && p.max >= o.max && p.late|o.late == p.late
+// covers reports whether every state that is reachable from o is also reachable from p.
+func (p possibleState) covers(o possibleState) bool {
+	return p.value == o.value && p.found == o.found && p.min <= o.min && p.max >= o.max && p.pending|o.pending == p.pending
 }
 
-// rawKey is everything that a raw key can hold after the calls so far.
+// rawKey models a raw key as the set of its possible states after the calls so far.
 type rawKey struct {
-	can    []possibility
+	states []possibleState
 	writes []rawWrite
 }
 
-func newRawKey() *rawKey { return &rawKey{can: []possibility{{}}} }
+func newRawKey() *rawKey { return &rawKey{states: []possibleState{{}}} }
 
-// add adds a possibility, unless another one covers it, and reports whether it did.
-func (k *rawKey) add(p possibility) bool {
-	if slices.ContainsFunc(k.can, func(o possibility) bool { return o.covers(p) }) {
+// add adds a state unless an existing state covers it, and reports whether it was added.
+func (k *rawKey) add(p possibleState) bool {
+	if slices.ContainsFunc(k.states, func(o possibleState) bool { return o.covers(p) }) {
 		return false
 	}
-	k.can = append(slices.DeleteFunc(k.can, p.covers), p)
+	k.states = append(slices.DeleteFunc(k.states, p.covers), p)
 	return true
 }
 
-// pass lets happen what can happen until a second: lives end, and late writes take effect.
-func (k *rawKey) pass(until second) {
-	for next := slices.Clone(k.can); len(next) > 0; {
+// advance adds all states that are reachable by the given second, as TTLs expire and pending writes take effect.
+func (k *rawKey) advance(until second) {
+	for next := slices.Clone(k.states); len(next) > 0; {
 		p := next[0]
 		next = next[1:]
-		var then []possibility
+		var then []possibleState
 		if p.found && p.min <= until {
-			then = append(then, possibility{late: p.late})
+			then = append(then, possibleState{pending: p.pending})
 		}
 		for i := range k.writes {
 			w := &k.writes[i]
-			if p.late&(1<<i) == 0 || !w.matches(p.cell) {
+			if p.pending&(1<<i) == 0 || !w.matches(p.cell) {
 				continue
 			}
-			after := possibility{cell: w.cell(until), late: p.late}
+			after := possibleState{cell: w.cell(until), pending: p.pending}
 			if !w.repeated {
-				after.late &^= 1 << i
+				after.pending &^= 1 << i
 			}
 			then = append(then, after)
 		}
@@ -109,89 +111,92 @@ func (k *rawKey) pass(until second) {
 	}
 }
 
-// keep keeps the possibilities that a call has confirmed, and reports whether there are any.
-func (k *rawKey) keep(confirmed func(*possibility) bool) bool {
-	var left []possibility
-	for _, p := range k.can {
-		if confirmed(&p) {
+// filter keeps the states that consistent accepts, and reports whether there are any. If there are none, it leaves the
+// set unchanged.
+func (k *rawKey) filter(consistent func(*possibleState) bool) bool {
+	var left []possibleState
+	for _, p := range k.states {
+		if consistent(&p) {
 			left = append(left, p)
 		}
 	}
 	if left == nil {
 		return false
 	}
-	k.can = nil
+	k.states = nil
 	for _, p := range left {
 		k.add(p)
 	}
 	return true
 }
 
-// answer is what a call says of a key.
-type answer struct {
+// observation is the result that a call returned for one key.
+type observation struct {
 	value string
 	found bool
-	// blind: the call returns no values.
-	blind bool
+	// keyOnly is set if the call returns no values.
+	keyOnly bool
 }
 
-// holds judges an answer for some moment of a call, and forgets what it excludes.
-func (k *rawKey) holds(a answer, began, ended second) bool {
-	k.pass(ended)
-	return k.keep(func(p *possibility) bool { return p.confirmed(a, began) })
+// observe reports whether the observation was possible at some time during a call, and drops the states that contradict
+// it.
+func (k *rawKey) observe(a observation, began, ended second) bool {
+	k.advance(ended)
+	return k.filter(func(p *possibleState) bool { return p.consistentWith(a, began) })
 }
 
-// confirmed reports whether an answer fits. A value that was found was alive after the call began.
-func (p *possibility) confirmed(a answer, began second) bool {
+// consistentWith reports whether the state agrees with an observation. A value that was found had not expired when the
+// call began.
+func (p *possibleState) consistentWith(a observation, began second) bool {
 	if !a.found || !p.found {
 		return a.found == p.found
 	}
 	p.min = max(p.min, began+1)
-	return p.max > began && (a.blind || a.value == p.value)
+	return p.max > began && (a.keyOnly || a.value == p.value)
 }
 
-// write applies a write that took effect during a call. If it is repeated, it can do so later, too.
+// write applies a write that took effect during a call. A repeated write can take effect again later.
 func (k *rawKey) write(w rawWrite, ended second) {
-	k.pass(ended)
+	k.advance(ended)
 	late := uint64(0)
 	if w.repeated {
-		late = k.number(w)
+		late = k.register(w)
 	}
-	k.keep(func(p *possibility) bool {
-		*p = possibility{w.cell(ended), p.late | late}
+	k.filter(func(p *possibleState) bool {
+		*p = possibleState{w.cell(ended), p.pending | late}
 		return true
 	})
 }
 
-// attempt adds a write that may take effect from now on.
-func (k *rawKey) attempt(w rawWrite) {
-	late := k.number(w)
-	k.keep(func(p *possibility) bool {
-		p.late |= late
+// addPending adds a write that may take effect at any time from now on.
+func (k *rawKey) addPending(w rawWrite) {
+	late := k.register(w)
+	k.filter(func(p *possibleState) bool {
+		p.pending |= late
 		return true
 	})
 }
 
-// number adds a write to those that may take effect late, and returns its bit.
-func (k *rawKey) number(w rawWrite) uint64 {
+// register appends a write that may take effect later to k.writes, and returns its bit.
+func (k *rawKey) register(w rawWrite) uint64 {
 	k.writes = append(k.writes, w)
 	return 1 << (len(k.writes) - 1)
 }
 
-// String lists what the key can hold.
+// String lists the key's possible values.
 func (k *rawKey) String() string {
 	var list []string
-	for _, p := range k.can {
-		list = append(list, answer{value: p.value, found: p.found}.String())
+	for _, p := range k.states {
+		list = append(list, observation{value: p.value, found: p.found}.String())
 	}
 	return strings.Join(list, " or ")
 }
 
-func (a answer) String() string {
+func (a observation) String() string {
 	switch {
 	case !a.found:
 		return "absent"
-	case a.blind:
+	case a.keyOnly:
 		return "present"
 	}
 	return strconv.Quote(a.value)

@@ -9,81 +9,82 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// rawJudge compares what calls on raw keys have returned with everything that the keys can hold. Writes that may have
-// taken effect can do so at any later time.
-type rawJudge struct {
-	// faults: messages can be lost or late. A plain view then repeats writes, the last time after others of the key.
+// rawChecker compares the results of calls on raw keys with the keys' possible states. A write that may have been
+// applied can take effect at any later time.
+type rawChecker struct {
+	// faults is set if messages can be lost or delayed. A plain view then resends writes, and a duplicate can be applied
+	// after later writes to the key.
 	faults bool
-	// errors: stores answer some commands with an error text, which calls return.
+	// errors is set if stores fail some commands with an error string, which the calls return.
 	errors bool
 	keys   map[rawName]*rawKey
 }
 
-// rawName is a key of one of the column families.
+// rawName identifies a raw key. family is set for the lock column family.
 type rawName struct {
 	family bool
 	key    string
 }
 
-// judgeRaw returns a line for each call on raw keys that has returned something wrong.
-func judgeRaw(s *script, p *player) []string {
-	j := &rawJudge{faults: s.faulty(), errors: s.setup.faults.Has(sim.FaultRawError), keys: map[rawName]*rawKey{}}
+// checkRawResults returns one line for each call on raw keys that returned a wrong result.
+func checkRawResults(s *script, p *player) []string {
+	ck := &rawChecker{faults: s.faulty(), errors: s.setup.faults.Has(sim.FaultRawError), keys: map[rawName]*rawKey{}}
 	for _, k := range keysOf(p) {
-		j.keys[rawName{false, k}], j.keys[rawName{true, k}] = newRawKey(), newRawKey()
+		ck.keys[rawName{false, k}], ck.keys[rawName{true, k}] = newRawKey(), newRawKey()
 	}
 	var wrong []string
 	for i := range p.results {
 		r := &p.results[i]
-		if w := j.call(r); w != "" {
+		if w := ck.checkCall(r); w != "" {
 			wrong = append(wrong, fmt.Sprintf("call %d, %s: %s", i+1, r.step, w))
 		}
 	}
 	return wrong
 }
 
-// call judges a call, and returns what is wrong with it.
-func (j *rawJudge) call(r *result) string {
+// checkCall checks a call. It returns a description of the violation, or "" if the result is correct.
+func (ck *rawChecker) checkCall(r *result) string {
 	s := &r.step
 	if r.err != nil && !documented(r.err) {
 		return fmt.Sprintf("an error that no call may return: %v", r.err)
 	}
-	if late := r.late(); late != "" || s.who == "cluster" {
+	if late := r.checkDeadline(); late != "" || s.who == "cluster" {
 		return late
 	}
 	if s.verb == "scan" || s.verb == "delete-range" {
 		switch misuse := errors.Is(r.err, app.ErrMisuse); {
-		case s.misused() != misuse:
-			return fmt.Sprintf("%v; the range ends before it starts: %v", r.err, s.misused())
+		case s.invertedRange() != misuse:
+			return fmt.Sprintf("%v; the range ends before it starts: %v", r.err, s.invertedRange())
 		case misuse:
 			return ""
 		}
 	}
 	switch s.verb {
 	case "get", "batch-get", "scan":
-		return j.read(r)
+		return ck.checkRead(r)
 	case "ttl":
-		return j.life(r)
+		return ck.checkTTL(r)
 	}
 	if s.swaps() && r.err == nil {
-		return j.swapped(r)
+		return ck.checkSwap(r)
 	}
-	return j.written(r)
+	return ck.checkWrite(r)
 }
 
-// failed judges the error of a call.
-func (j *rawJudge) failed(r *result) string {
-	if j.errors && errors.Is(r.err, app.ErrRejected) {
+// checkError checks the error of a call.
+func (ck *rawChecker) checkError(r *result) string {
+	if ck.errors && errors.Is(r.err, app.ErrRejected) {
 		return ""
 	}
-	return r.failed()
+	return r.checkError()
 }
 
-// read judges what a read says of each key that it has reached.
-func (j *rawJudge) read(r *result) string {
+// checkRead checks a read's result for each key that the read covered.
+func (ck *rawChecker) checkRead(r *result) string {
 	s := &r.step
 	failed := r.err != nil && !errors.Is(r.err, app.ErrNotFound)
 	if failed {
-		if wrong := j.failed(r); wrong != "" || s.verb != "scan" {
+		if wrong := ck.checkError(r); wrong != "" || s.verb != "scan" {
 			return wrong
 		}
 	}
@@ -96,26 +97,26 @@ func (j *rawJudge) read(r *result) string {
 		}
 	}
 	if !r.ordered() {
-		return fmt.Sprintf("%s is too much, or in a wrong order", textOf(r.pairs))
+		return fmt.Sprintf("%s is too much, or in a wrong order", formatPairs(r.pairs))
 	}
-	answers := map[string]answer{}
+	answers := map[string]observation{}
 	for _, kv := range r.pairs {
 		blind := s.has("keys-only") && len(kv.Value) == 0
-		answers[string(kv.Key)] = answer{value: string(kv.Value), found: true, blind: blind}
+		answers[string(kv.Key)] = observation{value: string(kv.Value), found: true, keyOnly: blind}
 	}
 	whole := !failed && (s.limit == 0 || len(r.pairs) < s.limit)
-	for name, k := range j.keys {
+	for name, k := range ck.keys {
 		if name.family != s.has("lock-family") || !r.reached(name.key, whole) {
 			continue
 		}
-		if a := answers[name.key]; !k.holds(a, secondOf(r.began), secondOf(r.ended)) {
+		if a := answers[name.key]; !k.observe(a, secondOf(r.began), secondOf(r.ended)) {
 			return fmt.Sprintf("%q is %s, not %s", name.key, a, k)
 		}
 	}
 	return ""
 }
 
-// ordered reports whether a read has returned only what it was asked for, in the order of the keys.
+// ordered reports whether a read returned only requested keys, in key order and within its limit.
 func (r *result) ordered() bool {
 	for i, kv := range r.pairs {
 		if !r.reached(string(kv.Key), true) {
@@ -128,12 +129,12 @@ func (r *result) ordered() bool {
 	return r.step.limit == 0 || len(r.pairs) <= r.step.limit
 }
 
-// reached reports whether a read says something of a key: a scan that is not whole only of those up to its last pair.
+// reached reports whether a read covered k. An incomplete scan covers only the keys up to its last pair.
 func (r *result) reached(k string, whole bool) bool {
 	s := &r.step
 	switch {
 	case s.verb != "scan":
-		return s.names(k)
+		return s.hasArg(k)
 	case whole || !s.covers(k):
 		return s.covers(k)
 	case len(r.pairs) == 0:
@@ -144,25 +145,25 @@ func (r *result) reached(k string, whole bool) bool {
 	return k <= string(r.pairs[len(r.pairs)-1].Key)
 }
 
-// key returns the key of a step with one.
-func (j *rawJudge) key(s *step) *rawKey { return j.keys[rawName{s.has("lock-family"), s.args[0]}] }
+// key returns the model of a single-key step's key.
+func (ck *rawChecker) key(s *step) *rawKey { return ck.keys[rawName{s.has("lock-family"), s.args[0]}] }
 
-// life judges how long a key has yet to live.
-func (j *rawJudge) life(r *result) string {
+// checkTTL checks the remaining TTL that a call returned.
+func (ck *rawChecker) checkTTL(r *result) string {
 	absent := errors.Is(r.err, app.ErrNotFound)
 	if r.err != nil && !absent {
-		return j.failed(r)
+		return ck.checkError(r)
 	}
-	k, began, ended := j.key(&r.step), secondOf(r.began), secondOf(r.ended)
-	k.pass(ended)
-	if !k.keep(func(p *possibility) bool {
-		if absent || !p.found || r.life == 0 {
+	k, began, ended := ck.key(&r.step), secondOf(r.began), secondOf(r.ended)
+	k.advance(ended)
+	if !k.filter(func(p *possibleState) bool {
+		if absent || !p.found || r.ttl == 0 {
 			return absent != p.found && (absent || p.max == never)
 		}
-		p.min, p.max = max(p.min, began+seconds(r.life)), min(p.max, ended+seconds(r.life))
+		p.min, p.max = max(p.min, began+seconds(r.ttl)), min(p.max, ended+seconds(r.ttl))
 		return p.min <= p.max
 	}) {
-		return fmt.Sprintf("%s (%v) for %s", r.life, r.err, k)
+		return fmt.Sprintf("%s (%v) for %s", r.ttl, r.err, k)
 	}
 	return ""
 }

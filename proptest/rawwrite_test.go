@@ -8,15 +8,15 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// swaps reports whether a call compares before it writes.
+// swaps reports whether the call is a compare-and-swap.
 func (s *step) swaps() bool {
 	return s.verb == "swap" || s.verb == "put-if-absent" || s.verb == "swap-out"
 }
 
-// writes returns what a call writes, by key.
-func (j *rawJudge) writes(r *result) map[string]rawWrite {
+// writes returns the call's writes, by key.
+func (ck *rawChecker) writes(r *result) map[string]rawWrite {
 	s := &r.step
-	w := rawWrite{began: secondOf(r.began), life: seconds(s.life), repeated: s.who == "plain" && j.faults}
+	w := rawWrite{began: secondOf(r.began), ttl: seconds(s.ttl), repeated: s.who == "plain" && ck.faults}
 	writes := map[string]rawWrite{}
 	switch s.verb {
 	case "put", "put-if-absent":
@@ -33,8 +33,8 @@ func (j *rawJudge) writes(r *result) map[string]rawWrite {
 		return writes
 	case "batch-delete", "delete-range":
 		w.deleted = true
-		for name := range j.keys {
-			if s.verb == "batch-delete" && s.names(name.key) || s.verb == "delete-range" && s.covers(name.key) {
+		for name := range ck.keys {
+			if s.verb == "batch-delete" && s.hasArg(name.key) || s.verb == "delete-range" && s.covers(name.key) {
 				writes[name.key] = w
 			}
 		}
@@ -46,9 +46,9 @@ func (j *rawJudge) writes(r *result) map[string]rawWrite {
 	return writes
 }
 
-// written applies a write to the model, as far as its outcome says that it took effect, and judges its error.
-func (j *rawJudge) written(r *result) string {
-	writes, outcomes := j.writes(r), map[string]app.Outcome{}
+// checkWrite applies a write to the model according to each key's outcome, and checks the call's error.
+func (ck *rawChecker) checkWrite(r *result) string {
+	writes, outcomes := ck.writes(r), map[string]app.Outcome{}
 	var e *app.Error
 	if errors.As(r.err, &e) {
 		for _, k := range e.Keys {
@@ -56,7 +56,7 @@ func (j *rawJudge) written(r *result) string {
 		}
 	}
 	for name, w := range writes {
-		k := j.keys[rawName{r.step.has("lock-family"), name}]
+		k := ck.keys[rawName{r.step.has("lock-family"), name}]
 		outcome, single := outcomes[name]
 		if !single {
 			outcome = app.OutcomeOf(r.err)
@@ -66,7 +66,7 @@ func (j *rawJudge) written(r *result) string {
 			k.write(w, secondOf(r.ended))
 		case app.Unknown:
 			w.repeated = r.step.who == "plain"
-			k.attempt(w)
+			k.addPending(w)
 		case app.NotApplied:
 		}
 	}
@@ -76,21 +76,21 @@ func (j *rawJudge) written(r *result) string {
 	if batch := r.step.verb == "batch-put" || r.step.verb == "batch-delete"; batch && len(outcomes) != len(writes) {
 		return fmt.Sprintf("%v; it says what became of %d keys, not %d", r.err, len(outcomes), len(writes))
 	}
-	// A write of an atomic view is not sent again if its answer is lost, or its region was destroyed by a merge.
-	doubtful := j.faults || errors.As(r.err, &e) && e.Fault == ports.FaultRegionNotFound
-	if doubtful && r.step.who == "atomic" && errors.Is(r.err, app.ErrUnavailable) && app.OutcomeOf(r.err) == app.Unknown {
+	// An atomic view does not resend a write if the response is lost or a merge destroyed the region.
+	noResend := ck.faults || errors.As(r.err, &e) && e.Fault == ports.FaultRegionNotFound
+	if noResend && r.step.who == "atomic" && errors.Is(r.err, app.ErrUnavailable) && app.OutcomeOf(r.err) == app.Unknown {
 		return ""
 	}
-	return j.failed(r)
+	return ck.checkError(r)
 }
 
-// swapped judges a comparison that was answered.
-func (j *rawJudge) swapped(r *result) string {
-	k, w := j.key(&r.step), j.writes(r)[r.step.args[0]]
-	previous := answer{value: string(r.swap.Previous), found: r.swap.Previous != nil}
-	k.pass(secondOf(r.ended))
-	if !k.keep(func(p *possibility) bool {
-		if !p.confirmed(previous, secondOf(r.began)) || w.matches(p.cell) != r.swap.Swapped {
+// checkSwap checks a compare-and-swap that returned without an error.
+func (ck *rawChecker) checkSwap(r *result) string {
+	k, w := ck.key(&r.step), ck.writes(r)[r.step.args[0]]
+	previous := observation{value: string(r.swap.Previous), found: r.swap.Previous != nil}
+	k.advance(secondOf(r.ended))
+	if !k.filter(func(p *possibleState) bool {
+		if !p.consistentWith(previous, secondOf(r.began)) || w.matches(p.cell) != r.swap.Swapped {
 			return false
 		}
 		if r.swap.Swapped {

@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 )
 
-// reader is what a transaction and a snapshot have in common.
+// reader has the read methods that transactions, snapshots and raw views share.
 type reader interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
 	BatchGet(ctx context.Context, keys [][]byte) (app.Pairs, error)
@@ -19,25 +19,25 @@ type reader interface {
 	Iterator(ctx context.Context, opts ...app.ScanOption) *app.Iterator
 }
 
-// read makes the read of a step. While a scan goes on, each is called with every pair.
+// read executes the read of a step. During a scan it calls each for every pair.
 func read(ctx context.Context, from reader, r *result, each func(app.KV) error) {
 	switch s := &r.step; s.verb {
 	case "get":
 		var value []byte
 		if value, r.err = from.Get(ctx, []byte(s.args[0])); r.err == nil {
-			r.pairs = []app.KV{taken(app.KV{Key: []byte(s.args[0]), Value: value})}
+			r.pairs = []app.KV{takePair(app.KV{Key: []byte(s.args[0]), Value: value})}
 		}
 	case "batch-get":
 		r.pairs, r.err = from.BatchGet(ctx, bytesOf(s.args))
 		for i := range r.pairs {
-			r.pairs[i] = taken(r.pairs[i])
+			r.pairs[i] = takePair(r.pairs[i])
 		}
 	case "scan":
 		for kv, err := range s.pairs(ctx, from) {
 			if r.err = err; err != nil {
 				return
 			}
-			kv = taken(kv)
+			kv = takePair(kv)
 			r.pairs = append(r.pairs, kv)
 			if r.err = each(kv); r.err != nil {
 				return
@@ -48,8 +48,8 @@ func read(ctx context.Context, from reader, r *result, each func(app.KV) error) 
 	}
 }
 
-// taken copies a pair and writes over the memory that it was returned in, as a program may that owns it.
-func taken(kv app.KV) app.KV {
+// takePair copies a pair and overwrites the original's memory, as the application that owns it may do.
+func takePair(kv app.KV) app.KV {
 	own := kv
 	own.Key, own.Value = bytes.Clone(kv.Key), bytes.Clone(kv.Value)
 	for _, returned := range [][]byte{kv.Key, kv.Value} {
@@ -60,7 +60,7 @@ func taken(kv app.KV) app.KV {
 	return own
 }
 
-// pairs scans with a loop, or with an iterator.
+// pairs runs the step's scan, with Scan or with an Iterator.
 func (s *step) pairs(ctx context.Context, from reader) iter.Seq2[app.KV, error] {
 	if !s.has("iterator") {
 		return from.Scan(ctx, s.scanOptions()...)
@@ -87,7 +87,7 @@ func (s *step) scanOptions() []app.ScanOption {
 	case len(s.args) == 2:
 		opts = append(opts, app.Range([]byte(s.args[0]), []byte(s.args[1])))
 	}
-	for i, b := range s.narrow { // before the range and after it
+	for i, b := range s.narrow { // the first bound precedes the range option; the others follow it
 		option := map[string]func([]byte) app.ScanOption{"from": app.From, "after": app.After, "before": app.Before}[b.name]
 		opts = slices.Insert(opts, min(i, 1)*len(opts), option([]byte(b.key)))
 	}
@@ -119,13 +119,13 @@ func (s *step) keyRange() app.KeyRange {
 	return app.KeyRange{Start: []byte(start), End: []byte(end)}
 }
 
-// misused reports whether the range ends before it starts.
-func (s *step) misused() bool {
+// invertedRange reports whether the step's range ends before it starts.
+func (s *step) invertedRange() bool {
 	start, end := s.bounds()
 	return end != "" && start > end
 }
 
-// narrowed returns what the options from, after and before leave of the range.
+// narrowed returns the step's range after the options from, after and before are applied.
 func (s *step) narrowed() (start, end string) {
 	start, end = s.bounds()
 	for _, b := range s.narrow {

@@ -6,21 +6,21 @@ import (
 	"pgregory.net/rapid"
 )
 
-// recipe is a way of the manual to keep a rule that spans several keys. In all recipes c is the key that is locked, and
-// d has no part.
+// recipe is a locking pattern from the manual that maintains an invariant over several keys. Every recipe locks key c.
+// Key d is not part of any invariant.
 type recipe struct {
 	name    string
 	present []string
-	// holds reports whether the rule holds, given which keys exist.
+	// holds reports whether the invariant holds, given which keys exist.
 	holds func(a, b, c bool) bool
-	// changes are the transactions for a row (a or b) and the other row.
+	// changes returns the possible transactions on row (a or b). other is the other row.
 	changes func(row, other string) []change
 }
 
 // change is a transaction that writes if some keys are present and others absent.
 type change struct {
 	present, absent, put, delete []string
-	// shared: the lock on c may be shared.
+	// shared is set if the lock on c may be a shared lock.
 	shared bool
 }
 
@@ -50,31 +50,32 @@ var recipes = []*recipe{{
 	},
 }}
 
-// follow draws the calls of a transaction that locks c in any way before its first read, or without values after it.
-func (r *recipe) follow(t *rapid.T, p program) []action {
+// drawCalls draws the calls of a transaction that follows the recipe. It locks c either before its first read, in any
+// way, or after that read and without returning values.
+func (r *recipe) drawCalls(t *rapid.T, p program) []action {
 	rows := pick(t, "ab", "ba")
 	c := pick(t, r.changes(rows[:1], rows[1:])...)
 	each := func(verb string, keys []string, flags ...string) (calls []action) {
 		for _, k := range keys {
-			calls = append(calls, timed(t, act(verb, []string{k}, append([]string{"must"}, flags...)...)))
+			calls = append(calls, withTiming(t, act(verb, []string{k}, append([]string{"must"}, flags...)...)))
 		}
 		return calls
 	}
 	reads := append(each("get", c.present, "present"), each("get", c.absent, "absent")...)
-	writes := append(each("put", c.put, same), each("delete", c.delete)...)
+	writes := append(each("put", c.put, initialValue), each("delete", c.delete)...)
 	shared := ""
 	if c.shared && p.pessimistic {
 		shared = pick(t, "", "shared", "shared")
 	}
-	// lock tries it with little patience first.
+	// lock locks c, possibly after a first try with a short lock wait timeout.
 	lock := func(verb, flag string) []action {
-		return append(several(t, 1, func(t *rapid.T) []action {
-			return []action{impatient(t, act(verb, []string{"c"}, flag, shared))}
+		return append(drawUpTo(t, 1, func(t *rapid.T) []action {
+			return []action{withLockWait(t, act(verb, []string{"c"}, flag, shared))}
 		}), each(verb, []string{"c"}, flag, shared)...)
 	}
 	var calls []action
 	switch early := pick(t, false, true); {
-	case early && shared != "": // which needs a written key
+	case early && shared != "": // a shared lock needs a written key as the primary
 		calls = slices.Concat(writes, lock(pick(t, "lock", "get-for-update"), ""), reads)
 	case early:
 		calls = slices.Concat(lock(pick(t, "lock", "get-for-update"), ""), reads, writes)
@@ -85,13 +86,13 @@ func (r *recipe) follow(t *rapid.T, p program) []action {
 		}
 	}
 	if p.pessimistic && shared == "" && oneIn(t, 3) {
-		statement := timed(t, act("statement", nil, "must"))
+		statement := withTiming(t, act("statement", nil, "must"))
 		statement.body = calls
 		calls = []action{statement}
 	}
-	if oneIn(t, 3) { // moves the read timestamp
+	if oneIn(t, 3) { // advance the read timestamp
 		d := []string{"d"}
-		calls = append([]action{impatient(t, act("get-for-update", d)), act("put", d, same)}, calls...)
+		calls = append([]action{withLockWait(t, act("get-for-update", d)), act("put", d, initialValue)}, calls...)
 	}
 	return calls
 }

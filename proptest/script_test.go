@@ -10,13 +10,13 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// script is a cluster and the calls that are made on it, one after the other.
+// script is a cluster setup and a list of calls that are made sequentially.
 type script struct {
 	setup setup
 	steps []step
 }
 
-// faulty reports whether more can go wrong than changes of regions between calls.
+// faulty reports whether the script injects faults or outages. Region changes between calls do not count.
 func (s *script) faulty() bool {
 	return s.setup.faults != 0 || slices.ContainsFunc(s.steps, func(s step) bool { return s.isOutage() })
 }
@@ -25,21 +25,24 @@ func (s *script) faulty() bool {
 type setup struct {
 	seed uint64
 	fast bool
-	// raw: the cluster has raw keys, not those of transactions.
+	// raw is set if the cluster stores raw keys instead of transactional keys.
 	raw bool
-	// space: the clients are confined to a keyspace.
-	space  bool
-	faults sim.FaultSet
-	splits []string
-	// page, batch and workers are knobs of the clients; 0 stands for the default.
+	// inKeyspace is set if the clients use a keyspace.
+	inKeyspace bool
+	faults     sim.FaultSet
+	splits     []string
+	// page, batch and workers are client knobs. 0 selects the default.
 	page, batch, workers int
 }
 
 // step is one call: a line of a script.
 type step struct {
-	// who makes the call: a transaction, which begins with its first call, and is pessimistic if its name begins with
-	// p; a snapshot of the present (now), of an earlier timestamp (old), or of the greatest one (newest); the client
-	// itself (all); a view of raw keys (plain, atomic); or the cluster.
+	// who is the target of the call:
+	//   - a transaction, which begins with its first call, and is pessimistic if its name begins with p;
+	//   - a snapshot at the current timestamp (now), an earlier timestamp (old) or the maximum timestamp (newest);
+	//   - the client itself (all);
+	//   - a view of raw keys (plain, atomic);
+	//   - the cluster.
 	who, verb string
 	// args are keys and values.
 	args []string
@@ -47,17 +50,17 @@ type step struct {
 	flags []string
 	// narrow are options that narrow the range of a scan.
 	narrow []bound
-	// limit bounds a scan, at selects a savepoint, an earlier timestamp (0 is the last one), a peer, a store or a
+	// limit is the limit of a scan. at selects a savepoint, an earlier timestamp (0 is the latest), a peer, a store or a
 	// client.
 	limit, at int
-	// within is the deadline of the call, cancel the time after which its context is cancelled; 0 stands for neither.
-	// For a change of the cluster within is how long it lasts.
+	// within is the call's timeout, and cancel is the time after which its context is cancelled; 0 means unset. For a
+	// cluster step, within is the step's duration.
 	within, cancel time.Duration
-	// wait bounds the time that a call waits for locks; life is that of a raw key.
-	wait, life time.Duration
+	// wait is the lock wait timeout. ttl is the TTL of a raw key.
+	wait, ttl time.Duration
 }
 
-// bound is the option from, after or before. A line has its key in hex.
+// bound is the scan option from, after or before. A script line has its key in hex.
 type bound struct{ name, key string }
 
 // flagNames are all flags that a line can have.
@@ -92,7 +95,7 @@ func (s step) String() string {
 	for _, o := range []struct {
 		name string
 		d    time.Duration
-	}{{"within", s.within}, {"cancel", s.cancel}, {"wait", s.wait}, {"life", s.life}} {
+	}{{"within", s.within}, {"cancel", s.cancel}, {"wait", s.wait}, {"life", s.ttl}} {
 		if o.d > 0 {
 			words = append(words, fmt.Sprintf("%s=%s", o.name, o.d))
 		}
@@ -103,7 +106,7 @@ func (s step) String() string {
 // GoString lets rapid print the step as a line.
 func (s step) GoString() string { return s.String() }
 
-// quoted returns a key as it stands in a script: in quotes unless it is a word of letters and digits.
+// quoted formats a key for a script. It quotes the key unless it is a word of letters and digits.
 func quoted(key string) string {
 	plain := key != ""
 	for _, c := range []byte(key) {
@@ -121,7 +124,7 @@ func (s setup) String() string {
 	if s.fast {
 		words = append(words, "fast")
 	}
-	if s.space {
+	if s.inKeyspace {
 		words = append(words, "keyspace")
 	}
 	if s.raw {
@@ -150,7 +153,7 @@ func (s setup) String() string {
 	return strings.Join(words, " ")
 }
 
-// String returns the script as text, which parseScript reads.
+// String returns the script in the format that parseScript reads.
 func (s *script) String() string {
 	lines := []string{s.setup.String()}
 	for _, st := range s.steps {

@@ -10,12 +10,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// snapshotFlags are options of a snapshot: read committed, read committed with a check for newer versions, and that
-// each key is read once. With the last one, reads also return commit timestamps.
+// snapshotFlags select ReadCommitted, ReadCommittedChecked, CacheReads, and reads that also return commit_ts.
 var snapshotFlags = []string{"committed", "checked", "cached", "dated"}
 
-// view returns the snapshot that a step reads. Those that read each key once stay, so that later steps meet what
-// earlier ones have read.
+// view returns the snapshot that a step reads. Snapshots with CacheReads are kept, so that later steps hit the entries
+// that earlier steps cached.
 func (p *player) view(of *app.Snapshot, s *step) *app.Snapshot {
 	if s.has("cached") {
 		if p.cached[of.TS()] == nil {
@@ -36,7 +35,7 @@ func (p *player) view(of *app.Snapshot, s *step) *app.Snapshot {
 // readVersions makes a read that returns commit timestamps.
 func readVersions(ctx context.Context, from *app.Snapshot, r *result, each func(app.KV) error) {
 	take := func(v app.Version) app.KV {
-		r.pairs, r.dates = append(r.pairs, app.KV{Key: v.Key, Value: v.Value}), append(r.dates, v.TS)
+		r.pairs, r.commitTSs = append(r.pairs, app.KV{Key: v.Key, Value: v.Value}), append(r.commitTSs, v.TS)
 		return r.pairs[len(r.pairs)-1]
 	}
 	switch s := &r.step; s.verb {
@@ -63,73 +62,74 @@ func readVersions(ctx context.Context, from *app.Snapshot, r *result, each func(
 	}
 }
 
-// snapshot judges a read of a snapshot.
-func (j *judge) snapshot(r *result) string {
+// checkSnapshotRead checks a read from a snapshot.
+func (ck *checker) checkSnapshotRead(r *result) string {
 	s := &r.step
 	if r.ts == 0 {
-		return r.failed()
+		return r.checkError()
 	}
 	if s.has("cached") && (s.has("checked") || s.who == "newest") {
 		if errors.Is(r.err, app.ErrMisuse) {
 			return ""
 		}
-		return r.failed()
+		return r.checkError()
 	}
-	for i, ts := range r.dates {
+	for i, ts := range r.commitTSs {
 		k := string(r.pairs[i].Key)
-		if c := j.history.last(k, ts); c == nil || c.ts != ts || c.writes[k].deleted {
+		if c := ck.history.last(k, ts); c == nil || c.ts != ts || c.writes[k].deleted {
 			return fmt.Sprintf("%q was not written at %d", k, ts)
 		}
 	}
 	if s.has("checked") {
-		if done, wrong := j.checked(r); done {
+		if done, wrong := ck.checkRCCheckTS(r); done {
 			return wrong
 		}
 	}
 	wrong := ""
 	if s.who == "newest" {
-		wrong = j.readNewest(r)
+		wrong = ck.checkReadNewest(r)
 	} else {
-		wrong = j.read(r, j.history.at(r.ts))
+		wrong = ck.checkRead(r, ck.history.at(r.ts))
 	}
-	if wrong != "" && s.has("committed") && j.mayMiss(r) {
+	if wrong != "" && s.has("committed") && ck.mayMiss(r) {
 		return ""
 	}
 	return wrong
 }
 
-// reaches returns the keys that a read may have looked at.
-func (j *judge) reaches(r *result) []string {
+// keysInScope returns the keys that a read may have accessed.
+func (ck *checker) keysInScope(r *result) []string {
 	if r.step.verb != "scan" {
 		return r.step.args
 	}
-	return slices.DeleteFunc(keysOf(j.player), func(k string) bool { return !r.step.covers(k) })
+	return slices.DeleteFunc(keysOf(ck.player), func(k string) bool { return !r.step.covers(k) })
 }
 
-// checked judges a read that fails if there is something newer, and reports whether that was all there is to judge.
-func (j *judge) checked(r *result) (done bool, wrong string) {
-	newer := func(k string) bool { return j.touched(0, min(r.ts, r.before), k) } // a lock counts at any timestamp
-	if errors.Is(r.err, app.ErrConflict) && slices.ContainsFunc(j.reaches(r), newer) {
+// checkRCCheckTS checks a ReadCommittedChecked read, which must fail if it meets a newer version. done reports that no
+// further check is needed.
+func (ck *checker) checkRCCheckTS(r *result) (done bool, wrong string) {
+	newer := func(k string) bool { return ck.touched(0, min(r.ts, r.before), k) } // a lock counts at any timestamp
+	if errors.Is(r.err, app.ErrConflict) && slices.ContainsFunc(ck.keysInScope(r), newer) {
 		return true, ""
 	}
-	before := j.before(r)
+	before := ck.committedBefore(r)
 	for _, kv := range r.pairs {
-		if c := before.last(string(kv.Key), ports.MaxTimestamp); c.ts > r.ts && !j.late[c.start] {
+		if c := before.last(string(kv.Key), ports.MaxTimestamp); c.ts > r.ts && !ck.late[c.start] {
 			return true, fmt.Sprintf("%q was written at %d, after %d", kv.Key, c.ts, r.ts)
 		}
 	}
 	return false, ""
 }
 
-// mayMiss reports whether a read that ignores locks can have missed commits that went on in the background, and has
-// returned earlier versions.
-func (j *judge) mayMiss(r *result) bool {
-	recent := func(k string) bool { return j.touched(0, r.before, k) }
-	if r.err != nil && !errors.Is(r.err, app.ErrNotFound) || !slices.ContainsFunc(j.reaches(r), recent) {
+// mayMiss reports whether a read that ignores locks can have missed commits that continued in the background, and
+// returned only valid earlier versions.
+func (ck *checker) mayMiss(r *result) bool {
+	recent := func(k string) bool { return ck.touched(0, r.before, k) }
+	if r.err != nil && !errors.Is(r.err, app.ErrNotFound) || !slices.ContainsFunc(ck.keysInScope(r), recent) {
 		return false
 	}
 	for _, kv := range r.pairs {
-		if !slices.ContainsFunc(j.history, func(c commit) bool {
+		if !slices.ContainsFunc(ck.history, func(c commit) bool {
 			w, written := c.writes[string(kv.Key)]
 			if r.step.has("keys-only") {
 				w.value = ""

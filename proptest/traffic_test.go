@@ -5,9 +5,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// traffic counts what a call costs, as a monitor of its cluster.
+// traffic is a cluster monitor that measures the traffic of the current call.
 type traffic struct {
-	// since is when the call began: replies to requests of earlier calls, which were given up, do not count.
+	// since is the start time of the call. Replies to abandoned requests of earlier calls are not counted.
 	since ports.Instant
 	// scanned is the number of pairs in the replies to raw scans.
 	scanned int

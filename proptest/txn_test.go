@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// TestMain sets other defaults for the flags of rapid: each run draws the same scripts, and a failure is printed as a
-// script, not kept in a file.
+// TestMain changes the defaults of rapid's flags: every run generates the same scripts, and a failure is printed as a
+// script instead of being saved to a file.
 func TestMain(m *testing.M) {
 	for name, value := range map[string]string{"rapid.checks": "1000", "rapid.nofailfile": "true", "rapid.seed": "1"} {
 		if err := flag.Set(name, value); err != nil {
@@ -28,36 +28,36 @@ func TestMain(m *testing.M) {
 }
 
 var (
-	// optimistic are scripts of optimistic transactions.
-	optimistic = drawing{calls: calls, txns: []string{"a", "a", "b", "c"}, faults: sim.OptimisticFaults}
-	// locking are scripts of transactions of both kinds that lock keys.
-	locking = drawing{
+	// optimistic generates scripts of optimistic transactions.
+	optimistic = scriptGenerator{calls: calls, txns: []string{"a", "a", "b", "c"}, faults: sim.OptimisticFaults}
+	// locking generates scripts in which optimistic and pessimistic transactions lock keys.
+	locking = scriptGenerator{
 		calls: slices.Concat(calls, lockCalls, lockCalls), txns: []string{"a", "p1", "p1", "p2"},
 		faults: sim.AllFaults,
 	}
-	// rawKeys are scripts of calls on raw keys.
-	rawKeys = drawing{calls: rawCalls, faults: sim.OptimisticFaults, raw: true}
+	// rawKeys generates scripts of calls on raw keys.
+	rawKeys = scriptGenerator{calls: rawCalls, faults: sim.OptimisticFaults, raw: true}
 )
 
-// TestTransactions compares any sequence of calls on transactional keys with a map with versions.
+// TestTransactions compares random sequences of transactional calls with a multi-version map.
 func TestTransactions(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) { check(t, optimistic.script(t), nil) })
 }
 
-// TestLocks does the same with pessimistic transactions, and with locks in optimistic ones.
+// TestLocks is like TestTransactions, but adds pessimistic transactions, and lock calls in optimistic transactions.
 func TestLocks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) { check(t, locking.script(t), nil) })
 }
 
-// TestRaw compares any sequence of calls on raw keys with what the keys can hold.
+// TestRaw compares random sequences of calls on raw keys with the keys' possible states.
 func TestRaw(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) { check(t, rawKeys.script(t), nil) })
 }
 
-// TestWrongAnswers: the model finds a value that is not what the client has returned.
-func TestWrongAnswers(t *testing.T) {
+// TestCheckerFindsWrongValue corrupts one returned value and expects the checker to report it.
+func TestCheckerFindsWrongValue(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		s := rapid.SampledFrom([]*drawing{&optimistic, &locking, &rawKeys}).Draw(t, "kind").script(t)
+		s := rapid.SampledFrom([]*scriptGenerator{&optimistic, &locking, &rawKeys}).Draw(t, "kind").script(t)
 		s.setup.faults = 0
 		s.steps = slices.DeleteFunc(s.steps, func(s step) bool { return s.isOutage() })
 		p, err := play(s, nil)
@@ -71,12 +71,12 @@ func TestWrongAnswers(t *testing.T) {
 		if len(found) > 0 {
 			kv := rapid.SampledFrom(found).Draw(t, "wrong")
 			kv.Value = slices.Concat(kv.Value, []byte("!"))
-			require.NotEmpty(t, judgeAll(s, p), "%s", s)
+			require.NotEmpty(t, checkResults(s, p), "%s", s)
 		}
 	})
 }
 
-// TestScripts plays the scripts of testdata/scripts.
+// TestScripts replays the scripts in testdata/scripts.
 func TestScripts(t *testing.T) {
 	files, err := filepath.Glob("testdata/scripts/*.txt")
 	require.NoError(t, err)
@@ -96,10 +96,9 @@ func TestScripts(t *testing.T) {
 	}
 }
 
-// TestScriptText: a script is the same after it was printed and read.
-func TestScriptText(t *testing.T) {
+func TestScriptTextRoundTrips(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		for _, d := range []*drawing{&locking, &rawKeys} {
+		for _, d := range []*scriptGenerator{&locking, &rawKeys} {
 			text := d.script(t).String()
 			s, err := parseScript(text)
 			require.NoError(t, err)
@@ -108,14 +107,14 @@ func TestScriptText(t *testing.T) {
 	})
 }
 
-// check plays a script, and fails when a call has returned something wrong.
+// check runs a script, and fails the test if a call returned a wrong result.
 func check(t rapid.TB, s *script, trace io.Writer) {
 	t.Helper()
 	p, err := play(s, trace)
 	if err != nil {
 		t.Fatalf("%v in this script:\n%s", err, s)
 	}
-	if wrong := judgeAll(s, p); len(wrong) > 0 {
+	if wrong := checkResults(s, p); len(wrong) > 0 {
 		t.Fatalf("%s\nin this script:\n%s", strings.Join(wrong, "\n"), s)
 	}
 }

@@ -11,34 +11,34 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// txnModel is what an open transaction has written and locked.
+// txnModel models the writes and locks of an open transaction.
 type txnModel struct {
-	number int
-	start  ports.Timestamp
-	writes map[string]write
-	saves  []saved
-	locks  map[string]version
-	// claims are the keys that were asserted to exist, or to be absent.
-	claims map[string]bool
-	// later is what the commit timestamp has to exceed.
-	later ports.Timestamp
-	// begin is the call that has begun the transaction.
+	number     int
+	start      ports.Timestamp
+	writes     map[string]write
+	savepoints []savepointModel
+	locks      map[string]lockedVersion
+	// assertions maps each asserted key to whether it must exist.
+	assertions map[string]bool
+	// commitAfter is the timestamp that commit_ts must exceed.
+	commitAfter ports.Timestamp
+	// begin is the call that began the transaction.
 	begin *step
-	// reads is the timestamp at which the transaction reads; read: it has.
-	reads ports.Timestamp
-	read  bool
+	// readTS is the read timestamp. hasRead is set once the transaction has read from its snapshot.
+	readTS  ports.Timestamp
+	hasRead bool
 }
 
 func newTxnModel(r *result) *txnModel {
 	return &txnModel{
-		number: r.txn, start: r.ts, reads: r.ts, writes: map[string]write{}, locks: map[string]version{},
-		claims: map[string]bool{}, later: r.later, begin: &r.step,
+		number: r.txn, start: r.ts, readTS: r.ts, writes: map[string]write{}, locks: map[string]lockedVersion{},
+		assertions: map[string]bool{}, commitAfter: r.commitAfter, begin: &r.step,
 	}
 }
 
-// data returns what the transaction sees.
+// data returns the data visible to the transaction.
 func (tx *txnModel) data(h history) map[string]string {
-	data := h.at(tx.reads)
+	data := h.at(tx.readTS)
 	for k, v := range tx.locks {
 		delete(data, k)
 		if v.found {
@@ -49,25 +49,25 @@ func (tx *txnModel) data(h history) map[string]string {
 	return data
 }
 
-// saved is a savepoint; it is gone after a rollback to an older one.
-type saved struct {
+// savepointModel is a savepoint. gone is set after a rollback to an older savepoint.
+type savepointModel struct {
 	writes map[string]write
 	gone   bool
 }
 
-// put writes a key. One that was inserted must still have been absent before the transaction.
+// put buffers a write. A key that was inserted earlier keeps the requirement that it was absent.
 func (tx *txnModel) put(k string, w write) {
 	w.inserted = w.inserted || tx.writes[k].inserted
 	tx.writes[k] = w
 }
 
-// inTxn judges a call of a transaction, and applies it to the model.
-func (j *judge) inTxn(r *result, tx *txnModel) string {
-	data := tx.data(j.history)
+// checkTxnCall checks a call of a transaction, and applies it to the model.
+func (ck *checker) checkTxnCall(r *result, tx *txnModel) string {
+	data := tx.data(ck.history)
 	switch s := &r.step; s.verb {
 	case "begin":
 	case "rollback":
-		j.attempts = append(j.attempts, tx.attempt(r))
+		ck.attempts = append(ck.attempts, tx.attempt(r))
 	case "put":
 		tx.put(s.args[0], write{value: s.args[1]})
 	case "delete":
@@ -75,21 +75,21 @@ func (j *judge) inTxn(r *result, tx *txnModel) string {
 	case "insert":
 		return tx.insert(r)
 	case "assert-exists", "assert-absent":
-		return tx.assert(r)
+		return tx.checkAssert(r)
 	case "delete-range":
 		return tx.deleteRange(r, data)
 	case "savepoint":
-		tx.saves = append(tx.saves, saved{writes: maps.Clone(tx.writes)})
+		tx.savepoints = append(tx.savepoints, savepointModel{writes: maps.Clone(tx.writes)})
 	case "undo":
 		return tx.undo(r)
 	case "lock", "get-for-update", "batch-get-for-update":
-		return j.locked(r, tx)
+		return ck.checkLock(r, tx)
 	case "commit":
-		return j.decided(r, tx)
+		return ck.checkCommit(r, tx)
 	default:
-		wrong := j.read(r, data)
-		tx.read = tx.read || tx.asks(r)
-		tx.loop(r)
+		wrong := ck.checkRead(r, data)
+		tx.hasRead = tx.hasRead || tx.readsSnapshot(r)
+		tx.applyScanLoop(r)
 		return wrong
 	}
 	if r.err != nil {
@@ -98,8 +98,8 @@ func (j *judge) inTxn(r *result, tx *txnModel) string {
 	return ""
 }
 
-// measured compares what the transaction says that it has written with what it has.
-func (tx *txnModel) measured(r *result) string {
+// checkSize compares the transaction's Len and Size with the model's writes.
+func (tx *txnModel) checkSize(r *result) string {
 	bytes := 0
 	for k, w := range tx.writes {
 		bytes += len(k) + len(w.value)
@@ -112,14 +112,14 @@ func (tx *txnModel) measured(r *result) string {
 
 func (tx *txnModel) insert(r *result) string {
 	w, written := tx.writes[r.step.args[0]]
-	if !written && tx.claims[r.step.args[0]] {
+	if !written && tx.assertions[r.step.args[0]] {
 		if errors.Is(r.err, app.ErrMisuse) {
 			return ""
 		}
 		return fmt.Sprintf("%v; the key was asserted to exist", r.err)
 	}
 	if v, held := tx.locks[r.step.args[0]]; !written && held && v.found && errors.Is(r.err, app.ErrKeyExists) {
-		return "" // the transaction may have learned the value that it has locked
+		return "" // the client may have received the value when it locked the key
 	} else if r.step.pessimistic() && !written && held && v.found && v.known && r.err == nil {
 		return "the transaction knows that the key exists"
 	}
@@ -134,29 +134,29 @@ func (tx *txnModel) insert(r *result) string {
 }
 
 func (tx *txnModel) undo(r *result) string {
-	if len(tx.saves) == 0 {
+	if len(tx.savepoints) == 0 {
 		return ""
 	}
-	n := r.step.at % len(tx.saves)
-	if tx.saves[n].gone != errors.Is(r.err, app.ErrMisuse) || !tx.saves[n].gone && r.err != nil {
-		return fmt.Sprintf("%v; the savepoint is gone: %v", r.err, tx.saves[n].gone)
+	n := r.step.at % len(tx.savepoints)
+	if tx.savepoints[n].gone != errors.Is(r.err, app.ErrMisuse) || !tx.savepoints[n].gone && r.err != nil {
+		return fmt.Sprintf("%v; the savepoint is gone: %v", r.err, tx.savepoints[n].gone)
 	}
 	if r.err == nil {
-		tx.writes = maps.Clone(tx.saves[n].writes)
-		for i := n + 1; i < len(tx.saves); i++ {
-			tx.saves[i].gone = true
+		tx.writes = maps.Clone(tx.savepoints[n].writes)
+		for i := n + 1; i < len(tx.savepoints); i++ {
+			tx.savepoints[i].gone = true
 		}
 	}
 	return ""
 }
 
 func (tx *txnModel) deleteRange(r *result, data map[string]string) string {
-	tx.read = tx.read || tx.asks(r)
+	tx.hasRead = tx.hasRead || tx.readsSnapshot(r)
 	switch {
-	case r.err != nil && r.step.misused() && errors.Is(r.err, app.ErrMisuse):
+	case r.err != nil && r.step.invertedRange() && errors.Is(r.err, app.ErrMisuse):
 		return ""
 	case r.err != nil:
-		return r.failed()
+		return r.checkError()
 	}
 	for k := range data {
 		if r.step.covers(k) {
@@ -166,8 +166,8 @@ func (tx *txnModel) deleteRange(r *result, data map[string]string) string {
 	return ""
 }
 
-// asks reports whether a read has returned more than what the transaction has written and locked.
-func (tx *txnModel) asks(r *result) bool {
+// readsSnapshot reports whether a read went beyond the keys that the transaction has written or locked.
+func (tx *txnModel) readsSnapshot(r *result) bool {
 	if r.err != nil && !errors.Is(r.err, app.ErrNotFound) && len(r.pairs) == 0 {
 		return false
 	}
@@ -178,8 +178,8 @@ func (tx *txnModel) asks(r *result) bool {
 	return end == "" || start < end
 }
 
-// loop applies what the loop over a scan has written.
-func (tx *txnModel) loop(r *result) {
+// applyScanLoop applies the writes of a scan loop to the model.
+func (tx *txnModel) applyScanLoop(r *result) {
 	for _, kv := range r.pairs {
 		switch {
 		case r.step.has("delete-each"):
