@@ -1,7 +1,7 @@
-// Command hunt runs simulated seeds, one after the other, until one goes wrong. It is built once for every mutant.
+// Command hunt runs simulator seeds in sequence until one fails. The mutation tests run it for each mutant.
 //
-// Its last line is "killed seed=N workload=W by: what went wrong" with exit status 1, or "survived seeds=N". A run that
-// panics, spins or eats the memory is wrong, too.
+// Its last line is "killed seed=N workload=W by: violation" with exit status 1, or "survived seeds=N". A run also fails
+// if it panics, hangs or uses too much memory.
 package main
 
 import (
@@ -17,7 +17,7 @@ import (
 	"github.com/tikvx/tikvx/tests/simrun/run"
 )
 
-// What no run of a sound client needs.
+// Limits that no run of a correct client reaches.
 const (
 	maxTime   = 20 * time.Second
 	maxMemory = 1 << 30
@@ -26,12 +26,12 @@ const (
 func main() {
 	first := flag.Uint64("first", 1, "first seed")
 	seeds := flag.Uint64("seeds", math.MaxUint32, "number of seeds")
-	limit := flag.Duration("time", time.Minute, "time after which no seed is begun")
+	limit := flag.Duration("time", time.Minute, "time after which no new seed is started")
 	flag.Parse()
 	end := time.Now().Add(*limit)
 	seed := *first
 	for ; seed-*first < *seeds && time.Now().Before(end); seed++ {
-		if workload, wrong := watch(seed); wrong != "" {
+		if workload, wrong := runWithLimits(seed); wrong != "" {
 			fmt.Printf("killed seed=%d workload=%s by: %s\n", seed, workload, wrong)
 			os.Exit(1)
 		}
@@ -39,12 +39,12 @@ func main() {
 	fmt.Printf("survived seeds=%d\n", seed-*first)
 }
 
-// watch runs a seed, and does not wait for one that does not end.
-func watch(seed uint64) (workload, wrong string) {
+// runWithLimits runs a seed, and abandons the run if it exceeds maxTime or maxMemory.
+func runWithLimits(seed uint64) (workload, wrong string) {
 	ended := make(chan struct{})
 	go func() {
 		defer close(ended)
-		workload, wrong = try(seed)
+		workload, wrong = runSeed(seed)
 	}()
 	began := time.Now()
 	tick := time.NewTicker(100 * time.Millisecond)
@@ -57,20 +57,20 @@ func watch(seed uint64) (workload, wrong string) {
 			if time.Since(began) > maxTime {
 				return "?", "the run does not end"
 			}
-			if memory() > maxMemory {
+			if heapBytes() > maxMemory {
 				return "?", "the run eats the memory"
 			}
 		}
 	}
 }
 
-func memory() uint64 {
+func heapBytes() uint64 {
 	s := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
 	metrics.Read(s)
 	return s[0].Value.Uint64()
 }
 
-func try(seed uint64) (workload, wrong string) {
+func runSeed(seed uint64) (workload, wrong string) {
 	defer func() {
 		if what := recover(); what != nil {
 			workload, wrong = "?", fmt.Sprintf("panic: %v", what)
