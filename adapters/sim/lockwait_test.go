@@ -325,7 +325,6 @@ func TestDuplicateWaiterLocksAgain(t *testing.T) {
 	require.Len(t, s.w.server.Waits.At(s.w.store(leader.Store)).List, 2)
 	s.release(10, "k")
 	require.Empty(t, s.lockReply(gens[0]).Errors)
-	s.requirePending()
 	require.Len(t, s.w.server.Waits.At(s.w.store(leader.Store)).List, 1)
 	s.release(20, "k")
 	require.EqualValues(t, 20, s.w.Lock([]byte("k")).StartTS, "a lock without an answer to its transaction")

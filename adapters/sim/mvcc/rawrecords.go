@@ -6,10 +6,6 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// maxShortValue is the maximum length of a value that is inlined in its write record
-// (components/txn_types/src/types.rs).
-const maxShortValue = 255
-
 // withWriteRecords returns family plus the transactional write records that a raw scan of the "write" column family
 // sees with API v1. A record's key is the memcomparable user key followed by the inverted commit_ts (types.rs:
 // append_ts). Other raw commands of this engine do not see the records. For a forward scan, records are added only
@@ -56,7 +52,7 @@ func (w *Write) encode() []byte {
 	if w.Kind == ports.KindRollback && w.Protected {
 		value = []byte("p")
 	}
-	if len(value) > 0 && len(value) <= maxShortValue {
+	if len(value) > 0 && len(value) <= shortValueMaxLen {
 		b = append(append(b, 'v', byte(len(value))), value...)
 	}
 	return b
