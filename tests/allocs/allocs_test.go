@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// measure returns the allocations of one call of f once everything is warm.
+// measure returns the number of allocations per call of f, after a warm-up.
 func measure(f func()) float64 {
 	for range 100 {
 		f()
@@ -59,7 +59,7 @@ func TestAllocsCommit(t *testing.T) {
 	require.NotZero(t, w.sent)
 }
 
-// A batch get over many regions allocates as often as over few.
+// TestAllocsBatchGet checks that the allocations of a batch get do not grow with the number of regions.
 func TestAllocsBatchGet(t *testing.T) {
 	var got []float64
 	for _, regions := range []int{2, 16, 64} {
@@ -87,7 +87,7 @@ func TestAllocsBatchGet(t *testing.T) {
 	require.LessOrEqual(t, got[2], got[0]+1)
 }
 
-// TestAllocsHundredKeys: the lists and the memory of keys and values are all that a batch get allocates.
+// TestAllocsHundredKeys checks that a batch get allocates only its slices and the buffers for keys and values.
 func TestAllocsHundredKeys(t *testing.T) {
 	c, _ := open(t, 1)
 	ctx := t.Context()
@@ -114,7 +114,7 @@ func TestAllocsHundredKeys(t *testing.T) {
 	require.LessOrEqual(t, raw, 4.0)
 }
 
-// TestAllocsScan: a scan allocates for its pages, not for its rows.
+// TestAllocsScan checks that a scan allocates per page, not per row.
 func TestAllocsScan(t *testing.T) {
 	const rows = 10_000
 	table := make([][]byte, rows)
@@ -122,7 +122,7 @@ func TestAllocsScan(t *testing.T) {
 		table[i] = fmt.Appendf(nil, "row %08d", i)
 	}
 	ctx := t.Context()
-	scan := func(w *wire, pairs func() iter.Seq2[app.KV, error]) float64 {
+	scan := func(w *stubCluster, pairs func() iter.Seq2[app.KV, error]) float64 {
 		w.rows = table
 		return testing.AllocsPerRun(20, func() {
 			n := 0

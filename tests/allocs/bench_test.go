@@ -2,7 +2,7 @@ package allocs
 
 import "testing"
 
-// What calls cost above the wire.
+// BenchmarkSnapshotGet, like the other benchmarks here, measures the client's cost above the transport.
 func BenchmarkSnapshotGet(b *testing.B) {
 	c, _ := open(b, 1)
 	key := []byte("key")

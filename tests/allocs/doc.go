@@ -1,4 +1,4 @@
-// Package allocs counts what the client allocates above the wire: the network of
-// these tests answers at once and allocates nothing. The gates are the budgets of
-// the project; they count, so that they are as true on a busy machine.
+// Package allocs checks the client's allocation budgets above the transport. The tests use a stub cluster that replies
+// immediately and does not allocate. They count allocations instead of measuring time, so machine load does not affect
+// them.
 package allocs

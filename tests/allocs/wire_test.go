@@ -13,25 +13,25 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// wire is a cluster that answers everything at once and allocates nothing once it
-// is warm: every get finds the same value, every scan the same rows, every write succeeds.
-type wire struct {
-	// regions is the number of regions; region i holds the keys that begin with the
-	// byte i, the last one all others.
+// stubCluster is a cluster that replies immediately and does not allocate after a warm-up. Every get returns the same
+// value, every scan returns the same rows, and every write succeeds.
+type stubCluster struct {
+	// regions is the number of regions. Region i holds the keys that begin with the byte i, and the last region holds all
+	// remaining keys.
 	regions int
 
-	mu      sync.Mutex
-	free    []*answer
-	regionN []ports.Region
-	ts      ports.Timestamp
-	sent    int
-	// rows are what scans upwards find.
+	mu         sync.Mutex
+	free       []*replyBuffer
+	regionList []ports.Region
+	ts         ports.Timestamp
+	sent       int
+	// rows are the keys that forward scans return.
 	rows [][]byte
 }
 
-// answer is the memory of one reply; it is lent with the reply's event.
-type answer struct {
-	wire     *wire
+// replyBuffer is the reusable memory of one reply. The reply's event carries it as its lease.
+type replyBuffer struct {
+	cluster  *stubCluster
 	get      ports.GetReply
 	batch    ports.BatchGetReply
 	prewrite ports.PrewriteReply
@@ -44,15 +44,15 @@ type answer struct {
 }
 
 // Release implements [ports.Lease].
-func (a *answer) Release() {
-	a.wire.mu.Lock()
-	defer a.wire.mu.Unlock()
-	a.wire.free = append(a.wire.free, a)
+func (a *replyBuffer) Release() {
+	a.cluster.mu.Lock()
+	defer a.cluster.mu.Unlock()
+	a.cluster.free = append(a.cluster.free, a)
 }
 
 var value = "0123456789abcdef"
 
-func (w *wire) answer() *answer {
+func (w *stubCluster) takeBuffer() *replyBuffer {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.sent++
@@ -61,14 +61,14 @@ func (w *wire) answer() *answer {
 		w.free = w.free[:last]
 		return a
 	}
-	a := &answer{wire: w}
+	a := &replyBuffer{cluster: w}
 	a.get.Value, a.rawGet.Value = []byte(value), []byte(value)
 	return a
 }
 
-func (w *wire) Submit(_ ports.Endpoint, _ *ports.Header, req ports.Request, _ ports.Instant, tok ports.Tok,
+func (w *stubCluster) Submit(_ ports.Endpoint, _ *ports.Header, req ports.Request, _ ports.Instant, tok ports.Tok,
 	sink ports.Sink) {
-	a := w.answer()
+	a := w.takeBuffer()
 	ev := ports.Event{Kind: ports.EventReply, Tok: tok, Lease: a}
 	switch req := req.(type) {
 	case *ports.GetRequest:
@@ -99,8 +99,8 @@ func (w *wire) Submit(_ ports.Endpoint, _ *ports.Header, req ports.Request, _ po
 	sink.Post(ev)
 }
 
-// pairs lists keys with the same value each.
-func (a *answer) pairs(list []ports.Pair, keys [][]byte) []ports.Pair {
+// pairs fills list with one pair per key, all with the same value.
+func (a *replyBuffer) pairs(list []ports.Pair, keys [][]byte) []ports.Pair {
 	list = list[:0]
 	for _, k := range keys {
 		list = append(list, ports.Pair{Key: k, Value: a.get.Value})
@@ -108,26 +108,26 @@ func (a *answer) pairs(list []ports.Pair, keys [][]byte) []ports.Pair {
 	return list
 }
 
-// page returns the first rows from a key on.
-func (w *wire) page(start []byte, limit int) [][]byte {
+// page returns up to limit rows, beginning at start.
+func (w *stubCluster) page(start []byte, limit int) [][]byte {
 	from, _ := slices.BinarySearchFunc(w.rows, start, bytes.Compare)
 	return w.rows[from:min(from+limit, len(w.rows))]
 }
 
-func (w *wire) Probe(_ ports.Endpoint, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (w *stubCluster) Probe(_ ports.Endpoint, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventProbed, Tok: tok})
 }
 
-func (w *wire) Watch(ports.Sink) {}
+func (w *stubCluster) Watch(ports.Sink) {}
 
-func (w *wire) Forget(ports.Endpoint) {}
+func (w *stubCluster) Forget(ports.Endpoint) {}
 
-// Now implements [ports.Timers]: time stands still, and no timer fires.
-func (w *wire) Now() ports.Instant { return 1 }
+// Now implements [ports.Timers]. The clock never advances, and no timer fires.
+func (w *stubCluster) Now() ports.Instant { return 1 }
 
-func (w *wire) Arm(ports.Instant, ports.Tok, ports.Sink) {}
+func (w *stubCluster) Arm(ports.Instant, ports.Tok, ports.Sink) {}
 
-func (w *wire) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (w *stubCluster) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	w.mu.Lock()
 	w.ts += 1 << ports.LogicalBits
 	ts := w.ts
@@ -135,18 +135,18 @@ func (w *wire) Timestamp(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventTimestamp, Tok: tok, TS: ts})
 }
 
-func (w *wire) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (w *stubCluster) SafePoint(_ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventPlaced, Tok: tok, TS: 1})
 }
 
-func (w *wire) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (w *stubCluster) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	ev := ports.Event{Kind: ports.EventPlaced, Tok: tok}
 	if q.Kind == ports.QueryStore {
 		ev.Stores = []ports.Store{{ID: q.Store, Address: "store"}}
 		sink.Post(ev)
 		return
 	}
-	for _, r := range w.all() {
+	for _, r := range w.allRegions() {
 		if r.Range.Contains(q.Key) || q.Kind == ports.QueryRegions && len(ev.Regions) > 0 {
 			ev.Regions = append(ev.Regions, r)
 		}
@@ -154,11 +154,11 @@ func (w *wire) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Si
 	sink.Post(ev)
 }
 
-// all returns the regions in key order.
-func (w *wire) all() []ports.Region {
+// allRegions returns the regions in key order.
+func (w *stubCluster) allRegions() []ports.Region {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	for i := len(w.regionN); i < w.regions; i++ {
+	for i := len(w.regionList); i < w.regions; i++ {
 		id := uint64(10 * (i + 1))
 		r := ports.Region{
 			RegionVersion: ports.RegionVersion{ID: ports.RegionID(id), Epoch: ports.Epoch{ConfVer: 1, Version: 1}},
@@ -170,14 +170,14 @@ func (w *wire) all() []ports.Region {
 		if i < w.regions-1 {
 			r.Range.End = key.AppendMemcomparable(nil, []byte{byte(i + 1)})
 		}
-		w.regionN = append(w.regionN, r)
+		w.regionList = append(w.regionList, r)
 	}
-	return w.regionN
+	return w.regionList
 }
 
-// open returns a client on a wire.
-func open(t testing.TB, regions int) (*app.Client, *wire) {
-	w := &wire{regions: regions}
+// open returns a client of a new stub cluster.
+func open(t testing.TB, regions int) (*app.Client, *stubCluster) {
+	w := &stubCluster{regions: regions}
 	c, err := app.New(app.Ports{Network: w, Oracle: w, Placement: w, Timers: w}, app.WithSeed(1))
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, c.Close(t.Context())) })
