@@ -1,6 +1,5 @@
-// Command explore searches every behaviour of the committed configurations (see
-// adapters/sim/explore) and compares what it finds with the numbers in its testdata/states.tsv.
-// QUICK=1 leaves out the large ones.
+// Command explore runs the model checker on the configurations of adapters/sim/explore, and compares the numbers of
+// states with that package's testdata/states.tsv. QUICK=1 skips the large configurations.
 package main
 
 import (
@@ -18,10 +17,10 @@ import (
 	"github.com/tikvx/tikvx/tests/support/processor"
 )
 
-// shortest bounds the states among which a transcript is looked for.
-const shortest = 3_000_000
+// maxTranscriptStates limits the number of states that the search for a shortest counterexample visits.
+const maxTranscriptStates = 3_000_000
 
-// heavyStates is the number of states above which a configuration is searched alone: it needs gigabytes.
+// heavyStates is the number of states above which a configuration is searched alone, because it needs gigabytes.
 const heavyStates = 1_000_000
 
 func main() {
@@ -65,8 +64,8 @@ func run(quick bool, only, path string, update, blind bool) error {
 	return report(configs, results, rows)
 }
 
-// search searches the configurations, as many at a time as there are processors, but one after the other where the
-// table says that one needs much memory, and prints a line for each.
+// search checks the configurations in parallel, one per processor, and prints a line for each. Configurations that need
+// much memory, according to the table, run sequentially.
 func search(configs []explore.Config, rows *ledger.Table) []explore.Result {
 	fmt.Printf("%-52s %10s %7s %12s %6s %8s\n", "configuration", "states", "ends", "transitions", "depth", "time")
 	var light, heavy []int
@@ -106,7 +105,8 @@ func inParallel(n int, which []int, configs []explore.Config, results []explore.
 	workers.Wait()
 }
 
-// report prints what is wrong, with transcripts, or the last line. Without rows numbers of states are not compared.
+// report prints a transcript for each violation and returns the failures, or prints the summary line if there are none.
+// If rows is nil, it does not compare the numbers of states.
 func report(configs []explore.Config, results []explore.Result, rows *ledger.Table) error {
 	var states int
 	var transitions uint64
@@ -117,7 +117,7 @@ func report(configs []explore.Config, results []explore.Result, rows *ledger.Tab
 		switch name := configs[i].Name; {
 		case r.Violation != "":
 			failures = append(failures, fmt.Errorf("%s: %s", name, r.Violation))
-			fmt.Println(explore.New(configs[i]).Shortest(shortest))
+			fmt.Println(explore.New(configs[i]).Shortest(maxTranscriptStates))
 		case !r.Exhausted:
 			failures = append(failures, fmt.Errorf("%s: not exhausted after %d states", name, r.States))
 		case rows != nil:
@@ -129,7 +129,7 @@ func report(configs []explore.Config, results []explore.Result, rows *ledger.Tab
 	if len(failures) > 0 {
 		return errors.Join(failures...)
 	}
-	// The rate is that of one core, whatever else the machine does.
+	// The rate is per second of CPU time, so machine load does not affect it.
 	fmt.Printf("explore: ok configs=%d states=%d transitions/s=%.0f\n", len(configs), states,
 		float64(transitions)/max(processor.Time(), 1).Seconds())
 	return nil
