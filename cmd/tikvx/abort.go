@@ -15,7 +15,7 @@ func abortCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	var yes, asJSON bool
 	cmd := &cobra.Command{
-		Use: "abort TRANSACTION KEY", Short: "Roll back a transaction whose client hangs", Args: words(2),
+		Use: "abort TRANSACTION KEY", Short: "Roll back a transaction whose client hangs", Args: exactArgs(2),
 		Long: "Roll back the transaction that has locked a key, also if its client is alive. \"tikvx locks\" shows both.\n" +
 			"The command asks first, and prints the outcome: a transaction that is committed already stays so. It removes\n" +
 			"the lock on KEY; the transaction's other locks go when they are met, or with \"tikvx locks --resolve\".",
@@ -29,13 +29,13 @@ func abortCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, long: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, timeoutPerCall: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
 				id := tikvx.TxnID{StartTS: tikvx.Timestamp(start), Keyspace: t.keyspace}
 				if id.Primary, err = primaryOf(ctx, db, id.StartTS, key); err != nil {
 					return err
 				}
 				if !yes {
-					if err := t.confirm(ctx, "roll back the transaction that began at "+moment(id.StartTS)); err != nil {
+					if err := t.confirm(ctx, "roll back the transaction that began at "+formatTime(id.StartTS)); err != nil {
 						return err
 					}
 				}
@@ -45,7 +45,7 @@ func abortCommand(t *target) *cobra.Command {
 				} else if err != nil {
 					return err
 				}
-				if _, err := db.Admin().ResolveLocks(ctx, only(key), id.StartTS); err != nil {
+				if _, err := db.Admin().ResolveLocks(ctx, singleKeyRange(key), id.StartTS); err != nil {
 					t.note("the lock may still be there: %s", explain(err, "tikvx locks", false))
 				}
 				if asJSON {
@@ -62,18 +62,18 @@ func abortCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// only returns the range that has one key.
-func only(key []byte) tikvx.KeyRange {
+// singleKeyRange returns the range that contains only key.
+func singleKeyRange(key []byte) tikvx.KeyRange {
 	return tikvx.KeyRange{Start: key, End: append(key[:len(key):len(key)], 0)}
 }
 
-// primaryOf returns the primary key that the lock of a transaction names.
+// primaryOf returns the primary key of the lock that the transaction with the given start_ts holds on key.
 func primaryOf(ctx context.Context, db *tikvx.Client, start tikvx.Timestamp, key []byte) ([]byte, error) {
-	for found, err := range db.Admin().Locks(ctx, only(key), start) {
+	for found, err := range db.Admin().Locks(ctx, singleKeyRange(key), start) {
 		if err != nil {
 			return nil, err
 		}
-		for _, l := range holders(&found) {
+		for _, l := range expandSharedLock(&found) {
 			if l.StartTS == start {
 				return l.Primary, nil
 			}

@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-func TestAbortCommand(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{})}
+func TestAbortRollsBackLiveTransaction(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	db, err := tikvx.Open(t.Context(), []string{u.pd})
 	require.NoError(t, err)
 	defer db.Close(context.Background())
@@ -23,11 +23,11 @@ func TestAbortCommand(t *testing.T) {
 	require.NoError(t, tx.Put([]byte("b"), []byte("v")))
 	start := fmt.Sprint(uint64(tx.StartTS()))
 	for _, args := range [][]string{{start, "c", "--yes"}, {"x", "b", "--yes"}, {start, "b"}} {
-		status, _, problems := call(t, append([]string{"locks", "abort", "--pd", u.pd}, args...)...)
-		require.Equal(t, statusUsage, status, problems)
+		status, _, stderr := call(t, append([]string{"locks", "abort", "--pd", u.pd}, args...)...)
+		require.Equal(t, statusUsage, status, stderr)
 	}
-	u.sees("aborted\n", "locks", "abort", start, "b", "--yes")
-	u.sees("", "locks") // the primary key is a; the lock that was named is gone, too
+	u.expect("aborted\n", "locks", "abort", start, "b", "--yes")
+	u.expect("", "locks") // the command removes the lock on b as well as the primary lock on a
 	_, err = tx.Commit(t.Context())
 	require.Equal(t, tikvx.Aborted, tikvx.OutcomeOf(err))
 }

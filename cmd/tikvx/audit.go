@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 )
 
-// errAnomalies is the result of an audit that has printed what it found.
+// errAnomalies sets the exit status of an audit that has found and printed anomalies.
 var errAnomalies = errors.New("isolation did not hold")
 
 func auditCommand(t *target) *cobra.Command {
@@ -31,7 +31,7 @@ func auditCommand(t *target) *cobra.Command {
 		Example: "  tikvx --record calls.txt put greeting hello\n" +
 			"  tikvx audit calls.txt",
 		RunE: func(cmd *cobra.Command, files []string) error {
-			t.ignores(cmd, "an audit asks no cluster", "pd", "timeout", "ca", "cert", "key", "record")
+			t.warnIgnored(cmd, "an audit asks no cluster", "pd", "timeout", "ca", "cert", "key", "record")
 			share, ok := record.ShareOf(part)
 			if !ok || share == 0 {
 				return usageError("--share must be above 0, and 1 at most")
@@ -78,13 +78,13 @@ func checkRecords(
 	if errors.As(err, new(*audit.FormatError)) {
 		err = usageError(err.Error())
 	}
-	if !inLog && slices.ContainsFunc(report.FirstUnreadable, prefixed) {
+	if !inLog && slices.ContainsFunc(report.FirstUnreadable, hasPrefixReason) {
 		t.note("some lines have a prefix; --log reads records that are part of a log")
 	}
 	return report, err
 }
 
-func prefixed(l audit.UnreadableLine) bool { return l.Reason == audit.Prefixed }
+func hasPrefixReason(l audit.UnreadableLine) bool { return l.Reason == audit.Prefixed }
 
 func printAudit(t *target, r *audit.Report, asJSON bool) error {
 	if r.Calls == 0 && r.OK() {

@@ -19,10 +19,10 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 )
 
-// Two processes use the same keys of a served cluster at the same time, each with a record of its own.
-func TestAuditOfTwoProcesses(t *testing.T) {
+// Two processes use the same keys of a served cluster concurrently, each with its own record.
+func TestAuditOfTwoProcessesPasses(t *testing.T) {
 	path, folder := install(t), t.TempDir()
-	pd := server(t, path, "tikvx serve --listen 127.0.0.1:0")
+	pd := startServer(t, path, "tikvx serve --listen 127.0.0.1:0")
 	var processes sync.WaitGroup
 	for _, name := range []string{"one", "two"} {
 		processes.Go(func() {
@@ -38,22 +38,22 @@ func TestAuditOfTwoProcesses(t *testing.T) {
 	require.Regexp(t, `^audit: ok calls=\d\d anomalies=0\n$`, shell(t, folder, path, "tikvx audit one two"))
 }
 
-// recorded returns a file with the record of some commands.
-func recorded(t *testing.T, lines ...string) (file string) {
+// recordCommands runs commands with --record and returns the record file.
+func recordCommands(t *testing.T, lines ...string) (file string) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "record")
 	pd := cluster(t, sim.Config{})
 	for _, line := range lines {
-		status, _, problems := call(t, append(strings.Fields(line), "--pd", pd, "--record", file)...)
-		require.Zero(t, status, problems)
+		status, _, stderr := call(t, append(strings.Fields(line), "--pd", pd, "--record", file)...)
+		require.Zero(t, status, stderr)
 	}
 	return file
 }
 
 func TestAuditFindsAnomalies(t *testing.T) {
-	file := recorded(t, "put k 1", "put k 2", "get k")
-	status, out, problems := call(t, "audit", file)
-	require.Zero(t, status, problems)
+	file := recordCommands(t, "put k 1", "put k 2", "get k")
+	status, out, stderr := call(t, "audit", file)
+	require.Zero(t, status, stderr)
 	require.Equal(t, "audit: ok calls=3 anomalies=0\n", out)
 
 	text, err := os.ReadFile(file)
@@ -63,9 +63,9 @@ func TestAuditFindsAnomalies(t *testing.T) {
 	old := strings.Replace(read, hash("2"), hash("1"), 1)
 	require.NotEqual(t, read, old)
 	require.NoError(t, os.WriteFile(file, []byte(strings.Replace(string(text), read, old, 1)), 0o600))
-	status, out, problems = call(t, "audit", file)
+	status, out, stderr = call(t, "audit", file)
 	require.Equal(t, 1, status)
-	require.Empty(t, problems)
+	require.Empty(t, stderr)
 	require.Regexp(t, `^old version on key 8254c329a92850f6: the read at \d+ \(\S+Z\) \(\S+, line \d+\) returned `+
 		`what was committed at .* instead of what transaction .* committed at .*\naudit: failed calls=3 anomalies=1\n$`, out)
 	status, out, _ = call(t, "audit", file, "--json")
@@ -74,8 +74,8 @@ func TestAuditFindsAnomalies(t *testing.T) {
 		`{"ok":false,"calls":3,"anomalies":1,"keys_left_out":0,"reads_not_judged":0,"calls_not_judged":0}\n$`, out)
 }
 
-func TestAuditProblems(t *testing.T) {
-	file := recorded(t, "put k 1")
+func TestAuditRejectsInvalidInput(t *testing.T) {
+	file := recordCommands(t, "put k 1")
 	other := filepath.Join(t.TempDir(), "other")
 	require.NoError(t, os.WriteFile(other, []byte("text\x1b[2J\n"), 0o600))
 	empty := filepath.Join(t.TempDir(), "empty")
@@ -95,37 +95,37 @@ func TestAuditProblems(t *testing.T) {
 		{"--share must be above 0", []string{file, "--share", "0"}},
 		{"--share must be above 0", []string{file, "--share", "NaN"}},
 	} {
-		status, out, problems := call(t, append([]string{"audit"}, c.args...)...)
+		status, out, stderr := call(t, append([]string{"audit"}, c.args...)...)
 		require.Equal(t, 2, status, c.want)
 		require.Empty(t, out)
-		require.Contains(t, problems, c.want)
-		require.Equal(t, 1, strings.Count(problems, "\n"))
+		require.Contains(t, stderr, c.want)
+		require.Equal(t, 1, strings.Count(stderr, "\n"))
 	}
-	status, _, problems := call(t, "put", "k", "1", "--record", filepath.Join(t.TempDir(), "no", "folder"))
+	status, _, stderr := call(t, "put", "k", "1", "--record", filepath.Join(t.TempDir(), "no", "folder"))
 	require.Equal(t, 2, status)
-	require.Contains(t, problems, "--record: ")
+	require.Contains(t, stderr, "--record: ")
 }
 
-// What is left out is counted, and a record without its end is named.
-func TestAuditOfIncompleteRecords(t *testing.T) {
-	file := recorded(t, "put k 1", "get k")
+// The audit names a truncated record, and counts the calls that it cannot check.
+func TestAuditReportsIncompleteRecords(t *testing.T) {
+	file := recordCommands(t, "put k 1", "get k")
 	text, err := os.ReadFile(file)
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(file, text[:len(text)-5], 0o600))
-	status, out, problems := call(t, "audit", file)
+	status, out, stderr := call(t, "audit", file)
 	require.Zero(t, status)
 	require.Equal(t, "audit: ok calls=2 anomalies=0\n", out)
-	require.Contains(t, problems, "ends before its client was closed")
+	require.Contains(t, stderr, "ends before its client was closed")
 
-	file = recorded(t, "put k 1 --raw", "get k --raw", "put t 1")
-	_, out, problems = call(t, "audit", file)
+	file = recordCommands(t, "put k 1 --raw", "get k --raw", "put t 1")
+	_, out, stderr = call(t, "audit", file)
 	require.Equal(t, "audit: ok calls=1 anomalies=0\n", out)
-	require.Contains(t, problems, " calls are not judged: they used raw keys")
+	require.Contains(t, stderr, " calls are not judged: they used raw keys")
 }
 
 // recordedText returns a record with three calls.
 func recordedText(t *testing.T) string {
-	text, err := os.ReadFile(recorded(t, "put k 1", "put k 2", "get k"))
+	text, err := os.ReadFile(recordCommands(t, "put k 1", "put k 2", "get k"))
 	require.NoError(t, err)
 	return string(text)
 }
@@ -138,8 +138,8 @@ func TestAuditReadsStandardInputAndPipes(t *testing.T) {
 	var writer sync.WaitGroup
 	writer.Go(func() { assert.NoError(t, os.WriteFile(pipe, []byte(text), 0o600)) })
 	for _, args := range [][]string{{"audit", pipe}, {"audit", "-"}, {"audit"}} {
-		status, out, problems := callWith(t, "\ufeff"+strings.ReplaceAll(text, "\n", " \r\n"), args...)
-		require.Zero(t, status, problems)
+		status, out, stderr := callWith(t, "\ufeff"+strings.ReplaceAll(text, "\n", " \r\n"), args...)
+		require.Zero(t, status, stderr)
 		require.Equal(t, "audit: ok calls=3 anomalies=0\n", out)
 	}
 	writer.Wait()
@@ -150,27 +150,27 @@ func TestAuditReadsStandardInputAndPipes(t *testing.T) {
 
 func TestAuditWithUnreadableLineIsNotOK(t *testing.T) {
 	text := strings.Replace(recordedText(t), "\nr 0", "\nr 0 ", 1)
-	status, out, problems := callWith(t, text, "audit")
+	status, out, stderr := callWith(t, text, "audit")
 	require.Equal(t, 2, status)
 	require.Equal(t, "audit: inconclusive calls=2 anomalies=0 unreadable=1\n", out)
 	require.Equal(t, "tikvx: standard input, line 13 cannot be read: its kind or its numbers are damaged\n"+
-		"tikvx: unreadable lines: 1; they may hide anomalies (see tikvx audit --help)\n", problems)
+		"tikvx: unreadable lines: 1; they may hide anomalies (see tikvx audit --help)\n", stderr)
 
-	status, out, problems = callWith(t, text, "audit", "--json")
+	status, out, stderr = callWith(t, text, "audit", "--json")
 	require.Equal(t, 2, status)
 	require.Regexp(t, `^{"ok":false,"calls":2,"anomalies":0,.*"unreadable_lines":1}\n$`, out)
-	require.Contains(t, problems, "line 13")
+	require.Contains(t, stderr, "line 13")
 }
 
 func TestAuditOfRecordInLog(t *testing.T) {
 	log := "starting" + strings.ReplaceAll(recordedText(t), "\n", "\n12:00:01 app: ")
-	status, out, problems := callWith(t, log, "audit")
+	status, out, stderr := callWith(t, log, "audit")
 	require.Equal(t, 2, status)
 	require.Empty(t, out)
-	require.Contains(t, problems, "--log reads")
+	require.Contains(t, stderr, "--log reads")
 
-	status, out, problems = callWith(t, log, "audit", "--log")
-	require.Zero(t, status, problems)
+	status, out, stderr = callWith(t, log, "audit", "--log")
+	require.Zero(t, status, stderr)
 	require.Equal(t, "audit: ok calls=3 anomalies=0\n", out)
-	require.Contains(t, problems, "lines of the log are skipped")
+	require.Contains(t, stderr, "lines of the log are skipped")
 }

@@ -9,14 +9,14 @@ import (
 	"github.com/tikvx/tikvx/app/audit"
 )
 
-// auditSources are the inputs of an audit, which reads each of them twice.
+// auditSources has the inputs of an audit. The audit reads each input twice.
 type auditSources struct {
 	list []audit.Source
-	// copies are temporary files with the inputs that can be read only once: standard input and pipes.
+	// copies has temporary copies of the inputs that can be read only once: standard input and pipes.
 	copies []*os.File
 }
 
-// open checks that each input is named once, and copies those that are not regular files. "-" is standard input.
+// open rejects duplicate inputs, and copies the inputs that are not regular files. "-" is standard input.
 func (a *auditSources) open(ctx context.Context, s *streams, names []string) error {
 	infos := make([]os.FileInfo, len(names))
 	for i, name := range names {
@@ -50,11 +50,11 @@ func (a *auditSources) open(ctx context.Context, s *streams, names []string) err
 	return nil
 }
 
-// statInput describes a file or a pipe; nil is a standard input of which nothing is known.
+// statInput returns the file information of a regular file or a pipe. For standard input it may return nil.
 func statInput(s *streams, name string) (info os.FileInfo, err error) {
 	if name == "-" {
 		if file, ok := s.in.(*os.File); ok {
-			info, _ = file.Stat() // reading it reports the failure
+			info, _ = file.Stat() // a later read reports the error
 		}
 		return info, nil
 	}
@@ -70,11 +70,12 @@ func statInput(s *streams, name string) (info os.FileInfo, err error) {
 func (a *auditSources) add(ctx context.Context, name string, open func() (io.ReadCloser, error)) {
 	a.list = append(a.list, audit.Source{Name: name, Open: func() (io.ReadCloser, error) {
 		file, err := open()
-		return recordFile{ctx, file}, err
+		return cancellableFile{ctx, file}, err
 	}})
 }
 
-// copy reads an input into a temporary file, and adds that. Since a pipe may never end, ctx ends it, too.
+// copy copies an input to a temporary file, and adds the file to the sources. It returns early if ctx is done, because
+// a pipe may never be closed.
 func (a *auditSources) copy(ctx context.Context, name string, open func() (io.ReadCloser, error)) error {
 	file, err := os.CreateTemp("", "tikvx-audit-")
 	if err != nil {
@@ -86,8 +87,8 @@ func (a *auditSources) copy(ctx context.Context, name string, open func() (io.Re
 	go func() {
 		from, err := open()
 		if err == nil {
-			size, err = io.Copy(file, recordFile{ctx, from})
-			_ = from.Close() // it was only read
+			size, err = io.Copy(file, cancellableFile{ctx, from})
+			_ = from.Close() // closing a read-only file cannot lose data
 		}
 		done <- err
 	}()
@@ -111,14 +112,14 @@ func (a *auditSources) close() {
 	}
 }
 
-// recordFile is read until the command is interrupted.
-type recordFile struct {
+// cancellableFile is a file whose reads fail once ctx is done, so that an audit can be interrupted.
+type cancellableFile struct {
 	ctx context.Context
 	io.ReadCloser
 }
 
 // Read implements [io.Reader].
-func (f recordFile) Read(p []byte) (int, error) {
+func (f cancellableFile) Read(p []byte) (int, error) {
 	if err := f.ctx.Err(); err != nil {
 		return 0, err
 	}

@@ -15,7 +15,7 @@ import (
 func barriersCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "barriers", Short: "Print what protects old versions from garbage collection", Args: words(0),
+		Use: "barriers", Short: "Print what protects old versions from garbage collection", Args: exactArgs(0),
 		Long: "Print the barriers of the cluster: nothing that was current at the time of a barrier, or later, is\n" +
 			"collected until it expires or is deleted. Those that begin with tikvx- belong to programs that hold\n" +
 			"snapshots, and expire within five minutes when the program dies.",
@@ -23,7 +23,7 @@ func barriersCommand(t *target) *cobra.Command {
 			"  tikvx barriers set backup --ttl 24h\n" +
 			"  tikvx barriers delete backup",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				s, err := readGCStatus(ctx, db)
 				if err != nil {
 					return err
@@ -46,14 +46,14 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 	var at string
 	var ttl time.Duration
 	cmd := &cobra.Command{
-		Use: "set NAME --ttl TIME", Short: "Set a barrier, and print its timestamp", Args: words(1),
+		Use: "set NAME --ttl TIME", Short: "Set a barrier, and print its timestamp", Args: exactArgs(1),
 		Long: "Set a barrier, and print its timestamp: snapshots at it can be read until the barrier expires or is\n" +
 			"deleted, as for a backup. A barrier that has the name is replaced. While there is one, disks fill up:\n" +
 			"--ttl says for how long at most.",
 		Example: "  tikvx barriers set backup --ttl 24h\n" +
 			"  tikvx barriers set backup --ttl 24h --at 2026-05-04T12:00:00Z",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if err := refuseEmpty(cmd, "at"); err != nil {
+			if err := rejectEmpty(cmd, "at"); err != nil {
 				return err
 			}
 			b := tikvx.Barrier{Name: args[0], TTL: ttl}
@@ -67,11 +67,11 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 			}
 			if at != "" {
 				var err error
-				if b.TS, err = parseMoment("--at", at); err != nil {
+				if b.TS, err = parseTimestamp("--at", at); err != nil {
 					return err
 				}
 			}
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				now, err := db.Timestamp(ctx)
 				if err != nil {
 					return err
@@ -99,12 +99,12 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 func deleteBarrierCommand(t *target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a barrier, so that garbage collection goes on", Args: words(1),
+		Use: "delete NAME", Short: "Delete a barrier, so that garbage collection goes on", Args: exactArgs(1),
 		Long: "Delete a barrier. What only this barrier has protected is collected in the next round, and snapshots\n" +
 			"of that time cannot be read any more. The command asks before it does so.",
 		Example: "  tikvx barriers delete backup",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.run(cmd, job{real: true, long: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, timeoutPerCall: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
 				state, err := db.Admin().GCState(ctx)
 				if err != nil {
 					return err
@@ -118,7 +118,7 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 							"range may stay closed; flashback --job or --cancel ends it and deletes the barrier")
 					}
 					if !yes {
-						what := "let the versions be collected that " + b.Name + " protects since " + moment(b.TS)
+						what := "let the versions be collected that " + b.Name + " protects since " + formatTime(b.TS)
 						if err := t.confirm(ctx, what); err != nil {
 							return err
 						}
@@ -128,13 +128,13 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 				return usageError(fmt.Sprintf("there is no barrier %q; \"tikvx barriers\" lists them", args[0]))
 			}})
 		},
-		ValidArgsFunction: t.completes(1, barrierNames),
+		ValidArgsFunction: t.completeNames(1, barrierNames),
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
 	return cmd
 }
 
-// barrierNames returns the names for shells.
+// barrierNames returns the names of the GC barriers, for shell completion.
 func barrierNames(ctx context.Context, db *tikvx.Client, _ []string) (names []string, err error) {
 	state, err := db.Admin().GCState(ctx)
 	for _, b := range state.Barriers {

@@ -9,19 +9,20 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// completionTimeout is how long a shell waits for the cluster.
+// completionTimeout limits how long shell completion waits for the cluster.
 const completionTimeout = 2 * time.Second
 
-// completes lets shells offer names that the cluster knows, for the first words of a command and for flags.
-func (t *target) completes(
-	words int, names func(_ context.Context, _ *tikvx.Client, args []string) ([]string, error),
+// completeNames returns a shell completion function that fetches its candidates from the cluster. It completes only the
+// first maxArgs arguments of a command.
+func (t *target) completeNames(
+	maxArgs int, names func(_ context.Context, _ *tikvx.Client, args []string) ([]string, error),
 ) cobra.CompletionFunc {
 	return func(cmd *cobra.Command, args []string, _ string) ([]cobra.Completion, cobra.ShellCompDirective) {
 		const noFiles = cobra.ShellCompDirectiveNoFileComp
 		ctx, cancel := context.WithTimeout(cmd.Context(), completionTimeout)
 		defer cancel()
-		t.keyspace, t.ownKeyspace, t.group = "", true, "" // a part of the name may be there already
-		if len(args) >= words || t.resolve(cmd) != nil || t.simulated {
+		t.keyspace, t.ignoreURLKeyspace, t.group = "", true, "" // --keyspace may be only partly typed
+		if len(args) >= maxArgs || t.resolve(cmd) != nil || t.simulated {
 			return nil, noFiles
 		}
 		db, err := t.open(ctx, false, nil)

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// deletion is what a command line says about a range that is to be deleted.
-type deletion struct {
+// deleteRangeFlags has the flags of the command "delete-range".
+type deleteRangeFlags struct {
 	bounds                     rangeFlags
 	raw, versions, yes, asJSON bool
 	fullDisk                   bool
@@ -18,9 +18,9 @@ type deletion struct {
 }
 
 func deleteRangeCommand(t *target) *cobra.Command {
-	d := deletion{bounds: rangeFlags{explicit: true}}
+	d := deleteRangeFlags{bounds: rangeFlags{requireExplicit: true}}
 	cmd := &cobra.Command{
-		Use: "delete-range", Short: "Delete the keys of a range", Args: words(0),
+		Use: "delete-range", Short: "Delete the keys of a range", Args: exactArgs(0),
 		Long: "Delete the keys of a range, in batches that are transactions: snapshots from before still have them,\n" +
 			"and the space is free after a garbage collection. With --all-versions everything goes at once, also\n" +
 			"what snapshots could see, region by region; that is faster, and only for ranges that nothing uses. The\n" +
@@ -43,7 +43,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 				return usageError("--allow-disk-full is for transactions: not with --raw or --all-versions")
 			}
 			return t.run(cmd, job{
-				raw: d.raw, real: true, write: true, lasting: true,
+				raw: d.raw, needsPD: true, write: true, longRunning: true,
 				do: func(ctx context.Context, db *tikvx.Client) error { return d.run(ctx, db, t, r) },
 			})
 		},
@@ -59,7 +59,7 @@ func deleteRangeCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-func (d *deletion) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange) error {
+func (d *deleteRangeFlags) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange) error {
 	if !d.yes {
 		where, err := d.bounds.scope(ctx, db, t)
 		if err != nil {
@@ -69,7 +69,7 @@ func (d *deletion) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx
 		if d.versions {
 			what = "delete all versions of all keys "
 		}
-		what += described(r) + where
+		what += describeRange(r) + where
 		if err := t.confirm(ctx, what); err != nil {
 			return err
 		}
@@ -84,7 +84,7 @@ func (d *deletion) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx
 	if d.versions {
 		remove, done = db.Admin().DeleteRange, "all versions deleted in %[1]d regions\n"
 	}
-	watch, end := t.follow(ctx, db.Admin(), r, "deleting keys")
+	watch, end := t.showRangeProgress(ctx, db.Admin(), r, "deleting keys")
 	opts := []tikvx.RangeOption{watch, d.parallel.option()}
 	if d.fullDisk {
 		opts = append(opts, tikvx.DeleteOnFullDisk())
@@ -104,12 +104,12 @@ func (d *deletion) run(ctx context.Context, db *tikvx.Client, t *target, r tikvx
 	return err
 }
 
-// jobReport is the JSON form of what a job over a range has done.
+// jobReport is the JSON output of a command that processes a key range.
 type jobReport struct {
 	Done    bool `json:"done"`
 	Regions int  `json:"regions,omitempty"`
 	Keys    int  `json:"keys,omitempty"`
-	// UnusedSince is what the second order to destroy a range needs.
+	// UnusedSince is the timestamp that the second call of "destroy-range" needs.
 	UnusedSince string `json:"unused_since,omitempty"`
 }
 

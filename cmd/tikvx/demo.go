@@ -23,17 +23,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The size of the demonstration.
+// Parameters of the demo's workload.
 const (
-	demoAccounts = 1000
-	demoInitial  = 100
-	demoWorkers  = 16
-	demoCall     = 20 * time.Second
-	// demoCalm is the mean time between two disturbances: long enough that the cluster works in between.
-	demoCalm = 600 * time.Millisecond
-	// demoRarity divides the rates of what happens to messages. All workers share the connections of one client, so that
-	// each late message delays all of them.
-	demoRarity = 20
+	demoAccounts       = 1000
+	demoInitialBalance = 100
+	demoWorkers        = 16
+	demoCallTimeout    = 20 * time.Second
+	// demoFaultInterval is the mean time between injected cluster faults. It is long enough for the cluster to make
+	// progress in between.
+	demoFaultInterval = 600 * time.Millisecond
+	// demoFaultRateDivisor reduces the rates of message faults. All workers share one client's connections, so each
+	// delayed message delays all of them.
+	demoFaultRateDivisor = 20
 )
 
 func demoCommand(t *target) *cobra.Command {
@@ -48,12 +49,12 @@ func demoCommand(t *target) *cobra.Command {
 			"The last line counts transfers that were committed, conflicts after which one was run again, transfers\n" +
 			"whose outcome is unknown, requests and answers that the network lost (the client repeats these), and\n" +
 			"wrong answers. The total is the money in all accounts, which no transfer changes.",
-		Args: words(0),
+		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if length <= 0 {
 				return usageError("--for must be positive")
 			}
-			t.ignores(cmd, "the demonstration has a simulated cluster of its own", "pd", "timeout", "ca", "cert", "key")
+			t.warnIgnored(cmd, "the demonstration has a simulated cluster of its own", "pd", "timeout", "ca", "cert", "key")
 			return demo(cmd.Context(), cmd.OutOrStdout(), cmd.ErrOrStderr(), length, seed)
 		},
 	}
@@ -63,20 +64,21 @@ func demoCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// demoOptions let the client commit as it does on a real cluster.
+// demoOptions returns client options that enable async commit and 1PC, as on a real cluster.
 func demoOptions() []app.ClientOption {
 	return []app.ClientOption{app.WithKnobs(demoKnobs()), app.FastCommits()}
 }
 
-// demoKnobs are those of production, except that a lost answer is noticed after half a second instead of half a minute.
+// demoKnobs returns the default settings, but with a request timeout of 500 ms instead of 30 s, so that lost responses
+// are detected quickly.
 func demoKnobs() sm.Knobs {
 	knobs := sm.DefaultKnobs()
 	knobs.RequestTimeout = 500 * time.Millisecond
 	return knobs
 }
 
-// demonstration is a demo in progress.
-type demonstration struct {
+// demoRun is the state of a running demo.
+type demoRun struct {
 	bank load.Bank
 	db   *tikvx.Client
 	wall *sim.Wall
@@ -86,23 +88,24 @@ type demonstration struct {
 	began     time.Time
 	conflicts int
 	failures  int
-	last      error
+	lastErr   error
 	transfers atomic.Int64
 	unknown   atomic.Int64
 }
 
 func demo(ctx context.Context, out, progress io.Writer, length time.Duration, seed uint64) error {
 	db, wall, err := embed.Open(sim.Config{
-		Chooser: sim.NewSeeded(seed, sim.AllFaults).Rarer(demoRarity), Faults: sim.AllFaults, Disturbance: demoCalm,
-		Splits: [][]byte{[]byte("account/00300"), []byte("account/00700"), []byte("receipt/")},
+		Chooser: sim.NewSeeded(seed, sim.AllFaults).Rarer(demoFaultRateDivisor), Faults: sim.AllFaults,
+		Disturbance: demoFaultInterval,
+		Splits:      [][]byte{[]byte("account/00300"), []byte("account/00700"), []byte("receipt/")},
 	}, demoOptions()...)
 	if err != nil {
 		return err
 	}
-	bank := load.Bank{Accounts: demoAccounts, Initial: demoInitial}
-	d := &demonstration{bank: bank, db: db, wall: wall, began: time.Now()}
+	bank := load.Bank{Accounts: demoAccounts, Initial: demoInitialBalance}
+	d := &demoRun{bank: bank, db: db, wall: wall, began: time.Now()}
 	err = d.run(ctx, out, progress, length)
-	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), demoCall)
+	closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), demoCallTimeout)
 	defer cancel()
 	if closed := db.Close(closing); err == nil {
 		err = closed
@@ -110,7 +113,7 @@ func demo(ctx context.Context, out, progress io.Writer, length time.Duration, se
 	return err
 }
 
-func (d *demonstration) run(ctx context.Context, out, progress io.Writer, length time.Duration) error {
+func (d *demoRun) run(ctx context.Context, out, progress io.Writer, length time.Duration) error {
 	if err := d.bank.Setup(ctx, d.db); err != nil {
 		return fmt.Errorf("open the accounts: %w", err)
 	}
@@ -131,16 +134,16 @@ func (d *demonstration) run(ctx context.Context, out, progress io.Writer, length
 	return d.audit(ctx, out)
 }
 
-// work moves money until ctx ends; a transfer that is under way is brought to its
-// end, so that no outcome is unknown merely because the time was over.
-func (d *demonstration) work(ctx context.Context, worker int) {
+// work transfers money until ctx is done. It completes the transfer in flight, so that the end of the demo causes no
+// unknown outcome.
+func (d *demoRun) work(ctx context.Context, worker int) {
 	random := rand.New(rand.NewPCG(uint64(worker), 1))
 	for n := 0; ctx.Err() == nil; n++ {
 		from, to := random.IntN(demoAccounts), random.IntN(demoAccounts-1)
 		if to >= from {
 			to++
 		}
-		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), demoCall)
+		call, cancel := context.WithTimeout(context.WithoutCancel(ctx), demoCallTimeout)
 		began := time.Since(d.began)
 		t := d.bank.Transfer(call, d.db, from, to, 1+random.Uint64N(10), fmt.Sprintf("%02d/%06d", worker, n))
 		cancel()
@@ -149,7 +152,7 @@ func (d *demonstration) work(ctx context.Context, worker int) {
 	}
 }
 
-func (d *demonstration) record(t load.Transfer) {
+func (d *demoRun) record(t load.Transfer) {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	d.history.Txns = append(d.history.Txns, t.Txn)
@@ -162,13 +165,13 @@ func (d *demonstration) record(t load.Transfer) {
 		d.unknown.Add(1)
 	case check.Aborted:
 		d.failures++
-		d.last = t.Err
+		d.lastErr = t.Err
 	}
 }
 
-// audit compares the results of the workers with the healed cluster.
-func (d *demonstration) audit(ctx context.Context, out io.Writer) error {
-	total, reads, err := d.settle(ctx)
+// audit checks the workers' results against the cluster's data, after fault injection has stopped.
+func (d *demoRun) audit(ctx context.Context, out io.Writer) error {
+	total, reads, err := d.resolveAllLocks(ctx)
 	if err != nil {
 		return fmt.Errorf("audit: %w", err)
 	}
@@ -190,7 +193,7 @@ func (d *demonstration) audit(ctx context.Context, out io.Writer) error {
 	}
 	fmt.Fprintln(text, "faults:", counts.String())
 	if d.failures > 0 {
-		fmt.Fprintf(text, "failed: %d transfers, the last one: %v\n", d.failures, d.last)
+		fmt.Fprintf(text, "failed: %d transfers, the last one: %v\n", d.failures, d.lastErr)
 	}
 	status := "ok"
 	if len(wrong) > 0 || d.transfers.Load() == 0 {
@@ -211,9 +214,9 @@ func (d *demonstration) audit(ctx context.Context, out io.Writer) error {
 	return printed
 }
 
-// settle reads everything, which resolves what lost transactions have left behind,
-// until no lock is there to hide a version.
-func (d *demonstration) settle(ctx context.Context) (total uint64, reads []check.Read, err error) {
+// resolveAllLocks reads all keys until no lock remains, because a leftover lock can hide a committed version from the
+// checker. It returns the total balance and the last reads.
+func (d *demoRun) resolveAllLocks(ctx context.Context) (total uint64, reads []check.Read, err error) {
 	tick := time.NewTicker(100 * time.Millisecond)
 	defer tick.Stop()
 	for locks := 1; locks > 0; {

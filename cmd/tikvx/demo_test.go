@@ -18,14 +18,14 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// The demonstration audits itself, and draws nothing without a terminal. It runs in virtual time, so that as many
-// faults happen on a slow machine as on a fast one.
-func TestDemo(t *testing.T) { synctest.Test(t, testDemo) }
+// The demo passes its own check, and draws no progress bar without a terminal. The test runs in virtual time, so that
+// the number of faults does not depend on the machine's speed.
+func TestDemoPassesItsCheck(t *testing.T) { synctest.Test(t, testDemoPassesItsCheck) }
 
-func testDemo(t *testing.T) {
-	status, out, problems := call(t, "demo", "--for", "500ms", "--seed", "3")
-	require.Zero(t, status, problems)
-	require.Empty(t, problems, "no bar")
+func testDemoPassesItsCheck(t *testing.T) {
+	status, out, stderr := call(t, "demo", "--for", "500ms", "--seed", "3")
+	require.Zero(t, status, stderr)
+	require.Empty(t, stderr, "no bar")
 	lines := strings.Split(strings.TrimSpace(out), "\n")
 	require.Regexp(t, `^faults: \w`, lines[0])
 	require.NotContains(t, out, "did not happen")
@@ -36,28 +36,27 @@ func testDemo(t *testing.T) {
 		`^demo: ok transfers=[1-9]\d* conflicts=\d+ unknown=\d+ lost=\d+ wrong=0 total=100000 expected=100000$`), last)
 }
 
-// The transfers commit in the ways in which those of a real cluster do.
+// The demo's client uses 1PC and async commit, as on a real cluster.
 func TestDemoCommitsFast(t *testing.T) {
 	db, _, err := embed.Open(sim.Config{Splits: [][]byte{[]byte("m")}}, demoOptions()...)
 	require.NoError(t, err)
 	defer func() { require.NoError(t, db.Close(context.Background())) }()
 	for keys, want := range map[string]app.CommitMode{"ab": app.OnePhase, "az": app.AsyncCommit} {
-		var told app.Commit
+		var commit app.Commit
 		err := db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
 			return errors.Join(tx.Put([]byte(keys[:1]), []byte("v")), tx.Put([]byte(keys[1:]), []byte("v")))
-		}, app.ReportCommit(&told))
+		}, app.ReportCommit(&commit))
 		require.NoError(t, err)
-		require.Equal(t, want, told.Mode)
+		require.Equal(t, want, commit.Mode)
 	}
 }
 
-// A result that cannot be written is a failure.
-func TestDemoWithoutOutput(t *testing.T) {
+func TestDemoFailsIfOutputFails(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		var problems bytes.Buffer
-		to := streams{out: fullDisk{}, problems: &problems}
+		var stderr bytes.Buffer
+		to := streams{out: fullDisk{}, stderr: &stderr}
 		require.Equal(t, 5, run(t.Context(), []string{"demo", "--for", "100ms"}, to))
-		require.Equal(t, "tikvx: disk full\n", problems.String())
+		require.Equal(t, "tikvx: disk full\n", stderr.String())
 	})
 }
 
@@ -65,10 +64,10 @@ func TestDemoIsInterrupted(t *testing.T) { synctest.Test(t, testDemoIsInterrupte
 
 func testDemoIsInterrupted(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
-	var out, problems bytes.Buffer
+	var out, stderr bytes.Buffer
 	timer := time.AfterFunc(200*time.Millisecond, func() { cancel(interruption{os.Interrupt}) })
 	defer timer.Stop()
-	require.Equal(t, 130, run(ctx, []string{"demo", "--for", "1h"}, streams{out: &out, problems: &problems}))
-	require.Contains(t, problems.String(), "(interrupted)")
+	require.Equal(t, 130, run(ctx, []string{"demo", "--for", "1h"}, streams{out: &out, stderr: &stderr}))
+	require.Contains(t, stderr.String(), "(interrupted)")
 	require.NotContains(t, out.String(), "demo: ok")
 }

@@ -13,11 +13,11 @@ import (
 )
 
 func destroyRangeCommand(t *target) *cobra.Command {
-	bounds := rangeFlags{explicit: true, unconfined: true}
+	bounds := rangeFlags{requireExplicit: true, crossesKeyspaces: true}
 	var since string
 	var yes, asJSON bool
 	cmd := &cobra.Command{
-		Use: "destroy-range", Short: "Remove a range of keys from all disks, for ever", Args: words(0),
+		Use: "destroy-range", Short: "Remove a range of keys from all disks, for ever", Args: exactArgs(0),
 		Long: "Remove a range from the disks of all stores at once. It is only for keys that are never used again:\n" +
 			"whatever is there goes, also what was written a moment ago, and nothing brings it back. Order it twice: the\n" +
 			"first time it is refused and prints a timestamp; the second time, when garbage is collected until then, it\n" +
@@ -25,7 +25,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 		Example: "  tikvx destroy-range --prefix log/2024/\n" +
 			"  tikvx destroy-range --prefix log/2024/ --unused-since 456789012345678901",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "unused-since"); err != nil {
+			if err := rejectEmpty(cmd, "unused-since"); err != nil {
 				return err
 			}
 			r, err := bounds.parse()
@@ -34,11 +34,11 @@ func destroyRangeCommand(t *target) *cobra.Command {
 			}
 			var unused tikvx.Timestamp
 			if since != "" {
-				if unused, err = parseMoment("--unused-since", since); err != nil {
+				if unused, err = parseTimestamp("--unused-since", since); err != nil {
 					return err
 				}
 			}
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				where, err := bounds.scope(ctx, db, t)
 				if err != nil {
 					return err
@@ -48,7 +48,7 @@ func destroyRangeCommand(t *target) *cobra.Command {
 						return err
 					}
 				} else if !yes {
-					if err := t.confirm(ctx, "destroy all keys "+described(r)+where); err != nil {
+					if err := t.confirm(ctx, "destroy all keys "+describeRange(r)+where); err != nil {
 						return err
 					}
 				}
@@ -71,8 +71,8 @@ func destroyRangeCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// described names a range for a question.
-func described(r tikvx.KeyRange) string {
+// describeRange formats a key range for a confirmation prompt.
+func describeRange(r tikvx.KeyRange) string {
 	text := "from the first one"
 	if len(r.Start) > 0 {
 		text = "from " + escaped(string(r.Start))
@@ -83,9 +83,9 @@ func described(r tikvx.KeyRange) string {
 	return text + " to before " + escaped(string(r.End))
 }
 
-// confirm asks whether something shall be done, which only the word yes allows.
-func (t *target) confirm(ctx context.Context, what string) error {
-	t.note("this will %s; type yes to go on", what)
+// confirm prompts the user to confirm an action, and returns an error unless the answer is "yes".
+func (t *target) confirm(ctx context.Context, action string) error {
+	t.note("this will %s; type yes to go on", action)
 	answer := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(t.in).ReadString('\n')

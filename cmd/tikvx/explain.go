@@ -13,13 +13,13 @@ import (
 	"github.com/tikvx/tikvx/adapters/pd"
 )
 
-// usageError is a command line, or input, that is wrong.
+// usageError reports an invalid command line or invalid input.
 type usageError string
 
 // Error implements error.
 func (e usageError) Error() string { return string(e) }
 
-// unknownCommand names commands with similar names.
+// unknownCommand returns a usage error that suggests commands with similar names.
 func unknownCommand(root *cobra.Command, name string) error {
 	text := fmt.Sprintf("unknown command %q", name)
 	if similar := root.SuggestionsFor(name); len(similar) > 0 {
@@ -28,8 +28,9 @@ func unknownCommand(root *cobra.Command, name string) error {
 	return usageError(text)
 }
 
-// wrongFlag explains an error in the flags. A key or value that begins with a hyphen is taken for one.
-func wrongFlag(cmd *cobra.Command, err error) error {
+// flagError converts a flag parsing error to a usage error. It adds a hint for a key or value that begins with a hyphen
+// and was mistaken for a flag.
+func flagError(cmd *cobra.Command, err error) error {
 	text := err.Error()
 	if strings.HasPrefix(text, "unknown shorthand flag") && cmd.HasParent() {
 		text += "; words that begin with - follow --, as in " + cmd.CommandPath() + " -- -1"
@@ -37,18 +38,18 @@ func wrongFlag(cmd *cobra.Command, err error) error {
 	return usageError(text)
 }
 
-// flagOf names the words of the command line that give an argument of the library.
+// flagOf maps argument names in the client's errors to the corresponding flags and arguments of the command line.
 var flagOf = map[string]string{
 	"endpoints": "--pd", "WithTLS": "--ca, --cert and --key", "range": "--from and --to", "key": "KEY", "value": "VALUE",
 }
 
-// explain returns an error's text with a hint what to do about it. The library's errors begin with the program's name,
-// also inside of others; it is left out. The cluster is simulated or a real one.
+// explain returns an error's message with a hint on how to fix the problem. It removes the prefix "tikvx: " of the
+// client's errors, including wrapped ones. simulated is true if the command ran on its own simulated cluster.
 func explain(err error, command string, simulated bool) string {
 	text := err.Error()
-	var refused *tikvx.Error
-	if errors.As(err, &refused) && refused.Code == tikvx.ErrMisuse && flagOf[refused.Argument] != "" {
-		text = flagOf[refused.Argument] + ": " + refused.Text
+	var clientErr *tikvx.Error
+	if errors.As(err, &clientErr) && clientErr.Code == tikvx.ErrMisuse && flagOf[clientErr.Argument] != "" {
+		text = flagOf[clientErr.Argument] + ": " + clientErr.Text
 	}
 	text = strings.NewReplacer("tikvx: ", "", "BesideTiDB", "--beside-tidb",
 		"ResumeFlashback", "flashback --job", "CancelFlashback", "flashback --cancel",
@@ -60,38 +61,38 @@ func explain(err error, command string, simulated bool) string {
 	return text
 }
 
-// repeatable are the commands that can be run again when they have ended early.
-var repeatable = []string{"tikvx delete-range", "tikvx destroy-range", "tikvx locks", "tikvx split"}
+// repeatableCommands lists the commands that can safely be run again after an unknown outcome.
+var repeatableCommands = []string{"tikvx delete-range", "tikvx destroy-range", "tikvx locks", "tikvx split"}
 
 func hintFor(err error, command string, simulated bool) string {
 	var endpoint *pd.EndpointError
-	var refused *tikvx.Error
+	var clientErr *tikvx.Error
 	switch {
 	case errors.Is(err, tikvx.ErrNotFound):
 		if simulated {
 			return "without --pd and " + endpointsVariable + " the cluster is simulated and empty"
 		}
-	case isUnknown(err) && errors.As(err, &refused) && refused.Op == "GC":
+	case isUnknown(err) && errors.As(err, &clientErr) && clientErr.Op == "GC":
 		return "a collection can be repeated at any time"
 	case isUnknown(err) && strings.HasSuffix(command, " flashback"):
 		return "the range may be closed: go on with --job alone, or repeat --cancel or --end"
 	case isUnknown(err) && errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "does not scatter"):
 		return "PD's log has the reason; repeat the command when the traffic has ceased, or the replicas are complete"
-	case isUnknown(err) && slices.Contains(repeatable, command):
+	case isUnknown(err) && slices.Contains(repeatableCommands, command):
 		return "a part may be done: the same command does the rest"
 	case isUnknown(err):
-		return unknownHint(err, command)
+		return unknownOutcomeHint(err, command)
 	case errors.Is(err, context.Canceled):
 		return "interrupted"
 	case errors.As(err, new(usageError)), errors.Is(err, tikvx.ErrMisuse):
 		return "see " + command + " --help"
 	case errors.As(err, &endpoint):
 		return "is PD running there? --pd takes host:port, or several with commas"
-	case errors.As(err, &refused) && refused.Op == "ping" && refused.Code == tikvx.ErrUnavailable:
+	case errors.As(err, &clientErr) && clientErr.Op == "ping" && clientErr.Code == tikvx.ErrUnavailable:
 		return "are the stores up, and can they be reached from here?"
 	case errors.Is(err, tikvx.ErrUnavailable):
 		return "are all stores up? a longer --timeout gives elections time"
-	case errors.As(err, &refused) && refused.Code == tikvx.ErrUnsupported && refused.Text == "":
+	case errors.As(err, &clientErr) && clientErr.Code == tikvx.ErrUnsupported && clientErr.Text == "":
 		return "another program left a lock of a kind that this version cannot resolve"
 	}
 	return ""

@@ -12,14 +12,14 @@ import (
 func externalTimestampCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "external-timestamp", Short: "Print the timestamp that programs agree on through PD", Args: words(0),
+		Use: "external-timestamp", Short: "Print the timestamp that programs agree on through PD", Args: exactArgs(0),
 		Long: "Print the external timestamp of the cluster and its time; 0 says that it was never set. A program that\n" +
 			"copies data into the cluster sets it to the last moment whose data is complete, and readers read at\n" +
 			"it.",
 		Example: "  tikvx external-timestamp\n" +
 			"  tikvx external-timestamp set 2026-05-04T12:00:00Z",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				ts, err := db.Admin().ExternalTimestamp(ctx)
 				if err != nil {
 					return err
@@ -29,15 +29,15 @@ func externalTimestampCommand(t *target) *cobra.Command {
 		},
 	}
 	cmd.AddCommand(&cobra.Command{
-		Use: "set TIME", Short: "Raise the external timestamp", Args: words(1),
+		Use: "set TIME", Short: "Raise the external timestamp", Args: exactArgs(1),
 		Long: "Raise the external timestamp to a time as 2026-05-04T12:00:00Z, or to a timestamp. It cannot be\n" +
 			"lowered, and does not keep garbage from being collected; a barrier does (see tikvx barriers --help).",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			ts, err := parseMoment("TIME", args[0])
+			ts, err := parseTimestamp("TIME", args[0])
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if err := db.Admin().SetExternalTimestamp(ctx, ts); err != nil {
 					return err
 				}
@@ -51,12 +51,12 @@ func externalTimestampCommand(t *target) *cobra.Command {
 
 func printExternalTimestamp(t *target, ts tikvx.Timestamp, asJSON bool) error {
 	if asJSON {
-		at := instant{TS: fmt.Sprint(uint64(ts))}
+		at := timestampJSON{TS: fmt.Sprint(uint64(ts))}
 		if ts != 0 {
-			at.Time = moment(ts)
+			at.Time = formatTime(ts)
 		}
 		return printJSON(t.out, at)
 	}
-	_, err := fmt.Fprintf(t.out, "%d  %s\n", ts, moment(ts))
+	_, err := fmt.Fprintf(t.out, "%d  %s\n", ts, formatTime(ts))
 	return err
 }

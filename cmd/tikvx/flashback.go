@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// flashback is one as a command line describes it.
-type flashback struct {
+// flashbackFlags has the flags of the command "flashback".
+type flashbackFlags struct {
 	bounds           rangeFlags
 	at, path         string
 	cancel           uint64
@@ -24,17 +24,17 @@ type flashback struct {
 	parallel         parallelFlag
 }
 
-// storedFlashback is what the file of a flashback has.
+// storedFlashback is the content of a flashback's job file.
 type storedFlashback struct {
 	tikvx.FlashbackJob
-	// Ended: it must not be run again.
+	// Ended is set once the flashback has finished and must not be run again.
 	Ended bool `json:",omitempty"`
 }
 
 func flashbackCommand(t *target) *cobra.Command {
-	f := flashback{bounds: rangeFlags{explicit: true, unconfined: true}}
+	f := flashbackFlags{bounds: rangeFlags{requireExplicit: true, crossesKeyspaces: true}}
 	cmd := &cobra.Command{
-		Use: "flashback --at TIME --job FILE", Short: "Give a range of keys back its old values", Args: words(0),
+		Use: "flashback --at TIME --job FILE", Short: "Give a range of keys back its old values", Args: exactArgs(0),
 		Long: "Give the keys of a range back the values that they had at a time, as after a mistake. Until the end\n" +
 			"nothing can be read or written in the range. The job is stored in a file before anything happens: if the\n" +
 			"command ends early, the same command with only --job goes on. No garbage is collected in the cluster until\n" +
@@ -48,14 +48,14 @@ func flashbackCommand(t *target) *cobra.Command {
 			"  tikvx flashback --job flashback.json --end   # open regions that are still closed after the end\n" +
 			"  tikvx flashback --cancel 456789012345678901 --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			if err := refuseEmpty(cmd, "at"); err != nil {
+			if err := rejectEmpty(cmd, "at"); err != nil {
 				return err
 			}
 			do, err := f.plan(t)
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				report, err := do(ctx, db)
 				if err == nil && f.asJSON {
 					err = printJSON(t.out, reportOf(report))
@@ -73,17 +73,17 @@ func flashbackCommand(t *target) *cobra.Command {
 	flags.Uint64Var(&f.cancel, "cancel", 0, "give up the flashback with this `NUMBER`, whose file is lost")
 	flags.BoolVar(&f.yes, "yes", false, "do not ask")
 	flags.BoolVar(&f.asJSON, "json", false, "print a JSON object")
-	completesFiles(cmd, "job")
+	completeFiles(cmd, "job")
 	return cmd
 }
 
-// flashbackRun begins a flashback, or goes on with one.
+// flashbackRun starts, resumes, ends or cancels a flashback.
 type flashbackRun func(context.Context, *tikvx.Client) (tikvx.RangeReport, error)
 
-// plan returns what the flags ask for.
-func (f *flashback) plan(t *target) (flashbackRun, error) {
+// plan validates the flags and returns the action that they select.
+func (f *flashbackFlags) plan(t *target) (flashbackRun, error) {
 	if f.cancel != 0 {
-		return f.giveUp(t)
+		return f.cancelJob(t)
 	}
 	if f.path == "" {
 		return nil, usageError("--job is missing: the file that stores how far the flashback has come")
@@ -98,7 +98,7 @@ func (f *flashback) plan(t *target) (flashbackRun, error) {
 		return nil, usageError(fmt.Sprintf("--job: %q does not exist", f.path))
 	case err == nil:
 		return f.resume(t, stored)
-	case f.at == "" && !f.bounds.all && !f.bounds.named():
+	case f.at == "" && !f.bounds.all && !f.bounds.hasBounds():
 		return nil, usageError(fmt.Sprintf("--job: %q does not exist: there is no flashback to go on with", f.path))
 	case f.at == "":
 		return nil, usageError("--at is missing: the time whose values come back")
@@ -106,16 +106,16 @@ func (f *flashback) plan(t *target) (flashbackRun, error) {
 	return f.begin(t)
 }
 
-func (f *flashback) begin(t *target) (flashbackRun, error) {
+func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 	r, err := f.bounds.parse()
 	if err != nil {
 		return nil, err
 	}
-	at, err := parseMoment("--at", f.at)
+	at, err := parseTimestamp("--at", f.at)
 	if err != nil {
 		return nil, err
 	}
-	// A job that cannot be stored would leave its barrier for an hour.
+	// Check that the job file is writable first: a job that cannot be saved would leave its GC barrier for an hour.
 	if err := cmp.Or(os.WriteFile(f.path+".new", nil, 0o600), os.Remove(f.path+".new")); err != nil {
 		return nil, usageError("--job: " + err.Error())
 	}
@@ -125,25 +125,25 @@ func (f *flashback) begin(t *target) (flashbackRun, error) {
 			return tikvx.RangeReport{}, err
 		}
 		if !f.yes {
-			what := "lock all keys " + described(r) + where + ", and undo what was written since " + moment(at)
+			what := "lock all keys " + describeRange(r) + where + ", and undo what was written since " + formatTime(at)
 			if err := t.confirm(ctx, what); err != nil {
 				return tikvx.RangeReport{}, err
 			}
 		}
-		watch, end := t.follow(ctx, db.Admin(), r, "flashback")
+		watch, end := t.showRangeProgress(ctx, db.Admin(), r, "flashback")
 		defer end()
 		var last tikvx.FlashbackJob
 		report, err := db.Admin().Flashback(ctx, r, at, storeJob(f.path, &last), watch, f.parallel.option())
-		return report, f.ended(last, err)
+		return report, f.markEnded(last, err)
 	}, nil
 }
 
-func (f *flashback) resume(t *target, stored []byte) (flashbackRun, error) {
+func (f *flashbackFlags) resume(t *target, stored []byte) (flashbackRun, error) {
 	var j storedFlashback
 	if err := json.Unmarshal(stored, &j); err != nil {
 		return nil, usageError(fmt.Sprintf("--job: %q is no job: %v", f.path, err))
 	}
-	if err := f.sameRange(j.Range); err != nil {
+	if err := f.checkSameRange(j.Range); err != nil {
 		return nil, err
 	}
 	switch {
@@ -157,30 +157,30 @@ func (f *flashback) resume(t *target, stored []byte) (flashbackRun, error) {
 		return nil, usageError("--job: the flashback has ended; --end opens regions that are still closed")
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
-		watch, end := t.follow(ctx, db.Admin(), j.Range, "flashback")
+		watch, end := t.showRangeProgress(ctx, db.Admin(), j.Range, "flashback")
 		defer end()
 		last := j.FlashbackJob
 		report, err := db.Admin().ResumeFlashback(ctx, last, tikvx.SaveFlashback(storeJob(f.path, &last)), watch,
 			f.parallel.option())
-		return report, f.ended(last, err)
+		return report, f.markEnded(last, err)
 	}, nil
 }
 
-// sameRange fails if the command line names another range than that of the stored job.
-func (f *flashback) sameRange(stored tikvx.KeyRange) error {
-	if !f.bounds.all && !f.bounds.named() {
+// checkSameRange fails if the flags specify a range that differs from the stored job's range.
+func (f *flashbackFlags) checkSameRange(stored tikvx.KeyRange) error {
+	if !f.bounds.all && !f.bounds.hasBounds() {
 		return nil
 	}
 	r, err := f.bounds.parse()
 	if err != nil || bytes.Equal(r.Start, stored.Start) && bytes.Equal(r.End, stored.End) {
 		return err
 	}
-	return usageError("--job: the file has the flashback of the keys " + described(stored) +
+	return usageError("--job: the file has the flashback of the keys " + describeRange(stored) +
 		"; another range needs another file")
 }
 
-// giveUp cancels a flashback whose file is lost.
-func (f *flashback) giveUp(t *target) (flashbackRun, error) {
+// cancelJob returns the action that cancels a flashback whose job file is lost.
+func (f *flashbackFlags) cancelJob(t *target) (flashbackRun, error) {
 	if f.path != "" || f.at != "" || f.end {
 		return nil, usageError("--cancel is for a flashback whose file is lost, without --job, --at and --end")
 	}
@@ -190,7 +190,7 @@ func (f *flashback) giveUp(t *target) (flashbackRun, error) {
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 		if !f.yes {
-			if err := t.confirm(ctx, "give up the flashback of all keys "+described(r)); err != nil {
+			if err := t.confirm(ctx, "give up the flashback of all keys "+describeRange(r)); err != nil {
 				return tikvx.RangeReport{}, err
 			}
 		}
@@ -198,23 +198,23 @@ func (f *flashback) giveUp(t *target) (flashbackRun, error) {
 	}, nil
 }
 
-// ended marks the file of a flashback that has succeeded.
-func (f *flashback) ended(last tikvx.FlashbackJob, err error) error {
+// markEnded marks the job file as ended if err is nil, and returns err otherwise.
+func (f *flashbackFlags) markEnded(last tikvx.FlashbackJob, err error) error {
 	if err != nil {
 		return err
 	}
-	return store(f.path, storedFlashback{FlashbackJob: last, Ended: true})
+	return writeJobFile(f.path, storedFlashback{FlashbackJob: last, Ended: true})
 }
 
-// storeJob returns a function that replaces a file by the present state of a flashback, and notes it in last.
+// storeJob returns a callback that saves a flashback's current state to the file at path and to *last.
 func storeJob(path string, last *tikvx.FlashbackJob) func(tikvx.FlashbackJob) error {
 	return func(j tikvx.FlashbackJob) error {
 		*last = j
-		return store(path, storedFlashback{FlashbackJob: j})
+		return writeJobFile(path, storedFlashback{FlashbackJob: j})
 	}
 }
 
-func store(path string, j storedFlashback) error {
+func writeJobFile(path string, j storedFlashback) error {
 	text, err := json.Marshal(j)
 	if err == nil {
 		err = os.WriteFile(path+".new", text, 0o600)

@@ -12,16 +12,16 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// collection is a garbage collection as a command line describes it.
-type collection struct {
+// gcFlags has the flags of the command "gc".
+type gcFlags struct {
 	keep, every                    time.Duration
 	once, dryRun, besideTiDB, json bool
 }
 
 func gcCommand(t *target) *cobra.Command {
-	var c collection
+	var c gcFlags
 	cmd := &cobra.Command{
-		Use: "gc --keep TIME", Short: "Collect garbage in a cluster without TiDB", Args: words(0),
+		Use: "gc --keep TIME", Short: "Collect garbage in a cluster without TiDB", Args: exactArgs(0),
 		Long: "Collect garbage again and again until the process is interrupted: old versions of transactional keys, and\n" +
 			"the locks of clients that have died. TiDB does that for its own cluster; without TiDB nothing else does, and\n" +
 			"disks fill up. Any number of processes may run for one cluster: they take turns.\n\n" +
@@ -34,7 +34,7 @@ func gcCommand(t *target) *cobra.Command {
 			if err := c.check(cmd); err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if c.once || c.dryRun {
 					return c.collect(ctx, db, t)
 				}
@@ -54,22 +54,22 @@ func gcCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-func (c *collection) check(cmd *cobra.Command) error {
-	paced := cmd.Flags().Changed("every")
+func (c *gcFlags) check(cmd *cobra.Command) error {
+	hasInterval := cmd.Flags().Changed("every")
 	switch {
 	case !cmd.Flags().Changed("keep"):
 		return usageError("--keep is missing: the time for which old versions can be read, as 10m")
 	case c.keep <= 0:
 		return usageError("--keep must be positive")
-	case paced && (c.once || c.dryRun):
+	case hasInterval && (c.once || c.dryRun):
 		return usageError("--every and --once or --dry-run exclude each other")
-	case paced && c.every <= 0:
+	case hasInterval && c.every <= 0:
 		return usageError("--every must be positive")
 	}
 	return nil
 }
 
-func (c *collection) options() []tikvx.GCOption {
+func (c *gcFlags) options() []tikvx.GCOption {
 	var opts []tikvx.GCOption
 	if c.dryRun {
 		opts = append(opts, tikvx.DryRun())
@@ -83,8 +83,8 @@ func (c *collection) options() []tikvx.GCOption {
 	return opts
 }
 
-func (c *collection) collect(ctx context.Context, db *tikvx.Client, t *target) error {
-	watch, end := t.followGC()
+func (c *gcFlags) collect(ctx context.Context, db *tikvx.Client, t *target) error {
+	watch, end := t.showGCProgress()
 	report, err := db.Admin().GC(ctx, c.keep, append(c.options(), watch)...)
 	end()
 	if err != nil {
@@ -93,9 +93,10 @@ func (c *collection) collect(ctx context.Context, db *tikvx.Client, t *target) e
 	return c.print(t, report)
 }
 
-// serve collects until ctx ends. That is no failure, even without a round: another process may have had the turn.
-func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) error {
-	t.note("collecting garbage that is older than %s, until this process is interrupted (Ctrl-C)", span(c.keep))
+// serve runs GC rounds until ctx is done. That is not an error even if no round has completed, because another process
+// may have run the rounds.
+func (c *gcFlags) serve(ctx context.Context, db *tikvx.Client, t *target) error {
+	t.note("collecting garbage that is older than %s, until this process is interrupted (Ctrl-C)", formatDuration(c.keep))
 	ctx, stop := context.WithCancelCause(ctx)
 	defer stop(nil)
 	collected := false
@@ -106,14 +107,14 @@ func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) err
 		}
 		collected = true
 		if err = c.print(t, report); err != nil {
-			stop(unwritten{err})
+			stop(outputError{err})
 		}
 	})
 	err := db.Admin().ServeGC(ctx, c.keep, append(c.options(), each)...)
 	if ctx.Err() == nil {
 		return err
 	}
-	if lost, is := context.Cause(ctx).(unwritten); is {
+	if lost, is := context.Cause(ctx).(outputError); is {
 		return lost.error
 	}
 	switch timeout := errors.Is(ctx.Err(), context.DeadlineExceeded); {
@@ -126,11 +127,11 @@ func (c *collection) serve(ctx context.Context, db *tikvx.Client, t *target) err
 	return nil
 }
 
-// unwritten is why results could not be printed.
-type unwritten struct{ error }
+// outputError is the cancellation cause when a round's result cannot be printed.
+type outputError struct{ error }
 
-// print writes what a round has done, or would do.
-func (c *collection) print(t *target, r tikvx.GCReport) error {
+// print prints the result of a GC round or of a dry run.
+func (c *gcFlags) print(t *target, r tikvx.GCReport) error {
 	if c.json {
 		return printJSON(t.out, struct {
 			SafePoint string `json:"safe_point"`
@@ -138,7 +139,7 @@ func (c *collection) print(t *target, r tikvx.GCReport) error {
 			BlockedBy string `json:"blocked_by,omitempty"`
 			Locks     int    `json:"locks"`
 			DryRun    bool   `json:"dry_run,omitempty"`
-		}{fmt.Sprint(uint64(r.SafePoint)), moment(r.SafePoint), r.BlockedBy, r.Locks, c.dryRun})
+		}{fmt.Sprint(uint64(r.SafePoint)), formatTime(r.SafePoint), r.BlockedBy, r.Locks, c.dryRun})
 	}
 	format := "garbage is collected until %s, %s resolved"
 	if c.dryRun {
@@ -148,7 +149,7 @@ func (c *collection) print(t *target, r tikvx.GCReport) error {
 	if r.Locks == 1 {
 		locks = "1 lock"
 	}
-	line := fmt.Sprintf(format, moment(r.SafePoint), locks)
+	line := fmt.Sprintf(format, formatTime(r.SafePoint), locks)
 	if r.BlockedBy != "" {
 		line += "; held back by " + string(appendPrintable(nil, []byte(r.BlockedBy), ""))
 	}
@@ -156,16 +157,16 @@ func (c *collection) print(t *target, r tikvx.GCReport) error {
 	return err
 }
 
-// moment writes the time of a timestamp, which is never for none.
-func moment(ts tikvx.Timestamp) string {
+// formatTime formats a timestamp's physical time in RFC 3339. It returns "never" for 0.
+func formatTime(ts tikvx.Timestamp) string {
 	if ts == 0 {
 		return "never"
 	}
 	return ts.Time().UTC().Format(time.RFC3339)
 }
 
-// span writes a length of time, in days where it has several.
-func span(d time.Duration) string {
+// formatDuration formats a duration in whole seconds, or in whole days from two days on.
+func formatDuration(d time.Duration) string {
 	const day = 24 * time.Hour
 	if d >= 2*day {
 		return fmt.Sprintf("%d days", d/day)

@@ -21,8 +21,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// collected serves a cluster whose garbage was collected until an hour ago, and which barriers protect.
-func collected(t *testing.T, tidb bool, barriers ...tikvx.Barrier) (pd string) {
+// clusterAfterGC serves a cluster whose safe points are an hour old, with the given GC barriers.
+func clusterAfterGC(t *testing.T, tidb bool, barriers ...tikvx.Barrier) (pd string) {
 	t.Helper()
 	w, err := sim.New(sim.Config{Epoch: time.Now().Add(-3 * time.Second).UnixMilli()})
 	require.NoError(t, err)
@@ -46,39 +46,39 @@ func collected(t *testing.T, tidb bool, barriers ...tikvx.Barrier) (pd string) {
 	return c.PD()
 }
 
-// A round that finds everything collected, or changes nothing, ends at once and says how far garbage is collected.
-func TestGCOnce(t *testing.T) {
+// A dry run, or a round that cannot advance the safe point, returns at once and prints the safe point.
+func TestGCOncePrintsSafePoint(t *testing.T) {
 	ago := func(d time.Duration) tikvx.Timestamp { return tikvx.TimestampAt(time.Now().Add(-d)) }
-	pd := collected(t, false, tikvx.Barrier{Name: "nightly\n\x1b[2J", TS: ago(30 * time.Minute), TTL: time.Hour})
+	pd := clusterAfterGC(t, false, tikvx.Barrier{Name: "nightly\n\x1b[2J", TS: ago(30 * time.Minute), TTL: time.Hour})
 	for args, want := range map[string]string{
 		"--keep 2h --once":           `^garbage is collected until \S+Z, 0 locks resolved\n$`,
 		"--keep 2h --once --json":    `^{"safe_point":"\d+","safe_point_time":"\S+Z","locks":0}\n$`,
 		"--keep 1m --dry-run":        `^garbage would be collected until .*; held back by nightly\\n\\x1b\[2J\n$`,
 		"--keep 1m --dry-run --json": `"blocked_by":"nightly\\n\\u001b\[2J","locks":0,"dry_run":true}\n$`,
 	} {
-		status, out, problems := call(t, strings.Fields("gc --pd "+pd+" "+args)...)
-		require.Zero(t, status, problems)
+		status, out, stderr := call(t, strings.Fields("gc --pd "+pd+" "+args)...)
+		require.Zero(t, status, stderr)
 		require.Regexp(t, want, out)
-		require.Empty(t, problems)
+		require.Empty(t, stderr)
 	}
 }
 
-func TestGCBesideTiDB(t *testing.T) {
-	pd := collected(t, true)
-	status, _, problems := call(t, "gc", "--keep", "2h", "--pd", pd)
+func TestGCWithTiDBNeedsFlag(t *testing.T) {
+	pd := clusterAfterGC(t, true)
+	status, _, stderr := call(t, "gc", "--keep", "2h", "--pd", pd)
 	require.Equal(t, 5, status)
-	require.Contains(t, problems, "a TiDB collects garbage in this cluster; see --beside-tidb")
-	status, _, problems = call(t, "gc", "--keep", "2h", "--once", "--beside-tidb", "--pd", pd)
-	require.Zero(t, status, problems)
+	require.Contains(t, stderr, "a TiDB collects garbage in this cluster; see --beside-tidb")
+	status, _, stderr = call(t, "gc", "--keep", "2h", "--once", "--beside-tidb", "--pd", pd)
+	require.Zero(t, status, stderr)
 }
 
-// The status names the barrier at which the collection has stopped, and says since when.
-func TestGCStatus(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{})}
-	u.sees("snapshots can be read since  the beginning\n"+
+// "gc status" prints the safe points, and the barrier that blocks GC with its timestamp.
+func TestGCStatusNamesBlockingBarrier(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("snapshots can be read since  the beginning\n"+
 		"garbage is collected until   never\n"+
 		"held back by                 nothing  does a collector run? see tikvx gc --help\n", "gc", "status")
-	u.sees(`{"txn_safe_point":{"ts":"0"},"gc_safe_point":{"ts":"0"},"barriers":[]}`+"\n", "gc", "status", "--json")
+	u.expect(`{"txn_safe_point":{"ts":"0"},"gc_safe_point":{"ts":"0"},"barriers":[]}`+"\n", "gc", "status", "--json")
 
 	now := tikvx.TimestampAt(time.Date(2026, 5, 4, 12, 0, 0, 0, time.UTC))
 	ago := func(d time.Duration) tikvx.Timestamp { return tikvx.TimestampAt(now.Time().Add(-d)) }
@@ -117,51 +117,51 @@ report   2026-05-04T11:40:00Z    20m     1h30m
 	require.NotContains(t, back.Barriers[0], "ttl_seconds")
 }
 
-// serveGC runs a service on a simulated cluster in a bubble, until ctx ends.
-func serveGC(ctx context.Context, t *testing.T) (out, problems string, err error) {
+// serveGC runs the GC service on a simulated cluster until ctx is done. It must be called in a synctest bubble.
+func serveGC(ctx context.Context, t *testing.T) (out, stderr string, err error) {
 	db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
 	require.NoError(t, err)
 	var results, notes bytes.Buffer
-	c := collection{keep: 10 * time.Minute, every: 5 * time.Minute}
-	err = c.serve(ctx, db, &target{streams: streams{out: &results, problems: &notes}})
+	c := gcFlags{keep: 10 * time.Minute, every: 5 * time.Minute}
+	err = c.serve(ctx, db, &target{streams: streams{out: &results, stderr: &notes}})
 	require.NoError(t, db.Close(t.Context()))
 	return results.String(), notes.String(), err
 }
 
-const collecting = "tikvx: collecting garbage that is older than 10m, until this process is interrupted (Ctrl-C)\n"
+const gcStartMessage = "tikvx: collecting garbage that is older than 10m, until this process is interrupted (Ctrl-C)\n"
 
-// A service prints a line for each round, and ends without an error when it is interrupted.
+// The GC service prints a line for each round, and exits without an error when it is interrupted.
 func TestGCServes(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, interrupt := context.WithCancel(t.Context())
 		time.AfterFunc(time.Hour, interrupt)
-		out, problems, err := serveGC(ctx, t)
+		out, stderr, err := serveGC(ctx, t)
 		require.NoError(t, err)
-		require.Equal(t, collecting, problems)
+		require.Equal(t, gcStartMessage, stderr)
 		round := regexp.MustCompile(`(?m)^garbage is collected until \S+Z, 0 locks resolved$`)
 		require.InDelta(t, 11, len(round.FindAllString(out, -1)), 2, out)
 	})
 }
 
-// A service says when its timeout ends it, and whether it has collected anything until then.
+// When --timeout stops the GC service, the message says whether a round has completed.
 func TestGCServesUntilTimeout(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cancel := context.WithTimeout(t.Context(), time.Hour)
 		defer cancel()
-		_, problems, err := serveGC(ctx, t)
+		_, stderr, err := serveGC(ctx, t)
 		require.NoError(t, err)
-		require.Equal(t, collecting+"tikvx: --timeout has passed: garbage is not collected any more\n", problems)
+		require.Equal(t, gcStartMessage+"tikvx: --timeout has passed: garbage is not collected any more\n", stderr)
 
 		ctx, cancel = context.WithTimeout(t.Context(), 10*time.Second)
 		defer cancel()
-		out, problems, err := serveGC(ctx, t)
+		out, stderr, err := serveGC(ctx, t)
 		require.NoError(t, err)
 		require.Empty(t, out)
-		require.Contains(t, problems, "--timeout has passed before a round was done")
+		require.Contains(t, stderr, "--timeout has passed before a round was done")
 	})
 }
 
-// A service has nothing to do soon after the round of another one. That is no failure.
+// No round is due soon after another process's round, so the service times out without a round and without an error.
 func TestGCTimesOutBeforeARoundIsDue(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		db, _, err := embed.Open(sim.Config{Epoch: time.Now().UnixMilli()})
@@ -169,10 +169,10 @@ func TestGCTimesOutBeforeARoundIsDue(t *testing.T) {
 		serve := func() string {
 			ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
 			defer cancel()
-			c := collection{keep: 10 * time.Minute}
-			var out, problems bytes.Buffer
-			require.NoError(t, c.serve(ctx, db, &target{streams: streams{out: &out, problems: &problems}}))
-			return problems.String()
+			c := gcFlags{keep: 10 * time.Minute}
+			var out, stderr bytes.Buffer
+			require.NoError(t, c.serve(ctx, db, &target{streams: streams{out: &out, stderr: &stderr}}))
+			return stderr.String()
 		}
 		require.Contains(t, serve(), "not collected any more")
 		require.Contains(t, serve(), "a round begins when it is due")
@@ -180,17 +180,17 @@ func TestGCTimesOutBeforeARoundIsDue(t *testing.T) {
 	})
 }
 
-func TestSpan(t *testing.T) {
+func TestFormatDuration(t *testing.T) {
 	for want, d := range map[string]time.Duration{
 		"0s": 0, "59s": 59*time.Second + 1, "10m": 10 * time.Minute, "1h": time.Hour, "1h0m1s": time.Hour + time.Second,
 		"47h": 47 * time.Hour, "2 days": 49 * time.Hour, "10s": 10 * time.Second,
 	} {
-		require.Equal(t, want, span(d))
+		require.Equal(t, want, formatDuration(d))
 	}
 }
 
-// TestUnfinishedCollection: there is nothing to read before a collection is repeated.
-func TestUnfinishedCollection(t *testing.T) {
+// After an unknown outcome of a GC round, the hint is to repeat it, not to read first.
+func TestUnfinishedGCCanBeRepeated(t *testing.T) {
 	err := &tikvx.Error{Op: "GC", Code: tikvx.ErrUnavailable, Outcome: tikvx.Unknown}
 	require.Contains(t, explain(err, "tikvx gc", false), "(a collection can be repeated at any time)")
 }

@@ -15,7 +15,7 @@ func gcEstimateCommand(t *target) *cobra.Command {
 	var keep time.Duration
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "estimate", Short: "Estimate how much garbage the stores have", Args: words(0),
+		Use: "estimate", Short: "Estimate how much garbage the stores have", Args: exactArgs(0),
 		Long: "Estimate the old versions in a range that no snapshot of the last --keep needs. The command scans all keys\n" +
 			"of the range, and reads the versions of 1,000 of them. Keys that are deleted now are not counted. Bytes are\n" +
 			"those of one replica, without compression. --timeout limits the whole only if it is given.",
@@ -25,7 +25,7 @@ func gcEstimateCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				g, err := db.Admin().EstimateGarbage(ctx, r, keep)
 				if err != nil {
 					return err

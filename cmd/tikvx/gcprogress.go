@@ -6,17 +6,18 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// followGC shows on a terminal what a garbage collection does. end removes that.
-func (t *target) followGC() (watch tikvx.GCOption, end func()) {
-	if !isTerminal(t.problems) {
+// showGCProgress returns an option that shows the progress of a GC round if standard error is a terminal. end clears
+// the progress line.
+func (t *target) showGCProgress() (watch tikvx.GCOption, end func()) {
+	if !isTerminal(t.stderr) {
 		return nil, func() {}
 	}
 	const clear = "\r\x1b[K"
 	return tikvx.OnGCProgress(func(p tikvx.GCProgress) {
 		state := fmt.Sprintf("%d regions done", p.Regions)
 		if p.Wait > 0 {
-			state = "this takes " + span(p.Wait)
+			state = "this takes " + formatDuration(p.Wait)
 		}
-		fmt.Fprintf(t.problems, "%s%s: %s", clear, p.Phase, state)
-	}), func() { fmt.Fprint(t.problems, clear) }
+		fmt.Fprintf(t.stderr, "%s%s: %s", clear, p.Phase, state)
+	}), func() { fmt.Fprint(t.stderr, clear) }
 }

@@ -15,12 +15,12 @@ import (
 func gcStatusCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "Print how far garbage is collected, and what holds that back", Args: words(0),
+		Use: "status", Short: "Print how far garbage is collected, and what holds that back", Args: exactArgs(0),
 		Long: "Print how far garbage is collected, and the barriers that protect old versions: the time from which each\n" +
 			"keeps everything, and when it expires. Nothing is collected beyond the oldest one.",
 		Example: "  tikvx gc status",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				s, err := readGCStatus(ctx, db)
 				if err != nil {
 					return err
@@ -36,7 +36,7 @@ func gcStatusCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// gcStatus is how far garbage was collected at a moment of PD's clock.
+// gcStatus is the cluster's GC state, with the PD timestamp at which it was read.
 type gcStatus struct {
 	now   tikvx.Timestamp
 	state tikvx.GCState
@@ -49,7 +49,8 @@ func readGCStatus(ctx context.Context, db *tikvx.Client) (s gcStatus, err error)
 	return s, err
 }
 
-// blocker returns the barrier that has stopped the collection, if one has: the txn safe point has come up to it.
+// blocker returns a GC barrier that blocks GC, if there is one: an unexpired barrier that the txn safe point has
+// reached.
 func (s *gcStatus) blocker() (tikvx.Barrier, bool) {
 	for _, b := range s.state.Barriers {
 		if b.TTL > 0 && b.TS <= s.state.TxnSafePoint {
@@ -61,8 +62,8 @@ func (s *gcStatus) blocker() (tikvx.Barrier, bool) {
 
 func (s *gcStatus) age(ts tikvx.Timestamp) time.Duration { return max(s.now.Time().Sub(ts.Time()), 0) }
 
-// idle is the age of a safe point from which on no collector seems to run.
-const idle = 24 * time.Hour
+// staleSafePointAge is the age of the txn safe point at which the status suggests that no collector is running.
+const staleSafePointAge = 24 * time.Hour
 
 func (s *gcStatus) print(w io.Writer) error {
 	out := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
@@ -76,14 +77,14 @@ func (s *gcStatus) print(w io.Writer) error {
 		if point.ts == 0 {
 			fmt.Fprintf(out, "%s\t%s\n", point.name, point.unset)
 		} else {
-			fmt.Fprintf(out, "%s\t%s\t%s ago\n", point.name, moment(point.ts), span(s.age(point.ts)))
+			fmt.Fprintf(out, "%s\t%s\t%s ago\n", point.name, formatTime(point.ts), formatDuration(s.age(point.ts)))
 		}
 	}
 	b, blocked := s.blocker()
 	switch {
 	case blocked:
-		fmt.Fprintf(out, "held back by\t%s\tsince %s\n", escaped(b.Name), moment(b.TS))
-	case s.state.TxnSafePoint == 0 || s.age(s.state.TxnSafePoint) >= idle:
+		fmt.Fprintf(out, "held back by\t%s\tsince %s\n", escaped(b.Name), formatTime(b.TS))
+	case s.state.TxnSafePoint == 0 || s.age(s.state.TxnSafePoint) >= staleSafePointAge:
 		fmt.Fprintln(out, "held back by\tnothing\tdoes a collector run? see tikvx gc --help")
 	default:
 		fmt.Fprintln(out, "held back by\tnothing")
@@ -96,55 +97,55 @@ func (s *gcStatus) print(w io.Writer) error {
 	return out.Flush()
 }
 
-// printBarriers writes the rows of a table, none if there are no barriers.
+// printBarriers prints the GC barriers as a table. It prints nothing if there are none.
 func (s *gcStatus) printBarriers(out io.Writer) {
 	for i, b := range s.state.Barriers {
 		if i == 0 {
 			fmt.Fprintln(out, "barrier\tkeeps everything since\tage\texpires in")
 		}
-		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", escaped(b.Name), moment(b.TS), span(s.age(b.TS)), remaining(b.TTL))
+		fmt.Fprintf(out, "%s\t%s\t%s\t%s\n", escaped(b.Name), formatTime(b.TS), formatDuration(s.age(b.TS)), formatTTL(b.TTL))
 	}
 }
 
-// escaped is a name that other programs have chosen, as terminals may show it.
+// escaped escapes the unprintable characters of an untrusted name, so that it is safe to print on a terminal.
 func escaped(name string) string { return string(appendPrintable(nil, []byte(name), "")) }
 
-func remaining(ttl time.Duration) string {
+func formatTTL(ttl time.Duration) string {
 	switch ttl {
 	case 0:
 		return "expired"
 	case tikvx.Forever:
 		return "never"
 	}
-	return span(ttl)
+	return formatDuration(ttl)
 }
 
-// instant is the JSON form of a timestamp.
-type instant struct {
+// timestampJSON is the JSON form of a timestamp.
+type timestampJSON struct {
 	TS   string `json:"ts"`
 	Time string `json:"time,omitempty"`
 	Age  int64  `json:"age_seconds,omitempty"`
 }
 
-func (s *gcStatus) instant(ts tikvx.Timestamp) instant {
+func (s *gcStatus) timestampJSON(ts tikvx.Timestamp) timestampJSON {
 	if ts == 0 {
-		return instant{TS: "0"}
+		return timestampJSON{TS: "0"}
 	}
-	return instant{TS: fmt.Sprint(uint64(ts)), Time: moment(ts), Age: int64(s.age(ts) / time.Second)}
+	return timestampJSON{TS: fmt.Sprint(uint64(ts)), Time: formatTime(ts), Age: int64(s.age(ts) / time.Second)}
 }
 
 // barrierEntry is the JSON form of a barrier.
 type barrierEntry struct {
 	Name string `json:"name"`
-	instant
-	// TTL is left out for a barrier that never expires.
+	timestampJSON
+	// TTL is omitted for a barrier that never expires.
 	TTL *int64 `json:"ttl_seconds,omitempty"`
 }
 
 func (s *gcStatus) barriers() []barrierEntry {
 	entries := []barrierEntry{}
 	for _, b := range s.state.Barriers {
-		entry := barrierEntry{Name: b.Name, instant: s.instant(b.TS)}
+		entry := barrierEntry{Name: b.Name, timestampJSON: s.timestampJSON(b.TS)}
 		if b.TTL != tikvx.Forever {
 			seconds := int64(b.TTL / time.Second)
 			entry.TTL = &seconds
@@ -166,9 +167,9 @@ func (s *gcStatus) printBarriersJSON(w io.Writer) error {
 func (s *gcStatus) printJSON(w io.Writer) error {
 	b, _ := s.blocker()
 	return printJSON(w, struct {
-		TxnSafePoint instant        `json:"txn_safe_point"`
-		SafePoint    instant        `json:"gc_safe_point"`
+		TxnSafePoint timestampJSON  `json:"txn_safe_point"`
+		SafePoint    timestampJSON  `json:"gc_safe_point"`
 		HeldBackBy   string         `json:"held_back_by,omitempty"`
 		Barriers     []barrierEntry `json:"barriers"`
-	}{s.instant(s.state.TxnSafePoint), s.instant(s.state.SafePoint), b.Name, s.barriers()})
+	}{s.timestampJSON(s.state.TxnSafePoint), s.timestampJSON(s.state.SafePoint), b.Name, s.barriers()})
 }

@@ -8,56 +8,57 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// rangeFlags say which keys an administrative command is about.
+// rangeFlags has the flags that select the key range of an administrative command.
 type rangeFlags struct {
 	keys             keyFlags
 	prefix, from, to string
-	// all: the range may be that of all keys only if a flag says so.
-	all, explicit bool
-	// unconfined: without a keyspace stores execute the command in all of them, which a flag has to allow.
-	unconfined, allKeyspaces bool
-	// given reports whether a flag is on the command line.
-	given func(name string) bool
+	// all is the flag --all. If requireExplicit is set, the command needs --all to operate on all keys.
+	all, requireExplicit bool
+	// crossesKeyspaces is set for a command that the stores execute across all keyspaces if it names none. The flag
+	// --all-keyspaces (allKeyspaces) must allow that.
+	crossesKeyspaces, allKeyspaces bool
+	// isSet reports whether a flag is on the command line.
+	isSet func(name string) bool
 }
 
 func (r *rangeFlags) add(cmd *cobra.Command) {
 	r.keys.addFormat(cmd)
 	flags := cmd.Flags()
-	r.given = flags.Changed
+	r.isSet = flags.Changed
 	flags.StringVar(&r.prefix, "prefix", "", "keys that begin with `KEY`")
 	flags.StringVar(&r.from, "from", "", "first `KEY`")
 	flags.StringVar(&r.to, "to", "", "end before `KEY`")
-	if r.explicit {
+	if r.requireExplicit {
 		flags.BoolVar(&r.all, "all", false, "all keys of the keyspace, or of a cluster without keyspaces")
 	}
-	if r.unconfined {
+	if r.crossesKeyspaces {
 		flags.BoolVar(&r.allKeyspaces, "all-keyspaces", false, "the range lies in the stores' own keys, across all keyspaces")
 	}
 }
 
-// named reports whether a flag bounds the range.
-func (r *rangeFlags) named() bool { return r.prefix != "" || r.from != "" || r.to != "" }
+// hasBounds reports whether --prefix, --from or --to limits the range.
+func (r *rangeFlags) hasBounds() bool { return r.prefix != "" || r.from != "" || r.to != "" }
 
 // parse returns the range that the flags describe.
 func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 	var none, bounds tikvx.KeyRange
-	named := r.named()
+	named := r.hasBounds()
 	switch {
 	case r.prefix != "" && (r.from != "" || r.to != ""):
 		return none, usageError("--prefix and --from or --to exclude each other")
-	case r.explicit && !named && !r.all:
+	case r.requireExplicit && !named && !r.all:
 		return none, usageError("no range is named: --prefix, --from and --to, or --all")
 	case r.all && named:
 		return none, usageError("--all and --prefix, --from or --to exclude each other")
 	}
-	prefix, err := r.bound("prefix", r.prefix)
+	prefix, err := r.parseBound("prefix", r.prefix)
 	if err != nil {
 		return none, err
 	}
-	if bounds.Start, err = r.bound("from", r.from); err != nil {
+	if bounds.Start, err = r.parseBound("from", r.from); err != nil {
 		return none, err
 	}
-	if bounds.End, err = r.bound("to", r.to); err != nil {
+	if bounds.End, err = r.parseBound("to", r.to); err != nil {
 		return none, err
 	}
 	if len(prefix) > 0 {
@@ -69,11 +70,11 @@ func (r *rangeFlags) parse() (tikvx.KeyRange, error) {
 	return bounds, nil
 }
 
-// bound returns the key that a flag gives.
-func (r *rangeFlags) bound(flag, written string) ([]byte, error) {
-	key, err := r.keys.parse("--"+flag, written)
-	if err == nil && len(key) == 0 && r.explicit && r.given(flag) {
-		// An unset variable of a shell must not widen what is destroyed, also not in "0x$KEY".
+// parseBound parses the key in one of the range flags.
+func (r *rangeFlags) parseBound(flag, input string) ([]byte, error) {
+	key, err := r.keys.parse("--"+flag, input)
+	if err == nil && len(key) == 0 && r.requireExplicit && r.isSet(flag) {
+		// An unset shell variable must not widen the range of a destructive command, even in "0x$KEY".
 		return nil, usageError("--prefix, --from or --to is empty; leave the flag out for no bound")
 	}
 	return key, err

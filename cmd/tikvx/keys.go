@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// keyFlags say what the keys in a command line are.
+// keyFlags has the flags that define the kind and the notation of the keys on the command line.
 type keyFlags struct {
 	raw    bool
 	format string
@@ -22,35 +22,36 @@ func (k *keyFlags) addFormat(cmd *cobra.Command) {
 	cmd.Flags().StringVar(&k.format, "key-format", string(asBytes),
 		"`FORMAT` of keys in this command line: hex, escaped (as terminals\n"+
 			"show them), or bytes (as they are)")
-	completes(cmd, "key-format", asBytes, asHex, asEscaped)
+	completeValues(cmd, "key-format", asBytes, asHex, asEscaped)
 }
 
-// parse returns a key that an argument or flag gives.
-func (k *keyFlags) parse(name, written string) ([]byte, error) {
-	key, err := notation(k.format).parse([]byte(written))
+// parse decodes a key from an argument or flag. name identifies the argument in errors.
+func (k *keyFlags) parse(name, input string) ([]byte, error) {
+	key, err := notation(k.format).parse([]byte(input))
 	if err != nil {
 		return nil, usageError(name + ": " + err.Error())
 	}
 	return key, nil
 }
 
-// completes lists the values of a flag for shells.
-func completes(cmd *cobra.Command, flag string, values ...notation) {
+// completeValues registers a flag's values for shell completion.
+func completeValues(cmd *cobra.Command, flag string, values ...notation) {
 	var words []cobra.Completion
 	for _, v := range values {
 		words = append(words, string(v))
 	}
-	// It fails only for a flag that does not exist.
+	// Registration fails only if the flag does not exist.
 	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(words, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// completesFiles lets shells offer files for a flag; they offer none for other words.
-func completesFiles(cmd *cobra.Command, flag string) {
-	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault)) // as above
+// completeFiles enables shell completion of file names for a flag. It is disabled by default.
+func completeFiles(cmd *cobra.Command, flag string) {
+	// the flag exists
+	_ = cmd.RegisterFlagCompletionFunc(flag, cobra.FixedCompletions(nil, cobra.ShellCompDirectiveDefault))
 }
 
-// inShell quotes a word for shells, where that is necessary.
-func inShell(word string) string {
+// shellQuote quotes a word for POSIX shells, if necessary.
+func shellQuote(word string) string {
 	plain := func(r rune) bool {
 		return r >= 'a' && r <= 'z' || r >= 'A' && r <= 'Z' || r >= '0' && r <= '9' || strings.ContainsRune("_-./:@%+=,", r)
 	}

@@ -14,12 +14,12 @@ import (
 func keyspacesCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "keyspaces", Short: "Print the keyspaces of the cluster", Args: words(0),
+		Use: "keyspaces", Short: "Print the keyspaces of the cluster", Args: exactArgs(0),
 		Long: "Print the keyspaces of the cluster with their numbers and states. With --keyspace NAME all commands\n" +
 			"see the keys of one keyspace only, which must be enabled.",
 		Example: "  tikvx keyspaces\n  tikvx keyspaces create app\n  tikvx put k v --keyspace app",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				list, err := db.Admin().Keyspaces(ctx)
 				if err != nil {
 					return err
@@ -29,10 +29,10 @@ func keyspacesCommand(t *target) *cobra.Command {
 		},
 	}
 	cmd.AddCommand(&cobra.Command{
-		Use: "create NAME", Short: "Create a keyspace", Args: words(1),
+		Use: "create NAME", Short: "Create a keyspace", Args: exactArgs(1),
 		Long: "Create a keyspace. PD can take 30 seconds to cut its regions. A keyspace cannot be removed.",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if !cmd.Flags().Changed("timeout") {
 					var cancel context.CancelFunc
 					ctx, cancel = context.WithTimeout(ctx, t.timeout+ports.AdminCreateKeyspace.Wait())
@@ -51,15 +51,15 @@ func keyspacesCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// enabledKeyspaces returns the names for shells that complete --keyspace.
+// enabledKeyspaces returns the names of the enabled keyspaces, for shell completion of --keyspace.
 func enabledKeyspaces(ctx context.Context, db *tikvx.Client, _ []string) ([]string, error) {
-	return namesOf(ctx, db, func(k tikvx.Keyspace) bool { return k.State == ports.KeyspaceEnabled })
+	return keyspaceNames(ctx, db, func(k tikvx.Keyspace) bool { return k.State == ports.KeyspaceEnabled })
 }
 
-func namesOf(ctx context.Context, db *tikvx.Client, wanted func(tikvx.Keyspace) bool) (names []string, err error) {
+func keyspaceNames(ctx context.Context, db *tikvx.Client, match func(tikvx.Keyspace) bool) (names []string, err error) {
 	list, err := db.Admin().Keyspaces(ctx)
 	for _, k := range list {
-		if wanted(k) {
+		if match(k) {
 			names = append(names, k.Name)
 		}
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// keyspaceStates are those that a keyspace can be given, in the order in which it can go through them.
+// keyspaceStates lists the states that a keyspace can be set to, in the order of its life cycle.
 var keyspaceStates = []tikvx.KeyspaceState{
 	ports.KeyspaceEnabled, ports.KeyspaceDisabled, ports.KeyspaceArchived, ports.KeyspaceTombstone,
 }
@@ -19,7 +19,7 @@ var keyspaceStates = []tikvx.KeyspaceState{
 func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "state NAME STATE", Short: "Take a keyspace out of service, or into it again", Args: words(2),
+		Use: "state NAME STATE", Short: "Take a keyspace out of service, or into it again", Args: exactArgs(2),
 		Long: "Change the state of a keyspace. Clients can be opened with an enabled one only; those that are open go\n" +
 			"on. An enabled keyspace can become disabled, and a disabled one enabled or archived. An archived one\n" +
 			"can only become a tombstone, which is the end; the command asks before it does either. No state\n" +
@@ -31,7 +31,7 @@ func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, long: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, timeoutPerCall: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
 				if !yes && (state == ports.KeyspaceArchived || state == ports.KeyspaceTombstone) {
 					if err := t.confirm(ctx, "take the keyspace "+args[0]+" out of service for ever"); err != nil {
 						return err
@@ -46,11 +46,11 @@ func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 				}{args[0], state.String()})
 			}})
 		},
-		ValidArgsFunction: t.completes(2, func(ctx context.Context, db *tikvx.Client, args []string) ([]string, error) {
+		ValidArgsFunction: t.completeNames(2, func(ctx context.Context, db *tikvx.Client, args []string) ([]string, error) {
 			if len(args) == 1 {
 				return stateNames(), nil
 			}
-			return namesOf(ctx, db, func(tikvx.Keyspace) bool { return true })
+			return keyspaceNames(ctx, db, func(tikvx.Keyspace) bool { return true })
 		}),
 	}
 	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
@@ -64,11 +64,11 @@ func stateNames() (names []string) {
 	return names
 }
 
-func parseKeyspaceState(written string) (tikvx.KeyspaceState, error) {
+func parseKeyspaceState(input string) (tikvx.KeyspaceState, error) {
 	for _, s := range keyspaceStates {
-		if s.String() == written {
+		if s.String() == input {
 			return s, nil
 		}
 	}
-	return 0, usageError(fmt.Sprintf("STATE %q is none of %s", written, strings.Join(stateNames(), ", ")))
+	return 0, usageError(fmt.Sprintf("STATE %q is none of %s", input, strings.Join(stateNames(), ", ")))
 }

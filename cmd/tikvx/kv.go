@@ -13,9 +13,9 @@ import (
 func getCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	var out printer
-	var at pastFlag
+	var at readAtFlag
 	cmd := &cobra.Command{
-		Use: "get KEY", Short: "Print the value of a key", Args: words(1),
+		Use: "get KEY", Short: "Print the value of a key", Args: exactArgs(1),
 		Long: "Print the value of a key. A terminal shows it with escapes and a newline at the end; a pipe or a file gets\n" +
 			"exactly the bytes of the value. Exit status 1 says that there is no such key.",
 		Example: "  tikvx get greeting\n" +
@@ -48,7 +48,7 @@ func getCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-func get(ctx context.Context, db *tikvx.Client, raw bool, at *pastFlag, key []byte) ([]byte, error) {
+func get(ctx context.Context, db *tikvx.Client, raw bool, at *readAtFlag, key []byte) ([]byte, error) {
 	if raw {
 		return db.Raw().Get(ctx, key)
 	}
@@ -62,9 +62,9 @@ func get(ctx context.Context, db *tikvx.Client, raw bool, at *pastFlag, key []by
 func putCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	var values valueFlags
-	var life time.Duration
+	var ttl time.Duration
 	cmd := &cobra.Command{
-		Use: "put KEY VALUE", Short: "Set a key", Args: words(2),
+		Use: "put KEY VALUE", Short: "Set a key", Args: exactArgs(2),
 		Long: "Set a key. If VALUE is -, the value is read from standard input; if it is @FILE, from that file. Every\n" +
 			"byte counts, also a newline at the end, unless --value-format says otherwise.",
 		Example: "  tikvx put greeting hello\n" +
@@ -72,7 +72,7 @@ func putCommand(t *target) *cobra.Command {
 			"  date | tikvx put now - --value-format text   # without the newline at the end\n" +
 			"  tikvx put -- temperature -5   # words that begin with - follow --",
 		RunE: func(cmd *cobra.Command, args []string) error {
-			if life != 0 && !keys.raw {
+			if ttl != 0 && !keys.raw {
 				return usageError("--ttl needs --raw: transactional keys do not expire")
 			}
 			key, err := keys.parse("KEY", args[0])
@@ -85,7 +85,7 @@ func putCommand(t *target) *cobra.Command {
 			}
 			return t.run(cmd, job{raw: keys.raw, write: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if keys.raw {
-					return db.Raw().Put(ctx, key, value, tikvx.TTL(life))
+					return db.Raw().Put(ctx, key, value, tikvx.TTL(ttl))
 				}
 				return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(key, value) })
 			}})
@@ -93,14 +93,14 @@ func putCommand(t *target) *cobra.Command {
 	}
 	keys.add(cmd)
 	values.add(cmd)
-	cmd.Flags().DurationVar(&life, "ttl", 0, "time after which a raw key is removed, 0 for never")
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time after which a raw key is removed, 0 for never")
 	return cmd
 }
 
 func delCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	cmd := &cobra.Command{
-		Use: "del KEY", Short: "Delete a key", Args: words(1),
+		Use: "del KEY", Short: "Delete a key", Args: exactArgs(1),
 		Long: "Delete a key. It is no error when there is no such key.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := keys.parse("KEY", args[0])

@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// locker is what a command line wants of the locks of a range.
-type locker struct {
+// locksFlags has the flags of the command "locks".
+type locksFlags struct {
 	bounds                 rangeFlags
 	older                  time.Duration
 	resolve, waits, asJSON bool
@@ -22,9 +22,9 @@ type locker struct {
 }
 
 func locksCommand(t *target) *cobra.Command {
-	var l locker
+	var l locksFlags
 	cmd := &cobra.Command{
-		Use: "locks", Short: "Print the locks of transactions, or remove those of dead clients", Args: words(0),
+		Use: "locks", Short: "Print the locks of transactions, or remove those of dead clients", Args: exactArgs(0),
 		Long: "Print the locks that transactions have in a range of keys: since when, and the primary key, which decides\n" +
 			"about the transaction. A commit has locks for a moment, so that --older 1m shows those that stay. Reads and\n" +
 			"writes remove the locks of dead clients that they meet; --resolve does so for all of the range, and leaves\n" +
@@ -38,14 +38,14 @@ func locksCommand(t *target) *cobra.Command {
 				return usageError("--older is negative")
 			case l.parallel != 0 && !l.resolve:
 				return usageError("--parallel needs --resolve")
-			case l.waits && (l.resolve || l.older > 0 || l.bounds.named()):
+			case l.waits && (l.resolve || l.older > 0 || l.bounds.hasBounds()):
 				return usageError("--waits is about the whole cluster, and has no other flags than --json")
 			}
 			r, err := l.bounds.parse()
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if l.waits {
 					return l.printWaits(ctx, db, t)
 				}
@@ -58,7 +58,7 @@ func locksCommand(t *target) *cobra.Command {
 					before = now
 				}
 				if l.resolve {
-					return l.remove(ctx, db, t, r, before)
+					return l.resolveLocks(ctx, db, t, r, before)
 				}
 				return l.print(ctx, db, t, r, before, now)
 			}})
@@ -76,26 +76,26 @@ func locksCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// lockKinds are the names of locks.
+// lockKinds maps lock kinds to their names in the output.
 var lockKinds = map[ports.LockKind]string{
 	ports.KindPut: "put", ports.KindDelete: "delete", ports.KindInsert: "insert", ports.KindLock: "lock",
 	ports.KindPessimisticLock: "pessimistic", ports.KindSharedLock: "shared",
 	ports.KindSharedPessimisticLock: "shared pessimistic",
 }
 
-func (l *locker) print(
+func (l *locksFlags) print(
 	ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange, before, now tikvx.Timestamp,
 ) error {
 	out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
 	n := 0
 	for found, err := range db.Admin().Locks(ctx, r, before) {
 		if err != nil {
-			_ = out.Flush() // what was read is worth showing
+			_ = out.Flush() // print the rows that were read before the error
 			return err
 		}
-		for _, k := range holders(&found) {
+		for _, k := range expandSharedLock(&found) {
 			if l.asJSON {
-				line := fmt.Appendf(nil, `{"txn":"%d","time":"%s","kind":"%s",`, k.StartTS, moment(k.StartTS),
+				line := fmt.Appendf(nil, `{"txn":"%d","time":"%s","kind":"%s",`, k.StartTS, formatTime(k.StartTS),
 					lockKinds[k.Kind])
 				line = append(appendJSON(line, "key", k.Key), ',')
 				if _, err := t.out.Write(append(appendJSON(line, "primary", k.Primary), "}\n"...)); err != nil {
@@ -109,7 +109,7 @@ func (l *locker) print(
 				}
 				fmt.Fprintln(out, "transaction\tage\tkind\tkey\tprimary key")
 			}
-			fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", k.StartTS, span(max(now.Time().Sub(k.StartTS.Time()), 0)),
+			fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", k.StartTS, formatDuration(max(now.Time().Sub(k.StartTS.Time()), 0)),
 				lockKinds[k.Kind], escaped(string(k.Key)), escaped(string(k.Primary)))
 			n++
 		}
@@ -117,8 +117,8 @@ func (l *locker) print(
 	return out.Flush()
 }
 
-// holders returns the locks of all transactions that share one, or the lock itself.
-func holders(l *tikvx.Lock) []tikvx.Lock {
+// expandSharedLock returns one lock for each holder of a shared lock. For any other lock it returns the lock itself.
+func expandSharedLock(l *tikvx.Lock) []tikvx.Lock {
 	if len(l.Shared) == 0 {
 		return []tikvx.Lock{*l}
 	}
@@ -129,10 +129,10 @@ func holders(l *tikvx.Lock) []tikvx.Lock {
 	return list
 }
 
-func (l *locker) remove(
+func (l *locksFlags) resolveLocks(
 	ctx context.Context, db *tikvx.Client, t *target, r tikvx.KeyRange, before tikvx.Timestamp,
 ) error {
-	watch, end := t.follow(ctx, db.Admin(), r, "removing locks")
+	watch, end := t.showRangeProgress(ctx, db.Admin(), r, "removing locks")
 	report, err := db.Admin().ResolveLocks(ctx, r, before, watch, l.parallel.option())
 	end()
 	if err != nil {
@@ -150,7 +150,7 @@ func (l *locker) remove(
 	return err
 }
 
-func (l *locker) printWaits(ctx context.Context, db *tikvx.Client, t *target) error {
+func (l *locksFlags) printWaits(ctx context.Context, db *tikvx.Client, t *target) error {
 	waits, failure := db.Admin().LockWaits(ctx)
 	out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
 	if !l.asJSON && len(waits) > 0 {

@@ -18,19 +18,19 @@ import (
 
 func main() {
 	ctx, stop := interruptible(context.Background())
-	status := run(ctx, os.Args[1:], streams{in: os.Stdin, out: os.Stdout, problems: os.Stderr})
+	status := run(ctx, os.Args[1:], streams{in: os.Stdin, out: os.Stdout, stderr: os.Stderr})
 	stop()
 	os.Exit(status)
 }
 
-// interruption is the cause of a context that a signal has ended.
+// interruption is the cancellation cause of a context that a signal has cancelled.
 type interruption struct{ signal os.Signal }
 
 // Error implements error.
 func (i interruption) Error() string { return i.signal.String() }
 
-// interruptible returns a context that the first signal to end the process cancels. The second one ends the process at
-// once, as it does by default.
+// interruptible returns a context that is cancelled by the first SIGINT or SIGTERM. A second signal has its default
+// effect, and terminates the process at once.
 func interruptible(parent context.Context) (context.Context, func()) {
 	ctx, cancel := context.WithCancelCause(parent)
 	signals := make(chan os.Signal, 1)
@@ -46,22 +46,22 @@ func interruptible(parent context.Context) (context.Context, func()) {
 	return ctx, func() { cancel(nil) }
 }
 
-// run does what a command line says and returns the status to exit with.
+// run executes a command line and returns the exit status.
 func run(ctx context.Context, args []string, s streams) int {
 	t := target{streams: s}
-	root := command(&t)
+	root := rootCommand(&t)
 	root.SetArgs(args)
 	root.SetIn(s.in)
 	root.SetOut(s.out)
-	root.SetErr(s.problems)
+	root.SetErr(s.stderr)
 	cmd, err := root.ExecuteContextC(ctx)
 	if err == nil {
 		return statusOK
 	}
-	if errors.Is(err, errAnomalies) { // which were printed
+	if errors.Is(err, errAnomalies) { // the anomalies were already printed
 		return statusAnomalies
 	}
-	if errors.Is(err, errAborted) { // likewise
+	if errors.Is(err, errAborted) { // the outcome was already printed
 		return statusAborted
 	}
 	s.note("%s", explain(err, cmd.CommandPath(), t.simulated))
@@ -90,8 +90,8 @@ Exit status:
   5    any other failure
   130  interrupted (143 by SIGTERM): a write under way may have happened`
 
-// command is the whole command line.
-func command(t *target) *cobra.Command {
+// rootCommand returns the root command with all its subcommands.
+func rootCommand(t *target) *cobra.Command {
 	root := &cobra.Command{
 		Use:     "tikvx",
 		Short:   "Read and write a TiKV cluster",
@@ -110,7 +110,7 @@ func command(t *target) *cobra.Command {
 
 		SuggestionsMinimumDistance: 2,
 	}
-	root.SetFlagErrorFunc(wrongFlag)
+	root.SetFlagErrorFunc(flagError)
 	root.SetVersionTemplate("{{.Name}} {{.Version}}\n")
 	root.CompletionOptions.SetDefaultShellCompDirective(cobra.ShellCompDirectiveNoFileComp)
 	t.flags(root)
@@ -119,20 +119,20 @@ func command(t *target) *cobra.Command {
 		versionsCommand(t), deleteRangeCommand(t), destroyRangeCommand(t), flashbackCommand(t),
 		externalTimestampCommand(t), outcomeCommand(t), rawCommand(t), auditCommand(t), serveCommand(t),
 		demoCommand(t))
-	refuseUnknown(root)
+	rejectUnknownNames(root)
 	return root
 }
 
-// refuseUnknown lets the commands that cobra adds refuse unknown names. By default they show help, as if nothing were
-// wrong.
-func refuseUnknown(root *cobra.Command) {
+// rejectUnknownNames makes cobra's built-in commands "completion" and "help" fail for unknown arguments. By default
+// they print help and succeed.
+func rejectUnknownNames(root *cobra.Command) {
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() {
 		switch cmd.Name() {
 		case "completion":
 			for _, shell := range cmd.Commands() {
-				shell.Args = words(0)
+				shell.Args = exactArgs(0)
 			}
 			cmd.Args = cobra.ArbitraryArgs
 			cmd.RunE = func(cmd *cobra.Command, args []string) error {
@@ -155,7 +155,7 @@ func refuseUnknown(root *cobra.Command) {
 	}
 }
 
-// version is that of the module, as the Go command recorded it in the program.
+// version returns the module version from the build information, with the Go version and the platform.
 func version() string {
 	v := "(devel)"
 	if info, ok := debug.ReadBuildInfo(); ok && info.Main.Version != "" {
@@ -164,8 +164,8 @@ func version() string {
 	return fmt.Sprintf("%s %s %s/%s", v, runtime.Version(), runtime.GOOS, runtime.GOARCH)
 }
 
-// words demands so many arguments.
-func words(n int) cobra.PositionalArgs {
+// exactArgs returns a validator that requires exactly n arguments.
+func exactArgs(n int) cobra.PositionalArgs {
 	return func(cmd *cobra.Command, args []string) error {
 		if len(args) != n {
 			return usageError("usage: " + cmd.UseLine())

@@ -22,14 +22,14 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// program is the name under which the test binary is the command itself; see [install].
+// program is the executable name under which the test binary runs main instead of the tests; see [install].
 const program = "tikvx"
 
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == program {
 		main()
 	}
-	// With the race detector, each process that the tests start would sleep for a second when it ends.
+	// By default the race detector makes each child process sleep for a second at exit.
 	if err := os.Setenv("GORACE", os.Getenv("GORACE")+" atexit_sleep_ms=0"); err != nil {
 		panic(err)
 	}
@@ -39,21 +39,21 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// call runs a command line and returns what it printed.
-func call(t *testing.T, args ...string) (status int, out, problems string) {
+// call runs a command line in this process, and returns its exit status and output.
+func call(t *testing.T, args ...string) (status int, out, stderr string) {
 	t.Helper()
 	return callWith(t, "", args...)
 }
 
-// callWith is call with a standard input.
-func callWith(t *testing.T, input string, args ...string) (status int, out, problems string) {
+// callWith is like call, with the given standard input.
+func callWith(t *testing.T, input string, args ...string) (status int, out, stderr string) {
 	t.Helper()
 	var o, p bytes.Buffer
-	status = run(t.Context(), args, streams{in: strings.NewReader(input), out: &o, problems: &p})
+	status = run(t.Context(), args, streams{in: strings.NewReader(input), out: &o, stderr: &p})
 	return status, o.String(), p.String()
 }
 
-// cluster serves a simulated cluster and returns where its PD is.
+// cluster serves a simulated cluster and returns its PD endpoint.
 func cluster(t *testing.T, cfg sim.Config) string {
 	t.Helper()
 	w, err := sim.New(cfg)
@@ -64,34 +64,33 @@ func cluster(t *testing.T, cfg sim.Config) string {
 	return c.PD()
 }
 
-// user runs commands of the program against one cluster.
-type user struct {
-	t    *testing.T
-	pd   string
-	more []string
+// cli runs commands against one cluster.
+type cli struct {
+	t         *testing.T
+	pd        string
+	extraArgs []string
 }
 
-// sees runs a command that must succeed, without messages.
-func (u user) sees(want string, args ...string) {
+// expect runs a command and requires that it succeeds, prints want, and writes nothing to standard error.
+func (u cli) expect(want string, args ...string) {
 	u.t.Helper()
-	u.types("", want, args...)
+	u.expectWithInput("", want, args...)
 }
 
-// types is sees with a standard input.
-func (u user) types(input, want string, args ...string) {
+// expectWithInput is like expect, with the given standard input.
+func (u cli) expectWithInput(input, want string, args ...string) {
 	u.t.Helper()
-	args = append(append(args, "--pd", u.pd), u.more...)
-	status, out, problems := callWith(u.t, input, args...)
-	require.Zero(u.t, status, problems)
+	args = append(append(args, "--pd", u.pd), u.extraArgs...)
+	status, out, stderr := callWith(u.t, input, args...)
+	require.Zero(u.t, status, stderr)
 	require.Equal(u.t, want, out)
-	require.Empty(u.t, problems)
+	require.Empty(u.t, stderr)
 }
 
-// Each kind of failure is one line that begins with the program's name, once, and says what to do; it has a status of
-// its own.
-func TestProblems(t *testing.T) {
+// Each error is printed as one line with a single "tikvx: " prefix and a hint, and has the documented exit status.
+func TestErrorsAreOneLineWithHint(t *testing.T) {
 	down := porttest.Refusing(t)
-	requireProblems(t, map[string]string{
+	requireErrors(t, map[string]string{
 		"get":                                `2 ^usage: tikvx get KEY \[flags\] \(see tikvx get --help\)$`,
 		"put k":                              `2 ^usage: tikvx put KEY VALUE \[flags\] \(see`,
 		"scan k":                             `2 ^usage: tikvx scan \[flags\] \(see`,
@@ -131,8 +130,8 @@ func TestProblems(t *testing.T) {
 	})
 }
 
-func TestProblemsOfAdministration(t *testing.T) {
-	requireProblems(t, map[string]string{
+func TestAdminCommandsRejectInvalidFlags(t *testing.T) {
+	requireErrors(t, map[string]string{
 		"gc":                                      `2 ^--keep is missing: the time .*, as 10m \(see tikvx gc --help\)$`,
 		"gc now --keep 1h":                        `2 ^usage: tikvx gc --keep TIME \[flags\] \(see`,
 		"gc --keep 10":                            `2 ^invalid argument "10"`,
@@ -160,24 +159,24 @@ func TestProblemsOfAdministration(t *testing.T) {
 	})
 }
 
-func requireProblems(t *testing.T, problems map[string]string) {
+func requireErrors(t *testing.T, cases map[string]string) {
 	t.Helper()
-	for line, want := range problems {
+	for line, want := range cases {
 		t.Run(line, func(t *testing.T) {
-			status, out, problems := call(t, strings.Fields(line)...)
+			status, out, stderr := call(t, strings.Fields(line)...)
 			require.Empty(t, out)
-			text, named := strings.CutPrefix(problems, "tikvx: ")
-			require.True(t, named, problems)
+			text, named := strings.CutPrefix(stderr, "tikvx: ")
+			require.True(t, named, stderr)
 			wanted, pattern, _ := strings.Cut(want, " ")
-			require.Equal(t, wanted, fmt.Sprint(status), problems)
+			require.Equal(t, wanted, fmt.Sprint(status), stderr)
 			require.Regexp(t, pattern, strings.TrimSuffix(text, "\n"))
-			require.Equal(t, 1, strings.Count(problems, "\n"), problems)
+			require.Equal(t, 1, strings.Count(stderr, "\n"), stderr)
 			require.NotContains(t, text, "tikvx: ")
 		})
 	}
 }
 
-func TestHints(t *testing.T) {
+func TestHintsMatchErrors(t *testing.T) {
 	explained := func(err error, simulated bool) string { return explain(err, "tikvx get", simulated) }
 	unknown := &tikvx.Error{Code: tikvx.ErrUnavailable, Op: "put", Outcome: tikvx.Unknown}
 	require.Contains(t, explained(unknown, true), "put: unavailable; outcome unknown (the write may have happened")
@@ -191,8 +190,7 @@ func TestHints(t *testing.T) {
 	require.Equal(t, "open: context canceled (interrupted)", explained(fmt.Errorf("open: %w", context.Canceled), false))
 }
 
-// Scripts tell by the status what became of a command.
-func TestStatuses(t *testing.T) {
+func TestErrorsMapToExitStatuses(t *testing.T) {
 	failure := func(c tikvx.Code, o tikvx.Outcome) error {
 		return fmt.Errorf("put: %w", &tikvx.Error{Code: c, Op: "put", Outcome: o})
 	}
@@ -216,25 +214,25 @@ func TestStatuses(t *testing.T) {
 	require.Equal(t, 143, statusOfSignal(syscall.SIGTERM))
 }
 
-// Messages cannot change a terminal, whatever texts they repeat.
+// Control characters from the command line are escaped in messages, so that they cannot affect a terminal.
 func TestMessagesAreOneLineOfText(t *testing.T) {
-	status, out, problems := call(t, "\x1b]0;title\a\nnext")
+	status, out, stderr := call(t, "\x1b]0;title\a\nnext")
 	require.Equal(t, 2, status)
 	require.Empty(t, out)
-	require.NotContains(t, problems, "\x1b")
-	_, _, problems = call(t, "get", "--\x1b[31m\u202e")
-	require.Equal(t, `tikvx: unknown flag: --\x1b[31m\u202e (see tikvx get --help)`+"\n", problems)
+	require.NotContains(t, stderr, "\x1b")
+	_, _, stderr = call(t, "get", "--\x1b[31m\u202e")
+	require.Equal(t, `tikvx: unknown flag: --\x1b[31m\u202e (see tikvx get --help)`+"\n", stderr)
 	require.Equal(t, "one; two", oneLine("one\n\n\ttwo\n"))
 }
 
 func TestVersion(t *testing.T) {
-	status, out, problems := call(t, "--version")
-	require.Zero(t, status, problems)
+	status, out, stderr := call(t, "--version")
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^tikvx \S+ go\S+ \w+/\w+\n$`, out)
 }
 
-// Shells complete names of files for flags that take one, and for nothing else.
-func TestCompletion(t *testing.T) {
+// Shell completion offers file names only for the flags that take a file.
+func TestOnlyFileFlagsCompleteFiles(t *testing.T) {
 	const byDefault, noFiles = ":0\n", ":4\n"
 	for line, want := range map[string]string{
 		"get |": noFiles, "put k |": noFiles, "scan --prefix |": noFiles, "--pd |": noFiles,
@@ -257,8 +255,8 @@ func TestInterruptedInput(t *testing.T) {
 	ctx, cancel := context.WithCancelCause(t.Context())
 	timer := time.AfterFunc(time.Millisecond, func() { cancel(interruption{os.Interrupt}) })
 	defer timer.Stop()
-	var out, problems bytes.Buffer
-	require.Equal(t, 130, run(ctx, []string{"put", "k", "-"}, streams{in: input, out: &out, problems: &problems}))
-	require.Equal(t, "tikvx: context canceled (interrupted)\n", problems.String())
+	var out, stderr bytes.Buffer
+	require.Equal(t, 130, run(ctx, []string{"put", "k", "-"}, streams{in: input, out: &out, stderr: &stderr}))
+	require.Equal(t, "tikvx: context canceled (interrupted)\n", stderr.String())
 	require.NoError(t, typing.Close())
 }

@@ -8,19 +8,20 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// maxProbes bounds the requests that look for transactional keys, one for each region.
+// maxProbes limits the requests that search for transactional keys. Each request covers one region.
 const maxProbes = 4
 
-// mixing notices that raw keys are about to be written beside transactional ones. A store with API version 1 accepts
-// both, and shows the records of transactions to raw reads of column family "write" (TiKV: src/storage/mod.rs:
-// rawkv_cf). With TTL or API version 2 it refuses one of the two by itself, and the search finds nothing.
-type mixing struct {
+// txnKeyDetector detects transactional keys before a raw write, because the two kinds must not be mixed. A store with
+// API version 1 accepts both, and a raw read of the column family "write" returns the transactions' commit records
+// (TiKV: src/storage/mod.rs: rawkv_cf). With TTL or API version 2 the store itself rejects one of the two kinds, and
+// the search finds nothing.
+type txnKeyDetector struct {
 	requests atomic.Int32
 	stop     atomic.Pointer[context.CancelFunc]
 }
 
-// found looks into the first regions of the cluster.
-func (m *mixing) found(ctx context.Context, db *tikvx.Client) bool {
+// hasTxnKeys reports whether the first regions of the cluster contain transactional keys.
+func (m *txnKeyDetector) hasTxnKeys(ctx context.Context, db *tikvx.Client) bool {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	m.stop.Store(&cancel)
@@ -31,18 +32,18 @@ func (m *mixing) found(ctx context.Context, db *tikvx.Client) bool {
 	return false
 }
 
-// OnAttempt implements [tikvx.Observer]: it ends the search after enough requests.
-func (m *mixing) OnAttempt(tikvx.Attempt) {
+// OnAttempt implements [tikvx.Observer]. It cancels the search after maxProbes requests.
+func (m *txnKeyDetector) OnAttempt(tikvx.Attempt) {
 	if stop := m.stop.Load(); stop != nil && m.requests.Add(1) >= maxProbes {
 		(*stop)()
 	}
 }
 
 // OnBackoff implements [tikvx.Observer].
-func (*mixing) OnBackoff(string, time.Duration) {}
+func (*txnKeyDetector) OnBackoff(string, time.Duration) {}
 
 // OnRegionLoad implements [tikvx.Observer].
-func (*mixing) OnRegionLoad(int, time.Duration) {}
+func (*txnKeyDetector) OnRegionLoad(int, time.Duration) {}
 
 // OnCommit implements [tikvx.Observer].
-func (*mixing) OnCommit(string, int, time.Duration) {}
+func (*txnKeyDetector) OnCommit(string, int, time.Duration) {}

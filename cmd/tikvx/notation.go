@@ -14,21 +14,21 @@ import (
 	"unicode/utf8"
 )
 
-// notation is how keys and values are written in arguments and files.
+// notation is an encoding of keys and values in arguments and files.
 type notation string
 
 const (
-	// asBytes stands for itself.
+	// asBytes means that the input is used unchanged.
 	asBytes notation = "bytes"
-	// asText is text as editors save it.
+	// asText is text that may have been saved by an editor: see plainText.
 	asText notation = "text"
 	// asHex is pairs of hexadecimal digits.
 	asHex notation = "hex"
-	// asEscaped is what terminals are shown.
+	// asEscaped is text with backslash escapes, as the command prints it on terminals.
 	asEscaped notation = "escaped"
 )
 
-// parse returns the bytes that input stands for.
+// parse decodes input.
 func (n notation) parse(input []byte) ([]byte, error) {
 	var read func([]byte) ([]byte, error)
 	switch n {
@@ -50,8 +50,8 @@ func (n notation) parse(input []byte) ([]byte, error) {
 	return read(text)
 }
 
-// plainText undoes what editors and shells do to text when they save it: a byte-order mark, UTF-16, carriage returns
-// before newlines or instead of them, and the newline at the end.
+// plainText normalizes text that an editor or shell has saved. It removes a byte-order mark and the final newline,
+// converts UTF-16 to UTF-8, and converts CRLF or CR line endings to LF.
 func plainText(saved []byte) ([]byte, error) {
 	text := saved
 	switch {
@@ -72,10 +72,10 @@ func plainText(saved []byte) ([]byte, error) {
 	return bytes.TrimSuffix(text, []byte("\n")), nil
 }
 
-// fromUTF16 decodes text. Half a character at its end makes it invalid.
+// fromUTF16 converts UTF-16 to UTF-8. For an odd number of bytes it returns invalid text.
 func fromUTF16(b []byte, order binary.ByteOrder) []byte {
 	if len(b)%2 != 0 {
-		return []byte{0} // which no text contains
+		return []byte{0} // plainText rejects zero bytes
 	}
 	units := make([]uint16, len(b)/2)
 	for i := range units {
@@ -98,7 +98,7 @@ func parseHex(text []byte) ([]byte, error) {
 	return parsed, nil
 }
 
-// parseEscaped understands the escapes of Go and C.
+// parseEscaped decodes the backslash escapes of Go and C.
 func parseEscaped(input []byte) ([]byte, error) {
 	var parsed []byte
 	for text := string(input); len(text) > 0; {
@@ -125,8 +125,8 @@ func firstRunes(text string, n int) string {
 	return string(runes[:min(n, len(runes))])
 }
 
-// appendPrintable appends b with escapes, as [asEscaped] understands them, for everything that is not printable, and
-// for backslashes. Characters in except stay as they are.
+// appendPrintable appends b in the notation [asEscaped]: backslashes and unprintable characters are escaped. Characters
+// in except are not escaped.
 func appendPrintable(dst, b []byte, except string) []byte {
 	for len(b) > 0 {
 		r, size := utf8.DecodeRune(b)
@@ -146,8 +146,8 @@ func appendPrintable(dst, b []byte, except string) []byte {
 	return dst
 }
 
-// appendJSON appends a member of a JSON object: name with text, or, for bytes that are no text, name_hex with
-// hexadecimal digits. What is not printable is escaped.
+// appendJSON appends a member of a JSON object. If b is valid UTF-8, the member is name with b as a string, in which
+// unprintable characters are escaped. Otherwise it is name_hex with b in hexadecimal.
 func appendJSON(dst []byte, name string, b []byte) []byte {
 	if !utf8.Valid(b) {
 		return fmt.Appendf(dst, `"%s_hex":"%x"`, name, b)
@@ -155,13 +155,13 @@ func appendJSON(dst []byte, name string, b []byte) []byte {
 	return appendEncoded(fmt.Appendf(dst, `"%s":`, name), string(b))
 }
 
-// printJSON writes a line with the JSON form of a value.
+// printJSON writes v as one line of JSON.
 func printJSON(w io.Writer, v any) error {
 	_, err := w.Write(append(appendEncoded(nil, v), '\n'))
 	return err
 }
 
-// appendEncoded appends the JSON form of a value that has one. What is not printable in it is escaped.
+// appendEncoded appends v as JSON, with unprintable characters escaped. v must be encodable.
 func appendEncoded(dst []byte, v any) []byte {
 	var text bytes.Buffer
 	encoder := json.NewEncoder(&text)

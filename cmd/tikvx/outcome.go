@@ -10,20 +10,20 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// errAborted ends the command "outcome" after it has printed that a transaction is aborted.
+// errAborted sets the exit status of the command "outcome" after it has printed "aborted".
 var errAborted = errors.New("the transaction is aborted")
 
-// outcomeReport is the JSON form of what became of a transaction.
+// outcomeReport is the JSON form of a transaction's outcome.
 type outcomeReport struct {
 	Outcome string `json:"outcome"`
-	// CommitTS is set if it is committed.
+	// CommitTS is set only for a committed transaction.
 	CommitTS tikvx.Timestamp `json:"commit_ts,omitempty,string"`
 }
 
 func outcomeCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "outcome ID", Short: "Ask what became of a transaction whose outcome was unknown", Args: words(1),
+		Use: "outcome ID", Short: "Ask what became of a transaction whose outcome was unknown", Args: exactArgs(1),
 		Long: "Print what became of a transaction: committed (exit status 0), aborted (1) or unknown (4). The ID is\n" +
 			"in the message of the write that ended with an unknown outcome; programs get it from TxnIDOf or\n" +
 			"Txn.ID. It includes the keyspace. Ask the cluster that was written to: in any other one the\n" +
@@ -40,8 +40,8 @@ func outcomeCommand(t *target) *cobra.Command {
 			if cmd.Flags().Changed("keyspace") && t.keyspace != id.Keyspace {
 				return usageError("--keyspace is not the keyspace of the transaction; leave it out")
 			}
-			t.keyspace, t.ownKeyspace = id.Keyspace, true
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			t.keyspace, t.ignoreURLKeyspace = id.Keyspace, true
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				commit, err := db.ResolveOutcome(ctx, id)
 				if errors.Is(err, tikvx.ErrMisuse) || errors.Is(err, tikvx.ErrTooLarge) {
 					return usageError("ID: " + err.Error())
@@ -69,12 +69,12 @@ func (r outcomeReport) print(t *target, asJSON bool) error {
 	return err
 }
 
-// unknownHint says how to find out whether a write has happened. A read does not tell that of a transaction, whose
-// commit can still come after it.
-func unknownHint(err error, command string) string {
-	id, named := tikvx.TxnIDOf(err)
+// unknownOutcomeHint returns a hint on how to find out whether a write was applied. For a transaction a read is not
+// enough, because the commit can still be applied after the read.
+func unknownOutcomeHint(err error, command string) string {
+	id, hasID := tikvx.TxnIDOf(err)
 	switch {
-	case !named:
+	case !hasID:
 		return "the write may have happened: read before you try again"
 	case command != "tikvx outcome":
 		return fmt.Sprintf(`the write may have happened: ask with "tikvx outcome %s" before you try again`, id)

@@ -15,8 +15,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// scripted serves a simulated cluster with a script of faults.
-func scripted(t *testing.T, cfg sim.Config, script string) *serve.Cluster {
+// clusterWithFaults serves a simulated cluster with a fault injection script.
+func clusterWithFaults(t *testing.T, cfg sim.Config, script string) *serve.Cluster {
 	t.Helper()
 	w, err := sim.New(cfg)
 	require.NoError(t, err)
@@ -27,28 +27,28 @@ func scripted(t *testing.T, cfg sim.Config, script string) *serve.Cluster {
 	return c
 }
 
-// The command that the message of a write names tells its outcome.
-func TestOutcomeOfLostWrite(t *testing.T) {
-	c := scripted(t, sim.Config{}, "lose-reply verb=Prewrite times=1000")
-	status, _, problems := call(t, "put", "k", "v", "--timeout", "1s", "--pd", c.PD())
-	require.Equal(t, statusUnknown, status, problems)
-	named := regexp.MustCompile(`ask with "tikvx outcome (\d+-6b)"`).FindStringSubmatch(problems)
-	require.NotNil(t, named, problems)
-	user{t: t, pd: c.PD()}.sees("committed\n", "outcome", named[1])
+// The error of a write with an unknown outcome names an "outcome" command, which resolves the outcome.
+func TestOutcomeResolvesLostWrite(t *testing.T) {
+	c := clusterWithFaults(t, sim.Config{}, "lose-reply verb=Prewrite times=1000")
+	status, _, stderr := call(t, "put", "k", "v", "--timeout", "1s", "--pd", c.PD())
+	require.Equal(t, statusUnknown, status, stderr)
+	named := regexp.MustCompile(`ask with "tikvx outcome (\d+-6b)"`).FindStringSubmatch(stderr)
+	require.NotNil(t, named, stderr)
+	cli{t: t, pd: c.PD()}.expect("committed\n", "outcome", named[1])
 }
 
 func TestUnknownRawWriteNamesNoTransaction(t *testing.T) {
-	c := scripted(t, sim.Config{RawKeys: true}, "lose-reply verb=RawPut times=1000")
-	status, _, problems := call(t, "put", "--raw", "k", "v", "--timeout", "1s", "--pd", c.PD())
-	require.Equal(t, statusUnknown, status, problems)
-	require.Contains(t, problems, "(the write may have happened: read before you try again)")
+	c := clusterWithFaults(t, sim.Config{RawKeys: true}, "lose-reply verb=RawPut times=1000")
+	status, _, stderr := call(t, "put", "--raw", "k", "v", "--timeout", "1s", "--pd", c.PD())
+	require.Equal(t, statusUnknown, status, stderr)
+	require.Contains(t, stderr, "(the write may have happened: read before you try again)")
 }
 
-// Each outcome has its status. The keyspace is that of the ID.
+// Each outcome has its own exit status. The command takes the keyspace from the transaction ID.
 func TestOutcomeCommand(t *testing.T) {
 	pd, ctx := cluster(t, sim.Config{}), t.Context()
-	status, _, problems := call(t, "keyspaces", "create", "shop", "--pd", pd)
-	require.Equal(t, statusOK, status, problems)
+	status, _, stderr := call(t, "keyspaces", "create", "shop", "--pd", pd)
+	require.Equal(t, statusOK, status, stderr)
 	db, err := tikvx.Open(ctx, []string{pd}, tikvx.WithKeyspace("shop"))
 	require.NoError(t, err)
 	defer db.Close(context.Background())
@@ -62,18 +62,18 @@ func TestOutcomeCommand(t *testing.T) {
 		require.NoError(t, err)
 		return tx, id
 	}
-	ask := func(wantStatus int, wantOut, wantProblems string, id tikvx.TxnID, flags ...string) {
+	ask := func(wantStatus int, wantOut, wantStderr string, id tikvx.TxnID, flags ...string) {
 		t.Helper()
-		status, out, problems := call(t, append([]string{"outcome", id.String(), "--pd", pd}, flags...)...)
-		require.Equal(t, wantStatus, status, problems)
+		status, out, stderr := call(t, append([]string{"outcome", id.String(), "--pd", pd}, flags...)...)
+		require.Equal(t, wantStatus, status, stderr)
 		require.Equal(t, wantOut, out)
-		require.Regexp(t, wantProblems, problems)
+		require.Regexp(t, wantStderr, stderr)
 	}
 
 	tx, id := begin("a")
 	ask(statusUnknown, "unknown\n", `\(ask again, with a longer --timeout\)`, id, "--timeout", "1s")
 	commit, err := tx.Commit(ctx)
-	require.NoError(t, err, "the question has left the transaction alive")
+	require.NoError(t, err, "the query has not aborted the transaction")
 	ask(statusOK, "committed\n", "^$", id, "--keyspace", "shop")
 	ask(statusOK, fmt.Sprintf(`{"outcome":"committed","commit_ts":"%d"}`+"\n", commit.TS), "^$", id, "--json")
 	ask(statusUsage, "", "--keyspace is not the keyspace", id, "--keyspace", "blog")
@@ -92,26 +92,26 @@ func TestOutcomeCommand(t *testing.T) {
 	ask(statusFailed, "", "blog", id)
 }
 
-func TestOutcomeMistakes(t *testing.T) {
+func TestOutcomeRejectsInvalidArguments(t *testing.T) {
 	for id, want := range map[string]string{
 		"7": "ID is not a timestamp", "7-xy": "ID is not a timestamp", "7-6b": "no cluster is named",
 	} {
-		status, out, problems := call(t, "outcome", id)
-		require.Equal(t, statusUsage, status, problems)
+		status, out, stderr := call(t, "outcome", id)
+		require.Equal(t, statusUsage, status, stderr)
 		require.Empty(t, out)
-		require.Contains(t, problems, want)
+		require.Contains(t, stderr, want)
 	}
 }
 
-func TestOutcomeBelowSafePoint(t *testing.T) {
+func TestOutcomeBelowSafePointIsUnknown(t *testing.T) {
 	w, err := sim.New(sim.Config{GCLife: time.Minute})
 	require.NoError(t, err)
 	w.Run(w.Now()+ports.Instant(time.Hour), func() bool { return false })
 	c, err := serve.Start(w, serve.Config{})
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
-	status, out, problems := call(t, "outcome", "7-6b", "--pd", c.PD())
-	require.Equal(t, statusUnknown, status, problems)
+	status, out, stderr := call(t, "outcome", "7-6b", "--pd", c.PD())
+	require.Equal(t, statusUnknown, status, stderr)
 	require.Equal(t, "unknown\n", out)
-	require.Contains(t, problems, "only the data can tell")
+	require.Contains(t, stderr, "only the data can tell")
 }

@@ -25,36 +25,36 @@ import (
 
 const (
 	repository = "../.."
-	// shownEndpoint is the address of PD in the pages. Tests take a free port instead.
-	shownEndpoint = "127.0.0.1:2379"
+	// documentedEndpoint is the PD address in the documentation. The tests replace it with a free port.
+	documentedEndpoint = "127.0.0.1:2379"
 )
 
-// Every command that README and the pages in docs show works as it stands there, and does the same when it is repeated.
-// The commands use the cluster that the first of them serves.
+// Every command in README and docs works as written, and prints the same output when it is repeated. The commands use
+// the cluster of the first "serve" command.
 func TestCommandsOfPages(t *testing.T) {
 	t.Parallel()
-	commands, _, _ := shown(t)
+	commands, _, _ := documentedExamples(t)
 	path, pd, first := install(t), "", map[string]string{}
 	for range 2 {
-		folder := t.TempDir() // of the commands that are installed
+		folder := t.TempDir() // the working directory of the tikvx commands
 		for _, line := range commands {
-			if serves.MatchString(line) {
-				served := server(t, path, line+" --listen 127.0.0.1:0")
+			if servePattern.MatchString(line) {
+				served := startServer(t, path, line+" --listen 127.0.0.1:0")
 				if pd == "" {
 					pd = served
 				}
 				continue
 			}
-			if line == "go run ." || strings.HasPrefix(line, checks) {
-				continue // see the tests below
+			if line == "go run ." || strings.HasPrefix(line, checkCommandPrefix) {
+				continue // covered by the tests below
 			}
-			run, in := ending(line), folder
+			run, in := nonInteractive(line), folder
 			if args, is := strings.CutPrefix(run, "go run ./cmd/tikvx "); is {
-				run = "tikvx " + args // the same program, which need not be built again
+				run = "tikvx " + args // use the test binary, to avoid a build
 			} else if strings.HasPrefix(run, "go ") {
 				in = repository
 			}
-			out := times.ReplaceAllString(shell(t, in, path, strings.ReplaceAll(run, shownEndpoint, pd)), "")
+			out := timePattern.ReplaceAllString(shell(t, in, path, strings.ReplaceAll(run, documentedEndpoint, pd)), "")
 			if _, repeated := first[line]; !repeated {
 				first[line] = out
 			}
@@ -63,28 +63,27 @@ func TestCommandsOfPages(t *testing.T) {
 	}
 }
 
-// The commands that check this repository need no cluster.
+// The documented commands that check this repository work without a cluster.
 func TestChecksOfPages(t *testing.T) {
 	t.Parallel()
-	commands, _, _ := shown(t)
+	commands, _, _ := documentedExamples(t)
 	for _, line := range commands {
-		if strings.HasPrefix(line, checks) {
+		if strings.HasPrefix(line, checkCommandPrefix) {
 			shell(t, repository, "", line)
 		}
 	}
 }
 
-// The program of README counts how often it was run, and its test passes. Both are built once, as a package of this
-// module that exists in an overlay only: for a module of its own, of which tests/compat has some, all of this one would
-// be compiled again.
+// The README's program counts its runs, and its test passes. Both are built once, in an overlay package of this module.
+// A separate module, as in tests/compat, would compile this whole module again.
 func TestProgramOfReadme(t *testing.T) {
 	t.Parallel()
-	_, program, test := shown(t)
+	_, program, test := documentedExamples(t)
 	root, err := filepath.Abs(repository)
 	require.NoError(t, err)
 	folder, files := t.TempDir(), map[string]string{}
 	for name, text := range map[string]string{
-		"main.go": strings.ReplaceAll(program, shownEndpoint, cluster(t, sim.Config{})), "main_test.go": test,
+		"main.go": strings.ReplaceAll(program, documentedEndpoint, cluster(t, sim.Config{})), "main_test.go": test,
 		"run_test.go": "package main\n\nimport \"testing\"\n\nfunc TestRun(*testing.T) { main() }\n",
 	} {
 		files[filepath.Join(root, "visits", name)] = filepath.Join(folder, name)
@@ -102,30 +101,31 @@ func TestProgramOfReadme(t *testing.T) {
 	require.Equal(t, "PASS\n", shell(t, folder, "", "./visits.test -test.short -test.skip ^TestRun$"))
 }
 
-// checks begins the commands that check this repository.
-const checks = "go run ./tests/"
+// checkCommandPrefix is the prefix of the documented commands that check this repository.
+const checkCommandPrefix = "go run ./tests/"
 
 var (
-	serves   = regexp.MustCompile(`^(tikvx|go run \./cmd/tikvx) serve`)
-	collects = regexp.MustCompile(` gc --keep \S+$`)
-	asks     = regexp.MustCompile(` (delete|delete-range) `)
-	times    = regexp.MustCompile(`\d+(\.\d+)? s\b|\d{4}-\d\d-\d\dT[\d:]+Z|\b(\d+[hms])+\b|\b\d{18}\b`)
+	servePattern  = regexp.MustCompile(`^(tikvx|go run \./cmd/tikvx) serve`)
+	gcPattern     = regexp.MustCompile(` gc --keep \S+$`)
+	promptPattern = regexp.MustCompile(` (delete|delete-range) `)
+	timePattern   = regexp.MustCompile(`\d+(\.\d+)? s\b|\d{4}-\d\d-\d\dT[\d:]+Z|\b(\d+[hms])+\b|\b\d{18}\b`)
 )
 
-// ending lets a command end that collects garbage until it is interrupted, or asks; see TestGCIsInterrupted.
-func ending(line string) string {
-	if asks.MatchString(line) {
+// nonInteractive adds flags so that a command neither prompts for confirmation nor runs GC until it is interrupted.
+// TestGCIsInterrupted covers the latter.
+func nonInteractive(line string) string {
+	if promptPattern.MatchString(line) {
 		line += " --yes"
 	}
-	if collects.MatchString(line) {
+	if gcPattern.MatchString(line) {
 		line += " --dry-run"
 	}
 	return line
 }
 
-// shown returns the commands of the pages in their order, from blocks of shell lines and from the text, and the first
-// program and the first test.
-func shown(t *testing.T) (commands []string, program, test string) {
+// documentedExamples returns the commands in the documentation, in order, from both shell blocks and running text. It
+// also returns the first Go program and the first Go test.
+func documentedExamples(t *testing.T) (commands []string, program, test string) {
 	pages, err := filepath.Glob(repository + "/docs/*.md")
 	require.NoError(t, err)
 	more, err := filepath.Glob(repository + "/docs/*/*.md")
@@ -163,26 +163,26 @@ func shown(t *testing.T) (commands []string, program, test string) {
 	return commands, program, test
 }
 
-// The examples in the command's help work, too, in their order.
+// The examples in the help texts work when they are run in order.
 func TestExamplesOfHelp(t *testing.T) {
 	pd, path, folder := cluster(t, sim.Config{Epoch: time.Now().UnixMilli()}), install(t), t.TempDir()
 	t.Setenv(endpointsVariable, pd)
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "photo.jpg"), []byte{0xFF, 0xD8}, 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "keys.txt"), []byte("a\nb\n"), 0o600))
-	user{t: t, pd: pd}.sees("", "put", "user\x00", "ada")
+	cli{t: t, pd: pd}.expect("", "put", "user\x00", "ada")
 	examples := 0
 	for _, name := range []string{
 		"", "put", "get", "del", "scan", "gc", "gc status", "barriers", "barriers set", "external-timestamp", "keyspaces",
 		"regions", "stores", "split", "locks", "delete-range", "serve", "demo",
 	} {
-		cmd, _, err := command(&target{}).Find(strings.Fields(name))
+		cmd, _, err := rootCommand(&target{}).Find(strings.Fields(name))
 		require.NoError(t, err)
 		for line := range strings.Lines(cmd.Example) {
-			if line = strings.TrimSpace(line); serves.MatchString(line) {
+			if line = strings.TrimSpace(line); servePattern.MatchString(line) {
 				continue // see TestServe
 			}
 			line, _, _ = strings.Cut(line, "   #")
-			shell(t, folder, path, strings.ReplaceAll(ending(line), shownEndpoint, pd))
+			shell(t, folder, path, strings.ReplaceAll(nonInteractive(line), documentedEndpoint, pd))
 			examples++
 		}
 	}
@@ -192,33 +192,34 @@ func TestExamplesOfHelp(t *testing.T) {
 	require.Equal(t, []byte{0xFF, 0xD8}, copied)
 }
 
-// shell runs a line that must succeed, without messages, and returns what it printed.
+// shell runs a shell command and returns its standard output. The command must succeed and write nothing to standard
+// error.
 func shell(t *testing.T, folder, path, line string) string {
 	t.Helper()
-	cmd := typed(t, folder, path, line)
-	var problems bytes.Buffer
-	cmd.Stderr = &problems
+	cmd := shellCommand(t, folder, path, line)
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.Output()
-	require.NoError(t, err, "%s: %s", line, &problems)
-	require.Empty(t, problems.String(), line)
+	require.NoError(t, err, "%s: %s", line, &stderr)
+	require.Empty(t, stderr.String(), line)
 	return string(out)
 }
 
-// server runs a line that serves a cluster until the test ends, which interrupts it as a terminal does, and returns the
-// endpoint that it prints.
-func server(t *testing.T, path, line string) (endpoint string) {
+// startServer runs a "serve" command and returns the endpoint that it prints. At the end of the test it sends SIGINT to
+// the process group, as a terminal does.
+func startServer(t *testing.T, path, line string) (endpoint string) {
 	t.Helper()
-	cmd := typed(t, repository, path, line)
+	cmd := shellCommand(t, repository, path, line)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	var problems bytes.Buffer
-	cmd.Stderr = &problems
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
 	out, err := cmd.StdoutPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		require.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
-		_ = cmd.Wait() // "go run" calls an interrupted program a failure; see TestServe for the status
-		require.Regexp(t, `^tikvx: simulated cluster with PD at .*\n$`, problems.String(), line)
+		_ = cmd.Wait() // "go run" fails if its program is interrupted; TestServe checks the status
+		require.Regexp(t, `^tikvx: simulated cluster with PD at .*\n$`, stderr.String(), line)
 	})
 	endpoint, err = bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err, line)
@@ -226,8 +227,8 @@ func server(t *testing.T, path, line string) (endpoint string) {
 	return strings.TrimSuffix(endpoint, "\n")
 }
 
-// typed is a line as it is typed in a folder, with the programs of path.
-func typed(t *testing.T, folder, path, line string) *exec.Cmd {
+// shellCommand returns a command that runs line in folder, with path prepended to PATH.
+func shellCommand(t *testing.T, folder, path, line string) *exec.Cmd {
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), "sh", "-c", "exec "+line)
 	cmd.Dir = folder
 	cmd.Env = append(os.Environ(), "PATH="+path+string(os.PathListSeparator)+os.Getenv("PATH"), "GOCOVERDIR="+t.TempDir())

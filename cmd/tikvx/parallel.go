@@ -9,19 +9,20 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// mostParallel is the limit of tikvx.Parallel. The flag checks it before a command asks its question.
-const mostParallel = 64
+// maxParallel is the limit of tikvx.Parallel. The flag checks it too, so that an invalid value fails before the
+// confirmation prompt.
+const maxParallel = 64
 
-// parallelFlag is the flag --parallel of jobs over a range; 0 if it is not given.
+// parallelFlag is the flag --parallel of the commands that process a key range. It is 0 if the flag is not set.
 type parallelFlag int
 
-// add declares the flag. Its help begins with the condition under which it applies.
+// add declares the flag. condition says when the flag applies, and is the start of its help text.
 func (p *parallelFlag) add(cmd *cobra.Command, condition string) {
-	help := fmt.Sprintf("%swork in `N` regions at a time, %d at most (default 8)", condition, mostParallel)
+	help := fmt.Sprintf("%swork in `N` regions at a time, %d at most (default 8)", condition, maxParallel)
 	cmd.Flags().Var(p, "parallel", help)
 }
 
-// option is nil for the default.
+// option returns the flag as a range option, or nil if the flag is not set.
 func (p *parallelFlag) option() tikvx.RangeOption {
 	if *p == 0 {
 		return nil
@@ -32,8 +33,8 @@ func (p *parallelFlag) option() tikvx.RangeOption {
 // Set implements pflag.Value.
 func (p *parallelFlag) Set(text string) error {
 	n, err := strconv.Atoi(text)
-	if err != nil || n < 1 || n > mostParallel {
-		return fmt.Errorf("not a number from 1 to %d", mostParallel)
+	if err != nil || n < 1 || n > maxParallel {
+		return fmt.Errorf("not a number from 1 to %d", maxParallel)
 	}
 	*p = parallelFlag(n)
 	return nil

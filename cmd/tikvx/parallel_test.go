@@ -12,8 +12,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// While no region answers, a job has asked as many as --parallel says.
-func TestParallelFlag(t *testing.T) {
+// All requests are lost, so the number of regions that get a request is the concurrency limit of --parallel.
+func TestParallelLimitsConcurrency(t *testing.T) {
 	for verb, args := range map[string][]string{
 		"DeleteRange":               {"delete-range", "--all-versions", "--yes"},
 		"ScanLock":                  {"locks", "--resolve"},
@@ -23,13 +23,13 @@ func TestParallelFlag(t *testing.T) {
 			t.Parallel()
 			var trace strings.Builder
 			cfg := sim.Config{Splits: [][]byte{[]byte("k1"), []byte("k2"), []byte("k3"), []byte("k4")}, Trace: &trace}
-			c := scripted(t, cfg, "lose-request times=1000 verb="+verb)
+			c := clusterWithFaults(t, cfg, "lose-request times=1000 verb="+verb)
 			if args[0] == "flashback" {
 				c.Do(func(w *sim.World) { args = append(args, "--at", fmt.Sprint(uint64(w.Reserve(1)))) })
 			}
 			args = append(args, "--prefix", "k", "--parallel", "2", "--timeout", "2s", "--pd", c.PD())
-			status, _, problems := call(t, args...)
-			require.Contains(t, []int{statusUnreachable, statusUnknown}, status, problems)
+			status, _, stderr := call(t, args...)
+			require.Contains(t, []int{statusUnreachable, statusUnknown}, status, stderr)
 			regions := map[string]bool{}
 			c.Do(func(*sim.World) {
 				for _, region := range regexp.MustCompile(verb+` r\d+`).FindAllString(trace.String(), -1) {
@@ -41,7 +41,7 @@ func TestParallelFlag(t *testing.T) {
 	}
 }
 
-func TestParallelMistakes(t *testing.T) {
+func TestInvalidParallelIsRejected(t *testing.T) {
 	for line, want := range map[string]string{
 		"delete-range --all --parallel 2":                "--parallel needs --all-versions",
 		"delete-range --all --all-versions --parallel 0": "not a number from 1 to 64",
@@ -49,8 +49,8 @@ func TestParallelMistakes(t *testing.T) {
 		"locks --resolve --parallel 65":                  "not a number from 1 to 64",
 		"flashback --parallel many":                      "not a number from 1 to 64",
 	} {
-		status, _, problems := call(t, strings.Fields(line)...)
+		status, _, stderr := call(t, strings.Fields(line)...)
 		require.Equal(t, statusUsage, status, line)
-		require.Contains(t, problems, want, line)
+		require.Contains(t, stderr, want, line)
 	}
 }

@@ -9,8 +9,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// printer writes keys and values in the form that flags ask for. Without flags, a terminal is shown escapes, and
-// everything else is given the bytes.
+// printer writes keys and values in the format that the flags select. By default it escapes them on a terminal, and
+// writes them unchanged otherwise.
 type printer struct {
 	json, hex bool
 	path      string
@@ -25,7 +25,7 @@ func (p *printer) add(cmd *cobra.Command) {
 		"digits, under the names key_hex and value_hex")
 	cmd.Flags().BoolVar(&p.hex, "hex", false, "print hexadecimal digits")
 	cmd.Flags().StringVarP(&p.path, "output", "o", "", "write the bytes as they are to `FILE`, - is standard output")
-	completesFiles(cmd, "output")
+	completeFiles(cmd, "output")
 }
 
 func (p *printer) check() error {
@@ -35,8 +35,8 @@ func (p *printer) check() error {
 	return nil
 }
 
-// open begins the output. It is called when there is something to write, so that a command that fails leaves a file as
-// it was.
+// open opens the output. It is called only once there is a result, so that a failed command does not truncate an
+// existing file.
 func (p *printer) open(out io.Writer) error {
 	switch p.path {
 	case "":
@@ -53,24 +53,23 @@ func (p *printer) open(out io.Writer) error {
 	return nil
 }
 
-// value prints the value of one key. Outside of terminals its bytes are all that is printed, so that a program behind a
-// pipe gets what was stored.
+// value prints one key's value. By default a pipe or file gets exactly the stored bytes, without a newline.
 func (p *printer) value(key, value []byte) error {
 	if p.json {
 		return p.line(pairJSON(key, value, false))
 	}
-	return p.alone(value)
+	return p.printBytes(value)
 }
 
-// answer prints what a plug-in has returned, in the same way.
-func (p *printer) answer(b []byte) error {
+// pluginResponse prints the response of a coprocessor plug-in, in the same formats as a value.
+func (p *printer) pluginResponse(b []byte) error {
 	if p.json {
 		return p.line(append(appendJSON([]byte("{"), "answer", b), '}'))
 	}
-	return p.alone(b)
+	return p.printBytes(b)
 }
 
-func (p *printer) alone(b []byte) error {
+func (p *printer) printBytes(b []byte) error {
 	switch {
 	case p.hex:
 		return p.line(fmt.Appendf(nil, "%x", b))
@@ -87,7 +86,7 @@ func (p *printer) line(text []byte) error {
 	return p.to.WriteByte('\n')
 }
 
-// pair prints a line of a scan.
+// pair prints one key-value pair of a scan as a line.
 func (p *printer) pair(key, value []byte, keyOnly bool) error {
 	var line []byte
 	switch {
@@ -117,15 +116,15 @@ func pairJSON(key, value []byte, keyOnly bool) []byte {
 	return append(line, '}')
 }
 
-// close ends the output. An error says that some of it is missing. written is the error of an earlier call, or nil: it
-// is returned alone, since later errors follow from it.
-func (p *printer) close(written error) error {
+// close flushes and closes the output. An error means that the output is incomplete. writeErr is the error of an
+// earlier write, or nil; it takes precedence, because it causes the later errors.
+func (p *printer) close(writeErr error) error {
 	if p.to == nil {
-		return written
+		return writeErr
 	}
 	err := p.to.Flush()
-	if written != nil {
-		err = written
+	if writeErr != nil {
+		err = writeErr
 	}
 	if p.file != nil {
 		if closed := p.file.Close(); err == nil {

@@ -10,32 +10,33 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// countingTime is how long the regions of a range may be counted before a job begins. Without their number the progress
-// of the job has no total.
-const countingTime = 2 * time.Second
+// countRegionsTimeout limits the time for counting a range's regions before a job starts. If it expires, the progress
+// bar has no total.
+const countRegionsTimeout = 2 * time.Second
 
-// follow shows on a terminal how many regions of a range a job has done, and how many there are. end removes that.
-func (t *target) follow(
-	ctx context.Context, admin *tikvx.Admin, r tikvx.KeyRange, what string,
+// showRangeProgress returns an option that shows a progress bar of processed regions if standard error is a terminal.
+// end clears the bar.
+func (t *target) showRangeProgress(
+	ctx context.Context, admin *tikvx.Admin, r tikvx.KeyRange, description string,
 ) (watch tikvx.RangeOption, end func()) {
-	if !isTerminal(t.problems) {
+	if !isTerminal(t.stderr) {
 		return nil, func() {}
 	}
 	total := countRegions(ctx, admin, r)
-	bar := newBar(t.problems, total, progressbar.OptionSetDescription(what), progressbar.OptionShowCount(),
+	bar := newBar(t.stderr, total, progressbar.OptionSetDescription(description), progressbar.OptionShowCount(),
 		progressbar.OptionSetRenderBlankState(true))
 	return tikvx.OnProgress(func(done tikvx.RangeReport) {
 		n := done.Regions
 		if total > 0 {
-			n = min(n, total) // regions can have been split
+			n = min(n, total) // regions may have split since they were counted
 		}
-		_ = bar.Set(n) // a bar that cannot be drawn is no failure
+		_ = bar.Set(n) // a drawing error does not fail the command
 	}), func() { _ = bar.Finish() }
 }
 
-// countRegions returns the number of regions of a range, -1 if that takes too long.
+// countRegions returns the number of regions in a range, or -1 after an error or timeout.
 func countRegions(ctx context.Context, admin *tikvx.Admin, r tikvx.KeyRange) (n int) {
-	ctx, cancel := context.WithTimeout(ctx, countingTime)
+	ctx, cancel := context.WithTimeout(ctx, countRegionsTimeout)
 	defer cancel()
 	for _, err := range admin.Regions(ctx, r) {
 		if err != nil {
@@ -46,13 +47,13 @@ func countRegions(ctx context.Context, admin *tikvx.Admin, r tikvx.KeyRange) (n 
 	return n
 }
 
-// newBar returns a bar that is removed in the end.
+// newBar returns a progress bar that is cleared when it finishes.
 func newBar(w io.Writer, steps int, opts ...progressbar.Option) *progressbar.ProgressBar {
 	return progressbar.NewOptions(steps, append(opts, progressbar.OptionSetWriter(w), progressbar.OptionClearOnFinish(),
 		progressbar.OptionSetPredictTime(false), progressbar.OptionSetWidth(40))...)
 }
 
-// showProgress draws a bar until ctx ends, on terminals only.
+// showProgress blocks until ctx is done. Meanwhile it draws a progress bar if w is a terminal.
 func showProgress(ctx context.Context, w io.Writer, length time.Duration, state func() string) {
 	if !isTerminal(w) {
 		<-ctx.Done()
@@ -65,7 +66,7 @@ func showProgress(ctx context.Context, w io.Writer, length time.Duration, state 
 	for {
 		select {
 		case <-ctx.Done():
-			_ = bar.Finish() // a bar that cannot be drawn is no failure
+			_ = bar.Finish() // a drawing error does not fail the command
 			return
 		case <-tick.C:
 			bar.Describe(state())

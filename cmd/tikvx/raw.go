@@ -32,7 +32,7 @@ func rawChecksumCommand(t *target) *cobra.Command {
 	var bounds rangeFlags
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "checksum", Short: "Print a checksum of the raw keys of a range", Args: words(0),
+		Use: "checksum", Short: "Print a checksum of the raw keys of a range", Args: exactArgs(0),
 		Long: "Print the checksum of the raw keys of a range and their values, how many pairs there are, and how many\n" +
 			"bytes they have. Ranges with the same pairs have the same sum, also in different clusters, as after a\n" +
 			"copy. Within a keyspace the sum can only be compared with others of that keyspace. --timeout limits\n" +
@@ -43,22 +43,25 @@ func rawChecksumCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{raw: true, real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
-				sum, err := db.Raw().Checksum(ctx, r)
-				if err != nil {
-					return err
-				}
-				if asJSON {
-					return printJSON(t.out, struct {
-						Sum   string `json:"checksum"`
-						Pairs uint64 `json:"pairs"`
-						Bytes uint64 `json:"bytes"`
-					}{fmt.Sprintf("%016x", sum.XOR), sum.Pairs, sum.Bytes})
-				}
-				out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
-				fmt.Fprintf(out, "checksum\tpairs\tbytes\n%016x\t%d\t%d\n", sum.XOR, sum.Pairs, sum.Bytes)
-				return out.Flush()
-			}})
+			return t.run(cmd, job{
+				raw: true, needsPD: true, longRunning: true,
+				do: func(ctx context.Context, db *tikvx.Client) error {
+					sum, err := db.Raw().Checksum(ctx, r)
+					if err != nil {
+						return err
+					}
+					if asJSON {
+						return printJSON(t.out, struct {
+							Sum   string `json:"checksum"`
+							Pairs uint64 `json:"pairs"`
+							Bytes uint64 `json:"bytes"`
+						}{fmt.Sprintf("%016x", sum.XOR), sum.Pairs, sum.Bytes})
+					}
+					out := tabwriter.NewWriter(t.out, 0, 0, 2, ' ', 0)
+					fmt.Fprintf(out, "checksum\tpairs\tbytes\n%016x\t%d\t%d\n", sum.XOR, sum.Pairs, sum.Bytes)
+					return out.Flush()
+				},
+			})
 		},
 	}
 	bounds.add(cmd)
@@ -67,7 +70,7 @@ func rawChecksumCommand(t *target) *cobra.Command {
 }
 
 func rawScanRangesCommand(t *target) *cobra.Command {
-	s := scanner{keys: keyFlags{raw: true}}
+	s := scanFlags{keys: keyFlags{raw: true}}
 	cmd := &cobra.Command{
 		Use: "scan-ranges START END [START END]...", Short: "Print the raw keys of several ranges",
 		Long: "Print the raw keys of several ranges with their values, in the order of the ranges. Each range has two\n" +
@@ -96,10 +99,13 @@ func rawScanRangesCommand(t *target) *cobra.Command {
 			if s.limit > 0 {
 				opts = append(opts, tikvx.Limit(s.limit))
 			}
-			return t.run(cmd, job{raw: true, real: true, long: true, do: func(ctx context.Context, db *tikvx.Client) error {
-				p := s.printPairs(t, db.Raw().ScanRanges(ctx, ranges, append(opts, s.order()...)...), math.MaxInt)
-				return p.err()
-			}})
+			return t.run(cmd, job{
+				raw: true, needsPD: true, timeoutPerCall: true,
+				do: func(ctx context.Context, db *tikvx.Client) error {
+					p := s.printPairs(t, db.Raw().ScanRanges(ctx, ranges, append(opts, s.order()...)...), math.MaxInt)
+					return p.err()
+				},
+			})
 		},
 	}
 	s.keys.addFormat(cmd)
@@ -109,8 +115,8 @@ func rawScanRangesCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// ranges returns the ranges that pairs of words name.
-func (s *scanner) ranges(words []string) ([]tikvx.KeyRange, error) {
+// ranges parses pairs of arguments as the starts and ends of key ranges.
+func (s *scanFlags) ranges(words []string) ([]tikvx.KeyRange, error) {
 	var list []tikvx.KeyRange
 	for i := 0; i < len(words); i += 2 {
 		start, err := s.keys.parse(fmt.Sprint("word ", i+1), words[i])
@@ -132,7 +138,7 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 	var out printer
 	var version string
 	cmd := &cobra.Command{
-		Use: "coprocessor PLUGIN DATA", Short: "Run a plug-in of the stores on the raw keys of a range", Args: words(2),
+		Use: "coprocessor PLUGIN DATA", Short: "Run a plug-in of the stores on the raw keys of a range", Args: exactArgs(2),
 		Long: "Run a coprocessor plug-in on the raw keys of a range, in one region after the other, and print what it\n" +
 			"returns in each. DATA is given to each run; it is written as the VALUE of tikvx put. Stores load\n" +
 			"plug-ins from the directory in their setting coprocessor-v2.coprocessor-plugin-directory. A plug-in\n" +
@@ -151,22 +157,22 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 				return err
 			}
 			return t.run(cmd, job{
-				raw: true, real: true, write: true, long: true,
+				raw: true, needsPD: true, write: true, timeoutPerCall: true,
 				do: func(ctx context.Context, db *tikvx.Client) error {
-					var failure, written error
+					var failure, writeErr error
 					opened := false
-					for answer, err := range db.Raw().Coprocessor(ctx, args[0], version, r, input) {
+					for response, err := range db.Raw().Coprocessor(ctx, args[0], version, r, input) {
 						if failure = err; err != nil {
 							break
 						}
 						if !opened {
-							written, opened = out.open(t.out), true
+							writeErr, opened = out.open(t.out), true
 						}
-						if written == nil {
-							written = out.answer(answer)
+						if writeErr == nil {
+							writeErr = out.pluginResponse(response)
 						}
 					}
-					return errors.Join(failure, out.close(written))
+					return errors.Join(failure, out.close(writeErr))
 				},
 			})
 		},

@@ -20,25 +20,25 @@ func TestRawCommands(t *testing.T) {
 	c, err := serve.Start(w, serve.Config{})
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
-	u := user{t: t, pd: c.PD()}
+	u := cli{t: t, pd: c.PD()}
 	for _, k := range []string{"a", "b", "c", "d\n"} {
-		u.sees("", "put", k, "v"+k, "--raw")
+		u.expect("", "put", k, "v"+k, "--raw")
 	}
 
-	u.sees("a\tva\nd\n\tvd\n\n", "raw", "scan-ranges", "a", "b", "d", "")
-	u.sees("61\n640a\n", "raw", "scan-ranges", "a", "b", "", "", "--limit", "1", "--keys-only", "--reverse", "--hex")
-	u.sees("", "raw", "scan-ranges", "x", "y")
+	u.expect("a\tva\nd\n\tvd\n\n", "raw", "scan-ranges", "a", "b", "d", "")
+	u.expect("61\n640a\n", "raw", "scan-ranges", "a", "b", "", "", "--limit", "1", "--keys-only", "--reverse", "--hex")
+	u.expect("", "raw", "scan-ranges", "x", "y")
 
-	status, out, problems := call(t, "raw", "checksum", "--pd", u.pd)
-	require.Zero(t, status, problems)
+	status, out, stderr := call(t, "raw", "checksum", "--pd", u.pd)
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^checksum +pairs +bytes\n[0-9a-f]{16} +4 +14\n$`, out)
-	status, out, problems = call(t, "raw", "checksum", "--from", "x", "--json", "--pd", u.pd)
-	require.Zero(t, status, problems)
+	status, out, stderr = call(t, "raw", "checksum", "--from", "x", "--json", "--pd", u.pd)
+	require.Zero(t, status, stderr)
 	require.Equal(t, `{"checksum":"0000000000000000","pairs":0,"bytes":0}`+"\n", out)
 
-	u.sees("n=2\nn=2\n", "raw", "coprocessor", "count", "n=")
-	u.sees(`{"answer":"2\n"}`+"\n"+`{"answer":"1\n"}`+"\n", "raw", "coprocessor", "count", "", "--to", "d", "--json")
-	status, _, problems = call(t, "raw", "coprocessor", "none", "", "--pd", u.pd)
+	u.expect("n=2\nn=2\n", "raw", "coprocessor", "count", "n=")
+	u.expect(`{"answer":"2\n"}`+"\n"+`{"answer":"1\n"}`+"\n", "raw", "coprocessor", "count", "", "--to", "d", "--json")
+	status, _, stderr = call(t, "raw", "coprocessor", "none", "", "--pd", u.pd)
 	require.NotZero(t, status)
-	require.Regexp(t, `^tikvx: raw coprocessor: `, problems)
+	require.Regexp(t, `^tikvx: raw coprocessor: `, stderr)
 }

@@ -5,33 +5,33 @@ import (
 	"sync/atomic"
 )
 
-// recording is a file to which a client appends its record.
-type recording struct {
-	file   *os.File
-	failed atomic.Pointer[error]
+// recordWriter appends a client's record to the file of --record, and remembers the last write error.
+type recordWriter struct {
+	file     *os.File
+	writeErr atomic.Pointer[error]
 }
 
-func openRecord(name string) (*recording, error) {
+func openRecord(name string) (*recordWriter, error) {
 	file, err := os.OpenFile(name, os.O_APPEND|os.O_CREATE|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, usageError("--record: " + err.Error())
 	}
-	return &recording{file: file}, nil
+	return &recordWriter{file: file}, nil
 }
 
 // Write implements [io.Writer].
-func (r *recording) Write(p []byte) (int, error) {
+func (r *recordWriter) Write(p []byte) (int, error) {
 	n, err := r.file.Write(p)
 	if err != nil {
-		r.failed.Store(&err)
+		r.writeErr.Store(&err)
 	}
 	return n, err
 }
 
-// close says whether something is missing.
-func (r *recording) close(t *target) {
+// close closes the file, and prints a warning if the record is incomplete.
+func (r *recordWriter) close(t *target) {
 	err := r.file.Close()
-	if failed := r.failed.Load(); failed != nil {
+	if failed := r.writeErr.Load(); failed != nil {
 		err = *failed
 	}
 	if err != nil {

@@ -16,7 +16,7 @@ func regionsCommand(t *target) *cobra.Command {
 	var bounds rangeFlags
 	var raw, buckets, asJSON bool
 	cmd := &cobra.Command{
-		Use: "regions", Short: "Print the regions of a range of keys", Args: words(0),
+		Use: "regions", Short: "Print the regions of a range of keys", Args: exactArgs(0),
 		Long: "Print the regions that have keys of a range, in the order of their keys: which store leads each, which\n" +
 			"stores have it, and where it begins and ends. Keys are shown with escapes (\\x00, \\n, \\\\). The first region\n" +
 			"begins, and the last one ends, without a key. With --buckets each bucket of a region has a line: a part of\n" +
@@ -28,7 +28,7 @@ func regionsCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				admin := db.Admin()
 				if raw {
 					admin = admin.Raw()
@@ -51,7 +51,7 @@ func regionsCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// bucketsOf returns buckets as regions with the bounds of a bucket each.
+// bucketsOf converts each bucket to its region with the bucket's bounds, so that buckets can be printed like regions.
 func bucketsOf(buckets iter.Seq2[tikvx.Bucket, error]) iter.Seq2[tikvx.Region, error] {
 	return func(yield func(tikvx.Region, error) bool) {
 		for b, err := range buckets {
@@ -63,7 +63,7 @@ func bucketsOf(buckets iter.Seq2[tikvx.Bucket, error]) iter.Seq2[tikvx.Region, e
 	}
 }
 
-// tableRows is the number of rows whose columns have the same width, so that a long table begins at once.
+// tableRows is the number of rows that are aligned and flushed together, so that a long table starts to print early.
 const tableRows = 1000
 
 func printRegions(t *target, regions iter.Seq2[tikvx.Region, error]) error {
@@ -71,7 +71,7 @@ func printRegions(t *target, regions iter.Seq2[tikvx.Region, error]) error {
 	n := 0
 	for r, err := range regions {
 		if err != nil {
-			_ = out.Flush() // what was read is worth showing
+			_ = out.Flush() // print the rows that were read before the error
 			return err
 		}
 		if n%tableRows == 0 {
@@ -80,8 +80,8 @@ func printRegions(t *target, regions iter.Seq2[tikvx.Region, error]) error {
 			}
 			fmt.Fprintln(out, "region\tleader\tstores\tstart\tend")
 		}
-		leader, stores := placeOf(&r)
-		fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", r.ID, number(leader),
+		leader, stores := storesOf(&r)
+		fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", r.ID, formatID(leader),
 			strings.ReplaceAll(strings.Trim(fmt.Sprint(stores), "[]"), " ", ","), escaped(string(r.Range.Start)),
 			escaped(string(r.Range.End)))
 		n++
@@ -89,8 +89,8 @@ func printRegions(t *target, regions iter.Seq2[tikvx.Region, error]) error {
 	return out.Flush()
 }
 
-// placeOf returns the store that leads a region, 0 if that is not known, and all stores that have it.
-func placeOf(r *tikvx.Region) (leader uint64, stores []uint64) {
+// storesOf returns the store of a region's leader, or 0 if that is unknown, and the stores of all its peers.
+func storesOf(r *tikvx.Region) (leader uint64, stores []uint64) {
 	stores = []uint64{}
 	for _, p := range r.Peers {
 		if p.ID == r.Leader {
@@ -101,8 +101,8 @@ func placeOf(r *tikvx.Region) (leader uint64, stores []uint64) {
 	return leader, stores
 }
 
-// number writes an ID, which is 0 for none.
-func number(id uint64) string {
+// formatID formats an ID, or returns "-" for 0.
+func formatID(id uint64) string {
 	if id == 0 {
 		return "-"
 	}
@@ -114,7 +114,7 @@ func printRegionsJSON(t *target, regions iter.Seq2[tikvx.Region, error]) error {
 		if err != nil {
 			return err
 		}
-		leader, stores := placeOf(&r)
+		leader, stores := storesOf(&r)
 		line := fmt.Appendf(nil, `{"region":%d,"version":%d,"conf_ver":%d,"leader":%d,"stores":`,
 			r.ID, r.Epoch.Version, r.Epoch.ConfVer, leader)
 		line = append(appendEncoded(line, stores), ',')

@@ -14,12 +14,12 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// Keys are shown such that neither a terminal nor the table takes harm.
+// Keys are escaped, so that they cannot affect the terminal or break the table.
 func TestRegionsCommand(t *testing.T) {
 	cfg := sim.Config{Splits: [][]byte{[]byte("a\n\x1b[2J"), []byte("m"), []byte("\xff")}}
-	u := user{t: t, pd: cluster(t, cfg)}
-	status, out, problems := call(t, "regions", "--pd", u.pd)
-	require.Zero(t, status, problems)
+	u := cli{t: t, pd: cluster(t, cfg)}
+	status, out, stderr := call(t, "regions", "--pd", u.pd)
+	require.Zero(t, status, stderr)
 	lines := strings.Split(strings.TrimSuffix(out, "\n"), "\n")
 	require.Len(t, lines, 5)
 	require.Regexp(t, `^region +leader +stores +start +end$`, lines[0])
@@ -28,18 +28,18 @@ func TestRegionsCommand(t *testing.T) {
 	require.Regexp(t, `^\d+ +[123] +\d,\d,\d +m +\\xff$`, lines[3])
 	require.Regexp(t, `^\d+ +[123] +\d,\d,\d +\\xff *$`, lines[4])
 
-	status, out, problems = call(t, "regions", "--pd", u.pd, "--from", "b", "--to", "z", "--json")
-	require.Zero(t, status, problems)
+	status, out, stderr = call(t, "regions", "--pd", u.pd, "--from", "b", "--to", "z", "--json")
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^\{"region":\d+,"version":\d+,"conf_ver":\d+,"leader":[123],"stores":\[\d,\d,\d\],`+
 		`"start":"a\\n\\u001b\[2J","end":"m"\}\n\{"region":.*,"start":"m","end_hex":"ff"\}\n$`, out)
 
-	raw := user{t: t, pd: cluster(t, sim.Config{RawKeys: true, Splits: [][]byte{[]byte("m")}})}
-	status, out, problems = call(t, "regions", "--raw", "--prefix", "z", "--pd", raw.pd)
-	require.Zero(t, status, problems)
+	raw := cli{t: t, pd: cluster(t, sim.Config{RawKeys: true, Splits: [][]byte{[]byte("m")}})}
+	status, out, stderr = call(t, "regions", "--raw", "--prefix", "z", "--pd", raw.pd)
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `\n\d+ .* m *\n$`, out)
 }
 
-// TestBucketsCommand: each bucket has a line with its region.
+// With --buckets each bucket is printed as a line, with its region.
 func TestBucketsCommand(t *testing.T) {
 	w, err := sim.New(sim.Config{BucketKeys: 2, RawKeys: true})
 	require.NoError(t, err)
@@ -55,29 +55,29 @@ func TestBucketsCommand(t *testing.T) {
 	c, err := serve.Start(w, serve.Config{})
 	require.NoError(t, err)
 	t.Cleanup(c.Close)
-	status, out, problems := call(t, "regions", "--raw", "--buckets", "--pd", c.PD())
-	require.Zero(t, status, problems)
+	status, out, stderr := call(t, "regions", "--raw", "--buckets", "--pd", c.PD())
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^region .*\n(\d+) .* c\n(\d+) .* c *\n$`, out)
-	status, out, problems = call(t, "regions", "--raw", "--buckets", "--from", "x", "--json", "--pd", c.PD())
-	require.Zero(t, status, problems)
+	status, out, stderr = call(t, "regions", "--raw", "--buckets", "--from", "x", "--json", "--pd", c.PD())
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^\{"region":\d+,.*,"start":"c","end":""\}\n$`, out)
 }
 
 func TestStoresCommand(t *testing.T) {
 	pd := cluster(t, sim.Config{})
-	status, out, problems := call(t, "stores", "--pd", pd)
-	require.Zero(t, status, problems)
+	status, out, stderr := call(t, "stores", "--pd", pd)
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^cluster 7000001\n\nstore +address +state +free space +labels\n`+
 		`1 +127.0.0.1:\d+ +up +512.0 of 1024.0 GiB.*\n2 .*\n3 .*\n$`, out)
-	status, out, problems = call(t, "stores", "--json", "--pd", pd)
-	require.Zero(t, status, problems)
+	status, out, stderr = call(t, "stores", "--json", "--pd", pd)
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^\{"cluster":"7000001","stores":\[\{"store":1,"address":"127.0.0.1:\d+","state":"up",`+
 		`"last_heartbeat":"\S+Z","capacity_bytes":1099511627776,`+
 		`"used_bytes":549755813888,"available_bytes":549755813888`, out)
 }
 
-// TestSilentStore: the store that has failed is found.
-func TestSilentStore(t *testing.T) {
+// "stores" marks a store whose last heartbeat is old.
+func TestStoreWithOldHeartbeatIsMarked(t *testing.T) {
 	now := tikvx.TimestampAt(time.Unix(1_800_000_000, 0))
 	var out strings.Builder
 	require.NoError(t, printStores(&target{streams: streams{out: &out}}, 1, []tikvx.Store{
@@ -89,14 +89,15 @@ func TestSilentStore(t *testing.T) {
 
 func TestSplitCommand(t *testing.T) {
 	pd := cluster(t, sim.Config{})
-	status, out, problems := call(t, "split", "m", `z\n`, "--key-format", "escaped", "--scatter", "--pd", pd)
-	require.Zero(t, status, problems)
+	status, out, stderr := call(t, "split", "m", `z\n`, "--key-format", "escaped", "--scatter", "--pd", pd)
+	require.Zero(t, status, stderr)
 	require.Empty(t, out)
-	status, out, problems = callWith(t, "a\r\nm\n", "split", "-", "--scatter", "--pd", pd) // PD knows them then
-	require.Zero(t, status, problems)
+	// --scatter waits until PD knows the new regions
+	status, out, stderr = callWith(t, "a\r\nm\n", "split", "-", "--scatter", "--pd", pd)
+	require.Zero(t, status, stderr)
 	require.Empty(t, out)
-	status, out, problems = call(t, "split", "m", "--json", "--pd", pd)
-	require.Zero(t, status, problems)
+	status, out, stderr = call(t, "split", "m", "--json", "--pd", pd)
+	require.Zero(t, status, stderr)
 	require.Regexp(t, `^\{"region":\d+,.*,"start":"m","end":"z\\n"\}\n$`, out)
 	_, out, _ = call(t, "regions", "--pd", pd)
 	require.Regexp(t, `^region +leader .*\n.* a\n.* a +m\n.* m +z\\n\n.* z\\n +\n$`, out)
@@ -105,11 +106,11 @@ func TestSplitCommand(t *testing.T) {
 		"split m --no-wait":        "--no-wait needs --scatter",
 		"split m --key-format hex": `KEY 1: 'm' is no hexadecimal digit`,
 	} {
-		status, _, problems = call(t, strings.Fields(line+" --pd "+pd)...)
+		status, _, stderr = call(t, strings.Fields(line+" --pd "+pd)...)
 		require.Equal(t, 2, status)
-		require.Contains(t, problems, want)
+		require.Contains(t, stderr, want)
 	}
-	status, _, problems = callWith(t, "a\n\nb", "split", "-", "--pd", pd)
+	status, _, stderr = callWith(t, "a\n\nb", "split", "-", "--pd", pd)
 	require.Equal(t, 2, status)
-	require.Contains(t, problems, "line 2: empty")
+	require.Contains(t, stderr, "line 2: empty")
 }

@@ -16,22 +16,22 @@ import (
 	"github.com/tikvx/tikvx/core/key"
 )
 
-// scanner is a scan as a command line describes it.
-type scanner struct {
+// scanFlags has the flags of the commands "scan" and "raw scan-ranges".
+type scanFlags struct {
 	keys              keyFlags
 	out               printer
-	at                pastFlag
+	at                readAtFlag
 	reverse, keysOnly bool
 	all               bool
 	limit, sample     int
-	// The keys of the flags as they are written.
+	// The key flags, before decoding with --key-format.
 	prefix, from, to, after string
 }
 
 func scanCommand(t *target) *cobra.Command {
-	var s scanner
+	var s scanFlags
 	cmd := &cobra.Command{
-		Use: "scan", Short: "Print the keys of a range with their values, a line each", Args: words(0),
+		Use: "scan", Short: "Print the keys of a range with their values, a line each", Args: exactArgs(0),
 		Long: "Print the keys of a range with their values: a line each, with a tab between them. Use --json or --hex\n" +
 			"for data that may contain tabs and newlines.",
 		Example: "  tikvx scan --prefix user/\n" +
@@ -59,13 +59,13 @@ func scanCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-func (s *scanner) addOrder(cmd *cobra.Command) {
+func (s *scanFlags) addOrder(cmd *cobra.Command) {
 	cmd.Flags().BoolVar(&s.reverse, "reverse", false, "print the keys in descending order")
 	cmd.Flags().BoolVar(&s.keysOnly, "keys-only", false, "print no values")
 }
 
-// order returns the options behind the flags of addOrder.
-func (s *scanner) order() (opts []tikvx.ScanOption) {
+// order returns the scan options for --reverse and --keys-only.
+func (s *scanFlags) order() (opts []tikvx.ScanOption) {
 	if s.reverse {
 		opts = append(opts, tikvx.Reverse())
 	}
@@ -75,7 +75,7 @@ func (s *scanner) order() (opts []tikvx.ScanOption) {
 	return opts
 }
 
-func (s *scanner) scan(cmd *cobra.Command, t *target) error {
+func (s *scanFlags) scan(cmd *cobra.Command, t *target) error {
 	bounds, err := s.bounds()
 	if err != nil {
 		return err
@@ -98,9 +98,9 @@ func (s *scanner) scan(cmd *cobra.Command, t *target) error {
 	if s.all {
 		s.limit = math.MaxInt
 	} else {
-		opts = append(opts, tikvx.Limit(min(s.limit, math.MaxInt-1)+1)) // one more shows whether there are more
+		opts = append(opts, tikvx.Limit(min(s.limit, math.MaxInt-1)+1)) // the extra key shows whether more keys follow
 	}
-	return t.run(cmd, job{raw: s.keys.raw, long: s.all, do: func(ctx context.Context, db *tikvx.Client) error {
+	return t.run(cmd, job{raw: s.keys.raw, timeoutPerCall: s.all, do: func(ctx context.Context, db *tikvx.Client) error {
 		pairs, err := scan(ctx, db, s.keys.raw, &s.at, opts)
 		if err != nil {
 			return err
@@ -110,7 +110,7 @@ func (s *scanner) scan(cmd *cobra.Command, t *target) error {
 }
 
 // bounds returns the range that the flags describe.
-func (s *scanner) bounds() (tikvx.ScanOption, error) {
+func (s *scanFlags) bounds() (tikvx.ScanOption, error) {
 	if s.prefix != "" && (s.from != "" || s.to != "") {
 		return nil, usageError("--prefix and --from or --to exclude each other")
 	}
@@ -134,20 +134,20 @@ func (s *scanner) bounds() (tikvx.ScanOption, error) {
 		if len(to) == 0 || bytes.Compare(after, to) < 0 {
 			to = after
 		}
-		from = first(from, to)
+		from = minKey(from, to)
 	} else {
 		if bytes.Compare(after, from) >= 0 {
 			from = key.Next(after)
 		}
 		if len(to) > 0 {
-			from = first(from, to)
+			from = minKey(from, to)
 		}
 	}
 	return tikvx.Range(from, to), nil
 }
 
-// first returns the smaller key.
-func first(a, b []byte) []byte {
+// minKey returns the smaller of two keys.
+func minKey(a, b []byte) []byte {
 	if bytes.Compare(a, b) < 0 {
 		return a
 	}
@@ -155,7 +155,7 @@ func first(a, b []byte) []byte {
 }
 
 func scan(
-	ctx context.Context, db *tikvx.Client, raw bool, at *pastFlag, opts []tikvx.ScanOption,
+	ctx context.Context, db *tikvx.Client, raw bool, at *readAtFlag, opts []tikvx.ScanOption,
 ) (iter.Seq2[tikvx.KV, error], error) {
 	if raw {
 		return db.Raw().Scan(ctx, opts...), nil
@@ -167,66 +167,66 @@ func scan(
 	return snap.Scan(ctx, opts...), nil
 }
 
-// print writes what a scan yields, and says how to go on where that is not everything.
-func (s *scanner) print(t *target, pairs iter.Seq2[tikvx.KV, error]) error {
+// print prints a scan's pairs. If the output is incomplete, it also prints the flags that resume the scan.
+func (s *scanFlags) print(t *target, pairs iter.Seq2[tikvx.KV, error]) error {
 	p := s.printPairs(t, pairs, s.limit)
 	switch {
-	case p.written != nil:
-	case p.failure != nil && p.last != nil:
-		t.note("the scan ended early; to go on after the last key, add %s", s.goOn(p.last))
+	case p.writeErr != nil:
+	case p.scanErr != nil && p.last != nil:
+		t.note("the scan ended early; to go on after the last key, add %s", s.resumeFlags(p.last))
 	case p.more:
-		t.note("there are more keys; to go on, add %s; to print all, --all", s.goOn(p.last))
+		t.note("there are more keys; to go on, add %s; to print all, --all", s.resumeFlags(p.last))
 	}
 	return p.err()
 }
 
-// printed is what became of a loop over pairs.
-type printed struct {
-	// last is the last key that was printed, nil if there was none. more: the limit has kept others away.
+// printResult is the result of printPairs.
+type printResult struct {
+	// last is the last printed key, or nil. more is set if the limit cut off further keys.
 	last []byte
 	more bool
-	// failure is the error of the loop, written that of the output.
-	failure, written error
+	// scanErr is the error of the scan, and writeErr the error of the output.
+	scanErr, writeErr error
 }
 
-func (p *printed) err() error {
-	if p.written == nil {
-		return p.failure
+func (p *printResult) err() error {
+	if p.writeErr == nil {
+		return p.scanErr
 	}
-	return errors.Join(p.failure, p.written)
+	return errors.Join(p.scanErr, p.writeErr)
 }
 
-func (s *scanner) printPairs(t *target, pairs iter.Seq2[tikvx.KV, error], limit int) (p printed) {
+func (s *scanFlags) printPairs(t *target, pairs iter.Seq2[tikvx.KV, error], limit int) (p printResult) {
 	n := 0
 	for kv, err := range pairs {
 		if p.more = err == nil && n == limit; p.more {
 			break
 		}
-		if p.failure = err; err != nil {
+		if p.scanErr = err; err != nil {
 			break
 		}
 		if n == 0 {
-			p.written = s.out.open(t.out)
+			p.writeErr = s.out.open(t.out)
 		}
-		if p.written == nil {
-			p.written = s.out.pair(kv.Key, kv.Value, s.keysOnly)
+		if p.writeErr == nil {
+			p.writeErr = s.out.pair(kv.Key, kv.Value, s.keysOnly)
 		}
-		if p.written != nil {
+		if p.writeErr != nil {
 			break
 		}
 		p.last = kv.Key
 		n++
 	}
-	if n == 0 && p.failure == nil && p.written == nil {
-		p.written = s.out.open(t.out) // a file is empty then
+	if n == 0 && p.scanErr == nil && p.writeErr == nil {
+		p.writeErr = s.out.open(t.out) // an empty result creates an empty file
 	}
-	p.written = s.out.close(p.written) // what was read is worth showing
+	p.writeErr = s.out.close(p.writeErr) // also flushes the pairs read before an error
 	return p
 }
 
-// goOn returns the flags with which a scan goes on after a key. Where the notation of the command line cannot express
-// the key, it changes, and with it the other keys.
-func (s *scanner) goOn(last []byte) string {
+// resumeFlags returns the flags that resume a scan after the key last. If the current --key-format cannot express that
+// key, it switches to the escaped format and repeats the other key flags in that format.
+func (s *scanFlags) resumeFlags(last []byte) string {
 	format := notation(s.keys.format)
 	if format != asBytes || bytes.Equal(appendPrintable(nil, last, `\`), last) {
 		return "--after " + format.argument(last)
@@ -241,14 +241,14 @@ func (s *scanner) goOn(last []byte) string {
 	return b.String() + " --after " + asEscaped.argument(last)
 }
 
-// argument writes a key in a notation, for shells.
+// argument encodes a key in the notation, as a shell argument.
 func (n notation) argument(k []byte) string {
 	switch n {
 	case asHex:
 		return fmt.Sprintf("%x", k)
 	case asEscaped:
-		return inShell(string(appendPrintable(nil, k, "")))
+		return shellQuote(string(appendPrintable(nil, k, "")))
 	default:
-		return inShell(string(k))
+		return shellQuote(string(k))
 	}
 }

@@ -13,13 +13,12 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// A scan that stops at its limit says how to go on, in words that a shell understands; following them shows every key
-// once.
-func TestScanGoesOn(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{})}
+// A scan that stops at its limit prints shell-quoted flags that resume it. Following them returns every key once.
+func TestScanResumesAfterLimit(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	keys := []string{"a", "b\n5", "b 1", `b'2`, "b3", `b\4`, "b~", "b\xff6", "c"}
 	for _, k := range keys {
-		u.sees("", "put", k, "v")
+		u.expect("", "put", k, "v")
 	}
 	for _, c := range []struct {
 		args string
@@ -30,30 +29,30 @@ func TestScanGoesOn(t *testing.T) {
 		{"--key-format escaped --to c", keys[:8]},
 	} {
 		for _, limit := range []int{1, 2, 3, 100} {
-			require.Equal(t, c.want, followed(t, u.pd, c.args, limit), "%s, %d a time", c.args, limit)
+			require.Equal(t, c.want, scanAllPages(t, u.pd, c.args, limit), "%s, %d a time", c.args, limit)
 		}
 	}
 }
 
-var hint = regexp.MustCompile(`^tikvx: there are more keys; to go on, add (.*); to print all, --all\n$`)
+var resumeHint = regexp.MustCompile(`^tikvx: there are more keys; to go on, add (.*); to print all, --all\n$`)
 
-// followed scans with the flags that each answer names, until no answer names any.
-func followed(t *testing.T, pd, flags string, limit int) []string {
+// scanAllPages repeats a scan with the resume flags that each run prints, and returns all keys.
+func scanAllPages(t *testing.T, pd, flags string, limit int) []string {
 	var seen []string
 	args := append([]string{"scan"}, strings.Fields(flags)...)
 	for {
-		status, out, problems := call(t, append(args, "--hex", "--keys-only", "--pd", pd, "--limit", fmt.Sprint(limit))...)
-		require.Zero(t, status, problems)
+		status, out, stderr := call(t, append(args, "--hex", "--keys-only", "--pd", pd, "--limit", fmt.Sprint(limit))...)
+		require.Zero(t, status, stderr)
 		for _, line := range strings.Fields(out) {
 			key, err := parseHex([]byte(line))
 			require.NoError(t, err)
 			seen = append(seen, string(key))
 		}
-		if problems == "" {
+		if stderr == "" {
 			return seen
 		}
-		m := hint.FindStringSubmatch(problems)
-		require.NotNil(t, m, problems)
+		m := resumeHint.FindStringSubmatch(stderr)
+		require.NotNil(t, m, stderr)
 		args = append(args, shellWords(m[1])...)
 	}
 }
@@ -78,40 +77,40 @@ func reversed(keys []string) []string {
 }
 
 func TestScanEverything(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{})}
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	var all strings.Builder
 	for i := range 101 {
 		key := fmt.Sprintf("%03d", i)
-		u.sees("", "put", key, "v")
+		u.expect("", "put", key, "v")
 		all.WriteString(key + "\n")
 	}
-	u.sees(all.String(), "scan", "--all", "--keys-only")
-	status, out, problems := call(t, "scan", "--keys-only", "--pd", u.pd)
+	u.expect(all.String(), "scan", "--all", "--keys-only")
+	status, out, stderr := call(t, "scan", "--keys-only", "--pd", u.pd)
 	require.Zero(t, status)
 	require.Equal(t, strings.TrimSuffix(all.String(), "100\n"), out)
-	require.Contains(t, problems, "to go on, add --after 099;")
-	u.sees("100\n", "scan", "--keys-only", "--after", "099")
-	u.sees("", "scan", "--after", "100")
-	u.sees("", "scan", "--prefix", "0", "--after", "100")
-	u.sees("", "scan", "--prefix", "0", "--after", "000", "--reverse")
-	u.sees("000\n", "scan", "--to", "001", "--after", "9", "--reverse", "--keys-only")
+	require.Contains(t, stderr, "to go on, add --after 099;")
+	u.expect("100\n", "scan", "--keys-only", "--after", "099")
+	u.expect("", "scan", "--after", "100")
+	u.expect("", "scan", "--prefix", "0", "--after", "100")
+	u.expect("", "scan", "--prefix", "0", "--after", "000", "--reverse")
+	u.expect("000\n", "scan", "--to", "001", "--after", "9", "--reverse", "--keys-only")
 }
 
-// An output that cannot be written is reported once. Nothing says after which key to go on: what arrived is not known.
-func TestFullDisk(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{})}
-	for _, size := range []int{1, 1 << 20} { // less and more than is buffered
-		u.types(strings.Repeat("v", size), "", "put", "k", "-")
+// An output error is reported once. No resume flags are printed, because it is unknown which keys were written.
+func TestOutputErrorIsReportedOnce(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	for _, size := range []int{1, 1 << 20} { // smaller and larger than the output buffer
+		u.expectWithInput(strings.Repeat("v", size), "", "put", "k", "-")
 		for _, command := range []string{"scan", "get k", "get k --json", "ping", "--version"} {
-			var problems bytes.Buffer
+			var stderr bytes.Buffer
 			args := append(strings.Fields(command), "--pd", u.pd)
-			require.Equal(t, 5, run(t.Context(), args, streams{out: fullDisk{}, problems: &problems}), command)
-			require.Equal(t, "tikvx: disk full\n", problems.String(), command)
+			require.Equal(t, 5, run(t.Context(), args, streams{out: fullDisk{}, stderr: &stderr}), command)
+			require.Equal(t, "tikvx: disk full\n", stderr.String(), command)
 		}
 	}
 }
 
-// fullDisk is an output that takes nothing.
+// fullDisk is a writer that always fails.
 type fullDisk struct{}
 
 func (fullDisk) Write([]byte) (int, error) { return 0, errors.New("disk full") }

@@ -9,8 +9,9 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// scope returns the part of the cluster in which a range is meant, for a question. Stores refuse most requests that
-// name no keyspace where there are some; a command that they execute in all of them needs --all-keyspaces.
+// scope describes the cluster and keyspace of the range, for a confirmation prompt. If a cluster has keyspaces, its
+// stores reject most requests that name none. For a command that they would execute across all keyspaces instead, scope
+// fails without --all-keyspaces.
 func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (string, error) {
 	cluster := "the cluster at " + escaped(strings.Join(t.pd, ","))
 	if t.keyspace != "" {
@@ -20,13 +21,13 @@ func (r *rangeFlags) scope(ctx context.Context, db *tikvx.Client, t *target) (st
 		return " in the keyspace " + escaped(t.keyspace) + " of " + cluster, nil
 	}
 	list, err := db.Admin().Keyspaces(ctx)
-	if err != nil && !errors.Is(err, tikvx.ErrUnsupported) { // an old PD has none
+	if err != nil && !errors.Is(err, tikvx.ErrUnsupported) { // an old PD has no keyspaces
 		return "", err
 	}
 	if !slices.ContainsFunc(list, func(k tikvx.Keyspace) bool { return k.Name != "DEFAULT" }) {
 		return " in " + cluster, nil
 	}
-	if r.unconfined && !r.allKeyspaces {
+	if r.crossesKeyspaces && !r.allKeyspaces {
 		return "", usageError("the cluster has several keyspaces: --keyspace names one, --all-keyspaces means all of them")
 	}
 	return " in all keyspaces of " + cluster, nil

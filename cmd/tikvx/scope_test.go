@@ -12,12 +12,12 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// TestForgottenKeyspace: a range without a keyspace would be one of the keys of all keyspaces. Questions say what is
-// meant.
-func TestForgottenKeyspace(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
-	u.sees("keyspace  name  state\n1         shop  enabled\n", "keyspaces", "create", "shop")
-	u.sees("", "put", "a", "kept", "--keyspace", "shop")
+// Without --keyspace a range would span all keyspaces, so destructive commands need --all-keyspaces. The confirmation
+// prompt names the scope.
+func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{API: sim.APIV2})}
+	u.expect("keyspace  name  state\n1         shop  enabled\n", "keyspaces", "create", "shop")
+	u.expect("", "put", "a", "kept", "--keyspace", "shop")
 	at := time.Now().UTC().Format(time.RFC3339)
 	since := fmt.Sprint(uint64(tikvx.TimestampAt(time.Now())))
 	for name, args := range map[string][]string{
@@ -25,29 +25,29 @@ func TestForgottenKeyspace(t *testing.T) {
 		"destroy": {"destroy-range", "--unused-since", since},
 	} {
 		order := append(args, "--prefix", "x", "--pd", u.pd)
-		status, _, problems := call(t, append(order, "--yes")...)
-		require.Equal(t, 2, status, problems)
-		require.Contains(t, problems, "--keyspace names one, --all-keyspaces means all of them")
+		status, _, stderr := call(t, append(order, "--yes")...)
+		require.Equal(t, 2, status, stderr)
+		require.Contains(t, stderr, "--keyspace names one, --all-keyspaces means all of them")
 		for where, flags := range map[string][]string{
 			"all keyspaces of the cluster at " + u.pd:         {"--all-keyspaces"},
 			"the keyspace shop of the cluster at " + u.pd:     {"--keyspace", "shop"},
 			"--keyspace and --all-keyspaces exclude each oth": {"--keyspace", "shop", "--all-keyspaces"},
 		} {
-			status, _, problems = callWith(t, "no\n", append(order[:len(order):len(order)], flags...)...)
-			require.Equal(t, 2, status, problems)
-			require.Contains(t, problems, where, name)
+			status, _, stderr = callWith(t, "no\n", append(order[:len(order):len(order)], flags...)...)
+			require.Equal(t, 2, status, stderr)
+			require.Contains(t, stderr, where, name)
 		}
 	}
-	status, _, problems := callWith(t, "yes\n", "delete-range", "--all", "--all-versions", "--pd", u.pd)
+	status, _, stderr := callWith(t, "yes\n", "delete-range", "--all", "--all-versions", "--pd", u.pd)
 	require.NotZero(t, status)
-	require.Contains(t, problems, "from the first one to the last one in all keyspaces of the cluster at "+u.pd)
-	u.sees("a\tkept\n", "scan", "--keyspace", "shop")
+	require.Contains(t, stderr, "from the first one to the last one in all keyspaces of the cluster at "+u.pd)
+	u.expect("a\tkept\n", "scan", "--keyspace", "shop")
 }
 
-// TestEmptyFlags: an unset variable of a shell does not stand for another keyspace, time or quota, or for no record.
-func TestEmptyFlags(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{})}
-	u.sees("", "put", "k", "v")
+// An empty flag value, as from an unset shell variable, must not be treated as the flag's default.
+func TestEmptyFlagsAreRejected(t *testing.T) {
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("", "put", "k", "v")
 	for flag, args := range map[string][]string{
 		"--keyspace":       {"delete-range", "--all", "--yes"},
 		"--resource-group": {"del", "k"},
@@ -55,23 +55,22 @@ func TestEmptyFlags(t *testing.T) {
 		"--at":             {"barriers", "set", "backup", "--ttl", "1h"},
 		"--unused-since":   {"destroy-range", "--all", "--yes"},
 	} {
-		status, _, problems := call(t, append(args, flag, "", "--pd", u.pd)...)
+		status, _, stderr := call(t, append(args, flag, "", "--pd", u.pd)...)
 		require.Equal(t, statusUsage, status, flag)
-		require.Contains(t, problems, flag+" is empty")
+		require.Contains(t, stderr, flag+" is empty")
 	}
-	status, _, problems := call(t, "flashback", "--job", "job.json", "--at", "", "--pd", u.pd)
+	status, _, stderr := call(t, "flashback", "--job", "job.json", "--at", "", "--pd", u.pd)
 	require.Equal(t, statusUsage, status)
-	require.Contains(t, problems, "--at is empty")
-	u.sees("k\tv\n", "scan")
-	u.sees("", "barriers")
+	require.Contains(t, stderr, "--at is empty")
+	u.expect("k\tv\n", "scan")
+	u.expect("", "barriers")
 }
 
-// TestRawKeysWithoutKeyspace: the simulated stores name both versions of the API, as TiKV does, so that the error says
-// what to do.
+// Like TiKV, the simulated stores name both API versions in their error, so the command can suggest --keyspace.
 func TestRawKeysWithoutKeyspace(t *testing.T) {
 	pd := cluster(t, sim.Config{API: sim.APIV2})
-	status, _, problems := call(t, "get", "k", "--raw", "--pd", pd)
+	status, _, stderr := call(t, "get", "k", "--raw", "--pd", pd)
 	require.Equal(t, statusFailed, status)
-	require.Contains(t, problems,
+	require.Contains(t, stderr,
 		"the cluster has API version V2, the request is of version V1; name a keyspace with --keyspace")
 }

@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/serve"
 )
 
-// serveFlags describe a simulated cluster that other programs use.
+// serveFlags has the flags of the command "serve".
 type serveFlags struct {
 	listen string
 	config sim.Config
@@ -21,8 +21,8 @@ type serveFlags struct {
 	faults bool
 }
 
-// apis are the values of --api. Without it the cluster accepts everything.
-func apis(name string) (api sim.API, known bool) {
+// parseAPI parses the value of --api. Without the flag, the cluster accepts requests of every API version.
+func parseAPI(name string) (api sim.API, known bool) {
 	switch name {
 	case "":
 		return sim.APIAny, true
@@ -39,14 +39,14 @@ func apis(name string) (api sim.API, known bool) {
 func serveCommand(t *target) *cobra.Command {
 	var f serveFlags
 	cmd := &cobra.Command{
-		Use: "serve", Short: "Serve a simulated cluster to clients in any language", Args: words(0),
+		Use: "serve", Short: "Serve a simulated cluster to clients in any language", Args: exactArgs(0),
 		Long: "Serve a simulated cluster, PD and stores, over their own protocols to clients in any language, until the\n" +
 			"process is interrupted. It keeps its data in memory only. The endpoint of PD is printed once clients can\n" +
 			"connect; they learn from PD where the stores listen, which is on free ports of the same host.",
 		Example: "  tikvx serve\n" +
 			"  tikvx --pd 127.0.0.1:2379 put greeting hello   # in another terminal",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			t.ignores(cmd, "the command serves a simulated cluster", "pd", "timeout", "ca", "cert", "key")
+			t.warnIgnored(cmd, "the command serves a simulated cluster", "pd", "timeout", "ca", "cert", "key")
 			return f.serve(cmd, t)
 		},
 	}
@@ -72,16 +72,17 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 	if f.config.Stores < 1 {
 		return usageError("--stores must be positive")
 	}
-	api, known := apis(f.api)
+	api, known := parseAPI(f.api)
 	if !known {
 		return usageError(fmt.Sprintf("--api %q is none of v1, v1ttl and v2", f.api))
 	}
 	f.config.API = api
-	// Clients may read at moments of their own clocks. A world begins one second after its epoch.
+	// Clients may derive read timestamps from their own clocks, so PD's clock must match real time. A simulated world
+	// starts one second after its epoch.
 	f.config.Epoch = time.Now().Add(-time.Second).UnixMilli()
 	if f.faults {
-		f.config.Chooser = sim.NewSeeded(f.config.Seed, sim.AllFaults).Rarer(demoRarity)
-		f.config.Faults, f.config.Disturbance = sim.AllFaults, demoCalm
+		f.config.Chooser = sim.NewSeeded(f.config.Seed, sim.AllFaults).Rarer(demoFaultRateDivisor)
+		f.config.Faults, f.config.Disturbance = sim.AllFaults, demoFaultInterval
 	}
 	world, err := sim.New(f.config)
 	if err != nil {

@@ -11,14 +11,14 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// splitter is a split of regions as a command line describes it.
-type splitter struct {
+// splitFlags has the flags of the command "split".
+type splitFlags struct {
 	keys                         keyFlags
 	raw, scatter, noWait, asJSON bool
 }
 
 func splitCommand(t *target) *cobra.Command {
-	var s splitter
+	var s splitFlags
 	cmd := &cobra.Command{
 		Use: "split KEY...", Short: "Split regions so that one begins at each key",
 		Long: "Split regions so that one begins at each key. It is for ranges that will soon get much data: TiKV splits\n" +
@@ -41,7 +41,7 @@ func splitCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, lasting: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				return s.split(ctx, db, t, keys)
 			}})
 		},
@@ -55,8 +55,8 @@ func splitCommand(t *target) *cobra.Command {
 	return cmd
 }
 
-// parse returns the keys of the command line, or of standard input.
-func (s *splitter) parse(ctx context.Context, t *target, args []string) ([][]byte, error) {
+// parse returns the split keys from the arguments, or from standard input if the only argument is "-".
+func (s *splitFlags) parse(ctx context.Context, t *target, args []string) ([][]byte, error) {
 	name, words := "KEY", make([][]byte, 0, len(args))
 	for _, a := range args {
 		words = append(words, []byte(a))
@@ -83,7 +83,7 @@ func (s *splitter) parse(ctx context.Context, t *target, args []string) ([][]byt
 	return keys, nil
 }
 
-func (s *splitter) split(ctx context.Context, db *tikvx.Client, t *target, keys [][]byte) error {
+func (s *splitFlags) split(ctx context.Context, db *tikvx.Client, t *target, keys [][]byte) error {
 	admin := db.Admin()
 	if s.raw {
 		admin = admin.Raw()

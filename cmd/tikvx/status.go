@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// The statuses to exit with; longHelp lists them.
+// Exit statuses. longHelp documents them.
 const (
 	statusOK = iota
 	statusNotFound
@@ -36,13 +36,12 @@ func statusOf(err error) int {
 	return statusFailed
 }
 
-// isUnknown reports whether a write that ended with err may have happened. An error that is not the client's says
-// nothing about writes.
+// isUnknown reports whether err is a client error with an unknown outcome, so that the write may have been applied.
 func isUnknown(err error) bool {
 	return errors.As(err, new(*tikvx.Error)) && tikvx.OutcomeOf(err) == tikvx.Unknown
 }
 
-// statusOfSignal is what shells report of a program that a signal has ended.
+// statusOfSignal returns the exit status that shells report for a process killed by the signal.
 func statusOfSignal(s os.Signal) int {
 	const bySignal = 128
 	if number, ok := s.(syscall.Signal); ok {

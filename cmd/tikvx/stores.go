@@ -16,13 +16,13 @@ import (
 func storesCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "stores", Short: "Print the stores of the cluster", Args: words(0),
+		Use: "stores", Short: "Print the stores of the cluster", Args: exactArgs(0),
 		Long: "Print the stores of the cluster with their addresses, states, labels and the free space on their disks. A\n" +
 			"store is up, or offline: its regions are being moved away. Those that were removed for good are left out.\n" +
 			"One from which PD has heard nothing for a minute is down, or cannot reach PD.",
 		Example: "  tikvx stores",
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				stores, err := db.Admin().Stores(ctx)
 				if err != nil {
 					return err
@@ -50,14 +50,14 @@ func printStores(t *target, cluster uint64, stores []tikvx.Store, now tikvx.Time
 		for _, l := range s.Labels {
 			labels = append(labels, escaped(l.Key+"="+l.Value))
 		}
-		fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", s.ID, escaped(s.Address), stateOf(&s)+silence(&s, now), room(s.Space),
-			strings.Join(labels, " "))
+		fmt.Fprintf(out, "%d\t%s\t%s\t%s\t%s\n", s.ID, escaped(s.Address), stateOf(&s)+heartbeatNote(&s, now),
+			formatSpace(s.Space), strings.Join(labels, " "))
 	}
 	return out.Flush()
 }
 
-// room says how much of a disk is free.
-func room(s ports.Space) string {
+// formatSpace formats a store's free disk space and its capacity.
+func formatSpace(s ports.Space) string {
 	if s.Capacity == 0 {
 		return "unknown"
 	}
@@ -72,13 +72,14 @@ func stateOf(s *tikvx.Store) string {
 	return "offline"
 }
 
-// silence says since when PD has heard nothing from a store, if that is long.
-func silence(s *tikvx.Store, now tikvx.Timestamp) string {
+// heartbeatNote returns a note with the age of a store's last heartbeat to PD, or "" if that is under a minute or
+// unknown.
+func heartbeatNote(s *tikvx.Store, now tikvx.Timestamp) string {
 	age := now.Time().Sub(s.LastHeartbeat.Time())
 	if s.LastHeartbeat == 0 || age < time.Minute {
 		return ""
 	}
-	return ", silent for " + span(age)
+	return ", silent for " + formatDuration(age)
 }
 
 func printStoresJSON(t *target, cluster uint64, stores []tikvx.Store) error {
@@ -86,10 +87,10 @@ func printStoresJSON(t *target, cluster uint64, stores []tikvx.Store) error {
 		ID      uint64 `json:"store"`
 		Address string `json:"address"`
 		State   string `json:"state"`
-		// LastHeartbeat is when PD heard of the store last. It is left out if PD does not know it.
+		// LastHeartbeat is the time of the store's last heartbeat to PD. It is omitted if unknown.
 		LastHeartbeat string            `json:"last_heartbeat,omitempty"`
 		Labels        map[string]string `json:"labels,omitempty"`
-		// The space is left out if PD does not know it.
+		// The sizes are omitted if unknown.
 		Capacity  uint64 `json:"capacity_bytes,omitempty"`
 		Used      uint64 `json:"used_bytes,omitempty"`
 		Available uint64 `json:"available_bytes,omitempty"`
@@ -100,12 +101,12 @@ func printStoresJSON(t *target, cluster uint64, stores []tikvx.Store) error {
 		for _, l := range s.Labels {
 			labels[l.Key] = l.Value
 		}
-		heard := ""
+		lastHeartbeat := ""
 		if s.LastHeartbeat != 0 {
-			heard = moment(s.LastHeartbeat)
+			lastHeartbeat = formatTime(s.LastHeartbeat)
 		}
 		list = append(list, store{
-			uint64(s.ID), s.Address, stateOf(&s), heard, labels, s.Space.Capacity, s.Space.Used, s.Space.Available,
+			uint64(s.ID), s.Address, stateOf(&s), lastHeartbeat, labels, s.Space.Capacity, s.Space.Used, s.Space.Available,
 		})
 	}
 	return printJSON(t.out, struct {

@@ -9,18 +9,18 @@ import (
 	"golang.org/x/term"
 )
 
-// streams are what a command reads from and writes to: input, results and messages.
+// streams has a command's standard input, standard output and standard error.
 type streams struct {
-	in            io.Reader
-	out, problems io.Writer
+	in          io.Reader
+	out, stderr io.Writer
 }
 
-// note writes a message of one line, which can do nothing to a terminal.
+// note prints a one-line message to standard error, with control characters escaped.
 func (s *streams) note(format string, args ...any) {
-	_, _ = io.WriteString(s.problems, "tikvx: "+oneLine(fmt.Sprintf(format, args...))+"\n")
+	_, _ = io.WriteString(s.stderr, "tikvx: "+oneLine(fmt.Sprintf(format, args...))+"\n")
 }
 
-// oneLine joins the lines of a message and escapes what is not printable in it.
+// oneLine joins the lines of a message and escapes its unprintable characters.
 func oneLine(text string) string {
 	var lines []string
 	for line := range strings.Lines(text) {

@@ -18,28 +18,28 @@ import (
 
 const (
 	defaultTimeout = 10 * time.Second
-	// forever is the timeout of a command without one.
-	forever = 10 * 365 * 24 * time.Hour
-	// endpointsVariable names the cluster where --pd is missing.
+	// noTimeout is the client's default timeout for --timeout 0.
+	noTimeout = 10 * 365 * 24 * time.Hour
+	// endpointsVariable is the environment variable that is used if --pd is not set.
 	endpointsVariable = "TIKVX_PD"
 )
 
-// target is the cluster that a command is for.
+// target has the global flags, which select the cluster, and the command's streams.
 type target struct {
 	streams
 
 	pd            []string
 	timeout       time.Duration
 	ca, cert, key string
-	// record is the file to which the client's record is appended, "" for none.
+	// record is the file to which the client's record is appended, or "".
 	record string
-	// keyspace is the one to which the command is confined; "" is none.
+	// keyspace is the name of the command's keyspace, or "".
 	keyspace string
-	// ownKeyspace: the command has set keyspace itself, so that the one in a URL is ignored.
-	ownKeyspace bool
-	// group is the resource group that the command belongs to; "" is PD's default.
+	// ignoreURLKeyspace is set if the command has chosen the keyspace itself, so that the keyspace in a URL is ignored.
+	ignoreURLKeyspace bool
+	// group is the command's resource group. "" means PD's default group.
 	group string
-	// simulated: the command has a cluster of its own.
+	// simulated is set if the command runs on its own simulated cluster.
 	simulated bool
 }
 
@@ -57,13 +57,13 @@ func (t *target) flags(root *cobra.Command) {
 	flags.StringVar(&t.keyspace, "keyspace", "", "`NAME` of the keyspace that has the keys (stores with API version 2)")
 	flags.StringVar(&t.group, "resource-group", "", "`NAME` of the resource group whose quota the command uses")
 	for _, name := range []string{"ca", "cert", "key", "record"} {
-		completesFiles(root, name)
+		completeFiles(root, name)
 	}
-	_ = root.RegisterFlagCompletionFunc("keyspace", t.completes(math.MaxInt, enabledKeyspaces)) // the flag exists
+	_ = root.RegisterFlagCompletionFunc("keyspace", t.completeNames(math.MaxInt, enabledKeyspaces)) // the flag exists
 }
 
-// ignores names the flags of the target that were given to a command that has no use for them.
-func (t *target) ignores(cmd *cobra.Command, why string, flags ...string) {
+// warnIgnored prints a warning if any of the given flags is set, because the command ignores them.
+func (t *target) warnIgnored(cmd *cobra.Command, why string, flags ...string) {
 	var given []string
 	for _, name := range flags {
 		if cmd.Flags().Changed(name) {
@@ -75,9 +75,9 @@ func (t *target) ignores(cmd *cobra.Command, why string, flags ...string) {
 	}
 }
 
-// refuseEmpty fails for a flag that is given without a value, as by an unset variable of a shell: without the flag the
-// command would do something else.
-func refuseEmpty(cmd *cobra.Command, flags ...string) error {
+// rejectEmpty fails if one of the flags is set to the empty string, for example by an unset shell variable. Treating
+// the flag as absent would silently change the command's meaning.
+func rejectEmpty(cmd *cobra.Command, flags ...string) error {
 	for _, name := range flags {
 		if flag := cmd.Flags().Lookup(name); flag.Changed && flag.Value.String() == "" {
 			return usageError("--" + name + " is empty")
@@ -86,7 +86,7 @@ func refuseEmpty(cmd *cobra.Command, flags ...string) error {
 	return nil
 }
 
-// resolve finds out which cluster is meant and checks the flags that say so.
+// resolve determines the cluster from --pd or the environment, and validates the related flags.
 func (t *target) resolve(cmd *cobra.Command) error {
 	if t.timeout < 0 {
 		return usageError("--timeout is negative; 0 is no limit")
@@ -100,7 +100,7 @@ func (t *target) resolve(cmd *cobra.Command) error {
 	}
 	t.simulated = source != "--pd" && len(t.pd) == 0
 	if t.simulated {
-		t.ignores(cmd, "the cluster is simulated", "ca", "cert", "key", "keyspace", "resource-group")
+		t.warnIgnored(cmd, "the cluster is simulated", "ca", "cert", "key", "keyspace", "resource-group")
 		return nil
 	}
 	if list := strings.TrimSpace(strings.Join(t.pd, ",")); pd.IsURL(list) {
@@ -117,14 +117,14 @@ func (t *target) resolve(cmd *cobra.Command) error {
 	return nil
 }
 
-// resolveURL takes the endpoints from a URL, and the flags that are not given. A flag overrides the URL in the
-// environment, but must agree with the one of --pd.
+// resolveURL takes the endpoints from a URL, and uses its parameters for the flags that are not set. A flag overrides a
+// URL from the environment, but must agree with a URL in --pd.
 func (t *target) resolveURL(cmd *cobra.Command, source, text string) error {
 	u, err := pd.ParseURL(text)
 	if err != nil {
 		return usageError(source + ": " + err.Error())
 	}
-	if t.ownKeyspace {
+	if t.ignoreURLKeyspace {
 		u.Keyspace = ""
 	}
 	t.pd = u.Endpoints
@@ -143,39 +143,39 @@ func (t *target) resolveURL(cmd *cobra.Command, source, text string) error {
 	return nil
 }
 
-// job is what a command does on its cluster.
+// job is the work that a command does with a client, and its requirements.
 type job struct {
 	raw bool
-	// real jobs make no sense on a simulated cluster of their own.
-	real bool
-	// write says that it changes keys.
+	// needsPD is set if the job needs --pd or TIKVX_PD, because it is pointless on an empty simulated cluster.
+	needsPD bool
+	// write is set if the job modifies keys.
 	write bool
-	// long jobs have the timeout for each answer, others for everything.
-	long bool
-	// lasting jobs have no timeout but one that the command line gives.
-	lasting bool
-	do      func(ctx context.Context, db *tikvx.Client) error
+	// timeoutPerCall is set if --timeout limits each client call instead of the whole job.
+	timeoutPerCall bool
+	// longRunning is set if the whole job is limited only by an explicit --timeout, not by the default.
+	longRunning bool
+	do          func(ctx context.Context, db *tikvx.Client) error
 }
 
-// run opens a client for a job and closes it in the end.
+// run opens a client, runs the job and closes the client.
 func (t *target) run(cmd *cobra.Command, j job) error {
-	if err := refuseEmpty(cmd, "keyspace", "resource-group", "record"); err != nil {
+	if err := rejectEmpty(cmd, "keyspace", "resource-group", "record"); err != nil {
 		return err
 	}
 	if err := t.resolve(cmd); err != nil {
 		return err
 	}
-	if j.real && t.simulated {
+	if j.needsPD && t.simulated {
 		return usageError("no cluster is named: --pd and " + endpointsVariable + " are missing")
 	}
 	ctx := cmd.Context()
-	if t.timeout > 0 && !j.long && (!j.lasting || cmd.Flags().Changed("timeout")) {
+	if t.timeout > 0 && !j.timeoutPerCall && (!j.longRunning || cmd.Flags().Changed("timeout")) {
 		var cancel context.CancelFunc
 		ctx, cancel = context.WithTimeout(ctx, t.timeout)
 		defer cancel()
 	}
-	var mixed mixing
-	opts := []tikvx.ClientOption{tikvx.WithObserver(&mixed)}
+	var detector txnKeyDetector
+	opts := []tikvx.ClientOption{tikvx.WithObserver(&detector)}
 	if t.record != "" {
 		to, err := openRecord(t.record)
 		if err != nil {
@@ -188,13 +188,13 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 	if err != nil {
 		return err
 	}
-	if j.raw && j.write && mixed.found(ctx, db) {
+	if j.raw && j.write && detector.hasTxnKeys(ctx, db) {
 		t.note("warning: this cluster has transactional keys; raw and transactional keys destroy each other")
 	}
 	err = j.do(ctx, db)
 	closing, cancel := context.WithTimeout(ctx, defaultTimeout)
 	defer cancel()
-	// What has been answered holds, however closing ends.
+	// An error of Close does not change the job's result.
 	_ = db.Close(closing)
 	if err == nil && t.simulated {
 		t.note("neither --pd nor %s is set: this was a simulated cluster, which began empty and is gone now",
@@ -204,7 +204,7 @@ func (t *target) run(cmd *cobra.Command, j job) error {
 }
 
 func (t *target) open(ctx context.Context, raw bool, opts []tikvx.ClientOption) (*tikvx.Client, error) {
-	opts = append(opts, tikvx.WithDefaultTimeout(cmp.Or(t.timeout, forever)))
+	opts = append(opts, tikvx.WithDefaultTimeout(cmp.Or(t.timeout, noTimeout)))
 	if t.simulated {
 		db, _, err := embed.Open(sim.Config{RawKeys: raw}, opts...)
 		return db, err

@@ -23,7 +23,7 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// install makes the test binary available as tikvx in a folder.
+// install links the test binary as "tikvx" in a new directory, and returns the directory.
 func install(t *testing.T) (folder string) {
 	t.Helper()
 	self, err := os.Executable()
@@ -33,7 +33,7 @@ func install(t *testing.T) (folder string) {
 	return folder
 }
 
-// process is a command that runs on a terminal, or in pipes, as a program of its own.
+// process returns a command that runs tikvx as a child process.
 func process(t *testing.T, args ...string) *exec.Cmd {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), filepath.Join(install(t), program), args...)
@@ -41,7 +41,7 @@ func process(t *testing.T, args ...string) *exec.Cmd {
 	return cmd
 }
 
-// TestProgressOfJobs: a job over many regions shows how many of them it has done, on terminals only.
+// A range command shows a progress bar of regions, but only on a terminal.
 func TestProgressOfJobs(t *testing.T) {
 	var splits [][]byte
 	for i := range 99 {
@@ -51,15 +51,15 @@ func TestProgressOfJobs(t *testing.T) {
 	status, text := onTerminal(t, "locks", "--resolve", "--pd", pd).end()
 	require.Zero(t, status, text)
 	require.Regexp(t, `^\rremoving locks +0% \| +\| \(0/100\) .*\r.* 64% .*\(64/100\).*\r +\r0 locks removed\n$`, text)
-	status, out, problems := call(t, "locks", "--resolve", "--pd", pd)
-	require.Zero(t, status, problems)
+	status, out, stderr := call(t, "locks", "--resolve", "--pd", pd)
+	require.Zero(t, status, stderr)
 	require.Equal(t, "0 locks removed\n", out)
-	require.Empty(t, problems)
+	require.Empty(t, stderr)
 }
 
-// TestProgressOfGC: a collection shows what it waits for.
+// On a terminal, a GC round shows its current phase and how long it waits.
 func TestProgressOfGC(t *testing.T) {
-	s := onTerminal(t, "gc", "--keep", "10m", "--once", "--pd", collected(t, false))
+	s := onTerminal(t, "gc", "--keep", "10m", "--once", "--pd", clusterAfterGC(t, false))
 	s.await("waiting for all clients: this takes 1m40s")
 	s.press("\x03")
 	status, shown := s.end()
@@ -73,7 +73,7 @@ type terminal struct {
 	keys *os.File
 
 	mu     sync.Mutex
-	shown  bytes.Buffer
+	output bytes.Buffer
 	change chan struct{}
 	done   chan struct{}
 }
@@ -86,16 +86,16 @@ func onTerminal(t *testing.T, args ...string) *terminal {
 	s.keys = keys
 	go func() {
 		defer close(s.done)
-		_, _ = io.Copy(s, keys) // it ends with an error when the command does
+		_, _ = io.Copy(s, keys) // fails when the command exits
 	}()
 	return s
 }
 
-// Write takes what the terminal shows.
+// Write records the terminal's output.
 func (s *terminal) Write(b []byte) (int, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.shown.Write(b)
+	s.output.Write(b)
 	select {
 	case s.change <- struct{}{}:
 	default:
@@ -106,10 +106,10 @@ func (s *terminal) Write(b []byte) (int, error) {
 func (s *terminal) text() string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return strings.ReplaceAll(s.shown.String(), "\r\n", "\n")
+	return strings.ReplaceAll(s.output.String(), "\r\n", "\n")
 }
 
-// await returns when the terminal shows a text.
+// await blocks until the terminal's output contains text.
 func (s *terminal) await(text string) {
 	s.t.Helper()
 	for !strings.Contains(s.text(), text) {
@@ -121,28 +121,28 @@ func (s *terminal) await(text string) {
 	}
 }
 
-// press types keys.
+// press sends keystrokes to the terminal.
 func (s *terminal) press(keys string) {
 	s.t.Helper()
 	_, err := s.keys.WriteString(keys)
 	require.NoError(s.t, err)
 }
 
-// end waits for the command and returns its status and what was shown.
+// end waits for the command to exit, and returns its exit status and the terminal's output.
 func (s *terminal) end() (status int, shown string) {
 	s.t.Helper()
 	<-s.done
-	_ = s.cmd.Wait() // the status says it
+	_ = s.cmd.Wait() // the exit status is returned below
 	require.NoError(s.t, s.keys.Close())
 	return s.cmd.ProcessState.ExitCode(), s.text()
 }
 
-// On a terminal, keys and values with control characters are shown escaped, and can be typed so.
+// On a terminal, control characters in keys and values are escaped. The escaped form is accepted as input.
 func TestTerminalShowsEscapes(t *testing.T) {
 	const evil = "\x1b]0;title\a\x1b[31mred\u009b2J\xff\\"
 	const shown = `\x1b]0;title\a\x1b[31mred\u009b2J\xff\\`
-	u := user{t: t, pd: cluster(t, sim.Config{})}
-	u.sees("", "put", evil, evil+"\n\tnext")
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
+	u.expect("", "put", evil, evil+"\n\tnext")
 	for _, c := range []struct {
 		status int
 		want   string
@@ -162,15 +162,15 @@ func TestTerminalShowsEscapes(t *testing.T) {
 	}
 }
 
-// A value can be typed; Ctrl-D ends it, and Ctrl-C ends the command.
+// A value can be typed on a terminal. Ctrl-D ends the value, and Ctrl-C interrupts the command.
 func TestTypedValue(t *testing.T) {
-	u := user{t: t, pd: cluster(t, sim.Config{})}
+	u := cli{t: t, pd: cluster(t, sim.Config{})}
 	s := onTerminal(t, "put", "k", "-", "--pd", u.pd)
 	s.await("type the value")
 	s.press("hello\n\x04")
 	status, shown := s.end()
 	require.Zero(t, status, shown)
-	u.sees("hello\n", "get", "k", "-o", "-")
+	u.expect("hello\n", "get", "k", "-o", "-")
 
 	s = onTerminal(t, "put", "k", "-", "--pd", u.pd)
 	s.await("type the value")
@@ -180,7 +180,7 @@ func TestTypedValue(t *testing.T) {
 	require.Contains(t, shown, "(interrupted)")
 }
 
-// The demonstration draws a bar on a terminal, and wipes it before the result.
+// The demo draws a progress bar on a terminal, and clears it before it prints the result.
 func TestTerminalShowsProgress(t *testing.T) {
 	s := onTerminal(t, "demo", "--for", "300ms", "--pd", porttest.Refusing(t))
 	s.await("transfers, ")
@@ -190,8 +190,8 @@ func TestTerminalShowsProgress(t *testing.T) {
 	require.Contains(t, shown, "\ndemo: ok ")
 }
 
-// requirePresent checks that PD's clock shows the present.
-func requirePresent(t *testing.T, pd string) {
+// requireCurrentTime checks that PD's timestamps match real time.
+func requireCurrentTime(t *testing.T, pd string) {
 	db, err := tikvx.Open(t.Context(), []string{pd})
 	require.NoError(t, err)
 	now, err := db.Timestamp(t.Context())
@@ -200,9 +200,9 @@ func requirePresent(t *testing.T, pd string) {
 	require.NoError(t, db.Close(t.Context()))
 }
 
-// A served cluster prints its endpoint, serves until a signal comes, and ends well.
+// "serve" prints its endpoint, serves until it gets a signal, and exits with status 0.
 func TestServe(t *testing.T) {
-	serving, _, err := command(&target{}).Find([]string{"serve"})
+	serving, _, err := rootCommand(&target{}).Find([]string{"serve"})
 	require.NoError(t, err)
 	require.Equal(t, "127.0.0.1:2379", serving.Flag("listen").DefValue, "only this machine can connect")
 	status, _, wrong := call(t, "serve", "--api", "v3")
@@ -210,8 +210,8 @@ func TestServe(t *testing.T) {
 	require.Contains(t, wrong, `--api "v3" is none of v1, v1ttl and v2`)
 	for _, flags := range [][]string{nil, {"--raw", "--api", "v1", "--stores", "1"}, {"--faults", "--seed", "3"}} {
 		cmd := process(t, append([]string{"serve", "--listen", "127.0.0.1:0"}, flags...)...)
-		var problems bytes.Buffer
-		cmd.Stderr = &problems
+		var stderr bytes.Buffer
+		cmd.Stderr = &stderr
 		out, err := cmd.StdoutPipe()
 		require.NoError(t, err)
 		require.NoError(t, cmd.Start())
@@ -221,16 +221,16 @@ func TestServe(t *testing.T) {
 		pd := strings.TrimSuffix(string(endpoint[:n]), "\n")
 		require.Regexp(t, `^127\.0\.0\.1:\d+$`, pd)
 
-		u := user{t: t, pd: pd}
+		u := cli{t: t, pd: pd}
 		if len(flags) > 0 && flags[0] == "--raw" {
-			u.more = []string{"--raw"}
+			u.extraArgs = []string{"--raw"}
 			status, _, refused := call(t, "put", "k", "v", "--raw", "--ttl", "1h", "--pd", pd)
 			require.Equal(t, 5, status)
 			require.Contains(t, refused, "ttl is not enabled")
 		}
-		u.sees("", "put", "k", "v")
-		u.sees("v", "get", "k")
-		requirePresent(t, pd)
+		u.expect("", "put", "k", "v")
+		u.expect("v", "get", "k")
+		requireCurrentTime(t, pd)
 		status, _, taken := call(t, "serve", "--listen", pd)
 		require.Equal(t, 5, status)
 		require.Equal(t, "tikvx: "+pd+" is in use by another program; --listen 127.0.0.1:0 takes a free port\n", taken)
@@ -240,23 +240,23 @@ func TestServe(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, rest)
 		require.NoError(t, cmd.Wait())
-		said := "tikvx: simulated cluster with PD at " + pd + "; it keeps nothing when it ends (Ctrl-C)\n"
-		require.Equal(t, said, problems.String())
+		want := "tikvx: simulated cluster with PD at " + pd + "; it keeps nothing when it ends (Ctrl-C)\n"
+		require.Equal(t, want, stderr.String())
 	}
 }
 
-// A service that collects garbage ends well when it is interrupted, and so does its client.
+// The GC service and its client shut down cleanly on SIGINT.
 func TestGCIsInterrupted(t *testing.T) {
-	cmd := process(t, "gc", "--keep", "2h", "--pd", collected(t, false))
-	problems, err := cmd.StderrPipe()
+	cmd := process(t, "gc", "--keep", "2h", "--pd", clusterAfterGC(t, false))
+	stderr, err := cmd.StderrPipe()
 	require.NoError(t, err)
 	require.NoError(t, cmd.Start())
-	said := make([]byte, 256)
-	n, err := problems.Read(said)
+	message := make([]byte, 256)
+	n, err := stderr.Read(message)
 	require.NoError(t, err)
-	require.Contains(t, string(said[:n]), "until this process is interrupted (Ctrl-C)\n")
+	require.Contains(t, string(message[:n]), "until this process is interrupted (Ctrl-C)\n")
 	require.NoError(t, cmd.Process.Signal(os.Interrupt))
-	rest, err := io.ReadAll(problems)
+	rest, err := io.ReadAll(stderr)
 	require.NoError(t, err)
 	require.Empty(t, string(rest))
 	require.NoError(t, cmd.Wait())

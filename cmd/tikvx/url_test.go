@@ -12,24 +12,24 @@ import (
 func TestURLNamesTheCluster(t *testing.T) {
 	pd := cluster(t, sim.Config{Keyspaces: []ports.Keyspace{{ID: 1, Name: "app"}, {ID: 2, Name: "other"}}})
 	url := "tikv://" + pd + "," + pd + "?keyspace=app"
-	status, _, problems := call(t, "put", "k", "v", "--pd", url)
-	require.Zero(t, status, problems)
+	status, _, stderr := call(t, "put", "k", "v", "--pd", url)
+	require.Zero(t, status, stderr)
 	for _, flags := range [][]string{{"--pd", pd, "--keyspace", "app"}, {"--pd", url, "--keyspace", "app"}} {
-		_, out, problems := call(t, append([]string{"get", "k"}, flags...)...)
-		require.Equal(t, "v", out, problems)
+		_, out, stderr := call(t, append([]string{"get", "k"}, flags...)...)
+		require.Equal(t, "v", out, stderr)
 	}
-	status, _, problems = call(t, "get", "k", "--pd", url, "--keyspace", "other")
+	status, _, stderr = call(t, "get", "k", "--pd", url, "--keyspace", "other")
 	require.NotZero(t, status)
-	require.Contains(t, problems, "--keyspace contradicts the URL of --pd")
-	status, _, problems = call(t, "get", "k", "--pd", url+"&tls=on")
+	require.Contains(t, stderr, "--keyspace contradicts the URL of --pd")
+	status, _, stderr = call(t, "get", "k", "--pd", url+"&tls=on")
 	require.NotZero(t, status)
-	require.Contains(t, problems, `--pd: parameter "tls" is none of`)
-	_, _, problems = call(t, "get", "k", "--pd", url+"&ca=missing.pem")
-	require.Contains(t, problems, "missing.pem")
+	require.Contains(t, stderr, `--pd: parameter "tls" is none of`)
+	_, _, stderr = call(t, "get", "k", "--pd", url+"&ca=missing.pem")
+	require.Contains(t, stderr, "missing.pem")
 
 	t.Setenv(endpointsVariable, url)
-	_, out, problems := call(t, "get", "k")
-	require.Equal(t, "v", out, problems)
-	_, _, problems = call(t, "get", "k", "--keyspace", "other")
-	require.Contains(t, problems, "not found", "a flag overrides the environment")
+	_, out, stderr := call(t, "get", "k")
+	require.Equal(t, "v", out, stderr)
+	_, _, stderr = call(t, "get", "k", "--keyspace", "other")
+	require.Contains(t, stderr, "not found", "a flag overrides the environment")
 }

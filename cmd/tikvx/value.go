@@ -13,10 +13,10 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// maxValue is what a client takes at most, as [tikvx.Limits] says.
+// maxValue is the largest value size that a client can accept: see [tikvx.Limits].
 const maxValue = 64 << 20
 
-// valueFlags say what the VALUE of a command line is.
+// valueFlags has the flags that define how the argument VALUE is interpreted.
 type valueFlags struct {
 	format  string
 	literal bool
@@ -27,16 +27,16 @@ func (v *valueFlags) add(cmd *cobra.Command) {
 		"`FORMAT` of VALUE, or of what the file contains: hex, escaped, text\n"+
 			"(without byte-order mark, carriage returns and last newline), or\nbytes (as they are)")
 	cmd.Flags().BoolVar(&v.literal, "literal", false, "VALUE is the value, also when it is - or begins with @")
-	completes(cmd, "value-format", asBytes, asText, asHex, asEscaped)
+	completeValues(cmd, "value-format", asBytes, asText, asHex, asEscaped)
 }
 
-// parse returns the value that an argument gives: itself, or what standard input or a file contains.
-func (v *valueFlags) parse(ctx context.Context, s *streams, written string) ([]byte, error) {
-	input, path := []byte(written), ""
+// parse decodes a value from the argument itself, from standard input for "-", or from a file for "@FILE".
+func (v *valueFlags) parse(ctx context.Context, s *streams, arg string) ([]byte, error) {
+	input, path := []byte(arg), ""
 	if !v.literal {
 		var err error
-		switch name, isFile := strings.CutPrefix(written, "@"); {
-		case written == "-":
+		switch name, isFile := strings.CutPrefix(arg, "@"); {
+		case arg == "-":
 			path = "standard input"
 			if isTerminal(s.in) {
 				s.note("type the value, and end it with a line of only Ctrl-D (on Windows Ctrl-Z)")
@@ -76,9 +76,9 @@ func readFile(ctx context.Context, path string) ([]byte, error) {
 	return readAll(ctx, "VALUE", file)
 }
 
-// readAll reads what a word of the command line stands for, up to the limit of a value. Since a terminal or pipe may
-// never end, ctx ends it, too.
-func readAll(ctx context.Context, word string, from io.Reader) ([]byte, error) {
+// readAll reads the input for the argument argName, and fails if it exceeds maxValue. It returns early if ctx is done,
+// because a terminal or pipe may never be closed.
+func readAll(ctx context.Context, argName string, from io.Reader) ([]byte, error) {
 	type result struct {
 		data []byte
 		err  error
@@ -94,9 +94,9 @@ func readAll(ctx context.Context, word string, from io.Reader) ([]byte, error) {
 	case r := <-done:
 		switch {
 		case r.err != nil:
-			return nil, usageError(word + ": " + r.err.Error())
+			return nil, usageError(argName + ": " + r.err.Error())
 		case len(r.data) > maxValue:
-			return nil, usageError(fmt.Sprintf("%s: more than %d bytes, the most that a value can have", word, maxValue))
+			return nil, usageError(fmt.Sprintf("%s: more than %d bytes, the most that a value can have", argName, maxValue))
 		}
 		return r.data, nil
 	}

@@ -14,7 +14,7 @@ func versionsCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "versions KEY", Short: "Print all versions of a key", Args: words(1),
+		Use: "versions KEY", Short: "Print all versions of a key", Args: exactArgs(1),
 		Long: "Print the versions of a key that the stores still have, the newest first: when each was committed, by\n" +
 			"which transaction, and its value. A lock on the key is shown before them.",
 		Example: "  tikvx versions greeting",
@@ -23,7 +23,7 @@ func versionsCommand(t *target) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return t.run(cmd, job{real: true, do: func(ctx context.Context, db *tikvx.Client) error {
+			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				return printVersions(ctx, db, t, key, asJSON)
 			}})
 		},
@@ -38,12 +38,12 @@ func printVersions(ctx context.Context, db *tikvx.Client, t *target, key []byte,
 	if err != nil {
 		return err
 	}
-	for l, err := range db.Admin().Locks(ctx, only(key), tikvx.MaxTimestamp) {
+	for l, err := range db.Admin().Locks(ctx, singleKeyRange(key), tikvx.MaxTimestamp) {
 		if err != nil {
 			return err
 		}
-		for _, k := range holders(&l) {
-			t.note("the transaction %d has locked the key since %s", k.StartTS, moment(k.StartTS))
+		for _, k := range expandSharedLock(&l) {
+			t.note("the transaction %d has locked the key since %s", k.StartTS, formatTime(k.StartTS))
 		}
 	}
 	if len(versions) == 0 {
@@ -55,7 +55,7 @@ func printVersions(ctx context.Context, db *tikvx.Client, t *target, key []byte,
 	}
 	for _, v := range versions {
 		if asJSON {
-			line := fmt.Appendf([]byte("{"), `"ts":"%d","time":"%s","txn":"%d",`, v.TS, moment(v.TS), v.StartTS)
+			line := fmt.Appendf([]byte("{"), `"ts":"%d","time":"%s","txn":"%d",`, v.TS, formatTime(v.TS), v.StartTS)
 			if v.Deleted {
 				line = append(line, `"deleted":true}`...)
 			} else {
@@ -70,7 +70,7 @@ func printVersions(ctx context.Context, db *tikvx.Client, t *target, key []byte,
 		if v.Deleted {
 			change = "delete"
 		}
-		fmt.Fprintf(out, "%s\t%d\t%d\t%s\t%s\n", moment(v.TS), v.TS, v.StartTS, change, escaped(string(v.Value)))
+		fmt.Fprintf(out, "%s\t%d\t%d\t%s\t%s\n", formatTime(v.TS), v.TS, v.StartTS, change, escaped(string(v.Value)))
 	}
 	return out.Flush()
 }
