@@ -16,14 +16,15 @@ func abortCommand(t *target) *cobra.Command {
 	var yes, asJSON bool
 	cmd := &cobra.Command{
 		Use: "abort TRANSACTION KEY", Short: "Roll back a transaction whose client hangs", Args: exactArgs(2),
-		Long: "Roll back the transaction that has locked a key, also if its client is alive. \"tikvx locks\" shows both.\n" +
-			"The command asks first, and prints the outcome: a transaction that is committed already stays so. It removes\n" +
-			"the lock on KEY; the transaction's other locks go when they are met, or with \"tikvx locks --resolve\".",
+		Long: "Roll back the transaction that has locked a key, even if its client is alive. \"tikvx locks\" shows\n" +
+			"the transaction and the key. The command asks for confirmation, and prints the outcome: a\n" +
+			"transaction that is already committed stays committed. It removes the lock on KEY. The transaction's\n" +
+			"other locks are resolved when a read or write meets them, or by \"tikvx locks --resolve\".",
 		Example: "  tikvx locks abort 456789012345678901 user/7",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			start, err := strconv.ParseUint(args[0], 10, 64)
 			if err != nil {
-				return usageError("TRANSACTION is no number")
+				return usageError("TRANSACTION is not a number")
 			}
 			key, err := keys.parse("KEY", args[1])
 			if err != nil {
@@ -57,7 +58,7 @@ func abortCommand(t *target) *cobra.Command {
 		},
 	}
 	keys.addFormat(cmd)
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object")
 	return cmd
 }

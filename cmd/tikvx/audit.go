@@ -19,19 +19,19 @@ func auditCommand(t *target) *cobra.Command {
 	var part float64
 	var asJSON, inLog bool
 	cmd := &cobra.Command{
-		Use: "audit FILE...", Short: "Check from the records of clients whether isolation held", Args: cobra.ArbitraryArgs,
-		Long: "Read the records of all clients of a cluster (the option WithRecord, or --record of this program), and\n" +
-			"report reads and commits that snapshot isolation does not allow: lost commits and updates, old versions, data\n" +
-			"of aborted transactions. No cluster is asked. Keys that a client without a record has written are left out. A\n" +
-			"key is shown as the first 16 digits of its SHA-256, one in a keyspace with the prefix that it has in the\n" +
-			"stores.\n\n" +
-			"FILE may be a pipe. Standard input is read for -, and if there is no FILE.\n\n" +
-			"The last line has the result. The exit status is 1 if there are anomalies. Lines that cannot be read are\n" +
-			"named; without anomalies the result is then \"inconclusive\", and the exit status 2.",
+		Use: "audit FILE...", Short: "Check client records for isolation violations", Args: cobra.ArbitraryArgs,
+		Long: "Read the records of all clients of a cluster (from the option WithRecord, or --record of this\n" +
+			"program), and report violations of snapshot isolation: lost commits, lost updates, reads of old\n" +
+			"versions, and reads of aborted data. The command does not connect to a cluster. It skips keys that a\n" +
+			"client without a record has written. A key is shown as the first 16 digits of its SHA-256 hash; the\n" +
+			"hash includes the keyspace prefix, if there is one.\n\n" +
+			"FILE may be a pipe. If FILE is - or missing, standard input is read.\n\n" +
+			"The last line has the result. The exit status is 1 if there are anomalies. Unreadable lines are\n" +
+			"listed; without anomalies the result is then \"inconclusive\", and the exit status is 2.",
 		Example: "  tikvx --record calls.txt put greeting hello\n" +
 			"  tikvx audit calls.txt",
 		RunE: func(cmd *cobra.Command, files []string) error {
-			t.warnIgnored(cmd, "an audit asks no cluster", "pd", "timeout", "ca", "cert", "key", "record")
+			t.warnIgnored(cmd, "an audit does not connect to a cluster", "pd", "timeout", "ca", "cert", "key", "record")
 			share, ok := record.ShareOf(part)
 			if !ok || share == 0 {
 				return usageError("--share must be above 0, and 1 at most")
@@ -55,7 +55,7 @@ func auditCommand(t *target) *cobra.Command {
 			return nil, cobra.ShellCompDirectiveDefault
 		},
 	}
-	cmd.Flags().Float64Var(&part, "share", 1, "look at this `SHARE` of all keys, to need less memory")
+	cmd.Flags().Float64Var(&part, "share", 1, "check only this `SHARE` of all keys, to use less memory")
 	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object for each anomaly, and one with the result")
 	cmd.Flags().BoolVar(&inLog, "log", false,
 		"the records are part of a log: skip prefixes, and the lines of\nother programs")
@@ -91,8 +91,8 @@ func printAudit(t *target, r *audit.Report, asJSON bool) error {
 		return usageError("the records have no calls to check")
 	}
 	if r.Keys == 0 && r.OK() {
-		return usageError("no key of the records is in the share that is checked, the least of --share and those of " +
-			"the records")
+		return usageError("no key of the records is in the share that is checked, which is the minimum of --share " +
+			"and the records' shares")
 	}
 	for _, l := range r.FirstUnreadable {
 		t.note("%v cannot be read: %s", l.Place, l.Reason)

@@ -88,7 +88,7 @@ func TestAuditRejectsInvalidInput(t *testing.T) {
 		{"are the same file", []string{"-", "-"}},
 		{"no such file", []string{"missing"}},
 		{"are the same file", []string{file, file}},
-		{"is no file or pipe", []string{t.TempDir()}},
+		{"is not a file or pipe", []string{t.TempDir()}},
 		{"no record of a client", []string{other}},
 		{"the records have no calls to check", []string{empty}},
 		{"no key of the records is in the share", []string{file, "--share", "0.001"}},

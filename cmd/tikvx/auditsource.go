@@ -62,7 +62,7 @@ func statInput(s *streams, name string) (info os.FileInfo, err error) {
 		return nil, usageError(err.Error())
 	}
 	if !info.Mode().IsRegular() && info.Mode()&os.ModeNamedPipe == 0 {
-		return nil, usageError(name + " is no file or pipe")
+		return nil, usageError(name + " is not a file or pipe")
 	}
 	return info, nil
 }

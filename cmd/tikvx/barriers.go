@@ -15,10 +15,10 @@ import (
 func barriersCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "barriers", Short: "Print what protects old versions from garbage collection", Args: exactArgs(0),
-		Long: "Print the barriers of the cluster: nothing that was current at the time of a barrier, or later, is\n" +
-			"collected until it expires or is deleted. Those that begin with tikvx- belong to programs that hold\n" +
-			"snapshots, and expire within five minutes when the program dies.",
+		Use: "barriers", Short: "Print the GC barriers, which protect old versions", Args: exactArgs(0),
+		Long: "Print the GC barriers of the cluster. Until a barrier expires or is deleted, GC keeps all versions\n" +
+			"that are visible at its timestamp or later. Barriers whose names begin with tikvx- belong to\n" +
+			"programs that hold snapshots, and expire within five minutes if the program dies.",
 		Example: "  tikvx barriers\n" +
 			"  tikvx barriers set backup --ttl 24h\n" +
 			"  tikvx barriers delete backup",
@@ -46,10 +46,10 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 	var at string
 	var ttl time.Duration
 	cmd := &cobra.Command{
-		Use: "set NAME --ttl TIME", Short: "Set a barrier, and print its timestamp", Args: exactArgs(1),
-		Long: "Set a barrier, and print its timestamp: snapshots at it can be read until the barrier expires or is\n" +
-			"deleted, as for a backup. A barrier that has the name is replaced. While there is one, disks fill up:\n" +
-			"--ttl says for how long at most.",
+		Use: "set NAME --ttl TIME", Short: "Set a GC barrier, and print its timestamp", Args: exactArgs(1),
+		Long: "Set a GC barrier, and print its timestamp. Snapshots at that timestamp stay readable, for example\n" +
+			"for a backup, until the barrier expires or is deleted. An existing barrier with the same name is\n" +
+			"replaced. Old versions accumulate on disk while the barrier exists; --ttl limits that time.",
 		Example: "  tikvx barriers set backup --ttl 24h\n" +
 			"  tikvx barriers set backup --ttl 24h --at 2026-05-04T12:00:00Z",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -99,9 +99,9 @@ func setBarrierCommand(t *target, asJSON *bool) *cobra.Command {
 func deleteBarrierCommand(t *target) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
-		Use: "delete NAME", Short: "Delete a barrier, so that garbage collection goes on", Args: exactArgs(1),
-		Long: "Delete a barrier. What only this barrier has protected is collected in the next round, and snapshots\n" +
-			"of that time cannot be read any more. The command asks before it does so.",
+		Use: "delete NAME", Short: "Delete a GC barrier, so that GC can advance", Args: exactArgs(1),
+		Long: "Delete a GC barrier. The next GC round collects the versions that only this barrier protected, and\n" +
+			"snapshots that need them become unreadable. The command asks for confirmation.",
 		Example: "  tikvx barriers delete backup",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.run(cmd, job{needsPD: true, timeoutPerCall: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
@@ -118,7 +118,7 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 							"range may stay closed; flashback --job or --cancel ends it and deletes the barrier")
 					}
 					if !yes {
-						what := "let the versions be collected that " + b.Name + " protects since " + formatTime(b.TS)
+						what := "let GC collect the versions that " + b.Name + " protects since " + formatTime(b.TS)
 						if err := t.confirm(ctx, what); err != nil {
 							return err
 						}
@@ -130,7 +130,7 @@ func deleteBarrierCommand(t *target) *cobra.Command {
 		},
 		ValidArgsFunction: t.completeNames(1, barrierNames),
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
 

@@ -25,7 +25,7 @@ func TestBarrierIsListedAndDeleted(t *testing.T) {
 	require.Contains(t, stderr, `there is no barrier "nightly"; "tikvx barriers" lists them`)
 	status, _, stderr = callWith(t, "no\n", "barriers", "delete", "nightly\n", "--pd", pd)
 	require.Equal(t, 2, status)
-	require.Regexp(t, `this will let the versions be collected that nightly.* protects since \S+Z; type yes`, stderr)
+	require.Regexp(t, `this will let GC collect the versions that nightly.* protects since \S+Z; type yes`, stderr)
 	u.expect("", "barriers", "delete", "nightly\n", "--yes")
 	u.expect("", "barriers")
 	u.expect("", "barriers", "--json")

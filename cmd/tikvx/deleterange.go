@@ -21,11 +21,11 @@ func deleteRangeCommand(t *target) *cobra.Command {
 	d := deleteRangeFlags{bounds: rangeFlags{requireExplicit: true}}
 	cmd := &cobra.Command{
 		Use: "delete-range", Short: "Delete the keys of a range", Args: exactArgs(0),
-		Long: "Delete the keys of a range, in batches that are transactions: snapshots from before still have them,\n" +
-			"and the space is free after a garbage collection. With --all-versions everything goes at once, also\n" +
-			"what snapshots could see, region by region; that is faster, and only for ranges that nothing uses. The\n" +
-			"command asks before it begins. If it ends early, the same command goes on. --timeout limits the whole\n" +
-			"only if it is given.",
+		Long: "Delete the keys of a range in batches, with one transaction per batch. Older snapshots still see the\n" +
+			"keys, and GC frees the space later. With --all-versions all versions are deleted at once, region by\n" +
+			"region, even those that snapshots can see. That is faster, but only safe for a range that is not in\n" +
+			"use. The command asks for confirmation. If it stops early, run it again to delete the rest. There is\n" +
+			"no overall time limit unless --timeout is given.",
 		Example: "  tikvx delete-range --prefix log/2024/\n" +
 			"  tikvx delete-range --prefix tmp/ --all-versions",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -52,9 +52,9 @@ func deleteRangeCommand(t *target) *cobra.Command {
 	d.parallel.add(cmd, "with --all-versions, ")
 	flags := cmd.Flags()
 	flags.BoolVar(&d.raw, "raw", false, "the keys are raw keys")
-	flags.BoolVar(&d.versions, "all-versions", false, "delete what snapshots can see, too")
+	flags.BoolVar(&d.versions, "all-versions", false, "also delete the versions that snapshots can see")
 	flags.BoolVar(&d.fullDisk, "allow-disk-full", false, "also write to stores whose disks are almost full")
-	flags.BoolVar(&d.yes, "yes", false, "do not ask")
+	flags.BoolVar(&d.yes, "yes", false, "do not ask for confirmation")
 	flags.BoolVar(&d.asJSON, "json", false, "print a JSON object")
 	return cmd
 }
@@ -93,7 +93,7 @@ func (d *deleteRangeFlags) run(ctx context.Context, db *tikvx.Client, t *target,
 	end()
 	if err != nil {
 		if report.Items > 0 {
-			t.note("%d keys were deleted until then", report.Items)
+			t.note("%d keys were deleted before the error", report.Items)
 		}
 		return err
 	}

@@ -23,7 +23,7 @@ func TestDeleteRangeNeedsConfirmation(t *testing.T) {
 	status, _, stderr := callWith(t, "\n", "delete-range", "--prefix", "a", "--pd", u.pd)
 	require.Equal(t, 2, status)
 	require.Contains(t, stderr,
-		"this will delete all keys from a to before b in the cluster at "+u.pd+"; type yes to go on")
+		"this will delete all keys from a to before b in the cluster at "+u.pd+"; type yes to continue")
 	u.expect("2 keys deleted\n", "delete-range", "--prefix", "a", "--yes")
 	status, out, _ := call(t, "versions", "a1", "--pd", u.pd)
 	require.Zero(t, status)
@@ -84,6 +84,6 @@ func TestInterruptedPromptChangesNothing(t *testing.T) {
 func TestUnfinishedJobCanBeRepeated(t *testing.T) {
 	err := &tikvx.Error{Op: "job", Code: tikvx.ErrUnavailable, Outcome: tikvx.Unknown}
 	for _, command := range []string{"delete-range", "destroy-range", "locks", "split"} {
-		require.Contains(t, explain(err, "tikvx "+command, false), "(a part may be done: the same command does the rest)")
+		require.Contains(t, explain(err, "tikvx "+command, false), "(it may be partly done: run the command again to finish)")
 	}
 }

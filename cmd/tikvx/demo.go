@@ -43,12 +43,12 @@ func demoCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "demo",
 		Short: "Transfer money on a simulated cluster under faults, and check the result",
-		Long: "Sixteen workers transfer money between a thousand accounts while messages are lost and doubled, regions\n" +
-			"are split and change their leaders, stores crash and hang, and PD is outdated or silent. Then the faults\n" +
-			"end, and every answer that a worker was given is compared with what the stores have.\n\n" +
-			"The last line counts transfers that were committed, conflicts after which one was run again, transfers\n" +
-			"whose outcome is unknown, requests and answers that the network lost (the client repeats these), and\n" +
-			"wrong answers. The total is the money in all accounts, which no transfer changes.",
+		Long: "Sixteen workers transfer money between a thousand accounts while messages are lost and duplicated,\n" +
+			"regions split and change leaders, stores crash and hang, and PD is stale or unresponsive. Then fault\n" +
+			"injection stops, and every result that a worker got is checked against the data in the stores.\n\n" +
+			"The last line counts committed transfers, retries after conflicts, transfers with an unknown\n" +
+			"outcome, lost requests and responses (which the client retries), and wrong results. The total is the\n" +
+			"money in all accounts, which no transfer changes.",
 		Args: exactArgs(0),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if length <= 0 {
@@ -207,7 +207,7 @@ func (d *demoRun) audit(ctx context.Context, out io.Writer) error {
 	printed := text.Flush()
 	switch {
 	case len(wrong) > 0:
-		return fmt.Errorf("%d answers do not agree with what the stores kept", len(wrong))
+		return fmt.Errorf("%d results do not match the data in the stores", len(wrong))
 	case status != "ok":
 		return errors.New("nothing was transferred")
 	}

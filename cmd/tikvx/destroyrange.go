@@ -17,11 +17,11 @@ func destroyRangeCommand(t *target) *cobra.Command {
 	var since string
 	var yes, asJSON bool
 	cmd := &cobra.Command{
-		Use: "destroy-range", Short: "Remove a range of keys from all disks, for ever", Args: exactArgs(0),
-		Long: "Remove a range from the disks of all stores at once. It is only for keys that are never used again:\n" +
-			"whatever is there goes, also what was written a moment ago, and nothing brings it back. Order it twice: the\n" +
-			"first time it is refused and prints a timestamp; the second time, when garbage is collected until then, it\n" +
-			"needs that timestamp. The command asks for the range before it begins.",
+		Use: "destroy-range", Short: "Remove a range of keys from all disks, irreversibly", Args: exactArgs(0),
+		Long: "Remove a range from the disks of all stores at once. Use it only for keys that are never used again:\n" +
+			"all data in the range is lost irreversibly, including recent writes. It takes two calls. The first\n" +
+			"call fails and prints a timestamp. When GC has passed that timestamp, call the command again with\n" +
+			"the timestamp in --unused-since. The second call asks for confirmation.",
 		Example: "  tikvx destroy-range --prefix log/2024/\n" +
 			"  tikvx destroy-range --prefix log/2024/ --unused-since 456789012345678901",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -66,26 +66,26 @@ func destroyRangeCommand(t *target) *cobra.Command {
 	}
 	bounds.add(cmd)
 	cmd.Flags().StringVar(&since, "unused-since", "", "`TIMESTAMP` since which nothing has used the range")
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
-	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, also for the timestamp that the second order needs")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	cmd.Flags().BoolVar(&asJSON, "json", false, "print a JSON object, also for the timestamp that the second call needs")
 	return cmd
 }
 
 // describeRange formats a key range for a confirmation prompt.
 func describeRange(r tikvx.KeyRange) string {
-	text := "from the first one"
+	text := "from the first key"
 	if len(r.Start) > 0 {
 		text = "from " + escaped(string(r.Start))
 	}
 	if len(r.End) == 0 {
-		return text + " to the last one"
+		return text + " to the last key"
 	}
 	return text + " to before " + escaped(string(r.End))
 }
 
 // confirm prompts the user to confirm an action, and returns an error unless the answer is "yes".
 func (t *target) confirm(ctx context.Context, action string) error {
-	t.note("this will %s; type yes to go on", action)
+	t.note("this will %s; type yes to continue", action)
 	answer := make(chan string, 1)
 	go func() {
 		line, _ := bufio.NewReader(t.in).ReadString('\n')

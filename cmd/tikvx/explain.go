@@ -33,7 +33,7 @@ func unknownCommand(root *cobra.Command, name string) error {
 func flagError(cmd *cobra.Command, err error) error {
 	text := err.Error()
 	if strings.HasPrefix(text, "unknown shorthand flag") && cmd.HasParent() {
-		text += "; words that begin with - follow --, as in " + cmd.CommandPath() + " -- -1"
+		text += "; arguments that begin with - go after --, as in " + cmd.CommandPath() + " -- -1"
 	}
 	return usageError(text)
 }
@@ -73,13 +73,13 @@ func hintFor(err error, command string, simulated bool) string {
 			return "without --pd and " + endpointsVariable + " the cluster is simulated and empty"
 		}
 	case isUnknown(err) && errors.As(err, &clientErr) && clientErr.Op == "GC":
-		return "a collection can be repeated at any time"
+		return "a GC round can be repeated at any time"
 	case isUnknown(err) && strings.HasSuffix(command, " flashback"):
-		return "the range may be closed: go on with --job alone, or repeat --cancel or --end"
+		return "the range may be closed: resume with --job alone, or repeat --cancel or --end"
 	case isUnknown(err) && errors.Is(err, tikvx.ErrRejected) && strings.Contains(err.Error(), "does not scatter"):
 		return "PD's log has the reason; repeat the command when the traffic has ceased, or the replicas are complete"
 	case isUnknown(err) && slices.Contains(repeatableCommands, command):
-		return "a part may be done: the same command does the rest"
+		return "it may be partly done: run the command again to finish"
 	case isUnknown(err):
 		return unknownOutcomeHint(err, command)
 	case errors.Is(err, context.Canceled):

@@ -12,10 +12,10 @@ import (
 func externalTimestampCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "external-timestamp", Short: "Print the timestamp that programs agree on through PD", Args: exactArgs(0),
-		Long: "Print the external timestamp of the cluster and its time; 0 says that it was never set. A program that\n" +
-			"copies data into the cluster sets it to the last moment whose data is complete, and readers read at\n" +
-			"it.",
+		Use: "external-timestamp", Short: "Print the external timestamp that PD stores", Args: exactArgs(0),
+		Long: "Print the cluster's external timestamp and its time; 0 means that it was never set. A program that\n" +
+			"replicates data into the cluster sets it to the latest timestamp at which the data is complete, and\n" +
+			"readers use it as their read timestamp.",
 		Example: "  tikvx external-timestamp\n" +
 			"  tikvx external-timestamp set 2026-05-04T12:00:00Z",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -30,8 +30,8 @@ func externalTimestampCommand(t *target) *cobra.Command {
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "set TIME", Short: "Raise the external timestamp", Args: exactArgs(1),
-		Long: "Raise the external timestamp to a time as 2026-05-04T12:00:00Z, or to a timestamp. It cannot be\n" +
-			"lowered, and does not keep garbage from being collected; a barrier does (see tikvx barriers --help).",
+		Long: "Raise the external timestamp to a time such as 2026-05-04T12:00:00Z, or to a timestamp. It cannot be\n" +
+			"lowered. It does not block GC; use a GC barrier for that (see tikvx barriers --help).",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			ts, err := parseTimestamp("TIME", args[0])
 			if err != nil {

@@ -34,17 +34,18 @@ type storedFlashback struct {
 func flashbackCommand(t *target) *cobra.Command {
 	f := flashbackFlags{bounds: rangeFlags{requireExplicit: true, crossesKeyspaces: true}}
 	cmd := &cobra.Command{
-		Use: "flashback --at TIME --job FILE", Short: "Give a range of keys back its old values", Args: exactArgs(0),
-		Long: "Give the keys of a range back the values that they had at a time, as after a mistake. Until the end\n" +
-			"nothing can be read or written in the range. The job is stored in a file before anything happens: if the\n" +
-			"command ends early, the same command with only --job goes on. No garbage is collected in the cluster until\n" +
-			"the flashback has ended. Stop the writers of the range first: a transaction that commits while the\n" +
-			"flashback begins can lose writes, also outside the range.\n\n" +
-			"Keep the file for an hour after the end. Should regions still refuse requests because of a flashback then,\n" +
-			"--end opens them. If the file is lost before the end, --cancel opens the range with its present data; the\n" +
-			"number is the first one in the name of the barrier that 'tikvx barriers' shows as flashback-NUMBER-...",
+		Use: "flashback --at TIME --job FILE", Short: "Restore a key range to an earlier time", Args: exactArgs(0),
+		Long: "Restore the keys of a range to the values that they had at an earlier time, for example after a\n" +
+			"mistake. The range rejects reads and writes until the flashback has ended. The job is saved to a\n" +
+			"file first: if the command stops early, run it with only --job to resume. GC is blocked in the whole\n" +
+			"cluster until the flashback has ended. Stop all writers of the range first: a transaction that\n" +
+			"commits while the flashback starts can lose writes, even outside the range.\n\n" +
+			"Keep the file for an hour after the end. If regions still reject requests because of the flashback,\n" +
+			"--end reopens them. If the file is lost before the end, --cancel reopens the range with its current\n" +
+			"data. NUMBER is the first number in the name of the GC barrier, which 'tikvx barriers' shows as\n" +
+			"flashback-NUMBER-...",
 		Example: "  tikvx flashback --prefix user/ --at 2026-05-04T12:00:00Z --job flashback.json\n" +
-			"  tikvx flashback --job flashback.json   # go on\n" +
+			"  tikvx flashback --job flashback.json   # resume\n" +
 			"  tikvx flashback --job flashback.json --end   # open regions that are still closed after the end\n" +
 			"  tikvx flashback --cancel 456789012345678901 --all",
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -68,10 +69,10 @@ func flashbackCommand(t *target) *cobra.Command {
 	f.parallel.add(cmd, "")
 	flags := cmd.Flags()
 	flags.StringVar(&f.at, "at", "", "`TIME` as 2026-05-04T12:00:00Z, or a timestamp")
-	flags.StringVar(&f.path, "job", "", "`FILE` that stores how far the flashback has come")
+	flags.StringVar(&f.path, "job", "", "`FILE` that stores the flashback's progress")
 	flags.BoolVar(&f.end, "end", false, "open regions that are still closed after the end")
-	flags.Uint64Var(&f.cancel, "cancel", 0, "give up the flashback with this `NUMBER`, whose file is lost")
-	flags.BoolVar(&f.yes, "yes", false, "do not ask")
+	flags.Uint64Var(&f.cancel, "cancel", 0, "cancel the flashback with this `NUMBER`, whose file is lost")
+	flags.BoolVar(&f.yes, "yes", false, "do not ask for confirmation")
 	flags.BoolVar(&f.asJSON, "json", false, "print a JSON object")
 	completeFiles(cmd, "job")
 	return cmd
@@ -86,22 +87,22 @@ func (f *flashbackFlags) plan(t *target) (flashbackRun, error) {
 		return f.cancelJob(t)
 	}
 	if f.path == "" {
-		return nil, usageError("--job is missing: the file that stores how far the flashback has come")
+		return nil, usageError("--job is missing: the file that stores the flashback's progress")
 	}
 	stored, err := os.ReadFile(f.path)
 	switch {
 	case err != nil && !errors.Is(err, fs.ErrNotExist):
 		return nil, err
 	case err == nil && f.at != "":
-		return nil, usageError("--job: the file exists; without --at the command goes on with its flashback")
+		return nil, usageError("--job: the file exists; without --at the command resumes its flashback")
 	case err != nil && f.end:
 		return nil, usageError(fmt.Sprintf("--job: %q does not exist", f.path))
 	case err == nil:
 		return f.resume(t, stored)
 	case f.at == "" && !f.bounds.all && !f.bounds.hasBounds():
-		return nil, usageError(fmt.Sprintf("--job: %q does not exist: there is no flashback to go on with", f.path))
+		return nil, usageError(fmt.Sprintf("--job: %q does not exist: there is no flashback to resume", f.path))
 	case f.at == "":
-		return nil, usageError("--at is missing: the time whose values come back")
+		return nil, usageError("--at is missing: the time to restore")
 	}
 	return f.begin(t)
 }
@@ -141,14 +142,14 @@ func (f *flashbackFlags) begin(t *target) (flashbackRun, error) {
 func (f *flashbackFlags) resume(t *target, stored []byte) (flashbackRun, error) {
 	var j storedFlashback
 	if err := json.Unmarshal(stored, &j); err != nil {
-		return nil, usageError(fmt.Sprintf("--job: %q is no job: %v", f.path, err))
+		return nil, usageError(fmt.Sprintf("--job: %q is not a job file: %v", f.path, err))
 	}
 	if err := f.checkSameRange(j.Range); err != nil {
 		return nil, err
 	}
 	switch {
 	case f.end && !j.Ended:
-		return nil, usageError("--end: the flashback has not ended; without --end the command goes on with it")
+		return nil, usageError("--end: the flashback has not ended; without --end the command resumes it")
 	case f.end:
 		return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 			return tikvx.RangeReport{}, db.Admin().EndFlashback(ctx, j.FlashbackJob, f.parallel.option())
@@ -190,7 +191,7 @@ func (f *flashbackFlags) cancelJob(t *target) (flashbackRun, error) {
 	}
 	return func(ctx context.Context, db *tikvx.Client) (tikvx.RangeReport, error) {
 		if !f.yes {
-			if err := t.confirm(ctx, "give up the flashback of all keys "+describeRange(r)); err != nil {
+			if err := t.confirm(ctx, "cancel the flashback of all keys "+describeRange(r)); err != nil {
 				return tikvx.RangeReport{}, err
 			}
 		}

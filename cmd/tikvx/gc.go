@@ -22,14 +22,16 @@ func gcCommand(t *target) *cobra.Command {
 	var c gcFlags
 	cmd := &cobra.Command{
 		Use: "gc --keep TIME", Short: "Collect garbage in a cluster without TiDB", Args: exactArgs(0),
-		Long: "Collect garbage again and again until the process is interrupted: old versions of transactional keys, and\n" +
-			"the locks of clients that have died. TiDB does that for its own cluster; without TiDB nothing else does, and\n" +
-			"disks fill up. Any number of processes may run for one cluster: they take turns.\n\n" +
-			"Snapshots and transactions that are older than --keep fail. What a barrier protects is kept; \"tikvx gc\n" +
-			"status\" lists the barriers. A round takes 100 seconds or more, up to five minutes if --keep is below 200s, and\n" +
-			"prints a line when it is done. --timeout limits the whole only if it is given.",
+		Long: "Run garbage collection (GC) periodically until the process is interrupted. GC removes old versions\n" +
+			"of transactional keys, and resolves the locks of dead clients. TiDB runs GC for its own cluster;\n" +
+			"without TiDB nothing else does, and the disks fill up. Any number of processes may run this command\n" +
+			"for one cluster: only one collects at a time.\n\n" +
+			"Snapshots and transactions that are older than --keep fail. Versions that a GC barrier protects are\n" +
+			"kept; \"tikvx gc status\" lists the barriers. A round takes 100 seconds or more, up to five minutes if\n" +
+			"--keep is below 200s, and prints a line when it is done. There is no overall time limit unless\n" +
+			"--timeout is given.",
 		Example: "  tikvx gc --keep 10m\n" +
-			"  tikvx gc --keep 10m --dry-run   # what would happen, and what is in the way?",
+			"  tikvx gc --keep 10m --dry-run   # show what GC would do, and what blocks it",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := c.check(cmd); err != nil {
 				return err
@@ -44,9 +46,9 @@ func gcCommand(t *target) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.DurationVar(&c.keep, "keep", 0, "`TIME` for which old versions can be read, as 10m")
-	flags.DurationVar(&c.every, "every", 0, "`TIME` between two rounds (default: that of --keep, 10m at most)")
-	flags.BoolVar(&c.once, "once", false, "collect once, then end")
-	flags.BoolVar(&c.dryRun, "dry-run", false, "change nothing, and print what a collection would do")
+	flags.DurationVar(&c.every, "every", 0, "`TIME` between two rounds (default: --keep, but at most 10m)")
+	flags.BoolVar(&c.once, "once", false, "run one GC round, then exit")
+	flags.BoolVar(&c.dryRun, "dry-run", false, "change nothing, and print what a GC round would do")
 	flags.BoolVar(&c.besideTiDB, "beside-tidb", false, "collect although a TiDB uses the cluster, or although PD does\n"+
 		"not say whether one does")
 	flags.BoolVar(&c.json, "json", false, "print a JSON object for each round")

@@ -16,9 +16,9 @@ func gcEstimateCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "estimate", Short: "Estimate how much garbage the stores have", Args: exactArgs(0),
-		Long: "Estimate the old versions in a range that no snapshot of the last --keep needs. The command scans all keys\n" +
-			"of the range, and reads the versions of 1,000 of them. Keys that are deleted now are not counted. Bytes are\n" +
-			"those of one replica, without compression. --timeout limits the whole only if it is given.",
+		Long: "Estimate the old versions in a range that no snapshot within --keep needs. The command scans all\n" +
+			"keys of the range, and reads the versions of 1,000 of them. Deleted keys are not counted. Sizes are\n" +
+			"for one replica, without compression. There is no overall time limit unless --timeout is given.",
 		Example: "  tikvx gc estimate --keep 10m --prefix user/",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := bounds.parse()

@@ -15,9 +15,9 @@ import (
 func gcStatusCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "status", Short: "Print how far garbage is collected, and what holds that back", Args: exactArgs(0),
-		Long: "Print how far garbage is collected, and the barriers that protect old versions: the time from which each\n" +
-			"keeps everything, and when it expires. Nothing is collected beyond the oldest one.",
+		Use: "status", Short: "Print the safe points, and the barriers that block GC", Args: exactArgs(0),
+		Long: "Print the txn safe point, the GC safe point, and the GC barriers with their timestamps and remaining\n" +
+			"TTLs. GC does not advance beyond the oldest barrier.",
 		Example: "  tikvx gc status",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {

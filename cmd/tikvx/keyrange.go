@@ -32,7 +32,7 @@ func (r *rangeFlags) add(cmd *cobra.Command) {
 		flags.BoolVar(&r.all, "all", false, "all keys of the keyspace, or of a cluster without keyspaces")
 	}
 	if r.crossesKeyspaces {
-		flags.BoolVar(&r.allKeyspaces, "all-keyspaces", false, "the range lies in the stores' own keys, across all keyspaces")
+		flags.BoolVar(&r.allKeyspaces, "all-keyspaces", false, "the range is in physical keys, across all keyspaces")
 	}
 }
 

@@ -15,8 +15,8 @@ func keyspacesCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "keyspaces", Short: "Print the keyspaces of the cluster", Args: exactArgs(0),
-		Long: "Print the keyspaces of the cluster with their numbers and states. With --keyspace NAME all commands\n" +
-			"see the keys of one keyspace only, which must be enabled.",
+		Long: "Print the keyspaces of the cluster with their IDs and states. With --keyspace NAME, a command sees\n" +
+			"only the keys of that keyspace, which must be enabled.",
 		Example: "  tikvx keyspaces\n  tikvx keyspaces create app\n  tikvx put k v --keyspace app",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
@@ -30,7 +30,7 @@ func keyspacesCommand(t *target) *cobra.Command {
 	}
 	cmd.AddCommand(&cobra.Command{
 		Use: "create NAME", Short: "Create a keyspace", Args: exactArgs(1),
-		Long: "Create a keyspace. PD can take 30 seconds to cut its regions. A keyspace cannot be removed.",
+		Long: "Create a keyspace. PD can take 30 seconds to split its regions. A keyspace cannot be removed.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			return t.run(cmd, job{needsPD: true, longRunning: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if !cmd.Flags().Changed("timeout") {

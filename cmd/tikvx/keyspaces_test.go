@@ -56,7 +56,7 @@ func TestKeyspaceStateTransitions(t *testing.T) {
 	u.expect("", "keyspaces", "state", "app", "disabled")
 	status, _, stderr := callWith(t, "no\n", "keyspaces", "state", "app", "archived", "--pd", u.pd)
 	require.Equal(t, 2, status)
-	require.Contains(t, stderr, "this will take the keyspace app out of service for ever; type yes to go on")
+	require.Contains(t, stderr, "this will take the keyspace app out of service permanently; type yes to continue")
 	u.expect("", "keyspaces", "state", "app", "archived", "--yes")
 	status, _, stderr = call(t, "keyspaces", "state", "app", "enabled", "--pd", u.pd)
 	require.Equal(t, 5, status)

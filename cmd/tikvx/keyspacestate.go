@@ -20,10 +20,10 @@ func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 	var yes bool
 	cmd := &cobra.Command{
 		Use: "state NAME STATE", Short: "Take a keyspace out of service, or into it again", Args: exactArgs(2),
-		Long: "Change the state of a keyspace. Clients can be opened with an enabled one only; those that are open go\n" +
-			"on. An enabled keyspace can become disabled, and a disabled one enabled or archived. An archived one\n" +
-			"can only become a tombstone, which is the end; the command asks before it does either. No state\n" +
-			"removes data.",
+		Long: "Change the state of a keyspace. New clients can only open an enabled keyspace; clients that are\n" +
+			"already open keep working. An enabled keyspace can become disabled, and a disabled one enabled or\n" +
+			"archived. An archived keyspace can only become a tombstone, which is final. The command asks for\n" +
+			"confirmation before it sets archived or tombstone. No state removes data.",
 		Example: "  tikvx keyspaces state app disabled\n" +
 			"  tikvx keyspaces state app enabled",
 		RunE: func(cmd *cobra.Command, args []string) error {
@@ -33,7 +33,7 @@ func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 			}
 			return t.run(cmd, job{needsPD: true, timeoutPerCall: !yes, do: func(ctx context.Context, db *tikvx.Client) error {
 				if !yes && (state == ports.KeyspaceArchived || state == ports.KeyspaceTombstone) {
-					if err := t.confirm(ctx, "take the keyspace "+args[0]+" out of service for ever"); err != nil {
+					if err := t.confirm(ctx, "take the keyspace "+args[0]+" out of service permanently"); err != nil {
 						return err
 					}
 				}
@@ -53,7 +53,7 @@ func keyspaceStateCommand(t *target, asJSON *bool) *cobra.Command {
 			return keyspaceNames(ctx, db, func(tikvx.Keyspace) bool { return true })
 		}),
 	}
-	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask")
+	cmd.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
 	return cmd
 }
 

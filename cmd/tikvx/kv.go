@@ -16,8 +16,8 @@ func getCommand(t *target) *cobra.Command {
 	var at readAtFlag
 	cmd := &cobra.Command{
 		Use: "get KEY", Short: "Print the value of a key", Args: exactArgs(1),
-		Long: "Print the value of a key. A terminal shows it with escapes and a newline at the end; a pipe or a file gets\n" +
-			"exactly the bytes of the value. Exit status 1 says that there is no such key.",
+		Long: "Print the value of a key. On a terminal the value is escaped and ends with a newline; a pipe or a\n" +
+			"file gets exactly the bytes of the value. Exit status 1 means that the key does not exist.",
 		Example: "  tikvx get greeting\n" +
 			"  tikvx get photo | cmp - photo.jpg\n" +
 			"  tikvx get photo -o copy.jpg\n" +
@@ -65,12 +65,12 @@ func putCommand(t *target) *cobra.Command {
 	var ttl time.Duration
 	cmd := &cobra.Command{
 		Use: "put KEY VALUE", Short: "Set a key", Args: exactArgs(2),
-		Long: "Set a key. If VALUE is -, the value is read from standard input; if it is @FILE, from that file. Every\n" +
-			"byte counts, also a newline at the end, unless --value-format says otherwise.",
+		Long: "Set a key. If VALUE is -, the value is read from standard input; if it is @FILE, from that file. All\n" +
+			"bytes are stored, including a final newline, unless --value-format says otherwise.",
 		Example: "  tikvx put greeting hello\n" +
 			"  tikvx put photo @photo.jpg\n" +
 			"  date | tikvx put now - --value-format text   # without the newline at the end\n" +
-			"  tikvx put -- temperature -5   # words that begin with - follow --",
+			"  tikvx put -- temperature -5   # arguments that begin with - go after --",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if ttl != 0 && !keys.raw {
 				return usageError("--ttl needs --raw: transactional keys do not expire")
@@ -93,7 +93,7 @@ func putCommand(t *target) *cobra.Command {
 	}
 	keys.add(cmd)
 	values.add(cmd)
-	cmd.Flags().DurationVar(&ttl, "ttl", 0, "time after which a raw key is removed, 0 for never")
+	cmd.Flags().DurationVar(&ttl, "ttl", 0, "TTL of a raw key, 0 for none")
 	return cmd
 }
 
@@ -101,7 +101,7 @@ func delCommand(t *target) *cobra.Command {
 	var keys keyFlags
 	cmd := &cobra.Command{
 		Use: "del KEY", Short: "Delete a key", Args: exactArgs(1),
-		Long: "Delete a key. It is no error when there is no such key.",
+		Long: "Delete a key. It is not an error if the key does not exist.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			key, err := keys.parse("KEY", args[0])
 			if err != nil {

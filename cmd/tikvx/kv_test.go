@@ -182,7 +182,7 @@ func TestEditorEncodingsAreAccepted(t *testing.T) {
 	}
 	for _, c := range []struct{ format, input, want string }{
 		{"text", "\xe9t\xe9", "not text in UTF-8"}, {"text", "\xff\xfea", "not text in UTF-8"},
-		{"hex", "6g", `'g' is no hexadecimal digit`}, {"hex", "666", "an odd number"},
+		{"hex", "6g", `'g' is not a hexadecimal digit`}, {"hex", "666", "an odd number"},
 		{"escaped", `a\qb`, `invalid escape at "\\qb"; a backslash is written \\`}, {"base64", "a", `no notation "base64"`},
 	} {
 		status, _, stderr := callWith(t, c.input, "put", "k", "-", "--value-format", c.format, "--pd", u.pd)

@@ -25,13 +25,14 @@ func locksCommand(t *target) *cobra.Command {
 	var l locksFlags
 	cmd := &cobra.Command{
 		Use: "locks", Short: "Print the locks of transactions, or remove those of dead clients", Args: exactArgs(0),
-		Long: "Print the locks that transactions have in a range of keys: since when, and the primary key, which decides\n" +
-			"about the transaction. A commit has locks for a moment, so that --older 1m shows those that stay. Reads and\n" +
-			"writes remove the locks of dead clients that they meet; --resolve does so for all of the range, and leaves\n" +
-			"those of live clients. --timeout limits the whole only if it is given.",
+		Long: "Print the locks in a key range, with each transaction's age and its primary key, which determines\n" +
+			"the transaction's outcome. Every commit holds locks briefly, so use --older 1m to see only\n" +
+			"long-lived locks. Reads and writes resolve the locks of dead clients that they meet. --resolve does\n" +
+			"that for the whole range, and leaves the locks of live clients. There is no overall time limit\n" +
+			"unless --timeout is given.",
 		Example: "  tikvx locks --older 1m\n" +
 			"  tikvx locks --prefix user/ --resolve\n" +
-			"  tikvx locks --waits   # who waits for whom?",
+			"  tikvx locks --waits   # show the lock waits",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case l.older < 0:
@@ -39,7 +40,7 @@ func locksCommand(t *target) *cobra.Command {
 			case l.parallel != 0 && !l.resolve:
 				return usageError("--parallel needs --resolve")
 			case l.waits && (l.resolve || l.older > 0 || l.bounds.hasBounds()):
-				return usageError("--waits is about the whole cluster, and has no other flags than --json")
+				return usageError("--waits covers the whole cluster, and accepts no other flag than --json")
 			}
 			r, err := l.bounds.parse()
 			if err != nil {
@@ -137,7 +138,7 @@ func (l *locksFlags) resolveLocks(
 	end()
 	if err != nil {
 		if report.Items > 0 {
-			t.note("%d locks were removed until then", report.Items)
+			t.note("%d locks were removed before the error", report.Items)
 		}
 		return err
 	}

@@ -85,10 +85,10 @@ Exit status:
   1    the key was not found; the audit has found anomalies;
        the transaction that "outcome" asks about is aborted
   2    wrong command line or input
-  3    the cluster was not reached, or did not answer in time
+  3    the cluster was not reached, or did not respond in time
   4    outcome unknown: the write may have happened
   5    any other failure
-  130  interrupted (143 by SIGTERM): a write under way may have happened`
+  130  interrupted (143 by SIGTERM): a write in flight may have happened`
 
 // rootCommand returns the root command with all its subcommands.
 func rootCommand(t *target) *cobra.Command {

@@ -101,7 +101,7 @@ func TestErrorsAreOneLineWithHint(t *testing.T) {
 		"fetch k":                            `2 ^unknown command "fetch" \(see tikvx --help\)$`,
 		"gett k":                             `2 ^unknown command "gett"; did you mean get\?`,
 		"get k --limit 1":                    `2 ^unknown flag: --limit \(see`,
-		"put k -5":                           `2 ^unknown shorthand flag.*words that begin with - follow --, as in `,
+		"put k -5":                           `2 ^unknown shorthand flag.*arguments that begin with - go after --, as in `,
 		"scan --limit many":                  `2 ^invalid argument "many".*\(see`,
 		"scan --sample 0":                    `2 ^--sample must be positive`,
 		"scan --sample 2 --raw":              `2 ^--sample and --raw exclude each other`,
@@ -154,7 +154,7 @@ func TestAdminCommandsRejectInvalidFlags(t *testing.T) {
 		"raw sums":                                `2 ^unknown command "sums"`,
 		"raw scan-ranges a b c":                   `2 ^usage: tikvx raw scan-ranges START END`,
 		"raw scan-ranges a b --limit -1":          `2 ^--limit is negative`,
-		"raw scan-ranges 61 b --key-format hex":   `2 ^word 2: `,
+		"raw scan-ranges 61 b --key-format hex":   `2 ^argument 2: `,
 		"raw coprocessor sum":                     `2 ^usage: tikvx raw coprocessor PLUGIN DATA`,
 	})
 }

@@ -91,7 +91,7 @@ func parseHex(text []byte) ([]byte, error) {
 	var invalid hex.InvalidByteError
 	switch {
 	case errors.As(err, &invalid):
-		return nil, fmt.Errorf("%q is no hexadecimal digit", rune(invalid))
+		return nil, fmt.Errorf("%q is not a hexadecimal digit", rune(invalid))
 	case err != nil:
 		return nil, errors.New("an odd number of hexadecimal digits")
 	}

@@ -23,14 +23,14 @@ type outcomeReport struct {
 func outcomeCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
-		Use: "outcome ID", Short: "Ask what became of a transaction whose outcome was unknown", Args: exactArgs(1),
-		Long: "Print what became of a transaction: committed (exit status 0), aborted (1) or unknown (4). The ID is\n" +
-			"in the message of the write that ended with an unknown outcome; programs get it from TxnIDOf or\n" +
-			"Txn.ID. It includes the keyspace. Ask the cluster that was written to: in any other one the\n" +
-			"transaction is aborted.\n\n" +
-			"The command waits while the transaction may still be committed, mostly for less than three seconds,\n" +
-			"and up to twenty if it had held locks for long. The outcome stays unknown if --timeout ends before,\n" +
-			"or if garbage was collected beyond the start of the transaction.",
+		Use: "outcome ID", Short: "Resolve the unknown outcome of a transaction", Args: exactArgs(1),
+		Long: "Print the outcome of a transaction: committed (exit status 0), aborted (1) or unknown (4). The ID is\n" +
+			"in the error message of the write whose outcome was unknown; programs get it from TxnIDOf or Txn.ID.\n" +
+			"It includes the keyspace. Use the cluster that was written to: any other cluster reports the\n" +
+			"transaction as aborted.\n\n" +
+			"The command waits while the transaction may still be committed: usually less than three seconds, and\n" +
+			"up to twenty if it held locks for a long time. The outcome stays unknown if --timeout expires first,\n" +
+			"or if GC has passed the transaction's start_ts.",
 		Example: "  tikvx outcome 456789012345678901-757365722f37",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			id, err := tikvx.ParseTxnID(args[0])
@@ -79,7 +79,7 @@ func unknownOutcomeHint(err error, command string) string {
 	case command != "tikvx outcome":
 		return fmt.Sprintf(`the write may have happened: ask with "tikvx outcome %s" before you try again`, id)
 	case errors.Is(err, tikvx.ErrTooOld):
-		return "the trace of a commit may be collected as garbage: only the data can tell"
+		return "GC may have removed the commit record: check the data itself"
 	}
 	return "ask again, with a longer --timeout"
 }

@@ -113,5 +113,5 @@ func TestOutcomeBelowSafePointIsUnknown(t *testing.T) {
 	status, out, stderr := call(t, "outcome", "7-6b", "--pd", c.PD())
 	require.Equal(t, statusUnknown, status, stderr)
 	require.Equal(t, "unknown\n", out)
-	require.Contains(t, stderr, "only the data can tell")
+	require.Contains(t, stderr, "check the data itself")
 }

@@ -18,7 +18,7 @@ type parallelFlag int
 
 // add declares the flag. condition says when the flag applies, and is the start of its help text.
 func (p *parallelFlag) add(cmd *cobra.Command, condition string) {
-	help := fmt.Sprintf("%swork in `N` regions at a time, %d at most (default 8)", condition, maxParallel)
+	help := fmt.Sprintf("%sprocess `N` regions concurrently, %d at most (default 8)", condition, maxParallel)
 	cmd.Flags().Var(p, "parallel", help)
 }
 

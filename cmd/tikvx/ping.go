@@ -13,8 +13,8 @@ func pingCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "ping", Short: "Check whether the cluster can be reached", Args: exactArgs(0),
-		Long: "Ask PD for the time, and a store whether it is well. Exit status 3 says that one of them did not answer;\n" +
-			"the message says which, and why. No data is read or written.",
+		Long: "Fetch a timestamp from PD, and check that a store is healthy. Exit status 3 means that one of them\n" +
+			"did not respond; the message says which, and why. No data is read or written.",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			return t.run(cmd, job{needsPD: true, do: func(ctx context.Context, db *tikvx.Client) error {
 				if err := db.Ping(ctx); err != nil {

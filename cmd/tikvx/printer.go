@@ -21,8 +21,8 @@ type printer struct {
 }
 
 func (p *printer) add(cmd *cobra.Command) {
-	cmd.Flags().BoolVar(&p.json, "json", false, "print a JSON object a line; what is no text in UTF-8 has hexadecimal\n"+
-		"digits, under the names key_hex and value_hex")
+	cmd.Flags().BoolVar(&p.json, "json", false, "print one JSON object per line; data that is not UTF-8 is printed in\n"+
+		"hexadecimal, under the names key_hex and value_hex")
 	cmd.Flags().BoolVar(&p.hex, "hex", false, "print hexadecimal digits")
 	cmd.Flags().StringVarP(&p.path, "output", "o", "", "write the bytes as they are to `FILE`, - is standard output")
 	completeFiles(cmd, "output")

@@ -15,8 +15,8 @@ import (
 func rawCommand(t *target) *cobra.Command {
 	cmd := &cobra.Command{
 		Use: "raw", Short: "Checksums, scans of several ranges, and plug-ins for raw keys", Args: cobra.ArbitraryArgs,
-		Long: "Calls that only raw keys have. The commands get, put, del, scan, regions, split and delete-range take\n" +
-			"raw keys with the flag --raw.",
+		Long: "Operations that exist only for raw keys. The commands get, put, del, scan, regions, split and\n" +
+			"delete-range take raw keys with the flag --raw.",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 {
 				return cmd.Help()
@@ -33,10 +33,10 @@ func rawChecksumCommand(t *target) *cobra.Command {
 	var asJSON bool
 	cmd := &cobra.Command{
 		Use: "checksum", Short: "Print a checksum of the raw keys of a range", Args: exactArgs(0),
-		Long: "Print the checksum of the raw keys of a range and their values, how many pairs there are, and how many\n" +
-			"bytes they have. Ranges with the same pairs have the same sum, also in different clusters, as after a\n" +
-			"copy. Within a keyspace the sum can only be compared with others of that keyspace. --timeout limits\n" +
-			"the whole only if it is given.",
+		Long: "Print the checksum of the raw key-value pairs in a range, with their number and their size in bytes.\n" +
+			"Ranges with the same pairs have the same checksum, even in different clusters, so it can verify a\n" +
+			"copy. A checksum within a keyspace can only be compared with others of that keyspace. There is no\n" +
+			"overall time limit unless --timeout is given.",
 		Example: "  tikvx raw checksum --prefix session/",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			r, err := bounds.parse()
@@ -73,10 +73,10 @@ func rawScanRangesCommand(t *target) *cobra.Command {
 	s := scanFlags{keys: keyFlags{raw: true}}
 	cmd := &cobra.Command{
 		Use: "scan-ranges START END [START END]...", Short: "Print the raw keys of several ranges",
-		Long: "Print the raw keys of several ranges with their values, in the order of the ranges. Each range has two\n" +
-			"words: its first key, and the key before which it ends. An empty word ('') is the first or the last\n" +
-			"key of all. The ranges are read at the same time. --timeout limits each part of the answer, not the\n" +
-			"whole.",
+		Long: "Print the raw keys of several ranges with their values, in the order of the ranges. Each range is\n" +
+			"two arguments: its inclusive start key and its exclusive end key. An empty argument ('') means no\n" +
+			"bound. The ranges are read concurrently. --timeout applies to each page of results, not to the whole\n" +
+			"command.",
 		Example: "  tikvx raw scan-ranges session/1 session/2 session/7 session/8 --limit 10",
 		Args: func(cmd *cobra.Command, args []string) error {
 			if len(args) == 0 || len(args)%2 != 0 {
@@ -119,11 +119,11 @@ func rawScanRangesCommand(t *target) *cobra.Command {
 func (s *scanFlags) ranges(words []string) ([]tikvx.KeyRange, error) {
 	var list []tikvx.KeyRange
 	for i := 0; i < len(words); i += 2 {
-		start, err := s.keys.parse(fmt.Sprint("word ", i+1), words[i])
+		start, err := s.keys.parse(fmt.Sprint("argument ", i+1), words[i])
 		if err != nil {
 			return nil, err
 		}
-		end, err := s.keys.parse(fmt.Sprint("word ", i+2), words[i+1])
+		end, err := s.keys.parse(fmt.Sprint("argument ", i+2), words[i+1])
 		if err != nil {
 			return nil, err
 		}
@@ -139,10 +139,11 @@ func rawCoprocessorCommand(t *target) *cobra.Command {
 	var version string
 	cmd := &cobra.Command{
 		Use: "coprocessor PLUGIN DATA", Short: "Run a plug-in of the stores on the raw keys of a range", Args: exactArgs(2),
-		Long: "Run a coprocessor plug-in on the raw keys of a range, in one region after the other, and print what it\n" +
-			"returns in each. DATA is given to each run; it is written as the VALUE of tikvx put. Stores load\n" +
-			"plug-ins from the directory in their setting coprocessor-v2.coprocessor-plugin-directory. A plug-in\n" +
-			"may write: after exit status 4 it may have run. --timeout limits each region, not the whole.",
+		Long: "Run a coprocessor plug-in on the raw keys of a range, region by region, and print each response.\n" +
+			"DATA is passed to each run, and has the same syntax as the VALUE of tikvx put. Stores load plug-ins\n" +
+			"from the directory in their setting coprocessor-v2.coprocessor-plugin-directory. A plug-in may\n" +
+			"write: after exit status 4 it may have run. --timeout applies to each region, not to the whole\n" +
+			"command.",
 		Example: "  tikvx raw coprocessor sum '' --prefix session/",
 		RunE: func(cmd *cobra.Command, args []string) error {
 			r, err := bounds.parse()

@@ -17,10 +17,11 @@ func regionsCommand(t *target) *cobra.Command {
 	var raw, buckets, asJSON bool
 	cmd := &cobra.Command{
 		Use: "regions", Short: "Print the regions of a range of keys", Args: exactArgs(0),
-		Long: "Print the regions that have keys of a range, in the order of their keys: which store leads each, which\n" +
-			"stores have it, and where it begins and ends. Keys are shown with escapes (\\x00, \\n, \\\\). The first region\n" +
-			"begins, and the last one ends, without a key. With --buckets each bucket of a region has a line: a part of\n" +
-			"about the same size as others, where TiKV divides regions (coprocessor.enable-region-bucket).",
+		Long: "Print the regions that overlap a key range, in key order, with the leader's store, the stores of all\n" +
+			"peers, and the start and end keys. Keys are escaped (\\x00, \\n, \\\\). The first region has an\n" +
+			"empty start key, and the last an empty end key. With --buckets each bucket has its own line. Buckets\n" +
+			"are parts of a region of about equal size, if TiKV has them enabled\n" +
+			"(coprocessor.enable-region-bucket).",
 		Example: "  tikvx regions\n" +
 			"  tikvx regions --prefix user/ --buckets",
 		RunE: func(cmd *cobra.Command, _ []string) error {

@@ -104,7 +104,7 @@ func TestSplitCommand(t *testing.T) {
 	for line, want := range map[string]string{
 		"split":                    "usage: tikvx split KEY... ",
 		"split m --no-wait":        "--no-wait needs --scatter",
-		"split m --key-format hex": `KEY 1: 'm' is no hexadecimal digit`,
+		"split m --key-format hex": `KEY 1: 'm' is not a hexadecimal digit`,
 	} {
 		status, _, stderr = call(t, strings.Fields(line+" --pd "+pd)...)
 		require.Equal(t, 2, status)

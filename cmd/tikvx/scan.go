@@ -31,11 +31,11 @@ type scanFlags struct {
 func scanCommand(t *target) *cobra.Command {
 	var s scanFlags
 	cmd := &cobra.Command{
-		Use: "scan", Short: "Print the keys of a range with their values, a line each", Args: exactArgs(0),
-		Long: "Print the keys of a range with their values: a line each, with a tab between them. Use --json or --hex\n" +
-			"for data that may contain tabs and newlines.",
+		Use: "scan", Short: "Print the keys of a range with their values", Args: exactArgs(0),
+		Long: "Print the keys of a range with their values: one pair per line, separated by a tab. Use --json or\n" +
+			"--hex for data that may contain tabs and newlines.",
 		Example: "  tikvx scan --prefix user/\n" +
-			"  tikvx scan --prefix user/ --after user/100   # go on after a key\n" +
+			"  tikvx scan --prefix user/ --after user/100   # resume after a key\n" +
 			"  tikvx scan --all --json -o keys.json",
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flags().Changed("limit") && s.all {
@@ -51,9 +51,9 @@ func scanCommand(t *target) *cobra.Command {
 	flags.StringVar(&s.prefix, "prefix", "", "only keys that begin with `KEY`")
 	flags.StringVar(&s.from, "from", "", "first `KEY`")
 	flags.StringVar(&s.to, "to", "", "end before `KEY`")
-	flags.StringVar(&s.after, "after", "", "go on after `KEY`, with --reverse before it")
+	flags.StringVar(&s.after, "after", "", "resume after `KEY`, with --reverse before it")
 	flags.IntVar(&s.limit, "limit", 100, "print at most `N` keys")
-	flags.BoolVar(&s.all, "all", false, "print all keys; --timeout then limits each part of the answer, not the whole")
+	flags.BoolVar(&s.all, "all", false, "print all keys; --timeout then applies to each page, not to the whole scan")
 	flags.IntVar(&s.sample, "sample", 1, "print one of `N` keys, and the first one of each region; not for raw keys")
 	s.addOrder(cmd)
 	return cmd
@@ -173,9 +173,9 @@ func (s *scanFlags) print(t *target, pairs iter.Seq2[tikvx.KV, error]) error {
 	switch {
 	case p.writeErr != nil:
 	case p.scanErr != nil && p.last != nil:
-		t.note("the scan ended early; to go on after the last key, add %s", s.resumeFlags(p.last))
+		t.note("the scan ended early; to resume after the last key, add %s", s.resumeFlags(p.last))
 	case p.more:
-		t.note("there are more keys; to go on, add %s; to print all, --all", s.resumeFlags(p.last))
+		t.note("there are more keys; to resume, add %s; to print all, --all", s.resumeFlags(p.last))
 	}
 	return p.err()
 }

@@ -34,7 +34,7 @@ func TestScanResumesAfterLimit(t *testing.T) {
 	}
 }
 
-var resumeHint = regexp.MustCompile(`^tikvx: there are more keys; to go on, add (.*); to print all, --all\n$`)
+var resumeHint = regexp.MustCompile(`^tikvx: there are more keys; to resume, add (.*); to print all, --all\n$`)
 
 // scanAllPages repeats a scan with the resume flags that each run prints, and returns all keys.
 func scanAllPages(t *testing.T, pd, flags string, limit int) []string {
@@ -88,7 +88,7 @@ func TestScanEverything(t *testing.T) {
 	status, out, stderr := call(t, "scan", "--keys-only", "--pd", u.pd)
 	require.Zero(t, status)
 	require.Equal(t, strings.TrimSuffix(all.String(), "100\n"), out)
-	require.Contains(t, stderr, "to go on, add --after 099;")
+	require.Contains(t, stderr, "to resume, add --after 099;")
 	u.expect("100\n", "scan", "--keys-only", "--after", "099")
 	u.expect("", "scan", "--after", "100")
 	u.expect("", "scan", "--prefix", "0", "--after", "100")

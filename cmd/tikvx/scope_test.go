@@ -40,7 +40,7 @@ func TestRangeAcrossKeyspacesNeedsFlag(t *testing.T) {
 	}
 	status, _, stderr := callWith(t, "yes\n", "delete-range", "--all", "--all-versions", "--pd", u.pd)
 	require.NotZero(t, status)
-	require.Contains(t, stderr, "from the first one to the last one in all keyspaces of the cluster at "+u.pd)
+	require.Contains(t, stderr, "from the first key to the last key in all keyspaces of the cluster at "+u.pd)
 	u.expect("a\tkept\n", "scan", "--keyspace", "shop")
 }
 

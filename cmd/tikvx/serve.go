@@ -54,8 +54,8 @@ func serveCommand(t *target) *cobra.Command {
 	flags.StringVar(&f.listen, "listen", "127.0.0.1:2379", "`HOST:PORT` of PD; port 0 is a free one")
 	flags.IntVar(&f.config.Stores, "stores", 3, "number of stores")
 	flags.BoolVar(&f.config.RawKeys, "raw", false, "for clients that use raw keys")
-	flags.StringVar(&f.api, "api", "", "accept only what TiKV accepts with this `API`: v1, its default, has no time to\n"+
-		"live of raw keys; v1ttl, with enable-ttl, has no transactions; v2 has keyspaces (default: accept all)")
+	flags.StringVar(&f.api, "api", "", "accept only what TiKV accepts with this `API`: v1, its default, has no TTL\n"+
+		"for raw keys; v1ttl, with enable-ttl, has no transactions; v2 has keyspaces (default: accept all)")
 	flags.BoolVar(&f.faults, "faults", false, "inject faults: lost messages, crashes, splits, elections, …")
 	flags.Uint64Var(&f.config.Seed, "seed", 1, "`N` selects which faults are injected")
 	return cmd
@@ -67,7 +67,7 @@ func (f *serveFlags) serve(cmd *cobra.Command, t *target) error {
 		return usageError(fmt.Sprintf("--listen %q is not host:port", f.listen))
 	}
 	if ip := net.ParseIP(host); host == "" || ip != nil && ip.IsUnspecified() {
-		return usageError("--listen needs the host under which clients reach it, since PD's answers contain it")
+		return usageError("--listen needs the host under which clients reach it, since PD's responses contain it")
 	}
 	if f.config.Stores < 1 {
 		return usageError("--stores must be positive")

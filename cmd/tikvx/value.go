@@ -96,7 +96,7 @@ func readAll(ctx context.Context, argName string, from io.Reader) ([]byte, error
 		case r.err != nil:
 			return nil, usageError(argName + ": " + r.err.Error())
 		case len(r.data) > maxValue:
-			return nil, usageError(fmt.Sprintf("%s: more than %d bytes, the most that a value can have", argName, maxValue))
+			return nil, usageError(fmt.Sprintf("%s: more than %d bytes, the maximum size of a value", argName, maxValue))
 		}
 		return r.data, nil
 	}
