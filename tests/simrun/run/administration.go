@@ -15,57 +15,57 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The shape of a run beside that of a seed, in which ranges are split, deleted, destroyed and flashed back beside a
-// bank, and a client collects the garbage of both.
+// Parameters of the admin scenario. It splits, deletes, destroys and flashes back ranges concurrently with a bank
+// workload, while another client runs GC.
 const (
-	// adminSeeds is the distance of the seeds that have such a run beside their own.
+	// One seed in adminSeeds also runs this scenario.
 	adminSeeds = 8
 	adminTime  = 12 * time.Minute
 	adminTasks = 3
-	// adminPause is the longest time between two transactions of the bank.
-	adminPause = 4 * time.Second
-	// adminKeep is what the collector keeps, or longKeep in every other run. It moves the GC safe point when its stores
-	// execute no older commits any more, or no client relies on an older one.
-	adminKeep, longKeep = 30 * time.Second, 4 * time.Minute
-	// adminPace is the mean time between two disturbances.
-	adminPace = 2 * time.Second
-	// adminRest is how long steps may last that have begun when the time is over: some wait for the collector.
-	adminRest = 15 * time.Minute
+	// adminMaxDelay is the maximum delay between two transactions of a bank task.
+	adminMaxDelay = 4 * time.Second
+	// adminGCLifeTime is the GC life time, and longGCLifeTime replaces it in every other run. The collector advances the
+	// GC safe point once its stores execute no older commits, or no client relies on an older safe point.
+	adminGCLifeTime, longGCLifeTime = 30 * time.Second, 4 * time.Minute
+	// adminDisturbanceInterval is the mean time between two disturbances.
+	adminDisturbanceInterval = 2 * time.Second
+	// adminDrainTime is how long steps in flight may take after the workload ends. Some steps wait for GC.
+	adminDrainTime = 15 * time.Minute
 )
 
-// adminFaults leaves out requests that arrive twice: a preparation of a flashback that comes after its end locks a
-// region again, as in TiKV.
+// adminFaults excludes duplicated requests. As in TiKV, a duplicate PrepareFlashback that arrives after the flashback
+// has finished locks the region again.
 const adminFaults = sim.AllFaults &^ (1<<sim.FaultDuplicate | 1<<sim.FaultLateDuplicate)
 
-// administration is what such a run came to.
-type administration struct {
-	wrong []string
-	// done counts the jobs, and rounds the collections of garbage.
+// adminScenario holds the state and the results of the admin scenario. The keyspace scenario uses it, too.
+type adminScenario struct {
+	violations []string
+	// done counts the finished jobs of each kind, and rounds counts the successful GC rounds.
 	done   [load.NumAdminJobs]int
 	rounds int
-	// held counts snapshots that were held while garbage was collected, and quota the calls that had to wait for tokens.
+	// held counts the snapshots that a GC barrier protected during a GC round. quota counts the throttled calls.
 	held  int
 	quota quota
 
-	// name is that of the run in reports.
-	name  string
-	world *sim.World
-	end   bool
-	left  int
+	// name prefixes the scenario's violation messages.
+	name    string
+	world   *sim.World
+	stopped bool
+	running int
 }
 
-func (r *administration) report(format string, args ...any) {
-	r.wrong = append(r.wrong, r.name+": "+fmt.Sprintf(format, args...))
+func (r *adminScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, r.name+": "+fmt.Sprintf(format, args...))
 }
 
-// administer runs a world with two administrators, a bank with a quota, a collector and a snapshot that is held, then
-// heals it: no money may be lost.
-func administer(seed uint64, trace io.Writer, opts ...app.ClientOption) *administration {
-	r := &administration{name: "administration"}
+// runAdminScenario runs admin tasks, a bank workload in a throttled resource group, a GC worker, and a snapshot with a
+// GC barrier. It then heals the cluster and checks that the bank's total is unchanged.
+func runAdminScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *adminScenario {
+	r := &adminScenario{name: "administration"}
 	chooser := sim.NewSwarm(seed, adminFaults)
 	bank, ranges := load.NewBank(12), &load.AdminLoad{}
 	w, err := sim.New(sim.Config{
-		Chooser: chooser, Faults: chooser.Faults(), Disturbance: adminPace, Stores: 3 + int(seed/adminSeeds%3),
+		Chooser: chooser, Faults: chooser.Faults(), Disturbance: adminDisturbanceInterval, Stores: 3 + int(seed/adminSeeds%3),
 		Splits: slices.Concat(bank.Splits()[:1], ranges.Splits(), bank.Splits()[2:]), Trace: trace,
 		NoGCStates: seed/adminSeeds/2%2 == 1, StoreTimes: true,
 		Quotas: [...]sim.QuotaRule{sim.QuotaByDemand, sim.QuotaByRequests}[seed/adminSeeds/2%2],
@@ -89,33 +89,34 @@ func administer(seed uint64, trace io.Writer, opts ...app.ClientOption) *adminis
 	admin, holder := open("admin", append(slices.Clip(opts), app.FastCommits())...), open("holder", opts...)
 	r.setUp(bank, teller)
 	for i := range adminTasks {
-		r.work(fmt.Sprint("teller", i), bank, teller, adminPause)
-		r.work(fmt.Sprint("admin", i), ranges, admin, time.Second)
+		r.startWorker(fmt.Sprint("teller", i), bank, teller, adminMaxDelay)
+		r.startWorker(fmt.Sprint("admin", i), ranges, admin, time.Second)
 	}
-	keep := adminKeep
+	keep := adminGCLifeTime
 	if seed/adminSeeds%2 == 1 {
-		keep = longKeep
+		keep = longGCLifeTime
 	}
 	r.hold(holder)
-	stop := r.collect(collector, keep)
+	stop := r.startGC(collector, keep)
 	w.Run(w.Now().Add(adminTime), func() bool { return false })
-	r.end = true
+	r.stopped = true
 	w.Heal()
-	w.Run(w.Now().Add(adminRest), func() bool { return r.left == 1 })
+	w.Run(w.Now().Add(adminDrainTime), func() bool { return r.running == 1 })
 	w.After(w.Now(), stop)
-	if w.Run(w.Now().Add(audit), func() bool { return r.left == 0 }); r.left > 0 {
-		r.report("%d tasks have not come back", r.left)
+	if w.Run(w.Now().Add(auditTime), func() bool { return r.running == 0 }); r.running > 0 {
+		r.report("%d tasks have not come back", r.running)
 		return r
 	}
 	r.settle(bank, teller)
 	r.settle(ranges, admin)
 	r.done = ranges.Jobs
-	r.wrong = slices.Concat(r.wrong, bank.Check(o.archive), ranges.Check(o.archive), o.violations, o.invariants.Wrong())
+	r.violations = slices.Concat(r.violations, bank.Check(o.archive), ranges.Check(o.archive), o.violations,
+		o.invariants.Wrong())
 	return r
 }
 
-// setUp opens the accounts, however long that takes under the faults.
-func (r *administration) setUp(bank load.Workload, db *app.Client) {
+// setUp creates the accounts, and retries while faults make that fail.
+func (r *adminScenario) setUp(bank load.Workload, db *app.Client) {
 	done := false
 	r.world.Go("setup", func(*sim.Task) {
 		for !done {
@@ -124,26 +125,26 @@ func (r *administration) setUp(bank load.Workload, db *app.Client) {
 			cancel()
 		}
 	})
-	r.world.Run(r.world.Now().Add(adminRest), func() bool { return done })
+	r.world.Run(r.world.Now().Add(adminDrainTime), func() bool { return done })
 }
 
-// work lets a task make steps of a workload until the time is over. A step may fail under the faults.
-func (r *administration) work(name string, workload load.Workload, db *app.Client, pause time.Duration) {
-	r.left++
+// startWorker starts a task that runs steps of a workload until the scenario stops. Faults may make a step fail.
+func (r *adminScenario) startWorker(name string, workload load.Workload, db *app.Client, maxDelay time.Duration) {
+	r.running++
 	r.world.Go(name, func(t *sim.Task) {
-		for task := (&load.Task{World: r.world, DB: db, Name: name}); !r.end; {
-			_ = workload.Step(task) // what it has left behind is for the checks to say
-			t.Sleep(pause * time.Duration(1+r.world.Choose(sim.SiteWorkload, 16)) / 16)
+		for task := (&load.Task{World: r.world, DB: db, Name: name}); !r.stopped; {
+			_ = workload.Step(task) // the checkers verify the step's effects
+			t.Sleep(maxDelay * time.Duration(1+r.world.Choose(sim.SiteWorkload, 16)) / 16)
 		}
-		r.left--
+		r.running--
 	})
 }
 
-// collect lets a client collect garbage until stop is called.
-func (r *administration) collect(db *app.Client, keep time.Duration) (stop func()) {
-	r.left++
+// startGC runs ServeGC on db until stop is called.
+func (r *adminScenario) startGC(db *app.Client, keep time.Duration) (stop func()) {
+	r.running++
 	r.world.Go("collector", func(*sim.Task) {
-		ctx, cancel := embed.Context(r.world, adminTime+2*adminRest)
+		ctx, cancel := embed.Context(r.world, adminTime+2*adminDrainTime)
 		stop = cancel
 		err := db.Admin().ServeGC(ctx, keep, app.OnRound(func(_ app.GCReport, err error) {
 			if err == nil {
@@ -153,29 +154,29 @@ func (r *administration) collect(db *app.Client, keep time.Duration) (stop func(
 		if ctx.Err() == nil {
 			r.report("the collection has ended: %v", err)
 		}
-		r.left--
+		r.running--
 	})
 	return func() { stop() }
 }
 
-// settle reads what a workload has written, which removes the locks that are left, and closes its client.
-func (r *administration) settle(workload load.Workload, db *app.Client) {
+// settle reads the workload's keys, which resolves the leftover locks, and closes the client.
+func (r *adminScenario) settle(workload load.Workload, db *app.Client) {
 	done := false
 	r.world.Go("audit", func(t *sim.Task) {
-		ctx, cancel := embed.Context(r.world, adminRest)
+		ctx, cancel := embed.Context(r.world, adminDrainTime)
 		defer cancel()
-		for range 2 { // what readers resolve, they resolve in the background
+		for range 2 { // readers resolve locks in the background
 			if err := workload.Settle(ctx, db); err != nil {
 				r.report("the audit of %s failed in a healed cluster: %v", workload.Name(), err)
 			}
-			t.Sleep(audit)
+			t.Sleep(auditTime)
 		}
 		if err := db.Close(ctx); err != nil {
 			r.report("closing a client failed: %v", err)
 		}
 		done = true
 	})
-	if r.world.Run(r.world.Now().Add(2*adminRest), func() bool { return done }); !done {
+	if r.world.Run(r.world.Now().Add(2*adminDrainTime), func() bool { return done }); !done {
 		r.report("the audit of %s has not come back", workload.Name())
 	}
 }

@@ -8,14 +8,14 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/load"
 )
 
-// TestAdministration: while ranges are split, deleted, destroyed and flashed back, and garbage is collected, nothing is
-// lost next to them, and what comes too late for the collector is refused. Each job is done in some run.
-func TestAdministration(t *testing.T) {
+// TestAdminJobsLoseNoData splits, deletes, destroys and flashes back ranges while GC runs. Adjacent data must survive,
+// and operations below the safe point must be rejected. Each kind of job must finish in some run.
+func TestAdminJobsLoseNoData(t *testing.T) {
 	var done [load.NumAdminJobs]int
 	rounds, held, waits := 0, 0, 0
 	for seed := range uint64(6) {
-		r := administer(adminSeeds*seed+5, nil)
-		require.Empty(t, r.wrong, "seed %d", seed)
+		r := runAdminScenario(adminSeeds*seed+5, nil)
+		require.Empty(t, r.violations, "seed %d", seed)
 		for job, n := range r.done {
 			done[job] += n
 		}
@@ -30,14 +30,14 @@ func TestAdministration(t *testing.T) {
 	}
 }
 
-// TestFlashbackOfMergedRegion: a region that is merged while a flashback prepares its parts has one lock, which the end
-// of the flashback removes. In this seed the collector met a second one.
+// TestFlashbackOfMergedRegion merges regions while a flashback prepares them. The merged region must have one lock,
+// which the end of the flashback removes. This seed once left a second lock for GC to find.
 func TestFlashbackOfMergedRegion(t *testing.T) {
-	require.Empty(t, administer(7037, nil).wrong)
+	require.Empty(t, runAdminScenario(7037, nil).violations)
 }
 
-// TestFlashbackBesideAPreparedMerge: no region is merged into one that a flashback has closed. In this seed that left
-// the flashback two locks in one region.
-func TestFlashbackBesideAPreparedMerge(t *testing.T) {
-	require.Empty(t, administer(1485, nil).wrong)
+// TestFlashbackDuringPreparedMerge checks that no region is merged into a region that a flashback has locked. In this
+// seed, such a merge would leave two flashback locks in one region.
+func TestFlashbackDuringPreparedMerge(t *testing.T) {
+	require.Empty(t, runAdminScenario(1485, nil).violations)
 }

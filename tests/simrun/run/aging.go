@@ -16,36 +16,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A run beside that of a seed, in which the cluster changes for good while no request fails because of it. A client
-// that lives long must notice the change.
+// Parameters of the long-lived client scenario. The cluster changes permanently in a way that makes no request fail,
+// and the client must still notice the change.
 const (
-	// agingSeeds is the distance of the seeds that have such a run.
-	agingSeeds = 8
-	// noticeTime is how long a client may take to notice a change, forgetTime to forget a store.
+	// One seed in longLivedSeeds also runs this scenario.
+	longLivedSeeds = 8
+	// noticeTime is how long a client may take to notice a change. forgetTime is how long it may keep a removed store in
+	// its store cache.
 	noticeTime = 90 * time.Second
 	forgetTime = 11 * time.Minute
-	// mostIdleProbes is how often an idle client may probe a dead store in forgetTime.
-	mostIdleProbes = 30
+	// maxIdleProbes is the maximum number of probes that an idle client may send to a dead store within forgetTime.
+	maxIdleProbes = 30
 )
 
-// aging is such a run. The client is in the zone of the stores near and spare.
-type aging struct {
-	world *sim.World
-	task  *sim.Task
-	db    *app.Client
-	wrong []string
-	// region holds the key. The store leader leads it, near has a follower, and spare has no peer of it.
+// longLivedScenario holds the state of the scenario. The client is in the same zone as the stores near and spare.
+type longLivedScenario struct {
+	world      *sim.World
+	task       *sim.Task
+	db         *app.Client
+	violations []string
+	// region is the region of the key. It has its leader on store leader, a follower on near, and no peer on spare.
 	region              ports.RegionID
 	leader, near, spare ports.StoreID
-	// probes counts the client's probes; reader is the store that has served the last Get.
+	// probes counts the client's probes. reader is the store that served the last Get.
 	probes int
 	reader ports.StoreID
 }
 
-var agingKey = []byte("k")
+var longLivedKey = []byte("k")
 
-// age runs a world in which the seed's change happens.
-func age(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
+// runLongLivedScenario applies the cluster change that the seed selects, and returns the violations.
+func runLongLivedScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
 	w, err := sim.New(sim.Config{
 		Chooser: sim.NewSeeded(seed, 0), Trace: trace, Stores: 4, API: sim.APIV2,
 		Keyspaces: []ports.Keyspace{{ID: 1, Name: "shop"}},
@@ -54,8 +55,8 @@ func age(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
 		return []string{err.Error()}
 	}
 	defer w.Close()
-	r := &aging{world: w}
-	r.place()
+	r := &longLivedScenario{world: w}
+	r.assignStores()
 	w.Watch(r)
 	r.db, _, err = embed.Tasks(w, "caller", seed, append(opts, app.WithZone("c"), app.WithKeyspace("shop"))...)
 	if err != nil {
@@ -67,22 +68,22 @@ func age(seed uint64, trace io.Writer, opts ...app.ClientOption) []string {
 		r.task = t
 		r.must("the first write", r.write)
 		t.Sleep(time.Duration(30+w.Choose(sim.SiteWorkload, 60)) * time.Second)
-		changes[seed/agingSeeds%uint64(len(changes))]()
+		changes[seed/longLivedSeeds%uint64(len(changes))]()
 		r.must("Close", r.db.Close)
 		done = true
 	})
 	if w.Run(w.Now().Add(time.Hour), func() bool { return done }); !done {
 		r.report("a call has not come back")
 	}
-	return r.wrong
+	return r.violations
 }
 
-// place finds the stores of the key's region, and gives two stores the client's zone.
-func (r *aging) place() {
+// assignStores finds the stores of the key's region, and labels near and spare with the client's zone.
+func (r *longLivedScenario) assignStores() {
 	codec := key.Codec{Mode: key.Txn, Keyspace: &key.Keyspace{ID: 1}}
 	regions := r.world.Regions()
 	region := regions[slices.IndexFunc(regions, func(region ports.Region) bool {
-		return region.Range.Contains(codec.RegionKey(nil, agingKey))
+		return region.Range.Contains(codec.RegionKey(nil, longLivedKey))
 	})]
 	r.region = region.ID
 	for _, s := range r.world.Stores() {
@@ -100,33 +101,33 @@ func (r *aging) place() {
 	}
 }
 
-func (r *aging) report(format string, args ...any) {
-	r.wrong = append(r.wrong, "a long-lived client: "+fmt.Sprintf(format, args...))
+func (r *longLivedScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, "a long-lived client: "+fmt.Sprintf(format, args...))
 }
 
-func (r *aging) call(f func(context.Context) error) error {
+func (r *longLivedScenario) call(f func(context.Context) error) error {
 	ctx, cancel := embed.Context(r.world, load.CallTimeout)
 	defer cancel()
 	return f(ctx)
 }
 
-func (r *aging) must(what string, f func(context.Context) error) {
+func (r *longLivedScenario) must(what string, f func(context.Context) error) {
 	if err := r.call(f); err != nil {
 		r.report("%s failed: %v", what, err)
 	}
 }
 
-func (r *aging) write(ctx context.Context) error {
-	return r.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(agingKey, []byte("v")) })
+func (r *longLivedScenario) write(ctx context.Context) error {
+	return r.db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put(longLivedKey, []byte("v")) })
 }
 
-// readClosest reads from the closest replica every few seconds, for some time.
-func (r *aging) readClosest(d time.Duration) {
+// readClosest reads from the closest replica every few seconds, for the duration d.
+func (r *longLivedScenario) readClosest(d time.Duration) {
 	for end := r.world.Now().Add(d); r.world.Now() < end; {
 		r.must("a read", func(ctx context.Context) error {
 			snap, err := r.db.Snapshot(ctx, app.ReplicaRead(app.Closest))
 			if err == nil {
-				_, err = snap.Get(ctx, agingKey)
+				_, err = snap.Get(ctx, longLivedKey)
 			}
 			return err
 		})
@@ -134,8 +135,8 @@ func (r *aging) readClosest(d time.Duration) {
 	}
 }
 
-// moveReplica lets the store in the zone fail, and moves its replica to the other one there.
-func (r *aging) moveReplica() {
+// moveReplica makes the store near fail and moves its replica to spare. Reads from the closest replica must follow.
+func (r *longLivedScenario) moveReplica() {
 	w := r.world
 	r.readClosest(10 * time.Second)
 	[...]func(ports.StoreID){w.Crash, w.Hang, w.Overload}[w.Choose(sim.SiteWorkload, 3)](r.near)
@@ -146,8 +147,8 @@ func (r *aging) moveReplica() {
 	}
 }
 
-// isolateStore cuts a store off from the others, and later PD from the client.
-func (r *aging) isolateStore() {
+// isolateStore isolates a store from the other stores, and later silences PD. Stale reads must keep working.
+func (r *longLivedScenario) isolateStore() {
 	w := r.world
 	staleRead := func(ctx context.Context) error {
 		ts, err := r.db.StaleTimestamp(ctx)
@@ -157,7 +158,7 @@ func (r *aging) isolateStore() {
 		if lag := w.Allocated().Time().Sub(ts.Time()); lag > time.Minute {
 			return fmt.Errorf("the timestamp is %v old", lag)
 		}
-		_, err = r.db.SnapshotAt(ts, app.StaleRead()).Get(ctx, agingKey)
+		_, err = r.db.SnapshotAt(ts, app.StaleRead()).Get(ctx, longLivedKey)
 		return err
 	}
 	r.must("a stale read", staleRead)
@@ -169,14 +170,14 @@ func (r *aging) isolateStore() {
 	w.ResumePD()
 }
 
-// retireStore switches the leader's store off, and removes one that the client has never used.
-func (r *aging) retireStore() {
+// retireStore crashes the leader's store, and removes a store that the client has never used.
+func (r *longLivedScenario) retireStore() {
 	w := r.world
 	w.Crash(r.leader)
 	w.Crash(r.spare)
 	w.SetStoreRecord(r.spare, sim.StoreRecord{State: ports.StoreTombstone, Unknown: w.Choose(sim.SiteWorkload, 2) == 1})
 	r.must("a write after a crash", r.write)
-	if r.task.Sleep(forgetTime); r.probes == 0 || r.probes > mostIdleProbes {
+	if r.task.Sleep(forgetTime); r.probes == 0 || r.probes > maxIdleProbes {
 		r.report("%d probes in %v without a call", r.probes, forgetTime)
 	}
 	if slices.ContainsFunc(r.db.Health().Stores, func(s app.StoreHealth) bool { return s.ID == r.spare }) {
@@ -194,7 +195,7 @@ func (r *aging) retireStore() {
 }
 
 // disableKeyspace disables the client's keyspace for a while.
-func (r *aging) disableKeyspace() {
+func (r *longLivedScenario) disableKeyspace() {
 	for _, state := range []ports.KeyspaceState{ports.KeyspaceDisabled, ports.KeyspaceEnabled} {
 		if err := r.world.SetKeyspaceState(1, state); err != nil {
 			r.report("%v", err)
@@ -208,26 +209,26 @@ func (r *aging) disableKeyspace() {
 }
 
 // Probing implements [sim.Monitor].
-func (r *aging) Probing(*sim.Client, ports.Endpoint) { r.probes++ }
+func (r *longLivedScenario) Probing(*sim.Client, ports.Endpoint) { r.probes++ }
 
 // Answered implements [sim.Monitor].
-func (r *aging) Answered(a *sim.Attempt, reply ports.Reply) {
+func (r *longLivedScenario) Answered(a *sim.Attempt, reply ports.Reply) {
 	if a.Request.Verb() == ports.VerbGet && reply.Region() == nil {
 		r.reader = a.To.Store
 	}
 }
 
 // Submitted implements [sim.Monitor].
-func (*aging) Submitted(*sim.Attempt) {}
+func (*longLivedScenario) Submitted(*sim.Attempt) {}
 
 // Executed implements [sim.Monitor].
-func (*aging) Executed(*ports.Header, ports.Request, ports.Reply) {}
+func (*longLivedScenario) Executed(*ports.Header, ports.Request, ports.Reply) {}
 
 // Unanswered implements [sim.Monitor].
-func (*aging) Unanswered(*sim.Attempt, ports.CauseKind) {}
+func (*longLivedScenario) Unanswered(*sim.Attempt, ports.CauseKind) {}
 
 // Probed implements [sim.Monitor].
-func (*aging) Probed(*sim.Client, ports.Endpoint, ports.CauseKind) {}
+func (*longLivedScenario) Probed(*sim.Client, ports.Endpoint, ports.CauseKind) {}
 
 // Asked implements [sim.Monitor].
-func (*aging) Asked(*sim.Client, *ports.Query) {}
+func (*longLivedScenario) Asked(*sim.Client, *ports.Query) {}

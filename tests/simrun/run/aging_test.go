@@ -8,6 +8,6 @@ import (
 
 func TestLongLivedClientsNoticeChanges(t *testing.T) {
 	for i := range uint64(24) {
-		require.Empty(t, age(i*agingSeeds, nil), "seed %d", i*agingSeeds)
+		require.Empty(t, runLongLivedScenario(i*longLivedSeeds, nil), "seed %d", i*longLivedSeeds)
 	}
 }

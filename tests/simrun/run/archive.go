@@ -11,10 +11,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// archive shows the data of a world to checkers, with what the stores have dropped as garbage.
+// archive gives checkers a view of the stores' data that includes the versions that GC has removed.
 type archive struct {
 	world *sim.World
-	// kept are the records of keys up to the last GC safe point, as far as garbage may be among them.
+	// kept holds each key's write records up to the last GC safe point, if GC may remove any of them.
 	kept map[string][]mvcc.Write
 }
 
@@ -23,11 +23,11 @@ var (
 	_ check.Store   = (*archive)(nil)
 )
 
-// keep copies the records up to a safe point. Stores drop nothing of them before some time has passed.
+// keep copies the write records up to a safe point. The stores remove them only some time after the safe point moves.
 func (a *archive) keep(safePoint ports.Timestamp) {
 	a.world.Engine().Walk(func(key []byte, _ *mvcc.Lock, writes []mvcc.Write) bool {
 		if len(writes) == 1 && writes[0].Kind == ports.KindPut && a.kept[string(key)] == nil {
-			return true // the newest version stays
+			return true // GC keeps the newest version
 		}
 		all := a.Writes(key)
 		n := len(all)
@@ -68,14 +68,14 @@ func (a *archive) Versions(key string) []check.Version { return load.VersionsOf(
 // Ambiguous implements [check.Store].
 func (a *archive) Ambiguous(start ports.Timestamp) bool { return a.world.Ambiguous(start) }
 
-// The life of versions in runs in which garbage is collected under the workload: shorter than some calls.
+// One seed in workloadGCSeeds may run GC during its workload. The GC life time is then shorter than some calls.
 const (
-	collectedLife  = 800 * time.Millisecond
-	collectedSeeds = 5
+	workloadGCLifeTime = 800 * time.Millisecond
+	workloadGCSeeds    = 5
 )
 
-// collects reports whether garbage is collected while the clients work. No request may arrive a second time then, long
-// after its transaction has ended: the record that would refuse it is gone.
-func (r *simulation) collects() bool {
-	return r.report.Seed%collectedSeeds == 4 && r.weather.patience == 0 && !r.workload.RawKeys()
+// runsGC reports whether GC runs during the workload. Such a run must not duplicate requests: a duplicate could arrive
+// after GC has removed the record that would reject it.
+func (r *simulation) runsGC() bool {
+	return r.report.Seed%workloadGCSeeds == 4 && r.profile.stepTimeout == 0 && !r.workload.RawKeys()
 }

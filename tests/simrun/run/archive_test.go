@@ -6,10 +6,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestGarbageUnderWorkloads: garbage is collected under every workload of transactions, and nothing is lost by it.
-func TestGarbageUnderWorkloads(t *testing.T) {
+// TestGCDuringWorkloadsLosesNoData runs GC during the transactional workloads.
+func TestGCDuringWorkloadsLosesNoData(t *testing.T) {
 	met, locks := map[string]bool{}, uint64(0)
-	for seed := uint64(collectedSeeds - 1); seed < 14*collectedSeeds; seed += collectedSeeds {
+	for seed := uint64(workloadGCSeeds - 1); seed < 14*workloadGCSeeds; seed += workloadGCSeeds {
 		r := Seed(seed, nil)
 		require.Empty(t, r.Wrong, "seed %d", seed)
 		if r.Marks[MarkCollected] > 0 {

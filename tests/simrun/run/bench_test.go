@@ -18,9 +18,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BenchmarkTransactions runs transactions that read a key, replace it, and insert another: several clients on a cluster
-// without faults, each event watched, and all that was told held against what was kept. A world lives for at most
-// 20,000 of them.
+// BenchmarkTransactions runs transactions that read a key, overwrite it and insert another key. Several clients share a
+// cluster without faults. Every event is monitored, and all results are checked against the stores. Each cluster runs
+// at most 20,000 transactions.
 func BenchmarkTransactions(b *testing.B) {
 	b.ReportAllocs()
 	events := uint64(0)
@@ -35,7 +35,7 @@ func transact(b *testing.B, n int, seed uint64) uint64 {
 	w, err := sim.New(sim.Config{Seed: seed, Splits: [][]byte{[]byte("key/5"), []byte("receipt/")}})
 	require.NoError(b, err)
 	defer w.Close()
-	o, triples := observe(w), &visits{}
+	o, triples := observe(w), &tripleCounter{}
 	h := check.History{Reads: make([]check.Read, 0, n), Txns: make([]check.Txn, 0, n)}
 	done, keys := 0, benchKeys()
 	for c := range clients {

@@ -15,80 +15,83 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// burden is a condition that lasts. Some calls cannot succeed meanwhile, or have much to do, but what the client has in
-// use must not grow.
-type burden uint8
+// lastingFault is an adverse condition that persists. While it lasts, some calls fail or need many requests, but the
+// client's resource usage must not grow.
+type lastingFault uint8
 
 const (
-	// silentStatus: a key is locked, and no store answers what became of the transaction.
-	silentStatus burden = iota
-	// stayingLock: the transaction of a lock is rolled back, and the lock cannot be removed.
-	stayingLock
+	// txnStatusUnavailable: a key is locked, and no store responds to CheckTxnStatus.
+	txnStatusUnavailable lastingFault = iota
+	// unresolvableLock: a lock's transaction is rolled back, but ResolveLock always fails.
+	unresolvableLock
 	// unknownRegion: PD does not return the region of a key.
 	unknownRegion
-	// refusedWrites: no store has space for writes.
-	refusedWrites
-	// emptyRegions: hundreds of regions without data are in front of those that a scan looks for.
+	// diskFull: every store rejects writes because its disk is full.
+	diskFull
+	// emptyRegions: a scan must cross hundreds of empty regions before it finds data.
 	emptyRegions
-	// ownDeletions: a transaction has deleted everything in front of the pair that it scans for.
+	// ownDeletions: a transaction scans across thousands of keys that it has deleted itself.
 	ownDeletions
-	numBurdens
+	numLastingFaults
 )
 
-var burdenNames = [numBurdens]string{
+var lastingFaultNames = [numLastingFaults]string{
 	"a lock of a transaction without a status", "a lock that cannot be removed", "a region that PD does not return",
 	"stores that refuse writes", "hundreds of empty regions", "own deletions in front of a scan",
 }
 
 // String returns the name.
-func (b burden) String() string { return burdenNames[b] }
+func (b lastingFault) String() string { return lastingFaultNames[b] }
 
-// The shape of a run beside that of a seed, in which a burden lasts: longer than the default timeout, so that calls
-// without a deadline meet it.
+// Parameters of the lasting fault scenario. The fault lasts longer than the default timeout, so that calls without a
+// deadline reach that timeout.
 const (
-	burdenTime  = 50 * time.Second
-	burdenTasks = 3
-	// burdenCalls is how many calls are served at most for each burdenTime.
-	burdenCalls = 100
-	// burdenSeeds is the distance of the seeds that have such a run beside their own.
-	burdenSeeds = 4
-	// emptyCount is the number of empty regions, deletedCount that of keys that a transaction deletes.
+	lastingFaultTime  = 50 * time.Second
+	lastingFaultTasks = 3
+	// lastingFaultCalls is the maximum number of successful calls per lastingFaultTime.
+	lastingFaultCalls = 100
+	// One seed in lastingFaultSeeds also runs this scenario.
+	lastingFaultSeeds = 4
+	// emptyCount is the number of empty regions. deletedCount is the number of keys that a transaction deletes.
 	emptyCount, deletedCount = 300, 2000
-	// mostLive is what a client with burdenTasks callers may have in use: each call may have left work behind that goes
-	// on for some seconds.
-	mostLive = 40
-	// mostScanned is the number of requests for a scan of a few pairs: one for each region, and few for deleted keys.
-	mostScanned = emptyCount + 20
-	// relief is how long a call may take once the burden is taken away.
-	relief = 15 * time.Second
+	// maxInUse limits the operations and requests of a client with lastingFaultTasks callers. Each call may leave
+	// background work that runs for a few seconds.
+	maxInUse = 40
+	// maxScanRequests limits the requests of a scan for a few pairs: one per region, and a few for deleted keys.
+	maxScanRequests = emptyCount + 20
+	// recoveryTimeout is how long a call may take after the fault is removed.
+	recoveryTimeout = 15 * time.Second
 )
 
-// carriage is what such a run came to.
-type carriage struct {
-	burden burden
-	lasts  time.Duration
-	// called, if set, runs after each call.
-	called func()
-	wrong  []string
-	// served and failed count the calls while the burden lasted.
+// lastingFaultScenario holds the state and the results of the scenario.
+type lastingFaultScenario struct {
+	fault    lastingFault
+	duration time.Duration
+	// afterCall, if set, runs after each call.
+	afterCall  func()
+	violations []string
+	// served and failed count the calls that were made while the fault lasted.
 	served, failed int
-	// live is the greatest number of operations and requests that the client had in use.
-	live int
+	// peakInUse is the maximum number of operations and requests that the client had in use at once.
+	peakInUse int
 }
 
-func (r *carriage) report(format string, args ...any) {
-	r.wrong = append(r.wrong, fmt.Sprintf("%s: %s", r.burden, fmt.Sprintf(format, args...)))
+func (r *lastingFaultScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, fmt.Sprintf("%s: %s", r.fault, fmt.Sprintf(format, args...)))
 }
 
-// carry runs a world in which the seed's burden lasts, and then takes it away: every call must be served then.
-func carry(seed uint64, trace io.Writer, opts ...app.ClientOption) *carriage {
-	r := &carriage{burden: burden(seed / burdenSeeds % uint64(numBurdens)), lasts: burdenTime}
+// runLastingFaultScenario injects the lasting fault that the seed selects, and later removes it. Every call must
+// succeed after that.
+func runLastingFaultScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *lastingFaultScenario {
+	r := &lastingFaultScenario{
+		fault: lastingFault(seed / lastingFaultSeeds % uint64(numLastingFaults)), duration: lastingFaultTime,
+	}
 	return r.run(seed, trace, opts...)
 }
 
-func (r *carriage) run(seed uint64, trace io.Writer, opts ...app.ClientOption) *carriage {
+func (r *lastingFaultScenario) run(seed uint64, trace io.Writer, opts ...app.ClientOption) *lastingFaultScenario {
 	cfg := sim.Config{Chooser: sim.NewSeeded(seed, 0), Trace: trace}
-	if r.burden == unknownRegion {
+	if r.fault == unknownRegion {
 		seeded := cfg.Chooser
 		cfg.Faults = sim.FaultsOf(sim.FaultGapPD)
 		cfg.Chooser = sim.ChooserFunc(func(site sim.Site, n int) int {
@@ -98,7 +101,7 @@ func (r *carriage) run(seed uint64, trace io.Writer, opts ...app.ClientOption) *
 			return seeded.Choose(site, n)
 		})
 	}
-	if r.burden == emptyRegions {
+	if r.fault == emptyRegions {
 		for i := range emptyCount {
 			cfg.Splits = append(cfg.Splits, fmt.Appendf(nil, "empty/%04d", i))
 		}
@@ -110,7 +113,7 @@ func (r *carriage) run(seed uint64, trace io.Writer, opts ...app.ClientOption) *
 		return r
 	}
 	defer w.Close()
-	hook := newCalls(w.Now, app.DefaultTimeout)
+	hook := newCallChecker(w.Now, app.DefaultTimeout)
 	db, process, err := embed.Tasks(w, "caller", seed, append(opts, app.WithHooks(hook))...)
 	if err != nil {
 		r.report("%v", err)
@@ -118,70 +121,70 @@ func (r *carriage) run(seed uint64, trace io.Writer, opts ...app.ClientOption) *
 	}
 	done := 0
 	w.Go("burden", func(t *sim.Task) {
-		r.begin(w, t, db)
-		end := w.Now().Add(r.lasts)
-		for i := range burdenTasks {
+		r.inject(w, t, db)
+		end := w.Now().Add(r.duration)
+		for i := range lastingFaultTasks {
 			w.Go(fmt.Sprint("caller", i), func(t *sim.Task) {
-				for w.Now() < end && r.served < burdenCalls*int(r.lasts/burdenTime) {
-					if r.call(w, db, i); r.called != nil {
-						r.called()
+				for w.Now() < end && r.served < lastingFaultCalls*int(r.duration/lastingFaultTime) {
+					if r.call(w, db, i); r.afterCall != nil {
+						r.afterCall()
 					}
-					r.remembers(db.Usage())
-					r.live = max(r.live, db.Usage().Operations+db.Usage().Cleaning+process.Pending())
+					r.checkCaches(db.Usage())
+					r.peakInUse = max(r.peakInUse, db.Usage().Operations+db.Usage().Cleaning+process.Pending())
 					t.Sleep(time.Duration(w.Choose(sim.SiteWorkload, 400)) * time.Millisecond)
 				}
 				done++
 			})
 		}
 	})
-	if w.Run(w.Now().Add(3*r.lasts), func() bool { return done == burdenTasks }); done < burdenTasks {
+	if w.Run(w.Now().Add(3*r.duration), func() bool { return done == lastingFaultTasks }); done < lastingFaultTasks {
 		r.report("a call has not come back")
 		return r
 	}
-	if r.live > mostLive {
-		r.report("%d callers have %d operations and requests in use", burdenTasks, r.live)
+	if r.peakInUse > maxInUse {
+		r.report("%d callers have %d operations and requests in use", lastingFaultTasks, r.peakInUse)
 	}
-	r.relieve(w, db)
-	r.wrong = append(r.wrong, hook.wrong...)
+	r.checkRecovery(w, db)
+	r.violations = append(r.violations, hook.violations...)
 	return r
 }
 
-// mostRegions is the number of regions that a client may know: two records of each, as one may be out of date.
-const mostRegions = 2 * (emptyCount + 2)
+// maxCachedRegions limits the size of the region cache: two entries per region, because one may be stale.
+const maxCachedRegions = 2 * (emptyCount + 2)
 
-// remembers holds what the client keeps between calls against its limits.
-func (r *carriage) remembers(u app.Usage) {
+// checkCaches checks the sizes of the transaction status cache and the region cache against their limits.
+func (r *lastingFaultScenario) checkCaches(u app.Usage) {
 	if most := sm.DefaultKnobs().TxnStatusEntries; u.Txns > most {
 		r.report("the client keeps the status of %d transactions instead of %d", u.Txns, most)
 	}
-	if u.Regions > mostRegions {
+	if u.Regions > maxCachedRegions {
 		r.report("the client knows %d regions", u.Regions)
 	}
 }
 
-// begin puts the burden on the cluster.
-func (r *carriage) begin(w *sim.World, t *sim.Task, db *app.Client) {
-	f := &foreigner{world: w, client: w.Client("foreign"), task: t, keys: [][]byte{[]byte("p"), []byte("k")}}
+// inject starts the fault.
+func (r *lastingFaultScenario) inject(w *sim.World, t *sim.Task, db *app.Client) {
+	f := &foreignClient{world: w, client: w.Client("foreign"), task: t, keys: [][]byte{[]byte("p"), []byte("k")}}
 	script := ""
-	switch r.burden {
-	case silentStatus:
+	switch r.fault {
+	case txnStatusUnavailable:
 		script = "lose-request verb=CheckTxnStatus times=1000000000"
-	case stayingLock:
+	case unresolvableLock:
 		script = "busy verb=ResolveLock times=1000000000"
-	case refusedWrites:
+	case diskFull:
 		for _, s := range w.Stores() {
 			w.SetDisk(s.ID, sim.DiskAlreadyFull)
 		}
 		return
 	case ownDeletions:
-		if err := db.Update(context.Background(), r.deletable((*app.Txn).Put)); err != nil {
+		if err := db.Update(context.Background(), r.writeMany((*app.Txn).Put)); err != nil {
 			r.report("the keys cannot be written: %v", err)
 		}
 		return
 	default:
 		return
 	}
-	// A client locks two keys, and dies.
+	// A foreign client prewrites two keys and crashes.
 	f.start = f.timestamp()
 	for _, k := range f.keys {
 		f.send(k, &ports.PrewriteRequest{
@@ -193,8 +196,10 @@ func (r *carriage) begin(w *sim.World, t *sim.Task, db *app.Client) {
 	}
 }
 
-// deletable returns a transaction that writes many keys.
-func (r *carriage) deletable(write func(tx *app.Txn, key, value []byte) error) func(context.Context, *app.Txn) error {
+// writeMany returns a transaction function that calls write for deletedCount keys.
+func (r *lastingFaultScenario) writeMany(
+	write func(tx *app.Txn, key, value []byte) error,
+) func(context.Context, *app.Txn) error {
 	return func(_ context.Context, tx *app.Txn) error {
 		for i := range deletedCount {
 			if err := write(tx, fmt.Appendf(nil, "d%04d", i), []byte("v")); err != nil {
@@ -205,15 +210,15 @@ func (r *carriage) deletable(write func(tx *app.Txn, key, value []byte) error) f
 	}
 }
 
-// errEnough ends a transaction that is not to be committed.
-var errEnough = errors.New("enough")
+// errAbandon makes Update roll back its transaction.
+var errAbandon = errors.New("enough")
 
-// scan reads the first pairs, if need be behind those that the transaction has deleted.
-func (r *carriage) scan(ctx context.Context, db *app.Client) error {
+// scan reads the first three pairs and checks the number of requests. For ownDeletions it first deletes the keys.
+func (r *lastingFaultScenario) scan(ctx context.Context, db *app.Client) error {
 	var cost app.Cost
 	err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
-		if r.burden == ownDeletions {
-			remove := r.deletable(func(tx *app.Txn, key, _ []byte) error { return tx.Delete(key) })
+		if r.fault == ownDeletions {
+			remove := r.writeMany(func(tx *app.Txn, key, _ []byte) error { return tx.Delete(key) })
 			if err := remove(ctx, tx); err != nil {
 				return err
 			}
@@ -223,26 +228,26 @@ func (r *carriage) scan(ctx context.Context, db *app.Client) error {
 				return err
 			}
 		}
-		return errEnough
+		return errAbandon
 	}, app.ReportCost(&cost))
-	if cost.Requests > mostScanned || r.burden == ownDeletions && cost.Requests > mostScanned-emptyCount {
+	if cost.Requests > maxScanRequests || r.fault == ownDeletions && cost.Requests > maxScanRequests-emptyCount {
 		r.report("a scan for three pairs has sent %d requests", cost.Requests)
 	}
-	if errors.Is(err, errEnough) {
+	if errors.Is(err, errAbandon) {
 		return nil
 	}
 	return err
 }
 
-// call makes a call of little patience, or, now and then, one without a deadline.
-func (r *carriage) call(w *sim.World, db *app.Client, caller int) {
+// call makes one call with a short deadline or, occasionally, with no deadline.
+func (r *lastingFaultScenario) call(w *sim.World, db *app.Client, caller int) {
 	ctx := context.Background()
 	if w.Choose(sim.SiteWorkload, 32) > 0 {
 		limited, cancel := embed.Context(w, 10*time.Millisecond<<w.Choose(sim.SiteWorkload, 6))
 		defer cancel()
 		ctx = limited
 	}
-	err := r.use(ctx, db, w.Choose(sim.SiteWorkload, 4), caller)
+	err := r.access(ctx, db, w.Choose(sim.SiteWorkload, 4), caller)
 	if err == nil || errors.Is(err, app.ErrNotFound) {
 		r.served++
 	} else {
@@ -250,10 +255,10 @@ func (r *carriage) call(w *sim.World, db *app.Client, caller int) {
 	}
 }
 
-// use reads or writes the key that the burden is about.
-func (r *carriage) use(ctx context.Context, db *app.Client, how, caller int) error {
+// access reads or writes the key that the fault affects.
+func (r *lastingFaultScenario) access(ctx context.Context, db *app.Client, how, caller int) error {
 	key := []byte("k")
-	if r.burden == emptyRegions {
+	if r.fault == emptyRegions {
 		key = []byte("empty/x")
 	}
 	switch how {
@@ -273,8 +278,8 @@ func (r *carriage) use(ctx context.Context, db *app.Client, how, caller int) err
 	})
 }
 
-// relieve takes the burden away.
-func (r *carriage) relieve(w *sim.World, db *app.Client) {
+// checkRecovery removes the fault and checks that every kind of call succeeds.
+func (r *lastingFaultScenario) checkRecovery(w *sim.World, db *app.Client) {
 	w.Heal()
 	for _, s := range w.Stores() {
 		w.SetDisk(s.ID, sim.DiskNormal)
@@ -283,9 +288,9 @@ func (r *carriage) relieve(w *sim.World, db *app.Client) {
 	w.Go("relieved", func(*sim.Task) {
 		defer func() { done = true }()
 		for how := range 4 {
-			ctx, cancel := embed.Context(w, relief)
-			if err := r.use(ctx, db, how, 0); err != nil && !errors.Is(err, app.ErrNotFound) {
-				r.report("a call failed %v after the burden was taken away: %v", relief, err)
+			ctx, cancel := embed.Context(w, recoveryTimeout)
+			if err := r.access(ctx, db, how, 0); err != nil && !errors.Is(err, app.ErrNotFound) {
+				r.report("a call failed %v after the fault was removed: %v", recoveryTimeout, err)
 			}
 			cancel()
 		}
@@ -295,7 +300,7 @@ func (r *carriage) relieve(w *sim.World, db *app.Client) {
 			r.report("closing the client failed: %v", err)
 		}
 	})
-	if w.Run(w.Now().Add(6*relief), func() bool { return done }); !done {
-		r.report("a call has not come back after the burden was taken away")
+	if w.Run(w.Now().Add(6*recoveryTimeout), func() bool { return done }); !done {
+		r.report("a call has not returned after the fault was removed")
 	}
 }

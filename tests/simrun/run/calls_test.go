@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCalls holds calls that end at the tenth second against their limits.
-func TestCalls(t *testing.T) {
+// TestCallCheckerEnforcesLimits passes calls that end at second 10 to a callChecker.
+func TestCallCheckerEnforcesLimits(t *testing.T) {
 	now := ports.Instant(10 * time.Second)
 	for _, c := range []struct {
 		op       string
@@ -24,7 +24,7 @@ func TestCalls(t *testing.T) {
 	}{
 		{op: "get", deadline: 10 * time.Second, took: time.Second, good: true},
 		{op: "get", deadline: 9 * time.Second, took: 2 * time.Second},
-		{op: "get", deadline: time.Second, took: time.Millisecond, good: true}, // it began after its deadline
+		{op: "get", deadline: time.Second, took: time.Millisecond, good: true}, // the call began after its deadline
 		{op: "get", took: 5 * time.Second, good: true},
 		{op: "get", took: 6 * time.Second},
 		{op: "scan", took: 6 * time.Second, good: true},
@@ -32,7 +32,7 @@ func TestCalls(t *testing.T) {
 		{op: "get", took: time.Millisecond, requests: 200},
 		{op: "batch get", took: time.Millisecond, keys: 100, requests: 200, good: true},
 	} {
-		h := newCalls(func() ports.Instant { return now }, 5*time.Second)
+		h := newCallChecker(func() ports.Instant { return now }, 5*time.Second)
 		ctx := context.Background()
 		if c.deadline > 0 {
 			limited, cancel := context.WithDeadline(ctx, time.Unix(0, int64(c.deadline)))
@@ -41,6 +41,6 @@ func TestCalls(t *testing.T) {
 		}
 		ctx = h.OnCallStart(ctx, app.CallStart{Op: c.op, Keys: c.keys})
 		h.OnCallEnd(ctx, app.CallEnd{Op: c.op, Cost: app.Cost{Elapsed: c.took, Requests: c.requests}})
-		require.Equal(t, c.good, len(h.wrong) == 0, "%+v: %v", c, h.wrong)
+		require.Equal(t, c.good, len(h.violations) == 0, "%+v: %v", c, h.violations)
 	}
 }

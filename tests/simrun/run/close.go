@@ -8,17 +8,17 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// opened is a client with its process.
-type opened struct {
+// openClient is a client and its simulated process.
+type openClient struct {
 	db      *app.Client
 	process *sim.Client
-	// record is what the client has recorded for audits.
+	// record holds the lines that the client has recorded for the audit.
 	record *bytes.Buffer
 }
 
-// close closes every client that has not crashed. Each must end, in time, and leave nothing behind: no call and no
-// question that waits for an answer.
-func (r *simulation) close() {
+// closeClients closes every client that has not crashed. Each Close must return in time, and must leave no store
+// request or PD query pending.
+func (r *simulation) closeClients() {
 	left := 0
 	for _, o := range r.opened {
 		if o.process.Crashed() {
@@ -26,25 +26,25 @@ func (r *simulation) close() {
 		}
 		left++
 		r.world.Go(o.process.Name()+".close", func(*sim.Task) {
-			ctx, cancel := embed.Context(r.world, audit)
+			ctx, cancel := embed.Context(r.world, auditTime)
 			defer cancel()
 			if err := o.db.Close(ctx); err != nil {
-				r.wrong("closing %s failed: %v", o.process.Name(), err)
+				r.failf("closing %s failed: %v", o.process.Name(), err)
 			}
 			left--
 		})
 	}
-	if !r.until(r.world.Now().Add(2*audit), func() bool { return left == 0 }) && left > 0 {
-		r.wrong("%d clients cannot be closed", left)
+	if !r.runUntil(r.world.Now().Add(2*auditTime), func() bool { return left == 0 }) && left > 0 {
+		r.failf("%d clients cannot be closed", left)
 	}
-	// What was in flight is answered as events of their own.
-	r.until(r.world.Now().Add(audit), func() bool { return r.pending() == 0 })
+	// Requests that were in flight complete in later events.
+	r.runUntil(r.world.Now().Add(auditTime), func() bool { return r.pending() == 0 })
 	if n := r.pending(); n > 0 {
-		r.wrong("%d calls of closed clients have no answer", n)
+		r.failf("%d calls of closed clients have no answer", n)
 	}
 }
 
-// pending returns how many calls of closed clients have no answer.
+// pending returns the number of pending requests of the clients that have not crashed.
 func (r *simulation) pending() int {
 	n := 0
 	for _, o := range r.opened {

@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Triple is a machine in a state that is given an event.
+// Triple is the unit of state coverage: a state machine, one of its states, and the kind of event that it received.
 type Triple struct {
 	Machine, State string
 	Kind           ports.EventKind
@@ -26,52 +26,52 @@ var kindNames = [ports.EventKinds]string{
 // String prints "txn.Commit/deciding Reply".
 func (t Triple) String() string { return t.Machine + "/" + t.State + " " + kindNames[t.Kind] }
 
-// Coverage is how often each triple was met.
+// Coverage counts how often each triple occurred.
 type Coverage map[Triple]uint64
 
-// visits counts, as an [sm.Visitor], what is met. Triples are found by the lengths of their names: names that are the
-// same string are equal without a look at their bytes, so that most visits read none.
-type visits struct {
-	lists [256]*visited
+// tripleCounter is an [sm.Visitor] that counts triples. Its hash table hashes only the event kind and the lengths of
+// the names. Strings with the same pointer compare equal without reading their bytes, so most visits read none.
+type tripleCounter struct {
+	buckets [256]*tripleCount
 }
 
-type visited struct {
+type tripleCount struct {
 	triple Triple
-	times  uint64
-	next   *visited
+	count  uint64
+	next   *tripleCount
 }
 
 // Visit implements [sm.Visitor].
-func (v *visits) Visit(machine, state string, kind ports.EventKind) {
-	at := &v.lists[(uint(kind)+13*uint(len(state))+83*uint(len(machine)))%uint(len(v.lists))]
+func (v *tripleCounter) Visit(machine, state string, kind ports.EventKind) {
+	at := &v.buckets[(uint(kind)+13*uint(len(state))+83*uint(len(machine)))%uint(len(v.buckets))]
 	for ; *at != nil; at = &(*at).next {
 		if c := *at; c.triple.Kind == kind && c.triple.State == state && c.triple.Machine == machine {
-			c.times++
+			c.count++
 			return
 		}
 	}
-	*at = &visited{triple: Triple{machine, state, kind}, times: 1}
+	*at = &tripleCount{triple: Triple{machine, state, kind}, count: 1}
 }
 
-// coverage returns what was counted so far.
-func (v *visits) coverage() Coverage {
+// coverage returns the current counts.
+func (v *tripleCounter) coverage() Coverage {
 	all := Coverage{}
-	for _, c := range v.lists {
+	for _, c := range v.buckets {
 		for ; c != nil; c = c.next {
-			all[c.triple] = c.times
+			all[c.triple] = c.count
 		}
 	}
 	return all
 }
 
-// Add adds what another run covered.
+// Add adds the counts of another run.
 func (c Coverage) Add(o Coverage) {
 	for t, n := range o {
 		c[t] += n
 	}
 }
 
-// String lists the triples, a line each.
+// String lists the triples, one per line.
 func (c Coverage) String() string {
 	var list []Triple
 	for t := range c {
@@ -90,7 +90,7 @@ func (c Coverage) String() string {
 //go:embed testdata/triples.txt
 var reachable string
 
-// Unreached returns the triples that longer runs have met and this coverage has not.
+// Unreached returns the triples that longer runs have reached (testdata/triples.txt) and c has not.
 func (c Coverage) Unreached() []string {
 	met := map[string]bool{}
 	for t := range c {

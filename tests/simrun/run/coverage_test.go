@@ -9,9 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Triples that share a list are counted all the same.
-func TestVisitsShareLists(t *testing.T) {
-	var v visits
+// TestCollidingTriplesAreCounted counts many triples that share hash buckets.
+func TestCollidingTriplesAreCounted(t *testing.T) {
+	var v tripleCounter
 	want := Coverage{}
 	for i := range 20_000 {
 		triple := Triple{
@@ -27,7 +27,7 @@ func TestVisitsShareLists(t *testing.T) {
 }
 
 func BenchmarkVisit(b *testing.B) {
-	var v visits
+	var v tripleCounter
 	for i := range b.N {
 		v.Visit("txn.Commit", "prewriting", ports.EventKind(i&7))
 	}

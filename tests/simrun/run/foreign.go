@@ -15,38 +15,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The shape of a run beside that of a seed, in which clients of another kind leave transactions in every state.
+// Parameters of the foreign client scenario, in which a client of another implementation abandons transactions in every
+// state.
 const (
 	foreignTime  = 20 * time.Second
 	foreignUsers = 2
-	// foreignSeeds is the distance of the seeds that have such a run beside their own.
+	// One seed in foreignSeeds also runs this scenario.
 	foreignSeeds = 4
 )
 
-// foreignFaults cost no call its answer: whatever a transaction has left, its locks end.
+// foreignFaults are faults that lose no response, so every call can resolve the locks that it meets.
 var foreignFaults = sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate, sim.FaultSplit, sim.FaultTransfer,
 	sim.FaultOracleGap, sim.FaultOracleSlow)
 
-// groups are sets of keys in several regions. Every transaction writes one value to all keys of a group, so that each
-// snapshot shows it as a whole.
+// groups are sets of keys that span several regions. Every transaction writes the same value to all keys of a group, so
+// every snapshot must show equal values.
 var groups = [][][]byte{
 	{[]byte("a1"), []byte("a2"), []byte("n1"), []byte("z1")}, {[]byte("a3"), []byte("n2"), []byte("n3"), []byte("z2")},
 }
 
-// mixture is what such a run came to.
-type mixture struct {
-	wrong []string
-	// left counts the transactions of each kind that stopped before they had ended.
-	left [numForeignKinds]uint64
+// foreignScenario holds the results of the foreign client scenario.
+type foreignScenario struct {
+	violations []string
+	// abandoned counts the transactions of each kind that the foreign client left unfinished.
+	abandoned [numForeignKinds]uint64
 }
 
-func (r *mixture) report(format string, args ...any) {
-	r.wrong = append(r.wrong, "foreign transactions: "+fmt.Sprintf(format, args...))
+func (r *foreignScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, "foreign transactions: "+fmt.Sprintf(format, args...))
 }
 
-// mix runs a world with clients of both kinds.
-func mix(seed uint64, trace io.Writer, opts ...app.ClientOption) *mixture {
-	r := &mixture{}
+// runForeignScenario runs the client under test and a foreign client on the same keys.
+func runForeignScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *foreignScenario {
+	r := &foreignScenario{}
 	chooser := sim.NewSwarm(seed, foreignFaults)
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Splits: [][]byte{[]byte("m"), []byte("x")}, Trace: trace,
@@ -77,18 +78,18 @@ func mix(seed uint64, trace io.Writer, opts ...app.ClientOption) *mixture {
 	}
 	for i := range foreignUsers {
 		during(fmt.Sprint("own", i), func(t *sim.Task) {
-			r.use(w, db, groups[w.Choose(sim.SiteWorkload, len(groups))])
+			r.access(w, db, groups[w.Choose(sim.SiteWorkload, len(groups))])
 			t.Sleep(time.Duration(w.Choose(sim.SiteWorkload, 50)) * time.Millisecond)
 		})
 	}
 	client := w.Client("foreign")
 	foreign := func(t *sim.Task) {
-		f := &foreigner{
+		f := &foreignClient{
 			world: w, client: client, task: t, keys: slices.Clone(groups[w.Choose(sim.SiteWorkload, len(groups))]),
 			ttl: uint64([]int{1, 300, 1000}[w.Choose(sim.SiteWorkload, 3)]),
 		}
-		if kind, left := f.transact(); left {
-			r.left[kind]++
+		if kind, left := f.runTxn(); left {
+			r.abandoned[kind]++
 		}
 		t.Sleep(time.Duration(w.Choose(sim.SiteWorkload, 20)) * 200 * time.Millisecond)
 	}
@@ -98,7 +99,7 @@ func mix(seed uint64, trace io.Writer, opts ...app.ClientOption) *mixture {
 		return r
 	}
 	if w.Heal(); seed/foreignSeeds%3 == 0 {
-		r.collect(w, db, foreign)
+		r.runGC(w, db, foreign)
 	}
 	r.settle(w, db)
 	for _, wrong := range slices.Concat(o.violations, o.invariants.Wrong(), o.invariants.AtRest()) {
@@ -107,8 +108,9 @@ func mix(seed uint64, trace io.Writer, opts ...app.ClientOption) *mixture {
 	return r
 }
 
-// use reads a group in one of several ways, or writes it. Nothing is in the way but locks, whose lives end.
-func (r *mixture) use(w *sim.World, db *app.Client, group [][]byte) {
+// access reads a group in one of several ways, or writes it. The call must succeed, because only locks can block it,
+// and their TTLs expire.
+func (r *foreignScenario) access(w *sim.World, db *app.Client, group [][]byte) {
 	ctx, cancel := embed.Context(w, load.CallTimeout)
 	defer cancel()
 	how := w.Choose(sim.SiteWorkload, 5)
@@ -136,11 +138,11 @@ func (r *mixture) use(w *sim.World, db *app.Client, group [][]byte) {
 		r.report("no timestamp: %v", err)
 		return
 	}
-	r.same(ctx, snap, group, how)
+	r.checkAtomic(ctx, snap, group, how)
 }
 
-// same reads a group, whose keys must all have the same value or none.
-func (r *mixture) same(ctx context.Context, snap *app.Snapshot, group [][]byte, how int) {
+// checkAtomic reads a group and checks that its keys all have the same value or are all absent.
+func (r *foreignScenario) checkAtomic(ctx context.Context, snap *app.Snapshot, group [][]byte, how int) {
 	found, n := map[string]int{}, 0
 	add := func(value []byte) { found[string(value)], n = found[string(value)]+1, n+1 }
 	switch how {
@@ -180,9 +182,8 @@ func (r *mixture) same(ctx context.Context, snap *app.Snapshot, group [][]byte, 
 	}
 }
 
-// collect lets the client collect garbage while dead foreign transactions have locks, and while it goes on reading and
-// writing one group.
-func (r *mixture) collect(w *sim.World, db *app.Client, foreign func(*sim.Task)) {
+// runGC runs GC while abandoned foreign transactions hold locks and the client keeps reading and writing one group.
+func (r *foreignScenario) runGC(w *sim.World, db *app.Client, foreign func(*sim.Task)) {
 	collector := w.Go("collector", func(t *sim.Task) {
 		for range 3 {
 			foreign(t)
@@ -199,7 +200,7 @@ func (r *mixture) collect(w *sim.World, db *app.Client, foreign func(*sim.Task))
 	})
 	user := w.Go("user", func(t *sim.Task) {
 		for ; !collector.Done(); t.Sleep(5 * time.Second) {
-			r.use(w, db, groups[0])
+			r.access(w, db, groups[0])
 		}
 	})
 	if !w.Run(w.Now().Add(time.Hour), user.Done) {
@@ -207,8 +208,8 @@ func (r *mixture) collect(w *sim.World, db *app.Client, foreign func(*sim.Task))
 	}
 }
 
-// settle reads everything until no lock is left but those that block no reader.
-func (r *mixture) settle(w *sim.World, db *app.Client) {
+// settle reads all groups until the only remaining locks are those that do not block readers.
+func (r *foreignScenario) settle(w *sim.World, db *app.Client) {
 	left := func() int {
 		return slices.IndexFunc(w.Locks(), func(l ports.Lock) bool {
 			return !l.Pessimistic() && l.Kind != ports.KindLock && len(l.Shared) == 0
@@ -220,7 +221,7 @@ func (r *mixture) settle(w *sim.World, db *app.Client) {
 			ctx, cancel := embed.Context(w, load.CallTimeout)
 			if snap, err := db.Snapshot(ctx); err == nil {
 				for _, group := range groups {
-					r.same(ctx, snap, group, w.Choose(sim.SiteWorkload, 3))
+					r.checkAtomic(ctx, snap, group, w.Choose(sim.SiteWorkload, 3))
 				}
 			}
 			cancel()

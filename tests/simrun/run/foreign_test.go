@@ -6,15 +6,15 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestForeignTransactions: clients of another kind leave transactions behind that this one has to live with.
+// TestForeignTransactions checks that the client resolves every kind of transaction that a foreign client abandons.
 func TestForeignTransactions(t *testing.T) {
 	var left [numForeignKinds]uint64
 	for seed := range uint64(40) {
-		r := mix(seed, nil)
-		for _, wrong := range r.wrong {
+		r := runForeignScenario(seed, nil)
+		for _, wrong := range r.violations {
 			t.Errorf("seed %d: %s", seed, wrong)
 		}
-		for kind, n := range r.left {
+		for kind, n := range r.abandoned {
 			left[kind] += n
 		}
 	}

@@ -11,17 +11,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// foreignKind is how a foreign transaction locks its keys, and commits.
+// foreignKind is the locking and commit protocol of a foreign transaction.
 type foreignKind uint8
 
 const (
 	foreignPipelined foreignKind = iota
 	foreignPessimistic
-	// foreignPessimisticAsync is committed by its prewrites.
+	// foreignPessimisticAsync is a pessimistic transaction with async commit.
 	foreignPessimisticAsync
-	// foreignForced locks keys whatever their newest versions are.
+	// foreignForced locks keys even if they have newer versions (WakeUpModeForceLock).
 	foreignForced
-	// foreignShared has all locks but that of the primary together with others, and writes nothing.
+	// foreignShared takes shared locks on all keys except the primary, and writes nothing.
 	foreignShared
 	foreignOptimistic
 	foreignAsync
@@ -37,40 +37,41 @@ var foreignKindNames = [numForeignKinds]string{
 // String returns the name.
 func (k foreignKind) String() string { return foreignKindNames[k] }
 
-// foreigner is a client that speaks TiKV's protocol by itself, and may stop after any request.
-type foreigner struct {
-	world  *sim.World
-	client *sim.Client
-	task   *sim.Task
-	answer ports.Event
-	// answered: answer belongs to the last request.
-	answered bool
-	keys     [][]byte
-	value    []byte
-	start    ports.Timestamp
-	began    ports.Instant
-	ttl      uint64
+// foreignClient is a minimal, independent implementation of TiKV's transaction protocol. It may crash after any
+// request.
+type foreignClient struct {
+	world    *sim.World
+	client   *sim.Client
+	task     *sim.Task
+	response ports.Event
+	// responded is set when response belongs to the latest request.
+	responded bool
+	keys      [][]byte
+	value     []byte
+	start     ports.Timestamp
+	began     ports.Instant
+	ttl       uint64
 }
 
 // Post implements [ports.Sink].
-func (f *foreigner) Post(ev ports.Event) {
+func (f *foreignClient) Post(ev ports.Event) {
 	if ev.Reply != nil {
 		ev.Reply = f.copyOf(ev.Reply)
 	}
-	f.answer, f.answered = ev, true
+	f.response, f.responded = ev, true
 	f.task.Unpark()
 }
 
-// await waits for an answer. The task may be woken for other reasons, too.
-func (f *foreigner) await() {
-	for !f.answered {
+// await waits for a response. It loops because the task can also be woken for other reasons.
+func (f *foreignClient) await() {
+	for !f.responded {
 		f.task.Park()
 	}
-	f.answered = false
+	f.responded = false
 }
 
-// copyOf keeps what a foreign client uses of a reply, which is lent.
-func (f *foreigner) copyOf(reply ports.Reply) ports.Reply {
+// copyOf copies the fields that a foreign client needs, because the network reuses the reply's memory.
+func (f *foreignClient) copyOf(reply ports.Reply) ports.Reply {
 	switch r := reply.(type) {
 	case *ports.PrewriteReply:
 		return &ports.PrewriteReply{
@@ -90,8 +91,8 @@ func (f *foreigner) copyOf(reply ports.Reply) ports.Reply {
 	return reply
 }
 
-// stops decides whether the client dies here, perhaps after some heartbeats.
-func (f *foreigner) stops() bool {
+// crashes decides whether the client crashes at this point. It may send a few heartbeats first.
+func (f *foreignClient) crashes() bool {
 	if f.world.Choose(sim.SiteWorkload, 8) != 0 {
 		return false
 	}
@@ -102,15 +103,16 @@ func (f *foreigner) stops() bool {
 	return true
 }
 
-// timestamp asks PD.
-func (f *foreigner) timestamp() ports.Timestamp {
+// timestamp fetches a timestamp from PD.
+func (f *foreignClient) timestamp() ports.Timestamp {
 	f.client.Timestamp(f.client.Now().Add(load.CallTimeout), ports.Tok{}, f)
 	f.await()
-	return f.answer.TS
+	return f.response.TS
 }
 
-// send sends a request for a key to the leader of its region, and returns the reply; nil if there is none that counts.
-func (f *foreigner) send(at []byte, req ports.Request) ports.Reply {
+// send sends req to the leader of the region that contains the key at. It returns the reply, or nil if five attempts
+// got no reply without a region error.
+func (f *foreignClient) send(at []byte, req ports.Request) ports.Reply {
 	name := key.Codec{}.RegionKey(nil, at)
 	for range 5 {
 		for _, r := range f.world.Regions() {
@@ -124,30 +126,30 @@ func (f *foreigner) send(at []byte, req ports.Request) ports.Reply {
 					to.Address = s.Address
 				}
 			}
-			hdr := ports.Header{Region: r.RegionVersion, Peer: leader, IsRetry: f.answer.Reply != nil}
+			hdr := ports.Header{Region: r.RegionVersion, Peer: leader, IsRetry: f.response.Reply != nil}
 			f.client.Submit(to, &hdr, req, f.client.Now().Add(load.CallTimeout), ports.Tok{}, f)
 			f.await()
-			if f.answer.Kind == ports.EventReply && f.answer.Reply.Region() == nil {
-				return f.answer.Reply
+			if f.response.Kind == ports.EventReply && f.response.Reply.Region() == nil {
+				return f.response.Reply
 			}
 			break
 		}
-		const pause = 10 // milliseconds, which the life of a lock gains
-		f.task.Sleep(pause * time.Millisecond)
+		const backoff = 10 // milliseconds, which are added to the lock's TTL
+		f.task.Sleep(backoff * time.Millisecond)
 		switch q := req.(type) {
 		case *ports.PrewriteRequest:
-			q.TTL += pause
+			q.TTL += backoff
 		case *ports.FlushRequest:
-			q.TTL += pause
+			q.TTL += backoff
 		case *ports.PessimisticLockRequest:
-			q.TTL += pause
+			q.TTL += backoff
 		}
 	}
 	return nil
 }
 
-// transact runs one transaction, and reports whether it stopped before the end.
-func (f *foreigner) transact() (kind foreignKind, left bool) {
+// runTxn runs one transaction, and reports whether the client abandoned it.
+func (f *foreignClient) runTxn() (kind foreignKind, abandoned bool) {
 	f.began = f.client.Now()
 	f.start = f.timestamp()
 	f.value = fmt.Append(nil, "foreign", f.start)
@@ -158,16 +160,16 @@ func (f *foreigner) transact() (kind foreignKind, left bool) {
 	case kind == foreignPipelined:
 		return kind, f.pipelined()
 	case kind < foreignOptimistic:
-		return kind, f.locked(kind)
+		return kind, f.lockAndCommit(kind)
 	}
-	return kind, f.prewritten(kind, 0)
+	return kind, f.prewriteAndCommit(kind, 0)
 }
 
-// locked takes pessimistic locks, and prewrites the keys.
-func (f *foreigner) locked(kind foreignKind) (left bool) {
+// lockAndCommit acquires pessimistic locks, and then prewrites and commits the keys.
+func (f *foreignClient) lockAndCommit(kind foreignKind) (abandoned bool) {
 	forUpdate := f.timestamp()
 	for i, k := range f.keys {
-		if f.stops() {
+		if f.crashes() {
 			return true
 		}
 		lock := ports.KindPessimisticLock
@@ -183,17 +185,18 @@ func (f *foreigner) locked(kind foreignKind) (left bool) {
 			return true
 		}
 	}
-	return f.prewritten(kind, forUpdate)
+	return f.prewriteAndCommit(kind, forUpdate)
 }
 
 // age is the time since the start of the transaction, in milliseconds.
-func (f *foreigner) age() uint64 { return uint64(f.client.Now().Sub(f.began).Milliseconds()) }
+func (f *foreignClient) age() uint64 { return uint64(f.client.Now().Sub(f.began).Milliseconds()) }
 
-// prewritten writes the keys one by one, in any order but for the primary of a pessimistic transaction.
-func (f *foreigner) prewritten(kind foreignKind, forUpdate ports.Timestamp) (left bool) {
-	least, async := f.start+1, kind == foreignAsync || kind == foreignPessimisticAsync
+// prewriteAndCommit prewrites the keys one by one and commits them. The prewrite order is random, except that a
+// pessimistic transaction starts with its primary.
+func (f *foreignClient) prewriteAndCommit(kind foreignKind, forUpdate ports.Timestamp) (abandoned bool) {
+	commitTS, async := f.start+1, kind == foreignAsync || kind == foreignPessimisticAsync
 	for _, k := range f.shuffled(forUpdate != 0) {
-		if f.stops() {
+		if f.crashes() {
 			return true
 		}
 		q := &ports.PrewriteRequest{
@@ -208,37 +211,37 @@ func (f *foreigner) prewritten(kind foreignKind, forUpdate ports.Timestamp) (lef
 		}
 		r, ok := f.send(k, q).(*ports.PrewriteReply)
 		if async && f.world.Choose(sim.SiteWorkload, 3) == 1 {
-			f.repeat(k, q)
+			f.sendDuplicate(k, q)
 		}
 		if !ok || len(r.Errors) > 0 {
 			return true
 		}
-		if least = max(least, r.MinCommitTS); async && r.MinCommitTS == 0 {
-			return true // the store has written plain locks; the client dies of it
+		if commitTS = max(commitTS, r.MinCommitTS); async && r.MinCommitTS == 0 {
+			return true // the store fell back to 2PC; the client crashes instead of following
 		}
 	}
 	if !async {
-		least = f.timestamp()
+		commitTS = f.timestamp()
 	}
-	return f.commit(least, f.keys)
+	return f.commit(commitTS, f.keys)
 }
 
-// lateSender is the name of the clients that deliver what another one has sent earlier.
+// lateSender is the name of the clients that deliver delayed duplicates of requests.
 const lateSender = "late"
 
-// repeat lets a request arrive once more, up to five seconds later, as an attempt does that its client has given up.
-// The network doubles no prewrite that can commit.
-func (f *foreigner) repeat(at []byte, req ports.Request) {
+// sendDuplicate delivers a request again up to five seconds later, like an attempt that its client has abandoned. The
+// simulated network itself never duplicates a prewrite that can commit.
+func (f *foreignClient) sendDuplicate(at []byte, req ports.Request) {
 	f.world.Go("late", func(t *sim.Task) {
 		t.Sleep(10 * time.Millisecond << f.world.Choose(sim.SiteWorkload, 10))
-		late := foreigner{world: f.world, client: f.world.Client(lateSender), task: t}
+		late := foreignClient{world: f.world, client: f.world.Client(lateSender), task: t}
 		late.send(at, req)
 		late.client.Close()
 	})
 }
 
-// mutation is what a transaction does to a key.
-func (f *foreigner) mutation(kind foreignKind, k []byte) ports.Mutation {
+// mutation returns the mutation of k in a transaction of the given kind.
+func (f *foreignClient) mutation(kind foreignKind, k []byte) ports.Mutation {
 	switch {
 	case kind != foreignShared:
 		return ports.Mutation{Key: k, Value: f.value}
@@ -248,8 +251,8 @@ func (f *foreigner) mutation(kind foreignKind, k []byte) ports.Mutation {
 	return ports.Mutation{Kind: ports.KindSharedLock, Key: k}
 }
 
-// shuffled returns the keys in another order.
-func (f *foreigner) shuffled(primaryFirst bool) [][]byte {
+// shuffled returns the keys in random order, or in their original order if primaryFirst is set.
+func (f *foreignClient) shuffled(primaryFirst bool) [][]byte {
 	keys := slices.Clone(f.keys)
 	for i := len(keys) - 1; i > 0 && !primaryFirst; i-- {
 		j := f.world.Choose(sim.SiteWorkload, i+1)
@@ -258,10 +261,10 @@ func (f *foreigner) shuffled(primaryFirst bool) [][]byte {
 	return keys
 }
 
-// pipelined sends the keys to the stores as a transaction does that grows beyond its buffer.
-func (f *foreigner) pipelined() (left bool) {
+// pipelined flushes each key in its own generation, like a pipelined transaction, and then commits.
+func (f *foreignClient) pipelined() (abandoned bool) {
 	for i, k := range f.keys {
-		if f.stops() {
+		if f.crashes() {
 			return true
 		}
 		r, ok := f.send(k, &ports.FlushRequest{
@@ -275,11 +278,11 @@ func (f *foreigner) pipelined() (left bool) {
 	return f.commit(f.timestamp(), f.keys)
 }
 
-// commit commits the primary and then the other keys, as far as the client gets.
-func (f *foreigner) commit(at ports.Timestamp, keys [][]byte) (left bool) {
+// commit commits the primary and then the secondaries, until the client crashes.
+func (f *foreignClient) commit(at ports.Timestamp, keys [][]byte) (abandoned bool) {
 	for i, k := range keys {
-		for range 2 { // it stops here more often than elsewhere
-			if f.stops() {
+		for range 2 { // crash here more often than elsewhere
+			if f.crashes() {
 				return true
 			}
 		}

@@ -12,11 +12,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// farAhead is how far in the future no client may read (TiKV: storage.max-ts.max-drift is a minute).
+// farAhead is an offset into the future at which no client may read. TiKV's storage.max-ts.max-drift is one minute.
 const farAhead = 2 * time.Minute
 
-// foresee reads in the future, in a healed cluster: the client must say at once that it cannot be done.
-func (r *simulation) foresee() {
+// checkFutureRead reads at a future timestamp in the healed cluster. The client must reject the read promptly.
+func (r *simulation) checkFutureRead() {
 	if r.workload.RawKeys() {
 		return
 	}
@@ -31,18 +31,18 @@ func (r *simulation) foresee() {
 		err := readAny(ctx, db.SnapshotAt(at), r.report.Seed)
 		switch took := w.Now().Sub(began); {
 		case !errors.Is(err, app.ErrMisuse):
-			r.wrong("a read in the future was not refused by the client: %v", err)
-		case took > patience:
-			r.wrong("a read in the future was refused after %v: %v", took, err)
+			r.failf("a read in the future was not refused by the client: %v", err)
+		case took > finalStepTimeout:
+			r.failf("a read in the future was refused after %v: %v", took, err)
 		}
 		done = true
 	})
-	if !r.until(w.Now().Add(calm), func() bool { return done }) {
-		r.wrong("a read in the future hangs")
+	if !r.runUntil(w.Now().Add(drainTime), func() bool { return done }) {
+		r.failf("a read in the future hangs")
 	}
 }
 
-// readAny makes one of the reads of a snapshot.
+// readAny calls the snapshot's read method that choice selects.
 func readAny(ctx context.Context, snap *app.Snapshot, choice uint64) (err error) {
 	key := []byte("future")
 	switch choice % 5 {

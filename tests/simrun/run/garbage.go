@@ -14,56 +14,57 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// The shape of a run beside that of a seed, in which garbage is collected before clients know what became of their
-// commits. Its checks look at no old version, unlike those of the workloads.
+// Parameters of the GC outcome scenario, in which GC removes commit records before the client learns the outcome of its
+// commits. Unlike the workloads' checkers, its checks need no old versions.
 const (
-	// Fast commits rest on collectors that keep minutes. Their runs last for fewer lives, and pause between commits.
-	garbageLife, fastGarbageLife = 300 * time.Millisecond, 10 * time.Minute
-	garbageTime, fastGarbageTime = 30 * time.Second, 20 * fastGarbageLife
-	garbageTasks                 = 3
-	// forgetfulSeeds is the distance of the seeds that have such a run beside their own.
-	forgetfulSeeds = 8
+	// 1PC and async commit rely on a GC life time of minutes. Their runs cover fewer GC life times, and sleep between
+	// commits.
+	shortGCLifeTime, fastGCLifeTime  = 300 * time.Millisecond, 10 * time.Minute
+	gcOutcomeTime, fastGCOutcomeTime = 30 * time.Second, 20 * fastGCLifeTime
+	gcOutcomeTasks                   = 3
+	// One seed in gcOutcomeSeeds also runs this scenario.
+	gcOutcomeSeeds = 8
 )
 
-// counter counts how often its transaction was committed. Every transaction deletes a key that is its primary, so that
-// nothing is left of its commit once garbage is collected.
+// counter is a key that counts the commits of its transactions. The primary of each transaction is a key that it
+// deletes, so GC removes the primary's commit record completely.
 type counter struct {
 	world *sim.World
 	db    *app.Client
 	name  string
-	// least and most are what the counter may be, as far as its only user was told.
-	least, most int
-	run         *forgetful
+	// low and high bound the counter's value, according to the outcomes that its only writer has received.
+	low, high int
+	run       *gcOutcomeScenario
 }
 
-// forgetful is what such a run came to.
-type forgetful struct {
-	wrong []string
-	// forgotten is how many outcomes were unknown because the record of the commit was gone.
-	forgotten uint64
-	// life is how long garbage lives. fast: commits are made by their prewrites.
-	life time.Duration
-	fast bool
-	// cut keeps the client from the stores for one or more lives.
-	cut func()
+// gcOutcomeScenario holds the state and the results of the scenario.
+type gcOutcomeScenario struct {
+	violations []string
+	// recordsGone counts the outcomes that were unknown because GC had removed the commit record.
+	recordsGone uint64
+	// gcLifeTime is the GC life time. fast is set if commits use 1PC or async commit.
+	gcLifeTime time.Duration
+	fast       bool
+	// disconnect cuts the client off from all stores for one or more GC life times.
+	disconnect func()
 }
 
-func (r *forgetful) report(format string, args ...any) {
-	r.wrong = append(r.wrong, fmt.Sprintf("garbage: "+format, args...))
+func (r *gcOutcomeScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, fmt.Sprintf("garbage: "+format, args...))
 }
 
-// forget runs a world whose clients are cut off from the stores, time and again, for longer than garbage lives.
-func forget(seed uint64, trace io.Writer, opts ...app.ClientOption) *forgetful {
-	r, lasts := &forgetful{life: garbageLife, fast: seed/forgetfulSeeds%2 == 1}, garbageTime
+// runGCOutcomeScenario repeatedly disconnects a client from the stores for longer than the GC life time.
+func runGCOutcomeScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *gcOutcomeScenario {
+	r, duration := &gcOutcomeScenario{gcLifeTime: shortGCLifeTime, fast: seed/gcOutcomeSeeds%2 == 1}, gcOutcomeTime
 	var splits [][]byte
 	if r.fast {
-		r.life, lasts, opts = fastGarbageLife, fastGarbageTime, append(opts, app.FastCommits())
+		r.gcLifeTime, duration, opts = fastGCLifeTime, fastGCOutcomeTime, append(opts, app.FastCommits())
 		splits = [][]byte{[]byte("a1")} // the keys of counter 0 lie in two regions, those of the others in one
 	}
 	faults := sim.FaultsOf(sim.FaultReplyLost, sim.FaultRequestLost, sim.FaultTransfer)
 	w, err := sim.New(sim.Config{
-		Chooser: sim.NewSeeded(seed, faults), Faults: faults, GCLife: r.life, Splits: splits, Trace: trace,
-		NoGCStates: seed/forgetfulSeeds/2%2 == 1,
+		Chooser: sim.NewSeeded(seed, faults), Faults: faults, GCLife: r.gcLifeTime, Splits: splits, Trace: trace,
+		NoGCStates: seed/gcOutcomeSeeds/2%2 == 1,
 	})
 	if err != nil {
 		r.report("%v", err)
@@ -75,7 +76,7 @@ func forget(seed uint64, trace io.Writer, opts ...app.ClientOption) *forgetful {
 		r.report("%v", err)
 		return r
 	}
-	end := w.Now().Add(lasts)
+	end := w.Now().Add(duration)
 	running := 0
 	during := func(name string, step func(*sim.Task)) {
 		running++
@@ -86,34 +87,35 @@ func forget(seed uint64, trace io.Writer, opts ...app.ClientOption) *forgetful {
 			running--
 		})
 	}
-	for i := range garbageTasks {
+	for i := range gcOutcomeTasks {
 		c := &counter{world: w, db: db, name: strconv.Itoa(i), run: r}
-		during("count "+c.name, c.add)
-		during("read "+c.name, c.look)
+		during("count "+c.name, c.increment)
+		during("read "+c.name, c.checkRepeatableRead)
 	}
-	r.cut = func() {
-		way, lives := sim.Way(w.Choose(sim.SiteWorkload, 3)), time.Duration(1+w.Choose(sim.SiteWorkload, 8))
+	r.disconnect = func() {
+		way, periods := sim.Way(w.Choose(sim.SiteWorkload, 3)), time.Duration(1+w.Choose(sim.SiteWorkload, 8))
 		if r.fast {
-			lives = 1 + lives%2
+			periods = 1 + periods%2
 		}
 		for _, s := range w.Stores() {
-			w.Disconnect(process, s.ID, way, lives*r.life)
+			w.Disconnect(process, s.ID, way, periods*r.gcLifeTime)
 		}
 	}
 	if !r.fast {
 		during("cut", func(t *sim.Task) {
 			t.Sleep(time.Duration(1+w.Choose(sim.SiteWorkload, 20)) * 100 * time.Millisecond)
-			r.cut()
+			r.disconnect()
 		})
 	}
-	if w.Run(end.Add(4*(load.CallTimeout+r.life)), func() bool { return running == 0 }); running > 0 {
+	if w.Run(end.Add(4*(load.CallTimeout+r.gcLifeTime)), func() bool { return running == 0 }); running > 0 {
 		r.report("a call has not come back")
 	}
 	return r
 }
 
-// look reads a counter at one snapshot again and again: it stays what it was until the snapshot is too old.
-func (c *counter) look(t *sim.Task) {
+// checkRepeatableRead reads the counter repeatedly from one snapshot. The value must not change until the snapshot is
+// too old to read.
+func (c *counter) checkRepeatableRead(t *sim.Task) {
 	ctx, cancel := embed.Context(c.world, load.CallTimeout)
 	defer cancel()
 	snap, err := c.db.Snapshot(ctx)
@@ -122,20 +124,20 @@ func (c *counter) look(t *sim.Task) {
 	}
 	first, err := snap.Get(ctx, []byte("n"+c.name))
 	for err == nil {
-		t.Sleep(c.run.life / 4)
+		t.Sleep(c.run.gcLifeTime / 4)
 		var again []byte
 		again, err = snap.Get(ctx, []byte("n"+c.name))
 		if errors.Is(err, app.ErrNotFound) || err == nil && string(again) != string(first) {
 			c.run.report("counter %s was %q and is %q (%v) at the same snapshot", c.name, first, again, err)
 		}
 	}
-	t.Sleep(c.run.life / 4)
+	t.Sleep(c.run.gcLifeTime / 4)
 }
 
-// add runs one transaction, and holds what it reads against what was told of those before.
-func (c *counter) add(t *sim.Task) {
+// increment runs one transaction, and checks the value that it reads against the outcomes of earlier transactions.
+func (c *counter) increment(t *sim.Task) {
 	if c.run.fast {
-		t.Sleep(c.run.life / 4)
+		t.Sleep(c.run.gcLifeTime / 4)
 	}
 	ctx, cancel := embed.Context(c.world, load.CallTimeout)
 	defer cancel()
@@ -151,12 +153,12 @@ func (c *counter) add(t *sim.Task) {
 				return err
 			}
 		}
-		if n < c.least || n > c.most {
-			c.run.report("counter %s is %d, but was told to be %d to %d", c.name, n, c.least, c.most)
+		if n < c.low || n > c.high {
+			c.run.report("counter %s is %d, but was told to be %d to %d", c.name, n, c.low, c.high)
 		}
-		c.least, read = n, true // an earlier commit may still take effect, until a later one has
+		c.low, read = n, true // an earlier commit may still take effect until a later one has
 		if c.run.fast && c.world.Choose(sim.SiteWorkload, 8) == 1 {
-			c.run.cut() // commits are too rare to be met by chance
+			c.run.disconnect() // commits are too rare for a random disconnection to hit one
 		}
 		if err := tx.Delete([]byte("a" + c.name)); err != nil {
 			return err
@@ -164,18 +166,18 @@ func (c *counter) add(t *sim.Task) {
 		return tx.Put([]byte("n"+c.name), []byte(strconv.Itoa(n+1)))
 	})
 	if id, unknown := app.TxnIDOf(err); unknown {
-		t.Sleep(time.Duration(c.world.Choose(sim.SiteWorkload, 4)) * c.run.life)
+		t.Sleep(time.Duration(c.world.Choose(sim.SiteWorkload, 4)) * c.run.gcLifeTime)
 		later, cancel := embed.Context(c.world, load.CallTimeout)
 		defer cancel()
 		_, err = c.db.ResolveOutcome(later, id)
 	}
 	switch outcome := app.OutcomeOf(err); {
 	case outcome == app.Committed:
-		c.least, c.most = n+1, n+1
+		c.low, c.high = n+1, n+1
 	case outcome == app.Unknown && read:
-		c.most++
+		c.high++
 		if errors.Is(err, app.ErrTooOld) {
-			c.run.forgotten++
+			c.run.recordsGone++
 		}
 	}
 }

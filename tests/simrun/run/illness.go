@@ -11,43 +11,46 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// The shape of a run beside that of a seed, in which a store falls ill and stays so, and calls of every patience come
-// one after the other ([load.PatienceLoad]): an illness lasts for illTime, or until servedEnough calls were served.
+// Parameters of the unhealthy store scenario. A store becomes unhealthy and stays so, while one caller makes calls with
+// various deadlines ([load.PatienceLoad]). The fault lasts for unhealthyTime, or until enoughServed calls have
+// succeeded.
 const (
-	illTime      = 10 * time.Minute
-	servedEnough = 40
+	unhealthyTime = 10 * time.Minute
+	enoughServed  = 40
 )
 
-// illFaults are what may go wrong besides. None of them costs a call its answer: several such calls in a row would
-// exceed the bound by chance.
-var illFaults = sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate, sim.FaultSplit, sim.FaultTransfer,
+// unhealthyFaults are the additional faults of the scenario. None of them loses a response, because several losses in a
+// row would exceed the recovery bound by chance.
+var unhealthyFaults = sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate, sim.FaultSplit, sim.FaultTransfer,
 	sim.FaultOracleGap, sim.FaultOracleSlow, sim.FaultStaleCommand)
 
-// steadyDeadlines are those of programs that give all calls the same one. They lie around the backoff for a busy store.
-var steadyDeadlines = [...]time.Duration{
+// fixedTimeouts are the timeouts of applications that use the same timeout for all calls. They are close to the backoff
+// for a busy store.
+var fixedTimeouts = [...]time.Duration{
 	3 * time.Second, 100 * time.Millisecond, 5 * time.Second, time.Second, 10 * time.Second,
 }
 
-// endurance is what such a run came to.
-type endurance struct {
-	wrong   []string
-	illness load.Illness
-	served  int
+// unhealthyScenario holds the results of the unhealthy store scenario.
+type unhealthyScenario struct {
+	violations []string
+	illness    load.Illness
+	served     int
 }
 
-func (r *endurance) report(format string, args ...any) {
-	r.wrong = append(r.wrong, fmt.Sprintf("%s: %s", r.illness, fmt.Sprintf(format, args...)))
+func (r *unhealthyScenario) report(format string, args ...any) {
+	r.violations = append(r.violations, fmt.Sprintf("%s: %s", r.illness, fmt.Sprintf(format, args...)))
 }
 
-// endure runs a world in which the seed's illness lasts, then heals it: every call must be served then.
-func endure(seed uint64, trace io.Writer, opts ...app.ClientOption) *endurance {
-	r := &endurance{illness: load.Illness(seed % uint64(load.NumIllnesses))}
+// runUnhealthyScenario runs calls under the store failure that the seed selects, and then heals the cluster. Every call
+// must succeed after that.
+func runUnhealthyScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *unhealthyScenario {
+	r := &unhealthyScenario{illness: load.Illness(seed % uint64(load.NumIllnesses))}
 	p := load.NewPatience(r.illness)
 	p.Transactions = seed/uint64(load.NumIllnesses)%3 == 2 && !r.illness.SilencesPD()
 	if lap := seed / uint64(load.NumIllnesses); lap%2 == 1 {
-		p.Deadline, p.SplitAbove = steadyDeadlines[lap/4%uint64(len(steadyDeadlines))], lap%4 == 1
+		p.Deadline, p.SplitAbove = fixedTimeouts[lap/4%uint64(len(fixedTimeouts))], lap%4 == 1
 	}
-	chooser := sim.NewSwarm(seed, illFaults)
+	chooser := sim.NewSwarm(seed, unhealthyFaults)
 	w, err := sim.New(sim.Config{
 		Chooser: chooser, Faults: chooser.Faults(), Stores: load.IllnessStores, Splits: p.Splits(),
 		RawKeys: p.RawKeys(), Trace: trace,
@@ -65,10 +68,10 @@ func endure(seed uint64, trace io.Writer, opts ...app.ClientOption) *endurance {
 	}
 	done := false
 	w.Go("callers", func(*sim.Task) {
-		r.calls(w, db, p)
+		r.runCalls(w, db, p)
 		done = true
 	})
-	if w.Run(w.Now().Add(2*illTime), func() bool { return done }); !done {
+	if w.Run(w.Now().Add(2*unhealthyTime), func() bool { return done }); !done {
 		r.report("a call has not come back")
 	}
 	r.served = p.Served
@@ -78,16 +81,16 @@ func endure(seed uint64, trace io.Writer, opts ...app.ClientOption) *endurance {
 	return r
 }
 
-// calls is the only user of the client.
-func (r *endurance) calls(w *sim.World, db *app.Client, p *load.PatienceLoad) {
+// runCalls is the only task that uses the client.
+func (r *unhealthyScenario) runCalls(w *sim.World, db *app.Client, p *load.PatienceLoad) {
 	for set := false; !set; {
 		ctx, cancel := embed.Context(w, load.CallTimeout)
 		set = p.Setup(ctx, db) == nil
 		cancel()
 	}
 	task := &load.Task{World: w, DB: db, Name: "caller"}
-	for end := w.Now().Add(illTime); p.Served < servedEnough && w.Now() < end; {
-		_ = p.Step(task) // what may fail is for the checker to say
+	for end := w.Now().Add(unhealthyTime); p.Served < enoughServed && w.Now() < end; {
+		_ = p.Step(task) // the checker decides which calls may fail
 	}
 	w.Heal()
 	ctx, cancel := embed.Context(w, load.CallTimeout)

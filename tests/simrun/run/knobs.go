@@ -7,12 +7,12 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 )
 
-// shortLife is the life of a lock below which its transaction may lose it in the middle of an ordinary commit.
-const shortLife = 100 * time.Millisecond
+// shortLockTTL is the lock TTL below which a lock can expire during an ordinary commit.
+const shortLockTTL = 100 * time.Millisecond
 
-// knobs draws the clients' limits: batches, pages, caches and patience of any size
-// must give the same guarantees. The first of each list is production's. patient: nothing may fail.
-func knobs(w *sim.World, patient bool) sm.Knobs {
+// knobs draws the clients' limits. The guarantees must hold for all batch, page and cache sizes, and for all timeouts.
+// The first value of each list is the production default. If mustSucceed is set, no limit may make a call fail.
+func knobs(w *sim.World, mustSucceed bool) sm.Knobs {
 	k := sm.DefaultKnobs()
 	k.RequestTimeout = draw(w, k.RequestTimeout, 5*time.Second, time.Second, 200*time.Millisecond)
 	k.ScanTimeout = draw(w, k.ScanTimeout, k.RequestTimeout)
@@ -22,18 +22,18 @@ func knobs(w *sim.World, patient bool) sm.Knobs {
 	k.RegionsPerLoad = draw(w, k.RegionsPerLoad, 2)
 	k.Workers = draw(w, k.Workers, 4, 1)
 	k.CommitBatchBytes = draw(w, k.CommitBatchBytes, 256, 1)
-	k.SplitBytes = 30 // for transactions that ask for it
+	k.SplitBytes = 30 // applies only to transactions that enable splitting
 	k.BatchGetKeys = draw(w, k.BatchGetKeys, 3, 1)
 	k.RawBatchKeys = draw(w, k.RawBatchKeys, 3, 1)
 	k.ScanPage = draw(w, k.ScanPage, 5, 1)
 	k.ResolveLiteKeys = draw(w, k.ResolveLiteKeys, 2)
 	k.TxnStatusEntries = draw(w, k.TxnStatusEntries, 4)
 	k.LockTTL = draw(w, k.LockTTL, 500*time.Millisecond, 2*time.Millisecond, 700*time.Millisecond+time.Microsecond)
-	if k.LockTTL < shortLife {
-		k.MaxLockTTL = k.LockTTL // or the size of any transaction would earn it as much
+	if k.LockTTL < shortLockTTL {
+		k.MaxLockTTL = k.LockTTL // otherwise the size of any transaction would raise its TTL
 	}
-	if !patient {
-		// A transaction may meet the age at which it gives up, or at which it is not committed any more.
+	if !mustSucceed {
+		// A transaction may reach its maximum lifetime, or the age at which it can no longer commit.
 		k.MaxTxnLife = draw(w, k.MaxTxnLife, time.Second)
 		k.MaxCommitAge = draw(w, k.MaxCommitAge, time.Second)
 	}

@@ -2,35 +2,35 @@ package run
 
 import "github.com/tikvx/tikvx/ports"
 
-// lateLocks finds lock requests that a store executes after their client has given them up and has released the key. A
-// release leaves no record, so that no client can prevent such a lock. It stays until its TTL has expired.
+// lateLocks detects pessimistic lock requests that a store executes after the client has abandoned them and released
+// the key. PessimisticRollback leaves no record, so no client can prevent such a lock. It stays until its TTL expires.
 type lateLocks map[lockID]lateLock
 
-// lockID names the lock of a transaction on a key.
+// lockID identifies a transaction's lock on a key.
 type lockID struct {
 	start ports.Timestamp
 	key   string
 }
 
-// lateLock says how far a request that was given up has come.
+// lateLock is the state of an abandoned lock request.
 type lateLock uint8
 
 const (
-	lockGivenUp lateLock = 1 + iota
+	lockAbandoned lateLock = 1 + iota
 	lockReleased
 	lockTakenLate
 )
 
-// unanswered notes a request whose client gets no response.
-func (l lateLocks) unanswered(req ports.Request) {
+// onUnanswered records a request whose client gets no response.
+func (l lateLocks) onUnanswered(req ports.Request) {
 	if q, ok := req.(*ports.PessimisticLockRequest); ok {
 		for i := range q.Mutations {
-			l.advance(q.StartTS, q.Mutations[i].Key, lockGivenUp)
+			l.advance(q.StartTS, q.Mutations[i].Key, lockAbandoned)
 		}
 	}
 }
 
-func (l lateLocks) executed(req ports.Request) {
+func (l lateLocks) onExecuted(req ports.Request) {
 	if len(l) == 0 {
 		return
 	}
@@ -46,14 +46,14 @@ func (l lateLocks) executed(req ports.Request) {
 	}
 }
 
-// advance moves a lock to a state if it is in the one before.
+// advance moves a lock to the state to, if it is in the preceding state.
 func (l lateLocks) advance(start ports.Timestamp, key []byte, to lateLock) {
 	if id := (lockID{start, string(key)}); l[id] == to-1 {
 		l[id] = to
 	}
 }
 
-// excuses reports whether the lock of a transaction on a key was taken in this way.
-func (l lateLocks) excuses(start ports.Timestamp, key []byte) bool {
+// isLate reports whether the transaction's lock on key was acquired by an abandoned request after its release.
+func (l lateLocks) isLate(start ports.Timestamp, key []byte) bool {
 	return l[lockID{start, string(key)}] == lockTakenLate
 }

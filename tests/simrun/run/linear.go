@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/tests/simrun/linear"
 )
 
-// register is a register as a sequential specification: it holds a text, empty while
-// the key is absent, and swaps compare.
+// register is the sequential specification of a register with read, write and compare-and-swap. Its state is a string,
+// which is empty while the key is absent.
 var register = linear.Model{
 	Partition: func(history []linear.Operation) [][]linear.Operation {
 		byRegister := map[int][]linear.Operation{}
@@ -57,9 +57,10 @@ var register = linear.Model{
 	Equal: func(a, b any) bool { return a.(string) == b.(string) },
 }
 
-// settled decides the calls without an answer that write a value of their own, each of which would make the rest of the
-// search slower. If the value was never found, the call need not have happened; otherwise it had happened by then.
-func settled(ops []load.RegisterOp) []load.RegisterOp {
+// resolveUnknown decides the calls with an unknown outcome that write a unique value, because each of them slows the
+// search down. If no call observed the value, the write need not have happened. Otherwise it happened before the first
+// observation.
+func resolveUnknown(ops []load.RegisterOp) []load.RegisterOp {
 	writers, found, expected := map[string]int{}, map[string]ports.Instant{}, map[string]bool{}
 	for _, op := range ops {
 		writers[op.New]++
@@ -82,11 +83,11 @@ func settled(ops []load.RegisterOp) []load.RegisterOp {
 	return ops
 }
 
-// linearizable reports calls that cannot be put into one order. What has no answer may have happened at any time after
-// it was called.
-func linearizable(ops []load.RegisterOp) []string {
+// checkLinearizable returns the violations of linearizability. A call with an unknown outcome may take effect at any
+// time after it began.
+func checkLinearizable(ops []load.RegisterOp) []string {
 	var history []linear.Operation
-	for _, op := range settled(ops) {
+	for _, op := range resolveUnknown(ops) {
 		if op.NotApplied {
 			continue
 		}
@@ -105,14 +106,14 @@ func linearizable(ops []load.RegisterOp) []string {
 	wrong := []string{fmt.Sprintf("%d calls on registers are not linearizable", len(ops))}
 	parts := register.Partition(history)
 	for i, orders := range info.PartialLinearizationsOperations() {
-		wrong = append(wrong, stuck(parts[i], orders)...)
+		wrong = append(wrong, describeViolation(parts[i], orders)...)
 	}
 	return wrong
 }
 
-// stuck describes where the longest order of a register's calls ends: its last two
-// calls, and the call that had to come next and could not.
-func stuck(calls []linear.Operation, orders [][]linear.Operation) []string {
+// describeViolation describes the end of a register's longest linearization: its last two calls, and the call that had
+// to come next but could not.
+func describeViolation(calls []linear.Operation, orders [][]linear.Operation) []string {
 	longest := slices.MaxFunc(orders, func(a, b []linear.Operation) int { return len(a) - len(b) })
 	if len(longest) == len(calls) {
 		return nil

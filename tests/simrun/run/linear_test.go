@@ -28,7 +28,7 @@ func TestLinearizable(t *testing.T) {
 		{swap, lost, read("a", 7, 8)},
 	}
 	for i, h := range good {
-		require.Empty(t, linearizable(h), "good history %d", i)
+		require.Empty(t, checkLinearizable(h), "good history %d", i)
 	}
 	bad := [][]load.RegisterOp{
 		{write("a", 1, 2), write("b", 3, 4), read("a", 5, 6)},
@@ -38,6 +38,6 @@ func TestLinearizable(t *testing.T) {
 		{swap, {Kind: load.RegisterSwap, Old: "x", New: "y", Found: "a", Swapped: true, Client: 1, Began: 5, Ended: 6}},
 	}
 	for i, h := range bad {
-		require.NotEmpty(t, linearizable(h), "bad history %d", i)
+		require.NotEmpty(t, checkLinearizable(h), "bad history %d", i)
 	}
 }

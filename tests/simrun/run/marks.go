@@ -11,12 +11,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Mark names something that must happen sometimes, or the runs prove less than they seem to.
+// Mark is a coverage point: a situation that must occur in some runs, or the runs leave code untested.
 type Mark uint8
 
-// The marks.
+// The coverage points.
 const (
-	// What clients meet.
+	// Key errors and region errors that clients receive.
 	MarkCommitExpired Mark = iota
 	MarkCommitAgain
 	MarkCommitCommitted
@@ -39,7 +39,7 @@ const (
 	MarkSwapDestroyed
 	MarkOtherPeer
 	MarkDiskFull
-	// What readers and resolvers do.
+	// Actions of readers and lock resolvers.
 	MarkReadLocked
 	MarkReadPast
 	MarkReadThrough
@@ -53,11 +53,11 @@ const (
 	MarkResolveRegion
 	MarkResolveKeys
 	MarkReadNewest
-	// What clients do besides.
+	// Rollbacks, heartbeats and client crashes.
 	MarkRollback
 	MarkHeartbeat
 	MarkCrashLeftLocks
-	// What users are told.
+	// Outcomes that applications receive, and special kinds of calls and runs.
 	MarkCommitted
 	MarkAborted
 	MarkUnknown
@@ -69,8 +69,7 @@ const (
 	MarkUnlimited
 	MarkAimed
 	MarkCollected
-	// Transactions that the commit of the primary commits, and those that their prewrites commit, with what became of
-	// the latter when their client had gone.
+	// Commit modes, and the resolution of async commits whose client has crashed.
 	MarkTwoPhase
 	MarkFellBack
 	MarkOnePhase
@@ -78,12 +77,12 @@ const (
 	MarkAsyncCommit
 	MarkKeysCommitted
 	MarkKeysRolledBack
-	// Locks that are taken before the commit, and those of keys that an optimistic transaction has only read.
+	// Pessimistic locks, and locks on keys that an optimistic transaction has only read.
 	MarkLocked
 	MarkLockAwaited
 	MarkPrimaryAgain
 	MarkGuarded
-	// Locks that are taken whatever the newest version is.
+	// Locks that are acquired despite a newer version (WakeUpModeForceLock).
 	MarkForced
 	MarkForcedConflict
 	MarkForcedWaited
@@ -92,36 +91,36 @@ const (
 	MarkFlushLocked
 	MarkFlushedRead
 	MarkLoadCommitted
-	// Commits of transactions that had locked keys before.
+	// Commits of transactions that hold pessimistic locks.
 	MarkLockedTwoPhase
 	MarkLockedOnePhase
 	MarkLockedAsync
 	MarkLockLost
-	// Locks that several transactions have at once.
+	// Shared locks.
 	MarkShared
 	MarkSharedAwaited
-	// MarkServedGC: a client has collected the garbage of a cluster in use.
+	// MarkServedGC: a client ran GC on a cluster under load.
 	MarkServedGC
-	// MarkHeld: a snapshot was held meanwhile. MarkThrottled: calls had to wait for tokens of their resource group.
+	// MarkHeld: a GC barrier protected a snapshot during GC. MarkThrottled: calls waited for tokens of their resource
+	// group.
 	MarkHeld
 	MarkThrottled
-	// MarkNeighbours: transactions were committed on the same keys of two keyspaces.
+	// MarkNeighbours: transactions committed the same keys in two keyspaces.
 	MarkNeighbours
 	// MarkResolvedSplit: a region was split while locks in it were being resolved.
 	MarkResolvedSplit
-	// MarkCollectedLock: a safe point moved past the start of a transaction that still had a lock.
+	// MarkCollectedLock: a safe point passed the start_ts of a transaction that still held a lock.
 	MarkCollectedLock
-	// What replicas serve that do not lead.
+	// Replica reads and stale reads.
 	MarkReplicaRead
 	MarkStaleRead
 	// MarkForwarded: a request was served through another store.
 	MarkForwarded
-	// MarkIllness and those behind it: calls were served while an illness lasted, a mark for each.
+	// MarkIllness is the first of one mark per [load.Illness]: calls succeeded while a store was unhealthy.
 	MarkIllness
-	// MarkAdmin and those behind it: an administrator has done a job beside a workload, a mark for each.
+	// MarkAdmin is the first of one mark per [load.AdminJob]: the job finished concurrently with a workload.
 	MarkAdmin = MarkIllness + Mark(load.NumIllnesses)
-	// MarkForeign and those behind it: a client of another kind has left a transaction unfinished, a mark for each way
-	// in which these lock and commit.
+	// MarkForeign is the first of one mark per foreignKind: a foreign client abandoned a transaction of that kind.
 	MarkForeign = MarkAdmin + Mark(load.NumAdminJobs)
 	numMarks    = MarkForeign + Mark(numForeignKinds)
 )
@@ -178,7 +177,7 @@ func (m Mark) String() string {
 	return "no mark"
 }
 
-// Marks is how often each was met.
+// Marks counts how often each mark was reached.
 type Marks [numMarks]uint64
 
 // Add adds the marks of another run.
@@ -188,7 +187,7 @@ func (m *Marks) Add(o *Marks) {
 	}
 }
 
-// Missing returns the marks that were never met.
+// Missing returns the marks that were never reached.
 func (m *Marks) Missing() []Mark {
 	var list []Mark
 	for k := range numMarks {
@@ -199,13 +198,13 @@ func (m *Marks) Missing() []Mark {
 	return list
 }
 
-// batch is how many keys a transaction prewrote at once.
-type batch struct {
+// firstBatch is the number of keys in a transaction's first prewrite.
+type firstBatch struct {
 	start ports.Timestamp
 	keys  int
 }
 
-// observer is the monitor of a run: invariants, and marks.
+// observer is the [sim.Monitor] of a run. It feeds the invariant checkers and counts the marks.
 type observer struct {
 	world      *sim.World
 	archive    *archive
@@ -213,19 +212,19 @@ type observer struct {
 	stores     *check.Stores
 	rounds     *check.Rounds
 	marks      Marks
-	// batches are what the first prewrites of transactions had, each until another transaction takes its place.
-	batches [1024]batch
-	// lost are transactions whose primary a heartbeat has not found, each until another one takes its place.
-	lost      [1024]ports.Timestamp
-	lateLocks lateLocks
-	// violations are requests that no store survives.
+	// batches is a direct-mapped table of first prewrites, indexed by slot. A colliding transaction replaces the entry.
+	batches [1024]firstBatch
+	// lostPrimaries is a direct-mapped table of the transactions whose heartbeat did not find the primary lock.
+	lostPrimaries [1024]ports.Timestamp
+	lateLocks     lateLocks
+	// violations lists the requests that would crash a store.
 	violations []string
-	// patient: no call is given up.
-	patient bool
-	// collected is the GC safe point.
-	collected ports.Timestamp
-	// critical is the task that has just sent a request which can decide a commit.
-	critical *sim.Task
+	// mustSucceed is set if no call may time out in this run.
+	mustSucceed bool
+	// gcSafePoint is the latest GC safe point.
+	gcSafePoint ports.Timestamp
+	// committer is the task that has just sent a request that can commit its transaction.
+	committer *sim.Task
 }
 
 func observe(w *sim.World) *observer {
@@ -239,9 +238,9 @@ func observe(w *sim.World) *observer {
 	return o
 }
 
-// met marks something if it is so.
-func (o *observer) met(m Mark, so bool) {
-	if so {
+// markIf counts the mark m if cond is true.
+func (o *observer) markIf(m Mark, cond bool) {
+	if cond {
 		o.marks[m]++
 	}
 }
@@ -249,98 +248,99 @@ func (o *observer) met(m Mark, so bool) {
 // Submitted implements [sim.Monitor].
 func (o *observer) Submitted(a *sim.Attempt) {
 	if a.Client.Name() == lateSender {
-		return // it was judged when it was sent
+		return // the original request was already checked
 	}
 	o.invariants.Submitted(a.Request)
 	o.stores.Submitted(a)
 	o.rounds.Submitted(a)
-	if decides(a.Request) {
-		o.critical = o.world.Current()
+	if decidesCommit(a.Request) {
+		o.committer = o.world.Current()
 	}
 	switch q := a.Request.(type) {
 	case *ports.PrewriteRequest:
 		o.invariants.Locking(q, a.Sent)
-		o.working(q.StartTS, a.Sent)
-		first := &o.batches[place(q.StartTS)]
+		o.checkWorking(q.StartTS, a.Sent)
+		first := &o.batches[slot(q.StartTS)]
 		if first.start != q.StartTS {
-			*first = batch{q.StartTS, len(q.Mutations)}
+			*first = firstBatch{q.StartTS, len(q.Mutations)}
 		}
-		o.met(MarkPrewriteFewer, len(q.Mutations) < first.keys)
-		o.met(MarkShared, o.shared(q))
-		o.met(MarkLockLost, o.misses(q) && !o.world.Ambiguous(q.StartTS))
+		o.markIf(MarkPrewriteFewer, len(q.Mutations) < first.keys)
+		o.markIf(MarkShared, o.hasSharedLock(q))
+		o.markIf(MarkLockLost, o.missesPessimisticLock(q) && !o.world.Ambiguous(q.StartTS))
 	case *ports.FlushRequest:
-		o.invariants.Locking(lockingOf(q), a.Sent)
-		o.working(q.StartTS, a.Sent)
-		o.met(MarkFlushedAgain, q.Generation > 1)
+		o.invariants.Locking(prewriteFor(q), a.Sent)
+		o.checkWorking(q.StartTS, a.Sent)
+		o.markIf(MarkFlushedAgain, q.Generation > 1)
 	case *ports.PessimisticLockRequest:
 		o.invariants.Acquiring(q, a.Sent)
 	case *ports.CommitRequest:
-		o.met(MarkCommitAgain, o.world.Ambiguous(q.StartTS) && has(q.Keys, q.Primary))
+		o.markIf(MarkCommitAgain, o.world.Ambiguous(q.StartTS) && containsKey(q.Keys, q.Primary))
 	case *ports.BatchRollbackRequest:
-		o.met(MarkRollback, true)
+		o.markIf(MarkRollback, true)
 	case *ports.TxnHeartBeatRequest:
 		o.invariants.Renewed(q, a.Sent)
-		o.met(MarkHeartbeat, true)
+		o.markIf(MarkHeartbeat, true)
 	case *ports.GetRequest:
-		o.met(MarkReadNewest, q.TS == ports.MaxTimestamp)
+		o.markIf(MarkReadNewest, q.TS == ports.MaxTimestamp)
 	case *ports.ResolveLockRequest:
-		o.met(MarkResolveCommitted, q.CommitTS != 0)
-		o.met(MarkResolveRolledBack, q.CommitTS == 0)
-		o.met(MarkResolveRegion, len(q.Keys) == 0)
-		o.met(MarkResolveKeys, len(q.Keys) > 0)
+		o.markIf(MarkResolveCommitted, q.CommitTS != 0)
+		o.markIf(MarkResolveRolledBack, q.CommitTS == 0)
+		o.markIf(MarkResolveRegion, len(q.Keys) == 0)
+		o.markIf(MarkResolveKeys, len(q.Keys) > 0)
 	default:
 	}
 }
 
-// lockingOf returns a prewrite that locks what a flush does.
-func lockingOf(q *ports.FlushRequest) *ports.PrewriteRequest {
+// prewriteFor returns a prewrite that takes the same locks as a flush.
+func prewriteFor(q *ports.FlushRequest) *ports.PrewriteRequest {
 	return &ports.PrewriteRequest{Mutations: q.Mutations, Primary: q.Primary, StartTS: q.StartTS, TTL: q.TTL}
 }
 
-// working looks at a transaction that goes on. Where PD may be silent, it may not find its primary for a while.
-func (o *observer) working(start ports.Timestamp, at ports.Instant) {
-	if o.patient {
+// checkWorking reports a running transaction to the invariant checker. It skips runs in which PD may be unresponsive,
+// because the transaction may then be unable to locate its primary for a while.
+func (o *observer) checkWorking(start ports.Timestamp, at ports.Instant) {
+	if o.mustSucceed {
 		o.invariants.Working(start, at)
 	}
 }
 
-// place is where a transaction is noted in a table of 1024.
-func place(start ports.Timestamp) int { return int(uint(start^start>>ports.LogicalBits) % 1024) }
+// slot returns a transaction's index in the observer's direct-mapped tables.
+func slot(start ports.Timestamp) int { return int(uint(start^start>>ports.LogicalBits) % 1024) }
 
-func has(keys [][]byte, key []byte) bool {
+func containsKey(keys [][]byte, key []byte) bool {
 	return slices.ContainsFunc(keys, func(k []byte) bool { return bytes.Equal(k, key) })
 }
 
 // Executed implements [sim.Monitor].
 func (o *observer) Executed(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	o.invariants.Executed(hdr, req, reply)
-	o.lateLocks.executed(req)
+	o.lateLocks.onExecuted(req)
 	switch r := reply.(type) {
 	case *ports.GetReply:
 		if q, ok := req.(*ports.GetRequest); ok {
-			o.read(hdr, q.Key, r.Err)
+			o.markRead(hdr, q.Key, r.Err)
 		}
 	case *ports.BatchGetReply:
 		for i := range r.Pairs {
-			o.read(hdr, r.Pairs[i].Key, r.Pairs[i].Err)
+			o.markRead(hdr, r.Pairs[i].Key, r.Pairs[i].Err)
 		}
 	case *ports.ScanReply:
 		for i := range r.Pairs {
-			o.read(hdr, r.Pairs[i].Key, r.Pairs[i].Err)
+			o.markRead(hdr, r.Pairs[i].Key, r.Pairs[i].Err)
 		}
 	default:
 	}
 }
 
-// read marks what the read of a key did about the lock on it.
-func (o *observer) read(hdr *ports.Header, key []byte, err *ports.KeyError) {
-	o.met(MarkReadLocked, err != nil && err.Kind == ports.KeyLocked)
+// markRead counts whether a read was blocked by a lock, bypassed it, or read through it.
+func (o *observer) markRead(hdr *ports.Header, key []byte, err *ports.KeyError) {
+	o.markIf(MarkReadLocked, err != nil && err.Kind == ports.KeyLocked)
 	if err != nil || len(hdr.ResolvedLocks)+len(hdr.CommittedLocks) == 0 {
 		return
 	}
 	if l := o.world.Lock(key); l != nil {
-		o.met(MarkReadPast, slices.Contains(hdr.ResolvedLocks, l.StartTS))
-		o.met(MarkReadThrough, slices.Contains(hdr.CommittedLocks, l.StartTS))
+		o.markIf(MarkReadPast, slices.Contains(hdr.ResolvedLocks, l.StartTS))
+		o.markIf(MarkReadThrough, slices.Contains(hdr.CommittedLocks, l.StartTS))
 	}
 }
 
@@ -351,93 +351,94 @@ func (o *observer) Answered(a *sim.Attempt, reply ports.Reply) {
 	o.rounds.Answered(a, reply)
 	o.stores.Answered(a, reply)
 	if f := reply.Region(); f != nil {
-		o.fault(req, f)
+		o.markRegionError(req, f)
 		return
 	}
-	o.met(MarkReplicaRead, a.Header.ReplicaRead)
-	o.met(MarkForwarded, a.Header.Via.Store != 0)
-	o.met(MarkStaleRead, a.Header.StaleRead)
+	o.markIf(MarkReplicaRead, a.Header.ReplicaRead)
+	o.markIf(MarkForwarded, a.Header.Via.Store != 0)
+	o.markIf(MarkStaleRead, a.Header.StaleRead)
 	switch r := reply.(type) {
 	case *ports.PrewriteReply:
 		if q, ok := req.(*ports.PrewriteRequest); ok {
 			o.invariants.Locked(q, r, o.world.Now())
-			o.mode(q, r)
+			o.markCommitMode(q, r)
 		}
 		for i := range r.Errors {
 			e := &r.Errors[i]
-			o.met(MarkPrewriteLocked, e.Kind == ports.KeyLocked)
-			o.met(MarkConflict, e.Kind == ports.KeyWriteConflict && e.Reason != ports.ConflictSelfRolledBack)
-			o.met(MarkPrewriteRolledBack, e.Kind == ports.KeyWriteConflict && e.Reason == ports.ConflictSelfRolledBack)
-			o.met(MarkExists, e.Kind == ports.KeyAlreadyExists)
+			o.markIf(MarkPrewriteLocked, e.Kind == ports.KeyLocked)
+			o.markIf(MarkConflict, e.Kind == ports.KeyWriteConflict && e.Reason != ports.ConflictSelfRolledBack)
+			o.markIf(MarkPrewriteRolledBack, e.Kind == ports.KeyWriteConflict && e.Reason == ports.ConflictSelfRolledBack)
+			o.markIf(MarkExists, e.Kind == ports.KeyAlreadyExists)
 		}
 	case *ports.TxnHeartBeatReply:
 		if q, ok := req.(*ports.TxnHeartBeatRequest); ok {
 			o.invariants.Prolonged(q, r, o.world.Now())
 			if r.Err != nil && r.Err.Kind == ports.KeyTxnNotFound {
-				o.lost[place(q.StartTS)] = q.StartTS
+				o.lostPrimaries[slot(q.StartTS)] = q.StartTS
 			}
 		}
 	case *ports.PessimisticLockReply:
-		o.met(MarkSharedAwaited, len(r.Errors) > 0 && len(r.Errors[0].Lock.Shared) > 0)
+		o.markIf(MarkSharedAwaited, len(r.Errors) > 0 && len(r.Errors[0].Lock.Shared) > 0)
 		if q, ok := req.(*ports.PessimisticLockRequest); ok {
-			o.locked(q, r)
+			o.markPessimisticLock(q, r)
 		}
 	case *ports.FlushReply:
 		if q, ok := req.(*ports.FlushRequest); ok {
-			o.invariants.Locked(lockingOf(q), &ports.PrewriteReply{Errors: r.Errors}, o.world.Now())
+			o.invariants.Locked(prewriteFor(q), &ports.PrewriteReply{Errors: r.Errors}, o.world.Now())
 		}
-		o.met(MarkFlushLocked, len(r.Errors) > 0 && r.Errors[0].Kind == ports.KeyLocked)
+		o.markIf(MarkFlushLocked, len(r.Errors) > 0 && r.Errors[0].Kind == ports.KeyLocked)
 	case *ports.BufferBatchGetReply:
-		o.met(MarkFlushedRead, len(r.Pairs) > 0)
+		o.markIf(MarkFlushedRead, len(r.Pairs) > 0)
 	case *ports.CommitReply:
 		q, ok := req.(*ports.CommitRequest)
-		o.met(MarkCommitExpired, r.Err != nil && r.Err.Kind == ports.KeyCommitTSExpired)
-		o.met(MarkCommitCommitted, ok && r.Err == nil && o.world.Ambiguous(q.StartTS))
-		o.met(MarkTwoPhase, ok && r.Err == nil && has(q.Keys, q.Primary))
+		o.markIf(MarkCommitExpired, r.Err != nil && r.Err.Kind == ports.KeyCommitTSExpired)
+		o.markIf(MarkCommitCommitted, ok && r.Err == nil && o.world.Ambiguous(q.StartTS))
+		o.markIf(MarkTwoPhase, ok && r.Err == nil && containsKey(q.Keys, q.Primary))
 	case *ports.CheckTxnStatusReply:
-		o.met(MarkPushed, r.Action == ports.ActionMinCommitTSPushed)
-		o.met(MarkExpired, r.Action == ports.ActionTTLExpireRollback)
-		o.met(MarkAbsent, r.Action == ports.ActionLockNotExistRollback)
-		o.met(MarkAlive, r.Lock != nil)
-		o.met(MarkFoundCommitted, r.CommitTS != 0)
+		o.markIf(MarkPushed, r.Action == ports.ActionMinCommitTSPushed)
+		o.markIf(MarkExpired, r.Action == ports.ActionTTLExpireRollback)
+		o.markIf(MarkAbsent, r.Action == ports.ActionLockNotExistRollback)
+		o.markIf(MarkAlive, r.Lock != nil)
+		o.markIf(MarkFoundCommitted, r.CommitTS != 0)
 	case *ports.CheckSecondaryLocksReply:
 		q, ok := req.(*ports.CheckSecondaryLocksRequest)
 		missing := ok && r.Err == nil && len(r.Locks) < len(q.Keys)
-		o.met(MarkKeysCommitted, ok && r.Err == nil && (!missing || r.CommitTS != 0))
-		o.met(MarkKeysRolledBack, missing && r.CommitTS == 0)
+		o.markIf(MarkKeysCommitted, ok && r.Err == nil && (!missing || r.CommitTS != 0))
+		o.markIf(MarkKeysRolledBack, missing && r.CommitTS == 0)
 	default:
 	}
 }
 
-// locked marks what became of a request to lock keys before the commit, perhaps one whatever its newest version is.
-func (o *observer) locked(q *ports.PessimisticLockRequest, r *ports.PessimisticLockReply) {
+// markPessimisticLock counts the marks for the result of a pessimistic lock request.
+func (o *observer) markPessimisticLock(q *ports.PessimisticLockRequest, r *ports.PessimisticLockReply) {
 	done, alone := len(r.Errors) == 0, q.Mutations[0].Kind == ports.KindPessimisticLock
-	o.met(MarkLocked, done && alone && !q.ForceLock)
-	o.met(MarkLockAwaited, !done && r.Errors[0].Kind == ports.KeyLocked && len(r.Errors[0].Lock.Shared) == 0)
-	o.met(MarkPrimaryAgain, done && bytes.Equal(q.Mutations[0].Key, q.Primary) && o.lost[place(q.StartTS)] == q.StartTS)
+	o.markIf(MarkLocked, done && alone && !q.ForceLock)
+	o.markIf(MarkLockAwaited, !done && r.Errors[0].Kind == ports.KeyLocked && len(r.Errors[0].Lock.Shared) == 0)
+	o.markIf(MarkPrimaryAgain,
+		done && bytes.Equal(q.Mutations[0].Key, q.Primary) && o.lostPrimaries[slot(q.StartTS)] == q.StartTS)
 	if q.ForceLock && len(r.Results) == 1 {
-		o.met(MarkForced, len(r.Errors) == 0)
-		o.met(MarkForcedConflict, r.Results[0].Kind == ports.LockResultWithConflict)
-		o.met(MarkForcedWaited, len(r.Errors) > 0 && r.Errors[0].Kind == ports.KeyLocked)
+		o.markIf(MarkForced, len(r.Errors) == 0)
+		o.markIf(MarkForcedConflict, r.Results[0].Kind == ports.LockResultWithConflict)
+		o.markIf(MarkForcedWaited, len(r.Errors) > 0 && r.Errors[0].Kind == ports.KeyLocked)
 	}
 }
 
-// shared reports whether a prewrite is about a key that other transactions have locked, too.
-func (o *observer) shared(q *ports.PrewriteRequest) bool {
+// hasSharedLock reports whether a prewrite includes a key that several transactions have locked.
+func (o *observer) hasSharedLock(q *ports.PrewriteRequest) bool {
 	return slices.ContainsFunc(q.Mutations, func(m ports.Mutation) bool {
 		return m.Kind == ports.KindSharedLock && len(o.world.Lock(m.Key).Shared()) > 1
 	})
 }
 
-// guards reports whether an optimistic transaction locks a key that it does not write.
-func guards(q *ports.PrewriteRequest) bool {
+// locksUnwrittenKey reports whether an optimistic transaction locks a key that it does not write.
+func locksUnwrittenKey(q *ports.PrewriteRequest) bool {
 	return q.ForUpdateTS == 0 && slices.ContainsFunc(q.Mutations, func(m ports.Mutation) bool {
 		return m.Kind == ports.KindLock
 	})
 }
 
-// misses reports whether a prewrite is about to find that a lock is gone which its transaction had taken before.
-func (o *observer) misses(q *ports.PrewriteRequest) bool {
+// missesPessimisticLock reports whether a prewrite expects a pessimistic lock that no longer exists.
+func (o *observer) missesPessimisticLock(q *ports.PrewriteRequest) bool {
 	for i, action := range q.Actions {
 		if l := o.world.Lock(q.Mutations[i].Key); action == ports.DoPessimisticCheck && l == nil {
 			return true
@@ -446,35 +447,35 @@ func (o *observer) misses(q *ports.PrewriteRequest) bool {
 	return false
 }
 
-// mode marks how the transaction of a prewrite is committed.
-func (o *observer) mode(q *ports.PrewriteRequest, r *ports.PrewriteReply) {
+// markCommitMode counts the commit mode of a successful prewrite.
+func (o *observer) markCommitMode(q *ports.PrewriteRequest, r *ports.PrewriteReply) {
 	if len(r.Errors) > 0 {
 		return
 	}
-	o.met(MarkGuarded, guards(q))
-	o.met(MarkLockedTwoPhase, q.ForUpdateTS != 0 && !q.TryOnePC && !q.UseAsyncCommit)
+	o.markIf(MarkGuarded, locksUnwrittenKey(q))
+	o.markIf(MarkLockedTwoPhase, q.ForUpdateTS != 0 && !q.TryOnePC && !q.UseAsyncCommit)
 	if !q.TryOnePC && !q.UseAsyncCommit {
 		return
 	}
-	o.met(MarkFellBack, q.UseAsyncCommit && r.MinCommitTS == 0 && r.OnePCCommitTS == 0)
-	o.met(MarkOnePhase, r.OnePCCommitTS != 0)
-	o.met(MarkOnePhaseAgain, r.OnePCCommitTS != 0 && o.world.Ambiguous(q.StartTS))
-	o.met(MarkAsyncCommit, q.UseAsyncCommit && r.MinCommitTS != 0)
-	o.met(MarkLockedOnePhase, q.ForUpdateTS != 0 && r.OnePCCommitTS != 0)
-	o.met(MarkLockedAsync, q.ForUpdateTS != 0 && q.UseAsyncCommit && r.MinCommitTS != 0)
+	o.markIf(MarkFellBack, q.UseAsyncCommit && r.MinCommitTS == 0 && r.OnePCCommitTS == 0)
+	o.markIf(MarkOnePhase, r.OnePCCommitTS != 0)
+	o.markIf(MarkOnePhaseAgain, r.OnePCCommitTS != 0 && o.world.Ambiguous(q.StartTS))
+	o.markIf(MarkAsyncCommit, q.UseAsyncCommit && r.MinCommitTS != 0)
+	o.markIf(MarkLockedOnePhase, q.ForUpdateTS != 0 && r.OnePCCommitTS != 0)
+	o.markIf(MarkLockedAsync, q.ForUpdateTS != 0 && q.UseAsyncCommit && r.MinCommitTS != 0)
 }
 
-// Asked implements [sim.Monitor]. A question that no call waits for any more may be asked anew.
+// Asked implements [sim.Monitor]. A client may repeat a query that no call is waiting for any more.
 func (o *observer) Asked(client *sim.Client, query *ports.Query) {
 	o.invariants.Clock(o.world.Now())
-	o.invariants.Asked(client.Name(), query, o.patient && client.Waits(query))
+	o.invariants.Asked(client.Name(), query, o.mustSucceed && client.Waits(query))
 	o.stores.Asked(client, query)
 }
 
 // Unanswered implements [sim.Monitor].
 func (o *observer) Unanswered(a *sim.Attempt, cause ports.CauseKind) {
 	o.stores.Unanswered(a, cause)
-	o.lateLocks.unanswered(a.Request)
+	o.lateLocks.onUnanswered(a.Request)
 }
 
 // Probing implements [sim.Monitor].
@@ -485,41 +486,41 @@ func (o *observer) Probed(client *sim.Client, to ports.Endpoint, cause ports.Cau
 	o.stores.Probed(client, to, cause)
 }
 
-// fault marks region errors.
-func (o *observer) fault(req ports.Request, f *ports.RegionFault) {
+// markRegionError counts the marks for a region error.
+func (o *observer) markRegionError(req ports.Request, f *ports.RegionFault) {
 	switch f.Kind {
 	case ports.FaultEpochNotMatch:
 		switch req.(type) {
 		case *ports.PrewriteRequest:
-			o.met(MarkPrewriteEpoch, true)
+			o.markIf(MarkPrewriteEpoch, true)
 		case *ports.CommitRequest:
-			o.met(MarkCommitEpoch, true)
+			o.markIf(MarkCommitEpoch, true)
 		case *ports.BatchGetRequest:
-			o.met(MarkBatchGetEpoch, true)
+			o.markIf(MarkBatchGetEpoch, true)
 		case *ports.ScanRequest:
-			o.met(MarkScanEpoch, true)
+			o.markIf(MarkScanEpoch, true)
 		default:
 		}
 	case ports.FaultNotLeader:
-		o.met(MarkNoHint, f.Leader.ID == 0)
-		o.met(MarkHint, f.Leader.ID != 0)
+		o.markIf(MarkNoHint, f.Leader.ID == 0)
+		o.markIf(MarkHint, f.Leader.ID != 0)
 	case ports.FaultStoreNotMatch:
-		o.met(MarkMoved, true)
+		o.markIf(MarkMoved, true)
 	case ports.FaultServerIsBusy:
-		o.met(MarkBusy, true)
+		o.markIf(MarkBusy, true)
 	case ports.FaultStaleCommand:
-		o.met(MarkStale, true)
+		o.markIf(MarkStale, true)
 	case ports.FaultRegionNotFound:
-		o.met(MarkGone, true)
+		o.markIf(MarkGone, true)
 		if f.MayBeApplied() {
 			q, commit := req.(*ports.CommitRequest)
-			o.met(MarkCommitDestroyed, commit && has(q.Keys, q.Primary))
-			o.met(MarkSwapDestroyed, req.Verb() == ports.VerbRawCompareAndSwap)
+			o.markIf(MarkCommitDestroyed, commit && containsKey(q.Keys, q.Primary))
+			o.markIf(MarkSwapDestroyed, req.Verb() == ports.VerbRawCompareAndSwap)
 		}
 	case ports.FaultMismatchPeerID:
-		o.met(MarkOtherPeer, true)
+		o.markIf(MarkOtherPeer, true)
 	case ports.FaultDiskFull:
-		o.met(MarkDiskFull, true)
+		o.markIf(MarkDiskFull, true)
 	default:
 	}
 }

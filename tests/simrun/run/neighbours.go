@@ -13,17 +13,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The shape of a run beside that of a seed, in which two banks have the same keys in two keyspaces of one cluster.
+// Parameters of the keyspace scenario, in which two bank workloads use the same keys in two keyspaces of one cluster.
 const (
-	// neighbourSeeds is the distance of the seeds that have such a run beside their own.
-	neighbourSeeds = 8
-	neighbourPause = 20 * time.Millisecond
+	// One seed in keyspaceSeeds also runs this scenario.
+	keyspaceSeeds    = 8
+	keyspaceMaxDelay = 20 * time.Millisecond
 )
 
-// neighbourSpaces are the keyspaces. One has a safe point of its own.
-var neighbourSpaces = []ports.Keyspace{{ID: 7, Name: "app"}, {ID: 0x10203, Name: "other", OwnGC: true}}
+// bankKeyspaces are the scenario's keyspaces. The second has its own GC safe point.
+var bankKeyspaces = []ports.Keyspace{{ID: 7, Name: "app"}, {ID: 0x10203, Name: "other", OwnGC: true}}
 
-// inKeyspace shows checkers the transactional keys of one keyspace.
+// inKeyspace gives checkers a view of one keyspace's transactional keys.
 type inKeyspace struct {
 	*archive
 	prefix string
@@ -32,18 +32,18 @@ type inKeyspace struct {
 // Versions implements [check.Store].
 func (s inKeyspace) Versions(key string) []check.Version { return s.archive.Versions(s.prefix + key) }
 
-// prefixOf returns what the stored transactional keys of a keyspace begin with.
+// prefixOf returns the prefix of a keyspace's transactional keys in the stores.
 func prefixOf(id ports.KeyspaceID) string {
 	return string([]byte{'x', byte(id >> 16), byte(id >> 8), byte(id)})
 }
 
-// neighbours runs a world with two banks, then heals it: neither may have touched the money of the other one. It
-// returns how many transactions were committed in the keyspace that had fewer.
-func neighbours(seed uint64, trace io.Writer, opts ...app.ClientOption) (wrong []string, committed int) {
-	r := &administration{name: "keyspaces"}
+// runKeyspaceScenario runs the two banks, heals the cluster, and checks that neither bank changed the other's accounts.
+// committed is the smaller of the two banks' numbers of commits.
+func runKeyspaceScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) (wrong []string, committed int) {
+	r := &adminScenario{name: "keyspaces"}
 	chooser := sim.NewSwarm(seed, sim.AllFaults)
 	w, err := sim.New(sim.Config{
-		Chooser: chooser, Faults: chooser.Faults(), Keyspaces: neighbourSpaces, Trace: trace,
+		Chooser: chooser, Faults: chooser.Faults(), Keyspaces: bankKeyspaces, Trace: trace,
 	})
 	if err != nil {
 		return []string{err.Error()}, 0
@@ -53,7 +53,7 @@ func neighbours(seed uint64, trace io.Writer, opts ...app.ClientOption) (wrong [
 	o := observe(w)
 	var banks []*load.BankLoad
 	var clients []*app.Client
-	for _, space := range neighbourSpaces {
+	for _, space := range bankKeyspaces {
 		db, _, err := embed.Tasks(w, space.Name, seed, append(slices.Clip(opts), app.WithKeyspace(space.Name))...)
 		if err != nil {
 			return []string{err.Error()}, 0
@@ -62,21 +62,21 @@ func neighbours(seed uint64, trace io.Writer, opts ...app.ClientOption) (wrong [
 		r.setUp(bank, db)
 		banks, clients = append(banks, bank), append(clients, db)
 	}
-	for i, space := range neighbourSpaces {
-		r.work(space.Name+"1", banks[i], clients[i], neighbourPause)
-		r.work(space.Name+"2", banks[i], clients[i], neighbourPause)
+	for i, space := range bankKeyspaces {
+		r.startWorker(space.Name+"1", banks[i], clients[i], keyspaceMaxDelay)
+		r.startWorker(space.Name+"2", banks[i], clients[i], keyspaceMaxDelay)
 	}
-	w.Run(w.Now().Add(turmoil), func() bool { return false })
-	r.end = true
+	w.Run(w.Now().Add(faultPeriod), func() bool { return false })
+	r.stopped = true
 	w.Heal()
-	if w.Run(w.Now().Add(audit), func() bool { return r.left == 0 }); r.left > 0 {
-		r.report("%d tasks have not come back", r.left)
-		return r.wrong, 0
+	if w.Run(w.Now().Add(auditTime), func() bool { return r.running == 0 }); r.running > 0 {
+		r.report("%d tasks have not come back", r.running)
+		return r.violations, 0
 	}
-	for i, space := range neighbourSpaces {
+	for i, space := range bankKeyspaces {
 		r.settle(banks[i], clients[i])
-		r.wrong = append(r.wrong, banks[i].Check(inKeyspace{o.archive, prefixOf(space.ID)})...)
+		r.violations = append(r.violations, banks[i].Check(inKeyspace{o.archive, prefixOf(space.ID)})...)
 	}
 	committed = min(banks[0].Done().Committed, banks[1].Done().Committed)
-	return slices.Concat(r.wrong, o.violations, o.invariants.Wrong()), committed
+	return slices.Concat(r.violations, o.violations, o.invariants.Wrong()), committed
 }

@@ -6,11 +6,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestNeighbours: two keyspaces with the same keys know nothing of each other, whatever goes wrong.
-func TestNeighbours(t *testing.T) {
+// TestKeyspacesAreIsolated runs workloads on the same keys in two keyspaces, with all faults.
+func TestKeyspacesAreIsolated(t *testing.T) {
 	sum := 0
 	for seed := range uint64(12) {
-		wrong, committed := neighbours(seed, nil)
+		wrong, committed := runKeyspaceScenario(seed, nil)
 		require.Empty(t, wrong, "seed %d", seed)
 		sum += committed
 	}

@@ -11,17 +11,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// quota is the resource group of a client that wants more than it gets. It counts the calls that had to wait for
-// tokens.
+// quota puts a client into a resource group that is too small for its load. It counts the waits for tokens.
 type quota struct{ waits int }
 
 const (
 	quotaGroup = "bank"
-	// quotaRate is the units that the group gets each second. A transfer costs some tens of them.
+	// quotaRate is the group's fill rate in request units per second. A transfer costs a few tens of units.
 	quotaRate = 25
 )
 
-// options makes the group, and returns the options of its client.
+// options creates the resource group and returns the client's options.
 func (q *quota) options(w *sim.World) []app.ClientOption {
 	w.SetResourceGroup(ports.ResourceGroup{Name: quotaGroup, FillRate: quotaRate})
 	return []app.ClientOption{app.WithResourceGroup(quotaGroup), app.WithHooks(q)}
@@ -35,17 +34,17 @@ func (q *quota) OnPause(_ context.Context, p ports.Pause) {
 }
 
 const (
-	// holdTime is how long a snapshot is held: two collections begin and end in that time.
+	// holdTime is how long a snapshot is held. Two GC rounds start and finish in that time.
 	holdTime = 5 * time.Minute
 	heldKey  = "held"
 )
 
-// hold keeps a snapshot while garbage is collected. It must not change.
-func (r *administration) hold(db *app.Client) {
-	r.left++
+// hold protects a snapshot with a GC barrier while GC runs, and checks that the snapshot's data does not change.
+func (r *adminScenario) hold(db *app.Client) {
+	r.running++
 	r.world.Go("holder", func(t *sim.Task) {
-		defer func() { r.left-- }()
-		ctx, cancel := embed.Context(r.world, adminTime+adminRest)
+		defer func() { r.running-- }()
+		ctx, cancel := embed.Context(r.world, adminTime+adminDrainTime)
 		defer cancel()
 		write := func(value string) error {
 			return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
@@ -68,7 +67,7 @@ func (r *administration) hold(db *app.Client) {
 		value, err := snap.Get(ctx, []byte(heldKey))
 		select {
 		case <-h.Lost():
-			return // PD was out of reach for longer than a barrier lives
+			return // PD was unreachable for longer than the barrier's TTL
 		default:
 		}
 		if err == nil && string(value) != "old" || errors.Is(err, app.ErrTooOld) || errors.Is(err, app.ErrNotFound) {
@@ -77,6 +76,6 @@ func (r *administration) hold(db *app.Client) {
 		if err == nil && r.rounds > before {
 			r.held++
 		}
-		_ = h.Release(ctx) // it expires
+		_ = h.Release(ctx) // the barrier expires if the release fails
 	})
 }

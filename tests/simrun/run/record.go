@@ -8,12 +8,12 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 )
 
-// checkRecords audits the records of all clients as an operator would. They must explain every read.
+// checkRecords audits the records of all clients, as an operator would. The records must explain every read.
 func (r *simulation) checkRecords() {
 	var sources []records.Source
 	for _, o := range r.opened {
 		if o.process.Crashed() && o.record.Len() > 0 {
-			// All that the client did until then is recorded.
+			// The record is complete up to the crash, so mark it as ended.
 			o.record.Write((&record.Line{Kind: record.Ended}).Append(nil))
 		}
 		sources = append(sources, records.Source{Name: o.process.Name(), Open: func() (io.ReadCloser, error) {
@@ -22,13 +22,13 @@ func (r *simulation) checkRecords() {
 	}
 	report, err := records.Check(sources, record.All)
 	if err != nil || report.Calls == 0 && !r.workload.RawKeys() {
-		r.wrong("the records have %d calls, and the error %v", report.Calls, err)
+		r.failf("the records have %d calls, and the error %v", report.Calls, err)
 	}
 	for _, a := range report.Found {
-		r.wrong("audit: %s: %s", a.Kind, a.Text)
+		r.failf("audit: %s: %s", a.Kind, a.Text)
 	}
 	if report.Foreign+report.Undecided+len(report.Open)+report.Unreadable > 0 {
-		r.wrong("audit: %d keys have values that no record explains, %d reads are undecided, %d records are incomplete, "+
+		r.failf("audit: %d keys have values that no record explains, %d reads are undecided, %d records are incomplete, "+
 			"%d lines are unreadable", report.Foreign, report.Undecided, len(report.Open), report.Unreadable)
 	}
 }

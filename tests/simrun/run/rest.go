@@ -8,44 +8,44 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 )
 
-// shortRegions is the life of regions up to which a run waits until clients have forgotten those that they do not use.
-const shortRegions = 2 * time.Second
+// shortRegionTTL is the maximum region cache TTL for which a run waits until unused regions are evicted.
+const shortRegionTTL = 2 * time.Second
 
-// rest lets the clients stand idle in the healed cluster. What they hold must come back to what they began with.
-func (r *simulation) rest() {
+// checkIdle leaves the clients idle in the healed cluster. Their resource usage must return to its initial level.
+func (r *simulation) checkIdle() {
 	began := r.world.Now()
 	for _, o := range r.opened {
 		if o.process.Crashed() {
 			continue
 		}
 		idle := func() bool { return o.db.Usage().Operations+o.db.Usage().Cleaning == 0 && o.process.Pending() == 0 }
-		if !r.until(began.Add(calm), idle) {
-			r.wrong("%s is not idle %v after its last call: %d operations, %d requests", o.process.Name(), calm,
+		if !r.runUntil(began.Add(drainTime), idle) {
+			r.failf("%s is not idle %v after its last call: %d operations, %d requests", o.process.Name(), drainTime,
 				o.db.Usage().Operations, o.process.Pending())
 		}
 	}
-	if r.knobs.RegionTTL <= shortRegions {
-		forgotten := r.world.Now().Add(r.knobs.RegionTTL + r.knobs.RegionTTLJitter + shortRegions)
-		r.until(forgotten, func() bool { return false })
+	if r.knobs.RegionTTL <= shortRegionTTL {
+		forgotten := r.world.Now().Add(r.knobs.RegionTTL + r.knobs.RegionTTLJitter + shortRegionTTL)
+		r.runUntil(forgotten, func() bool { return false })
 	}
-	r.until(r.healed.Add(2*drift), func() bool { return false }) // the clock has caught up with the timestamps
+	r.runUntil(r.healed.Add(2*drift), func() bool { return false }) // let the clock catch up with the timestamps
 	for _, o := range r.opened {
 		if !o.process.Crashed() {
-			r.present(o.db, healthyDrift)
-			for _, excess := range excesses(o.db.Usage(), &r.knobs) {
-				r.wrong("%s %s", o.process.Name(), excess)
+			r.checkClockEstimate(o.db, healthyDrift)
+			for _, excess := range checkIdleUsage(o.db.Usage(), &r.knobs) {
+				r.failf("%s %s", o.process.Name(), excess)
 			}
 		}
 	}
 }
 
-// excesses holds what an idle client keeps against its limits.
-func excesses(u app.Usage, k *sm.Knobs) []string {
+// checkIdleUsage checks the cache sizes of an idle client against their limits.
+func checkIdleUsage(u app.Usage, k *sm.Knobs) []string {
 	var wrong []string
 	if u.Txns > k.TxnStatusEntries {
 		wrong = append(wrong, fmt.Sprintf("keeps the status of %d transactions instead of %d", u.Txns, k.TxnStatusEntries))
 	}
-	if u.Regions > 0 && k.RegionTTL <= shortRegions {
+	if u.Regions > 0 && k.RegionTTL <= shortRegionTTL {
 		wrong = append(wrong, fmt.Sprintf("keeps %d regions that were not used for %v", u.Regions, k.RegionTTL))
 	}
 	return wrong

@@ -10,10 +10,10 @@ import (
 	"github.com/tikvx/tikvx/core/sm"
 )
 
-func TestExcesses(t *testing.T) {
+func TestIdleUsageAboveLimitsIsReported(t *testing.T) {
 	short, usual := sm.DefaultKnobs(), sm.DefaultKnobs()
 	short.RegionTTL, short.TxnStatusEntries = time.Second, 4
-	require.Empty(t, excesses(app.Usage{Txns: 4}, &short))
-	require.Empty(t, excesses(app.Usage{Regions: 9, Txns: 5}, &usual))
-	require.Len(t, excesses(app.Usage{Regions: 1, Txns: 5}, &short), 2)
+	require.Empty(t, checkIdleUsage(app.Usage{Txns: 4}, &short))
+	require.Empty(t, checkIdleUsage(app.Usage{Regions: 9, Txns: 5}, &usual))
+	require.Len(t, checkIdleUsage(app.Usage{Regions: 1, Txns: 5}, &short), 2)
 }

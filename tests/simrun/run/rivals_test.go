@@ -6,14 +6,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestRivalCollectors: on a PD without GC states no barrier is passed and no read is incomplete, while collectors
-// compete and crash, and PD is upgraded.
-func TestRivalCollectors(t *testing.T) {
+// TestCompetingGCWorkersRespectBarriers uses a PD without the GC states API. No safe point may pass a barrier and no
+// read may miss a version, while GC workers compete and crash and PD is upgraded.
+func TestCompetingGCWorkersRespectBarriers(t *testing.T) {
 	var rounds, barriers, refused, crashes, upgrades int
 	for seed := range uint64(12) {
-		r := compete(rivalSeeds*seed+6, nil, &visits{})
-		require.Empty(t, r.wrong, "seed %d", seed)
-		rounds, barriers, refused, crashes = rounds+r.rounds, barriers+r.barriers, refused+r.refused, crashes+r.crashes
+		r := runGCRaceScenario(gcRaceSeeds*seed+6, nil, &tripleCounter{})
+		require.Empty(t, r.violations, "seed %d", seed)
+		rounds, barriers, refused, crashes = rounds+r.rounds, barriers+r.barriers, refused+r.rejected, crashes+r.crashes
 		if r.upgraded {
 			upgrades++
 		}

@@ -1,5 +1,6 @@
-// Package run is one simulated run: a world, a workload, several clients, faults,
-// healing, and the checks at the end. Everything follows from the seed.
+// Package run executes one simulated run: it starts a cluster, runs a workload on several clients with fault injection,
+// heals the cluster and checks the results. Some seeds also run scenarios (scenario_*.go), each on its own cluster. The
+// seed determines everything.
 package run
 
 import (
@@ -20,93 +21,94 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The shape of a run.
+// Parameters of a run.
 const (
 	clients = 3
 	tasks   = 4
-	// turmoil is how long faults happen, calm how long the clients may need to end
-	// what they began once the cluster is healed, and audit what the checks may need.
-	turmoil = 5 * time.Second
-	calm    = 45 * time.Second
-	audit   = 60 * time.Second
-	// again is how many steps each task does after the audit, and patience what each may take.
-	again    = 3
-	patience = 5 * time.Second
+	// faultPeriod is how long faults are injected. drainTime is how long the clients may take to finish their calls after
+	// the cluster is healed. auditTime is how long the final checks may take.
+	faultPeriod = 5 * time.Second
+	drainTime   = 45 * time.Second
+	auditTime   = 60 * time.Second
+	// finalSteps is the number of steps that each task runs after the audit. finalStepTimeout is the limit for each.
+	finalSteps       = 3
+	finalStepTimeout = 5 * time.Second
 )
 
-// weather is what can go wrong in a run. Of sixteen seeds two have no faults, one has faults that cost nothing but
-// time, one changes regions all the time, and two lose stores, one at a time: nothing may fail there, nor anywhere
-// after the audit. One has few faults, at points drawn before the run, in a calm that lets each of them have all its
-// consequences ([sim.PCT]).
-type weather struct {
+// faultProfile defines the faults of a run. Of every sixteen seeds:
+//   - two have no faults, one has faults that only cause delays, one changes regions constantly, and two lose one store
+//     at a time. No step may fail in these runs, or in any run after the audit;
+//   - one has a few faults at points that are drawn in advance, so that each fault has its full effect ([sim.PCT]);
+//   - the others have all faults.
+type faultProfile struct {
 	faults sim.FaultSet
-	// patience is what a step may take, and then must have succeeded; 0: steps may fail.
-	patience time.Duration
-	// lasts is how long the faults happen.
-	lasts time.Duration
-	// depth is the number of points at which something goes wrong; 0: everywhere, at rates that the seed is dealt.
+	// stepTimeout is the time within which every step must succeed. If it is 0, steps may fail.
+	stepTimeout time.Duration
+	// duration is how long faults are injected.
+	duration time.Duration
+	// depth is the number of points at which a fault is injected. If it is 0, faults occur at rates drawn from the seed.
 	depth int
 }
 
-func weatherOf(seed uint64) weather {
+func faultProfileOf(seed uint64) faultProfile {
 	switch seed % 16 {
 	case 7, 15:
-		// No call waits longer than for a lock, which is gone when its life is over.
-		return weather{patience: sm.DefaultKnobs().LockTTL, lasts: turmoil / 20}
+		// The longest wait is for a lock, which ends when the lock's TTL expires.
+		return faultProfile{stepTimeout: sm.DefaultKnobs().LockTTL, duration: faultPeriod / 20}
 	case 5, 13:
-		return weather{patience: 12 * time.Second, lasts: turmoil / 2,
+		return faultProfile{stepTimeout: 12 * time.Second, duration: faultPeriod / 2,
 			faults: sim.FaultsOf(sim.FaultCrash, sim.FaultHang, sim.FaultMove, sim.FaultTransfer,
 				sim.FaultOverload, sim.FaultBlankPD)}
 	case 3:
-		return weather{patience: 3 * time.Second, lasts: turmoil / 4,
+		return faultProfile{stepTimeout: 3 * time.Second, duration: faultPeriod / 4,
 			faults: sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate, sim.FaultSplit, sim.FaultTransfer,
 				sim.FaultOracleGap, sim.FaultStalePD, sim.FaultGapPD)}
 	case 11:
-		// Regions change, and PD's followers are no help. PD hears of a merge a second late or more, and a
-		// transaction can meet two.
-		return weather{patience: 5 * time.Second, lasts: turmoil * 3 / 4,
+		// Regions change, and PD's followers lag. PD sees a merge at least one second late, and a transaction can meet two
+		// merges.
+		return faultProfile{stepTimeout: 5 * time.Second, duration: faultPeriod * 3 / 4,
 			faults: sim.FaultsOf(sim.FaultSplit, sim.FaultTransfer, sim.FaultMerge, sim.FaultMovePeer, sim.FaultLagPD)}
 	case 4:
-		return weather{lasts: turmoil / 10, faults: sim.AllFaults, depth: 2 + int(seed/16%7)}
+		return faultProfile{duration: faultPeriod / 10, faults: sim.AllFaults, depth: 2 + int(seed/16%7)}
 	}
-	return weather{faults: sim.AllFaults, lasts: turmoil}
+	return faultProfile{faults: sim.AllFaults, duration: faultPeriod}
 }
 
-// requests is how many requests a transaction may need for each of its keys. In fair weather a prewrite and a commit,
-// and some more where others are in the way; what goes wrong makes for as many again as there are pauses until a call
-// is given up, but not for a loop without pauses.
-func (w *weather) requests() float64 {
+// maxRequestsPerKey limits the requests that a transaction may send per key. Without faults it needs a prewrite, a
+// commit, and a few more requests for conflicts. With faults the limit allows retries with backoff until the call times
+// out, but not a retry loop without backoff.
+func (w *faultProfile) maxRequestsPerKey() float64 {
 	if w.faults == 0 {
 		return 6
 	}
 	return 100
 }
 
-// questions is about how often a run of few faults asks a site.
-const questions = 1 << 13
+// pctDecisions is the approximate number of chooser decisions in a run with few faults.
+const pctDecisions = 1 << 13
 
-// dealt is a chooser that says what a run was dealt.
-type dealt interface {
+// describedChooser is a chooser whose String describes the faults that it allows.
+type describedChooser interface {
 	sim.Chooser
 	fmt.Stringer
 }
 
-// chooser returns what decides the run of a seed, and the faults that can happen.
-func (w *weather) chooser(seed uint64) (dealt, sim.FaultSet) {
+// chooser returns the chooser for a seed, and the faults that it can inject.
+func (w *faultProfile) chooser(seed uint64) (describedChooser, sim.FaultSet) {
 	if w.depth > 0 {
-		return sim.NewPCT(seed, w.depth, questions, w.faults), w.faults
+		return sim.NewPCT(seed, w.depth, pctDecisions, w.faults), w.faults
 	}
 	swarm := sim.NewSwarm(seed, w.faults)
 	return swarm, swarm.Faults()
 }
 
-// Enough is the number of seeds from which every fault must have happened.
+// Enough is the number of seeds in which every fault must occur at least once.
 const Enough = 50
 
-// EnoughForMarks is the number of seeds from which every mark must have been met.
+// EnoughForMarks is the number of seeds in which every mark must be reached at least once.
 const EnoughForMarks = 500
 
-// Report is what a run was.
+// Report is the result of a run.
 type Report struct {
 	Seed     uint64
 	Workload string
@@ -118,13 +120,13 @@ type Report struct {
 	Crashed int
 	Events  uint64
 	Hash    uint64
-	// Marks and Triples are what was met; Needed is what committed transactions needed of their clients.
+	// Marks and Triples are the run's coverage. Needed counts the requests that committed transactions sent.
 	Marks   Marks
 	Triples Coverage
 	Needed  check.Amplification
 }
 
-// Add adds the figures of another run.
+// Add adds the counts of another run.
 func (r *Report) Add(o Report) {
 	r.Counts.Add(&o.Counts)
 	r.Crashed += o.Crashed
@@ -140,13 +142,13 @@ func (r *Report) Add(o Report) {
 	r.Needed.Add(o.Needed)
 }
 
-// Seed runs a seed; trace may be nil.
+// Seed runs the simulation for a seed. trace may be nil.
 func Seed(seed uint64, trace io.Writer) Report {
-	return seeded(seed, trace, func(c sim.Chooser) sim.Chooser { return c })
+	return runSeed(seed, trace, func(c sim.Chooser) sim.Chooser { return c })
 }
 
-// seeded runs a seed behind whatever wraps its chooser.
-func seeded(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) Report {
+// runSeed is like Seed, but passes the seed's chooser through wrap.
+func runSeed(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) Report {
 	r := &simulation{report: Report{Seed: seed}, workload: workloadOf(seed)}
 	r.report.Workload = r.workload.Name()
 	if err := r.prepare(trace, wrap); err != nil {
@@ -155,53 +157,54 @@ func seeded(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) Re
 	}
 	defer r.world.Close()
 	if r.setUp() {
-		r.turmoil()
-		r.calm()
+		r.runFaultPhase()
+		r.healAndCheck()
 	}
-	beside := &forgetful{}
-	if seed%forgetfulSeeds == 1 {
-		beside = forget(seed, trace, app.WithVisitor(&r.triples))
+	gcOutcome := &gcOutcomeScenario{}
+	if seed%gcOutcomeSeeds == 1 {
+		gcOutcome = runGCOutcomeScenario(seed, trace, app.WithVisitor(&r.triples))
 	}
-	mixed := &mixture{}
+	foreign := &foreignScenario{}
 	if seed%foreignSeeds == 2 {
-		mixed = mix(seed, trace, app.WithVisitor(&r.triples))
+		foreign = runForeignScenario(seed, trace, app.WithVisitor(&r.triples))
 	}
-	burdened := &carriage{}
-	if seed%burdenSeeds == 3 {
-		burdened = carry(seed, trace, app.WithVisitor(&r.triples))
+	lasting := &lastingFaultScenario{}
+	if seed%lastingFaultSeeds == 3 {
+		lasting = runLastingFaultScenario(seed, trace, app.WithVisitor(&r.triples))
 	}
-	governed := &administration{}
+	admin := &adminScenario{}
 	if seed%adminSeeds == 5 {
-		governed = administer(seed, trace, app.WithVisitor(&r.triples))
+		admin = runAdminScenario(seed, trace, app.WithVisitor(&r.triples))
 	}
-	cut := &splitting{}
-	if seed%splittingSeeds == 4 {
-		cut = split(seed, trace, app.WithVisitor(&r.triples))
+	splits := &splitScenario{}
+	if seed%splitSeeds == 4 {
+		splits = runSplitScenario(seed, trace, app.WithVisitor(&r.triples))
 	}
-	rivals := &rivalry{}
-	if seed%rivalSeeds == 6 {
-		rivals = compete(seed, trace, &r.triples)
+	gcRace := &gcRaceScenario{}
+	if seed%gcRaceSeeds == 6 {
+		gcRace = runGCRaceScenario(seed, trace, &r.triples)
 	}
-	var trespasses []string
-	if seed%neighbourSeeds == 7 {
+	var crossings []string
+	if seed%keyspaceSeeds == 7 {
 		var committed int
-		trespasses, committed = neighbours(seed, trace, app.WithVisitor(&r.triples))
+		crossings, committed = runKeyspaceScenario(seed, trace, app.WithVisitor(&r.triples))
 		r.observer.marks[MarkNeighbours] = uint64(committed)
 	}
-	ill := endure(seed, trace, app.WithVisitor(&r.triples))
-	if seed%agingSeeds == 6 {
-		ill.wrong = append(ill.wrong, age(seed, trace, app.WithVisitor(&r.triples))...)
+	unhealthy := runUnhealthyScenario(seed, trace, app.WithVisitor(&r.triples))
+	if seed%longLivedSeeds == 6 {
+		unhealthy.violations = append(unhealthy.violations, runLongLivedScenario(seed, trace, app.WithVisitor(&r.triples))...)
 	}
-	r.conclude()
-	r.report.Wrong = slices.Concat(r.report.Wrong, beside.wrong, mixed.wrong, burdened.wrong, governed.wrong, cut.wrong,
-		rivals.wrong, trespasses, ill.wrong)
-	r.report.Marks[MarkForgotten] = beside.forgotten
-	r.report.Marks[MarkResolvedSplit] = uint64(cut.splits)
-	r.report.Marks[MarkIllness+Mark(ill.illness)] = uint64(ill.served)
-	r.report.Marks[MarkServedGC] = uint64(governed.rounds)
-	r.report.Marks[MarkHeld], r.report.Marks[MarkThrottled] = uint64(governed.held), uint64(governed.quota.waits)
-	copy(r.report.Marks[MarkForeign:], mixed.left[:])
-	for job, done := range governed.done {
+	r.fillReport()
+	r.report.Wrong = slices.Concat(r.report.Wrong, gcOutcome.violations, foreign.violations, lasting.violations,
+		admin.violations, splits.failures,
+		gcRace.violations, crossings, unhealthy.violations)
+	r.report.Marks[MarkForgotten] = gcOutcome.recordsGone
+	r.report.Marks[MarkResolvedSplit] = uint64(splits.splits)
+	r.report.Marks[MarkIllness+Mark(unhealthy.illness)] = uint64(unhealthy.served)
+	r.report.Marks[MarkServedGC] = uint64(admin.rounds)
+	r.report.Marks[MarkHeld], r.report.Marks[MarkThrottled] = uint64(admin.held), uint64(admin.quota.waits)
+	copy(r.report.Marks[MarkForeign:], foreign.abandoned[:])
+	for job, done := range admin.done {
 		r.report.Marks[MarkAdmin+Mark(job)] = uint64(done)
 	}
 	r.report.Counts = r.world.Counts()
@@ -209,8 +212,8 @@ func seeded(seed uint64, trace io.Writer, wrap func(sim.Chooser) sim.Chooser) Re
 	return r.report
 }
 
-// conclude fills in what the run was.
-func (r *simulation) conclude() {
+// fillReport fills in the report's counts and collects the checkers' violations.
+func (r *simulation) fillReport() {
 	tally, marks := r.workload.Done(), &r.observer.marks
 	marks[MarkCommitted], marks[MarkAborted], marks[MarkUnknown] =
 		uint64(tally.Committed), uint64(tally.Aborted), uint64(tally.Unknown)
@@ -218,22 +221,23 @@ func (r *simulation) conclude() {
 		marks[MarkSkew] = uint64(s.Seen)
 	}
 	if b, ok := r.workload.(*load.BatchLoad); ok {
-		r.observer.met(MarkRawOrder, len(b.Calls()) > 0)
-		r.observer.met(MarkRawRepeated, len(b.Calls()) == 0)
+		r.observer.markIf(MarkRawOrder, len(b.Calls()) > 0)
+		r.observer.markIf(MarkRawRepeated, len(b.Calls()) == 0)
 	}
 	if b, ok := r.workload.(*load.BulkLoad); ok {
 		marks[MarkLoadCommitted] = uint64(b.Flushed)
 	}
-	r.observer.met(MarkPoints, r.weather.depth > 0)
-	marks[MarkUnlimited] = uint64(r.calls.unlimited)
+	r.observer.markIf(MarkPoints, r.profile.depth > 0)
+	marks[MarkUnlimited] = uint64(r.calls.noDeadline)
 	r.report.Tally, r.report.Marks, r.report.Triples = tally, *marks, r.triples.coverage()
 	r.report.Needed = r.observer.invariants.Amplification()
-	r.report.Wrong = append(r.report.Wrong, r.report.Needed.Exceeds(r.weather.requests())...)
+	r.report.Wrong = append(r.report.Wrong, r.report.Needed.Exceeds(r.profile.maxRequestsPerKey())...)
 	r.report.Wrong = slices.Concat(r.report.Wrong, r.observer.violations, r.observer.invariants.Wrong(),
-		r.observer.stores.Wrong(), r.observer.rounds.Wrong(), r.calls.wrong)
+		r.observer.stores.Wrong(), r.observer.rounds.Wrong(), r.calls.violations)
 }
 
-// workloads are made anew for each run; their number shares no divisor with healthy.
+// workloads creates a new workload for each run. Its length is coprime to 16, the period of faultProfileOf, so every
+// workload runs with every fault profile.
 var workloads = [...]func() load.Workload{
 	func() load.Workload { return load.NewBank(30) },
 	func() load.Workload { return load.NewScan(40) },
@@ -246,8 +250,8 @@ var workloads = [...]func() load.Workload{
 	func() load.Workload { return load.NewBatch() },
 }
 
-// workloadOf returns the workload of a seed. Those of locks and of large transactions have places of their own among
-// the seeds, so that the others keep theirs: seeds are written down.
+// workloadOf returns the workload of a seed. Workloads outside the workloads table have their own residues, so that
+// other seeds keep their workloads: tests refer to seeds by number.
 func workloadOf(seed uint64) load.Workload {
 	switch {
 	case seed%19 == 15:
@@ -270,8 +274,8 @@ func workloadOf(seed uint64) load.Workload {
 	return workloads[seed%uint64(len(workloads))]()
 }
 
-// locks reports whether the transactions of a workload lock keys before they commit.
-func locks(w load.Workload) bool {
+// usesLocks reports whether a workload's transactions lock keys before they commit.
+func usesLocks(w load.Workload) bool {
 	switch w.(type) {
 	case *load.StockLoad, *load.StatementsLoad, *load.FamilyLoad, *load.IndexLoad, *load.DutyLoad, *load.QueueLoad:
 		return true
@@ -284,28 +288,28 @@ type simulation struct {
 	report   Report
 	workload load.Workload
 	world    *sim.World
-	weather  weather
+	profile  faultProfile
 	knobs    sm.Knobs
-	// observer and triples watch everything.
+	// observer, calls and triples monitor all clients.
 	observer *observer
-	calls    *calls
-	triples  visits
+	calls    *callChecker
+	triples  tripleCounter
 	tasks    []*sim.Task
 	users    map[string]*load.Task
-	opened   []opened
+	opened   []openClient
 	healed   ports.Instant
-	// crashed clients take their tasks with them.
+	// crashed holds the tasks of crashed clients.
 	crashed map[*sim.Task]bool
 }
 
 func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser) error {
-	r.weather = weatherOf(r.report.Seed)
+	r.profile = faultProfileOf(r.report.Seed)
 	garbage := time.Duration(0)
-	if r.collects() {
-		garbage = collectedLife
-		r.weather.faults &^= sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate)
+	if r.runsGC() {
+		garbage = workloadGCLifeTime
+		r.profile.faults &^= sim.FaultsOf(sim.FaultDuplicate, sim.FaultLateDuplicate)
 	}
-	chooser, faults := r.weather.chooser(r.report.Seed)
+	chooser, faults := r.profile.chooser(r.report.Seed)
 	r.report.Dealt = chooser.String()
 	world, err := sim.New(sim.Config{
 		Seed: r.report.Seed, Chooser: wrap(chooser), Faults: faults, Splits: r.splits(),
@@ -320,12 +324,12 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 		return err
 	}
 	r.world, r.users, r.crashed = world, map[string]*load.Task{}, map[*sim.Task]bool{}
-	r.observer, r.calls = observe(world), newCalls(world.Now, app.DefaultTimeout)
-	r.observer.patient = r.weather.patience > 0
-	r.knobs = knobs(world, r.weather.patience > 0)
-	if _, large := r.workload.(*load.BulkLoad); large && r.knobs.LockTTL < shortLife {
-		// A transaction that lasts for longer than its locks live never ends.
-		r.knobs.LockTTL, r.knobs.MaxLockTTL = shortLife*5, shortLife*5
+	r.observer, r.calls = observe(world), newCallChecker(world.Now, app.DefaultTimeout)
+	r.observer.mustSucceed = r.profile.stepTimeout > 0
+	r.knobs = knobs(world, r.profile.stepTimeout > 0)
+	if _, large := r.workload.(*load.BulkLoad); large && r.knobs.LockTTL < shortLockTTL {
+		// A transaction that runs longer than its lock TTL would never finish.
+		r.knobs.LockTTL, r.knobs.MaxLockTTL = shortLockTTL*5, shortLockTTL*5
 	}
 	if r.forwards() {
 		r.allowForwarding()
@@ -335,7 +339,7 @@ func (r *simulation) prepare(trace io.Writer, wrap func(sim.Chooser) sim.Chooser
 	return nil
 }
 
-// safeTSInterval is that of the cluster, 0 for TiKV's.
+// safeTSInterval returns the cluster's interval for advancing safe_ts. 0 selects TiKV's default.
 func (r *simulation) safeTSInterval() time.Duration {
 	if _, past := r.workload.(*load.ReplicaLoad); past {
 		return load.SafeTSInterval
@@ -343,27 +347,27 @@ func (r *simulation) safeTSInterval() time.Duration {
 	return 0
 }
 
-// fast reports whether the clients may commit with the prewrites alone. That rests on collectors that leave young
-// transactions alone.
-func (r *simulation) fast() bool { return r.report.Seed/16%2 == 1 && !r.collects() }
+// fastCommits reports whether the clients may use 1PC and async commit. These require that GC does not touch young
+// transactions.
+func (r *simulation) fastCommits() bool { return r.report.Seed/16%2 == 1 && !r.runsGC() }
 
-// splits are the first bounds of regions. Half of the fast runs begin with one region, so that transactions commit in
-// one phase until it is split.
+// splits returns the initial region boundaries. Half of the runs with fast commits start with one region, so that
+// transactions use 1PC until the region splits.
 func (r *simulation) splits() [][]byte {
-	if r.fast() && r.report.Seed/32%2 == 1 {
+	if r.fastCommits() && r.report.Seed/32%2 == 1 {
 		return nil
 	}
 	return r.workload.Splits()
 }
 
-// turmoil lets the clients work while everything goes wrong. One of them crashes.
-func (r *simulation) turmoil() {
+// runFaultPhase runs the workload while faults are injected. If steps may fail, one client crashes.
+func (r *simulation) runFaultPhase() {
 	w := r.world
-	end := w.Now().Add(r.weather.lasts) // much happens where little goes wrong
+	end := w.Now().Add(r.profile.duration) // shorter with few faults, because more steps complete
 	for c := range clients {
 		db, process := r.open(fmt.Sprintf("c%d", c+1), r.report.Seed+uint64(c))
 		if r.forwards() {
-			r.cutOff(process)
+			r.disconnectStore(process)
 		}
 		var own []*sim.Task
 		for i := range tasks {
@@ -371,11 +375,11 @@ func (r *simulation) turmoil() {
 			own = append(own, w.Go(name, func(*sim.Task) { r.work(db, name, end) }))
 		}
 		r.tasks = append(r.tasks, own...)
-		if c == clients-1 && r.weather.patience == 0 {
-			at := w.Now().Add(r.weather.lasts/4 + time.Duration(w.Choose(sim.SiteWorkload, 64))*r.weather.lasts/128)
+		if c == clients-1 && r.profile.stepTimeout == 0 {
+			at := w.Now().Add(r.profile.duration/4 + time.Duration(w.Choose(sim.SiteWorkload, 64))*r.profile.duration/128)
 			w.After(at, func() {
 				process.Crash()
-				r.observer.met(MarkCrashLeftLocks, len(w.Locks()) > 0)
+				r.observer.markIf(MarkCrashLeftLocks, len(w.Locks()) > 0)
 				r.report.Crashed++
 				for _, t := range own {
 					t.Abandon()
@@ -384,42 +388,43 @@ func (r *simulation) turmoil() {
 			})
 		}
 	}
-	r.until(end, func() bool { return false })
+	r.runUntil(end, func() bool { return false })
 }
 
 func (r *simulation) work(db *app.Client, name string, end ports.Instant) {
 	t := &load.Task{World: r.world, DB: db, Name: name}
 	r.users[name] = t
-	limit := r.weather.patience
-	if locks(r.workload) && limit > 0 {
-		// A request that arrives twice locks a key for a transaction that has ended, and those that lock nothing meet
-		// many conflicts among those that do.
-		limit += r.knobs.LockTTL + r.weather.patience
+	limit := r.profile.stepTimeout
+	if usesLocks(r.workload) && limit > 0 {
+		// A duplicated request can lock a key for a finished transaction. Also, optimistic transactions meet many conflicts
+		// with pessimistic transactions.
+		limit += r.knobs.LockTTL + r.profile.stepTimeout
 	}
 	for r.world.Now() < end {
 		r.step(t, limit)
 	}
 }
 
-// step lets a task do one thing. If there is a limit, it must succeed by then; a transaction whose locks have expired
-// may be aborted by others where anything is in its way, or where a lock lives no longer than a commit takes.
+// step runs one step of the workload. If limit is not 0, the step must succeed within it. ErrTxnAborted is still
+// allowed if faults are injected or the lock TTL is as short as a commit, because other transactions roll back expired
+// locks.
 func (r *simulation) step(t *load.Task, limit time.Duration) {
 	began := r.world.Now()
 	t.Patient = limit > 0
 	err := r.workload.Step(t)
 	took := r.world.Now().Sub(began)
-	r.present(t.DB, drift)
+	r.checkClockEstimate(t.DB, drift)
 	switch {
-	case limit == 0 || errors.Is(err, app.ErrTxnAborted) && (r.weather.faults != 0 || r.knobs.LockTTL < shortLife):
+	case limit == 0 || errors.Is(err, app.ErrTxnAborted) && (r.profile.faults != 0 || r.knobs.LockTTL < shortLockTTL):
 	case err != nil:
-		r.wrong("%s failed although nothing was in its way: %v", t.Name, err)
+		r.failf("%s failed in a run in which every step must succeed: %v", t.Name, err)
 	case took > limit:
-		r.wrong("%s needed %v although nothing was in its way", t.Name, took)
+		r.failf("%s needed %v, which exceeds the step timeout", t.Name, took)
 	}
 }
 
-// setUp prepares the data, as often as the faults make it fail. What cannot be done
-// under the faults must be done without them.
+// setUp writes the initial data, and retries while faults make that fail. If it does not succeed within faultPeriod, it
+// must succeed after the cluster is healed.
 func (r *simulation) setUp() bool {
 	done := false
 	db, _ := r.open("setup", r.report.Seed)
@@ -431,49 +436,49 @@ func (r *simulation) setUp() bool {
 		}
 	})
 	holds := func() bool { return done }
-	if r.until(r.world.Now().Add(turmoil), holds) {
+	if r.runUntil(r.world.Now().Add(faultPeriod), holds) {
 		return true
 	}
 	r.world.Heal()
-	if !r.until(r.world.Now().Add(calm), holds) {
-		r.wrong("the data was not set up within %v of healing", calm)
+	if !r.runUntil(r.world.Now().Add(drainTime), holds) {
+		r.failf("the data was not set up within %v of healing", drainTime)
 	}
 	return done
 }
 
-// calm heals the cluster, waits until every client has ended, and checks.
-func (r *simulation) calm() {
+// healAndCheck heals the cluster, waits for all tasks to finish, and runs the final checks.
+func (r *simulation) healAndCheck() {
 	w := r.world
 	w.Heal()
 	r.healed = w.Now()
-	if !r.until(w.Now().Add(calm), r.finished) {
+	if !r.runUntil(w.Now().Add(drainTime), r.finished) {
 		for _, t := range r.tasks {
 			if !t.Done() && !r.crashed[t] {
-				r.wrong("%s has not come back %v after the cluster was healed", t.Name(), calm)
+				r.failf("%s has not come back %v after the cluster was healed", t.Name(), drainTime)
 			}
 		}
 		return
 	}
-	r.swept(r.ended())
+	r.awaitLockCleanup(r.finishedTxns())
 	r.settle()
-	r.foresee()
-	r.goOn()
+	r.checkFutureRead()
+	r.runFinalSteps()
 	r.report.Wrong = append(r.report.Wrong, r.observer.invariants.AtRest()...)
 	r.report.Wrong = append(r.report.Wrong, r.workload.Check(r.observer.archive)...)
-	r.rest()
-	r.close()
+	r.checkIdle()
+	r.closeClients()
 	r.checkRecords()
 	if registers, ok := r.workload.(load.Registers); ok {
-		r.report.Wrong = append(r.report.Wrong, linearizable(registers.Calls())...)
+		r.report.Wrong = append(r.report.Wrong, checkLinearizable(registers.Calls())...)
 	}
 }
 
-// goOn lets the clients that are left do a few more things in the healed cluster.
-func (r *simulation) goOn() {
+// runFinalSteps makes the surviving clients run a few more steps in the healed cluster.
+func (r *simulation) runFinalSteps() {
 	w := r.world
 	before := len(r.workload.Txns())
-	limit := patience
-	if r.forces() {
+	limit := finalStepTimeout
+	if r.usesForceLock() {
 		limit *= 2 // a late request may have locked a key again
 	}
 	old := r.tasks
@@ -481,26 +486,26 @@ func (r *simulation) goOn() {
 	for _, t := range old {
 		if user := r.users[t.Name()]; !r.crashed[t] && user != nil {
 			r.tasks = append(r.tasks, w.Go(t.Name()+".again", func(*sim.Task) {
-				for range again {
+				for range finalSteps {
 					r.step(user, limit)
 				}
 			}))
 		}
 	}
-	if !r.until(w.Now().Add(calm), r.finished) {
-		r.wrong("clients hang in a healed cluster")
+	if !r.runUntil(w.Now().Add(drainTime), r.finished) {
+		r.failf("clients hang in a healed cluster")
 		return
 	}
 	late := map[ports.Timestamp]bool{}
 	for _, t := range r.workload.Txns()[before:] {
 		late[t.Start] = true
 	}
-	r.swept(late)
+	r.awaitLockCleanup(late)
 }
 
-// forces reports whether transactions lock keys by force. Such a request does so also when it arrives a second time
-// after the commit (tikv: src/storage/txn/actions/acquire_pessimistic_lock.rs).
-func (r *simulation) forces() bool {
+// usesForceLock reports whether transactions lock keys with WakeUpModeForceLock. Such a request locks the key even if
+// its duplicate arrives after the commit (tikv: src/storage/txn/actions/acquire_pessimistic_lock.rs).
+func (r *simulation) usesForceLock() bool {
 	switch r.workload.(type) {
 	case *load.StatementsLoad, *load.IndexLoad:
 		return true
@@ -508,9 +513,9 @@ func (r *simulation) forces() bool {
 	return false
 }
 
-// ended returns the transactions that must not have left any lock once their clients have had time: those that were
-// committed, and, if no prewrite can come once more when it is over, all others, too.
-func (r *simulation) ended() map[ports.Timestamp]bool {
+// finishedTxns returns the transactions that must hold no locks once their clients have had time to clean up. These are
+// the committed transactions and, if no duplicate prewrite can arrive late, all others too.
+func (r *simulation) finishedTxns() map[ports.Timestamp]bool {
 	counts := r.world.Counts()
 	clean := map[ports.Timestamp]bool{}
 	gone := map[string]bool{}
@@ -519,113 +524,115 @@ func (r *simulation) ended() map[ports.Timestamp]bool {
 	}
 	once := counts[sim.FaultDuplicate]+counts[sim.FaultLateDuplicate] == 0
 	// A repeated commit that finds no lock needs PD to tell a rollback from a collected commit record.
-	unverifiable := r.collects() && counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
+	unverifiable := r.runsGC() && counts[sim.FaultSilentPD]+counts[sim.FaultRestartPD] > 0
 	for _, t := range r.workload.Txns() {
 		if unverifiable && t.Outcome == check.Unknown {
 			continue
 		}
-		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.forces()) {
+		if !gone[t.Task] && (once || t.Outcome == check.Committed && !r.usesForceLock()) {
 			clean[t.Start] = true
 		}
 	}
 	return clean
 }
 
-// holder returns which of some transactions has a lock, perhaps with others; 0 for none.
-func holder(l *ports.Lock, of map[ports.Timestamp]bool) ports.Timestamp {
+// lockHolder returns the start_ts of the transaction in txns that holds l, alone or shared. It returns 0 if none does.
+func lockHolder(l *ports.Lock, txns map[ports.Timestamp]bool) ports.Timestamp {
 	for i := range l.Shared {
-		if start := l.Shared[i].StartTS; of[start] {
+		if start := l.Shared[i].StartTS; txns[start] {
 			return start
 		}
 	}
-	if len(l.Shared) == 0 && of[l.StartTS] {
+	if len(l.Shared) == 0 && txns[l.StartTS] {
 		return l.StartTS
 	}
 	return 0
 }
 
-// swept waits until transactions that have ended hold no locks any more, although no call meets them.
-func (r *simulation) swept(ended map[ports.Timestamp]bool) {
+// awaitLockCleanup waits until the finished transactions hold no locks. Their own clients must remove the locks, since
+// no other call meets them.
+func (r *simulation) awaitLockCleanup(ended map[ports.Timestamp]bool) {
 	held := func() int {
 		return slices.IndexFunc(r.world.Locks(), func(l ports.Lock) bool {
-			start := holder(&l, ended)
-			return start != 0 && !r.observer.lateLocks.excuses(start, l.Key)
+			start := lockHolder(&l, ended)
+			return start != 0 && !r.observer.lateLocks.isLate(start, l.Key)
 		})
 	}
-	end := r.world.Now().Add(calm)
+	end := r.world.Now().Add(drainTime)
 	for held() >= 0 {
 		if r.world.Now() >= end {
 			l := r.world.Locks()[held()]
-			r.wrong("%d has ended and still locks %q", holder(&l, ended), l.Key)
+			r.failf("%d has ended and still locks %q", lockHolder(&l, ended), l.Key)
 			return
 		}
 		next := r.world.Now().Add(time.Second)
-		r.until(next, func() bool { return false })
+		r.runUntil(next, func() bool { return false })
 		r.world.After(next, func() {})
 		r.world.Step()
 	}
 }
 
-// settle lets a fresh client read everything, again and again until no lock is left:
-// those of clients that crashed are resolved once they have expired. Pessimistic ones block no reader and may stay.
+// settle makes a new client read all keys repeatedly until no lock is left. The reads resolve the expired locks of
+// crashed clients. Pessimistic locks block no reader and may remain.
 func (r *simulation) settle() {
 	w := r.world
 	locks := func() []ports.Lock {
 		return slices.DeleteFunc(w.Locks(), func(l ports.Lock) bool { return l.Pessimistic() })
 	}
-	end := w.Now().Add(audit)
+	end := w.Now().Add(auditTime)
 	done := false
 	db, _ := r.open("audit", r.report.Seed)
 	w.Go("audit", func(t *sim.Task) {
 		for !done {
 			ctx, cancel := embed.Context(w, load.CallTimeout)
 			if err := r.workload.Settle(ctx, db); err != nil {
-				r.wrong("the audit failed in a healed cluster: %v", err)
+				r.failf("the audit failed in a healed cluster: %v", err)
 			}
 			cancel()
-			t.Sleep(time.Second) // what readers resolve, they resolve behind their backs
+			t.Sleep(time.Second) // readers resolve locks in the background
 			done = len(locks()) == 0
 		}
 	})
-	if !r.until(end, func() bool { return done }) {
+	if !r.runUntil(end, func() bool { return done }) {
 		left := locks()
-		r.wrong("%d locks are left, the first on %q of %d with primary %q", len(left), left[0].Key, left[0].StartTS,
+		r.failf("%d locks are left, the first on %q of %d with primary %q", len(left), left[0].Key, left[0].StartTS,
 			left[0].Primary)
 	}
 }
 
-// open adds a client; a world in which that fails was not made by this package.
+// open adds a client. It panics on failure, which is impossible in the worlds that this package creates.
 func (r *simulation) open(name string, seed uint64) (*app.Client, *sim.Client) {
 	opts := []app.ClientOption{app.WithKnobs(r.knobs), app.WithVisitor(&r.triples), app.WithHooks(r.calls)}
 	record := &bytes.Buffer{}
 	opts = append(opts, app.WithRecord(record, 1))
 	if r.report.Seed%4 == 1 {
-		// A logger and a flight recorder enable code of their own, which must not change the run.
+		// A logger and a flight recorder enable extra code, which must not change the run.
 		opts = append(opts, app.WithLogger(slog.New(slog.NewTextHandler(io.Discard, nil))),
 			app.WithFlightRecorder(64, func(io.Reader) {}))
 	}
-	if r.fast() {
+	if r.fastCommits() {
 		opts = append(opts, app.FastCommits())
 	}
-	if r.report.Seed%7 == 5 { // not one with a timestamp service
+	if r.report.Seed%7 == 5 { // never a seed with a timestamp service
 		opts = append(opts, app.WithTiDBOrigin())
 	}
 	db, process, err := embed.Tasks(r.world, name, seed, opts...)
 	if err != nil {
 		panic(err)
 	}
-	r.opened = append(r.opened, opened{db, process, record})
+	r.opened = append(r.opened, openClient{db, process, record})
 	return db, process
 }
 
-// until lets events happen until the condition holds or the instant has come.
-func (r *simulation) until(end ports.Instant, holds func() bool) bool {
+// runUntil processes events until holds returns true or the time end is reached. It reports whether holds returned
+// true.
+func (r *simulation) runUntil(end ports.Instant, holds func() bool) bool {
 	for !holds() {
 		if r.world.Next() >= end {
 			return false
 		}
-		if r.world.Step(); r.observer.critical != nil {
-			r.aim()
+		if r.world.Step(); r.observer.committer != nil {
+			r.cancelAtCommitPoint()
 		}
 	}
 	return true
@@ -640,6 +647,6 @@ func (r *simulation) finished() bool {
 	return true
 }
 
-func (r *simulation) wrong(format string, args ...any) {
+func (r *simulation) failf(format string, args ...any) {
 	r.report.Wrong = append(r.report.Wrong, fmt.Sprintf(format, args...))
 }

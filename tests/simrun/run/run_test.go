@@ -14,9 +14,9 @@ import (
 
 const hashes = "testdata/hashes.txt"
 
-// TestHashes holds the first seeds against the runs that they were when the file was
-// written: a change of what a client or the simulator does shows here, and
-// writes the file anew with UPDATE_HASHES=1, saying why.
+// TestHashes compares the first seeds' runs with their recorded hashes, and so detects any change in the behaviour of
+// the client or the simulator. After an intended change, regenerate the file with UPDATE_HASHES=1 and give the reason
+// in the commit.
 func TestHashes(t *testing.T) {
 	var lines []string
 	for seed := uint64(1); seed <= 20; seed++ {
@@ -33,15 +33,15 @@ func TestHashes(t *testing.T) {
 	require.Equal(t, string(want), got)
 }
 
-// TestTwice runs a seed of each workload two times.
-func TestTwice(t *testing.T) {
+// TestRunsAreDeterministic runs seeds of different workloads twice.
+func TestRunsAreDeterministic(t *testing.T) {
 	for seed := uint64(101); seed <= 107; seed++ {
 		require.Empty(t, run.Twice(seed), "seed %d", seed)
 	}
 }
 
-// TestCoverage shows that runs count what they meet, and tell what longer ones met besides.
-func TestCoverage(t *testing.T) {
+// TestRunsReportCoverage checks that runs count triples and marks, and list the triples that only longer runs reach.
+func TestRunsReportCoverage(t *testing.T) {
 	var sum run.Report
 	for seed := uint64(1); seed <= 7; seed++ {
 		sum.Add(run.Seed(seed, nil))
@@ -65,8 +65,8 @@ func TestTraceChangesNothing(t *testing.T) {
 	require.Equal(t, first.String(), second.String())
 }
 
-// TestSeedsOfBulk runs large transactions, which few of the first seeds have: while regions change, among all faults,
-// and where nothing may fail.
+// TestSeedsOfBulk runs large transactions, which few of the first seeds have. Its seeds cover region changes, all
+// faults, and runs in which no step may fail.
 func TestSeedsOfBulk(t *testing.T) {
 	flushed := uint64(0)
 	for _, seed := range []uint64{23, 46, 115, 184, 207} {
@@ -78,8 +78,8 @@ func TestSeedsOfBulk(t *testing.T) {
 	require.Greater(t, flushed, uint64(100))
 }
 
-// TestSeedsOfReplicas reads from replicas and the past, which few of the first seeds do: while regions change, among
-// all faults, and where nothing may fail.
+// TestSeedsOfReplicas runs replica reads and stale reads, which few of the first seeds have. Its seeds cover region
+// changes, all faults, and runs in which no step may fail.
 func TestSeedsOfReplicas(t *testing.T) {
 	var marks run.Marks
 	for _, seed := range []uint64{40, 122, 163, 204, 245} {

@@ -8,13 +8,13 @@ import (
 
 // SafePointMoved implements [sim.SafePointMonitor].
 func (o *observer) SafePointMoved(state ports.GCState) {
-	if state.Keyspace == ports.NullKeyspace && state.GCSafePoint > o.collected {
-		o.collected = state.GCSafePoint
-		o.archive.keep(o.collected)
-		o.met(MarkCollected, true)
+	if state.Keyspace == ports.NullKeyspace && state.GCSafePoint > o.gcSafePoint {
+		o.gcSafePoint = state.GCSafePoint
+		o.archive.keep(o.gcSafePoint)
+		o.markIf(MarkCollected, true)
 	}
 	locks := o.world.Locks()
-	o.met(MarkCollectedLock, slices.ContainsFunc(locks, func(l ports.Lock) bool {
+	o.markIf(MarkCollectedLock, slices.ContainsFunc(locks, func(l ports.Lock) bool {
 		return l.StartTS != 0 && l.StartTS < state.TxnSafePoint
 	}))
 	o.invariants.SafePointMoved(state, locks)

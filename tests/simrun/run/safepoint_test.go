@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// TestSafePointsAreWatched: a run in which the GC safe point passes a lock is a wrong one.
-func TestSafePointsAreWatched(t *testing.T) {
+// TestSafePointPastLockIsViolation checks that the observer reports a GC safe point that passes a lock.
+func TestSafePointPastLockIsViolation(t *testing.T) {
 	w, err := sim.New(sim.Config{Chooser: sim.Boring{}})
 	require.NoError(t, err)
 	defer w.Close()
@@ -32,8 +32,7 @@ func TestSafePointsAreWatched(t *testing.T) {
 	require.Len(t, o.invariants.Wrong(), 1)
 }
 
-// TestBankWhileGarbageIsCollected: transactions that are younger than the garbage that is collected meanwhile lose
-// nothing by it.
+// TestBankWhileGarbageIsCollected checks that GC does not affect transactions that are younger than the GC life time.
 func TestBankWhileGarbageIsCollected(t *testing.T) {
 	for seed := range uint64(4) {
 		bank := load.Bank{Accounts: 4, Initial: 100}
@@ -57,7 +56,7 @@ func TestBankWhileGarbageIsCollected(t *testing.T) {
 			for i := range 600 {
 				within(func(ctx context.Context) { bank.Transfer(ctx, db, i%4, (i+1)%4, 7, fmt.Sprint(i)) })
 				task.Sleep(500 * time.Millisecond)
-				if i%20 == 0 { // resolves what is in the way of the safe point
+				if i%20 == 0 { // resolve the locks that block the safe point
 					within(func(ctx context.Context) { _, _ = bank.Receipts(ctx, db) })
 				}
 			}
@@ -78,13 +77,13 @@ func TestBankWhileGarbageIsCollected(t *testing.T) {
 	}
 }
 
-// TestOutcomesWhileGarbageIsCollected: an outcome is true, also when nothing is left of the commit that it is about.
+// TestOutcomesWhileGarbageIsCollected checks that outcomes are correct even after GC has removed the commit record.
 func TestOutcomesWhileGarbageIsCollected(t *testing.T) {
 	forgotten := map[bool]uint64{}
 	for seed := range uint64(20) {
-		r := forget(seed, nil)
-		require.Empty(t, r.wrong, "seed %d", seed)
-		forgotten[r.fast] += r.forgotten
+		r := runGCOutcomeScenario(seed, nil)
+		require.Empty(t, r.violations, "seed %d", seed)
+		forgotten[r.fast] += r.recordsGone
 	}
 	require.NotZero(t, forgotten[false], "no record was gone before its client asked for it")
 	require.NotZero(t, forgotten[true], "nor one of a fast commit")

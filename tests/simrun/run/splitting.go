@@ -16,35 +16,35 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The shape of a run beside that of a seed, in which regions split while the locks in them are being resolved.
+// Parameters of the split scenario, in which regions split while their locks are being resolved.
 const (
-	// splittingSeeds is the distance of the seeds that have such a run beside their own.
-	splittingSeeds = 8
-	splittingTurns = 12
-	splittingKeys  = 8
-	// splittingDelay is the longest time from a request about locks to the split of its region: it may be on its way, or
-	// answered.
-	splittingDelay = 2 * time.Millisecond
-	// foreignLife is how long the locks live, in milliseconds.
-	foreignLife = 200
+	// One seed in splitSeeds also runs this scenario.
+	splitSeeds  = 8
+	splitRounds = 12
+	splitKeys   = 8
+	// maxSplitDelay is the maximum time from a lock resolution request to the split of its region. The request may still
+	// be in flight then, or already have its response.
+	maxSplitDelay = 2 * time.Millisecond
+	// foreignLockTTL is the TTL of the foreign client's locks, in milliseconds.
+	foreignLockTTL = 200
 )
 
-// splitting is such a run. In each turn a client of another kind locks some keys and dies, and the client under test
-// removes the locks in one of several ways.
-type splitting struct {
+// splitScenario holds the state of the scenario. In each round a foreign client locks some keys and crashes, and the
+// client under test removes the locks in one of several ways.
+type splitScenario struct {
 	*observer
-	wrong []string
-	// keys are those of the turn. splits counts the regions that were split while their locks were resolved.
+	failures []string
+	// keys are the current round's keys. splits counts the regions that were split while their locks were being resolved.
 	keys   [][]byte
 	splits int
-	// about: the client has just sent a request about locks.
-	about bool
-	// reported are the keys whose locks the client's reads have met. A read passes others without learning of them.
+	// resolving is set when the client has just sent a lock resolution request.
+	resolving bool
+	// reported holds the keys for which a read received a lock error. A read bypasses the other locks without seeing them.
 	reported map[string]bool
 }
 
 // Answered implements [sim.Monitor].
-func (r *splitting) Answered(a *sim.Attempt, reply ports.Reply) {
+func (r *splitScenario) Answered(a *sim.Attempt, reply ports.Reply) {
 	r.observer.Answered(a, reply)
 	if read, ok := reply.(*ports.BatchGetReply); ok {
 		for _, p := range read.Pairs {
@@ -55,24 +55,24 @@ func (r *splitting) Answered(a *sim.Attempt, reply ports.Reply) {
 	}
 }
 
-func (r *splitting) report(format string, args ...any) {
-	r.wrong = append(r.wrong, "regions that split: "+fmt.Sprintf(format, args...))
+func (r *splitScenario) report(format string, args ...any) {
+	r.failures = append(r.failures, "regions that split: "+fmt.Sprintf(format, args...))
 }
 
 // Submitted implements [sim.Monitor].
-func (r *splitting) Submitted(a *sim.Attempt) {
+func (r *splitScenario) Submitted(a *sim.Attempt) {
 	r.observer.Submitted(a)
 	switch a.Request.(type) {
 	case *ports.ResolveLockRequest, *ports.PessimisticRollbackRequest, *ports.ScanLockRequest,
 		*ports.CheckTxnStatusRequest, *ports.CheckSecondaryLocksRequest:
-		r.about = a.Client.Name() == "own"
+		r.resolving = a.Client.Name() == "own"
 	default:
 	}
 }
 
-// split runs a world whose regions split whenever the client resolves locks.
-func split(seed uint64, trace io.Writer, opts ...app.ClientOption) *splitting {
-	r := &splitting{reported: map[string]bool{}}
+// runSplitScenario runs a cluster whose regions split while the client resolves locks.
+func runSplitScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *splitScenario {
+	r := &splitScenario{reported: map[string]bool{}}
 	faults := sim.FaultsOf(sim.FaultTransfer, sim.FaultStalePD, sim.FaultLagPD)
 	w, err := sim.New(sim.Config{Chooser: sim.NewSeeded(seed, faults), Faults: faults, Trace: trace})
 	if err != nil {
@@ -89,47 +89,47 @@ func split(seed uint64, trace io.Writer, opts ...app.ClientOption) *splitting {
 	}
 	done, client := false, w.Client("foreign")
 	w.Go("turns", func(t *sim.Task) {
-		for i := range splittingTurns {
-			r.turn(&foreigner{world: w, client: client, task: t, ttl: foreignLife}, db, i)
+		for i := range splitRounds {
+			r.runRound(&foreignClient{world: w, client: client, task: t, ttl: foreignLockTTL}, db, i)
 		}
 		done = true
 	})
-	for end := w.Now().Add(splittingTurns * load.CallTimeout); !done && w.Next() < end; {
-		if w.Step(); r.about {
-			r.about = false
-			r.cut(w)
+	for end := w.Now().Add(splitRounds * load.CallTimeout); !done && w.Next() < end; {
+		if w.Step(); r.resolving {
+			r.resolving = false
+			r.maybeSplit(w)
 		}
 	}
 	if !done {
 		r.report("a call has not come back")
 	}
-	r.wrong = slices.Concat(r.wrong, r.violations, r.invariants.Wrong(), r.rounds.Wrong())
+	r.failures = slices.Concat(r.failures, r.violations, r.invariants.Wrong(), r.rounds.Wrong())
 	return r
 }
 
-// cut splits a region somewhere among the keys of the turn, perhaps.
-func (r *splitting) cut(w *sim.World) {
-	at, delay := w.Choose(sim.SiteWorkload, 2*splittingKeys), w.Choose(sim.SiteWorkload, 9)
-	if at >= splittingKeys {
+// maybeSplit schedules a split at one of the round's keys, with probability 1/2.
+func (r *splitScenario) maybeSplit(w *sim.World) {
+	at, delay := w.Choose(sim.SiteWorkload, 2*splitKeys), w.Choose(sim.SiteWorkload, 9)
+	if at >= splitKeys {
 		return
 	}
 	bound := key.Codec{}.RegionKey(nil, r.keys[at])
-	w.After(w.Now().Add(time.Duration(delay)*splittingDelay/8), func() {
+	w.After(w.Now().Add(time.Duration(delay)*maxSplitDelay/8), func() {
 		if w.Split(bound) {
 			r.splits++
 		}
 	})
 }
 
-// turn leaves the locks of a transaction that may be committed, and lets the client remove them.
-func (r *splitting) turn(f *foreigner, db *app.Client, n int) {
+// runRound leaves the locks of a transaction that may be committed, and makes the client remove them.
+func (r *splitScenario) runRound(f *foreignClient, db *app.Client, n int) {
 	r.keys = nil
-	for i := range splittingKeys {
+	for i := range splitKeys {
 		r.keys = append(r.keys, fmt.Appendf(nil, "k%02d/%d", n, i))
 	}
 	w := f.world
 	f.keys, f.began, f.start = r.keys, f.client.Now(), f.timestamp()
-	size := uint64(splittingKeys)
+	size := uint64(splitKeys)
 	if w.Choose(sim.SiteWorkload, 2) == 0 {
 		size = 1000 // so that locks are resolved by region
 	}
@@ -145,16 +145,16 @@ func (r *splitting) turn(f *foreigner, db *app.Client, n int) {
 			Keys: f.keys[:1], Primary: f.keys[0], StartTS: f.start, CommitTS: f.timestamp(), IsPrimary: true,
 		})
 	}
-	f.task.Sleep((foreignLife + 10) * time.Millisecond)
+	f.task.Sleep((foreignLockTTL + 10) * time.Millisecond)
 	ctx, cancel := embed.Context(w, load.CallTimeout)
 	defer cancel()
 	how := w.Choose(sim.SiteWorkload, 4)
-	if err := r.remove(ctx, db, how); err != nil {
+	if err := r.removeLocks(ctx, db, how); err != nil {
 		r.report("a call failed: %v", err)
 		return
 	}
 	if how == 0 {
-		f.task.Sleep(time.Second) // locks that a reader may pass are removed in the background
+		f.task.Sleep(time.Second) // locks that a reader can bypass are removed in the background
 	}
 	due := func(k []byte) bool { return how != 0 || r.reported[string(k)] }
 	if !slices.ContainsFunc(r.keys, due) {
@@ -172,8 +172,8 @@ func (r *splitting) turn(f *foreigner, db *app.Client, n int) {
 	}
 }
 
-// remove gets the locks out of the way.
-func (r *splitting) remove(ctx context.Context, db *app.Client, how int) error {
+// removeLocks makes a call that must resolve the locks: a read, ResolveLocks, a pessimistic lock or a write.
+func (r *splitScenario) removeLocks(ctx context.Context, db *app.Client, how int) error {
 	switch how {
 	case 0:
 		return db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
@@ -185,7 +185,7 @@ func (r *splitting) remove(ctx context.Context, db *app.Client, how int) error {
 		if err != nil {
 			return err
 		}
-		bounds := app.KeyRange{Start: r.keys[0], End: append(bytes.Clone(r.keys[splittingKeys-1]), 0)}
+		bounds := app.KeyRange{Start: r.keys[0], End: append(bytes.Clone(r.keys[splitKeys-1]), 0)}
 		_, err = db.Admin().ResolveLocks(ctx, bounds, now)
 		return err
 	case 2:

@@ -19,14 +19,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// messages are the sites at which it is decided what becomes of a message, losses what that can be.
-var messages = []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost, sim.SiteDuplicate}
+// messageSites are the chooser sites that decide whether a message is lost or duplicated.
+var messageSites = []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost, sim.SiteDuplicate}
 
-var losses = sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost, sim.FaultDuplicate, sim.FaultLateDuplicate)
+var messageFaults = sim.FaultsOf(sim.FaultRequestLost, sim.FaultReplyLost, sim.FaultDuplicate, sim.FaultLateDuplicate)
 
-// transfer is a tiny run: a bank of two accounts in two regions, one transfer between them, and the audit. The chooser
-// decides the transfer alone. heard is what the bank makes of the client's answer.
-func transfer(t require.TestingT, c sim.Chooser, heard func(error) check.Outcome) []string {
+// transfer is a minimal run: a bank with two accounts in two regions, one transfer between them, and the audit. The
+// chooser controls only the transfer. classify maps the client's error to the outcome that the bank records.
+func transfer(t require.TestingT, c sim.Chooser, classify func(error) check.Outcome) []string {
 	during := false
 	bank := load.Bank{Accounts: 2, Initial: 100}
 	w, err := sim.New(sim.Config{
@@ -36,7 +36,7 @@ func transfer(t require.TestingT, c sim.Chooser, heard func(error) check.Outcome
 			}
 			return c.Choose(site, n)
 		}),
-		Faults: losses, Splits: [][]byte{[]byte("account/00001")},
+		Faults: messageFaults, Splits: [][]byte{[]byte("account/00001")},
 	})
 	require.NoError(t, err)
 	defer w.Close()
@@ -57,9 +57,9 @@ func transfer(t require.TestingT, c sim.Chooser, heard func(error) check.Outcome
 		within(func(ctx context.Context) { done = bank.Transfer(ctx, db, 0, 1, 10, "first") })
 		during = false
 		w.Heal()
-		done.Txn.Began, done.Txn.Ended, done.Txn.Outcome = began, w.Now(), heard(done.Err)
+		done.Txn.Began, done.Txn.Ended, done.Txn.Outcome = began, w.Now(), classify(done.Err)
 		h.Txns, h.Reads = []check.Txn{done.Txn}, done.Reads
-		task.Sleep(2 * time.Second) // what comes late, comes
+		task.Sleep(2 * time.Second) // let delayed messages arrive
 		for again := true; again; again = len(w.Locks()) > 0 {
 			within(func(ctx context.Context) {
 				total, reads, err := bank.Total(ctx, db)
@@ -70,7 +70,7 @@ func transfer(t require.TestingT, c sim.Chooser, heard func(error) check.Outcome
 				_, err = bank.Receipts(ctx, db)
 				require.NoError(t, err)
 			})
-			task.Sleep(time.Second) // what readers resolve, they resolve behind their backs
+			task.Sleep(time.Second) // readers resolve locks in the background
 		}
 		within(func(ctx context.Context) { require.NoError(t, db.Close(ctx)) })
 	})
@@ -80,48 +80,48 @@ func transfer(t require.TestingT, c sim.Chooser, heard func(error) check.Outcome
 	return slices.Concat(wrong, o.invariants.Wrong(), o.invariants.AtRest(), h.Wrong(keys, load.Kept{World: w}))
 }
 
-// honest takes the client's answer for what it is; rash takes whatever is no success for a failure.
-func honest(err error) check.Outcome {
+// exactOutcome returns the outcome that the client reported. naiveOutcome treats every error as an abort.
+func exactOutcome(err error) check.Outcome {
 	return map[app.Outcome]check.Outcome{
 		app.Committed: check.Committed, app.Aborted: check.Aborted, app.Unknown: check.Unknown,
 	}[app.OutcomeOf(err)]
 }
 
-func rash(err error) check.Outcome {
+func naiveOutcome(err error) check.Outcome {
 	if err == nil {
 		return check.Committed
 	}
 	return check.Aborted
 }
 
-// TestTransferExhaustively runs the transfer with any three of its messages lost or doubled.
+// TestTransferExhaustively runs the transfer with every combination of up to three lost or duplicated messages.
 func TestTransferExhaustively(t *testing.T) {
 	every := sim.NewExhaustive(sim.Bounds{
-		Sites: messages, Depth: 100, Most: 3,
+		Sites: messageSites, Depth: 100, Most: 3,
 	})
 	runs := 0
 	for more := true; more; more = every.Next() {
 		runs++
-		require.Empty(t, transfer(t, every, honest), "run %d", runs)
+		require.Empty(t, transfer(t, every, exactOutcome), "run %d", runs)
 	}
 	require.Greater(t, runs, 1000)
 }
 
-// TestTransferDrawn lets a property choose the losses, and shows that what it finds shrinks: a bank that does not tell
-// unknown from failed is caught with hardly more messages lost than it takes, since the client makes up for two: a call
-// has time for another attempt.
+// TestTransferDrawn lets rapid choose the message faults, and checks that a failure shrinks. A bank that treats an
+// unknown outcome as an abort must be caught with nearly the minimum number of lost messages. The client recovers from
+// two losses, because a call has time for another attempt.
 func TestTransferDrawn(t *testing.T) {
-	rapid.Check(t, func(t *rapid.T) { require.Empty(t, transfer(t, chooserOf(plan(t)), honest)) })
+	rapid.Check(t, func(t *rapid.T) { require.Empty(t, transfer(t, chooserOf(plan(t)), exactOutcome)) })
 	for name, value := range map[string]string{"rapid.nofailfile": "true", "rapid.seed": "1", "rapid.checks": "5000"} {
 		usual := flag.Lookup(name).Value.String()
 		require.NoError(t, flag.Set(name, value))
-		defer flag.Set(name, usual) //nolint:errcheck // it was a value
+		defer flag.Set(name, usual) // the flag had this value before
 	}
 	var failed map[int]int
-	failing := &quiet{TB: t}
+	failing := &failureRecorder{TB: t}
 	rapid.Check(failing, func(t *rapid.T) {
 		p := plan(t)
-		if len(transfer(t, chooserOf(p), rash)) > 0 {
+		if len(transfer(t, chooserOf(p), naiveOutcome)) > 0 {
 			failed = p
 			t.FailNow()
 		}
@@ -130,7 +130,7 @@ func TestTransferDrawn(t *testing.T) {
 	require.LessOrEqual(t, len(failed), 5, failed)
 }
 
-// plan draws what becomes of some of the messages: the place of a decision, and what is chosen there.
+// plan draws message faults, as a map from the index of a decision to the choice made there.
 func plan(t *rapid.T) map[int]int {
 	return rapid.MapOfN(rapid.IntRange(0, 60), rapid.IntRange(1, 2), 0, 8).Draw(t, "plan")
 }
@@ -138,7 +138,7 @@ func plan(t *rapid.T) map[int]int {
 func chooserOf(plan map[int]int) sim.Chooser {
 	asked := 0
 	return sim.ChooserFunc(func(site sim.Site, n int) int {
-		if !slices.Contains(messages, site) {
+		if !slices.Contains(messageSites, site) {
 			return 0
 		}
 		asked++
@@ -146,18 +146,18 @@ func chooserOf(plan map[int]int) sim.Chooser {
 	})
 }
 
-// quiet is a test that must fail.
-type quiet struct {
+// failureRecorder is a rapid.TB that records an expected failure instead of failing the test.
+type failureRecorder struct {
 	rapid.TB
 	failed bool
 }
 
-func (q *quiet) Errorf(string, ...any) { q.failed = true }
-func (q *quiet) Error(...any)          { q.failed = true }
-func (q *quiet) Fatalf(string, ...any) { q.failed = true }
-func (q *quiet) Fatal(...any)          { q.failed = true }
-func (q *quiet) FailNow()              { q.failed = true }
-func (q *quiet) Fail()                 { q.failed = true }
-func (q *quiet) Failed() bool          { return q.failed }
-func (q *quiet) Logf(string, ...any)   {}
-func (q *quiet) Log(...any)            {}
+func (q *failureRecorder) Errorf(string, ...any) { q.failed = true }
+func (q *failureRecorder) Error(...any)          { q.failed = true }
+func (q *failureRecorder) Fatalf(string, ...any) { q.failed = true }
+func (q *failureRecorder) Fatal(...any)          { q.failed = true }
+func (q *failureRecorder) FailNow()              { q.failed = true }
+func (q *failureRecorder) Fail()                 { q.failed = true }
+func (q *failureRecorder) Failed() bool          { return q.failed }
+func (q *failureRecorder) Logf(string, ...any)   {}
+func (q *failureRecorder) Log(...any)            {}
