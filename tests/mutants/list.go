@@ -134,18 +134,18 @@ func (e *entry) add(line string) error {
 	return nil
 }
 
-func (rn *hunk) add(line string) error {
+func (h *hunk) add(line string) error {
 	if line == "" {
 		return nil
 	}
 	text := line[1:] + "\n"
 	switch line[0] {
 	case ' ':
-		rn.old, rn.new = rn.old+text, rn.new+text
+		h.old, h.new = h.old+text, h.new+text
 	case '-':
-		rn.old += text
+		h.old += text
 	case '+':
-		rn.new += text
+		h.new += text
 	default:
 		return fmt.Errorf("a line of a hunk begins with a blank, - or +")
 	}
@@ -155,20 +155,20 @@ func (rn *hunk) add(line string) error {
 // apply returns the mutated contents of the files that the mutant changes. read reads a file of the tree.
 func (e *entry) apply(read func(string) ([]byte, error)) (map[string]string, error) {
 	changed := map[string]string{}
-	for _, rn := range e.hunks {
-		text, ok := changed[rn.file]
+	for _, h := range e.hunks {
+		text, ok := changed[h.file]
 		if !ok {
-			raw, err := read(rn.file)
+			raw, err := read(h.file)
 			if err != nil {
 				return nil, fmt.Errorf("%s: %w", e.name, err)
 			}
 			text = string(raw)
 		}
 		// A hunk begins at the start of a line.
-		if n := strings.Count("\n"+text, "\n"+rn.old); n != 1 {
-			return nil, fmt.Errorf("%s (%s): its text is in %s %d times", e.name, e.line, rn.file, n)
+		if n := strings.Count("\n"+text, "\n"+h.old); n != 1 {
+			return nil, fmt.Errorf("%s (%s): its text is in %s %d times", e.name, e.line, h.file, n)
 		}
-		changed[rn.file] = strings.Replace("\n"+text, "\n"+rn.old, "\n"+rn.new, 1)[1:]
+		changed[h.file] = strings.Replace("\n"+text, "\n"+h.old, "\n"+h.new, 1)[1:]
 	}
 	return changed, nil
 }
