@@ -59,3 +59,41 @@ type Host struct {
 
 // CanWait reports whether the host can suspend the current caller.
 func (d *Driver) CanWait() bool { return d.cfg.Host.CanWait == nil || d.cfg.Host.CanWait() }
+
+// blockingWaiter is the default [Waiter]. It blocks the caller's goroutine.
+type blockingWaiter struct{ signal chan struct{} }
+
+func newBlockingWaiter() Waiter { return &blockingWaiter{signal: make(chan struct{}, 1)} }
+
+// Wait implements [Waiter].
+func (b *blockingWaiter) Wait(ctx context.Context) {
+	done := ctx.Done()
+	if done == nil { // a receive is cheaper than a select, and even a one-key read transaction waits twice
+		<-b.signal
+		return
+	}
+	select {
+	case <-b.signal:
+	case <-done:
+	}
+}
+
+// Wake implements [Waiter].
+func (b *blockingWaiter) Wake() {
+	select {
+	case b.signal <- struct{}{}:
+	default:
+	}
+}
+
+// AfterFunc calls f after ctx is done, unless stop was called first. Use it instead of [context.AfterFunc] if f uses
+// the driver.
+func (d *Driver) AfterFunc(ctx context.Context, f func()) (stop func() bool) {
+	if after := d.cfg.Host.AfterFunc; after != nil {
+		return after(ctx, f)
+	}
+	return context.AfterFunc(ctx, func() {
+		d.admit()
+		f()
+	})
+}
