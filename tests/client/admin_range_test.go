@@ -25,10 +25,9 @@ import (
 func TestRangesAreDeleted(t *testing.T) {
 	t.Parallel()
 	const old = 400
-	splits := [][]byte{[]byte("k100"), []byte("k250"), []byte("k390"), []byte("m")}
-	simtest.RunBoth(t, sim.Config{Splits: splits, Faults: sim.AllFaults}, func(w *simtest.World, _ *app.Client) {
-		random := rand.New(rand.NewPCG(w.Seed(), 1))
-		knobs := sm.DefaultKnobs()
+	cfg := sim.Config{Splits: keyList("k100", "k250", "k390", "m"), Faults: sim.AllFaults}
+	simtest.RunBoth(t, cfg, func(w *simtest.World, _ *app.Client) {
+		random, knobs := rand.New(rand.NewPCG(w.Seed(), 1)), sm.DefaultKnobs()
 		knobs.ScanPage = 1 + random.IntN(20)
 		db := w.Client("patient", app.WithDefaultTimeout(2*time.Minute), app.WithKnobs(knobs))
 		w.NoErr(db.Update(w.Context(), oldKeys(old)))
