@@ -233,8 +233,8 @@ func (r *gcRaceScenario) nearNextSafePoint() ports.Timestamp {
 // read compacts the stores, and then reads at a timestamp near the GC safe point.
 func (r *gcRaceScenario) read(ctx context.Context, _ *sim.Task, db *app.Client) {
 	r.world.Compact()
-	if err := r.readAt(ctx, db, r.ago(time.Minute+r.randomFraction(2*gcRaceLifeTime))); err != nil &&
-		!errors.Is(err, app.ErrTooOld) {
+	ts := r.ago(time.Minute + r.randomFraction(2*gcRaceLifeTime))
+	if err := r.readAt(ctx, db, ts); err != nil && !errors.Is(err, app.ErrTooOld) {
 		r.report("a read: %v", err)
 	}
 }

@@ -1,0 +1,73 @@
+package run
+
+import (
+	"slices"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/check"
+	"github.com/tikvx/tikvx/adapters/sim/load"
+)
+
+// Enough is the number of seeds in which every fault must occur at least once.
+const Enough = 50
+
+// EnoughForMarks is the number of seeds in which every mark must be reached at least once.
+const EnoughForMarks = 500
+
+// Report is the result of a run.
+type Report struct {
+	Seed     uint64
+	Workload string
+	// Dealt describes the faults that the seed allowed.
+	Dealt   string
+	Wrong   []string
+	Tally   load.Tally
+	Counts  sim.Counts
+	Crashed int
+	Events  uint64
+	Hash    uint64
+	// Marks and Triples are the run's coverage. Needed counts the requests that committed transactions sent.
+	Marks   Marks
+	Triples Coverage
+	Needed  check.Amplification
+}
+
+// Add adds the counts of another run.
+func (r *Report) Add(o Report) {
+	r.Counts.Add(&o.Counts)
+	r.Crashed += o.Crashed
+	r.Events += o.Events
+	r.Tally.Committed += o.Tally.Committed
+	r.Tally.Aborted += o.Tally.Aborted
+	r.Tally.Unknown += o.Tally.Unknown
+	r.Marks.Add(&o.Marks)
+	if r.Triples == nil {
+		r.Triples = Coverage{}
+	}
+	r.Triples.Add(o.Triples)
+	r.Needed.Add(o.Needed)
+}
+
+// fillReport fills in the report's counts and collects the checkers' violations.
+func (r *simulation) fillReport() {
+	tally, marks := r.workload.Done(), &r.observer.marks
+	marks[MarkCommitted], marks[MarkAborted], marks[MarkUnknown] =
+		uint64(tally.Committed), uint64(tally.Aborted), uint64(tally.Unknown)
+	if s, ok := r.workload.(*load.SkewLoad); ok {
+		marks[MarkSkew] = uint64(s.Seen)
+	}
+	if b, ok := r.workload.(*load.BatchLoad); ok {
+		r.observer.markIf(MarkRawOrder, len(b.Calls()) > 0)
+		r.observer.markIf(MarkRawRepeated, len(b.Calls()) == 0)
+	}
+	if b, ok := r.workload.(*load.BulkLoad); ok {
+		marks[MarkLoadCommitted] = uint64(b.Flushed)
+	}
+	r.observer.markIf(MarkPoints, r.profile.depth > 0)
+	marks[MarkUnlimited] = uint64(r.calls.noDeadline)
+	r.report.Tally, r.report.Marks, r.report.Triples = tally, *marks, r.triples.coverage()
+	r.report.Needed = r.observer.invariants.Amplification()
+	r.report.Wrong = append(r.report.Wrong, r.report.Needed.Exceeds(r.profile.maxRequestsPerKey())...)
+	r.report.Wrong = slices.Concat(r.report.Wrong, r.observer.violations, r.observer.invariants.Wrong(),
+		r.observer.stores.Wrong(), r.observer.rounds.Wrong(), r.calls.violations)
+}
