@@ -6,39 +6,41 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Amplification is how many requests transactions needed of their own clients.
+// Amplification measures how many requests clients sent to commit their own transactions.
 type Amplification struct {
-	// Requests were sent by those that were committed, of which there are Txns, and the greatest is Most for each key.
+	// Txns counts the committed transactions, and Requests their requests. Most is the highest number of requests per key
+	// of any transaction.
 	Requests, Txns int
 	Most           float64
 }
 
-// Add adds another.
+// Add merges o into a.
 func (a *Amplification) Add(o Amplification) {
 	a.Requests, a.Txns, a.Most = a.Requests+o.Requests, a.Txns+o.Txns, max(a.Most, o.Most)
 }
 
-// Submitted looks at a request that a client sends, and counts those for a transaction of its own.
+// Submitted checks a request that a client sends. It counts prewrites, flushes, commits and rollbacks for
+// [Amplification].
 func (m *Invariants) Submitted(req ports.Request) {
-	m.deadly(req)
+	m.checkFatalRequest(req)
 	switch q := req.(type) {
 	case *ports.PrewriteRequest:
 		m.txn(q.StartTS).sent++
 	case *ports.FlushRequest:
-		m.flushing(q)
+		m.onFlushSent(q)
 	case *ports.CommitRequest:
 		m.txn(q.StartTS).sent++
 	case *ports.BatchRollbackRequest:
 		m.txn(q.StartTS).sent++
 	case *ports.CheckTxnStatusRequest:
-		m.condemned(q)
+		m.checkRollbackIfNotExist(q)
 	case *ports.BroadcastTxnStatusRequest:
-		m.promised(q)
+		m.checkBroadcast(q)
 	default:
 	}
 }
 
-// Exceeds reports a transaction that needed more requests for each of its keys than it may.
+// Exceeds reports a violation if a transaction needed more requests per key than the given limit.
 func (a *Amplification) Exceeds(most float64) []string {
 	if a.Most <= most {
 		return nil
@@ -46,7 +48,7 @@ func (a *Amplification) Exceeds(most float64) []string {
 	return []string{fmt.Sprintf("a transaction sent %.1f requests a key instead of at most %.1f", a.Most, most)}
 }
 
-// Amplification returns what the committed transactions needed.
+// Amplification returns the request counts of the committed transactions.
 func (m *Invariants) Amplification() Amplification {
 	var a Amplification
 	for t := range m.each {

@@ -10,15 +10,15 @@ import (
 // AppendOp is one operation of a transaction on lists: it appends an element to the list under a key, or reads it.
 type AppendOp struct {
 	Key string
-	// Element is what was appended, 0 for a read. No element is appended to a key twice, by whomever.
+	// Element is the appended element, or 0 for a read. An element is appended to a key at most once in a history.
 	Element int64
-	// List is what was read.
+	// List is the result of a read.
 	List []int64
 }
 
-// AppendTxn is a transaction on lists as its client saw it: its last run, if it was run several times.
+// AppendTxn is a transaction on lists as its client saw it. For a retried transaction it is the last attempt.
 type AppendTxn struct {
-	// Name appears in what is reported.
+	// Name identifies the transaction in violations.
 	Name string
 	Ops  []AppendOp
 	// Began and Ended are instants of one clock between which the transaction ran.
@@ -26,31 +26,31 @@ type AppendTxn struct {
 	Outcome      Outcome
 }
 
-// ListAppend holds transactions on lists against snapshot isolation with external consistency, by nothing but what
-// their clients saw. Lists show the order of their versions, and from that follow the dependencies between transactions
-// (Kingsbury and Alvaro: Elle, VLDB 2020). It reports
+// ListAppend checks transactions on lists for snapshot isolation with external consistency, using only the results that
+// clients saw. Lists reveal the order of their versions, which gives the dependencies between transactions (Kingsbury
+// and Alvaro: Elle, VLDB 2020). It reports
 //
-//   - reads that contradict the transaction's own operations, that show an element twice, or two lists of one key of
-//     which neither begins with the other;
-//   - G1a, reads of aborted appends; G1b, reads of what is not the last append of a transaction to the list;
-//   - cycles of dependencies that no history under snapshot isolation has (Cerone and Gotsman, JACM 2018): those in
-//     which no two anti-dependencies follow each other. They are G0 with writes only, G1c with reads, G-single with one
-//     anti-dependency, G-nonadjacent with more. "In real time" says that the cycle needs the fact that one transaction
-//     had ended before another began.
+//   - reads that contradict the transaction's own operations, reads with a duplicate element, and two reads of one key
+//     where neither list is a prefix of the other;
+//   - G1a, reads of aborted appends, and G1b, reads of a transaction's intermediate appends;
+//   - dependency cycles that snapshot isolation forbids (Cerone and Gotsman, JACM 2018), which are cycles without two
+//     consecutive anti-dependencies. They are G0 with writes only, G1c with reads, G-single with one anti-dependency,
+//     and G-nonadjacent with more. "In real time" means that the cycle depends on one transaction having finished
+//     before another began.
 //
-// Write skew, a cycle with two anti-dependencies in a row, passes. An unknown transaction counts as committed exactly
-// if a read returned what it appended.
+// Write skew, a cycle with two consecutive anti-dependencies, is allowed. A transaction with an unknown outcome counts
+// as committed if and only if a read returned one of its elements.
 func ListAppend(txns []AppendTxn) []string {
 	h := &appendHistory{txns: txns, writers: map[element]int{}, longest: map[string][]int64{}}
 	h.index()
 	for i := range txns {
 		h.checkReads(i)
 	}
-	if len(h.wrong) > 0 {
-		return h.wrong // the order of versions is not known, or not worth more words
+	if len(h.violations) > 0 {
+		return h.violations // the version order is unknown, or cycles would only repeat these violations
 	}
-	h.connect()
-	return append(h.wrong, h.cycles()...)
+	h.addDependencies()
+	return append(h.violations, h.cycles()...)
 }
 
 type element struct {
@@ -58,27 +58,27 @@ type element struct {
 	value int64
 }
 
-// appendHistory is a history on its way to a graph.
+// appendHistory builds the dependency graph of a list-append history.
 type appendHistory struct {
 	txns []AppendTxn
-	// writers are the transactions that appended each element.
+	// writers maps each element to the transaction that appended it.
 	writers map[element]int
-	// keys are all keys, in the order in which they are met; longest are the longest lists that were read.
+	// keys lists all keys in order of first use. longest has the longest list read from each key.
 	keys    []string
 	longest map[string][]int64
-	// seen: something that the transaction appended was read by another.
-	seen  []bool
-	graph dependencies
-	wrong []string
+	// observed records for each transaction whether a read returned one of its elements.
+	observed   []bool
+	graph      dependencies
+	violations []string
 }
 
 func (h *appendHistory) report(format string, args ...any) {
-	h.wrong = append(h.wrong, fmt.Sprintf(format, args...))
+	h.violations = append(h.violations, fmt.Sprintf(format, args...))
 }
 
 // index finds the transaction that appended each element, and the longest list of each key.
 func (h *appendHistory) index() {
-	h.seen = make([]bool, len(h.txns))
+	h.observed = make([]bool, len(h.txns))
 	known := map[string]bool{}
 	for i := range h.txns {
 		for _, op := range h.txns[i].Ops {
@@ -101,14 +101,14 @@ func (h *appendHistory) index() {
 	for _, k := range h.keys {
 		for _, e := range h.longest[k] {
 			if w, ok := h.writers[element{k, e}]; ok {
-				h.seen[w] = true
+				h.observed[w] = true
 			}
 		}
 	}
 }
 
-// reads returns what a transaction read of each list first, without what it had appended itself: what others had
-// committed.
+// reads returns the transaction's first read of each list, without its own appends. The remaining elements were
+// committed by other transactions.
 func (t *AppendTxn) reads() []AppendOp {
 	var list []AppendOp
 	for i, op := range t.Ops {
@@ -131,10 +131,10 @@ func (t *AppendTxn) reads() []AppendOp {
 
 // committed reports whether a transaction is known to be committed.
 func (h *appendHistory) committed(i int) bool {
-	return h.txns[i].Outcome == Committed || h.txns[i].Outcome == Unknown && h.seen[i]
+	return h.txns[i].Outcome == Committed || h.txns[i].Outcome == Unknown && h.observed[i]
 }
 
-// checkReads looks at each read of a transaction by itself.
+// checkReads checks each read of a transaction separately.
 func (h *appendHistory) checkReads(i int) {
 	t := &h.txns[i]
 	own := map[string][]int64{}
@@ -144,7 +144,7 @@ func (h *appendHistory) checkReads(i int) {
 		case op.Element != 0:
 			own[op.Key] = append(own[op.Key], op.Element)
 		case !first[op.Key]:
-			// Appends that came first must be at the end of what is read; the rest is the others'.
+			// The transaction's earlier appends must be a suffix of the list. Other transactions wrote the prefix.
 			n := len(op.List) - len(own[op.Key])
 			if n < 0 || !slices.Equal(op.List[n:], own[op.Key]) {
 				h.report("internal: %s reads %q as %v after it appended %v", t.Name, op.Key, op.List, own[op.Key])
@@ -159,14 +159,14 @@ func (h *appendHistory) checkReads(i int) {
 	}
 }
 
-// checkList looks at a list that others have written.
+// checkList checks the part of a list that other transactions wrote.
 func (h *appendHistory) checkList(reader int, key string, list []int64) {
 	t, longest := &h.txns[reader], h.longest[key]
 	if len(list) > len(longest) || !slices.Equal(list, longest[:len(list)]) {
 		h.report("incompatible order: %s reads %q as %v, another transaction as %v", t.Name, key, list, longest)
 		return
 	}
-	if twice(list) {
+	if hasDuplicate(list) {
 		h.report("duplicate: %s reads %q as %v", t.Name, key, list)
 	}
 	for n, e := range list {
@@ -176,20 +176,20 @@ func (h *appendHistory) checkList(reader int, key string, list []int64) {
 			h.report("%s reads %d in %q, which was never appended", t.Name, e, key)
 		case h.txns[w].Outcome == Aborted:
 			h.report("G1a: %s reads %d in %q of %s, which is aborted", t.Name, e, key, h.txns[w].Name)
-		case n == len(list)-1 && h.last(w, key) != e:
+		case n == len(list)-1 && h.lastAppended(w, key) != e:
 			h.report("G1b: %s reads %d in %q of %s, which appended more", t.Name, e, key, h.txns[w].Name)
 		}
 	}
 }
 
-func twice(list []int64) bool {
+func hasDuplicate(list []int64) bool {
 	sorted := slices.Clone(list)
 	slices.Sort(sorted)
 	return len(slices.Compact(sorted)) != len(list)
 }
 
-// last returns the last element that a transaction appended to a list.
-func (h *appendHistory) last(txn int, key string) int64 {
+// lastAppended returns the last element that a transaction appended to a list.
+func (h *appendHistory) lastAppended(txn int, key string) int64 {
 	for _, op := range slices.Backward(h.txns[txn].Ops) {
 		if op.Key == key && op.Element != 0 {
 			return op.Element
@@ -198,16 +198,16 @@ func (h *appendHistory) last(txn int, key string) int64 {
 	return 0
 }
 
-// connect draws the dependencies between transactions.
-func (h *appendHistory) connect() {
-	h.graph.begin(len(h.txns))
+// addDependencies builds the dependency graph.
+func (h *appendHistory) addDependencies() {
+	h.graph.reset(len(h.txns))
 	for _, k := range h.keys {
 		list := h.longest[k]
 		for n := 1; n < len(list); n++ {
 			h.graph.add(h.writers[element{k, list[n-1]}], h.writers[element{k, list[n]}], writeWrite)
 		}
 	}
-	// A transaction whose element no read returned came after everything that was read.
+	// A committed element that no read returned is ordered after all elements that were read.
 	unseen := map[string][]int{}
 	for i := range h.txns {
 		for _, op := range h.txns[i].Ops {
@@ -218,15 +218,15 @@ func (h *appendHistory) connect() {
 	}
 	for i := range h.txns {
 		for _, r := range h.txns[i].reads() {
-			h.connectRead(i, r, unseen[r.Key])
+			h.addReadEdges(i, r, unseen[r.Key])
 		}
 	}
-	h.connectTime()
+	h.addRealTimeEdges()
 }
 
-// connectRead adds the dependencies of a read: it comes after the transaction that appended the last element, and
-// before the one that appended the next.
-func (h *appendHistory) connectRead(reader int, r AppendOp, unseen []int) {
+// addReadEdges adds the dependencies of a read. The reader follows the writer of the last element that it read, and
+// precedes the writer of the next element.
+func (h *appendHistory) addReadEdges(reader int, r AppendOp, unseen []int) {
 	if n := len(r.List); n > 0 {
 		h.graph.add(h.writers[element{r.Key, r.List[n-1]}], reader, writeRead)
 	}
@@ -239,9 +239,9 @@ func (h *appendHistory) connectRead(reader int, r AppendOp, unseen []int) {
 	}
 }
 
-// connectTime orders each transaction after those that had ended before it began. A line of ends stands between, so
-// that there are few edges.
-func (h *appendHistory) connectTime() {
+// addRealTimeEdges orders each transaction after all transactions that finished before it began. The edges go through a
+// chain of nodes, one per finish time, which keeps their number linear.
+func (h *appendHistory) addRealTimeEdges() {
 	var ended []int
 	for i := range h.txns {
 		if h.txns[i].Outcome == Committed {
@@ -249,7 +249,7 @@ func (h *appendHistory) connectTime() {
 		}
 	}
 	slices.SortFunc(ended, func(a, b int) int { return int(h.txns[a].Ended - h.txns[b].Ended) })
-	line := h.graph.line(len(ended))
+	line := h.graph.addNodes(len(ended))
 	for n, i := range ended {
 		h.graph.add(i, line+n, realTime)
 		if n > 0 {
@@ -269,7 +269,7 @@ func (h *appendHistory) connectTime() {
 	}
 }
 
-// cycles names what no history under snapshot isolation has, the simplest first.
+// cycles reports the simplest dependency cycle that snapshot isolation forbids, if there is one.
 func (h *appendHistory) cycles() []string {
 	for _, search := range []struct {
 		kinds dependency
@@ -286,7 +286,7 @@ func (h *appendHistory) cycles() []string {
 		name := search.name
 		if search.kinds&readWrite != 0 {
 			name = "G-nonadjacent" + search.name
-			if count(path, readWrite) == 1 {
+			if countEdges(path, readWrite) == 1 {
 				name = "G-single" + search.name
 			}
 		}
@@ -295,7 +295,7 @@ func (h *appendHistory) cycles() []string {
 	return nil
 }
 
-func count(path []edge, kind dependency) int {
+func countEdges(path []edge, kind dependency) int {
 	n := 0
 	for _, e := range path {
 		if e.kind == kind {
@@ -305,7 +305,7 @@ func count(path []edge, kind dependency) int {
 	return n
 }
 
-// describe writes a cycle: "a -ww-> b -rw-> a".
+// describe formats a cycle as "a -ww-> b -rw-> a".
 func (h *appendHistory) describe(path []edge) string {
 	text, waits := "", false
 	for _, e := range path {

@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// script reads a history: a line for each transaction, "name [began-ended] [aborted|unknown] op op …", where a+1
-// appends 1 to a and a=1,2 reads it.
-func script(t *testing.T, text string) []check.AppendTxn {
+// parseHistory parses one transaction per line, in the form "name [began-ended] [aborted|unknown] op op …". The
+// operation a+1 appends 1 to the list a, and a=1,2 reads the list.
+func parseHistory(t *testing.T, text string) []check.AppendTxn {
 	var txns []check.AppendTxn
 	for line := range strings.Lines(strings.TrimSpace(text)) {
 		words := strings.Fields(line)
@@ -64,7 +64,7 @@ func TestListAppendAccepts(t *testing.T) {
 		"long fork of anti-dependencies in a row": "a x= y+1\nb y= z+1\nc z= x+1\nr x=1 y=1 z=1",
 		"beside each other":                       "a 1-10 x+1\nb 5-20 x=",
 	} {
-		require.Empty(t, check.ListAppend(script(t, text)), name)
+		require.Empty(t, check.ListAppend(parseHistory(t, text)), name)
 	}
 }
 
@@ -80,33 +80,33 @@ func TestListAppendRejects(t *testing.T) {
 		{"G1b", "a x+1 x+2\nb x=1\nc x=1,2"},
 		{"G0: a -ww-> b -ww-> a", "a x+1 y+1\nb x+2 y+2\nc x=1,2\nd y=2,1"},
 		{"G1c: a -wr-> b -wr-> a", "a x+1 y=1\nb y+1 x=1"},
-		// Lost update: both read what was there, both wrote.
+		// Lost update: both transactions read the same version and then write.
 		{"G-single: b -rw-> a -ww-> b", "a x= x+1\nb x= x+2\nc x=1,2"},
 		// Read skew: half of a transaction is seen.
 		{"G-single: ", "a x+1 y+1\nb x=1 y=\nc y=1"},
 		// Long fork: two readers see two writers in different orders.
 		{"G-nonadjacent: ", "a x+1\nb y+1\nr x=1 y=\ns x= y=1"},
 		{"G1c in real time: a -wr-> b -before-> a", "a 10-20 x+1\nb 1-5 x=1"},
-		// Stale read: what had ended is not seen.
+		// Stale read: a finished transaction is not visible.
 		{"G-single in real time: b -rw-> a -before-> b", "a 1-5 x+1\nb 10-20 x="},
 		{"G-single in real time", "a 1-5 x+1\nc 6-7 z+1\nd 6-8 z=1\nb 10-20 x=\ne 30-40 x=1"},
 		// Lost write: committed, and never seen again.
 		{"G-single in real time", "a 1-5 x+1\nb 1-6 x+2\nc 10-20 x=2"},
 	} {
-		got := check.ListAppend(script(t, c.text))
+		got := check.ListAppend(parseHistory(t, c.text))
 		require.NotEmpty(t, got, c.text)
 		require.Contains(t, got[0], c.what, c.text)
 	}
 }
 
-// TestListAppendOnModel draws histories from a store that keeps snapshot isolation, all of which must pass, and from
-// the same store with one rule broken, which must be found out soon.
+// TestListAppendOnModel generates histories from a model database. With snapshot isolation all histories must pass.
+// With one rule broken, the checker must soon find a violation.
 func TestListAppendOnModel(t *testing.T) {
 	for seed := range uint64(200) {
 		require.Empty(t, check.ListAppend(model{random: rand.New(rand.NewPCG(seed, 1))}.run(60)), "seed %d", seed)
 	}
 	for name, m := range map[string]model{
-		"no conflicts": {blind: true}, "reads the newest": {newest: true}, "old": {old: true},
+		"no conflicts": {ignoreConflicts: true}, "reads the newest": {readNewest: true}, "old": {staleSnapshots: true},
 	} {
 		found := 0
 		for seed := range uint64(100) {
@@ -122,8 +122,9 @@ func TestListAppendOnModel(t *testing.T) {
 // model is a tiny database of lists.
 type model struct {
 	random *rand.Rand
-	// blind: conflicts are not noticed. newest: reads ignore their snapshot. old: snapshots are older than they must be.
-	blind, newest, old bool
+	// Each flag breaks one rule: ignoreConflicts skips conflict checks, readNewest ignores the snapshot, and
+	// staleSnapshots starts transactions at old snapshots.
+	ignoreConflicts, readNewest, staleSnapshots bool
 }
 
 type version struct {
@@ -142,7 +143,7 @@ func (m model) run(n int) []check.AppendTxn {
 	at := func(key string, ts int) []int64 {
 		var list []int64
 		for _, v := range data[key] {
-			if v.at <= ts || m.newest {
+			if v.at <= ts || m.readNewest {
 				list = v.list
 			}
 		}
@@ -155,7 +156,7 @@ func (m model) run(n int) []check.AppendTxn {
 		if len(open) < 4 {
 			r := &running{start: now, mine: map[string][]int64{}}
 			r.txn.Name, r.txn.Began = string(rune('a'+now%26)), ports.Instant(now)
-			if m.old {
+			if m.staleSnapshots {
 				r.start = max(0, now-m.random.IntN(20))
 			}
 			open = append(open, r)
@@ -179,7 +180,7 @@ func (m model) run(n int) []check.AppendTxn {
 			open = append(open[:i], open[i+1:]...)
 			r.txn.Ended, r.txn.Outcome = ports.Instant(now), check.Committed
 			for k := range r.mine {
-				if v := data[k]; !m.blind && len(v) > 0 && v[len(v)-1].at > r.start {
+				if v := data[k]; !m.ignoreConflicts && len(v) > 0 && v[len(v)-1].at > r.start {
 					r.txn.Outcome = check.Aborted
 				}
 			}

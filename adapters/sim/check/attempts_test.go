@@ -11,7 +11,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The last attempts are those that a map has, however long an attempt is under way.
+// attempts agrees with a map on each call's latest attempt, however long attempts stay in flight.
 func TestAttemptsAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		var a attempts
@@ -30,11 +30,11 @@ func TestAttemptsAgainstMap(t *testing.T) {
 			from := rapid.IntRange(0, min(len(open), 2)).Draw(t, "slow attempts")
 			to := len(open) - rapid.IntRange(0, len(open)-from).Draw(t, "young attempts")
 			for _, ended := range open[from:to] {
-				require.Equal(t, want[ended.Caller] == ended.Sent, a.last(ended))
+				require.Equal(t, want[ended.Caller] == ended.Sent, a.isLatest(ended))
 				a.end(ended)
 			}
 			open = slices.Delete(open, from, to)
-			require.LessOrEqual(t, len(a.slow), len(open), "attempts that are over are not kept")
+			require.LessOrEqual(t, len(a.overflow), len(open), "attempts that are over are not kept")
 		}
 	})
 }

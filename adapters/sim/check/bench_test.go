@@ -11,10 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BenchmarkHistory holds a history of transactions that each read a key, replaced it, and left a receipt against what
-// a store kept.
+// BenchmarkHistory checks a history in which each transaction reads a key, overwrites it and writes a receipt.
 func BenchmarkHistory(b *testing.B) {
-	store := kept{versions: map[string][]check.Version{}}
+	store := fakeStore{versions: map[string][]check.Version{}}
 	var h check.History
 	var keys []string
 	values := map[string]string{}
@@ -38,7 +37,7 @@ func BenchmarkHistory(b *testing.B) {
 	require.Empty(b, h.Wrong(keys, store))
 }
 
-// BenchmarkInvariants watches transactions that write two keys each.
+// BenchmarkInvariants monitors transactions that write two keys each.
 func BenchmarkInvariants(b *testing.B) {
 	d := newDisk()
 	keys := [][]byte{[]byte("key"), []byte("receipt")}

@@ -9,21 +9,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// kept is a store of a test.
-type kept struct {
+// fakeStore is a check.Store with fixed contents.
+type fakeStore struct {
 	versions map[string][]check.Version
 	doubt    map[ports.Timestamp]bool
 }
 
-func (k kept) Versions(key string) []check.Version  { return k.versions[key] }
-func (k kept) Ambiguous(start ports.Timestamp) bool { return k.doubt[start] }
+func (k fakeStore) Versions(key string) []check.Version  { return k.versions[key] }
+func (k fakeStore) Ambiguous(start ports.Timestamp) bool { return k.doubt[start] }
 
 func one(start, commit ports.Timestamp, value string) check.Version {
 	return check.Version{Start: start, Commit: commit, Value: []byte(value)}
 }
 
-func TestSnapshots(t *testing.T) {
-	store := kept{versions: map[string][]check.Version{
+func TestWrongSnapshotReadsAreReported(t *testing.T) {
+	store := fakeStore{versions: map[string][]check.Version{
 		"a": {one(30, 35, "new"), one(10, 15, "old")},
 		"b": {{Start: 20, Commit: 25, Deleted: true}, one(10, 15, "gone")},
 	}}
@@ -42,14 +42,14 @@ func TestSnapshots(t *testing.T) {
 }
 
 func TestUnseenValues(t *testing.T) {
-	store := kept{versions: map[string][]check.Version{"a": {one(10, 15, "v")}}}
+	store := fakeStore{versions: map[string][]check.Version{"a": {one(10, 15, "v")}}}
 	unseen := []check.Read{{TS: 15, Key: "a", Found: true, Unseen: true}, {TS: 14, Key: "a"}}
 	require.Empty(t, check.Snapshots(unseen, store))
 	require.Len(t, check.Snapshots([]check.Read{{TS: 14, Key: "a", Found: true, Unseen: true}}, store), 1)
 }
 
-func TestNewest(t *testing.T) {
-	store := kept{versions: map[string][]check.Version{
+func TestStaleNewestReadsAreReported(t *testing.T) {
+	store := fakeStore{versions: map[string][]check.Version{
 		"a": {{Start: 30, Commit: 35, Deleted: true}, one(20, 25, "new"), one(10, 15, "old")},
 	}}
 	told := []check.Txn{
@@ -73,8 +73,8 @@ func TestNewest(t *testing.T) {
 	}
 }
 
-func TestAtomic(t *testing.T) {
-	store := kept{versions: map[string][]check.Version{
+func TestTwoCommitTimestampsAreReported(t *testing.T) {
+	store := fakeStore{versions: map[string][]check.Version{
 		"a": {one(20, 25, ""), one(10, 15, "")}, "b": {one(20, 25, "")}, "c": {one(10, 16, "")},
 	}}
 	require.Empty(t, check.Atomic([]string{"a", "b"}, store))
@@ -82,9 +82,8 @@ func TestAtomic(t *testing.T) {
 }
 
 func TestWriteSkewIsAllowed(t *testing.T) {
-	// Two transactions read both keys and write one each: snapshot isolation lets
-	// them pass.
-	store := kept{versions: map[string][]check.Version{
+	// Two transactions read both keys and write one each. Snapshot isolation allows this write skew.
+	store := fakeStore{versions: map[string][]check.Version{
 		"a": {one(10, 15, "0"), one(20, 25, "1")}, "b": {one(10, 15, "0"), one(21, 26, "1")},
 	}}
 	reads := []check.Read{
@@ -96,15 +95,15 @@ func TestWriteSkewIsAllowed(t *testing.T) {
 }
 
 func TestWritersMustNotOverlap(t *testing.T) {
-	store := kept{versions: map[string][]check.Version{
+	store := fakeStore{versions: map[string][]check.Version{
 		"good": {one(15, 20, ""), one(10, 15, "")}, "lost update": {one(10, 20, ""), one(12, 25, "")},
 	}}
 	require.Empty(t, check.Writers([]string{"good"}, store))
 	require.Len(t, check.Writers([]string{"good", "lost update"}, store), 1)
 }
 
-func TestOutcomes(t *testing.T) {
-	store := kept{
+func TestWrongOutcomesAreReported(t *testing.T) {
+	store := fakeStore{
 		versions: map[string][]check.Version{"kept": {one(10, 15, "r")}},
 		doubt:    map[ports.Timestamp]bool{30: true},
 	}
@@ -122,7 +121,7 @@ func TestOutcomes(t *testing.T) {
 }
 
 func TestExternalConsistency(t *testing.T) {
-	store := kept{versions: map[string][]check.Version{"r1": {one(10, 15, "")}, "r2": {one(20, 25, "")}}}
+	store := fakeStore{versions: map[string][]check.Version{"r1": {one(10, 15, "")}, "r2": {one(20, 25, "")}}}
 	first := check.Txn{Start: 10, Receipt: "r1", Began: 1, Ended: 5, Outcome: check.Committed}
 	later := check.Txn{Start: 20, Receipt: "r2", Began: 6, Ended: 9, Outcome: check.Committed}
 	beside := check.Txn{Start: 12, Receipt: "r3", Began: 5, Ended: 9, Outcome: check.Aborted}
@@ -132,7 +131,7 @@ func TestExternalConsistency(t *testing.T) {
 	unanswered := check.Txn{Start: 10, Receipt: "r1", Began: 1, Ended: 5, Outcome: check.Unknown}
 	require.Empty(t, check.External([]check.Txn{blind, unanswered}, store))
 
-	// A transaction that began early may be committed late, but not below what was answered before its commit.
+	// A transaction that began early may commit late, but not below a commit that was acknowledged before its Commit call.
 	store.versions["r5"] = []check.Version{one(9, 12, "")}
 	beneath := check.Txn{Start: 9, Receipt: "r5", Began: 1, Closed: 6, Ended: 7, Outcome: check.Unknown}
 	require.Len(t, check.External([]check.Txn{beneath, first}, store), 1)

@@ -6,36 +6,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Collectors is what clients keep to that collect garbage.
+// Collectors holds the rules that clients must follow when they run GC.
 type Collectors struct {
-	// Wait is how long the GC safe point is behind the txn safe point at least: clients rely on an older one for so long.
+	// Wait is the minimum delay before the GC safe point may follow the txn safe point. Clients rely on a cached txn safe
+	// point for this long.
 	Wait time.Duration
-	// Age is that of the GC safe point at least: stores may still execute commits of younger transactions.
+	// Age is the minimum age of the GC safe point. Stores may still execute commits of younger transactions.
 	Age time.Duration
 }
 
-// Collected says that clients collect the garbage, and what they keep to. Otherwise the stores do it by themselves.
+// Collected declares that clients run GC under the given rules. By default the stores run GC themselves.
 func (m *Invariants) Collected(by Collectors) { m.collectors = &by }
 
-// move is when a txn safe point came to be, in milliseconds of PD's clock.
-type move struct {
+// safePointAdvance records when the txn safe point advanced to ts, in milliseconds of PD's clock.
+type safePointAdvance struct {
 	ts ports.Timestamp
 	at int64
 }
 
-// hurries reports a GC safe point that has moved too soon.
-func (m *Invariants) hurries(last, now ports.GCState) {
+// checkGCDelay reports a GC safe point that advanced too early.
+func (m *Invariants) checkGCDelay(last, now ports.GCState) {
 	if m.collectors == nil || now.Keyspace != ports.NullKeyspace {
 		return
 	}
 	at := m.allocated().Physical()
 	if now.TxnSafePoint != last.TxnSafePoint {
-		m.moves = append(m.moves, move{now.TxnSafePoint, at})
+		m.advances = append(m.advances, safePointAdvance{now.TxnSafePoint, at})
 	}
 	if now.GCSafePoint == last.GCSafePoint {
 		return
 	}
-	for _, first := range m.moves {
+	for _, first := range m.advances {
 		if waited := at - first.at; first.ts >= now.GCSafePoint && waited < m.collectors.Wait.Milliseconds() {
 			m.report("GC safe point %d follows the txn safe point after %d ms", now.GCSafePoint, waited)
 		}

@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestContact: a client that has met no expired lock of a transaction must not roll it back for not being found.
-func TestContact(t *testing.T) {
+// A client that has seen no expired lock of a transaction must not set RollbackIfNotExist for it.
+func TestRollbackIfNotExistNeedsExpiredLock(t *testing.T) {
 	const start = 100 // ms
 	ts := func(ms int64) ports.Timestamp { return ports.ComposeTimestamp(ms, 0) }
 	now := ts(1000)
@@ -63,8 +63,8 @@ func TestContact(t *testing.T) {
 	require.Len(t, m.Wrong(), 1, "no client has seen a lock")
 }
 
-// TestLocking: a lock lives on from when it is written, whenever that is.
-func TestLocking(t *testing.T) {
+// A lock must not be expired when it is written, however late that is.
+func TestNewLockMustNotBeExpired(t *testing.T) {
 	prewrite := func(ttl uint64) *ports.PrewriteRequest { return &ports.PrewriteRequest{StartTS: 10, TTL: ttl} }
 	at := func(ms int) ports.Instant { return ports.Instant(1).Add(time.Duration(ms) * time.Millisecond) }
 	d := newDisk()
@@ -77,8 +77,8 @@ func TestLocking(t *testing.T) {
 	require.Contains(t, d.Wrong()[0], "10 locks keys for 5 ms after its start, which is 6 ms ago")
 }
 
-// TestWorking: a transaction that takes longer than its locks live keeps them alive.
-func TestWorking(t *testing.T) {
+// A transaction that runs longer than its locks' TTL must send heartbeats.
+func TestLongTxnMustSendHeartbeats(t *testing.T) {
 	q := &ports.PrewriteRequest{
 		StartTS: 10, TTL: 400, Primary: []byte("a"), Mutations: []ports.Mutation{{Key: []byte("a")}},
 	}
@@ -104,8 +104,8 @@ func TestWorking(t *testing.T) {
 	require.Len(t, d.Wrong(), 1)
 }
 
-// TestBeaten: a transaction is judged by the life that its heartbeats have earned it.
-func TestBeaten(t *testing.T) {
+// After a heartbeat, the checker uses the TTL that the reply returned.
+func TestHeartbeatExtendsTTL(t *testing.T) {
 	at := func(ms int) ports.Instant { return ports.Instant(1).Add(time.Duration(ms) * time.Millisecond) }
 	q := &ports.PrewriteRequest{
 		StartTS: 10, TTL: 400, Primary: []byte("a"), Mutations: []ports.Mutation{{Key: []byte("a")}},
@@ -125,9 +125,9 @@ func TestBeaten(t *testing.T) {
 	require.Contains(t, d.Wrong()[1], "10 asks for a life of 1 ms after its start, which is 300 ms ago")
 }
 
-// TestLongLives: a heartbeat asks for no longer life than that of a new lock, or twice the transaction's age. Here,
-// PD's clock is ahead of the instants.
-func TestLongLives(t *testing.T) {
+// A heartbeat's TTL is limited by a new lock's TTL and by the transaction's age. PD's clock is ahead of the simulated
+// clock in this test.
+func TestHeartbeatTTLIsLimited(t *testing.T) {
 	at := func(ms int) ports.Instant { return ports.Instant(0).Add(time.Duration(ms) * time.Millisecond) }
 	start := ports.Timestamp(9000 << ports.LogicalBits)
 	for _, c := range []struct {
@@ -143,8 +143,8 @@ func TestLongLives(t *testing.T) {
 	}
 }
 
-// TestLateLives: the age of a transaction counts from its timestamp, although no other is allocated for long.
-func TestLateLives(t *testing.T) {
+// A transaction's age counts from its start_ts, even if PD allocates no other timestamp for a long time.
+func TestTxnAgeCountsFromStartTS(t *testing.T) {
 	at := func(ms int) ports.Instant { return ports.Instant(0).Add(time.Duration(ms) * time.Millisecond) }
 	d := newDisk()
 	d.now = ports.ComposeTimestamp(9000, 0)

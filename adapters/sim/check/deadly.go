@@ -5,12 +5,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// deadly reports requests that can end the process of a real store, as soon as they are sent (23): with a timestamp
-// that PD has not reached, and writes in which a key is there twice. It is stricter than the stores, which tolerate
-// some of them ([sim.Violation]).
-func (m *Invariants) deadly(req ports.Request) {
-	m.known("request", sim.RaisesMaxTS(req))
-	if oneKey(req) || !req.Verb().Proposes() {
+// checkFatalRequest reports, at send time, a request that can crash a real store (23): a request with a timestamp that
+// PD has not allocated yet, or a write with a duplicate key. It is stricter than the stores, which tolerate some of
+// these requests ([sim.Violation]).
+func (m *Invariants) checkFatalRequest(req ports.Request) {
+	m.checkAllocated("request", sim.RaisesMaxTS(req))
+	if isSingleKey(req) || !req.Verb().Proposes() {
 		return
 	}
 	if keys := ports.KeysOf(req); keys.Repeat() {
@@ -18,8 +18,9 @@ func (m *Invariants) deadly(req ports.Request) {
 	}
 }
 
-// oneKey reports whether a request is one of the frequent ones that have a single key.
-func oneKey(req ports.Request) bool {
+// isSingleKey reports whether req is a get, or a prewrite or commit of a single key. These requests are the most
+// frequent.
+func isSingleKey(req ports.Request) bool {
 	switch q := req.(type) {
 	case *ports.GetRequest:
 		return true

@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestDeadlyRequests(t *testing.T) {
+func TestFatalRequestsAreReported(t *testing.T) {
 	list := func(keys ...string) (list [][]byte) {
 		for _, k := range keys {
 			list = append(list, []byte(k))

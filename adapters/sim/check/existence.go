@@ -2,10 +2,10 @@ package check
 
 import "github.com/tikvx/tikvx/ports"
 
-// onExistence looks at what a prewrite promises of keys that must be absent (7): a key that is inserted is remembered
-// until it is committed; one that is only checked must be absent now, if the prewrite was accepted. A prewrite that
-// comes again when its transaction is committed is accepted without being looked at, and promises nothing.
-func (m *Invariants) onExistence(t *watched, q *ports.PrewriteRequest, reply ports.Reply) {
+// onExistence checks the keys of a prewrite that must not exist (7). An inserted key is recorded and checked at commit.
+// A CheckNotExists key must be absent now if the prewrite succeeded. A store accepts a repeated prewrite of a committed
+// transaction without any check, so its success proves nothing.
+func (m *Invariants) onExistence(t *txnState, q *ports.PrewriteRequest, reply ports.Reply) {
 	r, ok := reply.(*ports.PrewriteReply)
 	accepted := ok && r.Fault == nil && len(r.Errors) == 0 && t.commit == 0
 	for i := range q.Mutations {
@@ -14,7 +14,7 @@ func (m *Invariants) onExistence(t *watched, q *ports.PrewriteRequest, reply por
 		case ports.KindInsert:
 			m.key(t, mutation.Key).inserted = true
 		case ports.KindCheckNotExists:
-			if at := m.livesBelow(mutation.Key, ports.MaxTimestamp); accepted && at != 0 {
+			if at := m.visiblePutBelow(mutation.Key, ports.MaxTimestamp); accepted && at != 0 {
 				m.report("%d was promised that %q is absent, which is there since %d", t.start, mutation.Key, at)
 			}
 		default:
@@ -22,9 +22,9 @@ func (m *Invariants) onExistence(t *watched, q *ports.PrewriteRequest, reply por
 	}
 }
 
-// livesBelow returns the commit timestamp of the version that is seen just below a timestamp, 0 when there is none or
-// it is a deletion.
-func (m *Invariants) livesBelow(key []byte, ts ports.Timestamp) ports.Timestamp {
+// visiblePutBelow returns the commit_ts of the version that is visible just below ts, or 0 if there is none or it is a
+// deletion.
+func (m *Invariants) visiblePutBelow(key []byte, ts ports.Timestamp) ports.Timestamp {
 	writes := m.data.Writes(key)
 	for i := len(writes) - 1; i >= 0; i-- {
 		switch w := &writes[i]; {
@@ -38,14 +38,14 @@ func (m *Invariants) livesBelow(key []byte, ts ports.Timestamp) ports.Timestamp 
 	return 0
 }
 
-// alive remembers how long the primary of a transaction was to live when it was seen last (17).
-func (t *watched) alive(ttl uint64) {
-	t.end = max(t.end, lifeEnd(t.start.Physical()+int64(ttl)))
+// recordTTL records the expiry of the primary lock with the given TTL (17).
+func (t *txnState) recordTTL(ttl uint64) {
+	t.expiry = max(t.expiry, lockExpiry(t.start.Physical()+int64(ttl)))
 }
 
-// killed reports a transaction that others have rolled back before its time (17).
-func (m *Invariants) killed(t *watched, q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatusReply) {
-	if r.Action == ports.ActionTTLExpireRollback && int64(t.end) >= q.CurrentTS.Physical() {
-		m.report("%d is rolled back at %d, and was to live until %d", t.start, q.CurrentTS.Physical(), t.end)
+// checkTTLRollback reports a transaction that was rolled back as expired before its TTL had passed (17).
+func (m *Invariants) checkTTLRollback(t *txnState, q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatusReply) {
+	if r.Action == ports.ActionTTLExpireRollback && int64(t.expiry) >= q.CurrentTS.Physical() {
+		m.report("%d is rolled back at %d, and was to live until %d", t.start, q.CurrentTS.Physical(), t.expiry)
 	}
 }

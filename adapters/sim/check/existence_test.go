@@ -10,37 +10,37 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// exists is the prewrite of a key that must be absent, and is accepted.
-func (d *disk) exists(key string, kind ports.LockKind) {
+// prewriteAbsent simulates a successful prewrite of a key that must not exist.
+func (d *fakeDB) prewriteAbsent(key string, kind ports.LockKind) {
 	d.Executed(&ports.Header{}, &ports.PrewriteRequest{
 		Primary: []byte("a"), StartTS: 10, Mutations: []ports.Mutation{{Key: []byte(key), Kind: kind}},
 	}, &ports.PrewriteReply{})
 }
 
-func (d *disk) heartbeat(primary string) {
+func (d *fakeDB) heartbeat(primary string) {
 	d.Executed(&ports.Header{}, &ports.TxnHeartBeatRequest{Primary: []byte(primary), StartTS: 10},
 		&ports.TxnHeartBeatReply{})
 }
 
-func TestExistenceAndLifeAccept(t *testing.T) {
-	for name, run := range map[string]func(*disk){
-		"insert of what was deleted": func(d *disk) {
+func TestExistenceAndTTLAccept(t *testing.T) {
+	for name, run := range map[string]func(*fakeDB){
+		"insert of what was deleted": func(d *fakeDB) {
 			d.records["a"] = []mvcc.Write{
 				{CommitTS: 5}, {CommitTS: 8, Kind: ports.KindDelete}, {CommitTS: 9, Kind: ports.KindLock},
 			}
-			d.exists("a", ports.KindInsert)
-			d.exists("a", ports.KindCheckNotExists)
+			d.prewriteAbsent("a", ports.KindInsert)
+			d.prewriteAbsent("a", ports.KindCheckNotExists)
 			d.lock("a")
 			d.commit(15, "a")
 		},
-		"checked again after the commit": func(d *disk) {
-			d.exists("b", ports.KindCheckNotExists)
+		"checked again after the commit": func(d *fakeDB) {
+			d.prewriteAbsent("b", ports.KindCheckNotExists)
 			d.lock("a")
 			d.commit(15, "a")
 			d.records["b"] = []mvcc.Write{{CommitTS: 20}}
-			d.exists("b", ports.KindCheckNotExists)
+			d.prewriteAbsent("b", ports.KindCheckNotExists)
 		},
-		"killed after its time": func(d *disk) {
+		"killed after its time": func(d *fakeDB) {
 			d.lock("a")
 			d.locks["a"].TTL = 1
 			d.heartbeat("a")
@@ -55,22 +55,22 @@ func TestExistenceAndLifeAccept(t *testing.T) {
 	}
 }
 
-func TestExistenceAndLifeReject(t *testing.T) {
+func TestExistenceAndTTLReject(t *testing.T) {
 	for _, c := range []struct {
 		what string
-		run  func(*disk)
+		run  func(*fakeDB)
 	}{
-		{"which it inserted, and which was there since 5", func(d *disk) {
+		{"which it inserted, and which was there since 5", func(d *fakeDB) {
 			d.records["a"] = []mvcc.Write{{CommitTS: 5}}
-			d.exists("a", ports.KindInsert)
+			d.prewriteAbsent("a", ports.KindInsert)
 			d.lock("a")
 			d.commit(15, "a")
 		}},
-		{"promised that \"b\" is absent", func(d *disk) {
+		{"promised that \"b\" is absent", func(d *fakeDB) {
 			d.records["b"] = []mvcc.Write{{CommitTS: 5}}
-			d.exists("b", ports.KindCheckNotExists)
+			d.prewriteAbsent("b", ports.KindCheckNotExists)
 		}},
-		{"was to live until 2", func(d *disk) {
+		{"was to live until 2", func(d *fakeDB) {
 			d.lock("a")
 			d.locks["a"].TTL = 2
 			d.heartbeat("a")

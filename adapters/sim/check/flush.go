@@ -7,8 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// flushing looks at a flush that a client sends: generations only grow, and a commit ends them (20).
-func (m *Invariants) flushing(q *ports.FlushRequest) {
+// onFlushSent checks a flush that a client sends. Generations must not decrease, and no flush may follow the commit
+// (20).
+func (m *Invariants) onFlushSent(q *ports.FlushRequest) {
 	t := m.txn(q.StartTS)
 	t.sent++
 	switch {
@@ -16,15 +17,15 @@ func (m *Invariants) flushing(q *ports.FlushRequest) {
 		m.report("%d flushes generation %d after generation %d", t.start, q.Generation, t.generation)
 	case t.commit != 0:
 		m.report("%d is committed at %d, and flushes keys", t.start, t.commit)
-	case t.gone:
+	case t.primaryGone:
 		m.report("%d flushes keys although its client was told that its primary is not locked", t.start)
 	}
 	t.generation = q.Generation
 }
 
-// promised looks at what stores are told of a transaction that goes on: below the timestamp they let readers pass its
-// locks, so that the lock of the primary must not allow a commit there.
-func (m *Invariants) promised(q *ports.BroadcastTxnStatusRequest) {
+// checkBroadcast checks the min_commit_ts that is broadcast for a running transaction. Stores let readers below that
+// timestamp bypass the transaction's locks, so the primary lock must forbid a commit below it.
+func (m *Invariants) checkBroadcast(q *ports.BroadcastTxnStatusRequest) {
 	for _, s := range q.Statuses {
 		t := m.txn(s.StartTS)
 		if s.CommitTS != 0 || s.RolledBack || t.primary.empty() {
@@ -37,16 +38,16 @@ func (m *Invariants) promised(q *ports.BroadcastTxnStatusRequest) {
 	}
 }
 
-// onFlush looks at the keys after a flush, which locks them as a prewrite does. One that only checks keys has no
-// primary.
+// onFlush checks the keys of an executed flush, which locks keys like a prewrite. A flush with only CheckNotExists
+// mutations has no primary.
 func (m *Invariants) onFlush(q *ports.FlushRequest, reply ports.Reply) {
-	m.known("flush", q.StartTS)
+	m.checkAllocated("flush", q.StartTS)
 	t := m.txn(q.StartTS)
 	checks := func(mu ports.Mutation) bool { return mu.Kind == ports.KindCheckNotExists }
 	if !slices.ContainsFunc(q.Mutations, func(mu ports.Mutation) bool { return !checks(mu) }) {
 		return
 	}
-	m.primaryOf(t, q.Primary, "flush")
+	m.checkPrimary(t, q.Primary, "flush")
 	r, ok := reply.(*ports.FlushReply)
 	accepted := ok && r.Fault == nil && len(r.Errors) == 0 && t.commit == 0
 	for i := range q.Mutations {
@@ -58,8 +59,8 @@ func (m *Invariants) onFlush(q *ports.FlushRequest, reply ports.Reply) {
 			m.key(t, mutation.Key).inserted = true
 		}
 		if bytes.Equal(mutation.Key, m.primary(t)) {
-			t.end = 0 // a flush gives the lock another life, which may be shorter than that of the one before
+			t.expiry = 0 // a flush replaces the lock's TTL, possibly with a shorter one
 		}
-		m.lookAt(t, mutation.Key, true)
+		m.checkKey(t, mutation.Key, true)
 	}
 }

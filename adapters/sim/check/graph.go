@@ -2,7 +2,7 @@ package check
 
 import "slices"
 
-// dependency is why one transaction comes after another. Searches take several.
+// dependency is the kind of an edge between two transactions. Kinds are bits, so that a search can take a set of them.
 type dependency uint8
 
 const (
@@ -31,15 +31,15 @@ type edge struct {
 	kind     dependency
 }
 
-// dependencies is a graph of transactions. Nodes from size on are instants.
+// dependencies is a dependency graph. The first nodes are transactions, and the remaining nodes are points in time.
 type dependencies struct {
 	edges [][]edge
 }
 
-func (g *dependencies) begin(size int) { g.edges = make([][]edge, size) }
+func (g *dependencies) reset(size int) { g.edges = make([][]edge, size) }
 
-// line adds nodes and returns the first.
-func (g *dependencies) line(n int) int {
+// addNodes adds n nodes and returns the index of the first.
+func (g *dependencies) addNodes(n int) int {
 	first := len(g.edges)
 	g.edges = append(g.edges, make([][]edge, n)...)
 	return first
@@ -52,10 +52,11 @@ func (g *dependencies) add(from, to int, kind dependency) {
 	}
 }
 
-// cycle returns a short cycle of edges of the given kinds in which no two anti-dependencies follow each other, nil when
-// there is none. It begins with a transaction.
+// cycle returns a short cycle of edges of the given kinds without two consecutive anti-dependencies, or nil if there is
+// none. The cycle begins at a transaction.
 //
-// Each node is searched twice: as reached by an anti-dependency, after which none may follow, and as reached otherwise.
+// The search splits each node in two: one reached by an anti-dependency, which no anti-dependency may follow, and one
+// reached by any other edge.
 func (g *dependencies) cycle(kinds dependency) []edge {
 	s := search{graph: g, kinds: kinds, group: make([]int, 2*len(g.edges)), low: make([]int, 2*len(g.edges))}
 	for i := range s.group {
@@ -68,7 +69,7 @@ func (g *dependencies) cycle(kinds dependency) []edge {
 	}
 	var best []edge
 	for i := range len(g.edges) {
-		// A cycle without adjacent anti-dependencies has a node that is reached otherwise.
+		// A cycle without adjacent anti-dependencies has a node that is reached by another kind of edge.
 		if s.size(2*i) > 1 {
 			if path := s.shortest(2 * i); best == nil || len(path) < len(best) {
 				best = path
@@ -78,11 +79,11 @@ func (g *dependencies) cycle(kinds dependency) []edge {
 			}
 		}
 	}
-	return turn(best, kinds)
+	return rotate(best, kinds)
 }
 
-// turn lets a cycle begin with a transaction: instants only have edges of time.
-func turn(path []edge, kinds dependency) []edge {
+// rotate rotates a cycle so that it begins at a transaction. Time nodes have only real-time edges.
+func rotate(path []edge, kinds dependency) []edge {
 	if kinds&realTime == 0 {
 		return path
 	}
@@ -96,18 +97,20 @@ func turn(path []edge, kinds dependency) []edge {
 
 const unvisited = -1
 
-// search is Tarjan's for strongly connected components, without recursion, and then a breadth-first one.
+// search finds strongly connected components with an iterative Tarjan's algorithm, and then the shortest cycle by
+// breadth-first search.
 type search struct {
 	graph *dependencies
 	kinds dependency
-	// group is the component of each node, once it is known; before, low is what Tarjan calls so.
+	// group is each node's component, once it is known. low is Tarjan's lowlink.
 	group, low []int
 	sizes      []int
 	stack      []int
 	order      int
 }
 
-// successors calls f with the nodes after a node: node 2i is i reached otherwise, 2i+1 by an anti-dependency.
+// next follows the n-th edge of a node. to is unvisited if the search must skip the edge, and ok is false after the
+// last edge. Node 2i+1 is graph node i reached by an anti-dependency, and node 2i is i reached by another edge.
 func (s *search) next(node, n int) (to int, e edge, ok bool) {
 	edges := s.graph.edges[node/2]
 	if n >= len(edges) {
@@ -144,7 +147,7 @@ func (s *search) components(root int) {
 			continue
 		}
 		if s.low[f.node] == f.index {
-			s.leave(f.node)
+			s.popComponent(f.node)
 		}
 		node := f.node
 		frames = frames[:len(frames)-1]
@@ -162,8 +165,8 @@ func (s *search) enter(node int) struct{ node, index, edge int } {
 	return struct{ node, index, edge int }{node, s.low[node], 0}
 }
 
-// leave takes a whole component off the stack.
-func (s *search) leave(root int) {
+// popComponent pops the component with the given root off the stack.
+func (s *search) popComponent(root int) {
 	id := len(s.sizes)
 	n := 0
 	for {

@@ -7,9 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// groups holds the keys of a request against the region to which it goes. Stores refuse no batch with keys of other
-// regions, but answer as if there were no such keys.
-func (m *Stores) groups(t *sim.Attempt) {
+// checkKeysInRegion checks that a request's keys belong to its region. A store does not reject a batch with keys of
+// other regions: it responds as if these keys did not exist.
+func (m *Stores) checkKeysInRegion(t *sim.Attempt) {
 	r := m.region(t.Header.Region.ID)
 	if r == nil || r.RegionVersion != t.Header.Region {
 		return

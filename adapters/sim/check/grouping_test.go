@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestGrouping: a batch with a key of another region is reported, although no store refuses it.
-func TestGrouping(t *testing.T) {
+// A batch with a key of another region is a violation, although no store rejects it.
+func TestKeyOutsideRegionIsReported(t *testing.T) {
 	c := converse(t)
 	c.region.Range.End = mvcc.AppendEncoded(nil, []byte("m"))
 	c.send(2, 1)

@@ -13,17 +13,17 @@ type Version struct {
 	Value         []byte
 }
 
-// Read is what a snapshot returned for a key.
+// Read is the result of a snapshot read of one key.
 type Read struct {
 	TS    ports.Timestamp
 	Key   string
 	Found bool
 	Value string
-	// Unseen: only whether the key was there is known, not its value.
+	// Unseen is set if the read returned only the key's existence, without its value.
 	Unseen bool
 }
 
-// Latest is a read of the newest version. It began at an instant, and had ended before the oracle gave To.
+// Latest is a read of the newest version. It started at Began, and finished before the oracle allocated To.
 type Latest struct {
 	Began ports.Instant
 	To    ports.Timestamp
@@ -32,7 +32,7 @@ type Latest struct {
 	Value string
 }
 
-// Outcome is what the client said about a transaction.
+// Outcome is a transaction's outcome as reported by the client.
 type Outcome uint8
 
 // The outcomes.
@@ -45,31 +45,32 @@ const (
 // Txn is one transaction as its client saw it. Receipt is a key that no other
 // transaction writes.
 type Txn struct {
-	// Task is whose it was.
+	// Task names the task that ran the transaction.
 	Task         string
 	Start        ports.Timestamp
 	Receipt      string
 	Began, Ended ports.Instant
-	// Closed is when its commit was asked for, 0 if that was not recorded.
+	// Closed is when Commit was called, or 0 if that was not recorded.
 	Closed  ports.Instant
 	Outcome Outcome
 	Note    string
 }
 
-// History has the results that the clients of a run got.
+// History holds the results that the clients of a run received.
 type History struct {
 	Reads  []Read
 	Latest []Latest
 	Txns   []Txn
 }
 
-// Wrong holds a history against a store in every way. keys are all that were written, receipts left out.
+// Wrong runs all history checkers against store and returns the violations. keys lists all written keys except
+// receipts.
 func (h *History) Wrong(keys []string, store Store) []string {
-	versions, whole := remember(store, len(keys)), newAtomicity(len(h.Txns))
+	versions, whole := withCache(store, len(keys)), newAtomicity(len(h.Txns))
 	for _, k := range keys {
 		whole.add(k, versions.Versions(k))
 	}
-	// Each receipt is read once, for all checks: there are too many to remember them by name.
+	// Read each receipt once for all checkers. There are too many receipts to cache by key.
 	commits := make([]ports.Timestamp, len(h.Txns))
 	for i := range h.Txns {
 		receipt := h.Txns[i].Receipt
@@ -78,14 +79,14 @@ func (h *History) Wrong(keys []string, store Store) []string {
 		commits[i] = commitIn(list)
 	}
 	return slices.Concat(Snapshots(h.Reads, versions), Newest(h.Latest, h.Txns, versions), Writers(keys, versions),
-		whole.wrong, outcomes(h.Txns, commits, store), external(h.Txns, commits))
+		whole.violations, outcomes(h.Txns, commits, store), external(h.Txns, commits))
 }
 
-// Store answers what the cluster really kept.
+// Store gives access to the data that the cluster actually stored.
 type Store interface {
 	// Versions returns the committed versions of a key, in any order.
 	Versions(key string) []Version
-	// Ambiguous reports whether a request that could decide the commit of the
-	// transaction was lost, or answered in a way that proves nothing.
+	// Ambiguous reports whether a request that could have committed the transaction was lost or got an inconclusive
+	// response.
 	Ambiguous(start ports.Timestamp) bool
 }

@@ -12,10 +12,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A history has its own way through the receipts. It finds what the single checks find.
+// History.Wrong reads receipts in its own way, but must find the same violations as the individual checkers.
 func TestHistoryFindsWhatEachCheckFinds(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		keys, store := []string{"a", "b"}, kept{versions: map[string][]check.Version{}}
+		keys, store := []string{"a", "b"}, fakeStore{versions: map[string][]check.Version{}}
 		all := slices.Clone(keys)
 		var h check.History
 		for i := range 4 {

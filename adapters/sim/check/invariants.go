@@ -11,45 +11,45 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Columns is the data as it is at a moment: a lock or nil for a key, and its records, which ascend by commit timestamp.
+// Columns gives access to the current lock and write column families. Lock returns nil for an unlocked key. Writes
+// returns records in ascending order of commit_ts.
 type Columns interface {
 	Lock(key []byte) *mvcc.Lock
 	Writes(key []byte) []mvcc.Write
 }
 
-// Invariants watches every request that a store executes, and every reply that a client gets, and holds them against
-// what must hold at any moment. Where a rule comes from is said at it; the numbers are those of the package's list of
-// safety invariants. The methods are those of the simulator's monitor.
+// Invariants checks the safety invariants on every request that a store executes and every reply that a client
+// receives. Numbers in comments refer to the list in the package comment. The simulator's monitor calls its methods.
 type Invariants struct {
 	data Columns
-	// allocated returns the greatest timestamp of PD.
+	// allocated returns the highest timestamp that PD has allocated.
 	allocated func() ports.Timestamp
-	// txns are the transactions of which something was seen, in the order of their starts. late are those that were
-	// first seen after many younger ones, and would be costly to insert.
-	txns   []started
-	late   map[ports.Timestamp]*watched
-	memory memory
-	// reads are the greatest timestamps at which the keys were read.
+	// txns lists the observed transactions by start_ts. late holds transactions that were first seen after many younger
+	// ones, and would be expensive to insert into txns.
+	txns  []txnEntry
+	late  map[ports.Timestamp]*txnState
+	arena arena
+	// reads has the highest read timestamp of each key.
 	reads map[string]*ports.Timestamp
-	// pushed are the locks that readers may ignore, stops how often they met them all the same.
-	pushed map[push]bool
-	stops  map[ports.Timestamp][]stop
-	// safePoints are the GC states that were seen last.
+	// pushed is the set of locks that a reader may bypass. lockHits counts, by read timestamp, how often such locks still
+	// blocked the reader.
+	pushed   map[push]bool
+	lockHits map[ports.Timestamp][]lockHit
+	// safePoints has the last observed GC state of each keyspace.
 	safePoints map[ports.KeyspaceID]ports.GCState
-	// lives are when the first of the locks end that clients were shown of a transaction.
-	lives map[ports.Timestamp]lifeEnd
-	// life is how long a lock lives at least.
-	life time.Duration
-	// lead is by how much PD's clock is ahead of the instants.
-	lead time.Duration
-	// moves are when the txn safe point moved, collectors what those who move it keep to.
-	moves      []move
+	// expiries has, by start_ts, the earliest expiry of any lock that was returned to a client.
+	expiries map[ports.Timestamp]lockExpiry
+	// minTTL is the minimum TTL of a lock.
+	minTTL time.Duration
+	// clockOffset is how far PD's clock is ahead of the simulated clock.
+	clockOffset time.Duration
+	// advances is the history of the txn safe point. collectors holds the rules for clients that run GC.
+	advances   []safePointAdvance
 	collectors *Collectors
-	wrong      []string
-	// recent are transactions that were looked up, each until another one takes its place.
-	recent [1 << recentBits]*watched
-	// readUntil has, for each class of keys, the greatest of their reads. Most commits lie above it, and need no look
-	// at reads.
+	violations []string
+	// recent is a direct-mapped cache of transaction lookups.
+	recent [1 << recentBits]*txnState
+	// readUntil has the highest read timestamp of each key class. Most commits are above it and need no lookup in reads.
 	readUntil [keyClasses]ports.Timestamp
 }
 
@@ -58,7 +58,7 @@ const (
 	keyClasses = 64
 )
 
-// classOf returns the class of a key. Keys differ most at their ends.
+// classOf hashes a key to its class. It uses the last bytes, where keys differ most.
 func classOf(key []byte) uint {
 	class := uint(len(key))
 	for _, c := range key[max(0, len(key)-3):] {
@@ -67,89 +67,89 @@ func classOf(key []byte) uint {
 	return class % keyClasses
 }
 
-// started is a transaction with its start, so that a search reads nothing but the list.
-type started struct {
+// txnEntry stores a transaction's start_ts next to its pointer, so that a binary search dereferences no pointer.
+type txnEntry struct {
 	start ports.Timestamp
-	txn   *watched
+	txn   *txnState
 }
 
-// watched is a transaction of which something was seen. It has no pointers: see [memory].
-type watched struct {
+// txnState is the observed state of a transaction. It contains no pointers: see [arena].
+type txnState struct {
 	start   ports.Timestamp
-	primary keptKey
-	// keys counts its keys. Most transactions have a few only; those of the others are in a list of the memory.
-	list uint32
-	keys int
-	few  [2]watchedKey
-	// commit is when it was committed, 0 before.
+	primary keyRef
+	// keys is the number of the transaction's keys. They are in inline if they fit, and otherwise in arena.lists[list].
+	list   uint32
+	keys   int
+	inline [2]keyState
+	// commit is the commit_ts, or 0 if the transaction is not committed.
 	commit ports.Timestamp
-	// least is the greatest least commit timestamp that any of its locks had, forUpdate the greatest of its other
-	// timestamps.
-	least, forUpdate ports.Timestamp
-	// end is when the primary's lock was to expire when it was seen last.
-	end lifeEnd
-	// async: the primary alone does not decide.
+	// minCommit and forUpdate are the highest min_commit_ts and for_update_ts of the transaction's locks.
+	minCommit, forUpdate ports.Timestamp
+	// expiry is the last observed expiry of the primary lock.
+	expiry lockExpiry
+	// async is set for async commit, where the primary alone does not decide the outcome.
 	async bool
-	// aborted: a record says that it was rolled back. answered is the outcome in the replies to clients.
+	// aborted is set once a rollback record exists. answered is the outcome that replies have reported to clients.
 	aborted  bool
 	answered Outcome
-	// beaten: it has asked for a longer life, and has no answer. gone: its client was told that the primary is not
-	// locked.
-	beaten, gone bool
-	// began is when its first prewrite was sent.
+	// beatPending is set while a heartbeat has no reply. primaryGone is set once a heartbeat has returned TxnNotFound.
+	beatPending, primaryGone bool
+	// began is the send time of the first prewrite or pessimistic lock request.
 	began ports.Instant
-	// life is what its primary's lock had at the instant locked.
-	locked ports.Instant
-	life   time.Duration
-	// newLife is the longest life with which it has locked keys.
-	newLife time.Duration
-	sent    int
-	// generation is that of its newest flush.
+	// ttl is the remaining TTL that the primary lock had at lockedAt.
+	lockedAt ports.Instant
+	ttl      time.Duration
+	// newLockTTL is the longest remaining TTL with which the transaction has locked keys.
+	newLockTTL time.Duration
+	sent       int
+	// generation is the generation of the latest flush.
 	generation uint64
 }
 
-// watchedKey is what became of a key of a transaction.
-type watchedKey struct {
-	kept                       keptKey
+// keyState is the observed state of one key of a transaction.
+type keyState struct {
+	ref                        keyRef
 	locked, committed, aborted bool
-	// inserted: the key must be absent when it is committed.
+	// inserted is set if the key must not exist when the transaction commits.
 	inserted bool
 }
 
-// NewInvariants returns a monitor of the given data. allocated returns the greatest timestamp of the oracle.
+// NewInvariants returns a monitor of the given data. allocated returns the highest timestamp that the oracle has
+// allocated.
 func NewInvariants(data Columns, allocated func() ports.Timestamp) *Invariants {
 	return &Invariants{
-		data: data, allocated: allocated, late: map[ports.Timestamp]*watched{}, reads: map[string]*ports.Timestamp{},
-		pushed: map[push]bool{}, stops: map[ports.Timestamp][]stop{}, lives: map[ports.Timestamp]lifeEnd{},
-		safePoints: map[ports.KeyspaceID]ports.GCState{}, life: shortestLife,
+		data: data, allocated: allocated, late: map[ports.Timestamp]*txnState{}, reads: map[string]*ports.Timestamp{},
+		pushed: map[push]bool{}, lockHits: map[ports.Timestamp][]lockHit{}, expiries: map[ports.Timestamp]lockExpiry{},
+		safePoints: map[ports.KeyspaceID]ports.GCState{}, minTTL: defaultLockTTL,
 	}
 }
 
-// Wrong returns what was wrong, at most a few dozen things.
-func (m *Invariants) Wrong() []string { return m.wrong }
+// Wrong returns the violations found so far, at most 32.
+func (m *Invariants) Wrong() []string { return m.violations }
 
 func (m *Invariants) report(format string, args ...any) {
-	if len(m.wrong) < 32 {
-		m.wrong = append(m.wrong, fmt.Sprintf(format, args...))
+	if len(m.violations) < 32 {
+		m.violations = append(m.violations, fmt.Sprintf(format, args...))
 	}
 }
 
-// youngest is how many transactions at the end of the list are searched without the others: a new one belongs there.
-const youngest = 32
+// tailLength is how many transactions at the end of txns are searched first. New transactions usually belong there.
+const tailLength = 32
 
-// txn returns what is known of a transaction. Nearly all requests are of a few that run.
-func (m *Invariants) txn(start ports.Timestamp) *watched {
+// txn returns the state of a transaction, creating it if necessary. Nearly all requests belong to a few running
+// transactions, which are cached.
+func (m *Invariants) txn(start ports.Timestamp) *txnState {
 	const spread = 0x9e3779b97f4a7c15
 	recent := &m.recent[uint64(start)*spread>>(64-recentBits)]
 	if *recent == nil || (*recent).start != start {
-		*recent = m.otherTxn(start)
+		*recent = m.findTxn(start)
 	}
 	return *recent
 }
 
-// otherTxn is txn for a transaction that is not among the recent ones.
-func (m *Invariants) otherTxn(start ports.Timestamp) *watched {
-	from := len(m.txns) - youngest
+// findTxn is the slow path of txn, for a cache miss.
+func (m *Invariants) findTxn(start ports.Timestamp) *txnState {
+	from := len(m.txns) - tailLength
 	if from < 0 || m.txns[from].start > start {
 		from = 0
 	}
@@ -160,23 +160,23 @@ func (m *Invariants) otherTxn(start ports.Timestamp) *watched {
 	if t := m.late[start]; t != nil {
 		return t
 	}
-	t := m.memory.watched()
+	t := m.arena.newTxn()
 	t.start = start
-	if len(m.txns)-i > youngest {
+	if len(m.txns)-i > tailLength {
 		m.late[start] = t
 		return t
 	}
 	if len(m.txns) == cap(m.txns) {
 		m.txns = slices.Grow(m.txns, len(m.txns)+1) // append would copy a long list much more often
 	}
-	m.txns = append(m.txns, started{})
+	m.txns = append(m.txns, txnEntry{})
 	copy(m.txns[i+1:], m.txns[i:])
-	m.txns[i] = started{start, t}
+	m.txns[i] = txnEntry{start, t}
 	return t
 }
 
-// each yields every transaction of which something was seen, in no order.
-func (m *Invariants) each(yield func(*watched) bool) {
+// each yields all observed transactions in unspecified order.
+func (m *Invariants) each(yield func(*txnState) bool) {
 	for _, s := range m.txns {
 		if !yield(s.txn) {
 			return
@@ -189,7 +189,7 @@ func (m *Invariants) each(yield func(*watched) bool) {
 	}
 }
 
-// Executed looks at the data after a request.
+// Executed checks the data after a store has executed a request.
 func (m *Invariants) Executed(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	switch q := req.(type) {
 	case *ports.GetRequest, *ports.BatchGetRequest, *ports.ScanRequest:
@@ -200,30 +200,30 @@ func (m *Invariants) Executed(hdr *ports.Header, req ports.Request, reply ports.
 		m.onFlush(q, reply)
 	case *ports.CommitRequest:
 		if r, ok := reply.(*ports.CommitReply); ok && r.Err == nil {
-			m.known("commit", m.asked(q.StartTS, q.CommitTS))
+			m.checkAllocated("commit", m.sourceTS(q.StartTS, q.CommitTS))
 		}
-		m.look(m.txn(q.StartTS), q.Keys, false)
+		m.checkKeys(m.txn(q.StartTS), q.Keys, false)
 	case *ports.BatchRollbackRequest:
-		m.look(m.txn(q.StartTS), q.Keys, false)
+		m.checkKeys(m.txn(q.StartTS), q.Keys, false)
 	case *ports.PessimisticRollbackRequest:
-		m.look(m.txn(q.StartTS), q.Keys, false)
+		m.checkKeys(m.txn(q.StartTS), q.Keys, false)
 	case *ports.CheckTxnStatusRequest:
 		m.onStatus(q, reply)
 	case *ports.TxnHeartBeatRequest:
 		t := m.txn(q.StartTS)
 		if !t.primary.empty() && t.forUpdate == 0 {
-			// A pessimistic transaction that has given up all of its locks may choose another primary.
-			m.primaryOf(t, q.Primary, "heartbeat")
+			// A pessimistic transaction that has released all its locks may choose another primary.
+			m.checkPrimary(t, q.Primary, "heartbeat")
 		}
-		m.lookAt(t, q.Primary, false)
+		m.checkKey(t, q.Primary, false)
 	case *ports.ResolveLockRequest:
 		m.onResolve(q)
 	default:
 	}
 }
 
-// known reports a timestamp that PD never allocated (23).
-func (m *Invariants) known(what string, ts ports.Timestamp) {
+// checkAllocated reports a timestamp that PD has not allocated yet (23).
+func (m *Invariants) checkAllocated(what string, ts ports.Timestamp) {
 	if ts == 0 || ts == ports.MaxTimestamp {
 		return
 	}
@@ -232,24 +232,24 @@ func (m *Invariants) known(what string, ts ports.Timestamp) {
 	}
 }
 
-// asked returns the timestamp that a client had when a commit timestamp was found: stores choose the next one.
-func (m *Invariants) asked(start, commit ports.Timestamp) ports.Timestamp {
+// sourceTS returns the PD timestamp from which commit was derived. With async commit, stores choose max_ts + 1.
+func (m *Invariants) sourceTS(start, commit ports.Timestamp) ports.Timestamp {
 	if m.txn(start).async {
 		return commit - 1
 	}
 	return commit
 }
 
-// onRead remembers what was read, and when (8).
+// onRead records the keys that were read and the read timestamp (8).
 func (m *Invariants) onRead(hdr *ports.Header, req ports.Request, reply ports.Reply) {
 	switch q := req.(type) {
 	case *ports.GetRequest:
-		m.known("read", q.TS)
+		m.checkAllocated("read", q.TS)
 		if r, ok := reply.(*ports.GetReply); ok && r.Err == nil {
-			m.read(hdr, q.Key, q.TS)
+			m.recordRead(hdr, q.Key, q.TS)
 		}
 	case *ports.BatchGetRequest:
-		m.known("read", q.TS)
+		m.checkAllocated("read", q.TS)
 		r, ok := reply.(*ports.BatchGetReply)
 		if !ok || r.Err != nil {
 			return
@@ -257,25 +257,25 @@ func (m *Invariants) onRead(hdr *ports.Header, req ports.Request, reply ports.Re
 		for _, k := range q.Keys {
 			failed := func(p ports.Pair) bool { return p.Err != nil && string(p.Err.Lock.Key) == string(k) }
 			if !slices.ContainsFunc(r.Pairs, failed) {
-				m.read(hdr, k, q.TS)
+				m.recordRead(hdr, k, q.TS)
 			}
 		}
 	case *ports.ScanRequest:
-		m.known("read", q.TS)
+		m.checkAllocated("read", q.TS)
 		r, ok := reply.(*ports.ScanReply)
 		if !ok || r.Err != nil {
 			return
 		}
 		for i := range r.Pairs {
 			if r.Pairs[i].Err == nil {
-				m.read(hdr, r.Pairs[i].Key, q.TS)
+				m.recordRead(hdr, r.Pairs[i].Key, q.TS)
 			}
 		}
 	}
 }
 
-// read remembers one read. One that was let through a committed lock says nothing about commits to come.
-func (m *Invariants) read(hdr *ports.Header, key []byte, ts ports.Timestamp) {
+// recordRead records one read. A read through a committed lock is ignored, because it does not constrain later commits.
+func (m *Invariants) recordRead(hdr *ports.Header, key []byte, ts ports.Timestamp) {
 	if ts == ports.MaxTimestamp {
 		return
 	}
@@ -294,7 +294,7 @@ func (m *Invariants) read(hdr *ports.Header, key []byte, ts ports.Timestamp) {
 	*class = max(*class, ts)
 }
 
-// readSince reports whether a key was read at ts or later, and then returns the greatest timestamp of its reads.
+// readSince reports whether a key was read at ts or later. If so, it also returns the key's highest read timestamp.
 func (m *Invariants) readSince(key []byte, ts ports.Timestamp) (ports.Timestamp, bool) {
 	if m.readUntil[classOf(key)] >= ts {
 		if last := m.reads[string(key)]; last != nil {
@@ -305,23 +305,23 @@ func (m *Invariants) readSince(key []byte, ts ports.Timestamp) (ports.Timestamp,
 }
 
 func (m *Invariants) onPrewrite(q *ports.PrewriteRequest, reply ports.Reply) {
-	m.known("prewrite", q.StartTS)
+	m.checkAllocated("prewrite", q.StartTS)
 	t := m.txn(q.StartTS)
-	t.forUpdate = max(t.forUpdate, q.ForUpdateTS) // a one-phase commit leaves no lock that shows it
-	m.primaryOf(t, q.Primary, "prewrite")
+	t.forUpdate = max(t.forUpdate, q.ForUpdateTS) // a one-phase commit leaves no lock with the for_update_ts
+	m.checkPrimary(t, q.Primary, "prewrite")
 	m.onExistence(t, q, reply)
 	for i := range q.Mutations {
 		if q.Mutations[i].Kind != ports.KindCheckNotExists {
-			m.lookAt(t, q.Mutations[i].Key, true)
+			m.checkKey(t, q.Mutations[i].Key, true)
 		}
 	}
 }
 
-// primaryOf reports a request that names another primary than the one before (12).
-func (m *Invariants) primaryOf(t *watched, primary []byte, what string) {
+// checkPrimary reports a request that names a different primary than earlier requests of the transaction (12).
+func (m *Invariants) checkPrimary(t *txnState, primary []byte, what string) {
 	switch {
 	case t.primary.empty():
-		t.primary = m.memory.keep(primary)
+		t.primary = m.arena.copyKey(primary)
 	case !bytes.Equal(m.primary(t), primary):
 		m.report("%s of %d names %q as its primary, another %q", what, t.start, primary, m.primary(t))
 	}
@@ -329,27 +329,27 @@ func (m *Invariants) primaryOf(t *watched, primary []byte, what string) {
 
 func (m *Invariants) onStatus(q *ports.CheckTxnStatusRequest, reply ports.Reply) {
 	t := m.txn(q.LockTS)
-	m.known("status check", q.CurrentTS)
-	m.known("status check for a reader", q.CallerStartTS)
+	m.checkAllocated("status check", q.CurrentTS)
+	m.checkAllocated("status check for a reader", q.CallerStartTS)
 	r, ok := reply.(*ports.CheckTxnStatusReply)
 	if !ok || r.Err != nil {
 		return
 	}
-	m.killed(t, q, r)
+	m.checkTTLRollback(t, q, r)
 	if !t.primary.empty() && !bytes.Equal(m.primary(t), q.Primary) && t.keys > 0 && !q.ResolvingPessimisticLock {
 		m.report("status of %d asked at %q, its primary is %q", t.start, q.Primary, m.primary(t))
 	}
-	m.lookAt(t, q.Primary, false)
+	m.checkKey(t, q.Primary, false)
 }
 
-// onResolve checks the resolution of locks against what was decided (11, 16).
+// onResolve checks that a ResolveLock request agrees with the transaction's outcome (11, 16).
 func (m *Invariants) onResolve(q *ports.ResolveLockRequest) {
 	t := m.txn(q.StartTS)
 	switch {
 	case t.async || t.primary.empty():
 	case q.CommitTS != 0 && q.CommitTS != t.commit:
 		m.report("locks of %d are resolved as committed at %d, it is at %d", t.start, q.CommitTS, t.commit)
-	case q.CommitTS == 0 && t.commit != 0 && m.forgotten(t.start): // no lock can be left
+	case q.CommitTS == 0 && t.commit != 0 && m.belowSafePoint(t.start): // no lock can be left
 	case q.CommitTS == 0 && t.commit != 0:
 		m.report("locks of %d are resolved as rolled back, it is committed at %d", t.start, t.commit)
 	case q.CommitTS == 0 && m.holdsPrimary(t) && !slices.ContainsFunc(q.Keys, func(k []byte) bool {
@@ -358,40 +358,40 @@ func (m *Invariants) onResolve(q *ports.ResolveLockRequest) {
 		m.report("locks of %d are resolved as rolled back while its primary is locked", t.start)
 	}
 	if len(q.Keys) > 0 {
-		m.look(t, q.Keys, false)
+		m.checkKeys(t, q.Keys, false)
 		return
 	}
-	for _, k := range m.memory.keysOf(t) {
-		m.lookAt(t, m.name(&k), false)
+	for _, k := range m.arena.keysOf(t) {
+		m.checkKey(t, m.name(&k), false)
 	}
 }
 
 // holdsPrimary reports whether the primary is locked by a prewrite.
-func (m *Invariants) holdsPrimary(t *watched) bool {
+func (m *Invariants) holdsPrimary(t *txnState) bool {
 	l := m.data.Lock(m.primary(t))
 	return l != nil && l.StartTS == t.start && l.Kind != ports.KindPessimisticLock
 }
 
-func (m *Invariants) look(t *watched, keys [][]byte, prewrite bool) {
+func (m *Invariants) checkKeys(t *txnState, keys [][]byte, prewrite bool) {
 	if len(keys) == 1 {
-		m.lookAt(t, keys[0], prewrite)
+		m.checkKey(t, keys[0], prewrite)
 		return
 	}
-	// The primary first: what follows of the others follows from it.
+	// Check the primary first, because the checks of the secondaries depend on its state.
 	for _, k := range keys {
 		if bytes.Equal(k, m.primary(t)) {
-			m.lookAt(t, k, prewrite)
+			m.checkKey(t, k, prewrite)
 		}
 	}
 	for _, k := range keys {
 		if !bytes.Equal(k, m.primary(t)) {
-			m.lookAt(t, k, prewrite)
+			m.checkKey(t, k, prewrite)
 		}
 	}
 }
 
-// lookAt finds out what has become of a key of a transaction.
-func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
+// checkKey updates the state of a transaction's key from the data, and checks the transition.
+func (m *Invariants) checkKey(t *txnState, key []byte, prewrite bool) {
 	k := m.key(t, key)
 	wasLocked, wasCommitted, wasAborted := k.locked, k.committed, k.aborted
 	k.locked = false
@@ -400,19 +400,20 @@ func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
 		t.forUpdate = max(t.forUpdate, l.ForUpdateTS)
 		t.async = t.async || l.AsyncCommit
 		if bytes.Equal(key, l.Primary) {
-			t.alive(l.TTL)
+			t.recordTTL(l.TTL)
 		}
 		if k.locked {
-			t.least = max(t.least, l.MinCommitTS)
+			t.minCommit = max(t.minCommit, l.MinCommitTS)
 			if !t.primary.empty() && !bytes.Equal(l.Primary, m.primary(t)) {
 				m.report("%q is locked for %d with the primary %q instead of %q", key, t.start, l.Primary, m.primary(t))
 			}
 		}
 	}
 	writes := m.data.Writes(key)
-	record := own(writes, t.start)
+	record := findRecord(writes, t.start)
 	k.committed = record != nil && record.Kind != ports.KindRollback
-	k.aborted = record != nil && record.Kind == ports.KindRollback || record == nil && rolledBackBeside(writes, t.start)
+	k.aborted = record != nil && record.Kind == ports.KindRollback ||
+		record == nil && hasOverlappedRollback(writes, t.start)
 	switch {
 	case k.committed && !wasCommitted:
 		m.onCommitted(t, k, writes, record, prewrite)
@@ -429,28 +430,28 @@ func (m *Invariants) lookAt(t *watched, key []byte, prewrite bool) {
 	}
 }
 
-// key returns what is known of a key of a transaction.
-func (m *Invariants) key(t *watched, key []byte) *watchedKey {
-	if t.keys > len(t.few) {
-		return m.memory.listed(t, key)
+// key returns the state of a transaction's key, creating it if necessary.
+func (m *Invariants) key(t *txnState, key []byte) *keyState {
+	if t.keys > len(t.inline) {
+		return m.arena.findListed(t, key)
 	}
-	keys := t.few[:t.keys]
+	keys := t.inline[:t.keys]
 	for i := range keys {
 		if k := &keys[i]; bytes.Equal(m.name(k), key) {
 			return k
 		}
 	}
-	return m.memory.addKey(t, key)
+	return m.arena.addKey(t, key)
 }
 
 // name returns the bytes of a key of a transaction.
-func (m *Invariants) name(k *watchedKey) []byte { return m.memory.bytes(k.kept) }
+func (m *Invariants) name(k *keyState) []byte { return m.arena.bytes(k.ref) }
 
 // primary returns the primary of a transaction, nil if it is not known.
-func (m *Invariants) primary(t *watched) []byte { return m.memory.bytes(t.primary) }
+func (m *Invariants) primary(t *txnState) []byte { return m.arena.bytes(t.primary) }
 
-// own returns the record of a transaction, nil when there is none.
-func own(writes []mvcc.Write, start ports.Timestamp) *mvcc.Write {
+// findRecord returns the write record with the given start_ts, or nil if there is none.
+func findRecord(writes []mvcc.Write, start ports.Timestamp) *mvcc.Write {
 	for i := len(writes) - 1; i >= 0 && writes[i].CommitTS >= start; i-- {
 		if writes[i].StartTS == start {
 			return &writes[i]
@@ -459,8 +460,8 @@ func own(writes []mvcc.Write, start ports.Timestamp) *mvcc.Write {
 	return nil
 }
 
-// rolledBackBeside reports whether a rollback is kept in the record of another transaction.
-func rolledBackBeside(writes []mvcc.Write, start ports.Timestamp) bool {
+// hasOverlappedRollback reports whether another transaction's record carries the rollback of the given start_ts.
+func hasOverlappedRollback(writes []mvcc.Write, start ports.Timestamp) bool {
 	for i := len(writes) - 1; i >= 0 && writes[i].CommitTS >= start; i-- {
 		if writes[i].CommitTS == start && writes[i].OverlappedRollback {
 			return true
@@ -469,25 +470,25 @@ func rolledBackBeside(writes []mvcc.Write, start ports.Timestamp) bool {
 	return false
 }
 
-// onCommitted holds a new version against everything that was there before it.
-func (m *Invariants) onCommitted(t *watched, k *watchedKey, writes []mvcc.Write, record *mvcc.Write, prewrite bool) {
+// onCommitted checks a newly committed version against earlier reads, locks and versions.
+func (m *Invariants) onCommitted(t *txnState, k *keyState, writes []mvcc.Write, record *mvcc.Write, prewrite bool) {
 	c, key := record.CommitTS, m.name(k)
-	if c <= t.start || c < t.least || c <= t.forUpdate { // 4
+	if c <= t.start || c < t.minCommit || c <= t.forUpdate { // 4
 		m.report("%d is committed at %d: its locks were taken until %d and forbid less than %d", t.start, c, t.forUpdate,
-			t.least)
+			t.minCommit)
 	}
 	if last, ok := m.readSince(key, c); ok && record.Kind != ports.KindLock { // 8
 		m.report("%d is committed on %q at %d, which was read at %d", t.start, key, c, last)
 	}
 	if k.inserted { // 7
-		if at := m.livesBelow(key, c); at != 0 {
+		if at := m.visiblePutBelow(key, c); at != 0 {
 			m.report("%d is committed on %q, which it inserted, and which was there since %d", t.start, key, at)
 		}
 	}
 	if t.aborted { // 3
 		m.report("%d is rolled back, and committed on %q", t.start, key)
 	}
-	// 5 and 6: no other transaction wrote since this one read, or took the lock.
+	// Invariants 5 and 6: no other transaction has written the key since start_ts or for_update_ts.
 	since := max(t.start, t.forUpdate)
 	first := len(writes)
 	for first > 0 && writes[first-1].CommitTS > since {
@@ -502,25 +503,25 @@ func (m *Invariants) onCommitted(t *watched, k *watchedKey, writes []mvcc.Write,
 	switch {
 	case t.commit == 0:
 		t.commit = c
-		m.decided(t, k, prewrite)
+		m.onFirstCommit(t, k, prewrite)
 	case t.commit != c: // 2
 		m.report("%d is committed at %d, and on %q at %d", t.start, t.commit, key, c)
 	}
 }
 
-// decided is called when the first key of a transaction is committed: it is the primary, unless there is no single one
-// that decides, and all others are locked (1).
-func (m *Invariants) decided(t *watched, k *watchedKey, prewrite bool) {
+// onFirstCommit checks the first committed key of a transaction (1). The key must be the primary, and all other keys
+// must be locked. Async commit and one-phase commit are exempt.
+func (m *Invariants) onFirstCommit(t *txnState, k *keyState, prewrite bool) {
 	if t.primary.empty() || t.async || prewrite {
 		return
 	}
 	if !bytes.Equal(m.name(k), m.primary(t)) {
 		m.report("%d is committed on %q before its primary", t.start, m.name(k))
 	}
-	keys := m.memory.keysOf(t)
+	keys := m.arena.keysOf(t)
 	for i := range keys {
 		o := &keys[i]
-		if o != k && o.locked && !m.locks(t, m.name(o)) && own(m.data.Writes(m.name(o)), t.start) == nil {
+		if o != k && o.locked && !m.holdsLock(t, m.name(o)) && findRecord(m.data.Writes(m.name(o)), t.start) == nil {
 			m.report("%d is committed, and %q is not locked", t.start, m.name(o))
 		}
 		if o.aborted {
@@ -529,14 +530,14 @@ func (m *Invariants) decided(t *watched, k *watchedKey, prewrite bool) {
 	}
 }
 
-// locks reports whether a transaction has a lock of any kind on a key.
-func (m *Invariants) locks(t *watched, key []byte) bool {
+// holdsLock reports whether a transaction has a lock of any kind on a key.
+func (m *Invariants) holdsLock(t *txnState, key []byte) bool {
 	l := m.data.Lock(key)
 	return l != nil && l.StartTS == t.start
 }
 
-// onAborted holds a new record of a rollback against the transaction's fate (3, 11).
-func (m *Invariants) onAborted(t *watched, k *watchedKey) {
+// onAborted checks a new rollback record against the transaction's outcome (3, 11).
+func (m *Invariants) onAborted(t *txnState, k *keyState) {
 	t.aborted = true
 	switch {
 	case t.commit != 0:
@@ -546,74 +547,75 @@ func (m *Invariants) onAborted(t *watched, k *watchedKey) {
 	}
 }
 
-// Answered checks replies against each other: no two say that a transaction is committed and that it is not (10).
+// Answered checks a reply against earlier replies. No transaction may be reported as both committed and rolled back
+// (10).
 func (m *Invariants) Answered(req ports.Request, reply ports.Reply) {
 	if reply.Region() != nil {
 		return
 	}
-	m.locksShown(reply)
+	m.recordReplyLocks(reply)
 	switch q := req.(type) {
 	case *ports.CommitRequest:
 		if r, ok := reply.(*ports.CommitReply); ok && r.Err == nil {
-			m.tell(q.StartTS, Committed)
+			m.recordOutcome(q.StartTS, Committed)
 		}
 	case *ports.BatchRollbackRequest:
 		if r, ok := reply.(*ports.BatchRollbackReply); ok && r.Err == nil {
-			m.tell(q.StartTS, Aborted)
+			m.recordOutcome(q.StartTS, Aborted)
 		}
 	case *ports.GetRequest:
 		if r, ok := reply.(*ports.GetReply); ok {
-			m.stopped(q.TS, q.Key, r.Err)
+			m.checkLockHit(q.TS, q.Key, r.Err)
 		}
 	case *ports.BatchGetRequest:
 		if r, ok := reply.(*ports.BatchGetReply); ok {
-			m.stoppedBatch(q, r)
+			m.checkBatchLockHits(q, r)
 		}
 	case *ports.ScanRequest:
 		if r, ok := reply.(*ports.ScanReply); ok {
-			m.stoppedScan(q, r)
+			m.checkScanLockHits(q, r)
 		}
 	case *ports.CheckTxnStatusRequest:
 		r, ok := reply.(*ports.CheckTxnStatusReply)
 		if ok && r.Err == nil {
-			m.pushedFor(q, r)
+			m.recordPush(q, r)
 		}
 		switch {
 		case !ok || r.Err != nil:
 		case r.CommitTS != 0:
-			m.tell(q.LockTS, Committed)
+			m.recordOutcome(q.LockTS, Committed)
 		case r.Action == ports.ActionTTLExpireRollback || r.Action == ports.ActionLockNotExistRollback:
-			m.tell(q.LockTS, Aborted)
+			m.recordOutcome(q.LockTS, Aborted)
 		}
 	default:
 	}
 }
 
-// forgotten reports whether the GC safe point has passed a transaction: stores drop its records, and answer then as if
-// it had never been there.
-func (m *Invariants) forgotten(start ports.Timestamp) bool {
+// belowSafePoint reports whether the GC safe point has passed a start_ts. Stores may then delete the transaction's
+// records, and respond as if it had never existed.
+func (m *Invariants) belowSafePoint(start ports.Timestamp) bool {
 	return start <= m.safePoints[ports.NullKeyspace].GCSafePoint
 }
 
-// tell notes what a client is told of a transaction.
-func (m *Invariants) tell(start ports.Timestamp, fate Outcome) {
-	if fate == Aborted && m.forgotten(start) {
+// recordOutcome records an outcome that a reply reports to a client, and checks it against earlier replies.
+func (m *Invariants) recordOutcome(start ports.Timestamp, outcome Outcome) {
+	if outcome == Aborted && m.belowSafePoint(start) {
 		return
 	}
 	t := m.txn(start)
-	if t.answered != Unknown && t.answered != fate {
+	if t.answered != Unknown && t.answered != outcome {
 		m.report("%d was answered as committed, and as rolled back", start)
 	}
-	t.answered = fate
+	t.answered = outcome
 }
 
-// AtRest reports, once nothing is on its way and no lock is left, every transaction that is committed on some of its
-// keys only (1).
+// AtRest reports every transaction that is committed on only some of its keys (1). Call it when no request is in flight
+// and no lock remains.
 func (m *Invariants) AtRest() []string {
 	var wrong []string
 	for t := range m.each {
-		for _, k := range m.memory.keysOf(t) {
-			if key := m.name(&k); t.commit != 0 && k.locked && own(m.data.Writes(key), t.start) == nil {
+		for _, k := range m.arena.keysOf(t) {
+			if key := m.name(&k); t.commit != 0 && k.locked && findRecord(m.data.Writes(key), t.start) == nil {
 				wrong = append(wrong, fmt.Sprintf("%d is committed at %d, but not on %q", t.start, t.commit, key))
 			}
 		}

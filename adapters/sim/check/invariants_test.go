@@ -11,27 +11,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// disk is data that a test writes as it likes, and a monitor that looks at it.
-type disk struct {
+// fakeDB is MVCC data that a test modifies directly, with a monitor that checks it.
+type fakeDB struct {
 	locks   map[string]*mvcc.Lock
 	records map[string][]mvcc.Write
-	// now is the present of status checks.
+	// now is the current_ts of status checks.
 	now ports.Timestamp
 	*check.Invariants
 }
 
-func (d *disk) Lock(key []byte) *mvcc.Lock     { return d.locks[string(key)] }
-func (d *disk) Writes(key []byte) []mvcc.Write { return d.records[string(key)] }
+func (d *fakeDB) Lock(key []byte) *mvcc.Lock     { return d.locks[string(key)] }
+func (d *fakeDB) Writes(key []byte) []mvcc.Write { return d.records[string(key)] }
 
-func newDisk() *disk {
-	d := &disk{locks: map[string]*mvcc.Lock{}, records: map[string][]mvcc.Write{}, now: 500}
+func newDisk() *fakeDB {
+	d := &fakeDB{locks: map[string]*mvcc.Lock{}, records: map[string][]mvcc.Write{}, now: 500}
 	d.Invariants = check.NewInvariants(d, func() ports.Timestamp { return max(1000, d.now) })
 	return d
 }
 
-// The transaction of these tests began at 10, has the primary a, and writes a and b.
+// The transaction in these tests has start_ts 10 and the primary a, and writes a and b.
 
-func (d *disk) lock(keys ...string) {
+func (d *fakeDB) lock(keys ...string) {
 	q := &ports.PrewriteRequest{Primary: []byte("a"), StartTS: 10}
 	for _, k := range keys {
 		d.locks[k] = &mvcc.Lock{Primary: []byte("a"), StartTS: 10, MinCommitTS: 12}
@@ -41,7 +41,7 @@ func (d *disk) lock(keys ...string) {
 	d.Executed(&ports.Header{}, q, &ports.PrewriteReply{})
 }
 
-func (d *disk) commit(ts ports.Timestamp, keys ...string) {
+func (d *fakeDB) commit(ts ports.Timestamp, keys ...string) {
 	q := &ports.CommitRequest{Primary: []byte("a"), StartTS: 10, CommitTS: ts}
 	for _, k := range keys {
 		delete(d.locks, k)
@@ -53,7 +53,7 @@ func (d *disk) commit(ts ports.Timestamp, keys ...string) {
 	d.Answered(q, &ports.CommitReply{CommitTS: ts})
 }
 
-func (d *disk) rollback(keys ...string) {
+func (d *fakeDB) rollback(keys ...string) {
 	q := &ports.BatchRollbackRequest{StartTS: 10}
 	for _, k := range keys {
 		delete(d.locks, k)
@@ -64,11 +64,11 @@ func (d *disk) rollback(keys ...string) {
 	d.Answered(q, &ports.BatchRollbackReply{})
 }
 
-func (d *disk) read(ts ports.Timestamp, key string) {
+func (d *fakeDB) read(ts ports.Timestamp, key string) {
 	d.Executed(&ports.Header{}, &ports.GetRequest{Key: []byte(key), TS: ts}, &ports.GetReply{})
 }
 
-func (d *disk) resolve(ts ports.Timestamp, keys ...string) {
+func (d *fakeDB) resolve(ts ports.Timestamp, keys ...string) {
 	q := &ports.ResolveLockRequest{StartTS: 10, CommitTS: ts}
 	for _, k := range keys {
 		q.Keys = append(q.Keys, []byte(k))
@@ -76,36 +76,36 @@ func (d *disk) resolve(ts ports.Timestamp, keys ...string) {
 	d.Executed(&ports.Header{}, q, &ports.ResolveLockReply{})
 }
 
-func (d *disk) status(primary string, r *ports.CheckTxnStatusReply) {
+func (d *fakeDB) status(primary string, r *ports.CheckTxnStatusReply) {
 	q := &ports.CheckTxnStatusRequest{Primary: []byte(primary), LockTS: 10, CurrentTS: d.now, CallerStartTS: 400}
 	d.Executed(&ports.Header{}, q, r)
 	d.Answered(q, r)
 }
 
 func TestInvariantsAccept(t *testing.T) {
-	for name, run := range map[string]func(*disk){
-		"commit":   func(d *disk) { d.read(14, "a"); d.lock("a", "b"); d.commit(15, "a"); d.commit(15, "b") },
-		"rollback": func(d *disk) { d.lock("a", "b"); d.rollback("a"); d.rollback("b") },
-		"resolved to commit": func(d *disk) {
+	for name, run := range map[string]func(*fakeDB){
+		"commit":   func(d *fakeDB) { d.read(14, "a"); d.lock("a", "b"); d.commit(15, "a"); d.commit(15, "b") },
+		"rollback": func(d *fakeDB) { d.lock("a", "b"); d.rollback("a"); d.rollback("b") },
+		"resolved to commit": func(d *fakeDB) {
 			d.lock("a", "b")
 			d.commit(15, "a")
 			d.status("a", &ports.CheckTxnStatusReply{CommitTS: 15})
 			d.resolve(15, "b")
 		},
-		"resolved to rollback": func(d *disk) {
+		"resolved to rollback": func(d *fakeDB) {
 			d.lock("a", "b")
 			d.rollback("a")
 			d.now = 1 << 18
 			d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback})
 			d.resolve(0)
 		},
-		"secondary rolled back, its primary never came": func(d *disk) { d.lock("b"); d.rollback("b") },
-		"read of the newest": func(d *disk) {
+		"secondary rolled back, its primary never came": func(d *fakeDB) { d.lock("b"); d.rollback("b") },
+		"read of the newest": func(d *fakeDB) {
 			d.read(ports.MaxTimestamp, "a")
 			d.lock("a")
 			d.commit(15, "a")
 		},
-		"read through a committed lock": func(d *disk) {
+		"read through a committed lock": func(d *fakeDB) {
 			d.lock("a", "b")
 			d.commit(15, "a")
 			d.Executed(&ports.Header{CommittedLocks: []ports.Timestamp{10}},
@@ -122,58 +122,58 @@ func TestInvariantsAccept(t *testing.T) {
 func TestInvariantsReject(t *testing.T) {
 	for _, c := range []struct {
 		what string
-		run  func(*disk)
+		run  func(*fakeDB)
 	}{
-		{"forbid less than 12", func(d *disk) { d.lock("a"); d.commit(11, "a") }},
-		{"which was read at 20", func(d *disk) { d.lock("a"); d.read(20, "a"); d.commit(15, "a") }},
-		{"is in the future", func(d *disk) { d.read(1001, "a") }},
-		{"is in the future", func(d *disk) { d.lock("a"); d.commit(1001, "a") }},
-		{"and on \"b\" at 16", func(d *disk) { d.lock("a", "b"); d.commit(15, "a"); d.commit(16, "b") }},
-		{"before its primary", func(d *disk) { d.lock("a", "b"); d.commit(15, "b") }},
-		{"is not locked", func(d *disk) { d.lock("a", "b"); delete(d.locks, "b"); d.commit(15, "a") }},
-		{"its lock on \"b\" is gone", func(d *disk) {
+		{"forbid less than 12", func(d *fakeDB) { d.lock("a"); d.commit(11, "a") }},
+		{"which was read at 20", func(d *fakeDB) { d.lock("a"); d.read(20, "a"); d.commit(15, "a") }},
+		{"is in the future", func(d *fakeDB) { d.read(1001, "a") }},
+		{"is in the future", func(d *fakeDB) { d.lock("a"); d.commit(1001, "a") }},
+		{"and on \"b\" at 16", func(d *fakeDB) { d.lock("a", "b"); d.commit(15, "a"); d.commit(16, "b") }},
+		{"before its primary", func(d *fakeDB) { d.lock("a", "b"); d.commit(15, "b") }},
+		{"is not locked", func(d *fakeDB) { d.lock("a", "b"); delete(d.locks, "b"); d.commit(15, "a") }},
+		{"its lock on \"b\" is gone", func(d *fakeDB) {
 			d.lock("a", "b")
 			d.commit(15, "a")
 			delete(d.locks, "b")
 			d.resolve(15, "b")
 		}},
-		{"the commit of 10 on \"a\" is gone", func(d *disk) {
+		{"the commit of 10 on \"a\" is gone", func(d *fakeDB) {
 			d.lock("a")
 			d.commit(15, "a")
 			delete(d.records, "a")
 			d.status("a", &ports.CheckTxnStatusReply{})
 		}},
-		{"and rolled back on \"b\"", func(d *disk) { d.lock("a", "b"); d.commit(15, "a"); d.rollback("b") }},
-		{"is rolled back, and committed", func(d *disk) { d.lock("a"); d.rollback("a"); d.commit(15, "a") }},
-		{"while its primary is locked", func(d *disk) { d.lock("a", "b"); d.rollback("b") }},
-		{"over a version of 13", func(d *disk) {
+		{"and rolled back on \"b\"", func(d *fakeDB) { d.lock("a", "b"); d.commit(15, "a"); d.rollback("b") }},
+		{"is rolled back, and committed", func(d *fakeDB) { d.lock("a"); d.rollback("a"); d.commit(15, "a") }},
+		{"while its primary is locked", func(d *fakeDB) { d.lock("a", "b"); d.rollback("b") }},
+		{"over a version of 13", func(d *fakeDB) {
 			d.records["a"] = []mvcc.Write{{StartTS: 9, CommitTS: 13}}
 			d.lock("a")
 			d.commit(15, "a")
 		}},
-		{"as committed at 15, it is at 0", func(d *disk) { d.lock("a", "b"); d.resolve(15, "b") }},
-		{"resolved as rolled back, it is committed", func(d *disk) {
+		{"as committed at 15, it is at 0", func(d *fakeDB) { d.lock("a", "b"); d.resolve(15, "b") }},
+		{"resolved as rolled back, it is committed", func(d *fakeDB) {
 			d.lock("a", "b")
 			d.commit(15, "a")
 			d.resolve(0, "b")
 		}},
-		{"resolved as rolled back while", func(d *disk) { d.lock("a", "b"); d.resolve(0, "b") }},
-		{"status of 10 asked at \"b\"", func(d *disk) { d.lock("a", "b"); d.status("b", &ports.CheckTxnStatusReply{}) }},
-		{"another \"a\"", func(d *disk) {
+		{"resolved as rolled back while", func(d *fakeDB) { d.lock("a", "b"); d.resolve(0, "b") }},
+		{"status of 10 asked at \"b\"", func(d *fakeDB) { d.lock("a", "b"); d.status("b", &ports.CheckTxnStatusReply{}) }},
+		{"another \"a\"", func(d *fakeDB) {
 			d.lock("a")
 			d.Executed(&ports.Header{}, &ports.TxnHeartBeatRequest{Primary: []byte("b"), StartTS: 10}, nil)
 		}},
-		{"with the primary \"c\"", func(d *disk) {
+		{"with the primary \"c\"", func(d *fakeDB) {
 			d.lock("a", "b")
 			d.locks["b"].Primary = []byte("c")
 			d.resolve(0)
 		}},
-		{"committed on \"a\", and locks it", func(d *disk) {
+		{"committed on \"a\", and locks it", func(d *fakeDB) {
 			d.lock("a")
 			d.commit(15, "a")
 			d.lock("a")
 		}},
-		{"answered as committed, and as rolled back", func(d *disk) {
+		{"answered as committed, and as rolled back", func(d *fakeDB) {
 			d.lock("a")
 			d.commit(15, "a")
 			d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionLockNotExistRollback})
@@ -186,8 +186,8 @@ func TestInvariantsReject(t *testing.T) {
 	}
 }
 
-// TestForgottenCommits: what a store says of a transaction whose record it may have dropped is no news.
-func TestForgottenCommits(t *testing.T) {
+// The monitor ignores a rolled-back status for a transaction whose commit record GC may have deleted.
+func TestStatusBelowSafePointIsIgnored(t *testing.T) {
 	for _, safePoint := range []ports.Timestamp{9, 10} {
 		d := newDisk()
 		d.lock("a")

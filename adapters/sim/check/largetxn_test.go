@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Large transactions have each of their keys once, and most of them are found without a search.
+// A large transaction stores each key once, and finds most keys without a linear search.
 func TestKeysOfLargeTransactions(t *testing.T) {
 	const keys = 1000
 	m := NewInvariants(nil, nil)
@@ -25,5 +25,5 @@ func TestKeysOfLargeTransactions(t *testing.T) {
 		}
 	}
 	require.Equal(t, keys, m.txn(1).keys)
-	require.Len(t, m.memory.places, 2*(keys-searchedKeys))
+	require.Len(t, m.arena.indexes, 2*(keys-searchedKeys))
 }

@@ -2,102 +2,102 @@ package check
 
 import "bytes"
 
-// memory is where what is kept until the end of a run lies, many things in one piece, since a run keeps a lot. The
-// pieces have no pointers, so that the garbage collector does not read them.
-type memory struct {
-	// keys are the pieces with the bytes of keys; only the last has room.
+// arena allocates the state that is kept until the end of a run in large chunks. The chunks contain no pointers, so
+// Go's garbage collector does not scan them.
+type arena struct {
+	// keys holds the chunks of key bytes. Only the last chunk is appended to.
 	keys [][]byte
-	txns []watched
-	// lists have the keys of the transactions that have more than a few.
-	lists [][]watchedKey
-	// places are the indexes of the keys behind searchedKeys in their lists.
-	places map[listedKey]int
+	txns []txnState
+	// lists holds the keys of transactions whose keys do not fit inline.
+	lists [][]keyState
+	// indexes has the list position of each key after the first searchedKeys.
+	indexes map[listedKey]int
 }
 
-// listedKey is a key in one of the lists.
+// listedKey identifies a key in arena.lists.
 type listedKey struct {
 	list uint32
 	key  string
 }
 
 const (
-	// searchedKeys is how many keys of a transaction are found by comparing each.
+	// searchedKeys is how many of a transaction's keys are found by linear search.
 	searchedKeys = 32
 
-	keyPiece = 1 << 14
-	txnPiece = 64
+	keyChunkSize = 1 << 14
+	txnChunkSize = 64
 )
 
-// keptKey is the place of a key in a memory. The zero value is the empty key.
-type keptKey struct{ piece, start, end uint32 }
+// keyRef is the location of a key in an arena. The zero value is the empty key.
+type keyRef struct{ chunk, start, end uint32 }
 
-func (k keptKey) empty() bool { return k.start == k.end }
+func (k keyRef) empty() bool { return k.start == k.end }
 
-// keep keeps a copy of a key.
-func (m *memory) keep(key []byte) keptKey {
+// copyKey copies a key into the arena.
+func (m *arena) copyKey(key []byte) keyRef {
 	last := len(m.keys) - 1
 	if last < 0 || len(m.keys[last])+len(key) > cap(m.keys[last]) {
-		m.keys, last = append(m.keys, make([]byte, 0, max(len(key), keyPiece))), last+1
+		m.keys, last = append(m.keys, make([]byte, 0, max(len(key), keyChunkSize))), last+1
 	}
 	start := len(m.keys[last])
 	m.keys[last] = append(m.keys[last], key...)
-	return keptKey{uint32(last), uint32(start), uint32(start + len(key))}
+	return keyRef{uint32(last), uint32(start), uint32(start + len(key))}
 }
 
-// bytes returns a key that was kept. It must not be changed.
-func (m *memory) bytes(k keptKey) []byte {
+// bytes returns a stored key. The caller must not modify it.
+func (m *arena) bytes(k keyRef) []byte {
 	if k.empty() {
 		return nil
 	}
-	return m.keys[k.piece][k.start:k.end]
+	return m.keys[k.chunk][k.start:k.end]
 }
 
-func (m *memory) watched() *watched {
+func (m *arena) newTxn() *txnState {
 	if len(m.txns) == 0 {
-		m.txns = make([]watched, txnPiece)
+		m.txns = make([]txnState, txnChunkSize)
 	}
 	t := &m.txns[0]
 	m.txns = m.txns[1:]
 	return t
 }
 
-// keysOf returns the keys of a transaction. They are good until it gets another one.
-func (m *memory) keysOf(t *watched) []watchedKey {
-	if t.keys > len(t.few) {
+// keysOf returns the keys of a transaction. The slice is valid until the next key is added.
+func (m *arena) keysOf(t *txnState) []keyState {
+	if t.keys > len(t.inline) {
 		return m.lists[t.list]
 	}
-	return t.few[:t.keys]
+	return t.inline[:t.keys]
 }
 
-// listed returns a key of a transaction that has a list. The transaction gets the key if it is new.
-func (m *memory) listed(t *watched, key []byte) *watchedKey {
+// findListed returns the state of a key of a transaction whose keys are in a list. It adds the key if it is new.
+func (m *arena) findListed(t *txnState, key []byte) *keyState {
 	keys := m.lists[t.list]
 	for i := range keys[:min(len(keys), searchedKeys)] {
-		if k := &keys[i]; bytes.Equal(m.bytes(k.kept), key) {
+		if k := &keys[i]; bytes.Equal(m.bytes(k.ref), key) {
 			return k
 		}
 	}
 	if len(keys) < searchedKeys {
 		return m.addKey(t, key)
 	}
-	if i, ok := m.places[listedKey{t.list, string(key)}]; ok {
+	if i, ok := m.indexes[listedKey{t.list, string(key)}]; ok {
 		return &keys[i]
 	}
-	if m.places == nil {
-		m.places = map[listedKey]int{}
+	if m.indexes == nil {
+		m.indexes = map[listedKey]int{}
 	}
-	m.places[listedKey{t.list, string(key)}] = t.keys
+	m.indexes[listedKey{t.list, string(key)}] = t.keys
 	return m.addKey(t, key)
 }
 
-// addKey gives a transaction another key.
-func (m *memory) addKey(t *watched, key []byte) *watchedKey {
-	k := watchedKey{kept: m.keep(key)}
+// addKey adds a key to a transaction.
+func (m *arena) addKey(t *txnState, key []byte) *keyState {
+	k := keyState{ref: m.copyKey(key)}
 	switch {
-	case t.keys < len(t.few):
-		t.few[t.keys] = k
-	case t.keys == len(t.few):
-		t.list, m.lists = uint32(len(m.lists)), append(m.lists, append(t.few[:], k))
+	case t.keys < len(t.inline):
+		t.inline[t.keys] = k
+	case t.keys == len(t.inline):
+		t.list, m.lists = uint32(len(m.lists)), append(m.lists, append(t.inline[:], k))
 	default:
 		m.lists[t.list] = append(m.lists[t.list], k)
 	}

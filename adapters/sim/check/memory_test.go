@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Transactions keep their keys, in order and with what became of them, however many and however long they are.
+// The arena preserves the order and state of a transaction's keys, whatever their number and length.
 func TestKeysOfTransactionsAreKept(t *testing.T) {
 	type kept struct {
 		key    string
@@ -20,7 +20,7 @@ func TestKeysOfTransactionsAreKept(t *testing.T) {
 		m, want := NewInvariants(nil, nil), map[ports.Timestamp][]kept{}
 		for i := range 20 {
 			start := ports.Timestamp(rapid.IntRange(1, 4).Draw(t, "start"))
-			size := rapid.SampledFrom([]int{1, 10, keyPiece / 3, keyPiece + 1}).Draw(t, "size")
+			size := rapid.SampledFrom([]int{1, 10, keyChunkSize / 3, keyChunkSize + 1}).Draw(t, "size")
 			key, locked := bytes.Repeat([]byte{byte(i)}, min(i, 1)*size), rapid.Bool().Draw(t, "locked")
 			k := m.key(m.txn(start), key)
 			k.locked = locked
@@ -29,7 +29,7 @@ func TestKeysOfTransactionsAreKept(t *testing.T) {
 		}
 		got := map[ports.Timestamp][]kept{}
 		for s := range m.each {
-			for _, k := range m.memory.keysOf(s) {
+			for _, k := range m.arena.keysOf(s) {
 				got[s.start] = append(got[s.start], kept{string(m.name(&k)), k.locked})
 			}
 		}

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// meet lets a reader meet the lock on a key, by a get, a batch get, and a scan in turn.
-func (d *disk) meet(ts ports.Timestamp, key string, times int) {
+// hitLock simulates reads that a lock blocks, cycling through Get, BatchGet and Scan.
+func (d *fakeDB) hitLock(ts ports.Timestamp, key string, times int) {
 	locked := &ports.KeyError{Kind: ports.KeyLocked, Lock: ports.Lock{Key: []byte(key), StartTS: 10}}
 	for i := range times {
 		switch i % 3 {
@@ -23,20 +23,20 @@ func (d *disk) meet(ts ports.Timestamp, key string, times int) {
 	}
 }
 
-func TestNeedlessAccept(t *testing.T) {
+func TestNecessaryRequestsAreAccepted(t *testing.T) {
 	d := newDisk()
 	d.lock("a", "b")
-	d.meet(400, "b", 9) // it is not known yet that the lock cannot commit below 400
+	d.hitLock(400, "b", 9) // min_commit_ts has not been pushed above 400 yet
 	d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionMinCommitTSPushed})
-	d.meet(400, "a", 3)
-	d.meet(400, "b", 3)
-	d.meet(500, "b", 9) // what is known to one reader is not known to another
+	d.hitLock(400, "a", 3)
+	d.hitLock(400, "b", 3)
+	d.hitLock(500, "b", 9) // the push applies only to the reader at 400
 	d.Asked("c", &ports.Query{Kind: ports.QueryRegion}, false)
 	require.Empty(t, d.Wrong())
 }
 
-// A reader that got past a lock may be stopped there again by its next read, however it got past.
-func TestNeedlessForgets(t *testing.T) {
+// Any successful read of a key resets the count of lock hits for that key.
+func TestSuccessfulReadResetsLockHits(t *testing.T) {
 	d := newDisk()
 	d.lock("a", "b")
 	d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionMinCommitTSPushed})
@@ -46,22 +46,22 @@ func TestNeedlessForgets(t *testing.T) {
 		func() { d.Answered(&ports.BatchGetRequest{TS: 400, Keys: key}, &ports.BatchGetReply{}) },
 		func() { d.Answered(&ports.ScanRequest{TS: 400}, &ports.ScanReply{}) },
 	} {
-		d.meet(400, "b", 3)
+		d.hitLock(400, "b", 3)
 		pass()
 	}
 	require.Empty(t, d.Wrong())
-	d.meet(400, "b", 3)
+	d.hitLock(400, "b", 3)
 	d.Answered(&ports.GetRequest{TS: 400, Key: []byte("a")}, &ports.GetReply{})
 	d.Answered(&ports.BatchGetRequest{TS: 400, Keys: [][]byte{[]byte("a")}}, &ports.BatchGetReply{})
-	d.meet(400, "b", 1)
+	d.hitLock(400, "b", 1)
 	require.Len(t, d.Wrong(), 1)
 }
 
-func TestNeedlessReject(t *testing.T) {
+func TestRedundantRequestsAreReported(t *testing.T) {
 	d := newDisk()
 	d.lock("a", "b")
 	d.status("a", &ports.CheckTxnStatusReply{Action: ports.ActionMinCommitTSPushed})
-	d.meet(400, "b", 4)
+	d.hitLock(400, "b", 4)
 	require.Len(t, d.Wrong(), 1)
 	require.Contains(t, d.Wrong()[0], "on \"b\" again, which may be ignored")
 

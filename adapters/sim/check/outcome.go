@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Outcomes reports every lie about a transaction: committed without its receipt,
-// aborted with it, and unknown although nothing that decides was in doubt.
+// Outcomes reports every wrong outcome: committed although the receipt key is missing, aborted although it exists, or
+// unknown although no request that could commit was ambiguous.
 func Outcomes(txns []Txn, store Store) []string { return outcomes(txns, commitsOf(txns, store), store) }
 
 func outcomes(txns []Txn, commits []ports.Timestamp, store Store) []string {
@@ -35,8 +35,9 @@ func outcomes(txns []Txn, commits []ports.Timestamp, store Store) []string {
 	return wrong
 }
 
-// External reports every transaction that did not see one that had been answered before it began, and every one that
-// was committed below one that had been answered before its own commit was asked for (external consistency).
+// External checks external consistency. It reports a transaction whose start_ts is below the commit_ts of a commit that
+// was acknowledged before the transaction began. It also reports a commit_ts below that of a commit that was
+// acknowledged before Commit was called.
 func External(txns []Txn, store Store) []string { return external(txns, commitsOf(txns, store)) }
 
 func external(txns []Txn, commits []ports.Timestamp) []string {
@@ -54,19 +55,20 @@ func external(txns []Txn, commits []ports.Timestamp) []string {
 			closed = append(closed, event{t, t.Closed, c})
 		}
 	}
-	return append(late(answered, begun, "began"), late(answered, closed, "was committed")...)
+	return append(staleEvents(answered, begun, "began"), staleEvents(answered, closed, "was committed")...)
 }
 
-// event is an instant in the life of a transaction, with a timestamp.
+// event is the start, the Commit call or the acknowledgment of a transaction, with the corresponding timestamp.
 type event struct {
 	txn *Txn
 	at  ports.Instant
 	ts  ports.Timestamp
 }
 
-// late reports the events with a timestamp below that of a commit that had been answered before. A store may choose the
-// next timestamp of the oracle for a commit, at which the next transaction begins: it reads what was committed then.
-func late(answered, events []event, what string) []string {
+// staleEvents reports events whose timestamp is below the commit_ts of an earlier acknowledged commit. Equal timestamps
+// are allowed: a store may choose the oracle's next timestamp as commit_ts, and a transaction that starts at this
+// timestamp sees the commit.
+func staleEvents(answered, events []event, what string) []string {
 	byTime := func(a, b event) int { return cmp.Compare(a.at, b.at) }
 	slices.SortFunc(answered, byTime)
 	slices.SortFunc(events, byTime)
@@ -87,7 +89,7 @@ func late(answered, events []event, what string) []string {
 	return wrong
 }
 
-// commitsOf returns for each transaction the timestamp at which its receipt was committed, 0 if it was not.
+// commitsOf returns the commit_ts of each transaction's receipt, or 0 if the receipt is not committed.
 func commitsOf(txns []Txn, store Store) []ports.Timestamp {
 	commits := make([]ports.Timestamp, len(txns))
 	for i := range txns {
@@ -96,7 +98,7 @@ func commitsOf(txns []Txn, store Store) []ports.Timestamp {
 	return commits
 }
 
-// commitIn returns the commit timestamp of the first version that is no deletion, 0 when there is none.
+// commitIn returns the commit_ts of the first version that is not a deletion, or 0 if there is none.
 func commitIn(versions []Version) ports.Timestamp {
 	for _, v := range versions {
 		if !v.Deleted {

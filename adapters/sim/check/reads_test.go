@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The greatest read of a key is found as in a map, whatever was read of other keys of its class.
+// readSince agrees with a map on a key's highest read timestamp, regardless of other keys in the same class.
 func TestReadSinceAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		m, want := NewInvariants(nil, nil), map[string]ports.Timestamp{}
@@ -22,7 +22,7 @@ func TestReadSinceAgainstMap(t *testing.T) {
 			if ok {
 				require.Equal(t, want[key], last)
 			}
-			m.read(&ports.Header{}, []byte(key), ts)
+			m.recordRead(&ports.Header{}, []byte(key), ts)
 			want[key] = max(want[key], ts)
 		}
 	})

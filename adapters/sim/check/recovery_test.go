@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRecoveryBoundsFailures: more than three calls fail in a row, and for more than two seconds.
+// It is a violation if more than three consecutive calls fail over more than two seconds.
 func TestRecoveryBoundsFailures(t *testing.T) {
 	failed := errors.New("failed")
 	for _, c := range []struct {
@@ -44,8 +44,8 @@ func TestRecoveryBoundsFailures(t *testing.T) {
 	}
 }
 
-// TestRecoveryBoundsQuestions: PD is asked about regions once a second, but for a few times at first.
-func TestRecoveryBoundsQuestions(t *testing.T) {
+// One region lookup per second is allowed, plus an initial burst.
+func TestRecoveryBoundsLookups(t *testing.T) {
 	for pause, wrong := range map[time.Duration]bool{time.Second: false, 500 * time.Millisecond: true} {
 		w, err := sim.New(sim.Config{Chooser: sim.Boring{}})
 		require.NoError(t, err)
@@ -64,8 +64,8 @@ func TestRecoveryBoundsQuestions(t *testing.T) {
 	}
 }
 
-// TestRecoveryBoundsLateCalls: calls that are served after a long time count, too.
-func TestRecoveryBoundsLateCalls(t *testing.T) {
+// Slow successful calls are limited too.
+func TestRecoveryBoundsSlowCalls(t *testing.T) {
 	for _, healthy := range []bool{true, false} {
 		var r check.Recovery
 		for i := range 4 {
@@ -78,9 +78,8 @@ func TestRecoveryBoundsLateCalls(t *testing.T) {
 	}
 }
 
-// TestRecoveryCountsQuestionsByRegion: PD is asked about one region at most three times in a second, whichever of its
-// keys the questions name.
-func TestRecoveryCountsQuestionsByRegion(t *testing.T) {
+// One region may be looked up at most three times per second, by any of its keys.
+func TestRecoveryCountsLookupsByRegion(t *testing.T) {
 	for keys, wrong := range map[string]bool{"kkm": false, "kkmz": true, "kkma": false} {
 		w, err := sim.New(sim.Config{Chooser: sim.Boring{}})
 		require.NoError(t, err)

@@ -7,20 +7,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// refusal is what a client does with the version of a region that a store has refused as outdated.
-type refusal struct {
+// staleEpoch tracks a client's use of a region epoch that a store has rejected as stale.
+type staleEpoch struct {
 	at ports.Instant
-	// lookups is how often PD had been asked for regions by then. sent counts the requests with that version since.
+	// lookups is the client's number of region lookups at the rejection. sent counts later requests with the epoch.
 	lookups, sent int
 }
 
-// maxRefused is how often a client may send a version of a region after a store has refused it, until PD has answered:
-// calls that run at the same time may be about to send it.
-const maxRefused = 2
+// maxStaleSends is how often a client may send a rejected epoch before PD has responded. Concurrent calls may be about
+// to send it.
+const maxStaleSends = 2
 
-// outdated reports whether a fault proves that a version of a region is no more: the store has returned a newer one, or
-// others in its place.
-func outdated(version ports.RegionVersion, f *ports.RegionFault) bool {
+// provesStale reports whether a region error proves that a region version is stale: the store returned a newer epoch,
+// or other regions in its place.
+func provesStale(version ports.RegionVersion, f *ports.RegionFault) bool {
 	if f.Kind != ports.FaultEpochNotMatch || len(f.Regions) == 0 {
 		return false
 	}
@@ -29,26 +29,26 @@ func outdated(version ports.RegionVersion, f *ports.RegionFault) bool {
 	})
 }
 
-// refuse notes that a store has refused the version of an attempt.
-func (a *clientState) refuse(t *sim.Attempt, f *ports.RegionFault) {
-	if _, known := a.refused[t.Header.Region]; !known && outdated(t.Header.Region, f) {
-		a.refused[t.Header.Region] = refusal{at: t.Client.Now(), lookups: a.lookups}
+// recordStaleEpoch records the epoch of an attempt if the region error proves it stale.
+func (a *clientState) recordStaleEpoch(t *sim.Attempt, f *ports.RegionFault) {
+	if _, known := a.stale[t.Header.Region]; !known && provesStale(t.Header.Region, f) {
+		a.stale[t.Header.Region] = staleEpoch{at: t.Client.Now(), lookups: a.lookups}
 	}
 }
 
-// insists holds an attempt against the versions that stores have refused.
-func (m *Stores) insists(a *clientState, t *sim.Attempt) {
-	r, refused := a.refused[t.Header.Region]
+// checkStaleEpoch reports an attempt that uses a rejected epoch too often.
+func (m *Stores) checkStaleEpoch(a *clientState, t *sim.Attempt) {
+	r, refused := a.stale[t.Header.Region]
 	switch {
-	case !refused || t.Sent.Sub(r.at) <= settled:
-	case a.lookups > r.lookups && !t.Client.Locating(), m.regionLife > 0 && t.Sent.Sub(r.at) >= m.regionLife:
-		// PD has returned what it knows, or the client has forgotten the newer region, and a call that was on its way
-		// for all that time has only the old one.
-		delete(a.refused, t.Header.Region)
+	case !refused || t.Sent.Sub(r.at) <= reactionTime:
+	case a.lookups > r.lookups && !t.Client.Locating(), m.regionTTL > 0 && t.Sent.Sub(r.at) >= m.regionTTL:
+		// Either PD has responded since, or the newer region has expired from the region cache and a long-running call has
+		// only the old epoch.
+		delete(a.stale, t.Header.Region)
 	default:
 		r.sent++
-		a.refused[t.Header.Region] = r
-		if r.sent > maxRefused {
+		a.stale[t.Header.Region] = r
+		if r.sent > maxStaleSends {
 			m.report(t.Client, "sends version %v of region %d for the %d. time since it was refused",
 				t.Header.Region.Epoch, t.Header.Region.ID, r.sent)
 		}

@@ -9,11 +9,11 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRefusedVersions: a version that a store has refused may be on its way once more, but is not sent for ever.
-func TestRefusedVersions(t *testing.T) {
+// A client may resend a rejected epoch a few times, but not indefinitely.
+func TestStaleEpochResendsAreLimited(t *testing.T) {
 	for times := range 5 {
 		c := converse(t)
-		c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion}) // a question before the refusal excuses nothing
+		c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion}) // a lookup before the rejection does not count
 		c.send(1, 1)
 		c.answer(1, ports.FaultEpochNotMatch)
 		for range times {
@@ -32,9 +32,8 @@ func TestRefusedVersions(t *testing.T) {
 	}
 }
 
-// TestForgottenRefusals: a call that was on its way while the client has forgotten the newer region may begin with the
-// old one again.
-func TestForgottenRefusals(t *testing.T) {
+// A long-running call may use the old epoch again once the newer region has expired from the region cache.
+func TestStaleEpochIsAllowedAfterRegionTTL(t *testing.T) {
 	for _, away := range []time.Duration{900 * time.Millisecond, time.Second} {
 		c := converse(t)
 		c.RegionsLive(time.Second)

@@ -9,165 +9,166 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Rounds watches requests that meet locks. A request is sent again when the locks of transactions that have ended are
-// gone, or it passes them: whatever happens to their regions meanwhile, one round is enough. Locks of transactions that
-// are alive may stay, and so may pessimistic ones, which a late request can take again. A request that locks keys does
-// not wait for a store that is too busy to tell whether a transaction is alive.
+// Rounds checks that one round of lock resolution is enough. A request that met locks of finished transactions may be
+// retried only when these locks are gone or the request bypasses them, even if their regions change meanwhile. Locks of
+// running transactions may remain. So may pessimistic locks, which a delayed request can acquire again. A pessimistic
+// lock request need not wait for a store that is too busy to return a transaction's status.
 type Rounds struct {
 	data Columns
-	// sent are the attempts of routed calls. shared: a [Stores] notes them.
-	sent   *attempts
-	shared bool
-	met    map[sim.Caller]*encounter
-	wrong  []string
+	// sent tracks the attempts of routed calls. If shared is set, a [Stores] updates it.
+	sent       *attempts
+	shared     bool
+	blocked    map[sim.Caller]*blockedCall
+	violations []string
 }
 
-// encounter is what the last attempt of a routed call has met.
-type encounter struct {
+// blockedCall holds the locks that blocked the latest attempt of a routed call.
+type blockedCall struct {
 	client *sim.Client
-	locks  []obstacle
+	locks  []blockingLock
 }
 
-// obstacle is a lock in the way. alive: a store has said since that its transaction may not have ended; untold: a store
-// was too busy to say.
-type obstacle struct {
-	key           string
-	start         ports.Timestamp
-	alive, untold bool
+// blockingLock is a lock that blocked an attempt. alive is set if a later status check found that its transaction may
+// still be running. busy is set if a store was too busy for the status check.
+type blockingLock struct {
+	key         string
+	start       ports.Timestamp
+	alive, busy bool
 }
 
 // NewRounds returns a monitor of the given data.
 func NewRounds(data Columns) *Rounds {
-	return &Rounds{data: data, sent: &attempts{}, met: map[sim.Caller]*encounter{}}
+	return &Rounds{data: data, sent: &attempts{}, blocked: map[sim.Caller]*blockedCall{}}
 }
 
-// NewRoundsBeside is [NewRounds] for a run that stores watches, too, and uses its list of attempts. Each answer must be
-// shown to the new monitor before stores.
+// NewRoundsBeside is like [NewRounds], but shares the attempt tracking of stores, which must monitor the same run. Pass
+// each reply to the new monitor before passing it to stores.
 func NewRoundsBeside(stores *Stores, data Columns) *Rounds {
 	m := NewRounds(data)
 	m.sent, m.shared = &stores.sent, true
 	return m
 }
 
-// Wrong returns what was wrong, at most a few dozen things.
-func (m *Rounds) Wrong() []string { return m.wrong }
+// Wrong returns the violations found so far, at most 32.
+func (m *Rounds) Wrong() []string { return m.violations }
 
-// Submitted holds an attempt against the locks that the one before has met.
+// Submitted checks an attempt against the locks that blocked the call's previous attempt.
 func (m *Rounds) Submitted(a *sim.Attempt) {
 	if !m.shared {
 		m.sent.begin(a)
 	}
-	if len(m.met) == 0 {
+	if len(m.blocked) == 0 {
 		return
 	}
-	if e, ok := m.met[a.Caller]; ok {
-		delete(m.met, a.Caller)
-		m.again(a, e)
+	if e, ok := m.blocked[a.Caller]; ok {
+		delete(m.blocked, a.Caller)
+		m.checkRetry(a, e)
 	}
 }
 
-// again reports the locks of an encounter that should be gone when its call makes the next attempt.
-func (m *Rounds) again(a *sim.Attempt, e *encounter) {
+// checkRetry reports the blocking locks that should have been resolved before the retry.
+func (m *Rounds) checkRetry(a *sim.Attempt, e *blockedCall) {
 	if !a.Header.IsRetry {
-		return // another call, with the same address as one that has ended
+		return // a new call that reuses the address of a finished call
 	}
 	_, acquires := a.Request.(*ports.PessimisticLockRequest)
 	prewrite, _ := a.Request.(*ports.PrewriteRequest)
 	for _, o := range e.locks {
 		locked := func(m ports.Mutation) bool { return string(m.Key) == o.key }
 		if prewrite != nil && len(prewrite.Mutations) > 0 && !slices.ContainsFunc(prewrite.Mutations, locked) {
-			continue // another batch of the commit has taken over the worker, and so its address
+			continue // another batch of the commit has reused the worker and its address
 		}
 		l := m.data.Lock([]byte(o.key))
-		if o.alive || o.untold && acquires || l == nil || l.StartTS != o.start || l.Kind == ports.KindPessimisticLock ||
+		if o.alive || o.busy && acquires || l == nil || l.StartTS != o.start || l.Kind == ports.KindPessimisticLock ||
 			slices.Contains(a.Header.ResolvedLocks, o.start) || slices.Contains(a.Header.CommittedLocks, o.start) {
 			continue
 		}
-		if len(m.wrong) < 32 {
-			m.wrong = append(m.wrong, fmt.Sprintf("%s at %v: sends %s again although the lock of %d on %q is still there",
+		if len(m.violations) < 32 {
+			m.violations = append(m.violations, fmt.Sprintf(
+				"%s at %v: sends %s again although the lock of %d on %q is still there",
 				a.Client.Name(), time.Duration(a.Client.Now()), a.Request.Verb().Command().Name, o.start, o.key))
 		}
 	}
 }
 
-// Answered takes the locks in a reply, and what stores say of their transactions. The answer to an attempt that was
-// given up may come when the call has ended and another one has its address: that call has met no lock by it.
+// Answered records the locks and transaction statuses in a reply. It ignores the locks in a late reply to an abandoned
+// attempt, because another call may have reused the caller's address.
 func (m *Rounds) Answered(a *sim.Attempt, reply ports.Reply) {
-	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && len(m.met) > 0 {
-		m.told(a.Client, q.LockTS, reply)
+	if q, ok := a.Request.(*ports.CheckTxnStatusRequest); ok && len(m.blocked) > 0 {
+		m.recordStatus(a.Client, q.LockTS, reply)
 	}
 	if ports.FaultOf(reply) == nil {
-		m.meetAny(a, reply)
+		m.recordReplyLocks(a, reply)
 	}
 	if !m.shared {
 		m.sent.end(a)
 	}
 }
 
-// meetAny notes the locks in a reply.
-func (m *Rounds) meetAny(a *sim.Attempt, reply ports.Reply) {
+// recordReplyLocks records the locks in a reply.
+func (m *Rounds) recordReplyLocks(a *sim.Attempt, reply ports.Reply) {
 	switch r := reply.(type) {
 	case *ports.GetReply:
-		m.meet(a, r.Err)
+		m.recordLock(a, r.Err)
 	case *ports.BatchGetReply:
 		for i := range r.Pairs {
-			m.meet(a, r.Pairs[i].Err)
+			m.recordLock(a, r.Pairs[i].Err)
 		}
 	case *ports.ScanReply:
 		for i := range r.Pairs {
-			m.meet(a, r.Pairs[i].Err)
+			m.recordLock(a, r.Pairs[i].Err)
 		}
 	case *ports.PrewriteReply:
-		m.meetAll(a, r.Errors)
+		m.recordLocks(a, r.Errors)
 	case *ports.PessimisticLockReply:
-		m.meetAll(a, r.Errors)
+		m.recordLocks(a, r.Errors)
 	case *ports.FlushReply:
-		m.meetAll(a, r.Errors)
+		m.recordLocks(a, r.Errors)
 	default:
 	}
 }
 
-// ends reports whether an answer says for sure that a transaction has ended.
-func ends(r *ports.CheckTxnStatusReply) bool {
+// isFinished reports whether a reply proves that the transaction is committed or rolled back.
+func isFinished(r *ports.CheckTxnStatusReply) bool {
 	return r.Err == nil && r.Lock == nil && r.TTL == 0 && (r.CommitTS != 0 ||
 		r.Action == ports.ActionTTLExpireRollback || r.Action == ports.ActionLockNotExistRollback)
 }
 
-// told notes what a store says of a transaction for all that the client's calls have met.
-func (m *Rounds) told(c *sim.Client, start ports.Timestamp, reply ports.Reply) {
+// recordStatus applies the result of a status check to the transaction's locks that block the client's calls.
+func (m *Rounds) recordStatus(c *sim.Client, start ports.Timestamp, reply ports.Reply) {
 	r, ok := reply.(*ports.CheckTxnStatusReply)
 	f := ports.FaultOf(reply)
-	alive, untold := f == nil && ok && !ends(r), f != nil && (f.Kind == ports.FaultServerIsBusy || f.Deadline)
-	if !alive && !untold {
+	alive, busy := f == nil && ok && !isFinished(r), f != nil && (f.Kind == ports.FaultServerIsBusy || f.Deadline)
+	if !alive && !busy {
 		return
 	}
-	for _, e := range m.met {
+	for _, e := range m.blocked {
 		for i := range e.locks {
 			if o := &e.locks[i]; e.client == c && o.start == start {
-				o.alive, o.untold = o.alive || alive, o.untold || untold
+				o.alive, o.busy = o.alive || alive, o.busy || busy
 			}
 		}
 	}
 }
 
-func (m *Rounds) meetAll(a *sim.Attempt, errs []ports.KeyError) {
+func (m *Rounds) recordLocks(a *sim.Attempt, errs []ports.KeyError) {
 	for i := range errs {
-		m.meet(a, &errs[i])
+		m.recordLock(a, &errs[i])
 	}
 }
 
-// meet notes a lock in the way of an attempt.
-func (m *Rounds) meet(a *sim.Attempt, err *ports.KeyError) {
+// recordLock records a lock that blocked an attempt.
+func (m *Rounds) recordLock(a *sim.Attempt, err *ports.KeyError) {
 	if err == nil || err.Kind != ports.KeyLocked || len(err.Lock.Shared) > 0 || err.Lock.Pessimistic() {
 		return
 	}
-	if !m.sent.last(a) {
+	if !m.sent.isLatest(a) {
 		return
 	}
-	e := m.met[a.Caller]
+	e := m.blocked[a.Caller]
 	if e == nil {
-		e = &encounter{client: a.Client}
-		m.met[a.Caller] = e
+		e = &blockedCall{client: a.Client}
+		m.blocked[a.Caller] = e
 	}
-	e.locks = append(e.locks, obstacle{key: string(err.Lock.Key), start: err.Lock.StartTS})
+	e.locks = append(e.locks, blockingLock{key: string(err.Lock.Key), start: err.Lock.StartTS})
 }

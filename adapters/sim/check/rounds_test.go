@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRounds: a request is not sent again before the locks of ended transactions are gone that it has met.
-func TestRounds(t *testing.T) {
+// A request must not be retried while the locks of finished transactions that blocked it remain.
+func TestRetryNeedsResolvedLocks(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	client, other := w.Client("c"), w.Client("other")
@@ -56,8 +56,8 @@ func TestRounds(t *testing.T) {
 	}
 }
 
-// TestLateRounds: an answer that comes when its call has ended is none of the next call at the same address.
-func TestLateRounds(t *testing.T) {
+// A reply to a finished call is not attributed to the next call with the same address.
+func TestRoundsIgnoreLateReplies(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	client := w.Client("c")
@@ -83,9 +83,9 @@ func TestLateRounds(t *testing.T) {
 	require.Len(t, m.Wrong(), 1)
 }
 
-// TestRoundsBesideStores: with the attempts that a monitor of stores notes, the answer to the last attempt of a call
-// counts and that to an earlier one does not, however much other clients send meanwhile.
-func TestRoundsBesideStores(t *testing.T) {
+// When Rounds shares the attempt tracking of Stores, only the reply to a call's latest attempt counts, however many
+// requests other clients send meanwhile.
+func TestRoundsShareAttemptsWithStores(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	locked := &ports.GetReply{Err: &ports.KeyError{
@@ -125,9 +125,9 @@ func TestRoundsBesideStores(t *testing.T) {
 	}
 }
 
-// TestBusyRounds: a request that locks keys is sent again when a store is too busy to tell whether the holder is alive;
-// any other request waits for that.
-func TestBusyRounds(t *testing.T) {
+// A pessimistic lock request may be retried if the store is too busy for the status check. Other requests must wait for
+// the status.
+func TestLockRequestMayRetryAfterBusyStatusCheck(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	client := w.Client("c")

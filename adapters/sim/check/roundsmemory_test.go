@@ -13,13 +13,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// mailbox stands for an operation of a client, with all that it holds.
+// mailbox stands in for a client operation and the memory that it retains.
 type mailbox struct{ _ [64]byte }
 
 func (*mailbox) Post(ports.Event) {}
 
-// A monitor of rounds lets go of calls that have ended, also after an attempt that got no answer, of which it is not
-// told.
+// Rounds does not retain finished calls, even if an attempt got no response, which Rounds is not notified of.
 func TestRoundsForgetEndedCalls(t *testing.T) {
 	const calls = 10_000
 	m := check.NewRounds(newDisk())

@@ -2,9 +2,9 @@ package check
 
 import "github.com/tikvx/tikvx/ports"
 
-// SafePointMoved checks a GC state after a change (22): safe points never go back, the GC safe point is not beyond the
-// txn safe point, and no lock of a transaction that old is left when the null keyspace's, by which stores drop data,
-// has moved. Locks are all that there are.
+// SafePointMoved checks a GC state after a change (22). Safe points must not decrease, and the GC safe point must not
+// exceed the txn safe point. When the null keyspace's GC safe point advances, which lets stores delete data, no lock at
+// or below it may remain. locks lists all locks in the cluster.
 func (m *Invariants) SafePointMoved(now ports.GCState, locks []ports.Lock) {
 	last := m.safePoints[now.Keyspace]
 	m.safePoints[now.Keyspace] = now
@@ -15,20 +15,20 @@ func (m *Invariants) SafePointMoved(now ports.GCState, locks []ports.Lock) {
 	if now.GCSafePoint > now.TxnSafePoint {
 		m.report("GC safe point %d is beyond txn safe point %d", now.GCSafePoint, now.TxnSafePoint)
 	}
-	m.hurries(last, now)
+	m.checkGCDelay(last, now)
 	if now.GCSafePoint == last.GCSafePoint || now.Keyspace != ports.NullKeyspace {
 		return
 	}
 	for i := range locks {
-		m.garbage(&locks[i], now.GCSafePoint)
+		m.checkLeftoverLock(&locks[i], now.GCSafePoint)
 		for j := range locks[i].Shared {
-			m.garbage(&locks[i].Shared[j], now.GCSafePoint)
+			m.checkLeftoverLock(&locks[i].Shared[j], now.GCSafePoint)
 		}
 	}
 }
 
-// garbage reports a lock that the collection of garbage has left behind.
-func (m *Invariants) garbage(l *ports.Lock, safePoint ports.Timestamp) {
+// checkLeftoverLock reports a lock that GC should have resolved.
+func (m *Invariants) checkLeftoverLock(l *ports.Lock, safePoint ports.Timestamp) {
 	if l.StartTS != 0 && l.StartTS <= safePoint {
 		m.report("GC safe point %d passed a lock of %d", safePoint, l.StartTS)
 	}

@@ -8,7 +8,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestSafePoints(t *testing.T) {
+func TestInvalidSafePointsAreReported(t *testing.T) {
 	state := func(k ports.KeyspaceID, txn, gc ports.Timestamp) ports.GCState {
 		return ports.GCState{Keyspace: k, TxnSafePoint: txn, GCSafePoint: gc}
 	}

@@ -7,58 +7,58 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// service is the peer that served a region, and when.
-type service struct {
+// servedPeer records which peer last served a region, and when.
+type servedPeer struct {
 	version ports.RegionVersion
 	peer    ports.Peer
 	at      ports.Instant
 }
 
-// services has at most one service for each region; the zero value is empty. Every request reads one and replaces it,
-// and most clusters have few regions, so that to search a list costs less than a map.
-type services struct {
-	listed []service
-	// more are the regions for which the list had no room. No region is in both.
-	more map[ports.RegionID]*service
+// servedPeers holds at most one servedPeer per region. The zero value is empty. Every request reads and replaces an
+// entry, and most clusters have few regions, so a linear search is cheaper than a map.
+type servedPeers struct {
+	listed []servedPeer
+	// overflow holds the regions that do not fit in listed. No region is in both.
+	overflow map[ports.RegionID]*servedPeer
 }
 
-const maxServices = 8
+const maxListedPeers = 8
 
-// find returns the service of a region, nil if there is none. The pointer is good until the next change.
-func (s *services) find(id ports.RegionID) *service {
+// find returns a region's entry, or nil if there is none. The pointer is valid until the next modification.
+func (s *servedPeers) find(id ports.RegionID) *servedPeer {
 	for i := range s.listed {
 		if s.listed[i].version.ID == id {
 			return &s.listed[i]
 		}
 	}
-	return s.more[id]
+	return s.overflow[id]
 }
 
-// add returns the place for the service of a region that has none. The caller fills it in.
-func (s *services) add(id ports.RegionID) *service {
-	if n := len(s.listed); n < maxServices {
-		s.listed = append(s.listed, service{})
+// add adds an empty entry for a region that has none. The caller fills it in.
+func (s *servedPeers) add(id ports.RegionID) *servedPeer {
+	if n := len(s.listed); n < maxListedPeers {
+		s.listed = append(s.listed, servedPeer{})
 		return &s.listed[n]
 	}
-	if s.more == nil {
-		s.more = map[ports.RegionID]*service{}
+	if s.overflow == nil {
+		s.overflow = map[ports.RegionID]*servedPeer{}
 	}
-	s.more[id] = &service{}
-	return s.more[id]
+	s.overflow[id] = &servedPeer{}
+	return s.overflow[id]
 }
 
-func (s *services) remove(id ports.RegionID) {
-	s.listed = slices.DeleteFunc(s.listed, func(o service) bool { return o.version.ID == id })
-	delete(s.more, id)
+func (s *servedPeers) remove(id ports.RegionID) {
+	s.listed = slices.DeleteFunc(s.listed, func(o servedPeer) bool { return o.version.ID == id })
+	delete(s.overflow, id)
 }
 
-// removeAt removes what a store has served.
-func (s *services) removeAt(id ports.StoreID) {
-	s.listed = slices.DeleteFunc(s.listed, func(o service) bool { return o.peer.Store == id })
-	maps.DeleteFunc(s.more, func(_ ports.RegionID, o *service) bool { return o.peer.Store == id })
+// removeStore removes the entries of all peers on a store.
+func (s *servedPeers) removeStore(id ports.StoreID) {
+	s.listed = slices.DeleteFunc(s.listed, func(o servedPeer) bool { return o.peer.Store == id })
+	maps.DeleteFunc(s.overflow, func(_ ports.RegionID, o *servedPeer) bool { return o.peer.Store == id })
 }
 
-func (s *services) clear() {
+func (s *servedPeers) clear() {
 	s.listed = s.listed[:0]
-	clear(s.more)
+	clear(s.overflow)
 }

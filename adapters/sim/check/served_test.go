@@ -10,12 +10,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Services are found as in a map, also when there are more of them than the list holds.
-func TestServicesAgainstMap(t *testing.T) {
-	const regions = 3 * maxServices
+// servedPeers behaves like a map, also when its list overflows.
+func TestServedPeersAgainstMap(t *testing.T) {
+	const regions = 3 * maxListedPeers
 	rapid.Check(t, func(t *rapid.T) {
-		var s services
-		want := map[ports.RegionID]service{}
+		var s servedPeers
+		want := map[ports.RegionID]servedPeer{}
 		for at := range ports.Instant(100) {
 			id := ports.RegionID(rapid.IntRange(0, regions-1).Draw(t, "region"))
 			store := ports.StoreID(rapid.IntRange(1, 3).Draw(t, "store"))
@@ -24,8 +24,8 @@ func TestServicesAgainstMap(t *testing.T) {
 				s.clear()
 				clear(want)
 			case change == 21:
-				s.removeAt(store)
-				maps.DeleteFunc(want, func(_ ports.RegionID, o service) bool { return o.peer.Store == store })
+				s.removeStore(store)
+				maps.DeleteFunc(want, func(_ ports.RegionID, o servedPeer) bool { return o.peer.Store == store })
 			case change > 30:
 				s.remove(id)
 				delete(want, id)
@@ -34,10 +34,10 @@ func TestServicesAgainstMap(t *testing.T) {
 				if place == nil {
 					place = s.add(id)
 				}
-				*place = service{ports.RegionVersion{ID: id}, ports.Peer{Store: store}, at}
+				*place = servedPeer{ports.RegionVersion{ID: id}, ports.Peer{Store: store}, at}
 				want[id] = *place
 			}
-			got := map[ports.RegionID]service{}
+			got := map[ports.RegionID]servedPeer{}
 			for id := range ports.RegionID(regions) {
 				if found := s.find(id); found != nil {
 					got[id] = *found

@@ -13,9 +13,9 @@ import (
 // its timestamp.
 func Snapshots(reads []Read, store Store) []string {
 	var wrong []string
-	versions := remember(store, 0)
+	versions := withCache(store, 0)
 	for _, r := range reads {
-		want, found := at(versions.Versions(r.Key), r.TS)
+		want, found := visibleAt(versions.Versions(r.Key), r.TS)
 		switch {
 		case found != r.Found:
 			wrong = append(wrong, fmt.Sprintf("read of %q at %d: found=%v, the stores say %v", r.Key, r.TS, r.Found, found))
@@ -26,11 +26,11 @@ func Snapshots(reads []Read, store Store) []string {
 	return wrong
 }
 
-// Writers reports every two versions of a key whose transactions overlapped: each
-// must have begun after the one before it was committed.
+// Writers reports consecutive versions of a key whose transactions overlapped. Each writer must have started after the
+// previous writer committed.
 func Writers(keys []string, store Store) []string {
 	var wrong []string
-	versions := remember(store, len(keys))
+	versions := withCache(store, len(keys))
 	for _, k := range keys {
 		list := versions.Versions(k)
 		for i := 1; i < len(list); i++ {
@@ -43,8 +43,8 @@ func Writers(keys []string, store Store) []string {
 	return wrong
 }
 
-// Newest reports every read of the newest version that returned one whose replacement was known to be committed before
-// the read began, or one that came after the read had ended.
+// Newest checks reads of the newest version. It reports a read that returned a version whose successor was acknowledged
+// before the read began, or a version that was committed after the read finished.
 func Newest(reads []Latest, txns []Txn, store Store) []string {
 	if len(reads) == 0 {
 		return nil
@@ -56,7 +56,7 @@ func Newest(reads []Latest, txns []Txn, store Store) []string {
 		}
 	}
 	var wrong []string
-	versions := remember(store, 0)
+	versions := withCache(store, 0)
 	for _, r := range reads {
 		fits := !r.Found
 		for _, v := range versions.Versions(r.Key) {
@@ -65,7 +65,7 @@ func Newest(reads []Latest, txns []Txn, store Store) []string {
 			}
 			same := v.Deleted != r.Found && (v.Deleted || string(v.Value) == r.Value)
 			if at, known := ended[v.Start]; known && at < r.Began {
-				fits = same // what came before is of the past
+				fits = same // older versions were obsolete when the read began
 			}
 			fits = fits || same
 		}
@@ -82,13 +82,13 @@ func Atomic(keys []string, store Store) []string {
 	for _, k := range keys {
 		a.add(k, store.Versions(k))
 	}
-	return a.wrong
+	return a.violations
 }
 
-// atomicity is [Atomic] key by key.
+// atomicity performs the check of [Atomic] incrementally, key by key.
 type atomicity struct {
-	commits map[ports.Timestamp]ports.Timestamp
-	wrong   []string
+	commits    map[ports.Timestamp]ports.Timestamp
+	violations []string
 }
 
 func newAtomicity(txns int) *atomicity {
@@ -103,14 +103,15 @@ func (a *atomicity) add(key string, versions []Version) {
 			continue
 		}
 		if ok {
-			a.wrong = append(a.wrong, fmt.Sprintf("%d is committed at %d, and on %q at %d", v.Start, at, key, v.Commit))
+			a.violations = append(a.violations,
+				fmt.Sprintf("%d is committed at %d, and on %q at %d", v.Start, at, key, v.Commit))
 		}
 		a.commits[v.Start] = v.Commit
 	}
 }
 
-// at returns the version that a snapshot shows, false when it shows none.
-func at(versions []Version, ts ports.Timestamp) (Version, bool) {
+// visibleAt returns the version that is visible at ts, and false if there is none or it is a deletion.
+func visibleAt(versions []Version, ts ports.Timestamp) (Version, bool) {
 	newer := sort.Search(len(versions), func(i int) bool { return versions[i].Commit > ts })
 	if newer == 0 {
 		return Version{}, false
@@ -119,22 +120,22 @@ func at(versions []Version, ts ports.Timestamp) (Version, bool) {
 	return v, !v.Deleted
 }
 
-// known is a store that is asked once for each key; its versions are oldest first.
-type known struct {
+// cachedStore caches a Store's versions by key, sorted oldest first.
+type cachedStore struct {
 	Store
 	versions map[string][]Version
 }
 
-// remember returns the store as one that is asked once for each key, of which there will be about so many.
-func remember(store Store, keys int) *known {
-	if k, ok := store.(*known); ok {
+// withCache wraps store in a cachedStore, unless it already is one. keys is a size hint.
+func withCache(store Store, keys int) *cachedStore {
+	if k, ok := store.(*cachedStore); ok {
 		return k
 	}
-	return &known{store, make(map[string][]Version, keys)}
+	return &cachedStore{store, make(map[string][]Version, keys)}
 }
 
 // Versions implements [Store].
-func (k *known) Versions(key string) []Version {
+func (k *cachedStore) Versions(key string) []Version {
 	list, ok := k.versions[key]
 	if !ok {
 		list = oldestFirst(k.Store.Versions(key))
@@ -143,7 +144,7 @@ func (k *known) Versions(key string) []Version {
 	return list
 }
 
-// oldestFirst returns versions in the order of their commits, and leaves the given list as it is.
+// oldestFirst returns the versions sorted by commit_ts. It does not modify list.
 func oldestFirst(list []Version) []Version {
 	oldest := func(a, b Version) int { return cmp.Compare(a.Commit, b.Commit) }
 	if slices.IsSortedFunc(list, oldest) {

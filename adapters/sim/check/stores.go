@@ -9,124 +9,127 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Stores watches what clients make of stores that fail and regions that change their leaders, and holds it against
-// what a failover may cost:
+// Stores checks how clients react to store failures and leader changes. It limits the cost of a failover with these
+// rules:
 //
-//   - a store that its client knows to be dead is asked after every other peer, and an attempt at it is short when
-//     another peer has answered;
-//   - a store is probed because something has failed there, or an earlier probe has;
-//   - a request goes to the peer that served the last one of its region, unless the client got other news since;
-//   - a store that is busy again and again is asked after the others: perhaps it does not lead any more;
-//   - after a question to PD's leader, its followers are not asked the same again and again;
-//   - a call does not pause because a peer is silent or knows no leader, while a healthy voter has not been asked;
-//   - a store is not asked before PD has said where it is, nor a region for keys that it does not hold;
-//   - a version of a region that a store has refused is not sent again and again, until PD has answered.
+//   - a store that the client knows to be dead is tried after all other peers, and with a short timeout if another peer
+//     has responded;
+//   - a store is probed only after a request or a probe to it has failed;
+//   - a request goes to the peer that last served its region, unless the client has newer information;
+//   - a store that is repeatedly busy is tried after the other peers, because it may no longer be the leader;
+//   - after a query to the PD leader, the same query is not sent repeatedly to PD followers;
+//   - a call does not back off because a peer is unresponsive or knows no leader, while a healthy voter is untried;
+//   - no request goes to a store without an address, or to a region that does not contain its keys;
+//   - a region epoch that a store has rejected is not sent repeatedly before PD has responded.
 //
-// A client knows only the answers that it got: nothing here depends on the true state of the cluster.
+// The rules depend only on the responses that a client has received, not on the true state of the cluster.
 type Stores struct {
-	// region returns a region as it is, good until the next call; nil when there is none.
+	// region returns a region's current state, or nil if it does not exist. The result is valid until the next call.
 	region func(ports.RegionID) *ports.Region
-	// clients are the first few that were met, which are found faster than the others in a map.
+	// clients holds the first clients, for which a linear search is faster than the map others.
 	clients []*clientState
 	others  map[*sim.Client]*clientState
-	// regionLife is how long clients remember a region that they do not use, 0 if they always do.
-	regionLife time.Duration
-	// forwarding: clients look for proxies.
+	// regionTTL is how long an unused region stays in a client's region cache, or 0 if it never expires.
+	regionTTL time.Duration
+	// forwarding is set if clients forward requests through proxy stores.
 	forwarding bool
-	wrong      []string
-	// sent are the attempts of the routed calls of all clients.
+	violations []string
+	// sent tracks the attempts of all clients' routed calls.
 	sent attempts
 }
 
 const (
-	// settled is how long a client may need to make use of an answer.
-	settled = time.Millisecond
-	// hurry is the time that an attempt must have had before its timeout says anything about the store.
-	hurry = time.Second
-	// roundabout is how long a call may go round a store of which PD did not say where it is.
-	roundabout = 5 * time.Second
-	// maxStrays is how often requests may go to another peer than the one that served last: calls may have paused
-	// since.
-	maxStrays = 8
-	// tooBusy is how often the first store that is asked may say that it is busy before another is asked.
-	tooBusy = 2
-	// referred is for how long after a question to PD's leader its followers may be asked the same less than
+	// reactionTime is how long a client may take to act on a response.
+	reactionTime = time.Millisecond
+	// minTimeout is how long an attempt must have waited for its timeout to count as a store failure.
+	minTimeout = time.Second
+	// skipStoreTime is how long a call may skip a store after PD returned no address for it.
+	skipStoreTime = 5 * time.Second
+	// maxMisrouted is how many requests may go to a peer other than the one that last served the region. Calls that were
+	// backing off may still use an older leader.
+	maxMisrouted = 8
+	// maxBusy is how often the first store that a call tries may return ServerIsBusy before the call must try another.
+	maxBusy = 2
+	// Within followerWindow after a query to the PD leader, a client must send the same query to PD followers fewer than
 	// maxFollowers times.
-	referred     = 200 * time.Millisecond
-	maxFollowers = 3
-	// bound is how long an attempt at a dead store may take when others answer.
-	bound = time.Second
-	// fewClients is how many clients are found in a list.
-	fewClients = 8
+	followerWindow = 200 * time.Millisecond
+	maxFollowers   = 3
+	// deadStoreTimeout is the maximum timeout of an attempt at a dead store while other stores respond.
+	deadStoreTimeout = time.Second
+	// maxListedClients is the maximum length of Stores.clients.
+	maxListedClients = 8
 )
 
-// clientState is the state of the cluster according to the answers that one client got.
+// clientState is the state of the cluster according to the responses that one client has received.
 type clientState struct {
 	client *sim.Client
-	stores []repute
-	// served are the peers that served regions last.
-	served services
-	// doubted is the latest of the doubts, so that an attempt that was sent since needs no look at them.
-	doubted ports.Instant
-	// refused are the versions of regions that stores have refused.
-	refused map[ports.RegionVersion]refusal
-	// lookups counts the questions to PD about regions.
+	stores []storeState
+	// served has the peer that last served each region.
+	served servedPeers
+	// lastErrorAt is the maximum of errorAt. An attempt that was sent later needs no lookup in that map.
+	lastErrorAt ports.Instant
+	// stale has the region epochs that stores have rejected.
+	stale map[ports.RegionVersion]staleEpoch
+	// lookups counts the client's region lookups in PD.
 	lookups int
-	// errands are the calls that were not served at once.
-	errands map[sim.Caller]*errand
-	// doubts are the instants of the last messages about regions that were no service.
-	doubts map[ports.RegionID]ports.Instant
-	// strays counts the requests that went to another peer than the one that served last, since a store was in trouble.
-	strays map[ports.RegionID]int
-	// strayed is the instant of the last one. Those that are sent together count once.
-	strayed ports.Instant
-	// located is the instant of the last question to PD.
-	located ports.Instant
-	// fresh are the questions about regions that PD's leader was asked.
-	fresh map[question]referral
+	// calls has the routed calls whose first attempt failed.
+	calls map[sim.Caller]*callState
+	// errorAt has the time of each region's last region error or missing response.
+	errorAt map[ports.RegionID]ports.Instant
+	// misrouted counts, per region, the requests to a peer other than the one that last served it. A store failure or a
+	// region lookup resets the counts.
+	misrouted map[ports.RegionID]int
+	// misroutedAt is the send time of the last misrouted request. Requests sent at the same instant count once.
+	misroutedAt ports.Instant
+	// queriedAt is the time of the last PD query.
+	queriedAt ports.Instant
+	// leaderQueries has the region lookups that were sent to the PD leader.
+	leaderQueries map[regionQuery]leaderQuery
 }
 
-// repute is the state of a store according to the answers that a client got.
-type repute struct {
-	// well: the last message was an answer, dead: a failed probe; since then.
-	well, dead bool
-	since      ports.Instant
-	// failed is the instant of the last failure that says something about the store, trouble that of anything but an
-	// answer.
-	failed, trouble ports.Instant
-	// probed is the address that is being probed, empty if none is, and asked since when; suspected: the last probe
-	// failed.
+// storeState is the state of a store according to the responses that one client has received.
+type storeState struct {
+	// healthy is set if the store's last event was a response, and dead if it was a failed probe. since is when this state
+	// began.
+	healthy, dead bool
+	since         ports.Instant
+	// failedAt is the time of the last failure that is attributable to the store. disturbedAt is the time of the last
+	// probe or failure of any kind.
+	failedAt, disturbedAt ports.Instant
+	// probed is the address of the probe in flight, or empty, and probedAt is its send time. suspected is set if the last
+	// probe failed.
 	probed    string
-	asked     ports.Instant
+	probedAt  ports.Instant
 	suspected bool
 }
 
-// question is what PD was asked about a region.
-type question struct {
+// regionQuery identifies a region lookup in PD.
+type regionQuery struct {
 	kind ports.QueryKind
 	key  string
 }
 
-// referral is when PD's leader was asked, and how often its followers were since.
-type referral struct {
+// leaderQuery records when a lookup was sent to the PD leader, and how often it was sent to followers since.
+type leaderQuery struct {
 	at        ports.Instant
 	followers int
 }
 
-// errand is a routed call with the stores that it has asked; answered are those of them whose last word was one.
-type errand struct {
-	asked, answered []ports.StoreID
+// callState is the retry state of a routed call. tried lists the stores that it has tried, and answered those that
+// responded to their latest attempt.
+type callState struct {
+	tried, answered []ports.StoreID
 	lost            bool
-	// busies counts the answers in a row, in one version of a region, that say only that the store is busy.
-	busies  int
-	busy    ports.StoreID
-	busyAt  ports.Instant
-	version ports.RegionVersion
-	// stall is how the last attempt ended, zero if it says nothing about other peers.
+	// busyCount counts consecutive ServerIsBusy errors without further detail, from one store and for one region epoch.
+	busyCount int
+	busyStore ports.StoreID
+	busyAt    ports.Instant
+	version   ports.RegionVersion
+	// stall is set if the last attempt failed in a way that suggests trying another peer.
 	stall stall
 }
 
-// NewStores returns a monitor. region returns a region as it is now.
+// NewStores returns a monitor. region returns a region's current state.
 func NewStores(region func(ports.RegionID) (ports.Region, bool)) *Stores {
 	var last ports.Region
 	return NewStoresInPlace(func(id ports.RegionID) *ports.Region {
@@ -138,48 +141,51 @@ func NewStores(region func(ports.RegionID) (ports.Region, bool)) *Stores {
 	})
 }
 
-// NewStoresInPlace is [NewStores] without a copy of a region for each request. region returns nil when there is none;
-// the monitor neither keeps nor changes what it returns.
+// NewStoresInPlace is like [NewStores], but avoids copying a region for each request. region returns nil if the region
+// does not exist. The monitor neither retains nor modifies the result.
 func NewStoresInPlace(region func(ports.RegionID) *ports.Region) *Stores {
 	return &Stores{region: region}
 }
 
-// RegionsLive says how long clients remember a region that they do not use. Without it they always do.
-func (m *Stores) RegionsLive(d time.Duration) { m.regionLife = d }
+// RegionsLive sets how long an unused region stays in a client's region cache. By default it never expires.
+func (m *Stores) RegionsLive(d time.Duration) { m.regionTTL = d }
 
-// ClientsForward says that clients forward requests. They also probe a store after a call that it has not served.
+// ClientsForward declares that clients forward requests. Such clients also probe a store after a call that it did not
+// serve.
 func (m *Stores) ClientsForward() { m.forwarding = true }
 
-// Wrong returns what was wrong, at most a few dozen things.
-func (m *Stores) Wrong() []string { return m.wrong }
+// Wrong returns the violations found so far, at most 32.
+func (m *Stores) Wrong() []string { return m.violations }
 
 func (m *Stores) report(c *sim.Client, format string, args ...any) {
-	if len(m.wrong) < 32 {
-		m.wrong = append(m.wrong, fmt.Sprintf("%s at %v: ", c.Name(), time.Duration(c.Now()))+fmt.Sprintf(format, args...))
+	if len(m.violations) < 32 {
+		m.violations = append(m.violations,
+			fmt.Sprintf("%s at %v: ", c.Name(), time.Duration(c.Now()))+fmt.Sprintf(format, args...))
 	}
 }
 
-func (m *Stores) of(c *sim.Client) *clientState {
+func (m *Stores) stateOf(c *sim.Client) *clientState {
 	for _, a := range m.clients {
 		if a.client == c {
 			return a
 		}
 	}
-	return m.meet(c)
+	return m.findOrAddClient(c)
 }
 
-// meet returns a client that is not among the first few, and begins to watch it if it is new.
-func (m *Stores) meet(c *sim.Client) *clientState {
+// findOrAddClient is the slow path of stateOf, for a client that is not in clients.
+func (m *Stores) findOrAddClient(c *sim.Client) *clientState {
 	if a := m.others[c]; a != nil {
 		return a
 	}
 	a := &clientState{
-		errands: map[sim.Caller]*errand{},
-		client:  c, doubts: map[ports.RegionID]ports.Instant{},
-		strays: map[ports.RegionID]int{}, fresh: map[question]referral{}, refused: map[ports.RegionVersion]refusal{},
+		calls:  map[sim.Caller]*callState{},
+		client: c, errorAt: map[ports.RegionID]ports.Instant{},
+		misrouted: map[ports.RegionID]int{}, leaderQueries: map[regionQuery]leaderQuery{},
+		stale: map[ports.RegionVersion]staleEpoch{},
 	}
 	switch {
-	case len(m.clients) < fewClients:
+	case len(m.clients) < maxListedClients:
 		m.clients = append(m.clients, a)
 	case m.others == nil:
 		m.others = map[*sim.Client]*clientState{c: a}
@@ -189,96 +195,99 @@ func (m *Stores) meet(c *sim.Client) *clientState {
 	return a
 }
 
-// store returns what is known of a store. The pointer is good until the next call.
-func (a *clientState) store(id ports.StoreID) *repute {
+// store returns the client's view of a store. The pointer is valid until the next call.
+func (a *clientState) store(id ports.StoreID) *storeState {
 	for len(a.stores) <= int(id) {
-		a.stores = append(a.stores, repute{})
+		a.stores = append(a.stores, storeState{})
 	}
 	return &a.stores[id]
 }
 
-// Submitted checks a new attempt against the answers that its client got.
+// Submitted checks a new attempt against the responses that its client has received.
 func (m *Stores) Submitted(t *sim.Attempt) {
 	if t.Request.Verb().StoreLevel() {
-		return // it belongs to no region, and no answer is awaited
+		return // the request has no region, and the client does not wait for a response
 	}
-	m.groups(t)
-	a := m.of(t.Client)
-	if len(a.refused) > 0 {
-		m.insists(a, t)
+	m.checkKeysInRegion(t)
+	a := m.stateOf(t.Client)
+	if len(a.stale) > 0 {
+		m.checkStaleEpoch(a, t)
 	}
-	var e *errand
-	if len(a.errands) > 0 { // even an empty map examines the type of the key
-		e = a.errands[t.Caller]
+	var e *callState
+	if len(a.calls) > 0 { // a lookup in an empty map still checks that the key is hashable
+		e = a.calls[t.Caller]
 	}
 	m.sent.begin(t)
 	if t.To.Address == "" {
 		m.report(t.Client, "asks store %d nowhere", t.To.Store)
 	}
 	if e != nil {
-		m.goesOn(a, e, t)
+		m.checkRetry(a, e, t)
 	}
-	if s := a.store(t.To.Store); s.dead && !forwarded(t) && t.Sent.Sub(s.since) > settled {
-		m.desperate(a, e, t)
+	if s := a.store(t.To.Store); s.dead && !isForwarded(t) && t.Sent.Sub(s.since) > reactionTime {
+		m.checkDeadStore(a, e, t)
 	}
 	if s := a.served.find(t.Header.Region.ID); e == nil && s != nil && s.peer != t.Header.Peer {
-		m.strays(a, s, t)
+		m.countMisrouted(a, s, t)
 	}
 }
 
-// goesOn holds an attempt against those of its call that were not served.
-func (m *Stores) goesOn(a *clientState, e *errand, t *sim.Attempt) {
+// checkRetry checks an attempt against the earlier failed attempts of its call.
+func (m *Stores) checkRetry(a *clientState, e *callState, t *sim.Attempt) {
 	if !t.Header.IsRetry {
-		e.busies = 0 // another call, with the same address as one that has ended
+		e.busyCount = 0 // a new call that reuses the address of a finished call
 		return
 	}
-	if e.busies >= tooBusy && len(e.asked) == 1 && e.asked[0] == t.To.Store {
-		m.stubborn(a, e, t)
+	if e.busyCount >= maxBusy && len(e.tried) == 1 && e.tried[0] == t.To.Store {
+		m.checkBusyStore(a, e, t)
 	}
-	m.idles(a, e, t)
+	m.checkIdleBackoff(a, e, t)
 }
 
-// strays counts a first attempt that goes to another peer than the one that served its region last.
-func (m *Stores) strays(a *clientState, s *service, t *sim.Attempt) {
-	if s.version != t.Header.Region || t.Sent.Sub(s.at) <= settled || !found(t, s.peer.Store) || byReplica(t) {
+// countMisrouted counts a first attempt that goes to a peer other than the one that last served its region.
+func (m *Stores) countMisrouted(a *clientState, s *servedPeer, t *sim.Attempt) {
+	if s.version != t.Header.Region || t.Sent.Sub(s.at) <= reactionTime ||
+		!isResolvable(t, s.peer.Store) || isReplicaRead(t) {
 		return
 	}
-	if t.Sent > a.strayed {
-		a.strays[t.Header.Region.ID]++
+	if t.Sent > a.misroutedAt {
+		a.misrouted[t.Header.Region.ID]++
 	}
-	if a.strayed = t.Sent; a.strays[t.Header.Region.ID] > maxStrays {
+	if a.misroutedAt = t.Sent; a.misrouted[t.Header.Region.ID] > maxMisrouted {
 		m.report(t.Client, "asks store %d for region %d, which store %d has just served, again and again", t.To.Store,
 			t.Header.Region.ID, s.peer.Store)
 	}
 }
 
-// found reports whether a client can go to a store: calls remember for a round that it could not be found.
-func found(t *sim.Attempt, id ports.StoreID) bool {
+// isResolvable reports whether a client can be expected to try a store. After a failed address lookup, calls skip the
+// store for one retry round.
+func isResolvable(t *sim.Attempt, id ports.StoreID) bool {
 	at := t.Client.Vain(id)
-	return at == 0 || t.Sent.Sub(at) > roundabout
+	return at == 0 || t.Sent.Sub(at) > skipStoreTime
 }
 
-// offers reports whether a client can ask a peer in place of the one that it asks.
-func (s *repute) offers(p ports.Peer, t *sim.Attempt) bool {
-	return p.Role == ports.RoleVoter && !p.Witness && s.well && t.Sent.Sub(s.since) > settled && found(t, p.Store)
+// isAlternative reports whether the client could have sent attempt t to peer p on this store instead.
+func (s *storeState) isAlternative(p ports.Peer, t *sim.Attempt) bool {
+	return p.Role == ports.RoleVoter && !p.Witness && s.healthy && t.Sent.Sub(s.since) > reactionTime &&
+		isResolvable(t, p.Store)
 }
 
-// desperate holds an attempt at a dead store against what else could be done.
-func (m *Stores) desperate(a *clientState, e *errand, t *sim.Attempt) {
+// checkDeadStore reports an attempt at a dead store if a better peer was available or the timeout is too long.
+func (m *Stores) checkDeadStore(a *clientState, e *callState, t *sim.Attempt) {
 	r := m.region(t.Header.Region.ID)
 	if r == nil || r.RegionVersion != t.Header.Region {
 		return
 	}
 	for _, p := range r.Peers {
 		o := a.store(p.Store)
-		if p.Store == t.To.Store || !o.offers(p, t) {
+		if p.Store == t.To.Store || !o.isAlternative(p, t) {
 			continue
 		}
 		switch {
-		case e == nil || !slices.Contains(e.asked, p.Store):
+		case e == nil || !slices.Contains(e.tried, p.Store):
 			m.report(t.Client, "asks store %d, which it knows to be dead, before store %d", t.To.Store, p.Store)
 			return
-		case slices.Contains(e.answered, p.Store) && !e.lost && t.Deadline.Sub(t.Sent) > bound:
+		case slices.Contains(e.answered, p.Store) && !e.lost && t.Deadline.Sub(t.Sent) > deadStoreTimeout:
 			m.report(t.Client, "waits %v for store %d, which it knows to be dead, though store %d answers",
 				t.Deadline.Sub(t.Sent), t.To.Store, p.Store)
 			return
@@ -286,54 +295,57 @@ func (m *Stores) desperate(a *clientState, e *errand, t *sim.Attempt) {
 	}
 }
 
-// stubborn holds an attempt at a store that is busy all the time against what else could be done when its last answer
-// came. A call that had no other store to ask then begins its next round with the leader.
-func (m *Stores) stubborn(a *clientState, e *errand, t *sim.Attempt) {
+// checkBusyStore reports another attempt at a repeatedly busy store if an alternative was available at its last
+// response. A call that had no alternative then may start its next round with the leader.
+func (m *Stores) checkBusyStore(a *clientState, e *callState, t *sim.Attempt) {
 	r := m.region(t.Header.Region.ID)
 	if r == nil || r.RegionVersion != t.Header.Region {
 		return
 	}
 	for _, p := range r.Peers {
-		if s := a.store(p.Store); p.Store != t.To.Store && s.offers(p, t) && s.since <= e.busyAt {
-			m.report(t.Client, "asks store %d, which was busy %d times, before store %d", t.To.Store, e.busies, p.Store)
+		if s := a.store(p.Store); p.Store != t.To.Store && s.isAlternative(p, t) && s.since <= e.busyAt {
+			m.report(t.Client, "asks store %d, which was busy %d times, before store %d", t.To.Store, e.busyCount, p.Store)
 			return
 		}
 	}
 }
 
-// Answered takes a reply.
+// Answered records a reply.
 func (m *Stores) Answered(t *sim.Attempt, reply ports.Reply) {
 	if t.Request.Verb().StoreLevel() {
 		return
 	}
-	a := m.of(t.Client)
+	a := m.stateOf(t.Client)
 	if f := ports.FaultOf(reply); f != nil {
-		m.faulted(a, t, f)
+		m.onRegionError(a, t, f)
 	} else {
-		m.served(a, t)
+		m.onServed(a, t)
 	}
 	m.sent.end(t)
 }
 
-// served takes a reply that is no region error.
-func (m *Stores) served(a *clientState, t *sim.Attempt) {
+// onServed records a reply without a region error.
+func (m *Stores) onServed(a *clientState, t *sim.Attempt) {
 	now, region := t.Client.Now(), &t.Header.Region
-	if len(a.errands) > 0 && m.sent.last(t) {
-		delete(a.errands, t.Caller)
+	if len(a.calls) > 0 && m.sent.isLatest(t) {
+		delete(a.calls, t.Caller)
 	}
-	if forwarded(t) {
+	if isForwarded(t) {
 		a.served.remove(region.ID)
 		return
 	}
 	s := a.store(t.To.Store)
-	if !s.well {
-		// The answer may be that to a call which has ended, and then the client goes on probing.
-		*s = repute{well: true, since: now, trouble: s.trouble, failed: s.failed, suspected: s.suspected || s.probed != ""}
+	if !s.healthy {
+		// The response may belong to a finished call, in which case the client continues to probe.
+		*s = storeState{
+			healthy: true, since: now, disturbedAt: s.disturbedAt, failedAt: s.failedAt,
+			suspected: s.suspected || s.probed != "",
+		}
 	}
-	if byReplica(t) {
+	if isReplicaRead(t) {
 		return
 	}
-	if a.doubted >= t.Sent && a.doubts[region.ID] >= t.Sent || s.trouble >= t.Sent || t.Client.Locating() {
+	if a.lastErrorAt >= t.Sent && a.errorAt[region.ID] >= t.Sent || s.disturbedAt >= t.Sent || t.Client.Locating() {
 		a.served.remove(region.ID)
 		return
 	}
@@ -344,156 +356,157 @@ func (m *Stores) served(a *clientState, t *sim.Attempt) {
 	last.version, last.peer, last.at = *region, t.Header.Peer, now
 }
 
-// faulted takes a reply that is a region error.
-func (m *Stores) faulted(a *clientState, t *sim.Attempt, f *ports.RegionFault) {
+// onRegionError records a reply with a region error.
+func (m *Stores) onRegionError(a *clientState, t *sim.Attempt, f *ports.RegionFault) {
 	s, now, region := a.store(t.To.Store), t.Client.Now(), t.Header.Region
-	a.doubt(region.ID, now)
+	a.recordError(region.ID, now)
 	for i := range f.Regions {
-		a.doubt(f.Regions[i].ID, now)
+		a.recordError(f.Regions[i].ID, now)
 	}
-	if m.sent.last(t) {
-		a.errand(t).answer(t, f)
-		a.errand(t).stalls(t, f)
+	if m.sent.isLatest(t) {
+		a.callOf(t).recordRegionError(t, f)
+		a.callOf(t).recordStall(t, f)
 	}
-	a.refuse(t, f)
+	a.recordStaleEpoch(t, f)
 	s.dead = false
 	if f.Kind == ports.FaultKeyNotInRegion {
-		// Stores compare versions first, and of one version there is one range.
+		// Stores check the epoch first, and the epoch determines the key range.
 		m.report(t.Client, "asks version %v of region %d for keys that it does not hold", region.Epoch, region.ID)
 	}
 	if f.Kind == ports.FaultStoreNotMatch {
-		*s = repute{trouble: now, since: now}
+		*s = storeState{disturbedAt: now, since: now}
 	}
 }
 
-// forwarded reports whether an attempt goes through another store, so that it says nothing about the direct way.
-func forwarded(t *sim.Attempt) bool { return t.Header.Via.Store != 0 }
+// isForwarded reports whether an attempt goes through a proxy store. Its result says nothing about the direct
+// connection.
+func isForwarded(t *sim.Attempt) bool { return t.Header.Via.Store != 0 }
 
-// byReplica reports whether any replica may serve an attempt, so that it says nothing about the leader.
-func byReplica(t *sim.Attempt) bool { return t.Header.ReplicaRead || t.Header.StaleRead }
+// isReplicaRead reports whether any replica may serve an attempt. Its result says nothing about the leader.
+func isReplicaRead(t *sim.Attempt) bool { return t.Header.ReplicaRead || t.Header.StaleRead }
 
-// Unanswered takes the news that there is no reply.
+// Unanswered records that an attempt got no reply.
 func (m *Stores) Unanswered(t *sim.Attempt, cause ports.CauseKind) {
 	if t.Request.Verb().StoreLevel() {
 		return
 	}
-	a, now := m.of(t.Client), t.Client.Now()
+	a, now := m.stateOf(t.Client), t.Client.Now()
 	defer m.sent.end(t)
 	s := a.store(t.To.Store)
-	s.well, s.trouble = false, now
+	s.healthy, s.disturbedAt = false, now
 	switch cause {
 	case ports.CauseTimeout:
-		if now.Sub(t.Sent) >= hurry {
-			s.failed = now
+		if now.Sub(t.Sent) >= minTimeout {
+			s.failedAt = now
 		}
 	case ports.CauseConnection, ports.CauseHung, ports.CauseNone, ports.CauseNotFound:
-		s.failed = now
+		s.failedAt = now
 	case ports.CauseClosed, ports.CauseRejected, ports.CauseMalformed, ports.CauseUnimplemented,
 		ports.CauseOtherCluster:
 	}
-	a.forget(t.To.Store)
-	a.doubt(t.Header.Region.ID, now)
-	if m.sent.last(t) {
-		e := a.errand(t)
+	a.forgetStore(t.To.Store)
+	a.recordError(t.Header.Region.ID, now)
+	if m.sent.isLatest(t) {
+		e := a.callOf(t)
 		e.lost = true
-		e.ask(t.To.Store)
-		e.stalls(t, nil)
+		e.recordTried(t.To.Store)
+		e.recordStall(t, nil)
 	}
 }
 
-// Asked takes a question to PD: what it answers may be older than what is known.
+// Asked records a PD query. PD's response may be older than the client's region cache.
 func (m *Stores) Asked(c *sim.Client, q *ports.Query) {
-	a, now := m.of(c), c.Now()
-	a.located = now
+	a, now := m.stateOf(c), c.Now()
+	a.queriedAt = now
 	if q.Kind == ports.QueryStore || q.Kind == ports.QueryStores {
 		return
 	}
 	a.served.clear()
-	clear(a.strays)
+	clear(a.misrouted)
 	a.lookups++
-	about := question{q.Kind, string(q.Key)}
+	about := regionQuery{q.Kind, string(q.Key)}
 	if q.Fresh {
-		a.fresh[about] = referral{at: now}
+		a.leaderQueries[about] = leaderQuery{at: now}
 		return
 	}
-	r, ok := a.fresh[about]
+	r, ok := a.leaderQueries[about]
 	if !ok {
 		return
 	}
-	if r.followers++; now.Sub(r.at) > referred {
-		delete(a.fresh, about)
+	if r.followers++; now.Sub(r.at) > followerWindow {
+		delete(a.leaderQueries, about)
 		return
 	}
-	if a.fresh[about] = r; r.followers == maxFollowers {
+	if a.leaderQueries[about] = r; r.followers == maxFollowers {
 		m.report(c, "asks PD's followers %d times for %q, after its leader", r.followers, q.Key)
 	}
 }
 
-// Probing holds a probe against what has failed.
+// Probing reports a probe of a store at which nothing has failed.
 func (m *Stores) Probing(c *sim.Client, to ports.Endpoint) {
-	a, now := m.of(c), c.Now()
+	a, now := m.stateOf(c), c.Now()
 	s := a.store(to.Store)
-	if !m.forwarding && s.probed == "" && !s.suspected && (s.failed == 0 || now.Sub(s.failed) > settled) {
+	if !m.forwarding && s.probed == "" && !s.suspected && (s.failedAt == 0 || now.Sub(s.failedAt) > reactionTime) {
 		m.report(c, "asks whether store %d serves, though nothing has failed there", to.Store)
 	}
-	s.probed, s.asked, s.trouble, s.well = to.Address, now, now, false
-	a.forget(to.Store)
+	s.probed, s.probedAt, s.disturbedAt, s.healthy = to.Address, now, now, false
+	a.forgetStore(to.Store)
 }
 
-// Probed takes the answer to a probe, unless it is out of date.
+// Probed records the result of a probe, unless the probe is obsolete.
 func (m *Stores) Probed(c *sim.Client, to ports.Endpoint, cause ports.CauseKind) {
-	a, now := m.of(c), c.Now()
+	a, now := m.stateOf(c), c.Now()
 	s := a.store(to.Store)
 	if s.probed != to.Address || cause == ports.CauseClosed {
 		return
 	}
-	s.probed, s.suspected, s.trouble, s.since = "", cause != ports.CauseNone, now, now
-	s.well, s.dead = !s.suspected, s.suspected
-	a.forget(to.Store)
+	s.probed, s.suspected, s.disturbedAt, s.since = "", cause != ports.CauseNone, now, now
+	s.healthy, s.dead = !s.suspected, s.suspected
+	a.forgetStore(to.Store)
 }
 
-// forget drops what a store in trouble has served.
-func (a *clientState) forget(id ports.StoreID) {
-	clear(a.strays)
-	a.served.removeAt(id)
+// forgetStore forgets which regions a store has served, after a failure or probe.
+func (a *clientState) forgetStore(id ports.StoreID) {
+	clear(a.misrouted)
+	a.served.removeStore(id)
 }
 
-// doubt notes that a region may not be what it was.
-func (a *clientState) doubt(id ports.RegionID, now ports.Instant) {
-	a.doubts[id], a.doubted = now, max(a.doubted, now)
+// recordError records that a region's cached state may be stale.
+func (a *clientState) recordError(id ports.RegionID, now ports.Instant) {
+	a.errorAt[id], a.lastErrorAt = now, max(a.lastErrorAt, now)
 	a.served.remove(id)
 }
 
-// errand returns the routed call of an attempt that was not served.
-func (a *clientState) errand(t *sim.Attempt) *errand {
-	e := a.errands[t.Caller]
+// callOf returns the state of a failed attempt's routed call, creating it if necessary.
+func (a *clientState) callOf(t *sim.Attempt) *callState {
+	e := a.calls[t.Caller]
 	if e == nil {
-		e = &errand{}
-		a.errands[t.Caller] = e
+		e = &callState{}
+		a.calls[t.Caller] = e
 	}
 	return e
 }
 
-func (e *errand) answer(t *sim.Attempt, f *ports.RegionFault) {
+func (e *callState) recordRegionError(t *sim.Attempt, f *ports.RegionFault) {
 	id := t.To.Store
-	e.ask(id)
-	if e.busy != id || e.version != t.Header.Region {
-		e.busy, e.version, e.busies = id, t.Header.Region, 0
+	e.recordTried(id)
+	if e.busyStore != id || e.version != t.Header.Region {
+		e.busyStore, e.version, e.busyCount = id, t.Header.Region, 0
 	}
 	if f.Kind == ports.FaultServerIsBusy && !f.Deadline && f.Wait == 0 && f.Backoff == 0 {
-		e.busies, e.busyAt = e.busies+1, t.Client.Now()
+		e.busyCount, e.busyAt = e.busyCount+1, t.Client.Now()
 	} else {
-		e.busies = 0
+		e.busyCount = 0
 	}
 	if !slices.Contains(e.answered, id) {
 		e.answered = append(e.answered, id)
 	}
 }
 
-// ask notes a store that was asked, and has not answered.
-func (e *errand) ask(id ports.StoreID) {
-	if !slices.Contains(e.asked, id) {
-		e.asked = append(e.asked, id)
+// recordTried records that a store was tried and has not responded.
+func (e *callState) recordTried(id ports.StoreID) {
+	if !slices.Contains(e.tried, id) {
+		e.tried = append(e.tried, id)
 	}
 	e.answered = slices.DeleteFunc(e.answered, func(o ports.StoreID) bool { return o == id })
 }

@@ -12,21 +12,21 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// conversation is what a client does about a region with peers 11 to 13 on the stores 1 to 3, one thing each 10 ms.
-type conversation struct {
+// clientScript simulates a client's requests to a region with peers 11 to 13 on stores 1 to 3, one event every 10 ms.
+type clientScript struct {
 	*check.Stores
 	world  *sim.World
 	client *sim.Client
-	// region is the region as it is, version that of the client's last answer.
+	// region is the region's current state. version is the epoch that the client last received.
 	region  ports.Region
 	version ports.RegionVersion
 	sent    map[ports.Addr]*sim.Attempt
 }
 
-func converse(t *testing.T) *conversation {
+func converse(t *testing.T) *clientScript {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
-	c := &conversation{world: w, client: w.Client("c"), sent: map[ports.Addr]*sim.Attempt{}}
+	c := &clientScript{world: w, client: w.Client("c"), sent: map[ports.Addr]*sim.Attempt{}}
 	c.version = ports.RegionVersion{ID: 7, Epoch: ports.Epoch{Version: 1}}
 	c.region.RegionVersion = c.version
 	for i := range 3 {
@@ -36,14 +36,14 @@ func converse(t *testing.T) *conversation {
 	return c
 }
 
-func (c *conversation) wait(d time.Duration) { c.world.Run(c.world.Now().Add(d), nil) }
+func (c *clientScript) wait(d time.Duration) { c.world.Run(c.world.Now().Add(d), nil) }
 
-// send lets a routed call ask a store, and wait for it as long as a second.
-func (c *conversation) send(call ports.Addr, store ports.StoreID) {
+// send simulates an attempt of a routed call at a store, with a timeout of one second.
+func (c *clientScript) send(call ports.Addr, store ports.StoreID) {
 	c.sendFor(call, store, time.Second)
 }
 
-func (c *conversation) sendFor(call ports.Addr, store ports.StoreID, patience time.Duration) {
+func (c *clientScript) sendFor(call ports.Addr, store ports.StoreID, patience time.Duration) {
 	c.wait(10 * time.Millisecond)
 	now := c.world.Now()
 	c.sent[call] = &sim.Attempt{
@@ -56,8 +56,8 @@ func (c *conversation) sendFor(call ports.Addr, store ports.StoreID, patience ti
 
 func endpoint(store ports.StoreID) ports.Endpoint { return ports.Endpoint{Store: store, Address: "a"} }
 
-// answer lets a call be answered: with a fault, or served.
-func (c *conversation) answer(call ports.Addr, kind ports.FaultKind) {
+// answer delivers a reply to a call, with a region error of the given kind or without one.
+func (c *clientScript) answer(call ports.Addr, kind ports.FaultKind) {
 	c.wait(10 * time.Millisecond)
 	reply := &ports.GetReply{}
 	if kind != ports.FaultNone {
@@ -66,20 +66,20 @@ func (c *conversation) answer(call ports.Addr, kind ports.FaultKind) {
 	c.Answered(c.sent[call], reply)
 }
 
-func (c *conversation) lose(call ports.Addr, cause ports.CauseKind) {
+func (c *clientScript) lose(call ports.Addr, cause ports.CauseKind) {
 	c.wait(10 * time.Millisecond)
 	c.Unanswered(c.sent[call], cause)
 }
 
-// probe lets the client ask whether a store serves, and get the answer.
-func (c *conversation) probe(store ports.StoreID, cause ports.CauseKind) {
+// probe simulates a health probe of a store and its result.
+func (c *clientScript) probe(store ports.StoreID, cause ports.CauseKind) {
 	c.Probing(c.client, endpoint(store))
 	c.wait(10 * time.Millisecond)
 	c.Probed(c.client, endpoint(store), cause)
 }
 
-// meet lets stores serve the client, which then counts them as healthy.
-func (c *conversation) meet(stores ...ports.StoreID) {
+// warmUp lets each store serve a request, so that the client considers it healthy.
+func (c *clientScript) warmUp(stores ...ports.StoreID) {
 	for _, s := range stores {
 		c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion})
 		c.send(1, s)
@@ -87,19 +87,19 @@ func (c *conversation) meet(stores ...ports.StoreID) {
 	}
 }
 
-// kill lets the client find out that store 1 is dead.
-func (c *conversation) kill() {
+// kill makes the client detect that store 1 is dead.
+func (c *clientScript) kill() {
 	c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion})
 	c.send(9, 1)
 	c.lose(9, ports.CauseConnection)
 	c.probe(1, ports.CauseConnection)
 }
 
-// deaths are sound ways to treat stores that are dead, or seem to be.
-func deaths() map[string]func(*conversation) {
-	return map[string]func(*conversation){
-		"the dead store comes last, and not for long": func(c *conversation) {
-			c.meet(2, 3)
+// deadStoreCases returns valid reactions to stores that are dead or seem dead.
+func deadStoreCases() map[string]func(*clientScript) {
+	return map[string]func(*clientScript){
+		"the dead store comes last, and not for long": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			c.send(2, 2)
 			c.answer(2, ports.FaultNotLeader)
@@ -107,14 +107,14 @@ func deaths() map[string]func(*conversation) {
 			c.answer(2, ports.FaultNotLeader)
 			c.send(2, 1)
 		},
-		"another probe, after an answer that no call has waited for": func(c *conversation) {
+		"another probe, after an answer that no call has waited for": func(c *clientScript) {
 			c.send(2, 1)
 			c.kill()
 			c.answer(2, ports.FaultNone)
 			c.probe(1, ports.CauseNone)
 		},
-		"no store answers, so that the dead store may be slow": func(c *conversation) {
-			c.meet(2, 3)
+		"no store answers, so that the dead store may be slow": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			for _, s := range []ports.StoreID{2, 3} {
 				c.send(2, s)
@@ -122,25 +122,25 @@ func deaths() map[string]func(*conversation) {
 			}
 			c.sendFor(2, 1, time.Minute)
 		},
-		"PD has no address of the others": func(c *conversation) {
-			c.meet(2, 3)
+		"PD has no address of the others": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
-			c.searchInVain(2)
-			c.searchInVain(3)
+			c.failAddressLookup(2)
+			c.failAddressLookup(3)
 			c.send(2, 1)
 		},
-		"nothing is known of the others": func(c *conversation) {
+		"nothing is known of the others": func(c *clientScript) {
 			c.kill()
 			c.sendFor(2, 1, time.Minute)
 		},
-		"a dead store that has answered since": func(c *conversation) {
-			c.meet(2, 3)
+		"a dead store that has answered since": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			c.probe(1, ports.CauseNone)
 			c.sendFor(2, 1, time.Minute)
 		},
-		"a probe of an address that the store has left": func(c *conversation) {
-			c.meet(2, 3)
+		"a probe of an address that the store has left": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion})
 			c.send(9, 1)
 			c.lose(9, ports.CauseHung)
@@ -148,15 +148,15 @@ func deaths() map[string]func(*conversation) {
 			c.Probed(c.client, ports.Endpoint{Store: 1, Address: "b"}, ports.CauseConnection)
 			c.sendFor(2, 1, time.Minute)
 		},
-		"a region that has changed": func(c *conversation) {
-			c.meet(2, 3)
+		"a region that has changed": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			c.region.Epoch.Version++
 			c.send(2, 1)
 			c.version.ID++
 			c.send(2, 1)
 		},
-		"a timeout that took its time, and a probe after a probe": func(c *conversation) {
+		"a timeout that took its time, and a probe after a probe": func(c *clientScript) {
 			c.send(2, 1)
 			c.wait(time.Second)
 			c.lose(2, ports.CauseTimeout)
@@ -167,30 +167,30 @@ func deaths() map[string]func(*conversation) {
 	}
 }
 
-// changes are sound ways to look for the leader.
-func changes() map[string]func(*conversation) {
-	return map[string]func(*conversation){
-		"another peer, after the one that served was silent": func(c *conversation) {
-			c.meet(2)
+// leaderChangeCases returns valid ways to find a new leader.
+func leaderChangeCases() map[string]func(*clientScript) {
+	return map[string]func(*clientScript){
+		"another peer, after the one that served was silent": func(c *clientScript) {
+			c.warmUp(2)
 			c.send(2, 2)
 			c.lose(2, ports.CauseTimeout)
 			c.send(3, 3)
 		},
-		"another peer, after an answer about the region": func(c *conversation) {
-			c.meet(2)
+		"another peer, after an answer about the region": func(c *clientScript) {
+			c.warmUp(2)
 			c.send(2, 2)
 			c.answer(2, ports.FaultEpochNotMatch)
 			c.send(3, 3)
 		},
-		"another peer, after a question to PD": func(c *conversation) {
-			c.meet(2)
+		"another peer, after a question to PD": func(c *clientScript) {
+			c.warmUp(2)
 			c.Asked(c.client, &ports.Query{Kind: ports.QueryRegions})
 			c.send(2, 3)
 			c.answer(2, ports.FaultNone)
-			c.searchInVain(3)
+			c.failAddressLookup(3)
 			c.send(2, 1)
 		},
-		"another peer, while an older answer is on its way": func(c *conversation) {
+		"another peer, while an older answer is on its way": func(c *clientScript) {
 			c.send(2, 2)
 			c.send(3, 3)
 			c.answer(3, ports.FaultNotLeader)
@@ -202,11 +202,11 @@ func changes() map[string]func(*conversation) {
 	}
 }
 
-// doubts are sound ways to look for the leader when others are no help.
-func doubts() map[string]func(*conversation) {
-	return map[string]func(*conversation){
-		"a busy store, after the others were asked, or while it says how long": func(c *conversation) {
-			c.meet(2, 3)
+// noAlternativeCases returns valid ways to find the leader when the other peers cannot help.
+func noAlternativeCases() map[string]func(*clientScript) {
+	return map[string]func(*clientScript){
+		"a busy store, after the others were asked, or while it says how long": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.send(2, 3)
 			c.answer(2, ports.FaultNotLeader)
 			for range 3 {
@@ -224,29 +224,29 @@ func doubts() map[string]func(*conversation) {
 			c.region.Peers[0].Witness, c.region.Epoch.Version = true, c.version.Epoch.Version
 			c.send(2, 2)
 		},
-		"questions to PD's followers, now and then, and to its leader": func(c *conversation) {
+		"questions to PD's followers, now and then, and to its leader": func(c *clientScript) {
 			c.send(2, 1)
 			for i := range 10 {
 				c.wait(80 * time.Millisecond)
 				c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion, Key: []byte("k"), Fresh: i%4 == 0})
 			}
 		},
-		"calls that paused while another peer served": func(c *conversation) {
-			c.meet(2)
+		"calls that paused while another peer served": func(c *clientScript) {
+			c.warmUp(2)
 			for call := range ports.Addr(8) {
 				c.send(call, 3)
 			}
 		},
-		"a busy store, by one call after the other": func(c *conversation) {
-			c.meet(3, 2)
+		"a busy store, by one call after the other": func(c *clientScript) {
+			c.warmUp(3, 2)
 			for range 4 {
 				delete(c.sent, 2)
 				c.send(2, 2)
 				c.answer(2, ports.FaultServerIsBusy)
 			}
 		},
-		"another store that answers at the address": func(c *conversation) {
-			c.meet(2, 3)
+		"another store that answers at the address": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			c.send(2, 2)
 			c.answer(2, ports.FaultStoreNotMatch)
@@ -257,24 +257,24 @@ func doubts() map[string]func(*conversation) {
 	}
 }
 
-// searchInVain lets the client ask PD for the address of a store, and get none.
-func (c *conversation) searchInVain(store ports.StoreID) {
+// failAddressLookup simulates a store lookup for which PD returns no address.
+func (c *clientScript) failAddressLookup(store ports.StoreID) {
 	c.world.RestartPD(ports.Forever)
 	where := &ports.Query{Kind: ports.QueryStore, Store: store}
 	c.Asked(c.client, where)
-	c.client.Ask(where, c.world.Now().Add(time.Second), ports.Tok{}, deaf{})
+	c.client.Ask(where, c.world.Now().Add(time.Second), ports.Tok{}, discardSink{})
 	c.wait(10 * time.Millisecond)
 }
 
-// deaf is a sink that drops what comes.
-type deaf struct{}
+// discardSink is a sink that drops all events.
+type discardSink struct{}
 
-func (deaf) Post(ports.Event) {}
+func (discardSink) Post(ports.Event) {}
 
 func TestStoresAccept(t *testing.T) {
-	all := deaths()
-	maps.Copy(all, changes())
-	maps.Copy(all, doubts())
+	all := deadStoreCases()
+	maps.Copy(all, leaderChangeCases())
+	maps.Copy(all, noAlternativeCases())
 	for name, play := range all {
 		t.Run(name, func(t *testing.T) {
 			c := converse(t)
@@ -285,23 +285,23 @@ func TestStoresAccept(t *testing.T) {
 	}
 }
 
-// mistakes are ways to do what no client should, by what is said about them.
-func mistakes() map[string]func(*conversation) {
-	return map[string]func(*conversation){
-		"asks store 1, which it knows to be dead, before store 2": func(c *conversation) {
-			c.meet(2, 3)
+// violationCases returns invalid client behaviours, keyed by the expected violation text.
+func violationCases() map[string]func(*clientScript) {
+	return map[string]func(*clientScript){
+		"asks store 1, which it knows to be dead, before store 2": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			c.send(2, 1)
 		},
-		"asks store 1, which it knows to be dead, before store 3": func(c *conversation) {
-			c.meet(2, 3)
+		"asks store 1, which it knows to be dead, before store 3": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			c.send(2, 2)
 			c.answer(2, ports.FaultNotLeader)
 			c.send(2, 1)
 		},
-		"waits 2s for store 1, which it knows to be dead, though store 2 answers": func(c *conversation) {
-			c.meet(2, 3)
+		"waits 2s for store 1, which it knows to be dead, though store 2 answers": func(c *clientScript) {
+			c.warmUp(2, 3)
 			c.kill()
 			for range 2 {
 				for _, s := range []ports.StoreID{2, 3} {
@@ -311,37 +311,37 @@ func mistakes() map[string]func(*conversation) {
 			}
 			c.sendFor(2, 1, 2*time.Second)
 		},
-		"asks whether store 1 serves, though nothing has failed there": func(c *conversation) {
+		"asks whether store 1 serves, though nothing has failed there": func(c *clientScript) {
 			c.send(2, 1)
 			c.lose(2, ports.CauseTimeout)
 			c.probe(1, ports.CauseNone)
 		},
-		"asks version {0 1} of region 7 for keys that it does not hold": func(c *conversation) {
+		"asks version {0 1} of region 7 for keys that it does not hold": func(c *clientScript) {
 			c.send(2, 1)
 			c.answer(2, ports.FaultKeyNotInRegion)
 		},
-		"asks store 0 nowhere": func(c *conversation) {
+		"asks store 0 nowhere": func(c *clientScript) {
 			c.send(2, 1)
 			c.sent[2].To = ports.Endpoint{}
 			c.Submitted(c.sent[2])
 		},
-		"asks PD's followers 3 times for \"k\", after its leader": func(c *conversation) {
+		"asks PD's followers 3 times for \"k\", after its leader": func(c *clientScript) {
 			c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion, Key: []byte("k"), Fresh: true})
 			for range 4 {
 				c.wait(10 * time.Millisecond)
 				c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion, Key: []byte("k")})
 			}
 		},
-		"asks store 2, which was busy 2 times, before store 3": func(c *conversation) {
-			c.meet(3, 2)
+		"asks store 2, which was busy 2 times, before store 3": func(c *clientScript) {
+			c.warmUp(3, 2)
 			for range 2 {
 				c.send(2, 2)
 				c.answer(2, ports.FaultServerIsBusy)
 			}
 			c.send(2, 2)
 		},
-		"asks store 3 for region 7, which store 2 has just served, again and again": func(c *conversation) {
-			c.meet(2)
+		"asks store 3 for region 7, which store 2 has just served, again and again": func(c *clientScript) {
+			c.warmUp(2)
 			for range 9 {
 				c.send(2, 3)
 				c.answer(2, ports.FaultNotLeader)
@@ -352,14 +352,14 @@ func mistakes() map[string]func(*conversation) {
 	}
 }
 
-// Each of many clients is held against what it alone has heard.
+// Each client is checked only against the responses that it received itself.
 func TestStoresOfManyClients(t *testing.T) {
 	c := converse(t)
 	clients := make([]*sim.Client, 20)
 	for i := range clients {
 		clients[i] = c.world.Client("c")
 		c.client = clients[i]
-		c.meet(2)
+		c.warmUp(2)
 		if i%2 == 0 {
 			c.kill()
 		}
@@ -372,7 +372,7 @@ func TestStoresOfManyClients(t *testing.T) {
 }
 
 func TestStoresReject(t *testing.T) {
-	for wrong, play := range mistakes() {
+	for wrong, play := range violationCases() {
 		t.Run(wrong, func(t *testing.T) {
 			c := converse(t)
 			play(c)
@@ -382,9 +382,9 @@ func TestStoresReject(t *testing.T) {
 	}
 }
 
-// TestNeedlessPauses: a call may pause for a moment when a peer knows no leader, and longer when all others have been
-// asked, or PD is.
-func TestNeedlessPauses(t *testing.T) {
+// After NotLeader without a leader, a call may back off only briefly, unless it has tried all other peers or is
+// querying PD.
+func TestNeedlessBackoffIsReported(t *testing.T) {
 	for _, tt := range []struct {
 		name          string
 		pause         time.Duration
@@ -422,9 +422,8 @@ func TestNeedlessPauses(t *testing.T) {
 	}
 }
 
-// TestAnswersToEndedCalls: what becomes of an attempt of a call that has ended says nothing about the call that has its
-// place.
-func TestAnswersToEndedCalls(t *testing.T) {
+// The result of a finished call's attempt does not affect the call that reuses its address.
+func TestRepliesToFinishedCallsAreIgnored(t *testing.T) {
 	c := converse(t)
 	c.send(1, 2)
 	c.answer(1, ports.FaultNone)

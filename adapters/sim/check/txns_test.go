@@ -13,8 +13,8 @@ import (
 // A transaction is found again however old it is, and in whatever order transactions were seen first.
 func TestTransactionsAreFoundAgain(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		m, want := NewInvariants(nil, nil), map[ports.Timestamp]*watched{}
-		for now := range 5 * youngest {
+		m, want := NewInvariants(nil, nil), map[ports.Timestamp]*txnState{}
+		for now := range 5 * tailLength {
 			for _, back := range []int{rapid.IntRange(0, 2*now).Draw(t, "back"), 0} {
 				start := ports.Timestamp(2*now - back)
 				got := m.txn(start)
