@@ -13,49 +13,49 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// broken is a store or a client with a bug, and the configuration in which the search must find it.
-type broken struct {
+// injectedBug is a bug in a store or client, and the configuration in which the search must find it.
+type injectedBug struct {
 	config Config
 	store  func(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply
 	event  func(ev *ports.Event)
-	// wrong is part of what is found.
-	wrong string
+	// want is a substring of the expected violation.
+	want string
 }
 
-// The bugs. The transcript of each is testdata/<name>.txt.
-var bugs = map[string]broken{
+// bugs lists the injected bugs. The transcript of each is testdata/<name>.txt.
+var bugs = map[string]injectedBug{
 	"store forgets rollbacks": {
-		config: config(3, 0, Lose, Expire), store: forgetRollbacks, wrong: "a store has said that it is rolled back",
+		config: config(3, 0, Lose, Expire), store: forgetRollbacks, want: "a store has said that it is rolled back",
 	},
 	"store commits without a lock": {
-		config: config(0, 0, Expire), store: commitAnyway, wrong: "is committed",
+		config: config(0, 0, Expire), store: commitAnyway, want: "is committed",
 	},
-	"store sees no conflicts": {config: config(0, 0), store: ignoreConflicts, wrong: "overlap"},
+	"store sees no conflicts": {config: config(0, 0), store: ignoreConflicts, want: "overlap"},
 	"store takes the living for dead": {
-		config: config(0, 0), store: buryAlive, wrong: "rolled back",
+		config: config(0, 0), store: expireAllLocks, want: "rolled back",
 	},
-	"store forgets reads": {config: named("one-phase writer and reader"), store: Execute, wrong: "read"},
+	"store forgets reads": {config: named("one-phase writer and reader"), store: Execute, want: "read"},
 	"store loses secondaries": {
 		config: named("async and one-phase writer", Crash), store: endSecondaries,
-		wrong: "a store has said that it is rolled back",
+		want: "a store has said that it is rolled back",
 	},
-	"store locks what has changed": {config: named("locks of two keys"), store: lockAnyway, wrong: "was committed after"},
+	"store locks what has changed": {config: named("locks of two keys"), store: lockAnyway, want: "was committed after"},
 	"store lets locks replace shared ones": {
-		config: named("shared lock and lock"), store: replaceShared, wrong: "c1: a write conflict",
+		config: named("shared lock and lock"), store: replaceShared, want: "c1: a write conflict",
 	},
-	"reads pass every lock": {config: config(3, 0), store: readThrough, wrong: "read"},
-	"store pushes in vain":  {config: config(3, 0), store: pushInVain, wrong: "read"},
+	"reads pass every lock": {config: config(3, 0), store: readThrough, want: "read"},
+	"store pushes in vain":  {config: config(3, 0), store: fakePush, want: "read"},
 	"lost is taken for unsent": {
-		config: config(0, 0, Lose, Cancel), event: unsent, wrong: "aborted, and it is committed",
+		config: config(0, 0, Lose, Cancel), event: unsent, want: "aborted, and it is committed",
 	},
-	"locks are forever":        {config: config(3, 0, Crash), store: immortal, wrong: "waits for ever"},
-	"cleaner hears no answers": {config: config(3, 0), event: muteCleaning, wrong: "c2's cleaner waits for ever"},
+	"locks are forever":        {config: config(3, 0, Crash), store: neverExpire, want: "waits for ever"},
+	"cleaner hears no answers": {config: config(3, 0), event: muteCleaning, want: "c2's cleaner waits for ever"},
 	"cleaner rolls everything back": {
-		config: config(3, 0), event: cleanAsRolledBack, wrong: "the primary is committed, a secondary is lost",
+		config: config(3, 0), event: cleanAsRolledBack, want: "the primary is committed, a secondary is lost",
 	},
 }
 
-// lockAnyway locks keys of pessimistic transactions in spite of newer versions, and reads what was there before those.
+// lockAnyway grants pessimistic locks despite newer versions, and returns the older values.
 func lockAnyway(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	q, ok := req.(*ports.PessimisticLockRequest)
 	if !ok {
@@ -77,7 +77,7 @@ func lockAnyway(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Requ
 	return reply
 }
 
-// replaceShared gives a key to a transaction that wants it for itself although others share its lock.
+// replaceShared grants an exclusive lock on a key that has a shared lock.
 func replaceShared(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	if q, ok := req.(*ports.PessimisticLockRequest); ok && q.Mutations[0].Kind == ports.KindPessimisticLock {
 		if key := q.Mutations[0].Key; e.Lock(key).Shared() != nil {
@@ -89,7 +89,7 @@ func replaceShared(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.R
 	return Execute(e, x, hdr, req)
 }
 
-// endSecondaries says of each transaction whose secondaries are asked for that it is rolled back.
+// endSecondaries responds to every CheckSecondaryLocks request as if the transaction were rolled back.
 func endSecondaries(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	if _, ok := req.(*ports.CheckSecondaryLocksRequest); ok {
 		return &ports.CheckSecondaryLocksReply{}
@@ -97,7 +97,7 @@ func endSecondaries(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.
 	return Execute(e, x, hdr, req)
 }
 
-// forgetRollbacks executes a request and removes all rollback records: it builds the data anew from what is left.
+// forgetRollbacks executes a request and then rebuilds the data without rollback records.
 func forgetRollbacks(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	reply := Execute(e, x, hdr, req)
 	var fresh mvcc.Engine
@@ -123,7 +123,7 @@ func put(e *mvcc.Engine, key []byte, start, commit ports.Timestamp, value []byte
 	e.Commit(&ports.CommitRequest{Keys: [][]byte{key}, StartTS: start, CommitTS: commit}, &ports.CommitReply{})
 }
 
-// commitAnyway says that a commit whose lock is gone is done.
+// commitAnyway reports success for a commit whose lock is gone.
 func commitAnyway(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	reply := Execute(e, x, hdr, req)
 	if q, ok := req.(*ports.CommitRequest); ok {
@@ -132,7 +132,7 @@ func commitAnyway(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Re
 	return reply
 }
 
-// ignoreConflicts takes every prewrite for one of a transaction that began just now: with the newest timestamp.
+// ignoreConflicts checks every prewrite as if its transaction had the newest timestamp.
 func ignoreConflicts(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	q, ok := req.(*ports.PrewriteRequest)
 	if !ok {
@@ -153,8 +153,8 @@ func ignoreConflicts(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports
 	return &ports.PrewriteReply{}
 }
 
-// buryAlive takes every lock for expired.
-func buryAlive(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
+// expireAllLocks treats every lock as expired.
+func expireAllLocks(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	if q, ok := req.(*ports.CheckTxnStatusRequest); ok {
 		probe := e.Clone()
 		reply := Execute(probe, x, hdr, q).(*ports.CheckTxnStatusReply)
@@ -165,7 +165,7 @@ func buryAlive(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Reque
 	return Execute(e, x, hdr, req)
 }
 
-// readThrough lets reads pass every lock.
+// readThrough lets reads bypass every lock.
 func readThrough(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	open := *hdr
 	e.Walk(func(_ []byte, lock *mvcc.Lock, _ []mvcc.Write) bool {
@@ -177,8 +177,8 @@ func readThrough(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Req
 	return Execute(e, x, &open, req)
 }
 
-// pushInVain says that a living transaction will commit above the reader, and does not see to it.
-func pushInVain(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
+// fakePush reports that min_commit_ts was pushed above the reader without pushing it.
+func fakePush(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	if q, ok := req.(*ports.CheckTxnStatusRequest); ok {
 		probe := e.Clone()
 		reply := Execute(probe, x, hdr, q).(*ports.CheckTxnStatusReply)
@@ -190,8 +190,8 @@ func pushInVain(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Requ
 	return Execute(e, x, hdr, req)
 }
 
-// immortal lets no lock expire.
-func immortal(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
+// neverExpire keeps locks from expiring.
+func neverExpire(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
 	if q, ok := req.(*ports.PrewriteRequest); ok {
 		long := *q
 		long.TTL = math.MaxInt64 / 2
@@ -200,14 +200,14 @@ func immortal(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Reques
 	return Execute(e, x, hdr, req)
 }
 
-// unsent tells clients that what is lost was never sent.
+// unsent reports lost requests as never sent.
 func unsent(ev *ports.Event) {
 	if ev.Kind == ports.EventLost {
 		ev.Kind = ports.EventUnsent
 	}
 }
 
-// cleanAsRolledBack tells cleaners that every transaction whose locks are left was rolled back.
+// cleanAsRolledBack notifies cleaners that every transaction with leftover locks was rolled back.
 func cleanAsRolledBack(ev *ports.Event) {
 	if ev.Kind == ports.EventLearn {
 		fact := *ev.Fact
@@ -216,20 +216,21 @@ func cleanAsRolledBack(ev *ports.Event) {
 	}
 }
 
-// muteCleaning keeps from clients that a lock was removed.
+// muteCleaning hides from clients that a lock was resolved.
 func muteCleaning(ev *ports.Event) {
 	if _, ok := ev.Reply.(*ports.ResolveLockReply); ok {
 		ev.Kind = ports.EventStart
 	}
 }
 
-func (b *broken) open() *Explorer {
+func (b *injectedBug) open() *Explorer {
 	c := b.config
 	c.store, c.event = b.store, b.event
 	return New(c)
 }
 
-// Whatever is broken is found, and the shortest way to it is the committed transcript. UPDATE=1 writes transcripts.
+// The search finds each injected bug, and the shortest path equals the committed transcript. UPDATE=1 writes the
+// transcripts.
 func TestBugsAreFound(t *testing.T) {
 	for name, b := range bugs {
 		t.Run(name, func(t *testing.T) {
@@ -237,7 +238,7 @@ func TestBugsAreFound(t *testing.T) {
 			require.NotEmpty(t, r.Violation)
 			require.False(t, r.Exhausted)
 			got := b.open().Shortest(1_000_000)
-			require.Contains(t, got, b.wrong)
+			require.Contains(t, got, b.want)
 			path := filepath.Join("testdata", strings.ReplaceAll(name, " ", "-")+".txt")
 			if os.Getenv("UPDATE") != "" {
 				require.NoError(t, os.WriteFile(path, []byte(got), 0o644))
@@ -249,8 +250,8 @@ func TestBugsAreFound(t *testing.T) {
 	}
 }
 
-// A transcript is played again, and leads to the same violation; on what is not broken it leads nowhere.
-func TestReplay(t *testing.T) {
+// Replaying a transcript reproduces its violation with the bug, and finds no violation without the bug.
+func TestReplayReproducesViolations(t *testing.T) {
 	for name, b := range bugs {
 		t.Run(name, func(t *testing.T) {
 			text, err := os.ReadFile(filepath.Join("testdata", strings.ReplaceAll(name, " ", "-")+".txt"))
@@ -258,7 +259,7 @@ func TestReplay(t *testing.T) {
 			violation, err := b.open().Replay(string(text))
 			require.NoError(t, err)
 			require.Contains(t, string(text), "violation: "+violation+"\n")
-			violation, _ = New(b.config).Replay(string(text)) // not every step needs to exist there
+			violation, _ = New(b.config).Replay(string(text)) // some steps may not exist without the bug
 			require.Empty(t, violation)
 		})
 	}

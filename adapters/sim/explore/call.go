@@ -13,14 +13,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Each operation of a program is a call, as an application makes it on a transaction. A call starts a machine, or
-// drives the session of a pessimistic transaction (session.go), and ends with [turn.complete].
+// Each operation of a program models one application call on a transaction. A call starts a state machine or drives the
+// session of a pessimistic transaction (session.go), and ends with [transition.complete].
 
 // begin starts the transaction of a client.
-func (t *turn) begin(start ports.Timestamp) {
+func (t *transition) begin(start ports.Timestamp) {
 	c := t.c
 	c.phase, c.start, c.layout, c.env = running, start, t.world, t.x.env(&t.x.knobs)
-	t.own()
+	t.ownMachines()
 	if c.program.Pessimistic {
 		c.session, t.ownsSession = &pessimistic.Session{}, true
 		c.session.Init(pessimistic.Config{StartTS: start})
@@ -30,8 +30,8 @@ func (t *turn) begin(start ports.Timestamp) {
 	t.resume()
 }
 
-// resume makes calls until one has to wait. After the last one the transaction is closed.
-func (t *turn) resume() {
+// resume runs calls until one has to wait. After the last call it closes the transaction.
+func (t *transition) resume() {
 	c := t.c
 	for c.machine == nil && c.awaited == 0 {
 		switch {
@@ -49,7 +49,7 @@ func (t *turn) resume() {
 }
 
 // call begins an operation.
-func (t *turn) call(op *Op) {
+func (t *transition) call(op *Op) {
 	c := t.c
 	switch op.Kind {
 	case Get, BatchGet:
@@ -90,16 +90,16 @@ func (t *turn) call(op *Op) {
 }
 
 // complete ends the current call, and selects the next one.
-func (t *turn) complete(failed bool) {
+func (t *transition) complete(failed bool) {
 	c := t.c
 	ops := c.program.Ops
 	if c.program.GoesOn {
-		failed, c.left, c.late = false, false, false
+		failed, c.canceled, c.late = false, false, false
 	}
 	switch op, part := &ops[c.op], c.part+1; {
-	case (failed && op.Kind != TryLock || c.left) && c.statement.running:
+	case (failed && op.Kind != TryLock || c.canceled) && c.statement.running:
 		c.op, c.part, c.statement.failed = c.endOfStatement(), 0, true
-	case failed && op.Kind != TryLock || c.left:
+	case failed && op.Kind != TryLock || c.canceled:
 		c.op, c.part = len(ops), 0
 	case op.Kind == Get && part < len(op.Keys):
 		c.part = part
@@ -108,17 +108,17 @@ func (t *turn) complete(failed bool) {
 	}
 }
 
-// start makes a machine that of the current call.
-func (t *turn) start(m sm.Machine) {
+// start starts m as the state machine of the current call.
+func (t *transition) start(m sm.Machine) {
 	t.c.machine = m
 	t.post(ports.Event{Kind: ports.EventStart})
-	if t.c.left {
+	if t.c.canceled {
 		t.post(ports.Event{Kind: ports.EventCancel})
 	}
 }
 
-// collect takes the result of the machine of the current call, which is done.
-func (t *turn) collect(m sm.Machine) {
+// collect handles the result of the current call's finished state machine.
+func (t *transition) collect(m sm.Machine) {
 	c := t.c
 	if c.action != pessimistic.Done {
 		r := t.result(m)
@@ -131,24 +131,24 @@ func (t *turn) collect(m sm.Machine) {
 		if value, found := m.Value(); found {
 			pairs = []ports.KV{{Key: []byte(c.program.Ops[c.op].Keys[c.part]), Value: value}}
 		}
-		t.got(pairs, m.Failure())
+		t.finishRead(pairs, m.Failure())
 	case *read.BatchGet:
-		t.got(m.Pairs(), m.Failure())
+		t.finishRead(m.Pairs(), m.Failure())
 	case *txn.Commit:
 		t.complete(false)
 	case *txn.Load:
-		t.loaded(m)
+		t.finishLoad(m)
 	case *lock.Inquiry:
-		t.inquired(m)
+		t.finishInquiry(m)
 	}
 }
 
-// value returns what the client writes.
+// value returns the value that the client writes.
 func (c *client) value() string {
 	if c.program.Value != "" {
 		return c.program.Value
 	}
-	return when(c.start)
+	return tsName(c.start)
 }
 
 // readTS returns the timestamp at which the client reads from the stores.
@@ -159,9 +159,9 @@ func (c *client) readTS() ports.Timestamp {
 	return c.start
 }
 
-// unread serves the current read from the write buffer and from the locked versions, and returns the keys that are left
-// for the stores. Calling it twice changes nothing.
-func (t *turn) unread() []string {
+// unread serves the current read from the write buffer and the locked versions, and returns the keys that must be read
+// from the stores. It is idempotent.
+func (t *transition) unread() []string {
 	c := t.c
 	op := &c.program.Ops[c.op]
 	keys := op.Keys
@@ -180,7 +180,7 @@ func (t *turn) unread() []string {
 	})
 }
 
-func (t *turn) get(op *Op) {
+func (t *transition) get(op *Op) {
 	switch keys := keyBytes(t.unread()); {
 	case len(keys) == 0:
 		t.complete(false)
@@ -195,9 +195,9 @@ func (t *turn) get(op *Op) {
 	}
 }
 
-// got ends a read from the stores.
-func (t *turn) got(pairs []ports.KV, f *sm.Failure) {
-	if t.judge("a read", f); !f.Failed() {
+// finishRead records the result of a read from the stores and completes the call.
+func (t *transition) finishRead(pairs []ports.KV, f *sm.Failure) {
+	if t.checkFailure("a read", f); !f.Failed() {
 		for _, k := range t.unread() {
 			t.c.history.read(observe(k, pairs), t.c.readTS())
 		}
@@ -205,18 +205,19 @@ func (t *turn) got(pairs []ports.KV, f *sm.Failure) {
 	t.complete(f.Failed())
 }
 
-// commit starts the machine that ends the transaction.
-func (t *turn) commit(p txn.Params) {
+// commit starts the state machine that commits or rolls back the transaction.
+func (t *transition) commit(p txn.Params) {
 	c := t.c
 	p.StartTS, p.Deadline, p.Fast, p.Causal = c.start, deadline, c.program.Fast, c.program.Causal
 	m := &txn.Commit{}
 	m.Init(p)
-	c.history.commits(m.Primary(), m.Locked())
+	c.history.setCommitKeys(m.Primary(), m.Locked())
 	t.start(m)
 }
 
-// answer notes the outcome of a commit when it returns. A contention is none: the session goes on.
-func (t *turn) answer(m *txn.Commit) {
+// recordOutcome records a commit's outcome once it returns to its caller. Contention is not an outcome, because the
+// session continues.
+func (t *transition) recordOutcome(m *txn.Commit) {
 	c := t.c
 	if c.answered || !m.Answered() || len(m.Contention().Keys) > 0 {
 		return
@@ -224,29 +225,29 @@ func (t *turn) answer(m *txn.Commit) {
 	o := m.Outcome()
 	c.answered, c.outcome, c.commitTS = true, o.Kind, o.CommitTS
 	if o.Kind == txn.Aborted && c.action != pessimistic.Rollback {
-		t.judge("the commit", &o.Failure)
+		t.checkFailure("the commit", &o.Failure)
 	}
 }
 
-// judge checks that the configuration has a reason for a failure. Where that depends on other clients, the edge has the
-// question.
-func (t *turn) judge(what string, f *sm.Failure) {
+// checkFailure checks that the configuration can explain a failure. If that depends on other clients, it records the
+// failure in the edge for [Explorer.checkUnexplainedFailure].
+func (t *transition) checkFailure(what string, f *sm.Failure) {
 	c := t.c
 	switch {
-	case !f.Failed(), c.left, c.late:
+	case !f.Failed(), c.canceled, c.late:
 	case f.Code == sm.FailConflict:
-		t.conflict()
+		t.recordConflict()
 	case f.Code == sm.FailTxnAborted:
-		// A client that has met a lock under a former primary takes it for stale, and its release also removes a later
-		// lock of that key at the same for_update_ts.
-		t.edge.died = c.primaries < 2
+		// A client that meets a lock under a former primary treats the lock as stale. Its rollback also removes a later lock
+		// of that key with the same for_update_ts.
+		t.edge.aborted = c.primaries < 2
 	case f.Code != sm.FailLocked || c.program.Ops[c.op].Kind != TryLock:
-		t.wrong(fmt.Sprintf("%s failed for no good reason: %d %s", what, f.Code, f.Text))
+		t.report(fmt.Sprintf("%s failed for no good reason: %d %s", what, f.Code, f.Text))
 	}
 }
 
-// conflict notes that a call has ended with a write conflict.
-func (t *turn) conflict() {
+// recordConflict records that a call has failed with a write conflict.
+func (t *transition) recordConflict() {
 	c := t.c
 	before := &c.history.view
 	if c.statement.running {

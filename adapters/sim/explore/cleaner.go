@@ -7,33 +7,34 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The cleaner of a client (core/lock.Cleaner) removes the locks that the client's reads have met, beside the client's
-// operations and after them. In a state it is one more member, with a machine and with requests of its own. It has a
-// machine only while there are locks to be removed: an idle cleaner is as good as a new one.
+// A client's cleaner (core/lock.Cleaner) resolves the locks that the client's reads have met. It runs concurrently with
+// the client's operations and after them. In a state it is a separate member with its own state machine and requests.
+// The machine exists only while there are locks to resolve, because an idle cleaner is equivalent to a new one.
 
-// cleanerOf returns the place of a client's cleaner among the members of a state, clientOf that of the client to whom a
-// member belongs.
+// cleanerOf returns the member index of a client's cleaner. clientOf returns the index of the client that a member
+// belongs to.
 func cleanerOf(client int) int { return client + maxClients }
 func clientOf(member int) int  { return member % maxClients }
 
-// idle returns a cleaner or a keeper that has nothing to do.
+// idle returns an idle cleaner or heartbeat member.
 func (x *Explorer) idle(p *Program) *client {
-	return x.settle(&client{program: p, phase: finished}, false)
+	return x.internClient(&client{program: p, phase: finished}, false)
 }
 
-// leave keeps a fact about locks that are left, for the cleaner. The machine that teaches it lends its memory.
-func (t *turn) leave(f *ports.Fact) {
+// queueCleanup records leftover locks in the edge, for the cleaner. It copies the fact, whose memory belongs to the
+// state machine.
+func (t *transition) queueCleanup(f *ports.Fact) {
 	kept, left := *f, *f.Left
 	left.Keys = cloneKeys(left.Keys)
 	kept.Left = &left
 	fingerprint := digestText(identity(&kept))
 	t.x.leftLocks[fingerprint] = &kept
-	t.edge.left = append(t.edge.left, fingerprint)
-	t.edge.table = t.c.layout
+	t.edge.leftover = append(t.edge.leftover, fingerprint)
+	t.edge.cache = t.c.layout
 }
 
-// clean passes locks to the cleaner. One that was idle begins with the regions that the client has in its table.
-func (t *turn) clean(f *ports.Fact) {
+// clean passes locks to the cleaner. An idle cleaner starts with the client's region cache.
+func (t *transition) clean(f *ports.Fact) {
 	if t.c.machine == nil {
 		t.c.phase, t.c.layout, t.c.env = running, t.world, t.x.env(&t.x.cleanerKnobs)
 		t.c.machine, t.stepped = &lock.Cleaner{}, true
@@ -41,25 +42,25 @@ func (t *turn) clean(f *ports.Fact) {
 	t.post(ports.Event{Kind: ports.EventLearn, Fact: f})
 }
 
-// rest ends the work of a cleaner or a keeper. What it has sent may still be on its way.
-func (c *client) rest() {
+// stop makes a cleaner or heartbeat member idle. Its requests may still be in flight.
+func (c *client) stop() {
 	*c = client{program: c.program, phase: finished, items: c.items}
 }
 
-// teach passes the locks that a step of a client has left to the client's cleaner.
-func (x *Explorer) teach(s *state, member int, e *edge) string {
-	for _, fingerprint := range e.left {
-		if wrong := x.move(s, cleanerOf(clientOf(member)), e.table, edgeClean, 0, fingerprint); wrong != "" {
+// notifyCleaner passes the leftover locks of a client's step to the client's cleaner.
+func (x *Explorer) notifyCleaner(s *state, member int, e *edge) string {
+	for _, fingerprint := range e.leftover {
+		if wrong := x.move(s, cleanerOf(clientOf(member)), e.cache, edgeClean, 0, fingerprint); wrong != "" {
 			return wrong
 		}
 	}
 	return ""
 }
 
-// crashPartners ends the work of the cleaner and of the keeper of a client that crashes.
-func (x *Explorer) crashPartners(s *state, client int) string {
+// stopBackground stops the cleaner and the heartbeat of a crashing client.
+func (x *Explorer) stopBackground(s *state, client int) string {
 	for i := client + maxClients; i < maxMembers; i += maxClients {
-		if !s.working(i) {
+		if !s.isRunning(i) {
 			continue
 		}
 		if wrong := x.move(s, i, s.layout, edgeStop, 0, 0); wrong != "" {
@@ -69,23 +70,23 @@ func (x *Explorer) crashPartners(s *state, client int) string {
 	return ""
 }
 
-func (s *state) working(member int) bool {
+func (s *state) isRunning(member int) bool {
 	c := s.clients[member].client
 	return c != nil && c.phase == running
 }
 
-// apart reports whether a member has no partner at work: a client, its cleaner and its keeper depend on each other,
-// because the client tells them what to do and all crash at once.
-func (s *state) apart(member int) bool {
+// runsAlone reports whether no other member of the same client is running. A client, its cleaner and its heartbeat
+// depend on each other, because the client controls the other two and all three crash together.
+func (s *state) runsAlone(member int) bool {
 	for i := clientOf(member); i < maxMembers; i += maxClients {
-		if i != member && s.working(i) {
+		if i != member && s.isRunning(i) {
 			return false
 		}
 	}
 	return true
 }
 
-// memberName names a client, a cleaner or a keeper.
+// memberName returns the name of a member in transcripts.
 func memberName(member int) string {
 	name := fmt.Sprintf("c%d", clientOf(member)+1)
 	return name + [...]string{"", "'s cleaner", "'s keeper"}[member/maxClients]

@@ -13,52 +13,54 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// client is a client, or the cleaner or the keeper of one, with everything of it that is in flight. Immutable once
-// settled, and kept once each.
+// client is the state of one member (a client, its cleaner or its heartbeat), including its in-flight items. It is
+// immutable once interned.
 type client struct {
 	id          uint32
 	fingerprint uint64
 	program     *Program
 	phase       phase
-	// op is the operation that is performed, part the key of it where it reads one by one.
+	// op is the index of the current operation. part is the index of the current key, for a Get of several keys.
 	op, part int
 	start    ports.Timestamp
 	env      sm.Env
-	// machine is shared by all clients that differ in nothing but what is in flight; base is the hash of the
-	// machines and the session.
+	// machine is shared by all client states that differ only in their in-flight items. base is the hash of the machines
+	// and the session.
 	machine sm.Machine
 	base    sm.Hash
 	items   []item
-	// layout is the content of its region table.
+	// layout is the content of the client's region cache.
 	layout *layout
-	// polls and beats were made, of those that are free to come at any time.
+	// polls and beats count the lock checks and heartbeats made so far, up to Config.Polls and Config.Beats.
 	polls, beats uint8
-	// repeated: a doubtPause has ended. Only time ends such repetitions, so that the deadline passes during the next one.
-	repeated bool
-	// late: the deadline has passed. left: the context of the call has ended. doubted: one of the two, or a lost
-	// message, allows an unknown outcome.
-	late, left, doubted bool
-	// answered: the commit has returned outcome and commitTS.
+	// retriedAmbiguous is set once an ambiguousBackoff has ended. Only the deadline stops such retries, so it passes
+	// during the next such backoff.
+	retriedAmbiguous bool
+	// late is set once the deadline has passed, and canceled once the call's context is cancelled. mayBeUnknown is set
+	// after a cancellation or a lost message, which justify an unknown outcome.
+	late, canceled, mayBeUnknown bool
+	// answered is set once the commit has returned outcome and commitTS.
 	answered bool
 	outcome  txn.OutcomeKind
 	commitTS ports.Timestamp
-	// history is what the program has done and seen, statement where it is in one.
+	// history records the program's operations and their results. statement is the current statement, if any.
 	history   history
 	statement statement
-	// session is that of a pessimistic transaction until it is closed; it is shared like machine. action is the one that
-	// is performed for it, Done if none is.
+	// session is the session of an open pessimistic transaction, shared between states like machine. action is the
+	// session's action in progress, or Done.
 	session *pessimistic.Session
 	action  pessimistic.Kind
-	// primaries counts the requests for a first lock, up to 2: then the transaction has given up a primary.
+	// primaries counts requests for a first lock, up to 2. A value of 2 means that the transaction has abandoned a
+	// primary.
 	primaries uint8
-	// relocked: its keeper has requested the lock on the primary again.
+	// relocked is set once the heartbeat has requested the primary lock again.
 	relocked bool
-	// jobs go on in the background. awaited is the one for which the current call waits, 0 if none.
+	// jobs run in the background. awaited is the number of the job that the current call waits for, or 0.
 	jobs    []job
 	awaited int
-	// generation is the one that a pipelined transaction flushes, 0 if none.
+	// generation is the generation that a pipelined transaction is flushing, or 0.
 	generation uint64
-	// target is the transaction that an operator aborts. outcome and commitTS are then about that one.
+	// target is the transaction that an operator aborts. outcome and commitTS then describe the target.
 	target target
 }
 
@@ -71,57 +73,57 @@ const (
 	crashed
 )
 
-// item is something of a client that is in flight.
+// item is an in-flight request, reply, timer or timestamp request of a client.
 type item struct {
 	kind itemKind
 	tok  ports.Tok
-	// job is the one that awaits it.
+	// job is the number of the job that waits for the item.
 	job int
-	// request is what is on its way, or what reply answers.
+	// request is the in-flight request, or the request that reply responds to.
 	request *request
 	reply   *reply
-	pause   pauseKind
+	timer   timerKind
 }
 
 type itemKind uint8
 
 const (
-	// requestItem is on its way to a store, and its sender waits for the reply.
+	// requestItem is a request in flight whose sender waits for the reply.
 	requestItem itemKind = iota
-	// lateItem may reach a store, and its reply is not awaited.
+	// lateItem is a request that may still reach a store, although its sender no longer waits for the reply.
 	lateItem
 	replyItem
 	timerItem
-	// oracleItem is a question for a timestamp.
+	// oracleItem is a timestamp request.
 	oracleItem
 )
 
-type pauseKind uint8
+type timerKind uint8
 
 const (
-	// retryPause comes before a request is sent again because of a fault.
-	retryPause pauseKind = iota
-	// pollPause comes before another look at a lock.
-	pollPause
-	// beatPause comes before a heartbeat.
-	beatPause
-	// doubtPause comes before a prewrite is repeated whose error has left its outcome in doubt.
-	doubtPause
+	// retryBackoff precedes the retry of a failed request.
+	retryBackoff timerKind = iota
+	// pollBackoff precedes another check of a lock.
+	pollBackoff
+	// heartbeatTimer precedes a heartbeat.
+	heartbeatTimer
+	// ambiguousBackoff precedes the retry of a prewrite that may have been applied despite its error.
+	ambiguousBackoff
 )
 
-func pauseOf(name string) pauseKind {
+func timerKindOf(name string) timerKind {
 	switch name {
 	case "":
-		return beatPause
+		return heartbeatTimer
 	case backoff.TxnLock.String(), backoff.TxnLockFast.String(), backoff.TxnNotFound.String():
-		return pollPause
+		return pollBackoff
 	case backoff.StaleCommand.String():
-		return doubtPause
+		return ambiguousBackoff
 	}
-	return retryPause
+	return retryBackoff
 }
 
-// clone returns a copy that may be changed, but for its machines and its session.
+// clone returns a mutable copy that still shares its machines and session with c.
 func (c *client) clone() *client {
 	n := *c
 	n.items, n.jobs = slices.Clone(c.items), slices.Clone(c.jobs)
@@ -161,7 +163,8 @@ func cloned[T any, P sm.Cloneable[T]](m P) P {
 	return c
 }
 
-// abandon removes what is not awaited any more; its requests may still reach their stores.
+// abandon removes the items for which waits returns false. Abandoned requests become late items, because they may still
+// reach their stores.
 func (c *client) abandon(waits func(*item) bool) {
 	kept := c.items[:0]
 	for i, it := range c.items {
@@ -178,9 +181,9 @@ func (c *client) abandon(waits func(*item) bool) {
 	c.items = kept
 }
 
-// settle completes a new state of a client: it removes items that are not awaited, and returns the equal client that
-// was kept before, if any. stepped: the machine has changed since the client was copied.
-func (x *Explorer) settle(c *client, stepped bool) *client {
+// internClient removes the items that a new client state no longer waits for, computes its fingerprint, and returns the
+// canonical copy. stepped reports whether a machine has changed since the client was cloned.
+func (x *Explorer) internClient(c *client, stepped bool) *client {
 	if c.phase != running {
 		c.abandon(func(*item) bool { return false })
 		c.base, c.env, c.layout = *sm.NewHash(), sm.Env{}, nil
@@ -199,7 +202,7 @@ func (x *Explorer) settle(c *client, stepped bool) *client {
 	h.TS(c.start)
 	h.Uint(uint64(c.polls))
 	h.Uint(uint64(c.beats))
-	for _, flag := range []bool{c.late, c.left, c.doubted, c.answered, c.relocked, c.repeated} {
+	for _, flag := range []bool{c.late, c.canceled, c.mayBeUnknown, c.answered, c.relocked, c.retriedAmbiguous} {
 		h.Bool(flag)
 	}
 	h.Uint(uint64(c.outcome))
@@ -215,13 +218,13 @@ func (x *Explorer) settle(c *client, stepped bool) *client {
 	c.fingerprint = mix(h.Sum())
 	sum := uint64(0)
 	for i := range c.items {
-		sum += c.items[i].print(h)
+		sum += c.items[i].fingerprint(h)
 	}
 	c.fingerprint = fold(c.fingerprint, sum)
 	if same := x.clients[c.fingerprint]; same != nil {
 		return same
 	}
-	if len(x.clients) == rememberedClients {
+	if len(x.clients) == maxCachedClients {
 		clear(x.clients)
 		clear(x.edges)
 	}
@@ -245,27 +248,27 @@ func (c *client) hashMachines() {
 	}
 }
 
-// awaits reports whether the machine that an item belongs to still waits for it.
+// awaits reports whether an item's state machine still waits for it.
 func (c *client) awaits(it *item) bool {
 	switch c.machineOf(it.job).(type) {
-	case *txn.Acquire, *txn.KeepAlive: // after a failure they await the replies to all of their requests
+	case *txn.Acquire, *txn.KeepAlive: // after a failure these machines still wait for all replies
 		return true
 	}
-	return known(c.base, it.tok.Gen)
+	return hashedGen(c.base, it.tok.Gen)
 }
 
-// known reports whether a generation was met by a hash: the machine waits for it.
-func known(h sm.Hash, gen uint32) bool {
+// hashedGen reports whether h has already hashed a token generation, which means that the machine waits for it.
+func hashedGen(h sm.Hash, gen uint32) bool {
 	unknown := h
 	h.Gen(gen)
 	unknown.Gen(math.MaxUint32)
 	return h.Sum() != unknown.Sum()
 }
 
-// print is the fingerprint of an item of the client whose hash is given.
-func (it *item) print(h sm.Hash) uint64 {
+// fingerprint returns the item's fingerprint. h is the hash of its client.
+func (it *item) fingerprint(h sm.Hash) uint64 {
 	h.Uint(uint64(it.kind))
-	h.Uint(uint64(it.pause))
+	h.Uint(uint64(it.timer))
 	h.Int(it.job)
 	h.Gen(it.tok.Gen)
 	switch it.kind {
@@ -278,7 +281,7 @@ func (it *item) print(h sm.Hash) uint64 {
 	return mix(h.Sum())
 }
 
-// take removes an item.
+// take removes and returns the i-th item.
 func (c *client) take(i int) item {
 	it := c.items[i]
 	c.items = slices.Delete(c.items, i, i+1)

@@ -9,39 +9,39 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// command is what the explorer needs for a command that its programs send.
+// command copies, describes and executes the requests of one command type.
 type command interface {
-	// clone copies what may change behind a request: the struct and its lists. Keys and values do not change.
+	// clone copies the request's struct and slices, which the sender may reuse. Keys and values are immutable.
 	clone(req ports.Request) ports.Request
-	// describeRequest and describeReply return the texts of transcripts, the latter for a reply without a region error.
+	// describeRequest and describeReply return transcript text. describeReply requires a reply without a region error.
 	describeRequest(req ports.Request) string
 	describeReply(reply ports.Reply) string
-	// execute returns the reply to a request that its region admits, refuse the reply with a region error.
-	execute(at place, req ports.Request) ports.Reply
-	refuse(f *ports.RegionFault) ports.Reply
+	// execute returns the reply to a request that passed the region checks. reject returns a reply with a region error.
+	execute(at execEnv, req ports.Request) ports.Reply
+	reject(f *ports.RegionFault) ports.Reply
 }
 
-// place is where a request is executed.
-type place struct {
+// execEnv is the store state on which a request is executed.
+type execEnv struct {
 	data   *mvcc.Engine
 	extent mvcc.Extent
 	header *ports.Header
-	// maxTS is the greatest timestamp that was read on the store.
+	// maxTS is the store's max_ts.
 	maxTS ports.Timestamp
-	// keep is how the store keeps pessimistic locks.
+	// keep selects whether pessimistic locks are persisted or kept in memory.
 	keep mvcc.Keep
 }
 
-// rules implement command for requests Q and replies A.
-type rules[Q, A any] struct {
-	// copyLists replaces the lists of a request by copies, nil if it has none.
+// commandFuncs implements command for request type Q and reply type A.
+type commandFuncs[Q, A any] struct {
+	// copyLists replaces a request's slices with copies. It is nil if the request has none.
 	copyLists   func(q *Q)
 	requestText func(q *Q) string
 	replyText   func(r *A) string
-	run         func(at place, q *Q, r *A)
+	run         func(at execEnv, q *Q, r *A)
 }
 
-func (c rules[Q, A]) clone(req ports.Request) ports.Request {
+func (c commandFuncs[Q, A]) clone(req ports.Request) ports.Request {
 	q := *any(req).(*Q)
 	if c.copyLists != nil {
 		c.copyLists(&q)
@@ -49,16 +49,20 @@ func (c rules[Q, A]) clone(req ports.Request) ports.Request {
 	return any(&q).(ports.Request)
 }
 
-func (c rules[Q, A]) describeRequest(req ports.Request) string { return c.requestText(any(req).(*Q)) }
-func (c rules[Q, A]) describeReply(reply ports.Reply) string   { return c.replyText(any(reply).(*A)) }
+func (c commandFuncs[Q, A]) describeRequest(req ports.Request) string {
+	return c.requestText(any(req).(*Q))
+}
+func (c commandFuncs[Q, A]) describeReply(reply ports.Reply) string {
+	return c.replyText(any(reply).(*A))
+}
 
-func (c rules[Q, A]) execute(at place, req ports.Request) ports.Reply {
+func (c commandFuncs[Q, A]) execute(at execEnv, req ports.Request) ports.Reply {
 	r := new(A)
 	c.run(at, any(req).(*Q), r)
 	return any(r).(ports.Reply)
 }
 
-func (c rules[Q, A]) refuse(f *ports.RegionFault) ports.Reply {
+func (c commandFuncs[Q, A]) reject(f *ports.RegionFault) ports.Reply {
 	r := new(A)
 	reflect.ValueOf(r).Elem().FieldByName("ReplyHeader").Set(reflect.ValueOf(ports.ReplyHeader{Fault: f}))
 	return any(r).(ports.Reply)
@@ -68,94 +72,94 @@ func (c rules[Q, A]) refuse(f *ports.RegionFault) ports.Reply {
 func commandOf(verb ports.Verb) command {
 	switch verb {
 	case ports.VerbGet:
-		return rules[ports.GetRequest, ports.GetReply]{
-			requestText: func(q *ports.GetRequest) string { return fmt.Sprintf("get %s at %s", q.Key, when(q.TS)) },
+		return commandFuncs[ports.GetRequest, ports.GetReply]{
+			requestText: func(q *ports.GetRequest) string { return fmt.Sprintf("get %s at %s", q.Key, tsName(q.TS)) },
 			replyText:   foundValue,
-			run: func(at place, q *ports.GetRequest, r *ports.GetReply) {
+			run: func(at execEnv, q *ports.GetRequest, r *ports.GetReply) {
 				at.data.Get(q.Key, snapshot(at.header, q.TS, q.NeedCommitTS), r)
 			},
 		}
 	case ports.VerbBatchGet:
-		return rules[ports.BatchGetRequest, ports.BatchGetReply]{
+		return commandFuncs[ports.BatchGetRequest, ports.BatchGetReply]{
 			copyLists:   func(q *ports.BatchGetRequest) { q.Keys = cloneKeys(q.Keys) },
-			requestText: func(q *ports.BatchGetRequest) string { return "batch get " + keyList(q.Keys) + " at " + when(q.TS) },
+			requestText: func(q *ports.BatchGetRequest) string { return "batch get " + keyList(q.Keys) + " at " + tsName(q.TS) },
 			replyText:   foundPairs,
-			run: func(at place, q *ports.BatchGetRequest, r *ports.BatchGetReply) {
+			run: func(at execEnv, q *ports.BatchGetRequest, r *ports.BatchGetReply) {
 				at.data.BatchGet(q.Keys, snapshot(at.header, q.TS, q.NeedCommitTS), r)
 			},
 		}
 	case ports.VerbPrewrite:
-		return rules[ports.PrewriteRequest, ports.PrewriteReply]{
+		return commandFuncs[ports.PrewriteRequest, ports.PrewriteReply]{
 			copyLists:   func(q *ports.PrewriteRequest) { q.Mutations = append([]ports.Mutation(nil), q.Mutations...) },
 			requestText: describePrewrite,
 			replyText:   describePrewritten,
-			run: func(at place, q *ports.PrewriteRequest, r *ports.PrewriteReply) {
+			run: func(at execEnv, q *ports.PrewriteRequest, r *ports.PrewriteReply) {
 				at.data.PrewriteOn(mvcc.StoreState{MaxTS: at.maxTS, Retry: at.header.IsRetry}, q, r)
 			},
 		}
 	case ports.VerbFlush:
-		return rules[ports.FlushRequest, ports.FlushReply]{
+		return commandFuncs[ports.FlushRequest, ports.FlushReply]{
 			copyLists: func(q *ports.FlushRequest) { q.Mutations = append([]ports.Mutation(nil), q.Mutations...) },
 			requestText: func(q *ports.FlushRequest) string {
-				return fmt.Sprintf("flush %s of %s, generation %d", mutated(q.Mutations), when(q.StartTS), q.Generation)
+				return fmt.Sprintf("flush %s of %s, generation %d", mutationKeys(q.Mutations), tsName(q.StartTS), q.Generation)
 			},
 			replyText: func(r *ports.FlushReply) string { return firstError(r.Errors) },
-			run:       func(at place, q *ports.FlushRequest, r *ports.FlushReply) { at.data.Flush(q, r) },
+			run:       func(at execEnv, q *ports.FlushRequest, r *ports.FlushReply) { at.data.Flush(q, r) },
 		}
 	case ports.VerbCommit:
-		return rules[ports.CommitRequest, ports.CommitReply]{
+		return commandFuncs[ports.CommitRequest, ports.CommitReply]{
 			copyLists: func(q *ports.CommitRequest) { q.Keys = cloneKeys(q.Keys) },
 			requestText: func(q *ports.CommitRequest) string {
-				return fmt.Sprintf("commit %s of %s at %s", keyList(q.Keys), when(q.StartTS), when(q.CommitTS))
+				return fmt.Sprintf("commit %s of %s at %s", keyList(q.Keys), tsName(q.StartTS), tsName(q.CommitTS))
 			},
 			replyText: func(r *ports.CommitReply) string { return errorText(r.Err) },
-			run:       func(at place, q *ports.CommitRequest, r *ports.CommitReply) { at.data.Commit(q, r) },
+			run:       func(at execEnv, q *ports.CommitRequest, r *ports.CommitReply) { at.data.Commit(q, r) },
 		}
 	default:
 		return lockCommandOf(verb)
 	}
 }
 
-// lockCommandOf is commandOf for the commands that resolve or prolong locks.
+// lockCommandOf is commandOf for the commands that resolve locks or extend their TTL.
 func lockCommandOf(verb ports.Verb) command {
 	switch verb {
 	case ports.VerbBatchRollback:
-		return rules[ports.BatchRollbackRequest, ports.BatchRollbackReply]{
+		return commandFuncs[ports.BatchRollbackRequest, ports.BatchRollbackReply]{
 			copyLists: func(q *ports.BatchRollbackRequest) { q.Keys = cloneKeys(q.Keys) },
 			requestText: func(q *ports.BatchRollbackRequest) string {
-				return fmt.Sprintf("rollback %s of %s", keyList(q.Keys), when(q.StartTS))
+				return fmt.Sprintf("rollback %s of %s", keyList(q.Keys), tsName(q.StartTS))
 			},
 			replyText: func(r *ports.BatchRollbackReply) string { return errorText(r.Err) },
-			run: func(at place, q *ports.BatchRollbackRequest, r *ports.BatchRollbackReply) {
+			run: func(at execEnv, q *ports.BatchRollbackRequest, r *ports.BatchRollbackReply) {
 				at.data.BatchRollback(q, r)
 			},
 		}
 	case ports.VerbCheckTxnStatus:
-		return rules[ports.CheckTxnStatusRequest, ports.CheckTxnStatusReply]{
+		return commandFuncs[ports.CheckTxnStatusRequest, ports.CheckTxnStatusReply]{
 			requestText: func(q *ports.CheckTxnStatusRequest) string {
-				return fmt.Sprintf("status of %s on %s", when(q.LockTS), q.Primary)
+				return fmt.Sprintf("status of %s on %s", tsName(q.LockTS), q.Primary)
 			},
 			replyText: describeStatus,
-			run: func(at place, q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatusReply) {
+			run: func(at execEnv, q *ports.CheckTxnStatusRequest, r *ports.CheckTxnStatusReply) {
 				at.data.CheckTxnStatus(q, r)
 			},
 		}
 	case ports.VerbResolveLock:
-		return rules[ports.ResolveLockRequest, ports.ResolveLockReply]{
+		return commandFuncs[ports.ResolveLockRequest, ports.ResolveLockReply]{
 			copyLists:   func(q *ports.ResolveLockRequest) { q.Keys = cloneKeys(q.Keys) },
 			requestText: describeResolve,
 			replyText:   func(r *ports.ResolveLockReply) string { return errorText(r.Err) },
-			run: func(at place, q *ports.ResolveLockRequest, r *ports.ResolveLockReply) {
+			run: func(at execEnv, q *ports.ResolveLockRequest, r *ports.ResolveLockReply) {
 				at.data.ResolveLock(q, at.extent, r)
 			},
 		}
 	case ports.VerbTxnHeartBeat:
-		return rules[ports.TxnHeartBeatRequest, ports.TxnHeartBeatReply]{
+		return commandFuncs[ports.TxnHeartBeatRequest, ports.TxnHeartBeatReply]{
 			requestText: func(q *ports.TxnHeartBeatRequest) string {
-				return fmt.Sprintf("heartbeat of %s on %s", when(q.StartTS), q.Primary)
+				return fmt.Sprintf("heartbeat of %s on %s", tsName(q.StartTS), q.Primary)
 			},
 			replyText: func(r *ports.TxnHeartBeatReply) string { return errorText(r.Err) },
-			run:       func(at place, q *ports.TxnHeartBeatRequest, r *ports.TxnHeartBeatReply) { at.data.TxnHeartBeat(q, r) },
+			run:       func(at execEnv, q *ports.TxnHeartBeatRequest, r *ports.TxnHeartBeatReply) { at.data.TxnHeartBeat(q, r) },
 		}
 	default:
 		return pessimisticCommandOf(verb)
@@ -166,35 +170,35 @@ func lockCommandOf(verb ports.Verb) command {
 func pessimisticCommandOf(verb ports.Verb) command {
 	switch verb {
 	case ports.VerbPessimisticLock:
-		return rules[ports.PessimisticLockRequest, ports.PessimisticLockReply]{
+		return commandFuncs[ports.PessimisticLockRequest, ports.PessimisticLockReply]{
 			copyLists: func(q *ports.PessimisticLockRequest) { q.Mutations = append([]ports.Mutation(nil), q.Mutations...) },
 			requestText: func(q *ports.PessimisticLockRequest) string {
-				return fmt.Sprintf("lock %s for %s at %s", mutated(q.Mutations), when(q.StartTS), when(q.ForUpdateTS))
+				return fmt.Sprintf("lock %s for %s at %s", mutationKeys(q.Mutations), tsName(q.StartTS), tsName(q.ForUpdateTS))
 			},
 			replyText: func(r *ports.PessimisticLockReply) string { return firstError(r.Errors) },
-			run: func(at place, q *ports.PessimisticLockRequest, r *ports.PessimisticLockReply) {
+			run: func(at execEnv, q *ports.PessimisticLockRequest, r *ports.PessimisticLockReply) {
 				at.data.PessimisticLockKept(at.keep, q, r)
 			},
 		}
 	case ports.VerbPessimisticRollback:
-		return rules[ports.PessimisticRollbackRequest, ports.PessimisticRollbackReply]{
+		return commandFuncs[ports.PessimisticRollbackRequest, ports.PessimisticRollbackReply]{
 			copyLists: func(q *ports.PessimisticRollbackRequest) { q.Keys = cloneKeys(q.Keys) },
 			requestText: func(q *ports.PessimisticRollbackRequest) string {
-				return fmt.Sprintf("unlock %s of %s", keyList(q.Keys), when(q.StartTS))
+				return fmt.Sprintf("unlock %s of %s", keyList(q.Keys), tsName(q.StartTS))
 			},
 			replyText: func(r *ports.PessimisticRollbackReply) string { return firstError(r.Errors) },
-			run: func(at place, q *ports.PessimisticRollbackRequest, r *ports.PessimisticRollbackReply) {
+			run: func(at execEnv, q *ports.PessimisticRollbackRequest, r *ports.PessimisticRollbackReply) {
 				at.data.PessimisticRollback(q, at.extent, r)
 			},
 		}
 	case ports.VerbCheckSecondaryLocks:
-		return rules[ports.CheckSecondaryLocksRequest, ports.CheckSecondaryLocksReply]{
+		return commandFuncs[ports.CheckSecondaryLocksRequest, ports.CheckSecondaryLocksReply]{
 			copyLists: func(q *ports.CheckSecondaryLocksRequest) { q.Keys = cloneKeys(q.Keys) },
 			requestText: func(q *ports.CheckSecondaryLocksRequest) string {
-				return fmt.Sprintf("locks of %s on %s", when(q.StartTS), keyList(q.Keys))
+				return fmt.Sprintf("locks of %s on %s", tsName(q.StartTS), keyList(q.Keys))
 			},
 			replyText: describeSecondaries,
-			run: func(at place, q *ports.CheckSecondaryLocksRequest, r *ports.CheckSecondaryLocksReply) {
+			run: func(at execEnv, q *ports.CheckSecondaryLocksRequest, r *ports.CheckSecondaryLocksReply) {
 				at.data.CheckSecondaryLocks(q, r)
 			},
 		}
@@ -237,12 +241,12 @@ func describePrewrite(q *ports.PrewriteRequest) string {
 	} else if q.UseAsyncCommit {
 		how = " for an async commit"
 	}
-	return fmt.Sprintf("prewrite %s of %s%s", mutated(q.Mutations), when(q.StartTS), how)
+	return fmt.Sprintf("prewrite %s of %s%s", mutationKeys(q.Mutations), tsName(q.StartTS), how)
 }
 
 func describePrewritten(r *ports.PrewriteReply) string {
 	if r.OnePCCommitTS != 0 {
-		return "committed at " + when(r.OnePCCommitTS)
+		return "committed at " + tsName(r.OnePCCommitTS)
 	}
 	return firstError(r.Errors)
 }
@@ -252,13 +256,13 @@ func describeSecondaries(r *ports.CheckSecondaryLocksReply) string {
 	case r.Err != nil:
 		return errorText(r.Err)
 	case r.CommitTS != 0:
-		return "committed at " + when(r.CommitTS)
+		return "committed at " + tsName(r.CommitTS)
 	}
 	return fmt.Sprintf("%d locked", len(r.Locks))
 }
 
-// mutated lists the keys of mutations.
-func mutated(list []ports.Mutation) string {
+// mutationKeys formats the keys of mutations.
+func mutationKeys(list []ports.Mutation) string {
 	keys := make([][]byte, len(list))
 	for i := range list {
 		keys[i] = list[i].Key
@@ -276,9 +280,9 @@ func firstError(errs []ports.KeyError) string {
 
 func describeResolve(q *ports.ResolveLockRequest) string {
 	if q.CommitTS == 0 {
-		return fmt.Sprintf("resolve %s of %s as rolled back", keyList(q.Keys), when(q.StartTS))
+		return fmt.Sprintf("resolve %s of %s as rolled back", keyList(q.Keys), tsName(q.StartTS))
 	}
-	return fmt.Sprintf("resolve %s of %s as committed at %s", keyList(q.Keys), when(q.StartTS), when(q.CommitTS))
+	return fmt.Sprintf("resolve %s of %s as committed at %s", keyList(q.Keys), tsName(q.StartTS), tsName(q.CommitTS))
 }
 
 func describeStatus(r *ports.CheckTxnStatusReply) string {
@@ -286,7 +290,7 @@ func describeStatus(r *ports.CheckTxnStatusReply) string {
 	case r.Err != nil:
 		return errorText(r.Err)
 	case r.CommitTS != 0:
-		return "committed at " + when(r.CommitTS)
+		return "committed at " + tsName(r.CommitTS)
 	case r.Lock != nil:
 		return "alive"
 	}

@@ -13,24 +13,24 @@ type Fault uint8
 
 // The faults.
 const (
-	// Lose: a client gets no reply to a request. The store may have executed the request, or execute it later.
+	// Lose drops the reply to a request. The store may have executed the request, or may execute it later.
 	Lose Fault = iota
-	// Duplicate: a request is executed a second time, at any time after the first. The client gets the first reply
-	// only. Not after a region error, nor after any error of a prewrite that can commit.
+	// Duplicate executes a request a second time, at any time after the first. The client gets only the first reply. A
+	// request is not duplicated after a region error, nor after any error of a prewrite that can commit.
 	Duplicate
-	// Crash: a client ends without releasing its locks. Requests that it has sent may still be executed.
+	// Crash stops a client without releasing its locks. Requests that it has sent may still be executed.
 	Crash
-	// Split: a region is cut at Config.SplitAt.
+	// Split splits a region at Config.SplitAt.
 	Split
-	// Transfer: another peer becomes the leader of a region.
+	// Transfer makes another peer the leader of a region.
 	Transfer
-	// Expire: the oracle's time advances beyond the life of every lock.
+	// Expire advances the oracle's time beyond the TTL of every lock.
 	Expire
-	// Cancel: the context of a client's call ends.
+	// Cancel cancels the context of a client's call.
 	Cancel
-	// Late: the deadline of a client's operation passes.
+	// Late lets the deadline of a client's operation pass.
 	Late
-	// Forget: the leader of a region fails and leads again. The pessimistic locks that it kept in memory are lost.
+	// Forget restarts the leader of a region, which loses its in-memory pessimistic locks.
 	Forget
 	faults
 )
@@ -64,30 +64,31 @@ func (b Budget) String() string {
 // StoredValue is the value of the keys in [Config].Stored.
 const StoredValue = "T0"
 
-// Config is one configuration to be searched. Clients whose programs have the same name can be exchanged.
+// Config is one configuration for the model checker. Clients whose programs have the same name are treated as
+// interchangeable.
 type Config struct {
 	Name    string
 	Clients []Program
-	// Bounds are the keys at which regions begin, but for the first region.
+	// Bounds are the start keys of all regions but the first.
 	Bounds []string
-	// SplitAt is where a split cuts; empty without splits.
+	// SplitAt is the key at which the Split fault splits a region. It is empty if there are no splits.
 	SplitAt string
-	// Peers is the number of peers of a region, each on a store of its own: 1 or 2.
+	// Peers is the number of peers per region, 1 or 2. Each peer is on a different store.
 	Peers  int
 	Budget Budget
-	// Polls is how often each client may check a lock again that blocks it, while other steps are possible.
+	// Polls is how often each client may recheck a blocking lock while other steps are possible.
 	Polls uint8
-	// Beats is how often each client may send a heartbeat. If it has a keeper, only the keeper does.
+	// Beats is how many heartbeats each client may send. With [Program].Kept, only its background heartbeat sends them.
 	Beats uint8
-	// Limit is the number of distinct states at which the search gives up; 0 is none.
+	// Limit is the number of distinct states at which the search stops, or 0 for no limit.
 	Limit int
 	// Stored are the keys that exist before the first transaction begins.
 	Stored []string
 
-	// plain disables all reductions, forgetful the reuse of earlier results.
-	plain, forgetful bool
-	// store executes a request in tests with a broken store. Nil is the real one.
+	// noReduction disables all state-space reductions. noMemo disables memoization.
+	noReduction, noMemo bool
+	// store replaces the execution of requests, so that tests can inject store bugs. Nil selects the simulator's engine.
 	store func(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply
-	// event changes the events of clients; tests break it.
+	// event modifies the events that clients receive, so that tests can inject client bugs.
 	event func(ev *ports.Event)
 }

@@ -2,37 +2,37 @@ package explore
 
 import "slices"
 
-// cast is a set of clients that is searched under several budgets.
-type cast struct {
+// scenario is a set of clients that is searched under several fault budgets.
+type scenario struct {
 	name    string
 	clients []Program
-	// single is the form of the search in which each fault happens alone, pairs the one in which each pair happens.
-	single, pairs form
-	// bounds are the keys at which regions begin, but for the first region; nil is "b".
+	// single is the suite that searches each fault alone, and pairs the suite that searches each pair of faults.
+	single, pairs suite
+	// bounds are the start keys of all regions but the first. Nil means "b".
 	bounds []string
-	// stored are the keys that exist at first.
+	// stored are the keys that exist initially.
 	stored []string
 }
 
-// form is a form of the search: the long one has the configurations of the short one, too.
-type form uint8
+// suite selects the short or the long search. The long suite includes the short one.
+type suite uint8
 
 const (
-	short form = iota
+	short suite = iota
 	long
 	never
 )
 
-// singles are the faults that happen one at a time; each two of them happen together.
+// singles returns the faults that are injected alone and in pairs.
 func singles() []Fault { return []Fault{Lose, Duplicate, Crash, Split, Transfer, Expire, Cancel, Late} }
 
-func casts() []cast {
+func scenarios() []scenario {
 	writeBoth := Program{Name: "write a b", Ops: []Op{{Write, []string{"a", "b"}}}}
 	writeTail := Program{Name: "write b c", Ops: []Op{{Write, []string{"b", "c"}}}}
 	readBoth := Program{Name: "get a b", Ops: []Op{{Get, []string{"a", "b"}}}}
 	readBatch := Program{Name: "batch get a b", Ops: []Op{{BatchGet, []string{"a", "b"}}}}
 	addToBoth := Program{Name: "get a, write a b", Ops: []Op{{Get, []string{"a"}}, {Write, []string{"a", "b"}}}}
-	return []cast{
+	return []scenario{
 		{name: "two writers", clients: []Program{writeBoth, writeBoth}, pairs: long},
 		{name: "writers of a b and of b c", clients: []Program{writeBoth, writeTail}},
 		{name: "two who read and write", clients: []Program{addToBoth, addToBoth}, pairs: long},
@@ -41,14 +41,13 @@ func casts() []cast {
 	}
 }
 
-// fastCasts have transactions that their prewrites commit: in one phase if all keys are in one region, otherwise
-// asynchronously.
-func fastCasts() []cast {
+// fastScenarios use one-phase commit if all keys are in one region, and async commit otherwise.
+func fastScenarios() []scenario {
 	fastBoth := Program{Name: "write a b fast", Ops: []Op{{Write, []string{"a", "b"}}}, Fast: true}
 	fastTail := Program{Name: "write b c fast", Ops: []Op{{Write, []string{"b", "c"}}}, Fast: true}
 	writeBoth := Program{Name: "write a b", Ops: []Op{{Write, []string{"a", "b"}}}}
 	readBoth := Program{Name: "get a b", Ops: []Op{{Get, []string{"a", "b"}}}}
-	return []cast{
+	return []scenario{
 		{name: "one-phase writers", clients: []Program{fastBoth, fastBoth}, bounds: []string{}},
 		{name: "one-phase writer and reader", clients: []Program{fastBoth, readBoth}, bounds: []string{}},
 		{name: "async and one-phase writer", clients: []Program{fastBoth, fastTail}, pairs: long},
@@ -58,8 +57,8 @@ func fastCasts() []cast {
 	}
 }
 
-// lockingCasts have pessimistic transactions.
-func lockingCasts() []cast {
+// lockingScenarios have pessimistic transactions.
+func lockingScenarios() []scenario {
 	lockBoth := Program{Name: "lock a b, write a b", Ops: []Op{{Lock, []string{"a", "b"}}, {Write, []string{"a", "b"}}}}
 	lockOne := Program{Name: "lock a, write a b", Ops: []Op{{Lock, []string{"a"}}, {Write, []string{"a", "b"}}}}
 	upwards := Program{Name: "lock a, lock b, write a", Ops: []Op{
@@ -72,7 +71,7 @@ func lockingCasts() []cast {
 	fastBoth := Program{Name: "write a b fast", Ops: []Op{{Write, []string{"a", "b"}}}, Fast: true}
 	lockAll := Program{Name: "lock a b c, write a", Ops: []Op{{Lock, []string{"a", "b", "c"}}, {Write, []string{"a"}}}}
 	lockMiddle := Program{Name: "lock b, write b", Ops: []Op{{Lock, []string{"b"}}, {Write, []string{"b"}}}}
-	return []cast{
+	return []scenario{
 		{name: "locks of two keys", clients: []Program{lockBoth, lockBoth}, pairs: long},
 		{name: "locks of one key of two", clients: []Program{lockOne, lockOne}, pairs: never},
 		{name: "locks in opposite orders", clients: []Program{upwards, downwards}, pairs: long},
@@ -85,8 +84,8 @@ func lockingCasts() []cast {
 	}
 }
 
-// sharingCasts have transactions that share the lock of a key.
-func sharingCasts() []cast {
+// sharingScenarios have transactions that share the lock of a key.
+func sharingScenarios() []scenario {
 	child := Program{Name: "lock a, share b, write a", Ops: []Op{
 		{Lock, []string{"a"}}, {Share, []string{"b"}}, {Write, []string{"a"}},
 	}}
@@ -95,15 +94,15 @@ func sharingCasts() []cast {
 	sibling := Program{Name: "lock c, share b, write c", Ops: []Op{
 		{Lock, []string{"c"}}, {Share, []string{"b"}}, {Write, []string{"c"}},
 	}}
-	return []cast{
+	return []scenario{
 		{name: "shared lock and lock", clients: []Program{child, parent}, pairs: long},
 		{name: "shared lock and two-phase writer", clients: []Program{child, writeOne}, pairs: never},
 		{name: "two who share a lock", clients: []Program{child, sibling}, pairs: never},
 	}
 }
 
-// statementCasts have pessimistic transactions with fair locking.
-func statementCasts() []cast {
+// statementScenarios have pessimistic transactions with fair locking.
+func statementScenarios() []scenario {
 	statement := Program{Name: "statement a, write a b", Ops: []Op{
 		{Statement, []string{"a"}}, {Write, []string{"a", "b"}},
 	}}
@@ -112,15 +111,15 @@ func statementCasts() []cast {
 	}}
 	writeFirst := Program{Name: "write a", Ops: []Op{{Write, []string{"a"}}}}
 	writeSecond := Program{Name: "write b", Ops: []Op{{Write, []string{"b"}}}}
-	return []cast{
+	return []scenario{
 		{name: "statement and two-phase writer", clients: []Program{statement, writeFirst}, pairs: never},
 		{name: "statement without its key", clients: []Program{attempt, writeSecond}, pairs: never},
 		{name: "two statements", clients: []Program{statement, statement}, single: long, pairs: never},
 	}
 }
 
-// fastLockingCasts have pessimistic transactions that their prewrites commit.
-func fastLockingCasts() []cast {
+// fastLockingScenarios have pessimistic transactions that their prewrites commit.
+func fastLockingScenarios() []scenario {
 	lockBoth := Program{
 		Name: "lock a b, write a b fast", Ops: []Op{{Lock, []string{"a", "b"}}, {Write, []string{"a", "b"}}}, Fast: true,
 	}
@@ -128,7 +127,7 @@ func fastLockingCasts() []cast {
 		Name: "lock a, write a b fast", Ops: []Op{{Lock, []string{"a"}}, {Write, []string{"a", "b"}}}, Fast: true,
 	}
 	readBoth := Program{Name: "get a b", Ops: []Op{{Get, []string{"a", "b"}}}}
-	return []cast{
+	return []scenario{
 		{name: "locks of two keys, one-phase", clients: []Program{lockBoth, lockBoth}, pairs: long, bounds: []string{}},
 		{name: "locks of one key of two, one-phase", clients: []Program{lockOne, lockOne}, pairs: never, bounds: []string{}},
 		{name: "locks, one-phase, and reader", clients: []Program{lockOne, readBoth}, pairs: never, bounds: []string{}},
@@ -137,43 +136,44 @@ func fastLockingCasts() []cast {
 	}
 }
 
-// crowd is a cast too large for pairs of faults, and for a moment.
-func crowd() cast {
-	list := casts()
+// largeScenario is too large for pairs of faults and for the short suite.
+func largeScenario() scenario {
+	list := scenarios()
 	writers, readers := list[1].clients, list[3].clients
-	return cast{name: "two writers and a reader", clients: []Program{writers[0], writers[1], readers[1]}}
+	return scenario{name: "two writers and a reader", clients: []Program{writers[0], writers[1], readers[1]}}
 }
 
-// limit is far above what any committed configuration needs.
-const limit = 30_000_000
+// stateLimit is far above the number of states of any committed configuration.
+const stateLimit = 30_000_000
 
-// Configurations returns the committed configurations: each cast undisturbed, with each fault alone, and most with each
-// pair of faults. quick leaves out what takes more than a moment.
+// Configurations returns the committed configurations: each scenario without faults and with each single fault, and
+// most scenarios with each pair of faults. quick omits the slow configurations.
 func Configurations(quick bool) []Config {
-	list := slices.Concat(ofForm(short), heartbeats(), forgetful(short), ofRules(short))
+	list := slices.Concat(suiteConfigs(short), heartbeats(), lostLockConfigs(short), ruleConfigs(short))
 	if quick {
 		return list
 	}
-	for _, c := range casts()[:2] {
+	for _, c := range scenarios()[:2] {
 		for _, f := range singles() {
 			list = append(list, c.config(1, f))
 		}
 	}
-	list = slices.Concat(list, ofForm(long), forgetful(long), ofRules(long))
-	three := crowd()
-	return append(list, three.alone()...)
+	list = slices.Concat(list, suiteConfigs(long), lostLockConfigs(long), ruleConfigs(long))
+	three := largeScenario()
+	return append(list, three.singleFaults()...)
 }
 
-func allCasts() []cast {
-	return slices.Concat(casts(), fastCasts(), lockingCasts(), fastLockingCasts(), sharingCasts(), statementCasts())
+func allCasts() []scenario {
+	return slices.Concat(scenarios(), fastScenarios(), lockingScenarios(), fastLockingScenarios(),
+		sharingScenarios(), statementScenarios())
 }
 
-// ofForm returns the configurations of all casts that a form of the search adds.
-func ofForm(f form) []Config {
+// suiteConfigs returns the configurations that a suite adds.
+func suiteConfigs(f suite) []Config {
 	var list []Config
 	for _, c := range allCasts() {
 		if c.single == f {
-			list = append(list, c.alone()...)
+			list = append(list, c.singleFaults()...)
 		}
 		if c.pairs == f {
 			list = append(list, c.pairwise()...)
@@ -182,8 +182,8 @@ func ofForm(f form) []Config {
 	return list
 }
 
-// alone are the configurations of a cast undisturbed and with one fault.
-func (c *cast) alone() []Config {
+// singleFaults returns the scenario's configurations without faults and with each single fault.
+func (c *scenario) singleFaults() []Config {
 	list := []Config{c.config(0)}
 	for _, f := range singles() {
 		list = append(list, c.config(0, f))
@@ -191,9 +191,9 @@ func (c *cast) alone() []Config {
 	return list
 }
 
-// pairwise are the configurations of a cast with each two faults. A region that holds all keys is not split there: that
-// is what the casts with two regions are for.
-func (c *cast) pairwise() []Config {
+// pairwise returns the scenario's configurations with each pair of faults. It does not split a region that holds all
+// keys, because the scenarios with two regions cover that case.
+func (c *scenario) pairwise() []Config {
 	var list []Config
 	faults := singles()
 	if c.bounds != nil {
@@ -207,9 +207,11 @@ func (c *cast) pairwise() []Config {
 	return list
 }
 
-// config is one configuration of a cast, in which a client may look again at a lock so many times.
-func (c *cast) config(polls uint8, budget ...Fault) Config {
-	config := Config{Clients: c.clients, Bounds: []string{"b"}, Peers: 1, Polls: polls, Limit: limit, Stored: c.stored}
+// config returns one configuration of the scenario. polls sets [Config].Polls.
+func (c *scenario) config(polls uint8, budget ...Fault) Config {
+	config := Config{
+		Clients: c.clients, Bounds: []string{"b"}, Peers: 1, Polls: polls, Limit: stateLimit, Stored: c.stored,
+	}
 	for _, f := range budget {
 		config.Budget[f]++
 	}
@@ -232,7 +234,7 @@ func (c *cast) config(polls uint8, budget ...Fault) Config {
 // heartbeats are the configurations in which writers send heartbeats.
 func heartbeats() []Config {
 	var list []Config
-	twoWriters := casts()[0]
+	twoWriters := scenarios()[0]
 	for _, f := range []Fault{Lose, Expire} {
 		config := twoWriters.config(0, f)
 		config.Beats = 1
@@ -242,22 +244,22 @@ func heartbeats() []Config {
 	return list
 }
 
-// forgetful are the configurations in which a store loses the locks that it keeps in memory: those of a transaction
-// that commits at once, whose prewrites take them again, those of a statement, whose late requests could do so, and the
-// primary's of a transaction that goes on, whose keeper does. The long form has each other fault beside it.
-func forgetful(f form) []Config {
+// lostLockConfigs returns the configurations in which a store loses its in-memory pessimistic locks. The locks can be
+// acquired again by the prewrites of an immediate commit, by the late requests of a statement, or, for the primary of a
+// running transaction, by the heartbeat. The long suite combines the loss with each other fault.
+func lostLockConfigs(f suite) []Config {
 	goesOn := Program{Name: "lock a, lock b, write a b", Kept: true, Ops: []Op{
 		{Lock, []string{"a"}}, {Lock, []string{"b"}}, {Write, []string{"a", "b"}},
 	}}
 	lockOne := Program{Name: "lock a, write a", Ops: []Op{{Lock, []string{"a"}}, {Write, []string{"a"}}}}
 	writeOne := Program{Name: "write a", Ops: []Op{{Write, []string{"a"}}}}
-	both := lockingCasts()[0]
-	writer := cast{name: "lost primary and two-phase writer", clients: []Program{goesOn, writeOne}, bounds: []string{}}
-	locker := cast{name: "lost primary and lock", clients: []Program{goesOn, lockOne}, bounds: []string{}}
+	both := lockingScenarios()[0]
+	writer := scenario{name: "lost primary and two-phase writer", clients: []Program{goesOn, writeOne}, bounds: []string{}}
+	locker := scenario{name: "lost primary and lock", clients: []Program{goesOn, lockOne}, bounds: []string{}}
 	onePhase := program("lock a, get b, write a fast", Lock.on("a"), Get.on("b"), Write.on("a")).fast()
 	onePhase.Kept = true
 	late := inOneRegion("lost primary and late prewrite", "", onePhase, writeOne.fast())
-	statement := statementCasts()[0]
+	statement := statementScenarios()[0]
 	var list []Config
 	if f == short {
 		list = []Config{

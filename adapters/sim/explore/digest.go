@@ -9,7 +9,7 @@ func mix(v uint64) uint64 {
 	return v ^ v>>31
 }
 
-// fold adds a word to a digest; the order counts.
+// fold mixes a word into a digest. The result depends on the order of the words.
 func fold(digest, v uint64) uint64 { return mix(digest*0x9e3779b97f4a7c15 + v + 1) }
 
 func digestText[T string | []byte](text T) uint64 {
@@ -20,15 +20,15 @@ func digestText[T string | []byte](text T) uint64 {
 	return mix(d)
 }
 
-// prints is a set of fingerprints: a table with open addressing, 0 being an empty place.
-type prints struct {
+// fingerprintSet is a hash set with open addressing. A zero slot is empty, so the value 0 is stored in the field zero.
+type fingerprintSet struct {
 	table []uint64
 	size  int
 	zero  bool
 }
 
-// add reports whether a fingerprint is new.
-func (s *prints) add(v uint64) bool {
+// add inserts a fingerprint and reports whether it is new.
+func (s *fingerprintSet) add(v uint64) bool {
 	if v == 0 {
 		fresh := !s.zero
 		s.zero = true
@@ -45,14 +45,14 @@ func (s *prints) add(v uint64) bool {
 }
 
 // Len returns the number of fingerprints.
-func (s *prints) Len() int {
+func (s *fingerprintSet) Len() int {
 	if s.zero {
 		return s.size + 1
 	}
 	return s.size
 }
 
-func (s *prints) grow() {
+func (s *fingerprintSet) grow() {
 	old := s.table
 	s.table = make([]uint64, max(1<<6, 2*len(old)))
 	for _, v := range old {

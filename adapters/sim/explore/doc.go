@@ -1,57 +1,54 @@
-// Package explore searches every behaviour of small configurations: a few clients, a few keys, a limited number of
-// faults. It runs the machines of core, and the storage engine of the simulator and its rules for the admission of
-// requests themselves, not a model of them.
+// Package explore is a model checker. It searches every behaviour of small configurations with a few clients, a few
+// keys and a limited number of faults. It runs the real state machines of core, and the simulator's storage engine and
+// region checks, rather than a model of them.
 //
 // # The states
 //
-// A state consists of the clients, the stored data, the regions and the oracle. A client has a [Program], the machine
-// of its current call (of core/txn, core/read or core/lock), and everything that is in flight: requests, replies,
-// timers, requests to the oracle. In a pessimistic transaction it has the core/pessimistic.Session that the real client
-// has, and only performs its actions. It also has a cleaner (core/lock.Cleaner), which removes the locks that reads
-// have met, with requests of its own. The cleaner continues after the end of the program, and ends when the client
-// crashes. With [Program].Kept a keeper (core/txn.KeepAlive) sends the heartbeats that the session asks for. A step is
-// one of these:
+// A state consists of the clients, the stored data, the regions and the oracle. A client has a [Program], the state
+// machine of its current call (from core/txn, core/read or core/lock), and its in-flight requests, replies, timers and
+// timestamp requests. A pessimistic transaction uses the same core/pessimistic.Session as the real client, and the
+// explorer only performs the session's actions. Each client also has a cleaner (core/lock.Cleaner), which sends its own
+// requests to resolve the locks that reads have met. The cleaner continues after the program ends, and stops when the
+// client crashes. With [Program].Kept, a background heartbeat (core/txn.KeepAlive) runs when the session requests it.
+// Clients, cleaners and heartbeats are the members of a state. A step is one of these:
 //
 //   - the oracle returns a timestamp (a client begins, or gets another one),
 //   - the leader of a region executes a request,
 //   - a reply arrives, or a timer fires,
 //   - a fault, as long as the configuration allows another one (see [Fault]).
 //
-// There is no time: everything in flight can take any time. Four rules replace clocks. The TTL of a lock ends when
-// the oracle's time advances beyond the lives of all locks. A client may check a lock again a given number of times;
-// further pauses end only when no other step is possible. And when no other step is possible while a client waits for a
-// lock, the lock expires. A prewrite whose error leaves the outcome in doubt is repeated once; then the deadline
-// passes.
+// Time is not modelled: any in-flight item can be delayed arbitrarily. Four rules replace clocks. Locks expire when the
+// oracle's time advances beyond all TTLs. A client may recheck a lock a given number of times, and further backoffs end
+// only when no other step is possible. If no other step is possible while a client waits for a lock, the lock expires.
+// A prewrite with an ambiguous error is retried once, and then the deadline passes.
 //
-// Stores choose the commit timestamps of one-phase and async commits above their max_ts, which reads raise. A new
-// leader gets its max_ts from the oracle. A store replies at once to a request for a key that is locked, and the client
-// pauses.
+// Stores choose the commit_ts of one-phase and async commits above their max_ts, which reads advance. A new leader gets
+// its max_ts from the oracle. A store responds immediately to a request for a locked key, and the client backs off.
 //
-// A lost request may still be executed at any later time, or never. The same holds for the requests of a client that
-// has crashed or does not await them any more, and for a duplicate, which is made when its request is executed. One
-// that forces a lock (fair locking) can lock a key that its transaction has committed; that lock expires.
+// A lost request may be executed at any later time, or never. The same holds for the requests of a client that has
+// crashed or no longer waits for them, and for a duplicate, which is created when the original is executed. A late
+// request that locks with conflict (fair locking) can lock a key that its transaction has already committed. That lock
+// expires.
 //
-// Not modelled: the tables that the operations of a client share. A client has the regions as of its last question to
-// the region table, and the table answers at once. Its stores are always reachable, it caches no outcomes of
-// transactions, nothing is refused before it is sent, and the oracle answers every question. There is no deadlock
-// detector: a deadlock ends when its locks expire. Without a keeper locks get no heartbeats between two operations, and
-// the client does not ask its keeper whether the transaction is lost. Pauses have no
-// lengths, so that random ones make no difference: each step begins with the same generator. Seeded runs (tests/simrun)
-// have all of that.
+// The caches that a client's operations share are not modelled. A client sees the regions as of its last lookup, and a
+// lookup returns immediately. Stores are always reachable, there is no transaction status cache, and lookups are not
+// shared. There is no deadlock detector: a deadlock ends when its locks expire. Without [Program].Kept, locks get no
+// heartbeats between operations. The client never checks whether its heartbeat has found the transaction rolled back.
+// Backoffs have no duration, so jitter has no effect, and each step starts with the same random generator. Seeded
+// simulations (tests/simrun) cover all of these.
 //
 // # What is checked
 //
-// Of two optimistic transactions that have written a key, one began after the commit of the other. Nothing is committed
-// twice or below the min_commit_ts of its lock, and versions do not vanish. The primary decides for the secondaries.
-// The outcome of a transaction that a store reports is final, and so is one that a client puts into its cache or that
-// an operator is told. A commit returns Committed or Aborted only if that is final, and Unknown only after a message
-// was lost or the context or the time of the call has ended. No machine waits for ever, spins or panics. At every end,
-// with the remaining locks resolved, each transaction is committed on all of its keys or on none. After commits in two
-// phases no locks remain, unless a message was lost or doubled, a client has crashed or a deadline has passed. See
-// invariant.go.
+// If two optimistic transactions wrote the same key, one started after the other committed. No key is committed twice
+// or below its lock's min_commit_ts, and versions do not vanish. Secondaries follow the primary. An outcome is final
+// once a store reports it, a client caches it, or an operator receives it. A commit returns Committed or Aborted only
+// if that is final. It returns Unknown only after a lost message, a cancellation or a deadline. No state machine waits
+// forever, spins or panics. In every terminal state, after the remaining locks are resolved, each transaction is
+// committed on all of its keys or on none. Two-phase commits leave no locks, unless a message was lost or duplicated, a
+// client crashed or a deadline passed. See invariant.go.
 //
-// Isolation is judged by the versions in the engine and by what the calls of a program have returned, never by the
-// state of its session (history.go):
+// Isolation is checked against the versions in the engine and the results of the program's calls, never against the
+// session's state (history.go):
 //
 //   - Reads of keys that are not locked return the versions of one timestamp; each run of a statement has its own.
 //   - A committed write or lock follows the version that the program last saw of the key, or that it has locked.
@@ -63,30 +60,32 @@
 //
 // # The search
 //
-// Depth first, with a set of the fingerprints of the states that were seen. A state is a handful of components, and
-// components are kept once each. The result of a step for a component comes from the real machine or engine the first
-// time, and is kept: both are deterministic, which is their contract, so that most transitions are a few look-ups.
-// TestMemoryChangesNothing computes every result anew, and compares.
+// The search is depth first, with a set of the fingerprints of visited states. A state is a few interned components.
+// The result of a step on a component is computed once by the real state machine or engine, and then memoized. This is
+// sound because both are deterministic by contract, and it reduces most transitions to a few map lookups.
+// TestMemoizationChangesNothing recomputes every result and compares.
 //
-// Two reductions keep the number of states down. Clients with equal programs can be exchanged for one another, so that
-// a fingerprint takes them in the order of their own fingerprints; values are made from start timestamps, so that they
-// do not depend on the client. And a client for which exactly one thing is in flight, a reply or a pause that ends by
-// itself, goes first: no step of another client depends on it, nor does it depend on them, except through requests that
-// it has yet to send. Only its steps are taken there, its faults included. This does not hold for a step that asks for
-// the regions while they can still change, nor while its cleaner has locks to remove: the locks that reads hand to a
-// cleaner, and whether it still works on the same locks then, depend on the order. TestReductionsKeepTheEnds shows that
-// without reductions no machine is in another state, and no end is another. (Sleep sets, which save transitions but no
-// states, are not used: transitions are cheap here, and states take the memory.)
+// Two reductions limit the number of states. The first is symmetry: clients with equal programs are interchangeable, so
+// a state's fingerprint sorts the clients by their own fingerprints. Written values are derived from start_ts, so they
+// do not depend on the client.
+//
+// The second is a partial-order reduction. A client whose only in-flight item is a reply or an enabled timer moves
+// first, and only its steps and faults are explored in that state. Such a step is independent of other clients' steps,
+// except through requests that the client has not sent yet. The reduction does not apply to a step that looks up
+// regions while they can still change. Nor does it apply while the client's cleaner is running, because the locks that
+// reads pass to the cleaner depend on the order of steps. TestReductionsKeepTheEnds shows that the reductions lose no
+// machine state and no terminal state. Sleep sets are not used: they save transitions, which are cheap here, but not
+// states, which take the memory.
 //
 // # Violations
 //
-// After a violation the search is made once more, breadth first, so that its transcript is as short as possible. `make
-// explore` prints it: one step a line, and the violation. Committed to testdata with the name of its configuration it
-// is a test, see [Explorer.Replay]. The transcripts there are those of stores and clients that tests break.
+// After a violation the search is repeated breadth first, to find the shortest transcript. `make explore` prints the
+// transcript, one step per line, and the violation. A transcript that is committed to testdata under its
+// configuration's name becomes a test: see [Explorer.Replay]. The existing transcripts come from bugs that tests inject
+// into stores and clients.
 //
-// TestDrawnPrograms searches programs that are drawn at random, which combine the calls in more ways than the committed
-// configurations do.
+// TestDrawnPrograms searches random programs, which combine calls in more ways than the committed configurations do.
 //
-// The numbers of states are committed, too (testdata/states.tsv): a change needs an explanation there. `go run
-// ./tests/explore -update` writes new numbers and leaves the explanation empty.
+// The state counts are committed too (testdata/states.tsv), and each change needs an explanation in that file. `go run
+// ./tests/explore -update` writes new counts and leaves the explanation empty.
 package explore

@@ -8,56 +8,56 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Result is what a search has found.
+// Result is the result of a search.
 type Result struct {
-	// States is the number of distinct states. Ends is that of distinct ends: what clients have seen and stores keep
-	// when no client has anything to do any more.
+	// States is the number of distinct states. Ends is the number of distinct terminal states, compared by the clients'
+	// results and the stored data.
 	States, Ends int
 	// Transitions is the number of steps that were taken.
 	Transitions uint64
 	// Depth is the length of the longest path.
 	Depth int
-	// Exhausted: every behaviour was seen.
+	// Exhausted is set if the search covered every behaviour.
 	Exhausted bool
 	// Violation describes the violation at which the search ended, empty if there is none.
 	Violation string
 	Elapsed   time.Duration
 }
 
-// rememberedClients bounds how many states of clients are remembered, with the steps between them: each is a few KB.
-// Beyond, all are forgotten, and what is needed again is worked out again.
-const rememberedClients = 1 << 18
+// maxCachedClients limits the interned client states, each of which takes a few KB with its memoized steps. At the
+// limit the cache is cleared, and entries are recomputed on demand.
+const maxCachedClients = 1 << 18
 
 // Explorer searches one configuration. Not safe for concurrent use.
 type Explorer struct {
 	config Config
 	knobs  sm.Knobs
-	// fast: a program lets stores choose commit timestamps. locking: one is pessimistic. aborting: one is an
-	// operator.
+	// Each flag is set if any program has the property: fast for one-phase or async commit, locking for a pessimistic
+	// transaction, and aborting for an operator.
 	fast, locking, aborting bool
-	// cleaning is the program of cleaners, which remove the locks of one transaction at a time, keeping that of
-	// keepers.
-	cleaning     *Program
-	keeping      *Program
-	cleanerKnobs sm.Knobs
-	stores       *storeView
-	// What was met before, by fingerprint, and what was worked out before.
-	clients    map[uint64]*client
-	lastClient uint32
-	engines    map[uint64]*engine
-	layouts    map[uint64]*layout
-	requests   map[uint64]*request
-	replies    map[uint64]*reply
-	replyList  []*reply
-	leftLocks  map[uint64]*ports.Fact
-	keptLocks  map[uint64]*txn.KeepAliveParams
-	targets    map[uint64]target
-	edges      map[edgeKey]*edge
-	executions map[executionKey]*execution
-	scratch    []byte
+	// cleanerProgram and heartbeatProgram are the programs of the background members. A cleaner resolves the locks of one
+	// transaction at a time.
+	cleanerProgram   *Program
+	heartbeatProgram *Program
+	cleanerKnobs     sm.Knobs
+	stores           *storeView
+	// Interned components by fingerprint, and memoized steps.
+	clients         map[uint64]*client
+	lastClient      uint32
+	engines         map[uint64]*engine
+	layouts         map[uint64]*layout
+	requests        map[uint64]*request
+	replies         map[uint64]*reply
+	replyList       []*reply
+	leftLocks       map[uint64]*ports.Fact
+	heartbeatParams map[uint64]*txn.KeepAliveParams
+	targets         map[uint64]target
+	edges           map[edgeKey]*edge
+	executions      map[executionKey]*execution
+	scratch         []byte
 
-	seen   prints
-	ends   prints
+	seen   fingerprintSet
+	ends   fingerprintSet
 	result Result
 	// lists holds the enabled steps of each state on the path.
 	lists [][]step
@@ -66,8 +66,9 @@ type Explorer struct {
 // New returns an explorer of a configuration of at most three clients.
 func New(config Config) *Explorer {
 	x := &Explorer{
-		config: config, knobs: sm.DefaultKnobs(), stores: newStoreView(), cleaning: &Program{Name: "cleaner"},
-		keeping: &Program{Name: "keeper"},
+		config: config, knobs: sm.DefaultKnobs(), stores: newStoreView(),
+		cleanerProgram:   &Program{Name: "cleaner"},
+		heartbeatProgram: &Program{Name: "keeper"},
 	}
 	x.config.Clients = nil
 	for i := range config.Clients {
@@ -85,37 +86,37 @@ func (x *Explorer) reset() {
 	x.clients, x.engines = map[uint64]*client{}, map[uint64]*engine{}
 	x.layouts, x.requests, x.replies = map[uint64]*layout{}, map[uint64]*request{}, map[uint64]*reply{}
 	x.edges, x.executions, x.replyList = map[edgeKey]*edge{}, map[executionKey]*execution{}, nil
-	x.leftLocks, x.keptLocks = map[uint64]*ports.Fact{}, map[uint64]*txn.KeepAliveParams{}
+	x.leftLocks, x.heartbeatParams = map[uint64]*ports.Fact{}, map[uint64]*txn.KeepAliveParams{}
 	x.targets = map[uint64]target{}
-	x.seen, x.ends, x.result = prints{}, prints{}, Result{}
+	x.seen, x.ends, x.result = fingerprintSet{}, fingerprintSet{}, Result{}
 }
 
-// first is the state in which every search begins.
-func (x *Explorer) first() state {
+// initialState returns the state in which every search starts.
+func (x *Explorer) initialState() state {
 	s := state{engine: x.firstEngine(), layout: x.firstLayout()}
 	for i := range x.config.Clients {
-		s.clients[i].client = x.settle(&client{program: &x.config.Clients[i]}, false)
-		s.clients[cleanerOf(i)].client = x.idle(x.cleaning)
+		s.clients[i].client = x.internClient(&client{program: &x.config.Clients[i]}, false)
+		s.clients[cleanerOf(i)].client = x.idle(x.cleanerProgram)
 		if x.config.Clients[i].Kept {
-			s.clients[keeperOf(i)].client = x.idle(x.keeping)
+			s.clients[heartbeatOf(i)].client = x.idle(x.heartbeatProgram)
 		}
 	}
 	return s
 }
 
-// Run searches all that can happen, depth first.
+// Run searches all behaviours depth first.
 func (x *Explorer) Run() Result {
 	x.reset()
 	began := time.Now()
-	s := x.first()
-	x.seen.add(s.fingerprint(x.config.plain))
+	s := x.initialState()
+	x.seen.add(s.fingerprint(x.config.noReduction))
 	x.result.Exhausted = x.visit(&s, 1)
 	x.result.States, x.result.Ends = x.seen.Len(), x.ends.Len()
 	x.result.Elapsed = time.Since(began)
 	return x.result
 }
 
-// visit searches from a state on; false breaks the search off.
+// visit searches from s. It returns false if the search must stop.
 func (x *Explorer) visit(s *state, depth int) bool {
 	x.result.Depth = max(x.result.Depth, depth)
 	if depth > len(x.lists) {
@@ -123,16 +124,16 @@ func (x *Explorer) visit(s *state, depth int) bool {
 	}
 	list := x.enabled(s, x.lists[depth-1][:0])
 	x.lists[depth-1] = list
-	if wrong := x.arrived(s, list); wrong != "" {
-		return x.broken(wrong)
+	if wrong := x.checkState(s, list); wrong != "" {
+		return x.stopWith(wrong)
 	}
 	for _, st := range list {
 		x.result.Transitions++
 		next := *s
 		if wrong := x.apply(&next, st); wrong != "" {
-			return x.broken(wrong)
+			return x.stopWith(wrong)
 		}
-		if !x.seen.add(next.fingerprint(x.config.plain)) {
+		if !x.seen.add(next.fingerprint(x.config.noReduction)) {
 			continue
 		}
 		if x.config.Limit > 0 && x.seen.Len() > x.config.Limit {
@@ -145,24 +146,24 @@ func (x *Explorer) visit(s *state, depth int) bool {
 	return true
 }
 
-func (x *Explorer) broken(wrong string) bool {
+func (x *Explorer) stopWith(wrong string) bool {
 	x.result.Violation = wrong
 	return false
 }
 
-// arrived checks a new state, in which the given steps are possible, and returns the violation, if any.
-func (x *Explorer) arrived(s *state, list []step) string {
-	if wrong := x.inspect(s); wrong != "" {
+// checkState checks a new state whose enabled steps are list, and returns the violation, if any.
+func (x *Explorer) checkState(s *state, list []step) string {
+	if wrong := x.checkInvariants(s); wrong != "" {
 		return wrong
 	}
-	if s.resting() {
+	if s.isTerminal() {
 		x.ends.add(s.outcome())
-		return x.end(s)
+		return x.checkTerminal(s)
 	}
 	for i := range list {
 		if list[i].kind != stepLate {
 			return ""
 		}
 	}
-	return s.stuck()
+	return s.describeStuck()
 }

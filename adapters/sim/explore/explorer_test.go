@@ -16,33 +16,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// smallEnough is the number of states up to which the tests search a committed configuration; `make explore`
-// searches them all.
-const smallEnough = 5_000
+// maxTestStates is the size of the largest committed configuration that the tests search. `make explore` searches all
+// of them.
+const maxTestStates = 5_000
 
-// found is what a search of a committed configuration has found.
-type found struct {
+// searchResult is the result of searching a committed configuration.
+type searchResult struct {
 	name string
 	Result
 }
 
-// searched returns the committed table, and what is found in the configurations that are small enough.
-var searched = sync.OnceValues(func() (*ledger.Table, []found) {
+// searched returns the committed state counts, and the results for the configurations within maxTestStates.
+var searched = sync.OnceValues(func() (*ledger.Table, []searchResult) {
 	table, err := ledger.Read("testdata/states.tsv")
 	if err != nil {
 		panic(err)
 	}
-	var list []found
+	var list []searchResult
 	for _, c := range Configurations(true) {
-		if table.States(c.Name) <= smallEnough {
-			list = append(list, found{c.Name, New(c).Run()})
+		if table.States(c.Name) <= maxTestStates {
+			list = append(list, searchResult{c.Name, New(c).Run()})
 		}
 	}
 	return table, list
 })
 
-// Whatever happens in the small configurations, nothing is wrong.
-func TestNothingIsWrong(t *testing.T) {
+func TestSmallConfigurationsHaveNoViolations(t *testing.T) {
 	_, list := searched()
 	require.Greater(t, len(list), 15)
 	for _, f := range list {
@@ -52,8 +51,8 @@ func TestNothingIsWrong(t *testing.T) {
 	}
 }
 
-// Every configuration has its number of states in the table, nothing else is there, and for the small ones it is right.
-func TestStates(t *testing.T) {
+// The ledger lists exactly the committed configurations, and its counts are correct for the small ones.
+func TestStateCountsMatchLedger(t *testing.T) {
 	table, list := searched()
 	var names []string
 	for _, c := range Configurations(false) {
@@ -65,10 +64,9 @@ func TestStates(t *testing.T) {
 	}
 }
 
-// The set of fingerprints against a map.
-func TestPrints(t *testing.T) {
+func TestFingerprintSetAgainstMap(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
-		var s prints
+		var s fingerprintSet
 		model := map[uint64]bool{}
 		for range rapid.IntRange(0, 500).Draw(t, "n") {
 			v := rapid.Uint64Range(0, 600).Draw(t, "v") << rapid.SampledFrom([]int{0, 40}).Draw(t, "shift")
@@ -90,7 +88,7 @@ func TestBudgetNames(t *testing.T) {
 	require.Equal(t, "transfer", Transfer.String())
 }
 
-// The quick configurations are among all, and no two have the same name.
+// The quick configurations are a subset of all configurations, and all names are unique.
 func TestConfigurations(t *testing.T) {
 	all := map[string]bool{}
 	for _, c := range Configurations(false) {
@@ -99,14 +97,14 @@ func TestConfigurations(t *testing.T) {
 		require.LessOrEqual(t, len(c.Clients), maxClients)
 		require.Positive(t, c.Limit)
 		require.Equal(t, c.Budget[Split] > 0, c.SplitAt != "")
-		require.False(t, c.plain || c.forgetful || c.store != nil || c.event != nil)
+		require.False(t, c.noReduction || c.noMemo || c.store != nil || c.event != nil)
 	}
 	for _, c := range Configurations(true) {
 		require.True(t, all[c.Name], c.Name)
 	}
 }
 
-// request sends a get of a key to the leader of a region as it was in a layout.
+// get returns a Get request for the leader of a region in the given layout.
 func get(x *Explorer, at *layout, region int, key string) *request {
 	r := at.regions[region]
 	leader, _ := r.Peer(r.Leader)
@@ -114,7 +112,7 @@ func get(x *Explorer, at *layout, region int, key string) *request {
 	return x.request(ports.Endpoint{Store: leader.Store}, hdr, &ports.GetRequest{Key: []byte(key), TS: 5})
 }
 
-// Stores admit what TiKV admits.
+// Stores apply the same region checks as TiKV.
 func TestAdmission(t *testing.T) {
 	c := config(0, 0, Transfer, Split)
 	x := New(c)
@@ -146,7 +144,7 @@ func TestAdmission(t *testing.T) {
 		require.NotNil(t, fault, name)
 		require.Equal(t, c.want, fault.Kind, name)
 		done := x.execute(x.engine(&mvcc.Engine{}), c.req, c.world, 0)
-		require.True(t, done.refused, name)
+		require.True(t, done.rejected, name)
 		require.Equal(t, faultText(fault), done.reply.text)
 	}
 	_, fault := split.admit(get(x, whole, 0, "a"))
@@ -156,8 +154,7 @@ func TestAdmission(t *testing.T) {
 	require.Equal(t, moved.regions[0].Leader, fault.Leader.ID)
 }
 
-// A view finds regions by a key and by an end.
-func TestLayoutView(t *testing.T) {
+func TestLayoutFindsRegionsByKeyAndEnd(t *testing.T) {
 	x := New(config(0, 0))
 	l := x.firstLayout()
 	a, b := mvcc.AppendEncoded(nil, []byte("a")), mvcc.AppendEncoded(nil, []byte("b"))
@@ -174,7 +171,6 @@ func TestLayoutView(t *testing.T) {
 	require.Equal(t, "store2", x.stores.Store(2).Address)
 }
 
-// What panics is a violation like any other.
 func TestPanicsAreViolations(t *testing.T) {
 	c := config(0, 0)
 	c.event = func(ev *ports.Event) {
@@ -196,22 +192,22 @@ func TestPanicsAreViolations(t *testing.T) {
 	require.Panics(t, func() { commandOf(ports.VerbRawGet) })
 }
 
-// A machine that goes on and on inside one step is found out, and so is one that wants what only tables may.
-func TestSpinning(t *testing.T) {
+// A machine that never waits within one step is a violation, and so is an effect that only the shared caches may use.
+func TestSpinningIsViolation(t *testing.T) {
 	x := New(config(0, 0))
 	for effect, want := range map[sm.EffectKind]string{
 		sm.EffectAsk: "a machine spins: spinner", sm.EffectProbe: "an operation does what only tables do",
 	} {
-		turn := turn{x: x, edge: &edge{}, world: x.firstLayout(), stepped: true, c: &client{
+		turn := transition{x: x, edge: &edge{}, world: x.firstLayout(), stepped: true, c: &client{
 			program: &x.config.Clients[0], machine: spinner{effect}, phase: running, layout: x.firstLayout(),
 		}}
 		turn.post(ports.Event{Kind: ports.EventStart})
 		turn.run()
-		require.Equal(t, want, turn.edge.wrong)
+		require.Equal(t, want, turn.edge.violation)
 	}
 }
 
-// spinner wants something whenever it is stepped.
+// spinner emits an effect at every step.
 type spinner struct{ effect sm.EffectKind }
 
 func (s spinner) Step(env *sm.Env, _ *ports.Event, out *sm.Effects) {
@@ -221,11 +217,11 @@ func (spinner) Done() bool           { return false }
 func (spinner) Fingerprint(*sm.Hash) {}
 func (spinner) String() string       { return "spinner" }
 
-// A duplicate is executed after the request itself, is not answered, and is not made of what was refused.
-func TestDuplicates(t *testing.T) {
+// A duplicate is executed after the original and gets no reply. Rejected requests are not duplicated.
+func TestDuplicateFollowsOriginal(t *testing.T) {
 	c := config(0, 0, Duplicate)
 	x := New(c)
-	s := x.first()
+	s := x.initialState()
 	play(t, x, &s, "c1 begins", "c1: prewrite a of T1, to be delivered twice → ok")
 	items := s.clients[0].client.items
 	require.Equal(t, []itemKind{replyItem, requestItem, lateItem}, []itemKind{items[0].kind, items[1].kind, items[2].kind})
@@ -234,7 +230,7 @@ func TestDuplicates(t *testing.T) {
 	require.Len(t, s.clients[0].client.items, 2)
 
 	x = New(config(0, 0, Duplicate, Split))
-	s = x.first()
+	s = x.initialState()
 	play(t, x, &s, "c1 begins", "the region is split at b",
 		"c1: prewrite a,b of T1, to be delivered twice → epoch not match")
 	items = s.clients[0].client.items
@@ -260,10 +256,10 @@ func play(t *testing.T, x *Explorer, s *state, names ...string) {
 	}
 }
 
-// Requests of a client that crashes go on alone; the rest of it is gone.
-func TestCrash(t *testing.T) {
+// After a crash, only the client's in-flight requests remain.
+func TestRequestsSurviveCrash(t *testing.T) {
 	x := New(config(0, 0, Crash))
-	s := x.first()
+	s := x.initialState()
 	play(t, x, &s, "c1 begins", "c1: prewrite a of T1 → ok", "c1 crashes")
 	c := s.clients[0].client
 	require.Equal(t, crashed, c.phase)
@@ -272,10 +268,10 @@ func TestCrash(t *testing.T) {
 	require.Equal(t, "prewrite b of T1", c.items[0].request.text)
 }
 
-// A deadline that passes is noticed with the next event.
-func TestDeadline(t *testing.T) {
+// A state machine notices a passed deadline at its next event.
+func TestDeadlineIsNoticedAtNextEvent(t *testing.T) {
 	x := New(config(3, 0, Late, Lose))
-	s := x.first()
+	s := x.initialState()
 	play(t, x, &s, "c2 begins", "c2's deadline passes", "c2 gives up waiting: get a at T1")
 	require.Equal(t, finished, s.clients[1].client.phase)
 	require.Empty(t, s.clients[1].client.history.reads)
@@ -289,21 +285,21 @@ func TestReplayRefusesWhatCannotHappen(t *testing.T) {
 	require.Empty(t, violation)
 }
 
-// The commit of a caller that leaves returns that the transaction is aborted, and the client goes on to roll back,
-// wherever the region is by then and whichever store leads it.
-func TestCancel(t *testing.T) {
+// A cancelled commit returns Aborted. The client then rolls back in the background, even after a split or leader
+// transfer.
+func TestCancelledCommitRollsBack(t *testing.T) {
 	x := New(config(0, 0, Split, Transfer, Expire, Cancel))
-	s := x.first()
+	s := x.initialState()
 	play(t, x, &s, "c1 begins", "c1's caller leaves", "region 1 gets another leader", "the region is split at b",
 		"every lock expires", "c1: rollback a,b of T1 → not leader")
 	c := s.clients[0].client
-	require.True(t, c.answered && c.left && c.phase == running)
+	require.True(t, c.answered && c.canceled && c.phase == running)
 	require.Equal(t, txn.Aborted, c.outcome)
 }
 
-// A cleaner goes on when the program of its client has ended, and ends when the client crashes; what it has sent may
-// arrive after that.
-func TestCleaner(t *testing.T) {
+// A cleaner continues after its client's program has ended, and stops when the client crashes. Its requests may still
+// arrive later.
+func TestCleanerOutlivesProgram(t *testing.T) {
 	met := []string{
 		"c1 begins", "c1: prewrite a of T1 → ok", "c1 hears: prewrite a of T1 → ok", "c1: prewrite b of T1 → ok",
 		"c1 hears: prewrite b of T1 → ok", "c1 gets a timestamp", "c1: commit a of T1 at T2 → ok",
@@ -312,7 +308,7 @@ func TestCleaner(t *testing.T) {
 		"c2: status of T1 on a → committed at T2", "c2 hears: status of T1 on a → committed at T2",
 	}
 	x := New(config(3, 0, Crash))
-	s := x.first()
+	s := x.initialState()
 	cleaner := func() *client { return s.clients[cleanerOf(1)].client }
 	play(t, x, &s, met...)
 	require.Equal(t, running, cleaner().phase)
@@ -322,26 +318,26 @@ func TestCleaner(t *testing.T) {
 	play(t, x, &s, "c2's cleaner: resolve b of T1 as committed at T2 → ok",
 		"c2's cleaner hears: resolve b of T1 as committed at T2 → ok")
 	require.False(t, s.engine.locked("b", s.clients[0].client.start))
-	require.Same(t, x.idle(x.cleaning), cleaner())
+	require.Same(t, x.idle(x.cleanerProgram), cleaner())
 
-	s = x.first()
+	s = x.initialState()
 	play(t, x, &s, met...)
 	play(t, x, &s, "c2 crashes")
 	require.Nil(t, cleaner().machine)
 	play(t, x, &s, "c2's cleaner: resolve b of T1 as committed at T2, late → ok")
-	require.Same(t, x.idle(x.cleaning), cleaner())
+	require.Same(t, x.idle(x.cleanerProgram), cleaner())
 }
 
-// When a store has lost the lock on a primary, the keeper takes it again. It ends when the commit begins, and with its
-// client.
-func TestKeeper(t *testing.T) {
-	config := forgetful(short)[3]
+// The heartbeat locks the primary again after a store has lost the lock. It stops when the commit begins or its client
+// crashes.
+func TestHeartbeatRelocksLostPrimary(t *testing.T) {
+	config := lostLockConfigs(short)[3]
 	config.Budget[Crash] = 1
 	x := New(config)
-	s := x.first()
-	keeper := func() *client { return s.clients[keeperOf(0)].client }
+	s := x.initialState()
+	keeper := func() *client { return s.clients[heartbeatOf(0)].client }
 	start := func() {
-		s = x.first()
+		s = x.initialState()
 		play(t, x, &s, "c1 begins", "c1: lock a for T1 at T1 → ok", "c1 hears: lock a for T1 at T1 → ok")
 		require.Equal(t, running, keeper().phase)
 		play(t, x, &s, "the leader of region 1 loses the locks in its memory", "c1's keeper keeps its lock alive",
@@ -353,7 +349,7 @@ func TestKeeper(t *testing.T) {
 		"c1: lock b for T1 at T1 → ok")
 	require.Len(t, s.engine.locks, 2)
 	play(t, x, &s, "c1 hears: lock b for T1 at T1 → ok")
-	require.Same(t, x.idle(x.keeping), keeper())
+	require.Same(t, x.idle(x.heartbeatProgram), keeper())
 
 	start()
 	play(t, x, &s, "c1 crashes")

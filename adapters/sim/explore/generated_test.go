@@ -8,7 +8,7 @@ import (
 	"pgregory.net/rapid"
 )
 
-// drawCall draws a read, a write or an exclusive lock. Key c is left to reads and shared locks.
+// drawCall draws a read, a write or an exclusive lock. Key c is reserved for reads and shared locks.
 func drawCall(t *rapid.T) Op {
 	kind := rapid.SampledFrom([]OpKind{
 		Get, Lock, Guard, Put, LockIfExists, CheckExistence, TryLock, Delete, BatchGet, PinPrimary,
@@ -60,7 +60,7 @@ func drawConfig(t *rapid.T) Config {
 	return c.config(0, faults.Draw(t, "faults")...)
 }
 
-// Programs that are drawn at random break no invariant in the states that a short search reaches.
+// Random programs violate no invariant in the states that a short search reaches.
 func TestDrawnPrograms(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		c := drawConfig(t)

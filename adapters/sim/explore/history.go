@@ -10,60 +10,61 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// history is what a program has done and what its calls have returned. The invariants compare it with the versions in
-// the engine; they never ask the session. States share its lists, so that none is changed in place.
+// history records a program's operations and the results of its calls. The invariants compare it with the versions in
+// the engine, and never consult the session. States share its slices, so they must not be modified in place.
 type history struct {
 	view
-	// reads are those from the stores, also of runs that were repeated.
+	// reads lists the reads from the stores, including those of statement runs that were retried.
 	reads []observation
-	// sealed: the program has called Commit. keys are those that a commit machine must commit, the primary first.
+	// sealed is set once the program has called Commit. keys lists the keys that the commit must cover, primary first.
 	sealed bool
 	keys   []string
 }
 
 // view is the part of a history that a statement can undo.
 type view struct {
-	// writes are the write buffer: the last write of each key.
+	// writes is the write buffer: the last write of each key.
 	writes []observation
-	// locked are the keys whose locks a call has returned.
-	locked   []string
-	premises []premise
-	// snapshot is the timestamp of the first read of a key that was not locked, at which all such reads must be; 0 before
-	// it. Each run of a statement has its own.
+	// locked lists the keys that a call has reported as locked.
+	locked []string
+	conds  []precondition
+	// snapshot is the timestamp of the first unlocked read, or 0 before it. All unlocked reads must use this timestamp.
+	// Each run of a statement has its own snapshot.
 	snapshot ports.Timestamp
-	// unprotected: a call other than a read has shown a version that is not locked.
+	// unprotected is set if a call other than a read has returned a version that is not locked.
 	unprotected bool
-	// shown: a lock of the current run of a statement has returned a version.
+	// shown is set if a lock call in the statement's current run has returned a version.
 	shown bool
 }
 
-// observation is a value of a key, or its absence. at is the timestamp at which it was read, 0 if that is not known.
+// observation is a key's value or absence. at is the read timestamp, or 0 if it is unknown.
 type observation struct {
 	key, value string
 	found      bool
 	at         ports.Timestamp
 }
 
-// premise is what must hold of the version that precedes the transaction's commit, if it has written or locked the key.
-type premise struct {
+// precondition is a condition on the version that precedes the transaction's commit, for a key that the transaction has
+// written or locked.
+type precondition struct {
 	observation
-	kind premiseKind
+	kind preconditionKind
 }
 
-type premiseKind uint8
+type preconditionKind uint8
 
 const (
-	// sameValue: it has the value that the program has seen, and is the same version if at is known.
-	sameValue premiseKind = iota
-	// sameExistence: it exists if the program was told so.
+	// sameValue requires the value that the program saw, and the same version if at is known.
+	sameValue preconditionKind = iota
+	// sameExistence requires the key to exist exactly if the program saw that it exists.
 	sameExistence
-	// sameVersion: it is the version at a timestamp, or both are absent.
+	// sameVersion requires the version that was visible at the timestamp at, or absence at both times.
 	sameVersion
-	// noRecord: no other transaction has committed the key since a timestamp, not even as a lock.
+	// noRecord requires that no other transaction has committed the key since the timestamp at, not even as a lock.
 	noRecord
 )
 
-// observe returns what the pairs of a call say about a key.
+// observe returns the observation of a key in the pairs that a call returned.
 func observe(key string, pairs []ports.KV) observation {
 	if i := slices.IndexFunc(pairs, func(kv ports.KV) bool { return string(kv.Key) == key }); i >= 0 {
 		return observation{key: key, value: string(pairs[i].Value), found: true}
@@ -71,20 +72,20 @@ func observe(key string, pairs []ports.KV) observation {
 	return observation{key: key}
 }
 
-// with returns a list that has an element, without those that are dropped. The given list stays as it is.
+// with returns a copy of list with element appended, and without the elements for which drop returns true.
 func with[T any](list []T, element T, drop func(T) bool) []T {
 	return append(slices.DeleteFunc(slices.Clone(list), func(e T) bool { return drop != nil && drop(e) }), element)
 }
 
-func (v *view) assume(p premise) {
-	if !slices.Contains(v.premises, p) {
-		v.premises = with(v.premises, p, nil)
+func (v *view) assume(p precondition) {
+	if !slices.Contains(v.conds, p) {
+		v.conds = with(v.conds, p, nil)
 	}
 }
 
-func (v *view) assumeSince(key string, kind premiseKind, ts ports.Timestamp) {
+func (v *view) assumeSince(key string, kind preconditionKind, ts ports.Timestamp) {
 	if ts != 0 {
-		v.assume(premise{observation{key: key, at: ts}, kind})
+		v.assume(precondition{observation{key: key, at: ts}, kind})
 	}
 }
 
@@ -102,7 +103,7 @@ func (v *view) wrote(key string) bool {
 	return slices.ContainsFunc(v.writes, func(o observation) bool { return o.key == key })
 }
 
-// buffer returns the writes in a buffer of their own.
+// buffer returns a new buffer with the writes.
 func (v *view) buffer() *buffer.Buffer {
 	b := &buffer.Buffer{}
 	for _, w := range v.writes {
@@ -115,8 +116,8 @@ func (v *view) buffer() *buffer.Buffer {
 	return b
 }
 
-// read notes a read from the stores at a timestamp. Unless the key is locked, it is judged as a read at the snapshot:
-// reads are repeatable, and consistent with each other.
+// read records a read from the stores at ts. A read of an unlocked key is checked as a read at the snapshot, because
+// reads must be repeatable and mutually consistent.
 func (h *history) read(o observation, ts ports.Timestamp) {
 	if o.at = ts; !slices.Contains(h.locked, o.key) {
 		if h.snapshot == 0 {
@@ -128,34 +129,34 @@ func (h *history) read(o observation, ts ports.Timestamp) {
 		h.reads = with(h.reads, o, nil)
 	}
 	if !h.sealed {
-		h.assume(premise{o, sameValue})
+		h.assume(precondition{o, sameValue})
 	}
 }
 
-// readLocked notes a read that the session has served from a locked version. If no call has returned that lock, it is
-// judged as any other read.
+// readLocked records a read that the session served from a locked version. If no call has reported that lock, the read
+// is checked like any other.
 func (h *history) readLocked(o observation, ts ports.Timestamp) {
 	if slices.Contains(h.locked, o.key) {
-		h.assume(premise{o, sameValue})
+		h.assume(precondition{o, sameValue})
 	} else {
 		h.read(o, ts)
 	}
 }
 
-// granted notes what a successful call of Lock has returned for a key. ts is that of the locked versions.
-func (v *view) granted(o observation, options pessimistic.LockOptions, ts ports.Timestamp, st *statement) {
+// recordLock records the result of a successful Lock call for one key. ts is the timestamp of the locked versions.
+func (v *view) recordLock(o observation, options pessimistic.LockOptions, ts ports.Timestamp, st *statement) {
 	written, held := v.wrote(o.key), slices.Contains(v.locked, o.key)
 	absent := options.OnlyIfExists && !o.found
-	// What the program has written rests on what it saw before, whatever the call returns.
+	// An earlier write of the key depends on the program's earlier reads, regardless of this call's result.
 	shown := options.Values && !written
 	v.shown = v.shown || st.running && (options.Values || options.Existence)
 	switch {
 	case shown && !held && !absent:
-		v.premises = with(v.premises, premise{o, sameValue}, func(p premise) bool { return p.key == o.key })
+		v.conds = with(v.conds, precondition{o, sameValue}, func(p precondition) bool { return p.key == o.key })
 	case shown:
-		v.assume(premise{o, sameValue})
+		v.assume(precondition{o, sameValue})
 	case options.Existence && !written:
-		v.assume(premise{o, sameExistence})
+		v.assume(precondition{o, sameExistence})
 	}
 	if held || absent {
 		v.unprotected = v.unprotected || !held
@@ -178,14 +179,14 @@ func (v *view) granted(o observation, options pessimistic.LockOptions, ts ports.
 	}
 }
 
-// beginRun forgets what earlier runs of a statement have done.
+// beginRun discards the effects of a statement's earlier runs.
 func (v *view) beginRun(outer *view) {
 	*v = *outer
 	v.snapshot, v.unprotected = 0, false
 }
 
-// endStatement returns to the snapshot of the transaction, if it had read before. Of a failed statement the program
-// keeps what it has seen.
+// endStatement restores the transaction's snapshot if it had read before the statement. A failed statement's writes and
+// locks are undone, but its observations are kept.
 func (v *view) endStatement(outer *view, succeeded bool) {
 	if outer.snapshot != 0 || outer.unprotected {
 		v.snapshot, v.unprotected = outer.snapshot, outer.unprotected
@@ -193,10 +194,10 @@ func (v *view) endStatement(outer *view, succeeded bool) {
 	if v.unprotected, v.shown = v.unprotected || v.shown && !succeeded, false; succeeded {
 		return
 	}
-	seen := v.premises
-	v.writes, v.locked, v.premises = outer.writes, outer.locked, outer.premises
+	seen := v.conds
+	v.writes, v.locked, v.conds = outer.writes, outer.locked, outer.conds
 	for _, p := range seen {
-		if p.kind <= sameExistence && !slices.Contains(v.premises, p) {
+		if p.kind <= sameExistence && !slices.Contains(v.conds, p) {
 			v.assume(p)
 			v.unprotected = true
 		}
@@ -214,7 +215,7 @@ func (v *view) horizon(start ports.Timestamp) ports.Timestamp {
 	return ports.MaxTimestamp // a transaction that has read nothing waits for its keys
 }
 
-// seal notes the call of Commit, and keeps the premises about the keys that are committed.
+// seal records the call of Commit, and drops the preconditions of keys that are neither written nor locked.
 func (h *history) seal() {
 	h.sealed = true
 	for _, w := range h.writes {
@@ -222,13 +223,13 @@ func (h *history) seal() {
 			h.assumeSince(w.key, noRecord, h.snapshot)
 		}
 	}
-	h.premises = slices.DeleteFunc(slices.Clone(h.premises), func(p premise) bool {
+	h.conds = slices.DeleteFunc(slices.Clone(h.conds), func(p precondition) bool {
 		return !h.wrote(p.key) && !slices.Contains(h.locked, p.key)
 	})
 }
 
-// commits notes the keys of a commit machine. Those that the program has written or locked count in any case.
-func (h *history) commits(primary []byte, locked [][]byte) {
+// setCommitKeys records the keys of a commit. It always includes the keys that the program has written or locked.
+func (h *history) setCommitKeys(primary []byte, locked [][]byte) {
 	keys := slices.Clone(h.locked)
 	for _, w := range h.writes {
 		keys = append(keys, w.key)
@@ -243,7 +244,7 @@ func (h *history) commits(primary []byte, locked [][]byte) {
 	}
 }
 
-// close forgets the view of a transaction that has not got to a commit machine: nothing depends on it.
+// close clears the view of a transaction that never started a commit, because no check depends on it.
 func (h *history) close() {
 	if h.keys == nil {
 		h.view = view{}
@@ -258,7 +259,7 @@ func (h *history) check(e *engine, start ports.Timestamp) string {
 		case v.exists() != o.found || v.value != o.value:
 			return fmt.Sprintf("read %q of %s, which was %q", o.value, o.key, v.value)
 		case commit != 0 && commit <= o.at:
-			return fmt.Sprintf("read %s at %s, and was committed at %s", o.key, when(o.at), when(commit))
+			return fmt.Sprintf("read %s at %s, and was committed at %s", o.key, tsName(o.at), tsName(commit))
 		}
 	}
 	if commit == 0 {
@@ -269,15 +270,15 @@ func (h *history) check(e *engine, start ports.Timestamp) string {
 			return fmt.Sprintf("wrote %q to %s, and %q was committed", w.value, w.key, v.value)
 		}
 	}
-	for i := range h.premises {
-		if wrong := h.premises[i].check(e, commit); wrong != "" {
+	for i := range h.conds {
+		if wrong := h.conds[i].check(e, commit); wrong != "" {
 			return wrong
 		}
 	}
 	return ""
 }
 
-func (p *premise) check(e *engine, commit ports.Timestamp) string {
+func (p *precondition) check(e *engine, commit ports.Timestamp) string {
 	before := e.visible(p.key, commit-1)
 	switch {
 	case p.kind == sameValue && before.value != p.value:
@@ -285,13 +286,13 @@ func (p *premise) check(e *engine, commit ports.Timestamp) string {
 	case p.kind == sameExistence && before.exists() != p.found:
 		return fmt.Sprintf("was told whether %s exists (%t), and was committed after %q", p.key, p.found, before.value)
 	case p.at != 0 && before.commit > p.at && (before.exists() || e.visible(p.key, p.at).exists()):
-		return fmt.Sprintf("relies on %s as of %s, and was committed after its version of %s", p.key, when(p.at),
-			when(before.commit))
+		return fmt.Sprintf("relies on %s as of %s, and was committed after its version of %s", p.key, tsName(p.at),
+			tsName(before.commit))
 	}
 	for _, v := range e.versions {
 		if p.kind == noRecord && v.key == p.key && p.at < v.commit && v.commit < commit {
-			return fmt.Sprintf("has read at %s, and was committed after a record of %s at %s", when(p.at), p.key,
-				when(v.commit))
+			return fmt.Sprintf("has read at %s, and was committed after a record of %s at %s", tsName(p.at), p.key,
+				tsName(v.commit))
 		}
 	}
 	return ""
@@ -307,10 +308,10 @@ func (h *history) fingerprint(hash *sm.Hash) {
 func (v *view) fingerprint(h *sm.Hash) {
 	hashObservations(h, v.writes)
 	hashKeys(h, v.locked)
-	h.Int(len(v.premises))
-	for i := range v.premises {
-		v.premises[i].fingerprint(h)
-		h.Uint(uint64(v.premises[i].kind))
+	h.Int(len(v.conds))
+	for i := range v.conds {
+		v.conds[i].fingerprint(h)
+		h.Uint(uint64(v.conds[i].kind))
 	}
 	h.TS(v.snapshot)
 	h.Bool(v.unprotected)

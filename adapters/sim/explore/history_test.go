@@ -17,8 +17,8 @@ func inStatement(h *history, succeeds bool, run func(st *statement)) {
 	h.endStatement(&st.outer, succeeds)
 }
 
-// A transaction commits a at T9. Another one has put it at T2, and has done something with it at T5.
-func TestHistoriesAreJudged(t *testing.T) {
+// In each case a transaction commits key a at T9. Other transactions have put the key at T2 and accessed it at T5.
+func TestHistoryChecksPreconditions(t *testing.T) {
 	old, newer := observation{key: "a", value: "old", found: true}, observation{key: "a", value: "new", found: true}
 	values, shared := pessimistic.LockOptions{Values: true}, pessimistic.LockOptions{Shared: true}
 	changed := version{kind: ports.KindPut, value: "new"}
@@ -39,29 +39,29 @@ func TestHistoriesAreJudged(t *testing.T) {
 		}, `saw "old" of a, and was committed after "new"`},
 		"a lock shows the newer version": {changed, func(h *history) {
 			h.read(old, 3)
-			h.granted(newer, values, 6, &statement{})
+			h.recordLock(newer, values, 6, &statement{})
 		}, ""},
 		"a lock after the write excuses nothing": {changed, func(h *history) {
 			h.read(old, 3)
 			h.write([]string{"a"}, "own", true)
-			h.granted(newer, values, 6, &statement{})
+			h.recordLock(newer, values, 6, &statement{})
 		}, `saw "old" of a`},
 		"nor does a failed statement": {changed, func(h *history) {
 			h.read(old, 3)
-			inStatement(h, false, func(st *statement) { h.granted(newer, values, 6, st) })
+			inStatement(h, false, func(st *statement) { h.recordLock(newer, values, 6, st) })
 			h.write([]string{"a"}, "own", true)
 		}, `saw "old" of a`},
 		"a guard over a lock record": {locked, func(h *history) {
 			readOther(h)
-			h.granted(observation{key: "a"}, pessimistic.LockOptions{}, 6, &statement{})
+			h.recordLock(observation{key: "a"}, pessimistic.LockOptions{}, 6, &statement{})
 		}, "after a record of a at T5"},
 		"a shared lock over a lock record": {locked, func(h *history) {
 			readOther(h)
-			h.granted(observation{key: "a"}, shared, 6, &statement{})
+			h.recordLock(observation{key: "a"}, shared, 6, &statement{})
 		}, ""},
 		"a shared lock over equal bytes": {rewritten, func(h *history) {
 			readOther(h)
-			h.granted(observation{key: "a"}, shared, 6, &statement{})
+			h.recordLock(observation{key: "a"}, shared, 6, &statement{})
 		}, "relies on a as of T3"},
 		"a read at a later timestamp": {changed, func(h *history) {
 			readOther(h)
@@ -95,9 +95,10 @@ func TestConflictsNeedAReason(t *testing.T) {
 	s := state{}
 	s.clients[0].client = &client{phase: running}
 	s.clients[1].client = &client{phase: finished, outcome: txn.Committed, commitTS: 4}
-	require.Empty(t, x.unprovoked(&s, 0, &edge{conflict: 3}))
-	require.Contains(t, x.unprovoked(&s, 0, &edge{conflict: 4}), "all other transactions were committed by T4")
-	require.Contains(t, x.unprovoked(&s, 0, &edge{conflict: ports.MaxTimestamp}), "has read nothing")
+	require.Empty(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: 3}))
+	require.Contains(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: 4}),
+		"all other transactions were committed by T4")
+	require.Contains(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: ports.MaxTimestamp}), "has read nothing")
 	s.spent[Lose] = 1
-	require.Empty(t, x.unprovoked(&s, 0, &edge{conflict: ports.MaxTimestamp}))
+	require.Empty(t, x.checkUnexplainedFailure(&s, 0, &edge{conflict: ports.MaxTimestamp}))
 }

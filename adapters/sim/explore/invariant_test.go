@@ -10,8 +10,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// data makes stored data: locks and versions of transactions that are named by the timestamp at which they began.
-func data(x *Explorer, locks []held, versions []version) *engine {
+// data builds an engine from locks and versions. Transactions are identified by start_ts.
+func data(x *Explorer, locks []lockInfo, versions []version) *engine {
 	var e mvcc.Engine
 	for _, v := range versions {
 		e.PutLock([]byte(v.key), mvcc.Lock{Primary: []byte("a"), StartTS: v.start, Value: []byte(v.value)})
@@ -19,7 +19,7 @@ func data(x *Explorer, locks []held, versions []version) *engine {
 			&ports.CommitReply{})
 	}
 	for _, l := range locks {
-		e.PutLock([]byte(l.key), mvcc.Lock{Primary: []byte("a"), StartTS: l.start, MinCommitTS: l.least, TTL: l.ttl})
+		e.PutLock([]byte(l.key), mvcc.Lock{Primary: []byte("a"), StartTS: l.start, MinCommitTS: l.minCommitTS, TTL: l.ttl})
 	}
 	return x.engine(&e)
 }
@@ -28,7 +28,7 @@ func put2(start, commit ports.Timestamp) []version {
 	return []version{{key: "a", start: start, commit: commit}, {key: "b", start: start, commit: commit}}
 }
 
-// What stores must never keep, and what they may.
+// The check of stored data rejects invalid combinations of versions and accepts valid ones.
 func TestStoredDataIsInspected(t *testing.T) {
 	x := New(config(0, 0))
 	for name, c := range map[string]struct {
@@ -46,28 +46,27 @@ func TestStoredDataIsInspected(t *testing.T) {
 			{key: "a", start: 1, commit: 3}, {key: "b", start: 1, commit: 4},
 		}, "T1 is committed at T3 and at T4"},
 	} {
-		require.Equal(t, c.wrong, data(x, nil, c.versions).wrong, name)
+		require.Equal(t, c.wrong, data(x, nil, c.versions).violation, name)
 	}
 	twice := &engine{versions: []version{{key: "a", start: 1, commit: 2}, {key: "a", start: 1, commit: 2}}}
-	require.Equal(t, "T1 is committed twice on a", twice.inspect())
+	require.Equal(t, "T1 is committed twice on a", twice.checkInvariants())
 }
 
-// What no request may do.
+// The check of transitions rejects each change that no request may make.
 func TestRequestsAreInspected(t *testing.T) {
 	x := New(config(0, 0))
-	before := data(x, []held{{key: "b", start: 3, least: 6}}, put2(1, 2))
-	require.Empty(t, compare(before, before))
-	require.Empty(t, compare(before, data(x, nil, append(put2(1, 2), version{key: "b", start: 3, commit: 6}))))
-	require.Equal(t, "the commit of T1 on b is gone", compare(before, data(x, nil, put2(1, 2)[:1])))
-	require.Equal(t, "the commit of T1 on a is gone", compare(before, data(x, nil, put2(1, 3))))
+	before := data(x, []lockInfo{{key: "b", start: 3, minCommitTS: 6}}, put2(1, 2))
+	require.Empty(t, checkTransition(before, before))
+	require.Empty(t, checkTransition(before, data(x, nil, append(put2(1, 2), version{key: "b", start: 3, commit: 6}))))
+	require.Equal(t, "the commit of T1 on b is gone", checkTransition(before, data(x, nil, put2(1, 2)[:1])))
+	require.Equal(t, "the commit of T1 on a is gone", checkTransition(before, data(x, nil, put2(1, 3))))
 	require.Equal(t, "T3 is committed below its least timestamp",
-		compare(before, data(x, nil, append(put2(1, 2), version{key: "b", start: 3, commit: 5}))))
+		checkTransition(before, data(x, nil, append(put2(1, 2), version{key: "b", start: 3, commit: 5}))))
 	require.Equal(t, "T1 is committed on b, and locks it again",
-		compare(before, data(x, []held{{key: "b", start: 1}}, put2(1, 2))))
+		checkTransition(before, data(x, []lockInfo{{key: "b", start: 1}}, put2(1, 2))))
 }
 
-// What replies say of transactions.
-func TestVerdicts(t *testing.T) {
+func TestOutcomesAreReadFromReplies(t *testing.T) {
 	commit, rollback := &ports.CommitRequest{StartTS: 1}, &ports.BatchRollbackRequest{StartTS: 1}
 	status, failed := &ports.CheckTxnStatusRequest{LockTS: 1}, &ports.KeyError{}
 	prewrite := &ports.PrewriteRequest{StartTS: 1, TryOnePC: true}
@@ -75,28 +74,28 @@ func TestVerdicts(t *testing.T) {
 	for _, c := range []struct {
 		req  ports.Request
 		body ports.Reply
-		want said
+		want outcomeSet
 	}{
-		{prewrite, &ports.PrewriteReply{OnePCCommitTS: 2}, saidCommitted},
+		{prewrite, &ports.PrewriteReply{OnePCCommitTS: 2}, reportedCommit},
 		{prewrite, &ports.PrewriteReply{}, 0},
 		{secondaries, &ports.CheckSecondaryLocksReply{Locks: make([]ports.Lock, 2)}, 0},
 		{secondaries, &ports.CheckSecondaryLocksReply{Err: failed}, 0},
-		{secondaries, &ports.CheckSecondaryLocksReply{CommitTS: 2}, saidCommitted},
-		{secondaries, &ports.CheckSecondaryLocksReply{}, saidRolledBack},
+		{secondaries, &ports.CheckSecondaryLocksReply{CommitTS: 2}, reportedCommit},
+		{secondaries, &ports.CheckSecondaryLocksReply{}, reportedRollback},
 		{status, &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpirePessimisticRollback}, 0},
-		{commit, &ports.CommitReply{}, saidCommitted},
+		{commit, &ports.CommitReply{}, reportedCommit},
 		{commit, &ports.CommitReply{Err: failed}, 0},
-		{rollback, &ports.BatchRollbackReply{}, saidRolledBack},
+		{rollback, &ports.BatchRollbackReply{}, reportedRollback},
 		{rollback, &ports.BatchRollbackReply{Err: failed}, 0},
-		{status, &ports.CheckTxnStatusReply{CommitTS: 2}, saidCommitted},
+		{status, &ports.CheckTxnStatusReply{CommitTS: 2}, reportedCommit},
 		{status, &ports.CheckTxnStatusReply{Lock: &ports.Lock{}}, 0},
 		{status, &ports.CheckTxnStatusReply{Err: failed}, 0},
 		{status, &ports.CheckTxnStatusReply{Action: ports.ActionLockNotExistDoNothing}, 0},
-		{status, &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback}, saidRolledBack},
-		{status, &ports.CheckTxnStatusReply{}, saidRolledBack},
+		{status, &ports.CheckTxnStatusReply{Action: ports.ActionTTLExpireRollback}, reportedRollback},
+		{status, &ports.CheckTxnStatusReply{}, reportedRollback},
 		{&ports.GetRequest{}, &ports.GetReply{}, 0},
 	} {
-		start, got := verdict(c.req, c.body)
+		start, got := outcomeInReply(c.req, c.body)
 		require.Equal(t, c.want, got)
 		require.Equal(t, got != 0, start == 1)
 	}
@@ -106,7 +105,7 @@ func TestVerdicts(t *testing.T) {
 func TestTransactionsAreInspected(t *testing.T) {
 	x := New(config(0, 0))
 	none, whole := data(x, nil, nil), data(x, nil, put2(1, 2))
-	half := data(x, []held{{key: "b", start: 1}}, put2(1, 2)[:1])
+	half := data(x, []lockInfo{{key: "b", start: 1}}, put2(1, 2)[:1])
 	for name, c := range map[string]struct {
 		engine *engine
 		slot   slot
@@ -117,22 +116,22 @@ func TestTransactionsAreInspected(t *testing.T) {
 		"secondary to come":   {half, slot{client: &client{}}, ""},
 		"committed":           {half, told(txn.Committed, 2), ""},
 		"aborted":             {none, told(txn.Aborted, 0), ""},
-		"unknown":             {whole, slot{client: &client{answered: true, doubted: true}}, ""},
-		"said committed":      {whole, slot{&client{}, saidCommitted}, ""},
-		"said rolled back":    {none, slot{&client{}, saidRolledBack}, ""},
+		"unknown":             {whole, slot{client: &client{answered: true, mayBeUnknown: true}}, ""},
+		"said committed":      {whole, slot{&client{}, reportedCommit}, ""},
+		"said rolled back":    {none, slot{&client{}, reportedRollback}, ""},
 		"lost secondary":      {data(x, nil, put2(1, 2)[:1]), slot{client: &client{}}, "a secondary is lost"},
 		"secondary alone":     {data(x, nil, put2(1, 2)[1:]), slot{client: &client{}}, "the primary is not"},
 		"committed, yet not":  {none, told(txn.Committed, 2), "told that it is committed"},
 		"another timestamp":   {whole, told(txn.Committed, 3), "told that it is committed"},
 		"aborted, yet not":    {whole, told(txn.Aborted, 0), "told that it is aborted"},
 		"unknown for nothing": {whole, told(txn.Unknown, 0), "unknown, although no answer was lost"},
-		"said, yet not":       {none, slot{&client{}, saidCommitted}, "has said that it is committed"},
-		"said dead, yet not":  {whole, slot{&client{}, saidRolledBack}, "has said that it is rolled back"},
+		"said, yet not":       {none, slot{&client{}, reportedCommit}, "has said that it is committed"},
+		"said dead, yet not":  {whole, slot{&client{}, reportedRollback}, "has said that it is rolled back"},
 	} {
 		c.slot.client.start, c.slot.client.program = 1, &x.config.Clients[0]
 		c.slot.client.history.keys = []string{"a", "b"}
 		s := state{engine: c.engine, clients: [maxMembers]slot{c.slot}}
-		got := x.inspect(&s)
+		got := x.checkInvariants(&s)
 		if c.wrong == "" {
 			require.Empty(t, got, name)
 			continue
@@ -146,18 +145,18 @@ func told(outcome txn.OutcomeKind, commit ports.Timestamp) slot {
 	return slot{client: &client{answered: true, outcome: outcome, commitTS: commit}}
 }
 
-// The statuses of transactions in a client's cache must be true.
-func TestBeliefs(t *testing.T) {
+func TestCachedStatusesMustBeTrue(t *testing.T) {
 	x := New(config(0, 0))
 	s := state{engine: data(x, nil, put2(1, 2))}
 	s.clients[0].client = &client{start: 1, program: &x.config.Clients[0]}
-	require.Empty(t, x.believe(&s, []ports.Fact{{StartTS: 1, CommitTS: 2}, {StartTS: 7}}))
-	require.Contains(t, x.believe(&s, []ports.Fact{{StartTS: 1}}), "believes that it was committed at T0, it was at T2")
+	require.Empty(t, x.checkCachedStatuses(&s, []ports.Fact{{StartTS: 1, CommitTS: 2}, {StartTS: 7}}))
+	require.Contains(t, x.checkCachedStatuses(&s, []ports.Fact{{StartTS: 1}}),
+		"believes that it was committed at T0, it was at T2")
 }
 
-// Once everything has come to rest, locks are resolved as their primaries say; then transactions are whole and reads
-// have seen what was there.
-func TestEndsAreInspected(t *testing.T) {
+// In a terminal state, locks are resolved according to their primaries. Transactions must then be atomic, and reads
+// must have returned the visible versions.
+func TestTerminalStatesAreChecked(t *testing.T) {
 	x := New(config(3, 0))
 	reader := func(a, b string) *client {
 		return &client{start: 3, program: &x.config.Clients[1], history: history{
@@ -165,7 +164,7 @@ func TestEndsAreInspected(t *testing.T) {
 		}}
 	}
 	versions := []version{{key: "a", start: 1, commit: 2, value: "v"}, {key: "b", start: 1, commit: 2, value: "v"}}
-	lock := []held{{key: "b", start: 1}}
+	lock := []lockInfo{{key: "b", start: 1}}
 	for name, c := range map[string]struct {
 		engine *engine
 		reader *client
@@ -183,10 +182,10 @@ func TestEndsAreInspected(t *testing.T) {
 	} {
 		writer := &client{start: 1, program: &x.config.Clients[0], history: history{keys: []string{"a", "b"}}}
 		s := state{engine: c.engine, clients: [maxMembers]slot{{client: writer}, {client: c.reader}}, spent: Budget{Crash: 1}}
-		require.Equal(t, c.wrong, x.end(&s), name)
+		require.Equal(t, c.wrong, x.checkTerminal(&s), name)
 	}
-	require.Equal(t, "T1 has ended and left its lock on b", x.end(&state{engine: data(x, lock, nil)}))
+	require.Equal(t, "T1 has ended and left its lock on b", x.checkTerminal(&state{engine: data(x, lock, nil)}))
 	overlap := data(x, nil, append(put2(1, 3), put2(2, 4)...))
-	require.Contains(t, x.end(&state{engine: overlap}), "overlap")
-	require.Contains(t, x.inspect(&state{engine: overlap}), "overlap")
+	require.Contains(t, x.checkTerminal(&state{engine: overlap}), "overlap")
+	require.Contains(t, x.checkInvariants(&state{engine: overlap}), "overlap")
 }

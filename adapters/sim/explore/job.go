@@ -8,13 +8,13 @@ import (
 	"github.com/tikvx/tikvx/core/txn"
 )
 
-// job is a machine that releases locks in the background while the program makes its next calls: a Release, or an
-// Acquire that has failed. Jobs are numbered from 1, which is also their ID in the session; 0 is the current call.
+// job is a state machine that releases locks in the background while the program continues: a Release, or a failed
+// Acquire. Jobs are numbered from 1, and the number is also the job's ID in the session. Number 0 is the current call.
 type job struct {
-	// machine is nil when it is done, and cleanup then says what it has left behind.
+	// machine is nil once the job has finished. cleanup then describes its leftover locks.
 	machine sm.Machine
 	cleanup pessimistic.Cleanup
-	// late: its deadline has passed.
+	// late is set once the job's deadline has passed.
 	late bool
 }
 
@@ -27,7 +27,7 @@ func (j *job) fingerprint(h *sm.Hash) {
 	h.Bool(j.late)
 }
 
-// machineOf returns the machine of a job, or that of the current call.
+// machineOf returns the state machine of a job, or of the current call if job is 0.
 func (c *client) machineOf(job int) sm.Machine {
 	if job == 0 {
 		return c.machine
@@ -35,8 +35,8 @@ func (c *client) machineOf(job int) sm.Machine {
 	return c.jobs[job-1].machine
 }
 
-// detach turns the machine of the current call into a job, with all that it has in flight, and returns its number.
-func (t *turn) detach() int {
+// detach turns the current call's state machine and its in-flight items into a job, and returns the job's number.
+func (t *transition) detach() int {
 	c := t.c
 	c.jobs, c.machine = append(c.jobs, job{machine: c.machine, late: c.late}), nil
 	for i := range c.items {
@@ -52,8 +52,8 @@ func (t *turn) detach() int {
 	return len(c.jobs)
 }
 
-// retire removes a machine that is done. Its requests may still reach their stores.
-func (t *turn) retire(number int) {
+// retire removes a finished state machine. Its requests may still reach their stores.
+func (t *transition) retire(number int) {
 	c := t.c
 	if number == 0 {
 		c.machine = nil
@@ -61,7 +61,7 @@ func (t *turn) retire(number int) {
 		c.jobs[number-1] = job{cleanup: cleanupOf(c.machineOf(number))}
 	}
 	c.abandon(func(it *item) bool { return it.job != number })
-	t.queue = slices.DeleteFunc(t.queue, func(p posted) bool { return p.job == number })
+	t.queue = slices.DeleteFunc(t.queue, func(p queuedEvent) bool { return p.job == number })
 }
 
 func cleanupOf(m sm.Machine) pessimistic.Cleanup {
@@ -71,22 +71,22 @@ func cleanupOf(m sm.Machine) pessimistic.Cleanup {
 	return pessimistic.Cleanup{Locked: true, Orphans: m.(*txn.Release).Trouble() != nil}
 }
 
-// endWait ends the wait of a call for a job if the job is done, or if the call's context or deadline has ended.
+// endWait ends a call's wait for a job if the job has finished, the call is cancelled, or its deadline has passed.
 func (c *client) endWait() pessimistic.Result {
 	j := &c.jobs[c.awaited-1]
-	if j.machine == nil || c.left || c.late {
+	if j.machine == nil || c.canceled || c.late {
 		c.awaited = 0
 	}
 	return pessimistic.Result{Failed: j.machine != nil, Cleanup: j.cleanup}
 }
 
-// wake lets a call go on whose wait for a job is over.
-func (t *turn) wake() {
+// wake resumes a call whose wait for a job has ended.
+func (t *transition) wake() {
 	if t.c.awaited == 0 {
 		return
 	}
 	if r := t.c.endWait(); t.c.awaited == 0 {
-		t.own()
+		t.ownMachines()
 		t.drive(t.session().Next(&r))
 		t.resume()
 	}

@@ -5,31 +5,32 @@ import (
 	"github.com/tikvx/tikvx/core/txn"
 )
 
-// The keeper of a client (core/txn.KeepAlive) sends the heartbeats of a pessimistic transaction concurrently with the
-// client's calls, and locks a primary again that a store has lost. The session starts and stops it. In a state it is
-// one more member, like the cleaner.
+// A client's heartbeat (core/txn.KeepAlive) extends the TTL of a pessimistic transaction concurrently with the client's
+// calls, and locks the primary again if a store has lost the lock. The session starts and stops it. In a state it is a
+// separate member, like the cleaner. Transcripts call it the keeper.
 
-// keeperOf returns the place of a client's keeper among the members of a state.
-func keeperOf(client int) int { return client + 2*maxClients }
+// heartbeatOf returns the member index of a client's heartbeat.
+func heartbeatOf(client int) int { return client + 2*maxClients }
 
-func (t *turn) startKeeper(a *pessimistic.Action) {
+func (t *transition) startHeartbeat(a *pessimistic.Action) {
 	if !t.c.program.Kept {
 		return
 	}
-	p := &txn.KeepAliveParams{StartTS: t.c.start, Locked: present, Primary: a.Keys[0], ForUpdateTS: a.TS}
+	p := &txn.KeepAliveParams{StartTS: t.c.start, Locked: currentTime, Primary: a.Keys[0], ForUpdateTS: a.TS}
 	fingerprint := digestText(identity(p))
-	t.x.keptLocks[fingerprint] = p
-	t.edge.heartbeats, t.edge.table = append(t.edge.heartbeats, fingerprint), t.c.layout
+	t.x.heartbeatParams[fingerprint] = p
+	t.edge.heartbeats, t.edge.cache = append(t.edge.heartbeats, fingerprint), t.c.layout
 }
 
-func (t *turn) stopKeeper() {
+func (t *transition) stopHeartbeat() {
 	if t.c.program.Kept {
 		t.edge.heartbeats = append(t.edge.heartbeats, 0)
 	}
 }
 
-// watch begins the work of a keeper. If it is still ending that for an earlier primary, that is given up.
-func (t *turn) watch(p *txn.KeepAliveParams) {
+// runHeartbeat starts the heartbeat's state machine. It abandons a machine that is still stopping for an earlier
+// primary.
+func (t *transition) runHeartbeat(p *txn.KeepAliveParams) {
 	m := &txn.KeepAlive{}
 	m.Init(*p)
 	t.retire(0)
@@ -37,14 +38,14 @@ func (t *turn) watch(p *txn.KeepAliveParams) {
 	t.start(m)
 }
 
-// tend starts and stops the keeper of a client, as a step of the client demands.
-func (x *Explorer) tend(s *state, client int, e *edge) string {
+// updateHeartbeat starts and stops a client's heartbeat as the client's step requests.
+func (x *Explorer) updateHeartbeat(s *state, client int, e *edge) string {
 	for _, fingerprint := range e.heartbeats {
 		wrong := ""
 		if fingerprint != 0 {
-			wrong = x.move(s, keeperOf(client), e.table, edgeKeep, 0, fingerprint)
-		} else if s.working(keeperOf(client)) {
-			wrong = x.move(s, keeperOf(client), s.layout, edgeLeave, 0, 0)
+			wrong = x.move(s, heartbeatOf(client), e.cache, edgeStartBeat, 0, fingerprint)
+		} else if s.isRunning(heartbeatOf(client)) {
+			wrong = x.move(s, heartbeatOf(client), s.layout, edgeStopBeat, 0, 0)
 		}
 		if wrong != "" {
 			return wrong

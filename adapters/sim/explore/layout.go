@@ -13,14 +13,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// layout is how the key space is cut into regions and which stores lead them. Immutable, and kept once each. It is also
-// the view of a region table, one whose entries never expire.
+// layout is a set of regions and their leaders. It is immutable and interned. It also serves as a region cache whose
+// entries never expire.
 type layout struct {
 	id          uint32
 	fingerprint uint64
 	regions     []ports.Region
 	entries     []*sm.Region
-	// groups are the regions as the simulated cluster has them, whose rules decide which requests are admitted.
+	// groups holds the same regions for the simulator's region checks.
 	groups *region.Groups
 }
 
@@ -74,13 +74,13 @@ func (v *storeView) Store(id ports.StoreID) *sm.Store {
 	return &v[id-1]
 }
 
-// noStatuses is the cache of clients without one.
+// noStatuses is an empty transaction status cache.
 type noStatuses struct{}
 
 // Status implements [sm.TxnView].
 func (noStatuses) Status(ports.Timestamp) (sm.TxnStatus, bool) { return sm.TxnStatus{}, false }
 
-// firstLayout cuts the key space at bounds.
+// firstLayout returns the initial regions, split at Config.Bounds.
 func (x *Explorer) firstLayout() *layout {
 	var regions []ports.Region
 	var start []byte
@@ -98,7 +98,7 @@ func (x *Explorer) firstLayout() *layout {
 	return x.layout(regions)
 }
 
-// peers makes the peers of a region, the first on the store that takes its turn.
+// peers returns the peers of a region. turn rotates the stores, so that leaders are spread round-robin.
 func (x *Explorer) peers(id ports.RegionID, turn int) []ports.Peer {
 	var list []ports.Peer
 	for i := range max(1, x.config.Peers) {
@@ -109,7 +109,7 @@ func (x *Explorer) peers(id ports.RegionID, turn int) []ports.Peer {
 	return list
 }
 
-// layout returns the one layout with these regions.
+// layout returns the interned layout with these regions.
 func (x *Explorer) layout(regions []ports.Region) *layout {
 	fingerprint := digestText(identity(regions))
 	if l := x.layouts[fingerprint]; l != nil {
@@ -127,7 +127,7 @@ func (x *Explorer) layout(regions []ports.Region) *layout {
 	return l
 }
 
-// extent returns the keys of a region.
+// extent returns the key range of a region.
 func (l *layout) extent(region int) mvcc.Extent {
 	r := &l.regions[region].Range
 	return mvcc.Extent{Start: r.Start, End: r.End}
@@ -138,14 +138,14 @@ func (l *layout) find(id ports.RegionID) int {
 	return slices.IndexFunc(l.regions, func(r ports.Region) bool { return r.ID == id })
 }
 
-// newer reports whether the region that holds a key is newer than, or another than, a version.
+// newer reports whether the region that contains key has a different ID or a newer epoch than the given version.
 func (l *layout) newer(key []byte, than ports.RegionVersion) bool {
 	r := l.Find(key, 0)
 	return r.ID != than.ID || r.Epoch.Newer(than.Epoch)
 }
 
-// split cuts the region that holds a key; nil when there is nothing to cut. The new region takes the lower half, and
-// its leader is on the same store (raftstore: store/fsm/apply.rs: exec_batch_split).
+// split splits the region that contains a key, or returns nil if the key is already a boundary. The new region takes
+// the lower half, and its leader is on the same store (raftstore: store/fsm/apply.rs: exec_batch_split).
 func (x *Explorer) split(l *layout, at string) *layout {
 	bound := mvcc.AppendEncoded(nil, []byte(at))
 	i := slices.IndexFunc(l.regions, func(r ports.Region) bool { return r.Range.Contains(bound) })

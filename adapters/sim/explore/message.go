@@ -9,7 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// request is a request on its way: an immutable copy of what a machine has sent, kept once each.
+// request is an immutable, interned copy of a request that a state machine has sent.
 type request struct {
 	id          uint32
 	fingerprint uint64
@@ -17,13 +17,13 @@ type request struct {
 	header      ports.Header
 	body        ports.Request
 	text        string
-	// reads is the timestamp to which the request raises the store's max_ts, 0 if to none. chooses: the store chooses a
-	// commit timestamp, above max_ts.
-	reads   ports.Timestamp
-	chooses bool
+	// readTS is the timestamp to which the request advances the store's max_ts, or 0. fastCommit is set if the store
+	// chooses the commit_ts, above max_ts.
+	readTS     ports.Timestamp
+	fastCommit bool
 }
 
-// reply is what a store has answered; immutable, kept once each. Machines are lent it.
+// reply is an immutable, interned reply of a store. State machines borrow it.
 type reply struct {
 	id          uint32
 	fingerprint uint64
@@ -31,10 +31,10 @@ type reply struct {
 	text        string
 }
 
-// request returns the one copy of a request.
+// request returns the interned copy of a request.
 func (x *Explorer) request(to ports.Endpoint, hdr *ports.Header, req ports.Request) *request {
 	header := *hdr
-	header.MaxExecution = 0 // there is no time
+	header.MaxExecution = 0 // time is not modelled
 	fingerprint := fold(fold(digestText(identity(&header)), uint64(req.Verb())), digestText(identity(req)))
 	fingerprint = fold(fingerprint, uint64(to.Store))
 	if r := x.requests[fingerprint]; r != nil {
@@ -47,17 +47,17 @@ func (x *Explorer) request(to ports.Endpoint, hdr *ports.Header, req ports.Reque
 		id: uint32(len(x.requests)), fingerprint: fingerprint, to: to.Store, header: header, body: command.clone(req),
 	}
 	r.text = command.describeRequest(r.body)
-	if r.reads = sim.RaisesMaxTS(r.body); r.reads == ports.MaxTimestamp {
-		r.reads = 0
+	if r.readTS = sim.RaisesMaxTS(r.body); r.readTS == ports.MaxTimestamp {
+		r.readTS = 0
 	}
 	if q, ok := r.body.(*ports.PrewriteRequest); ok {
-		r.chooses = q.TryOnePC || q.UseAsyncCommit
+		r.fastCommit = q.TryOnePC || q.UseAsyncCommit
 	}
 	x.requests[fingerprint] = r
 	return r
 }
 
-// reply returns the one copy of a reply, which the engine has just made.
+// reply interns a reply that the engine has just produced.
 func (x *Explorer) reply(body ports.Reply) *reply {
 	fingerprint := fold(digestText(identity(body)), uint64(body.Verb()))
 	if r := x.replies[fingerprint]; r != nil {
@@ -69,8 +69,8 @@ func (x *Explorer) reply(body ports.Reply) *reply {
 	return r
 }
 
-// identity writes a value of the vocabulary in a form that is the same for equal values only. The structs of ports have
-// no fields that JSON cannot write.
+// identity encodes a value so that only equal values have equal encodings. JSON can encode all fields of the structs in
+// package ports.
 func identity(v any) []byte {
 	text, err := json.Marshal(v)
 	if err != nil {
@@ -120,20 +120,20 @@ func errorText(e *ports.KeyError) string {
 	}
 }
 
-// holders names the transaction that has a lock, or those that share it.
+// holders formats the start_ts of the transactions that hold a lock.
 func holders(l *ports.Lock) string {
 	if len(l.Shared) == 0 {
-		return when(l.StartTS)
+		return tsName(l.StartTS)
 	}
 	var names []string
 	for i := range l.Shared {
-		names = append(names, when(l.Shared[i].StartTS))
+		names = append(names, tsName(l.Shared[i].StartTS))
 	}
 	return strings.Join(names, ", ")
 }
 
-// when names a timestamp by its place in the order of all.
-func when(ts ports.Timestamp) string { return fmt.Sprintf("T%d", ts.Logical()) }
+// tsName formats a timestamp by its logical part, which gives its order among all timestamps.
+func tsName(ts ports.Timestamp) string { return fmt.Sprintf("T%d", ts.Logical()) }
 
 func keyList(keys [][]byte) string {
 	var b strings.Builder

@@ -9,19 +9,20 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// An operator has no transaction. It lists the lock on a key in its first step, and at any time later aborts that
-// lock's transaction (core/lock.Inquiry) through the primary that it has seen, which may have been given up by then.
+// An operator is a client without a transaction. Its first step reads the lock on a key. At any later time it aborts
+// the lock's transaction (core/lock.Inquiry) through the primary that it saw, which the transaction may have abandoned
+// by then.
 
-// target names a transaction as its lock does. The zero value is none.
+// target identifies a transaction by the start_ts and primary in one of its locks. The zero value means no transaction.
 type target struct {
 	start   ports.Timestamp
 	primary string
 }
 
-// sight returns the fingerprint of the transaction that has the lock on a key.
-func (x *Explorer) sight(e *engine, key string) uint64 {
+// findTarget interns the transaction that holds the lock on a key, and returns its fingerprint.
+func (x *Explorer) findTarget(e *engine, key string) uint64 {
 	var found target
-	if i := slices.IndexFunc(e.locks, func(l held) bool { return l.key == key }); i >= 0 {
+	if i := slices.IndexFunc(e.locks, func(l lockInfo) bool { return l.key == key }); i >= 0 {
 		found = target{e.locks[i].start, e.locks[i].primary}
 	}
 	fingerprint := fold(digestText(found.primary), uint64(found.start))
@@ -29,7 +30,7 @@ func (x *Explorer) sight(e *engine, key string) uint64 {
 	return fingerprint
 }
 
-func (t *turn) startInquiry() {
+func (t *transition) startInquiry() {
 	if t.c.target.start == 0 {
 		t.complete(false)
 		return
@@ -39,13 +40,13 @@ func (t *turn) startInquiry() {
 	t.start(m)
 }
 
-// inquired notes the outcome that the operator is told.
-func (t *turn) inquired(m *lock.Inquiry) {
+// finishInquiry records the outcome that the operator receives.
+func (t *transition) finishInquiry(m *lock.Inquiry) {
 	c := t.c
 	switch f := m.Failure(); {
 	case f.Code == sm.FailRejected: // the key has a lock that names another primary: no outcome is reported
 	case f.Failed():
-		t.judge("the abort", f)
+		t.checkFailure("the abort", f)
 	default:
 		c.answered, c.outcome, c.commitTS = true, txn.Aborted, m.CommitTS()
 		if c.commitTS != 0 {

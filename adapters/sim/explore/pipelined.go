@@ -8,10 +8,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A pipelined transaction has one machine (core/txn.Load) from its first Flush until its commit takes over. Every
-// generation writes other values, so that a late request of an earlier one shows in what is committed.
+// A pipelined transaction runs one state machine (core/txn.Load) from its first Flush until its commit. Each generation
+// writes different values, so a late request of an earlier generation is visible in the committed data.
 
-func (t *turn) startLoad() {
+func (t *transition) startLoad() {
 	m := &txn.Load{}
 	m.Init(txn.LoadParams{StartTS: t.c.start, Workers: t.x.knobs.Workers})
 	t.start(m)
@@ -19,7 +19,7 @@ func (t *turn) startLoad() {
 }
 
 // flush begins the generation of the current operation.
-func (t *turn) flush() {
+func (t *transition) flush() {
 	c := t.c
 	op := &c.program.Ops[c.op]
 	c.generation++
@@ -30,43 +30,43 @@ func (t *turn) flush() {
 		b.Put([]byte(k), []byte(value))
 	}
 	if op.Kind == Write {
-		t.tellLoad(&txn.Closing{})
+		t.notifyLoad(&txn.Closing{})
 	}
-	t.tellLoad(&txn.Generation{View: b.View(), Deadline: deadline})
+	t.notifyLoad(&txn.Generation{View: b.View(), Deadline: deadline})
 }
 
-func (t *turn) tellLoad(fact any) {
+func (t *transition) notifyLoad(fact any) {
 	t.post(ports.Event{Kind: ports.EventLearn, Fact: &ports.Fact{Kind: ports.FactValue, Value: fact}})
 }
 
-// followLoad goes on with the program when a generation is flushed.
-func (t *turn) followLoad(m *txn.Load) {
+// advanceLoad continues the program once a generation is flushed.
+func (t *transition) advanceLoad(m *txn.Load) {
 	c := t.c
 	if m.Failure().Failed() || c.generation == 0 || m.Flushed() < c.generation {
 		return
 	}
 	committing := c.program.Ops[c.op].Kind == Write
-	if !committing || c.left {
+	if !committing || c.canceled {
 		t.complete(false)
 	}
 	switch {
 	case c.op == len(c.program.Ops):
 		c.generation = 0
-		t.tellLoad(&txn.Abandon{})
+		t.notifyLoad(&txn.Abandon{})
 	case committing:
 		c.generation = 0
-		t.tellLoad(&txn.Handover{})
+		t.notifyLoad(&txn.Handover{})
 	default:
 		t.flush()
 	}
 }
 
-// loaded commits what a Load has flushed, unless the Load has rolled it back.
-func (t *turn) loaded(m *txn.Load) {
+// finishLoad commits the flushed keys, unless the Load has rolled them back.
+func (t *transition) finishLoad(m *txn.Load) {
 	c := t.c
 	if m.Failure().Failed() {
 		if c.op < len(c.program.Ops) {
-			t.judge("a flush", m.Failure())
+			t.checkFailure("a flush", m.Failure())
 		}
 		c.op, c.generation, c.answered, c.outcome = len(c.program.Ops), 0, true, txn.Aborted
 		return

@@ -2,12 +2,12 @@ package explore
 
 import "slices"
 
-// OpKind is what an operation does.
+// OpKind is the type of an operation.
 type OpKind uint8
 
 // The operations. One that locks keys, or begins a statement, makes its transaction pessimistic.
 const (
-	// Write puts to every key a value made of the transaction's start, and commits. Without keys it only commits.
+	// Write puts a value derived from start_ts to every key, and commits. Without keys it only commits.
 	Write OpKind = iota
 	// Get reads each of the keys, one after the other.
 	Get
@@ -19,14 +19,15 @@ const (
 	Share
 	// Statement is short for BeginStatement, Get, Guard, EndStatement.
 	Statement
-	// Attempt is a Statement that locks the keys in its first run only: it does without them if they have changed.
+	// Attempt is a Statement that locks the keys only in its first run. If they have changed, the retry does not lock
+	// them.
 	Attempt
 	// Put and Delete change the write buffer, and send nothing.
 	Put
 	Delete
 	// Guard locks the keys without returning their values.
 	Guard
-	// TryLock is a Lock that does not wait. The program goes on if it fails.
+	// TryLock is a Lock that does not wait. The program continues if it fails.
 	TryLock
 	// LockIfExists is a Lock that leaves absent keys unlocked.
 	LockIfExists
@@ -35,19 +36,19 @@ const (
 	// ShareValues is a Share that returns the values.
 	ShareValues
 	// BeginStatement begins a statement, which consists of the operations up to EndStatement or FailStatement. After
-	// FailStatement it is undone, and the program goes on. Statements do not nest, and do not commit.
+	// FailStatement it is undone, and the program continues. Statements do not nest, and do not commit.
 	BeginStatement
 	EndStatement
 	FailStatement
 	// FirstRun skips the next operation if the statement is being run again.
 	FirstRun
-	// PinPrimary keeps the primary from being given up, as asking for the transaction's ID does.
+	// PinPrimary prevents the transaction from abandoning its primary, as requesting the transaction's ID does.
 	PinPrimary
 	// Flush puts to the keys and flushes them as one generation of a pipelined transaction. Only Flush and Write may
 	// follow it.
 	Flush
-	// Abort is a whole program: an operator looks at the lock on a key, and aborts its transaction through the primary
-	// that the lock names. Without a lock it does nothing.
+	// Abort is a complete program: an operator reads the lock on a key, and aborts its transaction through the lock's
+	// primary. It does nothing if the key is not locked.
 	Abort
 )
 
@@ -57,28 +58,27 @@ type Op struct {
 	Keys []string
 }
 
-// Program is what a client does: it begins a transaction, then performs the operations one after the other. At most one
-// operation is a Write, and it is the last one of a pessimistic transaction. Without one the transaction is rolled
-// back.
+// Program describes a client: it begins a transaction and performs the operations in order. At most one operation is a
+// Write, which must be the last operation of a pessimistic transaction. Without a Write the transaction is rolled back.
 type Program struct {
 	Name string
 	Ops  []Op
-	// Fast lets the prewrites commit the transaction where they can (core/txn.Params).
+	// Fast enables one-phase commit and async commit (core/txn.Params).
 	Fast bool
-	// Kept: the locks that are taken before the commit are kept alive meanwhile.
+	// Kept runs a background heartbeat for the locks that are acquired before the commit.
 	Kept bool
-	// Causal spares a Fast commit its timestamp from the oracle.
+	// Causal lets a Fast commit skip its timestamp request to the oracle.
 	Causal bool
 	// Pessimistic makes the transaction pessimistic even if no operation locks.
 	Pessimistic bool
-	// GoesOn: every call has a context and a deadline of its own, and the program ignores errors. It does not wait for
-	// the release of locks either. Otherwise the first call that fails ends the transaction.
+	// GoesOn gives each call its own context and deadline, and makes the program ignore errors and not wait for locks to
+	// be released. Otherwise the first failed call ends the transaction.
 	GoesOn bool
-	// Value is what the program writes, if not empty. With [StoredValue] it rewrites keys with equal bytes.
+	// Value is the value that the program writes, if not empty. With [StoredValue] it rewrites keys with equal bytes.
 	Value string
 }
 
-// expand returns the program without abbreviations, and with the keys of each request in order.
+// expand returns the program with Statement and Attempt expanded, and with the keys of each request sorted.
 func (p *Program) expand() Program {
 	full := *p
 	full.Ops = nil
@@ -102,7 +102,7 @@ func (p *Program) expand() Program {
 	return full
 }
 
-// aborts reports whether the program is that of an operator.
+// aborts reports whether the program is an operator's.
 func (p *Program) aborts() bool { return len(p.Ops) > 0 && p.Ops[0].Kind == Abort }
 
 func (op Op) endsStatement() bool { return op.Kind == EndStatement || op.Kind == FailStatement }

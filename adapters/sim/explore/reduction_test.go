@@ -8,13 +8,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// config is a committed configuration, by the place of its cast.
-func config(cast int, polls uint8, budget ...Fault) Config {
-	c := casts()[cast]
+// config returns a committed configuration by the index of its scenario.
+func config(index int, polls uint8, budget ...Fault) Config {
+	c := scenarios()[index]
 	return c.config(polls, budget...)
 }
 
-// named is a committed configuration, by the name of its cast.
+// named returns a committed configuration by the name of its scenario.
 func named(name string, budget ...Fault) Config {
 	for _, c := range allCasts() {
 		if c.name == name {
@@ -24,7 +24,7 @@ func named(name string, budget ...Fault) Config {
 	panic("no cast has the name " + name)
 }
 
-// endsInOrder returns the fingerprints of the ends of a search.
+// endsInOrder returns the sorted fingerprints of a search's terminal states.
 func (x *Explorer) endsInOrder() []uint64 {
 	var list []uint64
 	for _, v := range x.ends.table {
@@ -36,7 +36,7 @@ func (x *Explorer) endsInOrder() []uint64 {
 	return list
 }
 
-// machines returns the fingerprints of the states that machines were in.
+// machines returns the fingerprints of all machine states that the search reached.
 func (x *Explorer) machines() map[uint64]bool {
 	seen := map[uint64]bool{}
 	for _, c := range x.clients {
@@ -47,9 +47,9 @@ func (x *Explorer) machines() map[uint64]bool {
 	return seen
 }
 
-// Without reductions more states of the whole are seen, but no machine is in another state, and the ends are the same.
+// Without reductions the search visits more global states, but the same machine states and terminal states.
 func TestReductionsKeepTheEnds(t *testing.T) {
-	lone := cast{name: "a writer", clients: casts()[0].clients[:1]}
+	lone := scenario{name: "a writer", clients: scenarios()[0].clients[:1]}
 	for _, config := range []Config{
 		lone.config(0, Lose, Split), lone.config(0, Lose, Transfer), lone.config(0, Late, Transfer),
 		config(0, 0), config(1, 0, Crash), config(1, 0, Split), config(1, 0, Expire), config(1, 0, Late),
@@ -63,7 +63,7 @@ func TestReductionsKeepTheEnds(t *testing.T) {
 		t.Run(config.Name, func(t *testing.T) {
 			reduced := New(config)
 			fast := reduced.Run()
-			config.plain = true
+			config.noReduction = true
 			plain := New(config)
 			slow := plain.Run()
 			require.Empty(t, fast.Violation+slow.Violation)
@@ -74,19 +74,18 @@ func TestReductionsKeepTheEnds(t *testing.T) {
 	}
 }
 
-// What is remembered is what the machines and the engine do: working everything out anew changes nothing.
-func TestMemoryChangesNothing(t *testing.T) {
+// Recomputing every step gives the same result as the memoized search.
+func TestMemoizationChangesNothing(t *testing.T) {
 	config := config(1, 0, Crash)
 	fast := New(config).Run()
-	config.forgetful = true
+	config.noMemo = true
 	slow := New(config).Run()
 	fast.Elapsed, slow.Elapsed = 0, 0
 	require.Equal(t, fast, slow)
 	require.True(t, fast.Exhausted)
 }
 
-// A search that gives up says so.
-func TestLimit(t *testing.T) {
+func TestLimitedSearchIsNotExhausted(t *testing.T) {
 	config := config(0, 0)
 	config.Limit = 1000
 	r := New(config).Run()
@@ -95,8 +94,7 @@ func TestLimit(t *testing.T) {
 	require.Equal(t, 1001, r.States)
 }
 
-// An explorer can be used again, and finds the same.
-func TestRunTwice(t *testing.T) {
+func TestSecondRunGivesSameResult(t *testing.T) {
 	x := New(config(1, 0, Crash))
 	first := x.Run()
 	second := x.Run()

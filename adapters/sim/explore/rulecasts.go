@@ -5,43 +5,46 @@ import (
 	"strings"
 )
 
-// The casts of this file aim at the rules of core/pessimistic, and at pipelined transactions. They are small: most have
-// one region, and a second client that commits with one request.
+// The scenarios in this file target the rules of core/pessimistic, and pipelined transactions. They are small: most
+// have one region, and a second client that commits with one request.
 
-// ruleCast is a cast with the budgets under which it is searched. The short form has it without faults and with each of
-// quick. The long form adds the other single faults, unless the cast is large, and the pairs.
-type ruleCast struct {
-	cast
+// ruleScenario is a scenario with its fault budgets. The short suite searches it without faults and with each fault in
+// quick. The long suite adds the other single faults, unless the scenario is large, and the pairs.
+type ruleScenario struct {
+	scenario
 	quick []Fault
 	pairs [][2]Fault
 	large bool
 }
 
-// with returns the cast with faults that the short form has, too.
-func (c ruleCast) with(faults ...Fault) ruleCast {
+// with returns the scenario with single faults added to the short suite.
+func (c ruleScenario) with(faults ...Fault) ruleScenario {
 	c.quick = faults
 	return c
 }
 
-// lossy returns the cast with pairs of faults after which a late request may take a lock that was released or lost.
-func (c ruleCast) lossy() ruleCast {
+// lossy returns the scenario with the fault pairs after which a late request may acquire a released or lost lock.
+func (c ruleScenario) lossy() ruleScenario {
 	c.pairs = [][2]Fault{{Lose, Cancel}, {Lose, Forget}, {Duplicate, Cancel}}
 	return c
 }
 
-// on returns an operation on keys of one letter each.
+// on returns an operation on the given keys, one letter per key.
 func (k OpKind) on(keys string) Op { return Op{k, strings.Split(keys, "")} }
 
-// program returns a program for which name is unique in its cast.
+// program returns a program. name must be unique within the scenario.
 func program(name string, ops ...Op) Program { return Program{Name: name, Ops: ops} }
 
-// inTwoRegions returns a cast with a in one region, and all other keys in another. stored are the keys that exist.
-func inTwoRegions(name, stored string, clients ...Program) ruleCast {
-	return ruleCast{cast: cast{name: name, clients: clients, stored: strings.Split(stored, "")}, large: len(clients) > 2}
+// inTwoRegions returns a scenario with key a in one region and all other keys in another. stored lists the keys that
+// exist.
+func inTwoRegions(name, stored string, clients ...Program) ruleScenario {
+	return ruleScenario{
+		scenario: scenario{name: name, clients: clients, stored: strings.Split(stored, "")}, large: len(clients) > 2,
+	}
 }
 
-// inOneRegion returns a cast whose keys are all in one region.
-func inOneRegion(name, stored string, clients ...Program) ruleCast {
+// inOneRegion returns a scenario whose keys are all in one region.
+func inOneRegion(name, stored string, clients ...Program) ruleScenario {
 	c := inTwoRegions(name, stored, clients...)
 	c.bounds = []string{}
 	return c
@@ -72,8 +75,8 @@ func deleter(keys string) Program {
 	return program("delete "+keys, Delete.on(keys), Write.on("")).fast()
 }
 
-// readCasts read before they lock.
-func readCasts() []ruleCast {
+// readScenarios read before they lock.
+func readScenarios() []ruleScenario {
 	guard := program("guard", Get.on("a"), Guard.on("b"), Get.on("b"), Write.on("a"))
 	doctor := func(other, own string) Program {
 		return program("doctor "+own, Get.on(other), Guard.on("c"), Write.on(own)).fast()
@@ -86,7 +89,7 @@ func readCasts() []ruleCast {
 	existsFirst := program("exists first", CheckExistence.on("ab"), Get.on("a"), Write.on("ab"))
 	absent := program("absent", LockIfExists.on("a"), Lock.on("b"), Write.on("ab"))
 	some := program("some", LockIfExists.on("abc"), Write.on("ab"))
-	return []ruleCast{
+	return []ruleScenario{
 		inOneRegion("read, then guard, and writer", "", guard, writer("b")).with(Lose, Forget).lossy(),
 		inOneRegion("read, then guard, and lock record", "b", guard, locker("b")),
 		inOneRegion("read, then guard, two doctors", "ab", doctor("a", "b"), doctor("b", "a")),
@@ -103,8 +106,8 @@ func readCasts() []ruleCast {
 	}
 }
 
-// failureCasts go on after a call has failed.
-func failureCasts() []ruleCast {
+// failureScenarios continue after a failed call.
+func failureScenarios() []ruleScenario {
 	holder := program("holder", Lock.on("b")) // it rolls back
 	afterRead := program("after a read", Get.on("a"), TryLock.on("ab"), Write.on("a")).goingOn()
 	twice := program("twice", TryLock.on("ab"), Lock.on("a"), Write.on("a")).goingOn()
@@ -115,7 +118,7 @@ func failureCasts() []ruleCast {
 	givesUp := program("gives up", TryLock.on("ab"), Lock.on("c"), Write.on("c")).goingOn()
 	undone := program("undone", BeginStatement.on(""), Lock.on("a"), FailStatement.on(""), Lock.on("b"), Write.on("b"))
 	operator := program("operator", Abort.on("a"))
-	return []ruleCast{
+	return []ruleScenario{
 		inOneRegion("failed lock after a read", "", afterRead, writer("a"), holder),
 		inTwoRegions("failed lock, then the same key", "", twice, holder).with(Lose, Cancel).lossy(),
 		inOneRegion("failed lock of a written key", "", mixed, writer("ab")),
@@ -128,8 +131,8 @@ func failureCasts() []ruleCast {
 	}
 }
 
-// sharedCasts take shared locks after a read.
-func sharedCasts() []ruleCast {
+// sharedScenarios take shared locks after a read.
+func sharedScenarios() []ruleScenario {
 	child := func(own string) Program {
 		return program("child "+own, Get.on("c"), Put.on(own), Share.on("c"), Get.on("c"), Write.on(""))
 	}
@@ -137,7 +140,7 @@ func sharedCasts() []ruleCast {
 	written := program("written", Get.on("c"), Put.on("ac"), Share.on("c"), Write.on(""))
 	rewriter := writer("c")
 	rewriter.Value = StoredValue
-	return []ruleCast{
+	return []ruleScenario{
 		inOneRegion("share after a read, equal bytes", "c", child("a"), rewriter).lossy(),
 		inOneRegion("share after a read, deleted", "c", child("a"), deleter("c")),
 		inOneRegion("share after a read, created", "", child("a"), writer("c")),
@@ -147,8 +150,8 @@ func sharedCasts() []ruleCast {
 	}
 }
 
-// runCasts have statements.
-func runCasts() []ruleCast {
+// rerunScenarios have statements.
+func rerunScenarios() []ruleScenario {
 	begin, end, fail, first := BeginStatement.on(""), EndStatement.on(""), FailStatement.on(""), FirstRun.on("")
 	rerun := program("rerun", begin, Get.on("a"), Put.on("a"), Lock.on("ab"), end, Write.on("b"))
 	failed := program("failed", begin, Lock.on("a"), Put.on("b"), fail, Write.on("a"))
@@ -163,7 +166,7 @@ func runCasts() []ruleCast {
 	causal := program("causal", begin, Get.on("b"), Guard.on("a"), end, Write.on("a")).fast()
 	causal.Causal = true
 	spare := program("spare", Get.on("a"), begin, Lock.on("a"), PinPrimary.on(""), fail, Guard.on("a"), Write.on("a"))
-	return []ruleCast{
+	return []ruleScenario{
 		inOneRegion("statement run again", "", rerun, writer("ab")).lossy(),
 		inOneRegion("statement that fails", "", failed, writer("a")).with(Lose, Forget).lossy(),
 		inOneRegion("statement that fails after two locks", "", lost, writer("ab")).with(Forget),
@@ -179,12 +182,12 @@ func runCasts() []ruleCast {
 	}
 }
 
-// blindCasts have pessimistic transactions that write without reading or locking.
-func blindCasts() []ruleCast {
+// blindWriteScenarios have pessimistic transactions that write without reading or locking.
+func blindWriteScenarios() []ruleScenario {
 	both := program("blind a b", Write.on("ab")).blind()
 	tail := program("blind b", Write.on("b")).blind()
 	locked := program("lock a, blind b", Lock.on("a"), Write.on("ab"))
-	return []ruleCast{
+	return []ruleScenario{
 		inOneRegion("blind writers, one region", "", both, both).lossy(),
 		inOneRegion("blind writers, one-phase", "", both.fast(), both.fast()),
 		inTwoRegions("blind writers, two regions", "", both, tail),
@@ -193,20 +196,21 @@ func blindCasts() []ruleCast {
 	}
 }
 
-// pipelinedCasts have a pipelined transaction whose second generation rewrites a key of the first one.
-func pipelinedCasts() []ruleCast {
+// pipelinedScenarios have a pipelined transaction whose second generation rewrites a key of the first one.
+func pipelinedScenarios() []ruleScenario {
 	load := program("load", Flush.on("a"), Write.on("ab"))
 	reader := program("reader", Get.on("ba"))
-	return []ruleCast{
+	return []ruleScenario{
 		inTwoRegions("pipelined and reader", "", load, reader).with(Lose, Crash, Cancel),
 		inTwoRegions("pipelined and writer", "", load, writer("b")),
 	}
 }
 
-// ofRules returns the configurations of these casts that a form of the search adds.
-func ofRules(f form) []Config {
+// ruleConfigs returns the configurations of these scenarios that a suite adds.
+func ruleConfigs(f suite) []Config {
 	var list []Config
-	all := slices.Concat(readCasts(), failureCasts(), sharedCasts(), runCasts(), blindCasts(), pipelinedCasts())
+	all := slices.Concat(readScenarios(), failureScenarios(), sharedScenarios(), rerunScenarios(),
+		blindWriteScenarios(), pipelinedScenarios())
 	for _, c := range all {
 		if f == short {
 			list = append(list, c.config(0))

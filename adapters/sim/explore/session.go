@@ -10,10 +10,10 @@ import (
 	"github.com/tikvx/tikvx/core/txn"
 )
 
-// The session of a pessimistic transaction (core/pessimistic) decides which keys are locked, how, and what is
-// committed. This file performs its actions, as the client does, and decides nothing.
+// The session of a pessimistic transaction (core/pessimistic) makes all decisions on locking and committing. This file
+// only performs the session's actions, as the real client does.
 
-// lockOptions returns the options of an operation that locks keys; false for any other.
+// lockOptions returns the options of a locking operation, or false for any other operation.
 func (k OpKind) lockOptions() (pessimistic.LockOptions, bool) {
 	o := pessimistic.LockOptions{
 		Values:    k == Lock || k == TryLock || k == LockIfExists || k == ShareValues,
@@ -22,8 +22,9 @@ func (k OpKind) lockOptions() (pessimistic.LockOptions, bool) {
 	return o, k == Guard || o != pessimistic.LockOptions{}
 }
 
-// session returns the client's session, which may be changed: earlier states keep theirs.
-func (t *turn) session() *pessimistic.Session {
+// session returns the client's session for modification. It clones the session on first use, because earlier states
+// share it.
+func (t *transition) session() *pessimistic.Session {
 	if !t.ownsSession {
 		s := &pessimistic.Session{}
 		t.c.session.CloneInto(s)
@@ -33,13 +34,13 @@ func (t *turn) session() *pessimistic.Session {
 }
 
 // drive performs the actions of the session until one has to wait, or the call has ended.
-func (t *turn) drive(a pessimistic.Action) {
+func (t *transition) drive(a pessimistic.Action) {
 	c := t.c
 	for {
 		var r pessimistic.Result
 		switch c.action = a.Kind; a.Kind {
 		case pessimistic.Done:
-			t.returned(&a)
+			t.finishCall(&a)
 			return
 		case pessimistic.GetTS:
 			m := &read.Timestamp{}
@@ -67,11 +68,11 @@ func (t *turn) drive(a pessimistic.Action) {
 			c.awaited = a.Cleanup
 			r = c.endWait()
 		case pessimistic.StartHeartbeat:
-			t.startKeeper(&a)
+			t.startHeartbeat(&a)
 		case pessimistic.StopHeartbeat:
-			t.stopKeeper()
+			t.stopHeartbeat()
 		case pessimistic.Commit, pessimistic.Rollback:
-			a.Locks.Late = a.Locks.Late || c.relocked // the session does not see the requests of the heartbeat
+			a.Locks.Late = a.Locks.Late || c.relocked // the session does not see the heartbeat's requests
 			t.commit(txn.Params{View: c.history.buffer().View(), Locks: a.Locks, Abort: a.Kind == pessimistic.Rollback})
 		}
 		if c.machine != nil || c.awaited != 0 {
@@ -81,15 +82,15 @@ func (t *turn) drive(a pessimistic.Action) {
 	}
 }
 
-// result returns what the machine of an action has come to.
-func (t *turn) result(m sm.Machine) pessimistic.Result {
+// result returns the result of an action's state machine.
+func (t *transition) result(m sm.Machine) pessimistic.Result {
 	var r pessimistic.Result
 	switch m := m.(type) {
 	case *read.Timestamp:
-		t.judge("the request for a timestamp", m.Failure())
+		t.checkFailure("the request for a timestamp", m.Failure())
 		r.Failed, r.TS = m.Failure().Failed(), m.TS()
 	case *read.BatchGet:
-		t.judge("a read", m.Failure())
+		t.checkFailure("a read", m.Failure())
 		if r.Failed = m.Failure().Failed(); r.Failed {
 			break
 		}
@@ -101,7 +102,7 @@ func (t *turn) result(m sm.Machine) pessimistic.Result {
 			r.Versions = append(r.Versions, v)
 		}
 	case *txn.Acquire:
-		t.judge("a lock", m.Failure())
+		t.checkFailure("a lock", m.Failure())
 		r = pessimistic.AcquireResult(m)
 	case *txn.Release:
 		r.Cleanup = cleanupOf(m)
@@ -111,37 +112,37 @@ func (t *turn) result(m sm.Machine) pessimistic.Result {
 	return r
 }
 
-func (t *turn) release(a *pessimistic.Action) {
+func (t *transition) release(a *pessimistic.Action) {
 	m := &txn.Release{}
 	m.Init(txn.ReleaseParams{StartTS: t.c.start, Keys: a.Keys, ForUpdateTS: a.TS, Deadline: deadline})
 	t.start(m)
 }
 
 // closeSession rolls the transaction back, unless a commit has ended it.
-func (t *turn) closeSession() {
+func (t *transition) closeSession() {
 	var a pessimistic.Action
 	a.Keys, a.TS = t.session().Close()
 	t.c.session, t.c.primaries, t.c.relocked = nil, 0, false
 	t.c.history.close()
-	if t.stopKeeper(); len(a.Keys) > 0 {
+	if t.stopHeartbeat(); len(a.Keys) > 0 {
 		t.release(&a)
 	}
 }
 
-// returned tells the program how a call of the session has ended.
-func (t *turn) returned(a *pessimistic.Action) {
+// finishCall passes the result of a session call to the program.
+func (t *transition) finishCall(a *pessimistic.Action) {
 	c := t.c
 	op, ok := &c.program.Ops[c.op], a.Verdict == pessimistic.OK
 	switch v := a.Verdict; {
 	case v == pessimistic.Conflict:
-		t.conflict()
+		t.recordConflict()
 	case v == pessimistic.Misuse, v == pessimistic.KeyExists, v == pessimistic.Ended:
-		t.wrong(fmt.Sprintf("a call was rejected: %d %s", v, a.Text))
+		t.report(fmt.Sprintf("a call was rejected: %d %s", v, a.Text))
 	}
 	switch options, locks := op.Kind.lockOptions(); {
 	case locks && ok:
 		for _, k := range op.Keys {
-			c.history.granted(observe(k, a.Pairs), options, a.TS, &c.statement)
+			c.history.recordLock(observe(k, a.Pairs), options, a.TS, &c.statement)
 		}
 	case op.Kind == Write && !ok:
 		c.answered, c.outcome = true, txn.Aborted
@@ -161,11 +162,11 @@ func (t *turn) returned(a *pessimistic.Action) {
 	t.complete(!ok)
 }
 
-// statement is where a program is in a statement.
+// statement is a program's progress within a statement.
 type statement struct {
-	// failed: a call of the current run has failed. repeated: the run is not the first one.
+	// failed is set if a call of the current run has failed, and repeated if this run is a retry.
 	running, failed, repeated bool
-	// first is the index of its first operation.
+	// first is the index of the statement's first operation.
 	first int
 	// outer is the program's view before the statement.
 	outer view

@@ -10,35 +10,35 @@ import (
 // maxClients bounds the clients of a configuration.
 const maxClients = 3
 
-// maxMembers bounds the members of a state: clients, and behind them their cleaners and their keepers in the same
-// order.
+// maxMembers limits the members of a state. The clients come first, then their cleaners, then their heartbeats.
 const maxMembers = 3 * maxClients
 
-// state is a state of the whole configuration. It is a value: its components do not change.
+// state is a global state of the configuration. It can be copied by value, because its components are immutable.
 type state struct {
 	clients [maxMembers]slot
 	engine  *engine
 	layout  *layout
-	// ticks counts the timestamps of the oracle, leaps how often its time has advanced beyond the lives of all locks.
+	// ticks counts the allocated timestamps. leaps counts how often the oracle's time has advanced beyond all TTLs.
 	ticks, leaps uint8
-	// forced counts the steps that were taken because nothing else could happen.
+	// forced counts the steps that were taken because no other step was enabled.
 	forced uint8
 	spent  Budget
-	// maxTS is the greatest timestamp that was read on each store; 0 if no store chooses commit timestamps.
+	// maxTS is each store's max_ts. It stays 0 unless a program uses one-phase or async commit.
 	maxTS [storeCount]ports.Timestamp
 }
 
-// slot is a client with the outcome of its transaction that stores have reported, a cleaner, or a keeper.
+// slot holds one member of a state. For a client, reported has the outcomes that stores have reported for its
+// transaction.
 type slot struct {
-	client *client
-	said   said
+	client   *client
+	reported outcomeSet
 }
 
 var wholeSpace = mvcc.Extent{}
 
 const (
-	// epoch is the first millisecond of the oracle, leap the milliseconds of one advance: more than the life of any
-	// lock.
+	// epoch is the oracle's initial physical time, and leap the size of one advance, both in milliseconds. leap exceeds
+	// every lock's TTL.
 	epoch = 1_000_000
 	leap  = 60_000
 )
@@ -53,14 +53,13 @@ func (s *state) tick() uint64 {
 	return uint64(s.now())
 }
 
-// fingerprint is equal for states that differ in nothing but the order of their clients; if ordered is set, that
-// counts, too.
+// fingerprint hashes the state. The order of the clients is ignored unless ordered is set.
 func (s *state) fingerprint(ordered bool) uint64 {
 	spent := uint64(0)
 	for _, b := range s.spent {
 		spent = spent<<6 | uint64(b)
 	}
-	d := fold(s.memberPrints(ordered), s.layout.fingerprint)
+	d := fold(s.hashMembers(ordered), s.layout.fingerprint)
 	for _, ts := range s.maxTS {
 		if ts != 0 {
 			d = fold(d, uint64(ts))
@@ -69,17 +68,17 @@ func (s *state) fingerprint(ordered bool) uint64 {
 	return fold(fold(d, spent), uint64(s.ticks)|uint64(s.leaps)<<8|uint64(s.forced)<<16)
 }
 
-// outcome is the fingerprint of what clients have seen and what is stored. How it came to that does not count.
-func (s *state) outcome() uint64 { return s.memberPrints(false) }
+// outcome hashes the clients' results and the stored data, regardless of the path to them.
+func (s *state) outcome() uint64 { return s.hashMembers(false) }
 
-// memberPrints is the fingerprint of the clients and of what is stored.
-func (s *state) memberPrints(ordered bool) uint64 {
+// hashMembers hashes the members and the stored data.
+func (s *state) hashMembers(ordered bool) uint64 {
 	var prints [maxClients]uint64
 	n := 0
 	for ; n < maxClients && s.clients[n].client != nil; n++ {
-		p := fold(s.clients[n].client.fingerprint, uint64(s.clients[n].said))
+		p := fold(s.clients[n].client.fingerprint, uint64(s.clients[n].reported))
 		p = fold(p, s.clients[cleanerOf(n)].client.fingerprint)
-		if keeper := s.clients[keeperOf(n)].client; keeper != nil {
+		if keeper := s.clients[heartbeatOf(n)].client; keeper != nil {
 			p = fold(p, keeper.fingerprint)
 		}
 		i := n
@@ -95,7 +94,7 @@ func (s *state) memberPrints(ordered bool) uint64 {
 	return d
 }
 
-// stepKind is what can happen.
+// stepKind is the type of a transition.
 type stepKind uint8
 
 const (
@@ -114,21 +113,21 @@ const (
 	stepTransfer
 	stepExpire
 	stepForget
-	// stepWait: nothing else can happen, and a lock's life ends; stepPoll: nor that, and a pause ends.
+	// stepWait expires a lock when no other step is enabled. stepPoll ends a backoff when no lock can expire either.
 	stepWait
 	stepPoll
 )
 
-// step is a transition: of an item of a client, or of the region with the index item.
+// step is a transition. item is the index of the client's item, or of a region for a cluster fault.
 type step struct {
 	kind         stepKind
 	client, item uint8
 }
 
-// maxForced bounds the steps that are taken because nothing else can happen. A client that needs more waits for ever.
+// maxForced limits the forced steps on a path. A client that needs more is reported as waiting forever.
 const maxForced = 16
 
-// enabled appends all that can happen in a state to a list. A list that stays empty is the end.
+// enabled appends the enabled steps of s to list. A terminal state may have none.
 func (x *Explorer) enabled(s *state, list []step) []step {
 	from := len(list)
 	progress := false
@@ -141,8 +140,8 @@ func (x *Explorer) enabled(s *state, list []step) []step {
 		var alone bool
 		list, alone = x.ownSteps(s, i, list)
 		progress = progress || len(list) > at
-		if alone && !x.config.plain && s.apart(i) {
-			if own := x.faultsOf(s, i, list); !x.dependent(s, own[at:]) {
+		if alone && !x.config.noReduction && s.runsAlone(i) {
+			if own := x.memberFaults(s, i, list); !x.readsRegions(s, own[at:]) {
 				return append(list[:from], own[at:]...)
 			}
 		}
@@ -154,18 +153,18 @@ func (x *Explorer) enabled(s *state, list []step) []step {
 		if s.clients[i].client != nil {
 			list = s.lateSteps(i, list)
 			if progress {
-				list = x.faultsOf(s, i, list)
+				list = x.memberFaults(s, i, list)
 			}
 		}
 	}
 	if progress {
-		list = x.faultsOfAll(s, list)
+		list = x.clusterFaults(s, list)
 	}
 	return list
 }
 
-// ownSteps appends what a client and its stores do without a fault. alone: that is one thing only, which concerns
-// no other client.
+// ownSteps appends the fault-free steps of a member and its requests. alone reports that there is exactly one such
+// step, and that it is independent of other clients.
 func (x *Explorer) ownSteps(s *state, i int, list []step) (_ []step, alone bool) {
 	c := s.clients[i].client
 	n := uint8(i)
@@ -184,10 +183,11 @@ func (x *Explorer) ownSteps(s *state, i int, list []step) (_ []step, alone bool)
 		case replyItem:
 			st.kind = stepArrive
 		case timerItem:
-			if it.pause == beatPause && (c.beats >= x.config.Beats || i < maxClients && s.clients[keeperOf(i)].client != nil) {
+			if it.timer == heartbeatTimer && (c.beats >= x.config.Beats ||
+				i < maxClients && s.clients[heartbeatOf(i)].client != nil) {
 				continue
 			}
-			if it.pause == pollPause && c.polls >= x.config.Polls {
+			if it.timer == pollBackoff && c.polls >= x.config.Polls {
 				awaited++
 				continue
 			}
@@ -205,9 +205,9 @@ func (x *Explorer) ownSteps(s *state, i int, list []step) (_ []step, alone bool)
 	return list, last.client == n && (last.kind == stepArrive || last.kind == stepFire)
 }
 
-// dependent reports whether one of a client's steps makes it look at the regions while others can still change them.
-func (x *Explorer) dependent(s *state, list []step) bool {
-	if !x.left(s, Split) && !x.left(s, Transfer) {
+// readsRegions reports whether one of the steps looks up regions while faults can still change them.
+func (x *Explorer) readsRegions(s *state, list []step) bool {
+	if !x.hasBudget(s, Split) && !x.hasBudget(s, Transfer) {
 		return false
 	}
 	for _, st := range list {
@@ -226,14 +226,14 @@ func (x *Explorer) dependent(s *state, list []step) bool {
 		default:
 			continue // no machine is stepped
 		}
-		if x.edge(s.clients[st.client].client, s.layout, kind, int(st.item), 0).asked {
+		if x.edge(s.clients[st.client].client, s.layout, kind, int(st.item), 0).readRegions {
 			return true
 		}
 	}
 	return false
 }
 
-// lateSteps appends the executions of requests whose reply is not awaited; of equal ones the first.
+// lateSteps appends the executions of late requests, once for each distinct request.
 func (s *state) lateSteps(i int, list []step) []step {
 	c := s.clients[i].client
 next:
@@ -251,10 +251,10 @@ next:
 	return list
 }
 
-func (x *Explorer) left(s *state, f Fault) bool { return s.spent[f] < x.config.Budget[f] }
+func (x *Explorer) hasBudget(s *state, f Fault) bool { return s.spent[f] < x.config.Budget[f] }
 
-// faultsOf appends the faults that concern one client.
-func (x *Explorer) faultsOf(s *state, i int, list []step) []step {
+// memberFaults appends the faults that affect one member.
+func (x *Explorer) memberFaults(s *state, i int, list []step) []step {
 	c := s.clients[i].client
 	if c.phase != running {
 		return list
@@ -262,42 +262,42 @@ func (x *Explorer) faultsOf(s *state, i int, list []step) []step {
 	n := uint8(i)
 	for j := range c.items {
 		kind := c.items[j].kind
-		if kind == requestItem && x.left(s, Duplicate) {
+		if kind == requestItem && x.hasBudget(s, Duplicate) {
 			list = append(list, step{stepDuplicate, n, uint8(j)})
 		}
-		if (kind == requestItem || kind == replyItem) && x.left(s, Lose) {
+		if (kind == requestItem || kind == replyItem) && x.hasBudget(s, Lose) {
 			list = append(list, step{stepLose, n, uint8(j)})
 		}
 	}
-	if x.left(s, Late) && !c.late {
+	if x.hasBudget(s, Late) && !c.late {
 		list = append(list, step{stepDeadline, n, 0})
 	}
 	if i >= maxClients {
-		return list // it crashes with its client, and has no caller
+		return list // a cleaner or heartbeat crashes only with its client, and has no caller that could cancel
 	}
-	if x.left(s, Crash) {
+	if x.hasBudget(s, Crash) {
 		list = append(list, step{stepCrash, n, 0})
 	}
-	if x.left(s, Cancel) && !c.left && c.op < len(c.program.Ops) {
+	if x.hasBudget(s, Cancel) && !c.canceled && c.op < len(c.program.Ops) {
 		list = append(list, step{stepCancel, n, 0})
 	}
 	return list
 }
 
-// faultsOfAll appends the faults that concern the cluster.
-func (x *Explorer) faultsOfAll(s *state, list []step) []step {
-	if x.left(s, Split) && x.split(s.layout, x.config.SplitAt) != nil {
+// clusterFaults appends the faults that affect the cluster.
+func (x *Explorer) clusterFaults(s *state, list []step) []step {
+	if x.hasBudget(s, Split) && x.split(s.layout, x.config.SplitAt) != nil {
 		list = append(list, step{kind: stepSplit})
 	}
-	if x.left(s, Transfer) {
+	if x.hasBudget(s, Transfer) {
 		for r := range s.layout.regions {
 			list = append(list, step{kind: stepTransfer, item: uint8(r)})
 		}
 	}
-	if x.left(s, Expire) {
+	if x.hasBudget(s, Expire) {
 		list = append(list, step{kind: stepExpire})
 	}
-	if x.left(s, Forget) {
+	if x.hasBudget(s, Forget) {
 		for r := range s.layout.regions {
 			if s.engine.data.InMemory(s.layout.extent(r)) {
 				list = append(list, step{kind: stepForget, item: uint8(r)})
@@ -307,8 +307,8 @@ func (x *Explorer) faultsOfAll(s *state, list []step) []step {
 	return list
 }
 
-// forcedSteps appends what happens when nothing else can: while a client waits for a lock, its life ends; after that,
-// pauses end.
+// forcedSteps appends the steps for a state in which no other step is enabled. If a client waits for a lock that can
+// expire, the lock expires. Otherwise a backoff ends.
 func (x *Explorer) forcedSteps(s *state, list []step) []step {
 	from := len(list)
 	if s.forced == maxForced {
@@ -320,12 +320,12 @@ func (x *Explorer) forcedSteps(s *state, list []step) []step {
 			continue
 		}
 		for j := range c.items {
-			if c.items[j].kind == timerItem && c.items[j].pause == pollPause {
+			if c.items[j].kind == timerItem && c.items[j].timer == pollBackoff {
 				list = append(list, step{stepPoll, uint8(i), uint8(j)})
 			}
 		}
 	}
-	if len(list) > from && s.engine.mortal(s.now()) {
+	if len(list) > from && s.engine.canExpire(s.now()) {
 		list = append(list[:from], step{kind: stepWait})
 	}
 	return list
@@ -341,7 +341,7 @@ func (x *Explorer) apply(s *state, st step) string {
 	switch st.kind {
 	case stepBegin:
 		if c.program.aborts() {
-			return x.take(s, st, edgeSight, x.sight(s.engine, c.program.Ops[0].Keys[0]))
+			return x.take(s, st, edgeFindTarget, x.findTarget(s.engine, c.program.Ops[0].Keys[0]))
 		}
 		return x.take(s, st, edgeBegin, s.tick())
 	case stepTick:
@@ -365,7 +365,7 @@ func (x *Explorer) apply(s *state, st step) string {
 		return x.take(s, st, edgeLose, 0)
 	case stepCrash:
 		s.spent[Crash]++
-		if wrong := x.crashPartners(s, int(st.client)); wrong != "" {
+		if wrong := x.stopBackground(s, int(st.client)); wrong != "" {
 			return wrong
 		}
 		return x.take(s, st, edgeCrash, 0)
@@ -381,16 +381,16 @@ func (x *Explorer) apply(s *state, st step) string {
 	case stepTransfer:
 		s.spent[Transfer]++
 		s.layout = x.transfer(s.layout, item)
-		// A new leader gets a timestamp from PD, which is above those of all reads on the old one.
+		// A new leader gets its max_ts from PD, which is above all read timestamps on the old leader.
 		leader, _ := s.layout.regions[item].Peer(s.layout.regions[item].Leader)
-		x.raise(s, leader.Store, s.now())
+		x.updateMaxTS(s, leader.Store, s.now())
 	case stepForget:
 		s.spent[Forget]++
 		data := s.engine.data.Clone()
 		data.LoseLocks(s.layout.extent(item))
 		s.engine = x.engine(data)
 		leader, _ := s.layout.regions[item].Peer(s.layout.regions[item].Leader)
-		x.raise(s, leader.Store, s.now())
+		x.updateMaxTS(s, leader.Store, s.now())
 	case stepExpire:
 		s.spent[Expire]++
 		s.leaps++
@@ -401,76 +401,76 @@ func (x *Explorer) apply(s *state, st step) string {
 	return ""
 }
 
-// take lets a member take a step in the world as it is.
+// take applies a member's step with the current regions.
 func (x *Explorer) take(s *state, st step, kind edgeKind, arg uint64) string {
 	return x.move(s, int(st.client), s.layout, kind, int(st.item), arg)
 }
 
-// move lets a member take a step in a world with the given regions.
+// move applies a member's step with the given regions, and returns the violation, if any.
 func (x *Explorer) move(s *state, member int, world *layout, kind edgeKind, item int, arg uint64) string {
 	e := x.edge(s.clients[member].client, world, kind, item, arg)
 	s.clients[member].client = e.to
-	if e.wrong != "" {
-		return memberName(member) + ": " + e.wrong
+	if e.violation != "" {
+		return memberName(member) + ": " + e.violation
 	}
-	if e.died || e.conflict != 0 {
-		if wrong := x.unprovoked(s, member, e); wrong != "" {
+	if e.aborted || e.conflict != 0 {
+		if wrong := x.checkUnexplainedFailure(s, member, e); wrong != "" {
 			return memberName(member) + ": " + wrong
 		}
 	}
-	if len(e.learnt) > 0 {
-		if wrong := x.believe(s, e.learnt); wrong != "" {
+	if len(e.statuses) > 0 {
+		if wrong := x.checkCachedStatuses(s, e.statuses); wrong != "" {
 			return wrong
 		}
 	}
-	if len(e.left) > 0 {
-		if wrong := x.teach(s, member, e); wrong != "" {
+	if len(e.leftover) > 0 {
+		if wrong := x.notifyCleaner(s, member, e); wrong != "" {
 			return wrong
 		}
 	}
 	if e.relocks {
 		return x.move(s, clientOf(member), s.layout, edgeRelock, 0, 0)
 	}
-	return x.tend(s, member, e)
+	return x.updateHeartbeat(s, member, e)
 }
 
 // serve lets a store execute a request.
 func (x *Explorer) serve(s *state, st step, r *request, kind edgeKind) string {
 	done := x.execute(s.engine, r, s.layout, s.maxTS[r.to-1])
-	if done.wrong != "" {
-		return done.wrong
+	if done.violation != "" {
+		return done.violation
 	}
-	if !done.refused {
-		x.raise(s, r.to, r.reads)
+	if !done.rejected {
+		x.updateMaxTS(s, r.to, r.readTS)
 	}
 	s.engine = done.to
-	if done.said != 0 {
-		s.note(done.start, done.said)
+	if done.reported != 0 {
+		s.recordReport(done.start, done.reported)
 	}
-	if (done.refused || done.once) && kind == edgeDuplicated {
-		kind = edgeExecuted // what was refused is not delivered again
+	if (done.rejected || done.noDuplicate) && kind == edgeDuplicated {
+		kind = edgeExecuted // a rejected request is not duplicated
 	}
 	return x.take(s, st, kind, uint64(done.reply.id))
 }
 
-// raise notes a read at a timestamp on a store.
-func (x *Explorer) raise(s *state, store ports.StoreID, ts ports.Timestamp) {
+// updateMaxTS advances a store's max_ts to ts.
+func (x *Explorer) updateMaxTS(s *state, store ports.StoreID, ts ports.Timestamp) {
 	if x.fast {
 		s.maxTS[store-1] = max(s.maxTS[store-1], ts)
 	}
 }
 
-// note keeps the outcome of a transaction that a store has reported.
-func (s *state) note(start ports.Timestamp, what said) {
+// recordReport records an outcome that a store has reported for a transaction.
+func (s *state) recordReport(start ports.Timestamp, what outcomeSet) {
 	for i := range s.clients {
 		if c := s.clients[i].client; c != nil && c.start == start {
-			s.clients[i].said |= what
+			s.clients[i].reported |= what
 		}
 	}
 }
 
-// stuck names a member that waits in a state in which nothing can happen.
-func (s *state) stuck() string {
+// describeStuck returns the violation for a member that is still waiting although no step is enabled.
+func (s *state) describeStuck() string {
 	for i := range s.clients {
 		if c := s.clients[i].client; c != nil && c.phase == running {
 			m := c.machine
@@ -483,8 +483,8 @@ func (s *state) stuck() string {
 	return ""
 }
 
-// resting reports whether no client has anything to do any more.
-func (s *state) resting() bool {
+// isTerminal reports whether all members have finished or crashed.
+func (s *state) isTerminal() bool {
 	for i := range s.clients {
 		if c := s.clients[i].client; c != nil && c.phase < finished {
 			return false

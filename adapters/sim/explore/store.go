@@ -8,17 +8,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// engine is the stored data. Immutable, and kept once each.
+// engine is an immutable, interned snapshot of the stored data.
 type engine struct {
 	id          uint32
 	fingerprint uint64
 	data        *mvcc.Engine
 	versions    []version
-	locks       []held
-	// wrong describes an inconsistency in the data, if there is one.
-	wrong string
-	// settled is the data after every lock has been resolved, nil until it is needed.
-	settled *engine
+	locks       []lockInfo
+	// violation describes an inconsistency in the data, if there is one.
+	violation string
+	// resolved is the data with all locks resolved. It is computed on first use.
+	resolved *engine
 }
 
 // version is a committed record.
@@ -32,12 +32,12 @@ type version struct {
 // exists reports whether the key has a value in this version. The zero value stands for no version.
 func (v version) exists() bool { return v.commit != 0 && v.kind == ports.KindPut }
 
-// held is a lock.
-type held struct {
-	key, primary string
-	start, least ports.Timestamp
-	ttl          uint64
-	// pessimistic: it was taken before the commit. forced: whatever version its key had.
+// lockInfo summarizes a lock.
+type lockInfo struct {
+	key, primary       string
+	start, minCommitTS ports.Timestamp
+	ttl                uint64
+	// pessimistic is set for a pessimistic lock, and forced if it was locked with conflict.
 	pessimistic, forced bool
 }
 
@@ -54,7 +54,7 @@ func (x *Explorer) firstEngine() *engine {
 	return x.engine(data)
 }
 
-// engine returns the one engine with this data.
+// engine returns the interned engine with this data.
 func (x *Explorer) engine(data *mvcc.Engine) *engine {
 	x.scratch = data.AppendState(x.scratch[:0])
 	fingerprint := digestText(x.scratch)
@@ -71,14 +71,14 @@ func (x *Explorer) engine(data *mvcc.Engine) *engine {
 		}
 		return true
 	})
-	if e.wrong = e.inspect(); e.wrong == "" && !x.locking {
-		e.wrong = e.overlap()
+	if e.violation = e.checkInvariants(); e.violation == "" && !x.locking {
+		e.violation = e.checkOverlap()
 	}
 	x.engines[fingerprint] = e
 	return e
 }
 
-// addLocks adds the lock of a key, if it has one, or all of those that share the key.
+// addLocks adds the lock of a key, if there is one. For a shared lock it adds one entry per holder.
 func (e *engine) addLocks(key string, lock *mvcc.Lock) {
 	if lock == nil {
 		return
@@ -89,14 +89,14 @@ func (e *engine) addLocks(key string, lock *mvcc.Lock) {
 	}
 	for i := range list {
 		l := &list[i]
-		e.locks = append(e.locks, held{
-			key: key, primary: string(l.Primary), start: l.StartTS, least: l.MinCommitTS, ttl: l.TTL,
+		e.locks = append(e.locks, lockInfo{
+			key: key, primary: string(l.Primary), start: l.StartTS, minCommitTS: l.MinCommitTS, ttl: l.TTL,
 			pessimistic: l.Kind == ports.KindPessimisticLock, forced: l.WithConflict,
 		})
 	}
 }
 
-// committed returns the timestamp at which a transaction is committed on a key, 0 when it is not.
+// committed returns a transaction's commit_ts on a key, or 0 if it is not committed there.
 func (e *engine) committed(key string, start ports.Timestamp) ports.Timestamp {
 	for i := range e.versions {
 		if v := &e.versions[i]; v.start == start && v.key == key {
@@ -106,12 +106,14 @@ func (e *engine) committed(key string, start ports.Timestamp) ports.Timestamp {
 	return 0
 }
 
-// locked reports whether a transaction has a lock that can be committed on a key.
+// locked reports whether a transaction has a prewrite lock on a key.
 func (e *engine) locked(key string, start ports.Timestamp) bool {
-	return slices.ContainsFunc(e.locks, func(l held) bool { return l.start == start && l.key == key && !l.pessimistic })
+	return slices.ContainsFunc(e.locks, func(l lockInfo) bool {
+		return l.start == start && l.key == key && !l.pessimistic
+	})
 }
 
-// commitOf returns the timestamp at which a transaction is committed on any key, 0 when it is on none.
+// commitOf returns a transaction's commit_ts on any key, or 0 if it is committed on none.
 func (e *engine) commitOf(start ports.Timestamp) ports.Timestamp {
 	if i := slices.IndexFunc(e.versions, func(v version) bool { return v.start == start }); i >= 0 {
 		return e.versions[i].commit
@@ -130,8 +132,8 @@ func (e *engine) visible(key string, at ports.Timestamp) version {
 	return newest
 }
 
-// mortal reports whether a lock that has not expired at a timestamp expires with the next advance of the oracle.
-func (e *engine) mortal(at ports.Timestamp) bool {
+// canExpire reports whether a lock that is live at the given timestamp expires with the oracle's next advance.
+func (e *engine) canExpire(at ports.Timestamp) bool {
 	for i := range e.locks {
 		l := &e.locks[i]
 		end := l.start.Physical() + int64(l.ttl)
@@ -142,7 +144,7 @@ func (e *engine) mortal(at ports.Timestamp) bool {
 	return false
 }
 
-// executionKey is what the result of a request depends on. maxTS is 0 unless the store chooses a commit timestamp.
+// executionKey holds the inputs that determine a request's result. maxTS is 0 unless the store chooses the commit_ts.
 type executionKey struct {
 	maxTS                   ports.Timestamp
 	engine, request, layout uint32
@@ -152,40 +154,40 @@ type executionKey struct {
 type execution struct {
 	to    *engine
 	reply *reply
-	// refused: a region error, so that nothing was done.
-	refused bool
-	// start is the transaction whose outcome the reply contains, said that outcome.
-	start ports.Timestamp
-	said  said
-	wrong string
-	// once: a prewrite that can commit has met an error, and is not delivered again, as in the simulated cluster. The
-	// client relies on gRPC here, which delivers a request once. Lost attempts that arrive late are [Lose].
-	once bool
+	// rejected is set after a region error, which leaves the data unchanged.
+	rejected bool
+	// reported is the outcome in the reply, if any, and start is the start_ts of its transaction.
+	start     ports.Timestamp
+	reported  outcomeSet
+	violation string
+	// noDuplicate is set if a prewrite that can commit has failed. Such a request is not duplicated, as in the simulated
+	// cluster: the client relies on gRPC to deliver a request at most once. [Lose] covers lost attempts that arrive late.
+	noDuplicate bool
 }
 
-// said is the set of outcomes that stores have reported for a transaction.
-type said uint8
+// outcomeSet is the set of outcomes that stores have reported for a transaction.
+type outcomeSet uint8
 
 const (
-	saidCommitted said = 1 << iota
-	saidRolledBack
+	reportedCommit outcomeSet = 1 << iota
+	reportedRollback
 )
 
 // execute returns the execution of a request on a store whose max_ts is maxTS.
 func (x *Explorer) execute(e *engine, r *request, l *layout, maxTS ports.Timestamp) *execution {
-	if !r.chooses {
+	if !r.fastCommit {
 		maxTS = 0
 	}
 	k := executionKey{maxTS, e.id, r.id, l.id}
-	if done := x.executions[k]; done != nil && !x.config.forgetful {
+	if done := x.executions[k]; done != nil && !x.config.noMemo {
 		return done
 	}
 	done := &execution{to: e}
 	region, fault := l.admit(r)
 	if fault != nil {
-		done.refused, done.reply = true, x.reply(commandOf(r.body.Verb()).refuse(fault))
+		done.rejected, done.reply = true, x.reply(commandOf(r.body.Verb()).reject(fault))
 		if fault.Kind == ports.FaultKeyNotInRegion {
-			done.wrong = "a request has keys that its region does not hold"
+			done.violation = "a request has keys that its region does not hold"
 		}
 	} else {
 		x.perform(done, e, r, mvcc.Extent{Start: region.Range.Start, End: region.Range.End}, maxTS)
@@ -197,10 +199,10 @@ func (x *Explorer) execute(e *engine, r *request, l *layout, maxTS ports.Timesta
 func (x *Explorer) perform(done *execution, e *engine, r *request, extent mvcc.Extent, maxTS ports.Timestamp) {
 	defer func() {
 		if r := recover(); r != nil {
-			done.wrong = fmt.Sprintf("panic in the store: %v", r)
+			done.violation = fmt.Sprintf("panic in the store: %v", r)
 		}
 	}()
-	at := place{data: e.data.Clone(), extent: extent, header: &r.header, maxTS: maxTS}
+	at := execEnv{data: e.data.Clone(), extent: extent, header: &r.header, maxTS: maxTS}
 	if x.config.Budget[Forget] > 0 {
 		at.keep = mvcc.KeepInMemory
 	}
@@ -211,17 +213,17 @@ func (x *Explorer) perform(done *execution, e *engine, r *request, extent mvcc.E
 		body = commandOf(r.body.Verb()).execute(at, r.body)
 	}
 	done.reply, done.to = x.reply(body), x.engine(at.data)
-	done.start, done.said = verdict(r.body, body)
+	done.start, done.reported = outcomeInReply(r.body, body)
 	if q, ok := r.body.(*ports.PrewriteRequest); ok && (q.TryOnePC || q.UseAsyncCommit) {
-		done.once = len(body.(*ports.PrewriteReply).Errors) > 0
+		done.noDuplicate = len(body.(*ports.PrewriteReply).Errors) > 0
 	}
-	done.wrong = compare(e, done.to)
+	done.violation = checkTransition(e, done.to)
 }
 
-// Execute executes a request that its region admits, on a store without earlier reads. It panics if no program sends
-// such requests.
+// Execute executes a request that has passed the region checks, on a store without earlier reads. It panics if no
+// program sends this type of request.
 func Execute(e *mvcc.Engine, x mvcc.Extent, hdr *ports.Header, req ports.Request) ports.Reply {
-	return commandOf(req.Verb()).execute(place{data: e, extent: x, header: hdr}, req)
+	return commandOf(req.Verb()).execute(execEnv{data: e, extent: x, header: hdr}, req)
 }
 
 func snapshot(hdr *ports.Header, ts ports.Timestamp, needCommitTS bool) *mvcc.Snapshot {
@@ -230,7 +232,7 @@ func snapshot(hdr *ports.Header, ts ports.Timestamp, needCommitTS bool) *mvcc.Sn
 	}
 }
 
-// admit returns the region of a request, or what its store finds wrong with it.
+// admit returns the region of a request, or the region error with which its store rejects it.
 func (l *layout) admit(r *request) (*ports.Region, *ports.RegionFault) {
 	var f ports.RegionFault
 	hdr := &r.header
@@ -239,7 +241,7 @@ func (l *layout) admit(r *request) (*ports.Region, *ports.RegionFault) {
 	case !l.groups.Admit(l.groups.Stores.Get(hdr.Peer.Store), hdr, r.body, &f):
 		return nil, &f
 	case l.groups.Outside:
-		// A store answers such keys one by one. No client here may send them.
+		// A real store reports such keys individually. No client here may send them.
 		return nil, &ports.RegionFault{Kind: ports.FaultKeyNotInRegion}
 	}
 	return &l.regions[l.find(hdr.Region.ID)], nil

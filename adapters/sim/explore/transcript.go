@@ -5,31 +5,31 @@ import (
 	"strings"
 )
 
-// node is a state of a search in breadth, and how it was reached.
+// node is a state of the breadth-first search, with the step that reached it.
 type node struct {
 	state  state
 	parent int32
 	step   step
 }
 
-// Shortest searches breadth first for a violation and returns the steps to it as a transcript, one that cannot be
-// shorter. It returns "" when there is none, or when it is not found among the first limit states.
+// Shortest searches breadth first for a violation and returns the shortest transcript that leads to it. It returns ""
+// if there is no violation among the first limit states.
 func (x *Explorer) Shortest(limit int) string {
 	x.reset()
-	first := x.first()
-	x.seen.add(first.fingerprint(x.config.plain))
+	first := x.initialState()
+	x.seen.add(first.fingerprint(x.config.noReduction))
 	nodes := []node{{state: first, parent: -1}}
 	var list []step
 	for at := 0; at < len(nodes) && len(nodes) <= limit; at++ {
 		s := nodes[at].state
 		list = x.enabled(&s, list[:0])
-		if wrong := x.arrived(&s, list); wrong != "" {
+		if wrong := x.checkState(&s, list); wrong != "" {
 			return x.transcript(nodes, at, wrong)
 		}
 		for _, st := range list {
 			next := s
 			wrong := x.apply(&next, st)
-			if wrong == "" && !x.seen.add(next.fingerprint(x.config.plain)) {
+			if wrong == "" && !x.seen.add(next.fingerprint(x.config.noReduction)) {
 				continue
 			}
 			nodes = append(nodes, node{next, int32(at), st})
@@ -41,7 +41,7 @@ func (x *Explorer) Shortest(limit int) string {
 	return ""
 }
 
-// transcript writes down the path to a node.
+// transcript formats the path to a node.
 func (x *Explorer) transcript(nodes []node, at int, wrong string) string {
 	var path []int
 	for ; nodes[at].parent >= 0; at = int(nodes[at].parent) {
@@ -57,7 +57,7 @@ func (x *Explorer) transcript(nodes []node, at int, wrong string) string {
 	return b.String() + "violation: " + wrong + "\n"
 }
 
-// name names a step among those that are enabled; what would have the same name is numbered.
+// name returns the name of an enabled step. Steps with the same description are numbered.
 func (x *Explorer) name(s *state, list []step, st step) string {
 	text, same := x.describe(s, st), 0
 	for _, other := range list {
@@ -121,7 +121,7 @@ func (x *Explorer) describeOwn(s *state, st step) string {
 		}
 		return fmt.Sprintf("%s does not hear: %s → %s", client, it.request.text, it.reply.text)
 	case stepFire, stepPoll:
-		if it.pause == beatPause {
+		if it.timer == heartbeatTimer {
 			return client + " keeps its lock alive"
 		}
 		return client + " has paused"
@@ -140,7 +140,7 @@ func (x *Explorer) describeOwn(s *state, st step) string {
 // that cannot be taken is an error.
 func (x *Explorer) Replay(transcript string) (violation string, err error) {
 	x.reset()
-	s := x.first()
+	s := x.initialState()
 	for _, line := range strings.Split(transcript, "\n") {
 		if line == "" || strings.HasPrefix(line, "#") || strings.HasPrefix(line, "violation: ") {
 			continue
@@ -159,5 +159,5 @@ func (x *Explorer) Replay(transcript string) (violation string, err error) {
 			return "", fmt.Errorf("explore: nothing in this state is %q", line)
 		}
 	}
-	return x.arrived(&s, x.enabled(&s, nil)), nil
+	return x.checkState(&s, x.enabled(&s, nil)), nil
 }

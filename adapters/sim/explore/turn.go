@@ -11,40 +11,42 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The instants of a world without time: the present, the deadline of every operation, and after it.
+// Time is not modelled, so there are only three instants: the current time, every operation's deadline, and a time
+// after the deadline.
 const (
-	present  ports.Instant = 1
-	deadline ports.Instant = 100_000_000_000
-	tooLate                = deadline + 1
+	currentTime   ports.Instant = 1
+	deadline      ports.Instant = 100_000_000_000
+	afterDeadline               = deadline + 1
 )
 
-// maxEvents bounds the events that one step leads to inside a client. A machine that needs more spins.
+// maxEvents limits the events that one step may cause inside a client. A machine that needs more is reported as
+// spinning.
 const maxEvents = 64
 
-// edge is what a step makes of a client.
+// edge is the memoized result of a client's step.
 type edge struct {
 	to *client
-	// asked: the client looked at the regions as they are.
-	asked bool
-	// learnt are the statuses of transactions that it added to its cache.
-	learnt []ports.Fact
-	// left are the fingerprints of the facts that it has for its cleaner, table the regions in its table.
-	left  []uint64
-	table *layout
-	// heartbeats are the fingerprints of what the client's keeper begins to do, in order; 0 stops it.
+	// readRegions is set if the client looked up the current regions.
+	readRegions bool
+	// statuses lists the transaction statuses that the client added to its cache.
+	statuses []ports.Fact
+	// leftover has the fingerprints of the facts for the client's cleaner. cache is the client's region cache.
+	leftover []uint64
+	cache    *layout
+	// heartbeats lists, in order, the fingerprints of the parameters with which to start the heartbeat. 0 stops it.
 	heartbeats []uint64
-	// relocks: a keeper is locking the primary again.
+	// relocks is set if the heartbeat is locking the primary again.
 	relocks bool
-	// died: a call has failed because the transaction has ended, or because it has lost a lock.
-	died bool
+	// aborted is set if a call failed because the transaction was rolled back or lost a lock.
+	aborted bool
 	// conflict is not 0 if a call has ended with a write conflict: see [view.horizon].
 	conflict ports.Timestamp
-	// wrong says what must not be.
-	wrong string
+	// violation describes the violation in this step, if there is one.
+	violation string
 }
 
-// edgeKey says which step a client takes: arg is the timestamp that it gets, the id of the reply, or the
-// fingerprint of the fact.
+// edgeKey identifies a client's step. arg is the timestamp that the client receives, the ID of a reply, or the
+// fingerprint of a fact.
 type edgeKey struct {
 	arg    uint64
 	client uint32
@@ -57,8 +59,8 @@ type edgeKind uint8
 
 const (
 	edgeBegin edgeKind = iota
-	// edgeSight: an operator begins.
-	edgeSight
+	// edgeFindTarget starts an operator.
+	edgeFindTarget
 	edgeTick
 	edgeExecuted
 	edgeDuplicated
@@ -69,64 +71,64 @@ const (
 	edgeCrash
 	edgeCancel
 	edgeLate
-	// edgeClean: a cleaner gets locks to resolve. edgeKeep, edgeLeave: a keeper begins, or is to end. edgeStop: a
-	// cleaner or a keeper ends with its client.
+	// edgeClean passes locks to a cleaner. edgeStartBeat and edgeStopBeat start and stop a heartbeat. edgeStop stops a
+	// cleaner or heartbeat whose client crashes.
 	edgeClean
-	edgeKeep
-	edgeLeave
+	edgeStartBeat
+	edgeStopBeat
 	edgeStop
-	// edgeRelock: the keeper of a client is locking the primary again.
+	// edgeRelock notifies a client that its heartbeat is locking the primary again.
 	edgeRelock
 )
 
-// edge returns what a step makes of a client in a world with the given regions.
+// edge returns the result of a client's step with the given regions.
 func (x *Explorer) edge(c *client, world *layout, kind edgeKind, item int, arg uint64) *edge {
 	k := edgeKey{arg: arg, client: c.id, layout: world.id, kind: kind, item: uint8(item)}
-	if e := x.edges[k]; e != nil && !x.config.forgetful {
+	if e := x.edges[k]; e != nil && !x.config.noMemo {
 		return e
 	}
-	t := turn{x: x, c: c.clone(), world: world, edge: &edge{}}
-	t.guarded(kind, item, arg)
-	t.edge.to = x.settle(t.c, t.stepped)
+	t := transition{x: x, c: c.clone(), world: world, edge: &edge{}}
+	t.runRecovering(kind, item, arg)
+	t.edge.to = x.internClient(t.c, t.stepped)
 	x.edges[k] = t.edge
 	return t.edge
 }
 
-// turn is one step of a client in the making.
-type turn struct {
+// transition computes one step of a client.
+type transition struct {
 	x     *Explorer
 	c     *client
 	world *layout
 	edge  *edge
-	queue []posted
+	queue []queuedEvent
 	out   sm.Effects
-	// stepped: the client has machines of its own. ownsSession: and a session.
+	// stepped is set once the client's machines have been cloned for this step, and ownsSession once its session has.
 	stepped, ownsSession bool
 }
 
-// posted is an event for the machine of a job, or of the current call.
-type posted struct {
+// queuedEvent is an event for the state machine of a job or of the current call.
+type queuedEvent struct {
 	event ports.Event
 	job   int
 }
 
-func (t *turn) guarded(kind edgeKind, item int, arg uint64) {
+func (t *transition) runRecovering(kind edgeKind, item int, arg uint64) {
 	defer func() {
 		if r := recover(); r != nil {
-			t.edge.wrong = fmt.Sprintf("panic: %v", r)
+			t.edge.violation = fmt.Sprintf("panic: %v", r)
 		}
 	}()
 	t.take(kind, item, arg)
 	t.run()
 }
 
-// take changes what the step changes by itself, and posts the event to the machine.
-func (t *turn) take(kind edgeKind, i int, arg uint64) {
+// take applies the step's direct changes to the client, and posts the event for its state machine.
+func (t *transition) take(kind edgeKind, i int, arg uint64) {
 	c := t.c
 	switch kind {
 	case edgeBegin:
 		t.begin(ports.Timestamp(arg))
-	case edgeSight:
+	case edgeFindTarget:
 		c.target = t.x.targets[arg]
 		t.begin(0)
 	case edgeTick:
@@ -144,12 +146,12 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 	case edgeFire:
 		it := c.take(i)
 		switch {
-		case it.pause == pollPause && c.polls < t.x.config.Polls:
+		case it.timer == pollBackoff && c.polls < t.x.config.Polls:
 			c.polls++
-		case it.pause == beatPause:
+		case it.timer == heartbeatTimer:
 			c.beats++
-		case it.pause == doubtPause:
-			c.late, c.repeated = c.late || c.repeated, true
+		case it.timer == ambiguousBackoff:
+			c.late, c.retriedAmbiguous = c.late || c.retriedAmbiguous, true
 		}
 		t.deliver(it, ports.Event{Kind: ports.EventTimer})
 	case edgeLose:
@@ -157,7 +159,7 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 		if it.kind == requestItem {
 			c.items = append(c.items, item{kind: lateItem, request: it.request})
 		}
-		c.doubted = true
+		c.mayBeUnknown = true
 		t.deliver(it, ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Kind: ports.CauseHung}})
 	case edgeCrash:
 		c.phase, c.machine, c.jobs, c.awaited = crashed, nil, nil, 0
@@ -166,9 +168,9 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 			c.history.close()
 		}
 	case edgeStop:
-		c.rest()
+		c.stop()
 	case edgeCancel:
-		c.left, c.doubted = true, true
+		c.canceled, c.mayBeUnknown = true, true
 		if c.machine != nil {
 			t.post(ports.Event{Kind: ports.EventCancel})
 		}
@@ -176,37 +178,37 @@ func (t *turn) take(kind edgeKind, i int, arg uint64) {
 	case edgeLate:
 		c.late = true
 		for j := range c.jobs {
-			t.own()
+			t.ownMachines()
 			c.jobs[j].late = c.jobs[j].machine != nil
 		}
 		t.wake()
 	case edgeClean:
 		t.clean(t.x.leftLocks[arg])
-	case edgeKeep:
-		t.watch(t.x.keptLocks[arg])
+	case edgeStartBeat:
+		t.runHeartbeat(t.x.heartbeatParams[arg])
 	case edgeRelock:
 		c.relocked = c.session != nil
-	case edgeLeave:
+	case edgeStopBeat:
 		t.post(ports.Event{Kind: ports.EventCancel})
 	}
 }
 
-// env is what surrounds a machine that begins.
+// env returns the environment for a new state machine.
 func (x *Explorer) env(knobs *sm.Knobs) sm.Env {
 	return sm.Env{Codec: key.Codec{Mode: key.Txn}, Knobs: knobs, Stores: x.stores, Txns: noStatuses{}}
 }
 
 // post queues an event for the machine of the current call.
-func (t *turn) post(ev ports.Event) { t.queue = append(t.queue, posted{event: ev}) }
+func (t *transition) post(ev ports.Event) { t.queue = append(t.queue, queuedEvent{event: ev}) }
 
-// deliver queues the event that ends an item.
-func (t *turn) deliver(it item, ev ports.Event) {
+// deliver queues the event that completes an item.
+func (t *transition) deliver(it item, ev ports.Event) {
 	ev.Tok = it.tok
-	t.queue = append(t.queue, posted{ev, it.job})
+	t.queue = append(t.queue, queuedEvent{ev, it.job})
 }
 
-// own gives the client machines of its own, which may be stepped.
-func (t *turn) own() {
+// ownMachines clones the client's state machines once, so that stepping them does not affect other states.
+func (t *transition) ownMachines() {
 	if t.stepped {
 		return
 	}
@@ -217,15 +219,15 @@ func (t *turn) own() {
 	}
 }
 
-// run steps the machines until they wait, and makes the calls that follow.
-func (t *turn) run() {
+// run delivers the queued events until all state machines wait, and starts the calls that follow.
+func (t *transition) run() {
 	for n := 0; len(t.queue) > 0; n++ {
 		p := t.queue[0]
 		t.queue = t.queue[1:]
 		switch m := t.c.machineOf(p.job); {
 		case m == nil:
 		case n >= maxEvents:
-			t.wrong("a machine spins: " + m.String())
+			t.report("a machine spins: " + m.String())
 			return
 		default:
 			t.step(p.job, &p.event)
@@ -233,12 +235,12 @@ func (t *turn) run() {
 	}
 }
 
-func (t *turn) step(job int, ev *ports.Event) {
+func (t *transition) step(job int, ev *ports.Event) {
 	c := t.c
-	t.own()
-	ev.Now = present
+	t.ownMachines()
+	ev.Now = currentTime
 	if job == 0 && c.late || job != 0 && c.jobs[job-1].late {
-		ev.Now = tooLate
+		ev.Now = afterDeadline
 	}
 	if t.x.config.event != nil {
 		t.x.config.event(ev)
@@ -252,7 +254,7 @@ func (t *turn) step(job int, ev *ports.Event) {
 	}
 	switch {
 	case job == 0:
-		t.follow(m)
+		t.afterStep(m)
 	case m.Done():
 		t.retire(job)
 		t.wake()
@@ -260,24 +262,24 @@ func (t *turn) step(job int, ev *ports.Event) {
 	}
 }
 
-// follow acts on what the machine of the current call has come to.
-func (t *turn) follow(m sm.Machine) {
+// afterStep acts on the state of the current call's machine after a step.
+func (t *transition) afterStep(m sm.Machine) {
 	c := t.c
 	switch m := m.(type) {
 	case *lock.Cleaner:
 		if m.Len() == 0 {
-			c.rest() // a cleaner is never done
+			c.stop() // a cleaner is never done
 		}
 		return
 	case *txn.KeepAlive:
 		if t.edge.relocks = t.edge.relocks || m.Relocking(); m.Done() {
-			c.rest()
+			c.stop()
 		}
 		return
 	case *txn.Commit:
-		t.answer(m)
+		t.recordOutcome(m)
 	case *txn.Load:
-		t.followLoad(m)
+		t.advanceLoad(m)
 	case *txn.Acquire:
 		if c.program.GoesOn && m.Failure().Failed() && !m.Done() {
 			r := t.result(m)
@@ -293,14 +295,14 @@ func (t *turn) follow(m sm.Machine) {
 	}
 }
 
-func (t *turn) wrong(text string) {
-	if t.edge.wrong == "" {
-		t.edge.wrong = text
+func (t *transition) report(text string) {
+	if t.edge.violation == "" {
+		t.edge.violation = text
 	}
 }
 
-// perform does what a machine wants.
-func (t *turn) perform(job int, e *sm.Effect) {
+// perform executes an effect of a state machine.
+func (t *transition) perform(job int, e *sm.Effect) {
 	c := t.c
 	it := item{tok: e.Tok, job: job}
 	switch e.Kind {
@@ -313,44 +315,44 @@ func (t *turn) perform(job int, e *sm.Effect) {
 		it.kind = oracleItem
 		c.items = append(c.items, it)
 	case sm.EffectArm:
-		if e.Pause != "release" { // that timer only answers the caller of a Release, which goes on
-			it.kind, it.pause = timerItem, pauseOf(e.Pause)
+		if e.Pause != "release" { // this timer only unblocks the caller of a Release, and the Release continues
+			it.kind, it.timer = timerItem, timerKindOf(e.Pause)
 			c.items = append(c.items, it)
 		}
 	case sm.EffectAsk:
-		t.deliver(it, t.tell(e.Ask))
+		t.deliver(it, t.lookUp(e.Ask))
 	case sm.EffectLearn:
 		t.learn(e.Fact)
 	case sm.EffectAnswer, sm.EffectForget:
 	case sm.EffectTell, sm.EffectProbe, sm.EffectQuery, sm.EffectSafePoint, sm.EffectAdminister:
-		t.wrong("an operation does what only tables do")
+		t.report("an operation does what only tables do")
 	}
 }
 
-// tell answers a question to the region table at once, from the regions as they are. Tables with questions of their own
-// are missing.
-func (t *turn) tell(ask *ports.Ask) ports.Event {
+// lookUp responds to a region cache lookup immediately, from the current regions. Other shared caches are not modelled,
+// so their lookups fail.
+func (t *transition) lookUp(ask *ports.Ask) ports.Event {
 	ev := ports.Event{Kind: ports.EventTell}
 	if ask.Kind == ports.AskValue {
 		ev.Cause = ports.Cause{Kind: ports.CauseUnimplemented}
 		return ev
 	}
-	t.edge.asked, t.c.layout = true, t.world
+	t.edge.readRegions, t.c.layout = true, t.world
 	if ask.Kind == ports.AskRegion && ask.Newer != (ports.RegionVersion{}) && !t.world.newer(ask.Key, ask.Newer) {
 		ev.Cause = ports.Cause{Kind: ports.CauseTimeout}
 	}
 	return ev
 }
 
-func (t *turn) learn(f *ports.Fact) {
+func (t *transition) learn(f *ports.Fact) {
 	switch f.Kind {
 	case ports.FactEpoch, ports.FactLeader:
-		// Reports of stores are true: the table takes over the regions as they are.
-		t.edge.asked, t.c.layout = true, t.world
+		// Stores report the truth, so the region cache adopts the current regions.
+		t.edge.readRegions, t.c.layout = true, t.world
 	case ports.FactTxn:
-		t.edge.learnt = append(t.edge.learnt, *f)
+		t.edge.statuses = append(t.edge.statuses, *f)
 	case ports.FactLocksLeft:
-		t.leave(f)
+		t.queueCleanup(f)
 	case ports.FactRegionGone, ports.FactStoreFailed, ports.FactStoreAlive, ports.FactStoreMismatch,
 		ports.FactStoreBusy, ports.FactTimestamp, ports.FactStoreScore, ports.FactUnserved, ports.FactSilent,
 		ports.FactValue:

@@ -1,4 +1,4 @@
-// Package ledger keeps the committed numbers of states: a search that suddenly sees less, or more, must be explained.
+// Package ledger stores the committed state counts of the model checker. Every change of a count needs an explanation.
 package ledger
 
 import (
@@ -13,7 +13,7 @@ import (
 // header is the first line of a table.
 const header = "configuration\tstates\tends\tbefore\twhy it changed"
 
-// Table is the committed numbers, one row for each configuration.
+// Table holds the committed counts, one row per configuration.
 type Table struct {
 	names []string
 	rows  map[string]row
@@ -21,12 +21,12 @@ type Table struct {
 
 type row struct {
 	states, ends int
-	// before is what states was before its last change, 0 if it never changed; why explains that change.
+	// before is the previous value of states, or 0 if it never changed. why explains the change.
 	before int
 	why    string
 }
 
-// Read reads a table; a file that does not exist is an empty one.
+// Read reads a table. A missing file yields an empty table.
 func Read(path string) (*Table, error) {
 	data, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -68,7 +68,7 @@ func (t *Table) put(name string, r row) {
 	t.rows[name] = r
 }
 
-// Set notes new numbers. A number that changes loses its explanation, so that a new one has to be given.
+// Set records new counts. If a count changes, Set clears the explanation, so that a new one must be written.
 func (t *Table) Set(name string, states, ends int) {
 	r, known := t.rows[name]
 	if known && r.states != states {
@@ -78,7 +78,7 @@ func (t *Table) Set(name string, states, ends int) {
 	t.put(name, r)
 }
 
-// Check says what is wrong with numbers that were found, "" if nothing is.
+// Check compares counts with the table. It returns a description of the problem, or "" if there is none.
 func (t *Table) Check(name string, states, ends int) string {
 	r, known := t.rows[name]
 	switch {
@@ -98,7 +98,7 @@ func (t *Table) States(name string) int { return t.rows[name].states }
 // Names returns the configurations in the table.
 func (t *Table) Names() []string { return t.names }
 
-// String is the table as text.
+// String formats the table as text.
 func (t *Table) String() string {
 	var b strings.Builder
 	b.WriteString(header + "\n")
