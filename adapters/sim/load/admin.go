@@ -14,24 +14,24 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// AdminJob is something that an administrator does with a range of keys.
+// AdminJob is an administrative operation on a key range, with its result.
 type AdminJob uint8
 
 // The jobs.
 const (
-	// JobSplit: regions are split at some keys, and scattered.
+	// JobSplit means that regions were split at some keys and scattered.
 	JobSplit AdminJob = iota
-	// JobDelete: the range is deleted with all versions.
+	// JobDelete means that the range was deleted with all versions.
 	JobDelete
-	// JobDestroy: the range is destroyed on the stores, when garbage is collected up to the order.
+	// JobDestroy means that the range was destroyed on the stores, after GC had passed the time of the request.
 	JobDestroy
-	// JobDestroyBlocked: that was refused, because snapshots could still read the range.
+	// JobDestroyBlocked means that DestroyRange was rejected because snapshots could still read the range.
 	JobDestroyBlocked
-	// JobFlashback: the range has its old values again.
+	// JobFlashback means that a flashback restored the range's old values.
 	JobFlashback
-	// JobFlashbackResumed: so it has after the process that began it has ended.
+	// JobFlashbackResumed means that a flashback finished after the process that started it had crashed.
 	JobFlashbackResumed
-	// JobFlashbackTooOld: that was refused, because the collector has passed the timestamp.
+	// JobFlashbackTooOld means that a flashback was rejected because GC had passed its timestamp.
 	JobFlashbackTooOld
 	// NumAdminJobs is the number of jobs.
 	NumAdminJobs
@@ -46,37 +46,37 @@ func (j AdminJob) String() string {
 	}[j]
 }
 
-// AdminLoad is the work of an administrator beside other workloads. Each step fills an area of keys that nothing else
-// uses, has its regions split and scattered, and then deletes, destroys or flashes back the area. What the stores have
-// afterwards is checked at once: the area is as the call promises, and the keys next to it on both sides are untouched.
-// A call that is refused has changed nothing.
+// AdminLoad runs administrative operations concurrently with other workloads. Each step fills a private key range,
+// splits and scatters its regions, and then deletes, destroys or flashes back the range. The step then checks the
+// stores' data: the range must be as the call guarantees, and the adjacent keys on both sides must be untouched. A
+// rejected call must have changed nothing.
 //
-// It needs a collector of garbage in the world, and no requests that arrive twice: one that comes after the end of a
-// flashback would lock a region again.
+// The workload needs GC to run in the simulation. It must not be combined with duplicated requests, because a duplicate
+// that arrives after a flashback has finished would lock a region again.
 type AdminLoad struct {
-	// Jobs counts the jobs that came to an end.
+	// Jobs counts the finished jobs by type.
 	Jobs [NumAdminJobs]int
 
-	tally Tally
-	wrong []string
+	tally      Tally
+	violations []string
 }
 
-// adminPatience bounds a step: a destruction waits for the collector.
-const adminPatience = time.Hour
+// adminTimeout limits a step. It is long because DestroyRange has to wait for GC.
+const adminTimeout = time.Hour
 
-// again reports whether a job is to go on after an error.
-func again(ctx context.Context, err error) bool {
+// shouldRetry reports whether a job should be retried after an error.
+func shouldRetry(ctx context.Context, err error) bool {
 	return errors.Is(err, app.ErrUnavailable) && ctx.Err() == nil
 }
 
-// area is a range of keys in one step.
+// area is the key range of one step.
 type area struct {
 	load   *AdminLoad
 	t      *Task
 	prefix string
-	// held is what the area has, and before what it had when then was drawn.
-	held, before map[string]string
-	then         ports.Timestamp
+	// current is the expected content of the area. before is its content at flashbackTS.
+	current, before map[string]string
+	flashbackTS     ports.Timestamp
 }
 
 const areaKeys = 12
@@ -85,19 +85,19 @@ func (a *area) key(i int) string { return fmt.Sprintf("%sk%02d", a.prefix, i) }
 
 func (a *area) keys() app.KeyRange { return app.PrefixRange([]byte(a.prefix)) }
 
-// fences are the keys next to the area: the last one before it, and the first one behind it.
+// fences returns the keys adjacent to the area: one just before it, and the first key after it.
 func (a *area) fences() [2]string { return [2]string{a.prefix[:len(a.prefix)-1], string(a.keys().End)} }
 
 func (a *area) report(format string, args ...any) {
-	a.load.wrong = append(a.load.wrong, fmt.Sprintf("%s: %s", a.prefix, fmt.Sprintf(format, args...)))
+	a.load.violations = append(a.load.violations, fmt.Sprintf("%s: %s", a.prefix, fmt.Sprintf(format, args...)))
 }
 
-// Step fills an area and does one job with it. An error of a store or of PD ends the step.
+// Step fills a new key range and runs one job on it. An error from a store or PD ends the step.
 func (l *AdminLoad) Step(t *Task) error {
-	ctx, cancel := embed.Context(t.World, adminPatience)
+	ctx, cancel := embed.Context(t.World, adminTimeout)
 	defer cancel()
 	t.steps++
-	a := &area{load: l, t: t, prefix: fmt.Sprintf("area/%s/%04d/", t.Name, t.steps), held: map[string]string{}}
+	a := &area{load: l, t: t, prefix: fmt.Sprintf("area/%s/%04d/", t.Name, t.steps), current: map[string]string{}}
 	jobs := []func(context.Context) error{a.delete, a.destroy, a.flashback}
 	err := a.fill(ctx)
 	if err == nil {
@@ -110,7 +110,7 @@ func (l *AdminLoad) Step(t *Task) error {
 	return err
 }
 
-// fill writes the first values, also those of the fences.
+// fill writes the initial values of the area and its fences.
 func (a *area) fill(ctx context.Context) error {
 	return a.t.DB.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		for _, k := range a.fences() {
@@ -119,7 +119,7 @@ func (a *area) fill(ctx context.Context) error {
 			}
 		}
 		for i := range areaKeys {
-			a.held[a.key(i)] = "first"
+			a.current[a.key(i)] = "first"
 			if err := tx.Put([]byte(a.key(i)), []byte("first")); err != nil {
 				return err
 			}
@@ -128,7 +128,7 @@ func (a *area) fill(ctx context.Context) error {
 	})
 }
 
-// split makes some keys, and perhaps a fence, the first ones of regions. It changes no data.
+// split splits regions at two keys of the area, and sometimes at a fence. It checks that no data has changed.
 func (a *area) split(ctx context.Context) error {
 	keys := [][]byte{[]byte(a.key(a.t.choose(areaKeys / 2))), []byte(a.key(areaKeys/2 + a.t.choose(areaKeys/2)))}
 	if a.t.choose(2) == 0 {
@@ -145,7 +145,7 @@ func (a *area) split(ctx context.Context) error {
 		}
 	}
 	a.load.Jobs[JobSplit]++
-	a.compare("a split", a.held)
+	a.compare("a split", a.current)
 	return nil
 }
 
@@ -153,17 +153,17 @@ func (a *area) split(ctx context.Context) error {
 func (a *area) delete(ctx context.Context) error {
 	for rest := []app.KeyRange{a.keys()}; len(rest) > 0; {
 		report, err := a.t.DB.Admin().DeleteRange(ctx, rest[0], app.Parallel(1+a.t.choose(3)))
-		if err != nil && !again(ctx, err) {
+		if err != nil && !shouldRetry(ctx, err) {
 			return err
 		}
 		rest = append(report.Rest, rest[1:]...)
 	}
 	a.load.Jobs[JobDelete]++
-	a.gone("a deletion")
+	a.checkEmpty("a deletion")
 	return nil
 }
 
-// destroy orders the destruction of the area, and repeats it until garbage is collected up to the order.
+// destroy calls DestroyRange on the area, and retries until GC has passed the time of the first call.
 func (a *area) destroy(ctx context.Context) error {
 	order, err := a.t.DB.Timestamp(ctx)
 	if err != nil {
@@ -174,23 +174,23 @@ func (a *area) destroy(ctx context.Context) error {
 		switch {
 		case err == nil:
 			a.load.Jobs[JobDestroy]++
-			a.gone("a destruction")
+			a.checkEmpty("a destruction")
 			return nil
 		case errors.Is(err, app.ErrBlocked):
 			a.load.Jobs[JobDestroyBlocked]++
-			a.compare("a refused destruction", a.held)
-		case !again(ctx, err):
+			a.compare("a refused destruction", a.current)
+		case !shouldRetry(ctx, err):
 			return err
 		}
 		a.t.World.Current().Sleep(time.Duration(1+a.t.choose(20)) * time.Second)
 	}
 }
 
-// errEnded is the end of a process in the middle of a flashback.
-var errEnded = errors.New("load: the process ends")
+// errCrashed simulates a process that crashes during a flashback.
+var errCrashed = errors.New("load: the process ends")
 
-// flashback changes the area, perhaps waits until the collector has passed the old values, and asks for them. Its
-// process may end whenever the job is stored; another one goes on then.
+// flashback modifies the area, sometimes waits for GC to pass the old values, and flashes the area back. The process
+// may crash whenever the job is saved, and the job is then resumed.
 func (a *area) flashback(ctx context.Context) error {
 	if err := a.change(ctx); err != nil {
 		return err
@@ -199,24 +199,24 @@ func (a *area) flashback(ctx context.Context) error {
 		a.t.World.Current().Sleep(time.Duration(1+a.t.choose(8)) * time.Minute)
 	}
 	var job app.FlashbackJob
-	rivals, locked := false, false
+	writersStarted, locked := false, false
 	save := func(j app.FlashbackJob) error {
 		job = j
-		if preparing := j.Phase == app.FlashbackPreparing; preparing && !rivals {
-			rivals = true
-			a.compete(ctx, &locked)
-			a.t.World.Current().Sleep(time.Duration(a.t.choose(64)) * rivalPace / 4)
+		if preparing := j.Phase == app.FlashbackPreparing; preparing && !writersStarted {
+			writersStarted = true
+			a.startWriters(ctx, &locked)
+			a.t.World.Current().Sleep(time.Duration(a.t.choose(64)) * writerLatency / 4)
 		} else if preparing {
 			locked = locked || len(j.Rest) == 0
 		}
 		if a.t.choose(6) == 5 {
-			return errEnded
+			return errCrashed
 		}
 		return nil
 	}
 	resumed := false
-	_, err := a.t.DB.Admin().Flashback(ctx, a.keys(), a.then, save, app.Parallel(1+a.t.choose(3)))
-	for errors.Is(err, errEnded) || job.StartTS != 0 && again(ctx, err) {
+	_, err := a.t.DB.Admin().Flashback(ctx, a.keys(), a.flashbackTS, save, app.Parallel(1+a.t.choose(3)))
+	for errors.Is(err, errCrashed) || job.StartTS != 0 && shouldRetry(ctx, err) {
 		resumed = true
 		_, err = a.t.DB.Admin().ResumeFlashback(ctx, job, app.SaveFlashback(save))
 	}
@@ -229,37 +229,38 @@ func (a *area) flashback(ctx context.Context) error {
 		a.compare("a flashback", a.before)
 	case errors.Is(err, app.ErrTooOld):
 		a.load.Jobs[JobFlashbackTooOld]++
-		a.compare("a refused flashback", a.held)
+		a.compare("a refused flashback", a.current)
 		return nil
 	}
 	return err
 }
 
-// rivalPace is about how long a transaction of a rival takes.
-const rivalPace = 2 * time.Millisecond
+// writerLatency is the approximate duration of a concurrent writer's transaction.
+const writerLatency = 2 * time.Millisecond
 
-// compete lets others write into the area until all of its regions are locked. What they commit is flashed back, too.
-func (a *area) compete(ctx context.Context, locked *bool) {
+// startWriters starts tasks that write to the area until the flashback has locked all its regions. The flashback must
+// undo their commits too.
+func (a *area) startWriters(ctx context.Context, locked *bool) {
 	for i := range a.t.choose(3) {
 		a.t.World.Go(fmt.Sprint(a.prefix, "rival", i), func(t *sim.Task) {
 			for n := 0; n < 50 && !*locked && ctx.Err() == nil; n++ {
-				_ = once(ctx, a.t.DB, func(_ context.Context, tx *app.Txn) error { // the flashback may end it
+				_ = runOnce(ctx, a.t.DB, func(_ context.Context, tx *app.Txn) error { // the flashback may abort the transaction
 					return tx.Put([]byte(a.key(a.t.choose(areaKeys))), []byte("rival"))
 				})
-				t.Sleep(time.Duration(a.t.choose(4)) * rivalPace / 4)
+				t.Sleep(time.Duration(a.t.choose(4)) * writerLatency / 4)
 			}
 		})
 	}
 }
 
-// change overwrites, deletes and adds keys, after a timestamp to which a flashback can go back.
+// change records flashbackTS, and then overwrites, deletes and adds keys.
 func (a *area) change(ctx context.Context) (err error) {
-	if a.then, err = a.t.DB.Timestamp(ctx); err != nil {
+	if a.flashbackTS, err = a.t.DB.Timestamp(ctx); err != nil {
 		return err
 	}
-	a.before = a.held
+	a.before = a.current
 	return a.t.DB.Update(ctx, func(_ context.Context, tx *app.Txn) error {
-		a.held = map[string]string{}
+		a.current = map[string]string{}
 		for i := range areaKeys + 3 {
 			k := a.key(i)
 			if i%4 == 1 {
@@ -268,7 +269,7 @@ func (a *area) change(ctx context.Context) (err error) {
 				}
 				continue
 			}
-			a.held[k] = "second"
+			a.current[k] = "second"
 			if err := tx.Put([]byte(k), []byte("second")); err != nil {
 				return err
 			}
@@ -277,21 +278,21 @@ func (a *area) change(ctx context.Context) (err error) {
 	})
 }
 
-// compare holds the newest versions of the area and its fences in the stores against what they must be. Locks of the
-// commits that the step has made may not be removed yet: they are committed.
+// compare checks the newest stored versions of the area against want, and checks the fences. Leftover locks of the
+// step's commits count as committed.
 func (a *area) compare(after string, want map[string]string) {
 	for i := range areaKeys + 3 {
 		k := a.key(i)
-		value, there := a.stored(k)
-		if was, held := want[k]; there != held || value != was {
+		value, exists := a.stored(k)
+		if was, held := want[k]; exists != held || value != was {
 			a.report("after %s %q is %q instead of %q", after, k, value, was)
 		}
 	}
-	a.fenced(after)
+	a.checkFences(after)
 }
 
-// stored returns what the next reader of a key finds.
-func (a *area) stored(key string) (value string, there bool) {
+// stored returns the value that the next reader of a key would get.
+func (a *area) stored(key string) (value string, exists bool) {
 	if l := a.t.World.Lock([]byte(key)); l != nil {
 		return string(l.Value), l.Kind == ports.KindPut
 	}
@@ -302,18 +303,18 @@ func (a *area) stored(key string) (value string, there bool) {
 	return string(versions[0].Value), true
 }
 
-// gone holds that nothing is left of the area, and everything of its fences.
-func (a *area) gone(after string) {
+// checkEmpty checks that the area has no records or locks left, and that the fences are intact.
+func (a *area) checkEmpty(after string) {
 	for i := range areaKeys + 3 {
 		k := []byte(a.key(i))
 		if n := len(a.t.World.Engine().Writes(k)); n > 0 || a.t.World.Lock(k) != nil {
 			a.report("after %s %q still has %d records", after, k, n)
 		}
 	}
-	a.fenced(after)
+	a.checkFences(after)
 }
 
-func (a *area) fenced(after string) {
+func (a *area) checkFences(after string) {
 	for _, k := range a.fences() {
 		if value, _ := a.stored(k); value != "fence" {
 			a.report("after %s %q, which is outside, is %q", after, k, value)
@@ -336,7 +337,7 @@ func (l *AdminLoad) Setup(context.Context, *app.Client) error { return nil }
 // Txns implements [Workload].
 func (l *AdminLoad) Txns() []check.Txn { return nil }
 
-// Settle implements [Workload]: it resolves what steps have left that failed.
+// Settle implements [Workload]. It resolves the locks that failed steps have left.
 func (l *AdminLoad) Settle(ctx context.Context, db *app.Client) error {
 	return db.View(ctx, func(ctx context.Context, snap *app.Snapshot) error {
 		for _, err := range snap.Scan(ctx, app.Prefix([]byte("area/"))) {
@@ -349,7 +350,7 @@ func (l *AdminLoad) Settle(ctx context.Context, db *app.Client) error {
 }
 
 // Check implements [Workload].
-func (l *AdminLoad) Check(check.Store) []string { return slices.Clone(l.wrong) }
+func (l *AdminLoad) Check(check.Store) []string { return slices.Clone(l.violations) }
 
 // Done implements [Workload].
 func (l *AdminLoad) Done() Tally { return l.tally }

@@ -12,10 +12,10 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// AppendLoad appends elements to lists and reads lists, several in one transaction, so that [check.ListAppend] finds
-// all mistakes from what the clients saw.
+// AppendLoad appends to and reads several lists per transaction, so that [check.ListAppend] can find anomalies from the
+// clients' results alone.
 type AppendLoad struct {
-	book
+	resultLog
 	slots []int
 	names map[string]bool
 	keys  []string
@@ -23,8 +23,8 @@ type AppendLoad struct {
 	txns  []check.AppendTxn
 }
 
-// full is the length at which a list is left alone and another takes its place.
-const full = 24
+// maxListLength is the length at which a list is replaced by a new one.
+const maxListLength = 24
 
 // NewAppend returns the workload on the given number of lists at a time.
 func NewAppend(lists int) *AppendLoad {
@@ -59,12 +59,12 @@ func (a *AppendLoad) Step(t *Task) error {
 	if !writes {
 		return a.read(ctx, t, plan)
 	}
-	// Until it is answered, nothing is known but what it may append: its client may crash.
+	// Record the appends with an unknown outcome first, because the client may crash before the call returns.
 	at := len(a.txns)
 	seen := check.AppendTxn{Name: "unanswered of " + t.Name, Began: t.World.Now(), Ops: slices.Clone(plan)}
 	seen.Ops = slices.DeleteFunc(seen.Ops, func(op check.AppendOp) bool { return op.Element == 0 })
 	a.txns = append(a.txns, seen)
-	done, err := a.update(ctx, t, func(ctx context.Context, e entry) error {
+	done, err := a.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		seen.Ops = seen.Ops[:0:0]
 		for _, op := range plan {
 			if err := a.run(ctx, e, op, &seen); err != nil {
@@ -78,13 +78,13 @@ func (a *AppendLoad) Step(t *Task) error {
 	return err
 }
 
-// run does one operation. Appending reads the list, too, and what was read is kept.
-func (a *AppendLoad) run(ctx context.Context, e entry, op check.AppendOp, seen *check.AppendTxn) error {
+// run performs one operation. An append also reads the list, and that read is recorded too.
+func (a *AppendLoad) run(ctx context.Context, e recordedTxn, op check.AppendOp, seen *check.AppendTxn) error {
 	value, err := e.tx.Get(ctx, []byte(op.Key))
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
-	seen.Ops = append(seen.Ops, check.AppendOp{Key: op.Key, List: parse(string(value))})
+	seen.Ops = append(seen.Ops, check.AppendOp{Key: op.Key, List: parseList(string(value))})
 	if op.Element == 0 {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (a *AppendLoad) run(ctx context.Context, e entry, op check.AppendOp, seen *
 	if err == nil {
 		text = string(value) + " " + text
 	}
-	if strings.Count(text, " ") >= full {
+	if strings.Count(text, " ") >= maxListLength {
 		a.retire(op.Key)
 	}
 	return e.put(op.Key, text)
@@ -113,14 +113,14 @@ func (a *AppendLoad) read(ctx context.Context, t *Task, plan []check.AppendOp) e
 		return err
 	}
 	for i, k := range keys {
-		seen.Ops = append(seen.Ops, check.AppendOp{Key: k, List: parse(values[i])})
+		seen.Ops = append(seen.Ops, check.AppendOp{Key: k, List: parseList(values[i])})
 	}
 	seen.Ended = t.World.Now()
 	a.txns = append(a.txns, seen)
 	return nil
 }
 
-// key returns the list that has a slot now.
+// key returns the key of the list that currently occupies a slot.
 func (a *AppendLoad) key(slot int) string {
 	name := fmt.Sprintf("list/%02d/%04d", slot, a.slots[slot])
 	if !a.names[name] {
@@ -130,7 +130,7 @@ func (a *AppendLoad) key(slot int) string {
 	return name
 }
 
-// retire gives the slot of a list to a new one.
+// retire replaces a list with a new one in the same slot.
 func (a *AppendLoad) retire(key string) {
 	for slot := range a.slots {
 		if a.key(slot) == key {
@@ -139,13 +139,13 @@ func (a *AppendLoad) retire(key string) {
 	}
 }
 
-// parse reads a list.
-func parse(value string) []int64 {
+// parseList parses a stored list.
+func parseList(value string) []int64 {
 	var list []int64
 	for _, word := range strings.Fields(value) {
 		n, err := strconv.ParseInt(word, 10, 64)
 		if err != nil {
-			n = -1 // no transaction appends that
+			n = -1 // no transaction appends -1, so the checker reports it
 		}
 		list = append(list, n)
 	}
@@ -159,5 +159,5 @@ func (a *AppendLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (a *AppendLoad) Check(store check.Store) []string {
-	return slices.Concat(a.wrong, check.ListAppend(a.txns), a.history.Wrong(a.keys, store))
+	return slices.Concat(a.violations, check.ListAppend(a.txns), a.history.Wrong(a.keys, store))
 }

@@ -11,9 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Bank is a number of accounts that start with the same balance. Money moves between
-// them; with each transfer a receipt is written, so that every reported outcome can
-// be held against the cluster. Safe for concurrent use.
+// Bank is a set of accounts that start with the same balance. Each transfer between accounts also writes a receipt key,
+// so that its reported outcome can be checked against the cluster. A Bank is safe for concurrent use.
 type Bank struct {
 	Accounts int
 	Initial  uint64
@@ -21,7 +20,7 @@ type Bank struct {
 
 // Transfer is the result of one transfer.
 type Transfer struct {
-	// Txn lacks the instants, which the caller adds.
+	// Txn is the transaction's record without Began and Ended, which the caller sets.
 	Txn   check.Txn
 	Reads []check.Read
 	// Runs is how often the transaction was run.
@@ -29,7 +28,7 @@ type Transfer struct {
 	Err  error
 }
 
-// Setup opens all accounts with their first balance.
+// Setup creates all accounts with the initial balance.
 func (b *Bank) Setup(ctx context.Context, db *app.Client) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		for i := range b.Accounts {
@@ -41,19 +40,18 @@ func (b *Bank) Setup(ctx context.Context, db *app.Client) error {
 	})
 }
 
-// Transfer moves an amount, or what there is, and writes the receipt. The transaction is
-// run until it meets no conflict.
+// Transfer moves an amount, or the whole balance if that is smaller, and writes the receipt. It retries the transaction
+// on conflicts.
 func (b *Bank) Transfer(ctx context.Context, db *app.Client, from, to int, amount uint64, receipt string) Transfer {
 	return b.move([]int{from, to}, amount, receipt, func(fn func(context.Context, *app.Txn) error) error {
 		return db.Update(ctx, fn)
 	})
 }
 
-// Chain moves an amount along distinct accounts, from each to the next, or what there
-// is; otherwise as Transfer, but the transaction is run once only.
+// Chain is like Transfer, but moves the amount from each of several distinct accounts to the next, and does not retry.
 func (b *Bank) Chain(ctx context.Context, db *app.Client, accounts []int, amount uint64, receipt string) Transfer {
 	return b.move(accounts, amount, receipt, func(fn func(context.Context, *app.Txn) error) error {
-		return once(ctx, db, fn)
+		return runOnce(ctx, db, fn)
 	})
 }
 
@@ -86,21 +84,21 @@ func (b *Bank) move(accounts []int, amount uint64, receipt string,
 		}
 		return tx.Insert([]byte(t.Txn.Receipt), []byte("moved"))
 	})
-	t.Txn.Outcome, t.Txn.Note = outcome(app.OutcomeOf(t.Err)), note(t.Err)
+	t.Txn.Outcome, t.Txn.Note = outcome(app.OutcomeOf(t.Err)), errorText(t.Err)
 	return t
 }
 
-// assert lets the commit check that the accounts that were read exist, or do not.
+// assert adds an assertion for each account that was read, so that the commit checks its existence.
 func (t *Transfer) assert(tx *app.Txn) error {
 	for _, r := range t.Reads {
 		if r.TS != tx.StartTS() {
-			continue // of an earlier run
+			continue // a read of an earlier attempt
 		}
-		claim := tx.AssertAbsent
+		assertion := tx.AssertAbsent
 		if r.Found {
-			claim = tx.AssertExists
+			assertion = tx.AssertExists
 		}
-		if err := claim([]byte(r.Key)); err != nil {
+		if err := assertion([]byte(r.Key)); err != nil {
 			return err
 		}
 	}
@@ -121,7 +119,7 @@ func (t *Transfer) read(ctx context.Context, tx *app.Txn, i int) (uint64, error)
 	return binary.BigEndian.Uint64(value), nil
 }
 
-// Newest reads the newest balance of an account. The caller adds the instant at which it began.
+// Newest reads the newest balance of an account. The caller sets Began in the result.
 func (b *Bank) Newest(ctx context.Context, db *app.Client, i int) (r check.Latest, err error) {
 	r.Key = string(account(i))
 	value, err := db.SnapshotAt(ports.MaxTimestamp).Get(ctx, account(i))
@@ -133,7 +131,7 @@ func (b *Bank) Newest(ctx context.Context, db *app.Client, i int) (r check.Lates
 	return r, err
 }
 
-// Total sums all balances in one snapshot, and returns what it read.
+// Total sums all balances in one snapshot, and also returns the individual reads.
 func (b *Bank) Total(ctx context.Context, db *app.Client) (total uint64, reads []check.Read, err error) {
 	err = db.View(ctx, func(ctx context.Context, snap *app.Snapshot) error {
 		keys := make([][]byte, b.Accounts)
@@ -159,7 +157,7 @@ func (b *Bank) Total(ctx context.Context, db *app.Client) (total uint64, reads [
 // Expected is the sum of all balances at any time.
 func (b *Bank) Expected() uint64 { return uint64(b.Accounts) * b.Initial }
 
-// Receipts returns the receipts that one snapshot shows.
+// Receipts returns the set of receipts in one snapshot.
 func (b *Bank) Receipts(ctx context.Context, db *app.Client) (map[string]bool, error) {
 	found := map[string]bool{}
 	err := db.View(ctx, func(ctx context.Context, snap *app.Snapshot) error {

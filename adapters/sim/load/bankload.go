@@ -10,13 +10,12 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// BankLoad is the bank as a simulated workload: transfers, and now and then an audit
-// in the middle of them.
+// BankLoad runs a [Bank] as a simulated workload: transfers, with occasional concurrent audits.
 type BankLoad struct {
-	bank    Bank
-	tally   Tally
-	history check.History
-	wrong   []string
+	bank       Bank
+	tally      Tally
+	history    check.History
+	violations []string
 }
 
 // NewBank returns a bank of the given number of accounts, at least 2.
@@ -72,7 +71,7 @@ func (b *BankLoad) Step(t *Task) error {
 	})
 }
 
-// chain draws accounts for one transaction: a few, or very many.
+// chain draws the accounts for one transaction: either a few, or half of all accounts.
 func (b *BankLoad) chain(t *Task) []int {
 	n, step := 2+t.choose(3), 1+t.choose(b.bank.Accounts/4)
 	if t.choose(3) == 0 {
@@ -85,19 +84,19 @@ func (b *BankLoad) chain(t *Task) []int {
 	return accounts
 }
 
-// move keeps what became of a transfer.
+// move runs a transfer and records its result.
 func (b *BankLoad) move(t *Task, run func(receipt string) Transfer) error {
 	began := t.World.Now()
 	done := run(t.unique())
 	done.Txn.Task, done.Txn.Began = t.Name, began
-	end(t.World, &done.Txn, done.Err)
+	recordOutcome(t.World, &done.Txn, done.Err)
 	b.history.Txns = append(b.history.Txns, done.Txn)
 	b.history.Reads = append(b.history.Reads, done.Reads...)
 	b.tally.count(app.OutcomeOf(done.Err))
 	if errors.Is(done.Err, app.ErrAssertion) {
-		b.wrong = append(b.wrong, "accounts are not as a transaction has read them: "+done.Txn.Note)
+		b.violations = append(b.violations, "accounts are not as a transaction has read them: "+done.Txn.Note)
 	}
-	return unhealthy(done.Err)
+	return unexpectedError(done.Err)
 }
 
 // total audits all accounts.
@@ -105,7 +104,8 @@ func (b *BankLoad) total(ctx context.Context, db *app.Client, when string) error
 	total, reads, err := b.bank.Total(ctx, db)
 	b.history.Reads = append(b.history.Reads, reads...)
 	if err == nil && total != b.bank.Expected() {
-		b.wrong = append(b.wrong, fmt.Sprintf("a snapshot%s holds %d instead of %d", when, total, b.bank.Expected()))
+		b.violations = append(b.violations,
+			fmt.Sprintf("a snapshot%s holds %d instead of %d", when, total, b.bank.Expected()))
 	}
 	return err
 }
@@ -125,5 +125,5 @@ func (b *BankLoad) Check(store check.Store) []string {
 	for i := range b.bank.Accounts {
 		keys = append(keys, string(account(i)))
 	}
-	return slices.Concat(b.wrong, b.history.Wrong(keys, store))
+	return slices.Concat(b.violations, b.history.Wrong(keys, store))
 }

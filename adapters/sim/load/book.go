@@ -8,30 +8,30 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// book records the results of a workload's transactions.
-type book struct {
-	tally   Tally
-	history check.History
-	wrong   []string
+// resultLog records the results of a workload's transactions.
+type resultLog struct {
+	tally      Tally
+	history    check.History
+	violations []string
 }
 
 // Done implements [Workload].
-func (b *book) Done() Tally { return b.tally }
+func (b *resultLog) Done() Tally { return b.tally }
 
 // Txns implements [Workload].
-func (b *book) Txns() []check.Txn { return b.history.Txns }
+func (b *resultLog) Txns() []check.Txn { return b.history.Txns }
 
 // RawKeys implements [Workload].
-func (b *book) RawKeys() bool { return false }
+func (b *resultLog) RawKeys() bool { return false }
 
-// entry is a transaction that is being run: it keeps what is read.
-type entry struct {
+// recordedTxn wraps a running transaction and records its reads.
+type recordedTxn struct {
 	tx    *app.Txn
 	reads *[]check.Read
 }
 
-// get reads a key; an absent one is empty.
-func (e entry) get(ctx context.Context, key string) (string, error) {
+// get reads a key. It returns "" if the key does not exist.
+func (e recordedTxn) get(ctx context.Context, key string) (string, error) {
 	value, err := e.tx.Get(ctx, []byte(key))
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return "", err
@@ -40,19 +40,20 @@ func (e entry) get(ctx context.Context, key string) (string, error) {
 	return string(value), nil
 }
 
-func (e entry) put(key, value string) error { return e.tx.Put([]byte(key), []byte(value)) }
+func (e recordedTxn) put(key, value string) error { return e.tx.Put([]byte(key), []byte(value)) }
 
-// errNothing is returned by a transaction that has nothing to write.
-var errNothing = errors.New("load: nothing to write")
+// errNoWrites rolls back a transaction that has nothing to write.
+var errNoWrites = errors.New("load: nothing to write")
 
-// update runs a transaction with a receipt until it meets no conflict, records its result, and returns it.
-func (b *book) update(ctx context.Context, t *Task, fn func(context.Context, entry) error, opts ...app.TxnOption,
+// update runs a transaction that also writes a receipt, retrying on conflicts. It records and returns the result.
+func (b *resultLog) update(
+	ctx context.Context, t *Task, fn func(context.Context, recordedTxn) error, opts ...app.TxnOption,
 ) (check.Txn, error) {
 	done := check.Txn{Receipt: "receipt/" + t.unique(), Task: t.Name, Began: t.World.Now()}
 	var reads []check.Read
 	err := t.DB.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		done.Start = tx.StartTS()
-		if err := fn(ctx, entry{tx, &reads}); err != nil {
+		if err := fn(ctx, recordedTxn{tx, &reads}); err != nil {
 			return err
 		}
 		done.Closed = t.World.Now()
@@ -60,19 +61,19 @@ func (b *book) update(ctx context.Context, t *Task, fn func(context.Context, ent
 	}, opts...)
 	done.Ended = t.World.Now()
 	b.history.Reads = append(b.history.Reads, reads...)
-	if errors.Is(err, errNothing) {
+	if errors.Is(err, errNoWrites) {
 		done.Outcome = check.Aborted
 		b.history.Txns = append(b.history.Txns, done)
 		return done, nil
 	}
-	end(t.World, &done, err)
+	recordOutcome(t.World, &done, err)
 	b.history.Txns = append(b.history.Txns, done)
 	b.tally.count(app.OutcomeOf(err))
-	return done, unhealthy(err)
+	return done, unexpectedError(err)
 }
 
-// view reads keys in one snapshot, in the order given; absent ones are empty.
-func (b *book) view(ctx context.Context, db *app.Client, keys []string) ([]string, error) {
+// view reads keys in one snapshot and returns their values in order, with "" for missing keys.
+func (b *resultLog) view(ctx context.Context, db *app.Client, keys []string) ([]string, error) {
 	var values []string
 	err := db.View(ctx, func(ctx context.Context, snap *app.Snapshot) error {
 		values = values[:0]
@@ -96,8 +97,8 @@ func (b *book) view(ctx context.Context, db *app.Client, keys []string) ([]strin
 	return values, err
 }
 
-// settle reads keys, and all receipts.
-func (b *book) settle(ctx context.Context, db *app.Client, keys []string) error {
+// settle reads keys and all receipts, which resolves their locks.
+func (b *resultLog) settle(ctx context.Context, db *app.Client, keys []string) error {
 	if _, err := b.view(ctx, db, keys); err != nil {
 		return err
 	}

@@ -13,17 +13,17 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// BulkLoad has blocks of slots. Each transaction gives all slots of a block the count after the one that they have:
-// most in a pipelined transaction with a buffer of a few slots, which writes some slots more than once and reads what
-// it has written, the others in an ordinary one. A reader of a block must find one count in it.
+// BulkLoad stores blocks of slots that hold counters. Each transaction increments all slots of one block. Most
+// transactions are pipelined with a buffer of a few slots, write some slots more than once, and read their own writes.
+// The others are ordinary transactions. A reader must see the same count in all slots of a block.
 type BulkLoad struct {
-	book
+	resultLog
 	blocks, slots int
 	// Flushed counts the committed transactions that were larger than their buffer.
 	Flushed int
 }
 
-// NewBulk returns the workload on so many blocks with so many slots each.
+// NewBulk returns the workload with the given numbers of blocks and of slots per block.
 func NewBulk(blocks, slots int) *BulkLoad { return &BulkLoad{blocks: blocks, slots: slots} }
 
 // Name implements [Workload].
@@ -42,16 +42,16 @@ func (b *BulkLoad) Step(t *Task) error {
 	ctx, cancel := t.context()
 	defer cancel()
 	block := t.choose(b.blocks)
-	way := t.choose(8)
-	if way == 0 {
+	variant := t.choose(8)
+	if variant == 0 {
 		return b.read(ctx, t, block)
 	}
 	buffer := 16 << t.choose(6)
 	var opts []app.TxnOption
-	if way > 1 {
+	if variant > 1 {
 		opts = append(opts, app.Pipelined(), app.BufferSize(buffer), app.MaxFlushes(1+t.choose(8)*2))
 	}
-	txn, err := b.update(ctx, t, func(ctx context.Context, e entry) error {
+	txn, err := b.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		old, err := e.get(ctx, slot(block, t.choose(b.slots)))
 		if err != nil {
 			return err
@@ -62,20 +62,20 @@ func (b *BulkLoad) Step(t *Task) error {
 			return err
 		}
 		if t.choose(8) == 7 {
-			return errNothing
+			return errNoWrites
 		}
 		return nil
 	}, opts...)
-	if way > 1 && err == nil && txn.Outcome == check.Committed && buffer < b.slots*slotSize {
+	if variant > 1 && err == nil && txn.Outcome == check.Committed && buffer < b.slots*slotSize {
 		b.Flushed++
 	}
 	return err
 }
 
-// slotSize is the least size of a slot.
+// slotSize is the minimum size of a slot in bytes.
 const slotSize = 12
 
-// fill gives all slots of a block a count, in a drawn order of the passes over it. Earlier passes write something else.
+// fill sets all slots of a block to count, in one to three passes. Passes before the last write other values.
 func (b *BulkLoad) fill(ctx context.Context, t *Task, tx *app.Txn, block, count int) error {
 	passes := 1 + t.choose(3)
 	for pass := range passes {
@@ -91,7 +91,7 @@ func (b *BulkLoad) fill(ctx context.Context, t *Task, tx *app.Txn, block, count 
 			if t.choose(8) != 7 {
 				continue
 			}
-			if err := b.look(ctx, t, tx, block, i, value); err != nil {
+			if err := b.checkOwnWrite(ctx, t, tx, block, i, value); err != nil {
 				return err
 			}
 		}
@@ -99,15 +99,15 @@ func (b *BulkLoad) fill(ctx context.Context, t *Task, tx *app.Txn, block, count 
 	return nil
 }
 
-// set writes a slot. Some ways delete it before, and insert it: it is absent for the transaction then.
-func (b *BulkLoad) set(tx *app.Txn, k []byte, value string, way int) error {
-	if way < 14 {
+// set writes a slot. Depending on variant, it uses Put, or deletes the slot and then inserts it.
+func (b *BulkLoad) set(tx *app.Txn, k []byte, value string, variant int) error {
+	if variant < 14 {
 		return tx.Put(k, []byte(value))
 	}
 	if err := tx.Delete(k); err != nil {
 		return err
 	}
-	if way == 15 {
+	if variant == 15 {
 		if err := tx.Insert(k, []byte("inserted")); err != nil {
 			return err
 		}
@@ -118,8 +118,8 @@ func (b *BulkLoad) set(tx *app.Txn, k []byte, value string, way int) error {
 	return tx.Insert(k, []byte(value))
 }
 
-// look reads one of the slots that were written in this pass.
-func (b *BulkLoad) look(ctx context.Context, t *Task, tx *app.Txn, block, last int, want string) error {
+// checkOwnWrite reads a slot that was written in this pass, and checks its value.
+func (b *BulkLoad) checkOwnWrite(ctx context.Context, t *Task, tx *app.Txn, block, last int, want string) error {
 	k := slot(block, t.choose(last+1))
 	var value []byte
 	var err error
@@ -132,23 +132,24 @@ func (b *BulkLoad) look(ctx context.Context, t *Task, tx *app.Txn, block, last i
 		}
 	}
 	if errors.Is(err, app.ErrNotFound) || err == nil && string(value) != want {
-		b.wrong = append(b.wrong, fmt.Sprintf("%d reads %q on %s, and has written %q", tx.StartTS(), value, k, want))
+		b.violations = append(b.violations,
+			fmt.Sprintf("%d reads %q on %s, and has written %q", tx.StartTS(), value, k, want))
 		return nil
 	}
 	return err
 }
 
-// read looks at a block at one moment.
+// read checks that all slots of a block are equal in one snapshot.
 func (b *BulkLoad) read(ctx context.Context, t *Task, block int) error {
 	values, err := b.view(ctx, t.DB, b.block(block))
 	if err == nil && len(slices.Compact(slices.Clone(values))) != 1 {
-		b.wrong = append(b.wrong, fmt.Sprintf("%s reads a part of a load: %q", t.Name, values))
+		b.violations = append(b.violations, fmt.Sprintf("%s reads a part of a load: %q", t.Name, values))
 	}
 	return err
 }
 
-// Settle implements [Workload]. Reads pass the locks of transactions that have ended, which a request that was late may
-// have left; writes remove them.
+// Settle implements [Workload]. A delayed request may have left a lock of a finished transaction. Reads bypass such
+// locks, so Settle locks all keys to remove them.
 func (b *BulkLoad) Settle(ctx context.Context, db *app.Client) error {
 	err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		_, err := tx.Lock(ctx, bytesOf(b.all()))
@@ -159,7 +160,7 @@ func (b *BulkLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (b *BulkLoad) Check(store check.Store) []string {
-	wrong := slices.Concat(b.wrong, b.history.Wrong(b.all(), store))
+	wrong := slices.Concat(b.violations, b.history.Wrong(b.all(), store))
 	for _, k := range b.all() {
 		versions := slices.Clone(store.Versions(k))
 		slices.SortFunc(versions, func(a, b check.Version) int { return cmp.Compare(a.Commit, b.Commit) })

@@ -10,10 +10,10 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// CycleLoad keeps nodes in a ring, each holding the number of the next. A transaction takes a node and swaps its two
-// successors; a transaction that reads half of a swap finds a broken ring (the workload of FoundationDB's tests).
+// CycleLoad stores a ring of nodes, each holding the number of the next. A transaction picks a node and swaps its two
+// successors. A snapshot that sees half of a swap finds a broken ring. FoundationDB's tests use the same workload.
 type CycleLoad struct {
-	book
+	resultLog
 	nodes int
 }
 
@@ -45,10 +45,10 @@ func (c *CycleLoad) Step(t *Task) error {
 	ctx, cancel := t.context()
 	defer cancel()
 	if t.choose(4) == 0 {
-		return c.look(ctx, t.DB)
+		return c.checkRing(ctx, t.DB)
 	}
 	first := t.choose(c.nodes)
-	_, err := c.update(ctx, t, func(ctx context.Context, e entry) error {
+	_, err := c.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		at := [4]int{first}
 		for i := range 3 {
 			next, err := e.get(ctx, node(at[i]))
@@ -69,30 +69,30 @@ func (c *CycleLoad) Step(t *Task) error {
 	return err
 }
 
-// look reads all nodes in one snapshot and walks the ring.
-func (c *CycleLoad) look(ctx context.Context, db *app.Client) error {
+// checkRing reads all nodes in one snapshot and checks that they form one ring.
+func (c *CycleLoad) checkRing(ctx context.Context, db *app.Client) error {
 	values, err := c.view(ctx, db, c.keys())
 	if err != nil {
 		return err
 	}
-	met := make([]bool, c.nodes)
+	visited := make([]bool, c.nodes)
 	at, steps := 0, 0
-	for ; at >= 0 && at < c.nodes && !met[at]; steps++ {
-		met[at] = true
+	for ; at >= 0 && at < c.nodes && !visited[at]; steps++ {
+		visited[at] = true
 		if at, err = strconv.Atoi(values[at]); err != nil {
 			at = -1
 		}
 	}
 	if at != 0 || steps != c.nodes {
-		c.wrong = append(c.wrong, fmt.Sprintf("a snapshot shows a ring of %d nodes instead of %d: %v", steps, c.nodes,
-			values))
+		c.violations = append(c.violations, fmt.Sprintf("a snapshot shows a ring of %d nodes instead of %d: %v",
+			steps, c.nodes, values))
 	}
 	return nil
 }
 
 // Settle implements [Workload].
 func (c *CycleLoad) Settle(ctx context.Context, db *app.Client) error {
-	if err := c.look(ctx, db); err != nil {
+	if err := c.checkRing(ctx, db); err != nil {
 		return err
 	}
 	return c.settle(ctx, db, c.keys())
@@ -100,7 +100,7 @@ func (c *CycleLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (c *CycleLoad) Check(store check.Store) []string {
-	return slices.Concat(c.wrong, c.history.Wrong(c.keys(), store))
+	return slices.Concat(c.violations, c.history.Wrong(c.keys(), store))
 }
 
 func (c *CycleLoad) keys() []string {

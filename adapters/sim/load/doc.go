@@ -1,6 +1,6 @@
-// Package load has workloads whose results can be checked: the answers that the clients got are compared with what the
-// cluster keeps. They use the client as applications do, in tasks of a simulated world. [Bank] can also run in
-// goroutines.
+// Package load provides workloads with checkable results: the responses that clients received are compared with the
+// cluster's data. The workloads use the client as applications do, in tasks of a simulated world. [Bank] can also run
+// in goroutines.
 //
 //	bank         money moves between accounts                        [BankLoad]
 //	scan         pairs of keys, scanned in both directions            [ScanLoad]
@@ -8,16 +8,16 @@
 //	list-append  lists that grow; reads show the order of appends      [AppendLoad]
 //	cycle        a ring whose nodes change places                     [CycleLoad]
 //	write-skew   write skew, which snapshot isolation allows          [SkewLoad]
-//	register     one key a transaction, in one order                  [RegisterLoad]
-//	own-writes   transactions that read what they have written        [OwnLoad]
-//	duty         the same without write skew, since what is read is locked [DutyLoad]
-//	stock        counts that are locked, or not                        [StockLoad]
+//	register     linearizable single-key transactions                  [RegisterLoad]
+//	own-writes   transactions that read their own writes        [OwnLoad]
+//	duty         write skew prevented by locking the reads [DutyLoad]
+//	stock        counters, with and without locks                        [StockLoad]
 //	index        rows with unique names                                [IndexLoad]
 //	queue        jobs that workers of all kinds take once              [QueueLoad]
 //	bulk         loads that are larger than their buffers              [BulkLoad]
-//	raw-batch    raw keys, many at a time, some with a life           [BatchLoad]
+//	raw-batch    batches of raw keys, some with a TTL           [BatchLoad]
 //	admin        ranges that are split, deleted, destroyed and flashed back [AdminLoad]
-//	patience     one call after the other while a store stays ill     [PatienceLoad]
+//	patience     sequential calls during a lasting store fault     [PatienceLoad]
 //
-// A [Workload] says how to prepare its data, what one step of a [Task] is, and what must hold in the end.
+// A [Workload] defines how to prepare its data, one step of a [Task], and the invariants to check at the end.
 package load

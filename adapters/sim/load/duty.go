@@ -11,12 +11,12 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// DutyLoad is pairs of doctors of which one must be on call at every moment. A doctor leaves only if the other one is
-// on call, and locks what says so: an optimistic transaction finds at its commit whether that has changed, a
-// pessimistic one keeps others from changing it. Some of the latter rest for seconds between two locks, as long as
-// stores fail.
+// DutyLoad stores pairs of doctors, at least one of whom must always be on call. A doctor goes off call only if the
+// other is on call, and locks the other's key. An optimistic transaction detects a change of that key at commit, and a
+// pessimistic transaction prevents it. Some pessimistic transactions sleep for seconds between their two locks, but
+// only while faults are injected.
 type DutyLoad struct {
-	book
+	resultLog
 	pairs int
 }
 
@@ -41,8 +41,8 @@ func (d *DutyLoad) Setup(ctx context.Context, db *app.Client) error {
 	})
 }
 
-// longestRest is a number of seconds, more than the life of a lock.
-const longestRest = 6
+// maxSleepSeconds is the longest sleep between two locks. It exceeds a lock's TTL.
+const maxSleepSeconds = 6
 
 // Step implements [Workload].
 func (d *DutyLoad) Step(t *Task) error {
@@ -51,14 +51,14 @@ func (d *DutyLoad) Step(t *Task) error {
 	pair, side := t.choose(d.pairs), t.choose(2)
 	own, other := doctor(pair, side), doctor(pair, 1-side)
 	var opts []app.TxnOption
-	rest := time.Duration(0)
+	sleep := time.Duration(0)
 	if t.choose(3) > 0 {
 		opts = append(opts, app.Pessimistic())
 		if t.choose(2) == 0 && !t.Patient {
-			rest = time.Duration(1+t.choose(longestRest)) * time.Second
+			sleep = time.Duration(1+t.choose(maxSleepSeconds)) * time.Second
 		}
 	}
-	_, err := d.update(ctx, t, func(ctx context.Context, e entry) error {
+	_, err := d.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		if len(opts) > 0 {
 			if _, err := e.tx.Lock(ctx, [][]byte{[]byte(own)}); err != nil {
 				return err
@@ -68,10 +68,10 @@ func (d *DutyLoad) Step(t *Task) error {
 		if err != nil {
 			return err
 		}
-		for end := t.World.Now().Add(rest); t.World.Now() < end && ctx.Err() == nil; {
+		for end := t.World.Now().Add(sleep); t.World.Now() < end && ctx.Err() == nil; {
 			t.World.Current().Sleep(min(end.Sub(t.World.Now()), 20*time.Millisecond))
 		}
-		rest = 0 // not again if the transaction is run again
+		sleep = 0 // do not sleep again in a retry
 		if now != onCall {
 			return e.put(own, onCall)
 		}
@@ -82,15 +82,15 @@ func (d *DutyLoad) Step(t *Task) error {
 			return err
 		}
 		if now != onCall {
-			return errNothing
+			return errNoWrites
 		}
 		return e.put(own, offCall)
 	}, opts...)
 	return err
 }
 
-// read returns what a transaction sees of a doctor. It may be newer than its start, where it has locked the key.
-func (d *DutyLoad) read(ctx context.Context, e entry, doctor string) (string, error) {
+// read returns a doctor's state as the transaction sees it. For a locked key the version may be newer than start_ts.
+func (d *DutyLoad) read(ctx context.Context, e recordedTxn, doctor string) (string, error) {
 	value, err := e.tx.Get(ctx, []byte(doctor))
 	return string(value), err
 }
@@ -102,15 +102,15 @@ func (d *DutyLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (d *DutyLoad) Check(store check.Store) []string {
-	wrong := slices.Concat(d.wrong, check.Outcomes(d.history.Txns, store), check.External(d.history.Txns, store))
+	wrong := slices.Concat(d.violations, check.Outcomes(d.history.Txns, store), check.External(d.history.Txns, store))
 	for pair := range d.pairs {
-		wrong = append(wrong, unattended(doctor(pair, 0), doctor(pair, 1), store)...)
+		wrong = append(wrong, checkOnCall(doctor(pair, 0), doctor(pair, 1), store)...)
 	}
 	return wrong
 }
 
-// unattended reports a moment at which neither of two doctors was on call.
-func unattended(one, other string, store check.Store) []string {
+// checkOnCall reports a commit after which neither of two doctors was on call.
+func checkOnCall(one, other string, store check.Store) []string {
 	type change struct {
 		check.Version
 		who int

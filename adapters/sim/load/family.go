@@ -14,17 +14,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// FamilyLoad is parents with children, which are written under a lock on their parent that they share, while others
-// delete parents, alone or with their children. No child may ever be without its parent.
+// FamilyLoad models a foreign key. Transactions write child keys under a shared lock on the parent key, while others
+// delete parents, alone or with their children. A child must never exist without its parent.
 type FamilyLoad struct {
-	book
+	resultLog
 	parents int
 }
 
 // NewFamily returns the workload on the given number of parents.
 func NewFamily(parents int) *FamilyLoad { return &FamilyLoad{parents: parents} }
 
-// children is how many keys a parent has for them.
+// children is the number of child keys per parent.
 const children = 4
 
 // Name implements [Workload].
@@ -40,31 +40,33 @@ func (f *FamilyLoad) Setup(context.Context, *app.Client) error { return nil }
 func (f *FamilyLoad) Step(t *Task) error {
 	ctx, cancel := t.context()
 	defer cancel()
-	i, way := t.choose(f.parents), t.choose(4)
+	i, variant := t.choose(f.parents), t.choose(4)
 	var opts []app.TxnOption
-	act := f.adopt
+	act := f.writeChild
 	switch t.choose(8) {
-	case 0: // perhaps while children are being written
-		act = func(_ context.Context, t *Task, e entry, i, _ int) error { return e.put(parent(i), t.unique()) }
+	case 0: // write the parent, possibly concurrently with its children
+		act = func(_ context.Context, t *Task, e recordedTxn, i, _ int) error { return e.put(parent(i), t.unique()) }
 	case 1:
-		act = f.leave
+		act = f.deleteChild
 	case 2:
-		act = f.remove
+		act = f.deleteParent
 	default:
 		opts = append(opts, app.Pessimistic())
 	}
-	if opts == nil && way > 0 {
+	if opts == nil && variant > 0 {
 		opts = append(opts, app.Pessimistic())
 	}
-	_, err := f.update(ctx, t, func(ctx context.Context, e entry) error { return act(ctx, t, e, i, way) }, opts...)
-	if refused(err) {
+	_, err := f.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
+		return act(ctx, t, e, i, variant)
+	}, opts...)
+	if isLockError(err) {
 		return nil
 	}
 	return err
 }
 
-// adopt writes a child, if its parent is there.
-func (f *FamilyLoad) adopt(ctx context.Context, t *Task, e entry, i, way int) error {
+// writeChild writes a child if its parent exists.
+func (f *FamilyLoad) writeChild(ctx context.Context, t *Task, e recordedTxn, i, variant int) error {
 	own, k := child(i, t.choose(children)), []byte(parent(i))
 	shared := []app.LockOption{app.Shared()}
 	switch t.choose(8) {
@@ -73,49 +75,50 @@ func (f *FamilyLoad) adopt(ctx context.Context, t *Task, e entry, i, way int) er
 	case 1:
 		shared = append(shared, app.WaitUpTo(50*time.Millisecond))
 	}
-	if way == 0 { // a version that may be old by the time of the lock
+	if variant == 0 { // read first, so that the version may be stale when the lock is acquired
 		if _, err := e.tx.Get(ctx, k); err != nil {
-			return absent(err)
+			return skipIfNotFound(err)
 		}
 	}
-	if way == 1 {
+	if variant == 1 {
 		if _, err := e.tx.Lock(ctx, [][]byte{[]byte(own)}); err != nil {
 			return err
 		}
 	} else if err := e.put(own, t.unique()); err != nil {
 		return err
 	}
-	if way == 3 {
+	if variant == 3 {
 		other := []byte(parent((i + 1) % f.parents))
 		pairs, err := e.tx.BatchGetForUpdate(ctx, [][]byte{k, other}, shared...)
 		if err != nil {
 			return err
 		}
 		_, err = pairs.Get(k)
-		return absent(err)
+		return skipIfNotFound(err)
 	}
-	if way == 0 {
+	if variant == 0 {
 		_, err := e.tx.Lock(ctx, [][]byte{k}, shared...)
 		return err
 	}
 	if _, err := e.tx.GetForUpdate(ctx, k, shared...); err != nil {
-		return absent(err)
+		return skipIfNotFound(err)
 	}
 	return e.put(own, t.unique())
 }
 
-// absent lets a transaction end without a write if a key is not there.
-func absent(err error) error {
+// skipIfNotFound turns ErrNotFound into errNoWrites, which ends the transaction without a write.
+func skipIfNotFound(err error) error {
 	if errors.Is(err, app.ErrNotFound) {
-		return errNothing
+		return errNoWrites
 	}
 	return err
 }
 
-// remove deletes a parent, with its children or if it has none. The lock comes before the look at the children.
-func (f *FamilyLoad) remove(ctx context.Context, t *Task, e entry, i, way int) error {
+// deleteParent deletes a parent together with its children, or only if it has none. It locks the parent before it reads
+// the children.
+func (f *FamilyLoad) deleteParent(ctx context.Context, t *Task, e recordedTxn, i, variant int) error {
 	k := []byte(parent(i))
-	if way > 0 {
+	if variant > 0 {
 		if _, err := e.tx.Lock(ctx, [][]byte{k}); err != nil {
 			return err
 		}
@@ -129,7 +132,7 @@ func (f *FamilyLoad) remove(ctx context.Context, t *Task, e entry, i, way int) e
 		switch {
 		case bytes.Equal(kv.Key, k):
 		case !all:
-			return errNothing
+			return errNoWrites
 		default:
 			if err := e.tx.Delete(kv.Key); err != nil {
 				return err
@@ -139,8 +142,8 @@ func (f *FamilyLoad) remove(ctx context.Context, t *Task, e entry, i, way int) e
 	return e.tx.Delete(k)
 }
 
-// leave deletes a child.
-func (f *FamilyLoad) leave(_ context.Context, t *Task, e entry, i, _ int) error {
+// deleteChild deletes a child.
+func (f *FamilyLoad) deleteChild(_ context.Context, t *Task, e recordedTxn, i, _ int) error {
 	return e.tx.Delete([]byte(child(i, t.choose(children))))
 }
 
@@ -150,16 +153,16 @@ func (f *FamilyLoad) Settle(ctx context.Context, db *app.Client) error {
 	for i := range f.parents {
 		keys = append(keys, family(i)...)
 	}
-	return (&StockLoad{book: f.book}).sweep(ctx, db, keys)
+	return (&StockLoad{resultLog: f.resultLog}).lockAndRead(ctx, db, keys)
 }
 
 // Check implements [Workload].
 func (f *FamilyLoad) Check(store check.Store) []string {
-	wrong := slices.Concat(f.wrong, check.Outcomes(f.history.Txns, store), check.External(f.history.Txns, store))
+	wrong := slices.Concat(f.violations, check.Outcomes(f.history.Txns, store), check.External(f.history.Txns, store))
 	for i := range f.parents {
 		all := family(i)
 		for _, k := range all[1:] {
-			if ts := orphaned(store.Versions(all[0]), store.Versions(k)); ts != 0 {
+			if ts := orphanedAt(store.Versions(all[0]), store.Versions(k)); ts != 0 {
 				wrong = append(wrong, fmt.Sprintf("%s is without its parent at %d", k, ts))
 			}
 		}
@@ -167,18 +170,18 @@ func (f *FamilyLoad) Check(store check.Store) []string {
 	return wrong
 }
 
-// orphaned returns a timestamp at which a child was there and its parent was not, 0 if there is none.
-func orphaned(parent, child []check.Version) ports.Timestamp {
+// orphanedAt returns a timestamp at which a child existed without its parent, or 0 if there is none.
+func orphanedAt(parent, child []check.Version) ports.Timestamp {
 	for _, v := range slices.Concat(parent, child) {
-		if there(child, v.Commit) && !there(parent, v.Commit) {
+		if existsAt(child, v.Commit) && !existsAt(parent, v.Commit) {
 			return v.Commit
 		}
 	}
 	return 0
 }
 
-// there reports whether a key had a value at a timestamp.
-func there(versions []check.Version, at ports.Timestamp) bool {
+// existsAt reports whether a key had a value at a timestamp.
+func existsAt(versions []check.Version, at ports.Timestamp) bool {
 	past := slices.DeleteFunc(slices.Clone(versions), func(v check.Version) bool { return v.Commit > at })
 	return len(past) > 0 &&
 		!slices.MaxFunc(past, func(a, b check.Version) int { return cmp.Compare(a.Commit, b.Commit) }).Deleted

@@ -9,43 +9,44 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Illness is what befalls the store that leads a region, and lasts, unlike most faults of [sim.Config]. The region is
-// led by another store then, or will be soon.
+// Illness is a lasting fault of the store that leads a region, unlike most faults of [sim.Config], which are transient.
+// The region's leadership moves to another store, immediately or soon.
 type Illness uint8
 
-// The illnesses.
+// The lasting faults.
 const (
-	// LeaderMoved: nothing is ill, only leadership has moved.
+	// LeaderMoved only transfers the leadership. All stores stay healthy.
 	LeaderMoved Illness = iota
-	// Hung: the store answers nothing, probes included.
+	// Hung makes the store respond to nothing, including probes.
 	Hung
-	// Stuck: the store takes requests and never answers them, as with a stuck disk, but answers probes.
+	// Stuck makes the store accept requests and never respond, as with a stuck disk. It still responds to probes.
 	Stuck
-	// Busy: the store answers ServerIsBusy.
+	// Busy makes the store return ServerIsBusy.
 	Busy
-	// SwitchedOff: nothing listens at the store's address.
+	// SwitchedOff stops the store, so that nothing listens at its address.
 	SwitchedOff
-	// Forgotten: the store is off, and PD has no record of it, for a few seconds. Then it is back and leads again.
+	// Forgotten stops the store and removes its record from PD for a few seconds. The store then restarts and leads again.
 	Forgotten
-	// SplitFromBusy and SplitFromStuck: the region was split away from one that stays on the store.
+	// SplitFromBusy and SplitFromStuck first split the region from a region that stays on the faulty store.
 	SplitFromBusy
 	SplitFromStuck
-	// StuckSilentPD and BusySilentPD: PD answers nothing either.
+	// StuckSilentPD and BusySilentPD also make PD unresponsive.
 	StuckSilentPD
 	BusySilentPD
-	// PeersMoved: every peer has moved, and the old stores are off. PeersMoving: the same, while callers come.
+	// PeersMoved moves every peer and stops the old stores. PeersMoving does the same while calls are running.
 	PeersMoved
 	PeersMoving
-	// PeerMovedSilentPD: one peer has moved, and PD answers nothing since.
+	// PeerMovedSilentPD moves one peer and then makes PD unresponsive.
 	PeerMovedSilentPD
-	// AnswerLostSilentPD: one request is lost, and PD answers nothing.
+	// AnswerLostSilentPD drops one request and makes PD unresponsive.
 	AnswerLostSilentPD
-	// Replaced: the store has moved and leads again, and a store of another cluster has its old address.
+	// Replaced restarts the store at a new address, where it leads again. A store of another cluster takes its old
+	// address.
 	Replaced
 	numIllnesses
 )
 
-// NumIllnesses is the number of illnesses.
+// NumIllnesses is the number of [Illness] values.
 const NumIllnesses = int(numIllnesses)
 
 var illnessNames = [numIllnesses]string{
@@ -63,56 +64,56 @@ func (i Illness) String() string {
 	return "no illness"
 }
 
-// SilencesPD reports whether PD answers nothing during the illness, so that no transaction can begin.
+// SilencesPD reports whether the fault makes PD unresponsive, so that no transaction can begin.
 func (i Illness) SilencesPD() bool {
 	return i == StuckSilentPD || i == BusySilentPD || i == PeerMovedSilentPD || i == AnswerLostSilentPD
 }
 
-// IllnessStores is the number of stores that a world needs for every illness.
+// IllnessStores is the number of stores that a world needs to support every [Illness].
 const IllnessStores = 2 * replicas
 
 const (
 	replicas = 3
 	// forgottenTime is how long PD has no record of a store.
 	forgottenTime = 5 * time.Second
-	// movingTime is the pause between two moves of peers.
+	// movingTime is the interval between two peer moves.
 	movingTime = 100 * time.Millisecond
 )
 
-// patient is the region of a key whose leader falls ill.
-type patient struct {
+// faultTarget is the region whose leader gets the fault. It is identified by a key.
+type faultTarget struct {
 	world *sim.World
 	key   []byte
-	// split is where the region is split, if the illness does that.
+	// split is the split key, for faults that split the region.
 	split []byte
-	// ill are the stores that serve nothing.
-	ill map[ports.StoreID]bool
+	// unhealthy is the set of stores that serve no requests.
+	unhealthy map[ports.StoreID]bool
 }
 
-// fall begins an illness. What needs time goes on by itself; callers should come after the time that is returned.
-func (p *patient) fall(i Illness) time.Duration {
+// inject starts a fault, whose later stages run on timers. It returns how long calls should wait before they start.
+func (p *faultTarget) inject(i Illness) time.Duration {
 	w, old := p.world, p.leader()
 	if i == SplitFromBusy || i == SplitFromStuck {
 		w.Split(p.split)
 	}
 	if i != Hung {
-		p.handOver(old)
+		p.transferLeader(old)
 	}
-	p.ill = map[ports.StoreID]bool{old: true}
+	p.unhealthy = map[ports.StoreID]bool{old: true}
 	switch i {
 	case Hung:
 		w.Hang(old)
 	case StuckSilentPD:
-		p.stick(old, 1<<30)
+		p.dropRequests(old, 1<<30)
 		w.SilencePD(ports.Forever)
 	case Stuck, SplitFromStuck:
-		p.stick(old, 1<<30)
+		p.dropRequests(old, 1<<30)
 	case BusySilentPD:
 		w.Overload(old)
 		w.SilencePD(ports.Forever)
 	case Busy, SplitFromBusy:
 		if i == SplitFromBusy && !bytes.Equal(p.split, p.key) {
-			p.script("busy store=%d times=%d", old, 1<<30) // unlike Overload, this leaves the store its leaders
+			p.script("busy store=%d times=%d", old, 1<<30) // unlike Overload, this does not move the store's leaders
 			break
 		}
 		w.Overload(old)
@@ -121,7 +122,7 @@ func (p *patient) fall(i Illness) time.Duration {
 	case Forgotten:
 		p.forget(old)
 	case PeersMoved, PeersMoving:
-		p.ill = map[ports.StoreID]bool{1: true, 2: true, 3: true}
+		p.unhealthy = map[ports.StoreID]bool{1: true, 2: true, 3: true}
 		p.moveAll(1)
 		if i == PeersMoved {
 			return 10 * time.Second
@@ -131,22 +132,22 @@ func (p *patient) fall(i Illness) time.Duration {
 		w.After(w.Now().Add(time.Second), func() { w.SilencePD(ports.Forever) })
 		return 2 * time.Second
 	case AnswerLostSilentPD:
-		p.ill = nil
-		p.stick(p.leader(), 1)
+		p.unhealthy = nil
+		p.dropRequests(p.leader(), 1)
 		w.SilencePD(ports.Forever)
 	case Replaced:
 		p.replace(old)
 		p.world.Transfer(p.region().ID, old)
-		p.ill = nil
+		p.unhealthy = nil
 	case LeaderMoved:
-		p.ill = nil
+		p.unhealthy = nil
 	default:
 	}
 	return 0
 }
 
 // region returns the region of the key.
-func (p *patient) region() ports.Region {
+func (p *faultTarget) region() ports.Region {
 	for _, r := range p.world.Regions() {
 		if r.Range.Contains(p.key) {
 			return r
@@ -156,31 +157,31 @@ func (p *patient) region() ports.Region {
 }
 
 // leader returns the store that leads the region, 0 if none does.
-func (p *patient) leader() ports.StoreID {
+func (p *faultTarget) leader() ports.StoreID {
 	r := p.region()
 	peer, _ := r.Peer(r.Leader)
 	return peer.Store
 }
 
-// healthy reports whether the region is led by a store that serves.
-func (p *patient) healthy() bool {
+// healthy reports whether the region's leader is on a healthy store.
+func (p *faultTarget) healthy() bool {
 	leader := p.leader()
-	return leader != 0 && !p.ill[leader]
+	return leader != 0 && !p.unhealthy[leader]
 }
 
-// stick lets a store take requests and not answer them, that many times. It answers probes.
-func (p *patient) stick(id ports.StoreID, times int) {
+// dropRequests makes a store drop the given number of requests. The store still responds to probes.
+func (p *faultTarget) dropRequests(id ports.StoreID, times int) {
 	p.script("lose-request store=%d times=%d", id, times)
 }
 
-func (p *patient) script(format string, args ...any) {
+func (p *faultTarget) script(format string, args ...any) {
 	if err := p.world.Script(fmt.Sprintf(format, args...)); err != nil {
 		panic(err)
 	}
 }
 
-// handOver lets another store lead the region than the given one.
-func (p *patient) handOver(old ports.StoreID) {
+// transferLeader moves the region's leadership away from the given store.
+func (p *faultTarget) transferLeader(old ports.StoreID) {
 	r := p.region()
 	for _, peer := range r.Peers {
 		if p.leader() == old {
@@ -189,8 +190,8 @@ func (p *patient) handOver(old ports.StoreID) {
 	}
 }
 
-// forget switches a store off and lets PD forget it for a while.
-func (p *patient) forget(id ports.StoreID) {
+// forget stops a store and removes its record from PD for forgottenTime.
+func (p *faultTarget) forget(id ports.StoreID) {
 	w := p.world
 	w.Crash(id)
 	w.SetStoreRecord(id, sim.StoreRecord{Unknown: true})
@@ -198,12 +199,12 @@ func (p *patient) forget(id ports.StoreID) {
 		w.SetStoreRecord(id, sim.StoreRecord{})
 		w.Restart(id, "")
 		w.Transfer(p.region().ID, id)
-		p.ill = nil
+		p.unhealthy = nil
 	})
 }
 
-// replace restarts a store at another address, and lets a store of another cluster have the old one.
-func (p *patient) replace(id ports.StoreID) {
+// replace restarts a store at a new address, and gives the old address to a store of another cluster.
+func (p *faultTarget) replace(id ports.StoreID) {
 	old := ""
 	for _, s := range p.world.Stores() {
 		if s.ID == id {
@@ -215,9 +216,8 @@ func (p *patient) replace(id ports.StoreID) {
 	p.world.Occupy(old)
 }
 
-// moveAll moves the peers of the region, one after the other, to stores on which it has none, and then switches the
-// first stores off.
-func (p *patient) moveAll(from ports.StoreID) {
+// moveAll moves the region's peers one by one to other stores, and then stops the original stores.
+func (p *faultTarget) moveAll(from ports.StoreID) {
 	w := p.world
 	if from > replicas {
 		for id := ports.StoreID(1); id <= replicas; id++ {
@@ -226,7 +226,7 @@ func (p *patient) moveAll(from ports.StoreID) {
 		return
 	}
 	r := p.region()
-	if _, there := r.PeerOn(from); !there && len(r.Peers) == replicas {
+	if _, exists := r.PeerOn(from); !exists && len(r.Peers) == replicas {
 		from++
 	} else {
 		w.MovePeer(r.ID, from, from+replicas)

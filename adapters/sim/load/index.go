@@ -12,10 +12,10 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// IndexLoad is rows that take a name of which there is only one: a unique index leads from each name to its row. At no
-// moment may two rows have the same name, or the index differ from the rows.
+// IndexLoad models a unique index: each row has a name, and an index key maps each name to its row. No two rows may
+// ever have the same name, and the index must always match the rows.
 type IndexLoad struct {
-	book
+	resultLog
 	rows int
 }
 
@@ -28,8 +28,8 @@ func (x *IndexLoad) Name() string { return "index" }
 // Splits implements [Workload].
 func (x *IndexLoad) Splits() [][]byte { return [][]byte{[]byte("receipt/"), []byte("row/")} }
 
-// Setup implements [Workload]. It names all rows in one transaction, which splits regions before if the client's limits
-// make it a large one.
+// Setup implements [Workload]. It names all rows in one transaction, which pre-splits regions if it is large by the
+// client's limits.
 func (x *IndexLoad) Setup(ctx context.Context, db *app.Client) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 		for i := range x.rows {
@@ -46,27 +46,27 @@ func (x *IndexLoad) Setup(ctx context.Context, db *app.Client) error {
 func (x *IndexLoad) Step(t *Task) error {
 	ctx, cancel := t.context()
 	defer cancel()
-	row, name, way := rowKey(t.choose(x.rows)), nameKey(t.choose(x.names())), t.choose(8)
+	row, name, variant := rowKey(t.choose(x.rows)), nameKey(t.choose(x.names())), t.choose(8)
 	var opts []app.TxnOption
-	if way > 0 {
+	if variant > 0 {
 		opts = append(opts, app.Pessimistic())
 	}
 	if t.choose(2) == 0 {
 		opts = append(opts, app.DeferUniqueness())
 	}
-	_, err := x.update(ctx, t, func(ctx context.Context, e entry) error {
-		if way == 1 {
-			return e.tx.Statement(ctx, func(ctx context.Context) error { return rename(ctx, e.tx, row, name, way) })
+	_, err := x.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
+		if variant == 1 {
+			return e.tx.Statement(ctx, func(ctx context.Context) error { return rename(ctx, e.tx, row, name, variant) })
 		}
-		return rename(ctx, e.tx, row, name, way)
+		return rename(ctx, e.tx, row, name, variant)
 	}, opts...)
 	return err
 }
 
 // rename gives a row another name, if no row has it.
-func rename(ctx context.Context, tx *app.Txn, row, name string, way int) error {
+func rename(ctx context.Context, tx *app.Txn, row, name string, variant int) error {
 	read := tx.Get
-	if way%2 == 1 {
+	if variant%2 == 1 {
 		read = func(ctx context.Context, key []byte) ([]byte, error) { return tx.GetForUpdate(ctx, key) }
 	}
 	old, err := read(ctx, []byte(row))
@@ -74,7 +74,7 @@ func rename(ctx context.Context, tx *app.Txn, row, name string, way int) error {
 		return err
 	}
 	if string(old) == name {
-		return errNothing
+		return errNoWrites
 	}
 	if len(old) > 0 {
 		if err := tx.Delete(old); err != nil {
@@ -84,7 +84,7 @@ func rename(ctx context.Context, tx *app.Txn, row, name string, way int) error {
 	if err := errors.Join(tx.Insert([]byte(name), []byte(row)), tx.Put([]byte(row), []byte(name))); err != nil {
 		return err
 	}
-	if way >= 4 {
+	if variant >= 4 {
 		return nil
 	}
 	_, err = tx.Lock(ctx, [][]byte{[]byte(name)})
@@ -93,12 +93,12 @@ func rename(ctx context.Context, tx *app.Txn, row, name string, way int) error {
 
 // Settle implements [Workload]; see [StockLoad.Settle].
 func (x *IndexLoad) Settle(ctx context.Context, db *app.Client) error {
-	return (&StockLoad{book: x.book}).sweep(ctx, db, x.all())
+	return (&StockLoad{resultLog: x.resultLog}).lockAndRead(ctx, db, x.all())
 }
 
 // Check implements [Workload].
 func (x *IndexLoad) Check(store check.Store) []string {
-	wrong := slices.Concat(x.wrong, check.Outcomes(x.history.Txns, store), check.External(x.history.Txns, store))
+	wrong := slices.Concat(x.violations, check.Outcomes(x.history.Txns, store), check.External(x.history.Txns, store))
 	type change struct {
 		key string
 		check.Version
@@ -127,7 +127,7 @@ func (x *IndexLoad) Check(store check.Store) []string {
 	return wrong
 }
 
-// names is how many names there are: a few that are free.
+// names returns the number of names. It exceeds the number of rows, so that some names are free.
 func (x *IndexLoad) names() int { return x.rows + 2 }
 
 func (x *IndexLoad) all() []string {

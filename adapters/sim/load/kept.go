@@ -7,7 +7,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Kept is what the stores of a world really kept, as checkers want it.
+// Kept implements [check.Store] on the data of a simulated cluster.
 type Kept struct {
 	World *sim.World
 }
@@ -17,7 +17,7 @@ func (k Kept) Versions(key string) []check.Version {
 	return VersionsOf(k.World.Engine().Writes([]byte(key)))
 }
 
-// VersionsOf returns the versions among the records of a key.
+// VersionsOf returns the puts and deletions among a key's write records.
 func VersionsOf(writes []mvcc.Write) []check.Version {
 	list := make([]check.Version, 0, len(writes))
 	for i := range writes {

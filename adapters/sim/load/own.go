@@ -12,19 +12,19 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// OwnLoad lets transactions read what they have written: each does a few things at random (puts, deletions, insertions,
-// savepoints and the way back to them, reads of every kind), and each read must show what a plain map shows that began
-// as the transaction's snapshot. What is committed in the end must be what the map holds.
+// OwnLoad checks that transactions read their own writes. Each transaction performs random puts, deletions, inserts,
+// savepoints, rollbacks to savepoints, and reads of every kind. A map that starts as the transaction's snapshot is the
+// model: each read must match it, and so must the committed data.
 type OwnLoad struct {
-	book
+	resultLog
 	keys  int
 	plans []ownPlan
 }
 
-// ownPlan is what a transaction has to leave behind if it is committed.
+// ownPlan is the state that a transaction must leave if it commits.
 type ownPlan struct {
 	txn  check.Txn
-	left ownState
+	want ownState
 }
 
 // NewOwn returns the workload on the given number of keys.
@@ -46,7 +46,7 @@ func (o *OwnLoad) Step(t *Task) error {
 	ctx, cancel := t.context()
 	defer cancel()
 	var left ownState
-	done, err := o.update(ctx, t, func(ctx context.Context, e entry) error {
+	done, err := o.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		s := ownTxn{load: o, t: t, tx: e.tx}
 		if err := s.begin(ctx, e); err != nil {
 			return err
@@ -59,7 +59,7 @@ func (o *OwnLoad) Step(t *Task) error {
 		left = s.now
 		return nil
 	})
-	if done.Outcome == check.Committed && len(left.refused) > 0 {
+	if done.Outcome == check.Committed && len(left.duplicates) > 0 {
 		o.report("%s is committed although it inserted what was there", done.Receipt)
 	}
 	o.plans = append(o.plans, ownPlan{done, left})
@@ -73,37 +73,37 @@ func (o *OwnLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (o *OwnLoad) Check(store check.Store) []string {
-	wrong := slices.Concat(o.wrong, o.history.Wrong(o.all(), store))
+	wrong := slices.Concat(o.violations, o.history.Wrong(o.all(), store))
 	for _, p := range o.plans {
 		if len(store.Versions(p.txn.Receipt)) == 0 {
 			continue
 		}
 		for _, k := range o.all() {
-			wrong = append(wrong, p.kept(k, store)...)
+			wrong = append(wrong, p.checkKey(k, store)...)
 		}
 	}
 	return wrong
 }
 
-// kept compares what a committed transaction left of a key with its plan. A deletion of what was not there may leave
-// nothing.
-func (p *ownPlan) kept(key string, store check.Store) []string {
+// checkKey compares a committed transaction's version of a key with its plan. Deleting a missing key may leave no
+// version.
+func (p *ownPlan) checkKey(key string, store check.Store) []string {
 	versions := store.Versions(key)
 	at := slices.IndexFunc(versions, func(v check.Version) bool { return v.Start == p.txn.Start })
-	value, there := p.left.values[key]
+	value, exists := p.want.values[key]
 	switch {
-	case at < 0 && p.left.written[key] && there:
+	case at < 0 && p.want.written[key] && exists:
 		return []string{fmt.Sprintf("%s: %q was put, and is not committed", p.txn.Receipt, key)}
-	case at >= 0 && !p.left.written[key]:
+	case at >= 0 && !p.want.written[key]:
 		return []string{fmt.Sprintf("%s: %q was not written, and is committed", p.txn.Receipt, key)}
-	case at >= 0 && (versions[at].Deleted == there || there && string(versions[at].Value) != value):
+	case at >= 0 && (versions[at].Deleted == exists || exists && string(versions[at].Value) != value):
 		return []string{fmt.Sprintf("%s: %q is committed otherwise than it was written", p.txn.Receipt, key)}
 	}
 	return nil
 }
 
 func (o *OwnLoad) report(format string, args ...any) {
-	o.wrong = append(o.wrong, fmt.Sprintf(format, args...))
+	o.violations = append(o.violations, fmt.Sprintf(format, args...))
 }
 
 // all returns every key, in order.
@@ -115,24 +115,24 @@ func (o *OwnLoad) all() []string {
 	return keys
 }
 
-// ownState is what a transaction should see: all values, which keys it has written, and those that it has inserted
-// although they were there.
+// ownState is the model of a transaction's view: all values, the keys that it has written, and the keys that it has
+// inserted although they existed.
 type ownState struct {
-	values           map[string]string
-	written, refused map[string]bool
+	values              map[string]string
+	written, duplicates map[string]bool
 }
 
 func (s ownState) clone() ownState {
-	return ownState{maps.Clone(s.values), maps.Clone(s.written), maps.Clone(s.refused)}
+	return ownState{maps.Clone(s.values), maps.Clone(s.written), maps.Clone(s.duplicates)}
 }
 
-// ownTxn is a run of a transaction.
+// ownTxn is one attempt of a transaction.
 type ownTxn struct {
 	load *OwnLoad
 	t    *Task
 	tx   *app.Txn
 	now  ownState
-	// points are the savepoints, and what was to be seen at each.
+	// points are the savepoints, each with the model's state at that point.
 	points []ownPoint
 }
 
@@ -141,8 +141,8 @@ type ownPoint struct {
 	state ownState
 }
 
-// begin reads the snapshot beside the transaction, and keeps what it showed for the checkers.
-func (s *ownTxn) begin(ctx context.Context, e entry) error {
+// begin initializes the model from a separate snapshot at start_ts, and records these reads for the checkers.
+func (s *ownTxn) begin(ctx context.Context, e recordedTxn) error {
 	s.now = ownState{map[string]string{}, map[string]bool{}, map[string]bool{}}
 	keys := s.load.all()
 	found, err := s.t.DB.SnapshotAt(s.tx.StartTS()).BatchGet(ctx, bytesOf(keys))
@@ -159,7 +159,7 @@ func (s *ownTxn) begin(ctx context.Context, e entry) error {
 	return nil
 }
 
-// act does one thing.
+// act performs one random operation.
 func (s *ownTxn) act(ctx context.Context) error {
 	key := ownKey(s.t.choose(s.load.keys))
 	switch s.t.choose(10) {
@@ -189,26 +189,26 @@ func (s *ownTxn) put(key string) error {
 	return s.tx.Put([]byte(key), []byte(s.now.values[key]))
 }
 
-// insert inserts a key. One that the transaction has put itself is refused at once, one that the snapshot holds when
-// it commits.
+// insert inserts a key. If the transaction has put the key itself, Insert must fail at once. If the key exists in the
+// snapshot, the commit must fail.
 func (s *ownTxn) insert(key string) error {
-	_, there := s.now.values[key]
+	_, exists := s.now.values[key]
 	value := s.t.unique()
 	err := s.tx.Insert([]byte(key), []byte(value))
-	if there && s.now.written[key] {
+	if exists && s.now.written[key] {
 		if !errors.Is(err, app.ErrKeyExists) {
 			s.load.report("inserting %q, which was put: %v", key, err)
 		}
 		return nil
 	}
-	if there {
-		s.now.refused[key] = true
+	if exists {
+		s.now.duplicates[key] = true
 	}
 	s.now.written[key], s.now.values[key] = true, value
 	return err
 }
 
-// rollBack goes back to a savepoint, and forgets those after it.
+// rollBack rolls back to a random savepoint and discards the later ones.
 func (s *ownTxn) rollBack() error {
 	if len(s.points) == 0 {
 		return nil
@@ -225,7 +225,7 @@ func (s *ownTxn) get(ctx context.Context, key string) error {
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
-	if want, there := s.now.values[key]; there != (err == nil) || want != string(value) {
+	if want, exists := s.now.values[key]; exists != (err == nil) || want != string(value) {
 		s.load.report("%d reads %q as %q instead of %q", s.tx.StartTS(), key, value, want)
 	}
 	return nil
@@ -246,7 +246,7 @@ func (s *ownTxn) batchGet(ctx context.Context) error {
 	return nil
 }
 
-// scan reads a range from either end, and may write while it does: what the loop began with is what it shows.
+// scan scans a range in either direction, and may write during the scan. The scan must return the state at its start.
 func (s *ownTxn) scan(ctx context.Context) error {
 	keys := s.load.all()
 	from := s.t.choose(len(keys))
@@ -278,11 +278,11 @@ func (s *ownTxn) scan(ctx context.Context) error {
 	return nil
 }
 
-// pairs returns what is there of some keys, in their order.
+// pairs returns the pairs of those keys that exist, in the given order.
 func (s ownState) pairs(keys []string) app.Pairs {
 	var list app.Pairs
 	for _, k := range keys {
-		if value, there := s.values[k]; there {
+		if value, exists := s.values[k]; exists {
 			list = append(list, app.KV{Key: []byte(k), Value: []byte(value)})
 		}
 	}
@@ -293,11 +293,11 @@ func (s *ownTxn) compare(what string, got, want app.Pairs) {
 	if !slices.EqualFunc(got, want, func(a, b app.KV) bool {
 		return bytes.Equal(a.Key, b.Key) && bytes.Equal(a.Value, b.Value)
 	}) {
-		s.load.report("%s at %d: %s instead of %s", what, s.tx.StartTS(), brief(got), brief(want))
+		s.load.report("%s at %d: %s instead of %s", what, s.tx.StartTS(), formatPairs(got), formatPairs(want))
 	}
 }
 
-func brief(pairs app.Pairs) string {
+func formatPairs(pairs app.Pairs) string {
 	var b bytes.Buffer
 	for _, p := range pairs {
 		fmt.Fprintf(&b, "[%s %s]", p.Key, p.Value)

@@ -10,14 +10,14 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// versions is a store that holds what a test says.
-type versions map[string][]check.Version
+// fakeStore is a check.Store with fixed versions.
+type fakeStore map[string][]check.Version
 
-func (v versions) Versions(key string) []check.Version { return v[key] }
-func (versions) Ambiguous(ports.Timestamp) bool        { return false }
+func (v fakeStore) Versions(key string) []check.Version { return v[key] }
+func (fakeStore) Ambiguous(ports.Timestamp) bool        { return false }
 
-// A transaction that began at 10 put a, deleted b, and wrote c and took it back.
-func TestOwnWritesThatAreKept(t *testing.T) {
+// A transaction with start_ts 10 puts a, deletes b, and writes c and rolls that write back.
+func TestCommittedWritesMustMatchPlan(t *testing.T) {
 	o := NewOwn(3)
 	a, b, c := ownKey(0), ownKey(1), ownKey(2)
 	o.plans = []ownPlan{{
@@ -28,14 +28,14 @@ func TestOwnWritesThatAreKept(t *testing.T) {
 	other := check.Version{Start: 20, Commit: 25, Value: []byte("other")}
 	gone := check.Version{Start: 10, Commit: 15, Deleted: true}
 	receipt := []check.Version{mine}
-	for _, good := range []versions{
-		{}, // it was not committed
+	for _, good := range []fakeStore{
+		{}, // the transaction was not committed
 		{"receipt": receipt, a: {other, mine}, b: {gone}, c: {other}},
-		{"receipt": receipt, a: {mine}}, // b was not there
+		{"receipt": receipt, a: {mine}}, // b did not exist
 	} {
 		require.Empty(t, o.Check(good), "%v", good)
 	}
-	for what, bad := range map[string]versions{
+	for what, bad := range map[string]fakeStore{
 		"was put, and is not committed": {"receipt": receipt, a: {other}},
 		"was not written":               {"receipt": receipt, a: {mine}, c: {mine}},
 		"otherwise than it was written": {"receipt": receipt, a: {mine}, b: {mine}},
@@ -58,12 +58,12 @@ func TestOwnReadsAreCompared(t *testing.T) {
 	}
 	s := ownTxn{load: NewOwn(1), tx: &app.Txn{}}
 	s.compare("scan", pairs("a1", "b2"), pairs("a1", "b2"))
-	require.Empty(t, s.load.wrong)
+	require.Empty(t, s.load.violations)
 	s.compare("scan", pairs("b2", "a1"), pairs("a1", "b2"))
 	s.compare("scan", pairs("a1"), pairs("a1", "b2"))
 	s.compare("batch get", pairs("a1", "b3"), pairs("a1", "b2"))
 	require.Equal(t, []string{
 		"scan at 0: [b 2][a 1] instead of [a 1][b 2]", "scan at 0: [a 1] instead of [a 1][b 2]",
 		"batch get at 0: [a 1][b 3] instead of [a 1][b 2]",
-	}, s.load.wrong)
+	}, s.load.violations)
 }

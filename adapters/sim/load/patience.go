@@ -13,45 +13,46 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// PatienceLoad reads and writes a key, one call after the other, with deadlines between 20 ms and 40 s, while the
-// store that led the region of the key is ill. It needs a world of [IllnessStores] stores, one task, and
+// PatienceLoad reads and writes one key sequentially, with timeouts between 20 ms and 40 s, while the store that led
+// the key's region has a lasting fault. It needs a world of [IllnessStores] stores, one task, and
 // [PatienceLoad.Recovery] as the world's monitor.
 type PatienceLoad struct {
-	// Recovery holds the calls against what they may cost.
+	// Recovery checks how quickly the calls recover.
 	Recovery check.Recovery
-	// Transactions is set before the first call for snapshots and transactions in place of raw keys.
+	// Transactions selects snapshots and transactions instead of raw keys. Set it before the first call.
 	Transactions bool
-	// Deadline, if set before the first call, is that of all calls, as in most programs. Otherwise each call draws one.
+	// Deadline, if set before the first call, is the timeout of all calls, as in most programs. Otherwise each call draws
+	// a random timeout.
 	Deadline time.Duration
-	// SplitAbove is set before the first call for a split above the key, which then belongs to the new region. The
-	// old region keeps its leader on the ill store.
+	// SplitAbove splits the region above the key, so that the key belongs to the new region. The old region's leader stays
+	// on the faulty store. Set it before the first call.
 	SplitAbove bool
-	// Served is the number of calls that were served since the illness began.
+	// Served is the number of successful calls since the fault began.
 	Served  int
 	illness Illness
-	patient *patient
+	target  *faultTarget
 	tally   Tally
 }
 
-// NewPatience returns the workload with an illness, which begins at the first step.
+// NewPatience returns the workload with the given fault, which is injected at the first step.
 func NewPatience(i Illness) *PatienceLoad {
 	p := &PatienceLoad{illness: i}
 	p.Recovery.Splits = p.Splits()
 	return p
 }
 
-// patientKey is the key of the calls.
-const patientKey = "k"
+// targetKey is the key that all calls use.
+const targetKey = "k"
 
-// patienceKeys lie in a region each.
-var patienceKeys = []string{"a", "b", "c", patientKey}
+// warmUpKeys has one key per region.
+var warmUpKeys = []string{"a", "b", "c", targetKey}
 
-// The shortest patience is leastPatience, the longest 2¹¹ times as long, up to mostPatience.
+// Random timeouts range from minTimeout to 2¹¹ times that, capped at maxTimeout.
 const (
-	leastPatience = 20 * time.Millisecond
-	mostPatience  = 40 * time.Second
-	// acquainted is how long a client needs to find all stores.
-	acquainted = 3 * time.Second
+	minTimeout = 20 * time.Millisecond
+	maxTimeout = 40 * time.Second
+	// warmUpTime is how long a client needs to discover all stores.
+	warmUpTime = 3 * time.Second
 )
 
 // Name implements [Workload].
@@ -63,9 +64,9 @@ func (p *PatienceLoad) RawKeys() bool { return !p.Transactions }
 // Splits implements [Workload].
 func (p *PatienceLoad) Splits() [][]byte { return [][]byte{[]byte("b"), []byte("c"), []byte("d")} }
 
-// Setup implements [Workload]: the client loads the regions.
+// Setup implements [Workload]. It loads all regions into the client's region cache.
 func (p *PatienceLoad) Setup(ctx context.Context, db *app.Client) error {
-	for _, key := range patienceKeys {
+	for _, key := range warmUpKeys {
 		if err := p.put(ctx, db, key); err != nil {
 			return err
 		}
@@ -73,27 +74,27 @@ func (p *PatienceLoad) Setup(ctx context.Context, db *app.Client) error {
 	return nil
 }
 
-// Step implements [Workload]. That a call fails is no error: [check.Recovery] says how many may.
+// Step implements [Workload]. A failed call is not an error: [check.Recovery] limits how many calls may fail.
 func (p *PatienceLoad) Step(t *Task) error {
 	w := t.World
-	if p.patient == nil {
-		w.Current().Sleep(acquainted)
-		p.patient = &patient{world: w, key: []byte(patientKey)}
+	if p.target == nil {
+		w.Current().Sleep(warmUpTime)
+		p.target = &faultTarget{world: w, key: []byte(targetKey)}
 		if p.Transactions {
-			p.patient.key = mvcc.AppendEncoded(nil, p.patient.key)
+			p.target.key = mvcc.AppendEncoded(nil, p.target.key)
 		}
-		p.patient.split = p.patient.key
+		p.target.split = p.target.key
 		if p.SplitAbove {
-			p.patient.split = []byte(patientKey + "z")
+			p.target.split = []byte(targetKey + "z")
 			if p.Transactions {
-				p.patient.split = mvcc.AppendEncoded(nil, p.patient.split)
+				p.target.split = mvcc.AppendEncoded(nil, p.target.split)
 			}
 		}
-		w.Current().Sleep(p.patient.fall(p.illness))
+		w.Current().Sleep(p.target.inject(p.illness))
 	}
-	p.Recovery.Led(p.patient.healthy())
+	p.Recovery.Led(p.target.healthy())
 	began := w.Now()
-	ctx, cancel := embed.Context(w, cmp.Or(p.Deadline, patience(t)))
+	ctx, cancel := embed.Context(w, cmp.Or(p.Deadline, drawTimeout(t)))
 	defer cancel()
 	err := p.call(ctx, t)
 	if p.Recovery.Ended(began, w.Now(), err); err == nil {
@@ -108,7 +109,7 @@ func (p *PatienceLoad) Step(t *Task) error {
 // call reads or writes the key.
 func (p *PatienceLoad) call(ctx context.Context, t *Task) error {
 	if t.choose(2) == 0 {
-		err := p.put(ctx, t.DB, patientKey)
+		err := p.put(ctx, t.DB, targetKey)
 		p.tally.count(app.OutcomeOf(err))
 		return err
 	}
@@ -128,19 +129,19 @@ func (p *PatienceLoad) put(ctx context.Context, db *app.Client, key string) erro
 
 func (p *PatienceLoad) get(ctx context.Context, db *app.Client) ([]byte, error) {
 	if !p.Transactions {
-		return db.Raw().Get(ctx, []byte(patientKey))
+		return db.Raw().Get(ctx, []byte(targetKey))
 	}
 	snap, err := db.Snapshot(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return snap.Get(ctx, []byte(patientKey))
+	return snap.Get(ctx, []byte(targetKey))
 }
 
-// patience draws how long a call may take; each power of two is as likely as the others.
-func patience(t *Task) time.Duration {
-	d := leastPatience << t.choose(11)
-	return min(d+d*time.Duration(t.choose(64))/64, mostPatience)
+// drawTimeout draws a call's timeout. Each power of two is equally likely.
+func drawTimeout(t *Task) time.Duration {
+	d := minTimeout << t.choose(11)
+	return min(d+d*time.Duration(t.choose(64))/64, maxTimeout)
 }
 
 // Settle implements [Workload].

@@ -10,11 +10,11 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// QueueLoad is a queue of jobs. A worker scans for the first ones, deletes one, and writes its result without having
-// read that. Optimistic workers, pessimistic ones that wait, and those that skip locked jobs work beside each other. No
-// job may be done twice, or vanish without a result.
+// QueueLoad models a job queue. A worker scans the first jobs, deletes one, and writes its result with a blind write.
+// Optimistic workers, pessimistic workers that wait, and workers that skip locked jobs run concurrently. No job may be
+// done twice, or vanish without a result.
 type QueueLoad struct {
-	book
+	resultLog
 	jobs []string
 }
 
@@ -44,14 +44,14 @@ func (q *QueueLoad) Step(t *Task) (err error) {
 	default:
 		job := fmt.Sprintf("job/%06d", len(q.jobs))
 		q.jobs = append(q.jobs, job)
-		_, err = q.update(ctx, t, func(_ context.Context, e entry) error { return e.put(job, "open") })
+		_, err = q.update(ctx, t, func(_ context.Context, e recordedTxn) error { return e.put(job, "open") })
 	}
 	return err
 }
 
 // takeJob returns a transaction that does the first job that it can lock.
-func takeJob(opts ...app.LockOption) func(context.Context, entry) error {
-	return func(ctx context.Context, e entry) error {
+func takeJob(opts ...app.LockOption) func(context.Context, recordedTxn) error {
+	return func(ctx context.Context, e recordedTxn) error {
 		for job, err := range e.tx.Scan(ctx, app.Prefix([]byte("job/")), app.Limit(3)) {
 			if err == nil {
 				_, err = e.tx.GetForUpdate(ctx, job.Key, opts...)
@@ -63,7 +63,7 @@ func takeJob(opts ...app.LockOption) func(context.Context, entry) error {
 				return err
 			}
 		}
-		return errNothing
+		return errNoWrites
 	}
 }
 

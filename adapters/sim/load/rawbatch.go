@@ -12,31 +12,31 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// BatchLoad puts, deletes, reads and scans raw keys, many at a time, swaps some, and gives others a life. What a batch
-// guarantees it guarantees for each key, so it counts as a call on each of its keys that lasts as long as the batch.
+// BatchLoad puts, deletes, reads and scans raw keys in batches. It also uses compare-and-swap on some keys, and TTLs on
+// others. A batch's guarantees hold per key, so it is recorded as one call per key with the batch's duration.
 //
-// TiKV applies a raw write twice if it arrives twice, and the second time may be after another's write. Where that
-// cannot have happened, the calls on each key must fit into one order. In every case, a key must not show a value that
-// was never written to it, that was not applied, that was replaced for good, or that has outlived its TTL.
+// TiKV applies a duplicated raw write twice, possibly after another client's write. If no write can have been
+// duplicated, the calls on each key must be linearizable. In every case, a read must not return a value that was never
+// written to the key, was not applied, was definitely overwritten, or has outlived its TTL.
 type BatchLoad struct {
-	book
+	resultLog
 	values  rawValues
 	clients map[string]int
 	ops     []RegisterOp
-	// retried has the indexes of the writes of which an attempt has failed.
+	// retried has the indexes in ops of the writes that needed a retry.
 	retried map[int]bool
 }
 
-// The families of keys: those that are also swapped; those of which ranges are removed; and those that have a life, of
-// which each belongs to one task.
+// The key families: keys for compare-and-swap, keys for DeleteRange, and keys with a TTL. Each key with a TTL belongs
+// to one task.
 const (
 	rawSwapped = iota
 	rawPlain
-	rawMortal
+	rawWithTTL
 	rawFamilies
 )
 
-// perFamily is the number of keys of a family; tasks beyond it have no mortal key.
+// perFamily is the number of keys per family. Only the first perFamily tasks have a key with a TTL.
 const perFamily = 12
 
 // NewBatch returns the workload.
@@ -62,7 +62,7 @@ func (b *BatchLoad) RawKeys() bool { return true }
 
 // Splits implements [Workload].
 func (b *BatchLoad) Splits() [][]byte {
-	return [][]byte{rawKey(perFamily / 2), rawKey(perFamily + perFamily/2), rawKey(rawMortal * perFamily)}
+	return [][]byte{rawKey(perFamily / 2), rawKey(perFamily + perFamily/2), rawKey(rawWithTTL * perFamily)}
 }
 
 // Setup implements [Workload].
@@ -90,18 +90,18 @@ func (b *BatchLoad) Step(t *Task) error {
 	case 4, 5:
 		return c.swap(ctx)
 	case 6:
-		return c.ownMortal(ctx)
+		return c.readTTLKey(ctx)
 	}
 	return c.batchPut(ctx)
 }
 
-// Settle implements [Workload]. It waits until nothing may live any more that has a life.
+// Settle implements [Workload]. It waits until all values with a TTL must have expired.
 func (b *BatchLoad) Settle(ctx context.Context, db *app.Client) error {
 	if b.values.world == nil {
 		return nil
 	}
 	w := b.values.world
-	w.Current().Sleep(longestLife + belated)
+	w.Current().Sleep(maxTTL + maxDelay)
 	var order []int
 	for k := range rawFamilies * perFamily {
 		order = append(order, k)
@@ -112,7 +112,7 @@ func (b *BatchLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (b *BatchLoad) Check(check.Store) []string {
-	return slices.Concat(b.values.wrong(), staleReads(b.ops, b.retried))
+	return slices.Concat(b.values.violations(), staleReads(b.ops, b.retried))
 }
 
 // rawCall is one call of a task.
@@ -124,7 +124,7 @@ type rawCall struct {
 	began ports.Instant
 }
 
-// subset draws keys of the first families.
+// subset draws distinct keys from the given number of leading families.
 func (c *rawCall) subset(families int) []int {
 	list := make([]int, 1+c.t.choose(6))
 	for i := range list {
@@ -145,12 +145,12 @@ func (c *rawCall) batchGet(ctx context.Context) error {
 		if err != nil {
 			value = nil
 		}
-		c.saw(k, string(value))
+		c.recordRead(k, string(value))
 	}
 	return nil
 }
 
-// scan reads a range, all of it or its first pairs, from either end.
+// scan scans a random range in either direction, with or without a limit.
 func (c *rawCall) scan(ctx context.Context) error {
 	from := c.t.choose(rawFamilies * perFamily)
 	to := from + 1 + c.t.choose(rawFamilies*perFamily-from)
@@ -170,7 +170,7 @@ func (c *rawCall) scan(ctx context.Context) error {
 	return c.read(ctx, order, limit, opts...)
 }
 
-// read scans keys that come in an order. What comes before a key that is shown, and is not shown, is absent.
+// read runs a scan whose keys are expected in the given order. Keys that the scan skips are recorded as absent.
 func (c *rawCall) read(ctx context.Context, order []int, limit int, opts ...app.ScanOption) error {
 	found := 0
 	for kv, err := range c.raw.Scan(ctx, opts...) {
@@ -183,24 +183,24 @@ func (c *rawCall) read(ctx context.Context, order []int, limit int, opts ...app.
 			return nil
 		}
 		for _, k := range order[:at] {
-			c.saw(k, "")
+			c.recordRead(k, "")
 		}
-		c.saw(order[at], string(kv.Value))
+		c.recordRead(order[at], string(kv.Value))
 		order = order[at+1:]
 		found++
 	}
 	if found < limit {
 		for _, k := range order {
-			c.saw(k, "")
+			c.recordRead(k, "")
 		}
 	}
 	return nil
 }
 
-// saw keeps what one key showed.
-func (c *rawCall) saw(k int, value string) {
-	c.load.values.saw(k, value, c.began)
-	if k < rawMortal*perFamily {
+// recordRead records the value that was read from one key.
+func (c *rawCall) recordRead(k int, value string) {
+	c.load.values.checkRead(k, value, c.began)
+	if k < rawWithTTL*perFamily {
 		c.load.ops = append(c.load.ops, RegisterOp{
 			Register: k, Client: c.client(), Found: value, Began: c.began, Ended: c.t.World.Now(),
 		})
@@ -209,33 +209,33 @@ func (c *rawCall) saw(k int, value string) {
 
 func (c *rawCall) client() int { return c.load.clients[c.t.Name] }
 
-// batchPut puts a value of its own to each of some keys, and to the task's mortal one.
+// batchPut puts a unique value to each of some random keys, and to the task's key with a TTL.
 func (c *rawCall) batchPut(ctx context.Context) error {
-	keys := c.subset(rawMortal)
-	if mine, ok := c.mortal(); ok {
+	keys := c.subset(rawWithTTL)
+	if mine, ok := c.ttlKey(); ok {
 		keys = append(keys, mine)
 	}
 	pairs, values := make([]app.KV, len(keys)), make([]string, len(keys))
 	for i, k := range keys {
-		life := time.Duration(0)
+		ttl := time.Duration(0)
 		values[i] = c.t.unique()
 		pairs[i] = app.KV{Key: rawKey(k), Value: []byte(values[i])}
-		if k >= rawMortal*perFamily {
-			life = time.Duration(1+c.t.choose(3)) * time.Second
-			pairs[i].TTL = life - time.Duration(c.t.choose(3))*499*time.Millisecond // stores count whole seconds
+		if k >= rawWithTTL*perFamily {
+			ttl = time.Duration(1+c.t.choose(3)) * time.Second
+			pairs[i].TTL = ttl - time.Duration(c.t.choose(3))*499*time.Millisecond // stores count whole seconds
 		}
-		c.load.values.begin(values[i], rawValue{key: k, life: life, began: c.began})
+		c.load.values.begin(values[i], rawValue{key: k, ttl: ttl, began: c.began})
 	}
 	return c.write(keys, values, func() error { return c.raw.BatchPut(ctx, pairs) })
 }
 
 func (c *rawCall) batchDelete(ctx context.Context) error {
-	keys := c.subset(rawMortal)
+	keys := c.subset(rawWithTTL)
 	return c.write(keys, make([]string, len(keys)), func() error { return c.raw.BatchDelete(ctx, rawKeys(keys)) })
 }
 
-// deleteRange removes a few keys that follow each other. TiKV takes no latches of single keys for that, so that they
-// must not be swapped.
+// deleteRange deletes a few consecutive keys. TiKV takes no key latches for DeleteRange, so these keys must not be used
+// for compare-and-swap.
 func (c *rawCall) deleteRange(ctx context.Context) error {
 	from := perFamily + c.t.choose(perFamily)
 	to := min(from+1+c.t.choose(4), 2*perFamily)
@@ -248,8 +248,8 @@ func (c *rawCall) deleteRange(ctx context.Context) error {
 	})
 }
 
-// write keeps a write of values, empty ones for deletions, to keys. Until it is answered it is kept as unknown: its
-// client may crash.
+// write runs call and records it as a write of values to keys, where "" is a deletion. The write is recorded as unknown
+// until it returns, because the client may crash.
 func (c *rawCall) write(keys []int, values []string, call func() error) error {
 	at := len(c.load.ops)
 	for i, k := range keys {
@@ -266,12 +266,12 @@ func (c *rawCall) write(keys []int, values []string, call func() error) error {
 		c.load.values.end(values[i], outcome, op.Ended)
 	}
 	if app.OutcomeOf(err) == app.Unknown {
-		return nil // as a swap
+		return nil // an unknown outcome is not an error, as in swap
 	}
 	return err
 }
 
-// keyOutcome returns what became of one key of a batch.
+// keyOutcome returns the outcome of one key of a batch.
 func keyOutcome(err error, key []byte) app.Outcome {
 	var e *app.Error
 	if errors.As(err, &e) {
@@ -284,14 +284,14 @@ func keyOutcome(err error, key []byte) app.Outcome {
 	return app.OutcomeOf(err)
 }
 
-// swap reads a key and replaces, inserts or removes what it showed.
+// swap reads a key, and then atomically replaces, inserts or deletes the value that it read.
 func (c *rawCall) swap(ctx context.Context) error {
 	k, raw := c.t.choose(perFamily), c.raw.With(app.Atomic())
 	value, err := raw.Get(ctx, rawKey(k))
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
-	c.saw(k, string(value))
+	c.recordRead(k, string(value))
 	c.began = c.t.World.Now()
 	op := RegisterOp{
 		Register: k, Client: c.client(), Kind: RegisterSwap, Old: string(value), Unknown: true, Began: c.began,
@@ -316,7 +316,7 @@ func (c *rawCall) swap(ctx context.Context) error {
 	c.load.tally.count(outcome)
 	op.Ended, op.Unknown, op.NotApplied = c.t.World.Now(), outcome == app.Unknown, outcome == app.NotApplied
 	op.Found, op.Swapped = string(result.Previous), result.Swapped
-	c.load.values.saw(k, op.Found, c.began)
+	c.load.values.checkRead(k, op.Found, c.began)
 	if outcome == app.Applied && !op.Swapped {
 		outcome = app.NotApplied
 	}
@@ -328,14 +328,14 @@ func (c *rawCall) swap(ctx context.Context) error {
 	return err
 }
 
-// mortal returns the task's own key that has a life.
-func (c *rawCall) mortal() (int, bool) {
-	return rawMortal*perFamily + c.client(), c.client() < perFamily
+// ttlKey returns the task's key with a TTL, and false if the task has none.
+func (c *rawCall) ttlKey() (int, bool) {
+	return rawWithTTL*perFamily + c.client(), c.client() < perFamily
 }
 
-// ownMortal reads the key with a TTL that only this task writes, and how long it has to live.
-func (c *rawCall) ownMortal(ctx context.Context) error {
-	k, ok := c.mortal()
+// readTTLKey checks the value and the remaining TTL of the key that only this task writes.
+func (c *rawCall) readTTLKey(ctx context.Context) error {
+	k, ok := c.ttlKey()
 	if !ok {
 		return nil
 	}
@@ -343,19 +343,19 @@ func (c *rawCall) ownMortal(ctx context.Context) error {
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
-	c.load.values.saw(k, string(value), c.began)
-	c.load.values.own(k, string(value), c.t.World.Now())
+	c.load.values.checkRead(k, string(value), c.began)
+	c.load.values.checkOwnRead(k, string(value), c.t.World.Now())
 	left, err := c.raw.TTL(ctx, rawKey(k))
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
 	if err == nil {
-		c.load.values.left(k, left)
+		c.load.values.checkTTL(k, left)
 	}
 	return nil
 }
 
-// rawKey returns a key; the keys ascend with their numbers.
+// rawKey returns the i-th key. Keys sort in the order of their numbers.
 func rawKey(i int) []byte { return fmt.Appendf(nil, "raw/%02d", i) }
 
 func rawKeys(numbers []int) [][]byte {

@@ -8,8 +8,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// A key is put, deleted and put again. A read may show an earlier state only if that write was sent twice.
-func TestStaleReads(t *testing.T) {
+// A key is put, deleted and put again. A read may return an earlier state only if that write was sent twice.
+func TestStaleReadNeedsRetriedWrite(t *testing.T) {
 	for _, x := range []struct {
 		found          string
 		at             ports.Instant

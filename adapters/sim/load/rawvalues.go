@@ -10,33 +10,34 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// longestLife is the longest that a raw value is given, belated bounds how long after it has left its client a request
-// can arrive once more.
+// maxTTL is the longest TTL of a raw value. maxDelay limits how long after it was sent a request or its duplicate can
+// arrive.
 const (
-	longestLife = 3 * time.Second
-	belated     = 10 * time.Second
+	maxTTL   = 3 * time.Second
+	maxDelay = 10 * time.Second
 )
 
-// rawValues are all values that were ever written to raw keys, each of them once, and what may be seen of them.
+// rawValues records every value written to a raw key, and checks reads against these writes. All values are unique.
 type rawValues struct {
 	world *sim.World
 	known map[string]*rawValue
-	// mine are the newest values of keys that one task alone writes; empty for ever after a write of which nothing is
-	// known, which may arrive at any time.
-	mine map[int]string
-	// last are the newest writes of keys that were told to be applied.
+	// owned has the newest value of each single-writer key. It stays "" after a write with an unknown outcome, which may
+	// arrive at any time.
+	owned map[int]string
+	// last has each key's newest write that was reported as applied.
 	last map[int]*rawValue
-	// certain are mistakes in any case, early ones only if no request can have arrived twice.
-	certain, early []string
+	// certain lists unconditional violations. unlessRepeated lists violations that count only if no request can have been
+	// duplicated.
+	certain, unlessRepeated []string
 }
 
-// rawValue is one value.
+// rawValue describes the write of one value.
 type rawValue struct {
 	key          int
-	life         time.Duration
+	ttl          time.Duration
 	began, ended ports.Instant
 	outcome      app.Outcome
-	// seen: some key showed it, until the instant seenBy.
+	// seen is set once a read has returned the value. seenBy is when the first such read ended.
 	seen   bool
 	seenBy ports.Instant
 }
@@ -45,10 +46,10 @@ func (r *rawValues) report(format string, args ...any) {
 	r.certain = append(r.certain, fmt.Sprintf(format, args...))
 }
 
-// begin keeps a value that is about to be written.
+// begin records a value that is about to be written.
 func (r *rawValues) begin(text string, v rawValue) { r.known[text] = &v }
 
-// end keeps what became of it.
+// end records the outcome of a value's write.
 func (r *rawValues) end(text string, outcome app.Outcome, at ports.Instant) {
 	v := r.known[text]
 	if v == nil {
@@ -61,14 +62,14 @@ func (r *rawValues) end(text string, outcome app.Outcome, at ports.Instant) {
 	if last := r.last[v.key]; outcome == app.Applied && (last == nil || last.began < v.began) {
 		r.last[v.key] = v
 	}
-	if v.life > 0 {
-		if r.mine == nil {
-			r.mine = map[int]string{}
+	if v.ttl > 0 {
+		if r.owned == nil {
+			r.owned = map[int]string{}
 		}
-		if last, written := r.mine[v.key]; outcome == app.Unknown || written && last == "" {
-			r.mine[v.key] = ""
+		if last, written := r.owned[v.key]; outcome == app.Unknown || written && last == "" {
+			r.owned[v.key] = ""
 		} else if outcome == app.Applied {
-			r.mine[v.key] = text
+			r.owned[v.key] = text
 		}
 	}
 	if v.seen && outcome == app.NotApplied {
@@ -76,8 +77,8 @@ func (r *rawValues) end(text string, outcome app.Outcome, at ports.Instant) {
 	}
 }
 
-// saw holds what a key showed, in a call that began at an instant, against what was written.
-func (r *rawValues) saw(key int, text string, began ports.Instant) {
+// checkRead checks the value that a read returned. began is the start of the read.
+func (r *rawValues) checkRead(key int, text string, began ports.Instant) {
 	if text == "" {
 		return
 	}
@@ -88,15 +89,16 @@ func (r *rawValues) saw(key int, text string, began ports.Instant) {
 		return
 	case v.ended != 0 && v.outcome == app.NotApplied:
 		r.report("key %d shows %q, which was told not to be applied", key, text)
-	case v.life > 0 && v.ended != 0 && v.outcome == app.Applied && began > v.ended.Add(v.life):
-		if began > v.ended.Add(v.life+belated) {
-			r.report("key %d shows %q, whose life of %v is over", key, text, v.life)
+	case v.ttl > 0 && v.ended != 0 && v.outcome == app.Applied && began > v.ended.Add(v.ttl):
+		if began > v.ended.Add(v.ttl+maxDelay) {
+			r.report("key %d shows %q, whose life of %v is over", key, text, v.ttl)
 		} else {
-			r.early = append(r.early, fmt.Sprintf("key %d shows %q, whose life of %v is over", key, text, v.life))
+			r.unlessRepeated = append(r.unlessRepeated,
+				fmt.Sprintf("key %d shows %q, whose life of %v is over", key, text, v.ttl))
 		}
 	}
 	if last := r.last[key]; last != nil && v.ended != 0 && v.outcome == app.Applied && last.ended < began &&
-		last.began > v.ended.Add(belated) {
+		last.began > v.ended.Add(maxDelay) {
 		r.report("key %d shows %q, which was overwritten when no request with it could arrive any more", key, text)
 	}
 	if now := r.world.Now(); !v.seen {
@@ -104,60 +106,61 @@ func (r *rawValues) saw(key int, text string, began ports.Instant) {
 	}
 }
 
-// own holds what a mortal key shows to the one task that writes it against what it wrote last. Stores count whole
-// seconds, so that the last one of a life may be missing.
-func (r *rawValues) own(key int, text string, at ports.Instant) {
-	last := r.known[r.mine[key]]
+// checkOwnRead checks a task's read of its own key with a TTL against its last write. Stores count whole seconds, so a
+// value may expire up to a second early.
+func (r *rawValues) checkOwnRead(key int, text string, at ports.Instant) {
+	last := r.known[r.owned[key]]
 	switch {
-	case last == nil || text == r.mine[key]:
+	case last == nil || text == r.owned[key]:
 	case text != "":
-		r.early = append(r.early, fmt.Sprintf("key %d shows %q instead of %q", key, text, r.mine[key]))
-	case at < last.began.Add(last.life-time.Second):
-		r.early = append(r.early, fmt.Sprintf("key %d has lost %q before its time", key, r.mine[key]))
+		r.unlessRepeated = append(r.unlessRepeated, fmt.Sprintf("key %d shows %q instead of %q", key, text, r.owned[key]))
+	case at < last.began.Add(last.ttl-time.Second):
+		r.unlessRepeated = append(r.unlessRepeated, fmt.Sprintf("key %d has lost %q before its time", key, r.owned[key]))
 	}
 }
 
-// left holds how long a mortal key is said to live against what its task wrote to it last.
-func (r *rawValues) left(key int, left time.Duration) {
-	last := r.known[r.mine[key]]
+// checkTTL checks the remaining TTL of a task's own key against its last write.
+func (r *rawValues) checkTTL(key int, left time.Duration) {
+	last := r.known[r.owned[key]]
 	switch {
-	case left <= 0 || left > longestLife:
+	case left <= 0 || left > maxTTL:
 		r.report("key %d has %v left to live", key, left)
-	case last != nil && left > last.life:
-		r.early = append(r.early, fmt.Sprintf("key %d has %v left of the %v of %q", key, left, last.life, r.mine[key]))
+	case last != nil && left > last.ttl:
+		r.unlessRepeated = append(r.unlessRepeated,
+			fmt.Sprintf("key %d has %v left of the %v of %q", key, left, last.ttl, r.owned[key]))
 	}
 }
 
-// repeated reports whether a raw write can have been applied twice: it was sent or delivered twice.
+// repeated reports whether a raw write may have been applied twice, because it was sent or delivered twice.
 func (r *rawValues) repeated() bool {
 	if r.world == nil {
 		return true
 	}
 	counts := r.world.Counts()
 	for f := range sim.Fault(sim.NumFaults) {
-		if counts[f] > 0 && !slices.Contains(harmless, f) {
+		if counts[f] > 0 && !slices.Contains(nonRepeatingFaults, f) {
 			return true
 		}
 	}
 	return false
 }
 
-// harmless are the faults because of which nothing is sent or delivered twice.
-var harmless = []sim.Fault{
+// nonRepeatingFaults are the faults that never cause a request to be sent or delivered twice.
+var nonRepeatingFaults = []sim.Fault{
 	sim.FaultDial, sim.FaultBusy, sim.FaultSplit, sim.FaultOracleGap, sim.FaultOracleSlow, sim.FaultStalePD,
 	sim.FaultGapPD, sim.FaultSilentPD, sim.FaultRestartPD,
 }
 
-func (r *rawValues) wrong() []string {
+func (r *rawValues) violations() []string {
 	if r.repeated() {
 		return r.certain
 	}
-	return slices.Concat(r.certain, r.early)
+	return slices.Concat(r.certain, r.unlessRepeated)
 }
 
-// definite returns the calls on keys without a TTL, except those that an order need not explain: a write without an
-// answer whose value was never read may as well not have happened, and one whose value was read had happened by then. A
-// key of which a deletion has no answer is left out: it may have happened at any time.
+// definite returns the calls on keys without a TTL, prepared for the linearizability check. It drops an unknown write
+// whose value was never read. An unknown write whose value was read ends with that read. It drops all calls on a key
+// with an unknown deletion, which may have been applied at any time.
 func (r *rawValues) definite(ops []RegisterOp) []RegisterOp {
 	var open [rawFamilies * perFamily]bool
 	for _, op := range ops {
@@ -167,7 +170,7 @@ func (r *rawValues) definite(ops []RegisterOp) []RegisterOp {
 	}
 	var list []RegisterOp
 	for _, op := range ops {
-		if op.Register >= rawMortal*perFamily || open[op.Register] {
+		if op.Register >= rawWithTTL*perFamily || open[op.Register] {
 			continue
 		}
 		if op.Unknown && op.Kind == RegisterWrite {

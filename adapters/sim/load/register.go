@@ -11,13 +11,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// RegisterLoad reads and replaces single keys, each in a transaction of its own. Snapshot isolation with external
-// consistency makes such calls linearizable, as those on raw registers.
+// RegisterLoad reads and replaces single keys, one per transaction. Snapshot isolation with external consistency makes
+// such calls linearizable, like calls on raw registers.
 type RegisterLoad struct {
-	book
+	resultLog
 	registers int
 	clients   map[string]int
-	// Ops is what all clients saw.
+	// Ops lists the calls of all clients.
 	Ops []RegisterOp
 }
 
@@ -63,9 +63,9 @@ func (p *RegisterLoad) call(t *Task) RegisterOp {
 func (p *RegisterLoad) swap(ctx context.Context, t *Task, op RegisterOp, opts ...app.TxnOption) error {
 	op.Kind, op.New, op.Unknown = RegisterSwap, t.unique(), true
 	at := len(p.Ops)
-	// Before its first read nothing can be said about the call, nor can it have written.
+	// Before its first read the call cannot have written, so record it as not applied.
 	p.Ops = append(p.Ops, RegisterOp{Register: op.Register, Client: op.Client, Kind: RegisterSwap, NotApplied: true})
-	done, err := p.update(ctx, t, func(ctx context.Context, e entry) error {
+	done, err := p.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		value, err := e.get(ctx, registerKey(op.Register))
 		if err != nil {
 			return err
@@ -86,7 +86,7 @@ func (p *RegisterLoad) swap(ctx context.Context, t *Task, op RegisterOp, opts ..
 	return err
 }
 
-// read reads the newest value, at a timestamp or at the greatest there is.
+// read reads the newest value, at the current timestamp or at MaxTimestamp.
 func (p *RegisterLoad) read(ctx context.Context, t *Task, op RegisterOp, opts ...app.SnapshotOption) error {
 	var snap *app.Snapshot
 	if t.choose(2) == 0 {
@@ -113,7 +113,7 @@ func (p *RegisterLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (p *RegisterLoad) Check(store check.Store) []string {
-	return slices.Concat(p.wrong, p.history.Wrong(p.keys(), store))
+	return slices.Concat(p.violations, p.history.Wrong(p.keys(), store))
 }
 
 func (p *RegisterLoad) keys() []string {

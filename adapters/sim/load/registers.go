@@ -2,31 +2,31 @@ package load
 
 import "github.com/tikvx/tikvx/ports"
 
-// Registers is a workload whose calls can be put into one order.
+// Registers is a workload whose calls must be linearizable.
 type Registers interface{ Calls() []RegisterOp }
 
-// RegisterOp is one call on a register, a raw key or one of transactions, as its client saw it.
+// RegisterOp is one call on a register, as its client saw it. A register is a raw or transactional key.
 type RegisterOp struct {
 	Register int
-	// Kind says which of the others are set.
+	// Kind determines which other fields are set.
 	Kind RegisterKind
-	// Old and New belong to a swap, New to a write; empty means absent. [EmptyValue] is a value without bytes.
+	// A swap sets Old and New, and a write sets New. "" means absent, and [EmptyValue] means a value of length zero.
 	Old, New string
-	// Found is what was read, or what a swap found; empty means absent.
+	// Found is the value that a read returned or a swap found. "" means absent.
 	Found   string
 	Swapped bool
-	// Unknown: no answer came; what was to be written may have been at any time since.
-	// NotApplied: it never will.
+	// Unknown is set if no response arrived: the write may be applied at any time after Began. NotApplied is set if the
+	// write will never be applied.
 	Unknown, NotApplied bool
 	Client              int
 	Began, Ended        ports.Instant
 }
 
-// EmptyValue stands for the value without bytes, which is another thing than none.
+// EmptyValue represents a value of length zero, as opposed to an absent key.
 const EmptyValue = "(empty)"
 
-// shown returns what a raw key showed.
-func shown(value []byte, found bool) string {
+// valueText converts the result of a raw read to the form used in RegisterOp.
+func valueText(value []byte, found bool) string {
 	if found && len(value) == 0 {
 		return EmptyValue
 	}
@@ -41,7 +41,7 @@ func valueOf(text string) []byte {
 	return []byte(text)
 }
 
-// RegisterKind says what is done to a register.
+// RegisterKind is the type of a call on a register.
 type RegisterKind uint8
 
 // The calls.

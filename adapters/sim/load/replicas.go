@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ReplicaLoad is a [RegisterLoad] whose transactions and snapshots read from any replica, by every policy. Such calls
-// are as linearizable as those of leaders. It also reads the past, which any replica may serve that has reached it.
-// Reads wait in the queues of stores at times, and some leave those stores.
+// ReplicaLoad is a [RegisterLoad] whose transactions and snapshots use replica reads with every policy. These calls
+// must be linearizable, like leader reads. It also makes stale reads, which any replica may serve whose safe timestamp
+// is high enough. Reads are sometimes queued at a store, and some of them then move to another replica.
 type ReplicaLoad struct{ *RegisterLoad }
 
 // NewReplicas returns the workload on the given number of keys, at least 2.
@@ -22,8 +22,8 @@ func NewReplicas(registers int) *ReplicaLoad { return &ReplicaLoad{NewRegister(r
 // Name implements [Workload].
 func (p *ReplicaLoad) Name() string { return "replicas" }
 
-// SafeTSInterval is the time between two ticks at which leaders work out what replicas may serve of the past. It is
-// shorter than TiKV's default, so that runs reach it.
+// SafeTSInterval is the interval at which leaders advance the safe timestamp for stale reads. It is shorter than TiKV's
+// default, so that short runs reach it.
 const SafeTSInterval = 50 * time.Millisecond
 
 // Step implements [Workload].
@@ -37,21 +37,21 @@ func (p *ReplicaLoad) Step(t *Task) error {
 	}
 	switch t.choose(4) {
 	case 0:
-		return p.past(ctx, t, policy)
+		return p.staleRead(ctx, t, policy)
 	case 1:
 		return p.read(ctx, t, p.call(t), policy)
 	}
 	return p.swap(ctx, t, p.call(t), policy)
 }
 
-// past reads all keys as they were a short time ago, or are now, in one of the ways there are.
-func (p *ReplicaLoad) past(ctx context.Context, t *Task, policy app.ReadOption) error {
+// staleRead reads all keys at a recent timestamp, with BatchGet or a scan in either direction.
+func (p *ReplicaLoad) staleRead(ctx context.Context, t *Task, policy app.ReadOption) error {
 	var ts ports.Timestamp
 	var err error = app.ErrUnavailable
 	if t.choose(3) == 0 {
 		ts, err = t.DB.StaleTimestamp(ctx)
 	}
-	if errors.Is(err, app.ErrUnavailable) { // the stores are asked once
+	if errors.Is(err, app.ErrUnavailable) { // StaleTimestamp is tried at most once
 		ts, err = t.DB.TimestampBefore(ctx, time.Duration(t.choose(8))*SafeTSInterval/2)
 	}
 	if err != nil {

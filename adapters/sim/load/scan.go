@@ -10,13 +10,13 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// ScanLoad writes and deletes pairs of keys, far apart, always both in one
-// transaction, and scans all of them in both directions.
+// ScanLoad writes and deletes pairs of distant keys, always both keys in one transaction. It scans all pairs in both
+// directions.
 type ScanLoad struct {
-	pairs   int
-	tally   Tally
-	history check.History
-	wrong   []string
+	pairs      int
+	tally      Tally
+	history    check.History
+	violations []string
 }
 
 // NewScan returns the workload on the given number of pairs.
@@ -30,7 +30,7 @@ func (s *ScanLoad) RawKeys() bool { return false }
 
 // Splits implements [Workload].
 func (s *ScanLoad) Splits() [][]byte {
-	return [][]byte{left(s.pairs / 2), []byte("pair/m"), right(s.pairs / 2)}
+	return [][]byte{leftKey(s.pairs / 2), []byte("pair/m"), rightKey(s.pairs / 2)}
 }
 
 // Setup implements [Workload].
@@ -52,40 +52,41 @@ func (s *ScanLoad) Step(t *Task) error {
 	began := t.World.Now()
 	w := pairWrite{
 		done: check.Txn{Receipt: "receipt/" + t.unique(), Task: t.Name}, pair: t.choose(s.pairs),
-		remove: t.choose(2) == 0, again: t.choose(2) == 0, probe: -1,
+		remove: t.choose(2) == 0, reinsert: t.choose(2) == 0, probe: -1,
 	}
 	if t.choose(3) == 0 {
 		w.probe = t.choose(s.pairs)
 	}
 	err := t.DB.Update(ctx, w.run)
 	w.done.Began = began
-	end(t.World, &w.done, err)
+	recordOutcome(t.World, &w.done, err)
 	s.history.Txns = append(s.history.Txns, w.done)
 	s.history.Reads = append(s.history.Reads, w.reads...)
-	s.history.Reads = append(s.history.Reads, w.proven(err)...)
+	s.history.Reads = append(s.history.Reads, w.impliedReads(err)...)
 	s.tally.count(app.OutcomeOf(err))
 	if errors.Is(err, errOwnWrites) {
-		s.wrong = append(s.wrong, w.done.Receipt+": "+err.Error())
+		s.violations = append(s.violations, w.done.Receipt+": "+err.Error())
 	}
-	return unhealthy(err)
+	return unexpectedError(err)
 }
 
 // pairWrite is a transaction that changes a pair.
 type pairWrite struct {
 	done check.Txn
 	pair int
-	// remove deletes the pair if it is there; again deletes and inserts it anew.
-	remove, again bool
-	// probe is a pair of which it promises that its left key is absent: inserted, and deleted again. -1: none.
+	// If the pair exists, remove deletes it, and reinsert deletes it and inserts it again.
+	remove, reinsert bool
+	// probe is a pair whose left key the transaction inserts and deletes, which asserts that the key is absent. -1 means
+	// none.
 	probe int
 	reads []check.Read
 }
 
-// run changes a pair; what is not there is inserted, so that TiKV's own check of
-// existence is held against what the transaction has read.
+// run changes a pair. It inserts a missing pair, so that TiKV's existence check is compared with the transaction's
+// read.
 func (w *pairWrite) run(ctx context.Context, tx *app.Txn) error {
 	w.done.Start = tx.StartTS()
-	l, r, mine := left(w.pair), right(w.pair), []byte(w.done.Receipt)
+	l, r, mine := leftKey(w.pair), rightKey(w.pair), []byte(w.done.Receipt)
 	value, err := tx.Get(ctx, l)
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
@@ -94,7 +95,7 @@ func (w *pairWrite) run(ctx context.Context, tx *app.Txn) error {
 	switch {
 	case err != nil:
 		err = errors.Join(tx.Insert(l, mine), tx.Insert(r, mine))
-	case w.again:
+	case w.reinsert:
 		err = errors.Join(tx.Delete(l), tx.Delete(r), tx.Insert(l, mine), tx.Insert(r, mine))
 	case w.remove:
 		err = errors.Join(tx.Delete(l), tx.Delete(r))
@@ -102,27 +103,27 @@ func (w *pairWrite) run(ctx context.Context, tx *app.Txn) error {
 		err = errors.Join(tx.Put(l, mine), tx.Put(r, mine))
 	}
 	if w.probe >= 0 && w.probe != w.pair {
-		err = errors.Join(err, tx.Insert(left(w.probe), mine), tx.Delete(left(w.probe)))
+		err = errors.Join(err, tx.Insert(leftKey(w.probe), mine), tx.Delete(leftKey(w.probe)))
 	}
 	return errors.Join(err, tx.Put([]byte(w.done.Receipt), []byte("r")), w.ownReads(ctx, tx))
 }
 
-// errOwnWrites is a transaction that does not see what it has written.
+// errOwnWrites reports that a transaction does not see its own writes.
 var errOwnWrites = errors.New("a transaction does not see its own writes")
 
-// ownReads reads the pair again, before it is committed.
+// ownReads checks that the transaction reads its own writes of the pair before the commit.
 func (w *pairWrite) ownReads(ctx context.Context, tx *app.Txn) error {
-	value, err := tx.Get(ctx, right(w.pair))
+	value, err := tx.Get(ctx, rightKey(w.pair))
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
-	pairs, err := tx.BatchGet(ctx, [][]byte{left(w.pair), right(w.pair)})
+	pairs, err := tx.BatchGet(ctx, [][]byte{leftKey(w.pair), rightKey(w.pair)})
 	if err != nil {
 		return err
 	}
 	removed := len(value) == 0
 	switch {
-	case removed && w.remove && !w.again && len(pairs) == 0:
+	case removed && w.remove && !w.reinsert && len(pairs) == 0:
 	case !removed && string(value) == w.done.Receipt && len(pairs) == 2 && string(pairs[0].Value) == w.done.Receipt:
 	default:
 		return errOwnWrites
@@ -130,13 +131,13 @@ func (w *pairWrite) ownReads(ctx context.Context, tx *app.Txn) error {
 	return nil
 }
 
-// proven returns what the outcome says about keys that had to be absent: they were when the transaction is committed;
-// when it failed because one was there, that one was.
-func (w *pairWrite) proven(err error) []check.Read {
+// impliedReads returns the reads that the outcome implies. A commit proves that the probed key was absent, and
+// ErrKeyExists proves that the reported key existed.
+func (w *pairWrite) impliedReads(err error) []check.Read {
 	var exists *app.Error
 	switch {
 	case err == nil && w.probe >= 0 && w.probe != w.pair:
-		return []check.Read{{TS: w.done.Start, Key: string(left(w.probe))}}
+		return []check.Read{{TS: w.done.Start, Key: string(leftKey(w.probe))}}
 	case errors.Is(err, app.ErrKeyExists) && errors.As(err, &exists):
 		return []check.Read{{TS: w.done.Start, Key: string(exists.Key), Found: true, Unseen: true}}
 	}
@@ -160,7 +161,7 @@ func (s *ScanLoad) scan(ctx context.Context, t *Task) error {
 	if !slices.EqualFunc(up, down, func(a, b app.KV) bool {
 		return string(a.Key) == string(b.Key) && string(a.Value) == string(b.Value)
 	}) {
-		s.wrong = append(s.wrong, fmt.Sprintf("scan at %d: %d pairs upwards, %d downwards, not the same",
+		s.violations = append(s.violations, fmt.Sprintf("scan at %d: %d pairs upwards, %d downwards, not the same",
 			snap.TS(), len(up), len(down)))
 	}
 	found := map[string]string{}
@@ -172,8 +173,8 @@ func (s *ScanLoad) scan(ctx context.Context, t *Task) error {
 		s.history.Reads = append(s.history.Reads, check.Read{TS: snap.TS(), Key: k, Found: ok, Value: value})
 	}
 	for i := range s.pairs {
-		if found[string(left(i))] != found[string(right(i))] {
-			s.wrong = append(s.wrong, fmt.Sprintf("scan at %d: half of pair %d", snap.TS(), i))
+		if found[string(leftKey(i))] != found[string(rightKey(i))] {
+			s.violations = append(s.violations, fmt.Sprintf("scan at %d: half of pair %d", snap.TS(), i))
 		}
 	}
 	return nil
@@ -203,17 +204,17 @@ func (s *ScanLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (s *ScanLoad) Check(store check.Store) []string {
-	return slices.Concat(s.wrong, s.history.Wrong(s.keys(), store))
+	return slices.Concat(s.violations, s.history.Wrong(s.keys(), store))
 }
 
-// keys returns every key that is ever written, receipts left out.
+// keys returns every key that the workload writes, except receipts.
 func (s *ScanLoad) keys() []string {
 	var keys []string
 	for i := range s.pairs {
-		keys = append(keys, string(left(i)), string(right(i)))
+		keys = append(keys, string(leftKey(i)), string(rightKey(i)))
 	}
 	return keys
 }
 
-func left(i int) []byte  { return fmt.Appendf(nil, "pair/l/%04d", i) }
-func right(i int) []byte { return fmt.Appendf(nil, "pair/r/%04d", i) }
+func leftKey(i int) []byte  { return fmt.Appendf(nil, "pair/l/%04d", i) }
+func rightKey(i int) []byte { return fmt.Appendf(nil, "pair/r/%04d", i) }

@@ -9,13 +9,13 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// SkewLoad is pairs of doctors of which one must be on call. A doctor leaves only if the other one stays. Under
-// snapshot isolation both can leave at the same time all the same; a client under which they never do is stricter,
-// and slower, than it has to be.
+// SkewLoad provokes write skew. It stores pairs of doctors, and a doctor goes off call only if the other is on call.
+// Snapshot isolation still lets both go off call concurrently. A client that never allows this is stricter and slower
+// than necessary.
 type SkewLoad struct {
-	book
+	resultLog
 	pairs int
-	// Seen is how often a snapshot showed that both had left.
+	// Seen counts the snapshots in which both doctors were off call.
 	Seen int
 }
 
@@ -51,9 +51,9 @@ func (s *SkewLoad) Step(t *Task) error {
 	defer cancel()
 	pair, side := t.choose(s.pairs), t.choose(2)
 	if t.choose(3) == 0 {
-		return s.look(ctx, t.DB, pair)
+		return s.countSkew(ctx, t.DB, pair)
 	}
-	_, err := s.update(ctx, t, func(ctx context.Context, e entry) error {
+	_, err := s.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		own, err := e.get(ctx, doctor(pair, side))
 		if err != nil {
 			return err
@@ -75,7 +75,7 @@ func (s *SkewLoad) Step(t *Task) error {
 	return err
 }
 
-func (s *SkewLoad) look(ctx context.Context, db *app.Client, pair int) error {
+func (s *SkewLoad) countSkew(ctx context.Context, db *app.Client, pair int) error {
 	values, err := s.view(ctx, db, []string{doctor(pair, 0), doctor(pair, 1)})
 	if err == nil && values[0] == offCall && values[1] == offCall {
 		s.Seen++
@@ -90,7 +90,7 @@ func (s *SkewLoad) Settle(ctx context.Context, db *app.Client) error {
 
 // Check implements [Workload].
 func (s *SkewLoad) Check(store check.Store) []string {
-	return slices.Concat(s.wrong, s.history.Wrong(s.keys(), store))
+	return slices.Concat(s.violations, s.history.Wrong(s.keys(), store))
 }
 
 func (s *SkewLoad) keys() []string {

@@ -11,10 +11,9 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// StatementsLoad counts in pairs of keys that always have the same count, in transactions of several statements. What
-// the last run of a statement reads must be of one moment, and every count must be one more than the count before it.
-// Some statements fail, and must leave nothing behind. A third of the transactions commits with
-// [app.CausalConsistency].
+// StatementsLoad increments pairs of equal counters, in transactions of several statements. The last run of a statement
+// must read from one snapshot, and each count must be one more than the previous count. Some statements fail, and must
+// have no effect. A third of the transactions commit with [app.CausalConsistency].
 type StatementsLoad struct {
 	StockLoad
 }
@@ -38,7 +37,7 @@ func (s *StatementsLoad) Step(t *Task) error {
 		opts = append(opts, app.CausalConsistency())
 	}
 	var torn string
-	done, err := s.update(ctx, t, func(ctx context.Context, e entry) error {
+	done, err := s.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
 		torn = ""
 		if reads {
 			if _, err := e.tx.Get(ctx, []byte(twin(t.choose(s.items)))); err != nil && !errors.Is(err, app.ErrNotFound) {
@@ -56,25 +55,26 @@ func (s *StatementsLoad) Step(t *Task) error {
 		}
 		return nil
 	}, opts...)
-	if causal { // its commit need not come after those that were answered before
+	if causal { // a causal commit need not be ordered after earlier acknowledged commits
 		s.history.Txns[len(s.history.Txns)-1].Closed = 0
 	}
-	if done.Outcome == check.Committed && torn != "" { // a lock that is lost lets others change the key
-		s.wrong = append(s.wrong, torn)
+	// an aborted transaction may have lost a lock, so others could change the key
+	if done.Outcome == check.Committed && torn != "" {
+		s.violations = append(s.violations, torn)
 	}
 	return err
 }
 
-// statement counts in pairs that the transaction has not counted in yet. It returns what the last run has read that is
-// not of one moment.
+// statement increments pairs that the transaction has not incremented yet. torn describes an inconsistent read in the
+// statement's last run, if there was one.
 func (s *StatementsLoad) statement(
-	ctx context.Context, t *Task, e entry, counted map[int]bool,
+	ctx context.Context, t *Task, e recordedTxn, counted map[int]bool,
 ) (torn string, _ error) {
 	pairs, fails := 1+t.choose(2), t.choose(8) == 0
 	var taken []int
 	err := e.tx.Statement(ctx, func(ctx context.Context) error {
 		torn, taken = "", nil
-		for range pairs { // perhaps others than those of the last run
+		for range pairs { // a retry may choose different pairs
 			i := t.choose(s.items)
 			before, now, err := readPair(ctx, t, e.tx, i)
 			if err != nil {
@@ -105,15 +105,15 @@ func (s *StatementsLoad) statement(
 	return torn, err
 }
 
-// readPair returns both counts of a pair, of which the second is locked.
+// readPair returns both counts of a pair. It locks only the second.
 func readPair(ctx context.Context, t *Task, tx *app.Txn, i int) (before, now int, _ error) {
 	counts := map[string]int{}
 	value, err := tx.Get(ctx, []byte(twin(i)))
-	if err = count(counts, twin(i), value, err); err != nil {
+	if err = storeCount(counts, twin(i), value, err); err != nil {
 		return 0, 0, err
 	}
 	value, err = takeInStatement(ctx, t, tx, i)
-	err = count(counts, item(i), value, err)
+	err = storeCount(counts, item(i), value, err)
 	return counts[twin(i)], counts[item(i)], err
 }
 
@@ -138,12 +138,12 @@ func takeInStatement(ctx context.Context, t *Task, tx *app.Txn, i int) ([]byte, 
 
 // Settle implements [Workload].
 func (s *StatementsLoad) Settle(ctx context.Context, db *app.Client) error {
-	return s.sweep(ctx, db, slices.Concat(s.all(), s.twins()))
+	return s.lockAndRead(ctx, db, slices.Concat(s.all(), s.twins()))
 }
 
 // Check implements [Workload].
 func (s *StatementsLoad) Check(store check.Store) []string {
-	return slices.Concat(s.StockLoad.Check(store), miscounted(s.twins(), store))
+	return slices.Concat(s.StockLoad.Check(store), checkCounts(s.twins(), store))
 }
 
 func (s *StatementsLoad) twins() []string {

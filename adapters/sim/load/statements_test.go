@@ -11,9 +11,9 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/embed"
 )
 
-// TestCausalCommitsAreNotDated: a transaction with causal consistency may be committed below one that was answered
-// before, so that only the others say when their commits were asked for.
-func TestCausalCommitsAreNotDated(t *testing.T) {
+// A transaction with causal consistency may commit below an earlier acknowledged commit, so only the other transactions
+// record when Commit was called.
+func TestCausalCommitsRecordNoCommitTime(t *testing.T) {
 	w, err := sim.New(sim.Config{Seed: 1, Chooser: sim.NewSeeded(1, 0)})
 	require.NoError(t, err)
 	defer w.Close()
@@ -25,7 +25,7 @@ func TestCausalCommitsAreNotDated(t *testing.T) {
 		defer cancel()
 		err = s.Setup(ctx, db)
 		for task := (&Task{World: w, DB: db, Name: "c"}); err == nil && len(s.Txns()) < 60; {
-			_ = s.Step(task) // some calls are given up on purpose
+			_ = s.Step(task) // some calls are cancelled on purpose
 		}
 	})
 	for end := w.Now().Add(time.Minute); !done.Done() && w.Next() < end; {

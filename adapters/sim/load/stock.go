@@ -14,10 +14,10 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// StockLoad counts in a few places, of which each transaction takes some at the same time: with locks that it waits
-// for, in any order, and without. Every count must be one more than the count before it.
+// StockLoad increments a few counters, several per transaction. Transactions lock the counters in any order, or use no
+// locks. Each count must be one more than the previous count.
 type StockLoad struct {
-	book
+	resultLog
 	items int
 }
 
@@ -42,13 +42,13 @@ func (s *StockLoad) Step(t *Task) error {
 	for i := range items {
 		items[i] = item((first + i*step) % s.items)
 	}
-	way := t.choose(8)
+	variant := t.choose(8)
 	var opts []app.TxnOption
-	if way > 0 {
+	if variant > 0 {
 		opts = append(opts, app.Pessimistic())
 	}
-	_, err := s.update(ctx, t, func(ctx context.Context, e entry) error {
-		counts, err := take(ctx, t, e.tx, way, items)
+	_, err := s.update(ctx, t, func(ctx context.Context, e recordedTxn) error {
+		counts, err := take(ctx, t, e.tx, variant, items)
 		if err != nil {
 			return err
 		}
@@ -61,21 +61,21 @@ func (s *StockLoad) Step(t *Task) error {
 		}
 		return nil
 	}, opts...)
-	if refused(err) {
+	if isLockError(err) {
 		return nil
 	}
 	return err
 }
 
-// take reads counts in one of several ways. No other transaction may change them before this one has ended, or else
-// this one must not be committed. A call that has locked nothing is often made again, with more patience.
-func take(ctx context.Context, t *Task, tx *app.Txn, way int, items []string) (map[string]int, error) {
+// take reads counters in one of several ways. Either no other transaction may change them until this transaction
+// finishes, or its commit must fail. A call that failed to lock is often retried with a longer lock wait timeout.
+func take(ctx context.Context, t *Task, tx *app.Txn, variant int, items []string) (map[string]int, error) {
 	counts := map[string]int{}
-	again := t.choose(2) == 0
-	switch way {
+	retry := t.choose(2) == 0
+	switch variant {
 	case 1, 7: // all at once
-		pairs, err := tx.BatchGetForUpdate(ctx, bytesOf(items), impatient(way)...)
-		if again && refused(err) {
+		pairs, err := tx.BatchGetForUpdate(ctx, bytesOf(items), lockWaitOptions(variant)...)
+		if retry && isLockError(err) {
 			pairs, err = tx.BatchGetForUpdate(ctx, bytesOf(items))
 		}
 		if err != nil {
@@ -83,14 +83,14 @@ func take(ctx context.Context, t *Task, tx *app.Txn, way int, items []string) (m
 		}
 		for _, k := range items {
 			value, err := pairs.Get([]byte(k))
-			if err := count(counts, k, value, err); err != nil {
+			if err := storeCount(counts, k, value, err); err != nil {
 				return nil, err
 			}
 		}
 		return counts, nil
 	case 2: // locked first, read afterwards
-		_, err := tx.Lock(ctx, bytesOf(items), impatient(3+t.choose(4))...)
-		if again && refused(err) {
+		_, err := tx.Lock(ctx, bytesOf(items), lockWaitOptions(3+t.choose(4))...)
+		if retry && isLockError(err) {
 			_, err = tx.Lock(ctx, bytesOf(items))
 		}
 		if err != nil {
@@ -98,23 +98,23 @@ func take(ctx context.Context, t *Task, tx *app.Txn, way int, items []string) (m
 		}
 	}
 	for _, k := range items {
-		value, err := takeOne(ctx, t, tx, way, k, again)
-		if way == 4 && errors.Is(err, app.ErrLocked) {
-			continue // another one will do
+		value, err := takeOne(ctx, t, tx, variant, k, retry)
+		if variant == 4 && errors.Is(err, app.ErrLocked) {
+			continue // skip the locked counter
 		}
-		if err := count(counts, k, value, err); err != nil {
+		if err := storeCount(counts, k, value, err); err != nil {
 			return nil, err
 		}
 	}
 	return counts, nil
 }
 
-func takeOne(ctx context.Context, t *Task, tx *app.Txn, way int, item string, again bool) ([]byte, error) {
+func takeOne(ctx context.Context, t *Task, tx *app.Txn, variant int, item string, retry bool) ([]byte, error) {
 	k := []byte(item)
-	if way == 0 || way == 2 {
+	if variant == 0 || variant == 2 {
 		return tx.Get(ctx, k)
 	}
-	if way == 6 && again {
+	if variant == 6 && retry {
 		short, cancel := embed.Context(t.World, time.Duration(1+t.choose(64))*time.Millisecond)
 		value, err := tx.GetForUpdate(short, k)
 		if errors.Is(err, context.DeadlineExceeded) {
@@ -123,15 +123,15 @@ func takeOne(ctx context.Context, t *Task, tx *app.Txn, way int, item string, ag
 		cancel()
 		return value, err
 	}
-	value, err := tx.GetForUpdate(ctx, k, impatient(way)...)
-	if way != 4 && again && refused(err) {
+	value, err := tx.GetForUpdate(ctx, k, lockWaitOptions(variant)...)
+	if variant != 4 && retry && isLockError(err) {
 		value, err = tx.GetForUpdate(ctx, k)
 	}
 	return value, err
 }
 
-func impatient(way int) []app.LockOption {
-	switch way {
+func lockWaitOptions(variant int) []app.LockOption {
+	switch variant {
 	case 3, 4, 7:
 		return []app.LockOption{app.NoWait()}
 	case 5:
@@ -140,13 +140,13 @@ func impatient(way int) []app.LockOption {
 	return nil
 }
 
-// refused reports whether a call ended because others had locked a key.
-func refused(err error) bool {
+// isLockError reports whether a call failed because another transaction had locked a key.
+func isLockError(err error) bool {
 	return errors.Is(err, app.ErrLocked) || errors.Is(err, app.ErrLockTimeout)
 }
 
-// count notes what was read of a count; an absent one is 0.
-func count(counts map[string]int, item string, value []byte, err error) error {
+// storeCount parses the result of a read into counts. An absent counter is 0.
+func storeCount(counts map[string]int, item string, value []byte, err error) error {
 	switch {
 	case errors.Is(err, app.ErrNotFound):
 		counts[item], err = 0, nil
@@ -156,14 +156,14 @@ func count(counts map[string]int, item string, value []byte, err error) error {
 	return err
 }
 
-// Settle implements [Workload]. A request that was late may have locked a key of a transaction that had ended. Reads
-// pass such a lock; Settle locks all keys, which removes it.
+// Settle implements [Workload]. A delayed request may have left a lock of a finished transaction. Reads bypass such
+// locks, so Settle locks all keys to remove them.
 func (s *StockLoad) Settle(ctx context.Context, db *app.Client) error {
-	return s.sweep(ctx, db, s.all())
+	return s.lockAndRead(ctx, db, s.all())
 }
 
-// sweep locks and reads keys.
-func (s *StockLoad) sweep(ctx context.Context, db *app.Client, keys []string) error {
+// lockAndRead locks and reads keys, which resolves all leftover locks.
+func (s *StockLoad) lockAndRead(ctx context.Context, db *app.Client, keys []string) error {
 	err := db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
 		_, err := tx.Lock(ctx, bytesOf(keys))
 		return err
@@ -173,12 +173,12 @@ func (s *StockLoad) sweep(ctx context.Context, db *app.Client, keys []string) er
 
 // Check implements [Workload].
 func (s *StockLoad) Check(store check.Store) []string {
-	return slices.Concat(s.wrong, check.Outcomes(s.history.Txns, store), check.External(s.history.Txns, store),
-		miscounted(s.all(), store))
+	return slices.Concat(s.violations, check.Outcomes(s.history.Txns, store), check.External(s.history.Txns, store),
+		checkCounts(s.all(), store))
 }
 
-// miscounted reports counts that are not one more than the count before them.
-func miscounted(keys []string, store check.Store) []string {
+// checkCounts reports a count that is not one more than the previous count.
+func checkCounts(keys []string, store check.Store) []string {
 	var wrong []string
 	for _, k := range keys {
 		versions := slices.Clone(store.Versions(k))

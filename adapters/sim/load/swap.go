@@ -10,19 +10,19 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// SwapLoad compares and swaps raw keys, and writes them beside that, alone and in
-// batches, through views that promise linearizability. Every value is written once
-// only, so that one that comes back is seen, except for that without bytes.
+// SwapLoad runs compare-and-swap on raw keys, concurrently with single and batch writes, in atomic mode, which
+// guarantees linearizability. Every value but the empty one is written only once, so that a value that reappears is
+// detected.
 type SwapLoad struct {
 	registers int
 	tally     Tally
 	clients   map[string]int
-	// Ops is what all clients saw.
+	// Ops lists the calls of all clients.
 	Ops []RegisterOp
-	// seen is when each value had been shown first.
+	// seen records when each value was first read.
 	seen map[string]ports.Instant
-	// lost are the registers of which a write had no answer that is not unique, that is, a deletion or an empty value:
-	// there is no other one.
+	// lost marks registers with an unknown write of a non-unique value: a deletion or the empty value. Such a register
+	// gets no further write of that kind.
 	lost map[int]bool
 }
 
@@ -33,9 +33,8 @@ func NewSwap(registers int) *SwapLoad {
 	}
 }
 
-// Calls implements [Registers]. A write without an answer whose value was never
-// shown may as well not have happened, and one that was shown had happened by then.
-// Without that rule the number of orders would grow with each lost answer.
+// Calls implements [Registers]. It drops an unknown write whose value was never read, and ends an unknown write whose
+// value was read at the time of that read. Otherwise the number of possible orders would grow with each lost response.
 func (r *SwapLoad) Calls() []RegisterOp {
 	var list []RegisterOp
 	for _, op := range r.Ops {
@@ -84,8 +83,8 @@ func (r *SwapLoad) Step(t *Task) error {
 	if err != nil && !errors.Is(err, app.ErrNotFound) {
 		return err
 	}
-	op.Found, op.Ended = shown(value, err == nil), t.World.Now()
-	r.saw(op.Found, op.Ended)
+	op.Found, op.Ended = valueText(value, err == nil), t.World.Now()
+	r.recordSeen(op.Found, op.Ended)
 	r.Ops = append(r.Ops, op)
 	switch t.choose(6) {
 	case 0, 1:
@@ -96,15 +95,15 @@ func (r *SwapLoad) Step(t *Task) error {
 	return r.swap(ctx, t, raw, op)
 }
 
-// saw keeps that a value was shown.
-func (r *SwapLoad) saw(value string, at ports.Instant) {
+// recordSeen records that a value was read.
+func (r *SwapLoad) recordSeen(value string, at ports.Instant) {
 	if first, shown := r.seen[value]; !shown || at < first {
 		r.seen[value] = at
 	}
 }
 
-// write puts or deletes the register of op, or puts it and the next one in a batch,
-// whatever they hold. As swaps, writes are unknown until they are answered.
+// write unconditionally puts or deletes the register of op, or puts it and the next register in a batch. Like a swap,
+// the write is recorded as unknown until it returns.
 func (r *SwapLoad) write(ctx context.Context, t *Task, raw *app.Raw, op RegisterOp) error {
 	op.Kind, op.Found, op.Unknown, op.Began = RegisterWrite, "", true, t.World.Now()
 	at, how := len(r.Ops), t.choose(4)
@@ -139,12 +138,12 @@ func (r *SwapLoad) write(ctx context.Context, t *Task, raw *app.Raw, op Register
 		o.Ended, o.Unknown, o.NotApplied = t.World.Now(), outcome == app.Unknown, outcome == app.NotApplied
 	}
 	if app.OutcomeOf(err) == app.Unknown {
-		return nil // as a swap
+		return nil // an unknown outcome is not an error, as in swap
 	}
 	return err
 }
 
-// value returns a new value for a register, the empty one now and then.
+// value returns a new value for a register, occasionally the empty value.
 func (r *SwapLoad) value(t *Task, register int) string {
 	if !r.lost[register] && t.choose(8) == 0 {
 		return EmptyValue
@@ -152,8 +151,8 @@ func (r *SwapLoad) value(t *Task, register int) string {
 	return t.unique()
 }
 
-// swap replaces what was read. It is kept as unknown until it is answered: a client
-// that crashes meanwhile may have written.
+// swap replaces the value that was read. It is recorded as unknown until it returns, because a client that crashes
+// meanwhile may have written.
 func (r *SwapLoad) swap(ctx context.Context, t *Task, raw *app.Raw, op RegisterOp) error {
 	op.Kind, op.Old, op.New, op.Began = RegisterSwap, op.Found, r.value(t, op.Register), t.World.Now()
 	op.Found, op.Unknown = "", true
@@ -169,17 +168,17 @@ func (r *SwapLoad) swap(ctx context.Context, t *Task, raw *app.Raw, op RegisterO
 	r.tally.count(app.OutcomeOf(err))
 	switch app.OutcomeOf(err) {
 	case app.Committed:
-		op.Found, op.Swapped, op.Unknown = shown(result.Previous, result.Previous != nil), result.Swapped, false
+		op.Found, op.Swapped, op.Unknown = valueText(result.Previous, result.Previous != nil), result.Swapped, false
 	case app.Aborted:
 		op.NotApplied, op.Unknown = true, false
 	case app.Unknown:
 	}
 	op.Ended = t.World.Now()
-	r.saw(op.Found, op.Ended)
+	r.recordSeen(op.Found, op.Ended)
 	r.Ops[at] = op
 	r.lost[op.Register] = r.lost[op.Register] || op.Unknown && op.New == EmptyValue
 	if op.Unknown {
-		return nil // a swap is lost with a connection that breaks, if only because its store was down long ago
+		return nil // a broken connection can lose a swap, even if the store's failure was long ago
 	}
 	return err
 }
@@ -194,8 +193,7 @@ func (r *SwapLoad) Settle(ctx context.Context, db *app.Client) error {
 	return nil
 }
 
-// Check implements [Workload]. Whether the calls can be put in one order is for a
-// checker of linearizability to say.
+// Check implements [Workload]. It checks nothing: pass [SwapLoad.Calls] to a linearizability checker.
 func (r *SwapLoad) Check(check.Store) []string { return nil }
 
 func cell(i int) []byte { return fmt.Appendf(nil, "cell/%02d", i) }

@@ -12,36 +12,35 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// Workload is something that several clients do at the same time. All methods are
-// called by tasks of one world.
+// Workload is a set of operations that several clients run concurrently. All methods are called by tasks of one world.
 type Workload interface {
-	// Name is what reports call the workload.
+	// Name returns the workload's name in reports.
 	Name() string
-	// RawKeys says that the workload uses raw keys.
+	// RawKeys reports whether the workload uses raw keys.
 	RawKeys() bool
-	// Splits are bounds between regions that cut the workload's keys apart.
+	// Splits returns region boundaries that spread the workload's keys over several regions.
 	Splits() [][]byte
-	// Setup prepares the data; it may be called again when it failed.
+	// Setup prepares the data. It may be called again after a failure.
 	Setup(ctx context.Context, db *app.Client) error
-	// Step does one thing and records its result. It returns an error that has no place in a healthy cluster.
+	// Step performs one operation and records its result. It returns only errors that must not occur in a healthy cluster.
 	Step(t *Task) error
-	// Txns returns all transactions that have ended.
+	// Txns returns all finished transactions.
 	Txns() []check.Txn
-	// Settle reads everything that was written, which makes the client resolve the locks that transactions have left
-	// behind. The cluster is healed, and nothing else uses it.
+	// Settle reads all written keys, which makes the client resolve leftover locks. It is called when the cluster is
+	// healthy again and otherwise idle.
 	Settle(ctx context.Context, db *app.Client) error
 	// Check compares the recorded results with the data of the cluster, once no lock is left.
 	Check(store check.Store) []string
-	// Done returns how many transactions (or writes) were reported as done.
+	// Done returns the counts of the reported outcomes of transactions or writes.
 	Done() Tally
 }
 
-// Tally counts what was reported.
+// Tally counts reported outcomes.
 type Tally struct {
 	Committed, Aborted, Unknown int
 }
 
-// count adds an error's outcome.
+// count counts one outcome.
 func (t *Tally) count(o app.Outcome) {
 	switch o {
 	case app.Committed:
@@ -60,16 +59,16 @@ const CallTimeout = 20 * time.Second
 type Task struct {
 	World *sim.World
 	DB    *app.Client
-	// Name is unique in the world, and marks what the task writes.
+	// Name is unique in the world, and is part of the values that the task writes.
 	Name string
-	// Patient: no call is given up before CallTimeout.
+	// Patient disables early cancellation, so that no call is cancelled before CallTimeout.
 	Patient bool
 	steps   int
-	// target ends the context of the present call if that is to be cancelled at a chosen request, otherwise it is nil.
+	// target cancels the current call's context. It is nil unless the call is to be cancelled at a chosen request.
 	target *context.CancelFunc
 }
 
-// choose decides something of the workload, below n.
+// choose returns a number in [0, n) from the world's chooser.
 func (t *Task) choose(n int) int { return t.World.Choose(sim.SiteWorkload, n) }
 
 // unique returns a text that no other call in the world returns.
@@ -78,12 +77,12 @@ func (t *Task) unique() string {
 	return t.Name + "/" + strconv.Itoa(t.steps)
 }
 
-// context returns the context of a call. Unless the task is patient, it can end in the middle of whatever the client
-// does, or, if that is what was drawn, at a chosen request of the call.
+// context returns the context for a call. Unless the task is Patient, the context may have a short random timeout, or
+// be cancelled at a chosen request of the call.
 func (t *Task) context() (context.Context, context.CancelFunc) {
 	limit := CallTimeout
 	t.target = nil
-	aims := false
+	targeted := false
 	switch how := t.choose(16); {
 	case how < 2:
 		return context.Background(), func() {} // bounded by the client's default timeout
@@ -91,17 +90,17 @@ func (t *Task) context() (context.Context, context.CancelFunc) {
 	case how < 6:
 		limit = time.Duration(1+t.choose(64)) * time.Millisecond << t.choose(6) / 16
 	default:
-		aims = how == 6
+		targeted = how == 6
 	}
 	ctx, cancel := embed.Context(t.World, limit)
-	if aims {
+	if targeted {
 		t.target = &cancel
 	}
 	return ctx, cancel
 }
 
-// Target returns, once for each call, what ends the context of the present call if that is to be cancelled at a chosen
-// request, nil if it is not.
+// Target returns the cancel function of the current call if the call is to be cancelled at a chosen request, and nil
+// otherwise. It returns the function only once per call.
 func (t *Task) Target() context.CancelFunc {
 	if t.target == nil {
 		return nil
@@ -111,15 +110,15 @@ func (t *Task) Target() context.CancelFunc {
 	return cancel
 }
 
-// end records the outcome of a transaction.
-func end(w *sim.World, txn *check.Txn, err error) {
-	txn.Outcome, txn.Note, txn.Ended = outcome(app.OutcomeOf(err)), note(err), w.Now()
+// recordOutcome records the outcome of a transaction.
+func recordOutcome(w *sim.World, txn *check.Txn, err error) {
+	txn.Outcome, txn.Note, txn.Ended = outcome(app.OutcomeOf(err)), errorText(err), w.Now()
 	if txn.Outcome == check.Unknown {
 		w.CallerLeft(txn.Start)
 	}
 }
 
-// outcome translates what the client says for checkers.
+// outcome converts a client's outcome to the checkers' type.
 func outcome(o app.Outcome) check.Outcome {
 	switch o {
 	case app.Committed:
@@ -132,8 +131,9 @@ func outcome(o app.Outcome) check.Outcome {
 	return check.Unknown
 }
 
-// once runs a transaction once, at a timestamp that it has drawn before: a conflict is an answer like another.
-func once(ctx context.Context, db *app.Client, fn func(context.Context, *app.Txn) error) error {
+// runOnce runs a transaction without retries, at a start_ts that it fetches first. It returns a conflict like any other
+// error.
+func runOnce(ctx context.Context, db *app.Client, fn func(context.Context, *app.Txn) error) error {
 	ts, err := db.Timestamp(ctx)
 	if err != nil {
 		return err
@@ -149,16 +149,16 @@ func once(ctx context.Context, db *app.Client, fn func(context.Context, *app.Txn
 	return err
 }
 
-// unhealthy returns an error unless it can happen in a healthy cluster, where another transaction may be faster.
-func unhealthy(err error) error {
+// unexpectedError returns err, or nil if err can occur in a healthy cluster because another transaction was faster.
+func unexpectedError(err error) error {
 	if errors.Is(err, app.ErrConflict) || errors.Is(err, app.ErrKeyExists) {
 		return nil
 	}
 	return err
 }
 
-// note is the text of an error, empty for none.
-func note(err error) string {
+// errorText returns the text of err, or "" if err is nil.
+func errorText(err error) string {
 	if err == nil {
 		return ""
 	}
