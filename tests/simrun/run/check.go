@@ -19,7 +19,7 @@ func (r *simulation) healAndCheck() {
 	if !r.runUntil(w.Now().Add(drainTime), r.finished) {
 		for _, t := range r.tasks {
 			if !t.Done() && !r.crashed[t] {
-				r.failf("%s has not come back %v after the cluster was healed", t.Name(), drainTime)
+				r.failf("%s has not returned %v after the cluster was healed", t.Name(), drainTime)
 			}
 		}
 		return

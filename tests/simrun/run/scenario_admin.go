@@ -106,7 +106,7 @@ func runAdminScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *a
 	w.Run(w.Now().Add(adminDrainTime), func() bool { return r.running == 1 })
 	w.After(w.Now(), stop)
 	if w.Run(w.Now().Add(auditTime), func() bool { return r.running == 0 }); r.running > 0 {
-		r.report("%d tasks have not come back", r.running)
+		r.report("%d tasks have not returned", r.running)
 		return r
 	}
 	r.settle(bank, teller)
@@ -179,7 +179,7 @@ func (r *adminScenario) settle(workload load.Workload, db *app.Client) {
 		done = true
 	})
 	if r.world.Run(r.world.Now().Add(2*adminDrainTime), func() bool { return done }); !done {
-		r.report("the audit of %s has not come back", workload.Name())
+		r.report("the audit of %s has not returned", workload.Name())
 	}
 }
 

@@ -95,7 +95,7 @@ func runForeignScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) 
 	}
 	during("foreign", foreign)
 	if w.Run(end.Add(2*load.CallTimeout), func() bool { return running == 0 }); running > 0 {
-		r.report("a call has not come back")
+		r.report("a call has not returned")
 		return r
 	}
 	if w.Heal(); seed/foreignSeeds%3 == 0 {
@@ -204,7 +204,7 @@ func (r *foreignScenario) runGC(w *sim.World, db *app.Client, foreign func(*sim.
 		}
 	})
 	if !w.Run(w.Now().Add(time.Hour), user.Done) {
-		r.report("a collection has not come back")
+		r.report("a collection has not returned")
 	}
 }
 
@@ -236,6 +236,6 @@ func (r *foreignScenario) settle(w *sim.World, db *app.Client) {
 		done = true
 	})
 	if w.Run(w.Now().Add(10*load.CallTimeout), func() bool { return done }); !done {
-		r.report("a read has not come back")
+		r.report("a read has not returned")
 	}
 }

@@ -108,7 +108,7 @@ func runGCOutcomeScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 		})
 	}
 	if w.Run(end.Add(4*(load.CallTimeout+r.gcLifeTime)), func() bool { return running == 0 }); running > 0 {
-		r.report("a call has not come back")
+		r.report("a call has not returned")
 	}
 	return r
 }

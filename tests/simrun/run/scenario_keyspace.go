@@ -70,7 +70,7 @@ func runKeyspaceScenario(seed uint64, trace io.Writer, opts ...app.ClientOption)
 	r.stopped = true
 	w.Heal()
 	if w.Run(w.Now().Add(auditTime), func() bool { return r.running == 0 }); r.running > 0 {
-		r.report("%d tasks have not come back", r.running)
+		r.report("%d tasks have not returned", r.running)
 		return r.violations, 0
 	}
 	for i, space := range bankKeyspaces {

@@ -138,7 +138,7 @@ func (r *lastingFaultScenario) run(seed uint64, trace io.Writer, opts ...app.Cli
 		}
 	})
 	if w.Run(w.Now().Add(3*r.duration), func() bool { return done == lastingFaultTasks }); done < lastingFaultTasks {
-		r.report("a call has not come back")
+		r.report("a call has not returned")
 		return r
 	}
 	if r.peakInUse > maxInUse {

@@ -73,7 +73,7 @@ func runLongLivedScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 		done = true
 	})
 	if w.Run(w.Now().Add(time.Hour), func() bool { return done }); !done {
-		r.report("a call has not come back")
+		r.report("a call has not returned")
 	}
 	return r.violations
 }

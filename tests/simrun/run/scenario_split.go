@@ -101,7 +101,7 @@ func runSplitScenario(seed uint64, trace io.Writer, opts ...app.ClientOption) *s
 		}
 	}
 	if !done {
-		r.report("a call has not come back")
+		r.report("a call has not returned")
 	}
 	r.failures = slices.Concat(r.failures, r.violations, r.invariants.Wrong(), r.rounds.Wrong())
 	return r

@@ -72,7 +72,7 @@ func runUnhealthyScenario(seed uint64, trace io.Writer, opts ...app.ClientOption
 		done = true
 	})
 	if w.Run(w.Now().Add(2*unhealthyTime), func() bool { return done }); !done {
-		r.report("a call has not come back")
+		r.report("a call has not returned")
 	}
 	r.served = p.Served
 	for _, wrong := range p.Recovery.Wrong() {
