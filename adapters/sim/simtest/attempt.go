@@ -12,79 +12,80 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// Test is what is run in a simulated world: a test of an application that uses the client db. It is called once for
-// each run, and must begin each time as if it were the first.
+// Test is a test of an application that uses the client db in a simulated world. It is called once per run, and must
+// not depend on state from earlier runs.
 type Test func(w *World, db *app.Client)
 
-// Result is what a run was.
+// Result is the result of one run.
 type Result struct {
-	// Transcript repeats the run.
+	// Transcript reproduces the run.
 	Transcript *Transcript
-	// Dealt describes which faults the seed allowed, and how likely they were.
+	// Dealt describes which faults the seed enabled, and their probabilities.
 	Dealt string
-	// Failures are what went wrong, in the order in which it did.
+	// Failures lists the run's failures in the order in which they occurred.
 	Failures []Failure
 	Counts   sim.Counts
 	Events   uint64
-	// Searched: the decisions were tried one after the other, and follow from no seed.
+	// Searched is set if the decisions came from an exhaustive search instead of a seed.
 	Searched bool
-	// Hash is that of everything that happened: equal hashes, equal runs.
+	// Hash is a hash of all events. Runs with equal hashes are equal.
 	Hash uint64
 
-	asked []question
-	met   met
-	// unordered: the run may not repeat, since the order is not certain in which the application started goroutines.
+	choices  []choice
+	exposure exposure
+	// unordered is set if the application started goroutines in an uncertain order, so that the run may not be
+	// reproducible.
 	unordered bool
-	// bubble is how stack traces name the bubble in which the run was.
+	// bubble is the name of the run's synctest bubble in stack traces.
 	bubble string
 }
 
-// Failed reports whether anything went wrong.
+// Failed reports whether the run has any failure.
 func (r *Result) Failed() bool { return len(r.Failures) > 0 }
 
-// limit bounds the virtual time of a run.
-const limit = 6 * time.Hour
+// maxRunTime limits the virtual time of a run.
+const maxRunTime = 6 * time.Hour
 
-// plan says what a run follows.
+// plan holds the parameters of one run.
 type plan struct {
 	seed uint64
-	// fast: clients have fast commits.
+	// fast enables one-phase and async commit in the clients.
 	fast bool
-	// transcript is where the decisions come from; nil means from the seed.
+	// transcript supplies the decisions. If it is nil, they come from the seed.
 	transcript *Transcript
-	// every, when set, decides instead of the seed.
-	every *sim.Exhaustive
-	// trace, when set, receives the trace, beside that of the configuration; story: keep what tells the story.
-	trace io.Writer
-	story bool
-	// ask: remember every question.
-	ask bool
+	// exhaustive, if set, supplies the decisions instead of the seed.
+	exhaustive *sim.Exhaustive
+	// trace, if set, receives the trace in addition to the configuration's writer. summary enables the trace summary.
+	trace   io.Writer
+	summary bool
+	// logChoices records every choice, for comparing two runs.
+	logChoices bool
 }
 
-// repeat is the plan that a transcript has.
-func repeat(tr *Transcript) plan { return plan{seed: tr.Seed, fast: tr.fast, transcript: tr} }
+// replayPlan returns the plan that replays a transcript.
+func replayPlan(tr *Transcript) plan { return plan{seed: tr.Seed, fast: tr.fast, transcript: tr} }
 
-// Try runs a test once with the faults that follow from a seed.
+// Try runs a test once with the faults that a seed selects.
 func Try(t *testing.T, cfg sim.Config, seed uint64, test Test) *Result {
 	t.Helper()
-	return attempt(t, cfg, plan{seed: seed, story: true}, test)
+	return attempt(t, cfg, plan{seed: seed, summary: true}, test)
 }
 
 // Replay runs a test once with the decisions of a transcript.
 func Replay(t *testing.T, cfg sim.Config, transcript *Transcript, test Test) *Result {
 	t.Helper()
-	p := repeat(transcript)
-	p.story = true
+	p := replayPlan(transcript)
+	p.summary = true
 	return attempt(t, cfg, p, test)
 }
 
-// mostPairs bounds how often two runs are compared when the order of goroutines was not certain in one of them.
-const mostPairs = 20
+// maxPairs limits how often a pair of runs is repeated because one of them had an uncertain goroutine order.
+const maxPairs = 20
 
-// twice compares a run with a second one that should be the same. Two runs that differ are made again if one of them
-// may not repeat.
-func twice(run func() *Result) (one *Result, where string, differs bool) {
-	for range mostPairs {
+// runTwice makes two runs that should be identical, and compares them. If they differ and one of them may not be
+// reproducible, it repeats both.
+func runTwice(run func() *Result) (one *Result, where string, differs bool) {
+	for range maxPairs {
 		one = run()
 		again := run()
 		if where, differs = divergence(one, again); !differs || !one.unordered && !again.unordered {
@@ -94,16 +95,16 @@ func twice(run func() *Result) (one *Result, where string, differs bool) {
 	return one, where, differs
 }
 
-// attempt is one run in a bubble of its own.
+// attempt makes one run in a new synctest bubble.
 func attempt(t *testing.T, cfg sim.Config, p plan, test Test) (r *Result) {
 	t.Helper()
 	r = &Result{}
 	alive := watch(t.Name())
 	defer alive.stop()
 	defer func() {
-		// A bubble that cannot end panics here: an actor would not be cleared.
+		// synctest panics if the bubble cannot end because goroutines remain.
 		if stuck := recover(); stuck != nil {
-			failures := left(r.bubble, test)
+			failures := leakedGoroutines(r.bubble, test)
 			if len(failures) == 0 {
 				failures = []Failure{{Kind: "stuck", Text: fmt.Sprint(stuck)}}
 			}
@@ -116,45 +117,45 @@ func attempt(t *testing.T, cfg sim.Config, p plan, test Test) (r *Result) {
 
 func (r *Result) run(cfg sim.Config, p plan, alive *watchdog, test Test) {
 	r.bubble = bubble()
-	script, err := p.script(cfg)
+	chooser, err := p.newChooser(cfg)
 	if err == nil {
-		cfg.Chooser = script
-		if p.story || p.trace != nil {
-			story := &story{to: [2]io.Writer{cfg.Trace, p.trace}}
-			cfg.Trace = story
-			defer func() { r.Transcript.Story = story.lines }()
+		cfg.Chooser = chooser
+		if p.summary || p.trace != nil {
+			summary := &traceSummary{to: [2]io.Writer{cfg.Trace, p.trace}}
+			cfg.Trace = summary
+			defer func() { r.Transcript.Story = summary.lines }()
 		}
-		script.world, err = sim.New(cfg)
+		chooser.world, err = sim.New(cfg)
 	}
 	r.Transcript = &Transcript{Seed: p.seed, fast: p.fast}
 	if err != nil {
 		r.Failures = []Failure{{Kind: "check", Text: err.Error()}}
 		return
 	}
-	stage := newStage(script.world, &alive.progress)
-	w := newWorld(script.world, stage, script, p)
-	r.direct(w, test)
+	sched := newScheduler(chooser.world, &alive.progress)
+	w := newWorld(chooser.world, sched, chooser, p)
+	r.runTest(w, test)
 	w.cancel()
-	r.Failures, r.Dealt, r.Searched = w.failures, script.dealt, p.every != nil
-	r.Counts, r.Events, r.Hash, r.unordered = w.sim.Counts(), w.sim.Events(), w.sim.Hash(), stage.unordered
-	r.Transcript.note(script.record.Log(), r.Failures)
-	r.met = met{
-		strict: w.strict, begun: script.begun, requests: script.requests, chances: script.chances, lines: w.scriptLines(),
-		late: w.late, injected: w.injected(),
+	r.Failures, r.Dealt, r.Searched = w.failures, chooser.description, p.exhaustive != nil
+	r.Counts, r.Events, r.Hash, r.unordered = w.sim.Counts(), w.sim.Events(), w.sim.Hash(), sched.unordered
+	r.Transcript.record(chooser.record.Log(), r.Failures)
+	r.exposure = exposure{
+		strict: w.strict, begun: chooser.begun, requests: chooser.requests, chances: chooser.chances,
+		lines: w.scriptLines(), lateGo: w.lateGo, injected: w.injected(),
 	}
-	if script.asked != nil {
-		r.asked = *script.asked
+	if chooser.choices != nil {
+		r.choices = *chooser.choices
 	}
 }
 
-// script makes the chooser of a run.
-func (p plan) script(cfg sim.Config) (*script, error) {
+// newChooser returns the chooser of a run.
+func (p plan) newChooser(cfg sim.Config) (*runChooser, error) {
 	if cfg.Chooser != nil {
 		return nil, fmt.Errorf("simtest: the choices of a run follow from its seed: leave Config.Chooser nil")
 	}
 	var source sim.Chooser = sim.NewSwarm(p.seed, cfg.Faults)
-	if p.every != nil {
-		source = p.every
+	if p.exhaustive != nil {
+		source = p.exhaustive
 	}
 	if p.transcript != nil {
 		decisions, err := p.transcript.decisions()
@@ -163,22 +164,22 @@ func (p plan) script(cfg sim.Config) (*script, error) {
 		}
 		source = sim.NewReplay(decisions)
 	}
-	s := newScript(source)
-	s.searched = p.every != nil
+	s := newRunChooser(source)
+	s.searched = p.exhaustive != nil
 	if p.transcript != nil {
-		s.dealt = fmt.Sprintf("a transcript of %d decisions", p.transcript.Len())
+		s.description = fmt.Sprintf("a transcript of %d decisions", p.transcript.Len())
 	}
-	if p.ask {
-		s.asked = new([]question)
+	if p.logChoices {
+		s.choices = new([]choice)
 	}
 	return s, nil
 }
 
-// direct lets the test and the world run until the test has ended.
-func (r *Result) direct(w *World, test Test) {
+// runTest runs the test and the world until the test has finished.
+func (r *Result) runTest(w *World, test Test) {
 	over := false
-	w.main = w.stage.cast("the test")
-	go w.stage.perform(w.main, func() error {
+	w.main = w.sched.addActor("the test")
+	go w.sched.runActor(w.main, func() error {
 		test(w, w.Client("client"))
 		w.conclude()
 		return nil
@@ -190,15 +191,15 @@ func (r *Result) direct(w *World, test Test) {
 	})
 	func() {
 		defer func() {
-			if broken := recover(); broken != nil { // a machine that an event of the world was brought to
+			if broken := recover(); broken != nil { // a state machine panicked while it handled an event of the world
 				w.fail("panic", "%v\n%s", broken, debug.Stack())
 			}
 		}()
-		if !w.stage.direct(func() bool { return over || w.aborted }, limit) {
-			w.fail("stuck", "the test has not ended after %v%s", limit, w.unfinished())
+		if !w.sched.runWorld(func() bool { return over || w.aborted }, maxRunTime) {
+			w.fail("stuck", "the test has not ended after %v%s", maxRunTime, w.unfinished())
 		}
 	}()
-	for _, a := range w.stage.clear(w.cancel) {
+	for _, a := range w.sched.shutdown(w.cancel) {
 		w.failAt(a.started, "stuck", "%s cannot be ended: it waits neither for the cluster nor for its context", a.name)
 	}
 }

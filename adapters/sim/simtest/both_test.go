@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// mode commits a transaction and returns how.
+// mode commits a transaction and returns its commit mode.
 func mode(w *World, db *app.Client) app.CommitMode {
 	tx, err := db.Begin(w.Context())
 	w.NoErr(err)
@@ -22,7 +22,7 @@ func mode(w *World, db *app.Client) app.CommitMode {
 	return commit.Mode
 }
 
-// Each seed is run with clients of both kinds. Options of the test come after those of the way.
+// Each seed runs in both commit modes. The test's own client options override the mode.
 func TestSeedsAreRunBothWays(t *testing.T) {
 	ways := map[app.CommitMode][]uint64{}
 	RunBoth(t, sim.Config{Seed: 7}, func(w *World, db *app.Client) {
@@ -38,8 +38,8 @@ func TestSeedsAreRunBothWays(t *testing.T) {
 	require.Equal(t, ways[app.TwoPhase], ways[app.OnePhase])
 }
 
-// fastIsLost fails when a request was lost and transactions commit in one phase.
-func fastIsLost(w *World, db *app.Client) {
+// failOnFastLoss fails if a request was lost and transactions use one-phase commit.
+func failOnFastLoss(w *World, db *app.Client) {
 	way := mode(w, db)
 	w.Go("writer", func(ctx context.Context) error {
 		for range 30 {
@@ -55,12 +55,13 @@ func fastIsLost(w *World, db *app.Client) {
 	})
 }
 
-// What fails with fast commits only is shrunk, written down and repeated with them, whichever way runs the transcript.
+// A failure that needs fast commits is shrunk, saved and replayed with fast commits, whichever subtest replays the
+// transcript.
 func TestTranscriptsRememberFastCommits(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "x.log")
-	out, s := &said{}, settings{seeds: 50, shrink: 500}
-	require.Nil(t, begin(t, out, messages, s, file, fastIsLost).search())
-	run := begin(t, out, messages, s, file, fastIsLost)
+	out, s := &fakeReporter{}, settings{seeds: 50, shrink: 500}
+	require.Nil(t, newTestSession(t, out, messages, s, file, failOnFastLoss).search())
+	run := newTestSession(t, out, messages, s, file, failOnFastLoss)
 	run.fast = true
 	r := run.search()
 	out.failed(t, r)
@@ -70,16 +71,16 @@ func TestTranscriptsRememberFastCommits(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, 1, small.Len(), "%v", small)
 	require.Regexp(t, `(?m)^seed 0x[0-9a-f]+\ncommits fast\nrequest-lost \d+=1\n$`, small.String())
-	require.True(t, Replay(t, messages, small, fastIsLost).Failed())
+	require.True(t, Replay(t, messages, small, failOnFastLoss).Failed())
 	for _, s := range []settings{{seeds: 1}, {replay: file}} {
-		next := begin(t, &said{}, messages, s, file, fastIsLost).search()
+		next := newTestSession(t, &fakeReporter{}, messages, s, file, failOnFastLoss).search()
 		require.NotNil(t, next)
 		require.Equal(t, small, &Transcript{Seed: next.Transcript.Seed, fast: true, made: next.Transcript.made})
 	}
 
-	// Without the line it is a run in two phases, for the fast way too.
+	// Without the line "commits fast", the fast subtest also replays with two-phase commit.
 	require.NoError(t, os.WriteFile(file, []byte("seed 0x7\n"), 0o600))
-	run = begin(t, t, messages, settings{replay: file}, file, func(w *World, db *app.Client) {
+	run = newTestSession(t, t, messages, settings{replay: file}, file, func(w *World, db *app.Client) {
 		require.Equal(w, app.TwoPhase, mode(w, db))
 	})
 	run.fast = true

@@ -13,10 +13,10 @@
 //		})
 //	}
 //
-// [RunBoth] does this for many seeds, each time on a new cluster: with clients that commit in two phases, and with
-// clients that commit as those of a real cluster do. [Run] uses the former only. The application is ordinary code with
-// goroutines, contexts and timers, and uses the real client. It runs in a bubble of package testing/synctest: the clock
-// moves only while every goroutine waits, and then at once to the next event.
+// [RunBoth] runs the test for many seeds, each on a new cluster, in two modes: with two-phase commit only, and with
+// one-phase and async commit, as clients of a real cluster use them. [Run] uses only the first mode. The application is
+// ordinary code with goroutines, contexts and timers, and uses the real client. It runs in a testing/synctest bubble:
+// the clock advances only while every goroutine is blocked, and then jumps to the next event.
 //
 // # What makes runs repeat
 //
@@ -29,21 +29,21 @@
 //
 // With -sim.check each seed runs twice, and the first decision that differs is reported.
 //
-// Tasks must not wait for anything outside the bubble, such as network connections or processes. Hold no mutex during a
-// call of the client if another task may wait for that mutex: synctest does not count such a task as waiting, so that
-// the clock stops and the call never returns. The run then fails with the stacks of all goroutines.
+// Tasks must not wait for anything outside the bubble, such as network connections or processes. Do not hold a mutex
+// during a client call if another task may wait for that mutex: synctest does not count such a task as blocked, so the
+// clock stops and the call never returns. The run then fails with the stacks of all goroutines.
 //
 // # What fails a run
 //
 //   - a check: [World.NoErr], [World.Errorf], or testify with the World in place of testing.T;
 //   - a task that returns an error, panics, or still runs some time after the cluster is healthy again;
 //   - a client that cannot be closed;
-//   - a request that would end the process of a real store ([sim.Violation]);
-//   - with [World.Strict], that no fault could happen.
+//   - a request that would crash a real store ([sim.Violation]);
+//   - with [World.Strict], a test in which no fault could happen.
 //
-// [Run] names the line of each check that failed. It then removes faults and delays for as long as the test still
-// fails, and writes what is left as a [Transcript], with comments that say what happened. Commit it with the fix: [Run]
-// begins with it from then on. [Replay] runs a transcript from any place.
+// [Run] reports the line of each failed check. It then shrinks the run, removing faults and delays as long as the test
+// still fails, and writes the result as a [Transcript] with comments that describe the events. Commit the transcript
+// with the fix: [Run] replays it first from then on. [Replay] runs any transcript.
 //
-// docs/simulation.md says more.
+// See docs/simulation.md for details.
 package simtest

@@ -6,12 +6,11 @@ import (
 	"unicode/utf16"
 )
 
-// byteOrderMark is what some editors put before a text.
+// byteOrderMark is the prefix that some editors add to a text file.
 const byteOrderMark = "\uFEFF"
 
-// decoded returns the text of a file that was saved as UTF-8, or, with a byte-order mark, as UTF-16, which Windows
-// PowerShell writes.
-func decoded(saved []byte) string {
+// decodeText decodes a file in UTF-8, or in UTF-16 with a byte-order mark, which Windows PowerShell writes.
+func decodeText(saved []byte) string {
 	var order binary.ByteOrder
 	switch {
 	case bytes.HasPrefix(saved, []byte{0xFF, 0xFE}):

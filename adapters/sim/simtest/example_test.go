@@ -11,8 +11,8 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim/simtest"
 )
 
-// t is the parameter of the test function; in a test file the examples are the bodies of functions such as
-// TestSeats(t *testing.T).
+// t stands for the parameter of a test function. In a real test file, each example would be the body of a function such
+// as TestSeats(t *testing.T).
 var t *testing.T
 
 // reserve takes a seat if it is free, and returns its owner.
@@ -32,7 +32,7 @@ func reserve(ctx context.Context, db *tikvx.Client, seat, name string) (owner st
 	return owner, err
 }
 
-// Two customers want the same seat while everything can go wrong.
+// Two customers reserve the same seat while all faults are enabled.
 func ExampleRunBoth() {
 	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()
@@ -46,7 +46,7 @@ func ExampleRunBoth() {
 					if err == nil {
 						owners[owner] = true
 						return nil
-					} // also after an unknown outcome: the next call returns the owner
+					} // retry after an unknown outcome too: the next call returns the owner
 				}
 			})
 		}
@@ -57,7 +57,7 @@ func ExampleRunBoth() {
 	})
 }
 
-// One chosen fault: the answer to the commit is lost.
+// A script injects one specific fault: the reply to the commit is lost.
 func ExampleWorld_Script() {
 	simtest.Run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		w.Strict()

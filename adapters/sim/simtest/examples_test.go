@@ -2,7 +2,7 @@ package simtest_test
 
 import "testing"
 
-// The examples are tests that pass.
+// TestExamples runs the examples as tests.
 func TestExamples(own *testing.T) {
 	t = own
 	ExampleRunBoth()

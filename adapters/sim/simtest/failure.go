@@ -5,23 +5,23 @@ import (
 	"strings"
 )
 
-// Failure is one thing that went wrong in a run.
+// Failure is one failure of a run.
 type Failure struct {
-	// Kind is "check" for what the test found, "error" for a task's error, "panic" for a panic in the test or its
-	// tasks, "stuck" for what has not come to an end, "diverged" for a run that does not repeat, and "violation" for a
-	// request that no client may send.
+	// Kind is "check" for a failed check of the test, "error" for a task's error, "panic" for a panic in the test or its
+	// tasks, "stuck" for something that did not finish, "diverged" for a run that is not reproducible, and "violation" for
+	// a request that no client may send.
 	Kind string
-	// Text says what is wrong, in as many lines as it takes.
+	// Text describes the failure. It may have several lines.
 	Text string
-	// Trace are the calls that led to the check that failed, or to the [World.Go] of the task that did: a line
-	// "file:line" for each, the innermost first. It is empty for what no line of the test has found.
+	// Trace is the call stack of the failed check, or of the [World.Go] call that started the failed task. It has one
+	// "file:line" line per call, innermost first. It is empty if no line of the test caused the failure.
 	Trace string
 }
 
 // String returns kind and text.
 func (f Failure) String() string { return f.Kind + ": " + f.Text }
 
-// brief returns the failure without the stack of a panic, which is of that moment only.
+// brief formats the failure without a panic's stack, which differs between runs.
 func (f Failure) brief() string {
 	text := f.String()
 	if f.Kind == "panic" {
@@ -30,8 +30,8 @@ func (f Failure) brief() string {
 	return text
 }
 
-// report returns the failure as [Run] prints it: with the line of the check before it, as package testing does, and
-// with the calls that led there behind it, as testify does. A panic has its stack.
+// report formats the failure as [Run] prints it: the check's position first, like package testing, and the call stack
+// last, like testify. A panic includes its own stack.
 func (f Failure) report() string {
 	var b strings.Builder
 	b.WriteString("  ")

@@ -8,8 +8,8 @@ import (
 	"testing"
 )
 
-// seedsVariable is the environment variable beside -sim.seeds: "go test ./... -sim.seeds=3" fails in packages whose
-// tests do not import this one.
+// seedsVariable is the environment variable that can replace -sim.seeds. "go test ./... -sim.seeds=3" fails in packages
+// whose tests do not import this package.
 const seedsVariable = "TIKVX_SIM_SEEDS"
 
 // The flags of a test binary that imports this package.
@@ -22,9 +22,9 @@ var (
 	flagTrace  = flag.String("sim.trace", "", "write the trace of the last run to this file")
 )
 
-// settings are the flags, or what a test of this package says instead.
+// settings holds the values of the flags. This package's tests set them directly.
 type settings struct {
-	// only says that seed is the only one.
+	// only is set if seed is the only seed to run.
 	only          bool
 	seed          uint64
 	seeds, shrink int
@@ -41,10 +41,10 @@ func flags(t *testing.T) settings {
 	return s
 }
 
-// usualSeeds and shortSeeds are how many seeds run by default, the latter with -short.
-const usualSeeds, shortSeeds = 20, 5
+// defaultSeeds is the default number of seeds, and shortSeeds the default with -short.
+const defaultSeeds, shortSeeds = 20, 5
 
-// complete checks the settings, and adds what follows from -sim.seed and from the environment.
+// complete validates the settings, and applies -sim.seed and the environment variable.
 func (s *settings) complete(seed, seeds string) (err error) {
 	if s.seeds < 0 {
 		return fmt.Errorf("-sim.seeds=%d: the number of seeds is negative", s.seeds)
@@ -58,7 +58,7 @@ func (s *settings) complete(seed, seeds string) (err error) {
 		}
 	}
 	if s.seeds == 0 {
-		s.seeds = usualSeeds
+		s.seeds = defaultSeeds
 		if testing.Short() {
 			s.seeds = shortSeeds
 		}

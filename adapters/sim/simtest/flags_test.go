@@ -8,7 +8,7 @@ import (
 )
 
 func TestTheNumberOfSeeds(t *testing.T) {
-	usual := usualSeeds
+	usual := defaultSeeds
 	if testing.Short() {
 		usual = shortSeeds
 	}
@@ -26,7 +26,7 @@ func TestTheNumberOfSeeds(t *testing.T) {
 	}
 }
 
-func TestFlagsThatAreRefused(t *testing.T) {
+func TestInvalidFlagsAreRejected(t *testing.T) {
 	for want, c := range map[string]struct {
 		settings
 		seed, environment string
@@ -42,7 +42,7 @@ func TestFlagsThatAreRefused(t *testing.T) {
 	}
 }
 
-// The variable is read when a test begins.
+// The environment variable is read when a test starts.
 func TestTheEnvironmentSetsTheSeeds(t *testing.T) {
 	t.Setenv(seedsVariable, "3")
 	want := cmp.Or(*flagSeeds, 3)

@@ -6,9 +6,9 @@ import (
 	"strconv"
 )
 
-// goroutine returns the number of the calling goroutine, which package runtime prints in stack traces only. It
-// identifies an actor: the gates of the driver get nothing else that does.
-func goroutine() uint64 {
+// goroutineID returns the ID of the calling goroutine, which package runtime exposes only in stack traces. The ID
+// identifies an actor, because the driver's Enter hook receives no other identification.
+func goroutineID() uint64 {
 	var buf [64]byte
 	_, rest, _ := bytes.Cut(buf[:runtime.Stack(buf[:], false)], []byte(" "))
 	digits, _, _ := bytes.Cut(rest, []byte(" "))

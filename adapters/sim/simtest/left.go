@@ -8,9 +8,10 @@ import (
 	"strings"
 )
 
-// A bubble can end only with all its goroutines. Package testing/synctest says that some are left, but not which.
+// A synctest bubble can end only when all its goroutines have exited. Package testing/synctest reports that goroutines
+// remain, but not which ones.
 
-// bubble returns how stack traces name the bubble of the calling goroutine, "" if they do not.
+// bubble returns the name of the calling goroutine's bubble in stack traces, or "" if there is none.
 func bubble() string {
 	var buf [128]byte
 	header, _, _ := strings.Cut(string(buf[:runtime.Stack(buf[:], false)]), "]:")
@@ -21,12 +22,13 @@ func bubble() string {
 	return ", synctest bubble " + number
 }
 
-// left returns a failure for each place at which goroutines of a bubble still wait although its test has ended.
-func left(bubble string, test Test) []Failure {
+// leakedGoroutines returns a failure for each call stack at which a bubble's goroutines are still blocked after the
+// test.
+func leakedGoroutines(bubble string, test Test) []Failure {
 	if bubble == "" {
 		return nil
 	}
-	family := root(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name())
+	testRoot := pathRoot(runtime.FuncForPC(reflect.ValueOf(test).Pointer()).Name())
 	buf := make([]byte, 1<<20)
 	var list []Failure
 	seen := map[string]bool{}
@@ -34,7 +36,7 @@ func left(bubble string, test Test) []Failure {
 		header, frames, _ := strings.Cut(stack, "\n")
 		_, state, _ := strings.Cut(header, "[")
 		state, _, inside := strings.Cut(state, bubble+"]")
-		trace := framesOf(frames, family)
+		trace := framesOf(frames, testRoot)
 		if !inside || seen[trace] {
 			continue
 		}
@@ -46,17 +48,17 @@ func left(bubble string, test Test) []Failure {
 	return list
 }
 
-// framesOf returns the calls of a stack trace as [callers] does, the go statement last. Calls inside the standard
-// library are left out. Its packages have no host name in their path, as those of some modules have none: a function of
-// such a module is known by the family, the root of the test's own package.
-func framesOf(stack, family string) string {
+// framesOf formats a stack trace like [callers], with the go statement last. It omits calls in the standard library,
+// whose package paths have no host name. Some modules have no host name either, so it keeps functions whose path starts
+// with testRoot, the first path element of the test's package.
+func framesOf(stack, testRoot string) string {
 	var all, kept []string
 	ofUser := false
 	for line := range strings.Lines(stack) {
 		place, isPlace := strings.CutPrefix(strings.TrimSuffix(line, "\n"), "\t")
 		if !isPlace {
-			r := root(strings.TrimPrefix(place, "created by "))
-			ofUser = strings.Contains(r, ".") || r == family || r == "main"
+			r := pathRoot(strings.TrimPrefix(place, "created by "))
+			ofUser = strings.Contains(r, ".") || r == testRoot || r == "main"
 			continue
 		}
 		place, _, _ = strings.Cut(place, " +0x")
@@ -65,11 +67,11 @@ func framesOf(stack, family string) string {
 			kept = append(kept, place)
 		}
 	}
-	return cmp.Or(foreign(kept), strings.Join(all, "\n"))
+	return cmp.Or(userFrames(kept), strings.Join(all, "\n"))
 }
 
-// root returns the first element of the path of a function's package: "github.com" of "github.com/a/b.(*T).f(0x1)".
-func root(function string) string {
+// pathRoot returns the first element of a function's package path: "github.com" for "github.com/a/b.(*T).f(0x1)".
+func pathRoot(function string) string {
 	name, _, _ := strings.Cut(function, "(")
 	if first, _, nested := strings.Cut(name, "/"); nested {
 		return first

@@ -13,22 +13,22 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// Run runs a test in simulated worlds, one for each of a number of seeds, which begin with cfg.Seed. At the first that
-// fails it fails t: it says which seed that was and how to repeat it, shrinks the run, and writes what is left to
-// testdata/sim/<name of the test>.log. As long as that file exists, Run begins with it; commit it with the fix.
+// Run runs a test in one simulated world per seed, starting at cfg.Seed. At the first failing seed it fails t, prints
+// the seed and the command to reproduce it, shrinks the run, and writes the transcript to testdata/sim/<name of the
+// test>.log. As long as that file exists, Run replays it first. Commit it with the fix.
 //
-// cfg.Faults are the classes of faults of which each seed is dealt some ([sim.NewSwarm]); cfg.Chooser must be nil.
-// Flags (-sim.seed, -sim.seeds, -sim.check, -sim.replay, -sim.shrink, -sim.trace) choose something else to run.
+// Each seed enables a subset of the fault classes in cfg.Faults ([sim.NewSwarm]). cfg.Chooser must be nil. The flags
+// -sim.seed, -sim.seeds, -sim.check, -sim.replay, -sim.shrink and -sim.trace change what is run.
 func Run(t *testing.T, cfg sim.Config, test Test) {
 	t.Helper()
 	s := session{t: t, out: t, cfg: cfg, settings: flags(t), file: transcriptFile(t), test: test}
 	s.run()
 }
 
-// RunBoth runs each seed both ways, in two subtests. In "two-phase" clients commit in two phases, as they do for [Run].
-// In "fast" they have [app.FastCommits] before their own options, and commit as those of a real cluster do.
+// RunBoth runs each seed in two subtests. In "two-phase", clients use two-phase commit, as with [Run]. In "fast",
+// clients get [app.FastCommits] before their own options, and commit like clients of a real cluster.
 //
-// The transcript of "two-phase" is the file that Run uses, so that it still counts when a test changes from Run to
+// The subtest "two-phase" uses the same transcript file as Run, so the file stays valid when a test changes from Run to
 // RunBoth.
 func RunBoth(t *testing.T, cfg sim.Config, test Test) {
 	t.Helper()
@@ -45,7 +45,7 @@ func RunBoth(t *testing.T, cfg sim.Config, test Test) {
 	})
 }
 
-// transcriptFile returns where the transcript of a test stands.
+// transcriptFile returns the path of a test's transcript.
 func transcriptFile(t *testing.T) string {
 	return filepath.Join("testdata", "sim", filepath.FromSlash(t.Name())+".log")
 }
@@ -57,7 +57,7 @@ type reporter interface {
 	Logf(format string, args ...any)
 }
 
-// session is one call of [Run] or [Exhaust], or one of the two ways of [RunBoth].
+// session is one call of [Run] or [Exhaust], or one subtest of [RunBoth].
 type session struct {
 	settings
 	t    *testing.T
@@ -65,15 +65,15 @@ type session struct {
 	cfg  sim.Config
 	file string
 	test Test
-	// fast: seeds run with fast commits. A transcript says itself how it runs.
+	// fast enables fast commits for seeded runs. A transcript specifies its own commit mode.
 	fast bool
-	// seen is what all runs have met, those of shrinking left out; sequences is how many of them were one of every
-	// sequence of decisions.
-	seen      tally
+	// totals accumulates the fault exposure of all runs except shrinking runs. sequences counts the runs of an exhaustive
+	// search.
+	totals    exposureTotals
 	sequences int
 }
 
-// run is [Run].
+// run implements [Run].
 func (s *session) run() {
 	s.t.Helper()
 	if failed := s.search(); failed != nil {
@@ -83,7 +83,7 @@ func (s *session) run() {
 	s.conclude()
 }
 
-// search runs what the settings say until something fails. What cannot even begin is reported at once.
+// search runs the transcript and the seeds until a run fails. It reports an unreadable transcript immediately.
 func (s *session) search() *Result {
 	s.t.Helper()
 	path, given := s.replay, s.replay != ""
@@ -94,7 +94,7 @@ func (s *session) search() *Result {
 		transcript, err := ReadTranscript(path)
 		switch {
 		case err == nil:
-			r := s.once(repeat(transcript))
+			r := s.runPlan(replayPlan(transcript))
 			if given || r.Failed() {
 				return onlyFailed(r)
 			}
@@ -108,7 +108,7 @@ func (s *session) search() *Result {
 		first = s.seed
 	}
 	for i := range s.seeds {
-		if r := s.once(plan{seed: first + uint64(i), fast: s.fast}); r.Failed() || s.t.Failed() {
+		if r := s.runPlan(plan{seed: first + uint64(i), fast: s.fast}); r.Failed() || s.t.Failed() {
 			return r
 		}
 	}
@@ -122,62 +122,63 @@ func onlyFailed(r *Result) *Result {
 	return nil
 }
 
-// once makes one run, or two of which the second must be like the first.
-func (s *session) once(p plan) *Result {
+// runPlan makes one run. With -sim.check it makes two runs, which must be identical.
+func (s *session) runPlan(p plan) *Result {
 	s.t.Helper()
-	p.ask = s.check
+	p.logChoices = s.check
 	if s.trace != "" {
 		file, err := os.Create(s.trace)
 		if err != nil {
 			s.out.Errorf("-sim.trace: %v", err)
 		} else {
-			defer file.Close() //nolint:errcheck // a trace is for reading
+			defer file.Close() // the trace is only a diagnostic
 			p.trace = file
 		}
 	}
-	searched := p.every != nil
+	searched := p.exhaustive != nil
 	run := func() *Result {
 		r := attempt(s.t, s.cfg, p, s.test)
-		if p.every != nil && s.check { // it has moved on
-			p.transcript, p.every = r.Transcript, nil
+		if p.exhaustive != nil && s.check { // the exhaustive chooser has advanced, so the second run replays the transcript
+			p.transcript, p.exhaustive = r.Transcript, nil
 		}
 		return r
 	}
 	var r *Result
 	if s.check {
 		where, differs := "", false
-		if r, where, differs = twice(run); differs {
+		if r, where, differs = runTwice(run); differs {
 			r.Failures = append([]Failure{{Kind: "diverged", Text: where}}, r.Failures...)
 		}
 		r.Searched = searched
 	} else {
 		r = run()
 	}
-	s.seen.add(r)
+	s.totals.add(r)
 	return r
 }
 
-// conclude says what a test that passed has met, and lets it fail if it is strict and that was nothing.
+// conclude logs the faults of a test that passed. It fails a strict test that was not exposed to faults.
 func (s *session) conclude() {
 	s.t.Helper()
-	if s.seen.runs == 0 { // it could not begin
+	if s.totals.runs == 0 { // no run could start
 		return
 	}
-	few := s.sequences == 0 && s.seen.runs < shortSeeds
-	findings := s.seen.findings(s.cfg.Faults, s.sequences > 0)
-	said := fmt.Sprintf("%s passed; faults that happened: %s", s.what(), cmp.Or(s.seen.counts.String(), "none"))
+	few := s.sequences == 0 && s.totals.runs < shortSeeds
+	findings := s.totals.findings(s.cfg.Faults, s.sequences > 0)
+	message := fmt.Sprintf("%s passed; faults that happened: %s", s.describeRuns(),
+		cmp.Or(s.totals.counts.String(), "none"))
 	for _, f := range findings {
-		if s.seen.strict && (f.sure || !few) {
+		if s.totals.strict && (f.certain || !few) {
 			s.out.Errorf("%s", f.text)
 		} else {
-			said += "\n" + f.text
+			message += "\n" + f.text
 		}
 	}
-	s.out.Logf("%s", said)
+	s.out.Logf("%s", message)
 }
 
-// what names the runs.
-func (s *session) what() string {
+// describeRuns describes the runs for the log.
+func (s *session) describeRuns() string {
 	switch {
 	case s.replay != "":
 		return "the transcript " + s.replay
@@ -187,16 +188,16 @@ func (s *session) what() string {
 		return fmt.Sprintf("seed %#x", s.seed)
 	}
 	with := ""
-	if s.seen.runs > s.seeds {
+	if s.totals.runs > s.seeds {
 		with = " and the transcript " + filepath.ToSlash(s.file)
 	}
 	return fmt.Sprintf("%d seeds from %#x%s", s.seeds, s.cfg.Seed, with)
 }
 
-// report prints what failed, and how to see it again.
+// report prints the failures and the commands to reproduce them.
 func (s *session) report(r *Result) {
 	s.t.Helper()
-	if r.Dealt == "" { // there was no cluster
+	if r.Dealt == "" { // the cluster could not be created
 		s.out.Errorf("%s", r.Failures[0].Text)
 		return
 	}

@@ -15,24 +15,24 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// said is a reporter that keeps the errors that are reported, and what else.
-type said struct {
+// fakeReporter records the reported errors and log messages.
+type fakeReporter struct {
 	strings.Builder
 	logged strings.Builder
 }
 
-func (*said) Helper()                          {}
-func (s *said) Errorf(f string, a ...any)      { fmt.Fprintf(s, f, a...) }
-func (s *said) Logf(f string, a ...any)        { fmt.Fprintf(&s.logged, f, a...) }
-func (s *said) failed(t *testing.T, r *Result) { require.NotNil(t, r, s.String()) }
+func (*fakeReporter) Helper()                          {}
+func (s *fakeReporter) Errorf(f string, a ...any)      { fmt.Fprintf(s, f, a...) }
+func (s *fakeReporter) Logf(f string, a ...any)        { fmt.Fprintf(&s.logged, f, a...) }
+func (s *fakeReporter) failed(t *testing.T, r *Result) { require.NotNil(t, r, s.String()) }
 
-// begin returns what Run and Exhaust begin with, with settings and a file.
-func begin(t *testing.T, out reporter, cfg sim.Config, s settings, file string, test Test) *session {
+// newTestSession returns a session like that of Run or Exhaust, with the given settings and transcript file.
+func newTestSession(t *testing.T, out reporter, cfg sim.Config, s settings, file string, test Test) *session {
 	return &session{t: t, out: out, cfg: cfg, settings: s, file: file, test: test}
 }
 
-// lost fails when a request was lost: the smallest story is that of one lost request.
-func lost(w *World, db *app.Client) {
+// failOnLoss fails if a request was lost, so its minimal transcript has one lost request.
+func failOnLoss(w *World, db *app.Client) {
 	w.Go("writer", func(ctx context.Context) error {
 		for i := range 30 {
 			_ = write(ctx, db, fmt.Sprint(i))
@@ -51,8 +51,8 @@ var messages = sim.Config{Faults: sim.FaultsOf(sim.FaultRequestLost, sim.FaultRe
 
 func TestAFailureIsShrunkReportedAndReplayed(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "sub", "x.log")
-	out, s := &said{}, settings{seeds: 50, shrink: 500}
-	run := begin(t, out, messages, s, file, lost)
+	out, s := &fakeReporter{}, settings{seeds: 50, shrink: 500}
+	run := newTestSession(t, out, messages, s, file, failOnLoss)
 	r := run.search()
 	out.failed(t, r)
 	run.report(r)
@@ -65,18 +65,18 @@ func TestAFailureIsShrunkReportedAndReplayed(t *testing.T) {
 	require.Equal(t, 1, small.Len(), "%v", small)
 	require.Contains(t, small.log(), "request-lost ")
 
-	// The file is what the next run begins with.
-	again := &said{}
-	next := begin(t, again, messages, settings{seeds: 1}, file, lost).search()
+	// The next run replays the file first.
+	again := &fakeReporter{}
+	next := newTestSession(t, again, messages, settings{seeds: 1}, file, failOnLoss).search()
 	again.failed(t, next)
 	require.Equal(t, small.made, next.Transcript.made)
-	// Once it does not fail any more, seeds are run again.
-	require.Nil(t, begin(t, again, messages, settings{seeds: 1}, file, func(*World, *app.Client) {}).search())
+	// Once the transcript passes, the seeds run again.
+	require.Nil(t, newTestSession(t, again, messages, settings{seeds: 1}, file, func(*World, *app.Client) {}).search())
 }
 
-// added adds to a counter once, within a time in which the client cannot make up for everything. A test that takes an
-// unknown outcome for a failure is found out by one loss; honest is one that does not.
-func added(honest bool) Test {
+// incrementOnce returns a test that increments a counter, with a timeout too short for the client to recover from every
+// fault. Unless honest is set, the test treats an unknown outcome as an abort, which one lost message exposes.
+func incrementOnce(honest bool) Test {
 	return func(w *World, db *app.Client) {
 		var outcome app.Outcome
 		w.Go("adder", func(ctx context.Context) error {
@@ -98,15 +98,15 @@ func added(honest bool) Test {
 func TestEverySequenceIsRun(t *testing.T) {
 	bounds := sim.Bounds{Sites: []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost}, Depth: 20, Most: 2}
 	file := filepath.Join(t.TempDir(), "x.log")
-	out := &said{}
+	out := &fakeReporter{}
 	sequences := func(out reporter, s settings, file string, honest bool) int {
-		run := begin(t, out, messages, s, file, added(honest))
+		run := newTestSession(t, out, messages, s, file, incrementOnce(honest))
 		run.exhaust(bounds)
 		return run.sequences
 	}
 	require.Greater(t, sequences(out, settings{seeds: 5}, file, true), 5)
 	require.Empty(t, out.String())
-	Exhaust(t, messages, bounds, added(true))
+	Exhaust(t, messages, bounds, incrementOnce(true))
 
 	found := sequences(out, settings{shrink: 10}, file, false)
 	require.Contains(t, out.String(), "-sim.replay="+filepath.ToSlash(file))
@@ -114,7 +114,7 @@ func TestEverySequenceIsRun(t *testing.T) {
 	small, err := ReadTranscript(file)
 	require.NoError(t, err)
 	require.Equal(t, 1, small.Len(), "%v", small)
-	require.Equal(t, found, sequences(&said{}, settings{}, "", false), "always the same")
+	require.Equal(t, found, sequences(&fakeReporter{}, settings{}, "", false), "always the same")
 	require.Zero(t, sequences(out, settings{}, file, false), "the file comes first")
 	require.Zero(t, sequences(out, settings{replay: file}, file, true))
 }
@@ -123,35 +123,35 @@ func TestOneSeedOneTranscript(t *testing.T) {
 	runs := 0
 	count := func(*World, *app.Client) { runs++ }
 	trace := filepath.Join(t.TempDir(), "trace")
-	begin(t, t, messages, settings{only: true, seed: 7, seeds: 1, trace: trace}, "", count).run()
+	newTestSession(t, t, messages, settings{only: true, seed: 7, seeds: 1, trace: trace}, "", count).run()
 	require.Equal(t, 1, runs)
 	require.FileExists(t, trace)
-	begin(t, t, messages, settings{seeds: 3, check: true}, "", count).run()
+	newTestSession(t, t, messages, settings{seeds: 3, check: true}, "", count).run()
 	require.Equal(t, 7, runs)
 	file := filepath.Join(t.TempDir(), "x.log")
 	require.NoError(t, os.WriteFile(file, []byte("seed 0x7\n"), 0o600))
-	begin(t, t, messages, settings{seeds: 3, replay: file}, "", count).run()
+	newTestSession(t, t, messages, settings{seeds: 3, replay: file}, "", count).run()
 	require.Equal(t, 8, runs)
-	out := &said{}
-	require.Nil(t, begin(t, out, messages, settings{seeds: 3, replay: file + ".missing"}, "", count).search())
+	out := &fakeReporter{}
+	require.Nil(t, newTestSession(t, out, messages, settings{seeds: 3, replay: file + ".missing"}, "", count).search())
 	require.Contains(t, out.String(), "no such file")
 	require.Equal(t, 8, runs)
 }
 
-// A sequence of decisions runs twice, too, and is the same both times.
+// With -sim.check, each sequence of an exhaustive search also runs twice, with identical results.
 func TestSequencesAreChecked(t *testing.T) {
 	bounds := sim.Bounds{Sites: []sim.Site{sim.SiteRequestLost, sim.SiteReplyLost}, Depth: 10, Most: 2}
 	runs := 0
-	run := begin(t, t, messages, settings{check: true}, "", func(w *World, db *app.Client) {
+	run := newTestSession(t, t, messages, settings{check: true}, "", func(w *World, db *app.Client) {
 		runs++
-		added(true)(w, db)
+		incrementOnce(true)(w, db)
 	})
 	run.exhaust(bounds)
 	require.Greater(t, run.sequences, 5)
 	require.Equal(t, 2*run.sequences, runs)
 
-	out := &said{}
-	begin(t, out, messages, settings{check: true}, "", func(w *World, db *app.Client) {
+	out := &fakeReporter{}
+	newTestSession(t, out, messages, settings{check: true}, "", func(w *World, db *app.Client) {
 		runs++
 		w.Go("t", func(ctx context.Context) error {
 			time.Sleep(time.Duration(runs) * time.Millisecond)
@@ -161,12 +161,12 @@ func TestSequencesAreChecked(t *testing.T) {
 	require.Contains(t, out.String(), "diverged: ")
 }
 
-// What makes runs differ is found, and where.
-func TestDivergence(t *testing.T) {
+// With -sim.check, a nondeterministic test is reported with the first decision that differs.
+func TestDivergingRunsAreReported(t *testing.T) {
 	calls := 0
-	out := &said{}
+	out := &fakeReporter{}
 	s := settings{seeds: 1, check: true}
-	run := begin(t, out, messages, s, "", func(w *World, db *app.Client) {
+	run := newTestSession(t, out, messages, s, "", func(w *World, db *app.Client) {
 		calls++
 		w.Go("t", func(ctx context.Context) error {
 			time.Sleep(time.Duration(calls) * time.Millisecond)
@@ -180,7 +180,7 @@ func TestDivergence(t *testing.T) {
 	run.report(r)
 	require.Contains(t, out.String(), "diverged: ")
 
-	longer := &Result{asked: []question{{}}}
+	longer := &Result{choices: []choice{{}}}
 	where, _ := divergence(&Result{}, longer)
 	require.Equal(t, "0 decisions, then 1", where)
 	where, _ = divergence(&Result{}, &Result{Hash: 1})
@@ -202,7 +202,7 @@ func TestTranscripts(t *testing.T) {
 	require.Equal(t, text, tr.String())
 	require.Equal(t, 3, tr.Len())
 	tr.Failure = Failure{Kind: "panic", Text: "ouch\nstack"}
-	tr.Story = make([]string, storyLines+2)
+	tr.Story = make([]string, maxStoryLines+2)
 	require.Contains(t, tr.String(), "# panic: ouch\n#\n")
 	require.NotContains(t, tr.String(), "stack")
 	require.Contains(t, tr.String(), "# … and 2 more\n")

@@ -7,10 +7,10 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// Shrink looks for a smaller transcript with which the test still fails in the same way (with the same kind of first
-// failure), in at most so many runs. It takes away faults and delays: all those of a site, then ever smaller parts of
-// the whole (Zeller's delta debugging). Delays that have to stay are shortened. The result was seen to fail; it is the
-// given transcript if nothing smaller was, or if that one itself does not fail.
+// Shrink searches, in at most the given number of runs, for a smaller transcript with which the test's first failure
+// has the same kind. It removes faults and delays: first all decisions of a site, then ever smaller chunks (Zeller's
+// delta debugging). It also shortens the remaining delays. A smaller result has been observed to fail. Shrink returns
+// the given transcript if no smaller one fails, or if the given one does not fail.
 func Shrink(t *testing.T, cfg sim.Config, transcript *Transcript, runs int, test Test) *Transcript {
 	t.Helper()
 	s := &shrinker{t: t, cfg: cfg, test: test, runs: runs, best: transcript}
@@ -19,9 +19,9 @@ func Shrink(t *testing.T, cfg sim.Config, transcript *Transcript, runs int, test
 	}
 	for size := -1; size != s.best.Len(); {
 		size = s.best.Len()
-		s.sites()
-		s.parts()
-		s.values()
+		s.dropSites()
+		s.dropChunks()
+		s.lowerValues()
 	}
 	return Replay(t, cfg, s.best, test).Transcript
 }
@@ -35,15 +35,15 @@ type shrinker struct {
 	best *Transcript
 }
 
-// try runs the test with some decisions, and reports whether it fails as it should. What the run did not ask for is
-// dropped at once.
+// try runs the test with the given decisions, and reports whether it fails in the same way. If so, the run's transcript
+// becomes best, without the decisions that the run did not use.
 func (s *shrinker) try(made []decision) bool {
 	if s.runs == 0 {
 		return false
 	}
 	s.runs--
 	next := &Transcript{Seed: s.best.Seed, fast: s.best.fast, made: made}
-	r := attempt(s.t, s.cfg, repeat(next), s.test)
+	r := attempt(s.t, s.cfg, replayPlan(next), s.test)
 	if !r.Failed() || s.best.Failure.Kind != "" && s.best.Failure.Kind != r.Transcript.Failure.Kind {
 		return false
 	}
@@ -51,8 +51,8 @@ func (s *shrinker) try(made []decision) bool {
 	return true
 }
 
-// sites drops all decisions of a site.
-func (s *shrinker) sites() {
+// dropSites tries to drop all decisions of each site.
+func (s *shrinker) dropSites() {
 	for site := range sim.Site(sim.Sites) {
 		rest := slices.DeleteFunc(slices.Clone(s.best.made), func(d decision) bool { return d.site == site.String() })
 		if len(rest) < s.best.Len() {
@@ -61,8 +61,8 @@ func (s *shrinker) sites() {
 	}
 }
 
-// parts drops ever smaller parts, down to single decisions.
-func (s *shrinker) parts() {
+// dropChunks tries to drop ever smaller chunks, down to single decisions.
+func (s *shrinker) dropChunks() {
 	for parts := 2; s.best.Len() > 0; {
 		size := (s.best.Len() + parts - 1) / parts
 		dropped := false
@@ -86,8 +86,8 @@ func (s *shrinker) parts() {
 	}
 }
 
-// values lowers decisions.
-func (s *shrinker) values() {
+// lowerValues tries to lower the value of each decision.
+func (s *shrinker) lowerValues() {
 	for i := 0; i < s.best.Len(); i++ {
 		for _, lower := range []int{1, s.best.made[i].value / 2, s.best.made[i].value - 1} {
 			if lower < 1 || lower >= s.best.made[i].value {

@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// counting increments a counter from several tasks, some of which sleep to the same instants.
-func counting(w *World, db *app.Client) {
+// countConcurrently increments a counter from several tasks, some of which wake at the same instants.
+func countConcurrently(w *World, db *app.Client) {
 	const tasks, rounds = 4, 5
 	key := []byte("counter")
 	w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *app.Txn) error { return tx.Put(key, make([]byte, 8)) }))
@@ -54,11 +54,11 @@ func TestRunsRepeat(t *testing.T) {
 	hashes := map[uint64]bool{}
 	var counts sim.Counts
 	for seed := range uint64(10) {
-		one := Try(t, sim.Config{Faults: sim.AllFaults}, seed, counting)
+		one := Try(t, sim.Config{Faults: sim.AllFaults}, seed, countConcurrently)
 		require.Empty(t, one.Failures, "seed %d", seed)
-		again := Try(t, sim.Config{Faults: sim.AllFaults}, seed, counting)
+		again := Try(t, sim.Config{Faults: sim.AllFaults}, seed, countConcurrently)
 		require.Equal(t, one.Hash, again.Hash, "seed %d", seed)
-		replayed := Replay(t, sim.Config{Faults: sim.AllFaults}, one.Transcript, counting)
+		replayed := Replay(t, sim.Config{Faults: sim.AllFaults}, one.Transcript, countConcurrently)
 		require.Equal(t, one.Hash, replayed.Hash, "seed %d", seed)
 		hashes[one.Hash] = true
 		counts.Add(&one.Counts)

@@ -14,17 +14,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// stage lets goroutines act on a world one at a time, in an order that is the same in every run.
+// scheduler lets goroutines (actors) use a world one at a time, in a deterministic order.
 //
-// A goroutine that uses the client passes a gate (enter). The actor that holds the stage passes; others queue up. The
-// director, the one goroutine that steps the world, gives the stage to one actor as an event of the world, and waits
-// until every goroutine of the bubble is blocked. The actor then waits for an answer, in which case an event of the
-// world brings it back, or for something outside the world (a channel, a sleep), in which case it will come to the gate
-// again. Actors that come to the gate at the same instant are admitted in the order in which they were started.
+// A goroutine calls enter before it uses the client. The actor that holds the turn continues, and all others queue. A
+// single world goroutine steps the world. It grants the turn to one actor as an event of the world, and waits until
+// every goroutine in the bubble is blocked. If the actor then waits for a response, an event of the world resumes it.
+// If it waits for something outside the world, such as a channel or a sleep, it calls enter again later. Actors that
+// call enter at the same instant run in the order in which they were started.
 //
-// What an actor does with the stage happens before what the next one does: [synctest.Wait] and the channels on which
-// the stage is granted see to that, so that only what is used without the stage needs the lock.
-type stage struct {
+// Each turn happens before the next, through [synctest.Wait] and the channels that grant turns. Only state that is used
+// outside a turn needs the mutex.
+type scheduler struct {
 	world    *sim.World
 	start    time.Time
 	origin   ports.Instant
@@ -33,58 +33,60 @@ type stage struct {
 
 	mu     sync.Mutex
 	actors []*actor
-	// places is how many actors have a place in the order.
-	places int
-	queue  []*actor
-	holder *actor
-	// closing: actors end as soon as they come to the gate.
+	// nextOrder is the position in the start order that the next actor gets.
+	nextOrder int
+	queue     []*actor
+	holder    *actor
+	// closing makes actors exit when they next call enter.
 	closing bool
-	// unordered: strays came for the first time whose order of start is not certain.
+	// unordered is set if stray goroutines arrived together and their start order is uncertain.
 	unordered bool
 }
 
-// unplaced is the place of a stray that has not passed the gate yet.
-const unplaced = -1
+// noOrder is the order of a stray goroutine that has not had a turn yet.
+const noOrder = -1
 
-// actor is a goroutine that uses the world: the test itself, a task, or a stray, which World.Go did not start.
+// actor is a goroutine that uses the world: the test itself, a task, or a stray goroutine, which World.Go did not
+// start.
 type actor struct {
 	name string
-	// started is the trace of the World.Go that started a task.
+	// started is the call stack of the World.Go call that started a task.
 	started   string
-	place     int
+	order     int
 	goroutine uint64
 	stray     bool
 	granted   chan struct{}
-	// waiting: the actor takes the next grant. Guarded by the stage's lock.
+	// waiting is set while the actor waits for a grant. It is guarded by the scheduler's mutex.
 	waiting bool
-	// due: an event that lets the actor go on is on the world's agenda. Used with the stage, or by the director.
-	due bool
-	// done: the actor has ended. Guarded by the stage's lock.
+	// scheduled is set while an event that resumes the actor is pending. Only the turn's holder and the world goroutine
+	// use it.
+	scheduled bool
+	// done is set once the actor has finished. It is guarded by the scheduler's mutex.
 	done bool
 }
 
-func newStage(w *sim.World, progress *atomic.Uint64) *stage {
-	return &stage{world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress}
+func newScheduler(w *sim.World, progress *atomic.Uint64) *scheduler {
+	return &scheduler{world: w, start: time.Now(), origin: w.Now(), kick: make(chan struct{}, 1), progress: progress}
 }
 
-// now is the bubble's time as an instant of the world.
-func (s *stage) now() ports.Instant { return s.origin.Add(time.Since(s.start)) }
+// now returns the bubble's time as an instant of the world.
+func (s *scheduler) now() ports.Instant { return s.origin.Add(time.Since(s.start)) }
 
-// cast adds an actor, whose goroutine has to call perform.
-func (s *stage) cast(name string) *actor {
+// addActor adds an actor, whose goroutine must call runActor.
+func (s *scheduler) addActor(name string) *actor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	a := &actor{name: name, place: s.places, granted: make(chan struct{}, 1)}
-	s.places++
+	a := &actor{name: name, order: s.nextOrder, granted: make(chan struct{}, 1)}
+	s.nextOrder++
 	s.actors = append(s.actors, a)
 	return a
 }
 
-// perform runs an actor on the calling goroutine; f begins with the stage. However f ends, ended is called with the
-// stage in hand, unless the stage is being cleared.
-func (s *stage) perform(a *actor, f func() error, ended func(err error, panicked any, stack []byte)) {
+// runActor runs f as an actor on the calling goroutine, starting with a turn. However f ends, runActor calls ended
+// during a turn, unless the scheduler is closing.
+func (s *scheduler) runActor(a *actor, f func() error, ended func(err error, panicked any, stack []byte)) {
 	s.mu.Lock()
-	a.goroutine = goroutine()
+	a.goroutine = goroutineID()
 	s.mu.Unlock()
 	var err error
 	defer func() {
@@ -94,7 +96,7 @@ func (s *stage) perform(a *actor, f func() error, ended func(err error, panicked
 			stack = callStack()
 		}
 		defer s.finish(a)
-		s.enter() // the end of an actor has its place in the order, too
+		s.enter() // an actor's exit must be ordered too
 		ended(err, panicked, stack)
 	}()
 	s.enter()
@@ -102,28 +104,28 @@ func (s *stage) perform(a *actor, f func() error, ended func(err error, panicked
 }
 
 // all returns the actors in the order in which they were started.
-func (s *stage) all() []*actor {
+func (s *scheduler) all() []*actor {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.actors)
 }
 
-// finish notes that an actor has ended.
-func (s *stage) finish(a *actor) {
+// finish marks an actor as finished.
+func (s *scheduler) finish(a *actor) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	a.done = true
 }
 
-func (s *stage) finished(a *actor) bool {
+func (s *scheduler) finished(a *actor) bool {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return a.done
 }
 
 // self returns the actor of the calling goroutine.
-func (s *stage) self() *actor {
-	id := goroutine()
+func (s *scheduler) self() *actor {
+	id := goroutineID()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, a := range s.actors {
@@ -131,14 +133,14 @@ func (s *stage) self() *actor {
 			return a
 		}
 	}
-	a := &actor{place: unplaced, goroutine: id, stray: true, granted: make(chan struct{}, 1)}
+	a := &actor{order: noOrder, goroutine: id, stray: true, granted: make(chan struct{}, 1)}
 	s.actors = append(s.actors, a)
 	return a
 }
 
-// caller is self for an actor that has entered the stage: it is the one that holds it, unless it was blocked elsewhere
-// since then. A stack trace costs more than most steps of the world.
-func (s *stage) caller() *actor {
+// caller is a faster self for an actor that has called enter. That actor holds the turn, unless it has blocked
+// elsewhere since. self needs a stack trace, which costs more than most steps of the world.
+func (s *scheduler) caller() *actor {
 	s.mu.Lock()
 	holder := s.holder
 	s.mu.Unlock()
@@ -148,8 +150,8 @@ func (s *stage) caller() *actor {
 	return s.self()
 }
 
-// enter returns once the caller holds the stage.
-func (s *stage) enter() {
+// enter blocks until the caller holds the turn.
+func (s *scheduler) enter() {
 	a := s.self()
 	s.mu.Lock()
 	holds, closing := s.holder == a, s.closing
@@ -165,20 +167,20 @@ func (s *stage) enter() {
 		}
 		<-a.granted
 	}
-	s.proceed()
+	s.exitIfClosing()
 }
 
-// suspend gives the stage back, and returns when the actor is brought back.
-func (s *stage) suspend(a *actor) {
+// suspend gives up the turn, and blocks until the actor is resumed.
+func (s *scheduler) suspend(a *actor) {
 	s.mu.Lock()
 	a.waiting = true
 	s.mu.Unlock()
 	<-a.granted
-	s.proceed()
+	s.exitIfClosing()
 }
 
-// proceed ends the calling goroutine if the stage is being cleared.
-func (s *stage) proceed() {
+// exitIfClosing exits the calling goroutine if the scheduler is closing.
+func (s *scheduler) exitIfClosing() {
 	s.mu.Lock()
 	closing := s.closing
 	s.mu.Unlock()
@@ -187,17 +189,18 @@ func (s *stage) proceed() {
 	}
 }
 
-// bring lets an actor go on, as an event at the given instant. Called with the stage, or by the director.
-func (s *stage) bring(a *actor, at ports.Instant) {
-	if !a.due {
-		a.due = true
-		s.world.After(at, func() { s.admit(a) })
+// schedule resumes an actor with an event at the given instant. Only the turn's holder and the world goroutine may call
+// it.
+func (s *scheduler) schedule(a *actor, at ports.Instant) {
+	if !a.scheduled {
+		a.scheduled = true
+		s.world.After(at, func() { s.grant(a) })
 	}
 }
 
-// admit gives the stage to an actor, if it still wants it, and waits until every goroutine is blocked.
-func (s *stage) admit(a *actor) {
-	a.due = false
+// grant gives the turn to an actor that is still waiting for it, and waits until every goroutine is blocked.
+func (s *scheduler) grant(a *actor) {
+	a.scheduled = false
 	s.mu.Lock()
 	wanted := a.waiting
 	if wanted {
@@ -207,69 +210,69 @@ func (s *stage) admit(a *actor) {
 	if !wanted {
 		return
 	}
-	s.world.Note(uint64(a.place))
+	s.world.Note(uint64(a.order))
 	a.granted <- struct{}{}
 	synctest.Wait()
 	s.mu.Lock()
 	s.holder = nil
 	s.mu.Unlock()
-	s.collect()
+	s.scheduleQueued()
 }
 
-// collect brings the actors that have come to the gate, in the order in which they were started.
-func (s *stage) collect() {
+// scheduleQueued schedules the actors that are queued in enter, in the order in which they were started.
+func (s *scheduler) scheduleQueued() {
 	s.mu.Lock()
 	arrived := s.queue
 	s.queue = nil
 	s.mu.Unlock()
-	s.settle(arrived)
-	slices.SortStableFunc(arrived, func(a, b *actor) int { return a.place - b.place })
+	s.orderStrays(arrived)
+	slices.SortStableFunc(arrived, func(a, b *actor) int { return a.order - b.order })
 	for _, a := range arrived {
-		s.bring(a, s.now())
+		s.schedule(a, s.now())
 	}
 }
 
-// settle gives places to strays that came for the first time: in the order in which they were started, not in that in
-// which the scheduler has let them come.
-func (s *stage) settle(arrived []*actor) {
+// orderStrays assigns an order to new stray goroutines. It uses their start order, because their arrival order depends
+// on the Go scheduler.
+func (s *scheduler) orderStrays(arrived []*actor) {
 	var fresh []*actor
 	for _, a := range arrived {
-		if a.place == unplaced {
+		if a.order == noOrder {
 			fresh = append(fresh, a)
 		}
 	}
 	slices.SortFunc(fresh, func(a, b *actor) int { return cmp.Compare(a.goroutine, b.goroutine) })
 	s.unordered = s.unordered || !startedInOrder(fresh)
 	for _, a := range fresh {
-		a.place = s.places
-		s.places++
+		a.order = s.nextOrder
+		s.nextOrder++
 	}
 }
 
-// numberBlock is how many numbers of goroutines a processor of the Go runtime takes at once.
-const numberBlock = 16
+// idBlockSize is how many goroutine IDs a processor of the Go runtime reserves at once.
+const idBlockSize = 16
 
-// startedInOrder reports whether the order of the actors' numbers is certainly that in which they were started. The
-// runtime numbers goroutines from a block for each processor. When the goroutine that starts others is interrupted, by
-// a garbage collection for instance, and goes on at another processor, later ones can have lower numbers.
+// startedInOrder reports whether the order of the actors' goroutine IDs is certain to be their start order. The runtime
+// allocates IDs from one block per processor. If the starting goroutine is preempted, for example by a garbage
+// collection, and resumes on another processor, later goroutines can get lower IDs.
 func startedInOrder(actors []*actor) bool {
 	for i := 1; i < len(actors); i++ {
 		last, next := actors[i-1].goroutine-1, actors[i].goroutine-1
-		if last/numberBlock != next/numberBlock && (last%numberBlock != numberBlock-1 || next%numberBlock != 0) {
+		if last/idBlockSize != next/idBlockSize && (last%idBlockSize != idBlockSize-1 || next%idBlockSize != 0) {
 			return false
 		}
 	}
 	return true
 }
 
-// direct lets the world run in the bubble's time until over reports true, at most for the given time.
-func (s *stage) direct(over func() bool, limit time.Duration) bool {
+// runWorld steps the world in the bubble's time until over returns true, for at most limit.
+func (s *scheduler) runWorld(over func() bool, limit time.Duration) bool {
 	timer := time.NewTimer(0)
 	defer timer.Stop()
 	end := s.now().Add(limit)
 	for {
 		synctest.Wait()
-		s.collect()
+		s.scheduleQueued()
 		for s.world.Next() <= s.now() && !over() {
 			s.world.Step()
 			s.progress.Add(1)
@@ -285,9 +288,9 @@ func (s *stage) direct(over func() bool, limit time.Duration) bool {
 	}
 }
 
-// clear ends every actor: those that wait for the world at once, others when they come to the gate. It returns those
-// that are left even after a month, and after all contexts have ended.
-func (s *stage) clear(cancel func()) (left []*actor) {
+// shutdown stops all actors: immediately if they wait for the world, and otherwise when they next call enter. It
+// returns the actors that remain after a month of virtual time, although all contexts were cancelled.
+func (s *scheduler) shutdown(cancel func()) (left []*actor) {
 	s.mu.Lock()
 	s.closing = true
 	s.mu.Unlock()
@@ -309,7 +312,7 @@ func (s *stage) clear(cancel func()) (left []*actor) {
 		if len(left) == 0 {
 			return nil
 		}
-		if day == 1 { // not before: with a context that has ended, calls return without coming to the gate
+		if day == 1 { // not earlier, because calls with a cancelled context return without calling enter
 			cancel()
 		}
 		s.progress.Add(1)
@@ -319,16 +322,16 @@ func (s *stage) clear(cancel func()) (left []*actor) {
 	return left
 }
 
-// waiter is where an actor waits for the driver.
+// waiter blocks an actor until the driver wakes it.
 type waiter struct {
-	stage *stage
+	sched *scheduler
 	actor *actor
 	woken bool
 }
 
-// Wait implements [drive.Waiter]. The caller has entered the stage before, and returns with the stage.
+// Wait implements [drive.Waiter]. The caller must have called enter, and holds the turn again when Wait returns.
 func (w *waiter) Wait(ctx context.Context) {
-	s := w.stage
+	s := w.sched
 	if !w.woken && ctx.Err() == nil {
 		a := s.caller()
 		s.mu.Lock()
@@ -337,10 +340,10 @@ func (w *waiter) Wait(ctx context.Context) {
 		w.actor = a
 		select {
 		case <-a.granted:
-			s.proceed()
+			s.exitIfClosing()
 		case <-ctx.Done():
 			s.mu.Lock()
-			granted := !a.waiting // at the same moment, by chance
+			granted := !a.waiting // the grant raced with the cancellation
 			a.waiting = false
 			s.mu.Unlock()
 			if granted {
@@ -357,6 +360,6 @@ func (w *waiter) Wait(ctx context.Context) {
 func (w *waiter) Wake() {
 	w.woken = true
 	if w.actor != nil {
-		w.stage.bring(w.actor, w.stage.world.Now())
+		w.sched.schedule(w.actor, w.sched.world.Now())
 	}
 }

@@ -6,15 +6,15 @@ import (
 	"strings"
 )
 
-// story copies the trace of a run to its writers, and keeps the lines that tell the story.
-type story struct {
+// traceSummary copies the trace of a run to its writers, and keeps the lines for [Transcript].Story.
+type traceSummary struct {
 	to    [2]io.Writer
 	part  []byte
 	lines []string
 }
 
 // Write implements [io.Writer].
-func (s *story) Write(p []byte) (int, error) {
+func (s *traceSummary) Write(p []byte) (int, error) {
 	for _, w := range s.to {
 		if w != nil {
 			_, _ = w.Write(p)
@@ -31,8 +31,8 @@ func (s *story) Write(p []byte) (int, error) {
 	}
 }
 
-// keep takes a line "t=1.0014s      !! reply-lost" if it is worth it.
-func (s *story) keep(line string) {
+// keep keeps a line such as "t=1.0014s !! reply-lost" if it describes a fault, a cluster event or a task's message.
+func (s *traceSummary) keep(line string) {
 	_, what, _ := strings.Cut(line, " ")
 	what = strings.TrimSpace(what)
 	if strings.HasPrefix(what, "!!") || strings.HasPrefix(what, "--") || strings.HasPrefix(what, "##") {

@@ -31,7 +31,7 @@ func TestOwnGoroutinesRepeat(t *testing.T) {
 		w.Wait()
 	}
 	for seed := range uint64(20) {
-		_, where, differs := twice(func() *Result { return Try(t, sim.Config{Faults: sim.AllFaults}, seed, test) })
+		_, where, differs := runTwice(func() *Result { return Try(t, sim.Config{Faults: sim.AllFaults}, seed, test) })
 		require.False(t, differs, "seed %d: %s", seed, where)
 	}
 }

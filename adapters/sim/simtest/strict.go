@@ -8,28 +8,28 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// Strict lets [Run] and [Exhaust] fail a test that passes without testing anything: if in none of its runs a fault
-// could meet a request to a store, if the test starts tasks after [World.Wait] has ended all faults, or if a line of a
-// script has struck no request in any run. It is called first in a test.
+// Strict makes [Run] and [Exhaust] fail a test that passes without exercising faults. That is the case if no fault
+// could affect a store request in any run, if the test starts tasks after [World.Wait] has stopped all faults, or if a
+// script line affected no request in any run. Call Strict at the start of the test.
 //
-// What could be different with other seeds is judged only if at least 5 seeds were run.
+// Conditions that depend on the seed are checked only if at least 5 seeds were run.
 func (w *World) Strict() {
-	w.stage.enter()
+	w.sched.enter()
 	w.strict = true
 }
 
-// injected reports whether faults have happened since World.Wait ended those of the run. Messages that were sent before
-// may still arrive twice.
+// injected reports whether faults have occurred since World.Wait healed the cluster. It ignores duplicates, because
+// messages that were sent earlier may still arrive twice.
 func (w *World) injected() bool {
-	now, then := w.sim.Counts(), w.calm
+	now, then := w.sim.Counts(), w.healedCounts
 	for _, f := range []sim.Fault{sim.FaultDuplicate, sim.FaultLateDuplicate} {
 		now[f], then[f] = 0, 0
 	}
 	return w.waited && now != then
 }
 
-// attribute records the trace of the calling code for the lines that scripts have gained since its last call.
-func (w *World) attribute() {
+// attributeScripts records the caller's stack for the script lines that were added since the last call.
+func (w *World) attributeScripts() {
 	for trace, n := "", len(w.sim.ScriptLines()); len(w.scripts) < n; {
 		trace = cmp.Or(trace, callers())
 		w.scripts = append(w.scripts, trace)
@@ -38,7 +38,7 @@ func (w *World) attribute() {
 
 // scriptLines returns the lines of scripts with the traces of the calls that added them.
 func (w *World) scriptLines() []scriptLine {
-	w.attribute()
+	w.attributeScripts()
 	var lines []scriptLine
 	for i, line := range w.sim.ScriptLines() {
 		lines = append(lines, scriptLine{ScriptLine: line, trace: w.scripts[i]})
@@ -46,14 +46,14 @@ func (w *World) scriptLines() []scriptLine {
 	return lines
 }
 
-// scriptLine is a line of a script, with what it has done in one run or in several.
+// scriptLine is a script line with its match counts from one or more runs.
 type scriptLine struct {
 	sim.ScriptLine
 	trace string
 }
 
-// idle says what is wrong with a line that has struck nothing.
-func (l *scriptLine) idle() string {
+// describeUnused explains why a line has affected no request.
+func (l *scriptLine) describeUnused() string {
 	var b strings.Builder
 	if l.trace != "" {
 		fmt.Fprintf(&b, "%s: ", position(l.trace))
@@ -70,47 +70,48 @@ func (l *scriptLine) idle() string {
 	return b.String()
 }
 
-// met is what a run could have found.
-type met struct {
+// exposure records how much a run was exposed to faults.
+type exposure struct {
 	strict, begun     bool
 	requests, chances int
 	lines             []scriptLine
-	// late is the trace of a World.Go that followed World.Wait; injected: after that Wait the test made faults itself.
-	late     string
+	// lateGo is the call stack of a World.Go call after World.Wait. injected is set if the test injected faults itself
+	// after that Wait.
+	lateGo   string
 	injected bool
 }
 
-// tally is what all runs of a test have met.
-type tally struct {
-	met
+// exposureTotals accumulates the exposure of all runs of a test.
+type exposureTotals struct {
+	exposure
 	runs   int
 	counts sim.Counts
-	// at finds a line by the call that added it, and by its number.
-	at map[string]int
+	// lineIndex maps a script line's number and call stack to its index in lines.
+	lineIndex map[string]int
 }
 
 // add counts a run.
-func (y *tally) add(r *Result) {
+func (y *exposureTotals) add(r *Result) {
 	y.runs++
 	y.counts.Add(&r.Counts)
-	y.strict = y.strict || r.met.strict
-	y.begun = y.begun || r.met.begun
-	y.requests += r.met.requests
-	y.chances += r.met.chances
-	y.late = cmp.Or(y.late, r.met.late)
-	y.injected = y.injected || r.met.injected
-	if y.at == nil {
-		y.at = map[string]int{}
+	y.strict = y.strict || r.exposure.strict
+	y.begun = y.begun || r.exposure.begun
+	y.requests += r.exposure.requests
+	y.chances += r.exposure.chances
+	y.lateGo = cmp.Or(y.lateGo, r.exposure.lateGo)
+	y.injected = y.injected || r.exposure.injected
+	if y.lineIndex == nil {
+		y.lineIndex = map[string]int{}
 	}
-	for _, line := range r.met.lines {
+	for _, line := range r.exposure.lines {
 		key := fmt.Sprint(line.Line, " ", line.trace)
-		i, known := y.at[key]
+		i, known := y.lineIndex[key]
 		if !known {
-			y.at[key] = len(y.lines)
+			y.lineIndex[key] = len(y.lines)
 			y.lines = append(y.lines, line)
 			continue
 		}
-		// The text may follow from the seed: one that can never match stays.
+		// A line's text may depend on the seed. Keep a version that can never match.
 		if all := &y.lines[i]; all.Never == "" {
 			line.Matched, line.Struck = max(line.Matched, all.Matched), line.Struck+all.Struck
 			*all = line
@@ -118,36 +119,36 @@ func (y *tally) add(r *Result) {
 	}
 }
 
-// finding is a reason why a test may have tested nothing. It is sure if no other seed could change it.
+// finding is a reason why a test may have tested nothing. certain is set if no other seed could change it.
 type finding struct {
-	text string
-	sure bool
+	text    string
+	certain bool
 }
 
-// regions are the classes of faults with which tests also lay out the cluster, before anything goes wrong.
-const regions = sim.FaultSet(1<<sim.FaultSplit | 1<<sim.FaultTransfer | 1<<sim.FaultMerge | 1<<sim.FaultMovePeer)
+// layoutFaults are the fault classes that tests also use to set up regions before faults start.
+const layoutFaults = sim.FaultSet(1<<sim.FaultSplit | 1<<sim.FaultTransfer | 1<<sim.FaultMerge | 1<<sim.FaultMovePeer)
 
-// findings returns what is wrong with a test whose configuration allows some faults.
-func (y *tally) findings(allowed sim.FaultSet, searched bool) []finding {
+// findings returns the findings for a test whose configuration enables the allowed faults.
+func (y *exposureTotals) findings(allowed sim.FaultSet, searched bool) []finding {
 	var list []finding
-	made := false // a fault, by the test itself
+	made := false // set if the test injected a fault itself
 	for i := range y.lines {
 		if line := &y.lines[i]; line.Struck == 0 {
-			list = append(list, finding{line.idle(), line.Never != ""})
+			list = append(list, finding{line.describeUnused(), line.Never != ""})
 		} else {
 			made = true
 		}
 	}
 	for f := range sim.Fault(sim.NumFaults) {
-		made = made || y.counts[f] > 0 && (allowed == 0 || !y.begun && !regions.Has(f))
+		made = made || y.counts[f] > 0 && (allowed == 0 || !y.begun && !layoutFaults.Has(f))
 	}
 	add := func(text string, sure bool) { list = append(list, finding{text, sure}) }
-	if allowed != 0 && y.late != "" && !y.injected {
+	if allowed != 0 && y.lateGo != "" && !y.injected {
 		add(fmt.Sprintf("%s: this task could meet no fault: World.Wait had ended them all; "+
-			"test each round in a run of its own", position(y.late)), true)
+			"test each round in a run of its own", position(y.lateGo)), true)
 	}
 	switch {
-	case made || allowed == 0 && len(y.lines) > 0: // the lines say it
+	case made || allowed == 0 && len(y.lines) > 0: // the findings for the script lines suffice
 	case allowed == 0:
 		add("no fault could happen: Config.Faults is empty, and the test makes none with World.Script or World.Do", true)
 	case !y.begun:

@@ -14,8 +14,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// working writes from a task.
-func working(w *World, db *app.Client) {
+// writeInTask writes from a task.
+func writeInTask(w *World, db *app.Client) {
 	w.Go("t", func(ctx context.Context) error {
 		for i := range 10 {
 			_ = write(ctx, db, fmt.Sprint(i))
@@ -25,26 +25,26 @@ func working(w *World, db *app.Client) {
 	w.Wait()
 }
 
-// concluded runs a test and returns what it fails with, and what is logged. A test that is not strict passes.
-func concluded(t *testing.T, cfg sim.Config, s settings, test Test) (failed, logged string) {
+// runToEnd runs a test and returns its errors and its log. A test that is not strict must pass.
+func runToEnd(t *testing.T, cfg sim.Config, s settings, test Test) (failed, logged string) {
 	t.Helper()
-	lenient := &said{}
-	begin(t, lenient, cfg, s, "none", test).run()
+	lenient := &fakeReporter{}
+	newTestSession(t, lenient, cfg, s, "none", test).run()
 	require.Empty(t, lenient.String(), "only strict tests fail")
-	out := &said{}
-	begin(t, out, cfg, s, "none", func(w *World, db *app.Client) { w.Strict(); test(w, db) }).run()
+	out := &fakeReporter{}
+	newTestSession(t, out, cfg, s, "none", func(w *World, db *app.Client) { w.Strict(); test(w, db) }).run()
 	require.Equal(t, out.Len() == 0, lenient.logged.String() == out.logged.String())
 	return out.String(), lenient.logged.String()
 }
 
-// Why no fault could happen in a test that passes.
-func TestTestsWithoutFaults(t *testing.T) {
+// A passing test reports the reason why no fault could happen.
+func TestMissingFaultsAreExplained(t *testing.T) {
 	for name, c := range map[string]struct {
 		cfg  sim.Config
 		test Test
 		want string
 	}{
-		"none is allowed": {sim.Config{}, working,
+		"none is allowed": {sim.Config{}, writeInTask,
 			"no fault could happen: Config.Faults is empty, and the test makes none with World.Script or World.Do"},
 		"go statements": {sim.Config{Faults: sim.AllFaults}, func(w *World, db *app.Client) {
 			w.Do(func(world *sim.World) { world.Split([]byte("5")) })
@@ -69,11 +69,11 @@ func TestTestsWithoutFaults(t *testing.T) {
 			w.Wait()
 			<-done
 		}, "no request could meet a fault: no store got one between the first World.Go and the end of World.Wait"},
-		"too short for a crash": {sim.Config{Faults: sim.FaultsOf(sim.FaultCrash), Disturbance: time.Hour}, working,
+		"too short for a crash": {sim.Config{Faults: sim.FaultsOf(sim.FaultCrash), Disturbance: time.Hour}, writeInTask,
 			"no fault could happen: the tasks had ended before the first"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			failed, logged := concluded(t, c.cfg, settings{seeds: shortSeeds}, c.test)
+			failed, logged := runToEnd(t, c.cfg, settings{seeds: shortSeeds}, c.test)
 			require.Equal(t, c.want, failed)
 			require.Contains(t, logged, c.want)
 		})
@@ -85,9 +85,9 @@ func TestTestsWithFaultsAreStrict(t *testing.T) {
 		cfg  sim.Config
 		test Test
 	}{
-		"tasks":         {sim.Config{Faults: sim.AllFaults}, working},
-		"rare faults":   {sim.Config{Faults: sim.FaultsOf(sim.FaultReset)}, working},
-		"region faults": {sim.Config{Faults: sim.FaultsOf(sim.FaultSplit), Disturbance: time.Millisecond}, working},
+		"tasks":         {sim.Config{Faults: sim.AllFaults}, writeInTask},
+		"rare faults":   {sim.Config{Faults: sim.FaultsOf(sim.FaultReset)}, writeInTask},
+		"region faults": {sim.Config{Faults: sim.FaultsOf(sim.FaultSplit), Disturbance: time.Millisecond}, writeInTask},
 		"a crash by the test": {sim.Config{}, func(w *World, db *app.Client) {
 			w.Do(func(world *sim.World) { world.Crash(1) })
 			w.NoErr(write(w.Context(), db, "k"))
@@ -98,35 +98,35 @@ func TestTestsWithFaultsAreStrict(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			failed, _ := concluded(t, c.cfg, settings{seeds: shortSeeds}, c.test)
+			failed, _ := runToEnd(t, c.cfg, settings{seeds: shortSeeds}, c.test)
 			require.Empty(t, failed)
 		})
 	}
 }
 
-// Tasks that start after Wait meet no faults, unless the test makes some.
+// Tasks that start after Wait are exposed to no faults, unless the test injects some.
 func TestTasksAfterWait(t *testing.T) {
 	var at string
 	rounds := func(between func(*sim.World)) Test {
 		return func(w *World, db *app.Client) {
-			working(w, db)
+			writeInTask(w, db)
 			w.Do(between)
 			at = here(1)
 			w.Go("late", func(ctx context.Context) error { return write(ctx, db, "k") })
 			w.Wait()
 		}
 	}
-	failed, logged := concluded(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: 20}, rounds(func(*sim.World) {}))
+	failed, logged := runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: 20}, rounds(func(*sim.World) {}))
 	require.Equal(t, at+": this task could meet no fault: World.Wait had ended them all; "+
 		"test each round in a run of its own", failed)
 	require.Contains(t, logged, failed)
-	failed, _ = concluded(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: shortSeeds},
+	failed, _ = runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: shortSeeds},
 		rounds(func(world *sim.World) { world.Crash(1) }))
 	require.Empty(t, failed)
-	failed, _ = concluded(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: shortSeeds},
+	failed, _ = runToEnd(t, sim.Config{Faults: sim.AllFaults}, settings{seeds: shortSeeds},
 		func(w *World, db *app.Client) {
 			w.Go("parent", func(ctx context.Context) error {
-				for i := range 10 { // which goes on when the faults have ended
+				for i := range 10 { // the task continues after the faults have stopped
 					time.Sleep(time.Second)
 					w.Go(fmt.Sprint("child-", i), func(ctx context.Context) error { _ = write(ctx, db, "k"); return nil })
 				}
@@ -137,7 +137,7 @@ func TestTasksAfterWait(t *testing.T) {
 	require.Empty(t, failed)
 }
 
-// A line of a script that does nothing is named with its place, by the log and by a strict test.
+// A script line without effect is reported with its position, in the log or as a failure of a strict test.
 func TestScriptLinesThatStrikeNothing(t *testing.T) {
 	var at string
 	for script, want := range map[string]string{
@@ -152,21 +152,21 @@ func TestScriptLinesThatStrikeNothing(t *testing.T) {
 			w.Script("busy verb=Prewrite\n" + script)
 			w.NoErr(write(w.Context(), db, "k"))
 		}
-		failed, logged := concluded(t, sim.Config{}, settings{seeds: shortSeeds}, test)
+		failed, logged := runToEnd(t, sim.Config{}, settings{seeds: shortSeeds}, test)
 		want = at + ": script line 2, " + want
 		require.Equal(t, want, failed)
 		require.Contains(t, logged, "faults that happened: busy=5\n"+want)
 	}
-	// Also of a script that the cluster itself was given.
-	failed, _ := concluded(t, sim.Config{}, settings{seeds: 1}, func(w *World, db *app.Client) {
+	// The same holds for a script that is passed directly to the cluster.
+	failed, _ := runToEnd(t, sim.Config{}, settings{seeds: 1}, func(w *World, db *app.Client) {
 		at = here(1)
 		w.Do(func(world *sim.World) { w.NoErr(world.Script("crash store=9")) })
 	})
 	require.Equal(t, at+`: script line 1, "crash store=9", can never match: there is no store 9, only 1 to 3`, failed)
 }
 
-// Few seeds say what is impossible, and nothing about what may happen with others.
-func TestWhatDependsOnTheSeed(t *testing.T) {
+// With few seeds, a strict test fails only for findings that do not depend on the seed.
+func TestFewSeedsReportOnlyCertainFindings(t *testing.T) {
 	rare := func(w *World, db *app.Client) {
 		if w.Seed() == 4 {
 			w.NoErr(write(w.Context(), db, "k"))
@@ -176,38 +176,38 @@ func TestWhatDependsOnTheSeed(t *testing.T) {
 			w.NoErr(write(w.Context(), db, "k"))
 		}
 	}
-	failed, logged := concluded(t, sim.Config{}, settings{seeds: 3}, rare)
+	failed, logged := runToEnd(t, sim.Config{}, settings{seeds: 3}, rare)
 	require.Empty(t, failed)
 	require.Contains(t, logged, "has matched no request")
-	failed, _ = concluded(t, sim.Config{}, settings{seeds: 5}, rare)
+	failed, _ = runToEnd(t, sim.Config{}, settings{seeds: 5}, rare)
 	require.Empty(t, failed, "one seed is enough")
-	failed, _ = concluded(t, sim.Config{Seed: 4}, settings{seeds: 5}, rare)
+	failed, _ = runToEnd(t, sim.Config{Seed: 4}, settings{seeds: 5}, rare)
 	require.Contains(t, failed, "has matched no request")
-	failed, _ = concluded(t, sim.Config{Seed: 4}, settings{seeds: 1}, func(w *World, _ *app.Client) {
+	failed, _ = runToEnd(t, sim.Config{Seed: 4}, settings{seeds: 1}, func(w *World, _ *app.Client) {
 		w.Script("busy store=7")
 	})
 	require.Contains(t, failed, "can never match")
 }
 
-// What go test -v says about a test that passes.
-func TestWhatIsSaidOfATestThatPasses(t *testing.T) {
-	_, logged := concluded(t, sim.Config{Seed: 0x10, Faults: sim.AllFaults}, settings{seeds: 20}, working)
+// With -v, a passing test logs its runs and their faults.
+func TestPassingTestLogsItsFaults(t *testing.T) {
+	_, logged := runToEnd(t, sim.Config{Seed: 0x10, Faults: sim.AllFaults}, settings{seeds: 20}, writeInTask)
 	require.Regexp(t, `^20 seeds from 0x10 passed; faults that happened: [a-z-]+=\d+ [-a-z0-9= ]+$`, logged)
-	_, logged = concluded(t, messages, settings{only: true, seed: 7, seeds: 1}, working)
+	_, logged = runToEnd(t, messages, settings{only: true, seed: 7, seeds: 1}, writeInTask)
 	require.Contains(t, logged, "seed 0x7 passed; faults that happened: ")
 
 	file := filepath.Join(t.TempDir(), "x.log")
 	require.NoError(t, (&Transcript{Seed: 7}).Write(file))
-	out := &said{}
-	begin(t, out, messages, settings{seeds: 3}, file, working).run()
+	out := &fakeReporter{}
+	newTestSession(t, out, messages, settings{seeds: 3}, file, writeInTask).run()
 	require.Contains(t, out.logged.String(), "3 seeds from 0x0 and the transcript "+filepath.ToSlash(file)+" passed; ")
-	_, logged = concluded(t, messages, settings{replay: file}, working)
+	_, logged = runToEnd(t, messages, settings{replay: file}, writeInTask)
 	require.Contains(t, logged, "the transcript "+file+" passed; ")
 }
 
-// A search that leaves out all faults is no search.
+// An exhaustive search whose bounds exclude all faults is reported.
 func TestSequencesWithoutFaults(t *testing.T) {
-	strict := func(w *World, db *app.Client) { w.Strict(); working(w, db) }
+	strict := func(w *World, db *app.Client) { w.Strict(); writeInTask(w, db) }
 	lost := []sim.Site{sim.SiteRequestLost}
 	for name, c := range map[string]struct {
 		cfg    sim.Config
@@ -220,8 +220,8 @@ func TestSequencesWithoutFaults(t *testing.T) {
 		"none is allowed": {sim.Config{}, sim.Bounds{Sites: lost, Depth: 5}, "Config.Faults is empty"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			out := &said{}
-			begin(t, out, c.cfg, settings{}, "none", strict).exhaust(c.bounds)
+			out := &fakeReporter{}
+			newTestSession(t, out, c.cfg, settings{}, "none", strict).exhaust(c.bounds)
 			require.Contains(t, out.String(), c.want)
 			require.Equal(t, c.want == "", out.Len() == 0)
 			require.Contains(t, out.logged.String(), " sequences of decisions passed; ")

@@ -8,8 +8,8 @@ import (
 	"strings"
 )
 
-// callers returns the calls that led here as lines "file:line", the innermost first: those of the test and of the
-// application, without the client, the simulator, package runtime and testify. It is empty where none are left.
+// callers returns the current call stack as "file:line" lines, innermost first. It keeps the frames of the test and the
+// application, and omits the client, the simulator, package runtime and testify. The result may be empty.
 func callers() string {
 	pcs := make([]uintptr, 64)
 	frames := runtime.CallersFrames(pcs[:runtime.Callers(2, pcs)])
@@ -22,12 +22,12 @@ func callers() string {
 		}
 		lines = append(lines, f.File+":"+strconv.Itoa(f.Line))
 	}
-	return foreign(lines)
+	return userFrames(lines)
 }
 
-// foreign joins the lines of a trace that are neither of the client or the simulator, which called the test's code, nor
-// the end of a goroutine, which testify names. Tests of these packages are tests like any other.
-func foreign(trace []string) string {
+// userFrames joins the lines of a call stack without the frames of the client and the simulator, and without the
+// goroutine's exit frame, which testify includes. It keeps frames in test files of these packages.
+func userFrames(trace []string) string {
 	_, self, _, _ := runtime.Caller(0)
 	module := strings.TrimSuffix(self, "adapters/sim/simtest/trace.go")
 	var kept []string
@@ -42,7 +42,7 @@ func foreign(trace []string) string {
 	return strings.Join(kept, "\n")
 }
 
-// position returns the first line of a trace without the folder, as package testing prints it.
+// position returns the first line of a call stack without the directory, as package testing prints it.
 func position(trace string) string {
 	first, _, _ := strings.Cut(trace, "\n")
 	if first == "" {
@@ -51,11 +51,12 @@ func position(trace string) string {
 	return filepath.Base(first)
 }
 
-// tidy takes from what testify says the indentation, and the trace, which names folders of this machine.
-func tidy(said string) (text, trace string) {
+// splitTestifyOutput splits a testify message into its text, without indentation, and its call stack, which contains
+// machine-specific paths.
+func splitTestifyOutput(message string) (text, trace string) {
 	var kept, calls []string
 	inTrace := false
-	for line := range strings.Lines(said) {
+	for line := range strings.Lines(message) {
 		line = strings.TrimSpace(line)
 		call, begins := strings.CutPrefix(line, "Error Trace:")
 		inTrace = begins || inTrace && !strings.HasPrefix(line, "Error:")
@@ -69,5 +70,5 @@ func tidy(said string) (text, trace string) {
 			kept = append(kept, strings.Join(strings.Fields(line), " "))
 		}
 	}
-	return strings.Join(kept, "\n"), foreign(calls)
+	return strings.Join(kept, "\n"), userFrames(calls)
 }

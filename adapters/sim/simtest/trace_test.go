@@ -16,7 +16,7 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// here returns the position of its caller, some lines further down.
+// here returns the position that is the given number of lines below its caller.
 func here(down int) string {
 	_, file, line, _ := runtime.Caller(1)
 	return fmt.Sprintf("%s:%d", filepath.Base(file), line+down)
@@ -86,25 +86,25 @@ func TestAFailureNamesItsLine(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := Try(t, sim.Config{}, 1, test)
 			require.NotEmpty(t, r.Failures)
-			out := &said{}
-			begin(t, out, sim.Config{}, settings{replay: "x"}, "", test).report(r)
+			out := &fakeReporter{}
+			newTestSession(t, out, sim.Config{}, settings{replay: "x"}, "", test).report(r)
 			require.Contains(t, out.String(), "\n  "+at+": "+r.Failures[0].Kind+": ")
 		})
 	}
 }
 
-// A cluster that cannot be made is no run that could be repeated.
-func TestAConfigurationThatMakesNoCluster(t *testing.T) {
-	out, file := &said{}, filepath.Join(t.TempDir(), "x.log")
-	begin(t, out, sim.Config{Stores: -1}, settings{seeds: 5, shrink: 5}, file, nil).run()
+// An invalid cluster configuration is reported without instructions to reproduce a run.
+func TestInvalidConfigIsReportedWithoutReplay(t *testing.T) {
+	out, file := &fakeReporter{}, filepath.Join(t.TempDir(), "x.log")
+	newTestSession(t, out, sim.Config{Stores: -1}, settings{seeds: 5, shrink: 5}, file, nil).run()
 	require.Equal(t, "sim: configuration: -1 stores", out.String())
 	require.NoFileExists(t, file)
 }
 
-// mustBe is a check of an application's own.
+// mustBe stands for an application's own assertion function.
 func mustBe(w *World, want, got int) { require.Equal(w, want, got) }
 
-// The calls that led to a check are printed as testify does, without those that run the test.
+// A failed check's call stack is printed like testify's, without the frames that run the test.
 func TestTheTraceIsKept(t *testing.T) {
 	var at string
 	r := Try(t, sim.Config{}, 1, func(w *World, _ *app.Client) {
@@ -117,7 +117,7 @@ func TestTheTraceIsKept(t *testing.T) {
 	require.Contains(t, r.Failures[0].report(), "Error Trace: "+calls[0]+"\n                 "+calls[1]+"\n")
 	require.NotContains(t, r.Failures[0].Text, "Trace")
 
-	// The client that called the test's code is left out.
+	// The frames of the client that called the test's code are omitted.
 	r = Try(t, sim.Config{}, 1, func(w *World, db *app.Client) {
 		_ = db.Update(w.Context(), func(context.Context, *app.Txn) error {
 			mustBe(w, 1, 2)
@@ -127,13 +127,14 @@ func TestTheTraceIsKept(t *testing.T) {
 	require.Equal(t, 3, strings.Count(r.Failures[0].Trace, "trace_test.go:"))
 	require.Equal(t, 2, strings.Count(r.Failures[0].Trace, "\n"))
 
-	// What testify collected elsewhere keeps the trace of that place.
-	text, trace := tidy("\n\tError Trace:\t/a/b_test.go:7\n\t            \t/a/c.go:9\n\tError:      \tNot equal:\n\t\t1\n")
+	// A testify message that was produced elsewhere keeps its original call stack.
+	text, trace := splitTestifyOutput(
+		"\n\tError Trace:\t/a/b_test.go:7\n\t            \t/a/c.go:9\n\tError:      \tNot equal:\n\t\t1\n")
 	require.Equal(t, "Not equal:\n1", text)
 	require.Equal(t, "/a/b_test.go:7\n/a/c.go:9", trace)
 }
 
-// A stack trace is printed without the standard library, also that of a module without a host name.
+// A stack trace omits the standard library, but keeps the frames of a module without a host name.
 func TestFramesOfAStack(t *testing.T) {
 	stack := `time.Sleep(0x3b9aca00)
 	/go/src/runtime/time.go:361 +0x145

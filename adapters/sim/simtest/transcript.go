@@ -11,29 +11,29 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// Transcript repeats a run. It has the run's seed, every injected fault, and every delay beyond the shortest. What
-// failed and what happened is written beside them for people, and is not read back.
+// Transcript reproduces a run. It holds the run's seed, every injected fault, and every delay above the minimum. Its
+// text also describes the failure and the events for human readers, and these comments are not parsed.
 //
-// As text it is a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], and a line for each site
-// of decisions, as [sim.Decisions] writes them, among comments that begin with #. Seed is the seed of the run in which
-// the decisions were made: the clients' own random numbers still come from it.
+// The text consists of a line "seed 0x…", a line "commits fast" if the clients had [app.FastCommits], one line per
+// decision site in the format of [sim.Decisions], and comments that begin with #. Seed is the seed of the original run.
+// The clients' own random numbers still come from it.
 type Transcript struct {
 	Seed uint64
-	// Failure is what the run failed with, empty if it did not.
+	// Failure is the run's first failure, or empty if the run passed.
 	Failure Failure
-	// Story are the lines of the trace that begin with !!, -- and ##: faults, what became of the cluster, and what
-	// tasks had to say.
+	// Story is the trace summary: the lines that begin with !! for faults, -- for cluster events, and ## for messages of
+	// tasks.
 	Story []string
 
-	// fast: the clients had fast commits.
+	// fast is set if the clients had fast commits.
 	fast bool
 	made []decision
 }
 
-// fastLine says so in a text.
+// fastLine marks a transcript with fast commits.
 const fastLine = "commits fast"
 
-// decision is the answer to the index-th question at a site.
+// decision is the value of the index-th choice at a site.
 type decision struct {
 	site         string
 	index, value int
@@ -42,8 +42,8 @@ type decision struct {
 // Len returns the number of decisions.
 func (tr *Transcript) Len() int { return len(tr.made) }
 
-// note takes what a run decided and how it ended.
-func (tr *Transcript) note(log *sim.Decisions, failures []Failure) {
+// record stores a run's decisions and its first failure.
+func (tr *Transcript) record(log *sim.Decisions, failures []Failure) {
 	var b strings.Builder
 	_, _ = log.WriteTo(&b)
 	tr.made, _ = parseDecisions(b.String())
@@ -52,12 +52,12 @@ func (tr *Transcript) note(log *sim.Decisions, failures []Failure) {
 	}
 }
 
-// decisions returns the log that a run can follow.
+// decisions returns the decisions in the form that a run can replay.
 func (tr *Transcript) decisions() (*sim.Decisions, error) {
 	return sim.ReadDecisions(strings.NewReader(tr.log()))
 }
 
-// log writes the decisions as [sim.Decisions] does.
+// log formats the decisions like [sim.Decisions].
 func (tr *Transcript) log() string {
 	var b strings.Builder
 	for i, d := range tr.made {
@@ -75,8 +75,8 @@ func (tr *Transcript) log() string {
 	return b.String()
 }
 
-// storyLines bounds the story in a text.
-const storyLines = 100
+// maxStoryLines limits the lines of Story in a transcript's text.
+const maxStoryLines = 100
 
 // String returns the transcript as text.
 func (tr *Transcript) String() string {
@@ -88,7 +88,7 @@ func (tr *Transcript) String() string {
 		b.WriteString("#\n")
 	}
 	for i, line := range tr.Story {
-		if i == storyLines {
+		if i == maxStoryLines {
 			fmt.Fprintf(&b, "# … and %d more\n", len(tr.Story)-i)
 			break
 		}
@@ -102,7 +102,7 @@ func (tr *Transcript) String() string {
 	return b.String()
 }
 
-// ParseTranscript reads what [Transcript.String] wrote. An error names the line.
+// ParseTranscript parses the output of [Transcript.String]. An error includes the line number.
 func ParseTranscript(text string) (*Transcript, error) {
 	tr, line, err := parse(text)
 	if err != nil {
@@ -111,23 +111,24 @@ func ParseTranscript(text string) (*Transcript, error) {
 	return tr, nil
 }
 
-// ReadTranscript reads a file, also one that an editor has saved with a byte-order mark. An error names file and line.
+// ReadTranscript reads a transcript file, which may have a byte-order mark. A parse error includes the file name and
+// line number.
 func ReadTranscript(path string) (*Transcript, error) {
 	saved, err := os.ReadFile(path)
 	if err != nil {
 		return nil, err
 	}
-	tr, line, err := parse(decoded(saved))
+	tr, line, err := parse(decodeText(saved))
 	if err != nil {
 		return nil, fmt.Errorf("%s:%d: %w", path, line, err)
 	}
 	return tr, nil
 }
 
-// errSeed is the error of a transcript that says not once from which seed it is.
+// errSeed reports a transcript that does not have exactly one seed line.
 var errSeed = errors.New(`a transcript has one line "seed 0x…"`)
 
-// parse reads a transcript. The line is that of the error.
+// parse parses a transcript. On failure, n is the line number of the error.
 func parse(text string) (tr *Transcript, n int, err error) {
 	tr = &Transcript{}
 	seeded := false
@@ -171,7 +172,7 @@ func parseDecisions(text string) ([]decision, error) {
 		for _, word := range words[1:] {
 			index, value, _ := strings.Cut(word, "=")
 			d := decision{site: words[0]}
-			d.index, _ = strconv.Atoi(index) // they are numbers: the line was accepted
+			d.index, _ = strconv.Atoi(index) // Add has validated the numbers
 			d.value, _ = strconv.Atoi(value)
 			made = append(made, d)
 		}
@@ -179,7 +180,7 @@ func parseDecisions(text string) ([]decision, error) {
 	return made, nil
 }
 
-// Write writes the transcript to a file, whose folder it makes.
+// Write writes the transcript to a file, and creates its directory if necessary.
 func (tr *Transcript) Write(path string) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
 		return err

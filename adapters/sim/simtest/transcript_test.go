@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/adapters/sim"
 )
 
-// A transcript is read as editors and shells save it.
+// A transcript can be read in the encodings that editors and shells write.
 func TestTranscriptsAsTheyAreSaved(t *testing.T) {
 	const text = "# a comment…\nseed 0x2a\ndelay 3=1 9=4\nrequest-lost 17=1\n"
 	wide := func(order binary.AppendByteOrder) (b []byte) {
@@ -59,10 +59,10 @@ func TestErrorsOfTranscriptsNameTheLine(t *testing.T) {
 		_, err = ParseTranscript(text)
 		require.EqualError(t, err, "simtest: transcript: line "+want[1:])
 
-		// So does a test that begins with the file, or gets it by a flag.
+		// The same holds when a test replays its own file, or a file from -sim.replay.
 		for _, s := range []settings{{seeds: 1}, {replay: file}} {
-			out := &said{}
-			require.Nil(t, begin(t, out, sim.Config{}, s, file, nil).search())
+			out := &fakeReporter{}
+			require.Nil(t, newTestSession(t, out, sim.Config{}, s, file, nil).search())
 			require.Equal(t, file+want, out.String())
 		}
 	}

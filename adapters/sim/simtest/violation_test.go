@@ -10,18 +10,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// ignored drops all answers.
-type ignored struct{}
+// discardSink drops all events.
+type discardSink struct{}
 
-func (ignored) Post(ports.Event) {}
+func (discardSink) Post(ports.Event) {}
 
-// TestViolationsFailARun: a request that would end a real store fails the run at once.
+// A request that would crash a real store fails the run immediately.
 func TestViolationsFailARun(t *testing.T) {
 	r := Try(t, sim.Config{}, 1, func(w *World, _ *app.Client) {
 		w.Do(func(world *sim.World) {
 			twice := &ports.BatchRollbackRequest{Keys: [][]byte{[]byte("a"), []byte("a")}, StartTS: 5}
 			world.Client("rogue").Submit(
-				ports.Endpoint{Store: 1}, &ports.Header{}, twice, ports.Never, ports.Tok{Gen: 1}, ignored{})
+				ports.Endpoint{Store: 1}, &ports.Header{}, twice, ports.Never, ports.Tok{Gen: 1}, discardSink{})
 		})
 		w.NoErr(w.Context().Err())
 		w.Errorf("the test went on")

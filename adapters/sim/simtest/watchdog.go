@@ -8,16 +8,16 @@ import (
 	"time"
 )
 
-// patience is the real time after which a run that makes no progress is taken to hang for ever; checks is how often its
-// progress is looked at in that time.
+// hangTimeout is the real time after which a run without progress is considered hung. progressChecks is how often
+// progress is checked in that time.
 const (
-	patience = time.Minute
-	checks   = 20
+	hangTimeout    = time.Minute
+	progressChecks = 20
 )
 
-// watchdog looks, in real time, after a run whose own time stands still. A goroutine that waits for a mutex does not
-// count as blocked in a bubble, so that a task which holds one while it waits for the cluster stops everything: the
-// answer for which it waits would come only when all others are blocked.
+// watchdog detects, in real time, a run whose virtual clock has stopped. A goroutine that waits for a mutex does not
+// count as blocked in a synctest bubble. A task that holds the mutex while it waits for the cluster therefore stops the
+// run, because its response is delivered only when all other goroutines are blocked.
 type watchdog struct {
 	progress atomic.Uint64
 	quit     chan struct{}
@@ -25,18 +25,19 @@ type watchdog struct {
 }
 
 func watch(name string) *watchdog {
-	return watchWith(patience, func(still time.Duration, stacks string) {
+	return watchWith(hangTimeout, func(stalled time.Duration, stacks string) {
 		panic(fmt.Sprintf("simtest: %s has made no progress for %v of real time. Is a mutex held across a call of the "+
-			"client, or does something wait for the network?\n\n%s", name, still.Round(time.Second), stacks))
+			"client, or does something wait for the network?\n\n%s", name, stalled.Round(time.Second), stacks))
 	})
 }
 
-// watchWith calls bark, with the time without progress and all stacks, when that time exceeds the patience.
-func watchWith(patience time.Duration, bark func(still time.Duration, stacks string)) *watchdog {
+// watchWith starts a watchdog that calls onHang, with the stall's duration and all stacks, after timeout without
+// progress.
+func watchWith(timeout time.Duration, onHang func(stalled time.Duration, stacks string)) *watchdog {
 	d := &watchdog{quit: make(chan struct{})}
 	began := time.Now()
 	d.ended.Go(func() {
-		ticker := time.NewTicker(max(patience/checks, 1))
+		ticker := time.NewTicker(max(timeout/progressChecks, 1))
 		defer ticker.Stop()
 		for last := uint64(0); ; {
 			select {
@@ -48,12 +49,12 @@ func watchWith(patience time.Duration, bark func(still time.Duration, stacks str
 				last, began = now, time.Now()
 				continue
 			}
-			still := time.Since(began)
-			if still < patience {
+			stalled := time.Since(began)
+			if stalled < timeout {
 				continue
 			}
 			buf := make([]byte, 1<<20)
-			bark(still, string(buf[:runtime.Stack(buf, true)]))
+			onHang(stalled, string(buf[:runtime.Stack(buf, true)]))
 			return
 		}
 	})

@@ -13,47 +13,46 @@ import (
 	"github.com/tikvx/tikvx/app/drive"
 )
 
-// Turmoil is how long [World.Wait] lets things go wrong, Calm how long the tasks may need after that.
+// Turmoil is how long [World.Wait] injects faults. Calm is how long the tasks may take to finish after that.
 const (
 	Turmoil = 5 * time.Second
 	Calm    = time.Minute
 )
 
-// Epoch is the [sim.Config.Epoch] with which PD's clock shows the time that time.Now returns in a test. There a run
-// begins at 2000-01-01, while PD's clock begins at 2026-01-01 if the configuration does not say otherwise.
+// Epoch is the [sim.Config.Epoch] that makes PD's clock agree with time.Now in a test. A run starts at 2000-01-01 by
+// time.Now, while PD's clock starts at 2026-01-01 by default.
 const Epoch = 946684799000
 
-// World is the simulated cluster of one run, as a test sees it. It can be given to testify's require and assert.
+// World is a test's handle to the simulated cluster of one run. It can be passed to testify's require and assert.
 //
-// The goroutine of the test and those of the tasks may use it, and the clients, at any time. Only one of them runs
-// between two waits, so that they need not be synchronized with each other as long as they share nothing across a
-// call that waits.
+// The test's goroutine and the tasks may use the World and the clients at any time. Only one of them runs between two
+// waits, so they need no synchronization as long as they share no state across a blocking call.
 type World struct {
-	stage  *stage
-	sim    *sim.World
-	script *script
-	seed   uint64
-	// fast: clients have fast commits.
+	sched   *scheduler
+	sim     *sim.World
+	chooser *runChooser
+	seed    uint64
+	// fast enables one-phase and async commit in the clients.
 	fast   bool
 	ctx    context.Context
 	cancel context.CancelFunc
-	// tasks have not ended yet.
+	// tasks is the set of running tasks.
 	tasks map[*actor]bool
-	// main runs the test; it waits for the tasks when parked.
+	// main is the actor that runs the test. parked is set while it waits for the tasks.
 	main     *actor
 	parked   bool
 	clients  []*client
 	failures []Failure
-	// aborted: what follows in the run does not count.
+	// aborted is set when a failure has stopped the run.
 	aborted bool
-	// strict: Strict was called.
+	// strict is set once Strict has been called.
 	strict bool
-	// waited: Wait has returned, when faults had been counted as in calm. late is the trace of the first World.Go of
-	// the test itself after that.
-	waited bool
-	calm   sim.Counts
-	late   string
-	// scripts are the traces of the calls that gave the world its script, one for each of its lines.
+	// waited is set once Wait has returned, and healedCounts holds the fault counts at that time. lateGo is the call stack
+	// of the test's first World.Go call after that.
+	waited       bool
+	healedCounts sim.Counts
+	lateGo       string
+	// scripts has, for each script line, the stack of the call that added it.
 	scripts []string
 }
 
@@ -64,10 +63,10 @@ type client struct {
 	driver *drive.Driver
 }
 
-// unfinished returns a line for each operation that runs, or that Close has given up.
+// unfinished returns one line for each operation that is running or that Close has abandoned.
 func (c *client) unfinished() string {
 	var b strings.Builder
-	if c.driver == nil { // the test has given the client another host
+	if c.driver == nil { // the test has replaced the client's host
 		return ""
 	}
 	for _, op := range c.driver.Unfinished() {
@@ -76,7 +75,8 @@ func (c *client) unfinished() string {
 	return b.String()
 }
 
-// unfinished returns these lines for all clients. Called with the stage, or by the director.
+// unfinished returns the unfinished operations of all clients. Only the turn's holder and the world goroutine may call
+// it.
 func (w *World) unfinished() string {
 	var b strings.Builder
 	for _, c := range w.clients {
@@ -85,10 +85,10 @@ func (w *World) unfinished() string {
 	return b.String()
 }
 
-func newWorld(w *sim.World, stage *stage, script *script, p plan) *World {
+func newWorld(w *sim.World, sched *scheduler, chooser *runChooser, p plan) *World {
 	ctx, cancel := context.WithCancel(context.Background())
 	world := &World{
-		stage: stage, sim: w, script: script, seed: p.seed, fast: p.fast, ctx: ctx, cancel: cancel,
+		sched: sched, sim: w, chooser: chooser, seed: p.seed, fast: p.fast, ctx: ctx, cancel: cancel,
 		tasks: map[*actor]bool{},
 	}
 	w.OnViolation(func(v sim.Violation) {
@@ -98,16 +98,16 @@ func newWorld(w *sim.World, stage *stage, script *script, p plan) *World {
 	return world
 }
 
-// Client opens one more client: a process of its own, with its own connections and its own view of the cluster. It is
-// closed at the end of the run. The name appears in traces.
+// Client opens another client, which acts as a separate process with its own connections and caches. It is closed at
+// the end of the run. The name appears in traces.
 func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
-	w.stage.enter()
+	w.sched.enter()
 	process := w.sim.Client(name)
 	c := &client{name: name}
 	host := drive.Host{
-		NewWaiter: func() drive.Waiter { return &waiter{stage: w.stage} },
+		NewWaiter: func() drive.Waiter { return &waiter{sched: w.sched} },
 		Direct:    true,
-		Enter:     w.stage.enter,
+		Enter:     w.sched.enter,
 		Started:   func(d *drive.Driver) { c.driver = d },
 	}
 	own := []app.ClientOption{
@@ -127,23 +127,23 @@ func (w *World) Client(name string, opts ...app.ClientOption) *app.Client {
 	return db
 }
 
-// Go starts a task. Its context ends with the run. An error that it returns fails the run: what the task is prepared
-// for, an unknown outcome for example, it handles itself. With the first task faults begin to happen; before, the
-// cluster behaves.
+// Go starts a task, whose context is cancelled at the end of the run. If the task returns an error, the run fails, so
+// the task must handle expected errors such as an unknown outcome itself. Fault injection starts with the first task.
+// Before that the cluster is healthy.
 //
-// Goroutines that the application starts itself take turns with the tasks, and meet the same faults. Wait does not wait
-// for them.
+// Goroutines that the application starts itself are scheduled like tasks, and are exposed to the same faults. Wait does
+// not wait for them.
 func (w *World) Go(name string, f func(ctx context.Context) error) {
-	w.stage.enter()
-	w.script.begin()
-	byTest := w.stage.self() == w.main
-	a := w.stage.cast(name)
+	w.sched.enter()
+	w.chooser.begin()
+	byTest := w.sched.self() == w.main
+	a := w.sched.addActor(name)
 	a.started = callers()
 	if w.waited && byTest {
-		w.late = cmp.Or(w.late, a.started)
+		w.lateGo = cmp.Or(w.lateGo, a.started)
 	}
 	w.tasks[a] = true
-	go w.stage.perform(a, func() error { return f(w.ctx) }, func(err error, panicked any, stack []byte) {
+	go w.sched.runActor(a, func() error { return f(w.ctx) }, func(err error, panicked any, stack []byte) {
 		delete(w.tasks, a)
 		switch {
 		case panicked != nil:
@@ -159,15 +159,15 @@ func (w *World) Go(name string, f func(ctx context.Context) error) {
 	})
 }
 
-// Wait lets faults happen for [Turmoil], or until every task has ended, then heals the cluster and waits for the tasks:
-// one that has not ended after [Calm] fails the run. What follows Wait runs on a healthy cluster, tasks of a later
-// [World.Go] included.
+// Wait injects faults for [Turmoil] or until every task has finished. It then heals the cluster and waits for the
+// tasks. A task that has not finished after [Calm] fails the run. Code after Wait runs on a healthy cluster, including
+// tasks of a later [World.Go].
 func (w *World) Wait() { w.WaitFor(Turmoil, Calm) }
 
-// WaitFor is [World.Wait] with other times.
+// WaitFor is like [World.Wait], with the given durations.
 func (w *World) WaitFor(turmoil, calm time.Duration) {
-	w.stage.enter()
-	if w.stage.self() != w.main {
+	w.sched.enter()
+	if w.sched.self() != w.main {
 		w.fail("check", "Wait was called by a task: it is for the test itself")
 		w.FailNow()
 	}
@@ -177,27 +177,27 @@ func (w *World) WaitFor(turmoil, calm time.Duration) {
 	}
 	if w.park(calm) {
 		if !w.waited {
-			w.waited, w.calm = true, w.sim.Counts()
+			w.waited, w.healedCounts = true, w.sim.Counts()
 		}
 		return
 	}
 	operations := w.unfinished()
-	for _, a := range w.stage.all() {
+	for _, a := range w.sched.all() {
 		if w.tasks[a] {
 			w.failAt(a.started, "stuck", "%s has not ended %v after the cluster was healed%s", a.name, calm, operations)
-			operations = "" // once is enough
+			operations = "" // list the operations only once
 		}
 	}
 	w.FailNow()
 }
 
-// park waits until all tasks have ended, at most for a time, and reports whether they have.
+// park waits up to limit for all tasks to finish, and reports whether they have.
 func (w *World) park(limit time.Duration) bool {
 	end := w.sim.Now().Add(limit)
 	w.sim.After(end, w.unpark)
 	for len(w.tasks) > 0 && w.sim.Now() < end {
 		w.parked = true
-		w.stage.suspend(w.main)
+		w.sched.suspend(w.main)
 	}
 	return len(w.tasks) == 0
 }
@@ -205,46 +205,46 @@ func (w *World) park(limit time.Duration) bool {
 func (w *World) unpark() {
 	if w.parked {
 		w.parked = false
-		w.stage.bring(w.main, w.sim.Now())
+		w.sched.schedule(w.main, w.sim.Now())
 	}
 }
 
-// Context returns the context for calls of the test itself. It ends with the run.
+// Context returns the context for the test's own calls. It is cancelled at the end of the run.
 func (w *World) Context() context.Context { return w.ctx }
 
-// Seed returns the seed of the run, or that from which its transcript came.
+// Seed returns the run's seed. For a replay it is the transcript's seed.
 func (w *World) Seed() uint64 { return w.seed }
 
-// Choose returns a number below n that the run decides, for a test that has something to choose itself: which key, how
-// much, how long. Shrinking lowers it to 0.
+// Choose returns a reproducible random number in [0, n) for the test's own choices, such as a key, an amount or a
+// delay. Shrinking lowers it towards 0.
 func (w *World) Choose(n int) int {
-	w.stage.enter()
+	w.sched.enter()
 	return w.sim.Choose(sim.SiteWorkload, n)
 }
 
-// Script lets chosen things go wrong: "lose-reply verb=Commit primary" loses the answer to the next commit of a primary
-// key. See [sim.World.Script]. Scripts end when the cluster is healed. With -v, a test that passes names the lines that
-// have struck nothing; [World.Strict] lets it fail.
+// Script injects specific faults. For example, "lose-reply verb=Commit primary" drops the reply to the next commit of a
+// primary key. See [sim.World.Script]. Scripts end when the cluster is healed. With -v, a passing test logs the lines
+// that affected no request. With [World.Strict], such lines fail the test.
 func (w *World) Script(text string) {
-	w.stage.enter()
+	w.sched.enter()
 	err := w.sim.Script(text)
-	w.attribute()
+	w.attributeScripts()
 	if err != nil {
 		w.fail("check", "%v", err)
 		w.FailNow()
 	}
 }
 
-// Do calls f on the cluster itself, to break, split or inspect it. f must not wait.
+// Do calls f with the simulated cluster, to inject faults, split regions or inspect data. f must not block.
 func (w *World) Do(f func(*sim.World)) {
-	w.stage.enter()
+	w.sched.enter()
 	f(w.sim)
-	w.attribute()
+	w.attributeScripts()
 }
 
-// Logf writes a line into the trace, and into the story that a transcript tells.
+// Logf writes a line to the trace and to the transcript's Story.
 func (w *World) Logf(format string, args ...any) {
-	w.stage.enter()
+	w.sched.enter()
 	w.sim.Logf("## "+format, args...)
 }
 
@@ -256,15 +256,15 @@ func (w *World) NoErr(err error) {
 	}
 }
 
-// Errorf fails the run, which goes on.
+// Errorf marks the run as failed and lets it continue.
 func (w *World) Errorf(format string, args ...any) {
-	w.stage.enter()
+	w.sched.enter()
 	w.fail("check", format, args...)
 }
 
-// FailNow fails the run and ends the caller's goroutine. What follows in the run does not count any more.
+// FailNow fails the run and exits the caller's goroutine. The run stops.
 func (w *World) FailNow() {
-	w.stage.enter()
+	w.sched.enter()
 	if len(w.failures) == 0 {
 		w.fail("check", "the test gave up")
 	}
@@ -272,20 +272,20 @@ func (w *World) FailNow() {
 	runtime.Goexit()
 }
 
-// fail notes a failure that the caller has found. Called with the stage.
+// fail records a failure at the caller's position. The caller must hold the turn.
 func (w *World) fail(kind, format string, args ...any) {
 	w.failAt(callers(), kind, format, args...)
 }
 
-// failAt notes a failure with the calls that led to it, unless the text has better ones.
+// failAt records a failure with the given call stack, unless the message contains testify's own stack.
 func (w *World) failAt(trace, kind, format string, args ...any) {
-	text, own := tidy(fmt.Sprintf(format, args...))
+	text, own := splitTestifyOutput(fmt.Sprintf(format, args...))
 	f := Failure{Kind: kind, Text: text, Trace: cmp.Or(own, trace)}
 	w.failures = append(w.failures, f)
 	w.sim.Logf("## FAILED %s", strings.ReplaceAll(f.brief(), "\n", " "))
 }
 
-// conclude ends a test that has returned: whatever it left running must end, and the clients must close.
+// conclude runs after the test has returned. All remaining tasks must finish, and all clients must close.
 func (w *World) conclude() {
 	w.Wait()
 	ctx, cancel := context.WithTimeout(w.ctx, Calm)

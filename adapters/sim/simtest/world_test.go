@@ -28,8 +28,8 @@ func write(ctx context.Context, db *app.Client, key string) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error { return tx.Put([]byte(key), []byte("v")) })
 }
 
-// Each way in which a run can fail, and what is said about it.
-func TestFailures(t *testing.T) {
+// Each kind of failure is reported with the expected message.
+func TestEachFailureKindIsReported(t *testing.T) {
 	for name, c := range map[string]struct {
 		test       Test
 		kind, text string
@@ -89,8 +89,8 @@ func firstLines(text string, n int) string {
 	return string(flat)
 }
 
-// A task that cannot be ended is named, and the line at which it waits.
-func TestATaskThatCannotBeEnded(t *testing.T) {
+// A task that cannot be stopped is reported with its name and the line at which it blocks.
+func TestStuckTaskIsReported(t *testing.T) {
 	r := Try(t, sim.Config{}, 1, func(w *World, _ *app.Client) {
 		w.Go("t", func(context.Context) error { return waitForEver() })
 		w.Wait()
@@ -101,9 +101,8 @@ func TestATaskThatCannotBeEnded(t *testing.T) {
 	require.Contains(t, r.Failures[2].Text, "a goroutine still waits here (select (no cases)) after the test has ended")
 }
 
-// Goroutines that the application has left behind are named by the line at which they wait, and by that of the go
-// statement.
-func TestAGoroutineThatIsLeft(t *testing.T) {
+// A goroutine that the application leaks is reported with the line at which it blocks and the line of its go statement.
+func TestLeakedGoroutineIsReported(t *testing.T) {
 	var started string
 	r := Try(t, sim.Config{}, 1, func(*World, *app.Client) {
 		for range 3 {
@@ -121,8 +120,8 @@ var waiting = here(2)
 
 func waitForEver() error { select {} }
 
-// Time is virtual: a task may sleep for hours, and faults begin with the first task and end when the cluster is healed.
-func TestPhases(t *testing.T) {
+// Time is virtual, so a task may sleep for hours. Faults start with the first task and stop when the cluster is healed.
+func TestFaultsLastFromFirstTaskUntilHeal(t *testing.T) {
 	began := time.Now()
 	r := Try(t, sim.Config{Faults: sim.AllFaults}, 3, func(w *World, db *app.Client) {
 		for i := range 50 {
@@ -150,7 +149,7 @@ func TestPhases(t *testing.T) {
 	require.Less(t, time.Since(began), 3*time.Second)
 }
 
-// Tasks that wake each other, and contexts that end while the cluster is silent, have their place in the order.
+// Runs are deterministic even if tasks wake each other, or contexts expire while the cluster is unresponsive.
 func TestTasksThatMeetRepeat(t *testing.T) {
 	test := func(w *World, db *app.Client) {
 		numbers := make(chan int)
@@ -184,8 +183,9 @@ func TestTasksThatMeetRepeat(t *testing.T) {
 	}
 }
 
-// A goroutine that was not started with Go may use the client; alone at its instant it even repeats.
-func TestStrays(t *testing.T) {
+// A goroutine that was not started with Go may use the client. The run is reproducible if no other goroutine arrives at
+// the same instant.
+func TestStrayGoroutineMayUseClient(t *testing.T) {
 	test := func(w *World, db *app.Client) {
 		w.Go("t", func(ctx context.Context) error {
 			err := make(chan error)
@@ -198,8 +198,8 @@ func TestStrays(t *testing.T) {
 	require.Equal(t, one.Hash, Try(t, sim.Config{}, 1, test).Hash)
 }
 
-// With Epoch, moments of the test's clock are moments of PD's.
-func TestEpoch(t *testing.T) {
+// With Epoch, the test's clock agrees with PD's clock.
+func TestEpochAlignsClocks(t *testing.T) {
 	r := Try(t, sim.Config{Epoch: Epoch}, 1, func(w *World, db *app.Client) {
 		for range 3 {
 			now, err := db.Timestamp(w.Context())
@@ -216,9 +216,9 @@ func TestEpoch(t *testing.T) {
 	require.Empty(t, r.Failures)
 }
 
-// A mutex that is held across a call stops everything; the watchdog says so with the stacks, as soon as its patience is
-// over, and for how long nothing has happened.
-func TestWatchdog(t *testing.T) {
+// A mutex that is held across a call stops the run. After its timeout, the watchdog reports all stacks and the time
+// without progress.
+func TestWatchdogReportsHang(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		began := time.Now()
 		type report struct {
