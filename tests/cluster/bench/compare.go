@@ -10,7 +10,7 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// operations are what is compared, and how many calls are in flight.
+// operations lists the benchmarked operations and the numbers of concurrent calls for each.
 var operations = []struct {
 	name          string
 	concurrencies []int
@@ -24,8 +24,8 @@ var operations = []struct {
 	{"scan-10000", []int{1, 8}},
 }
 
-// limitOf are the operations that the hand-written loop knows.
-var limitOf = []string{"snapshot-get", "txn-get", "txn-put-fast"}
+// limitOperations lists the operations that the minimal loop in tests/peer/limit supports.
+var limitOperations = []string{"snapshot-get", "txn-get", "txn-put-fast"}
 
 func compare(ctx context.Context, o options) error {
 	if err := o.check(); err != nil {
@@ -59,8 +59,8 @@ func compare(ctx context.Context, o options) error {
 	})
 }
 
-// compareOperations measures the operations of which many are done at the same time.
-func compareOperations(ctx context.Context, list []built, on target, o options) ([]row, error) {
+// compareOperations loads the data and measures all selected operations except the pipelined transaction.
+func compareOperations(ctx context.Context, list []executable, on target, o options) ([]row, error) {
 	var programs []*program
 	for _, b := range list {
 		p, err := start(ctx, b.name, b.binary, "-pd", on.pd)
@@ -77,24 +77,24 @@ func compareOperations(ctx context.Context, list []built, on target, o options) 
 	return measureAll(programs, o)
 }
 
-// built is one of the programs.
-type built struct{ name, binary string }
+// executable is a built benchmark program.
+type executable struct{ name, binary string }
 
-// buildPrograms builds ours, the peer and the limit, in this order.
-func buildPrograms(ctx context.Context, root string) ([]built, error) {
+// buildPrograms builds the programs for tikvx, client-go and the minimal loop, in this order.
+func buildPrograms(ctx context.Context, root string) ([]executable, error) {
 	out := filepath.Join(root, "out")
 	builds := []struct{ name, dir, pkg string }{
 		{"ours", filepath.Join(root, "tests", "cluster"), "./ours"},
 		{"client-go", filepath.Join(root, "tests", "peer"), "./bench"},
 		{"limit", filepath.Join(root, "tests", "peer"), "./limit"},
 	}
-	var programs []built
+	var programs []executable
 	for _, b := range builds {
 		binary := filepath.Join(out, "bench-"+b.name)
 		if err := rig.BuildProgram(ctx, b.dir, binary, b.pkg); err != nil {
 			return nil, err
 		}
-		programs = append(programs, built{b.name, binary})
+		programs = append(programs, executable{b.name, binary})
 	}
 	return programs, nil
 }
@@ -107,11 +107,11 @@ func measureAll(programs []*program, o options) ([]row, error) {
 			continue
 		}
 		for _, concurrency := range compared.concurrencies {
-			measured := make([][]figures, len(programs))
+			measured := make([][]metrics, len(programs))
 			fmt.Fprintf(os.Stderr, "bench: %s@%d\n", operation, concurrency)
 			for range o.rounds {
 				for i, p := range programs {
-					if p.name == "limit" && !slices.Contains(limitOf, operation) {
+					if p.name == "limit" && !slices.Contains(limitOperations, operation) {
 						continue
 					}
 					f, err := p.run(operation, concurrency, o.seconds)

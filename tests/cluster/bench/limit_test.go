@@ -13,8 +13,8 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
 
-// TestLimitFollowsRegions: the hand-written loop goes on measuring while regions split and leaders move, here on a
-// simulated cluster.
+// TestLimitFollowsRegions checks that the minimal loop keeps working on a simulated cluster while regions split and
+// leaders move.
 func TestLimitFollowsRegions(t *testing.T) {
 	w, err := sim.New(sim.Config{})
 	if err != nil {

@@ -1,11 +1,8 @@
-// Command bench compares this library with client-go and with a hand-written loop
-// that has no client logic at all, in one run, on the same servers: the TiKV and the PD
-// whose paths are in TIKV_SERVER and PD_SERVER, or those of the rig.
+// Command bench compares tikvx with client-go and with a minimal loop that has no client logic. All three run against
+// the same servers: the TiKV and PD binaries named by TIKV_SERVER and PD_SERVER, or the stand-ins of package rig.
 //
-// Each program is a process of its own that reads commands from its standard
-// input; the rounds are interleaved (ours, peer, limit, ours, …), so that a
-// machine that gets slower or faster on the way treats all of them alike, and
-// medians are compared.
+// Each program is a separate process that reads commands from standard input. The programs' rounds are interleaved, so
+// that changes in the machine's speed affect all of them equally. The report compares medians.
 package main
 
 import (
@@ -22,11 +19,11 @@ import (
 type options struct {
 	rounds  int
 	seconds float64
-	// mib is the size of the pipelined transaction.
+	// mib is the size of the pipelined transaction in MiB.
 	mib    float64
 	stores int
 	pd     string
-	// only names the operations that are measured; all are if it is empty.
+	// only lists the operations to measure. If it is empty, all are measured.
 	only []string
 }
 
@@ -56,7 +53,7 @@ func (o options) wants(operation string) bool {
 	return len(o.only) == 0 || slices.Contains(o.only, operation)
 }
 
-// check refuses options with which nothing can be measured.
+// check validates the options.
 func (o options) check() error {
 	names := []string{pipelined}
 	for _, operation := range operations {

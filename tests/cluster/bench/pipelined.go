@@ -12,16 +12,15 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
 
-// pipelined is the comparison of transactions that are larger than the buffer of their client. What counts is the
-// memory that it needs, and the time.
+// pipelined names the benchmark of a transaction that exceeds the client's buffer. It measures memory use and duration.
 const pipelined = "pipelined"
 
-// comparePipelined measures one transaction in each new process of both clients. On a cluster all write the same keys,
-// so that each meets the locks that the one before has left. unistore does not serve such transactions: in its place
-// each runs on a new simulated cluster (tikvx serve).
-func comparePipelined(ctx context.Context, root string, programs []built, on target, o options) error {
+// comparePipelined measures one pipelined transaction per round and client, each in a new process. On a shared cluster
+// all transactions write the same keys, so each meets the locks left by the previous one. unistore does not support
+// pipelined transactions, so there each transaction runs on a new simulated cluster (tikvx serve) instead.
+func comparePipelined(ctx context.Context, root string, programs []executable, on target, o options) error {
 	server := ""
-	if !on.pipelines {
+	if !on.supportsPipelined {
 		server, on.name = filepath.Join(root, "out", "bench-tikvx"), "the simulator (`tikvx serve`)"
 		if err := rig.BuildProgram(ctx, root, server, "./cmd/tikvx"); err != nil {
 			return err
@@ -45,8 +44,9 @@ func comparePipelined(ctx context.Context, root string, programs []built, on tar
 	return nil
 }
 
-// writeOnce lets a new process write a large transaction to a new simulated cluster, or to the one at pd.
-func writeOnce(ctx context.Context, b built, server, pd string, keys int) (measure.Single, error) {
+// writeOnce runs one large transaction in a new process. It uses a new simulated cluster if server is set, and
+// otherwise the cluster at pd.
+func writeOnce(ctx context.Context, b executable, server, pd string, keys int) (measure.Single, error) {
 	var s measure.Single
 	if server != "" {
 		cluster, err := rig.StartProgram(ctx, server, "serve", "--listen", "127.0.0.1:0")
@@ -76,17 +76,17 @@ func printPipelined(w io.Writer, ours, peer []measure.Single) {
 	fmt.Fprintln(w, "| | buffer | time | time of the first round | CPU | peak memory |\n|---|---|---|---|---|---|")
 	line := func(name string, buffer int, rounds []measure.Single) {
 		fmt.Fprintf(w, "| %s | %d MiB | %.1f s | %.1f s | %.2f s | %.0f MiB |\n", name, buffer,
-			middle(rounds, func(s measure.Single) float64 { return s.Seconds }), rounds[0].Seconds,
-			middle(rounds, func(s measure.Single) float64 { return s.CPU }),
-			middle(rounds, func(s measure.Single) float64 { return float64(s.Peak) / (1 << 20) }))
+			medianOfRounds(rounds, func(s measure.Single) float64 { return s.Seconds }), rounds[0].Seconds,
+			medianOfRounds(rounds, func(s measure.Single) float64 { return s.CPU }),
+			medianOfRounds(rounds, func(s measure.Single) float64 { return float64(s.Peak) / (1 << 20) }))
 	}
 	line("tikvx", measure.LargeBuffer>>20, ours)
 	line("client-go", 16, peer)
 	fmt.Fprintln(w)
 }
 
-// middle returns the median of one figure.
-func middle(rounds []measure.Single, of func(measure.Single) float64) float64 {
+// medianOfRounds returns the median of one metric.
+func medianOfRounds(rounds []measure.Single, of func(measure.Single) float64) float64 {
 	var values []float64
 	for _, s := range rounds {
 		values = append(values, of(s))

@@ -11,7 +11,7 @@ import (
 	"syscall"
 )
 
-// program is one of the compared processes.
+// program is a running benchmark process.
 type program struct {
 	name    string
 	process *exec.Cmd
@@ -19,8 +19,8 @@ type program struct {
 	output  *bufio.Scanner
 }
 
-// figures are one measurement, as every program prints it.
-type figures struct {
+// metrics is the result of one measurement, in the JSON format that every program prints.
+type metrics struct {
 	Throughput float64 `json:"ops_per_s"`
 	P50        float64 `json:"p50_us"`
 	CPU        float64 `json:"cpu_us_per_op"`
@@ -44,23 +44,23 @@ func start(ctx context.Context, name, path string, args ...string) (*program, er
 	return p, p.process.Start()
 }
 
-// command sends one line and decodes the answer's line.
-func (p *program) command(line string, answer any) error {
+// command sends one line to the program and decodes the line that it prints in response.
+func (p *program) command(line string, response any) error {
 	if _, err := fmt.Fprintln(p.input, line); err != nil {
 		return fmt.Errorf("%s: %w", p.name, err)
 	}
 	if !p.output.Scan() {
 		return fmt.Errorf("%s: ended after %q", p.name, line)
 	}
-	if err := json.Unmarshal(p.output.Bytes(), answer); err != nil {
+	if err := json.Unmarshal(p.output.Bytes(), response); err != nil {
 		return fmt.Errorf("%s: answer to %q: %w", p.name, line, err)
 	}
 	return nil
 }
 
-// run measures one operation; a program that does not know it answers with zeros.
-func (p *program) run(operation string, concurrency int, seconds float64) (figures, error) {
-	var f figures
+// run measures one operation. A program that does not support the operation reports zeros.
+func (p *program) run(operation string, concurrency int, seconds float64) (metrics, error) {
+	var f metrics
 	err := p.command(fmt.Sprintf("run %s %d %g", operation, concurrency, seconds), &f)
 	return f, err
 }

@@ -14,16 +14,16 @@ import (
 // target is the cluster on which the programs are compared.
 type target struct {
 	pd string
-	// name names its servers and their versions.
+	// name describes the servers and their versions.
 	name string
-	// pipelines says that its stores serve pipelined transactions, which unistore does not.
-	pipelines bool
+	// supportsPipelined is true if the stores support pipelined transactions. unistore does not.
+	supportsPipelined bool
 }
 
-// withTarget calls measure with the cluster that -pd names, or with one that it starts. A panic of a store is an error.
+// withTarget calls measure with the cluster given by -pd, or else starts a cluster for it. A store panic is an error.
 func withTarget(ctx context.Context, root string, o options, measure func(target) error) error {
 	if o.pd != "" {
-		return measure(target{pd: o.pd, name: "the cluster at " + o.pd, pipelines: true})
+		return measure(target{pd: o.pd, name: "the cluster at " + o.pd, supportsPipelined: true})
 	}
 	servers, err := rig.FromEnvironment(ctx, root)
 	if err != nil {
@@ -43,7 +43,7 @@ func withTarget(ctx context.Context, root string, o options, measure func(target
 	}
 	cluster, err := rig.Start(ctx, servers, dir, rig.Config{Stores: o.stores})
 	if err == nil {
-		err = measure(target{pd: cluster.Endpoint, name: name, pipelines: cluster.Real})
+		err = measure(target{pd: cluster.Endpoint, name: name, supportsPipelined: cluster.Real})
 		cluster.Close()
 		panics, failure := cluster.Panics()
 		for _, text := range panics {
@@ -60,7 +60,7 @@ func withTarget(ctx context.Context, root string, o options, measure func(target
 // machine describes the machine that clients and servers share.
 func machine() string {
 	model := runtime.GOARCH
-	info, _ := os.ReadFile("/proc/cpuinfo") // without it, the architecture has to do
+	info, _ := os.ReadFile("/proc/cpuinfo") // the fallback is the architecture
 	if found := regexp.MustCompile(`model name\s*: (.+)`).FindSubmatch(info); found != nil {
 		model = string(found[1])
 	}

@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/measure"
 )
 
-// median returns the median of one figure over all rounds.
-func median(rounds []figures, of func(figures) float64) float64 {
+// median returns the median of one metric over all rounds.
+func median(rounds []metrics, of func(metrics) float64) float64 {
 	values := make([]float64, 0, len(rounds))
 	for _, f := range rounds {
 		values = append(values, of(f))
@@ -22,39 +22,39 @@ func median(rounds []figures, of func(figures) float64) float64 {
 	return values[len(values)/2]
 }
 
-func medians(rounds []figures) figures {
-	return figures{
-		Throughput: median(rounds, func(f figures) float64 { return f.Throughput }),
-		P50:        median(rounds, func(f figures) float64 { return f.P50 }),
-		CPU:        median(rounds, func(f figures) float64 { return f.CPU }),
-		Allocs:     median(rounds, func(f figures) float64 { return f.Allocs }),
-		Bytes:      median(rounds, func(f figures) float64 { return f.Bytes }),
+func medians(rounds []metrics) metrics {
+	return metrics{
+		Throughput: median(rounds, func(f metrics) float64 { return f.Throughput }),
+		P50:        median(rounds, func(f metrics) float64 { return f.P50 }),
+		CPU:        median(rounds, func(f metrics) float64 { return f.CPU }),
+		Allocs:     median(rounds, func(f metrics) float64 { return f.Allocs }),
+		Bytes:      median(rounds, func(f metrics) float64 { return f.Bytes }),
 	}
 }
 
-// row is the outcome of one operation at one concurrency.
+// row holds the results of one operation at one concurrency.
 type row struct {
 	operation         string
 	concurrency       int
-	ours, peer, limit figures
+	ours, peer, limit metrics
 }
 
 func (r row) name() string { return fmt.Sprintf("%s@%d", r.operation, r.concurrency) }
 
-// printTable prints the figures of each program.
+// printTable prints each program's metrics.
 func printTable(w io.Writer, rows []row) {
 	fmt.Fprintf(w, "%-16s %-10s %10s %10s %10s %10s %10s\n",
 		"operation", "", "op/s", "p50 µs", "CPU µs", "allocs", "bytes")
 	for _, r := range rows {
-		printFigures(w, r.name(), "ours", r.ours)
-		printFigures(w, "", "client-go", r.peer)
+		printMetrics(w, r.name(), "ours", r.ours)
+		printMetrics(w, "", "client-go", r.peer)
 		if r.limit.Throughput > 0 {
-			printFigures(w, "", "limit", r.limit)
+			printMetrics(w, "", "limit", r.limit)
 		}
 	}
 }
 
-func printFigures(w io.Writer, label, name string, f figures) {
+func printMetrics(w io.Writer, label, name string, f metrics) {
 	fmt.Fprintf(w, "%-16s %-10s %10.0f %10.0f %10.1f %10.1f %10.0f\n",
 		label, name, f.Throughput, f.P50, f.CPU, f.Allocs, f.Bytes)
 }
@@ -75,7 +75,8 @@ func printRatios(w io.Writer, rows []row) {
 	fmt.Fprintln(w)
 }
 
-// printSummary lists the lines with less throughput than client-go, and counts them and those that miss a budget.
+// printSummary lists the rows in which tikvx has less throughput than client-go. It then prints the number of such rows
+// and of rows that miss a budget.
 func printSummary(w io.Writer, rows []row) {
 	slower, missed := 0, 0
 	for _, r := range rows {
@@ -84,17 +85,17 @@ func printSummary(w io.Writer, rows []row) {
 			fmt.Fprintf(w, "bench: less throughput than client-go: %s ×%.3f\n", r.name(),
 				r.ours.Throughput/r.peer.Throughput)
 		}
-		if slices.ContainsFunc(budgets(r), func(b budget) bool { return !b.kept }) {
+		if slices.ContainsFunc(budgets(r), func(b budget) bool { return !b.met }) {
 			missed++
 		}
 	}
 	fmt.Fprintf(w, "bench: lines=%d slower=%d budgets_missed=%d\n", len(rows), slower, missed)
 }
 
-// budget is a bound on one figure of a row.
+// budget records whether one metric of a row is within its performance budget.
 type budget struct {
-	figure string
-	kept   bool
+	metric string
+	met    bool
 }
 
 // budgets compares a row with the budgets that docs/performance.md lists.
@@ -118,13 +119,13 @@ func budgets(r row) []budget {
 	return nil
 }
 
-// verdict names the budgets that a row misses. It is empty if the row has none.
+// verdict returns "kept" or the list of missed budgets. It returns "" if no budget applies to the row.
 func verdict(r row) string {
 	all := budgets(r)
 	var missed []string
 	for _, b := range all {
-		if !b.kept {
-			missed = append(missed, b.figure)
+		if !b.met {
+			missed = append(missed, b.metric)
 		}
 	}
 	switch {

@@ -6,22 +6,22 @@ import (
 )
 
 func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
-	peer := figures{Throughput: 100, P50: 100, CPU: 100, Allocs: 100}
+	peer := metrics{Throughput: 100, P50: 100, CPU: 100, Allocs: 100}
 	for _, c := range []struct {
 		operation   string
 		concurrency int
-		ours        figures
+		ours        metrics
 		want        string
 	}{
-		{"txn-get", 32, figures{Throughput: 100, CPU: 45, Allocs: 25}, "kept"},
-		{"txn-put", 256, figures{Throughput: 99, CPU: 46, Allocs: 26}, "missed: CPU, allocations, throughput"},
-		{"snapshot-get", 1, figures{P50: 100, CPU: 45}, "kept"},
-		{"txn-put-fast", 1, figures{P50: 101, CPU: 47}, "missed: latency, CPU"},
-		{"batchget-100", 32, figures{CPU: 50, Allocs: 41}, "missed: allocations"},
-		{"scan-10000", 8, figures{CPU: 41, Allocs: 1000}, "missed: CPU"},
-		{"lock", 32, figures{}, ""},
+		{"txn-get", 32, metrics{Throughput: 100, CPU: 45, Allocs: 25}, "kept"},
+		{"txn-put", 256, metrics{Throughput: 99, CPU: 46, Allocs: 26}, "missed: CPU, allocations, throughput"},
+		{"snapshot-get", 1, metrics{P50: 100, CPU: 45}, "kept"},
+		{"txn-put-fast", 1, metrics{P50: 101, CPU: 47}, "missed: latency, CPU"},
+		{"batchget-100", 32, metrics{CPU: 50, Allocs: 41}, "missed: allocations"},
+		{"scan-10000", 8, metrics{CPU: 41, Allocs: 1000}, "missed: CPU"},
+		{"lock", 32, metrics{}, ""},
 	} {
-		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: figures{CPU: 40}}
+		r := row{operation: c.operation, concurrency: c.concurrency, ours: c.ours, peer: peer, limit: metrics{CPU: 40}}
 		if got := verdict(r); got != c.want {
 			t.Errorf("%s, %+v: %q, want %q", r.name(), c.ours, got, c.want)
 		}
@@ -31,8 +31,8 @@ func TestReportNamesTheBudgetsThatAreMissed(t *testing.T) {
 func TestReportListsEachLineWithLessThroughput(t *testing.T) {
 	var text strings.Builder
 	printSummary(&text, []row{
-		{operation: "lock", concurrency: 32, ours: figures{Throughput: 99}, peer: figures{Throughput: 100}},
-		{operation: "batchget-100", concurrency: 1, ours: figures{Throughput: 100}, peer: figures{Throughput: 100}},
+		{operation: "lock", concurrency: 32, ours: metrics{Throughput: 99}, peer: metrics{Throughput: 100}},
+		{operation: "batchget-100", concurrency: 1, ours: metrics{Throughput: 100}, peer: metrics{Throughput: 100}},
 	})
 	want := "bench: less throughput than client-go: lock@32 ×0.990\nbench: lines=2 slower=1 budgets_missed=0\n"
 	if text.String() != want {

@@ -13,19 +13,19 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// judged serves two simulated clusters, one of transactions and one of raw keys, to
-// client-go, and returns how many checks it made.
-func judged(ctx context.Context, root string) (string, error) {
+// runClientGoChecks runs tests/peer/judge against two simulated clusters, one for transactions and one for RawKV. It
+// returns the number of checks.
+func runClientGoChecks(ctx context.Context, root string) (string, error) {
 	binary := filepath.Join(root, "out", "client-go-judge")
 	if err := rig.BuildProgram(ctx, filepath.Join(root, "tests", "peer"), binary, "./judge"); err != nil {
 		return "", err
 	}
-	txn, err := served(sim.Config{Splits: [][]byte{[]byte("h"), []byte("q")}})
+	txn, err := serveSimulator(sim.Config{Splits: [][]byte{[]byte("h"), []byte("q")}})
 	if err != nil {
 		return "", err
 	}
 	defer txn.Close()
-	raw, err := served(sim.Config{Splits: [][]byte{[]byte("h"), []byte("q")}, RawKeys: true})
+	raw, err := serveSimulator(sim.Config{Splits: [][]byte{[]byte("h"), []byte("q")}, RawKeys: true})
 	if err != nil {
 		return "", err
 	}
@@ -39,7 +39,7 @@ func judged(ctx context.Context, root string) (string, error) {
 	return strings.TrimSpace(string(output)), nil
 }
 
-func served(config sim.Config) (*serve.Cluster, error) {
+func serveSimulator(config sim.Config) (*serve.Cluster, error) {
 	w, err := sim.New(config)
 	if err != nil {
 		return nil, err

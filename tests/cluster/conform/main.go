@@ -1,12 +1,12 @@
-// Command conform plays the scripts of tests/conform on the simulated cluster and on
-// stores that others have written: all of them on unistore, those of raw commands also
-// on client-go's mock. Each difference is explained in the script, or wrong. The
-// simulated cluster must also give the recorded answers of a real TiKV, and the same
-// answers to random commands when they come over TiKV's protocol. Then client-go
-// itself uses the simulated cluster, and judges what it is told.
+// Command conform runs the scripts of tests/conform on the simulated cluster and on independent stores. All scripts run
+// on unistore, and the RawKV scripts also run on client-go's mock. A difference that the script does not explain is a
+// failure.
 //
-// With -tikv and -pd it starts a real TiKV from these programs instead, and compares the
-// simulated cluster with it: by random commands.
+// The simulated cluster must also reproduce the recorded responses of a real TiKV, and must respond to random commands
+// over gRPC as it does in process. Finally, client-go runs its own checks against the simulated cluster.
+//
+// With -tikv and -pd, the command instead starts a real TiKV from these binaries and compares it with the simulated
+// cluster using random commands.
 package main
 
 import (
@@ -45,7 +45,7 @@ func main() {
 	}
 }
 
-// folders are where the scripts lie; raw ones need a cluster of plain keys.
+// folders lists the script directories. The raw scripts need a RawKV cluster.
 var folders = []string{"txn", "store", "raw"}
 
 const raw = "raw"
@@ -72,7 +72,7 @@ func run(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	truth, err := asRecorded(filepath.Join(root, "tests", "conform"))
+	truth, err := compareRecorded(filepath.Join(root, "tests", "conform"))
 	if err != nil {
 		return false, err
 	}
@@ -88,7 +88,7 @@ func run(ctx context.Context) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	checks, err := judged(ctx, root)
+	checks, err := runClientGoChecks(ctx, root)
 	if err != nil {
 		return false, err
 	}
@@ -98,15 +98,15 @@ func run(ctx context.Context) (bool, error) {
 	random.print("over the wire")
 	fmt.Printf("  client-go on the simulator: checks=%s\n", checks)
 	ok := simulated.passed == n && truth.passed == truth.scripts && unistore.passed == n &&
-		mock.passed == len(scripts[raw]) && simulated.well && unistore.well && mock.well &&
+		mock.passed == len(scripts[raw]) && simulated.probesOK && unistore.probesOK && mock.probesOK &&
 		random.differences == 0
 	fmt.Printf("conform: scripts=%d sim=%d/%d truth=%d/%d unistore=%d/%d explained=%d\n", n, simulated.passed, n,
 		truth.passed, truth.scripts, unistore.passed, n, unistore.explained+mock.explained)
 	return ok, nil
 }
 
-// asRecorded compares the simulated cluster with the recorded answers of a real TiKV.
-func asRecorded(dir string) (*score, error) {
+// compareRecorded compares the simulated cluster with the recorded responses of a real TiKV.
+func compareRecorded(dir string) (*score, error) {
 	s := newScore("sim, as recorded of TiKV")
 	for _, folder := range conform.RecordedIn(dir) {
 		scripts, err := conform.Scripts(folder.Path)
@@ -120,7 +120,7 @@ func asRecorded(dir string) (*score, error) {
 	return s, nil
 }
 
-// onSimulator plays each script on a world of its own.
+// onSimulator runs all scripts on the simulator.
 func onSimulator(scripts map[string][]*conform.Script) (*score, error) {
 	s := newScore("sim")
 	for _, folder := range folders {
@@ -131,7 +131,7 @@ func onSimulator(scripts map[string][]*conform.Script) (*score, error) {
 	return s, nil
 }
 
-// play plays scripts on simulated clusters, each on one of its own.
+// play runs each script on a new simulated cluster.
 func (s *score) play(scripts []*conform.Script, raw bool) error {
 	for _, script := range scripts {
 		target, end, err := conform.Simulated(raw)

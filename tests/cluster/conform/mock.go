@@ -16,8 +16,7 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// onMock plays the scripts of raw commands on client-go's mock: raw commands are what
-// unistore does not have.
+// onMock runs the RawKV scripts on client-go's mock, because unistore does not support RawKV.
 func onMock(ctx context.Context, root string, lacking *conform.Script, scripts []*conform.Script) (*score, error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -40,8 +39,8 @@ func onMock(ctx context.Context, root string, lacking *conform.Script, scripts [
 	return s, nil
 }
 
-// place is what the mock says of itself; it is all the placement there is.
-type place struct {
+// mockPlacement is the address and the single region that the mock reports. It stands in for PD.
+type mockPlacement struct {
 	Address string         `json:"address"`
 	Store   ports.StoreID  `json:"store"`
 	Region  ports.RegionID `json:"region"`
@@ -50,8 +49,8 @@ type place struct {
 	Version uint64         `json:"version"`
 }
 
-// startMock builds and starts client-go's mock; it dies with ctx.
-func startMock(ctx context.Context, root string) (*place, error) {
+// startMock builds and starts client-go's mock. The process is killed when ctx is cancelled.
+func startMock(ctx context.Context, root string) (*mockPlacement, error) {
 	binary := filepath.Join(root, "out", "client-go-mock")
 	if err := rig.BuildProgram(ctx, filepath.Join(root, "tests", "peer"), binary, "./mock"); err != nil {
 		return nil, err
@@ -68,12 +67,12 @@ func startMock(ctx context.Context, root string) (*place, error) {
 	if !lines.Scan() {
 		return nil, errors.New("the mock said nothing")
 	}
-	p := &place{}
+	p := &mockPlacement{}
 	return p, json.Unmarshal(lines.Bytes(), p)
 }
 
 // Ask implements [ports.Placement].
-func (p *place) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (p *mockPlacement) Ask(q *ports.Query, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	ev := ports.Event{Kind: ports.EventPlaced, Tok: tok}
 	if q.Kind == ports.QueryStore {
 		ev.Stores = []ports.Store{{ID: p.Store, Address: p.Address}}

@@ -12,10 +12,10 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// comparison plays random commands on the simulated cluster and on another one.
+// comparison runs random commands on the simulated cluster and on another cluster, and counts the differences.
 type comparison struct {
 	first, sequences uint64
-	// now is the time of the last sequence on the other cluster.
+	// now is the timestamp offset of the latest sequence on the other cluster.
 	now                 time.Duration
 	played, differences int
 }
@@ -24,8 +24,8 @@ func (c *comparison) print(other string) {
 	fmt.Printf("  random commands on the simulator and %s: sequences=%d differences=%d\n", other, c.played, c.differences)
 }
 
-// play plays the commands that a store of raw keys has, or those of transactions. Each sequence is later than the one
-// before, whose reads would matter to it otherwise.
+// play runs random RawKV or transaction commands. Each sequence uses later timestamps than the previous one, whose
+// reads would otherwise affect it through max_ts.
 func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool) error {
 	const later = 10 * time.Second
 	pair := conform.Comparison{
@@ -57,8 +57,8 @@ func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool)
 	return nil
 }
 
-// futureTimestamps lets timestamps be ahead of PD's, and refuses what is too far ahead, where TiKV panics by default.
-// A store of raw keys has TTLs, and serves no transactions.
+// futureTimestamps returns settings that let TiKV accept timestamps ahead of PD's, and reject those too far ahead
+// instead of panicking. A RawKV store has TTL enabled and serves no transactions.
 func futureTimestamps(raw bool) rig.Settings {
 	return rig.Settings{
 		"storage.max-ts.max-drift": "3650d", "storage.max-ts.action-on-invalid-update": "error",
@@ -66,9 +66,9 @@ func futureTimestamps(raw bool) rig.Settings {
 	}
 }
 
-// onTiKV compares the simulated cluster with a real TiKV. The timestamps of the commands are a day ahead of PD's, since
-// a store calculates with those that PD gives out otherwise. They would end the stores of a cluster with other settings
-// than [futureTimestamps], so that no address can be given.
+// onTiKV compares the simulated cluster with a real TiKV. The commands' timestamps are a day ahead of PD's, because
+// otherwise the store would compute its results from PD's timestamps. They would crash a store without the
+// [futureTimestamps] settings, so onTiKV starts its own cluster and accepts no address.
 func onTiKV(ctx context.Context, tikv, pd string, first, sequences uint64) (bool, error) {
 	if tikv == "" || pd == "" {
 		return false, errors.New("-tikv and -pd go together")
@@ -124,11 +124,11 @@ func (c *comparison) onStore(ctx context.Context, pd, store string, raw bool) er
 	return c.play(ctx, target, raw)
 }
 
-// onServed compares the simulated cluster with one that is reached like a real TiKV.
+// onServed compares the in-process simulator with a simulator served over gRPC.
 func onServed(ctx context.Context) (*comparison, error) {
 	c := &comparison{sequences: 5}
 	for _, raw := range []bool{false, true} {
-		cluster, err := served(conform.Configuration(raw))
+		cluster, err := serveSimulator(conform.Configuration(raw))
 		if err != nil {
 			return nil, err
 		}

@@ -7,24 +7,24 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// score adds up what came of the scripts on one target.
+// score accumulates the script results of one target.
 type score struct {
 	name                                 string
 	scripts, passed, commands, explained int
-	// cut counts the scripts that ended early, where the target lacks something.
-	cut int
-	// well is false when a probe of what is lacking went wrong.
-	well bool
+	// endedEarly counts the scripts that stopped at a command that the target does not support.
+	endedEarly int
+	// probesOK is false if a probe for unsupported commands got an unexpected response.
+	probesOK bool
 }
 
-func newScore(name string) *score { return &score{name: name, well: true} }
+func newScore(name string) *score { return &score{name: name, probesOK: true} }
 
-// probe finds out what the target lacks.
+// probe returns the commands that the target does not support.
 func (s *score) probe(script *conform.Script, target *conform.Target) conform.Lacking {
 	lacking, played := script.Probe(target)
 	s.explained += played.Explained
-	s.well = len(played.Wrong) == 0
-	complain(played.Wrong)
+	s.probesOK = len(played.Wrong) == 0
+	printFailures(played.Wrong)
 	return lacking
 }
 
@@ -33,15 +33,15 @@ func (s *score) add(played conform.Played) {
 	s.commands += played.Commands
 	s.explained += played.Explained
 	if played.Lacking != "" {
-		s.cut++
+		s.endedEarly++
 	}
 	if len(played.Wrong) == 0 {
 		s.passed++
 	}
-	complain(played.Wrong)
+	printFailures(played.Wrong)
 }
 
-func complain(wrong []string) {
+func printFailures(wrong []string) {
 	for _, w := range wrong {
 		fmt.Fprintln(os.Stderr, w)
 	}
@@ -49,5 +49,5 @@ func complain(wrong []string) {
 
 func (s *score) print() {
 	fmt.Printf("  %s: scripts=%d/%d commands=%d explained=%d; %d scripts end early, at what it lacks\n",
-		s.name, s.passed, s.scripts, s.commands, s.explained, s.cut)
+		s.name, s.passed, s.scripts, s.commands, s.explained, s.endedEarly)
 }

@@ -16,33 +16,32 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// unary is a network to one store in which every request is a call of its own:
-// unistore serves commands that its BatchCommands lacks, and one that dies of a
-// request answers that with an error.
-type unary struct {
+// unaryNetwork sends each request to one store as a unary gRPC call. unistore serves some commands only in this form,
+// and a request that crashes a store fails with its own error.
+type unaryNetwork struct {
 	conn    *grpc.ClientConn
 	cluster uint64
 	clock   ports.Timers
 	calls   sync.WaitGroup
 }
 
-var _ ports.Network = (*unary)(nil)
+var _ ports.Network = (*unaryNetwork)(nil)
 
-func newUnary(address string, cluster uint64, clock ports.Timers) (*unary, error) {
+func newUnaryNetwork(address string, cluster uint64, clock ports.Timers) (*unaryNetwork, error) {
 	conn, err := grpc.NewClient("passthrough:///"+address, grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
 		return nil, err
 	}
-	return &unary{conn: conn, cluster: cluster, clock: clock}, nil
+	return &unaryNetwork{conn: conn, cluster: cluster, clock: clock}, nil
 }
 
-func (u *unary) close() {
-	_ = u.conn.Close() // calls that are in flight end with it
+func (u *unaryNetwork) close() {
+	_ = u.conn.Close() // also ends the calls in flight
 	u.calls.Wait()
 }
 
 // Submit implements [ports.Network].
-func (u *unary) Submit(
+func (u *unaryNetwork) Submit(
 	_ ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
 ) {
 	verb := req.Verb()
@@ -52,7 +51,7 @@ func (u *unary) Submit(
 		defer cancel()
 		ev := ports.Event{Kind: ports.EventLost, Tok: tok, Now: u.clock.Now()}
 		var answer []byte
-		err := u.conn.Invoke(ctx, wire.Method(verb), &body, &answer, grpc.ForceCodecV2(plain{}))
+		err := u.conn.Invoke(ctx, wire.Method(verb), &body, &answer, grpc.ForceCodecV2(passthroughCodec{}))
 		if err == nil {
 			ev.Reply, err = new(wire.Decoder).Decode(verb, answer)
 		}
@@ -64,8 +63,8 @@ func (u *unary) Submit(
 	})
 }
 
-// withOrigin adds to the context of a request, its first field, that TiDB has sent it. From others TiKV accepts no
-// timestamp that is ahead of PD's in CheckTxnStatus and ScanLock (components/concurrency_manager/src/lib.rs).
+// withOrigin sets the request origin to TiDB in the request's context, which is its first field. For other origins,
+// TiKV rejects CheckTxnStatus and ScanLock with a timestamp ahead of PD's (components/concurrency_manager/src/lib.rs).
 func withOrigin(body []byte) []byte {
 	const contextField, originField = 1, 29
 	start := len(protowire.AppendTag(nil, contextField, protowire.BytesType))
@@ -76,29 +75,29 @@ func withOrigin(body []byte) []byte {
 }
 
 // Probe implements [ports.Network]; scripts do not probe.
-func (u *unary) Probe(_ ports.Endpoint, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
+func (u *unaryNetwork) Probe(_ ports.Endpoint, _ ports.Instant, tok ports.Tok, sink ports.Sink) {
 	sink.Post(ports.Event{Kind: ports.EventProbed, Tok: tok, Now: u.clock.Now()})
 }
 
 // Watch implements [ports.Network].
-func (u *unary) Watch(ports.Sink) {}
+func (u *unaryNetwork) Watch(ports.Sink) {}
 
 // Forget implements [ports.Network].
-func (u *unary) Forget(ports.Endpoint) {}
+func (u *unaryNetwork) Forget(ports.Endpoint) {}
 
-// plain passes encoded messages through gRPC as they are.
-type plain struct{}
+// passthroughCodec is a gRPC codec for messages that are already encoded.
+type passthroughCodec struct{}
 
 // Marshal implements encoding.CodecV2.
-func (plain) Marshal(v any) (mem.BufferSlice, error) {
+func (passthroughCodec) Marshal(v any) (mem.BufferSlice, error) {
 	return mem.BufferSlice{mem.SliceBuffer(*v.(*[]byte))}, nil
 }
 
 // Unmarshal implements encoding.CodecV2.
-func (plain) Unmarshal(data mem.BufferSlice, v any) error {
+func (passthroughCodec) Unmarshal(data mem.BufferSlice, v any) error {
 	*v.(*[]byte) = data.Materialize()
 	return nil
 }
 
 // Name implements encoding.CodecV2.
-func (plain) Name() string { return "proto" }
+func (passthroughCodec) Name() string { return "proto" }

@@ -9,8 +9,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestOrigin: requests come from TiDB, and are as they were besides.
-func TestOrigin(t *testing.T) {
+func TestWithOriginChangesOnlyTheOrigin(t *testing.T) {
 	header := ports.Header{Region: ports.RegionVersion{ID: 300}, RequestSource: "conform"}
 	body := withOrigin(new(wire.Encoder).Append(nil, 7, &header, &ports.GetRequest{Key: []byte("k"), TS: 9}))
 	var req kvrpcpb.GetRequest

@@ -12,7 +12,7 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// onUnistore plays every script on one unistore with a PD.
+// onUnistore runs every script on one unistore with a PD.
 func onUnistore(
 	ctx context.Context, root string, lacking *conform.Script, scripts map[string][]*conform.Script,
 ) (*score, error) {
@@ -45,7 +45,7 @@ func onUnistore(
 	return s, nil
 }
 
-// connect returns the only store of a cluster as a target, and what ends the connections.
+// connect returns a target for the cluster's only store, and a function that closes its connections.
 func connect(ctx context.Context, name, pdAddress, store string, mode key.Mode) (*conform.Target, func(), error) {
 	ticks := clock.New()
 	placement, err := pd.Open(ctx, pd.Config{Endpoints: []string{pdAddress}, Clock: ticks})
@@ -53,7 +53,7 @@ func connect(ctx context.Context, name, pdAddress, store string, mode key.Mode) 
 		ticks.Close()
 		return nil, nil, err
 	}
-	network, err := newUnary(store, placement.ClusterID(), ticks)
+	network, err := newUnaryNetwork(store, placement.ClusterID(), ticks)
 	if err != nil {
 		placement.Close()
 		ticks.Close()
