@@ -17,7 +17,7 @@
 //	 7  inserts, and keys that must not exist               onExistence; ScanLoad and OwnLoad in package load
 //	 8  a read stays true                                   recordRead, onCommitted; Snapshots, for scanned gaps too
 //	 9  real time                                           External, Newest, ListAppend, linearizability of registers
-//	10  correct outcomes                                     recordOutcome; Outcomes, also for needless unknowns
+//	10  correct outcomes                                    recordOutcome; Outcomes, also for needless unknowns
 //	11  no rollback of what may be committed                onResolve, onAborted
 //	12  one primary                                         checkPrimary, checkKey, onStatus
 //	16  resolvers follow the decision of the primary        onResolve, checkRollbackIfNotExist
