@@ -28,8 +28,8 @@ func BenchmarkHistory(b *testing.B) {
 			Start: start, Receipt: receipt, Outcome: check.Committed,
 			Began: ports.Instant(start), Ended: ports.Instant(start + 9),
 		})
-		store.versions[key] = append(store.versions[key], one(start, start+1, receipt))
-		store.versions[receipt] = []check.Version{one(start, start+1, "r")}
+		store.versions[key] = append(store.versions[key], putAt(start, start+1, receipt))
+		store.versions[receipt] = []check.Version{putAt(start, start+1, "r")}
 		values[key] = receipt
 	}
 	b.ReportAllocs()

@@ -18,14 +18,14 @@ type fakeStore struct {
 func (k fakeStore) Versions(key string) []check.Version  { return k.versions[key] }
 func (k fakeStore) Ambiguous(start ports.Timestamp) bool { return k.doubt[start] }
 
-func one(start, commit ports.Timestamp, value string) check.Version {
+func putAt(start, commit ports.Timestamp, value string) check.Version {
 	return check.Version{Start: start, Commit: commit, Value: []byte(value)}
 }
 
 func TestWrongSnapshotReadsAreReported(t *testing.T) {
 	store := fakeStore{versions: map[string][]check.Version{
-		"a": {one(30, 35, "new"), one(10, 15, "old")},
-		"b": {{Start: 20, Commit: 25, Deleted: true}, one(10, 15, "gone")},
+		"a": {putAt(30, 35, "new"), putAt(10, 15, "old")},
+		"b": {{Start: 20, Commit: 25, Deleted: true}, putAt(10, 15, "gone")},
 	}}
 	good := []check.Read{
 		{TS: 14, Key: "a"}, {TS: 15, Key: "a", Found: true, Value: "old"}, {TS: 34, Key: "a", Found: true, Value: "old"},
@@ -42,7 +42,7 @@ func TestWrongSnapshotReadsAreReported(t *testing.T) {
 }
 
 func TestUnseenValues(t *testing.T) {
-	store := fakeStore{versions: map[string][]check.Version{"a": {one(10, 15, "v")}}}
+	store := fakeStore{versions: map[string][]check.Version{"a": {putAt(10, 15, "v")}}}
 	unseen := []check.Read{{TS: 15, Key: "a", Found: true, Unseen: true}, {TS: 14, Key: "a"}}
 	require.Empty(t, check.Snapshots(unseen, store))
 	require.Len(t, check.Snapshots([]check.Read{{TS: 14, Key: "a", Found: true, Unseen: true}}, store), 1)
@@ -50,7 +50,7 @@ func TestUnseenValues(t *testing.T) {
 
 func TestStaleNewestReadsAreReported(t *testing.T) {
 	store := fakeStore{versions: map[string][]check.Version{
-		"a": {{Start: 30, Commit: 35, Deleted: true}, one(20, 25, "new"), one(10, 15, "old")},
+		"a": {{Start: 30, Commit: 35, Deleted: true}, putAt(20, 25, "new"), putAt(10, 15, "old")},
 	}}
 	told := []check.Txn{
 		{Start: 10, Ended: 100, Outcome: check.Committed}, {Start: 20, Ended: 200, Outcome: check.Committed},
@@ -75,7 +75,7 @@ func TestStaleNewestReadsAreReported(t *testing.T) {
 
 func TestTwoCommitTimestampsAreReported(t *testing.T) {
 	store := fakeStore{versions: map[string][]check.Version{
-		"a": {one(20, 25, ""), one(10, 15, "")}, "b": {one(20, 25, "")}, "c": {one(10, 16, "")},
+		"a": {putAt(20, 25, ""), putAt(10, 15, "")}, "b": {putAt(20, 25, "")}, "c": {putAt(10, 16, "")},
 	}}
 	require.Empty(t, check.Atomic([]string{"a", "b"}, store))
 	require.Len(t, check.Atomic([]string{"a", "b", "c"}, store), 1)
@@ -84,7 +84,7 @@ func TestTwoCommitTimestampsAreReported(t *testing.T) {
 func TestWriteSkewIsAllowed(t *testing.T) {
 	// Two transactions read both keys and write one each. Snapshot isolation allows this write skew.
 	store := fakeStore{versions: map[string][]check.Version{
-		"a": {one(10, 15, "0"), one(20, 25, "1")}, "b": {one(10, 15, "0"), one(21, 26, "1")},
+		"a": {putAt(10, 15, "0"), putAt(20, 25, "1")}, "b": {putAt(10, 15, "0"), putAt(21, 26, "1")},
 	}}
 	reads := []check.Read{
 		{TS: 20, Key: "a", Found: true, Value: "0"}, {TS: 20, Key: "b", Found: true, Value: "0"},
@@ -96,7 +96,7 @@ func TestWriteSkewIsAllowed(t *testing.T) {
 
 func TestWritersMustNotOverlap(t *testing.T) {
 	store := fakeStore{versions: map[string][]check.Version{
-		"good": {one(15, 20, ""), one(10, 15, "")}, "lost update": {one(10, 20, ""), one(12, 25, "")},
+		"good": {putAt(15, 20, ""), putAt(10, 15, "")}, "lost update": {putAt(10, 20, ""), putAt(12, 25, "")},
 	}}
 	require.Empty(t, check.Writers([]string{"good"}, store))
 	require.Len(t, check.Writers([]string{"good", "lost update"}, store), 1)
@@ -104,7 +104,7 @@ func TestWritersMustNotOverlap(t *testing.T) {
 
 func TestWrongOutcomesAreReported(t *testing.T) {
 	store := fakeStore{
-		versions: map[string][]check.Version{"kept": {one(10, 15, "r")}},
+		versions: map[string][]check.Version{"kept": {putAt(10, 15, "r")}},
 		doubt:    map[ports.Timestamp]bool{30: true},
 	}
 	good := []check.Txn{
@@ -121,7 +121,7 @@ func TestWrongOutcomesAreReported(t *testing.T) {
 }
 
 func TestExternalConsistency(t *testing.T) {
-	store := fakeStore{versions: map[string][]check.Version{"r1": {one(10, 15, "")}, "r2": {one(20, 25, "")}}}
+	store := fakeStore{versions: map[string][]check.Version{"r1": {putAt(10, 15, "")}, "r2": {putAt(20, 25, "")}}}
 	first := check.Txn{Start: 10, Receipt: "r1", Began: 1, Ended: 5, Outcome: check.Committed}
 	later := check.Txn{Start: 20, Receipt: "r2", Began: 6, Ended: 9, Outcome: check.Committed}
 	beside := check.Txn{Start: 12, Receipt: "r3", Began: 5, Ended: 9, Outcome: check.Aborted}
@@ -132,7 +132,7 @@ func TestExternalConsistency(t *testing.T) {
 	require.Empty(t, check.External([]check.Txn{blind, unanswered}, store))
 
 	// A transaction that began early may commit late, but not below a commit that was acknowledged before its Commit call.
-	store.versions["r5"] = []check.Version{one(9, 12, "")}
+	store.versions["r5"] = []check.Version{putAt(9, 12, "")}
 	beneath := check.Txn{Start: 9, Receipt: "r5", Began: 1, Closed: 6, Ended: 7, Outcome: check.Unknown}
 	require.Len(t, check.External([]check.Txn{beneath, first}, store), 1)
 	beneath.Closed = 4

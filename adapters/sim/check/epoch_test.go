@@ -12,7 +12,7 @@ import (
 // A client may resend a rejected epoch a few times, but not indefinitely.
 func TestStaleEpochResendsAreLimited(t *testing.T) {
 	for times := range 5 {
-		c := converse(t)
+		c := newClientScript(t)
 		c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion}) // a lookup before the rejection does not count
 		c.send(1, 1)
 		c.answer(1, ports.FaultEpochNotMatch)
@@ -21,7 +21,7 @@ func TestStaleEpochResendsAreLimited(t *testing.T) {
 		}
 		require.Equal(t, times > 2, len(c.Wrong()) > 0, "sent %d times: %v", times, c.Wrong())
 
-		c = converse(t)
+		c = newClientScript(t)
 		c.send(1, 1)
 		c.answer(1, ports.FaultEpochNotMatch)
 		c.Asked(c.client, &ports.Query{Kind: ports.QueryRegion})
@@ -35,7 +35,7 @@ func TestStaleEpochResendsAreLimited(t *testing.T) {
 // A long-running call may use the old epoch again once the newer region has expired from the region cache.
 func TestStaleEpochIsAllowedAfterRegionTTL(t *testing.T) {
 	for _, away := range []time.Duration{900 * time.Millisecond, time.Second} {
-		c := converse(t)
+		c := newClientScript(t)
 		c.RegionsLive(time.Second)
 		c.send(1, 1)
 		c.answer(1, ports.FaultEpochNotMatch)

@@ -11,7 +11,7 @@ import (
 
 // A batch with a key of another region is a violation, although no store rejects it.
 func TestKeyOutsideRegionIsReported(t *testing.T) {
-	c := converse(t)
+	c := newClientScript(t)
 	c.region.Range.End = mvcc.AppendEncoded(nil, []byte("m"))
 	c.send(2, 1)
 	for _, last := range []string{"b", "n"} {

@@ -28,7 +28,7 @@ func TestHistoryFindsWhatEachCheckFinds(t *testing.T) {
 			all = append(all, receipt)
 			for _, key := range append(slices.Clone(keys), receipt) {
 				if later := ports.Timestamp(rapid.IntRange(0, 2).Draw(t, "commit")); later > 0 {
-					store.versions[key] = append(store.versions[key], one(start, start+later, "v"))
+					store.versions[key] = append(store.versions[key], putAt(start, start+later, "v"))
 				}
 			}
 		}

@@ -23,7 +23,7 @@ type clientScript struct {
 	sent    map[ports.Addr]*sim.Attempt
 }
 
-func converse(t *testing.T) *clientScript {
+func newClientScript(t *testing.T) *clientScript {
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	c := &clientScript{world: w, client: w.Client("c"), sent: map[ports.Addr]*sim.Attempt{}}
@@ -277,7 +277,7 @@ func TestStoresAccept(t *testing.T) {
 	maps.Copy(all, noAlternativeCases())
 	for name, play := range all {
 		t.Run(name, func(t *testing.T) {
-			c := converse(t)
+			c := newClientScript(t)
 			play(c)
 			c.lose(2, ports.CauseClosed)
 			require.Empty(t, c.Wrong())
@@ -354,7 +354,7 @@ func violationCases() map[string]func(*clientScript) {
 
 // Each client is checked only against the responses that it received itself.
 func TestStoresOfManyClients(t *testing.T) {
-	c := converse(t)
+	c := newClientScript(t)
 	clients := make([]*sim.Client, 20)
 	for i := range clients {
 		clients[i] = c.world.Client("c")
@@ -374,7 +374,7 @@ func TestStoresOfManyClients(t *testing.T) {
 func TestStoresReject(t *testing.T) {
 	for wrong, play := range violationCases() {
 		t.Run(wrong, func(t *testing.T) {
-			c := converse(t)
+			c := newClientScript(t)
 			play(c)
 			require.Len(t, c.Wrong(), 1)
 			require.Contains(t, c.Wrong()[0], wrong)
@@ -397,7 +397,7 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 		{"beside a question to PD", 500 * time.Millisecond, false, true, false},
 	} {
 		t.Run(tt.name, func(t *testing.T) {
-			c := converse(t)
+			c := newClientScript(t)
 			c.send(1, 2)
 			c.answer(1, ports.FaultNone)
 			if tt.asked {
@@ -424,7 +424,7 @@ func TestNeedlessBackoffIsReported(t *testing.T) {
 
 // The result of a finished call's attempt does not affect the call that reuses its address.
 func TestRepliesToFinishedCallsAreIgnored(t *testing.T) {
-	c := converse(t)
+	c := newClientScript(t)
 	c.send(1, 2)
 	c.answer(1, ports.FaultNone)
 	c.send(2, 1)

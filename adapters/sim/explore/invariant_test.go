@@ -24,7 +24,7 @@ func data(x *Explorer, locks []lockInfo, versions []version) *engine {
 	return x.engine(&e)
 }
 
-func put2(start, commit ports.Timestamp) []version {
+func putAB(start, commit ports.Timestamp) []version {
 	return []version{{key: "a", start: start, commit: commit}, {key: "b", start: start, commit: commit}}
 }
 
@@ -36,12 +36,12 @@ func TestStoredDataIsInspected(t *testing.T) {
 		wrong    string
 	}{
 		"nothing":             {},
-		"one after the other": {append(put2(1, 2), put2(3, 4)...), ""},
-		"next to each other":  {append(put2(1, 2), put2(2, 4)...), ""},
+		"one after the other": {append(putAB(1, 2), putAB(3, 4)...), ""},
+		"next to each other":  {append(putAB(1, 2), putAB(2, 4)...), ""},
 		"overlap on different keys": {[]version{
 			{key: "a", start: 1, commit: 3}, {key: "b", start: 2, commit: 4},
 		}, ""},
-		"overlap": {append(put2(1, 3), put2(2, 4)...), "T1 and T2 overlap, and both wrote a"},
+		"overlap": {append(putAB(1, 3), putAB(2, 4)...), "T1 and T2 overlap, and both wrote a"},
 		"two commit timestamps": {[]version{
 			{key: "a", start: 1, commit: 3}, {key: "b", start: 1, commit: 4},
 		}, "T1 is committed at T3 and at T4"},
@@ -55,15 +55,15 @@ func TestStoredDataIsInspected(t *testing.T) {
 // The check of transitions rejects each change that no request may make.
 func TestRequestsAreInspected(t *testing.T) {
 	x := New(config(0, 0))
-	before := data(x, []lockInfo{{key: "b", start: 3, minCommitTS: 6}}, put2(1, 2))
+	before := data(x, []lockInfo{{key: "b", start: 3, minCommitTS: 6}}, putAB(1, 2))
 	require.Empty(t, checkTransition(before, before))
-	require.Empty(t, checkTransition(before, data(x, nil, append(put2(1, 2), version{key: "b", start: 3, commit: 6}))))
-	require.Equal(t, "the commit of T1 on b is gone", checkTransition(before, data(x, nil, put2(1, 2)[:1])))
-	require.Equal(t, "the commit of T1 on a is gone", checkTransition(before, data(x, nil, put2(1, 3))))
+	require.Empty(t, checkTransition(before, data(x, nil, append(putAB(1, 2), version{key: "b", start: 3, commit: 6}))))
+	require.Equal(t, "the commit of T1 on b is gone", checkTransition(before, data(x, nil, putAB(1, 2)[:1])))
+	require.Equal(t, "the commit of T1 on a is gone", checkTransition(before, data(x, nil, putAB(1, 3))))
 	require.Equal(t, "T3 is committed below its least timestamp",
-		checkTransition(before, data(x, nil, append(put2(1, 2), version{key: "b", start: 3, commit: 5}))))
+		checkTransition(before, data(x, nil, append(putAB(1, 2), version{key: "b", start: 3, commit: 5}))))
 	require.Equal(t, "T1 is committed on b, and locks it again",
-		checkTransition(before, data(x, []lockInfo{{key: "b", start: 1}}, put2(1, 2))))
+		checkTransition(before, data(x, []lockInfo{{key: "b", start: 1}}, putAB(1, 2))))
 }
 
 func TestOutcomesAreReadFromReplies(t *testing.T) {
@@ -104,8 +104,8 @@ func TestOutcomesAreReadFromReplies(t *testing.T) {
 // Outcomes that clients get must agree with what is stored.
 func TestTransactionsAreInspected(t *testing.T) {
 	x := New(config(0, 0))
-	none, whole := data(x, nil, nil), data(x, nil, put2(1, 2))
-	half := data(x, []lockInfo{{key: "b", start: 1}}, put2(1, 2)[:1])
+	none, whole := data(x, nil, nil), data(x, nil, putAB(1, 2))
+	half := data(x, []lockInfo{{key: "b", start: 1}}, putAB(1, 2)[:1])
 	for name, c := range map[string]struct {
 		engine *engine
 		slot   slot
@@ -114,17 +114,17 @@ func TestTransactionsAreInspected(t *testing.T) {
 		"not yet":             {none, slot{client: &client{}}, ""},
 		"whole":               {whole, slot{client: &client{}}, ""},
 		"secondary to come":   {half, slot{client: &client{}}, ""},
-		"committed":           {half, told(txn.Committed, 2), ""},
-		"aborted":             {none, told(txn.Aborted, 0), ""},
+		"committed":           {half, answered(txn.Committed, 2), ""},
+		"aborted":             {none, answered(txn.Aborted, 0), ""},
 		"unknown":             {whole, slot{client: &client{answered: true, mayBeUnknown: true}}, ""},
 		"said committed":      {whole, slot{&client{}, reportedCommit}, ""},
 		"said rolled back":    {none, slot{&client{}, reportedRollback}, ""},
-		"lost secondary":      {data(x, nil, put2(1, 2)[:1]), slot{client: &client{}}, "a secondary is lost"},
-		"secondary alone":     {data(x, nil, put2(1, 2)[1:]), slot{client: &client{}}, "the primary is not"},
-		"committed, yet not":  {none, told(txn.Committed, 2), "told that it is committed"},
-		"another timestamp":   {whole, told(txn.Committed, 3), "told that it is committed"},
-		"aborted, yet not":    {whole, told(txn.Aborted, 0), "told that it is aborted"},
-		"unknown for nothing": {whole, told(txn.Unknown, 0), "unknown, although no answer was lost"},
+		"lost secondary":      {data(x, nil, putAB(1, 2)[:1]), slot{client: &client{}}, "a secondary is lost"},
+		"secondary alone":     {data(x, nil, putAB(1, 2)[1:]), slot{client: &client{}}, "the primary is not"},
+		"committed, yet not":  {none, answered(txn.Committed, 2), "told that it is committed"},
+		"another timestamp":   {whole, answered(txn.Committed, 3), "told that it is committed"},
+		"aborted, yet not":    {whole, answered(txn.Aborted, 0), "told that it is aborted"},
+		"unknown for nothing": {whole, answered(txn.Unknown, 0), "unknown, although no answer was lost"},
 		"said, yet not":       {none, slot{&client{}, reportedCommit}, "has said that it is committed"},
 		"said dead, yet not":  {whole, slot{&client{}, reportedRollback}, "has said that it is rolled back"},
 	} {
@@ -141,13 +141,13 @@ func TestTransactionsAreInspected(t *testing.T) {
 	}
 }
 
-func told(outcome txn.OutcomeKind, commit ports.Timestamp) slot {
+func answered(outcome txn.OutcomeKind, commit ports.Timestamp) slot {
 	return slot{client: &client{answered: true, outcome: outcome, commitTS: commit}}
 }
 
 func TestCachedStatusesMustBeTrue(t *testing.T) {
 	x := New(config(0, 0))
-	s := state{engine: data(x, nil, put2(1, 2))}
+	s := state{engine: data(x, nil, putAB(1, 2))}
 	s.clients[0].client = &client{start: 1, program: &x.config.Clients[0]}
 	require.Empty(t, x.checkCachedStatuses(&s, []ports.Fact{{StartTS: 1, CommitTS: 2}, {StartTS: 7}}))
 	require.Contains(t, x.checkCachedStatuses(&s, []ports.Fact{{StartTS: 1}}),
@@ -185,7 +185,7 @@ func TestTerminalStatesAreChecked(t *testing.T) {
 		require.Equal(t, c.wrong, x.checkTerminal(&s), name)
 	}
 	require.Equal(t, "T1 has ended and left its lock on b", x.checkTerminal(&state{engine: data(x, lock, nil)}))
-	overlap := data(x, nil, append(put2(1, 3), put2(2, 4)...))
+	overlap := data(x, nil, append(putAB(1, 3), putAB(2, 4)...))
 	require.Contains(t, x.checkTerminal(&state{engine: overlap}), "overlap")
 	require.Contains(t, x.checkInvariants(&state{engine: overlap}), "overlap")
 }
