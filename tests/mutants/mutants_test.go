@@ -158,7 +158,7 @@ func drawsCases(t *testing.T, folder, test string) (found, draws bool) {
 					if s, ok := n.(*ast.CompositeLit); ok && fmt.Sprint(s.Type) == "schedule" {
 						draws = true
 					}
-					if s, ok := n.(*ast.CallExpr); ok && fmt.Sprint(s.Fun) == "messages" {
+					if s, ok := n.(*ast.CallExpr); ok && fmt.Sprint(s.Fun) == "allMessages" {
 						draws = true
 					}
 					if s, ok := n.(*ast.SelectorExpr); ok {
