@@ -15,31 +15,31 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// db is client-go as a bank sees it.
+// db implements [bank.DB] with client-go.
 type db struct {
 	client *txnkv.Client
-	// mixed lets every third transaction commit asynchronously, and every third one lock what it reads.
+	// mixed rotates between two-phase commit, async commit and pessimistic transactions.
 	mixed bool
 	begun *atomic.Uint64
 }
 
-// begin begins a transaction. The kinds take turns.
+// begin begins a transaction. If d.mixed is set, it uses the next kind in the rotation.
 func (d db) begin() (bank.Txn, *transaction.KVTxn, error) {
 	tx, err := d.client.Begin()
 	if err != nil || !d.mixed {
-		return writer{tx}, tx, err
+		return optimisticTxn{tx}, tx, err
 	}
 	switch d.begun.Add(1) % 3 {
 	case 1:
 		tx.SetEnableAsyncCommit(true)
 	case 2:
 		tx.SetPessimistic(true)
-		return locker{writer{tx}, d.client}, tx, nil
+		return lockingTxn{optimisticTxn{tx}, d.client}, tx, nil
 	}
-	return writer{tx}, tx, nil
+	return optimisticTxn{tx}, tx, nil
 }
 
-// Update implements [bank.DB]; client-go leaves the repetition to its users.
+// Update implements [bank.DB]. It retries write conflicts itself, because client-go does not.
 func (d db) Update(ctx context.Context, run func(context.Context, bank.Txn) error) error {
 	for {
 		own, tx, err := d.begin()
@@ -93,22 +93,22 @@ func (d db) Outcome(err error) bank.Outcome {
 	return bank.Aborted
 }
 
-// writer is one transaction.
-type writer struct {
+// optimisticTxn implements [bank.Txn] with a client-go transaction.
+type optimisticTxn struct {
 	*transaction.KVTxn
 }
 
 // Put implements [bank.Txn].
-func (w writer) Put(key, value []byte) error { return w.Set(key, value) }
+func (w optimisticTxn) Put(key, value []byte) error { return w.Set(key, value) }
 
-// locker is a transaction that locks what it reads.
-type locker struct {
-	writer
+// lockingTxn is a transaction that locks each key that it reads.
+type lockingTxn struct {
+	optimisticTxn
 	client *txnkv.Client
 }
 
 // Get implements [bank.Txn].
-func (l locker) Get(ctx context.Context, key []byte) ([]byte, error) {
+func (l lockingTxn) Get(ctx context.Context, key []byte) ([]byte, error) {
 	for {
 		ts, err := l.client.CurrentTimestamp("global")
 		if err != nil {

@@ -1,6 +1,5 @@
-// Command bank lets client-go move money on the accounts of a bank that another
-// client has opened, both at once, so that each meets the other's locks. Its last
-// line is the report as JSON.
+// Command bank runs client-go transfers on accounts that another client has created and uses concurrently, so that each
+// client meets the other's locks. Its last line of output is the report in JSON.
 package main
 
 import (

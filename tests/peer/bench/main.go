@@ -1,5 +1,4 @@
-// Command bench measures client-go for the comparison of tests/cluster/bench; the
-// protocol is that of tests/workload/measure.
+// Command bench measures client-go for tests/cluster/bench. It speaks the protocol of tests/workload/measure.
 package main
 
 import (
@@ -45,7 +44,7 @@ func main() {
 	_ = client.Close() // the process ends
 }
 
-// openSimulated does what txnkv.NewClient does, but for the safe point, which etcd would tell.
+// openSimulated is like txnkv.NewClient, but mocks the GC safe point, which client-go would read from etcd.
 func openSimulated(pd string) (*txnkv.Client, error) {
 	client, err := tikv.NewPDClient([]string{pd})
 	if err != nil {
@@ -97,15 +96,15 @@ func prepare(client *txnkv.Client, name string) (measure.Operation, error) {
 			return err
 		}, nil
 	case "txn-put":
-		return putting(client, func(*transaction.KVTxn, []byte) error { return nil }), nil
+		return putOperation(client, func(*transaction.KVTxn, []byte) error { return nil }), nil
 	case "txn-put-fast":
-		return putting(client, func(tx *transaction.KVTxn, _ []byte) error {
-			hasten(tx)
+		return putOperation(client, func(tx *transaction.KVTxn, _ []byte) error {
+			enableFastCommit(tx)
 			return nil
 		}), nil
 	case "lock":
-		return putting(client, func(tx *transaction.KVTxn, key []byte) error {
-			hasten(tx)
+		return putOperation(client, func(tx *transaction.KVTxn, key []byte) error {
+			enableFastCommit(tx)
 			tx.SetPessimistic(true)
 			return tx.LockKeysWithWaitTime(context.Background(), kv.LockAlwaysWait, key)
 		}), nil
@@ -120,7 +119,7 @@ func prepare(client *txnkv.Client, name string) (measure.Operation, error) {
 	return nil, fmt.Errorf("unknown operation %q", name)
 }
 
-// writeLarge commits a transaction that is larger than its buffer. That has 16 MiB, and no option changes it.
+// writeLarge commits a pipelined transaction that exceeds client-go's buffer. The buffer is fixed at 16 MiB.
 func writeLarge(ctx context.Context, client *txnkv.Client, keys int) error {
 	tx, err := client.Begin(tikv.WithDefaultPipelinedTxn())
 	if err != nil {
@@ -130,7 +129,7 @@ func writeLarge(ctx context.Context, client *txnkv.Client, keys int) error {
 		if err := tx.Set(measure.LargeKey(i), measure.Value()); err != nil {
 			return err
 		}
-		if _, err := tx.GetMemBuffer().Flush(false); err != nil { // if there is enough
+		if _, err := tx.GetMemBuffer().Flush(false); err != nil { // flushes only if the buffer is full
 			return err
 		}
 	}
@@ -156,14 +155,14 @@ func scan(client *txnkv.Client, ts uint64) error {
 	return nil
 }
 
-// hasten lets a transaction commit in one phase, or asynchronously.
-func hasten(tx *transaction.KVTxn) {
+// enableFastCommit enables one-phase commit and async commit.
+func enableFastCommit(tx *transaction.KVTxn) {
 	tx.SetEnable1PC(true)
 	tx.SetEnableAsyncCommit(true)
 }
 
-// putting writes one key in each transaction; prepare is called before.
-func putting(client *txnkv.Client, prepare func(tx *transaction.KVTxn, key []byte) error) measure.Operation {
+// putOperation returns an operation that writes one key per transaction. It calls prepare before the write.
+func putOperation(client *txnkv.Client, prepare func(tx *transaction.KVTxn, key []byte) error) measure.Operation {
 	value := measure.Value()
 	return func(ctx context.Context, random *rand.Rand, worker int) error {
 		tx, err := client.Begin()

@@ -10,11 +10,11 @@ import (
 	"github.com/tikv/pd/client/constants"
 )
 
-// administration comes last: it moves the safe point.
-var administration = []check[*tikv.KVStore]{
-	{"regions that are cut and scattered", cut},
-	{"ranges that are deleted", deleted},
-	{"garbage", garbage},
+// adminChecks must run last, because they advance the GC safe point.
+var adminChecks = []check[*tikv.KVStore]{
+	{"regions that are cut and scattered", checkSplit},
+	{"ranges that are deleted", checkDeleteRange},
+	{"garbage", checkGC},
 }
 
 // put writes keys in one transaction.
@@ -31,7 +31,7 @@ func put(ctx context.Context, s *tikv.KVStore, value string, keys ...string) err
 	return tx.Commit(ctx)
 }
 
-// count returns how many keys there are in a range.
+// count returns the number of keys in [from, to).
 func count(s *tikv.KVStore, from, to string) (n int, err error) {
 	ts, err := s.CurrentTimestamp("global")
 	if err != nil {
@@ -44,7 +44,7 @@ func count(s *tikv.KVStore, from, to string) (n int, err error) {
 	return n, err
 }
 
-func cut(ctx context.Context, s *tikv.KVStore) error {
+func checkSplit(ctx context.Context, s *tikv.KVStore) error {
 	if err := put(ctx, s, "v", "cut/a", "cut/b", "cut/c"); err != nil {
 		return err
 	}
@@ -67,7 +67,7 @@ func cut(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-func deleted(ctx context.Context, s *tikv.KVStore) error {
+func checkDeleteRange(ctx context.Context, s *tikv.KVStore) error {
 	if err := put(ctx, s, "v", "cut/aa", "cut/bb", "cut/cc", "cut/dd"); err != nil {
 		return err
 	}
@@ -86,8 +86,8 @@ func deleted(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-// garbage moves the safe points as far as a barrier lets it, and then on.
-func garbage(ctx context.Context, s *tikv.KVStore) error {
+// checkGC checks that a GC barrier stops both safe points, and that they advance once it is deleted.
+func checkGC(ctx context.Context, s *tikv.KVStore) error {
 	if err := put(ctx, s, "old", "gc/a"); err != nil {
 		return err
 	}
@@ -106,7 +106,7 @@ func garbage(ctx context.Context, s *tikv.KVStore) error {
 	if _, err := states.SetGCBarrier(ctx, "judge", held, time.Hour); err != nil {
 		return err
 	}
-	if got, err := collect(ctx, s, target); err != nil || got != held {
+	if got, err := runGC(ctx, s, target); err != nil || got != held {
 		return fmt.Errorf("the barrier at %d let it get to %d, %w", held, got, err)
 	}
 	if _, err := states.SetGCBarrier(ctx, "late", held-1, time.Hour); err == nil {
@@ -119,7 +119,7 @@ func garbage(ctx context.Context, s *tikv.KVStore) error {
 	if b, err := states.DeleteGCBarrier(ctx, "judge"); err != nil || b.BarrierTS != held {
 		return fmt.Errorf("deleted %v, %w", b, err)
 	}
-	if got, err := collect(ctx, s, target); err != nil || got != target {
+	if got, err := runGC(ctx, s, target); err != nil || got != target {
 		return fmt.Errorf("%d instead of %d, %w", got, target, err)
 	}
 	v, err := s.GetSnapshot(target).Get(ctx, []byte("gc/a"))
@@ -129,9 +129,9 @@ func garbage(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-// collect moves the txn safe point as far as it may go, and lets client-go do the rest: this version of it moves the
-// GC safe point only.
-func collect(ctx context.Context, s *tikv.KVStore, target uint64) (uint64, error) {
+// runGC advances the txn safe point as far as PD allows and then runs client-go's GC. This version of client-go
+// advances only the GC safe point.
+func runGC(ctx context.Context, s *tikv.KVStore, target uint64) (uint64, error) {
 	moved, err := s.GetPDClient().GetGCInternalController(constants.NullKeyspaceID).AdvanceTxnSafePoint(ctx, target)
 	if err != nil {
 		return 0, err

@@ -13,22 +13,22 @@ import (
 	"github.com/tikv/client-go/v2/txnkv/transaction"
 )
 
-// leftovers are checks of what clients leave behind, and of where else they read.
-var leftovers = []check[*tikv.KVStore]{
+// recoveryChecks cover the locks of crashed clients, replica reads and pipelined transactions.
+var recoveryChecks = []check[*tikv.KVStore]{
 	{"a client that dies before it commits", func(ctx context.Context, s *tikv.KVStore) error {
-		return died(ctx, s, "dead", false)
+		return checkCrashAfterPrewrite(ctx, s, "dead", false)
 	}},
 	{"a client that dies after an async commit", func(ctx context.Context, s *tikv.KVStore) error {
-		return died(ctx, s, "alive", true)
+		return checkCrashAfterPrewrite(ctx, s, "alive", true)
 	}},
-	{"a client that dies with its locks", diedLocking},
-	{"followers", followers},
-	{"a pipelined transaction", pipelined},
+	{"a client that dies with its locks", checkCrashWithLocks},
+	{"followers", checkFollowerReads},
+	{"a pipelined transaction", checkPipelined},
 }
 
-// died prewrites keys in all regions and is not heard of again: who reads them finds out
-// that it was rolled back, or, with async commit, that it is committed.
-func died(ctx context.Context, s *tikv.KVStore, prefix string, async bool) error {
+// checkCrashAfterPrewrite prewrites keys in all regions and abandons the transaction. A reader must find it rolled back
+// or, with async commit, committed.
+func checkCrashAfterPrewrite(ctx context.Context, s *tikv.KVStore, prefix string, async bool) error {
 	tx, err := s.Begin()
 	if err != nil {
 		return err
@@ -68,11 +68,12 @@ func died(ctx context.Context, s *tikv.KVStore, prefix string, async bool) error
 	return nil
 }
 
-// diedLocking: pessimistic locks of a dead client block others no longer than they live.
-func diedLocking(ctx context.Context, s *tikv.KVStore) error {
-	life := atomic.SwapUint64(&transaction.ManagedLockTTL, 300)
-	defer atomic.StoreUint64(&transaction.ManagedLockTTL, life)
-	dead, err := pessimistic(s)
+// checkCrashWithLocks checks that a crashed client's pessimistic lock blocks other transactions only until its TTL
+// expires.
+func checkCrashWithLocks(ctx context.Context, s *tikv.KVStore) error {
+	oldTTL := atomic.SwapUint64(&transaction.ManagedLockTTL, 300)
+	defer atomic.StoreUint64(&transaction.ManagedLockTTL, oldTTL)
+	dead, err := beginPessimistic(s)
 	if err != nil {
 		return err
 	}
@@ -85,7 +86,7 @@ func diedLocking(ctx context.Context, s *tikv.KVStore) error {
 	}
 	committer := transaction.TxnProbe{KVTxn: dead}.GetCommitter()
 	committer.CloseTTLManager()
-	next, err := pessimistic(s)
+	next, err := beginPessimistic(s)
 	if err != nil {
 		return err
 	}
@@ -95,8 +96,8 @@ func diedLocking(ctx context.Context, s *tikv.KVStore) error {
 	return next.Rollback()
 }
 
-// followers answer after they have asked their leader how far they must have come.
-func followers(ctx context.Context, s *tikv.KVStore) error {
+// checkFollowerReads checks that replica reads, which use read index, see the latest commit.
+func checkFollowerReads(ctx context.Context, s *tikv.KVStore) error {
 	for i := range 5 {
 		tx, err := s.Begin()
 		if err != nil {
@@ -119,7 +120,7 @@ func followers(ctx context.Context, s *tikv.KVStore) error {
 				return fmt.Errorf("a follower has %q instead of %d, %w", v, i, err)
 			}
 		}
-		// A stale read that is too fresh for followers is the leader's.
+		// A stale read whose timestamp is too recent for the followers is served by the leader.
 		snapshot := s.GetSnapshot(ts)
 		snapshot.SetIsStalenessReadOnly(true)
 		if v, err := snapshot.Get(ctx, []byte("k/followed")); err != nil || string(v) != strconv.Itoa(i) {
@@ -129,8 +130,8 @@ func followers(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-// pipelined flushes a transaction in parts, reads them, and commits.
-func pipelined(ctx context.Context, s *tikv.KVStore) error {
+// checkPipelined flushes a pipelined transaction three times, reads a flushed key and commits.
+func checkPipelined(ctx context.Context, s *tikv.KVStore) error {
 	tx, err := s.Begin(tikv.WithDefaultPipelinedTxn())
 	if err != nil {
 		return err

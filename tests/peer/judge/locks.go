@@ -14,16 +14,16 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-var locks = []check[*tikv.KVStore]{
-	{"a counter under locks", counter},
-	{"a lock that is waited for", waited},
-	{"a lock that is not waited for", notWaited},
-	{"a deadlock", deadlock},
-	{"a lock that is not needed any more", released},
+var lockChecks = []check[*tikv.KVStore]{
+	{"a counter under locks", checkCounter},
+	{"a lock that is waited for", checkLockWait},
+	{"a lock that is not waited for", checkLockTimeout},
+	{"a deadlock", checkDeadlock},
+	{"a lock that is not needed any more", checkRollbackUnlocks},
 }
 
-// pessimistic begins a transaction that locks before it writes.
-func pessimistic(s *tikv.KVStore) (*transaction.KVTxn, error) {
+// beginPessimistic begins a pessimistic transaction.
+func beginPessimistic(s *tikv.KVStore) (*transaction.KVTxn, error) {
 	tx, err := s.Begin()
 	if err == nil {
 		tx.SetPessimistic(true)
@@ -31,39 +31,39 @@ func pessimistic(s *tikv.KVStore) (*transaction.KVTxn, error) {
 	return tx, err
 }
 
-// lock locks a key at the latest timestamp, as often as newer versions ask for it.
+// lock locks key. After a write conflict it retries with a newer for_update_ts.
 func lock(ctx context.Context, s *tikv.KVStore, tx *transaction.KVTxn, wait int64, key string) (*kv.LockCtx, error) {
 	for {
 		ts, err := s.CurrentTimestamp("global")
 		if err != nil {
 			return nil, err
 		}
-		how := kv.NewLockCtx(ts, wait, time.Now())
-		how.InitReturnValues(1)
-		err = tx.LockKeys(ctx, how, []byte(key))
+		lockCtx := kv.NewLockCtx(ts, wait, time.Now())
+		lockCtx.InitReturnValues(1)
+		err = tx.LockKeys(ctx, lockCtx, []byte(key))
 		if err == nil || !tikverr.IsErrWriteConflict(err) {
-			return how, err
+			return lockCtx, err
 		}
 	}
 }
 
-// counter is raised by four workers that wait for each other; no increment is lost.
-func counter(ctx context.Context, s *tikv.KVStore) error {
+// checkCounter increments a locked counter from four workers and checks that no increment is lost.
+func checkCounter(ctx context.Context, s *tikv.KVStore) error {
 	const key = "k/counter"
 	var workers errgroup.Group
 	for range 4 {
 		workers.Go(func() error {
 			for range 8 {
-				tx, err := pessimistic(s)
+				tx, err := beginPessimistic(s)
 				if err != nil {
 					return err
 				}
-				how, err := lock(ctx, s, tx, kv.LockAlwaysWait, key)
+				lockCtx, err := lock(ctx, s, tx, kv.LockAlwaysWait, key)
 				if err != nil {
 					return err
 				}
 				n := 0
-				if v := how.Values[key]; v.Exists {
+				if v := lockCtx.Values[key]; v.Exists {
 					if n, err = strconv.Atoi(string(v.Value)); err != nil {
 						return err
 					}
@@ -92,18 +92,18 @@ func counter(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-// waited: who waits for a lock gets it when it is released, and in force-lock mode
-// learns what was committed meanwhile.
-func waited(ctx context.Context, s *tikv.KVStore) error {
+// checkLockWait checks that a waiter gets the lock when it is released and sees the value committed meanwhile, with and
+// without fair locking.
+func checkLockWait(ctx context.Context, s *tikv.KVStore) error {
 	for _, fair := range []bool{false, true} {
-		holder, err := pessimistic(s)
+		holder, err := beginPessimistic(s)
 		if err != nil {
 			return err
 		}
 		if _, err := lock(ctx, s, holder, kv.LockNoWait, "k/waited"); err != nil {
 			return err
 		}
-		waiter, err := pessimistic(s)
+		waiter, err := beginPessimistic(s)
 		if err != nil {
 			return err
 		}
@@ -112,9 +112,9 @@ func waited(ctx context.Context, s *tikv.KVStore) error {
 		}
 		var waiting errgroup.Group
 		waiting.Go(func() error {
-			how, err := lock(ctx, s, waiter, kv.LockAlwaysWait, "k/waited")
-			if err == nil && string(how.Values["k/waited"].Value) != strconv.FormatBool(fair) {
-				err = fmt.Errorf("the value is %q", how.Values["k/waited"].Value)
+			lockCtx, err := lock(ctx, s, waiter, kv.LockAlwaysWait, "k/waited")
+			if err == nil && string(lockCtx.Values["k/waited"].Value) != strconv.FormatBool(fair) {
+				err = fmt.Errorf("the value is %q", lockCtx.Values["k/waited"].Value)
 			}
 			return err
 		})
@@ -137,9 +137,9 @@ func waited(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-// notWaited: who does not wait, or not for ever, is told.
-func notWaited(ctx context.Context, s *tikv.KVStore) error {
-	holder, err := pessimistic(s)
+// checkLockTimeout checks the errors of a no-wait lock request and of a lock wait timeout.
+func checkLockTimeout(ctx context.Context, s *tikv.KVStore) error {
+	holder, err := beginPessimistic(s)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func notWaited(ctx context.Context, s *tikv.KVStore) error {
 		wait int64
 		want error
 	}{{kv.LockNoWait, tikverr.ErrLockAcquireFailAndNoWaitSet}, {50, tikverr.ErrLockWaitTimeout}} {
-		other, err := pessimistic(s)
+		other, err := beginPessimistic(s)
 		if err != nil {
 			return err
 		}
@@ -164,12 +164,13 @@ func notWaited(ctx context.Context, s *tikv.KVStore) error {
 	return holder.Rollback()
 }
 
-// deadlock: of two that wait for each other, one is told so, and the other gets on.
-func deadlock(ctx context.Context, s *tikv.KVStore) error {
+// checkDeadlock makes two transactions wait for each other. Exactly one must get a deadlock error, and the other must
+// get its lock.
+func checkDeadlock(ctx context.Context, s *tikv.KVStore) error {
 	var txns [2]*transaction.KVTxn
 	keys := [2]string{"k/left", "k/right"}
 	for i := range txns {
-		tx, err := pessimistic(s)
+		tx, err := beginPessimistic(s)
 		if err != nil {
 			return err
 		}
@@ -199,10 +200,10 @@ func deadlock(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-// released: a rollback lets the next one in at once.
-func released(ctx context.Context, s *tikv.KVStore) error {
+// checkRollbackUnlocks checks that the next transaction can lock a key after a rollback.
+func checkRollbackUnlocks(ctx context.Context, s *tikv.KVStore) error {
 	for range 3 {
-		tx, err := pessimistic(s)
+		tx, err := beginPessimistic(s)
 		if err != nil {
 			return err
 		}

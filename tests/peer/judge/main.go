@@ -1,6 +1,5 @@
-// Command judge lets client-go use the simulated cluster and holds what it is told
-// against what must be so. It shares no code with this library. Its last line is the
-// number of checks, or what was wrong.
+// Command judge runs client-go against the simulated cluster and checks the results. It shares no code with tikvx. Its
+// last line of output is the number of checks, or the failure.
 package main
 
 import (
@@ -17,7 +16,7 @@ import (
 	"go.uber.org/zap"
 )
 
-// check is one thing that must be so.
+// check is a named test that uses a client of type C.
 type check[C any] struct {
 	name string
 	run  func(ctx context.Context, client C) error
@@ -30,7 +29,7 @@ func main() {
 	log.ReplaceGlobals(zap.NewNop(), nil)
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Minute)
 	defer cancel()
-	n, err := judge(ctx, *pd, *rawPD)
+	n, err := runChecks(ctx, *pd, *rawPD)
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "client-go:", err)
 		os.Exit(1) //nolint:gocritic // the process ends
@@ -38,13 +37,13 @@ func main() {
 	fmt.Println(n)
 }
 
-func judge(ctx context.Context, pd, rawPD string) (int, error) {
+func runChecks(ctx context.Context, pd, rawPD string) (int, error) {
 	store, err := open(pd)
 	if err != nil {
 		return 0, err
 	}
 	defer store.Close() //nolint:errcheck // the process ends
-	if err := all(ctx, store, slices.Concat(transactions, locks, leftovers, administration)); err != nil {
+	if err := runAll(ctx, store, slices.Concat(txnChecks, lockChecks, recoveryChecks, adminChecks)); err != nil {
 		return 0, err
 	}
 	raw, err := rawkv.NewClientWithOpts(ctx, []string{rawPD})
@@ -52,10 +51,11 @@ func judge(ctx context.Context, pd, rawPD string) (int, error) {
 		return 0, err
 	}
 	defer raw.Close() //nolint:errcheck // the process ends
-	return len(transactions) + len(locks) + len(leftovers) + len(administration) + len(rawKeys), all(ctx, raw, rawKeys)
+	return len(txnChecks) + len(lockChecks) + len(recoveryChecks) + len(adminChecks) + len(rawChecks),
+		runAll(ctx, raw, rawChecks)
 }
 
-func all[C any](ctx context.Context, client C, checks []check[C]) error {
+func runAll[C any](ctx context.Context, client C, checks []check[C]) error {
 	for _, c := range checks {
 		if err := c.run(ctx, client); err != nil {
 			return fmt.Errorf("%s: %w", c.name, err)
@@ -64,8 +64,8 @@ func all[C any](ctx context.Context, client C, checks []check[C]) error {
 	return nil
 }
 
-// open opens client-go with all of it that a cluster hears of. The GC safe point, which
-// it would watch in PD's etcd, it keeps to itself.
+// open opens a client-go store with its real PD and RPC clients. Only the GC safe point, which client-go would watch in
+// PD's etcd, is mocked.
 func open(address string) (*tikv.KVStore, error) {
 	client, err := tikv.NewPDClient([]string{address})
 	if err != nil {

@@ -8,7 +8,7 @@ import (
 	"github.com/tikv/client-go/v2/rawkv"
 )
 
-var rawKeys = []check[*rawkv.Client]{
+var rawChecks = []check[*rawkv.Client]{
 	{"raw keys", rawPoints},
 	{"raw scans", rawScans},
 	{"compare and swap", rawSwaps},
@@ -35,7 +35,7 @@ func rawPoints(ctx context.Context, c *rawkv.Client) error {
 	return nil
 }
 
-// rawScans writes over several regions, scans them in both directions and deletes a part.
+// rawScans writes keys in several regions, scans them in both directions and deletes a subrange.
 func rawScans(ctx context.Context, c *rawkv.Client) error {
 	var keys, values [][]byte
 	for i := range 30 {
@@ -103,7 +103,7 @@ func rawSwaps(ctx context.Context, c *rawkv.Client) error {
 	return c.Delete(ctx, key)
 }
 
-// rawChecksums: the checksum of several regions is that of its parts.
+// rawChecksums checks that the checksum over several regions combines the checksums of the single keys.
 func rawChecksums(ctx context.Context, c *rawkv.Client) error {
 	keys := [][]byte{[]byte("b/sum"), []byte("m/sum"), []byte("z/sum")}
 	if err := c.BatchPut(ctx, keys, [][]byte{[]byte("1"), []byte("22"), []byte("333")}); err != nil {

@@ -13,28 +13,28 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-var transactions = []check[*tikv.KVStore]{
-	{"two phases", func(ctx context.Context, s *tikv.KVStore) error { return written(ctx, s, "2pc", nil) }},
+var txnChecks = []check[*tikv.KVStore]{
+	{"two phases", func(ctx context.Context, s *tikv.KVStore) error { return checkWriteRead(ctx, s, "2pc", nil) }},
 	{"async commit", func(ctx context.Context, s *tikv.KVStore) error {
-		return written(ctx, s, "async", func(tx *transaction.KVTxn) { tx.SetEnableAsyncCommit(true) })
+		return checkWriteRead(ctx, s, "async", func(tx *transaction.KVTxn) { tx.SetEnableAsyncCommit(true) })
 	}},
 	{"one phase", func(ctx context.Context, s *tikv.KVStore) error {
-		return written(ctx, s, "1pc", func(tx *transaction.KVTxn) { tx.SetEnable1PC(true) })
+		return checkWriteRead(ctx, s, "1pc", func(tx *transaction.KVTxn) { tx.SetEnable1PC(true) })
 	}},
-	{"snapshots", snapshots},
-	{"a conflict", conflict},
-	{"a bank", func(ctx context.Context, s *tikv.KVStore) error { return bank(ctx, s, false) }},
-	{"a bank with async commit", func(ctx context.Context, s *tikv.KVStore) error { return bank(ctx, s, true) }},
+	{"snapshots", checkSnapshots},
+	{"a conflict", checkConflict},
+	{"a bank", func(ctx context.Context, s *tikv.KVStore) error { return checkBank(ctx, s, false) }},
+	{"a bank with async commit", func(ctx context.Context, s *tikv.KVStore) error { return checkBank(ctx, s, true) }},
 }
 
-// written writes keys in several regions and reads them back in every way.
-func written(ctx context.Context, s *tikv.KVStore, prefix string, with func(*transaction.KVTxn)) error {
+// checkWriteRead writes keys in several regions and reads them back with BatchGet and Get.
+func checkWriteRead(ctx context.Context, s *tikv.KVStore, prefix string, configure func(*transaction.KVTxn)) error {
 	tx, err := s.Begin()
 	if err != nil {
 		return err
 	}
-	if with != nil {
-		with(tx)
+	if configure != nil {
+		configure(tx)
 	}
 	var keys [][]byte
 	for i := range 30 {
@@ -69,8 +69,8 @@ func written(ctx context.Context, s *tikv.KVStore, prefix string, with func(*tra
 	return nil
 }
 
-// snapshots holds scans in both directions against what was there at their time.
-func snapshots(ctx context.Context, s *tikv.KVStore) error {
+// checkSnapshots checks that forward and reverse scans return the keys that existed at the read timestamp.
+func checkSnapshots(ctx context.Context, s *tikv.KVStore) error {
 	before, err := s.CurrentTimestamp("global")
 	if err != nil {
 		return err
@@ -121,7 +121,7 @@ func snapshots(ctx context.Context, s *tikv.KVStore) error {
 	return nil
 }
 
-func conflict(ctx context.Context, s *tikv.KVStore) error {
+func checkConflict(ctx context.Context, s *tikv.KVStore) error {
 	first, err := s.Begin()
 	if err != nil {
 		return err
@@ -149,8 +149,8 @@ const (
 
 func account(i int) []byte { return fmt.Appendf(nil, "%c/bank/%d", 'a'+i%3*10, i) }
 
-// bank moves money in four workers and counts it.
-func bank(ctx context.Context, s *tikv.KVStore, async bool) error {
+// checkBank runs transfers from four workers and checks the total balance.
+func checkBank(ctx context.Context, s *tikv.KVStore, async bool) error {
 	tx, err := s.Begin()
 	if err != nil {
 		return err
@@ -183,7 +183,7 @@ func bank(ctx context.Context, s *tikv.KVStore, async bool) error {
 	if err := workers.Wait(); err != nil {
 		return err
 	}
-	return counted(ctx, s)
+	return checkTotal(ctx, s)
 }
 
 func transfer(ctx context.Context, s *tikv.KVStore, from, to int, async bool) error {
@@ -216,7 +216,7 @@ func add(ctx context.Context, tx *transaction.KVTxn, key []byte, amount int) err
 	return tx.Set(key, strconv.AppendInt(nil, int64(n+amount), 10))
 }
 
-func counted(ctx context.Context, s *tikv.KVStore) error {
+func checkTotal(ctx context.Context, s *tikv.KVStore) error {
 	ts, err := s.CurrentTimestamp("global")
 	if err != nil {
 		return err

@@ -10,7 +10,7 @@ import (
 )
 
 // read gets a key that exists.
-func (r *regions) read(ctx context.Context, key []byte, ts uint64) error {
+func (r *regionCache) read(ctx context.Context, key []byte, ts uint64) error {
 	return r.try(ctx, key, func(at *region) (*errorpb.Error, error) {
 		answer, err := at.leader.do(tikvpb.BatchCommandsRequest_Request{Cmd: &tikvpb.BatchCommandsRequest_Request_Get{
 			Get: &kvrpcpb.GetRequest{Context: at.header, Key: key, Version: ts},
@@ -23,16 +23,16 @@ func (r *regions) read(ctx context.Context, key []byte, ts uint64) error {
 	})
 }
 
-// lockTTL is the life of a lock in milliseconds, as both clients give it.
+// lockTTL is the lock TTL in milliseconds that both tikvx and client-go use.
 const lockTTL = 3000
 
-// commit writes a key in one phase, for a transaction that began at start, at a timestamp after present.
-func (r *regions) commit(ctx context.Context, key, value []byte, start, present uint64) error {
+// commit writes key with one-phase commit. The commit_ts is above currentTS.
+func (r *regionCache) commit(ctx context.Context, key, value []byte, startTS, currentTS uint64) error {
 	return r.try(ctx, key, func(at *region) (*errorpb.Error, error) {
 		answer, err := at.leader.do(tikvpb.BatchCommandsRequest_Request{Cmd: &tikvpb.BatchCommandsRequest_Request_Prewrite{
 			Prewrite: &kvrpcpb.PrewriteRequest{
 				Context: at.header, Mutations: []*kvrpcpb.Mutation{{Key: key, Value: value}}, PrimaryLock: key,
-				StartVersion: start, LockTtl: lockTTL, TxnSize: 1, MinCommitTs: present + 1,
+				StartVersion: startTS, LockTtl: lockTTL, TxnSize: 1, MinCommitTs: currentTS + 1,
 				UseAsyncCommit: true, TryOnePc: true,
 			},
 		}})

@@ -9,13 +9,11 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// maxBatch is the size at which a batch is sent; it is sent earlier when nothing
-// else waits.
+// maxBatch is the maximum number of requests in a batch. A smaller batch is sent if the queue is empty.
 const maxBatch = 32
 
-// loop sends what callers hand in as batches on one stream and gives each caller
-// its answer.
-type loop struct {
+// batchStream sends the callers' requests in batches on one BatchCommands stream and delivers the responses.
+type batchStream struct {
 	stream  tikvpb.Tikv_BatchCommandsClient
 	queue   chan *call
 	mu      sync.Mutex
@@ -28,7 +26,7 @@ type call struct {
 	done    chan *tikvpb.BatchCommandsResponse_Response
 }
 
-func dial(ctx context.Context, address string) (*loop, error) {
+func dial(ctx context.Context, address string) (*batchStream, error) {
 	connection, err := grpc.NewClient(address, grpc.WithTransportCredentials(insecure.NewCredentials()),
 		grpc.WithInitialWindowSize(1<<27), grpc.WithInitialConnWindowSize(1<<27))
 	if err != nil {
@@ -38,15 +36,15 @@ func dial(ctx context.Context, address string) (*loop, error) {
 	if err != nil {
 		return nil, err
 	}
-	l := &loop{stream: stream, queue: make(chan *call, 1024), pending: map[uint64]*call{}}
+	l := &batchStream{stream: stream, queue: make(chan *call, 1024), pending: map[uint64]*call{}}
 	l.calls.New = func() any { return &call{done: make(chan *tikvpb.BatchCommandsResponse_Response, 1)} }
 	go l.send()
 	go l.receive()
 	return l, nil
 }
 
-// do sends one request; a stream that breaks ends the measurement.
-func (l *loop) do(request tikvpb.BatchCommandsRequest_Request) (*tikvpb.BatchCommandsResponse_Response, error) {
+// do sends one request and waits for its response. A broken stream ends the measurement.
+func (l *batchStream) do(request tikvpb.BatchCommandsRequest_Request) (*tikvpb.BatchCommandsResponse_Response, error) {
 	c := l.calls.Get().(*call)
 	c.request.Cmd = request.Cmd
 	l.queue <- c
@@ -58,7 +56,7 @@ func (l *loop) do(request tikvpb.BatchCommandsRequest_Request) (*tikvpb.BatchCom
 	return reply, nil
 }
 
-func (l *loop) send() {
+func (l *batchStream) send() {
 	var id uint64
 	batch := &tikvpb.BatchCommandsRequest{}
 	for first := range l.queue {
@@ -76,8 +74,8 @@ func (l *loop) send() {
 	}
 }
 
-// next returns what waits already, nil when the batch is to be sent.
-func (l *loop) next(size int) *call {
+// next returns the next queued call, or nil if the batch is full or the queue is empty.
+func (l *batchStream) next(size int) *call {
 	if size == maxBatch {
 		return nil
 	}
@@ -89,7 +87,7 @@ func (l *loop) next(size int) *call {
 	}
 }
 
-func (l *loop) receive() {
+func (l *batchStream) receive() {
 	for {
 		batch, err := l.stream.Recv()
 		l.mu.Lock()

@@ -1,6 +1,5 @@
-// Command limit measures what a BatchCommands stream can do at best: a
-// hand-written loop without any client logic, for the comparison of
-// tests/cluster/bench; the protocol is that of tests/workload/measure.
+// Command limit measures the maximum throughput of a BatchCommands stream, using a minimal loop without client logic.
+// It is the upper bound in tests/cluster/bench and speaks the protocol of tests/workload/measure.
 package main
 
 import (
@@ -45,7 +44,7 @@ func serve(ctx context.Context, endpoint string) error {
 }
 
 func prepare(ctx context.Context, client pd.Client, name string) (measure.Operation, error) {
-	at := &regions{client: client, loops: map[string]*loop{}}
+	at := &regionCache{client: client, streams: map[string]*batchStream{}}
 	if err := at.reload(ctx, nil); err != nil {
 		return nil, err
 	}

@@ -14,46 +14,46 @@ import (
 	pd "github.com/tikv/pd/client"
 )
 
-// patience is how long an operation waits for a region that its store refuses, pause the time between two attempts.
+// retryTimeout limits how long an operation retries region errors. retryBackoff is the delay between attempts.
 const (
-	patience = 10 * time.Second
-	pause    = 10 * time.Millisecond
+	retryTimeout = 10 * time.Second
+	retryBackoff = 10 * time.Millisecond
 )
 
 // region is a region with the connection to its leader.
 type region struct {
-	// end is the first key behind the region, nil when it is the last.
+	// end is the region's exclusive end key, or nil for the last region.
 	end    []byte
 	header *kvrpcpb.Context
-	leader *loop
+	leader *batchStream
 }
 
-// regions knows where all keys are. The table is replaced as a whole when a store refuses a region, because it
-// was split or its leader has moved.
-type regions struct {
+// regionCache holds all regions. It is reloaded as a whole after a region error, such as one caused by a split or a
+// leader transfer.
+type regionCache struct {
 	client pd.Client
 	table  atomic.Pointer[[]region]
 
-	mu    sync.Mutex
-	loops map[string]*loop
+	mu      sync.Mutex
+	streams map[string]*batchStream
 }
 
-// try calls attempt with the region of a key until a store does not refuse the region.
-func (r *regions) try(ctx context.Context, key []byte, attempt func(*region) (*errorpb.Error, error)) error {
-	var end time.Time
+// try calls attempt with the region of key. It retries region errors for up to retryTimeout.
+func (r *regionCache) try(ctx context.Context, key []byte, attempt func(*region) (*errorpb.Error, error)) error {
+	var deadline time.Time
 	for {
 		table := r.table.Load()
-		refusal, err := attempt(find(*table, key))
+		regionErr, err := attempt(find(*table, key))
 		switch {
-		case err != nil || refusal == nil:
+		case err != nil || regionErr == nil:
 			return err
-		case !end.IsZero() && time.Now().After(end):
-			return fmt.Errorf("refused: %v", refusal)
+		case !deadline.IsZero() && time.Now().After(deadline):
+			return fmt.Errorf("refused: %v", regionErr)
 		}
-		if end.IsZero() {
-			end = time.Now().Add(patience)
+		if deadline.IsZero() {
+			deadline = time.Now().Add(retryTimeout)
 		} else {
-			time.Sleep(pause) // PD hears of a new region a moment later than its clients
+			time.Sleep(retryBackoff) // PD learns of a new region slightly later than clients do
 		}
 		if err := r.reload(ctx, table); err != nil {
 			return err
@@ -75,8 +75,8 @@ func find(table []region, key []byte) *region {
 	return &table[i]
 }
 
-// reload asks PD for the regions, unless that has been done since the caller took the table.
-func (r *regions) reload(ctx context.Context, old *[]region) error {
+// reload loads all regions from PD, unless another caller has already replaced old.
+func (r *regionCache) reload(ctx context.Context, old *[]region) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.table.Load() != old {
@@ -107,27 +107,27 @@ func (r *regions) reload(ctx context.Context, old *[]region) error {
 	return nil
 }
 
-// connect returns the connection to a store, which all regions share that it leads.
-func (r *regions) connect(ctx context.Context, id uint64) (*loop, error) {
+// connect returns the stream to a store. All regions led by that store share it.
+func (r *regionCache) connect(ctx context.Context, id uint64) (*batchStream, error) {
 	store, err := r.client.GetStore(ctx, id)
 	if err != nil {
 		return nil, err
 	}
 	address := store.GetAddress()
-	if r.loops[address] == nil {
+	if r.streams[address] == nil {
 		l, err := dial(ctx, address)
 		if err != nil {
 			return nil, err
 		}
-		r.loops[address] = l
+		r.streams[address] = l
 	}
-	return r.loops[address], nil
+	return r.streams[address], nil
 }
 
-// groupSize is that of the groups in which a memcomparable key is written.
+// groupSize is the number of key bytes in each group of the memcomparable encoding.
 const groupSize = 8
 
-// encode is the memcomparable form in which PD keeps keys: groups of eight bytes, each followed by 0xFF minus the
+// encode returns the memcomparable form in which PD stores keys: groups of eight bytes, each followed by 0xFF minus the
 // number of padding bytes.
 func encode(key []byte) []byte {
 	var out []byte

@@ -11,15 +11,15 @@ import (
 	"google.golang.org/grpc/credentials/insecure"
 )
 
-// timestamps asks PD for timestamps over a stream: one request for all callers that wait.
-type timestamps struct {
-	stream  pdpb.PD_TsoClient
-	header  *pdpb.RequestHeader
-	waiting chan chan uint64
-	answers sync.Pool
+// tsoClient gets timestamps from PD over one stream. It sends one request for all waiting callers.
+type tsoClient struct {
+	stream     pdpb.PD_TsoClient
+	header     *pdpb.RequestHeader
+	waiting    chan chan uint64
+	replyChans sync.Pool
 }
 
-func dialPD(ctx context.Context, client pd.Client) (*timestamps, error) {
+func dialPD(ctx context.Context, client pd.Client) (*tsoClient, error) {
 	leader := client.GetLeaderURL()
 	connection, err := grpc.NewClient(leader[len("http://"):], grpc.WithTransportCredentials(insecure.NewCredentials()))
 	if err != nil {
@@ -29,25 +29,25 @@ func dialPD(ctx context.Context, client pd.Client) (*timestamps, error) {
 	if err != nil {
 		return nil, err
 	}
-	t := &timestamps{
+	t := &tsoClient{
 		stream: stream, header: &pdpb.RequestHeader{ClusterId: client.GetClusterID(ctx)},
 		waiting: make(chan chan uint64, 1024),
 	}
-	t.answers.New = func() any { return make(chan uint64, 1) }
+	t.replyChans.New = func() any { return make(chan uint64, 1) }
 	go t.serve()
 	return t, nil
 }
 
-// next returns a timestamp, 0 when the stream has ended.
-func (t *timestamps) next() uint64 {
-	answer := t.answers.Get().(chan uint64)
+// next returns a timestamp, or 0 if the stream has ended.
+func (t *tsoClient) next() uint64 {
+	answer := t.replyChans.Get().(chan uint64)
 	t.waiting <- answer
 	ts := <-answer
-	t.answers.Put(answer)
+	t.replyChans.Put(answer)
 	return ts
 }
 
-func (t *timestamps) serve() {
+func (t *tsoClient) serve() {
 	var batch []chan uint64
 	for first := range t.waiting {
 		batch = append(batch[:0], first)

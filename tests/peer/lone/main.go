@@ -1,5 +1,5 @@
-// Command lone is client-go with a single caller. It writes the instant of each answer, see [lone.Write], until its
-// standard input ends.
+// Command lone runs a single client-go caller until standard input is closed. It prints the time of each response; see
+// [lone.Write].
 package main
 
 import (
@@ -42,7 +42,7 @@ func run(pd string, timeout time.Duration) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()
-		_, _ = io.Copy(io.Discard, os.Stdin) // its end is what counts
+		_, _ = io.Copy(io.Discard, os.Stdin) // waits for EOF
 	}()
 	lone.Run(ctx, timeout, func(ctx context.Context) error {
 		if _, err := client.GetSnapshot(ts).Get(ctx, lone.Key); err != nil && !tikverr.IsErrNotFound(err) {

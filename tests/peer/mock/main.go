@@ -1,6 +1,5 @@
-// Command mock serves client-go's in-process mock of TiKV over TiKV's own gRPC
-// protocol, raw commands only, as a second opinion on what they answer. Its first
-// line says where it listens and how its only region is addressed.
+// Command mock serves client-go's in-process mock TiKV over gRPC, as a second reference for RawKV responses. It serves
+// only raw commands. Its first line of output gives its address and its only region.
 package main
 
 import (
@@ -17,8 +16,8 @@ import (
 	"google.golang.org/grpc"
 )
 
-// place is what a client must know to reach the mock without a PD.
-type place struct {
+// location holds the address and the region that a client needs to reach the mock without PD.
+type location struct {
 	Address string `json:"address"`
 	Store   uint64 `json:"store"`
 	Region  uint64 `json:"region"`
@@ -54,7 +53,7 @@ func serve() error {
 		<-stop
 		rpc.Stop()
 	}()
-	err = json.NewEncoder(os.Stdout).Encode(place{
+	err = json.NewEncoder(os.Stdout).Encode(location{
 		Address: listener.Addr().String(), Store: store, Region: region, Peer: peer,
 		ConfVer: meta.GetRegionEpoch().GetConfVer(), Version: meta.GetRegionEpoch().GetVersion(),
 	})

@@ -11,11 +11,11 @@ import (
 	"github.com/tikv/client-go/v2/tikvrpc"
 )
 
-// server hands raw commands to the mock. What it does not serve is unimplemented.
+// server forwards raw commands to the mock. All other commands are unimplemented.
 type server struct {
 	tikvpb.UnimplementedTikvServer
 	mock *testutils.MockClient
-	// address is that under which the mock knows its store.
+	// address is the store's address inside the mock cluster.
 	address string
 }
 
@@ -105,7 +105,7 @@ func wrap(r *tikvrpc.Response) (*tikvpb.BatchCommandsResponse_Response, error) {
 	return &out, nil
 }
 
-// RawCompareAndSwap implements [tikvpb.TikvServer]; it has no batch form.
+// RawCompareAndSwap implements [tikvpb.TikvServer]. BatchCommands cannot carry this command.
 func (s *server) RawCompareAndSwap(ctx context.Context, r *kvrpcpb.RawCASRequest) (*kvrpcpb.RawCASResponse, error) {
 	response, err := s.mock.SendRequest(ctx, s.address, request(tikvrpc.CmdRawCompareAndSwap, r, r.Context), time.Minute)
 	if err != nil {
