@@ -1,5 +1,4 @@
-// Command ours measures this library for the comparison of tests/cluster/bench;
-// the protocol is that of tests/workload/measure.
+// Command ours measures tikvx for tests/cluster/bench. It speaks the protocol of tests/workload/measure.
 package main
 
 import (

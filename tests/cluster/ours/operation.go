@@ -48,9 +48,9 @@ func prepare(ctx context.Context, db *tikvx.Client, name string) (measure.Operat
 			return err
 		}, nil
 	case "txn-put":
-		return putting(db, measure.Value(), tikvx.TwoPhaseOnly()), nil
+		return putOperation(db, measure.Value(), tikvx.TwoPhaseOnly()), nil
 	case "txn-put-fast":
-		return putting(db, measure.Value()), nil
+		return putOperation(db, measure.Value()), nil
 	case "lock":
 		value := measure.Value()
 		return func(ctx context.Context, random *rand.Rand, worker int) error {
@@ -87,8 +87,8 @@ func prepare(ctx context.Context, db *tikvx.Client, name string) (measure.Operat
 	return nil, fmt.Errorf("unknown operation %q", name)
 }
 
-// putting writes one key in each transaction.
-func putting(db *tikvx.Client, value []byte, options ...tikvx.TxnOption) measure.Operation {
+// putOperation returns an operation that writes one key per transaction.
+func putOperation(db *tikvx.Client, value []byte, options ...tikvx.TxnOption) measure.Operation {
 	return func(ctx context.Context, random *rand.Rand, worker int) error {
 		tx, err := db.Begin(ctx, options...)
 		if err != nil {

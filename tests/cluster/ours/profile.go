@@ -5,7 +5,7 @@ import (
 	"runtime/pprof"
 )
 
-// startProfile writes a CPU profile until stop is called; no path, no profile.
+// startProfile writes a CPU profile to path until stop is called. It does nothing if path is empty.
 func startProfile(path string) (stop func(), err error) {
 	if path == "" {
 		return func() {}, nil
@@ -19,6 +19,6 @@ func startProfile(path string) (stop func(), err error) {
 	}
 	return func() {
 		pprof.StopCPUProfile()
-		_ = file.Close() // a profile that cannot be written is seen when it is read
+		_ = file.Close() // a write error shows when the profile is read
 	}, nil
 }

@@ -46,7 +46,7 @@ func expectScan(ctx context.Context, tx *tikvx.Txn, prefix string, want []string
 	return nil
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

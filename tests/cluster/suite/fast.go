@@ -9,10 +9,10 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// one is a key in one region, spread are keys in four regions (see manyRegions).
-func one(prefix string) [][]byte { return [][]byte{[]byte(prefix + "k")} }
+// singleKey returns one key. spreadKeys returns keys in several regions; see manyRegions.
+func singleKey(prefix string) [][]byte { return [][]byte{[]byte(prefix + "k")} }
 
-func spread(prefix string) [][]byte {
+func spreadKeys(prefix string) [][]byte {
 	var keys [][]byte
 	for _, c := range "amnz" {
 		keys = append(keys, fmt.Appendf(nil, "%c/%sk", c, prefix))
@@ -20,8 +20,8 @@ func spread(prefix string) [][]byte {
 	return keys
 }
 
-// commitsIn returns a check that writes keys and expects that they are committed in one mode, at the timestamp that is
-// reported.
+// commitsIn returns a check that writes keys and expects the given commit mode. The keys must become visible exactly at
+// the reported commit_ts.
 func commitsIn(
 	keysOf func(prefix string) [][]byte, mode tikvx.CommitMode, options ...tikvx.TxnOption,
 ) func(ctx context.Context, db *tikvx.Client, prefix string) error {
@@ -43,12 +43,12 @@ func commitsIn(
 		if commit.Mode != mode {
 			return fmt.Errorf("committed in the mode %v instead of %v", commit.Mode, mode)
 		}
-		return visibleFrom(ctx, db, keys, commit.TS)
+		return expectVisibleFrom(ctx, db, keys, commit.TS)
 	}
 }
 
-// visibleFrom expects that keys are there from a timestamp on, and not before.
-func visibleFrom(ctx context.Context, db *tikvx.Client, keys [][]byte, committed tikvx.Timestamp) error {
+// expectVisibleFrom checks that the keys are visible at the timestamp committed, and not before.
+func expectVisibleFrom(ctx context.Context, db *tikvx.Client, keys [][]byte, committed tikvx.Timestamp) error {
 	for ts, want := range map[tikvx.Timestamp]int{committed - 1: 0, committed: len(keys)} {
 		found, err := db.SnapshotAt(ts).BatchGet(ctx, keys)
 		if err != nil {
@@ -61,10 +61,10 @@ func visibleFrom(ctx context.Context, db *tikvx.Client, keys [][]byte, committed
 	return nil
 }
 
-// repeatableReads reads keys twice in each of many snapshots, while transactions that stores give their commit
-// timestamps change them: none may be committed in the past of a read.
+// repeatableReads checks that reads from one snapshot stay the same during concurrent commits. With one-phase and async
+// commit the stores choose commit_ts, which must be above the timestamp of every earlier read.
 func repeatableReads(ctx context.Context, db *tikvx.Client, prefix string) error {
-	for _, keys := range [][][]byte{one(prefix), spread(prefix)} {
+	for _, keys := range [][][]byte{singleKey(prefix), spreadKeys(prefix)} {
 		writing, stop := context.WithCancel(ctx)
 		written := make(chan error, 1)
 		go func() { written <- overwrite(writing, db, keys) }()
@@ -77,7 +77,7 @@ func repeatableReads(ctx context.Context, db *tikvx.Client, prefix string) error
 	return nil
 }
 
-// overwrite gives keys new values, the same to all, until ctx ends.
+// overwrite repeatedly writes one new value to all keys, until ctx is cancelled.
 func overwrite(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
 	for i := 0; ctx.Err() == nil; i++ {
 		err := db.Update(context.WithoutCancel(ctx), func(_ context.Context, tx *tikvx.Txn) error {
@@ -95,7 +95,8 @@ func overwrite(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
 	return nil
 }
 
-// readTwice reads keys twice in each of up to 200 snapshots, in 2 s.
+// readTwice reads the keys twice from each of up to 200 snapshots, for at most 2 s. All values in a snapshot must be
+// equal.
 func readTwice(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
 	until := time.Now().Add(2 * time.Second)
 	for n := 0; n == 0 || n < 200 && time.Now().Before(until); n++ {

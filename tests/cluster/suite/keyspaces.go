@@ -9,8 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// RunKeyspaces creates a keyspace in a new cluster with API version 2. It checks that its keys are apart from those of
-// DEFAULT, runs the checks of transactions and of raw keys in it, and disables it.
+// RunKeyspaces creates a keyspace in a new API V2 cluster and checks that it is isolated from DEFAULT. It then runs the
+// transaction and RawKV checks in the keyspace, and disables it.
 func RunKeyspaces(ctx context.Context, pd string, s RawStores, progress func(name string)) error {
 	const name = "suite"
 	progress("DEFAULT is there in a new cluster, and another keyspace is created")
@@ -25,7 +25,7 @@ func RunKeyspaces(ctx context.Context, pd string, s RawStores, progress func(nam
 	in := tikvx.WithKeyspace(name)
 	apart := check{"keyspaces, and raw and transactional keys, are apart",
 		func(ctx context.Context, db *tikvx.Client, key string) error {
-			return keptApart(ctx, key, standard, db)
+			return checkIsolated(ctx, key, standard, db)
 		}}
 	split := check{"regions are split inside a keyspace", func(ctx context.Context, db *tikvx.Client, _ string) error {
 		return SplitAlphabet(ctx, db)
@@ -47,9 +47,9 @@ func RunKeyspaces(ctx context.Context, pd string, s RawStores, progress func(nam
 	return expectError(err, tikvx.ErrRejected)
 }
 
-// keptApart writes one key, raw and in a transaction, in each of several empty keyspaces. Scans without bounds must
-// find it once, with the value that was written there.
-func keptApart(ctx context.Context, key string, clients ...*tikvx.Client) error {
+// checkIsolated writes the same key with RawKV and with a transaction in each of several empty keyspaces. Unbounded
+// scans must find the key once, with that keyspace's value.
+func checkIsolated(ctx context.Context, key string, clients ...*tikvx.Client) error {
 	for i, db := range clients {
 		err := db.Raw().Put(ctx, []byte(key), fmt.Append(nil, "raw", i))
 		if err := errors.Join(err, put(ctx, db, key, fmt.Sprint("txn", i))); err != nil {

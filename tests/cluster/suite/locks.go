@@ -12,8 +12,9 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// heldKey asks for a key that another transaction has locked, in each way.
-func heldKey(ctx context.Context, db *tikvx.Client, prefix string) error {
+// lockContention tries to lock a key that another transaction holds: with NoWait, with a lock wait timeout, and after
+// the holder has committed.
+func lockContention(ctx context.Context, db *tikvx.Client, prefix string) error {
 	key := []byte(prefix + "k")
 	holder, err := db.Begin(ctx, tikvx.Pessimistic())
 	if err != nil {
@@ -51,11 +52,11 @@ func commit(ctx context.Context, tx *tikvx.Txn) error {
 	return err
 }
 
-// lockedIncrements lets clients wait for one another at a counter.
+// lockedIncrements increments a counter from concurrent pessimistic transactions and checks that no increment is lost.
 func lockedIncrements(ctx context.Context, db *tikvx.Client, prefix string) error {
 	const workers, each = 8, 10
 	key := []byte(prefix + "n")
-	err := together(workers, func(int) error {
+	err := runConcurrently(workers, func(int) error {
 		for range each {
 			err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 				v, err := tx.GetForUpdate(ctx, key)
@@ -84,8 +85,8 @@ func lockedIncrements(ctx context.Context, db *tikvx.Client, prefix string) erro
 	return err
 }
 
-// together runs a function several times at once.
-func together(n int, run func(i int) error) error {
+// runConcurrently calls run from n goroutines and joins their errors.
+func runConcurrently(n int, run func(i int) error) error {
 	errs := make([]error, n)
 	var running sync.WaitGroup
 	for i := range n {
@@ -95,8 +96,8 @@ func together(n int, run func(i int) error) error {
 	return errors.Join(errs...)
 }
 
-// writeSkew lets two people go off duty at once, each of whom looks whether the other one stays. Locks of both kinds
-// prevent that both go.
+// writeSkew checks that Lock prevents write skew in optimistic and pessimistic transactions. Two transactions each turn
+// their own key off if the other's key is on. Exactly one key must stay on.
 func writeSkew(ctx context.Context, db *tikvx.Client, prefix string) error {
 	for name, options := range map[string][]tikvx.TxnOption{"optimistic": nil, "pessimistic": {tikvx.Pessimistic()}} {
 		for round := range 10 {
@@ -109,7 +110,7 @@ func writeSkew(ctx context.Context, db *tikvx.Client, prefix string) error {
 				return err
 			}
 			var left atomic.Int32
-			err = together(2, func(i int) error {
+			err = runConcurrently(2, func(i int) error {
 				return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 					locked, err := tx.Lock(ctx, people, tikvx.ReturnValues())
 					if err != nil {
@@ -125,7 +126,7 @@ func writeSkew(ctx context.Context, db *tikvx.Client, prefix string) error {
 			if err != nil {
 				return err
 			}
-			if err := oneStays(ctx, db, people); err != nil {
+			if err := expectOneOnDuty(ctx, db, people); err != nil {
 				return fmt.Errorf("%s: %w", name, err)
 			}
 		}
@@ -133,7 +134,7 @@ func writeSkew(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return nil
 }
 
-func oneStays(ctx context.Context, db *tikvx.Client, people [][]byte) error {
+func expectOneOnDuty(ctx context.Context, db *tikvx.Client, people [][]byte) error {
 	snap, err := db.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -154,13 +155,13 @@ func oneStays(ctx context.Context, db *tikvx.Client, people [][]byte) error {
 	return nil
 }
 
-// deadlock locks two keys in opposite orders.
+// deadlock makes two transactions lock two keys in opposite orders. Exactly one must fail with ErrDeadlock.
 func deadlock(ctx context.Context, db *tikvx.Client, prefix string) error {
 	keys := [][]byte{[]byte("a/" + prefix), []byte("z/" + prefix)}
 	var both sync.WaitGroup
 	both.Add(2)
 	var ended atomic.Int32
-	err := together(2, func(i int) error {
+	err := runConcurrently(2, func(i int) error {
 		tx, err := db.Begin(ctx, tikvx.Pessimistic())
 		if err != nil {
 			both.Done()
@@ -190,7 +191,8 @@ func deadlock(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return err
 }
 
-// changedKey locks a key that was changed since the transaction began: the newest version counts, also for the commit.
+// changedKey locks a key that was written after start_ts. GetForUpdate must return the newest version, and the commit
+// must succeed.
 func changedKey(ctx context.Context, db *tikvx.Client, prefix string) error {
 	key, read := []byte(prefix+"k"), []byte(prefix+"read")
 	if err := errors.Join(put(ctx, db, string(key), "old"), put(ctx, db, string(read), "r")); err != nil {

@@ -10,7 +10,8 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// sharedLock lets two transactions share a lock on a key at the same time, beside one that wants it alone.
+// sharedLock checks that two transactions can hold a shared lock on one key, and that an exclusive lock is granted only
+// after both have committed.
 func sharedLock(ctx context.Context, db *tikvx.Client, prefix string) error {
 	parent := []byte(prefix + "parent")
 	if err := put(ctx, db, string(parent), "there"); err != nil {
@@ -46,7 +47,7 @@ func sharedLock(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return err
 }
 
-// listedWait finds a transaction that waits for another one among those of all stores.
+// listedWait checks that Admin.LockWaits reports a transaction that waits for a lock.
 func listedWait(ctx context.Context, db *tikvx.Client, prefix string) error {
 	key := []byte(prefix + "k")
 	holder, err := db.Begin(ctx, tikvx.Pessimistic())
@@ -77,15 +78,15 @@ func listedWait(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return errors.Join(err, holder.Rollback(ctx), <-locked)
 }
 
-// statements lets transactions count in two keys that always have the same count. Each locks one key after the other,
-// in the same order, with fair locking.
+// statements increments two counters together in concurrent statements with fair locking. Each statement locks the keys
+// one at a time, in the same order.
 func statements(ctx context.Context, db *tikvx.Client, prefix string) error {
 	const workers, each = 8, 10
 	keys := [][]byte{[]byte("a/" + prefix), []byte("z/" + prefix)}
-	err := together(workers, func(int) error {
+	err := runConcurrently(workers, func(int) error {
 		for range each {
 			err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-				return tx.Statement(ctx, func(ctx context.Context) error { return countInBoth(ctx, tx, keys) })
+				return tx.Statement(ctx, func(ctx context.Context) error { return incrementBoth(ctx, tx, keys) })
 			}, tikvx.Pessimistic())
 			if err != nil {
 				return err
@@ -103,8 +104,8 @@ func statements(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return err
 }
 
-// countInBoth adds one to the counts of two keys, which must be equal.
-func countInBoth(ctx context.Context, tx *tikvx.Txn, keys [][]byte) error {
+// incrementBoth locks two counters, checks that they are equal, and increments both.
+func incrementBoth(ctx context.Context, tx *tikvx.Txn, keys [][]byte) error {
 	var counts [2]int
 	for i, k := range keys {
 		value, err := tx.GetForUpdate(ctx, k)
@@ -125,7 +126,7 @@ func countInBoth(ctx context.Context, tx *tikvx.Txn, keys [][]byte) error {
 	return errors.Join(tx.Put(keys[0], next), tx.Put(keys[1], next))
 }
 
-// pipelined loads keys in many regions with a buffer that holds few of them.
+// pipelined commits a pipelined transaction that spans many regions and is much larger than its buffer.
 func pipelined(ctx context.Context, db *tikvx.Client, prefix string) error {
 	const n = 5000
 	tx, err := db.Begin(ctx, tikvx.Pipelined(), tikvx.BufferSize(32<<10))
@@ -151,5 +152,5 @@ func pipelined(ctx context.Context, db *tikvx.Client, prefix string) error {
 	if err != nil {
 		return err
 	}
-	return visibleFrom(ctx, db, keys, commit.TS)
+	return expectVisibleFrom(ctx, db, keys, commit.TS)
 }

@@ -13,13 +13,14 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// RawStores says which raw commands the stores have. What they lack must end with the documented error.
+// RawStores describes the optional RawKV features that the stores support. An unsupported command must fail with the
+// documented error.
 type RawStores struct {
 	// TTL is storage.enable-ttl. CompareAndDelete exists from TiKV 9.0 on.
 	TTL, CompareAndDelete bool
 }
 
-// RunRaw runs the checks of raw keys.
+// RunRaw runs the RawKV checks.
 func RunRaw(ctx context.Context, pd string, s RawStores, progress func(name string), opts ...tikvx.ClientOption) error {
 	ttl := check{"a TTL is rejected by stores without enable-ttl", rawTTLRejected}
 	if s.TTL {
@@ -62,7 +63,7 @@ func expectRaw(ctx context.Context, raw *tikvx.Raw, key []byte, want string) err
 	return err
 }
 
-// rawRanges works on 300 keys in three regions. Each value is its key.
+// rawRanges checks batches, scans, checksums and DeleteRange on 300 keys in three regions. Each value equals its key.
 func rawRanges(ctx context.Context, db *tikvx.Client, prefix string) error {
 	raw, all := db.Raw(), tikvx.Prefix([]byte(prefix))
 	var keys [][]byte
@@ -98,7 +99,7 @@ func rawRanges(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return expectKeys(raw.Scan(ctx, all), slices.Concat(keys[49:50], keys[250:]))
 }
 
-// expectKeys expects these keys in this order, each with itself as its value.
+// expectKeys checks that scan returns the keys want in order, each with its key as the value.
 func expectKeys(scan iter.Seq2[tikvx.KV, error], want [][]byte) error {
 	n := 0
 	for kv, err := range scan {
@@ -116,8 +117,9 @@ func expectKeys(scan iter.Seq2[tikvx.KV, error], want [][]byte) error {
 	return nil
 }
 
-// expectChecksum compares the stores' checksum with its definition. In a keyspace the stores add up keys with its
-// prefix. The CRC is linear and the pairs have one length, so that the prefix cancels out in an even number of them.
+// expectChecksum compares the stores' checksum with a locally computed one. In a keyspace, the stores include the
+// keyspace prefix in each key. The prefix cancels out for an even number of pairs of equal length, because the CRC is
+// linear.
 func expectChecksum(ctx context.Context, raw *tikvx.Raw, prefix string, keys [][]byte) error {
 	var want tikvx.Checksum
 	table := crc64.MakeTable(crc64.ECMA)
@@ -136,7 +138,7 @@ func expectChecksum(ctx context.Context, raw *tikvx.Raw, prefix string, keys [][
 func rawSwaps(ctx context.Context, db *tikvx.Client, prefix string) error {
 	const workers, each = 4, 5
 	raw, key := db.Raw(tikvx.Atomic()), []byte(prefix+"n")
-	err := together(workers, func(int) error {
+	err := runConcurrently(workers, func(int) error {
 		if _, err := raw.PutIfAbsent(ctx, key, []byte("0")); err != nil {
 			return err
 		}
@@ -187,7 +189,7 @@ func rawExpiry(ctx context.Context, db *tikvx.Client, prefix string) error {
 		{Key: long, Value: []byte("v"), TTL: time.Hour}, {Key: short, Value: []byte("v"), TTL: time.Second},
 	})
 	for err == nil {
-		if err = pause(ctx, 100*time.Millisecond); err == nil {
+		if err = sleep(ctx, 100*time.Millisecond); err == nil {
 			_, err = raw.Get(ctx, short)
 		}
 	}

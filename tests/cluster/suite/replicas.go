@@ -22,7 +22,7 @@ func RunReplicas(ctx context.Context, pd string, progress func(name string)) err
 
 func replicaReads(ctx context.Context, db *tikvx.Client, prefix string) error {
 	policies := []tikvx.ReplicaPolicy{tikvx.Follower, tikvx.Mixed, tikvx.PreferLeader, tikvx.Learner, tikvx.Closest}
-	keys := spread(prefix)
+	keys := spreadKeys(prefix)
 	for round := range 4 * len(policies) {
 		value, policy := strconv.Itoa(round), policies[round%len(policies)]
 		if _, err := putAll(ctx, db, keys, value); err != nil {
@@ -40,7 +40,7 @@ func replicaReads(ctx context.Context, db *tikvx.Client, prefix string) error {
 }
 
 func staleReads(ctx context.Context, db *tikvx.Client, prefix string) error {
-	keys := spread(prefix)
+	keys := spreadKeys(prefix)
 	old, err := putAll(ctx, db, keys, "old")
 	if err != nil {
 		return err
@@ -58,7 +58,7 @@ func staleReads(ctx context.Context, db *tikvx.Client, prefix string) error {
 		if stale >= latest {
 			return nil
 		}
-		if err := pause(ctx, 500*time.Millisecond); err != nil {
+		if err := sleep(ctx, 500*time.Millisecond); err != nil {
 			return fmt.Errorf("the stale timestamp stays at %d, before the commit at %d: %w", stale, latest, err)
 		}
 		if stale, err = db.StaleTimestamp(ctx); err != nil {
@@ -67,7 +67,7 @@ func staleReads(ctx context.Context, db *tikvx.Client, prefix string) error {
 	}
 }
 
-// putAll gives keys one value in one transaction, and returns its commit timestamp.
+// putAll writes value to all keys in one transaction and returns its commit_ts.
 func putAll(ctx context.Context, db *tikvx.Client, keys [][]byte, value string) (tikvx.Timestamp, error) {
 	var commit tikvx.Commit
 	err := db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
@@ -81,7 +81,7 @@ func putAll(ctx context.Context, db *tikvx.Client, keys [][]byte, value string) 
 	return commit.TS, err
 }
 
-// expectAll expects one value of all keys from Get, BatchGet and Scan.
+// expectAll checks that Get, BatchGet and Scan return the value want for the keys.
 func expectAll(ctx context.Context, snap *tikvx.Snapshot, keys [][]byte, want string) error {
 	if err := expectValue(ctx, snap, string(keys[0]), want); err != nil {
 		return err

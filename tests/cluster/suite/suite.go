@@ -1,5 +1,4 @@
-// Package suite is the end-to-end suite: what a user does with transactions and raw keys, held
-// against a running cluster.
+// Package suite holds the end-to-end checks of transactions and RawKV, which run against a live cluster.
 package suite
 
 import (
@@ -14,50 +13,56 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// Kind is a kind of transactions: those of a client that has Options as defaults.
+// Kind is a transaction configuration. The suite's client uses Options as its transaction defaults.
 type Kind struct {
 	Name    string
 	Options []tikvx.TxnOption
-	// one and many are how writes to one region, and to several, are committed.
-	one, many tikvx.CommitMode
+	// The expected commit modes for writes to one region and to several regions.
+	singleRegionMode, multiRegionMode tikvx.CommitMode
 }
 
-// The kinds.
+// The transaction configurations that the suite runs with.
 var (
-	Default     = Kind{Name: "default", one: tikvx.OnePhase, many: tikvx.AsyncCommit}
+	Default     = Kind{Name: "default", singleRegionMode: tikvx.OnePhase, multiRegionMode: tikvx.AsyncCommit}
 	TwoPhase    = Kind{"two-phase", []tikvx.TxnOption{tikvx.TwoPhaseOnly()}, tikvx.TwoPhase, tikvx.TwoPhase}
 	Pessimistic = Kind{"pessimistic", []tikvx.TxnOption{tikvx.Pessimistic()}, tikvx.OnePhase, tikvx.AsyncCommit}
 )
 
-// checkTimeout bounds one check, also on an unoptimised TiKV on a busy machine.
+// checkTimeout limits one check. It is long enough for an unoptimised TiKV on a busy machine.
 const checkTimeout = 3 * time.Minute
 
-// check is one thing that must work.
+// check is a named end-to-end test. It writes only keys that contain prefix.
 type check struct {
 	name string
 	run  func(ctx context.Context, db *tikvx.Client, prefix string) error
 }
 
-// checks are what every store serves, for each kind of transactions.
+// checks returns the checks that every store supports.
 func (k Kind) checks() []check {
 	return []check{
 		{"a missing key is ErrNotFound", missingKey},
 		{"a committed value is read back", readBack},
 		{"a transaction reads its own writes", ownWrites},
-		{"a snapshot does not move", snapshotStays},
+		{"a snapshot does not move", snapshotIsStable},
 		{"of two writers of a key one conflicts", conflict},
 		{"an insert of an existing key fails", insertExisting},
 		{"many keys in many regions commit together", manyRegions},
 		{"scans see the buffer over the snapshot, both ways", scans},
 		{"a savepoint undoes what came after it", savepoint},
 		{"a rolled back transaction leaves nothing", rolledBack},
-		{"the locks of a client that vanished are resolved", vanishedClient},
+		{"the locks of a client that vanished are resolved", cancelledCommits},
 		{"Update retries until every increment counts", increments},
-		{"writes to one region are committed in the mode " + k.one.String(), commitsIn(one, k.one)},
-		{"writes to many regions are committed in the mode " + k.many.String(), commitsIn(spread, k.many)},
-		{"two phases on demand", commitsIn(spread, tikvx.TwoPhase, tikvx.TwoPhaseOnly())},
+		{
+			"writes to one region are committed in the mode " + k.singleRegionMode.String(),
+			commitsIn(singleKey, k.singleRegionMode),
+		},
+		{
+			"writes to many regions are committed in the mode " + k.multiRegionMode.String(),
+			commitsIn(spreadKeys, k.multiRegionMode),
+		},
+		{"two phases on demand", commitsIn(spreadKeys, tikvx.TwoPhase, tikvx.TwoPhaseOnly())},
 		{"a snapshot reads the same again while others commit", repeatableReads},
-		{"a key that is locked is refused, waited for, then locked", heldKey},
+		{"a key that is locked is refused, waited for, then locked", lockContention},
 		{"every increment under a lock counts", lockedIncrements},
 		{"locks guard what is only read", writeSkew},
 		{"of two transactions in a deadlock one goes on", deadlock},
@@ -65,26 +70,26 @@ func (k Kind) checks() []check {
 	}
 }
 
-// newest are what unistore does not serve.
-var newest = []check{
+// newestChecks cover features that unistore does not support.
+var newestChecks = []check{
 	{"a lock that is shared is refused to those who want it alone", sharedLock},
 	{"a transaction that waits for a lock is listed", listedWait},
 	{"statements that lock several keys lose no increment", statements},
 	{"a transaction that is larger than its buffer takes effect at once", pipelined},
 }
 
-// Run runs the checks that every store serves on the cluster of a PD, on keys of their own. progress is told the name
-// of each.
+// Run runs the checks that every store supports against the cluster at pd. Each check uses its own keys. progress is
+// called with the name of each check.
 func Run(ctx context.Context, pd string, kind Kind, progress func(name string)) error {
 	return run(ctx, pd, kind, kind.checks(), progress)
 }
 
-// RunNewest runs the checks that unistore does not serve.
+// RunNewest runs the checks that unistore does not support.
 func RunNewest(ctx context.Context, pd string, progress func(name string)) error {
-	return run(ctx, pd, Kind{Name: "newest"}, newest, progress)
+	return run(ctx, pd, Kind{Name: "newest"}, newestChecks, progress)
 }
 
-// SplitAlphabet makes the regions that an empty unistore has, on which the checks count.
+// SplitAlphabet creates the regions of an empty unistore. The checks rely on these boundaries.
 func SplitAlphabet(ctx context.Context, db *tikvx.Client) error {
 	_, err := db.Admin().SplitRegions(ctx, [][]byte{[]byte("m"), []byte("n"), []byte("t"), []byte("u")})
 	return err
@@ -158,7 +163,7 @@ func ownWrites(ctx context.Context, db *tikvx.Client, prefix string) error {
 	})
 }
 
-func snapshotStays(ctx context.Context, db *tikvx.Client, prefix string) error {
+func snapshotIsStable(ctx context.Context, db *tikvx.Client, prefix string) error {
 	if err := put(ctx, db, prefix+"k", "old"); err != nil {
 		return err
 	}
@@ -182,7 +187,8 @@ func conflict(ctx context.Context, db *tikvx.Client, prefix string) error {
 		return err
 	}
 	for _, tx := range []*tikvx.Txn{first, second} {
-		// A pessimistic transaction that has read nothing would only wait.
+		// The read is needed for a conflict: a pessimistic transaction that has read nothing would just lock the newest
+		// version.
 		if _, err := tx.Get(ctx, []byte(prefix+"k")); !errors.Is(err, tikvx.ErrNotFound) {
 			return expectError(err, tikvx.ErrNotFound)
 		}
@@ -215,8 +221,7 @@ func insertExisting(ctx context.Context, db *tikvx.Client, prefix string) error 
 	return expectError(err, tikvx.ErrKeyExists)
 }
 
-// manyRegions writes below, between and above the letters at which unistore
-// splits its first regions.
+// manyRegions commits keys that start with every letter, so that they span all of unistore's initial regions.
 func manyRegions(ctx context.Context, db *tikvx.Client, prefix string) error {
 	var keys [][]byte
 	for c := byte('a'); c <= 'z'; c++ {
@@ -316,9 +321,9 @@ func rolledBack(ctx context.Context, db *tikvx.Client, prefix string) error {
 	return missingKey(ctx, db, prefix)
 }
 
-// vanishedClient lets a commit be abandoned half way by cancelling it, several
-// times at several moments, and expects later readers to get along.
-func vanishedClient(ctx context.Context, db *tikvx.Client, prefix string) error {
+// cancelledCommits cancels 20 commits, each after a different delay. A later reader must see all of a transaction's
+// writes or none, consistent with the reported outcome.
+func cancelledCommits(ctx context.Context, db *tikvx.Client, prefix string) error {
 	for i := range 20 {
 		tx, err := db.Begin(ctx)
 		if err != nil {
@@ -361,12 +366,12 @@ func allOrNothing(ctx context.Context, db *tikvx.Client, prefix string, i int, r
 	return nil
 }
 
-// increments lets 8 workers increment one key, each 25 times or, on a slow store, for 3 s.
+// increments runs 8 workers that each increment one key 25 times, or for 3 s on a slow store. No increment may be lost.
 func increments(ctx context.Context, db *tikvx.Client, prefix string) error {
 	const workers, each = 8, 25
 	until := time.Now().Add(3 * time.Second)
 	var committed atomic.Int64
-	err := together(workers, func(int) error {
+	err := runConcurrently(workers, func(int) error {
 		for n := 0; n == 0 || n < each && time.Now().Before(until); n++ {
 			err := db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 				v, err := tx.Get(ctx, []byte(prefix+"n"))
