@@ -1,6 +1,5 @@
-// Package bank is a workload that cannot lie: workers move money between accounts
-// and write a receipt in the same transaction, so that afterwards every reported
-// outcome can be held against what the cluster really kept.
+// Package bank is a self-checking workload. Workers transfer money between accounts and write a receipt in the same
+// transaction. Afterwards each reported outcome is checked against the stored receipts.
 package bank
 
 import (
@@ -16,38 +15,37 @@ import (
 
 // DB is the client under test.
 type DB interface {
-	// Update runs a transaction, as often as its own conflicts ask for.
+	// Update runs a transaction and retries it after write conflicts.
 	Update(ctx context.Context, run func(ctx context.Context, tx Txn) error) error
-	// Scan visits every key with the prefix in one snapshot. Values may be nil when
-	// only keys are wanted.
+	// Scan visits every key with the prefix in one snapshot. Values may be nil if keysOnly is set.
 	Scan(ctx context.Context, prefix []byte, keysOnly bool, visit func(key, value []byte) error) error
-	// Outcome says what an error of Update means; nil means Committed.
+	// Outcome classifies an error of Update. A nil error means Committed.
 	Outcome(err error) Outcome
 }
 
-// Txn is one run of a transaction.
+// Txn is one attempt of a transaction.
 type Txn interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
 	Put(key, value []byte) error
 }
 
-// Outcome is what a transfer was reported as.
+// Outcome is the outcome that the client reported for a transfer.
 type Outcome int
 
-// The outcomes.
+// The possible outcomes of a transfer.
 const (
 	Unknown Outcome = iota
 	Committed
 	Aborted
 )
 
-// Config shapes a run.
+// Config configures the workload.
 type Config struct {
-	// Prefix separates the keys of different runs. Clients with one prefix share
-	// the accounts; Name separates their receipts, and the first one creates.
+	// Prefix separates the keys of different runs. Clients with the same prefix share the accounts, which the first client
+	// creates. Name separates their receipts.
 	Prefix string
-	// Apart, when set, is another prefix, in another region: there every second worker has its receipts, so that
-	// its transfers change several regions.
+	// Apart, if set, is a prefix in another region. Every second worker stores its receipts there, so that its transfers
+	// span several regions.
 	Apart    string
 	Name     string
 	Accounts int
@@ -63,31 +61,31 @@ type Bank struct {
 	db     DB
 	config Config
 
-	mu      sync.Mutex
-	commits []time.Time
-	records []record
-	wrong   []string
+	mu         sync.Mutex
+	commits    []time.Time
+	records    []record
+	violations []string
 }
 
-// record is what one transfer was reported as.
+// record holds the reported outcome of one transfer.
 type record struct {
 	receipt []byte
 	outcome Outcome
 	err     error
 }
 
-// Report sums a run up.
+// Report summarises a run.
 type Report struct {
 	Transfers int `json:"transfers"`
 	Aborted   int `json:"aborted"`
 	Unknown   int `json:"unknown"`
-	// Wrong lists every lie that was found, empty for a good run.
+	// Wrong describes each inconsistency found. It is empty for a correct run.
 	Wrong []string `json:"wrong"`
-	// LongestStall is the longest time in which no worker committed.
+	// LongestStall is the longest interval between two consecutive commits.
 	LongestStall time.Duration `json:"longest_stall_ns"`
 }
 
-// Join opens a bank whose accounts exist.
+// Join returns a Bank for accounts that already exist.
 func Join(db DB, config Config) *Bank { return &Bank{db: db, config: config} }
 
 // Open creates the accounts.
@@ -109,7 +107,7 @@ func Open(ctx context.Context, db DB, config Config) (*Bank, error) {
 	return b, nil
 }
 
-// Run moves money until ctx ends, with one auditor beside the workers.
+// Run runs transfers until ctx is cancelled. An auditor checks the total balance concurrently.
 func (b *Bank) Run(ctx context.Context) {
 	var workers sync.WaitGroup
 	for w := range b.config.Workers {
@@ -128,8 +126,8 @@ func (b *Bank) Run(ctx context.Context) {
 	workers.Wait()
 }
 
-// transfer moves a random amount; the caller's context ends only the waiting
-// between transfers, so that no outcome is unknown merely because the run ended.
+// transfer moves a random amount between two accounts. It ignores the cancellation of ctx, so that the end of the run
+// causes no unknown outcomes.
 func (b *Bank) transfer(ctx context.Context, random *rand.Rand, receipt []byte) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), b.config.CallTimeout)
 	defer cancel()
@@ -161,13 +159,12 @@ func (b *Bank) transfer(ctx context.Context, random *rand.Rand, receipt []byte) 
 	}
 }
 
-// auditOnce sums all accounts in one snapshot: whatever happens, money is neither
-// made nor lost.
+// auditOnce checks that the total balance in one snapshot equals the initial total.
 func (b *Bank) auditOnce(ctx context.Context) {
 	total, err := b.Total(ctx)
 	if err == nil && total != b.Expected() {
 		b.mu.Lock()
-		b.wrong = append(b.wrong, fmt.Sprintf("a snapshot holds %d instead of %d", total, b.Expected()))
+		b.violations = append(b.violations, fmt.Sprintf("a snapshot holds %d instead of %d", total, b.Expected()))
 		b.mu.Unlock()
 	}
 }
@@ -190,7 +187,7 @@ func (b *Bank) Total(ctx context.Context) (uint64, error) {
 	return total, err
 }
 
-// Committed returns the instants of all commits so far, oldest first.
+// Committed returns the times of all commits so far, oldest first.
 func (b *Bank) Committed() []time.Time {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -199,11 +196,11 @@ func (b *Bank) Committed() []time.Time {
 	return commits
 }
 
-// Audit holds every report against the cluster, which must be healthy again.
+// Audit checks the total balance and each reported outcome against the stored data. The cluster must be healthy.
 func (b *Bank) Audit(ctx context.Context) (Report, error) {
 	b.mu.Lock()
 	records := slices.Clone(b.records)
-	report := Report{Wrong: slices.Clone(b.wrong)}
+	report := Report{Wrong: slices.Clone(b.violations)}
 	b.mu.Unlock()
 	total, err := b.Total(ctx)
 	if err != nil {

@@ -1,5 +1,5 @@
-// Package lone is one caller that reads one key again and again, with the same timeout for each call, and tells when it
-// was served. Nothing else uses its client, so that the client learns from this caller alone.
+// Package lone is a workload with a single caller, which reads one key repeatedly with a fixed timeout and reports each
+// success. Nothing else uses the client, so only this caller's requests update its region cache and store health.
 package lone
 
 import (
@@ -10,15 +10,15 @@ import (
 	"time"
 )
 
-// Key is what is read. A missing key is served, too.
+// Key is the key to read. A "not found" response counts as a success.
 var Key = []byte("lone")
 
-// pause lies between two calls, so that a served caller does not keep a core busy.
-const pause = 5 * time.Millisecond
+// interval is the minimum time between the starts of two calls. It keeps the caller from occupying a core.
+const interval = 5 * time.Millisecond
 
-// Run calls get until ctx ends, and served after each call that got an answer.
+// Run calls get repeatedly until ctx is cancelled. It calls served after each successful call.
 func Run(ctx context.Context, timeout time.Duration, get func(context.Context) error, served func(time.Time)) {
-	tick := time.NewTicker(pause)
+	tick := time.NewTicker(interval)
 	defer tick.Stop()
 	for ctx.Err() == nil {
 		call, cancel := context.WithTimeout(ctx, timeout)
@@ -34,13 +34,13 @@ func Run(ctx context.Context, timeout time.Duration, get func(context.Context) e
 	}
 }
 
-// Write writes an instant as a line.
+// Write writes a time as one line of Unix nanoseconds.
 func Write(w io.Writer, at time.Time) error {
 	_, err := fmt.Fprintln(w, at.UnixNano())
 	return err
 }
 
-// Read reads a line of [Write].
+// Read parses a line written by [Write].
 func Read(line string) (time.Time, error) {
 	n, err := strconv.ParseInt(line, 10, 64)
 	return time.Unix(0, n), err

@@ -17,7 +17,7 @@ const (
 // Key returns the i-th loaded key.
 func Key(i int) []byte { return fmt.Appendf(nil, "bench/%08d", i) }
 
-// Loaded are the loaded keys. They are made once, so that making them is no part of what is measured.
+// Loaded holds the loaded keys. They are built in advance, so that building them is not measured.
 type Loaded [][]byte
 
 // LoadedKeys returns the loaded keys in order.
@@ -41,7 +41,7 @@ func (l Loaded) Batch(random *rand.Rand) [][]byte {
 	return batch
 }
 
-// OwnKey returns one of a worker's own keys: conflicts are not what is measured.
+// OwnKey returns a random key that only this worker writes, so that the benchmark has no write conflicts.
 func OwnKey(random *rand.Rand, worker int) []byte {
 	return fmt.Appendf(nil, "put/%04d/%06d", worker, random.IntN(1000))
 }

@@ -6,12 +6,12 @@ import (
 	"time"
 )
 
-// fractionBits is the number of bits after the leading one that tell buckets apart: a bucket is at most 1/64 of its
-// latencies wide.
+// fractionBits is the number of bits after the leading 1 bit that select a bucket. A bucket's width is at most 1/64 of
+// its latencies.
 const fractionBits = 6
 
-// histogram counts latencies. It is small, because a list of all latencies would be most of the measured program's
-// heap, and would change how often its garbage is collected. It may be used concurrently.
+// histogram counts latencies. A list of all latencies would dominate the measured program's heap and change how often
+// Go's garbage collector runs. A histogram is safe for concurrent use.
 type histogram [64 << fractionBits]atomic.Int64
 
 func (h *histogram) add(latency time.Duration) {
@@ -27,7 +27,7 @@ func (h *histogram) count() int64 {
 	return n
 }
 
-// median returns the least latency of the bucket that has the median, 0 if there are no latencies.
+// median returns the lower bound of the bucket that contains the median, or 0 if the histogram is empty.
 func (h *histogram) median() time.Duration {
 	below := h.count() / 2
 	for i := range h {

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-func TestMedianIsThatOfTheSortedLatencies(t *testing.T) {
+func TestMedianMatchesSortedLatencies(t *testing.T) {
 	random := rand.New(rand.NewPCG(1, 2))
 	for magnitude := range 63 {
 		var h histogram

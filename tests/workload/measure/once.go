@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// LargeBuffer is how much of a large transaction the client should keep in memory.
+// LargeBuffer is the client's buffer size for a large transaction, in bytes.
 const LargeBuffer = 8 << 20
 
 // LargeKey returns the i-th key of a large transaction.
@@ -16,25 +16,26 @@ func LargeKey(i int) []byte { return fmt.Appendf(nil, "large/%08d", i) }
 // Single is the measurement of one call in a process that has done nothing else.
 type Single struct {
 	Seconds float64 `json:"seconds"`
-	// CPU is the time of the process in seconds, Peak the greatest memory that it has ever had, in bytes.
+	// CPU is the process's CPU time in seconds. Peak is its maximum resident memory in bytes.
 	CPU  float64 `json:"cpu"`
 	Peak int64   `json:"peak"`
 }
 
-// Once measures an operation that is long, and whose need of memory counts.
+// Once measures the duration, CPU time and peak memory of one long operation.
 func Once(op func() error) (Single, error) {
-	cpuBefore, start := cpu(), time.Now()
+	cpuBefore, start := cpuTime(), time.Now()
 	if err := op(); err != nil {
 		return Single{}, err
 	}
-	s := Single{Seconds: time.Since(start).Seconds(), CPU: (cpu() - cpuBefore).Seconds()}
+	s := Single{Seconds: time.Since(start).Seconds(), CPU: (cpuTime() - cpuBefore).Seconds()}
 	var err error
-	s.Peak, err = peak()
+	s.Peak, err = peakRSS()
 	return s, err
 }
 
-// peak returns the greatest resident memory of the process. That of getrusage also counts the program that started it.
-func peak() (int64, error) {
+// peakRSS returns the process's maximum resident memory. It reads /proc because getrusage's value also covers the
+// parent program before exec.
+func peakRSS() (int64, error) {
 	status, err := os.ReadFile("/proc/self/status")
 	if err != nil {
 		return 0, err

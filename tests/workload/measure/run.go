@@ -21,24 +21,24 @@ type Result struct {
 	Bytes       float64 `json:"bytes_per_op"`
 }
 
-// warmUp is the share of the measured time that precedes it.
+// warmUp is the length of the warm-up as a fraction of the measured time.
 const warmUp = 0.2
 
-// Run measures an operation after a warm-up of a fifth of the length. CPU and
-// allocations are those of the whole process.
+// Run measures an operation for length, after a warm-up of a fifth of that. CPU time and allocations cover the whole
+// process.
 func Run(ctx context.Context, op Operation, name string, concurrency int, length time.Duration) (Result, error) {
-	if err := drive(ctx, op, concurrency, time.Duration(float64(length)*warmUp), new(histogram)); err != nil {
+	if err := runWorkers(ctx, op, concurrency, time.Duration(float64(length)*warmUp), new(histogram)); err != nil {
 		return Result{}, err
 	}
 	latencies := new(histogram)
 	runtime.GC()
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	cpuBefore, start := cpu(), time.Now()
-	if err := drive(ctx, op, concurrency, length, latencies); err != nil {
+	cpuBefore, start := cpuTime(), time.Now()
+	if err := runWorkers(ctx, op, concurrency, length, latencies); err != nil {
 		return Result{}, err
 	}
-	elapsed, cpuUsed := time.Since(start), cpu()-cpuBefore
+	elapsed, cpuUsed := time.Since(start), cpuTime()-cpuBefore
 	runtime.ReadMemStats(&after)
 	n := float64(latencies.count())
 	return Result{
@@ -51,8 +51,8 @@ func Run(ctx context.Context, op Operation, name string, concurrency int, length
 	}, nil
 }
 
-// drive runs op from as many goroutines for a while and counts its latencies.
-func drive(ctx context.Context, op Operation, concurrency int, length time.Duration, latencies *histogram) error {
+// runWorkers calls op from concurrency goroutines for length and records the latencies.
+func runWorkers(ctx context.Context, op Operation, concurrency int, length time.Duration, latencies *histogram) error {
 	end := time.Now().Add(length)
 	errs := make([]error, concurrency)
 	var workers sync.WaitGroup
@@ -81,7 +81,7 @@ func drive(ctx context.Context, op Operation, concurrency int, length time.Durat
 	return nil
 }
 
-func cpu() time.Duration {
+func cpuTime() time.Duration {
 	var u syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &u); err != nil {
 		return 0

@@ -1,7 +1,5 @@
-// Package measure is the protocol of the programs that are compared with each
-// other: how they are told what to do, and how they measure it. Its module imports
-// nothing, so that every program measures in the same way whatever else it is built
-// from.
+// Package measure implements the command protocol and the measurements of the benchmark programs. Its module has no
+// dependencies, so every program measures in the same way, whichever libraries it uses.
 package measure
 
 import (
@@ -15,7 +13,7 @@ import (
 	"time"
 )
 
-// Operation is one measured call; worker numbers the goroutine that makes it.
+// Operation is one measured call. worker is the index of the calling goroutine.
 type Operation func(ctx context.Context, random *rand.Rand, worker int) error
 
 // Program is one of the compared programs.
@@ -24,13 +22,12 @@ type Program struct {
 	Load func(ctx context.Context) error
 	// Prepare returns the operation of that name.
 	Prepare func(ctx context.Context, name string) (Operation, error)
-	// Large commits a pipelined transaction of so many keys. It is nil if the program has none.
+	// Large commits a pipelined transaction with the given number of keys. It is nil if the program does not support that.
 	Large func(ctx context.Context, keys int) error
 }
 
-// Serve reads commands, one a line, and answers each with one line of JSON:
-// "load" writes the keys, "run OPERATION CONCURRENCY SECONDS" measures, and "large KEYS" measures one large
-// transaction.
+// Serve reads one command per line and responds to each with one line of JSON. "load" writes the keys, "run OPERATION
+// CONCURRENCY SECONDS" measures an operation, and "large KEYS" measures one large transaction.
 func Serve(ctx context.Context, p Program, in io.Reader, out io.Writer) error {
 	lines := bufio.NewScanner(in)
 	answers := json.NewEncoder(out)
