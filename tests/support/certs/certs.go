@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Authority signs certificates.
+// Authority is a certificate authority for tests.
 type Authority struct {
 	t    testing.TB
 	cert *x509.Certificate
@@ -35,12 +35,12 @@ func New(t testing.TB) *Authority {
 	return a
 }
 
-// issue signs a certificate, with its own key when there is no authority yet.
-func (a *Authority) issue(template *x509.Certificate, life time.Duration) (*x509.Certificate, *ecdsa.PrivateKey) {
+// issue signs a certificate. The authority's own certificate is self-signed.
+func (a *Authority) issue(template *x509.Certificate, validFor time.Duration) (*x509.Certificate, *ecdsa.PrivateKey) {
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(a.t, err)
 	template.Subject = pkix.Name{CommonName: "test"}
-	template.NotBefore, template.NotAfter = time.Now().Add(-24*time.Hour), time.Now().Add(life)
+	template.NotBefore, template.NotAfter = time.Now().Add(-24*time.Hour), time.Now().Add(validFor)
 	parent, signer := a.cert, a.key
 	if parent == nil {
 		parent, signer = template, key
@@ -52,25 +52,25 @@ func (a *Authority) issue(template *x509.Certificate, life time.Duration) (*x509
 	return cert, key
 }
 
-// Leaf returns a certificate for both ends of a connection to 127.0.0.1. A life that is
-// negative has passed.
-func (a *Authority) Leaf(life time.Duration) tls.Certificate {
+// Leaf returns a server and client certificate for 127.0.0.1 that expires after validFor. A negative duration gives an
+// expired certificate.
+func (a *Authority) Leaf(validFor time.Duration) tls.Certificate {
 	cert, key := a.issue(&x509.Certificate{
 		SerialNumber: big.NewInt(2), IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
-	}, life)
+	}, validFor)
 	return tls.Certificate{Certificate: [][]byte{cert.Raw}, PrivateKey: key}
 }
 
-// Pool returns the authority as those see it who trust it.
+// Pool returns a certificate pool that trusts the authority.
 func (a *Authority) Pool() *x509.CertPool {
 	p := x509.NewCertPool()
 	p.AddCert(a.cert)
 	return p
 }
 
-// Server returns the configuration of a server with a certificate of the authority. It asks
-// for certificates of clients as auth says.
+// Server returns a server's TLS configuration with a certificate from the authority. auth is its policy for client
+// certificates.
 func (a *Authority) Server(auth tls.ClientAuthType) *tls.Config {
 	return &tls.Config{
 		Certificates: []tls.Certificate{a.Leaf(time.Hour)}, ClientCAs: a.Pool(), ClientAuth: auth,
@@ -81,7 +81,7 @@ func (a *Authority) Server(auth tls.ClientAuthType) *tls.Config {
 // Files are the paths of PEM files.
 type Files struct{ CA, Cert, Key string }
 
-// In names files of a folder, which need not exist yet.
+// In returns the paths of the PEM files in dir. The files need not exist yet.
 func In(dir string) Files {
 	return Files{filepath.Join(dir, "ca.pem"), filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem")}
 }

@@ -1,3 +1,3 @@
-// Package processor tells how much processor time this process has used, for benchmarks and for rates that must not
-// depend on what else the machine does.
+// Package processor reports this process's CPU time, for benchmarks and rates that must not depend on the machine's
+// load.
 package processor

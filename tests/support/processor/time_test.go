@@ -6,7 +6,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Work takes time, and the time used only grows.
 func TestTimeGrowsWithWork(t *testing.T) {
 	before := Time()
 	for sum := uint64(1); Time() == before; {

@@ -7,8 +7,8 @@ import (
 	"time"
 )
 
-// Time returns the time that all threads of this process have used on all processors, in user mode and in the kernel,
-// garbage collection included; 0 when the system does not tell.
+// Time returns the user and system CPU time of all threads of this process, including garbage collection. It returns 0
+// if the system call fails.
 func Time() time.Duration {
 	var usage syscall.Rusage
 	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {

@@ -1,8 +1,9 @@
 package main
 
-// changes adapt client-go of May 2025 to the packages that client-go requires since August 2026.
+// changes lists the patches that adapt client-go of May 2025 to the dependencies that it has required since August
+// 2026.
 var changes = []struct{ file, old, new string }{
-	// PD's client: GetStore has options, and quotas depend on more properties of a request.
+	// In PD's client, GetStore takes options, and resource control needs more properties of a request.
 	{
 		"util/pd_interceptor.go", "GetStore(ctx context.Context, storeID uint64) (",
 		"GetStore(ctx context.Context, storeID uint64, opts ...opt.GetStoreOption) (",
@@ -19,10 +20,10 @@ var changes = []struct{ file, old, new string }{
 			"func (*RequestInfo) AccessLocationType() controller.AccessLocationType { return controller.AccessUnknown }\n\n" +
 			"// IsWrite returns",
 	},
-	// gRPC has no pool of buffers for receivers any more.
+	// gRPC has removed the receive buffer pool.
 	{"internal/client/client.go", "experimental.WithRecvBufferPool(grpc.NewSharedBufferPool())", "grpc.EmptyDialOption{}"},
 	{"internal/client/client.go", "\t\"google.golang.org/grpc/experimental\"\n", ""},
-	// kvproto: a keyspace has an ID or an identity.
+	// In kvproto, a keyspace is now given by either an ID or an identity.
 	{
 		"internal/apicodec/codec.go", "r.Context.KeyspaceId = uint32(c.GetKeyspaceID())",
 		"r.Context.Keyspace = &kvrpcpb.Context_KeyspaceId{KeyspaceId: uint32(c.GetKeyspaceID())}",

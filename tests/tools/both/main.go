@@ -1,8 +1,9 @@
 // Command both builds a program that has client-go and tikvx in one module, and runs it on a simulated cluster.
 //
-// From commit b75f6efa8ddd (7 August 2026) on, client-go needs the same versions of PD's client, kvproto and gRPC as
-// tikvx: "go run ./tests/tools/both -version v2.0.8-0.20260807103401-b75f6efa8ddd" uses it as it is. The default is the
-// version that tests/peer has. A copy of it is adapted to the newer packages, as client-go itself was later.
+// From commit b75f6efa8ddd (7 August 2026) on, client-go requires the same versions of PD's client, kvproto and gRPC as
+// tikvx. "go run ./tests/tools/both -version v2.0.8-0.20260807103401-b75f6efa8ddd" uses that version unmodified. The
+// default is the older version that tests/peer uses. A copy of it is patched for the newer dependencies, as client-go
+// itself was later.
 package main
 
 import (
@@ -16,7 +17,7 @@ import (
 	"strings"
 )
 
-// program is not compiled with this module, which does without client-go.
+// program is embedded as text, because this module must not depend on client-go.
 //
 //go:embed testdata/main.go.txt
 var program string
@@ -57,14 +58,14 @@ func run(version string) error {
 	if _, err := m.run("mod", "tidy"); err != nil {
 		return err
 	}
-	_, err = m.run("run", "-trimpath", ".") // the packages are not compiled again in the next folder
+	_, err = m.run("run", "-trimpath", ".") // -trimpath lets later runs in other directories reuse the build cache
 	return err
 }
 
-// module is the folder of the program's module.
+// module is the directory of the program's module.
 type module string
 
-// write makes a module that uses tikvx as it is here, with the versions that tikvx requires.
+// write creates a module that uses this checkout of tikvx and the same dependency versions.
 func (m module) write(version string) error {
 	text, err := os.ReadFile("go.mod")
 	if err != nil {
@@ -87,7 +88,7 @@ func (m module) write(version string) error {
 	return os.WriteFile(filepath.Join(string(m), "go.mod"), []byte(lines), 0o600)
 }
 
-// run runs go in the module and returns what it prints.
+// run runs the go command in the module and returns its standard output.
 func (m module) run(args ...string) ([]byte, error) {
 	cmd := exec.Command("go", args...)
 	cmd.Dir = string(m)
@@ -100,7 +101,7 @@ func (m module) run(args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// adapt lets the module use a copy of client-go that compiles with the newer packages.
+// adapt replaces client-go with a patched copy that compiles with the newer dependencies.
 func (m module) adapt() error {
 	out, err := m.run("mod", "download", "-json", clientGo+"@"+adaptedVersion)
 	if err != nil {

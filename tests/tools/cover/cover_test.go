@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Ten statements in core of which nine are covered, ten in app of which six are, and generated code.
+// sample has ten statements in core (nine covered), ten in app (six covered), and some generated code.
 const sample = `mode: atomic
 m/core/read/get.go:1.1,2.2 9 0
 m/core/read/get.go:3.1,4.2 1 0
@@ -30,7 +30,7 @@ func TestProfilesOfSeveralBinariesAreMerged(t *testing.T) {
 	require.InDelta(t, 60, p.sum(only("m/app")).percent(), 0.01)
 }
 
-func TestBars(t *testing.T) {
+func TestCoverageBelowThresholdFails(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cover.out")
 	require.NoError(t, os.WriteFile(file, []byte(sample), 0o600))
 	require.NoError(t, run(file, 75, 90))
@@ -39,7 +39,7 @@ func TestBars(t *testing.T) {
 	require.Error(t, run(file+".missing", 0, 0))
 }
 
-func TestMalformedProfiles(t *testing.T) {
+func TestMalformedProfileIsRejected(t *testing.T) {
 	for name, text := range map[string]string{
 		"empty":            "",
 		"header only":      "mode: atomic\n",

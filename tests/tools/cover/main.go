@@ -1,9 +1,9 @@
-// Command cover judges the coverage profile that the tests of the library left behind.
+// Command cover checks the library's coverage profile against thresholds.
 //
 //	cover -total 85 -core 95 out/cover.out
 //
-// It prints one line, and when a bar is missed the packages that are below it. Generated files (…_gen.go) do not
-// count. A profile may be the concatenation of several: what one test binary reached counts as reached.
+// It prints a summary line and, if a threshold is missed, the packages below it. Generated files (…_gen.go) do not
+// count. The profile may be a concatenation of several. A statement is covered if any test binary reached it.
 package main
 
 import (
@@ -22,7 +22,7 @@ func main() {
 	}
 }
 
-func run(path string, totalBar, coreBar float64) error {
+func run(path string, minTotal, minCore float64) error {
 	f, err := os.Open(path)
 	if err != nil {
 		return err
@@ -34,17 +34,17 @@ func run(path string, totalBar, coreBar float64) error {
 	}
 	total, core := p.sum(anyPackage), p.sum(inCore)
 	fmt.Printf("cover: total %.1f%% core %.1f%%\n", total.percent(), core.percent())
-	if total.percent() >= totalBar && core.percent() >= coreBar {
+	if total.percent() >= minTotal && core.percent() >= minCore {
 		return nil
 	}
 	for _, pkg := range p.packages() {
-		bar := totalBar
+		threshold := minTotal
 		if inCore(pkg) {
-			bar = coreBar
+			threshold = minCore
 		}
-		if c := p.sum(only(pkg)); c.percent() < bar {
+		if c := p.sum(only(pkg)); c.percent() < threshold {
 			fmt.Printf("%6.1f%%  %s (%d statements not covered)\n", c.percent(), pkg, c.statements-c.covered)
 		}
 	}
-	return fmt.Errorf("below total %.0f%% or core %.0f%%", totalBar, coreBar)
+	return fmt.Errorf("below total %.0f%% or core %.0f%%", minTotal, minCore)
 }

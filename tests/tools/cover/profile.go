@@ -23,7 +23,7 @@ type block struct {
 // coverage counts statements.
 type coverage struct{ statements, covered int }
 
-// percent of nothing is nothing: an empty core must not pass for a covered one.
+// percent returns 0 if there are no statements, so that an empty core does not pass as covered.
 func (c coverage) percent() float64 {
 	if c.statements == 0 {
 		return 0
@@ -31,7 +31,7 @@ func (c coverage) percent() float64 {
 	return 100 * float64(c.covered) / float64(c.statements)
 }
 
-// parse reads lines "file.go:12.3,14.5 statements count"; the first one is "mode: …".
+// parse reads lines of the form "file.go:12.3,14.5 statements count". It skips "mode: …" lines.
 func parse(r io.Reader) (profile, error) {
 	p := profile{}
 	lines := bufio.NewScanner(r)
@@ -77,7 +77,7 @@ func (p profile) sum(counts func(pkg string) bool) coverage {
 	return c
 }
 
-// packages are those of the profile, in order.
+// packages returns the profile's packages, sorted.
 func (p profile) packages() []string {
 	var all []string
 	for _, b := range p {

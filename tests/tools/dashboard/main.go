@@ -1,5 +1,5 @@
-// Command dashboard checks the Grafana dashboard of the clients: each query can be parsed, its metrics and labels are
-// those of a running client, and no metric is missing on the dashboard.
+// Command dashboard checks the Grafana dashboard. Every query must parse and use only metrics and labels that a running
+// client exports, and every metric must appear on a panel.
 package main
 
 import (
@@ -119,13 +119,13 @@ func checkQuery(query string, known map[string][]string, used map[string]bool) e
 	return errors.Join(problems...)
 }
 
-// scrape returns the metrics of clients that were used, with their labels.
+// scrape runs a workload and returns the exported metrics with their label names.
 func scrape() (map[string][]string, error) {
 	registry, m := prometheus.NewRegistry(), metrics.New()
 	if err := registry.Register(m); err != nil {
 		return nil, err
 	}
-	if err := use(m); err != nil {
+	if err := runWorkload(m); err != nil {
 		return nil, err
 	}
 	families, err := registry.Gather()
@@ -146,9 +146,9 @@ func scrape() (map[string][]string, error) {
 	return known, nil
 }
 
-// use lets clients of a simulated cluster do what every metric counts: one ends in the middle of a commit, and another
+// runWorkload exercises every metric on a simulated cluster. One client is closed with unfinished commits, and another
 // waits for its locks and resolves them.
-func use(m *metrics.Metrics) error {
+func runWorkload(m *metrics.Metrics) error {
 	ctx := context.Background()
 	first, wall, err := embed.Open(sim.Config{})
 	if err != nil {
@@ -176,7 +176,7 @@ func use(m *metrics.Metrics) error {
 	if err := put(db); app.OutcomeOf(err) != app.Unknown {
 		return fmt.Errorf("the outcome of a commit that is lost: %w", err)
 	}
-	// It cannot remove the locks of a transaction that it gives up.
+	// The client cannot roll back the locks of the transaction that it aborts.
 	wall.Do(func(w *sim.World) {
 		err = errors.Join(
 			w.Script("lose-reply client=dead verb=Prewrite times=1000000"),
@@ -191,10 +191,10 @@ func use(m *metrics.Metrics) error {
 	if err := db.Close(ctx); err != nil {
 		return err
 	}
-	heir, err := embed.Client(wall, "heir", app.WithHooks(m))
+	resolver, err := embed.Client(wall, "heir", app.WithHooks(m))
 	if err != nil {
 		return err
 	}
-	defer heir.Close(ctx)
-	return put(heir)
+	defer resolver.Close(ctx)
+	return put(resolver)
 }

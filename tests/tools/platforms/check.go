@@ -17,17 +17,17 @@ import (
 	"strings"
 )
 
-// listed is one package as `go list` tells it. The package of a test has its own name, "a [a.test]".
-type listed struct {
+// listedPackage is a package as `go list` reports it. A package's test variant has a separate name, "a [a.test]".
+type listedPackage struct {
 	ImportPath, Dir string
 	GoFiles         []string
-	// ImportMap has the names of imported packages where they differ from the import paths.
+	// ImportMap maps an import path to the package's name in the list, where the two differ.
 	ImportMap map[string]string
 	Module    *struct{ Main bool }
 	Error     *struct{ Err string }
 }
 
-// check returns the errors of some packages on one platform, each once.
+// check type-checks the matching packages for one platform and returns the distinct errors.
 func check(files *source, platform string, patterns []string) ([]string, error) {
 	system, processor, ok := strings.Cut(platform, "/")
 	sizes := types.SizesFor("gc", processor)
@@ -50,7 +50,7 @@ func check(files *source, platform string, patterns []string) ([]string, error) 
 			report(p.Error.Err)
 		}
 		if p.ImportPath == "unsafe" || strings.HasSuffix(p.ImportPath, ".test") {
-			continue // The latter is the generated program that runs tests.
+			continue // A ".test" package is the generated test main.
 		}
 		parsed, err := files.parse(p)
 		if err != nil {
@@ -58,17 +58,17 @@ func check(files *source, platform string, patterns []string) ([]string, error) 
 		}
 		config := types.Config{
 			Importer: imports{p.ImportMap, known}, Sizes: sizes, Error: func(err error) { report(err.Error()) },
-			IgnoreFuncBodies: p.Module == nil || !p.Module.Main, // Others answer for what they do, not for what they declare.
+			IgnoreFuncBodies: p.Module == nil || !p.Module.Main, // Only the declarations of dependencies are checked.
 		}
 		path, _, _ := strings.Cut(p.ImportPath, " ")
-		// Every error has been reported already.
+		// config.Error has already reported every error.
 		known[p.ImportPath], _ = config.Check(path, files.set, parsed, nil)
 	}
 	return texts, nil
 }
 
-// list describes packages, their tests and everything that they import, each after its imports.
-func list(system, processor string, patterns []string) ([]*listed, error) {
+// list returns the matching packages, their tests and all dependencies, in dependency order.
+func list(system, processor string, patterns []string) ([]*listedPackage, error) {
 	const fields = "-json=ImportPath,Dir,GoFiles,ImportMap,Module,Error"
 	cmd := exec.Command("go", append([]string{"list", "-e", "-deps", "-test", fields}, patterns...)...)
 	cmd.Env = append(os.Environ(), "CGO_ENABLED=0", "GOOS="+system, "GOARCH="+processor)
@@ -78,9 +78,9 @@ func list(system, processor string, patterns []string) ([]*listed, error) {
 	if err != nil {
 		return nil, fmt.Errorf("go list: %w: %s", err, stderr.Bytes())
 	}
-	var packages []*listed
+	var packages []*listedPackage
 	for d := json.NewDecoder(bytes.NewReader(out)); ; {
-		p := new(listed)
+		p := new(listedPackage)
 		switch err := d.Decode(p); {
 		case errors.Is(err, io.EOF):
 			return packages, nil
@@ -91,7 +91,7 @@ func list(system, processor string, patterns []string) ([]*listed, error) {
 	}
 }
 
-// imports finds the packages that one package imports among those that have been checked.
+// imports resolves one package's imports to packages that have already been checked.
 type imports struct {
 	names map[string]string
 	known map[string]*types.Package
@@ -109,7 +109,7 @@ func (i imports) Import(path string) (*types.Package, error) {
 	return nil, fmt.Errorf("package %s is missing", path)
 }
 
-// source keeps parsed files, most of which all platforms share.
+// source caches parsed files, because the platforms share most of them.
 type source struct {
 	set    *token.FileSet
 	parsed map[string]*ast.File
@@ -117,7 +117,7 @@ type source struct {
 
 func newSource() *source { return &source{set: token.NewFileSet(), parsed: map[string]*ast.File{}} }
 
-func (s *source) parse(p *listed) ([]*ast.File, error) {
+func (s *source) parse(p *listedPackage) ([]*ast.File, error) {
 	files := make([]*ast.File, len(p.GoFiles))
 	for i, name := range p.GoFiles {
 		path := filepath.Join(p.Dir, name)

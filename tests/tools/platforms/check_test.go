@@ -6,8 +6,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// A checker that finds nothing in a package full of faults is a broken checker.
-func TestFaultsAreFound(t *testing.T) {
+// TestPlatformErrorsAreFound runs the checker on a package with known errors.
+func TestPlatformErrorsAreFound(t *testing.T) {
 	wrong, err := checkAll([]string{"linux/amd64", "linux/386", "linux/arm", "windows/amd64"}, "./testdata/faults")
 	require.NoError(t, err)
 	require.Len(t, wrong, 3)
@@ -16,7 +16,7 @@ func TestFaultsAreFound(t *testing.T) {
 	require.Regexp(t, `faults\.go:10:\d+: undefined: syscall\.SIGSTOP \(windows/amd64\)$`, wrong[2])
 }
 
-func TestUnknownPlatform(t *testing.T) {
+func TestUnknownPlatformIsRejected(t *testing.T) {
 	for _, platform := range []string{"linux", "linux/none"} {
 		_, err := checkAll([]string{platform}, "./testdata/faults")
 		require.EqualError(t, err, platform+": a platform is GOOS/GOARCH")

@@ -2,8 +2,8 @@
 //
 //	platforms windows/amd64 linux/386 …
 //
-// It reads the source of the module and of all that it imports, and generates no code: that takes a few seconds of
-// processor time a platform, where go vet or go build first compile every dependency for each, which takes minutes.
+// It type-checks the source of the module and its dependencies without generating code. That takes a few CPU seconds
+// per platform, whereas go vet and go build compile every dependency for each platform, which takes minutes.
 package main
 
 import (
