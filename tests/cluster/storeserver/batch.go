@@ -9,21 +9,22 @@ import (
 )
 
 // BatchCommands implements tikvpb.TikvServer.
-func (c completed) BatchCommands(stream tikvpb.Tikv_BatchCommandsServer) error {
+func (c patchedStore) BatchCommands(stream tikvpb.Tikv_BatchCommandsServer) error {
 	s := &batchStream{Tikv_BatchCommandsServer: stream, store: c}
 	defer s.calls.Wait()
 	return c.TikvServer.BatchCommands(s)
 }
 
-// batchStream executes some commands itself and leaves the others to the store.
+// batchStream intercepts a BatchCommands stream. It executes some commands through patchedStore and passes the others
+// to unistore.
 type batchStream struct {
 	tikvpb.Tikv_BatchCommandsServer
-	store completed
+	store patchedStore
 	calls sync.WaitGroup
-	mu    sync.Mutex // held to send
+	mu    sync.Mutex // serialises Send
 }
 
-// Recv implements tikvpb.Tikv_BatchCommandsServer: it returns what is left to the store.
+// Recv implements tikvpb.Tikv_BatchCommandsServer. It starts the intercepted requests and returns the remaining ones.
 func (s *batchStream) Recv() (*tikvpb.BatchCommandsRequest, error) {
 	batch, err := s.Tikv_BatchCommandsServer.Recv()
 	if err != nil {
@@ -34,7 +35,7 @@ func (s *batchStream) Recv() (*tikvpb.BatchCommandsRequest, error) {
 		id := batch.RequestIds[i]
 		if call := s.store.command(request); call != nil {
 			s.calls.Add(1)
-			go s.answer(id, call)
+			go s.respond(id, call)
 			continue
 		}
 		left.Requests, left.RequestIds = append(left.Requests, request), append(left.RequestIds, id)
@@ -42,14 +43,14 @@ func (s *batchStream) Recv() (*tikvpb.BatchCommandsRequest, error) {
 	return left, nil
 }
 
-func (s *batchStream) answer(id uint64, call command) {
+func (s *batchStream) respond(id uint64, call command) {
 	defer s.calls.Done()
 	reply, err := call(s.Context())
 	if err != nil {
-		log.Print("batch command: ", err) // and no answer, as for the store's own commands that fail
+		log.Print("batch command: ", err) // no response, as for unistore's own failed commands
 		return
 	}
-	// An error means that the stream is broken, which ends Recv, too.
+	// An error means that the stream is broken, so Recv fails too.
 	_ = s.Send(&tikvpb.BatchCommandsResponse{
 		RequestIds: []uint64{id}, Responses: []*tikvpb.BatchCommandsResponse_Response{reply},
 	})
@@ -65,8 +66,8 @@ func (s *batchStream) Send(batch *tikvpb.BatchCommandsResponse) error {
 // command executes one request of a batch.
 type command func(context.Context) (*tikvpb.BatchCommandsResponse_Response, error)
 
-// command returns nil for a request that is left to the store.
-func (c completed) command(request *tikvpb.BatchCommandsRequest_Request) command {
+// command returns the handler for an intercepted request, or nil if unistore handles the request itself.
+func (c patchedStore) command(request *tikvpb.BatchCommandsRequest_Request) command {
 	type response = tikvpb.BatchCommandsResponse_Response
 	switch r := request.Cmd.(type) {
 	case *tikvpb.BatchCommandsRequest_Request_Get:

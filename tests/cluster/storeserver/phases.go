@@ -2,18 +2,18 @@ package storeserver
 
 import "sync"
 
-// phases lets calls of one side run beside each other, but not beside those of the other side. When calls of both sides
-// wait, the sides take turns, each with all calls that wait at its beginning.
-type phases struct {
+// phaseLock lets calls of one side run concurrently, and excludes calls of the other side. Under contention the sides
+// alternate. Each phase admits all calls that are waiting when it begins.
+type phaseLock struct {
 	mu      sync.Mutex
 	changed sync.Cond
 	active  side
-	// inside is the number of calls that run, admitted that of calls that may still begin in this turn.
-	inside, admitted int
-	waiting          [2]int
+	// running is the number of running calls. admitted is the number of calls that may still start in this phase.
+	running, admitted int
+	waiting           [2]int
 }
 
-// side is a kind of calls.
+// side is one of the two groups of calls that exclude each other.
 type side int
 
 const (
@@ -21,30 +21,30 @@ const (
 	commits
 )
 
-func newPhases() *phases {
-	p := &phases{}
+func newPhaseLock() *phaseLock {
+	p := &phaseLock{}
 	p.changed.L = &p.mu
 	return p
 }
 
-// enter waits until a call of a side may run. It ends with leave.
-func (p *phases) enter(s side) {
+// enter blocks until a call of side s may run. The caller must call leave afterwards.
+func (p *phaseLock) enter(s side) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.waiting[s]++
-	for !p.open(s) {
+	for !p.mayEnter(s) {
 		p.changed.Wait()
 	}
 	p.waiting[s]--
 	p.active = s
-	p.inside++
+	p.running++
 	p.admitted = max(p.admitted-1, 0)
 }
 
-// open reports whether a call of a side may begin.
-func (p *phases) open(s side) bool {
+// mayEnter reports whether a call of side s may start.
+func (p *phaseLock) mayEnter(s side) bool {
 	switch {
-	case p.inside == 0 && p.admitted == 0:
+	case p.running == 0 && p.admitted == 0:
 		return true
 	case p.active != s:
 		return false
@@ -52,11 +52,11 @@ func (p *phases) open(s side) bool {
 	return p.admitted > 0 || p.waiting[1-s] == 0
 }
 
-// leave ends a call. The last one of a turn gives it to the other side.
-func (p *phases) leave() {
+// leave ends a call. The last call of a phase hands the lock to the other side, if that side is waiting.
+func (p *phaseLock) leave() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.inside--; p.inside > 0 || p.admitted > 0 {
+	if p.running--; p.running > 0 || p.admitted > 0 {
 		return
 	}
 	if other := 1 - p.active; p.waiting[other] > 0 {

@@ -7,11 +7,11 @@ import (
 	"time"
 )
 
-// TestPhases: calls of one side run at the same time, never beside those of the other side, and no side waits for
-// longer than one turn of the other.
-func TestPhases(t *testing.T) {
+// TestPhaseLockAlternatesSides checks that calls of one side run concurrently, that the sides never overlap, and that
+// no call waits for more than one phase of the other side.
+func TestPhaseLockAlternatesSides(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		p := newPhases()
+		p := newPhaseLock()
 		var mu sync.Mutex
 		var running [2]int
 		most, longest := [2]int{}, time.Duration(0)

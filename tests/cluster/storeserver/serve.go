@@ -1,7 +1,5 @@
-// Package storeserver serves a store of the test rig: on one address only, until the
-// process is told to end, completed by what unistore lacks of TiKV.
-// It is a module of its own, since the two kinds of store need different versions of
-// the same libraries.
+// Package storeserver serves a stand-in store over gRPC on a single address, and adds TiKV behaviour that unistore
+// lacks. It is a separate module because the two stand-in stores need different versions of the same libraries.
 package storeserver
 
 import (
@@ -25,12 +23,12 @@ func Serve(address string, store tikvpb.TikvServer, register func(*grpc.Server),
 	if err != nil {
 		log.Fatal("listen: ", err)
 	}
-	// Clients, and stores among each other, may ask as often as they like whether the connection lives, as in TiKV.
+	// Like TiKV, the server accepts keepalive pings at any rate.
 	pings := keepalive.EnforcementPolicy{MinTime: time.Nanosecond, PermitWithoutStream: true}
 	rpc := grpc.NewServer(append([]grpc.ServerOption{
 		grpc.MaxRecvMsgSize(64 << 20), grpc.KeepaliveEnforcementPolicy(pings),
 	}, options...)...)
-	tikvpb.RegisterTikvServer(rpc, completed{TikvServer: store, regions: new(sync.Map)})
+	tikvpb.RegisterTikvServer(rpc, patchedStore{TikvServer: store, regions: new(sync.Map)})
 	if register != nil {
 		register(rpc)
 	}
