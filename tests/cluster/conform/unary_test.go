@@ -9,7 +9,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-func TestWithOriginChangesOnlyTheOrigin(t *testing.T) {
+// TestOrigin checks that withOrigin sets the origin to TiDB and leaves the rest of the request unchanged.
+func TestOrigin(t *testing.T) {
 	header := ports.Header{Region: ports.RegionVersion{ID: 300}, RequestSource: "conform"}
 	body := withOrigin(new(wire.Encoder).Append(nil, 7, &header, &ports.GetRequest{Key: []byte("k"), TS: 9}))
 	var req kvrpcpb.GetRequest
