@@ -8,20 +8,21 @@ import (
 	"path/filepath"
 )
 
-// The rig's servers, as the go.mod files in pd, unistore and raft pin them. All are built from unchanged sources.
+// Names of the stand-in servers, with the versions that the go.mod files in pd, unistore and raft pin. All are built
+// from unmodified sources.
 const (
 	rigPD     = "the rig's PD (8.1 line, 7179657d)"
 	rigStores = "the rig's stores (no TiKV: unistore of TiDB a165d9fd; with Raft, ngaut/unistore 65768917)"
 )
 
-// buildPD builds the rig's PD into out/servers; with a warm cache that takes seconds.
+// buildPD builds the stand-in PD into out/servers. With a warm build cache this takes seconds.
 func (s *Servers) buildPD(ctx context.Context, root string) error {
 	s.PD, s.PDName = filepath.Join(root, "out", "servers", "pd-server"), rigPD
 	return BuildProgram(ctx, filepath.Join(root, "tests", "cluster", "pd"), s.PD, "github.com/tikv/pd/cmd/pd-server",
 		"-tags=without_dashboard")
 }
 
-// buildStores builds the rig's stores into out/servers.
+// buildStores builds the stand-in stores into out/servers.
 func (s *Servers) buildStores(ctx context.Context, root string) error {
 	modules, out := filepath.Join(root, "tests", "cluster"), filepath.Join(root, "out", "servers")
 	s.Unistore, s.Raft, s.StoreName = filepath.Join(out, "unistore"), filepath.Join(out, "raft-store"), rigStores

@@ -14,19 +14,20 @@ import (
 
 // Config describes a cluster.
 type Config struct {
-	// Stores is 1 or 3. Every region has a replica on each. In the rig, one store is unistore, and three have Raft.
+	// Stores is 1 or 3. Every region has a replica on each store. Without real TiKV, a single store is unistore and three
+	// stores are the Raft stand-in.
 	Stores int
-	// Tick is Raft's base tick; 0 is [SlowTick].
+	// Tick is Raft's base tick interval. Zero means [SlowTick].
 	Tick time.Duration
-	// Proxied puts a [Proxy] before PD.
+	// Proxied puts a [Proxy] in front of PD.
 	Proxied bool
-	// PD and TiKV replace or add to the settings of the servers. The rig's stores ignore TiKV.
+	// PD and TiKV override or add to the servers' configuration. The stand-in stores ignore TiKV.
 	PD, TiKV Settings
 }
 
-// Raft's base ticks: an election takes ten to twenty of them.
+// Raft base tick intervals. An election timeout is 10 to 20 ticks.
 const (
-	SlowTick = time.Second // TiKV's own
+	SlowTick = time.Second // TiKV's default
 	FastTick = 300 * time.Millisecond
 )
 
@@ -34,17 +35,17 @@ const (
 type Cluster struct {
 	PD     *Process
 	Stores []*Process
-	// Real says that the stores are real TiKV.
+	// Real is true if the stores are real TiKV.
 	Real bool
-	// Proxy stands before PD if [Config.Proxied] is set.
+	// Proxy forwards to PD. It is nil unless [Config.Proxied] is set.
 	Proxy *Proxy
-	// Endpoint is where clients find PD: its own address, or that of the proxy.
+	// Endpoint is the PD address for clients. It is the proxy's address if there is a proxy.
 	Endpoint string
 	dir      string
 }
 
-// Start starts a cluster on loopback, and waits until its stores serve and its regions have all replicas. Data and logs
-// live in dir. The servers end with this process at the latest.
+// Start starts a cluster on loopback. It waits until the stores serve requests and all regions have their replicas.
+// Data and logs are written to dir. The servers are killed when this process exits.
 func Start(ctx context.Context, s Servers, dir string, config Config) (*Cluster, error) {
 	if config.Stores != 1 && config.Stores != 3 {
 		return nil, fmt.Errorf("a cluster has 1 or 3 stores, not %d", config.Stores)
@@ -74,9 +75,8 @@ func Start(ctx context.Context, s Servers, dir string, config Config) (*Cluster,
 	})
 }
 
-// startTries is how often a cluster is started. Another process may take a port before
-// its server does, and the Raft stores sometimes panic while their first regions are
-// split and replicated ("tocommit is out of range").
+// startTries is the maximum number of attempts to start a cluster. Another process may take a server's port first, and
+// the Raft stores sometimes panic while their first regions are split and replicated ("tocommit is out of range").
 const (
 	startTries   = 6
 	startTimeout = 75 * time.Second
@@ -109,7 +109,7 @@ func retryStart(
 	return nil, last
 }
 
-// unistoreRegions is how many regions unistore makes of an empty cluster.
+// unistoreRegions is the number of regions that unistore creates in an empty cluster.
 const unistoreRegions = 5
 
 func (c *Cluster) addUnistore(ctx context.Context, program string) error {
@@ -133,11 +133,11 @@ func (c *Cluster) addRaftStores(ctx context.Context, program string, tick time.D
 			return err
 		}
 	}
-	// PD would ask for splits at keyspace bounds, which these stores cannot do. The
-	// rule can be removed once the first store has made the cluster.
+	// PD would request splits at keyspace boundaries, which these stores do not support. The label rule that causes them
+	// can be deleted only after the first store has bootstrapped the cluster.
 	err := await(ctx, "the cluster is bootstrapped", func() (bool, error) {
-		err := c.api(ctx, http.MethodDelete, "config/region-label/rule/keyspaces%2F0", nil, nil)
-		return err == nil, errors.Join(err, c.fallen())
+		err := c.callAPI(ctx, http.MethodDelete, "config/region-label/rule/keyspaces%2F0", nil, nil)
+		return err == nil, errors.Join(err, c.checkRunning())
 	})
 	if err != nil {
 		return err
@@ -145,15 +145,14 @@ func (c *Cluster) addRaftStores(ctx context.Context, program string, tick time.D
 	return c.AwaitReplicas(ctx)
 }
 
-// awaitStores waits until every store accepts connections: PD hears of its regions
-// before it listens.
+// awaitStores waits until every store accepts connections. A store reports its regions to PD before it listens.
 func (c *Cluster) awaitStores(ctx context.Context) error {
 	for _, s := range c.Stores {
 		err := await(ctx, s.Name+" listens at "+s.Address, func() (bool, error) {
-			if err := c.fallen(); err != nil {
+			if err := c.checkRunning(); err != nil {
 				return false, err
 			}
-			err := s.serves()
+			err := s.checkServing()
 			return err == nil, err
 		})
 		if err != nil {
@@ -163,15 +162,15 @@ func (c *Cluster) awaitStores(ctx context.Context) error {
 	return nil
 }
 
-// AwaitReplicas waits until every store serves, also after a restart, and every region has a leader and a replica on
-// each store. It fails at once when a store has ended.
+// AwaitReplicas waits until every store serves requests and every region has a leader and a replica on each store. It
+// may be called after a restart. It fails immediately if a store has exited.
 func (c *Cluster) AwaitReplicas(ctx context.Context) error {
 	return c.awaitRegions(ctx, 1, len(c.Stores))
 }
 
 func (c *Cluster) awaitRegions(ctx context.Context, regions, replicas int) error {
 	err := await(ctx, fmt.Sprintf("every region has a leader and %d replicas", replicas), func() (bool, error) {
-		if err := c.fallen(); err != nil {
+		if err := c.checkRunning(); err != nil {
 			return false, err
 		}
 		return c.hasRegions(regions, replicas)
@@ -182,17 +181,17 @@ func (c *Cluster) awaitRegions(ctx context.Context, regions, replicas int) error
 	return c.awaitStores(ctx)
 }
 
-// fallen is a permanent error when one of the stores has ended by itself.
-func (c *Cluster) fallen() error {
+// checkRunning returns a permanent error if a store has exited without being killed.
+func (c *Cluster) checkRunning() error {
 	for _, s := range c.Stores {
 		if s.running != nil && s.Exited() {
-			return permanent{fmt.Errorf("%s has ended; see %s", s.Name, s.logs)}
+			return permanentError{fmt.Errorf("%s has ended; see %s", s.Name, s.logs)}
 		}
 	}
 	return nil
 }
 
-// Close ends every process.
+// Close kills all servers and closes the proxy.
 func (c *Cluster) Close() {
 	for _, s := range c.Stores {
 		s.Kill()
@@ -203,12 +202,11 @@ func (c *Cluster) Close() {
 	}
 }
 
-// AwaitPD waits until PD gives out timestamps, also after a restart: it has a leader
-// then, and that one serves.
+// AwaitPD waits until PD has a leader that serves timestamps. It may be called after a restart.
 func (c *Cluster) AwaitPD(ctx context.Context) error {
 	return await(ctx, "PD gives out timestamps", func() (bool, error) {
 		if c.PD.Exited() {
-			return false, permanent{fmt.Errorf("%s has ended; see %s", c.PD.Name, c.PD.logs)}
+			return false, permanentError{fmt.Errorf("%s has ended; see %s", c.PD.Name, c.PD.logs)}
 		}
 		var members struct {
 			Header struct {
@@ -218,16 +216,17 @@ func (c *Cluster) AwaitPD(ctx context.Context) error {
 				Name string `json:"name"`
 			} `json:"leader"`
 		}
-		err := c.api(ctx, http.MethodGet, "members", nil, &members)
+		err := c.callAPI(ctx, http.MethodGet, "members", nil, &members)
 		if err != nil || members.Leader.Name == "" {
 			return false, err
 		}
-		err = c.timestamp(ctx, members.Header.ClusterID)
+		err = c.requestTimestamp(ctx, members.Header.ClusterID)
 		return err == nil, err
 	})
 }
 
-// pdSettings keep PD on loopback, and in office on a busy machine.
+// pdSettings returns settings that keep PD's traffic on loopback and keep its leader lease from expiring on a busy
+// machine.
 func pdSettings(s Servers, config Config) Settings {
 	settings := Settings{"lease": 15, "dashboard.enable-telemetry": false, "pd-server.dashboard-address": "none"}
 	if s.Real() {

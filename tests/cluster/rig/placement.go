@@ -17,7 +17,7 @@ import (
 	"google.golang.org/grpc/status"
 )
 
-// region is what PD's HTTP interface tells of a region.
+// region is a region as PD's HTTP API reports it.
 type region struct {
 	ID     uint64 `json:"id"`
 	Leader peer   `json:"leader"`
@@ -30,12 +30,12 @@ type region struct {
 type peer struct {
 	ID    uint64 `json:"id"`
 	Store uint64 `json:"store_id"`
-	// Learner is a peer that has no vote yet.
+	// Learner is true for a non-voting peer.
 	Learner bool `json:"is_learner"`
 }
 
-// api calls PD's HTTP interface.
-func (c *Cluster) api(ctx context.Context, method, path string, body, answer any) error {
+// callAPI calls PD's HTTP API and decodes the response into result, unless result is nil.
+func (c *Cluster) callAPI(ctx context.Context, method, path string, body, result any) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	var reader io.Reader
@@ -62,14 +62,14 @@ func (c *Cluster) api(ctx context.Context, method, path string, body, answer any
 	if response.StatusCode != http.StatusOK {
 		return fmt.Errorf("%s %s: %s: %s", method, path, response.Status, text)
 	}
-	if answer == nil {
+	if result == nil {
 		return nil
 	}
-	return json.Unmarshal(text, answer)
+	return json.Unmarshal(text, result)
 }
 
-// timestamp asks PD for one over gRPC, as clients do.
-func (c *Cluster) timestamp(ctx context.Context, cluster uint64) error {
+// requestTimestamp requests one timestamp from PD over gRPC, as clients do.
+func (c *Cluster) requestTimestamp(ctx context.Context, cluster uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
 	conn, err := grpc.NewClient("passthrough:///"+c.PD.Address, grpc.WithTransportCredentials(insecure.NewCredentials()))
@@ -96,15 +96,15 @@ func (c *Cluster) regions(ctx context.Context) ([]region, error) {
 	var list struct {
 		Regions []region `json:"regions"`
 	}
-	err := c.api(ctx, http.MethodGet, "regions", nil, &list)
+	err := c.callAPI(ctx, http.MethodGet, "regions", nil, &list)
 	return list.Regions, err
 }
 
-// hasRegions reports whether there are at least that many regions and each has
-// that many replicas that vote and keep up, and a leader.
-func (c *Cluster) hasRegions(least, replicas int) (bool, error) {
+// hasRegions reports whether there are at least minRegions regions, each with a leader, at least replicas voters and no
+// pending peer.
+func (c *Cluster) hasRegions(minRegions, replicas int) (bool, error) {
 	list, err := c.regions(context.Background())
-	if err != nil || len(list) < least {
+	if err != nil || len(list) < minRegions {
 		return false, err
 	}
 	for _, r := range list {
@@ -131,7 +131,7 @@ func (c *Cluster) StoreID(ctx context.Context, p *Process) (uint64, error) {
 			} `json:"store"`
 		} `json:"stores"`
 	}
-	if err := c.api(ctx, http.MethodGet, "stores", nil, &list); err != nil {
+	if err := c.callAPI(ctx, http.MethodGet, "stores", nil, &list); err != nil {
 		return 0, err
 	}
 	for _, s := range list.Stores {
@@ -142,15 +142,15 @@ func (c *Cluster) StoreID(ctx context.Context, p *Process) (uint64, error) {
 	return 0, fmt.Errorf("PD knows no store at %s", p.Address)
 }
 
-// LeadEverything makes one store lead every region and waits until it does.
+// LeadEverything transfers all region leaders to the store p and waits until PD reports them there.
 func (c *Cluster) LeadEverything(ctx context.Context, p *Process) error {
 	store, err := c.StoreID(ctx, p)
 	if err != nil {
 		return err
 	}
-	// PD takes all leaders away from a store that it finds slow, as one that was stopped is. Removing the scheduler
-	// ends that; the call fails if it is gone already.
-	_ = c.api(ctx, http.MethodDelete, "schedulers/evict-slow-store-scheduler", nil, nil)
+	// PD evicts all leaders from a store that it considers slow, such as one that was stopped. Removing the scheduler
+	// prevents that. The call fails if the scheduler has already been removed.
+	_ = c.callAPI(ctx, http.MethodDelete, "schedulers/evict-slow-store-scheduler", nil, nil)
 	return await(ctx, "one store leads every region", func() (bool, error) {
 		list, err := c.regions(ctx)
 		if err != nil {
@@ -160,8 +160,8 @@ func (c *Cluster) LeadEverything(ctx context.Context, p *Process) error {
 		for _, r := range list {
 			if r.Leader.Store != store {
 				all = false
-				// A refused operator (one is running already) is asked for again.
-				_ = c.api(ctx, http.MethodPost, "operators", map[string]any{
+				// PD rejects the operator if another is running. The next poll retries it.
+				_ = c.callAPI(ctx, http.MethodPost, "operators", map[string]any{
 					"name": "transfer-leader", "region_id": r.ID, "to_store_id": store,
 				}, nil)
 			}
@@ -170,8 +170,7 @@ func (c *Cluster) LeadEverything(ctx context.Context, p *Process) error {
 	})
 }
 
-// AwaitLeadersElsewhere waits until PD knows that no region is led by the store,
-// and returns when that was.
+// AwaitLeadersElsewhere waits until PD reports a leader on another store for every region, and returns that time.
 func (c *Cluster) AwaitLeadersElsewhere(ctx context.Context, store uint64) (time.Time, error) {
 	err := await(ctx, "every region is led by another store", func() (bool, error) {
 		list, err := c.regions(ctx)
@@ -188,8 +187,8 @@ func (c *Cluster) AwaitLeadersElsewhere(ctx context.Context, store uint64) (time
 	return time.Now(), err
 }
 
-// AdvanceSafePoint tells PD that the stores may drop what snapshots at ts and later do
-// not see. The stores of these clusters do not.
+// AdvanceSafePoint sets the GC safe point to ts, which allows the stores to drop versions that no snapshot at or after
+// ts sees. The stores of these clusters do not actually drop them.
 func (c *Cluster) AdvanceSafePoint(ctx context.Context, ts uint64) error {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -204,7 +203,7 @@ func (c *Cluster) AdvanceSafePoint(ctx context.Context, ts uint64) error {
 		return err
 	}
 	header := &pdpb.RequestHeader{ClusterId: members.GetHeader().GetClusterId()}
-	// A PD with GC states keeps the GC safe point behind the txn safe point.
+	// A PD with the GC state API does not let the GC safe point pass the txn safe point.
 	_, err = pd.AdvanceTxnSafePoint(ctx, &pdpb.AdvanceTxnSafePointRequest{Header: header, Target: ts})
 	if err != nil && status.Code(err) != codes.Unimplemented {
 		return err

@@ -1,5 +1,6 @@
-// Package rig starts servers for tests, each a process of its own on loopback ports: a TiKV and a PD whose paths the
-// user gives, or the rig's own PD, unistore and stores with real Raft, which are built from the Go module proxy alone.
+// Package rig starts test clusters, with each server as a process on loopback ports. It uses either TiKV and PD
+// binaries that the user provides, or stand-ins that it builds from the Go module proxy: a PD, unistore, and a store
+// with real Raft.
 package rig
 
 import (
@@ -26,15 +27,15 @@ type Process struct {
 	logs    string
 	running *exec.Cmd
 	exited  chan struct{}
-	// ready is what the server logs each time that it begins to serve, if it listens long before. starts counts how
-	// often it was started.
+	// ready is the log message that marks the server as serving, for servers that listen long before that. starts counts
+	// the server's starts.
 	ready  string
 	starts int
-	// crashed says that Kill has found the server dead.
+	// crashed is true if the server had already exited when Kill was called.
 	crashed bool
 }
 
-// start runs the server; it dies with this process.
+// start starts the server. It is killed when this process exits.
 func (p *Process) start() error {
 	logs, err := os.OpenFile(p.logs, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o644)
 	if err != nil {
@@ -50,24 +51,24 @@ func (p *Process) start() error {
 	p.starts++
 	p.running, p.exited = cmd, make(chan struct{})
 	go func(done chan struct{}) {
-		_ = cmd.Wait() // how a server ended is in its log
+		_ = cmd.Wait() // the log shows why the server exited
 		close(done)
 	}(p.exited)
 	return nil
 }
 
-// Kill ends the server as kill -9 does and waits until it is gone.
+// Kill sends SIGKILL to the server and waits until it has exited.
 func (p *Process) Kill() {
 	if p.running == nil {
 		return
 	}
 	p.crashed = p.crashed || p.Exited()
-	_ = p.running.Process.Kill() // already dead is dead
+	_ = p.running.Process.Kill() // fails only if it has already exited
 	<-p.exited
 	p.running = nil
 }
 
-// Exited reports whether the server has ended by itself.
+// Exited reports whether the server's process has exited.
 func (p *Process) Exited() bool {
 	select {
 	case <-p.exited:
@@ -77,17 +78,17 @@ func (p *Process) Exited() bool {
 	}
 }
 
-// Stop freezes the server: its sockets stay open and nothing is answered.
+// Stop freezes the server with SIGSTOP. Its sockets stay open, but it does not respond.
 func (p *Process) Stop() error { return p.running.Process.Signal(syscall.SIGSTOP) }
 
-// Continue lets a stopped server go on.
+// Continue resumes a stopped server with SIGCONT.
 func (p *Process) Continue() error { return p.running.Process.Signal(syscall.SIGCONT) }
 
 // Restart starts the server again after Kill, on the same address and data.
 func (p *Process) Restart() error { return p.start() }
 
-// serves returns nil if the store accepts requests.
-func (p *Process) serves() error {
+// checkServing returns nil if the store accepts requests.
+func (p *Process) checkServing() error {
 	if p.ready != "" {
 		log, err := os.ReadFile(p.logs)
 		if err == nil && bytes.Count(log, []byte(p.ready)) < p.starts {
@@ -102,8 +103,8 @@ func (p *Process) serves() error {
 	return conn.Close()
 }
 
-// serverEnvironment is this process's without the variables that make a server leave loopback: proxies, and the
-// address to which profiles are uploaded.
+// serverEnvironment returns this process's environment without the variables that would make a server connect beyond
+// loopback: proxies and the profile upload address.
 func serverEnvironment() []string {
 	return slices.DeleteFunc(os.Environ(), func(variable string) bool {
 		name, _, _ := strings.Cut(strings.ToUpper(variable), "=")
@@ -111,8 +112,8 @@ func serverEnvironment() []string {
 	})
 }
 
-// assigned has the addresses that freeAddress has returned. A port is free until its server has started, which takes
-// seconds, and while that server is killed.
+// assigned holds the addresses that freeAddress has returned. The OS could hand them out again, because a port stays
+// unbound for seconds while its server starts, and again after the server is killed.
 var assigned sync.Map
 
 // freeAddress returns a loopback address on which no process listens, and never the same one twice.
@@ -132,13 +133,14 @@ func freeAddress() (string, error) {
 	}
 }
 
-// permanent is an error that waiting does not mend.
-type permanent struct{ error }
+// permanentError is an error that makes await stop polling.
+type permanentError struct{ error }
 
 // awaitTimeout bounds every wait for a cluster.
 const awaitTimeout = 3 * time.Minute
 
-// await polls a condition until it holds, ctx ends or awaitTimeout has passed; what says what is awaited.
+// await polls a condition until it holds, ctx is cancelled or awaitTimeout has passed. The parameter what describes the
+// condition in errors.
 func await(ctx context.Context, what string, holds func() (bool, error)) error {
 	ctx, cancel := context.WithTimeout(ctx, awaitTimeout)
 	defer cancel()
@@ -153,7 +155,7 @@ func await(ctx context.Context, what string, holds func() (bool, error)) error {
 		if err != nil {
 			last = err
 		}
-		if errors.As(err, new(permanent)) {
+		if errors.As(err, new(permanentError)) {
 			return fmt.Errorf("waited in vain until %s: %w", what, err)
 		}
 		select {

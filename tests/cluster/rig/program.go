@@ -10,14 +10,14 @@ import (
 	"syscall"
 )
 
-// Program is a running program whose output is read line by line, that for people included.
+// Program is a running program whose standard output and standard error are read line by line.
 type Program struct {
 	name    string
 	running *exec.Cmd
 	output  *bufio.Scanner
 }
 
-// StartProgram starts a program. It is killed when ctx ends, and dies with this process.
+// StartProgram starts a program. It is killed when ctx is cancelled or this process exits.
 func StartProgram(ctx context.Context, binary string, args ...string) (*Program, error) {
 	p := &Program{name: filepath.Base(binary), running: exec.CommandContext(ctx, binary, args...)}
 	p.running.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL}
@@ -45,8 +45,8 @@ func (p *Program) Line() (string, error) {
 	return "", fmt.Errorf("%s has ended: %w", p.name, err)
 }
 
-// Kill ends the program as kill -9 does, and waits until it is gone. It must not be called twice.
+// Kill sends SIGKILL to the program and waits until it has exited. It must not be called twice.
 func (p *Program) Kill() {
-	_ = p.running.Process.Kill() // already dead is dead
+	_ = p.running.Process.Kill() // fails only if it has already exited
 	_ = p.running.Wait()
 }

@@ -6,23 +6,23 @@ import (
 	"sync"
 )
 
-// Proxy passes connections on to a server. It can make those that stand silent, as a
-// firewall does that forgets them: they stay open, and nothing comes through any more.
+// Proxy forwards TCP connections to a server. It can silence existing connections like a firewall that has lost their
+// state: they stay open, but all data is dropped.
 type Proxy struct {
 	Address  string
 	target   string
 	listener net.Listener
 
 	mu     sync.Mutex
-	pairs  []*pair
+	pairs  []*connPair
 	closed bool
 	done   sync.WaitGroup
 }
 
-// pair is one connection and its continuation.
-type pair struct {
-	near, far net.Conn
-	// silent is closed when nothing passes any more.
+// connPair is a client's connection to the proxy and the proxy's connection to the server.
+type connPair struct {
+	client, server net.Conn
+	// silent is closed when the proxy starts to drop the pair's data.
 	silent chan struct{}
 }
 
@@ -44,10 +44,10 @@ func (p *Proxy) accept() {
 		}
 		far, err := net.Dial("tcp", p.target)
 		if err != nil {
-			_ = near.Close() // the client sees that nothing listens
+			_ = near.Close() // the client sees a closed connection
 			continue
 		}
-		c := &pair{near: near, far: far, silent: make(chan struct{})}
+		c := &connPair{client: near, server: far, silent: make(chan struct{})}
 		p.mu.Lock()
 		if p.closed {
 			p.mu.Unlock()
@@ -56,20 +56,20 @@ func (p *Proxy) accept() {
 		}
 		p.pairs = append(p.pairs, c)
 		p.mu.Unlock()
-		p.done.Go(func() { c.pass(near, far) })
-		p.done.Go(func() { c.pass(far, near) })
+		p.done.Go(func() { c.forward(near, far) })
+		p.done.Go(func() { c.forward(far, near) })
 	}
 }
 
-// Mark returns how many connections there have been, for [Proxy.Silence].
+// Mark returns the number of connections accepted so far, for use with [Proxy.Silence].
 func (p *Proxy) Mark() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return len(p.pairs)
 }
 
-// Silence makes every connection silent that was made since the mark, and returns how
-// many were not. New ones work.
+// Silence drops all further data on the connections accepted since mark. It returns the number of connections that it
+// newly silenced. Later connections are not affected.
 func (p *Proxy) Silence(mark int) int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -85,27 +85,27 @@ func (p *Proxy) Silence(mark int) int {
 	return count
 }
 
-// Close ends everything.
+// Close closes the listener and all connections.
 func (p *Proxy) Close() {
 	p.mu.Lock()
 	p.closed = true
 	pairs := p.pairs
 	p.mu.Unlock()
-	_ = p.listener.Close() // nothing is lost with it
+	_ = p.listener.Close() // no data can be lost
 	for _, c := range pairs {
 		c.close()
 	}
 	p.done.Wait()
 }
 
-func (c *pair) close() {
-	_ = c.near.Close() // both ends are ours
-	_ = c.far.Close()
+func (c *connPair) close() {
+	_ = c.client.Close() // the proxy owns both connections
+	_ = c.server.Close()
 }
 
-// pass copies one direction. A silent pair reads on, so that senders notice nothing,
-// and its ends stay open until the proxy closes.
-func (c *pair) pass(from, to net.Conn) {
+// forward copies data in one direction. A silenced pair keeps reading and discards the data, so that senders do not
+// block. Its connections stay open until the proxy is closed.
+func (c *connPair) forward(from, to net.Conn) {
 	buffer := make([]byte, 64<<10)
 	for {
 		n, err := from.Read(buffer)

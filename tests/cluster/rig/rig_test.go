@@ -9,7 +9,7 @@ import (
 	"time"
 )
 
-// TestAwaitStores: a cluster is there when every store of it can be reached.
+// TestAwaitStores checks that awaitStores returns only when every store accepts connections.
 func TestAwaitStores(t *testing.T) {
 	first, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
@@ -40,7 +40,7 @@ func TestAwaitStores(t *testing.T) {
 	}
 }
 
-// TestAwaitAnotherStart: a cluster that does not come up is started again, in a place of its own.
+// TestAwaitAnotherStart checks that a failed start is retried in a new directory.
 func TestAwaitAnotherStart(t *testing.T) {
 	tries := 0
 	second := func(_ context.Context, dir string) (*Cluster, error) {

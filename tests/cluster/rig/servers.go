@@ -14,9 +14,9 @@ import (
 
 // Servers are the programs that a run starts.
 type Servers struct {
-	// PD is the path of a pd-server: the one of the user, or the one that the rig builds.
+	// PD is the path of the user's pd-server or of the stand-in.
 	PD string
-	// TiKV is the path of a tikv-server. If it is empty, the stores are those of the rig, Unistore and Raft.
+	// TiKV is the path of a tikv-server. If it is empty, the stand-in stores at the paths Unistore and Raft are used.
 	TiKV, Unistore, Raft string
 	// PDName and StoreName name the servers with their versions.
 	PDName, StoreName string
@@ -33,8 +33,8 @@ func FromEnvironment(ctx context.Context, root string) (Servers, error) {
 	return Choose(ctx, root, os.Getenv("TIKV_SERVER"), os.Getenv("PD_SERVER"))
 }
 
-// Choose checks the paths of a tikv-server and a pd-server, and builds the rig's servers in place of those that are
-// empty. root is the repository's root directory, to which relative paths refer.
+// Choose validates the paths of a tikv-server and a pd-server, and builds a stand-in for each path that is empty.
+// Relative paths are resolved against root, the repository's root directory.
 func Choose(ctx context.Context, root, tikv, pd string) (s Servers, err error) {
 	if tikv != "" && pd == "" {
 		return s, errors.New("TIKV_SERVER needs PD_SERVER: TiKV must not be newer than its PD, and the rig's is old")
@@ -58,7 +58,8 @@ func Choose(ctx context.Context, root, tikv, pd string) (s Servers, err error) {
 	return s, err
 }
 
-// The lines of --version. Only TiKV prints its name, and its profile: "release" or, unoptimised, "dev".
+// Patterns for the output of --version. Only TiKV prints its name and its build profile, which is "release" or the
+// unoptimised "dev".
 var (
 	releaseLine = regexp.MustCompile(`(?m)^Release Version: +(\S+)`)
 	commitLine  = regexp.MustCompile(`(?m)^Git Commit Hash: +([0-9a-f]{8})`)

@@ -11,7 +11,8 @@ import (
 	"github.com/tikvx/tikvx/ports/porttest"
 )
 
-// TestServersKeepTheContractOfServiceGC lets the rig's PD, which is of the 8 line, judge what the simulator imitates.
+// TestServersKeepTheContractOfServiceGC runs the service safe point contract, which the simulator also implements,
+// against a real PD 8.x.
 func TestServersKeepTheContractOfServiceGC(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
 	defer cancel()

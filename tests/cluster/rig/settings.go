@@ -9,8 +9,8 @@ import (
 	"strings"
 )
 
-// Settings are those of a server's configuration file, by their full names: {"gc.enable-compaction-filter": false}.
-// Values are strings, numbers, booleans and slices of these.
+// Settings holds entries of a server's configuration file by their full names, such as {"gc.enable-compaction-filter":
+// false}. Values are strings, numbers, booleans and slices of these.
 type Settings map[string]any
 
 // writeSettings writes a TOML file. Later settings replace earlier ones.

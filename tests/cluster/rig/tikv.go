@@ -11,7 +11,8 @@ import (
 	"time"
 )
 
-// smallTiKV lets three stores share a machine with two cores, a few GB of memory and a small disk.
+// smallTiKV returns settings with which three stores fit on a machine with two cores, a few GB of memory and a small
+// disk.
 func smallTiKV() Settings {
 	return Settings{
 		"memory-usage-limit":           "2GB",
@@ -78,8 +79,8 @@ func (c *Cluster) addTiKVs(ctx context.Context, program string, config Config) e
 
 func milliseconds(d time.Duration) string { return fmt.Sprintf("%dms", d.Milliseconds()) }
 
-// Panics searches the logs of real TiKV stores, and returns the first panic or fatal error of each. A store that has
-// ended without either is reported, too. The cluster may be closed.
+// Panics searches the logs of real TiKV stores and returns each store's first panic or fatal error. It also reports a
+// store that exited without logging one. It may be called after Close.
 func (c *Cluster) Panics() ([]string, error) {
 	if !c.Real {
 		return nil, nil
@@ -99,8 +100,8 @@ func (c *Cluster) Panics() ([]string, error) {
 	return found, nil
 }
 
-// firstPanic returns the first line of a log that reports a panic, or "". TiKV's panic hook logs at the level FATAL;
-// Rust's runtime reports panics before that hook is set, and stack overflows.
+// firstPanic returns the first line of a log that reports a panic, or "". TiKV's panic hook logs at level FATAL. The
+// Rust runtime itself reports stack overflows, and panics that occur before the hook is installed.
 func firstPanic(log string) (string, error) {
 	file, err := os.Open(log)
 	if err != nil {

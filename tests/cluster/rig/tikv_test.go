@@ -7,7 +7,7 @@ import (
 	"testing"
 )
 
-// script writes a program that prints a text.
+// script writes a shell script that prints text, and returns its path.
 func script(t *testing.T, dir, name, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, name)
