@@ -17,7 +17,7 @@ type args struct {
 	list   []datadriven.CmdArg
 	input  string
 	prefix string
-	// err is the first argument that makes no sense.
+	// err is the error of the first invalid argument.
 	err error
 }
 
@@ -27,17 +27,17 @@ func (a *args) fail(format string, details ...any) {
 	}
 }
 
-// text returns an argument, empty when it is missing.
+// text returns an argument's value, or "" if it is missing.
 func (a *args) text(name string) string { return text(a.list, name) }
 
 func (a *args) has(name string) bool {
 	return slices.ContainsFunc(a.list, func(arg datadriven.CmdArg) bool { return arg.Key == name })
 }
 
-func (a *args) key(name string) []byte { return a.sized(a.text(name)) }
+func (a *args) key(name string) []byte { return a.scriptKey(a.text(name)) }
 
-// sized returns a key of the script. "k~100" is filled up to 100 bytes, the prefix included.
-func (a *args) sized(text string) []byte {
+// scriptKey returns the key with the script's prefix. "k~100" is padded to 100 bytes, including the prefix.
+func (a *args) scriptKey(text string) []byte {
 	name, size, filled := strings.Cut(text, "~")
 	k := []byte(a.prefix + name)
 	if !filled {
@@ -51,21 +51,22 @@ func (a *args) sized(text string) []byte {
 	return append(k, bytes.Repeat([]byte("z"), n-len(k))...)
 }
 
-// keys returns a list; without the argument it is empty.
+// keys returns the keys of a list argument, or nil if the argument is missing.
 func (a *args) keys(name string) [][]byte {
 	var keys [][]byte
 	for _, arg := range a.list {
 		if arg.Key == name {
 			for _, v := range arg.Vals {
-				keys = append(keys, a.sized(v))
+				keys = append(keys, a.scriptKey(v))
 			}
 		}
 	}
 	return keys
 }
 
-// rng returns from=… to=…; without an upper bound the script's own keys end it, unless the command says "infinite".
-func (a *args) rng() ports.KeyRange {
+// keyRange returns the range given by from= and to=. Without to=, the range ends after the script's own keys. With the
+// flag "infinite" it is unbounded.
+func (a *args) keyRange() ports.KeyRange {
 	r := ports.KeyRange{Start: a.key("from"), End: a.key("to")}
 	switch {
 	case a.has("infinite"):
@@ -87,14 +88,15 @@ func (a *args) number(name string, missing uint64) uint64 {
 	return n
 }
 
-// clocked is a time that only a clock tells, in milliseconds: timestamps from then on
-// are PD's own and are written as "now".
-const clocked = 1_600_000_000_000
+// realTimeMillis is a physical time, in milliseconds, that scripts never use. Timestamps at or after it come from PD's
+// clock and are formatted as "now".
+const realTimeMillis = 1_600_000_000_000
 
-// now is a timestamp that PD will not reach while the scripts play.
-var now = ports.ComposeTimestamp(4*clocked, 0)
+// now is a timestamp that PD does not reach while the scripts run.
+var now = ports.ComposeTimestamp(4*realTimeMillis, 0)
 
-// ts reads a timestamp: "120" is 120 ms, "120+1" one after it, "max" the greatest.
+// ts parses a timestamp argument. "120" is the physical time 120 ms, "120+1" adds the logical part 1, and "max" is the
+// maximum timestamp.
 func (a *args) ts(name string) ports.Timestamp { return a.parseTS(a.text(name)) }
 
 func (a *args) timestamps(name string) []ports.Timestamp {
@@ -138,7 +140,7 @@ func formatTS(ts ports.Timestamp) string {
 		return "0"
 	case ts == ports.MaxTimestamp:
 		return "max"
-	case ts.Physical() >= clocked:
+	case ts.Physical() >= realTimeMillis:
 		return "now"
 	case ts.Logical() == 0:
 		return strconv.FormatInt(ts.Physical(), 10)
@@ -146,7 +148,7 @@ func formatTS(ts ports.Timestamp) string {
 	return fmt.Sprintf("%d+%d", ts.Physical(), ts.Logical())
 }
 
-// lines returns the input, each line cut into fields: "put a 1".
+// lines returns the fields of each non-empty input line, such as "put a 1".
 func (a *args) lines() [][]string {
 	var out [][]string
 	for line := range strings.Lines(a.input) {
@@ -157,11 +159,11 @@ func (a *args) lines() [][]string {
 	return out
 }
 
-// pairs returns the input as pairs: "a 1" or, with a life in seconds, "a 1 ttl 30".
+// pairs parses the input as key-value pairs: "a 1" or, with a TTL in seconds, "a 1 ttl 30".
 func (a *args) pairs() []ports.KV {
 	var out []ports.KV
 	for _, f := range a.lines() {
-		kv := ports.KV{Key: a.sized(f[0])}
+		kv := ports.KV{Key: a.scriptKey(f[0])}
 		if len(f) > 1 {
 			kv.Value = []byte(f[1])
 		}

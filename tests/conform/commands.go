@@ -7,12 +7,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// build makes the request of a command, with a key by which its region is found.
-type build func(a *args) ([]byte, ports.Request)
+// requestBuilder builds a command's request. It also returns the key that determines the region.
+type requestBuilder func(a *args) ([]byte, ports.Request)
 
-// command finds out how a command is built.
-func command(name string) (build, bool) {
-	for _, family := range []map[string]build{commands, rangeCommands, pipelinedCommands} {
+// lookupCommand returns the request builder for a command name.
+func lookupCommand(name string) (requestBuilder, bool) {
+	for _, family := range []map[string]requestBuilder{commands, rangeCommands, pipelinedCommands} {
 		if b, ok := family[name]; ok {
 			return b, true
 		}
@@ -20,8 +20,8 @@ func command(name string) (build, bool) {
 	return nil, false
 }
 
-// commands are those of transactions and raw keys.
-var commands = map[string]build{
+// commands holds the builders for transaction and RawKV commands.
+var commands = map[string]requestBuilder{
 	"get": func(a *args) ([]byte, ports.Request) {
 		return a.key("k"), &ports.GetRequest{Key: a.key("k"), TS: a.ts("ts"), NeedCommitTS: a.has("commit-ts")}
 	},
@@ -32,7 +32,7 @@ var commands = map[string]build{
 	},
 	"scan": func(a *args) ([]byte, ports.Request) {
 		return a.key("from"), &ports.ScanRequest{
-			Range: a.rng(), TS: a.ts("ts"), Limit: a.limit(), KeyOnly: a.has("keys-only"), Reverse: a.has("reverse"),
+			Range: a.keyRange(), TS: a.ts("ts"), Limit: a.limit(), KeyOnly: a.has("keys-only"), Reverse: a.has("reverse"),
 			SampleStep: uint32(min(a.number("step", 0), math.MaxUint32)),
 		}
 	},
@@ -45,7 +45,7 @@ var commands = map[string]build{
 		return lock(a, ports.KindSharedPessimisticLock)
 	},
 	"scan-lock": func(a *args) ([]byte, ports.Request) {
-		return a.key("from"), &ports.ScanLockRequest{Range: a.rng(), MaxTS: a.ts("max"), Limit: a.limit()}
+		return a.key("from"), &ports.ScanLockRequest{Range: a.keyRange(), MaxTS: a.ts("max"), Limit: a.limit()}
 	},
 	"commit": func(a *args) ([]byte, ports.Request) {
 		return a.keys("keys")[0], &ports.CommitRequest{
@@ -100,11 +100,11 @@ var commands = map[string]build{
 		return a.keys("keys")[0], &ports.RawBatchDeleteRequest{Keys: a.keys("keys"), CF: a.text("cf")}
 	},
 	"raw-delete-range": func(a *args) ([]byte, ports.Request) {
-		return a.key("from"), &ports.RawDeleteRangeRequest{Range: a.rng(), CF: a.text("cf")}
+		return a.key("from"), &ports.RawDeleteRangeRequest{Range: a.keyRange(), CF: a.text("cf")}
 	},
 	"raw-scan": func(a *args) ([]byte, ports.Request) {
 		return a.key("from"), &ports.RawScanRequest{
-			Range: a.rng(), Limit: a.limit(), KeyOnly: a.has("keys-only"), Reverse: a.has("reverse"), CF: a.text("cf"),
+			Range: a.keyRange(), Limit: a.limit(), KeyOnly: a.has("keys-only"), Reverse: a.has("reverse"), CF: a.text("cf"),
 		}
 	},
 	"raw-ttl": func(a *args) ([]byte, ports.Request) {
@@ -146,7 +146,7 @@ func prewrite(a *args) ([]byte, ports.Request) {
 	return req.Primary, req
 }
 
-// transactions returns the lines of the input, "10 committed 15" or "10 rolled back".
+// transactions parses input lines such as "10 committed 15" and "10 rolled back".
 func (a *args) transactions() []ports.TxnInfo {
 	var list []ports.TxnInfo
 	for _, f := range a.lines() {
@@ -163,7 +163,7 @@ func (a *args) transactions() []ports.TxnInfo {
 	return list
 }
 
-// mutation reads a line of a prewrite, "put a one assert=exist", and its options.
+// mutation parses a prewrite's input line, such as "put a one assert=exist", into a mutation and its options.
 func (a *args) mutation(line []string) (ports.Mutation, map[string]string) {
 	f, options := cutOptions(line)
 	m := ports.Mutation{Assertion: assertions[options["assert"]]}
@@ -172,7 +172,7 @@ func (a *args) mutation(line []string) (ports.Mutation, map[string]string) {
 		a.fail("mutation %q", f)
 		return m, options
 	}
-	m.Kind, m.Key = kind, a.sized(f[1])
+	m.Kind, m.Key = kind, a.scriptKey(f[1])
 	if len(f) > 2 {
 		m.Value = []byte(f[2])
 	}
@@ -190,7 +190,7 @@ var (
 	}
 )
 
-// cutOptions takes the words of the form name=value off a line.
+// cutOptions separates the name=value words of a line from the other words.
 func cutOptions(words []string) (rest []string, options map[string]string) {
 	options = map[string]string{}
 	for _, word := range words {
@@ -222,7 +222,7 @@ func lock(a *args, kind ports.LockKind) ([]byte, ports.Request) {
 	return req.Mutations[0].Key, req
 }
 
-// primary is primary=…, or the first of the keys.
+// primary returns the primary= argument. The default is the first key.
 func (a *args) primary() []byte {
 	if a.has("primary") {
 		return a.key("primary")

@@ -7,33 +7,33 @@ import (
 	"strings"
 )
 
-// Opening returns a target for one sequence of commands, and what ends it.
+// Opening creates a target for one command sequence. It also returns a function that closes the target.
 type Opening func() (*Target, func(), error)
 
-// Comparison plays random commands on two targets. What the first one, a simulated cluster, reports to end a real store
-// is not sent to the second, nor is what follows.
+// Comparison runs random commands on a simulated cluster and on another target. If the simulator reports that a command
+// would crash a real store, that command and all later ones are not sent to the other target.
 type Comparison struct {
 	Simulated, Other Opening
 	played           int
 }
 
-// Difference is a sequence of commands whose last one is answered differently.
+// Difference is a command sequence whose last command gets different responses from the two targets.
 type Difference struct {
 	Commands         []string
 	Simulated, Other string
 }
 
-// String returns the commands as a script, with both answers.
+// String formats the commands as a script, with both responses.
 func (d *Difference) String() string {
 	return fmt.Sprintf("%s\n----\nthe simulator: %sthe other one: %s", strings.Join(d.Commands, "\n----\n\n"), d.Simulated,
 		d.Other)
 }
 
-// Failed reports whether the other store has not answered. It has ended, probably.
+// Failed reports whether the other store did not respond, which usually means that it crashed.
 func (d *Difference) Failed() bool { return strings.HasPrefix(d.Other, "failed: ") }
 
-// Play plays the sequence of a seed. It returns nil if both targets answer alike, else a sequence from which no command
-// can be left out. After a failure nothing is left out, because that needs a store that answers.
+// Play runs the sequence generated from seed. It returns nil if both targets respond alike. Otherwise it shrinks the
+// sequence until no command can be removed. A sequence is not shrunk if the other store stopped responding.
 func (c *Comparison) Play(g Generator, seed uint64) (*Difference, error) {
 	found, err := c.Differ(g.sequence(seed))
 	for left := -1; found != nil && !found.Failed() && len(found.Commands) != left; {
@@ -51,7 +51,8 @@ func (c *Comparison) Play(g Generator, seed uint64) (*Difference, error) {
 	return found, err
 }
 
-// Differ plays commands, written as in scripts. It returns those up to the first difference, nil if there is none.
+// Differ runs commands given in script syntax. It returns the commands up to the first difference, or nil if there is
+// none.
 func (c *Comparison) Differ(commands []string) (*Difference, error) {
 	c.played++
 	name := fmt.Sprintf("random/%d", c.played)
@@ -59,31 +60,32 @@ func (c *Comparison) Differ(commands []string) (*Difference, error) {
 	if err != nil {
 		return nil, err
 	}
-	simulated, err := script.answers(c.Simulated)
+	simulated, err := script.responses(c.Simulated)
 	if err != nil {
 		return nil, err
 	}
-	if last := len(simulated) - 1; last >= 0 && simulated[last] == ends {
+	if last := len(simulated) - 1; last >= 0 && simulated[last] == crashesStore {
 		simulated = simulated[:last]
 	}
 	script.steps = script.steps[:len(simulated)]
-	other, err := script.answers(c.Other)
+	other, err := script.responses(c.Other)
 	if err != nil {
 		return nil, err
 	}
 	for i := range other {
-		if explain(simulated[i]) != explain(other[i]) {
+		if maskVolatile(simulated[i]) != maskVolatile(other[i]) {
 			return &Difference{Commands: commands[:i+1], Simulated: simulated[i], Other: other[i]}, nil
 		}
 	}
 	return nil, nil
 }
 
-// ends is the answer to a command that ends a real store.
-const ends = "ends a store\n"
+// crashesStore stands for the response to a command that would crash a real store.
+const crashesStore = "ends a store\n"
 
-// answers plays a script and returns the answers with all their fields. That which ends a store is the last.
-func (s *Script) answers(open Opening) ([]string, error) {
+// responses runs the script and returns each response with all its fields. It stops at a command that would crash a
+// real store.
+func (s *Script) responses(open Opening) ([]string, error) {
 	target, end, err := open()
 	if err != nil {
 		return nil, err
@@ -92,26 +94,26 @@ func (s *Script) answers(open Opening) ([]string, error) {
 	p := player{script: s, target: target, pending: map[string]*pending{}}
 	var list []string
 	for i := range s.steps {
-		answer, err := p.answer(&s.steps[i])
+		answer, err := p.execute(&s.steps[i])
 		if err != nil {
 			answer = err.Error() + "\n"
 		}
-		if target.violated {
-			return append(list, ends), nil
+		if target.wouldCrash {
+			return append(list, crashesStore), nil
 		}
 		list = append(list, answer+p.fields+"\n")
 	}
 	return list, nil
 }
 
-// explained are parts of answers that may differ, with the reason.
-var explained = map[string]*regexp.Regexp{
+// volatileFields matches the parts of responses that may differ between targets. The map key gives the reason.
+var volatileFields = map[string]*regexp.Regexp{
 	"the age of a lock depends on the clock":  regexp.MustCompile(` ?DurationToLastUpdate=\d+`),
 	"a second of a raw key's life has passed": regexp.MustCompile(`(?P<rest>(?:ttl|TTL)=\d)\d{3}\b`),
 }
 
-func explain(answer string) string {
-	for _, part := range explained {
+func maskVolatile(answer string) string {
+	for _, part := range volatileFields {
 		answer = part.ReplaceAllString(answer, "${rest}")
 	}
 	return answer

@@ -14,7 +14,7 @@ func simulated(raw bool) conform.Opening {
 	return func() (*conform.Target, func(), error) { return conform.Simulated(raw) }
 }
 
-// TestRandomCommandsOnEqualTargets compares the simulator with itself an hour later.
+// TestRandomCommandsOnEqualTargets compares the simulator with a copy whose timestamps are shifted by an hour.
 func TestRandomCommandsOnEqualTargets(t *testing.T) {
 	for _, r := range conform.Generators() {
 		c := conform.Comparison{Simulated: simulated(r.Raw), Other: func() (*conform.Target, func(), error) {
@@ -29,12 +29,12 @@ func TestRandomCommandsOnEqualTargets(t *testing.T) {
 	}
 }
 
-// TestCommandsThatEndAStore: the other store gets what comes before them only.
-func TestCommandsThatEndAStore(t *testing.T) {
+// TestCrashingCommandIsNotSent checks that the other store receives only the commands before one that would crash it.
+func TestCrashingCommandIsNotSent(t *testing.T) {
 	sent := 0
 	c := conform.Comparison{Simulated: simulated(false), Other: func() (*conform.Target, func(), error) {
 		target, end, err := conform.Simulated(false)
-		target.Network = altered{target.Network, func(ports.Request) { sent++ }}
+		target.Network = interceptor{target.Network, func(ports.Request) { sent++ }}
 		return target, end, err
 	}}
 	for name, last := range map[string]string{
@@ -54,20 +54,21 @@ func TestCommandsThatEndAStore(t *testing.T) {
 	}
 }
 
-// altered is a network on which requests change.
-type altered struct {
+// interceptor is a network that passes each request to change before sending it.
+type interceptor struct {
 	ports.Network
 	change func(req ports.Request)
 }
 
-func (a altered) Submit(
+func (a interceptor) Submit(
 	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
 ) {
 	a.change(req)
 	a.Network.Submit(to, hdr, req, deadline, tok, sink)
 }
 
-// TestRandomCommandsFindADifference: a store that does something else is found, and shown by a few commands.
+// TestRandomCommandsFindADifference checks that a deviating store is detected and the sequence is shrunk to at most
+// four commands.
 func TestRandomCommandsFindADifference(t *testing.T) {
 	for name, change := range map[string]func(req ports.Request){
 		"transactions": func(req ports.Request) {
@@ -86,18 +87,18 @@ func TestRandomCommandsFindADifference(t *testing.T) {
 			}
 		},
 	} {
-		t.Run(name, func(t *testing.T) { require.LessOrEqual(t, len(found(t, name, change).Commands), 4) })
+		t.Run(name, func(t *testing.T) { require.LessOrEqual(t, len(findDifference(t, name, change).Commands), 4) })
 	}
 }
 
-func found(t *testing.T, name string, change func(req ports.Request)) *conform.Difference {
+func findDifference(t *testing.T, name string, change func(req ports.Request)) *conform.Difference {
 	for _, r := range conform.Generators() {
 		if r.Name != name {
 			continue
 		}
 		c := conform.Comparison{Simulated: simulated(r.Raw), Other: func() (*conform.Target, func(), error) {
 			target, end, err := conform.Simulated(r.Raw)
-			target.Network = altered{target.Network, change}
+			target.Network = interceptor{target.Network, change}
 			return target, end, err
 		}}
 		for seed := range uint64(100) {

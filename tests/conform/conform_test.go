@@ -11,7 +11,7 @@ import (
 
 func TestTxnScriptsOnTheSimulator(t *testing.T) { play(t, "testdata/txn", false) }
 
-// What today's client does not send.
+// The store scripts cover requests that the client does not currently send.
 func TestStoreScriptsOnTheSimulator(t *testing.T) { play(t, "testdata/store", false) }
 
 func TestRawScriptsOnTheSimulator(t *testing.T) { play(t, "testdata/raw", true) }

@@ -1,38 +1,34 @@
-// Package conform says what a store answers to each command, in scripts that play
-// on the simulated cluster and on stores that others have written.
+// Package conform specifies a store's response to each command, in scripts that run on the simulated cluster and on
+// independent store implementations.
 //
-// The expected answers are those of TiKV: recorded, or written by hand from its
-// sources. They are never rewritten by a machine. A script is a sequence of commands of
-// one connection:
+// The expected responses are TiKV's, either recorded or derived from its source code. They are never regenerated
+// automatically. A script is a sequence of commands on one connection:
 //
 //	command name=value flag
 //	input, where the command has any
 //	----
 //	the answer
 //
-// Timestamps are numbers of milliseconds, with "+n" for a logical part; keys are
-// written without the prefix that keeps the scripts apart. A command with as=NAME
-// is not waited for: its answer is that of "await NAME".
+// Timestamps are in milliseconds, with "+n" for a logical part. Keys are written without the prefix that isolates
+// scripts from each other. A command with as=NAME runs asynchronously, and "await NAME" returns its response.
 //
-// Every command plays on every target. Where a store answers something else, the
-// command is followed by
+// Every command runs on every target. If a store responds differently, the command is followed by
 //
 //	differs on=NAME why=(in which way, and by what right)
 //	----
 //	what that store answers
 //
-// and the store must answer exactly that: a difference that is gone fails as one that
-// is new. After it, a command with on=NAME and why=(…) may bring the store's data back
-// to what the other targets have; it plays there alone.
+// and the store must give exactly that response, so a difference that has disappeared fails like a new one. A following
+// command with on=NAME and why=(…) runs only on that store. It can bring the store's data back in line with the other
+// targets.
 //
-// A command that a store does not have at all is explained once, in testdata/lacking,
-// where what it answers instead is probed before the scripts play. There a script ends
-// before the first command that the store lacks. With "end on=NAME why=(…)" it ends
-// there on that store alone.
+// A command that a store does not support is explained once, in testdata/lacking. The store's response to it is probed
+// before the scripts run. On that store, a script stops before the first unsupported command. "end on=NAME why=(…)"
+// stops a script on the named store only.
 //
-// The folder recorded has answers of a real TiKV, with every field of the replies. They
-// play on the simulated cluster only.
+// The directory recorded holds responses of a real TiKV, with all fields. These scripts run only on the simulated
+// cluster.
 //
-// What no script asks for, a [Comparison] may find: it plays random commands on the simulated cluster and on another
-// target, and reduces a sequence that is answered differently to the commands that it needs.
+// A [Comparison] finds differences that no script covers. It runs random commands on the simulated cluster and on
+// another target, and shrinks a sequence that gets different responses.
 package conform

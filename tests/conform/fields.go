@@ -9,9 +9,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// fields writes all fields of a reply that are not empty, as recorded answers contain them: timestamps and keys as in
-// scripts, without the texts of errors.
-func fields(reply ports.Reply) string {
+// formatFields formats a reply's non-empty fields as they appear in recorded responses. Timestamps and keys use script
+// syntax, and error messages are omitted.
+func formatFields(reply ports.Reply) string {
 	var b strings.Builder
 	writeValue(&b, reflect.ValueOf(reply).Elem())
 	return b.String()
@@ -29,7 +29,7 @@ func writeValue(b *strings.Builder, v reflect.Value) {
 		writeStruct(b, v)
 	case reflect.Slice:
 		if v.Type().Elem().Kind() == reflect.Uint8 {
-			b.WriteString(bytesOf(v.Bytes()))
+			b.WriteString(formatBytes(v.Bytes()))
 			return
 		}
 		b.WriteByte('[')
@@ -60,8 +60,8 @@ func writeStruct(b *strings.Builder, v reflect.Value) {
 	b.WriteByte('}')
 }
 
-// bytesOf writes a key or a value. A key as it is stored, with the timestamp of a version, is decoded.
-func bytesOf(b []byte) string {
+// formatBytes formats a key or a value. It decodes a key in storage format, which ends with a version's timestamp.
+func formatBytes(b []byte) string {
 	const timestamp = 8
 	if n := len(b) - timestamp; n > 0 {
 		if user, err := key.AppendDecoded(nil, b[:n]); err == nil {

@@ -10,62 +10,62 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// format writes a reply as scripts expect it.
+// format formats a reply in script syntax.
 func format(reply ports.Reply) string {
 	var b strings.Builder
 	switch r := reply.(type) {
 	case *ports.GetReply:
-		// Transactions keep no empty values; unistore says so without not_found.
-		point(&b, r.Err, r.NotFound || len(r.Value) == 0, committedAt(r.Value, r.CommitTS))
+		// Transactions cannot store empty values. unistore reports an absent key as an empty value without not_found.
+		writePointRead(&b, r.Err, r.NotFound || len(r.Value) == 0, committedAt(r.Value, r.CommitTS))
 	case *ports.BatchGetReply:
 		slices.SortFunc(r.Pairs, func(a, b ports.Pair) int { return bytes.Compare(keyOf(a), keyOf(b)) })
-		many(&b, r.Err, r.Pairs)
+		writePairs(&b, r.Err, r.Pairs)
 	case *ports.ScanReply:
-		many(&b, r.Err, r.Pairs)
+		writePairs(&b, r.Err, r.Pairs)
 	case *ports.PrewriteReply:
-		prewritten(&b, r)
+		writePrewrite(&b, r)
 	case *ports.PessimisticLockReply:
-		locked(&b, r)
+		writePessimisticLock(&b, r)
 	case *ports.CheckSecondaryLocksReply:
-		secondaries(&b, r)
+		writeSecondaries(&b, r)
 	case *ports.ScanLockReply:
-		scanned(&b, r)
+		writeScanLock(&b, r)
 	case *ports.CommitReply:
-		verdict(&b, r.Err)
+		writeKeyError(&b, r.Err)
 	case *ports.BatchRollbackReply:
-		verdict(&b, r.Err)
+		writeKeyError(&b, r.Err)
 	case *ports.ResolveLockReply:
-		verdict(&b, r.Err)
+		writeKeyError(&b, r.Err)
 	case *ports.PessimisticRollbackReply:
-		failures(&b, r.Errors)
+		writeKeyErrors(&b, r.Errors)
 	case *ports.TxnHeartBeatReply:
 		if r.Err == nil {
 			fmt.Fprintf(&b, "ttl=%d\n", r.TTL)
 			break
 		}
-		verdict(&b, r.Err)
+		writeKeyError(&b, r.Err)
 	case *ports.CheckTxnStatusReply:
-		status(&b, r)
+		writeTxnStatus(&b, r)
 	default:
-		raw(&b, reply)
+		writeRaw(&b, reply)
 	}
 	return b.String()
 }
 
-func raw(b *strings.Builder, reply ports.Reply) {
+func writeRaw(b *strings.Builder, reply ports.Reply) {
 	switch r := reply.(type) {
 	case *ports.RawGetReply:
-		unless(b, r.Text, func() { point(b, nil, r.NotFound, r.Value) })
+		writeOrError(b, r.Text, func() { writePointRead(b, nil, r.NotFound, r.Value) })
 	case *ports.RawBatchGetReply:
-		many(b, nil, r.Pairs)
+		writePairs(b, nil, r.Pairs)
 	case *ports.RawScanReply:
-		many(b, nil, r.Pairs)
+		writePairs(b, nil, r.Pairs)
 	case *ports.RawBatchScanReply:
-		many(b, nil, r.Pairs)
+		writePairs(b, nil, r.Pairs)
 	case *ports.RawWriteReply:
-		unless(b, r.Text, func() { b.WriteString("ok\n") })
+		writeOrError(b, r.Text, func() { b.WriteString("ok\n") })
 	case *ports.RawGetKeyTTLReply:
-		unless(b, r.Text, func() {
+		writeOrError(b, r.Text, func() {
 			if r.NotFound {
 				b.WriteString("not found\n")
 				return
@@ -73,21 +73,21 @@ func raw(b *strings.Builder, reply ports.Reply) {
 			fmt.Fprintf(b, "ttl=%d\n", r.TTL)
 		})
 	case *ports.RawCompareAndSwapReply:
-		unless(b, r.Text, func() { swap(b, r) })
+		writeOrError(b, r.Text, func() { writeSwap(b, r) })
 	case *ports.RawChecksumReply:
-		unless(b, r.Text, func() { fmt.Fprintf(b, "crc64=%016x pairs=%d bytes=%d\n", r.Checksum, r.Pairs, r.Bytes) })
+		writeOrError(b, r.Text, func() { fmt.Fprintf(b, "crc64=%016x pairs=%d bytes=%d\n", r.Checksum, r.Pairs, r.Bytes) })
 	case *ports.RawCoprocessorReply:
-		unless(b, r.Text, func() { fmt.Fprintf(b, "data=%q\n", r.Data) })
+		writeOrError(b, r.Text, func() { fmt.Fprintf(b, "data=%q\n", r.Data) })
 	case *ports.RangeReply:
-		unless(b, r.Text, func() { b.WriteString("ok\n") })
+		writeOrError(b, r.Text, func() { b.WriteString("ok\n") })
 	case *ports.SplitRegionReply:
 		fmt.Fprintf(b, "regions=%d\n", len(r.Regions))
 	default:
-		pipelined(b, reply)
+		writePipelined(b, reply)
 	}
 }
 
-func swap(b *strings.Builder, r *ports.RawCompareAndSwapReply) {
+func writeSwap(b *strings.Builder, r *ports.RawCompareAndSwapReply) {
 	fmt.Fprintf(b, "swapped=%v ", r.Succeeded)
 	switch {
 	case r.PreviousAbsent:
@@ -99,7 +99,7 @@ func swap(b *strings.Builder, r *ports.RawCompareAndSwapReply) {
 	}
 }
 
-func unless(b *strings.Builder, failure string, ok func()) {
+func writeOrError(b *strings.Builder, failure string, ok func()) {
 	if failure != "" {
 		b.WriteString("refused\n")
 		return
@@ -107,10 +107,10 @@ func unless(b *strings.Builder, failure string, ok func()) {
 	ok()
 }
 
-func point(b *strings.Builder, err *ports.KeyError, absent bool, value []byte) {
+func writePointRead(b *strings.Builder, err *ports.KeyError, absent bool, value []byte) {
 	switch {
 	case err != nil:
-		verdict(b, err)
+		writeKeyError(b, err)
 	case absent:
 		b.WriteString("not found\n")
 	case len(value) == 0:
@@ -120,9 +120,9 @@ func point(b *strings.Builder, err *ports.KeyError, absent bool, value []byte) {
 	}
 }
 
-func many(b *strings.Builder, err *ports.KeyError, pairs []ports.Pair) {
+func writePairs(b *strings.Builder, err *ports.KeyError, pairs []ports.Pair) {
 	if err != nil {
-		verdict(b, err)
+		writeKeyError(b, err)
 		return
 	}
 	if len(pairs) == 0 {
@@ -130,14 +130,14 @@ func many(b *strings.Builder, err *ports.KeyError, pairs []ports.Pair) {
 	}
 	for _, p := range pairs {
 		if p.Err != nil {
-			verdict(b, p.Err)
+			writeKeyError(b, p.Err)
 			continue
 		}
 		fmt.Fprintf(b, "%s=%s\n", p.Key, committedAt(p.Value, p.CommitTS))
 	}
 }
 
-// committedAt adds the commit timestamp to a value if the command needed it.
+// committedAt appends commit_ts to a value if the reply has one.
 func committedAt(value []byte, ts ports.Timestamp) []byte {
 	if ts == 0 {
 		return value
@@ -145,7 +145,8 @@ func committedAt(value []byte, ts ports.Timestamp) []byte {
 	return fmt.Appendf(nil, "%s commit=%s", value, formatTS(ts))
 }
 
-// keyOf is the key that a pair is about; the order of a batch get means nothing.
+// keyOf returns the key of a pair or of its lock. BatchGet replies are sorted by it, because their order is
+// unspecified.
 func keyOf(p ports.Pair) []byte {
 	if p.Err != nil && p.Err.Kind == ports.KeyLocked {
 		return p.Err.Lock.Key
@@ -153,19 +154,19 @@ func keyOf(p ports.Pair) []byte {
 	return p.Key
 }
 
-func failures(b *strings.Builder, errs []ports.KeyError) {
+func writeKeyErrors(b *strings.Builder, errs []ports.KeyError) {
 	if len(errs) == 0 {
 		b.WriteString("ok\n")
 	}
 	for i := range errs {
-		verdict(b, &errs[i])
+		writeKeyError(b, &errs[i])
 	}
 }
 
-func prewritten(b *strings.Builder, r *ports.PrewriteReply) {
+func writePrewrite(b *strings.Builder, r *ports.PrewriteReply) {
 	switch {
 	case len(r.Errors) > 0:
-		failures(b, r.Errors)
+		writeKeyErrors(b, r.Errors)
 	case r.OnePCCommitTS != 0:
 		fmt.Fprintf(b, "committed at %s\n", formatTS(r.OnePCCommitTS))
 	case r.MinCommitTS != 0:
@@ -175,7 +176,7 @@ func prewritten(b *strings.Builder, r *ports.PrewriteReply) {
 	}
 }
 
-func locked(b *strings.Builder, r *ports.PessimisticLockReply) {
+func writePessimisticLock(b *strings.Builder, r *ports.PessimisticLockReply) {
 	for i, absent := range r.NotFounds {
 		switch {
 		case absent:
@@ -197,29 +198,29 @@ func locked(b *strings.Builder, r *ports.PessimisticLockReply) {
 		}
 	}
 	if len(r.Errors) > 0 || b.Len() == 0 {
-		failures(b, r.Errors)
+		writeKeyErrors(b, r.Errors)
 	}
 }
 
-func scanned(b *strings.Builder, r *ports.ScanLockReply) {
+func writeScanLock(b *strings.Builder, r *ports.ScanLockReply) {
 	for i := range r.Locks {
-		verdict(b, &ports.KeyError{Kind: ports.KeyLocked, Lock: r.Locks[i]})
+		writeKeyError(b, &ports.KeyError{Kind: ports.KeyLocked, Lock: r.Locks[i]})
 	}
 	switch {
 	case r.Err != nil:
-		verdict(b, r.Err)
+		writeKeyError(b, r.Err)
 	case len(r.Locks) == 0:
 		b.WriteString("nothing\n")
 	}
 }
 
-func secondaries(b *strings.Builder, r *ports.CheckSecondaryLocksReply) {
+func writeSecondaries(b *strings.Builder, r *ports.CheckSecondaryLocksReply) {
 	for i := range r.Locks {
-		verdict(b, &ports.KeyError{Kind: ports.KeyLocked, Lock: r.Locks[i]})
+		writeKeyError(b, &ports.KeyError{Kind: ports.KeyLocked, Lock: r.Locks[i]})
 	}
 	switch {
 	case r.Err != nil:
-		verdict(b, r.Err)
+		writeKeyError(b, r.Err)
 	case r.CommitTS != 0:
 		fmt.Fprintf(b, "committed at %s\n", formatTS(r.CommitTS))
 	case len(r.Locks) == 0:
@@ -227,9 +228,9 @@ func secondaries(b *strings.Builder, r *ports.CheckSecondaryLocksReply) {
 	}
 }
 
-func status(b *strings.Builder, r *ports.CheckTxnStatusReply) {
+func writeTxnStatus(b *strings.Builder, r *ports.CheckTxnStatusReply) {
 	if r.Err != nil {
-		verdict(b, r.Err)
+		writeKeyError(b, r.Err)
 		return
 	}
 	actions := map[ports.TxnAction]string{
@@ -241,17 +242,17 @@ func status(b *strings.Builder, r *ports.CheckTxnStatusReply) {
 	fmt.Fprintf(b, "ttl=%d commit=%s action=%s\n", r.TTL, formatTS(r.CommitTS), actions[r.Action])
 }
 
-// verdict writes a key error with what clients depend on.
-func verdict(b *strings.Builder, err *ports.KeyError) {
+// writeKeyError formats the fields of a key error that clients depend on, or "ok" if err is nil.
+func writeKeyError(b *strings.Builder, err *ports.KeyError) {
 	if err == nil {
 		b.WriteString("ok\n")
 		return
 	}
 	switch err.Kind {
 	case ports.KeyLocked:
-		held(b, &err.Lock)
+		writeLock(b, &err.Lock)
 	case ports.KeyWriteConflict:
-		fmt.Fprintf(b, "write conflict key=%s start=%s conflict=%s commit=%s\n", plain(err.Key), formatTS(err.StartTS),
+		fmt.Fprintf(b, "write conflict key=%s start=%s conflict=%s commit=%s\n", formatKey(err.Key), formatTS(err.StartTS),
 			formatTS(err.ConflictTS), formatTS(err.ConflictCommitTS))
 	case ports.KeyAlreadyExists:
 		fmt.Fprintf(b, "already exists key=%s\n", err.Key)
@@ -272,15 +273,15 @@ func verdict(b *strings.Builder, err *ports.KeyError) {
 	case ports.KeyPrimaryMismatch:
 		fmt.Fprintf(b, "primary mismatch primary=%s\n", err.Lock.Primary)
 	case ports.KeyDeadlock:
-		dead(b, err)
+		writeDeadlock(b, err)
 	default:
 		fmt.Fprintf(b, "key error %d\n", err.Kind)
 	}
 }
 
-// plain is a key as the script writes it. A conflict with a version names the key as it
-// is stored, with the version's timestamp.
-func plain(k []byte) string {
+// formatKey formats a key in script syntax. A write conflict may report the key in storage format, with the version's
+// timestamp.
+func formatKey(k []byte) string {
 	const timestamp = 8
 	if n := len(k) - timestamp; n > 0 {
 		if user, err := key.AppendDecoded(nil, k[:n]); err == nil {
@@ -290,7 +291,7 @@ func plain(k []byte) string {
 	return string(k)
 }
 
-func held(b *strings.Builder, l *ports.Lock) {
+func writeLock(b *strings.Builder, l *ports.Lock) {
 	if l.Kind == ports.KindSharedLock {
 		fmt.Fprintf(b, "locked key=%s shared\n", l.Key)
 		for i := range l.Shared {
@@ -302,13 +303,13 @@ func held(b *strings.Builder, l *ports.Lock) {
 	fmt.Fprintf(b, "locked key=%s primary=%s start=%s ttl=%d\n", l.Key, l.Primary, formatTS(l.StartTS), l.TTL)
 }
 
-// dead writes who waits for whom, in a circle.
-func dead(b *strings.Builder, err *ports.KeyError) {
+// writeDeadlock formats a deadlock error with its wait chain.
+func writeDeadlock(b *strings.Builder, err *ports.KeyError) {
 	fmt.Fprintf(b, "deadlock key=%s holder=%s\n", err.Key, formatTS(err.LockTS))
-	waits(b, "  ", err.WaitChain)
+	writeWaits(b, "  ", err.WaitChain)
 }
 
-func waits(b *strings.Builder, indent string, list []ports.WaitFor) {
+func writeWaits(b *strings.Builder, indent string, list []ports.WaitFor) {
 	for _, w := range list {
 		fmt.Fprintf(b, "%s%s waits for %s on %s\n", indent, formatTS(w.Txn), formatTS(w.WaitForTxn), w.Key)
 	}

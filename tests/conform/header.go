@@ -4,20 +4,19 @@ import "github.com/tikvx/tikvx/ports"
 
 var isolations = map[string]ports.Isolation{"rc": ports.IsolationRC, "rc-check-ts": ports.IsolationRCCheckTS}
 
-// sending is how a request is sent: its header but for the region, which is the one
-// that holds its first key unless a mistake is to be made.
-type sending struct {
+// sendOptions controls how a request is sent. The header's region is filled in later from the request's first key.
+type sendOptions struct {
 	header ports.Header
-	// once says that a region error is an answer like any other.
+	// once makes a region error the command's response instead of a reason to retry.
 	once bool
-	// mistake is made in the address, where it names something.
+	// mistake, if not empty, names an entry of mistakes that is applied to the header.
 	mistake string
 }
 
-// sending is what the arguments of every command say. A region error is what a command
-// with wrong=… is answered, or one with "once".
-func (a *args) sending() sending {
-	s := sending{
+// sendOptions parses the arguments that all commands share. A command with wrong=… or "once" is not retried after a
+// region error.
+func (a *args) sendOptions() sendOptions {
+	s := sendOptions{
 		header: ports.Header{
 			ResolvedLocks: a.timestamps("resolved"), CommittedLocks: a.timestamps("committed"), IsRetry: a.has("retry"),
 			Isolation: isolations[a.text("level")], StaleRead: a.has("stale"),
@@ -30,19 +29,19 @@ func (a *args) sending() sending {
 	return s
 }
 
-// mistakes are what can be wrong in the address of a request.
+// mistakes holds the ways in which wrong=… corrupts the region, peer or store in a request header.
 var mistakes = map[string]func(h *ports.Header){
 	"":       func(*ports.Header) {},
 	"region": func(h *ports.Header) { h.Region.ID += 1_000_000 },
 	"old":    func(h *ports.Header) { h.Region.Epoch.Version-- },
 	"new":    func(h *ports.Header) { h.Region.Epoch.Version++ },
-	// Changes of peers do not matter to data.
+	// TiKV does not check conf_ver for reads and writes.
 	"peers": func(h *ports.Header) { h.Region.Epoch.ConfVer++ },
 	"peer":  func(h *ports.Header) { h.Peer.ID += 1_000_000 },
 	"store": func(h *ports.Header) { h.Peer.Store += 1_000_000 },
 }
 
-// regionError names a region error.
+// regionError returns the name that scripts use for a region error.
 func regionError(f *ports.RegionFault) string {
 	name, ok := map[ports.FaultKind]string{
 		ports.FaultNotLeader: "not leader", ports.FaultRegionNotFound: "region not found",

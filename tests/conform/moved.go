@@ -7,8 +7,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Moved returns the target with another time: by is added to each timestamp of a request, and taken off those of the
-// reply. Scripts use timestamps near zero, but a real store calculates with those that PD has given out.
+// Moved returns a copy of the target that adds by to each timestamp in a request and subtracts it from each timestamp
+// in a reply. Scripts use timestamps near zero, whereas a real store computes its results from PD's timestamps.
 func (t *Target) Moved(by time.Duration) *Target {
 	moved := *t
 	moved.Network = movedNetwork{Network: t.Network, by: ports.ComposeTimestamp(by.Milliseconds(), 0)}
@@ -20,7 +20,7 @@ type movedNetwork struct {
 	by ports.Timestamp
 }
 
-// Submit implements [ports.Network]. It lends the request with its timestamps moved, and moves them back.
+// Submit implements [ports.Network]. It shifts the request's timestamps in place and restores them before it returns.
 func (n movedNetwork) Submit(
 	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
 ) {
@@ -46,8 +46,8 @@ func (s movedSink) Post(ev ports.Event) {
 	s.Sink.Post(ev)
 }
 
-// moveTimestamps changes every timestamp in v. The least and the greatest have a meaning of their own and stay, and so
-// do those that are too small to have been moved up.
+// moveTimestamps shifts every timestamp in v up or down. Zero and the maximum timestamp have special meanings and are
+// not shifted. A timestamp below by is not shifted down.
 func moveTimestamps(v reflect.Value, by ports.Timestamp, up bool) {
 	switch v.Kind() {
 	case reflect.Pointer, reflect.Interface:

@@ -10,8 +10,7 @@ import (
 	"github.com/tikvx/tikvx/tests/conform"
 )
 
-// TestMoved plays scripts an hour later: they do not notice.
-func TestMoved(t *testing.T) {
+func TestScriptsPassWithShiftedTimestamps(t *testing.T) {
 	for _, folder := range []string{"testdata/txn", "testdata/store", "recorded/store"} {
 		scripts, err := conform.Scripts(folder)
 		require.NoError(t, err)

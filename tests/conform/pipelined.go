@@ -7,8 +7,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// pipelinedCommands are those of pipelined transactions, and what looks into a store.
-var pipelinedCommands = map[string]build{
+// pipelinedCommands holds the builders for pipelined transactions and for MVCC inspection.
+var pipelinedCommands = map[string]requestBuilder{
 	"flush": flush,
 	"buffer-batch-get": func(a *args) ([]byte, ports.Request) {
 		return a.keys("keys")[0], &ports.BufferBatchGetRequest{Keys: a.keys("keys"), StartTS: a.ts("start")}
@@ -41,33 +41,33 @@ func flush(a *args) ([]byte, ports.Request) {
 	return req.Primary, req
 }
 
-// pipelined writes the replies to these commands.
-func pipelined(b *strings.Builder, reply ports.Reply) {
+// writePipelined formats the replies to pipelinedCommands and to lock-waits.
+func writePipelined(b *strings.Builder, reply ports.Reply) {
 	switch r := reply.(type) {
 	case *ports.FlushReply:
-		failures(b, r.Errors)
+		writeKeyErrors(b, r.Errors)
 	case *ports.BufferBatchGetReply:
-		many(b, r.Err, r.Pairs)
+		writePairs(b, r.Err, r.Pairs)
 	case *ports.LockWaitInfoReply:
-		unless(b, r.Text, func() { waits(b, "", r.Waits) })
+		writeOrError(b, r.Text, func() { writeWaits(b, "", r.Waits) })
 	case *ports.BroadcastTxnStatusReply:
 		b.WriteString("ok\n")
 	case *ports.MvccGetByKeyReply:
-		unless(b, r.Text, func() { inspected(b, &r.Info) })
+		writeOrError(b, r.Text, func() { writeMvccInfo(b, &r.Info) })
 	case *ports.MvccGetByStartTSReply:
-		unless(b, r.Text, func() {
+		writeOrError(b, r.Text, func() {
 			if len(r.Key) > 0 {
 				fmt.Fprintf(b, "key=%s\n", r.Key)
 			}
-			inspected(b, &r.Info)
+			writeMvccInfo(b, &r.Info)
 		})
 	default:
 		fmt.Fprintf(b, "unexpected %T\n", reply)
 	}
 }
 
-// inspected writes what a store keeps for a key, the newest first.
-func inspected(b *strings.Builder, info *ports.MvccInfo) {
+// writeMvccInfo formats a key's lock and versions, newest first.
+func writeMvccInfo(b *strings.Builder, info *ports.MvccInfo) {
 	if l := info.Lock; l != nil {
 		fmt.Fprintf(b, "lock %s start=%s primary=%s value=%s\n", kindName(l.Kind), formatTS(l.StartTS), l.Primary,
 			l.ShortValue)

@@ -10,29 +10,27 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Played is what came of a script on a target.
+// Played is the result of running a script on a target.
 type Played struct {
-	// Commands were answered; Explained are differences for which the script has the
-	// reason.
+	// Commands is the number of commands that ran. Explained is the number of differences that the script explains.
 	Commands, Explained int
-	// Lacking is the command that the target lacks and at which the script ended, or
-	// "end".
+	// Lacking is the unsupported command, or "end", at which the script stopped early.
 	Lacking string
-	// Wrong are the answers that were not expected, and mistakes of the script.
+	// Wrong describes unexpected responses and errors in the script.
 	Wrong []string
 }
 
-// Lacking is what a target lacks, by command, as [Script.Probe] found it.
+// Lacking is the set of commands that a target does not support, as found by [Script.Probe].
 type Lacking map[string]bool
 
-// Play plays a script on a target.
+// Play runs the script on a target.
 func (s *Script) Play(target *Target, lacking Lacking) Played {
 	p := player{script: s, target: target, lacking: lacking}
 	p.play()
 	return p.played
 }
 
-// Probe plays the commands that the script says a target lacks, and returns them.
+// Probe runs the commands that the script lists as unsupported by target, and returns their names.
 func (s *Script) Probe(target *Target) (Lacking, Played) {
 	lacking := Lacking{}
 	for i := range s.steps {
@@ -45,16 +43,16 @@ func (s *Script) Probe(target *Target) (Lacking, Played) {
 	return lacking, p.played
 }
 
-// player plays one script.
+// player runs one script.
 type player struct {
 	script  *Script
 	target  *Target
 	lacking Lacking
-	// probing says that the script is of what targets lack.
+	// probing is true if the script lists unsupported commands.
 	probing bool
 	pending map[string]*pending
 	played  Played
-	// fields are those of the last reply.
+	// fields holds the formatted fields of the last reply.
 	fields string
 }
 
@@ -67,28 +65,28 @@ func (p *player) play() {
 		if mine && at.command == "end" {
 			p.played.Explained++
 		}
-		if mine && (p.lacking[at.command] || at.command == "end" || p.endsStore(at)) {
+		if mine && (p.lacking[at.command] || at.command == "end" || p.mayCrashStore(at)) {
 			p.played.Lacking = at.command
 			break
 		}
 		p.step(&s.steps[i], i)
 	}
 	if p.played.Lacking == "" && len(p.pending) > 0 {
-		p.wrong(&s.steps[len(s.steps)-1], "%d commands were not awaited", len(p.pending))
+		p.failf(&s.steps[len(s.steps)-1], "%d commands were not awaited", len(p.pending))
 	}
 }
 
-// endsStore reports whether a step can end the process of the target. The script ends before it.
-func (p *player) endsStore(s *step) bool {
-	build, ok := command(s.command)
+// mayCrashStore reports whether a step could crash the target's process. The script stops before such a step.
+func (p *player) mayCrashStore(s *step) bool {
+	build, ok := lookupCommand(s.command)
 	if !ok {
 		return false
 	}
 	_, req := build(&args{list: s.args, input: s.input})
-	return !p.target.survives(req)
+	return !p.target.safeToSend(req)
 }
 
-func (p *player) wrong(s *step, format string, args ...any) {
+func (p *player) failf(s *step, format string, args ...any) {
 	what := fmt.Sprintf(format, args...)
 	p.played.Wrong = append(p.played.Wrong,
 		fmt.Sprintf("%s:%d: %s on %s: %s", p.script.path, s.line, s.command, p.target.Name, what))
@@ -98,13 +96,13 @@ func (p *player) step(s *step, i int) {
 	if s.on != "" && s.on != p.target.Name {
 		return
 	}
-	if s.on != "" && !p.mayMend(i) {
-		p.wrong(s, "a command of this target alone follows no difference of it")
+	if s.on != "" && !p.allowsTargetOnly(i) {
+		p.failf(s, "a command of this target alone follows no difference of it")
 		return
 	}
-	answer, err := p.answer(s)
+	answer, err := p.execute(s)
 	if err != nil {
-		p.wrong(s, "%v", err)
+		p.failf(s, "%v", err)
 		return
 	}
 	p.played.Commands++
@@ -115,21 +113,21 @@ func (p *player) step(s *step, i int) {
 	switch {
 	case answer == expected:
 	case explained && answer == s.expected:
-		p.wrong(s, "the difference is gone: it answers what is expected of all:\n%s", answer)
+		p.failf(s, "the difference is gone: it answers what is expected of all:\n%s", answer)
 	default:
-		p.wrong(s, "answer\n%sexpected\n%s", answer, expected)
+		p.failf(s, "answer\n%sexpected\n%s", answer, expected)
 	}
 	if !strings.Contains(s.fields, "KeyHash=") {
 		p.fields = hashes.ReplaceAllString(p.fields, "")
 	}
 	if s.fields != "" && p.fields != s.fields {
-		p.wrong(s, "reply\n%s\nexpected\n%s\n", p.fields, s.fields)
+		p.failf(s, "reply\n%s\nexpected\n%s\n", p.fields, s.fields)
 	}
 }
 
-// mayMend reports whether a command that plays on this target alone follows a
-// difference of it, or another such command, or is a probe of what is lacking.
-func (p *player) mayMend(i int) bool {
+// allowsTargetOnly reports whether step i may be restricted to this target. It must be a probe, or follow a difference
+// on this target or another restricted step.
+func (p *player) allowsTargetOnly(i int) bool {
 	if p.probing || i == 0 {
 		return p.probing
 	}
@@ -138,26 +136,26 @@ func (p *player) mayMend(i int) bool {
 	return differs || before.on == p.target.Name
 }
 
-// answer plays one command and returns the answer as scripts expect it.
-func (p *player) answer(s *step) (string, error) {
+// execute runs one command and returns the response in script syntax.
+func (p *player) execute(s *step) (string, error) {
 	p.fields = ""
 	a := args{list: s.args, input: s.input, prefix: "conform/" + p.script.Name + "/"}
 	if s.command == "await" {
 		return p.await(&a)
 	}
-	build, ok := command(s.command)
+	build, ok := lookupCommand(s.command)
 	if !ok {
 		return "", fmt.Errorf("no such command")
 	}
 	first, req := build(&a)
-	how := a.sending()
+	how := a.sendOptions()
 	if a.err != nil {
 		return "", a.err
 	}
 	sent := p.target.send(first, how, req)
 	if name := a.text("as"); name != "" {
 		p.pending[name] = sent
-		p.target.pause(arrival)
+		p.target.sleep(arrivalDelay)
 		return "sent\n", nil
 	}
 	return p.format(sent, &a), nil
@@ -179,24 +177,24 @@ func (p *player) format(sent *pending, a *args) string {
 		return err.Error() + "\n"
 	}
 	if scan, ok := reply.(*ports.ScanLockReply); ok {
-		// Some stores scan whole regions, in which the locks of other scripts lie.
+		// Some stores scan the whole region, which also holds the locks of other scripts.
 		scan.Locks = slices.DeleteFunc(scan.Locks, func(l ports.Lock) bool {
 			return !strings.HasPrefix(string(l.Key), a.prefix)
 		})
 	}
 	if r, ok := reply.(*ports.LockWaitInfoReply); ok {
-		// They have no order.
+		// The order of the waits is unspecified.
 		slices.SortFunc(r.Waits, func(a, b ports.WaitFor) int { return cmp.Compare(a.Txn, b.Txn) })
 	}
-	p.fields = cut(strings.ReplaceAll(fields(reply), a.prefix, ""))
-	return cut(strings.ReplaceAll(format(reply), a.prefix, ""))
+	p.fields = shortenPadding(strings.ReplaceAll(formatFields(reply), a.prefix, ""))
+	return shortenPadding(strings.ReplaceAll(format(reply), a.prefix, ""))
 }
 
-// cut shortens keys that were filled up to a length.
-func cut(text string) string { return filled.ReplaceAllString(text, "zz…") }
+// shortenPadding abbreviates padded keys.
+func shortenPadding(text string) string { return padding.ReplaceAllString(text, "zz…") }
 
 var (
-	filled = regexp.MustCompile("z{30,}")
-	// hashes are left out of records that were made with other keys.
+	padding = regexp.MustCompile("z{30,}")
+	// hashes matches key hashes. Recordings that were made with different keys omit them.
 	hashes = regexp.MustCompile(` (Deadlock)?KeyHash=\d+`)
 )

@@ -17,8 +17,8 @@ func read(t *testing.T, text string) (*conform.Script, error) {
 	return conform.Read(path)
 }
 
-// TestPlayedWrongly: whatever is not as the script says is wrong, also what is better than it says.
-func TestPlayedWrongly(t *testing.T) {
+// TestDeviationFromScriptFails also covers an explained difference that has disappeared.
+func TestDeviationFromScriptFails(t *testing.T) {
 	for name, c := range map[string]struct{ script, wrong string }{
 		"another answer":       {"get k=a ts=1\n----\none\n", "answer\nnot found"},
 		"an unknown command":   {"fetch k=a\n----\none\n", "no such command"},
@@ -43,8 +43,8 @@ func TestPlayedWrongly(t *testing.T) {
 	}
 }
 
-// TestDifferences: an explained difference counts, and what a target alone needs plays there alone.
-func TestDifferences(t *testing.T) {
+// TestExplainedDifferencesAreCounted also checks that a command with on= runs only on that target.
+func TestExplainedDifferencesAreCounted(t *testing.T) {
 	s, err := read(t, `get k=a ts=1
 ----
 one
@@ -80,8 +80,7 @@ txn not found start=1
 	require.Len(t, s.Play(target, nil).Wrong, 1)
 }
 
-// TestEnd: a script ends early on the target of which it says so.
-func TestEnd(t *testing.T) {
+func TestEndStopsScriptOnlyOnNamedTarget(t *testing.T) {
 	s, err := read(t, "get k=a ts=1\n----\nnot found\n\nend on=sim why=(so)\n----\n\nget k=a ts=1\n----\none\n")
 	require.NoError(t, err)
 	target, end, err := conform.Simulated(false)
@@ -92,8 +91,9 @@ func TestEnd(t *testing.T) {
 	require.Len(t, s.Play(target, nil).Wrong, 1)
 }
 
-// TestMistakes: a region error is an answer where it is asked for, and else a reason to ask again.
-func TestMistakes(t *testing.T) {
+// TestWrongHeaderReturnsRegionError checks that wrong= makes the region error the response, and that an unknown value
+// of wrong= is an error.
+func TestWrongHeaderReturnsRegionError(t *testing.T) {
 	s, err := read(t, `get k=a ts=1 wrong=old
 ----
 region error: epoch not match
@@ -112,8 +112,7 @@ one
 	require.Contains(t, played.Wrong[0], "mistake")
 }
 
-// TestProbe: what the script of lacking commands names for a target is lacking there.
-func TestProbe(t *testing.T) {
+func TestProbeReturnsUnsupportedCommands(t *testing.T) {
 	s, err := read(t, "get k=a ts=1 on=sim why=(so)\n----\nnot found\n\nscan ts=1 on=other why=(so)\n----\nnothing\n")
 	require.NoError(t, err)
 	target, end, err := conform.Simulated(false)
@@ -124,7 +123,7 @@ func TestProbe(t *testing.T) {
 	require.Equal(t, conform.Played{Commands: 1, Explained: 1}, played)
 }
 
-func TestUnreadable(t *testing.T) {
+func TestMalformedScriptIsRejected(t *testing.T) {
 	const get = "get k=a ts=1\n----\nnot found\n\n"
 	for text, wrong := range map[string]string{
 		"get k=a ts=1\n":                                 "without its answer",

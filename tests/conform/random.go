@@ -6,48 +6,48 @@ import (
 	"strings"
 )
 
-// Generator makes sequences of random commands for one purpose.
+// Generator generates random command sequences of one kind.
 type Generator struct {
 	Name string
-	// Raw says that the commands are those of raw keys.
-	Raw  bool
-	draw func(d draw) []string
+	// Raw is true if the commands are RawKV commands.
+	Raw      bool
+	generate func(d randomizer) []string
 }
 
-// Generators returns those of all purposes.
+// Generators returns the generators for transactions, lock waits and RawKV.
 func Generators() []Generator {
 	return []Generator{
-		{Name: "transactions", draw: draw.transactions}, {Name: "waits", draw: draw.waits},
-		{Name: "raw", Raw: true, draw: draw.raw},
+		{Name: "transactions", generate: randomizer.transactions}, {Name: "waits", generate: randomizer.waits},
+		{Name: "raw", Raw: true, generate: randomizer.raw},
 	}
 }
 
-// sequence returns the commands of a seed, as scripts have them, without answers.
+// sequence returns the commands for a seed in script syntax, without responses.
 func (g Generator) sequence(seed uint64) []string {
-	return g.draw(draw{rand.New(rand.NewPCG(seed, 0))})
+	return g.generate(randomizer{rand.New(rand.NewPCG(seed, 0))})
 }
 
-// draw makes random parts of commands. Few keys and timestamps are used, so that the commands meet.
-type draw struct{ *rand.Rand }
+// randomizer generates random parts of commands. It uses few keys and timestamps, so that commands conflict often.
+type randomizer struct{ *rand.Rand }
 
 const randomKeys = "abcd"
 
-func (d draw) chance(percent int) bool { return d.IntN(100) < percent }
+func (d randomizer) chance(percent int) bool { return d.IntN(100) < percent }
 
-func (d draw) of(list ...string) string { return list[d.IntN(len(list))] }
+func (d randomizer) oneOf(list ...string) string { return list[d.IntN(len(list))] }
 
-// maybe returns an option with the given chance, else nothing.
-func (d draw) maybe(percent int, option string, args ...any) string {
+// maybe returns the formatted option with the given probability, and otherwise "".
+func (d randomizer) maybe(percent int, option string, args ...any) string {
 	if !d.chance(percent) {
 		return ""
 	}
 	return " " + fmt.Sprintf(option, args...)
 }
 
-func (d draw) key() string { return string(randomKeys[d.IntN(len(randomKeys))]) }
+func (d randomizer) key() string { return string(randomKeys[d.IntN(len(randomKeys))]) }
 
-// some returns at least one key, each once: a key that is twice in a write ends a real store.
-func (d draw) some() []string {
+// keySubset returns one or more distinct keys. A duplicate key in a write would crash a real store.
+func (d randomizer) keySubset() []string {
 	list := strings.Split(randomKeys, "")
 	d.Shuffle(len(list), func(i, j int) { list[i], list[j] = list[j], list[i] })
 	return list[:1+d.IntN(len(list))]
@@ -55,15 +55,17 @@ func (d draw) some() []string {
 
 func argument(keys []string) string { return "(" + strings.Join(keys, ",") + ")" }
 
-// keys returns some keys as an argument.
-func (d draw) keys() string { return argument(d.some()) }
+// keys returns random distinct keys as a list argument.
+func (d randomizer) keys() string { return argument(d.keySubset()) }
 
-// bounds returns a range, open on either side at times.
-func (d draw) bounds() string { return d.maybe(30, "from=%s", d.key()) + d.maybe(30, "to=%s", d.key()) }
+// bounds returns range arguments. Either bound may be missing.
+func (d randomizer) bounds() string {
+	return d.maybe(30, "from=%s", d.key()) + d.maybe(30, "to=%s", d.key())
+}
 
-func (d draw) limit() string { return d.maybe(30, "limit=%d", d.IntN(4)) }
+func (d randomizer) limit() string { return d.maybe(30, "limit=%d", d.IntN(4)) }
 
-// inspection returns commands that show what the store keeps in the end.
+// inspection returns commands that dump the final MVCC state of all keys.
 func inspection() []string {
 	var list []string
 	for _, k := range randomKeys {

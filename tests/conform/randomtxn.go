@@ -5,20 +5,21 @@ import (
 	"strings"
 )
 
-// transaction is one of those that a sequence is about.
+// transaction describes one transaction of a random sequence.
 type transaction struct {
 	start int
-	// keys are those that it mostly writes.
+	// keys are the keys that most of its commands use.
 	keys                   []string
 	primary                string
 	pessimistic, pipelined bool
 }
 
-// transactions returns commands of four transactions that pay no heed to each other or to the order of a commit.
-func (d draw) transactions() []string {
+// transactions returns randomly interleaved commands of four transactions. The commands need not follow the commit
+// protocol's order.
+func (d randomizer) transactions() []string {
 	txns := make([]transaction, 4)
 	for i := range txns {
-		keys := d.some()
+		keys := d.keySubset()
 		txns[i] = transaction{start: 10 * (i + 1), keys: keys, primary: keys[0], pessimistic: d.chance(50)}
 	}
 	if d.chance(15) {
@@ -35,7 +36,7 @@ func (d draw) transactions() []string {
 	return append(append(list, inspection()...), "scan-lock max=90", "scan ts=80")
 }
 
-func (d draw) txnCommand(t transaction) string {
+func (d randomizer) txnCommand(t transaction) string {
 	if d.chance(5) {
 		t.primary = d.key()
 	}
@@ -52,52 +53,52 @@ func (d draw) txnCommand(t transaction) string {
 	case n < 11:
 		return d.commit(t)
 	case n < 16:
-		return d.settlement(t)
+		return d.resolveCommand(t)
 	}
 	return d.read(t)
 }
 
-// keysOf returns the keys of a transaction, at times others.
-func (d draw) keysOf(t transaction) []string {
+// keysOf usually returns the transaction's keys, and sometimes random keys.
+func (d randomizer) keysOf(t transaction) []string {
 	if d.chance(30) {
-		return d.some()
+		return d.keySubset()
 	}
 	return t.keys
 }
 
-// ts returns a timestamp near those of the transactions, at times the greatest.
-func (d draw) ts() string {
+// ts returns a timestamp near the transactions' start_ts values, or occasionally "max".
+func (d randomizer) ts() string {
 	if d.chance(5) {
 		return "max"
 	}
 	return fmt.Sprint(5 + d.IntN(60))
 }
 
-func (t transaction) forUpdate(d draw) int { return t.start + d.IntN(3)*d.IntN(12) }
+func (t transaction) forUpdate(d randomizer) int { return t.start + d.IntN(3)*d.IntN(12) }
 
-func (d draw) prewrite(t transaction) string {
+func (d randomizer) prewrite(t transaction) string {
 	s := fmt.Sprintf("prewrite start=%d primary=%s", t.start, t.primary)
 	if t.pessimistic {
 		s += fmt.Sprintf(" for-update=%d", t.forUpdate(d)) + d.maybe(10, "retry")
 	}
 	s += d.maybe(30, "async secondaries=%s", argument(d.keysOf(t))) + d.maybe(12, "one-pc") +
 		d.maybe(20, "ttl=%d", d.IntN(40)) + d.maybe(20, "min-commit=%d", t.start+1+d.IntN(10)) +
-		d.maybe(8, "max-commit=%d", t.start+d.IntN(40)) + d.maybe(25, "%s", d.of("strict", "fast"))
+		d.maybe(8, "max-commit=%d", t.start+d.IntN(40)) + d.maybe(25, "%s", d.oneOf("strict", "fast"))
 	for _, k := range d.keysOf(t) {
 		s += "\n" + d.mutation(t, k, "put", "put", "put", "delete", "lock", "insert", "check")
 		if t.pessimistic {
-			s += d.maybe(70, "action=%s", d.of("locked", "locked", "checked")) + d.maybe(8, "expect=%d", t.forUpdate(d))
+			s += d.maybe(70, "action=%s", d.oneOf("locked", "locked", "checked")) + d.maybe(8, "expect=%d", t.forUpdate(d))
 		}
 	}
 	return s
 }
 
-func (d draw) commit(t transaction) string {
+func (d randomizer) commit(t transaction) string {
 	return fmt.Sprintf("commit start=%d commit=%d keys=%s primary=%s", t.start, t.start+d.IntN(35),
 		argument(d.keysOf(t)), t.primary)
 }
 
-func (d draw) flush(t transaction) string {
+func (d randomizer) flush(t transaction) string {
 	s := fmt.Sprintf("flush start=%d primary=%s generation=%d", t.start, t.primary, 1+d.IntN(3)) + d.maybe(20, "strict")
 	for _, k := range d.keysOf(t) {
 		s += "\n" + d.mutation(t, k, "put", "put", "delete", "insert")
@@ -105,19 +106,19 @@ func (d draw) flush(t transaction) string {
 	return s
 }
 
-// mutation returns a line of a write. Checks are for optimistic transactions only.
-func (d draw) mutation(t transaction, k string, kinds ...string) string {
-	kind, value := d.of(kinds...), ""
+// mutation returns an input line for a write. Only optimistic transactions use "check".
+func (d randomizer) mutation(t transaction, k string, kinds ...string) string {
+	kind, value := d.oneOf(kinds...), ""
 	if kind == "check" && t.pessimistic {
 		kind = "put"
 	}
 	if kind == "put" || kind == "insert" {
 		value = fmt.Sprintf(" v%d", t.start)
 	}
-	return kind + " " + k + value + d.maybe(20, "assert=%s", d.of("exist", "absent"))
+	return kind + " " + k + value + d.maybe(20, "assert=%s", d.oneOf("exist", "absent"))
 }
 
-func (d draw) lock(t transaction) string {
+func (d randomizer) lock(t transaction) string {
 	verb, keys, force := "lock", argument(d.keysOf(t)), ""
 	switch {
 	case d.chance(15):
@@ -131,8 +132,9 @@ func (d draw) lock(t transaction) string {
 		d.maybe(20, "ttl=%d", d.IntN(40)) + d.maybe(15, "min-commit=%d", t.start+1+d.IntN(10))
 }
 
-// settlement returns a command by which other clients find out about a transaction, or end it.
-func (d draw) settlement(t transaction) string {
+// resolveCommand returns a command that checks a transaction's status, extends its TTL, or resolves or rolls back its
+// locks.
+func (d randomizer) resolveCommand(t transaction) string {
 	switch d.IntN(8) {
 	case 0:
 		return fmt.Sprintf("rollback start=%d keys=%s", t.start, argument(d.keysOf(t)))
@@ -155,9 +157,9 @@ func (d draw) settlement(t transaction) string {
 		d.maybe(20, "force-sync")
 }
 
-func (d draw) read(t transaction) string {
+func (d randomizer) read(t transaction) string {
 	header := d.maybe(15, "resolved=(%d)", t.start) + d.maybe(15, "committed=(%d)", t.start) +
-		d.maybe(8, "level=%s", d.of("rc", "rc-check-ts"))
+		d.maybe(8, "level=%s", d.oneOf("rc", "rc-check-ts"))
 	switch n := d.IntN(6); {
 	case n == 0 && t.pipelined:
 		return fmt.Sprintf("buffer-batch-get start=%d keys=%s", t.start, argument(d.keysOf(t)))

@@ -2,8 +2,8 @@ package conform
 
 import "fmt"
 
-// waits returns transactions that hold locks, others that wait for them, and what ends the locks.
-func (d draw) waits() []string {
+// waits returns commands that acquire pessimistic locks, make other transactions wait for them, and release them.
+func (d randomizer) waits() []string {
 	held := map[string]int{}
 	var list, waiting []string
 	for _, k := range []string{"a", "b", "c"} {
@@ -11,10 +11,10 @@ func (d draw) waits() []string {
 		list = append(list, fmt.Sprintf("lock start=%d for-update=%[1]d primary=%s keys=(%[2]s)", held[k], k))
 	}
 	for i := range 1 + d.IntN(3) {
-		k, start := d.of("a", "b", "c"), 30+10*i
+		k, start := d.oneOf("a", "b", "c"), 30+10*i
 		keys := "keys=(" + k + ") force"
 		if d.chance(55) {
-			keys = "keys=(" + d.of("", "d,") + k + ")"
+			keys = "keys=(" + d.oneOf("", "d,") + k + ")"
 		}
 		name := fmt.Sprintf("w%d", i)
 		list = append(list, fmt.Sprintf("lock start=%d for-update=%[1]d primary=%s %s wait=5000 as=%s", start, k, keys, name)+
@@ -28,8 +28,8 @@ func (d draw) waits() []string {
 	return append(append(list, waiting...), inspection()...)
 }
 
-// release returns commands that end a pessimistic lock, each in its way.
-func (d draw) release(k string, start int) []string {
+// release returns commands that release a pessimistic lock in one of four ways.
+func (d randomizer) release(k string, start int) []string {
 	switch d.IntN(4) {
 	case 0:
 		return []string{fmt.Sprintf("rollback start=%d keys=(%s)", start, k)}

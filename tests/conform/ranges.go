@@ -2,10 +2,10 @@ package conform
 
 import "github.com/tikvx/tikvx/ports"
 
-// rangeCommands are those of administrators.
-var rangeCommands = map[string]build{
+// rangeCommands holds the builders for range and administration commands.
+var rangeCommands = map[string]requestBuilder{
 	"raw-checksum": func(a *args) ([]byte, ports.Request) {
-		return a.key("from"), &ports.RawChecksumRequest{Ranges: []ports.KeyRange{a.rng()}}
+		return a.key("from"), &ports.RawChecksumRequest{Ranges: []ports.KeyRange{a.keyRange()}}
 	},
 	"raw-batch-scan": func(a *args) ([]byte, ports.Request) {
 		req := &ports.RawBatchScanRequest{
@@ -22,25 +22,25 @@ var rangeCommands = map[string]build{
 	},
 	"raw-coprocessor": func(a *args) ([]byte, ports.Request) {
 		return a.key("from"), &ports.RawCoprocessorRequest{
-			Plugin: a.text("plugin"), Version: a.text("version"), Ranges: []ports.KeyRange{a.rng()},
+			Plugin: a.text("plugin"), Version: a.text("version"), Ranges: []ports.KeyRange{a.keyRange()},
 			Data: []byte(a.text("data")),
 		}
 	},
 	"lock-waits": func(a *args) ([]byte, ports.Request) { return a.key(""), &ports.LockWaitInfoRequest{} },
 	"delete-range": func(a *args) ([]byte, ports.Request) {
-		return a.key("from"), &ports.DeleteRangeRequest{Range: a.rng(), NotifyOnly: a.has("notify-only")}
+		return a.key("from"), &ports.DeleteRangeRequest{Range: a.keyRange(), NotifyOnly: a.has("notify-only")}
 	},
 	"destroy-range": func(a *args) ([]byte, ports.Request) {
-		return a.key("from"), &ports.UnsafeDestroyRangeRequest{Range: a.rng()}
+		return a.key("from"), &ports.UnsafeDestroyRangeRequest{Range: a.keyRange()}
 	},
 	"prepare-flashback": func(a *args) ([]byte, ports.Request) {
 		return a.key("from"), &ports.PrepareFlashbackToVersionRequest{
-			Range: a.rng(), StartTS: a.ts("start"), Version: a.ts("version"),
+			Range: a.keyRange(), StartTS: a.ts("start"), Version: a.ts("version"),
 		}
 	},
 	"flashback": func(a *args) ([]byte, ports.Request) {
 		return a.key("from"), &ports.FlashbackToVersionRequest{
-			Range: a.rng(), StartTS: a.ts("start"), CommitTS: a.ts("commit"), Version: a.ts("version"),
+			Range: a.keyRange(), StartTS: a.ts("start"), CommitTS: a.ts("commit"), Version: a.ts("version"),
 		}
 	},
 	"split": func(a *args) ([]byte, ports.Request) {

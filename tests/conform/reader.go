@@ -9,9 +9,9 @@ import (
 	"github.com/cockroachdb/datadriven"
 )
 
-// Script is one file of commands with their answers.
+// Script is one file of commands and expected responses.
 type Script struct {
-	// Name is folder and file, "txn/get"; the keys of the script begin with it.
+	// Name is the directory and file name, such as "txn/get". It is part of the script's key prefix.
 	Name  string
 	path  string
 	steps []step
@@ -24,14 +24,14 @@ type step struct {
 	args     []datadriven.CmdArg
 	input    string
 	expected string
-	// fields are all fields of the recorded reply, empty if they were not recorded.
+	// fields holds all fields of the recorded reply. It is empty if they were not recorded.
 	fields string
-	// on and why are set where the command plays on one target alone.
-	on, why string
-	apart   []difference
+	// on and why are set if the command runs on only one target.
+	on, why     string
+	differences []difference
 }
 
-// difference is what one target answers in place of what is expected.
+// difference is the response that one target gives instead of the expected one.
 type difference struct {
 	on, why  string
 	expected string
@@ -80,7 +80,7 @@ func parse(name, path, text string) (*Script, error) {
 	}
 }
 
-// add appends a command, or adds a difference to the one before.
+// add appends a command, or attaches a "differs" entry to the previous command.
 func (s *Script) add(next step) error {
 	if (next.on == "") != (next.why == "") {
 		return fmt.Errorf("on=… and why=(…) belong together")
@@ -102,13 +102,13 @@ func (s *Script) add(next step) error {
 	case next.expected == last.expected:
 		return fmt.Errorf("a difference that is none")
 	}
-	last.apart = append(last.apart, difference{on: next.on, why: next.why, expected: next.expected})
+	last.differences = append(last.differences, difference{on: next.on, why: next.why, expected: next.expected})
 	return nil
 }
 
-// expectedOn is what a target answers; explained says that it is a difference.
+// expectedOn returns the response expected from target. explained is true if it comes from a "differs" entry.
 func (s *step) expectedOn(target string) (answer string, explained bool) {
-	for _, d := range s.apart {
+	for _, d := range s.differences {
 		if d.on == target {
 			return d.expected, true
 		}
@@ -116,26 +116,26 @@ func (s *step) expectedOn(target string) (answer string, explained bool) {
 	return s.expected, false
 }
 
-// reader cuts a script into its commands.
+// reader splits a script into commands.
 type reader struct {
 	lines []string
-	at    int
+	pos   int
 }
 
-// step reads the next command, false when there is none.
+// step reads the next command. It returns false at the end of the script.
 func (r *reader) step() (step, bool, error) {
-	for r.at < len(r.lines) && (r.lines[r.at] == "" || strings.HasPrefix(r.lines[r.at], "#")) {
-		r.at++
+	for r.pos < len(r.lines) && (r.lines[r.pos] == "" || strings.HasPrefix(r.lines[r.pos], "#")) {
+		r.pos++
 	}
-	s := step{line: r.at + 1}
-	if r.at == len(r.lines) {
+	s := step{line: r.pos + 1}
+	if r.pos == len(r.lines) {
 		return s, false, nil
 	}
 	var err error
-	if s.command, s.args, err = datadriven.ParseLine(r.lines[r.at]); err != nil {
+	if s.command, s.args, err = datadriven.ParseLine(r.lines[r.pos]); err != nil {
 		return s, false, err
 	}
-	r.at++
+	r.pos++
 	var ruled bool
 	if s.input, ruled = r.until("----"); !ruled {
 		return s, false, fmt.Errorf("a command without its answer")
@@ -148,12 +148,12 @@ func (r *reader) step() (step, bool, error) {
 	return s, true, nil
 }
 
-// until returns the lines before one that is end, which is passed over.
+// until consumes lines up to and including the line end. It returns the lines before end, and whether end was found.
 func (r *reader) until(end string) (string, bool) {
 	var b strings.Builder
-	for r.at < len(r.lines) {
-		line := r.lines[r.at]
-		r.at++
+	for r.pos < len(r.lines) {
+		line := r.lines[r.pos]
+		r.pos++
 		if line == end {
 			return b.String(), true
 		}
@@ -162,7 +162,7 @@ func (r *reader) until(end string) (string, bool) {
 	return b.String(), false
 }
 
-// text returns an argument, empty when it is missing.
+// text returns an argument's value, or "" if it is missing.
 func text(args []datadriven.CmdArg, name string) string {
 	for _, arg := range args {
 		if arg.Key == name {

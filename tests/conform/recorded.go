@@ -2,15 +2,15 @@ package conform
 
 import "path"
 
-// Recorded is a folder of scripts that were played on a real TiKV, with its answers. recorded/README.md says which TiKV
-// that was, and what was left out.
+// Recorded is a directory of scripts with responses recorded from a real TiKV. recorded/README.md gives the TiKV
+// version and the omissions.
 type Recorded struct {
 	Path string
-	// Raw: the store had raw keys with a time to live, and no transactions.
+	// Raw is true if the store served RawKV with TTL enabled, and no transactions.
 	Raw bool
 }
 
-// RecordedIn returns the folders of recorded answers that lie below the folder of this package.
+// RecordedIn returns the directories of recorded scripts. root is this package's directory.
 func RecordedIn(root string) []Recorded {
 	root = path.Join(root, "recorded")
 	return []Recorded{

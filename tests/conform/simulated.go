@@ -7,9 +7,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Configuration is that of a simulated cluster in which nothing goes wrong. Its defaults are those of a real one: PD
-// cuts a region at the bounds of keyspaces, and the store keeps pessimistic locks in memory. raw says that it is used
-// for raw data.
+// Configuration returns the configuration of a simulated cluster without failures. It follows a real cluster's
+// defaults: PD splits regions at keyspace boundaries, and the store keeps pessimistic locks in memory. raw selects
+// RawKV.
 func Configuration(raw bool) sim.Config {
 	bound := []byte("r\x00\x00\x00")
 	if raw {
@@ -21,13 +21,13 @@ func Configuration(raw bool) sim.Config {
 	}
 }
 
-// Simulated returns a new cluster of [Configuration], and what ends it.
+// Simulated returns a new cluster with [Configuration], and a function that closes it.
 func Simulated(raw bool) (*Target, func(), error) {
 	w, err := sim.New(Configuration(raw))
 	if err != nil {
 		return nil, nil, err
 	}
-	// Some scripts send what ends the process of a TiKV whose storage.max-ts.action-on-invalid-update is not "error".
+	// Some scripts send requests that crash TiKV unless storage.max-ts.action-on-invalid-update is "error".
 	w.OnViolation(func(sim.Violation) {})
 	client := w.Client("conform")
 	codec := key.Codec{Mode: key.Txn}
@@ -47,17 +47,18 @@ func Simulated(raw bool) (*Target, func(), error) {
 			}
 		}
 	}
-	w.OnViolation(func(sim.Violation) { t.violated = true })
+	w.OnViolation(func(sim.Violation) { t.wouldCrash = true })
 	return t, w.Close, nil
 }
 
-// step lets the next thing happen. The stores' rules panic where those of TiKV do.
+// step runs the simulator's next event. The simulated store panics where TiKV would, and step records that in
+// t.wouldCrash.
 func (t *Target) step(w *sim.World) (more bool) {
 	defer func() {
 		switch reason := recover().(type) {
 		case nil:
 		case string:
-			t.violated = true
+			t.wouldCrash = true
 		default:
 			panic(reason)
 		}

@@ -12,50 +12,50 @@ import (
 
 // Target is a store under test, seen through the ports.
 type Target struct {
-	// Name is what on=… in scripts refers to.
+	// Name identifies the target in a script's on= argument.
 	Name      string
 	Network   ports.Network
 	Placement ports.Placement
 	// Timers is the clock of the ports.
 	Timers ports.Timers
-	// Wait lets things happen until an event has arrived.
+	// Wait drives the target until an event arrives, and returns the event.
 	Wait func(answer <-chan ports.Event) ports.Event
-	// Codec is how the target's regions keep the keys of the script.
+	// Codec encodes the script's keys for region lookups.
 	Codec key.Codec
-	// violated says that a request has come that ends the process of a real store. Simulated targets set it.
-	violated bool
+	// wouldCrash is set by a simulated target that received a request that would crash a real store.
+	wouldCrash bool
 }
 
-// survives reports whether a request may be sent to the target. Raw writes to the column families "write" and "lock"
-// can end the process of a real store, so that only the simulator and client-go's mock get them.
-func (t *Target) survives(req ports.Request) bool {
+// safeToSend reports whether a request may be sent to the target. Raw writes to the column families "write" and "lock"
+// can crash a real store, so only the simulator and client-go's mock receive them.
+func (t *Target) safeToSend(req ports.Request) bool {
 	return t.Name == "sim" || t.Name == "mock" || !execute.WritesTxnFamily(req)
 }
 
-// attempts bounds how often a request is sent again after a region error, and pause is
-// the time in between: PD takes a while to know new regions and their leaders. A request
-// whose answer is not awaited has the time arrival to reach its store before the next.
+// maxAttempts limits the attempts after region errors, and retryBackoff is the delay between them. PD needs some time
+// to learn of new regions and leaders. arrivalDelay lets an asynchronous request reach its store before the next is
+// sent.
 const (
-	attempts = 100
-	pause    = 20 * time.Millisecond
-	arrival  = 50 * time.Millisecond
-	patience = 10 * time.Second
+	maxAttempts    = 100
+	retryBackoff   = 20 * time.Millisecond
+	arrivalDelay   = 50 * time.Millisecond
+	requestTimeout = 10 * time.Second
 )
 
-// pending is a request that may not have been answered yet.
+// pending is a request in flight.
 type pending struct {
-	target *Target
-	first  []byte
-	how    sending
-	req    ports.Request
-	answer mailbox
-	err    error
+	target   *Target
+	routeKey []byte
+	options  sendOptions
+	req      ports.Request
+	response mailbox
+	err      error
 }
 
-// send sends one request to the region that holds a key.
-func (t *Target) send(first []byte, how sending, req ports.Request) *pending {
-	p := &pending{target: t, first: first, how: how, req: req}
-	if !t.survives(req) {
+// send sends a request to the region that contains the key first.
+func (t *Target) send(first []byte, how sendOptions, req ports.Request) *pending {
+	p := &pending{target: t, routeKey: first, options: how, req: req}
+	if !t.safeToSend(req) {
 		p.err = errors.New("not sent: it can end the process of a store")
 		return p
 	}
@@ -64,48 +64,48 @@ func (t *Target) send(first []byte, how sending, req ports.Request) *pending {
 }
 
 func (p *pending) submit() {
-	to, err := p.target.locate(p.first, &p.how.header)
+	to, err := p.target.locate(p.routeKey, &p.options.header)
 	if p.err = err; err != nil {
 		return
 	}
-	mistakes[p.how.mistake](&p.how.header)
-	p.answer = make(mailbox, 1)
+	mistakes[p.options.mistake](&p.options.header)
+	p.response = make(mailbox, 1)
 	t := p.target
-	t.Network.Submit(to, &p.how.header, p.req, t.Timers.Now().Add(patience), ports.Tok{Gen: 1}, p.answer)
+	t.Network.Submit(to, &p.options.header, p.req, t.Timers.Now().Add(requestTimeout), ports.Tok{Gen: 1}, p.response)
 }
 
-// receive waits for the region's answer; after a region error it asks again.
+// receive waits for the response. It retries the request after a region error.
 func (p *pending) receive() (ports.Reply, error) {
 	var last error
-	for range attempts {
+	for range maxAttempts {
 		if p.err != nil {
 			return nil, p.err
 		}
-		ev := p.target.Wait(p.answer)
+		ev := p.target.Wait(p.response)
 		switch {
 		case ev.Kind != ports.EventReply:
 			return nil, fmt.Errorf("failed: %s", ev.Cause.Text)
 		case ev.Reply.Region() == nil:
 			return ev.Reply, nil
-		case p.how.once:
+		case p.options.once:
 			return nil, fmt.Errorf("region error: %s", regionError(ev.Reply.Region()))
 		}
 		last = fmt.Errorf("region error each time: %s", regionError(ev.Reply.Region()))
-		p.target.pause(pause)
+		p.target.sleep(retryBackoff)
 		p.submit()
 	}
 	return nil, last
 }
 
-func (t *Target) pause(d time.Duration) {
+func (t *Target) sleep(d time.Duration) {
 	over := make(mailbox, 1)
 	t.Timers.Arm(t.Timers.Now().Add(d), ports.Tok{Gen: 1}, over)
 	t.Wait(over)
 }
 
-// locate asks PD for the leader of the region that holds k and addresses header.
+// locate looks up the region of k in PD, sets it in header and returns the endpoint of its leader.
 func (t *Target) locate(k []byte, header *ports.Header) (ports.Endpoint, error) {
-	placed := t.ask(&ports.Query{Kind: ports.QueryRegion, Key: t.Codec.RegionKey(nil, k)})
+	placed := t.queryPD(&ports.Query{Kind: ports.QueryRegion, Key: t.Codec.RegionKey(nil, k)})
 	if len(placed.Regions) != 1 {
 		return ports.Endpoint{}, fmt.Errorf("PD knows no region: %s", placed.Cause.Text)
 	}
@@ -115,16 +115,16 @@ func (t *Target) locate(k []byte, header *ports.Header) (ports.Endpoint, error) 
 		return ports.Endpoint{}, errors.New("PD knows no leader")
 	}
 	header.Region, header.Peer = region.RegionVersion, peer
-	stores := t.ask(&ports.Query{Kind: ports.QueryStore, Store: peer.Store})
+	stores := t.queryPD(&ports.Query{Kind: ports.QueryStore, Store: peer.Store})
 	if len(stores.Stores) != 1 {
 		return ports.Endpoint{}, fmt.Errorf("PD knows no store: %s", stores.Cause.Text)
 	}
 	return ports.Endpoint{Store: peer.Store, Address: stores.Stores[0].Address}, nil
 }
 
-func (t *Target) ask(q *ports.Query) ports.Event {
+func (t *Target) queryPD(q *ports.Query) ports.Event {
 	answer := make(mailbox, 1)
-	t.Placement.Ask(q, t.Timers.Now().Add(patience), ports.Tok{Gen: 1}, answer)
+	t.Placement.Ask(q, t.Timers.Now().Add(requestTimeout), ports.Tok{Gen: 1}, answer)
 	return t.Wait(answer)
 }
 

@@ -9,13 +9,13 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// familyWatch is a network that counts requests, and the raw writes to column families of transactions among them.
-type familyWatch struct {
+// cfCounter is a network that counts all requests, and separately the raw writes to transactional column families.
+type cfCounter struct {
 	ports.Network
 	requests, writes int
 }
 
-func (n *familyWatch) Submit(
+func (n *cfCounter) Submit(
 	to ports.Endpoint, hdr *ports.Header, req ports.Request, deadline ports.Instant, tok ports.Tok, sink ports.Sink,
 ) {
 	if n.requests++; execute.WritesTxnFamily(req) {
@@ -31,10 +31,10 @@ func TestRealStoresGetNoRawWritesToFamiliesOfTransactions(t *testing.T) {
 		target, end, err := Simulated(true)
 		require.NoError(t, err)
 		defer end()
-		watch := &familyWatch{Network: target.Network}
+		watch := &cfCounter{Network: target.Network}
 		target.Name, target.Network = name, watch
 		require.Empty(t, script.Play(target, nil).Wrong)
-		_, err = target.send([]byte("k"), sending{}, &ports.RawDeleteRequest{Key: []byte("k"), CF: "lock"}).receive()
+		_, err = target.send([]byte("k"), sendOptions{}, &ports.RawDeleteRequest{Key: []byte("k"), CF: "lock"}).receive()
 		require.Equal(t, gets, err == nil, err)
 		require.Positive(t, watch.requests)
 		require.Equal(t, gets, watch.writes > 0)
