@@ -6,12 +6,12 @@ import (
 	"strings"
 )
 
-// checkAPI rejects types of other modules, and of our adapters, in what a package exports.
-func checkAPI(p *pkg) []fault {
+// checkAPI rejects exported identifiers that expose types of other modules or of the adapters.
+func checkAPI(p *pkg) []violation {
 	if p.layer == nil || !p.layer.api || p.types == nil {
 		return nil
 	}
-	var faults []fault
+	var violations []violation
 	scope := p.types.Scope()
 	for _, name := range scope.Names() {
 		obj := scope.Lookup(name)
@@ -20,28 +20,28 @@ func checkAPI(p *pkg) []fault {
 		}
 		w := &apiWalk{own: p.types, seen: map[types.Type]bool{}}
 		if tn, ok := obj.(*types.TypeName); ok && !tn.IsAlias() {
-			w.declared(tn.Type().(*types.Named))
+			w.walkDeclared(tn.Type().(*types.Named))
 		} else {
 			w.walk(obj.Type())
 		}
 		if len(w.foreign) > 0 {
 			slices.Sort(w.foreign)
 			names := strings.Join(slices.Compact(w.foreign), ", ")
-			faults = append(faults, p.on(obj.Pos(), "exported %s mentions %s", name, names))
+			violations = append(violations, p.on(obj.Pos(), "exported %s mentions %s", name, names))
 		}
 	}
-	return faults
+	return violations
 }
 
-// apiWalk collects the foreign types that can be seen through one exported identifier.
+// apiWalk collects the foreign types that are reachable from one exported identifier.
 type apiWalk struct {
 	own     *types.Package
 	seen    map[types.Type]bool
 	foreign []string
 }
 
-// declared walks what a type shows: its type parameters, exported fields, and exported methods.
-func (w *apiWalk) declared(t *types.Named) {
+// walkDeclared walks a type's visible parts: its type parameters, exported fields and exported methods.
+func (w *apiWalk) walkDeclared(t *types.Named) {
 	if w.seen[t] {
 		return
 	}
@@ -65,16 +65,16 @@ func (w *apiWalk) typeParams(list *types.TypeParamList) {
 func (w *apiWalk) walk(t types.Type) {
 	switch t := t.(type) {
 	case *types.Alias:
-		w.name(t.Obj())
+		w.checkPackageOf(t.Obj())
 		w.walk(types.Unalias(t))
 	case *types.Named:
-		w.name(t.Obj())
+		w.checkPackageOf(t.Obj())
 		for i := range t.TypeArgs().Len() {
 			w.walk(t.TypeArgs().At(i))
 		}
-		// Exported types are walked for themselves, by the package that declares them.
+		// An exported type is checked separately, in the package that declares it.
 		if t.Obj().Pkg() == w.own && !t.Obj().Exported() {
-			w.declared(t)
+			w.walkDeclared(t)
 		}
 	case *types.Signature:
 		w.typeParams(t.TypeParams())
@@ -111,8 +111,8 @@ func (w *apiWalk) tuple(t *types.Tuple) {
 	}
 }
 
-// name judges the package that a type's name belongs to.
-func (w *apiWalk) name(obj *types.TypeName) {
+// checkPackageOf records the type as foreign unless it belongs to the standard library or to an api layer.
+func (w *apiWalk) checkPackageOf(obj *types.TypeName) {
 	if obj.Pkg() == nil || isStd(obj.Pkg().Path()) {
 		return
 	}

@@ -20,7 +20,7 @@ func TestTree(t *testing.T) {
 	g, err := goList(top, "-deps", "./...")
 	require.NoError(t, err)
 
-	in, others := ours(top, g, sources)
+	in, others := splitSources(top, g, sources)
 	pkgs, err := parseTree(in)
 	require.NoError(t, err)
 	for _, seen := range []string{"ports", "core/sm", "tests/arch"} {
@@ -32,16 +32,16 @@ func TestTree(t *testing.T) {
 	unbuilt, err := parseTree(others)
 	require.NoError(t, err)
 
-	faults, unused := excuse(append(judge(pkgs), measure(unbuilt)...), exceptions)
-	for _, f := range faults {
+	violations, unused := applyExceptions(append(checkAll(pkgs), checkUntyped(unbuilt)...), exceptions)
+	for _, f := range violations {
 		t.Error(f)
 	}
 	require.Empty(t, unused, "exceptions that excuse nothing")
-	require.Empty(t, outsiders(g), "ports, core and app depend on the standard library only")
-	require.Empty(t, uninvited(g), "the root package brings modules that kvproto, grpc and pd/client do not")
+	require.Empty(t, innerLayerDeps(g), "ports, core and app depend on the standard library only")
+	require.Empty(t, extraModules(g), "the root package brings modules that kvproto, grpc and pd/client do not")
 }
 
-// Every archive in testdata is a tree; the faults found must be those that its lines want.
+// TestFixtures checks that each source tree in testdata causes exactly the violations in its want comments.
 func TestFixtures(t *testing.T) {
 	archives, err := filepath.Glob("testdata/*.txt")
 	require.NoError(t, err)
@@ -64,16 +64,16 @@ func TestFixtures(t *testing.T) {
 			pkgs, err := parseTree(sources)
 			require.NoError(t, err)
 			require.NoError(t, typeCheck(pkgs, exports))
-			faults := judge(pkgs)
-			compare(t, wants(pkgs), faults)
-			for _, f := range faults {
+			violations := checkAll(pkgs)
+			compare(t, wants(pkgs), violations)
+			for _, f := range violations {
 				rule, _, _ := strings.Cut(f.text, ":")
 				broken[rule] = true
 			}
 		})
 	}
 	for _, r := range rules {
-		if r.name != "size" { // see TestSize: its fixtures are long
+		if r.name != "size" { // TestSize covers this rule, whose fixtures would be long
 			require.Contains(t, broken, r.name, "no fixture breaks this rule")
 		}
 	}
@@ -81,7 +81,7 @@ func TestFixtures(t *testing.T) {
 
 var wantComment = regexp.MustCompile(`want (".*")`)
 
-// wants maps "file:line" to the text that a fault there must contain.
+// wants maps "file:line" to the texts that the violations there must contain.
 func wants(pkgs map[string]*pkg) map[string][]string {
 	all := map[string][]string{}
 	for _, p := range pkgs {
@@ -108,9 +108,9 @@ func addWants(all map[string][]string, p *pkg, c *ast.Comment) {
 	}
 }
 
-func compare(t *testing.T, wants map[string][]string, faults []fault) {
+func compare(t *testing.T, wants map[string][]string, violations []violation) {
 	t.Helper()
-	for _, f := range faults {
+	for _, f := range violations {
 		at := f.pos.Filename + ":" + strconv.Itoa(f.pos.Line)
 		i := slices.IndexFunc(wants[at], func(want string) bool { return strings.Contains(f.text, want) })
 		if i < 0 {

@@ -1,8 +1,8 @@
-// Package arch enforces the shape of the tree: which layer may import what, that core is pure, that nothing global is
-// mutable, that no foreign type leaks into the public API, that the library prints nothing, and that files, functions
-// and names stay within bounds. docs/DESIGN.md says why; this package says no.
+// Package arch enforces the repository's architecture: imports follow the layer table, core is pure, there is no
+// mutable global state, the public API exposes no foreign types, the library prints nothing, and functions, lines and
+// names stay within limits. docs/DESIGN.md gives the reasons.
 //
-// A rule is a function from a type-checked package to faults. To add one, write it, list it in [rules], and show in
-// testdata what it rejects and what it must let pass: each archive there is a small tree whose lines say with a
-// comment `want "…"` which fault they must raise, and every other line must raise none.
+// A rule is a function that returns the violations in a type-checked package. To add one, list it in [rules] and add a
+// fixture to testdata with code that it rejects and code that it accepts. Each fixture is a small source tree. A line
+// with a comment `want "…"` must cause that violation, and all other lines must cause none.
 package arch

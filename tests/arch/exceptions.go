@@ -2,7 +2,7 @@ package arch
 
 import "strings"
 
-// exception excuses the faults of one file whose text contains a phrase.
+// exception allows the violations in one file whose message contains phrase.
 type exception struct{ file, phrase, reason string }
 
 const pdLogger = "PD's library logs through a process-wide logger, which one filter for all clients stands in front of"
@@ -14,10 +14,10 @@ var exceptions = []exception{
 	{"adapters/debug/page.go", "variable source", "the compiler fills it with the embedded page; nothing writes it"},
 }
 
-// excuse removes the faults that an exception covers, and returns the exceptions that cover none.
-func excuse(faults []fault, exceptions []exception) (left []fault, unused []exception) {
+// applyExceptions returns the violations that no exception covers, and the exceptions that cover no violation.
+func applyExceptions(violations []violation, exceptions []exception) (left []violation, unused []exception) {
 	used := map[exception]bool{}
-	for _, f := range faults {
+	for _, f := range violations {
 		excused := false
 		for _, e := range exceptions {
 			if f.pos.Filename == e.file && strings.Contains(f.text, e.phrase) {

@@ -9,12 +9,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ownMachines matches the symbols of functions of core with type parameters.
+// ownMachines matches the symbols of instantiated generic functions of core.
 var ownMachines = regexp.MustCompile(`(?m) T github\.com/tikvx/tikvx/core/.*\[.*$`)
 
-// TestImportersCompileNoMachines: the Go compiler instantiates each generic type that it finds in the fields and
-// methods of an imported one, with all its methods. A machine within reach of the client would cost each package that
-// uses it seconds.
+// TestImportersCompileNoMachines checks that importing the client instantiates no generic code of core. The compiler
+// instantiates every generic type reachable from an imported type, with all its methods. A reachable state machine
+// would add seconds to the build of every importing package.
 func TestImportersCompileNoMachines(t *testing.T) {
 	const user = "github.com/tikvx/tikvx/examples/transfer"
 	exports, err := exportData("../..", []string{user})

@@ -6,10 +6,10 @@ import (
 	"strings"
 )
 
-// module is the path of the module that is judged.
+// module is the path of the module being checked.
 const module = "github.com/tikvx/tikvx"
 
-// Modules by the name under which the layer table grants them.
+// Paths of the external modules that the layer table can allow.
 const (
 	kvproto     = "github.com/pingcap/kvproto"
 	grpc        = "google.golang.org/grpc"
@@ -34,90 +34,92 @@ var testModules = []string{
 type layer struct {
 	name    string
 	folders []string
-	// ours names the other layers that may be imported, modules the foreign ones.
-	ours, modules []string
-	// library layers are what users import: quiet, and without mutable globals.
+	// imports lists the other layers that this layer may import. modules lists the external modules.
+	imports, modules []string
+	// library marks layers that users import. They must not print or have mutable globals.
 	library bool
-	// api layers have no foreign type in their exported identifiers.
+	// api marks layers whose exported identifiers must not expose foreign types.
 	api bool
-	// pure layers hold state machines: no I/O, clock, randomness or concurrency.
+	// pure marks layers of state machines, which must not use I/O, clocks, randomness or concurrency.
 	pure bool
-	// support layers help tests: they may use package testing.
+	// support marks test support layers, which may import package testing.
 	support bool
-	// tests, when set, are the only layers that tests may import beyond ours; otherwise tests may import all of them.
+	// tests, if set, lists the only layers that tests may import in addition to imports. If it is nil, tests may import
+	// every layer.
 	tests []string
-	// free layers may import everything.
-	free bool
+	// unrestricted marks layers that may import anything.
+	unrestricted bool
 }
 
 var layers = []layer{
 	{name: "ports", folders: []string{"ports"}, library: true, api: true, tests: []string{"porttest"}},
-	{name: "porttest", folders: []string{"ports/porttest"}, ours: []string{"ports"},
+	{name: "porttest", folders: []string{"ports/porttest"}, imports: []string{"ports"},
 		library: true, api: true, support: true, tests: []string{"ports"}},
-	{name: "core", folders: []string{"core"}, ours: []string{"ports"},
+	{name: "core", folders: []string{"core"}, imports: []string{"ports"},
 		library: true, api: true, pure: true, tests: []string{"smtest"}},
-	{name: "smtest", folders: []string{"core/sm/smtest"}, ours: []string{"ports", "core"},
+	{name: "smtest", folders: []string{"core/sm/smtest"}, imports: []string{"ports", "core"},
 		library: true, api: true, support: true, tests: []string{"core"}},
-	{name: "app", folders: []string{"app"}, ours: []string{"ports", "core"}, library: true, api: true},
+	{name: "app", folders: []string{"app"}, imports: []string{"ports", "core"}, library: true, api: true},
 
-	{name: "clock", folders: []string{"adapters/clock"}, ours: []string{"ports"}, library: true, api: true},
-	{name: "dial", folders: []string{"adapters/dial"}, ours: []string{"ports"}, modules: []string{grpc},
+	{name: "clock", folders: []string{"adapters/clock"}, imports: []string{"ports"}, library: true, api: true},
+	{name: "dial", folders: []string{"adapters/dial"}, imports: []string{"ports"}, modules: []string{grpc},
 		library: true},
-	{name: "wire", folders: []string{"adapters/wire"}, ours: []string{"ports"},
+	{name: "wire", folders: []string{"adapters/wire"}, imports: []string{"ports"},
 		modules: []string{kvproto}, library: true},
-	{name: "grpc", folders: []string{"adapters/grpc"}, ours: []string{"ports", "wire", "dial"},
+	{name: "grpc", folders: []string{"adapters/grpc"}, imports: []string{"ports", "wire", "dial"},
 		modules: []string{kvproto, grpc}, library: true},
-	{name: "pd", folders: []string{"adapters/pd"}, ours: []string{"ports", "wire", "dial"},
+	{name: "pd", folders: []string{"adapters/pd"}, imports: []string{"ports", "wire", "dial"},
 		modules: []string{kvproto, grpc, pdClient, pingcapLog, zap}, library: true},
-	// Hooks of calls are declared in app.
-	{name: "prometheus", folders: []string{"adapters/prometheus"}, ours: []string{"ports", "app"},
+	// The call hooks are declared in app.
+	{name: "prometheus", folders: []string{"adapters/prometheus"}, imports: []string{"ports", "app"},
 		modules: []string{prometheus}, library: true},
-	{name: "otel", folders: []string{"adapters/otel"}, ours: []string{"ports", "app"},
+	{name: "otel", folders: []string{"adapters/otel"}, imports: []string{"ports", "app"},
 		modules: []string{otel}, library: true},
-	{name: "debug", folders: []string{"adapters/debug"}, ours: []string{"ports", "app"}, library: true},
+	{name: "debug", folders: []string{"adapters/debug"}, imports: []string{"ports", "app"}, library: true},
 
 	// The parts of the simulated cluster import each other in one direction only. Package sim composes them.
 	{name: "sim/choose", folders: []string{"adapters/sim/choose"}, library: true},
-	{name: "sim/kernel", folders: []string{"adapters/sim/kernel"}, ours: []string{"ports", "sim/choose"}, library: true},
-	{name: "sim/message", folders: []string{"adapters/sim/message"}, ours: []string{"ports", "sim/kernel"},
+	{name: "sim/kernel", folders: []string{"adapters/sim/kernel"}, imports: []string{"ports", "sim/choose"},
+		library: true},
+	{name: "sim/message", folders: []string{"adapters/sim/message"}, imports: []string{"ports", "sim/kernel"},
 		library: true},
 	{name: "sim/script", folders: []string{"adapters/sim/script"},
-		ours: []string{"ports", "sim/choose", "sim/kernel", "sim/message"}, library: true},
-	{name: "sim/network", folders: []string{"adapters/sim/network"}, ours: []string{
+		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/message"}, library: true},
+	{name: "sim/network", folders: []string{"adapters/sim/network"}, imports: []string{
 		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/store", "sim/pd",
 	}, library: true},
-	{name: "sim/lockwait", folders: []string{"adapters/sim/lockwait"}, ours: []string{
+	{name: "sim/lockwait", folders: []string{"adapters/sim/lockwait"}, imports: []string{
 		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/mvcc", "sim/store", "sim/region", "sim/network",
 	}, library: true},
-	{name: "sim/execute", folders: []string{"adapters/sim/execute"}, ours: []string{
+	{name: "sim/execute", folders: []string{"adapters/sim/execute"}, imports: []string{
 		"ports", "sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/mvcc", "sim/store", "sim/region",
 		"sim/network", "sim/lockwait",
 	}, library: true},
-	{name: "sim/mvcc", folders: []string{"adapters/sim/mvcc"}, ours: []string{"ports"}, library: true},
-	{name: "sim/store", folders: []string{"adapters/sim/store"}, ours: []string{"ports", "sim/kernel", "sim/mvcc"},
+	{name: "sim/mvcc", folders: []string{"adapters/sim/mvcc"}, imports: []string{"ports"}, library: true},
+	{name: "sim/store", folders: []string{"adapters/sim/store"}, imports: []string{"ports", "sim/kernel", "sim/mvcc"},
 		library: true},
 	{name: "sim/region", folders: []string{"adapters/sim/region"},
-		ours: []string{"ports", "sim/choose", "sim/kernel", "sim/mvcc", "sim/store"}, library: true},
+		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/mvcc", "sim/store"}, library: true},
 	{name: "sim/pd", folders: []string{"adapters/sim/pd"},
-		ours: []string{"ports", "sim/choose", "sim/kernel", "sim/mvcc", "sim/store", "sim/region"}, library: true},
-	// Only the clock of Wall asks the operating system for anything.
-	{name: "sim", folders: []string{"adapters/sim"}, ours: append([]string{"ports"}, simParts...),
+		imports: []string{"ports", "sim/choose", "sim/kernel", "sim/mvcc", "sim/store", "sim/region"}, library: true},
+	// Only the Wall clock makes system calls.
+	{name: "sim", folders: []string{"adapters/sim"}, imports: append([]string{"ports"}, simParts...),
 		modules: []string{sys}, library: true},
 	{name: "sim with client", folders: []string{
 		"adapters/sim/embed", "adapters/sim/load", "adapters/sim/explore",
-	}, ours: append([]string{"ports", "core", "app", "sim"}, simParts...), library: true, support: true},
-	// simtest belongs to test binaries, which it gives flags; so it is no library layer.
-	{name: "simtest", folders: []string{"adapters/sim/simtest"}, ours: []string{"ports", "core", "app", "sim"},
+	}, imports: append([]string{"ports", "core", "app", "sim"}, simParts...), library: true, support: true},
+	// simtest registers flags in test binaries, so it is not a library layer.
+	{name: "simtest", folders: []string{"adapters/sim/simtest"}, imports: []string{"ports", "core", "app", "sim"},
 		support: true},
-	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, ours: []string{"ports", "wire", "sim"},
+	{name: "sim/serve", folders: []string{"adapters/sim/serve"}, imports: []string{"ports", "wire", "sim"},
 		modules: []string{kvproto, grpc}, library: true},
 
-	{name: "root", folders: []string{"."}, ours: belowRoot, library: true, api: true},
-	{name: "cmd", folders: []string{"cmd"}, ours: append([]string{"root"}, belowRoot...),
+	{name: "root", folders: []string{"."}, imports: belowRoot, library: true, api: true},
+	{name: "cmd", folders: []string{"cmd"}, imports: append([]string{"root"}, belowRoot...),
 		modules: []string{cobra, progressbar, term}},
-	{name: "examples", folders: []string{"examples"}, ours: append([]string{"root"}, belowRoot...)},
-	{name: "proptest", folders: []string{"proptest"}, free: true},
-	{name: "tests", folders: []string{"tests"}, free: true},
+	{name: "examples", folders: []string{"examples"}, imports: append([]string{"root"}, belowRoot...)},
+	{name: "proptest", folders: []string{"proptest"}, unrestricted: true},
+	{name: "tests", folders: []string{"tests"}, unrestricted: true},
 }
 
 var belowRoot = []string{
@@ -125,7 +127,7 @@ var belowRoot = []string{
 	"sim", "sim with client", "sim/serve",
 }
 
-// simParts are the packages of which the simulated cluster consists.
+// simParts lists the layers that make up the simulated cluster.
 var simParts = []string{
 	"sim/choose", "sim/kernel", "sim/message", "sim/script", "sim/mvcc", "sim/store",
 	"sim/region", "sim/pd", "sim/network", "sim/lockwait", "sim/execute",
@@ -158,17 +160,17 @@ func ownPath(importPath string) (string, bool) {
 	return strings.CutPrefix(importPath, module+"/")
 }
 
-// checkImports holds every import of a package, and of its tests, against the layer table.
-func checkImports(p *pkg) []fault {
+// checkImports checks the imports of a package and of its tests against the layer table.
+func checkImports(p *pkg) []violation {
 	if p.layer == nil {
 		first := append(p.files, p.tests...)[0]
-		return []fault{p.at(first.ast, "folder %q is in none of the layers", p.path)}
+		return []violation{p.at(first.ast, "folder %q is in none of the layers", p.path)}
 	}
-	var faults []fault
+	var violations []violation
 	for _, list := range []struct {
 		files  []*file
 		refuse func(*layer, string) string
-	}{{p.files, refuseImport}, {p.tests, refuseTestImport}} {
+	}{{p.files, importError}, {p.tests, testImportError}} {
 		for _, f := range list.files {
 			for _, spec := range f.ast.Imports {
 				path, err := strconv.Unquote(spec.Path.Value)
@@ -176,22 +178,22 @@ func checkImports(p *pkg) []fault {
 					continue // the parser has accepted it
 				}
 				if why := list.refuse(p.layer, path); why != "" {
-					faults = append(faults, p.at(spec, "%s imports %s: %s", p.layer.name, path, why))
+					violations = append(violations, p.at(spec, "%s imports %s: %s", p.layer.name, path, why))
 				}
 			}
 		}
 	}
-	return faults
+	return violations
 }
 
-// refuseImport says why a layer must not import a package, or nothing if it may.
-func refuseImport(l *layer, path string) string {
-	if l.free {
+// importError returns the reason why layer l must not import path, or "" if it may.
+func importError(l *layer, path string) string {
+	if l.unrestricted {
 		return ""
 	}
 	if own, ok := ownPath(path); ok {
 		to := layerOf(own)
-		if to == l || to != nil && slices.Contains(l.ours, to.name) {
+		if to == l || to != nil && slices.Contains(l.imports, to.name) {
 			return ""
 		}
 		return "the layer table does not allow it"
@@ -215,9 +217,9 @@ func refuseImport(l *layer, path string) string {
 	return ""
 }
 
-// refuseTestImport is refuseImport for test files: they may use what their layer may, all of std, the test libraries,
-// and, where the table does not narrow it, everything of ours.
-func refuseTestImport(l *layer, path string) string {
+// testImportError is importError for test files. Tests may also import the standard library, testModules and, unless
+// l.tests restricts them, every layer.
+func testImportError(l *layer, path string) string {
 	if isStd(path) || slices.ContainsFunc(testModules, func(m string) bool { return within(path, m) }) {
 		return ""
 	}
@@ -227,7 +229,7 @@ func refuseTestImport(l *layer, path string) string {
 			return ""
 		}
 	}
-	return refuseImport(l, path)
+	return importError(l, path)
 }
 
 // isStd reports whether an import path belongs to the standard library: its first element has no dot.

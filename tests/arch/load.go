@@ -15,7 +15,7 @@ import (
 	"strings"
 )
 
-// goList describes packages and everything that they depend on.
+// goList runs go list with args and returns the listed packages.
 func goList(dir string, args ...string) (graph, error) {
 	const fields = "-json=ImportPath,Dir,Standard,Module,Imports,Export," +
 		"GoFiles,CgoFiles,TestGoFiles,XTestGoFiles,IgnoredGoFiles"
@@ -40,7 +40,7 @@ func goList(dir string, args ...string) (graph, error) {
 	}
 }
 
-// exportData returns the file with the export data of each package that is named.
+// exportData maps each import path to the file with its export data.
 func exportData(dir string, importPaths []string) (map[string]string, error) {
 	g, err := goList(dir, append([]string{"-export"}, importPaths...)...)
 	if err != nil {
@@ -53,7 +53,7 @@ func exportData(dir string, importPaths []string) (map[string]string, error) {
 	return exports, nil
 }
 
-// foreignImports are the import paths in a tree, tests excepted, that the tree itself does not hold.
+// foreignImports returns the paths that the non-test files of pkgs import from outside pkgs.
 func foreignImports(pkgs map[string]*pkg) []string {
 	set := map[string]bool{}
 	for _, p := range pkgs {
@@ -69,8 +69,8 @@ func foreignImports(pkgs map[string]*pkg) []string {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// readTree reads every Go file below top but for test data, output, and the modules nested in it. Each file is read
-// here, by this process, so that the test cache knows what the verdict rests on.
+// readTree reads every Go file below top, except in the directories that skipDir names. This process reads the files
+// itself, so that Go's test cache tracks them as inputs.
 func readTree(top string) (map[string][]byte, error) {
 	sources := map[string][]byte{}
 	return sources, filepath.WalkDir(top, func(name string, d fs.DirEntry, err error) error {
@@ -82,7 +82,7 @@ func readTree(top string) (map[string][]byte, error) {
 			return err
 		}
 		if d.IsDir() {
-			if skipped(d.Name()) && rel != "." {
+			if skipDir(d.Name()) && rel != "." {
 				return filepath.SkipDir
 			}
 			return nil
@@ -94,13 +94,13 @@ func readTree(top string) (map[string][]byte, error) {
 	})
 }
 
-func skipped(dir string) bool {
+func skipDir(dir string) bool {
 	return dir == "testdata" || dir == "out" || dir == "bin" || strings.HasPrefix(dir, ".")
 }
 
-// ours splits the sources of a tree into those of the module's packages as `go list` sees them and the others: nested
-// modules, and files that a build constraint excludes.
-func ours(top string, g graph, sources map[string][]byte) (in, others map[string][]byte) {
+// splitSources separates the files that `go list` assigns to the module's packages from the others, which belong to
+// nested modules or are excluded by a build constraint.
+func splitSources(top string, g graph, sources map[string][]byte) (in, others map[string][]byte) {
 	in, others = map[string][]byte{}, maps.Clone(sources)
 	for path, n := range g {
 		own, ok := ownPath(path)

@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// node is one package of the build as `go list` tells it.
+// node is a package as `go list` reports it.
 type node struct {
 	ImportPath string
 	Dir        string
@@ -13,14 +13,14 @@ type node struct {
 	Module     *struct{ Path string }
 	Imports    []string
 	Export     string
-	// Files by kind; those of IgnoredGoFiles are excluded by a build constraint.
+	// The package's files by kind. IgnoredGoFiles are excluded by a build constraint.
 	GoFiles, CgoFiles, TestGoFiles, XTestGoFiles, IgnoredGoFiles []string
 }
 
-// graph is the build by import path.
+// graph maps import paths to packages.
 type graph map[string]*node
 
-// closure returns the packages that can be reached from those that match, themselves included.
+// closure returns the matching packages and their transitive imports.
 func (g graph) closure(match func(*node) bool) map[string]*node {
 	reached := map[string]*node{}
 	var visit func(path string)
@@ -42,7 +42,7 @@ func (g graph) closure(match func(*node) bool) map[string]*node {
 	return reached
 }
 
-// foreignModules returns the modules other than ours of a set of packages.
+// foreignModules returns the external modules that the packages belong to.
 func foreignModules(packages map[string]*node) []string {
 	set := map[string]bool{}
 	for _, n := range packages {
@@ -53,21 +53,21 @@ func foreignModules(packages map[string]*node) []string {
 	return slices.Sorted(maps.Keys(set))
 }
 
-// sponsors are the only modules that the library depends on by its own choice.
-var sponsors = []string{kvproto, grpc, pdClient}
+// directDeps are the only modules that the root package may depend on directly.
+var directDeps = []string{kvproto, grpc, pdClient}
 
-// uninvited returns the modules that users of the root package get and that the sponsors do not bring.
-func uninvited(g graph) []string {
+// extraModules returns the modules that the root package depends on and that directDeps do not already require.
+func extraModules(g graph) []string {
 	all := g.closure(func(n *node) bool { return n.ImportPath == module })
-	brought := graph(all).closure(func(n *node) bool {
-		return n.Module != nil && slices.Contains(sponsors, n.Module.Path)
+	required := graph(all).closure(func(n *node) bool {
+		return n.Module != nil && slices.Contains(directDeps, n.Module.Path)
 	})
-	invited := foreignModules(brought)
-	return slices.DeleteFunc(foreignModules(all), func(m string) bool { return slices.Contains(invited, m) })
+	allowed := foreignModules(required)
+	return slices.DeleteFunc(foreignModules(all), func(m string) bool { return slices.Contains(allowed, m) })
 }
 
-// outsiders returns the foreign modules that ports, core and app depend on, which must be none.
-func outsiders(g graph) []string {
+// innerLayerDeps returns the external modules that ports, core and app depend on. There must be none.
+func innerLayerDeps(g graph) []string {
 	return foreignModules(g.closure(func(n *node) bool {
 		own, ok := ownPath(n.ImportPath)
 		return ok && slices.ContainsFunc([]string{"ports", "core", "app"}, func(l string) bool { return within(own, l) })

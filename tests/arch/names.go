@@ -8,17 +8,17 @@ import (
 	"unicode"
 )
 
-// empty words say nothing about what a thing is; TiKV's nouns do.
-var emptyWords = []string{"mgr", "helper", "helpers", "util", "utils", "impl", "base"}
+// vagueWords are banned from names because they do not say what a thing is.
+var vagueWords = []string{"mgr", "helper", "helpers", "util", "utils", "impl", "base"}
 
-// checkNames looks for empty words in the names of folders, files and exported identifiers.
-func checkNames(p *pkg) []fault {
-	var faults []fault
+// checkNames rejects vagueWords in the names of directories, files and exported identifiers.
+func checkNames(p *pkg) []violation {
+	var violations []violation
 	for _, f := range append(p.files, p.tests...) {
 		stem := strings.TrimSuffix(path.Base(f.path), ".go")
 		for _, part := range append(strings.Split(path.Dir(f.path), "/"), stem) {
-			if word := emptyWord(part); word != "" {
-				faults = append(faults, p.at(f.ast, "%q in the path", word))
+			if word := vagueWord(part); word != "" {
+				violations = append(violations, p.at(f.ast, "%q in the path", word))
 			}
 		}
 	}
@@ -27,15 +27,15 @@ func checkNames(p *pkg) []fault {
 			if id.Name == "Helper" && p.layer != nil && p.layer.support {
 				continue // the method of testing.TB
 			}
-			if word := emptyWord(id.Name); word != "" {
-				faults = append(faults, p.at(id, "%q in the exported name %s", word, id.Name))
+			if word := vagueWord(id.Name); word != "" {
+				violations = append(violations, p.at(id, "%q in the exported name %s", word, id.Name))
 			}
 		}
 	}
-	return faults
+	return violations
 }
 
-// exported returns what a file declares for others: package-level names, methods, fields and interface methods.
+// exported returns a file's exported identifiers: package-level names, methods, fields and interface methods.
 func exported(f *ast.File) []*ast.Ident {
 	var ids []*ast.Ident
 	add := func(id *ast.Ident) {
@@ -85,18 +85,17 @@ func members(t ast.Expr, add func(*ast.Ident)) {
 	})
 }
 
-// emptyWord returns the first empty word in a name in CamelCase or snake_case.
-func emptyWord(name string) string {
+// vagueWord returns the first of vagueWords in a CamelCase or snake_case name, or "".
+func vagueWord(name string) string {
 	for _, word := range words(name) {
-		if slices.Contains(emptyWords, strings.ToLower(word)) {
+		if slices.Contains(vagueWords, strings.ToLower(word)) {
 			return word
 		}
 	}
 	return ""
 }
 
-// words splits a name before each capital that follows a small letter or precedes one, and at everything that is no
-// letter: "HTTPBaseURL_impl" is HTTP, Base, URL, impl.
+// words splits a name at case changes and at non-letters. "HTTPBaseURL_impl" becomes HTTP, Base, URL, impl.
 func words(name string) []string {
 	var all []string
 	runes := []rune(name)

@@ -7,55 +7,55 @@ import (
 	"slices"
 )
 
-// pureStd are the packages that core may import, with the names that may be used of each; nil means all of them.
+// pureStd maps each standard package that core may import to the names that it may use. nil allows all names.
 var pureStd = map[string][]string{
 	"bytes": nil, "cmp": nil, "encoding/binary": nil, "errors": nil, "math": nil, "math/bits": nil,
 	"slices": nil, "sort": nil, "strconv": nil, "strings": nil, "unicode/utf8": nil,
 	"hash": nil, "hash/crc32": nil, "hash/crc64": nil, "hash/fnv": nil,
 	"container/heap": nil,
-	// Iterators that are functions, not those that are coroutines.
+	// iter.Pull is excluded because it starts a coroutine.
 	"iter": {"Seq", "Seq2"},
-	// The others of package maps iterate in random order.
+	// The other functions of package maps iterate in random order.
 	"maps": {"Clone", "Copy", "Equal", "EqualFunc"},
-	// Formatting, not output.
+	// Formatting is allowed; printing is not.
 	"fmt": {"Append", "Appendf", "Errorf", "Fprint", "Fprintf", "Sprint", "Sprintf", "Stringer"},
-	// Instants are ports.Instant; only lengths of time come from package time.
+	// Only durations are allowed. Core uses ports.Instant for points in time.
 	"time": {"Duration", "Nanosecond", "Microsecond", "Millisecond", "Second", "Minute", "Hour"},
 }
 
-// driven are the interfaces of ports that only drivers call: core emits effects instead.
-var driven = []string{"Network", "Oracle", "Placement", "Timers", "Observer", "Sink"}
+// driverPorts lists the interfaces of ports that only drivers may call. Core emits effects instead.
+var driverPorts = []string{"Network", "Oracle", "Placement", "Timers", "Observer", "Sink"}
 
-// checkPure rejects what would make a state machine depend on anything but its events.
-func checkPure(p *pkg) []fault {
+// checkPure rejects code that would make a state machine depend on anything other than its events.
+func checkPure(p *pkg) []violation {
 	if p.layer == nil || !p.layer.pure {
 		return nil
 	}
-	var faults []fault
+	var violations []violation
 	for _, f := range p.files {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			if why := impure(p, n); why != "" {
-				faults = append(faults, p.at(n, "%s in core", why))
+				violations = append(violations, p.at(n, "%s in core", why))
 			}
 			return true
 		})
 	}
-	return faults
+	return violations
 }
 
 // checkHidden rejects files that a build constraint hides from the other rules.
-func checkHidden(p *pkg) []fault {
+func checkHidden(p *pkg) []violation {
 	if p.layer == nil || !p.layer.pure {
 		return nil
 	}
-	var faults []fault
+	var violations []violation
 	for _, f := range p.files {
-		faults = append(faults, p.at(f.ast, "file excluded by a build constraint in core"))
+		violations = append(violations, p.at(f.ast, "file excluded by a build constraint in core"))
 	}
-	return faults
+	return violations
 }
 
-// impure says what is wrong with one node, or nothing.
+// impure describes the impure construct at n, or returns "".
 func impure(p *pkg, n ast.Node) string {
 	switch n := n.(type) {
 	case *ast.GoStmt:
@@ -113,14 +113,14 @@ func underlying(t types.Type) []types.Type {
 	return all
 }
 
-// impureUse judges a use of something that another package declares, also through a value that came from elsewhere:
-// a mutex does not become pure by being a field of another package's struct.
+// impureUse checks a use of an object that another package declares. It also catches indirect uses, such as a method
+// call on a mutex that is a field of another package's struct.
 func impureUse(obj types.Object) string {
 	if _, isName := obj.(*types.PkgName); isName || obj.Pkg() == nil {
 		return ""
 	}
 	name, path := owner(obj), obj.Pkg().Path()
-	if path == module+"/ports" && slices.Contains(driven, name) {
+	if path == module+"/ports" && slices.Contains(driverPorts, name) {
 		return "driven interface ports." + name + " (machines emit effects)"
 	}
 	if name == "" || !isStd(path) {
@@ -132,8 +132,8 @@ func impureUse(obj types.Object) string {
 	return ""
 }
 
-// owner is the package-level name that an object belongs to: its own, or that of a method's receiver. Other objects
-// (fields, parameters, methods of unnamed interfaces) have none.
+// owner returns the name of a package-level object, or the receiver's type name for a method. It returns "" for fields,
+// parameters and methods of unnamed interfaces.
 func owner(obj types.Object) string {
 	if obj.Parent() == obj.Pkg().Scope() {
 		return obj.Name()

@@ -6,8 +6,8 @@ import (
 	"slices"
 )
 
-// loud names what writes to the process's output, ends the process, or uses a logger that no client owns.
-var loud = map[string][]string{
+// globalIO lists, per package, the names that use the standard streams, exit the process or use a global logger.
+var globalIO = map[string][]string{
 	"fmt":           {"Print", "Printf", "Println", "Scan", "Scanf", "Scanln"},
 	"os":            {"Stdout", "Stderr", "Stdin", "Exit"},
 	"syscall":       {"Exit", "Stdout", "Stderr"},
@@ -18,12 +18,12 @@ var loud = map[string][]string{
 	zap:        {"L", "S", "ReplaceGlobals"},
 }
 
-// checkQuiet rejects output and exits in the library: a client is silent but for the logger that it was given.
-func checkQuiet(p *pkg) []fault {
+// checkQuiet rejects printing and exiting in library layers. A client may write only to the logger that it was given.
+func checkQuiet(p *pkg) []violation {
 	if p.layer == nil || !p.layer.library {
 		return nil
 	}
-	var faults []fault
+	var violations []violation
 	for _, f := range p.files {
 		ast.Inspect(f.ast, func(n ast.Node) bool {
 			id, ok := n.(*ast.Ident)
@@ -33,16 +33,16 @@ func checkQuiet(p *pkg) []fault {
 			switch obj := p.info.Uses[id].(type) {
 			case *types.Builtin:
 				if obj.Name() == "print" || obj.Name() == "println" {
-					faults = append(faults, p.at(n, "builtin %s", obj.Name()))
+					violations = append(violations, p.at(n, "builtin %s", obj.Name()))
 				}
 			case *types.Func, *types.Var:
 				if obj.Pkg() != nil && obj.Parent() == obj.Pkg().Scope() &&
-					slices.Contains(loud[obj.Pkg().Path()], obj.Name()) {
-					faults = append(faults, p.at(n, "%s.%s in the library", obj.Pkg().Path(), obj.Name()))
+					slices.Contains(globalIO[obj.Pkg().Path()], obj.Name()) {
+					violations = append(violations, p.at(n, "%s.%s in the library", obj.Pkg().Path(), obj.Name()))
 				}
 			}
 			return true
 		})
 	}
-	return faults
+	return violations
 }

@@ -14,7 +14,8 @@ import (
 
 var fileHeader = regexp.MustCompile(`(?m)^-- (\S+) --\n`)
 
-// readArchive splits an archive into files: each begins with a line "-- path --"; what precedes the first is prose.
+// readArchive splits an archive into files. Each file begins with a line "-- path --". Text before the first file is
+// ignored.
 func readArchive(t *testing.T, name string) map[string][]byte {
 	t.Helper()
 	data, err := os.ReadFile(name)
@@ -67,7 +68,7 @@ func TestSize(t *testing.T) {
 	}
 }
 
-func TestFilesThatNobodyBuilds(t *testing.T) {
+func TestExcludedFilesAreChecked(t *testing.T) {
 	pkgs, err := parseTree(map[string][]byte{
 		"core/route/a.go":        []byte("//go:build never\n\npackage route\n"),
 		"core/route/a_test.go":   []byte("//go:build race\n\npackage route\n"),
@@ -77,7 +78,7 @@ func TestFilesThatNobodyBuilds(t *testing.T) {
 	})
 	require.NoError(t, err)
 	var got []string
-	for _, f := range measure(pkgs) {
+	for _, f := range checkUntyped(pkgs) {
 		got = append(got, f.String())
 	}
 	require.Equal(t, []string{
@@ -87,7 +88,7 @@ func TestFilesThatNobodyBuilds(t *testing.T) {
 	}, got)
 }
 
-func TestWords(t *testing.T) {
+func TestNamesAreSplitIntoWords(t *testing.T) {
 	for name, want := range map[string][]string{
 		"HTTPBaseURL_impl": {"HTTP", "Base", "URL", "impl"},
 		"Database":         {"Database"},
@@ -107,14 +108,15 @@ func TestEveryLayerNamesLayersThatExist(t *testing.T) {
 		names[l.name] = true
 	}
 	for _, l := range layers {
-		for _, other := range slices.Concat(l.ours, l.tests) {
+		for _, other := range slices.Concat(l.imports, l.tests) {
 			require.True(t, names[other], "%s may import %s, which is no layer", l.name, other)
 		}
 	}
 }
 
-// build makes a graph of packages: "path@module" to what each imports; no module means the standard library.
-func build(edges map[string][]string) graph {
+// buildGraph builds a package graph. edges maps "path@module" to the package's imports. A path without a module belongs
+// to the standard library.
+func buildGraph(edges map[string][]string) graph {
 	g := graph{}
 	for at, imports := range edges {
 		path, mod, ok := strings.Cut(at, "@")
@@ -127,7 +129,7 @@ func build(edges map[string][]string) graph {
 	return g
 }
 
-func TestModules(t *testing.T) {
+func TestExtraModulesAreFound(t *testing.T) {
 	edges := map[string][]string{
 		module + "@" + module:                    {module + "/app", module + "/adapters/pd"},
 		module + "/app@" + module:                {"fmt", module + "/core"},
@@ -142,25 +144,26 @@ func TestModules(t *testing.T) {
 		"fmt":                                    nil,
 		"bytes":                                  nil,
 	}
-	require.Empty(t, uninvited(build(edges)), "zap comes with pd/client, otel is not reached from the root")
-	require.Empty(t, outsiders(build(edges)))
+	require.Empty(t, extraModules(buildGraph(edges)), "zap comes with pd/client, otel is not reached from the root")
+	require.Empty(t, innerLayerDeps(buildGraph(edges)))
 
 	edges[module+"/adapters/pd@"+module] = []string{pdClient + "/opt", "golang.org/x/extra"}
-	require.Equal(t, []string{"golang.org/x/extra"}, uninvited(build(edges)))
-	require.Empty(t, outsiders(build(edges)))
+	require.Equal(t, []string{"golang.org/x/extra"}, extraModules(buildGraph(edges)))
+	require.Empty(t, innerLayerDeps(buildGraph(edges)))
 
 	edges[module+"/adapters/pd@"+module] = []string{zap}
-	require.Equal(t, []string{zap}, uninvited(build(edges)), "no sponsor is imported that would bring it")
+	require.Equal(t, []string{zap}, extraModules(buildGraph(edges)), "no sponsor is imported that would bring it")
 
 	edges[module+"/core@"+module] = []string{"golang.org/x/deeper"}
-	require.Equal(t, []string{"golang.org/x/extra"}, outsiders(build(edges)))
+	require.Equal(t, []string{"golang.org/x/extra"}, innerLayerDeps(buildGraph(edges)))
 }
 
-func TestExceptions(t *testing.T) {
-	at := func(file, text string) fault { return fault{token.Position{Filename: file, Line: 1}, text} }
+func TestExceptionCoversOnlyItsFileAndPhrase(t *testing.T) {
+	at := func(file, text string) violation { return violation{token.Position{Filename: file, Line: 1}, text} }
 	mine, other := exception{"a.go", "variable x", ""}, exception{"b.go", "variable x", ""}
-	left, unused := excuse([]fault{at("a.go", "variable x"), at("a.go", "variable y"), at("c.go", "variable x")},
+	left, unused := applyExceptions(
+		[]violation{at("a.go", "variable x"), at("a.go", "variable y"), at("c.go", "variable x")},
 		[]exception{mine, other})
-	require.Equal(t, []fault{at("a.go", "variable y"), at("c.go", "variable x")}, left)
+	require.Equal(t, []violation{at("a.go", "variable y"), at("c.go", "variable x")}, left)
 	require.Equal(t, []exception{other}, unused)
 }

@@ -7,14 +7,13 @@ import (
 	"unicode/utf8"
 )
 
-// A function that is longer holds more than one concept; a line that is wider is not read. A file has one subject, and
-// no limit.
+// Limits on function length and line width, for readability. File length is not limited.
 const (
 	maxFuncLines = 70
 	maxLineRunes = 120
 )
 
-// wideLines returns the numbers of the lines with more characters than maxLineRunes, a tab being one.
+// wideLines returns the numbers of the lines longer than maxLineRunes. A tab counts as one character.
 func wideLines(text string) []int {
 	var wide []int
 	n := 0
@@ -28,35 +27,36 @@ func wideLines(text string) []int {
 }
 
 // checkSize measures functions and lines, those of tests included; generated files (…_gen.go) are exempt.
-func checkSize(p *pkg) []fault {
-	var faults []fault
+func checkSize(p *pkg) []violation {
+	var violations []violation
 	for _, f := range append(p.files, p.tests...) {
 		if strings.HasSuffix(f.path, "_gen.go") {
 			continue
 		}
 		for _, n := range f.wide {
 			at := p.fset.File(f.ast.Package).LineStart(n)
-			faults = append(faults, p.on(at, "line of more than %d characters", maxLineRunes))
+			violations = append(violations, p.on(at, "line of more than %d characters", maxLineRunes))
 		}
 		for _, decl := range f.ast.Decls {
-			faults = append(faults, longFuncs(p, decl)...)
+			violations = append(violations, longFuncs(p, decl)...)
 		}
 	}
-	return faults
+	return violations
 }
 
-// longFuncs reports a declared function, or the function literals of a variable, once for each.
-func longFuncs(p *pkg, decl ast.Decl) []fault {
-	var faults []fault
+// longFuncs reports a function declaration, or each outermost function literal in another declaration, that exceeds
+// maxFuncLines.
+func longFuncs(p *pkg, decl ast.Decl) []violation {
+	var violations []violation
 	measure := func(what string, n ast.Node) {
 		if lines := p.line(n.End()) - p.line(n.Pos()) + 1; lines > maxFuncLines {
-			faults = append(faults, p.at(n, "%s of %d lines, at most %d", what, lines, maxFuncLines))
+			violations = append(violations, p.at(n, "%s of %d lines, at most %d", what, lines, maxFuncLines))
 		}
 	}
 	if fn, ok := decl.(*ast.FuncDecl); ok {
-		// Its doc comment is not part of it.
+		// The doc comment does not count.
 		measure("function "+fn.Name.Name, &ast.FuncDecl{Name: fn.Name, Type: fn.Type, Body: fn.Body, Recv: fn.Recv})
-		return faults
+		return violations
 	}
 	ast.Inspect(decl, func(n ast.Node) bool {
 		_, literal := n.(*ast.FuncLit)
@@ -65,7 +65,7 @@ func longFuncs(p *pkg, decl ast.Decl) []fault {
 		}
 		return !literal
 	})
-	return faults
+	return violations
 }
 
 func (p *pkg) line(pos token.Pos) int { return p.fset.Position(pos).Line }

@@ -8,37 +8,37 @@ import (
 	"strings"
 )
 
-// checkState rejects mutable package-level state in the library. What may stand at package level: interface
-// assertions (var _ X = …), error sentinels, and unexported tables that nothing changes.
-func checkState(p *pkg) []fault {
+// checkState rejects mutable package-level state in library layers. It allows interface assertions (var _ X = …),
+// sentinel errors, and unexported tables that are never modified.
+func checkState(p *pkg) []violation {
 	if p.layer == nil || !p.layer.library {
 		return nil
 	}
-	var faults []fault
+	var violations []violation
 	for _, f := range p.files {
 		for _, decl := range f.ast.Decls {
 			switch d := decl.(type) {
 			case *ast.GenDecl:
 				if d.Tok == token.VAR {
-					faults = append(faults, variables(p, d)...)
+					violations = append(violations, checkVars(p, d)...)
 				}
 			case *ast.FuncDecl:
 				if d.Recv == nil && d.Name.Name == "init" {
-					faults = append(faults, p.at(d, "init function (importing the library must do nothing)"))
+					violations = append(violations, p.at(d, "init function (importing the library must do nothing)"))
 				}
 			}
 		}
 		ast.Inspect(f.ast, func(n ast.Node) bool {
-			faults = append(faults, mutations(p, n)...)
+			violations = append(violations, mutations(p, n)...)
 			return true
 		})
 	}
-	return faults
+	return violations
 }
 
-// variables judges one package-level var declaration by what it declares.
-func variables(p *pkg, d *ast.GenDecl) []fault {
-	var faults []fault
+// checkVars checks the variables of one package-level var declaration.
+func checkVars(p *pkg, d *ast.GenDecl) []violation {
+	var violations []violation
 	for _, spec := range d.Specs {
 		s := spec.(*ast.ValueSpec)
 		for i, id := range s.Names {
@@ -52,18 +52,18 @@ func variables(p *pkg, d *ast.GenDecl) []fault {
 			}
 			switch {
 			case value == nil:
-				faults = append(faults, p.at(id, "variable %s without a value", id.Name))
+				violations = append(violations, p.at(id, "variable %s without a value", id.Name))
 			case isSentinel(id.Name, obj.Type()):
 			case id.IsExported():
-				faults = append(faults, p.at(id, "exported variable %s", id.Name))
+				violations = append(violations, p.at(id, "exported variable %s", id.Name))
 			default:
 				if why := mutable(p.info.TypeOf(value), nil); why != "" {
-					faults = append(faults, p.at(id, "variable %s holds %s", id.Name, why))
+					violations = append(violations, p.at(id, "variable %s holds %s", id.Name, why))
 				}
 			}
 		}
 	}
-	return faults
+	return violations
 }
 
 // isSentinel reports whether a variable is an error by type and by name.
@@ -72,12 +72,12 @@ func isSentinel(name string, t types.Type) bool {
 	return strings.HasPrefix(strings.ToLower(name), "err") && types.Implements(t, err)
 }
 
-// frozen are pointers to what nothing changes once it is made.
-var frozen = []string{"*regexp.Regexp", "*hash/crc32.Table", "*hash/crc64.Table"}
+// immutablePointers lists pointer types whose targets never change after construction.
+var immutablePointers = []string{"*regexp.Regexp", "*hash/crc32.Table", "*hash/crc64.Table"}
 
-// mutable says what part of a type can change without an assignment to the variable, or nothing.
+// mutable describes the part of type t that can change without an assignment to the variable, or returns "".
 func mutable(t types.Type, seen []types.Type) string {
-	if slices.Contains(frozen, t.String()) || slices.Contains(seen, t) {
+	if slices.Contains(immutablePointers, t.String()) || slices.Contains(seen, t) {
 		return ""
 	}
 	seen = append(seen, t)
@@ -115,12 +115,12 @@ var mutators = map[string][]string{
 	"sort": {"Ints", "Strings", "Float64s", "Slice", "SliceStable", "Sort", "Stable"},
 }
 
-// mutations finds where a node changes a package-level variable, of whatever package, or makes it changeable.
-func mutations(p *pkg, n ast.Node) []fault {
-	var faults []fault
+// mutations reports where n modifies a package-level variable of any package, or takes its address.
+func mutations(p *pkg, n ast.Node) []violation {
+	var violations []violation
 	touched := func(how string, e ast.Expr) {
 		if v := global(p, e); v != nil {
-			faults = append(faults, p.at(e, "%s package-level variable %s", how, v.Name()))
+			violations = append(violations, p.at(e, "%s package-level variable %s", how, v.Name()))
 		}
 	}
 	switch n := n.(type) {
@@ -156,11 +156,11 @@ func mutations(p *pkg, n ast.Node) []fault {
 			touched("change of", n.Args[0])
 		}
 	}
-	return faults
+	return violations
 }
 
-// global returns the package-level variable in which an expression is stored, reaching through fields, elements and
-// pointers; nil if it is none, or blank.
+// global returns the package-level variable that e refers to, following fields, elements and pointers. It returns nil
+// if there is none.
 func global(p *pkg, e ast.Expr) *types.Var {
 	for {
 		switch x := ast.Unparen(e).(type) {

@@ -29,30 +29,34 @@ type pkg struct {
 // file is one Go file.
 type file struct {
 	path string // relative to the module
-	// wide are the numbers of the lines that are too long.
+	// wide holds the numbers of the lines that are too long.
 	wide []int
 	ast  *ast.File
 }
 
-// fault is one broken rule.
-type fault struct {
+// violation is a broken rule at one source position.
+type violation struct {
 	pos  token.Position
 	text string
 }
 
-func (f fault) String() string { return fmt.Sprintf("%s:%d: %s", f.pos.Filename, f.pos.Line, f.text) }
-
-// at makes a fault out of the place of a node.
-func (p *pkg) at(n ast.Node, format string, args ...any) fault { return p.on(n.Pos(), format, args...) }
-
-func (p *pkg) on(pos token.Pos, format string, args ...any) fault {
-	return fault{p.fset.Position(pos), fmt.Sprintf(format, args...)}
+func (f violation) String() string {
+	return fmt.Sprintf("%s:%d: %s", f.pos.Filename, f.pos.Line, f.text)
 }
 
-// rule is a name with the function that finds the faults of one package.
+// at returns a violation at the position of n.
+func (p *pkg) at(n ast.Node, format string, args ...any) violation {
+	return p.on(n.Pos(), format, args...)
+}
+
+func (p *pkg) on(pos token.Pos, format string, args ...any) violation {
+	return violation{p.fset.Position(pos), fmt.Sprintf(format, args...)}
+}
+
+// rule is a named check that returns the violations in one package.
 type rule struct {
 	name  string
-	check func(*pkg) []fault
+	check func(*pkg) []violation
 }
 
 var rules = []rule{
@@ -91,12 +95,12 @@ func parseTree(sources map[string][]byte) (map[string]*pkg, error) {
 	return pkgs, nil
 }
 
-// checker type-checks packages in the order in which they import each other.
+// checker type-checks packages in dependency order.
 type checker struct {
 	pkgs    map[string]*pkg
 	foreign types.Importer
-	// open are the packages whose check has begun and not ended.
-	open map[string]bool
+	// inProgress holds the packages that are being checked, to detect import cycles.
+	inProgress map[string]bool
 }
 
 // typeCheck fills in types and info. Packages that are not in the tree come from exports, which maps an import path
@@ -130,11 +134,11 @@ func (c *checker) check(dir string) (*types.Package, error) {
 	if p.types != nil || len(p.files) == 0 {
 		return p.types, nil
 	}
-	if c.open[dir] {
+	if c.inProgress[dir] {
 		return nil, fmt.Errorf("import cycle through %s", dir)
 	}
-	c.open[dir] = true
-	defer delete(c.open, dir)
+	c.inProgress[dir] = true
+	defer delete(c.inProgress, dir)
 	importPath := module
 	if dir != "." {
 		importPath += "/" + dir
@@ -147,27 +151,27 @@ func (c *checker) check(dir string) (*types.Package, error) {
 		Types: map[ast.Expr]types.TypeAndValue{},
 		Defs:  map[*ast.Ident]types.Object{},
 		Uses:  map[*ast.Ident]types.Object{},
-		// Selections tell a method call through a value from a qualified name.
+		// Selections distinguishes a field or method selector from a qualified identifier.
 		Selections: map[*ast.SelectorExpr]*types.Selection{},
 	}
-	var faults []error
-	conf := types.Config{Importer: c, Error: func(err error) { faults = append(faults, err) }}
+	var violations []error
+	conf := types.Config{Importer: c, Error: func(err error) { violations = append(violations, err) }}
 	p.types, _ = conf.Check(importPath, p.fset, asts, p.info)
-	return p.types, errors.Join(faults...)
+	return p.types, errors.Join(violations...)
 }
 
-// judge applies every rule to every package, in order of position.
-func judge(pkgs map[string]*pkg) []fault { return apply(rules, pkgs) }
+// checkAll applies every rule to every package and returns the violations sorted by position.
+func checkAll(pkgs map[string]*pkg) []violation { return apply(rules, pkgs) }
 
-// measure applies to sources that are not type-checked the rules that need no types.
-func measure(pkgs map[string]*pkg) []fault {
+// checkUntyped applies the rules that need no type information.
+func checkUntyped(pkgs map[string]*pkg) []violation {
 	return apply([]rule{
 		{"imports", checkImports}, {"pure", checkHidden}, {"size", checkSize}, {"names", checkNames},
 	}, pkgs)
 }
 
-func apply(rules []rule, pkgs map[string]*pkg) []fault {
-	var all []fault
+func apply(rules []rule, pkgs map[string]*pkg) []violation {
+	var all []violation
 	for _, p := range pkgs {
 		for _, r := range rules {
 			for _, f := range r.check(p) {
@@ -176,6 +180,6 @@ func apply(rules []rule, pkgs map[string]*pkg) []fault {
 			}
 		}
 	}
-	slices.SortFunc(all, func(a, b fault) int { return strings.Compare(a.String(), b.String()) })
+	slices.SortFunc(all, func(a, b violation) int { return strings.Compare(a.String(), b.String()) })
 	return all
 }
