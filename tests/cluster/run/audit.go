@@ -11,7 +11,8 @@ import (
 	"github.com/tikvx/tikvx/app/record"
 )
 
-// auditRecord audits the record of the only client of a cluster. An anomaly that is planted there must be found.
+// auditRecord audits the record written by a cluster's only client. It then injects an anomaly into the record and
+// checks that the audit finds it.
 func auditRecord(name string, sum *result) error {
 	text, err := os.ReadFile(name)
 	if err != nil {
@@ -22,7 +23,7 @@ func auditRecord(name string, sum *result) error {
 		return err
 	}
 	for _, a := range report.Found {
-		sum.wrong = append(sum.wrong, fmt.Sprintf("%s: %s", a.Kind, a.Text))
+		sum.violations = append(sum.violations, fmt.Sprintf("%s: %s", a.Kind, a.Text))
 	}
 	if report.Calls == 0 || report.Foreign+report.Undecided+len(report.Open)+report.Unreadable > 0 {
 		return fmt.Errorf("the record does not explain what was read: %+v", report)
@@ -30,7 +31,7 @@ func auditRecord(name string, sum *result) error {
 	if report.Anomalies > 0 {
 		return nil
 	}
-	say("  audit: ok calls=%d anomalies=0", report.Calls)
+	logf("  audit: ok calls=%d anomalies=0", report.Calls)
 	planted, err := checkRecord(loseCommit(text))
 	if err == nil && planted.Anomalies == 0 {
 		err = errors.New("the audit has not found a lost commit")
@@ -44,7 +45,7 @@ func checkRecord(text []byte) (audit.Report, error) {
 	}}}, record.All)
 }
 
-// loseCommit returns a record in which the last value that was read is missing.
+// loseCommit returns a copy of the record in which the last read that found a value finds one key absent.
 func loseCommit(text []byte) []byte {
 	lines := bytes.Split(text, []byte("\n"))
 	for i := len(lines) - 1; i >= 0; i-- {

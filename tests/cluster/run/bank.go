@@ -17,18 +17,19 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// workers of the bank on real servers; as many as the baseline of client-go had.
+// workers is the number of concurrent bank workers, the same as in the client-go baseline.
 const workers = 8
 
-// accounts of the bank, and what each holds in the beginning.
+// The number of bank accounts and the initial balance of each.
 const (
 	accounts = 1000
 	initial  = 100
 )
 
-// onOneStore runs the suite with each kind of transactions, and banks of all kinds beside client-go's.
+// onOneStore runs the suite for each transaction kind, and then bank workloads of all kinds concurrently with
+// client-go's.
 func onOneStore(ctx context.Context, t *test, sum *result) error {
-	say("transactions on one store")
+	logf("transactions on one store")
 	cluster, err := t.start(ctx, "transactions", rig.Config{Stores: 1})
 	if err != nil {
 		return err
@@ -48,10 +49,10 @@ func onOneStore(ctx context.Context, t *test, sum *result) error {
 	if err != nil {
 		return err
 	}
-	survived := sum.beside(survive)
+	survived := sum.runConcurrently(survive)
 	for _, kind := range []suite.Kind{suite.Default, suite.TwoPhase, suite.Pessimistic} {
-		say("  suite of %s transactions", kind.Name)
-		if err := suite.Run(ctx, cluster.PD.Address, kind, func(name string) { say("    %s", name) }); err != nil {
+		logf("  suite of %s transactions", kind.Name)
+		if err := suite.Run(ctx, cluster.PD.Address, kind, func(name string) { logf("    %s", name) }); err != nil {
 			return err
 		}
 	}
@@ -59,9 +60,9 @@ func onOneStore(ctx context.Context, t *test, sum *result) error {
 	if t.quick {
 		length = 3 * time.Second
 	}
-	listed, enough := context.WithTimeout(ctx, length/2)
-	defer enough()
-	if err := runLists(listed, client, workers, sum); err != nil {
+	listCtx, stopLists := context.WithTimeout(ctx, length/2)
+	defer stopLists()
+	if err := runLists(listCtx, client, workers, sum); err != nil {
 		return err
 	}
 	if err := runBatchGets(ctx, client, length/2, sum); err != nil {
@@ -69,26 +70,26 @@ func onOneStore(ctx context.Context, t *test, sum *result) error {
 	}
 	counted := db{Client: client, modes: new(modes)}
 	err = runBank(ctx, counted, sum, func(*bank.Bank) error {
-		say("  transactions of other kinds and client-go move money between the same accounts")
+		logf("  transactions of other kinds and client-go move money between the same accounts")
 		return runKinds(ctx, client, cluster.PD.Address, length, sum)
 	})
 	if err != nil {
 		return err
 	}
-	sum.committed("default", counted.modes, tikvx.OnePhase, tikvx.AsyncCommit)
+	sum.addModes("default", counted.modes, tikvx.OnePhase, tikvx.AsyncCommit)
 	if err := survived(); err != nil {
 		return err
 	}
 	return runOldSnapshots(ctx, cluster, client, sum)
 }
 
-// runBank lets the bank run while events happens, and audits.
+// runBank runs the bank workload until events returns, and then audits the accounts.
 func runBank(ctx context.Context, own db, sum *result, events func(*bank.Bank) error) error {
 	config := bank.Config{
 		Prefix: "bank", Apart: "z/bank", Name: "tikvx", Accounts: accounts, Workers: workers, Initial: initial,
 		CallTimeout: 40 * time.Second,
 	}
-	// Only transfers count for the modes.
+	// The transactions that create the accounts are not counted in the commit modes.
 	if _, err := bank.Open(ctx, db{Client: own.Client}, config); err != nil {
 		return err
 	}
@@ -120,11 +121,10 @@ func runBank(ctx context.Context, own db, sum *result, events func(*bank.Bank) e
 	return nil
 }
 
-// onRaft runs the bank on a cluster of its own for each kind of broken store: those
-// that were killed do not always come back, since these stores lose what they had
-// not synced.
+// onRaft runs the bank workload on a separate cluster for each kind of store failure. A killed store does not always
+// recover, because the stand-in stores lose unsynced data.
 func onRaft(ctx context.Context, t *test, sum *result) error {
-	say("a bank on three stores")
+	logf("a bank on three stores")
 	err := onRaftCluster(ctx, t, "killed", sum, func(f faults) error {
 		if err := f.killLeader(ctx); err != nil {
 			return fmt.Errorf("kill the leading store: %w", err)
@@ -132,12 +132,12 @@ func onRaft(ctx context.Context, t *test, sum *result) error {
 		if err := f.restartPD(ctx); err != nil {
 			return fmt.Errorf("restart PD: %w", err)
 		}
-		return pause(ctx, 3*time.Second)
+		return sleep(ctx, 3*time.Second)
 	})
 	if err != nil || t.quick {
 		return err
 	}
-	say("a bank on three new stores")
+	logf("a bank on three new stores")
 	return onRaftCluster(ctx, t, "frozen", sum, func(f faults) error {
 		if err := f.freezeLeader(ctx); err != nil {
 			return fmt.Errorf("freeze the leading store: %w", err)
@@ -146,8 +146,8 @@ func onRaft(ctx context.Context, t *test, sum *result) error {
 	})
 }
 
-// timedElections returns three stores whose elections are timed. TiKV's idle regions would hibernate, and elect a
-// leader long after those in use.
+// timedElections configures three stores for measuring election times. It disables Hibernate Region, with which idle
+// regions would elect a leader long after the active ones.
 func timedElections(tick time.Duration) rig.Config {
 	return rig.Config{Stores: 3, Tick: tick, TiKV: rig.Settings{"raftstore.hibernate-regions": false}}
 }
@@ -169,38 +169,39 @@ func onRaftCluster(ctx context.Context, t *test, name string, sum *result, event
 		return err
 	}
 	defer client.Close(ctx) //nolint:errcheck // the run is over
-	// What is told of lists under the same faults is held against snapshot isolation, too.
-	listed, enough := context.WithCancel(ctx)
-	defer enough()
+	// The list-append workload runs under the same faults and is checked for snapshot isolation.
+	listCtx, stopLists := context.WithCancel(ctx)
+	defer stopLists()
 	lists := make(chan error, 1)
 	own := &result{}
-	go func() { lists <- runLists(listed, client, listUsers, own) }()
+	go func() { lists <- runLists(listCtx, client, listUsers, own) }()
 	counted := db{Client: client, modes: new(modes)}
 	err = runBank(ctx, counted, sum, func(b *bank.Bank) error {
 		err := events(faults{cluster: cluster, bank: b, sum: sum})
 		if err != nil {
-			say("  the last events of the client:")
+			logf("  the last events of the client:")
 			_, _ = io.Copy(os.Stderr, client.FlightRecord()) // the failure itself is returned
 		}
 		return err
 	})
-	sum.committed("tikvx", counted.modes)
-	enough()
+	sum.addModes("tikvx", counted.modes)
+	stopLists()
 	err = errors.Join(err, <-lists)
-	sum.wrong = append(sum.wrong, own.wrong...)
+	sum.violations = append(sum.violations, own.violations...)
 	if err = errors.Join(err, client.Close(ctx)); err != nil {
 		return err
 	}
 	return auditRecord(record.Name(), sum)
 }
 
-// lastEvents is how many events of the client are printed when the bank does not recover.
+// lastEvents is the number of flight recorder events that are printed if the bank does not recover.
 const lastEvents = 200
 
-// listUsers append to lists beside the bank while stores break: few, as the bank's rate is measured.
+// listUsers is the number of list-append workers during store failures. It is small because the bank's throughput is
+// measured at the same time.
 const listUsers = 2
 
-// faults breaks a cluster while a bank runs on it.
+// faults injects store and PD failures into a cluster while the bank workload runs.
 type faults struct {
 	cluster *rig.Cluster
 	bank    *bank.Bank
@@ -209,7 +210,7 @@ type faults struct {
 
 func (f *faults) killLeader(ctx context.Context) error {
 	victim := f.cluster.Stores[0]
-	say("  %s leads everything and is killed", victim.Name)
+	logf("  %s leads everything and is killed", victim.Name)
 	if err := f.leadAndRun(ctx, victim); err != nil {
 		return err
 	}
@@ -222,7 +223,7 @@ const freezeFor = 20 * time.Second
 
 func (f *faults) freezeLeader(ctx context.Context) error {
 	victim := f.cluster.Stores[0]
-	say("  %s leads everything and is frozen", victim.Name)
+	logf("  %s leads everything and is frozen", victim.Name)
 	if err := f.leadAndRun(ctx, victim); err != nil {
 		return err
 	}
@@ -233,19 +234,19 @@ func (f *faults) freezeLeader(ctx context.Context) error {
 	if err := f.recover(ctx, victim, frozen); err != nil {
 		return err
 	}
-	if err := pause(ctx, time.Until(frozen.Add(freezeFor))); err != nil {
+	if err := sleep(ctx, time.Until(frozen.Add(freezeFor))); err != nil {
 		return err
 	}
 	if err := victim.Continue(); err != nil {
 		return err
 	}
-	return pause(ctx, 3*time.Second)
+	return sleep(ctx, 3*time.Second)
 }
 
 func (f *faults) restartPD(ctx context.Context) error {
-	say("  PD is killed and restarted")
+	logf("  PD is killed and restarted")
 	f.cluster.PD.Kill()
-	if err := pause(ctx, 2*time.Second); err != nil {
+	if err := sleep(ctx, 2*time.Second); err != nil {
 		return err
 	}
 	if err := f.cluster.PD.Restart(); err != nil {
@@ -254,22 +255,22 @@ func (f *faults) restartPD(ctx context.Context) error {
 	return f.cluster.AwaitPD(ctx)
 }
 
-// leadAndRun lets one store lead everything and the bank run on it for a while.
+// leadAndRun transfers all region leaders to store and lets the bank run for three seconds.
 func (f *faults) leadAndRun(ctx context.Context, store *rig.Process) error {
 	if err := f.cluster.LeadEverything(ctx, store); err != nil {
 		return err
 	}
-	return pause(ctx, 3*time.Second)
+	return sleep(ctx, 3*time.Second)
 }
 
-// recover waits for the stores' own election and then for the bank's full rate,
-// and records the time between the two.
+// recover waits until the other stores have elected new leaders and the bank's throughput has recovered. It records the
+// time from the election to the recovery.
 func (f *faults) recover(ctx context.Context, victim *rig.Process, broken time.Time) error {
 	id, err := f.cluster.StoreID(ctx, victim)
 	if err != nil {
 		return err
 	}
-	// Half of no commits would be reached at once.
+	// The baseline must be positive; otherwise half of it would be reached immediately.
 	before := max(rate(f.bank.Committed(), broken.Add(-2*time.Second), broken), 0.1)
 	elected, err := f.cluster.AwaitLeadersElsewhere(ctx, id)
 	if err != nil {
@@ -277,11 +278,11 @@ func (f *faults) recover(ctx context.Context, victim *rig.Process, broken time.T
 	}
 	within := 4 * time.Second
 	if f.cluster.Real {
-		within = 30 * time.Second // it may be slow, and its locks are resolved after their TTL
+		within = 30 * time.Second // real TiKV may be slow, and locks are resolved after their TTL
 	}
 	var full time.Time
 	for back := false; !back && time.Since(elected) < within; {
-		if err := pause(ctx, 4*time.Second); err != nil {
+		if err := sleep(ctx, 4*time.Second); err != nil {
 			return err
 		}
 		full, back = fullRate(f.bank.Committed(), broken, before)
@@ -291,25 +292,24 @@ func (f *faults) recover(ctx context.Context, victim *rig.Process, broken time.T
 		return fmt.Errorf("the bank did not come back to half of its rate within %v of the election", within)
 	}
 	after := max(full.Sub(elected), 0)
-	say("  elected after %v, full rate %v later",
+	logf("  elected after %v, full rate %v later",
 		elected.Sub(broken).Round(time.Millisecond), after.Round(time.Millisecond))
 	f.sum.afterElection = max(f.sum.afterElection, after)
 	return nil
 }
 
-// timeline says how many transfers were committed in each second since something
-// broke.
+// timeline logs the number of transfers committed in each second, starting two seconds before the failure.
 func (f *faults) timeline(broken, elected time.Time) {
 	commits := f.bank.Committed()
 	var text strings.Builder
 	for from := broken.Add(-2 * time.Second); from.Before(time.Now()); from = from.Add(time.Second) {
 		fmt.Fprintf(&text, " %.0f", rate(commits, from, from.Add(time.Second))*float64(time.Second/window))
 	}
-	say("  committed a second, from 2 s before; elected after %v:%s", elected.Sub(broken).Round(time.Millisecond),
+	logf("  committed a second, from 2 s before; elected after %v:%s", elected.Sub(broken).Round(time.Millisecond),
 		text.String())
 }
 
-// window is the width in which rates are measured.
+// window is the interval over which throughput is measured.
 const window = 200 * time.Millisecond
 
 // rate is the number of commits in one window, averaged over [from, to).
@@ -319,10 +319,9 @@ func rate(commits []time.Time, from, to time.Time) float64 {
 	return float64(last-first) * float64(window) / float64(to.Sub(from))
 }
 
-// fullRate returns the first instant after broken from which on, for a whole second,
-// at least half as many commits happened as before. Half, because a server less in
-// three makes commits cheaper or dearer; a second, because in 200 ms the servers
-// alone can be slow.
+// fullRate returns the first time after broken at which throughput stays at half of before, or more, for a whole
+// second. The threshold is half because losing one of three stores changes the cost of a commit. The period is a second
+// because the servers themselves can stall for 200 ms.
 func fullRate(commits []time.Time, broken time.Time, before float64) (time.Time, bool) {
 	if len(commits) == 0 {
 		return time.Time{}, false
@@ -337,7 +336,7 @@ func fullRate(commits []time.Time, broken time.Time, before float64) (time.Time,
 	return time.Time{}, false
 }
 
-func pause(ctx context.Context, d time.Duration) error {
+func sleep(ctx context.Context, d time.Duration) error {
 	select {
 	case <-ctx.Done():
 		return ctx.Err()

@@ -13,12 +13,12 @@ import (
 	"github.com/tikvx/tikvx"
 )
 
-// runBatchGets reads keys together that transactions overwrite together, for some time. Most reads meet locks, and each
-// must see one transaction's values alone.
+// runBatchGets runs BatchGet on a set of keys while transactions overwrite the whole set. Most reads meet locks. Each
+// read must return the values of a single transaction.
 func runBatchGets(ctx context.Context, client *tikvx.Client, length time.Duration, sum *result) error {
 	keys := make([][]byte, 60)
 	for i := range keys {
-		// The first letter spreads them over all regions.
+		// The first letter spreads the keys over all regions.
 		keys[i] = fmt.Appendf(nil, "%c/batch/%02d", 'a'+i%26, i)
 	}
 	until := time.Now().Add(length)
@@ -59,9 +59,9 @@ func runBatchGets(ctx context.Context, client *tikvx.Client, length time.Duratio
 	running.Wait()
 	close(failures)
 	for err := range failures {
-		sum.wrong = append(sum.wrong, err.Error())
+		sum.violations = append(sum.violations, err.Error())
 	}
-	say("  batch gets: %d beside %d transactions that write the same %d keys", reads.Load(), writes.Load(), len(keys))
+	logf("  batch gets: %d beside %d transactions that write the same %d keys", reads.Load(), writes.Load(), len(keys))
 	if reads.Load() == 0 || writes.Load() == 0 {
 		return errors.New("no batch get was served beside writers")
 	}

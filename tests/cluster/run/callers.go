@@ -15,41 +15,41 @@ import (
 )
 
 const (
-	// callInterval lies between two calls of a caller, so that a slow store is not overloaded.
+	// callInterval is the delay between a caller's calls. It keeps a slow store from being overloaded.
 	callInterval = 500 * time.Millisecond
-	// servedAgainWithin bounds the time until every kind of call is served by a cluster that has a quorum.
+	// servedAgainWithin is the time in which a cluster with a quorum must serve every kind of call.
 	servedAgainWithin = 2 * time.Minute
 )
 
-// constantKey is written once, so that its readers meet no lock and stay at the replicas.
+// constantKey is written only once, so reads of it meet no lock and do not fall back to the leader.
 var constantKey = []byte("m/outage/constant")
 
-// callers make calls of every kind with every deadline, again and again, and judge the results.
+// callers runs one loop of calls for each combination of call kind and deadline, and checks the results.
 type callers struct {
 	client  *tikvx.Client
 	cancel  context.CancelFunc
 	running sync.WaitGroup
-	// counters are those of all writers.
+	// counters has one entry per writer.
 	counters []*counter
 
 	mu sync.Mutex
-	// served has, by kind, the start of the latest call that succeeded.
+	// served maps each call kind to the start time of its latest successful call.
 	served map[string]time.Time
-	// counts has the number of calls by result, and wrong the number of wrong ones by their description.
+	// counts is the number of calls per result. wrong is the number of incorrect results per description.
 	counts, wrong map[string]int
 }
 
-// counter is the keys to which one writer commits growing numbers.
+// counter is a set of keys to which one writer commits increasing numbers.
 type counter struct {
 	keys [][]byte
 	// committed is the last number whose commit has returned nil.
 	committed atomic.Int64
 }
 
-// call is the n-th call of one caller, from 1 on.
+// call makes a caller's n-th call. n starts at 1.
 type call func(ctx context.Context, n int64) error
 
-// errWrongValue is a read that misses a commit.
+// errWrongValue reports that a read missed a committed write.
 var errWrongValue = errors.New("wrong value")
 
 // startCallers starts one caller of each kind for each deadline.
@@ -88,24 +88,24 @@ func startCallers(ctx context.Context, client *tikvx.Client, deadlines ...time.D
 	return c, nil
 }
 
-// reader returns a call that reads at a new snapshot: the constant key, and each fourth time one of the counters.
+// reader returns a call that reads from a new snapshot. Every fourth call reads a counter; the others read constantKey.
 func (c *callers) reader(options ...tikvx.SnapshotOption) call {
 	return func(ctx context.Context, n int64) error {
-		key, least := constantKey, int64(1)
+		key, minimum := constantKey, int64(1)
 		if n%4 == 0 {
 			counter := c.counters[int(n/4)%len(c.counters)]
-			key, least = counter.keys[len(counter.keys)-1], counter.committed.Load()
+			key, minimum = counter.keys[len(counter.keys)-1], counter.committed.Load()
 		}
 		snapshot, err := c.client.Snapshot(ctx, options...)
 		if err != nil {
 			return err
 		}
-		return readAtLeast(ctx, snapshot, key, least)
+		return readAtLeast(ctx, snapshot, key, minimum)
 	}
 }
 
-// readAtLeast expects a number that is not less than least. An absent key is 0.
-func readAtLeast(ctx context.Context, snapshot *tikvx.Snapshot, key []byte, least int64) error {
+// readAtLeast reads key and fails if its value is below minimum. An absent key counts as 0.
+func readAtLeast(ctx context.Context, snapshot *tikvx.Snapshot, key []byte, minimum int64) error {
 	value, err := snapshot.Get(ctx, key)
 	if errors.Is(err, tikvx.ErrNotFound) {
 		value, err = []byte("0"), nil
@@ -113,13 +113,14 @@ func readAtLeast(ctx context.Context, snapshot *tikvx.Snapshot, key []byte, leas
 	if err != nil {
 		return err
 	}
-	if n, err := strconv.ParseInt(string(value), 10, 64); err != nil || n < least {
-		return fmt.Errorf("%w: %s is %q after the commit of %d", errWrongValue, key, value, least)
+	if n, err := strconv.ParseInt(string(value), 10, 64); err != nil || n < minimum {
+		return fmt.Errorf("%w: %s is %q after the commit of %d", errWrongValue, key, value, minimum)
 	}
 	return nil
 }
 
-// writer returns a call that writes a new counter, with one key in the region of each letter. It may lock them first.
+// writer creates a counter with one key per letter of regions, and returns a call that writes it. If lock is set, the
+// call locks the keys first.
 func (c *callers) writer(regions string, lock bool, options ...tikvx.TxnOption) call {
 	own := &counter{}
 	for _, letter := range regions {
@@ -145,19 +146,20 @@ func (c *callers) writer(regions string, lock bool, options ...tikvx.TxnOption) 
 	}
 }
 
-// loop is one caller. The end of ctx does not cancel its last call.
+// loop runs one caller until ctx is cancelled. A call in flight is not cancelled.
 func (c *callers) loop(ctx context.Context, kind string, deadline time.Duration, call call) {
-	for n := int64(1); pause(ctx, callInterval) == nil; n++ {
+	for n := int64(1); sleep(ctx, callInterval) == nil; n++ {
 		began := time.Now()
 		bounded, cancel := context.WithTimeout(context.WithoutCancel(ctx), deadline)
 		err := call(bounded, n)
 		cancel()
-		c.judge(kind, deadline, began, err)
+		c.recordResult(kind, deadline, began, err)
 	}
 }
 
-// judge counts the result of a call. An outage excuses no rejection, no wrong value and no defect of the client.
-func (c *callers) judge(kind string, deadline time.Duration, began time.Time, err error) {
+// recordResult counts a call's result. A rejected request, a wrong value or a client defect counts as wrong even during
+// an outage.
+func (c *callers) recordResult(kind string, deadline time.Duration, began time.Time, err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	inexcusable := []error{tikvx.ErrRejected, tikvx.ErrProtocol, tikvx.ErrInternal, tikvx.ErrMisuse, errWrongValue}
@@ -177,7 +179,7 @@ func (c *callers) judge(kind string, deadline time.Duration, began time.Time, er
 	}
 }
 
-// awaitServed waits until a call of each kind that begins from now on has succeeded.
+// awaitServed waits until each call kind has succeeded in a call that started after awaitServed did.
 func (c *callers) awaitServed(ctx context.Context) error {
 	for since := time.Now(); ; {
 		c.mu.Lock()
@@ -190,7 +192,7 @@ func (c *callers) awaitServed(ctx context.Context) error {
 		if time.Since(since) > servedAgainWithin {
 			return fmt.Errorf("not served for %v: %q", servedAgainWithin, slices.Sorted(maps.Keys(waiting)))
 		}
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := sleep(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 	}
@@ -205,11 +207,11 @@ func (c *callers) takeCounts() string {
 		c.counts["served"], c.counts["failed"], c.counts["unknown"], c.counts["wrong"])
 }
 
-// stop waits for the calls in flight, and adds the wrong ones to sum.
+// stop waits for the calls in flight and adds the incorrect results to sum.
 func (c *callers) stop(sum *result) {
 	c.cancel()
 	c.running.Wait()
 	for _, text := range slices.Sorted(maps.Keys(c.wrong)) {
-		sum.wrong = append(sum.wrong, fmt.Sprintf("outage: %d × %s", c.wrong[text], text))
+		sum.violations = append(sum.violations, fmt.Sprintf("outage: %d × %s", c.wrong[text], text))
 	}
 }

@@ -9,25 +9,25 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// db is this library as a bank sees it.
+// db implements [bank.DB] with a tikvx client.
 type db struct {
 	*tikvx.Client
-	// options are those of each transaction. locks: it locks what it reads.
-	options []tikvx.TxnOption
-	locks   bool
-	// modes, if there is one, counts the commits by their modes.
+	// options apply to every transaction. If lockReads is set, transactions read with GetForUpdate.
+	options   []tikvx.TxnOption
+	lockReads bool
+	// modes, if not nil, counts commits per commit mode.
 	modes *modes
 }
 
-// modes are numbers of commits by [tikvx.CommitMode].
+// modes counts commits per [tikvx.CommitMode].
 type modes [tikvx.ModeUnknown + 1]atomic.Int64
 
 // Update implements [bank.DB].
 func (d db) Update(ctx context.Context, run func(context.Context, bank.Txn) error) error {
 	var commit tikvx.Commit
 	err := d.Client.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
-		if d.locks {
-			return run(ctx, locking{tx})
+		if d.lockReads {
+			return run(ctx, lockingTxn{tx})
 		}
 		return run(ctx, tx)
 	}, append(slices.Clip(d.options), tikvx.ReportCommit(&commit))...)
@@ -37,11 +37,11 @@ func (d db) Update(ctx context.Context, run func(context.Context, bank.Txn) erro
 	return err
 }
 
-// locking is a transaction that locks what it reads.
-type locking struct{ *tikvx.Txn }
+// lockingTxn is a transaction that reads with GetForUpdate.
+type lockingTxn struct{ *tikvx.Txn }
 
 // Get implements [bank.Txn].
-func (l locking) Get(ctx context.Context, key []byte) ([]byte, error) {
+func (l lockingTxn) Get(ctx context.Context, key []byte) ([]byte, error) {
 	return l.GetForUpdate(ctx, key)
 }
 

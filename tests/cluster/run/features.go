@@ -9,16 +9,16 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/suite"
 )
 
-// The steps of this file test what unistore does not serve.
+// The steps in this file test features that unistore does not support.
 
-// progress prints the checks of a step.
+// progress returns a callback that logs each check of a step.
 func progress(step string) func(check string) {
-	return func(check string) { say("  %s: %s", step, check) }
+	return func(check string) { logf("  %s: %s", step, check) }
 }
 
-// onReplicas runs the checks of the newest commands, of replica reads and of stale reads on three stores.
+// onReplicas checks replica reads, stale reads, shared locks and pipelined transactions on three stores.
 func onReplicas(ctx context.Context, t *test, _ *result) error {
-	say("shared locks, pipelined transactions, replica reads and stale reads on three stores")
+	logf("shared locks, pipelined transactions, replica reads and stale reads on three stores")
 	cluster, err := t.start(ctx, "replicas", rig.Config{
 		Stores: 3, Tick: rig.FastTick, TiKV: rig.Settings{"resolved-ts.advance-ts-interval": "1s"},
 	})
@@ -29,7 +29,7 @@ func onReplicas(ctx context.Context, t *test, _ *result) error {
 	if err := splitAlphabet(ctx, cluster.Endpoint); err != nil {
 		return err
 	}
-	// Stale reads come first: any lock that a later check leaves would hold the stale timestamp back.
+	// Stale reads run first, because a lock left by a later check would keep the resolved timestamp from advancing.
 	if err := suite.RunReplicas(ctx, cluster.Endpoint, progress("replicas")); err != nil {
 		return err
 	}
@@ -40,9 +40,9 @@ func (t *test) rawStores(ttl bool) suite.RawStores {
 	return suite.RawStores{TTL: ttl, CompareAndDelete: !strings.HasPrefix(t.servers.StoreName, "TiKV 8.")}
 }
 
-// onRawKeys runs the checks of raw keys on API version 1, without and with TTLs.
+// onRawKeys runs the RawKV checks on API V1, with TTL disabled and enabled.
 func onRawKeys(ctx context.Context, t *test, _ *result) error {
-	say("raw keys")
+	logf("raw keys")
 	for _, ttl := range []bool{false, true} {
 		name := fmt.Sprintf("raw-ttl-%v", ttl)
 		cluster, err := t.start(ctx, name, rig.Config{Stores: 1, TiKV: rig.Settings{"storage.enable-ttl": ttl}})
@@ -58,9 +58,9 @@ func onRawKeys(ctx context.Context, t *test, _ *result) error {
 	return nil
 }
 
-// onKeyspaces runs the checks of keyspaces, and those of transactions and raw keys in one.
+// onKeyspaces checks keyspace management, and transactions and RawKV inside a keyspace.
 func onKeyspaces(ctx context.Context, t *test, _ *result) error {
-	say("keyspaces")
+	logf("keyspaces")
 	cluster, err := t.start(ctx, "keyspaces", rig.Config{
 		Stores: 1, TiKV: rig.Settings{"storage.api-version": 2, "storage.enable-ttl": true},
 	})

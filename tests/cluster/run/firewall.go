@@ -10,12 +10,13 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// reachedWithin is how long PD may be out of reach after a firewall has forgotten the connections to it.
+// reachedWithin is the time in which the client must reach PD again after a firewall has dropped its connections.
 const reachedWithin = 20 * time.Second
 
-// behindFirewall drops a client's connections to PD without a word, and says when timestamps and regions come again.
+// behindFirewall silently drops a client's connections to PD, and measures the time until timestamp requests and region
+// lookups succeed again.
 func behindFirewall(ctx context.Context, t *test, sum *result) error {
-	say("PD behind a firewall")
+	logf("PD behind a firewall")
 	cluster, err := t.start(ctx, "firewall", rig.Config{Stores: 1, Proxied: true})
 	if err != nil {
 		return err
@@ -34,7 +35,7 @@ func behindFirewall(ctx context.Context, t *test, sum *result) error {
 		return errors.New("the client has no connection to PD through the proxy")
 	}
 	dropped := time.Now()
-	// The first read needs a timestamp, and a region that the client has not asked for.
+	// The first read needs a timestamp and a region that is not in the region cache.
 	for err = errors.New("not tried"); err != nil && ctx.Err() == nil; {
 		err = readOnce(ctx, client)
 	}
@@ -42,9 +43,9 @@ func behindFirewall(ctx context.Context, t *test, sum *result) error {
 		return err
 	}
 	took := time.Since(dropped)
-	say("  PD is reached again after %v", took.Round(time.Millisecond))
+	logf("  PD is reached again after %v", took.Round(time.Millisecond))
 	if took > reachedWithin {
-		sum.wrong = append(sum.wrong, fmt.Sprintf("PD was out of reach for %v", took.Round(time.Millisecond)))
+		sum.violations = append(sum.violations, fmt.Sprintf("PD was out of reach for %v", took.Round(time.Millisecond)))
 	}
 	return nil
 }

@@ -14,21 +14,21 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// pastAge is how old the served cluster is, more than is kept.
-const pastAge = 10 * time.Minute
+// simulatedAge is the age of the simulated cluster's data. It exceeds the GC life time.
+const simulatedAge = 10 * time.Minute
 
-// collectGarbage collects garbage on the servers of the run, and concurrently on a served simulator, whose PD has GC
-// states whatever those servers are.
+// collectGarbage runs GC on the servers under test and, concurrently, on a served simulator. The simulator's PD always
+// supports the GC state API, which the PD under test may lack.
 func collectGarbage(ctx context.Context, t *test, sum *result) error {
-	served := sum.beside(func(*result) error { return collectServed(ctx, t) })
+	served := sum.runConcurrently(func(*result) error { return collectServed(ctx, t) })
 	began := time.Now()
 	err := collectOnServers(ctx, t)
-	sum.collected = time.Since(began)
+	sum.gcTime = time.Since(began)
 	return errors.Join(err, served())
 }
 
 func collectServed(ctx context.Context, t *test) error {
-	world, past, err := newPast(pastAge)
+	world, past, err := simulateHistory(simulatedAge)
 	if err != nil {
 		return err
 	}
@@ -37,13 +37,13 @@ func collectServed(ctx context.Context, t *test) error {
 		return err
 	}
 	defer cluster.Close()
-	c := &collection{name: "the simulator", past: past, pd: cluster.PD(), keep: "5m", every: "2m", drops: true}
+	c := &gcTest{name: "the simulator", history: past, pd: cluster.PD(), keep: "5m", every: "2m", dropsVersions: true}
 	c.compact = func() { cluster.Do((*sim.World).Compact) }
 	return c.run(ctx, t)
 }
 
-// collectOnServers takes five minutes for a round, since the versions are new. Without its compaction filter, TiKV
-// drops them as soon as it sees the safe point.
+// collectOnServers runs GC on the servers under test. A round takes five minutes because the versions are new. The
+// compaction filter is disabled so that TiKV drops old versions as soon as it sees the GC safe point.
 func collectOnServers(ctx context.Context, t *test) error {
 	cluster, err := t.start(ctx, "garbage", rig.Config{
 		Stores: 1, TiKV: rig.Settings{"gc.enable-compaction-filter": false},
@@ -52,29 +52,29 @@ func collectOnServers(ctx context.Context, t *test) error {
 		return err
 	}
 	defer cluster.Close()
-	past, err := writePast(ctx, cluster.Endpoint)
+	past, err := writeHistory(ctx, cluster.Endpoint)
 	if err != nil {
 		return err
 	}
-	// The first round must not end before the snapshot that is held, which has to be older than what is kept.
-	if err := pause(ctx, time.Until(past.second.Time().Add(2*time.Second))); err != nil {
+	// The held snapshot must be older than the GC life time, or the first round's safe point would not reach it.
+	if err := sleep(ctx, time.Until(past.second.Time().Add(2*time.Second))); err != nil {
 		return err
 	}
-	c := &collection{name: t.servers.PDName, past: past, pd: cluster.Endpoint, keep: "1s", every: "2s"}
-	c.drops, c.compact = cluster.Real, func() {}
+	c := &gcTest{name: t.servers.PDName, history: past, pd: cluster.Endpoint, keep: "1s", every: "2s"}
+	c.dropsVersions, c.compact = cluster.Real, func() {}
 	return c.run(ctx, t)
 }
 
-// run lets two processes collect garbage, of which one is killed when it has moved the txn safe point, while a snapshot
-// that is older than what is kept is held and read. The other process must do all that is left. In the long form the
-// snapshot is then released, and must go, too.
-func (c *collection) run(ctx context.Context, t *test) error {
+// run starts two GC processes and kills the first after it has advanced the txn safe point. The second must finish the
+// round. Meanwhile a snapshot older than the GC life time is protected by a GC barrier and read. Without -quick, the
+// barrier is then released and the snapshot's versions must be collected too.
+func (c *gcTest) run(ctx context.Context, t *test) error {
 	client, err := tikvx.Open(ctx, []string{c.pd})
 	if err != nil {
 		return err
 	}
 	defer client.Close(ctx) //nolint:errcheck // the run is over
-	past := c.past
+	past := c.history
 	c.client, c.command = client, t.command
 	snapshot := client.SnapshotAt(past.second)
 	hold, err := snapshot.Hold(ctx)
@@ -82,7 +82,7 @@ func (c *collection) run(ctx context.Context, t *test) error {
 		return err
 	}
 	began := time.Now()
-	survivor, err := c.rivals(ctx)
+	survivor, err := c.failOver(ctx)
 	if err != nil {
 		return err
 	}
@@ -90,12 +90,12 @@ func (c *collection) run(ctx context.Context, t *test) error {
 	reading, stop := context.WithCancel(ctx)
 	reads := make(chan error, 1)
 	go func() { reads <- readHeld(reading, snapshot, past.key) }()
-	err = c.round(ctx, survivor, past.second, 2)
+	err = c.awaitRound(ctx, survivor, past.second, 2)
 	stop()
 	if err = errors.Join(err, <-reads); err != nil {
 		return err
 	}
-	say("  garbage on %s: collected by the rival of a killed process after %v, up to a snapshot that is held", c.name,
+	logf("  garbage on %s: collected by the rival of a killed process after %v, up to a snapshot that is held", c.name,
 		time.Since(began).Round(time.Second))
 	if t.quick {
 		return nil
@@ -103,32 +103,32 @@ func (c *collection) run(ctx context.Context, t *test) error {
 	if err := hold.Release(ctx); err != nil {
 		return err
 	}
-	if err := c.round(ctx, survivor, 0, 1); err != nil {
+	if err := c.awaitRound(ctx, survivor, 0, 1); err != nil {
 		return err
 	}
-	if err := tooOld(snapshot.Get(ctx, past.key)); err != nil {
+	if err := expectTooOld(snapshot.Get(ctx, past.key)); err != nil {
 		return err
 	}
-	say("  garbage on %s: the snapshot was collected when it was released", c.name)
+	logf("  garbage on %s: the snapshot was collected when it was released", c.name)
 	return nil
 }
 
-// collection is a cluster in which garbage is collected.
-type collection struct {
-	name string
-	past *past
-	// pd, keep and every are flags of the collectors.
+// gcTest is the GC test on one cluster.
+type gcTest struct {
+	name    string
+	history *history
+	// pd, keep and every are the flags of the tikvx gc processes.
 	pd, keep, every string
-	// drops: the stores drop old versions, some time after compact.
-	drops   bool
-	compact func()
+	// dropsVersions is true if the stores physically drop old versions some time after compact is called.
+	dropsVersions bool
+	compact       func()
 
 	client  *tikvx.Client
 	command string
 }
 
-// collector starts a process that collects garbage, and waits until it has begun.
-func (c *collection) collector(ctx context.Context) (*rig.Program, error) {
+// startCollector starts a tikvx gc process and waits until it reports that it is running.
+func (c *gcTest) startCollector(ctx context.Context) (*rig.Program, error) {
 	p, err := rig.StartProgram(ctx, c.command, "gc", "--pd", c.pd, "--keep", c.keep, "--every", c.every, "--json")
 	if err != nil {
 		return nil, err
@@ -144,9 +144,10 @@ func (c *collection) collector(ctx context.Context) (*rig.Program, error) {
 	return p, nil
 }
 
-// rivals starts two collectors, kills the one that has moved the txn safe point, and returns the other.
-func (c *collection) rivals(ctx context.Context) (*rig.Program, error) {
-	victim, err := c.collector(ctx)
+// failOver starts a GC process and waits until it has advanced the txn safe point. It then starts a second process,
+// kills the first and returns the second.
+func (c *gcTest) failOver(ctx context.Context) (*rig.Program, error) {
+	victim, err := c.startCollector(ctx)
 	if err != nil {
 		return nil, err
 	}
@@ -158,18 +159,18 @@ func (c *collection) rivals(ctx context.Context) (*rig.Program, error) {
 			return nil, err
 		case state.SafePoint != 0:
 			return nil, errors.New("garbage was collected without a pause for old transactions")
-		case state.TxnSafePoint >= c.past.second:
-			return c.collector(ctx)
+		case state.TxnSafePoint >= c.history.second:
+			return c.startCollector(ctx)
 		}
-		if err := pause(ctx, 50*time.Millisecond); err != nil {
+		if err := sleep(ctx, 50*time.Millisecond); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// round waits until a collector has ended a round. Garbage must be collected up to a snapshot that holds it back, if
-// there is one, and as many versions of the key be left as are said here.
-func (c *collection) round(ctx context.Context, collector *rig.Program, held tikvx.Timestamp, versions int) error {
+// awaitRound waits until collector has finished a GC round. If held is not zero, the GC safe point must equal it. The
+// test key must have the given number of versions left.
+func (c *gcTest) awaitRound(ctx context.Context, collector *rig.Program, held tikvx.Timestamp, versions int) error {
 	line, err := collector.Line()
 	if err != nil {
 		return err
@@ -182,14 +183,15 @@ func (c *collection) round(ctx context.Context, collector *rig.Program, held tik
 	if err := json.Unmarshal([]byte(line), &report); err != nil {
 		return fmt.Errorf("tikvx gc: %s", line)
 	}
-	if held == 0 && report.SafePoint == c.past.second { // the round has begun before the release
-		return c.round(ctx, collector, held, versions)
+	if held == 0 && report.SafePoint == c.history.second { // the round began before the release
+		return c.awaitRound(ctx, collector, held, versions)
 	}
 	state, err := c.client.Admin().GCState(ctx)
 	if err != nil {
 		return err
 	}
-	if state.SafePoint != report.SafePoint || held != 0 && held != report.SafePoint || report.SafePoint < c.past.second {
+	if state.SafePoint != report.SafePoint || held != 0 && held != report.SafePoint ||
+		report.SafePoint < c.history.second {
 		return fmt.Errorf("garbage is collected until %d and not %d, %s", state.SafePoint, held, line)
 	}
 	if held != 0 && (len(state.Barriers) != 1 || !strings.Contains(report.BlockedBy, state.Barriers[0].Name)) {
@@ -198,52 +200,53 @@ func (c *collection) round(ctx context.Context, collector *rig.Program, held tik
 	if held == 0 && report.BlockedBy != "" {
 		return fmt.Errorf("a snapshot that was released holds garbage back, %s", line)
 	}
-	return c.left(ctx, versions)
+	return c.checkCollected(ctx, versions)
 }
 
-// dropTime is how long a store may take to drop old versions. TiKV looks at the safe point every ten seconds.
+// dropTime is the time in which a store must drop old versions. TiKV polls the GC safe point every ten seconds.
 const dropTime = 2 * time.Minute
 
-// left lets the stores drop what they may, and looks at what is there.
-func (c *collection) left(ctx context.Context, versions int) error {
+// checkCollected triggers compaction. It checks that no lock remains, that the test key has the given number of
+// versions, and that the first snapshot is too old to read.
+func (c *gcTest) checkCollected(ctx context.Context, versions int) error {
 	c.compact()
 	for lock, err := range c.client.Admin().Locks(ctx, tikvx.KeyRange{}, tikvx.MaxTimestamp) {
 		return errors.Join(err, fmt.Errorf("the lock of a dead client on %q is left", lock.Key))
 	}
-	for end := time.Now().Add(dropTime); c.drops; {
-		list, err := c.client.Admin().Versions(ctx, c.past.key)
+	for end := time.Now().Add(dropTime); c.dropsVersions; {
+		list, err := c.client.Admin().Versions(ctx, c.history.key)
 		if err != nil {
 			return err
 		}
 		if len(list) == versions {
-			say("  garbage on %s: %d of 3 versions are left", c.name, versions)
+			logf("  garbage on %s: %d of 3 versions are left", c.name, versions)
 			break
 		}
 		if len(list) < versions || time.Now().After(end) {
 			return fmt.Errorf("%d versions of a key are left instead of %d", len(list), versions)
 		}
-		if err := pause(ctx, time.Second); err != nil {
+		if err := sleep(ctx, time.Second); err != nil {
 			return err
 		}
 	}
-	return tooOld(c.client.SnapshotAt(c.past.first).Get(ctx, c.past.key))
+	return expectTooOld(c.client.SnapshotAt(c.history.first).Get(ctx, c.history.key))
 }
 
-// tooOld expects that a snapshot was not read because its versions may be gone.
-func tooOld(value []byte, err error) error {
+// expectTooOld returns an error unless the read failed with ErrTooOld.
+func expectTooOld(value []byte, err error) error {
 	if errors.Is(err, tikvx.ErrTooOld) {
 		return nil
 	}
 	return fmt.Errorf("a snapshot whose versions may be gone gives %q, %v", value, err) //nolint:errorlint // it may be nil
 }
 
-// readHeld reads a snapshot until ctx ends.
+// readHeld reads key from snapshot repeatedly until ctx is cancelled.
 func readHeld(ctx context.Context, snapshot *tikvx.Snapshot, key []byte) error {
 	for ctx.Err() == nil {
 		if _, err := snapshot.Get(context.WithoutCancel(ctx), key); err != nil {
 			return fmt.Errorf("a snapshot that is held: %w", err)
 		}
-		if pause(ctx, 100*time.Millisecond) != nil {
+		if sleep(ctx, 100*time.Millisecond) != nil {
 			break
 		}
 	}

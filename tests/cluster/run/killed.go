@@ -12,31 +12,31 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// resolvedWithin is how long after a process was killed its locks may be in the way. Those of pessimistic transactions
-// of client-go live for 20 s.
+// resolvedWithin is the time in which a killed process's locks must be resolved. client-go's pessimistic locks have a
+// TTL of 20 s.
 const resolvedWithin = 30 * time.Second
 
-// deadKind is a kind of the locks that client-go leaves.
-type deadKind string
+// lockKind is the kind of transaction that a leftover lock belongs to.
+type lockKind string
 
 const (
-	deadAsync       deadKind = "async"
-	deadTwoPhase    deadKind = "two-phase"
-	deadPessimistic deadKind = "pessimistic"
+	asyncCommitLock lockKind = "async"
+	twoPhaseLock    lockKind = "two-phase"
+	pessimisticLock lockKind = "pessimistic"
 )
 
-func deadKindOf(lock *tikvx.Lock) deadKind {
+func lockKindOf(lock *tikvx.Lock) lockKind {
 	switch {
 	case lock.Pessimistic():
-		return deadPessimistic
+		return pessimisticLock
 	case lock.UseAsyncCommit:
-		return deadAsync
+		return asyncCommitLock
 	}
-	return deadTwoPhase
+	return twoPhaseLock
 }
 
-// killPeer kills client-go while it moves money, until killed processes have left locks of every kind. It returns what
-// is then to be shown beside other steps: this library reads and writes every account, and no money is lost or made.
+// killPeer kills client-go processes during transfers until they have left locks of every kind. It returns a check that
+// can run concurrently with other steps: tikvx reads and writes every account, and the total balance is unchanged.
 func killPeer(ctx context.Context, client *tikvx.Client, pd string) (survive func(*result) error, _ error) {
 	peer, err := buildPeer(ctx)
 	if err != nil {
@@ -60,8 +60,9 @@ func killPeer(ctx context.Context, client *tikvx.Client, pd string) (survive fun
 	return nil, errors.New("killed processes leave no locks of some kinds")
 }
 
-// killOnce kills a client-go that has locked accounts, and returns the number of locks that are left.
-func killOnce(ctx context.Context, client *tikvx.Client, binary, pd string) (left map[deadKind]int, _ error) {
+// killOnce starts a client-go process and kills it once it holds locks of every kind. It returns the number of leftover
+// locks per kind.
+func killOnce(ctx context.Context, client *tikvx.Client, binary, pd string) (left map[lockKind]int, _ error) {
 	p, err := rig.StartProgram(ctx, binary, "-pd", pd, "-prefix", "killed", "-accounts", strconv.Itoa(accounts),
 		"-initial", strconv.Itoa(initial), "-workers", "24", "-mixed", "-for", "1m")
 	if err != nil {
@@ -71,38 +72,39 @@ func killOnce(ctx context.Context, client *tikvx.Client, binary, pd string) (lef
 		left, err = countLocks(ctx, client)
 	}
 	p.Kill()
-	if err := errors.Join(err, pause(ctx, 200*time.Millisecond)); err != nil {
+	if err := errors.Join(err, sleep(ctx, 200*time.Millisecond)); err != nil {
 		return nil, err
 	}
-	// What the process has sent last has been executed.
+	// By now the store has executed the process's last requests.
 	return countLocks(ctx, client)
 }
 
-func countLocks(ctx context.Context, client *tikvx.Client) (map[deadKind]int, error) {
-	counts := map[deadKind]int{}
+func countLocks(ctx context.Context, client *tikvx.Client) (map[lockKind]int, error) {
+	counts := map[lockKind]int{}
 	for lock, err := range client.Admin().Locks(ctx, tikvx.PrefixRange([]byte("killed/account/")), tikvx.MaxTimestamp) {
 		if err != nil {
 			return nil, err
 		}
-		counts[deadKindOf(&lock)]++
+		counts[lockKindOf(&lock)]++
 	}
 	return counts, nil
 }
 
-// surviveLocks reads and writes all accounts in spite of the locks of a killed process.
+// surviveLocks reads and writes all accounts, which requires resolving the killed process's locks.
 func surviveLocks(
-	ctx context.Context, client *tikvx.Client, b *bank.Bank, killed time.Time, left map[deadKind]int, sum *result,
+	ctx context.Context, client *tikvx.Client, b *bank.Bank, killed time.Time, left map[lockKind]int, sum *result,
 ) error {
 	if err := touchAccounts(ctx, client, b); err != nil {
 		return err
 	}
-	sum.resolved = time.Since(killed)
+	sum.resolveTime = time.Since(killed)
 	for _, n := range left {
-		sum.deadLocks += n
+		sum.orphanLocks += n
 	}
-	say("  killed client-go: its locks %v, all accounts written after %v", left, sum.resolved.Round(time.Millisecond))
-	if sum.resolved > resolvedWithin {
-		sum.wrong = append(sum.wrong, fmt.Sprintf("the locks of a killed client-go were in the way for %v", sum.resolved))
+	logf("  killed client-go: its locks %v, all accounts written after %v", left, sum.resolveTime.Round(time.Millisecond))
+	if sum.resolveTime > resolvedWithin {
+		sum.violations = append(sum.violations,
+			fmt.Sprintf("the locks of a killed client-go were in the way for %v", sum.resolveTime))
 	}
 	return nil
 }

@@ -9,12 +9,12 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// runKinds lets transactions of other kinds move money between the accounts of the bank for a while, all at once: one
-// client commits in two phases, one locks the accounts before it reads them, and one is client-go.
+// runKinds runs three more workloads concurrently on the bank's accounts: one with two-phase commit, one with
+// pessimistic transactions and one with client-go.
 func runKinds(ctx context.Context, client *tikvx.Client, pd string, length time.Duration, sum *result) error {
 	kinds := map[string]db{
 		"two-phase":   {Client: client, options: []tikvx.TxnOption{tikvx.TwoPhaseOnly()}, modes: new(modes)},
-		"pessimistic": {Client: client, options: []tikvx.TxnOption{tikvx.Pessimistic()}, locks: true, modes: new(modes)},
+		"pessimistic": {Client: client, options: []tikvx.TxnOption{tikvx.Pessimistic()}, lockReads: true, modes: new(modes)},
 	}
 	peer, err := buildPeer(ctx)
 	if err != nil {
@@ -49,10 +49,10 @@ func runKinds(ctx context.Context, client *tikvx.Client, pd string, length time.
 		sum.transfers += report.Transfers
 		sum.unknown += report.Unknown
 		if report.Transfers == 0 {
-			sum.wrong = append(sum.wrong, name+": no transfer was committed")
+			sum.violations = append(sum.violations, name+": no transfer was committed")
 		}
 	}
-	sum.committed("two-phase", kinds["two-phase"].modes, tikvx.TwoPhase)
-	sum.committed("pessimistic", kinds["pessimistic"].modes, tikvx.OnePhase, tikvx.AsyncCommit)
+	sum.addModes("two-phase", kinds["two-phase"].modes, tikvx.TwoPhase)
+	sum.addModes("pessimistic", kinds["pessimistic"].modes, tikvx.OnePhase, tikvx.AsyncCommit)
 	return nil
 }

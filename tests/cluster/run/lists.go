@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lists lets transactions append to lists and read them, and keeps what they were told for [check.ListAppend].
-type lists struct {
+// listWorkload runs transactions that read lists and append to them. It records their results for [check.ListAppend].
+type listWorkload struct {
 	client *tikvx.Client
 	began  time.Time
 
@@ -26,15 +26,15 @@ type lists struct {
 	txns []check.AppendTxn
 }
 
-// The lists: how many are in use at a time, and for how many transactions.
+// listsAtATime lists are in use at a time. They are replaced after txnsPerList transactions.
 const (
 	listsAtATime = 4
 	txnsPerList  = 40
 )
 
-// runLists runs them with some users until ctx ends, and says what no history under snapshot isolation has.
+// runLists runs the list-append workload until ctx is cancelled, and adds violations of snapshot isolation to sum.
 func runLists(ctx context.Context, client *tikvx.Client, users int, sum *result) error {
-	l := &lists{client: client, began: time.Now()}
+	l := &listWorkload{client: client, began: time.Now()}
 	var running sync.WaitGroup
 	for user := range users {
 		running.Go(func() {
@@ -50,10 +50,10 @@ func runLists(ctx context.Context, client *tikvx.Client, users int, sum *result)
 		outcomes[t.Outcome]++
 	}
 	wrong := check.ListAppend(l.txns)
-	say("  lists: %d of %d transactions committed, %d unknown, %d wrong", outcomes[check.Committed], len(l.txns),
+	logf("  lists: %d of %d transactions committed, %d unknown, %d wrong", outcomes[check.Committed], len(l.txns),
 		outcomes[check.Unknown], len(wrong))
 	for _, w := range wrong {
-		sum.wrong = append(sum.wrong, "lists: "+w)
+		sum.violations = append(sum.violations, "lists: "+w)
 	}
 	if outcomes[check.Committed] == 0 {
 		return errors.New("no transaction on lists was committed")
@@ -62,7 +62,7 @@ func runLists(ctx context.Context, client *tikvx.Client, users int, sum *result)
 }
 
 // step runs one transaction.
-func (l *lists) step(ctx context.Context, random *rand.Rand) {
+func (l *listWorkload) step(ctx context.Context, random *rand.Rand) {
 	name, plan := l.plan(random)
 	seen := check.AppendTxn{Name: name, Began: l.now()}
 	err := l.client.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
@@ -88,8 +88,8 @@ func (l *lists) step(ctx context.Context, random *rand.Rand) {
 	l.txns = append(l.txns, seen)
 }
 
-// plan draws up to four operations on lists of the present.
-func (l *lists) plan(random *rand.Rand) (name string, plan []check.AppendOp) {
+// plan chooses up to four random operations on the lists that are currently in use.
+func (l *listWorkload) plan(random *rand.Rand) (name string, plan []check.AppendOp) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	for range 1 + random.IntN(4) {
@@ -104,7 +104,7 @@ func (l *lists) plan(random *rand.Rand) (name string, plan []check.AppendOp) {
 	return "txn" + strconv.FormatInt(l.next, 10), plan
 }
 
-// appendTo does one operation. Appending reads the list, too.
+// appendTo reads the list of op and, unless op is a pure read, appends to it.
 func appendTo(ctx context.Context, tx *tikvx.Txn, op check.AppendOp, seen *check.AppendTxn) error {
 	value, err := tx.Get(ctx, []byte(op.Key))
 	if err != nil && !errors.Is(err, tikvx.ErrNotFound) {
@@ -126,4 +126,4 @@ func appendTo(ctx context.Context, tx *tikvx.Txn, op check.AppendOp, seen *check
 	return tx.Put([]byte(op.Key), slices.Concat(value, []byte(" "+strconv.FormatInt(op.Element, 10))))
 }
 
-func (l *lists) now() ports.Instant { return ports.Instant(time.Since(l.began)) }
+func (l *listWorkload) now() ports.Instant { return ports.Instant(time.Since(l.began)) }

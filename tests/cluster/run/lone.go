@@ -16,35 +16,35 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/lone"
 )
 
-// patience are the timeouts of a lone caller, and servedWithin is how long after the election of new leaders it may
-// still be without an answer.
-var patience = []time.Duration{300 * time.Millisecond, time.Second, 3 * time.Second, 10 * time.Second}
+// loneTimeouts are the call timeouts to test with a single caller. servedWithin is the time in which the caller must
+// get a response after new leaders are elected.
+var loneTimeouts = []time.Duration{300 * time.Millisecond, time.Second, 3 * time.Second, 10 * time.Second}
 
 const servedWithin = time.Second
 
-// onFrozen freezes the store that leads everything, once for each timeout, and says when a lone caller is served after
-// the others have elected new leaders, beside client-go with the same timeout.
+// onFrozen freezes the store with all region leaders, once per timeout. It measures how long after the election a
+// single caller is served, and compares that with client-go using the same timeout.
 func onFrozen(ctx context.Context, t *test, sum *result) error {
-	say("a lone caller on three stores with fast elections")
+	logf("a lone caller on three stores with fast elections")
 	cluster, err := t.start(ctx, "lone", timedElections(rig.FastTick))
 	if err != nil {
 		return err
 	}
 	defer cluster.Close()
-	timeouts := patience
+	timeouts := loneTimeouts
 	if t.quick {
-		timeouts = patience[:1]
+		timeouts = loneTimeouts[:1]
 	}
 	for _, timeout := range timeouts {
-		if err := freezeBefore(ctx, cluster, timeout, sum); err != nil {
+		if err := measureFreeze(ctx, cluster, timeout, sum); err != nil {
 			return fmt.Errorf("a lone caller with a timeout of %v: %w", timeout, err)
 		}
 	}
 	return nil
 }
 
-// freezeBefore freezes the leading store before both callers.
-func freezeBefore(ctx context.Context, cluster *rig.Cluster, timeout time.Duration, sum *result) error {
+// measureFreeze starts a tikvx caller and a client-go caller, and then freezes the store with all region leaders.
+func measureFreeze(ctx context.Context, cluster *rig.Cluster, timeout time.Duration, sum *result) error {
 	victim := cluster.Stores[0]
 	if err := cluster.AwaitReplicas(ctx); err != nil {
 		return err
@@ -56,12 +56,12 @@ func freezeBefore(ctx context.Context, cluster *rig.Cluster, timeout time.Durati
 	if err != nil {
 		return err
 	}
-	ours, stopOurs, err := loneOurs(ctx, cluster.PD.Address, timeout)
+	ours, stopOurs, err := startOurCaller(ctx, cluster.PD.Address, timeout)
 	if err != nil {
 		return err
 	}
 	defer stopOurs()
-	peers, stopPeers, err := lonePeer(ctx, cluster.PD.Address, timeout)
+	peers, stopPeers, err := startPeerCaller(ctx, cluster.PD.Address, timeout)
 	if err != nil {
 		return err
 	}
@@ -76,7 +76,7 @@ func freezeBefore(ctx context.Context, cluster *rig.Cluster, timeout time.Durati
 	if err != nil {
 		return errors.Join(err, victim.Continue())
 	}
-	// An answer in flight may still come from the time before.
+	// Only responses after the election count. An earlier one may have been in flight when the store froze.
 	err = ours.await(ctx, elected)
 	own := max(ours.first(elected).Sub(elected), 0)
 	bounded, cancel := context.WithTimeout(ctx, timeout+5*time.Second)
@@ -85,39 +85,39 @@ func freezeBefore(ctx context.Context, cluster *rig.Cluster, timeout time.Durati
 	if peers.await(bounded, elected) == nil {
 		other = peers.first(elected).Sub(elected).Round(time.Millisecond).String()
 	}
-	say("  timeout %v: served %v after the election (client-go: %s)", timeout, own.Round(time.Millisecond), other)
+	logf("  timeout %v: served %v after the election (client-go: %s)", timeout, own.Round(time.Millisecond), other)
 	if own > servedWithin {
-		sum.wrong = append(sum.wrong, fmt.Sprintf("a lone caller with a timeout of %v was served %v after the election",
-			timeout, own.Round(time.Millisecond)))
+		sum.violations = append(sum.violations, fmt.Sprintf(
+			"a lone caller with a timeout of %v was served %v after the election", timeout, own.Round(time.Millisecond)))
 	}
-	sum.lone = max(sum.lone, own)
+	sum.loneWait = max(sum.loneWait, own)
 	return errors.Join(err, victim.Continue())
 }
 
-// answers are the instants at which a caller was served.
-type answers struct {
-	mu   sync.Mutex
-	at   []time.Time
-	news chan struct{}
+// responseLog records the times at which a caller's calls succeeded.
+type responseLog struct {
+	mu      sync.Mutex
+	times   []time.Time
+	updated chan struct{}
 }
 
-func newAnswers() *answers { return &answers{news: make(chan struct{}, 1)} }
+func newResponseLog() *responseLog { return &responseLog{updated: make(chan struct{}, 1)} }
 
-func (a *answers) served(at time.Time) {
+func (a *responseLog) add(at time.Time) {
 	a.mu.Lock()
-	a.at = append(a.at, at)
+	a.times = append(a.times, at)
 	a.mu.Unlock()
 	select {
-	case a.news <- struct{}{}:
+	case a.updated <- struct{}{}:
 	default:
 	}
 }
 
-// first returns the first answer after an instant, zero if there is none.
-func (a *answers) first(after time.Time) time.Time {
+// first returns the time of the first response after the given time, or zero if there is none.
+func (a *responseLog) first(after time.Time) time.Time {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	for _, at := range a.at {
+	for _, at := range a.times {
 		if at.After(after) {
 			return at
 		}
@@ -125,20 +125,20 @@ func (a *answers) first(after time.Time) time.Time {
 	return time.Time{}
 }
 
-// await waits for an answer after an instant.
-func (a *answers) await(ctx context.Context, after time.Time) error {
+// await waits for a response after the given time.
+func (a *responseLog) await(ctx context.Context, after time.Time) error {
 	for a.first(after).IsZero() {
 		select {
 		case <-ctx.Done():
 			return ctx.Err()
-		case <-a.news:
+		case <-a.updated:
 		}
 	}
 	return nil
 }
 
-// loneOurs lets this library call until stop.
-func loneOurs(ctx context.Context, pd string, timeout time.Duration) (a *answers, stop func(), err error) {
+// startOurCaller runs a single tikvx caller until stop is called.
+func startOurCaller(ctx context.Context, pd string, timeout time.Duration) (a *responseLog, stop func(), err error) {
 	client, err := tikvx.Open(ctx, []string{pd})
 	if err != nil {
 		return nil, nil, err
@@ -147,7 +147,7 @@ func loneOurs(ctx context.Context, pd string, timeout time.Duration) (a *answers
 	if err != nil {
 		return nil, nil, errors.Join(err, client.Close(ctx))
 	}
-	a = newAnswers()
+	a = newResponseLog()
 	running, cancel := context.WithCancel(ctx)
 	done := make(chan struct{})
 	go func() {
@@ -157,7 +157,7 @@ func loneOurs(ctx context.Context, pd string, timeout time.Duration) (a *answers
 				return err
 			}
 			return nil
-		}, a.served)
+		}, a.add)
 	}()
 	return a, func() {
 		cancel()
@@ -166,8 +166,8 @@ func loneOurs(ctx context.Context, pd string, timeout time.Duration) (a *answers
 	}, nil
 }
 
-// lonePeer lets client-go call until stop.
-func lonePeer(ctx context.Context, pd string, timeout time.Duration) (a *answers, stop func(), err error) {
+// startPeerCaller runs a single client-go caller until stop is called.
+func startPeerCaller(ctx context.Context, pd string, timeout time.Duration) (a *responseLog, stop func(), err error) {
 	root, err := rig.Root()
 	if err != nil {
 		return nil, nil, err
@@ -189,13 +189,13 @@ func lonePeer(ctx context.Context, pd string, timeout time.Duration) (a *answers
 	if err := cmd.Start(); err != nil {
 		return nil, nil, err
 	}
-	a = newAnswers()
+	a = newResponseLog()
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
 		for lines := bufio.NewScanner(output); lines.Scan(); {
 			if at, err := lone.Read(lines.Text()); err == nil {
-				a.served(at)
+				a.add(at)
 			}
 		}
 	}()

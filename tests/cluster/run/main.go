@@ -1,5 +1,5 @@
-// Command run tests the client against servers that are processes of their own: the TiKV and the PD whose paths are in
-// TIKV_SERVER and PD_SERVER, or those of the rig. steps.go lists what it does.
+// Command run tests the client against server processes. It uses the TiKV and PD binaries named by TIKV_SERVER and
+// PD_SERVER, or else the servers that package rig builds. steps.go lists the tests.
 package main
 
 import (
@@ -23,7 +23,7 @@ func main() {
 	ctx, cancel := context.WithTimeout(ctx, 45*time.Minute)
 	defer cancel()
 	result, err := t.run(ctx, *only, *keep)
-	for _, w := range result.wrong {
+	for _, w := range result.violations {
 		fmt.Fprintln(os.Stderr, "wrong:", w)
 	}
 	if err != nil {
@@ -31,19 +31,19 @@ func main() {
 		os.Exit(1) //nolint:gocritic // the children die with this process
 	}
 	status := "ok"
-	if len(result.wrong) > 0 {
+	if len(result.violations) > 0 {
 		status = "failed"
 	}
 	fmt.Printf("cluster: on %v\n", t.servers)
 	fmt.Printf("cluster: %s transfers=%d %s unknown=%d wrong=%d longest_stall=%v after_election=%v lone_caller=%v"+
 		" dead_locks=%d/%v gc=%v\n",
-		status, result.transfers, result.modesText(), result.unknown, len(result.wrong),
+		status, result.transfers, result.modesText(), result.unknown, len(result.violations),
 		result.longestStall.Round(time.Millisecond), result.afterElection.Round(time.Millisecond),
-		result.lone.Round(time.Millisecond), result.deadLocks, result.resolved.Round(time.Second),
-		result.collected.Round(time.Second))
+		result.loneWait.Round(time.Millisecond), result.orphanLocks, result.resolveTime.Round(time.Second),
+		result.gcTime.Round(time.Second))
 	if status != "ok" {
 		os.Exit(1)
 	}
 }
 
-func say(format string, args ...any) { fmt.Fprintf(os.Stderr, "cluster: "+format+"\n", args...) }
+func logf(format string, args ...any) { fmt.Fprintf(os.Stderr, "cluster: "+format+"\n", args...) }

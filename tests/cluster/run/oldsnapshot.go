@@ -12,9 +12,9 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// runOldSnapshots reads at old snapshots while the safe point of garbage collection advances past them: each read gives
-// what the snapshot sees, or tells that the snapshot is too old, and stays with that.
-// The safe point moves as under client-go's collector, without a notice.
+// runOldSnapshots reads from old snapshots while the GC safe point advances past them. Each read must return the
+// snapshot's value or ErrTooOld, and no read may succeed after ErrTooOld. The safe point advances without advance
+// notice, as it does under client-go's GC.
 func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, _ *tikvx.Client, sum *result) error {
 	client, err := tikvx.Open(ctx, []string{cluster.Endpoint}, tikvx.WithSafePointCheck())
 	if err != nil {
@@ -39,43 +39,44 @@ func runOldSnapshots(ctx context.Context, cluster *rig.Cluster, _ *tikvx.Client,
 	readers, stop := context.WithCancel(ctx)
 	defer stop()
 	var running sync.WaitGroup
-	var refused atomic.Int64
+	var rejected atomic.Int64
 	wrong := make(chan string, len(snapshots))
 	for i, snapshot := range snapshots {
 		running.Go(func() {
-			if text := readOld(readers, snapshot, key, fmt.Sprintf("version %d", i), &refused); text != "" {
+			if text := readOld(readers, snapshot, key, fmt.Sprintf("version %d", i), &rejected); text != "" {
 				wrong <- text
 			}
 		})
 	}
 	for _, snapshot := range snapshots {
-		if err := pause(ctx, 100*time.Millisecond); err != nil {
+		if err := sleep(ctx, 100*time.Millisecond); err != nil {
 			return err
 		}
 		if err := cluster.AdvanceSafePoint(ctx, uint64(snapshot.TS())); err != nil {
 			return err
 		}
 	}
-	if err := pause(ctx, 200*time.Millisecond); err != nil {
+	if err := sleep(ctx, 200*time.Millisecond); err != nil {
 		return err
 	}
 	stop()
 	running.Wait()
 	close(wrong)
 	for text := range wrong {
-		sum.wrong = append(sum.wrong, text)
+		sum.violations = append(sum.violations, text)
 	}
-	say("  old snapshots: %d of %d were refused once the safe point had passed them", refused.Load(), len(snapshots))
-	// The last safe point is the last snapshot's own timestamp, which may still be read.
-	if want := int64(len(snapshots) - 1); refused.Load() != want {
-		sum.wrong = append(sum.wrong, fmt.Sprintf("%d old snapshots were refused instead of %d", refused.Load(), want))
+	logf("  old snapshots: %d of %d were rejected once the safe point had passed them", rejected.Load(), len(snapshots))
+	// The final safe point equals the last snapshot's timestamp, so that snapshot stays readable.
+	if want := int64(len(snapshots) - 1); rejected.Load() != want {
+		sum.violations = append(sum.violations,
+			fmt.Sprintf("%d old snapshots were rejected instead of %d", rejected.Load(), want))
 	}
 	return nil
 }
 
-// readOld reads until ctx ends, and returns what is wrong.
+// readOld reads key until ctx is cancelled. It returns a description of the first incorrect result, or "".
 func readOld(
-	ctx context.Context, snapshot *tikvx.Snapshot, key []byte, want string, refused *atomic.Int64,
+	ctx context.Context, snapshot *tikvx.Snapshot, key []byte, want string, rejected *atomic.Int64,
 ) string {
 	old := false
 	for ctx.Err() == nil {
@@ -83,7 +84,7 @@ func readOld(
 		switch {
 		case errors.Is(err, tikvx.ErrTooOld):
 			if !old {
-				refused.Add(1)
+				rejected.Add(1)
 			}
 			old = true
 		case err != nil:

@@ -10,12 +10,12 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// outage is one way in which stores fail. It begins while one store leads all regions.
+// outage is a store failure scenario. It begins while one store leads all regions.
 type outage struct {
 	name string
-	// kill says SIGKILL and a restart, in place of SIGSTOP and SIGCONT.
+	// kill selects SIGKILL and a restart instead of SIGSTOP and SIGCONT.
 	kill bool
-	// followers says that both followers fail, so that the leader loses its quorum. Otherwise the leader fails.
+	// followers makes both followers fail, so that the leader loses its quorum. Otherwise the leader fails.
 	followers bool
 }
 
@@ -26,9 +26,9 @@ var outages = []outage{
 	{name: "both followers are killed", kill: true, followers: true},
 }
 
-// onOutages kills and stops stores while callers of all kinds run. A call may fail then, but is never rejected, and
-// each kind is served again afterwards. The long form repeats this with TiKV's own Raft timing, with which a leader
-// without a quorum stays in office for longer than most deadlines.
+// onOutages kills and stops stores while callers of all kinds run. A call may fail during an outage but must never be
+// rejected, and each kind must be served again afterwards. Without -quick the test is repeated with TiKV's default Raft
+// timing, under which a leader without a quorum takes longer than most deadlines to step down.
 func onOutages(ctx context.Context, t *test, sum *result) error {
 	if t.quick {
 		return runOutages(ctx, t, rig.FastTick, outages[:3], sum)
@@ -40,7 +40,7 @@ func onOutages(ctx context.Context, t *test, sum *result) error {
 }
 
 func runOutages(ctx context.Context, t *test, tick time.Duration, outages []outage, sum *result) error {
-	say("outages of three stores with a Raft tick of %v", tick)
+	logf("outages of three stores with a Raft tick of %v", tick)
 	cluster, err := t.start(ctx, fmt.Sprint("outage-", tick), rig.Config{Stores: 3, Tick: tick})
 	if err != nil {
 		return err
@@ -54,7 +54,7 @@ func runOutages(ctx context.Context, t *test, tick time.Duration, outages []outa
 		return err
 	}
 	defer client.Close(ctx) //nolint:errcheck // the run is over
-	// Deadlines that are shorter than an election, about as long, and longer.
+	// The deadlines are shorter than an election, about as long, and longer.
 	callers, err := startCallers(ctx, client, 4*tick, 10*tick, 40*time.Second)
 	if err != nil {
 		return err
@@ -64,12 +64,12 @@ func runOutages(ctx context.Context, t *test, tick time.Duration, outages []outa
 		if err := o.run(ctx, cluster, i%len(cluster.Stores), tick, callers); err != nil {
 			return fmt.Errorf("%s: %w", o.name, err)
 		}
-		say("  %s: %s", o.name, callers.takeCounts())
+		logf("  %s: %s", o.name, callers.takeCounts())
 	}
 	return nil
 }
 
-// run lets one store lead all regions, breaks the cluster and repairs it.
+// run transfers all region leaders to one store, injects the failure and then restores the failed stores.
 func (o outage) run(ctx context.Context, cluster *rig.Cluster, leader int, tick time.Duration, c *callers) error {
 	if err := cluster.LeadEverything(ctx, cluster.Stores[leader]); err != nil {
 		return err
@@ -93,7 +93,7 @@ func (o outage) run(ctx context.Context, cluster *rig.Cluster, leader int, tick 
 	}
 	if o.followers {
 		// The leader's lease ends after 9 ticks, and it steps down after 20 at the latest.
-		err = errors.Join(err, pause(ctx, 25*tick))
+		err = errors.Join(err, sleep(ctx, 25*tick))
 	} else {
 		err = errors.Join(err, c.awaitServed(ctx))
 	}

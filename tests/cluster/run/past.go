@@ -14,24 +14,25 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// past is the garbage in a cluster.
-type past struct {
-	// key was written three times. Snapshots at these timestamps see the first and the second version.
+// history describes the old versions and the leftover lock that GC must remove.
+type history struct {
+	// key was written three times. Snapshots at first and second see its first and second version.
 	key    []byte
 	first  tikvx.Timestamp
 	second tikvx.Timestamp
-	// orphan was locked by a client that died, before the second timestamp.
+	// orphan is a key that a crashed client locked before the timestamp second.
 	orphan []byte
 }
 
-// newPast returns a simulated cluster that was used some time ago, and has lived until now in no time.
-func newPast(age time.Duration) (*sim.World, *past, error) {
+// simulateHistory returns a simulated cluster whose history was written age ago. Its virtual clock has been advanced to
+// the current time.
+func simulateHistory(age time.Duration) (*sim.World, *history, error) {
 	epoch := time.Now().Add(-age)
 	world, err := sim.New(sim.Config{Epoch: epoch.UnixMilli()})
 	if err != nil {
 		return nil, nil, err
 	}
-	p := &past{}
+	p := &history{}
 	err = errors.New("the past has not ended")
 	world.Go("past", func(*sim.Task) {
 		ctx, cancel := embed.Context(world, time.Minute)
@@ -39,7 +40,7 @@ func newPast(age time.Duration) (*sim.World, *past, error) {
 		db, process, failure := embed.Tasks(world, "past", 1)
 		if err = failure; err == nil {
 			err = p.write(ctx, db)
-			process.Close() // it dies with its lock
+			process.Close() // the client crashes and leaves its lock
 		}
 	})
 	world.Run(world.Now().Add(time.Since(epoch)-time.Second), nil)
@@ -50,8 +51,8 @@ func newPast(age time.Duration) (*sim.World, *past, error) {
 	return world, p, nil
 }
 
-// writePast leaves garbage in a cluster, by a client that then loses its connections.
-func writePast(ctx context.Context, endpoint string) (*past, error) {
+// writeHistory writes the history to a real cluster, with a client whose connections are then closed.
+func writeHistory(ctx context.Context, endpoint string) (*history, error) {
 	timers := clock.New()
 	defer timers.Close()
 	placement, err := pd.Open(ctx, pd.Config{Endpoints: []string{endpoint}, Clock: timers})
@@ -65,16 +66,16 @@ func writePast(ctx context.Context, endpoint string) (*past, error) {
 		network.Close()
 		return nil, err
 	}
-	p := &past{}
+	p := &history{}
 	err = p.write(ctx, db)
 	network.Close()
 	brief, cancel := context.WithTimeout(ctx, time.Second)
 	defer cancel()
-	_ = db.Close(brief) // it cannot release its lock
+	_ = db.Close(brief) // the client cannot release its lock
 	return p, err
 }
 
-func (p *past) write(ctx context.Context, db *tikvx.Client) error {
+func (p *history) write(ctx context.Context, db *tikvx.Client) error {
 	p.key, p.orphan = []byte("k"), []byte("orphan")
 	dead, err := db.Begin(ctx, tikvx.Pessimistic())
 	if err != nil {

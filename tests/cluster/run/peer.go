@@ -13,7 +13,7 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// buildPeer returns the program with which client-go moves money.
+// buildPeer builds the client-go bank program and returns its path.
 func buildPeer(ctx context.Context) (binary string, err error) {
 	root, err := rig.Root()
 	if err != nil {
@@ -23,7 +23,7 @@ func buildPeer(ctx context.Context) (binary string, err error) {
 	return binary, rig.BuildProgram(ctx, filepath.Join(root, "tests", "peer"), binary, "./bank")
 }
 
-// runPeer lets client-go move money on the same accounts for a while.
+// runPeer runs client-go's transfers on the same accounts for the given duration.
 func runPeer(ctx context.Context, binary, pd string, length time.Duration) (bank.Report, error) {
 	var report bank.Report
 	cmd := exec.CommandContext(ctx, binary, "-pd", pd, "-prefix", "bank", "-accounts", strconv.Itoa(accounts),

@@ -16,35 +16,35 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// quotaCase is a resource group whose clients all want more than it gets.
+// quotaCase describes a resource group in which every client's demand exceeds the quota.
 type quotaCase struct {
-	group, about string
+	group, description string
 	// rate and burst are the fill rate and the burst limit; 0 is no burst limit.
 	rate, burst int
 	clients     int
-	// commands is how many commands use the group before the measurement, each with a client of its own.
+	// commands is the number of tikvx commands that use the group before the measurement. Each opens its own client.
 	commands int
 }
 
 var quotaCases = []quotaCase{
-	{group: "equal", about: "three equal clients", rate: 100, burst: 100, clients: 3},
-	{group: "noburst", about: "two equal clients, no burst limit", rate: 100, clients: 2},
-	{group: "closed", about: "one client after 20 closed ones", rate: 50, burst: 50, clients: 1, commands: 20},
+	{group: "equal", description: "three equal clients", rate: 100, burst: 100, clients: 3},
+	{group: "noburst", description: "two equal clients, no burst limit", rate: 100, clients: 2},
+	{group: "closed", description: "one client after 20 closed ones", rate: 50, burst: 50, clients: 1, commands: 20},
 }
 
 const (
 	// Shares are measured for quotaWindow, after quotaWarmUp and at least quotaRecovery after the last command.
 	quotaWarmUp, quotaRecovery, quotaWindow = 30 * time.Second, 10 * time.Second, 20 * time.Second
-	// quotaTolerance is by how much a client's use may differ from an equal share.
+	// quotaTolerance is the fraction by which a client's consumption may differ from an equal share.
 	quotaTolerance = 0.25
-	// quotaReaders are so many that a client wants more than its share also when reads take half a second.
+	// quotaReaders is high enough for a client's demand to exceed its share even if a read takes half a second.
 	quotaReaders = 32
 	quotaKey     = "quota"
 )
 
-// shareQuotas runs all cases at the same time on one store, and says how many request units each client gets.
+// shareQuotas runs all cases concurrently on one store and checks the request units that each client gets.
 func shareQuotas(ctx context.Context, t *test, sum *result) error {
-	say("clients that share the quota of a resource group")
+	logf("clients that share the quota of a resource group")
 	cluster, err := t.start(ctx, "quota", rig.Config{Stores: 1})
 	if err != nil {
 		return err
@@ -64,12 +64,12 @@ func shareQuotas(ctx context.Context, t *test, sum *result) error {
 		return err
 	}
 	for i, c := range quotaCases {
-		text := fmt.Sprintf("%s: %.1f of %d RU/s", c.about, rates[i], c.rate)
-		say("  %s", text)
+		text := fmt.Sprintf("%s: %.1f of %d RU/s", c.description, rates[i], c.rate)
+		logf("  %s", text)
 		share := float64(c.rate) / float64(c.clients)
 		for _, rate := range rates[i] {
 			if math.Abs(rate-share) > quotaTolerance*share {
-				sum.wrong = append(sum.wrong, text)
+				sum.violations = append(sum.violations, text)
 				break
 			}
 		}
@@ -77,7 +77,7 @@ func shareQuotas(ctx context.Context, t *test, sum *result) error {
 	return nil
 }
 
-// measure returns the request units that each client uses in a second.
+// measure returns each client's consumption in request units per second.
 func (c quotaCase) measure(ctx context.Context, pd, command string) (rates []float64, err error) {
 	if err := c.create(ctx, pd); err != nil {
 		return nil, err
@@ -94,21 +94,21 @@ func (c quotaCase) measure(ctx context.Context, pd, command string) (rates []flo
 			return nil, err
 		}
 	}
-	if err := letPass(ctx, max(quotaWarmUp-time.Since(began), quotaRecovery)); err != nil {
+	if err := sleepFor(ctx, max(quotaWarmUp-time.Since(began), quotaRecovery)); err != nil {
 		return nil, err
 	}
 	for _, r := range readers {
 		r.take()
 	}
 	began = time.Now()
-	err = letPass(ctx, quotaWindow)
+	err = sleepFor(ctx, quotaWindow)
 	for _, r := range readers {
 		rates = append(rates, r.take()/time.Since(began).Seconds())
 	}
 	return rates, err
 }
 
-// create makes the group with PD's HTTP API.
+// create creates the resource group through PD's HTTP API.
 func (c quotaCase) create(ctx context.Context, pd string) error {
 	body := fmt.Sprintf(`{"name":%q,"mode":1,"r_u_settings":{"r_u":{"settings":{"fill_rate":%d,"burst_limit":%d}}}}`,
 		c.group, c.rate, c.burst)
@@ -128,7 +128,7 @@ func (c quotaCase) create(ctx context.Context, pd string) error {
 	return errors.Join(err, response.Body.Close())
 }
 
-// quotaReader is a client whose callers read one key as fast as its resource group allows.
+// quotaReader is a client that reads one key as fast as its resource group allows.
 type quotaReader struct {
 	db      *tikvx.Client
 	cancel  context.CancelFunc
@@ -167,7 +167,7 @@ func startQuotaReader(ctx context.Context, pd, group string) (*quotaReader, erro
 	return r, nil
 }
 
-// take returns the units that were used since it was called last.
+// take returns the request units consumed since the previous call.
 func (r *quotaReader) take() (units float64) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -175,7 +175,7 @@ func (r *quotaReader) take() (units float64) {
 	return units
 }
 
-// stop closes the client, and returns the error of a read that has failed.
+// stop closes the client. It returns the error of a failed read, if any.
 func (r *quotaReader) stop(ctx context.Context) error {
 	r.cancel()
 	r.callers.Wait()
@@ -189,8 +189,8 @@ func runCommand(ctx context.Context, command string, args ...string) error {
 	return nil
 }
 
-// letPass waits for a time, in which rates settle or are measured.
-func letPass(ctx context.Context, d time.Duration) error {
+// sleepFor waits while rates settle or are measured.
+func sleepFor(ctx context.Context, d time.Duration) error {
 	select {
 	case <-time.After(d):
 		return nil

@@ -9,42 +9,42 @@ import (
 	"github.com/tikvx/tikvx/tests/workload/bank"
 )
 
-// result adds the runs up.
+// result accumulates the results of all steps.
 type result struct {
 	transfers, unknown int
-	wrong              []string
+	violations         []string
 	longestStall       time.Duration
 	afterElection      time.Duration
-	// lone is how long a lone caller waited after an election, at most.
-	lone time.Duration
-	// modes counts the commits of the banks by their modes.
+	// loneWait is the longest time that a single caller waited after an election.
+	loneWait time.Duration
+	// modes counts the bank workloads' commits per commit mode.
 	modes [len(modes{})]int64
-	// deadLocks is the number of locks that killed processes left, and resolved when all were gone.
-	deadLocks int
-	resolved  time.Duration
-	// collected is how long the first round of garbage collection took.
-	collected time.Duration
+	// orphanLocks is the number of locks left by killed processes. resolveTime is the time until all were resolved.
+	orphanLocks int
+	resolveTime time.Duration
+	// gcTime is the duration of the GC test.
+	gcTime time.Duration
 }
 
-// add says how a bank ended; what is wrong with either client's counts.
+// add logs a bank workload's report and records its violations.
 func (r *result) add(name string, report bank.Report) {
-	say("  %s: %d committed, %d aborted, %d unknown, %d wrong, longest stall %v", name, report.Transfers,
+	logf("  %s: %d committed, %d aborted, %d unknown, %d wrong, longest stall %v", name, report.Transfers,
 		report.Aborted, report.Unknown, len(report.Wrong), report.LongestStall.Round(time.Millisecond))
 	for _, w := range report.Wrong {
-		r.wrong = append(r.wrong, name+": "+w)
+		r.violations = append(r.violations, name+": "+w)
 	}
 }
 
-// committed says in which modes a bank has committed. Those that are wanted must be among them.
-func (r *result) committed(name string, counts *modes, wanted ...tikvx.CommitMode) {
+// addModes adds a bank workload's commit counts. Each wanted mode must have at least one commit.
+func (r *result) addModes(name string, counts *modes, wanted ...tikvx.CommitMode) {
 	for mode := range counts {
 		r.modes[mode] += counts[mode].Load()
 	}
 	for _, mode := range wanted {
 		n := counts[mode].Load()
-		say("  %s: %d committed in the mode %v", name, n, mode)
+		logf("  %s: %d committed in the mode %v", name, n, mode)
 		if n == 0 {
-			r.wrong = append(r.wrong, fmt.Sprintf("%s: no transfer was committed in the mode %v", name, mode))
+			r.violations = append(r.violations, fmt.Sprintf("%s: no transfer was committed in the mode %v", name, mode))
 		}
 	}
 }
@@ -58,19 +58,19 @@ func (r *result) modesText() string {
 	return strings.Join(text, " ")
 }
 
-// beside runs a step at the same time as others. end waits for it and adds its result.
-func (r *result) beside(step func(own *result) error) (end func() error) {
+// runConcurrently starts step in a goroutine. end waits for the step and merges its result into r.
+func (r *result) runConcurrently(step func(own *result) error) (end func() error) {
 	var own result
 	ended := make(chan error, 1)
 	go func() { ended <- step(&own) }()
 	return func() error {
 		err := <-ended
-		r.wrong = append(r.wrong, own.wrong...)
+		r.violations = append(r.violations, own.violations...)
 		r.transfers += own.transfers
 		r.unknown += own.unknown
-		r.deadLocks += own.deadLocks
-		r.resolved = max(r.resolved, own.resolved)
-		r.collected = max(r.collected, own.collected)
+		r.orphanLocks += own.orphanLocks
+		r.resolveTime = max(r.resolveTime, own.resolveTime)
+		r.gcTime = max(r.gcTime, own.gcTime)
 		return err
 	}
 }

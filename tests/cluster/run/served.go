@@ -15,10 +15,9 @@ func buildCommand(ctx context.Context, root string) (binary string, err error) {
 	return binary, rig.BuildProgram(ctx, root, binary, "./cmd/tikvx")
 }
 
-// onServed runs the suite on a simulated cluster that the command tikvx serves, together with what unistore does not
-// serve.
+// onServed runs the suite against tikvx serve, including the checks that unistore does not support.
 func onServed(ctx context.Context, t *test, _ *result) error {
-	say("tikvx serve")
+	logf("tikvx serve")
 	server, err := rig.StartProgram(ctx, t.command, "serve", "--listen", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -37,7 +36,7 @@ func onServed(ctx context.Context, t *test, _ *result) error {
 	return suite.RunNewest(ctx, pd, progress("served"))
 }
 
-// splitAlphabet makes the regions that an empty unistore has, on which the suite and the banks count.
+// splitAlphabet creates the regions of an empty unistore. The suite and the bank workloads rely on them.
 func splitAlphabet(ctx context.Context, pd string) error {
 	client, err := tikvx.Open(ctx, []string{pd})
 	if err != nil {

@@ -14,28 +14,28 @@ import (
 	"github.com/tikvx/tikvx/tests/cluster/rig"
 )
 
-// step is one test with a cluster of its own, which it gets from [test.start]. It adds wrong answers of the client to
-// sum.wrong, and returns an error if it cannot go on.
+// step is one test. It starts its own cluster with [test.start]. It adds the client's incorrect results to
+// sum.violations, and returns an error if it cannot continue.
 type step struct {
 	name string
 	lane lane
-	// needsTiKV says that the rig's stores do not serve the step.
+	// needsTiKV is true if the step needs real TiKV stores.
 	needsTiKV bool
 	run       func(ctx context.Context, t *test, sum *result) error
 }
 
-// lane says when a step runs. The steps of one lane run in order.
+// lane determines when a step runs. The steps of one lane run in order.
 type lane int
 
 const (
 	// background runs during all other lanes. It is for steps that wait most of the time.
 	background lane = iota
-	// first runs before elections.
+	// first runs before the elections lane.
 	first
-	// elections and besideElections run concurrently: stores need time to replicate and to elect leaders.
+	// elections and duringElections run concurrently, because stores need time to replicate and to elect leaders.
 	elections
-	besideElections
-	// last runs after them. It is for steps that measure times or rates, or need the cores.
+	duringElections
+	// last runs after the elections lane. It is for steps that measure latency or throughput, or need all cores.
 	last
 )
 
@@ -44,10 +44,10 @@ var steps = []step{
 	{name: "transactions", lane: first, run: onOneStore},
 	{name: "replicas", lane: first, needsTiKV: true, run: onReplicas},
 	{name: "raft", lane: elections, run: onRaft},
-	{name: "served", lane: besideElections, run: onServed},
-	{name: "firewall", lane: besideElections, run: behindFirewall},
-	{name: "raw", lane: besideElections, needsTiKV: true, run: onRawKeys},
-	{name: "keyspaces", lane: besideElections, needsTiKV: true, run: onKeyspaces},
+	{name: "served", lane: duringElections, run: onServed},
+	{name: "firewall", lane: duringElections, run: behindFirewall},
+	{name: "raw", lane: duringElections, needsTiKV: true, run: onRawKeys},
+	{name: "keyspaces", lane: duringElections, needsTiKV: true, run: onKeyspaces},
 	{name: "outage", lane: last, needsTiKV: true, run: onOutages},
 	{name: "frozen", lane: last, run: onFrozen},
 	{name: "quota", lane: last, needsTiKV: true, run: shareQuotas},
@@ -61,10 +61,10 @@ func stepNames() string {
 	return strings.Join(names, ", ")
 }
 
-// test is what the steps of one run share.
+// test holds the state that all steps of a run share.
 type test struct {
 	quick bool
-	// only names the steps that run; all do if it is empty.
+	// only lists the steps to run. If it is empty, all steps run.
 	only    []string
 	servers rig.Servers
 	// command is the path of the command tikvx.
@@ -75,8 +75,8 @@ type test struct {
 	clusters []*rig.Cluster
 }
 
-// start starts a cluster, which the step closes. Its data and logs are in a directory of this name. Its field Real says
-// whether the stores are real TiKV; their logs are searched for panics when the run ends.
+// start starts a cluster, which the step must close. Its data and logs go to the subdirectory name. The logs of real
+// TiKV stores are searched for panics when the run ends.
 func (t *test) start(ctx context.Context, name string, config rig.Config) (*rig.Cluster, error) {
 	cluster, err := rig.Start(ctx, t.servers, filepath.Join(t.dir, name), config)
 	if err != nil {
@@ -88,7 +88,7 @@ func (t *test) start(ctx context.Context, name string, config rig.Config) (*rig.
 	return cluster, nil
 }
 
-// run runs the steps that only names, or all.
+// run runs the steps listed in only, or all steps if only is empty.
 func (t *test) run(ctx context.Context, only string, keep bool) (sum result, err error) {
 	if err := t.prepare(ctx, only); err != nil {
 		return sum, err
@@ -97,14 +97,14 @@ func (t *test) run(ctx context.Context, only string, keep bool) (sum result, err
 		return sum, err
 	}
 	err = errors.Join(t.runLanes(ctx, &sum), t.searchLogs(&sum))
-	if keep || t.servers.Real() && ctx.Err() == nil && (err != nil || len(sum.wrong) > 0) {
-		say("data and logs are kept in %s", t.dir)
+	if keep || t.servers.Real() && ctx.Err() == nil && (err != nil || len(sum.violations) > 0) {
+		logf("data and logs are kept in %s", t.dir)
 		return sum, err
 	}
 	return sum, errors.Join(err, os.RemoveAll(t.dir))
 }
 
-// prepare checks the choice of steps and servers, and builds the programs.
+// prepare validates the selected steps and servers, and builds the programs.
 func (t *test) prepare(ctx context.Context, only string) error {
 	t.only = strings.FieldsFunc(only, func(r rune) bool { return r == ',' || r == ' ' })
 	for _, name := range t.only {
@@ -120,24 +120,24 @@ func (t *test) prepare(ctx context.Context, only string) error {
 	if err != nil {
 		return err
 	}
-	say("building programs")
+	logf("building programs")
 	if t.servers, err = rig.FromEnvironment(ctx, root); err != nil {
 		return err
 	}
-	say("on %v", t.servers)
+	logf("on %v", t.servers)
 	if !t.servers.Real() {
-		say("set TIKV_SERVER and PD_SERVER to run on a real TiKV")
+		logf("set TIKV_SERVER and PD_SERVER to run on a real TiKV")
 	}
 	t.command, err = buildCommand(ctx, root)
 	return err
 }
 
-// runLanes runs all lanes. The failure of a step in the foreground ends the run.
+// runLanes runs all lanes. A failed step outside the background lane ends the run.
 func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	start := func(l lane) (wait func() error) {
-		return sum.beside(func(own *result) error { return t.runLane(ctx, own, l) })
+		return sum.runConcurrently(func(own *result) error { return t.runLane(ctx, own, l) })
 	}
 	join := func(wait func() error) {
 		if err != nil {
@@ -151,7 +151,7 @@ func (t *test) runLanes(ctx context.Context, sum *result) (err error) {
 	if err = t.runLane(ctx, sum, first); err != nil {
 		return err
 	}
-	others := start(besideElections)
+	others := start(duringElections)
 	err = t.runLane(ctx, sum, elections)
 	if join(others); err != nil {
 		return err
@@ -165,19 +165,19 @@ func (t *test) runLane(ctx context.Context, sum *result, l lane) error {
 			continue
 		}
 		if s.needsTiKV && !t.servers.Real() {
-			say("step %s: left out, it needs a real TiKV", s.name)
+			logf("step %s: left out, it needs a real TiKV", s.name)
 			continue
 		}
 		began := time.Now()
 		if err := s.run(ctx, t, sum); err != nil {
 			return fmt.Errorf("%s: %w", s.name, err)
 		}
-		say("step %s: ended after %v", s.name, time.Since(began).Round(time.Second))
+		logf("step %s: ended after %v", s.name, time.Since(began).Round(time.Second))
 	}
 	return nil
 }
 
-// searchLogs counts each real store that has panicked as wrong.
+// searchLogs records a violation for each real TiKV store that panicked.
 func (t *test) searchLogs(sum *result) error {
 	if !t.servers.Real() {
 		return nil
@@ -189,8 +189,8 @@ func (t *test) searchLogs(sum *result) error {
 			return err
 		}
 		stores, panics = stores+len(cluster.Stores), panics+len(found)
-		sum.wrong = append(sum.wrong, found...)
+		sum.violations = append(sum.violations, found...)
 	}
-	say("logs: stores=%d panics=%d", stores, panics)
+	logf("logs: stores=%d panics=%d", stores, panics)
 	return nil
 }
