@@ -14,6 +14,7 @@ import (
 var pages = []string{
 	"README.md", "docs/DESIGN.md", "docs/compatibility.md", "docs/decisions/README.md", "docs/guarantees.md",
 	"docs/migration.md", "docs/modelchecking.md", "docs/observability.md", "docs/operations.md", "docs/simulation.md",
+	"docs/simulator-internals.md",
 }
 
 // unindent removes leading and trailing white space from each line.

@@ -68,8 +68,8 @@
 // assumes that leases expire before elections begin.
 //
 // The behaviour of the stores follows TiKV's source code. Each rule names the file that it was taken from.
-// docs/decisions lists the deliberate differences, docs/DESIGN.md has a picture of a cluster and of the life of a
-// request.
+// docs/decisions lists the deliberate differences, and docs/simulator-internals.md has diagrams of a cluster and of
+// the life of a request.
 //
 // # Reading a trace
 //
