@@ -24,7 +24,7 @@ func TestTree(t *testing.T) {
 	pkgs, err := parseTree(in)
 	require.NoError(t, err)
 	for _, seen := range []string{"ports", "core/sm", "tests/arch"} {
-		require.Contains(t, pkgs, seen, "the tree is not what this test takes it for")
+		require.Contains(t, pkgs, seen, "an expected package is missing")
 	}
 	exports, err := exportData(top, foreignImports(pkgs))
 	require.NoError(t, err)
@@ -36,7 +36,7 @@ func TestTree(t *testing.T) {
 	for _, f := range violations {
 		t.Error(f)
 	}
-	require.Empty(t, unused, "exceptions that excuse nothing")
+	require.Empty(t, unused, "unused exceptions")
 	require.Empty(t, innerLayerDeps(g), "ports, core and app depend on the standard library only")
 	require.Empty(t, extraModules(g), "the root package brings modules that kvproto, grpc and pd/client do not")
 }
@@ -121,7 +121,7 @@ func compare(t *testing.T, wants map[string][]string, violations []violation) {
 	}
 	for at, texts := range wants {
 		for _, text := range texts {
-			t.Errorf("%s: found no fault with %q", at, text)
+			t.Errorf("%s: found no violation with %q", at, text)
 		}
 	}
 }

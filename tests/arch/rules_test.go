@@ -152,7 +152,7 @@ func TestExtraModulesAreFound(t *testing.T) {
 	require.Empty(t, innerLayerDeps(buildGraph(edges)))
 
 	edges[module+"/adapters/pd@"+module] = []string{zap}
-	require.Equal(t, []string{zap}, extraModules(buildGraph(edges)), "no sponsor is imported that would bring it")
+	require.Equal(t, []string{zap}, extraModules(buildGraph(edges)), "no direct dependency requires it")
 
 	edges[module+"/core@"+module] = []string{"golang.org/x/deeper"}
 	require.Equal(t, []string{"golang.org/x/extra"}, innerLayerDeps(buildGraph(edges)))

@@ -43,7 +43,7 @@ func Simulated(raw bool) (*Target, func(), error) {
 			default:
 			}
 			if !t.step(w) {
-				return ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Text: "the world stands still"}}
+				return ports.Event{Kind: ports.EventLost, Cause: ports.Cause{Text: "the simulator has no more events"}}
 			}
 		}
 	}

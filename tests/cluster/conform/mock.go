@@ -65,7 +65,7 @@ func startMock(ctx context.Context, root string) (*mockPlacement, error) {
 	}
 	lines := bufio.NewScanner(output)
 	if !lines.Scan() {
-		return nil, errors.New("the mock said nothing")
+		return nil, errors.New("the mock did not print its address")
 	}
 	p := &mockPlacement{}
 	return p, json.Unmarshal(lines.Bytes(), p)

@@ -49,7 +49,7 @@ func (c *comparison) play(ctx context.Context, target *conform.Target, raw bool)
 				c.differences++
 				fmt.Fprintf(os.Stderr, "%s, seed %d:\n%s\n", g.Name, seed, difference)
 				if difference.Failed() {
-					return errors.New("the store does not answer any more")
+					return errors.New("the store has stopped responding")
 				}
 			}
 		}

@@ -185,7 +185,7 @@ func (c *Cluster) awaitRegions(ctx context.Context, regions, replicas int) error
 func (c *Cluster) checkRunning() error {
 	for _, s := range c.Stores {
 		if s.running != nil && s.Exited() {
-			return permanentError{fmt.Errorf("%s has ended; see %s", s.Name, s.logs)}
+			return permanentError{fmt.Errorf("%s has exited; see %s", s.Name, s.logs)}
 		}
 	}
 	return nil
@@ -206,7 +206,7 @@ func (c *Cluster) Close() {
 func (c *Cluster) AwaitPD(ctx context.Context) error {
 	return await(ctx, "PD gives out timestamps", func() (bool, error) {
 		if c.PD.Exited() {
-			return false, permanentError{fmt.Errorf("%s has ended; see %s", c.PD.Name, c.PD.logs)}
+			return false, permanentError{fmt.Errorf("%s has exited; see %s", c.PD.Name, c.PD.logs)}
 		}
 		var members struct {
 			Header struct {

@@ -156,11 +156,11 @@ func await(ctx context.Context, what string, holds func() (bool, error)) error {
 			last = err
 		}
 		if errors.As(err, new(permanentError)) {
-			return fmt.Errorf("waited in vain until %s: %w", what, err)
+			return fmt.Errorf("failed to wait until %s: %w", what, err)
 		}
 		select {
 		case <-ctx.Done():
-			return fmt.Errorf("waited in vain until %s (last: %v): %w", what, last, ctx.Err())
+			return fmt.Errorf("gave up waiting until %s (last: %v): %w", what, last, ctx.Err())
 		case <-tick.C:
 		}
 	}

@@ -210,7 +210,7 @@ type faults struct {
 
 func (f *faults) killLeader(ctx context.Context) error {
 	victim := f.cluster.Stores[0]
-	logf("  %s leads everything and is killed", victim.Name)
+	logf("  %s leads all regions and is killed", victim.Name)
 	if err := f.leadAndRun(ctx, victim); err != nil {
 		return err
 	}
@@ -223,7 +223,7 @@ const freezeFor = 20 * time.Second
 
 func (f *faults) freezeLeader(ctx context.Context) error {
 	victim := f.cluster.Stores[0]
-	logf("  %s leads everything and is frozen", victim.Name)
+	logf("  %s leads all regions and is frozen", victim.Name)
 	if err := f.leadAndRun(ctx, victim); err != nil {
 		return err
 	}

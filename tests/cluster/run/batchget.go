@@ -61,9 +61,9 @@ func runBatchGets(ctx context.Context, client *tikvx.Client, length time.Duratio
 	for err := range failures {
 		sum.violations = append(sum.violations, err.Error())
 	}
-	logf("  batch gets: %d beside %d transactions that write the same %d keys", reads.Load(), writes.Load(), len(keys))
+	logf("  batch gets: %d during %d transactions that write the same %d keys", reads.Load(), writes.Load(), len(keys))
 	if reads.Load() == 0 || writes.Load() == 0 {
-		return errors.New("no batch get was served beside writers")
+		return errors.New("no batch get succeeded concurrently with writers")
 	}
 	return nil
 }
@@ -77,7 +77,7 @@ func readTogether(ctx context.Context, client *tikvx.Client, keys [][]byte) erro
 		first, _ := pairs.Get(keys[0])
 		for _, key := range keys {
 			if value, _ := pairs.Get(key); !bytes.Equal(value, first) {
-				return fmt.Errorf("%q is %q beside %q", key, value, first)
+				return fmt.Errorf("%q is %q, but the first key is %q", key, value, first)
 			}
 		}
 		return nil

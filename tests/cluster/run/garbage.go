@@ -95,7 +95,7 @@ func (c *gcTest) run(ctx context.Context, t *test) error {
 	if err = errors.Join(err, <-reads); err != nil {
 		return err
 	}
-	logf("  garbage on %s: collected by the rival of a killed process after %v, up to a snapshot that is held", c.name,
+	logf("  garbage on %s: collected by the second GC process after %v, up to the held snapshot", c.name,
 		time.Since(began).Round(time.Second))
 	if t.quick {
 		return nil
@@ -158,7 +158,7 @@ func (c *gcTest) failOver(ctx context.Context) (*rig.Program, error) {
 		case err != nil:
 			return nil, err
 		case state.SafePoint != 0:
-			return nil, errors.New("garbage was collected without a pause for old transactions")
+			return nil, errors.New("the GC safe point advanced without a delay for old transactions")
 		case state.TxnSafePoint >= c.history.second:
 			return c.startCollector(ctx)
 		}
@@ -192,13 +192,13 @@ func (c *gcTest) awaitRound(ctx context.Context, collector *rig.Program, held ti
 	}
 	if state.SafePoint != report.SafePoint || held != 0 && held != report.SafePoint ||
 		report.SafePoint < c.history.second {
-		return fmt.Errorf("garbage is collected until %d and not %d, %s", state.SafePoint, held, line)
+		return fmt.Errorf("the GC safe point is %d instead of %d, %s", state.SafePoint, held, line)
 	}
 	if held != 0 && (len(state.Barriers) != 1 || !strings.Contains(report.BlockedBy, state.Barriers[0].Name)) {
-		return fmt.Errorf("the barriers %v do not hold garbage back, %s", state.Barriers, line)
+		return fmt.Errorf("the GC barriers %v do not block GC, %s", state.Barriers, line)
 	}
 	if held == 0 && report.BlockedBy != "" {
-		return fmt.Errorf("a snapshot that was released holds garbage back, %s", line)
+		return fmt.Errorf("a released snapshot still blocks GC, %s", line)
 	}
 	return c.checkCollected(ctx, versions)
 }

@@ -104,7 +104,7 @@ func surviveLocks(
 	logf("  killed client-go: its locks %v, all accounts written after %v", left, sum.resolveTime.Round(time.Millisecond))
 	if sum.resolveTime > resolvedWithin {
 		sum.violations = append(sum.violations,
-			fmt.Sprintf("the locks of a killed client-go were in the way for %v", sum.resolveTime))
+			fmt.Sprintf("the locks of a killed client-go blocked transactions for %v", sum.resolveTime))
 	}
 	return nil
 }

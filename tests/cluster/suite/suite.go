@@ -50,7 +50,7 @@ func (k Kind) checks() []check {
 		{"scans see the buffer over the snapshot, both ways", scans},
 		{"a savepoint undoes what came after it", savepoint},
 		{"a rolled back transaction leaves nothing", rolledBack},
-		{"the locks of a client that vanished are resolved", cancelledCommits},
+		{"cancelled commits are atomic", cancelledCommits},
 		{"Update retries until every increment counts", increments},
 		{
 			"writes to one region are committed in the mode " + k.singleRegionMode.String(),
@@ -62,17 +62,17 @@ func (k Kind) checks() []check {
 		},
 		{"two phases on demand", commitsIn(spreadKeys, tikvx.TwoPhase, tikvx.TwoPhaseOnly())},
 		{"a snapshot reads the same again while others commit", repeatableReads},
-		{"a key that is locked is refused, waited for, then locked", lockContention},
+		{"a locked key fails with NoWait, times out, and is locked after its release", lockContention},
 		{"every increment under a lock counts", lockedIncrements},
-		{"locks guard what is only read", writeSkew},
-		{"of two transactions in a deadlock one goes on", deadlock},
+		{"locks prevent write skew", writeSkew},
+		{"one of two deadlocked transactions continues", deadlock},
 		{"a lock finds the newest version", changedKey},
 	}
 }
 
 // newestChecks cover features that unistore does not support.
 var newestChecks = []check{
-	{"a lock that is shared is refused to those who want it alone", sharedLock},
+	{"a shared lock blocks exclusive locks", sharedLock},
 	{"a transaction that waits for a lock is listed", listedWait},
 	{"statements that lock several keys lose no increment", statements},
 	{"a transaction that is larger than its buffer takes effect at once", pipelined},

@@ -12,7 +12,7 @@ import (
 
 // adminChecks must run last, because they advance the GC safe point.
 var adminChecks = []check[*tikv.KVStore]{
-	{"regions that are cut and scattered", checkSplit},
+	{"split and scatter regions", checkSplit},
 	{"ranges that are deleted", checkDeleteRange},
 	{"garbage", checkGC},
 }
@@ -59,7 +59,7 @@ func checkSplit(ctx context.Context, s *tikv.KVStore) error {
 	}
 	again, err := s.SplitRegions(ctx, [][]byte{[]byte("cut/b")}, false, nil)
 	if err != nil || len(again) != 0 {
-		return fmt.Errorf("a bound was cut into %v, %w", again, err)
+		return fmt.Errorf("a split at an existing boundary created %v, %w", again, err)
 	}
 	if n, err := count(s, "cut/", "cut0"); err != nil || n != 3 {
 		return fmt.Errorf("%d keys of 3, %w", n, err)
@@ -124,7 +124,7 @@ func checkGC(ctx context.Context, s *tikv.KVStore) error {
 	}
 	v, err := s.GetSnapshot(target).Get(ctx, []byte("gc/a"))
 	if err != nil || string(v) != "new" {
-		return fmt.Errorf("what is newest is %q, %w", v, err)
+		return fmt.Errorf("the newest value is %q, %w", v, err)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ func rawPoints(ctx context.Context, c *rawkv.Client) error {
 		return fmt.Errorf("a deleted key is %q, %w", v, err)
 	}
 	if ttl, err := c.GetKeyTTL(ctx, []byte("m/life")); err != nil || ttl != nil {
-		return fmt.Errorf("a deleted key lives %v, %w", ttl, err)
+		return fmt.Errorf("a deleted key has the TTL %v, %w", ttl, err)
 	}
 	return nil
 }

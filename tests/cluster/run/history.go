@@ -33,7 +33,7 @@ func simulateHistory(age time.Duration) (*sim.World, *history, error) {
 		return nil, nil, err
 	}
 	p := &history{}
-	err = errors.New("the past has not ended")
+	err = errors.New("the history was not written in time")
 	world.Go("past", func(*sim.Task) {
 		ctx, cancel := embed.Context(world, time.Minute)
 		defer cancel()

@@ -15,13 +15,13 @@ import (
 
 // recoveryChecks cover the locks of crashed clients, replica reads and pipelined transactions.
 var recoveryChecks = []check[*tikv.KVStore]{
-	{"a client that dies before it commits", func(ctx context.Context, s *tikv.KVStore) error {
+	{"a client that crashes before it commits", func(ctx context.Context, s *tikv.KVStore) error {
 		return checkCrashAfterPrewrite(ctx, s, "dead", false)
 	}},
-	{"a client that dies after an async commit", func(ctx context.Context, s *tikv.KVStore) error {
+	{"a client that crashes after an async commit", func(ctx context.Context, s *tikv.KVStore) error {
 		return checkCrashAfterPrewrite(ctx, s, "alive", true)
 	}},
-	{"a client that dies with its locks", checkCrashWithLocks},
+	{"a client that crashes with its locks", checkCrashWithLocks},
 	{"followers", checkFollowerReads},
 	{"a pipelined transaction", checkPipelined},
 }

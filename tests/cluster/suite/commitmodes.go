@@ -114,7 +114,7 @@ func readTwice(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
 				first = string(value)
 			}
 			if string(value) != first {
-				return fmt.Errorf("%q was read beside %q in one snapshot", value, first)
+				return fmt.Errorf("%q and %q were read in one snapshot", value, first)
 			}
 		}
 	}
