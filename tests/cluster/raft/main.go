@@ -1,6 +1,5 @@
-// Command raft runs one store of a cluster with real Raft: TiDB's unistore with the
-// Raft store that its authors took out of it later. Its own server listens on all
-// interfaces whatever address it is given, and this one on that address alone.
+// Command raft runs one store of a cluster with real Raft. It uses a version of TiDB's unistore that still had its Raft
+// store. That version's own server listens on all interfaces, whereas this command listens only on the given address.
 package main
 
 import (

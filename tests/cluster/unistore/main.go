@@ -1,5 +1,5 @@
-// Command unistore runs TiDB's single-store TiKV replacement as a server of its
-// own: real gRPC, transactional commands, volatile data.
+// Command unistore runs TiDB's single-store TiKV replacement as a standalone gRPC server. It serves transactional
+// commands and does not persist its data.
 package main
 
 import (
@@ -40,11 +40,11 @@ func main() {
 	if err != nil {
 		log.Fatal("start store: ", err)
 	}
-	storeserver.Serve(*address, store, nil, grpc.UnaryInterceptor(survive))
+	storeserver.Serve(*address, store, nil, grpc.UnaryInterceptor(recoverPanic))
 }
 
-// survive answers a call of which unistore would die.
-func survive(
+// recoverPanic turns a panic in unistore into a gRPC error, so that the process keeps running.
+func recoverPanic(
 	ctx context.Context, req any, _ *grpc.UnaryServerInfo, handler grpc.UnaryHandler,
 ) (reply any, err error) {
 	defer func() {

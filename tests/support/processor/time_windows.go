@@ -5,8 +5,8 @@ import (
 	"time"
 )
 
-// Time returns the time that all threads of this process have used on all processors, in user mode and in the kernel,
-// garbage collection included; 0 when the system does not tell.
+// Time returns the user and system CPU time of all threads of this process, including garbage collection. It returns 0
+// if the system call fails.
 func Time() time.Duration {
 	self, err := syscall.GetCurrentProcess()
 	if err != nil {
@@ -19,7 +19,7 @@ func Time() time.Duration {
 	return span(kernel) + span(user)
 }
 
-// span is a length of time in units of 100 ns; Filetime.Nanoseconds would take it for a date.
+// span converts a Filetime that counts units of 100 ns to a duration. Filetime.Nanoseconds would treat it as a date.
 func span(t syscall.Filetime) time.Duration {
 	return time.Duration(int64(t.HighDateTime)<<32+int64(t.LowDateTime)) * 100
 }
