@@ -11,7 +11,7 @@ var exceptions = []exception{
 	{"adapters/pd/log.go", "pingcap/log.L", pdLogger},
 	{"adapters/pd/log.go", "variable libraryLogger", pdLogger},
 	{"adapters/pd/log.go", "variable capture", pdLogger},
-	{"adapters/debug/page.go", "variable source", "the compiler fills it with the embedded page; nothing writes it"},
+	{"adapters/debug/page.go", "variable pageTemplate", "the compiler fills it with the embedded page; nothing writes it"},
 }
 
 // applyExceptions returns the violations that no exception covers, and the exceptions that cover no violation.
