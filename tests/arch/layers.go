@@ -124,7 +124,7 @@ var layers = []layer{
 
 var belowRoot = []string{
 	"ports", "core", "app", "clock", "dial", "wire", "grpc", "pd", "prometheus", "otel", "debug",
-	"sim", "sim with client", "sim/serve",
+	"sim", "sim with client", "sim/serve", "textfile",
 }
 
 // simParts lists the layers that make up the simulated cluster.
