@@ -16,17 +16,17 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// areas are the first keys of regions.
-func areas() (keys []string) {
+// regionStartKeys returns the start keys of 40 regions.
+func regionStartKeys() (keys []string) {
 	for i := range 40 {
 		keys = append(keys, fmt.Sprintf("k%02d", i))
 	}
 	return keys
 }
 
-func putAreas(ctx context.Context, db *app.Client, value string) error {
+func putInEachRegion(ctx context.Context, db *app.Client, value string) error {
 	return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
-		for _, k := range areas() {
+		for _, k := range regionStartKeys() {
 			if err := tx.Put([]byte(k), []byte(value)); err != nil {
 				return err
 			}
@@ -35,17 +35,17 @@ func putAreas(ctx context.Context, db *app.Client, value string) error {
 	})
 }
 
-// TestFlashbackThatStoodStill: a process that stands still while it stores its job changes nothing any more if another
-// one has finished the job meanwhile, whatever the phase.
-func TestFlashbackThatStoodStill(t *testing.T) {
+// A process stalls while it saves its job, in each phase in turn. Another process finishes the job meanwhile. The first
+// process must not change any value when it continues.
+func TestStalledFlashbackChangesNothingAfterTakeover(t *testing.T) {
 	t.Parallel()
-	simtest.Run(t, sim.Config{Splits: keyList(areas()...)}, func(w *simtest.World, db *app.Client) {
+	simtest.Run(t, sim.Config{Splits: keyList(regionStartKeys()...)}, func(w *simtest.World, db *app.Client) {
 		ctx := w.Context()
-		w.NoErr(putAreas(ctx, db, "old"))
+		w.NoErr(putInEachRegion(ctx, db, "old"))
 		to, err := db.Timestamp(ctx)
 		w.NoErr(err)
-		w.NoErr(putAreas(ctx, db, "by mistake"))
-		for _, pause := range []int{1, 2, 3, 4} { // the job is stored four times before its last regions are done
+		w.NoErr(putInEachRegion(ctx, db, "by mistake"))
+		for _, pause := range []int{1, 2, 3, 4} { // the job is saved four times before its last regions finish
 			saved, other := 0, w.Client(fmt.Sprint("other", pause))
 			_, err = db.Admin().Flashback(ctx, app.KeyRange{}, to, func(job app.FlashbackJob) error {
 				if saved++; saved != pause {
@@ -53,18 +53,18 @@ func TestFlashbackThatStoodStill(t *testing.T) {
 				}
 				_, err := other.Admin().ResumeFlashback(ctx, job, app.SaveFlashback(func(app.FlashbackJob) error { return nil }))
 				w.NoErr(err)
-				w.NoErr(putAreas(ctx, other, "precious"))
+				w.NoErr(putInEachRegion(ctx, other, "precious"))
 				return nil
 			})
 			require.ErrorIs(w, err, app.ErrRejected, "pause %d", pause)
 			s, err := db.Snapshot(ctx)
 			w.NoErr(err)
-			for _, k := range areas() {
+			for _, k := range regionStartKeys() {
 				v, err := s.Get(ctx, []byte(k))
 				w.NoErr(err)
 				require.Equal(w, "precious", string(v))
 			}
-			w.NoErr(putAreas(ctx, db, "by mistake"))
+			w.NoErr(putInEachRegion(ctx, db, "by mistake"))
 			state, err := db.Admin().GCState(ctx)
 			w.NoErr(err)
 			require.Empty(w, state.Barriers)
@@ -72,9 +72,9 @@ func TestFlashbackThatStoodStill(t *testing.T) {
 	})
 }
 
-// TestFlashbackOpensWhatItLockedTooLate: a process that stands still while it locks regions locks some after another
-// one has finished the job. It opens them, and no value changes.
-func TestFlashbackOpensWhatItLockedTooLate(t *testing.T) {
+// A process stalls while it prepares regions, and prepares some after another process has finished the job. It must
+// reopen these regions without changing a value.
+func TestFlashbackReopensRegionsPreparedTooLate(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Splits: keyList("c", "g")})
 	require.NoError(t, err)
@@ -134,8 +134,7 @@ func TestFlashbackOpensWhatItLockedTooLate(t *testing.T) {
 	require.Equal(t, 2, ended)
 }
 
-// TestFlashbackOfAnotherCluster: its job is refused.
-func TestFlashbackOfAnotherCluster(t *testing.T) {
+func TestFlashbackJobOfAnotherClusterIsRejected(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		to, err := db.Timestamp(ctx)
@@ -154,22 +153,22 @@ func TestFlashbackOfAnotherCluster(t *testing.T) {
 		_, err = db.Admin().ResumeFlashback(ctx, job, app.SaveFlashback(save))
 		require.ErrorIs(t, err, app.ErrMisuse)
 		require.ErrorIs(t, db.Admin().EndFlashback(ctx, job), app.ErrMisuse)
-		job.Cluster = 0 // as older versions have stored it
+		job.Cluster = 0 // older versions saved jobs without a cluster ID
 		require.NoError(t, db.Admin().EndFlashback(ctx, job))
 	})
 }
 
-// TestCancelFlashback: a range whose flashback has lost its job is opened, with the values that it has, whatever the
-// phase. Then the flashback can be made again.
-func TestCancelFlashback(t *testing.T) {
+// The process dies in each phase in turn, and its job is lost. CancelFlashback reopens the range with its current
+// values, and a new flashback then succeeds.
+func TestCancelFlashbackReopensTheRangeInAnyPhase(t *testing.T) {
 	t.Parallel()
 	for _, until := range []app.FlashbackPhase{app.FlashbackPreparing, app.FlashbackFinishing} {
-		simtest.Run(t, sim.Config{Splits: keyList(areas()...)}, func(w *simtest.World, db *app.Client) {
+		simtest.Run(t, sim.Config{Splits: keyList(regionStartKeys()...)}, func(w *simtest.World, db *app.Client) {
 			ctx := w.Context()
-			w.NoErr(putAreas(ctx, db, "old"))
+			w.NoErr(putInEachRegion(ctx, db, "old"))
 			to, err := db.Timestamp(ctx)
 			w.NoErr(err)
-			w.NoErr(putAreas(ctx, db, "by mistake"))
+			w.NoErr(putInEachRegion(ctx, db, "by mistake"))
 			died, start := errors.New("the process has died"), ports.Timestamp(0)
 			save := func(job app.FlashbackJob) error {
 				if start = job.StartTS; job.Phase == until && len(job.Rest) == 0 || job.Phase > until {
@@ -182,18 +181,18 @@ func TestCancelFlashback(t *testing.T) {
 			want := "old"
 			if until == app.FlashbackPreparing {
 				want = "by mistake"
-				require.ErrorIs(w, putAreas(ctx, db, "refused"), app.ErrRejected)
+				require.ErrorIs(w, putInEachRegion(ctx, db, "refused"), app.ErrRejected)
 			}
 			require.ErrorIs(w, db.Admin().CancelFlashback(ctx, app.KeyRange{}, start+1), app.ErrMisuse)
 			w.NoErr(db.Admin().CancelFlashback(ctx, app.KeyRange{}, start))
 			s, err := db.Snapshot(ctx)
 			w.NoErr(err)
-			for _, k := range areas() {
+			for _, k := range regionStartKeys() {
 				v, err := s.Get(ctx, []byte(k))
 				w.NoErr(err)
 				require.Equal(w, want, string(v))
 			}
-			w.NoErr(putAreas(ctx, db, "newer"))
+			w.NoErr(putInEachRegion(ctx, db, "newer"))
 			_, err = db.Admin().Flashback(ctx, app.KeyRange{}, to, func(app.FlashbackJob) error { return nil })
 			w.NoErr(err)
 			state, err := db.Admin().GCState(ctx)
@@ -205,8 +204,8 @@ func TestCancelFlashback(t *testing.T) {
 
 var errStopped = errors.New("the process has stopped")
 
-// keepJob returns a function that stores a job, and fails when that has reached a phase.
-func keepJob(job *app.FlashbackJob, stop app.FlashbackPhase) func(app.FlashbackJob) error {
+// saveJobUntil returns a function that saves the job in *job, and fails once the job has reached the phase stop.
+func saveJobUntil(job *app.FlashbackJob, stop app.FlashbackPhase) func(app.FlashbackJob) error {
 	return func(j app.FlashbackJob) error {
 		if *job = j; j.Phase == stop {
 			return errStopped
@@ -215,25 +214,27 @@ func keepJob(job *app.FlashbackJob, stop app.FlashbackPhase) func(app.FlashbackJ
 	}
 }
 
-// halfFlashback is a cluster with a flashback that has closed its range and written nothing, and an earlier one.
-type halfFlashback struct {
+// interruptedFlashback is a cluster with two flashback jobs. earlier has finished. job has prepared its range, but has
+// not written anything.
+type interruptedFlashback struct {
 	w            *sim.World
 	db           *app.Client
 	earlier, job app.FlashbackJob
 }
 
-// onHalfFlashback runs a test on such a cluster. In the end the key has a value, and no barrier is left.
-func onHalfFlashback(t *testing.T, want string, test func(context.Context, *halfFlashback)) {
+// runOnInterruptedFlashback runs a test on an [interruptedFlashback]. It then checks that the key "f/1" has the value
+// want, and that no GC barrier remains.
+func runOnInterruptedFlashback(t *testing.T, want string, test func(context.Context, *interruptedFlashback)) {
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
-		x, r := &halfFlashback{w: w, db: db}, app.PrefixRange([]byte("f/"))
+		x, r := &interruptedFlashback{w: w, db: db}, app.PrefixRange([]byte("f/"))
 		require.NoError(t, put(ctx, db, "f/1", "old"))
 		to, err := db.Timestamp(ctx)
 		require.NoError(t, err)
-		_, err = db.Admin().Flashback(ctx, r, to, keepJob(&x.earlier, app.FlashbackFinishing+1))
+		_, err = db.Admin().Flashback(ctx, r, to, saveJobUntil(&x.earlier, app.FlashbackFinishing+1))
 		require.NoError(t, err)
 		require.NoError(t, put(ctx, db, "f/0", "new"))
 		require.NoError(t, put(ctx, db, "f/1", "new"))
-		_, err = db.Admin().Flashback(ctx, r, to, keepJob(&x.job, app.FlashbackFinishing))
+		_, err = db.Admin().Flashback(ctx, r, to, saveJobUntil(&x.job, app.FlashbackFinishing))
 		require.ErrorIs(t, err, errStopped)
 		test(ctx, x)
 		s, err := db.Snapshot(ctx)
@@ -247,12 +248,11 @@ func onHalfFlashback(t *testing.T, want string, test func(context.Context, *half
 	})
 }
 
-// Calls with another job or another range leave a flashback as it is.
-func TestFlashbackSurvivesMistakes(t *testing.T) {
+func TestFlashbackIsUnaffectedByCallsWithWrongJobOrRange(t *testing.T) {
 	t.Parallel()
-	onHalfFlashback(t, "old", func(ctx context.Context, x *halfFlashback) {
+	runOnInterruptedFlashback(t, "old", func(ctx context.Context, x *interruptedFlashback) {
 		admin, second := x.db.Admin(), app.FlashbackJob{}
-		_, err := admin.Flashback(ctx, x.job.Range, x.job.To, keepJob(&second, app.FlashbackFinishing))
+		_, err := admin.Flashback(ctx, x.job.Range, x.job.To, saveJobUntil(&second, app.FlashbackFinishing))
 		require.ErrorIs(t, err, app.ErrRejected)
 		require.NoError(t, admin.CancelFlashback(ctx, app.KeyRange{}, second.StartTS))
 		require.NoError(t, admin.EndFlashback(ctx, x.earlier))
@@ -264,10 +264,10 @@ func TestFlashbackSurvivesMistakes(t *testing.T) {
 	})
 }
 
-// A job whose cancellation has opened a region is not resumed: it would take that region for finished.
+// The cancellation has already reopened a region. A resumed job would mistake that region for a finished one.
 func TestCancelledFlashbackIsNotResumed(t *testing.T) {
 	t.Parallel()
-	onHalfFlashback(t, "new", func(ctx context.Context, x *halfFlashback) {
+	runOnInterruptedFlashback(t, "new", func(ctx context.Context, x *interruptedFlashback) {
 		require.NoError(t, x.w.Script("lose-reply verb=FlashbackToVersion"))
 		short, cancel := embed.Context(x.w, time.Second)
 		defer cancel()
@@ -278,9 +278,9 @@ func TestCancelledFlashbackIsNotResumed(t *testing.T) {
 	})
 }
 
-func TestCancelFlashbackWithoutBarrier(t *testing.T) {
+func TestCancelFlashbackSucceedsWithoutItsBarrier(t *testing.T) {
 	t.Parallel()
-	onHalfFlashback(t, "new", func(ctx context.Context, x *halfFlashback) {
+	runOnInterruptedFlashback(t, "new", func(ctx context.Context, x *interruptedFlashback) {
 		state, err := x.db.Admin().GCState(ctx)
 		require.NoError(t, err)
 		require.NoError(t, x.db.Admin().DeleteBarrier(ctx, state.Barriers[0].Name))
@@ -288,27 +288,28 @@ func TestCancelFlashbackWithoutBarrier(t *testing.T) {
 	})
 }
 
-// A region is opened by a request that restores nothing, as the late one of an earlier cancellation is.
+// A region is reopened by a request that restores nothing, like a delayed request of an earlier cancellation. The
+// resumed job must fail instead of reporting success.
 func TestFlashbackVerifiesOpenRegions(t *testing.T) {
 	t.Parallel()
-	onHalfFlashback(t, "old", func(ctx context.Context, x *halfFlashback) {
+	runOnInterruptedFlashback(t, "old", func(ctx context.Context, x *interruptedFlashback) {
 		admin, other := x.db.Admin(), x.job
 		state, err := admin.GCState(ctx)
 		require.NoError(t, err)
 		require.NoError(t, admin.CancelFlashback(ctx, x.job.Range, x.job.StartTS))
 		require.NoError(t, admin.SetBarrier(ctx, state.Barriers[0]))
 		for range 2 {
-			_, err := admin.ResumeFlashback(ctx, x.job, app.SaveFlashback(keepJob(&x.job, app.FlashbackBegun)))
+			_, err := admin.ResumeFlashback(ctx, x.job, app.SaveFlashback(saveJobUntil(&x.job, app.FlashbackBegun)))
 			require.ErrorIs(t, err, app.ErrRejected)
 		}
-		_, err = admin.Flashback(ctx, x.job.Range, x.job.To, keepJob(&other, app.FlashbackFinishing+1))
+		_, err = admin.Flashback(ctx, x.job.Range, x.job.To, saveJobUntil(&other, app.FlashbackFinishing+1))
 		require.NoError(t, err)
 		require.NoError(t, admin.CancelFlashback(ctx, x.job.Range, x.job.StartTS))
 	})
 }
 
-// Only a client of its keyspace cancels a flashback. Its barrier also holds back the keyspace's own collector.
-func TestCancelFlashbackInOtherKeyspace(t *testing.T) {
+// Only a client of the flashback's keyspace can cancel it. The flashback's GC barrier also blocks keyspace-level GC.
+func TestCancelFlashbackFromAnotherKeyspaceIsMisuse(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 7, Name: "a", OwnGC: true}, {ID: 77, Name: "b"}}}
 	runTask(t, cfg, func(ctx context.Context, none *app.Client, task *sim.Task, w *sim.World) {
@@ -326,7 +327,7 @@ func TestCancelFlashbackInOtherKeyspace(t *testing.T) {
 		var job app.FlashbackJob
 		to, err := a.Timestamp(ctx)
 		require.NoError(t, err)
-		_, err = a.Admin().Flashback(ctx, app.KeyRange{}, to, keepJob(&job, app.FlashbackFinishing))
+		_, err = a.Admin().Flashback(ctx, app.KeyRange{}, to, saveJobUntil(&job, app.FlashbackFinishing))
 		require.ErrorIs(t, err, errStopped)
 		for _, db := range []*app.Client{none, b} {
 			require.ErrorIs(t, db.Admin().CancelFlashback(ctx, app.KeyRange{}, job.StartTS), app.ErrMisuse)
@@ -338,9 +339,8 @@ func TestCancelFlashbackInOtherKeyspace(t *testing.T) {
 	})
 }
 
-// TestLateFlashbackRequest: a request to prepare a region that a store gets after the end of the flashback has no
-// effect.
-func TestLateFlashbackRequest(t *testing.T) {
+// A store receives a PrepareFlashbackToVersion request after the flashback has finished.
+func TestLateFlashbackPrepareHasNoEffect(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Splits: keyList("c", "g")})
 	require.NoError(t, err)
@@ -382,8 +382,8 @@ func TestLateFlashbackRequest(t *testing.T) {
 	require.True(t, done)
 }
 
-// TestEndFlashback: regions that are closed after the end are opened, with what was written since.
-func TestEndFlashback(t *testing.T) {
+// Regions are prepared again after the flashback has finished. EndFlashback reopens them and keeps later writes.
+func TestEndFlashbackReopensRegionsPreparedLate(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Splits: keyList("c", "g")}
 	runTask(t, cfg, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
@@ -405,8 +405,7 @@ func TestEndFlashback(t *testing.T) {
 		require.NoError(t, put(ctx, db, "a", "newer"))
 		require.NoError(t, put(ctx, db, "e", "newer"))
 
-		// The same requests once more are what stores see that execute the first ones late. With its barrier, the job
-		// seems not to have ended.
+		// Simulate delayed prepare requests by sending them again. Restoring the GC barrier makes the job look unfinished.
 		require.NoError(t, admin.SetBarrier(ctx, app.Barrier{
 			Name: fmt.Sprint("flashback-", uint64(preparing.StartTS)), TS: to, TTL: app.Forever,
 		}))

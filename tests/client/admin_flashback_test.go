@@ -19,8 +19,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestFlashback: the range has its old values again, keys outside have what they had, and everything can be written.
-func TestFlashback(t *testing.T) {
+// The range gets its old values back and is writable afterwards. Keys outside the range keep their values.
+func TestFlashbackRestoresOnlyItsRange(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Splits: keyList("c", "g")}
 	runTask(t, cfg, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
@@ -64,14 +64,13 @@ func TestFlashback(t *testing.T) {
 	})
 }
 
-// TestFlashbackLeavesCommitsWhole: snapshots from before a flashback see all of a transaction that was committed when
-// it began, also if locks were left of it.
-func TestFlashbackLeavesCommitsWhole(t *testing.T) {
+// A snapshot from before a flashback sees all writes of a committed transaction, even if a secondary was still locked.
+func TestFlashbackKeepsEarlierCommitsAtomic(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Splits: keyList("c")}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
 		to, err := db.Timestamp(ctx)
 		require.NoError(t, err)
-		require.NoError(t, w.Script("busy verb=Commit nth=2 times=1000000")) // all but the primary's
+		require.NoError(t, w.Script("busy verb=Commit nth=2 times=1000000")) // every Commit request except the primary's
 		require.NoError(t, db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			require.NoError(t, tx.Put([]byte("a"), []byte("new")))
 			return tx.Put([]byte("h"), []byte("new"))
@@ -93,8 +92,7 @@ func TestFlashbackLeavesCommitsWhole(t *testing.T) {
 	})
 }
 
-// TestFlashbackBehindTheCollector: nothing changes if the old values may be gone.
-func TestFlashbackBehindTheCollector(t *testing.T) {
+func TestFlashbackBelowTheSafePointChangesNothing(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
 		require.NoError(t, put(ctx, db, "a", "old"))
@@ -112,8 +110,8 @@ func TestFlashbackBehindTheCollector(t *testing.T) {
 	})
 }
 
-// number writes one number after the other to some keys in a range that is flashed back, and to one outside.
-func number(ctx context.Context, db *app.Client) error {
+// writeCounter runs 25 transactions. Each writes its number to three keys in the flashback's range and one outside.
+func writeCounter(ctx context.Context, db *app.Client) error {
 	for i := range 25 {
 		err := db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			for _, k := range []string{"k010", "k030", "k049", "z"} {
@@ -130,23 +128,24 @@ func number(ctx context.Context, db *app.Client) error {
 	return nil
 }
 
-// TestFlashbacksUnderFaults flashes a range back while others write into it and beside it, while regions are split,
-// merged and moved, and while the process that does it dies and another one goes on. No write of a transaction may be
-// half there, and nothing outside may change.
-func TestFlashbacksUnderFaults(t *testing.T) {
+// A range is flashed back while another client writes inside and outside it, and regions split, merge and move. The
+// process dies at random, and another one resumes the job. The range must get its old contents back, and the old
+// snapshot must not change.
+func TestFlashbackRestoresItsRangeUnderFaults(t *testing.T) {
 	t.Parallel()
-	// A preparation that a store executes after the end would lock a region again.
+	// A duplicate prepare request that a store executes after the flashback would block its region again.
 	faults := sim.AllFaults &^ (1<<sim.FaultDuplicate | 1<<sim.FaultLateDuplicate)
 	stop := errors.New("the process dies")
-	// Clients commit in two phases: a fast commit after the flashback can have a smaller timestamp than that.
+	// Clients use two-phase commit: an async or one-phase commit after the flashback can get a lower commit_ts than the
+	// flashback.
 	simtest.Run(t, sim.Config{Splits: keyList("k020", "k035", "m"), Faults: faults},
 		func(w *simtest.World, _ *app.Client) {
 			db := w.Client("admin", app.WithDefaultTimeout(10*time.Minute))
-			w.NoErr(db.Update(w.Context(), oldKeys(50)))
+			w.NoErr(db.Update(w.Context(), putOldKeys(50)))
 			var before string
 			var to, end ports.Timestamp
 			writer := w.Client("writer", app.WithDefaultTimeout(10*time.Minute))
-			w.Go("writer", func(ctx context.Context) error { return number(ctx, writer) })
+			w.Go("writer", func(ctx context.Context) error { return writeCounter(ctx, writer) })
 			w.Go("admin", func(ctx context.Context) error {
 				snap, err := db.Snapshot(ctx)
 				if err != nil {
@@ -196,8 +195,8 @@ func TestFlashbacksUnderFaults(t *testing.T) {
 		})
 }
 
-// A transaction is committed, and its client dies before it has committed the key in the second region. Then the range
-// is flashed back to a moment after the commit: all of the transaction must be there. In a keyspace half of it is lost.
+// A client commits a transaction, and dies before it commits the secondary in another region. The range is then flashed
+// back to a timestamp after the commit. Both writes must remain, also in a keyspace.
 func TestFlashbackKeepsCommittedTransactions(t *testing.T) {
 	t.Parallel()
 	for _, api := range []sim.API{sim.APIAny, sim.APIV2} {
@@ -255,7 +254,7 @@ func TestFlashbackKeepsCommittedTransactions(t *testing.T) {
 	}
 }
 
-// A flashback of one keyspace must not end transactions of another one.
+// A flashback in one keyspace must not roll back transactions in another keyspace.
 func TestFlashbackStaysInItsKeyspace(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Chooser: sim.Boring{}, Keyspaces: testKeyspaces(), API: sim.APIV2})
@@ -305,9 +304,9 @@ func TestFlashbackStaysInItsKeyspace(t *testing.T) {
 	require.True(t, done)
 }
 
-// Where PD has not cut regions at the bounds of keyspaces, a flashback of a whole keyspace does so: a region that it
-// shares with its neighbours would give them their old values, too.
-func TestFlashbackOfUncutKeyspace(t *testing.T) {
+// If regions are not split at keyspace boundaries, a flashback of a whole keyspace splits them first. Otherwise it
+// would also restore old values of the neighbouring keyspaces.
+func TestFlashbackSplitsRegionsAtKeyspaceBounds(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"app", "other"} {
 		t.Run(name, func(t *testing.T) {

@@ -23,8 +23,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestHold: a snapshot that is held can be read for longer than garbage is kept, and no longer when it is released.
-func TestHold(t *testing.T) {
+func TestHoldKeepsASnapshotReadableUntilReleased(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		require.NoError(t, put(ctx, db, "k", "1"))
@@ -37,7 +36,7 @@ func TestHold(t *testing.T) {
 		require.NoError(t, err)
 		second, err := young.Hold(ctx)
 		require.NoError(t, err)
-		require.Len(t, barriersOf(ctx, t, db), 1, "one for all holds")
+		require.Len(t, liveBarriers(ctx, t, db), 1, "one for all holds")
 
 		task.Sleep(time.Hour)
 		report, err := db.Admin().GC(ctx, time.Minute)
@@ -48,9 +47,9 @@ func TestHold(t *testing.T) {
 
 		require.NoError(t, hold.Release(ctx))
 		require.NoError(t, hold.Release(ctx), "a second time it does nothing")
-		require.Equal(t, young.TS(), barriersOf(ctx, t, db)[0].TS, "the barrier moves on")
+		require.Equal(t, young.TS(), liveBarriers(ctx, t, db)[0].TS, "the barrier moves on")
 		require.NoError(t, second.Release(ctx))
-		require.Empty(t, barriersOf(ctx, t, db))
+		require.Empty(t, liveBarriers(ctx, t, db))
 		_, err = db.Admin().GC(ctx, time.Minute)
 		require.NoError(t, err)
 		_, err = old.Hold(ctx)
@@ -65,7 +64,7 @@ func TestHold(t *testing.T) {
 	})
 }
 
-func barriersOf(ctx context.Context, t require.TestingT, db *app.Client) (live []app.Barrier) {
+func liveBarriers(ctx context.Context, t require.TestingT, db *app.Client) (live []app.Barrier) {
 	state, err := db.Admin().GCState(ctx)
 	require.NoError(t, err)
 	for _, b := range state.Barriers {
@@ -77,8 +76,8 @@ func barriersOf(ctx context.Context, t require.TestingT, db *app.Client) (live [
 	return live
 }
 
-// TestHoldGC: a transaction with a hold commits however old it is, and leaves no barrier, however it ends.
-func TestHoldGC(t *testing.T) {
+// A transaction with a GC hold can commit at any age. Both commit and rollback delete its GC barrier.
+func TestTransactionWithHoldOutlivesGC(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		ends := map[string]func(tx *app.Txn) error{
@@ -86,7 +85,7 @@ func TestHoldGC(t *testing.T) {
 			"rollback": func(tx *app.Txn) error { return tx.Rollback(ctx) },
 		}
 		for _, name := range []string{"commit", "rollback"} {
-			tx, err := db.Begin(ctx, app.Pessimistic()) // without the option it has a hold when it is a minute old
+			tx, err := db.Begin(ctx, app.Pessimistic()) // without HoldGC, the transaction gets a hold after one minute
 			require.NoError(t, err)
 			_, err = tx.Lock(ctx, [][]byte{[]byte("k")})
 			require.NoError(t, err)
@@ -96,40 +95,39 @@ func TestHoldGC(t *testing.T) {
 			require.NoError(t, err)
 			require.NoError(t, ends[name](tx), name)
 			task.Sleep(5 * time.Second)
-			require.Empty(t, barriersOf(ctx, t, db), name)
+			require.Empty(t, liveBarriers(ctx, t, db), name)
 		}
 		failure := errors.New("enough")
 		for _, want := range []error{nil, failure} {
 			err := db.Update(ctx, func(context.Context, *app.Txn) error {
-				require.Len(t, barriersOf(ctx, t, db), 1)
+				require.Len(t, liveBarriers(ctx, t, db), 1)
 				return want
 			}, app.HoldGC())
 			require.ErrorIs(t, err, want)
 			task.Sleep(5 * time.Second)
-			require.Empty(t, barriersOf(ctx, t, db))
+			require.Empty(t, liveBarriers(ctx, t, db))
 		}
 	})
 }
 
-// TestForgottenTransaction: one that is never ended stops to hold garbage collection back when it cannot be committed
-// any more.
-func TestForgottenTransaction(t *testing.T) {
+// A transaction that is never finished stops blocking GC once it is too old to commit.
+func TestAbandonedTransactionStopsBlockingGC(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
 		tx, err := db.Begin(ctx, app.Pessimistic())
 		require.NoError(t, err)
 		_, err = tx.Lock(ctx, [][]byte{[]byte("k")})
 		require.NoError(t, err)
-		require.Empty(t, barriersOf(ctx, t, db), "a young transaction costs PD nothing")
+		require.Empty(t, liveBarriers(ctx, t, db), "a young transaction costs PD nothing")
 		task.Sleep(50 * time.Minute)
-		require.Equal(t, tx.StartTS(), barriersOf(ctx, t, db)[0].TS)
+		require.Equal(t, tx.StartTS(), liveBarriers(ctx, t, db)[0].TS)
 		task.Sleep(15 * time.Minute)
-		require.Empty(t, barriersOf(ctx, t, db))
+		require.Empty(t, liveBarriers(ctx, t, db))
 	})
 }
 
-// TestConcurrentHolds: goroutines share the barrier of their client, also while it is closed.
-func TestConcurrentHolds(t *testing.T) {
+// Goroutines take and release holds concurrently, also while their client is closing.
+func TestConcurrentHoldsShareOneBarrier(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		db, _, err := embed.Open(sim.Config{})
@@ -153,40 +151,42 @@ func TestConcurrentHolds(t *testing.T) {
 			})
 		}
 		time.Sleep(10 * time.Second)
-		require.LessOrEqual(t, len(barriersOf(t.Context(), t, db)), 1)
+		require.LessOrEqual(t, len(liveBarriers(t.Context(), t, db)), 1)
 		require.NoError(t, db.Close(t.Context()))
 		all.Wait()
 	})
 }
 
-// crowd are the holders of some clients, with a collector and a PD that is silent for long.
-type crowd struct {
+// holdWorkload runs tasks that take GC holds on several clients, concurrently with GC and with PD outages.
+type holdWorkload struct {
 	t      *rapid.T
 	w      *sim.World
 	random sm.Rand
-	// silence is how long PD is silent at most, busy the number of tasks that have not ended.
-	silence time.Duration
-	busy    int
-	reads   int
-	lost    int
+	// maxOutage is the maximum duration of a PD outage. running is the number of unfinished tasks.
+	maxOutage time.Duration
+	running   int
+	reads     int
+	lost      int
 }
 
-func (c *crowd) upTo(d time.Duration) time.Duration { return time.Duration(c.random.Below(uint64(d))) }
+func (c *holdWorkload) randomDuration(d time.Duration) time.Duration {
+	return time.Duration(c.random.Below(uint64(d)))
+}
 
-func (c *crowd) run(name string, f func(ctx context.Context, task *sim.Task)) {
-	c.busy++
+func (c *holdWorkload) run(name string, f func(ctx context.Context, task *sim.Task)) {
+	c.running++
 	c.w.Go(name, func(task *sim.Task) {
 		ctx, cancel := embed.Context(c.w, 100*time.Hour)
 		defer cancel()
 		f(ctx, task)
-		c.busy--
+		c.running--
 	})
 }
 
-// hold reads a snapshot again and again while it is held.
-func (c *crowd) hold(ctx context.Context, task *sim.Task, db *app.Client, key string, n int) {
+// hold takes a GC hold on a new snapshot, and reads the snapshot repeatedly until it releases or loses the hold.
+func (c *holdWorkload) hold(ctx context.Context, task *sim.Task, db *app.Client, key string, n int) {
 	want := fmt.Sprint(n)
-	for put(ctx, db, key, want) != nil { // PD is silent
+	for put(ctx, db, key, want) != nil { // retry during a PD outage
 	}
 	snap, err := db.Snapshot(ctx)
 	for err != nil {
@@ -200,12 +200,12 @@ func (c *crowd) hold(ctx context.Context, task *sim.Task, db *app.Client, key st
 	for put(ctx, db, key, "newer") != nil {
 	}
 	for range c.random.Below(5) {
-		task.Sleep(c.upTo(6 * time.Minute))
+		task.Sleep(c.randomDuration(6 * time.Minute))
 		got, err := snap.Get(ctx, []byte(key))
 		select {
 		case <-hold.Lost():
 			c.lost++
-			require.NotZero(c.t, c.silence)
+			require.NotZero(c.t, c.maxOutage)
 			return
 		default:
 		}
@@ -221,39 +221,40 @@ func (c *crowd) hold(ctx context.Context, task *sim.Task, db *app.Client, key st
 	}
 }
 
-// disturb collects garbage, silences PD and counts barriers until all holders have ended.
-func (c *crowd) disturb(admin *app.Client, clients int) {
-	within := func(name string, f func(ctx context.Context, task *sim.Task)) {
+// startBackground runs GC until all tasks have finished. It also injects PD outages or, if there are none, checks the
+// number of GC barriers.
+func (c *holdWorkload) startBackground(admin *app.Client, clients int) {
+	repeat := func(name string, f func(ctx context.Context, task *sim.Task)) {
 		c.w.Go(name, func(task *sim.Task) {
 			ctx, cancel := embed.Context(c.w, 100*time.Hour)
 			defer cancel()
-			for c.busy > 0 {
+			for c.running > 0 {
 				f(ctx, task)
 			}
 		})
 	}
-	within("collector", func(ctx context.Context, task *sim.Task) {
+	repeat("collector", func(ctx context.Context, task *sim.Task) {
 		_, err := admin.Admin().GC(ctx, time.Second)
-		require.True(c.t, err == nil || c.silence > 0, "%v", err)
+		require.True(c.t, err == nil || c.maxOutage > 0, "%v", err)
 		c.w.Compact()
-		task.Sleep(c.upTo(time.Minute))
+		task.Sleep(c.randomDuration(time.Minute))
 	})
-	if c.silence > 0 {
-		within("silence", func(_ context.Context, task *sim.Task) {
-			task.Sleep(c.upTo(20 * time.Minute))
-			c.w.SilencePD(c.upTo(c.silence))
+	if c.maxOutage > 0 {
+		repeat("silence", func(_ context.Context, task *sim.Task) {
+			task.Sleep(c.randomDuration(20 * time.Minute))
+			c.w.SilencePD(c.randomDuration(c.maxOutage))
 		})
 		return
 	}
-	within("auditor", func(ctx context.Context, task *sim.Task) {
-		require.LessOrEqual(c.t, len(barriersOf(ctx, c.t, admin)), clients)
-		task.Sleep(c.upTo(10 * time.Second))
+	repeat("auditor", func(ctx context.Context, task *sim.Task) {
+		require.LessOrEqual(c.t, len(liveBarriers(ctx, c.t, admin)), clients)
+		task.Sleep(c.randomDuration(10 * time.Second))
 	})
 }
 
-// TestHoldsAmongCollectors: whatever holders come and go, a snapshot can be read until its hold is lost, which takes a
-// PD that is silent for minutes. No client has two barriers, and none remains in the end.
-func TestHoldsAmongCollectors(t *testing.T) {
+// Holds are taken and released at random while GC runs. A snapshot is readable until its hold is lost, which requires a
+// PD outage of minutes. No client has two GC barriers, and none remains at the end.
+func TestHeldSnapshotsStayReadableDuringGC(t *testing.T) {
 	t.Parallel()
 	reads, lost := 0, 0
 	rapid.Check(t, func(t *rapid.T) {
@@ -261,8 +262,8 @@ func TestHoldsAmongCollectors(t *testing.T) {
 		w, err := sim.New(sim.Config{Seed: seed})
 		require.NoError(t, err)
 		defer w.Close()
-		c := &crowd{t: t, w: w, random: sm.NewRand(seed)}
-		c.silence = time.Duration(rapid.SampledFrom([]int{0, 0, 1, 15}).Draw(t, "silence")) * time.Minute
+		c := &holdWorkload{t: t, w: w, random: sm.NewRand(seed)}
+		c.maxOutage = time.Duration(rapid.SampledFrom([]int{0, 0, 1, 15}).Draw(t, "silence")) * time.Minute
 		clients := rapid.IntRange(1, 3).Draw(t, "clients")
 		all := make([]*app.Client, clients+1)
 		for i := range all {
@@ -274,26 +275,26 @@ func TestHoldsAmongCollectors(t *testing.T) {
 				key := fmt.Sprintf("k%d/%d", i, j)
 				c.run(key, func(ctx context.Context, task *sim.Task) {
 					for n := range 4 {
-						task.Sleep(c.upTo(10 * time.Minute))
+						task.Sleep(c.randomDuration(10 * time.Minute))
 						c.hold(ctx, task, db, key, n)
 					}
 				})
 			}
 		}
-		c.disturb(all[0], clients)
+		c.startBackground(all[0], clients)
 		end := w.Now().Add(100 * time.Hour)
-		w.Run(end, func() bool { return c.busy == 0 })
-		require.Zero(t, c.busy)
+		w.Run(end, func() bool { return c.running == 0 })
+		require.Zero(t, c.running)
 		w.ResumePD()
 		w.Run(w.Now().Add(20*time.Minute), nil)
 		c.run("end", func(ctx context.Context, _ *sim.Task) {
-			require.Empty(t, barriersOf(ctx, t, all[0]))
+			require.Empty(t, liveBarriers(ctx, t, all[0]))
 			for _, db := range all {
 				require.NoError(t, db.Close(ctx))
 			}
 		})
-		w.Run(end, func() bool { return c.busy == 0 })
-		require.Zero(t, c.busy)
+		w.Run(end, func() bool { return c.running == 0 })
+		require.Zero(t, c.running)
 		reads, lost = reads+c.reads, lost+c.lost
 	})
 	t.Logf("%d reads, %d holds lost", reads, lost)
@@ -301,7 +302,7 @@ func TestHoldsAmongCollectors(t *testing.T) {
 	require.Greater(t, lost, 0)
 }
 
-// TestCloseDeletesTheBarrier: a client that is closed leaves nothing behind, and its holds are lost.
+// Close deletes the client's GC barrier and reports its holds as lost.
 func TestCloseDeletesTheBarrier(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
@@ -311,9 +312,9 @@ func TestCloseDeletesTheBarrier(t *testing.T) {
 		require.NoError(t, err)
 		hold, err := snap.Hold(ctx)
 		require.NoError(t, err)
-		require.Len(t, barriersOf(ctx, t, db), 1)
+		require.Len(t, liveBarriers(ctx, t, db), 1)
 		require.NoError(t, other.Close(ctx))
-		require.Empty(t, barriersOf(ctx, t, db))
+		require.Empty(t, liveBarriers(ctx, t, db))
 		<-hold.Lost()
 		require.NoError(t, hold.Release(ctx))
 		_, err = snap.Hold(ctx)
@@ -321,8 +322,8 @@ func TestCloseDeletesTheBarrier(t *testing.T) {
 	})
 }
 
-// TestBarriersOfDeadClients: clients that die with a hold do not stop garbage collection, however many they are.
-func TestBarriersOfDeadClients(t *testing.T) {
+// Crashed clients have left 200 expired GC barriers. GC must pass and delete them.
+func TestExpiredBarriersDoNotBlockGC(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		now, err := db.Timestamp(ctx)
@@ -341,14 +342,14 @@ func TestBarriersOfDeadClients(t *testing.T) {
 	})
 }
 
-// underBothPDs runs a test under a PD with GC states, and under one without.
+// underBothPDs runs a test twice: on a PD with the GC state API, and on a PD without it.
 func underBothPDs(t *testing.T, test func(*simtest.World, *tikvx.Client)) {
 	t.Run("GC states", func(t *testing.T) { run(t, sim.Config{}, test) })
-	t.Run("no GC states", func(t *testing.T) { run(t, releasedPD, test) })
+	t.Run("no GC states", func(t *testing.T) { run(t, pdWithoutGCStates, test) })
 }
 
-// The job's barrier has held a collection back, and is gone when the next job sets its own.
-func TestCancelledFlashbackCanBeginAgainAfterACollection(t *testing.T) {
+// The first job's GC barrier has stopped the txn safe point, and is deleted before the second job sets its barrier.
+func TestCancelledFlashbackCanRestartAfterGC(t *testing.T) {
 	t.Parallel()
 	underBothPDs(t, func(w *simtest.World, db *tikvx.Client) {
 		ctx, admin, keys := w.Context(), db.Admin(), tikvx.PrefixRange(b("k"))
@@ -381,7 +382,7 @@ func TestCancelledFlashbackCanBeginAgainAfterACollection(t *testing.T) {
 	})
 }
 
-// PD would list it under another name, by which it cannot be deleted.
+// PD would list the barrier under a different name, which cannot be used to delete it.
 func TestBarrierNameMustBeUTF8(t *testing.T) {
 	t.Parallel()
 	underBothPDs(t, func(w *simtest.World, db *tikvx.Client) {

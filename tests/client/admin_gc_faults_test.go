@@ -14,16 +14,16 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// foreign sends the requests of a client of another kind.
-type foreign struct {
+// foreignClient sends requests directly to stores, to imitate another client library.
+type foreignClient struct {
 	t     *testing.T
 	world *sim.World
 	task  *sim.Task
 	*sim.Client
 }
 
-// call sends a request to the region of a key and returns the answer.
-func (o *foreign) call(key string, req ports.Request) ports.Reply {
+// call sends a request to the leader of a key's region and returns the reply.
+func (o *foreignClient) call(key string, req ports.Request) ports.Reply {
 	for _, r := range o.world.Regions() {
 		if !r.Range.Contains([]byte(key)) {
 			continue
@@ -41,8 +41,8 @@ func (o *foreign) call(key string, req ports.Request) ports.Reply {
 	panic("no region")
 }
 
-// share locks keys for share, and its own primary alone, and leaves them.
-func (o *foreign) share(primary string, keys ...string) {
+// lockShared takes an exclusive lock on primary and shared locks on keys. It never releases them.
+func (o *foreignClient) lockShared(primary string, keys ...string) {
 	start := o.world.Reserve(1)
 	lock := func(kind ports.LockKind, keys ...string) {
 		req := &ports.PessimisticLockRequest{
@@ -57,8 +57,8 @@ func (o *foreign) share(primary string, keys ...string) {
 	lock(ports.KindSharedPessimisticLock, keys...)
 }
 
-// commitPrimary commits a transaction, and leaves the lock on its secondary key.
-func (o *foreign) commitPrimary(primary, secondary string) {
+// commitPrimary prewrites two keys and commits only the primary, so the secondary stays locked.
+func (o *foreignClient) commitPrimary(primary, secondary string) {
 	start := o.world.Reserve(1)
 	prewrite := o.call(primary, &ports.PrewriteRequest{
 		Mutations: []ports.Mutation{
@@ -74,18 +74,18 @@ func (o *foreign) commitPrimary(primary, secondary string) {
 	require.Nil(o.t, commit.Err)
 }
 
-// TestGCResolvesSharedLocks: a page of locks ends where TiKV's limit is reached, which counts everyone that shares a
-// lock. The locks behind it are resolved, too, before the records are dropped that say how.
+// TiKV's limit for a page of ScanLock counts each holder of a shared lock. GC must also resolve the locks on later
+// pages, before the commit records of their primaries are dropped.
 func TestGCResolvesSharedLocks(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-		o := &foreign{t, w, task, w.Client("other")}
+		o := &foreignClient{t, w, task, w.Client("other")}
 		keys := make([]string, 600)
 		for i := range keys {
 			keys[i] = fmt.Sprintf("m%03d", i)
 		}
-		o.share("p1", keys...)
-		o.share("p2", keys...)
+		o.lockShared("p1", keys...)
+		o.lockShared("p2", keys...)
 		o.commitPrimary("a", "z")
 		require.NoError(t, put(ctx, db, "a", "newer"))
 		task.Sleep(time.Hour)
@@ -97,12 +97,11 @@ func TestGCResolvesSharedLocks(t *testing.T) {
 	})
 }
 
-// TestGCOfFallenBackCommits: a collection rolls back a transaction whose primary says that it commits asynchronously,
-// while another region has prewritten it for two phases.
-func TestGCOfFallenBackCommits(t *testing.T) {
+// The primary lock is an async commit lock, but a secondary in another region has fallen back to two-phase commit.
+func TestGCRollsBackAsyncCommitThatFellBack(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Splits: keyList("m")}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-		o := &foreign{t, w, task, w.Client("other")}
+		o := &foreignClient{t, w, task, w.Client("other")}
 		start := w.Reserve(1)
 		for _, key := range []string{"a", "z"} {
 			req := &ports.PrewriteRequest{
@@ -127,9 +126,9 @@ func TestGCOfFallenBackCommits(t *testing.T) {
 	})
 }
 
-// TestSharedLocksOnThePrimary: TiKV does not say what became of a transaction while others share a lock on its primary.
-// These locks are resolved first.
-func TestSharedLocksOnThePrimary(t *testing.T) {
+// TiKV does not report a transaction's status while other transactions have a shared lock on its primary key. The
+// client must resolve the shared locks first.
+func TestSharedLocksOnThePrimaryAreResolvedFirst(t *testing.T) {
 	t.Parallel()
 	for name, do := range map[string]func(ctx context.Context, db *app.Client) error{
 		"GC": func(ctx context.Context, db *app.Client) error {
@@ -147,9 +146,9 @@ func TestSharedLocksOnThePrimary(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-				o := &foreign{t, w, task, w.Client("other")}
+				o := &foreignClient{t, w, task, w.Client("other")}
 				o.commitPrimary("z", "a")
-				o.share("p", "z")
+				o.lockShared("p", "z")
 				task.Sleep(time.Hour)
 				require.NoError(t, do(ctx, db))
 				require.Equal(t, "new", valueText(ctx, db.SnapshotAt(ports.MaxTimestamp), "a"))
@@ -158,8 +157,8 @@ func TestSharedLocksOnThePrimary(t *testing.T) {
 	}
 }
 
-// TestGCWhereTiDBIsNotFound: a collection has to be told to run if PD does not say whether a TiDB does the same.
-func TestGCWhereTiDBIsNotFound(t *testing.T) {
+// If PD cannot report whether a TiDB runs GC, GC requires the option BesideTiDB.
+func TestGCIsBlockedIfTiDBLookupFails(t *testing.T) {
 	t.Parallel()
 	for _, kind := range []ports.CauseKind{ports.CauseUnimplemented, ports.CauseRejected} {
 		runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, task *sim.Task, w *sim.World) {
@@ -182,9 +181,9 @@ func TestGCWhereTiDBIsNotFound(t *testing.T) {
 	}
 }
 
-// TestBarriersOfUnknownOutcome: a barrier may be there although PD's answer was lost. What PD refuses because its own
-// storage was slow is asked for again.
-func TestBarriersOfUnknownOutcome(t *testing.T) {
+// A change to a GC barrier may have been applied although PD's reply was lost. A request that PD rejects because its
+// own storage was slow is retried.
+func TestBarrierChangeWithLostReplyIsUnknown(t *testing.T) {
 	t.Parallel()
 	refusals := 0
 	runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
@@ -218,11 +217,10 @@ func TestBarriersOfUnknownOutcome(t *testing.T) {
 	})
 }
 
-// TestServeGCGoesOn: once it has begun, nothing but its caller ends the service, and it does not flood a PD that
-// refuses.
-func TestServeGCGoesOn(t *testing.T) {
+// Once ServeGC has started, only its caller can stop it. It does not flood a PD that rejects its requests.
+func TestServeGCSurvivesPDErrors(t *testing.T) {
 	t.Parallel()
-	for name, spoil := range map[string]func(*sim.PDExchange, *ports.AdminReply){
+	for name, inject := range map[string]func(*sim.PDExchange, *ports.AdminReply){
 		"denied":  func(x *sim.PDExchange, _ *ports.AdminReply) { x.Fail(ports.CauseRejected) },
 		"refused": func(_ *sim.PDExchange, r *ports.AdminReply) { *r = ports.AdminReply{Refusal: ports.AdminRefusedOther} },
 		"TiDB there": func(_ *sim.PDExchange, r *ports.AdminReply) {
@@ -231,27 +229,27 @@ func TestServeGCGoesOn(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
-				ill, requests := false, 0
+				failing, requests := false, 0
 				onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
-					if requests++; ill {
-						spoil(x, reply)
+					if requests++; failing {
+						inject(x, reply)
 					}
 				})
-				w.After(w.Now().Add(2*time.Hour), func() { ill = true })
-				w.After(w.Now().Add(12*time.Hour), func() { ill = false })
+				w.After(w.Now().Add(2*time.Hour), func() { failing = true })
+				w.After(w.Now().Add(12*time.Hour), func() { failing = false })
 				ctx, cancel := embed.Context(w, 24*time.Hour)
 				defer cancel()
 				err := db.Admin().ServeGC(ctx, 10*time.Minute)
 				require.ErrorIs(t, err, context.DeadlineExceeded)
-				require.Less(t, behind(w), time.Hour)
+				require.Less(t, safePointAge(w), time.Hour)
 				require.Less(t, requests, 10*60*6)
 			})
 		})
 	}
 }
 
-// TestFailedRoundIsRepeatedSoon: the service does not wait for the next interval.
-func TestFailedRoundIsRepeatedSoon(t *testing.T) {
+// ServeGC retries a failed round before the next interval.
+func TestFailedGCRoundIsRetriedSoon(t *testing.T) {
 	t.Parallel()
 	refused := false
 	runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
@@ -264,18 +262,17 @@ func TestFailedRoundIsRepeatedSoon(t *testing.T) {
 		defer cancel()
 		require.ErrorIs(t, db.Admin().ServeGC(ctx, 10*time.Minute), context.DeadlineExceeded)
 		require.True(t, refused)
-		require.Less(t, behind(w), 15*time.Minute)
+		require.Less(t, safePointAge(w), 15*time.Minute)
 	})
 }
 
-// behind returns how old the GC safe point is.
-func behind(w *sim.World) time.Duration {
+// safePointAge returns the age of the GC safe point.
+func safePointAge(w *sim.World) time.Duration {
 	return time.Duration(w.Allocated().Physical()-w.GCStates()[0].GCSafePoint.Physical()) * time.Millisecond
 }
 
-// TestServeGCOfShortProcesses: a process that lives no longer than the time between two rounds starts the ones that are
-// due.
-func TestServeGCOfShortProcesses(t *testing.T) {
+// Each process lives for only one GC interval, and must still start the round that is due.
+func TestServeGCAdvancesInShortLivedProcesses(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
@@ -296,10 +293,10 @@ func TestServeGCOfShortProcesses(t *testing.T) {
 	})
 	w.Run(w.Now().Add(6*24*time.Hour), func() bool { return ended })
 	require.True(t, ended)
-	require.Less(t, behind(w), 32*time.Hour)
+	require.Less(t, safePointAge(w), 32*time.Hour)
 }
 
-// TestCloseEndsServeGC: Close does not wait for the next round, nor for the end of the present one.
+// Close waits neither for the next GC round nor for the end of the current one.
 func TestCloseEndsServeGC(t *testing.T) {
 	t.Parallel()
 	for _, after := range []time.Duration{time.Minute, time.Hour} {

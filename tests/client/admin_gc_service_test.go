@@ -17,10 +17,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// The tests of this file are about a PD without GC states, as that of release 8.5.
-var releasedPD = sim.Config{NoGCStates: true}
+// pdWithoutGCStates configures a PD without the GC state API, like release 8.5. Most tests in this file use it.
+var pdWithoutGCStates = sim.Config{NoGCStates: true}
 
-// overwrite writes a value of the key "k", and returns a snapshot that sees it.
+// overwrite writes a value to the key "k", and returns a snapshot that sees it.
 func overwrite(w *simtest.World, db *tikvx.Client, value string) *tikvx.Snapshot {
 	w.NoErr(db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error { return tx.Put(b("k"), b(value)) }))
 	s, err := db.Snapshot(w.Context())
@@ -28,7 +28,8 @@ func overwrite(w *simtest.World, db *tikvx.Client, value string) *tikvx.Snapshot
 	return s
 }
 
-// collectAsClientGo moves the GC safe point without publishing it, and whatever barriers there are.
+// collectAsClientGo advances the GC safe point as client-go does: it ignores GC barriers and does not publish the safe
+// point in etcd.
 func collectAsClientGo(w *simtest.World, to tikvx.Timestamp) {
 	w.Do(func(w *sim.World) {
 		request := &ports.AdminRequest{Kind: ports.AdminUpdateGCSafePoint, TS: to}
@@ -38,7 +39,7 @@ func collectAsClientGo(w *simtest.World, to tikvx.Timestamp) {
 	w.Do((*sim.World).Compact)
 }
 
-// safePointChecks counts how often operations wait for PD's safe point.
+// safePointChecks counts how often operations wait for the safe point from PD.
 type safePointChecks int
 
 func (n *safePointChecks) Visit(machine, _ string, kind ports.EventKind) {
@@ -47,8 +48,8 @@ func (n *safePointChecks) Visit(machine, _ string, kind ports.EventKind) {
 	}
 }
 
-// during returns the number of checks that 100 reads cause, one every three seconds.
-func (n *safePointChecks) during(w *simtest.World, db *tikvx.Client) int {
+// countOverReads returns the number of checks that 100 reads cause, at one read every three seconds.
+func (n *safePointChecks) countOverReads(w *simtest.World, db *tikvx.Client) int {
 	before := *n
 	for range 100 {
 		time.Sleep(3 * time.Second)
@@ -60,33 +61,33 @@ func (n *safePointChecks) during(w *simtest.World, db *tikvx.Client) int {
 	return int(*n - before)
 }
 
-func TestReadsWaitForPDOnlyUnderACollectorThatDoesNotPublish(t *testing.T) {
+func TestReadsWaitForPDOnlyIfTheSafePointIsUnpublished(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, _ *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, _ *tikvx.Client) {
 		var checks safePointChecks
 		var log bytes.Buffer
 		db := w.Client("reader", app.WithVisitor(&checks), tikvx.WithLogger(slog.New(slog.NewTextHandler(&log, nil))))
 		old := overwrite(w, db, "old")
 		recent := overwrite(w, db, "new")
-		require.Zero(w, checks.during(w, db))
+		require.Zero(w, checks.countOverReads(w, db))
 		require.Empty(w, log.String())
 
 		collectAsClientGo(w, recent.TS())
 		time.Sleep(30 * time.Second)
 		_, err := old.Get(w.Context(), b("k"))
 		require.ErrorIs(w, err, tikvx.ErrTooOld)
-		require.Equal(w, 100, checks.during(w, db))
+		require.Equal(w, 100, checks.countOverReads(w, db))
 		require.Equal(w, 1, strings.Count(log.String(), "does not publish"))
 
 		_, err = db.Admin().GC(w.Context(), time.Minute)
 		w.NoErr(err)
-		require.LessOrEqual(w, checks.during(w, db), 1, "the collector publishes now")
+		require.LessOrEqual(w, checks.countOverReads(w, db), 1, "the collector publishes now")
 	})
 }
 
-func TestSafePointCheckNoticesACollectionAtOnce(t *testing.T) {
+func TestSafePointCheckDetectsGCImmediately(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, _ *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, _ *tikvx.Client) {
 		db := w.Client("reader", tikvx.WithSafePointCheck())
 		old := overwrite(w, db, "old")
 		collectAsClientGo(w, overwrite(w, db, "new").TS())
@@ -95,9 +96,9 @@ func TestSafePointCheckNoticesACollectionAtOnce(t *testing.T) {
 	})
 }
 
-func TestCollectionWithoutGCStatesStopsAtAHold(t *testing.T) {
+func TestGCWithoutGCStatesStopsAtAHold(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
 		ctx, admin := w.Context(), db.Admin()
 		first, second := overwrite(w, db, "first"), overwrite(w, db, "second")
 		overwrite(w, db, "third")
@@ -136,10 +137,10 @@ func TestCollectionWithoutGCStatesStopsAtAHold(t *testing.T) {
 	})
 }
 
-// PD accepts a service safe point that client-go's collector has passed.
-func TestBarrierBelowTheGCSafePointIsTakenBack(t *testing.T) {
+// PD accepts a service safe point below a GC safe point that client-go has set, so the client must delete it again.
+func TestBarrierBelowTheGCSafePointIsDeleted(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
 		ctx, admin := w.Context(), db.Admin()
 		old, recent := overwrite(w, db, "old"), overwrite(w, db, "new")
 		collectAsClientGo(w, recent.TS())
@@ -160,9 +161,9 @@ func TestBarrierBelowTheGCSafePointIsTakenBack(t *testing.T) {
 	})
 }
 
-func TestRefusedBarrierLeavesTheFormerOne(t *testing.T) {
+func TestRejectedBarrierUpdateKeepsTheOldBarrier(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
 		ctx, admin := w.Context(), db.Admin()
 		old, recent := overwrite(w, db, "old"), overwrite(w, db, "new")
 		barrier := tikvx.Barrier{Name: "backup", TS: recent.TS(), TTL: tikvx.Forever}
@@ -178,9 +179,9 @@ func TestRefusedBarrierLeavesTheFormerOne(t *testing.T) {
 	})
 }
 
-func TestServiceNamesThatPDWouldMisplaceAreMisuse(t *testing.T) {
+func TestReservedOrPathLikeBarrierNamesAreMisuse(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
 		ts := overwrite(w, db, "v").TS()
 		for _, name := range []string{"gc_worker", "..", ".", "a/../gc_worker", "/gc_worker", "gc_worker/", "a//b"} {
 			err := db.Admin().SetBarrier(w.Context(), tikvx.Barrier{Name: name, TS: ts, TTL: time.Hour})
@@ -190,8 +191,8 @@ func TestServiceNamesThatPDWouldMisplaceAreMisuse(t *testing.T) {
 	})
 }
 
-// The collector of a short GCLife leaves etcd unreadable.
-func TestWithoutEtcdNothingIsPromised(t *testing.T) {
+// With a short GCLife, the simulated PD's etcd cannot be read.
+func TestBarriersAndGCAreUnsupportedWithoutEtcd(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{NoGCStates: true, GCLife: time.Minute}, func(w *simtest.World, _ *tikvx.Client) {
 		var checks safePointChecks
@@ -203,15 +204,15 @@ func TestWithoutEtcdNothingIsPromised(t *testing.T) {
 		require.ErrorIs(w, err, tikvx.ErrUnsupported)
 		_, err = db.Admin().GC(ctx, time.Minute)
 		require.ErrorIs(w, err, tikvx.ErrUnsupported)
-		require.Equal(w, 100, checks.during(w, db))
+		require.Equal(w, 100, checks.countOverReads(w, db))
 		_, err = s.Get(ctx, b("k"))
 		require.ErrorIs(w, err, tikvx.ErrTooOld, "no barrier is left")
 	})
 }
 
-func TestRoundBeginsAnewAfterAnUpgradeOfPD(t *testing.T) {
+func TestGCRoundRestartsAfterAPDUpgrade(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
 		overwrite(w, db, "v")
 		time.Sleep(time.Hour)
 		waits := 0
@@ -227,9 +228,9 @@ func TestRoundBeginsAnewAfterAnUpgradeOfPD(t *testing.T) {
 	})
 }
 
-func TestTiDBBlocksACollectionWithoutGCStates(t *testing.T) {
+func TestTiDBBlocksGCWithoutGCStates(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
 		oldest := overwrite(w, db, "v").TS()
 		w.Do(func(w *sim.World) {
 			w.RegisterTiDB(true)
@@ -245,10 +246,10 @@ func TestTiDBBlocksACollectionWithoutGCStates(t *testing.T) {
 	})
 }
 
-// A TiDB that keeps garbage for longer overwrites the published safe point before clients have read it.
-func TestRoundStopsAtASafePointThatTiDBHasLowered(t *testing.T) {
+// A TiDB with a longer GC life time overwrites the published safe point before clients have read it.
+func TestGCStopsAtASafePointThatTiDBHasLowered(t *testing.T) {
 	t.Parallel()
-	run(t, releasedPD, func(w *simtest.World, db *tikvx.Client) {
+	run(t, pdWithoutGCStates, func(w *simtest.World, db *tikvx.Client) {
 		ctx, old := w.Context(), overwrite(w, db, "old")
 		overwrite(w, db, "new")
 		time.Sleep(time.Hour)
@@ -268,7 +269,7 @@ func TestRoundStopsAtASafePointThatTiDBHasLowered(t *testing.T) {
 	})
 }
 
-func TestKeyspaceWithItsOwnGCUsesTheClustersServices(t *testing.T) {
+func TestKeyspaceWithOwnGCUsesClusterServiceSafePoints(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{NoGCStates: true, Keyspaces: []ports.Keyspace{{ID: 7, Name: "own", OwnGC: true}}}
 	run(t, cfg, func(w *simtest.World, plain *tikvx.Client) {

@@ -20,8 +20,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestGC: old versions are dropped, what the present and young snapshots see stays, old snapshots are refused.
-func TestGC(t *testing.T) {
+// GC keeps the versions that recent snapshots see. Reads below the safe point fail with ErrTooOld.
+func TestGCDropsOnlyVersionsBelowTheSafePoint(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		require.NoError(t, put(ctx, db, "k", "1"))
@@ -55,8 +55,8 @@ func TestGC(t *testing.T) {
 	})
 }
 
-// TestGCIsHeldBack: a barrier keeps what its timestamp sees, and the report names it.
-func TestGCIsHeldBack(t *testing.T) {
+// A GC barrier keeps the versions that are visible at its timestamp, and the report names the barrier.
+func TestBarrierBlocksGC(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		require.NoError(t, put(ctx, db, "k", "1"))
@@ -84,8 +84,8 @@ func TestGCIsHeldBack(t *testing.T) {
 	})
 }
 
-// TestGCBesideTiDB: TiDB collects garbage itself.
-func TestGCBesideTiDB(t *testing.T) {
+// TiDB runs GC itself, so GC requires the option BesideTiDB.
+func TestGCIsBlockedWhileTiDBIsRegistered(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
 		w.RegisterTiDB(true)
@@ -97,8 +97,8 @@ func TestGCBesideTiDB(t *testing.T) {
 	})
 }
 
-// TestGCResolvesLocks: whatever clients have left behind, in whatever regions, a collection leaves none of the locks of
-// older transactions, and changes no outcome.
+// A client with injected faults leaves locks in random regions. GC resolves all of them without changing the outcome of
+// any transaction.
 func TestGCResolvesLocks(t *testing.T) {
 	t.Parallel()
 	total := 0
@@ -132,7 +132,7 @@ func TestGCResolvesLocks(t *testing.T) {
 			left := len(w.Locks())
 			report, err := db.Admin().GC(ctx, time.Second)
 			require.NoError(t, err)
-			// To resolve one lock can mean to resolve others of its transaction, which are not met any more.
+			// Resolving one lock can resolve other locks of its transaction, which the scan then does not count.
 			require.LessOrEqual(t, report.Locks, left)
 			require.Equal(t, left > 0, report.Locks > 0)
 			require.Empty(t, w.Locks())
@@ -151,9 +151,9 @@ func TestGCResolvesLocks(t *testing.T) {
 	require.Greater(t, total, 50)
 }
 
-// TestGCEndsOldTransactions: a transaction that is older than what is kept is rolled back, and its commit says so. This
-// one is too young to have a hold.
-func TestGCEndsOldTransactions(t *testing.T) {
+// GC rolls back a transaction below the safe point, and the commit reports Aborted. The transaction is too young to
+// have a GC hold.
+func TestGCRollsBackOldTransactions(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		tx, err := db.Begin(ctx, app.Pessimistic())
@@ -171,8 +171,8 @@ func TestGCEndsOldTransactions(t *testing.T) {
 	})
 }
 
-// TestServeGC: of several processes one collects at a time, and when one dies the others go on.
-func TestServeGC(t *testing.T) {
+// Of several processes, only one runs each GC round. The others continue when one stops.
+func TestServeGCRunsEachRoundInOneProcess(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
@@ -199,16 +199,16 @@ func TestServeGC(t *testing.T) {
 		}
 		moves, last = moves+1, state[0].GCSafePoint
 	}
-	behind := time.Duration(w.Allocated().Physical()-last.Physical()) * time.Millisecond
-	require.Less(t, behind, 2*keep+5*time.Minute)
+	age := time.Duration(w.Allocated().Physical()-last.Physical()) * time.Millisecond
+	require.Less(t, age, 2*keep+5*time.Minute)
 	require.InDelta(t, 9*60/11, moves, 10, "rounds in nine hours")
 	w.Run(w.Now().Add(time.Minute), nil)
 	require.Equal(t, 3, ended)
 }
 
-// TestResolveLocks: expired locks of a range go, in steps that can be repeated; those of live transactions and of other
-// ranges stay.
-func TestResolveLocks(t *testing.T) {
+// ResolveLocks removes the expired locks of a range in several steps. It keeps the locks of live transactions and the
+// locks outside the range.
+func TestResolveLocksRemovesOnlyExpiredLocksInRange(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{}
 	for i := range 100 {
@@ -224,7 +224,7 @@ func TestResolveLocks(t *testing.T) {
 			}
 			return tx
 		}
-		o := &foreign{world: w, task: task, Client: w.Client("dead")}
+		o := &foreignClient{world: w, task: task, Client: w.Client("dead")}
 		for i := range 100 {
 			k := fmt.Sprintf("k%02d5", i)
 			o.call(k, &ports.PrewriteRequest{
@@ -253,8 +253,7 @@ func TestResolveLocks(t *testing.T) {
 	})
 }
 
-// TestIdleCollectorIsReported: a client that has seen no garbage collection for a day logs that once.
-func TestIdleCollectorIsReported(t *testing.T) {
+func TestADayWithoutGCIsLoggedOnce(t *testing.T) {
 	t.Parallel()
 	for _, collected := range []bool{false, true} {
 		runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
@@ -277,35 +276,33 @@ func TestIdleCollectorIsReported(t *testing.T) {
 	}
 }
 
-// TestGCProgress: a collection tells what it waits for, and how far it has come.
-func TestGCProgress(t *testing.T) {
+func TestGCReportsItsPhaseAndProgress(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		for i := range 1100 {
 			require.True(t, w.Split([]byte{'k', byte(i >> 8), byte(i)}))
 		}
 		task.Sleep(time.Hour)
-		var told []app.GCProgress
-		follow := app.OnGCProgress(func(p app.GCProgress) { told = append(told, p) })
+		var reported []app.GCProgress
+		follow := app.OnGCProgress(func(p app.GCProgress) { reported = append(reported, p) })
 		_, err := db.Admin().GC(ctx, 10*time.Minute, app.DryRun(), follow)
 		require.NoError(t, err)
-		require.Empty(t, told)
+		require.Empty(t, reported)
 		report, err := db.Admin().GC(ctx, 10*time.Minute, follow)
 		require.NoError(t, err)
-		require.Len(t, told, 3)
-		require.Equal(t, app.GCProgress{Phase: app.GCWaiting, Wait: told[0].Wait, Report: report}, told[0])
-		require.GreaterOrEqual(t, told[0].Wait, 100*time.Second)
-		require.Equal(t, app.GCProgress{Phase: app.GCResolving, Report: report}, told[1])
-		require.Equal(t, app.GCProgress{Phase: app.GCResolving, Regions: 1000, Report: report}, told[2])
+		require.Len(t, reported, 3)
+		require.Equal(t, app.GCProgress{Phase: app.GCWaiting, Wait: reported[0].Wait, Report: report}, reported[0])
+		require.GreaterOrEqual(t, reported[0].Wait, 100*time.Second)
+		require.Equal(t, app.GCProgress{Phase: app.GCResolving, Report: report}, reported[1])
+		require.Equal(t, app.GCProgress{Phase: app.GCResolving, Regions: 1000, Report: report}, reported[2])
 	})
 }
 
-// TestGCOnFullDisks: the garbage of a cluster whose disks are nearly full is collected, with the locks of dead clients,
-// and administrators see how much room there is.
-func TestGCOnFullDisks(t *testing.T) {
+// GC also resolves the locks of crashed clients when the disks are almost full. Stores reports the available space.
+func TestGCWorksOnAlmostFullDisks(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
-		o := &foreign{t, w, task, w.Client("other")}
+		o := &foreignClient{t, w, task, w.Client("other")}
 		o.commitPrimary("a", "z")
 		task.Sleep(time.Hour)
 		before, err := db.Admin().Stores(ctx)
@@ -327,8 +324,8 @@ func TestGCOnFullDisks(t *testing.T) {
 	})
 }
 
-// TestGCOfRawKeys: in a keyspace raw keys have versions, and a client that uses nothing else collects them.
-func TestGCOfRawKeys(t *testing.T) {
+// Raw keys in a keyspace have versions. A client that uses only raw keys can collect them.
+func TestGCDropsOldRawVersions(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Keyspaces: testKeyspaces(), API: sim.APIV2}
 	runTask(t, cfg, func(ctx context.Context, _ *app.Client, task *sim.Task, w *sim.World) {
@@ -350,8 +347,8 @@ func TestGCOfRawKeys(t *testing.T) {
 	})
 }
 
-// Of 4,000 keys the last 1,000 are deleted and written again, a second apart. Small ranges are counted exactly.
-func TestEstimateGarbage(t *testing.T) {
+// The last 1,000 of 4,000 keys are deleted and then written again, one second apart. Small ranges are counted exactly.
+func TestEstimateGarbageCountsOldVersions(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, task *sim.Task, _ *sim.World) {
 		for round, first := range []int{0, 3000, 3000} {

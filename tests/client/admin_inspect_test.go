@@ -15,7 +15,7 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// lockedKeys returns the keys of locks, and the transactions that have them.
+// lockedKeys returns the locked keys, and the number of locks by start_ts.
 func lockedKeys(locks func(func(app.Lock, error) bool)) (keys []string, txns map[ports.Timestamp]int, err error) {
 	txns = map[ports.Timestamp]int{}
 	for l, err := range locks {
@@ -28,8 +28,8 @@ func lockedKeys(locks func(func(app.Lock, error) bool)) (keys []string, txns map
 	return keys, txns, nil
 }
 
-// TestLocks: all locks of a range are listed once, page by page, and stay.
-func TestLocks(t *testing.T) {
+// Locks lists each lock of a range once, across pages, and does not resolve any.
+func TestLocksListsEachLockInTheRangeOnce(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Splits: keyList("k0500", "k2000", "m")}
 	runTask(t, cfg, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
@@ -66,8 +66,7 @@ func TestLocks(t *testing.T) {
 	})
 }
 
-// TestLockWaits: who waits for whom is told by the stores.
-func TestLockWaits(t *testing.T) {
+func TestLockWaitsReportsWaiterAndHolder(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Splits: keyList("m")})
 	require.NoError(t, err)
@@ -109,7 +108,6 @@ func TestLockWaits(t *testing.T) {
 	require.Equal(t, 2, done)
 }
 
-// TestAdminVersionsListsAllRecordsNewestFirst: everything that the stores keep for a key is told, the newest first.
 func TestAdminVersionsListsAllRecordsNewestFirst(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {

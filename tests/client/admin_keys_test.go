@@ -19,25 +19,25 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// adminKeys says which kinds of keys a method of Admin works on.
+// adminKeys is the kind of keys that a method of Admin works on.
 type adminKeys int
 
 const (
-	// takesNoKeys: it does the same for both kinds.
+	// takesNoKeys: the method behaves the same for raw and transactional keys.
 	takesNoKeys adminKeys = iota
-	// takesEitherKind: it works on the regions of the kind that was chosen.
+	// takesEitherKind: the method works on the regions of the selected kind of keys.
 	takesEitherKind
-	// takesTxnKeys: it is ErrMisuse for raw keys.
+	// takesTxnKeys: the method fails with ErrMisuse for raw keys.
 	takesTxnKeys
 )
 
-// adminScene is a cluster in which a method of Admin is called. The key "user/1" exists in each kind that the client
-// serves. Regions of transactional keys begin at "user/t", those of raw keys at "user/r".
-type adminScene struct {
+// adminFixture is a cluster on which a method of Admin is called. The key "user/1" exists in each kind of keys that the
+// client uses. Transactional keys are split at "user/t", and raw keys at "user/r".
+type adminFixture struct {
 	w   *simtest.World
 	ctx context.Context
 	db  *tikvx.Client
-	// admin is under test, and split is where a region of its kind of keys begins.
+	// admin is the Admin under test. split is the region boundary in its kind of keys.
 	admin *tikvx.Admin
 	split string
 	// past is a timestamp before the keys were written.
@@ -49,63 +49,63 @@ var adminRange = tikvx.PrefixRange(b("user/"))
 // adminMethods has a valid call of each method of Admin.
 var adminMethods = map[string]struct {
 	keys adminKeys
-	// removes: the call removes the transactional key.
+	// removes is true if the call removes the transactional key.
 	removes bool
-	call    func(s *adminScene) error
+	call    func(s *adminFixture) error
 }{
-	"DeleteRange": {takesTxnKeys, true, func(s *adminScene) error {
+	"DeleteRange": {takesTxnKeys, true, func(s *adminFixture) error {
 		return errorOf(s.admin.DeleteRange(s.ctx, adminRange))
 	}},
-	"DestroyRange": {takesTxnKeys, true, func(s *adminScene) error {
+	"DestroyRange": {takesTxnKeys, true, func(s *adminFixture) error {
 		time.Sleep(time.Hour)
 		s.w.NoErr(errorOf(s.db.Admin().GC(s.ctx, 10*time.Minute)))
 		return s.admin.DestroyRange(s.ctx, adminRange, tikvx.UnusedSince(s.past))
 	}},
-	"Flashback": {takesTxnKeys, true, func(s *adminScene) error {
+	"Flashback": {takesTxnKeys, true, func(s *adminFixture) error {
 		return errorOf(s.admin.Flashback(s.ctx, adminRange, s.past, func(tikvx.FlashbackJob) error { return nil }))
 	}},
-	"ResumeFlashback": {takesTxnKeys, true, func(s *adminScene) error {
+	"ResumeFlashback": {takesTxnKeys, true, func(s *adminFixture) error {
 		save := tikvx.SaveFlashback(func(tikvx.FlashbackJob) error { return nil })
 		return errorOf(s.admin.ResumeFlashback(s.ctx, s.flashback(adminRange, true), save))
 	}},
-	"CancelFlashback": {takesTxnKeys, false, func(s *adminScene) error {
+	"CancelFlashback": {takesTxnKeys, false, func(s *adminFixture) error {
 		return s.admin.CancelFlashback(s.ctx, adminRange, s.flashback(adminRange, true).StartTS)
 	}},
-	"EndFlashback": {takesTxnKeys, false, func(s *adminScene) error {
+	"EndFlashback": {takesTxnKeys, false, func(s *adminFixture) error {
 		return s.admin.EndFlashback(s.ctx, s.flashback(tikvx.PrefixRange(b("order/")), false))
 	}},
-	"EstimateGarbage": {takesTxnKeys, false, func(s *adminScene) error {
+	"EstimateGarbage": {takesTxnKeys, false, func(s *adminFixture) error {
 		return errorOf(s.admin.EstimateGarbage(s.ctx, adminRange, 0))
 	}},
-	"Versions": {takesTxnKeys, false, func(s *adminScene) error {
+	"Versions": {takesTxnKeys, false, func(s *adminFixture) error {
 		return errorOf(s.admin.Versions(s.ctx, b("user/1")))
 	}},
-	"Locks": {takesTxnKeys, false, func(s *adminScene) error {
+	"Locks": {takesTxnKeys, false, func(s *adminFixture) error {
 		return errorOfLoop(s.admin.Locks(s.ctx, adminRange, tikvx.MaxTimestamp))
 	}},
-	"ResolveLocks": {takesTxnKeys, false, func(s *adminScene) error {
+	"ResolveLocks": {takesTxnKeys, false, func(s *adminFixture) error {
 		return errorOf(s.admin.ResolveLocks(s.ctx, adminRange, s.past))
 	}},
 
-	"Regions": {takesEitherKind, false, func(s *adminScene) error {
-		return s.beginAtSplit(loopedKeys(s.admin.Regions(s.ctx, adminRange), func(r tikvx.Region) []byte {
+	"Regions": {takesEitherKind, false, func(s *adminFixture) error {
+		return s.checkSplit(loopedKeys(s.admin.Regions(s.ctx, adminRange), func(r tikvx.Region) []byte {
 			return r.Range.Start
 		}))
 	}},
-	"Buckets": {takesEitherKind, false, func(s *adminScene) error {
-		return s.beginAtSplit(loopedKeys(s.admin.Buckets(s.ctx, adminRange), func(b tikvx.Bucket) []byte {
+	"Buckets": {takesEitherKind, false, func(s *adminFixture) error {
+		return s.checkSplit(loopedKeys(s.admin.Buckets(s.ctx, adminRange), func(b tikvx.Bucket) []byte {
 			return b.Range.Start
 		}))
 	}},
-	"ForEachRegion": {takesEitherKind, false, func(s *adminScene) error {
+	"ForEachRegion": {takesEitherKind, false, func(s *adminFixture) error {
 		var starts []string
 		_, err := s.admin.ForEachRegion(s.ctx, adminRange, func(_ context.Context, r tikvx.KeyRange) error {
 			starts = append(starts, string(r.Start))
 			return nil
 		}, tikvx.Parallel(1))
-		return s.beginAtSplit(starts, err)
+		return s.checkSplit(starts, err)
 	}},
-	"SplitRegions": {takesEitherKind, false, func(s *adminScene) error {
+	"SplitRegions": {takesEitherKind, false, func(s *adminFixture) error {
 		_, err := s.admin.SplitRegions(s.ctx, [][]byte{b("user/z")}, tikvx.Scatter())
 		s.w.NoErr(err)
 		time.Sleep(time.Minute)
@@ -116,18 +116,18 @@ var adminMethods = map[string]struct {
 		return err
 	}},
 
-	"Raw":       {takesNoKeys, false, func(s *adminScene) error { return errorOf(s.admin.Raw().Stores(s.ctx)) }},
-	"Stores":    {call: func(s *adminScene) error { return errorOf(s.admin.Stores(s.ctx)) }},
-	"LockWaits": {call: func(s *adminScene) error { return errorOf(s.admin.LockWaits(s.ctx)) }},
-	"ClusterID": {call: func(s *adminScene) error {
+	"Raw":       {takesNoKeys, false, func(s *adminFixture) error { return errorOf(s.admin.Raw().Stores(s.ctx)) }},
+	"Stores":    {call: func(s *adminFixture) error { return errorOf(s.admin.Stores(s.ctx)) }},
+	"LockWaits": {call: func(s *adminFixture) error { return errorOf(s.admin.LockWaits(s.ctx)) }},
+	"ClusterID": {call: func(s *adminFixture) error {
 		if id := s.admin.ClusterID(); id != s.db.Admin().ClusterID() {
 			return fmt.Errorf("cluster %d", id)
 		}
 		return nil
 	}},
-	"GC":      {call: func(s *adminScene) error { return errorOf(s.admin.GC(s.ctx, time.Hour)) }},
-	"GCState": {call: func(s *adminScene) error { return errorOf(s.admin.GCState(s.ctx)) }},
-	"ServeGC": {call: func(s *adminScene) error {
+	"GC":      {call: func(s *adminFixture) error { return errorOf(s.admin.GC(s.ctx, time.Hour)) }},
+	"GCState": {call: func(s *adminFixture) error { return errorOf(s.admin.GCState(s.ctx)) }},
+	"ServeGC": {call: func(s *adminFixture) error {
 		ctx, cancel := context.WithTimeout(s.ctx, 10*time.Minute)
 		defer cancel()
 		if err := s.admin.ServeGC(ctx, time.Hour); !errors.Is(err, context.DeadlineExceeded) {
@@ -135,15 +135,15 @@ var adminMethods = map[string]struct {
 		}
 		return nil
 	}},
-	"SetBarrier": {call: func(s *adminScene) error {
+	"SetBarrier": {call: func(s *adminFixture) error {
 		return s.admin.SetBarrier(s.ctx, tikvx.Barrier{Name: "backup", TS: s.past, TTL: time.Minute})
 	}},
-	"DeleteBarrier":        {call: func(s *adminScene) error { return s.admin.DeleteBarrier(s.ctx, "backup") }},
-	"ExternalTimestamp":    {call: func(s *adminScene) error { return errorOf(s.admin.ExternalTimestamp(s.ctx)) }},
-	"SetExternalTimestamp": {call: func(s *adminScene) error { return s.admin.SetExternalTimestamp(s.ctx, s.past) }},
-	"Keyspaces":            {call: func(s *adminScene) error { return errorOf(s.admin.Keyspaces(s.ctx)) }},
-	"CreateKeyspace":       {call: func(s *adminScene) error { return errorOf(s.admin.CreateKeyspace(s.ctx, "blog")) }},
-	"SetKeyspaceState": {call: func(s *adminScene) error {
+	"DeleteBarrier":        {call: func(s *adminFixture) error { return s.admin.DeleteBarrier(s.ctx, "backup") }},
+	"ExternalTimestamp":    {call: func(s *adminFixture) error { return errorOf(s.admin.ExternalTimestamp(s.ctx)) }},
+	"SetExternalTimestamp": {call: func(s *adminFixture) error { return s.admin.SetExternalTimestamp(s.ctx, s.past) }},
+	"Keyspaces":            {call: func(s *adminFixture) error { return errorOf(s.admin.Keyspaces(s.ctx)) }},
+	"CreateKeyspace":       {call: func(s *adminFixture) error { return errorOf(s.admin.CreateKeyspace(s.ctx, "blog")) }},
+	"SetKeyspaceState": {call: func(s *adminFixture) error {
 		return s.admin.SetKeyspaceState(s.ctx, "shop", ports.KeyspaceEnabled)
 	}},
 }
@@ -161,8 +161,9 @@ func methodNames[T any]() (names []string) {
 	return names
 }
 
-// flashback runs a flashback of transactional keys and returns its job. One that is interrupted has closed no region.
-func (s *adminScene) flashback(r tikvx.KeyRange, interrupt bool) (job tikvx.FlashbackJob) {
+// flashback runs a flashback of transactional keys and returns its job. With interrupt, it stops before any region is
+// prepared.
+func (s *adminFixture) flashback(r tikvx.KeyRange, interrupt bool) (job tikvx.FlashbackJob) {
 	interrupted := errors.New("interrupted")
 	_, err := s.db.Admin().Flashback(s.ctx, r, s.past, func(saved tikvx.FlashbackJob) error {
 		if job = saved; interrupt {
@@ -176,16 +177,16 @@ func (s *adminScene) flashback(r tikvx.KeyRange, interrupt bool) (job tikvx.Flas
 	return job
 }
 
-// beginAtSplit checks that the range has two parts, which meet at the split of the chosen kind of keys.
-func (s *adminScene) beginAtSplit(starts []string, err error) error {
+// checkSplit checks that the range has two parts, and that the second starts at s.split. It returns err.
+func (s *adminFixture) checkSplit(starts []string, err error) error {
 	if len(starts) != 2 || starts[1] != s.split {
 		s.w.Errorf("parts begin at %q, want the second one at %q", starts, s.split)
 	}
 	return err
 }
 
-func newAdminScene(w *simtest.World, db *tikvx.Client) *adminScene {
-	s := &adminScene{w: w, ctx: w.Context(), db: db, admin: db.Admin(), split: "user/t"}
+func newAdminFixture(w *simtest.World, db *tikvx.Client) *adminFixture {
+	s := &adminFixture{w: w, ctx: w.Context(), db: db, admin: db.Admin(), split: "user/t"}
 	var err error
 	s.past, err = db.Timestamp(s.ctx)
 	w.NoErr(err)
@@ -194,8 +195,8 @@ func newAdminScene(w *simtest.World, db *tikvx.Client) *adminScene {
 	return s
 }
 
-// check calls a method, and checks its error and what became of the transactional key.
-func (s *adminScene) check(name string, raw bool) {
+// check calls a method, and checks its error and whether the transactional key still exists.
+func (s *adminFixture) check(name string, raw bool) {
 	m := adminMethods[name]
 	var want, wantGet error
 	switch {
@@ -221,10 +222,10 @@ func TestAdminTouchesOnlyTheChosenKindOfKeys(t *testing.T) {
 			t.Run(name+"/"+kind, func(t *testing.T) {
 				run(t, cfg, func(w *simtest.World, _ *tikvx.Client) {
 					db := w.Client("shop", tikvx.WithKeyspace("shop"))
-					s := newAdminScene(w, db)
+					s := newAdminFixture(w, db)
 					w.NoErr(db.Raw().Put(s.ctx, b("user/1"), b("cached")))
 					w.NoErr(errorOf(db.Admin().Raw().SplitRegions(s.ctx, [][]byte{b("user/r")})))
-					time.Sleep(time.Minute) // PD learns of splits from heartbeats
+					time.Sleep(time.Minute) // PD learns about splits from region heartbeats
 					if raw {
 						s.admin, s.split = db.Admin().Raw(), "user/r"
 					}
@@ -238,7 +239,7 @@ func TestAdminTouchesOnlyTheChosenKindOfKeys(t *testing.T) {
 	}
 }
 
-// Outside a keyspace, a client that has served no keys yet would accept transactional ones.
+// Outside a keyspace, a client that has not used any keys yet would accept transactional keys.
 func TestRawAdminOfANewClientLeavesTransactionalKeys(t *testing.T) {
 	t.Parallel()
 	for name, m := range adminMethods {
@@ -247,7 +248,7 @@ func TestRawAdminOfANewClientLeavesTransactionalKeys(t *testing.T) {
 		}
 		t.Run(name, func(t *testing.T) {
 			run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
-				s := newAdminScene(w, db)
+				s := newAdminFixture(w, db)
 				s.admin = w.Client("new").Admin().Raw()
 				s.check(name, true)
 			})

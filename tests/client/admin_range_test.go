@@ -19,10 +19,10 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestRangesAreDeleted deletes a range that has many keys in several regions, which are split, merged and moved at the
-// same time, while others write into it. The job is given little time, and goes on with what its reports leave. In the
-// end only keys that were written meanwhile may be there, and at each moment what the reports call done is gone.
-func TestRangesAreDeleted(t *testing.T) {
+// A range in several regions is deleted while the regions split, merge and move, and another client writes to it. Each
+// call has a short deadline, and the next call continues with the report's remaining ranges. A part that is reported as
+// deleted may contain only keys that were written concurrently.
+func TestDeleteRangeResumesFromItsReportUnderFaults(t *testing.T) {
 	t.Parallel()
 	const old = 400
 	cfg := sim.Config{Splits: keyList("k100", "k250", "k390", "m"), Faults: sim.AllFaults}
@@ -30,7 +30,7 @@ func TestRangesAreDeleted(t *testing.T) {
 		random, knobs := rand.New(rand.NewPCG(w.Seed(), 1)), sm.DefaultKnobs()
 		knobs.ScanPage = 1 + random.IntN(20)
 		db := w.Client("patient", app.WithDefaultTimeout(2*time.Minute), app.WithKnobs(knobs))
-		w.NoErr(db.Update(w.Context(), oldKeys(old)))
+		w.NoErr(db.Update(w.Context(), putOldKeys(old)))
 
 		writer, writes := w.Client("writer"), 0
 		w.Go("writer", func(ctx context.Context) error {
@@ -67,7 +67,7 @@ func TestRangesAreDeleted(t *testing.T) {
 				if len(rest) > 0 {
 					done.End = rest[0].Start
 				}
-				if err := onlyNew(ctx, db, done); err != nil {
+				if err := checkNoOldKeys(ctx, db, done); err != nil {
 					return err
 				}
 			}
@@ -93,8 +93,8 @@ func TestRangesAreDeleted(t *testing.T) {
 	})
 }
 
-// oldKeys writes a number of keys of the range, and one outside.
-func oldKeys(n int) func(context.Context, *app.Txn) error {
+// putOldKeys returns a transaction body that writes n keys with the prefix "k", and the key "z".
+func putOldKeys(n int) func(context.Context, *app.Txn) error {
 	return func(_ context.Context, tx *app.Txn) error {
 		for i := range n {
 			if err := tx.Put(fmt.Appendf(nil, "k%03d", i), []byte("old")); err != nil {
@@ -105,8 +105,8 @@ func oldKeys(n int) func(context.Context, *app.Txn) error {
 	}
 }
 
-// onlyNew fails when an old key is left in a range.
-func onlyNew(ctx context.Context, db *app.Client, r app.KeyRange) error {
+// checkNoOldKeys returns an error if a key in the range still has its old value.
+func checkNoOldKeys(ctx context.Context, db *app.Client, r app.KeyRange) error {
 	s, err := db.Snapshot(ctx)
 	if err != nil {
 		return err
@@ -122,8 +122,8 @@ func onlyNew(ctx context.Context, db *app.Client, r app.KeyRange) error {
 	return nil
 }
 
-// TestDestroyRange: a range goes when no snapshot can read it any more, and nothing outside of it.
-func TestDestroyRange(t *testing.T) {
+// DestroyRange removes a range only when no snapshot can read it any more, and keeps the keys outside it.
+func TestDestroyRangeIsBlockedUntilGCHasPassed(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Splits: keyList("c", "g")}
 	for _, r := range []app.KeyRange{keyRange("b", "k"), {}} {
@@ -157,8 +157,8 @@ func TestDestroyRange(t *testing.T) {
 	}
 }
 
-// TestStoresThatPDDoesNotReturn: what was sent to no store is not done.
-func TestStoresThatPDDoesNotReturn(t *testing.T) {
+// PD returns an empty list of stores. A call that has reached no store must not report success.
+func TestCallsToAllStoresFailIfPDListsNone(t *testing.T) {
 	t.Parallel()
 	blank := false
 	cfg := sim.Config{Faults: sim.FaultsOf(sim.FaultBlankPD), Chooser: sim.ChooserFunc(func(site sim.Site, _ int) int {
@@ -187,8 +187,8 @@ func TestStoresThatPDDoesNotReturn(t *testing.T) {
 	})
 }
 
-// TestDeleteAllVersions: a range is empty for all snapshots, whatever regions it has.
-func TestDeleteAllVersions(t *testing.T) {
+// Admin.DeleteRange empties a range in several regions, also for existing snapshots.
+func TestAdminDeleteRangeRemovesAllVersions(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Splits: keyList("c", "g")}
 	for _, r := range []app.KeyRange{keyRange("b", "k"), {Start: []byte("b")}} {
@@ -244,7 +244,7 @@ func fillDisks(w *simtest.World) {
 	})
 }
 
-func TestDeleteRangeOnAlmostFullDisks(t *testing.T) {
+func TestDeleteRangeOnFullDisksNeedsTheOption(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		commitPairs(w, db, "a", "1", "b", "2")
@@ -257,8 +257,8 @@ func TestDeleteRangeOnAlmostFullDisks(t *testing.T) {
 	})
 }
 
-// TestDeleteRangeWithoutKeyspace: stores of API v2 refuse to delete the keys of all keyspaces.
-func TestDeleteRangeWithoutKeyspace(t *testing.T) {
+// Stores with API v2 reject a request to delete the keys of all keyspaces.
+func TestDeleteRangeWithoutKeyspaceIsRejectedInAPIV2(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{API: sim.APIV2}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		for _, r := range []app.KeyRange{{}, app.PrefixRange([]byte("x"))} {
@@ -270,9 +270,9 @@ func TestDeleteRangeWithoutKeyspace(t *testing.T) {
 	})
 }
 
-// A plug-in has run in the first region, and the second one is too busy until the deadline: the call as a whole is not
-// without effect, and must not be repeated from its beginning.
-func TestPluginThatHasRunInPartIsNoCleanFailure(t *testing.T) {
+// A plug-in has run in the first region, and the second region is busy until the deadline. The call has had an effect,
+// so it must not be retried from the start.
+func TestPartlyRunPluginCallIsNotRetryable(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{RawKeys: true, Chooser: sim.Boring{}, Splits: keyList("m")},
 		func(_ context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
@@ -293,9 +293,8 @@ func TestPluginThatHasRunInPartIsNoCleanFailure(t *testing.T) {
 		})
 }
 
-// All regions of the first step have lost their keys, and then a region is not served: the error must not say that
-// nothing took effect.
-func TestRangeJobThatWasDoneInPartIsNoCleanFailure(t *testing.T) {
+// The regions of the first step are deleted, and then the next region is busy until the deadline.
+func TestPartlyDoneRangeJobNeverReportsNotApplied(t *testing.T) {
 	t.Parallel()
 	cfg := sim.Config{Chooser: sim.Boring{}}
 	for i := range 200 {

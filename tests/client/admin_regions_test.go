@@ -18,8 +18,8 @@ import (
 	"github.com/tikvx/tikvx/app"
 )
 
-// bounds writes the bounds of regions, as users know them.
-func bounds(regions func(func(app.Region, error) bool)) (string, error) {
+// formatBounds formats the key ranges of regions.
+func formatBounds(regions func(func(app.Region, error) bool)) (string, error) {
 	text := ""
 	for r, err := range regions {
 		if err != nil {
@@ -30,8 +30,8 @@ func bounds(regions func(func(app.Region, error) bool)) (string, error) {
 	return text, nil
 }
 
-// TestRegions: the regions of a range have the bounds that users know, in clusters of both kinds of keys.
-func TestRegions(t *testing.T) {
+// Regions returns bounds as user keys, in both raw and transactional clusters.
+func TestRegionsReturnsBoundsAsUserKeys(t *testing.T) {
 	t.Parallel()
 	for _, raw := range []bool{false, true} {
 		cfg := sim.Config{RawKeys: raw, Splits: [][]byte{[]byte("c"), []byte("f"), []byte("k")}}
@@ -47,7 +47,7 @@ func TestRegions(t *testing.T) {
 				{Start: []byte("c"), End: []byte("c\x00")}: `["c","f")`,
 				{Start: []byte("c"), End: []byte("c")}:     "",
 			} {
-				got, err := bounds(admin.Regions(ctx, *r))
+				got, err := formatBounds(admin.Regions(ctx, *r))
 				require.NoError(t, err)
 				require.Equal(t, want, got)
 			}
@@ -63,8 +63,7 @@ func TestRegions(t *testing.T) {
 	}
 }
 
-// TestManyRegions: PD tells of them page by page.
-func TestManyRegions(t *testing.T) {
+func TestRegionsAreListedAcrossPages(t *testing.T) {
 	t.Parallel()
 	var cfg sim.Config
 	for i := range 1300 {
@@ -85,15 +84,15 @@ func TestManyRegions(t *testing.T) {
 	})
 }
 
-// TestForEachRegion reads all keys region by region, while regions are split, merged and moved, and parts fail. Each
-// key is read exactly once, and each part that has failed is in the report.
-func TestForEachRegion(t *testing.T) {
+// All keys are read region by region while regions split, merge and move, and every fifth call fails. Each key is read
+// exactly once, and the report lists each failed part.
+func TestForEachRegionVisitsEachKeyOnceUnderFaults(t *testing.T) {
 	t.Parallel()
 	const keys = 300
 	splits := [][]byte{[]byte("k050"), []byte("k100"), []byte("k250"), []byte("m")}
 	simtest.RunBoth(t, sim.Config{Splits: splits, Faults: sim.AllFaults}, func(w *simtest.World, _ *app.Client) {
 		db := w.Client("reader", app.WithDefaultTimeout(10*time.Minute))
-		w.NoErr(db.Update(w.Context(), oldKeys(keys)))
+		w.NoErr(db.Update(w.Context(), putOldKeys(keys)))
 		w.Go("reader", func(ctx context.Context) error {
 			snap, err := db.Snapshot(ctx)
 			if err != nil {
@@ -135,8 +134,8 @@ func TestForEachRegion(t *testing.T) {
 	})
 }
 
-// TestForEachRegionEnds: what ends a function ends the call, and it is told what makes no sense.
-func TestForEachRegionEnds(t *testing.T) {
+// A panic or Goexit in the function reaches the caller. Invalid arguments are ErrMisuse.
+func TestForEachRegionPropagatesPanicsAndChecksArguments(t *testing.T) {
 	t.Parallel()
 	db, _, err := embed.Open(sim.Config{Splits: [][]byte{[]byte("c"), []byte("f"), []byte("k")}})
 	require.NoError(t, err)
@@ -184,8 +183,8 @@ func TestForEachRegionEnds(t *testing.T) {
 	require.Equal(t, []app.KeyRange{keyRange("a", "b")}, report.Rest)
 }
 
-// parts writes the buckets of a range as the regions' keys, each region on its own.
-func parts(ctx context.Context, t *testing.T, admin *app.Admin, r app.KeyRange) (text string) {
+// formatBuckets formats the buckets of a range, with a "|" before each region.
+func formatBuckets(ctx context.Context, t *testing.T, admin *app.Admin, r app.KeyRange) (text string) {
 	last := app.Region{}
 	for b, err := range admin.Buckets(ctx, r) {
 		require.NoError(t, err)
@@ -198,8 +197,8 @@ func parts(ctx context.Context, t *testing.T, admin *app.Admin, r app.KeyRange) 
 	return text
 }
 
-// TestBuckets: buckets cover the keys of their regions without gaps. A region of which PD has none is one.
-func TestBuckets(t *testing.T) {
+// A region for which PD has no buckets counts as one bucket.
+func TestBucketsCoverTheirRegionsWithoutGaps(t *testing.T) {
 	t.Parallel()
 	for _, raw := range []bool{false, true} {
 		cfg := sim.Config{RawKeys: raw, BucketKeys: 2, Splits: keyList("m")}
@@ -215,13 +214,13 @@ func TestBuckets(t *testing.T) {
 					require.NoError(t, put(ctx, db, k, "v"))
 				}
 			}
-			require.Equal(t, " | -m | m-", parts(ctx, t, admin, app.KeyRange{}), "PD has no buckets yet")
+			require.Equal(t, " | -m | m-", formatBuckets(ctx, t, admin, app.KeyRange{}), "PD has no buckets yet")
 			require.True(t, w.RefreshBuckets(w.Regions()[0].ID))
 			task.Sleep(time.Minute)
-			require.Equal(t, " | -c c-e e-m | m-", parts(ctx, t, admin, app.KeyRange{}))
-			require.Equal(t, " | c-e", parts(ctx, t, admin, keyRange("d", "d\x00")))
-			require.Equal(t, " | e-m | m-", parts(ctx, t, admin, keyRange("e", "z")))
-			require.Empty(t, parts(ctx, t, admin, keyRange("e", "e")))
+			require.Equal(t, " | -c c-e e-m | m-", formatBuckets(ctx, t, admin, app.KeyRange{}))
+			require.Equal(t, " | c-e", formatBuckets(ctx, t, admin, keyRange("d", "d\x00")))
+			require.Equal(t, " | e-m | m-", formatBuckets(ctx, t, admin, keyRange("e", "z")))
+			require.Empty(t, formatBuckets(ctx, t, admin, keyRange("e", "e")))
 
 			for range admin.Buckets(ctx, app.KeyRange{}) {
 				break // a loop may end early

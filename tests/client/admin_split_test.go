@@ -21,8 +21,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestSplitRegions: a region begins at each of the keys, whatever was there before, for both kinds of keys.
-func TestSplitRegions(t *testing.T) {
+// The keys may be unsorted, repeated or already region boundaries, and may be raw or transactional.
+func TestSplitRegionsStartsARegionAtEachKey(t *testing.T) {
 	t.Parallel()
 	for _, raw := range []bool{false, true} {
 		cfg := sim.Config{RawKeys: raw, Splits: keyList("f")}
@@ -53,13 +53,13 @@ func TestSplitRegions(t *testing.T) {
 	}
 }
 
-// TestSplitAtMergedBound: a region that was merged unknown to the client is split again.
-func TestSplitAtMergedBound(t *testing.T) {
+// Two regions have merged, but the region cache still has both. SplitRegions must split at the old boundary again.
+func TestSplitIsNotSkippedForAStaleCachedBoundary(t *testing.T) {
 	t.Parallel()
 	for _, more := range [][]string{nil, {"x"}} {
 		runTask(t, sim.Config{Splits: keyList("m")}, func(ctx context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 			require.NoError(t, put(ctx, db, "a", "1"))
-			require.NoError(t, put(ctx, db, "m", "1")) // the client knows both regions
+			require.NoError(t, put(ctx, db, "m", "1")) // the region cache now has both regions
 			regions := w.Regions()
 			require.True(t, w.Merge(regions[1].ID, regions[0].ID))
 			task.Sleep(time.Minute)
@@ -71,8 +71,8 @@ func TestSplitAtMergedBound(t *testing.T) {
 	}
 }
 
-// TestSplitStripsTimestamps: TiKV splits elsewhere if a raw key looks like an encoded one with a timestamp.
-func TestSplitStripsTimestamps(t *testing.T) {
+// TiKV splits at a different key if a raw key looks like an encoded key with a timestamp.
+func TestSplitAtADifferentKeyIsReported(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{RawKeys: true}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		_, err := db.Admin().Raw().SplitRegions(ctx, keyList("12345\x00\x00\x00\xfctail"))
@@ -81,8 +81,7 @@ func TestSplitStripsTimestamps(t *testing.T) {
 	})
 }
 
-// TestManySplits: thousands of keys in one region need several requests, each of which is bounded.
-func TestManySplits(t *testing.T) {
+func TestManySplitKeysAreSentInBoundedBatches(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, w *sim.World) {
 		var keys [][]byte
@@ -104,13 +103,13 @@ func TestManySplits(t *testing.T) {
 	})
 }
 
-// TestSplitsUnderFaults splits at random keys while regions are split, merged and moved by others, and while requests
-// and answers are lost. Each call that succeeds has returned regions that begin at its keys.
-func TestSplitsUnderFaults(t *testing.T) {
+// Clients split at random keys while regions split, merge and move, and requests and replies are lost. Each successful
+// call must return regions that start at its keys.
+func TestSplitRegionsReturnsCorrectRegionsUnderFaults(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, sim.Config{Splits: keyList("k20", "k50"), Faults: sim.AllFaults},
 		func(w *simtest.World, _ *app.Client) {
-			w.NoErr(w.Client("writer", app.WithDefaultTimeout(5*time.Minute)).Update(w.Context(), oldKeys(50)))
+			w.NoErr(w.Client("writer", app.WithDefaultTimeout(5*time.Minute)).Update(w.Context(), putOldKeys(50)))
 			for n := range 2 {
 				db := w.Client(fmt.Sprint("splitter-", n), app.WithDefaultTimeout(5*time.Minute))
 				w.Go(fmt.Sprint("splitter-", n), func(ctx context.Context) error {
@@ -126,7 +125,7 @@ func TestSplitsUnderFaults(t *testing.T) {
 						}
 						regions, err := db.Admin().SplitRegions(ctx, keys, opts...)
 						if errors.Is(err, app.ErrRejected) && len(regions) == len(keys) {
-							continue // a region was merged before PD has scattered it
+							continue // a region was merged before PD scattered it
 						}
 						if err != nil {
 							return err
@@ -144,13 +143,13 @@ func TestSplitsUnderFaults(t *testing.T) {
 		})
 }
 
-// TestScatterBesideHotRegion: a region that PD does not scatter is reported, and keeps no other one in place.
-func TestScatterBesideHotRegion(t *testing.T) {
+// A region that PD does not scatter is reported, and does not prevent the scattering of other regions.
+func TestHotRegionDoesNotStopOtherScatters(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
 	defer w.Close()
-	var hot ports.RegionID // the first region that PD is asked to scatter; it never does
+	var hot ports.RegionID // the first region that PD is asked to scatter, which it always rejects
 	asked := map[ports.RegionID]bool{}
 	onAdminReply(w, func(x *sim.PDExchange, reply *ports.AdminReply) {
 		for _, id := range x.Admin.Regions {
@@ -204,7 +203,8 @@ func TestRegionsOfASplitAreKnownWhenItReturns(t *testing.T) {
 	})
 }
 
-// gapsInPD is a cluster of four regions whose PD leaves the region at an index out of so many answers.
+// gapsInPD configures four regions, and a PD that omits the region at index from its replies while answers is positive.
+// Each such reply decrements answers.
 func gapsInPD(index int, answers *atomic.Int32) sim.Config {
 	return sim.Config{
 		Splits: keyList("c", "f", "k"), Faults: sim.FaultsOf(sim.FaultGapPD),
@@ -237,7 +237,7 @@ func TestRegionsWaitsForGapsInPD(t *testing.T) {
 	}
 }
 
-func TestRegionsReportsAGapThatStays(t *testing.T) {
+func TestRegionsReportsAPersistentGap(t *testing.T) {
 	t.Parallel()
 	var answers atomic.Int32
 	runOnWall(t, gapsInPD(3, &answers), func(t *testing.T, _ *sim.Wall, db *tikvx.Client) {

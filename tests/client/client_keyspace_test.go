@@ -124,7 +124,7 @@ func TestOwnGarbageCollection(t *testing.T) {
 		require.NoError(t, err)
 		hold, err := old.Hold(ctx)
 		require.NoError(t, err)
-		require.Len(t, barriersOf(ctx, t, db), 1, "the cluster has one, too")
+		require.Len(t, liveBarriers(ctx, t, db), 1, "the cluster has one, too")
 		require.Equal(t, old.TS(), advance(), "the hold keeps the safe point of the keyspace back")
 		require.NoError(t, hold.Release(ctx))
 		require.Greater(t, advance(), old.TS())

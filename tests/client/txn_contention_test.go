@@ -283,7 +283,7 @@ func TestDeleteRangeWaitsLong(t *testing.T) {
 		task.Sleep(time.Minute)
 		require.NoError(t, failure)
 		require.Empty(t, log.String())
-		require.Empty(t, barriersOf(ctx, t, db))
+		require.Empty(t, liveBarriers(ctx, t, db))
 	})
 }
 

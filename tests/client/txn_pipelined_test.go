@@ -417,7 +417,7 @@ func TestForgottenLoad(t *testing.T) {
 				require.NoError(t, tx.Put([]byte("a"), []byte("1")))
 				require.NoError(t, tx.Flush(ctx))
 				task.Sleep(5 * time.Minute)
-				require.Equal(t, tx.StartTS(), barriersOf(ctx, t, db)[0].TS)
+				require.Equal(t, tx.StartTS(), liveBarriers(ctx, t, db)[0].TS)
 				if end == "cancel" {
 					cancel()
 				} else {
@@ -427,7 +427,7 @@ func TestForgottenLoad(t *testing.T) {
 				}
 				task.Sleep(time.Minute)
 				require.Empty(t, w.Locks())
-				require.Empty(t, barriersOf(ctx, t, db))
+				require.Empty(t, liveBarriers(ctx, t, db))
 			})
 		})
 	}
@@ -530,14 +530,14 @@ func TestSlowLoadIsKept(t *testing.T) {
 				defer cancel()
 				tx, err := db.Begin(until, app.Pipelined())
 				require.NoError(t, err)
-				require.Empty(t, barriersOf(ctx, t, db), "a young transaction costs PD nothing")
+				require.Empty(t, liveBarriers(ctx, t, db), "a young transaction costs PD nothing")
 				for i := range 3 {
 					require.NoError(t, tx.Put(keyOf(i), []byte("v")))
 					task.Sleep(20 * time.Minute)
 					require.NoError(t, errorOf(db.Admin().GC(ctx, 10*time.Minute)))
 				}
 				require.NoError(t, errorOf(tx.Get(ctx, []byte("k"))))
-				require.Equal(t, tx.StartTS(), barriersOf(ctx, t, db)[0].TS)
+				require.Equal(t, tx.StartTS(), liveBarriers(ctx, t, db)[0].TS)
 				switch end {
 				case "commit":
 					require.NoError(t, errorOf(tx.Commit(ctx)))
@@ -549,7 +549,7 @@ func TestSlowLoadIsKept(t *testing.T) {
 					task.Sleep(23 * time.Hour)
 				}
 				task.Sleep(time.Minute)
-				require.Empty(t, barriersOf(ctx, t, db))
+				require.Empty(t, liveBarriers(ctx, t, db))
 			})
 		})
 	}
