@@ -116,11 +116,15 @@ func run(
 }
 
 func missingKey(ctx context.Context, db *tikvx.Client, prefix string) error {
+	return expectAbsent(ctx, db, prefix+"nothing")
+}
+
+func expectAbsent(ctx context.Context, db *tikvx.Client, key string) error {
 	snap, err := db.Snapshot(ctx)
 	if err != nil {
 		return err
 	}
-	_, err = snap.Get(ctx, []byte(prefix+"nothing"))
+	_, err = snap.Get(ctx, []byte(key))
 	return expectError(err, tikvx.ErrNotFound)
 }
 
@@ -312,13 +316,14 @@ func rolledBack(ctx context.Context, db *tikvx.Client, prefix string) error {
 	if err != nil {
 		return err
 	}
-	if err := tx.Put([]byte(prefix+"k"), []byte("v")); err != nil {
+	key := prefix + "rolled-back"
+	if err := tx.Put([]byte(key), []byte("v")); err != nil {
 		return err
 	}
 	if err := tx.Rollback(ctx); err != nil {
 		return err
 	}
-	return missingKey(ctx, db, prefix)
+	return expectAbsent(ctx, db, key)
 }
 
 // cancelledCommits cancels 20 commits, each after a different delay. A later reader must see all of a transaction's
