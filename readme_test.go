@@ -10,11 +10,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// pages lists the project's Markdown documents.
-var pages = []string{
-	"README.md", "docs/DESIGN.md", "docs/compatibility.md", "docs/decisions/README.md", "docs/guarantees.md",
-	"docs/migration.md", "docs/modelchecking.md", "docs/observability.md", "docs/operations.md", "docs/simulation.md",
-	"docs/simulator-internals.md",
+// pages returns the paths of the project's Markdown documents.
+func pages(t *testing.T) (paths []string) {
+	t.Helper()
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
+		found, err := filepath.Glob(pattern)
+		require.NoError(t, err)
+		require.NotEmpty(t, found, pattern)
+		paths = append(paths, found...)
+	}
+	return paths
 }
 
 // unindent removes leading and trailing white space from each line.
@@ -32,7 +37,7 @@ func TestExamplesAreStrict(t *testing.T) {
 	require.NoError(t, err)
 	files = append(files, "adapters/sim/simtest/example_test.go", "adapters/sim/simtest/doc.go")
 	found := 0
-	for _, file := range append(files, pages...) {
+	for _, file := range append(files, pages(t)...) {
 		text := unindent(strings.ReplaceAll(readFile(t, file), "//\t", ""))
 		for _, begin := range regexp.MustCompile(`simtest\.(?:Run|RunBoth|Exhaust)\(t, .*\{\n.*`).FindAllString(text, -1) {
 			require.Contains(t, begin, "\nw.Strict()", file)
@@ -46,7 +51,7 @@ func TestExamplesAreStrict(t *testing.T) {
 func TestPagesHaveNoBrokenLinks(t *testing.T) {
 	link := regexp.MustCompile(`\]\(([^)#]+)[^)]*\)`)
 	path := regexp.MustCompile("`((?:adapters|app|cmd|core|docs|ports|tests)(?:/[^` ]*)?)`")
-	for _, page := range pages {
+	for _, page := range pages(t) {
 		text := readFile(t, page)
 		for _, to := range link.FindAllStringSubmatch(text, -1) {
 			if !strings.Contains(to[1], "://") {

@@ -22,7 +22,7 @@ import (
 // Two processes use the same keys of a served cluster concurrently, each with its own record.
 func TestAuditOfTwoProcessesPasses(t *testing.T) {
 	path, folder := install(t), t.TempDir()
-	pd := startServer(t, path, "tikvx serve --listen 127.0.0.1:0")
+	pd := startServer(t, folder, path, "tikvx serve --listen 127.0.0.1:0")
 	var processes sync.WaitGroup
 	for _, name := range []string{"one", "two"} {
 		processes.Go(func() {

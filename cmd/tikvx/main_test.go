@@ -8,6 +8,7 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -27,6 +28,9 @@ const program = "tikvx"
 
 func TestMain(m *testing.M) {
 	if filepath.Base(os.Args[0]) == program {
+		if os.Getenv(unattendedVariable) != "" {
+			os.Args = append(os.Args[:1], unattended(os.Args[1:])...)
+		}
 		main()
 	}
 	// By default the race detector makes each child process sleep for a second at exit.
@@ -37,6 +41,27 @@ func TestMain(m *testing.M) {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)
+}
+
+// unattendedVariable is the environment variable that makes the program apply [unattended] to its arguments.
+const unattendedVariable = "TIKVX_TEST_UNATTENDED"
+
+// unattended adds flags so that a documented command neither prompts for confirmation nor waits for GC rounds.
+// TestGCIsInterrupted covers the latter.
+func unattended(args []string) []string {
+	cmd, _, err := rootCommand(&target{}).Find(args)
+	switch {
+	case err != nil || slices.Contains(args, "--"):
+		return args
+	case cmd.Flags().Lookup("yes") != nil:
+		return append(args, "--yes")
+	case cmd.Name() == "gc":
+		if i := slices.Index(args, "--every"); i >= 0 {
+			args = slices.Delete(args, i, i+2)
+		}
+		return append(args, "--dry-run")
+	}
+	return args
 }
 
 // call runs a command line in this process, and returns its exit status and output.

@@ -1,5 +1,27 @@
 //go:build unix
 
+// The tests in this file run the commands of README.md, CONTRIBUTING.md and the pages in docs. "make docs" runs all
+// pages; "make test" runs the README, and checks only the names of commands and flags in the others. To run one page:
+//
+//	go test ./cmd/tikvx -run TestCommandsOfPages -pages guide.md
+//
+// A comment on the line before a fenced block changes how the block is treated:
+//
+//	<!-- not run: needs a container engine -->   "make docs" lists the block with this reason
+//	<!-- file: users.csv -->                     the block is saved under this name, for later commands
+//
+// The rules for authors of pages:
+//
+//   - A sh block that has a tikvx or "go run" command is one bash script, in which every command must succeed. Pipes,
+//     variables and here-documents work. Lines that set up a clone (make, git, go, cd) are left out.
+//   - Each page has its own scratch folder and its own empty clusters. Files and keys last until the end of the page,
+//     variables until the end of the block.
+//   - Each address, such as 127.0.0.1:2379 or new-pd:2379, stands for a cluster of "tikvx serve". TIKVX_PD is set to
+//     that of 127.0.0.1:2379. A block that uses raw keys gets separate clusters.
+//   - A "tikvx serve" line in a block replaces the cluster at its address, unless it has --faults.
+//   - Prompts are confirmed, and "gc" is a dry run.
+//   - A command in running text is run too, unless it is only a command's name or has a placeholder such as FILE.
+
 package main
 
 import (
@@ -7,12 +29,12 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"flag"
 	"fmt"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -29,47 +51,66 @@ const (
 	documentedEndpoint = "127.0.0.1:2379"
 )
 
-// Every command in README and docs works as written, and prints the same output when it is repeated. The commands use
-// the cluster of the first "serve" command.
+var pagesToRun = flag.String("pages", "^README", "run the commands of the pages whose path matches this `regexp`")
+
+// Every command of the pages works as written. Those of the README print the same output when they are repeated.
 func TestCommandsOfPages(t *testing.T) {
 	t.Parallel()
-	commands, _, _ := documentedExamples(t)
-	path, pd, first := install(t), "", map[string]string{}
-	for range 2 {
-		folder := t.TempDir() // the working directory of the tikvx commands
-		for _, line := range commands {
-			if servePattern.MatchString(line) {
-				served := startServer(t, path, line+" --listen 127.0.0.1:0")
-				if pd == "" {
-					pd = served
+	selected, path := regexp.MustCompile(*pagesToRun), install(t)
+	for _, p := range readPages(t) {
+		if !selected.MatchString(p.name) {
+			continue
+		}
+		t.Run(p.name, func(t *testing.T) {
+			t.Parallel()
+			r := pageRun{t: t, path: path, folder: t.TempDir(), clusters: map[clusterName]string{}}
+			for _, b := range p.blocks {
+				switch {
+				case b.file != "":
+					require.NoError(t, os.WriteFile(filepath.Join(r.folder, b.file), []byte(b.text), 0o600))
+				case b.runnable():
+					out := r.run(b)
+					if p.name == "README.md" && !strings.Contains(b.text, "load ") { // a load needs an empty range
+						require.Equal(t, out, r.run(b), b.text)
+					}
 				}
+			}
+		})
+	}
+}
+
+// The pages name only commands and flags that exist, also in blocks that are not run. A block that needs another
+// program is marked as not run.
+func TestCommandNamesOfPages(t *testing.T) {
+	t.Parallel()
+	found := 0
+	for _, p := range readPages(t) {
+		for _, b := range p.blocks {
+			if b.language != "sh" {
 				continue
 			}
-			if line == "go run ." || strings.HasPrefix(line, checkCommandPrefix) {
-				continue // covered by the tests below
+			if b.notRun == "" {
+				require.NotRegexp(t, externalPattern, b.text, "%s: mark the block with <!-- not run: REASON -->", p.name)
 			}
-			run, in := nonInteractive(line), folder
-			if args, is := strings.CutPrefix(run, "go run ./cmd/tikvx "); is {
-				run = "tikvx " + args // use the test binary, to avoid a build
-			} else if strings.HasPrefix(run, "go ") {
-				in = repository
+			for _, words := range b.commands() {
+				require.NoError(t, checkNames(words), "%s: %s", p.name, b.text)
+				found++
 			}
-			out := timePattern.ReplaceAllString(shell(t, in, path, strings.ReplaceAll(run, documentedEndpoint, pd)), "")
-			if _, repeated := first[line]; !repeated {
-				first[line] = out
-			}
-			require.Equal(t, first[line], out, line)
 		}
 	}
+	require.Greater(t, found, 5)
 }
 
 // The documented commands that check this repository work without a cluster.
 func TestChecksOfPages(t *testing.T) {
 	t.Parallel()
-	commands, _, _ := documentedExamples(t)
-	for _, line := range commands {
-		if strings.HasPrefix(line, checkCommandPrefix) {
-			shell(t, repository, "", line)
+	for _, p := range readPages(t) {
+		for _, b := range p.blocks {
+			for line := range strings.Lines(b.text) {
+				if b.runnable() && strings.HasPrefix(line, "go run ./tests/") {
+					shell(t, repository, "", line)
+				}
+			}
 		}
 	}
 }
@@ -78,7 +119,7 @@ func TestChecksOfPages(t *testing.T) {
 // A separate module, as in tests/compat, would compile this whole module again.
 func TestProgramOfReadme(t *testing.T) {
 	t.Parallel()
-	_, program, test := documentedExamples(t)
+	program, test := documentedProgram(t)
 	root, err := filepath.Abs(repository)
 	require.NoError(t, err)
 	folder, files := t.TempDir(), map[string]string{}
@@ -101,66 +142,114 @@ func TestProgramOfReadme(t *testing.T) {
 	require.Equal(t, "PASS\n", shell(t, folder, "", "./visits.test -test.short -test.skip ^TestRun$"))
 }
 
-// checkCommandPrefix is the prefix of the documented commands that check this repository.
-const checkCommandPrefix = "go run ./tests/"
-
-var (
-	servePattern  = regexp.MustCompile(`^(tikvx|go run \./cmd/tikvx) serve`)
-	gcPattern     = regexp.MustCompile(` gc --keep \S+$`)
-	promptPattern = regexp.MustCompile(` (delete|delete-range) `)
-	timePattern   = regexp.MustCompile(`\d+(\.\d+)? s\b|\d{4}-\d\d-\d\dT[\d:]+Z|\b(\d+[hms])+\b|\b\d{18}\b`)
-)
-
-// nonInteractive adds flags so that a command neither prompts for confirmation nor runs GC until it is interrupted.
-// TestGCIsInterrupted covers the latter.
-func nonInteractive(line string) string {
-	if promptPattern.MatchString(line) {
-		line += " --yes"
-	}
-	if gcPattern.MatchString(line) {
-		line += " --dry-run"
-	}
-	return line
-}
-
-// documentedExamples returns the commands in the documentation, in order, from both shell blocks and running text. It
-// also returns the first Go program and the first Go test.
-func documentedExamples(t *testing.T) (commands []string, program, test string) {
-	pages, err := filepath.Glob(repository + "/docs/*.md")
-	require.NoError(t, err)
-	more, err := filepath.Glob(repository + "/docs/*/*.md")
-	require.NoError(t, err)
-	inLine, inText := regexp.MustCompile(`^(?:\$ )?((?:go run|tikvx) [-a-z.].*?)(?: +#.*)?$`),
-		regexp.MustCompile("`((?:go run|tikvx) [-a-z.][^`]*)`")
-	for _, page := range slices.Concat([]string{repository + "/README.md"}, pages, more) {
-		text, err := os.ReadFile(page)
-		require.NoError(t, err)
-		for i, part := range strings.Split("\n"+string(text), "\n```") {
-			language, block, _ := strings.Cut(part, "\n")
+// documentedProgram returns the README's first Go program, and the first test of package main in the pages.
+func documentedProgram(t *testing.T) (program, test string) {
+	for _, p := range readPages(t) {
+		for _, b := range p.blocks {
 			switch {
-			case i%2 == 0:
-				for _, m := range inText.FindAllStringSubmatch(part, -1) {
-					commands = append(commands, m[1])
-				}
-			case language == "go" && strings.HasPrefix(block, "package main"):
-				if program == "" {
-					program = block
-				} else if test == "" {
-					test = block
-				}
-			case language != "go":
-				for line := range strings.Lines(block) {
-					if m := inLine.FindStringSubmatch(strings.TrimSpace(line)); m != nil {
-						commands = append(commands, m[1])
-					}
-				}
+			case b.language != "go" || !strings.HasPrefix(b.text, "package main"):
+			case program == "":
+				program = b.text
+			case test == "" && strings.Contains(b.text, "func Test"):
+				test = b.text
 			}
 		}
 	}
-	require.Greater(t, len(commands), 5)
 	require.NotEmpty(t, program)
-	require.Contains(t, test, "func Test")
-	return commands, program, test
+	require.NotEmpty(t, test)
+	return program, test
+}
+
+var (
+	servePattern   = regexp.MustCompile(`^tikvx serve`)
+	listenPattern  = regexp.MustCompile(`--listen[ =](\S+)`)
+	rawPattern     = regexp.MustCompile(`--raw\b|tikvx (\S+ \S+ )?raw `)
+	addressPattern = regexp.MustCompile(`(?:(?:[\w.-]+|\[[\w:]+\]):\d*23[78]\d,?)+`)
+	// endpointPattern matches the host that --pd, -pd or TIKVX_PD names.
+	endpointPattern = regexp.MustCompile(`(?:-pd[ =]|TIKVX_PD=)['"]?(?:\w+://)?([^$'"\s][^:\s]*)`)
+	// setupPattern matches the lines that are left out of a script. Other tests cover those with "go run".
+	setupPattern = regexp.MustCompile(`^(\w+=\S+ )*(make|git|cd|mkdir \.\.|\.ci/|go ([^r]|run \.( |$)|run \./tests/))`)
+	// externalPattern matches the programs that need a container engine, an installer or a network.
+	externalPattern = regexp.MustCompile(`(?m)(^|[|;&(]) *(docker|podman|kubectl|tiup|curl|wget|ssh|sudo|pd-ctl) `)
+	// messagePattern matches the scripts that may write to standard error: they report a summary or a failure.
+	messagePattern = regexp.MustCompile(`\b(dump|load|if|until)\b|--limit|\|\|`)
+	timePattern    = regexp.MustCompile(`\d+(\.\d+)? s\b|\d{4}-\d\d-\d\dT[\d:.]+Z|\b(\d+[hms])+\b|\b\d{18}\b`)
+)
+
+// pageRun runs the blocks of one page.
+type pageRun struct {
+	t *testing.T
+	// path is the folder of the program tikvx, and folder the working directory.
+	path, folder string
+	// clusters has the endpoints of the clusters that were started.
+	clusters map[clusterName]string
+}
+
+// clusterName identifies a cluster by its documented address and its kind of keys.
+type clusterName struct {
+	address string
+	raw     bool
+}
+
+// run runs a block, and returns its standard output without times and timestamps.
+func (r *pageRun) run(b block) string {
+	var out, script string
+	raw := rawPattern.MatchString(b.text)
+	for line := range strings.Lines(b.text) {
+		switch line = strings.TrimSuffix(line, "\n"); {
+		case servePattern.MatchString(line):
+			out, script = out+r.script(script, raw), ""
+			r.serve(line)
+		case !setupPattern.MatchString(line):
+			script += line + "\n"
+		}
+	}
+	return timePattern.ReplaceAllString(out+r.script(script, raw), "")
+}
+
+// serve runs a documented "serve" command on a free port.
+func (r *pageRun) serve(line string) {
+	name := clusterName{documentedEndpoint, rawPattern.MatchString(line)}
+	if m := listenPattern.FindStringSubmatch(line); m != nil {
+		name.address = m[1]
+	}
+	line = strings.TrimRight(commentPattern.ReplaceAllString(line, ""), " &")
+	endpoint := startServer(r.t, r.folder, r.path, line+" --listen 127.0.0.1:0")
+	if !strings.Contains(line, "--faults") {
+		r.clusters[name] = endpoint
+	}
+}
+
+// endpoint returns the endpoint of a cluster, which it starts at the first use.
+func (r *pageRun) endpoint(name clusterName) string {
+	if r.clusters[name] == "" {
+		r.clusters[name] = startServer(r.t, r.folder, r.path, fmt.Sprint("tikvx serve --listen 127.0.0.1:0 --raw=", name.raw))
+	}
+	return r.clusters[name]
+}
+
+// script runs a script against the page's clusters, and returns its standard output.
+func (r *pageRun) script(text string, raw bool) string {
+	if strings.TrimSpace(text) == "" {
+		return ""
+	}
+	root, err := filepath.Abs(repository)
+	require.NoError(r.t, err)
+	script := addressPattern.ReplaceAllStringFunc(text, func(a string) string { return r.endpoint(clusterName{a, raw}) })
+	for _, host := range endpointPattern.FindAllStringSubmatch(script, -1) {
+		require.Equal(r.t, "127.0.0.1", host[1], "an address needs the port 2379: %s", text)
+	}
+	script = strings.ReplaceAll(script, "go run ./", "go -C "+shellQuote(root)+" run ./")
+	cmd := shellCommand(r.t, r.folder, r.path, "bash -e -o pipefail -c "+shellQuote(script))
+	cmd.Env = append(cmd.Env, endpointsVariable+"="+r.endpoint(clusterName{documentedEndpoint, raw}))
+	var stderr bytes.Buffer
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	require.NoError(r.t, err, "%s%s", text, &stderr)
+	if !messagePattern.MatchString(text) {
+		require.Empty(r.t, stderr.String(), text)
+	}
+	return string(out)
 }
 
 // The examples in the help texts work when they are run in order.
@@ -182,7 +271,7 @@ func TestExamplesOfHelp(t *testing.T) {
 				continue // see TestServe
 			}
 			line, _, _ = strings.Cut(line, "   #")
-			shell(t, folder, path, strings.ReplaceAll(nonInteractive(line), documentedEndpoint, pd))
+			shell(t, folder, path, strings.ReplaceAll(line, documentedEndpoint, pd))
 			examples++
 		}
 	}
@@ -207,9 +296,9 @@ func shell(t *testing.T, folder, path, line string) string {
 
 // startServer runs a "serve" command and returns the endpoint that it prints. At the end of the test it sends SIGINT to
 // the process group, as a terminal does.
-func startServer(t *testing.T, path, line string) (endpoint string) {
+func startServer(t *testing.T, folder, path, line string) (endpoint string) {
 	t.Helper()
-	cmd := shellCommand(t, repository, path, line)
+	cmd := shellCommand(t, folder, path, line)
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
@@ -218,8 +307,8 @@ func startServer(t *testing.T, path, line string) (endpoint string) {
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		require.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGINT))
-		_ = cmd.Wait() // "go run" fails if its program is interrupted; TestServe checks the status
-		require.Regexp(t, `^tikvx: simulated cluster with PD at .*\n$`, stderr.String(), line)
+		_ = cmd.Wait() // TestServe checks the status
+		require.Regexp(t, `^(tikvx: .*load.*\n)*tikvx: simulated cluster with PD at .*\n$`, stderr.String(), line)
 	})
 	endpoint, err = bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err, line)
@@ -232,5 +321,6 @@ func shellCommand(t *testing.T, folder, path, line string) *exec.Cmd {
 	cmd := exec.CommandContext(context.WithoutCancel(t.Context()), "sh", "-c", "exec "+line)
 	cmd.Dir = folder
 	cmd.Env = append(os.Environ(), "PATH="+path+string(os.PathListSeparator)+os.Getenv("PATH"), "GOCOVERDIR="+t.TempDir())
+	cmd.Env = append(cmd.Env, unattendedVariable+"=1")
 	return cmd
 }

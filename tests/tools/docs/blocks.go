@@ -16,13 +16,15 @@ import (
 )
 
 var (
-	pagePatterns = []string{"README.md", "docs/*.md", "docs/*/*.md"}
+	pagePatterns = []string{"README.md", "CONTRIBUTING.md", "docs/*.md", "docs/*/*.md"}
 	// sourcePatterns match the Go files that documentation pages may quote.
 	sourcePatterns = []string{
 		"example*_test.go", "adapters/*/example_test.go", "adapters/sim/*/example_test.go",
 		"examples/*/*.go", "tests/client/*_test.go",
 	}
 	goBlock = regexp.MustCompile("(?s)```go\n(.*?)```")
+	// notRunMarker matches the comment that excludes a block from the tests in cmd/tikvx/pages_test.go.
+	notRunMarker = regexp.MustCompile(`(?m)^ *<!-- not run: (.+) -->$`)
 )
 
 // source is a Go file with its indentation removed.
@@ -65,6 +67,19 @@ func checkCodeBlocks(root string) (packages []string, err error) {
 	})
 	slices.Sort(packages)
 	return slices.Compact(packages), err
+}
+
+// listNotRun returns the number of pages, and the position and reason of each block that is marked as not run.
+func listNotRun(files fs.FS) (pages int, blocks []string, err error) {
+	err = forEachFile(files, pagePatterns, func(page, text string) error {
+		pages++
+		for _, at := range notRunMarker.FindAllStringSubmatchIndex(text, -1) {
+			line := 1 + strings.Count(text[:at[0]], "\n")
+			blocks = append(blocks, fmt.Sprintf("%s:%d: %s", page, line, text[at[2]:at[3]]))
+		}
+		return nil
+	})
+	return pages, blocks, err
 }
 
 // forEachFile calls f for each file that matches a pattern, and returns all errors.

@@ -4,6 +4,7 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 )
@@ -55,4 +56,14 @@ func helper() { helped() }
 		require.NoError(t, err, block)
 		require.Equal(t, []string{"./adapters/p"}, packages, block)
 	}
+}
+
+func TestBlocksThatAreNotRunAreListed(t *testing.T) {
+	pages, blocks, err := listNotRun(fstest.MapFS{
+		"README.md":     {Data: []byte("```sh\ntikvx ping\n```\n")},
+		"docs/guide.md": {Data: []byte("# Guide\n\n<!-- not run: needs TiUP -->\n```sh\ntiup playground\n```\n")},
+	})
+	require.NoError(t, err)
+	require.Equal(t, 2, pages)
+	require.Equal(t, []string{"docs/guide.md:3: needs TiUP"}, blocks)
 }

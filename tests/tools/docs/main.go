@@ -1,6 +1,7 @@
 // Command docs checks the project's documentation:
 //
 //   - The Go code in the pages is compiled and run.
+//   - The tikvx commands in the pages run against "tikvx serve". Blocks that are marked as not run are listed.
 //   - Links refer to existing files.
 //   - The migration guide lists every function and method of client-go, and only replacements that exist.
 //   - The examples call every method of Admin and Raw.
@@ -28,30 +29,42 @@ import (
 var clientGo string
 
 func main() {
-	packages, err := checkCodeBlocks(".")
-	if err != nil {
+	if err := check(); err != nil {
 		fmt.Fprintln(os.Stderr, "docs:", err)
 		os.Exit(1)
 	}
-	args := []string{"test", "-run", "^(Example|TestPages|TestExamples)", "."}
-	test := exec.Command("go", append(args, packages...)...)
-	if out, err := test.CombinedOutput(); err != nil {
-		fmt.Fprintf(os.Stderr, "docs: %s\n", out)
-		os.Exit(1)
+}
+
+// check runs all checks in the current directory, and prints a summary.
+func check() error {
+	packages, err := checkCodeBlocks(".")
+	if err != nil {
+		return err
 	}
-	pages, err := filepath.Glob("docs/*.md")
-	if err == nil {
-		err = checkExampleCoverage(".")
-	}
-	if err == nil {
-		var known, covered int
-		if known, covered, err = checkMigrationGuide("docs/migration.md", "."); err == nil {
-			fmt.Printf("docs: ok pages=%d names=%d/%d\n", len(pages)+2, covered, known) // 2 for the README and the decisions
-			return
+	for _, args := range [][]string{
+		append([]string{"test", "-run", "^(Example|TestPages|TestExamples)", "."}, packages...),
+		{"test", "./cmd/tikvx", "-run", "Of(Pages|Readme|Help)$|^TestReference", "-pages", "."},
+	} {
+		if out, err := exec.Command("go", args...).CombinedOutput(); err != nil {
+			return fmt.Errorf("%w\n%s", err, out)
 		}
 	}
-	fmt.Fprintln(os.Stderr, "docs:", err)
-	os.Exit(1)
+	if err := checkExampleCoverage("."); err != nil {
+		return err
+	}
+	known, covered, err := checkMigrationGuide("docs/migration.md", ".")
+	if err != nil {
+		return err
+	}
+	pages, notRun, err := listNotRun(os.DirFS("."))
+	if err != nil {
+		return err
+	}
+	for _, block := range notRun {
+		fmt.Println("docs: not run:", block)
+	}
+	fmt.Printf("docs: ok pages=%d names=%d/%d\n", pages, covered, known)
+	return nil
 }
 
 // checkMigrationGuide compares the guide at page with the list of client-go's names and with the package in root. It
