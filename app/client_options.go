@@ -73,6 +73,13 @@ func (o defaultTimeout) applyClient(s *clientSettings) { s.timeout = time.Durati
 // WithLimits sets the size limits for keys, values and transactions. [Limits] lists the defaults.
 func WithLimits(l Limits) ClientOption { return limitsOption(l) }
 
+// Limits returns the size limits of the client's transactions, with the defaults filled in.
+func (c *Client) Limits() Limits {
+	l := c.settings.limits
+	l.Key = c.settings.maxTxnKeyLen
+	return l
+}
+
 type limitsOption Limits
 
 func (o limitsOption) applyClient(s *clientSettings) { s.limits = Limits(o) }

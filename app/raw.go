@@ -55,6 +55,9 @@ func (r *Raw) With(opts ...RawOption) *Raw {
 	return view
 }
 
+// Limits returns the client's size limits for raw keys and values, with the defaults filled in.
+func (r *Raw) Limits() Limits { return r.client.settings.limits }
+
 // Atomic makes the writes of each key linearizable with its compare-and-swap calls; see [Raw]. It costs a latch in
 // TiKV, and a write whose response is lost is not retried but returns [Unknown]. A view without Atomic rejects
 // compare-and-swap, because its writes could take effect between the comparison and the swap. A view with Atomic

@@ -1,0 +1,132 @@
+package dump
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// The errors of this package, for use with errors.Is. Errors of the cluster are those of package app.
+var (
+	// ErrFormat means that the input cannot be loaded. Every [*FormatError] matches it.
+	ErrFormat = errors.New("invalid input")
+	// ErrIncomplete means that a dump has no last line: the dump failed, or the file was cut off.
+	ErrIncomplete = errors.New("the dump is incomplete: its last line is missing")
+	// ErrChecksum means that the pairs of a dump do not match the count or the checksum in its last line.
+	ErrChecksum = errors.New("the dump is damaged or was edited")
+	// ErrKind means that raw and transactional keys would be mixed.
+	ErrKind = errors.New("the other kind of keys")
+	// ErrNotEmpty means that the cluster has other data in the range of the input. See [NotEmptyError].
+	ErrNotEmpty = errors.New("the range is not empty")
+	// ErrBarrierLost means that a dump lost its GC barrier, because PD was unresponsive for minutes.
+	ErrBarrierLost = errors.New("tikvx: dump: the GC barrier was lost; repeat the dump")
+)
+
+// FormatError is a defect of the input. Its text contains no keys or values.
+type FormatError struct {
+	// Line is the number of the line, from 1. It is 0 if the defect concerns the whole input.
+	Line int
+	// Err is the cause. It may match [ErrIncomplete], [ErrChecksum], [ErrKind] or [app.ErrTooLarge].
+	Err error
+}
+
+// Error implements error.
+func (e *FormatError) Error() string {
+	if e.Line == 0 {
+		return e.Err.Error()
+	}
+	return "line " + strconv.Itoa(e.Line) + ": " + e.Err.Error()
+}
+
+// Is makes the error match [ErrFormat].
+func (e *FormatError) Is(target error) bool { return target == ErrFormat }
+
+// Unwrap returns Err.
+func (e *FormatError) Unwrap() error { return e.Err }
+
+// formatError returns a FormatError whose cause is formatted as by fmt.Errorf.
+func formatError(line int, format string, args ...any) error {
+	return &FormatError{Line: line, Err: fmt.Errorf(format, args...)}
+}
+
+// NotEmptyError names a key that prevents a load without [LoadOptions.Overwrite]. It matches [ErrNotEmpty].
+type NotEmptyError struct {
+	// Key exists in the cluster. It never appears in the text.
+	Key []byte
+	// InInput is set if the input has the key with another value. Otherwise the input does not have the key.
+	InInput bool
+}
+
+// Error implements error.
+func (e *NotEmptyError) Error() string {
+	if e.InInput {
+		return ErrNotEmpty.Error() + ": a key of the input exists with another value"
+	}
+	return ErrNotEmpty.Error() + ": it has a key that is not in the input"
+}
+
+// Is makes the error match [ErrNotEmpty].
+func (e *NotEmptyError) Is(target error) bool { return target == ErrNotEmpty }
+
+// LoadError is the type of all errors of [Load]. [app.OutcomeOf] returns [app.NotApplied] for it if nothing was
+// written, and [app.Unknown] otherwise.
+type LoadError struct {
+	// Name is [LoadOptions.Name].
+	Name string
+	// Written is the number of pairs that the call wrote. InDoubt is the number of further pairs that may be written.
+	Written, InDoubt int64
+	// Err is the cause.
+	Err error
+}
+
+// Error implements error.
+func (e *LoadError) Error() string {
+	text := "tikvx: load"
+	if e.Name != "" {
+		text += " " + e.Name
+	}
+	text += ": " + e.Err.Error() + "; " + strconv.FormatInt(e.Written, 10)
+	if e.Written == 1 {
+		text += " key was written"
+	} else {
+		text += " keys were written"
+	}
+	if e.InDoubt > 0 {
+		text += ", and " + strconv.FormatInt(e.InDoubt, 10) + " more may have been"
+	}
+	return text
+}
+
+// Unwrap returns Err. After a partial load it adds an [*app.Error] with the outcome Unknown, unless Err has that
+// outcome.
+func (e *LoadError) Unwrap() []error {
+	if e.Written+e.InDoubt == 0 || app.OutcomeOf(e.Err) == app.Unknown {
+		return []error{e.Err}
+	}
+	partial := &app.Error{Code: app.ErrRejected, Op: "load", Outcome: app.Unknown, Text: "a part is written"}
+	if cause := (*app.Error)(nil); errors.As(e.Err, &cause) {
+		partial.Code = cause.Code
+	}
+	return []error{e.Err, partial}
+}
+
+// misuse returns the error for an invalid argument.
+func misuse(op, argument, text string) error {
+	return &app.Error{Code: app.ErrMisuse, Op: op, Outcome: app.NotApplied, Argument: argument, Text: text}
+}
+
+// contextError returns nil until ctx is done. Then it returns the cause if that is an error of the client, and
+// otherwise the error that the client returns for such a context.
+func contextError(ctx context.Context, op string) error {
+	cause := context.Cause(ctx)
+	switch {
+	case cause == nil || errors.As(cause, new(*app.Error)):
+		return cause
+	case errors.Is(ctx.Err(), context.DeadlineExceeded):
+		return &app.Error{Code: app.ErrUnavailable, Op: op, Outcome: app.NotApplied, Err: errors.Join(ctx.Err(), cause)}
+	}
+	return &app.Error{Code: app.ErrCancelled, Op: op, Outcome: app.NotApplied, Err: cause}
+}

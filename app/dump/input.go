@@ -1,0 +1,147 @@
+package dump
+
+import (
+	"bufio"
+	"bytes"
+	"compress/flate"
+	"compress/gzip"
+	"errors"
+	"io"
+	"io/fs"
+	"math"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/internal/textfile"
+)
+
+// input is the source of a load in any format. It rejects the pairs that the client would reject.
+type input struct {
+	src source
+	// header is nil unless the input is a dump.
+	header *Header
+	raw    bool
+	limits app.Limits
+}
+
+// maxHeadBytes limits the search for the first line. The longest first line of a dump fits, even in UTF-16.
+const maxHeadBytes = 2 << 20
+
+// openInput recognizes the compression and the format of r. limits returns the size limits of a kind of keys.
+func openInput(r io.Reader, opts *LoadOptions, limits func(raw bool) app.Limits) (*input, error) {
+	file, err := decompress(r)
+	if err != nil {
+		return nil, inputError(err)
+	}
+	var head bytes.Buffer
+	lines := textfile.NewScanner(io.TeeReader(io.LimitReader(file, maxHeadBytes), &head), 2*maxHeadBytes)
+	first := nextLine(lines)
+	switch {
+	case first != nil:
+	case head.Len() == maxHeadBytes:
+		first = []byte("{") // the limit has cut a long row within a character
+	case lines.Err() != nil:
+		return nil, inputError(lines.Err())
+	default:
+		return nil, formatError(0, "the input is empty")
+	}
+	in := &input{raw: opts.Raw}
+	if o, err := parseObject(first); err == nil && o[headerMember] != nil {
+		if in.header, err = parseHeader(o); err != nil {
+			return nil, &FormatError{Line: lines.Line(), Err: err}
+		}
+		if in.raw = in.header.Raw; opts.Raw && !in.raw {
+			return nil, formatError(lines.Line(), "%w: the dump has transactional keys, not raw keys", ErrKind)
+		}
+	}
+	in.limits = limits(in.raw)
+	file = io.MultiReader(&head, file)
+	if in.header == nil && isCSV(first, &opts.CSV) {
+		in.src, err = openCSV(file, &opts.CSV, in.maxPair())
+		return in, inputError(err)
+	}
+	in.src = openJSON(file, in.header, in.maxPair())
+	return in, nil
+}
+
+// decompress recognizes gzip by its first two bytes, with which no text begins.
+func decompress(r io.Reader) (io.Reader, error) {
+	buffered := bufio.NewReaderSize(r, blockSize)
+	switch magic, err := buffered.Peek(2); {
+	case string(magic) == "\x1f\x8b":
+		return gzip.NewReader(buffered)
+	case errors.Is(err, io.EOF):
+		return bytes.NewReader(magic), nil
+	default:
+		return buffered, err
+	}
+}
+
+// inputError converts the errors of decompression and text decoding into a FormatError.
+func inputError(err error) error {
+	var text *textfile.Error
+	switch {
+	case errors.As(err, new(*FormatError)):
+	case errors.As(err, &text):
+		return &FormatError{Line: text.Line, Err: errors.New(text.Cause)}
+	case errors.Is(err, io.ErrUnexpectedEOF):
+		return formatError(0, "%w (%w)", ErrIncomplete, err)
+	case errors.Is(err, gzip.ErrHeader), errors.Is(err, gzip.ErrChecksum), errors.As(err, new(flate.CorruptInputError)):
+		return formatError(0, "the compressed data is damaged: %w", err)
+	}
+	return err
+}
+
+// maxPair returns the greatest size of a key with its value. The cap keeps the length of a line within 31 bits.
+func (in *input) maxPair() int {
+	const most = math.MaxInt32 / 8
+	if in.raw {
+		return in.limits.Key + min(in.limits.Value, most)
+	}
+	return min(in.limits.Entry, in.limits.Txn, most)
+}
+
+func (in *input) next() (pair, error) {
+	p, err := in.src.next()
+	switch {
+	case err != nil:
+		return pair{}, inputError(err)
+	case len(p.key) == 0:
+		err = formatError(p.line, "the key is empty")
+	case len(p.key) > in.limits.Key:
+		err = tooLarge(p.line, "key", len(p.key), in.limits.Key)
+	case in.raw && len(p.value) > in.limits.Value:
+		err = tooLarge(p.line, "value", len(p.value), in.limits.Value)
+	case p.size() > in.maxPair():
+		err = tooLarge(p.line, "key with its value", p.size(), in.maxPair())
+	case !in.raw && len(p.value) == 0:
+		err = formatError(p.line, "the value is empty, which only a raw key allows")
+	case !in.raw && p.expires != 0:
+		err = formatError(p.line, "%w: only a raw key can expire", ErrKind)
+	}
+	return p, err
+}
+
+func tooLarge(line int, subject string, size, limit int) error {
+	return formatError(line, "%w: the %s has %d bytes, limit %d", app.ErrTooLarge, subject, size, limit)
+}
+
+// rewinder returns a function that moves r back to its current offset, or nil if r can be read only once.
+func rewinder(r io.Reader) func() error {
+	if file, ok := r.(interface{ Stat() (fs.FileInfo, error) }); ok {
+		if info, err := file.Stat(); err != nil || !info.Mode().IsRegular() {
+			return nil // seeking succeeds on some devices, and on pipes of Windows, but has no effect
+		}
+	}
+	seeker, ok := r.(io.Seeker)
+	if !ok {
+		return nil
+	}
+	start, err := seeker.Seek(0, io.SeekCurrent)
+	if err != nil {
+		return nil
+	}
+	return func() error {
+		_, err := seeker.Seek(start, io.SeekStart)
+		return err
+	}
+}

@@ -1,0 +1,99 @@
+package dump
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"io"
+	"iter"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// checkRange returns a NotEmptyError unless each key in the range has its value in src, or the load overwrites. It
+// reads src up to the last key of the range, and passes these pairs to visit.
+func (l *loader) checkRange(
+	ctx context.Context, src source, visit func(p pair, exists bool) error,
+) (isEmpty bool, _ error) {
+	pages := newPager(l.scanCurrent, l.report.Range)
+	stored, _, err := pages.next(ctx)
+	if err != nil || len(stored) == 0 || l.opts.Overwrite {
+		return len(stored) == 0, err
+	}
+	for src = l.begin(ctx, Comparing, src); len(stored) > 0; {
+		p, err := src.next()
+		if err != nil && !errors.Is(err, io.EOF) {
+			return false, err
+		}
+		order := bytes.Compare(p.key, stored[0].key)
+		switch {
+		case err != nil || order > 0:
+			return false, &NotEmptyError{Key: stored[0].key}
+		case order == 0 && !bytes.Equal(p.value, stored[0].value):
+			return false, &NotEmptyError{Key: stored[0].key, InInput: true}
+		case order == 0:
+			stored = stored[1:]
+		}
+		if err := visit(p, order == 0); err != nil {
+			return false, err
+		}
+		if len(stored) == 0 {
+			if stored, _, err = pages.next(ctx); err != nil {
+				return false, err
+			}
+		}
+	}
+	return false, nil
+}
+
+// scanCurrent scans the current data. Each page of a comparison has its own read timestamp, so that a long comparison
+// needs no GC barrier.
+func (l *loader) scanCurrent(ctx context.Context, opts ...app.ScanOption) iter.Seq2[app.KV, error] {
+	if l.raw != nil {
+		return l.raw.Scan(ctx, opts...)
+	}
+	snapshot, err := l.db.Snapshot(ctx, app.NotFillCache())
+	if err != nil {
+		return func(yield func(app.KV, error) bool) { yield(app.KV{}, err) }
+	}
+	return snapshot.Scan(ctx, opts...)
+}
+
+// txnKeysTimeout limits the search for transactional keys, which visits every region of a cluster that has none.
+const txnKeysTimeout = 2 * time.Second
+
+// hasTxnKeys reports whether transactional keys are found outside a keyspace. With API version 1 a raw scan of the
+// column family "write" returns their MVCC records. In all other cases the kinds cannot mix, and the scan is empty or
+// fails.
+func (l *loader) hasTxnKeys(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, txnKeysTimeout)
+	defer cancel()
+	for _, err := range l.db.Raw(app.ColumnFamily("write")).Scan(ctx, app.Limit(1), app.KeysOnly()) {
+		return err == nil
+	}
+	return false
+}
+
+// withoutExisting returns the pairs of a batch that the cluster lacks. It fails if a key has another value there.
+func withoutExisting(
+	ctx context.Context, batch []pair, get func(context.Context, [][]byte) (app.Pairs, error),
+) (missing []pair, _ error) {
+	keys := make([][]byte, len(batch))
+	for i := range batch {
+		keys[i] = batch[i].key
+	}
+	stored, err := get(ctx, keys)
+	if err != nil {
+		return nil, err
+	}
+	for _, p := range batch {
+		switch value, err := stored.Get(p.key); {
+		case err != nil:
+			missing = append(missing, p)
+		case !bytes.Equal(value, p.value):
+			return nil, &NotEmptyError{Key: bytes.Clone(p.key), InInput: true}
+		}
+	}
+	return missing, nil
+}

@@ -1,0 +1,258 @@
+package dump
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"errors"
+	"iter"
+	"math"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+const (
+	// A batch is one transaction or raw request. batchBytes is the largest size that commits in one phase, which halves
+	// the work of the stores. A larger pair is a batch by itself.
+	batchBytes = 16 << 10
+	batchKeys  = 512
+	// defaultChunkSize is the memory of the consecutive pairs that one writer takes at a time. Chunks keep the writers
+	// apart, so that they write to different regions.
+	defaultChunkSize = 512 << 10
+	// maxAttempts limits the attempts at one transaction or raw batch. Three times the command line's timeout outlast
+	// the locks of a killed load.
+	maxAttempts = 3
+)
+
+func (l *loader) chunkSize() int { return cmp.Or(l.opts.chunkSize, defaultChunkSize) }
+
+// write writes ascending pairs. After a failure it lets the batches in flight finish, so that their outcomes are known.
+func (l *loader) write(ctx context.Context, src source) error {
+	if l.opts.Atomic {
+		return l.writeAtomically(ctx, src)
+	}
+	stopped, stop := context.WithCancelCause(ctx)
+	defer stop(nil)
+	chunks := make(chan []pair)
+	var writers sync.WaitGroup
+	for range cmp.Or(l.opts.Parallel, defaultWriters) {
+		writers.Go(func() {
+			for chunk := range chunks {
+				for batch := range l.batches(chunk) {
+					if stopped.Err() != nil {
+						return
+					}
+					if err := l.writeBatch(ctx, batch); err != nil {
+						stop(err)
+					}
+				}
+			}
+		})
+	}
+	func() {
+		defer writers.Wait() // also if OnProgress or the reader panics
+		defer close(chunks)
+		err := l.forEachChunk(l.begin(ctx, Writing, src), func(chunk []pair) error {
+			select {
+			case chunks <- chunk:
+			case <-stopped.Done():
+			}
+			return context.Cause(stopped)
+		})
+		if err != nil {
+			stop(err)
+		}
+	}()
+	if ctx.Err() != nil {
+		return contextError(ctx, "load")
+	}
+	return context.Cause(stopped)
+}
+
+// forEachChunk copies the pairs of src into chunks. The last chunk is passed on only if src ends without an error.
+func (l *loader) forEachChunk(src source, fn func([]pair) error) error {
+	var chunk pairBuffer
+	err := drain(src, func(p pair) error {
+		if chunk.add(p); chunk.size < l.chunkSize() {
+			return nil
+		}
+		full := chunk.pairs
+		chunk = pairBuffer{pairs: make([]pair, 0, len(full))}
+		return fn(full)
+	})
+	if err != nil || len(chunk.pairs) == 0 {
+		return err
+	}
+	return fn(chunk.pairs)
+}
+
+// batches divides a chunk into batches.
+func (l *loader) batches(chunk []pair) iter.Seq[[]pair] {
+	return func(yield func([]pair) bool) {
+		for maxSize := min(batchBytes, l.limits.Txn); len(chunk) > 0; {
+			n, size := 1, chunk[0].size()
+			for ; n < min(len(chunk), batchKeys) && size+chunk[n].size() <= maxSize; n++ {
+				size += chunk[n].size()
+			}
+			if !yield(chunk[:n]) {
+				return
+			}
+			chunk = chunk[n:]
+		}
+	}
+}
+
+// mayExist reports whether the comparison may have found keys of a batch in the cluster.
+func (l *loader) mayExist(batch []pair) bool { return bytes.Compare(batch[0].key, l.lastExisting) <= 0 }
+
+func (l *loader) writeBatch(ctx context.Context, batch []pair) error {
+	if l.raw != nil {
+		return l.writeRaw(ctx, batch)
+	}
+	return l.commit(ctx, maxAttempts, func(compare bool) (n putCount, err error) {
+		err = l.db.Update(ctx, func(ctx context.Context, tx *app.Txn) error {
+			n = putCount{}
+			return l.put(ctx, tx, batch, compare, &n)
+		})
+		return n, err
+	})
+}
+
+// writeAtomically writes all pairs in one transaction. It retries only if it can read the input again.
+func (l *loader) writeAtomically(ctx context.Context, src source) error {
+	attempts := maxAttempts
+	if l.reopen == nil {
+		attempts = 1
+	}
+	return l.commit(ctx, attempts, func(compare bool) (n putCount, err error) {
+		pairs := src
+		if src = nil; pairs == nil {
+			if pairs, err = l.reopen(); err != nil {
+				return n, err
+			}
+		}
+		tx, err := l.db.Begin(ctx, app.Pipelined())
+		if err != nil {
+			return n, err
+		}
+		defer func() { _ = tx.Rollback(ctx) }() // the locks of a failed rollback expire
+		err = l.forEachChunk(l.begin(ctx, Writing, pairs), func(chunk []pair) error {
+			return l.put(ctx, tx, chunk, compare, &n)
+		})
+		if err == nil {
+			_, err = tx.Commit(ctx)
+		}
+		return n, err
+	})
+}
+
+// putCount counts the pairs that a transaction writes, and those that it omits because they exist.
+type putCount struct{ written, existing int64 }
+
+// put adds pairs to a transaction. Without Overwrite it inserts them, so that the commit fails if another client has
+// created one of the keys. It first looks for existing keys if compare is set or the comparison has found some.
+func (l *loader) put(ctx context.Context, tx *app.Txn, batch []pair, compare bool, n *putCount) error {
+	set := tx.Insert
+	if l.opts.Overwrite {
+		set = tx.Put
+	} else if compare || l.mayExist(batch) {
+		missing, err := withoutExisting(ctx, batch, tx.BatchGet)
+		if err != nil {
+			return err
+		}
+		n.existing, batch = n.existing+int64(len(batch)-len(missing)), missing
+	}
+	for i := range batch {
+		if err := set(batch[i].key, batch[i].value); err != nil {
+			return err
+		}
+	}
+	n.written += int64(len(batch))
+	return nil
+}
+
+// commit attempts a transaction until it commits, and counts its pairs. After ErrKeyExists it asks the next attempt to
+// compare: the key may come from a late request of a killed load.
+func (l *loader) commit(ctx context.Context, attempts int, attempt func(compare bool) (putCount, error)) error {
+	for compare := false; ; {
+		n, err := attempt(compare)
+		if id, isUnknown := app.TxnIDOf(err); isUnknown {
+			if _, resolved := l.db.ResolveOutcome(ctx, id); app.OutcomeOf(resolved) != app.Unknown {
+				err = resolved
+			}
+		}
+		switch attempts--; {
+		case err == nil:
+			l.written.Add(n.written)
+			l.existing.Add(n.existing)
+			return nil
+		case app.OutcomeOf(err) == app.Unknown:
+			l.inDoubt.Add(n.written)
+			return err
+		case errors.Is(err, app.ErrKeyExists) && attempts > 0:
+			compare = true
+		case errors.Is(err, app.ErrKeyExists):
+			exists := &app.Error{}
+			errors.As(err, &exists)
+			return &NotEmptyError{Key: exists.Key, InInput: true}
+		case attempts == 0 || !app.Retryable(err):
+			return err
+		}
+	}
+}
+
+// writeRaw writes a raw batch. It retries only if no pair may have been applied.
+func (l *loader) writeRaw(ctx context.Context, batch []pair) error {
+	if l.mayExist(batch) {
+		missing, err := withoutExisting(ctx, batch, l.raw.BatchGet)
+		if err != nil {
+			return err
+		}
+		l.existing.Add(int64(len(batch) - len(missing)))
+		batch = missing
+	}
+	for attempt := 1; ; attempt++ {
+		pairs := unexpired(batch, l.clock.now())
+		err := l.raw.BatchPut(ctx, pairs)
+		if attempt < maxAttempts && app.Retryable(err) {
+			continue
+		}
+		l.expired.Add(int64(len(batch) - len(pairs)))
+		if failure := (*app.Error)(nil); errors.As(err, &failure) && len(failure.Keys) > 0 {
+			for _, k := range failure.Keys {
+				l.countRaw(k.Outcome, 1)
+			}
+		} else {
+			l.countRaw(app.OutcomeOf(err), len(pairs))
+		}
+		return err
+	}
+}
+
+func (l *loader) countRaw(outcome app.Outcome, n int) {
+	switch outcome {
+	case app.Applied:
+		l.written.Add(int64(n))
+	case app.Unknown:
+		l.inDoubt.Add(int64(n))
+	case app.NotApplied:
+	}
+}
+
+// unexpired returns the pairs that have not expired at now, in seconds since 1970, with their remaining TTLs.
+func unexpired(batch []pair, now int64) []app.KV {
+	const maxSeconds = int64(math.MaxInt64 / time.Second)
+	pairs := make([]app.KV, 0, len(batch))
+	for _, p := range batch {
+		switch {
+		case p.expires == 0:
+			pairs = append(pairs, app.KV{Key: p.key, Value: p.value})
+		case p.expires > now:
+			ttl := time.Duration(min(p.expires-now, maxSeconds)) * time.Second
+			pairs = append(pairs, app.KV{Key: p.key, Value: p.value, TTL: ttl})
+		}
+	}
+	return pairs
+}

@@ -1,0 +1,325 @@
+package dump
+
+import (
+	"bytes"
+	"cmp"
+	"compress/gzip"
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"slices"
+	"sync"
+	"time"
+
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+// WriteOptions configure [Write]. The zero value dumps all transactional keys at the current timestamp.
+type WriteOptions struct {
+	// Range is the key range to dump.
+	Range app.KeyRange
+	// At is the read timestamp of transactional keys; 0 selects the current timestamp.
+	At ports.Timestamp
+	// NoBarrier omits the GC barrier, for clusters on which [app.Snapshot.Hold] is unsupported. The dump must then
+	// finish within the GC life time.
+	NoBarrier bool
+	// Raw dumps raw keys.
+	Raw bool
+	// TTLs stores the time of expiry of each raw pair, to the second. It costs one request for each key, and needs
+	// stores with enable-ttl. Without it, loaded pairs never expire.
+	TTLs bool
+	// Gzip compresses the output.
+	Gzip bool
+	// Parallel is the number of regions that are read concurrently, at most 64. The default is 8.
+	Parallel int
+	// OnProgress, if not nil, is called on the caller's goroutine after each piece of output.
+	OnProgress func(WriteReport)
+}
+
+// WriteReport describes a dump, or the part of it that has been written.
+type WriteReport struct {
+	// Header is the dump's first line.
+	Header Header
+	// Keys is the number of pairs, and Bytes the size of their keys and values.
+	Keys, Bytes int64
+	// Regions is the number of finished regions.
+	Regions int
+	// Checksum is the checksum in the last line. It is empty until the dump is complete.
+	Checksum string
+}
+
+const (
+	defaultReaders = 8
+	maxReaders     = 64
+	// readAheadPages is the number of pages of one region that may wait for the writer.
+	readAheadPages = 16
+	// ttlRequests is the number of TTL requests in flight for one region.
+	ttlRequests = 16
+	// cleanupTimeout limits requests that are sent after the caller's context may have ended.
+	cleanupTimeout = 10 * time.Second
+)
+
+// Write dumps a key range to w.
+//
+// Transactional keys are read at one timestamp, under a GC barrier, so the dump is a snapshot however long it takes. A
+// dump of raw keys is not a snapshot: it may or may not contain concurrent writes.
+//
+// Regions are read concurrently, and rows are written in key order. Each region is read at most about 8 MiB ahead of w,
+// or 16 pairs if they are larger, so a slow writer slows the dump down and costs no memory. Only ctx limits the call's
+// duration; the client's default timeout applies to each request.
+//
+// After any error, including [ErrBarrierLost], the output lacks its last line, and [Load] rejects it. The report then
+// describes the part that was written. Write does not close w.
+func Write(ctx context.Context, db *app.Client, w io.Writer, opts WriteOptions) (WriteReport, error) {
+	if err := opts.check(ctx, db, w); err != nil {
+		return WriteReport{}, err
+	}
+	d := dumper{db: db, out: w, opts: opts, sum: newChecksum()}
+	now, err := db.Timestamp(ctx)
+	if err != nil {
+		return WriteReport{}, err
+	}
+	d.clock = newClock(now)
+	ts := cmp.Or(opts.At, now)
+	d.report.Header = Header{Version: Version, Raw: opts.Raw, TTLs: opts.TTLs, Range: opts.Range, Timestamp: ts}
+	if opts.Raw {
+		d.scan, d.admin = db.Raw().Scan, db.Admin().Raw()
+	} else {
+		snapshot := db.SnapshotAt(ts, app.NotFillCache())
+		d.scan, d.admin = snapshot.Scan, db.Admin()
+		if !opts.NoBarrier {
+			hold, err := snapshot.Hold(ctx)
+			if err != nil {
+				return d.report, err
+			}
+			defer release(ctx, hold)
+			d.barrierLost = hold.Lost()
+		}
+	}
+	err = d.run(ctx)
+	return d.report, err
+}
+
+func (o *WriteOptions) check(ctx context.Context, db *app.Client, w io.Writer) error {
+	const op = "dump"
+	switch {
+	case ctx == nil || db == nil || w == nil:
+		return misuse(op, "argument", "nil")
+	case isReversed(o.Range):
+		return misuse(op, "range", "end before start")
+	case o.Parallel < 0 || o.Parallel > maxReaders:
+		return misuse(op, "Parallel", "not between 1 and 64")
+	case o.Raw && o.At != 0:
+		return misuse(op, "At", "raw keys have no old versions")
+	case o.TTLs && !o.Raw:
+		return misuse(op, "TTLs", "only raw keys have TTLs")
+	}
+	return nil
+}
+
+// release removes a GC barrier. A failure does not affect the dump, and the barrier then expires.
+func release(ctx context.Context, hold *app.Hold) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), cleanupTimeout)
+	defer cancel()
+	_ = hold.Release(ctx)
+}
+
+// dumper is one call of Write. A planner goroutine starts a reader for each region, the readers encode pages, and the
+// caller's goroutine writes the pages in key order.
+type dumper struct {
+	db    *app.Client
+	admin *app.Admin
+	scan  scanFunc
+	opts  WriteOptions
+	clock clusterClock
+	// barrierLost is nil without a GC barrier.
+	barrierLost <-chan struct{}
+	// compressors holds *gzip.Writer values.
+	compressors sync.Pool
+
+	// Only the caller's goroutine uses these fields.
+	out    io.Writer
+	sum    *checksum
+	report WriteReport
+}
+
+// page is a sequence of pairs with their output.
+type page struct {
+	pairs  []pair
+	output []byte
+}
+
+func (d *dumper) run(parent context.Context) error {
+	ctx, fail := context.WithCancelCause(parent)
+	var tasks sync.WaitGroup
+	defer tasks.Wait()
+	defer fail(nil)
+	// The writer holds one more region than the channel does.
+	regions := make(chan chan page, cmp.Or(d.opts.Parallel, defaultReaders)-1)
+	tasks.Go(func() {
+		defer close(regions)
+		if err := d.plan(ctx, regions, &tasks, fail); err != nil {
+			fail(err)
+		}
+	})
+	if err := d.write(d.compress(appendHeader(nil, &d.report.Header))); err != nil {
+		return err
+	}
+	for pages := range regions {
+		if err := d.writeRegion(ctx, pages); err != nil {
+			return err
+		}
+	}
+	if err := d.failure(ctx); err != nil {
+		return err
+	}
+	if err := d.write(d.compress(appendTrailer(nil, d.sum))); err != nil {
+		return err
+	}
+	d.report.Checksum = d.sum.text()
+	return nil
+}
+
+// plan queues the regions in key order, and starts their readers. A reader that fails calls fail before it closes its
+// channel, so the writer never mistakes a part of a region for the whole.
+func (d *dumper) plan(ctx context.Context, regions chan<- chan page, tasks *sync.WaitGroup, fail func(error)) error {
+	_, err := d.admin.ForEachRegion(ctx, d.opts.Range, func(_ context.Context, part app.KeyRange) error {
+		pages := make(chan page, readAheadPages)
+		select {
+		case regions <- pages:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+		tasks.Go(func() {
+			defer close(pages)
+			if err := d.readRegion(ctx, part, pages); err != nil {
+				fail(err)
+			}
+		})
+		return nil
+	}, app.Parallel(1))
+	return err
+}
+
+// failure returns the reason why the dump must end, or nil.
+func (d *dumper) failure(ctx context.Context) error {
+	select {
+	case <-d.barrierLost:
+		return ErrBarrierLost
+	default:
+		return contextError(ctx, "dump")
+	}
+}
+
+func (d *dumper) writeRegion(ctx context.Context, pages <-chan page) error {
+	for p := range pages {
+		if err := d.failure(ctx); err != nil {
+			return err
+		}
+		if err := d.write(p.output); err != nil {
+			return err
+		}
+		for i := range p.pairs {
+			d.sum.add(&p.pairs[i])
+			d.report.Bytes += int64(p.pairs[i].size())
+		}
+		d.report.Keys = d.sum.count
+		d.progress()
+	}
+	if err := d.failure(ctx); err != nil {
+		return err
+	}
+	d.report.Regions++
+	d.progress()
+	return nil
+}
+
+func (d *dumper) progress() {
+	if d.opts.OnProgress != nil {
+		d.opts.OnProgress(d.report)
+	}
+}
+
+func (d *dumper) write(output []byte) error {
+	if _, err := d.out.Write(output); err != nil {
+		return fmt.Errorf("tikvx: dump: %w", err)
+	}
+	return nil
+}
+
+func (d *dumper) readRegion(ctx context.Context, r app.KeyRange, pages chan<- page) error {
+	for pager := newPager(d.scan, r); ; {
+		pairs, size, err := pager.next(ctx)
+		if err != nil || len(pairs) == 0 {
+			return err
+		}
+		p, err := d.encode(ctx, pairs, size)
+		if err != nil {
+			return err
+		}
+		select {
+		case pages <- p:
+		case <-ctx.Done():
+			return context.Cause(ctx)
+		}
+	}
+}
+
+// encode returns the page for pairs whose keys and values have the given size.
+func (d *dumper) encode(ctx context.Context, pairs []pair, size int) (_ page, err error) {
+	if d.opts.TTLs {
+		if pairs, err = d.addExpiry(ctx, pairs); err != nil {
+			return page{}, err
+		}
+	}
+	text := make([]byte, 0, size+len(pairs)*len(`{"key":"","value":""} `))
+	for i := range pairs {
+		text = appendRow(text, &pairs[i])
+	}
+	return page{pairs: pairs, output: d.compress(text)}, nil
+}
+
+// addExpiry reads the TTL of each pair. It drops the pairs that have expired or were deleted since the scan.
+func (d *dumper) addExpiry(ctx context.Context, pairs []pair) ([]pair, error) {
+	ctx, fail := context.WithCancelCause(ctx)
+	defer fail(nil)
+	var tasks sync.WaitGroup
+	raw := d.db.Raw()
+	for share := range slices.Chunk(pairs, (len(pairs)+ttlRequests-1)/ttlRequests) {
+		tasks.Go(func() {
+			for i := range share {
+				switch ttl, err := raw.TTL(ctx, share[i].key); {
+				case errors.Is(err, app.ErrNotFound):
+					share[i].key = nil
+				case err != nil:
+					fail(err)
+					return
+				case ttl > 0:
+					share[i].expires = d.clock.now() + int64(ttl/time.Second)
+				}
+			}
+		})
+	}
+	tasks.Wait()
+	return slices.DeleteFunc(pairs, func(p pair) bool { return p.key == nil }), context.Cause(ctx)
+}
+
+// compress returns text as a gzip member if the options ask for it. A gzip file is a sequence of members (RFC 1952),
+// so the readers can compress their pages concurrently.
+func (d *dumper) compress(text []byte) []byte {
+	if !d.opts.Gzip {
+		return text
+	}
+	z, ok := d.compressors.Get().(*gzip.Writer)
+	if !ok {
+		z, _ = gzip.NewWriterLevel(nil, gzip.BestSpeed) // the level is valid
+	}
+	defer d.compressors.Put(z)
+	var member bytes.Buffer
+	z.Reset(&member)
+	_, _ = z.Write(text) // writes to a bytes.Buffer do not fail
+	_ = z.Close()
+	return member.Bytes()
+}
