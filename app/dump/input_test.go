@@ -1,0 +1,293 @@
+package dump
+
+import (
+	"bytes"
+	"compress/gzip"
+	"encoding/binary"
+	"encoding/hex"
+	"encoding/json"
+	"io"
+	"maps"
+	"math/rand/v2"
+	"slices"
+	"strings"
+	"testing"
+	"unicode/utf16"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/app"
+)
+
+// rowsOf returns the rows of pairs in key order.
+func rowsOf(d data) string {
+	var text []byte
+	for _, k := range slices.Sorted(maps.Keys(d)) {
+		text = appendRow(text, &pair{key: []byte(k), value: []byte(d[k])})
+	}
+	return string(text)
+}
+
+// dumpText returns a dump of all keys.
+func dumpText(d data, raw bool) string {
+	sum := newChecksum()
+	for _, k := range slices.Sorted(maps.Keys(d)) {
+		sum.add(&pair{key: []byte(k), value: []byte(d[k])})
+	}
+	return string(appendHeader(nil, &Header{Version: Version, Raw: raw})) + rowsOf(d) + string(appendTrailer(nil, sum))
+}
+
+func smallLimits(bool) app.Limits { return app.Limits{Key: 100, Entry: 200, Txn: 1000, Value: 300} }
+
+// readAll returns the pairs of an input under smallLimits.
+func readAll(r io.Reader, opts LoadOptions) (data, error) {
+	in, err := openInput(r, &opts, smallLimits)
+	if err != nil {
+		return nil, err
+	}
+	d := data{}
+	return d, drain(in, func(p pair) error {
+		d[string(p.key)] = string(p.value)
+		return nil
+	})
+}
+
+func mustRead(t require.TestingT, text string) data {
+	d, err := readAll(pipe(text), LoadOptions{})
+	require.NoError(t, err)
+	return d
+}
+
+func gzipped(text string) string {
+	var b strings.Builder
+	z, _ := gzip.NewWriterLevel(&b, gzip.HuffmanOnly)
+	_, _ = io.WriteString(z, text)
+	_ = z.Close()
+	return b.String()
+}
+
+func utf16Text(order binary.AppendByteOrder, text string) string {
+	var b []byte
+	for _, unit := range utf16.Encode([]rune(text)) {
+		b = order.AppendUint16(b, unit)
+	}
+	return string(b)
+}
+
+// randomBytes returns a string that is not empty, of pieces that need every kind of escape.
+func randomBytes(random *rand.Rand) string {
+	pieces := []string{
+		"a", "key", " ", "/", `"`, `\`, "\n", "\r", "\b", "\x00", "\x7f", "ü", "\u0085", "\u2028", "\ufeff", "\ufffd", "😀",
+		"\U000e0001", `\u0041`, "}", "\xff", "\xed\xa0\x80",
+	}
+	var text string
+	for range 1 + random.IntN(5) {
+		text += pieces[random.IntN(len(pieces))]
+	}
+	return text
+}
+
+func randomData(random *rand.Rand) data {
+	d := data{}
+	for range 1 + random.IntN(5) {
+		d[randomBytes(random)] = randomBytes(random)
+	}
+	return d
+}
+
+// reformatted returns JSON Lines as encoding/json writes them: with other escapes, and with sorted members.
+func reformatted(text string) (out string) {
+	for line := range strings.Lines(text) {
+		var members map[string]any
+		_ = json.Unmarshal([]byte(line), &members)
+		b, _ := json.MarshalIndent(members, "", " ")
+		out += strings.ReplaceAll(string(b), "\n", "") + "\n"
+	}
+	return out
+}
+
+// checkSavedForms requires that a file gives its pairs however it is saved.
+func checkSavedForms(t *testing.T, seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 0))
+	want := randomData(random)
+	for _, text := range []string{dumpText(want, false), rowsOf(want)} {
+		if random.IntN(2) == 0 {
+			text = reformatted(text)
+		}
+		ending := []string{"\n", "\r\n", "\r", " \n\t\n"}[random.IntN(4)]
+		text = strings.Repeat(ending, random.IntN(2)) + strings.ReplaceAll(text, "\n", ending)
+		text = []string{"", "\ufeff"}[random.IntN(2)] + strings.TrimSuffix(text, []string{"", ending}[random.IntN(2)])
+		text = []string{text, utf16Text(binary.LittleEndian, text), utf16Text(binary.BigEndian, text)}[random.IntN(3)]
+		if random.IntN(4) == 0 {
+			text = gzipped(text)
+		}
+		got, err := readAll(pipe(text), LoadOptions{})
+		require.NoError(t, err, "seed %d", seed)
+		require.Equal(t, want, got, "seed %d", seed)
+	}
+}
+
+func TestEverySavedFormGivesTheSamePairs(t *testing.T) {
+	for seed := range uint64(60) {
+		checkSavedForms(t, seed)
+	}
+}
+
+// checkDamage requires that a dump with a changed, removed or cut-off part gives its pairs or a FormatError.
+func checkDamage(t *testing.T, seed uint64) {
+	random := rand.New(rand.NewPCG(seed, 1))
+	want := randomData(random)
+	text := dumpText(want, false)
+	at := random.IntN(len(text) - 1)
+	_, err := readAll(pipe(text[:at]), LoadOptions{})
+	require.ErrorIs(t, err, ErrFormat, "seed %d", seed)
+	for _, damaged := range []string{text[:at] + text[at+1:], text[:at] + randomBytes(random) + text[at+1:]} {
+		if got, err := readAll(pipe(damaged), LoadOptions{}); err == nil {
+			require.Equal(t, want, got, "seed %d", seed)
+		} else {
+			require.ErrorIs(t, err, ErrFormat, "seed %d", seed)
+		}
+	}
+}
+
+func TestDamagedDumpNeverGivesOtherPairs(t *testing.T) {
+	for seed := range uint64(60) {
+		checkDamage(t, seed)
+	}
+}
+
+// checkRow requires that the fast path, the general path and encoding/json agree on a line. It reports whether the fast
+// path has accepted the line.
+func checkRow(t *testing.T, line []byte) bool {
+	fast, isFast := new(rowParser).parse(line)
+	o, err := parseObject(line)
+	var general pair
+	if err == nil {
+		general, err = o.pair()
+	}
+	if err != nil {
+		require.False(t, isFast, "%q", line)
+		return false
+	}
+	var members map[string]string
+	require.NoError(t, json.Unmarshal(line, &members), "%q", line)
+	for name, got := range map[string][]byte{"key": general.key, "value": general.value} {
+		decoded, err := hex.DecodeString(members[name+"_hex"])
+		require.NoError(t, err)
+		require.Equal(t, members[name]+string(decoded), string(got), "%q", line)
+	}
+	if isFast {
+		require.Equal(t, appendRow(nil, &general), appendRow(nil, &fast), "%q", line)
+	}
+	return isFast
+}
+
+func TestRowCodecAgreesWithEncodingJSON(t *testing.T) {
+	random := rand.New(rand.NewPCG(1, 2))
+	inserts := []string{`\`, `"`, `\/`, `\ud83d`, `\ude00`, `\u00E9`, `\u00`, "\t", "\xc3", "0", " ", ","}
+	for range 500 {
+		p := pair{key: []byte(randomBytes(random)), value: []byte(randomBytes(random)), expires: random.Int64N(2) << 31}
+		line := bytes.TrimSuffix(appendRow(nil, &p), []byte("\n"))
+		require.True(t, checkRow(t, line), "%q", line)
+		got, _ := new(rowParser).parse(line)
+		require.Equal(t, p, got)
+		checkRow(t, slices.Insert(line, random.IntN(len(line)), []byte(inserts[random.IntN(len(inserts))])...))
+	}
+}
+
+func TestDefectIsReportedWithLineAndCause(t *testing.T) {
+	const row = `{"key":"secret","value":"secret"}` + "\n"
+	whole := dumpText(data{"a": "secret", "b": "2"}, false)
+	lines := strings.SplitAfter(whole, "\n")
+	edited := func(old, with string) string { return strings.Replace(whole, old, with, 1) }
+	packed := gzipped(whole)
+	for _, c := range [][2]string{
+		{" \n", "the input is empty"},
+		{row + `{"key":"secret"}`, `line 2: no value: "value" or "value_hex" is missing`},
+		{row + "\nsecret\n", "line 3: not a JSON object"},
+		{`{"key":"a","value":null}`, `line 1: "value" is not a string`},
+		{`{"key":"a","value":""}`, "line 1: the value is empty"},
+		{`{"key":"","value":"1"}`, "line 1: the key is empty"},
+		{`{"key":"a","key":"b","value":"1"}`, "line 1: a member occurs twice"},
+		{`{"key":"a","key_hex":"61","value":"1"}`, `line 1: both "key" and "key_hex"`},
+		{`{"key_hex":"6","value":"1"}`, `line 1: "key_hex" is not pairs of hexadecimal digits`},
+		{`{"key":"\ud800","value":"1"}`, `line 1: "key" is not valid Unicode`},
+		{row + "{\"key\":\"\xfc\",\"value\":\"1\"}", "line 2: the text is not valid UTF-8"},
+		{`{"key":"a","value":"1","secret":5}`, "line 1: a member other than"},
+		{`{"key":"a","value":"1"}{}`, "line 1: text follows the JSON object"},
+		{`{"key":"a","value":"1","expires":"soon"}`, `line 1: "expires" is not a time`},
+		{`{"key":"a","value":"1","expires":"2030-01-01T00:00:00Z"}`, "line 1: the other kind of keys"},
+		{rowsOf(data{strings.Repeat("k", 101): "1"}), "too large: the key has 101 bytes, limit 100"},
+		{rowsOf(data{"k": strings.Repeat("v", 200)}), "too large: the key with its value has 201 bytes, limit 200"},
+		{dumpText(data{"k": strings.Repeat("v", 301)}, true), "too large: the value has 301 bytes, limit 300"},
+		{row + rowsOf(data{"k": strings.Repeat("v", 3000)}), "line 2: the line is longer than"},
+		{lines[0] + lines[1], "its last line is missing"},
+		{lines[0] + lines[1][:9], "line 2: the dump is incomplete"},
+		{lines[0] + lines[1] + lines[3], "line 3: the dump is damaged or was edited: it has 1 keys"},
+		{lines[0] + lines[2] + lines[1] + lines[3], "line 3: the dump is damaged or was edited: the keys are not in"},
+		{lines[1] + lines[2] + lines[3], "line 3: the last line of a dump whose first line is missing"},
+		{whole + whole, "line 5: text follows the last line"},
+		{row + whole, "line 2: a dump begins within the input"},
+		{edited(`"2"`, `"3"`), "line 4: the dump is damaged or was edited: the checksum does not match"},
+		{edited(`"count"`, `"n"`), "line 4: the dump is damaged or was edited: its last line has no count"},
+		{edited(`"to":""`, `"to":"b"`), "line 3: the dump is damaged or was edited: the key is outside its range"},
+		{edited(`:1,`, `:2,`), "line 1: the dump has version 2"},
+		{edited(`transactional`, `other`), `line 1: "keys" is neither`},
+		{packed[:len(packed)-9], "the dump is incomplete"},
+		{packed[:len(packed)-8] + "\x00\x00\x00\x00" + packed[len(packed)-4:], "the compressed data is damaged"},
+	} {
+		_, err := readAll(pipe(c[0]), LoadOptions{})
+		require.ErrorIs(t, err, ErrFormat, c[1])
+		require.ErrorContains(t, err, c[1])
+		require.NotContains(t, err.Error(), "secret")
+	}
+	_, err := readAll(pipe(whole), LoadOptions{Raw: true})
+	require.ErrorIs(t, err, ErrKind)
+}
+
+// FuzzInput runs all readers of the package on arbitrary input, and their seeded properties.
+func FuzzInput(f *testing.F) {
+	whole := dumpText(data{"a": "1", "\xff": "\"\n"}, true)
+	for i, text := range []string{
+		whole, gzipped(whole), utf16Text(binary.LittleEndian, whole), "key,value\na,\"1\n2\"\n", "title\nKey;Value\ra;1",
+		`{"key":"\ud83d\ude00","value_hex":"ff","expires":"2030-01-01T00:00:00+01:00"}`,
+	} {
+		f.Add([]byte(text), uint64(i))
+	}
+	f.Fuzz(func(t *testing.T, text []byte, seed uint64) {
+		checkRow(t, text)
+		checkSavedForms(t, seed)
+		checkDamage(t, seed)
+		d, err := readAll(bytes.NewReader(text), LoadOptions{Raw: true})
+		if err != nil {
+			require.ErrorIs(t, err, ErrFormat)
+			return
+		}
+		require.Equal(t, d, mustRead(t, dumpText(d, true)))
+	})
+}
+
+func BenchmarkRows(b *testing.B) {
+	d := numbered(10_000)
+	for k := range d {
+		d[k] = strings.Repeat("v", 100)
+	}
+	text := dumpText(d, false)
+	b.Run("read", func(b *testing.B) {
+		b.SetBytes(int64(len(text)))
+		for b.Loop() {
+			in, err := openInput(file(text), &LoadOptions{}, smallLimits)
+			require.NoError(b, err)
+			require.NoError(b, drain(in, nil))
+		}
+	})
+	b.Run("write", func(b *testing.B) {
+		p := pair{key: []byte("k0000"), value: []byte(d["k0000"])}
+		row, sum := appendRow(nil, &p), newChecksum()
+		b.SetBytes(int64(len(row)))
+		for b.Loop() {
+			row = appendRow(row[:0], &p)
+			sum.add(&p)
+		}
+	})
+}

@@ -1,0 +1,203 @@
+package dump
+
+import (
+	"context"
+	"errors"
+	"io"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/tikvx/tikvx/adapters/sim"
+	"github.com/tikvx/tikvx/adapters/sim/simtest"
+	"github.com/tikvx/tikvx/app"
+	"github.com/tikvx/tikvx/ports"
+)
+
+func splitsAt(keys ...string) (splits [][]byte) {
+	for _, k := range keys {
+		splits = append(splits, []byte(k))
+	}
+	return splits
+}
+
+func TestRoundTripKeepsEveryByte(t *testing.T) {
+	pairs := numbered(40)
+	for _, odd := range []string{"\x00", "\xff\xfe", "\"\\\n\r\t", "ü\u2028😀\U000e0001", "\ufeff", "\xed\xa0\x80"} {
+		pairs[odd], pairs["value of "+odd] = "v", odd
+	}
+	for _, opts := range []WriteOptions{{}, {Gzip: true, Parallel: 1}, {Raw: true, Parallel: 2}} {
+		if opts.Raw {
+			pairs["empty"] = ""
+		}
+		cfg := sim.Config{RawKeys: opts.Raw, Splits: splitsAt("a", "b", "k0010", "k0030", "\xff")}
+		var text string
+		simulate(t, cfg, 1, func(w *simtest.World, db *app.Client) {
+			store(w, db, opts.Raw, pairs)
+			text = dumpOf(w, db, opts)
+		})
+		require.Equal(t, opts.Gzip, strings.HasPrefix(text, "\x1f\x8b"))
+		for _, open := range []func(string) io.Reader{file, pipe} {
+			simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+				report, err := Load(w.Context(), db, open(text), LoadOptions{})
+				w.NoErr(err)
+				require.Equal(w, pairs, contents(w, db, opts.Raw))
+				require.Equal(w, [2]int{len(pairs), len(pairs)}, [2]int{int(report.Keys), int(report.Written)})
+			})
+		}
+	}
+}
+
+func TestDumpOfEmptyRangeLoads(t *testing.T) {
+	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, false, data{"a": "1", "z": "2"})
+		for _, r := range []app.KeyRange{app.PrefixRange([]byte("m\xff")), {Start: []byte("a"), End: []byte("a")}} {
+			text := dumpOf(w, db, WriteOptions{Range: r})
+			require.Equal(w, 2, strings.Count(text, "\n"))
+			report, err := Load(w.Context(), db, file(text), LoadOptions{})
+			w.NoErr(err)
+			require.Equal(w, r, report.Range)
+			require.Zero(w, report.Keys)
+		}
+	})
+}
+
+func TestDumpPipesIntoAnotherKeyspace(t *testing.T) {
+	cfg := sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 1, Name: "from"}, {ID: 2, Name: "to"}}}
+	simulate(t, cfg, 1, func(w *simtest.World, _ *app.Client) {
+		from, to := w.Client("from", app.WithKeyspace("from")), w.Client("to", app.WithKeyspace("to"))
+		for i, raw := range []bool{false, true} {
+			store(w, from, raw, numbered(20+i))
+			r, out := io.Pipe()
+			go func() {
+				_, err := Write(w.Context(), from, out, WriteOptions{Raw: raw})
+				out.CloseWithError(err)
+			}()
+			_, err := Load(w.Context(), to, r, LoadOptions{})
+			w.NoErr(err)
+			require.Equal(w, numbered(20+i), contents(w, to, raw))
+		}
+	})
+}
+
+func TestRawPairsKeepTheirTimeOfExpiry(t *testing.T) {
+	simulate(t, sim.Config{API: sim.APIV1TTL, RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
+		ctx, raw := w.Context(), db.Raw()
+		for k, ttl := range map[string]time.Duration{"brief": 5 * time.Second, "long": time.Hour, "never": 0} {
+			w.NoErr(raw.Put(ctx, []byte(k), []byte("v"), app.TTL(ttl)))
+		}
+		require.NotContains(w, dumpOf(w, db, WriteOptions{Raw: true}), "expires")
+		text := dumpOf(w, db, WriteOptions{Raw: true, TTLs: true})
+		w.NoErr(raw.DeleteRange(ctx, []byte("a"), []byte("z")))
+		time.Sleep(time.Minute)
+
+		report, err := Load(ctx, db, file(text), LoadOptions{})
+		w.NoErr(err)
+		require.Equal(w, [2]int64{2, 1}, [2]int64{report.Written, report.Expired})
+		require.Equal(w, data{"long": "v", "never": "v"}, contents(w, db, true))
+		for k, want := range map[string]time.Duration{"long": 59 * time.Minute, "never": 0} {
+			ttl, err := raw.TTL(ctx, []byte(k))
+			w.NoErr(err)
+			require.InDelta(w, want.Seconds(), ttl.Seconds(), 1)
+		}
+	})
+}
+
+// writerFunc is a writer that calls a function.
+type writerFunc func(p []byte) error
+
+func (f writerFunc) Write(p []byte) (int, error) { return len(p), f(p) }
+
+// beforeRows returns a writer to text that calls fn once, after the first line.
+func beforeRows(text *strings.Builder, fn func()) io.Writer {
+	return writerFunc(func(p []byte) error {
+		if text.Write(p); text.Len() == len(p) {
+			fn()
+		}
+		return nil
+	})
+}
+
+func TestDumpIsSnapshotAndOutlastsGC(t *testing.T) {
+	cfg := sim.Config{GCLife: 20 * time.Second, Splits: splitsAt("k0005", "k0010", "k0015")}
+	simulate(t, cfg, 1, func(w *simtest.World, db *app.Client) {
+		store(w, db, false, numbered(20))
+		var text strings.Builder
+		_, err := Write(w.Context(), db, beforeRows(&text, func() {
+			store(w, db, false, data{"k0019": "newer", "later": "1"})
+			w.Do(func(world *sim.World) { world.Split([]byte("k0017")) })
+			time.Sleep(time.Minute)
+		}), WriteOptions{Parallel: 1})
+		w.NoErr(err)
+		require.Equal(w, numbered(20), mustRead(w, text.String()))
+		state, err := db.Admin().GCState(w.Context())
+		w.NoErr(err)
+		require.Empty(w, state.Barriers)
+	})
+}
+
+func TestSlowWriterLimitsTheReadAhead(t *testing.T) {
+	simulate(t, sim.Config{RawKeys: true}, 1, func(w *simtest.World, db *app.Client) {
+		pairs := numbered(firstPageKeys + 2*readAheadPages)
+		for k := range pairs {
+			pairs[k] = strings.Repeat("v", pageBytes/2)
+		}
+		store(w, db, true, pairs)
+		scans := 0
+		w.Intercept(ports.VerbRawScan, func(*sim.Exchange) { scans++ })
+		full := errors.New("disk full")
+		_, err := Write(w.Context(), db, writerFunc(func([]byte) error {
+			time.Sleep(10 * time.Second)
+			return full
+		}), WriteOptions{Raw: true})
+		require.ErrorIs(w, err, full)
+		w.Do(func(*sim.World) { require.Equal(w, readAheadPages+1, scans) })
+	})
+}
+
+func TestFailedDumpHasNoLastLine(t *testing.T) {
+	for want, disturb := range map[error]func(*simtest.World, context.CancelFunc){
+		app.ErrCancelled: func(_ *simtest.World, cancel context.CancelFunc) { cancel() },
+		app.ErrUnavailable: func(w *simtest.World, _ context.CancelFunc) {
+			w.Intercept(ports.VerbScan, func(x *sim.Exchange) { x.Drop() })
+		},
+		ErrBarrierLost: func(w *simtest.World, _ context.CancelFunc) {
+			time.Sleep(time.Second)
+			w.Do(func(world *sim.World) { world.SilencePD(6 * time.Minute) })
+			time.Sleep(6 * time.Minute)
+		},
+	} {
+		simulate(t, sim.Config{Splits: splitsAt("k0005")}, 1, func(w *simtest.World, db *app.Client) {
+			store(w, db, false, numbered(10))
+			ctx, cancel := context.WithCancel(w.Context())
+			defer cancel()
+			var text strings.Builder
+			report, err := Write(ctx, db, beforeRows(&text, func() { disturb(w, cancel) }), WriteOptions{Parallel: 1})
+			require.ErrorIs(w, err, want)
+			require.Empty(w, report.Checksum)
+			_, err = Load(w.Context(), db, file(text.String()), LoadOptions{})
+			require.ErrorIs(w, err, ErrIncomplete)
+		})
+	}
+}
+
+func TestInvalidOptionsAreMisuse(t *testing.T) {
+	simulate(t, sim.Config{}, 1, func(w *simtest.World, db *app.Client) {
+		for _, opts := range []WriteOptions{
+			{TTLs: true}, {Raw: true, At: 1}, {Parallel: -1}, {Range: app.KeyRange{Start: []byte("b"), End: []byte("a")}},
+		} {
+			_, err := Write(w.Context(), db, io.Discard, opts)
+			require.ErrorIs(w, err, app.ErrMisuse)
+		}
+		_, err := Write(w.Context(), nil, io.Discard, WriteOptions{})
+		require.ErrorIs(w, err, app.ErrMisuse)
+		for _, opts := range []LoadOptions{{Raw: true, Atomic: true}, {Parallel: maxWriters + 1}} {
+			_, err := Load(w.Context(), db, file(rowsOf(numbered(1))), opts)
+			require.ErrorIs(w, err, app.ErrMisuse)
+		}
+		_, err = Load(w.Context(), db, nil, LoadOptions{})
+		require.ErrorIs(w, err, app.ErrMisuse)
+	})
+}
