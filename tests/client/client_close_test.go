@@ -20,9 +20,9 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestCloseAtEachStep closes a client wherever a call that locks a key, and commits or gives up, begins something. When
-// Close has returned, no lock is left.
-func TestCloseAtEachStep(t *testing.T) {
+// An Update locks a key and then commits or rolls back. The client is closed at the start of each of its operations in
+// turn.
+func TestCloseAtAnyStepLeavesNoLocks(t *testing.T) {
 	t.Parallel()
 	for _, commits := range []bool{true, false} {
 		at := int32(1)
@@ -33,7 +33,8 @@ func TestCloseAtEachStep(t *testing.T) {
 	}
 }
 
-// closeAtStep returns false if the call has fewer steps.
+// closeAtStep closes the client when the Update starts its operation number at. It returns false if the Update has
+// fewer operations.
 func closeAtStep(t *testing.T, commits bool, at int32) bool {
 	_, wall := openWall(t, sim.Config{})
 	var db *app.Client
@@ -43,25 +44,25 @@ func closeAtStep(t *testing.T, commits bool, at int32) bool {
 	enter := func() {
 		if begun.Load() && steps.Add(1) == at {
 			go func() { closed <- db.Close(context.Background()) }()
-			synctest.Wait() // it has returned, or waits for this call
+			synctest.Wait() // Close has returned, or is waiting for this call
 		}
 	}
 	db, err := embed.Client(wall, "closed", app.WithHost(drive.Host{Enter: enter}))
 	require.NoError(t, err)
 	require.NoError(t, db.Ping(t.Context()))
 	begun.Store(true)
-	enough := errors.New("enough")
+	errAbort := errors.New("enough")
 	err = db.Update(t.Context(), func(ctx context.Context, tx *app.Txn) error {
 		if _, err := tx.Lock(ctx, [][]byte{[]byte("k")}); err != nil || commits {
 			return err
 		}
-		return enough
+		return errAbort
 	}, app.Pessimistic())
 	if at > steps.Load() {
 		require.NoError(t, db.Close(t.Context()))
 		return false
 	}
-	if err != nil && !errors.Is(err, enough) {
+	if err != nil && !errors.Is(err, errAbort) {
 		require.ErrorIs(t, err, app.ErrClosed)
 	}
 	require.NoError(t, <-closed)
@@ -69,7 +70,6 @@ func closeAtStep(t *testing.T, commits bool, at int32) bool {
 	return true
 }
 
-// TestCloseReleasesLocks: a client that is closed while a transaction holds locks releases them.
 func TestCloseReleasesLocks(t *testing.T) {
 	t.Parallel()
 	for _, held := range []time.Duration{100 * time.Millisecond, time.Minute} {
@@ -92,8 +92,8 @@ func TestCloseReleasesLocks(t *testing.T) {
 	}
 }
 
-// TestCloseFreesWaiters: a call that waits for the lock of another transaction of the client does not hold up Close.
-func TestCloseFreesWaiters(t *testing.T) {
+// A call that waits for a lock of another transaction in the same client does not delay Close.
+func TestLocalLockWaitersDoNotDelayClose(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		if _, err := beginAndLock(ctx, h.holder, "k"); err != nil {
@@ -120,8 +120,8 @@ func TestCloseFreesWaiters(t *testing.T) {
 	})
 }
 
-// TestCloseEndsWaits: a call that waits for the lock of another client ends when its own client is closed.
-func TestCloseEndsWaits(t *testing.T) {
+// A call that waits for another client's lock fails with ErrClosed when its own client is closed.
+func TestCloseCancelsLockWaits(t *testing.T) {
 	t.Parallel()
 	runWithHolder(t, nil, func(ctx context.Context, h *holderTest) error {
 		awaited, err := beginAndLock(ctx, h.other, "k")
@@ -148,8 +148,8 @@ func TestCloseEndsWaits(t *testing.T) {
 	})
 }
 
-// TestCloseWaitsOnce: while stores do not answer, Close takes no longer for many transactions with locks than for one.
-func TestCloseWaitsOnce(t *testing.T) {
+// When stores do not respond, Close takes no longer for six transactions with locks than for one.
+func TestCloseRollsBackTransactionsConcurrently(t *testing.T) {
 	t.Parallel()
 	took := map[int]time.Duration{}
 	for _, pipelined := range []bool{true, false} {
@@ -296,8 +296,8 @@ func TestStuckRunNamesTheOperations(t *testing.T) {
 	require.Contains(t, f.Text, "\nholder has not finished: txn.KeepAlive")
 }
 
-// TestCloseEndsRequestsToPD: a call that waits for PD says that the client was closed.
-func TestCloseEndsRequestsToPD(t *testing.T) {
+// A call that is waiting for PD fails with ErrClosed.
+func TestCloseCancelsRequestsToPD(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(_ context.Context, db *app.Client, task *sim.Task, w *sim.World) {
 		w.SilencePD(time.Hour)

@@ -19,8 +19,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// refuse makes a reply the error that TiKV answers its request with when it has no more than a text.
-func refuse(r ports.Reply, text string) {
+// setTextError replaces a reply with the error that TiKV returns for that command when it has only a message.
+func setTextError(r ports.Reply, text string) {
 	err := &ports.KeyError{Kind: ports.KeyAbort, Text: text}
 	raw := []ports.Pair{{Err: &ports.KeyError{Kind: ports.KeyErrorOther, Text: text}}}
 	switch r := r.(type) {
@@ -49,15 +49,15 @@ func refuse(r ports.Reply, text string) {
 	}
 }
 
-// refusedBy returns a client whose requests of some verbs are refused by every store with a text, or all requests when
-// no verb is given.
-func refusedBy(t *testing.T, wall *sim.Wall, text string, verbs ...ports.Verb) *app.Client {
+// rejectedClient returns a client whose requests of the given command types fail with the message text. Without command
+// types, all its requests fail.
+func rejectedClient(t *testing.T, wall *sim.Wall, text string, verbs ...ports.Verb) *app.Client {
 	name := fmt.Sprint("refused", verbs)
 	wall.Do(func(w *sim.World) {
 		intercept(w, name, ports.VerbNone, func(x *sim.Exchange) {
 			x.OnReply(func(r ports.Reply) {
 				if r.Region() == nil && (len(verbs) == 0 || slices.Contains(verbs, r.Verb())) {
-					refuse(r, text)
+					setTextError(r, text)
 				}
 			})
 		})
@@ -68,28 +68,27 @@ func refusedBy(t *testing.T, wall *sim.Wall, text string, verbs ...ports.Verb) *
 }
 
 const (
-	sad      = "Error(Txn(Error(Mvcc(Error(Sad { start_ts: TimeStamp(5), key: [107, 101, 121] })))))"
-	redacted = "Error(Txn(Error(Mvcc(Error(Sad { start_ts: TimeStamp(5), key: [?] })))))"
+	storeErrorText    = "Error(Txn(Error(Mvcc(Error(Sad { start_ts: TimeStamp(5), key: [107, 101, 121] })))))"
+	redactedErrorText = "Error(Txn(Error(Mvcc(Error(Sad { start_ts: TimeStamp(5), key: [?] })))))"
 )
 
-// Whatever call a store refuses, the error has the store's text, without the key in it.
-func TestRefusalsHaveTheStoresText(t *testing.T) {
+func TestRejectionHasTheStoreMessageWithoutTheKey(t *testing.T) {
 	t.Parallel()
 	check := func(t *testing.T, db *app.Client, all calls) {
 		for name, call := range all {
 			err := call(t.Context(), db)
 			require.ErrorIs(t, err, app.ErrRejected, name)
-			require.ErrorContains(t, err, ": rejected: "+redacted)
+			require.ErrorContains(t, err, ": rejected: "+redactedErrorText)
 			var e *app.Error
 			require.ErrorAs(t, err, &e)
-			require.Equal(t, redacted, e.Detail)
+			require.Equal(t, redactedErrorText, e.Detail)
 		}
 	}
 	synctest.Test(t, func(t *testing.T) {
 		raw, wall, err := embed.Open(sim.Config{RawKeys: true})
 		require.NoError(t, err)
 		defer raw.Close(context.Background())
-		db := refusedBy(t, wall, sad)
+		db := rejectedClient(t, wall, storeErrorText)
 		defer db.Close(context.Background())
 		check(t, db, rawCalls())
 	})
@@ -99,34 +98,34 @@ func TestRefusalsHaveTheStoresText(t *testing.T) {
 		defer holder.Close(context.Background())
 		ts, err := holder.Timestamp(t.Context())
 		require.NoError(t, err)
-		db := refusedBy(t, wall, sad)
+		db := rejectedClient(t, wall, storeErrorText)
 		defer db.Close(context.Background())
 		check(t, db, writeCalls())
 		check(t, db, snapshotCalls(ts))
 
-		undecided := refusedBy(t, wall, sad, ports.VerbCommit)
-		defer undecided.Close(context.Background())
-		check(t, undecided, writeCalls())
+		commitRejected := rejectedClient(t, wall, storeErrorText, ports.VerbCommit)
+		defer commitRejected.Close(context.Background())
+		check(t, commitRejected, writeCalls())
 
-		// A lock is in the way, and the store refuses to tell what became of its transaction.
+		// A lock blocks the calls, and the store rejects CheckTxnStatus for the lock's transaction.
 		wall.Do(func(w *sim.World) {
 			require.NoError(t, w.Script("lose-request client=client verb=Commit times=1000000"))
 		})
 		go writeCalls()["update"](t.Context(), holder)
 		time.Sleep(time.Second)
-		puzzled := refusedBy(t, wall, sad, ports.VerbCheckTxnStatus)
-		defer puzzled.Close(context.Background())
-		check(t, puzzled, writeCalls())
+		statusRejected := rejectedClient(t, wall, storeErrorText, ports.VerbCheckTxnStatus)
+		defer statusRejected.Close(context.Background())
+		check(t, statusRejected, writeCalls())
 		for name := range snapshotCalls(0) {
-			// The store itself passes the lock for a timestamp that it has been asked about.
+			// Use a new timestamp: after CheckTxnStatus for a read timestamp, the store lets reads at it bypass the lock.
 			ts, err := holder.Timestamp(t.Context())
 			require.NoError(t, err)
-			check(t, puzzled, calls{name: snapshotCalls(ts)[name]})
+			check(t, statusRejected, calls{name: snapshotCalls(ts)[name]})
 		}
 	})
 }
 
-// A write that is too large for TiKV's log is ErrTooLarge with its size.
+// A write that exceeds TiKV's Raft entry limit fails with ErrTooLarge, which includes the size.
 func TestLargeEntriesAreTooLarge(t *testing.T) {
 	t.Parallel()
 	k, v := []byte("k"), make([]byte, 2000)
@@ -160,8 +159,8 @@ func TestLargeEntriesAreTooLarge(t *testing.T) {
 	}
 }
 
-// The error of a client for another API version, or for keys of the other mode, names both sides.
-func TestMismatchesNameBothSides(t *testing.T) {
+// If the API version or key mode does not match, the error names both the cluster's and the request's.
+func TestAPIMismatchErrorsNameClusterAndRequest(t *testing.T) {
 	t.Parallel()
 	for _, tt := range []struct {
 		raw        bool
@@ -188,7 +187,7 @@ func TestMismatchesNameBothSides(t *testing.T) {
 			first, wall, err := embed.Open(sim.Config{RawKeys: tt.raw})
 			require.NoError(t, err)
 			defer first.Close(context.Background())
-			db := refusedBy(t, wall, tt.text)
+			db := rejectedClient(t, wall, tt.text)
 			defer db.Close(context.Background())
 			all := writeCalls()
 			if tt.raw {
@@ -203,7 +202,7 @@ func TestMismatchesNameBothSides(t *testing.T) {
 	}
 }
 
-// A key that this client's limit allows, and TiKV's does not, is ErrTooLarge with TiKV's numbers.
+// A key within the client's limit but beyond TiKV's fails with ErrTooLarge, which includes TiKV's size and limit.
 func TestLongKeysAreTooLarge(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -223,7 +222,7 @@ func TestLongKeysAreTooLarge(t *testing.T) {
 
 type calls map[string]func(context.Context, *app.Client) error
 
-// writeCalls has the calls that a transaction's lock on the key k keeps waiting.
+// writeCalls returns calls that write the key "k", and so must wait for a lock on it.
 func writeCalls() calls {
 	return calls{
 		"update": func(ctx context.Context, db *app.Client) error {
@@ -243,7 +242,7 @@ func writeCalls() calls {
 	}
 }
 
-// snapshotCalls has the calls that read the key k at a timestamp.
+// snapshotCalls returns calls that read the key "k" at a timestamp.
 func snapshotCalls(ts ports.Timestamp) calls {
 	return calls{
 		"get": func(ctx context.Context, db *app.Client) error {
@@ -303,27 +302,28 @@ func (*attemptsByStore) OnRegionLoad(int, time.Duration) {}
 
 func (*attemptsByStore) OnCommit(string, int, time.Duration) {}
 
-// timesOut runs each call on clients of their own until its context, or the default time of a call, is over. fault is
-// what goes wrong for the client "caller" once it has a timestamp.
-func timesOut(
+// checkTimeouts runs each call on a new client until its deadline or the default timeout passes, and checks the error.
+// It calls fault after the client, which is named "caller", has fetched a timestamp.
+func checkTimeouts(
 	t *testing.T, wall *sim.Wall, all calls, fault func(w *sim.World), check func(*app.Error, *attemptsByStore),
 ) {
 	for name, call := range all {
-		for _, patience := range []time.Duration{200 * time.Millisecond, 4 * time.Second, 0} {
-			e, seen := timeOut(t, wall, call, fault, patience)
-			t.Log(name, patience, e)
+		for _, timeout := range []time.Duration{200 * time.Millisecond, 4 * time.Second, 0} {
+			e, seen := runUntilTimeout(t, wall, call, fault, timeout)
+			t.Log(name, timeout, e)
 			check(e, seen)
 			require.Zero(t, seen.stores[0], "only requests to stores are attempts")
 		}
 	}
 }
 
-func timeOut(
+func runUntilTimeout(
 	t *testing.T, wall *sim.Wall, call func(context.Context, *app.Client) error, fault func(w *sim.World),
-	patience time.Duration,
+	timeout time.Duration,
 ) (e *app.Error, seen *attemptsByStore) {
 	seen = &attemptsByStore{stores: map[ports.StoreID]int{}}
-	// With other pauses, a deadline can pass while a call behind a lock asks PD, and the error names PD, too.
+	// The seed fixes the backoffs. With others, the deadline can pass while a blocked call queries PD, and the error then
+	// names PD too.
 	db, err := embed.Client(wall, "caller", app.WithObserver(seen), app.WithSeed(1))
 	require.NoError(t, err)
 	defer db.Close(context.Background())
@@ -332,8 +332,8 @@ func timeOut(
 	require.NoError(t, err)
 	wall.Do(fault)
 	ctx, cancel := context.WithCancel(t.Context())
-	if patience > 0 {
-		ctx, cancel = context.WithTimeout(t.Context(), patience)
+	if timeout > 0 {
+		ctx, cancel = context.WithTimeout(t.Context(), timeout)
 	}
 	defer cancel()
 	err = call(ctx, db)
@@ -342,7 +342,7 @@ func timeOut(
 	return e, seen
 }
 
-// A call that times out behind the lock of another transaction names that transaction and its age.
+// A call that times out on another transaction's lock names that transaction and its age.
 func TestTimeoutNamesTheLock(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -373,14 +373,15 @@ func TestTimeoutNamesTheLock(t *testing.T) {
 				require.NotZero(t, a.Store)
 			}
 		}
-		timesOut(t, wall, writeCalls(), func(*sim.World) {}, check)
-		// Readers pass the lock, unless they cannot find out about its transaction.
+		checkTimeouts(t, wall, writeCalls(), func(*sim.World) {}, check)
+		// Readers bypass the lock unless they cannot check its transaction's status.
 		script("lose-request client=caller verb=CheckTxnStatus times=1000000")
-		timesOut(t, wall, snapshotCalls(ts), func(*sim.World) {}, check)
+		checkTimeouts(t, wall, snapshotCalls(ts), func(*sim.World) {}, check)
 	})
 }
 
-// A call that times out because PD is silent, or refuses, says what it wanted from PD, and counts no attempts.
+// A call that times out because PD is unresponsive or has no leader names what it requested from PD, and counts no
+// attempts.
 func TestTimeoutNamesPD(t *testing.T) {
 	t.Parallel()
 	for name, fault := range map[string]func(*sim.World){
@@ -405,17 +406,17 @@ func TestTimeoutNamesPD(t *testing.T) {
 					}
 				}
 				if raw {
-					timesOut(t, wall, rawCalls(), fault, check("the region of a key"))
+					checkTimeouts(t, wall, rawCalls(), fault, check("the region of a key"))
 					return
 				}
-				timesOut(t, wall, writeCalls(), fault, check("a timestamp"))
-				timesOut(t, wall, snapshotCalls(1), fault, check("the region of a key"))
+				checkTimeouts(t, wall, writeCalls(), fault, check("a timestamp"))
+				checkTimeouts(t, wall, snapshotCalls(1), fault, check("the region of a key"))
 			})
 		}
 	}
 }
 
-func TestRefusedFlushNamesTheFullDisk(t *testing.T) {
+func TestRejectedFlushNamesTheFullDisk(t *testing.T) {
 	t.Parallel()
 	for _, flush := range []bool{true, false} {
 		for _, limit := range []time.Duration{0, 5 * time.Second} {
@@ -444,22 +445,22 @@ func TestRefusedFlushNamesTheFullDisk(t *testing.T) {
 	}
 }
 
-// brokenContext panics when it is asked for its error after an instant.
-type brokenContext struct {
+// panickingContext panics when it is asked for its error after an instant.
+type panickingContext struct {
 	context.Context
 	world *sim.World
 	after ports.Instant
 }
 
 // Err implements [context.Context].
-func (c brokenContext) Err() error {
+func (c panickingContext) Err() error {
 	if c.world.Now() > c.after {
 		panic("context")
 	}
 	return c.Context.Err()
 }
 
-// A panic in a call that has waited reaches the task that has made the call. The client goes on, and can be closed.
+// A panic in a call that has already waited reaches the calling task. The client remains usable and can be closed.
 func TestPanicAfterWaitingReachesTheCaller(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
@@ -471,7 +472,7 @@ func TestPanicAfterWaitingReachesTheCaller(t *testing.T) {
 		db, _, err := embed.Tasks(w, "client", 1)
 		require.NoError(t, err)
 		require.PanicsWithValue(t, "context", func() {
-			_, _ = db.SnapshotAt(ports.MaxTimestamp).Get(brokenContext{ctx, w, w.Now()}, []byte("k"))
+			_, _ = db.SnapshotAt(ports.MaxTimestamp).Get(panickingContext{ctx, w, w.Now()}, []byte("k"))
 		})
 		require.NoError(t, put(ctx, db, "k", "v"))
 		require.NoError(t, db.Close(ctx))

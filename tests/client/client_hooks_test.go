@@ -16,8 +16,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// seenEvents keeps what a client reports.
-type seenEvents struct {
+// hookRecorder records the events that a client reports to its hooks.
+type hookRecorder struct {
 	mu       sync.Mutex
 	begun    map[ports.Verb]int
 	requests []ports.RequestEnd
@@ -25,7 +25,7 @@ type seenEvents struct {
 	locks    []ports.LockMet
 }
 
-func (e *seenEvents) OnRequestStart(_ context.Context, r ports.RequestStart) context.Context {
+func (e *hookRecorder) OnRequestStart(_ context.Context, r ports.RequestStart) context.Context {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	if e.begun == nil {
@@ -35,33 +35,33 @@ func (e *seenEvents) OnRequestStart(_ context.Context, r ports.RequestStart) con
 	return nil
 }
 
-func (e *seenEvents) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
+func (e *hookRecorder) OnRequestEnd(_ context.Context, r ports.RequestEnd) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.requests = append(e.requests, r)
 }
 
-func (e *seenEvents) OnCommitEnd(_ context.Context, c app.CommitEnd) {
+func (e *hookRecorder) OnCommitEnd(_ context.Context, c app.CommitEnd) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.commits = append(e.commits, c)
 }
 
-func (e *seenEvents) OnLockMet(_ context.Context, l ports.LockMet) {
+func (e *hookRecorder) OnLockMet(_ context.Context, l ports.LockMet) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.locks = append(e.locks, l)
 }
 
-// watched runs a test with a client whose requests are counted, on a calm cluster.
-func watched(t *testing.T, test func(t *testing.T, db, other *app.Client, n *requestCounter, seen *seenEvents)) {
+// runWithHooks runs a test on a cluster without faults. The requests of db are counted, and its hook events recorded.
+func runWithHooks(t *testing.T, test func(t *testing.T, db, other *app.Client, n *requestCounter, seen *hookRecorder)) {
 	synctest.Test(t, func(t *testing.T) {
 		other, wall, err := embed.Open(sim.Config{Chooser: sim.Boring{}, Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
 		defer other.Close(context.Background())
 		var n *requestCounter
 		wall.Do(func(w *sim.World) { n = countRequests(w, "app") })
-		seen := &seenEvents{}
+		seen := &hookRecorder{}
 		db, err := embed.Client(wall, "app", app.WithHooks(seen))
 		require.NoError(t, err)
 		defer db.Close(context.Background())
@@ -69,10 +69,9 @@ func watched(t *testing.T, test func(t *testing.T, db, other *app.Client, n *req
 	})
 }
 
-// A call that waits five seconds for a lock has met one, and waited for it.
-func TestLockWait(t *testing.T) {
+func TestLockWaitIsReportedToHooks(t *testing.T) {
 	t.Parallel()
-	watched(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *seenEvents) {
+	runWithHooks(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *hookRecorder) {
 		tx, err := other.Begin(t.Context(), app.Pessimistic())
 		require.NoError(t, err)
 		_, err = tx.Lock(t.Context(), [][]byte{[]byte("k")})
@@ -87,10 +86,10 @@ func TestLockWait(t *testing.T) {
 	})
 }
 
-// Calls of one client take turns at a lock. Their cost says where that time went.
-func TestTurns(t *testing.T) {
+// Four calls of one client queue for the same lock. The last call's Cost must account for its waiting time.
+func TestCostIncludesTimeInTheLockWaitQueue(t *testing.T) {
 	t.Parallel()
-	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, _ *seenEvents) {
+	runWithHooks(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, _ *hookRecorder) {
 		const held = 900 * time.Millisecond
 		var costs [4]app.Cost
 		var wait sync.WaitGroup
@@ -111,11 +110,11 @@ func TestTurns(t *testing.T) {
 	})
 }
 
-// A flush ends when its store has answered, not when the transaction is committed.
-func TestFlushEndsOnce(t *testing.T) {
+// A Flush request ends when its store has replied, not when the transaction commits.
+func TestFlushRequestEndsWithItsReply(t *testing.T) {
 	t.Parallel()
-	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *seenEvents) {
-		require.NoError(t, put(t.Context(), db, "x", "v")) // the region is known from then on
+	runWithHooks(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *hookRecorder) {
+		require.NoError(t, put(t.Context(), db, "x", "v")) // loads the region into the region cache
 		usual := seen.requests[0].Attempt.Elapsed
 		tx, err := db.Begin(t.Context(), app.Pipelined(), app.BufferSize(10))
 		require.NoError(t, err)
@@ -132,10 +131,9 @@ func TestFlushEndsOnce(t *testing.T) {
 	})
 }
 
-// Where nothing fails, no request counts as failed.
-func TestCalmHasNoFailures(t *testing.T) {
+func TestNoRequestIsReportedFailedWithoutFaults(t *testing.T) {
 	t.Parallel()
-	watched(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *seenEvents) {
+	runWithHooks(t, func(t *testing.T, db, _ *app.Client, _ *requestCounter, seen *hookRecorder) {
 		for range 5 {
 			require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
 				return fill(tx, 50)
@@ -152,10 +150,10 @@ func TestCalmHasNoFailures(t *testing.T) {
 	})
 }
 
-// A load that meets a conflict is a commit that has failed.
-func TestCommitHookOfPipelined(t *testing.T) {
+// A pipelined transaction that meets a write conflict is reported as one failed commit.
+func TestPipelinedConflictReachesTheCommitHook(t *testing.T) {
 	t.Parallel()
-	watched(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *seenEvents) {
+	runWithHooks(t, func(t *testing.T, db, other *app.Client, _ *requestCounter, seen *hookRecorder) {
 		tx, err := db.Begin(t.Context(), app.Pipelined(), app.BufferSize(10))
 		require.NoError(t, err)
 		require.NoError(t, put(t.Context(), other, "x", "other"))
@@ -166,10 +164,9 @@ func TestCommitHookOfPipelined(t *testing.T) {
 	})
 }
 
-// A load has cost the requests that carried it.
-func TestCostOfPipelined(t *testing.T) {
+func TestPipelinedCostIncludesFlushes(t *testing.T) {
 	t.Parallel()
-	watched(t, func(t *testing.T, db, _ *app.Client, n *requestCounter, _ *seenEvents) {
+	runWithHooks(t, func(t *testing.T, db, _ *app.Client, n *requestCounter, _ *hookRecorder) {
 		var cost app.Cost
 		require.NoError(t, db.Update(t.Context(), func(_ context.Context, tx *app.Txn) error {
 			return fill(tx, 500)
@@ -178,14 +175,14 @@ func TestCostOfPipelined(t *testing.T) {
 	})
 }
 
-// Close ends the requests of the background for hooks, too.
-func TestCloseEndsCleaning(t *testing.T) {
+// Close also reports the end of background requests to the hooks.
+func TestCloseEndsBackgroundRequestsForHooks(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		first, wall, err := embed.Open(sim.Config{Chooser: sim.Boring{}, Splits: [][]byte{[]byte("m")}})
 		require.NoError(t, err)
 		defer first.Close(context.Background())
-		dead, err := embed.Client(wall, "dead") // it dies when its primary is committed
+		dead, err := embed.Client(wall, "dead") // this client dies after it has committed its primary
 		require.NoError(t, err)
 		wall.Do(func(w *sim.World) {
 			require.NoError(t, w.Script("lose-request client=dead verb=Commit nth=2 times=1000000"))
@@ -203,7 +200,7 @@ func TestCloseEndsCleaning(t *testing.T) {
 				x.Drop()
 			})
 		})
-		seen := &seenEvents{}
+		seen := &hookRecorder{}
 		db, err := embed.Client(wall, "app", app.WithHooks(seen))
 		require.NoError(t, err)
 		s, err := db.Snapshot(t.Context())
@@ -217,28 +214,28 @@ func TestCloseEndsCleaning(t *testing.T) {
 	})
 }
 
-// tidy is a hook whose context ends with the call.
-type tidy struct{}
+// cancellingHook is a hook that cancels its context when the call ends.
+type cancellingHook struct{}
 
-type tidyKey struct{}
+type cancelKey struct{}
 
-func (tidy) OnCallStart(ctx context.Context, _ app.CallStart) context.Context {
+func (cancellingHook) OnCallStart(ctx context.Context, _ app.CallStart) context.Context {
 	ctx, cancel := context.WithCancel(ctx)
-	return context.WithValue(ctx, tidyKey{}, cancel)
+	return context.WithValue(ctx, cancelKey{}, cancel)
 }
 
-func (tidy) OnCallEnd(ctx context.Context, _ app.CallEnd) {
-	ctx.Value(tidyKey{}).(context.CancelFunc)()
+func (cancellingHook) OnCallEnd(ctx context.Context, _ app.CallEnd) {
+	ctx.Value(cancelKey{}).(context.CancelFunc)()
 }
 
-// A pipelined transaction lives as long as the context that Begin was given.
-func TestContextOfHookEnds(t *testing.T) {
+// A pipelined transaction depends on the context that was passed to Begin, not on the context that a hook returned.
+func TestCancelledHookContextDoesNotEndTheTransaction(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		first, wall, err := embed.Open(sim.Config{Chooser: sim.Boring{}})
 		require.NoError(t, err)
 		defer first.Close(context.Background())
-		db, err := embed.Client(wall, "app", app.WithHooks(tidy{}))
+		db, err := embed.Client(wall, "app", app.WithHooks(cancellingHook{}))
 		require.NoError(t, err)
 		defer db.Close(context.Background())
 		for _, opts := range [][]app.TxnOption{nil, {app.Pessimistic()}, {app.Pipelined(), app.BufferSize(10)}} {

@@ -22,8 +22,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestKeyspace: clients of two keyspaces use the same keys, transactional and raw ones, and never meet.
-func TestKeyspace(t *testing.T) {
+// Clients of two keyspaces use the same transactional and raw keys, and never see each other's data.
+func TestKeyspacesAreIsolated(t *testing.T) {
 	t.Parallel()
 	for _, api := range []sim.API{sim.APIAny, sim.APIV2} {
 		one, wall, err := embed.Open(sim.Config{Keyspaces: testKeyspaces(), API: api}, app.WithKeyspace("app"))
@@ -51,20 +51,20 @@ func TestKeyspace(t *testing.T) {
 			snap, err := db.Snapshot(ctx)
 			require.NoError(t, err)
 			want := []string{"\x00=" + value, "a=" + value, "b=" + value, "\xff\xff\xff\xff\xff=" + value}
-			require.Equal(t, want, drain(t, snap.Scan(ctx)))
+			require.Equal(t, want, pairTexts(t, snap.Scan(ctx)))
 			slices.Reverse(want)
-			require.Equal(t, want, drain(t, snap.Scan(ctx, app.Reverse())))
-			require.Equal(t, []string{"a=" + value + "r", "c=" + value + "r"}, drain(t, db.Raw().Scan(ctx)))
-			require.Equal(t, []string{"c=" + value + "r", "a=" + value + "r"}, drain(t, db.Raw().Scan(ctx, app.Reverse())))
+			require.Equal(t, want, pairTexts(t, snap.Scan(ctx, app.Reverse())))
+			require.Equal(t, []string{"a=" + value + "r", "c=" + value + "r"}, pairTexts(t, db.Raw().Scan(ctx)))
+			require.Equal(t, []string{"c=" + value + "r", "a=" + value + "r"}, pairTexts(t, db.Raw().Scan(ctx, app.Reverse())))
 			require.NoError(t, db.Raw().DeleteRange(ctx, nil, nil))
-			require.Empty(t, drain(t, db.Raw().Scan(ctx)))
+			require.Empty(t, pairTexts(t, db.Raw().Scan(ctx)))
 		}
 		require.NoError(t, two.Close(ctx))
 		require.NoError(t, one.Close(ctx))
 	}
 }
 
-func drain(t *testing.T, pairs func(func(app.KV, error) bool)) []string {
+func pairTexts(t *testing.T, pairs func(func(app.KV, error) bool)) []string {
 	var list []string
 	for kv, err := range pairs {
 		require.NoError(t, err)
@@ -73,8 +73,7 @@ func drain(t *testing.T, pairs func(func(app.KV, error) bool)) []string {
 	return list
 }
 
-// TestKeyspaceIsLookedUp: what PD says of a keyspace decides whether a client can be opened.
-func TestKeyspaceIsLookedUp(t *testing.T) {
+func TestOpenRejectsUnusableKeyspaces(t *testing.T) {
 	t.Parallel()
 	db, wall, err := embed.Open(sim.Config{Keyspaces: testKeyspaces()})
 	require.NoError(t, err)
@@ -90,15 +89,15 @@ func TestKeyspaceIsLookedUp(t *testing.T) {
 	}
 }
 
-// answer keeps what PD has answered.
-type answer struct{ ports.Event }
+// eventSink stores PD's reply.
+type eventSink struct{ ports.Event }
 
 // Post implements [ports.Sink].
-func (a *answer) Post(ev ports.Event) { a.Event = ev }
+func (a *eventSink) Post(ev ports.Event) { a.Event = ev }
 
-// TestOwnGarbageCollection: a keyspace with a garbage collection of its own has two safe points. Reads heed the greater
-// one, and a hold keeps back both.
-func TestOwnGarbageCollection(t *testing.T) {
+// A keyspace with keyspace-level GC has two safe points: its own and the cluster's. Reads check the higher one, and a
+// hold blocks both.
+func TestHoldBlocksKeyspaceAndClusterSafePoints(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Chooser: sim.Boring{}, Keyspaces: testKeyspaces()})
 	require.NoError(t, err)
@@ -112,7 +111,7 @@ func TestOwnGarbageCollection(t *testing.T) {
 		advance := func() ports.Timestamp {
 			now, err := db.Timestamp(ctx)
 			require.NoError(t, err)
-			var a answer
+			var a eventSink
 			request := &ports.AdminRequest{Kind: ports.AdminAdvanceTxnSafePoint, Keyspace: 8, TS: now}
 			pd.Administer(request, w.Now().Add(time.Second), ports.Tok{Gen: 1}, &a)
 			task.Sleep(time.Second)
@@ -137,8 +136,7 @@ func TestOwnGarbageCollection(t *testing.T) {
 	require.True(t, w.Run(w.Now().Add(24*time.Hour), func() bool { return ended }))
 }
 
-// TestKeyspaceIsNotLeft: a range that is destroyed on all stores ends with the keyspace.
-func TestKeyspaceIsNotLeft(t *testing.T) {
+func TestDestroyRangeStaysInItsKeyspace(t *testing.T) {
 	t.Parallel()
 	codec := key.Codec{Keyspace: &key.Keyspace{ID: 7}}
 	m, out := &admin.Stores{}, &sm.Effects{}
@@ -148,7 +146,7 @@ func TestKeyspaceIsNotLeft(t *testing.T) {
 	require.Equal(t, "x\x00\x00\x07 x\x00\x00\x08", string(sent.Start)+" "+string(sent.End))
 }
 
-func TestLongKeyspaceNameIsMisuseAndTakenOneIsRejected(t *testing.T) {
+func TestCreateKeyspaceRejectsLongAndDuplicateNames(t *testing.T) {
 	t.Parallel()
 	run(t, sim.Config{}, func(w *simtest.World, db *tikvx.Client) {
 		name := strings.Repeat("k", 20)
@@ -212,7 +210,8 @@ func TestOpenWaitsUntilPDHasKeyspaces(t *testing.T) {
 	})
 }
 
-// runInKeyspace runs a scenario with a client of a keyspace. disable returns when that client has noticed.
+// runInKeyspace runs a scenario with a client of a keyspace. disable disables the keyspace, and returns once the client
+// has detected that.
 func runInKeyspace(t *testing.T, test func(w *simtest.World, db *tikvx.Client, disable func())) {
 	t.Helper()
 	cfg := sim.Config{API: sim.APIV2, Keyspaces: []ports.Keyspace{{ID: 1, Name: "shop"}}}
@@ -256,7 +255,7 @@ func TestScanEndsWithItsPageInADisabledKeyspace(t *testing.T) {
 	}
 }
 
-func TestLoadWritesNothingToADisabledKeyspace(t *testing.T) {
+func TestPipelinedWritesStopInADisabledKeyspace(t *testing.T) {
 	t.Parallel()
 	runInKeyspace(t, func(w *simtest.World, db *tikvx.Client, disable func()) {
 		tx, err := db.Begin(w.Context(), tikvx.Pipelined(), smallBuffer)
@@ -270,9 +269,8 @@ func TestLoadWritesNothingToADisabledKeyspace(t *testing.T) {
 	})
 }
 
-// TestOutcomeIsAskedForFromAnotherKeyspace: a client of another keyspace is refused, instead of being told that a
-// committed transaction was aborted.
-func TestOutcomeIsAskedForFromAnotherKeyspace(t *testing.T) {
+// A client of another keyspace must get an error. It would otherwise report a committed transaction as aborted.
+func TestResolveOutcomeFromAnotherKeyspaceIsMisuse(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{Chooser: sim.Boring{}, Keyspaces: testKeyspaces(), API: sim.APIV2})
 	require.NoError(t, err)
@@ -308,9 +306,9 @@ func TestOutcomeIsAskedForFromAnotherKeyspace(t *testing.T) {
 	require.True(t, done)
 }
 
-// The answer to the creation of a keyspace is lost, and the client asks again: the keyspace exists then, because this
-// call has made it.
-func TestKeyspaceWhoseCreationWasNotAnswered(t *testing.T) {
+// The reply to CreateKeyspace is lost, and the retry finds that the keyspace exists. This call has created it, so the
+// outcome must not be NotApplied.
+func TestRetriedCreateKeyspaceNeverReportsNotApplied(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, other *app.Client, _ *sim.Task, w *sim.World) {
 		lost := 0

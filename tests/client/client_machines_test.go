@@ -25,12 +25,12 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// contractSeeds is how many runs the machines are monitored in.
+// contractSeeds is the number of seeds under which the state machines are monitored.
 const contractSeeds = 32
 
-// TestMachinesKeepTheRulesOfWaiting makes random calls of every kind, under faults and with callers that give up early,
-// while a [smtest.Monitor] checks each step. The calls have to reach every machine of the source.
-func TestMachinesKeepTheRulesOfWaiting(t *testing.T) {
+// Random calls of every kind run under faults and with short deadlines, while a [smtest.Monitor] checks each step. The
+// calls must reach every state machine in the source code.
+func TestAllStateMachinesKeepTheContractUnderFaults(t *testing.T) {
 	t.Parallel()
 	monitor := smtest.NewMonitor(t)
 	monitor.Idle = awaitsItsCaller
@@ -58,18 +58,18 @@ func TestMachinesKeepTheRulesOfWaiting(t *testing.T) {
 		require.Empty(t, result.Failures, "seed %d", seed)
 		require.False(t, t.Failed(), "seed %d", seed)
 	}
-	require.Equal(t, machinesOfTheSource(t), monitor.Machines())
+	require.Equal(t, machinesInSource(t), monitor.Machines())
 }
 
-// awaitsItsCaller reports whether a machine is in one of the few states in which only its caller can move it.
+// awaitsItsCaller reports whether a state machine is in one of the few states that only its caller can advance.
 func awaitsItsCaller(m sm.Machine) bool {
 	return slices.ContainsFunc([]string{"gc.Barrier resting", "txn.Load resting"}, func(state string) bool {
 		return strings.HasPrefix(m.String(), state)
 	})
 }
 
-// machinesOfTheSource returns the sorted names under which machines report their steps.
-func machinesOfTheSource(t *testing.T) []string {
+// machinesInSource returns the sorted names of all state machines that report their steps in app and core.
+func machinesInSource(t *testing.T) []string {
 	t.Helper()
 	visit, names := regexp.MustCompile(`env\.Visit\("([^"]+)"`), map[string]bool{}
 	module := os.DirFS("../..")
@@ -88,7 +88,7 @@ func machinesOfTheSource(t *testing.T) []string {
 	return slices.Sorted(maps.Keys(names))
 }
 
-// randomCall is a use of the client with some keys. It may fail.
+// randomCall calls the client with the given keys. It may fail.
 type randomCall func(ctx context.Context, db *tikvx.Client, keys [][]byte) error
 
 // callAtRandom makes calls with a few keys that all callers share, and with deadlines from one round trip to seconds.
@@ -113,7 +113,7 @@ func callAtRandom(ctx context.Context, w *simtest.World, db *tikvx.Client, calls
 
 var contractRange = tikvx.KeyRange{Start: b("a"), End: b("g")}
 
-// spreadKeys lie in a region each, and are so many that the concurrency limit of a command applies to them.
+// spreadKeys are each in their own region. There are enough of them to reach a command's concurrency limit.
 var spreadKeys = func() (keys [][]byte) {
 	for i := range fanout.FirstPace + 4 {
 		keys = append(keys, fmt.Appendf(nil, "s%02d", i))
@@ -133,7 +133,7 @@ var transactionalCalls = []randomCall{
 	updateWith(readAndWrite, tikvx.Pessimistic()),
 	updateWith(lockAndWrite(), tikvx.Pessimistic()),
 	func(ctx context.Context, db *tikvx.Client, keys [][]byte) error {
-		// The lock is held for so long that faults make its store lose it, and heartbeats notice it.
+		// Hold the lock long enough for a fault to make the store lose it, and for a heartbeat to detect the loss.
 		return db.Update(ctx, func(ctx context.Context, tx *tikvx.Txn) error {
 			_, err := tx.Lock(ctx, keys[:1])
 			if err == nil {
@@ -196,7 +196,7 @@ var transactionalCalls = []randomCall{
 	},
 }
 
-// txnBody is what a transaction does with some keys.
+// txnBody runs the operations of a transaction on the given keys.
 type txnBody func(ctx context.Context, tx *tikvx.Txn, keys [][]byte) error
 
 func updateWith(body txnBody, opts ...tikvx.TxnOption) randomCall {

@@ -17,18 +17,18 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestAgainstMap compares transactions, with their savepoints, and old snapshots with maps, while regions are split
-// at any bytes, merged and moved beside them.
-func TestAgainstMap(t *testing.T) {
+// Transactions with savepoints, and old snapshots, are compared with a Go map while regions split at arbitrary bytes,
+// merge and move.
+func TestTransactionsMatchAMapModel(t *testing.T) {
 	t.Parallel()
 	simtest.RunBoth(t, sim.Config{Faults: sim.AllFaults}, func(w *simtest.World, _ *app.Client) {
-		// A read that has spent much of its time on faults has enough left for an unanswered request.
+		// The long timeout lets a read that has already met many faults still wait out a lost request.
 		db := w.Client("patient", app.WithDefaultTimeout(2*time.Minute))
-		m := &mapped{w: w, db: db, rand: rand.New(rand.NewPCG(w.Seed(), 1)), now: map[string]string{}}
+		m := &mapModel{w: w, db: db, rand: rand.New(rand.NewPCG(w.Seed(), 1)), current: map[string]string{}}
 		w.Go("user", func(ctx context.Context) error {
 			for range 40 {
-				m.reshape()
-				if err := errors.Join(m.transact(ctx), m.lookBack(ctx)); err != nil {
+				m.changeRegion()
+				if err := errors.Join(m.transact(ctx), m.checkOldSnapshot(ctx)); err != nil {
 					return err
 				}
 			}
@@ -38,31 +38,31 @@ func TestAgainstMap(t *testing.T) {
 	})
 }
 
-// mapped is a cluster with the map that it must agree with.
-type mapped struct {
-	w    *simtest.World
-	db   *app.Client
-	rand *rand.Rand
-	now  map[string]string
-	// past has the map as it was at timestamps.
-	past []moment
+// mapModel holds a cluster and the map that the cluster must match.
+type mapModel struct {
+	w       *simtest.World
+	db      *app.Client
+	rand    *rand.Rand
+	current map[string]string
+	// history holds the map's contents at earlier timestamps.
+	history []modelVersion
 }
 
-type moment struct {
+type modelVersion struct {
 	ts    ports.Timestamp
 	state map[string]string
 }
 
-// reads is what a transaction and a snapshot have in common.
-type reads interface {
+// kvReader is the read interface that a transaction and a snapshot share.
+type kvReader interface {
 	Get(ctx context.Context, key []byte) ([]byte, error)
 	BatchGet(ctx context.Context, keys [][]byte) (app.Pairs, error)
 	Scan(ctx context.Context, opts ...app.ScanOption) iter.Seq2[app.KV, error]
 	Iterator(ctx context.Context, opts ...app.ScanOption) *app.Iterator
 }
 
-// key draws a key; many have a common beginning, or lie at the ends of the groups in which TiKV encodes them.
-func (m *mapped) key() string {
+// key returns a random key. Many keys share a prefix, or end at a boundary of the 8-byte groups of TiKV's encoding.
+func (m *mapModel) key() string {
 	parts := []string{
 		"\x00", "\xff", "a", "m", "\x00\x00\x00\x00\x00\x00\x00", "\xff\xff\xff\xff\xff\xff\xff\xff", "abcdefgh",
 	}
@@ -73,8 +73,8 @@ func (m *mapped) key() string {
 	return key
 }
 
-// reshape changes a region.
-func (m *mapped) reshape() {
+// changeRegion may split or merge a random region, or transfer its leader.
+func (m *mapModel) changeRegion() {
 	m.w.Do(func(s *sim.World) {
 		regions := s.Regions()
 		i := m.rand.IntN(len(regions))
@@ -89,8 +89,8 @@ func (m *mapped) reshape() {
 	})
 }
 
-// transact runs a transaction, sometimes in too little time, and finds out what became of it.
-func (m *mapped) transact(ctx context.Context) error {
+// transact runs a transaction, sometimes with a very short deadline, and updates the model with its outcome.
+func (m *mapModel) transact(ctx context.Context) error {
 	short := ctx
 	if m.rand.IntN(4) == 0 {
 		limited, cancel := context.WithTimeout(ctx, time.Duration(1+m.rand.IntN(60))*time.Millisecond)
@@ -99,14 +99,14 @@ func (m *mapped) transact(ctx context.Context) error {
 	}
 	tx, err := m.db.Begin(short)
 	if err != nil {
-		return unless(short, err)
+		return ignoreIfDone(short, err)
 	}
 	next, err := m.write(short, tx)
 	if err != nil {
-		return errors.Join(unless(short, err), tx.Rollback(ctx))
+		return errors.Join(ignoreIfDone(short, err), tx.Rollback(ctx))
 	}
 	_, err = tx.Commit(short)
-	if id, unknown := app.TxnIDOf(err); unknown { // a read would not tell: the commit can come after it
+	if id, unknown := app.TxnIDOf(err); unknown { // a read cannot decide this: the commit may be applied after it
 		_, err = m.db.ResolveOutcome(ctx, id)
 	}
 	switch {
@@ -119,26 +119,26 @@ func (m *mapped) transact(ctx context.Context) error {
 	if failed != nil {
 		return failed
 	}
-	m.now = next
-	m.past = append(m.past, moment{s.TS(), m.now})
-	return m.compare(ctx, s, m.now)
+	m.current = next
+	m.history = append(m.history, modelVersion{s.TS(), m.current})
+	return m.compare(ctx, s, m.current)
 }
 
-// unless returns an error that the end of a context does not explain.
-func unless(ctx context.Context, err error) error {
+// ignoreIfDone returns nil if ctx is done, and err otherwise.
+func ignoreIfDone(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// write changes and reads keys in a transaction, and returns the map as it is after them.
-func (m *mapped) write(ctx context.Context, tx *app.Txn) (map[string]string, error) {
+// write runs random writes and reads in a transaction, and returns the expected map after them.
+func (m *mapModel) write(ctx context.Context, tx *app.Txn) (map[string]string, error) {
 	type mark struct {
 		app.Savepoint
 		state map[string]string
 	}
-	state := maps.Clone(m.now)
+	state := maps.Clone(m.current)
 	marks := []mark{{tx.Savepoint(), maps.Clone(state)}}
 	for i := range 1 + m.rand.IntN(12) {
 		key, value, err := m.key(), fmt.Sprint(i), error(nil)
@@ -168,32 +168,32 @@ func (m *mapped) write(ctx context.Context, tx *app.Txn) (map[string]string, err
 	return state, nil
 }
 
-// lookBack reads an old snapshot.
-func (m *mapped) lookBack(ctx context.Context) error {
-	if len(m.past) == 0 {
+// checkOldSnapshot compares a random earlier snapshot with the model.
+func (m *mapModel) checkOldSnapshot(ctx context.Context) error {
+	if len(m.history) == 0 {
 		return nil
 	}
-	then := m.past[m.rand.IntN(len(m.past))]
+	then := m.history[m.rand.IntN(len(m.history))]
 	return m.compare(ctx, m.db.SnapshotAt(then.ts), then.state)
 }
 
-// compare reads everything, and a part of it in each way that there is.
-func (m *mapped) compare(ctx context.Context, r reads, state map[string]string) error {
+// compare checks a full scan against state, and then a random range with each kind of read.
+func (m *mapModel) compare(ctx context.Context, r kvReader, state map[string]string) error {
 	start, end := m.key(), m.key()
 	start, end = min(start, end), max(start, end)
 	limit := 1 + m.rand.IntN(4)
 	part := app.Range([]byte(start), []byte(end))
 	return errors.Join(
-		agree(r.Scan(ctx), state, "", "", len(state), false),
-		agree(r.Scan(ctx, part, app.Limit(limit)), state, start, end, limit, false),
-		agree(r.Scan(ctx, part, app.Limit(limit), app.Reverse()), state, start, end, limit, true),
-		agree(walk(r.Iterator(ctx, part, app.Limit(limit))), state, start, end, limit, false),
-		agreeOn(ctx, r, state, start, end),
+		checkScan(r.Scan(ctx), state, "", "", len(state), false),
+		checkScan(r.Scan(ctx, part, app.Limit(limit)), state, start, end, limit, false),
+		checkScan(r.Scan(ctx, part, app.Limit(limit), app.Reverse()), state, start, end, limit, true),
+		checkScan(iteratorPairs(r.Iterator(ctx, part, app.Limit(limit))), state, start, end, limit, false),
+		checkGets(ctx, r, state, start, end),
 	)
 }
 
-// walk returns what an iterator yields.
-func walk(it *app.Iterator) iter.Seq2[app.KV, error] {
+// iteratorPairs returns an iterator's pairs as a sequence.
+func iteratorPairs(it *app.Iterator) iter.Seq2[app.KV, error] {
 	return func(yield func(app.KV, error) bool) {
 		for it.Next() && yield(app.KV{Key: it.Key(), Value: it.Value()}, nil) {
 		}
@@ -203,8 +203,10 @@ func walk(it *app.Iterator) iter.Seq2[app.KV, error] {
 	}
 }
 
-// agree holds a scan against a map.
-func agree(pairs iter.Seq2[app.KV, error], state map[string]string, start, end string, limit int, reverse bool) error {
+// checkScan compares the result of a scan with a map.
+func checkScan(
+	pairs iter.Seq2[app.KV, error], state map[string]string, start, end string, limit int, reverse bool,
+) error {
 	var want, got []string
 	for _, key := range slices.Sorted(maps.Keys(state)) {
 		if key >= start && (key < end || end == "") {
@@ -226,8 +228,8 @@ func agree(pairs iter.Seq2[app.KV, error], state map[string]string, start, end s
 	return nil
 }
 
-// agreeOn holds single keys against a map.
-func agreeOn(ctx context.Context, r reads, state map[string]string, keys ...string) error {
+// checkGets compares the results of Get and BatchGet with a map.
+func checkGets(ctx context.Context, r kvReader, state map[string]string, keys ...string) error {
 	var asked [][]byte
 	for _, key := range keys {
 		asked = append(asked, []byte(key))

@@ -36,18 +36,18 @@ func newQuotaWorld(t *testing.T, seed uint64, rule sim.QuotaRule, fill, burst fl
 	return &quotaWorld{w, t}
 }
 
-func (w *quotaWorld) pass(d time.Duration) { w.Run(w.Now().Add(d), func() bool { return false }) }
+func (w *quotaWorld) advance(d time.Duration) { w.Run(w.Now().Add(d), func() bool { return false }) }
 
-// quotaLoad describes the callers of a client. Each makes one call after the other.
+// quotaLoad describes the callers of one client. Each caller makes its calls sequentially.
 type quotaLoad struct {
 	callers  int
 	deadline time.Duration
-	// bytes are written by each call; 0 reads. pause is the time between two calls.
+	// bytes is the value size that each call writes; with 0, calls read instead. pause is the time between two calls.
 	bytes int
 	pause time.Duration
 }
 
-// quotaClient is a client of the group with its callers.
+// quotaClient is a client of the resource group, with the state that its callers share.
 type quotaClient struct {
 	db      *app.Client
 	cost    app.Cost
@@ -58,12 +58,12 @@ func (w *quotaWorld) start(id int, l quotaLoad) *quotaClient {
 	db, _, err := embed.Tasks(w.World, fmt.Sprint("client ", id), uint64(id), app.WithResourceGroup("shared"))
 	require.NoError(w.t, err)
 	c := &quotaClient{db: db}
-	w.load(c, id, l)
+	w.startCallers(c, id, l)
 	return c
 }
 
-// load starts callers, which go on until the client is stopped.
-func (w *quotaWorld) load(c *quotaClient, id int, l quotaLoad) {
+// startCallers starts callers that run until c.stopped is set.
+func (w *quotaWorld) startCallers(c *quotaClient, id int, l quotaLoad) {
 	raw, value := c.db.Raw(app.ReportCost(&c.cost)), make([]byte, l.bytes)
 	for i := range l.callers {
 		key := fmt.Append(nil, id, "/", i)
@@ -98,12 +98,12 @@ func (w *quotaWorld) close(c *quotaClient) {
 	w.Run(w.Now().Add(time.Hour), func() bool { return closed })
 }
 
-// rates returns the units that each client uses in a second during the next time, and their sum.
+// rates runs the world for d, and returns each client's request units per second and their sum.
 func (w *quotaWorld) rates(d time.Duration, clients ...*quotaClient) (each []float64, sum float64) {
 	for _, c := range clients {
 		each = append(each, c.cost.RequestUnits)
 	}
-	w.pass(d)
+	w.advance(d)
 	for i, c := range clients {
 		each[i] = (c.cost.RequestUnits - each[i]) / d.Seconds()
 		sum += each[i]
@@ -111,8 +111,8 @@ func (w *quotaWorld) rates(d time.Duration, clients ...*quotaClient) (each []flo
 	return each, sum
 }
 
-// Half a minute after the last of some equal clients has started, each gets an equal share within a quarter, and
-// together they keep to the quota. That holds without a burst limit too, where PD's own client gets two thirds.
+// Thirty seconds after the last of several equal clients has started, each gets an equal share within 25%, and their
+// sum stays within the quota. This also holds without a burst limit, where PD's own client gets two thirds.
 func TestEqualClientsGetEqualShares(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
@@ -132,10 +132,10 @@ func TestEqualClientsGetEqualShares(t *testing.T) {
 				w := newQuotaWorld(t, seed, rule, fill, burst)
 				var clients []*quotaClient
 				for id := range n {
-					w.pass(time.Duration(r.Int64N(int64(gap))))
+					w.advance(time.Duration(r.Int64N(int64(gap))))
 					clients = append(clients, w.start(id, l))
 				}
-				w.pass(30 * time.Second)
+				w.advance(30 * time.Second)
 				for range 2 {
 					each, sum := w.rates(15*time.Second, clients...)
 					about := fmt.Sprintf("quota %v, burst %v, %+v, gap %v: %.1f", fill, burst, l, gap, each)
@@ -149,69 +149,69 @@ func TestEqualClientsGetEqualShares(t *testing.T) {
 	}
 }
 
-// busyCallers want more than any quota of these tests. A call costs 5 units.
+// busyCallers demand more than any quota in these tests. Each call costs 5 request units.
 var busyCallers = quotaLoad{callers: 4, deadline: 10 * time.Second, bytes: 1}
 
-// Clients that make one call each, like commands, leave the quota to the application when they are closed.
+// Short-lived clients, like command-line tools, make one call each. Closing them returns their shares to a busy client.
 func TestClosedClientsGiveTheirSharesBack(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
 		for _, burst := range []float64{50, 0} {
 			w := newQuotaWorld(t, 1, rule, 50, burst)
 			busy := w.start(0, busyCallers)
-			w.pass(10 * time.Second)
+			w.advance(10 * time.Second)
 			for id := range 20 {
 				c := w.start(1+id, quotaLoad{callers: 1, deadline: time.Second, pause: time.Hour})
-				w.pass(500 * time.Millisecond)
+				w.advance(500 * time.Millisecond)
 				require.Positive(t, c.cost.RequestUnits)
 				w.close(c)
 			}
-			w.pass(10 * time.Second)
+			w.advance(10 * time.Second)
 			_, rate := w.rates(10*time.Second, busy)
 			require.InEpsilon(t, 50, rate, 0.1, "PD %s, burst %v", name, burst)
 		}
 	}
 }
 
-// A client that stops using a group leaves its share to the others, and gets it again.
+// A client that stops using a resource group leaves its share to the others, and regains it when it resumes.
 func TestIdleClientsGiveTheirSharesBack(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
 		for _, burst := range []float64{100, 0} {
 			w := newQuotaWorld(t, 1, rule, 100, burst)
 			busy, other := w.start(0, busyCallers), w.start(1, busyCallers)
-			w.pass(20 * time.Second)
+			w.advance(20 * time.Second)
 			other.stopped = true
-			w.pass(time.Minute + 30*time.Second)
+			w.advance(time.Minute + 30*time.Second)
 			_, rate := w.rates(10*time.Second, busy)
 			require.InEpsilon(t, 100, rate, 0.1, "PD %s, burst %v", name, burst)
 
 			other.stopped = false
-			w.load(other, 1, busyCallers)
-			w.pass(30 * time.Second)
+			w.startCallers(other, 1, busyCallers)
+			w.advance(30 * time.Second)
 			each, _ := w.rates(10*time.Second, busy, other)
 			require.InEpsilonSlice(t, []float64{50, 50}, each, 0.25, "PD %s, burst %v: %v", name, burst, each)
 		}
 	}
 }
 
-// A client that needs less than its share gets all of that beside a busy one, which gets most of the rest.
+// A client that needs less than its share gets all that it needs. A busy client gets most of the rest.
 func TestUnusedSharesGoToBusyClients(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
 		w := newQuotaWorld(t, 1, rule, 100, 100)
 		busy := w.start(0, busyCallers)
-		w.pass(10 * time.Second)
+		w.advance(10 * time.Second)
 		light := w.start(1, quotaLoad{callers: 1, deadline: time.Second, pause: 100 * time.Millisecond})
-		w.pass(30 * time.Second)
+		w.advance(30 * time.Second)
 		each, sum := w.rates(30*time.Second, busy, light)
 		require.InEpsilon(t, 4.75, each[1], 0.1, "PD %s: %v", name, each)
 		require.InEpsilon(t, 100, sum, 0.25, "PD %s: %v", name, each)
 	}
 }
 
-// PD lends tokens for each request, whatever a client owes. Clients whose load comes and goes do not gain by that.
-func TestBurstsKeepToTheQuota(t *testing.T) {
+// PD lends tokens on each request, regardless of a client's debt. Clients with bursty load must not gain from that.
+func TestBurstsStayWithinTheQuota(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
 		for _, period := range []time.Duration{time.Second, 3 * time.Second, 7 * time.Second, 12 * time.Second} {
@@ -221,8 +221,8 @@ func TestBurstsKeepToTheQuota(t *testing.T) {
 			for turn := 0; w.Now() < began.Add(3*time.Minute); turn++ {
 				id := 1 + turn%2
 				clients[id].stopped = false
-				w.load(clients[id], id, busyCallers)
-				w.pass(period)
+				w.startCallers(clients[id], id, busyCallers)
+				w.advance(period)
 				clients[id].stopped = true
 			}
 			units := 0.0
@@ -234,7 +234,7 @@ func TestBurstsKeepToTheQuota(t *testing.T) {
 	}
 }
 
-// A lone client has the whole quota from the first seconds on, and follows changes of it.
+// A single client gets the whole quota within seconds, and follows changes to the quota.
 func TestClientFollowsAChangedQuota(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
@@ -245,7 +245,7 @@ func TestClientFollowsAChangedQuota(t *testing.T) {
 			require.Greater(t, rate, 45.0, "PD %s, burst %v", name, burst)
 			for _, fill := range []float64{500, 20} {
 				w.SetResourceGroup(ports.ResourceGroup{Name: "shared", FillRate: fill, BurstLimit: fill * burst})
-				w.pass(45 * time.Second)
+				w.advance(45 * time.Second)
 				_, rate = w.rates(10*time.Second, c)
 				require.InEpsilon(t, fill, rate, 0.1, "PD %s, burst %v", name, burst)
 			}
@@ -253,43 +253,43 @@ func TestClientFollowsAChangedQuota(t *testing.T) {
 	}
 }
 
-// The service limit of a keyspace holds for groups without a quota and for those with a larger one.
-func TestServiceLimitIsKept(t *testing.T) {
+// A keyspace's service limit applies to groups without a quota and to groups with a larger quota.
+func TestServiceLimitCapsResourceGroups(t *testing.T) {
 	t.Parallel()
 	for _, g := range []ports.ResourceGroup{{FillRate: 1<<31 - 1, BurstLimit: -1}, {FillRate: 5000, BurstLimit: 5000}} {
 		w := newQuotaWorld(t, 1, sim.QuotaByDemand, g.FillRate, g.BurstLimit)
 		w.SetServiceLimit(ports.NullKeyspace, 100)
 		c := w.start(0, quotaLoad{callers: 4, deadline: 10 * time.Second, pause: 5 * time.Millisecond})
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		_, rate := w.rates(20*time.Second, c)
 		require.InEpsilon(t, 100, rate, 0.1, "%+v", g)
 		w.SetServiceLimit(ports.NullKeyspace, 0)
-		w.pass(5 * time.Second)
+		w.advance(5 * time.Second)
 		_, rate = w.rates(2*time.Second, c)
 		require.Greater(t, rate, 300.0, "%+v", g)
 	}
 }
 
 // The goroutine that runs the world cannot wait for PD, but may close an idle client.
-func TestClientOfAGroupIsClosedOutsideOfTasks(t *testing.T) {
+func TestIdleGroupClientCanBeClosedOutsideTasks(t *testing.T) {
 	t.Parallel()
 	w := newQuotaWorld(t, 1, sim.QuotaByRequests, 100, 100)
 	c := w.start(0, quotaLoad{callers: 1, deadline: time.Second, pause: time.Hour})
-	w.pass(2 * time.Second)
+	w.advance(2 * time.Second)
 	require.Positive(t, c.cost.RequestUnits)
 	require.NoError(t, c.db.Close(t.Context()))
 }
 
-// A client that makes a large call every half minute keeps its share beside a busy one, and is not throttled.
+// A client that makes one large call every 30 seconds is not throttled, although another client is busy.
 func TestRareLargeCallsKeepTheirShare(t *testing.T) {
 	t.Parallel()
 	for name, rule := range quotaRules {
 		w := newQuotaWorld(t, 1, rule, 1000, 1000)
 		w.start(0, busyCallers)
 		light := w.start(1, quotaLoad{callers: 1, deadline: time.Second, bytes: 100 << 10, pause: 30 * time.Second})
-		w.pass(time.Minute)
+		w.advance(time.Minute)
 		before := light.cost.RequestUnits
-		w.pass(4*time.Minute + 15*time.Second)
+		w.advance(4*time.Minute + 15*time.Second)
 		require.GreaterOrEqual(t, light.cost.RequestUnits-before, 8*300.0, "PD %s", name)
 	}
 }

@@ -18,8 +18,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// Clients that share a resource group, and all want more than it gets, use up its quota and no more, also while
-// requests are lost and leaders change. A call that is throttled has changed nothing.
+// Clients of one resource group demand more than its quota. They must use the quota without exceeding it, also while
+// requests are lost and leaders change. A throttled call has no effect.
 func TestClientsShareAQuota(t *testing.T) {
 	t.Parallel()
 	const fill, lasts, clients, tasks = 100.0, 30 * time.Second, 3, 4
@@ -53,10 +53,10 @@ func TestClientsShareAQuota(t *testing.T) {
 		}
 		w.Run(end.Add(time.Minute), func() bool { return running == 0 })
 		require.Zero(t, running, "seed %d", seed)
-		w.Run(w.Now().Add(15*time.Second), func() bool { return false }) // until all is reported
+		w.Run(w.Now().Add(15*time.Second), func() bool { return false }) // wait until all consumption is reported
 		used, granted := w.Consumed("shared")
 		require.Positive(t, commits)
-		// At the end each task may owe for a commit, and PD has lent what comes in a period.
+		// At the end each task may be in debt for one commit, and PD has lent the tokens of one period.
 		require.Less(t, used.Units(), granted+clients*tasks*50, "seed %d", seed)
 		require.Less(t, used.Units(), fill*(lasts.Seconds()+15)+clients*tasks*50, "seed %d", seed)
 		require.Greater(t, used.Units(), fill*lasts.Seconds()/2, "seed %d", seed)
@@ -64,9 +64,8 @@ func TestClientsShareAQuota(t *testing.T) {
 	}
 }
 
-// TestQuotaIsForAllOfACommit: a commit whose resource group has too few tokens for all of its keys is refused before
-// the first of them is sent.
-func TestQuotaIsForAllOfACommit(t *testing.T) {
+// If the resource group has too few tokens for all keys of a commit, the commit fails before its first prewrite.
+func TestThrottledCommitSendsNoPrewrite(t *testing.T) {
 	t.Parallel()
 	var keys [][]byte
 	for i := range 30 {
@@ -79,8 +78,8 @@ func TestQuotaIsForAllOfACommit(t *testing.T) {
 	requests := countRequests(w, "client")
 	db, _, err := embed.Tasks(w, "client", 1, app.WithResourceGroup("small"))
 	require.NoError(t, err)
-	commit := func(patience time.Duration) error {
-		ctx, cancel := embed.Context(w, patience)
+	commit := func(timeout time.Duration) error {
+		ctx, cancel := embed.Context(w, timeout)
 		defer cancel()
 		return db.Update(ctx, func(_ context.Context, tx *app.Txn) error {
 			for _, k := range keys {
@@ -108,7 +107,7 @@ func TestQuotaIsForAllOfACommit(t *testing.T) {
 	require.Positive(t, throttled)
 }
 
-// runWithQuota runs a scenario under each rule of PD, with a client of the group "shop".
+// runWithQuota runs a scenario under each of PD's quota rules, with a client of the resource group "shop".
 func runWithQuota(t *testing.T, rate float64, test func(*simtest.World, *tikvx.Client)) {
 	for _, rule := range []sim.QuotaRule{sim.QuotaEven, sim.QuotaByRequests, sim.QuotaByDemand} {
 		cfg := sim.Config{Epoch: simtest.Epoch, Quotas: rule, StoreTimes: rule != sim.QuotaEven}
@@ -125,7 +124,7 @@ func setShopQuota(w *simtest.World, rate float64) {
 	})
 }
 
-// putBytes commits a value of a size. It costs three units for each KiB.
+// putBytes commits a value of the given size. This costs three request units per KiB.
 func putBytes(ctx context.Context, db *tikvx.Client, key string, size int, opts ...tikvx.TxnOption) error {
 	return db.Update(ctx, func(_ context.Context, tx *tikvx.Txn) error {
 		return tx.Put(b(key), make([]byte, size))
@@ -135,7 +134,7 @@ func putBytes(ctx context.Context, db *tikvx.Client, key string, size int, opts 
 func TestCancelledCallsTakeNoTokens(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 100, func(w *simtest.World, db *tikvx.Client) {
-		for range 12 { // uses up what the group begins with
+		for range 12 { // use up the group's initial tokens
 			w.NoErr(putBytes(w.Context(), db, "large", 300_000))
 		}
 		ctx, cancel := context.WithCancel(w.Context())
@@ -152,7 +151,7 @@ func TestCancelledCallsTakeNoTokens(t *testing.T) {
 	})
 }
 
-// A call that fits into the new quota is not rejected by the old one.
+// A call that fits the new quota is not rejected because of the old quota.
 func TestRaisedQuotaIsNoticed(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 10, func(w *simtest.World, db *tikvx.Client) {
@@ -169,10 +168,10 @@ func TestRaisedQuotaIsNoticed(t *testing.T) {
 	})
 }
 
-// smallBuffer is flushed in halves that cost 750 units each.
+// smallBuffer is flushed in halves that cost 750 request units each.
 var smallBuffer = tikvx.BufferSize(512 << 10)
 
-// loadRows writes 1 MB, which costs 3,000 units.
+// loadRows writes 1 MB, which costs 3,000 request units.
 func loadRows(tx *tikvx.Txn) error {
 	value := make([]byte, 10_000)
 	for i := range 100 {
@@ -183,12 +182,12 @@ func loadRows(tx *tikvx.Txn) error {
 	return nil
 }
 
-func TestLoadWithoutDeadlineGoesAtThePaceOfItsQuota(t *testing.T) {
+func TestPipelinedWithoutDeadlineRunsAtTheQuotaRate(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 10, func(w *simtest.World, db *tikvx.Client) {
 		began := time.Now()
 		split := make(chan error)
-		time.AfterFunc(100*time.Second, func() { // while the load waits for tokens
+		time.AfterFunc(100*time.Second, func() { // while the pipelined transaction waits for tokens
 			_, err := db.Admin().SplitRegions(w.Context(), [][]byte{b("row00040")})
 			ctx, cancel := context.WithTimeout(w.Context(), 15*time.Second)
 			defer cancel()
@@ -202,7 +201,7 @@ func TestLoadWithoutDeadlineGoesAtThePaceOfItsQuota(t *testing.T) {
 	})
 }
 
-func TestLoadIsThrottledByItsDeadline(t *testing.T) {
+func TestPipelinedWithShortDeadlineIsThrottled(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 10, func(w *simtest.World, db *tikvx.Client) {
 		ctx, cancel := context.WithTimeout(w.Context(), time.Minute)
@@ -214,7 +213,7 @@ func TestLoadIsThrottledByItsDeadline(t *testing.T) {
 	})
 }
 
-func TestFailedLoadReportsItsCost(t *testing.T) {
+func TestFailedPipelinedTransactionReportsItsCost(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 1e6, func(w *simtest.World, db *tikvx.Client) {
 		var cost tikvx.Cost
@@ -240,7 +239,7 @@ func TestConfiguredCostsAreCharged(t *testing.T) {
 		for _, costs := range []ports.UnitCosts{{Write: 10, WriteByte: 0.5}, {}} {
 			w.Do(func(s *sim.World) { s.SetUnitCosts(costs) })
 			time.Sleep(15 * time.Second)
-			w.NoErr(putBytes(w.Context(), db, "k", 1)) // lets the client read them
+			w.NoErr(putBytes(w.Context(), db, "k", 1)) // makes the client fetch the new costs
 			time.Sleep(time.Second)
 			var cost tikvx.Cost
 			w.NoErr(putBytes(w.Context(), db, "k", 98, tikvx.ReportCost(&cost)))
@@ -249,8 +248,7 @@ func TestConfiguredCostsAreCharged(t *testing.T) {
 	})
 }
 
-// Close reports what was used since the last report.
-func TestCloseReportsTheLastUse(t *testing.T) {
+func TestCloseReportsRemainingConsumption(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 1000, func(w *simtest.World, db *tikvx.Client) {
 		var cost tikvx.Cost
@@ -273,8 +271,8 @@ func TestCloseDoesNotWaitLongForPD(t *testing.T) {
 	})
 }
 
-// What Close does after it has given the shares back, such as ending the record, needs a context that has not ended.
-func TestSilentPDDoesNotUseUpTheDeadlineOfClose(t *testing.T) {
+// After Close has returned its quota shares, later steps such as finishing the record still need a live context.
+func TestUnresponsivePDDoesNotExhaustCloseDeadline(t *testing.T) {
 	t.Parallel()
 	runWithQuota(t, 1000, func(w *simtest.World, db *tikvx.Client) {
 		w.NoErr(putBytes(w.Context(), db, "k", 1000))

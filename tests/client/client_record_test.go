@@ -21,8 +21,8 @@ import (
 	"github.com/tikvx/tikvx/ports"
 )
 
-// TestAuditFindsWrongStores plants mistakes of stores, which the records of two clients must show.
-func TestAuditFindsWrongStores(t *testing.T) {
+// The test injects store bugs. An audit of two clients' records must find each of them.
+func TestAuditFindsInjectedStoreBugs(t *testing.T) {
 	t.Parallel()
 	var old ports.Timestamp
 	for _, c := range []struct {
@@ -50,7 +50,7 @@ func TestAuditFindsWrongStores(t *testing.T) {
 			}
 		}},
 	} {
-		report := spoiled(t, func(ctx context.Context, db *app.Client, w *sim.World) {
+		report := auditWriteAndReads(t, func(ctx context.Context, db *app.Client, w *sim.World) {
 			require.NoError(t, put(ctx, db, "k", "1"))
 			var err error
 			old, err = db.Timestamp(ctx)
@@ -75,8 +75,9 @@ func TestAuditFindsWrongStores(t *testing.T) {
 	}
 }
 
-// spoiled lets one client write, and then both read, and audits their records.
-func spoiled(t *testing.T, write func(context.Context, *app.Client, *sim.World)) audit.Report {
+// auditWriteAndReads calls write with one client, reads the key "k" with that client and a second one, and audits both
+// records.
+func auditWriteAndReads(t *testing.T, write func(context.Context, *app.Client, *sim.World)) audit.Report {
 	t.Helper()
 	var records [2]bytes.Buffer
 	runTask(t, sim.Config{Chooser: sim.Boring{}}, func(ctx context.Context, _ *app.Client, _ *sim.Task, w *sim.World) {
@@ -106,7 +107,7 @@ func recordOf(name string, b *bytes.Buffer) audit.Source {
 	}}
 }
 
-// TestRecordsKeepKeyspacesApart: two keyspaces have the same key, and their records are audited together.
+// Two keyspaces have the same key, and their records are audited together.
 func TestRecordsKeepKeyspacesApart(t *testing.T) {
 	t.Parallel()
 	var records [2]bytes.Buffer
@@ -136,7 +137,7 @@ func TestRecordsKeepKeyspacesApart(t *testing.T) {
 	require.Contains(t, records[0].String(), fmt.Sprintf("%016x", record.Hash([]byte("x\x00\x00\x07k"))))
 }
 
-// TestEveryReadIsRecorded goes through the calls that read and write.
+// The test makes each kind of read and write, and checks the lines that it adds to the record.
 func TestEveryReadIsRecorded(t *testing.T) {
 	t.Parallel()
 	var b bytes.Buffer
@@ -185,10 +186,10 @@ func TestEveryReadIsRecorded(t *testing.T) {
 				return tx.Delete(c)
 			})
 		})
-		records("wwwwwwc", func() error { return db.Update(ctx, flushes, app.Pipelined()) })
+		records("wwwwwwc", func() error { return db.Update(ctx, putAndFlushSixTimes, app.Pipelined()) })
 		records("wwwwwwa", func() error {
 			tx, err := db.Begin(ctx, app.Pipelined())
-			return errors.Join(err, flushes(ctx, tx), tx.Rollback(ctx))
+			return errors.Join(err, putAndFlushSixTimes(ctx, tx), tx.Rollback(ctx))
 		})
 		records("r", func() error {
 			return db.View(ctx, func(ctx context.Context, s *app.Snapshot) error {
@@ -206,8 +207,8 @@ func TestEveryReadIsRecorded(t *testing.T) {
 	require.Equal(t, uint64(1), report.Skipped)
 }
 
-// flushes writes a key of a pipelined transaction six times, in as many requests.
-func flushes(ctx context.Context, tx *app.Txn) error {
+// putAndFlushSixTimes writes one key of a pipelined transaction six times, with a flush after each write.
+func putAndFlushSixTimes(ctx context.Context, tx *app.Txn) error {
 	for i := range 6 {
 		if err := errors.Join(tx.Put([]byte("a"), fmt.Append(nil, i)), tx.Flush(ctx)); err != nil {
 			return err
@@ -216,10 +217,10 @@ func flushes(ctx context.Context, tx *app.Txn) error {
 	return nil
 }
 
-// TestAuditKnowsDeletedRanges: what is missing after a range was deleted without a transaction is no anomaly.
-func TestAuditKnowsDeletedRanges(t *testing.T) {
+// A key that is missing after a non-transactional range deletion is not an anomaly.
+func TestAuditAcceptsDeletedRanges(t *testing.T) {
 	t.Parallel()
-	report := spoiled(t, func(ctx context.Context, db *app.Client, _ *sim.World) {
+	report := auditWriteAndReads(t, func(ctx context.Context, db *app.Client, _ *sim.World) {
 		require.NoError(t, errors.Join(put(ctx, db, "j", "1"), put(ctx, db, "k", "1")))
 		_, err := db.Admin().DeleteRange(ctx, app.KeyRange{Start: []byte("j"), End: []byte("k")})
 		require.NoError(t, err)
@@ -232,7 +233,8 @@ func TestAuditKnowsDeletedRanges(t *testing.T) {
 	require.Equal(t, 1, report.Undecided)
 }
 
-// auditAfterLoss commits five keys, lets the cluster lose "n" if asked to, reads, and audits the record.
+// auditAfterLoss commits five keys, deletes "n" without recording that if lose is true, calls read, and audits the
+// record.
 func auditAfterLoss(t *testing.T, lose bool, read func(context.Context, *tikvx.Snapshot) error) audit.Report {
 	var log bytes.Buffer
 	run(t, sim.Config{Splits: [][]byte{b("m"), b("o")}}, func(w *simtest.World, unrecorded *tikvx.Client) {
@@ -301,7 +303,8 @@ func TestAuditNoticesKeyThatScanMisses(t *testing.T) {
 	}
 }
 
-// A scan checks the safe point only at a page with pairs, or at its last. If that fails, its empty pages prove nothing.
+// A scan checks the safe point only on a page with pairs and on its last page. If the check fails, its empty pages
+// prove nothing.
 func TestAuditIgnoresEmptyPagesOfAScanThatIsTooOld(t *testing.T) {
 	t.Parallel()
 	var log bytes.Buffer

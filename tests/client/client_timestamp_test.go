@@ -21,7 +21,7 @@ func withTimestampService() sim.Config {
 	return sim.Config{TimestampService: true, Keyspaces: []ports.Keyspace{{ID: shopKeyspace, Name: "shop"}}}
 }
 
-// commitAndReadBack writes a value, requires that the next snapshot has it, and returns how it was committed.
+// commitAndReadBack writes a value, checks that the next snapshot sees it, and returns the commit mode.
 func commitAndReadBack(w *simtest.World, db *tikvx.Client, value string) tikvx.CommitMode {
 	var c tikvx.Commit
 	require.NoError(w, db.Update(w.Context(), func(_ context.Context, tx *tikvx.Txn) error {
@@ -59,8 +59,9 @@ func TestKeyspaceOfAnotherGroupCannotBeOpened(t *testing.T) {
 	require.ErrorContains(t, err, "keyspace group 1")
 }
 
-// The transaction meets a lock after the move. To resolve it with a timestamp of the new group would be a violation.
-func TestKeyspaceThatMovesToAnotherGroupEndsNoStore(t *testing.T) {
+// The transaction meets a lock after the keyspace has moved. It must not resolve the lock with a timestamp from the new
+// keyspace group.
+func TestTimestampsOfAnotherGroupAreNeverUsed(t *testing.T) {
 	t.Parallel()
 	run(t, withTimestampService(), func(w *simtest.World, _ *tikvx.Client) {
 		ctx, db := w.Context(), w.Client("shop", tikvx.WithKeyspace("shop"))
@@ -85,14 +86,14 @@ func TestKeyspaceThatMovesToAnotherGroupEndsNoStore(t *testing.T) {
 	})
 }
 
-func TestTiDBOriginIsRefusedWithATimestampService(t *testing.T) {
+func TestTiDBOriginIsRejectedWithATimestampService(t *testing.T) {
 	t.Parallel()
 	_, _, err := embed.Open(withTimestampService(), tikvx.WithTiDBOrigin())
 	require.ErrorIs(t, err, tikvx.ErrMisuse)
 	require.ErrorContains(t, err, "timestamp service")
 }
 
-// originMonitor records which origins the requests name that stores execute.
+// originMonitor counts the CheckTxnStatus requests that stores execute, by whether they name TiDB as their origin.
 type originMonitor struct{ fromTiDB map[bool]int }
 
 func (*originMonitor) Submitted(*sim.Attempt) {}
@@ -135,8 +136,8 @@ func TestOnlyTheOptionNamesTiDBAsOrigin(t *testing.T) {
 	}
 }
 
-// TestExternalTimestamp: it only grows, and setting it twice is setting it once.
-func TestExternalTimestamp(t *testing.T) {
+// The external timestamp cannot decrease, and setting it is idempotent.
+func TestExternalTimestampOnlyIncreases(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		admin := db.Admin()
@@ -163,8 +164,8 @@ func TestExternalTimestamp(t *testing.T) {
 	})
 }
 
-// A read at a timestamp that PD cannot have given out fails at once: no later attempt could fare better.
-func TestReadsBeyondPDFailAtOnce(t *testing.T) {
+// A read at a timestamp that PD cannot have allocated fails immediately, because a retry cannot succeed.
+func TestReadsAtFutureTimestampsFailImmediately(t *testing.T) {
 	t.Parallel()
 	w, err := sim.New(sim.Config{})
 	require.NoError(t, err)
@@ -186,8 +187,8 @@ func TestReadsBeyondPDFailAtOnce(t *testing.T) {
 	require.Less(t, took, 100*time.Millisecond)
 }
 
-// TestUnixTimeDestroysNothing: Unix time that is taken for a timestamp lies in 1970, when nothing was stored yet.
-func TestUnixTimeDestroysNothing(t *testing.T) {
+// A Unix time that is mistaken for a timestamp lies in 1970, before any data was written.
+func TestUnixTimeAsTimestampIsMisuse(t *testing.T) {
 	t.Parallel()
 	runTask(t, sim.Config{}, func(ctx context.Context, db *app.Client, _ *sim.Task, _ *sim.World) {
 		require.NoError(t, put(ctx, db, "a", "1"))
